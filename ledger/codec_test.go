@@ -45,7 +45,7 @@ func fullCommands() []Command {
 		&ClusterRestored{ClusterID: [16]byte{1, 2, 3, 15: 16}, From: [16]byte{9, 15: 1}, Name: "quorate", Shards: 5,
 			Members: []Node{node, {RaftID: 2, NodeID: "n2"}}, EpochFloor: 1<<53 - 1, Source: "backup of 2026-11-23"},
 		&AuditFormat{Version: 2},
-		&Format{Version: FormatNow},
+		&Format{Version: Format2},
 		&Interrupt{ID: id, TimedOut: true, By: "bob", Reason: "wrong", Agent: "w1", Epoch: 1<<53 + 1, AssignedMillis: 1_790_000_000_002, StartedMillis: 1_790_000_000_003},
 		&Restate{ID: id, Was: [32]byte{1, 31: 2}, RequestHash: RequestHash(&spec), Context: []byte(`{"performs":{"command":["true"]}}`)},
 		&Evict{BeforeMillis: 1_790_000_000_000, IDs: []TaskID{id, parent}},

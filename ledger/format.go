@@ -10,11 +10,12 @@ import "fmt"
 //	if t.journal.rules >= Format2 { the new way } else { the old way, for ever }
 //
 // A node proposes a format once every member of the cluster can read it, and
-// proposes commands of that format once every shard has it (node/format.go).
+// proposes commands of that format once every shard has it (node/internal/route).
 const (
 	Format1   = 1       // build 5c1d095
-	Format2   = 2       // build 2074e12
-	FormatNow = Format2 // the newest that this package decides by
+	Format2   = 2       // builds 2074e12 and 688a257
+	Format3   = 3       // effects are repeated only on evidence
+	FormatNow = Format3 // the newest that this package decides by
 )
 
 const kindFormat kind = 46

@@ -22,7 +22,7 @@ func (s *script) controlCommand(t *testing.T, name string) Command {
 	case "node-up":
 		return (*NodeUp)(&node)
 	case "format":
-		return &Format{Version: uint8(s.num("version", FormatNow))}
+		return &Format{Version: uint8(s.num("version", Format2))}
 	case "node-key":
 		return &NodeKey{RaftID: node.RaftID, Key: s.text("key", "")}
 	case "node-remove":

@@ -203,7 +203,7 @@ func (s *script) command(name string) Command {
 	case "audit-format":
 		return &AuditFormat{Version: uint8(s.num("version", AuditFormatNow))}
 	case "format":
-		return &Format{Version: uint8(s.num("version", FormatNow))}
+		return &Format{Version: uint8(s.num("version", Format2))}
 	case "agent-deregister":
 		return &AgentDeregister{ID: agent}
 	}

@@ -46,6 +46,8 @@ type Terms struct {
 	Regulations    []string
 	Classification string
 	Gate           []byte // JSON: what the result has to pass before it counts; empty: nothing
+	Verifier       string // the person who resolves an unknown outcome; since format 3
+	AttemptMillis  int64  // time limit of one attempt, 0 for none; since format 3
 }
 
 const (

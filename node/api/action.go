@@ -7,13 +7,14 @@ import (
 
 // Hook is a task that the cluster makes about another one: verify or rollback.
 type Hook struct {
-	Action       string          `json:"action"`
+	Action       string          `json:"action,omitempty" doc:"Required unless verify names a person"`
 	Target       string          `json:"target,omitempty" doc:"Default: the task's own"`
 	Input        json.RawMessage `json:"input,omitempty" doc:"Handed to the agent; what the task is about stands in its context"`
 	MaxRetries   *int            `json:"max_retries,omitempty" doc:"Default 10"`
 	LeaseSeconds float64         `json:"lease_seconds,omitempty" doc:"Default: the task's own"`
 	OnUnknown    *bool           `json:"on_unknown,omitempty" doc:"rollback: run it when nobody can tell whether the effect happened; default: if there is no verify"`
 	OnFailure    string          `json:"on_failure,omitempty" enum:"nothing,task,session" doc:"rollback: what to undo when the last attempt failed; default nothing"`
+	Person       string          `json:"person,omitempty" doc:"verify: the person who resolves an unknown outcome, instead of an action or when the action cannot tell"`
 }
 
 // Approval says who must consent before a task may run.
@@ -107,6 +108,8 @@ type ActionVerdict struct {
 	RequestDigest  string          `json:"request_digest,omitempty"`
 	Result         json.RawMessage `json:"result,omitempty" doc:"done: what the first performance answered"`
 	Error          *Error          `json:"error,omitempty"`
+
+	AttemptTimeoutSeconds float64 `json:"attempt_timeout_seconds,omitempty" doc:"go: the lease is revoked when the attempt has run this long"`
 }
 
 // Judgement approves or rejects.

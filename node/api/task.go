@@ -33,7 +33,8 @@ type TaskSpec struct {
 	ParentTaskID   string          `json:"parent_task_id,omitempty" doc:"The task that this one was made for. It ends nothing: cancel_tree ends a task and all that were made for it"`
 	Snapshot       json.RawMessage `json:"snapshot,omitempty" doc:"The target's state before the effect, up to 64 KiB: handed to the rollback"`
 
-	OnDependencyFailure string `json:"on_dependency_failure,omitempty" enum:"fail,skip" doc:"What a failed task named in after does to this one; default fail"`
+	AttemptTimeoutSeconds float64 `json:"attempt_timeout_seconds,omitempty" doc:"Time limit of one attempt, however often its lease is renewed; default none"`
+	OnDependencyFailure   string  `json:"on_dependency_failure,omitempty" enum:"fail,skip" doc:"What a failed task named in after does to this one; default fail"`
 }
 
 // RetryPolicy says how often and how soon a failed attempt is repeated.
@@ -132,6 +133,8 @@ type Lease struct {
 	Checkpoint     *Checkpoint     `json:"checkpoint,omitempty" doc:"What the holder before saved"`
 	Handoff        *Told           `json:"handoff,omitempty" doc:"What a holder before told the next one"`
 	Pitfalls       []Pitfall       `json:"pitfalls,omitempty" doc:"What went wrong on tasks like this one, three at most: other agents' words"`
+
+	AttemptTimeoutSeconds float64 `json:"attempt_timeout_seconds,omitempty" doc:"The lease is revoked when the attempt has run this long"`
 }
 
 // Leases answers a LeaseRequest; empty when nothing came within the wait.
@@ -148,15 +151,26 @@ type Claim struct {
 	LeaseSeconds float64 `json:"lease_seconds,omitempty" doc:"start, renew, progress: hold it so long from now on, if the task says less; at most an hour"`
 }
 
-// Settlement ends one held task: complete or fail.
+// Verdicts of a [Settlement]. A worker reports what it observed; the cluster decides about a retry.
+const (
+	VerdictComplete = "complete" // the handler returned a result
+	VerdictFail     = "fail"     // the handler reported a failure
+	VerdictUnknown  = "unknown"  // uncaught exception, timeout, abort or unanswered request
+	VerdictRelease  = "release"  // the worker gives the task back without using an attempt
+)
+
+// Settlement ends the attempt at one held task.
 type Settlement struct {
 	TaskID  string          `json:"task_id"`
 	AgentID string          `json:"agent_id,omitempty" doc:"In a batch, default the batch's agent"`
 	Epoch   uint64          `json:"epoch"`
-	Verdict string          `json:"verdict" enum:"complete,fail,unknown" doc:"unknown: the agent can't tell whether the effect happened"`
+	Verdict string          `json:"verdict" enum:"complete,fail,unknown,release" doc:"unknown: the agent can't tell whether the effect happened. release: give the task back without using an attempt"`
 	Result  json.RawMessage `json:"result,omitempty"`
 	Error   string          `json:"error,omitempty" doc:"fail: why"`
 	NoRetry bool            `json:"no_retry,omitempty" doc:"fail: do not try again whatever the policy"`
+
+	NotDone           bool    `json:"not_done,omitempty" doc:"fail, release: the effect certainly did not happen, so an exactly_once task needs no verification"`
+	RetryAfterSeconds float64 `json:"retry_after_seconds,omitempty" doc:"The next attempt starts no sooner than this; at most a year"`
 }
 
 // SettleVerdict answers one settlement.

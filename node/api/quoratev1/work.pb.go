@@ -264,16 +264,19 @@ func (x *Claim) GetProgress() []byte {
 }
 
 type Settlement struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	TaskId        string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
-	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Failed        bool                   `protobuf:"varint,3,opt,name=failed,proto3" json:"failed,omitempty"`
-	Result        []byte                 `protobuf:"bytes,4,opt,name=result,proto3" json:"result,omitempty"` // JSON
-	Error         string                 `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`   // of a failure
-	NoRetry       bool                   `protobuf:"varint,6,opt,name=no_retry,json=noRetry,proto3" json:"no_retry,omitempty"`
-	InDoubt       bool                   `protobuf:"varint,7,opt,name=in_doubt,json=inDoubt,proto3" json:"in_doubt,omitempty"` // failed, and it can't tell whether the effect happened
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	TaskId            string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	Epoch             uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Failed            bool                   `protobuf:"varint,3,opt,name=failed,proto3" json:"failed,omitempty"`
+	Result            []byte                 `protobuf:"bytes,4,opt,name=result,proto3" json:"result,omitempty"` // JSON
+	Error             string                 `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`   // of a failure
+	NoRetry           bool                   `protobuf:"varint,6,opt,name=no_retry,json=noRetry,proto3" json:"no_retry,omitempty"`
+	InDoubt           bool                   `protobuf:"varint,7,opt,name=in_doubt,json=inDoubt,proto3" json:"in_doubt,omitempty"`                                   // failed, and it can't tell whether the effect happened
+	NotDone           bool                   `protobuf:"varint,8,opt,name=not_done,json=notDone,proto3" json:"not_done,omitempty"`                                   // the effect certainly did not happen
+	Release           bool                   `protobuf:"varint,9,opt,name=release,proto3" json:"release,omitempty"`                                                  // give the task back without using an attempt; for older nodes also set failed, and in_doubt unless not_done
+	RetryAfterSeconds float64                `protobuf:"fixed64,10,opt,name=retry_after_seconds,json=retryAfterSeconds,proto3" json:"retry_after_seconds,omitempty"` // the next attempt starts no sooner
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Settlement) Reset() {
@@ -353,6 +356,27 @@ func (x *Settlement) GetInDoubt() bool {
 		return x.InDoubt
 	}
 	return false
+}
+
+func (x *Settlement) GetNotDone() bool {
+	if x != nil {
+		return x.NotDone
+	}
+	return false
+}
+
+func (x *Settlement) GetRelease() bool {
+	if x != nil {
+		return x.Release
+	}
+	return false
+}
+
+func (x *Settlement) GetRetryAfterSeconds() float64 {
+	if x != nil {
+		return x.RetryAfterSeconds
+	}
+	return 0
 }
 
 // SessionResponse carries any of its fields.
@@ -517,29 +541,30 @@ func (x *Welcome) GetNodes() []string {
 }
 
 type Task struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	TaskId         string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
-	Epoch          uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"` // the fencing token
-	FleetId        string                 `protobuf:"bytes,3,opt,name=fleet_id,json=fleetId,proto3" json:"fleet_id,omitempty"`
-	Action         string                 `protobuf:"bytes,4,opt,name=action,proto3" json:"action,omitempty"`
-	Target         string                 `protobuf:"bytes,5,opt,name=target,proto3" json:"target,omitempty"`
-	Description    string                 `protobuf:"bytes,6,opt,name=description,proto3" json:"description,omitempty"`
-	Input          []byte                 `protobuf:"bytes,7,opt,name=input,proto3" json:"input,omitempty"`     // JSON
-	Context        []byte                 `protobuf:"bytes,8,opt,name=context,proto3" json:"context,omitempty"` // JSON
-	Priority       string                 `protobuf:"bytes,9,opt,name=priority,proto3" json:"priority,omitempty"`
-	Guarantee      string                 `protobuf:"bytes,10,opt,name=guarantee,proto3" json:"guarantee,omitempty"`
-	Attempt        int32                  `protobuf:"varint,11,opt,name=attempt,proto3" json:"attempt,omitempty"` // 1 for the first
-	LeaseSeconds   float64                `protobuf:"fixed64,12,opt,name=lease_seconds,json=leaseSeconds,proto3" json:"lease_seconds,omitempty"`
-	IdempotencyKey string                 `protobuf:"bytes,13,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	Deadline       *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=deadline,proto3" json:"deadline,omitempty"`
-	SessionId      string                 `protobuf:"bytes,15,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
-	ParentTaskId   string                 `protobuf:"bytes,16,opt,name=parent_task_id,json=parentTaskId,proto3" json:"parent_task_id,omitempty"`
-	Checkpoint     *Checkpoint            `protobuf:"bytes,17,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`   // what the holder before saved, if anything
-	Handoff        *Told                  `protobuf:"bytes,18,opt,name=handoff,proto3" json:"handoff,omitempty"`         // what a holder before told the next one, if anything
-	Pitfalls       []*Pitfall             `protobuf:"bytes,19,rep,name=pitfalls,proto3" json:"pitfalls,omitempty"`       // what went wrong on tasks like this one: other agents' words
-	Traceparent    string                 `protobuf:"bytes,20,opt,name=traceparent,proto3" json:"traceparent,omitempty"` // the trace that the task belongs to
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state                 protoimpl.MessageState `protogen:"open.v1"`
+	TaskId                string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	Epoch                 uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"` // the fencing token
+	FleetId               string                 `protobuf:"bytes,3,opt,name=fleet_id,json=fleetId,proto3" json:"fleet_id,omitempty"`
+	Action                string                 `protobuf:"bytes,4,opt,name=action,proto3" json:"action,omitempty"`
+	Target                string                 `protobuf:"bytes,5,opt,name=target,proto3" json:"target,omitempty"`
+	Description           string                 `protobuf:"bytes,6,opt,name=description,proto3" json:"description,omitempty"`
+	Input                 []byte                 `protobuf:"bytes,7,opt,name=input,proto3" json:"input,omitempty"`     // JSON
+	Context               []byte                 `protobuf:"bytes,8,opt,name=context,proto3" json:"context,omitempty"` // JSON
+	Priority              string                 `protobuf:"bytes,9,opt,name=priority,proto3" json:"priority,omitempty"`
+	Guarantee             string                 `protobuf:"bytes,10,opt,name=guarantee,proto3" json:"guarantee,omitempty"`
+	Attempt               int32                  `protobuf:"varint,11,opt,name=attempt,proto3" json:"attempt,omitempty"` // 1 for the first
+	LeaseSeconds          float64                `protobuf:"fixed64,12,opt,name=lease_seconds,json=leaseSeconds,proto3" json:"lease_seconds,omitempty"`
+	IdempotencyKey        string                 `protobuf:"bytes,13,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	Deadline              *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=deadline,proto3" json:"deadline,omitempty"`
+	SessionId             string                 `protobuf:"bytes,15,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
+	ParentTaskId          string                 `protobuf:"bytes,16,opt,name=parent_task_id,json=parentTaskId,proto3" json:"parent_task_id,omitempty"`
+	Checkpoint            *Checkpoint            `protobuf:"bytes,17,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`                                                        // what the holder before saved, if anything
+	Handoff               *Told                  `protobuf:"bytes,18,opt,name=handoff,proto3" json:"handoff,omitempty"`                                                              // what a holder before told the next one, if anything
+	Pitfalls              []*Pitfall             `protobuf:"bytes,19,rep,name=pitfalls,proto3" json:"pitfalls,omitempty"`                                                            // what went wrong on tasks like this one: other agents' words
+	Traceparent           string                 `protobuf:"bytes,20,opt,name=traceparent,proto3" json:"traceparent,omitempty"`                                                      // the trace that the task belongs to
+	AttemptTimeoutSeconds float64                `protobuf:"fixed64,21,opt,name=attempt_timeout_seconds,json=attemptTimeoutSeconds,proto3" json:"attempt_timeout_seconds,omitempty"` // the lease is revoked when the attempt has run this long
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -710,6 +735,13 @@ func (x *Task) GetTraceparent() string {
 		return x.Traceparent
 	}
 	return ""
+}
+
+func (x *Task) GetAttemptTimeoutSeconds() float64 {
+	if x != nil {
+		return x.AttemptTimeoutSeconds
+	}
+	return 0
 }
 
 type Pitfall struct {
@@ -1206,34 +1238,35 @@ func (x *SubmitRequest) GetBy() string {
 }
 
 type TaskSpec struct {
-	state               protoimpl.MessageState `protogen:"open.v1"`
-	Action              string                 `protobuf:"bytes,1,opt,name=action,proto3" json:"action,omitempty"`
-	Target              string                 `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
-	Input               []byte                 `protobuf:"bytes,3,opt,name=input,proto3" json:"input,omitempty"` // JSON
-	IdempotencyKey      string                 `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	Priority            string                 `protobuf:"bytes,5,opt,name=priority,proto3" json:"priority,omitempty"`
-	Guarantee           string                 `protobuf:"bytes,6,opt,name=guarantee,proto3" json:"guarantee,omitempty"`
-	LeaseSeconds        float64                `protobuf:"fixed64,7,opt,name=lease_seconds,json=leaseSeconds,proto3" json:"lease_seconds,omitempty"`
-	FleetId             string                 `protobuf:"bytes,8,opt,name=fleet_id,json=fleetId,proto3" json:"fleet_id,omitempty"`
-	Description         string                 `protobuf:"bytes,9,opt,name=description,proto3" json:"description,omitempty"`
-	Context             []byte                 `protobuf:"bytes,10,opt,name=context,proto3" json:"context,omitempty"` // JSON
-	Deadline            *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=deadline,proto3" json:"deadline,omitempty"`
-	NotBefore           *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
-	After               []string               `protobuf:"bytes,13,rep,name=after,proto3" json:"after,omitempty"`
-	RetryPolicy         *RetryPolicy           `protobuf:"bytes,14,opt,name=retry_policy,json=retryPolicy,proto3" json:"retry_policy,omitempty"`
-	Reversible          bool                   `protobuf:"varint,15,opt,name=reversible,proto3" json:"reversible,omitempty"`
-	Rollback            []byte                 `protobuf:"bytes,16,opt,name=rollback,proto3" json:"rollback,omitempty"` // JSON, as the four below
-	Verify              []byte                 `protobuf:"bytes,17,opt,name=verify,proto3" json:"verify,omitempty"`
-	Approval            []byte                 `protobuf:"bytes,18,opt,name=approval,proto3" json:"approval,omitempty"`
-	Compliance          []byte                 `protobuf:"bytes,19,opt,name=compliance,proto3" json:"compliance,omitempty"`
-	SessionId           string                 `protobuf:"bytes,20,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
-	ParentTaskId        string                 `protobuf:"bytes,21,opt,name=parent_task_id,json=parentTaskId,proto3" json:"parent_task_id,omitempty"`
-	Snapshot            []byte                 `protobuf:"bytes,22,opt,name=snapshot,proto3" json:"snapshot,omitempty"`                                                    // JSON: the target's state before the effect, for the rollback
-	OnDependencyFailure string                 `protobuf:"bytes,23,opt,name=on_dependency_failure,json=onDependencyFailure,proto3" json:"on_dependency_failure,omitempty"` // fail (default) or skip
-	Traceparent         string                 `protobuf:"bytes,24,opt,name=traceparent,proto3" json:"traceparent,omitempty"`                                              // the trace that the task belongs to
-	Gate                []byte                 `protobuf:"bytes,25,opt,name=gate,proto3" json:"gate,omitempty"`                                                            // JSON: what the result has to pass before it counts
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	state                 protoimpl.MessageState `protogen:"open.v1"`
+	Action                string                 `protobuf:"bytes,1,opt,name=action,proto3" json:"action,omitempty"`
+	Target                string                 `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
+	Input                 []byte                 `protobuf:"bytes,3,opt,name=input,proto3" json:"input,omitempty"` // JSON
+	IdempotencyKey        string                 `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	Priority              string                 `protobuf:"bytes,5,opt,name=priority,proto3" json:"priority,omitempty"`
+	Guarantee             string                 `protobuf:"bytes,6,opt,name=guarantee,proto3" json:"guarantee,omitempty"`
+	LeaseSeconds          float64                `protobuf:"fixed64,7,opt,name=lease_seconds,json=leaseSeconds,proto3" json:"lease_seconds,omitempty"`
+	FleetId               string                 `protobuf:"bytes,8,opt,name=fleet_id,json=fleetId,proto3" json:"fleet_id,omitempty"`
+	Description           string                 `protobuf:"bytes,9,opt,name=description,proto3" json:"description,omitempty"`
+	Context               []byte                 `protobuf:"bytes,10,opt,name=context,proto3" json:"context,omitempty"` // JSON
+	Deadline              *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=deadline,proto3" json:"deadline,omitempty"`
+	NotBefore             *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
+	After                 []string               `protobuf:"bytes,13,rep,name=after,proto3" json:"after,omitempty"`
+	RetryPolicy           *RetryPolicy           `protobuf:"bytes,14,opt,name=retry_policy,json=retryPolicy,proto3" json:"retry_policy,omitempty"`
+	Reversible            bool                   `protobuf:"varint,15,opt,name=reversible,proto3" json:"reversible,omitempty"`
+	Rollback              []byte                 `protobuf:"bytes,16,opt,name=rollback,proto3" json:"rollback,omitempty"` // JSON, as the four below
+	Verify                []byte                 `protobuf:"bytes,17,opt,name=verify,proto3" json:"verify,omitempty"`
+	Approval              []byte                 `protobuf:"bytes,18,opt,name=approval,proto3" json:"approval,omitempty"`
+	Compliance            []byte                 `protobuf:"bytes,19,opt,name=compliance,proto3" json:"compliance,omitempty"`
+	SessionId             string                 `protobuf:"bytes,20,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
+	ParentTaskId          string                 `protobuf:"bytes,21,opt,name=parent_task_id,json=parentTaskId,proto3" json:"parent_task_id,omitempty"`
+	Snapshot              []byte                 `protobuf:"bytes,22,opt,name=snapshot,proto3" json:"snapshot,omitempty"`                                                            // JSON: the target's state before the effect, for the rollback
+	OnDependencyFailure   string                 `protobuf:"bytes,23,opt,name=on_dependency_failure,json=onDependencyFailure,proto3" json:"on_dependency_failure,omitempty"`         // fail (default) or skip
+	Traceparent           string                 `protobuf:"bytes,24,opt,name=traceparent,proto3" json:"traceparent,omitempty"`                                                      // the trace that the task belongs to
+	Gate                  []byte                 `protobuf:"bytes,25,opt,name=gate,proto3" json:"gate,omitempty"`                                                                    // JSON: what the result has to pass before it counts
+	AttemptTimeoutSeconds float64                `protobuf:"fixed64,26,opt,name=attempt_timeout_seconds,json=attemptTimeoutSeconds,proto3" json:"attempt_timeout_seconds,omitempty"` // time limit of one attempt
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *TaskSpec) Reset() {
@@ -1439,6 +1472,13 @@ func (x *TaskSpec) GetGate() []byte {
 		return x.Gate
 	}
 	return nil
+}
+
+func (x *TaskSpec) GetAttemptTimeoutSeconds() float64 {
+	if x != nil {
+		return x.AttemptTimeoutSeconds
+	}
+	return 0
 }
 
 type RetryPolicy struct {
@@ -1765,7 +1805,7 @@ const file_work_proto_rawDesc = "" +
 	"\x05Claim\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
-	"\bprogress\x18\x03 \x01(\fR\bprogress\"\xb7\x01\n" +
+	"\bprogress\x18\x03 \x01(\fR\bprogress\"\x9c\x02\n" +
 	"\n" +
 	"Settlement\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
@@ -1774,7 +1814,11 @@ const file_work_proto_rawDesc = "" +
 	"\x06result\x18\x04 \x01(\fR\x06result\x12\x14\n" +
 	"\x05error\x18\x05 \x01(\tR\x05error\x12\x19\n" +
 	"\bno_retry\x18\x06 \x01(\bR\anoRetry\x12\x19\n" +
-	"\bin_doubt\x18\a \x01(\bR\ainDoubt\"\x87\x02\n" +
+	"\bin_doubt\x18\a \x01(\bR\ainDoubt\x12\x19\n" +
+	"\bnot_done\x18\b \x01(\bR\anotDone\x12\x18\n" +
+	"\arelease\x18\t \x01(\bR\arelease\x12.\n" +
+	"\x13retry_after_seconds\x18\n" +
+	" \x01(\x01R\x11retryAfterSeconds\"\x87\x02\n" +
 	"\x0fSessionResponse\x12-\n" +
 	"\awelcome\x18\x01 \x01(\v2\x13.quorate.v1.WelcomeR\awelcome\x12&\n" +
 	"\x05tasks\x18\x02 \x03(\v2\x10.quorate.v1.TaskR\x05tasks\x12-\n" +
@@ -1788,7 +1832,7 @@ const file_work_proto_rawDesc = "" +
 	"\n" +
 	"max_credit\x18\x03 \x01(\x03R\tmaxCredit\x12'\n" +
 	"\x0fmanifest_digest\x18\x04 \x01(\tR\x0emanifestDigest\x12\x14\n" +
-	"\x05nodes\x18\x05 \x03(\tR\x05nodes\"\xa8\x05\n" +
+	"\x05nodes\x18\x05 \x03(\tR\x05nodes\"\xe0\x05\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x19\n" +
@@ -1813,7 +1857,8 @@ const file_work_proto_rawDesc = "" +
 	"checkpoint\x12*\n" +
 	"\ahandoff\x18\x12 \x01(\v2\x10.quorate.v1.ToldR\ahandoff\x12/\n" +
 	"\bpitfalls\x18\x13 \x03(\v2\x13.quorate.v1.PitfallR\bpitfalls\x12 \n" +
-	"\vtraceparent\x18\x14 \x01(\tR\vtraceparent\"\xb4\x01\n" +
+	"\vtraceparent\x18\x14 \x01(\tR\vtraceparent\x126\n" +
+	"\x17attempt_timeout_seconds\x18\x15 \x01(\x01R\x15attemptTimeoutSeconds\"\xb4\x01\n" +
 	"\aPitfall\x12\x1d\n" +
 	"\n" +
 	"pitfall_id\x18\x01 \x01(\tR\tpitfallId\x12\x12\n" +
@@ -1856,7 +1901,7 @@ const file_work_proto_rawDesc = "" +
 	"\rSubmitRequest\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12*\n" +
 	"\x05tasks\x18\x02 \x03(\v2\x14.quorate.v1.TaskSpecR\x05tasks\x12\x0e\n" +
-	"\x02by\x18\x03 \x01(\tR\x02by\"\xcf\x06\n" +
+	"\x02by\x18\x03 \x01(\tR\x02by\"\x87\a\n" +
 	"\bTaskSpec\x12\x16\n" +
 	"\x06action\x18\x01 \x01(\tR\x06action\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x14\n" +
@@ -1889,7 +1934,8 @@ const file_work_proto_rawDesc = "" +
 	"\bsnapshot\x18\x16 \x01(\fR\bsnapshot\x122\n" +
 	"\x15on_dependency_failure\x18\x17 \x01(\tR\x13onDependencyFailure\x12 \n" +
 	"\vtraceparent\x18\x18 \x01(\tR\vtraceparent\x12\x12\n" +
-	"\x04gate\x18\x19 \x01(\fR\x04gate\"\xbd\x01\n" +
+	"\x04gate\x18\x19 \x01(\fR\x04gate\x126\n" +
+	"\x17attempt_timeout_seconds\x18\x1a \x01(\x01R\x15attemptTimeoutSeconds\"\xbd\x01\n" +
 	"\vRetryPolicy\x12$\n" +
 	"\vmax_retries\x18\x01 \x01(\x05H\x00R\n" +
 	"maxRetries\x88\x01\x01\x12\x18\n" +

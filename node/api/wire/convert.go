@@ -51,7 +51,7 @@ func specOf(t *pb.TaskSpec) api.TaskSpec {
 		Guarantee: t.Guarantee, LeaseSeconds: t.LeaseSeconds, FleetID: t.FleetId, Description: t.Description, Context: t.Context,
 		Deadline: timeOf(t.Deadline), NotBefore: timeOf(t.NotBefore), After: t.After, Reversible: t.Reversible, Rollback: t.Rollback,
 		Verify: t.Verify, Approval: t.Approval, Compliance: t.Compliance, SessionID: t.SessionId, ParentTaskID: t.ParentTaskId,
-		Snapshot: t.Snapshot, OnDependencyFailure: t.OnDependencyFailure, Traceparent: t.Traceparent, Gate: t.Gate}
+		Snapshot: t.Snapshot, OnDependencyFailure: t.OnDependencyFailure, Traceparent: t.Traceparent, Gate: t.Gate, AttemptTimeoutSeconds: t.AttemptTimeoutSeconds}
 	if r := t.RetryPolicy; r != nil {
 		s.RetryPolicy = &api.RetryPolicy{Backoff: r.Backoff, InitialDelaySeconds: r.InitialDelaySeconds, MaxDelaySeconds: r.MaxDelaySeconds}
 		if r.MaxRetries != nil {
@@ -67,7 +67,7 @@ func messageOf(s *api.TaskSpec) *pb.TaskSpec {
 		Guarantee: s.Guarantee, LeaseSeconds: s.LeaseSeconds, FleetId: s.FleetID, Description: s.Description, Context: s.Context,
 		Deadline: stamp(s.Deadline), NotBefore: stamp(s.NotBefore), After: s.After, Reversible: s.Reversible, Rollback: s.Rollback,
 		Verify: s.Verify, Approval: s.Approval, Compliance: s.Compliance, SessionId: s.SessionID, ParentTaskId: s.ParentTaskID,
-		Snapshot: s.Snapshot, OnDependencyFailure: s.OnDependencyFailure, Traceparent: readable(s.Traceparent), Gate: s.Gate}
+		Snapshot: s.Snapshot, OnDependencyFailure: s.OnDependencyFailure, Traceparent: readable(s.Traceparent), Gate: s.Gate, AttemptTimeoutSeconds: s.AttemptTimeoutSeconds}
 	if r := s.RetryPolicy; r != nil {
 		t.RetryPolicy = &pb.RetryPolicy{Backoff: r.Backoff, InitialDelaySeconds: r.InitialDelaySeconds, MaxDelaySeconds: r.MaxDelaySeconds}
 		if r.MaxRetries != nil {
@@ -84,7 +84,8 @@ func (m *SessionRequest) from(x *pb.SessionRequest) {
 	m.Settle = make([]api.Settlement, min(len(x.Settle), api.MaxBatch+1))
 	for i := range m.Settle {
 		s := x.Settle[i]
-		m.Settle[i] = api.Settlement{TaskID: s.TaskId, Epoch: s.Epoch, Verdict: verdictOf(s.Failed, s.InDoubt), Result: s.Result, Error: s.Error, NoRetry: s.NoRetry}
+		m.Settle[i] = api.Settlement{TaskID: s.TaskId, Epoch: s.Epoch, Verdict: verdictOf(s.Failed || s.NotDone, s.InDoubt, s.Release),
+			Result: s.Result, Error: s.Error, NoRetry: s.NoRetry, NotDone: s.NotDone, RetryAfterSeconds: s.RetryAfterSeconds}
 	}
 	x.Settle = nil
 	proto.Reset(&m.SessionRequest)
@@ -95,8 +96,8 @@ func (m *SessionRequest) message() *pb.SessionRequest {
 	x := proto.Clone(&m.SessionRequest).(*pb.SessionRequest)
 	for i := range m.Settle {
 		s := &m.Settle[i]
-		x.Settle = append(x.Settle, &pb.Settlement{TaskId: s.TaskID, Epoch: s.Epoch, Failed: s.Verdict != "complete", InDoubt: s.Verdict == "unknown",
-			Result: s.Result, Error: s.Error, NoRetry: s.NoRetry})
+		x.Settle = append(x.Settle, &pb.Settlement{TaskId: s.TaskID, Epoch: s.Epoch, Failed: s.Verdict != "complete", InDoubt: inDoubt(s),
+			Result: s.Result, Error: s.Error, NoRetry: s.NoRetry, NotDone: s.NotDone, Release: s.Verdict == api.VerdictRelease, RetryAfterSeconds: s.RetryAfterSeconds})
 	}
 	return x
 }
@@ -113,7 +114,8 @@ func (m *SessionResponse) message() *pb.SessionResponse {
 func taskOf(l *api.Lease) *pb.Task {
 	t := &pb.Task{TaskId: l.TaskID, Epoch: l.Epoch, FleetId: readable(l.FleetID), Action: readable(l.Action), Target: readable(l.Target), Description: readable(l.Description),
 		Input: l.Input, Context: l.Context, Priority: l.Priority, Guarantee: l.Guarantee, Attempt: int32(l.Attempt), LeaseSeconds: l.LeaseSeconds,
-		SessionId: readable(l.SessionID), ParentTaskId: l.ParentTaskID, IdempotencyKey: readable(l.IdempotencyKey), Deadline: stamp(l.Deadline), Traceparent: l.Traceparent}
+		SessionId: readable(l.SessionID), ParentTaskId: l.ParentTaskID, IdempotencyKey: readable(l.IdempotencyKey), Deadline: stamp(l.Deadline), Traceparent: l.Traceparent,
+		AttemptTimeoutSeconds: l.AttemptTimeoutSeconds}
 	if c := l.Checkpoint; c != nil {
 		t.Checkpoint = &pb.Checkpoint{Version: c.Version, State: c.State, AgentId: readable(c.AgentID), Epoch: c.Epoch, SavedAt: stamp(c.SavedAt)}
 	}
@@ -130,7 +132,8 @@ func taskOf(l *api.Lease) *pb.Task {
 func leaseOf(t *pb.Task) api.Lease {
 	l := api.Lease{TaskID: t.TaskId, Epoch: t.Epoch, FleetID: t.FleetId, Action: t.Action, Target: t.Target, Description: t.Description,
 		Input: t.Input, Context: t.Context, Priority: t.Priority, Guarantee: t.Guarantee, Attempt: int(t.Attempt), LeaseSeconds: t.LeaseSeconds,
-		IdempotencyKey: t.IdempotencyKey, SessionID: t.SessionId, ParentTaskID: t.ParentTaskId, Deadline: timeOf(t.Deadline), Traceparent: t.Traceparent}
+		IdempotencyKey: t.IdempotencyKey, SessionID: t.SessionId, ParentTaskID: t.ParentTaskId, Deadline: timeOf(t.Deadline), Traceparent: t.Traceparent,
+		AttemptTimeoutSeconds: t.AttemptTimeoutSeconds}
 	if c := t.Checkpoint; c != nil {
 		l.Checkpoint = &api.Checkpoint{Version: c.Version, State: c.State, AgentID: c.AgentId, Epoch: c.Epoch, SavedAt: timeOf(c.SavedAt)}
 	}

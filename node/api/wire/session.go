@@ -46,7 +46,10 @@ func (m *SessionRequest) append(dst []byte) ([]byte, error) {
 		w.bytes(4, s.Result)
 		w.text(5, s.Error)
 		w.bool(6, s.NoRetry)
-		w.bool(7, s.Verdict == "unknown")
+		w.bool(7, inDoubt(s))
+		w.bool(8, s.NotDone)
+		w.bool(9, s.Verdict == api.VerdictRelease)
+		w.double(10, s.RetryAfterSeconds)
 		w.close(at)
 	}
 	return w.b, w.err()
@@ -73,7 +76,7 @@ func (m *SessionRequest) read(b []byte) error {
 }
 
 func readSettlement(s *api.Settlement, b []byte) error {
-	failed, doubt := false, false
+	var failed, doubt, release bool
 	f := fields{b: b}
 	for f.next() {
 		switch f.tag {
@@ -91,14 +94,28 @@ func readSettlement(s *api.Settlement, b []byte) error {
 			s.NoRetry = f.num != 0
 		case 7<<3 | number:
 			doubt = f.num != 0
+		case 8<<3 | number:
+			s.NotDone = f.num != 0
+		case 9<<3 | number:
+			release = f.num != 0
+		case 10<<3 | eight:
+			s.RetryAfterSeconds = f.double()
 		}
 	}
-	s.Verdict = verdictOf(failed, doubt)
+	s.Verdict = verdictOf(failed || s.NotDone, doubt, release)
 	return f.err
 }
 
-func verdictOf(failed, doubt bool) string {
+// inDoubt returns the in_doubt field. It is set for a release too, because an older node
+// ignores the release field and would otherwise assume that the effect did not happen.
+func inDoubt(s *api.Settlement) bool {
+	return s.Verdict == api.VerdictUnknown || s.Verdict == api.VerdictRelease && !s.NotDone
+}
+
+func verdictOf(failed, doubt, release bool) string {
 	switch {
+	case release:
+		return api.VerdictRelease
 	case doubt:
 		return "unknown"
 	case failed:
@@ -148,6 +165,7 @@ func (w *writer) lease(l *api.Lease) {
 	w.text(15, l.SessionID)
 	w.text(16, l.ParentTaskID)
 	w.text(20, l.Traceparent)
+	w.double(21, l.AttemptTimeoutSeconds)
 }
 
 func (m *SessionResponse) read(b []byte) error {
@@ -204,6 +222,8 @@ func readLease(l *api.Lease, b []byte) error {
 			l.ParentTaskID = f.text()
 		case 20<<3 | counted:
 			l.Traceparent = f.text()
+		case 21<<3 | eight:
+			l.AttemptTimeoutSeconds = f.double()
 		case 14<<3 | counted, 17<<3 | counted, 18<<3 | counted, 19<<3 | counted: // messages
 			var t pb.Task
 			err := proto.Unmarshal(b, &t)

@@ -82,6 +82,7 @@ func (w *writer) spec(s *api.TaskSpec) {
 	w.text(23, s.OnDependencyFailure)
 	w.text(24, s.Traceparent)
 	w.bytes(25, s.Gate)
+	w.double(26, s.AttemptTimeoutSeconds)
 }
 
 func (m *SubmitRequest) read(b []byte) error {
@@ -171,6 +172,8 @@ func readRest(s *api.TaskSpec, f *fields) {
 		s.Traceparent = f.text()
 	case 25<<3 | counted:
 		s.Gate = f.bytes()
+	case 26<<3 | eight:
+		s.AttemptTimeoutSeconds = f.double()
 	}
 }
 

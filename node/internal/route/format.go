@@ -134,11 +134,16 @@ func (n *Router) Founding() bool {
 // Upgraded refuses what came with ledger format 2 until every shard has it; what
 // says what was asked for.
 func (n *Router) Upgraded(ctx context.Context, what string) error {
+	return n.RequireFormat(ctx, ledger.Format2, what)
+}
+
+// RequireFormat returns upgrade_not_finished, naming the feature, until every shard has the format.
+func (n *Router) RequireFormat(ctx context.Context, format uint8, feature string) error {
 	patience := time.NewTimer(formatPatience)
 	defer patience.Stop()
 	for {
 		raised := n.Control.raised.Next()
-		if n.FormatOf(spec.ControlShard) >= ledger.Format2 {
+		if n.FormatOf(spec.ControlShard) >= format {
 			return nil
 		}
 		select {
@@ -147,7 +152,7 @@ func (n *Router) Upgraded(ctx context.Context, what string) error {
 		case <-ctx.Done():
 		case <-patience.C:
 		}
-		return problem.UpgradeNotFinished(what)
+		return problem.UpgradeNotFinished(feature)
 	}
 }
 
