@@ -23,15 +23,18 @@ type Config struct {
 
 	BindAddr string // host:port, TCP and UDP; port 0 = any free one
 	// Listener and PacketConn, both or neither, are used instead of sockets of
-	// its own, and closed by Close. Others are reached through the system.
+	// its own, and closed by Close.
 	Listener      net.Listener
 	PacketConn    net.PacketConn
 	AdvertiseAddr string // host:port others use, port 0 the bound one; default what was bound, or [OwnIP] when that is everywhere
+	// Dial opens TCP connections to other nodes; default a net.Dialer.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 
 	Meta  Meta
 	Seeds []string        // host:port of others, own address allowed
 	Known func() []string // further gossip addresses to keep in touch with (members known from raft); may be nil
 	Keys  [][]byte        // of 16, 24 or 32 bytes encrypt gossip (AES-GCM), the first what is sent; nil = plain
+	Key   []byte          // a single key; ignored if Keys is set
 
 	// The callbacks come from one goroutine of their own and may block it. Any may be nil.
 	OnChange   func()                       // members changed; coalesced
@@ -121,6 +124,9 @@ func Open(cfg Config) (*Gossip, error) {
 	}
 	if cfg.RejoinMax == 0 {
 		cfg.RejoinMax = 10 * time.Second
+	}
+	if len(cfg.Keys) == 0 && len(cfg.Key) > 0 {
+		cfg.Keys = [][]byte{cfg.Key}
 	}
 	g := &Gossip{cfg: cfg, logs: &logs{to: cfg.Logger}, respread: make(chan struct{}, 1), again: make(chan struct{}, 1), refused: make(chan refusal, 16)}
 	meta, err := cfg.Meta.encode()
@@ -234,6 +240,9 @@ func (g *Gossip) listen(mc *memberlist.Config, at *net.TCPAddr) (err error) {
 	told := g.advertised(at)
 	mc.AdvertiseAddr, mc.AdvertisePort = told.Addr().String(), int(told.Port())
 	t := newSockets(l, p, g.cfg.Cluster, mc.Logger)
+	if g.cfg.Dial != nil {
+		t.dial = g.cfg.Dial
+	}
 	t.start()
 	mc.Transport = t
 	return nil

@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log"
@@ -26,6 +27,7 @@ const (
 type sockets struct {
 	l       net.Listener
 	p       net.PacketConn
+	dial    func(ctx context.Context, network, addr string) (net.Conn, error)
 	cluster string
 	log     *log.Logger
 	packets chan *memberlist.Packet
@@ -36,7 +38,7 @@ type sockets struct {
 }
 
 func newSockets(l net.Listener, p net.PacketConn, cluster string, to *log.Logger) *sockets {
-	return &sockets{l: l, p: p, cluster: cluster, log: to, packets: make(chan *memberlist.Packet, maxPackets), streams: make(chan net.Conn), done: make(chan struct{})}
+	return &sockets{l: l, p: p, dial: new(net.Dialer).DialContext, cluster: cluster, log: to, packets: make(chan *memberlist.Packet, maxPackets), streams: make(chan net.Conn), done: make(chan struct{})}
 }
 
 func (s *sockets) start() {
@@ -71,7 +73,9 @@ func (s *sockets) PacketCh() <-chan *memberlist.Packet { return s.packets }
 
 // DialTimeout implements memberlist.Transport.
 func (s *sockets) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
-	return net.DialTimeout("tcp", addr, timeout)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	return s.dial(ctx, "tcp", addr)
 }
 
 // StreamCh implements memberlist.Transport.

@@ -20,6 +20,7 @@ import (
 	"github.com/quorate/quorate/node/internal/proxy"
 	"github.com/quorate/quorate/node/internal/rules"
 	"github.com/quorate/quorate/node/internal/tasks"
+	"github.com/quorate/quorate/node/internal/testhook"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -163,6 +164,7 @@ type Config struct {
 
 	clock *clock.Clock // the ledger's, made of Now and the peers'; Now is its steady one by then
 
+	hooks      testhook.Hooks     // set by package nodetest only
 	ring       *keyring.Ring      // the cluster's secrets; nil: it has none
 	healthyFor time.Duration      // tests only; 0: HealthyFor
 	archives   func(string) error // tests only: may fail archiving between two steps

@@ -27,7 +27,11 @@ func (n *Node) listenAPI() (err error) {
 	if n.api = n.cfg.APIListener; n.api != nil {
 		return nil // it has its own TLS
 	}
-	if n.api, err = net.Listen("tcp", n.cfg.APIAddr); err != nil {
+	listen := net.Listen
+	if n.cfg.hooks.Listen != nil {
+		listen = n.cfg.hooks.Listen
+	}
+	if n.api, err = listen("tcp", n.cfg.APIAddr); err != nil {
 		return fmt.Errorf("API address: %w", err)
 	}
 	switch {

@@ -175,7 +175,7 @@ func (n *Node) postJoin(base string, j api.JoinRequest) (api.JoinAnswer, error) 
 		return a, err
 	}
 	req.Header.Set("Content-Type", "application/json")
-	resp, err := route.Direct.Do(req)
+	resp, err := route.Direct(n.cfg.hooks.Dial).Do(req)
 	if err != nil {
 		return a, err
 	}

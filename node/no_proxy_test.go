@@ -29,7 +29,7 @@ func TestNoProxyBetweenNodes(t *testing.T) {
 		if _, err := n.postJoin("http://"+at, api.JoinRequest{}); err != nil {
 			t.Error(err)
 		}
-		if _, err := members.ListNodesAt(ctx, at); err != nil {
+		if _, err := members.ListNodesAt(ctx, nil, at); err != nil {
 			t.Error(err)
 		}
 		return

@@ -106,7 +106,7 @@ func (n *Node) open() (err error) {
 	if err = n.listenAPI(); err != nil {
 		return startError(2, err)
 	}
-	pc := peer.Config{Listener: n.cfg.PeerListener, Addr: n.cfg.PeerAddr, Logger: n.cfg.Logger, Admit: n.admit,
+	pc := peer.Config{Listener: n.cfg.PeerListener, Addr: n.cfg.PeerAddr, Dial: n.cfg.hooks.Dial, Logger: n.cfg.Logger, Admit: n.admit,
 		UntilBeat: func(raftID uint64) time.Duration { return raftstore.UntilBeat(time.Now(), raftID) },
 		Self:      peer.Identity{Cluster: n.id.Cluster, ClusterID: n.id.ClusterID, RaftID: n.id.RaftID, NodeID: n.id.NodeID, Incarnation: n.id.Incarnation}}
 	if n.cfg.ring != nil {
@@ -161,7 +161,7 @@ func (n *Node) openGossip(id form.Identity) error {
 		keys = r.Gossip()
 	}
 	g, err := gossip.Open(gossip.Config{Keys: keys, Cluster: n.cfg.Cluster, NodeID: id.NodeID, BindAddr: n.cfg.GossipAddr, AdvertiseAddr: n.told.Load().gossip,
-		Listener: n.cfg.GossipListener, PacketConn: n.cfg.GossipPacketConn, Meta: n.meta(id),
+		Listener: n.cfg.GossipListener, PacketConn: n.cfg.GossipPacketConn, Dial: n.cfg.hooks.Dial, Meta: n.meta(id),
 		Seeds: n.cfg.Join, OnChange: n.gossipChanged, OnMoved: n.twinSeen, OnForeign: n.foreign, OnRefused: n.refusedBySeed, Known: n.knownGossip, Logger: n.cfg.Logger})
 	if err != nil {
 		return err

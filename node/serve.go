@@ -25,7 +25,7 @@ import (
 // serve starts the HTTP face.
 func (n *Node) serve() {
 	sc, wc := stream.Config{Logger: n.cfg.Logger, Lines: &n.lines}, web.Config{MaxPayloadBytes: n.cfg.MaxPayloadBytes, Logger: n.cfg.Logger, StreamPrefix: stream.Prefix,
-		Hosts: append([]string{n.cfg.APIAddr}, n.cfg.AllowHosts...)}
+		Dial: n.cfg.hooks.Dial, Hosts: append([]string{n.cfg.APIAddr}, n.cfg.AllowHosts...)}
 	n.cfg.faceBudget(&wc, &sc)
 	if n.cfg.ring != nil {
 		wc.Trust = n.cfg.ring.Trust()

@@ -52,8 +52,13 @@ func imports(tr *tree) (found []finding) {
 			continue
 		}
 		r := mayImport[rule]
+		// External tests under node may run whole clusters, and the chaos workload on them.
+		clusterTest := within(f.dir(), "node") && strings.HasSuffix(f.ast.Name.Name, "_test")
 		for _, spec := range f.ast.Imports {
 			to, ok := ours(spec)
+			if clusterTest && (within(to, "node") || within(to, "chaos") || within(to, "ledger")) {
+				continue
+			}
 			if !ok || within(to, r.from) || slices.ContainsFunc(r.to, func(t string) bool { return within(to, t) }) {
 				continue
 			}

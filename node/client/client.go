@@ -30,7 +30,7 @@ type Client struct {
 	token    string
 	patience time.Duration
 	lines    bool
-	dial     func(ctx context.Context, network, addr string) (net.Conn, error)
+	dialer   *dialFunc // a pointer keeps Client comparable
 }
 
 // Config of a Client. Zero fields take the default.
@@ -65,6 +65,9 @@ type Config struct {
 	// default: until its context ends. What waits by itself, for a task's end or for
 	// work, is counted from its first failure.
 	Patience time.Duration
+	// Dial opens TCP connections to nodes, for example through a tunnel; default a
+	// net.Dialer. Its context expires after two seconds.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
 // New makes a client.
@@ -81,12 +84,12 @@ func New(cfg Config) (*Client, error) {
 		c.tls, scheme = cfg.TLS.Clone(), "https"
 		c.tls.NextProtos = nil // a transport says itself which it speaks
 	}
-	c.dial = (&net.Dialer{Timeout: 2 * time.Second, KeepAlive: 15 * time.Second}).DialContext
+	c.dialer = new(boundedDial(cfg.Dial))
 	if path, ok := strings.CutPrefix(cfg.URLs[0], "unix:"); ok {
 		if len(cfg.URLs) > 1 {
 			return nil, fmt.Errorf("client: %q goes alone: it is one node's", cfg.URLs[0])
 		}
-		c.dial = func(ctx context.Context, _, _ string) (net.Conn, error) { return socket.Dial(ctx, path) }
+		*c.dialer = func(ctx context.Context, _, _ string) (net.Conn, error) { return socket.Dial(ctx, path) }
 		cfg.URLs, cfg.OnlyURLs, scheme = []string{"http://localhost"}, true, "http"
 	}
 	var urls []string

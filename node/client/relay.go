@@ -25,7 +25,7 @@ type Relay struct {
 // NewRelay makes a relay to the nodes whose URLs list has, the best first. trust is for
 // those with https.
 func NewRelay(list func() []string, trust *tls.Config) *Relay {
-	dial := (&net.Dialer{Timeout: 2 * time.Second}).DialContext
+	dial := boundedDial(nil)
 	p := new(http.Protocols)
 	p.SetHTTP2(true)
 	p.SetUnencryptedHTTP2(true)

@@ -81,6 +81,7 @@ func steadied(own func() time.Time) func() time.Time {
 		if time.Since(origin) > standsStill {
 			return own
 		}
+		time.Sleep(time.Millisecond) // virtual time advances only during a wait
 	}
 	began := own().Add(-time.Since(origin))
 	return func() time.Time { return began.Add(time.Since(origin)) }

@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/route"
 	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/testhook"
 	"github.com/quorate/quorate/raftstore"
 )
 
@@ -72,16 +73,16 @@ func (n *Members) nodesOf(ctx context.Context, x *ledger.Node) (list api.NodeLis
 	if err == nil && json.Unmarshal(b, &list) == nil && len(list.Nodes) > 0 {
 		return list, nil
 	}
-	return ListNodesAt(ctx, x.APIAddr) // a node of an older release answers there only
+	return ListNodesAt(ctx, n.Cfg.Dial, x.APIAddr) // a node of an older release answers there only
 }
 
 // ListNodesAt asks the API at an address for the nodes of its cluster.
-func ListNodesAt(ctx context.Context, addr string) (list api.NodeList, err error) {
+func ListNodesAt(ctx context.Context, dial testhook.Dial, addr string) (list api.NodeList, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/v1/nodes", nil)
 	if err != nil {
 		return list, err
 	}
-	resp, err := route.Direct.Do(req)
+	resp, err := route.Direct(dial).Do(req)
 	if err != nil {
 		return list, err
 	}

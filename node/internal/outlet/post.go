@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/testhook"
 )
 
 const (
@@ -102,13 +103,13 @@ func checked(_, address string, _ syscall.RawConn) error {
 
 // newClient follows no redirect and no proxy. Who may go to private addresses has a client
 // apart, for connections are kept.
-func newClient(private bool) *http.Client {
+func newClient(private bool, dial testhook.Dial) *http.Client {
 	d := &net.Dialer{Timeout: 5 * time.Second, Control: checked}
 	if private {
 		d.Control = nil
 	}
 	return &http.Client{Timeout: postTimeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		Transport: &http.Transport{DialContext: d.DialContext, MaxConnsPerHost: perHost, MaxIdleConnsPerHost: perHost, IdleConnTimeout: keepIdle,
+		Transport: &http.Transport{DialContext: dial.Or(d), MaxConnsPerHost: perHost, MaxIdleConnsPerHost: perHost, IdleConnTimeout: keepIdle,
 			TLSHandshakeTimeout: 5 * time.Second, MaxResponseHeaderBytes: 32 << 10, ForceAttemptHTTP2: true}}
 }
 

@@ -60,7 +60,7 @@ func TestPrivateAddressIsNotReached(t *testing.T) {
 	heard := 0
 	own := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { heard++ }))
 	defer own.Close()
-	if a, err := newClient(false).Get(own.URL); !errors.Is(err, errPrivate) {
+	if a, err := newClient(false, nil).Get(own.URL); !errors.Is(err, errPrivate) {
 		if err == nil {
 			a.Body.Close()
 		}
@@ -69,7 +69,7 @@ func TestPrivateAddressIsNotReached(t *testing.T) {
 	if heard > 0 {
 		t.Error("it was reached")
 	}
-	a, err := newClient(true).Get(own.URL)
+	a, err := newClient(true, nil).Get(own.URL)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -61,7 +61,7 @@ const (
 
 // New tells of what a and t know.
 func New(r *route.Router, a *audit.Audit, t *tasks.Tasks, ring *keyring.Ring) *Outlets {
-	n := &Outlets{Router: r, audit: a, tasks: t, ring: ring, changed: make(chan struct{}, 1), public: newClient(false), private: newClient(true)}
+	n := &Outlets{Router: r, audit: a, tasks: t, ring: ring, changed: make(chan struct{}, 1), public: newClient(false, r.Cfg.Dial), private: newClient(true, r.Cfg.Dial)}
 	n.all.Store(&known{})
 	route.Handle(r, route.MethodPlace, n.placeHere)
 	return n

@@ -8,6 +8,8 @@ import (
 	"log/slog"
 	"net"
 	"time"
+
+	"github.com/quorate/quorate/node/internal/testhook"
 )
 
 // Limits that are not configuration.
@@ -43,8 +45,9 @@ type Identity struct {
 
 // Config of a Transport. Zero values mean the default.
 type Config struct {
-	Listener net.Listener // taken over; or
-	Addr     string       // host:port to listen on
+	Listener net.Listener  // taken over; or
+	Addr     string        // host:port to listen on
+	Dial     testhook.Dial // tests only
 
 	Self   Identity
 	Logger *slog.Logger // default slog.Default()

@@ -183,8 +183,8 @@ type link struct {
 // connect dials an address and does the dialer's side of the handshake. The
 // connection is closed when ctx ends.
 func (t *Transport) connect(ctx context.Context, addr string, purpose uint8, wanted uint64, maxBody int) (*link, error) {
-	d := net.Dialer{Timeout: t.cfg.DialTimeout}
-	raw, err := d.DialContext(ctx, "tcp", addr)
+	dial := t.cfg.Dial.Or(&net.Dialer{Timeout: t.cfg.DialTimeout})
+	raw, err := dial(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}

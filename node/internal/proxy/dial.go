@@ -7,6 +7,8 @@ import (
 	"net"
 	"net/netip"
 	"time"
+
+	"github.com/quorate/quorate/node/internal/testhook"
 )
 
 // Limits of a connection to an origin.
@@ -28,6 +30,7 @@ func (e *foreign) Error() string {
 // dialer connects to origins.
 type dialer struct {
 	net.Dialer
+	hook   testhook.Dial
 	lookup func(ctx context.Context, host string) ([]netip.Addr, error)
 }
 
@@ -51,7 +54,7 @@ func (d *dialer) DialContext(ctx context.Context, network, addr string) (net.Con
 	var failed error
 	for _, ip := range list {
 		one, cancel := context.WithTimeout(ctx, addressFor)
-		c, err := d.Dialer.DialContext(one, network, net.JoinHostPort(ip.String(), port))
+		c, err := d.hook.Or(&d.Dialer)(one, network, net.JoinHostPort(ip.String(), port))
 		cancel()
 		if err == nil {
 			return c, nil

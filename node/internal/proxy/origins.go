@@ -20,7 +20,7 @@ type origins struct {
 const maxOwn = 64
 
 func newOrigins(cfg *Config) *origins {
-	d := &dialer{lookup: cfg.Lookup}
+	d := &dialer{lookup: cfg.Lookup, hook: cfg.Dial}
 	return &origins{own: map[string]*http.Transport{}, usual: &http.Transport{
 		DialContext: d.DialContext, ForceAttemptHTTP2: true, DisableCompression: true, TLSClientConfig: cfg.TLS, TLSHandshakeTimeout: tlsWithin,
 		ReadBufferSize: headBytes, WriteBufferSize: headBytes, MaxIdleConns: 4 * maxIdle, MaxIdleConnsPerHost: maxIdle, IdleConnTimeout: idleFor, MaxResponseHeaderBytes: maxHeadBytes}}

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/node/internal/credential"
 	"github.com/quorate/quorate/node/internal/route"
 	"github.com/quorate/quorate/node/internal/tasks"
+	"github.com/quorate/quorate/node/internal/testhook"
 )
 
 // Limits of a call. Zero fields of [Config] take them.
@@ -36,6 +37,7 @@ type Config struct {
 	MaxCallBytes              int64
 	Lookup                    func(ctx context.Context, host string) ([]netip.Addr, error)
 	TLS                       *tls.Config
+	Dial                      testhook.Dial
 }
 
 // Proxy sends calls on.

@@ -116,12 +116,12 @@ func (m *TaskMachine) lockToApply() {
 		return
 	}
 	began := time.Now()
-	for waited := time.Duration(0); !m.Mu.TryLock(); {
-		if waited > awakeForLock {
+	for waited, reads := time.Duration(0), 0; !m.Mu.TryLock(); {
+		if waited > awakeForLock || reads == readsForLock {
 			m.Mu.Lock()
 			break
 		}
-		for again := waited + time.Microsecond; waited < again; {
+		for again := waited + time.Microsecond; waited < again && reads < readsForLock; reads++ {
 			waited = time.Since(began)
 		}
 	}
@@ -166,6 +166,7 @@ func stepAside(n int) {
 
 const (
 	awakeForLock  = 250 * time.Microsecond
+	readsForLock  = 1 << 15 // of the clock; ends the spin in virtual time, which does not advance meanwhile
 	yieldsForLock = 8
 	pauseForLock  = 50 * time.Microsecond
 	triesForLock  = 200 // at least 10 ms

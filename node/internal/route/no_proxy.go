@@ -4,8 +4,12 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"github.com/quorate/quorate/node/internal/testhook"
 )
 
-// Direct asks other nodes' APIs: directly, whatever proxy the environment has
-// for the rest of the world. It keeps no connections.
-var Direct = &http.Client{Transport: &http.Transport{DialContext: (&net.Dialer{Timeout: 2 * time.Second}).DialContext, DisableKeepAlives: true}}
+// Direct returns a client for other nodes' APIs. It ignores the environment's
+// proxy settings and keeps no connections.
+func Direct(dial testhook.Dial) *http.Client {
+	return &http.Client{Transport: &http.Transport{DialContext: dial.Or(&net.Dialer{Timeout: 2 * time.Second}), DisableKeepAlives: true}}
+}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/quorate/quorate/node/internal/clock"
+	"github.com/quorate/quorate/node/internal/testhook"
 )
 
 // Settings are what a member's rooms know of the node's configuration; each
@@ -30,6 +31,7 @@ type Settings struct {
 
 	HealthyFor time.Duration
 	PingAfter  time.Duration
+	Dial       testhook.Dial      // tests only
 	Reads      func() uint8       // tests only
 	Archives   func(string) error // tests only: may fail archiving between two steps
 }

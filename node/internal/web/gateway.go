@@ -12,6 +12,8 @@ import (
 
 // newGateway passes requests on to members; answers arrive line by line.
 func newGateway(b Backend, s *server) *httputil.ReverseProxy {
+	relay := client.NewRelay(b.Gateway, s.cfg.Trust)
+	relay.SetDial(s.cfg.Dial)
 	return &httputil.ReverseProxy{
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.SetXForwarded()
@@ -27,7 +29,7 @@ func newGateway(b Backend, s *server) *httputil.ReverseProxy {
 		},
 		FlushInterval: -1,
 		ErrorLog:      slog.NewLogLogger(s.cfg.Logger.With("layer", "L2").Handler(), slog.LevelDebug),
-		Transport:     client.NewRelay(b.Gateway, s.cfg.Trust),
+		Transport:     relay,
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
 			var tooLarge *http.MaxBytesError
 			switch {

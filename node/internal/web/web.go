@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/node/internal/gate"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/testhook"
 )
 
 // Backend is what a node offers every face.
@@ -45,6 +46,8 @@ type Config struct {
 	Version string
 	// Trust is how a gateway knows the members' APIs; nil: they have no TLS.
 	Trust *tls.Config
+	// Dial replaces the network between a gateway and the members in tests.
+	Dial testhook.Dial
 	// MCP serves /mcp; nil: nothing does.
 	MCP http.Handler
 	// Proxy serves the paths below ProxyPrefix. An error is the answer. nil: nothing does.

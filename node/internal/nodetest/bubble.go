@@ -1,0 +1,49 @@
+package nodetest
+
+import (
+	"runtime"
+	"runtime/debug"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+const (
+	// drainTime outlasts the timers that closed nodes and clients leave behind.
+	drainTime = 5 * time.Minute
+	// realTimeout bounds a bubble in real time.
+	realTimeout = 4 * time.Minute
+)
+
+// Run starts a cluster in a new bubble and calls test with it.
+func Run(t *testing.T, o Options, test func(*testing.T, *Cluster)) {
+	t.Helper()
+	Bubble(t, func(t *testing.T) { test(t, Start(t, o)) })
+}
+
+// Bubble calls test in virtual time, which starts at the present.
+func Bubble(t *testing.T, test func(*testing.T)) {
+	t.Helper()
+	// Package peer and Pebble keep channels in global pools, and a channel must
+	// not cross a bubble's boundary. So no other test may run meanwhile.
+	t.Setenv("NODETEST", "1") // panics in a parallel test
+	emptyPools()
+	defer emptyPools()
+	watchdog := time.AfterFunc(realTimeout, func() {
+		debug.SetTraceback("all")
+		panic(t.Name() + " hangs: look for a goroutine in the bubble that is not marked durable")
+	})
+	defer watchdog.Stop()
+	now := time.Now()
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(now))
+		t.Cleanup(func() { time.Sleep(drainTime) })
+		test(t)
+	})
+}
+
+// emptyPools clears every sync.Pool, which takes two collections.
+func emptyPools() {
+	runtime.GC()
+	runtime.GC()
+}

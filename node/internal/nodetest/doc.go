@@ -1,0 +1,30 @@
+// Package nodetest runs whole clusters in virtual time: real nodes with
+// production timeouts, on in-memory disks and an in-memory network, inside a
+// testing/synctest bubble.
+//
+//	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {
+//		id := c.Submit(api.TaskSpec{Action: "build", Target: "go"})
+//		c.Leader(1).Kill()
+//		c.Register("builder", "build:go")
+//		c.Settle("builder", c.Lease("builder"), api.Settlement{Verdict: "complete"})
+//		c.AwaitState(id, "completed")
+//	})
+//
+// Every node, client and mock server lives on a [Host], whose links can be cut.
+// A failed test prints the end of the nodes' log; NODETEST_LOG=1 prints all of
+// it as it is written.
+//
+// Rules for tests:
+//
+//   - Use an external test package, and do not call t.Parallel. Call t.Run
+//     around [Run], not inside it.
+//   - Use no real socket and no subprocess. OTLP export, OIDC and node.Enrol
+//     always use the real network.
+//   - Time advances only while all goroutines wait. A loop must sleep, or the
+//     network must have latency. Waiting for a mutex does not count as waiting,
+//     so do not hold one across a sleep or a request.
+//   - Goroutines must end with t.Context; see [Cluster.Go].
+//
+// Goroutine scheduling and random numbers are not deterministic. A node cannot
+// be suspended: Unplug looks the same to others, but its timers keep running.
+package nodetest

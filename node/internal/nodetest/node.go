@@ -1,0 +1,180 @@
+package nodetest
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"strconv"
+	"sync/atomic"
+	"testing/synctest"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/route"
+	"github.com/quorate/quorate/node/internal/testhook"
+)
+
+// DataDir is the data directory on each node's file system.
+const DataDir = "/data"
+
+// Node is a node with its host and disk. Methods of the embedded node.Node
+// bypass the network; Restart replaces it.
+type Node struct {
+	*node.Node
+	Host    *Host
+	ID, URL string
+	FS      vfs.FS
+	MayFail bool // an error on Fatal does not fail the test
+
+	c       *Cluster
+	up      atomic.Bool
+	process *process
+}
+
+// StartNode starts another node without waiting for it. In a bootstrapped
+// cluster it becomes a gateway; see [Cluster.AddNode].
+func (c *Cluster) StartNode() *Node {
+	c.t.Helper()
+	n := &Node{Host: c.NewHost(), ID: fmt.Sprint("n", len(c.Nodes)+1), FS: vfs.NewMem(), c: c}
+	n.URL = "http://" + n.addr(api.APIPort)
+	if c.options.Secure {
+		n.URL = "https://" + n.addr(api.APIPort)
+	}
+	c.Nodes = append(c.Nodes, n)
+	n.Restart()
+	return n
+}
+
+func (n *Node) addr(port int) string { return net.JoinHostPort(n.Host.IP(), strconv.Itoa(port)) }
+
+// Up reports whether the node is running.
+func (n *Node) Up() bool { return n.up.Load() }
+
+// Restart stops the node if it is running, and starts it on the same disk and
+// addresses. It does not wait; see [Cluster.AwaitReady].
+func (n *Node) Restart() {
+	n.c.t.Helper()
+	n.Stop()
+	n.Host.Boot()
+	n.process = &process{host: n.Host}
+	opened, err := node.Open(n.config())
+	n.c.check(err)
+	n.Node = opened
+	n.up.Store(true)
+}
+
+func (n *Node) config() node.Config {
+	c, o := n.c, n.c.options
+	cfg := node.Config{NodeID: n.ID, DataDir: DataDir, FS: n.FS, APIAddr: n.addr(api.APIPort), ClusterKey: c.key,
+		BootstrapExpect: o.Nodes, Shards: o.Shards, Logger: slog.New(slog.NewTextHandler(n.process, nil))}
+	for _, other := range c.Nodes {
+		if other != n {
+			cfg.Join = append(cfg.Join, other.addr(api.GossipPort))
+		}
+	}
+	var err error
+	cfg.PeerListener, err = n.Host.Listen("tcp", n.addr(api.PeerPort))
+	c.check(err)
+	cfg.GossipListener, err = n.Host.Listen("tcp", n.addr(api.GossipPort))
+	c.check(err)
+	cfg.GossipPacketConn, err = n.Host.ListenPacket("udp", n.addr(api.GossipPort))
+	c.check(err)
+	hooks := testhook.Hooks{Dial: n.process.dial, Listen: n.Host.Listen, LogRetain: o.LogRetain}
+	if o.MaxFormat != nil {
+		hooks.MaxFormat = func() uint8 { return o.MaxFormat(n.ID) }
+	}
+	testhook.Install(&cfg, hooks)
+	if o.Config != nil {
+		o.Config(&cfg)
+	}
+	return cfg
+}
+
+// Stop shuts the node down gracefully, like SIGTERM.
+func (n *Node) Stop() {
+	if !n.up.Swap(false) {
+		return
+	}
+	n.reportFatal()
+	if err := n.Close(); err != nil {
+		n.c.t.Errorf("stopping %s: %v", n.ID, err)
+	}
+	n.Host.Crash()
+}
+
+// Kill ends the node like SIGKILL, in no virtual time: its connections close
+// and its disk keeps everything written so far. Unplug the host first for a
+// failure that peers detect only by timeout.
+func (n *Node) Kill() {
+	n.c.t.Helper()
+	if !n.up.Swap(false) {
+		return
+	}
+	n.reportFatal()
+	synctest.Wait() // no goroutine writes while the disk is copied
+	n.loadDisk(n.FS, DataDir)
+	fmt.Fprintln(n.process, "nodetest: killing", n.ID)
+	n.process.killed.Store(true)
+	n.Host.Crash()
+	// Goroutines cannot be killed. They shut down without a network, on the old disk.
+	killed := n.Node
+	n.c.workers.Go(func() { _ = killed.Close() })
+	synctest.Wait() // its pending dials fail before the host can boot again
+}
+
+// loadDisk gives the node a new disk with a copy of dir.
+func (n *Node) loadDisk(from vfs.FS, dir string) {
+	n.c.t.Helper()
+	n.FS = vfs.NewMem()
+	_, err := vfs.Clone(from, n.FS, dir, DataDir)
+	n.c.check(err)
+}
+
+func (n *Node) reportFatal() {
+	select {
+	case err := <-n.Fatal():
+		if !n.MayFail {
+			n.c.t.Errorf("%s failed: %v", n.ID, err)
+		}
+	default:
+	}
+}
+
+// Router returns the node's internals, or nil if it is no member.
+func (n *Node) Router() *route.Router {
+	r, _ := testhook.Router(n.Node).(*route.Router)
+	return r
+}
+
+// Leads reports whether the node considers itself the leader of a shard.
+func (n *Node) Leads(shard uint32) bool {
+	r := n.Router()
+	if r == nil || !n.Up() {
+		return false
+	}
+	leader, _ := r.Leaders.Of(shard)
+	return leader == r.ID.RaftID
+}
+
+// process is one run of a node. Once killed it can neither dial nor log, even
+// after its host has booted again.
+type process struct {
+	host   *Host
+	killed atomic.Bool
+}
+
+func (p *process) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	if p.killed.Load() {
+		return nil, net.ErrClosed
+	}
+	return p.host.Dial(ctx, network, addr)
+}
+
+func (p *process) Write(b []byte) (int, error) {
+	if p.killed.Load() {
+		return len(b), nil
+	}
+	return p.host.c.log.Write(b)
+}
