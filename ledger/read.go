@@ -198,7 +198,7 @@ func (s *scan) row(w *row, id TaskID, value []byte) bool {
 }
 
 func (q *Query) selects(e *entry) bool {
-	if !q.selectsState(e.state) || q.Fleet != "" && q.Fleet != e.class.fleet || q.Action != "" && q.Action != e.class.action ||
+	if !q.selectsState(e.state) || q.Fleet != "" && q.Fleet != e.class.fleet || q.Action != "" && !ActionCovers(q.Action, e.class.action) ||
 		q.Target != "" && q.Target != e.class.target || q.Agent != "" && q.Agent != e.agent ||
 		q.Ready != nil && e.state == StateReady && !q.Ready(&e.id) {
 		return false
@@ -214,7 +214,7 @@ func (q *Query) selects(e *entry) bool {
 
 func (q *Query) selectsRow(w *row) bool {
 	is := func(want string, have []byte) bool { return want == "" || want == string(have) }
-	return q.selectsState(w.e.state) && is(q.Fleet, w.v.fleet) && is(q.Action, w.v.action) && is(q.Target, w.v.target) &&
+	return q.selectsState(w.e.state) && is(q.Fleet, w.v.fleet) && (q.Action == "" || ActionCovers(q.Action, string(w.v.action))) && is(q.Target, w.v.target) &&
 		is(q.Agent, w.agent) && is(q.Session, w.v.session)
 }
 

@@ -34,4 +34,7 @@ type Ruling struct {
 
 // Func decides about intents. It is called often, from many goroutines, and
 // says the same of the same intent while the rules stay the same.
+//
+// For an action with a blueprint qualifier, such as deploy@small, it is also called with the
+// plain action. The stricter ruling applies; Approve counts only for the action as submitted.
 type Func func(Intent) Ruling

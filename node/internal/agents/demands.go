@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/sched"
@@ -111,8 +112,9 @@ func (a *asked) tierOf(fleet, capability string) (tier ledger.Tier) {
 			return ledger.TierNone
 		}
 	}
+	action, target, _ := strings.Cut(capability, ":")
 	for _, d := range x.List {
-		if d.Tier > tier && sched.Matches([]string{d.Capability}, capability) {
+		if d.Tier > tier && ledger.CapabilityCovers(d.Capability, action, target) {
 			tier = d.Tier
 		}
 	}

@@ -153,7 +153,7 @@ func (d *Decision) add(v Violation, in *Intent) {
 func (r *Rule) violated(p *Pack, task map[string]any) (list []Violation) {
 	for i := range r.Validations {
 		check := &r.Validations[i]
-		ok, why := check.holds(task)
+		ok, why := r.holds(check, task)
 		if ok {
 			continue
 		}

@@ -158,13 +158,11 @@ func (m *manifest) people(p *Pack) error {
 
 // free says that nobody has to be asked.
 func (m *manifest) free(task map[string]any) bool {
-	action, _ := task["action"].(string)
-	target, _ := task["target"].(string)
-	class, _ := task["data_classification"].(string)
+	action, target, class := subjectOf(task)
 	return slices.ContainsFunc(m.People.Free, func(t asked) bool {
 		cost, known := costOf(task)
 		fits := Trigger{Verbs: []string{verb(t.Action)}, Classifications: t.Classifications}
-		return fits.fits(action, target, class) && (t.Most == nil || known && cost <= *t.Most)
+		return fits.fitsAsWritten(action, target, class) && (t.Most == nil || known && cost <= *t.Most)
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/goccy/go-yaml"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api/textfile"
 	"github.com/quorate/quorate/node/internal/expr"
 )
@@ -276,6 +277,12 @@ func (t *Trigger) Fits(in *Intent) bool { return t.fits(in.Action, in.Target, in
 // fits says whether an intent pulls the trigger. One that does not say what it does may
 // be any.
 func (t *Trigger) fits(action, target, classification string) bool {
+	fits := func(action string) bool { return t.fitsAsWritten(action, target, classification) }
+	return fits(action) || slices.ContainsFunc(ledger.CoveringActions(action), fits)
+}
+
+// fitsAsWritten is fits for grants, which do not extend to qualified forms of an action.
+func (t *Trigger) fitsAsWritten(action, target, classification string) bool {
 	if len(t.Verbs) > 0 && action != "" && !slices.ContainsFunc(t.Verbs, func(v string) bool {
 		a, g, _ := strings.Cut(v, ":")
 		return glob(a, action) && glob(g, target)

@@ -143,7 +143,7 @@ func (p *Pack) Replay(in *Past) Again {
 			if effect == RaiseLevel && levelRank(in.Guarantee) >= max(levelRank(r.Level), levelRank(v.level)) {
 				continue
 			}
-			ok, unknown := v.recall(task, in.Seen)
+			ok, unknown := r.recall(v, task, in.Seen)
 			if into := &sure; !ok {
 				if unknown != "" {
 					into = &open

@@ -27,7 +27,7 @@ type webhook struct {
 
 func (h *webhook) wants(fleet string, r *api.Record) bool {
 	is := func(want, have string) bool { return want == "" || want == have }
-	return is(fleet, r.FleetID) && is(h.Action, r.Action) && is(h.Target, r.Target) && is(h.AgentID, r.AgentID) &&
+	return is(fleet, r.FleetID) && (h.Action == "" || ledger.ActionCovers(h.Action, r.Action)) && is(h.Target, r.Target) && is(h.AgentID, r.AgentID) &&
 		(len(h.Events) == 0 || slices.Contains(h.Events, r.Verb)) && (len(h.States) == 0 || r.To != r.From && slices.Contains(h.States, r.To))
 }
 

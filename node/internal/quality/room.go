@@ -110,6 +110,10 @@ func (n *Quality) check(g *api.Gate, target string) *api.Error {
 	if g.Check.OnUnknown != nil || g.Check.OnFailure != "" {
 		return problem.InvalidGate("check: on_unknown and on_failure belong to a rollback")
 	}
+	// The scheduler reads a leading control character as a guard, not as part of the action.
+	if e := spec.CheckText("check", g.Check.Action, g.Check.Target); e != nil {
+		return e
+	}
 	_, e := n.Hook("check", *g.Check, target)
 	return e
 }
@@ -178,8 +182,7 @@ func (n *Quality) With(own []byte, fleet, action, target string) ([]byte, *api.E
 }
 
 func fits(g *api.NamedGate, fleet, action, target string) bool {
-	a, t, _ := strings.Cut(g.Capability, ":")
-	return (g.FleetID == "" || g.FleetID == fleet) && (g.Capability == "" || a == action && (t == "*" || t == target))
+	return (g.FleetID == "" || g.FleetID == fleet) && (g.Capability == "" || ledger.CapabilityCovers(g.Capability, action, target))
 }
 
 // Judge says what a task's gate makes of a result.

@@ -49,6 +49,22 @@ func autoApprove(patterns []string) policy.Func {
 	}
 }
 
+// strictestRuling applies an embedder's policy to an intent as submitted, and adds the
+// restrictions that the policy puts on the same action without its qualifiers.
+func strictestRuling(decide policy.Func, in policy.Intent) policy.Ruling {
+	r := decide(in)
+	for _, action := range ledger.CoveringActions(in.Action) {
+		in.Action = action
+		plain := decide(in)
+		if !r.Refuse && (plain.Refuse || plain.Approvers > r.Approvers || plain.Guarantee > r.Guarantee) {
+			r.Refuse, r.Rule, r.Pack, r.Message = plain.Refuse, plain.Rule, plain.Pack, plain.Message
+		}
+		r.Approvers, r.Guarantee = max(r.Approvers, plain.Approvers), max(r.Guarantee, plain.Guarantee)
+		r.Approve = r.Approve && plain.Approvers == 0
+	}
+	return r
+}
+
 // Approves says that the configuration lets everybody do what needs a capability.
 func (n *Rules) Approves(capability string) bool {
 	action, target, _ := strings.Cut(capability, ":")

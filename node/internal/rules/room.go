@@ -27,7 +27,7 @@ func New(r *route.Router, own policy.Func, approved []string) *Rules {
 	if own != nil {
 		auto := n.policy
 		n.policy = func(in policy.Intent) policy.Ruling {
-			r := own(in)
+			r := strictestRuling(own, in)
 			if a := auto(in); a.Approve && !r.Refuse && !r.Approve && r.Approvers == 0 {
 				r.Approve, r.Rule, r.Pack = true, a.Rule, a.Pack
 			}

@@ -43,7 +43,7 @@ func (n *Tasks) held(m *route.TaskMachine, shard uint32, f *api.TaskFilter) (lis
 			logged--
 		}
 		is := func(want, have string) bool { return want == "" || want == have }
-		if is(f.FleetID, t.Spec.Fleet) && is(f.Action, t.Spec.Action) && is(f.Target, t.Spec.Target) && is(f.SessionID, t.Spec.Session) {
+		if is(f.FleetID, t.Spec.Fleet) && (f.Action == "" || ledger.ActionCovers(f.Action, t.Spec.Action)) && is(f.Target, t.Spec.Target) && is(f.SessionID, t.Spec.Session) {
 			if x := n.renderTask(&t); Matches(f, &x) {
 				list = append(list, x)
 			}

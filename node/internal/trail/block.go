@@ -5,6 +5,7 @@ import (
 	"hash/crc32"
 	"math/bits"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/ledger"
 )
@@ -57,9 +58,9 @@ const (
 	blockPrefix    = 16
 	blockHeadBytes = 5*8 + 4
 	maxBlockBytes  = 64 << 20
-	// blockVersion2 in the length of a head: blocks without it are of version 1,
-	// whose posting lists cost four times as much to make.
-	blockVersion2 = 1 << 31
+	// blockVersion is set in the length of a head. An index of another version is rebuilt from
+	// the journal. Version 3 also lists a qualified action under its plain name.
+	blockVersion = 3 << 30
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -168,11 +169,22 @@ func (u *building) endRun() {
 func (u *building) addKind(names []byte) {
 	at := len(u.names)
 	u.names = append(u.names, 0)
-	ledger.EachName(names, func(f ledger.Field, v []byte) {
+	add := func(f ledger.Field, v []byte) {
 		t := TermOf(f, v)
 		u.block.add(t)
-		u.names[at]++ // at most 7 and 16 regulations
+		u.names[at]++ // at most 11 and 16 regulations
 		u.names = binary.LittleEndian.AppendUint64(u.names, uint64(t))
+	}
+	ledger.EachName(names, func(f ledger.Field, v []byte) {
+		add(f, v)
+		if f != ledger.FieldCapability {
+			return
+		}
+		action, target, _ := strings.Cut(string(v), ":")
+		for _, plainer := range ledger.CoveringActions(action) {
+			add(ledger.FieldAction, []byte(plainer))
+			add(ledger.FieldCapability, []byte(plainer+":"+target))
+		}
 	})
 }
 
@@ -186,7 +198,7 @@ func (u *building) file() (b []byte, body int) {
 	b = append(append(b, u.names...), u.runs...)
 	body = len(head)
 	u.length, u.sum = uint32(len(b)-body), crc32.Checksum(b[body:], castagnoli)
-	binary.LittleEndian.PutUint32(b, uint32(body-blockPrefix)|blockVersion2)
+	binary.LittleEndian.PutUint32(b, uint32(body-blockPrefix)|blockVersion)
 	binary.LittleEndian.PutUint32(b[4:], u.length)
 	binary.LittleEndian.PutUint32(b[8:], crc32.Checksum(b[blockPrefix:body], castagnoli))
 	binary.LittleEndian.PutUint32(b[12:], u.sum)

@@ -24,7 +24,7 @@ const BlockRecords = 4096
 // that it hashes, so that they are read once, and [Index.Advance] reads what
 // that left out.
 //
-// File: blocks, each: length of head u32 with the highest bit set, of body
+// File: blocks, each: length of head u32 with the two highest bits set, of body
 // u32, CRC32C of head, of body u32, head, body; little-endian. Head: first
 // record u64, offset of it in the journal and behind the last one u64, least
 // and greatest time i64, words of the filter u32, filter. Body: offset of each
@@ -82,7 +82,7 @@ func (x *Index) load() error {
 		if _, err := x.mu.file.ReadAt(p[:], x.mu.size); err != nil {
 			break // cut
 		}
-		head, body := int64(binary.LittleEndian.Uint32(p[:]))-blockVersion2, int64(binary.LittleEndian.Uint32(p[4:]))
+		head, body := int64(binary.LittleEndian.Uint32(p[:]))-blockVersion, int64(binary.LittleEndian.Uint32(p[4:]))
 		end := x.mu.size + blockPrefix + head + body
 		if head < blockHeadBytes || head+body > maxBlockBytes || end > size {
 			break

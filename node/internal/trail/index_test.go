@@ -221,7 +221,7 @@ func TestIndexFed(t *testing.T) {
 	}
 	same("fed")
 	old := bytes.Clone(want)
-	old[3] &^= blockVersion2 >> 24
+	old[3] &^= 1 << 6 // version 2
 	if err := os.WriteFile(fed+"/0003.index", old, 0o600); err != nil {
 		t.Fatal(err)
 	}

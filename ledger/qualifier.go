@@ -1,0 +1,35 @@
+package ledger
+
+import "strings"
+
+// An action may name a blueprint as a qualifier: deploy@small is the action deploy, limited to
+// agents with the blueprint small. Restrictions (rules, gates, certificate requirements) and
+// filters therefore match through the functions in this file. Grants, such as auto-approval,
+// compare the action as written, so they never extend to a spelling that nobody listed.
+
+// ActionCovers reports whether action is name, or name followed by qualifiers.
+func ActionCovers(name, action string) bool {
+	rest, ok := strings.CutPrefix(action, name)
+	return ok && (rest == "" || name != "" && rest[0] == '@')
+}
+
+// CoveringActions returns the less qualified forms of action, most specific first: without its
+// last qualifier, which is how the agent registered it, and without any. It returns nil for a
+// plain action. A leading @ is part of the name.
+func CoveringActions(action string) []string {
+	last := strings.LastIndexByte(action, '@')
+	if last <= 0 {
+		return nil
+	}
+	if first := 1 + strings.IndexByte(action[1:], '@'); first < last {
+		return []string{action[:last], action[:first]}
+	}
+	return []string{action[:last]}
+}
+
+// CapabilityCovers reports whether a restriction on pattern applies to an action and its target.
+// The pattern is ACTION:TARGET, and either part may be the wildcard *.
+func CapabilityCovers(pattern, action, target string) bool {
+	a, t, _ := strings.Cut(pattern, ":")
+	return (a == "*" || ActionCovers(a, action)) && (t == "*" || t == target)
+}
