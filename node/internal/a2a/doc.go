@@ -7,4 +7,8 @@
 // caller needs the roles for all of them.
 //
 // A message names one task by its ID: who sends it again is answered for the same task.
+//
+// The package is also the client of remote A2A agents. A [Worker] leases tasks on behalf of one
+// agent. Every response passes through response.go, and perform.go records each send in the
+// task's checkpoint first, so that no node repeats an exactly_once message within an attempt.
 package a2a

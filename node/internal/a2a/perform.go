@@ -1,236 +1,277 @@
 package a2a
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"net/http"
+	"fmt"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/problem"
 )
-
-// Errand is a task that an agent elsewhere is to do, and how the cluster is told of it.
-type Errand struct {
-	api.Lease
-	Save     func(ctx context.Context, state json.RawMessage) error // a checkpoint
-	Progress func(v any)
-	// Replies are the messages for the task's agent that were not taken yet.
-	Replies func(ctx context.Context) []api.Envelope
-	// Ended says, once ctx has ended, whether the task has, too; else another node goes on
-	// with it.
-	Ended func() bool
-	// Pause waits between two questions; nil: as long as it says.
-	Pause func(ctx context.Context, d time.Duration)
-}
-
-// sending is what an errand's checkpoint says. Who finds one asks for what was sent, and
-// sends nothing before.
-type sending struct {
-	N    int    `json:"n"`              // counts what was sent and failed
-	Sent bool   `json:"sent,omitempty"` // or is about to be
-	Task string `json:"task,omitempty"` // elsewhere
-}
-
-type performer struct {
-	*Remote
-	client *http.Client
-	token  string
-	e      *Errand
-	at     sending
-}
 
 const (
-	soon   = 100 * time.Millisecond
-	seldom = 5 * time.Second
-	tries  = 12 // to reach the agent: half a minute
-	few    = 3
+	firstPoll    = 100 * time.Millisecond
+	slowestPoll  = 5 * time.Second
+	connectTries = 12 // about half a minute
+	pollTries    = 36 // consecutive failed polls, under three minutes
+	confirmTries = 3  // before a missing task or a repeated error is believed
+
+	defaultSendTimeout = time.Hour // for a task with neither an attempt timeout nor a deadline
+	sendWindow         = 10 * time.Second
 )
 
-// Perform has the agent elsewhere do a task.
-func (r *Remote) Perform(ctx context.Context, client *http.Client, token string, e *Errand) api.Settlement {
-	p := &performer{Remote: r, client: client, token: token, e: e}
-	if e.Checkpoint != nil {
-		_ = json.Unmarshal(e.Checkpoint.State, &p.at) // another agent's says nothing of this
-	}
-	t, err := p.begin(ctx)
-	if err == nil {
-		t, err = p.follow(ctx, t)
-	}
-	switch refused := new(refusal); {
-	case ctx.Err() != nil:
-		p.leave(t)
-		return api.Settlement{Verdict: "fail", Error: "the task was taken from the agent"} // nobody reads it
-	case err != nil && api.ExactlyOnce(e.Guarantee) && (p.at.Task != "" || p.at.Sent && !errors.As(err, &refused)):
-		return api.Settlement{Verdict: "unknown", Error: err.Error()}
-	case errors.As(err, &refused):
-		return p.fail(ctx, err.Error(), true)
-	case err != nil:
-		return api.Settlement{Verdict: "fail", Error: err.Error()} // the next attempt asks first
-	case t.Status.State == stateCompleted:
-		return api.Settlement{Verdict: "complete", Result: resultOf(t)}
-	}
-	return p.fail(ctx, why(t), t.Status.State != stateFailed)
+// delivery is the checkpoint of a task at a remote agent. It is saved before a message is
+// sent, with a version check, so only one node sends. Released nodes read N, Sent and Task.
+type delivery struct {
+	N       int             `json:"n"`                 // numbers the task's messages
+	Sent    bool            `json:"sent,omitempty"`    // message N may have been delivered
+	Task    string          `json:"task,omitempty"`    // the remote task that it started
+	Agent   string          `json:"agent,omitempty"`   // its recipient
+	Writer  string          `json:"writer,omitempty"`  // random: tells a retried save from another node's
+	Outcome *api.Settlement `json:"outcome,omitempty"` // how message N-1 ended
 }
 
-// fail ends an attempt after which the next one may send anew.
-func (p *performer) fail(ctx context.Context, why string, forGood bool) api.Settlement {
-	if err := p.save(ctx, sending{N: p.at.N + 1}); err != nil {
-		forGood = true // the next one would find the old task, and fail again
-	}
-	return api.Settlement{Verdict: "fail", Error: why, NoRetry: forGood}
-}
-
-func (p *performer) save(ctx context.Context, at sending) error {
-	b, err := json.Marshal(at)
-	if err == nil {
-		err = p.e.Save(ctx, b)
-	}
-	if err == nil {
-		p.at = at
-	}
-	return err
-}
-
-// begin sends the task, unless it was sent before: then it finds what became of it.
-func (p *performer) begin(ctx context.Context) (*task, error) {
-	if p.at.Task != "" {
-		return p.get(ctx, p.at.Task)
-	}
-	if p.at.Sent {
-		if t, err := p.find(ctx, tries); t != nil || err != nil {
-			return t, err
-		}
-	} else if err := p.save(ctx, sending{N: p.at.N, Sent: true}); err != nil {
-		return nil, err
-	}
-	for n := 1; ; n++ {
-		t, err := p.send(ctx, p.letterOf(&p.e.Lease, p.at.N))
-		if err == nil || errors.As(err, new(*refusal)) || ctx.Err() != nil || n == tries {
-			return t, err
-		}
-		p.pause(ctx, min(soon<<n, seldom))
-		if t, lost := p.find(ctx, few); t != nil || lost != nil { // it may have come, though the answer did not
-			return t, lost
-		}
-	}
-}
-
-// send sends a message. What is answered with a message is done.
-func (p *performer) send(ctx context.Context, m *message) (*task, error) {
-	var u update
-	err := p.ask(ctx, "SendMessage", map[string]any{"tenant": p.Tenant, "message": m, "configuration": map[string]any{"returnImmediately": true}}, &u)
+// perform runs the attempt from its checkpoint. It returns an error only if the checkpoint
+// could not be saved or ctx ended.
+func (a *attempt) perform(ctx context.Context) (api.Settlement, error) {
 	switch {
-	case err != nil:
-		return nil, err
-	case u.Message != nil:
-		return &task{Status: status{State: stateCompleted}, Artifacts: []artifact{{ID: "message", Parts: u.Message.Parts}}}, nil
-	case u.Task == nil || u.Task.ID == "":
-		return nil, &refusal{0, "neither a task nor a message"}
+	case a.at.Sent:
+		return a.resume(ctx)
+	case a.resumed: // the previous node stopped between saving the outcome and reporting it
+		return *cmp.Or(a.at.Outcome, &api.Settlement{Verdict: api.VerdictFail, Error: "the remote task failed"}), nil
 	}
-	return u.Task, p.save(ctx, sending{N: p.at.N, Sent: true, Task: u.Task.ID})
+	return a.send(ctx, a.at.N)
 }
 
-// find asks for the task that a message made, if it made one; nil: there is none.
-func (p *performer) find(ctx context.Context, tries int) (*task, error) {
-	var list listResult
-	for n := 1; ; n++ {
-		err := p.ask(ctx, "ListTasks", map[string]any{"tenant": p.Tenant, "contextId": contextAt(&p.e.Lease, p.at.N)}, &list)
-		if errors.As(err, new(*refusal)) { // it can't say: only what may happen twice is sent again
-			if api.ExactlyOnce(p.e.Guarantee) {
-				return nil, errors.New("the answer to the message was lost, and the agent elsewhere lists no tasks")
+// resume continues after a message that another node, or an earlier attempt, may have sent.
+func (a *attempt) resume(ctx context.Context) (api.Settlement, error) {
+	id := a.at.Task
+	if id == "" {
+		var err error
+		switch id, err = a.find(ctx); {
+		case id != "":
+		case a.resumed && !a.repeatable():
+			return a.unknown(errors.New("the node that sent the message was replaced before the remote agent responded")), nil
+		case errors.Is(err, errNotSent):
+			return a.unknown(err), nil
+		case a.once: // the ledger granted another attempt, so it has evidence that nothing happened
+			return a.send(ctx, a.at.N+1)
+		default:
+			return a.send(ctx, a.at.N)
+		}
+	}
+	t, err := a.poll(ctx, id)
+	if !a.resumed && (notFound(err) || err == nil && t.ended() && t.state != stateCompleted) {
+		if a.automatic { // the remote task may have acted after the verifier looked
+			return a.conclude(ctx, api.Settlement{Verdict: api.VerdictRelease, Error: "the remote task of an earlier attempt has ended; verifying again"})
+		}
+		return a.send(ctx, a.at.N+1)
+	}
+	if err != nil {
+		return a.lost(ctx, err)
+	}
+	return a.follow(ctx, t)
+}
+
+// send delivers message n and follows the task that it starts.
+func (a *attempt) send(ctx context.Context, n int) (api.Settlement, error) {
+	if !a.phase.CompareAndSwap(phaseFollowing, phaseSending) {
+		return api.Settlement{}, errHandedOver
+	}
+	a.client = a.Client
+	if err := a.save(ctx, delivery{N: n, Sent: true}); err != nil {
+		return api.Settlement{}, err
+	}
+	delivered := false
+	for try := 1; ; try++ {
+		t, err := a.transmit(ctx)
+		switch {
+		case err == nil:
+			return a.follow(ctx, t)
+		case errors.Is(err, errNotSent):
+			if !delivered && (try == connectTries || ctx.Err() != nil) {
+				return a.conclude(ctx, api.Settlement{Verdict: api.VerdictFail, NotDone: true, Error: err.Error()})
 			}
-			return nil, nil
+		case rejected(err), permanent(err) && !a.once:
+			return a.conclude(ctx, api.Settlement{Verdict: api.VerdictFail, NoRetry: true, Error: err.Error()})
+		default:
+			delivered = true
+			id, listErr := a.find(ctx)
+			if id != "" { // ListTasks omits artifacts, so the task is fetched whatever its state
+				return a.follow(ctx, &remoteTask{id: id, state: stateSubmitted})
+			}
+			if !a.repeatable() || errors.Is(err, errInvalid) || listErr != nil && !permanent(listErr) {
+				return a.unknown(err), nil
+			}
 		}
-		if err == nil {
-			break
+		if try == connectTries || ctx.Err() != nil {
+			return a.unknown(err), nil
 		}
-		if n == tries || ctx.Err() != nil {
+		sleep(ctx, backoff(try))
+	}
+}
+
+// transmit confirms the lease and sends the message once.
+func (a *attempt) transmit(ctx context.Context) (*remoteTask, error) {
+	var startBy time.Time
+	err := retry(ctx, func() error {
+		startBy = time.Now().Add(sendWindow)
+		_, err := a.Cluster.Renew(ctx, a.lease.TaskID, a.claim(nil))
+		return err
+	})
+	if err = cmp.Or(err, context.Cause(ctx)); err != nil {
+		return nil, fmt.Errorf("%w: %w", errNotSent, err)
+	}
+	if a.limit.IsZero() && a.lease.Deadline == nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, defaultSendTimeout)
+		defer cancel()
+	}
+	return a.client.send(ctx, a.client.messageOf(&a.lease, a.at.N), startBy)
+}
+
+// find looks for the task that the last message started.
+func (a *attempt) find(ctx context.Context) (string, error) {
+	for try := 1; ; try++ {
+		id, err := a.client.find(ctx, contextAt(&a.lease, a.at.N))
+		if id != "" || permanent(err) || try == confirmTries || ctx.Err() != nil {
+			return id, err
+		}
+		sleep(ctx, backoff(try))
+	}
+}
+
+// poll fetches a remote task. While it may still be running, an attempt whose end would
+// trigger a hook never gives up.
+func (a *attempt) poll(ctx context.Context, id string) (*remoteTask, error) {
+	for try, refusals := 1, 0; ; try++ {
+		t, err := a.client.get(ctx, id)
+		if err == nil || ctx.Err() != nil || errors.Is(err, errTooLarge) {
+			return t, err
+		}
+		if permanent(err) {
+			refusals++
+		}
+		if refusals >= confirmTries && (notFound(err) || !a.automatic) || try >= pollTries && !a.automatic {
 			return nil, err
 		}
-		p.pause(ctx, min(soon<<n, seldom))
-	}
-	if len(list.Tasks) == 0 {
-		return nil, nil
-	}
-	t := list.Tasks[0]
-	return t, p.save(ctx, sending{N: p.at.N, Sent: true, Task: t.ID})
-}
-
-func (p *performer) get(ctx context.Context, id string) (*task, error) {
-	t := new(task)
-	for n := 1; ; n++ {
-		err := p.ask(ctx, "GetTask", map[string]any{"tenant": p.Tenant, "id": id, "historyLength": 0}, t)
-		if err == nil || errors.As(err, new(*refusal)) || n == 3*tries || ctx.Err() != nil {
-			return t, err
+		if try >= confirmTries {
+			a.progress(ctx, &remoteTask{state: "UNREACHABLE", text: err.Error()})
 		}
-		p.pause(ctx, min(soon<<n, seldom))
+		sleep(ctx, backoff(try))
 	}
 }
 
-// follow waits for a task's end elsewhere, and tells here how it goes.
-func (p *performer) follow(ctx context.Context, t *task) (*task, error) {
-	told := ""
-	for wait := soon; !t.Status.ended(); wait = min(wait*3/2, seldom) {
-		if now := t.Status.State + says(&t.Status); now != told {
-			if told = now; t.Status.interrupted() {
-				p.e.Progress(asking{says(&t.Status)})
-			} else {
-				p.e.Progress(map[string]string{"state": t.Status.State, "says": says(&t.Status)})
-			}
+// follow polls a remote task until it ends.
+func (a *attempt) follow(ctx context.Context, t *remoteTask) (api.Settlement, error) {
+	if t.id != "" && (t.id != a.at.Task || !a.resumed) {
+		if err := a.save(ctx, delivery{N: a.at.N, Sent: true, Task: t.id}); err != nil && t.state != stateCompleted {
+			return api.Settlement{}, err
 		}
-		if t.Status.interrupted() {
-			if err := p.reply(ctx, t); err != nil {
-				return t, err
-			}
-		}
-		if p.pause(ctx, wait); ctx.Err() != nil {
-			return t, ctx.Err()
-		}
-		next, err := p.get(ctx, t.ID)
-		if err != nil {
-			return t, err
-		}
-		t = next
 	}
-	return t, nil
+	if !t.ended() {
+		a.phase.CompareAndSwap(phaseSending, phaseFollowing)
+	}
+	for wait := firstPoll; !t.ended(); wait = min(wait*3/2, slowestPoll) {
+		a.progress(ctx, t)
+		if t.interrupted() {
+			a.forwardReplies(ctx, t.id)
+		}
+		sleep(ctx, wait)
+		var err error
+		if t, err = a.poll(ctx, t.id); err != nil {
+			return a.lost(ctx, err)
+		}
+	}
+	if t.state == stateCompleted {
+		return api.Settlement{Verdict: api.VerdictComplete, Result: t.result}, nil
+	}
+	return a.conclude(ctx, api.Settlement{Verdict: api.VerdictFail, NoRetry: t.state != stateFailed, Result: t.result,
+		Error: cmp.Or(t.text, "the remote task ended in state "+t.state)})
 }
 
-// reply passes on what somebody here says to a question.
-func (p *performer) reply(ctx context.Context, t *task) error {
-	for _, m := range p.e.Replies(ctx) {
+// lost reports a remote task that cannot be fetched. Unless the agent has forgotten it, the
+// checkpoint keeps its ID, so that the next attempt follows it instead of starting another.
+func (a *attempt) lost(ctx context.Context, err error) (api.Settlement, error) {
+	if notFound(err) {
+		return a.conclude(ctx, a.unknown(err))
+	}
+	return a.unknown(err), nil
+}
+
+// unknown reports that the agent may have acted, or may still act.
+func (a *attempt) unknown(err error) api.Settlement {
+	s := api.Settlement{Verdict: api.VerdictUnknown, Error: err.Error(), NoRetry: errors.Is(err, errTooLarge)}
+	switch {
+	case !a.once:
+		s.Verdict = api.VerdictFail // the same to the ledger, and NoRetry holds in every format
+	case !a.automatic:
+	case a.limit.IsZero():
+		s.RetryAfterSeconds = max(a.lease.LeaseSeconds, leaseSeconds)
+	default:
+		s.RetryAfterSeconds = max(a.lease.LeaseSeconds, time.Until(a.limit).Seconds(), sendWindow.Seconds())
+	}
+	return s
+}
+
+// conclude records the outcome of a message, which lets the next attempt send a new one.
+func (a *attempt) conclude(ctx context.Context, s api.Settlement) (api.Settlement, error) {
+	saved := s
+	saved.Result = nil
+	return s, a.save(ctx, delivery{N: a.at.N + 1, Outcome: &saved})
+}
+
+// forwardReplies passes messages in the agent's inbox on to the remote task. A reply that
+// fails does not end the attempt, because the remote task is still there.
+func (a *attempt) forwardReplies(ctx context.Context, id string) {
+	if len(a.replies) == 0 {
+		a.replies = a.takeReplies(ctx)
+	}
+	for ; len(a.replies) > 0; a.replies = a.replies[1:] {
+		m := &a.replies[0]
 		var in input
 		if json.Unmarshal(m.Message.Payload, &in) != nil || len(in.Parts) == 0 {
 			in.Parts = []part{partOf(m.Message.Payload)}
 		}
-		var u update
-		if err := p.ask(ctx, "SendMessage", map[string]any{"tenant": p.Tenant, "configuration": map[string]any{"returnImmediately": true},
-			"message": message{MessageID: m.MessageID, TaskID: t.ID, Role: roleUser, Parts: in.Parts}}, &u); err != nil {
-			return err
+		limited, cancel := context.WithTimeout(ctx, defaultSendTimeout)
+		_, err := a.client.send(limited, &message{MessageID: m.MessageID, TaskID: id, Role: roleUser, Parts: in.Parts}, time.Time{})
+		cancel()
+		if errors.Is(err, errNotSent) {
+			return
+		}
+		if err != nil {
+			a.Logger.Warn("a reply may not have reached the remote agent", "layer", "L2", "agent", a.client.agent, "task", a.lease.TaskID, "error", err)
 		}
 	}
-	return nil
 }
 
-// leave has a task end elsewhere if it has ended here.
-func (p *performer) leave(t *task) {
-	if t == nil || t.ID == "" || t.Status.ended() || !p.e.Ended() {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), seldom)
-	defer cancel()
-	_ = p.ask(ctx, "CancelTask", map[string]any{"tenant": p.Tenant, "id": t.ID}, new(task)) // it may have ended meanwhile
-}
+func backoff(try int) time.Duration { return min(firstPoll<<min(try, 10), slowestPoll) }
 
-func (p *performer) pause(ctx context.Context, d time.Duration) {
-	if p.e.Pause != nil {
-		p.e.Pause(ctx, d)
-		return
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
+func sleep(ctx context.Context, d time.Duration) {
 	select {
-	case <-t.C:
+	case <-time.After(d):
 	case <-ctx.Done():
+	}
+}
+
+// refused reports whether the cluster turned a call down, so that repeating it is pointless.
+func refused(err error) bool {
+	if err == nil {
+		return false
+	}
+	e := problem.From(err)
+	return e.Retry == api.RetryNo && e.Status < 500
+}
+
+// retry repeats a call to the cluster until it succeeds, is refused or ctx ends.
+func retry(ctx context.Context, call func() error) error {
+	for try := 1; ; try++ {
+		if err := call(); err == nil || refused(err) || ctx.Err() != nil {
+			return err
+		}
+		sleep(ctx, min(backoff(try), time.Second))
 	}
 }

@@ -3,75 +3,160 @@ package a2a
 import (
 	"context"
 	"encoding/json"
-	"io"
-	"net/http"
-	"net/http/httptest"
+	"fmt"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
 )
 
-// What agents elsewhere may answer, and what becomes of the task. A message is sent twice
-// only where that may be.
-func TestAnswersFromElsewhere(t *testing.T) {
-	const done = `{"result":{"task":{"id":"r","status":{"state":"TASK_STATE_COMPLETED"},"artifacts":[{"artifactId":"a","parts":[{"data":7}]}]}}}`
-	for what, x := range map[string]struct {
-		send, list, get string // answers; empty: the connection breaks
-		once            bool   // exactly_once
-		at              string // checkpoint
-		verdict, result string
-		sent            int // messages; -1: several
-	}{
-		"done at once":               {send: done, verdict: "complete", result: `7`, sent: 1},
-		"a message":                  {send: `{"result":{"message":{"messageId":"m","parts":[{"text":"hi"}]}}}`, verdict: "complete", result: `"hi"`, sent: 1},
-		"two artifacts":              {send: strings.Replace(done, `[{"artifactId":"a"`, `[{"artifactId":"b","parts":[]},{"artifactId":"a"`, 1), verdict: "complete", result: `{"artifacts":`, sent: 1},
-		"refused":                    {send: `{"error":{"code":-32602,"message":"no"}}`, verdict: "fail", sent: 1},
-		"rejected":                   {send: `{"result":{"task":{"id":"r","status":{"state":"TASK_STATE_REJECTED"}}}}`, verdict: "fail", sent: 1},
-		"neither":                    {send: `{"result":{}}`, verdict: "fail", sent: 1},
-		"no JSON":                    {send: `<html>`, list: `<html>`, verdict: "fail", sent: 1},
-		"broken, and it has it":      {list: `{"result":{"tasks":[{"id":"r","status":{"state":"TASK_STATE_WORKING"}}]}}`, get: `{"result":{"id":"r","status":{"state":"TASK_STATE_COMPLETED"}}}`, verdict: "complete", sent: 1},
-		"broken, and it has none":    {list: `{"result":{"tasks":[]}}`, verdict: "fail", sent: -1},
-		"broken, and it lists none":  {list: `{"error":{"code":-32601,"message":"?"}}`, verdict: "fail", sent: -1},
-		"the same, once":             {list: `{"error":{"code":-32601,"message":"?"}}`, once: true, verdict: "unknown", sent: 1},
-		"sent before":                {at: `{"n":0,"sent":true,"task":"r"}`, get: `{"result":{"id":"r","status":{"state":"TASK_STATE_COMPLETED"}}}`, once: true, verdict: "complete"},
-		"sent before, and forgotten": {at: `{"n":0,"sent":true,"task":"r"}`, get: `{"error":{"code":-32001,"message":"?"}}`, once: true, verdict: "unknown"},
-	} {
-		t.Run(what, func(t *testing.T) {
-			t.Parallel()
-			var sent atomic.Int32
-			own := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				b, err := io.ReadAll(r.Body)
-				answer := x.get
-				switch {
-				case err != nil:
-				case strings.Contains(string(b), `"SendMessage"`):
-					sent.Add(1)
-					answer = x.send
-				case strings.Contains(string(b), `"ListTasks"`):
-					answer = x.list
+const (
+	paid      = `{"result":{"message":{"parts":[{"text":"paid"}]}}}`
+	started   = `{"result":{"task":{"id":"r","status":{"state":"TASK_STATE_WORKING"}}}}`
+	finished  = `{"result":{"id":"r","status":{"state":"TASK_STATE_COMPLETED","timestamp":"noon"},"artifacts":[{"parts":[{"data":7}]}]}}`
+	listsNone = `{"result":{"tasks":[]}}`
+	listsIt   = `{"result":{"tasks":[null,{"id":"r","contextId":"quorate-t-0","status":{"state":"TASK_STATE_COMPLETED"}}]}}`
+	forgotten = `{"error":{"code":-32001}}`
+	sentOnly  = `{"n":0,"sent":true}`
+	sentTask  = `{"n":0,"sent":true,"task":"r"}`
+)
+
+func inState(state, parts string) string {
+	return fmt.Sprintf(`{"result":{"id":"r","status":{"state":"TASK_STATE_%s","message":{"parts":[%s]}}}}`, state, parts)
+}
+
+var (
+	byPerson = api.TaskSpec{Guarantee: "exactly_once", Verify: json.RawMessage(`{"person":"operator"}`)}
+	byHook   = api.TaskSpec{Guarantee: "exactly_once", Verify: json.RawMessage(`{"action":"check"}`)}
+	timed    = api.TaskSpec{Guarantee: "exactly_once", Verify: byHook.Verify, AttemptTimeoutSeconds: 300}
+	large    = `{"text":"` + strings.Repeat(`\u0001`, 5000) + `"}`
+)
+
+var attemptCases = map[string]struct {
+	spec            api.TaskSpec
+	send, list, get string
+	down            bool
+	own, earlier    string // the checkpoint of this attempt, or of an earlier one
+	want            string
+	sent, cancelled int
+}{
+	"slow message":        {spec: byHook, send: "17m " + paid, want: `complete "paid"`, sent: 1},
+	"odd status messages": {send: started, get: inState("INPUT_REQUIRED", `{"data":{}}`) + "|" + inState("WORKING", ``) + "|" + inState("WORKING", `null,`+large) + "|" + finished, want: "complete 7", sent: 1},
+	"text and data":       {send: started, get: inState("COMPLETED", `{"text":"a"},{"data":1}`), want: `complete {"artifacts":[{"artifactId":"message","parts":[{"text":"a"},{"data":1}]}]}`, sent: 1},
+	"failed":              {send: started, get: inState("FAILED", `{"data":1}`), want: "fail 1", sent: 1},
+	"rejected task":       {send: started, get: inState("REJECTED", ``), want: "fail no_retry", sent: 1},
+	"rejected request":    {spec: byHook, send: `{"error":{"code":-32602}}`, want: "fail no_retry", sent: 1},
+	"never connected":     {spec: byHook, down: true, want: "fail not_done"},
+	"panic":               {spec: byPerson, send: started, get: inState("WORKING", `{"text":"explode"}`), want: "unknown", sent: 1, cancelled: 1},
+
+	"lost response, task listed":   {spec: byHook, list: listsNone + "|" + listsIt, get: finished, want: "complete 7", sent: 1},
+	"lost response, none listed":   {spec: byHook, list: listsNone, want: "unknown may_act=60", sent: 1},
+	"lost response, time limit":    {spec: timed, list: listsNone, want: "unknown may_act=299", sent: 1},
+	"lost response, others listed": {spec: byPerson, list: strings.Replace(listsIt, "t-0", "u-0", 1), get: finished, want: "unknown", sent: 1},
+	"lost response, at least once": {send: "|" + paid, list: listsNone, want: `complete "paid"`, sent: 2},
+	"lost response, best effort":   {spec: api.TaskSpec{Guarantee: "best_effort"}, list: listsNone, want: "fail", sent: 1},
+	"no response":                  {spec: byPerson, send: "2h " + paid, want: "unknown", sent: 1},
+	"no response in time":          {spec: timed, send: "6m " + paid, want: "unknown may_act=10", sent: 1},
+	"not finished in time":         {spec: timed, send: started, get: inState("WORKING", ``), want: "unknown may_act=10", sent: 1, cancelled: 1},
+
+	"long outage, hook":     {spec: byHook, send: started, get: strings.Repeat("|401 x|", pollTries) + finished, want: "complete 7", sent: 1},
+	"long outage, person":   {spec: byPerson, send: started, want: "unknown", sent: 1},
+	"another task returned": {spec: byPerson, send: started, get: strings.Replace(finished, `"r"`, `"x"`, 1), want: "unknown", sent: 1},
+	"agent restarted":       {send: started, get: forgotten, want: "fail", sent: 1},
+	"agent restarted, once": {spec: byHook, send: started, get: forgotten, want: "unknown may_act=60", sent: 1},
+
+	"result refused":         {send: started, get: inState("COMPLETED", large), want: "fail no_retry", sent: 1},
+	"result refused, once":   {spec: byHook, send: started, get: inState("COMPLETED", large), want: "unknown no_retry", sent: 1},
+	"failure result refused": {send: started, get: inState("FAILED", large), want: "fail", sent: 1},
+
+	"takeover of a task":       {spec: byHook, own: sentTask, get: finished, want: "complete 7"},
+	"takeover of a send":       {spec: byPerson, own: sentOnly, list: listsNone, want: "unknown"},
+	"takeover after a failure": {spec: byHook, own: `{"n":1}`, want: "fail"},
+	"retry on evidence":        {spec: byHook, earlier: sentOnly, list: listsNone, send: paid, want: `complete "paid"`, sent: 1},
+	"retry finds the task":     {spec: byHook, earlier: sentOnly, list: listsIt, get: inState("WORKING", ``) + "|" + finished, want: "complete 7"},
+	"retry verifies again":     {spec: byHook, earlier: sentTask, get: inState("CANCELED", ``), want: "release"},
+	"retry after a cancel":     {earlier: sentTask, get: inState("CANCELED", ``), send: paid, want: `complete "paid"`, sent: 1},
+}
+
+func TestAttemptOutcomes(t *testing.T) {
+	for name, x := range attemptCases {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m := &mockAgent{down: x.down, scripts: map[string]string{"SendMessage": x.send, "ListTasks": x.list, "GetTask": x.get}}
+				c := newMockCluster(x.spec)
+				for epoch, state := range map[uint64]string{1: x.earlier, 2: x.own} {
+					if state != "" {
+						c.task.Checkpoint = &api.Checkpoint{Version: 1, AgentID: "far", Epoch: epoch, State: json.RawMessage(state)}
+					}
 				}
-				if answer == "" {
-					panic(http.ErrAbortHandler)
+				c.run(t.Context(), t.Context(), m.start(t, "far"))
+				if c.outcomes() != x.want || m.count("SendMessage", 0) != x.sent || m.count("CancelTask", 0) != x.cancelled {
+					t.Errorf("got %q after %v, want %q: %+v", c.outcomes(), m.calls, x.want, c.settled)
 				}
-				_, _ = io.WriteString(w, answer)
-			}))
-			defer own.Close()
-			e := &Errand{Lease: api.Lease{TaskID: "t", Action: "a", Target: "b"}, Save: func(context.Context, json.RawMessage) error { return nil }, Progress: func(any) {},
-				Replies: func(context.Context) []api.Envelope { return nil }, Pause: func(context.Context, time.Duration) {}}
-			if x.once {
-				e.Guarantee = "exactly_once"
-			}
-			if x.at != "" {
-				e.Checkpoint = &api.Checkpoint{State: json.RawMessage(x.at)}
-			}
-			s := (&Remote{URL: own.URL}).Perform(t.Context(), own.Client(), "", e)
-			n := int(sent.Load())
-			if s.Verdict != x.verdict || !strings.HasPrefix(string(s.Result), x.result) || s.Verdict != "complete" && s.Error == "" || x.sent >= 0 && n != x.sent || x.sent < 0 && n < 2 {
-				t.Errorf("%+v %s, after %d messages", s, s.Result, n)
+			})
+		})
+	}
+}
+
+var ambiguousResponses = []string{``, `<html>`, `null`, `[]`, `{"result":null}`, `{"result":{}}`, `{"result":{"task":{}}}`, `{"result":{"message":{}}}`,
+	`{"result":{"message":{"parts":[{}]}}}`, `{"error":{}}`, `{"error":{"code":-32603}}`, `{"error":{"code":-32000}}`, `500 {"error":{"code":-32602}}`,
+	`{"id":9,` + paid[1:], `{"error":{"code":-32602},` + paid[1:], paid[:20], `307 x`, `308 x`, `429 x`, `502 x`, `503 ` + paid}
+
+func TestAmbiguousResponseIsNeverSentAgain(t *testing.T) {
+	for _, response := range ambiguousResponses {
+		synctest.Test(t, func(t *testing.T) {
+			m := &mockAgent{scripts: map[string]string{"SendMessage": response, "ListTasks": listsNone}}
+			c, client := newMockCluster(byPerson), m.start(t, "far")
+			c.run(t.Context(), t.Context(), client)
+			c.run(t.Context(), t.Context(), client) // the next leader
+			if c.outcomes() != "unknown unknown" || m.count("SendMessage", 0) != 1 {
+				t.Errorf("%s: %s after %v", response, c.outcomes(), m.calls)
 			}
 		})
 	}
+}
+
+// Two nodes act for the agent at once and both lose the leadership before it responds.
+func TestOnlyOneNodeSendsAndItKeepsTheResponse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &mockAgent{scripts: map[string]string{"SendMessage": "17s " + paid, "ListTasks": listsNone}}
+		c, client := newMockCluster(byPerson), m.start(t, "far")
+		leading, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		var nodes sync.WaitGroup
+		for range 2 {
+			nodes.Go(func() { c.run(t.Context(), leading, client) })
+		}
+		nodes.Wait()
+		if c.outcomes() != `unknown complete "paid"` || m.count("SendMessage", 0) != 1 {
+			t.Errorf("%s after %v", c.outcomes(), m.calls)
+		}
+	})
+}
+
+func TestFrozenNodeDoesNotSendLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, c := &mockAgent{scripts: map[string]string{"SendMessage": paid}}, newMockCluster(byPerson)
+		c.onRenew = func() { sleep(t.Context(), sendWindow+time.Second) }
+		c.run(t.Context(), t.Context(), m.start(t, "far"))
+		if c.outcomes() != "unknown" || m.count("SendMessage", 0) != 0 {
+			t.Errorf("%s after %v", c.outcomes(), m.calls)
+		}
+	})
+}
+
+func TestRetryFollowsTheEffectAtAnotherRemoteAgent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		first, second := &mockAgent{scripts: map[string]string{"GetTask": inState("WORKING", ``) + "|" + finished}}, &mockAgent{}
+		c := newMockCluster(byHook)
+		c.others = map[string]*Client{"first": first.start(t, "first")}
+		c.task.Checkpoint = &api.Checkpoint{Version: 2, AgentID: "first", Epoch: 1, State: json.RawMessage(sentTask)}
+		c.run(t.Context(), t.Context(), second.start(t, "second"))
+		if c.outcomes() != "complete 7" || second.count("SendMessage", 0) != 0 {
+			t.Errorf("%s after %v", c.outcomes(), second.calls)
+		}
+	})
 }

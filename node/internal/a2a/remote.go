@@ -1,7 +1,6 @@
 package a2a
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -30,9 +29,8 @@ type Remote struct {
 }
 
 const (
-	maxRemoteSkills = 32       // the others of a card are left out
-	maxCard         = 1 << 20  // bytes
-	maxRemoteAnswer = 16 << 20 // bytes
+	maxRemoteSkills = 32      // the others of a card are left out
+	maxCard         = 1 << 20 // bytes
 )
 
 // ReadCard asks an agent elsewhere what it can do. address is its card's, or its origin. header is how
@@ -56,12 +54,23 @@ func ReadCard(ctx context.Context, client *http.Client, own [16]byte, address, h
 		return r, "", problem.BadCard("%s does not answer: %v", u.Host, inner(err))
 	}
 	defer a.Body.Close()
-	b, err := io.ReadAll(io.LimitReader(a.Body, maxCard))
-	if err != nil || a.StatusCode != http.StatusOK {
+	b, err := io.ReadAll(io.LimitReader(a.Body, maxCard+1))
+	if err != nil {
+		return r, "", problem.BadCard("reading the card of %s: %v", u.Host, err)
+	}
+	if a.StatusCode != http.StatusOK {
 		return r, "", problem.BadCard("%s answers with HTTP status %d", u.Host, a.StatusCode)
 	}
 	if a.Header.Get(clusterHeader) == markOf(own) {
 		return r, "", problem.BadCard("%s is this cluster: its tasks would come back to it. Agents at work here get them without an address", u.Host)
+	}
+	return parseCard(b, u, header)
+}
+
+// parseCard validates the agent card that was served at u.
+func parseCard(b []byte, u *url.URL, header string) (r Remote, about string, err error) {
+	if len(b) > maxCard {
+		return r, "", problem.BadCard("the card of %s exceeds %d bytes", u.Host, maxCard)
 	}
 	var c card
 	if e := text.Take(b, &c); e != nil {
@@ -75,13 +84,16 @@ func ReadCard(ctx context.Context, client *http.Client, own [16]byte, address, h
 	if err != nil || at.Scheme != u.Scheme || at.Host != u.Host { // the token is for the host that was named
 		return r, "", problem.BadCard("the card of %s leads to another host: name that one", u.Host)
 	}
+	if at.User != nil || at.Fragment != "" {
+		return r, "", problem.BadCard("the interface URL in the card of %s must not have a user name or a fragment", u.Host)
+	}
 	r = Remote{Card: u.String(), URL: at.String(), Tenant: c.Interfaces[i].Tenant, Header: cmp.Or(header, c.keyHeader())}
 	for _, s := range c.Skills {
 		action, target, named := strings.Cut(s.ID, ":")
 		if !named {
 			target = "*"
 		}
-		if action == "" || target == "" || len(r.Skills) == maxRemoteSkills || len(s.ID) > 100 || strings.ContainsAny(action, "* \t\r\n") {
+		if action == "" || target == "" || len(r.Skills) == maxRemoteSkills || len(s.ID) > 100 || strings.ContainsAny(action, "* ") || text.Name(action) != nil || text.Name(target) != nil {
 			continue
 		}
 		r.Skills, r.Can = append(r.Skills, s.ID), append(r.Can, action+":"+target)
@@ -122,62 +134,6 @@ func inner(err error) error {
 	return err
 }
 
-// internalError is JSON-RPC's: nobody knows what was done.
-const internalError = -32603
-
-// refusal is an error that the agent elsewhere answered.
-type refusal struct {
-	Code    int    `json:"code"`
-	Message string `json:"message"`
-}
-
-func (r *refusal) Error() string {
-	return fmt.Sprintf("it answers: %s (%d)", text.Shown(r.Message), r.Code)
-}
-
-// ask calls a method. A refusal is certain: nothing was done. After any other error nobody
-// knows.
-func (p *performer) ask(ctx context.Context, method string, params, out any) error {
-	body, err := json.Marshal(map[string]any{"jsonrpc": "2.0", "id": 1, "method": method, "params": params})
-	if err != nil {
-		return err
-	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, p.URL, bytes.NewReader(body))
-	if err != nil {
-		return err
-	}
-	bearing(r, p.Header, p.token)
-	r.Header.Set("Content-Type", "application/json")
-	a, err := p.client.Do(r)
-	if err != nil {
-		return inner(err)
-	}
-	defer a.Body.Close()
-	b, err := io.ReadAll(io.LimitReader(a.Body, maxRemoteAnswer))
-	if err != nil {
-		return err
-	}
-	var x struct {
-		Result json.RawMessage `json:"result"`
-		Error  *refusal        `json:"error"`
-	}
-	e := text.Take(b, &x)
-	switch {
-	case e == nil && x.Error != nil && x.Error.Code == internalError:
-		return errors.New(x.Error.Error())
-	case e == nil && x.Error != nil:
-		return x.Error
-	case a.StatusCode == http.StatusUnauthorized || a.StatusCode == http.StatusForbidden:
-		return &refusal{a.StatusCode, "the token is not good"}
-	case e != nil || a.StatusCode != http.StatusOK || len(x.Result) == 0:
-		return fmt.Errorf("HTTP status %d, and no answer of JSON-RPC", a.StatusCode)
-	}
-	if e := text.Take(x.Result, out); e != nil {
-		return e
-	}
-	return nil
-}
-
 // skillOf is what the agent elsewhere calls what a task wants.
 func (r *Remote) skillOf(l *api.Lease) string {
 	if slices.Contains(r.Skills, l.Action) {
@@ -186,13 +142,20 @@ func (r *Remote) skillOf(l *api.Lease) string {
 	return l.Action + ":" + l.Target
 }
 
-// letterOf makes the message of a task: the one that it came with, if it came by A2A.
-func (p *performer) letterOf(l *api.Lease, n int) *message {
+// messageOf builds the n-th message of a task. A task submitted over A2A keeps its parts.
+func (r *Remote) messageOf(l *api.Lease, n int) *message {
 	m := &message{MessageID: fmt.Sprintf("quorate-%s-%d", l.TaskID, n), ContextID: contextAt(l, n), Role: roleUser}
 	t := api.Task{TaskID: l.TaskID, TaskSpec: api.TaskSpec{Input: l.Input, Context: l.Context, Description: l.Description}}
+	metadata := map[string]any{"skill": r.skillOf(l), "target": l.Target, "idempotency_key": cmp.Or(l.IdempotencyKey, l.TaskID)}
+	if l.Handoff != nil {
+		metadata["handoff"] = l.Handoff
+	}
 	if was := history(&t); was != nil {
 		m.Parts = was[0].Parts
 	} else {
+		if present(l.Context) {
+			metadata["context"] = l.Context
+		}
 		if l.Description != "" {
 			m.Parts = append(m.Parts, textPart(l.Description))
 		}
@@ -203,7 +166,7 @@ func (p *performer) letterOf(l *api.Lease, n int) *message {
 	if len(m.Parts) == 0 {
 		m.Parts = []part{textPart(l.Action + " " + l.Target)}
 	}
-	m.Metadata, _ = json.Marshal(map[string]string{"skill": p.skillOf(l), "target": l.Target}) // of texts
+	m.Metadata = encode(metadata)
 	return m
 }
 
@@ -217,31 +180,4 @@ func partOf(b json.RawMessage) part {
 		return textPart(s)
 	}
 	return part{Data: b, MediaType: "application/json"}
-}
-
-// resultOf is what a task elsewhere made: its one piece of data or text, or all artifacts.
-func resultOf(t *task) json.RawMessage {
-	if len(t.Artifacts) == 0 {
-		if says(&t.Status) == "" {
-			return nil
-		}
-		b, _ := json.Marshal(says(&t.Status)) // of a text
-		return b
-	}
-	if len(t.Artifacts) == 1 && len(t.Artifacts[0].Parts) == 1 {
-		switch p := &t.Artifacts[0].Parts[0]; {
-		case p.Data != nil:
-			return p.Data
-		case p.Text != nil:
-			b, _ := json.Marshal(*p.Text) // of a text
-			return b
-		}
-	}
-	b, _ := json.Marshal(map[string]any{"artifacts": t.Artifacts}) // of what was read as JSON
-	return b
-}
-
-// why is what a task elsewhere says of its failure.
-func why(t *task) string {
-	return cmp.Or(says(&t.Status), "the agent elsewhere says "+text.Shown(t.Status.State))
 }

@@ -149,7 +149,7 @@ func (s *server) goOn(ctx context.Context, m *message) (api.Task, error) {
 	case st.ended():
 		return t, problem.RPCUnsupported(t.TaskID, "send a message without taskId, with the same contextId", "task %s has ended", t.TaskID)
 	case t.State == "awaiting_approval" || t.State == "unknown":
-		return t, problem.RPCUnsupported(t.TaskID, "quorate approve and quorate resolve, or the console", "task %s waits for a person's decision, not for a message", t.TaskID)
+		return t, problem.RPCUnsupported(t.TaskID, "quorate task approve and quorate task resolve, or the console", "task %s waits for a person's decision, not for a message", t.TaskID)
 	case t.State != "running" && t.State != "assigned":
 		return t, problem.RPCUnsupported(t.TaskID, "wait until the task is TASK_STATE_WORKING", "no agent has begun with task %s", t.TaskID)
 	}
@@ -250,7 +250,7 @@ func (s *server) follow(ctx context.Context, c *call, t api.Task, messages *int)
 
 // says is the text that goes with a status.
 func says(s *status) string {
-	if s.Message == nil {
+	if s.Message == nil || len(s.Message.Parts) == 0 || s.Message.Parts[0].Text == nil {
 		return ""
 	}
 	return *s.Message.Parts[0].Text

@@ -60,30 +60,50 @@ func (n *Outlets) DropAgent(ctx context.Context, id string) error {
 	return nil
 }
 
-// Speaks says whether the cluster speaks for an agent elsewhere.
-func (n *Outlets) Speaks(id string) bool {
-	return slices.ContainsFunc(n.all.Load().tells, func(x *ledger.Outlet) bool { return x.Name == classAgent+id })
+// AgentAccess is the stored configuration of a remote agent and the means to call it.
+type AgentAccess struct {
+	About  []byte
+	Client *http.Client
+	Token  string
 }
 
-func (n *Outlets) speakFor(ctx context.Context, x *ledger.Outlet) {
+// Agent returns the access to a remote agent, or nil if id is not a remote agent.
+func (n *Outlets) Agent(id string) (*AgentAccess, error) {
+	all := n.all.Load().tells
+	i := slices.IndexFunc(all, func(x *ledger.Outlet) bool { return x.Name == classAgent+id })
+	if i < 0 {
+		return nil, nil
+	}
+	return n.access(all[i])
+}
+
+func (n *Outlets) access(x *ledger.Outlet) (*AgentAccess, error) {
 	var at struct {
 		URL string `json:"url"`
 	}
+	if err := json.Unmarshal(x.About, &at); err != nil {
+		return nil, err
+	}
+	token, err := n.open(x)
+	if err != nil {
+		return nil, err
+	}
+	client, err := n.ClientFor(at.URL)
+	if err != nil {
+		return nil, err
+	}
+	return &AgentAccess{About: x.About, Client: client, Token: token}, nil
+}
+
+func (n *Outlets) speakFor(ctx context.Context, x *ledger.Outlet) {
 	id := strings.TrimPrefix(x.Name, classAgent)
 	for pause := lookEvery; ctx.Err() == nil; pause = min(2*pause, longestPause) {
-		secret, err := n.open(x)
-		var client *http.Client
+		a, err := n.access(x)
 		if err == nil {
-			err = json.Unmarshal(x.About, &at)
-		}
-		if err == nil {
-			client, err = n.ClientFor(at.URL)
-		}
-		if err == nil {
-			err = n.Work(ctx, id, x.About, client, secret)
+			err = n.Work(ctx, id, a.About, a.Client, a.Token)
 		}
 		if ctx.Err() == nil {
-			n.Cfg.Logger.Warn("an agent elsewhere gets no tasks for a while", "layer", "L2", "agent", id, "error", err)
+			n.Cfg.Logger.Warn("remote agent is paused", "layer", "L2", "agent", id, "error", err)
 			sleep(ctx, pause)
 		}
 	}

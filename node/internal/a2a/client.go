@@ -1,0 +1,128 @@
+package a2a
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptrace"
+	"sync/atomic"
+	"time"
+)
+
+// queryTimeout limits every call except SendMessage.
+const queryTimeout = 15 * time.Second
+
+// errNotSent marks a request that never got a connection, so the agent cannot have seen it.
+var errNotSent = errors.New("cannot connect to the remote agent")
+
+// Client calls one remote agent. It transmits each request at most once.
+type Client struct {
+	*Remote
+	agent   string
+	token   string
+	queries http.RoundTripper
+	sends   http.RoundTripper
+}
+
+// NewClient returns a client that uses only the transport of base, so it follows no redirect.
+func NewClient(agent string, r *Remote, base *http.Client, token string) *Client {
+	c := &Client{Remote: r, agent: agent, token: token, queries: base.Transport, sends: base.Transport}
+	if t, ok := base.Transport.(*http.Transport); ok {
+		// Each message gets its own connection. Writing to a pooled one that the agent has closed
+		// would leave the outcome unknown, and slow messages would use up the pool.
+		t = t.Clone()
+		t.DisableKeepAlives, t.MaxConnsPerHost, t.TLSNextProto = true, 0, nil
+		c.sends = t
+	}
+	return c
+}
+
+// expiringBody yields no data after a deadline. It keeps a node that was frozen just before a
+// send from delivering the message after the cluster has moved on.
+type expiringBody struct {
+	io.Reader
+	startBy time.Time // zero: no deadline
+}
+
+func (b *expiringBody) Read(p []byte) (int, error) {
+	if !b.startBy.IsZero() && time.Now().After(b.startBy) {
+		return 0, errors.New("the lease was confirmed too long ago to send the message")
+	}
+	b.startBy = time.Time{}
+	return b.Reader.Read(p)
+}
+
+func (c *Client) call(ctx context.Context, via http.RoundTripper, method string, params map[string]any, startBy time.Time) (json.RawMessage, error) {
+	params["tenant"] = c.Tenant
+	body, err := json.Marshal(map[string]any{"jsonrpc": "2.0", "id": 1, "method": method, "params": params})
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errNotSent, err)
+	}
+	var dialed, connected atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GetConn: func(string) { dialed.Store(true) },
+		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
+	// The transport cannot rewind this body, so it cannot replay the request.
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, c.URL, &expiringBody{bytes.NewReader(body), startBy})
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errNotSent, inner(err))
+	}
+	r.ContentLength = int64(len(body))
+	bearing(r, c.Header, c.token)
+	r.Header.Set("Content-Type", "application/json")
+	resp, err := via.RoundTrip(r)
+	if err != nil && dialed.Load() && !connected.Load() {
+		return nil, fmt.Errorf("%w: %w", errNotSent, err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("no response from the remote agent: %w", err)
+	}
+	defer resp.Body.Close()
+	b, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes+1))
+	if err != nil {
+		return nil, fmt.Errorf("incomplete response from the remote agent: %w", err)
+	}
+	return parseEnvelope(resp.StatusCode, b)
+}
+
+// send transmits m, beginning no later than startBy, and waits for the response until ctx ends.
+func (c *Client) send(ctx context.Context, m *message, startBy time.Time) (*remoteTask, error) {
+	b, err := c.call(ctx, c.sends, "SendMessage", map[string]any{"message": m, "configuration": map[string]any{"returnImmediately": true}}, startBy)
+	if err != nil {
+		return nil, err
+	}
+	return parseSent(b)
+}
+
+func (c *Client) query(ctx context.Context, method string, params map[string]any) (json.RawMessage, error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	return c.call(ctx, c.queries, method, params, time.Time{})
+}
+
+func (c *Client) get(ctx context.Context, id string) (*remoteTask, error) {
+	b, err := c.query(ctx, "GetTask", map[string]any{"id": id, "historyLength": 0})
+	if err != nil {
+		return nil, err
+	}
+	return parseTask(b, id)
+}
+
+// find returns the ID of the task in a context. An empty ID does not show that nothing ran:
+// an agent that responds with a message lists no task.
+func (c *Client) find(ctx context.Context, contextID string) (string, error) {
+	b, err := c.query(ctx, "ListTasks", map[string]any{"contextId": contextID})
+	if err != nil {
+		return "", err
+	}
+	return parseList(b, contextID)
+}
+
+// cancel asks the agent to stop a task. Only a later get shows whether it did.
+func (c *Client) cancel(ctx context.Context, id string) {
+	_, _ = c.query(ctx, "CancelTask", map[string]any{"id": id})
+}
