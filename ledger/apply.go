@@ -121,7 +121,7 @@ func (t *Tasks) claimed(id TaskID, c claim) (uint32, *entry, Outcome) {
 	switch {
 	case e == nil:
 		return 0, nil, Outcome{Code: NotFound, ID: id}
-	case e.open() && e.epoch == c.epoch && e.agent == c.agent:
+	case e.open() && e.epoch == c.epoch && e.agent == c.agent && !e.x.Inquiry.Restored:
 		return i, e, Outcome{}
 	case c.as != endNone && e.epoch == c.epoch && e.agent == c.agent && (e.ended == c.as || e.ended == endFailed && c.as == endCompleted && e.gated()):
 		if e.x != nil && c.as == endCompleted && !bytes.Equal(e.result, c.result) {
@@ -177,6 +177,9 @@ func (t *Tasks) complete(c *Complete) Outcome {
 }
 
 func (t *Tasks) fail(c *Fail) Outcome {
+	if t.journal.rules >= Format3 {
+		return t.attemptEnded(&EndAttempt{Fail: *c, Observed: ObservedFailure})
+	}
 	if len(c.Error) > maxErrorBytes {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: "the error is too long"}
 	}
@@ -196,7 +199,7 @@ func (t *Tasks) fail(c *Fail) Outcome {
 func (t *Tasks) expire(c *Expire) Outcome {
 	i, e := t.find(c.ID)
 	switch {
-	case c.Reason > ReasonAgentLost || len(c.Agent) > maxNameBytes:
+	case c.Reason > ReasonAttemptTimeout || c.Reason > ReasonAgentLost && t.journal.rules < Format3 || len(c.Agent) > maxNameBytes:
 		return Outcome{Code: Invalid, ID: c.ID, Detail: "no such reason, or the agent's name is too long"}
 	case e == nil:
 		return Outcome{Code: NotFound, ID: c.ID}
@@ -285,6 +288,7 @@ func (t *Tasks) timeout(id TaskID, held *Interrupt) Outcome {
 		return e.outcome(NotDue, false)
 	case e.state == StateRunning && e.guarantee == ExactlyOnce:
 		t.rec = Record{Verb: VerbTimeout, Agent: e.agent, Epoch: e.epoch}
+		t.mayStillAct(e)
 		return t.doubt(i, e, "the deadline passed while it ran")
 	}
 	e.notBefore = 0
@@ -314,6 +318,7 @@ func (t *Tasks) cancel(c *Cancel, held *Interrupt) Outcome {
 	case e.state == StateRunning && e.guarantee == ExactlyOnce:
 		e.x.Cancel = true
 		t.rec = Record{Verb: VerbCancel, Actor: c.By, Agent: e.agent, Epoch: e.epoch, Detail: t.words(c.Reason)}
+		t.mayStillAct(e)
 		return t.doubt(i, e, "cancelled while it ran")
 	}
 	e.notBefore = 0

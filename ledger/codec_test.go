@@ -226,6 +226,9 @@ func checkGolden(t *testing.T, path string, now map[string][]byte, order []strin
 }
 
 func commandName(c Command) string {
+	if c.kind() == kindDeclareFormat3 {
+		return "DeclareFormat3"
+	}
 	if c.kind() == kindDeclareGated {
 		return "DeclareGated"
 	}

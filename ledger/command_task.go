@@ -64,7 +64,8 @@ func (c *Complete) read(r *reader) {
 }
 
 // Fail ends a task's attempt without success. The task is tried again if it
-// is Retryable and the policy has attempts left.
+// is Retryable and the policy has attempts left. Since format 3 an effect with a
+// verifier is verified first: see [EndAttempt].
 type Fail struct {
 	ID             TaskID
 	Agent          string
@@ -81,8 +82,10 @@ type Fail struct {
 func (*Fail) kind() kind { return kindFail }
 
 // Append implements Command.
-func (c *Fail) Append(dst []byte) []byte {
-	dst = append(appendHead(dst, kindFail), c.ID[:]...)
+func (c *Fail) Append(dst []byte) []byte { return c.appendFields(appendHead(dst, kindFail)) }
+
+func (c *Fail) appendFields(dst []byte) []byte {
+	dst = append(dst, c.ID[:]...)
 	dst = appendString(dst, c.Agent)
 	dst = appendUint(dst, c.Epoch)
 	dst = appendBytes(dst, c.Result)

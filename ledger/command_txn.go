@@ -40,7 +40,10 @@ type Declare struct {
 }
 
 func (c *Declare) kind() kind {
-	if len(c.Terms.Gate) > 0 {
+	switch c.Terms.Format() {
+	case Format3:
+		return kindDeclareFormat3
+	case Format2:
 		return kindDeclareGated
 	}
 	return kindDeclare
@@ -172,8 +175,10 @@ type Resolve struct {
 func (*Resolve) kind() kind { return kindResolve }
 
 // Append implements Command.
-func (c *Resolve) Append(dst []byte) []byte {
-	dst = appendString(append(appendHead(dst, kindResolve), c.ID[:]...), c.By)
+func (c *Resolve) Append(dst []byte) []byte { return c.appendFields(appendHead(dst, kindResolve)) }
+
+func (c *Resolve) appendFields(dst []byte) []byte {
+	dst = appendString(append(dst, c.ID[:]...), c.By)
 	return appendBytes(appendString(append(dst, uint8(c.As)), c.Evidence), c.Result)
 }
 

@@ -42,6 +42,11 @@ var commands = [256]struct {
 	kindRestate:    {fresh[Restate], Format2, true},
 	kindRuled:      {fresh[Ruled], Format1, true},
 
+	// Attempts
+	kindResolveAttempt: {fresh[ResolveAttempt], Format3, true},
+	kindEndAttempt:     {fresh[EndAttempt], Format3, true},
+	kindDeclareFormat3: {fresh[Declare], Format3, true},
+
 	// Handoffs
 	kindHandoffOffer:  {fresh[HandoffOffer], Format2, true},
 	kindHandoffAccept: {fresh[HandoffAccept], Format2, true},

@@ -24,7 +24,7 @@ const EpochTermShift = 20
 // DeclareHash is RequestHash for a declared task: over the terms its submitter
 // chose too, where they say more than the spec.
 func DeclareHash(s *Spec, m *Terms) [32]byte {
-	if !m.Self && !m.SkipDependents && len(m.Snapshot) == 0 && len(m.Gate) == 0 {
+	if !m.Self && !m.SkipDependents && len(m.Snapshot) == 0 && len(m.Gate) == 0 && m.AttemptMillis == 0 {
 		return RequestHash(s)
 	}
 	b := appendBool(appendBool(s.append(nil, "", ""), m.Self), m.SkipDependents)
@@ -33,11 +33,14 @@ func DeclareHash(s *Spec, m *Terms) [32]byte {
 	if len(m.Gate) > 0 {
 		b = appendBytes(b, m.Gate)
 	}
+	if m.AttemptMillis != 0 {
+		b = appendInt(append(b, 0), m.AttemptMillis) // the zero cannot be a gate's length
+	}
 	return sha256.Sum256(b)
 }
 
 func (t *Tasks) decideTxn(k kind, r *reader) Outcome {
-	if k == kindDeclare || k == kindDeclareGated {
+	if k == kindDeclare || k == kindDeclareGated || k == kindDeclareFormat3 {
 		return t.declare(r)
 	}
 	c, own := newCommand(k), *r // the caller's stays off the heap
@@ -72,8 +75,12 @@ func (t *Tasks) decideTxn(k kind, r *reader) Outcome {
 		return t.hold(c)
 	case *Resolve:
 		return t.resolve(c)
+	case *ResolveAttempt:
+		return t.resolveAttempt(c)
 	case *Doubt:
 		return t.doubted(c)
+	case *EndAttempt:
+		return t.attemptEnded(c)
 	case *Attach:
 		return t.attach(c)
 	case *Rollback:
@@ -193,6 +200,8 @@ func (t *Tasks) terms(c *Declare, v *specView) Outcome {
 		bad = "more approvals are asked for than people may give"
 	case m.Verify.flawed() || m.Rollback.flawed():
 		bad = "a hook's action or target is missing or too long, or its lease time is negative"
+	case long(m.Verifier) || m.AttemptMillis < 0 || m.AttemptMillis > maxDelayMillis:
+		bad = "the verifier's name is too long, or the attempt time limit is out of range"
 	case len(m.Snapshot) > MaxSnapshotBytes:
 		bad = "the snapshot is too large"
 	case len(m.Gate) > MaxGateBytes:
@@ -209,7 +218,7 @@ func (t *Tasks) terms(c *Declare, v *specView) Outcome {
 		bad = "its session is to be rolled back, and it has none"
 	case v.guarantee == ExactlyOnce && len(v.key) == 0:
 		bad = "exactly_once needs an idempotency key"
-	case v.guarantee == ExactlyOnce && !m.Verify.Declared() && !m.Rollback.Declared():
+	case v.guarantee == ExactlyOnce && !m.Verifiable() && !m.Rollback.Declared():
 		bad = "exactly_once needs verify or rollback"
 	}
 	if bad != "" {
@@ -256,7 +265,7 @@ func (t *Tasks) gate(e *entry) State {
 // not for everybody.
 func (e *entry) logged() bool {
 	m := &e.x.Terms
-	return m.Self || e.guarantee == ExactlyOnce || m.Approvers > 0 || m.Rollback.Declared() || len(e.x.Handoffs) > 0 || e.x.Role == RoleCheck
+	return m.Self || e.guarantee == ExactlyOnce || m.Approvers > 0 || m.AttemptMillis > 0 || m.Rollback.Declared() || len(e.x.Handoffs) > 0 || e.x.Role == RoleCheck
 }
 
 // open says that the log has a lease on the task that nothing has ended:

@@ -18,6 +18,9 @@ func (t *Tasks) expireLogged(i uint32, e *entry, c *Expire) Outcome {
 	}
 	t.rec = Record{Verb: VerbExpire, Agent: c.Agent, Epoch: c.Epoch, Detail: c.Reason.String()}
 	if e.guarantee == ExactlyOnce {
+		if c.Reason != ReasonLeaseExpired {
+			t.mayStillAct(e)
+		}
 		return t.doubt(i, e, c.Reason.String())
 	}
 	t.endAttempt(e, c.Agent, c.Epoch, endExpired)
@@ -36,6 +39,10 @@ func (t *Tasks) undoBegun(i uint32, e *entry, settled bool) {
 
 // doubted takes the holder's own word that it can't tell.
 func (t *Tasks) doubted(c *Doubt) Outcome {
+	if t.journal.rules >= Format3 {
+		return t.attemptEnded(&EndAttempt{Observed: ObservedUnknown,
+			Fail: Fail{ID: c.ID, Agent: c.Agent, Epoch: c.Epoch, Error: c.Reason, Retryable: true, Node: c.Node}})
+	}
 	if len(c.Reason) > maxErrorBytes {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: "the reason is too long"}
 	}
@@ -73,7 +80,7 @@ func (t *Tasks) inquire(i uint32, e *entry) {
 		x.Asked = true
 		x.Verify = t.hook(e, RoleVerify)
 		t.touch(i, e)
-	case x.Terms.Rollback.Declared() && x.Terms.OnUnknown:
+	case x.Terms.Rollback.Declared() && x.Terms.OnUnknown && !x.Inquiry.Restored: // nothing shows that a restored one began
 		t.undo(i, e, "", "nobody can tell whether it happened")
 	}
 }
@@ -83,12 +90,16 @@ func (t *Tasks) inquire(i uint32, e *entry) {
 func (t *Tasks) settle(e *entry) {
 	if e.state == StateUnknown && !e.x.Verify.IsZero() {
 		if i, v := t.find(e.x.Verify); v != nil && !v.state.Terminal() {
+			if t.journal.rules >= Format3 {
+				v.close()
+				v.notBefore = 0
+			}
 			v.err = "the answer is known"
 			t.rec = Record{Verb: VerbCancel, Detail: v.err}
 			t.move(i, v, StateCancelled, false)
 		}
 	}
-	e.x.Asked = false
+	e.x.Asked, e.x.Inquiry = false, Inquiry{}
 }
 
 // failed moves a task whose attempt failed; rec is set.
@@ -112,11 +123,14 @@ func (t *Tasks) failed(i uint32, e *entry, to State, settled bool) {
 
 // happened ends a doubt: the effect did happen. rec is set.
 func (t *Tasks) happened(i uint32, e *entry, result []byte) {
-	rec := t.rec
+	rec, q := t.rec, e.x.Inquiry
 	t.settle(e)
 	t.rec = rec
 	if e.open() {
-		t.endAttempt(e, e.agent, e.epoch, endSettled)
+		t.endAttempt(e, e.agent, e.epoch, q.Observed.ending())
+	}
+	if q.Restored {
+		e.x.Waits = nil
 	}
 	e.result, e.err, e.notBefore = clone(result), "", 0
 	t.rec.ResultDigest = digest(result)
@@ -128,8 +142,7 @@ func (t *Tasks) happened(i uint32, e *entry, result []byte) {
 
 // notDone ends a doubt: the effect did not happen. rec is set.
 func (t *Tasks) notDone(i uint32, e *entry) {
-	t.endAttempt(e, e.agent, e.epoch, endSettled)
-	t.failed(i, e, t.afterFailure(e, true), false)
+	t.nextAttempt(i, e, e.x.Inquiry, false)
 }
 
 // resolve takes a human's word.
@@ -145,6 +158,11 @@ func (t *Tasks) resolve(c *Resolve) Outcome {
 	t.rec = Record{Actor: c.By, Epoch: e.epoch, Detail: VerbResolve}
 	if e.x == nil || e.state != StateUnknown && !stuck {
 		return t.turnDown(e, BadState)
+	}
+	if !t.mayResolve(e, c.By) {
+		o := t.turnDown(e, NotVerifier)
+		o.Detail = e.x.Terms.Verifier
+		return o
 	}
 	if i == 0 {
 		i, e = t.keep(e)
@@ -216,24 +234,29 @@ func (t *Tasks) undo(i uint32, e *entry, by, reason string) {
 	if !e.x.Terms.Rollback.Declared() {
 		return
 	}
+	var notBefore int64
+	if by == "" { // an automatic rollback must not overtake the effect
+		notBefore = e.x.Inquiry.ActiveMillis
+	}
 	t.settle(e)
 	e.close()
 	e.x.Undo = false
 	t.rec = Record{Verb: VerbRollback, Actor: by, Agent: e.agent, Epoch: e.epoch, Detail: t.words(reason)}
 	t.move(i, e, StateRollingBack, false)
-	e.x.Rollback = t.hook(e, RoleRollback)
+	e.x.Rollback = t.hookAt(e, RoleRollback, &e.x.Terms.Rollback, notBefore)
 }
 
 // hook makes the task of a hook: the agent that takes it finds what it is
 // about in its context.
 func (t *Tasks) hook(e *entry, role Role) TaskID {
 	if role == RoleRollback {
-		return t.hookBy(e, role, &e.x.Terms.Rollback)
+		return t.hookAt(e, role, &e.x.Terms.Rollback, 0)
 	}
-	return t.hookBy(e, role, &e.x.Terms.Verify)
+	return t.hookAt(e, role, &e.x.Terms.Verify, 0)
 }
 
-func (t *Tasks) hookBy(e *entry, role Role, h *Hook) TaskID {
+// hookAt creates a hook's task that starts no sooner than notBefore.
+func (t *Tasks) hookAt(e *entry, role Role, h *Hook, notBefore int64) TaskID {
 	x := e.x
 	v, err := decodeSpec(e.spec)
 	if err != nil {
@@ -248,8 +271,11 @@ func (t *Tasks) hookBy(e *entry, role Role, h *Hook) TaskID {
 	if s.LeaseMillis == 0 {
 		s.LeaseMillis = e.leaseMs
 	}
+	if role == RoleVerify && x.Rounds > 1 && t.journal.rules >= Format3 {
+		s.Key += fmt.Sprintf("-%d", x.Rounds) // a verifier that caches by key must look again
+	}
 	fresh := entry{id: id, class: t.names.class([]byte(s.Fleet), []byte(s.Action), []byte(s.Target)), spec: s.Append(nil),
-		request: RequestHash(&s), created: t.now, ready: t.now, leaseMs: s.LeaseMillis, priority: s.Priority, guarantee: s.Guarantee,
+		request: RequestHash(&s), created: t.now, notBefore: notBefore, leaseMs: s.LeaseMillis, priority: s.Priority, guarantee: s.Guarantee,
 		x: &Txn{Role: role, Of: e.id}, flags: flagRelated}
 	switch role { // the one before it is found through this one
 	case RoleVerify:
@@ -261,7 +287,7 @@ func (t *Tasks) hookBy(e *entry, role Role, h *Hook) TaskID {
 	}
 	i, p := t.keep(&fresh)
 	t.rec = Record{Verb: VerbSubmit, Actor: s.SubmittedBy, RequestDigest: p.request, Detail: s.Description}
-	t.move(i, p, StateReady, false)
+	t.move(i, p, t.gate(p), false)
 	return id
 }
 
@@ -350,6 +376,9 @@ func (t *Tasks) answered(v *entry) {
 	if e == nil || e.state != StateUnknown || e.x.Verify != v.id {
 		return
 	}
+	if t.journal.rules >= Format3 && e.x.Inquiry.Happened {
+		return // the holder's result arrived first, and its gate decides
+	}
 	says, result := answerCantTell, []byte(nil)
 	if v.state == StateCompleted {
 		says, result = readAnswer(v.result)
@@ -359,11 +388,19 @@ func (t *Tasks) answered(v *entry) {
 	case answerYes:
 		t.happened(i, e, result)
 	case answerNo:
+		if v.ready < e.x.Inquiry.ActiveMillis {
+			t.verifyAfterLease(i, e)
+			return
+		}
 		t.notDone(i, e)
 	case answerPartly:
 		if e.x.Terms.Rollback.Declared() {
 			t.undo(i, e, "", v.id.String()+" says that it happened in part")
 			return
+		}
+		if t.journal.rules >= Format3 {
+			t.knownToHaveHappened(e)
+			t.touch(i, e)
 		}
 		fallthrough
 	default:

@@ -78,6 +78,7 @@ const (
 	SaidWait         // the result is being checked
 	SaidYes          // the check's answer: it passes
 	SaidNo
+	SaidReleased // the holder gave the task back, which is not a failure
 )
 
 // gated says that a result has to pass something.
@@ -131,7 +132,7 @@ func (t *Tasks) judged(c *Judged) Outcome {
 	case len(c.Checks) > 0:
 		e.agent, e.epoch, e.err = c.Agent, c.Epoch, ""
 		if e.guarantee == ExactlyOnce {
-			e.x.Asked = true // whether it happened is no question
+			t.knownToHaveHappened(e)
 		} else {
 			t.endAttempt(e, c.Agent, c.Epoch, endCompleted)
 		}
@@ -150,7 +151,7 @@ func (t *Tasks) judged(c *Judged) Outcome {
 
 // fit completes a task whose result passed; rec is set.
 func (t *Tasks) fit(i uint32, e *entry) {
-	e.err, e.x.Asked = "", false
+	e.err, e.x.Asked, e.x.Inquiry = "", false, Inquiry{}
 	t.move(i, e, StateCompleted, true)
 	if e.x.Undo {
 		t.undo(i, e, "", "its session is rolled back")
@@ -166,7 +167,7 @@ func (t *Tasks) unfit(i uint32, e *entry, reason string) {
 		return
 	}
 	m := &e.x.Terms
-	e.x.Asked = true // that it happened is known
+	t.knownToHaveHappened(e)
 	t.move(i, e, StateUnknown, true)
 	if m.Rollback.Declared() && (m.OnUnknown || m.OnFailure || e.x.Undo) {
 		t.undo(i, e, "", "its result did not pass")
@@ -176,7 +177,7 @@ func (t *Tasks) unfit(i uint32, e *entry, reason string) {
 // check has another agent judge a result. The task waits for that; rec is set.
 func (t *Tasks) check(i uint32, e *entry, checks []Hook) {
 	rec := t.rec
-	id := t.hookBy(e, RoleCheck, &checks[0])
+	id := t.hookAt(e, RoleCheck, &checks[0], 0)
 	t.rec = rec
 	t.rec.Detail += "asked " + id.String()
 	e.x.Check, e.x.Checks = id, slices.Clone(checks[1:])

@@ -3,7 +3,8 @@ package ledger
 // restored ends every lease of the old cluster. Each open task takes the floor as its
 // ended epoch, so the ledger refuses the old holder. Reservations stay until their time is
 // over, and new ones have epochs above the floor. An exactly_once task that an agent
-// may be performing right now is in doubt.
+// may be performing right now is in doubt, and since format 3 so is every one that could
+// have run after the backup was taken.
 func (t *Tasks) restored(c *ClusterRestored) Outcome {
 	if detail := c.bad(); detail != "" {
 		return Outcome{Code: Invalid, Detail: detail}
@@ -11,7 +12,7 @@ func (t *Tasks) restored(c *ClusterRestored) Outcome {
 	t.rec = Record{Verb: VerbClusterRestored, Detail: c.detail()}
 	t.recordShard()
 	t.booked.raise(c.EpochFloor)
-	var running []TaskID // with a lease in the log; ending it may make tasks, which the walk would not survive
+	var affected []TaskID // handled after the walk, which would not survive new verify tasks
 	for w := t.order.from(TaskID{}); ; w.next() {
 		it, ok := w.peek()
 		if !ok {
@@ -23,16 +24,32 @@ func (t *Tasks) restored(c *ClusterRestored) Outcome {
 		}
 		e.epoch = c.EpochFloor
 		t.touch(it.place, e)
-		if e.state == StateRunning {
-			running = append(running, e.id)
+		if e.state == StateRunning || e.guarantee == ExactlyOnce && t.journal.rules >= Format3 {
+			affected = append(affected, e.id)
 		}
 	}
-	for _, id := range running {
-		if i, e := t.find(id); e.state == StateRunning {
+	for _, id := range affected {
+		switch i, e := t.find(id); {
+		case e.state == StateRunning:
 			t.interrupted(i, e)
+		case e.guarantee != ExactlyOnce || t.journal.rules < Format3 || e.state.Terminal() || e.state == StateRollingBack:
+		case e.state == StateUnknown: // it may have been resolved and started again
+			t.mayStillAct(e)
+		case e.notBefore <= t.now:
+			t.mayHaveRun(i, e)
 		}
 	}
 	return Outcome{}
+}
+
+// mayHaveRun makes an effect unknown that was waiting when the backup was taken. If it did
+// not happen, it resumes waiting with its approvals, dependencies and attempts unchanged.
+func (t *Tasks) mayHaveRun(i uint32, e *entry) {
+	const reason = "it may have run after the restored backup was taken"
+	e.ended, e.notBefore, e.x.Inquiry = endSettled, 0, Inquiry{Restored: true, Uncounted: true}
+	t.mayStillAct(e)
+	t.rec = Record{Verb: VerbClusterRestored, Epoch: e.epoch, Detail: reason}
+	t.doubt(i, e, reason)
 }
 
 // interrupted ends a logged lease that an agent of the old cluster holds.
@@ -40,6 +57,7 @@ func (t *Tasks) interrupted(i uint32, e *entry) {
 	const reason = "the cluster was restored while it was performed"
 	t.rec = Record{Verb: VerbClusterRestored, Agent: e.agent, Epoch: e.epoch, Detail: reason}
 	if e.guarantee == ExactlyOnce {
+		t.mayStillAct(e)
 		t.doubt(i, e, reason)
 		return
 	}

@@ -15,6 +15,8 @@ func fullTxnCommands(id, parent TaskID, spec Spec) []Command {
 		Verify:    Hook{Action: "check", Target: "t", Input: []byte(`{"v":1}`), MaxRetries: 3, LeaseMillis: 1000},
 		Rollback:  Hook{Action: "undo", Target: "t", Input: []byte(`{"u":1}`), MaxRetries: 300, LeaseMillis: 2000},
 		OnUnknown: true, OnFailure: true, OnFailureAll: true, Snapshot: []byte(`{"was":1}`), Regulations: []string{"gdpr:17"}, Classification: "personal"}
+	limited := terms
+	limited.Gate, limited.Verifier, limited.AttemptMillis = []byte(`{}`), "operator", 300
 	return []Command{
 		&Declare{ID: id, RequestHash: DeclareHash(&spec, &terms), Spec: spec, Terms: terms, Agent: "w1", Node: "n1", Instance: "i1"},
 		&Lease{ID: id, Agent: "w1", Node: "n1", Instance: "i1"},
@@ -30,6 +32,10 @@ func fullTxnCommands(id, parent TaskID, spec Spec) []Command {
 		&StepEnded{Saga: id, Step: parent, State: StateRolledBack, Stuck: true},
 		&Watch{ID: id, Dependent: parent},
 		&Dependency{ID: id, On: parent, State: StateCompleted},
+		&EndAttempt{Fail: Fail{ID: id, Agent: "w1", Epoch: 7, Result: []byte(`1`), Error: "later", Retryable: true, AssignedMillis: 5, StartedMillis: 6, StolenFrom: "w2", Node: "n1"},
+			Observed: ObservedRelease, NotDone: true, DelayMillis: 300},
+		&ResolveAttempt{Resolve: Resolve{ID: id, By: "operator", As: ResolveNotDone, Evidence: "looked", Result: []byte(`{}`)}, Epoch: 7},
+		&Declare{ID: id, RequestHash: DeclareHash(&spec, &limited), Spec: spec, Terms: limited, Agent: "w1", Node: "n1", Instance: "i1"},
 		&Ack{Seqs: []uint64{1, 300, 1 << 40}},
 		&Steal{ID: id, From: "w1", FromEpoch: 1 << 53, Agent: "w2", Node: "n2", Epoch: 1<<53 + 1, FromLoad: 930, ToLoad: 120},
 		&HandoffOffer{ID: id, Agent: "w1", Epoch: 1<<53 + 1, Node: "n1", AssignedMillis: 5, StartedMillis: 6, Key: "k1", To: "w2", Person: true, Capability: "vet:go",
@@ -60,6 +66,7 @@ func (s *script) terms() Terms {
 	m := Terms{Self: s.has("self"), Approvers: uint32(s.num("approvers", 0)), Rule: s.text("rule", ""), SkipDependents: s.has("skip"),
 		Verify: s.hookOf("verify"), Rollback: s.hookOf("rollback"), OnUnknown: s.has("on-unknown"), OnFailure: s.has("on-failure"),
 		OnFailureAll: s.has("on-failure-all"), Snapshot: []byte(s.text("snapshot", ""))}
+	m.Verifier, m.AttemptMillis = s.text("verifier", ""), s.num("attempt-timeout", 0)
 	if v := s.text("allowed", ""); v != "" {
 		m.Allowed = strings.Split(v, "+")
 	}
@@ -136,12 +143,19 @@ func (s *script) txnCommand(name string, id TaskID, agent string, epoch uint64) 
 	return s.secondCommand(name, id, agent, epoch)
 }
 
-// secondCommand is one that came with format 2.
+// secondCommand is one that came with format 2 or later.
 func (s *script) secondCommand(name string, id TaskID, agent string, epoch uint64) Command {
 	switch name {
 	case "interrupt":
 		return &Interrupt{ID: id, TimedOut: s.has("timeout"), By: s.text("by", ""), Reason: s.text("reason", ""), Agent: agent, Epoch: epoch,
 			AssignedMillis: s.num("assigned", 900), StartedMillis: s.num("started", 950)}
+	case "end-attempt":
+		observed := map[string]Observed{"fail": ObservedFailure, "unknown": ObservedUnknown, "release": ObservedRelease}[s.text("as", "")]
+		return &EndAttempt{Fail: *s.command("fail").(*Fail), Observed: observed, NotDone: s.has("not-done"), DelayMillis: s.num("after", 0)}
+	case "resolve-attempt":
+		return &ResolveAttempt{Resolve: *s.command("resolve").(*Resolve), Epoch: epoch}
+	case "cluster-restored":
+		return &ClusterRestored{ClusterID: [16]byte{2}, From: [16]byte{1}, Name: "q", Shards: 2, EpochFloor: epoch, Source: "backup", Members: []Node{{NodeID: "n1", PeerAddr: "n1:1", RaftID: 1}}}
 	case "judge":
 		return s.judgedCommand(id, agent, epoch)
 	case "consent":

@@ -35,8 +35,9 @@ const (
 	endCompleted
 	endFailed
 	endExpired
-	endSettled // by somebody else than the holder
-	endErased  // its payload is gone
+	endSettled  // by somebody else than the holder
+	endErased   // its payload is gone
+	endReleased // given back by the holder; since format 3
 	endingEnd
 )
 

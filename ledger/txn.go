@@ -62,13 +62,14 @@ const (
 const (
 	termsVersion      = 1
 	termsVersionGated = 2
+	termsVersion3     = 3
 )
 
 // Append writes the terms' encoding: version u8, flags u8, approvers, allowed
 // (count and text each), rule, pack (text), the two hooks (action, target:
 // text, input: byte string, max_retries, lease_ms), snapshot (byte string),
 // regulations (as allowed), classification (text), and in version 2 the gate
-// (byte string).
+// (byte string). Version 3 has the gate, the verifier (text) and attempt_ms.
 func (m *Terms) Append(dst []byte) []byte {
 	var flags uint8
 	for i, on := range []bool{m.Self, m.SkipDependents, m.OnUnknown, m.OnFailure, m.OnFailureAll} {
@@ -76,25 +77,25 @@ func (m *Terms) Append(dst []byte) []byte {
 			flags |= 1 << i
 		}
 	}
-	version := uint8(termsVersion)
-	if len(m.Gate) > 0 {
-		version = termsVersionGated
-	}
+	version := m.Format() // each format added one version
 	dst = appendUint(append(dst, version, flags), uint64(m.Approvers))
 	dst = appendStrings(dst, m.Allowed)
 	dst = appendString(appendString(dst, m.Rule), m.Pack)
 	dst = m.Rollback.append(m.Verify.append(dst))
 	dst = appendBytes(dst, m.Snapshot)
 	dst = appendString(appendStrings(dst, m.Regulations), m.Classification)
-	if version == termsVersionGated {
+	if version >= termsVersionGated {
 		dst = appendBytes(dst, m.Gate)
+	}
+	if version >= termsVersion3 {
+		dst = appendInt(appendString(dst, m.Verifier), m.AttemptMillis)
 	}
 	return dst
 }
 
 func (m *Terms) read(r *reader) {
 	version := r.u8()
-	if r.err == nil && version != termsVersion && version != termsVersionGated {
+	if r.err == nil && (version < termsVersion || version > termsVersion3) {
 		r.fail(fmt.Sprintf("terms version %d is not known", version))
 	}
 	flags := r.u8()
@@ -109,11 +110,14 @@ func (m *Terms) read(r *reader) {
 	m.Rollback.read(r)
 	m.Snapshot = clone(r.view())
 	m.Regulations, m.Classification = readStrings(r), r.string()
-	if version != termsVersionGated {
-		return
+	if version >= termsVersionGated {
+		m.Gate = clone(r.view())
 	}
-	if m.Gate = clone(r.view()); r.err == nil && len(m.Gate) == 0 {
-		r.fail("a gate is empty")
+	if version >= termsVersion3 {
+		m.Verifier, m.AttemptMillis = r.string(), r.int()
+	}
+	if r.err == nil && m.Format() != version {
+		r.fail("the terms lack the fields of their version")
 	}
 }
 
@@ -173,6 +177,7 @@ type Txn struct {
 
 	Handoffs   []Handoff // the newest last
 	HeldMillis int64     // a person's lease lasts so long; 0: as the task says
+	Inquiry    Inquiry   // set while the outcome is unknown
 }
 
 const txnVersion = 1
@@ -182,6 +187,7 @@ const (
 	txnCancel
 	txnUndo
 	txnStuck
+	txnInquiry // an Inquiry follows the snapshot
 	txnFlagsEnd
 )
 
@@ -193,7 +199,7 @@ const (
 // that follow (hooks), and the handoffs if there are any.
 func (x *Txn) append(dst []byte) []byte {
 	var flags uint8
-	for i, on := range []bool{x.Asked, x.Cancel, x.Undo, x.Stuck} {
+	for i, on := range []bool{x.Asked, x.Cancel, x.Undo, x.Stuck, x.Inquiry != Inquiry{}} {
 		if on {
 			flags |= 1 << i
 		}
@@ -219,6 +225,9 @@ func (x *Txn) append(dst []byte) []byte {
 	dst = appendUint(appendUint(dst, x.Saved.Version), x.Saved.Epoch)
 	dst = appendInt(appendString(dst, x.Saved.Agent), x.Saved.Millis)
 	dst = appendBytes(appendBytes(dst, x.Saved.State), x.Snapshot)
+	if flags&txnInquiry != 0 {
+		dst = x.Inquiry.append(dst)
+	}
 	if version == txnVersionCheck {
 		dst = appendBool(appendHooks(append(dst, x.Check[:]...), x.Checks), len(x.Handoffs) > 0)
 	}
@@ -257,6 +266,9 @@ func decodeTxn(b []byte) (*Txn, error) {
 	x.Steps, x.Next, x.Rounds = readIDs(&r), r.uint32(), r.uint32()
 	x.Saved.Version, x.Saved.Epoch, x.Saved.Agent, x.Saved.Millis = r.uint(), r.uint(), r.string(), r.int()
 	x.Saved.State, x.Snapshot = clone(r.view()), clone(r.view())
+	if flags&txnInquiry != 0 {
+		x.Inquiry.read(&r)
+	}
 	handed := version == txnVersionHandoffs
 	if version == txnVersionCheck {
 		if r.fixed(x.Check[:]); r.err == nil && x.Check.IsZero() {

@@ -247,6 +247,7 @@ const (
 	ReservationsFull        // the shard has as many as it may
 	MailboxFull             // as many messages as may be wait for the receiver
 	NotJudged               // the result has to pass the task's gate: see Judged
+	NotVerifier             // the task names another person as its verifier; Detail has the name
 
 	codeEnd
 )
@@ -257,7 +258,8 @@ var codeNames = []string{"ok", "idempotency_key_reused", "not_found", "stale_lea
 	"not_admitted", "membership_change_under_way", "too_few_nodes_left", "compliance_refused",
 	"too_many_dependents", "upgrade_not_finished",
 	"duplicate", "handoff_over", "not_the_receiver",
-	"in_line", "reserved", "circular_wait", "too_many_reservations", "mailbox_full", "not_judged"}
+	"in_line", "reserved", "circular_wait", "too_many_reservations", "mailbox_full", "not_judged",
+	"not_the_verifier"}
 
 // String is the stable name used in errors and records.
 func (c Code) String() string { return word(codeNames, uint8(c)) }

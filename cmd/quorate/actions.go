@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/user"
 	"strings"
+	"time"
 
 	"github.com/alecthomas/kong"
 
@@ -20,12 +21,15 @@ import (
 // termFlags are what submit and action run can ask beside the work itself.
 type termFlags struct {
 	Verify    string   `placeholder:"ACTION[:TARGET]|JSON" help:"The task that finds out whether the effect happened."`
+	VerifyBy  string   `placeholder:"NAME" help:"The person who resolves an unknown outcome with task resolve; * for any approver."`
 	Rollback  string   `placeholder:"ACTION[:TARGET]|JSON" help:"The task that undoes the effect."`
 	OnFailure string   `enum:"nothing,task,session," default:"" help:"What to roll back when the last attempt failed: nothing (default), task or session."`
 	Approvers int      `help:"How many people must approve first."`
 	AllowedBy []string `help:"Who may approve; default anyone but the submitter and the agent."`
 	Snapshot  string   `help:"The target's state before, JSON or @FILE: for the rollback."`
 	Gate      string   `placeholder:"JSON" help:"What the result has to pass before it counts, JSON or @FILE: schema, expression, check."`
+
+	AttemptTimeout time.Duration `help:"Time limit of one attempt, however often its lease is renewed; default none."`
 }
 
 // terms fills what the flags say in.
@@ -33,6 +37,10 @@ func (c *termFlags) terms(s *api.TaskSpec) (err error) {
 	if s.Verify, err = hookFlag("--verify", c.Verify, ""); err != nil {
 		return err
 	}
+	if s.Verify, err = withVerifier(s.Verify, c.VerifyBy); err != nil {
+		return err
+	}
+	s.AttemptTimeoutSeconds = c.AttemptTimeout.Seconds()
 	if s.Rollback, err = hookFlag("--rollback", c.Rollback, c.OnFailure); err != nil {
 		return err
 	}
@@ -46,6 +54,20 @@ func (c *termFlags) terms(s *api.TaskSpec) (err error) {
 	}
 	s.Snapshot, err = readInput("--snapshot", c.Snapshot, strings.NewReader(""))
 	return err
+}
+
+// withVerifier adds a person to a verify hook, which may be empty.
+func withVerifier(verify json.RawMessage, person string) (json.RawMessage, error) {
+	if person == "" {
+		return verify, nil
+	}
+	hook := map[string]json.RawMessage{}
+	_ = json.Unmarshal(verify, &hook) // empty, or checked by hookFlag
+	if _, ok := hook["person"]; ok {
+		return nil, fmt.Errorf("--verify already names a person; remove --verify-by %s", person)
+	}
+	hook["person"] = jsonOf(person)
+	return json.Marshal(hook)
 }
 
 // hookFlag reads ACTION, ACTION:TARGET or the JSON of a hook.
@@ -159,6 +181,7 @@ type taskResolveCmd struct {
 	As       string `required:"" enum:"completed,not-done,rolled-back" help:"completed, not-done or rolled-back."`
 	Evidence string `required:"" help:"What was looked at, and found."`
 	Result   string `help:"JSON or @FILE: what the effect gave."`
+	Epoch    uint64 `help:"The attempt that the evidence is about; refused if there is a later one. Default: the latest."`
 }
 
 // Run settles a task in doubt.
@@ -168,7 +191,7 @@ func (c *taskResolveCmd) Run(ctx context.Context, con console) error {
 		return usageError{err}
 	}
 	return c.show(con, func(cl *client.Client) (api.Task, error) {
-		return cl.Resolve(ctx, c.ID, api.Resolution{As: c.As, Evidence: c.Evidence, By: c.name(), Result: result})
+		return cl.Resolve(ctx, c.ID, api.Resolution{As: c.As, Evidence: c.Evidence, By: c.name(), Result: result, Epoch: c.Epoch})
 	})
 }
 

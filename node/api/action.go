@@ -125,6 +125,7 @@ type Resolution struct {
 	Evidence string          `json:"evidence"`
 	By       string          `json:"by,omitempty" doc:"Who says so; default the X-Quorate-Actor header, else the remote address"`
 	Result   json.RawMessage `json:"result,omitempty"`
+	Epoch    uint64          `json:"epoch,omitempty" doc:"The attempt that the evidence is about; refused if there is a later one. Default: the latest"`
 }
 
 // SessionRollback asks that a session's steps be undone, the last one first.

@@ -170,7 +170,7 @@ type Settlement struct {
 	NoRetry bool            `json:"no_retry,omitempty" doc:"fail: do not try again whatever the policy"`
 
 	NotDone           bool    `json:"not_done,omitempty" doc:"fail, release: the effect certainly did not happen, so an exactly_once task needs no verification"`
-	RetryAfterSeconds float64 `json:"retry_after_seconds,omitempty" doc:"The next attempt starts no sooner than this; at most a year"`
+	RetryAfterSeconds float64 `json:"retry_after_seconds,omitempty" doc:"The next attempt starts no sooner than this; at most a year. With unknown: the effect may still happen until then, so an earlier 'did not happen' does not count"`
 }
 
 // SettleVerdict answers one settlement.

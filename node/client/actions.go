@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 
 	"github.com/quorate/quorate/node/api"
 )
@@ -35,9 +36,22 @@ func (c *Client) Reject(ctx context.Context, id string, j api.Judgement) (api.Ta
 	return post[api.Task](ctx, c, answerWithin, "/v1/tasks/"+segment(id)+"/reject", j)
 }
 
-// Resolve settles a task in doubt, or one whose rollback failed.
+// Resolve settles a task in doubt, or one whose rollback failed. Without an epoch it
+// names the latest attempt, so that a delayed copy of the request cannot settle a later one.
 func (c *Client) Resolve(ctx context.Context, id string, r api.Resolution) (api.Task, error) {
-	return post[api.Task](ctx, c, answerWithin, "/v1/tasks/"+segment(id)+"/resolve", r)
+	path, fenced := "/v1/tasks/"+segment(id)+"/resolve", r
+	if r.Epoch == 0 {
+		t, err := c.Task(ctx, id, 0)
+		if err != nil {
+			return t, err
+		}
+		fenced.Epoch = t.Epoch
+	}
+	t, err := post[api.Task](ctx, c, answerWithin, path, fenced)
+	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "unknown_field" && r.Epoch == 0 { // a node of an older release
+		return post[api.Task](ctx, c, answerWithin, path, r)
+	}
+	return t, err
 }
 
 // Rollback has a task's effect undone.

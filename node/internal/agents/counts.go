@@ -117,7 +117,7 @@ func (r *roster) count(events []ledger.Event) {
 	now := int64(0)
 	for i := range events {
 		e := &events[i]
-		if e.Agent == "" {
+		if e.Agent == "" || e.Said == ledger.SaidReleased {
 			continue
 		}
 		t := r.recordOf(e.Agent)

@@ -182,17 +182,12 @@ func (n *Agents) settleCommand(c *ledger.Complete, s *api.Settlement) (ledger.Ta
 	if e := n.CheckJSON("result", s.Result); e != nil {
 		return id, nil, e
 	}
-	switch s.Verdict {
-	case "complete":
+	if s.Verdict == api.VerdictComplete && !s.NotDone && s.RetryAfterSeconds == 0 {
 		*c = ledger.Complete{ID: id, Agent: s.AgentID, Epoch: s.Epoch, Result: s.Result, Node: n.ID.NodeID}
 		return id, c, nil
-	case "fail":
-		return id, &ledger.Fail{ID: id, Agent: s.AgentID, Epoch: s.Epoch, Result: s.Result, Error: spec.Words(tail(s.Error, MaxErrorBytes)), Retryable: !s.NoRetry, Node: n.ID.NodeID}, nil
 	}
-	if s.Verdict == "unknown" {
-		return id, &ledger.Doubt{ID: id, Agent: s.AgentID, Epoch: s.Epoch, Reason: spec.Words(tail(s.Error, MaxErrorBytes)), Node: n.ID.NodeID}, nil
-	}
-	return id, nil, problem.UnknownVerdict(s.Verdict)
+	end, err := n.endAttemptCommand(id, s)
+	return id, end, err
 }
 
 // tail keeps the end of s, at most limit bytes of whole characters.

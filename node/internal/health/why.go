@@ -44,6 +44,8 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 		w.Summary = "waits until " + t.NotBefore.Format(time.RFC3339)
 		if t.Attempts > 0 {
 			w.Summary += fmt.Sprintf(" (backoff after attempt %d: %s)", t.Attempts, t.LastError)
+		} else if t.AgentID != "" && t.LastError != "" {
+			w.Summary += fmt.Sprintf(" (deferred by %s: %s)", t.AgentID, t.LastError)
 		}
 	case "awaiting_approval":
 		w.Summary = fmt.Sprintf("waits for approval: %d of %d", len(t.ApprovedBy), t.ApproversNeeded)
@@ -55,15 +57,7 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 			w.Details = append(w.Details, "approved by "+a.By)
 		}
 	case "unknown":
-		if len(t.Gate) > 0 && len(t.Result) > 0 && t.VerifyTaskID == "" {
-			n.whyUnjudged(ctx, &w, &t)
-			break
-		}
-		w.Summary = fmt.Sprintf("in doubt: %s performed it at epoch %d and disappeared (%s)", t.AgentID, t.Epoch, t.LastError)
-		if t.VerifyTaskID != "" {
-			w.Details = append(w.Details, "asked: "+t.VerifyTaskID)
-		}
-		w.Details = append(w.Details, "its agent may still complete or fail it; or: quorate task resolve "+t.TaskID)
+		n.whyUnknown(ctx, &w, &t, id)
 	case "rolling_back":
 		w.Summary = "is being undone by " + t.RollbackTaskID
 		if t.Role == "saga" {

@@ -34,6 +34,9 @@ type settleOne struct {
 	Error   string          `json:"error,omitempty"`
 	NoRetry bool            `json:"no_retry,omitempty"`
 	InDoubt bool            `json:"in_doubt,omitempty" doc:"fail: it can't tell whether the effect happened"`
+	NotDone bool            `json:"not_done,omitempty" doc:"fail, release: the effect certainly did not happen, so an exactly_once task needs no verification"`
+
+	RetryAfterSeconds float64 `json:"retry_after_seconds,omitempty" doc:"fail, release: the next attempt starts no sooner than this; at most a year"`
 }
 
 // SubmitAnswer has a verdict for each of many tasks.
@@ -99,7 +102,8 @@ func taskTable(b Backend) []Operation {
 		row("POST", "/v1/tasks/{id}/renew", "renew", "Prolong a lease.", Work, claimed(b.Renew)),
 		row("POST", "/v1/tasks/{id}/progress", "progress", "Report progress and prolong the lease.", Work, claimed(b.Progress)),
 		row("POST", "/v1/tasks/{id}/complete", "complete", "End a held task well.", Work, settled(b, "complete")),
-		row("POST", "/v1/tasks/{id}/fail", "fail", "End an attempt; the retry policy decides about another.", Work, settled(b, "fail")),
+		row("POST", "/v1/tasks/{id}/fail", "fail", "End an attempt; the retry policy decides about another. An exactly_once task with a verifier is verified first, unless not_done is set.", Work, settled(b, "fail")),
+		row("POST", "/v1/tasks/{id}/release", "release_task", "Give a held task back, or defer it, without using an attempt. An exactly_once task is verified first, unless not_done is set.", Work, settled(b, api.VerdictRelease)),
 		row("GET", "/v1/tasks/{id}/logs", "task_log", "Read the last of what the work on a task wrote, waiting up to ?wait= for more than the answer before had (?after= its next). It is kept in memory: the last 64 KiB of a task, for a day at most.",
 			Look, func(ctx context.Context, in logWait) (api.TaskLog, error) {
 				return b.Log(ctx, in.ID, in.After, in.Wait)
@@ -134,11 +138,11 @@ func claimed(do func(context.Context, string, api.Claim) (api.Renewal, error)) f
 func settled(b Backend, verdict string) func(context.Context, ofTask[settleOne]) (api.SettleVerdict, error) {
 	return func(ctx context.Context, in ofTask[settleOne]) (api.SettleVerdict, error) {
 		as := verdict
-		if in.Body.InDoubt && verdict == "fail" {
+		if in.Body.InDoubt && (verdict == api.VerdictFail || in.Body.NotDone) { // Settle rejects the latter
 			as = "unknown"
 		}
 		v, err := b.Settle(ctx, in.Body.AgentID, []api.Settlement{{TaskID: in.ID, AgentID: in.Body.AgentID, Epoch: in.Body.Epoch,
-			Verdict: as, Result: in.Body.Result, Error: in.Body.Error, NoRetry: in.Body.NoRetry}})
+			Verdict: as, Result: in.Body.Result, Error: in.Body.Error, NoRetry: in.Body.NoRetry, NotDone: in.Body.NotDone, RetryAfterSeconds: in.Body.RetryAfterSeconds}})
 		if err != nil {
 			return api.SettleVerdict{}, err
 		}

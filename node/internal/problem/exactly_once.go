@@ -39,18 +39,32 @@ func KeyMissing() *api.Error {
 var verifyOrRollbackMissing = declare(entry{
 	code: "verify_or_rollback_missing", status: 422, layer: 7, retry: api.RetryNo,
 	means: "An effect that is to happen exactly once has nothing that could find out whether it did, or undo it.",
-	hint:  "declare verify or rollback",
+	hint:  "declare a verify hook, a person as verifier, or a rollback",
 })
 
 func VerifyMissing(target string) *api.Error {
 	return verifyOrRollbackMissing.says("exactly_once needs verify or rollback: when the agent disappears, something must tell what happened, or undo it").
-		WithHint(`for example "verify":{"action":"check","target":%q}`, target)
+		WithHint(`for example "verify":{"action":"check","target":%q}, or "verify":{"person":"NAME"} (--verify-by NAME) to have a person decide`, target)
 }
+
+var notTheVerifier = declare(entry{
+	code: "not_the_verifier", status: 403, layer: 7, retry: api.RetryNo,
+	means: "The task names another person as its verifier.",
+	hint:  "have that person resolve it: with a token in their name, or with --by on a cluster without authentication",
+})
+
+var conflictingOutcome = declare(entry{
+	code: "conflicting_outcome", status: 422, layer: 7, retry: api.RetryNo,
+	means: "The fields of a settlement contradict each other.",
+	hint:  "report one outcome: complete, fail, fail with not_done, unknown, or release",
+})
+
+func ConflictingOutcome(detail string) *api.Error { return conflictingOutcome.says("%s", detail) }
 
 var taskInDoubt = declare(entry{
 	code: "task_in_doubt", status: 409, layer: 7, retry: api.RetryLater,
 	means: "The agent's lease is over, and the cluster is finding out whether the effect happened.",
-	hint:  "go on, and complete or fail it with the same epoch: that settles it, unless something else has",
+	hint:  "stop, and report the outcome with the same epoch: complete, fail with not_done, or unknown",
 })
 
 func InDoubt(id ledger.TaskID) *api.Error {
@@ -59,13 +73,13 @@ func InDoubt(id ledger.TaskID) *api.Error {
 
 var unknownVerifyFirst = declare(entry{
 	code: "unknown_verify_first", status: 409, layer: 7, retry: api.RetryNo,
-	means: "The effect may have happened: its agent disappeared, or its command was killed.",
+	means: "The effect may have happened: its last attempt ended without evidence either way.",
 	hint:  "find out, then settle it: `quorate task resolve ID --as completed --evidence …`, or as not-done or rolled-back",
 })
 
 func MayHaveHappened(id ledger.TaskID, epoch uint64) *api.Error {
-	return of(id.String(), unknownVerifyFirst.says("task %s may have happened: the agent that performed it disappeared", id).
-		WithHint("find out, then complete or fail it with epoch %d as its agent, or `quorate task resolve %s --as completed|not-done|rolled-back --evidence …`", epoch, id))
+	return of(id.String(), unknownVerifyFirst.says("task %s may have happened: it does not run again until it is verified", id).
+		WithHint("find out, then complete it, or fail it with not_done, with epoch %d as its agent, or `quorate task resolve %s --as completed|not-done|rolled-back --evidence …`", epoch, id))
 }
 
 var actionEnded = declare(entry{

@@ -135,7 +135,7 @@ var refusals = map[ledger.Code]*entry{
 	ledger.KeyReused: idempotencyKeyReused, ledger.NotFound: notFound, ledger.StaleLease: staleLease, ledger.BadState: badState, ledger.NotJudged: notJudged,
 	ledger.NotDue: notDue, ledger.Invalid: invalid, ledger.Exists: exists, ledger.NodeIDTaken: nodeIDTaken, ledger.NodeRemoved: nodeRemoved,
 	ledger.NotYetSupported: notYetSupported, ledger.InProgress: inProgress, ledger.DigestMismatch: digestMismatch,
-	ledger.SelfApproval: selfApproval, ledger.AlreadyApproved: alreadyApproved, ledger.NotApprover: notAnApprover,
+	ledger.SelfApproval: selfApproval, ledger.AlreadyApproved: alreadyApproved, ledger.NotApprover: notAnApprover, ledger.NotVerifier: notTheVerifier,
 	ledger.DeadlinePassed: deadlinePassed, ledger.Irreversible: irreversible, ledger.ResultDiffers: resultDiffers,
 	ledger.CheckpointStale: checkpointStale, ledger.DependencyMissing: dependencyMissing, ledger.NotAdmitted: notAdmitted,
 	ledger.MembersBusy: changeUnderWay, ledger.LastMembers: tooFewNodesLeft, ledger.ComplianceRefused: complianceRefused,
@@ -185,6 +185,8 @@ func refusedTask(o ledger.Outcome, id ledger.TaskID) *api.Error {
 			WithHint("another person does: `quorate task approve %s --by NAME`, or with QUORATE_ACTOR set to their name", id)
 	case ledger.AlreadyApproved:
 		return alreadyApproved.says("this person has approved task %s already", id)
+	case ledger.NotVerifier:
+		return notTheVerifier.says("only %s can resolve task %s", o.Detail, id)
 	case ledger.NotApprover:
 		return notAnApprover.says("not one of those who may approve task %s", id)
 	case ledger.DeadlinePassed:

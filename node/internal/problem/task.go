@@ -103,7 +103,7 @@ var unknownVerdict = declare(entry{
 })
 
 func UnknownVerdict(verdict string) *api.Error {
-	return unknownVerdict.says("verdict %q: want complete, fail or unknown", verdict)
+	return unknownVerdict.says("verdict %q: want complete, fail, unknown or release", verdict)
 }
 
 var badProgress = declare(entry{

@@ -302,6 +302,9 @@ func (n *Router) admit(shard uint32, c ledger.Command, nowMillis int64) error {
 	case *ledger.Judged:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "complete"
 		c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.Settling(c.ID, c.Agent, c.Epoch, nowMillis)
+	case *ledger.EndAttempt:
+		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, c.Observed.Verb()
+		c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.Settling(c.ID, c.Agent, c.Epoch, nowMillis)
 	case *ledger.Doubt:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "unknown"
 		_, _, _, v = d.Settling(c.ID, c.Agent, c.Epoch, nowMillis)

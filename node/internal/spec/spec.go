@@ -20,7 +20,7 @@ const (
 	MaxRetries          = 1000
 	MinLease            = 100 * time.Millisecond
 	MaxLease            = 24 * time.Hour
-	maxDelay            = 365 * 24 * time.Hour
+	MaxDelay            = 365 * 24 * time.Hour
 )
 
 // Limits are what a cluster takes: its shards, and the size of JSON of users' own.
@@ -100,7 +100,7 @@ func checkTexts(s *ledger.Spec, m *ledger.Terms) *api.Error {
 		return problem.Text("description", f)
 	}
 	for _, f := range [...]struct{ field, name string }{{"action", s.Action}, {"target", s.Target}, {"fleet_id", s.Fleet}, {"session_id", s.Session},
-		{"idempotency_key", s.Key}, {"verify", m.Verify.Action}, {"verify", m.Verify.Target}, {"rollback", m.Rollback.Action}, {"rollback", m.Rollback.Target},
+		{"idempotency_key", s.Key}, {"verify", m.Verify.Action}, {"verify", m.Verify.Target}, {"verify.person", m.Verifier}, {"rollback", m.Rollback.Action}, {"rollback", m.Rollback.Target},
 		{"data_classification", m.Classification}} {
 		if e := CheckText(f.field, f.name); e != nil {
 			return e
@@ -175,7 +175,7 @@ func parseRest(s *api.TaskSpec, spec *ledger.Spec, now int64) *api.Error {
 	}
 	if s.NotBefore != nil {
 		spec.NotBeforeMillis = max(s.NotBefore.UnixMilli(), 0)
-		if spec.NotBeforeMillis > now+maxDelay.Milliseconds() {
+		if spec.NotBeforeMillis > now+MaxDelay.Milliseconds() {
 			return problem.Invalid("not_before is more than a year ahead")
 		}
 		if spec.DeadlineMillis != 0 && spec.NotBeforeMillis >= spec.DeadlineMillis {
@@ -212,7 +212,7 @@ func parseRetry(p *api.RetryPolicy, spec *ledger.Spec) *api.Error {
 		in   float64
 		out  *int64
 	}{{"initial_delay_seconds", p.InitialDelaySeconds, &spec.Retry.InitialDelayMillis}, {"max_delay_seconds", p.MaxDelaySeconds, &spec.Retry.MaxDelayMillis}} {
-		if !Between(d.in, 0, maxDelay) {
+		if !Between(d.in, 0, MaxDelay) {
 			return problem.Invalid(fmt.Sprintf("%s %g is not within 0 and a year", d.name, d.in))
 		}
 		if d.in > 0 {

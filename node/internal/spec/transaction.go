@@ -3,6 +3,7 @@ package spec
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -48,9 +49,13 @@ func (l *Limits) ParseTerms(s *api.TaskSpec, spec *ledger.Spec) (m ledger.Terms,
 	if e != nil {
 		return m, false, e
 	}
-	if m.Verify, e = l.hook("verify", s.Verify, f.verify, s.Target); e != nil {
+	if e := l.parseVerify(&m, s, f.verify); e != nil {
 		return m, false, e
 	}
+	if s.AttemptTimeoutSeconds != 0 && !Between(s.AttemptTimeoutSeconds, MinLease, MaxDelay) {
+		return m, false, problem.Invalid(fmt.Sprintf("attempt_timeout_seconds %g is not between %g and a year", s.AttemptTimeoutSeconds, MinLease.Seconds()))
+	}
+	m.AttemptMillis = int64(s.AttemptTimeoutSeconds * 1000)
 	if m.Rollback, e = l.hook("rollback", s.Rollback, f.rollback, s.Target); e != nil {
 		return m, false, e
 	}
@@ -87,8 +92,25 @@ func (l *Limits) ParseTerms(s *api.TaskSpec, spec *ledger.Spec) (m ledger.Terms,
 			return m, false, e
 		}
 	}
-	has = spec.Guarantee == ledger.ExactlyOnce || len(s.After)+len(s.Verify)+len(s.Rollback)+len(s.Approval)+len(s.Compliance)+len(s.Snapshot) > 0 || m.SkipDependents
+	has = spec.Guarantee == ledger.ExactlyOnce || len(s.After)+len(s.Verify)+len(s.Rollback)+len(s.Approval)+len(s.Compliance)+len(s.Snapshot) > 0 || m.SkipDependents || m.AttemptMillis > 0
 	return m, has, nil
+}
+
+// parseVerify reads the verify hook, the person who verifies, or both.
+func (l *Limits) parseVerify(m *ledger.Terms, s *api.TaskSpec, h api.Hook) (e *api.Error) {
+	if m.Verifier, h.Person = h.Person, ""; m.Verifier != "" {
+		if e := CheckName(problem.Terms, "verify.person", m.Verifier); e != nil {
+			return e
+		}
+		if m.Verifier != ledger.AnyVerifier && strings.Contains(m.Verifier, "*") {
+			return problem.Terms("verify.person %q: use one person's name, or * for any approver", m.Verifier)
+		}
+		if h.Action == "" && h.Target == "" && h.Input == nil && h.MaxRetries == nil && h.LeaseSeconds == 0 {
+			return nil
+		}
+	}
+	m.Verify, e = l.hook("verify", s.Verify, h, s.Target)
+	return e
 }
 
 // OnceTerms checks what exactly_once needs.
@@ -96,7 +118,7 @@ func OnceTerms(spec *ledger.Spec, m *ledger.Terms) *api.Error {
 	switch {
 	case spec.Key == "":
 		return problem.KeyMissing()
-	case !m.Verify.Declared() && !m.Rollback.Declared():
+	case !m.Verifiable() && !m.Rollback.Declared():
 		return problem.VerifyMissing(spec.Target)
 	}
 	return nil
@@ -123,6 +145,9 @@ func (l *Limits) hook(name string, raw json.RawMessage, h api.Hook, target strin
 // Hook checks a task that is made about another one, whose target is the default.
 func (l *Limits) Hook(name string, h api.Hook, target string) (out ledger.Hook, e *api.Error) {
 	out = ledger.Hook{Action: h.Action, Target: h.Target, Input: h.Input, MaxRetries: hookRetries, LeaseMillis: int64(h.LeaseSeconds * 1000)}
+	if h.Person != "" {
+		return out, problem.Terms("%s: only verify can name a person", name)
+	}
 	if out.Target == "" {
 		out.Target = target
 	}
@@ -153,7 +178,7 @@ func parseRollback(m *ledger.Terms, h api.Hook, spec *ledger.Spec) *api.Error {
 	if !m.Rollback.Declared() {
 		return nil
 	}
-	m.OnUnknown = !m.Verify.Declared()
+	m.OnUnknown = !m.Verifiable()
 	if h.OnUnknown != nil {
 		m.OnUnknown = *h.OnUnknown
 	}

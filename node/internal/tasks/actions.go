@@ -174,7 +174,7 @@ func (n *Tasks) actionVerdict(ctx context.Context, c *ledger.Declare, a route.An
 	switch o.State {
 	case ledger.StateRunning:
 		v.Decision, v.Epoch, v.LeaseSeconds = api.DecisionGo, o.Epoch, float64(c.Spec.LeaseMillis)/1000
-		v.Guarantee = c.Spec.Guarantee.String()
+		v.Guarantee, v.AttemptTimeoutSeconds = c.Spec.Guarantee.String(), float64(c.Terms.AttemptMillis)/1000
 		if o.Replayed { // what was declared first counts, whatever the rules say now
 			t, err := n.readTask(ctx, o.ID)
 			if err != nil {

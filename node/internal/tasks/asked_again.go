@@ -90,6 +90,7 @@ func differing(t *ledger.Task, c ledger.Command) string {
 		{"guarantee", sameLevel(had, &was, asked, &terms)},
 		{"retry_policy", had.Retry == asked.Retry},
 		{"lease_seconds", had.LeaseMillis == asked.LeaseMillis},
+		{"attempt_timeout_seconds", was.AttemptMillis == terms.AttemptMillis},
 		{"deadline", sameTime(had.DeadlineMillis, t.CreatedMillis, asked.DeadlineMillis, now)},
 		{"not_before", sameTime(had.NotBeforeMillis, t.CreatedMillis, asked.NotBeforeMillis, now)},
 		{"after", sameTasks(had.After, asked.After)},

@@ -19,11 +19,15 @@ func (n *Tasks) gated(m *ledger.Terms, s *ledger.Spec) (e *api.Error) {
 	return e
 }
 
-// admissible refuses what only the cluster can tell: a gate before every node knows gates, and
+// admissible refuses what only the cluster can tell: terms that not every node supports yet, and
 // tasks to wait for that are not there.
 func (n *Tasks) admissible(ctx context.Context, c ledger.Command) *api.Error {
-	if d, ok := c.(*ledger.Declare); ok && len(d.Terms.Gate) > 0 {
-		if err := n.Upgraded(ctx, "a gate"); err != nil {
+	if d, ok := c.(*ledger.Declare); ok && d.Terms.Format() > ledger.Format1 {
+		feature := "a gate"
+		if d.Terms.Format() == ledger.Format3 {
+			feature = "an attempt time limit or a person as verifier"
+		}
+		if err := n.RequireFormat(ctx, d.Terms.Format(), feature); err != nil {
 			return problem.From(err)
 		}
 	}

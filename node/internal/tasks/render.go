@@ -71,7 +71,7 @@ func RenderLease(t *ledger.Task, g lease.Grant) api.Lease {
 	l.Traceparent, l.Context = spec.Untraced(l.Context)
 	if t.Txn != nil {
 		l.Checkpoint, l.Handoff = renderCheckpoint(&t.Txn.Saved), told(t)
-		l.Pitfalls = lacked(t)
+		l.Pitfalls, l.AttemptTimeoutSeconds = lacked(t), float64(t.Txn.Terms.AttemptMillis)/1000
 	}
 	if l.IdempotencyKey == "" {
 		l.IdempotencyKey = l.TaskID // the key a target may honour, made from the ID

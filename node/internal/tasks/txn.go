@@ -109,7 +109,17 @@ func (n *Tasks) Resolve(ctx context.Context, id string, r api.Resolution) (api.T
 	if e := n.CheckJSON("result", r.Result); e != nil {
 		return api.Task{}, e
 	}
-	return n.govern(ctx, tid, &ledger.Resolve{ID: tid, By: r.By, As: as, Evidence: spec.Words(r.Evidence), Result: r.Result})
+	c := ledger.Resolve{ID: tid, By: r.By, As: as, Evidence: spec.Words(r.Evidence), Result: r.Result}
+	t, err := n.readTask(ctx, tid)
+	switch {
+	case err != nil:
+		return api.Task{}, err
+	case r.Epoch != 0 && r.Epoch != t.Epoch:
+		return api.Task{}, problem.Stale(tid, r.Epoch).WithHint("the task is at epoch %d: check whether that attempt had the effect, then resolve it again", t.Epoch)
+	case n.FormatOf(spec.ControlShard) < ledger.Format3:
+		return n.govern(ctx, tid, &c)
+	}
+	return n.govern(ctx, tid, &ledger.ResolveAttempt{Resolve: c, Epoch: t.Epoch})
 }
 
 // Rollback has a task's effect undone.
@@ -305,6 +315,7 @@ func renderTxn(out *api.Task, t *ledger.Task) {
 		}
 		return id.String()
 	}
+	out.AttemptTimeoutSeconds = float64(x.Terms.AttemptMillis) / 1000
 	out.Gate, out.CheckTaskID = x.Terms.Gate, name(x.Check)
 	out.ApproversNeeded, out.Rule, out.RulePack = int(x.Terms.Approvers), x.Terms.Rule, x.Terms.Pack
 	for _, a := range x.Approvals {

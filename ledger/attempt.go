@@ -1,0 +1,146 @@
+package ledger
+
+// Since format 3.
+const (
+	kindEndAttempt     kind = iota + 200
+	kindDeclareFormat3      // a Declare whose terms name a verifier or limit an attempt
+	kindResolveAttempt
+)
+
+// Observed is how a holder saw its attempt end without a result.
+type Observed uint8
+
+// The observations.
+const (
+	ObservedFailure Observed = iota + 1 // the handler reported a failure
+	ObservedUnknown                     // exception, timeout, abort or unanswered request
+	ObservedRelease                     // the holder gives the task back; no attempt is used
+)
+
+// Verb returns the verb of the observation's audit record.
+func (o Observed) Verb() string {
+	return word([]string{"", VerbFail, VerbDoubt, VerbRelease}, uint8(o))
+}
+
+// ending returns the mark by which a duplicate of the report is recognised.
+func (o Observed) ending() ending {
+	switch o {
+	case 0:
+		return endSettled
+	case ObservedRelease:
+		return endReleased
+	}
+	return endFailed
+}
+
+// EndAttempt is a holder's report that its attempt ended without a result. The holder
+// states what it observed, and the ledger decides whether the task may run again.
+// Since format 3, which decides [Fail] and [Doubt] by the same rules.
+type EndAttempt struct {
+	Fail
+	Observed    Observed
+	NotDone     bool  // the holder is certain that the effect did not happen
+	DelayMillis int64 // minimum wait before the next attempt; if unknown, the effect may still happen until then
+}
+
+func (*EndAttempt) kind() kind { return kindEndAttempt }
+
+// Append implements Command.
+func (c *EndAttempt) Append(dst []byte) []byte {
+	dst = append(c.appendFields(appendHead(dst, kindEndAttempt)), uint8(c.Observed))
+	return appendInt(appendBool(dst, c.NotDone), c.DelayMillis)
+}
+
+func (c *EndAttempt) read(r *reader) {
+	c.Fail.read(r)
+	c.Observed, c.NotDone, c.DelayMillis = Observed(r.u8()), r.bool(), r.int()
+}
+
+// needsEvidence reports whether the task must not run again on the strength of this report.
+func (c *EndAttempt) needsEvidence(e *entry) bool {
+	if e.guarantee != ExactlyOnce || c.NotDone {
+		return false
+	}
+	return c.Observed != ObservedFailure || e.x.Terms.Verifiable()
+}
+
+// attemptEnded decides what follows a holder's report.
+func (t *Tasks) attemptEnded(c *EndAttempt) Outcome {
+	verb := c.Observed.Verb()
+	switch {
+	case len(c.Error) > maxErrorBytes:
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the error is too long"}
+	case verb == "" || c.DelayMillis < 0 || c.DelayMillis > maxDelayMillis || c.NotDone && c.Observed == ObservedUnknown:
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "invalid observation or delay"}
+	}
+	by := claim{verb: verb, agent: c.Agent, node: c.Node, epoch: c.Epoch, as: c.Observed.ending()}
+	i, e, o := t.claimed(c.ID, by)
+	if e == nil {
+		return o
+	}
+	if e.state == StateUnknown {
+		switch q := &e.x.Inquiry; {
+		case q.Happened:
+			return t.refuse(e, BadState, by)
+		case q.Observed != 0 && c.needsEvidence(e):
+			return e.outcome(OK, true)
+		}
+	}
+	q := t.inquiryAfter(e, c)
+	if e.x != nil {
+		t.settle(e) // a verification under way may have looked before the holder acted
+	}
+	e.agent, e.epoch, e.result, e.err = c.Agent, c.Epoch, clone(c.Result), c.Error
+	t.rec = Record{Verb: verb, Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch, AssignedMillis: c.AssignedMillis,
+		StartedMillis: c.StartedMillis, StolenFrom: cut(c.StolenFrom, maxNameBytes), ResultDigest: digest(c.Result), Detail: t.errorDetail(c.Error)}
+	if c.NotDone {
+		t.rec.Detail = cut("not done, "+t.rec.Detail, maxDetailBytes)
+	}
+	first := len(t.events)
+	if c.needsEvidence(e) {
+		e.x.Inquiry = q
+		t.move(i, e, StateUnknown, e.state != StateUnknown)
+		t.inquire(i, e)
+	} else {
+		t.nextAttempt(i, e, q, true)
+	}
+	if c.Observed == ObservedRelease {
+		t.events[first].Said = SaidReleased
+	}
+	return e.outcome(OK, false)
+}
+
+// inquiryAfter returns the retry conditions that a report asks for.
+func (t *Tasks) inquiryAfter(e *entry, c *EndAttempt) Inquiry {
+	q := Inquiry{Observed: c.Observed, NoRetry: !c.Retryable}
+	if c.DelayMillis > 0 {
+		q.RetryMillis = t.now + c.DelayMillis
+	}
+	if c.Observed == ObservedUnknown {
+		q.ActiveMillis = q.RetryMillis // its request may still be in flight
+	}
+	// Releasing does not refund an attempt that the cluster has already ended. A
+	// best_effort task runs again only on request, not because its worker stopped.
+	q.Uncounted = c.Observed == ObservedRelease && (e.state != StateUnknown || e.x.Inquiry.Uncounted) &&
+		(e.guarantee != BestEffort || c.NotDone || c.DelayMillis > 0)
+	return q
+}
+
+// nextAttempt ends an attempt that may be repeated, and schedules the next one or
+// fails the task. rec is set.
+func (t *Tasks) nextAttempt(i uint32, e *entry, q Inquiry, settled bool) {
+	var to State
+	if q.Uncounted {
+		e.ended, e.notBefore = q.Observed.ending(), q.RetryMillis
+		to = t.gate(e)
+	} else {
+		t.endAttempt(e, e.agent, e.epoch, q.Observed.ending())
+		if to = t.afterFailure(e, !q.NoRetry); to != StateFailed && q.RetryMillis > max(t.now, e.notBefore) {
+			to, e.notBefore = StateSubmitted, q.RetryMillis
+		}
+	}
+	t.failed(i, e, to, settled)
+	if q.Restored {
+		t.awaitAgain(e)
+	}
+}
