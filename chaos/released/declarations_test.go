@@ -1,50 +1,24 @@
 package released
 
 import (
-	"bytes"
-	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
-	"go/importer"
 	"go/token"
 	"go/types"
-	"io"
-	"os"
-	"os/exec"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/chaos/internal/releases"
 )
 
 var golden = flag.Bool("golden", false, "add what is new to the lists")
 
-const module = "github.com/quorate/quorate"
+const module = releases.Module
 
 // TestReleasedDeclarations: what a program may import and name is there, with
 // the same type.
 func TestReleasedDeclarations(t *testing.T) {
-	cmd := exec.Command("go", "list", "-export", "-deps", "-json=ImportPath,Export,Name", module+"/...")
-	var failed bytes.Buffer
-	cmd.Stderr = &failed
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("go list: %v\n%s", err, failed.String())
-	}
-	exports, ours := map[string]string{}, []string(nil)
-	for d := json.NewDecoder(bytes.NewReader(out)); ; {
-		var p struct{ ImportPath, Export, Name string }
-		if err := d.Decode(&p); errors.Is(err, io.EOF) {
-			break
-		} else if err != nil {
-			t.Fatal(err)
-		}
-		exports[p.ImportPath] = p.Export
-		if (p.ImportPath == module || strings.HasPrefix(p.ImportPath, module+"/")) && p.Name != "main" && !slices.Contains(strings.Split(p.ImportPath, "/"), "internal") {
-			ours = append(ours, p.ImportPath)
-		}
-	}
-	imp := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })
+	ours, imp := releases.Compiled(t, "../..")
 	var lines []string
 	moved := map[string]string{} // a type that an alias names, by where it is declared
 	for _, path := range ours {

@@ -1,0 +1,85 @@
+package releases
+
+import (
+	"bytes"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/ledger"
+)
+
+// Release is a commit that users run.
+type Release struct {
+	Commit string
+	Format uint8 // the newest ledger format that it supports
+}
+
+// All lists the releases, oldest first.
+var All = []Release{
+	{"5c1d095", ledger.Format1},
+	{"2074e12", ledger.Format2},
+	{"688a257", ledger.Format2},
+}
+
+// git runs a git command at the top of the repository. If the release's commit
+// is missing it skips the test, or fails it if QUORATE_TEST_HISTORY is set.
+func (r Release) git(t testing.TB, args ...string) string {
+	t.Helper()
+	if out, err := exec.Command("git", "cat-file", "-e", r.Commit+"^{commit}").CombinedOutput(); err != nil {
+		stop := t.Skipf // a source archive has no history
+		if os.Getenv("QUORATE_TEST_HISTORY") != "" {
+			stop = t.Fatalf
+		}
+		stop("release %s needs a clone with full history: %v %s", r.Commit, err, out)
+	}
+	return run(t, run(t, ".", "git", "rev-parse", "--show-toplevel"), "git", args...)
+}
+
+// Lines returns the release's lines of a golden list. A release's own commit may
+// lack some, so it also reads the commit that added the release's data fixture.
+func (r Release) Lines(t testing.TB, list string) (lines []string) {
+	t.Helper()
+	recorded := r.git(t, "log", "--diff-filter=A", "--format=%H", "--", "node/testdata/released/"+r.Commit+".tar.zst")
+	for _, commit := range append(strings.Fields(recorded), r.Commit) {
+		if r.git(t, "ls-tree", commit, list) != "" {
+			lines = append(lines, strings.Split(r.git(t, "show", commit+":"+list), "\n")...)
+		}
+	}
+	slices.Sort(lines)
+	return slices.Compact(lines)
+}
+
+// Source extracts the release into a temporary directory and returns its path.
+func (r Release) Source(t testing.TB) string {
+	t.Helper()
+	dir := t.TempDir()
+	archive := filepath.Join(dir, "source.tar")
+	r.git(t, "archive", "-o", archive, r.Commit)
+	run(t, dir, "tar", "-xf", archive)
+	return dir
+}
+
+// Binary builds the release and returns the path of its executable.
+func (r Release) Binary(t testing.TB) string {
+	t.Helper()
+	dir := r.Source(t)
+	binary := filepath.Join(dir, "released")
+	run(t, dir, "go", "build", "-trimpath", "-buildvcs=false", "-o", binary, "./cmd/quorate")
+	return binary
+}
+
+func run(t testing.TB, dir, name string, args ...string) string {
+	t.Helper()
+	var stderr bytes.Buffer
+	cmd := exec.Command(name, args...)
+	cmd.Dir, cmd.Stderr = dir, &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%v: %v\n%s", cmd.Args, err, &stderr)
+	}
+	return strings.TrimSpace(string(out))
+}
