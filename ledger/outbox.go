@@ -123,6 +123,8 @@ func (t *Tasks) freezeExtras() {
 // extraRow is a row's value, nil if it is not there any more.
 func (t *Tasks) extraRow(x extra) []byte {
 	switch {
+	case x.prefix == prefixPin:
+		return t.pins.row(x.name)
 	case x.prefix == prefixStuck:
 		if _, ok := slices.BinarySearchFunc(t.stuck, TaskID(x.name), TaskID.Compare); ok {
 			return []byte{1}
@@ -181,6 +183,9 @@ func (t *Tasks) restoreExtras() error {
 	if err != nil {
 		return err
 	}
+	if err = scan(prefixPin, t.pins.restore); err != nil {
+		return err
+	}
 	if err = scan(prefixReservation, t.restoreBooking); err != nil {
 		return err
 	}
@@ -198,5 +203,5 @@ func (t *Tasks) digestExtras(h uint64) uint64 {
 	for i := range t.stuck {
 		h = hashBytes(h, t.stuck[i][:])
 	}
-	return t.mail.digest(t.booked.digest(h))
+	return t.mail.digest(t.booked.digest(h + t.pins.sum))
 }

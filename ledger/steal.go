@@ -65,6 +65,7 @@ func (t *Tasks) steal(c *Steal) Outcome {
 		if e.state != StateReady || c.FromEpoch <= e.epoch || c.Epoch <= c.FromEpoch {
 			return e.outcome(NotDue, false)
 		}
+		t.dropPin(e)
 		t.rec = stolen
 		t.rec.Epoch = c.Epoch
 		t.record(e, e.state, e.state)

@@ -69,6 +69,8 @@ type Brief struct {
 	Self            bool   // performed by who declares it: not the scheduler's
 	Approved        bool   // somebody approved it
 	Holder          string // running or unknown: who holds (held) Epoch
+	LeasedMillis    int64  // when Holder was granted the lease
+	AttemptMillis   int64  // time limit of Holder's attempt; 0: none
 }
 
 // Event says that a task was created or changed: Brief is the task after it.

@@ -56,6 +56,7 @@ type Tasks struct {
 
 	booked reservations
 	mail   mail
+	pins   pinTable
 
 	changed []uint32 // places that this command changed
 	changes uint64   // see Changed
@@ -91,7 +92,7 @@ func (t *Tasks) reset() {
 	t.keys, t.eras, t.oldIDs = bloom{}, nil, bloom{ids: true}
 	t.restoredMillis, t.leftMillis, t.coldMillis = 0, 0, 0
 	t.outbox, t.stuck, t.handed, t.extras, t.booked, t.mail = outbox{}, nil, nil, nil, reservations{}, mail{}
-	t.changed, t.changes = nil, 0
+	t.pins, t.changed, t.changes = pinTable{}, nil, 0
 }
 
 // Apply decides about one command of the log and changes the state. Events
@@ -358,6 +359,9 @@ func (t *Tasks) turn(i uint32, e *entry, to State) (from State) {
 	}
 	e.state, e.updated, e.completed = to, t.now, 0
 	t.counts[to]++
+	if from != 0 && len(t.pins.byTask) > 0 {
+		t.dropPin(e)
+	}
 	if to.Terminal() {
 		e.completed = t.now
 		t.endedSum += e.sum()
@@ -413,12 +417,14 @@ func (e *entry) describe(b *Brief) {
 	b.Epoch, b.LeaseMillis, b.NotBeforeMillis, b.DeadlineMillis = e.epoch, e.leaseMs, e.notBefore, e.deadline
 	b.CreatedMillis, b.ReadyMillis = e.created, e.ready
 	b.Self, b.Logged, b.Approved, b.Holder = false, false, false, ""
+	b.AttemptMillis, b.LeasedMillis = 0, 0
 	if e.x != nil {
 		b.Approved = len(e.x.Approvals) > 0 && e.x.Role != RoleCheck
 		b.Self, b.Logged = e.x.Terms.Self, e.logged()
 		if e.open() {
-			if b.Holder = e.agent; e.x.HeldMillis > 0 {
-				b.LeaseMillis = e.x.HeldMillis
+			b.AttemptMillis, b.LeasedMillis = e.x.Terms.AttemptMillis, e.x.Leased
+			if b.Holder = e.agent; e.x.HeldMillis > 0 { // a person holds it
+				b.LeaseMillis, b.AttemptMillis = e.x.HeldMillis, 0
 			}
 		}
 		if e.state == StateUnknown || e.state == StateRollingBack {

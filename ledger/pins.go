@@ -1,0 +1,187 @@
+package ledger
+
+import (
+	"encoding/binary"
+	"iter"
+	"maps"
+)
+
+// Most leases exist only in the memory of the shard's leader. A pin is a replicated copy
+// of one that the next leader must honour. It changes neither the task's state nor the
+// audit log, and it is deleted when the lease ends. A lease that the log granted can be
+// pinned too, to replicate its start time and an extended duration.
+
+const (
+	kindPin   kind = 160
+	kindUnpin kind = 161
+
+	// prefixPin and a task ID are the key of a pin's row; see [Pin.appendFields].
+	prefixPin = 'l'
+)
+
+// Pin replicates a lease. Repeating it never shortens the lease. Since format 3.
+type Pin struct {
+	ID             TaskID
+	Agent          string
+	Epoch          uint64
+	HoldMillis     int64 // longest duration that the holder requested; 0: the task's own
+	AssignedMillis int64
+	StartedMillis  int64 // 0: the holder has not reported a start
+}
+
+func (*Pin) kind() kind { return kindPin }
+
+// Append implements Command.
+func (c *Pin) Append(dst []byte) []byte {
+	return c.appendFields(append(appendHead(dst, kindPin), c.ID[:]...))
+}
+
+func (c *Pin) appendFields(dst []byte) []byte {
+	dst = appendInt(appendUint(appendString(dst, c.Agent), c.Epoch), c.HoldMillis)
+	return appendInt(appendInt(dst, c.AssignedMillis), c.StartedMillis)
+}
+
+func (c *Pin) read(r *reader) {
+	r.fixed(c.ID[:])
+	c.readFields(r)
+}
+
+func (c *Pin) readFields(r *reader) {
+	c.Agent, c.Epoch, c.HoldMillis = r.string(), r.uint(), r.int()
+	c.AssignedMillis, c.StartedMillis = r.int(), r.int()
+}
+
+// current reports whether the pinned lease can still be the task's newest one.
+func (c *Pin) current(e *entry) bool {
+	return e.state == StateReady && c.Epoch > e.epoch || e.state == StateRunning && c.Epoch == e.epoch && c.Agent == e.agent
+}
+
+// Unpin ends a lease from the leader's memory that was returned unstarted, without
+// using an attempt. It also fences a [Pin] of that lease that arrives later. Since format 3.
+type Unpin struct {
+	ID    TaskID
+	Agent string
+	Epoch uint64
+}
+
+func (*Unpin) kind() kind { return kindUnpin }
+
+// Append implements Command.
+func (c *Unpin) Append(dst []byte) []byte {
+	return appendUint(appendString(append(appendHead(dst, kindUnpin), c.ID[:]...), c.Agent), c.Epoch)
+}
+
+func (c *Unpin) read(r *reader) {
+	r.fixed(c.ID[:])
+	c.Agent, c.Epoch = r.string(), r.uint()
+}
+
+// pinTable holds a shard's pins. The zero value is empty.
+type pinTable struct {
+	byTask  map[TaskID]*Pin
+	byAgent map[string]map[TaskID]*Pin
+	sum     uint64 // of the pins' hashes, for the shard's digest
+}
+
+func (c *Pin) hash() uint64 {
+	return hashBytes(binary.BigEndian.Uint64(c.ID[8:]), c.appendFields(make([]byte, 0, 128)))
+}
+
+func (p *pinTable) put(c *Pin) {
+	if p.byTask == nil {
+		p.byTask, p.byAgent = map[TaskID]*Pin{}, map[string]map[TaskID]*Pin{}
+	}
+	if p.byAgent[c.Agent] == nil {
+		p.byAgent[c.Agent] = map[TaskID]*Pin{}
+	}
+	p.byTask[c.ID], p.byAgent[c.Agent][c.ID] = c, c
+	p.sum += c.hash()
+}
+
+func (p *pinTable) remove(c *Pin) {
+	delete(p.byTask, c.ID)
+	if delete(p.byAgent[c.Agent], c.ID); len(p.byAgent[c.Agent]) == 0 {
+		delete(p.byAgent, c.Agent)
+	}
+	p.sum -= c.hash()
+}
+
+// row returns the value of a pin's row, or nil if the task has no pin.
+func (p *pinTable) row(id TaskID) []byte {
+	if c := p.byTask[id]; c != nil {
+		return c.appendFields(nil)
+	}
+	return nil
+}
+
+func (p *pinTable) restore(name [16]byte, r *reader) {
+	c := &Pin{ID: name}
+	c.readFields(r)
+	p.put(c)
+}
+
+func (t *Tasks) pin(c *Pin) Outcome {
+	if c.Agent == "" || len(c.Agent) > maxNameBytes || c.HoldMillis < 0 || c.HoldMillis > maxDelayMillis {
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the agent name is missing or too long, or the lease duration is out of range"}
+	}
+	_, e := t.find(c.ID)
+	if e == nil {
+		return Outcome{Code: NotFound, ID: c.ID}
+	}
+	old := t.pins.byTask[c.ID]
+	if !c.current(e) || old != nil && (old.Epoch > c.Epoch || old.Epoch == c.Epoch && old.Agent != c.Agent) {
+		return e.outcome(StaleLease, false)
+	}
+	if old != nil {
+		if t.pins.remove(old); old.Epoch == c.Epoch {
+			c.HoldMillis, c.StartedMillis = max(c.HoldMillis, old.HoldMillis), max(c.StartedMillis, old.StartedMillis)
+		}
+	}
+	t.pins.put(c)
+	t.extras = append(t.extras, extra{prefix: prefixPin, name: c.ID})
+	return e.outcome(OK, false)
+}
+
+func (t *Tasks) unpin(c *Unpin) Outcome {
+	if c.Agent == "" || len(c.Agent) > maxNameBytes {
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the agent name is missing or too long"}
+	}
+	i, e := t.find(c.ID)
+	if e == nil {
+		return Outcome{Code: NotFound, ID: c.ID}
+	}
+	if p := t.pins.byTask[c.ID]; e.state != StateReady || c.Epoch <= e.epoch || p != nil && p.Epoch > c.Epoch {
+		return e.outcome(NotDue, false)
+	}
+	e.epoch, e.ended = c.Epoch, endSettled
+	t.turn(i, e, StateReady)
+	t.rec = Record{Verb: VerbRelease, Agent: c.Agent, Epoch: c.Epoch}
+	t.record(e, StateReady, StateReady)
+	t.tell(e, StateReady, "", false) // without an agent: no attempt ended
+	return e.outcome(OK, false)
+}
+
+// dropPin deletes the pin of a task that changed state or holder, unless the log still
+// has the pinned lease open.
+func (t *Tasks) dropPin(e *entry) {
+	if p := t.pins.byTask[e.id]; p != nil && (!e.open() || e.epoch != p.Epoch) {
+		t.pins.remove(p)
+		t.extras = append(t.extras, extra{prefix: prefixPin, name: e.id})
+	}
+}
+
+// Pins returns the pinned leases of an agent, or of all agents if it is "", in no
+// particular order.
+func (t *Tasks) Pins(agent string) iter.Seq2[Pin, Brief] {
+	list := t.pins.byTask
+	if agent != "" {
+		list = t.pins.byAgent[agent]
+	}
+	return func(yield func(Pin, Brief) bool) {
+		for p := range maps.Values(list) {
+			if i := t.byID.find((*[16]byte)(&p.ID)); i != 0 && p.current(t.slab.at(i)) && !yield(*p, t.slab.at(i).brief()) {
+				return
+			}
+		}
+	}
+}
