@@ -3,6 +3,8 @@
 
 GO          ?= go
 STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
+GOTEST      ?= $(GO) test
+PACKAGES    ?= ./...
 LIMIT       ?= 0
 ARGS        ?=
 
@@ -13,7 +15,7 @@ VCS     = $(shell git rev-parse HEAD >/dev/null 2>&1 || echo -buildvcs=false)
 BUILD   = $(GO) build $(VCS) -ldflags '-s -w'
 SOURCES = $(shell find . -name '*.go' -not -path './.git/*') go.mod go.sum
 
-.PHONY: all build release package test race lint tidy demo demo-agents bench bench-peers vet-peers check-peers chaos sim fuzz clean
+.PHONY: all build release package test race lint tidy apidiff demo demo-agents bench bench-peers vet-peers check-peers chaos sim fuzz clean
 
 all: build
 
@@ -41,12 +43,12 @@ package: release
 
 # Tests of whole clusters wait more than they compute.
 test:
-	$(GO) test -timeout 10m -parallel 8 ./...
+	$(GOTEST) -timeout 10m -parallel 8 $(PACKAGES)
 
 # The packages whose correctness hangs on concurrency. The end-to-end tests run
 # the nodes as processes, where the detector of the test would see nothing.
 race:
-	CGO_ENABLED=1 $(GO) test -race -timeout 20m -parallel 4 ./ledger/... ./raftstore/... ./sched/... ./gossip/... ./node/...
+	CGO_ENABLED=1 $(GOTEST) -race -timeout 20m -parallel 4 ./ledger/... ./raftstore/... ./sched/... ./gossip/... ./node/...
 
 lint:
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go' | grep -v /testdata/)); \
@@ -57,6 +59,10 @@ lint:
 # The shape of the source: import DAG, purity of the ledger, sizes, words.
 tidy:
 	$(GO) test -count=1 ./chaos/tidy/...
+
+# Compares the API and the golden lists with the release commits.
+apidiff:
+	cd chaos/apicheck && QUORATE_TEST_HISTORY=1 $(GO) test -mod=mod -vet=all -count=1 .
 
 # make demo LIMIT=20 works through 20 packages; 0 is the default of about a minute.
 demo: build

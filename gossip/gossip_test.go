@@ -201,6 +201,8 @@ func TestClustersDoNotMix(t *testing.T) {
 	}
 	friend := start(t, "friend", func(c *Config) { c.Seeds, c.Keys = []string{a.Addr()}, [][]byte{key} })
 	friend.sees(t, "a", "friend")
+	single := start(t, "single", func(c *Config) { c.Seeds, c.Key = []string{a.Addr()}, key })
+	single.sees(t, "a", "friend", "single")
 	mu.Lock()
 	defer mu.Unlock()
 	if !strings.Contains(log.String(), `unacceptable label`) || !strings.Contains(log.String(), "layer=L3") {
