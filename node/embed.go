@@ -20,23 +20,27 @@ type embedded struct {
 		closed bool
 		pipes  map[*stream.Pipe]struct{}
 	}
-	drain  context.Context // ended: they take no more
-	stop   context.CancelFunc
-	active sync.WaitGroup
+	drain          context.Context // ended: they take no more
+	stop           context.CancelFunc
+	abort          context.Context // ended: their handlers are cancelled
+	cancelHandlers context.CancelFunc
+	active         sync.WaitGroup
 }
 
 func newEmbedded(n *Node) *embedded {
 	e := &embedded{open: stream.Local(n, stream.Config{Logger: n.cfg.Logger})}
 	e.mu.pipes = map[*stream.Pipe]struct{}{}
 	e.drain, e.stop = context.WithCancel(context.Background())
+	e.abort, e.cancelHandlers = context.WithCancel(context.Background())
 	return e
 }
 
 // How long Close waits for agents in this process: for calls under way to end
-// well, and then for them to notice that their contexts ended.
+// well, and then for them to notice that their contexts ended and release their tasks.
 const (
 	embeddedDrain = 5 * time.Second
-	embeddedStop  = 5 * time.Second
+	embeddedStop  = 4 * time.Second
+	embeddedCut   = time.Second // for Work to return once its session is cut
 )
 
 // Work performs tasks as the agent of the manifest until ctx ends, like
@@ -58,6 +62,12 @@ func (n *Node) WorkWith(ctx context.Context, cfg client.WorkConfig) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(e.drain, cancel)()
+	if cfg.Renewer == nil {
+		cfg.Renewer = n
+	}
+	if cfg.Abort == nil {
+		cfg.Abort = e.abort.Done()
+	}
 	err := client.WorkOver(ctx, cfg, func(ctx context.Context) (client.Link, error) {
 		p := e.open(ctx)
 		if !e.add(p) {
@@ -123,13 +133,17 @@ func (e *embedded) close() error {
 	if within(idle, embeddedDrain) {
 		return nil
 	}
+	e.cancelHandlers()
+	if within(idle, embeddedStop) {
+		return nil
+	}
 	e.mu.Lock()
 	e.mu.closed = true
 	for p := range e.mu.pipes {
 		p.Cut()
 	}
 	e.mu.Unlock()
-	if within(idle, embeddedStop) {
+	if within(idle, embeddedCut) {
 		return nil
 	}
 	return errEmbeddedStays

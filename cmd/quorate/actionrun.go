@@ -34,8 +34,10 @@ type actionRunCmd struct {
 	termFlags `embed:""`
 	logsFlag  `embed:""`
 	JSON      bool     `name:"json" help:"Print the cluster's last word as JSON, errors included, instead of the result."`
-	Command   []string `arg:"" passthrough:"" help:"The command, behind --. It finds QUORATE_EPOCH, QUORATE_TASK_ID and QUORATE_IDEMPOTENCY_KEY in its environment, and its output is the result. Exit code 0 means that it happened, any other that it did not (the action may then be tried again): a command that can't tell ends itself with a signal (kill -9 $$$$), which leaves an exactly_once action unknown."`
+	Command   []string `arg:"" passthrough:"" help:"The command, behind --. It finds QUORATE_EPOCH, QUORATE_TASK_ID and QUORATE_IDEMPOTENCY_KEY in its environment, and its output is the result. Exit code 0 means that it happened, any other that it did not (the action may be tried again, after its verifier has confirmed that): a command that can't tell ends itself with a signal (kill -9 $$$$), which leaves an exactly_once action unknown."`
 	logFlags  `embed:""`
+
+	exitCodeFlags `embed:""`
 }
 
 // Exit codes of an action, beside those of every command.
@@ -49,7 +51,7 @@ const (
 func (*actionRunCmd) Help() string {
 	return `The command line is part of the request, and so is what it reads with --stdin: those who approve see it, and another one under the same key is refused. What looks like a secret in it is neither sent nor shown. The files that it names are not part of the request.
 
-Exit codes: 0 it happened, now or before. 1 refused, or the command failed: it did not happen. 2 usage. 3 it still awaits its go, after --wait: run it again. 4 somebody rejected it. 5 nobody knows whether it happened: at exactly_once its verify or rollback settles it, or a person.`
+Exit codes: 0 it happened, now or before. 1 refused, or the command failed: it did not happen. 2 usage. 3 it still awaits its go, after --wait: run it again. 4 somebody rejected it. 5 nobody knows whether it happened: at exactly_once its verify or rollback settles it, or a person. A failed command of an exactly_once action with a verifier also gives 5, unless --not-done-exit lists its exit code.`
 }
 
 // maxStdinBytes bounds what a command is given to read: it is held in memory,
@@ -60,6 +62,9 @@ const maxStdinBytes = 64 << 20
 func (c *actionRunCmd) intent(con console) (a api.ActionRequest, stdin []byte, err error) {
 	action, target, err := api.SplitCapability(c.Verb)
 	if err != nil {
+		return a, nil, err
+	}
+	if err := c.exitCodes().Validate(); err != nil {
 		return a, nil, err
 	}
 	if c.Stdin && c.Input == "-" {
@@ -112,7 +117,7 @@ func (c *actionRunCmd) Run(ctx context.Context, con console) error {
 		wait = max(*c.Wait, 0)
 	}
 	v, err := execagent.Perform(ctx, execagent.ActionConfig{Declare: declare, Settle: settle, Action: a, Command: c.Command, Stdin: stdin, Wait: wait,
-		Waiting: func(v api.ActionVerdict) { say(con.err, "%s\n", waitsFor(v)) }, Logger: c.logger(con.err), HideLog: !c.Logs})
+		Waiting: func(v api.ActionVerdict) { say(con.err, "%s\n", waitsFor(v)) }, Logger: c.logger(con.err), HideLog: !c.Logs, ExitCodes: c.exitCodes()})
 	err = outcome(ctx, declare, &v, err)
 	if c.JSON {
 		if bad := printJSON(con.out, v); bad != nil {

@@ -45,6 +45,8 @@ type agentRunCmd struct {
 	logsFlag   `embed:""`
 	Command    []string `arg:"" passthrough:"" help:"The command, behind --. It has no terminal: it can't ask for a password there."`
 	logFlags   `embed:""`
+
+	exitCodeFlags `embed:""`
 }
 
 // Run runs the agent until a signal; then it finishes what it holds.
@@ -75,7 +77,7 @@ func (c *agentRunCmd) Run(ctx context.Context, con console) error {
 		return usageError{err}
 	}
 	a, err := execagent.New(execagent.Config{Client: cl, Manifest: m, Command: c.Command, Max: c.Max, Timeout: c.Timeout,
-		Grace: c.Grace, Drain: c.Drain, Logger: c.logger(con.err), HideLog: !c.Logs})
+		Grace: c.Grace, Drain: c.Drain, Logger: c.logger(con.err), HideLog: !c.Logs, ExitCodes: c.exitCodes()})
 	if err != nil {
 		return usageError{err}
 	}

@@ -68,7 +68,9 @@
 //
 //	run, writer, reader  Submitter  Close
 //	writer, calls        Work       Work returns
+//	renewers             Work       Work returns
 //	renewing             Action     Action returns
 //
+// Work does not wait for a handler that has overrun its attempt time limit.
 // The others are net/http's, which end with their idle connections or Close.
 package client

@@ -1,9 +1,7 @@
 package client
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -22,23 +20,6 @@ const (
 	maxResultBytes  = 8 << 20 // no node takes as much; what else is in a message (4 MiB of progress, 1 MiB of claims) fits beside it
 	resumeEvery     = 10 * time.Millisecond
 )
-
-// settlement is what a handler's answer says.
-func (h Handler) settlement(ctx context.Context, t *Task) (s api.Settlement) {
-	result, err := h(ctx, t)
-	s.Verdict = "complete"
-	if err == nil && result != nil {
-		if s.Result, err = json.Marshal(result); err != nil {
-			if err = Permanent(err); api.ExactlyOnce(t.Guarantee) { // it has happened
-				s.Result, err = json.RawMessage(notEncodable), nil
-			}
-		}
-	}
-	if err != nil {
-		s.Verdict, s.Error, s.NoRetry = "fail", err.Error(), errors.As(err, new(permanent))
-	}
-	return s
-}
 
 // settle hands verdicts to the writer. The ended tasks' credit goes with them.
 func (w *worker) settle(list []api.Settlement) {
@@ -102,6 +83,7 @@ func (w *worker) answered(seq uint64, refused map[uint32]*api.Error) {
 			done = append(done, *s)
 		}
 		delete(w.mu.held, h.id)
+		h.call = nil // a long task in the same chunk must not keep this one's input alive
 	}
 	w.mu.Unlock()
 	w.poke()

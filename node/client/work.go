@@ -16,7 +16,16 @@ import (
 // changes outside should be told it.
 type Task struct {
 	api.Lease
-	w *worker
+	w    *worker
+	held *holding
+}
+
+// Revoked reports whether the agent no longer holds the task. It is for [WorkConfig.Batch],
+// whose context does not end when one of its tasks is cancelled.
+func (t *Task) Revoked() bool {
+	t.w.mu.Lock()
+	defer t.w.mu.Unlock()
+	return !t.w.holds(t.held)
 }
 
 // Progress reports how far the task is: any JSON up to api.MaxProgressBytes; a
@@ -34,19 +43,16 @@ func (t *Task) Progress(v any) error {
 	return nil
 }
 
-// Handler performs one task and returns its result, which becomes JSON. ctx
-// ends when the task was cancelled or given to somebody else; what it returns
-// then is dropped. An error fails the attempt; see [Permanent]. So does a
-// result that no node takes (too large, not JSON), for good; only a task of
-// exactly_once completes then, with a result that says so: it has happened.
+// Handler performs one task and returns its result, which becomes JSON.
+//
+// ctx ends when the task is cancelled or reassigned, its lease cannot be renewed
+// ([ErrRevoked]), its time limit passes ([ErrAttemptTimeout]) or the agent stops
+// ([ErrStopped]). From then on, a handler that has used ctx cannot complete the task.
+//
+// An error fails the attempt; see [Permanent], [NotDone], [InDoubt] and [Release]. A result
+// that is too large or not JSON fails the task permanently, except that an exactly_once
+// task completes with a placeholder result, because its effect has happened.
 type Handler func(ctx context.Context, t *Task) (result any, err error)
-
-// Permanent marks an error after which another attempt makes no sense.
-func Permanent(err error) error { return permanent{err} }
-
-type permanent struct{ error }
-
-func (p permanent) Unwrap() error { return p.error }
 
 // WorkConfig says how an agent works. Zero fields take the default.
 type WorkConfig struct {
@@ -65,7 +71,16 @@ type WorkConfig struct {
 	// short tasks do not wait for the network.
 	Credit int
 	// Drain is how long calls may go on after ctx has ended; default 1 min.
+	// Their contexts end then, and their tasks are released once they have returned.
 	Drain time.Duration
+	// Abort, when closed, ends the drain early.
+	Abort <-chan struct{}
+	// Grace is how long a handler needs to stop. If its lease cannot be renewed, its context
+	// ends this long before [StopDeadline], but at most a fifth of the lease; default 0.
+	Grace time.Duration
+	// Renewer renews the leases; default the client. [WorkOver] without one relies on
+	// the node to renew and revoke them.
+	Renewer Renewer
 	// Settled, if set, is told of settlements that were acknowledged. It must
 	// not wait: it runs between two messages of the node.
 	Settled func([]api.Settlement)
@@ -125,7 +140,11 @@ func (c *Client) WorkWith(ctx context.Context, cfg WorkConfig) error {
 	defer l.close()
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(cfg.Manifest.AgentID)) // agents spread over the nodes
-	return w.run(ctx, &overStreams{turn{c.book, c.book.given[int(h.Sum32()>>1)%len(c.book.given)]}, c, l})
+	r := &overStreams{turn: turn{c.book, c.book.given[int(h.Sum32()>>1)%len(c.book.given)]}, c: c, l: l}
+	if w.renew == nil {
+		w.renew = r.renew
+	}
+	return w.run(ctx, r)
 }
 
 // WorkOver is WorkWith over links that open makes; an error of open that may

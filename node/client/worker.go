@@ -27,6 +27,13 @@ type worker struct {
 	running  context.Context // of the calls
 	stop     context.CancelCauseFunc
 
+	origin       time.Time                                                  // lease times are offsets from it
+	renew        func(context.Context, renewal) (sent time.Time, err error) // nil: only the node renews
+	renewSlots   chan struct{}
+	renewers     sync.WaitGroup
+	renewing     context.Context // outlasts running: a handler keeps its lease while it stops
+	stopRenewing context.CancelFunc
+
 	mu struct {
 		sync.Mutex
 		held     map[string]*holding
@@ -49,28 +56,27 @@ type worker struct {
 		drained  bool // said to the node
 		token    string
 		ghosts   int // hellos without an answer; see greeted
+
+		limited map[*invocation]struct{} // running under a time limit
+		sweeper *time.Timer
+		sweepAt time.Duration // when sweeper fires; 0: it is not armed
 	}
 }
 
 // holding is one task the agent has.
 type holding struct {
-	id     string
-	epoch  uint64
-	once   bool                    // exactly_once
-	ended  bool                    // its settlement is on its way
-	pause  time.Duration           // of its settlement, if that is to be sent again
-	cancel context.CancelCauseFunc // nil before its call, and of a batch
+	id       string
+	epoch    uint64
+	once     bool          // exactly_once
+	ended    bool          // its settlement is on its way
+	pause    time.Duration // of its settlement, if that is to be sent again
+	received time.Duration // when the lease arrived
+	call     *invocation   // nil while it is queued
 }
 
 // holdingChunk is for how many tasks room is made at once: one that lasts keeps
 // that much.
 const holdingChunk = 16
-
-// Causes that end a call's context.
-var (
-	ErrRevoked = errors.New("client: the task is over, or somebody else's") // what the call returns is dropped
-	ErrStopped = errors.New("client: the agent was stopped")
-)
 
 func newWorker(cfg WorkConfig) (*worker, error) {
 	cfg, err := cfg.withDefaults()
@@ -83,6 +89,14 @@ func newWorker(cfg WorkConfig) (*worker, error) {
 	}
 	w := &worker{cfg: cfg, manifest: manifest, wake: make(chan struct{}, 1)}
 	w.running, w.stop = context.WithCancelCause(context.Background())
+	w.origin, w.renewSlots = time.Now(), make(chan struct{}, maxRenewals)
+	w.renewing, w.stopRenewing = context.WithCancel(context.Background())
+	if cfg.Renewer != nil {
+		w.renew = func(ctx context.Context, r renewal) (time.Time, error) {
+			return r.send(ctx, func() Renewer { return cfg.Renewer })
+		}
+	}
+	w.mu.limited = map[*invocation]struct{}{}
 	w.mu.held = map[string]*holding{}
 	w.mu.reports = map[string]api.HeldClaim{}
 	w.mu.flight = map[uint64][]api.Settlement{}
@@ -101,6 +115,7 @@ const saidAgain = 30 * time.Second
 
 // run keeps a session open until ctx ended and everything is settled.
 func (w *worker) run(ctx context.Context, r route) error {
+	defer w.stopWatchdog()
 	defer w.calls.Wait()
 	defer w.stop(ErrStopped)
 	session, end := context.WithCancel(context.WithoutCancel(ctx))
@@ -111,11 +126,12 @@ func (w *worker) run(ctx context.Context, r route) error {
 		case <-session.Done(): // it drained
 			return
 		case <-time.After(w.cfg.Drain):
+		case <-w.cfg.Abort:
 		}
 		w.stop(ErrStopped)
 		select {
 		case <-session.Done():
-		case <-time.After(drainedWithin):
+		case <-time.After(w.cfg.Grace + drainedWithin):
 			end()
 		}
 	})
@@ -178,6 +194,7 @@ func (w *worker) take(list []api.Lease) {
 	defer w.mu.Unlock()
 	w.mu.queue = slices.Grow(w.mu.queue, len(list)) // Batch takes the queue whole: it always begins anew
 	var room []holding
+	now := time.Since(w.origin)
 	for i := range list {
 		l := &list[i]
 		if old := w.mu.held[l.TaskID]; old != nil && old.epoch >= l.Epoch {
@@ -193,69 +210,20 @@ func (w *worker) take(list []api.Lease) {
 		if len(room) == 0 {
 			room = make([]holding, min(holdingChunk, len(list)-i))
 		}
-		room[0] = holding{id: l.TaskID, epoch: l.Epoch, once: api.ExactlyOnce(l.Guarantee)}
+		room[0] = holding{id: l.TaskID, epoch: l.Epoch, once: api.ExactlyOnce(l.Guarantee), received: now}
+		w.mu.queue = append(w.mu.queue, Task{Lease: *l, w: w, held: &room[0]})
 		w.mu.held[l.TaskID], room = &room[0], room[1:]
-		w.mu.queue = append(w.mu.queue, Task{Lease: *l, w: w})
 	}
 	calls := min(w.cfg.Concurrency-w.mu.busy, len(w.mu.queue))
 	if w.cfg.Batch != nil {
 		calls = min(calls, 1) // one call takes all there is
 	}
 	for range calls {
-		w.mu.busy++
-		w.calls.Go(w.work)
+		w.startWork()
 	}
 	if len(w.mu.returned) > 0 || w.mu.grant > 0 {
 		w.poke()
 	}
-}
-
-// work makes calls until the queue is empty.
-func (w *worker) work() {
-	for {
-		w.mu.Lock()
-		n := len(w.mu.queue)
-		if n == 0 || w.running.Err() != nil {
-			w.mu.busy--
-			w.mu.Unlock()
-			return
-		}
-		if w.cfg.Batch == nil {
-			t := w.mu.queue[0]
-			w.mu.queue = w.mu.queue[1:]
-			h := w.mu.held[t.TaskID]
-			ctx, cancel := context.WithCancelCause(w.running)
-			if h != nil {
-				h.cancel = cancel
-				if w.mu.young = append(w.mu.young, h); len(w.mu.young) == 1 {
-					w.poke()
-				}
-			}
-			w.mu.Unlock()
-			w.perform(ctx, &t)
-			cancel(nil)
-			continue
-		}
-		list := w.mu.queue
-		w.mu.queue = nil
-		w.mu.Unlock()
-		w.settle(w.outliveAll(list))
-	}
-}
-
-// perform makes one call of the handler.
-func (w *worker) perform(ctx context.Context, t *Task) {
-	w.ended(ctx, t, w.outlive(ctx, t))
-}
-
-// ended settles a task whose call is over.
-func (w *worker) ended(ctx context.Context, t *Task, s api.Settlement) {
-	if errors.Is(context.Cause(ctx), ErrRevoked) {
-		w.settle(nil)
-		return
-	}
-	s.TaskID, s.Epoch = t.TaskID, t.Epoch
-	w.settle([]api.Settlement{s})
 }
 
 func (w *worker) progress(t *Task, b []byte) {
@@ -282,8 +250,8 @@ func (w *worker) revoke(id string, epoch uint64, reason string) {
 // over ends a task that is somebody else's now, or nobody's. Call with the
 // lock held.
 func (w *worker) over(h *holding) {
-	if h.cancel != nil {
-		h.cancel(ErrRevoked)
+	if h.call != nil && w.cfg.Batch == nil {
+		h.call.cancel(ErrRevoked)
 	}
 	w.drop(h)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -41,6 +42,17 @@ type overStreams struct {
 	turn
 	c *Client
 	l *lane
+
+	renewAt atomic.Pointer[place] // the session's node, or the last to acknowledge a renewal
+}
+
+func (r *overStreams) renew(ctx context.Context, request renewal) (time.Time, error) {
+	return r.c.renewAnywhere(ctx, &r.renewAt, request)
+}
+
+func (r *overStreams) learn(addrs []string) {
+	r.renewAt.Store(r.at)
+	r.turn.learn(addrs)
 }
 
 func (r *overStreams) open(ctx context.Context) (Link, error) {

@@ -1,12 +1,12 @@
 package execagent
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -26,19 +26,24 @@ type ActionConfig struct {
 	Grace           time.Duration           // between SIGTERM and SIGKILL; default 5 s
 	Logger          *slog.Logger
 	HideLog         bool // see Config
+	ExitCodes       ExitCodes
 }
 
 // Perform gives a command the whole protocol: it declares the intent, runs the
 // command if that is answered with go, renewing meanwhile, and says how it
 // ended. The command line and the digest of Stdin are part of the intent
 // ([api.Performance]): what was approved is what runs. A command that exits 0 has happened (its output is cut if it is over
-// MaxResultBytes), one that exits otherwise has not, and of one that was killed
-// nobody knows. It is killed before the lease ends if no node acknowledges a
+// MaxResultBytes), one that exits otherwise has not, unless its verifier finds that it has,
+// and of one that was killed nobody knows.
+// It is killed before the lease ends if no node acknowledges a
 // renewal: somebody else may hold the task then. The verdict is the last word
 // of the cluster: done when the effect has happened, now or before.
 func Perform(ctx context.Context, cfg ActionConfig) (api.ActionVerdict, error) {
 	if len(cfg.Command) == 0 {
 		return api.ActionVerdict{}, errors.New("execagent: an action needs a command")
+	}
+	if err := cfg.ExitCodes.Validate(); err != nil {
+		return api.ActionVerdict{}, fmt.Errorf("execagent: %w", err)
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
@@ -51,48 +56,44 @@ func Perform(ctx context.Context, cfg ActionConfig) (api.ActionVerdict, error) {
 	if err != nil || v.Decision != api.DecisionGo {
 		return v, err
 	}
-	lasts := time.Duration(v.LeaseSeconds * float64(time.Second))
-	a := &Agent{effect: true, stdin: cfg.Stdin, cfg: Config{Client: cfg.Settle, Manifest: api.Manifest{AgentID: cfg.Action.AgentID}, Command: cfg.Command,
-		Grace: min(cfg.Grace, lasts/3), Logger: cfg.Logger, HideLog: cfg.HideLog}}
+	a := &Agent{effect: true, draining: ctx.Done(), stdin: cfg.Stdin, cfg: Config{Client: cfg.Settle, Manifest: api.Manifest{AgentID: cfg.Action.AgentID}, Command: cfg.Command,
+		Grace: cfg.Grace, ExitCodes: cfg.ExitCodes, Logger: cfg.Logger, HideLog: cfg.HideLog}}
 	defer a.showing.Wait()
 	lease := api.Lease{TaskID: v.TaskID, Epoch: v.Epoch, FleetID: cfg.Action.FleetID, Action: cfg.Action.Action, Target: cfg.Action.Target,
 		Input: cfg.Action.Input, Context: cfg.Action.Context, Guarantee: v.Guarantee, Attempt: 1, LeaseSeconds: v.LeaseSeconds,
-		IdempotencyKey: v.IdempotencyKey, SessionID: cfg.Action.SessionID}
+		IdempotencyKey: v.IdempotencyKey, SessionID: cfg.Action.SessionID, AttemptTimeoutSeconds: v.AttemptTimeoutSeconds}
 	if lease.Guarantee == "" { // a node of before it said so
 		lease.Guarantee = cfg.Action.Guarantee
 	}
-	sure := time.Now().Add(lasts) // the lease lasts that long, counted from the last call that is acknowledged
-	claim := api.Claim{AgentID: cfg.Action.AgentID, Epoch: v.Epoch}
-	if _, err := cfg.Settle.Start(ctx, v.TaskID, claim); err != nil {
-		return v, fmt.Errorf("the command was not run: task %s does not start: %w", v.TaskID, err)
+	s, state, err := cfg.Settle.RunAttempt(ctx, client.Attempt{AgentID: cfg.Action.AgentID, Lease: lease, Grace: cfg.Grace,
+		Perform: func(ctx context.Context) api.Settlement { return a.command(ctx, lease) }})
+	switch {
+	case s.Verdict == "":
+		return v, fmt.Errorf("the command was not run: %w", err)
+	case err != nil && s.NotDone:
+		return v, err
+	case err != nil: // the command ran, so a refused report must not read as "did not happen"
+		s.Verdict, s.Error = api.VerdictUnknown, fmt.Sprintf("%s; the cluster refused the report: %v", cmp.Or(s.Error, "exit status 0"), err)
 	}
-	run, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	alive, end := context.WithCancel(context.WithoutCancel(ctx))
-	var renewing sync.WaitGroup
-	renewing.Go(func() { // stopped so early that it has ended when its lease does
-		cfg.Settle.KeepLease(alive, v.TaskID, claim, lasts-a.cfg.Grace, sure.Add(-a.cfg.Grace), stop)
-	})
-	s := a.command(run, lease)
-	end()
-	renewing.Wait()
-	s.TaskID, s.Epoch = v.TaskID, v.Epoch
-	if e := a.settle(context.WithoutCancel(ctx), s); e != nil {
-		return v, e
-	}
-	v.Result = s.Result
-	switch s.Verdict {
-	case "complete":
+	v.State, v.Result = state, s.Result
+	return conclude(v, s, api.ExactlyOnce(lease.Guarantee))
+}
+
+// conclude returns the outcome of an action from its settlement and from v.State, the
+// state that the cluster gave the task in response.
+func conclude(v api.ActionVerdict, s api.Settlement, once bool) (api.ActionVerdict, error) {
+	doubt := s.Verdict != api.VerdictFail && !s.NotDone
+	switch {
+	case s.Verdict == api.VerdictComplete:
 		v.Decision, v.State = api.DecisionDone, "completed"
 		return v, nil
-	case "unknown":
-		v.Decision, v.State = api.DecisionUnknown, "unknown"
-		return v, api.Errorf(409, 7, "unknown_verify_first", api.RetryNo, "task %s may have happened: the command was killed: %s", v.TaskID, s.Error).
-			WithHint("its verify or rollback settles it, or `quorate task resolve %s`", v.TaskID)
-	}
-	if a.killed {
+	case v.State == "unknown" || doubt && once:
 		v.Decision = api.DecisionUnknown
-		return v, api.Errorf(409, 7, "action_killed", api.RetryNo, "task %s may have happened: the command was killed: %s", v.TaskID, s.Error).
+		return v, api.Errorf(409, 7, "unknown_verify_first", api.RetryNo, "task %s may have happened: %s", v.TaskID, s.Error).
+			WithHint("its verify or rollback settles it, or `quorate task resolve %s`; then run this again", v.TaskID)
+	case doubt:
+		v.Decision = api.DecisionUnknown
+		return v, api.Errorf(409, 7, "action_killed", api.RetryNo, "task %s may have happened: %s", v.TaskID, s.Error).
 			WithHint("the same again does it a second time; only exactly_once finds out first")
 	}
 	return v, api.Errorf(409, 7, "action_failed", api.RetryNo, "task %s did not happen: %s", v.TaskID, s.Error)
@@ -148,33 +149,4 @@ const askAgain = 30 * time.Second
 func unheard(err error) bool {
 	var e *api.Error
 	return !errors.As(err, &e) || e.Retry != api.RetryNo && e.Layer != 7
-}
-
-// firstPause is between two offers of a verdict: the client's own patience came
-// before.
-const firstPause = 50 * time.Millisecond
-
-// settle gives the verdict, again and again until it is acknowledged or
-// refused; nil is acknowledged.
-func (a *Agent) settle(ctx context.Context, s api.Settlement) *api.Error {
-	for {
-		v, err := a.cfg.Client.Settle(ctx, a.cfg.Manifest.AgentID, []api.Settlement{s})
-		var e *api.Error
-		switch {
-		case err == nil:
-			e = v[0].Error
-		case !errors.As(err, &e):
-			e = api.Errorf(503, 2, "no_answer", api.RetrySameKey, "%v", err)
-		}
-		if e == nil || e.Retry == api.RetryNo || ctx.Err() != nil {
-			return e
-		}
-		a.cfg.Logger.Info("verdict not acknowledged yet", "layer", fmt.Sprintf("L%d", e.Layer), "task", s.TaskID, "code", e.Code)
-		t := time.NewTimer(firstPause)
-		select {
-		case <-ctx.Done():
-		case <-t.C:
-		}
-		t.Stop()
-	}
 }

@@ -79,7 +79,7 @@ func TestPerform(t *testing.T) {
 		{"a large output", "head -c 2000000 /dev/zero", "exactly_once", "exactly_once", false, nil, "complete", api.DecisionDone},
 		{"a large output, plain", "head -c 2000000 /dev/zero", "at_least_once", "at_least_once", false, nil, "complete", api.DecisionDone},
 		{"killed", "kill -9 $$", "exactly_once", "exactly_once", false, nil, "unknown", api.DecisionUnknown},
-		{"killed, plain", "kill -9 $$", "at_least_once", "at_least_once", false, nil, "fail", api.DecisionUnknown},
+		{"killed, plain", "kill -9 $$", "at_least_once", "at_least_once", false, nil, "unknown", api.DecisionUnknown},
 		{"killed at a level that a rule raised", "kill -9 $$", "at_least_once", "exactly_once", false, nil, "unknown", api.DecisionUnknown},
 		{"cut off", "exec sleep 1000", "exactly_once", "exactly_once", true, nil, "unknown", api.DecisionUnknown},
 		{"its lease was over before it began", "touch " + marker, "exactly_once", "exactly_once", false,

@@ -24,24 +24,22 @@ type Config struct {
 	Logger   *slog.Logger
 	// HideLog keeps what the commands write to standard error from those who look
 	// on (quorate task logs); the end of it still explains a failure.
-	HideLog bool
+	HideLog   bool
+	ExitCodes ExitCodes
 }
 
 // Agent runs a command for each task it is given.
 type Agent struct {
-	cfg   Config
-	abort context.Context         // ends with Abort
-	stop  context.CancelCauseFunc // of abort
+	cfg      Config
+	abort    context.Context    // ends with Abort
+	stop     context.CancelFunc // of abort
+	draining <-chan struct{}    // closed when the context of Run ends
 	// effect: the command is the effect of an action: if it exits 0 it has happened.
-	// killed: it was ended by a signal, and so nobody knows.
-	effect, killed bool
-	stdin          []byte // the command reads it; nil: the lease
+	effect bool
+	stdin  []byte // the command reads it; nil: the lease
 
 	showing sync.WaitGroup // what commands wrote is on its way to a node
 }
-
-// errStopped ends commands that must not go on.
-var errStopped = errors.New("the agent was stopped")
 
 // maxTasks bounds Max.
 const maxTasks = 1024
@@ -54,6 +52,9 @@ func New(cfg Config) (*Agent, error) {
 	if cfg.Max < 0 || cfg.Max > maxTasks {
 		return nil, fmt.Errorf("execagent: max %d is not within 1 and %d", cfg.Max, maxTasks)
 	}
+	if err := cfg.ExitCodes.Validate(); err != nil {
+		return nil, fmt.Errorf("execagent: %w", err)
+	}
 	cfg.Max = max(cfg.Max, 1)
 	if cfg.Grace == 0 {
 		cfg.Grace = 5 * time.Second
@@ -65,7 +66,7 @@ func New(cfg Config) (*Agent, error) {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	a := &Agent{cfg: cfg}
-	a.abort, a.stop = context.WithCancelCause(context.Background())
+	a.abort, a.stop = context.WithCancel(context.Background())
 	return a, nil
 }
 
@@ -73,19 +74,12 @@ func New(cfg Config) (*Agent, error) {
 // finish, and returns nil. An error means that the agent was refused, or that
 // another process took its ID.
 func (a *Agent) Run(ctx context.Context) error {
-	stop := context.AfterFunc(ctx, func() {
-		t := time.NewTimer(a.cfg.Drain)
-		defer t.Stop()
-		select {
-		case <-t.C:
-			a.Abort()
-		case <-a.abort.Done():
-		}
-	})
+	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	defer a.Abort() // ends the wait above; no command runs any more
+	defer context.AfterFunc(a.abort, stop)()
+	a.draining = ctx.Done()
 	err := a.cfg.Client.WorkWith(ctx, client.WorkConfig{Manifest: a.cfg.Manifest, Concurrency: a.cfg.Max, Credit: a.cfg.Max, Perform: a.perform,
-		Drain: a.cfg.Drain + a.cfg.Grace + pipeWait, Logger: a.cfg.Logger})
+		Drain: a.cfg.Drain, Abort: a.abort.Done(), Grace: a.cfg.Grace, Logger: a.cfg.Logger})
 	a.showing.Wait()
 	var e *api.Error
 	switch {
@@ -97,23 +91,21 @@ func (a *Agent) Run(ctx context.Context) error {
 	return fmt.Errorf("execagent: %w", err)
 }
 
-// Abort stops the commands under way without waiting for them to finish; their
-// attempts fail. It is for an end that cannot wait for Drain.
-func (a *Agent) Abort() { a.stop(errStopped) }
+// Abort ends Run without waiting for Drain: it stops the running commands and
+// releases their tasks.
+func (a *Agent) Abort() { a.stop() }
 
 // perform runs the command for one task. ctx ends when the task is over or
 // somebody else's.
 func (a *Agent) perform(ctx context.Context, t *client.Task) api.Settlement {
-	run, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	defer context.AfterFunc(a.abort, func() { stop(errStopped) })()
+	run := ctx
 	if a.cfg.Timeout > 0 {
 		var cancel context.CancelFunc
 		run, cancel = context.WithTimeoutCause(run, a.cfg.Timeout, fmt.Errorf("timed out after %v", a.cfg.Timeout))
 		defer cancel()
 	}
 	s := a.command(run, t.Lease)
-	if s.Verdict != "complete" && ctx.Err() == nil {
+	if s.Verdict != api.VerdictComplete && s.Verdict != api.VerdictRelease && ctx.Err() == nil {
 		a.cfg.Logger.Warn("the command failed", "layer", "L1", "task", t.TaskID, "attempt", t.Attempt, "error", s.Error)
 	}
 	return s

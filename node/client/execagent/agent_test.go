@@ -35,7 +35,7 @@ func TestVerdicts(t *testing.T) {
 		{"failure", `echo partial; echo why >&2; exit 3`, api.Settlement{Verdict: "fail", Result: json.RawMessage(`"partial"`)}, "exit status 3: why"},
 		{"EX_TEMPFAIL", `exit 75`, api.Settlement{Verdict: "fail"}, "exit status 75"},
 		{"EX_DATAERR", `exit 65`, api.Settlement{Verdict: "fail", NoRetry: true}, "exit status 65"},
-		{"a signal", `kill -9 $$`, api.Settlement{Verdict: "fail"}, "signal: killed"},
+		{"a signal", `kill -9 $$`, api.Settlement{Verdict: "unknown"}, "signal: killed"},
 		{"input", `cat`, api.Settlement{Verdict: "complete", Result: json.RawMessage(`INPUT`)}, ""},
 		{"environment", `echo $QUORATE_TASK_ID $QUORATE_EPOCH $QUORATE_ACTION $QUORATE_TARGET $QUORATE_ATTEMPT $QUORATE_IDEMPOTENCY_KEY $QUORATE_AGENT_ID $QUORATE_FLEET_ID`,
 			api.Settlement{Verdict: "complete", Result: json.RawMessage(`"TASK EPOCH vet go 2 k a f"`)}, ""},
@@ -92,7 +92,7 @@ func TestNoSuchCommand(t *testing.T) {
 	c := newCluster(t)
 	c.give()
 	c.run("", func(cfg *Config) { cfg.Command = []string{filepath.Join(t.TempDir(), "missing")} })
-	if got := next(t, c.settled, "verdict"); got.Verdict != "fail" || !strings.Contains(got.Error, "does not start") {
+	if got := next(t, c.settled, "verdict"); got.Verdict != "fail" || !got.NotDone || !strings.Contains(got.Error, "does not start") {
 		t.Errorf("settlement %+v", got)
 	}
 }
@@ -165,7 +165,11 @@ func TestStops(t *testing.T) {
 				}
 				return
 			}
-			if s := next(t, cl.settled, "verdict"); s.Verdict != "fail" || s.NoRetry || !strings.Contains(s.Error, c.settled) {
+			want := api.VerdictRelease
+			if c.name == "timeout" {
+				want = api.VerdictUnknown
+			}
+			if s := next(t, cl.settled, "verdict"); s.Verdict != want || s.NoRetry || !strings.Contains(s.Error, c.settled) {
 				t.Errorf("settled %+v, want error %q", s, c.settled)
 			}
 		})

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -35,6 +36,7 @@ type cluster struct {
 		settles   int
 		drained   bool
 	}
+	noRenewals atomic.Bool
 }
 
 func newCluster(t *testing.T) *cluster {
@@ -42,6 +44,11 @@ func newCluster(t *testing.T) *cluster {
 		events: make(chan *pb.SessionResponse), end: make(chan error), held: make(chan []*pb.Claim, 64)}
 	mux := http.NewServeMux()
 	mux.Handle(pb.NewWorkHandler(c))
+	mux.HandleFunc("POST /v1/tasks/{id}/{verb}", func(w http.ResponseWriter, _ *http.Request) {
+		if c.noRenewals.Load() {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	})
 	s := httptest.NewUnstartedServer(mux)
 	s.Config.Protocols = new(http.Protocols)
 	s.Config.Protocols.SetHTTP1(true)
@@ -110,7 +117,7 @@ func (c *cluster) Session(ctx context.Context, st *connect.BidiStream[pb.Session
 		case l := <-leases:
 			credit--
 			answer = &pb.SessionResponse{Tasks: []*pb.Task{{TaskId: l.TaskID, Epoch: l.Epoch, FleetId: l.FleetID, Action: l.Action, Target: l.Target, Input: l.Input,
-				Attempt: int32(l.Attempt), LeaseSeconds: l.LeaseSeconds, IdempotencyKey: l.IdempotencyKey, Guarantee: l.Guarantee}}}
+				Attempt: int32(l.Attempt), LeaseSeconds: l.LeaseSeconds, IdempotencyKey: l.IdempotencyKey, Guarantee: l.Guarantee, AttemptTimeoutSeconds: l.AttemptTimeoutSeconds}}}
 		case answer = <-c.events:
 		case err := <-c.end:
 			return err
@@ -136,8 +143,11 @@ func (c *cluster) said(m *pb.SessionRequest) *pb.SessionResponse {
 	}
 	a := &pb.Settled{Seq: m.SettleSeq, Count: uint32(len(m.Settle))}
 	for i, x := range m.Settle {
-		s := api.Settlement{TaskID: x.TaskId, Epoch: x.Epoch, Verdict: "complete", Result: x.Result, Error: x.Error, NoRetry: x.NoRetry}
+		s := api.Settlement{TaskID: x.TaskId, Epoch: x.Epoch, Verdict: "complete", Result: x.Result, Error: x.Error, NoRetry: x.NoRetry,
+			NotDone: x.NotDone, RetryAfterSeconds: x.RetryAfterSeconds}
 		switch {
+		case x.Release:
+			s.Verdict = "release"
 		case x.InDoubt:
 			s.Verdict = "unknown"
 		case x.Failed:

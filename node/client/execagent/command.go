@@ -3,14 +3,17 @@ package execagent
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -32,7 +35,7 @@ func (a *Agent) command(ctx context.Context, t api.Lease) api.Settlement {
 	in, err := a.stdin, error(nil)
 	if in == nil {
 		if in, err = json.Marshal(t); err != nil {
-			return failed("task does not encode: %v", err)
+			return notRun("task does not encode: %v", err)
 		}
 		in = append(in, '\n')
 	}
@@ -45,6 +48,9 @@ func (a *Agent) command(ctx context.Context, t api.Lease) api.Settlement {
 	cmd.Env = append(os.Environ(), "QUORATE_TASK_ID="+t.TaskID, "QUORATE_EPOCH="+strconv.FormatUint(t.Epoch, 10),
 		"QUORATE_ACTION="+t.Action, "QUORATE_TARGET="+t.Target, "QUORATE_ATTEMPT="+strconv.Itoa(t.Attempt),
 		"QUORATE_IDEMPOTENCY_KEY="+t.IdempotencyKey, "QUORATE_AGENT_ID="+a.cfg.Manifest.AgentID, "QUORATE_FLEET_ID="+t.FleetID)
+	outcomeFile := filepath.Join(os.TempDir(), "quorate-outcome-"+rand.Text()) // unguessable; most commands never create it
+	defer os.Remove(outcomeFile)
+	cmd.Env = append(cmd.Env, OutcomeFileEnv+"="+outcomeFile)
 	if t.Traceparent != "" {
 		cmd.Env = append(cmd.Env, "TRACEPARENT="+t.Traceparent)
 	}
@@ -53,36 +59,52 @@ func (a *Agent) command(ctx context.Context, t api.Lease) api.Settlement {
 		a.cfg.Logger.Warn("a command has no guard: if this process is killed, what the command starts goes on", "layer", "L1", "task", t.TaskID, "error", err)
 	}
 	defer g.end()
+	if ctx.Err() != nil {
+		return notRun("%v", context.Cause(ctx))
+	}
 	p, err := start(cmd, g)
 	if err != nil {
-		return failed("command does not start: %v", err)
+		return notRun("command does not start: %v", err)
 	}
-	select {
-	case <-p.ended:
-	case <-ctx.Done():
-		p.stop(a.cfg.Grace)
-		return a.inDoubt(t, failed("%v%s", context.Cause(ctx), stderr))
+	stopped := p.supervise(ctx, a.cfg.Grace)
+	s, code := verdict(p.err, stdout, stderr), cmd.ProcessState.ExitCode()
+	switch {
+	case stopped: // even exit code 0 may only mean that it obeyed SIGTERM
+		s = unknown("%v%s", context.Cause(ctx), stderr)
+	case a.stoppedWithAgent(cmd.ProcessState):
+		s = api.Settlement{Verdict: api.VerdictRelease, Error: s.Error}
+	case code < 0:
+		s.Verdict = api.VerdictUnknown
+	case code > 0:
+		a.cfg.ExitCodes.apply(&s, code)
+	case stdout.over && (a.effect || api.ExactlyOnce(t.Guarantee)):
+		s = api.Settlement{Verdict: api.VerdictComplete, Result: cut(stdout)}
 	}
-	s := verdict(p.err, stdout, stderr)
-	if stdout.over && s.Verdict == "fail" && cmd.ProcessState.Success() && (a.effect || api.ExactlyOnce(t.Guarantee)) {
-		s = api.Settlement{Verdict: "complete", Result: cut(stdout)}
+	if code < 0 { // killed: it may have acted after writing the file
+		return s
 	}
-	if cmd.ProcessState != nil && cmd.ProcessState.ExitCode() < 0 { // a signal ended it
-		s = a.inDoubt(t, s)
-	}
-	return s
+	return applyOutcome(s, outcomeFile)
 }
 
-// inDoubt is the verdict on a command that was killed: of an exactly_once
-// effect nobody can tell whether it happened.
-func (a *Agent) inDoubt(t api.Lease, s api.Settlement) api.Settlement {
-	if a.effect { // which is one command
-		a.killed = s.Verdict == "fail"
+// signalSkew is how much later than its command the agent may notice a signal sent to both.
+const signalSkew = 100 * time.Millisecond
+
+// stoppedWithAgent reports whether SIGTERM ended the command while the agent is stopping.
+// Service managers send it to every process of a service at once.
+func (a *Agent) stoppedWithAgent(state *os.ProcessState) bool {
+	if state == nil {
+		return false
 	}
-	if s.Verdict == "fail" && api.ExactlyOnce(t.Guarantee) {
-		s.Verdict = "unknown"
+	status, _ := state.Sys().(syscall.WaitStatus)
+	if status.Signal() != syscall.SIGTERM && status.ExitStatus() != 128+int(syscall.SIGTERM) {
+		return false
 	}
-	return s
+	select {
+	case <-a.draining:
+		return true
+	case <-time.After(signalSkew):
+		return false
+	}
 }
 
 // cut stands for an output that is too large for a result, of a command that
@@ -113,11 +135,20 @@ func verdict(err error, stdout *head, stderr *tail) api.Settlement {
 		}
 		return s
 	}
-	return failed("%v", err)
+	return unknown("%v", err)
 }
 
 func failed(format string, args ...any) api.Settlement {
 	return api.Settlement{Verdict: "fail", Error: fmt.Sprintf(format, args...)}
+}
+
+func unknown(format string, args ...any) api.Settlement {
+	return api.Settlement{Verdict: api.VerdictUnknown, Error: fmt.Sprintf(format, args...)}
+}
+
+// notRun is the failure of a command that was never started.
+func notRun(format string, args ...any) api.Settlement {
+	return api.Settlement{Verdict: api.VerdictFail, NotDone: true, Error: fmt.Sprintf(format, args...)}
 }
 
 // head keeps the beginning of what is written.

@@ -7,8 +7,8 @@
 // another with what it holds. It runs the command in a session of its own for
 // each task, up to Max at a time, and repeats a verdict until it is
 // acknowledged or refused. At its end it takes no more, lets the
-// commands under way finish for as long as Drain, and stops the rest, failing
-// their attempts so that other agents get them at once.
+// commands under way finish for as long as Drain, and stops the rest, releasing
+// their tasks without using an attempt.
 //
 // # The command
 //
@@ -23,14 +23,18 @@
 //	exit 0                the task is completed
 //	exit 65 (EX_DATAERR)  it failed for good: another attempt would not help
 //	exit 75 (EX_TEMPFAIL) the attempt failed; the task's retry policy decides
-//	any other, a signal   as 75
+//	any other             as 75
+//	a signal              unknown: an exactly_once task is verified first
+//
+// An [Outcome] file or [ExitCodes] can say more: not done, unknown, or release.
 //
 // The session has no terminal: a command that asks for a password there gets an
 // error, one that reads it from standard input the end of that.
 //
 // A task that is cancelled, timed out or given to another agent, and one that
 // runs longer than Timeout, has its process group ended: SIGTERM, and SIGKILL
-// after Grace. What a command leaves behind in its group ends with it. When the
+// after Grace. If the lease cannot be renewed, both come before it expires.
+// What a command leaves behind in its group ends with it. When the
 // agent itself is killed nobody renews the lease: the command and all it has
 // started are killed then: a shell beside it waits for that (guard.go; without
 // /bin/sh there is none, and on Linux the command alone is killed). What has made
@@ -41,7 +45,6 @@
 //
 //	name            owner    ends
 //	the client's    Run      Run returns
-//	drain timer     Run      Run returns
 //	renewer         Perform  the command has ended
 //	waiter, copies  command  the process has ended, and who held its output
 package execagent

@@ -5,6 +5,7 @@ import (
 	"io"
 	"os/exec"
 	"syscall"
+	"time"
 )
 
 // guard is a process that ends what a command has started when this process is
@@ -20,7 +21,16 @@ type guard struct {
 // guardScript reads the group, waits for the end of its input, and kills that
 // group. It does not heed what asks everybody to end politely, or it would be
 // gone before those that do not heed it either.
-const guardScript = `trap '' HUP INT QUIT TERM; read -r group || exit; read -r never; kill -s KILL -- "-$group"`
+// Each further line of input restarts a timer, in seconds, that also kills the group.
+const guardScript = `trap '' HUP INT QUIT TERM
+read -r group || exit
+while read -r seconds; do
+	[ -z "$timer" ] || kill -s KILL "$timer"
+	(sleep "$seconds" && kill -s KILL -- "-$group") &
+	timer=$!
+done
+kill -s KILL -- "-$group"
+kill -s KILL -- "-$$"`
 
 // newGuard starts one, before the command that it is for.
 func newGuard() (*guard, error) {
@@ -44,12 +54,19 @@ func (g *guard) watch(group int) {
 	}
 }
 
+// killAfter makes the guard kill the group after d, unless it is called again before then.
+func (g *guard) killAfter(d time.Duration) {
+	if g != nil {
+		_, _ = fmt.Fprintf(g.hold, "%.3f\n", d.Seconds()) // it is there until end
+	}
+}
+
 // end lets it go: nothing of the group is left.
 func (g *guard) end() {
 	if g == nil {
 		return
 	}
-	_ = g.cmd.Process.Kill() // gone already is fine
+	_ = syscall.Kill(-g.cmd.Process.Pid, syscall.SIGKILL) // with its timers; gone already is fine
 	_ = g.hold.Close()
 	_ = g.cmd.Wait() // killed
 	children.forget(g.cmd)

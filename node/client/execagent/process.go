@@ -1,6 +1,7 @@
 package execagent
 
 import (
+	"context"
 	"io"
 	"os"
 	"os/exec"
@@ -8,6 +9,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/quorate/quorate/node/client"
 )
 
 // process is a running command with what it starts: a session of its own, that
@@ -78,17 +81,49 @@ func (p *process) signal(s syscall.Signal) {
 	}
 }
 
-// stop ends the group: politely, and after the grace for good.
-func (p *process) stop(grace time.Duration) {
-	p.signal(syscall.SIGTERM)
-	t := time.NewTimer(grace)
-	defer t.Stop()
-	select {
-	case <-p.ended:
-	case <-t.C:
-		p.signal(syscall.SIGKILL)
-		<-p.ended
+// Intervals of reading the lease's deadline.
+const (
+	firstDeadlineCheck = 20 * time.Millisecond // a shorter command costs the guard no timer process
+	minDeadlineCheck   = 2 * time.Millisecond
+)
+
+// supervise waits for the process to end, and reports whether it had to be stopped. The
+// group gets SIGTERM when ctx ends, and SIGKILL after grace or at [client.StopDeadline],
+// whichever is first. The guard enforces that deadline too, in case this process is frozen.
+func (p *process) supervise(ctx context.Context, grace time.Duration) (stopped bool) {
+	check := time.NewTimer(firstDeadlineCheck)
+	defer check.Stop()
+	var graceOver <-chan time.Time
+	var guarded time.Time
+	for cancelled := ctx.Done(); ; {
+		select {
+		case <-p.ended:
+			return stopped
+		case <-cancelled:
+			stopped, cancelled, graceOver = !p.exited(), nil, time.After(grace)
+			p.signal(syscall.SIGTERM)
+		case <-graceOver:
+			p.signal(syscall.SIGKILL)
+		case <-check.C:
+			deadline, ok := client.StopDeadline(ctx)
+			if left := time.Until(deadline); ok && left <= 0 {
+				p.signal(syscall.SIGKILL)
+			} else if ok {
+				if !deadline.Equal(guarded) {
+					guarded = deadline
+					p.guard.killAfter(left)
+				}
+				check.Reset(max(left/4, minDeadlineCheck))
+			}
+		}
 	}
+}
+
+// exited reports whether the command has already ended, so that its exit code is its own decision.
+func (p *process) exited() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.over || isZombie(p.cmd.Process.Pid)
 }
 
 // capture copies what a command writes, as package exec does, but tells when all

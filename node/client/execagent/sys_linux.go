@@ -44,7 +44,7 @@ func ReapOrphans() (reaped int) {
 		if err != nil {
 			continue
 		}
-		if _, own := children.pids[pid]; own || !isOrphan(pid) {
+		if _, own := children.pids[pid]; own || !isZombie(pid) {
 			continue
 		}
 		if got, err := syscall.Wait4(pid, nil, syscall.WNOHANG, nil); err == nil && got == pid {
@@ -54,9 +54,9 @@ func ReapOrphans() (reaped int) {
 	return reaped
 }
 
-// isOrphan says that a process has ended and is this one's to wait for; see
+// isZombie says that a process has ended and is this one's to wait for; see
 // proc_pid_stat(5). The command in parentheses may hold anything.
-func isOrphan(pid int) bool {
+func isZombie(pid int) bool {
 	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
 		return false

@@ -20,3 +20,6 @@ func awaitEnd(cmd *exec.Cmd, rest func()) error {
 
 // ReapOrphans is for process 1, which no Go program is here.
 func ReapOrphans() int { return 0 }
+
+// isZombie returns false: awaitEnd reaps a command at once here.
+func isZombie(int) bool { return false }

@@ -1,0 +1,155 @@
+package client
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+)
+
+// invocation is one call of the handler, for one task or for a batch. A batch runs under
+// the shortest lease and the shortest time limit of its tasks.
+type invocation struct {
+	leaseClock
+	tasks   []Task
+	one     [1]Task       // backs tasks outside a batch, to save an allocation
+	timeout time.Duration // the attempt time limit; 0: none
+	unsure  bool          // the leases must be confirmed before the handler starts
+
+	// Guarded by the worker's lock.
+	watched   bool // the handler has started, and no goroutine renews its leases yet
+	abandoned bool // the handler overran its time limit and no longer occupies a slot
+}
+
+// startWork occupies a slot with a new goroutine. Call with the lock held.
+func (w *worker) startWork() {
+	w.mu.busy++
+	w.calls.Add(1)
+	go w.work()
+}
+
+// freeSlot undoes startWork. Call with the lock held.
+func (w *worker) freeSlot() {
+	w.mu.busy--
+	w.calls.Done()
+}
+
+// work calls the handler until the queue is empty or a call is abandoned.
+func (w *worker) work() {
+	for v := w.next(); v != nil; v = w.next() {
+		if v.unsure && !w.confirm(v) {
+			continue
+		}
+		if !w.invoke(v) {
+			return
+		}
+	}
+}
+
+// next takes the next invocation from the queue. If there is none, it frees the slot.
+func (w *worker) next() *invocation {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.mu.queue) == 0 || w.running.Err() != nil {
+		w.freeSlot()
+		return nil
+	}
+	v, now := new(invocation), time.Since(w.origin)
+	if w.cfg.Batch != nil {
+		v.tasks, w.mu.queue = w.mu.queue, nil
+	} else {
+		v.one[0], v.tasks, w.mu.queue = w.mu.queue[0], v.one[:], w.mu.queue[1:]
+		if w.mu.young = append(w.mu.young, v.one[0].held); len(w.mu.young) == 1 {
+			w.poke()
+		}
+	}
+	lease, received, once := v.tasks[0].LeaseSeconds, v.tasks[0].held.received, false // the queue is in order of arrival
+	for i := range v.tasks {
+		t := &v.tasks[i]
+		t.held.call = v
+		lease, once = min(lease, t.LeaseSeconds), once || t.held.once
+		if limit := seconds(t.AttemptTimeoutSeconds); limit > 0 && (v.timeout == 0 || limit < v.timeout) {
+			v.timeout = limit
+		}
+	}
+	if w.renew == nil {
+		lease = 0
+	}
+	v.init(w.running, w.origin, seconds(lease), w.cfg.Grace)
+	v.renewed.Store(int64(received))
+	if v.unsure = v.usable > 0 && (once || now-received > v.every); !v.unsure {
+		w.watch(v, now)
+	}
+	return v
+}
+
+// confirm has the cluster acknowledge v's leases, and reports whether the handler may start.
+// Tasks whose lease is refused leave the batch.
+func (w *worker) confirm(v *invocation) bool {
+	held := make([]*holding, len(v.tasks))
+	for i := range v.tasks {
+		held[i] = v.tasks[i].held
+	}
+	err := v.confirm(w.renewAll(held, v.every, true))
+	w.mu.Lock()
+	v.tasks = slices.DeleteFunc(v.tasks, func(t Task) bool { return !w.holds(t.held) })
+	if err == nil && len(v.tasks) > 0 {
+		w.watch(v, time.Since(w.origin))
+		w.mu.Unlock()
+		return true
+	}
+	w.mu.Unlock()
+	v.cancel(nil)
+	w.cfg.Logger.Warn("lease not confirmed; the handler was not started", "layer", "L5", "task", held[0].id, "error", err)
+	w.settle(v.settleAll(notStarted(err)))
+	return false
+}
+
+// settleAll returns a copy of s for each of v's tasks.
+func (v *invocation) settleAll(s api.Settlement) []api.Settlement {
+	list := make([]api.Settlement, len(v.tasks))
+	for i := range list {
+		s.TaskID, s.Epoch = v.tasks[i].TaskID, v.tasks[i].Epoch
+		list[i] = s
+	}
+	return list
+}
+
+// invoke calls the handler and reports whether this goroutine still has its slot. A handler
+// that panics or ends its goroutine ends only its attempt.
+func (w *worker) invoke(v *invocation) (hasSlot bool) {
+	returned := false
+	defer func() {
+		if returned {
+			return
+		}
+		panicked := recover()
+		if hasSlot = w.finish(v, v.settleAll(w.broken(&v.tasks[0], panicked))); hasSlot && panicked == nil {
+			go w.work() // after runtime.Goexit another goroutine inherits the slot
+		}
+	}()
+	var ctx context.Context = &v.leaseClock
+	if w.cfg.Batch != nil {
+		list := w.cfg.Batch(ctx, v.tasks)
+		returned = true
+		return w.finish(v, list)
+	}
+	t := &v.tasks[0]
+	s := w.cfg.Perform(ctx, t)
+	s.TaskID, s.Epoch, returned = t.TaskID, t.Epoch, true
+	return w.finish(v, []api.Settlement{s})
+}
+
+// finish settles the tasks of a handler that has ended, and reports whether it still has its slot.
+func (w *worker) finish(v *invocation, list []api.Settlement) (hasSlot bool) {
+	if cause := v.cause(); cause != nil {
+		for i := range list {
+			interrupt(&list[i], cause)
+		}
+	}
+	v.cancel(nil)
+	hasSlot = v.timeout == 0 || w.endTimeLimit(v)
+	w.settle(list)
+	return hasSlot
+}

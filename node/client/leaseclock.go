@@ -1,0 +1,160 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+)
+
+// Causes that end a handler's context; see [context.Cause].
+var (
+	ErrRevoked        = errors.New("client: the task is over, or somebody else's") // what the call returns is dropped
+	ErrStopped        = errors.New("client: the agent was stopped")
+	ErrAttemptTimeout = errors.New("client: attempt_timeout: the attempt exceeded its time limit")
+
+	errLeaseExpiring = fmt.Errorf("%w: no node acknowledged a renewal of its lease", ErrRevoked)
+)
+
+// Fractions of a lease, as divisors.
+const (
+	renewDivisor  = 3  // a renewal is due after a third
+	marginDivisor = 10 // the last tenth is left unused, for clock drift and scheduling delay
+	graceDivisor  = 5  // at most a fifth is set aside for stopping the handler
+)
+
+const (
+	minRenewal   = 20 * time.Millisecond  // keeps a tiny lease from being renewed in a loop
+	timeoutGrace = 250 * time.Millisecond // for stopping after the attempt time limit
+)
+
+// leaseClock is a handler's context. It ends by the local monotonic clock before the
+// lease can expire. It has no timer of its own: its owner runs keep once the attempt has
+// lasted long enough to need a renewal. Points in time are offsets from origin.
+type leaseClock struct {
+	context.Context
+	cancel context.CancelCauseFunc
+	origin time.Time
+	usable time.Duration // how long the handler may run after a renewal was sent; 0: no limit
+	every  time.Duration // between renewals
+	grace  time.Duration // from the end of usable to StopDeadline
+	limit  time.Duration // when the attempt times out; 0: never. Set before the handler starts
+
+	renewed  atomic.Int64 // when the last acknowledged renewal was sent
+	observed atomic.Bool  // the handler has used Done or Err
+}
+
+func (k *leaseClock) init(parent context.Context, origin time.Time, lease, grace time.Duration) {
+	k.Context, k.cancel = context.WithCancelCause(parent)
+	k.origin, k.every, k.grace = origin, max(lease/renewDivisor, minRenewal), min(max(grace, 0), lease/graceDivisor)
+	k.usable = lease - lease/marginDivisor - k.grace
+}
+
+func (k *leaseClock) lastRenewal() time.Duration { return time.Duration(k.renewed.Load()) }
+
+// Done implements context.Context.
+func (k *leaseClock) Done() <-chan struct{} {
+	k.observed.Store(true)
+	return k.Context.Done()
+}
+
+// Err implements context.Context. It reads the clock, so it is correct even when the
+// process has just been resumed and no timer has fired yet.
+func (k *leaseClock) Err() error {
+	k.observed.Store(true)
+	k.check()
+	return k.Context.Err()
+}
+
+type leaseClockKey struct{}
+
+// Value implements context.Context.
+func (k *leaseClock) Value(key any) any {
+	if key == (leaseClockKey{}) {
+		return k
+	}
+	return k.Context.Value(key)
+}
+
+// check ends the context if its time is up.
+func (k *leaseClock) check() {
+	switch now := time.Since(k.origin); {
+	case k.limit > 0 && now >= k.limit:
+		k.cancel(ErrAttemptTimeout)
+	case k.usable > 0 && now >= k.lastRenewal()+k.usable:
+		k.cancel(errLeaseExpiring)
+	}
+}
+
+func (k *leaseClock) cause() error { return context.Cause(k.Context) }
+
+// observedStop returns why a handler's context ended, if the handler could have noticed.
+// Such a handler may have returned early, so its return does not show that the work is done.
+func observedStop(ctx context.Context) error {
+	if k, ok := ctx.(*leaseClock); ok && k.observed.Load() {
+		return k.cause()
+	}
+	return nil
+}
+
+// StopDeadline returns the time by which the handler that was given ctx must have stopped
+// acting, because another agent may get its task afterwards. Each renewal moves it.
+// The context ends earlier by [WorkConfig.Grace].
+func StopDeadline(ctx context.Context) (deadline time.Time, ok bool) {
+	k, ok := ctx.Value(leaseClockKey{}).(*leaseClock)
+	if !ok || k.usable == 0 {
+		return time.Time{}, false
+	}
+	end := k.lastRenewal() + k.usable + k.grace
+	if k.limit > 0 {
+		end = min(end, k.limit+timeoutGrace)
+	}
+	return k.origin.Add(end), true
+}
+
+// renewFunc retries a renewal until it is acknowledged, it is refused (ErrRevoked) or
+// ctx ends. It returns when the acknowledged request was sent.
+type renewFunc func(ctx context.Context) (sent time.Time, err error)
+
+// confirm renews the lease before the handler starts. After an error the handler must not run.
+func (k *leaseClock) confirm(renew renewFunc) error {
+	ctx, cancel := context.WithTimeout(k.Context, max(k.usable, answerWithin))
+	defer cancel()
+	for {
+		sent, err := renew(ctx)
+		if err != nil {
+			return err
+		}
+		if k.usable == 0 || time.Since(sent) < k.usable { // otherwise the response came too late to count
+			k.renewed.Store(int64(sent.Sub(k.origin)))
+			return k.cause()
+		}
+	}
+}
+
+// keep renews the lease until ctx ends or the lease is lost, which ends the handler's context.
+func (k *leaseClock) keep(ctx context.Context, renew renewFunc) {
+	for {
+		last := k.origin.Add(k.lastRenewal())
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(time.Until(last.Add(k.every))):
+		}
+		bounded, cancel := context.WithDeadline(ctx, last.Add(k.usable))
+		sent, err := renew(bounded)
+		cancel()
+		switch {
+		case err == nil:
+			k.renewed.Store(int64(sent.Sub(k.origin)))
+			continue
+		case ctx.Err() != nil:
+		case errors.Is(err, ErrRevoked):
+			k.cancel(err)
+		default:
+			k.cancel(errLeaseExpiring)
+		}
+		return
+	}
+}

@@ -1,0 +1,147 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+)
+
+// Renewer confirms and renews leases. An embedded node is one.
+type Renewer interface {
+	Start(ctx context.Context, id string, claim api.Claim) (api.Renewal, error)
+	Renew(ctx context.Context, id string, claim api.Claim) (api.Renewal, error)
+}
+
+// A renewal without a response is sent again after a quarter of the renewal interval,
+// within these bounds.
+const (
+	minHedge = 50 * time.Millisecond
+	maxHedge = time.Second
+)
+
+// renewal is one start or renew request.
+type renewal struct {
+	task  string
+	claim api.Claim
+	start bool
+	every time.Duration // the lease's renewal interval
+}
+
+// send repeats the request until it is acknowledged or refused, or ctx ends. A
+// slow call stays open while the next is made, so neither a frozen node nor a slow link
+// costs the lease. next returns the Renewer for each call.
+func (r renewal) send(ctx context.Context, next func() Renewer) (time.Time, error) {
+	type response struct {
+		sent time.Time
+		err  error
+	}
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	responses := make(chan response)
+	hedge, pause := min(max(r.every/4, minHedge), maxHedge), firstPause
+	again := time.NewTimer(0)
+	defer again.Stop()
+	var last error
+	for {
+		select {
+		case <-ctx.Done():
+			return time.Time{}, errors.Join(last, context.Cause(ctx))
+		case <-again.C:
+			via := next()
+			calls.Go(func() {
+				sent := time.Now()
+				err := r.sendOnce(ctx, via)
+				select {
+				case responses <- response{sent, err}:
+				case <-ctx.Done():
+				}
+			})
+			again.Reset(hedge)
+		case got := <-responses:
+			if got.err == nil {
+				return got.sent, nil
+			}
+			if last = got.err; leaseRefused(last) {
+				return time.Time{}, fmt.Errorf("%w: %w", ErrRevoked, last)
+			}
+			again.Reset(pause)
+			pause = min(2*pause, hedge)
+		}
+	}
+}
+
+func (r renewal) sendOnce(ctx context.Context, via Renewer) (err error) {
+	if r.start {
+		_, err = via.Start(ctx, r.task, r.claim)
+	} else {
+		_, err = via.Renew(ctx, r.task, r.claim)
+	}
+	return err
+}
+
+// leaseRefused reports whether err is the cluster's decision, not the trouble of one node or proxy.
+func leaseRefused(err error) bool {
+	e, ok := errors.AsType[*api.Error](err)
+	return ok && e.Retry == api.RetryNo && e.Status < http.StatusInternalServerError && e.Code != "unexpected_answer"
+}
+
+// nodeRenewer sends a request to one node, and prefers that node from then on if it acknowledges.
+type nodeRenewer struct {
+	c         *Client
+	at        *place
+	preferred *atomic.Pointer[place]
+}
+
+// Start implements Renewer.
+func (n nodeRenewer) Start(ctx context.Context, id string, claim api.Claim) (api.Renewal, error) {
+	return n.post(ctx, id, "/start", claim)
+}
+
+// Renew implements Renewer.
+func (n nodeRenewer) Renew(ctx context.Context, id string, claim api.Claim) (api.Renewal, error) {
+	return n.post(ctx, id, "/renew", claim)
+}
+
+func (n nodeRenewer) post(ctx context.Context, id, verb string, claim api.Claim) (r api.Renewal, err error) {
+	body, err := encode(claim)
+	if err != nil {
+		return r, err
+	}
+	if err = n.c.attempt(ctx, answerWithin, n.at, http.MethodPost, "/v1/tasks/"+segment(id)+verb, body, &r); err == nil {
+		n.preferred.Store(n.at)
+	}
+	return r, err
+}
+
+// renewAnywhere sends r to the preferred node, and then to each of the others in turn.
+// It skips none: a node that was unreachable a moment ago may be the only one left.
+func (c *Client) renewAnywhere(ctx context.Context, preferred *atomic.Pointer[place], r renewal) (time.Time, error) {
+	nodes := c.book.places()
+	i := max(slices.Index(nodes, preferred.Load()), 0) - 1
+	return r.send(ctx, func() Renewer {
+		i++
+		return nodeRenewer{c, nodes[i%len(nodes)], preferred}
+	})
+}
+
+func (c *Client) renewFunc(r renewal) renewFunc {
+	return func(ctx context.Context) (time.Time, error) { return c.renewAnywhere(ctx, &c.book.at, r) }
+}
+
+// KeepLease renews the lease of a started task until ctx ends. The lease is valid until
+// sure, and for lasts after each acknowledged renewal was sent. KeepLease calls stop once,
+// with [ErrRevoked], when the lease has ended or may have: the work must then stop,
+// because another agent may hold the task.
+func (c *Client) KeepLease(ctx context.Context, id string, claim api.Claim, lasts time.Duration, sure time.Time, stop context.CancelCauseFunc) {
+	k := &leaseClock{cancel: stop, origin: sure.Add(-lasts), usable: lasts, every: max(lasts/renewDivisor, minRenewal)}
+	k.keep(ctx, c.renewFunc(renewal{task: id, claim: claim, every: k.every}))
+}

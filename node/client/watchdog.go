@@ -1,0 +1,161 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+)
+
+// One timer per worker watches all leases and time limits. A task that ends within a
+// quarter of its lease gets no timer, goroutine or renewal.
+
+const (
+	maxRenewals  = 256                    // in flight per worker
+	abandonAfter = 500 * time.Millisecond // past the time limit, a handler loses its slot
+)
+
+// holds reports whether h is neither revoked nor acknowledged. Call with the lock held.
+func (w *worker) holds(h *holding) bool { return w.mu.held[h.id] == h }
+
+// watch starts the clocks of a handler that is about to run. Call with the lock held.
+func (w *worker) watch(v *invocation, now time.Duration) {
+	if v.usable > 0 {
+		v.watched = true
+		w.sweepBy(v.lastRenewal() + v.every)
+	}
+	if v.timeout > 0 {
+		v.limit = now + v.timeout
+		w.mu.limited[v] = struct{}{}
+		w.sweepBy(v.limit)
+	}
+}
+
+// sweepBy schedules a sweep no later than at. Call with the lock held.
+func (w *worker) sweepBy(at time.Duration) {
+	if w.mu.sweepAt != 0 && w.mu.sweepAt <= at {
+		return
+	}
+	w.mu.sweepAt = at
+	if wait := at - time.Since(w.origin); w.mu.sweeper == nil {
+		w.mu.sweeper = time.AfterFunc(wait, w.sweep)
+	} else {
+		w.mu.sweeper.Reset(wait)
+	}
+}
+
+// sweep enforces time limits and starts renewing the leases that will soon need it.
+// Renewals go on until the settlement is acknowledged, as the session's node may be frozen.
+func (w *worker) sweep() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.renewing.Err() != nil {
+		return
+	}
+	w.mu.sweepAt = 0
+	now := time.Since(w.origin)
+	for v := range w.mu.limited {
+		w.enforceTimeLimit(v, now)
+	}
+	due := map[*invocation][]*holding{}
+	for _, h := range w.mu.held {
+		switch v := h.call; {
+		case v == nil:
+		case v.abandoned && !h.ended:
+			w.drop(h) // it is still running, so there is nothing to report: the node ends the attempt
+		case !v.watched:
+		case now-v.lastRenewal() >= v.every*3/4: // early, so that one sweep serves many tasks
+			due[v] = append(due[v], h)
+		default:
+			w.sweepBy(v.lastRenewal() + v.every)
+		}
+	}
+	for v, held := range due {
+		v.watched = false
+		w.renewers.Go(func() { v.keep(w.renewing, w.renewAll(held, v.every, false)) })
+	}
+}
+
+// enforceTimeLimit cancels a handler at its limit, and replaces one that does not return.
+// Call with the lock held.
+func (w *worker) enforceTimeLimit(v *invocation, now time.Duration) {
+	if now < v.limit {
+		w.sweepBy(v.limit)
+		return
+	}
+	v.cancel(ErrAttemptTimeout)
+	if now < v.limit+abandonAfter {
+		w.sweepBy(v.limit + abandonAfter)
+		return
+	}
+	w.cfg.Logger.Error("a handler is still running after its time limit; continuing without it", "layer", "L1", "limit", v.timeout)
+	v.abandoned = true
+	delete(w.mu.limited, v)
+	go w.work() // inherits the slot
+}
+
+// endTimeLimit stops watching a handler that has ended, and reports whether it still has
+// its slot. The cluster learns that the handler of a revoked effect has stopped, so that
+// it need not wait for the lease to run out.
+func (w *worker) endTimeLimit(v *invocation) (hasSlot bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.mu.limited, v)
+	for i := range v.tasks {
+		if h := v.tasks[i].held; h != nil && h.once && !w.holds(h) {
+			w.mu.settle = append(w.mu.settle, api.Settlement{TaskID: h.id, Epoch: h.epoch, Verdict: api.VerdictUnknown, Error: v.cause().Error()})
+		}
+	}
+	return !v.abandoned
+}
+
+// renewAll returns a function that renews the leases of one invocation. It revokes the
+// tasks whose lease is refused, and returns ErrRevoked when none is left.
+func (w *worker) renewAll(held []*holding, every time.Duration, start bool) renewFunc {
+	return func(ctx context.Context) (time.Time, error) {
+		w.mu.Lock()
+		open := slices.DeleteFunc(slices.Clone(held), func(h *holding) bool { return !w.holds(h) })
+		w.mu.Unlock()
+		sent, errs := make([]time.Time, len(open)), make([]error, len(open))
+		var calls sync.WaitGroup
+		for i, h := range open {
+			select {
+			case w.renewSlots <- struct{}{}:
+			case <-ctx.Done():
+				errs[i] = ctx.Err()
+				continue
+			}
+			calls.Go(func() {
+				defer func() { <-w.renewSlots }()
+				r := renewal{task: h.id, claim: api.Claim{AgentID: w.cfg.Manifest.AgentID, Epoch: h.epoch}, start: start, every: every}
+				if sent[i], errs[i] = w.renew(ctx, r); errors.Is(errs[i], ErrRevoked) {
+					w.revoke(h.id, h.epoch, errs[i].Error())
+					errs[i] = nil
+				}
+			})
+		}
+		calls.Wait()
+		if err := cmp.Or(errs...); err != nil {
+			return time.Time{}, err
+		}
+		if sent = slices.DeleteFunc(sent, time.Time.IsZero); len(sent) == 0 {
+			return time.Time{}, ErrRevoked
+		}
+		return slices.MinFunc(sent, time.Time.Compare), nil
+	}
+}
+
+// stopWatchdog ends all renewals and waits for them.
+func (w *worker) stopWatchdog() {
+	w.mu.Lock()
+	w.stopRenewing()
+	if w.mu.sweeper != nil {
+		w.mu.sweeper.Stop()
+	}
+	w.mu.Unlock()
+	w.renewers.Wait()
+}
