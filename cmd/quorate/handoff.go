@@ -339,11 +339,17 @@ type taskFailCmd struct {
 	taskEndCmd `embed:""`
 	Error      string `env:"-" help:"Why."`
 	NoRetry    bool   `help:"Another attempt would not help."`
+	NotDone    bool   `env:"-" xor:"effect" help:"The effect certainly did not happen, so an exactly_once task needs no verification."`
+	InDoubt    bool   `env:"-" xor:"effect" help:"The effect may have happened."`
 }
 
 // Run fails a task.
 func (c *taskFailCmd) Run(ctx context.Context, con console) error {
-	return c.end(ctx, con, api.Settlement{Verdict: "fail", Error: c.Error, NoRetry: c.NoRetry})
+	s := api.Settlement{Verdict: api.VerdictFail, Error: c.Error, NoRetry: c.NoRetry, NotDone: c.NotDone}
+	if c.InDoubt {
+		s.Verdict = api.VerdictUnknown
+	}
+	return c.end(ctx, con, s)
 }
 
 func (c *taskEndCmd) end(ctx context.Context, con console, s api.Settlement) error {

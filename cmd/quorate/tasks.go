@@ -146,6 +146,7 @@ type taskCmd struct {
 	Logs     taskLogsCmd     `cmd:"" help:"Show the last of what the work on a task wrote to standard error."`
 	Complete taskCompleteCmd `cmd:"" help:"End a held task well: for people, and for agents that run already."`
 	Fail     taskFailCmd     `cmd:"" help:"End an attempt at a held task."`
+	Release  taskReleaseCmd  `cmd:"" help:"Give a held task back, or defer it, without using an attempt."`
 	Approve  taskApproveCmd  `cmd:"" help:"Consent to a task that awaits approval."`
 	Reject   taskRejectCmd   `cmd:"" help:"End a task that awaits approval."`
 	Resolve  taskResolveCmd  `cmd:"" help:"Settle a task in doubt, or one whose rollback failed."`

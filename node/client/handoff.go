@@ -23,6 +23,9 @@ func (c *Client) Offer(ctx context.Context, o api.Offer) (api.Handoff, error) {
 // handoffs is asked.
 func (c *Client) HandOver(ctx context.Context, t *Task, o api.Offer) (api.Handoff, error) {
 	o.TaskID, o.AgentID, o.Epoch = t.TaskID, t.w.cfg.Manifest.AgentID, t.Epoch
+	t.w.mu.Lock()
+	t.held.offered = true
+	t.w.mu.Unlock()
 	told, cancel := context.WithTimeout(context.WithoutCancel(ctx), answerWithin) // ctx may end with the offer: some accept at once
 	defer cancel()
 	h, err := c.Offer(told, o)

@@ -147,9 +147,29 @@ func (w *worker) finish(v *invocation, list []api.Settlement) (hasSlot bool) {
 		for i := range list {
 			interrupt(&list[i], cause)
 		}
+		w.reportLate(v, list)
 	}
 	v.cancel(nil)
 	hasSlot = v.timeout == 0 || w.endTimeLimit(v)
 	w.settle(list)
 	return hasSlot
+}
+
+// reportLate sends the outcome of revoked exactly_once tasks. The cluster may be waiting to
+// learn whether the effect happened, or that the handler can no longer cause it.
+func (w *worker) reportLate(v *invocation, list []api.Settlement) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	revoked := map[api.Held]bool{}
+	for i := range v.tasks {
+		if h := v.tasks[i].held; h != nil && h.once && !h.offered && !w.holds(h) {
+			revoked[api.Held{TaskID: h.id, Epoch: h.epoch}] = true
+		}
+	}
+	for _, s := range list {
+		if revoked[api.Held{TaskID: s.TaskID, Epoch: s.Epoch}] && len(s.Result) <= maxResultBytes {
+			s.Error = tail(s.Error)
+			w.mu.settle = append(w.mu.settle, s)
+		}
+	}
 }

@@ -99,17 +99,11 @@ func (w *worker) enforceTimeLimit(v *invocation, now time.Duration) {
 }
 
 // endTimeLimit stops watching a handler that has ended, and reports whether it still has
-// its slot. The cluster learns that the handler of a revoked effect has stopped, so that
-// it need not wait for the lease to run out.
+// its slot.
 func (w *worker) endTimeLimit(v *invocation) (hasSlot bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.mu.limited, v)
-	for i := range v.tasks {
-		if h := v.tasks[i].held; h != nil && h.once && !w.holds(h) {
-			w.mu.settle = append(w.mu.settle, api.Settlement{TaskID: h.id, Epoch: h.epoch, Verdict: api.VerdictUnknown, Error: v.cause().Error()})
-		}
-	}
 	return !v.abandoned
 }
 

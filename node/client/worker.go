@@ -69,6 +69,7 @@ type holding struct {
 	epoch    uint64
 	once     bool          // exactly_once
 	ended    bool          // its settlement is on its way
+	offered  bool          // to another agent
 	pause    time.Duration // of its settlement, if that is to be sent again
 	received time.Duration // when the lease arrived
 	call     *invocation   // nil while it is queued
