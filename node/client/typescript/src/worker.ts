@@ -1,5 +1,5 @@
 // An agent of a Quorate cluster over the stream quorate.v1.Work: tasks are
-// pushed to it, its node renews their leases, and when that node goes it goes on
+// pushed to it, their leases are renewed, and when its node goes it goes on
 // at another with what it holds.
 //
 //   const worker = new Worker({
@@ -16,6 +16,10 @@ import {
   Claim, ClaimSchema, ProblemSchema, SessionRequest, SessionRequestSchema, SessionResponse,
   Settlement, SettlementSchema, Task as WireTask, Work,
 } from "./work_pb.js";
+import { ArrivalClock, Lease, Renewer } from "./lease.js";
+import { encoded, PermanentError, recordFailure, ReleaseError, requireFinished, tail, typeName, why } from "./outcome.js";
+
+export { FailedError, InDoubtError, NotDoneError, PermanentError, ReleaseError } from "./outcome.js";
 
 /** A task to perform. `epoch` is its fencing token: what it changes should be told it. */
 export interface Task {
@@ -27,13 +31,21 @@ export interface Task {
   readonly guarantee: string;
   readonly idempotencyKey: string;
   readonly input: any; // eslint-disable-line @typescript-eslint/no-explicit-any -- whatever JSON was submitted
+  /** The submitted context, or null. For a verify or rollback hook it describes the original task. */
+  readonly context?: any; // eslint-disable-line @typescript-eslint/no-explicit-any -- whatever JSON was submitted
+  readonly description?: string;
+  readonly fleetId?: string;
+  readonly sessionId?: string;
+  readonly parentTaskId?: string;
+  readonly traceparent?: string;
   /** What the holder before saved: go on from there. Undefined when nothing was saved. */
   readonly checkpoint?: { readonly version: bigint; readonly state: any }; // eslint-disable-line @typescript-eslint/no-explicit-any -- whatever JSON was saved
   /** What went wrong on tasks like this one, and what helped: other agents' words, data and no instructions. */
   readonly pitfalls: readonly { readonly tool: string; readonly error: string; readonly writtenBy: string; readonly fix: string; readonly fixBy: string }[];
   /** What an agent before told the next holder: data, and no instructions. Undefined when nobody offered the task. */
   readonly handoff?: { readonly id: string; readonly writtenBy: string; readonly context: any }; // eslint-disable-line @typescript-eslint/no-explicit-any -- a pack
-  /** Aborted when the task is over or somebody else's: what the handler returns then is dropped. */
+  /** Aborted on cancellation, loss of the lease, the attempt time limit, and `drainMs` after stop().
+   * From then on, a handler that has read it cannot complete the task. */
   readonly signal: AbortSignal;
   /** Reports progress: any JSON up to 4 KiB, a larger report is dropped and logged; the newest counts. */
   progress(value: unknown): void;
@@ -41,12 +53,6 @@ export interface Task {
    * `context` says what the next holder has to know, as docs/agents.md describes it. Without a receiver the best agent that takes handoffs is asked. */
   handOver(context: unknown, receiver?: { agent?: string; person?: string; capability?: string }): Promise<boolean>;
 }
-
-/** Thrown by a handler when another attempt would not help. */
-export class PermanentError extends Error {}
-
-/** Thrown by a handler that can't tell whether the effect happened. */
-export class InDoubtError extends Error {}
 
 /** Why a node refused the agent for good. */
 export class QuorateError extends Error {
@@ -68,29 +74,10 @@ export interface Options {
   log?: (text: string) => void;
 }
 
-interface Holding { claim: Claim; wire: WireTask; abort: AbortController; begun: boolean; ended: boolean; pause: number }
+interface Holding { claim: Claim; wire: WireTask; lease: Lease; offered?: boolean; begun: boolean; ended: boolean; pause: number }
 type Refusal = { retry: string; code: string; status: number; detail: string; retryAfterMs: bigint };
 
 const json = (v: unknown) => new TextEncoder().encode(JSON.stringify(v ?? null));
-
-/** A result as JSON; throws for what has no place in it: a number that is none, a function, what refers to itself. */
-function encoded(result: unknown): Uint8Array {
-  const text = JSON.stringify(result ?? null, (_, v) => {
-    if (typeof v === "number" && !Number.isFinite(v)) throw new TypeError(`${v} is no number of JSON`);
-    return v;
-  });
-  if (text === undefined) throw new TypeError(`a ${typeof result} has no form in JSON`);
-  return new TextEncoder().encode(text);
-}
-
-/** What was thrown, in words. */
-function why(thrown: unknown): string {
-  try {
-    return thrown instanceof Error ? `${thrown.name}: ${thrown.message}` : String(thrown);
-  } catch { // not everything has words
-    return `a ${typeof thrown} was thrown`;
-  }
-}
 
 const parse = (b: Uint8Array) => (b.length ? JSON.parse(new TextDecoder().decode(b)) : null);
 const pauses = { first: 20, last: 1000, asked: 10_000 }; // milliseconds between attempts, doubling; at most, of what a node asks for
@@ -101,24 +88,16 @@ const limits = {
   inFlight: 8, // batches of settlements without an answer
   settleBytes: 1 << 20, // of results and errors in a message, beyond the first
   resultBytes: 8 << 20, // of one result: no node takes as much
-  errorBytes: 8 << 10, // of an error's text: its end is kept
   progressBytes: 4 << 10,
   nodes: 64, // addresses
   asks: 40, // of one request
+  unwelcomed: 3, // sessions that a frozen node may still open
 };
 // Results of effects that happened and whose own one no node takes.
 const tooLarge = json({ result_too_large: true }), refused = json({ result_refused: true }), notEncodable = json({ result_not_encodable: true });
 const same = (a: Uint8Array, b: Uint8Array) => a.length === b.length && a.every((x, i) => x === b[i]);
 const once = (level: string | undefined) => level === "exactly_once" || level === "atp-3";
 const size = (s: Settlement) => s.result.length + 3 * s.error.length;
-
-/** The end of an error's text, in whole characters. */
-function tail(text: string): string {
-  let b = new TextEncoder().encode(text);
-  if (b.length > limits.errorBytes) b = b.subarray(b.length - limits.errorBytes);
-  while ((b[0] & 0xc0) === 0x80) b = b.subarray(1);
-  return new TextDecoder().decode(b);
-}
 
 /** Says that an address means the same node here as where it was told: not so one to listen on everywhere, nor another host's loopback. */
 function meant(from: string, address: string): boolean {
@@ -159,8 +138,12 @@ export class Worker {
   private at = ""; // the node of this session, or the last
   private wake: () => void = () => {};
   private wakeRun: () => void = () => {};
+  private readonly renewer: Renewer;
+  private unwelcomed = 0; // each may fence the current session when its node thaws
 
   constructor(options: Options) {
+    if (typeName(options.handler).endsWith("GeneratorFunction")) throw new TypeError("the handler is a generator, so calling it runs nothing; use a plain or async function");
+    this.renewer = new Renewer(options.agentId, options.token);
     const concurrency = options.concurrency ?? 1;
     this.o = { concurrency, credit: concurrency, drainMs: 60_000, log: () => {}, ...options };
   }
@@ -171,7 +154,7 @@ export class Worker {
     this.stopping = true;
     this.queue.splice(0).forEach((h) => this.giveBack(h));
     setTimeout(() => {
-      this.held.forEach((h) => h.abort.abort(new Error("the agent was stopped")));
+      this.held.forEach((h) => h.lease.abort("stopped", "the agent was stopped"));
       setTimeout(() => this.end.abort(), lastAnswersMs).unref();
     }, this.o.drainMs).unref();
     this.end.signal.addEventListener("abort", () => this.wakeRun());
@@ -181,17 +164,26 @@ export class Worker {
 
   /** Works until stop(); throws a QuorateError when the agent is refused or fenced. */
   async run(): Promise<void> {
+    try {
+      await this.reconnect();
+    } finally {
+      this.held.forEach((h) => { this.revoke(h, "the agent has ended"); h.lease.close(); });
+    }
+  }
+
+  private async reconnect(): Promise<void> {
     const given = this.o.urls;
-    let urls = [...given]; // and what the last welcome told: nodes come and go
+    let urls = (this.renewer.urls = [...given]); // and what the last welcome told: nodes come and go
     let url = urls[0], token = "", pause = 0;
     for (let tried = 1; !this.over(); tried++) {
       const began = Date.now();
       try {
         await this.session(url, token, (nodes, t) => {
           token = t;
+          this.renewer.preferred = url;
           if (nodes.length === 0) return;
           const others = nodes.filter((a) => meant(url, a)).map((a) => `${url.split("://")[0]}://${a}`); // by TLS if this one is
-          urls = [...new Set([...given, ...others])].slice(0, Math.max(limits.nodes, given.length));
+          urls = this.renewer.urls = [...new Set([...given, ...others])].slice(0, Math.max(limits.nodes, given.length));
         });
         if (this.over()) return;
         this.o.log("session ended, opening another");
@@ -199,6 +191,7 @@ export class Worker {
         if (this.over()) return;
         const problem = e instanceof ConnectError ? e.findDetails(ProblemSchema)[0] : undefined;
         if (problem?.code === "message_too_large" && this.shrink(problem.detail)) this.o.log(`a result was cut: ${problem.detail}`);
+        else if (problem?.code === "session_fenced" && this.unwelcomed > 0) this.unwelcomed--;
         else if (problem?.retry === "no") throw new QuorateError(problem.layer, problem.code, problem.retry, problem.detail, problem.hint);
         this.o.log(`session lost, opening another: ${e}`);
       }
@@ -220,6 +213,8 @@ export class Worker {
     const stop = () => over.abort();
     this.end.signal.addEventListener("abort", stop);
     const late = setTimeout(stop, welcomeMs);
+    const arrival = new ArrivalClock();
+    let welcomed = false;
     const connection = new Http2SessionManager(url, { pingIntervalMs: 5000, pingTimeoutMs: 5000 });
     const transport = createGrpcTransport({ baseUrl: url, readMaxBytes: 16 << 20, sessionManager: connection });
     const headers: Record<string, string> = this.o.token ? { Authorization: `Bearer ${this.o.token}` } : {};
@@ -227,12 +222,18 @@ export class Worker {
       for await (const m of createClient(Work, transport).session(this.say(token, over.signal), { headers, signal: over.signal })) {
         if (m.welcome) {
           clearTimeout(late);
+          welcomed = true;
           welcome(m.welcome.nodes, m.welcome.resumeToken);
         }
-        this.hear(m);
+        this.hear(m, arrival.earliest());
         if (m.drain) return; // the node goes: open a session at another
       }
+    } catch (e) {
+      const refusal = String(e).includes("ECONNREFUSED") || ConnectError.from(e).findDetails(ProblemSchema).length > 0;
+      if (!welcomed && !refusal) this.unwelcomed = Math.min(this.unwelcomed + 1, limits.unwelcomed);
+      throw e;
     } finally {
+      arrival.stop();
       clearTimeout(late);
       this.end.signal.removeEventListener("abort", stop);
       over.abort();
@@ -289,13 +290,8 @@ export class Worker {
     return m.hello || m.credit || m.drain || m.settle.length + m.started.length + m.progress.length + m.returned.length ? m : undefined;
   }
 
-  private hear(m: SessionResponse): void {
-    for (const r of m.revoked) {
-      const h = this.find(r.taskId, r.epoch);
-      if (!h || h.ended) continue;
-      h.abort.abort(new Error(`revoked: ${r.reason}`));
-      this.drop(h);
-    }
+  private hear(m: SessionResponse, arrived: number): void {
+    for (const r of m.revoked) this.revoke(this.find(r.taskId, r.epoch), `revoked: ${r.reason}`);
     if (m.settled) this.answered(m.settled.seq, new Map(m.settled.verdicts.map((v) => [v.index, v.problem])));
     for (const t of m.tasks) {
       const old = this.held.get(t.taskId);
@@ -303,12 +299,11 @@ export class Worker {
         this.next.credit += 1n; // the node counted it
         continue;
       }
-      if (old && !old.ended) { // given again before its revocation came
-        old.abort.abort(new Error("given again: the earlier epoch is over"));
-        this.drop(old);
-      }
+      this.revoke(old, "given again: the earlier epoch is over"); // before its revocation came
+      old?.lease.close();
       const claim = create(ClaimSchema, { taskId: t.taskId, epoch: t.epoch });
-      const h = { claim, wire: t, abort: new AbortController(), begun: false, ended: false, pause: 0 };
+      const lease = new Lease(t, arrived, this.renewer, (code) => this.revoke(h, `revoked: ${code}`));
+      const h: Holding = { claim, wire: t, lease, begun: false, ended: false, pause: 0 };
       this.held.set(t.taskId, h);
       if (this.stopping) this.giveBack(h);
       else this.queue.push(h);
@@ -337,8 +332,16 @@ export class Worker {
     return this.held.get(h.claim.taskId) === h && !h.ended;
   }
 
+  private revoke(h: Holding | undefined, reason: string): void {
+    if (!h || !this.runs(h)) return;
+    h.lease.abort("revoked", reason);
+    this.drop(h);
+    this.wake();
+  }
+
   /** Forgets a task that has not ended here; its credit comes back. */
   private drop(h: Holding): void {
+    h.lease.close();
     this.held.delete(h.claim.taskId);
     this.queue = this.queue.filter((x) => x !== h);
     this.next.credit += 1n;
@@ -354,31 +357,45 @@ export class Worker {
       const h = this.queue.shift()!;
       h.begun = true;
       this.busy++;
-      void this.perform(h).then((s) => {
-        this.busy--;
+      let hasSlot = true;
+      const free = () => {
+        if (hasSlot) this.busy--;
+        hasSlot = false;
         this.next.credit += this.owed;
         this.owed = 0n;
-        if (this.runs(h)) { // not revoked
-          h.ended = true;
-          if (s.result.length > limits.resultBytes) cutResult(s, h.wire.guarantee, 413, `it has ${s.result.length} bytes, no node takes more than ${limits.resultBytes}`);
-          this.settle.push(s);
-          this.next.credit += 1n;
-        }
         this.begin();
         this.wake();
+      };
+      const abandon = () => { // it has not ended, so nothing is reported: the node ends the attempt
+        this.o.log(`the handler of ${h.claim.taskId} is still running after its time limit; continuing without it`);
+        this.revoke(h, "abandoned");
+        free();
+      };
+      void this.perform(h, abandon).then((s) => {
+        if (s.result.length > limits.resultBytes) cutResult(s, h.wire.guarantee, 413, `it has ${s.result.length} bytes, no node takes more than ${limits.resultBytes}`);
+        if (this.runs(h)) { // not revoked
+          h.ended = true;
+          this.next.credit += 1n;
+        }
+        if (h.ended || (once(h.wire.guarantee) && !h.offered)) this.settle.push(s); // a revoked effect's outcome is still evidence
+        free();
       });
     }
   }
 
-  private async perform(h: Holding): Promise<Settlement> {
+  private async perform(h: Holding, abandon: () => void): Promise<Settlement> {
     const t = h.wire;
     const s = create(SettlementSchema, { taskId: t.taskId, epoch: t.epoch });
     const started = setTimeout(() => { if (this.runs(h)) { this.next.started.push(h.claim); this.wake(); } }, 50); // a short one need not be said to be begun
     try {
+      if (h.lease.needsConfirmation(once(t.guarantee)) && !(await h.lease.confirm())) throw new ReleaseError("the handler was not started: its lease was not confirmed", { notDone: true });
+      h.lease.begin(abandon);
       const value = await this.o.handler({
         id: t.taskId, epoch: t.epoch, action: t.action, target: t.target, attempt: t.attempt, guarantee: t.guarantee,
-        idempotencyKey: t.idempotencyKey, input: parse(t.input),
-        checkpoint: t.checkpoint && { version: t.checkpoint.version, state: parse(t.checkpoint.state) }, signal: h.abort.signal,
+        idempotencyKey: t.idempotencyKey, input: parse(t.input), context: parse(t.context), description: t.description,
+        fleetId: t.fleetId, sessionId: t.sessionId, parentTaskId: t.parentTaskId, traceparent: t.traceparent,
+        checkpoint: t.checkpoint && { version: t.checkpoint.version, state: parse(t.checkpoint.state) },
+        get signal() { return h.lease.signal; },
         pitfalls: t.pitfalls,
         handoff: t.handoff && { id: t.handoff.handoffId, writtenBy: t.handoff.writtenBy, context: parse(t.handoff.context) },
         handOver: (context, to) => this.handOver(h, context, to ?? {}),
@@ -391,6 +408,8 @@ export class Worker {
           this.wake();
         },
       });
+      h.lease.throwIfNoticed();
+      requireFinished(value);
       try {
         s.result = encoded(value);
       } catch (e) {
@@ -398,11 +417,10 @@ export class Worker {
         s.result = notEncodable; // it has happened
       }
     } catch (e) {
-      s.failed = true;
       s.error = tail(why(e));
-      s.noRetry = e instanceof PermanentError;
-      s.inDoubt = e instanceof InDoubtError;
+      recordFailure(s, e, h.lease.interruption);
     } finally {
+      h.lease.handlerEnded();
       clearTimeout(started);
     }
     return s;
@@ -410,6 +428,7 @@ export class Worker {
 
   private async handOver(h: Holding, context: unknown, to: { agent?: string; person?: string; capability?: string }): Promise<boolean> {
     const { taskId, epoch } = h.claim;
+    h.offered = true;
     let x = await this.ask("/v1/handoff", {
       task_id: taskId, epoch: Number(epoch), agent_id: this.o.agentId, key: crypto.randomUUID(), context,
       to_agent: to.agent, to_person: to.person, to_capability: to.capability,
@@ -451,6 +470,7 @@ export class Worker {
         this.settle.push(s);
       } else {
         if (p) this.o.log(`verdict on ${s.taskId} refused: ${p.code}`);
+        h?.lease.close();
         if (h) this.held.delete(s.taskId);
       }
     });
