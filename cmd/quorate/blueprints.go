@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/quorate/quorate/node/api"
@@ -99,7 +98,7 @@ type blueprintSubmitCmd struct {
 
 // Run submits a blueprint.
 func (c *blueprintSubmitCmd) Run(ctx context.Context, con console) error {
-	b, err := os.ReadFile(c.File)
+	b, err := readText(con.in, c.File)
 	if err != nil {
 		return usageError{err}
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,16 +32,12 @@ type complianceCmd struct {
 // readText reads a file, or the standard input for "-", in whatever encoding it is
 // marked with.
 func readText(in io.Reader, name string) ([]byte, error) {
-	read := os.ReadFile
-	if name == "-" {
-		name, read = "standard input", func(string) ([]byte, error) { return io.ReadAll(in) }
+	if name != "-" {
+		return textfile.ReadFile(name)
 	}
-	b, err := read(name)
+	b, err := textfile.ReadAll(in)
 	if err != nil {
-		return nil, err
-	}
-	if b, err = textfile.Read(b); err != nil {
-		return nil, fmt.Errorf("%s %w", name, err)
+		return nil, fmt.Errorf("standard input %w", err)
 	}
 	return b, nil
 }
@@ -152,8 +147,8 @@ func (c *validateCmd) Run(ctx context.Context, con console) error {
 	req := api.ComplianceRequest{AgentID: c.Agent, Packs: c.Pack}
 	b, err := readText(con.in, c.Task)
 	if err == nil {
-		if f := text.JSON(b); f != nil {
-			err = fmt.Errorf("%s %w", c.Task, textfile.Locate(b, f, 1, 1))
+		if b, err = textfile.JSON(b); err != nil {
+			err = fmt.Errorf("%s %w", c.Task, err)
 		} else if e := text.Take(b, &req.Task); e != nil {
 			err = fmt.Errorf("%s: %w", c.Task, inWords(e))
 		}

@@ -9,10 +9,8 @@ import (
 	"strings"
 
 	"github.com/alecthomas/kong"
-	"github.com/goccy/go-yaml"
-	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/parser"
 
+	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api/textfile"
 )
 
@@ -29,67 +27,11 @@ func yamlConfig(r io.Reader) (kong.Resolver, error) {
 // configValues are a file's values as text: what stands there is what the flag gets,
 // 010 and 1.10 too. A key without a value is not there.
 func configValues(r io.Reader) (map[string]any, error) {
-	b, err := io.ReadAll(r)
+	b, err := textfile.ReadAll(r)
 	if err != nil {
 		return nil, err
 	}
-	if b, err = textfile.Read(b); err != nil {
-		return nil, err
-	}
-	f, err := parser.ParseBytes(b, 0)
-	if hint := textfile.Unseen(b); err != nil && hint != "" {
-		return nil, fmt.Errorf("%w\n%s", err, hint)
-	} else if err != nil {
-		return nil, err
-	}
-	values := map[string]any{}
-	for i, d := range f.Docs {
-		switch {
-		case d.Body == nil:
-			continue
-		case i > 0:
-			return nil, fmt.Errorf("line %d: a second document begins: want one", d.Body.GetToken().Position.Line)
-		}
-		ast.Walk(asWritten{}, d.Body)
-		if err := yaml.NodeToValue(d.Body, &values); err != nil {
-			return nil, err
-		}
-	}
-	for k, v := range values {
-		if v == nil {
-			delete(values, k)
-		}
-	}
-	return values, nil
-}
-
-// asWritten puts text in the place of numbers and truth values.
-type asWritten struct{}
-
-// Visit implements ast.Visitor.
-func (w asWritten) Visit(n ast.Node) ast.Visitor {
-	switch n := n.(type) {
-	case *ast.MappingValueNode:
-		n.Value = written(n.Value)
-		if key, ok := written(n.Key).(ast.MapKeyNode); ok {
-			n.Key = key
-		}
-	case *ast.SequenceNode:
-		for i, x := range n.Values {
-			n.Values[i] = written(x)
-		}
-	case *ast.AnchorNode:
-		n.Value = written(n.Value)
-	}
-	return w
-}
-
-func written(n ast.Node) ast.Node {
-	switch n.(type) {
-	case *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode, *ast.InfinityNode, *ast.NanNode:
-		return ast.String(n.GetToken())
-	}
-	return n
+	return node.ParseConfigFile(b)
 }
 
 type yamlResolver struct{ values map[string]any }

@@ -145,11 +145,10 @@ func readCases(path string) (cases []evalCase, err error) {
 		return nil, err
 	}
 	defer f.Close()
-	d := json.NewDecoder(f)
-	d.DisallowUnknownFields()
+	tasks := readTasks(f, nil)
 	for {
 		var x evalCase
-		switch err := d.Decode(&x); {
+		switch _, err := tasks.decode(&x); {
 		case errors.Is(err, io.EOF) && len(cases) > 0:
 			return cases, nil
 		case errors.Is(err, io.EOF):

@@ -1,13 +1,12 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/textfile"
 	"github.com/quorate/quorate/node/client"
 )
 
@@ -27,12 +26,11 @@ type gateFlags struct {
 func (f gateFlags) gate() (g api.Gate, err error) {
 	g.Expression = f.Expression
 	if f.Schema != "" {
-		if g.Schema, err = os.ReadFile(f.Schema); err != nil {
+		if g.Schema, err = textfile.ReadFile(f.Schema); err != nil {
 			return g, usageError{err}
 		}
-		g.Schema = bytes.TrimSpace(g.Schema)
-		if !json.Valid(g.Schema) {
-			return g, usageError{fmt.Errorf("--schema: %s is no JSON", f.Schema)}
+		if g.Schema, err = textfile.JSON(g.Schema); err != nil {
+			return g, usageError{fmt.Errorf("--schema is not JSON: %s %w", f.Schema, err)}
 		}
 	}
 	raw, err := hookFlag("--check", f.Check, "")

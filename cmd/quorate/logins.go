@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/quorate/quorate/node/api/textfile"
 )
 
 // logins are the clusters that quorate login keeps, in the user's configuration
@@ -44,7 +46,7 @@ func readLogins() (*logins, error) {
 	if err != nil {
 		return l, nil //nolint:nilerr // a user without a home has no logins
 	}
-	b, err := os.ReadFile(path)
+	b, err := textfile.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return l, nil
 	}

@@ -38,14 +38,20 @@ func readTasks(in io.Reader, defaults []byte) *taskFile {
 // next is a task and the line where it begins; io.EOF behind the last. Any other
 // error names a line.
 func (f *taskFile) next() (s api.TaskSpec, line int, err error) {
+	line, err = f.decode(&s)
+	return s, line, err
+}
+
+// decode is next for any type of object.
+func (f *taskFile) decode(v any) (line int, err error) {
 	for {
 		if err := f.skip(); err != nil {
-			return s, f.line, err
+			return f.line, err
 		}
 		switch c := f.last; {
 		case c == '{' && !f.comma:
 			f.comma, f.more = f.array != 0, false
-			return f.task()
+			return f.task(v)
 		case c == '[' && f.array == 0:
 			f.array = f.line
 		case c == ']' && f.array != 0 && !f.more:
@@ -53,13 +59,13 @@ func (f *taskFile) next() (s api.TaskSpec, line int, err error) {
 		case c == ',' && f.comma:
 			f.comma, f.more = false, true
 		case c == ',' && f.array == 0:
-			return s, f.line, f.wrong("a comma between tasks: leave it out, or put them into an array")
+			return f.line, f.wrong("a comma between tasks: leave it out, or put them into an array")
 		case f.comma:
-			return s, f.line, f.wrong("%q, where a comma or the end of the array should be", c)
+			return f.line, f.wrong("%q, where a comma or the end of the array should be", c)
 		default:
 			rest, _ := f.in.Peek(min(f.in.Buffered(), 80))
 			word, _, _ := strings.Cut(string(c)+string(rest), "\n")
-			return s, f.line, f.wrong(`no task begins with %s: want an object such as {"action":"vet","target":"go"}`, text.Excerpt([]byte(word)))
+			return f.line, f.wrong(`no task begins with %s: want an object such as {"action":"vet","target":"go"}`, text.Excerpt([]byte(word)))
 		}
 	}
 }
@@ -100,27 +106,27 @@ func (f *taskFile) skip() error {
 }
 
 // task reads an object behind its brace.
-func (f *taskFile) task() (s api.TaskSpec, line int, err error) {
+func (f *taskFile) task(v any) (line int, err error) {
 	line, column := f.line, f.column
 	if err := f.object(); err != nil {
-		return s, line, err
+		return line, err
 	}
 	if f.defaults != nil {
-		if err := json.Unmarshal(f.defaults, &s); err != nil {
-			return s, line, err
+		if err := json.Unmarshal(f.defaults, v); err != nil {
+			return line, err
 		}
 	}
-	e := text.Decode(f.buf, &s)
+	e := text.Decode(f.buf, v)
 	if e == nil {
-		return s, line, nil
+		return line, nil
 	}
 	switch fault := text.JSON(f.buf); {
 	case fault == nil:
-		return s, line, fmt.Errorf("line %d: %w", line, inWords(e))
+		return line, fmt.Errorf("line %d: %w", line, inWords(e))
 	case fault.At == len(f.buf):
-		return s, line, fmt.Errorf("line %d: the task that begins here has no end", line)
+		return line, fmt.Errorf("line %d: the task that begins here has no end", line)
 	default:
-		return s, line, textfile.Locate(f.buf, fault, line, column)
+		return line, textfile.Locate(f.buf, fault, line, column)
 	}
 }
 

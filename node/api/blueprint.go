@@ -27,6 +27,8 @@ type Blueprint struct {
 	VerifiedDate   string    `json:"verified_date,omitempty"`
 	VerifiedSystem string    `json:"verified_system,omitempty"`
 
+	TokensPerSecText string `json:"tokens_per_sec_text,omitempty" doc:"The claim as written, if it was text such as 25-35; tokens_per_sec is then its leading number"`
+
 	Measured *BlueprintMeasure `json:"measured,omitempty" doc:"What agents here came to whose manifests name it"`
 	Body     string            `json:"body,omitempty" doc:"What the text says besides, in Markdown. Lists leave it out"`
 }

@@ -3,12 +3,14 @@ package blueprint
 import (
 	"errors"
 	"fmt"
+	"regexp"
+	"strconv"
 	"strings"
-
-	"github.com/goccy/go-yaml"
 
 	"github.com/quorate/quorate/node/api"
 	jsontext "github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/api/textfile"
+	"github.com/quorate/quorate/node/internal/yamlfile"
 )
 
 // Limits of a blueprint.
@@ -20,18 +22,18 @@ const (
 // read takes the text of a blueprint: YAML between two lines of three dashes, then Markdown.
 // Fields that are not known are passed over. What it says of its verification is not believed.
 func read(text string) (b api.Blueprint, err error) {
-	text = strings.TrimPrefix(strings.ReplaceAll(text, "\r\n", "\n"), "\ufeff")
-	rest, ok := strings.CutPrefix(text, "---\n")
-	front, body, closed := strings.Cut(rest, "\n---\n")
-	if !ok || !closed {
+	plain, err := textfile.Read([]byte(text))
+	if err != nil {
+		return b, err
+	}
+	text = strings.ReplaceAll(string(plain), "\r\n", "\n")
+	at := frontMatter.FindStringSubmatchIndex(text)
+	if at == nil {
 		return b, errors.New("the text does not begin with fields between two lines of ---")
 	}
-	raw, err := yaml.YAMLToJSON([]byte(front))
-	if err != nil {
+	body := text[at[1]:]
+	if b, err = readFields(text[:at[3]]); err != nil {
 		return b, fmt.Errorf("the fields can't be read: %w", err)
-	}
-	if e := jsontext.Take(raw, &b); e != nil {
-		return b, fmt.Errorf("the fields can't be read: %s", e.Detail)
 	}
 	if b.ID == "" {
 		b.ID = slug(b.Name)
@@ -46,6 +48,43 @@ func read(text string) (b api.Blueprint, err error) {
 		return b, errors.New("a size is negative")
 	}
 	return b, nil
+}
+
+var (
+	frontMatter = regexp.MustCompile(`(?s)\A(\s*---[ \t]*\n.*?)\n---[ \t]*(?:\n|\z)`)
+	// leadingSpeed matches the start of a claim such as "~40", "25-35" or "40 on a laptop".
+	leadingSpeed = regexp.MustCompile(`^[~≈>\s]*(\d+(?:\.\d+)?)(?:$|[-–+\s]|tok|t/s)`)
+)
+
+func readFields(front string) (api.Blueprint, error) {
+	var x struct {
+		Speed any `json:"tokens_per_sec"` // first, so that errors are not blamed on the embedded field
+		api.Blueprint
+	}
+	doc, err := yamlfile.Parse([]byte(front))
+	if err != nil {
+		return x.Blueprint, err
+	}
+	raw, err := doc.JSON()
+	if err != nil {
+		return x.Blueprint, err
+	}
+	if e := jsontext.Take(raw, &x); e != nil {
+		return x.Blueprint, errors.New(e.Detail)
+	}
+	switch speed := x.Speed.(type) {
+	case nil:
+	case float64:
+		x.TokensPerSec = speed
+	case string:
+		x.TokensPerSecText = speed
+		if m := leadingSpeed.FindStringSubmatch(speed); m != nil {
+			x.TokensPerSec, err = strconv.ParseFloat(m[1], 64)
+		}
+	default:
+		err = errors.New("tokens_per_sec must be a number or text")
+	}
+	return x.Blueprint, err
 }
 
 // IsID says that a text names a blueprint. It is never a file's name.

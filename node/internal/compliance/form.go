@@ -1,6 +1,8 @@
 package compliance
 
-import "github.com/goccy/go-yaml"
+import (
+	"github.com/quorate/quorate/node/internal/yamlfile"
+)
 
 // form is how a pack is written.
 type form int
@@ -24,7 +26,7 @@ func formOf(text []byte) form {
 			Validation any `yaml:"validation"`
 		} `yaml:"rules"`
 	}
-	switch err := yaml.Unmarshal(text, &x); {
+	switch err := yamlfile.DecodeAccepted(text, &x, false); {
 	case err != nil || x.Pack != nil:
 		return own
 	case x.Wrapped != nil:

@@ -1,7 +1,6 @@
 package compliance
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -11,11 +10,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/goccy/go-yaml"
-
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/api/textfile"
 	"github.com/quorate/quorate/node/internal/expr"
+	"github.com/quorate/quorate/node/internal/yamlfile"
 )
 
 // Limits of a pack.
@@ -128,9 +125,13 @@ var (
 // Parse reads a pack to be entered. The error joins every mistake found, each with
 // the rule or line it is in.
 func Parse(text []byte) (*Pack, error) {
+	doc, err := yamlfile.Parse(text)
+	if err != nil {
+		return nil, fmt.Errorf("pack does not parse: %w", err)
+	}
 	p, err := decode(text)
 	if err == nil {
-		if err = p.written(text); err == nil {
+		if err = p.written(doc.Body); err == nil {
 			err = p.prepare()
 		}
 	}
@@ -160,10 +161,10 @@ func decode(text []byte) (*Pack, error) {
 	}
 	p := &Pack{digest: sha256.Sum256(text), form: formOf(text)}
 	into, made := p.form.reader(p)
-	if err := yaml.NewDecoder(bytes.NewReader(text), yaml.Strict()).Decode(into); errors.Is(err, io.EOF) {
+	if err := yamlfile.DecodeAccepted(text, into, true); errors.Is(err, io.EOF) {
 		return nil, errors.New("the pack is empty")
 	} else if err != nil {
-		return nil, fmt.Errorf("pack does not parse: %s", strings.TrimSuffix(expr.FirstLines(yaml.FormatError(err, false, true), 6)+"\n"+textfile.Unseen(text), "\n"))
+		return nil, fmt.Errorf("pack does not parse: %w", err)
 	}
 	return p, made()
 }

@@ -7,32 +7,21 @@ import (
 	"strings"
 
 	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
 )
 
 // compared are the fields whose values may be numbers or truth values; all others
 // are text.
 var compared = map[string]bool{"exists": true, "equals": true, "in": true, "not_in": true, "greater_than": true, "less_than": true, "approvers": true,
-	"value": true, "threshold_usd": true, "max_cost_usd": true, "required_approvers": true, "timeout_seconds": true}
+	"value": true, "threshold_usd": true, "max_cost_usd": true, "required_approvers": true, "timeout_seconds": true,
+	"enabled": true, "mandatory": true, "requires_on_prem": true, "legal_required": true}
 
 // written goes over a pack's numbers and truth values as they are written. YAML
 // makes text of them that reads otherwise, 1.1 of 1.10 and 8 of 010: the version
 // stays what it was, the rest is to be put in quotes.
-func (p *Pack) written(text []byte) error {
-	f, err := parser.ParseBytes(text, 0)
-	if err != nil {
-		return err
-	}
+func (p *Pack) written(body ast.Node) error {
 	w := &writing{pack: p, errs: new([]error)}
-	for i, d := range f.Docs {
-		if i > 0 && d.Body != nil {
-			return fmt.Errorf("line %d: a second document begins: a pack is one", d.Body.GetToken().Position.Line)
-		}
-		if d.Body != nil {
-			ast.Walk(w, d.Body)
-		}
-	}
+	ast.Walk(w, body)
 	return errors.Join(*w.errs...)
 }
 

@@ -3,18 +3,17 @@ package ops
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/goccy/go-yaml"
-	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/parser"
-
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/api/textfile"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/yamlfile"
 )
 
 // What agents say of themselves, in the node's shape or as Works With Agents publishes it
@@ -115,7 +114,7 @@ const publishedBeat = 30 // seconds
 
 // manifestOf reads a manifest, in the node's shape or the published one.
 func manifestOf(b []byte) (m api.Manifest, err error) {
-	if yamlManifest.Match(b) {
+	if b = decoded(b); yamlManifest.Match(b) {
 		return PublishedManifest(b)
 	}
 	var is struct {
@@ -136,7 +135,7 @@ func manifestOf(b []byte) (m api.Manifest, err error) {
 // PublishedManifest reads a published manifest, in JSON or YAML. What has no field here is
 // in the metadata, as is all the rest: nothing of it is lost.
 func PublishedManifest(b []byte) (m api.Manifest, err error) {
-	if yamlManifest.Match(b) {
+	if b = decoded(b); yamlManifest.Match(b) {
 		if b, err = jsonOf(b); err != nil {
 			return m, err
 		}
@@ -164,36 +163,28 @@ func PublishedManifest(b []byte) (m api.Manifest, err error) {
 // yamlManifest finds what no JSON has: a line that begins with a field.
 var yamlManifest = regexp.MustCompile(`(?m)^(manifest_version|agent_id)[ \t]*:`)
 
-// jsonOf makes JSON of YAML. Aliases are refused: a few lines of them are gigabytes.
+// jsonOf converts a YAML manifest to JSON.
 func jsonOf(b []byte) ([]byte, error) {
-	f, err := parser.ParseBytes(b, 0)
-	if err != nil {
-		return nil, problem.Manifest("YAML: " + yaml.FormatError(err, false, false))
+	d, err := yamlfile.Read(b)
+	if err == nil && d.HasAliases() {
+		err = errors.New("write aliases (*name) out")
 	}
-	if len(f.Docs) != 1 {
-		return nil, problem.Manifest("YAML: want one document")
+	if err == nil {
+		b, err = d.JSON()
 	}
-	var alias aliases
-	if ast.Walk(&alias, f.Docs[0]); alias.found {
-		return nil, problem.Manifest("YAML: write aliases (*name) out")
-	}
-	var v any
-	if err := yaml.NodeToValue(f.Docs[0].Body, &v); err != nil {
-		return nil, problem.Manifest("YAML: " + yaml.FormatError(err, false, false))
-	}
-	out, err := json.Marshal(v)
 	if err != nil {
 		return nil, problem.Manifest("YAML: " + err.Error())
 	}
-	return out, nil
+	return b, nil
 }
 
-type aliases struct{ found bool }
-
-// Visit implements ast.Visitor.
-func (a *aliases) Visit(n ast.Node) ast.Visitor {
-	a.found = a.found || n.Type() == ast.AliasType
-	return a
+// decoded returns an uploaded manifest file in UTF-8. Text in an unknown encoding is returned
+// unchanged, for the parser to refuse.
+func decoded(b []byte) []byte {
+	if plain, err := textfile.Read(b); err == nil {
+		return plain
+	}
+	return b
 }
 
 // Taken reads JSON that may have more fields than v.

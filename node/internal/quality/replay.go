@@ -56,6 +56,12 @@ func NewReplay(raw []byte) (*Replay, error) {
 	if f := text.Decode(raw, &r.gate); f != nil {
 		return nil, errors.New(f.Detail)
 	}
+	if _, e := encode(&r.gate.Gate); e != nil {
+		return nil, errors.New(e.Detail)
+	}
+	if err := checkSchemaCost(r.gate.Schema); err != nil {
+		return nil, err
+	}
 	if len(r.gate.Gates) > 0 {
 		return nil, fmt.Errorf("it names other gates: %s. Try each by itself", strings.Join(r.gate.Gates, ", "))
 	}

@@ -101,6 +101,12 @@ func (n *Quality) check(g *api.Gate, target string) *api.Error {
 	if len(g.Schema) == 0 && g.Expression == "" && g.Check == nil && len(g.Gates) == 0 {
 		return problem.InvalidGate("a gate needs a schema, an expression or a check")
 	}
+	if _, e := encode(g); e != nil { // the size limit, before the cost of compiling
+		return e
+	}
+	if err := checkSchemaCost(g.Schema); err != nil {
+		return problem.InvalidGate("%s", err)
+	}
 	if _, err := n.judge(g); err != nil {
 		return problem.InvalidGate("%s", err)
 	}

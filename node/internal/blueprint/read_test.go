@@ -1,0 +1,29 @@
+package blueprint
+
+import (
+	"strings"
+	"testing"
+)
+
+const minimal = "---\nname: n\nmodel: m\nos: &os [linux]\ngpu: *os\n"
+
+func TestFrontMatterAsEditorsSaveIt(t *testing.T) {
+	plain := minimal + "---\n"
+	for _, text := range []string{minimal + "---", "\n" + plain, strings.ReplaceAll(plain, "\n", " \r\n"), "\xff\xfe" + strings.Join(strings.Split(plain, ""), "\x00") + "\x00"} {
+		if b, err := read(text); err != nil || b.Name != "n" || len(b.GPU) != 1 {
+			t.Errorf("%q: %+v, %v", text, b, err)
+		}
+	}
+	if _, err := read(minimal + "a: &a [*a, *a]\n---\n"); err == nil || !strings.Contains(err.Error(), "line 6: aliases") {
+		t.Error(err)
+	}
+}
+
+func TestSpeedAsText(t *testing.T) {
+	for claim, want := range map[string]float64{"40": 40, "~12.5 on a laptop": 12.5, "25-35": 25, "1,200": 0, "fast": 0} {
+		b, err := read(minimal + `tokens_per_sec: "` + claim + "\"\n---\n")
+		if err != nil || b.TokensPerSec != want || b.TokensPerSecText != claim {
+			t.Errorf("%s: %+v, %v", claim, b, err)
+		}
+	}
+}
