@@ -66,6 +66,13 @@ var commands = [256]struct {
 	kindMessageRead: {fresh[MessageRead], Format2, true},
 	kindMessagesDue: {fresh[MessagesDue], Format2, true},
 
+	// Commands that are safe to deliver late
+	kindUnreserveAsOf:       {fresh[UnreserveAsOf], Format3, true},
+	kindLeaderResignAsOf:    {fresh[LeaderResignAsOf], Format3, false},
+	kindAgentDeregisterAsOf: {fresh[AgentDeregisterAsOf], Format3, false},
+	kindLeaderRenew:         {fresh[LeaderRenew], Format3, false},
+	kindCutoffPut:           {fresh[CutoffPut], Format3, false},
+
 	// Of both kinds of shard, or either
 	kindAuditFormat:     {fresh[AuditFormat], Format1, false},
 	kindFormat:          {fresh[Format], Format1, false},

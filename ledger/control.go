@@ -25,6 +25,8 @@ type Agent struct {
 	Incarnation      uint64 // of this registration: the log index of its command
 	RegisteredMillis int64
 	UpdatedMillis    int64
+
+	revision uint64 // of the last unchanged re-registration; see as_of.go
 }
 
 // AgentEvent says that an agent registered, changed state or is gone.
@@ -71,6 +73,8 @@ type Control struct {
 
 	leaderships    []*Leadership // by fleet; a Leadership is replaced, never changed
 	leadersChanges uint64        // not stored
+
+	cutoffs []storedCutoff // by key
 
 	credentials       []*Credential // by name; a Credential is replaced, never changed
 	credentialChanges uint64        // not stored

@@ -89,6 +89,10 @@ func (c *Control) decideAgent(x Command) (o Outcome, ok bool) {
 		return c.agentState(x), true
 	case *AgentDeregister:
 		return c.agentDeregister(x), true
+	case *AgentDeregisterAsOf:
+		return c.agentDeregisterAsOf(x), true
+	case *CutoffPut:
+		return c.cutoffPut(x), true
 	case *IdentityPut:
 		return c.identityPut(x), true
 	case *IdentityRotate:
@@ -120,6 +124,10 @@ func (c *Control) decideAmongAgents(x Command) (o Outcome, ok bool) {
 		return c.leaderStand(x), true
 	case *LeaderResign:
 		return c.leaderResign(x), true
+	case *LeaderResignAsOf:
+		return c.leaderResignAsOf(x), true
+	case *LeaderRenew:
+		return c.leaderRenew(x), true
 	case *LeadersDue:
 		return c.leadersDue(), true
 	}
@@ -297,6 +305,7 @@ func (c *Control) agentRegister(x *AgentRegister) Outcome {
 	if known {
 		old := c.agents[i]
 		if old.State == AgentHealthy && sameRegistration(old, x) {
+			c.reviseAgent(i)
 			return Outcome{Replayed: true}
 		}
 		from, c.agents[i] = old.State, a

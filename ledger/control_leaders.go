@@ -30,6 +30,8 @@ type Leadership struct {
 	Millis      int64 // how long the lease lasts from a renewal
 	ElectMillis int64 // when one of the candidates is elected; 0: when the leader's lease ends
 	Candidates  []Candidate
+
+	revisions map[string]uint64 // by agent; see as_of.go
 }
 
 // Candidate would lead a fleet.
@@ -121,7 +123,7 @@ func (c *Control) leadership(fleet string) *Leadership {
 	l := &Leadership{Fleet: fleet}
 	if i, known := c.leadershipAt(fleet); known {
 		*l = *c.leaderships[i]
-		l.Candidates = slices.Clone(l.Candidates)
+		l.Candidates, l.revisions = slices.Clone(l.Candidates), l.currentRevisions()
 	} else if i, known := c.leadershipAt(""); known { // fleets that were forgotten had terms up to this one's
 		l.Term = c.leaderships[i].Term
 	}
@@ -129,6 +131,7 @@ func (c *Control) leadership(fleet string) *Leadership {
 }
 
 func (c *Control) putLeadership(l *Leadership) {
+	l.revisions = l.currentRevisions()
 	i, known := c.leadershipAt(l.Fleet)
 	if known {
 		c.leaderships[i] = l
@@ -158,11 +161,9 @@ func (c *Control) leaderStand(x *LeaderStand) Outcome {
 	}
 	l := c.leadership(x.Fleet)
 	c.endLeader(l, false)
+	l.revise(x.Agent, c.journal.revision(c.index))
 	if l.Leader == x.Agent {
-		l.EndMillis, l.Millis = c.now+x.Millis, x.Millis
-		c.putLeadership(l)
-		c.recordLeader(VerbLeaderRenew, l, x.Agent, "")
-		return Outcome{Epoch: l.Term}
+		return c.extendLeader(l, x.Millis)
 	}
 	me := Candidate{Agent: x.Agent, Trust: x.Trust, AskedMillis: c.now, Millis: x.Millis}
 	switch i := l.candidate(x.Agent); {
@@ -180,6 +181,19 @@ func (c *Control) leaderStand(x *LeaderStand) Outcome {
 	}
 	c.elect(l)
 	c.putLeadership(l)
+	return Outcome{Epoch: l.Term}
+}
+
+// extendLeader renews the leader's lease. From Format3 on it never shortens it:
+// the leader relies on the end it was told, and the request may be a delayed duplicate.
+func (c *Control) extendLeader(l *Leadership, millis int64) Outcome {
+	end := c.now + millis
+	if c.journal.rules >= Format3 {
+		end = max(end, l.EndMillis)
+	}
+	l.EndMillis, l.Millis = end, millis
+	c.putLeadership(l)
+	c.recordLeader(VerbLeaderRenew, l, l.Leader, "")
 	return Outcome{Epoch: l.Term}
 }
 
@@ -319,6 +333,11 @@ func (l *Leadership) append(dst []byte) []byte {
 		x := &l.Candidates[i]
 		dst = appendInt(appendInt(appendUint(appendString(dst, x.Agent), uint64(x.Trust)), x.AskedMillis), x.Millis)
 	}
+	if l.revisions != nil {
+		for _, agent := range l.agents() {
+			dst = appendUint(dst, l.revisions[agent])
+		}
+	}
 	return dst
 }
 
@@ -333,6 +352,11 @@ func (c *Control) restoreLeadership(r *reader) (name string) {
 	l := &Leadership{Fleet: r.string(), Leader: r.string(), Term: r.uint(), SinceMillis: r.int(), EndMillis: r.int(), Millis: r.int(), ElectMillis: r.int()}
 	for range r.count(4) {
 		l.Candidates = append(l.Candidates, Candidate{r.string(), r.uint32(), r.int(), r.int()})
+	}
+	if r.err == nil && len(r.rest()) > 0 {
+		for _, agent := range l.agents() {
+			l.revise(agent, r.uint())
+		}
 	}
 	c.leaderships = append(c.leaderships, l)
 	return l.Fleet

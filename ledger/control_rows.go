@@ -39,6 +39,9 @@ import (
 //	'g' fleet           who leads it: fleet, leader, term, since, end, ms, election, and of each candidate agent, trust, asked at, ms;
 //	                    without a fleet, what term others begin above
 //	'a' agent ID        ID, manifest, capabilities, max tasks, state u8, reason, incarnation, registered at, updated at
+//	'K' key hash        the cutoff of a request: key hash 16 bytes, cutoff, log index
+//
+// From format 3 on, rows 'g' and 'a' may end with revisions (as_of.go).
 //
 // Meta: versions (format.go), ledger time, records, last chain hash 32 bytes.
 const (
@@ -72,6 +75,7 @@ const (
 	rowShare      = 'j'
 	rowOutlet     = 'e'
 	rowDocument   = 'D'
+	rowCutoff     = 'K'
 )
 
 type rowName struct {
@@ -169,6 +173,8 @@ func (c *Control) row(d rowName) []byte {
 		return c.spendingRow(d, b)
 	case rowOutlet:
 		return c.outletRow(d.name, b)
+	case rowCutoff:
+		return c.cutoffRow(d.name, b)
 	case rowDocument:
 		return c.documentRow(d.name, b)
 	}
@@ -186,14 +192,14 @@ func (a *Agent) append(dst []byte) []byte {
 	dst = appendUint(appendCapabilities(dst, a.Capabilities), uint64(a.MaxTasks))
 	dst = appendString(append(dst, uint8(a.State)), a.Reason)
 	dst = appendUint(dst, a.Incarnation)
-	return appendInt(appendInt(dst, a.RegisteredMillis), a.UpdatedMillis)
+	return appendRevision(appendInt(appendInt(dst, a.RegisteredMillis), a.UpdatedMillis), a.revision)
 }
 
 func (a *Agent) read(r *reader) {
 	a.ID, a.Manifest = r.string(), r.bytes()
 	a.Capabilities, a.MaxTasks = readCapabilities(r), r.uint32()
 	a.State, a.Reason, a.Incarnation = AgentStatus(r.u8()), r.string(), r.uint()
-	a.RegisteredMillis, a.UpdatedMillis = r.int(), r.int()
+	a.RegisteredMillis, a.UpdatedMillis, a.revision = r.int(), r.int(), readRevision(r)
 	if a.State < AgentHealthy || a.State > AgentOffline {
 		r.fail("no such state of an agent")
 	}
@@ -283,6 +289,8 @@ func (c *Control) restoreRow(key, value []byte) error {
 		name = c.restoreSpending(key[0], &r)
 	case rowOutlet:
 		name = c.restoreOutlet(&r)
+	case rowCutoff:
+		name = c.restoreCutoff(&r)
 	case rowDocument:
 		name = c.restoreDocument(&r)
 	default:
@@ -341,7 +349,7 @@ func (c *Control) Digest() uint64 {
 		h = hashBytes(h, buf)
 	}
 	h = c.certificateDigest(c.spendingDigest(c.documentDigest(c.outletDigest(c.credentialDigest(c.leadershipDigest(c.pitfallDigest(h)))))))
-	h = c.autonomies.digest(c.strictness.digest(c.recordRetentions.digest(c.retentions.digest(h))))
+	h = c.autonomies.digest(c.strictness.digest(c.recordRetentions.digest(c.retentions.digest(c.cutoffDigest(h)))))
 	if h = c.opinionDigest(c.permitDigest(c.identityDigest(c.tokenDigest(c.packDigest(c.membership.digest(h)))))); len(c.rekeys) > 0 {
 		h = hashBytes(h, c.rekeyRow(nil))
 	}

@@ -97,7 +97,7 @@ func (t *Tasks) decideTxn(k kind, r *reader) Outcome {
 		return t.ack(c)
 	case *Judged:
 		return t.judged(c)
-	case *Reserve, *Prolong, *Unreserve, *PassReservations, *ReservationsDue:
+	case *Reserve, *Prolong, *Unreserve, *UnreserveAsOf, *PassReservations, *ReservationsDue:
 		return t.decideReservation(c)
 	case *MessageSend:
 		return t.messageSend(c)

@@ -52,6 +52,7 @@ func (t *Tasks) pass(c *PassReservations) bool {
 	slices.SortFunc(list, func(a, b *booking) int { return cmp.Compare(a.Place, b.Place) }) // ends has no order that replicas share
 	for _, b := range list {
 		b.Agent = c.To
+		t.reviseBooking(b)
 	}
 	for _, b := range list {
 		switch {

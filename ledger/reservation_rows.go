@@ -107,7 +107,7 @@ func (t *Tasks) freezeBookings() {
 	for _, b := range s.dirty {
 		if b.dirty = false; b.at != nil {
 			b.row = true
-			t.rows.puts = append(t.rows.puts, KV{appendRowKey(nil, prefixReservation, (*[16]byte)(&b.ID)), b.appendRow(nil)})
+			t.rows.puts = append(t.rows.puts, KV{appendRowKey(nil, prefixReservation, (*[16]byte)(&b.ID)), appendRevision(b.appendRow(nil), b.revision)})
 		}
 	}
 	t.rows.puts = append(t.rows.puts, KV{appendRowKey(nil, prefixReservation, new([16]byte)), appendUint(appendUint(nil, s.epoch), s.place)})
@@ -135,6 +135,7 @@ func (t *Tasks) restoreBooking(name [16]byte, r *reader) {
 	b.readAsked(r)
 	b.Epoch, b.AskedMillis = r.uint(), r.int()
 	b.HeldMillis, b.EndMillis, b.Place = r.int(), r.int(), r.uint()
+	b.revision = readRevision(r)
 	if b.ID != name || b.flaw(t.shard) != "" || b.Epoch > s.epoch || b.Place > s.place {
 		r.fail("not a reservation of this shard")
 	}
@@ -152,7 +153,7 @@ func (s *reservations) digest(h uint64) uint64 {
 	}
 	var sum uint64
 	for _, b := range s.ends { // in no order that replicas share
-		sum += mix(mix(hashBytes(b.Place, b.ID[:]), b.Epoch), uint64(b.EndMillis))
+		sum += mix(mix(hashBytes(b.Place, b.ID[:]), b.Epoch), uint64(b.EndMillis)) + b.revision
 	}
 	return mix(mix(mix(h, s.epoch), s.place), sum)
 }

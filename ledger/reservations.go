@@ -30,6 +30,8 @@ type booking struct {
 	index int // in ends
 	dirty bool
 	row   bool // the checkpoint has one
+
+	revision uint64 // see as_of.go
 }
 
 // bookingEnds is a heap: what ends first is first.
@@ -56,6 +58,8 @@ func (t *Tasks) decideReservation(c Command) Outcome {
 		return t.prolong(c)
 	case *Unreserve:
 		return t.unreserve(c)
+	case *UnreserveAsOf:
+		return t.unreserveAsOf(c)
 	case *PassReservations:
 		return t.passReservations(c)
 	}
@@ -80,6 +84,7 @@ func (t *Tasks) reserve(c *Reserve) Outcome {
 	near := at.near(&x)
 	if i := slices.IndexFunc(near, func(b *booking) bool { return b.same(&x) }); i >= 0 {
 		b := near[i]
+		t.reviseBooking(b)
 		t.prolongBooking(b, x.Millis)
 		return t.booking(b, true)
 	}
@@ -94,7 +99,7 @@ func (t *Tasks) reserve(c *Reserve) Outcome {
 	case len(s.byID) >= MaxReservations:
 		return Outcome{Code: ReservationsFull, ID: c.ID, Detail: fmt.Sprintf("there are %d reservations in shard %d", len(s.byID), t.shard)}
 	}
-	b := &booking{Reservation: x}
+	b := &booking{Reservation: x, revision: t.journal.revision(t.index)}
 	s.place++
 	s.enter(b)
 	if barred {

@@ -16,6 +16,11 @@ func fullSocietyCommands() []Command {
 		&MessagesDue{},
 		&LeaderStand{Fleet: "fleet", Agent: "w1", Trust: 818, Millis: 120_000},
 		&LeaderResign{Fleet: "fleet", Agent: "w1"},
+		&LeaderResignAsOf{Fleet: "fleet", Agent: "w1", AsOf: 300},
+		&LeaderRenew{Fleet: "fleet", Term: 7},
+		&AgentDeregisterAsOf{ID: "w1", AsOf: 300},
+		&UnreserveAsOf{ID: NewTaskID(3, 1_790_000_000_000, 9), AsOf: 300, Epoch: 7, By: "w1", Reason: "done"},
+		&CutoffPut{Key: [16]byte{1, 15: 2}, Cutoff: "0:300"},
 		&LeadersDue{},
 	}
 }

@@ -48,6 +48,7 @@ func (d *described) society() {
 	d.call(200, "list_reservations", "GET /v1/reservations", "")
 	d.call(200, "get_reservation", "GET /v1/reservations/{reservation_id}", "")
 	d.call(200, "renew_reservation", "POST /v1/reservations/{reservation_id}/renew", `{"ttl_seconds":60}`)
+	d.call(200, "get_cutoff", "GET /v1/cutoff", "")
 	d.call(204, "release", "DELETE /v1/reservations/{reservation_id}", "")
 	d.call(200, "release_all", "DELETE /v1/reservations?agent_id=a", "")
 	d.call(200, "set_reservation_rule", "PUT /v1/fleets/f/reservations", `{"strict":true}`)

@@ -61,11 +61,8 @@ func (n *Node) Deregister(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	if err := c.outlets.DropAgent(ctx, id); err != nil {
-		return err
-	}
-	err = c.agents.Deregister(ctx, id)
-	if err != nil && problem.From(err).Status != http.StatusNotFound { // who repeats it may find the agent gone, and what it held not yet
+	superseded, err := c.agents.Deregister(ctx, id, c.outlets.DropAgent)
+	if superseded || err != nil && problem.From(err).Status != http.StatusNotFound { // who repeats it may find the agent gone, and what it held not yet
 		return err
 	}
 	if e := c.reserve.Over(ctx, api.ReservationFilter{AgentID: id}); err == nil {

@@ -28,6 +28,11 @@ func (n *Node) RenewReservation(ctx context.Context, id string, r api.Reservatio
 	return on(n, func(c *core) (api.Reservation, error) { return c.reserve.Renew(ctx, id, r) })
 }
 
+// Cutoff returns a value for [api.CutoffHeader]. Calls within the process need none.
+func (n *Node) Cutoff(ctx context.Context, s api.CutoffScope) (api.Cutoff, error) {
+	return on(n, func(c *core) (api.Cutoff, error) { return c.reserve.ReadCutoff(ctx, s) })
+}
+
 // Release ends a reservation.
 func (n *Node) Release(ctx context.Context, id, by, reason string) error {
 	_, err := on(n, func(c *core) (struct{}, error) { return struct{}{}, c.reserve.Release(ctx, id, by, reason) })

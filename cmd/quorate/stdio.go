@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
 
@@ -23,6 +25,32 @@ func (b bearing) RoundTrip(r *http.Request) (*http.Response, error) {
 		r.Header.Set("Authorization", "Bearer "+b.token)
 	}
 	return b.next.RoundTrip(r)
+}
+
+// releaseCutoff adds a cutoff to calls of the release_files tool, so that one which is
+// delayed on its way to the cluster ends no later reservation.
+type releaseCutoff struct {
+	next http.RoundTripper
+	cl   *client.Client
+}
+
+func (c releaseCutoff) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.Body == nil {
+		return c.next.RoundTrip(r)
+	}
+	body, err := io.ReadAll(r.Body)
+	if err = errors.Join(err, r.Body.Close()); err != nil {
+		return nil, err
+	}
+	r = r.Clone(r.Context())
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	if bytes.Contains(body, []byte(`"release_files"`)) { // other tools ignore the header
+		// Without a cutoff the call still goes out: a transport error would end the MCP session.
+		if cutoff, _ := c.cl.Cutoff(r.Context(), api.CutoffScope{}); cutoff != "" {
+			r.Header.Set(api.CutoffHeader, cutoff)
+		}
+	}
+	return c.next.RoundTrip(r)
 }
 
 // unclosed are standard input and output, which stay open for whoever has them.
@@ -41,7 +69,7 @@ func tools(ctx context.Context, con console, cl *client.Client, token string) er
 		return err
 	}
 	there, err := (&mcp.StreamableClientTransport{Endpoint: "http://cluster/mcp", DisableStandaloneSSE: true,
-		HTTPClient: &http.Client{Transport: bearing{cl.Relay(), token}}}).Connect(ctx)
+		HTTPClient: &http.Client{Transport: bearing{releaseCutoff{cl.Relay(), cl}, token}}}).Connect(ctx)
 	if err != nil {
 		return err
 	}

@@ -46,7 +46,7 @@ func (c *Client) Agents(ctx context.Context, f api.AgentFilter) (api.AgentPage, 
 
 // Deregister removes an agent.
 func (c *Client) Deregister(ctx context.Context, id string) error {
-	return c.call(ctx, answerWithin, "DELETE", "/v1/agents/"+segment(id), nil, nil)
+	return c.callWithCutoff(ctx, api.CutoffScope{}, "DELETE", "/v1/agents/"+segment(id), nil, nil)
 }
 
 // sessionSilence is how long a session may say nothing: three of the node's

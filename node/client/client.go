@@ -138,11 +138,10 @@ func encode(in any) ([]byte, error) {
 }
 
 // attempt asks one node once.
-func (c *Client) attempt(ctx context.Context, within time.Duration, at *place, method, path string, body []byte, out any) error {
-	var header []string
+func (c *Client) attempt(ctx context.Context, within time.Duration, at *place, method, path string, body []byte, out any, header ...string) error {
 	if waits := within - answerWithin; waits <= longestWait && c.patience > 0 && c.patience < nodeWaits { // it gives up sooner when it is told
 		wait := c.patience + waits
-		header = []string{"Prefer", "wait=" + strconv.Itoa(int((wait+time.Second-1)/time.Second))} // RFC 7240
+		header = append(header, "Prefer", "wait="+strconv.Itoa(int((wait+time.Second-1)/time.Second))) // RFC 7240
 		within = wait + 2*time.Second
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, within, fmt.Errorf("client: %s did not answer within %v", at.url, within))

@@ -25,7 +25,9 @@ func (c *Client) FleetHeartbeat(ctx context.Context, fleet, agent string, h api.
 
 // Resign has an agent lead its fleet no more, or not stand for it.
 func (c *Client) Resign(ctx context.Context, fleet, agent string) (api.FleetLeader, error) {
-	return post[api.FleetLeader](ctx, c, answerWithin, "/v1/coordination/resign", api.Candidacy{FleetID: fleet, AgentID: agent})
+	var l api.FleetLeader
+	err := c.callWithCutoff(ctx, api.CutoffScope{Leaders: true}, "POST", "/v1/coordination/resign", api.Candidacy{FleetID: fleet, AgentID: agent}, &l)
+	return l, err
 }
 
 // FleetLeaders says who leads which fleet, or one.

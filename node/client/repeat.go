@@ -86,8 +86,8 @@ func (r *rounds) again(ctx context.Context, err error) bool {
 }
 
 // call does one operation, at whichever node answers, until it is decided.
-// within bounds one attempt. out may be nil.
-func (c *Client) call(ctx context.Context, within time.Duration, method, path string, in, out any) error {
+// within bounds one attempt. out may be nil. header has names and values in turn.
+func (c *Client) call(ctx context.Context, within time.Duration, method, path string, in, out any, header ...string) error {
 	body, err := encode(in)
 	if err != nil {
 		return err
@@ -98,7 +98,7 @@ func (c *Client) call(ctx context.Context, within time.Duration, method, path st
 		var last error
 		for range c.book.places() {
 			at := c.book.here()
-			err := c.attempt(ctx, within, at, method, path, body, out)
+			err := c.attempt(ctx, within, at, method, path, body, out, header...)
 			if begun && method == http.MethodDelete && notFound(err) {
 				return nil // that attempt has removed it
 			}

@@ -67,7 +67,7 @@ func (c *Client) Release(ctx context.Context, id, reason string) error {
 	if q := query("reason", reason); len(q) > 0 {
 		path += "?" + q.Encode()
 	}
-	return c.call(ctx, answerWithin, "DELETE", path, nil, nil)
+	return c.callWithCutoff(ctx, api.CutoffScope{ReservationID: id}, "DELETE", path, nil, nil)
 }
 
 // ReleaseAll ends the reservations of an agent, a task or a session.
@@ -76,7 +76,7 @@ func (c *Client) ReleaseAll(ctx context.Context, f api.ReservationFilter, reason
 	if reason != "" {
 		q.Set("reason", reason)
 	}
-	err = c.call(ctx, answerWithin, "DELETE", "/v1/reservations?"+q.Encode(), nil, &out)
+	err = c.callWithCutoff(ctx, api.CutoffScope{Repository: f.Repository}, "DELETE", "/v1/reservations?"+q.Encode(), nil, &out)
 	return out, err
 }
 

@@ -109,18 +109,6 @@ func parseManifest(m *api.Manifest) ([]ledger.CapabilitySpec, error) {
 	return underBlueprint(caps, m.Blueprint), nil
 }
 
-// Deregister removes an agent; what it held goes to others.
-func (n *Agents) Deregister(ctx context.Context, id string) error {
-	a := n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.AgentDeregister{ID: id}})[0]
-	if a.Err != nil {
-		return problem.From(a.Err)
-	}
-	if a.Outcome.Code != ledger.OK {
-		return problem.NoAgent(id)
-	}
-	return nil
-}
-
 // agentsRequest reads agents at the control shard's leader, which alone knows
 // when each was last heard of.
 type agentsRequest struct {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cutoff"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/route"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -183,19 +184,36 @@ func (n *Leaders) Beat(ctx context.Context, fleet, agent string) (api.FleetLeade
 		}
 	})
 	if now := n.LedgerMillis(); mine.EndMillis > now && mine.EndMillis-now < mine.Millis-mine.Millis/renewParts {
-		if err := n.do(ctx, &ledger.LeaderStand{Fleet: fleet, Agent: agent, Trust: uint32(n.trust(agent) * 1000), Millis: mine.Millis}); err != nil {
+		var renew ledger.Command = &ledger.LeaderRenew{Fleet: fleet, Term: mine.Term}
+		if n.FormatOf(spec.ControlShard) < ledger.Format3 {
+			renew = &ledger.LeaderStand{Fleet: fleet, Agent: agent, Trust: uint32(n.trust(agent) * 1000), Millis: mine.Millis}
+		}
+		if err := n.do(ctx, renew); err != nil {
 			return api.FleetLeader{}, err
 		}
 	}
 	return n.of(ctx, fleet, agent)
 }
 
-// Resign has an agent lead its fleet no more, or not stand for it.
+// Resign ends an agent's leadership or candidacy, unless it stood again after the request's cutoff.
 func (n *Leaders) Resign(ctx context.Context, fleet, agent string) (api.FleetLeader, error) {
 	if e := check(&fleet, &agent); e != nil {
 		return api.FleetLeader{}, e
 	}
-	if err := n.do(ctx, &ledger.LeaderResign{Fleet: fleet, Agent: agent}); err != nil {
+	asOf, err := n.Cutoff(ctx, "resign "+agent+" "+fleet, spec.ControlShard)
+	if err != nil {
+		return api.FleetLeader{}, err
+	}
+	if term := cutoff.Of(ctx).Epoch; term != 0 {
+		if l, err := n.of(ctx, fleet, agent); err != nil || l.Term != term || l.LeaderID != agent {
+			return l, err
+		}
+	}
+	var resign ledger.Command = &ledger.LeaderResign{Fleet: fleet, Agent: agent}
+	if asOf != nil {
+		resign = &ledger.LeaderResignAsOf{Fleet: fleet, Agent: agent, AsOf: asOf[spec.ControlShard]}
+	}
+	if err := n.do(ctx, resign); err != nil {
 		return api.FleetLeader{}, err
 	}
 	return n.of(ctx, fleet, agent)

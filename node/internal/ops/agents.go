@@ -70,7 +70,7 @@ func agentTable(b Backend) []Operation {
 			}),
 		row("DELETE", "/v1/agents/{id}", "deregister_agent", "Remove an agent; what it holds goes to others.", Work, func(ctx context.Context, in taskID) (none, error) {
 			return none{}, b.Deregister(ctx, in.ID)
-		}),
+		}).Ending(),
 		row("POST", "/v1/agents/heartbeats", "heartbeats", "Say of many agents in one request that they are alive, and how loaded.", Work,
 			func(ctx context.Context, in struct{ Body api.Heartbeats }) (out api.HeartbeatsAck, err error) {
 				if n := len(in.Body.Heartbeats); n > api.MaxBatch {

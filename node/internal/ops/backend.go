@@ -120,6 +120,7 @@ type Backend interface {
 	Reservation(ctx context.Context, id string, wait time.Duration) (api.Reservation, error)
 	Reservations(ctx context.Context, f api.ReservationFilter) (api.ReservationPage, error)
 	RenewReservation(ctx context.Context, id string, r api.ReservationRenewal) (api.Reservation, error)
+	Cutoff(ctx context.Context, s api.CutoffScope) (api.Cutoff, error)
 	Release(ctx context.Context, id, by, reason string) error
 	ReleaseAll(ctx context.Context, f api.ReservationFilter, by, reason string) (api.Released, error)
 	Overrule(ctx context.Context, id, leader string, term uint64, reason string) error

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/cutoff"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -82,9 +83,9 @@ func coordinationTable(b Backend) []Operation {
 				return b.FleetHeartbeat(ctx, in.Body.FleetID, in.Body.AgentID, in.Body.Heartbeat)
 			}).bound(),
 		row("POST", "/v1/coordination/resign", "resign", "Lead a fleet no more, or stand for it no more.", Work,
-			func(ctx context.Context, in struct{ Body api.Candidacy }) (api.FleetLeader, error) {
-				return b.Resign(ctx, in.Body.FleetID, in.Body.AgentID)
-			}).bound(),
+			func(ctx context.Context, in struct{ Body api.Resignation }) (api.FleetLeader, error) {
+				return b.Resign(cutoff.WithEpoch(ctx, in.Body.Term), in.Body.FleetID, in.Body.AgentID)
+			}).bound().Ending(),
 		row("GET", "/v1/coordination/leaders", "list_leaders", "List who leads which fleet.", Look, func(ctx context.Context, q leadersQuery) (api.FleetLeaders, error) {
 			return b.FleetLeaders(ctx, q.FleetID)
 		}).bound().read(),

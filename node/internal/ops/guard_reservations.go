@@ -62,6 +62,9 @@ func (g *guard) RenewReservation(ctx context.Context, id string, r api.Reservati
 func (g *guard) Release(ctx context.Context, id, by, reason string) error {
 	if err := g.ownsReservation(ctx, id); err != nil {
 		if e := problem.From(err); e.Code == "reservation_not_found" {
+			if _, err := g.Backend.Reservation(ctx, id, 0); err == nil || problem.From(err).Code != e.Code {
+				return err // nil: it belongs to another fleet, and stays
+			}
 			return g.Backend.Release(ctx, id, by, reason) // it says so of what is no ID
 		}
 		return err

@@ -39,6 +39,7 @@ type Operation struct {
 	Query        []Parameter
 	Stale        bool // a read that may be answered stale
 	Bound        bool // callers who may speak for one fleet only may ask: [Guard] narrows it
+	Ends         bool // it ends something that can be acquired again: see package cutoff
 	Size         Size
 	Loose        bool // parameters that are not known are passed over
 	// Run does it; nil: each face does, for the answer is more than one value. A
@@ -107,6 +108,12 @@ func (o Operation) read() Operation {
 // many has an operation take a batch.
 func (o Operation) many(s Size) Operation {
 	o.Size = s
+	return o
+}
+
+// Ending sets Ends.
+func (o Operation) Ending() Operation {
+	o.Ends = true
 	return o
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/cutoff"
 )
 
 // ReservationsAnswer has each of many reservations, in the order they were asked for.
@@ -74,12 +75,20 @@ type whyReleased struct {
 	ID     string `path:"id"`
 	Leader string `query:"leader"`
 	Term   uint64 `query:"term"`
+	Epoch  uint64 `query:"epoch"`
 	Reason string `query:"reason"`
 }
 
 type releaseQuery struct {
 	reservationQuery
+	Epoch  uint64 `query:"epoch"`
 	Reason string `query:"reason"`
+}
+
+type cutoffQuery struct {
+	Leaders       bool   `query:"leaders"`
+	ReservationID string `query:"reservation_id"`
+	Repository    string `query:"repository"`
 }
 
 func reservationTable(b Backend) []Operation {
@@ -113,14 +122,17 @@ func reservationTable(b Backend) []Operation {
 			return b.RenewReservation(ctx, in.ID, in.Body)
 		}).bound(),
 		row("DELETE", "/v1/reservations/{id}", "release", "End a reservation. A fleet's leader, in its term, may end those of others.", Work, func(ctx context.Context, in whyReleased) (none, error) {
+			ctx = cutoff.WithEpoch(ctx, in.Epoch)
 			if in.Leader != "" {
 				return none{}, b.Overrule(ctx, in.ID, in.Leader, in.Term, in.Reason)
 			}
 			return none{}, b.Release(ctx, in.ID, by(ctx, ""), in.Reason)
-		}).bound(),
+		}).bound().Ending(),
 		row("DELETE", "/v1/reservations", "release_all", "End the reservations of an agent, a task or a session.", Work, func(ctx context.Context, q releaseQuery) (api.Released, error) {
-			return b.ReleaseAll(ctx, q.filter(), by(ctx, ""), q.Reason)
-		}).bound(),
+			return b.ReleaseAll(cutoff.WithEpoch(ctx, q.Epoch), q.filter(), by(ctx, ""), q.Reason)
+		}).bound().Ending(),
+		row("GET", "/v1/cutoff", "get_cutoff", "Read a value for the Quorate-Cutoff header, which makes a delayed release, resignation or deregistration harmless.", Look,
+			func(ctx context.Context, q cutoffQuery) (api.Cutoff, error) { return b.Cutoff(ctx, api.CutoffScope(q)) }).bound(),
 		row("GET", "/v1/fleets/{fleet}/reservations", "reservation_rule", "Say how a fleet's reservations are decided.", Look, func(ctx context.Context, in fleetID) (api.ReservationRule, error) {
 			return b.ReservationRule(ctx, in.Fleet)
 		}).bound().read(),

@@ -11,6 +11,11 @@ var (
 		means:  "An agent can't stand for the leader of a fleet as the request says.",
 		noHint: inDetail,
 	})
+	requestAbandoned = declare(entry{
+		code: "request_abandoned", status: 408, layer: 5, retry: api.RetryLater,
+		means: "The caller disconnected or timed out before a release, resignation or deregistration took effect, so it was dropped.",
+		hint:  "send it again and keep the connection open until the response arrives",
+	})
 	notTheLeader = declare(entry{
 		code: "not_the_leader", status: 409, layer: 5, retry: api.RetryNo,
 		means: "The agent does not lead the fleet, or not in that term any more.",
@@ -20,6 +25,10 @@ var (
 
 func InvalidCandidacy(format string, args ...any) *api.Error {
 	return invalidCandidacy.says(format, args...)
+}
+
+func RequestAbandoned() *api.Error {
+	return requestAbandoned.says("the caller stopped waiting, so the request may be a delayed duplicate")
 }
 
 func NotTheLeader(agent string, l *api.FleetLeader, term uint64) *api.Error {

@@ -2,10 +2,12 @@ package reserve
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cutoff"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/route"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -44,7 +46,11 @@ func (n *Reserve) Release(ctx context.Context, id, by, reason string) error {
 	if err != nil {
 		return err
 	}
-	_, err = n.end(ctx, []ledger.TaskID{rid}, by, reason)
+	asOf, err := n.Cutoff(ctx, "release "+id, rid.Shard())
+	if err != nil {
+		return err
+	}
+	_, err = n.end(ctx, asOf, []ledger.TaskID{rid}, by, reason)
 	return err
 }
 
@@ -55,6 +61,13 @@ func (n *Reserve) ReleaseAll(ctx context.Context, f api.ReservationFilter, by, r
 		return out, problem.InvalidReservation("whose reservations? agent_id, task_id or session_id is missing")
 	}
 	q, err := n.question(&f)
+	if err != nil {
+		return out, err
+	}
+	if cutoff.Of(ctx).Epoch != 0 && f.Name == "" && f.Repository == "" {
+		return out, problem.InvalidReservation("epoch requires name or repository: unrelated reservations can have the same epoch")
+	}
+	asOf, err := n.Cutoff(ctx, fmt.Sprintf("release %q", []string{q.Fleet, q.Agent, f.TaskID, q.Session, q.Repository, q.Path, q.Name, q.State}), q.Shards...)
 	if err != nil {
 		return out, err
 	}
@@ -70,12 +83,37 @@ func (n *Reserve) ReleaseAll(ctx context.Context, f api.ReservationFilter, by, r
 				ids = append(ids, list[i].ID)
 			}
 		}
-		done, err := n.end(ctx, ids, by, reason)
+		done, err := n.end(ctx, asOf, ids, by, reason)
 		if out.Released += done; err != nil {
 			return out, err
 		}
 	}
 	return out, nil
+}
+
+// ReadCutoff returns the current cutoff of the shards in a scope.
+func (n *Reserve) ReadCutoff(ctx context.Context, s api.CutoffScope) (api.Cutoff, error) {
+	var shards []uint32
+	all := s == api.CutoffScope{}
+	if all || s.Repository != "" {
+		q, err := n.question(&api.ReservationFilter{Repository: s.Repository})
+		if err != nil {
+			return api.Cutoff{}, err
+		}
+		shards = q.Shards
+	}
+	if all || s.Leaders {
+		shards = append(shards, spec.ControlShard)
+	}
+	if s.ReservationID != "" {
+		id, err := n.reservationID(s.ReservationID)
+		if err != nil {
+			return api.Cutoff{}, err
+		}
+		shards = append(shards, id.Shard())
+	}
+	c, err := n.CurrentCutoff(ctx, shards)
+	return api.Cutoff{Cutoff: c.String()}, err
 }
 
 // Over ends the reservations of a session or an agent that is over. Without any it asks
@@ -89,7 +127,7 @@ func (n *Reserve) Over(ctx context.Context, f api.ReservationFilter) error {
 }
 
 // end ends reservations and counts those that were there.
-func (n *Reserve) end(ctx context.Context, ids []ledger.TaskID, by, reason string) (done int, err error) {
+func (n *Reserve) end(ctx context.Context, asOf cutoff.Cutoff, ids []ledger.TaskID, by, reason string) (done int, err error) {
 	if e := spec.CheckBy(by); e != nil {
 		return 0, e
 	}
@@ -99,6 +137,10 @@ func (n *Reserve) end(ctx context.Context, ids []ledger.TaskID, by, reason strin
 	if err := n.Upgraded(ctx, "reservations"); err != nil {
 		return 0, err
 	}
+	epoch := cutoff.Of(ctx).Epoch
+	if epoch != 0 && asOf == nil {
+		return 0, problem.UpgradeNotFinished("release by epoch")
+	}
 	slices.SortFunc(ids, ledger.TaskID.Compare)
 	for len(ids) > 0 {
 		shard, k := ids[0].Shard(), 1
@@ -107,7 +149,11 @@ func (n *Reserve) end(ctx context.Context, ids []ledger.TaskID, by, reason strin
 		}
 		cmds := make([]ledger.Command, k)
 		for i, id := range ids[:k] {
-			cmds[i] = &ledger.Unreserve{IDs: []ledger.TaskID{id}, By: by, Reason: spec.Words(reason)}
+			if asOf == nil {
+				cmds[i] = &ledger.Unreserve{IDs: []ledger.TaskID{id}, By: by, Reason: spec.Words(reason)}
+			} else {
+				cmds[i] = &ledger.UnreserveAsOf{ID: id, AsOf: asOf[shard], Epoch: epoch, By: by, Reason: spec.Words(reason)}
+			}
 		}
 		for _, a := range n.Do(ctx, shard, cmds) {
 			switch {

@@ -124,7 +124,7 @@ func (n *Router) ForwardedNow(b []byte, answer func(body []byte, err error)) boo
 	}
 	for _, c := range cmds {
 		switch c.(type) {
-		case *ledger.Sealed, *ledger.Complete, *ledger.Fail, *ledger.Reserve, *ledger.Prolong, *ledger.Unreserve:
+		case *ledger.Sealed, *ledger.Complete, *ledger.Fail, *ledger.Reserve, *ledger.Prolong, *ledger.Unreserve, *ledger.UnreserveAsOf:
 		default:
 			return false
 		}

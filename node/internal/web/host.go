@@ -30,6 +30,7 @@ type loopback struct{}
 // ConnContext is the http.Server's: what it notes of a connection says which
 // requests [New]'s handler accepts under this machine's names only.
 func ConnContext(ctx context.Context, c net.Conn) context.Context {
+	ctx = withLastAlive(ctx)
 	if in, ok := c.(interface{ Unwrap() net.Conn }); ok {
 		c = in.Unwrap()
 	}

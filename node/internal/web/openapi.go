@@ -69,6 +69,9 @@ func parametersOf(o operation, op map[string]any) (params []any) {
 		params = append(params, map[string]any{"name": idempotencyHeader, "in": "header", "schema": map[string]any{"type": "string"},
 			"description": "The idempotency_key of a body without one; of many, the i-th gets KEY/i, from 0"})
 	}
+	if o.Ends {
+		params = append(params, cutoffParameters...)
+	}
 	for _, q := range o.Query {
 		params = append(params, map[string]any{"name": q.Name, "in": "query", "schema": map[string]any{"type": q.Kind}})
 	}

@@ -61,7 +61,7 @@ func (s *server) handler(o operation) http.Handler {
 	if o.Size != ops.One {
 		limit = int64(s.cfg.MaxBatchBytes)
 	}
-	return s.asked(&o.Operation, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	h := s.asked(&o.Operation, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := o.parameters(r); err != nil {
 			s.fail(w, err)
 			return
@@ -93,6 +93,10 @@ func (s *server) handler(o operation) http.Handler {
 		}
 		s.fail(w, err)
 	}))
+	if o.Ends {
+		return withCutoff(h)
+	}
+	return h
 }
 
 // within handles a request, and gives up in time for a caller who says how long

@@ -104,7 +104,7 @@ func New(b Backend, cfg Config) http.Handler {
 		mux.Handle(o.Method+" "+o.Path, s.handler(o))
 	}
 	if cfg.MCP != nil {
-		mux.Handle("/mcp", s.asked(&ops.Operation{Name: "use_tools", Scope: ops.Look, Bound: true}, s.named(cfg.MCP)))
+		mux.Handle("/mcp", s.asked(&ops.Operation{Name: "use_tools", Scope: ops.Look, Bound: true}, s.named(withCutoff(cfg.MCP))))
 	}
 	if cfg.A2A != nil {
 		mux.Handle("/a2a", s.asked(&ops.Operation{Name: "use_a2a", Scope: ops.Look, Bound: true}, s.page(s.oneLimit(), cfg.A2A)))

@@ -26,7 +26,7 @@ func (f *face) agents() []ops.Operation {
 		}),
 		path("DELETE", "/agents/{id}", ops.Work, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
 			return nil, f.Deregister(ctx, r.Path("id"))
-		}),
+		}).Ending(),
 		path("POST", "/agents/{id}/heartbeat", ops.Work, func(ctx context.Context, r *ops.Request, body []byte) (any, error) {
 			return f.beats(ctx, r.Path("id"), body)
 		}),

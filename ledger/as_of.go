@@ -1,0 +1,194 @@
+package ledger
+
+// A request that ends a reservation, a candidacy or a registration can be delayed, on its
+// way to the cluster or between nodes, until its sender has acquired the same thing again.
+// Each of them therefore has a revision: the log index of the last command that requested
+// it. The commands here carry a log index that was read before they were first sent, and
+// leave anything with a later revision alone.
+
+const (
+	kindUnreserveAsOf       kind = 170
+	kindLeaderResignAsOf    kind = 171
+	kindAgentDeregisterAsOf kind = 172
+	kindLeaderRenew         kind = 173
+)
+
+// revision returns the revision that the command at index assigns: 0 before Format3.
+func (j *journal) revision(index uint64) uint64 {
+	if j.rules < Format3 {
+		return 0
+	}
+	return index
+}
+
+// appendRevision ends a row with a revision. Rows without one keep their released encoding.
+func appendRevision(dst []byte, revision uint64) []byte {
+	if revision == 0 {
+		return dst
+	}
+	return appendUint(dst, revision)
+}
+
+func readRevision(r *reader) uint64 {
+	if r.err != nil || len(r.rest()) == 0 {
+		return 0
+	}
+	revision := r.uint()
+	if revision == 0 {
+		r.fail("revision 0 is not stored")
+	}
+	return revision
+}
+
+// UnreserveAsOf ends a reservation unless it was requested or handed over after log
+// index AsOf.
+type UnreserveAsOf struct {
+	ID         TaskID
+	AsOf       uint64
+	Epoch      uint64 // if not 0, the reservation must also have this epoch
+	By, Reason string
+}
+
+func (*UnreserveAsOf) kind() kind { return kindUnreserveAsOf }
+
+// Append implements Command.
+func (c *UnreserveAsOf) Append(dst []byte) []byte {
+	dst = appendUint(appendUint(append(appendHead(dst, kindUnreserveAsOf), c.ID[:]...), c.AsOf), c.Epoch)
+	return appendString(appendString(dst, c.By), c.Reason)
+}
+
+func (c *UnreserveAsOf) read(r *reader) {
+	r.fixed(c.ID[:])
+	c.AsOf, c.Epoch, c.By, c.Reason = r.uint(), r.uint(), r.string(), r.text()
+}
+
+func (t *Tasks) unreserveAsOf(c *UnreserveAsOf) Outcome {
+	if b := t.booked.byID[c.ID]; b != nil && (b.revision > c.AsOf || c.Epoch != 0 && c.Epoch != b.Epoch) {
+		return Outcome{Replayed: true}
+	}
+	return t.unreserve(&Unreserve{IDs: []TaskID{c.ID}, By: c.By, Reason: c.Reason})
+}
+
+// reviseBooking notes that the current command requests b, or hands it over.
+func (t *Tasks) reviseBooking(b *booking) {
+	if revision := t.journal.revision(t.index); revision != b.revision {
+		b.revision = revision
+		t.touchBooking(b)
+	}
+}
+
+// LeaderResignAsOf is [LeaderResign], unless the agent stood for election after log
+// index AsOf.
+type LeaderResignAsOf struct {
+	Fleet, Agent string
+	AsOf         uint64
+}
+
+func (*LeaderResignAsOf) kind() kind { return kindLeaderResignAsOf }
+
+// Append implements Command.
+func (c *LeaderResignAsOf) Append(dst []byte) []byte {
+	return appendUint(appendString(appendString(appendHead(dst, kindLeaderResignAsOf), c.Fleet), c.Agent), c.AsOf)
+}
+
+func (c *LeaderResignAsOf) read(r *reader) {
+	c.Fleet, c.Agent, c.AsOf = r.string(), r.string(), r.uint()
+}
+
+func (c *Control) leaderResignAsOf(x *LeaderResignAsOf) Outcome {
+	if c.leadership(x.Fleet).revisions[x.Agent] > x.AsOf {
+		return Outcome{Replayed: true}
+	}
+	return c.leaderResign(&LeaderResign{Fleet: x.Fleet, Agent: x.Agent})
+}
+
+// agents returns the leader, which may be empty, followed by the candidates.
+func (l *Leadership) agents() []string {
+	list := []string{l.Leader}
+	for i := range l.Candidates {
+		list = append(list, l.Candidates[i].Agent)
+	}
+	return list
+}
+
+// currentRevisions returns a copy of the revisions of the leader and the candidates; nil
+// if there are none.
+func (l *Leadership) currentRevisions() map[string]uint64 {
+	var current Leadership
+	for _, agent := range l.agents() {
+		current.revise(agent, l.revisions[agent])
+	}
+	return current.revisions
+}
+
+func (l *Leadership) revise(agent string, revision uint64) {
+	if revision == 0 {
+		return
+	}
+	if l.revisions == nil {
+		l.revisions = map[string]uint64{}
+	}
+	l.revisions[agent] = revision
+}
+
+// LeaderRenew extends the lease of a fleet's leader in Term. Unlike [LeaderStand], a
+// delayed copy does not make an agent that has resigned a candidate again.
+type LeaderRenew struct {
+	Fleet string
+	Term  uint64
+}
+
+func (*LeaderRenew) kind() kind { return kindLeaderRenew }
+
+// Append implements Command.
+func (c *LeaderRenew) Append(dst []byte) []byte {
+	return appendUint(appendString(appendHead(dst, kindLeaderRenew), c.Fleet), c.Term)
+}
+
+func (c *LeaderRenew) read(r *reader) { c.Fleet, c.Term = r.string(), r.uint() }
+
+func (c *Control) leaderRenew(x *LeaderRenew) Outcome {
+	l := c.leadership(x.Fleet)
+	if l.Leader == "" || l.Term != x.Term || l.EndMillis <= c.now {
+		return Outcome{Replayed: true}
+	}
+	return c.extendLeader(l, l.Millis)
+}
+
+// AgentDeregisterAsOf is [AgentDeregister], unless the agent registered after log index
+// AsOf: then the outcome is [NotDue].
+type AgentDeregisterAsOf struct {
+	ID   string
+	AsOf uint64
+}
+
+func (*AgentDeregisterAsOf) kind() kind { return kindAgentDeregisterAsOf }
+
+// Append implements Command.
+func (c *AgentDeregisterAsOf) Append(dst []byte) []byte {
+	return appendUint(appendString(appendHead(dst, kindAgentDeregisterAsOf), c.ID), c.AsOf)
+}
+
+func (c *AgentDeregisterAsOf) read(r *reader) { c.ID, c.AsOf = r.string(), r.uint() }
+
+// RegisteredAfter reports whether an agent last registered after a log index.
+func (c *Control) RegisteredAfter(agent string, index uint64) bool {
+	i, ok := c.agentAt(agent)
+	return ok && max(c.agents[i].Incarnation, c.agents[i].revision) > index
+}
+
+func (c *Control) agentDeregisterAsOf(x *AgentDeregisterAsOf) Outcome {
+	if c.RegisteredAfter(x.ID, x.AsOf) {
+		return Outcome{Code: NotDue, Detail: "the agent has registered again since"}
+	}
+	return c.agentDeregister(&AgentDeregister{ID: x.ID})
+}
+
+// reviseAgent notes that the i-th agent repeated its registration unchanged.
+func (c *Control) reviseAgent(i int) {
+	if c.journal.rules >= Format3 {
+		a := *c.agents[i]
+		a.revision, c.agents[i] = c.index, &a
+		c.touch(rowAgent, a.ID)
+	}
+}

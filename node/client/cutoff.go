@@ -1,0 +1,31 @@
+package client
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/node/api"
+)
+
+// Cutoff reads a value for [api.CutoffHeader]. Release, ReleaseAll, Resign and Deregister
+// do this themselves. The value is empty if the node does not provide one, as in older
+// releases.
+func (c *Client) Cutoff(ctx context.Context, s api.CutoffScope) (string, error) {
+	v, err := get[api.Cutoff](ctx, c, answerWithin, "/v1/cutoff", query("leaders", onlyTrue(s.Leaders), "reservation_id", s.ReservationID, "repository", s.Repository))
+	if err != nil && repeatable(err) {
+		return "", err
+	}
+	return v.Cutoff, nil // a rejected token or scope is reported by the request that follows
+}
+
+// callWithCutoff makes a call that ends something. Every attempt carries the same cutoff,
+// so one that is delivered late ends nothing that the caller has acquired since.
+func (c *Client) callWithCutoff(ctx context.Context, s api.CutoffScope, method, path string, in, out any) error {
+	cutoff, err := c.Cutoff(ctx, s)
+	if err != nil {
+		return err
+	}
+	if cutoff == "" {
+		return c.call(ctx, answerWithin, method, path, in, out, "Idempotency-Key", newKey())
+	}
+	return c.call(ctx, answerWithin, method, path, in, out, api.CutoffHeader, cutoff)
+}

@@ -1,0 +1,80 @@
+package route
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"sync"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cutoff"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// Cutoff returns the log indexes up to which the request in ctx may end things in shards.
+// subject identifies what it ends, and scopes its idempotency key. The cutoff is nil until
+// the cluster has ledger format 3: the caller then proposes an unconditional command.
+func (n *Router) Cutoff(ctx context.Context, subject string, shards ...uint32) (cutoff.Cutoff, error) {
+	r, supported := cutoff.Of(ctx), n.FormatOf(spec.ControlShard) >= ledger.Format3
+	if supported && r.Cutoff != "" {
+		return parseCutoff(r.Cutoff, shards)
+	}
+	now, err := n.CurrentCutoff(ctx, shards)
+	if err != nil {
+		return nil, err
+	}
+	// The order matters: a sender that still waits now had not moved on when the indexes were read.
+	if ctx.Err() != nil || r.Abandoned != nil && r.Abandoned() {
+		return nil, problem.RequestAbandoned()
+	}
+	switch {
+	case !supported:
+		return nil, nil
+	case r.Key == "":
+		return now, nil
+	}
+	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", api.CallerOf(ctx).Fleet, subject, r.Key))
+	a := n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.CutoffPut{Key: [16]byte(key[:16]), Cutoff: now.String()}})[0]
+	switch {
+	case a.Err != nil:
+		return nil, problem.From(a.Err)
+	case a.Outcome.Code != ledger.OK:
+		return nil, problem.RefusedChange(a.Outcome)
+	}
+	return parseCutoff(a.Outcome.Detail, shards)
+}
+
+func parseCutoff(s string, shards []uint32) (cutoff.Cutoff, error) {
+	c, _ := cutoff.Parse(s)
+	for _, shard := range shards {
+		if _, ok := c[shard]; !ok {
+			return nil, problem.BadParameter("header %s: %.64q is not a cutoff for this request", api.CutoffHeader, s).
+				WithHint("send the value that GET /v1/cutoff returns")
+		}
+	}
+	return c, nil
+}
+
+// CurrentCutoff returns log indexes that cover every write acknowledged before the call,
+// and none that starts after it returns.
+func (n *Router) CurrentCutoff(ctx context.Context, shards []uint32) (cutoff.Cutoff, error) {
+	heads, errs := make([]HeadAnswer, len(shards)), make([]error, len(shards))
+	var wg sync.WaitGroup
+	for i, shard := range shards {
+		wg.Go(func() {
+			heads[i], errs[i] = AskLeader(ctx, n, shard, MethodHead, ShardQuestion{Shard: shard, Barrier: true}, n.BarrierHere)
+		})
+	}
+	wg.Wait()
+	if err := cmp.Or(errs...); err != nil {
+		return nil, problem.From(err)
+	}
+	c := cutoff.Cutoff{}
+	for i, shard := range shards {
+		c[shard] = heads[i].Applied
+	}
+	return c, nil
+}
