@@ -164,6 +164,7 @@ func (t *Tasks) ThawSome(n int) (more bool) {
 		return true
 	}
 	t.frozen, t.encoded, t.thawed = t.frozen[:0], 0, 0
+	t.thawTombstones()
 	return false
 }
 

@@ -47,6 +47,10 @@ var commands = [256]struct {
 	kindEndAttempt:     {fresh[EndAttempt], Format3, true},
 	kindDeclareFormat3: {fresh[Declare], Format3, true},
 
+	// Tombstones
+	kindEvictEffects:     {fresh[EvictEffects], Format3, true},
+	kindExpireTombstones: {fresh[ExpireTombstones], Format3, true},
+
 	// Handoffs
 	kindHandoffOffer:  {fresh[HandoffOffer], Format2, true},
 	kindHandoffAccept: {fresh[HandoffAccept], Format2, true},

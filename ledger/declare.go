@@ -97,8 +97,19 @@ func (t *Tasks) decideTxn(k kind, r *reader) Outcome {
 		return t.ack(c)
 	case *Judged:
 		return t.judged(c)
+	}
+	return t.decideAuxiliary(c)
+}
+
+// decideAuxiliary decides commands about what a shard keeps beside its tasks.
+func (t *Tasks) decideAuxiliary(c Command) Outcome {
+	switch c := c.(type) {
 	case *Reserve, *Prolong, *Unreserve, *UnreserveAsOf, *PassReservations, *ReservationsDue:
 		return t.decideReservation(c)
+	case *EvictEffects:
+		return t.evictEffects(c)
+	case *ExpireTombstones:
+		return t.expireTombstones(c)
 	case *MessageSend:
 		return t.messageSend(c)
 	case *MessageRead:
@@ -232,6 +243,8 @@ func (t *Tasks) terms(c *Declare, v *specView) Outcome {
 func (t *Tasks) declaredAgain(id TaskID, c *Declare) Outcome {
 	i, e := t.find(id)
 	switch {
+	case e == nil:
+		return replay(t.findTombstone(id), &c.RequestHash)
 	case e.request != c.RequestHash:
 		return e.outcome(KeyReused, false)
 	case e.x == nil || !e.x.Terms.Self:

@@ -73,11 +73,13 @@ func (t *Tasks) restoreKeys() error {
 			if prefix == prefixKey {
 				era = binary.BigEndian.Uint32(key[1:])
 			}
-			t.eras.add(era, 1)
+			if prefix != prefixTombstoneKey {
+				t.eras.add(era, 1)
+			}
 			t.keys.add((*[16]byte)(key[size-16:]))
 			return true
 		})
 		return cmp.Or(err, bad)
 	}
-	return cmp.Or(scan(prefixOldKey, rowKeySize), scan(prefixKey, keyKeySize))
+	return cmp.Or(scan(prefixOldKey, rowKeySize), scan(prefixKey, keyKeySize), scan(prefixTombstoneKey, rowKeySize))
 }

@@ -52,12 +52,15 @@ func (c *Evict) read(r *reader) {
 	}
 }
 
-func (t *Tasks) evict(c *Evict, txns bool) Outcome {
+func (t *Tasks) evict(c *Evict, txns bool) Outcome { return t.evictEach(c, txns, func(int, *entry) {}) }
+
+// evictEach calls evicting with the position in c.IDs of each task that it is about to evict.
+func (t *Tasks) evictEach(c *Evict, txns bool, evicting func(k int, e *entry)) Outcome {
 	if len(c.IDs) > maxEvict {
 		return Outcome{Code: Invalid, Detail: fmt.Sprintf("%d tasks, at most %d", len(c.IDs), maxEvict)}
 	}
 	n := 0
-	for _, id := range c.IDs {
+	for k, id := range c.IDs {
 		i, e := t.find(id)
 		if e != nil && i == 0 { // settled looks for another one
 			own := *e
@@ -69,6 +72,7 @@ func (t *Tasks) evict(c *Evict, txns bool) Outcome {
 		if i == 0 { // it had left memory
 			i, e = t.keep(e)
 		}
+		evicting(k, e)
 		t.counts[e.state]--
 		t.endedSum -= e.sum()
 		if e.key != ([16]byte{}) {

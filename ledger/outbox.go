@@ -125,6 +125,8 @@ func (t *Tasks) extraRow(x extra) []byte {
 	switch {
 	case x.prefix == prefixPin:
 		return t.pins.row(x.name)
+	case x.prefix == prefixTombstone || x.prefix == prefixTombstoneKey:
+		return t.pending[x].value
 	case x.prefix == prefixStuck:
 		if _, ok := slices.BinarySearchFunc(t.stuck, TaskID(x.name), TaskID.Compare); ok {
 			return []byte{1}

@@ -56,7 +56,9 @@ type Tasks struct {
 
 	booked reservations
 	mail   mail
-	pins   pinTable
+
+	pending map[extra]pendingRow // of tombstones, until the checkpoint has them
+	pins    pinTable
 
 	changed []uint32 // places that this command changed
 	changes uint64   // see Changed
@@ -93,6 +95,7 @@ func (t *Tasks) reset() {
 	t.restoredMillis, t.leftMillis, t.coldMillis = 0, 0, 0
 	t.outbox, t.stuck, t.handed, t.extras, t.booked, t.mail = outbox{}, nil, nil, nil, reservations{}, mail{}
 	t.pins, t.changed, t.changes = pinTable{}, nil, 0
+	t.pending = nil
 }
 
 // Apply decides about one command of the log and changes the state. Events
@@ -238,14 +241,18 @@ func (t *Tasks) named(fleet, key []byte, hash *[16]byte) *entry {
 		return e
 	}
 	if id, ok := idInKey(key); ok {
-		if _, e := t.find(id); e != nil && e.class.fleet == string(fleet) {
+		_, e := t.find(id)
+		if e == nil {
+			e = t.findTombstone(id)
+		}
+		if e != nil && e.class.fleet == string(fleet) {
 			return e
 		}
 	}
 	return nil
 }
 
-// findKey looks the task of an idempotency key up.
+// findKey returns the task of an idempotency key, or its tombstone.
 func (t *Tasks) findKey(key *[16]byte) *entry {
 	if !t.keys.mayHave(key) {
 		return nil
@@ -265,7 +272,7 @@ func (t *Tasks) findKey(key *[16]byte) *entry {
 			return e
 		}
 	}
-	return nil
+	return t.findTombstoneByKey(key)
 }
 
 // keyRow reads the row of a key in one era.

@@ -11,7 +11,7 @@ import (
 // bothStates are the files of package ledger that the control state and the task
 // state share. A file of the control state begins with control; every other file
 // is the task state's.
-var bothStates = []string{"chain.go", "command.go", "command_audit.go", "command_restored.go", "commands.go", "format.go", "hash.go",
+var bothStates = []string{"as_of.go", "chain.go", "command.go", "command_audit.go", "command_restored.go", "commands.go", "format.go", "hash.go",
 	"id.go", "outcome.go", "record.go", "redact.go", "shard.go", "wire.go", "words.go"}
 
 func TestLedgerKeepsItsStatesApart(t *testing.T) { report(t, statesApart(load(t, root))) }

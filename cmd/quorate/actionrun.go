@@ -131,6 +131,9 @@ func (c *actionRunCmd) Run(ctx context.Context, con console) error {
 	if v.Replayed {
 		say(con.err, "done before: task %s\n", v.TaskID)
 	}
+	if v.Evicted {
+		say(con.err, "its result was deleted after the task retention\n")
+	}
 	if len(v.Result) > 0 {
 		say(con.out, "%s\n", jsonText(v.Result))
 	}

@@ -66,6 +66,9 @@ func (c *retentionCmd) Run(ctx context.Context, con console) error {
 		rows = append(rows, []string{r.FleetID, forHowLong(r.TasksMillis), forHowLong(r.KeysMillis), dash(r.By), second(*r.SetAt)})
 	}
 	rows = append(rows, []string{"(default)", forHowLong(p.DefaultMillis), forHowLong(p.DefaultMillis), "-", "-"})
+	if p.EffectKeysMillis > 0 {
+		rows = append(rows, []string{"(effects)", "-", forHowLong(p.EffectKeysMillis), "-", "-"})
+	}
 	table(con.out, "FLEET TASKS KEYS BY SET", rows)
 	if len(p.Records) == 0 {
 		return nil

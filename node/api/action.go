@@ -110,6 +110,8 @@ type ActionVerdict struct {
 	Error          *Error          `json:"error,omitempty"`
 
 	AttemptTimeoutSeconds float64 `json:"attempt_timeout_seconds,omitempty" doc:"go: the lease is revoked when the attempt has run this long"`
+
+	Evicted bool `json:"evicted,omitempty" doc:"done: retention has deleted the result"`
 }
 
 // Judgement approves or rejects.

@@ -69,8 +69,8 @@ const (
 	AgentStuck    = "stuck"
 )
 
-// RestAfter is how many attempts of an agent may fail one after the other. Then it
-// is given one task at a time, after pauses that grow, until one succeeds.
+// RestAfter is the number of consecutive failed attempts after which an agent backs off
+// from work that other agents are doing better.
 const RestAfter = 5
 
 // Agent is a registered agent as the cluster knows it.

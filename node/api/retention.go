@@ -29,4 +29,6 @@ type RetentionPage struct {
 	Retentions    []Retention       `json:"retentions"`
 	Records       []RecordRetention `json:"records,omitempty" doc:"Of audit records; fleets that none is about keep them for ever"`
 	DefaultMillis int64             `json:"default_ms" doc:"Of fleets that none of these is about, on the answering node (--task-retention); 0: for ever"`
+
+	EffectKeysMillis int64 `json:"effect_keys_ms,omitempty" doc:"How long keys of exactly_once tasks are kept at least, in every fleet, on the responding node (--effect-key-retention); absent: forever"`
 }

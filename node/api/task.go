@@ -49,6 +49,7 @@ type RetryPolicy struct {
 type Task struct {
 	TaskID string `json:"task_id"`
 	TaskSpec
+	Evicted      bool            `json:"evicted,omitempty" doc:"Retention has deleted the input, result and other payloads of this exactly_once task"`
 	State        string          `json:"state"`
 	L5           string          `json:"l5_state,omitempty" doc:"The state in the Coordination Protocol's words"`
 	L7           string          `json:"l7_state,omitempty" doc:"The state in the Transaction Protocol's words"`

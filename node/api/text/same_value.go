@@ -2,7 +2,11 @@ package text
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -20,6 +24,40 @@ func Same(a, b []byte) bool {
 	}
 	y, ok := read(b)
 	return ok && equal(x, y)
+}
+
+// Digest returns a hash that is equal for values that are the [Same]. It is stable across
+// releases.
+func Digest(b []byte) [32]byte {
+	if v, ok := read(b); ok {
+		return sha256.Sum256(appendCanonical(nil, v))
+	}
+	return sha256.Sum256(append([]byte{'!'}, b...))
+}
+
+func appendCanonical(dst []byte, v any) []byte {
+	switch v := v.(type) {
+	case map[string]any:
+		dst = append(dst, '{')
+		for _, name := range slices.Sorted(maps.Keys(v)) {
+			dst = appendCanonical(appendCanonical(dst, name), v[name])
+		}
+		return append(dst, '}')
+	case []any:
+		dst = append(dst, '[')
+		for _, item := range v {
+			dst = appendCanonical(dst, item)
+		}
+		return append(dst, ']')
+	case json.Number:
+		d := decimalOf(string(v))
+		return fmt.Appendf(dst, "#%t %s %d %s;", d.negative, d.digits, d.power, d.text)
+	case string:
+		return fmt.Appendf(dst, "%d:%s", len(v), v)
+	case bool:
+		return strconv.AppendBool(dst, v)
+	}
+	return append(dst, "null"...)
 }
 
 // read takes a value apart.

@@ -460,6 +460,7 @@ func (n *Agents) answers() {
 	route.Handle(n.Router, route.MethodRob, n.serveRob)
 	route.Handle(n.Router, route.MethodMove, n.moveHere)
 	route.Handle(n.Router, route.MethodGiveBack, n.giveBackHere)
+	route.Handle(n.Router, route.MethodActivities, n.activitiesHere)
 	route.Handle(n.Router, route.MethodElsewhere, n.ElsewhereHere)
 	route.Handle(n.Router, route.MethodHolding, n.holdingHere)
 	route.Handle(n.Router, route.MethodAgents, n.agentsHere)

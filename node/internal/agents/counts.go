@@ -60,6 +60,8 @@ type record struct {
 	watch
 	judged
 	last int64 // ms: when it completed one, as counted by this process; 0: not yet
+
+	streak *streak // failures since then; nil: none
 }
 
 // kept is what the file gets, nil if it would be the same as before.
@@ -132,9 +134,10 @@ func (r *roster) count(events []ledger.Event) {
 			if t.Completed++; now == 0 {
 				now = r.now()
 			}
-			t.last = now
+			t.last, t.streak = now, nil
 		case e.Settled:
 			t.Failed++
+			t.streak = t.streak.extended(e.Capability)
 		case e.From == ledger.StateReady || e.From == ledger.StateRunning:
 			switch e.State {
 			case ledger.StateReady, ledger.StateSubmitted, ledger.StateFailed, ledger.StateUnknown:

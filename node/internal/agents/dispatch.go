@@ -147,40 +147,42 @@ func (n *Agents) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, e
 	if err != nil {
 		return none, err
 	}
-	resting, until := n.Roster.calls(req.AgentID)
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(req.WaitSeconds*float64(time.Second))+time.Millisecond)
 	defer cancel()
-	if resting {
-		if !n.sleep(ctx, until) {
-			return none, nil
-		}
-		req.Max = 1
+	if leases := n.leaseWithBackoff(ctx, seat, max(req.Max, 1)); len(leases) > 0 {
+		return api.Leases{Tasks: leases}, nil
 	}
+	if ctx.Err() == nil && !n.Closing() && seat.gone() { // the agent was lost, or has other capabilities now
+		return n.Lease(ctx, req)
+	}
+	return none, nil
+}
+
+// leaseExcept leases up to limit tasks of the seat's capabilities other than withheld. It
+// waits for the first until ctx ends or the seat is closed.
+func (n *Agents) leaseExcept(ctx context.Context, seat *seat, limit int, withheld []string) []api.Lease {
 	w := seat.worker(n.Sched, n.standing(seat))
 	defer seat.done(w)
+	if len(withheld) > 0 {
+		w.UpdateCapabilities(without(seat.caps, withheld))
+		defer w.UpdateCapabilities(seat.caps)
+	}
 	for turn := 0; ; turn++ {
 		freed := n.Holds.LetGoOf(seat.agent, &seat.limits)
-		room, caps, alone := n.setRoomAside(ctx, seat, max(req.Max, 1))
-		caps = n.trusted(ctx, seat.agent, caps)
+		room, caps, alone := n.setRoomAside(ctx, seat, limit)
+		caps = n.trusted(ctx, seat.agent, without(caps, withheld))
 		var leases []api.Lease
 		if room > 0 {
 			leases = n.leaseOnce(ctx, seat, w, caps, room, alone)
 		}
 		if seat.limits.Limited() {
-			n.Holds.Release(req.AgentID, room)
+			n.Holds.Release(seat.agent, room)
 		}
 		switch {
-		case len(leases) > 0:
-			if resting {
-				n.Roster.tries(req.AgentID)
-			}
-			return api.Leases{Tasks: leases}, nil
-		case ctx.Err() != nil || n.Closing():
-			return none, nil
-		case seat.gone(): // the agent was lost, or has other capabilities now
-			return n.Lease(ctx, req)
+		case len(leases) > 0 || ctx.Err() != nil || n.Closing() || seat.gone():
+			return leases
 		case (room == 0 || !alone) && !n.roomFor(ctx, alone, freed, turn): // at its limits: a settled task makes room
-			return none, nil
+			return nil
 		}
 	}
 }

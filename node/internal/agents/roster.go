@@ -23,12 +23,12 @@ type roster struct {
 	ahead func() int64 // that the ledger's time is, which people are told
 	mu    struct {
 		sync.Mutex
-		fresh map[string]int64      // seen here since the last flush: when
-		view  map[string]*agentView // the leader's view
-		beats map[string]beat       // what agents said here of themselves
-		loads map[string]float64    // as agents reported, here or at a peer
-		score map[string]*record    // attempts
-		rests map[string]*rest      // of agents whose last attempt here failed
+		fresh    map[string]int64      // seen here since the last flush: when
+		view     map[string]*agentView // the leader's view
+		beats    map[string]beat       // what agents said here of themselves
+		loads    map[string]float64    // as agents reported, here or at a peer
+		score    map[string]*record    // attempts
+		backoffs map[string]*backoff   // of agents whose last attempt here failed
 		counts
 		watched watched
 	}
@@ -76,7 +76,7 @@ func newRoster(now func() int64) *roster {
 	r.mu.score = map[string]*record{}
 	r.mu.loads = map[string]float64{}
 	r.mu.beats = map[string]beat{}
-	r.mu.rests = map[string]*rest{}
+	r.mu.backoffs = map[string]*backoff{}
 	r.mu.upto = map[uint32]uint64{}
 	return r
 }
@@ -114,7 +114,7 @@ func (r *roster) forget(id string) {
 	delete(r.mu.score, id)
 	delete(r.mu.loads, id)
 	delete(r.mu.beats, id)
-	delete(r.mu.rests, id)
+	delete(r.mu.backoffs, id)
 }
 
 func (r *roster) takeFresh(nodeID string) []sighting {
@@ -124,8 +124,8 @@ func (r *roster) takeFresh(nodeID string) []sighting {
 	now := r.now()
 	for id, at := range r.mu.fresh {
 		s := sighting{Agent: id, Node: nodeID, Age: max(now-at, 0), At: at}
-		if x := r.restOf(id); x != nil {
-			s.Rests = x.String()
+		if x := r.backoffOf(id); x != nil {
+			s.Rests = r.explain(x)
 		}
 		r.tells(&s)
 		out = append(out, s)

@@ -109,9 +109,7 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 	if len(list) > MaxSettle {
 		return nil, problem.BatchTooLarge("%d settlements in one call, at most %d", len(list), MaxSettle)
 	}
-	if x := n.Roster.ends(agentID, list); x != nil {
-		n.Cfg.Logger.Warn("agent "+x.String(), "layer", "L5", "agent", agentID)
-	}
+	n.Roster.ends(agentID, list)
 	verdicts := make([]api.SettleVerdict, len(list))
 	cmds := make([]ledger.Command, len(list))
 	ends := make([]ledger.Complete, len(list)) // what most are

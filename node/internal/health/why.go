@@ -69,6 +69,7 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 			break
 		}
 		w.Summary, w.Details = n.whyWaiting(ctx, t.Action+":"+t.Target, id, t.ApprovedBy)
+		n.whyBackoff(ctx, &w, t.Action+":"+t.Target)
 		n.whyDistrusted(ctx, &w, &t)
 	case "assigned", "running":
 		n.whyGiven(&w, &t, id)

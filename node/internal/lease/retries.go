@@ -13,8 +13,8 @@ import (
 // if another is able and well: to the best of those that wait, here or at a peer,
 // or else, if another completes tasks these days, to the next that asks for work.
 // How long depends on the agent: one that nearly always succeeds gets it again
-// almost at once, one that never did after RetryPatience. (By then it rests most
-// likely, see rests.go.)
+// almost at once, one that never did after RetryPatience. (By then it has probably
+// backed off: see agents/backoff.go.)
 const (
 	RetryPatience = 10_000 // ms; who completed nothing for so long is not waited for
 	retryLook     = 1_000  // ms until it is tried again whether another waits

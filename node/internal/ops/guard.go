@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // Guard narrows what a caller asks of b to the fleet and the agents that it may speak
@@ -86,6 +87,9 @@ func (g *guard) Submit(ctx context.Context, specs []api.TaskSpec, by string) ([]
 
 func (g *guard) Task(ctx context.Context, id string, wait time.Duration) (api.Task, error) {
 	if mine := api.CallerOf(ctx).Fleet; mine != "" {
+		if wait > 0 {
+			ctx = spec.WithTombstones(ctx)
+		}
 		t, err := g.Backend.Task(ctx, id, 0) // before the wait: who may not see it learns nothing of its end
 		if err == nil && t.FleetID != mine {
 			err = problem.NoTask(id)

@@ -14,6 +14,13 @@ var taskNotFound = declare(entry{
 
 func NoTask(id string) *api.Error { return of(id, taskNotFound.says("there is no task %s", id)) }
 
+// TaskEvicted reports an exactly_once task of which only the tombstone is left.
+func TaskEvicted(id, state string) *api.Error {
+	e := of(id, taskNotFound.says("task %s ended as %s and was evicted after its retention", id, state))
+	e.State = state
+	return e.WithHint("its idempotency key is still taken: use a new key to run it again")
+}
+
 // NoTaskShard is a task ID that no task of this cluster can have.
 func NoTaskShard(id string, shard uint32) *api.Error {
 	return of(id, taskNotFound.says("task %s names shard %d, which this cluster does not have", id, shard))

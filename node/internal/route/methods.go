@@ -81,6 +81,8 @@ const (
 	MethodGates      Method = 188 // that results have to pass
 	MethodBlueprints Method = 189
 
+	MethodActivities Method = 175 // which agents work or back off at a node
+
 	MethodAutonomy  Method = 172 // a fleet's
 	MethodTrustDays Method = 170 // an agent's score by day
 

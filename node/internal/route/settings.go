@@ -21,13 +21,14 @@ type Settings struct {
 	Version    string
 	Secret     []byte // of the cluster, for what callers bring back; nil: it has none
 
-	AgentInterval     time.Duration
-	RepairAfter       time.Duration
-	TaskRetention     time.Duration
-	SampleLeases      int // negative: none
-	MemoryBudgetBytes int64
-	Ruled             bool // by a Policy
-	Unhashed          bool // audit records are kept only
+	AgentInterval      time.Duration
+	RepairAfter        time.Duration
+	EffectKeyRetention time.Duration
+	TaskRetention      time.Duration
+	SampleLeases       int // negative: none
+	MemoryBudgetBytes  int64
+	Ruled              bool // by a Policy
+	Unhashed           bool // audit records are kept only
 
 	HealthyFor time.Duration
 	PingAfter  time.Duration

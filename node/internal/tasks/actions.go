@@ -185,11 +185,11 @@ func (n *Tasks) actionVerdict(ctx context.Context, c *ledger.Declare, a route.An
 			_, _ = n.Prolong(ctx, v.TaskID, api.Claim{AgentID: c.Agent, Epoch: o.Epoch})
 		}
 	case ledger.StateCompleted:
-		t, err := n.readTask(ctx, o.ID)
+		t, err := n.readStored(ctx, o.ID)
 		if err != nil {
 			return refuse(api.DecisionRefused, problem.From(err))
 		}
-		v.Decision, v.Epoch, v.Result = api.DecisionDone, t.Epoch, t.Result
+		v.Decision, v.Epoch, v.Result, v.Evicted = api.DecisionDone, t.Epoch, t.Result, t.Evicted
 	case ledger.StateSubmitted, ledger.StateAwaitingApproval:
 		v.Decision = api.DecisionWait
 	case ledger.StateUnknown:

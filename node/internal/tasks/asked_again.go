@@ -50,11 +50,15 @@ func (n *Tasks) meansHere(ctx context.Context, q meansRequest) (meansAnswer, err
 	if err != nil {
 		return meansAnswer{}, problem.Internal(err)
 	}
-	t, ok, err := m.Task(q.ID)
-	if err != nil || !ok {
+	t, evicted, err := taskOrTombstone(m, q.ID)
+	if err != nil {
 		return meansAnswer{}, err
 	}
-	differs := differing(&t, c)
+	if evicted {
+		differs := differingFromTombstone(&t, c)
+		return meansAnswer{Same: differs == "", Digest: t.RequestHash[:], Differs: differs}, nil
+	}
+	differs := differing(&t.Task, c)
 	_, said := api.PerformanceIn(t.Spec.Context)
 	return meansAnswer{Same: differs == "", Digest: t.RequestHash[:], Differs: differs, More: differs == theCommand && !said}, nil
 }

@@ -20,7 +20,7 @@ const (
 	retentionInterval = 15 * time.Second
 	retentionPage     = 512 // tasks that one command deletes
 	retentionBarren   = 32  // pages in a row of tasks that stay; the next turn reads on
-	retentionSessions = 64  // sessions that a turn asks about
+	retentionSessions = 64  // sessions after which a turn ends with its current page
 )
 
 // retentionPolicy is how long each fleet's ended tasks are kept, as this node's control
@@ -29,11 +29,13 @@ type retentionPolicy struct {
 	fleets map[string]ledger.Retention
 	rest   ledger.Retention // of the other fleets
 	leapt  func(millis int64) int64
+
+	ancestors *ancestry
 }
 
 func (n *Tasks) retentionPolicy() retentionPolicy {
 	ms := n.Cfg.TaskRetention.Milliseconds()
-	p := retentionPolicy{fleets: map[string]ledger.Retention{}, rest: ledger.Retention{TaskMillis: ms, KeyMillis: ms}, leapt: n.Cfg.Clock.Leapt}
+	p := retentionPolicy{fleets: map[string]ledger.Retention{}, rest: ledger.Retention{TaskMillis: ms, KeyMillis: ms}, leapt: n.Cfg.Clock.Leapt, ancestors: n.newAncestry()}
 	n.Control.View(func(c *ledger.Control) {
 		for _, x := range c.Retentions() {
 			p.fleets[x.Fleet] = x
@@ -99,13 +101,14 @@ func (n *Tasks) Evict(shard uint32, now int64, from ledger.TaskID) (next ledger.
 // retention: no younger task can be over, and IDs begin with their time. It returns where
 // the next turn begins.
 func (n *Tasks) evictEnded(shard uint32, p *retentionPolicy, now int64, from ledger.TaskID) (next ledger.TaskID) {
+	n.expireTombstones(shard, p, now)
 	m, keep := n.TaskShard(shard), p.shortest()
 	if m == nil || keep == 0 {
 		return ledger.TaskID{}
 	}
 	s := &evictions{n: n, policy: p, now: now, open: map[[2]string]bool{}}
 	q := ledger.Query{After: from, Limit: retentionPage, States: []ledger.State{ledger.StateCompleted, ledger.StateFailed, ledger.StateCancelled, ledger.StateTimedOut, ledger.StateRolledBack}}
-	for barren := 0; n.Ctx.Err() == nil && barren < retentionBarren; {
+	for barren := 0; n.Ctx.Err() == nil && barren < retentionBarren && len(s.open) < retentionSessions; {
 		var page ledger.Page
 		var err error
 		m.View(func(t *ledger.Tasks) { page, err = t.Scan(q) })
@@ -141,19 +144,24 @@ type evictions struct {
 // ledger checks that each ended before the newest of them.
 func (s *evictions) of(tasks []ledger.Task) (cmds []ledger.Command) {
 	var plain, settled []ledger.TaskID
+	var effects []ledger.EvictedEffect
 	var before int64
 	for i := range tasks {
 		t := &tasks[i]
 		keep := s.policy.keep(t)
 		switch {
-		case keep == 0 || t.CompletedMillis >= s.now-keep:
+		case keep == 0 || t.CompletedMillis >= s.now-keep || s.policy.ancestors.neededUntil(t.Spec.Parent) >= s.now-keep:
 			continue
 		case t.Txn == nil:
 			plain = append(plain, t.ID)
 		case t.Txn.Stuck || s.undoable(t):
 			continue
-		default:
+		case t.Spec.Guarantee != ledger.ExactlyOnce:
 			settled = append(settled, t.ID)
+		case s.n.FormatOf(t.ID.Shard()) < ledger.Format3: // it would lose its key
+			continue
+		default:
+			effects = append(effects, ledger.EvictedEffect{ID: t.ID, Fingerprint: fingerprint(&t.Spec, &t.Txn.Terms)})
 		}
 		before = max(before, t.CompletedMillis+1)
 	}
@@ -162,6 +170,9 @@ func (s *evictions) of(tasks []ledger.Task) (cmds []ledger.Command) {
 	}
 	if len(settled) > 0 {
 		cmds = append(cmds, &ledger.EvictSettled{BeforeMillis: before, IDs: settled})
+	}
+	if len(effects) > 0 {
+		cmds = append(cmds, &ledger.EvictEffects{BeforeMillis: before, Effects: effects})
 	}
 	return cmds
 }
@@ -184,9 +195,6 @@ func (s *evictions) undoable(t *ledger.Task) bool {
 	name := [2]string{t.Spec.Fleet, t.Spec.Session}
 	open, known := s.open[name]
 	if !known {
-		if len(s.open) >= retentionSessions {
-			return true
-		}
 		open = s.n.sessionOpen(s.n.Ctx, t.Spec.Fleet, t.Spec.Session)
 		s.open[name] = open
 	}
@@ -214,7 +222,7 @@ func (n *Tasks) sessionOpen(ctx context.Context, fleet, session string) bool {
 // Retentions lists the fleets' retentions.
 func (n *Tasks) Retentions(ctx context.Context) (api.RetentionPage, error) {
 	p, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodRetention, struct{}{}, n.retentionsHere)
-	p.DefaultMillis = n.Cfg.TaskRetention.Milliseconds()
+	p.DefaultMillis, p.EffectKeysMillis = n.Cfg.TaskRetention.Milliseconds(), n.effectKeyMillis()
 	return p, err
 }
 

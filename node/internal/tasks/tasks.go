@@ -22,12 +22,15 @@ func (n *Tasks) Task(ctx context.Context, id string, wait time.Duration) (api.Ta
 	if err != nil {
 		return api.Task{}, err
 	}
+	if wait <= 0 && spec.WantsTombstones(ctx) {
+		return n.readStored(ctx, tid)
+	}
 	if wait <= 0 {
 		return n.readTask(ctx, tid)
 	}
 	ended, stop := n.waiters.on(tid)
 	defer stop()
-	t, err := n.readTask(ctx, tid)
+	t, err := n.readStored(ctx, tid) // a caller that waits for the end learns it from a tombstone too
 	if err != nil || isTerminal(t.State) {
 		return t, err
 	}
@@ -53,12 +56,19 @@ func isTerminal(state string) bool {
 }
 
 func (n *Tasks) readTask(ctx context.Context, id ledger.TaskID) (api.Task, error) {
-	return route.Read(ctx, n.Router, id.Shard(), route.MethodTask, id, n.TaskHere)
+	t, err := n.readStored(ctx, id)
+	return rejectEvicted(ctx, t, err)
 }
 
 // TaskHere reads a task on the leader: the replicated state behind a read
 // barrier, with the desk's lease laid over it.
 func (n *Tasks) TaskHere(ctx context.Context, id ledger.TaskID) (api.Task, error) {
+	t, err := n.storedHere(ctx, id)
+	return rejectEvicted(ctx, t, err)
+}
+
+// storedHere is TaskHere, but also returns tombstones.
+func (n *Tasks) storedHere(ctx context.Context, id ledger.TaskID) (api.Task, error) {
 	m := n.TaskShard(id.Shard())
 	if m == nil {
 		return api.Task{}, problem.ErrNotLeader
@@ -66,14 +76,13 @@ func (n *Tasks) TaskHere(ctx context.Context, id ledger.TaskID) (api.Task, error
 	if err := n.Barrier(ctx, id.Shard()); err != nil {
 		return api.Task{}, err
 	}
-	t, ok, err := m.Task(id)
+	t, evicted, err := taskOrTombstone(m, id)
 	if err != nil {
-		return api.Task{}, problem.Internal(err)
+		return api.Task{}, err
 	}
-	if !ok {
-		return api.Task{}, problem.NoTask(id.String())
-	}
-	return n.renderTask(&t), nil
+	out := n.renderTask(&t.Task)
+	out.Evicted = evicted
+	return out, nil
 }
 
 // change runs one command about one task and answers the task after it.
@@ -386,7 +395,7 @@ func (w *waiters) applied(events []ledger.Event) {
 
 // answers are what other nodes ask of the tasks here.
 func (n *Tasks) answers() {
-	route.Handle(n.Router, route.MethodTask, n.TaskHere)
+	route.Handle(n.Router, route.MethodTask, n.storedHere)
 	route.Handle(n.Router, route.MethodTasks, n.tasksHere)
 	route.Handle(n.Router, route.MethodNewest, n.newestHere)
 	route.Handle(n.Router, route.MethodOutput, n.outputHere)

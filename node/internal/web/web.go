@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/node/internal/gate"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/testhook"
 )
 
@@ -104,10 +105,10 @@ func New(b Backend, cfg Config) http.Handler {
 		mux.Handle(o.Method+" "+o.Path, s.handler(o))
 	}
 	if cfg.MCP != nil {
-		mux.Handle("/mcp", s.asked(&ops.Operation{Name: "use_tools", Scope: ops.Look, Bound: true}, s.named(withCutoff(cfg.MCP))))
+		mux.Handle("/mcp", s.asked(&ops.Operation{Name: "use_tools", Scope: ops.Look, Bound: true}, s.named(withCutoff(withTombstones(cfg.MCP)))))
 	}
 	if cfg.A2A != nil {
-		mux.Handle("/a2a", s.asked(&ops.Operation{Name: "use_a2a", Scope: ops.Look, Bound: true}, s.page(s.oneLimit(), cfg.A2A)))
+		mux.Handle("/a2a", s.asked(&ops.Operation{Name: "use_a2a", Scope: ops.Look, Bound: true}, s.page(s.oneLimit(), withTombstones(cfg.A2A))))
 		mux.Handle("GET "+cardPath, cfg.A2A)
 	}
 	if cfg.Console != nil {
@@ -134,6 +135,13 @@ func New(b Backend, cfg Config) http.Handler {
 	})
 	mux.Handle("GET /metrics", s.asked(&ops.Operation{Name: "read_metrics", Scope: ops.Look}, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { b.Metrics().ServeHTTP(w, r) })))
 	return s.knownHosts(s.outer(mux))
+}
+
+// withTombstones is for protocols that respond to a submission with the task itself.
+func withTombstones(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		next.ServeHTTP(w, r.WithContext(spec.WithTombstones(r.Context())))
+	})
 }
 
 // ready is nil when requests are served; by a gateway, when it knows a member.

@@ -1,0 +1,185 @@
+package agents
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/lease"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// A broken agent is always free and would use up a queue's attempts in no time. But a run
+// of bad tasks looks the same. So after api.RestAfter consecutive failures an agent backs
+// off only from the capabilities for which it has a substitute (substitutes.go). It then
+// gets one trial task after each pause, until an attempt succeeds or it registers again.
+// The node that leases to the agent keeps this state in memory.
+const (
+	firstPause      = 5 * time.Second
+	longestPause    = 5 * time.Minute
+	backoffReview   = 250 * time.Millisecond // how long a list of substitutes is trusted
+	maxBackoffError = 256                    // bytes of the last error that are shown
+)
+
+// backoff is an agent's current run of failures. Times are in milliseconds.
+type backoff struct {
+	failures  int
+	lastError string
+	substitutes
+	reviewAt int64 // when substitutes is out of date
+	pause    int64 // 0: it has not backed off yet
+	until    int64 // end of the pause
+	trial    int64 // when it got its trial task; 0: none since the last failure
+}
+
+// ends notes that an agent was heard of and what it reports. It runs before the ledger
+// decides, because the agent asks for more work in the meantime. A permanent failure says
+// something about the task, and a release is no failure: neither counts.
+func (r *roster) ends(agent string, list []api.Settlement) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.fresh[agent] = r.now()
+	for i := range list {
+		s := &list[i]
+		switch {
+		case s.AgentID != "" && s.AgentID != agent:
+		case s.Verdict == api.VerdictComplete:
+			delete(r.mu.backoffs, agent)
+		case (s.Verdict == api.VerdictFail || s.Verdict == api.VerdictUnknown) && !s.NoRetry:
+			r.failed(agent, s.Error)
+		}
+	}
+}
+
+// failed counts a failed attempt. Call with the lock held.
+func (r *roster) failed(agent, why string) {
+	b := r.mu.backoffs[agent]
+	if b == nil {
+		if len(r.mu.backoffs) >= lease.MaxSeats {
+			return
+		}
+		b = &backoff{}
+		r.mu.backoffs[agent] = b
+	}
+	b.failures++
+	b.lastError = spec.Words(tail(why, maxBackoffError))
+	if b.trial == 0 { // not the trial task
+		return
+	}
+	if b.completed >= b.until-b.pause { // a substitute succeeded since the pause began
+		b.pause = min(2*b.pause, longestPause.Milliseconds())
+	}
+	b.until, b.trial = b.trial+b.pause, 0
+}
+
+// calls notes that an agent asks for work, and returns its state if it keeps failing.
+func (r *roster) calls(agent string) (b backoff, failing bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.fresh[agent] = r.now()
+	if x := r.mu.backoffs[agent]; x != nil && x.failures >= api.RestAfter {
+		return *x, true
+	}
+	return b, false
+}
+
+// review stores a failing agent's substitutes. The first ones start its backoff.
+func (r *roster) review(agent string, s substitutes) (b backoff, started bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	x := r.mu.backoffs[agent]
+	if x == nil || x.failures < api.RestAfter { // it succeeded in the meantime
+		return b, false
+	}
+	x.substitutes, x.reviewAt = s, r.now()+backoffReview.Milliseconds()
+	if started = len(s.covered) > 0 && x.pause == 0; started {
+		x.pause = firstPause.Milliseconds()
+		x.until = r.now() + x.pause
+	}
+	return *x, started
+}
+
+// backoffOf returns nil unless the agent backs off. Call with the lock held.
+func (r *roster) backoffOf(agent string) *backoff {
+	if b := r.mu.backoffs[agent]; b != nil && len(b.covered) > 0 {
+		return b
+	}
+	return nil
+}
+
+// explain describes a backoff for people.
+func (r *roster) explain(b *backoff) string {
+	until := "its next task succeeds"
+	if b.until > r.now() {
+		until = spec.TimeOf(b.until + r.ahead()).Format(time.RFC3339)
+	}
+	return fmt.Sprintf("backs off from %.256s until %s: %d attempts in a row failed, and %s can do the work; last error: %s",
+		strings.Join(b.covered, ", "), until, b.failures, b.example, b.lastError)
+}
+
+// works reports whether an agent backs off, and when it last completed a task.
+func (r *roster) works(agent string) (backsOff bool, last int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if x := r.mu.score[agent]; x != nil {
+		last = x.last
+	}
+	return r.backoffOf(agent) != nil, last
+}
+
+// tries notes that an agent got its trial task.
+func (r *roster) tries(agent string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if b := r.backoffOf(agent); b != nil {
+		b.trial = r.now()
+	}
+}
+
+// anew forgets an agent's failures: it is another process now, or has another manifest.
+func (r *roster) anew(agent string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.mu.backoffs, agent)
+}
+
+// leaseWithBackoff leases up to limit tasks, except those that the agent backs off from.
+// It returns none when ctx ends or the seat is closed.
+func (n *Agents) leaseWithBackoff(ctx context.Context, s *seat, limit int) []api.Lease {
+	for {
+		b, failing := n.Roster.calls(s.agent)
+		if failing && b.reviewAt <= n.NowMillis() {
+			var started bool
+			if b, started = n.Roster.review(s.agent, n.substitutesFor(s)); started {
+				n.Cfg.Logger.Warn("agent "+n.Roster.explain(&b), "layer", "L5", "agent", s.agent)
+			}
+		}
+		if len(b.covered) == 0 {
+			return n.leaseExcept(ctx, s, limit, nil)
+		}
+		if b.until <= n.NowMillis() {
+			leases := n.leaseExcept(ctx, s, 1, nil)
+			if len(leases) > 0 {
+				n.Roster.tries(s.agent)
+			}
+			return leases
+		}
+		untilReview, cancel := context.WithTimeout(ctx, backoffReview)
+		leases := n.leaseExcept(untilReview, s, limit, b.covered)
+		cancel()
+		if len(leases) > 0 || ctx.Err() != nil || n.Closing() || s.gone() {
+			return leases
+		}
+	}
+}
+
+// without returns the capabilities that are not in withheld.
+func without(caps, withheld []string) []string {
+	if len(withheld) == 0 {
+		return caps
+	}
+	return slices.DeleteFunc(slices.Clone(caps), func(c string) bool { return slices.Contains(withheld, c) })
+}

@@ -1,0 +1,15 @@
+package spec
+
+import "context"
+
+type tombstonesKey struct{}
+
+// WithTombstones makes a read of an evicted exactly_once task return its final state
+// instead of task_not_found. It is for callers that follow up on a submission, which may
+// have repeated the task's key.
+func WithTombstones(ctx context.Context) context.Context {
+	return context.WithValue(ctx, tombstonesKey{}, true)
+}
+
+// WantsTombstones reports whether ctx comes from [WithTombstones].
+func WantsTombstones(ctx context.Context) bool { return ctx.Value(tombstonesKey{}) != nil }

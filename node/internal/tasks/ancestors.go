@@ -1,0 +1,101 @@
+package tasks
+
+import (
+	"math"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// A parent that runs again resubmits its children under their keys and relies on their
+// stored results. So a task is kept while any ancestor is open. An ancestor that ended
+// without completing can be retried, so retention then counts from the ancestor's end.
+
+const (
+	stillNeeded        = math.MaxInt64
+	maxCachedAncestors = 1 << 18 // a full cache is cleared between two walks
+)
+
+// ancestor is what retention needs to know of a task that has descendants.
+type ancestor struct {
+	parent      ledger.TaskID
+	neededUntil int64 // ledger time until which it needs its descendants, or stillNeeded
+}
+
+// ancestry caches ancestors during one round of retention, so that each is read once.
+type ancestry struct {
+	read  func(ledger.TaskID) ancestor
+	cache map[ledger.TaskID]int64
+}
+
+// neededUntil returns the latest time at which id or one of its ancestors needs the tasks below.
+func (a *ancestry) neededUntil(id ledger.TaskID) (until int64) {
+	if a.cache == nil || len(a.cache) > maxCachedAncestors {
+		a.cache = map[ledger.TaskID]int64{}
+	}
+	var path []ledger.TaskID
+	for !id.IsZero() {
+		if known, ok := a.cache[id]; ok { // also ends a cycle
+			until = known
+			break
+		}
+		x := a.read(id)
+		if a.cache[id], path = x.neededUntil, append(path, id); x.neededUntil == stillNeeded {
+			break
+		}
+		id = x.parent
+	}
+	for i := len(path) - 1; i >= 0; i-- {
+		until = max(until, a.cache[path[i]])
+		a.cache[path[i]] = until
+	}
+	return until
+}
+
+// newAncestry reads ancestors from the cluster. One that cannot be read counts as open,
+// and its shard is not tried again in this round.
+func (n *Tasks) newAncestry() *ancestry {
+	failures := map[uint32]error{} // nil: the local replica, if there is one, has caught up
+	return &ancestry{read: func(id ledger.TaskID) (x ancestor) {
+		shard := id.Shard()
+		if shard == spec.ControlShard || shard >= n.Shards { // a task of another cluster
+			return x
+		}
+		err, tried := failures[shard]
+		if !tried {
+			err = n.CaughtUp(n.Ctx, shard)
+		}
+		if err == nil {
+			x, err = n.readAncestor(id)
+		}
+		if failures[shard] = err; err != nil {
+			return ancestor{neededUntil: stillNeeded}
+		}
+		return x
+	}}
+}
+
+// readAncestor uses the local replica if it has the task. Only the leader is trusted to
+// say that a task does not exist.
+func (n *Tasks) readAncestor(id ledger.TaskID) (x ancestor, err error) {
+	t, err := n.readStored(api.WithStale(n.Ctx), id)
+	if err != nil {
+		t, err = n.readStored(n.Ctx, id)
+	}
+	switch {
+	case err != nil && problem.From(err).Code == "task_not_found":
+		return x, nil
+	case err != nil:
+		return x, err
+	case t.CompletedAt == nil:
+		x.neededUntil = stillNeeded
+	case t.State != ledger.StateCompleted.String() && t.State != ledger.StateRolledBack.String():
+		x.neededUntil = t.CompletedAt.UnixMilli()
+	}
+	if t.ParentTaskID != "" {
+		x.parent, err = ledger.ParseTaskID(t.ParentTaskID)
+	}
+	return x, err
+}
