@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/client/execagent"
 )
 
@@ -42,7 +43,7 @@ func (c *taskReleaseCmd) Run(ctx context.Context, con console) error {
 	file := os.Getenv(execagent.OutcomeFileEnv)
 	if file == "" || !c.ownLease() {
 		direct := taskEndCmd{oneTask: oneTask{apiFlags: c.apiFlags, ID: c.ID, JSON: c.JSON}, heldFlags: c.heldFlags}
-		return direct.end(ctx, con, api.Settlement{Verdict: o.Verdict, Error: o.Error, NotDone: o.NotDone, RetryAfterSeconds: o.RetryAfterSeconds})
+		return direct.end(ctx, con, api.Settlement{Verdict: o.Verdict, Error: o.Error, NotDone: o.NotDone, RetryAfterSeconds: max(c.After, client.MinReleaseDelay).Seconds()})
 	}
 	// The wrapper reports it, so that no other agent gets the task while the command runs.
 	b, err := json.Marshal(o)

@@ -32,8 +32,12 @@ func Release(err error, after time.Duration) error {
 	return released{mark(err, "the task was released"), after}
 }
 
-// MaxReleaseDelay is the longest delay of a [Release]; a longer one is shortened to it.
-const MaxReleaseDelay = 365 * 24 * time.Hour
+// The delay of a [Release] is kept within these bounds. It is never zero, because that
+// marks an orderly stop, after which a best_effort task does not run again.
+const (
+	MinReleaseDelay = time.Millisecond
+	MaxReleaseDelay = 365 * 24 * time.Hour
+)
 
 type (
 	marked    struct{ error }
@@ -96,7 +100,7 @@ func failure(err error) api.Settlement {
 	doubt := wraps[inDoubt](err) || errors.Is(err, ErrInDoubt)
 	s := api.Settlement{Verdict: api.VerdictFail, Error: err.Error(), NoRetry: wraps[permanent](err), NotDone: !doubt && wraps[notDone](err)}
 	if r, ok := errors.AsType[released](err); ok && !s.NoRetry {
-		s.Verdict, s.RetryAfterSeconds = api.VerdictRelease, min(max(r.after, 0), MaxReleaseDelay).Seconds()
+		s.Verdict, s.RetryAfterSeconds = api.VerdictRelease, min(max(r.after, MinReleaseDelay), MaxReleaseDelay).Seconds()
 	} else if doubt || !s.NotDone && unanswered(err) {
 		s.Verdict = api.VerdictUnknown
 	}

@@ -39,8 +39,8 @@ func (o Outcome) Validate() error {
 		return fmt.Errorf("unsupported verdict %q; use fail, unknown or release", o.Verdict)
 	case o.Verdict == api.VerdictUnknown && o.NotDone:
 		return errors.New("not_done contradicts the verdict unknown; use fail or release")
-	case o.Verdict == api.VerdictRelease && o.NoRetry:
-		return errors.New("no_retry contradicts the verdict release; use fail")
+	case o.NoRetry && (o.Verdict == api.VerdictRelease || o.RetryAfterSeconds != 0):
+		return errors.New("no_retry contradicts release and retry_after_seconds; use fail without a delay")
 	case o.RetryAfterSeconds < 0 || o.RetryAfterSeconds > client.MaxReleaseDelay.Seconds():
 		return fmt.Errorf("a delay of %g seconds is out of range; use 0 to 365 days", o.RetryAfterSeconds)
 	}
@@ -86,7 +86,7 @@ func applyOutcome(s api.Settlement, path string) api.Settlement {
 		return unknown("invalid %s: %v", OutcomeFileEnv, err)
 	}
 	if o.Verdict == api.VerdictRelease {
-		s.Result = nil
+		s.Result, o.RetryAfterSeconds = nil, max(o.RetryAfterSeconds, client.MinReleaseDelay.Seconds())
 	}
 	return api.Settlement{Verdict: o.Verdict, Result: s.Result, Error: cmp.Or(o.Error, s.Error, "the command reported "+o.Verdict),
 		NotDone: o.NotDone, NoRetry: o.NoRetry, RetryAfterSeconds: o.RetryAfterSeconds}

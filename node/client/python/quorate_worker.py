@@ -89,7 +89,7 @@ class ReleaseError(Exception):
 
     def __init__(self, reason="the task was released", *, after=0, not_done=False):
         super().__init__(reason)
-        self.after, self.not_done = min(max(0, float(after)), MAX_DELAY_SECONDS), bool(not_done)
+        self.after, self.not_done = min(max(0.001, float(after)), MAX_DELAY_SECONDS), bool(not_done)  # 0 would fail best_effort
 
 
 class Cancelled(BaseException):

@@ -28,7 +28,7 @@ export class ReleaseError extends Error {
 
   constructor(message = "the task was released", options: { afterMs?: number; notDone?: boolean } = {}) {
     super(message);
-    this.afterMs = Math.min(Math.max(Number(options.afterMs) || 0, 0), maxDelayMs);
+    this.afterMs = Math.min(Math.max(Number(options.afterMs) || 0, 1), maxDelayMs); // without a delay, a best_effort task would fail
     this.notDone = options.notDone === true;
   }
 }
