@@ -104,8 +104,8 @@ func TestRetentionOfFleets(t *testing.T) {
 			t.Errorf("%d is evicted: %v", i, err)
 		}
 	}
-	if v := c.declare(n, func() api.ActionRequest { a := action("a1", "k1"); a.FleetID = "short"; return a }()); v.Decision != api.DecisionGo || v.Replayed {
-		t.Errorf("its key still answers: %+v", v)
+	if v := c.declare(n, func() api.ActionRequest { a := action("a1", "k1"); a.FleetID = "short"; return a }()); v.Decision != api.DecisionRefused || v.State != "completed" {
+		t.Errorf("another request under the key of an evicted effect: %+v", v)
 	}
 }
 

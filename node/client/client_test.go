@@ -114,13 +114,13 @@ func TestSubmitUnknown(t *testing.T) {
 func TestRemovalAfterLostAnswer(t *testing.T) {
 	gone := api.Errorf(404, 3, "agent_not_found", api.RetryNo, "there is no agent a1")
 	url, n := node(t, func(n int, w http.ResponseWriter, _ *http.Request) {
-		if n == 0 {
+		if n == 1 { // request 0 asks for a cutoff, which this node lacks like an older release
 			panic(http.ErrAbortHandler)
 		}
 		problem(w, gone)
 	})
 	c := dial(t, 10*time.Second, nowhere, url)
-	if err := c.Deregister(t.Context(), "a1"); err != nil || n.Load() != 2 {
+	if err := c.Deregister(t.Context(), "a1"); err != nil || n.Load() != 3 {
 		t.Errorf("%v after %d requests", err, n.Load())
 	}
 	if err := c.Deregister(t.Context(), "a1"); err == nil || !strings.Contains(err.Error(), "agent_not_found") {

@@ -42,7 +42,7 @@ func (w *worker) count(s *api.Settlement) {
 		w.mu.failed = 0
 	case s.Verdict != api.VerdictRelease && !s.NoRetry:
 		if w.mu.failed++; w.mu.failed == api.RestAfter {
-			w.cfg.Logger.Warn("attempts fail one after the other: the cluster lets this agent rest, and gives it one task now and then until one succeeds",
+			w.cfg.Logger.Warn("attempts keep failing: this agent backs off from work that other agents do better, until an attempt succeeds",
 				"layer", "L1", "agent", w.cfg.Manifest.AgentID, "attempts", w.mu.failed, "error", s.Error)
 		}
 	}

@@ -5,10 +5,10 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"sync"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/cutoff"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -62,7 +62,7 @@ func parseCutoff(s string, shards []uint32) (cutoff.Cutoff, error) {
 // and none that starts after it returns.
 func (n *Router) CurrentCutoff(ctx context.Context, shards []uint32) (cutoff.Cutoff, error) {
 	heads, errs := make([]HeadAnswer, len(shards)), make([]error, len(shards))
-	var wg sync.WaitGroup
+	var wg contain.Group
 	for i, shard := range shards {
 		wg.Go(func() {
 			heads[i], errs[i] = AskLeader(ctx, n, shard, MethodHead, ShardQuestion{Shard: shard, Barrier: true}, n.BarrierHere)
