@@ -109,6 +109,7 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 	if len(list) > MaxSettle {
 		return nil, problem.BatchTooLarge("%d settlements in one call, at most %d", len(list), MaxSettle)
 	}
+	n.deferThrottled(ctx, list)
 	n.Roster.ends(agentID, list)
 	verdicts := make([]api.SettleVerdict, len(list))
 	cmds := make([]ledger.Command, len(list))

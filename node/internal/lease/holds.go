@@ -54,6 +54,8 @@ type hold struct {
 	asked          int64  // to return it, ms; 0: never
 	theft          *Theft // nil: it was not stolen
 	begun          bool   // its agent said that it began with it
+
+	throttle *Throttle // nil: no proxied call was refused
 }
 
 // NewHoldings has nothing; clock is this node's steady one.

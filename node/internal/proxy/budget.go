@@ -189,7 +189,7 @@ type busy struct {
 }
 
 // heed has everybody wait when an origin says that it has too much to do.
-func (n *Proxy) heed(credential string, r *http.Response) {
+func (n *Proxy) heed(c *call, r *http.Response) {
 	after := r.Header.Get("Retry-After")
 	if r.StatusCode != http.StatusTooManyRequests && (after == "" || r.StatusCode < 500) {
 		return
@@ -200,9 +200,12 @@ func (n *Proxy) heed(credential string, r *http.Response) {
 	} else if at, err := http.ParseTime(after); err == nil {
 		wait = min(at.Sub(n.Cfg.Clock.Now()), holdMost)
 	}
-	b := busy{credential, n.LedgerMillis() + wait.Milliseconds()}
-	n.purses.line(credential).hold(b.Until)
+	b := busy{c.name, n.LedgerMillis() + wait.Milliseconds()}
+	n.purses.line(c.name).hold(b.Until)
 	n.TellPeers(route.NotifyBusy, b)
+	if r.StatusCode == http.StatusTooManyRequests && wait > holdLeast { // without a reset time, a task could retry forever
+		n.throttle(c, b.Until, c.origin.Host+" is rate limiting calls")
+	}
 }
 
 func (n *Proxy) heardBusy(_ uint64, b busy) {

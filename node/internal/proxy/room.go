@@ -80,6 +80,7 @@ func New(r *route.Router, s *credential.Credentials, a *agents.Agents, t *tasks.
 	}
 	route.Handle(r, route.MethodWorking, n.workingHere)
 	route.Hear(r, route.NotifyBusy, n.heardBusy)
+	route.Hear(r, route.NotifyThrottled, n.markThrottled)
 	return n
 }
 

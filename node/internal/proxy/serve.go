@@ -21,7 +21,8 @@ import (
 type call struct {
 	n      *Proxy
 	who    worker
-	name   string // of the credential
+	tasks  workQuestion // that it may be made for
+	name   string       // of the credential
 	of     *credential.Open
 	taken  []taken // of budgets
 	place  place
@@ -117,7 +118,9 @@ func (n *Proxy) begin(r *http.Request) (*call, error) {
 	if c.origin, err = url.Parse(x.Origin); err != nil {
 		return nil, problem.Internal(err)
 	}
+	c.tasks = callerTasks(r, c)
 	if c.taken, err = n.admit(r.Context(), x, c.who); err != nil {
+		n.refused(c, err)
 		return nil, err
 	}
 	return c, nil
@@ -159,7 +162,7 @@ func (n *Proxy) answered(r *http.Response) error {
 		}
 		r.Header.Set("Location", within)
 	}
-	n.heed(c.name, r)
+	n.heed(c, r)
 	cleanAnswer(r.Header, c.secret)
 	kind := r.Header.Get("Content-Type")
 	c.read.stream = strings.HasPrefix(kind, "text/event-stream")

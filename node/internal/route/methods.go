@@ -107,4 +107,6 @@ const (
 	NotifyBusy    uint8 = 184 // the origin of a credential wants no calls for a while
 	NotifyCut     uint8 = 146 // an agent whose connection is to break
 	NotifyMail    uint8 = 160 // whose inbox has changed, and which handoffs
+
+	NotifyThrottled uint8 = 187 // a proxied call was refused until a known time
 )
