@@ -124,7 +124,7 @@ func TestPythonWorkerOutlivesOddTasks(t *testing.T) {
 		{`"vast"`, "", "failed", "no node takes more", ""},
 		{`"nan"`, "exactly_once", "completed", "", `{"result_not_encodable": true}`},
 		{`"large"`, "exactly_once", "completed", "", `{"result_too_large": true}`},
-		{`"exits"`, "exactly_once", "failed", "SystemExit('usage: odd')", ""},
-		{`"unspeakable"`, "exactly_once", "failed", "Unspeakable", ""},
+		{`"exits"`, "", "failed", "SystemExit('usage: odd')", ""},
+		{`"unspeakable"`, "", "failed", "Unspeakable", ""},
 	})
 }

@@ -95,7 +95,7 @@ func TestOnlyEffectsWaitForConfirmation(t *testing.T) {
 			for i := range tasks {
 				w.take([]api.Lease{{TaskID: strconv.Itoa(i), Epoch: 1, Guarantee: guarantee, LeaseSeconds: 60}})
 			}
-			time.Sleep(maxHedge / 2)
+			time.Sleep(maxHedge / 2) // virtual time
 			requests := node.requests.Load()
 			w.calls.Wait()
 			if got := [2]int32{calls.Load(), requests}; got != want {

@@ -31,7 +31,7 @@ func must(t *testing.T, err error) {
 
 func pythonCommand(t *testing.T) []string {
 	if _, err := exec.LookPath("python3"); err != nil {
-		t.Skip("the Python worker needs python3")
+		t.Skip("the Python worker needs python3") // not part of the Go toolchain
 	}
 	return []string{"python3", "-B", "-c", pythonProgram}
 }
@@ -41,7 +41,7 @@ func typescriptCommand(t *testing.T) []string {
 	must(t, err)
 	tsc, err := exec.LookPath(filepath.Join(modules, ".bin", "tsc"))
 	if err != nil {
-		t.Skip("the TypeScript worker needs node, and npm ci in node/client/typescript")
+		t.Skip("the TypeScript worker needs node, and npm ci in node/client/typescript") // not part of the Go toolchain
 	}
 	dir, err := os.MkdirTemp(modules, ".test-") // where its imports resolve
 	must(t, err)
@@ -120,7 +120,7 @@ func (f fixture) submit(action string, spec api.TaskSpec) *payment {
 
 func (p *payment) until(what string, done func() bool) {
 	p.Helper()
-	for end := time.Now().Add(45 * time.Second); !done(); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(45 * time.Second); !done(); time.Sleep(5 * time.Millisecond) { // another process gives no event to wait for
 		if time.Now().After(end) {
 			task, err := p.node.Task(p.Context(), p.id, 0)
 			p.Fatalf("timed out waiting for %s; task %s is %s: %s (%v)", what, task.Action, task.State, task.LastError, err)

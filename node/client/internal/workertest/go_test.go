@@ -79,7 +79,7 @@ func TestGoHandlerOutlivesASilentLeader(t *testing.T) {
 			var calls atomic.Int32
 			work(c, c.Client(client.Config{URLs: []string{leader.URL}}).WorkWith, client.WorkConfig{Handler: func(ctx context.Context, _ *client.Task) (any, error) {
 				calls.Add(1)
-				time.Sleep(duration)
+				time.Sleep(duration) // virtual time
 				return nil, ctx.Err()
 			}})
 			id := c.Submit(pay(api.TaskSpec{LeaseSeconds: 7}))
