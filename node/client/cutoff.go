@@ -25,7 +25,7 @@ func (c *Client) callWithCutoff(ctx context.Context, s api.CutoffScope, method, 
 		return err
 	}
 	if cutoff == "" {
-		return c.call(ctx, answerWithin, method, path, in, out, "Idempotency-Key", newKey())
+		return c.call(ctx, answerWithin, method, path, in, out)
 	}
 	return c.call(ctx, answerWithin, method, path, in, out, api.CutoffHeader, cutoff)
 }
