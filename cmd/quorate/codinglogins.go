@@ -17,6 +17,8 @@ type agentLogin struct {
 	Changes []changed `json:"changes,omitempty"`
 	Models  string    `json:"models,omitempty"` // http://HOST:PORT of quorate local, if it calls its model through the cluster
 	host    string    // which coding agent
+
+	PrivatePrompts bool `json:"private_prompts,omitempty"` // the hook shares no prompts or answers
 }
 
 // changed is a file of settings as quorate connect left it.

@@ -29,9 +29,10 @@ type whichAgents struct {
 }
 
 type connectCmd struct {
-	apiFlags    `embed:""`
-	whichAgents `embed:""`
-	Yes         bool `short:"y" help:"Ask nothing."`
+	apiFlags     `embed:""`
+	whichAgents  `embed:""`
+	Yes          bool  `short:"y" help:"Ask nothing."`
+	SharePrompts *bool `negatable:"" help:"Show other agents a redacted excerpt of prompts and answers. Default: the previous choice, initially on."`
 
 	throughProxy `embed:""`
 }
@@ -44,7 +45,8 @@ type agentPlan struct {
 	lacks bool        // something that its hooks need
 	files []filePlan
 
-	models coding.Models // how it calls its model through the cluster, if it does
+	privatePrompts bool
+	models         coding.Models // how it calls its model through the cluster, if it does
 }
 
 // Run has the coding agents of this user use the cluster: its tools, and its hooks.
@@ -78,6 +80,7 @@ func (c *connectCmd) Run(ctx context.Context, con console) error {
 		p := c.plan(ctx, home, root, a)
 		plans = append(plans, p)
 		open = p.show(con) || open || !p.known || p.models != p.login.models()
+		open = p.showSharing(con) || open
 	}
 	if !open || c.DryRun {
 		return nil
@@ -91,7 +94,7 @@ func (c *connectCmd) Run(ctx context.Context, con console) error {
 			err = p.admit(ctx, cl, at)
 		}
 		if err == nil {
-			err = p.callModels()
+			err = errors.Join(p.saveSharing(), p.callModels())
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", p.Name, err)
@@ -112,6 +115,10 @@ func (c *connectCmd) Run(ctx context.Context, con console) error {
 func (c *connectCmd) plan(ctx context.Context, home, root string, a *coding.Agent) agentPlan {
 	p := agentPlan{Agent: a, login: codingLogin(a.Name), lacks: !c.Project && a.Lacks(home)}
 	p.models = c.models(a, p.login)
+	p.privatePrompts = p.login != nil && p.login.PrivatePrompts
+	if c.SharePrompts != nil {
+		p.privatePrompts = !*c.SharePrompts
+	}
 	release := c.release(ctx, a)
 	for _, f := range a.Files(home, root, program(), p.models) {
 		p.files = append(p.files, planFile(home, root, f, release, p.login))

@@ -145,7 +145,7 @@ func (c *handoffGiveCmd) offer(in io.Reader) (o api.Offer, err error) {
 // does: who hands over for an agent that can't speak any more knows less than that.
 func savedPack(ctx context.Context, cl *client.Client, task string, p *api.Pack) error {
 	t, err := cl.Task(ctx, task, 0)
-	saved, ok := packOf(&t)
+	saved, ok := packOf(t.Checkpoint)
 	if err != nil || !ok { // a checkpoint of another kind goes to the next holder as it is
 		return err
 	}

@@ -115,7 +115,7 @@ func (s *codingSession) answer(ctx context.Context, e coding.Event) (string, err
 			return e.Tell(text), err
 		}
 	case coding.Prompt:
-		s.Asked, s.Answered = short(e.Text, maxNote), ""
+		s.Asked, s.Answered = s.shareable(e.Text), ""
 		if text, err := s.offers(ctx); err != nil || text != "" {
 			return e.Tell(text), err
 		}
@@ -132,14 +132,14 @@ func (s *codingSession) answer(ctx context.Context, e coding.Event) (string, err
 		}
 		return "", err
 	case coding.Stop:
-		s.Answered = short(e.Text, maxNote)
+		s.Answered = s.shareable(e.Text)
 		if err := s.keepPack(ctx, true); err != nil || s.Commits.IsZero() {
 			return "", err
 		}
 		s.Commits = time.Time{}
 		return "", s.settleLeft(ctx)
 	case coding.Limit:
-		return "", s.open(ctx, "the agent is at its limit")
+		return "", s.giveBack(ctx, "the agent is at its limit", false)
 	case coding.End:
 		return "", s.end(ctx)
 	}
@@ -210,7 +210,7 @@ func (s *codingSession) reserve(ctx context.Context, r *api.NewReservation) (why
 		own.TaskID, own.Paths = "", []string{p}
 		for _, h := range page.Reservations {
 			if h.AgentID != s.id && h.EndsAt != nil {
-				return fmt.Sprintf("%s is reserved by %s%s, until %s at the latest.", p, h.AgentID, because(short(h.Reason, maxNote)), h.EndsAt.Local().Format("15:04")) + then, nil
+				return fmt.Sprintf("%s is reserved by %s%s, until %s at the latest.", p, h.AgentID, because(redactedExcerpt(h.Reason, maxNote)), h.EndsAt.Local().Format("15:04")) + then, nil
 			}
 			if h.TaskID != r.TaskID {
 				own.TaskID = h.TaskID
@@ -246,6 +246,8 @@ func (s *codingSession) command(ctx context.Context, e coding.Event) (why string
 	if t, err := s.tree(ctx, e.Dir, e.Dir); err == nil {
 		target = filepath.Base(t.repository)
 	}
+	// A dry run: nothing is stored, and the verifier only makes the request valid. Rules get the
+	// command unredacted, or an argument that looks like a secret could hide from them.
 	d, err := s.cl.Validate(ctx, api.ComplianceRequest{AgentID: s.id, Task: api.TaskSpec{Action: action, Target: target, Guarantee: "exactly_once", IdempotencyKey: s.id,
 		Verify: []byte(`{"action":"check"}`), Input: jsonOf(map[string]string{"command": e.Command})}})
 	if err != nil || d.Decision == "allow" || d.Decision == "raise_level" {
@@ -260,8 +262,8 @@ func (s *codingSession) command(ctx context.Context, e coding.Event) (why string
 	if d.Decision == "refuse" {
 		return fmt.Sprintf("The rules of this fleet refuse %s: %s", do, rules), nil
 	}
-	held, err := s.cl.Tasks(ctx, api.TaskFilter{AgentID: s.id, Action: action, Target: target, States: []string{"assigned", "running"}, Limit: 1})
-	if err != nil || len(held.Tasks) > 0 {
+	held, err := s.heldTasks(ctx)
+	if err != nil || slices.ContainsFunc(held, func(t api.Task) bool { return t.Action == action && t.Target == target }) {
 		return "", err
 	}
 	return fmt.Sprintf("The rules of this fleet want a person's consent to %s: %s. Call the tool declare_effect with me=%s, do=%s and a key for this one time. When it says go, run the command, and then call finish_task.", do, rules, s.id, do), nil

@@ -17,7 +17,7 @@ import (
 const workAction = "continue"
 
 func (s *codingSession) workTarget(repository string) string {
-	return filepath.Base(repository) + "/" + s.id[strings.LastIndexByte(s.id, '-')+1:]
+	return filepath.Base(repository) + "/" + sessionSuffix(s.id)
 }
 
 // work has the session hold a task: that is how its work can be given to another one. It
@@ -39,18 +39,40 @@ func (s *codingSession) work(ctx context.Context, repository string) (why string
 			return fmt.Sprintf("%s goes on with your work here now (task %s). Stop, and tell your user. If they want you to go on as well, try again.", old.AgentID, old.TaskID), nil
 		}
 	}
-	held, err := s.cl.Tasks(ctx, api.TaskFilter{AgentID: s.id, States: []string{"assigned", "running"}, Limit: 1})
+	held, err := s.heldTasks(ctx)
 	if err != nil {
 		return "", err
 	}
-	if len(held.Tasks) > 0 { // it took one by the tools
-		t := &held.Tasks[0]
-		if s.Task, s.Epoch, s.Renewed = t.TaskID, t.Epoch, time.Now(); t.Checkpoint != nil {
-			s.Version = t.Checkpoint.Version
+	for i := range held {
+		if t := &held[i]; !t.SelfLeased { // edits outlast a declared effect, so they get their own task
+			s.track(t.TaskID, t.Epoch, t.Checkpoint)
+			if creatorOf(t) != "" && !strings.HasPrefix(t.Target, filepath.Base(repository)+"/") {
+				s.KeepCheckpoint = true // it describes work in another repository
+			}
+			return "", nil
 		}
-		return "", nil
 	}
 	return "", s.begin(ctx, s.workTarget(repository))
+}
+
+// track makes a held task the one that the hook renews, checkpoints and reserves files for. Files
+// that an earlier session changed in this working tree stay in the checkpoint.
+func (s *codingSession) track(id string, epoch uint64, saved *api.Checkpoint) {
+	s.Task, s.Epoch, s.Renewed, s.KeepCheckpoint = id, epoch, time.Now(), false
+	if saved == nil {
+		return
+	}
+	p, ok := packOf(saved)
+	s.Version, s.KeepCheckpoint = saved.Version, !ok
+	root, local := strings.CutPrefix(p.Workspace, hostname()+":")
+	if _, edited := s.Trees[root]; !local || !edited && root != s.Dir {
+		return
+	}
+	for _, f := range packFiles(p) {
+		if at := filepath.Join(root, f); filepath.IsLocal(f) && !slices.Contains(s.Files, at) {
+			s.Files = append(s.Files, at)
+		}
+	}
 }
 
 // anyWork is what sessions can take over.
@@ -97,9 +119,7 @@ func (s *codingSession) begin(ctx context.Context, target string) error {
 	got, err := s.cl.Lease(ctx, api.LeaseRequest{AgentID: s.id, Max: 1, WaitSeconds: pauseAfter})
 	if err == nil && len(got.Tasks) > 0 {
 		t := &got.Tasks[0]
-		if s.Task, s.Epoch, s.Renewed = t.TaskID, t.Epoch, time.Now(); t.Checkpoint != nil {
-			s.Version = t.Checkpoint.Version
-		}
+		s.track(t.TaskID, t.Epoch, t.Checkpoint)
 	}
 	return err
 }
@@ -127,6 +147,9 @@ func (s *codingSession) keepPack(ctx context.Context, now bool) error {
 	if s.Task == "" || !now && !s.fresh && time.Since(s.Saved) < packEvery {
 		return nil
 	}
+	if s.KeepCheckpoint || len(s.Files) == 0 && s.Version > 0 { // the stored one says more
+		return nil
+	}
 	t, err := s.cl.SaveCheckpoint(ctx, s.Task, api.SaveRequest{AgentID: s.id, Epoch: s.Epoch, Version: s.Version + 1, State: jsonOf(s.pack(ctx))})
 	if refused(err) { // the agent saves its own by the tools, or has lost the task: the next edit says
 		err = nil
@@ -145,8 +168,8 @@ type packState struct {
 }
 
 // packOf is the pack that a session has saved as its task's checkpoint.
-func packOf(t *api.Task) (p api.Pack, ok bool) {
-	if t.Checkpoint == nil || json.Unmarshal(t.Checkpoint.State, &p) != nil {
+func packOf(saved *api.Checkpoint) (p api.Pack, ok bool) {
+	if saved == nil || json.Unmarshal(saved.State, &p) != nil {
 		return p, false
 	}
 	return p, p.Workspace != "" && p.Memory != nil
@@ -176,6 +199,7 @@ func (s *codingSession) pack(ctx context.Context) (p api.Pack) {
 	}
 	state.Branch, _ = git(ctx, root, "branch", "--show-current") // none
 	state.Commit, _ = git(ctx, root, "log", "-1", "--format=%h %s")
+	state.Commit = redactedExcerpt(state.Commit, maxNote)
 	p = api.Pack{Description: s.Asked, Workspace: hostname() + ":" + root, Snapshot: jsonOf(state), Memory: &api.PackMemory{}}
 	if s.Answered != "" {
 		p.Memory.Decisions = []api.Note{api.Note(s.Answered)}
@@ -183,40 +207,6 @@ func (s *codingSession) pack(ctx context.Context) (p api.Pack) {
 		p.Memory.Pending = []api.Note{api.Note("it was at work on: " + s.Asked)}
 	}
 	return p
-}
-
-// open has others go on with the session's task, with all that is known. If nobody has by
-// its next edit, the session goes on itself.
-func (s *codingSession) open(ctx context.Context, why string) error {
-	if s.Task == "" {
-		return nil
-	}
-	if err := s.keepPack(ctx, true); err != nil {
-		return err
-	}
-	_, err := s.cl.Settle(ctx, s.id, []api.Settlement{{TaskID: s.Task, Epoch: s.Epoch, Verdict: "fail", Error: why}})
-	return err
-}
-
-// end gives everything back. Work that is not committed stays open for who goes on.
-func (s *codingSession) end(ctx context.Context) error {
-	if err := s.keepPack(ctx, true); err != nil {
-		return err
-	}
-	if _, err := s.cl.ReleaseAll(ctx, api.ReservationFilter{AgentID: s.id}, "the session is over"); err != nil {
-		return err
-	}
-	s.over = true
-	if s.Task != "" {
-		end := api.Settlement{TaskID: s.Task, Epoch: s.Epoch, Verdict: "complete"}
-		if s.unfinished(ctx) {
-			end.Verdict, end.Error = "fail", "the session ended with changes that are not committed"
-		}
-		if _, err := s.cl.Settle(ctx, s.id, []api.Settlement{end}); err != nil {
-			return err
-		}
-	}
-	return s.cl.Deregister(ctx, s.id)
 }
 
 // unfinished says whether a file of the session's is not committed.

@@ -35,6 +35,9 @@ type codingSession struct {
 	Saved    time.Time             `json:"saved,omitzero"`
 	Away     bool                  `json:"away,omitempty"` // no node answered, and the agent was told
 
+	KeepCheckpoint bool `json:"keep_checkpoint,omitempty"` // the hook must not replace the task's checkpoint
+	Redacted       bool `json:"redacted,omitempty"`        // Asked and Answered; false in files of earlier releases
+
 	CommitsIn string    `json:"commits_in,omitempty"` // the root of a working tree
 	Commits   time.Time `json:"commits,omitzero"`
 
@@ -44,6 +47,8 @@ type codingSession struct {
 	file  *os.File
 	fresh bool // a file was added
 	over  bool
+
+	sharesPrompts bool
 }
 
 type storedTree struct{ Repository, Tree string }
@@ -138,6 +143,7 @@ func openSession(x *agentLogin, e coding.Event) (*codingSession, error) {
 	if b, err := io.ReadAll(s.file); err == nil {
 		_ = json.Unmarshal(b, s) // cut off by a crash: it begins anew
 	}
+	s.applySharing(x)
 	if s.Dir == "" {
 		s.Dir = e.Dir
 	}
@@ -260,7 +266,7 @@ func (s *codingSession) unfinishedIn(ctx context.Context, here worktree, left []
 		if err != nil {
 			continue
 		}
-		if p, ok := packOf(&t); ok && p.Workspace == here.tree {
+		if p, ok := packOf(t.Checkpoint); ok && creatorOf(&t) != "" && p.Workspace == here.tree {
 			if changed, err := changedFiles(ctx, here.root, packFiles(p)); err == nil && !changed {
 				_, _ = s.cl.Cancel(ctx, t.TaskID, "its changes are committed, or given up") // the next session tries again
 				continue
@@ -308,15 +314,15 @@ func (s *codingSession) digest(name string, held []api.Reservation, open []api.T
 	for _, h := range held {
 		if h.AgentID != s.id && !who[h.AgentID] && len(who) < 4 {
 			who[h.AgentID] = true
-			lines = append(lines, fmt.Sprintf("- %s has %s%s", h.AgentID, short(strings.Join(h.Paths, " "), 60), because(short(h.Reason, 60))))
+			lines = append(lines, fmt.Sprintf("- %s has %s%s", h.AgentID, short(strings.Join(h.Paths, " "), 60), because(redactedExcerpt(h.Reason, 60))))
 		}
 	}
 	for i := range open {
 		t := &open[i]
-		lines = append(lines, fmt.Sprintf("- open: %s:%s%s. If your user wants it: claim_task with can=[%q]", t.Action, t.Target, because(short(t.Description, 80)), t.Action+":"+t.Target))
+		lines = append(lines, fmt.Sprintf("- open: %s:%s%s. If your user wants it: claim_task with can=[%q]", t.Action, t.Target, because(redactedExcerpt(t.Description, 80)), t.Action+":"+t.Target))
 	}
 	for _, p := range traps {
-		lines = append(lines, fmt.Sprintf("- others met with %s%s, and it helped%s", short(p.Tool, 30), because(short(p.Error, 80)), because(short(p.Fix, 80))))
+		lines = append(lines, fmt.Sprintf("- others met with %s%s, and it helped%s", short(p.Tool, 30), because(redactedExcerpt(p.Error, 80)), because(redactedExcerpt(p.Fix, 80))))
 	}
 	out := lines[0]
 	for _, l := range lines[1:] {

@@ -6,6 +6,7 @@
 //	[Decode]  a request: JSON with known fields of the right types
 //	[Same]    whether two values mean the same
 //	[Shown]   any text, fit for a terminal and a list
+//	[Redact]  free text without recognizable secrets
 //
 // JSON and Name go over what they check once and allocate nothing unless they
 // refuse it. Each [Fault] names the byte, from 1.
