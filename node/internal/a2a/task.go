@@ -38,10 +38,10 @@ func statusOf(t *api.Task) status {
 	case "submitted", "ready":
 		s.State = stateSubmitted
 	case "awaiting_approval":
-		s.State, say = stateAuth, "A person has to approve this task first: quorate approve "+t.TaskID
+		s.State, say = stateAuth, "A person has to approve this task first: quorate task approve "+t.TaskID
 	case "unknown":
 		if t.VerifyTaskID == "" {
-			s.State, say = stateAuth, "It is not known whether this happened. A person has to look, and say so: quorate resolve "+t.TaskID
+			s.State, say = stateAuth, "It is not known whether this happened: do not send it again. A person has to check and run: quorate task resolve "+t.TaskID
 		}
 	case "completed":
 		s.State = stateCompleted

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strconv"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
@@ -22,7 +23,7 @@ type action struct {
 var actions = map[string]action{
 	"approve":  {"approve", []string{"by", "reason", "request_digest"}},
 	"reject":   {"reject", []string{"by", "reason", "request_digest"}},
-	"resolve":  {"resolve", []string{"by", "as", "evidence"}},
+	"resolve":  {"resolve", []string{"by", "as", "evidence", "epoch"}},
 	"retry":    {"retry", []string{"by"}},
 	"cancel":   {"cancel", []string{"by", "reason"}},
 	"rollback": {"rollback", []string{"by", "reason"}},
@@ -76,6 +77,8 @@ func (v *visit) do(a action, id string) (any, error) {
 			query.Set(f, s)
 			if body[f] = s; f == "skip_irreversible" {
 				body[f] = true
+			} else if n, err := strconv.ParseUint(s, 10, 64); f == "epoch" && err == nil {
+				body[f] = n
 			}
 		}
 	}
@@ -118,6 +121,15 @@ func (v *visit) retryMany() (*page, error) {
 	e := *first
 	e.Detail = fmt.Sprintf("%d of %d tasks were not tried again. The first: %s", refused, len(ids), e.Detail)
 	return &page{Name: "problem", View: "tasks", Title: "Not all are tried again", Body: &e, Status: http.StatusConflict}, nil
+}
+
+// verifierOf returns the person that a task's verify field names, as the subject of a sentence.
+func verifierOf(verify json.RawMessage) string {
+	var hook api.Hook
+	if json.Unmarshal(verify, &hook) != nil || hook.Person == "" || hook.Person == "*" {
+		return "A person"
+	}
+	return cut(hook.Person, 80)
 }
 
 func pathPart(s string) string { return url.PathEscape(s) }

@@ -85,11 +85,12 @@ var words = template.FuncMap{
 		a, t, _ := strings.Cut(can, ":")
 		return api.Capability{Action: a, Target: t}
 	},
-	"path":  pathPart,
-	"since": since,
-	"len64": func(b json.RawMessage) int64 { return int64(len(b)) },
-	"more":  func(n, shown int) int { return n - shown },
-	"queue": func(n int) int { return min(n, queueDots) * 5 },
+	"verifier": verifierOf,
+	"path":     pathPart,
+	"since":    since,
+	"len64":    func(b json.RawMessage) int64 { return int64(len(b)) },
+	"more":     func(n, shown int) int { return n - shown },
+	"queue":    func(n int) int { return min(n, queueDots) * 5 },
 	"dots": func(n int) (x []int) {
 		for i := range min(n, queueDots) {
 			x = append(x, i*5)

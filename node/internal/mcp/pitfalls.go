@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
 )
 
 // learning is for what went wrong before.
@@ -47,7 +48,7 @@ func (s *server) findPitfalls(ctx context.Context, in *pitfallArgs) (any, error)
 }
 
 func (s *server) reportPitfall(ctx context.Context, in *pitfallArgs) (any, error) {
-	p, err := s.b.ReportPitfall(ctx, api.NewPitfall{AgentID: in.Me, Tool: in.About, Error: in.Trap, Fix: in.Cure})
+	p, err := s.b.ReportPitfall(ctx, api.NewPitfall{AgentID: in.Me, Tool: in.About, Error: text.Redact(in.Trap), Fix: text.Redact(in.Cure)})
 	return struct {
 		ID string `json:"id"`
 	}{p.PitfallID}, err

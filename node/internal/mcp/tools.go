@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -16,8 +17,8 @@ var tools = slices.Concat(giving, working, together, learning)
 
 // giving is for who has work.
 var giving = []*tool{
-	row("submit_task", "Hand work to the fleet; answers a task_id at once. Repeat it with the same key if the answer was lost.",
-		`{"type":"object","properties":{"do":{"type":"string","description":"action:target"},"input":{"type":"object"},"key":{"type":"string","description":"names this one task"},"after":{"type":"array","items":{"type":"string"},"description":"task_ids to wait for"}},"required":["do","key"]}`,
+	row("submit_task", "Hand work to the fleet; answers a task_id at once. Repeat it with the same key if the answer was lost. With verify or verify_by it runs exactly once, after approval.",
+		`{"type":"object","properties":{"do":{"type":"string","description":"action:target"},"input":{"type":"object"},"key":{"type":"string","description":"names this one task"},"after":{"type":"array","items":{"type":"string"},"description":"task_ids to wait for"},`+attemptProperties+`},"required":["do","key"]}`,
 		[]string{"submit"}, (*server).submit),
 	row("await_task", "Wait up to 45 s for a task's result. If it is still going, call again.",
 		`{"type":"object","properties":{"task_id":{"type":"string"}},"required":["task_id"]}`, []string{"get_task"}, (*server).await).looks(),
@@ -42,13 +43,14 @@ type answer struct {
 	Until      *time.Time      `json:"until,omitempty"`
 	Why        string          `json:"why,omitempty"`
 	Next       string          `json:"next,omitempty"`
+
+	AttemptTimeout float64 `json:"attempt_timeout_seconds,omitempty"`
+	taskDetails
 }
 
 type submitArgs struct {
-	Do    string          `json:"do"`
-	Input json.RawMessage `json:"input"`
-	Key   string          `json:"key"`
-	After []string        `json:"after"`
+	taskFields
+	After []string `json:"after"`
 }
 
 // capability reads action:target.
@@ -60,14 +62,15 @@ func capability(do string) (action, target string, err error) {
 }
 
 func (s *server) submit(ctx context.Context, in *submitArgs) (any, error) {
-	action, target, err := capability(in.Do)
+	spec, err := in.spec()
 	if err != nil {
 		return nil, err
 	}
 	if in.Key == "" {
 		return nil, problem.BadParameter("key is empty: name this one task, so that a repetition is the same task")
 	}
-	v, err := s.b.Submit(ctx, []api.TaskSpec{{Action: action, Target: target, Input: in.Input, IdempotencyKey: in.Key, After: in.After}}, api.CallerOf(ctx).Name)
+	spec.After = in.After
+	v, err := s.b.Submit(ctx, []api.TaskSpec{spec}, api.CallerOf(ctx).Name)
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +90,9 @@ func (s *server) await(ctx context.Context, in *taskArgs) (any, error) {
 		return nil, err
 	}
 	out := answer{State: t.State, Result: t.Result, Error: t.LastError}
-	if t.CompletedAt == nil {
+	if t.State == "unknown" {
+		out.Next = nextIfUnknown
+	} else if t.CompletedAt == nil {
 		out.Next = "it is still going: call await_task again, or status to see what it waits for"
 	}
 	return out, nil
@@ -167,7 +172,7 @@ func (s *server) reserve(ctx context.Context, in *reserveArgs) (any, error) {
 	case in.Repo == "" || len(in.Paths) == 0:
 		return nil, problem.BadParameter("repo or paths are missing: which files of which repository?")
 	}
-	r, err := s.b.Reserve(ctx, []api.NewReservation{{AgentID: in.Me, Repository: in.Repo, Paths: in.Paths, Reason: in.Why, TTLSeconds: float64(in.Minutes) * 60}}, 0)
+	r, err := s.b.Reserve(ctx, []api.NewReservation{{AgentID: in.Me, Repository: in.Repo, Paths: in.Paths, Reason: text.Redact(in.Why), TTLSeconds: float64(in.Minutes) * 60}}, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -237,7 +242,7 @@ func (s *server) handOff(ctx context.Context, in *handOffArgs) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	h, err := s.b.Offer(ctx, api.Offer{TaskID: l.task, AgentID: l.agent, Epoch: l.epoch, ToAgent: in.To, Key: l.String(), Context: api.Pack{Description: in.Summary}})
+	h, err := s.b.Offer(ctx, api.Offer{TaskID: l.task, AgentID: l.agent, Epoch: l.epoch, ToAgent: in.To, Key: l.String(), Context: api.Pack{Description: text.Redact(in.Summary)}})
 	if err != nil {
 		return nil, err
 	}

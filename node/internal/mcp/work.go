@@ -4,8 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
+	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -17,11 +20,12 @@ var working = []*tool{
 	row("report_progress", "Call every 10 minutes of work to keep a lease; a checkpoint is for whoever goes on if you stop.",
 		`{"type":"object","properties":{"lease":{"type":"string"},"note":{"type":"string"},"checkpoint":{"type":"object"}},"required":["lease"]}`,
 		[]string{"progress", "save_checkpoint"}, (*server).progress),
-	row("finish_task", "End a task or an effect: done, failed, or unknown if you can't tell whether it happened.",
-		`{"type":"object","properties":{"lease":{"type":"string"},"outcome":{"type":"string","enum":["done","failed","unknown"]},"result":{"type":"object"},"error":{"type":"string"}},"required":["lease","outcome"]}`,
+	row("finish_task", "End a task or an effect. done: you saw it succeed. not_done: it failed and certainly had no effect. failed: any other error. "+
+		"unknown: timeout, abort, or you can't tell. release: give it back without using an attempt.",
+		`{"type":"object","properties":{"lease":{"type":"string"},"outcome":{"type":"string","enum":["done","failed","not_done","unknown","release"]},"not_done":{"type":"boolean","description":"with release: it certainly had no effect"},"retry_after_seconds":{"type":"number","description":"defers the next attempt"},"result":{"type":"object"},"error":{"type":"string"}},"required":["lease","outcome"]}`,
 		[]string{"complete"}, (*server).finish),
 	row("declare_effect", "Before anything that must not happen twice (deploy, pay, send, delete): ask. Act only on decision go, then finish_task.",
-		`{"type":"object","properties":{"me":{"type":"string"},"do":{"type":"string","description":"verb:target"},"key":{"type":"string","description":"names this one effect"},"input":{"type":"object"}},"required":["me","do","key"]}`,
+		`{"type":"object","properties":{"me":{"type":"string"},"do":{"type":"string","description":"verb:target"},"key":{"type":"string","description":"names this one effect"},"input":{"type":"object"},`+attemptProperties+`},"required":["me","do","key"]}`,
 		[]string{"declare_action", "renew"}, (*server).declare),
 }
 
@@ -55,14 +59,9 @@ func (s *server) claim(ctx context.Context, in *claimArgs) (any, error) {
 	}
 	for i := range held.Tasks {
 		t := &held.Tasks[i]
-		out := answer{Do: t.Action + ":" + t.Target, Input: t.Input, Again: true}
-		if t.Checkpoint != nil {
-			if t.Checkpoint.Epoch == t.Epoch { // it is at work: a coding agent's hook has one for its session
-				continue
-			}
-			out.Checkpoint = t.Checkpoint.State
+		if t.Checkpoint == nil || t.Checkpoint.Epoch != t.Epoch { // else it is at work: a coding agent's hook has one for its session
+			return s.claimAgain(ctx, t)
 		}
-		return s.keep(ctx, lease{t.TaskID, in.Me, t.Epoch}, out)
 	}
 	got, err := s.b.Lease(ctx, api.LeaseRequest{AgentID: in.Me, Max: 1, WaitSeconds: min(float64(in.Wait), maxWait.Seconds())})
 	if e := new(api.Error); errors.As(err, &e) && e.Code == "agent_not_registered" {
@@ -74,8 +73,34 @@ func (s *server) claim(ctx context.Context, in *claimArgs) (any, error) {
 	if len(got.Tasks) == 0 {
 		return answer{Next: "nothing for you now: call again, with wait up to 45"}, nil
 	}
-	t := &got.Tasks[0]
-	out := answer{Do: t.Action + ":" + t.Target, Input: t.Input}
+	return s.deliver(ctx, in.Me, &got.Tasks[0], answer{})
+}
+
+// claimAgain delivers a task that the agent already holds, with its newest handoff context.
+func (s *server) claimAgain(ctx context.Context, t *api.Task) (any, error) {
+	out := answer{Again: true, Error: t.LastError}
+	for _, offer := range slices.Backward(t.Handoffs) {
+		h, err := s.b.Handoff(ctx, offer.HandoffID, 0)
+		if err != nil {
+			return nil, err
+		}
+		if h.Context != nil {
+			if out.Handoff, err = json.Marshal(h.Context); err != nil {
+				return nil, err
+			}
+			break
+		}
+	}
+	l := t.AsLease()
+	return s.deliver(ctx, t.AgentID, &l, out)
+}
+
+// deliver adds the whole task to out, and extends the lease.
+func (s *server) deliver(ctx context.Context, agent string, t *api.Lease, out answer) (any, error) {
+	out.TaskID, out.Do, out.Input, out.AttemptTimeout = t.TaskID, t.Action+":"+t.Target, t.Input, t.AttemptTimeoutSeconds
+	out.taskDetails = taskDetails{Description: t.Description, Context: t.Context, FleetID: t.FleetID, Priority: t.Priority,
+		Guarantee: t.Guarantee, Attempt: t.Attempt, IdempotencyKey: t.IdempotencyKey, Deadline: t.Deadline,
+		SessionID: t.SessionID, ParentTaskID: t.ParentTaskID, Traceparent: t.Traceparent}
 	if t.Checkpoint != nil {
 		out.Checkpoint = t.Checkpoint.State
 	}
@@ -85,7 +110,28 @@ func (s *server) claim(ctx context.Context, in *claimArgs) (any, error) {
 	if t.Handoff != nil {
 		out.Handoff = t.Handoff.Context
 	}
-	return s.keep(ctx, lease{t.TaskID, in.Me, t.Epoch}, out)
+	l := lease{t.TaskID, agent, t.Epoch}
+	if t.AttemptTimeoutSeconds > 0 { // the limit counts from the start, which a model never reports
+		if _, err := s.b.Start(ctx, l.task, l.claim()); err != nil {
+			return nil, err
+		}
+	}
+	return s.keep(ctx, l, out)
+}
+
+// taskDetails are the fields of a lease that only claim_task returns.
+type taskDetails struct {
+	Description    string          `json:"description,omitempty"`
+	Context        json.RawMessage `json:"context,omitempty"`
+	FleetID        string          `json:"fleet_id,omitempty"`
+	Priority       string          `json:"priority,omitempty"`
+	Guarantee      string          `json:"guarantee,omitempty"`
+	Attempt        int             `json:"attempt,omitempty"`
+	IdempotencyKey string          `json:"idempotency_key,omitempty"`
+	Deadline       *time.Time      `json:"deadline,omitempty"`
+	SessionID      string          `json:"session_id,omitempty"`
+	ParentTaskID   string          `json:"parent_task_id,omitempty"`
+	Traceparent    string          `json:"traceparent,omitempty"`
 }
 
 // keep has the agent hold a task through its silence.
@@ -115,7 +161,7 @@ func (s *server) progress(ctx context.Context, in *progressArgs) (any, error) {
 		}
 	}
 	c := l.claim()
-	if c.Progress, err = json.Marshal(in.Note); err != nil {
+	if c.Progress, err = json.Marshal(text.Redact(in.Note)); err != nil {
 		return nil, err
 	}
 	r, err := s.b.Progress(ctx, l.task, c)
@@ -128,70 +174,4 @@ func stop(err error) error {
 		return e.WithHint("the task is not yours any more: stop working on it, and claim another")
 	}
 	return err
-}
-
-type finishArgs struct {
-	Lease   string          `json:"lease"`
-	Outcome string          `json:"outcome"`
-	Result  json.RawMessage `json:"result"`
-	Error   string          `json:"error"`
-}
-
-// verdicts are the words of a settlement.
-var verdicts = map[string]string{"done": "complete", "failed": "fail", "unknown": "unknown"}
-
-func (s *server) finish(ctx context.Context, in *finishArgs) (any, error) {
-	l, err := readLease(in.Lease)
-	if err != nil {
-		return nil, err
-	}
-	verdict := verdicts[in.Outcome]
-	if verdict == "" {
-		return nil, problem.BadParameter("outcome %.40q: want done, failed or unknown", in.Outcome)
-	}
-	v, err := s.b.Settle(ctx, l.agent, []api.Settlement{{TaskID: l.task, AgentID: l.agent, Epoch: l.epoch, Verdict: verdict, Result: in.Result, Error: in.Error}})
-	if err != nil {
-		return nil, err
-	}
-	if v[0].Error != nil {
-		return nil, stop(v[0].Error)
-	}
-	return answer{State: v[0].State}, nil
-}
-
-type declareArgs struct {
-	Me    string          `json:"me"`
-	Do    string          `json:"do"`
-	Key   string          `json:"key"`
-	Input json.RawMessage `json:"input"`
-}
-
-// next says what a model does with a decision.
-var next = map[string]string{
-	api.DecisionGo:         "do it now, once, then call finish_task",
-	api.DecisionDone:       "it happened before: don't do it again",
-	api.DecisionWait:       "a person has to approve it: call declare_effect again later, with the same key",
-	api.DecisionInProgress: "another agent does it now: call again later, with the same key",
-	api.DecisionUnknown:    "it may have happened: a check or a person finds out. Don't do it",
-}
-
-func (s *server) declare(ctx context.Context, in *declareArgs) (any, error) {
-	action, target, err := capability(in.Do)
-	if err != nil {
-		return nil, err
-	}
-	v, err := s.b.Declare(ctx, []api.ActionRequest{{AgentID: in.Me, TaskSpec: api.TaskSpec{Action: action, Target: target, Input: in.Input, IdempotencyKey: in.Key,
-		Guarantee: "exactly_once", Verify: json.RawMessage(`{"action":"check"}`)}}}, api.CallerOf(ctx).Name)
-	if err != nil {
-		return nil, err
-	}
-	x := &v[0]
-	if x.Error != nil && next[x.Decision] == "" { // what is under way is an answer
-		return nil, x.Error
-	}
-	out := answer{Decision: x.Decision, TaskID: x.TaskID, Result: x.Result, Next: next[x.Decision]}
-	if x.Decision != api.DecisionGo {
-		return out, nil
-	}
-	return s.keep(ctx, lease{x.TaskID, in.Me, x.Epoch}, out)
 }

@@ -44,6 +44,7 @@ func (j *madeJournal) record(i int) *ledger.Record {
 		Task: ledger.NewTaskID(3, int64(i/2), uint64(i/2)+1), Guarantee: ledger.AtLeastOnce, Fleet: "default", Capability: "vet:go", Agent: fmt.Sprintf("w%d", i%50)}
 	if i%1000 == 7 {
 		r.Regulations, r.Session = []string{"GDPR-17"}, fmt.Sprintf("s%d", i%5000)
+		r.Capability = "lint@small:go"
 	}
 	return r
 }
@@ -103,6 +104,14 @@ func termsOf(t *testing.T, r *ledger.Record) map[Term]bool {
 	m := map[Term]bool{TermOf(ledger.FieldTask, l.Task[:]): true}
 	ledger.EachName(l.Names, func(f ledger.Field, v []byte) { m[TermOf(f, v)] = true })
 	return m
+}
+
+func TestIndexFindsQualifiedActionsByPlainName(t *testing.T) {
+	x := buildIndex(t, t.TempDir(), &madeJournal{n: BlockRecords})
+	got := find(t, x, 1, 10, 0, 1<<62, TermOf(ledger.FieldAction, []byte("lint")), TermOf(ledger.FieldCapability, []byte("lint:go")))
+	if fmt.Sprint(got) != "[8 1008 2008 3008 4008]" {
+		t.Errorf("found records %v", got)
+	}
 }
 
 // TestIndexGoesOn: who is stopped within a block goes on there, not at the block's start.
@@ -226,7 +235,7 @@ func TestIndexFed(t *testing.T) {
 		t.Fatal(err)
 	}
 	buildIndex(t, fed, j)
-	same("of the first version before")
+	same("rebuilt from an older version")
 }
 
 // BenchmarkIndex builds an index and reads pages of 100: of common and rare

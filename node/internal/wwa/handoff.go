@@ -5,9 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"strings"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -44,6 +44,9 @@ type handoffReply struct {
 	} `json:"receiver_context"`
 	Progress json.RawMessage `json:"progress"`
 	Results  json.RawMessage `json:"results"`
+
+	NotDone    bool    `json:"not_done"`
+	RetryAfter float64 `json:"retry_after_seconds"`
 }
 
 func (f *face) handoffs() []ops.Operation {
@@ -118,10 +121,8 @@ func (f *face) handoffStatus(ctx context.Context, _ *ops.Request, in handoffRepl
 	case status != "":
 	case h.State != api.HandoffAccepted:
 		status = h.State
-	case t.State == ledger.StateCompleted.String() || t.State == ledger.StateFailed.String():
-		status = t.State
 	default:
-		status = "in_progress"
+		status = taskStatus(t.State)
 	}
 	return object{"handoff_id": h.HandoffID, "status": status, "reason": h.Reason, "progress": t.Progress, "results": t.Result, "receiver": party{h.To}}, err
 }
@@ -135,18 +136,51 @@ func (f *face) progresses(ctx context.Context, _ *ops.Request, in handoffReply) 
 	return object{"handoff_id": h.HandoffID, "status": "acknowledged", "acknowledged": true}, err
 }
 
+// taskStatus returns the status of an accepted handoff whose task is in the given state.
+func taskStatus(state string) string {
+	switch state {
+	case "submitted", "ready", "assigned", "running":
+		return "in_progress"
+	}
+	return state
+}
+
+// verdicts maps the status that a receiver reports to a settlement. An attempt that was cut short
+// is unknown, because it may have had its effect.
+var verdicts = map[string]string{
+	"completed": api.VerdictComplete, "failed": api.VerdictFail, "not_done": api.VerdictFail, "released": api.VerdictRelease,
+	"unknown": api.VerdictUnknown, "partial": api.VerdictUnknown, "timeout": api.VerdictUnknown, "timed_out": api.VerdictUnknown,
+	"aborted": api.VerdictUnknown, "cancelled": api.VerdictUnknown,
+}
+
 func (f *face) completes(ctx context.Context, _ *ops.Request, in handoffReply) (any, error) {
 	h, err := f.handoff(ctx, in.HandoffID)
 	if err != nil {
 		return nil, err
 	}
-	s := api.Settlement{TaskID: h.TaskID, AgentID: in.ReceiverID, Epoch: h.Epoch, Verdict: "complete", Result: in.Results}
-	if in.Status == "failed" {
-		s.Verdict, s.Result, s.Error = "fail", nil, cmp.Or(in.Reason, string(in.Results), "it failed")
+	status := strings.ToLower(in.Status)
+	s := api.Settlement{TaskID: h.TaskID, AgentID: in.ReceiverID, Epoch: h.Epoch, Verdict: verdicts[status],
+		NotDone: in.NotDone || status == "not_done", RetryAfterSeconds: in.RetryAfter}
+	switch s.Verdict {
+	case "":
+		return nil, problem.BadParameter("status %.40q: want completed, failed, not_done, unknown or released", in.Status)
+	case api.VerdictComplete:
+		s.Result = in.Results
+	default:
+		s.Error = cmp.Or(in.Reason, string(in.Results), "the receiver reported "+status)
 	}
 	v, err := f.Settle(ctx, in.ReceiverID, []api.Settlement{s})
-	if err == nil && v[0].Error != nil {
-		err = v[0].Error
+	if err != nil {
+		return nil, err
 	}
-	return object{"handoff_id": h.HandoffID, "status": cmp.Or(in.Status, "completed"), "chain_closed": true}, err
+	if v[0].Error != nil {
+		return nil, v[0].Error
+	}
+	out := object{"handoff_id": h.HandoffID, "status": status, "task_state": v[0].State, "chain_closed": true}
+	if v[0].Reason != "" { // a gate rejected the result
+		out["status"], out["reason"] = "failed", v[0].Reason
+	} else if s.Verdict == api.VerdictComplete {
+		out["status"] = taskStatus(v[0].State)
+	}
+	return out, nil
 }

@@ -1,0 +1,126 @@
+package mcp
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/node/api"
+)
+
+// taskFields are the arguments that submit_task and declare_effect share.
+type taskFields struct {
+	Do             string          `json:"do"`
+	Key            string          `json:"key"`
+	Input          json.RawMessage `json:"input"`
+	Verify         string          `json:"verify"`
+	VerifyBy       string          `json:"verify_by"`
+	AttemptTimeout float64         `json:"attempt_timeout_seconds"`
+}
+
+// attemptProperties is the schema of the optional taskFields.
+const attemptProperties = `"verify":{"type":"string","description":"action:target that checks whether it happened"},` +
+	`"verify_by":{"type":"string","description":"person who decides whether it happened"},` +
+	`"attempt_timeout_seconds":{"type":"number"}`
+
+// spec returns the task that the arguments describe. Only exactly_once tasks are verified, so a
+// verifier selects that guarantee.
+func (in *taskFields) spec() (t api.TaskSpec, err error) {
+	t = api.TaskSpec{Input: in.Input, IdempotencyKey: in.Key, AttemptTimeoutSeconds: in.AttemptTimeout}
+	if t.Action, t.Target, err = capability(in.Do); err != nil || in.Verify == "" && in.VerifyBy == "" {
+		return t, err
+	}
+	hook := api.Hook{Person: in.VerifyBy}
+	hook.Action, hook.Target, _ = strings.Cut(in.Verify, ":")
+	t.Guarantee = "exactly_once"
+	t.Verify, err = json.Marshal(hook)
+	return t, err
+}
+
+type declareArgs struct {
+	Me string `json:"me"`
+	taskFields
+}
+
+// next says what a model does with a decision.
+var next = map[string]string{
+	api.DecisionGo:         "do it now, once, then call finish_task. If you already began under this lease, do not repeat it",
+	api.DecisionDone:       "it happened before: don't do it again",
+	api.DecisionWait:       "a person has to approve it: call declare_effect again later, with the same key",
+	api.DecisionInProgress: "another agent does it now: call again later, with the same key",
+	api.DecisionUnknown:    nextIfUnknown,
+}
+
+func (s *server) declare(ctx context.Context, in *declareArgs) (any, error) {
+	spec, err := in.spec()
+	if err != nil {
+		return nil, err
+	}
+	spec.Guarantee = "exactly_once"
+	send := s.sendEffect
+	if spec.Verify == nil {
+		send = s.sendWithoutVerifier
+	}
+	x, err := send(ctx, api.ActionRequest{AgentID: in.Me, TaskSpec: spec})
+	if err != nil {
+		return nil, err
+	}
+	if x.Error != nil && next[x.Decision] == "" { // in_progress and unknown are answers, not errors
+		return nil, x.Error
+	}
+	out := answer{Decision: x.Decision, TaskID: x.TaskID, Result: x.Result, Next: next[x.Decision], AttemptTimeout: x.AttemptTimeoutSeconds}
+	if x.Decision == api.DecisionWait && x.State == "submitted" {
+		out.Next = "it is not due yet: call declare_effect again later, with the same key"
+	}
+	if x.Decision != api.DecisionGo {
+		return out, nil
+	}
+	return s.keep(ctx, lease{x.TaskID, in.Me, x.Epoch}, out)
+}
+
+func (s *server) sendEffect(ctx context.Context, r api.ActionRequest) (api.ActionVerdict, error) {
+	v, err := s.b.Declare(ctx, []api.ActionRequest{r}, api.CallerOf(ctx).Name)
+	if err != nil {
+		return api.ActionVerdict{}, err
+	}
+	return v[0], nil
+}
+
+// Verifiers of an effect that names none. Earlier releases always used verifyByCheck.
+const (
+	verifyByAnyPerson = `{"person":"*"}`
+	verifyByCheck     = `{"action":"check"}`
+)
+
+// sendWithoutVerifier declares an effect that a person resolves. For compatibility, an agent that
+// is registered for check:TARGET is still asked, and a known key keeps its verifier.
+func (s *server) sendWithoutVerifier(ctx context.Context, r api.ActionRequest) (api.ActionVerdict, error) {
+	checkers, err := s.b.Agents(ctx, api.AgentFilter{Action: "check", Target: r.Target})
+	if err != nil {
+		return api.ActionVerdict{}, err
+	}
+	r.Verify = json.RawMessage(verifyByAnyPerson)
+	for i := range checkers.Agents {
+		if slices.ContainsFunc(checkers.Agents[i].Capabilities, func(c api.Capability) bool { return c.Action == "check" }) {
+			r.Verify = json.RawMessage(verifyByCheck)
+		}
+	}
+	x, err := s.sendEffect(ctx, r)
+	if err == nil && x.Error != nil && x.Error.Code == "idempotency_key_reused" {
+		if stored, err := s.b.Task(ctx, x.TaskID, 0); err == nil {
+			r.Verify = stored.Verify
+			return s.sendEffect(ctx, r)
+		}
+	}
+	if err != nil || x.Error == nil || x.Error.Code != "idempotency_key_reused" && x.Error.Code != "upgrade_not_finished" {
+		return x, err
+	}
+	// An older node is still running, or only the key's digest is left: try the other default.
+	if string(r.Verify) == verifyByCheck {
+		r.Verify = json.RawMessage(verifyByAnyPerson)
+	} else {
+		r.Verify = json.RawMessage(verifyByCheck)
+	}
+	return s.sendEffect(ctx, r)
+}

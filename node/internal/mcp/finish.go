@@ -1,0 +1,74 @@
+package mcp
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+type finishArgs struct {
+	Lease      string          `json:"lease"`
+	Outcome    string          `json:"outcome"`
+	Result     json.RawMessage `json:"result"`
+	Error      string          `json:"error"`
+	NotDone    bool            `json:"not_done"`
+	RetryAfter float64         `json:"retry_after_seconds"`
+}
+
+// verdicts maps the outcomes of finish_task to those of a settlement.
+var verdicts = map[string]string{
+	"done": api.VerdictComplete, "failed": api.VerdictFail, "not_done": api.VerdictFail,
+	"unknown": api.VerdictUnknown, "release": api.VerdictRelease,
+}
+
+func (s *server) finish(ctx context.Context, in *finishArgs) (any, error) {
+	l, err := readLease(in.Lease)
+	if err != nil {
+		return nil, err
+	}
+	verdict := verdicts[in.Outcome]
+	if verdict == "" {
+		return nil, problem.BadParameter("outcome %.40q: want done, failed, not_done, unknown or release", in.Outcome)
+	}
+	v, err := s.b.Settle(ctx, l.agent, []api.Settlement{{TaskID: l.task, AgentID: l.agent, Epoch: l.epoch, Verdict: verdict,
+		Result: in.Result, Error: text.Redact(in.Error), NotDone: in.NotDone || in.Outcome == "not_done", RetryAfterSeconds: in.RetryAfter}})
+	if err != nil {
+		return nil, err
+	}
+	if v[0].Error != nil {
+		return nil, stop(v[0].Error)
+	}
+	out := answer{State: v[0].State, Why: v[0].Reason}
+	if out.State != "completed" {
+		out.Next = "stop working on it; await_task shows what happens next"
+		if t, err := s.b.Task(ctx, l.task, 0); err == nil { // the settlement stands even if this read fails
+			out.State, out.Next = t.State, afterAttempt(&t, verdict == api.VerdictComplete && out.Why == "")
+		}
+		out.TaskID = l.task
+	}
+	return out, nil
+}
+
+// nextIfUnknown is the instruction for a task in state unknown.
+const nextIfUnknown = "it may have happened: do not do it again, also not with another key. Its verifier or a person finds out; tell your user"
+
+// afterAttempt tells the former holder of t what happens next. accepted means that the holder
+// delivered a result that no gate has rejected yet.
+func afterAttempt(t *api.Task, accepted bool) string {
+	switch {
+	case t.CompletedAt != nil:
+		return "the task has ended and is not retried"
+	case t.State == "rolling_back":
+		return "it is being rolled back: do not do it again"
+	case accepted && t.CheckTaskID != "":
+		return "another agent checks your result; await_task shows the decision"
+	case t.State == "unknown":
+		return nextIfUnknown
+	case t.SelfLeased:
+		return "your lease has ended. To try again, call declare_effect with the same key and act only on go"
+	}
+	return "your lease has ended: stop working on it. The task returns to the queue for any capable agent"
+}
