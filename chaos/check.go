@@ -32,6 +32,8 @@ type Violation struct {
 	Rule   string `json:"rule"`
 	Task   string `json:"task_id,omitempty"`
 	Detail string `json:"detail"`
+	// Guarantee names the guarantee that the rule checks; set in a [RunReport].
+	Guarantee string `json:"guarantee,omitempty"`
 }
 
 func (v Violation) String() string {

@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/workload"
 	"github.com/quorate/quorate/chaos/proc"
 	"github.com/quorate/quorate/chaos/wire"
 	"github.com/quorate/quorate/node/api"
@@ -20,30 +20,22 @@ import (
 // that the node had more.
 const copyAge = 3 * time.Second
 
-// harm changes what is on the disk of a node that was killed.
-func (n *nemesis) harm(ctx context.Context, kind faultKind, v *proc.Node) error {
-	switch kind {
-	case putBack:
-		return goBack(ctx, v)
-	case damageLog:
-		return flipLastBit(filepath.Join(v.Data, "log"))
-	}
-	return nil
-}
-
 // goBack copies a node's directory, lets the node work for a while, kills it
 // again, and puts the copy back.
-func goBack(ctx context.Context, v *proc.Node) error {
+func (n *nemesis) goBack(ctx context.Context, v *proc.Node) error {
 	old := v.Data + ".copy"
 	_ = os.Remove(filepath.Join(v.Data, "admin.sock")) // of the killed process: sockets can't be copied
 	if err := os.CopyFS(old, os.DirFS(v.Data)); err != nil {
 		return fmt.Errorf("chaos: %w", err)
 	}
-	if err := v.Restart(context.WithoutCancel(ctx)); err != nil {
+	if err := n.target.Start(v.ID); err != nil {
 		return err
 	}
+	err := n.awaitReady(ctx)
 	pause(ctx, copyAge)
-	v.Kill()
+	if n.target.Kill(v.ID); err != nil {
+		return err
+	}
 	if err := os.RemoveAll(v.Data); err != nil {
 		return fmt.Errorf("chaos: %w", err)
 	}
@@ -77,22 +69,14 @@ func flipLastBit(dir string) error {
 	return nil
 }
 
-// sureWait bounds the time until a node has again what its disk lost.
-const sureWait = 30 * time.Second
-
 // awaitSure waits until a node knows that others have all that it had
 // acknowledged: what is durable may be lost on one node at a time.
-func awaitSure(ctx context.Context, v *proc.Node) error {
-	ctx, cancel := context.WithTimeout(ctx, sureWait)
-	defer cancel()
-	c := wire.Client{Base: v.URL(), HTTP: http.DefaultClient}
-	for {
+func awaitSure(ctx context.Context, c wire.Client) error {
+	return workload.Await(ctx, recoveryWait, func(ctx context.Context) error {
 		d, err := c.Doctor(ctx)
-		if err == nil && !slices.ContainsFunc(d.Checks, func(x api.DoctorCheck) bool { return x.Hint == raftstore.DoubtHint }) {
-			return nil
+		if slices.ContainsFunc(d.Checks, func(x api.DoctorCheck) bool { return x.Hint == raftstore.DoubtHint }) {
+			return fmt.Errorf("%s has not recovered the entries that its disk lost", c.Base)
 		}
-		if !pause(ctx, restPoll) {
-			return fmt.Errorf("chaos: %s does not have again what its disk lost, %v after it started: %v", v.ID, sureWait, err)
-		}
-	}
+		return err
+	})
 }

@@ -18,7 +18,7 @@ func TestNothingIsLostUnderFaults(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	harms := []fault{{kind: damageLog, wait: minFaultWait, down: minFaultDown}, {kind: putBack, wait: minFaultWait, down: minFaultDown, shard: 1}}
-	rep, err := Run(t.Context(), RunConfig{Binary: binary(t), Seed: *seedFlag, Duration: *durationFlag, Out: &out, also: harms})
+	rep, err := Run(t.Context(), RunConfig{Binary: binary(t), Seed: *seedFlag, Duration: *durationFlag, Out: &out, also: &harms})
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
@@ -42,13 +42,18 @@ func TestScheduleRepeats(t *testing.T) {
 	}
 	var total time.Duration
 	for _, f := range a {
-		if f.shard >= 5 || f.wait < minFaultWait || f.wait > maxFaultWait || f.down < minFaultDown || f.down > maxFaultDown {
+		if f.shard >= 5 || f.wait < minFaultWait || f.wait > maxFaultWait || f.down < minFaultDown || f.down > maxSilentDown {
 			t.Errorf("fault %+v is out of bounds", f)
 		}
 		total += f.wait + f.down
 	}
-	if total > time.Minute {
+	if total < time.Minute {
 		t.Errorf("faults take %v of a minute", total)
+	}
+	for _, kind := range faultRound {
+		if !slices.ContainsFunc(a[:len(faultRound)], func(f fault) bool { return f.kind == kind }) {
+			t.Errorf("the first round has no %s", kind)
+		}
 	}
 }
 

@@ -52,7 +52,7 @@ func TestEffectsAreJudged(t *testing.T) {
 func TestLyingVerifierIsCaught(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	rep, err := Run(t.Context(), RunConfig{Binary: binary(t), Seed: 5, Duration: 4 * time.Second, Out: &out, lie: true})
+	rep, err := Run(t.Context(), RunConfig{Binary: binary(t), Seed: 5, Duration: 4 * time.Second, Out: &out, lie: true, pollingOnly: true})
 	if err == nil || !slices.ContainsFunc(rep.Violations, func(v Violation) bool { return v.Rule == RuleEffect && strings.Contains(v.Detail, "happened 2 times") }) {
 		t.Errorf("a verifier that lies was not caught: %v\n%s", err, out.String())
 	}

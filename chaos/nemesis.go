@@ -2,189 +2,202 @@ package chaos
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"math/rand/v2"
+	"net/http"
+	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/chaos/proc"
+	"github.com/quorate/quorate/chaos/internal/faultnet"
+	"github.com/quorate/quorate/chaos/internal/oracle"
+	"github.com/quorate/quorate/chaos/internal/workload"
+	"github.com/quorate/quorate/node/client"
 )
-
-// fault is one step of a schedule of faults.
-type fault struct {
-	wait   time.Duration // after the step before, with all nodes up
-	kind   faultKind
-	shard  uint32 // kill and pause hit the leader of this shard
-	down   time.Duration
-	node   int   // whom an upgrade hits
-	format uint8 // that a rise waits for
-}
-
-type faultKind string
 
 const (
-	killLeader faultKind = "kill"    // SIGKILL, then start again
-	stopLeader faultKind = "stop"    // SIGTERM, then start again
-	hangLeader faultKind = "pause"   // SIGSTOP, then SIGCONT: it comes back believing that it leads
-	killTwo    faultKind = "kill2"   // two of three: no quorum until they return
-	killAll    faultKind = "kill3"   // the power fails
-	renewNode  faultKind = "upgrade" // SIGTERM, then start the other release
-	awaitRise  faultKind = "format"  // no fault: all shards get a ledger format in the middle of an upgrade
-	putBack    faultKind = "copy"    // an older copy of its data directory is put back
-	damageLog  faultKind = "damage"  // SIGKILL, and a bit of its log's end is another one
+	// recoveryWait bounds each wait for the cluster to recover or to change.
+	recoveryWait = 2 * time.Minute
+	silencePause = 15 * time.Second // between two silences of workers' links
 )
 
-// faultShares weighs the kinds: one fault is drawn uniformly from this list.
-var faultShares = []faultKind{
-	killLeader, killLeader, killLeader, killLeader, killLeader,
-	hangLeader, hangLeader, stopLeader, killTwo, killAll, putBack, damageLog,
-}
-
-// Bounds of a schedule's waits.
-const (
-	minFaultWait, maxFaultWait = 500 * time.Millisecond, 3 * time.Second
-	minFaultDown, maxFaultDown = 200 * time.Millisecond, 4 * time.Second
-)
-
-// schedule draws faults for that long; the same seed and shards draw the same.
-func schedule(seed uint64, shards uint32, duration time.Duration) []fault {
-	rng := rand.New(rand.NewPCG(seed, seedNemesis))
-	between := func(lo, hi time.Duration) time.Duration {
-		return lo + time.Duration(rng.Int64N(int64(hi-lo)))
-	}
-	var out []fault
-	for at := time.Duration(0); ; {
-		f := fault{
-			wait: between(minFaultWait, maxFaultWait), kind: faultShares[rng.IntN(len(faultShares))],
-			shard: rng.Uint32N(shards), down: between(minFaultDown, maxFaultDown),
-		}
-		if at += f.wait + f.down; f.kind == putBack {
-			at += copyAge
-		}
-		if at > duration {
-			return out
-		}
-		out = append(out, f)
-	}
-}
-
-// nemesis carries a schedule out. Whatever it breaks it mends before the next
-// step, so that one step is one kind of trouble.
+// nemesis injects faults. It repairs each node fault before the next one.
 type nemesis struct {
-	cluster *proc.Cluster
-	say     func(format string, args ...any)
-	binary  string // that an upgrade starts
-	raised  func(ctx context.Context, format uint8) error
-	done    map[faultKind]int
+	*run
+	admin *client.Client
+	done  map[string]int // faults by kind
+	added int            // nodes
 }
 
-func (n *nemesis) run(ctx context.Context, faults []fault) error {
-	n.done = map[faultKind]int{}
-	for _, f := range faults {
+// inject runs the first atLeast faults, and further ones until the deadline. It
+// returns an error only if the cluster does not recover.
+func (n *nemesis) inject(ctx context.Context, faults []fault, atLeast int, deadline time.Time) error {
+	for i, f := range faults {
+		if i >= atLeast && time.Now().After(deadline) {
+			break
+		}
+		if !n.supports(f.kind) {
+			continue
+		}
 		if !pause(ctx, f.wait) {
-			return nil
+			break
 		}
 		if f.kind == awaitRise {
-			if err := n.raised(ctx, f.format); err != nil {
+			if err := n.awaitRaised(ctx, f.format); err != nil {
 				return err
 			}
 			n.say("every shard has format %d", f.format)
 			continue
 		}
-		victims, err := n.victims(ctx, f)
-		if err != nil {
-			return err
+		if err := n.strike(ctx, f); err == nil {
+			n.done[string(f.kind)]++
+		} else if ctx.Err() == nil {
+			n.log.Report(oracle.RuleOperation, "%s: %v", f.kind, err)
 		}
-		n.say("%-5s %s for %v", f.kind, strings.Join(ids(victims), ", "), f.down.Round(time.Millisecond))
-		if err := n.strike(ctx, f, victims); err != nil {
-			return err
-		}
-		n.done[f.kind]++
-	}
-	return nil
-}
-
-// victims are the leader of the fault's shard and as many others as it takes.
-func (n *nemesis) victims(ctx context.Context, f fault) ([]*proc.Node, error) {
-	nodes := n.cluster.Nodes()
-	if f.kind == renewNode {
-		return nodes[f.node : f.node+1], nil
-	}
-	first := nodes[int(f.shard)%len(nodes)] // when nobody leads
-	if leaders, err := n.cluster.Leaders(ctx); err == nil {
-		if l := n.cluster.Node(leaders[f.shard]); l != nil {
-			first = l
-		}
-	}
-	count := map[faultKind]int{killTwo: 2, killAll: len(nodes)}[f.kind]
-	victims := []*proc.Node{first}
-	for _, other := range nodes {
-		if other != first && len(victims) < count {
-			victims = append(victims, other)
-		}
-	}
-	return victims, nil
-}
-
-// strike breaks the victims, waits, and mends them.
-func (n *nemesis) strike(ctx context.Context, f fault, victims []*proc.Node) error {
-	if f.kind == hangLeader {
-		p := victims[0].Process()
-		if err := p.Pause(); err != nil {
-			return err
-		}
-		pause(ctx, f.down)
-		return p.Resume()
-	}
-	for _, v := range victims {
-		if f.kind == stopLeader || f.kind == renewNode {
-			if err := v.Stop(ctx); err != nil {
-				return err
-			}
-			if f.kind == renewNode {
-				v.Binary = n.binary
-			}
-			continue
-		}
-		v.Kill()
-	}
-	if err := n.harm(ctx, f.kind, victims[0]); err != nil {
-		return err
-	}
-	pause(ctx, f.down)
-	// Mend even when the time is up: the run ends with every node there.
-	for _, v := range victims {
-		if err := v.Start(); err != nil {
-			return err
-		}
-	}
-	for _, v := range victims {
-		if err := v.AwaitReady(context.WithoutCancel(ctx)); err != nil {
+		if err := n.awaitReady(ctx); err != nil {
 			return fmt.Errorf("chaos: after %s: %w", f.kind, err)
 		}
 	}
-	if f.kind == putBack || f.kind == damageLog {
-		return awaitSure(context.WithoutCancel(ctx), victims[0])
-	}
-	return nil
+	return ctx.Err()
 }
 
-func ids(nodes []*proc.Node) []string {
-	var out []string
-	for _, n := range nodes {
-		out = append(out, n.ID)
+func (n *nemesis) supports(k faultKind) bool {
+	switch k {
+	case putBack, damageLog:
+		return n.processes != nil
+	case partition, oneWay, unplugNode, rotateKey, replaceNode:
+		return !n.cfg.pollingOnly
 	}
-	return out
+	return true
 }
 
-// pause waits, and says whether it waited to the end.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
+// victim returns the index of the member that leads the fault's shard.
+func (n *nemesis) victim(ctx context.Context, f fault) int {
+	if f.kind == renewNode {
+		return f.node
+	}
+	v, _ := n.admin.Cluster(ctx) // without a leader, any member will do
+	for _, s := range v.Shards {
+		if i := slices.Index(n.ids, s.Leader); s.Shard == f.shard && i >= 0 {
+			return i
+		}
+	}
+	return int(f.shard) % len(n.ids)
+}
+
+func (n *nemesis) strike(ctx context.Context, f fault) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*recoveryWait)
+	defer cancel()
+	i := n.victim(ctx, f)
+	switch {
+	case f.kind == rotateKey:
+		n.say("rotate the cluster key")
+		return n.rotate(ctx)
+	case f.kind == replaceNode:
+		n.say("replace %s", n.ids[i])
+		return n.replaceMember(ctx, i)
+	case f.kind.silent() && n.workload != nil:
+		n.workload.Pin(ctx, n.nodes[i].Base, f.shard)
+	}
+	count := max(1, map[faultKind]int{killTwo: 2, killAll: len(n.ids)}[f.kind])
+	victims := slices.Concat(n.ids[i:], n.ids[:i])[:count]
+	n.say("%-5s %s for %v", f.kind, strings.Join(victims, ", "), f.down.Round(time.Millisecond))
+	if f.kind.silent() {
+		n.isolate(ctx, f, victims[0])
+		return nil
+	}
+	err := n.restart(ctx, f, victims)
+	if err == nil && (f.kind == putBack || f.kind == damageLog) {
+		if err = n.awaitReady(ctx); err == nil {
+			err = awaitSure(ctx, n.nodes[i])
+		}
+	}
+	return err
+}
+
+// isolate makes a node silent for a while, without closing its connections.
+func (n *nemesis) isolate(ctx context.Context, f fault, id string) {
+	switch f.kind {
+	case hangLeader:
+		defer n.target.Freeze(id)()
+	case unplugNode:
+		defer n.unplug(id)()
+	default:
+		for _, peer := range n.ids {
+			if peer != id && (f.kind == partition || f.inbound) {
+				defer n.target.Cut(peer, id)()
+			}
+			if peer != id && (f.kind == partition || !f.inbound) {
+				defer n.target.Cut(id, peer)()
+			}
+		}
+	}
+	pause(ctx, f.down)
+}
+
+func (n *nemesis) unplug(host string) (heal func()) {
+	in, out := n.target.Cut(faultnet.Any, host), n.target.Cut(host, faultnet.Any)
+	return func() {
+		in()
+		out()
 	}
 }
+
+// silenceWorkers cuts workers' links now and then, independently of node faults.
+func (n *nemesis) silenceWorkers(ctx context.Context) {
+	for more := n.workload != nil; more; more = pause(ctx, silencePause) {
+		n.workload.Silence(ctx, func(host string) func() {
+			n.say("silence the link of worker %s", host)
+			return n.unplug(host)
+		})
+	}
+}
+
+// restart ends nodes, waits, and starts them again even after an error.
+func (n *nemesis) restart(ctx context.Context, f fault, victims []string) (err error) {
+	for _, id := range victims {
+		if f.kind == stopLeader || f.kind == renewNode {
+			err = errors.Join(err, n.target.Stop(ctx, id))
+		} else {
+			n.target.Kill(id)
+		}
+	}
+	switch f.kind {
+	case renewNode:
+		n.cluster.Node(victims[0]).Binary = n.cfg.Binary
+	case putBack:
+		err = n.goBack(ctx, n.cluster.Node(victims[0]))
+	case damageLog:
+		err = flipLastBit(filepath.Join(n.cluster.Node(victims[0]).Data, "log"))
+	}
+	pause(ctx, f.down)
+	for _, id := range victims {
+		err = errors.Join(err, n.target.Start(id))
+	}
+	return err
+}
+
+// awaitReady waits until every member reports that it is ready.
+func (n *nemesis) awaitReady(ctx context.Context) error {
+	return workload.Await(ctx, recoveryWait, func(ctx context.Context) error {
+		for i, c := range n.nodes {
+			req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.Base+"/readyz", nil)
+			if err != nil {
+				return err
+			}
+			resp, err := c.HTTP.Do(req)
+			if err != nil {
+				return fmt.Errorf("%s is not ready: %w", n.ids[i], err)
+			}
+			resp.Body.Close()
+			if resp.StatusCode != http.StatusOK {
+				return fmt.Errorf("%s is not ready: %s", n.ids[i], resp.Status)
+			}
+		}
+		return nil
+	})
+}
+
+// pause waits for d and returns false if ctx ended first.
+func pause(ctx context.Context, d time.Duration) bool { return workload.Sleep(ctx, d) }

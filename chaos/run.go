@@ -1,7 +1,6 @@
 package chaos
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,14 +9,17 @@ import (
 	"math"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
+	"os/exec"
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/oracle"
+	"github.com/quorate/quorate/chaos/internal/workload"
 	"github.com/quorate/quorate/chaos/proc"
 	"github.com/quorate/quorate/chaos/wire"
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
 )
 
 // RunConfig says what [Run] does. Zero fields take the default given.
@@ -30,8 +32,9 @@ type RunConfig struct {
 	From string
 	// Seed decides the schedule of faults; 0 picks one.
 	Seed uint64
-	// Duration is how long faults are injected; default 30 s, at most a day.
-	// The run ends when every task has ended, or fails.
+	// Duration is how long faults are injected; default one minute, at most a day.
+	// A run of a minute or more goes on until it has injected every kind of fault.
+	// Then it waits for all tasks, and restores a backup.
 	Duration time.Duration
 	// Drain is how long the run waits for the next task to end after the last fault; default 60 s.
 	Drain time.Duration
@@ -42,20 +45,26 @@ type RunConfig struct {
 	// Out takes progress and report; default: nothing is printed.
 	Out io.Writer
 
-	lie   bool    // tests: see load
-	also  []fault // tests: when those of the schedule are over
-	later release // tests: all nodes but one begin with it instead of From
+	pollingOnly bool // an open cluster with polling workers, as the first release supports
+	// For tests. Pointers keep RunConfig comparable.
+	lie      bool     // see load
+	also     *[]fault // injected after the schedule
+	external *externalWorkers
+	later    release // tests: all nodes but one begin with it instead of From
 }
+
+// externalWorkers returns further workers for [workload.Config.External].
+type externalWorkers func(*processes) map[string]func(token, target string) error
 
 // MaxRunDuration bounds a run: its whole history is held in memory.
 const MaxRunDuration = 24 * time.Hour
 
 const (
-	defaultRunDuration = 30 * time.Second
+	defaultRunDuration = time.Minute
 	defaultDrain       = 60 * time.Second
 	restPoll           = 250 * time.Millisecond
 	restWait           = 5 * time.Minute // for every node's ledger to be verified and read
-	maxReportedFaults  = 20              // violations printed; the report has all
+	maxPrintedPerRule  = 5               // violations; the JSON report has all
 )
 
 // RunReport is what a run did and found.
@@ -80,6 +89,8 @@ type RunReport struct {
 	Violations []Violation    `json:"violations,omitempty"`
 	Dir        string         `json:"dir,omitempty"` // with Keep
 	Replay     string         `json:"replay"`
+	// Exercised counts each kind of work of the application workload.
+	Exercised map[string]int `json:"exercised,omitempty"`
 }
 
 func (c RunConfig) withDefaults() (RunConfig, error) {
@@ -95,6 +106,7 @@ func (c RunConfig) withDefaults() (RunConfig, error) {
 	if c.Drain == 0 {
 		c.Drain = defaultDrain
 	}
+	c.pollingOnly = c.pollingOnly || c.From != ""
 	if c.Out == nil {
 		c.Out = io.Discard
 	}
@@ -105,13 +117,29 @@ func (c RunConfig) withDefaults() (RunConfig, error) {
 // means that a rule was violated or that the run could not be carried out; it
 // ends with the line that repeats the schedule of faults.
 func Run(ctx context.Context, cfg RunConfig) (RunReport, error) {
+	return execute(cfg, func(r *run, rep *RunReport) error { return r.onProcesses(ctx, rep) })
+}
+
+// RunOn is [Run] on a cluster that the caller provides, for example in virtual
+// time. It has no disk faults and no `agent run` workers.
+func RunOn(ctx context.Context, c Cluster, cfg RunConfig) (RunReport, error) {
+	if cfg.Binary != "" || cfg.From != "" || cfg.Keep {
+		return RunReport{}, errors.New("chaos: Binary, From and Keep apply to processes only; use Run")
+	}
+	return execute(cfg, func(r *run, rep *RunReport) error { return r.on(ctx, c, rep) })
+}
+
+func execute(cfg RunConfig, do func(*run, *RunReport) error) (RunReport, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return RunReport{}, err
 	}
-	rep := RunReport{Seed: cfg.Seed, Replay: fmt.Sprintf("quorate chaos run --seed %d --duration %v", cfg.Seed, cfg.Duration)}
-	r := &run{cfg: cfg, began: time.Now(), h: &History{}}
-	err = r.do(ctx, &rep)
+	rep := RunReport{Seed: cfg.Seed, Faults: map[string]int{}, Replay: cfg.replay()}
+	r := &run{cfg: cfg, began: time.Now(), h: &History{}, log: oracle.NewLog()}
+	err = do(r, &rep)
+	r.tally(&rep)
+	r.judge(&rep, err == nil)
+	err = errors.Join(err, r.save())
 	rep.Seconds = time.Since(r.began).Seconds()
 	if err == nil && len(rep.Violations) > 0 {
 		err = fmt.Errorf("chaos: %d violations, the first: %s", len(rep.Violations), rep.Violations[0])
@@ -124,61 +152,78 @@ func Run(ctx context.Context, cfg RunConfig) (RunReport, error) {
 			err = errors.Join(err, fmt.Errorf("chaos: %w", e))
 		}
 	} else {
-		r.print(rep)
+		r.print(rep, err == nil)
 	}
 	return rep, err
 }
 
 type run struct {
-	cfg     RunConfig
-	began   time.Time
-	h       *History
-	cluster *proc.Cluster
-	nodes   []wire.Client
-	level   bool // at rest all ledgers ended in the same place
+	*endpoints
+	cfg      RunConfig
+	began    time.Time
+	target   Cluster
+	nodes    []wire.Client
+	h        *History           // of the polling load
+	level    bool               // at rest all ledgers ended in the same place
+	workload *workload.Workload // nil with cfg.pollingOnly
+	log      *oracle.Log
+	printing sync.Mutex // guards cfg.Out
+
+	// Unset in RunOn.
+	processes    *processes
+	cluster      *proc.Cluster
+	upgradeOrder []int
 }
 
 // say prints a line of progress.
 func (r *run) say(format string, args ...any) {
+	r.printing.Lock()
+	defer r.printing.Unlock()
 	if !r.cfg.JSON {
 		fmt.Fprintf(r.cfg.Out, "%6.1fs  %s\n", time.Since(r.began).Seconds(), fmt.Sprintf(format, args...))
 	}
 }
 
-func (r *run) do(ctx context.Context, rep *RunReport) (err error) {
+func (r *run) onProcesses(ctx context.Context, rep *RunReport) (err error) {
 	r.say("seed %d: starting three nodes", r.cfg.Seed)
-	r.cluster, err = proc.New(proc.Config{Binary: cmp.Or(r.cfg.From, r.cfg.Binary), Keep: r.cfg.Keep, Args: []string{"--auto-approve", actionVerb + ":" + actionOn}})
-	if err != nil {
-		return err
-	}
-	defer r.cluster.Close()
-	order := r.renewals()
-	for _, n := range r.cluster.Nodes() {
-		if err := n.Start(); err != nil {
-			return err
+	if r.cfg.Binary == "" { // or an upgraded node would fall back to From
+		if r.cfg.Binary, err = os.Executable(); err != nil {
+			return fmt.Errorf("chaos: %w", err)
 		}
 	}
-	if err := r.cluster.AwaitFormed(ctx); err != nil {
+	if r.processes, err = newProcesses(r.cfg, r.log); err != nil {
 		return err
 	}
+	defer r.processes.Close()
+	r.cluster = r.processes.cluster
+	r.upgradeOrder = r.renewals()
 	if r.cfg.Keep {
 		rep.Dir = r.cluster.Dir()
 	}
-	pool := wire.Pool(submitters + workers + holders)
-	defer pool.CloseIdleConnections()
-	for _, n := range r.cluster.Nodes() {
-		r.nodes = append(r.nodes, wire.Client{Base: n.URL(), HTTP: pool})
-	}
-	v, err := r.nodes[0].Cluster(ctx)
-	if err != nil {
+	if err := r.processes.form(ctx); err != nil {
 		return err
 	}
-	faults := append(schedule(r.cfg.Seed, uint32(len(v.Shards)), r.cfg.Duration), r.cfg.also...)
-	if r.cfg.From != "" {
-		faults = upgrade(r.cfg.Seed, uint32(len(v.Shards)), order, r.cfg.later.format)
+	return r.on(ctx, r.processes, rep)
+}
+
+func (r *run) on(ctx context.Context, c Cluster, rep *RunReport) (err error) {
+	if r.endpoints, err = newEndpoints(ctx, c); err != nil {
+		return err
 	}
-	r.say("formed: %d shards; %d faults", len(v.Shards), len(faults))
-	if err := r.underFaults(ctx, faults, rep); err != nil {
+	r.target, r.nodes = c, r.clients("pollers")
+	defer r.nodes[0].HTTP.CloseIdleConnections()
+	nem := &nemesis{run: r, done: rep.Faults}
+	if nem.admin, err = client.New(r.config("operator")); err != nil {
+		return err
+	}
+	defer nem.admin.Close()
+	if !r.cfg.pollingOnly {
+		if r.workload, err = workload.Start(ctx, r.workloadConfig()); err != nil {
+			return fmt.Errorf("chaos: %w", err)
+		}
+		defer r.workload.Close()
+	}
+	if err := r.underFaults(ctx, nem, rep); err != nil {
 		return err
 	}
 	if r.cfg.From != "" {
@@ -186,20 +231,67 @@ func (r *run) do(ctx context.Context, rep *RunReport) (err error) {
 			return err
 		}
 	}
+	if r.workload != nil {
+		r.workload.Stop()
+	}
 	if err := r.atRest(ctx); err != nil {
 		return err
 	}
-	r.tally(rep)
 	rep.Violations = Check(r.h)
 	if !r.level {
 		rep.Violations = append(rep.Violations, Violation{Rule: RuleLedger, Detail: fmt.Sprintf("the nodes' ledgers are not equally long %v after the last fault", headsWait)})
 	}
-	return r.save()
+	if r.workload == nil {
+		return nil
+	}
+	return nem.restore(ctx)
+}
+
+func (r *run) workloadConfig() workload.Config {
+	cfg := workload.Config{Seed: r.cfg.Seed, Log: r.log, Client: r.config, Listen: r.target.Listen, Drain: r.cfg.Drain}
+	if r.processes == nil {
+		return cfg
+	}
+	if _, err := exec.LookPath("sh"); err != nil {
+		r.say("no `agent run` workers: %v", err)
+	} else {
+		cfg.Spawn, cfg.Dir = r.processes.spawn, r.cluster.Dir()
+	}
+	if r.cfg.external != nil {
+		cfg.External = (*r.cfg.external)(r.processes)
+	}
+	return cfg
+}
+
+// fullLength reports whether the run must exercise every kind of work and fault.
+func (c RunConfig) fullLength() bool { return !c.pollingOnly && c.Duration >= defaultRunDuration }
+
+// injectAll runs the schedule of faults, or the steps of an upgrade.
+func (n *nemesis) injectAll(ctx context.Context) error {
+	call, cancel := context.WithTimeout(ctx, recoveryWait)
+	defer cancel()
+	v, err := n.admin.Cluster(call)
+	if err != nil {
+		return err
+	}
+	shards, deadline := uint32(len(v.Shards)), time.Now().Add(n.cfg.Duration)
+	n.say("formed: %d shards", shards)
+	faults, atLeast := schedule(n.cfg.Seed, shards, n.cfg.Duration), 1
+	if n.cfg.From != "" {
+		faults = upgrade(n.cfg.Seed, shards, n.upgradeOrder, n.cfg.later.format)
+		atLeast = len(faults)
+	} else if n.cfg.fullLength() {
+		atLeast = len(faultRound)
+	}
+	if err := n.inject(ctx, faults, atLeast, deadline); err != nil || n.cfg.also == nil {
+		return err
+	}
+	return n.inject(ctx, *n.cfg.also, len(*n.cfg.also), deadline)
 }
 
 // underFaults runs load and nemesis together: submitters stop with the last
 // fault, workers go on until every task has ended or the drain is over.
-func (r *run) underFaults(ctx context.Context, faults []fault, rep *RunReport) error {
+func (r *run) underFaults(ctx context.Context, nem *nemesis, rep *RunReport) error {
 	work, stopWork := context.WithCancel(ctx)
 	defer stopWork()
 	submit, stopSubmit := context.WithCancel(work)
@@ -221,18 +313,17 @@ func (r *run) underFaults(ctx context.Context, faults []fault, rep *RunReport) e
 	for n := range submitters {
 		subs.Go(func() { l.submit(submit, work, n) })
 	}
-	nem := &nemesis{cluster: r.cluster, say: r.say, binary: r.cfg.Binary, raised: r.awaitRaised}
-	err := nem.run(ctx, faults)
-	rep.Faults = map[string]int{}
-	for kind, n := range nem.done {
-		rep.Faults[string(kind)] = n
-	}
+	subs.Go(func() { nem.silenceWorkers(submit) })
+	err := nem.injectAll(ctx)
 	l.calm.Store(true)
 	rep.Deaths = int(l.deaths.Load())
 	stopSubmit()
 	if err == nil {
 		subs.Wait() // every key is acknowledged
 		r.say("faults are over; waiting until every task has ended")
+		if r.workload != nil {
+			r.workload.Drain()
+		}
 		err = r.awaitEnd(ctx)
 	}
 	stopWork()
@@ -278,7 +369,7 @@ func (r *run) atRest(ctx context.Context) error {
 	}
 	r.level = equalHeads(heads)
 	for i, c := range r.nodes {
-		id := r.cluster.Nodes()[i].ID
+		id := r.ids[i]
 		tasks, err := c.Tasks(ctx)
 		if err != nil {
 			return err
@@ -342,91 +433,4 @@ func equalHeads(all []api.LedgerVerification) bool {
 		}
 	}
 	return len(all) > 0
-}
-
-// tally counts what the history holds.
-func (r *run) tally(rep *RunReport) {
-	tasks := map[string]bool{}
-	for _, s := range r.h.Submissions {
-		switch s.Answer {
-		case Acked:
-			rep.Submitted++
-			tasks[s.TaskID] = true
-		case Unknown:
-			rep.Unknown++
-		}
-	}
-	rep.Tasks = len(tasks)
-	rep.Grants, rep.Stays = len(r.h.Grants), len(r.h.Stays)
-	for _, g := range r.h.Grants {
-		if g.Handed {
-			rep.Handoffs++
-		}
-	}
-	for _, s := range r.h.Settlings {
-		if s.Answer == Acked && s.Verdict == "complete" {
-			rep.Completed++
-		}
-		if s.Code == "stale_lease" {
-			rep.Stale++
-		}
-	}
-	for _, b := range r.h.Books {
-		rep.Records = max(rep.Records, len(b.Records))
-	}
-	for _, e := range r.h.Effects {
-		if e.Undo {
-			rep.Undone++
-		} else {
-			rep.Effects++
-		}
-	}
-	if len(r.h.Books) > 0 {
-		for _, rec := range r.h.Books[0].Records {
-			if rec.Verb == ledger.VerbFormat {
-				rep.Raised++
-			}
-			if rec.To == "unknown" && rec.From != "unknown" {
-				rep.Doubts++
-			}
-		}
-	}
-}
-
-// save keeps the history beside the logs when asked to.
-func (r *run) save() error {
-	if !r.cfg.Keep {
-		return nil
-	}
-	b, err := json.Marshal(r.h)
-	if err != nil {
-		return fmt.Errorf("chaos: history: %w", err)
-	}
-	if err := os.WriteFile(filepath.Join(r.cluster.Dir(), "history.json"), b, 0o644); err != nil {
-		return fmt.Errorf("chaos: %w", err)
-	}
-	return nil
-}
-
-func (r *run) print(rep RunReport) {
-	out := r.cfg.Out
-	fmt.Fprintf(out, "\nseed %d, %.0f s, faults: %v\n", rep.Seed, rep.Seconds, rep.Faults)
-	fmt.Fprintf(out, "%d tasks, %d submissions acknowledged (%d unknown and asked again), %d leases, %d tasks handed over, %d completions, %d stale epochs refused\n",
-		rep.Tasks, rep.Submitted, rep.Unknown, rep.Grants, rep.Handoffs, rep.Completed, rep.Stale)
-	fmt.Fprintf(out, "effects outside: %d, %d undone; agents died %d times acting, %d actions were in doubt\n", rep.Effects, rep.Undone, rep.Deaths, rep.Doubts)
-	fmt.Fprintf(out, "reservations: %d times a holder was sure of a name\n", rep.Stays)
-	fmt.Fprintf(out, "ledger: %d records on each of %d nodes\n", rep.Records, len(r.h.Books))
-	for i, v := range rep.Violations {
-		if i == maxReportedFaults {
-			fmt.Fprintf(out, "… and %d more\n", len(rep.Violations)-i)
-			break
-		}
-		fmt.Fprintf(out, "VIOLATION %s\n", v)
-	}
-	if len(rep.Violations) == 0 && len(r.h.Books) > 0 {
-		fmt.Fprintln(out, "every rule holds")
-	}
-	if rep.Dir != "" {
-		fmt.Fprintln(out, "data, logs and history.json are in", rep.Dir)
-	}
 }

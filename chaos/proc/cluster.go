@@ -140,6 +140,18 @@ func New(cfg Config) (*Cluster, error) {
 	return c, nil
 }
 
+// Add prepares one more node, without starting or admitting it. It must not be
+// called concurrently with other methods of the cluster.
+func (c *Cluster) Add(id string) (*Node, error) {
+	addrs, err := Addrs(3)
+	if err != nil {
+		return nil, err
+	}
+	n := &Node{ID: id, cluster: c, API: addrs[0], Peer: addrs[1], Gossip: addrs[2], Join: c.nodes[0].Join, Data: filepath.Join(c.dir, id)}
+	c.nodes = append(c.nodes, n)
+	return n, nil
+}
+
 // Name is the cluster's name.
 func (c *Cluster) Name() string { return c.cfg.Cluster }
 

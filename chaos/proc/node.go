@@ -21,6 +21,7 @@ type Node struct {
 	Data              string   // data directory
 	Cluster           string   // --cluster when it shall differ from the cluster's own
 	Binary            string   // what it runs when that shall differ from the cluster's own
+	Args              []string // further arguments of this node's `quorate start`
 
 	cluster *Cluster
 	mu      struct {
@@ -59,7 +60,7 @@ func (n *Node) args() []string {
 	if cfg.Secure {
 		args = append(args, "--cluster-key", n.cluster.keyFile())
 	}
-	return append(args, cfg.Args...)
+	return append(append(args, cfg.Args...), n.Args...)
 }
 
 // Start starts the node's process; it does not wait until it is ready.

@@ -23,8 +23,11 @@ func (c *Cluster) makeKey() error {
 	if !c.cfg.Secure {
 		return nil
 	}
-	return os.WriteFile(c.keyFile(), node.NewClusterKey(), 0o600)
+	return c.SetKey(node.NewClusterKey())
 }
+
+// SetKey sets the cluster key that nodes are started with from now on.
+func (c *Cluster) SetKey(key []byte) error { return os.WriteFile(c.keyFile(), key, 0o600) }
 
 // socket is where the administrator of the node's host asks without a token.
 func (n *Node) socket() string { return filepath.Join(n.Data, "admin.sock") }

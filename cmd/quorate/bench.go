@@ -208,7 +208,7 @@ func (c *benchLifecycleCmd) Run(ctx context.Context, con console) error {
 type chaosCmd struct {
 	Demo   chaosDemoCmd   `cmd:"" help:"Give a three-node cluster real work and kill a leader half-way."`
 	Agents chaosAgentsCmd `cmd:"" help:"Have three coding agents, scripts without a model, work in one repository: with Quorate, and without."`
-	Run    chaosRunCmd    `cmd:"" help:"Kill and restart nodes under load, and check what is left."`
+	Run    chaosRunCmd    `cmd:"" help:"Inject faults into a secure cluster under load, and check its guarantees."`
 	Sim    chaosSimCmd    `cmd:"" help:"Simulate clusters from seeds, with every kind of fault, and check them after each event."`
 	Work   chaosWorkCmd   `cmd:"" hidden:""`
 }
@@ -237,15 +237,26 @@ func (c *chaosAgentsCmd) Run(ctx context.Context, con console) error {
 
 type chaosRunCmd struct {
 	Seed     uint64        `help:"Of the faults; 0 picks one."`
-	Duration time.Duration `default:"30s" help:"How long faults go on."`
+	Duration time.Duration `default:"1m" help:"How long to inject faults. From 1m on, the run continues until every kind has occurred."`
+	Binary   string        `placeholder:"BINARY" help:"The quorate executable to test; default this one."`
 	From     string        `placeholder:"BINARY" help:"Begin with another release's binary, and upgrade one node after the other under load."`
 	Keep     bool          `help:"Keep data and logs."`
 	JSON     bool          `name:"json" help:"Print JSON."`
 }
 
+// Help describes the run.
+func (chaosRunCmd) Help() string {
+	return `Starts three nodes on loopback, with polling, streaming, command, MCP and A2A
+workers. It kills, freezes, partitions and replaces nodes, rotates the key and
+restores a backup. It exits with 1 if a guarantee is violated. It needs no root.
+
+  quorate chaos run --seed 1 --duration 10m
+  quorate chaos run --binary ./quorate-previous`
+}
+
 // Run breaks a cluster and checks it.
 func (c *chaosRunCmd) Run(ctx context.Context, con console) error {
-	_, err := chaos.Run(ctx, chaos.RunConfig{Seed: c.Seed, Duration: c.Duration, From: c.From, Keep: c.Keep, JSON: c.JSON, Out: con.out})
+	_, err := chaos.Run(ctx, chaos.RunConfig{Seed: c.Seed, Duration: c.Duration, Binary: c.Binary, From: c.From, Keep: c.Keep, JSON: c.JSON, Out: con.out})
 	return err
 }
 

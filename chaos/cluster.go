@@ -1,0 +1,139 @@
+package chaos
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"maps"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/chaos/internal/workload"
+	"github.com/quorate/quorate/chaos/wire"
+	"github.com/quorate/quorate/node/api/authority"
+	"github.com/quorate/quorate/node/client"
+)
+
+// Cluster is a running, secure cluster of three nodes that [RunOn] can break.
+// Its nodes auto-approve pay:counter and nothing else.
+//
+// A host is a node's ID, or any other name for a client. Dial and Cut are called
+// concurrently, the other methods from the goroutine of RunOn.
+type Cluster interface {
+	// Nodes returns the API address of each node, by ID.
+	Nodes() map[string]string
+	// Login returns an administrator's token and the fingerprint of the CA.
+	Login(ctx context.Context) (token, fingerprint string, err error)
+	// Dial connects a client host to a node or to a listener.
+	Dial(ctx context.Context, host, addr string) (net.Conn, error)
+	// Listen opens a listener that nodes and clients can reach.
+	Listen() (net.Listener, error)
+	// Cut silently holds traffic in one direction until heal is called. "*"
+	// matches every host. Cuts may overlap.
+	Cut(from, to string) (heal func())
+	// Freeze suspends a node until thaw is called.
+	Freeze(node string) (thaw func())
+	// Kill ends a node abruptly, and Stop gracefully.
+	Kill(node string)
+	Stop(ctx context.Context, node string) error
+	// Start starts a node without waiting for it. An unknown ID creates a new
+	// node with the current cluster key.
+	Start(node string) error
+	// RotateKey starts a key rotation and keeps the new key.
+	RotateKey(ctx context.Context) error
+	// Backup takes a backup and returns its path.
+	Backup(ctx context.Context) (string, error)
+	// Restore starts killed nodes from a backup, at their former addresses.
+	Restore(ctx context.Context, backup string, nodes []string) error
+}
+
+// endpoints gives clients three stable addresses, as DNS names would: when a
+// node is replaced, its address leads to its successor.
+type endpoints struct {
+	cluster Cluster
+	token   string   // empty for the open cluster of an upgrade
+	addrs   []string // of the first members
+	ids     []string // of the current members; used by the run's goroutine only
+
+	mu          sync.Mutex // guards the fields below
+	successors  map[string]string
+	authorities []string // every CA that the cluster has had
+}
+
+func newEndpoints(ctx context.Context, c Cluster) (*endpoints, error) {
+	token, fingerprint, err := c.Login(ctx)
+	if err != nil {
+		return nil, err
+	}
+	nodes := c.Nodes()
+	e := &endpoints{cluster: c, token: token, ids: slices.Sorted(maps.Keys(nodes)), successors: map[string]string{}, authorities: []string{fingerprint}}
+	for _, id := range e.ids {
+		e.addrs = append(e.addrs, nodes[id])
+	}
+	return e, nil
+}
+
+func (e *endpoints) url(addr string) string {
+	if e.token == "" {
+		return "http://" + addr
+	}
+	return "https://" + addr
+}
+
+// replace makes a node the i-th member.
+func (e *endpoints) replace(i int, id string) {
+	addr := e.cluster.Nodes()[id]
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.ids[i], e.successors[e.addrs[i]] = id, addr
+}
+
+// config returns an administrator's client settings for a host.
+func (e *endpoints) config(host string) client.Config {
+	cfg := client.Config{OnlyURLs: true, Token: e.token,
+		TLS: &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, VerifyConnection: e.verify},
+		Dial: func(ctx context.Context, _, addr string) (net.Conn, error) {
+			e.mu.Lock()
+			addr = cmp.Or(e.successors[addr], addr)
+			e.mu.Unlock()
+			return e.cluster.Dial(ctx, host, addr)
+		}}
+	for _, addr := range e.addrs {
+		cfg.URLs = append(cfg.URLs, e.url(addr))
+	}
+	return cfg
+}
+
+// verify accepts a known CA, and remembers a new one that a known one has signed.
+func (e *endpoints) verify(s tls.ConnectionState) (err error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, known := range slices.Backward(e.authorities) {
+		if err = authority.Check(known, s.PeerCertificates, time.Now()); err != nil {
+			continue
+		}
+		if ca := authority.Of(s.PeerCertificates[1]); !slices.Contains(e.authorities, ca) {
+			e.authorities = append(e.authorities, ca)
+		}
+		break
+	}
+	return err
+}
+
+// clients returns one client for each member. They share a connection pool.
+func (e *endpoints) clients(host string) (nodes []wire.Client) {
+	cfg := e.config(host)
+	transport := &http.Transport{DialContext: cfg.Dial, TLSClientConfig: cfg.TLS, DisableCompression: true,
+		MaxIdleConnsPerHost: submitters + workers + holders + actors*actorActions}
+	pool := &http.Client{Transport: transport}
+	if e.token != "" {
+		pool.Transport = workload.Bearer{Transport: transport, Token: e.token}
+	}
+	for _, url := range cfg.URLs {
+		nodes = append(nodes, wire.Client{Base: url, HTTP: pool})
+	}
+	return nodes
+}

@@ -1,0 +1,194 @@
+package faultnet
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"sync"
+)
+
+// Any matches every host in [Network.Cut].
+const Any = "*"
+
+const bufferBytes = 64 << 10 // holds the largest datagram
+
+// Network is a set of proxies that share their cuts.
+type Network struct {
+	ctx    context.Context
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+	pids   func() map[int]string
+
+	mu      sync.Mutex // guards the fields below
+	cuts    map[*cut]struct{}
+	dialed  map[string]string // host by local address, until the proxy accepts
+	senders map[string]string // host by UDP address
+}
+
+type cut struct {
+	from, to string
+	healed   chan struct{}
+}
+
+// New returns an empty network. pids returns the host name of each child
+// process; it identifies the connections that [Network.Dial] did not make.
+func New(pids func() map[int]string) *Network {
+	n := &Network{pids: pids, cuts: map[*cut]struct{}{}, dialed: map[string]string{}, senders: map[string]string{}}
+	n.ctx, n.cancel = context.WithCancel(context.Background())
+	return n
+}
+
+// Close closes all proxies and connections and waits for their goroutines.
+func (n *Network) Close() {
+	n.cancel()
+	n.wg.Wait()
+}
+
+// Cut silences one direction until heal is called. Cuts may overlap.
+func (n *Network) Cut(from, to string) (heal func()) {
+	c := &cut{from, to, make(chan struct{})}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.cuts[c] = struct{}{}
+	return sync.OnceFunc(func() {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		delete(n.cuts, c)
+		close(c.healed)
+	})
+}
+
+// blocking returns a cut that covers the direction, or nil.
+func (n *Network) blocking(from, to string) *cut {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for c := range n.cuts {
+		if from != to && (c.from == from || c.from == Any) && (c.to == to || c.to == Any) {
+			return c
+		}
+	}
+	return nil
+}
+
+func (n *Network) awaitOpen(from, to string) {
+	for c := n.blocking(from, to); c != nil; c = n.blocking(from, to) {
+		select {
+		case <-c.healed:
+		case <-n.ctx.Done():
+			return
+		}
+	}
+}
+
+// Dial connects to a proxy as the named host.
+func (n *Network) Dial(ctx context.Context, from, addr string) (net.Conn, error) {
+	// The lock keeps the proxy from looking the connection up before it is
+	// registered. A loopback connect does not wait for the accept.
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	c, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	if err == nil {
+		n.dialed[c.LocalAddr().String()] = from
+	}
+	return c, err
+}
+
+// source returns the host that opened an accepted connection, or "".
+func (n *Network) source(c net.Conn) string {
+	addr := c.RemoteAddr().String()
+	n.mu.Lock()
+	host, ok := n.dialed[addr]
+	delete(n.dialed, addr)
+	n.mu.Unlock()
+	if ok {
+		return host
+	}
+	return socketOwner(c, n.pids())
+}
+
+// Proxy forwards TCP and UDP from the address front to a host's address back.
+func (n *Network) Proxy(host, front, back string) error {
+	to, err := netip.ParseAddrPort(back)
+	if err != nil {
+		return fmt.Errorf("proxy for %s: %w", host, err)
+	}
+	l, err := net.Listen("tcp", front)
+	if err != nil {
+		return fmt.Errorf("proxy for %s: %w", host, err)
+	}
+	packets, err := net.ListenPacket("udp", front)
+	if err != nil {
+		l.Close()
+		return fmt.Errorf("proxy for %s: %w", host, err)
+	}
+	n.mu.Lock()
+	n.senders[back] = host
+	n.mu.Unlock()
+	n.wg.Go(func() {
+		<-n.ctx.Done()
+		l.Close()
+		packets.Close()
+	})
+	n.wg.Go(func() { n.forwardPackets(packets, host, net.UDPAddrFromAddrPort(to)) })
+	n.wg.Go(func() {
+		for {
+			c, err := l.Accept()
+			if err != nil {
+				return
+			}
+			n.wg.Go(func() { n.forward(c, host, back) })
+		}
+	})
+	return nil
+}
+
+// forwardPackets needs no return path: gossip replies to advertised addresses.
+func (n *Network) forwardPackets(c net.PacketConn, host string, back net.Addr) {
+	buf := make([]byte, bufferBytes)
+	for {
+		size, addr, err := c.ReadFrom(buf)
+		if err != nil {
+			return
+		}
+		n.mu.Lock()
+		from := n.senders[addr.String()]
+		n.mu.Unlock()
+		if from != host && n.blocking(from, host) == nil {
+			_, _ = c.WriteTo(buf[:size], back) // datagrams may be lost
+		}
+	}
+}
+
+func (n *Network) forward(in net.Conn, host, back string) {
+	defer in.Close()
+	from := n.source(in)
+	n.awaitOpen(from, host) // a handshake needs both directions
+	n.awaitOpen(host, from)
+	out, err := new(net.Dialer).DialContext(n.ctx, "tcp", back)
+	if err != nil {
+		return
+	}
+	defer context.AfterFunc(n.ctx, func() {
+		in.Close()
+		out.Close()
+	})()
+	var wg sync.WaitGroup
+	wg.Go(func() { n.pump(out, in, from, host) })
+	n.pump(in, out, host, from)
+	wg.Wait()
+}
+
+// pump copies one direction, and closes dst when the end of src gets through.
+func (n *Network) pump(dst, src net.Conn, from, to string) {
+	defer dst.Close()
+	buf := make([]byte, bufferBytes)
+	for {
+		size, err := src.Read(buf)
+		n.awaitOpen(from, to)
+		_, _ = dst.Write(buf[:size]) // the opposite pump reports a closed dst
+		if err != nil {
+			return
+		}
+	}
+}

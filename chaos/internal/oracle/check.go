@@ -1,0 +1,162 @@
+package oracle
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Rules that a run can violate.
+const (
+	RuleEffect        = "effect"
+	RuleResult        = "result"
+	RuleApproval      = "approval"
+	RuleGate          = "gate"
+	RuleRestarted     = "restarted"
+	RuleReserved      = "reserved"
+	RuleLeader        = "leader"
+	RuleCrash         = "crash"
+	RuleStalled       = "stalled"
+	RuleRestoreEffect = "restore_effect"
+	RuleRestoreOpen   = "restore_open"
+	RuleRestoreKey    = "restore_key"
+	RuleEventID       = "event_id"
+	RuleOperation     = "operation"
+	RuleCoverage      = "coverage"
+)
+
+// Guarantee returns the guarantee that a rule checks, or "" for an unknown rule.
+func Guarantee(rule string) string {
+	switch rule {
+	case RuleEffect:
+		return "no repeat without evidence"
+	case RuleResult:
+		return "nothing acknowledged is lost"
+	case RuleApproval, RuleGate:
+		return "approvals and gates are enforced"
+	case RuleRestarted, RuleReserved, RuleLeader:
+		return "one owner at a time"
+	case RuleCrash, RuleStalled:
+		return "no input ends a node or stalls a queue"
+	case RuleRestoreEffect, RuleRestoreOpen, RuleRestoreKey, RuleEventID:
+		return "restore is safe"
+	case RuleOperation:
+		return "valid requests succeed"
+	case RuleCoverage:
+		return "the run exercises every kind of work and fault"
+	}
+	return ""
+}
+
+// Violation is one broken rule.
+type Violation struct {
+	Rule   string `json:"rule"`
+	Task   string `json:"task_id,omitempty"`
+	Detail string `json:"detail"`
+}
+
+// Check returns all violations. Each required kind must have been counted.
+func (l *Log) Check(required []string) []Violation {
+	found := slices.Clone(l.Reported)
+	for _, key := range slices.Sorted(maps.Keys(l.Tasks)) {
+		t := l.Tasks[key]
+		bad := func(rule, format string, args ...any) {
+			found = append(found, Violation{rule, t.ID, key + " " + fmt.Sprintf(format, args...)})
+		}
+		t.checkEffect(bad)
+		t.checkOutcome(key, bad)
+		t.checkStarts(bad)
+	}
+	found = slices.Concat(found, overlaps(l.Holds), reusedIDs(l.Events))
+	for _, kind := range required {
+		if l.Counts[kind] == 0 {
+			found = append(found, Violation{Rule: RuleCoverage, Detail: "never exercised: " + kind})
+		}
+	}
+	return found
+}
+
+type reporter func(rule, format string, args ...any)
+
+func (t *Task) checkEffect(bad reporter) {
+	n := len(t.Acts)
+	if n == 0 {
+		return
+	}
+	switch {
+	case n > 1 && !t.Restored.IsZero() && !t.Acts[n-1].Before(t.Restored):
+		bad(RuleRestoreEffect, "was performed again after the restore")
+	case n > 1:
+		bad(RuleEffect, "was performed %d times", n)
+	}
+	if t.Approved.IsZero() || t.Acts[0].Before(t.Approved) {
+		bad(RuleApproval, "was performed without approval")
+	}
+}
+
+// checkOutcome relies on every valid result containing the task's key.
+func (t *Task) checkOutcome(key string, bad reporter) {
+	completed := t.State == "completed"
+	switch {
+	case t.State == "":
+		bad(RuleStalled, "did not finish after the faults ended: %s", t.Why)
+	case !completed && len(t.Acts) > 0:
+		bad(RuleEffect, "is %s although the target performed it: %s", t.State, t.Why)
+	case !completed && !t.MayFail:
+		bad(RuleOperation, "is %s although it had a healthy worker: %s", t.State, t.Why)
+	case !completed:
+	case len(t.Starts) == 0, t.Effect && len(t.Acts) == 0:
+		bad(RuleEffect, "is completed but never ran")
+	case strings.Contains(t.Result, `"`+key+`"`):
+	case t.Gated:
+		bad(RuleGate, "is completed with %q, which fails its gate", t.Result)
+	case !t.Verified:
+		bad(RuleResult, "is completed with %q instead of its worker's result", t.Result)
+	}
+}
+
+func (t *Task) checkStarts(bad reporter) {
+	for i, first := range t.Starts {
+		for _, next := range t.Starts[i+1:] {
+			// A lower epoch is an older lease that the network delivered late.
+			if !first.Reserved.IsZero() && next.Epoch >= first.Epoch && !next.At.Before(first.Reserved) && next.At.Before(t.LeasedUntil) {
+				bad(RuleRestarted, "was started again by %s %v after %s started it, with at least %v of the lease left",
+					next.Agent, next.At.Sub(first.At).Round(time.Millisecond), first.Agent, t.LeasedUntil.Sub(next.At).Round(time.Second))
+				return
+			}
+		}
+	}
+}
+
+func overlaps(holds []Hold) (found []Violation) {
+	holds = slices.SortedStableFunc(slices.Values(holds), func(a, b Hold) int { return a.From.Compare(b.From) })
+	for i, a := range holds {
+		for _, b := range holds[i+1:] {
+			if !b.From.Before(a.Until) {
+				break
+			}
+			if a.Name != b.Name || a.Leader != b.Leader || a.Agent == b.Agent {
+				continue
+			}
+			rule, what := RuleReserved, "held the exclusive reservation"
+			if a.Leader {
+				rule, what = RuleLeader, "led the fleet"
+			}
+			found = append(found, Violation{Rule: rule, Detail: fmt.Sprintf("%s and %s both %s %s at %s", a.Agent, b.Agent, what, a.Name, b.From.Format("15:04:05.000"))})
+		}
+	}
+	return found
+}
+
+func reusedIDs(events []Event) (found []Violation) {
+	seen := map[string]string{}
+	for _, e := range events {
+		if first, ok := seen[e.ID]; ok && first != e.Content {
+			found = append(found, Violation{Rule: RuleEventID, Detail: fmt.Sprintf("event ID %s names both %q and %q", e.ID, first, e.Content)})
+		}
+		seen[e.ID] = e.Content
+	}
+	return found
+}

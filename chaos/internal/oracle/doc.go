@@ -1,0 +1,7 @@
+// Package oracle judges a chaos run by what the target and the agents observed.
+// It does not read the cluster's ledger.
+//
+// All times come from one process's monotonic clock. A lease counts from when
+// its request was sent and a hold from when its response arrived, so a slow
+// machine shortens the intervals that are checked and never widens them.
+package oracle

@@ -1,0 +1,108 @@
+package oracle
+
+import (
+	"fmt"
+	"sync"
+	"time"
+)
+
+// Task is what the submitter, the workers and the target observed of one task.
+type Task struct {
+	ID     string `json:"task_id"`
+	Effect bool   `json:"effect,omitempty"` // exactly_once, and needs approval
+	Gated  bool   `json:"gated,omitempty"`
+	// MayFail marks a task that is rejected or has a bad input.
+	MayFail bool `json:"may_fail,omitempty"`
+	// LeasedUntil is the earliest time at which its first lease can expire.
+	LeasedUntil time.Time `json:"leased_until"`
+	// Approved is when its approval was first sent.
+	Approved time.Time `json:"approved,omitzero"`
+	Starts   []Start   `json:"starts,omitempty"`
+	// Acts are the times at which the target performed the effect.
+	Acts []time.Time `json:"acts,omitempty"`
+	// Verified is set once a verifier has asked the target about it.
+	Verified bool `json:"verified,omitempty"`
+	// Restored is when the cluster went back to a backup in which it was open.
+	Restored time.Time `json:"restored,omitzero"`
+	// State is its final state; empty if it never finished.
+	State  string `json:"state,omitempty"`
+	Result string `json:"result,omitempty"`
+	// Why is the cluster's explanation if it did not complete.
+	Why string `json:"why,omitempty"`
+}
+
+// Start is one call of a worker's handler.
+type Start struct {
+	Agent string    `json:"agent_id"`
+	Epoch uint64    `json:"epoch"`
+	At    time.Time `json:"at"`
+	// Reserved is when the attempt was granted a reservation. From then on its
+	// lease must survive the loss of a leader.
+	Reserved time.Time `json:"reserved,omitzero"`
+}
+
+// Hold is an interval in which an agent was entitled to act as the only holder
+// of a reservation, or as the leader of a fleet.
+type Hold struct {
+	Name   string    `json:"name"`
+	Leader bool      `json:"leader,omitempty"`
+	Agent  string    `json:"agent_id"`
+	From   time.Time `json:"from"`
+	Until  time.Time `json:"until"`
+}
+
+// Event is one webhook delivery.
+type Event struct {
+	ID      string `json:"event_id"`
+	Content string `json:"content"`
+}
+
+// Log collects observations. Its methods are safe for concurrent use; read its
+// fields only after the run.
+type Log struct {
+	Tasks    map[string]*Task `json:"tasks"` // by idempotency key
+	Holds    []Hold           `json:"holds"`
+	Events   []Event          `json:"events"`
+	Counts   map[string]int   `json:"counts"`
+	Reported []Violation      `json:"reported,omitempty"`
+
+	mu sync.Mutex
+}
+
+// NewLog returns an empty log.
+func NewLog() *Log { return &Log{Tasks: map[string]*Task{}, Counts: map[string]int{}} }
+
+// With calls f while the log is locked.
+func (l *Log) With(f func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	f()
+}
+
+// Task calls f with a task's record, creating it if needed, while the log is locked.
+func (l *Log) Task(key string, f func(*Task)) {
+	l.With(func() {
+		if l.Tasks[key] == nil {
+			l.Tasks[key] = &Task{}
+		}
+		f(l.Tasks[key])
+	})
+}
+
+// Held records a hold that ends now, or at h.Until if that is earlier.
+func (l *Log) Held(h Hold) {
+	if now := time.Now(); now.Before(h.Until) {
+		h.Until = now
+	}
+	if !h.Until.Before(h.From) {
+		l.With(func() { l.Holds = append(l.Holds, h) })
+	}
+}
+
+// Count records that a kind of work or fault was exercised.
+func (l *Log) Count(kind string) { l.With(func() { l.Counts[kind]++ }) }
+
+// Report records a violation that was observed directly.
+func (l *Log) Report(rule, format string, args ...any) {
+	l.With(func() { l.Reported = append(l.Reported, Violation{Rule: rule, Detail: fmt.Sprintf(format, args...)}) })
+}

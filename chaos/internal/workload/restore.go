@@ -1,0 +1,106 @@
+package workload
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/chaos/internal/oracle"
+	"github.com/quorate/quorate/node/api"
+)
+
+const restoredTasks = 12
+
+// AcrossRestore approves effects, calls backup, lets the effects happen and calls
+// restore. The restored cluster then finishes them again, along with new ones,
+// while a webhook records event IDs. Call it after Stop.
+func (w *Workload) AcrossRestore(ctx context.Context, backup, restore func(context.Context) error) error {
+	if _, err := w.admin.PutWebhook(ctx, api.NewWebhook{Name: "chaos", URL: w.targetURL + "/events", Target: poolRestore}); err != nil {
+		return fmt.Errorf("add webhook: %w", err)
+	}
+	open := w.submitEffects(ctx)
+	if err := backup(ctx); err != nil {
+		return fmt.Errorf("backup: %w", err)
+	}
+	if err := w.completeEffects(ctx, open); err != nil {
+		return err
+	}
+	if err := restore(ctx); err != nil {
+		return fmt.Errorf("restore: %w", err)
+	}
+	for _, t := range open {
+		w.log.Task(t.key, func(t *oracle.Task) { t.Restored, t.State = time.Now(), "" })
+		w.log.Count(countRestored)
+	}
+	return w.completeEffects(ctx, append(open, w.submitEffects(ctx)...))
+}
+
+func (w *Workload) submitEffects(ctx context.Context) (tasks []task) {
+	for range restoredTasks {
+		if t, ok := w.submit(ctx, poolRestore, modePrompt); ok {
+			tasks = append(tasks, t)
+		}
+	}
+	return tasks
+}
+
+// completeEffects runs workers until the tasks finish and their events arrive.
+func (w *Workload) completeEffects(ctx context.Context, tasks []task) error {
+	workers := newGroup(ctx)
+	defer workers.stop()
+	for _, pool := range []string{poolRestore, poolVerify} {
+		w.startStream(workers, pool, pool, w.cfg.Client(clientHost))
+	}
+	wait, cancel := context.WithTimeout(ctx, effectLease+w.cfg.Drain)
+	defer cancel()
+	w.finishAll(wait, tasks)
+	return Await(ctx, w.cfg.Drain, func(context.Context) (err error) {
+		w.log.With(func() {
+			for _, t := range tasks {
+				if !slices.ContainsFunc(w.log.Events, func(e oracle.Event) bool { return strings.HasPrefix(e.Content, t.id+" completed") }) {
+					err = fmt.Errorf("the webhook received no completion of %s", t.key)
+				}
+			}
+		})
+		return err
+	})
+}
+
+func (w *Workload) serveEvent(rw http.ResponseWriter, r *http.Request) {
+	var e api.WebhookEvent
+	if !decode(rw, r, &e) {
+		return
+	}
+	content := fmt.Sprintf("%s %s (%s at %s)", e.TaskID, e.To, e.Verb, e.Time.Format("15:04:05.000"))
+	w.log.With(func() {
+		w.log.Events = append(w.log.Events, oracle.Event{ID: r.Header.Get("Webhook-Id"), Content: content})
+	})
+	w.log.Count(countEvent)
+}
+
+// ProbeAuthentication reports a node that lists tokens for a caller who has none.
+func (w *Workload) ProbeAuthentication(ctx context.Context, node, addr string) error {
+	c := w.httpClient(w.cfg.Drain)
+	defer c.CloseIdleConnections()
+	for _, scheme := range []string{"https", "http"} {
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+addr+"/v1/tokens", nil)
+		if err != nil {
+			return err
+		}
+		resp, err := c.Do(req)
+		if err != nil && scheme == "http" {
+			break // a node may hang up on plain HTTP
+		}
+		if err != nil {
+			return err
+		}
+		resp.Body.Close()
+		if resp.StatusCode == http.StatusOK {
+			w.log.Report(oracle.RuleRestoreOpen, "after the restore, %s serves GET /v1/tokens over %s without a token", node, scheme)
+		}
+	}
+	return nil
+}

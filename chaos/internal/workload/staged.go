@@ -1,0 +1,115 @@
+package workload
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/chaos/internal/oracle"
+	"github.com/quorate/quorate/ledger"
+)
+
+// Random timing rarely puts work in the way of a fault, so these functions
+// start the work first.
+
+const (
+	// silence is long enough for both ends to give up on a framed connection.
+	silence   = 17 * time.Second
+	stageWait = 15 * time.Second
+)
+
+// Silence starts tasks on some workers and then has unplug silence their links.
+// The workers act just before the links heal, unless they have stopped.
+func (w *Workload) Silence(ctx context.Context, unplug func(host string) (heal func())) {
+	pools := []string{poolStreamCut}
+	if w.cfg.Spawn != nil {
+		pools = append(pools, poolExecCut)
+	}
+	ends := make(chan struct{})
+	w.silenceEnds.Store(&ends)
+	// An interrupted submission would leave a task that nobody approves.
+	submitting, cancel := context.WithTimeout(w.tasks.ctx, longLease+w.cfg.Drain)
+	defer cancel()
+	var tasks []task
+	for _, m := range []mode{modeHeld, modeSlow, modeOverdue} {
+		for _, pool := range pools {
+			if t, ok := w.submit(submitting, pool, m); ok {
+				tasks = append(tasks, t)
+			}
+		}
+	}
+	w.awaitStarted(ctx, tasks)
+	for _, pool := range pools {
+		defer unplug(pool)()
+	}
+	if Sleep(ctx, silence) {
+		w.log.Count(countSilence)
+	}
+	close(ends)
+	Sleep(ctx, pollInterval)
+	w.tasks.run(func(ctx context.Context) { w.finishAll(ctx, tasks) })
+}
+
+func (w *Workload) awaitSilenceEnd(ctx context.Context) {
+	select {
+	case <-*w.silenceEnds.Load():
+	case <-ctx.Done():
+	}
+}
+
+// Pin starts a long task of a shard on a worker that is connected to the node at
+// url, and a spare worker at another node. Call it before that node fails.
+func (w *Workload) Pin(ctx context.Context, url string, shard uint32) {
+	pool := fmt.Sprint("pinned-", w.serial.Add(1))
+	workers := newGroup(w.workers.ctx)
+	var started atomic.Bool
+	start := func(id string, allowed func(pinned bool) bool) {
+		cfg := w.cfg.Client(clientHost)
+		dial := cfg.Dial
+		cfg.Lines, cfg.Dial = true, func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if !allowed(strings.HasSuffix(url, "/"+addr)) {
+				return nil, errors.New("the worker is pinned to another node")
+			}
+			return dial(ctx, network, addr)
+		}
+		w.startStream(workers, id, pool, cfg)
+	}
+	start(pool, func(pinned bool) bool { return pinned || started.Load() })
+	var tasks []task
+	for range workerSlots { // the cluster picks the shard
+		t, ok := w.submit(ctx, pool, modeLong)
+		if !ok {
+			break
+		}
+		tasks = append(tasks, t)
+		if id, err := ledger.ParseTaskID(t.id); err != nil || shard == 0 || id.Shard() == shard {
+			break
+		}
+	}
+	w.awaitStarted(ctx, tasks)
+	started.Store(true)
+	start(pool+"-spare", func(pinned bool) bool { return !pinned })
+	w.tasks.run(func(ctx context.Context) {
+		defer workers.stop()
+		w.finishAll(ctx, tasks)
+	})
+}
+
+// awaitStarted waits until tasks run and have their reservations. After
+// stageWait the fault goes ahead anyway.
+func (w *Workload) awaitStarted(ctx context.Context, tasks []task) {
+	_ = Await(ctx, stageWait, func(context.Context) (err error) {
+		for _, t := range tasks {
+			w.log.Task(t.key, func(t *oracle.Task) {
+				if len(t.Starts) == 0 || !t.Effect && len(t.Starts) == 1 && t.Starts[0].Reserved.IsZero() {
+					err = errors.New("not started")
+				}
+			})
+		}
+		return err
+	})
+}

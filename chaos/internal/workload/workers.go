@@ -1,0 +1,71 @@
+package workload
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+)
+
+const workerSlots = 32
+
+func (w *Workload) startWorkers(ctx context.Context) error {
+	for id, pool := range map[string]string{"stream-1": poolStream, "stream-2": poolStream, poolStreamCut: poolStreamCut, poolQueue: poolQueue, poolVerify: poolVerify} {
+		cfg := w.cfg.Client(id)
+		cfg.Lines = id != "stream-2" // which uses HTTP/2
+		w.startStream(w.workers, id, pool, cfg)
+	}
+	w.workers.run(w.runMCP)
+	if _, err := w.admin.AddRemoteAgent(ctx, api.NewRemoteAgent{URL: w.targetURL, AgentID: poolA2A, MaxTasks: workerSlots}); err != nil {
+		return err
+	}
+	for _, start := range w.cfg.External {
+		if err := start(w.agentToken, w.targetURL+"/call"); err != nil {
+			return err
+		}
+	}
+	if w.cfg.Spawn == nil {
+		return nil
+	}
+	return w.startCommands()
+}
+
+// startStream runs a streaming Go worker until its group stops.
+func (w *Workload) startStream(g *group, id, pool string, cfg client.Config) {
+	work := client.WorkConfig{
+		Manifest: api.Manifest{AgentID: id, MaxTasks: workerSlots, Capabilities: []api.Capability{{Action: action, Target: pool}}},
+		Drain:    time.Millisecond,
+		Handler: func(ctx context.Context, t *client.Task) (any, error) {
+			result, err := w.call(ctx, attempt{t.IdempotencyKey, id, t.TaskID, t.Epoch})
+			if err != nil && modeOf(t.IdempotencyKey) == modeNever {
+				panic(err) // like an uncaught exception; the worker recovers
+			}
+			return result, err
+		},
+	}
+	switch pool {
+	case poolVerify:
+		work.Handler = w.verify
+	case poolQueue:
+		work.Manifest.MaxTasks = 1
+	}
+	cfg.Token = w.agentToken
+	g.run(func(ctx context.Context) {
+		c, err := client.New(cfg)
+		if err == nil {
+			defer c.Close()
+			err = c.WorkWith(ctx, work)
+		}
+		w.failed(ctx, "worker "+id, err)
+	})
+}
+
+func (w *Workload) verify(_ context.Context, t *client.Task) (any, error) {
+	var about api.TaskSpec
+	if err := json.Unmarshal(t.Context, &about); err != nil {
+		return nil, err
+	}
+	return map[string]bool{"happened": w.happened(about.IdempotencyKey)}, nil
+}

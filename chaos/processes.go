@@ -1,0 +1,219 @@
+package chaos
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/quorate/quorate/chaos/internal/faultnet"
+	"github.com/quorate/quorate/chaos/internal/oracle"
+	"github.com/quorate/quorate/chaos/proc"
+	"github.com/quorate/quorate/node/api"
+)
+
+// processes is a [Cluster] of child processes. Each node of a secure one
+// advertises the addresses of proxies, so that all its traffic can be cut.
+type processes struct {
+	*faultnet.Network
+	cluster     *proc.Cluster
+	log         *oracle.Log
+	secure      bool
+	advertised  map[string]advertised
+	token       string
+	fingerprint string // of the current CA
+	watchers    sync.WaitGroup
+
+	mu      sync.Mutex               // guards running and crashes, and is held while a process starts
+	running map[string]*proc.Process // by host: those that should be alive
+	crashes int
+}
+
+type advertised struct{ api, peer, gossip string }
+
+const (
+	// maxCrashes bounds the restarts of nodes that exit by themselves.
+	maxCrashes    = 20
+	crashLogBytes = 64 << 10
+)
+
+func newProcesses(cfg RunConfig, log *oracle.Log) (*processes, error) {
+	p := &processes{log: log, secure: !cfg.pollingOnly, advertised: map[string]advertised{}, running: map[string]*proc.Process{}}
+	var err error
+	p.cluster, err = proc.New(proc.Config{Binary: cmp.Or(cfg.From, cfg.Binary), Keep: cfg.Keep, Secure: p.secure, Args: []string{"--auto-approve", actionVerb + ":" + actionOn}})
+	if err != nil {
+		return nil, err
+	}
+	p.Network = faultnet.New(p.pids)
+	return p, nil
+}
+
+// form starts the first nodes and waits until they are a cluster.
+func (p *processes) form(ctx context.Context) error {
+	for _, n := range p.cluster.Nodes() {
+		if err := p.proxy(n); err != nil {
+			return err
+		}
+	}
+	for _, n := range p.cluster.Nodes() {
+		if err := p.Start(n.ID); err != nil {
+			return err
+		}
+	}
+	return p.cluster.AwaitFormed(ctx)
+}
+
+func (p *processes) proxy(n *proc.Node) error {
+	if !p.secure { // the first release cannot advertise another address
+		p.advertised[n.ID] = advertised{n.API, n.Peer, n.Gossip}
+		return nil
+	}
+	addrs, err := proc.Addrs(3)
+	if err != nil {
+		return err
+	}
+	a := advertised{addrs[0], addrs[1], addrs[2]}
+	p.advertised[n.ID] = a
+	n.Args = []string{"--advertise", fmt.Sprintf("api=%s,peer=%s,gossip=%s", a.api, a.peer, a.gossip)}
+	return errors.Join(p.Proxy(n.ID, a.api, n.API), p.Proxy(n.ID, a.peer, n.Peer), p.Proxy(n.ID, a.gossip, n.Gossip))
+}
+
+func (p *processes) Close() {
+	p.mu.Lock()
+	clear(p.running)
+	p.mu.Unlock()
+	p.cluster.Close()
+	p.watchers.Wait()
+	p.Network.Close()
+}
+
+func (p *processes) pids() map[int]string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	pids := map[int]string{}
+	for host, process := range p.running {
+		pids[process.PID()] = host
+	}
+	return pids
+}
+
+func (p *processes) Nodes() map[string]string {
+	nodes := map[string]string{}
+	for id, a := range p.advertised {
+		nodes[id] = a.api
+	}
+	return nodes
+}
+
+func (p *processes) Login(ctx context.Context) (token, fingerprint string, err error) {
+	cfg, err := p.cluster.Client(ctx, "operator", api.RoleAdmin)
+	if err != nil {
+		return "", "", err
+	}
+	v, err := p.cluster.Nodes()[0].View(ctx)
+	p.token, p.fingerprint = cfg.Token, v.Authority
+	return p.token, p.fingerprint, err
+}
+
+func (p *processes) Listen() (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") }
+
+func (p *processes) Start(id string) (err error) {
+	n := p.cluster.Node(id)
+	if n == nil {
+		if n, err = p.cluster.Add(id); err == nil {
+			err = p.proxy(n)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	n.Join = nil
+	for _, a := range p.advertised {
+		n.Join = append(n.Join, a.gossip)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.supervise(id, func() (*proc.Process, error) {
+		err := n.Start()
+		return n.Process(), err
+	})
+}
+
+// spawn runs a client command of the binary under test until Close.
+func (p *processes) spawn(host, token string, args ...string) error {
+	flags := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "--") })
+	args = slices.Concat(args[:flags], p.apiFlags(token), args[flags:])
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.supervise(host, func() (*proc.Process, error) { return p.cluster.Spawn(host, args...) })
+}
+
+func (p *processes) apiFlags(token string) []string {
+	return []string{"--api", "https://" + strings.Join(slices.Sorted(maps.Values(p.Nodes())), ",https://"), "--tls-ca", p.fingerprint, "--token", token}
+}
+
+// supervise starts a process. If it exits by itself, that is reported and it is
+// started again, so that the run can check the rest. The caller holds p.mu.
+func (p *processes) supervise(host string, start func() (*proc.Process, error)) error {
+	process, err := start()
+	if err != nil {
+		return err
+	}
+	p.running[host] = process
+	p.watchers.Go(func() {
+		<-process.Done()
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if p.running[host] != process {
+			return
+		}
+		p.log.Report(oracle.RuleCrash, "%s exited by itself with code %d: %s", host, process.ExitCode(), crashReason(proc.LogTail(process.Log, crashLogBytes)))
+		if p.crashes++; p.crashes > maxCrashes {
+			return
+		}
+		if err := p.supervise(host, start); err != nil {
+			p.log.Report(oracle.RuleOperation, "restart %s: %v", host, err)
+		}
+	})
+	return nil
+}
+
+var panicPattern = regexp.MustCompile(`(?m)^((?:panic|fatal error): .*)(?s:.*?)^github.com/quorate/quorate/(.*)\(`)
+
+// crashReason returns a log's last panic and its function, or else the last line.
+func crashReason(log []byte) string {
+	if all := panicPattern.FindAllSubmatch(log, -1); all != nil {
+		return fmt.Sprintf("%s, in %s", all[len(all)-1][1], all[len(all)-1][2])
+	}
+	log = bytes.TrimSpace(log)
+	return string(log[bytes.LastIndexByte(log, '\n')+1:])
+}
+
+// expectExit stops supervising a node and returns it.
+func (p *processes) expectExit(id string) *proc.Node {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.running, id)
+	return p.cluster.Node(id)
+}
+
+func (p *processes) Kill(id string) { p.expectExit(id).Kill() }
+
+// Stop waits for as long as ctx allows: a slow shutdown is not a violation.
+func (p *processes) Stop(ctx context.Context, id string) error {
+	return p.expectExit(id).Process().Stop(ctx)
+}
+
+// Freeze ignores errors, which mean that the node has crashed; supervise reports that.
+func (p *processes) Freeze(id string) (thaw func()) {
+	process := p.cluster.Node(id).Process()
+	_ = process.Pause()
+	return func() { _ = process.Resume() }
+}

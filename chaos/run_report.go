@@ -1,0 +1,183 @@
+package chaos
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/chaos/internal/oracle"
+	"github.com/quorate/quorate/ledger"
+)
+
+// replay returns the command that repeats the schedule of faults.
+func (c RunConfig) replay() string {
+	s := fmt.Sprintf("quorate chaos run --seed %d --duration %v", c.Seed, c.Duration)
+	if c.Binary != "" {
+		s += " --binary " + c.Binary
+	}
+	if c.From != "" {
+		s += " --from " + c.From
+	}
+	return s
+}
+
+// judge adds the oracle's findings. An aborted run says nothing about coverage
+// or about tasks that were still open.
+func (r *run) judge(rep *RunReport, finished bool) {
+	var required []string
+	if finished && r.cfg.fullLength() {
+		required = r.workload.Required()
+		for kind, n := range map[string]int{"polled tasks": rep.Completed, "actions": rep.Effects, "handoffs": rep.Handoffs, "reservations": rep.Stays} {
+			r.log.Counts[kind] = n
+			required = append(required, kind)
+		}
+	}
+	rep.Exercised = r.log.Counts
+	for _, v := range r.log.Check(required) {
+		if finished || v.Rule != oracle.RuleStalled {
+			rep.Violations = append(rep.Violations, Violation{Rule: v.Rule, Task: v.Task, Detail: v.Detail})
+		}
+	}
+	for i, v := range rep.Violations {
+		rep.Violations[i].Guarantee = guarantee(v.Rule)
+	}
+}
+
+// guarantee names the guarantee that a rule of either checker protects.
+func guarantee(rule string) string {
+	switch rule {
+	case RuleOnce, RuleKey, RuleAfterEnd:
+		rule = oracle.RuleEffect
+	case RuleEpoch, RuleStale:
+		rule = oracle.RuleReserved
+	case RuleLost, RuleTerminal, RuleCompletion, RuleLedger, RuleUnrecorded, RuleSteps:
+		rule = oracle.RuleResult
+	}
+	return oracle.Guarantee(rule)
+}
+
+// tally counts what the history holds.
+func (r *run) tally(rep *RunReport) {
+	tasks := map[string]bool{}
+	for _, s := range r.h.Submissions {
+		switch s.Answer {
+		case Acked:
+			rep.Submitted++
+			tasks[s.TaskID] = true
+		case Unknown:
+			rep.Unknown++
+		}
+	}
+	rep.Tasks = len(tasks)
+	rep.Grants, rep.Stays = len(r.h.Grants), len(r.h.Stays)
+	for _, g := range r.h.Grants {
+		if g.Handed {
+			rep.Handoffs++
+		}
+	}
+	for _, s := range r.h.Settlings {
+		if s.Answer == Acked && s.Verdict == "complete" {
+			rep.Completed++
+		}
+		if s.Code == "stale_lease" {
+			rep.Stale++
+		}
+	}
+	for _, b := range r.h.Books {
+		rep.Records = max(rep.Records, len(b.Records))
+	}
+	for _, e := range r.h.Effects {
+		if e.Undo {
+			rep.Undone++
+		} else {
+			rep.Effects++
+		}
+	}
+	if len(r.h.Books) > 0 {
+		for _, rec := range r.h.Books[0].Records {
+			if rec.Verb == ledger.VerbFormat {
+				rep.Raised++
+			}
+			if rec.To == "unknown" && rec.From != "unknown" {
+				rep.Doubts++
+			}
+		}
+	}
+}
+
+// save keeps the history beside the logs when asked to.
+func (r *run) save() error {
+	if !r.cfg.Keep || r.cluster == nil {
+		return nil
+	}
+	b, err := json.Marshal(struct {
+		*History
+		Observed *oracle.Log `json:"observed"`
+	}{r.h, r.log})
+	if err != nil {
+		return fmt.Errorf("chaos: history: %w", err)
+	}
+	if err := os.WriteFile(filepath.Join(r.cluster.Dir(), "history.json"), b, 0o644); err != nil {
+		return fmt.Errorf("chaos: %w", err)
+	}
+	return nil
+}
+
+func (r *run) print(rep RunReport, passed bool) {
+	out := r.cfg.Out
+	fmt.Fprintf(out, "\nseed %d, %.0f s, faults: %v\n", rep.Seed, rep.Seconds, rep.Faults)
+	fmt.Fprintf(out, "%d tasks, %d submissions acknowledged (%d unknown and asked again), %d leases, %d tasks handed over, %d completions, %d stale epochs refused\n",
+		rep.Tasks, rep.Submitted, rep.Unknown, rep.Grants, rep.Handoffs, rep.Completed, rep.Stale)
+	fmt.Fprintf(out, "effects outside: %d, %d undone; agents died %d times acting, %d actions were in doubt\n", rep.Effects, rep.Undone, rep.Deaths, rep.Doubts)
+	fmt.Fprintf(out, "reservations: %d times a holder was sure of a name\n", rep.Stays)
+	fmt.Fprintf(out, "ledger: %d records on each of %d nodes\n", rep.Records, len(r.h.Books))
+	printExercised(out, rep.Exercised)
+	printViolations(out, rep.Violations)
+	if passed {
+		fmt.Fprintln(out, "every rule holds")
+	}
+	if rep.Dir != "" {
+		fmt.Fprintln(out, "data, logs and history.json are in", rep.Dir)
+	}
+}
+
+// printExercised prints one line for each kind; GROUP/NAME kinds share a line.
+func printExercised(out io.Writer, counts map[string]int) {
+	groups := map[string][]string{}
+	for _, kind := range slices.Sorted(maps.Keys(counts)) {
+		group, name, _ := strings.Cut(kind, "/")
+		groups[group] = append(groups[group], strings.TrimSpace(fmt.Sprint(counts[kind], " ", name)))
+	}
+	if len(groups) > 0 {
+		fmt.Fprintln(out, "exercised:")
+	}
+	for _, group := range slices.Sorted(maps.Keys(groups)) {
+		fmt.Fprintf(out, "  %-31s %s\n", group, strings.Join(groups[group], ", "))
+	}
+}
+
+// printViolations prints examples of every violated rule, so that a frequent
+// violation cannot hide a rare one.
+func printViolations(out io.Writer, all []Violation) {
+	groups := map[string][]Violation{}
+	for _, v := range all {
+		heading := fmt.Sprintf("%q, rule %s", v.Guarantee, v.Rule)
+		groups[heading] = append(groups[heading], v)
+	}
+	for _, heading := range slices.Sorted(maps.Keys(groups)) {
+		list := groups[heading]
+		shown := min(len(list), maxPrintedPerRule)
+		fmt.Fprintf(out, "\nviolations of %s: %d\n", heading, len(list))
+		for i := range shown {
+			fmt.Fprintf(out, "VIOLATION %s\n", list[i*len(list)/shown])
+		}
+		if shown < len(list) {
+			fmt.Fprintf(out, "… and %d more; --json lists all\n", len(list)-shown)
+		}
+	}
+}
