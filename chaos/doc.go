@@ -19,6 +19,10 @@
 //   - two agents never hold one reserved name at once, and epochs of a name rise;
 //   - the ledgers of all nodes verify and are prefixes of one another.
 //
+// The cluster is secure, and also serves the application workload of package
+// workload, which package oracle judges; docs/chaos.md lists their rules and all
+// faults. [RunOn] runs the same on any [Cluster].
+//
 // Nodes are separate processes started and killed by package proc. The checker
 // is tested by planted violations: a checker that finds nothing proves nothing
 // until it is known to find something.

@@ -17,12 +17,18 @@ import (
 func TestNothingIsLostUnderFaults(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
+	sdks, languages := sdkWorkers(t)
 	harms := []fault{{kind: damageLog, wait: minFaultWait, down: minFaultDown}, {kind: putBack, wait: minFaultWait, down: minFaultDown, shard: 1}}
-	rep, err := Run(t.Context(), RunConfig{Binary: binary(t), Seed: *seedFlag, Duration: *durationFlag, Out: &out, also: &harms})
+	rep, err := Run(t.Context(), RunConfig{Binary: binary(t), Seed: *seedFlag, Duration: *durationFlag, Out: &out, also: &harms, external: &sdks})
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
 	t.Logf("\n%s", out.String())
+	for _, pool := range append(languages, "stream", "exec", "mcp", "a2a") {
+		if rep.Exercised[pool+" tasks/late"] == 0 {
+			t.Errorf("no %s worker finished a task whose response was late", pool)
+		}
+	}
 	faults := 0
 	for _, n := range rep.Faults {
 		faults += n

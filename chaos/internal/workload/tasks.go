@@ -72,6 +72,9 @@ func receipt(key string) json.RawMessage { return fmt.Appendf(nil, `{"key":%q}`,
 func taskSpec(pool, key string) api.TaskSpec {
 	s := api.TaskSpec{Action: action, Target: pool, IdempotencyKey: key, Input: receipt(key), LeaseSeconds: effectLease.Seconds(),
 		RetryPolicy: &api.RetryPolicy{MaxRetries: new(maxRetries), Backoff: "fixed", InitialDelaySeconds: 0.1}}
+	if pool == poolA2A { // bounds the wait for an agent that never responds
+		s.AttemptTimeoutSeconds = (lateResponse + 3*time.Second).Seconds()
+	}
 	switch modeOf(key) {
 	case modeLong, modeHeld, modeSlow:
 		s.LeaseSeconds = longLease.Seconds()
@@ -104,8 +107,13 @@ func (w *Workload) submit(ctx context.Context, pool string, m mode) (task, bool)
 	key := fmt.Sprintf("%s.%s.%d", pool, m, w.serial.Add(1))
 	spec, sent := taskSpec(pool, key), time.Now()
 	v, err := w.submitter.Submit(ctx, spec)
-	if e, ok := errors.AsType[*api.Error](err); ok && m == modePerson && e.Status < http.StatusInternalServerError {
-		return task{}, false // an older release
+	if e, ok := errors.AsType[*api.Error](err); ok && e.Status < http.StatusInternalServerError {
+		// Older releases know neither people as verifiers nor attempt timeouts.
+		if m == modePerson {
+			return task{}, false
+		}
+		spec.AttemptTimeoutSeconds = 0
+		v, err = w.submitter.Submit(ctx, spec)
 	}
 	if w.failed(ctx, "submit "+key, err) {
 		return task{}, false

@@ -47,6 +47,9 @@ func (n *Network) SetLatency(d time.Duration) { n.change(func() { n.latency = d 
 // Cut silently stops traffic in one direction.
 func (n *Network) Cut(from, to *Host) { n.change(func() { n.cut[link{from, to}] = true }) }
 
+// Uncut undoes one Cut.
+func (n *Network) Uncut(from, to *Host) { n.change(func() { delete(n.cut, link{from, to}) }) }
+
 // Heal restores all links.
 func (n *Network) Heal() {
 	n.change(func() {
