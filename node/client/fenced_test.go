@@ -42,6 +42,7 @@ func TestFencedByItself(t *testing.T) {
 		"after a hello without an answer": {{true, lost}, {false, lost}, {true, fenced}, {true, fenced}},
 		"after two":                       {{false, lost}, {false, lost}, {true, fenced}, {true, lost}, {true, fenced}, {true, fenced}},
 		"after a refusal":                 {{false, api.Errorf(503, 5, "no_leader", api.RetryLater, "later")}, {true, fenced}},
+		"after a restore":                 {{true, lost}, {false, api.Errorf(403, 2, "bad_resume_token", api.RetryNo, "unknown token")}, {true, fenced}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			opened := 0

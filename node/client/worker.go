@@ -150,6 +150,10 @@ func (w *worker) run(ctx context.Context, r route) error {
 		case errors.As(err, &e) && e.Code == "message_too_large" && w.shrink(e):
 			continue // the same node: nothing is wrong with it
 		case errors.As(err, &e) && e.Code == "session_fenced" && w.haunted():
+		case errors.As(err, &e) && e.Code == "bad_resume_token": // the cluster was restored with a newer key
+			w.mu.Lock()
+			w.mu.token = ""
+			w.mu.Unlock()
 		case errors.As(err, &e) && e.Retry == api.RetryNo:
 			return err
 		}

@@ -192,6 +192,7 @@ export class Worker {
         const problem = e instanceof ConnectError ? e.findDetails(ProblemSchema)[0] : undefined;
         if (problem?.code === "message_too_large" && this.shrink(problem.detail)) this.o.log(`a result was cut: ${problem.detail}`);
         else if (problem?.code === "session_fenced" && this.unwelcomed > 0) this.unwelcomed--;
+        else if (problem?.code === "bad_resume_token") token = ""; // the cluster was restored with a newer key
         else if (problem?.retry === "no") throw new QuorateError(problem.layer, problem.code, problem.retry, problem.detail, problem.hint);
         this.o.log(`session lost, opening another: ${e}`);
       }
