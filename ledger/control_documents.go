@@ -26,7 +26,11 @@ const (
 const (
 	ClassGate      = "gate"
 	ClassBlueprint = "blueprint"
+	ClassRestore   = "restore" // the restore history; since Format3
 )
+
+// VerbRestorePoint records a change of the restore history.
+const VerbRestorePoint = "restore_point"
 
 // Document is one of these texts.
 type Document struct {
@@ -93,6 +97,8 @@ func (x *Document) verbs() (put, remove string) {
 		return VerbGatePut, VerbGateRemove
 	case ClassBlueprint:
 		return VerbBlueprintPut, VerbBlueprintRemove
+	case ClassRestore:
+		return VerbRestorePoint, VerbRestorePoint
 	}
 	return "", ""
 }
@@ -101,7 +107,7 @@ func (c *Control) documentPut(x *DocumentPut) Outcome {
 	now := &Document{Name: x.Name, Text: x.Text, By: x.By, Millis: c.now}
 	verb, _ := now.verbs()
 	switch {
-	case verb == "" || strings.HasSuffix(x.Name, "/") || len(x.Text) == 0:
+	case verb == "" || verb == VerbRestorePoint && c.journal.rules < Format3 || strings.HasSuffix(x.Name, "/") || len(x.Text) == 0:
 		return invalid("a document needs a class that is known, a name and a text")
 	case max(len(x.Name), len(x.By)) > maxNameBytes || len(x.Text) > MaxDocumentBytes:
 		return invalid(fmt.Sprintf("a name is too long, or the text has more than %d bytes", MaxDocumentBytes))

@@ -11,8 +11,6 @@ import (
 	"github.com/quorate/quorate/gossip"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/address"
-	"github.com/quorate/quorate/node/internal/files"
-	"github.com/quorate/quorate/node/internal/form"
 )
 
 // addresses are one node's three, each host:port.
@@ -67,29 +65,13 @@ func seeds(list []string) (out []string) {
 
 // validateAddresses checks where to listen, whom to join and what to advertise.
 func (c *Config) validateAddresses() (errs []error) {
-	kept, err := c.readSecret()
-	if err != nil {
-		return []error{err}
+	if _, err := c.decideSecurity(); err != nil {
+		errs = append(errs, err)
 	}
-	keyed := kept != nil || len(c.ClusterKey) > 0
-	shut := map[string]bool{"peer": keyed, "gossip": keyed, "api": c.TLSCA != "" || (keyed || c.TLSCert != "") && c.wantsTokens(keyed)}
 	for _, a := range []struct{ name, addr string }{{"api", c.APIAddr}, {"peer", c.PeerAddr}, {"gossip", c.GossipAddr}} {
 		if _, err := api.Address(a.addr, 0); err != nil {
 			errs = append(errs, fmt.Errorf("%s address %w", a.name, err))
-			continue
 		}
-		host, _, _ := net.SplitHostPort(a.addr)
-		if ip := net.ParseIP(host); c.InsecureListen || host == "localhost" || ip != nil && ip.IsLoopback() || shut[a.name] {
-			continue
-		}
-		help := "use 127.0.0.1, or --cluster-key, or --insecure-listen on a network you trust"
-		switch {
-		case a.name == "api" && c.Auth:
-			help = "tokens would travel for all to read: use 127.0.0.1, or --cluster-key, or --tls-cert and --tls-key"
-		case a.name == "api":
-			help = "the API lets anybody in: use 127.0.0.1, or --cluster-key and --auth, or --insecure-listen on a network you trust"
-		}
-		errs = append(errs, fmt.Errorf("%s address %q is outside loopback: %s", a.name, a.addr, help))
 	}
 	for _, s := range c.Join {
 		if _, err := api.Address(s, 0); err != nil {
@@ -100,12 +82,6 @@ func (c *Config) validateAddresses() (errs []error) {
 		errs = append(errs, fmt.Errorf("to advertise: %w", err))
 	}
 	return errs
-}
-
-// wantsTokens says whether the API will ask callers who they are.
-func (c *Config) wantsTokens(keyed bool) bool {
-	id, err := form.Load(files.FS{FS: c.FS}, c.DataDir)
-	return c.Auth || keyed && (err != nil || id.ClusterID.IsZero() || id.Asks) // a damaged identity is refused soon after
 }
 
 // reached finds the addresses by which others reach this node: those that were

@@ -54,8 +54,13 @@ type Config struct {
 	// The API of a cluster that is made with a key speaks TLS and wants a token from
 	// everybody; an older cluster's takes callers with and without, until Auth.
 	ClusterKey []byte
-	// Auth has the API want a token from everybody, whatever the cluster was made with.
+	// AcceptNewKey uses ClusterKey when the cluster's key is lost. Secrets encrypted
+	// with the lost key stay unreadable. It has no effect while DataDir has the key.
+	AcceptNewKey bool
+	// Auth makes the API require a token from every caller. DataDir remembers it.
 	Auth bool
+	// NoAuth accepts callers without a token for this run, whatever DataDir remembers.
+	NoAuth bool
 	// TLSCert and TLSKey are files with the certificate that the API shows, in PEM;
 	// without them it has that of the ClusterKey, or no TLS. TLSCA has the authorities whose clients the API lets
 	// in: their certificates name who asks. The files are read again when they change.

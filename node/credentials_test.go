@@ -159,7 +159,7 @@ func TestCredentialsAreSealed(t *testing.T) {
 			t.Fatal(err)
 		}
 		n, err := Open(Config{DataDir: dir, NodeID: "n1", Cluster: c.name(), APIAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0",
-			BootstrapExpect: 1, ClusterKey: key, Logger: slog.New(slog.DiscardHandler)})
+			BootstrapExpect: 1, ClusterKey: key, AcceptNewKey: problem != "", Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}

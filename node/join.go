@@ -75,9 +75,10 @@ func (n *Node) askToJoin(id form.Identity) error {
 		if m.Meta.ClusterID != id.ClusterID || m.Meta.Gateway || m.NodeID == id.NodeID || m.Meta.APIAddr == "" {
 			continue
 		}
-		var a api.JoinAnswer
+		var a joined
 		if a, err = n.joinByPeer(m.Meta.PeerAddr, j); errors.Is(err, errNoAnswer) && n.cfg.ring == nil {
-			a, err = n.postJoin("http://"+m.Meta.APIAddr, j) // a member of an older release answers there only
+			a.Authentication = api.AuthNone                             // it accepts this request without a token
+			a.JoinAnswer, err = n.postJoin("http://"+m.Meta.APIAddr, j) // a member of an older release answers there only
 		}
 		if err != nil {
 			var refused *api.Error
@@ -98,29 +99,43 @@ const joinWord = "join "
 type joined struct {
 	api.JoinAnswer
 	Error *api.Error `json:"error,omitempty"`
+
+	Authentication string `json:"authentication,omitempty"`
+	Seal           []byte `json:"seal,omitempty"` // sent only to an admitted peer that has the cluster key
+}
+
+// mode returns the cluster's authentication mode. Earlier releases send only Open.
+func (a joined) mode() string {
+	switch {
+	case a.Authentication != "":
+		return a.Authentication
+	case a.Open:
+		return api.AuthNone
+	}
+	return api.AuthToken
 }
 
 // joinByPeer asks where nodes prove who they are, so that a member's API may be on
 // loopback.
-func (n *Node) joinByPeer(addr string, j api.JoinRequest) (api.JoinAnswer, error) {
+func (n *Node) joinByPeer(addr string, j api.JoinRequest) (joined, error) {
 	body, err := json.Marshal(j)
 	if err != nil {
-		return api.JoinAnswer{}, err
+		return joined{}, err
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, members.JoinTimeout)
 	defer cancel()
 	b, err := n.peers.CallForm(ctx, addr, append([]byte(joinWord), body...))
 	if err != nil {
-		return api.JoinAnswer{}, err
+		return joined{}, err
 	}
 	var a joined
 	if err := json.Unmarshal(b, &a); err != nil || a.Error == nil && len(a.Members) == 0 {
-		return api.JoinAnswer{}, fmt.Errorf("%s: %w", addr, errNoAnswer)
+		return joined{}, fmt.Errorf("%s: %w", addr, errNoAnswer)
 	}
 	if a.Error != nil {
-		return api.JoinAnswer{}, a.Error
+		return joined{}, a.Error
 	}
-	return a.JoinAnswer, nil
+	return a, nil
 }
 
 // errNoAnswer is what a node says that does not know the question.
@@ -142,7 +157,10 @@ func (n *Node) answerStranger(req []byte) []byte {
 	if !joins {
 		return n.former.Answer(req)
 	}
-	var a joined
+	a := joined{Authentication: *n.authMode.Load()}
+	if n.cfg.ring != nil {
+		a.Seal = n.cfg.ring.Now().Seal
+	}
 	var j api.JoinRequest
 	err := json.Unmarshal(body, &j)
 	if err == nil {
@@ -195,7 +213,7 @@ func (n *Node) postJoin(base string, j api.JoinRequest) (api.JoinAnswer, error) 
 }
 
 // letIn opens the store, if that is not done, and notes whom to talk to.
-func (n *Node) letIn(id form.Identity, a api.JoinAnswer) error {
+func (n *Node) letIn(id form.Identity, a joined) error {
 	var contacts []lease.NodeRef
 	for _, m := range a.Members {
 		raftID, err := strconv.ParseUint(m.RaftID, 16, 64)
@@ -206,16 +224,13 @@ func (n *Node) letIn(id form.Identity, a api.JoinAnswer) error {
 			contacts = append(contacts, lease.NodeRef{RaftID: raftID, NodeID: m.NodeID, PeerAddr: m.PeerAddr})
 		}
 	}
-	if a.Open && id.Asks { // a cluster that got its key later
-		id.Asks = false
-		if err := id.Save(files.FS{FS: n.cfg.FS}, n.cfg.DataDir); err != nil {
-			return err
-		}
-		n.asks.Store(n.cfg.Auth)
-	}
 	c := n.core.Load()
 	if c == nil {
-		if err := n.join(id); err != nil {
+		err := n.adoptSecurity(id, a)
+		if err == nil {
+			err = n.join(id)
+		}
+		if err != nil {
 			n.fail(err)
 			return err
 		}

@@ -41,7 +41,8 @@ type Node struct {
 	api    net.Listener
 
 	embedded  *embedded
-	core      atomic.Pointer[core] // nil while forming, and on a gateway
+	authMode  atomic.Pointer[string] // the authentication mode that the data directory records
+	core      atomic.Pointer[core]   // nil while forming, and on a gateway
 	gateway   atomic.Bool
 	opened    time.Time
 	moved     atomic.Int64           // when this node was last at another address, in Unix nanoseconds
@@ -96,11 +97,15 @@ func (n *Node) open() (err error) {
 	if n.lock, err = lockDir(files.FS{FS: n.cfg.FS}, n.cfg.DataDir); err != nil {
 		return startError(1, err)
 	}
+	decision, err := n.cfg.decideSecurity() // again, now that the directory is locked
+	if err != nil {
+		return startError(2, err)
+	}
 	if n.id, err = form.Open(files.FS{FS: n.cfg.FS}, n.cfg.DataDir, n.cfg.NodeID, n.cfg.Cluster); err != nil {
 		return startError(1, err)
 	}
 	n.cfg.Logger = n.cfg.Logger.With("node", n.id.NodeID)
-	if err = n.guard(); err != nil {
+	if err = n.guard(decision); err != nil {
 		return startError(2, err)
 	}
 	if err = n.listenAPI(); err != nil {

@@ -13,6 +13,7 @@ func (n *Node) Cluster(ctx context.Context) (api.Cluster, error) {
 	if c := n.core.Load(); c != nil {
 		v, err := c.health.Cluster(ctx)
 		n.completeStatus(c, &v)
+		v.Authentication = *n.authMode.Load()
 		return v, err
 	}
 	c := api.Cluster{Cluster: n.id.Cluster, NodeID: n.id.NodeID, Phase: "forming", Waiting: n.former.Waiting(), Version: Version(),
@@ -73,7 +74,7 @@ func (n *Node) RemoveNode(ctx context.Context, nodeID, by string) (api.ClusterNo
 func (n *Node) Join(ctx context.Context, j api.JoinRequest) (api.JoinAnswer, error) {
 	return on(n, func(c *core) (api.JoinAnswer, error) {
 		a, err := c.members.Join(ctx, j)
-		a.Open = !n.asks.Load()
+		a.Open = !n.asks.Load() && *n.authMode.Load() != api.AuthToken
 		return a, err
 	})
 }
@@ -94,9 +95,15 @@ func (n *Node) RevokeToken(ctx context.Context, id, by string) error {
 	return err
 }
 
-// RotateKey begins a new cluster key.
+// RotateKey starts a rotation to a key that only the nodes know. Prefer RotateKeyTo:
+// a backup can be restored only with its key.
 func (n *Node) RotateKey(ctx context.Context, by string) (api.KeyRotation, error) {
-	return on(n, func(c *core) (api.KeyRotation, error) { return c.keys.Rotate(as(ctx, by)) })
+	return on(n, func(c *core) (api.KeyRotation, error) { return c.keys.Rotate(as(ctx, by), NewClusterKey()) })
+}
+
+// RotateKeyTo starts a rotation to a key from NewClusterKey. Repeating it is harmless.
+func (n *Node) RotateKeyTo(ctx context.Context, key []byte, by string) (api.KeyRotation, error) {
+	return on(n, func(c *core) (api.KeyRotation, error) { return c.keys.Rotate(as(ctx, by), key) })
 }
 
 // KeyRotation says how far the newest cluster key is.

@@ -19,7 +19,9 @@ import (
 	"github.com/quorate/quorate/node/internal/files"
 	"github.com/quorate/quorate/node/internal/form"
 	"github.com/quorate/quorate/node/internal/health"
+	"github.com/quorate/quorate/node/internal/lineage"
 	"github.com/quorate/quorate/node/internal/members"
+	"github.com/quorate/quorate/node/internal/security"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/trail"
 	"github.com/quorate/quorate/raftstore"
@@ -39,6 +41,14 @@ type RestoreConfig struct {
 	Members []RestoreMember // of the new cluster; at least one
 	Cluster string          // its name; default the old one's
 	Now     time.Time       // stamps the restore
+
+	// ClusterKey is the key that the source had. It is checked and stored in the new
+	// directories. Default: a survivor's own, or the key given at the first start.
+	ClusterKey []byte
+	// AcceptNewKey uses ClusterKey although the source had another key, which is lost.
+	AcceptNewKey bool
+	// NoAuth makes the new cluster accept callers without a token.
+	NoAuth bool
 }
 
 // RestoreMember is a node of the new cluster.
@@ -53,6 +63,12 @@ type Restored struct {
 	Shards       []RestoredShard   `json:"shards"`
 	Backup       *backup.Manifest  `json:"backup,omitempty"`
 	Survivor     *RestoredSurvivor `json:"survivor,omitempty"`
+
+	Authentication string      `json:"authentication"`        // as in api.Cluster
+	Authorities    []string    `json:"authorities,omitempty"` // fingerprints of the cluster keys that the nodes need
+	KeyStored      bool        `json:"key_stored"`            // the directories contain the key
+	Tokens         []api.Token `json:"tokens"`                // of the source, including those revoked since
+	Warnings       []string    `json:"warnings"`
 }
 
 // RestoredNode is one data directory.
@@ -88,7 +104,7 @@ type RestoredSurvivor struct {
 // raft IDs, terms and epochs above all old ones. Nothing is written before the
 // source was verified whole; a failure leaves no directory that would start.
 func Restore(ctx context.Context, cfg RestoreConfig) (Restored, error) {
-	r := restore{cfg: cfg}
+	r := restore{cfg: cfg, began: time.Now()}
 	if err := r.run(ctx); err != nil {
 		return Restored{}, fmt.Errorf("restore: %w", err)
 	}
@@ -105,6 +121,9 @@ type restore struct {
 	what  string // the source, for the ledger
 
 	survivor *raftstore.Survivor
+	began    time.Time // by the real clock, which orders restores
+	security security.State
+	history  *ledger.DocumentPut
 }
 
 func (r *restore) run(ctx context.Context) error {
@@ -130,10 +149,18 @@ func (r *restore) run(ctx context.Context) error {
 	if err := r.found(); err != nil {
 		return err
 	}
+	if err := r.plan(ctx); err != nil {
+		return err
+	}
 	for i, dir := range dirs {
 		if err := r.seed(ctx, r.ids[i], dir, i == 0); err != nil {
 			return errors.Join(fmt.Errorf("%s: %w", dir, err), r.undo(dirs))
 		}
+	}
+	select {
+	case <-time.After(lineage.Headroom - time.Since(r.began)):
+	case <-ctx.Done():
+		return errors.Join(ctx.Err(), r.undo(dirs))
 	}
 	for i, dir := range dirs { // an identity makes a directory count
 		if err := r.ids[i].Save(files.FS{}, dir); err != nil {
@@ -277,7 +304,13 @@ func (r *restore) commands(info raftstore.SeedInfo) [][]byte {
 	for _, v := range r.ids[0].Voters {
 		c.Members = append(c.Members, ledger.Node{RaftID: v.RaftID, NodeID: v.NodeID, PeerAddr: v.PeerAddr})
 	}
-	return [][]byte{c.Append(nil)}
+	// The formats come first, so that the newest rules decide the restore of an older
+	// source. All commands share one log entry, so no lease can come between them.
+	list := [][]byte{(&ledger.AuditFormat{Version: ledger.AuditFormatNow}).Append(nil), (&ledger.Format{Version: ledger.FormatNow}).Append(nil), c.Append(nil)}
+	if info.Shard == spec.ControlShard {
+		list = append(list, r.history.Append(nil))
+	}
+	return list
 }
 
 // epochFloor is above every epoch of a term before the new cluster's first.
@@ -302,7 +335,10 @@ func (r *restore) seed(ctx context.Context, id form.Identity, dir string, report
 	if err != nil {
 		return err
 	}
-	return s.Finish()
+	if err := s.Finish(); err != nil {
+		return err
+	}
+	return security.Dir{Path: dir}.Save(r.security)
 }
 
 func (r *restore) fromBackup(s *raftstore.Seed, report bool) error {
@@ -313,7 +349,7 @@ func (r *restore) fromBackup(s *raftstore.Seed, report bool) error {
 	defer f.Close()
 	for range r.count {
 		err := f.Shard(func(shard uint32, stream *bufio.Reader, audit raftstore.JournalSight) (raftstore.SeedInfo, error) {
-			info, err := s.Add(raftstore.SeedShard{Stream: stream, Commands: r.commands, Journal: audit})
+			info, err := s.Add(raftstore.SeedShard{Stream: stream, Commands: r.commands, Journal: audit, FirstTerm: r.firstTerm})
 			if err == nil && report {
 				x := r.out.Backup.Contents[shard]
 				r.out.Shards = append(r.out.Shards, RestoredShard{Shard: shard, Index: info.Last, Records: x.Records, LedgerHead: x.LedgerHead, EpochFloor: epochFloor(info.NewTerm)})
@@ -346,6 +382,7 @@ func (r *restore) fromSurvivor(ctx context.Context, s *raftstore.Seed, report bo
 		if err != nil {
 			return err
 		}
+		sh.FirstTerm = r.firstTerm
 		head := ledger.NewChain(shard)
 		sh.Journal.Floor = func(note []byte) (err error) {
 			_, head, _, err = trail.ReadFloor(shard, note)
@@ -373,6 +410,7 @@ func (r *restore) lostShard(s *raftstore.Seed, shard uint32, report bool) error 
 	if err != nil {
 		return err
 	}
+	sh.FirstTerm = r.firstTerm
 	info, err := s.Add(sh)
 	if err == nil && report {
 		head := ledger.NewChain(shard)

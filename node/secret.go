@@ -1,80 +1,87 @@
 package node
 
 import (
-	"errors"
-	"fmt"
-	"io/fs"
-	"path/filepath"
-
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/files"
+	"github.com/quorate/quorate/node/internal/form"
 	"github.com/quorate/quorate/node/internal/keyring"
 	"github.com/quorate/quorate/node/internal/secure"
+	"github.com/quorate/quorate/node/internal/security"
 )
 
-// secretFile has the cluster's secret in a data directory, once it is known there.
-const secretFile = "cluster.key"
+// secretFile holds the cluster key in a data directory.
+const secretFile = security.KeyFile
 
-// readSecret reads the copy in the data directory; nil: there is none.
-func (c *Config) readSecret() (*secure.Ring, error) {
-	path := filepath.Join(c.DataDir, secretFile)
-	b, err := files.FS{FS: c.FS}.Read(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("cluster key: %w", err)
-	}
-	r, err := secure.ReadRing(b)
-	if err != nil {
-		return nil, fmt.Errorf("cluster key: %s: %w. Put the cluster's key there again: other members have it under the same name", path, err)
-	}
-	return &r, nil
+func (c *Config) securityDir() security.Dir {
+	return security.Dir{FS: files.FS{FS: c.FS}, Path: c.DataDir}
 }
 
-// secret is what this node's cluster shares; nil: nothing. The one that was given
-// counts until the node belongs to a cluster, and then the copy in its directory: a
-// file that changed by mistake must not part it from the others.
-func (n *Node) secret() (*secure.Ring, error) {
-	kept, err := n.cfg.readSecret()
-	if err != nil || len(n.cfg.ClusterKey) == 0 {
-		return kept, err
-	}
-	given, err := secure.ReadKey(n.cfg.ClusterKey)
-	if err != nil {
-		return nil, fmt.Errorf("cluster key: %w", err)
-	}
-	member := !n.id.ClusterID.IsZero()
-	_, same := kept.Find(given.Authority())
-	if kept != nil && (member || same) {
-		if !same {
-			n.cfg.Logger.Warn("the cluster key given is not this cluster's: the one in the data directory counts", "layer", "L2", "authority", kept.Authority(), "given", given.Authority())
-		}
-		return kept, nil
-	}
-	if member {
-		n.cfg.Logger.Warn("this cluster was made without a key and gets one: this node reaches only those that were started with it, too", "layer", "L2", "authority", given.Authority())
-	}
-	r := secure.NewRing(given)
-	return &r, files.FS{FS: n.cfg.FS}.Replace(filepath.Join(n.cfg.DataDir, secretFile), []byte(r.Text()))
+func (c *Config) securityOptions() security.Options {
+	return security.Options{Key: c.ClusterKey, AcceptNewKey: c.AcceptNewKey, Auth: c.Auth, NoAuth: c.NoAuth, ServerCert: c.TLSCert != "",
+		ClientCerts: c.TLSCA != "", InsecureListen: c.InsecureListen, API: c.APIAddr, Peer: c.PeerAddr, Gossip: c.GossipAddr}
 }
 
-// guard has this node prove who it is, and ask the others to, if the cluster has a
-// secret.
-func (n *Node) guard() error {
-	r, err := n.secret()
-	if r != nil && n.id.ClusterID.IsZero() {
-		n.id.Asks = true // who makes the cluster keeps it, with the rest of its identity
-	}
-	n.asks.Store(n.cfg.Auth || n.id.Asks)
-	if err != nil || r == nil {
-		return err
-	}
-	s, err := secure.NewNode(r, n.cfg.Cluster, n.id.NodeID, n.cfg.Now)
+// decideSecurity evaluates the configuration against the data directory. It writes nothing.
+func (c *Config) decideSecurity() (security.Decision, error) {
+	s, err := c.securityDir().Load()
 	if err != nil {
+		return security.Decision{}, err
+	}
+	return security.Decide(s, c.securityOptions())
+}
+
+// enforce stores a decision and applies it to the API.
+func (n *Node) enforce(d security.Decision) error {
+	if err := n.cfg.securityDir().Save(d.State); err != nil {
 		return err
 	}
-	n.cfg.ring = keyring.Open(files.FS{FS: n.cfg.FS}, filepath.Join(n.cfg.DataDir, secretFile), *r, s)
+	for _, w := range d.Warnings {
+		n.cfg.Logger.Warn("check this node's security settings", "layer", "L2", "reason", w)
+	}
+	n.asks.Store(d.Tokens)
+	n.authMode.Store(&d.Authentication)
 	return nil
+}
+
+// guard sets up authentication of callers and peers before any listener opens.
+func (n *Node) guard(d security.Decision) error {
+	if err := n.enforce(d); err != nil || d.Ring == nil {
+		return err
+	}
+	if !d.Member {
+		n.id.Asks = true // saved when the cluster forms; earlier releases read only this
+	}
+	s, err := secure.NewNode(d.Ring, n.cfg.Cluster, n.id.NodeID, n.cfg.Now)
+	if err != nil {
+		return err
+	}
+	n.cfg.ring = keyring.Open(n.cfg.securityDir().SaveRing, *d.Ring, s)
+	return nil
+}
+
+// adoptSecurity takes over the authentication mode and the seal of the cluster that
+// admits this node. It runs once, before the node opens its store.
+func (n *Node) adoptSecurity(id form.Identity, a joined) error {
+	if n.cfg.ring != nil && a.Seal != nil {
+		if err := n.cfg.ring.SetSeal(a.Seal); err != nil {
+			return err
+		}
+	}
+	s, err := n.cfg.securityDir().Load()
+	if err != nil {
+		return err
+	}
+	d, err := security.Join(s, n.cfg.securityOptions(), a.mode())
+	if err != nil {
+		return err
+	}
+	if id.Asks && d.Authentication != api.AuthToken {
+		id.Asks = false
+		if err := id.Save(files.FS{FS: n.cfg.FS}, n.cfg.DataDir); err != nil {
+			return err
+		}
+	}
+	return n.enforce(d)
 }
 
 // NewClusterKey makes the secret of a new cluster, for Config.ClusterKey.

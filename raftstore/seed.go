@@ -52,6 +52,8 @@ type SeedShard struct {
 	// Commands of the first entry of the new cluster, at least one. NewTerm, Index and Last are known to it.
 	Commands func(SeedInfo) [][]byte
 	Journal  JournalSight
+	// FirstTerm, unless nil, chooses NewTerm given the highest term of the source.
+	FirstTerm func(highest uint64) uint64
 
 	tail func(fn func(*pb.Entry) error) error // entries behind the stream's index
 	term uint64                               // the least that the new term must be above
@@ -190,6 +192,9 @@ func (s *Seed) writeLog(info *SeedInfo, sh SeedShard) error {
 		if err := sh.tail(put); err != nil {
 			return err
 		}
+	}
+	if highest := info.NewTerm - termRaise; sh.FirstTerm != nil {
+		info.NewTerm = max(sh.FirstTerm(highest), highest+1)
 	}
 	kept := info.Last
 	commands := sh.Commands(*info)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -33,7 +34,8 @@ large the cluster is.
   quorate restore --check FILE.qbk         read it to the end and verify all of it
 
 A backup holds inputs, results and the audit log in the clear: keep it as safe
-as the nodes' disks. Coming back from it: quorate restore --help.`
+as the nodes' disks. It names the cluster key but does not contain it: keep that
+key as long as the backup. To restore: quorate restore --help.`
 }
 
 // Run takes a backup.
@@ -84,6 +86,9 @@ func printManifest(con console, m backup.Manifest) {
 		rows = append(rows, []string{strconv.Itoa(int(s.Shard)), strconv.FormatUint(s.Index, 10), strconv.Itoa(s.Rows), strconv.FormatUint(s.Records, 10), short(s.LedgerHead, 20), mebibytes(s.Bytes)})
 	}
 	table(con.out, "SHARD INDEX ROWS RECORDS HEAD SIZE", rows)
+	if m.Authority != "" {
+		say(con.out, "\nrestoring it needs the cluster key %s\n", m.Authority)
+	}
 }
 
 func total(m backup.Manifest) (n int64) {
@@ -102,6 +107,9 @@ type restoreCmd struct {
 	DataDir      string   `placeholder:"DIR" help:"Where the new nodes' data directories are made: DIR itself for one member, DIR/ID for more."`
 	Member       []string `placeholder:"ID=HOST:PORT" help:"A node of the new cluster and its peer address, port 7701 unless it says another; once for each, or separated by commas. Default n1=127.0.0.1:7701."`
 	Cluster      string   `placeholder:"NAME" help:"The new cluster's name; default the old one's."`
+	ClusterKey   string   `placeholder:"FILE" env:"-" help:"The cluster key at the time of the backup. It is checked and stored in the new directories. Default: a survivor's own, or the key given at the first start."`
+	AcceptNewKey bool     `help:"The cluster key is lost: use the one in --cluster-key instead. Stored secrets must be set again."`
+	NoAuth       bool     `env:"-" help:"Make the new cluster accept callers without a token."`
 	Check        bool     `help:"Only read the backup and verify all of it."`
 	JSON         bool     `name:"json" help:"Print JSON."`
 }
@@ -131,13 +139,24 @@ Lost quorum (a majority of the disks is gone for good):
   With more than three nodes no node has every shard. Restore names those that
   the survivor lacks and changes nothing; with --accept-lost-shards it goes on
   with what there is: the shards it names begin empty, what was in them is lost,
-  and the first record of each says so.
+  and the audit log of each says so.
 
-Both ways: cluster and raft IDs are new and the old ones never return; terms and
-epochs begin above all old ones, so that an agent of the old cluster is refused
-(stale_lease); exactly_once work that was being performed becomes unknown and
-waits for verify or for a person; idempotency keys stay good; the audit chains go
-on behind a record cluster_restored. At_least_once work is run again.`
+Security:
+  A cluster that had a key or required tokens still does, without --auth. Pass
+  the key that it had at the time of the backup with --cluster-key, here or at
+  the first start; a copy of a node's cluster.key works. A wrong key is refused.
+  If the key is lost, pass a new one from quorate keygen with --accept-new-key.
+  Tokens revoked after the backup are valid again: restore lists all tokens.
+
+Tasks:
+  Open exactly_once tasks that could have run since the backup become unknown
+  and wait for their verify hook or a person. At_least_once tasks run again.
+  Effects submitted after the backup are not known to the cluster, nor are their
+  idempotency keys: check the target systems before submitting them again.
+
+Cluster, raft and event IDs are new. Terms and epochs start above all old ones,
+so agents of the old cluster get stale_lease. They derive from this host's
+clock: set it correctly. Audit chains continue after a cluster_restored record.`
 }
 
 // Run restores.
@@ -148,7 +167,12 @@ func (c *restoreCmd) Run(ctx context.Context, con console) error {
 	if c.DataDir == "" || (c.Backup == "") == (c.FromSurvivor == "") {
 		return usageError{fmt.Errorf("restore: want BACKUP or --from-survivor DIR, and --data-dir")}
 	}
-	cfg := node.RestoreConfig{Backup: c.Backup, Survivor: c.FromSurvivor, AcceptLost: c.AcceptLost, DataDir: c.DataDir, Cluster: c.Cluster, Now: time.Now()}
+	cfg := node.RestoreConfig{Backup: c.Backup, Survivor: c.FromSurvivor, AcceptLost: c.AcceptLost, DataDir: c.DataDir, Cluster: c.Cluster, Now: time.Now(),
+		AcceptNewKey: c.AcceptNewKey, NoAuth: c.NoAuth}
+	var err error
+	if cfg.ClusterKey, err = clusterKey(c.ClusterKey, "", slog.New(slog.DiscardHandler)); err != nil {
+		return err
+	}
 	if len(c.Member) == 0 {
 		c.Member = []string{"n1=127.0.0.1:7701"}
 	}
@@ -223,5 +247,34 @@ func printRestored(con console, r node.Restored) {
 		say(w, "\nwhat may be lost: anything that the other nodes acknowledged behind LAST without %s; nobody left can tell how much.\n", s.NodeID)
 		say(w, "what was kept: UNCERTAIN entries that %s had without knowing that they were committed; nobody may have been told of them.\n", s.NodeID)
 	}
-	say(w, "\nstart each node with `quorate start --data-dir DIRECTORY --node-id NODE …`; see `quorate restore --help`\n")
+	printRestoredAccess(con, r)
+	flags := ""
+	if len(r.Authorities) > 0 && !r.KeyStored {
+		flags = " --cluster-key FILE"
+	}
+	say(w, "\nstart each node with `quorate start --data-dir DIRECTORY --node-id NODE%s …`; see `quorate restore --help`\n", flags)
+}
+
+// printRestoredAccess prints how the new cluster is secured, its tokens and the warnings.
+func printRestoredAccess(con console, r node.Restored) {
+	say(con.out, "\nauthentication: %s\n", r.Authentication)
+	for _, a := range r.Authorities {
+		say(con.out, "cluster key:    %s\n", a)
+	}
+	var rows [][]string
+	for _, t := range r.Tokens {
+		expires := "never"
+		if t.ExpiresAt != nil {
+			expires = t.ExpiresAt.Format(time.RFC3339)
+		}
+		rows = append(rows, []string{t.ID, t.Name, strings.Join(t.Roles, ","), dash(t.FleetID), expires})
+	}
+	if len(rows) > 0 {
+		say(con.out, "\n")
+		table(con.out, "TOKEN NAME ROLES FLEET EXPIRES", rows)
+	}
+	say(con.out, "\n")
+	for _, w := range r.Warnings {
+		say(con.out, "warning: %s\n", w)
+	}
 }

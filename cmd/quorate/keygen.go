@@ -33,7 +33,7 @@ func clusterKey(path, dataDir string, log *slog.Logger) ([]byte, error) {
 		return nil, nil
 	}
 	f, err := os.Open(path)
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) && dataDir != "" {
 		if _, kept := os.Stat(filepath.Join(dataDir, "cluster.key")); kept == nil {
 			log.Warn("the file with the cluster key is gone: the copy in the data directory counts", "layer", "L2", "file", path)
 			return nil, nil

@@ -3,10 +3,18 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/textfile"
+	"github.com/quorate/quorate/node/client"
 )
 
 type clusterCmd struct {
@@ -15,8 +23,24 @@ type clusterCmd struct {
 
 type rotateKeyCmd struct {
 	apiFlags `embed:""`
+	Out      string        `xor:"key" env:"-" placeholder:"FILE" help:"Save the new key to this file, which must not exist. Default: a new file under quorate/keys in the user's configuration directory."`
+	Key      string        `xor:"key" env:"-" placeholder:"FILE" help:"Rotate to the key in this file, from quorate keygen, instead of generating one."`
 	Wait     time.Duration `default:"1m" help:"How long to wait for the end of the old key."`
 	JSON     bool          `name:"json" help:"Print JSON."`
+}
+
+// Help describes where the new key goes.
+func (rotateKeyCmd) Help() string {
+	return `The new key is saved before the cluster receives it. New nodes and later
+backups need the new key; earlier backups still need the old one.
+
+  quorate cluster rotate-key --out new.key`
+}
+
+// rotation is the JSON output.
+type rotation struct {
+	api.KeyRotation
+	KeyFile string `json:"key_file,omitempty"`
 }
 
 // rotationPoll is how often the cluster is asked how far it is.
@@ -29,9 +53,12 @@ func (c *rotateKeyCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	defer cl.Close()
-	x, err := cl.RotateKey(ctx)
+	x, file, err := c.begin(ctx, con, cl)
 	if err != nil {
 		return err
+	}
+	if file != "" && !c.JSON {
+		say(con.out, "the new key is in %s\nsave it: new nodes and later backups need it. Earlier backups need the old key\n", file)
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Wait)
 	defer cancel()
@@ -47,15 +74,89 @@ func (c *rotateKeyCmd) Run(ctx context.Context, con console) error {
 		case <-ctx.Done():
 		}
 		if c.JSON {
-			return errors.Join(printJSON(con.out, x), errNotThrough)
+			return errors.Join(printJSON(con.out, rotation{x, file}), errNotThrough)
 		}
 		say(con.err, "the old key is good until these nodes have followed: %s. quorate doctor says when\n", strings.Join(x.WaitsFor, ", "))
 		return errNotThrough
 	}
 	if c.JSON {
-		return printJSON(con.out, x)
+		return printJSON(con.out, rotation{x, file})
 	}
 	return say(con.out, "the cluster has a new key. Clients know it by\n  %s\nand those that are logged in take it over\n", x.Authority)
 }
 
 var errNotThrough = errors.New("the new key is not through yet")
+
+// begin starts the rotation and returns the file that holds the new key.
+func (c *rotateKeyCmd) begin(ctx context.Context, con console, cl *client.Client) (x api.KeyRotation, file string, err error) {
+	if _, err = cl.KeyRotation(ctx); err != nil { // create no file if the cluster is unreachable
+		return x, "", err
+	}
+	// Without flags the command also works where the key cannot be handed over: with a
+	// read-only home directory, or with a node of an earlier release.
+	onNodesOnly := func(cause error) (api.KeyRotation, string, error) {
+		if c.Key != "" || c.Out != "" {
+			return x, "", cause
+		}
+		say(con.err, "warning: the new key cannot be saved here (%v). Save cluster.key from a node's data directory afterwards: later backups need it\n", cause)
+		x, err := cl.RotateKey(ctx)
+		return x, "", err
+	}
+	key, file, err := c.newKey()
+	if err != nil {
+		return onNodesOnly(fileError(err))
+	}
+	if x, err = cl.RotateKeyTo(ctx, key); err == nil || c.Key != "" {
+		return x, file, err
+	}
+	if e := new(api.Error); errors.As(err, &e) && e.Status == http.StatusMethodNotAllowed {
+		_ = os.Remove(file) // an unused key is harmless
+		return onNodesOnly(e.WithHint("finish the upgrade: this node's release cannot receive a key"))
+	}
+	say(con.err, "the rotation may have started: keep %s, and repeat the command with --key %s\n", file, file)
+	return x, file, err
+}
+
+// newKey reads the operator's key, or generates one and saves it durably.
+func (c *rotateKeyCmd) newKey() (key []byte, file string, err error) {
+	if c.Key != "" {
+		f, err := os.Open(c.Key)
+		if err != nil {
+			return nil, "", err
+		}
+		defer f.Close()
+		if key, err = io.ReadAll(io.LimitReader(f, maxKeyFile)); err == nil {
+			key, err = textfile.Read(key)
+		}
+		return key, c.Key, err
+	}
+	f, err := c.createKeyFile()
+	if err != nil {
+		return nil, "", err
+	}
+	key = node.NewClusterKey()
+	_, err = f.Write(key)
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return nil, "", errors.Join(err, os.Remove(f.Name()))
+	}
+	dir, err := os.Open(filepath.Dir(f.Name()))
+	if err != nil {
+		return nil, "", err
+	}
+	return key, f.Name(), errors.Join(dir.Sync(), dir.Close())
+}
+
+func (c *rotateKeyCmd) createKeyFile() (*os.File, error) {
+	if c.Out != "" {
+		return os.OpenFile(c.Out, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	}
+	config, err := os.UserConfigDir()
+	if err != nil {
+		return nil, err
+	}
+	dir := filepath.Join(config, "quorate", "keys")
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	return os.CreateTemp(dir, fmt.Sprintf("cluster-%s-*.key", time.Now().UTC().Format("20060102T150405Z")))
+}

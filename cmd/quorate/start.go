@@ -71,7 +71,9 @@ type startCmd struct {
 	TLSCert         string         `name:"tls-cert" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_CERT" help:"Certificate (PEM) that the API shows; read again when it changes."`
 	TLSKey          string         `name:"tls-key" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_KEY" help:"Its private key (PEM)."`
 	TLSCA           string         `name:"tls-ca" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_CA" help:"CA certificates (PEM): the API lets in only clients with a certificate of theirs, and that names who asks."`
-	Auth            bool           `help:"The API wants a token from everybody. A cluster that was made with --cluster-key does so by itself; an older one does from here on, once all its nodes have the key and all its callers tokens."`
+	Auth            bool           `help:"Require a token from every caller; the data directory remembers it. A cluster created with --cluster-key always does."`
+	NoAuth          bool           `help:"Accept callers without a token for this run, although the data directory requires authentication."`
+	AcceptNewKey    bool           `help:"The cluster key is lost: use the one in --cluster-key instead. Stored secrets must be set again. No effect while the data directory has the cluster's key."`
 	OIDCIssuer      string         `name:"oidc-issuer" placeholder:"URL" env:"QUORATE_OIDC_ISSUER" help:"The company's login (OpenID Connect), by which people get into the console. It has to know https://NODE:7700/ui/signin/back as an address to lead back to."`
 	OIDCClient      string         `name:"oidc-client" placeholder:"ID" env:"QUORATE_OIDC_CLIENT" help:"What it calls the console."`
 	OIDCSecret      string         `name:"oidc-secret" placeholder:"FILE" env:"QUORATE_OIDC_SECRET_FILE" help:"File with the secret that it gave the console; read at each signing in."`
@@ -123,7 +125,7 @@ func (c *startCmd) config(log *slog.Logger) node.Config {
 		MaxPayloadBytes: given(c.MaxPayload, e.MaxPayloadBytes), RankSuccess: c.RankSuccess, RankLoad: c.RankLoad, RankTrust: c.RankTrust, SampleLeases: cmp.Or(c.SampleLeases, -1), FleetWeights: c.FleetWeight,
 		DiskReserveBytes: given(c.DiskReserve, e.DiskReserveBytes), DiskBudgetBytes: given(c.DiskBudget, e.DiskBudgetBytes),
 		MemoryBudgetBytes: given(c.MemoryBudget, e.MemoryBudgetBytes), AuditLevel: c.AuditLevel, ArchiveDir: c.ArchiveDir,
-		TaskRetention: given(c.TaskRetention, e.TaskRetention), TLSCert: c.TLSCert, TLSKey: c.TLSKey, TLSCA: c.TLSCA, Auth: c.Auth,
+		TaskRetention: given(c.TaskRetention, e.TaskRetention), TLSCert: c.TLSCert, TLSKey: c.TLSKey, TLSCA: c.TLSCA, Auth: c.Auth, NoAuth: c.NoAuth, AcceptNewKey: c.AcceptNewKey,
 		OIDCIssuer: c.OIDCIssuer, OIDCClient: c.OIDCClient, OIDCSecretFile: c.OIDCSecret, OIDCGroups: c.OIDCGroup, OTLPEndpoint: c.OTLPEndpoint, OTLPHeaders: c.OTLPHeader, InsecureListen: c.InsecureListen, AllowHosts: c.AllowHost, AutoApprove: c.AutoApprove, Logger: log}
 }
 

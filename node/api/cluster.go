@@ -20,6 +20,8 @@ type Cluster struct {
 	Tasks     map[string]int `json:"tasks_by_state"`
 	Agents    map[string]int `json:"agents_by_state"`
 	Steals    Steals         `json:"steals" doc:"Tasks that idle agents took from others, since the nodes started"`
+
+	Authentication string `json:"authentication,omitempty" enum:"none,certificate,token" doc:"The authentication mode recorded in the data directory of the node that answered"`
 }
 
 // Steals counts tasks that agents stole.

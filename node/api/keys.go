@@ -9,6 +9,18 @@ const (
 	KeyDone   = "done"   // no other is good
 )
 
+// Authentication modes of a node's API.
+const (
+	AuthNone        = "none"
+	AuthCertificate = "certificate"
+	AuthToken       = "token"
+)
+
+// NextClusterKey is the request to rotate to a key that the operator has saved.
+type NextClusterKey struct {
+	ClusterKey string `json:"cluster_key" doc:"The line that quorate keygen prints"`
+}
+
 // Invitation lets the host of an admitted node in, once.
 type Invitation struct {
 	NodeID    string    `json:"node_id"`

@@ -33,6 +33,11 @@ type Header struct {
 	ClusterID string    `json:"cluster_id"`
 	Shards    uint32    `json:"shards"`
 	Time      time.Time `json:"time"`
+
+	// Authority is the fingerprint of the cluster key; the key itself is never in a
+	// backup. Authentication is that of api.Cluster. Earlier releases wrote neither.
+	Authority      string `json:"authority,omitempty"`
+	Authentication string `json:"authentication,omitempty"`
 }
 
 // Shard is one shard in a backup.

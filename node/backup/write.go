@@ -36,7 +36,8 @@ func Write(ctx context.Context, src Source, path string, now time.Time) (string,
 	if err != nil {
 		return "", Manifest{}, err
 	}
-	m := Manifest{Header: Header{Cluster: v.Cluster, ClusterID: v.ClusterID, Shards: uint32(len(v.Shards)), Time: now.UTC().Truncate(time.Second)}}
+	m := Manifest{Header: Header{Cluster: v.Cluster, ClusterID: v.ClusterID, Shards: uint32(len(v.Shards)), Time: now.UTC().Truncate(time.Second),
+		Authority: v.Authority, Authentication: v.Authentication}}
 	if m.Shards == 0 {
 		return "", m, problem.NothingToBackUp()
 	}

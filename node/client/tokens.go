@@ -22,9 +22,16 @@ func (c *Client) RevokeToken(ctx context.Context, id string) error {
 	return c.call(ctx, answerWithin, "DELETE", "/v1/tokens/"+segment(id), nil, nil)
 }
 
-// RotateKey begins a new cluster key.
+// RotateKey starts a rotation to a key that only the nodes know. Prefer RotateKeyTo:
+// a backup can be restored only with its key.
 func (c *Client) RotateKey(ctx context.Context) (api.KeyRotation, error) {
 	return post[api.KeyRotation](ctx, c, answerWithin, "/v1/cluster/key", nil)
+}
+
+// RotateKeyTo starts a rotation to a key from quorate keygen. Repeating it is harmless.
+func (c *Client) RotateKeyTo(ctx context.Context, key []byte) (out api.KeyRotation, err error) {
+	err = c.call(ctx, answerWithin, "PUT", "/v1/cluster/key", api.NextClusterKey{ClusterKey: string(key)}, &out)
+	return out, err
 }
 
 // KeyRotation says how far the newest cluster key is.

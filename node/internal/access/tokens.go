@@ -160,12 +160,17 @@ func (n *Access) listHere(ctx context.Context, _ usesQuestion) (api.TokenList, e
 	}
 	var list []ledger.Token
 	n.Control.View(func(c *ledger.Control) { list = c.Tokens() })
+	return Describe(list), nil
+}
+
+// Describe sorts tokens, oldest first, and returns their API form.
+func Describe(list []ledger.Token) api.TokenList {
 	slices.SortFunc(list, func(a, b ledger.Token) int { return int(a.Millis - b.Millis) })
 	out := api.TokenList{Tokens: make([]api.Token, len(list))}
 	for i := range list {
 		out.Tokens[i] = shown(&list[i])
 	}
-	return out, nil
+	return out
 }
 
 func (n *Access) usesHere(context.Context, usesQuestion) (uses, error) {

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/quorate/quorate/node/internal/files"
 	"github.com/quorate/quorate/node/internal/secure"
 )
 
@@ -12,8 +11,7 @@ import (
 // concurrent use.
 type Ring struct {
 	*secure.Node
-	fs     files.FS
-	path   string
+	save   func(secure.Ring) error
 	gossip func(keys [][]byte) error
 
 	mu struct {
@@ -23,9 +21,9 @@ type Ring struct {
 	}
 }
 
-// Open goes by r, which the file at path has.
-func Open(fs files.FS, path string, r secure.Ring, n *secure.Node) *Ring {
-	k := &Ring{Node: n, fs: fs, path: path, gossip: func([][]byte) error { return nil }}
+// Open returns a Ring that starts with r and stores every change with save.
+func Open(save func(secure.Ring) error, r secure.Ring, n *secure.Node) *Ring {
+	k := &Ring{Node: n, save: save, gossip: func([][]byte) error { return nil }}
 	k.mu.ring = r
 	return k
 }
@@ -50,15 +48,21 @@ func (k *Ring) Authority() string {
 	return r.Authority()
 }
 
+// SetSeal adopts the cluster's seal, which cannot be derived from the current key
+// after a rotation or a restore.
+func (k *Ring) SetSeal(seal []byte) error {
+	return k.change(func(r secure.Ring) secure.Ring { return secure.Ring{Keys: r.Keys, Seal: seal} })
+}
+
 // change goes by what next makes of the secrets, once the file has it.
 func (k *Ring) change(next func(secure.Ring) secure.Ring) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	r := next(k.mu.ring)
-	if slices.Equal(r.Keys, k.mu.ring.Keys) {
+	if slices.Equal(r.Keys, k.mu.ring.Keys) && slices.Equal(r.Seal, k.mu.ring.Seal) {
 		return nil
 	}
-	if err := k.fs.Replace(k.path, []byte(r.Text())); err != nil {
+	if err := k.save(r); err != nil {
 		return err
 	}
 	k.mu.ring = r

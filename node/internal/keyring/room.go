@@ -206,20 +206,33 @@ func (n *Keyring) behind(ctx context.Context, now *ledger.Rekey) (nodes []string
 	return nodes
 }
 
-// Rotate begins a new key.
-func (n *Keyring) Rotate(ctx context.Context) (api.KeyRotation, error) {
+// Rotate starts a rotation to the given key, unless that rotation has already started.
+func (n *Keyring) Rotate(ctx context.Context, key []byte) (api.KeyRotation, error) {
 	if n.Ring == nil {
 		return api.KeyRotation{}, problem.NoClusterKey()
 	}
 	if err := n.Upgraded(ctx, "a new cluster key"); err != nil {
 		return api.KeyRotation{}, err
 	}
-	r, next := n.Ring.Now(), secure.NewKey()
+	next, err := secure.ReadKey(key)
+	if err != nil {
+		return api.KeyRotation{}, problem.InvalidClusterKey(err.Error())
+	}
+	now, err := n.Rotation(ctx)
+	if err != nil || now.Authority == next.Authority() && now.Before != "" && now.Stage != api.KeySpread {
+		return now, err
+	}
+	var list []ledger.Rekey
+	n.Registry(func(c *ledger.Control) { list = c.Rekeys() })
+	r := n.Ring.Now()
+	if r.Keys[0].Equal(next) || slices.ContainsFunc(list, func(x ledger.Rekey) bool { return x.From == next.Authority() }) {
+		return api.KeyRotation{}, problem.InvalidClusterKey("the cluster has already used " + next.Authority())
+	}
 	old, cross, err := secure.Link(r.Keys[0], next)
 	if err != nil {
 		return api.KeyRotation{}, problem.Internal(err)
 	}
-	if err := n.Ring.change(func(r secure.Ring) secure.Ring { return r.With(next, false) }); err != nil { // before anybody asks for it
+	if err := n.Ring.change(func(r secure.Ring) secure.Ring { return r.With(next, r.Keys[0].Equal(next)) }); err != nil { // before anybody asks for it
 		return api.KeyRotation{}, problem.Internal(err)
 	}
 	a := n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.RekeyBegin{From: r.Authority(), To: next.Authority(), Old: old, Cross: cross, By: api.CallerOf(ctx).Name}})[0]

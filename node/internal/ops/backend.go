@@ -113,6 +113,7 @@ type Backend interface {
 	DeclareCapabilities(ctx context.Context, agentID string, in api.CapabilityChange) (api.Entry, error)
 	PermitCapabilities(ctx context.Context, agentID string, in api.CapabilityChange, remove bool) (api.Entry, error)
 	RotateKey(ctx context.Context, by string) (api.KeyRotation, error)
+	RotateKeyTo(ctx context.Context, key []byte, by string) (api.KeyRotation, error)
 	KeyRotation(ctx context.Context) (api.KeyRotation, error)
 	InviteNode(ctx context.Context, nodeID, by string) (api.Invitation, error)
 	EnrolNode(ctx context.Context) (api.Enrolment, error)

@@ -19,6 +19,10 @@ func tokenTable(b Backend) []Operation {
 		}),
 		row("POST", "/v1/cluster/key", "rotate_key", "Begin a new cluster key: the members get it, sign with it, and then the old one ends. No request is refused meanwhile.", Operate,
 			func(ctx context.Context, _ none) (api.KeyRotation, error) { return b.RotateKey(ctx, by(ctx, "")) }),
+		row("PUT", "/v1/cluster/key", "rotate_key_to", "Rotate to a cluster key that the caller generated and saved.", Operate,
+			func(ctx context.Context, in struct{ Body api.NextClusterKey }) (api.KeyRotation, error) {
+				return b.RotateKeyTo(ctx, []byte(in.Body.ClusterKey), by(ctx, ""))
+			}),
 		row("GET", "/v1/cluster/key", "key_rotation", "Say how far the newest cluster key is.", Operate, func(ctx context.Context, _ none) (api.KeyRotation, error) { return b.KeyRotation(ctx) }),
 		row("POST", "/v1/nodes/{id}/invite", "invite_node", "Make a token by which the host of an admitted node gets the cluster's key, once.", Operate, func(ctx context.Context, in taskID) (api.Invitation, error) {
 			return b.InviteNode(ctx, in.ID, by(ctx, ""))

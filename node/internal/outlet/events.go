@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -151,24 +150,26 @@ func (n *Outlets) insist(ctx context.Context, x *ledger.Outlet, h *webhook, r *a
 			mu.Lock()
 			s.Lost++
 			mu.Unlock()
-			n.Cfg.Logger.Warn("an event is given up", "layer", "L2", "webhook", x.Name, "event", eventID(r), "error", err)
+			n.Cfg.Logger.Warn("an event is given up", "layer", "L2", "webhook", x.Name, "shard", r.Shard, "seq", r.Seq, "error", err)
 			return
 		}
 		sleep(ctx, pauseAfter(own.Tries))
 	}
 }
 
-func eventID(r *api.Record) string { return fmt.Sprintf("%d-%d", r.Shard, r.Seq) }
-
 func (n *Outlets) sendEvent(ctx context.Context, x *ledger.Outlet, h *webhook, r *api.Record) error {
 	secret, err := n.open(x)
 	if err != nil {
 		return err
 	}
+	id, err := n.eventID(r)
+	if err != nil {
+		return err
+	}
 	name := x.Name[len(classWebhook):]
-	b, err := json.Marshal(api.WebhookEvent{ID: eventID(r), Webhook: name, Record: *r})
+	b, err := json.Marshal(api.WebhookEvent{ID: id, Webhook: name, Record: *r})
 	if err != nil {
 		return errors.New("the event can't be written")
 	}
-	return n.post(ctx, &letter{url: h.URL, id: eventID(r), secret: secret, body: b, listed: h.Listed})
+	return n.post(ctx, &letter{url: h.URL, id: id, secret: secret, body: b, listed: h.Listed})
 }

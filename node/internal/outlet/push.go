@@ -145,11 +145,15 @@ func (n *Outlets) tellPlatform(ctx context.Context, x *ledger.Outlet, shard uint
 		}
 		mark, body, ended := n.Notify(&t)
 		if mark != s.Mark {
-			l.id, l.body = p.TaskID+"-"+mark, body
+			if l.id, err = n.pushID(p.TaskID, mark, &s); err != nil {
+				t = api.Task{} // read it again after the pause
+				continue
+			}
+			l.body = body
 			if !n.tellOnce(ctx, x.Name, l, &s) {
 				return
 			}
-			s.Mark, s.Tries, s.Millis, s.Why = mark, 0, 0, ""
+			s.Seq, s.Mark, s.Tries, s.Millis, s.Why = s.Seq+1, mark, 0, 0, ""
 			if !ended && !n.note(ctx, x.Name, s) {
 				return
 			}

@@ -148,6 +148,17 @@ var noClusterKey = declare(entry{
 
 func NoClusterKey() *api.Error { return noClusterKey.says("this cluster has no key") }
 
+var invalidClusterKey = declare(entry{
+	code: "invalid_cluster_key", status: 422, layer: 2, retry: api.RetryNo,
+	means: "The new cluster key is malformed, or the cluster has used it before.",
+	hint:  "create a new key with quorate keygen",
+})
+
+// InvalidClusterKey rejects the new key of a rotation.
+func InvalidClusterKey(reason string) *api.Error {
+	return invalidClusterKey.says("cluster_key: %s", reason)
+}
+
 var keyChanges = declare(entry{
 	code: "key_is_changing", status: 409, layer: 2, retry: api.RetryLater,
 	means: "A new cluster key is on its way, and the members sign with it already.",

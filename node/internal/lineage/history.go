@@ -1,0 +1,53 @@
+package lineage
+
+import (
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/quorate/quorate/ledger"
+)
+
+// MaxRestores bounds the history so that it fits into one ledger document.
+const MaxRestores = 32
+
+// Restore is the point at which a cluster diverged from its source.
+type Restore struct {
+	Suffix string   `json:"suffix"`
+	Last   []uint64 `json:"last"` // by shard: the last log index taken from the source
+}
+
+// History lists the restores that led to a cluster, oldest first.
+type History []Restore
+
+// Read returns the history stored in a control shard.
+func Read(c *ledger.Control) (h History, err error) {
+	for _, d := range c.Documents(ledger.ClassRestore) {
+		if err := json.Unmarshal(d.Text, &h); err != nil {
+			return nil, fmt.Errorf("restore history: %w", err)
+		}
+	}
+	return h, nil
+}
+
+// Extend returns the command that stores h with one more restore.
+func (h History) Extend(clusterID [16]byte, last []uint64) (*ledger.DocumentPut, error) {
+	h = append(slices.Clone(h), Restore{"-" + hex.EncodeToString(clusterID[:8]), last})
+	if len(h) > MaxRestores {
+		h = slices.Delete(h, 1, 2) // the first entry marks the end of IDs without a suffix
+	}
+	text, err := json.Marshal(h)
+	return &ledger.DocumentPut{Name: ledger.ClassRestore + "/history", Text: text}, err
+}
+
+// Suffix identifies the cluster that wrote a log entry. It is empty for the original
+// cluster. An event that is delivered again after a restore therefore keeps its ID.
+func (h History) Suffix(shard uint32, index uint64) string {
+	for _, r := range slices.Backward(h) {
+		if int(shard) >= len(r.Last) || index > r.Last[shard] {
+			return r.Suffix
+		}
+	}
+	return ""
+}

@@ -1,0 +1,181 @@
+package node
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/backup"
+	"github.com/quorate/quorate/node/internal/access"
+	"github.com/quorate/quorate/node/internal/lineage"
+	"github.com/quorate/quorate/node/internal/security"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/raftstore"
+)
+
+// plan reads the source's control shard and decides, before anything is written, how
+// the new cluster is secured and where it diverges from the source.
+func (r *restore) plan(ctx context.Context) error {
+	c, err := r.readControl(ctx)
+	if err != nil {
+		return err
+	}
+	if err := r.planSecurity(c); err != nil {
+		return err
+	}
+	if r.out.Tokens = access.Describe(c.Tokens()).Tokens; len(r.out.Tokens) > 0 {
+		r.warn("tokens revoked after the " + r.sourceTime() + " are valid again: review the listed tokens and run quorate token revoke")
+	}
+	r.warn("open exactly_once tasks that could have run since the " + r.sourceTime() + " become unknown and are verified before they run again")
+	r.warn("effects submitted after the " + r.sourceTime() + " are not known to this cluster, nor are their idempotency keys: check the target systems before submitting them again")
+	return r.planHistory(c)
+}
+
+func (r *restore) sourceTime() string {
+	if r.survivor != nil {
+		return "survivor's last entry"
+	}
+	return "backup"
+}
+
+func (r *restore) warn(text string) {
+	if !slices.Contains(r.out.Warnings, text) {
+		r.out.Warnings = append(r.out.Warnings, text)
+	}
+}
+
+func (r *restore) planSecurity(c *ledger.Control) error {
+	s, err := r.sourceSecurity(c)
+	if err != nil {
+		return err
+	}
+	if s.Pending != "" {
+		r.warn("a key rotation was in progress: run quorate cluster rotate-key again once the cluster is up")
+	}
+	if len(r.cfg.ClusterKey) > 0 {
+		s.Ring, s.Authentication = nil, api.AuthToken
+	}
+	switch {
+	case len(r.cfg.ClusterKey) > 0 || s.Ring != nil:
+		d, err := security.Decide(s, security.Options{Key: r.cfg.ClusterKey, AcceptNewKey: r.cfg.AcceptNewKey})
+		if err != nil {
+			return err
+		}
+		s, r.out.Warnings = d.State, append(r.out.Warnings, d.Warnings...)
+	case r.cfg.AcceptNewKey:
+		return errors.New("--accept-new-key needs --cluster-key: create a key with quorate keygen")
+	case s.Unverified && !r.cfg.NoAuth:
+		r.warn("the backup does not say how the cluster was secured: start the nodes with the --cluster-key, --auth or --tls-ca that it had")
+	}
+	if r.cfg.NoAuth {
+		s.Authentication, s.Unverified = api.AuthNone, s.Unverified && s.Keyed
+	}
+	r.security = s
+	r.out.Authentication, r.out.Authorities, r.out.KeyStored = s.Authentication, s.Authorities, s.Ring != nil
+	for i := range r.ids {
+		r.ids[i].Asks = s.Keyed && s.Authentication == api.AuthToken
+	}
+	return nil
+}
+
+func (r *restore) sourceSecurity(c *ledger.Control) (security.State, error) {
+	if m := r.out.Backup; m != nil {
+		return security.Restored(c, m.Authentication, m.Authority), nil
+	}
+	return security.Dir{Path: r.cfg.Survivor}.Survivor(c)
+}
+
+func (r *restore) planHistory(c *ledger.Control) error {
+	last := make([]uint64, r.count)
+	for shard := range r.count {
+		if r.survivor == nil {
+			last[shard] = r.out.Backup.Contents[shard].Index
+		} else if !slices.Contains(r.out.Survivor.Shards, shard) {
+			st, err := r.survivor.Shard(shard)
+			if err != nil {
+				return err
+			}
+			// The old cluster may have replaced uncommitted entries and used their IDs.
+			last[shard] = max(st.Commit, st.Checkpoint)
+		}
+	}
+	h, err := lineage.Read(c)
+	if err == nil {
+		r.history, err = h.Extend(r.ids[0].ClusterID, last)
+	}
+	return err
+}
+
+// firstTerm implements raftstore.SeedShard.FirstTerm.
+func (r *restore) firstTerm(highest uint64) uint64 {
+	var taken time.Time
+	if r.out.Backup != nil {
+		taken = r.out.Backup.Time
+	}
+	term, ordered := lineage.FirstTerm(highest, taken, r.began)
+	if !ordered {
+		r.warn("this host's clock disagrees with the source: epochs are above the source's, but may be below those of an earlier restore of it")
+	}
+	return term
+}
+
+// readControl loads the source's control shard into memory.
+func (r *restore) readControl(ctx context.Context) (c *ledger.Control, err error) {
+	replay := func(sh raftstore.SeedShard) error {
+		return sh.Replay(func(rows []raftstore.KV, meta []byte) error {
+			c = ledger.NewControl(sortedRows(rows), func([]byte) {})
+			return c.Restore(meta)
+		}, func(e raftstore.Entry) {
+			for _, command := range e.Commands {
+				c.Apply(ledger.At{Index: e.Index, Term: e.Term, TimeMillis: e.TimeMillis}, command, nil)
+			}
+		})
+	}
+	if r.survivor != nil {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		sh, err := r.survivor.Seed(ctx, spec.ControlShard, nil)
+		if err == nil {
+			err = replay(sh)
+		}
+		return c, err
+	}
+	f, err := backup.Open(r.cfg.Backup)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	err = f.Shard(func(shard uint32, stream *bufio.Reader, _ raftstore.JournalSight) (raftstore.SeedInfo, error) {
+		return raftstore.SeedInfo{Shard: shard}, replay(raftstore.SeedShard{Stream: stream})
+	})
+	return c, err
+}
+
+// sortedRows implements ledger.Cold in memory.
+type sortedRows []raftstore.KV
+
+func (s sortedRows) search(key []byte) (int, bool) {
+	return slices.BinarySearchFunc(s, key, func(row raftstore.KV, key []byte) int { return bytes.Compare(row.Key, key) })
+}
+
+func (s sortedRows) Get(key []byte) (value []byte, found bool, err error) {
+	if i, ok := s.search(key); ok {
+		return bytes.Clone(s[i].Value), true, nil
+	}
+	return nil, false, nil
+}
+
+func (s sortedRows) Scan(from, to []byte, fn func(key, value []byte) bool) error {
+	i, _ := s.search(from)
+	for _, row := range s[i:] {
+		if to != nil && bytes.Compare(row.Key, to) >= 0 || !fn(row.Key, row.Value) {
+			break
+		}
+	}
+	return nil
+}
