@@ -43,6 +43,10 @@ type Config struct {
 	OnForeign  func(Member)                 // a node of another cluster with the same name wants in, and is kept out; repeated while it does
 	OnRefused  func(seed string, err error) // a seed or known address says that it will not gossip with this node: another cluster name or key; repeated while it does
 
+	// OnPanic is called, while recovering, for a panic in a callback or in the handling of another
+	// node's metadata. That event is dropped. If OnPanic is nil, the panic ends the process.
+	OnPanic func(value any)
+
 	Logger    *slog.Logger
 	Profile   Profile
 	RejoinMax time.Duration // longest wait between attempts to reach missing seeds and known addresses. Default 10 s
@@ -136,6 +140,7 @@ func Open(cfg Config) (*Gossip, error) {
 	g.table = newTable(func(nodeID string, err error) {
 		g.logs.warn("a node tells what is not understood; it is ignored: "+nodeID, "error", err)
 	})
+	g.table.onPanic = cfg.OnPanic
 	g.table.setMeta(cfg.Meta, meta)
 	g.mu.meta, g.mu.heard = cfg.Meta, map[string]bool{}
 	mc, err := g.config()
@@ -148,7 +153,11 @@ func Open(cfg Config) (*Gossip, error) {
 	}
 	g.addr = g.table.addrOf(cfg.NodeID) // Create has announced this node to the table, where others may be by now
 	g.ctx, g.cancel = context.WithCancel(context.Background())
-	g.wg.Go(g.notify)
+	g.wg.Go(func() {
+		for g.ctx.Err() == nil { // again after a panic
+			g.notify()
+		}
+	})
 	g.wg.Go(g.spread)
 	g.wg.Go(g.rejoin)
 	return g, nil
@@ -291,6 +300,7 @@ func poke(c chan<- struct{}) {
 
 // notify calls the user, from outside memberlist's lock.
 func (g *Gossip) notify() {
+	defer g.table.recoverPanic()
 	for {
 		select {
 		case <-g.ctx.Done():

@@ -14,6 +14,7 @@ import (
 // table is the living, copied from memberlist's events. It is memberlist's
 // delegate: its methods run under memberlist's lock and neither block nor call back.
 type table struct {
+	onPanic  func(any)     // may be nil
 	changed  chan struct{} // capacity 1
 	conflict chan conflict // further ones are dropped: they are repeated while the conflict lasts
 	foreign  chan Member   // likewise: nodes of another cluster with the same name
@@ -42,7 +43,7 @@ func address(n *memberlist.Node) string {
 
 // NotifyJoin implements memberlist.EventDelegate.
 func (t *table) NotifyJoin(n *memberlist.Node) {
-	m, err := decodeMeta(n.Meta)
+	m, err := t.decode(n.Meta)
 	if err != nil {
 		t.bad(n.Name, err)
 		t.NotifyLeave(n)
@@ -65,6 +66,23 @@ func (t *table) NotifyLeave(n *memberlist.Node) {
 	t.wake()
 }
 
+// decode is decodeMeta on memberlist's goroutines, where a panic makes the metadata invalid.
+func (t *table) decode(b []byte) (m Meta, err error) {
+	err = errMeta
+	defer t.recoverPanic()
+	return decodeMeta(b)
+}
+
+// recoverPanic, when deferred, passes a panic to [Config.OnPanic].
+func (t *table) recoverPanic() {
+	if t.onPanic == nil {
+		return
+	}
+	if p := recover(); p != nil {
+		t.onPanic(p)
+	}
+}
+
 func (t *table) wake() {
 	select {
 	case t.changed <- struct{}{}:
@@ -74,7 +92,7 @@ func (t *table) wake() {
 
 // NotifyConflict implements memberlist.ConflictDelegate.
 func (t *table) NotifyConflict(_, other *memberlist.Node) {
-	m, _ := decodeMeta(other.Meta) // one that does not decode still claims the ID
+	m, _ := t.decode(other.Meta) // one that does not decode still claims the ID
 	select {
 	case t.conflict <- conflict{Member{NodeID: other.Name, Addr: address(other), Meta: m}}:
 	default:
@@ -86,7 +104,7 @@ func (t *table) NotifyConflict(_, other *memberlist.Node) {
 // changed hands; taken in, the two clusters' nodes of one name would hide each
 // other.
 func (t *table) NotifyAlive(n *memberlist.Node) error {
-	m, err := decodeMeta(n.Meta)
+	m, err := t.decode(n.Meta)
 	if err != nil || !t.isForeign(m) { // one that does not decode is dealt with when it joins
 		return nil
 	}
@@ -102,7 +120,7 @@ func (t *table) NotifyAlive(n *memberlist.Node) error {
 // of the same name suspect. A node without a cluster may have heard of both.
 func (t *table) NotifyMerge(nodes []*memberlist.Node) (err error) {
 	for _, n := range nodes {
-		m, bad := decodeMeta(n.Meta)
+		m, bad := t.decode(n.Meta)
 		if bad == nil && m.ClusterID != ([16]byte{}) && !t.isForeign(m) {
 			return nil
 		}

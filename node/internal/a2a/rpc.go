@@ -188,12 +188,8 @@ func (s *server) serve(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusMethodNotAllowed)
 		return
 	}
-	err := s.do(r.Context(), c)
-	if cause := context.Cause(r.Context()); err != nil && errors.As(cause, new(*api.Error)) {
-		err = cause // the caller may no more
-	}
-	if err != nil && (r.Context().Err() == nil || errors.As(err, new(*api.Error))) {
-		c.fail(err)
+	if err := s.do(r.Context(), c); err != nil {
+		c.fail(problem.OfRequest(r.Context(), err))
 	}
 }
 

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/lease"
 	"github.com/quorate/quorate/node/internal/route"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -181,7 +181,7 @@ func (n *Agents) askPeers(ctx context.Context, q lease.ElsewhereRequest, peers [
 			got[i], errs[i] = route.CallPeer[lease.ElsewhereRequest, lease.Elsewhere](ctx, n.Router, through, route.MethodElsewhere, q)
 		}
 	}
-	var wait sync.WaitGroup
+	var wait contain.Group
 	for i, v := range peers {
 		wait.Go(func() { ask(i, v.RaftID, q) })
 	}

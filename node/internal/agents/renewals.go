@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/lease"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/route"
@@ -169,7 +170,7 @@ func (n *Agents) claimMany(ctx context.Context, agent string, list []api.HeldCla
 		byShard[id.Shard()] = append(byShard[id.Shard()], lease.RenewRequest{ID: id, Agent: agent, Epoch: h.Epoch, Start: h.Start, Progress: h.Progress, Verb: verb})
 	}
 	var mu sync.Mutex
-	var wait sync.WaitGroup
+	var wait contain.Group
 	for shard, all := range byShard {
 		wait.Go(func() {
 			for len(all) > 0 {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/lease"
 	"github.com/quorate/quorate/node/internal/route"
 )
@@ -66,7 +67,7 @@ func (n *Agents) openDesk(shard uint32, term uint64) {
 	ctx, cancel := context.WithTimeout(n.Ctx, heldLimit)
 	defer cancel()
 	var mu sync.Mutex
-	var wg sync.WaitGroup
+	var wg contain.Group
 	for _, v := range n.Others() {
 		wg.Go(func() {
 			list, err := n.reportOf(ctx, v.RaftID, shard, term)

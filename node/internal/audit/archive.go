@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/lease"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/route"
@@ -115,7 +116,7 @@ func (n *Audit) Archive(ctx context.Context) (api.ArchivePage, error) {
 		return out, n.Trails.errNoTrail(0)
 	}
 	var mu sync.Mutex
-	var wg sync.WaitGroup
+	var wg contain.Group
 	var errs []error
 	for _, shard := range n.Store.Shards() {
 		wg.Go(func() { // each waits for a state checkpoint

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/lease"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/route"
@@ -68,7 +69,7 @@ func (n *Audit) Checkpoint(ctx context.Context) ([]byte, error) {
 	}
 	lines := []string{own}
 	var mu sync.Mutex
-	var wg sync.WaitGroup
+	var wg contain.Group
 	for _, v := range n.Others() {
 		if !n.Peers.Up(v.RaftID) {
 			continue

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/route"
 	"github.com/quorate/quorate/node/internal/trail"
@@ -96,7 +96,7 @@ func (n *Audit) auditBarrier(ctx context.Context, only int) error {
 	ctx, cancel := route.Bounded(ctx)
 	defer cancel()
 	errs := make([]error, n.Shards)
-	var wg sync.WaitGroup
+	var wg contain.Group
 	for shard := range n.Shards {
 		if only >= 0 && uint32(only) != shard {
 			continue

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -125,13 +126,13 @@ func (v *visit) doBulk() (*page, error) {
 func (v *visit) each(a action, ids []string) (refused int, first *api.Error) {
 	var (
 		mu   sync.Mutex
-		all  sync.WaitGroup
+		all  contain.Group
 		next = make(chan string)
 	)
 	for range min(bulkAtATime, len(ids)) {
 		all.Go(func() {
 			for id := range next {
-				if _, err := v.do(a, id); err != nil {
+				if err := contain.Call(v.cfg.Logger, "console action", func() error { _, err := v.do(a, id); return err }); err != nil {
 					mu.Lock()
 					if refused++; first == nil {
 						first = problem.From(err)

@@ -184,10 +184,7 @@ func (s *server) show(w http.ResponseWriter, r *http.Request, show func(*visit) 
 	}
 	p, err := show(v)
 	if err != nil {
-		if r.Context().Err() != nil {
-			return // nobody is listening any more
-		}
-		e := problem.From(err)
+		e := problem.From(problem.OfRequest(r.Context(), err))
 		p = &page{Name: "problem", Title: "This can't be shown", Body: e, Status: e.Status}
 		if r.Method == http.MethodPost {
 			p.Title = "This was not done"

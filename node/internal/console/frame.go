@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/contain"
 )
 
 // frame is what every page shows: the cluster's numbers, and what needs a person.
@@ -106,7 +107,7 @@ func (s *slot) look(v *visit) *frame {
 	of.ctx = context.WithoutCancel(v.ctx)
 	v = &of
 	f := &frame{At: time.Now()}
-	var all sync.WaitGroup
+	var all contain.Group
 	all.Go(func() { f.Cluster, f.ClusterErr = part(v, "cluster", v.b.Cluster) })
 	if old := s.last; old != nil && time.Since(s.checked) < doctorFor {
 		f.Doctor, f.DoctorErr = old.Doctor, old.DoctorErr

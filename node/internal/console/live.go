@@ -3,12 +3,14 @@ package console
 import (
 	"context"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"strconv"
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -35,14 +37,14 @@ type pulse struct {
 }
 
 // join has a page listen. next gives the channel of the next change, and the moment of the last.
-func (p *pulse) join(sizes func(context.Context) uint64, pages *shared) (next func() (<-chan struct{}, string), leave func()) {
+func (p *pulse) join(log *slog.Logger, sizes func(context.Context) uint64, pages *shared) (next func() (<-chan struct{}, string), leave func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.listeners++; p.listeners == 1 {
 		ctx, cancel := context.WithCancel(context.Background())
 		p.changed = make(chan struct{})
-		var running sync.WaitGroup
-		running.Go(func() { p.run(ctx, sizes, pages) })
+		var running contain.Group
+		running.Go(func() { contain.Loop(ctx, log, "console updates", func() { p.run(ctx, sizes, pages) }) })
 		p.stop = func() { cancel(); running.Wait(); pages.begin("") }
 	}
 	next = func() (<-chan struct{}, string) {
@@ -121,7 +123,7 @@ func (s *server) events(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(problem.From(err).Status)
 		return
 	}
-	next, gone := s.pulse.join(s.sizes, &s.shared)
+	next, gone := s.pulse.join(s.cfg.Logger, s.sizes, &s.shared)
 	defer gone()
 	w.Header().Set("Content-Type", "text/event-stream")
 	rc := http.NewResponseController(w)

@@ -80,6 +80,7 @@ type copied struct {
 	once   sync.Once
 	header http.Header
 	status int
+	whole  bool
 	body   bytes.Buffer
 }
 
@@ -92,7 +93,12 @@ func (c *copied) answer(w http.ResponseWriter, r *http.Request, serve http.Handl
 	c.once.Do(func() {
 		c.header, c.status = http.Header{}, http.StatusOK
 		serve(c, r.WithContext(context.WithoutCancel(r.Context())))
+		c.whole = true
 	})
+	if !c.whole { // the first request panicked
+		serve(w, r)
+		return
+	}
 	for name, values := range c.header {
 		w.Header()[name] = values
 	}

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/files"
 )
 
@@ -204,7 +205,7 @@ func (f *Former) warnLocked(msg string, attrs ...any) {
 // send sends requests side by side, and what their replies lead to, and waits
 // for all of it.
 func (f *Former) send(ctx context.Context, requests []request) {
-	var wg sync.WaitGroup
+	var wg contain.Group
 	for _, r := range requests {
 		wg.Go(func() { f.send(ctx, f.exchange(ctx, &r)) })
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/lease"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/route"
@@ -174,7 +175,7 @@ func (n *Handoffs) ask(ctx context.Context, q question) (list []api.Handoff, lef
 		byNode[id] = append(byNode[id], shard)
 	}
 	var mu sync.Mutex // of the results
-	var wait sync.WaitGroup
+	var wait contain.Group
 	for id, shards := range byNode {
 		mine := q
 		mine.Shards = shards

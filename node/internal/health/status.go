@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/agents"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/lease"
 	"github.com/quorate/quorate/node/internal/members"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -126,7 +127,7 @@ func (n *Health) gather(ctx context.Context) map[uint64]stats {
 	own, _ := n.statsHere(ctx, struct{}{}) // never fails
 	all := map[uint64]stats{n.ID.RaftID: own}
 	var mu sync.Mutex
-	var wg sync.WaitGroup
+	var wg contain.Group
 	for _, v := range n.Others() {
 		wg.Go(func() {
 			s, err := route.CallPeer[struct{}, stats](ctx, n.Router, v.RaftID, route.MethodStats, struct{}{})

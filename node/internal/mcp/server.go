@@ -58,6 +58,7 @@ func New(b ops.Backend, cfg Config) http.Handler {
 	if err := s.follow(srv); err != nil {
 		panic(err) // a standard method of that name
 	}
+	srv.AddReceivingMiddleware(contained(cfg.Logger)) // added last, so it runs first
 	no := false
 	for i := range resources {
 		s.uses(resources[i].name, resources[i].uses)

@@ -3,9 +3,9 @@ package members
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/raftstore"
 )
 
@@ -70,7 +70,7 @@ func (n *Members) GiveLeads(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, giveLeadsLimit)
 	defer cancel()
 	for turn := 0; ctx.Err() == nil; turn++ {
-		var wg sync.WaitGroup
+		var wg contain.Group
 		left := 0
 		for _, s := range n.Store.Status() {
 			if s.Leader != n.ID.RaftID {

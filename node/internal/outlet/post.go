@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/testhook"
 )
@@ -212,5 +213,5 @@ func pauseAfter(tries uint64) time.Duration {
 // over says that what began at since is sent no more, after so many tries.
 func over(since, now int64, tries uint64, err error) bool {
 	status := statusError(0)
-	return now-since >= giveUpAfter.Milliseconds() || errors.As(err, &status) && status.refuses() && tries >= refusedTries
+	return now-since >= giveUpAfter.Milliseconds() || errors.Is(err, contain.ErrPanic) || errors.As(err, &status) && status.refuses() && tries >= refusedTries
 }

@@ -117,6 +117,8 @@ func same(a, b *ledger.Outlet) bool {
 // tellLoop owns the workers: one for each shard led here and each outlet that is told of it.
 func (n *Outlets) tellLoop() {
 	workers := map[job]*worker{}
+	owner, stopAll := context.WithCancel(n.Ctx)
+	defer stopAll() // a restart after a panic must not double the workers
 	t := n.Ticker(lookEvery)
 	defer t.Stop()
 	for {
@@ -147,7 +149,7 @@ func (n *Outlets) tellLoop() {
 		}
 		for j, x := range wanted {
 			if workers[j] == nil {
-				ctx, stop := context.WithCancel(n.Ctx)
+				ctx, stop := context.WithCancel(owner)
 				w := &worker{Outlet: x, stop: stop}
 				workers[j] = w
 				n.Background(func() {

@@ -128,7 +128,7 @@ func (c *conn) call(ctx context.Context, f *frame) ([]byte, error) {
 	case a.status == statusOverloaded:
 		return nil, ErrOverloaded
 	case a.status == statusLost:
-		return nil, fmt.Errorf("%w: the handler ran out of time", ErrCallLost)
+		return nil, fmt.Errorf("%w: the handler ran out of time or failed", ErrCallLost)
 	}
 	return nil, parseError(a.body)
 }
@@ -136,7 +136,7 @@ func (c *conn) call(ctx context.Context, f *frame) ([]byte, error) {
 // request runs the handler for a request, in a goroutine of its own if need be.
 func (c *conn) request(f *frame) {
 	id, method, body := f.id, f.kind, f.body
-	if s, ok := c.h.(Server); ok && s.Serve(c.peer.id, method, body, func(out []byte, err error) { c.respondNow(id, out, err) }) {
+	if c.serveInline(id, method, body) {
 		return
 	}
 	if c.inflight.Add(1) > MaxInflightRequests {
@@ -156,7 +156,7 @@ func (c *conn) request(f *frame) {
 	c.running.cancel[id] = cancel
 	c.running.Unlock()
 	c.t.wg.Go(func() {
-		out, err := c.h.Request(ctx, c.peer.id, method, body)
+		out, err := c.handleRequest(ctx, method, body)
 		c.running.Lock()
 		delete(c.running.cancel, id)
 		c.running.Unlock()

@@ -148,7 +148,7 @@ func (c *conn) read() error {
 		case typeRaft:
 			c.h.Raft(from, f.shard, f.body)
 		case typeNotify:
-			c.h.Notify(from, f.kind, f.body)
+			c.handleNotification(f.kind, f.body)
 		case typeRequest:
 			c.request(&f)
 		case typeResponse:

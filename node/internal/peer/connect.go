@@ -10,6 +10,8 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/node/internal/contain"
 )
 
 // counted counts what a connection receives: the sign of life beat looks at.
@@ -104,7 +106,10 @@ const plainText = "it speaks no TLS, as a node without the cluster key: every no
 
 // accepted does the acceptor's side of the handshake and serves the connection.
 func (t *Transport) accepted(nc *counted) {
-	h, fr, ok := t.receive(nc)
+	var h hello
+	var fr *frameReader
+	ok := false
+	_ = contain.Run(t.cfg.Logger, "peer handshake", func() { h, fr, ok = t.receive(nc) })
 	<-t.greeting
 	if !ok {
 		return

@@ -9,6 +9,8 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/node/internal/contain"
 )
 
 // A snapshot stream: chunks, an end frame with length and checksum of the
@@ -242,7 +244,8 @@ func (t *Transport) serveForm(nc *counted, fr *frameReader) {
 	if err := fr.next(&f); err != nil || f.typ != typeForm || answer == nil {
 		return
 	}
-	out := answer(f.body)
+	var out []byte
+	_ = contain.Run(t.cfg.Logger, "bootstrap request", func() { out = answer(f.body) })
 	if out == nil || len(out) > MaxFormBytes {
 		return
 	}

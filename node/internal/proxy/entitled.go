@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/credential"
 	"github.com/quorate/quorate/node/internal/lease"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -132,18 +133,18 @@ func (n *Proxy) atWork(ctx context.Context, q workQuestion) (worker, bool) {
 	if len(list) > 0 {
 		return list[0], true
 	}
-	found := make(chan []worker)
 	others := n.Others()
+	found := make(chan []worker, len(others))
+	var calls contain.Group
+	defer calls.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for _, x := range others {
-		go func() { // ends with the call, and that with ctx
-			list, _ := route.CallPeer[workQuestion, []worker](ctx, n.Router, x.RaftID, route.MethodWorking, q) // who does not answer has nobody
-			select {
-			case found <- list:
-			case <-ctx.Done():
-			}
-		}()
+		calls.Go(func() {
+			var list []worker // stays empty if the node does not respond
+			defer func() { found <- list }()
+			list, _ = route.CallPeer[workQuestion, []worker](ctx, n.Router, x.RaftID, route.MethodWorking, q)
+		})
 	}
 	for range others {
 		select {

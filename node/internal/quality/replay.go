@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/compliance"
+	"github.com/quorate/quorate/node/internal/contain"
 )
 
 // What became of a result.
@@ -123,7 +124,7 @@ func (r *Replay) Judge(ctx context.Context, read func(ctx context.Context, id st
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var mu sync.Mutex
-	var all sync.WaitGroup
+	var all contain.Group
 	var next atomic.Int64
 	for range readers {
 		all.Go(func() {

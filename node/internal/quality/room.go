@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/route"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -84,7 +85,7 @@ func (n *Quality) judge(g *api.Gate) (*judge, error) {
 	if j != nil {
 		return j, nil
 	}
-	if j, err = compile(g); err != nil {
+	if err := contain.Call(n.Cfg.Logger, "gate", func() (err error) { j, err = compile(g); return err }); err != nil {
 		return nil, err
 	}
 	n.compiled.Lock()
@@ -210,7 +211,11 @@ func (n *Quality) Judge(gate, input json.RawMessage, target string, c *ledger.Co
 		if err != nil {
 			return nil, problem.Internal(err)
 		}
-		if says := j.wrong(input, c.Result); says != "" {
+		var says string
+		if err := contain.Run(n.Cfg.Logger, "gate", func() { says = j.wrong(input, c.Result) }); err != nil {
+			says = err.Error() // a result that cannot be judged does not pass
+		}
+		if says != "" {
 			wrong = append(wrong, strings.TrimPrefix(g.Name+": "+says, ": "))
 		}
 		if name := cmp.Or(g.Name, j.names); name != "" {

@@ -17,19 +17,13 @@ const maxSteps = 1 << 20
 
 // schema is a compiled JSON Schema. It counts its own steps, so it judges one result at a time.
 type schema struct {
-	mu    sync.Mutex
-	of    *jsonschema.Schema
-	steps int
+	mu     sync.Mutex
+	of     *jsonschema.Schema
+	steps  int
+	errors int // see step
 }
 
 var errTooMuch = fmt.Errorf("the schema takes more than %d steps with this result", maxSteps)
-
-// Validate implements jsonschema.SchemaExt: it is called for each schema applied to a value.
-func (s *schema) Validate(*jsonschema.ValidatorContext, any) {
-	if s.steps++; s.steps > maxSteps {
-		panic(errTooMuch)
-	}
-}
 
 // nothing loads no schema from elsewhere.
 type nothing struct{}
@@ -50,7 +44,7 @@ func compileSchema(raw []byte) (*schema, error) {
 	c := jsonschema.NewCompiler()
 	c.DefaultDraft(jsonschema.Draft2020)
 	c.UseLoader(nothing{})
-	c.RegisterVocabulary(&jsonschema.Vocabulary{URL: "quorate:steps", Compile: func(*jsonschema.CompilerContext, map[string]any) (jsonschema.SchemaExt, error) { return s, nil }})
+	c.RegisterVocabulary(&jsonschema.Vocabulary{URL: "quorate:steps", Compile: s.newStep})
 	c.AssertVocabs()
 	if err := c.AddResource(schemaName, doc); err != nil {
 		return nil, err
@@ -85,8 +79,14 @@ func (s *schema) fits(result any) (wrong string) {
 			panic(e)
 		}
 	}()
-	s.steps = 0
+	if pathUnits(result, 0) > maxErrors {
+		return errTooMuch.Error()
+	}
+	s.steps, s.errors = 0, 0
 	if err := s.of.Validate(result); err != nil {
+		if e := new(jsonschema.ValidationError); errors.As(err, &e) && prune(e, maxCauses) < 0 {
+			return plain(e) + "; and more"
+		}
 		return plain(err)
 	}
 	return ""

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
 // Compiling takes cubic time in a schema's depth, and expands each number to all of its digits.
@@ -36,4 +38,70 @@ func checkSchemaCost(raw []byte) error {
 		}
 	}
 	return nil
+}
+
+// The validator keeps an error, with its whole path, for each value and subschema that do not
+// match. These limits bound that memory and the text made of it.
+const (
+	maxErrors     = 2 << 20 // possible ones; an error counts once more per levelsPerUnit of its path
+	levelsPerUnit = 8
+	maxCauses     = 64 // that a message lists
+)
+
+// step is called after a subschema was applied to a value, but not after a mismatch of type,
+// const or enum. It therefore also counts the errors that its children may have left.
+type step struct {
+	*schema
+	branches int
+}
+
+func (s *schema) newStep(_ *jsonschema.CompilerContext, keywords map[string]any) (jsonschema.SchemaExt, error) {
+	return step{s, size(keywords["allOf"]) + size(keywords["anyOf"]) + size(keywords["oneOf"]) + size(keywords["required"])/levelsPerUnit}, nil
+}
+
+// Validate implements jsonschema.SchemaExt.
+func (s step) Validate(c *jsonschema.ValidatorContext, v any) {
+	s.errors += (s.branches + size(v)) * (1 + len(c.ValueLocation())/levelsPerUnit)
+	if s.steps++; s.steps > maxSteps || s.errors > maxErrors {
+		panic(errTooMuch)
+	}
+}
+
+func size(v any) int {
+	switch v := v.(type) {
+	case []any:
+		return len(v)
+	case map[string]any:
+		return len(v)
+	}
+	return 0
+}
+
+// pathUnits returns the cost of the paths of one error for each value in v.
+func pathUnits(v any, depth int) int {
+	n := depth / levelsPerUnit
+	switch v := v.(type) {
+	case []any:
+		for _, x := range v {
+			n += pathUnits(x, depth+1)
+		}
+	case map[string]any:
+		for _, x := range v {
+			n += pathUnits(x, depth+1)
+		}
+	}
+	return n
+}
+
+// prune keeps the first budget causes of e. It returns the rest of the budget, or a negative
+// number if it dropped a cause.
+func prune(e *jsonschema.ValidationError, budget int) int {
+	for i, cause := range e.Causes {
+		if budget <= 0 {
+			e.Causes = e.Causes[:i]
+			return -1
+		}
+		budget = prune(cause, budget-1)
+	}
+	return budget
 }

@@ -3,11 +3,11 @@ package reserve
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/contain"
 )
 
 // followLimit bounds how long who accepts a task waits to be told of what came with it.
@@ -28,7 +28,7 @@ func (n *Reserve) Follow(ctx context.Context, c *ledger.PassReservations) (out [
 	}
 	ctx, cancel := context.WithTimeout(ctx, followLimit)
 	defer cancel()
-	var wait sync.WaitGroup
+	var wait contain.Group
 	for _, s := range shards {
 		if s != c.Task.Shard() {
 			wait.Go(func() { n.Do(ctx, s, []ledger.Command{c}) })

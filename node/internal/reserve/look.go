@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/repopath"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/route"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -180,7 +181,7 @@ func (n *Reserve) listHere(ctx context.Context, q listQuestion) (a listAnswer, e
 		}
 	}
 	var mu sync.Mutex
-	var wait sync.WaitGroup
+	var wait contain.Group
 	for _, shard := range a.Led {
 		wait.Go(func() {
 			e := n.Barrier(ctx, shard)
@@ -223,7 +224,7 @@ func (n *Reserve) list(ctx context.Context, q listQuestion) (list []ledger.Reser
 	for {
 		_, changed := n.Leaders.Of(q.Shards[0])
 		var mu sync.Mutex
-		var wait sync.WaitGroup
+		var wait contain.Group
 		led := map[uint32]bool{}
 		take := func(a listAnswer, err error) {
 			mu.Lock()

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/lease"
 	"github.com/quorate/quorate/node/internal/peer"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -97,7 +98,7 @@ func (n *Router) Decide(ctx context.Context, cmds []ledger.Command, shard func(i
 			byShard[shard(i)] = append(byShard[shard(i)], i)
 		}
 	}
-	var wait sync.WaitGroup
+	var wait contain.Group
 	for _, idx := range byShard {
 		if len(byShard) == 1 {
 			of(idx)

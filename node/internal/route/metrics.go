@@ -5,6 +5,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
+
+	"github.com/quorate/quorate/node/internal/contain"
 )
 
 // metrics are a node's counters; gauges are read from the node when scraped.
@@ -26,7 +28,7 @@ func ProcessMetrics(version string) *prometheus.Registry {
 	build := prometheus.NewGauge(prometheus.GaugeOpts{Name: "quorate_build_info", Help: "1; the labels say what runs.",
 		ConstLabels: prometheus.Labels{"version": version, "goversion": runtime.Version()}})
 	build.Set(1)
-	r.MustRegister(build, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	r.MustRegister(build, contain.Panics, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return r
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/form"
 	"github.com/quorate/quorate/node/internal/lease"
 	"github.com/quorate/quorate/node/internal/peer"
@@ -78,13 +79,15 @@ func New(cfg *Settings, id form.Identity, maxPayloadBytes int, peers *peer.Trans
 func (n *Router) Closing() bool { return n.Draining.Load() || n.Ctx.Err() != nil }
 
 // Loop runs fn until the node stops; Background runs it once. The node waits for both
-// when it stops.
-func (n *Router) Loop(fn func()) { n.TasksWG.Go(fn) }
+// when it stops. After a panic, Loop calls fn again.
+func (n *Router) Loop(fn func()) {
+	n.TasksWG.Go(func() { contain.Loop(n.Ctx, n.Cfg.Logger, "background loop", fn) })
+}
 
 // Background runs fn once, unless the node stops; see Loop.
 func (n *Router) Background(fn func()) {
 	if n.Ctx.Err() == nil {
-		n.TasksWG.Go(fn)
+		n.TasksWG.Go(contain.Func(n.Cfg.Logger, "background job", fn))
 	}
 }
 

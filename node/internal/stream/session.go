@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	pb "github.com/quorate/quorate/node/api/quoratev1"
 	"github.com/quorate/quorate/node/api/wire"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -23,7 +25,8 @@ type session struct {
 	ctx      context.Context // ends with the session
 	cancel   context.CancelCauseFunc
 	settle   chan struct{} // a slot for each batch on its way
-	jobs     sync.WaitGroup
+	log      *slog.Logger
+	jobs     contain.Group
 	draining bool // by the agent; the reader's
 
 	mu struct {
@@ -53,7 +56,28 @@ func (s *server) Session(ctx context.Context, st *connect.BidiStream[wire.Sessio
 	return s.session(ctx, st, callOf(ctx))
 }
 
+// contained ends a stream with an error if serve panics.
+func (s *server) contained(serve func() error) (err error) {
+	if p := contain.Run(s.cfg.Logger, "stream", func() { err = serve() }); p != nil {
+		return fail(p)
+	}
+	return err
+}
+
+// spawn runs one of the session's goroutines. A panic in it ends the session.
+func (x *session) spawn(fn func()) {
+	x.jobs.Go(func() {
+		if err := contain.Run(x.log, "stream", fn); err != nil {
+			x.cancel(err)
+		}
+	})
+}
+
 func (s *server) session(ctx context.Context, st duplex, c ender) error {
+	return s.contained(func() error { return s.serveSession(ctx, st, c) })
+}
+
+func (s *server) serveSession(ctx context.Context, st duplex, c ender) error {
 	late := time.AfterFunc(s.cfg.HelloTimeout, c.deaf)
 	first, err := st.Receive()
 	if !late.Stop() {
@@ -75,7 +99,7 @@ func (s *server) session(ctx context.Context, st duplex, c ender) error {
 		return fail(err)
 	}
 	defer w.Close()
-	x := &session{w: w, out: newSender(st.Send, s.cfg.SendTimeout, c.cut), settle: make(chan struct{}, maxSettling)}
+	x := &session{log: s.cfg.Logger, w: w, out: newSender(st.Send, s.cfg.SendTimeout, c.cut), settle: make(chan struct{}, maxSettling)}
 	x.mu.more = make(chan struct{}, 1)
 	x.ctx, x.cancel = context.WithCancelCause(ctx)
 	defer x.jobs.Wait()
@@ -83,8 +107,13 @@ func (s *server) session(ctx context.Context, st duplex, c ender) error {
 	if err := x.greet(); err != nil {
 		return fail(err)
 	}
-	x.jobs.Go(x.push)
-	x.jobs.Go(func() { x.watch(c) })
+	x.spawn(x.push)
+	x.jobs.Go(func() {
+		if err := contain.Run(x.log, "stream", func() { x.watch(c) }); err != nil {
+			x.cancel(err)
+			c.deaf() // in place of watch
+		}
+	})
 	err = x.read(st, first, c)
 	if cause := context.Cause(x.ctx); cause != nil && (ctx.Err() == nil || errors.As(cause, new(*api.Error))) {
 		err = cause // why the reader was cut
@@ -167,7 +196,7 @@ func (x *session) message(m *wire.SessionRequest, answered func()) error {
 			return context.Cause(x.ctx)
 		}
 		settling = true
-		x.jobs.Go(func() {
+		x.spawn(func() {
 			defer func() { <-x.settle }()
 			defer answered()
 			x.settled(m)
@@ -243,7 +272,8 @@ func (x *session) settled(m *wire.SessionRequest) {
 	stop := context.AfterFunc(x.ctx, func() { time.AfterFunc(lastWord, cancel) })
 	defer stop()
 	list := m.Settle
-	verdicts, err := x.w.Settle(ctx, list)
+	var verdicts []api.SettleVerdict
+	err := contain.Call(x.log, "settlement", func() (err error) { verdicts, err = x.w.Settle(ctx, list); return err })
 	a := &pb.Settled{Seq: m.SettleSeq, Count: uint32(len(list))}
 	for i := range list {
 		switch {

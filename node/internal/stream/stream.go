@@ -18,6 +18,7 @@ import (
 	pb "github.com/quorate/quorate/node/api/quoratev1"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/api/wire"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/gate"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -358,10 +359,14 @@ func (s *server) Submit(ctx context.Context, st *connect.BidiStream[wire.SubmitR
 }
 
 func (s *server) submits(ctx context.Context, st batches, c *call, h http.Header) error {
+	return s.contained(func() error { return s.serveSubmits(ctx, st, c, h) })
+}
+
+func (s *server) serveSubmits(ctx context.Context, st batches, c *call, h http.Header) error {
 	by := cmp.Or(text.Header(h.Get("X-Quorate-Actor"), maxActorBytes), c.remote)
 	out := newSender(st.Send, s.cfg.SendTimeout, c.cut)
 	slots := make(chan struct{}, maxSubmitting)
-	var wait sync.WaitGroup
+	var wait contain.Group
 	defer wait.Wait()
 	for {
 		m, err := st.Receive()
@@ -389,7 +394,10 @@ func (s *server) submits(ctx context.Context, st batches, c *call, h http.Header
 			if m.By != "" {
 				who = m.By
 			}
-			_ = out.send(s.submit(ctx, m, who)) // the reader learns of a lost stream too
+			// The reader learns of a lost stream too.
+			if contain.Run(s.cfg.Logger, "stream", func() { _ = out.send(s.submit(ctx, m, who)) }) != nil {
+				c.cut()
+			}
 		})
 	}
 }
@@ -400,7 +408,7 @@ func (s *server) submit(ctx context.Context, m *wire.SubmitRequest, by string) *
 	var verdicts []api.SubmitVerdict
 	err := ops.OwnFleet(ctx, specs)
 	if err == nil {
-		verdicts, err = s.b.Submit(ctx, specs, by)
+		err = contain.Call(s.cfg.Logger, "submission", func() (err error) { verdicts, err = s.b.Submit(ctx, specs, by); return err })
 	}
 	if err != nil {
 		verdicts = make([]api.SubmitVerdict, len(specs))

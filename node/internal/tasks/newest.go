@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"sync"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/route"
 )
@@ -27,7 +27,7 @@ func (n *Tasks) newest(ctx context.Context, f api.TaskFilter) (api.TaskPage, err
 		return page, err
 	}
 	answers, errs := make([]listAnswer, n.Shards), make([]error, n.Shards)
-	var all sync.WaitGroup
+	var all contain.Group
 	for shard := uint32(1); shard < n.Shards; shard++ { // side by side: each waits for its leader
 		all.Go(func() {
 			answers[shard], errs[shard] = route.Read(ctx, n.Router, shard, route.MethodNewest, listRequest{Shard: shard, Filter: f}, n.newestHere)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/lease"
 	"github.com/quorate/quorate/node/internal/peer"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -179,7 +180,7 @@ func (n *Tasks) gatherOutput(ctx context.Context, q outputFrom) []api.AttemptLog
 		}
 	}
 	enter(n.outputs.after(q.ID, q.Epoch, q.Offset))
-	var wg sync.WaitGroup
+	var wg contain.Group
 	for _, v := range n.Others() {
 		if !n.Peers.Up(v.RaftID) {
 			continue

@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/route"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -75,7 +76,12 @@ func (n *Telemetry) Run() {
 
 func (n *Telemetry) follow() {
 	for n.Ctx.Err() == nil {
-		err := n.audit.Events(n.Ctx, api.EventRequest{Filter: api.AuditFilter{Shard: -1}}, func(string) {}, n.take)
+		err := n.audit.Events(n.Ctx, api.EventRequest{Filter: api.AuditFilter{Shard: -1}}, func(string) {}, func(ev api.Event) error {
+			if contain.Call(n.Cfg.Logger, "span", func() error { return n.take(ev) }) != nil {
+				n.dropped.Inc()
+			}
+			return nil
+		})
 		if err != nil {
 			n.Cfg.Logger.Warn("spans are missing: the records came too fast", "layer", "L2", "error", err)
 		}
@@ -134,7 +140,7 @@ func (n *Telemetry) send() {
 		if len(batch) == 0 {
 			continue
 		}
-		err := n.post(batch)
+		err := contain.Call(n.Cfg.Logger, "span export", func() error { return n.post(batch) })
 		if err != nil {
 			n.dropped.Add(float64(len(batch)))
 		} else {

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"net/http"
@@ -52,6 +53,7 @@ type reply struct {
 	rc      *http.ResponseController // of ResponseWriter
 	timeout time.Duration
 	status  int
+	wrote   bool // a byte of the body
 	http2   bool
 	whole   bool // what is written now is all of the answer
 }
@@ -75,6 +77,7 @@ func (w *reply) Write(b []byte) (int, error) {
 	if w.status == 0 {
 		w.status = http.StatusOK
 	}
+	w.wrote = w.wrote || len(b) > 0
 	w.hurry()
 	defer w.rest()
 	return w.ResponseWriter.Write(b)
@@ -82,6 +85,7 @@ func (w *reply) Write(b []byte) (int, error) {
 
 // FlushError is for http.ResponseController.
 func (w *reply) FlushError() error {
+	w.status = cmp.Or(w.status, http.StatusOK)
 	w.hurry()
 	defer w.rest()
 	return w.rc.Flush()

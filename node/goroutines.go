@@ -1,0 +1,20 @@
+package node
+
+import "github.com/quorate/quorate/node/internal/contain"
+
+// loop runs fn in the background, and again after a panic.
+func (n *Node) loop(fn func()) {
+	n.wg.Go(func() { contain.Loop(n.ctx, n.cfg.Logger, "background loop", fn) })
+}
+
+// starting runs fn, which opens the replicas, in the background. A panic stops the node,
+// because opening applies the log.
+func (n *Node) starting(fn func()) {
+	n.wg.Go(func() {
+		if err := contain.Run(n.cfg.Logger, "startup", fn); err != nil {
+			n.fail(err)
+		}
+	})
+}
+
+func (n *Node) gossipPanicked(p any) { _ = contain.Report(n.cfg.Logger, "gossip", p) }
