@@ -140,19 +140,19 @@ func (n *Node) open() (err error) {
 	if err := n.openGossip(n.id); err != nil {
 		return startError(3, fmt.Errorf("gossip address: %w", err))
 	}
-	n.wg.Go(func() { n.followHost(here, told) })
-	n.wg.Go(func() { n.followName(namePause, gossip.Lookup) })
+	n.loop(func() { n.followHost(here, told) })
+	n.loop(func() { n.followName(namePause, gossip.Lookup) })
 	n.gossipChanged()
 	if c := n.core.Load(); c != nil {
 		c.start()
 		if n.id.Joined {
 			n.gateway.Store(true)
-			n.wg.Go(func() { n.joinLoop(n.id) })
+			n.starting(func() { n.joinLoop(n.id) })
 		} else {
 			c.signIn(&n.told, Version())
 		}
 	} else {
-		n.wg.Go(n.form)
+		n.starting(n.form)
 	}
 	n.serve()
 	return nil
@@ -167,7 +167,7 @@ func (n *Node) openGossip(id form.Identity) error {
 	}
 	g, err := gossip.Open(gossip.Config{Keys: keys, Cluster: n.cfg.Cluster, NodeID: id.NodeID, BindAddr: n.cfg.GossipAddr, AdvertiseAddr: n.told.Load().gossip,
 		Listener: n.cfg.GossipListener, PacketConn: n.cfg.GossipPacketConn, Dial: n.cfg.hooks.Dial, Meta: n.meta(id),
-		Seeds: n.cfg.Join, OnChange: n.gossipChanged, OnMoved: n.twinSeen, OnForeign: n.foreign, OnRefused: n.refusedBySeed, Known: n.knownGossip, Logger: n.cfg.Logger})
+		Seeds: n.cfg.Join, OnChange: n.gossipChanged, OnMoved: n.twinSeen, OnForeign: n.foreign, OnRefused: n.refusedBySeed, OnPanic: n.gossipPanicked, Known: n.knownGossip, Logger: n.cfg.Logger})
 	if err != nil {
 		return err
 	}

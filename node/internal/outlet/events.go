@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
+	"github.com/quorate/quorate/node/internal/contain"
 )
 
 // webhook is what the ledger keeps of one.
@@ -111,7 +112,7 @@ func (n *Outlets) deliver(ctx context.Context, x *ledger.Outlet, h *webhook, eve
 		of[r.TaskID] = append(of[r.TaskID], r)
 	}
 	var mu sync.Mutex // of s
-	var wg sync.WaitGroup
+	var wg contain.Group
 	for _, id := range order {
 		wg.Go(func() {
 			for i := range of[id] {
@@ -132,7 +133,7 @@ func (n *Outlets) insist(ctx context.Context, x *ledger.Outlet, h *webhook, r *a
 	}
 	mu.Unlock()
 	for ctx.Err() == nil {
-		err := n.sendEvent(ctx, x, h, r)
+		err := contain.Call(n.Cfg.Logger, "webhook", func() error { return n.sendEvent(ctx, x, h, r) })
 		if err == nil || ctx.Err() != nil {
 			return
 		}

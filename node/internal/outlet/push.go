@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -168,7 +169,7 @@ func (n *Outlets) tellPlatform(ctx context.Context, x *ledger.Outlet, shard uint
 // tellOnce sends a letter until it is taken or given up; false: ctx has ended.
 func (n *Outlets) tellOnce(ctx context.Context, name string, l *letter, s *ledger.Sent) bool {
 	for ctx.Err() == nil {
-		err := n.post(ctx, l)
+		err := contain.Call(n.Cfg.Logger, "push notification", func() error { return n.post(ctx, l) })
 		if err == nil {
 			return true
 		}

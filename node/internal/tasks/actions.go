@@ -3,11 +3,11 @@ package tasks
 import (
 	"context"
 	"encoding/hex"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/lease"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/route"
@@ -57,7 +57,7 @@ func (n *Tasks) Declare(ctx context.Context, list []api.ActionRequest) ([]api.Ac
 			byShard[c.ID.Shard()] = append(byShard[c.ID.Shard()], i)
 		}
 	}
-	var wait sync.WaitGroup
+	var wait contain.Group
 	for shard, idx := range byShard {
 		work := func() {
 			batch := make([]ledger.Command, len(idx))

@@ -18,6 +18,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -53,6 +54,7 @@ func (s *server) asked(o *ops.Operation, next http.Handler) http.Handler {
 		}
 		defer leave()
 		next.ServeHTTP(w, r.WithContext(ctx))
+		s.unanswered(ctx, w)
 	})
 }
 
@@ -84,14 +86,9 @@ func (s *server) handler(o operation) http.Handler {
 		if !stream { // a stream has no end to speak of; each of its lines has
 			r.Body = http.MaxBytesReader(w, b, limit)
 		}
-		err := o.within(s, w, r)
-		if cause := context.Cause(r.Context()); err != nil && errors.As(cause, new(*api.Error)) {
-			err = cause // the caller may no more
+		if err := o.within(s, w, r); err != nil {
+			s.failRequest(r.Context(), w, err)
 		}
-		if err == nil || r.Context().Err() != nil && !errors.As(err, new(*api.Error)) {
-			return // done, or nobody is listening any more
-		}
-		s.fail(w, err)
 	}))
 	if o.Ends {
 		return withCutoff(h)
@@ -237,20 +234,17 @@ func (s *server) access(r *http.Request, w *reply, id string, began time.Time) {
 }
 
 // recovered turns a panic into a problem; an answer that has begun is cut, so
-// that the client sees that it is not whole. So is one that was given up because its
-// client had gone: one that has only stopped sending would read it as a success.
+// that the client sees that it is not whole.
 func (s *server) recovered(w *reply, r *http.Request, id string) {
 	p := recover()
 	if p == nil {
-		if w.status == 0 && r.Context().Err() != nil {
-			panic(http.ErrAbortHandler)
-		}
+		s.unanswered(r.Context(), w)
 		return
 	}
 	if p == http.ErrAbortHandler { //nolint:errorlint // net/http compares it so
 		panic(p)
 	}
-	s.cfg.Logger.Error("request panicked", "layer", "L2", "path", r.URL.Path, "request_id", id, "panic", p)
+	_ = contain.Report(s.cfg.Logger.With("path", r.URL.Path, "request_id", id), "HTTP request", p)
 	if w.status != 0 {
 		panic(http.ErrAbortHandler)
 	}
