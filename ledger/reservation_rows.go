@@ -102,6 +102,9 @@ func (t *Tasks) freezeBookings() {
 		return
 	}
 	for _, id := range s.gone {
+		if s.byID[id] != nil {
+			continue // a retried Reserve created it again, and a checkpoint takes each key once
+		}
 		t.rows.deletes = append(t.rows.deletes, appendRowKey(nil, prefixReservation, (*[16]byte)(&id)))
 	}
 	for _, b := range s.dirty {

@@ -18,7 +18,12 @@ func (w *Workload) startWorkers(ctx context.Context) error {
 		w.startStream(w.workers, id, pool, cfg)
 	}
 	w.workers.run(w.runMCP)
-	if _, err := w.admin.AddRemoteAgent(ctx, api.NewRemoteAgent{URL: w.targetURL, AgentID: poolA2A, MaxTasks: workerSlots}); err != nil {
+	// The node checks its own copy of the allowlist, which may lag.
+	err := Await(ctx, w.cfg.Drain, func(ctx context.Context) error {
+		_, err := w.admin.AddRemoteAgent(ctx, api.NewRemoteAgent{URL: w.targetURL, AgentID: poolA2A, MaxTasks: workerSlots})
+		return err
+	})
+	if err != nil {
 		return err
 	}
 	for _, start := range w.cfg.External {
