@@ -28,7 +28,7 @@ func TestHandlerPanicFailsOneCall(t *testing.T) {
 	b.SetHandler(panicking{b.recorder})
 	introduce(a, b)
 	a.want(t, event{what: "up", from: 2})
-	a.Notify(2, 1, nil)
+	wantErr(t, a.Transport.Notify(2, 1, nil), nil)
 	for _, method := range []uint8{1, 2} {
 		_, err := a.Call(t.Context(), 2, method, nil)
 		wantErr(t, err, ErrCallLost)
