@@ -45,6 +45,8 @@ var commands = [256]struct {
 	// Attempts
 	kindResolveAttempt: {fresh[ResolveAttempt], Format3, true},
 	kindEndAttempt:     {fresh[EndAttempt], Format3, true},
+	kindPin:            {fresh[Pin], Format3, true},
+	kindUnpin:          {fresh[Unpin], Format3, true},
 	kindDeclareFormat3: {fresh[Declare], Format3, true},
 
 	// Tombstones

@@ -29,9 +29,6 @@ const (
 	ClassRestore   = "restore" // the restore history; since Format3
 )
 
-// VerbRestorePoint records a change of the restore history.
-const VerbRestorePoint = "restore_point"
-
 // Document is one of these texts.
 type Document struct {
 	Name   string // CLASS/NAME

@@ -79,6 +79,10 @@ func (t *Tasks) decideTxn(k kind, r *reader) Outcome {
 		return t.resolveAttempt(c)
 	case *Doubt:
 		return t.doubted(c)
+	case *Pin:
+		return t.pin(c)
+	case *Unpin:
+		return t.unpin(c)
 	case *EndAttempt:
 		return t.attemptEnded(c)
 	case *Attach:

@@ -50,7 +50,7 @@ func (q *Inquiry) read(r *reader) {
 // Renewals are not in the log, so the last one is assumed to have been just now.
 func (t *Tasks) mayStillAct(e *entry) {
 	if t.journal.rules >= Format3 {
-		e.x.Inquiry.ActiveMillis = t.now + min(max(e.leaseMs, e.x.HeldMillis), maxDelayMillis)
+		e.x.Inquiry.ActiveMillis = t.now + min(max(e.leaseMs, e.x.HeldMillis, t.pins.holdOf(e.id)), maxDelayMillis)
 	}
 }
 

@@ -1,10 +1,6 @@
 package ledger
 
-import (
-	"encoding/binary"
-	"iter"
-	"maps"
-)
+import "encoding/binary"
 
 // Most leases exist only in the memory of the shard's leader. A pin is a replicated copy
 // of one that the next leader must honour. It changes neither the task's state nor the
@@ -12,8 +8,8 @@ import (
 // pinned too, to replicate its start time and an extended duration.
 
 const (
-	kindPin   kind = 160
-	kindUnpin kind = 161
+	kindPin   kind = 203
+	kindUnpin kind = 204
 
 	// prefixPin and a task ID are the key of a pin's row; see [Pin.appendFields].
 	prefixPin = 'l'
@@ -78,9 +74,8 @@ func (c *Unpin) read(r *reader) {
 
 // pinTable holds a shard's pins. The zero value is empty.
 type pinTable struct {
-	byTask  map[TaskID]*Pin
-	byAgent map[string]map[TaskID]*Pin
-	sum     uint64 // of the pins' hashes, for the shard's digest
+	byTask map[TaskID]*Pin
+	sum    uint64 // of the pins' hashes, for the shard's digest
 }
 
 func (c *Pin) hash() uint64 {
@@ -89,21 +84,23 @@ func (c *Pin) hash() uint64 {
 
 func (p *pinTable) put(c *Pin) {
 	if p.byTask == nil {
-		p.byTask, p.byAgent = map[TaskID]*Pin{}, map[string]map[TaskID]*Pin{}
+		p.byTask = map[TaskID]*Pin{}
 	}
-	if p.byAgent[c.Agent] == nil {
-		p.byAgent[c.Agent] = map[TaskID]*Pin{}
-	}
-	p.byTask[c.ID], p.byAgent[c.Agent][c.ID] = c, c
+	p.byTask[c.ID] = c
 	p.sum += c.hash()
 }
 
 func (p *pinTable) remove(c *Pin) {
 	delete(p.byTask, c.ID)
-	if delete(p.byAgent[c.Agent], c.ID); len(p.byAgent[c.Agent]) == 0 {
-		delete(p.byAgent, c.Agent)
-	}
 	p.sum -= c.hash()
+}
+
+// holdOf returns the extended duration of a task's lease, or 0.
+func (p *pinTable) holdOf(id TaskID) int64 {
+	if c := p.byTask[id]; c != nil {
+		return c.HoldMillis
+	}
+	return 0
 }
 
 // row returns the value of a pin's row, or nil if the task has no pin.
@@ -170,18 +167,11 @@ func (t *Tasks) dropPin(e *entry) {
 	}
 }
 
-// Pins returns the pinned leases of an agent, or of all agents if it is "", in no
-// particular order.
-func (t *Tasks) Pins(agent string) iter.Seq2[Pin, Brief] {
-	list := t.pins.byTask
-	if agent != "" {
-		list = t.pins.byAgent[agent]
-	}
-	return func(yield func(Pin, Brief) bool) {
-		for p := range maps.Values(list) {
-			if i := t.byID.find((*[16]byte)(&p.ID)); i != 0 && p.current(t.slab.at(i)) && !yield(*p, t.slab.at(i).brief()) {
-				return
-			}
+// Pins yields the pinned leases that are still current, in no particular order.
+func (t *Tasks) Pins(yield func(Pin) bool) {
+	for _, p := range t.pins.byTask {
+		if i := t.byID.find((*[16]byte)(&p.ID)); i != 0 && p.current(t.slab.at(i)) && !yield(*p) {
+			return
 		}
 	}
 }

@@ -173,6 +173,7 @@ const (
 	VerbGateRemove      = "gate_remove"
 	VerbBlueprintPut    = "blueprint_put"
 	VerbBlueprintRemove = "blueprint_remove"
+	VerbRestorePoint    = "restore_point" // a change of the restore history; since format 3
 )
 
 const (

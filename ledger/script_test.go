@@ -3,6 +3,7 @@ package ledger
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -239,6 +240,13 @@ func (s *script) run(t *testing.T, cmd string) string {
 		var b strings.Builder
 		s.tasks.Handed(func(x Brief, list []Handoff) { fmt.Fprintln(&b, s.label(x.ID), len(list)) })
 		return b.String()
+	case "pins":
+		var lines []string
+		for p := range s.tasks.Pins {
+			lines = append(lines, fmt.Sprintf("%s agent=%s epoch=%d hold=%d\n", s.label(p.ID), p.Agent, p.Epoch, p.HoldMillis))
+		}
+		slices.Sort(lines)
+		return strings.Join(lines, "")
 	case "stuck":
 		return s.stuck()
 	case "thaw":

@@ -34,6 +34,8 @@ func fullTxnCommands(id, parent TaskID, spec Spec) []Command {
 		&Dependency{ID: id, On: parent, State: StateCompleted},
 		&EndAttempt{Fail: Fail{ID: id, Agent: "w1", Epoch: 7, Result: []byte(`1`), Error: "later", Retryable: true, AssignedMillis: 5, StartedMillis: 6, StolenFrom: "w2", Node: "n1"},
 			Observed: ObservedRelease, NotDone: true, DelayMillis: 300},
+		&Pin{ID: id, Agent: "w1", Epoch: 1<<53 + 1, HoldMillis: 900_000, AssignedMillis: 5, StartedMillis: 6},
+		&Unpin{ID: id, Agent: "w1", Epoch: 1<<53 + 1},
 		&ResolveAttempt{Resolve: Resolve{ID: id, By: "operator", As: ResolveNotDone, Evidence: "looked", Result: []byte(`{}`)}, Epoch: 7},
 		&Declare{ID: id, RequestHash: DeclareHash(&spec, &limited), Spec: spec, Terms: limited, Agent: "w1", Node: "n1", Instance: "i1"},
 		&Ack{Seqs: []uint64{1, 300, 1 << 40}},
@@ -152,6 +154,10 @@ func (s *script) secondCommand(name string, id TaskID, agent string, epoch uint6
 	case "end-attempt":
 		observed := map[string]Observed{"fail": ObservedFailure, "unknown": ObservedUnknown, "release": ObservedRelease}[s.text("as", "")]
 		return &EndAttempt{Fail: *s.command("fail").(*Fail), Observed: observed, NotDone: s.has("not-done"), DelayMillis: s.num("after", 0)}
+	case "pin":
+		return &Pin{ID: id, Agent: agent, Epoch: epoch, HoldMillis: s.num("hold", 0), AssignedMillis: s.now}
+	case "unpin":
+		return &Unpin{ID: id, Agent: agent, Epoch: epoch}
 	case "resolve-attempt":
 		return &ResolveAttempt{Resolve: *s.command("resolve").(*Resolve), Epoch: epoch}
 	case "cluster-restored":

@@ -51,6 +51,9 @@ func (t *Tasks) tombstoneRow(prefix byte, name [16]byte) (value []byte, found bo
 	if r, ok := t.pending[extra{prefix: prefix, name: name}]; ok {
 		return r.value, r.value != nil, nil
 	}
+	if t.freeze == 1 && t.restoredMillis == 0 { // no ended task has reached a checkpoint
+		return nil, false, nil
+	}
 	return t.cold.Get(appendRowKey(nil, prefix, &name))
 }
 

@@ -155,11 +155,10 @@ type Reason uint8
 const (
 	ReasonLeaseExpired   Reason = iota // the lease's time ran out
 	ReasonAgentLost                    // the holder closed its connection or deregistered
-	ReasonAgentSilent                  // ended early while the holder may still be running; since format 3
 	ReasonAttemptTimeout               // the attempt exceeded [Terms.AttemptMillis]; since format 3
 )
 
-var reasonNames = []string{"lease_expired", "agent_lost", "agent_silent", "attempt_timeout"}
+var reasonNames = []string{"lease_expired", "agent_lost", "attempt_timeout"}
 
 func (r Reason) String() string { return word(reasonNames, uint8(r)) }
 

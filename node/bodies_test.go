@@ -30,12 +30,12 @@ var methodNames = map[route.Method]string{
 	route.MethodReservations: "reservations", route.MethodReservation: "reservation", route.MethodHolders: "holders", route.MethodReservationRule: "reservation_rule",
 	route.MethodTokens: "tokens", route.MethodTokenUses: "token_uses", route.MethodClusterKey: "cluster_key", route.MethodKeyring: "keyring", route.MethodIdentity: "identity",
 	route.MethodHandoff: "handoff", route.MethodHandoffs: "handoffs",
-	route.MethodTrustDays: "trust_days", route.MethodAutonomy: "autonomy",
+	route.MethodActivities: "activities", route.MethodLeasesOf: "leases_of", route.MethodTrustDays: "trust_days", route.MethodAutonomy: "autonomy",
 	route.MethodPitfalls: "pitfalls", route.MethodMessages: "messages", route.MethodLeaders: "leaders",
 	route.MethodCredentials: "credentials", route.MethodPlace: "place", route.MethodWorking: "working", route.MethodBudgets: "budgets", route.MethodCosts: "costs", route.MethodGates: "gates", route.MethodBlueprints: "blueprints",
 }
 
-var noticeNames = map[uint8]string{route.NotifyDepths: "depths", route.NotifyLoad: "load", route.NotifyLoads: "loads", route.NotifyGift: "gift", route.NotifyMail: "mail", route.NotifyBusy: "busy", route.NotifyWitness: "witness"}
+var noticeNames = map[uint8]string{route.NotifyDepths: "depths", route.NotifyLoad: "load", route.NotifyLoads: "loads", route.NotifyGift: "gift", route.NotifyMail: "mail", route.NotifyBusy: "busy", route.NotifyWitness: "witness", route.NotifyThrottled: "throttled"}
 
 // TestBodiesKeepTheirFields: nodes of two releases read one another's JSON, so
 // no field of testdata/released/messages.txt is ever renamed, retyped or left

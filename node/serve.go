@@ -11,9 +11,11 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/line"
 	"github.com/quorate/quorate/node/internal/a2a"
 	"github.com/quorate/quorate/node/internal/console"
 	"github.com/quorate/quorate/node/internal/gate"
+	"github.com/quorate/quorate/node/internal/liveness"
 	"github.com/quorate/quorate/node/internal/mcp"
 	"github.com/quorate/quorate/node/internal/proxy"
 	"github.com/quorate/quorate/node/internal/secure"
@@ -50,16 +52,16 @@ func (n *Node) serve() {
 		handler = secure.Named(handler)
 	}
 	n.server = &http.Server{
-		Handler:   handler,
+		Handler:   n.expectPings(handler),
 		Protocols: protocols, HTTP2: n.cfg.http2Limits(),
 		ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
 		ErrorLog:    slog.NewLogLogger(n.cfg.Logger.With("layer", "L2").Handler(), slog.LevelWarn),
 		BaseContext: func(net.Listener) context.Context { return n.ctx }, ConnContext: func(ctx context.Context, c net.Conn) context.Context {
-			return secure.ConnContext(web.ConnContext(ctx, c), c)
+			return secure.ConnContext(web.ConnContext(liveness.ConnContext(ctx, c), c), c)
 		}}
 	n.serveAdmin(n.tellsNodes(web.New(n, mine)))
 	n.wg.Go(func() {
-		if err := n.server.Serve(gate.Listen(n.api, n.cfg.connections())); err != nil && !errors.Is(err, http.ErrServerClosed) && n.ctx.Err() == nil {
+		if err := n.server.Serve(liveness.Listener{Listener: gate.Listen(n.api, n.cfg.connections())}); err != nil && !errors.Is(err, http.ErrServerClosed) && n.ctx.Err() == nil {
 			n.fail(fmt.Errorf("API: %w", err))
 		}
 	})
@@ -72,20 +74,33 @@ func (n *Node) serve() {
 // node's knows where to go when that one is lost.
 func (n *Node) tellsNodes(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Header.Get(api.NodesHeader) != "" && n.isMember() {
+		if asked := r.Header.Get(api.NodesHeader); asked != "" && asked != api.NoNodes && n.isMember() {
 			w.Header().Set(api.NodesHeader, strings.Join(n.core.Load().agents.APIAddrs(), ","))
 		}
 		next.ServeHTTP(w, r)
 	})
 }
 
-// PingAfter is how long a connection of streams may be silent before it is
-// asked whether it is there.
+// pingAfter is the keepalive interval of event streams. An HTTP/2 connection is closed
+// after five thirds of it (25 s) without a response.
 const pingAfter = 15 * time.Second
 
-// http2Limits bounds what one HTTP/2 connection may hold, and finds out about
-// half-open ones: 15 s of silence, 10 s for the answer to a ping.
+// http2PingInterval is how long an HTTP/2 connection may be idle before the node pings it.
+func (c *Config) http2PingInterval() time.Duration { return min(c.pingAfter, line.NodeTimes.Beat) }
+
+// expectPings marks HTTP/2 connections as having keepalives.
+func (n *Node) expectPings(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.ProtoMajor == 2 {
+			liveness.From(r.Context()).Expect(n.cfg.http2PingInterval())
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// http2Limits bounds the memory of one HTTP/2 connection, and detects half-open ones.
 func (c *Config) http2Limits() *http.HTTP2Config {
 	return &http.HTTP2Config{MaxConcurrentStreams: 1024, MaxReadFrameSize: 256 << 10, MaxReceiveBufferPerStream: 1 << 20,
-		MaxReceiveBufferPerConnection: 4<<20 - 1, SendPingTimeout: c.pingAfter, PingTimeout: c.pingAfter * 2 / 3, WriteByteTimeout: 30 * time.Second}
+		MaxReceiveBufferPerConnection: 4<<20 - 1, WriteByteTimeout: 30 * time.Second,
+		SendPingTimeout: c.http2PingInterval(), PingTimeout: c.pingAfter*5/3 - c.http2PingInterval()}
 }

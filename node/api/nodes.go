@@ -59,3 +59,7 @@ type JoinAnswer struct {
 // addresses of the cluster's nodes, separated by commas, in its answer's header
 // of the same name. A gateway passes on what a member says.
 const NodesHeader = "X-Quorate-Nodes"
+
+// NoNodes as a request's [NodesHeader] asks a node not to reveal the nodes' addresses, in
+// responses or in a session's welcome. A proxy sets it if its callers cannot reach the nodes.
+const NoNodes = "none"

@@ -79,6 +79,7 @@ func lineTo[Out, In any](ctx context.Context, l *lane, base, path string, h http
 		req.Header = h.Clone()
 		req.Header.Set("Connection", "Upgrade")
 		req.Header.Set("Upgrade", line.Protocol)
+		req.Header.Set(line.BeatHeader, line.ClientTimes.Beat.String())
 		err = req.Write(conn)
 	}
 	var resp *http.Response
@@ -166,6 +167,11 @@ func (s *linked[Out, In]) Send(m *Out) error {
 // Receive returns the next message, io.EOF when the node ended the stream, or its problem.
 func (s *linked[Out, In]) Receive() (*In, error) {
 	b, err := s.l.Receive()
+	if errors.Is(err, line.ErrSilent) { // the link may work one way, and a plain close would mean that this process has exited
+		reason, _ := proto.Marshal(&pb.Problem{Detail: err.Error()})
+		_ = s.l.SetWriteDeadline(time.Now().Add(time.Second))
+		_ = s.l.End(reason)
+	}
 	if ended := (*line.Ended)(nil); errors.As(err, &ended) {
 		p := &pb.Problem{}
 		if err := proto.Unmarshal(ended.Problem, p); err != nil {

@@ -10,6 +10,8 @@ import (
 	"net/url"
 	"slices"
 	"time"
+
+	"github.com/quorate/quorate/node/api"
 )
 
 // ErrNoNode says that a request was passed to nobody: no node took the connection.
@@ -20,6 +22,8 @@ type Relay struct {
 	list    func() []string
 	next    *http.Transport
 	streams *http.Transport // HTTP/2
+
+	hideNodes bool // callers cannot reach the nodes directly, so they must not learn their addresses
 }
 
 // NewRelay makes a relay to the nodes whose URLs list has, the best first. trust is for
@@ -46,6 +50,7 @@ func (c *Client) Relay() *Relay {
 		}
 		return urls
 	}, c.tls)
+	m.hideNodes = true
 	m.next.DialContext, m.streams.DialContext = c.dial, c.dial // the nodes may be one's socket
 	return m
 }
@@ -66,11 +71,17 @@ func (m *Relay) RoundTrip(r *http.Request) (*http.Response, error) {
 		if body != nil {
 			out.Body = io.NopCloser(body) // a failed dial must not close it
 		}
+		if m.hideNodes {
+			out.Header.Set(api.NodesHeader, api.NoNodes)
+		}
 		next := m.next
 		if r.ProtoMajor == 2 {
 			next = m.streams
 		}
 		resp, err := next.RoundTrip(out)
+		if err == nil && m.hideNodes {
+			resp.Header.Del(api.NodesHeader) // older nodes ignore NoNodes
+		}
 		if err == nil || r.Context().Err() != nil || !undelivered(err) && r.Method != http.MethodGet && r.Method != http.MethodHead {
 			return resp, err
 		}

@@ -19,6 +19,10 @@ import (
 // Protocol is the name in the header Upgrade.
 const Protocol = "quorate-line"
 
+// BeatHeader is the request header in which a client states its keepalive interval, as a
+// duration such as "4s". The default is 10 s.
+const BeatHeader = "Quorate-Beat"
+
 // Kinds of frames.
 const (
 	message = iota
@@ -41,7 +45,7 @@ type Times struct{ Beat, Silence time.Duration }
 // HTTP/2.
 var (
 	NodeTimes   = Times{Beat: 4 * time.Second, Silence: 25 * time.Second}
-	ClientTimes = Times{Beat: 10 * time.Second, Silence: 10 * time.Second}
+	ClientTimes = Times{Beat: 4 * time.Second, Silence: 10 * time.Second}
 )
 
 // ErrSilent says that nothing was heard of the other end.

@@ -86,10 +86,21 @@ func TestSameAsTheLibrary(t *testing.T) {
 	}
 }
 
+// normalizeVerdicts gives each settlement the flags that encode its one verdict.
+func normalizeVerdicts(m proto.Message) {
+	r, _ := m.(*pb.SessionRequest)
+	for _, s := range r.GetSettle() {
+		if s.Failed = s.Failed || s.InDoubt || s.NotDone || s.Release; s.Release {
+			s.InDoubt = !s.NotDone
+		}
+	}
+}
+
 func across(t *testing.T, want proto.Message, ours any, seen spoken, size int, nested bool) {
 	t.Helper()
 	n := 0
 	fill(want.ProtoReflect(), &n, size, nested)
+	normalizeVerdicts(want)
 	theirs, err := proto.Marshal(want)
 	if err != nil {
 		t.Fatal(err)
@@ -273,11 +284,7 @@ func fuzzed(t *testing.T, b []byte, want proto.Message, ours any, seen spoken) {
 	if theirs != nil || len(b) > api.MaxBatch {
 		return
 	}
-	if r, ok := want.(*pb.SessionRequest); ok {
-		for _, s := range r.Settle {
-			s.Failed = s.Failed || s.InDoubt // one verdict
-		}
-	}
+	normalizeVerdicts(want)
 	if got, want := known(t, seen.message()), known(t, want); !proto.Equal(got, want) {
 		t.Fatalf("%v, the library reads %v", got, want)
 	}

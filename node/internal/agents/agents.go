@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/blueprint"
 	"github.com/quorate/quorate/node/internal/lease"
+	"github.com/quorate/quorate/node/internal/liveness"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/route"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -378,7 +379,7 @@ func (n *Agents) Session(ctx context.Context, id string, holding []api.Held, sen
 	}
 	turn := n.Turns.next(id, 0)
 	s := n.Sessions.open(id, turn)
-	defer func() { n.sessionEnded(id, s) }()
+	defer func() { n.sessionEnded(id, s, liveness.From(ctx).Silent()) }()
 	n.announceSession(id, turn)
 	if err := send(api.SessionEvent{Type: "hello"}); err != nil {
 		return nil
@@ -427,9 +428,9 @@ const (
 	missedBeats  = 3
 )
 
-// sessionEnded tells the control leader of a lost connection, unless the agent
-// came back within the grace.
-func (n *Agents) sessionEnded(id string, s *session) {
+// sessionEnded reports a lost connection to the control leader, unless the agent
+// reconnects within sessionGrace. A silent agent keeps its leases until they expire.
+func (n *Agents) sessionEnded(id string, s *session, silent bool) {
 	if !n.Sessions.close(id, s) || n.Closing() { // fenced: it lives on in another session
 		return
 	}
@@ -445,7 +446,10 @@ func (n *Agents) sessionEnded(id string, s *session) {
 		if elsewhere := n.Sessions.back(id); elsewhere || n.Sessions.Connected(id) {
 			return
 		}
-		_, err := route.OnLeader(n.Ctx, n.Router, spec.ControlShard, route.MethodGone, goneRequest{Agent: id, Age: n.NowMillis() - ended, Node: n.ID.NodeID, At: ended}, n.goneHere)
+		if silent && n.FormatOf(spec.ControlShard) < ledger.Format3 {
+			return // a leader of an older release would end the agent's leases
+		}
+		_, err := route.OnLeader(n.Ctx, n.Router, spec.ControlShard, route.MethodGone, goneRequest{Agent: id, Age: n.NowMillis() - ended, Node: n.ID.NodeID, At: ended, Silent: silent}, n.goneHere)
 		if err != nil {
 			n.Cfg.Logger.Warn("lost agent not reported; its leases run out instead", "layer", "L3", "agent", id, "error", err)
 		}
@@ -463,6 +467,7 @@ func (n *Agents) answers() {
 	route.Handle(n.Router, route.MethodActivities, n.activitiesHere)
 	route.Handle(n.Router, route.MethodElsewhere, n.ElsewhereHere)
 	route.Handle(n.Router, route.MethodHolding, n.holdingHere)
+	route.Handle(n.Router, route.MethodLeasesOf, n.leasesOfHere)
 	route.Handle(n.Router, route.MethodAgents, n.agentsHere)
 	route.Handle(n.Router, route.MethodAgentPage, n.agentPageHere)
 	route.Handle(n.Router, route.MethodTrustDays, n.historyHere)

@@ -93,12 +93,15 @@ func (n *Agents) giveBackHere(ctx context.Context, list []lease.Stolen) (struct{
 func (n *Agents) askHeld(list []lease.Unconfirmed) {
 	byNode := map[uint64][]heldReport{}
 	for _, u := range list {
-		byNode[u.Node] = append(byNode[u.Node], heldReport{ID: u.ID, Epoch: u.Epoch})
+		byNode[u.Node] = append(byNode[u.Node], heldReport{ID: u.ID, Epoch: u.Epoch, Early: u.Early})
 	}
 	for id, asked := range byNode {
 		n.Background(func() {
-			holds, err := n.holdingHere(n.Ctx, asked)
-			if id != n.ID.RaftID {
+			var holds []bool
+			var err error
+			if id == n.ID.RaftID {
+				holds, err = n.holdingHere(n.Ctx, asked)
+			} else {
 				holds, err = route.CallPeer[[]heldReport, []bool](n.Ctx, n.Router, id, route.MethodHolding, asked)
 			}
 			if err != nil || len(holds) != len(asked) {
@@ -107,7 +110,7 @@ func (n *Agents) askHeld(list []lease.Unconfirmed) {
 			for i, x := range asked {
 				if d := n.Desk(x.ID.Shard()); d != nil && holds[i] {
 					d.Confirm(x.ID, x.Epoch)
-				} else {
+				} else if !x.Early {
 					n.handBack([]lease.Grant{{ID: x.ID, Epoch: x.Epoch}})
 				}
 			}
@@ -121,7 +124,11 @@ func (n *Agents) holdingHere(_ context.Context, list []heldReport) ([]bool, erro
 	out := make([]bool, len(list))
 	now := n.NowMillis()
 	for i, x := range list {
-		out[i] = n.Holds.Holding(x.ID, x.Epoch, now)
+		if x.Early {
+			out[i] = n.Holds.HasLease(x.ID, x.Epoch)
+		} else {
+			out[i] = n.Holds.Holding(x.ID, x.Epoch, now)
+		}
 	}
 	return out, nil
 }

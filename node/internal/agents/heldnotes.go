@@ -4,11 +4,8 @@ import (
 	"context"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/quorate/quorate/node/internal/lease"
-	"github.com/quorate/quorate/node/internal/route"
-	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // noteLoop keeps the notes, and agents' counts (counts.go), the last ones when the
@@ -18,24 +15,21 @@ func (n *Agents) noteLoop() {
 	n.recollect()
 	t := n.Ticker(lease.NoteEvery)
 	defer t.Stop()
-	noted, leaving, turn := uint64(1), n.Leaving, 0 // the file is a former process's
-	var connected []string                          // when the node began to leave: they go then
+	noted, turn := uint64(1), 0 // the file is a former process's
 	for {
 		select {
 		case <-t.C:
 			if list, sum := n.Holds.HeldSince(n.NowMillis()-lease.NoteEvery.Milliseconds(), lease.MaxNoted); sum != noted {
 				noted = sum
-				n.note(lease.HeldNote{Tasks: list, Connected: n.Sessions.All()})
+				n.note(lease.HeldNote{Tasks: list})
 			}
 			if turn++; turn%countsTurns == 0 {
 				n.keepCounts()
 				n.watchStates()
 			}
-		case <-leaving:
-			leaving, connected = nil, n.Sessions.All()
 		case <-n.Ctx.Done():
 			if list, sum := n.Holds.HeldSince(n.NowMillis(), math.MaxInt); sum != noted {
-				n.note(lease.HeldNote{Tasks: list, Connected: append(connected, n.Sessions.All()...)})
+				n.note(lease.HeldNote{Tasks: list})
 			}
 			n.keepCounts()
 			return
@@ -44,13 +38,6 @@ func (n *Agents) noteLoop() {
 }
 
 func (n *Agents) note(x lease.HeldNote) {
-	holders := map[string]bool{}
-	for _, t := range x.Tasks {
-		holders[t.Agent] = true
-	}
-	x.Connected = slices.DeleteFunc(x.Connected, func(agent string) bool { return !holders[agent] })
-	slices.Sort(x.Connected)
-	x.Connected = slices.Compact(x.Connected)
 	if err := n.writeNote(lease.HeldNotes, x); err != nil {
 		n.Cfg.Logger.Warn("what agents hold is not noted: after a restart it may be given to others", "layer", "L5", "error", err)
 	}
@@ -75,9 +62,6 @@ func (n *Agents) readHeldNotes() {
 	for shard, list := range byShard {
 		n.Background(func() { n.compareNotes(shard, list) })
 	}
-	if len(x.Connected) > 0 {
-		n.Background(func() { n.awaitConnected(x.Connected) })
-	}
 }
 
 // compareNotes forgets what has ended since, or is somebody else's.
@@ -90,27 +74,6 @@ func (n *Agents) compareNotes(shard uint32, list []lease.RenewRequest) {
 			if answers != nil || !n.Pause(n.Ctx, nil) {
 				break
 			}
-		}
-	}
-}
-
-// awaitConnected tells of agents whose connection ended with the node, and that
-// made no other.
-func (n *Agents) awaitConnected(agents []string) {
-	t := time.NewTimer(lease.ReturnWithin)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-n.Ctx.Done():
-		return
-	}
-	for _, id := range agents {
-		if n.Sessions.Connected(id) {
-			continue
-		}
-		q := goneRequest{Agent: id, Age: lease.ReturnSeen.Milliseconds()} // unless another node has heard of it since
-		if _, err := route.OnLeader(n.Ctx, n.Router, spec.ControlShard, route.MethodGone, q, n.goneHere); err != nil {
-			n.Cfg.Logger.Warn("lost agent not reported; its leases run out instead", "layer", "L3", "agent", id, "error", err)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/internal/lease"
 	"github.com/quorate/quorate/node/internal/route"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -26,10 +27,17 @@ func (n *Agents) deskLoop() {
 	n.Every(lease.DeskInterval, func() {
 		now := n.NowMillis()
 		for shard, r := range *n.Replicas.Of.Load() {
-			d := r.Desk
-			cmds, asks := d.Due(now)
-			for i := range cmds {
-				cmds[i] = n.Interrupting(shard, cmds[i])
+			due, asks := r.Desk.Due(now)
+			var cmds, pins []ledger.Command
+			for _, c := range due {
+				if _, ok := c.(*ledger.Pin); ok {
+					pins = append(pins, c)
+				} else {
+					cmds = append(cmds, n.Interrupting(shard, c))
+				}
+			}
+			if len(pins) > 0 {
+				n.Background(func() { _, _ = n.CommitPins(n.Ctx, shard, pins) }) // a failed pin becomes due again
 			}
 			for part := range slices.Chunk(cmds, route.MaxForwarded) {
 				n.Propose(shard, part)

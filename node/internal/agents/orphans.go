@@ -2,18 +2,23 @@ package agents
 
 import (
 	"context"
+	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/lease"
+	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/route"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // endOrphans has their leases ended by the shards' leaders.
 func (n *Agents) endOrphans(agent string, cmds []ledger.Command) {
 	byShard := map[uint32][]ledger.Command{}
 	for _, c := range cmds {
-		id := c.(*ledger.Expire).ID
-		byShard[id.Shard()] = append(byShard[id.Shard()], c)
+		if id := c.(*ledger.Expire).ID; !n.selfDeclared(id) {
+			byShard[id.Shard()] = append(byShard[id.Shard()], c)
+		}
 	}
 	for shard, list := range byShard {
 		n.Cfg.Logger.Info("agent opened a session without tasks it held: they go elsewhere", "layer", "L5", "agent", agent, "shard", shard, "tasks", len(list))
@@ -23,6 +28,71 @@ func (n *Agents) endOrphans(agent string, cmds []ledger.Command) {
 			n.Do(ctx, shard, list) // what is not decided in time runs out by itself
 		})
 	}
+}
+
+// selfDeclared reports whether a task is an action that its agent performs outside any
+// session. A session's hello does not list those.
+func (n *Agents) selfDeclared(id ledger.TaskID) bool {
+	m := n.TaskShard(id.Shard())
+	if m == nil {
+		return false
+	}
+	t, ok, err := m.Task(id)
+	return err == nil && ok && t.Txn != nil && t.Txn.Terms.Self
+}
+
+// orphanDelay is how long a session must last before its hello is trusted for leases of
+// other nodes. The connection of a delayed duplicate hello ends at once.
+const orphanDelay = 2 * time.Second
+
+// endRemoteOrphans ends the agent's leases from other nodes that its hello did not list.
+// Without this, the tasks of a restarted agent would wait for their leases to expire.
+func (w *work) endRemoteOrphans(listed []api.Held) {
+	n := w.n
+	if n.FormatOf(spec.ControlShard) < ledger.Format3 {
+		return
+	}
+	var leases []lease.Stolen
+	for shard := uint32(1); shard < n.Shards; shard++ {
+		list, _ := route.AskLeader(n.Ctx, n.Router, shard, route.MethodLeasesOf, leasesOfRequest{shard, w.agent}, n.leasesOfHere) // on error they expire
+		leases = append(leases, list...)
+	}
+	if len(leases) == 0 {
+		return
+	}
+	select {
+	case <-time.After(orphanDelay):
+	case <-n.Ctx.Done():
+		return
+	}
+	if n.Sessions.of(w.agent) != w.session || w.conn.Silent() {
+		return
+	}
+	held := make(map[api.Held]bool, len(listed))
+	for _, h := range listed {
+		held[h] = true
+	}
+	var cmds []ledger.Command
+	for _, l := range leases {
+		if !held[api.Held{TaskID: l.ID.String(), Epoch: l.Epoch}] && !n.Holds.HasLease(l.ID, l.Epoch) {
+			cmds = append(cmds, &ledger.Expire{ID: l.ID, Agent: w.agent, Epoch: l.Epoch, Reason: ledger.ReasonAgentLost})
+		}
+	}
+	n.endOrphans(w.agent, cmds)
+}
+
+type leasesOfRequest struct {
+	Shard uint32 `json:"shard"`
+	Agent string `json:"agent"`
+}
+
+func (n *Agents) leasesOfHere(_ context.Context, q leasesOfRequest) ([]lease.Stolen, error) {
+	if d := n.Desk(q.Shard); d != nil {
+		if list, ok := d.LeasesOf(q.Agent); ok {
+			return list, nil
+		}
+	}
+	return nil, problem.ErrNotLeader
 }
 
 // Recall asks an agent's session for tasks it may not have started; it says

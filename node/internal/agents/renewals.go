@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/node/internal/lease"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/route"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // Bounds of renewing for agents.
@@ -17,19 +18,29 @@ const (
 	maxRenewMillis  = 1_000 // how long the loop sleeps at most: sessions come and go
 	renewalsAtOnce  = 8     // calls
 	renewalsTimeout = 5 * time.Second
+	recheckAfter    = 2 * heldLimit // outlasts a new leader's wait for reports
 )
 
 // renewLoop renews, for every agent with a working session, what it holds: a
-// batch a shard, not a call a task.
+// batch a shard, not a call a task. After a failover it renews everything at once and
+// again after recheckAfter, so that a holder learns promptly if it lost its lease.
 func (n *Agents) renewLoop() {
 	t := time.NewTimer(maxRenewMillis * time.Millisecond)
 	defer t.Stop()
 	slots := make(chan struct{}, renewalsAtOnce)
+	_, failover := n.Leaders.Of(spec.ControlShard) // closed when any shard changes its leader
+	var recheck <-chan time.Time
 	for {
 		select {
 		case <-n.Ctx.Done():
 			return
 		case <-t.C:
+		case <-failover:
+			_, failover = n.Leaders.Of(spec.ControlShard)
+			recheck = time.After(recheckAfter)
+			n.Holds.RenewNow()
+		case <-recheck:
+			n.Holds.RenewNow()
 		}
 		wait := int64(maxRenewMillis)
 		if agents := n.Sessions.working(); len(agents) > 0 {

@@ -38,6 +38,7 @@ type heldReport struct {
 	Epoch uint64        `json:"epoch"`
 	Theft *lease.Theft  `json:"theft,omitempty"`
 	Hold  int64         `json:"hold_ms,omitempty"`
+	Early bool          `json:"early,omitempty"` // see lease.Unconfirmed
 }
 
 // returnGrace is how long a new leader gives the agents of a node that is down

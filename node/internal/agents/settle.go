@@ -79,6 +79,9 @@ func (n *Agents) renewHere(ctx context.Context, q lease.RenewRequest) (api.Renew
 	r := api.Renewal{TaskID: q.ID.String(), Epoch: q.Epoch}
 	switch v {
 	case lease.ClaimHolds:
+		if err := n.commitRenewal(ctx, d, &q); err != nil {
+			return r, err
+		}
 		r.State, r.ExpiresAt = ledger.StateAssigned.String(), spec.TimeOf(h.Expires)
 		if h.Started {
 			r.State = ledger.StateRunning.String()
@@ -93,13 +96,27 @@ func (n *Agents) renewHere(ctx context.Context, q lease.RenewRequest) (api.Renew
 	}
 	if t.State == ledger.StateUnknown.String() && t.AgentID == q.Agent && t.Epoch == q.Epoch {
 		e := problem.InDoubt(q.ID)
-		e.State = t.State
+		e.State, e.Retry = t.State, api.RetryNo // the lease is over, so the holder must stop
 		return r, e
 	}
 	n.Refused(q.ID.Shard(), q.ID, q.Agent, q.Epoch, q.Verb)
 	e := problem.Stale(q.ID, q.Epoch)
 	e.State = t.State
 	return r, e
+}
+
+// commitRenewal returns once every later leader will honour a renewal. A deposed leader
+// must not acknowledge one, because the worker extends its own deadline on the response.
+func (n *Agents) commitRenewal(ctx context.Context, d *lease.Desk, q *lease.RenewRequest) error {
+	if pin := d.PinForRenewal(q.ID, q.Agent, n.NowMillis()); pin != nil {
+		ended, err := n.CommitPins(ctx, q.ID.Shard(), []ledger.Command{pin})
+		if err != nil || ended > 0 {
+			return problem.ErrNotLeader // the retry finds the lease's current state
+		}
+		return nil
+	}
+	_, err := n.Store.ReadIndex(ctx, q.ID.Shard())
+	return err
 }
 
 // Settle ends held tasks. Each settlement gets its own verdict, in order;

@@ -5,12 +5,14 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/address"
 	"github.com/quorate/quorate/node/internal/lease"
+	"github.com/quorate/quorate/node/internal/liveness"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/route"
 	"github.com/quorate/quorate/node/internal/stream"
@@ -22,6 +24,7 @@ type work struct {
 	n       *Agents
 	agent   string
 	session *session
+	conn    *liveness.Conn
 	welcome api.WorkWelcome
 	lost    []api.SessionEvent // of what the agent said it holds
 }
@@ -55,7 +58,7 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 		n.Roster.anew(h.AgentID)
 	}
 	turn = n.Turns.next(h.AgentID, turn)
-	w := &work{n: n, agent: h.AgentID, session: n.Sessions.openWork(h.AgentID, turn)}
+	w := &work{n: n, agent: h.AgentID, session: n.Sessions.openWork(h.AgentID, turn), conn: liveness.From(ctx)}
 	if resumed { // who had a session held what it says: a shard's next leader must not give it away meanwhile
 		now := n.NowMillis()
 		for _, x := range h.Held {
@@ -66,6 +69,7 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 	}
 	n.recollect()
 	n.endOrphans(h.AgentID, n.Holds.Orphans(h.AgentID, h.Held))
+	n.Background(func() { w.endRemoteOrphans(h.Held) })
 	n.announceSession(h.AgentID, turn)
 	n.Roster.seen(h.AgentID)
 	n.flushSeen()
@@ -145,21 +149,30 @@ func (n *Agents) APIAddrs() (addrs []string) {
 // agent holds no more.
 func (w *work) Welcome() (api.WorkWelcome, []api.SessionEvent) { return w.welcome, w.lost }
 
-// Take waits for up to limit tasks; none when ctx ends.
+// stalledPause is how often a session with a stalled connection checks it again.
+const stalledPause = 100 * time.Millisecond
+
+// Take waits for up to limit tasks. It returns none when ctx ends. A stalled connection
+// gets no tasks, because they would be stuck there until their leases expired.
 func (w *work) Take(ctx context.Context, limit int) ([]api.Lease, error) {
 	for ctx.Err() == nil && w.n.Ctx.Err() == nil {
+		if w.conn.Stalled() {
+			w.session.room.Store(0)
+			select {
+			case <-ctx.Done():
+			case <-time.After(stalledPause):
+			}
+			continue
+		}
 		w.session.room.Store(int64(limit))
 		got, err := w.n.Lease(ctx, api.LeaseRequest{AgentID: w.agent, Max: min(limit, lease.MaxLeases), WaitSeconds: lease.MaxWait.Seconds()})
-		if err == nil && len(got.Tasks) == 0 {
+		if err == nil && (len(got.Tasks) == 0 || w.conn.Stalled()) {
+			w.returnUnsent(got.Tasks)
 			continue
 		}
 		select {
-		case <-w.session.fenced: // who opened the newer session knows nothing of these
-			back := make([]api.Held, len(got.Tasks))
-			for i := range got.Tasks {
-				back[i] = api.Held{TaskID: got.Tasks[i].TaskID, Epoch: got.Tasks[i].Epoch}
-			}
-			w.Return(back)
+		case <-w.session.fenced: // the newer session does not know these tasks
+			w.returnUnsent(got.Tasks)
 			return nil, nil
 		default:
 			w.session.room.Store(int64(max(limit-len(got.Tasks), 0)))
@@ -168,6 +181,14 @@ func (w *work) Take(ctx context.Context, limit int) ([]api.Lease, error) {
 		}
 	}
 	return nil, nil
+}
+
+func (w *work) returnUnsent(leases []api.Lease) {
+	back := make([]api.Held, len(leases))
+	for i := range leases {
+		back[i] = api.Held{TaskID: leases[i].TaskID, Epoch: leases[i].Epoch}
+	}
+	w.Return(back)
 }
 
 // Settle ends held tasks.
@@ -228,4 +249,4 @@ func (w *work) Why() error { return w.session.over(w.agent) }
 
 // Close ends the session. The agent is lost unless it comes back, here or
 // elsewhere, within the grace.
-func (w *work) Close() { w.n.sessionEnded(w.agent, w.session) }
+func (w *work) Close() { w.n.sessionEnded(w.agent, w.session, w.conn.Silent()) }

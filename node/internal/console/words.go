@@ -107,7 +107,7 @@ var words = template.FuncMap{
 
 // ends are how leases end without a word of the agent, in place of an error.
 var ends = map[string]string{"agent_lost": "fell silent while it was at it", "lease_expired": "said nothing for longer than its lease",
-	"agent_silent": "stopped responding", "attempt_timeout": "exceeded the attempt's time limit"}
+	"attempt_timeout": "exceeded the attempt's time limit"}
 
 // whole makes a sentence of an error's text. A first word that is no plain one, such as a field's
 // name or a command, stays as it is.

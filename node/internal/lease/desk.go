@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"sync"
 	"sync/atomic"
 
@@ -30,6 +31,7 @@ type Desk struct {
 	Offset  func() int64
 	Why     func(capability, agent string) *Choice // called with the lock held
 	Class   func(*ledger.Brief) string             // the capability that the scheduler goes by; called with the lock held
+	CanPin  atomic.Bool                            // the shard has ledger format 3
 	Retried atomic.Int32                           // slots with failed attempts, so that leasing others costs nothing more (retries.go)
 	counted counted
 
@@ -101,6 +103,11 @@ type lease struct {
 	confirmBy int64  // or is asked
 	theft     *Theft // nil: it was not stolen
 	Progress  []byte
+
+	hold    int64 // longest duration that the holder requested, if longer than the task's
+	began   int64 // first start report; 0: none
+	pinAt   int64 // when to propose a pin; 0: the log is up to date
+	pinSent bool  // the log may have a pin
 }
 
 // Timings of the desk, in milliseconds.
@@ -252,14 +259,26 @@ func (d *Desk) restore(r Report, nowMillis int64) {
 	if s.brief.State != ledger.StateReady || r.Epoch <= s.brief.Epoch || r.Epoch < s.lease.Epoch {
 		return
 	}
-	if s.lease.Agent == "" {
+	l := &s.lease
+	if l.Agent == "" {
 		d.mu.leased++
 	}
-	s.epoch, s.last = max(s.epoch, r.Epoch), r.Agent
-	s.lease = lease{Agent: r.Agent, node: r.Node, Epoch: r.Epoch, Assigned: nowMillis, confirmed: true,
-		Expires: nowMillis + max(s.brief.LeaseMillis, r.Hold), theft: r.Theft}
-	d.hand(i, r.Agent)
+	if l.Agent != r.Agent || l.Epoch != r.Epoch {
+		s.epoch, s.last = max(s.epoch, r.Epoch), r.Agent
+		*l = lease{Agent: r.Agent, Epoch: r.Epoch, Assigned: nowMillis, confirmed: true, pinAt: nowMillis}
+		d.hand(i, r.Agent)
+	}
+	l.node, l.theft = cmp.Or(r.Node, l.node), cmp.Or(r.Theft, l.theft)
+	l.Expires = max(l.Expires, nowMillis+max(s.brief.LeaseMillis, r.Hold))
+	s.extend(r.Hold, nowMillis)
 	d.rearm(i)
+}
+
+// extend records a lease duration that exceeds the task's, and schedules a pin for it.
+func (s *slot) extend(holdMillis, nowMillis int64) {
+	if holdMillis > max(s.brief.LeaseMillis, s.lease.hold) {
+		s.lease.hold, s.lease.pinAt = holdMillis, nowMillis
+	}
 }
 
 func (d *Desk) ready(i uint32) Ready {
@@ -437,43 +456,6 @@ func (d *Desk) Shelve(h sched.Handle, atMillis int64) {
 		s.gen++
 		d.rearm(i)
 	}
-}
-
-// rearm sets slot i's one due time: the soonest of lease end, delay,
-// deadline and its nearing.
-func (d *Desk) rearm(i uint32) {
-	s := d.mu.slots[i]
-	due, offset := int64(0), d.Offset()
-	sooner := func(t int64) {
-		if t > 0 && (due == 0 || t < due) {
-			due = t
-		}
-	}
-	said := func(t int64) { // by the ledger
-		if t > 0 {
-			sooner(max(t-offset, 1))
-		}
-	}
-	if s.lease.Agent != "" {
-		sooner(s.lease.Expires + leaseSlackMs)
-		if !s.lease.confirmed {
-			sooner(s.lease.confirmBy)
-		}
-	} else if s.brief.State == ledger.StateSubmitted {
-		said(s.brief.NotBeforeMillis)
-	}
-	said(s.brief.DeadlineMillis)
-	if s.waits() {
-		said(raiseAt(&s.brief, s.raised))
-	}
-	if s.shelved {
-		sooner(s.nextTry)
-	}
-	if due == 0 {
-		d.mu.wheel.disarm(i)
-		return
-	}
-	d.mu.wheel.arm(i, max(due, s.nextTry))
 }
 
 // find is the slot of an open task. Call with the lock held.

@@ -51,7 +51,7 @@ func (d *Desk) LeaseTo(handles []sched.Handle, agent string, node uint64, nowMil
 		}
 		s.epoch, s.last = max(s.epoch+1, d.mu.term<<EpochTermShift|1), agent
 		s.lease = lease{Agent: agent, node: node, Epoch: s.epoch, Assigned: nowMillis,
-			Expires: nowMillis + s.brief.LeaseMillis, confirmBy: nowMillis + confirmMillis}
+			Expires: nowMillis + s.brief.LeaseMillis, confirmBy: nowMillis + confirmMillis, pinAt: nowMillis + pinAfterMillis}
 		d.hand(i, agent)
 		d.mu.leased++
 		d.rearm(i)
@@ -123,6 +123,12 @@ func (d *Desk) Renew(q *RenewRequest, nowMillis int64) (held, claimVerdict) {
 	if (q.Start || q.Progress != nil) && s.lease.Started == 0 {
 		s.lease.Started = nowMillis
 	}
+	if q.Start && s.lease.began == 0 {
+		if s.lease.began = nowMillis; s.brief.AttemptMillis > 0 {
+			s.lease.pinAt = nowMillis + pinAfterMillis // the next leader needs it for the time limit
+		}
+	}
+	s.extend(q.Hold, nowMillis)
 	if q.Progress != nil {
 		s.lease.Progress = q.Progress
 	}
@@ -135,7 +141,8 @@ func (d *Desk) Confirm(id ledger.TaskID, epoch uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if i, ok := d.find(id); ok && d.mu.slots[i].lease.Epoch == epoch && !d.mu.slots[i].lease.confirmed {
-		d.mu.slots[i].lease.confirmed = true
+		l := &d.mu.slots[i].lease
+		l.confirmed, l.pinAt = true, min(l.pinAt, l.Assigned+pinAfterMillis)
 		d.rearm(i)
 	}
 }
@@ -168,6 +175,9 @@ func (d *Desk) GiveBack(id ledger.TaskID, epoch uint64) (c ledger.Command, done 
 	if s := d.mu.slots[i]; s.brief.Logged {
 		defer d.mu.Unlock()
 		return &ledger.Release{ID: id, Agent: s.lease.Agent, Epoch: epoch}, true
+	} else if s.lease.pinSent {
+		defer d.mu.Unlock()
+		return &ledger.Unpin{ID: id, Agent: s.lease.Agent, Epoch: epoch}, true
 	}
 	r := d.takeBack(i)
 	d.mu.Unlock()
@@ -215,53 +225,6 @@ func (d *Desk) Overlay(id ledger.TaskID) (l lease, epoch uint64, ok bool) {
 	l = d.mu.slots[i].lease
 	l.Expires += d.Offset()
 	return l, d.mu.slots[i].epoch, l.Agent != ""
-}
-
-// Due collects the commands that time asks for: expiries, delays that ended,
-// deadlines that passed; and the leases to ask about. The ledger checks each
-// command again.
-func (d *Desk) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed) {
-	var back []Ready
-	d.mu.Lock()
-	if d.mu.term == 0 || !d.mu.opened {
-		d.mu.Unlock()
-		return nil, nil
-	}
-	ledgerMillis := nowMillis + d.Offset()
-	d.mu.wheel.advance(nowMillis, func(i uint32) {
-		s := d.mu.slots[i]
-		b := &s.brief
-		switch {
-		case s.nextTry > nowMillis:
-		case s.shelved:
-			s.shelved = false
-			if b.State == ledger.StateReady && s.lease.Agent == "" && !s.leasing {
-				back = append(back, d.ready(i))
-			}
-		case b.DeadlineMillis > 0 && b.DeadlineMillis <= ledgerMillis:
-			cmds = append(cmds, &ledger.Timeout{ID: b.ID})
-			s.nextTry = nowMillis + ProposeAgainMs
-		case s.lease.Agent != "" && s.lease.Expires+leaseSlackMs <= nowMillis:
-			cmds = append(cmds, &ledger.Expire{ID: b.ID, Agent: s.lease.Agent, Epoch: s.lease.Epoch, Reason: ledger.ReasonLeaseExpired})
-			s.nextTry = nowMillis + ProposeAgainMs
-		case s.lease.Agent != "" && !s.lease.confirmed && s.lease.confirmBy <= nowMillis && !s.ending:
-			asks = append(asks, Unconfirmed{ID: b.ID, Node: s.lease.node, Epoch: s.lease.Epoch})
-			s.lease.confirmBy = nowMillis + confirmMillis
-		case b.State == ledger.StateSubmitted && b.NotBeforeMillis > 0 && b.NotBeforeMillis <= ledgerMillis:
-			cmds = append(cmds, &ledger.Due{ID: b.ID})
-			s.nextTry = nowMillis + ProposeAgainMs
-		default:
-			if r, ok := d.raise(i, ledgerMillis); ok {
-				back = append(back, r)
-			}
-		}
-		d.rearm(i)
-	})
-	d.mu.Unlock()
-	if len(back) > 0 {
-		d.push(back)
-	}
-	return cmds, asks
 }
 
 // Lost collects the expiries of everything an agent held.

@@ -17,17 +17,11 @@ const (
 	// MaxNoted bounds the notes between stops: with more on one node, what it
 	// crashed with is given again.
 	MaxNoted = 10_000
-	// ReturnWithin is for agents that had a connection: who does not come back by
-	// then is lost. Others are judged by their leases.
-	ReturnWithin = 10 * time.Second
-	// ReturnSeen is within what time a connected agent is heard of at least once.
-	ReturnSeen = 5 * time.Second
 )
 
 // HeldNote is what the file says.
 type HeldNote struct {
-	Tasks     []heldTask `json:"tasks"`
-	Connected []string   `json:"connected,omitempty"` // holders that had a session
+	Tasks []heldTask `json:"tasks"`
 }
 
 type heldTask struct {

@@ -13,6 +13,21 @@ func (d *Desk) Holder(id ledger.TaskID) (agent string, knows bool) {
 	return agent, d.mu.term != 0 && d.mu.opened
 }
 
+// LeasesOf returns the leases that the scheduler granted to an agent. ok is false until
+// all leases are known.
+func (d *Desk) LeasesOf(agent string) (list []Stolen, ok bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if h := d.mu.holders[agent]; h != nil {
+		for at := h.first; at != 0; at = d.mu.slots[at-1].next {
+			if s := d.mu.slots[at-1]; s.lease.Agent == agent {
+				list = append(list, Stolen{ID: s.brief.ID, Epoch: s.lease.Epoch})
+			}
+		}
+	}
+	return list, d.mu.term != 0 && d.mu.opened
+}
+
 // Held names the tasks that agents hold, or are about to; not those that somebody
 // declared and performs. ok is false while the desk does not know every lease, or where
 // there are more than most.

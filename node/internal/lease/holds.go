@@ -323,11 +323,11 @@ func (h *Holdings) Applied(events []ledger.Event) (gone []Revoked) {
 			continue
 		}
 		h.forget(e.ID, x)
-		if e.Epoch == x.epoch && e.Agent == x.agent && e.Settled || e.State == ledger.StateUnknown {
-			continue // its own doing; or in doubt: whoever still performs it shall finish, and say so
+		if e.Epoch == x.epoch && e.Agent == x.agent && e.Settled {
+			continue // the holder ended it
 		}
 		reason := e.State.String()
-		if !e.State.Terminal() {
+		if !e.State.Terminal() && e.State != ledger.StateUnknown {
 			reason = "stale_lease"
 		}
 		if h := e.Handoff; h != nil && h.State == ledger.HandoffAccepted {

@@ -55,6 +55,14 @@ func (h *Holdings) Told(shard uint32, term, node uint64) (out []Report) {
 	return out
 }
 
+// HasLease reports whether a lease is held through this node.
+func (h *Holdings) HasLease(id ledger.TaskID, epoch uint64) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	x := h.of(id)
+	return x != nil && x.epoch == epoch
+}
+
 // Holding says whether a lease is held here; if not, it will not be.
 func (h *Holdings) Holding(id ledger.TaskID, epoch uint64, nowMillis int64) bool {
 	h.mu.Lock()

@@ -19,6 +19,15 @@ func (h *Holdings) Renewed(id ledger.TaskID, agent string, epoch uint64, leaseMi
 	}
 }
 
+// RenewNow makes all leases due for renewal.
+func (h *Holdings) RenewNow() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, x := range h.mu.byTask.all() {
+		x.renewAt = 0
+	}
+}
+
 // Yield forgets a task if agent holds it at epoch, and says whether it did.
 func (h *Holdings) Yield(id ledger.TaskID, agent string, epoch uint64) bool {
 	h.mu.Lock()

@@ -27,6 +27,7 @@ type Unconfirmed struct {
 	ID    ledger.TaskID
 	Node  uint64
 	Epoch uint64
+	Early bool // the lease may still be in transit, so "not held" does not end it
 }
 
 // RenewRequest is start, renew or progress on its way to the desk.

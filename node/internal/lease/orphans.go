@@ -10,7 +10,7 @@ import (
 // the agent holds beyond that, nobody performs: it was pushed into a connection
 // that broke, or its process was started anew. Left alone it would be renewed
 // with the rest for as long as the session lasts. So its lease ends as if the
-// agent were lost. (Held through another node it is not renewed, and runs out.)
+// agent were lost.
 
 // Orphans drops, and returns, what agent is noted to hold beyond list.
 func (h *Holdings) Orphans(agent string, list []api.Held) []ledger.Command {

@@ -52,7 +52,7 @@ func (d *Desk) Move(q *MoveRequest, node string, nowMillis int64) (moved []Stole
 		if !b.Logged {
 			s.epoch, s.last = max(s.epoch+1, d.mu.term<<EpochTermShift|1), q.To
 			s.lease = lease{Agent: q.To, node: q.Node, Epoch: s.epoch, Assigned: nowMillis, Expires: nowMillis + b.LeaseMillis,
-				confirmBy: nowMillis + confirmMillis}
+				confirmBy: nowMillis + confirmMillis, pinAt: nowMillis + pinAfterMillis}
 			s.lease.theft = &Theft{q.From, q.FromLoad, q.ToLoad}
 			d.hand(i, q.To)
 			s.why = d.Why(b.Capability, q.To)

@@ -28,17 +28,23 @@ func (n *Node) Export() string {
 }
 
 // Restore kills all nodes and replaces them with a restored cluster on the same
-// addresses, so that clients reconnect. It sets DataDir, Members and Now of cfg.
-func (c *Cluster) Restore(cfg node.RestoreConfig) node.Restored {
+// addresses, so that clients reconnect. members defaults to all nodes. It sets
+// DataDir, Members and Now of cfg.
+func (c *Cluster) Restore(cfg node.RestoreConfig, members ...*Node) node.Restored {
 	c.t.Helper()
 	cfg.DataDir, cfg.Members, cfg.Now = c.t.TempDir(), nil, time.Now()
 	for _, n := range c.Nodes {
 		n.Kill()
+	}
+	if len(members) == 0 {
+		members = c.Nodes
+	}
+	for _, n := range members {
 		cfg.Members = append(cfg.Members, node.RestoreMember{NodeID: n.ID, PeerAddr: n.addr(api.PeerPort)})
 	}
 	restored, err := node.Restore(c.t.Context(), cfg)
 	c.check(err)
-	for i, n := range c.Nodes {
+	for i, n := range members {
 		n.loadDisk(vfs.Default, restored.Nodes[i].DataDir)
 		n.Restart()
 	}

@@ -210,6 +210,26 @@ func (c *Cluster) CutOneWay(from, to *Host) { c.Net.Cut(from.Host, to.Host) }
 // Heal restores all links and delivers the bytes that were held.
 func (c *Cluster) Heal() { c.Net.Heal() }
 
+// RotateKey starts a rotation of the cluster key. New nodes get the new key, and Admin
+// and later clients trust the new CA.
+func (c *Cluster) RotateKey() {
+	c.t.Helper()
+	key := node.NewClusterKey()
+	rotation, err := c.Admin.RotateKeyTo(c.t.Context(), key)
+	c.check(err)
+	c.Eventually("the key rotation", func() error {
+		r, err := c.Leader(0).KeyRotation(c.t.Context())
+		if err == nil && r.Stage != api.KeyDone {
+			err = fmt.Errorf("it waits for %v", r.WaitsFor)
+		}
+		return err
+	})
+	c.key = key
+	c.TLS, err = authority.Pin(rotation.Authority)
+	c.check(err)
+	c.Admin = c.Client(client.Config{Patience: waitTimeout})
+}
+
 // AddNode starts a new node, admits it and waits until it is a full member.
 func (c *Cluster) AddNode() *Node {
 	c.t.Helper()
@@ -226,7 +246,6 @@ func (c *Cluster) AddNode() *Node {
 // RemoveNode removes a member, waits until its replicas have moved and stops it.
 func (c *Cluster) RemoveNode(n *Node) {
 	c.t.Helper()
-	n.MayFail = true
 	c.Eventually("the removal of "+n.ID, func() error {
 		_, err := c.Leader(0).RemoveNode(c.t.Context(), n.ID, "nodetest")
 		return err

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing/synctest"
 
@@ -135,7 +136,7 @@ func (n *Node) loadDisk(from vfs.FS, dir string) {
 func (n *Node) reportFatal() {
 	select {
 	case err := <-n.Fatal():
-		if !n.MayFail {
+		if !n.MayFail && !strings.Contains(err.Error(), "removed") { // a removed node stops by itself
 			n.c.t.Errorf("%s failed: %v", n.ID, err)
 		}
 	default:

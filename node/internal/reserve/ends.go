@@ -131,7 +131,7 @@ func (n *Reserve) askOwners(owned ownedByTask, lost map[ledger.TaskID]time.Time)
 	for id := range owned {
 		ids = append(ids, id)
 	}
-	for id, h := range n.holdersOf(n.Ctx, ids) {
+	for id, h := range n.holdersOf(n.Ctx, ids, nil) {
 		var over []ledger.TaskID
 		for _, x := range owned[id] {
 			switch {
@@ -157,6 +157,8 @@ func (n *Reserve) askOwners(owned ownedByTask, lost map[ledger.TaskID]time.Time)
 type holdersQuestion struct {
 	Shard uint32          `json:"shard"`
 	IDs   []ledger.TaskID `json:"ids"`
+	// Claimants are the agents that are about to reserve, by task ID. Their leases are pinned.
+	Claimants map[string][]string `json:"claimants,omitempty"`
 }
 
 // holder is who has a task.
@@ -179,6 +181,7 @@ func (n *Reserve) holdersHere(ctx context.Context, q holdersQuestion) (a holders
 		return a, err
 	}
 	a.Holders = make([]holder, len(q.IDs))
+	var pins []ledger.Command
 	for i, id := range q.IDs {
 		t, found, err := m.Task(id)
 		if err != nil {
@@ -193,14 +196,21 @@ func (n *Reserve) holdersHere(ctx context.Context, q holdersQuestion) (a holders
 		case !knows:
 			return a, problem.ErrNotLeader // it is about to
 		default:
-			h.Agent = agent
+			if h.Agent = agent; slices.Contains(q.Claimants[id.String()], agent) {
+				if pin := d.PinForReservation(id, agent, n.NowMillis()); pin != nil {
+					pins = append(pins, pin)
+				}
+			}
 		}
+	}
+	if ended, err := n.CommitPins(ctx, q.Shard, pins); err != nil || ended > 0 {
+		return a, problem.ErrNotLeader // the retry finds the current holders
 	}
 	return a, nil
 }
 
 // holdersOf asks who has which task. What no leader says is left out.
-func (n *Reserve) holdersOf(ctx context.Context, ids []ledger.TaskID) map[ledger.TaskID]holder {
+func (n *Reserve) holdersOf(ctx context.Context, ids []ledger.TaskID, claimants map[string][]string) map[ledger.TaskID]holder {
 	out := map[ledger.TaskID]holder{}
 	slices.SortFunc(ids, ledger.TaskID.Compare)
 	ids = slices.Compact(ids)
@@ -209,7 +219,7 @@ func (n *Reserve) holdersOf(ctx context.Context, ids []ledger.TaskID) map[ledger
 		for k < len(ids) && k < maxReleased && ids[k].Shard() == ids[0].Shard() {
 			k++
 		}
-		q := holdersQuestion{Shard: ids[0].Shard(), IDs: ids[:k]}
+		q := holdersQuestion{Shard: ids[0].Shard(), IDs: ids[:k], Claimants: claimants}
 		if a, err := route.AskLeader(ctx, n.Router, q.Shard, route.MethodHolders, q, n.holdersHere); err == nil && len(a.Holders) == k {
 			for i, id := range q.IDs {
 				out[id] = a.Holders[i]
@@ -223,15 +233,17 @@ func (n *Reserve) holdersOf(ctx context.Context, ids []ledger.TaskID) map[ledger
 // checkTasks refuses reservations for tasks that their agents do not hold.
 func (n *Reserve) checkTasks(ctx context.Context, cmds []ledger.Command, out []api.Reservation) {
 	var ids []ledger.TaskID
+	claimants := map[string][]string{}
 	for _, c := range cmds {
 		if c, ok := c.(*ledger.Reserve); ok && c != nil && !c.Task.IsZero() {
 			ids = append(ids, c.Task)
+			claimants[c.Task.String()] = append(claimants[c.Task.String()], c.Agent)
 		}
 	}
 	if len(ids) == 0 {
 		return
 	}
-	of := n.holdersOf(ctx, ids)
+	of := n.holdersOf(ctx, ids, claimants)
 	for i := range cmds {
 		c, ok := cmds[i].(*ledger.Reserve)
 		if !ok || c.Task.IsZero() {

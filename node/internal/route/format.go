@@ -66,9 +66,9 @@ func (n *Router) FormatOf(shard uint32) (format uint8) {
 func (n *Router) RaiseFormat(shard uint32) {
 	told := ""
 	for pause := formatFirst; n.FormatOf(shard) < ledger.FormatNow; pause = min(2*pause, formatSeldom) {
-		waits := n.formatWaits(shard)
-		if waits == "" {
-			n.Propose(shard, []ledger.Command{&ledger.Format{Version: ledger.FormatNow}})
+		format, waits := n.commonFormat(shard)
+		if format > n.FormatOf(shard) {
+			n.Propose(shard, []ledger.Command{&ledger.Format{Version: format}})
 		} else if pause == formatSeldom && waits != told && shard == spec.ControlShard {
 			n.Cfg.Logger.Info("the upgrade is not finished: what is new in this release waits", "layer", "L5", "for", waits)
 			told = waits
@@ -92,33 +92,36 @@ func (n *Router) RaiseFormat(shard uint32) {
 	}
 }
 
-// formatWaits says what the newest format of a shard waits for; "" for nothing.
-func (n *Router) formatWaits(shard uint32) string {
+// commonFormat returns the newest format that a shard may use now. If that is not this
+// release's format, waits names the obstacle.
+func (n *Router) commonFormat(shard uint32) (format uint8, waits string) {
 	var old []string
 	own, _ := n.formatsHere(n.Ctx, formatQuestion{})
 	have := own.Led
-	if own.Newest < ledger.FormatNow {
+	if format = own.Newest; format < ledger.FormatNow {
 		old = append(old, n.ID.NodeID)
 	}
 	for _, x := range n.Others() {
 		a, err := CallPeer[formatQuestion, formatAnswer](n.Ctx, n, x.RaftID, MethodFormats, formatQuestion{})
-		if err != nil || a.Newest < ledger.FormatNow {
-			old = append(old, x.NodeID)
-			continue
+		if err != nil {
+			a = formatAnswer{}
 		}
-		for s, format := range a.Led {
-			have[s] = max(have[s], format)
+		if format = min(format, a.Newest); a.Newest < ledger.FormatNow {
+			old = append(old, x.NodeID)
+		}
+		for s, led := range a.Led {
+			have[s] = max(have[s], led)
+		}
+	}
+	for s := uint32(1); shard == spec.ControlShard && s < n.Shards; s++ {
+		if have[s] < format {
+			format, waits = have[s], fmt.Sprintf("shard %d, whose leader has not raised its format", s)
 		}
 	}
 	if len(old) > 0 {
-		return "nodes that are down or run an older release: " + strings.Join(old, ", ")
+		waits = "nodes that are down or run an older release: " + strings.Join(old, ", ")
 	}
-	for s := uint32(1); shard == spec.ControlShard && s < n.Shards; s++ {
-		if have[s] < ledger.FormatNow {
-			return fmt.Sprintf("shard %d, whose leader has not raised its format", s)
-		}
-	}
-	return ""
+	return format, waits
 }
 
 // Founded has the node be ready only when the cluster that it founds has the newest format.

@@ -87,6 +87,7 @@ func (m *TaskMachine) Apply(e raftstore.Entry) [][]byte {
 	}
 	mail, reserved, told := m.hasMail(), m.noteReserved(false), m.noteInboxes()
 	m.weigh()
+	m.enablePins()
 	m.Mu.Unlock()
 	if reserved {
 		m.reservedNews()
@@ -214,6 +215,8 @@ func (m *TaskMachine) Thaw() {} // thawSome did it
 func (m *TaskMachine) Lead(term uint64) {
 	m.rlock()
 	m.Desk.Lead(term, m.Mu.Tasks.Live)
+	m.enablePins()
+	m.Desk.RestorePins(m.Mu.Tasks.Pins)
 	m.Mu.RUnlock()
 	m.OnLead(m.Shard, term)
 }

@@ -36,6 +36,7 @@ const (
 	MethodHolding   Method = 91
 	MethodJournal   Method = 92 // how much of a shard's journal a node has
 	MethodElsewhere Method = 93
+	MethodLeasesOf  Method = 94 // an agent's leases in a shard
 	MethodRetention Method = 97
 	MethodRob       Method = 110
 	MethodMove      Method = 111

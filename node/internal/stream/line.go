@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/node/api/line"
 	pb "github.com/quorate/quorate/node/api/quoratev1"
 	"github.com/quorate/quorate/node/api/wire"
+	"github.com/quorate/quorate/node/internal/liveness"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -85,6 +86,8 @@ func (s *server) line(w http.ResponseWriter, r *http.Request, c *call) {
 	}
 	l := line.New(conn, buffered.Reader, s.cfg.MaxMessageBytes, line.NodeTimes, c.take)
 	c.to = l
+	link := liveness.From(r.Context())
+	link.Expect(beatInterval(r.Header))
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
@@ -92,9 +95,9 @@ func (s *server) line(w http.ResponseWriter, r *http.Request, c *call) {
 		_ = l.SetWriteDeadline(time.Now().Add(lingering))
 	})()
 	if r.URL.Path == pb.WorkSubmitProcedure {
-		err = s.submits(ctx, &messages[wire.SubmitRequest, wire.SubmitResponse]{l, cancel}, c, r.Header)
+		err = s.submits(ctx, &messages[wire.SubmitRequest, wire.SubmitResponse]{l, cancel, link}, c, r.Header)
 	} else {
-		err = s.session(ctx, &messages[wire.SessionRequest, wire.SessionResponse]{l, cancel}, c)
+		err = s.session(ctx, &messages[wire.SessionRequest, wire.SessionResponse]{l, cancel, link}, c)
 	}
 	if r.Context().Err() != nil {
 		err = nil // the node goes: the client tries the next
@@ -104,6 +107,17 @@ func (s *server) line(w http.ResponseWriter, r *http.Request, c *call) {
 		l.Linger(lingering)
 	}
 	l.Close()
+}
+
+// defaultBeat is the keepalive interval of clients that state none.
+const defaultBeat = 10 * time.Second
+
+// beatInterval returns the keepalive interval that a client stated.
+func beatInterval(h http.Header) time.Duration {
+	if d, err := time.ParseDuration(h.Get(line.BeatHeader)); err == nil && d > 0 {
+		return min(d, line.NodeTimes.Silence)
+	}
+	return defaultBeat
 }
 
 // why is the problem that a stream ended with, as bytes.
@@ -128,6 +142,7 @@ func why(err error) []byte {
 type messages[In, Out any] struct {
 	l    *line.Conn
 	lost context.CancelFunc // of what the stream asked for
+	link *liveness.Conn
 }
 
 // Receive returns the next message.
@@ -146,7 +161,10 @@ func (m *messages[In, Out]) Receive() (*In, error) {
 		err = problem.MessageUnreadable(err)
 	case errors.Is(err, line.ErrTooLarge):
 		err = connect.NewError(connect.CodeResourceExhausted, err)
-	case errors.Is(err, line.ErrSilent), errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, new(*line.Ended)):
+	case errors.Is(err, line.ErrSilent), errors.As(err, new(*line.Ended)):
+		m.link.Abandoned()
+		fallthrough
+	case errors.Is(err, io.ErrUnexpectedEOF):
 		m.lost()
 		err = connect.NewError(connect.CodeCanceled, err)
 	}

@@ -135,6 +135,9 @@ func failEnd(err error) error {
 
 func (x *session) greet() error {
 	welcome, lost := x.w.Welcome()
+	if x.ctx.Value(noNodesKey{}) != nil {
+		welcome.Nodes = nil
+	}
 	m := &wire.SessionResponse{}
 	m.Welcome = &pb.Welcome{NodeId: welcome.NodeID, ResumeToken: welcome.Resume, MaxCredit: api.MaxCredit,
 		ManifestDigest: welcome.Digest, Nodes: welcome.Nodes}

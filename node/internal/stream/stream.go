@@ -148,6 +148,9 @@ func (s *server) handler() http.Handler {
 		}
 		defer leave()
 		c := &call{to: rc, remote: caller, bytes: s.cfg.Bytes, whole: s.cfg.WholeWithin, meter: s.cfg.Bytes.Meter(), body: r.Body}
+		if r.Header.Get(api.NodesHeader) == api.NoNodes {
+			r = r.WithContext(context.WithValue(r.Context(), noNodesKey{}, true))
+		}
 		if asksForLine(r) {
 			s.line(w, r, c)
 			return
@@ -247,6 +250,9 @@ func (c *call) deadline(t time.Time) {
 }
 
 type callKey struct{}
+
+// noNodesKey marks the context of a session that must not learn the nodes' addresses.
+type noNodesKey struct{}
 
 func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 

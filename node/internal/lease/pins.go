@@ -1,0 +1,89 @@
+package lease
+
+import (
+	"iter"
+
+	"github.com/quorate/quorate/ledger"
+)
+
+// A lease that is not in the log would be lost with a silent leader. Such a lease is
+// pinned (see [ledger.Pin]) once it has lasted pinAfterMillis, so short tasks cost nothing.
+// It is pinned before the response if it reserves something or is extended.
+//
+// Only a lease that is confirmed to have reached its agent's node is pinned. Otherwise a
+// grant lost in a failover would block its task until it expired.
+
+const pinAfterMillis = 300
+
+// RestorePins reinstates the replicated leases after [Desk.Lead]. Renewals are not in
+// the log, so each lease starts a full period.
+func (d *Desk) RestorePins(pins iter.Seq[ledger.Pin]) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	now, offset := d.Now(), d.Offset()
+	for p := range pins {
+		d.restore(Report{ID: p.ID, Agent: p.Agent, Epoch: p.Epoch, Hold: p.HoldMillis}, now)
+		i, v := d.claim(p.ID, p.Agent, p.Epoch)
+		if v != ClaimHolds {
+			continue
+		}
+		l := &d.mu.slots[i].lease
+		l.Assigned, l.Expires, l.hold = p.AssignedMillis-offset, max(l.Expires, now+p.HoldMillis), p.HoldMillis
+		if p.StartedMillis != 0 {
+			l.Started, l.began = p.StartedMillis-offset, p.StartedMillis-offset
+		}
+		l.pinAt, l.pinSent = 0, true
+		d.rearm(i)
+	}
+}
+
+// pin returns the command that replicates a slot's lease, and schedules a retry.
+// Call with the lock held.
+func (d *Desk) pin(s *slot, nowMillis int64) *ledger.Pin {
+	l := &s.lease
+	l.pinAt, l.pinSent = nowMillis+ProposeAgainMs, true
+	c := &ledger.Pin{ID: s.brief.ID, Agent: l.Agent, Epoch: l.Epoch, HoldMillis: l.hold, AssignedMillis: l.Assigned + d.Offset()}
+	if l.began != 0 {
+		c.StartedMillis = l.began + d.Offset()
+	}
+	return c
+}
+
+// PinForRenewal returns the pin that must commit before a renewal is acknowledged, or nil.
+func (d *Desk) PinForRenewal(id ledger.TaskID, agent string, nowMillis int64) *ledger.Pin {
+	return d.pinIf(id, agent, nowMillis, func(l *lease) bool { return l.hold > 0 || l.Assigned+pinAfterMillis <= nowMillis })
+}
+
+// PinForReservation returns the pin that must commit before the task's holder is granted
+// a reservation, or nil.
+func (d *Desk) PinForReservation(id ledger.TaskID, agent string, nowMillis int64) *ledger.Pin {
+	return d.pinIf(id, agent, nowMillis, func(*lease) bool { return true })
+}
+
+func (d *Desk) pinIf(id ledger.TaskID, agent string, nowMillis int64, needed func(*lease) bool) *ledger.Pin {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	i, ok := d.find(id)
+	if !ok {
+		return nil
+	}
+	s := d.mu.slots[i]
+	if s.lease.Agent != agent || s.lease.pinAt == 0 || !needed(&s.lease) || !d.CanPin.Load() {
+		return nil
+	}
+	defer d.rearm(i)
+	s.lease.confirmed = true // the request came from the agent
+	return d.pin(s, nowMillis)
+}
+
+// Pinned records that a pin has committed.
+func (d *Desk) Pinned(c *ledger.Pin) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if i, v := d.claim(c.ID, c.Agent, c.Epoch); v == ClaimHolds {
+		if l := &d.mu.slots[i].lease; l.hold <= c.HoldMillis && (l.began == 0 || c.StartedMillis != 0) {
+			l.pinAt = 0
+			d.rearm(i)
+		}
+	}
+}

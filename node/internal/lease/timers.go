@@ -1,0 +1,110 @@
+package lease
+
+import "github.com/quorate/quorate/ledger"
+
+// attemptSlackMillis delays the end of an overdue attempt, so that a worker that
+// enforces the limit itself reports first.
+const attemptSlackMillis = 1_000
+
+// attemptDeadline returns when the current attempt exceeds its time limit, or 0. The
+// limit counts from the holder's start report, and until then from the grant.
+func (s *slot) attemptDeadline(offset int64) int64 {
+	if s.brief.AttemptMillis == 0 || s.lease.Agent == "" {
+		return 0
+	}
+	return max(s.brief.LeasedMillis-offset, s.lease.began) + s.brief.AttemptMillis + attemptSlackMillis
+}
+
+// rearm schedules the earliest timer of slot i. Call with the lock held.
+func (d *Desk) rearm(i uint32) {
+	s := d.mu.slots[i]
+	due, offset := int64(0), d.Offset()
+	local := func(t int64) {
+		if t > 0 && (due == 0 || t < due) {
+			due = t
+		}
+	}
+	ledgerTime := func(t int64) {
+		if t > 0 {
+			local(max(t-offset, 1))
+		}
+	}
+	if s.lease.Agent != "" {
+		local(s.lease.Expires + leaseSlackMs)
+		local(s.lease.pinAt)
+		local(s.attemptDeadline(offset))
+		if !s.lease.confirmed {
+			local(s.lease.confirmBy)
+		}
+	} else if s.brief.State == ledger.StateSubmitted {
+		ledgerTime(s.brief.NotBeforeMillis)
+	}
+	ledgerTime(s.brief.DeadlineMillis)
+	if s.waits() {
+		ledgerTime(raiseAt(&s.brief, s.raised))
+	}
+	if s.shelved {
+		local(s.nextTry)
+	}
+	if due == 0 {
+		d.mu.wheel.disarm(i)
+		return
+	}
+	d.mu.wheel.arm(i, max(due, s.nextTry))
+}
+
+// Due fires the timers. It returns the commands to propose (expiries, pins, ended delays
+// and passed deadlines) and the leases whose arrival must be checked. The ledger
+// validates each command again.
+func (d *Desk) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed) {
+	var back []Ready
+	d.mu.Lock()
+	if d.mu.term == 0 || !d.mu.opened {
+		d.mu.Unlock()
+		return nil, nil
+	}
+	offset := d.Offset()
+	ledgerMillis := nowMillis + offset
+	passed := func(t, now int64) bool { return t > 0 && t <= now }
+	d.mu.wheel.advance(nowMillis, func(i uint32) {
+		s := d.mu.slots[i]
+		b, l := &s.brief, &s.lease
+		propose := func(c ledger.Command) { cmds, s.nextTry = append(cmds, c), nowMillis+ProposeAgainMs }
+		switch {
+		case s.nextTry > nowMillis:
+		case s.shelved:
+			s.shelved = false
+			if b.State == ledger.StateReady && l.Agent == "" && !s.leasing {
+				back = append(back, d.ready(i))
+			}
+		case passed(b.DeadlineMillis, ledgerMillis):
+			propose(&ledger.Timeout{ID: b.ID})
+		case l.Agent != "" && l.Expires+leaseSlackMs <= nowMillis:
+			propose(&ledger.Expire{ID: b.ID, Agent: l.Agent, Epoch: l.Epoch, Reason: ledger.ReasonLeaseExpired})
+		case passed(s.attemptDeadline(offset), nowMillis):
+			propose(&ledger.Expire{ID: b.ID, Agent: l.Agent, Epoch: l.Epoch, Reason: ledger.ReasonAttemptTimeout})
+		case l.Agent != "" && !l.confirmed && l.confirmBy <= nowMillis && !s.ending:
+			asks = append(asks, Unconfirmed{ID: b.ID, Node: l.node, Epoch: l.Epoch})
+			l.confirmBy = nowMillis + confirmMillis
+		case passed(l.pinAt, nowMillis) && !d.CanPin.Load():
+			l.pinAt = nowMillis + confirmMillis
+		case passed(l.pinAt, nowMillis) && !l.confirmed:
+			asks = append(asks, Unconfirmed{ID: b.ID, Node: l.node, Epoch: l.Epoch, Early: true})
+			l.pinAt = nowMillis + min(max(nowMillis-l.Assigned, pinAfterMillis), confirmMillis)
+		case passed(l.pinAt, nowMillis):
+			cmds = append(cmds, d.pin(s, nowMillis))
+		case b.State == ledger.StateSubmitted && passed(b.NotBeforeMillis, ledgerMillis):
+			propose(&ledger.Due{ID: b.ID})
+		default:
+			if r, ok := d.raise(i, ledgerMillis); ok {
+				back = append(back, r)
+			}
+		}
+		d.rearm(i)
+	})
+	d.mu.Unlock()
+	if len(back) > 0 {
+		d.push(back)
+	}
+	return cmds, asks
+}

@@ -1,0 +1,135 @@
+package liveness
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+// recovery is how long a close is distrusted after a gap. It covers the data that
+// a recovered link delivers before the close, and the shutdown of a session.
+const recovery = 6 * time.Second
+
+// Conn records when data arrives on a connection. A nil *Conn stands for an
+// in-process or local client, which is never silent.
+type Conn struct {
+	net.Conn
+	origin time.Time
+
+	// Durations, and offsets from origin.
+	maxGap   atomic.Int64 // longest normal pause between reads; 0: the client sends no keepalives
+	lastRead atomic.Int64
+	gapEnded atomic.Int64 // 0: there was no gap
+	ended    atomic.Int64 // when reading failed; 0: it has not
+
+	unreachable atomic.Bool
+}
+
+// Listener wraps each accepted connection in a [Conn].
+type Listener struct{ net.Listener }
+
+// Accept implements net.Listener.
+func (l Listener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return &Conn{Conn: c, origin: time.Now()}, nil
+}
+
+type connKey struct{}
+
+// ConnContext stores a connection in the context of its requests.
+func ConnContext(ctx context.Context, c net.Conn) context.Context {
+	return context.WithValue(ctx, connKey{}, c)
+}
+
+// From returns the connection of a request, or nil.
+func From(ctx context.Context) *Conn {
+	c, _ := ctx.Value(connKey{}).(*Conn)
+	return c
+}
+
+// Unwrap returns the accepted connection without any wrapper.
+func (c *Conn) Unwrap() net.Conn {
+	if inner, ok := c.Conn.(interface{ Unwrap() net.Conn }); ok {
+		return inner.Unwrap()
+	}
+	return c.Conn
+}
+
+func (c *Conn) now() int64 { return int64(time.Since(c.origin)) + 1 }
+
+// Read implements net.Conn.
+func (c *Conn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if n > 0 {
+		now := c.now()
+		if c.gapAt(now) {
+			c.gapEnded.Store(now)
+		}
+		c.lastRead.Store(now)
+	}
+	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+		c.noteError(err)
+		c.ended.CompareAndSwap(0, c.now())
+	}
+	return n, err
+}
+
+// Write implements net.Conn.
+func (c *Conn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	if err != nil {
+		c.noteError(err)
+	}
+	return n, err
+}
+
+// noteError records that the kernel gave up on the client.
+func (c *Conn) noteError(err error) {
+	if errors.Is(err, syscall.ETIMEDOUT) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH) {
+		c.unreachable.Store(true)
+	}
+}
+
+func (c *Conn) gapAt(now int64) bool {
+	limit := c.maxGap.Load()
+	return limit > 0 && now-c.lastRead.Load() > limit
+}
+
+// Expect declares that a healthy client sends something at least once per interval.
+// The margin keeps a 4 s interval below the 5 s after which clients give up on a ping.
+func (c *Conn) Expect(interval time.Duration) {
+	if c != nil {
+		c.maxGap.Store(int64(interval + interval*3/16))
+	}
+}
+
+// Abandoned records that the client gave up on the connection but is still running.
+func (c *Conn) Abandoned() {
+	if c != nil {
+		c.unreachable.Store(true)
+	}
+}
+
+// Stalled reports whether a keepalive is overdue.
+func (c *Conn) Stalled() bool { return c != nil && c.gapAt(c.now()) }
+
+// Silent reports whether a session that just ended may have ended because of its
+// link, with the client still running.
+func (c *Conn) Silent() bool {
+	if c == nil {
+		return false
+	}
+	at := c.ended.Load()
+	if at == 0 {
+		at = c.now()
+	}
+	gap := c.gapEnded.Load()
+	return c.unreachable.Load() || c.gapAt(at) || gap != 0 && at-gap < int64(recovery)
+}

@@ -1,0 +1,34 @@
+package route
+
+import (
+	"context"
+	"slices"
+
+	"github.com/quorate/quorate/ledger"
+)
+
+// CommitPins replicates leases of a shard that this node leads. A lease that has ended
+// meanwhile is not an error: ended counts those.
+func (n *Router) CommitPins(ctx context.Context, shard uint32, pins []ledger.Command) (ended int, err error) {
+	d := n.Desk(shard)
+	for part := range slices.Chunk(pins, MaxForwarded) {
+		for i, a := range n.DoHere(ctx, shard, part) {
+			switch {
+			case a.Err != nil:
+				err = a.Err
+			case a.Outcome.Code != ledger.OK:
+				ended++
+			case d != nil:
+				d.Pinned(part[i].(*ledger.Pin))
+			}
+		}
+	}
+	return ended, err
+}
+
+// enablePins lets the desk pin leases once the shard's format has pins. Call with the lock held.
+func (m *TaskMachine) enablePins() {
+	if !m.Desk.CanPin.Load() && m.Mu.Tasks.Format() >= ledger.Format3 {
+		m.Desk.CanPin.Store(true)
+	}
+}
