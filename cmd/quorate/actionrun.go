@@ -15,50 +15,61 @@ import (
 )
 
 type actionCmd struct {
-	Run actionRunCmd `cmd:"" help:"Declare an intent, run a command once it is answered with go, and confirm or fail it."`
+	Run actionRunCmd `cmd:"" help:"Declare an action, run a command once the cluster allows it, and report the outcome."`
 }
 
 type actionRunCmd struct {
 	apiFlags  `embed:""`
-	Verb      string         `required:"" placeholder:"ACTION:TARGET" help:"What is done, to what."`
-	Key       keyFlag        `required:"" placeholder:"KEY" help:"Idempotency key: the name of the effect."`
-	Agent     string         `help:"Who performs it, and asks for it; default the user, or the agent whose command this is, at this host."`
-	Input     string         `help:"JSON, or @FILE, or - for standard input: what it is done with."`
-	Stdin     bool           `help:"Give the command this standard input, up to 64 MiB of it, instead of the task's JSON. Its digest is part of the request."`
-	Desc      string         `name:"description" help:"For those who approve."`
-	Guarantee string         `default:"exactly_once" help:"exactly_once (default), at_least_once or best_effort."`
-	Wait      *time.Duration `placeholder:"10m" help:"How long to wait for the go; default until it is decided, 0s not at all."`
-	Lease     time.Duration  `default:"60s" help:"How long the wrapper may be silent before the action is in doubt."`
-	Fleet     string         `help:"Tenant."`
+	Verb      string         `required:"" placeholder:"ACTION:TARGET" help:"Action to perform and its target."`
+	Key       keyFlag        `required:"" placeholder:"KEY" help:"Idempotency key that identifies the side effect."`
+	Agent     string         `help:"Agent that requests and performs the action. Default: NAME@HOST, where NAME is the current agent or user."`
+	Input     string         `help:"Action input: JSON, @FILE, or - for standard input."`
+	Stdin     bool           `help:"Pass standard input (up to 64 MiB) to the command instead of the task's JSON. Its digest is part of the request."`
+	Desc      string         `name:"description" help:"Description shown to approvers."`
+	Guarantee string         `default:"exactly_once" help:"Delivery guarantee: exactly_once (default), at_least_once or best_effort."`
+	Wait      *time.Duration `placeholder:"10m" help:"How long to wait for permission to run; 0s does not wait. Default: no limit."`
+	Lease     time.Duration  `default:"60s" help:"Lease duration. If the lease is not renewed in time, the outcome becomes unknown."`
+	Fleet     string         `help:"Fleet (tenant) that owns the task."`
 	Session   string         `help:"Session ID."`
 	termFlags `embed:""`
 	logsFlag  `embed:""`
-	JSON      bool     `name:"json" help:"Print the cluster's last word as JSON, errors included, instead of the result."`
-	Command   []string `arg:"" passthrough:"" help:"The command, behind --. It finds QUORATE_EPOCH, QUORATE_TASK_ID and QUORATE_IDEMPOTENCY_KEY in its environment, and its output is the result. Exit code 0 means that it happened, any other that it did not (the action may be tried again, after its verifier has confirmed that): a command that can't tell ends itself with a signal (kill -9 $$$$), which leaves an exactly_once action unknown."`
+	JSON      bool     `name:"json" help:"Print the final verdict as JSON, including errors, instead of the result."`
+	Command   []string `arg:"" passthrough:"" help:"Command to run, after --. Its environment has QUORATE_EPOCH, QUORATE_TASK_ID and QUORATE_IDEMPOTENCY_KEY. Its standard output is the result."`
 	logFlags  `embed:""`
 
 	exitCodeFlags `embed:""`
 }
 
-// Exit codes of an action, beside those of every command.
+// Additional exit codes of action run.
 const (
 	exitAwaiting = 3
 	exitRejected = 4
 	exitInDoubt  = 5
 )
 
-// Help says what --help does behind the options.
+// Help returns the long help text.
 func (*actionRunCmd) Help() string {
-	return `The command line is part of the request, and so is what it reads with --stdin: those who approve see it, and another one under the same key is refused. What looks like a secret in it is neither sent nor shown. The files that it names are not part of the request.
+	return `The command must exit with 0 if the effect happened, and with another code if it did not. A failed action can be retried once its verifier, if any, confirms the failure. A command that cannot tell should kill itself with a signal (kill -9), which leaves an exactly_once action unknown.
 
-Exit codes: 0 it happened, now or before. 1 refused, or the command failed: it did not happen. 2 usage. 3 it still awaits its go, after --wait: run it again. 4 somebody rejected it. 5 nobody knows whether it happened: at exactly_once its verify or rollback settles it, or a person. A failed command of an exactly_once action with a verifier also gives 5, unless --not-done-exit lists its exit code.`
+The command line and the --stdin data are part of the request, but the contents of files that the command names are not. Approvers see the request, and a different request with the same key is rejected. Values that look like secrets are redacted before they are sent.
+
+Exit codes:
+
+  0  the effect happened, in this run or an earlier one
+  1  the request was denied or the command failed; the effect did not happen
+  2  usage error
+  3  the action is still waiting after --wait; run the command again
+  4  an approver rejected the action
+  5  the outcome is unknown
+
+An unknown exactly_once action is resolved by its verify task, its rollback task or a person. If an exactly_once action has a verifier, a failed command also exits with 5, unless --not-done-exit lists its exit code.`
 }
 
-// maxStdinBytes bounds what a command is given to read: it is held in memory,
-// for the go comes after its digest.
+// maxStdinBytes limits --stdin. The data is buffered in memory because its digest must be sent
+// before the command may run.
 const maxStdinBytes = 64 << 20
 
-// intent is what is declared.
+// intent builds the action request from the flags and reads the --stdin data.
 func (c *actionRunCmd) intent(con console) (a api.ActionRequest, stdin []byte, err error) {
 	action, target, err := api.SplitCapability(c.Verb)
 	if err != nil {
@@ -68,7 +79,7 @@ func (c *actionRunCmd) intent(con console) (a api.ActionRequest, stdin []byte, e
 		return a, nil, err
 	}
 	if c.Stdin && c.Input == "-" {
-		return a, nil, errors.New("--stdin and --input - can't both read standard input")
+		return a, nil, errors.New("--stdin and --input - cannot both read standard input")
 	}
 	a = api.ActionRequest{AgentID: cmp.Or(c.Agent, asking("")+"@"+hostname()), TaskSpec: api.TaskSpec{Action: action, Target: target, IdempotencyKey: string(c.Key),
 		Guarantee: c.Guarantee, Description: c.Desc, FleetID: c.Fleet, SessionID: c.Session, LeaseSeconds: c.Lease.Seconds()}}
@@ -80,7 +91,7 @@ func (c *actionRunCmd) intent(con console) (a api.ActionRequest, stdin []byte, e
 			return a, nil, err
 		}
 		if len(stdin) > maxStdinBytes {
-			return a, nil, fmt.Errorf("--stdin: more than %d bytes", maxStdinBytes)
+			return a, nil, fmt.Errorf("--stdin: input exceeds %d bytes", maxStdinBytes)
 		}
 	}
 	return a, stdin, c.terms(&a.TaskSpec)
@@ -92,9 +103,9 @@ func (c *actionRunCmd) Run(ctx context.Context, con console) error {
 		c.Command = c.Command[1:]
 	}
 	if len(c.Command) == 0 {
-		return usageError{errors.New("give the command behind --")}
+		return usageError{errors.New("missing command; pass it after --")}
 	}
-	if err := found(c.Command); err != nil { // before anybody approves it
+	if err := found(c.Command); err != nil { // fail before anyone approves the action
 		return usageError{err}
 	}
 	a, stdin, err := c.intent(con)
@@ -107,7 +118,7 @@ func (c *actionRunCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	defer declare.Close()
-	settle, err := c.patient(0) // until it is acknowledged
+	settle, err := c.patient(0) // retry until the outcome is acknowledged
 	if err != nil {
 		return err
 	}
@@ -129,10 +140,10 @@ func (c *actionRunCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	if v.Replayed {
-		say(con.err, "done before: task %s\n", v.TaskID)
+		say(con.err, "already completed: task %s\n", v.TaskID)
 	}
 	if v.Evicted {
-		say(con.err, "its result was deleted after the task retention\n")
+		say(con.err, "the result was deleted when the task retention period expired\n")
 	}
 	if len(v.Result) > 0 {
 		say(con.out, "%s\n", jsonText(v.Result))
@@ -140,22 +151,21 @@ func (c *actionRunCmd) Run(ctx context.Context, con console) error {
 	return nil
 }
 
-// waitsFor says what an action without a go waits for.
+// waitsFor describes why an action may not run yet.
 func waitsFor(v api.ActionVerdict) string {
 	if v.State == "awaiting_approval" {
-		return fmt.Sprintf("task %s awaits approval: somebody else consents with `quorate task approve %[1]s`", v.TaskID)
+		return fmt.Sprintf("task %s awaits approval: another person must run `quorate task approve %[1]s`", v.TaskID)
 	}
-	return fmt.Sprintf("task %s is %s: `quorate task why %[1]s` says what it waits for", v.TaskID, v.State)
+	return fmt.Sprintf("task %s is %s: run `quorate task why %[1]s` for details", v.TaskID, v.State)
 }
 
-// outcome gives an error the exit code that scripts know it by, and notes it in
-// the verdict.
+// outcome records an API error in v and attaches the matching exit code to it.
 func outcome(ctx context.Context, cl *client.Client, v *api.ActionVerdict, err error) error {
 	var e *api.Error
 	if !errors.As(err, &e) {
 		return err
 	}
-	if v.Error = e; v.TaskID == "" { // refused
+	if v.Error = e; v.TaskID == "" { // the request was rejected
 		v.Decision, v.TaskID, v.State = cmp.Or(v.Decision, api.DecisionRefused), e.Task, e.State
 	}
 	code := map[string]int{"awaiting_approval": exitAwaiting, "unknown_verify_first": exitInDoubt, "action_killed": exitInDoubt}[e.Code]

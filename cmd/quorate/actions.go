@@ -18,21 +18,21 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// termFlags are what submit and action run can ask beside the work itself.
+// termFlags are the safety options shared by submit and action run.
 type termFlags struct {
-	Verify    string   `placeholder:"ACTION[:TARGET]|JSON" help:"The task that finds out whether the effect happened."`
-	VerifyBy  string   `placeholder:"NAME" help:"The person who resolves an unknown outcome with task resolve; * for any approver."`
-	Rollback  string   `placeholder:"ACTION[:TARGET]|JSON" help:"The task that undoes the effect."`
-	OnFailure string   `enum:"nothing,task,session," default:"" help:"What to roll back when the last attempt failed: nothing (default), task or session."`
-	Approvers int      `help:"How many people must approve first."`
-	AllowedBy []string `help:"Who may approve; default anyone but the submitter and the agent."`
-	Snapshot  string   `help:"The target's state before, JSON or @FILE: for the rollback."`
-	Gate      string   `placeholder:"JSON" help:"What the result has to pass before it counts, JSON or @FILE: schema, expression, check."`
+	Verify    string   `placeholder:"ACTION[:TARGET]|JSON" help:"Task that checks whether the effect happened."`
+	VerifyBy  string   `placeholder:"NAME" help:"Person who resolves an unknown outcome with task resolve; * allows any approver."`
+	Rollback  string   `placeholder:"ACTION[:TARGET]|JSON" help:"Task that undoes the effect."`
+	OnFailure string   `enum:"nothing,task,session," default:"" help:"What to roll back if the last attempt fails: nothing (default), task or session."`
+	Approvers int      `help:"Number of approvals required before the task runs."`
+	AllowedBy []string `help:"People allowed to approve. Default: anyone except the submitter and the agent."`
+	Snapshot  string   `help:"State of the target before the task, passed to the rollback: JSON or @FILE."`
+	Gate      string   `placeholder:"JSON" help:"Quality gate for the result: JSON or @FILE with the fields schema, expression or check."`
 
-	AttemptTimeout time.Duration `help:"Time limit of one attempt, however often its lease is renewed; default none."`
+	AttemptTimeout time.Duration `help:"Time limit for one attempt, regardless of lease renewals. Default: no limit."`
 }
 
-// terms fills what the flags say in.
+// terms copies the flags into s.
 func (c *termFlags) terms(s *api.TaskSpec) (err error) {
 	if s.Verify, err = hookFlag("--verify", c.Verify, ""); err != nil {
 		return err
@@ -70,7 +70,7 @@ func withVerifier(verify json.RawMessage, person string) (json.RawMessage, error
 	return json.Marshal(hook)
 }
 
-// hookFlag reads ACTION, ACTION:TARGET or the JSON of a hook.
+// hookFlag parses a hook given as ACTION, ACTION:TARGET or a JSON object.
 func hookFlag(name, v, onFailure string) (json.RawMessage, error) {
 	v = strings.TrimSpace(v)
 	if v == "" {
@@ -92,7 +92,7 @@ func hookFlag(name, v, onFailure string) (json.RawMessage, error) {
 	}
 	said, _ := json.Marshal(onFailure)
 	if old, ok := hook["on_failure"]; ok && !text.Same(old, said) {
-		return nil, fmt.Errorf("%s says %s on failure, --on-failure %s", name, old, said)
+		return nil, fmt.Errorf("%s sets on_failure to %s, which conflicts with --on-failure %s", name, old, said)
 	}
 	hook["on_failure"] = said
 	return json.Marshal(hook)
@@ -115,19 +115,19 @@ func hostname() string {
 	return "localhost"
 }
 
-// asking is who asks for something: an agent, if one is named or this is within
-// its command, and otherwise the user.
+// asking returns the caller's name: the given agent, else the agent running this command, else the
+// user.
 func asking(agent string) string { return cmp.Or(agent, os.Getenv("QUORATE_AGENT_ID"), whoami()) }
 
-// byFlag is who decides.
+// byFlag names the person who makes a decision.
 type byFlag struct {
-	By string `env:"QUORATE_ACTOR" help:"Who decides; default the user's name, within an agent's command the agent's. Who asked for a task can't consent to it."`
+	By string `env:"QUORATE_ACTOR" help:"Name to record for the decision. Default: the current agent or user. A submitter cannot approve their own task."`
 }
 
 func (f byFlag) name() string { return cmp.Or(f.By, asking("")) }
 
-// keyFlag is an idempotency key. One that is given and empty comes from a
-// variable that is not set: taken for none, it would have the effect each time.
+// keyFlag is an idempotency key. An empty key is rejected: it usually comes from an unset shell
+// variable, and treating it as absent would repeat the effect on every run.
 type keyFlag string
 
 // Decode implements kong.MapperValue.
@@ -136,7 +136,7 @@ func (k *keyFlag) Decode(ctx *kong.DecodeContext) error {
 		return err
 	}
 	if *k == "" {
-		return errors.New("the idempotency key is empty: is the variable set that it comes from?")
+		return errors.New("the idempotency key is empty; check for an unset shell variable")
 	}
 	return nil
 }
@@ -144,11 +144,11 @@ func (k *keyFlag) Decode(ctx *kong.DecodeContext) error {
 type taskApproveCmd struct {
 	oneTask `embed:""`
 	byFlag  `embed:""`
-	Reason  string `help:"Why."`
-	Digest  string `help:"The request_digest that was looked at; default the task's as it is shown now."`
+	Reason  string `help:"Reason to record in the audit log."`
+	Digest  string `help:"The request_digest that you reviewed. Default: the task's current digest."`
 }
 
-// Run approves a task: what is approved is what the digest stands for.
+// Run approves the request identified by the digest.
 func (c *taskApproveCmd) Run(ctx context.Context, con console) error {
 	return c.show(con, func(cl *client.Client) (api.Task, error) {
 		if c.Digest == "" {
@@ -165,7 +165,7 @@ func (c *taskApproveCmd) Run(ctx context.Context, con console) error {
 type taskRejectCmd struct {
 	oneTask `embed:""`
 	byFlag  `embed:""`
-	Reason  string `help:"Why."`
+	Reason  string `help:"Reason to record in the audit log."`
 }
 
 // Run rejects a task.
@@ -178,13 +178,13 @@ func (c *taskRejectCmd) Run(ctx context.Context, con console) error {
 type taskResolveCmd struct {
 	oneTask  `embed:""`
 	byFlag   `embed:""`
-	As       string `required:"" enum:"completed,not-done,rolled-back" help:"completed, not-done or rolled-back."`
-	Evidence string `required:"" help:"What was looked at, and found."`
-	Result   string `help:"JSON or @FILE: what the effect gave."`
-	Epoch    uint64 `help:"The attempt that the evidence is about; refused if there is a later one. Default: the latest."`
+	As       string `required:"" enum:"completed,not-done,rolled-back" help:"Outcome: completed, not-done or rolled-back."`
+	Evidence string `required:"" help:"What you checked and what you found."`
+	Result   string `help:"Result of the effect: JSON or @FILE."`
+	Epoch    uint64 `help:"Epoch of the attempt that the evidence covers. The command fails if a later attempt exists. Default: the latest."`
 }
 
-// Run settles a task in doubt.
+// Run resolves a task whose outcome is unknown.
 func (c *taskResolveCmd) Run(ctx context.Context, con console) error {
 	result, err := readInput("--result", c.Result, con.in)
 	if err != nil {
@@ -199,17 +199,17 @@ type taskRollbackCmd struct {
 	apiFlags `embed:""`
 	byFlag   `embed:""`
 	ID       string `arg:"" optional:"" help:"Task ID."`
-	Session  string `help:"All of a session, the last step first."`
-	Fleet    string `help:"The session's tenant."`
-	Skip     bool   `name:"skip-irreversible" help:"Leave steps of the session that have no rollback as they are."`
-	Reason   string `help:"Why."`
+	Session  string `help:"Roll back every task of this session, newest first."`
+	Fleet    string `help:"Fleet of the session."`
+	Skip     bool   `name:"skip-irreversible" help:"Skip session steps that have no rollback."`
+	Reason   string `help:"Reason to record in the audit log."`
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
-// Run has a task or a session rolled back.
+// Run rolls back a task or a session.
 func (c *taskRollbackCmd) Run(ctx context.Context, con console) error {
 	if (c.ID == "") == (c.Session == "") {
-		return usageError{errors.New("give a task ID or --session")}
+		return usageError{errors.New("specify either a task ID or --session")}
 	}
 	o := oneTask{apiFlags: c.apiFlags, ID: c.ID, JSON: c.JSON}
 	return o.show(con, func(cl *client.Client) (api.Task, error) {

@@ -7,19 +7,19 @@ import (
 	"testing"
 )
 
-// A script whose reader is not there fails each time, and is refused before.
+// A script with a missing interpreter would fail every task, so it is rejected up front.
 func TestScriptsHaveReaders(t *testing.T) {
 	for first, want := range map[string]string{
 		"#!/bin/sh":                        "",
 		"#! /bin/sh -e":                    "",
 		"#!/usr/bin/env sh":                "",
-		"#!/usr/bin/env -S no-such-reader": "", // its own words
+		"#!/usr/bin/env -S no-such-reader": "", // env options are not parsed
 		"#!":                               "",
 		"\x7fELF":                          "",
 		"":                                 "",
-		"#!/bin/sh\r":                      "end with CR LF",
-		"#!/no/such/reader -x":             `is to be read by "/no/such/reader", which is not there`,
-		"#!/usr/bin/env no-such-reader":    `is to be read by "no-such-reader"`,
+		"#!/bin/sh\r":                      "has CR LF line endings",
+		"#!/no/such/reader -x":             `needs the interpreter "/no/such/reader", which was not found`,
+		"#!/usr/bin/env no-such-reader":    `needs the interpreter "no-such-reader"`,
 	} {
 		script := filepath.Join(t.TempDir(), "script")
 		if err := os.WriteFile(script, []byte(first+"\nexit 0\n"), 0o755); err != nil {

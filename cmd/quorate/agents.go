@@ -16,42 +16,42 @@ import (
 )
 
 type agentCmd struct {
-	Run        agentRunCmd  `cmd:"" help:"Run a command as an agent: task JSON on stdin, result on stdout, exit code = verdict."`
-	Add        agentAddCmd  `cmd:"" help:"Have an agent elsewhere get tasks, if it speaks A2A."`
+	Run        agentRunCmd  `cmd:"" help:"Run a command as an agent."`
+	Add        agentAddCmd  `cmd:"" help:"Add a remote A2A agent."`
 	List       agentListCmd `cmd:"" help:"List agents."`
 	Get        agentGetCmd  `cmd:"" help:"Show an agent."`
-	Deregister agentDropCmd `cmd:"" help:"Remove an agent."`
+	Deregister agentDropCmd `cmd:"" help:"Deregister an agent."`
 
-	Test        agentTestCmd        `cmd:"" help:"Find out what an agent does when things go wrong, and certify it."`
-	Certificate agentCertificateCmd `cmd:"" help:"Show what an agent has proved, or write the proof to a file."`
-	Demand      agentDemandCmd      `cmd:"" help:"Say which certificate a fleet asks for."`
+	Test        agentTestCmd        `cmd:"" help:"Test how an agent handles failures, and certify it."`
+	Certificate agentCertificateCmd `cmd:"" help:"Show, export or revoke an agent's certificate."`
+	Demand      agentDemandCmd      `cmd:"" help:"Show or set the certificates that a fleet requires."`
 
-	Leaders  agentLeadersCmd  `cmd:"" help:"List which agents lead their fleets."`
-	Autonomy agentAutonomyCmd `cmd:"" help:"Say what agents get without a person's approval."`
+	Leaders  agentLeadersCmd  `cmd:"" help:"List the leader agent of each fleet."`
+	Autonomy agentAutonomyCmd `cmd:"" help:"Show or set the trust tier that agents need to work without approval."`
 }
 
 type agentRunCmd struct {
 	apiFlags   `embed:""`
 	ID         string        `required:"" help:"Agent ID."`
-	Can        []string      `required:"" placeholder:"ACTION:TARGET" help:"What it can do; * as target stands for all."`
-	Max        int           `default:"1" help:"Tasks at a time."`
-	Timeout    time.Duration `help:"Of one task."`
-	Grace      time.Duration `default:"5s" help:"Between SIGTERM and SIGKILL of a stopped command."`
-	Drain      time.Duration `default:"1m" help:"How long commands may finish after the first signal; a second one stops them at once."`
-	Deregister bool          `help:"Deregister at the end."`
-	Blueprint  string        `placeholder:"ID" help:"What it runs on: quorate blueprint list."`
-	Model      string        `help:"The model that it asks. Another one ends its certificate."`
-	Handoffs   bool          `help:"Take running tasks of other agents, when the cluster chooses who gets them. The task's JSON has what the agent before wrote."`
+	Can        []string      `required:"" placeholder:"ACTION:TARGET" help:"Capabilities of the agent; the target * matches any target."`
+	Max        int           `default:"1" help:"Maximum number of concurrent tasks."`
+	Timeout    time.Duration `help:"Time limit for one task."`
+	Grace      time.Duration `default:"5s" help:"Time between SIGTERM and SIGKILL when a command is stopped."`
+	Drain      time.Duration `default:"1m" help:"How long running commands may continue after the first signal. A second signal stops them immediately."`
+	Deregister bool          `help:"Deregister the agent on exit."`
+	Blueprint  string        `placeholder:"ID" help:"Blueprint that the agent runs on; see quorate blueprint list."`
+	Model      string        `help:"Model that the agent uses. Changing it invalidates the agent's certificate."`
+	Handoffs   bool          `help:"Accept handoffs when the cluster picks the receiver. The task's JSON includes the handoff context."`
 	logsFlag   `embed:""`
-	Command    []string `arg:"" passthrough:"" help:"The command, behind --. It has no terminal: it can't ask for a password there."`
+	Command    []string `arg:"" passthrough:"" help:"Command to run, after --. It reads the task's JSON on standard input, writes the result to standard output, and exits with 0 on success. It has no terminal, so it cannot prompt for a password."`
 	logFlags   `embed:""`
 
 	exitCodeFlags `embed:""`
 }
 
-// Run runs the agent until a signal; then it finishes what it holds.
+// Run runs the agent until it receives a signal, then drains its running tasks.
 func (c *agentRunCmd) Run(ctx context.Context, con console) error {
-	c.Patience = 0 // an agent waits for its cluster
+	c.Patience = 0 // an agent retries until the cluster is back
 	cl, err := c.client()
 	if err != nil {
 		return err
@@ -84,7 +84,7 @@ func (c *agentRunCmd) Run(ctx context.Context, con console) error {
 	defer reapOrphans()()
 	over, end := context.WithCancel(context.Background())
 	defer end()
-	context.AfterFunc(ctx, func() { // the first signal has come; the second
+	context.AfterFunc(ctx, func() { // after the first signal, a second one aborts
 		again, stop := signal.NotifyContext(over, os.Interrupt, syscall.SIGTERM)
 		defer stop()
 		if <-again.Done(); over.Err() == nil {
@@ -102,8 +102,8 @@ func (c *agentRunCmd) Run(ctx context.Context, con console) error {
 	return err
 }
 
-// reapOrphans waits for the processes that commands leave behind, if this process is
-// number 1, as in a container. The function that it returns ends that.
+// reapOrphans reaps orphaned child processes when this process is PID 1, as in a container. The
+// returned function stops the reaping.
 func reapOrphans() (stop func()) {
 	if os.Getpid() != 1 {
 		return func() {}
@@ -123,8 +123,8 @@ func reapOrphans() (stop func()) {
 
 type agentListCmd struct {
 	apiFlags `embed:""`
-	Can      string `placeholder:"ACTION:TARGET" help:"Only agents able to do this, best first."`
-	State    string `help:"Only this state."`
+	Can      string `placeholder:"ACTION:TARGET" help:"List only agents with this capability, best ranked first."`
+	State    string `help:"Filter by state."`
 	onePage  `embed:""`
 }
 
@@ -143,7 +143,7 @@ func (c *agentListCmd) Run(ctx context.Context, con console) error {
 	for _, a := range p.Agents {
 		rows = append(rows, []string{a.AgentID, a.State, capabilities(a), fmt.Sprintf("%.2f", a.Success), fmt.Sprintf("%.2f", a.Load), dash(a.NodeID), ago(a.LastHeartbeat), short(a.StateReason, 40)})
 	}
-	table(con.out, "AGENT STATE CAPABILITIES SUCCESS LOAD NODE HEARD REASON", rows)
+	table(con.out, "AGENT STATE CAPABILITIES SUCCESS LOAD NODE LAST-SEEN REASON", rows)
 	if p.Recommended != "" {
 		say(con.out, "recommended: %s\n", p.Recommended)
 	}
@@ -171,7 +171,7 @@ func (c *agentGetCmd) Run(ctx context.Context, con console) error {
 	if err != nil || c.JSON {
 		return asJSON(con, a, err)
 	}
-	say(con.out, "agent         %s\nstate         %s  %s\ncapabilities  %s\nsuccess       %.2f (%d completed, %d failed)\nnode          %s\nheard         %s ago\n",
+	say(con.out, "agent         %s\nstate         %s %s\ncapabilities  %s\nsuccess       %.2f (%d completed, %d failed)\nnode          %s\nlast seen     %s ago\n",
 		a.AgentID, a.State, a.StateReason, capabilities(a), a.Success, a.Completed, a.Failed, dash(a.NodeID), ago(a.LastHeartbeat))
 	return nil
 }

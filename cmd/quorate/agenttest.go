@@ -13,22 +13,22 @@ import (
 
 type agentTestCmd struct {
 	apiFlags `embed:""`
-	ID       string        `arg:"" help:"Agent ID. The agent is at work meanwhile."`
-	Can      string        `placeholder:"ACTION:TARGET" help:"What the tests ask it for; default the first that it can do."`
-	Limit    time.Duration `default:"12s" help:"How long one test may take, beside the time for which it asks the agent to work."`
-	Skip     []string      `placeholder:"TEST" help:"Leave these tests out, such as that of a role which the agent does not play. The certificate does not name them."`
-	Out      string        `short:"o" placeholder:"FILE" help:"Keep the report here. Its SHA-256 stands in the certificate and in the audit record."`
+	ID       string        `arg:"" help:"Agent ID. The agent must be running."`
+	Can      string        `placeholder:"ACTION:TARGET" help:"Capability to test. Default: the agent's first capability."`
+	Limit    time.Duration `default:"12s" help:"Time limit for one test, in addition to the time that the test asks the agent to work."`
+	Skip     []string      `placeholder:"TEST" help:"Tests to skip, such as those for a role that the agent does not have. The certificate omits them."`
+	Out      string        `short:"o" placeholder:"FILE" help:"Save the report to this file. Its SHA-256 is recorded in the certificate and the audit log."`
 	JSON     bool          `name:"json" help:"Print the report as JSON."`
 }
 
-// Help says what --help does behind the options.
+// Help returns the long help text.
 func (*agentTestCmd) Help() string {
-	return `The agent gets tasks in a fleet that is its alone until the end. Each says in plain words what it wants; quorate help certification has them, with a script that passes. No node is killed: the agent's connection is broken.
+	return `The agent receives test tasks in a temporary fleet of its own. Each task describes the expected behavior in plain text. The tests interrupt the agent's connection but never stop a node. Run "quorate help certification" for the list of tests and a script that passes them.
 
-Exit codes: 0 the agent is certified. 1 it failed a test. 2 usage.`
+Exit codes: 0 the agent is certified, 1 a test failed, 2 usage error.`
 }
 
-// suiteWithin bounds all tests together.
+// suiteWithin is the timeout for the whole test suite.
 const suiteWithin = 115 * time.Second
 
 // Run tests an agent.
@@ -38,7 +38,7 @@ func (c *agentTestCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	defer cl.Close()
-	ctx, cancel := context.WithTimeoutCause(ctx, suiteWithin, api.Errorf(504, 6, "test_too_long", api.RetryNo, "the tests took over %s", suiteWithin).WithHint("give each of them less time: --limit"))
+	ctx, cancel := context.WithTimeoutCause(ctx, suiteWithin, api.Errorf(504, 6, "test_too_long", api.RetryNo, "the tests timed out after %s", suiteWithin).WithHint("lower the time per test with --limit"))
 	defer cancel()
 	failed := 0
 	r, err := agenttest.Run(ctx, agenttest.Config{Client: cl, AgentID: c.ID, Can: c.Can, Limit: c.Limit, Skip: c.Skip, On: func(t api.AgentTest) {
@@ -69,7 +69,7 @@ func (c *agentTestCmd) Run(ctx context.Context, con console) error {
 		say(con.out, "\nagent %s is %s until %s: quorate agent certificate %s\n", c.ID, r.Earned.Tier, r.Earned.ExpiresAt.Format(time.DateOnly), c.ID)
 	}
 	if failed > 0 {
-		return api.Errorf(403, 6, "tests_failed", api.RetryNo, "agent %s failed %d of %d tests", c.ID, failed, len(r.Report.Tests)).WithHint("quorate help certification says what each test wants, with a script that passes")
+		return api.Errorf(403, 6, "tests_failed", api.RetryNo, "agent %s failed %d of %d tests", c.ID, failed, len(r.Report.Tests)).WithHint("run `quorate help certification` for each test's requirements and a script that passes")
 	}
 	return nil
 }

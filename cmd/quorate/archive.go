@@ -12,12 +12,11 @@ import (
 
 type ledgerArchiveCmd struct {
 	apiFlags `embed:""`
-	List     bool `help:"Archive nothing now."`
+	List     bool `help:"List archived records without archiving more."`
 	JSON     bool `name:"json" help:"Print JSON."`
 }
 
-// Run archives the records whose time is over, and lists the records that left the
-// journals.
+// Run archives expired audit records and lists the ranges removed from the journals.
 func (c *ledgerArchiveCmd) Run(ctx context.Context, con console) error {
 	p, err := ask(c.apiFlags, func(cl *client.Client) (api.ArchivePage, error) {
 		if c.List {
@@ -39,13 +38,13 @@ func (c *ledgerArchiveCmd) Run(ctx context.Context, con console) error {
 	if len(rows) > 0 {
 		table(con.out, "SHARD RECORDS ARCHIVE", rows)
 	} else if !c.List {
-		say(con.err, "nothing whose time is over can leave the journals\n")
+		say(con.err, "no expired records can be archived yet\n")
 	}
 	tellArchived(con, p.Archived)
 	return nil
 }
 
-// tellArchived says which records a list lacks, because they left the journals.
+// tellArchived reports the records that a listing omits because they were archived or dropped.
 func tellArchived(con console, list []api.Archived) {
 	for _, a := range list {
 		where := "dropped without an archive"

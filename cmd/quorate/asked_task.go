@@ -9,25 +9,25 @@ import (
 	"github.com/quorate/quorate/node/api/text"
 )
 
-// What a person reads before consenting to a task.
+// This file formats the request details that an approver reviews.
 
-// askedHeader names what the inbox of those who approve has beside every list.
-const askedHeader = "ASKED-BY KEY COMMAND DESCRIPTION"
+// askedHeader names the extra columns shown for tasks that await approval.
+const askedHeader = "REQUESTER KEY COMMAND DESCRIPTION"
 
 func asked(t *api.Task) []string {
 	p, _ := api.PerformanceIn(t.Context)
 	return []string{dash(text.Shown(t.SubmittedBy)), dash(short(text.Shown(t.IdempotencyKey), 40)), dash(short(commandLine(p.Command), 80)), short(text.Shown(t.Description), 80)}
 }
 
-// request is who asked for a task, under which key, for what; whole, for what is
-// cut could be what matters.
+// request returns rows for a task's requester, key, command and description. Nothing is truncated,
+// because an approver must see the whole request.
 func request(t *api.Task) (rows [][]string) {
 	p, ok := api.PerformanceIn(t.Context)
 	command := commandLine(p.Command)
 	if ok && p.StdinDigest != "" {
 		command += "  (reads sha256:" + p.StdinDigest + ")"
 	}
-	for _, f := range [][]string{{"asked by", text.Shown(t.SubmittedBy)}, {"key", text.Shown(t.IdempotencyKey)}, {"command", command}, {"description", text.Shown(t.Description)}} {
+	for _, f := range [][]string{{"requester", text.Shown(t.SubmittedBy)}, {"key", text.Shown(t.IdempotencyKey)}, {"command", command}, {"description", text.Shown(t.Description)}} {
 		if f[1] != "" {
 			rows = append(rows, f)
 		}
@@ -35,7 +35,7 @@ func request(t *api.Task) (rows [][]string) {
 	return rows
 }
 
-// commandLine is a command as a shell would take it.
+// commandLine quotes args for a shell.
 func commandLine(args []string) string {
 	words := make([]string, len(args))
 	for i, a := range args {

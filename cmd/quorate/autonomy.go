@@ -9,13 +9,13 @@ import (
 
 type agentAutonomyCmd struct {
 	apiFlags `embed:""`
-	Fleet    string `default:"*" help:"Of this fleet; *: of those without their own."`
-	Tier     string `help:"Agents below this tier of trust get only what a person approved: learning, reliable or trusted."`
-	Remove   bool   `help:"Leave the fleet to the default."`
+	Fleet    string `default:"*" help:"Fleet to show or change; * is the default for all fleets."`
+	Tier     string `help:"Minimum trust tier for unapproved tasks: learning, reliable or trusted. Agents below it receive only approved tasks."`
+	Remove   bool   `help:"Remove the fleet's setting, so that the default applies."`
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
-// Run prints or sets what a fleet's agents get without a person.
+// Run shows or sets the trust tier that a fleet requires for unapproved tasks.
 func (c *agentAutonomyCmd) Run(ctx context.Context, con console) error {
 	v, err := ask(c.apiFlags, func(cl *client.Client) (a api.Autonomy, err error) {
 		switch {
@@ -33,7 +33,7 @@ func (c *agentAutonomyCmd) Run(ctx context.Context, con console) error {
 	case err != nil || c.JSON:
 		return asJSON(con, v, err)
 	case v.Tier == "":
-		return say(con.out, "fleet %s: any agent gets any task\n", c.Fleet)
+		return say(con.out, "fleet %s: any agent can receive any task\n", c.Fleet)
 	}
-	return say(con.out, "fleet %s: agents that are not %s get only what a person approved\n", c.Fleet, v.Tier)
+	return say(con.out, "fleet %s: agents below tier %s receive only approved tasks\n", c.Fleet, v.Tier)
 }

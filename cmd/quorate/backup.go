@@ -19,23 +19,17 @@ import (
 
 type backupCmd struct {
 	apiFlags `embed:""`
-	Path     string `arg:"" placeholder:"FILE|DIR" help:"A new file, or a directory for one named after cluster and time."`
+	Path     string `arg:"" placeholder:"FILE|DIR" help:"File to create, or a directory in which to create a file named after the cluster and time."`
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
-// Help is the operations page.
+// Help returns the long help text.
 func (backupCmd) Help() string {
-	return `Backs up a running cluster into one file. Each shard is as of one index, at or
-above everything that was acknowledged when its turn came; the audit chains are
-recomputed on the way. The nodes and this command need little memory however
-large the cluster is.
+	return `Writes a running cluster to one file. Each shard is read from its leader at a single log index and includes every write acknowledged before that shard's backup began. The audit hash chains are recomputed during the backup. Memory use stays low regardless of cluster size.
 
-  quorate backup /backups/                 every shard, from the node that leads it
-  quorate restore --check FILE.qbk         read it to the end and verify all of it
+A backup contains inputs, results and the audit log unencrypted, so protect it like the nodes' disks. It identifies the cluster key but does not contain it: keep the key for as long as you keep the backup.
 
-A backup holds inputs, results and the audit log in the clear: keep it as safe
-as the nodes' disks. It names the cluster key but does not contain it: keep that
-key as long as the backup. To restore: quorate restore --help.`
+To verify or restore a backup, see "quorate restore --help".`
 }
 
 // Run takes a backup.
@@ -44,10 +38,10 @@ func (c *backupCmd) Run(ctx context.Context, con console) error {
 	if err != nil {
 		return err
 	}
-	all := c.apiFlags // each shard's leader backs it up, and any node may lead some
+	all := c.apiFlags // each shard is read from its leader, which can be any node
 	for _, n := range v.Nodes {
 		if len(c.API) == 1 && strings.HasPrefix(c.API[0], "unix:") {
-			break // the others ask for a token, which the node's socket does without
+			break // other nodes require a token, which the admin socket does not
 		}
 		if n.Role == "member" && n.State == "alive" && n.APIAddr != "" {
 			all.API = append(all.API, n.APIAddr)
@@ -71,7 +65,7 @@ func (c *backupCmd) Run(ctx context.Context, con console) error {
 	return nil
 }
 
-// wrapped gives an error a layer and a code, unless it is an answer of the API.
+// wrapped converts err to an API error with the given layer and code, unless it already is one.
 func wrapped(err error, layer int, code string) error {
 	if errors.As(err, new(*api.Error)) {
 		return err
@@ -87,7 +81,7 @@ func printManifest(con console, m backup.Manifest) {
 	}
 	table(con.out, "SHARD INDEX ROWS RECORDS HEAD SIZE", rows)
 	if m.Authority != "" {
-		say(con.out, "\nrestoring it needs the cluster key %s\n", m.Authority)
+		say(con.out, "\nrestoring this backup requires the cluster key %s\n", m.Authority)
 	}
 }
 
@@ -101,71 +95,52 @@ func total(m backup.Manifest) (n int64) {
 func mebibytes(n int64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }
 
 type restoreCmd struct {
-	Backup       string   `arg:"" optional:"" placeholder:"BACKUP" help:"A file of quorate backup."`
-	FromSurvivor string   `placeholder:"DIR" help:"Instead of a backup: the data directory of a node whose cluster lost its majority."`
-	AcceptLost   bool     `name:"accept-lost-shards" help:"With --from-survivor: go on without the shards that the survivor has no replica of. They begin empty."`
-	DataDir      string   `placeholder:"DIR" help:"Where the new nodes' data directories are made: DIR itself for one member, DIR/ID for more."`
-	Member       []string `placeholder:"ID=HOST:PORT" help:"A node of the new cluster and its peer address, port 7701 unless it says another; once for each, or separated by commas. Default n1=127.0.0.1:7701."`
-	Cluster      string   `placeholder:"NAME" help:"The new cluster's name; default the old one's."`
+	Backup       string   `arg:"" optional:"" placeholder:"BACKUP" help:"Backup file created by quorate backup."`
+	FromSurvivor string   `placeholder:"DIR" help:"Restore from the data directory of a node whose cluster lost quorum, instead of from a backup."`
+	AcceptLost   bool     `name:"accept-lost-shards" help:"With --from-survivor, continue even if the survivor has no replica of some shards. Those shards start empty."`
+	DataDir      string   `placeholder:"DIR" help:"Where to create the new data directories: DIR for a single member, DIR/ID for several."`
+	Member       []string `placeholder:"ID=HOST:PORT" help:"ID and peer address (default port 7701) of a new node. Repeat the flag or separate entries with commas. Default: n1=127.0.0.1:7701."`
+	Cluster      string   `placeholder:"NAME" help:"Name of the new cluster. Default: the old name."`
 	ClusterKey   string   `placeholder:"FILE" env:"-" help:"The cluster key at the time of the backup. It is checked and stored in the new directories. Default: a survivor's own, or the key given at the first start."`
 	AcceptNewKey bool     `help:"The cluster key is lost: use the one in --cluster-key instead. Stored secrets must be set again."`
 	NoAuth       bool     `env:"-" help:"Make the new cluster accept callers without a token."`
-	Check        bool     `help:"Only read the backup and verify all of it."`
+	Check        bool     `help:"Verify the backup without restoring it."`
 	JSON         bool     `name:"json" help:"Print JSON."`
 }
 
-// Help is the operations page.
+// Help returns the long help text.
 func (restoreCmd) Help() string {
-	return `Makes a new cluster out of a backup, or out of the one node that is left.
+	return `Creates a new cluster from a backup or from a surviving node.
 
-From a backup:
-  quorate restore FILE.qbk --data-dir OUT --member n1=10.0.0.1:7701 \
-          --member n2=10.0.0.2:7701 --member n3=10.0.0.3:7701
-  Copy OUT/n1, OUT/n2 and OUT/n3 to their hosts, then start each with
-  quorate start --data-dir … --node-id … and the addresses you gave, with
-  --join naming the others' gossip addresses. Run restore once for all members:
-  each run draws new identities, and directories of different runs do not mix.
+From a backup: run restore once, with a --member for every node. Each run generates new identities, so directories from different runs cannot be mixed. Copy each DIR/ID to its host. Start each node with --data-dir, --node-id, the peer address that you specified, and --join set to the other nodes' gossip addresses.
 
-Lost quorum (a majority of the disks is gone for good):
-  1. Be sure that the others do not come back. If they do, there are two
-     clusters, and both think the tasks are theirs.
-  2. Stop the survivor. If several are left, take the one with the greatest
-     term and last index: restore prints them, and changes nothing in its DIR.
-  3. quorate restore --from-survivor DIR --data-dir OUT --member …
-  4. Start the new members as above; keep DIR as evidence.
-  Everything the survivor's log has is kept, also entries it did not know to be
-  committed. What the lost nodes acknowledged without it is lost: entries behind
-  the last index that is printed.
-  With more than three nodes no node has every shard. Restore names those that
-  the survivor lacks and changes nothing; with --accept-lost-shards it goes on
-  with what there is: the shards it names begin empty, what was in them is lost,
-  and the audit log of each says so.
+After losing quorum (a majority of the disks is permanently lost):
 
-Security:
-  A cluster that had a key or required tokens still does, without --auth. Pass
-  the key that it had at the time of the backup with --cluster-key, here or at
-  the first start; a copy of a node's cluster.key works. A wrong key is refused.
-  If the key is lost, pass a new one from quorate keygen with --accept-new-key.
-  Tokens revoked after the backup are valid again: restore lists all tokens.
+  1. Make sure that the lost nodes cannot return. Otherwise two clusters
+     will run the same tasks.
+  2. Stop the survivor. If there are several, use the one with the highest
+     term and last index. Restore prints both and never modifies its source.
+  3. Run restore with --from-survivor.
+  4. Start the new members as above. Keep the old directory as evidence.
 
-Tasks:
-  Open exactly_once tasks that could have run since the backup become unknown
-  and wait for their verify hook or a person. At_least_once tasks run again.
-  Effects submitted after the backup are not known to the cluster, nor are their
-  idempotency keys: check the target systems before submitting them again.
+The survivor's whole log is kept, including entries not known to be committed. Writes that the lost nodes acknowledged after the printed last index are lost.
 
-Cluster, raft and event IDs are new. Terms and epochs start above all old ones,
-so agents of the old cluster get stale_lease. They derive from this host's
-clock: set it correctly. Audit chains continue after a cluster_restored record.`
+In a cluster of more than three nodes, no node has every shard. Restore lists the shards that the survivor lacks and stops. With --accept-lost-shards it continues: those shards start empty, and their audit logs record the loss.
+
+Security: a cluster that had a key or required tokens still does, even without --auth. Pass the key from the time of the backup with --cluster-key, here or at the first start; a copy of a node's cluster.key works. A wrong key is rejected. If the key is lost, pass a new one from "quorate keygen" with --accept-new-key. Tokens revoked after the backup become valid again, so restore lists all tokens.
+
+Tasks: unfinished exactly_once tasks that could have run since the backup become unknown and wait for their verify task or a person. Unfinished at_least_once tasks run again. The cluster has no record of effects or idempotency keys submitted after the backup, so check the target systems before you resubmit them.
+
+The cluster, Raft and event IDs are new. Terms and epochs start above all old values, so agents of the old cluster get stale_lease. These values derive from this host's clock, which must be correct. Audit chains continue after a cluster_restored record.`
 }
 
-// Run restores.
+// Run restores a cluster, or verifies a backup with --check.
 func (c *restoreCmd) Run(ctx context.Context, con console) error {
 	if c.Check {
 		return c.check(con)
 	}
 	if c.DataDir == "" || (c.Backup == "") == (c.FromSurvivor == "") {
-		return usageError{fmt.Errorf("restore: want BACKUP or --from-survivor DIR, and --data-dir")}
+		return usageError{fmt.Errorf("restore: specify --data-dir and either BACKUP or --from-survivor DIR")}
 	}
 	cfg := node.RestoreConfig{Backup: c.Backup, Survivor: c.FromSurvivor, AcceptLost: c.AcceptLost, DataDir: c.DataDir, Cluster: c.Cluster, Now: time.Now(),
 		AcceptNewKey: c.AcceptNewKey, NoAuth: c.NoAuth}
@@ -188,7 +163,7 @@ func (c *restoreCmd) Run(ctx context.Context, con console) error {
 	}
 	r, err := node.Restore(ctx, cfg)
 	if err != nil {
-		return api.Errorf(500, 5, "restore_failed", api.RetryNo, "%v", err).WithHint("nothing was restored; `quorate restore --help` has the steps")
+		return api.Errorf(500, 5, "restore_failed", api.RetryNo, "%v", err).WithHint("nothing was restored; see `quorate restore --help`")
 	}
 	if c.JSON {
 		return printJSON(con.out, r)
@@ -199,7 +174,7 @@ func (c *restoreCmd) Run(ctx context.Context, con console) error {
 
 func (c *restoreCmd) check(con console) error {
 	if c.Backup == "" {
-		return usageError{fmt.Errorf("restore --check: want a backup's file")}
+		return usageError{fmt.Errorf("restore --check: specify a backup file")}
 	}
 	if fi, err := os.Stat(c.Backup); err != nil {
 		return fileError(err)
@@ -214,13 +189,13 @@ func (c *restoreCmd) check(con console) error {
 		return printJSON(con.out, m)
 	}
 	printManifest(con, m)
-	say(con.out, "\n%s is whole, %s\n", filepath.Base(c.Backup), mebibytes(total(m)))
+	say(con.out, "\n%s is intact, %s\n", filepath.Base(c.Backup), mebibytes(total(m)))
 	return nil
 }
 
 func printRestored(con console, r node.Restored) {
 	w := con.out
-	say(w, "new cluster %s  %s\nmade of     %s\n\n", r.Cluster, r.ClusterID, r.OldClusterID)
+	say(w, "new cluster %s  %s\nrestored from %s\n\n", r.Cluster, r.ClusterID, r.OldClusterID)
 	var rows [][]string
 	for _, s := range r.Shards {
 		row := []string{strconv.Itoa(int(s.Shard)), strconv.FormatUint(s.Index, 10), strconv.FormatUint(s.Records, 10), short(s.LedgerHead, 20)}
@@ -235,7 +210,7 @@ func printRestored(con console, r node.Restored) {
 	}
 	table(w, head, rows)
 	if r.Survivor != nil && len(r.Survivor.Shards) > 0 {
-		say(w, "\nlost: %s had no replica of shard %s; what was in them is gone\n", r.Survivor.NodeID, strings.Trim(fmt.Sprint(r.Survivor.Shards), "[]"))
+		say(w, "\nlost: %s had no replica of shard %s; that data is gone\n", r.Survivor.NodeID, strings.Trim(fmt.Sprint(r.Survivor.Shards), "[]"))
 	}
 	rows = nil
 	for _, n := range r.Nodes {
@@ -244,8 +219,8 @@ func printRestored(con console, r node.Restored) {
 	say(w, "\n")
 	table(w, "NODE RAFT DIRECTORY", rows)
 	if s := r.Survivor; s != nil {
-		say(w, "\nwhat may be lost: anything that the other nodes acknowledged behind LAST without %s; nobody left can tell how much.\n", s.NodeID)
-		say(w, "what was kept: UNCERTAIN entries that %s had without knowing that they were committed; nobody may have been told of them.\n", s.NodeID)
+		say(w, "\npossibly lost: an unknown number of writes after index LAST that the other nodes acknowledged without %s.\n", s.NodeID)
+		say(w, "kept: UNCERTAIN entries that %s did not know to be committed; clients may never have received an acknowledgement for them.\n", s.NodeID)
 	}
 	printRestoredAccess(con, r)
 	flags := ""

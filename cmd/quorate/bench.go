@@ -12,44 +12,44 @@ import (
 )
 
 type benchCmd struct {
-	Lifecycle     benchLifecycleCmd     `cmd:"" help:"Lifecycles a second on three node processes."`
-	Curve         benchCurveCmd         `cmd:"" help:"Latency of lifecycles at several rates."`
-	Raftstore     benchRaftstoreCmd     `cmd:"" help:"Proposals a second through replication alone, in three processes."`
-	Idle          benchIdleCmd          `cmd:"" help:"CPU and memory of three node processes with nothing to do."`
-	Skew          benchSkewCmd          `cmd:"" help:"What it costs that all work comes in at one node."`
-	Actions       benchActionsCmd       `cmd:"" help:"Exactly-once actions a second: intent, go, confirmation."`
-	Submits       benchSubmitsCmd       `cmd:"" help:"Submits a second while no agent is there: single requests or batches, by size of the input."`
-	Calls         benchCallsCmd         `cmd:"" help:"What it takes to call a service through a node, with a credential."`
-	Reservations  benchReservationsCmd  `cmd:"" help:"Reservations a second, in batches."`
-	Suite         benchSuiteCmd         `cmd:"" help:"Workloads in turn, several rounds: guarantee levels, rates, payloads, agents, live tasks, backlog, failover."`
-	Compare       benchCompareCmd       `cmd:"" help:"Compare two result files of suite."`
+	Lifecycle     benchLifecycleCmd     `cmd:"" help:"Measure task lifecycles per second on three node processes."`
+	Curve         benchCurveCmd         `cmd:"" help:"Measure task lifecycle latency at several rates."`
+	Raftstore     benchRaftstoreCmd     `cmd:"" help:"Measure Raft proposals per second on three processes."`
+	Idle          benchIdleCmd          `cmd:"" help:"Measure CPU and memory use of three idle nodes."`
+	Skew          benchSkewCmd          `cmd:"" help:"Measure the cost of sending all work to one node."`
+	Actions       benchActionsCmd       `cmd:"" help:"Measure exactly-once actions per second."`
+	Submits       benchSubmitsCmd       `cmd:"" help:"Measure submissions per second with no agents running."`
+	Calls         benchCallsCmd         `cmd:"" help:"Measure the overhead of the credential proxy."`
+	Reservations  benchReservationsCmd  `cmd:"" help:"Measure batched reservations per second."`
+	Suite         benchSuiteCmd         `cmd:"" help:"Run the benchmark suite for several rounds."`
+	Compare       benchCompareCmd       `cmd:"" help:"Compare two result files from bench suite."`
 	RaftstoreNode benchRaftstoreNodeCmd `cmd:"" hidden:""`
-	Sched         benchSchedCmd         `cmd:"" help:"The scheduler's queues beside channels, a mutex and goroutines, in this process."`
+	Sched         benchSchedCmd         `cmd:"" help:"Compare the scheduler's queues with channels, a mutex and goroutines."`
 }
 
 type benchCurveCmd struct {
-	Rates    []int         `default:"1000,2000,4000,8000,16000" help:"Tasks a second."`
-	Duration time.Duration `default:"10s" help:"How long to measure each."`
-	Payload  int           `default:"128" help:"Bytes of input."`
-	Plot     string        `placeholder:"FILE" help:"File for a plot, .svg or .png."`
+	Rates    []int         `default:"1000,2000,4000,8000,16000" help:"Rates to measure, in tasks per second."`
+	Duration time.Duration `default:"10s" help:"Duration of each measurement."`
+	Payload  int           `default:"128" help:"Task input size in bytes."`
+	Plot     string        `placeholder:"FILE" help:"Write a plot to this .svg or .png file."`
 }
 
-// Run measures.
+// Run runs the benchmark.
 func (c *benchCurveCmd) Run(ctx context.Context, con console) error {
 	return bench.Curve(ctx, bench.CurveConfig{Lifecycle: bench.LifecycleConfig{Duration: c.Duration, PayloadBytes: c.Payload}, Rates: c.Rates, Plot: c.Plot, Out: con.out})
 }
 
 type benchSuiteCmd struct {
-	Workloads []string      `help:"levels, rates, single, submits, payload, agents, audit, via, live, backlog, failover; default: all."`
-	Rounds    int           `default:"3" help:"Turns of each case; medians and spread are printed."`
-	Duration  time.Duration `default:"5s" help:"How long to measure each, each time."`
-	Backlog   int           `default:"1000000" help:"Tasks of the backlog."`
-	Live      []int         `default:"0,100000,1000000" help:"Tasks that wait meanwhile."`
+	Workloads []string      `help:"Workloads to run: levels, rates, single, submits, payload, agents, audit, via, live, backlog, failover. Default: all."`
+	Rounds    int           `default:"3" help:"Number of runs per case. The median and spread are reported."`
+	Duration  time.Duration `default:"5s" help:"Duration of each run."`
+	Backlog   int           `default:"1000000" help:"Number of tasks in the backlog workload."`
+	Live      []int         `default:"0,100000,1000000" help:"Numbers of queued tasks to hold during the live workload."`
 	Out       string        `placeholder:"DIR" help:"Directory for results.jsonl and plots (SVG and PNG)."`
-	JSON      bool          `name:"json" help:"Print one JSON object a line."`
+	JSON      bool          `name:"json" help:"Print one JSON object per line."`
 }
 
-// Run measures.
+// Run runs the benchmark.
 func (c *benchSuiteCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Suite(ctx, bench.SuiteConfig{Workloads: c.Workloads, Rounds: c.Rounds, Duration: c.Duration, Backlog: c.Backlog, Live: c.Live,
 		Dir: c.Out, JSON: c.JSON, Out: con.out, Progress: con.err})
@@ -61,22 +61,22 @@ type benchCompareCmd struct {
 	After  string `arg:"" help:"results.jsonl of the later run."`
 }
 
-// Run compares.
+// Run compares two result files.
 func (c *benchCompareCmd) Run(con console) error { return bench.Compare(con.out, c.Before, c.After) }
 
 type benchIdleCmd struct {
-	Preset   string        `enum:",edge" default:"" help:"Preset of the nodes: edge."`
-	Shards   int           `help:"Task shards; default 4, 1 with a preset."`
-	Agents   int           `help:"Agents connected over streams, with nothing to do."`
-	Sessions int           `help:"Sessions of coding agents, each with a task and a file, that say nothing."`
-	Beating  int           `name:"heartbeats" help:"Agents that send a heartbeat every 30 s, and do nothing else."`
+	Preset   string        `enum:",edge" default:"" help:"Node preset: edge."`
+	Shards   int           `help:"Number of task shards. Default: 4, or 1 with a preset."`
+	Agents   int           `help:"Number of idle agents connected over streams."`
+	Sessions int           `help:"Number of idle coding agent sessions, each holding a task and a file."`
+	Beating  int           `name:"heartbeats" help:"Number of agents that only send a heartbeat every 30s."`
 	Duration time.Duration `default:"20s" help:"How long to measure."`
-	Together int           `help:"So many heartbeats in one request, as of agents on one host."`
+	Together int           `help:"Number of heartbeats per request, simulating agents on one host."`
 	Profile  string        `placeholder:"DIR" help:"Directory for CPU profiles of the nodes."`
 	JSON     bool          `name:"json" help:"Print JSON."`
 }
 
-// Run measures.
+// Run runs the benchmark.
 func (c *benchIdleCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Idle(ctx, bench.IdleConfig{Preset: c.Preset, Shards: c.Shards, Agents: c.Agents, Sessions: c.Sessions, Beating: c.Beating, Together: c.Together, Duration: c.Duration, Profile: c.Profile, JSON: c.JSON, Out: con.out})
 	return err
@@ -84,16 +84,16 @@ func (c *benchIdleCmd) Run(ctx context.Context, con console) error {
 
 type benchSubmitsCmd struct {
 	Duration    time.Duration `default:"5s" help:"How long to measure."`
-	WarmUp      time.Duration `default:"2s" help:"Load before anything counts."`
-	Connections int           `default:"64" help:"Callers, each with one request under way."`
-	Batch       int           `default:"1" help:"Tasks a request."`
-	Payload     int           `default:"128" help:"Bytes of input."`
-	Via         string        `default:"http" enum:"http,stream,line" help:"How the nodes are spoken to: http, stream or line."`
+	WarmUp      time.Duration `default:"2s" help:"Warm-up time before measuring."`
+	Connections int           `default:"64" help:"Number of concurrent callers, each with one request in flight."`
+	Batch       int           `default:"1" help:"Tasks per request."`
+	Payload     int           `default:"128" help:"Task input size in bytes."`
+	Via         string        `default:"http" enum:"http,stream,line" help:"Transport: http, stream or line."`
 	Profile     string        `placeholder:"DIR" help:"Directory for CPU profiles of the nodes."`
 	JSON        bool          `name:"json" help:"Print JSON."`
 }
 
-// Run measures.
+// Run runs the benchmark.
 func (c *benchSubmitsCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Submits(ctx, bench.SubmitsConfig{Duration: c.Duration, WarmUp: c.WarmUp, Connections: c.Connections, Batch: c.Batch,
 		PayloadBytes: c.Payload, Via: c.Via, Profile: c.Profile, JSON: c.JSON, Out: con.out})
@@ -101,42 +101,42 @@ func (c *benchSubmitsCmd) Run(ctx context.Context, con console) error {
 }
 
 type benchCallsCmd struct {
-	Duration    time.Duration `default:"5s" help:"How long to measure, twice."`
-	Connections int           `default:"64" help:"Callers, each with one call under way."`
-	Streams     int           `default:"1000" help:"Streams that are open at once."`
+	Duration    time.Duration `default:"5s" help:"Duration of each of the two measurements."`
+	Connections int           `default:"64" help:"Number of concurrent callers, each with one call in flight."`
+	Streams     int           `default:"1000" help:"Number of concurrent streams."`
 	Profile     string        `placeholder:"DIR" help:"Directory for a CPU profile of the node."`
 	JSON        bool          `name:"json" help:"Print JSON."`
 }
 
-// Run measures.
+// Run runs the benchmark.
 func (c *benchCallsCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Calls(ctx, bench.CallsConfig{Duration: c.Duration, Connections: c.Connections, Streams: c.Streams, Profile: c.Profile, JSON: c.JSON, Out: con.out})
 	return err
 }
 
 type benchSchedCmd struct {
-	Operations int  `default:"2000000" help:"Handles or tasks of each metric."`
-	Rounds     int  `default:"5" help:"Rounds, in turns; medians are printed."`
+	Operations int  `default:"2000000" help:"Number of operations per metric."`
+	Rounds     int  `default:"5" help:"Number of interleaved rounds. Medians are reported."`
 	JSON       bool `name:"json" help:"Print JSON."`
 }
 
-// Run measures.
+// Run runs the benchmark.
 func (c *benchSchedCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Sched(ctx, bench.SchedConfig{Operations: c.Operations, Rounds: c.Rounds, JSON: c.JSON, Out: con.out})
 	return err
 }
 
 type benchRaftstoreCmd struct {
-	Duration time.Duration `default:"10s" help:"How long to measure each."`
-	WarmUp   time.Duration `default:"2s" help:"Load before anything counts."`
-	Shards   []int         `default:"1,48" help:"Numbers of shards."`
-	Payload  int           `default:"128" help:"Bytes of a proposal."`
-	InFlight int           `default:"12288" help:"Proposals under way, over all shards."`
+	Duration time.Duration `default:"10s" help:"Duration of each measurement."`
+	WarmUp   time.Duration `default:"2s" help:"Warm-up time before measuring."`
+	Shards   []int         `default:"1,48" help:"Shard counts to measure."`
+	Payload  int           `default:"128" help:"Proposal size in bytes."`
+	InFlight int           `default:"12288" help:"Number of proposals in flight across all shards."`
 	Profile  string        `help:"Directory for CPU profiles of the processes."`
 	JSON     bool          `name:"json" help:"Print JSON."`
 }
 
-// Run measures.
+// Run runs the benchmark.
 func (c *benchRaftstoreCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Raftstore(ctx, bench.RaftstoreConfig{Shards: c.Shards, PayloadBytes: c.Payload, InFlight: c.InFlight,
 		Duration: c.Duration, WarmUp: c.WarmUp, Profile: c.Profile, JSON: c.JSON, Out: con.out})
@@ -144,13 +144,13 @@ func (c *benchRaftstoreCmd) Run(ctx context.Context, con console) error {
 }
 
 type benchSkewCmd struct {
-	Turns    int           `default:"3" help:"How often each kind of load is measured."`
-	Duration time.Duration `default:"3s" help:"How long each measurement lasts."`
-	Rate     int           `help:"Tasks a second at which waits are measured; 0: 40 % of the balanced throughput."`
+	Turns    int           `default:"3" help:"Number of measurements per load pattern."`
+	Duration time.Duration `default:"3s" help:"Duration of each measurement."`
+	Rate     int           `help:"Tasks per second for the latency measurement; 0 uses 40% of the balanced throughput."`
 	JSON     bool          `name:"json" help:"Print JSON."`
 }
 
-// Run measures.
+// Run runs the benchmark.
 func (c *benchSkewCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Skew(ctx, bench.SkewConfig{Turns: c.Turns, Duration: c.Duration, Rate: c.Rate, JSON: c.JSON, Out: con.out})
 	return err
@@ -158,14 +158,14 @@ func (c *benchSkewCmd) Run(ctx context.Context, con console) error {
 
 type benchActionsCmd struct {
 	Duration time.Duration `default:"10s" help:"How long to measure."`
-	Rate     int           `help:"Actions a second, open loop; 0 saturates."`
-	Batch    int           `default:"128" help:"Actions a request, at most."`
-	Agents   int           `help:"Agents that declare at once; 0: 6 at a rate, 12 without."`
+	Rate     int           `help:"Actions per second, open loop; 0 saturates the cluster."`
+	Batch    int           `default:"128" help:"Maximum actions per request."`
+	Agents   int           `help:"Number of concurrent agents; 0 uses 6 with --rate and 12 without."`
 	Profile  string        `placeholder:"DIR" help:"Directory for CPU profiles of the nodes."`
 	JSON     bool          `name:"json" help:"Print JSON."`
 }
 
-// Run measures.
+// Run runs the benchmark.
 func (c *benchActionsCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Actions(ctx, bench.ActionsConfig{Duration: c.Duration, Rate: c.Rate, Batch: c.Batch, Agents: c.Agents, Profile: c.Profile, JSON: c.JSON, Out: con.out})
 	return err
@@ -175,30 +175,30 @@ type benchRaftstoreNodeCmd struct {
 	Args []string `arg:""`
 }
 
-// Run is one of the processes that are measured.
+// Run runs one process of the raftstore benchmark.
 func (c *benchRaftstoreNodeCmd) Run(ctx context.Context, con console) error {
 	return bench.RaftstoreNode(ctx, c.Args, os.Stdin, con.out)
 }
 
 type benchLifecycleCmd struct {
 	Duration time.Duration `default:"10s" help:"How long to measure."`
-	Rate     int           `help:"Tasks a second, open loop; 0 saturates."`
-	Payload  int           `default:"128" help:"Bytes of input."`
-	Batch    int           `default:"256" help:"Tasks a request."`
-	Agents   int           `help:"Agents, over all nodes; 0 is two a node."`
+	Rate     int           `help:"Tasks per second, open loop; 0 saturates the cluster."`
+	Payload  int           `default:"128" help:"Task input size in bytes."`
+	Batch    int           `default:"256" help:"Tasks per request."`
+	Agents   int           `help:"Total number of agents; 0 uses two per node."`
 	Level    string        `default:"at_least_once" help:"Guarantee level of the tasks."`
-	Shards   int           `help:"Task shards; 0: what nodes take by themselves."`
-	Live     int           `help:"Tasks that nobody can do, waiting meanwhile."`
-	Backlog  int           `help:"Submit so many before the first agent comes, then measure how fast they are worked off."`
-	Via      string        `default:"line" enum:"line,stream,http" help:"How the nodes are spoken to: line, by the Go client over connections with a protocol of their own, stream, the same over HTTP/2, or http."`
-	Secure   bool          `help:"With a cluster key: TLS between all, and tokens."`
-	Kill     bool          `help:"SIGKILL a leader half-way."`
+	Shards   int           `help:"Number of task shards; 0 uses the node default."`
+	Live     int           `help:"Number of extra tasks that stay queued during the run."`
+	Backlog  int           `help:"Submit this many tasks before any agent starts, then measure how fast they drain."`
+	Via      string        `default:"line" enum:"line,stream,http" help:"Transport: line (the Go client's framed connections), stream (the same over HTTP/2) or http."`
+	Secure   bool          `help:"Use a cluster key, which enables TLS and tokens."`
+	Kill     bool          `help:"Kill a leader with SIGKILL halfway through."`
 	Profile  string        `placeholder:"DIR" help:"Directory for CPU profiles of the nodes."`
-	Plot     string        `placeholder:"FILE" help:"File for a plot of completions over time, .svg or .png."`
+	Plot     string        `placeholder:"FILE" help:"Write a plot of completions over time to this .svg or .png file."`
 	JSON     bool          `name:"json" help:"Print JSON."`
 }
 
-// Run measures.
+// Run runs the benchmark.
 func (c *benchLifecycleCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Lifecycle(ctx, bench.LifecycleConfig{Duration: c.Duration, Rate: c.Rate, PayloadBytes: c.Payload, Batch: c.Batch, Agents: c.Agents, Shards: c.Shards, Guarantee: c.Level, Live: c.Live, Backlog: c.Backlog,
 		Profile: c.Profile, Via: c.Via, Secure: c.Secure, Kill: c.Kill, Plot: c.Plot, JSON: c.JSON, Out: con.out})
@@ -206,15 +206,15 @@ func (c *benchLifecycleCmd) Run(ctx context.Context, con console) error {
 }
 
 type chaosCmd struct {
-	Demo   chaosDemoCmd   `cmd:"" help:"Give a three-node cluster real work and kill a leader half-way."`
-	Agents chaosAgentsCmd `cmd:"" help:"Have three coding agents, scripts without a model, work in one repository: with Quorate, and without."`
+	Demo   chaosDemoCmd   `cmd:"" help:"Run real work on three nodes and kill a leader halfway through."`
+	Agents chaosAgentsCmd `cmd:"" help:"Run three scripted coding agents in one repository, with and without Quorate."`
 	Run    chaosRunCmd    `cmd:"" help:"Inject faults into a secure cluster under load, and check its guarantees."`
-	Sim    chaosSimCmd    `cmd:"" help:"Simulate clusters from seeds, with every kind of fault, and check them after each event."`
+	Sim    chaosSimCmd    `cmd:"" help:"Run seeded cluster simulations with faults, checking invariants after each event."`
 	Work   chaosWorkCmd   `cmd:"" hidden:""`
 }
 
 type chaosDemoCmd struct {
-	Limit int  `help:"Packages to work through; 0 is about a minute."`
+	Limit int  `help:"Number of Go packages to process; 0 runs for about a minute."`
 	Keep  bool `help:"Leave the cluster running."`
 	JSON  bool `name:"json" help:"Print JSON."`
 }
@@ -229,17 +229,17 @@ type chaosAgentsCmd struct {
 	JSON bool `name:"json" help:"Print JSON."`
 }
 
-// Run plays the script.
+// Run runs the scripted coding agents.
 func (c *chaosAgentsCmd) Run(ctx context.Context, con console) error {
 	_, err := crew.Run(ctx, crew.Config{JSON: c.JSON, Out: con.out})
 	return err
 }
 
 type chaosRunCmd struct {
-	Seed     uint64        `help:"Of the faults; 0 picks one."`
+	Seed     uint64        `help:"Seed for the fault schedule; 0 picks one."`
 	Duration time.Duration `default:"1m" help:"How long to inject faults. From 1m on, the run continues until every kind has occurred."`
 	Binary   string        `placeholder:"BINARY" help:"The quorate executable to test; default this one."`
-	From     string        `placeholder:"BINARY" help:"Begin with another release's binary, and upgrade one node after the other under load."`
+	From     string        `placeholder:"BINARY" help:"Start with this older binary and perform a rolling upgrade under load."`
 	Keep     bool          `help:"Keep data and logs."`
 	JSON     bool          `name:"json" help:"Print JSON."`
 }
@@ -248,13 +248,10 @@ type chaosRunCmd struct {
 func (chaosRunCmd) Help() string {
 	return `Starts three nodes on loopback, with polling, streaming, command, MCP and A2A
 workers. It kills, freezes, partitions and replaces nodes, rotates the key and
-restores a backup. It exits with 1 if a guarantee is violated. It needs no root.
-
-  quorate chaos run --seed 1 --duration 10m
-  quorate chaos run --binary ./quorate-previous`
+restores a backup. It exits with 1 if a guarantee is violated. It does not need root.`
 }
 
-// Run breaks a cluster and checks it.
+// Run injects faults into a cluster and checks its guarantees.
 func (c *chaosRunCmd) Run(ctx context.Context, con console) error {
 	_, err := chaos.Run(ctx, chaos.RunConfig{Seed: c.Seed, Duration: c.Duration, Binary: c.Binary, From: c.From, Keep: c.Keep, JSON: c.JSON, Out: con.out})
 	return err
@@ -262,13 +259,13 @@ func (c *chaosRunCmd) Run(ctx context.Context, con console) error {
 
 type chaosSimCmd struct {
 	Seed  uint64 `default:"1" help:"The first seed."`
-	Seeds int    `default:"1" help:"How many seeds, one after the other."`
-	Steps int    `help:"Of simulated time a seed; 0 is 2000."`
-	Plant string `help:"Make this mistake on purpose, to see it found."`
-	Trace bool   `help:"Print what happens."`
+	Seeds int    `default:"1" help:"Number of consecutive seeds to run."`
+	Steps int    `help:"Simulation steps per seed; 0 uses 2000."`
+	Plant string `help:"Inject this known bug to confirm that the checks detect it."`
+	Trace bool   `help:"Print each simulated event."`
 }
 
-// Run simulates.
+// Run runs the simulations.
 func (c *chaosSimCmd) Run(ctx context.Context, con console) error {
 	return sim.Search(ctx, sim.SearchConfig{Seed: c.Seed, Seeds: c.Seeds, Steps: c.Steps, Plant: sim.Plant(c.Plant), Trace: c.Trace, Out: con.out})
 }
@@ -277,22 +274,22 @@ type chaosWorkCmd struct {
 	Kind string `arg:"" enum:"vet,lint"`
 }
 
-// Run does one task of the demonstration.
+// Run executes one task of chaos demo.
 func (c *chaosWorkCmd) Run(ctx context.Context, con console) error {
 	return chaos.Work(ctx, c.Kind, os.Stdin, con.out)
 }
 
 type benchReservationsCmd struct {
 	Duration     time.Duration `default:"5s" help:"How long to measure."`
-	WarmUp       time.Duration `default:"2s" help:"Load before anything counts."`
-	Connections  int           `default:"16" help:"Callers, each with one request under way."`
-	Batch        int           `default:"128" help:"Reservations a request."`
-	Repositories int           `default:"100" help:"How many there are."`
+	WarmUp       time.Duration `default:"2s" help:"Warm-up time before measuring."`
+	Connections  int           `default:"16" help:"Number of concurrent callers, each with one request in flight."`
+	Batch        int           `default:"128" help:"Reservations per request."`
+	Repositories int           `default:"100" help:"Number of repositories."`
 	Profile      string        `placeholder:"DIR" help:"Directory for CPU profiles of the nodes."`
 	JSON         bool          `name:"json" help:"Print JSON."`
 }
 
-// Run measures.
+// Run runs the benchmark.
 func (c *benchReservationsCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Reservations(ctx, bench.ReservationsConfig{Duration: c.Duration, WarmUp: c.WarmUp, Connections: c.Connections, Batch: c.Batch,
 		Repositories: c.Repositories, Profile: c.Profile, JSON: c.JSON, Out: con.out})

@@ -11,19 +11,19 @@ import (
 )
 
 type blueprintCmd struct {
-	Match  blueprintMatchCmd  `cmd:"" help:"Say which verified blueprints fit this host, and which would."`
-	List   blueprintListCmd   `cmd:"" help:"List the verified blueprints, with what agents here came to."`
-	Submit blueprintSubmitCmd `cmd:"" help:"Enter a blueprint: Markdown that begins with its fields in YAML."`
-	Verify blueprintVerifyCmd `cmd:"" help:"Say that a blueprint was tried, and works."`
-	Remove blueprintRemoveCmd `cmd:"" help:"End blueprints."`
+	Match  blueprintMatchCmd  `cmd:"" help:"Show which verified blueprints fit this host."`
+	List   blueprintListCmd   `cmd:"" help:"List verified blueprints with their measured success rates."`
+	Submit blueprintSubmitCmd `cmd:"" help:"Submit a blueprint."`
+	Verify blueprintVerifyCmd `cmd:"" help:"Mark a blueprint as tested and working."`
+	Remove blueprintRemoveCmd `cmd:"" help:"Delete blueprints."`
 }
 
 type blueprintMatchCmd struct {
 	clusterView `embed:""`
-	RAM         float64 `placeholder:"GB" help:"Memory; default this host's."`
-	GPU         string  `help:"For example nvidia; default this host's."`
-	Disk        float64 `placeholder:"GB" help:"Free disk; default where this command runs."`
-	OS          string  `help:"For example linux; default this host's."`
+	RAM         float64 `placeholder:"GB" help:"Memory in GB. Default: detected on this host."`
+	GPU         string  `help:"GPU vendor, such as nvidia. Default: detected on this host."`
+	Disk        float64 `placeholder:"GB" help:"Free disk space in GB. Default: detected for the current directory."`
+	OS          string  `help:"Operating system, such as linux. Default: detected on this host."`
 }
 
 // Run matches blueprints with this host.
@@ -46,11 +46,11 @@ func (c *blueprintMatchCmd) Run(ctx context.Context, con console) error {
 	}
 	table(con.out, "ID MODEL HARNESS FIT NEEDS", rows)
 	if len(rows) == 0 {
-		return say(con.err, "no verified blueprint is for %s: quorate blueprint list\n", s.OS)
+		return say(con.err, "no verified blueprint matches %s; see `quorate blueprint list`\n", s.OS)
 	}
 	for what, list := range map[string][]api.BlueprintSize{"could run a larger": v.Suggestions.Upgrades, "would run a smaller": v.Suggestions.Downgrades} {
 		for _, x := range list {
-			if err := say(con.out, "this host %s one of %s: %gB\n", what, cmp.Or(x.Family, x.ID), x.SizeB); err != nil {
+			if err := say(con.out, "this host %s model of %s: %gB\n", what, cmp.Or(x.Family, x.ID), x.SizeB); err != nil {
 				return err
 			}
 		}
@@ -60,7 +60,7 @@ func (c *blueprintMatchCmd) Run(ctx context.Context, con console) error {
 
 type blueprintListCmd struct {
 	clusterView `embed:""`
-	All         bool `help:"Those that nobody verified, too."`
+	All         bool `help:"Include unverified blueprints."`
 }
 
 // Run lists blueprints.
@@ -86,14 +86,14 @@ func (c *blueprintListCmd) Run(ctx context.Context, con console) error {
 	}
 	table(con.out, "ID MODEL HARNESS VERIFIED CLAIM MEASURED", rows)
 	if len(rows) == 0 {
-		return say(con.err, "nobody has entered one that is verified: quorate help blueprints\n")
+		return say(con.err, "no verified blueprints; see `quorate help blueprints`\n")
 	}
 	return nil
 }
 
 type blueprintSubmitCmd struct {
 	apiFlags `embed:""`
-	File     string `arg:"" help:"The text."`
+	File     string `arg:"" help:"Markdown file with YAML front matter, or - for standard input."`
 }
 
 // Run submits a blueprint.
@@ -111,8 +111,8 @@ func (c *blueprintSubmitCmd) Run(ctx context.Context, con console) error {
 
 type blueprintVerifyCmd struct {
 	apiFlags `embed:""`
-	ID       string `arg:"" help:"Its ID."`
-	System   string `arg:"" help:"Where it was tried, for people."`
+	ID       string `arg:"" help:"Blueprint ID."`
+	System   string `arg:"" help:"Description of the system that it was tested on."`
 }
 
 // Run verifies a blueprint.
@@ -125,7 +125,7 @@ func (c *blueprintVerifyCmd) Run(ctx context.Context, con console) error {
 
 type blueprintRemoveCmd struct {
 	apiFlags `embed:""`
-	ID       []string `arg:"" help:"Their IDs."`
+	ID       []string `arg:"" help:"Blueprint IDs."`
 }
 
 // Run removes blueprints.

@@ -24,15 +24,15 @@ import (
 
 type consoleCmd struct {
 	apiFlags `embed:""`
-	Print    bool `help:"Print the address only, and open no browser."`
+	Print    bool `help:"Print the URL without opening a browser."`
 }
 
-// consolePath is where every node has its pages.
+// consolePath is the URL path of the web console on every node.
 const consolePath = "/ui/"
 
-// Run opens the console. A browser can't check an authority by its hash, and its user
-// has no token at hand: then this command serves the console on loopback until it ends,
-// and the address that it opens signs the browser in, once.
+// Run opens the web console. A browser cannot pin a CA by fingerprint and does not have the login's
+// token. When either is needed, Run proxies the console on loopback until it exits and opens a
+// single-use sign-in URL.
 func (c *consoleCmd) Run(ctx context.Context, con console) error {
 	if c.bySocket() {
 		if err := c.leaveSocket(ctx); err != nil {
@@ -44,7 +44,7 @@ func (c *consoleCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	defer cl.Close()
-	if _, err := cl.Tasks(ctx, api.TaskFilter{Limit: 1}); err != nil { // it also learns the other nodes
+	if _, err := cl.Tasks(ctx, api.TaskFilter{Limit: 1}); err != nil { // also discovers the other nodes
 		return err
 	}
 	if at := cl.URLs()[0]; c.Token == "" && (c.TLSCert != "" || strings.HasPrefix(at, "http://")) {
@@ -59,17 +59,18 @@ func (c *consoleCmd) Run(ctx context.Context, con console) error {
 	s := &http.Server{Handler: ownHost(signsIn(cl, c.Token, key)), ReadHeaderTimeout: 10 * time.Second}
 	defer context.AfterFunc(ctx, func() { _ = s.Close() })()
 	c.open(con, "http://"+l.Addr().String()+consolePath+"start?key="+key)
-	say(con.err, "the address works once; the console is there until this command ends\n")
+	say(con.err, "this URL works once; the console is available until this command exits\n")
 	if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
 	return nil
 }
 
-// browserFor is how long the token of a host's administrator lasts in a browser.
+// browserFor is the lifetime of the token created for a browser through the admin socket.
 const browserFor = 12 * time.Hour
 
-// leaveSocket goes on by the node's address, as who runs this command.
+// leaveSocket switches from the admin socket to the node's API address. On a secure cluster it
+// creates an admin token for the current user.
 func (c *consoleCmd) leaveSocket(ctx context.Context) error {
 	cl, err := c.client()
 	if err != nil {
@@ -95,12 +96,12 @@ func (c *consoleCmd) leaveSocket(ctx context.Context) error {
 	return nil
 }
 
-// signsIn passes a browser's requests on to the cluster. The first request with the key
-// signs it in with the token.
+// signsIn returns a handler that proxies browser requests to the cluster. The first request that
+// presents key is signed in with token.
 func signsIn(cl *client.Client, token, key string) http.Handler {
 	relay := cl.Relay()
 	proxy := passOn(relay, func(p *httputil.ProxyRequest) {
-		p.Out.Header.Del("Origin") // ownHost has looked at it, and the nodes have other names
+		p.Out.Header.Del("Origin") // ownHost already checked it, and it would not match the node's host
 		p.Out.Header.Set("X-Forwarded-Proto", "http")
 	})
 	var used atomic.Bool
@@ -108,7 +109,7 @@ func signsIn(cl *client.Client, token, key string) http.Handler {
 	mux.Handle("/", proxy)
 	mux.HandleFunc("GET "+consolePath+"start", func(w http.ResponseWriter, r *http.Request) {
 		if token == "" || r.URL.Query().Get("key") != key || !used.CompareAndSwap(false, true) {
-			http.Redirect(w, r, consolePath, http.StatusSeeOther) // who is signed in sees it
+			http.Redirect(w, r, consolePath, http.StatusSeeOther) // works if the browser is already signed in
 			return
 		}
 		form := url.Values{"token": {token}, "back": {consolePath}}.Encode()
@@ -134,7 +135,7 @@ func signsIn(cl *client.Client, token, key string) http.Handler {
 	return mux
 }
 
-// open prints an address, and opens it in the user's browser if there is one.
+// open prints a URL and opens it in the user's browser, if there is one.
 func (c *consoleCmd) open(con console, address string) {
 	say(con.out, "%s\n", address)
 	if c.Print {
@@ -148,6 +149,6 @@ func (c *consoleCmd) open(con console, address string) {
 		program = []string{"xdg-open"}
 	}
 	if err := exec.Command(program[0], append(program[1:], address)...).Start(); err != nil {
-		say(con.err, "no browser opens it: %v\n", err)
+		say(con.err, "cannot open a browser: %v\n", err)
 	}
 }

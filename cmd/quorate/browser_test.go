@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// The address that opens the console signs one browser in, with the login's token.
+// The console URL signs in exactly one browser with the login's token.
 func TestConsoleAddressWorksOnce(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost && r.URL.Path == "/ui/signin" && r.PostFormValue("token") == "secret" && r.Header.Get("X-Forwarded-Proto") == "http" {
@@ -38,6 +38,6 @@ func TestConsoleAddressWorksOnce(t *testing.T) {
 		}
 	}
 	if w := get("/ui/tasks"); w.Body.String() != "/ui/tasks" {
-		t.Errorf("passed on with %q", w.Body) // a browser has its cookie, and nobody else the token
+		t.Errorf("proxied request had %q", w.Body) // the proxy must not add the token; browsers use their cookie
 	}
 }

@@ -10,23 +10,23 @@ import (
 )
 
 type budgetCmd struct {
-	Set    budgetSetCmd    `cmd:"" help:"Bound what calls with credentials take; when a limit is changed, what was spent stays spent."`
-	List   budgetListCmd   `cmd:"" help:"List the budgets, and how far they are used up."`
-	Costs  budgetCostsCmd  `cmd:"" help:"Show what agents' calls took, by day, agent and task."`
-	Remove budgetRemoveCmd `cmd:"" help:"End budgets."`
+	Set    budgetSetCmd    `cmd:"" help:"Create or update a budget for proxied calls. An update keeps the usage so far."`
+	List   budgetListCmd   `cmd:"" help:"List budgets and their usage."`
+	Costs  budgetCostsCmd  `cmd:"" help:"Show the cost of proxied calls by day, agent and task."`
+	Remove budgetRemoveCmd `cmd:"" help:"Delete budgets."`
 }
 
 type budgetSetCmd struct {
 	apiFlags   `embed:""`
-	Name       string  `arg:"" help:"Its name."`
-	Credential string  `help:"Only calls with this credential."`
-	Fleet      string  `help:"Only calls for this fleet."`
-	Agent      string  `placeholder:"ID" help:"Only calls of agents whose ID fits, with one star for any letters."`
-	Each       bool    `help:"Each agent has the whole budget for itself."`
-	Calls      uint64  `help:"Calls a minute."`
-	Tokens     uint64  `help:"Tokens a day, as the answers count them. A day begins at midnight UTC."`
-	Money      float64 `help:"Money a day, by the prices of the credential."`
-	Open       uint64  `help:"Calls at a time. Further ones wait."`
+	Name       string  `arg:"" help:"Budget name."`
+	Credential string  `help:"Apply only to calls that use this credential."`
+	Fleet      string  `help:"Apply only to calls from this fleet."`
+	Agent      string  `placeholder:"ID" help:"Apply only to agents whose ID matches; one * wildcard is allowed."`
+	Each       bool    `help:"Give each agent its own budget instead of a shared one."`
+	Calls      uint64  `help:"Maximum calls per minute."`
+	Tokens     uint64  `help:"Maximum model tokens per day (UTC), as reported in the responses."`
+	Money      float64 `help:"Maximum spend per day, based on the credential's prices."`
+	Open       uint64  `help:"Maximum concurrent calls. Additional calls wait."`
 }
 
 // Run sets a budget.
@@ -35,7 +35,7 @@ func (c *budgetSetCmd) Run(ctx context.Context, con console) error {
 	if _, err := ask(c.apiFlags, func(cl *client.Client) (api.Budget, error) { return cl.PutBudget(ctx, in) }); err != nil {
 		return err
 	}
-	return say(con.out, "budget %s counts from now on\n", c.Name)
+	return say(con.out, "budget %s is now in effect\n", c.Name)
 }
 
 type budgetListCmd struct {
@@ -54,7 +54,7 @@ func (c *budgetListCmd) Run(ctx context.Context, con console) error {
 		for _, l := range []struct {
 			of   float64
 			what string
-		}{{float64(b.Calls), "calls/min"}, {float64(b.Tokens), "tokens/day"}, {b.Money, "money/day"}, {float64(b.Open), "at once"}} {
+		}{{float64(b.Calls), "calls/min"}, {float64(b.Tokens), "tokens/day"}, {b.Money, "money/day"}, {float64(b.Open), "concurrent"}} {
 			if l.of > 0 {
 				limits = append(limits, fmt.Sprintf("%.10g %s", l.of, l.what))
 			}
@@ -64,18 +64,18 @@ func (c *budgetListCmd) Run(ctx context.Context, con console) error {
 		}
 		rows = append(rows, []string{b.Name, dash(b.Credential), dash(b.FleetID), dash(b.Agent), strings.Join(limits, ", "), dash(strings.Join(used, ", "))})
 	}
-	table(con.out, "NAME CREDENTIAL FLEET AGENT LIMITS DRAWN", rows)
+	table(con.out, "NAME CREDENTIAL FLEET AGENT LIMITS USED", rows)
 	return nil
 }
 
 type budgetCostsCmd struct {
 	clusterView `embed:""`
-	Agent       string `env:"-" help:"Only of this agent."`
-	Task        string `env:"-" help:"Only for this task."`
-	Days        int    `help:"Only so many days, today included; default all that are known."`
+	Agent       string `env:"-" help:"Filter by agent."`
+	Task        string `env:"-" help:"Filter by task."`
+	Days        int    `help:"Number of days to show, including today. Default: all recorded days."`
 }
 
-// Run shows what calls took.
+// Run shows the cost of proxied calls.
 func (c *budgetCostsCmd) Run(ctx context.Context, con console) error {
 	v, err := ask(c.apiFlags, func(cl *client.Client) (api.CostList, error) {
 		return cl.Costs(ctx, api.CostFilter{AgentID: c.Agent, TaskID: c.Task, Days: c.Days})
@@ -97,7 +97,7 @@ func (c *budgetCostsCmd) Run(ctx context.Context, con console) error {
 
 type budgetRemoveCmd struct {
 	apiFlags `embed:""`
-	Name     []string `arg:"" help:"Their names."`
+	Name     []string `arg:"" help:"Budget names."`
 }
 
 // Run removes budgets.

@@ -12,22 +12,22 @@ import (
 type cancelCmd struct {
 	apiFlags `embed:""`
 	ID       string  `arg:"" optional:"" help:"Task ID."`
-	Tree     bool    `help:"End all that were made for it as well (parent_task_id), however far down."`
-	Session  *string `help:"End the open tasks of a session instead. What has happened stays: see task rollback."`
-	Fleet    string  `help:"The session's tenant."`
-	Reason   string  `help:"Why."`
+	Tree     bool    `help:"Also cancel all descendants of the task (by parent_task_id)."`
+	Session  *string `help:"Cancel the unfinished tasks of this session. To undo completed effects, use task rollback."`
+	Fleet    string  `help:"Fleet of the session."`
+	Reason   string  `help:"Reason to record in the audit log."`
 	JSON     bool    `name:"json" help:"Print JSON."`
 }
 
-// Run cancels a task, a tree of them or a session.
+// Run cancels a task, a task tree or a session.
 func (c *cancelCmd) Run(ctx context.Context, con console) error {
 	switch {
 	case c.Session != nil && *c.Session == "":
-		return usageError{errors.New("--session is empty: is the variable set that it comes from?")}
+		return usageError{errors.New("--session is empty; check for an unset shell variable")}
 	case (c.ID == "") == (c.Session == nil):
-		return usageError{errors.New("give a task ID or --session")}
+		return usageError{errors.New("specify either a task ID or --session")}
 	case c.Tree && c.Session != nil:
-		return usageError{errors.New("--tree is of a task, not of a session")}
+		return usageError{errors.New("--tree cannot be combined with --session")}
 	}
 	if c.Session == nil && !c.Tree {
 		o := oneTask{apiFlags: c.apiFlags, ID: c.ID, JSON: c.JSON}
@@ -45,7 +45,7 @@ func (c *cancelCmd) Run(ctx context.Context, con console) error {
 	}
 	say(con.out, "%d cancelled\n", v.Cancelled)
 	if len(v.InDoubt) > 0 {
-		say(con.err, "in doubt, or being undone: %s\n", strings.Join(v.InDoubt, " "))
+		say(con.err, "outcome unknown or rollback in progress: %s\n", strings.Join(v.InDoubt, " "))
 	}
 	return nil
 }

@@ -17,12 +17,12 @@ import (
 type agentCertificateCmd struct {
 	apiFlags `embed:""`
 	ID       string `arg:"" help:"Agent ID."`
-	Out      string `short:"o" placeholder:"FILE" help:"Write the proof here, with FILE.keys: quorate ledger verify FILE checks it without the cluster."`
-	Withdraw string `placeholder:"REASON" help:"Take the certificate away."`
+	Out      string `short:"o" placeholder:"FILE" help:"Write the certificate's proof to FILE and the cluster's keys to FILE.keys. Check it offline with quorate ledger verify FILE."`
+	Withdraw string `placeholder:"REASON" help:"Revoke the certificate for this reason."`
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
-// Run shows an agent's certificate. It fails if the agent has none that counts.
+// Run shows an agent's certificate. It fails if the agent has no valid certificate.
 func (c *agentCertificateCmd) Run(ctx context.Context, con console) error {
 	cl, err := c.client()
 	if err != nil {
@@ -33,7 +33,7 @@ func (c *agentCertificateCmd) Run(ctx context.Context, con console) error {
 		if err := cl.WithdrawCertificate(ctx, c.ID, c.Withdraw); err != nil {
 			return err
 		}
-		return say(con.err, "agent %s has no certificate any more\n", c.ID)
+		return say(con.err, "revoked the certificate of agent %s\n", c.ID)
 	}
 	x, err := cl.Certificate(ctx, c.ID)
 	if err != nil {
@@ -48,7 +48,7 @@ func (c *agentCertificateCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	if !x.Valid {
-		return api.Errorf(403, 6, "not_certified", api.RetryNo, "the certificate of agent %s counts no more: %s", c.ID, x.Why).WithHint("quorate agent test %s", c.ID)
+		return api.Errorf(403, 6, "not_certified", api.RetryNo, "the certificate of agent %s is no longer valid: %s", c.ID, x.Why).WithHint("quorate agent test %s", c.ID)
 	}
 	if c.Out == "" {
 		return nil
@@ -62,7 +62,7 @@ func printCertificate(con console, x *api.Certificate) error {
 	return err
 }
 
-// write keeps the proof of a record, and the keys that it was signed with.
+// write saves the proof of an audit record and the keys needed to verify it.
 func (c *agentCertificateCmd) write(ctx context.Context, con console, cl *client.Client, record string) error {
 	shard, seq, _ := strings.Cut(record, "/")
 	b, err := cl.AuditText(ctx, "proof?shard="+shard+"&seq="+seq)
@@ -78,42 +78,42 @@ func (c *agentCertificateCmd) write(ctx context.Context, con console, cl *client
 			return fileError(err)
 		}
 	}
-	return say(con.err, "%s has the proof, %s.keys the cluster's keys: quorate ledger verify %s\n", c.Out, c.Out, c.Out)
+	return say(con.err, "wrote the proof to %s and the cluster's keys to %s.keys; check it with `quorate ledger verify %s`\n", c.Out, c.Out, c.Out)
 }
 
-// certificate says what a proved certificate is worth. It fails when its time is over.
+// certificate prints a verified certificate. It fails if the certificate has expired.
 func (c *ledgerVerifyCmd) certificate(con console, x *proof.Certificate, by *proof.Signed) error {
 	until, seen := time.UnixMilli(x.EndMillis).UTC(), time.UnixMilli(by.TimeMillis).UTC()
 	if !time.Now().Before(until) {
-		return api.Errorf(403, 6, "not_certified", api.RetryNo, "agent %s was certified until %s", x.Agent, until.Format(time.RFC3339)).WithHint("quorate agent test %s", x.Agent)
+		return api.Errorf(403, 6, "not_certified", api.RetryNo, "the certificate of agent %s expired at %s", x.Agent, until.Format(time.RFC3339)).WithHint("quorate agent test %s", x.Agent)
 	}
 	if c.JSON {
 		return printJSON(con.out, map[string]any{"ok": true, "agent_id": x.Agent, "tier": x.Tier, "model": x.Model, "passed": x.Passed, "expires_at": until,
 			"evidence": hex.EncodeToString(x.Evidence[:]), "cluster_id": hex.EncodeToString(by.Cluster[:]), "signed_at": seen, "signed_by": by.By})
 	}
-	return say(con.out, "agent %s is %s until %s: cluster %x signed it at %s, by %s\nwhether it was lost since, the cluster knows: quorate agent certificate %s\n",
+	return say(con.out, "agent %s is %s until %s: cluster %x signed it at %s (signers: %s)\nto check whether it was revoked since, run `quorate agent certificate %s`\n",
 		x.Agent, x.Tier, until.Format(time.RFC3339), by.Cluster, seen.Format(time.RFC3339), strings.Join(by.By, ", "), x.Agent)
 }
 
-// noCertificate is the error of a certificate that does not verify. One of another cluster
-// may be good there, and one of a cluster that is gone is good nowhere.
+// noCertificate returns the error for a certificate that fails verification. A certificate from
+// another cluster gets its own error code, since it may be valid there.
 func noCertificate(err error, cluster string) error {
 	if !errors.Is(err, proof.ErrForeign) {
 		return refuted(err)
 	}
-	return api.Errorf(422, 6, "certificate_foreign", api.RetryNo, "the certificate is of cluster %s, and none of the keys that you trust is that cluster's", cluster).
-		WithHint("if that cluster is another, take its keys; if it was removed, its certificates count no more: quorate agent test, where the agent works now")
+	return api.Errorf(422, 6, "certificate_foreign", api.RetryNo, "the certificate was issued by cluster %s, and none of your trusted keys belongs to that cluster", cluster).
+		WithHint("use the issuing cluster's keys; if that cluster no longer exists, run `quorate agent test` on the agent's current cluster")
 }
 
 type agentDemandCmd struct {
 	apiFlags `embed:""`
-	Fleet    string   `default:"*" help:"Of this fleet; *: of those that ask nothing of their own."`
-	For      []string `placeholder:"ACTION:TARGET=TIER" help:"What takes a certificate of which tier: blueprint, ready or certified. It replaces what the fleet asked before."`
-	Remove   bool     `help:"Leave the fleet to what all fleets ask."`
+	Fleet    string   `default:"*" help:"Fleet to show or change; * is the default for all fleets."`
+	For      []string `placeholder:"ACTION:TARGET=TIER" help:"Certificate tier required for a capability: blueprint, ready or certified. Replaces the fleet's previous requirements."`
+	Remove   bool     `help:"Remove the fleet's requirements, so that the default applies."`
 	JSON     bool     `name:"json" help:"Print JSON."`
 }
 
-// Run prints or sets which certificates a fleet asks for.
+// Run shows or sets a fleet's certificate requirements.
 func (c *agentDemandCmd) Run(ctx context.Context, con console) error {
 	in := api.FleetCertification{FleetID: c.Fleet}
 	for _, s := range c.For {
@@ -141,10 +141,10 @@ func (c *agentDemandCmd) Run(ctx context.Context, con console) error {
 	case len(v.Demands) == 0 && v.OnlyAgent == "":
 		return say(con.out, "fleet %s: no certificate is needed\n", c.Fleet)
 	case v.OnlyAgent != "":
-		say(con.out, "fleet %s: its tasks are for agent %s alone\n", c.Fleet, v.OnlyAgent)
+		say(con.out, "fleet %s: only agent %s receives its tasks\n", c.Fleet, v.OnlyAgent)
 	}
 	for _, d := range v.Demands {
-		say(con.out, "fleet %s: %s takes a certificate %s\n", c.Fleet, d.Capability, d.Tier)
+		say(con.out, "fleet %s: %s requires certificate tier %s\n", c.Fleet, d.Capability, d.Tier)
 	}
 	return nil
 }

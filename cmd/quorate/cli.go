@@ -17,76 +17,82 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// cli is every command and flag.
+// cli defines every command and global flag. The layout of the top-level help is in help.go.
 type cli struct {
-	Config      kong.ConfigFlag `env:"-" help:"YAML file with flags as keys (data-dir: /var/lib/quorate). QUORATE_* and flags win over it." placeholder:"FILE"`
+	Config      kong.ConfigFlag `env:"-" help:"YAML file with flag names as keys (data-dir: /var/lib/quorate). Flags and QUORATE_* variables override it." placeholder:"FILE"`
 	ShowVersion versionFlag     `name:"version" env:"-" help:"Print the version."`
 
-	Start       startCmd       `cmd:"" help:"Run a node."`
-	Keygen      keygenCmd      `cmd:"" help:"Print the secret of a new cluster, for --cluster-key on all its nodes."`
-	Login       loginCmd       `cmd:"" help:"Keep where a cluster is, how to know it, and your token."`
-	Console     consoleCmd     `cmd:"" help:"Open the cluster in your browser, signed in."`
-	Local       localCmd       `cmd:"" help:"Serve the cluster on loopback without TLS, for programs that can't log in."`
-	Connect     connectCmd     `cmd:"" help:"Have the coding agents that you have use the cluster."`
-	Disconnect  disconnectCmd  `cmd:"" help:"Give their settings back as they were."`
-	Hook        hookCmd        `cmd:"" help:"Keep coding agents off one another's files; they call it."`
-	Token       tokenCmd       `cmd:"" help:"Let people and programs in, and out."`
-	Credential  credentialCmd  `cmd:"" help:"Secrets that agents use and never see."`
-	Budget      budgetCmd      `cmd:"" help:"Bound what calls with credentials take, and see what they took."`
-	Blueprint   blueprintCmd   `cmd:"" help:"What agents run on: model, harness and hardware that were tried together."`
-	Gate        gateCmd        `cmd:"" help:"What results have to pass before they count."`
-	Webhook     webhookCmd     `cmd:"" help:"Have other programs told of events."`
-	Dev         devCmd         `cmd:"" help:"Run a whole cluster in this process, on loopback, for trying things."`
-	Submit      submitCmd      `cmd:"" help:"Submit tasks."`
-	Task        taskCmd        `cmd:"" help:"Look at tasks and change them."`
-	Action      actionCmd      `cmd:"" help:"Have an effect once."`
-	Agent       agentCmd       `cmd:"" help:"Run and list agents."`
-	Handoff     handoffCmd     `cmd:"" help:"Give running tasks to other agents or people, and take theirs."`
-	Reservation reservationCmd `cmd:"" help:"Keep agents off one another's files."`
-	Message     messageCmd     `cmd:"" help:"What agents and people tell one another."`
-	Pitfall     pitfallCmd     `cmd:"" help:"What went wrong with tools, and what helped."`
-	Eval        evalCmd        `cmd:"" help:"Give agents tasks with known answers, and count the right ones."`
-	Ledger      ledgerCmd      `cmd:"" help:"Read and verify the audit ledger."`
-	Compliance  complianceCmd  `cmd:"" help:"Rule packs: what agents must say, or ask, before they act."`
-	Cluster     clusterCmd     `cmd:"" help:"Change what the nodes share."`
-	Node        nodeCmd        `cmd:"" help:"List and change the cluster's nodes."`
-	Status      statusCmd      `cmd:"" help:"Show nodes, shards, queues and agents."`
-	Doctor      doctorCmd      `cmd:"" help:"Check the layers one by one and say what to do."`
-	Backup      backupCmd      `cmd:"" help:"Back up a running cluster."`
-	Restore     restoreCmd     `cmd:"" help:"Make a new cluster of a backup, or of the survivor of a lost quorum."`
-	Bench       benchCmd       `cmd:"" help:"Measure."`
-	Chaos       chaosCmd       `cmd:"" help:"Break clusters and check them."`
-	Version     versionCmd     `cmd:"" help:"Print the version."`
-	Help        helpCmd        `cmd:"" help:"Show help on a command, a page of the documentation, or what an error code means."`
-	Completion  completionCmd  `cmd:"" help:"Print what makes a shell complete the commands."`
+	Dev        devCmd        `cmd:"" help:"Run a local development cluster."`
+	Connect    connectCmd    `cmd:"" help:"Configure coding agents to use Quorate."`
+	Disconnect disconnectCmd `cmd:"" help:"Restore coding agents' settings."`
+	Login      loginCmd      `cmd:"" help:"Log in to a cluster."`
+	Console    consoleCmd    `cmd:"" help:"Open the web console."`
 
-	Complete completeCmd `cmd:"" hidden:"" help:"Say what the last word may become; the shells ask it."`
-	Manual   manualCmd   `cmd:"" hidden:"" help:"Write the manual pages, for packages."`
+	Submit submitCmd `cmd:"" help:"Submit tasks."`
+	Task   taskCmd   `cmd:"" help:"Inspect, approve, retry and cancel tasks."`
+	Action actionCmd `cmd:"" help:"Run a side effect without repeating it."`
+	Agent  agentCmd  `cmd:"" help:"Run and manage agents."`
 
-	// Short for those of reservation.
-	Reserve      reservationHoldCmd    `cmd:"" hidden:"" help:"Have files, or a name, for an agent alone."`
-	Release      reservationReleaseCmd `cmd:"" hidden:"" help:"Let others have it."`
-	Reservations reservationListCmd    `cmd:"" hidden:"" help:"List who has what, and who waits for it."`
+	Reservation reservationCmd `cmd:"" help:"Reserve files and resources."`
+	Handoff     handoffCmd     `cmd:"" help:"Transfer a running task."`
+	Message     messageCmd     `cmd:"" help:"Send and read messages."`
+	Pitfall     pitfallCmd     `cmd:"" help:"Share known problems and fixes."`
+
+	Gate       gateCmd       `cmd:"" help:"Manage checks on task results."`
+	Eval       evalCmd       `cmd:"" help:"Score agents on test cases."`
+	Blueprint  blueprintCmd  `cmd:"" help:"Manage tested model and hardware setups."`
+	Compliance complianceCmd `cmd:"" help:"Manage rule packs and reports."`
+	Ledger     ledgerCmd     `cmd:"" help:"Query and verify the audit log."`
+
+	Token      tokenCmd      `cmd:"" help:"Manage API tokens."`
+	Credential credentialCmd `cmd:"" help:"Manage secrets for outbound calls."`
+	Budget     budgetCmd     `cmd:"" help:"Set spending and rate limits."`
+	Webhook    webhookCmd    `cmd:"" help:"Manage webhooks."`
+	Local      localCmd      `cmd:"" help:"Run a local proxy to the cluster."`
+
+	Start   startCmd   `cmd:"" help:"Run a node."`
+	Status  statusCmd  `cmd:"" help:"Show cluster status."`
+	Doctor  doctorCmd  `cmd:"" help:"Diagnose problems."`
+	Node    nodeCmd    `cmd:"" help:"Add, drain and remove nodes."`
+	Keygen  keygenCmd  `cmd:"" help:"Generate a cluster key."`
+	Cluster clusterCmd `cmd:"" help:"Rotate the cluster key."`
+	Backup  backupCmd  `cmd:"" help:"Back up a cluster."`
+	Restore restoreCmd `cmd:"" help:"Restore a cluster."`
+
+	Bench      benchCmd      `cmd:"" help:"Run benchmarks."`
+	Chaos      chaosCmd      `cmd:"" help:"Run fault-injection tests."`
+	Hook       hookCmd       `cmd:"" help:"Handle coding agent and git hooks."`
+	Completion completionCmd `cmd:"" help:"Print a shell completion script."`
+	Version    versionCmd    `cmd:"" help:"Print the version."`
+	Help       helpCmd       `cmd:"" help:"Show help for a command, a documentation page or an error code."`
+
+	Complete completeCmd `cmd:"" hidden:"" help:"List completions for the last word. Called by the shell scripts."`
+	Manual   manualCmd   `cmd:"" hidden:"" help:"Generate man pages."`
+
+	// Shortcuts for the reservation subcommands.
+	Reserve      reservationHoldCmd    `cmd:"" hidden:"" help:"Reserve files or a named resource for an agent."`
+	Release      reservationReleaseCmd `cmd:"" hidden:"" help:"Release reservations."`
+	Reservations reservationListCmd    `cmd:"" hidden:"" help:"List held and queued reservations."`
 }
 
-// apiFlags are how a client command finds the cluster.
+// apiFlags are the connection flags shared by all client commands.
 type apiFlags struct {
-	API   []string `name:"api" help:"Nodes' API addresses, comma-separated; or unix:PATH, the socket admin.sock in the data directory of a node on this host. Default where quorate login was, or http://127.0.0.1:7700." env:"QUORATE_API"`
-	Login string   `placeholder:"NAME" help:"Which cluster to ask, of those that quorate login keeps; default the last one."`
-	Token string   `help:"Bearer token; default the login's." env:"QUORATE_TOKEN"`
-	// Patience counts from the first failure, so a command may wait long for an answer.
-	Patience time.Duration `default:"10s" help:"How long to try again while no node gives a decision; 0 for ever."`
+	API   []string `name:"api" help:"Comma-separated node API addresses, or unix:PATH for the admin.sock in a local node's data directory. Default: the saved login, or http://127.0.0.1:7700." env:"QUORATE_API"`
+	Login string   `placeholder:"NAME" help:"Saved login to use. Default: the most recent quorate login."`
+	Token string   `help:"Bearer token. Default: the saved login's token." env:"QUORATE_TOKEN"`
+	// Patience is measured from the first failure, so it does not limit long polls.
+	Patience time.Duration `default:"10s" help:"How long to retry while the cluster is unavailable; 0 retries forever."`
 	// For https:// addresses.
-	TLSCA   string                 `name:"tls-ca" placeholder:"FILE" help:"CA certificates (PEM) to check https:// addresses with, or sha256:…, the hash of a cluster's authority; default the login's, or the system's." env:"QUORATE_TLS_CA"`
-	TLSCert string                 `name:"tls-cert" placeholder:"FILE" help:"Certificate (PEM) to show them." env:"QUORATE_TLS_CERT"`
-	TLSKey  string                 `name:"tls-key" placeholder:"FILE" help:"Its private key (PEM)." env:"QUORATE_TLS_KEY"`
-	actor   string                 // who asks, for the ledger; none: the node takes the address
-	newer   func(authority string) // told of one that the login should know the cluster by
+	TLSCA   string                 `name:"tls-ca" placeholder:"FILE" help:"CA certificates (PEM) or cluster CA fingerprint (sha256:…) for verifying https:// addresses. Default: the saved login's CA, or the system roots." env:"QUORATE_TLS_CA"`
+	TLSCert string                 `name:"tls-cert" placeholder:"FILE" help:"Client certificate (PEM)." env:"QUORATE_TLS_CERT"`
+	TLSKey  string                 `name:"tls-key" placeholder:"FILE" help:"Private key (PEM) for --tls-cert." env:"QUORATE_TLS_KEY"`
+	actor   string                 // caller name for the audit log; if empty, the node records the remote address
+	newer   func(authority string) // called with the new CA fingerprint after a key rotation
 }
 
 func (f apiFlags) client() (*client.Client, error) { return f.patient(f.Patience) }
 
-// patient makes a client that tries again for the time given; 0 is for ever.
+// patient returns a client that retries for the given duration, or forever if it is 0.
 func (f apiFlags) patient(patience time.Duration) (*client.Client, error) {
 	conf, err := f.tls()
 	if err != nil {
@@ -99,7 +105,7 @@ func (f apiFlags) patient(patience time.Duration) (*client.Client, error) {
 	return c, nil
 }
 
-// ask connects to the cluster, asks one question, and closes the connection.
+// ask creates a client, calls question with it, and closes it.
 func ask[T any](f apiFlags, question func(*client.Client) (T, error)) (answer T, err error) {
 	cl, err := f.client()
 	if err != nil {
@@ -114,7 +120,7 @@ func (f apiFlags) tls() (*tls.Config, error) {
 		return nil, nil
 	}
 	if (f.TLSCert == "") != (f.TLSKey == "") {
-		return nil, errors.New("--tls-cert and --tls-key go together")
+		return nil, errors.New("--tls-cert and --tls-key must be used together")
 	}
 	conf := &tls.Config{MinVersion: tls.VersionTLS12}
 	if strings.HasPrefix(f.TLSCA, authority.Scheme) {
@@ -128,7 +134,7 @@ func (f apiFlags) tls() (*tls.Config, error) {
 			return nil, fmt.Errorf("--tls-ca: %w", err)
 		}
 		if conf.RootCAs = x509.NewCertPool(); !conf.RootCAs.AppendCertsFromPEM(b) {
-			return nil, fmt.Errorf("--tls-ca: %s has no certificate in PEM", f.TLSCA)
+			return nil, fmt.Errorf("--tls-ca: %s contains no PEM certificate", f.TLSCA)
 		}
 	}
 	if f.TLSCert != "" {
@@ -146,8 +152,8 @@ func (f apiFlags) tls() (*tls.Config, error) {
 	return conf, nil
 }
 
-// readPEM reads a file of certificates or a key, however an editor saved it. What is
-// around them may be in any encoding.
+// readPEM reads a certificate or key file. It accepts a byte-order mark and UTF-16, and does not
+// validate the encoding of text outside the PEM blocks.
 func readPEM(name string) ([]byte, error) {
 	f, err := os.Open(name)
 	if err != nil {

@@ -38,16 +38,16 @@ func printNodes(con console, nodes []api.NodeStatus) {
 
 type statusCmd struct {
 	clusterView `embed:""`
-	Watch       bool          `short:"w" help:"Show it until this command ends: on a terminal one screen, drawn anew in place; elsewhere a picture for each change."`
-	Every       time.Duration `default:"2s" help:"With --watch: how often to look."`
+	Watch       bool          `short:"w" help:"Keep refreshing the status. On a terminal, redraw in place; otherwise print each change."`
+	Every       time.Duration `default:"2s" help:"Polling interval for --watch."`
 }
 
-// Help is shown by --help.
+// Help returns the long help text.
 func (*statusCmd) Help() string {
-	return "Exit code 1 says that the cluster is not formed yet, or that some shard has no leader: the first line names it. An election that is under way is waited for."
+	return "Exits with 1 if the cluster has not formed yet or a shard has no leader. The first line of output lists any leaderless shards. The command waits briefly for an election in progress."
 }
 
-// Run shows the cluster. One that is not formed, or a shard without a leader, is exit 1.
+// Run shows the cluster status. It fails if the cluster has not formed or a shard has no leader.
 func (c *statusCmd) Run(ctx context.Context, con console) error {
 	if c.Watch {
 		return c.watch(ctx, con)
@@ -58,7 +58,7 @@ func (c *statusCmd) Run(ctx context.Context, con console) error {
 			select {
 			case <-ctx.Done():
 				return v, ctx.Err()
-			case <-time.After(electionPause): // an election gives no event from outside
+			case <-time.After(electionPause): // poll: there is no event for the end of an election
 			}
 			if next, err := cl.Cluster(ctx); err == nil {
 				v = next
@@ -75,17 +75,17 @@ func (c *statusCmd) Run(ctx context.Context, con console) error {
 		printStatus(con, &v)
 	}
 	if err == nil && v.Phase == "forming" {
-		return api.Errorf(503, 5, "not_formed", api.RetryLater, "the cluster is not formed yet: %s", cmp.Or(v.Waiting, "its nodes are about to found it")).
+		return api.Errorf(503, 5, "not_formed", api.RetryLater, "the cluster is not formed yet: %s", cmp.Or(v.Waiting, "its nodes are about to bootstrap it")).
 			WithHint("start the other nodes with --join pointing at one another")
 	}
 	if lost := leaderless(&v); err == nil && len(lost) > 0 {
 		return api.Errorf(503, 5, "no_quorum", api.RetryLater, "no leader for shard %s", strings.Join(lost, ", ")).
-			WithHint("start the nodes that are down; if most of them are lost for good: quorate restore --help")
+			WithHint("start the nodes that are down; if a majority is permanently lost, see `quorate restore --help`")
 	}
 	return err
 }
 
-// An election takes less time than all reads with their pauses.
+// Status polls this many times, at this interval, which is long enough for an election to finish.
 const (
 	electionReads = 4
 	electionPause = 500 * time.Millisecond
@@ -104,7 +104,7 @@ func leaderless(v *api.Cluster) (shards []string) {
 func printStatus(con console, v *api.Cluster) {
 	w := con.out
 	if lost := leaderless(v); len(lost) > 0 {
-		say(w, "%s\n", paint(w, red, "NO QUORUM for shard "+strings.Join(lost, ", ")+": nothing of it can be done; the others go on"))
+		say(w, "%s\n", paint(w, red, "NO QUORUM for shard "+strings.Join(lost, ", ")+": its requests fail; other shards are unaffected"))
 	}
 	say(w, "cluster %s  %s  %s (answered by %s)\n", v.Cluster, v.ClusterID, v.Phase, v.NodeID)
 	if v.Waiting != "" {
@@ -138,7 +138,7 @@ func printStatus(con console, v *api.Cluster) {
 	say(w, "\ntasks   %s\nagents  %s\n", counts(v.Tasks), counts(v.Agents))
 }
 
-// printDisks shows how much disk each part of each node's data takes.
+// printDisks prints each node's disk usage by component.
 func printDisks(con console, nodes []api.NodeStatus) {
 	var rows [][]string
 	for _, n := range nodes {
@@ -157,8 +157,7 @@ func printDisks(con console, nodes []api.NodeStatus) {
 	}
 }
 
-// printSteals shows between which nodes tasks were stolen, and which agents stole or lost
-// most.
+// printSteals prints work-stealing counts between nodes and for the most affected agents.
 func printSteals(con console, s api.Steals) {
 	if len(s.Nodes) == 0 {
 		return
@@ -177,7 +176,7 @@ func printSteals(con console, s api.Steals) {
 	table(con.out, "AGENT STOLE LOST", rows)
 }
 
-// lagging lists the followers that are behind, stay behind, or are in another state.
+// lagging lists the followers that are behind, stuck or diverged.
 func lagging(s api.ShardStatus) string {
 	list := slices.Clone(s.Lagging)
 	for i, id := range list {
@@ -191,8 +190,8 @@ func lagging(s api.ShardStatus) string {
 	return strings.Join(list, ",")
 }
 
-// voters lists the nodes that have a shard, learners with a plus. Behind an arrow stand
-// the nodes that should have it instead.
+// voters lists a shard's replicas, marking learners with "+". If the shard is moving, the target
+// nodes follow "->".
 func voters(s api.ShardStatus) string {
 	text := strings.Join(s.Voters, ",")
 	for _, l := range s.Learners {
@@ -217,18 +216,25 @@ type doctorCmd struct {
 	clusterView `embed:""`
 }
 
-// Help is shown by --help.
+// Help returns the long help text.
 func (*doctorCmd) Help() string {
-	return "Exit code 1 says that a layer is broken, 3 that tasks failed for good and wait for somebody to look at them, 4 that a node is missing: it is down, or has stopped because its history is another."
+	return `Checks each layer of the cluster and suggests a fix for each problem.
+
+Exit codes:
+
+  0  no check requires action
+  1  a layer is broken
+  3  permanently failed tasks (dead letters) need review
+  4  a node is down, or stopped because its history diverged`
 }
 
-// The doctor's exit codes when nothing is broken, but somebody should look.
+// Exit codes of doctor for a healthy cluster that needs attention.
 const (
-	exitDeadLetters = 3 // tasks failed for good
-	exitMissing     = 4 // a node can't be reached
+	exitDeadLetters = 3 // tasks failed permanently
+	exitMissing     = 4 // a node is unreachable
 )
 
-// Run shows the health report; an unhealthy cluster is exit 1.
+// Run prints the health report. It fails if the cluster is unhealthy or needs attention.
 func (c *doctorCmd) Run(ctx context.Context, con console) error {
 	d, err := ask(c.apiFlags, func(cl *client.Client) (api.Doctor, error) { return cl.Doctor(ctx) })
 	if err != nil {
@@ -253,7 +259,7 @@ func (c *doctorCmd) Run(ctx context.Context, con console) error {
 	for _, x := range d.Checks {
 		if x.Name == api.CheckPeers && x.Status == "warn" {
 			return exitError{api.Errorf(503, 5, "node_missing", api.RetryLater, "%s", x.Detail).
-				WithHint("look at the end of its log, and keep its data directory until you know why it stopped"), exitMissing}
+				WithHint("check the end of the node's log, and keep its data directory until you know why it stopped"), exitMissing}
 		}
 	}
 	return nil

@@ -10,15 +10,14 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// TestHealthExitCodes: cron learns from the exit code alone that there is no cluster
-// yet, that a shard has no leader, that a layer is broken, that tasks failed for good,
-// or that a node is missing.
+// TestHealthExitCodes checks the exit codes for an unformed cluster, a leaderless shard, a broken
+// layer, dead letters and a missing node.
 func TestHealthExitCodes(t *testing.T) {
 	for _, c := range []struct {
 		command string
 		answer  any
 		code    int
-		first   string // line of the output
+		first   string // prefix of the output
 	}{
 		{"status", api.Cluster{Cluster: "q", Shards: []api.ShardStatus{{Leader: "n1"}, {Shard: 1, Leader: "n2"}}}, exitDone, "cluster q"},
 		{"status", api.Cluster{Cluster: "q", Shards: []api.ShardStatus{{Leader: "n1"}, {Shard: 1}, {Shard: 2}}}, exitRefused, "NO QUORUM for shard 1, 2"},

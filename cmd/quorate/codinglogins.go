@@ -8,34 +8,34 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/coding"
 )
 
-// agentLogin is a coding agent's own login, and what was changed for it. Each has a file
-// of its own, beside the logins of its user.
+// agentLogin holds a coding agent's login and the settings changes made for it. Each agent has its
+// own file next to the user's logins.
 type agentLogin struct {
 	login
-	Name    string    `json:"name"` // of the agent's sessions, and of its token
+	Name    string    `json:"name"` // token name and prefix of session IDs
 	TokenID string    `json:"token_id,omitempty"`
 	Changes []changed `json:"changes,omitempty"`
-	Models  string    `json:"models,omitempty"` // http://HOST:PORT of quorate local, if it calls its model through the cluster
-	host    string    // which coding agent
+	Models  string    `json:"models,omitempty"` // URL of quorate local, if model calls are proxied
+	host    string    // name of the coding agent
 
-	PrivatePrompts bool `json:"private_prompts,omitempty"` // the hook shares no prompts or answers
+	PrivatePrompts bool `json:"private_prompts,omitempty"` // the hook does not share prompts or answers
 }
 
-// changed is a file of settings as quorate connect left it.
+// changed records a settings file that quorate connect modified.
 type changed struct {
 	Path   string   `json:"path"`
-	Backup string   `json:"backup,omitempty"` // a file with what was there; none: nothing was
+	Backup string   `json:"backup,omitempty"` // copy of the original; empty if the file did not exist
 	SHA256 string   `json:"sha256"`
-	Made   []string `json:"made,omitempty"` // directories, the inner ones first
+	Made   []string `json:"made,omitempty"` // directories created, innermost first
 }
 
-// codingFile is a file of a coding agent's in the user's configuration directory.
+// codingFile returns the path of a per-agent file in the user's configuration directory.
 func codingFile(host, name string) (string, error) {
 	path, err := loginsFile()
 	return filepath.Join(filepath.Dir(path), "agents", host+name), err
 }
 
-// codingLogin reads the login of a coding agent; nil without one.
+// codingLogin returns a coding agent's saved login, or nil if there is none.
 func codingLogin(host string) *agentLogin {
 	path, err := codingFile(host, ".json")
 	if err != nil || filepath.Base(host) != host {
@@ -65,20 +65,20 @@ func (x *agentLogin) save() error {
 	return keep(path, x)
 }
 
-// models is how the agent calls its model. The file with its token is for programs that
-// take a key from a file.
+// models returns the agent's model proxy settings. The token file is for agents that read their API
+// key from a file.
 func (x *agentLogin) models() (m coding.Models) {
 	if x != nil && x.Models != "" {
 		m.Local = x.Models
-		m.Token, _ = codingFile(x.host, ".token") // it was found to read x
+		m.Token, _ = codingFile(x.host, ".token") // cannot fail: x was read from the same directory
 	}
 	return m
 }
 
-// forget removes the login.
+// forget deletes the login's files.
 func (x *agentLogin) forget() error {
 	if m := x.models(); m.Token != "" {
-		_ = os.Remove(m.Token) // few have one
+		_ = os.Remove(m.Token) // may not exist
 	}
 	path, err := codingFile(x.host, ".json")
 	if err != nil {

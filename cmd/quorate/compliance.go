@@ -18,19 +18,19 @@ import (
 )
 
 type complianceCmd struct {
-	List     packListCmd    `cmd:"" help:"List rule packs and the fleets they bind."`
+	List     packListCmd    `cmd:"" help:"List rule packs and the fleets bound to them."`
 	Show     packShowCmd    `cmd:"" help:"Print a rule pack."`
-	Put      packPutCmd     `cmd:"" help:"Enter a rule pack; a version never changes."`
-	Remove   packRemoveCmd  `cmd:"" help:"Remove a rule pack that binds no fleet."`
-	Bind     packBindCmd    `cmd:"" help:"Check a fleet's intents against packs, in the order given; none ends it."`
-	Validate validateCmd    `cmd:"" help:"Say what the rules would make of a task (JSON); exit code 1 when they refuse it."`
-	Example  packExampleCmd `cmd:"" help:"Print a pack to start from."`
-	Replay   replayCmd      `cmd:"" help:"Say what another rule pack, gate or ranking of agents would have decided last week, by the audit log."`
-	Report   reportCmd      `cmd:"" help:"Write a page of HTML: what the rules decided, who approved, what is missing, and the proofs."`
+	Put      packPutCmd     `cmd:"" help:"Upload a rule pack. Versions are immutable."`
+	Remove   packRemoveCmd  `cmd:"" help:"Delete a rule pack that no fleet is bound to."`
+	Bind     packBindCmd    `cmd:"" help:"Set the rule packs that apply to a fleet."`
+	Validate validateCmd    `cmd:"" help:"Check a task against the rules without submitting it. Exits with 1 if they reject it."`
+	Example  packExampleCmd `cmd:"" help:"Print an example rule pack."`
+	Replay   replayCmd      `cmd:"" help:"Replay the audit log against another rule pack, gate or agent ranking."`
+	Report   reportCmd      `cmd:"" help:"Generate an HTML report of rule decisions, approvals, gaps and proofs."`
 }
 
-// readText reads a file, or the standard input for "-", in whatever encoding it is
-// marked with.
+// readText reads a file, or standard input for "-", and decodes it according to its byte-order
+// mark.
 func readText(in io.Reader, name string) ([]byte, error) {
 	if name != "-" {
 		return textfile.ReadFile(name)
@@ -64,8 +64,8 @@ func (c *packListCmd) Run(ctx context.Context, con console) error {
 
 type packShowCmd struct {
 	apiFlags `embed:""`
-	Name     string `arg:"" help:"ID@version."`
-	JSON     bool   `name:"json" help:"Print JSON, with the rules as parsed."`
+	Name     string `arg:"" help:"Rule pack as ID@version."`
+	JSON     bool   `name:"json" help:"Print JSON, including the parsed rules."`
 }
 
 // Run prints a pack.
@@ -83,11 +83,11 @@ func (c *packShowCmd) Run(ctx context.Context, con console) error {
 
 type packPutCmd struct {
 	apiFlags `embed:""`
-	File     string `arg:"" help:"YAML file, - for the standard input."`
-	By       string `help:"Who asks."`
+	File     string `arg:"" help:"YAML file, or - for standard input."`
+	By       string `help:"Name to record in the audit log."`
 }
 
-// Run enters a pack.
+// Run uploads a pack.
 func (c *packPutCmd) Run(ctx context.Context, con console) error {
 	text, err := readText(con.in, c.File)
 	if err != nil {
@@ -103,7 +103,7 @@ func (c *packPutCmd) Run(ctx context.Context, con console) error {
 
 type packRemoveCmd struct {
 	apiFlags `embed:""`
-	Name     string `arg:"" help:"ID@version."`
+	Name     string `arg:"" help:"Rule pack as ID@version."`
 }
 
 // Run removes a pack.
@@ -118,12 +118,12 @@ func (c *packRemoveCmd) Run(ctx context.Context) error {
 
 type packBindCmd struct {
 	apiFlags `embed:""`
-	Fleet    string   `arg:"" help:"Fleet."`
-	Packs    []string `arg:"" optional:"" help:"ID@version each."`
-	By       string   `help:"Who asks."`
+	Fleet    string   `arg:"" help:"Fleet ID."`
+	Packs    []string `arg:"" optional:"" help:"Rule packs as ID@version, in evaluation order. Omit them to unbind the fleet."`
+	By       string   `help:"Name to record in the audit log."`
 }
 
-// Run binds a fleet.
+// Run binds a fleet to packs.
 func (c *packBindCmd) Run(ctx context.Context, con console) error {
 	b, err := ask(c.apiFlags, func(cl *client.Client) (api.FleetPacks, error) { return cl.BindFleet(ctx, c.Fleet, c.Packs, c.By) })
 	if err != nil {
@@ -135,10 +135,10 @@ func (c *packBindCmd) Run(ctx context.Context, con console) error {
 
 type validateCmd struct {
 	apiFlags `embed:""`
-	Task     string   `arg:"" help:"Task as JSON: a file, or - for the standard input."`
-	Agent    string   `help:"Who would perform it."`
-	Pack     []string `help:"Ask these (ID@version) in place of the fleet's."`
-	Try      string   `help:"Ask a pack that is not entered, too: a YAML file." placeholder:"FILE"`
+	Task     string   `arg:"" help:"JSON file with the task, or - for standard input."`
+	Agent    string   `help:"Agent that would run the task."`
+	Pack     []string `help:"Check against these packs (ID@version) instead of the fleet's."`
+	Try      string   `help:"Also check against this YAML rule pack, without uploading it." placeholder:"FILE"`
 	JSON     bool     `name:"json" help:"Print JSON."`
 }
 
@@ -172,7 +172,7 @@ func (c *validateCmd) Run(ctx context.Context, con console) error {
 		printDecision(con.out, d)
 	}
 	if err == nil && d.Decision == "refuse" {
-		return api.Errorf(403, 7, "rule_violated", api.RetryNo, "the rules refuse it").WithHint("each violated rule above says what is missing")
+		return api.Errorf(403, 7, "rule_violated", api.RetryNo, "the rules reject the task").WithHint("see the violated rules above")
 	}
 	return err
 }
@@ -195,7 +195,7 @@ func printDecision(w io.Writer, d api.ComplianceDecision) {
 }
 
 type packExampleCmd struct {
-	Name string `arg:"" optional:"" help:"gdpr-basics (default), ai-act-records, soc2-basics or dtac-basics."`
+	Name string `arg:"" optional:"" help:"Example to print: gdpr-basics (default), ai-act-records, soc2-basics or dtac-basics."`
 }
 
 // Run prints an example.
@@ -203,7 +203,7 @@ func (c packExampleCmd) Run(con console) error {
 	all := node.ExamplePacks()
 	text, ok := all[cmp.Or(c.Name, "gdpr-basics")]
 	if !ok {
-		return usageError{fmt.Errorf("%q is none of %s", c.Name, strings.Join(slices.Sorted(maps.Keys(all)), ", "))}
+		return usageError{fmt.Errorf("unknown example %q; use one of %s", c.Name, strings.Join(slices.Sorted(maps.Keys(all)), ", "))}
 	}
 	_, err := con.out.Write(text)
 	return err

@@ -20,22 +20,22 @@ import (
 
 type replayCmd struct {
 	apiFlags `embed:""`
-	File     string `arg:"" optional:"" help:"A rule pack: a YAML file, - for the standard input."`
-	Weights  string `placeholder:"FILE" help:"Instead: other weights of the ranking of agents. A YAML file with rank-success, rank-load and rank-trust, as the configuration has them."`
-	Gate     string `placeholder:"FILE" help:"Instead: a quality gate. A JSON file, as quorate submit --gate takes it; fleet_id and capability say for which tasks."`
-	Period   string `placeholder:"2026-11" help:"A year, a month or a day; default the last seven days."`
-	Fleet    string `help:"Only this fleet."`
+	File     string `arg:"" optional:"" help:"Rule pack to replay: a YAML file, or - for standard input."`
+	Weights  string `placeholder:"FILE" help:"Replay agent ranking weights instead: a YAML file with the keys rank-success, rank-load and rank-trust."`
+	Gate     string `placeholder:"FILE" help:"Replay a quality gate instead: a JSON file in the format of quorate submit --gate. Its fleet_id and capability select the tasks."`
+	Period   string `placeholder:"2026-11" help:"Year, month or day to replay. Default: the last seven days."`
+	Fleet    string `help:"Filter by fleet."`
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
-// replay holds the audit log against other rules.
+// replay evaluates the audit log against alternative rules.
 type replay struct {
-	what, heads string // of its table
+	what, heads string // noun for the summary line, and table header
 	read        func(context.Context, *client.Client, api.AuditFilter) error
 	found       func() []node.ComplianceDifference
 }
 
-// Run prints what other rules would have decided otherwise.
+// Run prints the decisions that would differ under the alternative rules.
 func (c *replayCmd) Run(ctx context.Context, con console) error {
 	r, err := c.rules(con.in)
 	if err != nil {
@@ -55,7 +55,7 @@ func (c *replayCmd) Run(ctx context.Context, con console) error {
 	return nil
 }
 
-// mostDifferences bounds the table: pairs of agents may be many.
+// mostDifferences limits the table's rows, since there can be many pairs of agents.
 const mostDifferences = 100
 
 func (r *replay) print(w io.Writer) {
@@ -75,12 +75,12 @@ func (r *replay) print(w io.Writer) {
 		table(w, r.heads, rows)
 	}
 	if more > 0 {
-		say(w, "and %d kinds of difference more, less frequent: --json has all\n", more)
+		say(w, "%d less frequent differences omitted; use --json to see all\n", more)
 	}
-	say(w, "%d %s would be decided as they were\n", same, r.what)
+	say(w, "%d %s would be decided the same way\n", same, r.what)
 }
 
-// rules reads what the log is held against.
+// rules loads the rule pack, weights or gate to replay.
 func (c *replayCmd) rules(in io.Reader) (*replay, error) {
 	given := 0
 	for _, name := range []string{c.File, c.Weights, c.Gate} {
@@ -89,7 +89,7 @@ func (c *replayCmd) rules(in io.Reader) (*replay, error) {
 		}
 	}
 	if given != 1 {
-		return nil, errors.New("want one of three: a rule pack, --weights FILE or --gate FILE")
+		return nil, errors.New("specify exactly one of a rule pack, --weights FILE or --gate FILE")
 	}
 	name := cmp.Or(c.File, c.Weights, c.Gate)
 	text, err := readText(in, name)
@@ -111,7 +111,7 @@ func (c *replayCmd) rules(in io.Reader) (*replay, error) {
 	return r, nil
 }
 
-// records reads records, each by itself.
+// records returns a function that streams audit records with the given verb to add.
 func records(add func(*api.Record), verb string) func(context.Context, *client.Client, api.AuditFilter) error {
 	return func(ctx context.Context, cl *client.Client, f api.AuditFilter) error {
 		f.Verb = verb
@@ -127,7 +127,7 @@ func replayPack(text []byte) (*replay, error) {
 	return &replay{what: "actions", heads: "ACTIONS THEN WOULD-BE RULE NOT-RECORDED FIRST TASK", read: records(r.Add, ""), found: r.Differences}, nil
 }
 
-// weightKeys are those of the configuration file.
+// weightKeys are the configuration keys of the ranking weights.
 var weightKeys = []string{"rank-success", "rank-load", "rank-trust"}
 
 func replayWeights(text []byte) (*replay, error) {
@@ -137,17 +137,17 @@ func replayWeights(text []byte) (*replay, error) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		if !slices.Contains(weightKeys, key) {
-			return nil, fmt.Errorf("%q is no weight: want %s", key, strings.Join(weightKeys, ", "))
+			return nil, fmt.Errorf("unknown weight %q: want %s", key, strings.Join(weightKeys, ", "))
 		}
 	}
 	if len(values) == 0 {
-		return nil, fmt.Errorf("it has no weights: want %s", strings.Join(weightKeys, ", "))
+		return nil, fmt.Errorf("no weights found: want %s", strings.Join(weightKeys, ", "))
 	}
 	var w [3]float64
 	for i, key := range weightKeys {
 		if v, ok := values[key]; ok {
 			if w[i], err = strconv.ParseFloat(fmt.Sprint(v), 64); err != nil {
-				return nil, fmt.Errorf("%s: %q is no number", key, fmt.Sprint(v))
+				return nil, fmt.Errorf("%s: %q is not a number", key, fmt.Sprint(v))
 			}
 		}
 	}
@@ -169,7 +169,7 @@ func replayGate(text []byte) (*replay, error) {
 			return err
 		}
 		if n, of := g.Drawn(); n < of {
-			r.what = fmt.Sprintf("of %d results, drawn at random from %d,", n, of)
+			r.what = fmt.Sprintf("of %d results, sampled at random from %d,", n, of)
 		}
 		return g.Judge(ctx, func(ctx context.Context, id string) (*api.Task, error) {
 			t, err := cl.Task(ctx, id, 0)

@@ -17,17 +17,17 @@ import (
 
 type reportCmd struct {
 	apiFlags   `embed:""`
-	Regulation string `help:"As you call it: gdpr, soc2, \"GDPR Art. 17\". Default: all that rules were asked about."`
-	Period     string `placeholder:"2026-11" help:"A year, a month or a day; default this month."`
-	Fleet      string `help:"Only this fleet."`
-	Export     string `placeholder:"FILE" help:"Read what quorate ledger export --out wrote, without a cluster."`
-	Proofs     int    `default:"1000" help:"So many actions carry their proofs, some 5 kB each."`
+	Regulation string `help:"Regulation to report on, such as gdpr, soc2 or \"GDPR Art. 17\". Default: all actions checked by rules."`
+	Period     string `placeholder:"2026-11" help:"Year, month or day to report on. Default: the current month."`
+	Fleet      string `help:"Filter by fleet."`
+	Export     string `placeholder:"FILE" help:"Read a file from quorate ledger export --out instead of contacting a cluster."`
+	Proofs     int    `default:"1000" help:"Maximum number of actions to include proofs for, at about 5 kB each."`
 }
 
-// Run writes the page to the standard output.
+// Run writes the HTML report to standard output.
 func (c *reportCmd) Run(ctx context.Context, con console) error {
 	if isTerminal(con.out) {
-		return usageError{errors.New("this writes a page of HTML: add > report.html")}
+		return usageError{errors.New("the report is HTML; redirect it to a file, such as > report.html")}
 	}
 	r := node.ComplianceReport{Regulation: c.Regulation, Fleet: c.Fleet, Proofs: max(c.Proofs, 0)}
 	var err error
@@ -41,13 +41,13 @@ func (c *reportCmd) Run(ctx context.Context, con console) error {
 	defer in.Close()
 	sum, err := node.WriteComplianceReport(con.out, in, r)
 	if err != nil {
-		return api.Errorf(422, 7, "not_verified", api.RetryNo, "%v", err).WithHint("take export, checkpoint and keys that belong together; if they do, the file is not what the cluster signed")
+		return api.Errorf(422, 7, "not_verified", api.RetryNo, "%v", err).WithHint("check that the export, checkpoint and keys belong together; if they do, the file differs from what the cluster signed")
 	}
-	say(con.err, "%d actions in scope, %d refused, %d decided by people, %d with something missing; %d records read\n", sum.Actions, sum.Refused, sum.Approved, sum.Lacks, sum.Records)
+	say(con.err, "%d actions in scope, %d rejected, %d decided by people, %d with gaps; %d records read\n", sum.Actions, sum.Refused, sum.Approved, sum.Lacks, sum.Records)
 	return nil
 }
 
-// source opens an export, and takes what belongs to it.
+// source opens an export from a file or the cluster, and stores its checkpoint and keys in r.
 func (c *reportCmd) source(ctx context.Context, r *node.ComplianceReport) (io.ReadCloser, error) {
 	if c.Export != "" {
 		signed, err := readLimited(c.Export+".checkpoint", proof.MaxCheckpointBytes)
@@ -91,7 +91,7 @@ func (c *reportCmd) source(ctx context.Context, r *node.ComplianceReport) (io.Re
 	return closing{in, func() error { defer cl.Close(); return in.Close() }}, nil
 }
 
-// closing is a reader with what to do at its end.
+// closing is an io.ReadCloser with a custom close function.
 type closing struct {
 	io.Reader
 	done func() error
@@ -99,7 +99,7 @@ type closing struct {
 
 func (c closing) Close() error { return c.done() }
 
-// period reads a year, a month or a day.
+// period parses a year, month or day into a time range.
 func period(s string, now time.Time) (from, to time.Time, err error) {
 	if s == "" {
 		s = now.Format("2006-01")
@@ -121,9 +121,9 @@ func (c *ledgerVerifyCmd) offlinePage(con console, in io.Reader, keys []string) 
 	if c.JSON {
 		return printJSON(con.out, map[string]any{"ok": true, "actions": v.Actions, "without_proofs": v.Bare, "records": v.Records, "signed_by": v.By})
 	}
-	say(con.out, "%d actions say what their %d records say, and these are in the log; checkpoint signed by %s\n", v.Actions, v.Records, strings.Join(v.By, ", "))
+	say(con.out, "%d actions match their %d records, which are in the audit log; checkpoint signed by %s\n", v.Actions, v.Records, strings.Join(v.By, ", "))
 	if v.Bare > 0 {
-		say(con.out, "%d more actions carry no proofs\n", v.Bare)
+		say(con.out, "%d more actions have no proofs\n", v.Bare)
 	}
 	return nil
 }

@@ -14,8 +14,7 @@ import (
 	"github.com/quorate/quorate/node/api/textfile"
 )
 
-// yamlConfig reads a flat YAML file whose keys are flag names; a key that is
-// no flag is an error.
+// yamlConfig reads a flat YAML file whose keys are flag names. Unknown keys are an error.
 func yamlConfig(r io.Reader) (kong.Resolver, error) {
 	values, err := configValues(r)
 	if err != nil {
@@ -24,8 +23,8 @@ func yamlConfig(r io.Reader) (kong.Resolver, error) {
 	return &yamlResolver{values}, nil
 }
 
-// configValues are a file's values as text: what stands there is what the flag gets,
-// 010 and 1.10 too. A key without a value is not there.
+// configValues returns a file's values as literal text, so 010 and 1.10 reach their flags
+// unchanged. Keys without a value are omitted.
 func configValues(r io.Reader) (map[string]any, error) {
 	b, err := textfile.ReadAll(r)
 	if err != nil {
@@ -36,7 +35,7 @@ func configValues(r io.Reader) (map[string]any, error) {
 
 type yamlResolver struct{ values map[string]any }
 
-// Validate refuses keys that no command has a flag for.
+// Validate rejects keys that do not match a flag of any command.
 func (y *yamlResolver) Validate(app *kong.Application) error {
 	known := map[string]bool{}
 	_ = kong.Visit(app, func(n kong.Visitable, next kong.Next) error {
@@ -51,14 +50,14 @@ func (y *yamlResolver) Validate(app *kong.Application) error {
 		}
 		hint := ""
 		if like := strings.ReplaceAll(strings.ToLower(strings.TrimSpace(key)), "_", "-"); known[like] {
-			hint = fmt.Sprintf(": it is %s", like)
+			hint = fmt.Sprintf("; did you mean %s?", like)
 		}
-		return fmt.Errorf("configuration file: there is no flag %q%s", key, hint)
+		return fmt.Errorf("configuration file: unknown flag %q%s", key, hint)
 	}
 	return nil
 }
 
-// Resolve implements kong.Resolver. What the environment sets, it leaves.
+// Resolve implements kong.Resolver. It skips flags that are set in the environment.
 func (y *yamlResolver) Resolve(_ *kong.Context, _ *kong.Path, f *kong.Flag) (any, error) {
 	v, ok := y.values[f.Name]
 	if !ok || slices.ContainsFunc(f.Envs, func(name string) bool { _, set := os.LookupEnv(name); return set }) {

@@ -21,35 +21,35 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// whichAgents are coding agents by their names.
+// whichAgents holds the arguments shared by connect and disconnect.
 type whichAgents struct {
-	Agent   []string `arg:"" optional:"" enum:"claude-code,codex,antigravity,gemini-cli,cursor,opencode" help:"claude-code, codex, antigravity, gemini-cli, cursor or opencode; default all that are there."`
-	Project bool     `help:"Change the settings of the project around you, not yours."`
-	DryRun  bool     `help:"Only show what would change."`
+	Agent   []string `arg:"" optional:"" enum:"claude-code,codex,antigravity,gemini-cli,cursor,opencode" help:"Coding agents: claude-code, codex, antigravity, gemini-cli, cursor or opencode. Default: all that are installed."`
+	Project bool     `help:"Change the current project's settings instead of your user settings."`
+	DryRun  bool     `help:"Show the changes without making them."`
 }
 
 type connectCmd struct {
 	apiFlags     `embed:""`
 	whichAgents  `embed:""`
-	Yes          bool  `short:"y" help:"Ask nothing."`
+	Yes          bool  `short:"y" help:"Do not ask for confirmation."`
 	SharePrompts *bool `negatable:"" help:"Show other agents a redacted excerpt of prompts and answers. Default: the previous choice, initially on."`
 
 	throughProxy `embed:""`
 }
 
-// agentPlan is what connecting an agent changes.
+// agentPlan describes the changes needed to connect one coding agent.
 type agentPlan struct {
 	*coding.Agent
-	login *agentLogin // nil: it has none yet
-	known bool        // the cluster takes its token
-	lacks bool        // something that its hooks need
+	login *agentLogin // nil if the agent has no login yet
+	known bool        // the cluster accepts the login's token
+	lacks bool        // a dependency of the hooks is missing
 	files []filePlan
 
 	privatePrompts bool
-	models         coding.Models // how it calls its model through the cluster, if it does
+	models         coding.Models // model proxy settings, if any
 }
 
-// Run has the coding agents of this user use the cluster: its tools, and its hooks.
+// Run configures the user's coding agents with Quorate's MCP server and hooks.
 func (c *connectCmd) Run(ctx context.Context, con console) error {
 	home, root, err := c.places(ctx)
 	if err != nil {
@@ -57,7 +57,7 @@ func (c *connectCmd) Run(ctx context.Context, con console) error {
 	}
 	chosen := c.chosen(home)
 	if len(chosen) == 0 {
-		return usageError{errors.New("no coding agent's settings are in your home: name one, for example `quorate connect claude-code`")}
+		return usageError{errors.New("no coding agent settings found in your home directory; name an agent, as in `quorate connect claude-code`")}
 	}
 	cl, at, err := c.cluster(ctx, con, home)
 	if cl != nil {
@@ -75,7 +75,7 @@ func (c *connectCmd) Run(ctx context.Context, con console) error {
 	open := false
 	for _, a := range chosen {
 		if x := codingLogin(a.Name); x != nil && err == nil && !x.leadsTo(at) {
-			return usageError{fmt.Errorf("%s is connected to another cluster, at %s: `quorate disconnect %s` first", a.Name, x.API[0], a.Name)}
+			return usageError{fmt.Errorf("%s is connected to another cluster at %s; run `quorate disconnect %s` first", a.Name, x.API[0], a.Name)}
 		}
 		p := c.plan(ctx, home, root, a)
 		plans = append(plans, p)
@@ -108,10 +108,10 @@ func (c *connectCmd) Run(ctx context.Context, con console) error {
 			return fmt.Errorf("%s: %w", p.Name, err)
 		}
 	}
-	return say(con.out, "\nUndo it with `quorate disconnect`.\n")
+	return say(con.out, "\nTo undo these changes, run `quorate disconnect`.\n")
 }
 
-// plan finds out what connecting an agent changes.
+// plan computes the changes needed to connect an agent.
 func (c *connectCmd) plan(ctx context.Context, home, root string, a *coding.Agent) agentPlan {
 	p := agentPlan{Agent: a, login: codingLogin(a.Name), lacks: !c.Project && a.Lacks(home)}
 	p.models = c.models(a, p.login)
@@ -127,10 +127,10 @@ func (c *connectCmd) plan(ctx context.Context, home, root string, a *coding.Agen
 	return p
 }
 
-// startWithin is how long a new node may take until it answers.
+// startWithin is how long to wait for a newly started service to respond.
 const startWithin = time.Minute
 
-// reach asks the cluster how agents reach it.
+// reach connects to the cluster and returns the connection details for agents.
 func (c *connectCmd) reach(ctx context.Context, patience time.Duration) (cl *client.Client, at login, err error) {
 	if cl, err = c.patient(patience); err != nil {
 		return nil, at, err
@@ -139,8 +139,8 @@ func (c *connectCmd) reach(ctx context.Context, patience time.Duration) (cl *cli
 	return cl, at, err
 }
 
-// cluster finds the cluster, and how agents reach it. Where there is none it offers to
-// start one. A dry run goes on without.
+// cluster returns a client and the connection details for agents. If no cluster responds, it offers
+// to start one, except in a dry run.
 func (c *connectCmd) cluster(ctx context.Context, con console, home string) (cl *client.Client, at login, err error) {
 	own, patience := ownNode(c.API), c.Patience
 	if c.DryRun || own != "" {
@@ -148,7 +148,7 @@ func (c *connectCmd) cluster(ctx context.Context, con console, home string) (cl 
 	}
 	cl, at, err = c.reach(ctx, patience)
 	e := new(api.Error)
-	if errors.As(err, &e) && e.Retry == api.RetryLater && own != "" && !c.DryRun { // a node that has only just begun
+	if errors.As(err, &e) && e.Retry == api.RetryLater && own != "" && !c.DryRun { // the node may still be starting
 		cl.Close()
 		cl, at, err = c.reach(ctx, c.Patience)
 	}
@@ -156,7 +156,7 @@ func (c *connectCmd) cluster(ctx context.Context, con console, home string) (cl 
 		return cl, at, err
 	}
 	if own == "" {
-		return cl, at, fmt.Errorf("%w\n  No cluster is there. `quorate login` leads to one. Without a login, `quorate connect --api http://127.0.0.1:7700` starts one for you alone", err)
+		return cl, at, fmt.Errorf("%w\n  No cluster found. Use `quorate login` to select one, or start a personal cluster with `quorate connect --api http://127.0.0.1:7700`", err)
 	}
 	s, failed := newService(home, own)
 	if failed != nil {
@@ -183,12 +183,12 @@ func (c *connectCmd) cluster(ctx context.Context, con console, home string) (cl 
 		return nil, at, err
 	}
 	if cl, at, err = c.reach(ctx, startWithin); err != nil {
-		return cl, at, fmt.Errorf("%w\n  The new cluster doesn't answer: see `%s`. `quorate disconnect` takes it away", err, s.logs)
+		return cl, at, fmt.Errorf("%w\n  The new cluster is not responding; check `%s`. To remove it, run `quorate disconnect`", err, s.logs)
 	}
-	return cl, at, say(con.out, "It runs whenever you are logged in, with its data in %s\n\n", s.data)
+	return cl, at, say(con.out, "The cluster runs whenever you are logged in, and stores its data in %s\n\n", s.data)
 }
 
-// chosen are the agents that were named, or those that the user has.
+// chosen returns the named agents, or all installed agents if none were named.
 func (c *whichAgents) chosen(home string) (list []*coding.Agent) {
 	for _, a := range coding.Agents {
 		if slices.Contains(c.Agent, a.Name) || len(c.Agent) == 0 && a.Found(home) {
@@ -198,8 +198,8 @@ func (c *whichAgents) chosen(home string) (list []*coding.Agent) {
 	return list
 }
 
-// release is that of the user's agent, if it matters. A project's settings are for those
-// of others, too: then it is empty.
+// release returns the installed version of the agent, or "" if it is unknown or irrelevant. Project
+// settings are shared with other users, so they must not depend on it.
 func (c *whichAgents) release(ctx context.Context, a *coding.Agent) string {
 	if c.Project || a.Program == "" {
 		return ""
@@ -208,13 +208,13 @@ func (c *whichAgents) release(ctx context.Context, a *coding.Agent) string {
 	defer cancel()
 	out, err := exec.CommandContext(ctx, a.Program, "--version").Output()
 	if err != nil {
-		return "" // an application without a program: what every release knows will do
+		return "" // no CLI is installed; use settings that every version supports
 	}
 	release, _, _ := strings.Cut(strings.TrimSpace(string(out)), " ")
 	return release
 }
 
-// places are the user's home and, for a project, its root.
+// places returns the user's home directory and, with --project, the project root.
 func (c *whichAgents) places(ctx context.Context) (home, root string, err error) {
 	if home, err = os.UserHomeDir(); err != nil || !c.Project {
 		return home, "", err
@@ -224,13 +224,14 @@ func (c *whichAgents) places(ctx context.Context) (home, root string, err error)
 		return "", "", err
 	}
 	if root, err = git(ctx, dir, "rev-parse", "--show-toplevel"); err != nil {
-		return home, dir, nil //nolint:nilerr // a directory without git is a project as well
+		return home, dir, nil //nolint:nilerr // a directory without git also counts as a project
 	}
 	return home, root, nil
 }
 
-// program is how settings call this program: by its name if that leads here, because
-// agents ask anew about a hook whose line has changed.
+// program returns the command that settings files use to invoke this binary. It prefers the bare
+// name if PATH resolves it to this binary, because agents ask the user to trust a hook again
+// whenever its command changes.
 func program() string {
 	self, err := os.Executable()
 	if err != nil {
@@ -249,12 +250,12 @@ func program() string {
 	return self
 }
 
-// ownLogin is the cluster as an agent reaches it, without a token.
+// ownLogin returns the cluster's addresses and CA for use by an agent. It does not include a token.
 func (c *connectCmd) ownLogin(ctx context.Context, cl *client.Client) (x login, err error) {
-	if c.bySocket() { // the administrator's way in is not for agents
+	if c.bySocket() { // agents must not use the admin socket
 		return openDoors(ctx, cl)
 	}
-	if _, err := cl.Tasks(ctx, api.TaskFilter{Limit: 1}); err != nil { // it also learns the other nodes
+	if _, err := cl.Tasks(ctx, api.TaskFilter{Limit: 1}); err != nil { // also discovers the other nodes
 		return x, err
 	}
 	x.API = cl.URLs()
@@ -266,7 +267,7 @@ func (c *connectCmd) ownLogin(ctx context.Context, cl *client.Client) (x login, 
 	return x, err
 }
 
-// leadsTo says whether a login is for the same cluster as another.
+// leadsTo reports whether x and y refer to the same cluster.
 func (x *login) leadsTo(y login) bool {
 	if x.Authority != "" || y.Authority != "" {
 		return x.Authority == y.Authority
@@ -274,14 +275,14 @@ func (x *login) leadsTo(y login) bool {
 	return (&logins{Clusters: map[string]*login{"": x}}).at(y.API) != nil
 }
 
-// consent asks the user.
+// consent asks the user for confirmation, unless --yes is set.
 func (c *connectCmd) consent(con console, question string) error {
 	if c.Yes {
 		return nil
 	}
 	in, ok := con.in.(*os.File)
 	if !ok || !term.IsTerminal(int(in.Fd())) {
-		return usageError{errors.New("nobody is there to ask: say --yes")}
+		return usageError{errors.New("cannot ask for confirmation without a terminal; pass --yes")}
 	}
 	say(con.err, "\n%s (yes/no) ", question)
 	answer, _ := bufio.NewReader(io.LimitReader(in, 64)).ReadString('\n')
@@ -291,7 +292,7 @@ func (c *connectCmd) consent(con console, question string) error {
 	return nil
 }
 
-// connect changes an agent's settings.
+// connect writes an agent's settings files.
 func (p *agentPlan) connect(con console) error {
 	for _, f := range p.files {
 		if f.problem != nil || !f.differs() {
@@ -301,17 +302,18 @@ func (p *agentPlan) connect(con console) error {
 			return err
 		}
 	}
-	say(con.out, "%s is %s. In %s: %s.\n", p.Title, p.login.Name, p.Title, p.Confirm)
+	say(con.out, "%s is connected as %s. Next, in %s: %s.\n", p.Title, p.login.Name, p.Title, p.Confirm)
 	if line := p.StartLine(program(), p.models); line != "" && p.models.Local != "" {
-		say(con.out, "Its settings can't say where its model is, so start it like this: %s\n", line)
+		say(con.out, "This agent has no setting for the model URL, so start it like this: %s\n", line)
 	}
 	if p.lacks {
-		say(con.out, "Its hooks need packages that it loads when it is used: then say `quorate connect %s` again.\n", p.Name)
+		say(con.out, "Its hooks need packages that it installs on first use. Run it once, then run `quorate connect %s` again.\n", p.Name)
 	}
 	return nil
 }
 
-// good says whether the cluster takes the login's token, or can't be asked.
+// good reports whether the login's token is accepted. It also returns true if the cluster is
+// unreachable.
 func (x *agentLogin) good(ctx context.Context) bool {
 	_, err := ask(apiFlags{API: x.API, Token: x.Token, TLSCA: x.TLSCA + x.Authority, Patience: time.Second}, func(cl *client.Client) (api.TaskPage, error) {
 		return cl.Tasks(ctx, api.TaskFilter{Limit: 1})
@@ -320,7 +322,7 @@ func (x *agentLogin) good(ctx context.Context) bool {
 	return !errors.As(err, &e) || e.Status != 401
 }
 
-// admit makes a token for the agent, which speaks for its own sessions alone.
+// admit creates a token that can act only as this agent's sessions, and saves the login.
 func (p *agentPlan) admit(ctx context.Context, cl *client.Client, at login) error {
 	name := strings.ToLower(strings.Join([]string{whoami(), p.Name, hostname()}, "-"))
 	name = strings.Map(func(r rune) rune {
@@ -332,7 +334,7 @@ func (p *agentPlan) admit(ctx context.Context, cl *client.Client, at login) erro
 	t, err := cl.CreateToken(ctx, api.NewToken{Name: name, Roles: []string{api.RoleAgent}, Agents: []string{name + "*"}})
 	if err != nil {
 		if e := new(api.Error); errors.As(err, &e) && e.Status == 403 {
-			return e.WithHint("an administrator connects it, or gives you the role for a while: each agent gets a token of its own")
+			return e.WithHint("each agent needs its own token: ask an administrator to connect it, or to grant you the admin role temporarily")
 		}
 		return err
 	}
@@ -350,7 +352,7 @@ type disconnectCmd struct {
 	whichAgents `embed:""`
 }
 
-// Run gives the agents' settings back as they were, and ends their tokens.
+// Run restores the agents' settings and revokes their tokens.
 func (c *disconnectCmd) Run(ctx context.Context, con console) error {
 	home, root, err := c.places(ctx)
 	if err != nil {
@@ -383,15 +385,15 @@ func (c *disconnectCmd) Run(ctx context.Context, con console) error {
 			continue
 		}
 		if err := c.revoke(ctx, x); err != nil {
-			say(con.err, "%s keeps its token until an administrator says `quorate token revoke %s`: %v\n", a.Title, x.Name, err)
+			say(con.err, "the token of %s stays valid until an administrator runs `quorate token revoke %s`: %v\n", a.Title, x.Name, err)
 		}
 		failed = errors.Join(failed, x.forget())
 	}
 	return errors.Join(failed, c.ownLocal(ctx, con, home), c.ownCluster(ctx, con, home))
 }
 
-// revoke ends an agent's token, also if the agent is connected to another cluster than
-// the one that this user asks by default.
+// revoke revokes an agent's token. It tries the user's default cluster first, then the agent's
+// cluster.
 func (c *disconnectCmd) revoke(ctx context.Context, x *agentLogin) error {
 	end := func(cl *client.Client) (struct{}, error) { return struct{}{}, cl.RevokeToken(ctx, x.TokenID) }
 	_, err := ask(c.apiFlags, end)

@@ -16,13 +16,13 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/coding"
 )
 
-// filePlan is what becomes of a file of settings.
+// filePlan describes the planned change to one settings file.
 type filePlan struct {
 	coding.File
-	now     []byte // what is there; nil: no file
+	now     []byte // current contents; nil if the file does not exist
 	then    []byte
-	before  []byte // without us
-	problem error  // why nothing is written
+	before  []byte // contents without Quorate's entries
+	problem error  // why the file cannot be changed
 }
 
 func planFile(home, project string, f coding.File, release string, x *agentLogin) (p filePlan) {
@@ -50,15 +50,15 @@ func planFile(home, project string, f coding.File, release string, x *agentLogin
 
 func (p *filePlan) differs() bool { return !bytes.Equal(p.now, p.then) }
 
-// writable says why a file is not ours to write: a link leads into somebody's collection
-// of settings, and another user's file is theirs.
+// writable returns an error if path is behind a symlink or belongs to another user. A symlink
+// usually points into a dotfiles repository, which must not be modified.
 func writable(home, project, path string) error {
 	top := home
 	if project != "" {
 		top = project
 	}
 	if !strings.HasPrefix(path, top+string(filepath.Separator)) {
-		top = filepath.Dir(path) // a variable of the agent's leads there
+		top = filepath.Dir(path) // an environment variable moved the agent's directory
 	}
 	for at := path; len(at) > len(top); at = filepath.Dir(at) {
 		st, err := os.Lstat(at)
@@ -69,7 +69,7 @@ func writable(home, project, path string) error {
 			return err
 		}
 		if st.Mode()&fs.ModeSymlink != 0 {
-			return fmt.Errorf("%s is a link", at)
+			return fmt.Errorf("%s is a symlink", at)
 		}
 		if s, ok := st.Sys().(*syscall.Stat_t); ok && int(s.Uid) != os.Geteuid() {
 			return fmt.Errorf("%s belongs to another user", at)
@@ -78,15 +78,15 @@ func writable(home, project, path string) error {
 	return nil
 }
 
-// show says what will change, and whether anything does.
+// show prints the planned changes and reports whether there are any.
 func (p *agentPlan) show(con console) (open bool) {
 	say(con.out, "%s\n", p.Title)
 	for _, f := range p.files {
 		switch {
 		case f.problem != nil:
-			say(con.out, "  %s stays as it is: %v. Add this yourself:\n", f.Path, f.problem)
+			say(con.out, "  %s cannot be updated: %v. Add this manually:\n", f.Path, f.problem)
 		case !f.differs():
-			say(con.out, "  %s has it all\n", f.Path)
+			say(con.out, "  %s is up to date\n", f.Path)
 			continue
 		default:
 			open = true
@@ -104,7 +104,7 @@ func digest(b []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// change is what was done to a file for this login.
+// change returns the recorded change to path, or nil.
 func (x *agentLogin) change(path string) *changed {
 	if x == nil {
 		return nil
@@ -115,7 +115,7 @@ func (x *agentLogin) change(path string) *changed {
 	return nil
 }
 
-// old is what was in the file; nil: there was none.
+// old returns the file's original contents, or nil if it did not exist.
 func (c *changed) old() ([]byte, error) {
 	if c.Backup == "" {
 		return nil, nil
@@ -123,7 +123,8 @@ func (c *changed) old() ([]byte, error) {
 	return os.ReadFile(c.Backup)
 }
 
-// write keeps what is there and notes it, before the file changes; then it reads back.
+// write backs up the file and records the change before modifying it, then reads the file back to
+// verify it.
 func (p *filePlan) write(x *agentLogin) error {
 	ch := changed{Path: p.Path, SHA256: digest(p.then)}
 	if p.before != nil {
@@ -157,12 +158,12 @@ func (p *filePlan) write(x *agentLogin) error {
 		return err
 	}
 	if b, err := os.ReadFile(p.Path); err != nil || !bytes.Equal(b, p.then) {
-		return fmt.Errorf("%s does not have what was written: %w", p.Path, errors.Join(err, replace(p.Path, p.before, modeOf(p.Path))))
+		return fmt.Errorf("%s does not contain the data just written: %w", p.Path, errors.Join(err, replace(p.Path, p.before, modeOf(p.Path))))
 	}
 	return nil
 }
 
-// modeOf is the mode of a file, or that of a new one.
+// modeOf returns the permissions of path, or 0600 if it does not exist.
 func modeOf(path string) fs.FileMode {
 	if st, err := os.Stat(path); err == nil {
 		return st.Mode().Perm()
@@ -170,7 +171,7 @@ func modeOf(path string) fs.FileMode {
 	return 0o600
 }
 
-// replace writes a file whole or not at all.
+// replace writes a file atomically.
 func replace(path string, b []byte, mode fs.FileMode) error {
 	f, err := os.CreateTemp(filepath.Dir(path), ".quorate-*")
 	if err != nil {
@@ -184,12 +185,12 @@ func replace(path string, b []byte, mode fs.FileMode) error {
 	return os.Rename(f.Name(), path)
 }
 
-// undo gives a file back to the byte. What others have written since stays: then only
-// what was added goes.
+// undo restores a file's original contents. If the file was edited since connect, undo removes only
+// Quorate's entries.
 func (c *changed) undo(a *coding.Agent, home string, dry bool) (how string, err error) {
 	now, err := os.ReadFile(c.Path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return "is gone already", nil
+		return "already deleted", nil
 	}
 	if err != nil {
 		return "", err
@@ -198,11 +199,11 @@ func (c *changed) undo(a *coding.Agent, home string, dry bool) (how string, err 
 	if err != nil {
 		return "", err
 	}
-	how = "is as it was"
+	how = "restored"
 	if digest(now) != c.SHA256 && !bytes.Equal(now, old) {
-		how = "has changed since: only what was added is out"
+		how = "edited since connect; removed only Quorate's entries"
 		if old, err = c.without(a, home, now); err != nil {
-			return "", fmt.Errorf("it has changed since, so take out the lines with quorate yourself, or restore %s: %w", c.Backup, err)
+			return "", fmt.Errorf("the file was edited since connect; remove the quorate entries manually, or restore %s: %w", c.Backup, err)
 		}
 	}
 	if dry {
@@ -214,7 +215,7 @@ func (c *changed) undo(a *coding.Agent, home string, dry bool) (how string, err 
 	if old == nil {
 		err = os.Remove(c.Path)
 		for _, dir := range c.Made {
-			_ = os.Remove(dir) // unless others have put something there
+			_ = os.Remove(dir) // fails if the directory is not empty
 		}
 	} else {
 		err = replace(c.Path, old, modeOf(c.Path))
@@ -225,7 +226,7 @@ func (c *changed) undo(a *coding.Agent, home string, dry bool) (how string, err 
 	return how, err
 }
 
-// without takes out of a text what this kind of file got.
+// without returns now with Quorate's entries removed.
 func (c *changed) without(a *coding.Agent, home string, now []byte) ([]byte, error) {
 	for _, root := range []string{"", c.Path} {
 		for _, f := range a.Files(home, root, "quorate", coding.Models{Local: "any"}) {
@@ -234,5 +235,5 @@ func (c *changed) without(a *coding.Agent, home string, now []byte) ([]byte, err
 			}
 		}
 	}
-	return nil, errors.New("it is no file of " + a.Title)
+	return nil, errors.New("not a settings file of " + a.Title)
 }

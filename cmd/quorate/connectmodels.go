@@ -15,20 +15,20 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// throughProxy has coding agents call their models through the cluster.
+// throughProxy holds the flags that route coding agents' model calls through the cluster.
 type throughProxy struct {
-	ThroughProxy bool   `help:"Have the agents call their models through the cluster, with its credential: then none of them holds the key."`
-	Local        string `default:"127.0.0.1:7799" help:"Where quorate local serves the cluster to them, with --through-proxy. It is started if nothing answers there."`
+	ThroughProxy bool   `help:"Route the agents' model calls through the cluster's credential proxy, so that no agent holds the API key."`
+	Local        string `default:"127.0.0.1:7799" help:"Address of quorate local for --through-proxy. It is started if it is not running."`
 }
 
-// check looks, before anything changes, whether the cluster has the credentials that the
-// agents need.
+// check verifies that the cluster has the credentials that the agents need. It runs before any file
+// is changed.
 func (c *throughProxy) check(ctx context.Context, cl *client.Client, chosen []*coding.Agent, project bool) (err error) {
 	if !c.ThroughProxy {
 		return nil
 	}
 	if project {
-		return usageError{errors.New("--through-proxy is about your agents: others who have the project may have no quorate local")}
+		return usageError{errors.New("--through-proxy cannot be combined with --project: other users of the project may not run quorate local")}
 	}
 	if c.Local, err = onLoopback(c.Local); err != nil {
 		return usageError{fmt.Errorf("--local %w", err)}
@@ -44,16 +44,16 @@ func (c *throughProxy) check(ctx context.Context, cl *client.Client, chosen []*c
 		}
 		able = true
 		if !slices.ContainsFunc(there.Credentials, func(x api.Credential) bool { return x.Name == a.Service }) {
-			return fmt.Errorf("the cluster has no credential %[1]s for %[2]s. `quorate credential put %[1]s --preset %[1]s` reads the key from standard input", a.Service, a.Title)
+			return fmt.Errorf("the cluster has no credential %[1]s for %[2]s; run `quorate credential put %[1]s --preset %[1]s` and enter the API key", a.Service, a.Title)
 		}
 	}
 	if !able {
-		return usageError{fmt.Errorf("%s takes no other address for its models", chosen[0].Title)}
+		return usageError{fmt.Errorf("%s does not support a custom model URL", chosen[0].Title)}
 	}
 	return nil
 }
 
-// models says how an agent is to call its model: as was asked for now, or before.
+// models returns an agent's model proxy settings from the flags, or else from its saved login.
 func (c *throughProxy) models(a *coding.Agent, x *agentLogin) coding.Models {
 	if !c.ThroughProxy || a.Service == "" {
 		return x.models()
@@ -61,7 +61,7 @@ func (c *throughProxy) models(a *coding.Agent, x *agentLogin) coding.Models {
 	return (&agentLogin{Models: "http://" + c.Local, host: a.Name}).models()
 }
 
-// callModels notes where the agent calls its model, and gives it its token for that.
+// callModels saves the model proxy address and writes the agent's token file.
 func (p *agentPlan) callModels() error {
 	if p.models.Local == "" {
 		return nil
@@ -76,18 +76,18 @@ func (p *agentPlan) callModels() error {
 	return p.login.save()
 }
 
-// local says whether quorate local serves the agent's cluster.
+// local returns an error unless quorate local is serving the agent's cluster.
 func (x *agentLogin) local(ctx context.Context) error {
 	_, err := ask(apiFlags{API: []string{x.Models}, Token: x.Token, Patience: time.Second}, func(cl *client.Client) (api.TaskPage, error) {
 		return cl.Tasks(ctx, api.TaskFilter{Limit: 1})
 	})
 	if errors.As(err, new(*api.Error)) {
-		err = fmt.Errorf("%s leads to another cluster, so choose another address with --local: %w", x.Models, err)
+		err = fmt.Errorf("%s serves another cluster; choose a different address with --local: %w", x.Models, err)
 	}
 	return err
 }
 
-// localService is quorate local for the agents of one user.
+// localService returns the user service that runs quorate local.
 func localService(home string, x *agentLogin) (*service, error) {
 	config, err := os.UserConfigDir()
 	if err != nil {
@@ -97,7 +97,7 @@ func localService(home string, x *agentLogin) (*service, error) {
 	return s, s.keep(home, config, "quorate-local", []string{"local", "--login", x.host, "--listen", strings.TrimPrefix(x.Models, "http://")})
 }
 
-// serve has quorate local run, if one of the agents needs it and nothing answers.
+// serve starts quorate local if an agent needs it and it is not running.
 func (c *connectCmd) serve(ctx context.Context, con console, home string, plans []agentPlan) error {
 	i := slices.IndexFunc(plans, func(p agentPlan) bool { return p.models.Local != "" })
 	if i < 0 {
@@ -117,18 +117,18 @@ func (c *connectCmd) serve(ctx context.Context, con console, home string, plans 
 	if err := s.start(ctx, home); err != nil {
 		return err
 	}
-	for end := time.Now().Add(startWithin); ; time.Sleep(100 * time.Millisecond) { // nothing says when
+	for end := time.Now().Add(startWithin); ; time.Sleep(100 * time.Millisecond) { // poll: there is no readiness signal
 		if err = x.local(ctx); err == nil || time.Now().After(end) {
 			break
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("%w\n  quorate local doesn't answer: see `%s`", err, s.logs)
+		return fmt.Errorf("%w\n  quorate local is not responding; check `%s`", err, s.logs)
 	}
 	return say(con.out, "quorate local serves the cluster at %s whenever you are logged in\n", x.Models)
 }
 
-// ownLocal stops quorate local once no agent needs it; another one's login does as well.
+// ownLocal stops quorate local, or restarts it with another agent's login if one still needs it.
 func (c *disconnectCmd) ownLocal(ctx context.Context, con console, home string) error {
 	var left *agentLogin
 	for _, x := range codingLogins() {
@@ -147,7 +147,7 @@ func (c *disconnectCmd) ownLocal(ctx context.Context, con console, home string) 
 		return err
 	}
 	if left == nil {
-		return say(con.out, "%s  is gone, and quorate local stopped\n", s.unit)
+		return say(con.out, "%s  removed; quorate local stopped\n", s.unit)
 	}
 	if s, err = localService(home, left); err != nil {
 		return err
@@ -155,15 +155,15 @@ func (c *disconnectCmd) ownLocal(ctx context.Context, con console, home string) 
 	return s.start(ctx, home)
 }
 
-// checkLocal has rows for quorate doctor about agents that can't reach their models.
+// checkLocal returns doctor warnings for agents that cannot reach the model proxy.
 func checkLocal(ctx context.Context) (list []api.DoctorCheck) {
 	for _, x := range codingLogins() {
 		if x.Models == "" {
 			continue
 		}
 		if err := x.local(ctx); err != nil {
-			list = append(list, api.DoctorCheck{Layer: 2, Name: "coding agents", Status: "warn", Detail: fmt.Sprintf("%s can't reach its model: %v", x.host, err),
-				Hint: "start `quorate local --login " + x.host + " --listen " + strings.TrimPrefix(x.Models, "http://") + "`, or say `quorate connect` again"})
+			list = append(list, api.DoctorCheck{Layer: 2, Name: "coding agents", Status: "warn", Detail: fmt.Sprintf("%s cannot reach its model: %v", x.host, err),
+				Hint: "start `quorate local --login " + x.host + " --listen " + strings.TrimPrefix(x.Models, "http://") + "`, or run `quorate connect` again"})
 		}
 	}
 	return list

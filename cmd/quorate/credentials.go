@@ -17,29 +17,29 @@ import (
 )
 
 type credentialCmd struct {
-	Put    credentialPutCmd    `cmd:"" help:"Enter a secret, or replace one; calls under way go on with the old one."`
-	List   credentialListCmd   `cmd:"" help:"List the credentials, without their secrets."`
-	Get    credentialGetCmd    `cmd:"" help:"Show what a credential is for, without its secret."`
-	Remove credentialRemoveCmd `cmd:"" help:"End a credential: no further call uses it."`
+	Put    credentialPutCmd    `cmd:"" help:"Store or replace a secret. Calls in progress keep using the old one."`
+	List   credentialListCmd   `cmd:"" help:"List credentials, without their secrets."`
+	Get    credentialGetCmd    `cmd:"" help:"Show a credential's settings, without its secret."`
+	Remove credentialRemoveCmd `cmd:"" help:"Delete credentials."`
 }
 
 type credentialPutCmd struct {
 	apiFlags `embed:""`
-	Name     string   `arg:"" help:"What agents call it by: their base URL is http://NODE/v1/proxy/NAME."`
-	Preset   string   `enum:",anthropic,openai,google" default:"" help:"anthropic, openai or google: origin, header and rules of a model service, and --while registered. --origin leads to one that speaks the same."`
-	Origin   string   `placeholder:"URL" help:"The only place that the secret is sent to, such as https://api.github.com."`
-	Header   string   `placeholder:"TEXT" help:"How it is sent, with @- for the secret, which comes from standard input: 'Authorization: Bearer @-'."`
-	Allow    []string `placeholder:"RULE" help:"What may be asked there: a method and a path, where * is one part of it and ** the rest: 'GET /repos/**'."`
-	Fleet    string   `help:"Only for tasks of this fleet, or for agents that are registered in it."`
-	Agent    []string `placeholder:"ID" help:"Agents that may use it, with one star for any letters; default all."`
-	While    string   `enum:",task,registered" default:"" help:"task, the default: while an agent holds a task. registered: always, as for a model service, which an agent needs before it can take one."`
-	Price    []string `placeholder:"RULE" help:"What a model costs, for budgets and costs: MODEL=IN/OUT or MODEL=IN/OUT/CACHED/WRITTEN, money for a million tokens; MODEL may have one star."`
-	CA       string   `name:"ca" placeholder:"FILE" help:"Certificates (PEM) of the authorities that know the origin, if the nodes' systems don't."`
-	Keep     bool     `help:"Keep the secret that is there; origin and header have to stay."`
+	Name     string   `arg:"" help:"Credential name. Agents use http://NODE/v1/proxy/NAME as their base URL."`
+	Preset   string   `enum:",anthropic,openai,google" default:"" help:"Model provider preset: anthropic, openai or google. Sets the origin, header, rules and --while registered. Use --origin for a compatible service."`
+	Origin   string   `placeholder:"URL" help:"The only origin that receives the secret, such as https://api.github.com."`
+	Header   string   `placeholder:"TEXT" help:"Header that carries the secret, such as 'Authorization: Bearer @-'. The secret is read from standard input and replaces @-."`
+	Allow    []string `placeholder:"RULE" help:"Allowed method and path, such as 'GET /repos/**'. * matches one path segment and ** matches the rest."`
+	Fleet    string   `help:"Restrict the credential to this fleet's tasks or registered agents."`
+	Agent    []string `placeholder:"ID" help:"Agents allowed to use the credential; one * wildcard is allowed. Default: all."`
+	While    string   `enum:",task,registered" default:"" help:"When an agent may use the credential: task (default) while it holds a task, or registered at any time, as model providers require."`
+	Price    []string `placeholder:"RULE" help:"Model price per million tokens, for budgets and costs: MODEL=IN/OUT or MODEL=IN/OUT/CACHED/WRITTEN. MODEL may contain one * wildcard."`
+	CA       string   `name:"ca" placeholder:"FILE" help:"CA certificates (PEM) for verifying the origin. Default: the nodes' system roots."`
+	Keep     bool     `help:"Keep the stored secret. The origin and header must not change."`
 	JSON     bool     `name:"json" help:"Print JSON."`
 }
 
-// Run enters a credential.
+// Run stores a credential.
 func (c *credentialPutCmd) Run(ctx context.Context, con console) error {
 	in := api.NewCredential{Name: c.Name, Origin: c.Origin, Header: c.Header, Allow: c.Allow, FleetID: c.Fleet, Agents: c.Agent, While: c.While, Prices: c.Price}
 	c.preset(&in)
@@ -47,11 +47,11 @@ func (c *credentialPutCmd) Run(ctx context.Context, con console) error {
 	case in.Origin == "" || in.Header == "" || len(in.Allow) == 0:
 		return usageError{errors.New("a credential needs --origin, --header and --allow")}
 	case strings.Count(in.Header, api.SecretMark) != 1:
-		return usageError{errors.New("--header has @- where the secret goes, and the secret comes from standard input: a command line can be read by others")}
+		return usageError{errors.New("--header must contain @- once, in place of the secret; pass the secret on standard input, because other users can read command lines")}
 	}
 	if c.CA != "" {
 		b, err := readPEM(c.CA)
-		if err == nil && len(b) == 0 { // or it would stand for the system's authorities
+		if err == nil && len(b) == 0 { // an empty CA would select the system roots
 			err = errors.New("the file is empty")
 		}
 		if err != nil {
@@ -69,18 +69,18 @@ func (c *credentialPutCmd) Run(ctx context.Context, con console) error {
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
-	return say(con.out, "%s is there: agents call /v1/proxy/%s/… of any node instead of %s\n", v.Name, v.Name, v.Origin)
+	return say(con.out, "stored credential %s: agents call /v1/proxy/%s/… on any node instead of %s\n", v.Name, v.Name, v.Origin)
 }
 
-// maxSecret is more than a node takes.
+// maxSecret limits the read. It exceeds the largest secret that a node accepts.
 const maxSecret = 16 << 10
 
-// readSecret takes what stands for @-.
+// readSecret reads a secret from standard input, without echo on a terminal.
 func readSecret(con console) (string, error) {
 	var b []byte
 	var err error
 	if in, ok := con.in.(*os.File); ok && term.IsTerminal(int(in.Fd())) {
-		say(con.err, "Secret (it is not shown): ")
+		say(con.err, "Secret (input is hidden): ")
 		b, err = term.ReadPassword(int(in.Fd()))
 		say(con.err, "\n")
 	} else {
@@ -88,7 +88,7 @@ func readSecret(con console) (string, error) {
 	}
 	s := strings.TrimSpace(strings.TrimPrefix(string(b), "\ufeff"))
 	if err == nil && s == "" {
-		err = usageError{errors.New("standard input has no secret: quorate credential put … < FILE")}
+		err = usageError{errors.New("no secret on standard input; redirect it from a file with < FILE")}
 	}
 	return s, err
 }
@@ -113,7 +113,7 @@ func (c *credentialListCmd) Run(ctx context.Context, con console) error {
 
 type credentialGetCmd struct {
 	clusterView `embed:""`
-	Name        string `arg:"" help:"Its name."`
+	Name        string `arg:"" help:"Credential name."`
 }
 
 // Run shows a credential.
@@ -133,7 +133,7 @@ func (c *credentialGetCmd) Run(ctx context.Context, con console) error {
 
 type credentialRemoveCmd struct {
 	apiFlags `embed:""`
-	Name     []string `arg:"" help:"Their names."`
+	Name     []string `arg:"" help:"Credential names."`
 }
 
 // Run removes credentials.

@@ -15,20 +15,19 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write what the tests generate, instead of comparing it")
+var rewrite = flag.Bool("rewrite", false, "update generated files instead of comparing them")
 
-// newGrammar is the command line; helped is called when help was asked for.
+// newGrammar returns the command-line parser. It calls helped after printing help.
 func newGrammar(t *testing.T, helped func(int)) *kong.Kong {
 	t.Helper()
-	k, err := kong.New(new(cli), kong.Name("quorate"), kong.Writers(io.Discard, io.Discard), kong.Exit(helped), kong.DefaultEnvars("QUORATE"))
+	k, err := newParser(io.Discard, io.Discard, helped)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return k
 }
 
-// TestConfigurationPage keeps the table of flags in docs/configuration.md as
-// the command line has them.
+// TestConfigurationPage checks that the flag table in docs/configuration.md is up to date.
 func TestConfigurationPage(t *testing.T) {
 	const path, begin, end = "../../docs/configuration.md", "<!-- flags of start: generated -->\n", "<!-- end -->"
 	page, err := os.ReadFile(path)
@@ -38,7 +37,7 @@ func TestConfigurationPage(t *testing.T) {
 	head, rest, ok := strings.Cut(string(page), begin)
 	table, tail, closed := strings.Cut(rest, end)
 	if !ok || !closed {
-		t.Fatalf("%s has no place for the table", path)
+		t.Fatalf("%s lacks the markers for the flag table", path)
 	}
 	want := flagTable(newGrammar(t, nil), "start")
 	switch {
@@ -48,11 +47,11 @@ func TestConfigurationPage(t *testing.T) {
 			t.Fatal(err)
 		}
 	default:
-		t.Error("docs/configuration.md is behind the flags of start: go test ./cmd/quorate -run ConfigurationPage -rewrite")
+		t.Error("docs/configuration.md is out of date: go test ./cmd/quorate -run ConfigurationPage -rewrite")
 	}
 }
 
-// flagTable has a row for each flag of a command.
+// flagTable returns a Markdown table of a command's flags.
 func flagTable(k *kong.Kong, command string) string {
 	var b strings.Builder
 	b.WriteString("| Flag | Environment | Default | Meaning |\n|---|---|---|---|\n")
@@ -62,7 +61,7 @@ func flagTable(k *kong.Kong, command string) string {
 		}
 		name, def := "--"+f.Name, f.Default
 		switch {
-		case f.PlaceHolder != "" && strings.Trim(f.PlaceHolder[:1], "0123456789") == "": // what the node takes without the flag
+		case f.PlaceHolder != "" && strings.Trim(f.PlaceHolder[:1], "0123456789") == "": // a numeric placeholder is the default
 			def = f.PlaceHolder
 		case f.PlaceHolder != "":
 			name += " " + f.PlaceHolder
@@ -79,7 +78,7 @@ func flagTable(k *kong.Kong, command string) string {
 	return b.String()
 }
 
-// find follows the names of commands; nil if one is none.
+// find returns the command at a path of names, or nil.
 func find(n *kong.Node, names ...string) *kong.Node {
 	for _, name := range names {
 		at := slices.IndexFunc(n.Children, func(c *kong.Node) bool { return c.Name == name })
@@ -94,12 +93,12 @@ func find(n *kong.Node, names ...string) *kong.Node {
 var (
 	codeBlock = regexp.MustCompile("(?ms)^```\n(.*?)^```$")
 	codeSpan  = regexp.MustCompile("`([^`\n]+)`")
-	// unfinished is an error about what is not there, not about what is.
+	// unfinished matches parse errors about missing flags or values.
 	unfinished = regexp.MustCompile(`^missing flags|got "EOL"`)
 	codeWord   = regexp.MustCompile(`'[^']*'|"[^"]*"|\S+`)
 )
 
-// TestCommandsInDocs parses every command that the pages show.
+// TestCommandsInDocs parses every quorate command in the docs.
 func TestCommandsInDocs(t *testing.T) {
 	pages, err := filepath.Glob("../../docs/*.md")
 	if err != nil {
@@ -132,14 +131,14 @@ func TestCommandsInDocs(t *testing.T) {
 	}
 }
 
-var errNoCommand = errors.New("no command of quorate")
+var errNoCommand = errors.New("not a quorate command")
 
-// parses says what is wrong with a line that runs quorate. A mention may be
-// the name of a command alone, or leave out what the command or a flag needs.
+// parses returns the parse error of a quorate command line. If mention is set, the line may be a
+// bare command name or omit required flags and values.
 func parses(t *testing.T, line string, mention bool) error {
 	line, _, _ = strings.Cut(line, " # ")
-	line, _, _ = strings.Cut(line, " > ") // where a shell puts the output
-	line, _, _ = strings.Cut(line, " < ") // and has the input from
+	line, _, _ = strings.Cut(line, " > ") // strip output redirection
+	line, _, _ = strings.Cut(line, " < ") // strip input redirection
 	words := codeWord.FindAllString(line, -1)
 	if len(words) < 2 || strings.TrimPrefix(words[0], "bin/") != "quorate" {
 		return errNoCommand

@@ -13,11 +13,11 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// bySocket says that the cluster is asked as the administrator of a node's host.
+// bySocket reports whether the command connects through a node's admin socket.
 func (f *apiFlags) bySocket() bool { return strings.HasPrefix(f.API[0], "unix:") }
 
-// openDoors is the cluster as others reach it than the administrator of a node's host: that
-// node first, and without a token.
+// openDoors returns the cluster's network API addresses, starting with the responding node, and its
+// CA fingerprint. It does not include a token.
 func openDoors(ctx context.Context, cl *client.Client) (x login, err error) {
 	v, err := cl.Cluster(ctx)
 	if err != nil {
@@ -35,25 +35,25 @@ func openDoors(ctx context.Context, cl *client.Client) (x login, err error) {
 		}
 	}
 	if len(x.API) == 0 {
-		return x, errors.New("the node does not say where its API is")
+		return x, errors.New("the node did not report an API address")
 	}
 	return x, nil
 }
 
-// passOn has the cluster answer requests of programs on this host. They hear of nodes that
-// don't answer in the words of a node.
+// passOn returns a reverse proxy to the cluster. It reports connection failures in the API's error
+// format.
 func passOn(to http.RoundTripper, rewrite func(*httputil.ProxyRequest)) http.Handler {
 	return &httputil.ReverseProxy{Rewrite: rewrite, FlushInterval: -1, Transport: to, ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
 		if r.Context().Err() != nil {
-			panic(http.ErrAbortHandler) // who asked has gone; without an answer net/http would say 200
+			panic(http.ErrAbortHandler) // the caller disconnected; returning would send an empty 200
 		}
-		refuse(w, api.Errorf(http.StatusServiceUnavailable, 2, "no_answer", api.RetrySameKey, "%v", err).WithHint("quorate status says which nodes are there"))
+		refuse(w, api.Errorf(http.StatusServiceUnavailable, 2, "no_answer", api.RetrySameKey, "%v", err).WithHint("run `quorate status` to see which nodes are up"))
 	}}
 }
 
-// refuse answers with an error as a node does.
+// refuse writes e as a problem+json response.
 func refuse(w http.ResponseWriter, e *api.Error) {
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(e.Status)
-	_ = json.NewEncoder(w).Encode(e) // who has gone needs no answer
+	_ = json.NewEncoder(w).Encode(e) // fails only if the caller disconnected
 }

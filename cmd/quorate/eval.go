@@ -22,17 +22,17 @@ import (
 // Limits of an evaluation.
 const (
 	maxCases  = 10_000
-	evalAhead = 64 // tasks that wait for an agent at a time
+	evalAhead = 64 // maximum tasks in flight
 )
 
 type evalCmd struct {
 	apiFlags `embed:""`
-	File     string        `arg:"" help:"Tasks with their answers: JSON objects as quorate submit --file takes them, with the result in expect."`
-	Against  []string      `sep:"none" placeholder:"NAME=ACTION:TARGET" help:"Give every task to this capability instead of its own, and call what does it NAME. Say it twice to compare two versions, each with a capability of its own."`
-	Repeat   int           `default:"1" help:"How often each task is done."`
-	Within   time.Duration `default:"1h" help:"Tasks that have not ended then are cancelled, and count as wrong."`
-	Wait     time.Duration `placeholder:"1m" help:"End, with exit code 1, when no agent has taken a task of some capability for so long; default as long as --within."`
-	Wrong    bool          `help:"Show what was wrong, too."`
+	File     string        `arg:"" help:"File of test cases in the format of quorate submit --file, each with the correct result in an expect field."`
+	Against  []string      `sep:"none" placeholder:"NAME=ACTION:TARGET" help:"Send every case to this capability and label the score NAME. Repeat the flag to compare two versions."`
+	Repeat   int           `default:"1" help:"Number of times to run each case."`
+	Within   time.Duration `default:"1h" help:"Overall timeout. Unfinished tasks are cancelled and count as wrong."`
+	Wait     time.Duration `placeholder:"1m" help:"Exit with 1 if no agent takes a task of some capability for this long. Default: wait until --within."`
+	Wrong    bool          `help:"Also list the wrong answers."`
 	JSON     bool          `name:"json" help:"Print JSON."`
 }
 
@@ -42,35 +42,35 @@ type evalCase struct {
 	Expect json.RawMessage `json:"expect"`
 }
 
-// evalScore is what an agent, or a version, came to.
+// evalScore is the score of one agent or version.
 type evalScore struct {
 	Name    string  `json:"name"`
 	Right   int     `json:"right"`
 	Of      int     `json:"of"`
 	Share   float64 `json:"share"`
-	Low     float64 `json:"low"` // of the 95 % confidence interval
+	Low     float64 `json:"low"` // bounds of the 95% confidence interval
 	High    float64 `json:"high"`
 	Seconds float64 `json:"median_seconds"`
 	took    []float64
 }
 
-// evalReport compares the first two.
+// evalReport holds all scores and, if there are exactly two, their difference.
 type evalReport struct {
 	Scores     []evalScore `json:"scores"`
-	Difference *evalScore  `json:"difference,omitempty"` // share of the second less that of the first
+	Difference *evalScore  `json:"difference,omitempty"` // second share minus first share
 	Wrong      []evalWrong `json:"wrong,omitempty"`
 }
 
 type evalWrong struct {
 	Name   string          `json:"name"`
-	Case   int             `json:"case"` // from 1
+	Case   int             `json:"case"` // 1-based
 	TaskID string          `json:"task_id"`
 	State  string          `json:"state"`
 	Result json.RawMessage `json:"result,omitempty"`
 	Expect json.RawMessage `json:"expect"`
 }
 
-// Run gives the tasks to agents and counts right answers.
+// Run submits the cases and counts correct results.
 func (c *evalCmd) Run(ctx context.Context, con console) error {
 	cases, err := readCases(c.File)
 	if err != nil {
@@ -117,7 +117,7 @@ func (c *evalCmd) Run(ctx context.Context, con console) error {
 	return c.show(con, e.report(subjects))
 }
 
-// subject is what tasks are given to; the zero one is whoever can do them.
+// subject is a named capability under test. The zero value uses each case's own capability.
 type subject struct{ name, action, target string }
 
 func (c *evalCmd) subjects() (list []subject, err error) {
@@ -138,7 +138,7 @@ func (c *evalCmd) subjects() (list []subject, err error) {
 	return list, nil
 }
 
-// readCases reads all of the file before anything is submitted.
+// readCases reads and validates the whole file before any task is submitted.
 func readCases(path string) (cases []evalCase, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -156,9 +156,9 @@ func readCases(path string) (cases []evalCase, err error) {
 		case err != nil:
 			return nil, fmt.Errorf("%s, task %d: %w", path, len(cases)+1, err)
 		case len(x.Expect) == 0:
-			return nil, fmt.Errorf("%s, task %d: expect is missing: the result that is right", path, len(cases)+1)
+			return nil, fmt.Errorf("%s, task %d: expect is missing; set it to the correct result", path, len(cases)+1)
 		case x.IdempotencyKey != "":
-			return nil, fmt.Errorf("%s, task %d: with an idempotency_key it would be done once", path, len(cases)+1)
+			return nil, fmt.Errorf("%s, task %d: remove idempotency_key, which would prevent repeated runs", path, len(cases)+1)
 		case len(cases) == maxCases:
 			return nil, fmt.Errorf("%s has more than %d tasks", path, maxCases)
 		}
@@ -166,18 +166,18 @@ func readCases(path string) (cases []evalCase, err error) {
 	}
 }
 
-// evaluation gathers answers.
+// evaluation collects the results of one run.
 type evaluation struct {
 	cl     *client.Client
 	queue  *evalQueue
-	mu     sync.Mutex // of the rest
+	mu     sync.Mutex // guards the fields below
 	scores map[string]*evalScore
 	wrong  []evalWrong
 	err    error
 }
 
-// one has a task done once. A task has one attempt unless it says more: what counts is how
-// often an answer is right.
+// one runs a case once. Retries are off unless the case sets a retry policy, because they would
+// inflate the score.
 func (e *evaluation) one(ctx context.Context, number int, x evalCase, s subject) {
 	if s.name != "" {
 		x.Action, x.Target = s.action, s.target
@@ -197,7 +197,7 @@ func (e *evaluation) one(ctx context.Context, number int, x evalCase, s subject)
 	if err != nil && ctx.Err() != nil {
 		end, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 		defer cancel()
-		t, err = e.cl.Cancel(end, v.TaskID, "the evaluation is over")
+		t, err = e.cl.Cancel(end, v.TaskID, "the evaluation ended")
 	}
 	if err != nil {
 		e.fail(fmt.Errorf("task %d: %w", number, err))
@@ -255,11 +255,12 @@ func (e *evaluation) report(subjects []subject) (r evalReport) {
 	return r
 }
 
-// confidence is how many standard deviations 95 % of a normal distribution are within.
+// confidence is the z-score of a two-sided 95% confidence interval.
 const confidence = 1.959964
 
-// wilson is the 95 % confidence interval of a share: E. B. Wilson, Probable inference, the law
-// of succession, and statistical inference, 1927. It holds for few trials, and near 0 and 1.
+// wilson returns the 95% Wilson score interval of a proportion, which stays accurate for few trials
+// and near 0 and 1. See E. B. Wilson, "Probable inference, the law of succession, and statistical
+// inference", 1927.
 func wilson(right, of int) (low, high float64) {
 	if of == 0 {
 		return 0, 1
@@ -271,9 +272,8 @@ func wilson(right, of int) (low, high float64) {
 	return max(middle-reach, 0), min(middle+reach, 1)
 }
 
-// apart is how much larger the share of b is, with the interval that R. G. Newcombe made of two
-// of Wilson's (method 10 of Interval estimation for the difference between independent
-// proportions, 1998).
+// apart returns b's share minus a's, with a confidence interval. It uses method 10 of R. G.
+// Newcombe, "Interval estimation for the difference between independent proportions", 1998.
 func apart(a, b evalScore) evalScore {
 	d := b.Share - a.Share
 	return evalScore{Name: b.Name + " less " + a.Name, Share: d,
@@ -293,13 +293,13 @@ func (c *evalCmd) show(con console, r evalReport) error {
 	for _, s := range r.Scores {
 		rows = append(rows, []string{s.Name, fmt.Sprint(s.Right), fmt.Sprint(s.Of), percent(s.Share), percent(s.Low) + "–" + percent(s.High), fmt.Sprintf("%.2f s", s.Seconds)})
 	}
-	table(con.out, "NAME RIGHT OF SHARE 95%-INTERVAL MEDIAN", rows)
+	table(con.out, "NAME CORRECT TOTAL SHARE 95%-INTERVAL MEDIAN", rows)
 	if d := r.Difference; d != nil {
-		says := "more cases may tell them apart"
+		says := "not statistically significant"
 		if d.Low > 0 || d.High < 0 {
-			says = "that is no chance"
+			says = "statistically significant"
 		}
-		if err := say(con.out, "\n%s: %+.1f points, within %+.1f and %+.1f: %s\n", d.Name, 100*d.Share, 100*d.Low, 100*d.High, says); err != nil {
+		if err := say(con.out, "\n%s: %+.1f points, interval %+.1f to %+.1f: %s\n", d.Name, 100*d.Share, 100*d.Low, 100*d.High, says); err != nil {
 			return err
 		}
 	}

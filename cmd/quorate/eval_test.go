@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// The intervals are those of Newcombe's tables, to their four digits.
+// The intervals match Newcombe's published tables to four digits.
 func TestIntervals(t *testing.T) {
 	near := func(a, b float64) bool { return math.Abs(a-b) < 6e-5 }
 	for _, c := range []struct {

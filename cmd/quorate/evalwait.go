@@ -12,25 +12,25 @@ import (
 )
 
 const (
-	evalLook  = time.Second     // between two looks at tasks that nobody takes
-	evalQuiet = 3 * time.Second // how long nobody may take one before that is said
+	evalLook  = time.Second     // polling interval for stalled tasks
+	evalQuiet = 3 * time.Second // stall duration before a warning is printed
 )
 
-// evalQueue has an evaluation's tasks that have not ended, and says what they wait for.
+// evalQueue tracks an evaluation's unfinished tasks and reports why they are waiting.
 type evalQueue struct {
 	cl    *client.Client
-	most  time.Duration // how long nobody may take any of a capability; 0: for ever
+	most  time.Duration // stall timeout per capability; 0 means none
 	out   io.Writer
-	mu    sync.Mutex // of the rest
+	mu    sync.Mutex // guards the fields below
 	open  map[string][]string
 	ended map[string]int
 	idle  map[string]idleness
 }
 
-// idleness is how long nobody has taken a task of a capability.
+// idleness records since when a capability has made no progress.
 type idleness struct {
 	since time.Time
-	ended int // of its tasks, by then
+	ended int // number of its tasks finished at that time
 	said  bool
 }
 
@@ -54,8 +54,7 @@ func (q *evalQueue) leave(capability, id string) {
 	}
 }
 
-// watch looks until ctx ends. It calls stop when nobody has taken anything of a capability for
-// too long.
+// watch polls until ctx is done. It calls stop when a capability exceeds the stall timeout.
 func (q *evalQueue) watch(ctx context.Context, stop context.CancelCauseFunc) {
 	tick := time.NewTicker(evalLook)
 	defer tick.Stop()
@@ -74,7 +73,7 @@ func (q *evalQueue) watch(ctx context.Context, stop context.CancelCauseFunc) {
 	}
 }
 
-// idlers has the tasks of each capability that should have been taken by now.
+// idlers returns the task IDs of each capability that is due a warning or a timeout.
 func (q *evalQueue) idlers() map[string][]string {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -92,12 +91,12 @@ func (q *evalQueue) idlers() map[string][]string {
 	return found
 }
 
-// look says what the tasks of a capability wait for, unless an agent is at one. An error says
-// that it is of no use to wait.
+// look prints why a capability's tasks are waiting, unless an agent is running one. It returns an
+// error once the stall timeout has passed.
 func (q *evalQueue) look(ctx context.Context, capability string, ids []string) error {
 	for _, id := range ids {
 		t, err := q.cl.Task(ctx, id, 0)
-		if err != nil || t.CompletedAt != nil || t.State == "assigned" || t.State == "running" { // who waits for the task learns of an error
+		if err != nil || t.CompletedAt != nil || t.State == "assigned" || t.State == "running" { // the goroutine waiting for the task reports errors
 			q.mu.Lock()
 			delete(q.idle, capability)
 			q.mu.Unlock()
@@ -114,7 +113,7 @@ func (q *evalQueue) look(ctx context.Context, capability string, ids []string) e
 		q.idle[capability] = idleness{since: x.since, ended: x.ended, said: true}
 	}
 	q.mu.Unlock()
-	if !still { // the last of them has ended
+	if !still { // the last task finished meanwhile
 		return nil
 	}
 	if !x.said {
@@ -124,7 +123,7 @@ func (q *evalQueue) look(ctx context.Context, capability string, ids []string) e
 		}
 	}
 	if q.most > 0 && time.Since(x.since) >= q.most {
-		return api.Errorf(504, 5, "nobody_came", api.RetryLater, "nobody took a task for %s within %s", capability, q.most).WithHint("quorate agent list --can %s", capability)
+		return api.Errorf(504, 5, "nobody_came", api.RetryLater, "no agent took a task for %s within %s", capability, q.most).WithHint("quorate agent list --can %s", capability)
 	}
 	return nil
 }

@@ -9,9 +9,8 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// trimLists has every flag that takes several values, separated by commas, read
-// them without the space around each: "a, b" is a and b, on the command line,
-// in the environment and in the configuration file.
+// trimLists trims whitespace around the items of every list and map flag, so "a, b" means a and b.
+// It applies to the command line, the environment and the configuration file.
 func trimLists() kong.Option {
 	plain := kong.NewRegistry().RegisterDefaults()
 	return kong.OptionFunc(func(k *kong.Kong) error {
@@ -21,11 +20,10 @@ func trimLists() kong.Option {
 	})
 }
 
-// trimmed decodes with another mapper what it has trimmed.
+// trimmed trims list items before passing them to the next mapper.
 type trimmed struct{ next kong.Mapper }
 
-// Decode implements kong.Mapper. What is no flag, a command behind --, stays as
-// it is.
+// Decode implements kong.Mapper. Positional arguments, such as a command after --, are not trimmed.
 func (m trimmed) Decode(ctx *kong.DecodeContext, target reflect.Value) error {
 	sep := ctx.Value.Tag.Sep
 	if target.Kind() == reflect.Map {
@@ -43,11 +41,10 @@ func (m trimmed) Decode(ctx *kong.DecodeContext, target reflect.Value) error {
 	return m.next.Decode(ctx, target)
 }
 
-// aroundEquals is what stands between a name, its sign and its value.
+// aroundEquals matches "=" and the whitespace around it.
 var aroundEquals = regexp.MustCompile(`\s*=\s*`)
 
-// trimItems takes the space around items away, and items that are nothing else.
-// An escaped separator belongs to its item.
+// trimItems trims each item and drops empty ones. An escaped separator is part of its item.
 func trimItems(text, sep string) string {
 	var out []string
 	for _, item := range splitItems(text, sep) {

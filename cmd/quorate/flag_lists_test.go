@@ -10,7 +10,7 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// Whatever takes several values reads them alike; a command behind -- is not one.
+// All list flags are trimmed, but a command after -- is not.
 func TestListsAreTrimmed(t *testing.T) {
 	var c struct {
 		Many    []string
@@ -44,7 +44,7 @@ func TestListsAreTrimmed(t *testing.T) {
 	}
 }
 
-// The commands read their lists so.
+// The real command line trims its lists.
 func TestCommandTrimsLists(t *testing.T) {
 	var errs strings.Builder
 	if code := run([]string{"status", "--api", "http://127.0.0.1:1, ftp://x"}, nil, nil, &errs); code != exitUsage || !strings.Contains(errs.String(), `"ftp://x"`) {

@@ -13,8 +13,8 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// writtenValues has flags take durations, sizes and numbers as people write them,
-// and refuse what can be read in two ways. A flag of bytes says so: type:"bytes".
+// writtenValues installs parsers for durations, sizes and integers that accept common notations and
+// reject ambiguous ones. Size flags must have the tag type:"bytes".
 func writtenValues() kong.Option {
 	return kong.OptionFunc(func(k *kong.Kong) error {
 		whole := valueMapper("number", parseWhole)
@@ -26,8 +26,7 @@ func writtenValues() kong.Option {
 	})
 }
 
-// valueMapper decodes one value into whatever integer its flag has, or a pointer to
-// one.
+// valueMapper returns a mapper that parses one value into an integer or a pointer to an integer.
 func valueMapper(what string, parse func(string) (int64, error)) kong.Mapper {
 	return kong.MapperFunc(func(ctx *kong.DecodeContext, target reflect.Value) error {
 		t, err := ctx.Scan.PopValue(what)
@@ -50,24 +49,24 @@ func valueMapper(what string, parse func(string) (int64, error)) kong.Mapper {
 	})
 }
 
-// zeros is a number that is octal to some programs.
+// zeros matches numbers with a leading zero, which some programs read as octal.
 var zeros = regexp.MustCompile(`^[-+]?0[0-9_]+$`)
 
 func parseWhole(s string) (int64, error) {
 	if zeros.MatchString(s) {
-		return 0, fmt.Errorf("%s is octal to some: write it without the zero in front", s)
+		return 0, fmt.Errorf("%s could be read as octal: remove the leading zero", s)
 	}
 	n, err := strconv.ParseInt(s, 0, 64)
 	if err != nil {
-		return 0, fmt.Errorf("%q is no whole number", s)
+		return 0, fmt.Errorf("%q is not an integer", s)
 	}
 	return n, nil
 }
 
-// days are the units that Go's durations lack.
+// days matches the week and day units that time.ParseDuration lacks.
 var days = regexp.MustCompile(`^(?:([0-9.]+)w)?(?:([0-9.]+)d)?(.*)$`)
 
-// parseDuration reads a duration, weeks and days too. None is negative.
+// parseDuration parses a non-negative duration. It also accepts weeks (w) and days (d).
 func parseDuration(s string) (int64, error) {
 	m := days.FindStringSubmatch(s)
 	sum, given := 0.0, false
@@ -101,10 +100,10 @@ func parseDuration(s string) (int64, error) {
 }
 
 func errDuration(s string) error {
-	return fmt.Errorf("%q is no duration: want one such as 90s, 15m, 36h or 90d", s)
+	return fmt.Errorf("%q is not a duration: want one such as 90s, 15m, 36h or 90d", s)
 }
 
-// sizes are the units of bytes.
+// sizes maps size suffixes to bytes.
 var sizes = map[string]float64{"": 1, "b": 1, "kb": 1e3, "mb": 1e6, "gb": 1e9, "tb": 1e12, "kib": 1 << 10, "mib": 1 << 20, "gib": 1 << 30, "tib": 1 << 40,
 	"ki": 1 << 10, "mi": 1 << 20, "gi": 1 << 30, "ti": 1 << 40}
 
@@ -117,17 +116,17 @@ func parseBytes(s string) (int64, error) {
 		if n, err := parseWhole(s); err == nil || zeros.MatchString(s) {
 			return n, err
 		}
-		return 0, fmt.Errorf("%q is no size: want one such as 512MiB or 10GiB, or a number of bytes", s)
+		return 0, fmt.Errorf("%q is not a size: want one such as 512MiB or 10GiB, or a number of bytes", s)
 	}
 	unit, known := sizes[strings.ToLower(m[2])]
 	f, err := strconv.ParseFloat(m[1], 64)
 	switch {
 	case len(m[2]) == 1 && sizes[strings.ToLower(m[2])+"ib"] != 0:
-		return 0, fmt.Errorf("%s is read in two ways: write %s%siB (1024) or %s%sB (1000)", s, m[1], strings.ToUpper(m[2]), m[1], strings.ToUpper(m[2]))
+		return 0, fmt.Errorf("%s is ambiguous: write %s%siB (1024) or %s%sB (1000)", s, m[1], strings.ToUpper(m[2]), m[1], strings.ToUpper(m[2]))
 	case !known || err != nil:
-		return 0, fmt.Errorf("%q is no size: want one such as 512MiB or 10GiB, or a number of bytes", s)
+		return 0, fmt.Errorf("%q is not a size: want one such as 512MiB or 10GiB, or a number of bytes", s)
 	case f*unit >= math.MaxInt64 || f*unit != math.Trunc(f*unit):
-		return 0, fmt.Errorf("%s is no whole number of bytes", s)
+		return 0, fmt.Errorf("%s is not a whole number of bytes, or is too large", s)
 	}
 	return int64(f * unit), nil
 }

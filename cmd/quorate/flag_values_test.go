@@ -21,9 +21,9 @@ func TestWrittenValues(t *testing.T) {
 		}
 	}
 	for parse, cases := range map[*func(string) (int64, error)]map[string]string{
-		new(parseDuration): {"-5m": "is negative", "5": "no duration", "": "no duration", "d": "no duration", "1d-2h": "no duration", "soon": "want one such as", "999999999w": "no duration"},
-		new(parseBytes):    {"10G": "write 10GiB (1024) or 10GB (1000)", "010": "octal", "ten": "no size", "1.5": "no size", "1.3B": "no whole number", "99999999TiB": "no whole number"},
-		new(parseWhole):    {"010": "octal", "08": "octal", "1.5": "no whole number", "ten": "no whole number", "": "no whole number"},
+		new(parseDuration): {"-5m": "is negative", "5": "not a duration", "": "not a duration", "d": "not a duration", "1d-2h": "not a duration", "soon": "want one such as", "999999999w": "not a duration"},
+		new(parseBytes):    {"10G": "write 10GiB (1024) or 10GB (1000)", "010": "octal", "ten": "not a size", "1.5": "not a size", "1.3B": "not a whole number", "99999999TiB": "too large"},
+		new(parseWhole):    {"010": "octal", "08": "octal", "1.5": "not an integer", "ten": "not an integer", "": "not an integer"},
 	} {
 		for in, want := range cases {
 			if n, err := (*parse)(in); err == nil || !strings.Contains(err.Error(), want) {
@@ -33,7 +33,7 @@ func TestWrittenValues(t *testing.T) {
 	}
 }
 
-// FuzzWrittenValues: no duration is negative, and what Go takes for one is the same.
+// FuzzWrittenValues checks that parseDuration is never negative and agrees with time.ParseDuration.
 func FuzzWrittenValues(f *testing.F) {
 	for _, s := range []string{"1w2d3h", "-1s", "1.d", "..d", "5e3d", "1h1h", "9223372036854775807ns", "106751d"} {
 		f.Add(s)
@@ -50,7 +50,8 @@ func FuzzWrittenValues(f *testing.F) {
 	})
 }
 
-// TestConfigAsWritten: a file's values are what stands there, whoever saved it.
+// TestConfigAsWritten checks that configuration values keep their literal text, with or without a
+// byte-order mark.
 func TestConfigAsWritten(t *testing.T) {
 	const file = "# by hand\r\nnode-id: 010\r\ncluster: 1.10\r\ndata-dir:\r\nshards: ~\r\njoin: [a:1, 0x10, ]\r\nfleet-weight: {prod: 3, 007: 1}\r\ninsecure-listen: True\r\nallowed-by: ann, bob\r\ntwo: &x 1_000\r\nthree: *x\r\n"
 	for _, text := range []string{file, "\uFEFF" + file, "---\n" + file} {
@@ -77,14 +78,15 @@ func TestConfigAsWritten(t *testing.T) {
 	}
 }
 
-// TestHookFlag: a hook is a capability or an object; --on-failure counts for both.
+// TestHookFlag checks that a hook can be a capability or an object, and that --on-failure applies
+// to both.
 func TestHookFlag(t *testing.T) {
 	for _, c := range []struct{ given, onFailure, want string }{
 		{"check", "", `{"action":"check"}`},
 		{"undo:web", "task", `{"action":"undo","target":"web","on_failure":"task"}`},
 		{` {"action":"undo"}`, "session", `{"action":"undo","on_failure":"session"}`},
 		{`{"action":"undo","on_failure":"task"}`, "task", `{"action":"undo","on_failure":"task"}`},
-		{`{"action":"undo","on_failure":"task"}`, "session", `error: --rollback says "task" on failure`},
+		{`{"action":"undo","on_failure":"task"}`, "session", `error: --rollback sets on_failure to "task"`},
 		{`["check"]`, "", `error: --rollback is ["check"]: want ACTION`},
 		{`"check"`, "", `error: --rollback is "check": want ACTION`},
 		{`{check}`, "", `error: --rollback is not JSON`},

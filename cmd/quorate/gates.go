@@ -11,16 +11,16 @@ import (
 )
 
 type gateCmd struct {
-	Put    gatePutCmd    `cmd:"" help:"Say how results are judged before they count, for all tasks submitted from now on."`
-	List   gateListCmd   `cmd:"" help:"List the gates, and the agents that judge others' results."`
-	Remove gateRemoveCmd `cmd:"" help:"End gates: results need not pass them any more."`
+	Put    gatePutCmd    `cmd:"" help:"Create or replace a quality gate. It applies to tasks submitted afterwards."`
+	List   gateListCmd   `cmd:"" help:"List quality gates and the agents that check results."`
+	Remove gateRemoveCmd `cmd:"" help:"Delete quality gates."`
 }
 
-// gateFlags are what a gate asks.
+// gateFlags define the checks of a quality gate.
 type gateFlags struct {
-	Schema     string `placeholder:"FILE" help:"A JSON Schema that the result fits."`
-	Expression string `placeholder:"CEL" help:"What is true of input and result, as in: size(result.tests) > 0."`
-	Check      string `placeholder:"ACTION[:TARGET]|JSON" help:"The task that another agent does than the one that did the work, to judge it."`
+	Schema     string `placeholder:"FILE" help:"JSON Schema that the result must match."`
+	Expression string `placeholder:"CEL" help:"CEL expression over input and result that must be true, such as size(result.tests) > 0."`
+	Check      string `placeholder:"ACTION[:TARGET]|JSON" help:"Review task that checks the result. It runs on a different agent than the original task."`
 }
 
 func (f gateFlags) gate() (g api.Gate, err error) {
@@ -46,13 +46,13 @@ func (f gateFlags) gate() (g api.Gate, err error) {
 
 type gatePutCmd struct {
 	apiFlags   `embed:""`
-	Name       string `arg:"" help:"Its name."`
-	Fleet      string `help:"Only tasks of this fleet."`
-	Capability string `placeholder:"ACTION:TARGET" help:"Only tasks of this capability; ACTION:* is every target."`
+	Name       string `arg:"" help:"Gate name."`
+	Fleet      string `help:"Apply only to tasks of this fleet."`
+	Capability string `placeholder:"ACTION:TARGET" help:"Apply only to tasks with this capability; ACTION:* matches any target."`
 	gateFlags  `embed:""`
 }
 
-// Run puts a gate.
+// Run creates or replaces a gate.
 func (c *gatePutCmd) Run(ctx context.Context, con console) error {
 	g, err := c.gate()
 	if err != nil {
@@ -62,7 +62,7 @@ func (c *gatePutCmd) Run(ctx context.Context, con console) error {
 	if _, err := ask(c.apiFlags, func(cl *client.Client) (api.NamedGate, error) { return cl.PutGate(ctx, in) }); err != nil {
 		return err
 	}
-	return say(con.out, "gate %s counts for tasks submitted from now on\n", c.Name)
+	return say(con.out, "gate %s applies to tasks submitted from now on\n", c.Name)
 }
 
 type gateListCmd struct {
@@ -105,7 +105,7 @@ func (c *gateListCmd) Run(ctx context.Context, con console) error {
 
 type gateRemoveCmd struct {
 	apiFlags `embed:""`
-	Name     []string `arg:"" help:"Their names."`
+	Name     []string `arg:"" help:"Gate names."`
 }
 
 // Run removes gates.

@@ -13,9 +13,9 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// lines are the picture, cut to the columns and rows of a screen. to is what they are
-// for: it may take colours. Without a time they have none, nor anything else that changes
-// while nothing happens.
+// lines renders the status, clipped to the given columns and rows. The writer to is used only to
+// decide whether to use color. If now is zero, values that change on their own are omitted, so that
+// two renderings can be compared.
 func (g *glance) lines(to io.Writer, columns, rows int, now time.Time) []string {
 	var out []string
 	add := func(l string) { out = append(out, clip(l, columns)) }
@@ -29,14 +29,14 @@ func (g *glance) lines(to io.Writer, columns, rows int, now time.Time) []string 
 	if now.IsZero() {
 		add(name)
 	} else {
-		add(spread(name+", told by "+shown(g.NodeID), now.UTC().Format("15:04:05")+" UTC", columns))
+		add(spread(name+", reported by "+shown(g.NodeID), now.UTC().Format("15:04:05")+" UTC", columns))
 	}
 	if g.err != nil {
 		since := ""
 		if !now.IsZero() {
 			since = " since " + g.at.UTC().Format("15:04:05") + ": " + shown(g.err.Error())
 		}
-		add(paint(to, red, "No node answers"+since))
+		add(paint(to, red, "No node reachable"+since))
 	}
 	if g.Waiting != "" {
 		add("waiting: " + shown(g.Waiting))
@@ -44,7 +44,7 @@ func (g *glance) lines(to io.Writer, columns, rows int, now time.Time) []string 
 	add("")
 	needs := g.needs(to)
 	if len(needs) == 0 && g.Phase == "member" {
-		add("Nothing needs you.")
+		add("Nothing needs attention.")
 	}
 	rest := g.tables(to, columns, now)
 	if room := max(rows-len(out)-min(len(rest), 9), 1); len(needs) > room {
@@ -57,31 +57,31 @@ func (g *glance) lines(to io.Writer, columns, rows int, now time.Time) []string 
 		add(l)
 	}
 	if len(out) > rows {
-		out = append(out[:rows-1], clip(fmt.Sprintf("and %d lines more: quorate status", len(out)-rows+1), columns))
+		out = append(out[:rows-1], clip(fmt.Sprintf("%d more lines: see quorate status", len(out)-rows+1), columns))
 	}
 	return out
 }
 
-// needs are what a person has to look at, worst first, each with the command that shows
-// more.
+// needs returns the problems that need attention, most severe first, each with a command that shows
+// details.
 func (g *glance) needs(to io.Writer) (list [][2]string) {
 	add := func(colour int, command, format string, args ...any) {
 		list = append(list, [2]string{paint(to, colour, fmt.Sprintf(format, args...)), command})
 	}
 	for _, s := range leaderless(&g.Cluster) {
-		add(red, "quorate doctor", "shard %s has no leader: its tasks stand still", s)
+		add(red, "quorate doctor", "shard %s has no leader: its tasks are stalled", s)
 	}
 	for _, s := range g.Shards {
 		for _, id := range s.Diverged {
-			add(red, "quorate doctor", "%s has shard %d in another state than the others", shown(id), s.Shard)
+			add(red, "quorate doctor", "%s has a diverged replica of shard %d", shown(id), s.Shard)
 		}
 	}
 	for _, n := range g.Nodes {
 		switch d := n.Disk; {
 		case n.State != "alive":
-			add(red, "quorate doctor", "%s does not answer", short(n.NodeID, 40))
+			add(red, "quorate doctor", "%s is unreachable", short(n.NodeID, 40))
 		case d != nil && d.Low:
-			add(red, "quorate doctor", "%s refuses new tasks: its disk is almost full", shown(n.NodeID))
+			add(red, "quorate doctor", "%s rejects new tasks: its disk is almost full", shown(n.NodeID))
 		case d != nil && d.Stalled:
 			add(yellow, "quorate doctor", "%s writes its log too slowly", shown(n.NodeID))
 		}
@@ -90,34 +90,34 @@ func (g *glance) needs(to io.Writer) (list [][2]string) {
 		add(yellow, "quorate task list --state unknown", "%s in doubt", many(k, "task is", "tasks are"))
 	}
 	if k := g.Tasks["awaiting_approval"]; k > 0 {
-		add(yellow, "quorate task list --state awaiting_approval", "%s to approve", many(k, "task is", "tasks are"))
+		add(yellow, "quorate task list --state awaiting_approval", "%s awaiting approval", many(k, "task is", "tasks are"))
 	}
 	for _, q := range g.Queue {
 		if q.Queued > 0 && q.Workers == 0 && q.OldestSeconds > 10 {
-			add(yellow, "quorate agent run --help", "%s: %s, and no agent can", short(q.Capability, 30), many(q.Queued, "task waits", "tasks wait"))
+			add(yellow, "quorate agent run --help", "%s: %s, but no agent has this capability", short(q.Capability, 30), many(q.Queued, "task queued", "tasks queued"))
 		}
 	}
 	if k := g.Tasks["failed"]; k > 0 {
-		add(yellow, "quorate task list --state failed", "%s for good", many(k, "task failed", "tasks failed"))
+		add(yellow, "quorate task list --state failed", "%s permanently", many(k, "task failed", "tasks failed"))
 	}
 	if k := g.Agents[api.AgentUnresponsive]; k > 0 {
-		add(yellow, "quorate agent list", "%s silent", many(k, "agent is", "agents are"))
+		add(yellow, "quorate agent list", "%s unresponsive", many(k, "agent is", "agents are"))
 	}
 	return list
 }
 
-// stages are the states of tasks in the order of a life, in the words of the console.
-var stages = [][2]string{{"submitted", "later"}, {"ready", "wait"}, {"running", "run"}, {"rolling_back", "being undone"}, {"completed", "done"},
-	{"rolled_back", "undone"}, {"cancelled", "cancelled"}, {"timed_out", "too late"}}
+// stages maps task states to display labels, in lifecycle order.
+var stages = [][2]string{{"submitted", "delayed"}, {"ready", "queued"}, {"running", "running"}, {"rolling_back", "rolling back"}, {"completed", "completed"},
+	{"rolled_back", "rolled back"}, {"cancelled", "cancelled"}, {"timed_out", "timed out"}}
 
-// tables are the tasks, agents and nodes, and what waits.
+// tables renders the task and agent counts and the node and queue tables.
 func (g *glance) tables(to io.Writer, columns int, now time.Time) []string {
 	var b bytes.Buffer
 	held := 0
 	for _, q := range g.Queue {
 		held += q.Leased
 	}
-	held = max(held-g.Tasks["running"], 0) // the ledger has what was given, and not begun, as ready
+	held = max(held-g.Tasks["running"], 0) // the ledger counts leased tasks as ready until they start
 	var tasks, agents []string
 	for _, s := range stages {
 		k := g.Tasks[s[0]]
@@ -143,7 +143,7 @@ func (g *glance) tables(to io.Writer, columns int, now time.Time) []string {
 		}
 	}
 	if len(headless) > 0 {
-		tasks = append(tasks, "not known: shard "+strings.Join(headless, ", "))
+		tasks = append(tasks, "no data for shard "+strings.Join(headless, ", "))
 	}
 	say(&b, "\nTASKS   %s\nAGENTS  %s\n\n", strings.Join(tasks, "   "), strings.Join(agents, "   "))
 	var nodes [][]string
@@ -171,7 +171,7 @@ func (g *glance) tables(to io.Writer, columns int, now time.Time) []string {
 	}
 	if len(rows) > 0 {
 		b.WriteByte('\n')
-		table(&b, "CAPABILITY WAIT HELD LATER OLDEST AGENTS", rows)
+		table(&b, "CAPABILITY QUEUED LEASED DELAYED OLDEST AGENTS", rows)
 	}
 	return strings.Split(strings.TrimSuffix(b.String(), "\n"), "\n")
 }
@@ -183,7 +183,7 @@ func many(n int, one, more string) string {
 	return strconv.Itoa(n) + " " + more
 }
 
-// spread has a text on the left and one on the right, if both fit.
+// spread aligns left and right to the edges of a line. It drops right if both do not fit.
 func spread(left, right string, columns int) string {
 	gap := columns - width(left) - width(right)
 	if gap < 2 {
@@ -192,7 +192,7 @@ func spread(left, right string, columns int) string {
 	return left + strings.Repeat(" ", gap) + right
 }
 
-// clip shortens a line that is wider than the screen, with the colours in it.
+// clip truncates s to the given width, preserving color escapes.
 func clip(s string, columns int) string {
 	if width(s) <= columns {
 		return s

@@ -18,27 +18,27 @@ import (
 )
 
 type handoffCmd struct {
-	Give     handoffGiveCmd     `cmd:"" help:"Offer a held task to another agent or a person, with what the next holder has to know."`
-	Inbox    handoffInboxCmd    `cmd:"" help:"List offers, and what became of them, of tasks that have not ended."`
+	Give     handoffGiveCmd     `cmd:"" help:"Offer a running task and its context to another agent or a person."`
+	Inbox    handoffInboxCmd    `cmd:"" help:"List the handoffs of unfinished tasks."`
 	Accept   handoffAcceptCmd   `cmd:"" help:"Accept an offered task."`
-	Refuse   handoffRefuseCmd   `cmd:"" help:"Leave an offered task with its sender."`
-	Withdraw handoffWithdrawCmd `cmd:"" help:"Take an offer back, as its sender."`
+	Refuse   handoffRefuseCmd   `cmd:"" help:"Decline an offered task. The sender keeps it."`
+	Withdraw handoffWithdrawCmd `cmd:"" help:"Withdraw an offer that you made."`
 }
 
-// heldFlags say which lease of a task is meant.
+// heldFlags identify a lease on a task.
 type heldFlags struct {
-	AgentID string `name:"agent-id" env:"-" help:"Who holds the task; default who the cluster says, for its own task an agent's command."`
-	Epoch   uint64 `env:"-" help:"Of its lease; default the present one, for its own task that of the agent's command."`
+	AgentID string `name:"agent-id" env:"-" help:"Agent that holds the task. Default: the current agent for its own task, otherwise the current holder."`
+	Epoch   uint64 `env:"-" help:"Epoch of the lease. Default: the current agent's epoch for its own task, otherwise the latest."`
 }
 
-// holderKnown is how long a shard's new leader may take to hear who has its tasks.
+// holderKnown is how long to wait for a new shard leader to learn who holds a task.
 const holderKnown = 5 * time.Second
 
-// fill asks for what was not given. An agent's command means the lease that it was
-// started with, also after that is over.
+// fill sets the agent ID and epoch if they were omitted. Inside an agent's command it uses the
+// lease that the command started with, even if that lease has expired.
 func (f *heldFlags) fill(ctx context.Context, cl *client.Client, task string) error {
 	if task == os.Getenv("QUORATE_TASK_ID") {
-		epoch, _ := strconv.ParseUint(os.Getenv("QUORATE_EPOCH"), 10, 64) // 0: asked for below
+		epoch, _ := strconv.ParseUint(os.Getenv("QUORATE_EPOCH"), 10, 64) // 0 is looked up below
 		f.AgentID, f.Epoch = cmp.Or(f.AgentID, os.Getenv("QUORATE_AGENT_ID")), cmp.Or(f.Epoch, epoch)
 	}
 	if f.AgentID != "" && f.Epoch != 0 {
@@ -47,7 +47,7 @@ func (f *heldFlags) fill(ctx context.Context, cl *client.Client, task string) er
 	t, err := cl.Task(ctx, task, 0)
 	for end := time.Now().Add(holderKnown); err == nil && f.AgentID+t.AgentID == "" && t.CompletedAt == nil && time.Now().Before(end) && ctx.Err() == nil; {
 		select {
-		case <-time.After(holderKnown / 20): // the cluster gives no event for it
+		case <-time.After(holderKnown / 20): // poll: there is no event for this
 		case <-ctx.Done():
 		}
 		t, err = cl.Task(ctx, task, 0)
@@ -56,7 +56,7 @@ func (f *heldFlags) fill(ctx context.Context, cl *client.Client, task string) er
 		return err
 	}
 	if f.AgentID+t.AgentID == "" && t.CompletedAt == nil {
-		return usageError{fmt.Errorf("nobody has task %s (%s:%s), it is %s: who can do it gets it without a handoff", task, t.Action, t.Target, t.State)}
+		return usageError{fmt.Errorf("no agent holds task %s (%s:%s), which is %s; a capable agent can take it without a handoff", task, t.Action, t.Target, t.State)}
 	}
 	f.AgentID = cmp.Or(f.AgentID, t.AgentID)
 	f.Epoch = cmp.Or(f.Epoch, t.Epoch)
@@ -65,19 +65,19 @@ func (f *heldFlags) fill(ctx context.Context, cl *client.Client, task string) er
 
 type handoffGiveCmd struct {
 	apiFlags    `embed:""`
-	To          string `arg:"" optional:"" help:"Agent to ask; default the best that takes handoffs."`
-	Person      string `env:"-" placeholder:"NAME" help:"Ask a person instead."`
-	Capability  string `env:"-" placeholder:"ACTION:TARGET" help:"Ask the best agent that can do this, and takes handoffs."`
-	TaskID      string `name:"task-id" required:"" help:"Which task; an agent's command finds its own in the environment."`
+	To          string `arg:"" optional:"" help:"Receiving agent. Default: the best-ranked agent that accepts handoffs."`
+	Person      string `env:"-" placeholder:"NAME" help:"Offer the task to this person instead of an agent."`
+	Capability  string `env:"-" placeholder:"ACTION:TARGET" help:"Offer the task to the best-ranked agent that has this capability and accepts handoffs."`
+	TaskID      string `name:"task-id" required:"" help:"Task ID. Inside an agent's command, it defaults to that command's task."`
 	heldFlags   `embed:""`
-	Description string        `env:"-" help:"What is to be done."`
-	Decision    []string      `sep:"none" env:"-" help:"What was decided, and why; may be repeated."`
-	Pitfall     []string      `sep:"none" env:"-" help:"What went wrong; may be repeated."`
-	Pending     []string      `sep:"none" env:"-" help:"What is left to do; may be repeated."`
-	Tool        []string      `env:"-" help:"What the next holder needs, by its manifest."`
-	Context     string        `env:"-" help:"The whole pack as JSON, @FILE, or - for standard input; default what a coding agent's hook has saved. The other options are added."`
-	Within      time.Duration `help:"How long the receiver has to answer; default as long as the task is held."`
-	Wait        bool          `help:"Wait for the answer; exit 1 unless it is accepted."`
+	Description string        `env:"-" help:"Description of the work."`
+	Decision    []string      `sep:"none" env:"-" help:"A decision made so far and its reason. Repeatable."`
+	Pitfall     []string      `sep:"none" env:"-" help:"A problem encountered so far. Repeatable."`
+	Pending     []string      `sep:"none" env:"-" help:"A remaining step. Repeatable."`
+	Tool        []string      `env:"-" help:"Tools that the receiver's manifest must list."`
+	Context     string        `env:"-" help:"Handoff context: JSON, @FILE, or - for standard input. The other flags add to it. Default: the context saved by a coding agent's hook."`
+	Within      time.Duration `help:"Time limit for the receiver to respond. Default: as long as the task is held."`
+	Wait        bool          `help:"Wait for the response, and exit with 1 unless the offer is accepted."`
 	JSON        bool          `name:"json" help:"Print JSON."`
 }
 
@@ -141,12 +141,12 @@ func (c *handoffGiveCmd) offer(in io.Reader) (o api.Offer, err error) {
 	return o, nil
 }
 
-// savedPack adds what the holder has saved for the next one, as the hook of coding agents
-// does: who hands over for an agent that can't speak any more knows less than that.
+// savedPack merges the handoff context from the task's checkpoint into p. A coding agent's hook
+// saves that context, so a person can hand off the work of an agent that has stopped.
 func savedPack(ctx context.Context, cl *client.Client, task string, p *api.Pack) error {
 	t, err := cl.Task(ctx, task, 0)
 	saved, ok := packOf(t.Checkpoint)
-	if err != nil || !ok { // a checkpoint of another kind goes to the next holder as it is
+	if err != nil || !ok { // other kinds of checkpoint reach the next holder unchanged
 		return err
 	}
 	p.Description, p.Workspace, p.Snapshot = cmp.Or(p.Description, saved.Description), saved.Workspace, saved.Snapshot
@@ -179,10 +179,10 @@ func showHandoff(con console, h api.Handoff, asJSON bool) error {
 
 type handoffInboxCmd struct {
 	apiFlags `embed:""`
-	For      string `placeholder:"NAME" help:"Only of this agent or person, as sender or receiver."`
-	Task     string `placeholder:"ID" help:"All that this task remembers."`
-	State    string `help:"offered, queued, accepted, refused, withdrawn or ended."`
-	Limit    int    `default:"100" help:"1 to 1000."`
+	For      string `placeholder:"NAME" help:"Filter by sender or receiver (an agent or a person)."`
+	Task     string `placeholder:"ID" help:"List all recorded handoffs of this task."`
+	State    string `help:"Filter by state: offered, queued, accepted, refused, withdrawn or ended."`
+	Limit    int    `default:"100" help:"Maximum number of results, from 1 to 1000."`
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
@@ -200,17 +200,17 @@ func (c *handoffInboxCmd) Run(ctx context.Context, con console) error {
 	}
 	table(con.out, "HANDOFF STATE CAPABILITY FROM TO AGE REASON", rows)
 	if l.More {
-		say(con.err, "there are more: --limit %d\n", min(10*c.Limit, api.MaxPage))
+		say(con.err, "more results are available; use --limit %d\n", min(10*c.Limit, api.MaxPage))
 	}
 	return nil
 }
 
-// replyFlags say who answers an offer.
+// replyFlags identify a handoff and the agent or person responding to it.
 type replyFlags struct {
 	apiFlags `embed:""`
 	ID       string `arg:"" help:"Handoff ID."`
-	AgentID  string `name:"agent-id" help:"Answer as this agent; default as the person that --by names."`
-	By       string `env:"QUORATE_ACTOR" help:"Who answers; default the user's name."`
+	AgentID  string `name:"agent-id" help:"Respond as this agent instead of as a person."`
+	By       string `env:"QUORATE_ACTOR" help:"Respond as this person. Default: the current user."`
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
@@ -223,11 +223,11 @@ func (c *replyFlags) reply(reason string) api.HandoffReply {
 
 type handoffAcceptCmd struct {
 	replyFlags `embed:""`
-	Later      bool          `help:"Only say that it will be taken: the sender goes on until then."`
-	Lease      time.Duration `help:"As a person: how long to have the task; default a day."`
+	Later      bool          `help:"Queue the handoff to accept later. The sender keeps working until then."`
+	Lease      time.Duration `help:"Lease duration when accepting as a person. Default: one day."`
 }
 
-// Run accepts an offer, and shows what is to be done.
+// Run accepts an offer and prints the task and its handoff context.
 func (c *handoffAcceptCmd) Run(ctx context.Context, con console) error {
 	r := c.reply("")
 	r.Queue, r.LeaseSeconds = c.Later, c.Lease.Seconds()
@@ -236,7 +236,7 @@ func (c *handoffAcceptCmd) Run(ctx context.Context, con console) error {
 		return asJSON(con, got, err)
 	}
 	if got.Task == nil {
-		return say(con.out, "%s  %s: take it again later\n", got.HandoffID, got.State)
+		return say(con.out, "%s  %s: accept it again when you are ready\n", got.HandoffID, got.State)
 	}
 	l := got.Task
 	say(con.out, "%-11s %s\n%-11s %s\n%-11s %d\n", "task", l.TaskID, "capability", l.Action+":"+l.Target, "epoch", l.Epoch)
@@ -246,17 +246,17 @@ func (c *handoffAcceptCmd) Run(ctx context.Context, con console) error {
 		}
 	}
 	showPack(con, l.Handoff)
-	return say(con.err, "to end it:  quorate task complete %s --agent-id %s --epoch %d --result JSON\n", l.TaskID, r.AgentID+r.Person, l.Epoch)
+	return say(con.err, "to finish: quorate task complete %s --agent-id %s --epoch %d --result JSON\n", l.TaskID, r.AgentID+r.Person, l.Epoch)
 }
 
-// showPack prints what the sender wrote, and who that was.
+// showPack prints a handoff context and its author.
 func showPack(con console, told *api.Told) {
 	if told == nil {
 		return
 	}
 	p, err := told.Pack()
 	if err != nil {
-		return // of a later release; --json has it
+		return // a newer format; --json still shows it
 	}
 	say(con.out, "%s wrote:\n", told.WrittenBy)
 	row := func(name, value string) {
@@ -285,10 +285,10 @@ func showPack(con console, told *api.Told) {
 
 type handoffRefuseCmd struct {
 	replyFlags `embed:""`
-	Reason     string `help:"Why."`
+	Reason     string `help:"Reason shown to the sender."`
 }
 
-// Run refuses an offer.
+// Run declines an offer.
 func (c *handoffRefuseCmd) Run(ctx context.Context, con console) error {
 	h, err := ask(c.apiFlags, func(cl *client.Client) (api.Handoff, error) { return cl.RefuseHandoff(ctx, c.ID, c.reply(c.Reason)) })
 	if err != nil {
@@ -301,7 +301,7 @@ type handoffWithdrawCmd struct {
 	replyFlags `embed:""`
 }
 
-// Run takes an offer back. Without a name it does so as whoever made it.
+// Run withdraws an offer. Without --agent-id it acts as the offer's sender.
 func (c *handoffWithdrawCmd) Run(ctx context.Context, con console) error {
 	h, err := ask(c.apiFlags, func(cl *client.Client) (api.Handoff, error) {
 		if c.AgentID == "" {
@@ -319,11 +319,11 @@ func (c *handoffWithdrawCmd) Run(ctx context.Context, con console) error {
 	return showHandoff(con, h, c.JSON)
 }
 
-// taskEndCmd ends a held task, for people and for agents that run already.
+// taskEndCmd holds the flags for ending an attempt manually, outside agent run.
 type taskEndCmd struct {
 	oneTask   `embed:""`
 	heldFlags `embed:""`
-	Result    string `env:"-" help:"JSON, @FILE, or - for standard input."`
+	Result    string `env:"-" help:"Task result: JSON, @FILE, or - for standard input."`
 }
 
 type taskCompleteCmd struct {
@@ -337,8 +337,8 @@ func (c *taskCompleteCmd) Run(ctx context.Context, con console) error {
 
 type taskFailCmd struct {
 	taskEndCmd `embed:""`
-	Error      string `env:"-" help:"Why."`
-	NoRetry    bool   `help:"Another attempt would not help."`
+	Error      string `env:"-" help:"Error message."`
+	NoRetry    bool   `help:"Fail the task permanently, without further attempts."`
 	NotDone    bool   `env:"-" xor:"effect" help:"The effect certainly did not happen, so an exactly_once task needs no verification."`
 	InDoubt    bool   `env:"-" xor:"effect" help:"The effect may have happened."`
 }

@@ -19,35 +19,37 @@ import (
 )
 
 type hookCmd struct {
-	Event      hookEventCmd   `cmd:"" default:"1" help:"Answer the event of a coding agent on standard input. quorate connect has agents call it."`
-	InstallGit hookInstallCmd `cmd:"" help:"Have git name files that somebody else has reserved, before a commit."`
+	Event      hookEventCmd   `cmd:"" default:"1" help:"Handle a coding agent's event from standard input. Installed by quorate connect."`
+	InstallGit hookInstallCmd `cmd:"" help:"Install a git pre-commit hook that reports files reserved by others."`
 	Commit     hookCommitCmd  `cmd:"" hidden:""`
 }
 
 type hookEventCmd struct{}
 
-// Run answers an event.
+// Run handles one hook event.
 func (hookEventCmd) Run(ctx context.Context, con console) error {
 	answerHook(ctx, con)
 	return nil
 }
 
 const (
-	// maxEvent is more than an agent's event takes with a large file in it.
+	// maxEvent limits the size of an event, which can contain a large file.
 	maxEvent = 64 << 20
-	// holdFiles is how long a session has a file after it last changed one: about as long
-	// as a build, tests and an answer take.
+	// holdFiles is how long a file stays reserved after a session's last edit. It allows for a
+	// build, a test run and a reply.
 	holdFiles = 30 * time.Minute
 )
 
-// hookWithin bounds all that the hook asks the cluster: an agent waits meanwhile. Tests have more time.
+// hookWithin is the timeout for all of one event's cluster requests, which block the agent. Tests
+// raise it.
 var hookWithin = 3 * time.Second
 
-// answerHook answers an event of a coding agent. Whatever goes wrong, the agent works on:
-// it is refused only what another one has, or what the fleet's rules keep from it.
+// answerHook handles one event from a coding agent. It fails open: an error never blocks the agent.
+// It denies only edits to files or tasks held by others, commands reserved for people, and commands
+// that the fleet's rules forbid.
 func answerHook(ctx context.Context, con console) {
 	if in, ok := con.in.(*os.File); ok && term.IsTerminal(int(in.Fd())) {
-		say(con.err, "coding agents call this: `quorate connect` tells them to\n")
+		say(con.err, "this command is called by coding agents; run `quorate connect` to set them up\n")
 		return
 	}
 	b, err := io.ReadAll(io.LimitReader(con.in, maxEvent))
@@ -61,13 +63,13 @@ func answerHook(ctx context.Context, con console) {
 	}
 	if e.Kind == coding.Command {
 		if what := coding.ForPeople(e.Command); what != "" {
-			answer(con, e.Refuse("`"+what+"` is for people: ask your user to run it."))
+			answer(con, e.Refuse("`"+what+"` must be run by a person: ask your user to run it."))
 			return
 		}
 	}
 	login := codingLogin(e.Agent)
 	if login == nil {
-		return // quorate connect was not here
+		return // this agent is not connected
 	}
 	s, err := openSession(login, e)
 	if err != nil {
@@ -87,27 +89,28 @@ func answerHook(ctx context.Context, con console) {
 	defer s.cl.Close()
 	said, err := s.answer(ctx, e)
 	if err != nil {
-		say(con.err, "quorate hook: %v\n", err) // agents show it to who looks for it
+		say(con.err, "quorate hook: %v\n", err) // agents show stderr in their debug output
 	}
 	if unreached(err) && !s.Away {
-		s.Away, said = true, e.Warn("No Quorate node answers: the others don't see what you change. Work on.")
+		s.Away, said = true, e.Warn("No Quorate node is reachable, so other agents cannot see your changes. You can keep working.")
 	}
 	answer(con, said)
 }
 
 func answer(con console, text string) {
 	if text != "" {
-		_, _ = io.WriteString(con.out, text+"\n") // JSON: an agent reads it, not a terminal
+		_, _ = io.WriteString(con.out, text+"\n") // JSON for the agent, so no terminal escaping
 	}
 }
 
-// unreached says whether no node decided anything.
+// unreached reports whether err means that the cluster was unreachable or unavailable.
 func unreached(err error) bool {
 	e := new(api.Error)
 	return err != nil && (!errors.As(err, &e) || e.Retry == api.RetryLater && e.Status >= 500)
 }
 
-// answer does what an event asks for. An error is the cluster's; then nothing is said.
+// answer handles an event and returns the response for the agent, which may be empty. Errors come
+// from cluster requests.
 func (s *codingSession) answer(ctx context.Context, e coding.Event) (string, error) {
 	switch e.Kind {
 	case coding.Start:
@@ -139,14 +142,15 @@ func (s *codingSession) answer(ctx context.Context, e coding.Event) (string, err
 		s.Commits = time.Time{}
 		return "", s.settleLeft(ctx)
 	case coding.Limit:
-		return "", s.giveBack(ctx, "the agent is at its limit", false)
+		return "", s.giveBack(ctx, "the agent reached its usage limit", false)
 	case coding.End:
 		return "", s.end(ctx)
 	}
 	return "", nil
 }
 
-// edit reserves files that are about to change. It says who has one of them.
+// edit reserves the files that the agent is about to change. If the edit must be denied, it returns
+// the reason.
 func (s *codingSession) edit(ctx context.Context, e coding.Event) (why string, err error) {
 	asks := map[string]*api.NewReservation{}
 	var order []string
@@ -156,7 +160,7 @@ func (s *codingSession) edit(ctx context.Context, e coding.Event) (why string, e
 		}
 		tree, err := s.tree(ctx, filepath.Dir(f), e.Dir)
 		if err != nil {
-			continue // outside: nobody else works there
+			continue // files outside a project are not shared
 		}
 		rel, err := tree.path(filepath.Dir(f), f)
 		if err != nil {
@@ -191,14 +195,14 @@ func (s *codingSession) edit(ctx context.Context, e coding.Event) (why string, e
 	return "", s.keepPack(ctx, false)
 }
 
-// reserve asks for files, and says in words for a model who has them.
+// reserve reserves files. On a conflict it returns a message for the model that names the holder.
 func (s *codingSession) reserve(ctx context.Context, r *api.NewReservation) (why string, err error) {
 	_, err = s.cl.Reserve(ctx, *r, 0)
 	s.Away = s.Away && err != nil
 	if e := new(api.Error); !errors.As(err, &e) || e.Code != "reserved" {
 		return "", err
 	}
-	const then = " Don't change it in another way. Do other work first, wait until then, or ask your user to have them finish."
+	const then = " Do not change it by other means. Do other work first, wait for the reservation to end, or ask your user to have the other agent finish."
 	rest := *r
 	rest.Paths = nil
 	for _, p := range r.Paths {
@@ -218,7 +222,7 @@ func (s *codingSession) reserve(ctx context.Context, r *api.NewReservation) (why
 		}
 		if own.TaskID == "" {
 			rest.Paths = append(rest.Paths, p)
-		} else if _, err := s.cl.Reserve(ctx, own, 0); err != nil { // it came with a task that was handed over to this session
+		} else if _, err := s.cl.Reserve(ctx, own, 0); err != nil { // the reservation belongs to a task handed off to this session
 			return err.Error() + "." + then, nil
 		}
 	}
@@ -231,7 +235,8 @@ func (s *codingSession) reserve(ctx context.Context, r *api.NewReservation) (why
 	return s.reserve(ctx, &rest)
 }
 
-// command asks the fleet's rules about a command that has an effect on others.
+// command checks a shell command with external side effects against the fleet's rules. If the
+// command must be denied, it returns the reason.
 func (s *codingSession) command(ctx context.Context, e coding.Event) (why string, err error) {
 	if strings.Contains(e.Command, "commit") {
 		if t, err := s.tree(ctx, e.Dir, e.Dir); err == nil {
@@ -260,16 +265,16 @@ func (s *codingSession) command(ctx context.Context, e coding.Event) (why string
 	do := action + ":" + target
 	rules := strings.Join(said, "; ")
 	if d.Decision == "refuse" {
-		return fmt.Sprintf("The rules of this fleet refuse %s: %s", do, rules), nil
+		return fmt.Sprintf("This fleet's rules forbid %s: %s", do, rules), nil
 	}
 	held, err := s.heldTasks(ctx)
 	if err != nil || slices.ContainsFunc(held, func(t api.Task) bool { return t.Action == action && t.Target == target }) {
 		return "", err
 	}
-	return fmt.Sprintf("The rules of this fleet want a person's consent to %s: %s. Call the tool declare_effect with me=%s, do=%s and a key for this one time. When it says go, run the command, and then call finish_task.", do, rules, s.id, do), nil
+	return fmt.Sprintf("This fleet's rules require human approval for %s: %s. Call the tool declare_effect with me=%s, do=%s and a key unique to this operation. When it returns go, run the command, then call finish_task.", do, rules, s.id, do), nil
 }
 
-// offers tells of tasks that others want to hand over to this session.
+// offers returns a message about the first handoff offered to this session, if any.
 func (s *codingSession) offers(ctx context.Context) (string, error) {
 	in, err := s.cl.Inbox(ctx, s.id, "", 0)
 	if err != nil {
@@ -278,14 +283,14 @@ func (s *codingSession) offers(ctx context.Context) (string, error) {
 	s.Away = false
 	for _, m := range in.Messages {
 		if m.Handoff != nil {
-			return fmt.Sprintf("%s hands over task %s (%s) to you. If your user agrees, take it with the tool claim_task, me=%s: it comes with what you have to know.",
+			return fmt.Sprintf("%s is handing off task %s (%s) to you. If your user agrees, accept it with the tool claim_task, me=%s. The response includes the context you need.",
 				m.Handoff.From, m.Handoff.TaskID, m.Handoff.Capability, s.id), nil
 		}
 	}
 	return "", nil
 }
 
-// together asks several things at once.
+// together runs the functions concurrently and joins their errors.
 func together(list ...func() error) error {
 	done := make(chan error)
 	for _, f := range list {

@@ -15,9 +15,8 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
-// BenchmarkHook is how long a coding agent waits for the hook, without the start of its
-// process: when a session begins, at its first edit, which makes its task, and at the
-// next ones. One node, new sessions all the time.
+// BenchmarkHook measures hook latency on one node, excluding process startup. Each iteration runs a
+// new session: start, first edit (which creates the task), further edits and end.
 func BenchmarkHook(b *testing.B) {
 	n, err := node.Open(node.Config{DataDir: b.TempDir(), APIAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", BootstrapExpect: 1, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {

@@ -17,10 +17,11 @@ import (
 )
 
 type hookInstallCmd struct {
-	Remove bool `help:"Take it out again."`
+	Remove bool `help:"Uninstall the hook."`
 }
 
-// What git runs before a commit is between two marks, so that it can go again.
+// These markers delimit Quorate's lines in the pre-commit hook, so that they can be removed. They
+// must not change: installed hooks contain them.
 const (
 	gitFrom = "# quorate: files that somebody else has reserved\n"
 	gitTo   = "# quorate: end\n"
@@ -30,7 +31,8 @@ func gitHook() string {
 	return gitFrom + fmt.Sprintf("if command -v %[1]s >/dev/null; then %[1]s hook commit || exit 1; fi\n", program()) + gitTo
 }
 
-// Run adds the check to the repository around, below what its hook does already.
+// Run adds the reservation check to the top of the current repository's pre-commit hook, or removes
+// it.
 func (c *hookInstallCmd) Run(ctx context.Context, con console) error {
 	dir, err := os.Getwd()
 	if err != nil {
@@ -60,7 +62,7 @@ func (c *hookInstallCmd) Run(ctx context.Context, con console) error {
 	}
 	first, rest, _ := strings.Cut(cmp.Or(text, shell), "\n")
 	if !strings.HasPrefix(first, "#!") || !strings.HasSuffix(first, "sh") {
-		return fmt.Errorf("%s is no shell script: have it run `quorate hook commit`, and end with its exit code", path)
+		return fmt.Errorf("%s is not a shell script; edit it to run `quorate hook commit` and fail if that command fails", path)
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
@@ -68,18 +70,18 @@ func (c *hookInstallCmd) Run(ctx context.Context, con console) error {
 	if err := replace(path, []byte(first+"\n"+gitHook()+rest), 0o755); err != nil {
 		return err
 	}
-	return say(con.out, "git names files that others have reserved, before each commit: %s\n`git commit --no-verify` passes over it, and --remove takes it out\n", path)
+	return say(con.out, "installed %s: it reports files reserved by others before each commit\nbypass it with `git commit --no-verify`, or uninstall it with --remove\n", path)
 }
 
 type hookCommitCmd struct {
 	apiFlags `embed:""`
 }
 
-// maxAsked bounds the files of a commit that are asked about one by one.
+// maxAsked limits how many staged files are checked, at one request each.
 const maxAsked = 1000
 
-// Run names files of a commit that somebody else has reserved. It stops an agent; a person
-// knows better, and is only told. Without a cluster everything passes.
+// Run reports staged files that another agent has reserved. It blocks an agent's commit but only
+// warns a person. If the cluster is unreachable, the commit proceeds.
 func (c *hookCommitCmd) Run(ctx context.Context, con console) error {
 	dir, err := os.Getwd()
 	if err != nil {
@@ -115,7 +117,7 @@ func (c *hookCommitCmd) Run(ctx context.Context, con console) error {
 		return list, nil
 	})
 	if err != nil {
-		return say(con.err, "quorate: nobody says what is reserved: %v\n", err)
+		return say(con.err, "quorate: cannot check reservations: %v\n", err)
 	}
 	for _, f := range found {
 		say(con.err, "%s\n", f)

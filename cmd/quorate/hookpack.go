@@ -12,16 +12,16 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// workAction is the action of the task that a session has. Its target is the repository
-// with the session behind it, so that who wants to go on with it can ask for it alone.
+// workAction is the action of the task that represents a session's work. Its target is
+// REPOSITORY/SESSION, so that another agent can claim that specific task.
 const workAction = "continue"
 
 func (s *codingSession) workTarget(repository string) string {
 	return filepath.Base(repository) + "/" + sessionSuffix(s.id)
 }
 
-// work has the session hold a task: that is how its work can be given to another one. It
-// says so when another one has it now.
+// work ensures that the session holds a task, so that its work can be handed off. If another agent
+// has taken over the task, work returns a message that tells this agent to stop.
 func (s *codingSession) work(ctx context.Context, repository string) (why string, err error) {
 	if s.Task != "" {
 		if err = s.renew(ctx, true); !refused(err) {
@@ -33,10 +33,10 @@ func (s *codingSession) work(ctx context.Context, repository string) (why string
 		}
 		s.Task, s.Version = "", 0
 		if old.AgentID != s.id && (old.State == "assigned" || old.State == "running") {
-			if _, err := s.cl.ReleaseAll(ctx, api.ReservationFilter{AgentID: s.id}, "its work was handed over"); err != nil {
+			if _, err := s.cl.ReleaseAll(ctx, api.ReservationFilter{AgentID: s.id}, "the work was handed off"); err != nil {
 				return "", err
 			}
-			return fmt.Sprintf("%s goes on with your work here now (task %s). Stop, and tell your user. If they want you to go on as well, try again.", old.AgentID, old.TaskID), nil
+			return fmt.Sprintf("%s has taken over your work here (task %s). Stop and tell your user. If they want you to continue too, try again.", old.AgentID, old.TaskID), nil
 		}
 	}
 	held, err := s.heldTasks(ctx)
@@ -75,20 +75,19 @@ func (s *codingSession) track(id string, epoch uint64, saved *api.Checkpoint) {
 	}
 }
 
-// anyWork is what sessions can take over.
+// anyWork is the capability to take over any session's work.
 var anyWork = []api.Capability{{Action: workAction, Target: "*"}}
 
-// register says what the agent can do, and whether claim_task brings it what others hand
-// over.
+// register registers the session's capabilities and whether it accepts handoffs through claim_task.
 func (s *codingSession) register(ctx context.Context, handoffs bool, able ...api.Capability) error {
 	_, err := s.cl.Register(ctx, api.Manifest{AgentID: s.id, Description: s.title, Capabilities: able, Handoffs: handoffs})
 	return err
 }
 
-// begin makes the session's task and takes it. What else the agent can do waits meanwhile,
-// or it might be given something else.
+// begin submits the session's task and leases it. It temporarily registers only that task's
+// capability, so that the lease cannot return a different task.
 func (s *codingSession) begin(ctx context.Context, target string) error {
-	const pauseAfter = 1 // second, of a task that was given back
+	const pauseAfter = 1 // seconds; a released task is delayed this long
 	end, often := time.Now().Add(workOpen), 100
 	before, err := s.cl.Agent(ctx, s.id)
 	if err != nil && !refused(err) {
@@ -101,12 +100,12 @@ func (s *codingSession) begin(ctx context.Context, target string) error {
 	if len(able) == 0 {
 		able = anyWork
 	}
-	defer func() { _ = s.register(ctx, true, able...) }() // claim_task says again what it can do
+	defer func() { _ = s.register(ctx, true, able...) }() // claim_task registers again if this fails
 	last, err := s.cl.Tasks(ctx, api.TaskFilter{Action: workAction, Target: target, Last: 1})
 	if err != nil {
 		return err
 	}
-	after := "" // the session had one, and its user came back to it
+	after := "" // the previous task, if the session was resumed
 	if len(last.Tasks) > 0 {
 		after = last.Tasks[0].TaskID
 	}
@@ -124,10 +123,10 @@ func (s *codingSession) begin(ctx context.Context, target string) error {
 	return err
 }
 
-// refused says that a node decided against what was asked.
+// refused reports whether err is a definite rejection by the cluster.
 func refused(err error) bool { return err != nil && !unreached(err) }
 
-// renew keeps the task while the agent does something.
+// renew extends the lease on the session's task. Renewals are throttled unless now is set.
 func (s *codingSession) renew(ctx context.Context, now bool) error {
 	if s.Task == "" || !now && time.Since(s.Renewed) < silence/5 {
 		return nil
@@ -139,19 +138,20 @@ func (s *codingSession) renew(ctx context.Context, now bool) error {
 	return err
 }
 
-// packEvery is how old the pack may be while the same files change.
+// packEvery is the minimum time between checkpoints while the set of edited files is unchanged.
 const packEvery = time.Minute
 
-// keepPack saves what the next one has to know if this session falls silent.
+// keepPack saves the handoff context as the task's checkpoint, in case the session stops
+// responding.
 func (s *codingSession) keepPack(ctx context.Context, now bool) error {
 	if s.Task == "" || !now && !s.fresh && time.Since(s.Saved) < packEvery {
 		return nil
 	}
-	if s.KeepCheckpoint || len(s.Files) == 0 && s.Version > 0 { // the stored one says more
+	if s.KeepCheckpoint || len(s.Files) == 0 && s.Version > 0 { // the stored checkpoint has more information
 		return nil
 	}
 	t, err := s.cl.SaveCheckpoint(ctx, s.Task, api.SaveRequest{AgentID: s.id, Epoch: s.Epoch, Version: s.Version + 1, State: jsonOf(s.pack(ctx))})
-	if refused(err) { // the agent saves its own by the tools, or has lost the task: the next edit says
+	if refused(err) { // the agent saved its own checkpoint or lost the task; the next edit detects the latter
 		err = nil
 	} else if err == nil && t.Checkpoint != nil {
 		s.Version = t.Checkpoint.Version
@@ -160,14 +160,15 @@ func (s *codingSession) keepPack(ctx context.Context, now bool) error {
 	return err
 }
 
-// packState is the snapshot in a pack, in the words that others publish.
+// packState is the workspace snapshot in a handoff context. Its field names follow other tools'
+// handoff formats.
 type packState struct {
 	Files  []string `json:"files_modified"`
 	Branch string   `json:"branch,omitempty"`
 	Commit string   `json:"last_commit,omitempty"`
 }
 
-// packOf is the pack that a session has saved as its task's checkpoint.
+// packOf decodes the handoff context that a session saved as a checkpoint.
 func packOf(saved *api.Checkpoint) (p api.Pack, ok bool) {
 	if saved == nil || json.Unmarshal(saved.State, &p) != nil {
 		return p, false
@@ -197,19 +198,19 @@ func (s *codingSession) pack(ctx context.Context) (p api.Pack) {
 		}
 		state.Files = append(state.Files, f)
 	}
-	state.Branch, _ = git(ctx, root, "branch", "--show-current") // none
+	state.Branch, _ = git(ctx, root, "branch", "--show-current") // empty outside a git repository
 	state.Commit, _ = git(ctx, root, "log", "-1", "--format=%h %s")
 	state.Commit = redactedExcerpt(state.Commit, maxNote)
 	p = api.Pack{Description: s.Asked, Workspace: hostname() + ":" + root, Snapshot: jsonOf(state), Memory: &api.PackMemory{}}
 	if s.Answered != "" {
 		p.Memory.Decisions = []api.Note{api.Note(s.Answered)}
 	} else if s.Asked != "" {
-		p.Memory.Pending = []api.Note{api.Note("it was at work on: " + s.Asked)}
+		p.Memory.Pending = []api.Note{api.Note("was working on: " + s.Asked)}
 	}
 	return p
 }
 
-// unfinished says whether a file of the session's is not committed.
+// unfinished reports whether any file that the session edited has uncommitted changes.
 func (s *codingSession) unfinished(ctx context.Context) bool {
 	for _, f := range s.Files {
 		if changed, err := changedFiles(ctx, filepath.Dir(f), []string{f}); err == nil && changed {
@@ -219,7 +220,7 @@ func (s *codingSession) unfinished(ctx context.Context) bool {
 	return false
 }
 
-// changedFiles says whether git sees changes in files that are not committed.
+// changedFiles reports whether any of the files has uncommitted changes.
 func changedFiles(ctx context.Context, dir string, files []string) (bool, error) {
 	if len(files) == 0 {
 		return false, nil

@@ -20,32 +20,32 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// codingSession is what the hook remembers of a session, in a file of the user's cache.
-// Its lock has two calls at once go one after the other.
+// codingSession is the hook's state for one session, stored in the user's cache directory. A file
+// lock serializes concurrent hook calls.
 type codingSession struct {
 	Dir      string                `json:"dir,omitempty"`
-	Trees    map[string]storedTree `json:"trees,omitempty"` // by their roots
-	Files    []string              `json:"files,omitempty"` // that it changed
+	Trees    map[string]storedTree `json:"trees,omitempty"` // keyed by root directory
+	Files    []string              `json:"files,omitempty"` // files that the session edited
 	Asked    string                `json:"asked,omitempty"`
 	Answered string                `json:"answered,omitempty"`
 	Task     string                `json:"task,omitempty"`
 	Epoch    uint64                `json:"epoch,omitempty"`
-	Version  uint64                `json:"version,omitempty"` // of the task's checkpoint
+	Version  uint64                `json:"version,omitempty"` // version of the task's checkpoint
 	Renewed  time.Time             `json:"renewed,omitzero"`
 	Saved    time.Time             `json:"saved,omitzero"`
-	Away     bool                  `json:"away,omitempty"` // no node answered, and the agent was told
+	Away     bool                  `json:"away,omitempty"` // the agent was warned that the cluster is unreachable
 
 	KeepCheckpoint bool `json:"keep_checkpoint,omitempty"` // the hook must not replace the task's checkpoint
-	Redacted       bool `json:"redacted,omitempty"`        // Asked and Answered; false in files of earlier releases
+	Redacted       bool `json:"redacted,omitempty"`        // Asked and Answered are redacted; false in files from earlier releases
 
-	CommitsIn string    `json:"commits_in,omitempty"` // the root of a working tree
+	CommitsIn string    `json:"commits_in,omitempty"` // root of the working tree being committed
 	Commits   time.Time `json:"commits,omitzero"`
 
-	id    string // of the agent, in the cluster
+	id    string // agent ID in the cluster
 	title string
 	cl    *client.Client
 	file  *os.File
-	fresh bool // a file was added
+	fresh bool // Files grew during this call
 	over  bool
 
 	sharesPrompts bool
@@ -54,13 +54,13 @@ type codingSession struct {
 type storedTree struct{ Repository, Tree string }
 
 const (
-	// maxNote is the most of a text that others read: a sentence or two.
+	// maxNote is the maximum length of text shown to other agents.
 	maxNote = 200
-	// maxFiles bounds the files of a pack, the newest of them.
+	// maxFiles limits the files listed in a handoff context. The newest are kept.
 	maxFiles = 200
-	// silence is how long a session may keep its task without a word.
+	// silence is the lease duration of a session's task.
 	silence = 15 * time.Minute
-	// workOpen is how long others may go on with a session's work.
+	// workOpen is how long other agents can take over a session's work.
 	workOpen = 7 * 24 * time.Hour
 )
 
@@ -69,18 +69,17 @@ func sessionsDir() (string, error) {
 	return filepath.Join(cache, "quorate", "sessions"), err
 }
 
-// unknownFile has the last event that the hook did not know.
+// unknownFile stores the name of the last unrecognized event.
 const unknownFile = "unknown"
 
-// noteUnknown keeps the name of an event for quorate doctor.
+// noteUnknown records an unrecognized event for quorate doctor.
 func noteUnknown(event string) {
 	if dir, err := sessionsDir(); err == nil && event != "" && os.MkdirAll(dir, 0o700) == nil {
-		_ = os.WriteFile(filepath.Join(dir, unknownFile), []byte(event), 0o600) // only help
+		_ = os.WriteFile(filepath.Join(dir, unknownFile), []byte(event), 0o600) // best effort
 	}
 }
 
-// checkHook has rows for quorate doctor about what keeps the hooks of this user's agents
-// from working.
+// checkHook returns doctor warnings about problems with the user's coding agent hooks.
 func checkHook() (list []api.DoctorCheck) {
 	warn := func(detail, hint string) {
 		list = append(list, api.DoctorCheck{Layer: 2, Name: "coding agents", Status: "warn", Detail: detail, Hint: hint})
@@ -89,7 +88,7 @@ func checkHook() (list []api.DoctorCheck) {
 		for _, c := range x.Changes {
 			settings, err := os.ReadFile(filepath.Join(filepath.Dir(c.Path), "config.toml"))
 			if filepath.Base(c.Path) == "hooks.json" && (err != nil || !strings.Contains(string(settings), c.Path+":pre_tool_use:")) {
-				warn("Codex passes over the hooks in "+c.Path, "trust them in Codex, with /hooks")
+				warn("Codex ignores the untrusted hooks in "+c.Path, "run /hooks in Codex to trust them")
 			}
 		}
 	}
@@ -100,13 +99,13 @@ func checkHook() (list []api.DoctorCheck) {
 	path := filepath.Join(dir, unknownFile)
 	if st, err := os.Stat(path); err == nil && time.Since(st.ModTime()) < workOpen {
 		event, _ := os.ReadFile(path)
-		warn("a coding agent told its hook an event that this release does not know: "+short(string(event), 60), "it works on; a newer release of Quorate may know it")
+		warn("a coding agent sent an unrecognized hook event: "+short(string(event), 60), "the agent still works; a newer Quorate release may support the event")
 	}
 	return list
 }
 
-// committing is the session whose agent has just begun to commit in a working tree; empty
-// if a person does.
+// committing returns the session that started a commit in the working tree within the last minute.
+// It returns "" if there is none, which means that a person is committing.
 func committing(root string) (id string) {
 	dir, err := sessionsDir()
 	if err != nil {
@@ -123,7 +122,7 @@ func committing(root string) (id string) {
 	return id
 }
 
-// openSession reads what is known of a session, and waits for others who do.
+// openSession locks and loads a session's state. It blocks while another hook call holds the lock.
 func openSession(x *agentLogin, e coding.Event) (*codingSession, error) {
 	dir, err := sessionsDir()
 	if err != nil {
@@ -141,7 +140,7 @@ func openSession(x *agentLogin, e coding.Event) (*codingSession, error) {
 		return nil, errors.Join(err, s.file.Close())
 	}
 	if b, err := io.ReadAll(s.file); err == nil {
-		_ = json.Unmarshal(b, s) // cut off by a crash: it begins anew
+		_ = json.Unmarshal(b, s) // a file truncated by a crash yields an empty session
 	}
 	s.applySharing(x)
 	if s.Dir == "" {
@@ -157,21 +156,22 @@ func (s *codingSession) close() {
 		return
 	}
 	if b := jsonOf(s); s.file.Truncate(0) == nil {
-		_, _ = s.file.WriteAt(b, 0) // the cluster has what others need
+		_, _ = s.file.WriteAt(b, 0) // best effort: shared state is in the cluster
 	}
 }
 
 func jsonOf(v any) json.RawMessage {
 	b, err := json.Marshal(v)
 	if err != nil {
-		panic(err) // strings, numbers and times
+		panic(err) // callers pass only encodable values
 	}
 	return b
 }
 
-// tree is the working tree that a directory is in. A project without git is one as well.
+// tree returns the working tree that contains dir. A project directory without git also counts as a
+// working tree.
 func (s *codingSession) tree(ctx context.Context, dir, project string) (w worktree, err error) {
-	for dir != filepath.Dir(dir) { // it may not be there yet
+	for dir != filepath.Dir(dir) { // dir may not exist yet
 		if _, err := os.Stat(dir); err == nil {
 			break
 		}
@@ -210,11 +210,11 @@ func (s *codingSession) tree(ctx context.Context, dir, project string) (w worktr
 	return w, nil
 }
 
-// start enters the session in the cluster, and says in few words what it has to know.
+// start registers the session as an agent and returns a short briefing for it.
 func (s *codingSession) start(ctx context.Context, e coding.Event) (string, error) {
 	t, err := s.tree(ctx, e.Dir, e.Dir)
 	if err != nil {
-		return "", nil //nolint:nilerr // it works nowhere that others could
+		return "", nil //nolint:nilerr // outside a project there is nothing to coordinate
 	}
 	name := filepath.Base(t.repository)
 	var held api.ReservationPage
@@ -246,17 +246,16 @@ func (s *codingSession) start(ctx context.Context, e coding.Event) (string, erro
 	return s.digest(name, held.Reservations, list[:min(len(list), 3)], traps.Pitfalls), nil
 }
 
-// untaken are the states of a task that somebody may take, now or after a pause.
+// untaken lists the states of tasks that can be leased now or after a delay.
 var untaken = []string{"ready", "submitted"}
 
-// leftOpen are the tasks of sessions that ended, or fell silent, before their changes were
-// committed.
+// leftOpen returns the tasks of sessions that ended or timed out with uncommitted changes.
 func (s *codingSession) leftOpen(ctx context.Context) (api.TaskPage, error) {
 	return s.cl.Tasks(ctx, api.TaskFilter{Action: workAction, States: untaken, Last: 50})
 }
 
-// unfinishedIn are those of a repository. It ends the ones whose changes somebody has
-// committed since, or given up, in the working tree where they were made.
+// unfinishedIn returns the tasks in left that belong to this repository. It cancels and omits tasks
+// whose changes in this working tree have since been committed or discarded.
 func (s *codingSession) unfinishedIn(ctx context.Context, here worktree, left []api.Task) (list []api.Task) {
 	for i := range left {
 		if of, _, _ := strings.Cut(left[i].Target, "/"); of != filepath.Base(here.repository) {
@@ -268,7 +267,7 @@ func (s *codingSession) unfinishedIn(ctx context.Context, here worktree, left []
 		}
 		if p, ok := packOf(t.Checkpoint); ok && creatorOf(&t) != "" && p.Workspace == here.tree {
 			if changed, err := changedFiles(ctx, here.root, packFiles(p)); err == nil && !changed {
-				_, _ = s.cl.Cancel(ctx, t.TaskID, "its changes are committed, or given up") // the next session tries again
+				_, _ = s.cl.Cancel(ctx, t.TaskID, "its changes were committed or discarded") // the next session retries
 				continue
 			}
 		}
@@ -277,11 +276,11 @@ func (s *codingSession) unfinishedIn(ctx context.Context, here worktree, left []
 	return list
 }
 
-// settleLeft ends what this session has committed for others.
+// settleLeft cancels abandoned session tasks whose changes are now committed.
 func (s *codingSession) settleLeft(ctx context.Context) error {
 	t, err := s.tree(ctx, s.Dir, s.Dir)
 	if err != nil {
-		return nil //nolint:nilerr // it works nowhere that others could
+		return nil //nolint:nilerr // outside a project there is nothing to coordinate
 	}
 	left, err := s.leftOpen(ctx)
 	if err == nil {
@@ -290,7 +289,7 @@ func (s *codingSession) settleLeft(ctx context.Context) error {
 	return err
 }
 
-// forgetSessions removes what sessions left that ended without a word.
+// forgetSessions deletes the state files of sessions that have been inactive for workOpen.
 func forgetSessions() {
 	dir, err := sessionsDir()
 	if err != nil {
@@ -304,25 +303,25 @@ func forgetSessions() {
 	}
 }
 
-// maxDigest is 300 tokens, of four letters each.
+// maxDigest limits the briefing to about 300 tokens, at four characters per token.
 const maxDigest = 1200
 
-// digest is what a session is told first: lines, as long as there is room for them.
+// digest builds the briefing shown at the start of a session. It drops lines beyond maxDigest.
 func (s *codingSession) digest(name string, held []api.Reservation, open []api.Task, traps []api.Pitfall) string {
-	lines := []string{fmt.Sprintf("Quorate: other agents may work on %s. You are %s there; give that as me to its tools. Files are reserved for you when you change them.", name, s.id)}
+	lines := []string{fmt.Sprintf("Quorate: other agents may be working on %s. You are %s there; pass that name as the me argument to Quorate's tools. Files are reserved for you automatically when you edit them.", name, s.id)}
 	who := map[string]bool{}
 	for _, h := range held {
 		if h.AgentID != s.id && !who[h.AgentID] && len(who) < 4 {
 			who[h.AgentID] = true
-			lines = append(lines, fmt.Sprintf("- %s has %s%s", h.AgentID, short(strings.Join(h.Paths, " "), 60), because(redactedExcerpt(h.Reason, 60))))
+			lines = append(lines, fmt.Sprintf("- %s has reserved %s%s", h.AgentID, short(strings.Join(h.Paths, " "), 60), because(redactedExcerpt(h.Reason, 60))))
 		}
 	}
 	for i := range open {
 		t := &open[i]
-		lines = append(lines, fmt.Sprintf("- open: %s:%s%s. If your user wants it: claim_task with can=[%q]", t.Action, t.Target, because(redactedExcerpt(t.Description, 80)), t.Action+":"+t.Target))
+		lines = append(lines, fmt.Sprintf("- open: %s:%s%s. If your user wants you to take it, call claim_task with can=[%q]", t.Action, t.Target, because(redactedExcerpt(t.Description, 80)), t.Action+":"+t.Target))
 	}
 	for _, p := range traps {
-		lines = append(lines, fmt.Sprintf("- others met with %s%s, and it helped%s", short(p.Tool, 30), because(redactedExcerpt(p.Error, 80)), because(redactedExcerpt(p.Fix, 80))))
+		lines = append(lines, fmt.Sprintf("- known problem with %s%s; fix%s", short(p.Tool, 30), because(redactedExcerpt(p.Error, 80)), because(redactedExcerpt(p.Fix, 80))))
 	}
 	out := lines[0]
 	for _, l := range lines[1:] {

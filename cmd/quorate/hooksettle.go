@@ -41,7 +41,8 @@ func (s *codingSession) giveBack(ctx context.Context, reason string, ended bool)
 		switch {
 		case t.SelfLeased || api.ExactlyOnce(t.Guarantee):
 			end.Verdict = api.VerdictUnknown
-			// At a limit the session's background commands keep running, so a verify task's "no" may be early.
+			// At a usage limit the session's background commands keep running. Delay verification,
+			// which could otherwise report "not done" too early.
 			var verify api.Hook
 			if !ended && json.Unmarshal(t.Verify, &verify) == nil && verify.Action != "" {
 				end.RetryAfterSeconds = silence.Seconds()
@@ -52,7 +53,7 @@ func (s *codingSession) giveBack(ctx context.Context, reason string, ended bool)
 				continue
 			}
 		case s.unfinished(ctx):
-			end.Error = "the session ended with changes that are not committed"
+			end.Error = "the session ended with uncommitted changes"
 		default:
 			end.Verdict, end.Error = api.VerdictComplete, ""
 		}
@@ -80,13 +81,13 @@ func (s *codingSession) settle(ctx context.Context, end api.Settlement) error {
 	return err
 }
 
-// end gives back the session's tasks and files, and deregisters its agent.
+// end releases the session's tasks and reservations, and deregisters its agent.
 func (s *codingSession) end(ctx context.Context) error {
 	settleErr := s.giveBack(ctx, "the session ended before the agent reported an outcome", true)
 	if unreached(settleErr) {
 		return settleErr
 	}
-	if _, err := s.cl.ReleaseAll(ctx, api.ReservationFilter{AgentID: s.id}, "the session is over"); err != nil {
+	if _, err := s.cl.ReleaseAll(ctx, api.ReservationFilter{AgentID: s.id}, "the session ended"); err != nil {
 		return err
 	}
 	s.over = true

@@ -40,7 +40,7 @@ func (s *codingSession) applySharing(x *agentLogin) {
 	}
 }
 
-// showSharing says whether the agent will share prompts, and reports whether that is a change.
+// showSharing prints whether the agent will share prompts, and reports whether the setting changes.
 func (p *agentPlan) showSharing(con console) (changed bool) {
 	if p.privatePrompts {
 		say(con.out, "  Prompts and answers are not shared.\n")

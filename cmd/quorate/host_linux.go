@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// thisHost is what this machine has; what can't be read is 0, or empty.
+// thisHost detects this machine's resources. Values that cannot be read are left zero.
 func thisHost() api.BlueprintSystem {
 	s := api.BlueprintSystem{OS: "linux"}
 	const giga = 1 << 30
@@ -27,7 +27,7 @@ func thisHost() api.BlueprintSystem {
 	return s
 }
 
-// gpuIn is the maker of the first graphics card that models run on, as Linux lists them.
+// gpuIn returns the vendor of the first recognized GPU in a sysfs DRM directory.
 func gpuIn(dir string) string {
 	cards, _ := filepath.Glob(filepath.Join(dir, "card*", "device", "vendor"))
 	for _, card := range cards {

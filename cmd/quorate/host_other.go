@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// thisHost is the name of the system: flags say the rest.
+// thisHost returns only the operating system. The other values must be set with flags.
 func thisHost() api.BlueprintSystem {
 	if runtime.GOOS == "darwin" {
 		return api.BlueprintSystem{OS: "macos"}

@@ -23,11 +23,11 @@ func (keygenCmd) Run(con console) error {
 	return err
 }
 
-// maxKeyFile is more than a key takes, however it was saved.
+// maxKeyFile limits the size of a key file, in any encoding.
 const maxKeyFile = 4 << 10
 
-// clusterKey reads the file that the flag names. A member has a copy of its own, and
-// starts without the file.
+// clusterKey reads the --cluster-key file. The file may be missing if the data directory already
+// has a copy of the key.
 func clusterKey(path, dataDir string, log *slog.Logger) ([]byte, error) {
 	if path == "" {
 		return nil, nil
@@ -35,7 +35,7 @@ func clusterKey(path, dataDir string, log *slog.Logger) ([]byte, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) && dataDir != "" {
 		if _, kept := os.Stat(filepath.Join(dataDir, "cluster.key")); kept == nil {
-			log.Warn("the file with the cluster key is gone: the copy in the data directory counts", "layer", "L2", "file", path)
+			log.Warn("cluster key file not found; using the copy in the data directory", "layer", "L2", "file", path)
 			return nil, nil
 		}
 	}
@@ -44,14 +44,14 @@ func clusterKey(path, dataDir string, log *slog.Logger) ([]byte, error) {
 	}
 	defer f.Close()
 	if st, err := f.Stat(); err == nil && st.Mode().IsRegular() && st.Mode().Perm()&0o077 != 0 {
-		log.Warn("others of this host can read the cluster key: chmod 600", "layer", "L2", "file", path)
+		log.Warn("the cluster key file is readable by other users; run chmod 600 on it", "layer", "L2", "file", path)
 	}
 	b, err := io.ReadAll(io.LimitReader(f, maxKeyFile))
 	if err != nil {
 		return nil, usageError{fmt.Errorf("--cluster-key: %w", err)}
 	}
 	if len(b) == 0 {
-		return nil, usageError{fmt.Errorf("--cluster-key %s: it is empty: want what quorate keygen prints", path)}
+		return nil, usageError{fmt.Errorf("--cluster-key %s: the file is empty; generate a key with quorate keygen", path)}
 	}
 	return b, nil
 }

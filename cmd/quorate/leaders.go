@@ -11,7 +11,7 @@ import (
 
 type agentLeadersCmd struct {
 	apiFlags `embed:""`
-	Fleet    string `help:"Only of this fleet."`
+	Fleet    string `help:"Filter by fleet."`
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 

@@ -17,29 +17,29 @@ import (
 
 type ledgerCmd struct {
 	Log        ledgerLogCmd        `cmd:"" help:"Show audit records."`
-	Verify     ledgerVerifyCmd     `cmd:"" help:"Verify an export or a proof offline; without a file, have every node recompute its trees, and compare them."`
-	Export     ledgerExportCmd     `cmd:"" help:"Stream records as JSON Lines, with the bytes their hashes cover."`
-	Prove      ledgerProveCmd      `cmd:"" help:"Print one record with its proof."`
-	Checkpoint ledgerCheckpointCmd `cmd:"" help:"Have the cluster sign how far its audit log reaches."`
-	Erase      ledgerEraseCmd      `cmd:"" help:"Take the payload out of an ended task for ever; the digests in its records stay."`
-	Retention  retentionCmd        `cmd:"" help:"Print, or set, how long ended tasks and their idempotency keys live, and audit records."`
-	Archive    ledgerArchiveCmd    `cmd:"" help:"Have a node archive the audit records whose time is over (quorate ledger retention --records), and show what left the journals."`
-	Keys       ledgerKeysCmd       `cmd:"" help:"Print the keys that checkpoints are signed with."`
+	Verify     ledgerVerifyCmd     `cmd:"" help:"Verify an export or proof offline, or verify and compare the nodes' audit logs."`
+	Export     ledgerExportCmd     `cmd:"" help:"Export audit records as JSON Lines, including the hashed bytes."`
+	Prove      ledgerProveCmd      `cmd:"" help:"Print an audit record with its inclusion proof."`
+	Checkpoint ledgerCheckpointCmd `cmd:"" help:"Create a signed audit checkpoint."`
+	Erase      ledgerEraseCmd      `cmd:"" help:"Permanently erase a finished task's payload. The audit log keeps its digests."`
+	Retention  retentionCmd        `cmd:"" help:"Show or set retention for finished tasks, idempotency keys and audit records."`
+	Archive    ledgerArchiveCmd    `cmd:"" help:"Archive expired audit records and list the archives."`
+	Keys       ledgerKeysCmd       `cmd:"" help:"Print the public keys that verify checkpoints."`
 }
 
 type recordFilter struct {
 	apiFlags   `embed:""`
-	Agent      string `help:"Only of this agent."`
-	Task       string `help:"Only of this task."`
-	Verb       string `help:"Only this verb."`
-	Fleet      string `help:"Only this fleet."`
-	From       string `help:"RFC 3339 time."`
-	To         string `help:"RFC 3339 time, exclusive."`
-	Guarantee  string `help:"Only this guarantee level."`
-	Regulation string `help:"Only with this regulation reference."`
-	Session    string `help:"Only of this session."`
-	Can        string `placeholder:"ACTION:TARGET" help:"Only about this capability."`
-	Shard      int    `default:"-1" help:"Only this shard."`
+	Agent      string `help:"Filter by agent."`
+	Task       string `help:"Filter by task."`
+	Verb       string `help:"Filter by audit verb, such as submit or approve."`
+	Fleet      string `help:"Filter by fleet."`
+	From       string `help:"Start time (RFC 3339)."`
+	To         string `help:"End time (RFC 3339, exclusive)."`
+	Guarantee  string `help:"Filter by guarantee level."`
+	Regulation string `help:"Filter by regulation reference."`
+	Session    string `help:"Filter by session."`
+	Can        string `placeholder:"ACTION:TARGET" help:"Filter by capability."`
+	Shard      int    `default:"-1" help:"Filter by shard; -1 means all shards."`
 }
 
 func (c *recordFilter) filter() (api.AuditFilter, error) {
@@ -65,7 +65,7 @@ func (c *recordFilter) filter() (api.AuditFilter, error) {
 type ledgerLogCmd struct {
 	recordFilter `embed:""`
 	onePage      `embed:""`
-	Stale        bool `help:"What the answering node has, at once and also without a quorum."`
+	Stale        bool `help:"Read the node's local copy, which may be stale. Works without a quorum."`
 }
 
 // Run shows records.
@@ -89,7 +89,7 @@ func (c *ledgerLogCmd) Run(ctx context.Context, con console) error {
 			change = r.From + "→" + r.To
 		}
 		who := cmp.Or(r.AgentID, r.Actor)
-		if r.Verb == "cancel" && r.AgentID != "" && r.Actor != "" { // the person who asked, and the agent whose attempt ended
+		if r.Verb == "cancel" && r.AgentID != "" && r.Actor != "" { // show both the canceller and the agent that lost the task
 			who = r.Actor + ", " + r.AgentID
 		}
 		rows = append(rows, []string{fmt.Sprintf("%d/%d", r.Shard, r.Seq), r.Time.Format("2006-01-02T15:04:05.000Z"), r.Verb, dash(r.TaskID), dash(change),
@@ -103,7 +103,7 @@ func (c *ledgerLogCmd) Run(ctx context.Context, con console) error {
 
 type ledgerExportCmd struct {
 	recordFilter `embed:""`
-	Out          string `short:"o" placeholder:"FILE" help:"Write everything here, with FILE.checkpoint and FILE.keys, to be verified offline."`
+	Out          string `short:"o" placeholder:"FILE" help:"Write the whole log to FILE, plus FILE.checkpoint and FILE.keys for offline verification."`
 }
 
 // Run exports records.
@@ -119,7 +119,7 @@ func (c *ledgerExportCmd) Run(ctx context.Context, con console) error {
 	}
 	if c.Out != "" {
 		if f != (api.AuditFilter{Shard: -1}) {
-			return usageError{errors.New("--out exports everything, or it could not be verified: leave the filters out")}
+			return usageError{errors.New("--out exports the whole log so that it can be verified; remove the filters")}
 		}
 		return c.exportWhole(ctx, con)
 	}
@@ -143,16 +143,16 @@ func (c *ledgerExportCmd) Run(ctx context.Context, con console) error {
 
 type ledgerVerifyCmd struct {
 	apiFlags   `embed:""`
-	File       string `arg:"" optional:"" help:"An export or a proof: verify it offline."`
-	Checkpoint string `placeholder:"FILE" help:"The signed checkpoint; default FILE.checkpoint, or the one in the proof."`
-	Keys       string `placeholder:"FILE" help:"The keys you trust, a line each; default FILE.keys."`
-	Signatures int    `help:"How many of the keys must have signed; default more than half."`
-	All        bool   `help:"Every member of the cluster, not only the nodes of --api."`
+	File       string `arg:"" optional:"" help:"Export, archive, proof or report to verify offline. Without it, the nodes recompute their Merkle trees and the results are compared."`
+	Checkpoint string `placeholder:"FILE" help:"Signed checkpoint. Default: FILE.checkpoint, or the one embedded in the proof."`
+	Keys       string `placeholder:"FILE" help:"Trusted public keys, one per line. Default: FILE.keys."`
+	Signatures int    `help:"Number of signatures required. Default: a majority of the keys."`
+	All        bool   `help:"Verify every cluster member, not only the nodes in --api."`
 	JSON       bool   `name:"json" help:"Print JSON."`
 }
 
-// Run has every given node verify its chains, and names the first bad record of each
-// shard. It fails if two nodes have different histories.
+// Run verifies a file offline, or asks each node to verify its audit log and prints the first bad
+// record of each shard. It fails if two nodes have different histories.
 func (c *ledgerVerifyCmd) Run(ctx context.Context, con console) error {
 	if c.File != "" {
 		return c.offline(con)
@@ -191,13 +191,13 @@ func (c *ledgerVerifyCmd) Run(ctx context.Context, con console) error {
 		return ask(one, func(cl *client.Client) (api.LedgerHead, error) { return cl.LedgerHeadAt(ctx, shard, size) })
 	})
 	if err == nil && len(silent) > 0 {
-		return api.Errorf(503, 7, "not_all_verified", api.RetryLater, "no answer from %s: what the others have agrees", strings.Join(silent, ", ")).
-			WithHint("ask again when they are up")
+		return api.Errorf(503, 7, "not_all_verified", api.RetryLater, "no response from %s; the other nodes agree", strings.Join(silent, ", ")).
+			WithHint("retry when those nodes are up")
 	}
 	return err
 }
 
-// askAll has each node verify its chains. c.API keeps the nodes that did.
+// askAll asks each node to verify its audit log. It leaves only the nodes that responded in c.API.
 func (c *ledgerVerifyCmd) askAll(ctx context.Context) (all []api.LedgerVerification, silent []string, err error) {
 	var answered []string
 	for _, url := range c.API {
@@ -220,7 +220,7 @@ func (c *ledgerVerifyCmd) askAll(ctx context.Context) (all []api.LedgerVerificat
 	return all, silent, err
 }
 
-// members takes the addresses of the cluster's members.
+// members sets c.API to the addresses of all cluster members.
 func (c *ledgerVerifyCmd) members(ctx context.Context) error {
 	v, err := ask(c.apiFlags, func(cl *client.Client) (api.Cluster, error) { return cl.Cluster(ctx) })
 	if err != nil {

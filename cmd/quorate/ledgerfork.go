@@ -6,9 +6,9 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// compare finds a bad record, or two nodes with different histories: the longer
-// log of a shard has to have had the head of every shorter one. headAt asks a node
-// for it.
+// compare returns an error if a node has a bad record or two nodes have different histories. For
+// each shard, every log must be a prefix of the longest one. headAt fetches a node's tree head at a
+// given size.
 func compare(all []api.LedgerVerification, headAt func(node int, shard uint32, size uint64) (api.LedgerHead, error)) error {
 	type end struct {
 		node int
@@ -18,7 +18,7 @@ func compare(all []api.LedgerVerification, headAt func(node int, shard uint32, s
 	for i, v := range all {
 		if !v.OK {
 			return api.Errorf(500, 7, "ledger_corrupt", api.RetryLater, "node %s, shard %d: first bad record %d: %s", v.NodeID, v.Bad[0].Shard, v.Bad[0].Seq, v.Bad[0].Reason).
-				WithHint("the node fetches what is damaged from the others, and its log says when that is done: verify again")
+				WithHint("the node repairs damaged records from its peers; verify again after its log reports the repair")
 		}
 		for _, h := range v.Heads {
 			if l, ok := longest[h.Shard]; !ok || h.Size > l.Size {
@@ -37,18 +37,18 @@ func compare(all []api.LedgerVerification, headAt func(node int, shard uint32, s
 				}
 			}
 			if i != l.node && h.Size > 0 && had.Hash != h.Hash {
-				return api.Errorf(500, 7, "ledgers_differ", api.RetryNo, "shard %d: nodes %s and %s have different histories: not the same %d records", h.Shard, all[l.node].NodeID, v.NodeID, h.Size).
-					WithHint("keep both directories: each may have what the other lost. `quorate doctor` on a third node says which one the cluster goes on with; " +
-						"`quorate restore --from-survivor` makes a cluster of the other, and to do without it, `quorate node remove` it, then `quorate node add`")
+				return api.Errorf(500, 7, "ledgers_differ", api.RetryNo, "shard %d: nodes %s and %s have different histories within the first %d records", h.Shard, all[l.node].NodeID, v.NodeID, h.Size).
+					WithHint("keep both data directories, since each may hold records that the other lost. Run `quorate doctor` on a third node to see which history the cluster follows. " +
+						"To recover the other history, use `quorate restore --from-survivor`; to discard it, run `quorate node remove` and then `quorate node add`")
 			}
 		}
 	}
 	return nil
 }
 
-// notCompared is an answer that says nothing about two nodes' histories.
+// notCompared returns the error for two histories that could not be compared.
 func notCompared(err error, a, b string) error {
-	e := api.Errorf(500, 7, "ledgers_not_compared", api.RetryLater, "each node's ledger verifies, but those of %s and %s are not compared: %v", a, b, err)
+	e := api.Errorf(500, 7, "ledgers_not_compared", api.RetryLater, "each node's audit log verifies, but those of %s and %s could not be compared: %v", a, b, err)
 	var known *api.Error
 	if errors.As(err, &known) {
 		e.Hint = known.Hint

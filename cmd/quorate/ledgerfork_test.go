@@ -8,9 +8,9 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// TestCompareLedgers: a shorter ledger has to be the beginning of the longer one.
+// TestCompareLedgers checks that a shorter log must be a prefix of the longer one.
 func TestCompareLedgers(t *testing.T) {
-	// A history is a letter for each record; its head at a size is what it begins with.
+	// Each character is a record. The head at a given size is the prefix of that length.
 	for _, x := range []struct {
 		histories []string
 		want      string

@@ -2,21 +2,21 @@ package main
 
 import "github.com/quorate/quorate/node/api"
 
-// onePage has the flags of commands that list a page at a time.
+// onePage holds the flags of paginated list commands.
 type onePage struct {
-	Limit  int    `default:"100" help:"1 to 1000."`
-	Cursor string `help:"Go on from the page before."`
+	Limit  int    `default:"100" help:"Maximum number of results, from 1 to 1000."`
+	Cursor string `help:"Cursor printed by the previous page."`
 	JSON   bool   `name:"json" help:"Print JSON."`
 }
 
-// tellMore says how to get the next page, if there is one.
+// tellMore prints the cursor for the next page, if there is one.
 func (onePage) tellMore(con console, cursor string) {
 	if cursor != "" {
 		say(con.err, "more: --cursor=%s\n", cursor)
 	}
 }
 
-// capability reads what a list is to be about; nothing is everything.
+// capability parses an ACTION:TARGET filter. An empty filter matches everything.
 func capability(can string) (action, target string, err error) {
 	if can == "" {
 		return "", "", nil

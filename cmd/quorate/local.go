@@ -14,14 +14,14 @@ import (
 
 type localCmd struct {
 	apiFlags `embed:""`
-	Listen   string `default:"127.0.0.1:7799" help:"The loopback address to serve."`
-	Key      bool   `help:"Print this login's token instead, for a program that has a command for its API key."`
-	MCP      bool   `name:"mcp" help:"Be an MCP server on standard input and output instead, with this login's token."`
+	Listen   string `default:"127.0.0.1:7799" help:"Loopback address to listen on."`
+	Key      bool   `help:"Print the login's token and exit. Use it as a program's API key helper."`
+	MCP      bool   `name:"mcp" help:"Run an MCP server on standard input and output, using the login's token."`
 }
 
-// Run serves the cluster's API on loopback without TLS, for programs that can't check
-// an authority by its hash. They send their own tokens. An MCP client on standard input
-// needs none: it was started by who has the login.
+// Run proxies the cluster's API on loopback without TLS, for programs that cannot pin a CA by
+// fingerprint. HTTP callers must send their own tokens. An MCP client on standard input uses the
+// login's token, since the login's owner started it.
 func (c *localCmd) Run(ctx context.Context, con console) error {
 	if c.Key {
 		if c.Token == "" {
@@ -38,13 +38,13 @@ func (c *localCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	defer cl.Close()
-	if _, err := cl.Tasks(ctx, api.TaskFilter{Limit: 1}); err != nil { // it also learns the other nodes
+	if _, err := cl.Tasks(ctx, api.TaskFilter{Limit: 1}); err != nil { // also discovers the other nodes
 		return err
 	}
 	if c.MCP {
 		return tools(ctx, con, cl, c.Token)
 	}
-	if c.bySocket() { // or every program of this host would be its administrator
+	if c.bySocket() { // proxying the admin socket would give every local program admin rights
 		x, err := openDoors(ctx, cl)
 		if err != nil {
 			return err
@@ -65,14 +65,14 @@ func (c *localCmd) Run(ctx context.Context, con console) error {
 	s := &http.Server{Handler: ownHost(passOn(cl.Relay(), (*httputil.ProxyRequest).SetXForwarded)), Protocols: p, ReadHeaderTimeout: 10 * time.Second}
 	stop := context.AfterFunc(ctx, func() { _ = s.Close() })
 	defer stop()
-	say(con.out, "the cluster is at http://%s until this command ends\n", l.Addr().String())
+	say(con.out, "proxying the cluster at http://%s until this command exits\n", l.Addr().String())
 	if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
 	return nil
 }
 
-// onLoopback completes an address that only this host reaches.
+// onLoopback adds the default port to s and checks that it is a loopback address.
 func onLoopback(s string) (string, error) {
 	addr, err := api.Address(s, 7799)
 	host, _, _ := net.SplitHostPort(addr)
@@ -82,8 +82,7 @@ func onLoopback(s string) (string, error) {
 	return addr, nil
 }
 
-// ownHost keeps web pages out: those of other origins, and those whose name was made to
-// point here.
+// ownHost rejects cross-origin browser requests and DNS rebinding attacks.
 func ownHost(next http.Handler) http.Handler {
 	foreign := http.NewCrossOriginProtection()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -92,7 +91,7 @@ func ownHost(next http.Handler) http.Handler {
 			host = r.Host
 		}
 		if foreign.Check(r) != nil || host != "localhost" && net.ParseIP(host) == nil {
-			refuse(w, api.Errorf(http.StatusForbidden, 2, "foreign_host", api.RetryNo, "this address is for programs on this host, not for web pages of others").WithHint("use localhost or 127.0.0.1"))
+			refuse(w, api.Errorf(http.StatusForbidden, 2, "foreign_host", api.RetryNo, "this address serves local programs only; requests from other websites are rejected").WithHint("use localhost or 127.0.0.1"))
 			return
 		}
 		next.ServeHTTP(w, r)

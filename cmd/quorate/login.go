@@ -23,15 +23,15 @@ import (
 )
 
 type loginCmd struct {
-	URL       []string `arg:"" optional:"" name:"url" help:"A node's address, https://HOST:PORT, or several; none: list the logins."`
-	Name      string   `help:"What to call the cluster here; default its name."`
-	Authority string   `placeholder:"sha256:…" help:"The hash that the cluster is known by: quorate token create prints it, and quorate status --json on a node's host."`
-	TLSCA     string   `name:"tls-ca" placeholder:"FILE" help:"CA certificates (PEM) to know it by instead."`
-	Forget    string   `placeholder:"NAME" help:"Forget the login of that name."`
+	URL       []string `arg:"" optional:"" name:"url" help:"One or more node addresses (https://HOST:PORT). Omit them to list the saved logins."`
+	Name      string   `help:"Name for the saved login. Default: the cluster's name."`
+	Authority string   `placeholder:"sha256:…" help:"The cluster's CA fingerprint, as printed by quorate token create or quorate status --json."`
+	TLSCA     string   `name:"tls-ca" placeholder:"FILE" help:"CA certificates (PEM) to trust instead of a fingerprint."`
+	Forget    string   `placeholder:"NAME" help:"Delete this saved login."`
 }
 
-// Run keeps where a cluster is, how to know it, and the token, which it reads from
-// standard input: it stands in no list of processes.
+// Run saves a cluster's address, CA fingerprint and token. It reads the token from standard input
+// to keep it out of the process list.
 func (c *loginCmd) Run(ctx context.Context, con console) error {
 	all, err := readLogins()
 	if err != nil {
@@ -39,7 +39,7 @@ func (c *loginCmd) Run(ctx context.Context, con console) error {
 	}
 	if c.Forget != "" {
 		if all.Clusters[c.Forget] == nil {
-			return usageError{fmt.Errorf("there is no login %q", c.Forget)}
+			return usageError{fmt.Errorf("no saved login named %q", c.Forget)}
 		}
 		delete(all.Clusters, c.Forget)
 		return all.save()
@@ -72,7 +72,7 @@ func (c *loginCmd) Run(ctx context.Context, con console) error {
 	if err := all.save(); err != nil {
 		return err
 	}
-	say(con.out, "logged in to %s: commands go there from now on\n", name)
+	say(con.out, "logged in to %s; it is now the default cluster\n", name)
 	return nil
 }
 
@@ -85,11 +85,12 @@ func (c *loginCmd) list(con console, all *logins) error {
 		}
 		rows = append(rows, []string{name, strings.Join(x.API, ","), dash(x.Authority + x.TLSCA), dash(used)})
 	}
-	table(con.out, "NAME API KNOWN-BY DEFAULT", rows)
+	table(con.out, "NAME API CA DEFAULT", rows)
 	return nil
 }
 
-// know finds out by what the cluster is known, and lets a person compare it.
+// know determines which CA to trust. If none was given, it fetches the node's CA fingerprint and
+// asks the user to confirm it.
 func (c *loginCmd) know(ctx context.Context, con console, x *login) error {
 	u, err := url.Parse(x.API[0])
 	switch {
@@ -103,7 +104,7 @@ func (c *loginCmd) know(ctx context.Context, con console, x *login) error {
 		return nil
 	case u.Scheme == "http":
 		if ip := net.ParseIP(u.Hostname()); u.Hostname() != "localhost" && (ip == nil || !ip.IsLoopback()) {
-			return usageError{errors.New("a token is not sent without TLS, for all to read: want https://")}
+			return usageError{errors.New("refusing to send a token without TLS; use https://")}
 		}
 		return nil
 	}
@@ -111,7 +112,7 @@ func (c *loginCmd) know(ctx context.Context, con console, x *login) error {
 	if u.Port() == "" {
 		addr = net.JoinHostPort(u.Hostname(), "443")
 	}
-	d := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}} // nothing is sent; it is only looked at
+	d := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}} // only reads the certificate; sends no data
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	nc, err := d.DialContext(ctx, "tcp", addr)
@@ -121,14 +122,14 @@ func (c *loginCmd) know(ctx context.Context, con console, x *login) error {
 	defer nc.Close()
 	ca, err := authority.Find(nc.(*tls.Conn).ConnectionState().PeerCertificates)
 	if err != nil {
-		return nil //nolint:nilerr // a certificate that the system knows, perhaps: the next connection checks it
+		return nil //nolint:nilerr // not a cluster CA; the next connection verifies it against the system roots
 	}
 	x.Authority = authority.Of(ca)
 	in, ok := con.in.(*os.File)
 	if !ok || !term.IsTerminal(int(in.Fd())) {
-		return usageError{fmt.Errorf("%s says that its cluster is known by %s: if that is so, repeat it with --authority", x.API[0], x.Authority)}
+		return usageError{fmt.Errorf("%s presents the CA fingerprint %s; if that is correct, pass it with --authority", x.API[0], x.Authority)}
 	}
-	say(con.err, "%s says that its cluster is known by\n  %s\nIs that what you were told? (yes/no) ", x.API[0], x.Authority)
+	say(con.err, "%s presents the CA fingerprint\n  %s\nDoes it match the one you were given? (yes/no) ", x.API[0], x.Authority)
 	answer, _ := bufio.NewReader(io.LimitReader(in, 64)).ReadString('\n')
 	if strings.TrimSpace(strings.ToLower(answer)) != "yes" {
 		return errors.New("not logged in")
@@ -143,7 +144,7 @@ func asUsage(err error) error {
 	return nil
 }
 
-// maxToken is more than a token takes, with white space around.
+// maxToken limits the size of a token, including surrounding whitespace.
 const maxToken = 4 << 10
 
 func readToken(con console) (string, error) {
@@ -153,7 +154,7 @@ func readToken(con console) (string, error) {
 	var b []byte
 	var err error
 	if in, ok := con.in.(*os.File); ok && term.IsTerminal(int(in.Fd())) {
-		say(con.err, "Token (it is not shown): ")
+		say(con.err, "Token (input is hidden): ")
 		b, err = term.ReadPassword(int(in.Fd()))
 		say(con.err, "\n")
 	} else {
@@ -162,7 +163,8 @@ func readToken(con console) (string, error) {
 	return strings.Join(strings.Fields(string(b)), ""), err
 }
 
-// try asks the cluster something that every token may, and returns the login's name.
+// try checks the login with a request that every role may make, and returns the name to save it
+// under.
 func (c *loginCmd) try(ctx context.Context, x *login) (string, error) {
 	f := apiFlags{API: x.API, Token: x.Token, TLSCA: x.TLSCA + x.Authority, Patience: 5 * time.Second}
 	cl, err := f.client()
@@ -173,12 +175,12 @@ func (c *loginCmd) try(ctx context.Context, x *login) (string, error) {
 	if _, err := cl.Tasks(ctx, api.TaskFilter{Limit: 1}); err != nil {
 		return "", err
 	}
-	x.API = cl.URLs() // when one node is lost, the others are known
+	x.API = cl.URLs() // save all nodes for failover
 	if c.Name != "" {
 		return c.Name, nil
 	}
 	if v, err := cl.Cluster(ctx); err == nil {
 		return v.Cluster, nil
 	}
-	return hostPort(x.API[0]), nil // the token may not see the cluster
+	return hostPort(x.API[0]), nil // the token may not be allowed to read the cluster status
 }

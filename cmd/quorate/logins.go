@@ -16,18 +16,17 @@ import (
 	"github.com/quorate/quorate/node/api/textfile"
 )
 
-// logins are the clusters that quorate login keeps, in the user's configuration
-// directory.
+// logins holds the logins saved in the user's configuration directory.
 type logins struct {
-	Last     string            `json:"last,omitempty"` // logged in to
+	Last     string            `json:"last,omitempty"` // most recent login, used by default
 	Clusters map[string]*login `json:"clusters"`
 }
 
-// login is how to reach one cluster, to know it, and to be known to it.
+// login holds a cluster's addresses, its CA and the user's token.
 type login struct {
 	API       []string `json:"api"`
 	Authority string   `json:"authority,omitempty"`
-	TLSCA     string   `json:"tls_ca,omitempty"` // a file
+	TLSCA     string   `json:"tls_ca,omitempty"` // path of a PEM file
 	Token     string   `json:"token,omitempty"`
 }
 
@@ -39,7 +38,7 @@ func loginsFile() (string, error) {
 	return filepath.Join(dir, "quorate", "logins.json"), nil
 }
 
-// readLogins reads the file; without one there are none.
+// readLogins loads the saved logins. A missing file means that there are none.
 func readLogins() (*logins, error) {
 	l := &logins{Clusters: map[string]*login{}}
 	path, err := loginsFile()
@@ -54,12 +53,12 @@ func readLogins() (*logins, error) {
 		err = json.Unmarshal(b, l)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w. Correct it, or remove it and log in again", path, err)
+		return nil, fmt.Errorf("%s: %w; fix the file, or delete it and log in again", path, err)
 	}
 	return l, nil
 }
 
-// save replaces the file, which only the user may read.
+// save writes the logins file.
 func (l *logins) save() error {
 	path, err := loginsFile()
 	if err != nil {
@@ -68,7 +67,7 @@ func (l *logins) save() error {
 	return keep(path, l)
 }
 
-// keep replaces a file of this program's, which only the user may read.
+// keep atomically writes v as JSON to a file that only the user can read.
 func keep(path string, v any) error {
 	b, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
@@ -77,7 +76,7 @@ func keep(path string, v any) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), ".new-*") // made for its owner alone
+	f, err := os.CreateTemp(filepath.Dir(path), ".new-*") // created with mode 0600
 	if err != nil {
 		return err
 	}
@@ -89,15 +88,15 @@ func keep(path string, v any) error {
 	return os.Rename(f.Name(), path)
 }
 
-// follow knows the cluster by a newer authority from now on: it has changed its key.
+// follow updates every saved login of x's cluster to a new CA fingerprint after a key rotation.
 func (x *login) follow(authority string) {
 	for _, a := range codingLogins() {
 		if a.Authority == x.Authority {
 			a.Authority = authority
-			_ = a.save() // the next command tries again
+			_ = a.save() // the next command retries
 		}
 	}
-	all, err := readLogins() // another command may have changed it
+	all, err := readLogins() // reread, since another command may have changed the file
 	if err != nil {
 		return
 	}
@@ -106,10 +105,10 @@ func (x *login) follow(authority string) {
 			y.Authority = authority
 		}
 	}
-	_ = all.save() // the next command tries again
+	_ = all.save() // the next command retries
 }
 
-// at is the login whose cluster has a node at one of the addresses.
+// at returns the login that contains one of the addresses, or nil.
 func (l *logins) at(addrs []string) *login {
 	for _, x := range l.Clusters {
 		if slices.ContainsFunc(x.API, func(a string) bool {
@@ -121,7 +120,7 @@ func (l *logins) at(addrs []string) *login {
 	return nil
 }
 
-// hostPort is where an address leads, however it is written.
+// hostPort normalizes an address for comparison.
 func hostPort(addr string) string {
 	addr = strings.TrimSpace(addr)
 	if u, err := url.Parse(addr); err == nil && u.Host != "" {
@@ -130,8 +129,8 @@ func hostPort(addr string) string {
 	return strings.ToLower(strings.TrimSuffix(addr, "/"))
 }
 
-// AfterApply completes what was not given by what quorate login keeps. A login that the
-// command line names wins over the environment.
+// AfterApply fills in missing connection flags from the saved login. An explicit --login overrides
+// environment variables.
 func (f *apiFlags) AfterApply(k *kong.Context) error {
 	typed := map[string]bool{}
 	for _, p := range k.Path {
@@ -153,8 +152,8 @@ func (f *apiFlags) AfterApply(k *kong.Context) error {
 	return f.complete()
 }
 
-// complete takes from a login what is missing. A token goes to no other cluster than its
-// own.
+// complete fills in missing connection flags from a saved login. Unless --login is set, it uses a
+// saved token only for that login's own addresses.
 func (f *apiFlags) complete() error {
 	all, err := readLogins()
 	if err != nil {
@@ -169,7 +168,7 @@ func (f *apiFlags) complete() error {
 			}
 		}
 		if x == nil {
-			return fmt.Errorf("--login %s: there is none of that name; quorate login lists them", f.Login)
+			return fmt.Errorf("--login %s: no such login; run `quorate login` to list them", f.Login)
 		}
 	case len(f.API) > 0:
 		x = all.at(f.API)

@@ -13,19 +13,18 @@ import (
 
 type taskLogsCmd struct {
 	oneTask `embed:""`
-	Follow  bool `short:"f" help:"Go on with what comes, until the task has ended."`
+	Follow  bool `short:"f" help:"Stream new output until the task finishes."`
 }
 
-// logsFlag is whether commands' standard error is for others, too.
+// logsFlag controls whether a command's standard error is published as the task's log.
 type logsFlag struct {
-	Logs bool `negatable:"" default:"true" help:"Show the last of what the command writes to standard error to everybody (quorate task logs)."`
+	Logs bool `negatable:"" default:"true" help:"Publish the tail of the command's standard error, for quorate task logs."`
 }
 
-// followWait is how long a node waits for more before it is asked again.
+// followWait is the long-poll timeout for --follow.
 const followWait = 30 * time.Second
 
-// Run prints what the work on a task wrote; which attempt it was of goes to
-// standard error.
+// Run prints a task's log. Attempt headers go to standard error.
 func (c *taskLogsCmd) Run(ctx context.Context, con console) error {
 	cl, err := c.client()
 	if err != nil {
@@ -54,12 +53,12 @@ func (c *taskLogsCmd) Run(ctx context.Context, con console) error {
 	}
 }
 
-// logPrinter prints pieces of logs as lines.
+// logPrinter reassembles log chunks into lines.
 type logPrinter struct {
 	con   console
 	epoch uint64
 	end   int64
-	half  string // a line whose end has not come
+	half  string // incomplete last line
 }
 
 func (p *logPrinter) print(list []api.AttemptLog) error {
@@ -72,7 +71,7 @@ func (p *logPrinter) print(list []api.AttemptLog) error {
 			p.epoch, p.end = a.Epoch, 0
 		}
 		if a.Offset > p.end {
-			say(p.con.err, "(%d bytes are not kept)\n", a.Offset-p.end)
+			say(p.con.err, "(%d bytes dropped)\n", a.Offset-p.end)
 		}
 		p.end = a.Offset + int64(len(a.Text))
 		lines := strings.SplitAfter(p.half+a.Text, "\n")
@@ -86,7 +85,7 @@ func (p *logPrinter) print(list []api.AttemptLog) error {
 	return nil
 }
 
-// flush prints the beginning of a line whose end will not come.
+// flush prints the incomplete last line, if any.
 func (p *logPrinter) flush() error {
 	if p.half == "" {
 		return nil
@@ -96,11 +95,11 @@ func (p *logPrinter) flush() error {
 	return err
 }
 
-// sequences are what moves a terminal's cursor and colours its text.
+// sequences matches ANSI cursor and color escape sequences.
 var sequences = regexp.MustCompile("\x1b\\[[0-9;?]*[ -/]*[@-~]")
 
-// shownLine is a line as it stands at last: progress bars write theirs again and
-// again.
+// shownLine returns a line as a terminal would finally display it. Progress bars overwrite a line
+// with carriage returns.
 func shownLine(s string) string {
 	s = strings.TrimRight(s, "\r\n")
 	s = s[strings.LastIndexByte(s, '\r')+1:]

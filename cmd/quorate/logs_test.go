@@ -7,8 +7,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Pieces become the lines that were written, whatever else a command does to its
-// terminal.
+// Log chunks are reassembled into lines, with terminal control sequences removed or escaped.
 func TestLogLines(t *testing.T) {
 	var out, errw bytes.Buffer
 	p := logPrinter{con: console{out: &out, err: &errw}}
@@ -26,7 +25,7 @@ func TestLogLines(t *testing.T) {
 	if want := "one\ntwo\n\n20%\nred: no    end\n\\x1b]0;title\\x07\nhalf\nagain\n"; out.String() != want {
 		t.Errorf("%q, want %q", out.String(), want)
 	}
-	if want := "a, epoch 1:\n(48 bytes are not kept)\nb, epoch 2:\n(7 bytes are not kept)\n"; errw.String() != want {
+	if want := "a, epoch 1:\n(48 bytes dropped)\nb, epoch 2:\n(7 bytes dropped)\n"; errw.String() != want {
 		t.Errorf("%q, want %q", errw.String(), want)
 	}
 }

@@ -16,12 +16,12 @@ import (
 
 func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"quorate": func() {
-		hookWithin = time.Minute // on a busy machine a node may need more than an agent waits
+		hookWithin = time.Minute // the production timeout is too short for a loaded machine
 		main()
 	}})
 }
 
-// commands that the scripts have beside testscript's own.
+// commands are the custom testscript commands.
 var commands = map[string]func(*testscript.TestScript, bool, []string){
 	"exits":   exits,
 	"cluster": startCluster,
@@ -36,7 +36,7 @@ func TestCluster(t *testing.T) {
 	testscript.Run(t, testscript.Params{Dir: "testdata/cluster", Cmds: commands, RequireExplicitExec: true, Setup: clean})
 }
 
-// clean keeps the scripts from a configuration of the machine's.
+// clean removes inherited QUORATE_* variables from a script's environment.
 func clean(e *testscript.Env) error {
 	var vars []string
 	for _, v := range e.Vars {
@@ -48,7 +48,7 @@ func clean(e *testscript.Env) error {
 	return nil
 }
 
-// exits CODE COMMAND… runs a command that must end with the exit code.
+// exits implements "exits CODE COMMAND…": it runs a command and checks its exit code.
 func exits(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: exits CODE COMMAND…")
@@ -67,16 +67,16 @@ func exits(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// stuckAfter is for how long a cluster may start, and stop.
+// stuckAfter is the timeout for starting or stopping a cluster.
 const stuckAfter = 2 * time.Minute
 
-// cluster [FLAG…] runs `quorate dev` until the script ends, with QUORATE_API
-// leading to it, and checks that it ends well.
+// startCluster implements "cluster [FLAG…]": it runs `quorate dev` until the script ends, sets
+// QUORATE_API, and checks for a clean exit.
 func startCluster(ts *testscript.TestScript, _ bool, args []string) {
 	self, err := os.Executable()
 	ts.Check(err)
 	cmd := exec.Command(self, append([]string{"dev"}, args...)...)
-	cmd.Args[0] = "quorate" // what testscript.Main goes by
+	cmd.Args[0] = "quorate" // testscript.Main dispatches on this name
 	cmd.Dir = ts.Getenv("WORK")
 	var log strings.Builder
 	cmd.Stderr = &log
@@ -89,7 +89,7 @@ func startCluster(ts *testscript.TestScript, _ bool, args []string) {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 		err := cmd.Wait()
 		if stuck.Stop(); err != nil {
-			ts.Fatalf("the cluster ended with %v:\n%s", err, &log)
+			ts.Fatalf("the cluster exited with %v:\n%s", err, &log)
 		}
 	})
 	lines := bufio.NewScanner(out)
@@ -101,11 +101,11 @@ func startCluster(ts *testscript.TestScript, _ bool, args []string) {
 			return
 		}
 	}
-	ts.Fatalf("the cluster did not get ready:\n%s", &log)
+	ts.Fatalf("the cluster did not become ready:\n%s", &log)
 }
 
-// field NAME VARIABLE sets a variable to the first value of a field of the JSON
-// on standard output.
+// field implements "field NAME VARIABLE": it sets the variable to the first JSON field with that
+// name on standard output.
 func field(ts *testscript.TestScript, _ bool, args []string) {
 	_, rest, ok := strings.Cut(ts.ReadFile("stdout"), `"`+args[0]+`": `)
 	if !ok {

@@ -30,10 +30,10 @@ func (c versionCmd) Run(con console) error {
 	return nil
 }
 
-// versionFlag prints the version wherever it stands.
+// versionFlag prints the version. It is accepted with any command.
 type versionFlag bool
 
-// BeforeReset implements kong's hook: the rest of the line need not be complete.
+// BeforeReset implements kong's hook. It runs before required flags are checked.
 func (versionFlag) BeforeReset(app *kong.Kong) error {
 	say(app.Stdout, "quorate %s\n", node.Version())
 	app.Exit(exitDone)
@@ -41,10 +41,10 @@ func (versionFlag) BeforeReset(app *kong.Kong) error {
 }
 
 type helpCmd struct {
-	Topic []string `arg:"" optional:"" help:"A command (task why), a page (concepts) or an error code (no_leader); without one, the pages are listed."`
+	Topic []string `arg:"" optional:"" help:"Command (task why), documentation page (concepts) or error code (no_leader). Omit it to list the pages."`
 }
 
-// helpOn makes `help COMMAND` what it stands for: the command's own --help.
+// helpOn rewrites "help COMMAND" to "COMMAND --help".
 func helpOn(parser *kong.Kong, args []string) []string {
 	if args[0] != "help" || len(args) == 1 {
 		return args
@@ -63,20 +63,20 @@ func helpOn(parser *kong.Kong, args []string) []string {
 // Run shows a page, an error code or the list of pages.
 func (c *helpCmd) Run(con console) error {
 	if len(c.Topic) == 0 {
-		say(con.out, "quorate help COMMAND shows a command's flags, quorate help CODE what an error code means.\nquorate help PAGE shows a page of the documentation:\n\n")
+		say(con.out, "Use `quorate help COMMAND` for a command's flags and `quorate help CODE` for an error code.\nUse `quorate help PAGE` to read one of these documentation pages:\n\n")
 		table(con.out, "PAGE\tABOUT", manual.Topics(docs.Pages))
 		return nil
 	}
 	name := strings.ToLower(strings.Join(c.Topic, "-"))
 	text, found := manual.Topic(docs.Pages, name, columns(con.out))
 	if !found {
-		return usageError{fmt.Errorf("there is no help on %q: it is no command, page or error code; `quorate help` lists the pages", strings.Join(c.Topic, " "))}
+		return usageError{fmt.Errorf("no help on %q: not a command, page or error code; run `quorate help` to list the pages", strings.Join(c.Topic, " "))}
 	}
 	_, err := io.WriteString(con.out, text)
 	return err
 }
 
-// columns is how wide text may be.
+// columns returns the width at which to wrap text for w.
 func columns(w io.Writer) int {
 	if f, ok := w.(*os.File); ok {
 		if n, _, err := term.GetSize(int(f.Fd())); err == nil && n > 20 {
@@ -87,18 +87,12 @@ func columns(w io.Writer) int {
 }
 
 type completionCmd struct {
-	Shell string `arg:"" enum:"bash,zsh,fish" help:"bash, zsh or fish."`
+	Shell string `arg:"" enum:"bash,zsh,fish" help:"Shell: bash, zsh or fish."`
 }
 
-// Help says where a shell looks for it.
+// Help returns the long help text.
 func (completionCmd) Help() string {
-	return `For this shell alone, and for each new one:
-
-  source <(quorate completion bash)        the same in ~/.bashrc
-  source <(quorate completion zsh)         the same in ~/.zshrc, below compinit
-  quorate completion fish | source         the same in ~/.config/fish/config.fish
-
-The Debian package brings all three.`
+	return `To enable completion permanently, add the matching example line to ~/.bashrc, to ~/.zshrc (after compinit), or to ~/.config/fish/config.fish. The Debian package installs all three scripts.`
 }
 
 // Run prints the shell's script.
@@ -108,10 +102,10 @@ func (c *completionCmd) Run(con console) error {
 }
 
 type completeCmd struct {
-	Words []string `arg:"" optional:"" passthrough:"" help:"The words behind quorate, up to the one that is being typed."`
+	Words []string `arg:"" optional:"" passthrough:"" help:"Words after quorate, ending with the one being typed."`
 }
 
-// Run is for the table of commands: complete answers before flags are read.
+// Run exists only to satisfy kong. The run function handles completion before parsing flags.
 func (*completeCmd) Run() error { return nil }
 
 func complete(out io.Writer, parser *kong.Kong, typed []string) error {
@@ -125,10 +119,10 @@ type manualCmd struct {
 	Out string `arg:"" type:"path" help:"Directory for the pages."`
 }
 
-// Run writes a page of the program and one of each command.
+// Run writes a man page for the program and one for each top-level command.
 func (c *manualCmd) Run(app *kong.Kong) error {
 	err := os.MkdirAll(c.Out, 0o755)
-	for name, page := range manual.Pages(app.Model.Node, node.Version(), "0 done, 1 refused or failed, 2 usage; more of them where the description names them.") {
+	for name, page := range manual.Pages(app.Model.Node, node.Version(), "0 on success, 1 on a rejection or failure, 2 on a usage error. Some commands document additional codes.", examplesOf) {
 		err = errors.Join(err, os.WriteFile(filepath.Join(c.Out, name), []byte(page), 0o644))
 	}
 	return err

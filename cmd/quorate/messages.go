@@ -11,14 +11,15 @@ import (
 )
 
 type messageCmd struct {
-	Send messageSendCmd `cmd:"" help:"Tell an agent or a person something."`
-	Read messageReadCmd `cmd:"" help:"Print what waits for you, once."`
+	Send messageSendCmd `cmd:"" help:"Send a message to an agent or a person."`
+	Read messageReadCmd `cmd:"" help:"Print your unread messages and mark them as read."`
 }
 
-// correspondent is who sends or reads: what runs for a task is its agent.
+// correspondent identifies the sender or reader. Inside an agent's command it defaults to that
+// agent.
 type correspondent struct {
-	AgentID string `name:"agent-id" env:"QUORATE_AGENT_ID" help:"As this agent; default as the person that --by names."`
-	By      string `env:"QUORATE_ACTOR" help:"Who you are; default the user's name."`
+	AgentID string `name:"agent-id" env:"QUORATE_AGENT_ID" help:"Act as this agent instead of as a person."`
+	By      string `env:"QUORATE_ACTOR" help:"Act as this person. Default: the current user."`
 }
 
 func (c *correspondent) is() api.Correspondent {
@@ -30,11 +31,11 @@ func (c *correspondent) is() api.Correspondent {
 
 type messageSendCmd struct {
 	apiFlags      `embed:""`
-	To            string `arg:"" help:"An agent, or with --person a person."`
-	Text          string `arg:"" help:"What to say."`
-	Person        bool   `help:"It is for a person."`
+	To            string `arg:"" help:"Recipient: an agent ID, or a person's name with --person."`
+	Text          string `arg:"" help:"Message text."`
+	Person        bool   `help:"Treat the recipient as a person."`
 	correspondent `embed:""`
-	Task          string `placeholder:"ID" help:"The task that it is about; default the one that this runs for."`
+	Task          string `placeholder:"ID" help:"Related task. Default: the current task, inside an agent's command."`
 	JSON          bool   `name:"json" help:"Print JSON."`
 }
 
@@ -58,8 +59,8 @@ func (c *messageSendCmd) Run(ctx context.Context, con console) error {
 type messageReadCmd struct {
 	apiFlags      `embed:""`
 	correspondent `embed:""`
-	Task          string `placeholder:"ID" help:"Only those about this task."`
-	Keep          bool   `help:"Leave them there."`
+	Task          string `placeholder:"ID" help:"Filter by task."`
+	Keep          bool   `help:"Leave the messages unread."`
 	JSON          bool   `name:"json" help:"Print JSON."`
 }
 
@@ -83,7 +84,7 @@ func (c *messageReadCmd) Run(ctx context.Context, con console) error {
 			m := &list.Messages[i]
 			rows = append(rows, []string{shown(m.Sender.Name()), ago(m.Timestamp), dash(m.TaskID), m.Message.Intent, shown(said(m.Message.Payload))})
 		}
-		table(con.out, "FROM AGE TASK INTENT SAYS", rows)
+		table(con.out, "FROM AGE TASK INTENT MESSAGE", rows)
 	}
 	if err != nil || c.Keep || len(list.Messages) == 0 {
 		return err
@@ -95,7 +96,7 @@ func (c *messageReadCmd) Run(ctx context.Context, con console) error {
 	return cl.ReadMessages(ctx, me.Name(), ids...)
 }
 
-// said is a payload's text, or all of it.
+// said returns the payload's text field, or the whole payload if it has none.
 func said(payload json.RawMessage) string {
 	var p struct{ Text string }
 	if json.Unmarshal(payload, &p) == nil && p.Text != "" {

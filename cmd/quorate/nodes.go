@@ -15,13 +15,13 @@ import (
 )
 
 type nodeCmd struct {
-	List     nodeListCmd     `cmd:"" help:"List the nodes."`
-	Add      nodeAddCmd      `cmd:"" help:"Admit a new node, and print what to run on its host."`
-	Join     nodeJoinCmd     `cmd:"" help:"Make the data directory of an invited node; quorate start follows."`
-	Promote  nodePromoteCmd  `cmd:"" help:"Make a joining node a full member now, or take back a drain, or a removal that is not through."`
-	Maintain nodeMaintainCmd `cmd:"" help:"Keep a node's replicas where they are while it is down for long; promote ends that."`
-	Drain    nodeDrainCmd    `cmd:"" help:"Move a node's replicas and leaders to others."`
-	Remove   nodeRemoveCmd   `cmd:"" help:"Have a node leave for good, dead or alive; several dead ones may leave together."`
+	List     nodeListCmd     `cmd:"" help:"List nodes."`
+	Add      nodeAddCmd      `cmd:"" help:"Admit a new node and print the command to run on its host."`
+	Join     nodeJoinCmd     `cmd:"" help:"Create a new node's data directory from an invitation on standard input."`
+	Promote  nodePromoteCmd  `cmd:"" help:"Make a node a full member now. Also cancels maintenance, a drain or an unfinished removal."`
+	Maintain nodeMaintainCmd `cmd:"" help:"Put a node in maintenance, so that its replicas are not moved while it is down."`
+	Drain    nodeDrainCmd    `cmd:"" help:"Move a node's replicas and leaderships to other nodes."`
+	Remove   nodeRemoveCmd   `cmd:"" help:"Permanently remove a node, running or not. Several dead nodes can be removed concurrently."`
 }
 
 type nodeListCmd struct {
@@ -62,16 +62,16 @@ func printMembers(con console, nodes []api.ClusterNode) {
 	}
 }
 
-// printToAdmit says which command admits a node that waits.
+// printToAdmit prints the command that admits a waiting node.
 func printToAdmit(con console, nodeID string) {
-	say(con.out, "%s waits to be admitted: quorate node add --node-id %s\n", nodeID, nodeID)
+	say(con.out, "%s is waiting to be admitted: quorate node add --node-id %s\n", nodeID, nodeID)
 }
 
 type nodeAddCmd struct {
 	apiFlags `embed:""`
-	ID       string `arg:"" optional:"" help:"The new node's ID."`
-	NodeID   string `name:"node-id" help:"The same."`
-	Peer     string `help:"The peer address it must have, port 7701 unless it says another." placeholder:"ADDR"`
+	ID       string `arg:"" optional:"" help:"ID of the new node."`
+	NodeID   string `name:"node-id" help:"ID of the new node, as an alternative to the argument."`
+	Peer     string `help:"Peer address that the node must use (default port 7701)." placeholder:"ADDR"`
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
@@ -81,7 +81,7 @@ func (c *nodeAddCmd) Run(ctx context.Context, con console) error {
 		return usageError{fmt.Errorf("--peer %w", err)}
 	}
 	if (c.ID == "") == (c.NodeID == "") {
-		return usageError{errors.New("want the new node's ID, once")}
+		return usageError{errors.New("specify the new node's ID, either as an argument or with --node-id")}
 	}
 	c.NodeID += c.ID
 	cl, err := c.client()
@@ -95,19 +95,19 @@ func (c *nodeAddCmd) Run(ctx context.Context, con console) error {
 	}
 	switch x, err := cl.InviteNode(ctx, c.NodeID); {
 	case err == nil:
-		return say(con.out, "node %s is admitted. Within an hour, run on its host, and then quorate start with the same --data-dir:\n\n  echo %s | quorate node join --data-dir /var/lib/quorate\n", c.NodeID, x.Token)
-	case code(err) != "no_cluster_key" && code(err) != "no_such_resource": // a node of an older release has no invitations
+		return say(con.out, "node %s is admitted. Within an hour, run this on its host, followed by quorate start with the same --data-dir:\n\n  echo %s | quorate node join --data-dir /var/lib/quorate\n", c.NodeID, x.Token)
+	case code(err) != "no_cluster_key" && code(err) != "no_such_resource": // older releases do not support invitations
 		return err
 	}
-	say(con.out, "node %s is admitted: if it does not run yet, start it with --node-id %s --join ADDRESS (a member's gossip address)\n", c.NodeID, c.NodeID)
+	say(con.out, "node %s is admitted; if it is not running yet, start it with --node-id %s --join ADDRESS (a member's gossip address)\n", c.NodeID, c.NodeID)
 	return nil
 }
 
 type nodeJoinCmd struct {
-	DataDir string `required:"" placeholder:"DIR" help:"Where the node will keep everything."`
+	DataDir string `required:"" placeholder:"DIR" help:"Data directory of the new node."`
 }
 
-// Run fetches what a new node needs. The invitation comes from standard input.
+// Run reads an invitation from standard input and uses it to initialize the data directory.
 func (c *nodeJoinCmd) Run(ctx context.Context, con console) error {
 	b, err := io.ReadAll(io.LimitReader(con.in, maxInvitation))
 	if err != nil {
@@ -117,10 +117,10 @@ func (c *nodeJoinCmd) Run(ctx context.Context, con console) error {
 	if err != nil {
 		return err
 	}
-	return say(con.out, "%s is ready to be node %s of cluster %s: quorate start --data-dir %s, with the addresses that it listens on\n", c.DataDir, e.NodeID, e.Cluster, c.DataDir)
+	return say(con.out, "%s is ready for node %s of cluster %s; run `quorate start --data-dir %s` with the node's listen addresses\n", c.DataDir, e.NodeID, e.Cluster, c.DataDir)
 }
 
-// maxInvitation is more than an invitation takes.
+// maxInvitation limits the size of an invitation.
 const maxInvitation = 64 << 10
 
 type nodePromoteCmd struct{ nodeChange }
@@ -132,7 +132,7 @@ func (c *nodePromoteCmd) Run(ctx context.Context, con console) error {
 
 type nodeMaintainCmd struct{ nodeChange }
 
-// Run begins a node's maintenance.
+// Run puts a node in maintenance.
 func (c *nodeMaintainCmd) Run(ctx context.Context, con console) error {
 	return c.change(ctx, con, "maintenance", func(*api.ClusterNode) bool { return true })
 }
@@ -152,16 +152,16 @@ func (c *nodeRemoveCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	if _, err := ask(c.apiFlags, func(cl *client.Client) (api.KeyRotation, error) { return cl.KeyRotation(ctx) }); err != nil {
-		return nil //nolint:nilerr // the cluster has no key, or is an older release's
+		return nil //nolint:nilerr // the cluster has no key, or runs an older release
 	}
-	return say(con.err, "%s knows the cluster key: replace it with quorate cluster rotate-key when the node is removed\n", c.ID)
+	return say(con.err, "%s still has the cluster key; run `quorate cluster rotate-key` once the removal completes\n", c.ID)
 }
 
 // nodeChange has the flags of promote, maintain, drain and remove.
 type nodeChange struct {
 	apiFlags `embed:""`
 	ID       string        `arg:"" help:"Node ID."`
-	Wait     time.Duration `help:"Wait this long until it is through." placeholder:"DURATION"`
+	Wait     time.Duration `help:"Wait up to this long for the change to complete." placeholder:"DURATION"`
 	JSON     bool          `name:"json" help:"Print JSON."`
 }
 
@@ -171,14 +171,14 @@ func (c *nodeChange) change(ctx context.Context, con console, verb string, throu
 		return asJSON(con, n, err)
 	}
 	if n.NodeID == "" {
-		say(con.out, "node %s is not admitted any more\n", c.ID)
+		say(con.out, "node %s is no longer admitted\n", c.ID)
 		return nil
 	}
 	printMembers(con, []api.ClusterNode{n})
 	return nil
 }
 
-// await asks for a change and, with --wait, looks at the node until it is through.
+// await requests a change and, with --wait, polls the node until through returns true.
 func (c *nodeChange) await(ctx context.Context, cl *client.Client, verb string, through func(*api.ClusterNode) bool) (api.ClusterNode, error) {
 	n, err := cl.ChangeNode(ctx, c.ID, verb)
 	if err != nil {
@@ -186,13 +186,13 @@ func (c *nodeChange) await(ctx context.Context, cl *client.Client, verb string, 
 	}
 	for deadline := time.Now().Add(c.Wait); c.Wait > 0 && !through(&n); {
 		if time.Now().After(deadline) {
-			return n, api.Errorf(504, 5, "still_under_way", api.RetryLater, "node %s is %s, and not through after %v", c.ID, n.State, c.Wait).
-				WithHint("it goes on by itself: quorate node list")
+			return n, api.Errorf(504, 5, "still_under_way", api.RetryLater, "node %s is still %s after %v", c.ID, n.State, c.Wait).
+				WithHint("the change continues in the background; check it with `quorate node list`")
 		}
 		select {
 		case <-ctx.Done():
 			return n, ctx.Err()
-		case <-time.After(500 * time.Millisecond): // the cluster gives no event for it
+		case <-time.After(500 * time.Millisecond): // poll: there is no event for this
 		}
 		list, err := cl.Nodes(ctx)
 		if err != nil {

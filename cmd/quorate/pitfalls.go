@@ -11,19 +11,19 @@ import (
 )
 
 type pitfallCmd struct {
-	Report pitfallReportCmd `cmd:"" help:"Say what went wrong with a tool, and what helped."`
-	Find   pitfallFindCmd   `cmd:"" help:"Search what went wrong with tools."`
-	Remove pitfallRemoveCmd `cmd:"" help:"Forget pitfalls that are wrong."`
+	Report pitfallReportCmd `cmd:"" help:"Report a problem with a tool, and its fix."`
+	Find   pitfallFindCmd   `cmd:"" help:"Search reported problems."`
+	Remove pitfallRemoveCmd `cmd:"" help:"Delete pitfalls."`
 }
 
 type pitfallReportCmd struct {
 	apiFlags `embed:""`
-	Tool     string `arg:"" help:"For example git."`
-	Error    string `arg:"" help:"What went wrong."`
-	Fix      string `help:"What helped."`
-	Agent    string `required:"" env:"QUORATE_AGENT_ID" help:"The agent that says so."`
-	Fleet    string `env:"QUORATE_FLEET_ID" help:"Whose tasks it is for; default default."`
-	On       string `placeholder:"ACTION:TARGET" help:"The capability of the task on which it went wrong. What runs for a task knows it."`
+	Tool     string `arg:"" help:"Tool name, such as git."`
+	Error    string `arg:"" help:"Error message or description of the problem."`
+	Fix      string `help:"Fix or workaround."`
+	Agent    string `required:"" env:"QUORATE_AGENT_ID" help:"ID of the reporting agent."`
+	Fleet    string `env:"QUORATE_FLEET_ID" help:"Fleet to share the pitfall with. Default: the fleet named default."`
+	On       string `placeholder:"ACTION:TARGET" help:"Capability of the task that hit the problem. Set automatically inside an agent's command."`
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
@@ -43,11 +43,11 @@ func (c *pitfallReportCmd) Run(ctx context.Context, con console) error {
 
 type pitfallFindCmd struct {
 	apiFlags `embed:""`
-	Words    []string `arg:"" optional:"" help:"What it is about; those with most of the words come first."`
-	Tool     string   `help:"Only this tool's."`
-	Fleet    string   `help:"Only this fleet's."`
-	On       string   `placeholder:"ACTION:TARGET" help:"Only those met on such tasks."`
-	Limit    int      `default:"20" help:"At most so many."`
+	Words    []string `arg:"" optional:"" help:"Search terms. Pitfalls that match the most terms come first."`
+	Tool     string   `help:"Filter by tool."`
+	Fleet    string   `help:"Filter by fleet."`
+	On       string   `placeholder:"ACTION:TARGET" help:"Filter by task capability."`
+	Limit    int      `default:"20" help:"Maximum number of results."`
 	JSON     bool     `name:"json" help:"Print JSON."`
 }
 
@@ -69,8 +69,8 @@ func (c *pitfallFindCmd) Run(ctx context.Context, con console) error {
 
 type pitfallRemoveCmd struct {
 	apiFlags `embed:""`
-	ID       []string `arg:"" help:"Pitfalls by their IDs."`
-	Reason   string   `help:"For the audit log."`
+	ID       []string `arg:"" help:"Pitfall IDs."`
+	Reason   string   `help:"Reason to record in the audit log."`
 }
 
 // Run removes pitfalls.

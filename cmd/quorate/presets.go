@@ -2,8 +2,8 @@ package main
 
 import "github.com/quorate/quorate/node/api"
 
-// presets are credentials of model services: what agents call there, always, for they
-// need a model before they can take a task.
+// presets are credential templates for model providers. They apply whenever an agent is registered,
+// because an agent needs its model before it can take a task.
 var presets = map[string]api.NewCredential{
 	"anthropic": {Origin: "https://api.anthropic.com", Header: "x-api-key: @-", Allow: []string{"POST /v1/messages/**", "GET /v1/models/**"}, While: api.WhileRegistered},
 	"openai": {Origin: "https://api.openai.com", Header: "Authorization: Bearer @-", While: api.WhileRegistered,
@@ -11,7 +11,7 @@ var presets = map[string]api.NewCredential{
 	"google": {Origin: "https://generativelanguage.googleapis.com", Header: "x-goog-api-key: @-", Allow: []string{"POST /v1beta/models/**", "GET /v1beta/models/**"}, While: api.WhileRegistered},
 }
 
-// preset fills in what the command line does not say.
+// preset fills unset fields of in from the selected preset.
 func (c *credentialPutCmd) preset(in *api.NewCredential) {
 	p := presets[c.Preset]
 	if in.Origin == "" {

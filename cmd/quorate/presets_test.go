@@ -6,7 +6,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// What the command line says wins over a preset.
+// Flags override a preset.
 func TestPresets(t *testing.T) {
 	c := credentialPutCmd{Preset: "openai"}
 	in := api.NewCredential{Origin: "http://127.0.0.1:8000"}
@@ -15,6 +15,6 @@ func TestPresets(t *testing.T) {
 	}
 	c.Preset, in = "", api.NewCredential{}
 	if c.preset(&in); in.Origin != "" || in.While != "" {
-		t.Errorf("without one: %+v", in)
+		t.Errorf("without a preset: %+v", in)
 	}
 }

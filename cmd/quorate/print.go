@@ -15,8 +15,8 @@ import (
 	"github.com/quorate/quorate/node/api/text"
 )
 
-// printJSON prints one indented value, for --json. It also escapes control characters
-// above ASCII, which JSON allows.
+// printJSON prints v as indented JSON. It also escapes non-ASCII control characters, which
+// encoding/json leaves as is.
 func printJSON(w io.Writer, v any) error {
 	b, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
@@ -25,7 +25,7 @@ func printJSON(w io.Writer, v any) error {
 	return say(w, "%s\n", jsonText(b))
 }
 
-// asJSON prints an answer for --json, or returns the error that came in its place.
+// asJSON returns err if it is non-nil, and otherwise prints answer as JSON.
 func asJSON(con console, answer any, err error) error {
 	if err != nil {
 		return err
@@ -33,13 +33,13 @@ func asJSON(con console, answer any, err error) error {
 	return printJSON(con.out, answer)
 }
 
-// lines is text that may have several lines.
+// lines is text whose newlines say preserves.
 type lines string
 
-// jsonText is JSON as it may stand on a terminal.
+// jsonText is JSON that say escapes for a terminal while keeping it valid.
 type jsonText []byte
 
-// say prints a sentence, and escapes the texts in it, because others wrote them.
+// say is like fmt.Fprintf, but escapes control characters in its arguments, which may be untrusted.
 func say(w io.Writer, format string, args ...any) error {
 	for i, a := range args {
 		switch a := a.(type) {
@@ -57,7 +57,7 @@ func say(w io.Writer, format string, args ...any) error {
 	return err
 }
 
-// shown escapes as JSON does.
+// shown replaces non-ASCII control characters with JSON escapes.
 func (j jsonText) shown() string {
 	var out strings.Builder
 	for _, c := range string(j) {
@@ -70,8 +70,8 @@ func (j jsonText) shown() string {
 	return out.String()
 }
 
-// table prints aligned columns under a header. Colours take no width. It escapes
-// characters that would move the cursor.
+// table prints rows as aligned columns under a header. It escapes control characters and ignores
+// color codes when measuring width.
 func table(w io.Writer, header string, rows [][]string) {
 	rows = append([][]string{strings.Fields(header)}, rows...)
 	var widths []int
@@ -98,7 +98,7 @@ func table(w io.Writer, header string, rows [][]string) {
 
 var escape = regexp.MustCompile("\x1b\\[[0-9]*m")
 
-// width is how many columns a text takes on a terminal.
+// width returns the number of terminal columns that s occupies.
 func width(s string) (n int) {
 	for _, r := range escape.ReplaceAllString(s, "") {
 		n += cell(r)
@@ -108,7 +108,7 @@ func width(s string) (n int) {
 
 func cell(r rune) int {
 	if unicode.In(r, unicode.Mn, unicode.Me) {
-		return 0 // on the letter before it
+		return 0 // combining mark
 	}
 	if k := eastasian.LookupRune(r).Kind(); k == eastasian.EastAsianWide || k == eastasian.EastAsianFullwidth {
 		return 2
@@ -118,7 +118,7 @@ func cell(r rune) int {
 
 var painted = regexp.MustCompile("(?s)^(\x1b\\[[0-9]+m)(.*)(\x1b\\[0m)$")
 
-// shown escapes a text for one line on a terminal. It keeps a colour that paint gave.
+// shown escapes s for display on one terminal line. It preserves color added by paint.
 func shown(s string) string {
 	if m := painted.FindStringSubmatch(s); m != nil {
 		return m[1] + text.Shown(m[2]) + m[3]
@@ -149,8 +149,7 @@ func dash(s string) string {
 	return shown(s)
 }
 
-// paint colours a word on a terminal, unless the user wants none
-// (no-color.org).
+// paint colors s if w is a terminal and NO_COLOR is unset (see no-color.org).
 func paint(w io.Writer, colour int, s string) string {
 	if !isTerminal(w) || os.Getenv("NO_COLOR") != "" {
 		return s
@@ -158,7 +157,7 @@ func paint(w io.Writer, colour int, s string) string {
 	return fmt.Sprintf("\x1b[%dm%s\x1b[0m", colour, s)
 }
 
-// Colours of paint.
+// ANSI color codes for paint.
 const (
 	red    = 31
 	green  = 32
@@ -174,5 +173,5 @@ func short(s string, n int) string {
 	return s
 }
 
-// second is a time to the second, in UTC.
+// second formats t as RFC 3339 in UTC.
 func second(t time.Time) string { return t.UTC().Format(time.RFC3339) }

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// What others wrote moves no cursor and ends no line, in tables and in JSON.
+// Control characters in untrusted text are escaped in tables, JSON and errors.
 func TestNothingRaw(t *testing.T) {
 	const name = "staging\x1b[2K\rdeploy\u009b2J\x7f"
 	var out strings.Builder
@@ -32,7 +32,7 @@ func TestNothingRaw(t *testing.T) {
 	}
 }
 
-// What a cluster says of itself has names and reasons of others all over.
+// Every string in the status, doctor and node output is escaped.
 func TestNothingRawOfACluster(t *testing.T) {
 	const name = "a\x1b[2J\r\u009bb"
 	var out strings.Builder
@@ -58,7 +58,7 @@ func TestNothingRawOfACluster(t *testing.T) {
 	}
 }
 
-// fill puts s wherever v has text, and one element into each list and map.
+// fill sets every string in v to s, and gives each slice and map one element.
 func fill(v reflect.Value, s string) {
 	switch v.Kind() {
 	case reflect.String:
@@ -84,7 +84,7 @@ func fill(v reflect.Value, s string) {
 	}
 }
 
-// Colours and letters of several bytes do not move a column.
+// Color codes and multi-byte characters do not affect column alignment.
 func TestTable(t *testing.T) {
 	var out strings.Builder
 	table(&out, "NODE STATE TERM", [][]string{{"n1", "\x1b[32malive\x1b[0m", "1"}, {"knöten", "lost", ""}})

@@ -20,8 +20,7 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// exportWhole writes an export with the checkpoint that covers it and the
-// keys that signed that.
+// exportWhole writes a full export, its signed checkpoint and the public keys.
 func (c *ledgerExportCmd) exportWhole(ctx context.Context, con console) error {
 	cl, err := c.client()
 	if err != nil {
@@ -46,11 +45,12 @@ func (c *ledgerExportCmd) exportWhole(ctx context.Context, con console) error {
 			return fileError(err)
 		}
 	}
-	say(con.err, "%d bytes in %s, with %s.checkpoint and %s.keys: quorate ledger verify %s\n", n, c.Out, c.Out, c.Out, c.Out)
+	say(con.err, "wrote %d bytes to %s, plus %s.checkpoint and %s.keys; check it with `quorate ledger verify %s`\n", n, c.Out, c.Out, c.Out, c.Out)
 	return nil
 }
 
-// wholeExport begins an export of all that a checkpoint signs. The caller closes it.
+// wholeExport creates a checkpoint and opens an export of all records that it covers. The caller
+// must close in.
 func wholeExport(ctx context.Context, cl *client.Client) (in io.ReadCloser, signed, keys []byte, err error) {
 	if signed, err = cl.AuditText(ctx, "checkpoint"); err != nil {
 		return nil, nil, nil, err
@@ -75,7 +75,7 @@ func fileError(err error) error {
 	return api.Errorf(500, 2, "file", api.RetryNo, "%v", err)
 }
 
-// readLimited reads a small file of lines.
+// readLimited reads a non-empty text file of at most limit bytes.
 func readLimited(path string, limit int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -84,7 +84,7 @@ func readLimited(path string, limit int64) ([]byte, error) {
 	defer f.Close()
 	b, err := io.ReadAll(io.LimitReader(f, limit+1))
 	if err == nil && int64(len(b)) > limit {
-		err = fmt.Errorf("%s has over %d bytes", path, limit)
+		err = fmt.Errorf("%s exceeds %d bytes", path, limit)
 	}
 	if err == nil {
 		b, err = textfile.Read(b)
@@ -95,12 +95,12 @@ func readLimited(path string, limit int64) ([]byte, error) {
 	if err != nil {
 		return nil, fileError(err)
 	}
-	return append(b, '\n'), nil // as it was written, whatever an editor or a mail did to its end
+	return append(b, '\n'), nil // restore the final newline, which editors and email can alter
 }
 
 const maxKeysBytes = 1 << 20 // 4096 keys of 256 bytes
 
-// offline verifies a file and asks no node.
+// offline verifies a file without contacting the cluster.
 func (c *ledgerVerifyCmd) offline(con console) error {
 	path := c.Keys
 	if path == "" {
@@ -114,7 +114,7 @@ func (c *ledgerVerifyCmd) offline(con console) error {
 		return err
 	}
 	keys, _ := proof.ReadKeys(string(text))
-	need := c.Signatures // 0: a majority of the nodes that are still there
+	need := c.Signatures // 0 means a majority of the current members
 	f, err := os.Open(c.File)
 	if err != nil {
 		return fileError(err)
@@ -125,7 +125,7 @@ func (c *ledgerVerifyCmd) offline(con console) error {
 		return fileError(err)
 	}
 	defer done()
-	in = bufio.NewReaderSize(textfile.NewReader(in), 1<<20) // of a shell that writes UTF-16
+	in = bufio.NewReaderSize(textfile.NewReader(in), 1<<20) // some shells redirect output as UTF-16
 	if start, _ := in.Peek(node.ComplianceReportStart); node.IsComplianceReport(start) {
 		return c.offlinePage(con, in, keys)
 	}
@@ -154,7 +154,7 @@ func (c *ledgerVerifyCmd) offline(con console) error {
 		return refuted(err)
 	}
 	if rep.CRLF {
-		say(con.err, "line ends were changed (to CR LF), and nothing else\n")
+		say(con.err, "the file's line endings were converted to CR LF; it is otherwise unchanged\n")
 	}
 	if c.JSON {
 		return printJSON(con.out, map[string]any{"ok": true, "cluster_id": rep.Cluster, "records": rep.Records, "shards": rep.Shards, "signed_by": cp.By})
@@ -168,7 +168,7 @@ func (c *ledgerVerifyCmd) offline(con console) error {
 	return nil
 }
 
-// zstdMagic begins a compressed file. Archives are compressed.
+// zstdMagic is the header of a zstd file, such as an audit archive.
 var zstdMagic = []byte{0x28, 0xb5, 0x2f, 0xfd}
 
 func unpacked(in *bufio.Reader) (*bufio.Reader, func(), error) {
@@ -213,33 +213,33 @@ func (c *ledgerVerifyCmd) offlineProof(con console, in io.Reader, keys []string,
 	return nil
 }
 
-// noKeys explains a missing file of keys. Without keys nothing can be verified, because
-// anybody may have signed the checkpoint.
+// noKeys returns the error for a missing keys file. Without trusted keys, a checkpoint's signatures
+// prove nothing.
 func noKeys(err error, path string) error {
 	var e *api.Error
 	if !errors.As(err, &e) {
 		return err
 	}
-	return api.Errorf(422, 7, "keys_missing", api.RetryNo, "there is no %s, and without keys nobody can tell who signed the checkpoint", path).
-		WithHint("ask those you trust for their keys (on a node: quorate ledger keys > %s), or give --keys FILE", path)
+	return api.Errorf(422, 7, "keys_missing", api.RetryNo, "cannot read %s; trusted keys are required to verify the checkpoint", path).
+		WithHint("get the keys from a source you trust (on a node: quorate ledger keys > %s), or pass --keys FILE", path)
 }
 
-// refuted is the error of a file that does not verify.
+// refuted returns the error for a file that fails verification.
 func refuted(err error) error {
 	code := "not_verified"
 	var f *proof.Fault
 	if errors.As(err, &f) {
 		code = "export_" + string(f.Kind)
 	}
-	return api.Errorf(422, 7, code, api.RetryNo, "%v", err).WithHint("take export, checkpoint and keys that belong together; if they do, the file is not what the cluster signed")
+	return api.Errorf(422, 7, code, api.RetryNo, "%v", err).WithHint("check that the export, checkpoint and keys belong together; if they do, the file differs from what the cluster signed")
 }
 
 type ledgerProveCmd struct {
 	apiFlags `embed:""`
-	Record   string `arg:"" help:"SHARD/SEQ, as ledger log shows it."`
+	Record   string `arg:"" help:"Record as SHARD/SEQ, as shown by ledger log."`
 }
 
-// Run prints one record with its proof and the checkpoint it leads to.
+// Run prints a record with its inclusion proof and signed checkpoint.
 func (c *ledgerProveCmd) Run(ctx context.Context, con console) error {
 	a, b, ok := strings.Cut(c.Record, "/")
 	shard, err1 := strconv.ParseUint(a, 10, 32)
@@ -254,7 +254,7 @@ type ledgerCheckpointCmd struct {
 	apiFlags `embed:""`
 }
 
-// Run prints an audit checkpoint made now.
+// Run creates and prints a signed audit checkpoint.
 func (c *ledgerCheckpointCmd) Run(ctx context.Context, con console) error {
 	return c.text(ctx, con, "checkpoint")
 }
@@ -263,10 +263,10 @@ type ledgerKeysCmd struct {
 	apiFlags `embed:""`
 }
 
-// Run prints the keys that checkpoints are signed with.
+// Run prints the public keys that verify checkpoints.
 func (c *ledgerKeysCmd) Run(ctx context.Context, con console) error { return c.text(ctx, con, "keys") }
 
-// text prints a document of the audit log as it is.
+// text fetches an audit API resource and prints it unchanged.
 func (c *apiFlags) text(ctx context.Context, con console, path string) error {
 	b, err := ask(*c, func(cl *client.Client) ([]byte, error) { return cl.AuditText(ctx, path) })
 	if err != nil {
@@ -279,7 +279,7 @@ func (c *apiFlags) text(ctx context.Context, con console, path string) error {
 type ledgerEraseCmd struct {
 	apiFlags `embed:""`
 	ID       string `arg:"" help:"Task ID."`
-	Reason   string `required:"" help:"Why; it stands in the audit record."`
+	Reason   string `required:"" help:"Reason to record in the audit log."`
 }
 
 // Run erases a task's payload.

@@ -12,8 +12,8 @@ import (
 
 var goldenFlag = flag.Bool("golden", false, "add new commands and flags to the list of released ones")
 
-// TestReleasedCommands: every command takes the arguments and flags, with their
-// short names, words and variables, that it took.
+// TestReleasedCommands checks that no released command, argument, flag, short name, enum value or
+// environment variable is removed.
 func TestReleasedCommands(t *testing.T) {
 	parser, err := kong.New(new(cli), kong.Name("quorate"), kong.DefaultEnvars("QUORATE"))
 	if err != nil {

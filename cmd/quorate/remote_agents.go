@@ -11,17 +11,17 @@ import (
 
 type agentAddCmd struct {
 	apiFlags `embed:""`
-	A2A      string   `name:"a2a" required:"" placeholder:"URL" help:"Of its agent card, or of the host that has one."`
-	ID       string   `help:"What it is called here; default its host."`
-	Can      []string `placeholder:"ACTION:TARGET" help:"What it can do; default the skills of its card."`
-	Fleet    string   `help:"Its fleet."`
-	Max      int      `placeholder:"N" help:"Tasks at a time; default 8."`
-	Token    string   `name:"its-token" placeholder:"@-" help:"@- reads the token that it wants from standard input."`
-	Header   string   `name:"its-header" placeholder:"TEXT" help:"How the token is sent, with @- for it, such as 'x-api-key: @-'; default as its card says, else as Authorization: Bearer."`
+	A2A      string   `name:"a2a" required:"" placeholder:"URL" help:"URL of the A2A agent card, or of the host that serves it."`
+	ID       string   `help:"Agent ID to register. Default: the agent's host name."`
+	Can      []string `placeholder:"ACTION:TARGET" help:"Capabilities of the agent. Default: the skills in its card."`
+	Fleet    string   `help:"Fleet of the agent."`
+	Max      int      `placeholder:"N" help:"Maximum number of concurrent tasks. Default: 8."`
+	Token    string   `name:"its-token" placeholder:"@-" help:"Pass @- to read the remote agent's token from standard input."`
+	Header   string   `name:"its-header" placeholder:"TEXT" help:"Header that carries the token, with @- as the placeholder, such as 'x-api-key: @-'. Default: the card's scheme, or Authorization: Bearer."`
 	JSON     bool     `name:"json" help:"Print JSON."`
 }
 
-// Run adds an agent.
+// Run adds a remote agent.
 func (c *agentAddCmd) Run(ctx context.Context, con console) error {
 	in := api.NewRemoteAgent{URL: c.A2A, AgentID: c.ID, Can: c.Can, FleetID: c.Fleet, MaxTasks: c.Max, Header: c.Header}
 	switch c.Token {
@@ -32,16 +32,16 @@ func (c *agentAddCmd) Run(ctx context.Context, con console) error {
 			return err
 		}
 	default:
-		return usageError{fmt.Errorf("--its-token takes %s, and the token comes from standard input: a command line can be read by others", api.SecretMark)}
+		return usageError{fmt.Errorf("--its-token must be %s; pass the token on standard input, because other users can read command lines", api.SecretMark)}
 	}
 	v, err := ask(c.apiFlags, func(cl *client.Client) (api.RemoteAgent, error) { return cl.AddRemoteAgent(ctx, in) })
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
 	if in.Token != "" && !v.Sealed {
-		if err := say(con.err, "The cluster has no key, so it stores the token as it is: whoever reads its files or backups has it\n"); err != nil {
+		if err := say(con.err, "warning: the cluster has no key, so the token is stored unencrypted in its data files and backups\n"); err != nil {
 			return err
 		}
 	}
-	return say(con.out, "%s gets tasks: %s. quorate agent deregister %s ends that\n", v.AgentID, strings.Join(v.Can, ", "), v.AgentID)
+	return say(con.out, "%s now receives tasks for %s. To remove it, run `quorate agent deregister %s`\n", v.AgentID, strings.Join(v.Can, ", "), v.AgentID)
 }

@@ -13,10 +13,10 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// usageError is a mistake in how the command was called.
+// usageError is an error in the command line. It results in exit code 2.
 type usageError struct{ error }
 
-// exitError is a refusal that scripts know by its own exit code.
+// exitError is an error with a command-specific exit code.
 type exitError struct {
 	error
 	code int
@@ -24,9 +24,9 @@ type exitError struct {
 
 func (e exitError) Unwrap() error { return e.error }
 
-// report prints an error with its layer and hint, and gives the exit code. For
-// who asked for JSON it is one line of problem JSON, as the API gives it; on
-// standard error too, so that standard output has results only.
+// report prints err with its layer and hint, and returns the exit code. With asJSON it prints one
+// line of problem JSON in the API's format. Callers pass standard error as w, so that standard
+// output contains only results.
 func report(w io.Writer, asJSON bool, err error) int {
 	if err == nil {
 		return exitDone
@@ -36,7 +36,7 @@ func report(w io.Writer, asJSON bool, err error) int {
 	e := problem(err)
 	switch {
 	case asJSON:
-		b, _ := json.Marshal(e) // plain fields
+		b, _ := json.Marshal(e) // cannot fail
 		say(w, "%s\n", jsonText(b))
 	case !errors.As(err, &usage) && errors.As(err, new(*api.Error)):
 		say(w, "quorate: L%d %s: %s: %s\n", e.Layer, api.LayerName(e.Layer), e.Code, lines(e.Detail))
@@ -55,7 +55,7 @@ func report(w io.Writer, asJSON bool, err error) int {
 	return exitRefused
 }
 
-// problem is any error in the API's shape.
+// problem converts any error to an API error.
 func problem(err error) *api.Error {
 	var e *api.Error
 	switch {
@@ -71,7 +71,7 @@ func problem(err error) *api.Error {
 	return api.Errorf(500, 1, "failed", api.RetryNo, "%v", err)
 }
 
-// printsJSON says that the command was asked for JSON.
+// printsJSON reports whether the parsed command has --json set.
 func printsJSON(k *kong.Context) bool {
 	for _, f := range k.Flags() {
 		if f.Name == "json" {
@@ -82,7 +82,7 @@ func printsJSON(k *kong.Context) bool {
 	return false
 }
 
-// asksJSON is the same of arguments that were not understood.
+// asksJSON reports whether args contain --json. It is used when parsing fails.
 func asksJSON(args []string) bool {
 	if i := slices.Index(args, "--"); i >= 0 {
 		args = args[:i]
@@ -90,7 +90,7 @@ func asksJSON(args []string) bool {
 	return slices.Contains(args, "--json")
 }
 
-// code is that of a node's refusal; empty: it is none.
+// code returns the API error code of err, or "" if it has none.
 func code(err error) string {
 	if e := new(api.Error); errors.As(err, &e) {
 		return e.Code

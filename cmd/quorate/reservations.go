@@ -13,43 +13,45 @@ import (
 )
 
 type reservationCmd struct {
-	Hold    reservationHoldCmd    `cmd:"" help:"Have files, or a name, for an agent alone."`
-	List    reservationListCmd    `cmd:"" help:"List who has what, and who waits for it."`
-	Release reservationReleaseCmd `cmd:"" help:"Let others have it."`
-	Rule    reservationRuleCmd    `cmd:"" help:"Print, or set, whether agents in other working trees wait as well."`
+	Hold    reservationHoldCmd    `cmd:"" help:"Reserve files or a named resource for an agent."`
+	List    reservationListCmd    `cmd:"" help:"List held and queued reservations."`
+	Release reservationReleaseCmd `cmd:"" help:"Release reservations."`
+	Rule    reservationRuleCmd    `cmd:"" help:"Show or set whether reservations conflict across working trees and fleets."`
 }
 
-// things are what a reservation is of. Inside a working tree git says which repository it is.
+// things selects the files or named resource of a reservation. The repository defaults to that of
+// the current git working tree.
 type things struct {
-	Path       []string `arg:"" optional:"" help:"Files of the working tree around you, or patterns with *, ? and **."`
-	Repository string   `placeholder:"URL" help:"The repository's origin; then paths are from its root. Default the one around you."`
-	Name       string   `help:"A name instead of files, for example deploy:staging."`
+	Path       []string `arg:"" optional:"" help:"Paths in the current working tree, or glob patterns with *, ? and **."`
+	Repository string   `placeholder:"URL" help:"Origin URL of the repository. Paths are then relative to its root. Default: the current repository."`
+	Name       string   `help:"Named resource instead of files, such as deploy:staging."`
 }
 
-// owner is whose a reservation is. What runs for a task knows it.
+// owner identifies the owner of a reservation. Inside an agent's command, the agent and task come
+// from the environment.
 type owner struct {
-	Agent   string `env:"QUORATE_AGENT_ID" help:"The agent whose it is."`
-	Task    string `env:"QUORATE_TASK_ID" help:"The task that it belongs to, and ends with."`
-	Session string `help:"The session that it belongs to."`
+	Agent   string `env:"QUORATE_AGENT_ID" help:"Agent that owns the reservation."`
+	Task    string `env:"QUORATE_TASK_ID" help:"Task that owns the reservation. The reservation ends with the task."`
+	Session string `help:"Session that owns the reservation."`
 }
 
 type reservationHoldCmd struct {
 	apiFlags `embed:""`
 	things   `embed:""`
 	owner    `embed:""`
-	Fleet    string        `help:"The agent's fleet; default default."`
-	Shared   bool          `help:"Beside others that are shared."`
-	Reason   string        `help:"What others are told."`
-	For      time.Duration `default:"10m" help:"How long it lasts. Hold it again to have it longer."`
-	Wait     time.Duration `help:"How long to wait for its turn; default not at all."`
+	Fleet    string        `help:"Fleet of the agent. Default: the fleet named default."`
+	Shared   bool          `help:"Take a shared reservation, which conflicts only with exclusive ones."`
+	Reason   string        `help:"Reason shown to other agents."`
+	For      time.Duration `default:"10m" help:"Duration of the reservation. Repeat the command to renew it."`
+	Wait     time.Duration `help:"How long to wait in the queue. Default: fail immediately on a conflict."`
 	JSON     bool          `name:"json" help:"Print JSON."`
 }
 
-// asks is what the flags ask for.
+// asks builds a reservation request from the flags.
 func (w *things) asks(ctx context.Context) (r api.NewReservation, err error) {
 	r = api.NewReservation{Repository: w.Repository, Name: w.Name, Paths: w.Path}
 	if w.Name != "" && (len(w.Path) > 0 || w.Repository != "") {
-		return r, usageError{errors.New("--name takes neither paths nor --repository")}
+		return r, usageError{errors.New("--name cannot be combined with paths or --repository")}
 	}
 	if w.Name != "" || w.Repository != "" || len(w.Path) == 0 {
 		return r, nil
@@ -60,7 +62,7 @@ func (w *things) asks(ctx context.Context) (r api.NewReservation, err error) {
 	}
 	t, err := worktreeOf(ctx, dir)
 	if err != nil {
-		return r, usageError{fmt.Errorf("no working tree here, so --repository is missing: %w", err)}
+		return r, usageError{fmt.Errorf("not in a git working tree; pass --repository: %w", err)}
 	}
 	r.Repository, r.Tree, r.Paths = t.repository, t.tree, nil
 	for _, p := range w.Path {
@@ -73,14 +75,14 @@ func (w *things) asks(ctx context.Context) (r api.NewReservation, err error) {
 	return r, nil
 }
 
-// Run holds until it is this one's turn, or --wait is over; then it leaves the line.
+// Run acquires a reservation. If --wait expires first, it leaves the queue and fails.
 func (c *reservationHoldCmd) Run(ctx context.Context, con console) error {
 	r, err := c.asks(ctx)
 	if err != nil {
 		return err
 	}
 	if c.Agent == "" || r.Name == "" && len(r.Paths) == 0 {
-		return usageError{errors.New("say which paths or --name, and which --agent")}
+		return usageError{errors.New("specify --agent and either paths or --name")}
 	}
 	r.AgentID, r.TaskID, r.SessionID = c.Agent, c.Task, c.Session
 	r.FleetID, r.Reason, r.TTLSeconds, r.NoWait = c.Fleet, c.Reason, c.For.Seconds(), c.Wait <= 0
@@ -100,7 +102,7 @@ func (c *reservationHoldCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	for _, h := range v.Beside {
-		say(con.err, "%s is there as well, in %s until %s%s\n", h.AgentID, h.Tree, h.EndsAt.Format(time.RFC3339), because(h.Reason))
+		say(con.err, "also reserved by %s in %s until %s%s\n", h.AgentID, h.Tree, h.EndsAt.Format(time.RFC3339), because(h.Reason))
 	}
 	return nil
 }
@@ -112,7 +114,8 @@ func because(reason string) string {
 	return fmt.Sprintf(": %q", reason)
 }
 
-// waitTurn asks again and again, which keeps the place in line.
+// waitTurn repeats the request until the reservation is granted or wait expires. Repeating the
+// request keeps its position in the queue.
 func waitTurn(ctx context.Context, cl *client.Client, r api.NewReservation, wait time.Duration) (api.Reservation, error) {
 	end := time.Now().Add(wait)
 	for {
@@ -132,27 +135,27 @@ func waitTurn(ctx context.Context, cl *client.Client, r api.NewReservation, wait
 		for _, h := range v.WaitsFor {
 			who = append(who, h.AgentID+because(h.Reason))
 		}
-		return v, api.Errorf(409, 5, "in_line", api.RetryNo, "it is reserved by %s", strings.Join(who, ", ")).WithHint("wait longer, or do something else first")
+		return v, api.Errorf(409, 5, "in_line", api.RetryNo, "reserved by %s", strings.Join(who, ", ")).WithHint("increase --wait, or do other work first")
 	}
 }
 
 type reservationListCmd struct {
 	apiFlags `embed:""`
 	things   `embed:""`
-	Agent    string `help:"Only this agent's."`
-	Task     string `help:"Only this task's."`
-	Session  string `help:"Only this session's."`
+	Agent    string `help:"Filter by agent."`
+	Task     string `help:"Filter by task."`
+	Session  string `help:"Filter by session."`
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
-// Run lists reservations: all, or those that meet what is given.
+// Run lists the reservations that match the filters.
 func (c *reservationListCmd) Run(ctx context.Context, con console) error {
 	r, err := c.asks(ctx)
 	if err != nil {
 		return err
 	}
 	if len(r.Paths) > 1 {
-		return usageError{errors.New("one path or pattern at a time")}
+		return usageError{errors.New("specify at most one path or pattern")}
 	}
 	f := api.ReservationFilter{AgentID: c.Agent, TaskID: c.Task, SessionID: c.Session, Repository: r.Repository, Name: r.Name, Limit: api.MaxPage}
 	if len(r.Paths) > 0 {
@@ -170,7 +173,7 @@ func (c *reservationListCmd) Run(ctx context.Context, con console) error {
 		}
 		rows = append(rows, []string{r.ReservationID, r.State, r.Mode, r.AgentID, dash(r.TaskID), time.Until(*r.EndsAt).Round(time.Second).String(), shown(what), dash(r.Reason)})
 	}
-	table(con.out, "ID STATE MODE AGENT TASK ENDS-IN WHAT REASON", rows)
+	table(con.out, "ID STATE MODE AGENT TASK ENDS-IN RESOURCE REASON", rows)
 	return nil
 }
 
@@ -192,11 +195,11 @@ type reservationReleaseCmd struct {
 	apiFlags `embed:""`
 	things   `embed:""`
 	owner    `embed:""`
-	ID       []string `name:"id" help:"Reservations by their IDs, whosever they are."`
-	Reason   string   `help:"For the audit log."`
+	ID       []string `name:"id" help:"IDs of reservations to release, regardless of owner."`
+	Reason   string   `help:"Reason to record in the audit log."`
 }
 
-// Run releases by ID, or what an agent, a task or a session has of what is given.
+// Run releases reservations by ID, or by owner and optionally by path or name.
 func (c *reservationReleaseCmd) Run(ctx context.Context, con console) error {
 	r, err := c.asks(ctx)
 	if err != nil {
@@ -216,7 +219,7 @@ func (c *reservationReleaseCmd) Run(ctx context.Context, con console) error {
 		return say(con.out, "released %d\n", len(c.ID))
 	}
 	if c.Agent == "" && c.Task == "" && c.Session == "" {
-		return usageError{errors.New("say whose: --agent, --task or --session; or --id")}
+		return usageError{errors.New("specify --agent, --task, --session or --id")}
 	}
 	f := api.ReservationFilter{AgentID: c.Agent, TaskID: c.Task, SessionID: c.Session, Repository: r.Repository, Name: r.Name}
 	if len(r.Paths) == 0 {
@@ -235,10 +238,10 @@ func (c *reservationReleaseCmd) Run(ctx context.Context, con console) error {
 
 type reservationRuleCmd struct {
 	apiFlags `embed:""`
-	Fleet    string `default:"*" help:"Of this fleet; *: of those without their own."`
-	Strict   *bool  `negatable:"" help:"Agents in other working trees of a repository wait as well."`
-	Across   *bool  `name:"across-fleets" negatable:"" help:"Agents meet those of other fleets that say the same in the repositories."`
-	Remove   bool   `help:"Leave the fleet to the default."`
+	Fleet    string `default:"*" help:"Fleet to show or change; * is the default for all fleets."`
+	Strict   *bool  `negatable:"" help:"Make reservations conflict across all working trees of a repository."`
+	Across   *bool  `name:"across-fleets" negatable:"" help:"Make file reservations conflict with those of other fleets that also set this option."`
+	Remove   bool   `help:"Remove the fleet's setting, so that the default applies."`
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
@@ -249,7 +252,7 @@ func (c *reservationRuleCmd) Run(ctx context.Context, con console) error {
 		case c.Remove:
 			err = cl.RemoveReservationRule(ctx, c.Fleet)
 		case c.Strict != nil || c.Across != nil:
-			if r, err = cl.ReservationRule(ctx, c.Fleet); err != nil { // what is not given stays
+			if r, err = cl.ReservationRule(ctx, c.Fleet); err != nil { // keep the settings that were not specified
 				return r, err
 			}
 			if c.Strict != nil {

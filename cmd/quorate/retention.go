@@ -11,24 +11,24 @@ import (
 
 type retentionCmd struct {
 	apiFlags `embed:""`
-	Fleet    string         `default:"*" help:"Of this fleet; *: of those without their own."`
-	Tasks    *time.Duration `placeholder:"72h" help:"How long ended tasks live; 0: for ever."`
-	Keys     *time.Duration `placeholder:"24h" help:"How long idempotency keys live; a task with a key stays as long. 0: for ever."`
-	Records  *time.Duration `placeholder:"2160h" help:"How long audit records stay in the journals, then they are archived (quorate start --archive-dir); 0: for ever."`
-	Archive  bool           `default:"true" negatable:"" help:"With --records: drop them without an archive."`
-	Remove   bool           `help:"Leave the fleet to the default."`
-	By       string         `help:"Who asks."`
+	Fleet    string         `default:"*" help:"Fleet to change; * is the default for all fleets."`
+	Tasks    *time.Duration `placeholder:"72h" help:"How long to keep finished tasks; 0 keeps them forever."`
+	Keys     *time.Duration `placeholder:"24h" help:"How long to keep idempotency keys and their tasks; 0 keeps them forever."`
+	Records  *time.Duration `placeholder:"2160h" help:"How long to keep audit records before archiving them (see quorate start --archive-dir); 0 never archives them."`
+	Archive  bool           `default:"true" negatable:"" help:"With --records, archive expired records. --no-archive deletes them instead."`
+	Remove   bool           `help:"Remove the fleet's settings, so that the defaults apply."`
+	By       string         `help:"Name to record in the audit log."`
 	JSON     bool           `name:"json" help:"Print JSON."`
 }
 
-// Run prints or sets retentions.
+// Run shows or sets retention periods.
 func (c *retentionCmd) Run(ctx context.Context, con console) error {
 	if c.Remove && (c.Tasks != nil || c.Keys != nil || c.Records != nil) {
-		return usageError{errors.New("--remove takes neither --tasks nor --keys nor --records")}
+		return usageError{errors.New("--remove cannot be combined with --tasks, --keys or --records")}
 	}
 	for _, d := range []*time.Duration{c.Tasks, c.Keys, c.Records} {
 		if d != nil && *d%time.Millisecond != 0 {
-			return usageError{fmt.Errorf("%v is not in whole milliseconds", *d)}
+			return usageError{fmt.Errorf("%v is not a whole number of milliseconds", *d)}
 		}
 	}
 	cl, err := c.client()
@@ -86,8 +86,7 @@ func (c *retentionCmd) Run(ctx context.Context, con console) error {
 	return nil
 }
 
-// changed is the fleet's retention with what was given; what was not stays as
-// it is.
+// changed returns the fleet's current retention, overridden by the flags that were set.
 func (c *retentionCmd) changed(p *api.RetentionPage) api.Retention {
 	r := api.Retention{FleetID: c.Fleet, TasksMillis: p.DefaultMillis, KeysMillis: p.DefaultMillis, By: c.By}
 	for _, name := range []string{"*", c.Fleet} {
@@ -108,7 +107,7 @@ func (c *retentionCmd) changed(p *api.RetentionPage) api.Retention {
 
 func forHowLong(ms int64) string {
 	if ms == 0 {
-		return "for ever"
+		return "forever"
 	}
 	return (time.Duration(ms) * time.Millisecond).String()
 }

@@ -18,23 +18,21 @@ import (
 )
 
 type clusterCmd struct {
-	RotateKey rotateKeyCmd `cmd:"" help:"Replace the cluster's key while the cluster runs."`
+	RotateKey rotateKeyCmd `cmd:"" help:"Replace the cluster key without downtime."`
 }
 
 type rotateKeyCmd struct {
 	apiFlags `embed:""`
 	Out      string        `xor:"key" env:"-" placeholder:"FILE" help:"Save the new key to this file, which must not exist. Default: a new file under quorate/keys in the user's configuration directory."`
 	Key      string        `xor:"key" env:"-" placeholder:"FILE" help:"Rotate to the key in this file, from quorate keygen, instead of generating one."`
-	Wait     time.Duration `default:"1m" help:"How long to wait for the end of the old key."`
+	Wait     time.Duration `default:"1m" help:"How long to wait for the old key to be retired."`
 	JSON     bool          `name:"json" help:"Print JSON."`
 }
 
 // Help describes where the new key goes.
 func (rotateKeyCmd) Help() string {
 	return `The new key is saved before the cluster receives it. New nodes and later
-backups need the new key; earlier backups still need the old one.
-
-  quorate cluster rotate-key --out new.key`
+backups need the new key; earlier backups still need the old one.`
 }
 
 // rotation is the JSON output.
@@ -43,10 +41,10 @@ type rotation struct {
 	KeyFile string `json:"key_file,omitempty"`
 }
 
-// rotationPoll is how often the cluster is asked how far it is.
+// rotationPoll is the polling interval for rotation progress.
 const rotationPoll = 500 * time.Millisecond
 
-// Run begins a new key, and waits until the old one is good for nothing.
+// Run starts a key rotation and waits until the old key is retired.
 func (c *rotateKeyCmd) Run(ctx context.Context, con console) error {
 	cl, err := c.client()
 	if err != nil {
@@ -76,16 +74,16 @@ func (c *rotateKeyCmd) Run(ctx context.Context, con console) error {
 		if c.JSON {
 			return errors.Join(printJSON(con.out, rotation{x, file}), errNotThrough)
 		}
-		say(con.err, "the old key is good until these nodes have followed: %s. quorate doctor says when\n", strings.Join(x.WaitsFor, ", "))
+		say(con.err, "the old key stays valid until these nodes switch: %s. Check progress with `quorate doctor`\n", strings.Join(x.WaitsFor, ", "))
 		return errNotThrough
 	}
 	if c.JSON {
 		return printJSON(con.out, rotation{x, file})
 	}
-	return say(con.out, "the cluster has a new key. Clients know it by\n  %s\nand those that are logged in take it over\n", x.Authority)
+	return say(con.out, "the cluster key was rotated. The new CA fingerprint is\n  %s\nSaved logins pick it up automatically\n", x.Authority)
 }
 
-var errNotThrough = errors.New("the new key is not through yet")
+var errNotThrough = errors.New("the key rotation has not finished yet")
 
 // begin starts the rotation and returns the file that holds the new key.
 func (c *rotateKeyCmd) begin(ctx context.Context, con console, cl *client.Client) (x api.KeyRotation, file string, err error) {

@@ -15,16 +15,17 @@ func init() {
 	commands["until"], commands["glob"], commands["damage"], commands["addresses"] = until, glob, damage, addresses
 }
 
-// untilWithin is how long what a script waits for may take.
+// untilWithin is the timeout of the until command.
 const untilWithin = 2 * time.Minute
 
-// until PATTERN COMMAND… runs a command until its standard output matches.
+// until implements "until PATTERN COMMAND…": it repeats a command until its standard output
+// matches.
 func until(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: until PATTERN COMMAND…")
 	}
 	want := regexp.MustCompile("(?m)" + args[0])
-	for end := time.Now().Add(untilWithin); ; time.Sleep(100 * time.Millisecond) { // nothing outside says when
+	for end := time.Now().Add(untilWithin); ; time.Sleep(100 * time.Millisecond) { // poll: there is no event to wait for
 		err := ts.Exec(args[1], args[2:]...)
 		if err == nil && want.MatchString(ts.ReadFile("stdout")) {
 			return
@@ -35,7 +36,7 @@ func until(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// addresses VARIABLE… sets each to a loopback address that is free.
+// addresses implements "addresses VARIABLE…": it sets each variable to a free loopback address.
 func addresses(ts *testscript.TestScript, neg bool, args []string) {
 	free, err := proc.Addrs(len(args))
 	ts.Check(err)
@@ -44,7 +45,7 @@ func addresses(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// glob VARIABLE PATTERN sets a variable to the first file that there is.
+// glob implements "glob VARIABLE PATTERN": it sets the variable to the first matching file.
 func glob(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 2 {
 		ts.Fatalf("usage: glob VARIABLE PATTERN")
@@ -57,7 +58,7 @@ func glob(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Setenv(args[0], list[0])
 }
 
-// damage FILE alters a byte in its middle.
+// damage implements "damage FILE": it flips a bit in the middle of the file.
 func damage(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: damage FILE")

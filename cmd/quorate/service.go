@@ -17,16 +17,17 @@ import (
 	"time"
 )
 
-// service is a node for this user alone, which their system starts again after a reboot.
+// service is a per-user background service, managed by systemd or launchd.
 type service struct {
-	unit    string   // the file that tells the system
-	data    string   // directory of the node
-	command []string // what runs
-	text    string   // of the unit
+	unit    string   // path of the unit file
+	data    string   // the node's data directory
+	command []string // command line to run
+	text    string   // contents of the unit file
 	manager
 }
 
-// manager are the commands of what runs a user's services. UNIT stands for the file.
+// manager holds the service manager's commands. The argument UNIT is replaced by the unit file's
+// path.
 type manager struct {
 	reach, begin, end []string
 	logs              string
@@ -34,7 +35,8 @@ type manager struct {
 
 const serviceMark = "Made by `quorate connect`; `quorate disconnect` takes it away."
 
-// ownNode is where a user's own node would be, if the addresses can mean one: HOST:PORT.
+// ownNode returns HOST:PORT if addrs is a single plain HTTP loopback address, where a personal node
+// could run. Otherwise it returns "".
 func ownNode(addrs []string) string {
 	if len(addrs) != 1 {
 		return ""
@@ -49,7 +51,7 @@ func ownNode(addrs []string) string {
 	return u.Host
 }
 
-// newService says how a node at that address is kept running.
+// newService returns the service for a personal node that listens on api.
 func newService(home, api string) (*service, error) {
 	config, err := os.UserConfigDir()
 	if err != nil {
@@ -69,14 +71,14 @@ func newService(home, api string) (*service, error) {
 	return s, s.keep(home, config, "quorate", command)
 }
 
-// keep says how a command of this program is kept running, under a name. Without a
-// manager that is known there is only a command to type.
+// keep configures s to run a quorate command as the named service. On an unsupported operating
+// system it sets only s.command.
 func (s *service) keep(home, config, name string, command []string) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	if found, err := exec.LookPath("quorate"); err == nil && program() == "quorate" { // a link that outlives an upgrade
+	if found, err := exec.LookPath("quorate"); err == nil && program() == "quorate" { // a symlink in PATH survives upgrades
 		if self, err = filepath.Abs(found); err != nil {
 			return err
 		}
@@ -110,14 +112,14 @@ func launchdAgent(name string, command []string) string {
 	var words strings.Builder
 	for _, w := range command {
 		words.WriteString("\t\t<string>")
-		_ = xml.EscapeText(&words, []byte(w)) // a Builder takes all
+		_ = xml.EscapeText(&words, []byte(w)) // writing to a Builder cannot fail
 		words.WriteString("</string>\n")
 	}
 	return xml.Header + "<!-- " + serviceMark + " -->\n<plist version=\"1.0\">\n<dict>\n\t<key>Label</key>\n\t<string>" + name + "</string>\n\t<key>ProgramArguments</key>\n\t<array>\n" +
 		words.String() + "\t</array>\n\t<key>RunAtLoad</key>\n\t<true/>\n\t<key>KeepAlive</key>\n\t<dict>\n\t\t<key>SuccessfulExit</key>\n\t\t<false/>\n\t</dict>\n</dict>\n</plist>\n"
 }
 
-// typed is the command as a shell takes it.
+// typed returns the command quoted for a shell.
 func (s *service) typed() string {
 	words := slices.Clone(s.command)
 	for i, w := range words {
@@ -129,11 +131,11 @@ func (s *service) typed() string {
 }
 
 func (s *service) show(con console) {
-	say(con.out, "No cluster is there. One for you alone would run in the background, and again after a reboot:\n  %s\n", s.unit)
+	say(con.out, "No cluster found. Quorate can run a personal cluster as a background service that restarts after a reboot:\n  %s\n", s.unit)
 	say(con.out, "    + %s\n", s.typed())
 }
 
-// run has the manager do something.
+// run executes a service manager command.
 func (s *service) run(ctx context.Context, command []string) error {
 	args := slices.Clone(command)
 	for i, a := range args {
@@ -150,28 +152,28 @@ func (s *service) run(ctx context.Context, command []string) error {
 	return nil
 }
 
-// reachable says what to type where nobody runs a user's services.
+// reachable returns an error with manual instructions if no service manager is available.
 func (s *service) reachable(ctx context.Context) error {
-	err := errors.New("this system's services are not known")
+	err := errors.New("no supported service manager")
 	if s.unit != "" {
 		err = s.run(ctx, s.reach)
 	}
 	if err != nil {
-		err = fmt.Errorf("no service can run for you here: %w\n  Start the cluster in a terminal of its own, and then connect again:\n  %s", err, s.typed())
+		err = fmt.Errorf("cannot run a user service: %w\n  Start the cluster in another terminal, then run connect again:\n    %s", err, s.typed())
 	}
 	return err
 }
 
-// made says whether the unit is there, and quorate connect's.
+// made reports whether the unit file exists and was created by quorate connect.
 func (s *service) made() bool {
 	b, err := os.ReadFile(s.unit)
 	return err == nil && strings.Contains(string(b), serviceMark)
 }
 
-// start has the node run from now on.
+// start installs, enables and starts the service.
 func (s *service) start(ctx context.Context, home string) error {
 	if _, err := os.Stat(s.unit); err == nil && !s.made() {
-		return fmt.Errorf("%s is there, and not made by quorate connect: start it", s.unit)
+		return fmt.Errorf("%s exists but was not created by quorate connect; start that service manually", s.unit)
 	}
 	if err := writable(home, "", s.unit); err != nil {
 		return err
@@ -185,7 +187,7 @@ func (s *service) start(ctx context.Context, home string) error {
 	return s.run(ctx, s.begin)
 }
 
-// stop ends the node and takes the unit away. Its data stays.
+// stop stops the service and deletes its unit file. It keeps the data directory.
 func (s *service) stop(ctx context.Context) error {
 	if err := s.run(ctx, s.end); err != nil {
 		return err
@@ -204,5 +206,5 @@ func (c *disconnectCmd) ownCluster(ctx context.Context, con console, home string
 			return err
 		}
 	}
-	return say(con.out, "%s  is gone, and the cluster stopped. What it knew stays in %s\n", s.unit, s.data)
+	return say(con.out, "%s  removed; the cluster is stopped and its data remains in %s\n", s.unit, s.data)
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestServiceTexts: a system reads the words of the command as they are.
+// TestServiceTexts checks that systemd and launchd files escape the command's arguments.
 func TestServiceTexts(t *testing.T) {
 	command := []string{"/opt/100% mine/quorate", "start", "--data-dir", "/srv/a&b/$x"}
 	if unit := systemdUnit(command); !strings.Contains(unit, "\nExecStart=\"/opt/100%% mine/quorate\" start --data-dir /srv/a&b/$$x\n") {
@@ -27,6 +27,6 @@ func TestOwnNode(t *testing.T) {
 		}
 	}
 	if ownNode([]string{"http://127.0.0.1:1", "http://127.0.0.1:2"}) != "" {
-		t.Error("two addresses are a cluster that is away")
+		t.Error("two addresses were treated as a personal node")
 	}
 }

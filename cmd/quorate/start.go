@@ -26,13 +26,13 @@ import (
 )
 
 type logFlags struct {
-	LogLevel  string `enum:"debug,info,warn,error" default:"info" help:"debug, info, warn or error."`
-	LogFormat string `enum:"text,json" default:"text" help:"text or json."`
+	LogLevel  string `enum:"debug,info,warn,error" default:"info" help:"Log level: debug, info, warn or error."`
+	LogFormat string `enum:"text,json" default:"text" help:"Log format: text or json."`
 }
 
 func (f logFlags) logger(w io.Writer) *slog.Logger {
 	var level slog.Level
-	_ = level.UnmarshalText([]byte(f.LogLevel)) // an enum
+	_ = level.UnmarshalText([]byte(f.LogLevel)) // validated by the enum tag
 	opts := &slog.HandlerOptions{Level: level}
 	if f.LogFormat == "json" {
 		return slog.New(slog.NewJSONHandler(w, opts))
@@ -41,56 +41,56 @@ func (f logFlags) logger(w io.Writer) *slog.Logger {
 }
 
 type startCmd struct {
-	DataDir         string         `required:"" placeholder:"DIR" help:"Where the node keeps everything."`
-	NodeID          string         `placeholder:"N" help:"The node's name for ever; default made up at the first start."`
-	API             string         `name:"api" default:"127.0.0.1:7700" env:"QUORATE_LISTEN_API" help:"API address: HOST:PORT, or one of the two."`
-	Peer            string         `default:"127.0.0.1:7701" help:"Peer address."`
-	Gossip          string         `default:"127.0.0.1:7702" help:"Gossip address."`
-	Join            []string       `placeholder:"A,B" help:"Gossip addresses of other nodes, port 7702 unless they say another; the node's own may be among them."`
-	Advertise       string         `placeholder:"HOST" help:"The host by which others reach this node, or api=HOST:PORT,peer=HOST:PORT,gossip=HOST:PORT, any of them; default found when it listens on 0.0.0.0."`
-	BootstrapExpect int            `default:"3" help:"How many nodes make a new cluster."`
-	Cluster         string         `placeholder:"NAME" help:"The cluster's name; default quorate."`
-	Shards          *int           `placeholder:"N" help:"Task shards of a new cluster, for ever; 0: one for every four processors of the node that founds it."`
-	RepairAfter     time.Duration  `default:"5m" help:"How long a node may be gone before others get its replicas, where more than three are left; 0: never."`
-	AgentInterval   time.Duration  `default:"30s" help:"How often an agent should be heard of."`
-	MaxPayload      *int           `type:"bytes" placeholder:"1048576" help:"Bytes of one task's input, context or result."`
-	DiskReserve     *int64         `type:"bytes" placeholder:"268435456" help:"Bytes of disk kept free: with less, new tasks are refused and what ends tasks goes on. Negative: none."`
-	DiskBudget      *int64         `type:"bytes" placeholder:"BYTES" help:"Bytes the data directory may hold: from seven eighths of it on, new tasks are refused. 0: as much as there is."`
-	MemoryBudget    *int64         `type:"bytes" placeholder:"BYTES" help:"Bytes to size caches, memtables and queues by; 0: sized for throughput."`
-	Preset          string         `enum:"none,edge" default:"none" help:"edge: a small device (32 MiB memory budget, 1 GiB disk budget, one shard of tasks, ended tasks kept a day); options given beside it win."`
-	TaskRetention   *time.Duration `placeholder:"24h" help:"Keep ended tasks and their idempotency keys this long (at least 1m), in fleets without a retention of their own (quorate ledger retention); 0: for ever."`
-	ArchiveDir      string         `type:"path" placeholder:"DIR" help:"Where audit records go when their fleets' retention is over (quorate ledger retention --records); default archive in the data directory."`
-	AuditLevel      string         `default:"hash" enum:"hash,log" help:"hash: audit records go into Merkle trees, for checkpoints and proofs. log: they are kept only."`
-	AutoApprove     []string       `placeholder:"ACTION:TARGET" help:"exactly_once actions that need no human; a star stands for all. The same on every node."`
-	RankSuccess     float64        `help:"Weight of measured success in ranking agents; all three 0: 1, 0.3 and 0.3."`
-	RankLoad        float64        `help:"Weight of load."`
-	RankTrust       float64        `help:"Weight of trust."`
-	SampleLeases    int            `placeholder:"N" default:"100" help:"One lease in so many leaves an audit record with the agents that it was decided among, for quorate compliance replay --weights; 0: none."`
-	FleetWeight     map[string]int `mapsep:"," placeholder:"FLEET=N" help:"A fleet's share of the agents that several fleets have work for, against the others'; default 1 each."`
-	ClusterKey      string         `placeholder:"FILE" env:"QUORATE_CLUSTER_KEY_FILE" help:"File with the cluster's secret, as quorate keygen prints it, the same for every node: they speak TLS to one another and to callers, who need tokens, and gossip is encrypted. Read until the node belongs to the cluster."`
-	TLSCert         string         `name:"tls-cert" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_CERT" help:"Certificate (PEM) that the API shows; read again when it changes."`
-	TLSKey          string         `name:"tls-key" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_KEY" help:"Its private key (PEM)."`
-	TLSCA           string         `name:"tls-ca" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_CA" help:"CA certificates (PEM): the API lets in only clients with a certificate of theirs, and that names who asks."`
+	DataDir         string         `required:"" placeholder:"DIR" help:"Directory for all of the node's data."`
+	NodeID          string         `placeholder:"N" help:"Permanent ID of the node. Default: generated at the first start."`
+	API             string         `name:"api" default:"127.0.0.1:7700" env:"QUORATE_LISTEN_API" help:"API listen address: HOST:PORT, HOST or PORT."`
+	Peer            string         `default:"127.0.0.1:7701" help:"Listen address for node-to-node traffic."`
+	Gossip          string         `default:"127.0.0.1:7702" help:"Listen address for gossip."`
+	Join            []string       `placeholder:"A,B" help:"Gossip addresses of other nodes (default port 7702). The list may include this node."`
+	Advertise       string         `placeholder:"HOST" help:"Host that others use to reach this node, or any of api=HOST:PORT,peer=HOST:PORT,gossip=HOST:PORT. Default: detected when listening on 0.0.0.0."`
+	BootstrapExpect int            `default:"3" help:"Number of nodes required to bootstrap a new cluster."`
+	Cluster         string         `placeholder:"NAME" help:"Cluster name. Default: quorate."`
+	Shards          *int           `placeholder:"N" help:"Number of task shards in a new cluster; it cannot be changed later. 0 uses one per four CPUs of the bootstrapping node."`
+	RepairAfter     time.Duration  `default:"5m" help:"How long a node may be down before its replicas move to other nodes; 0 disables this. Replicas move only while more than three nodes remain."`
+	AgentInterval   time.Duration  `default:"30s" help:"Expected interval between agent heartbeats."`
+	MaxPayload      *int           `type:"bytes" placeholder:"1048576" help:"Maximum size in bytes of a task's input, context or result."`
+	DiskReserve     *int64         `type:"bytes" placeholder:"268435456" help:"Free disk space to reserve, in bytes. Below it, new tasks are rejected but existing tasks can finish. A negative value disables the reserve."`
+	DiskBudget      *int64         `type:"bytes" placeholder:"BYTES" help:"Maximum size of the data directory. New tasks are rejected at seven eighths of it. 0 means no limit."`
+	MemoryBudget    *int64         `type:"bytes" placeholder:"BYTES" help:"Memory budget used to size caches, memtables and queues. 0 sizes them for throughput."`
+	Preset          string         `enum:"none,edge" default:"none" help:"Defaults to apply: none or edge. edge suits small devices: 32 MiB memory budget, 1 GiB disk budget, one task shard and one day of task retention. Other flags override it."`
+	TaskRetention   *time.Duration `placeholder:"24h" help:"How long to keep finished tasks and their idempotency keys (minimum 1m); 0 keeps them forever. Override it per fleet with quorate ledger retention."`
+	ArchiveDir      string         `type:"path" placeholder:"DIR" help:"Directory for expired audit records (see quorate ledger retention --records). Default: archive in the data directory."`
+	AuditLevel      string         `default:"hash" enum:"hash,log" help:"Audit level: hash adds records to Merkle trees for checkpoints and proofs; log only stores them."`
+	AutoApprove     []string       `placeholder:"ACTION:TARGET" help:"exactly_once actions that need no human approval; * is a wildcard. Must be the same on every node."`
+	RankSuccess     float64        `help:"Weight of success rate in agent ranking. If all three weights are 0, success, load and trust use 1, 0.3 and 0.3."`
+	RankLoad        float64        `help:"Weight of load in agent ranking."`
+	RankTrust       float64        `help:"Weight of trust in agent ranking."`
+	SampleLeases    int            `placeholder:"N" default:"100" help:"Record the candidate agents of one in N leases in the audit log, for quorate compliance replay --weights. 0 disables sampling."`
+	FleetWeight     map[string]int `mapsep:"," placeholder:"FLEET=N" help:"Relative share of agents that a fleet gets when fleets compete for them. Default: 1."`
+	ClusterKey      string         `placeholder:"FILE" env:"QUORATE_CLUSTER_KEY_FILE" help:"Cluster key file from quorate keygen, the same on every node. Enables TLS, token authentication and gossip encryption. The file is needed only until the node has joined."`
+	TLSCert         string         `name:"tls-cert" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_CERT" help:"Server certificate (PEM) for the API. Reloaded when the file changes."`
+	TLSKey          string         `name:"tls-key" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_KEY" help:"Private key (PEM) for --tls-cert."`
+	TLSCA           string         `name:"tls-ca" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_CA" help:"CA certificates (PEM) for mutual TLS. API clients must present a certificate from these CAs, which also identifies the caller."`
 	Auth            bool           `help:"Require a token from every caller; the data directory remembers it. A cluster created with --cluster-key always does."`
 	NoAuth          bool           `help:"Accept callers without a token for this run, although the data directory requires authentication."`
 	AcceptNewKey    bool           `help:"The cluster key is lost: use the one in --cluster-key instead. Stored secrets must be set again. No effect while the data directory has the cluster's key."`
-	OIDCIssuer      string         `name:"oidc-issuer" placeholder:"URL" env:"QUORATE_OIDC_ISSUER" help:"The company's login (OpenID Connect), by which people get into the console. It has to know https://NODE:7700/ui/signin/back as an address to lead back to."`
-	OIDCClient      string         `name:"oidc-client" placeholder:"ID" env:"QUORATE_OIDC_CLIENT" help:"What it calls the console."`
-	OIDCSecret      string         `name:"oidc-secret" placeholder:"FILE" env:"QUORATE_OIDC_SECRET_FILE" help:"File with the secret that it gave the console; read at each signing in."`
-	OIDCGroup       []string       `name:"oidc-group" placeholder:"GROUP=ROLE" env:"QUORATE_OIDC_GROUP" help:"What people of a group may do: roles as tokens have them, joined by +, and @FLEET behind them for one fleet only. A star stands for everybody. The first that is somebody's says for which fleet."`
-	OTLPEndpoint    string         `name:"otlp-endpoint" placeholder:"URL" env:"OTEL_EXPORTER_OTLP_ENDPOINT" help:"An OpenTelemetry collector that takes OTLP over HTTP, such as http://127.0.0.1:4318: it gets spans of tasks."`
-	OTLPHeader      []string       `name:"otlp-header" placeholder:"NAME=VALUE" env:"OTEL_EXPORTER_OTLP_HEADERS" help:"Headers for it, the values percent-encoded."`
-	InsecureListen  bool           `help:"Allow addresses outside loopback for what lets anybody in: the API without tokens or --tls-ca, and without --cluster-key everything."`
-	AllowHost       []string       `placeholder:"NAME" help:"Names under which the API may be used through a loopback address, beside localhost, addresses and this machine's names: for a reverse proxy in front that passes its own Host header on. A star: any."`
+	OIDCIssuer      string         `name:"oidc-issuer" placeholder:"URL" env:"QUORATE_OIDC_ISSUER" help:"OpenID Connect issuer for single sign-on to the console. Register https://NODE:7700/ui/signin/back as a redirect URI."`
+	OIDCClient      string         `name:"oidc-client" placeholder:"ID" env:"QUORATE_OIDC_CLIENT" help:"OIDC client ID."`
+	OIDCSecret      string         `name:"oidc-secret" placeholder:"FILE" env:"QUORATE_OIDC_SECRET_FILE" help:"File with the OIDC client secret. Read at each sign-in."`
+	OIDCGroup       []string       `name:"oidc-group" placeholder:"GROUP=ROLE" env:"QUORATE_OIDC_GROUP" help:"Map an OIDC group to token roles. Join roles with +, and append @FLEET to restrict them to one fleet. The group * matches everyone. A user's first matching entry determines the fleet."`
+	OTLPEndpoint    string         `name:"otlp-endpoint" placeholder:"URL" env:"OTEL_EXPORTER_OTLP_ENDPOINT" help:"OpenTelemetry collector that receives task spans over OTLP/HTTP, such as http://127.0.0.1:4318."`
+	OTLPHeader      []string       `name:"otlp-header" placeholder:"NAME=VALUE" env:"OTEL_EXPORTER_OTLP_HEADERS" help:"Headers for OTLP requests, with percent-encoded values."`
+	InsecureListen  bool           `help:"Allow unauthenticated listeners on non-loopback addresses. This covers the API without tokens or --tls-ca, and all listeners without --cluster-key."`
+	AllowHost       []string       `placeholder:"NAME" help:"Extra Host header values to accept on a loopback API address, for a reverse proxy; * accepts any. localhost, IP addresses and this machine's names are always accepted."`
 	Pprof           string         `placeholder:"ADDR" help:"Serve Go profiles (/debug/pprof/) on this loopback address."`
-	Profile         string         `placeholder:"DIR" help:"Write a CPU profile below this directory when the node stops."`
+	Profile         string         `placeholder:"DIR" help:"Write a CPU profile to this directory when the node stops."`
 	logFlags        `embed:""`
 }
 
-// pprofPort is where profiles are served when only a host is given.
+// pprofPort is the default port for --pprof.
 const pprofPort = 6060
 
-// servePprof serves profiles until the process ends; never outside loopback.
+// servePprof serves profiles on a loopback address until the process exits.
 func servePprof(addr string) error {
 	if addr == "" {
 		return nil
@@ -114,8 +114,8 @@ func servePprof(addr string) error {
 }
 
 func (c *startCmd) config(log *slog.Logger) node.Config {
-	// What an option that was not given stands for; one that was given wins, also
-	// when it says what it would be by default.
+	// e holds the defaults for unset flags. An explicit flag overrides the preset, even if its
+	// value equals the normal default.
 	e := node.Config{MaxPayloadBytes: 1 << 20, DiskReserveBytes: 256 << 20, TaskRetention: 24 * time.Hour}
 	if c.Preset == "edge" {
 		e = node.Edge()
@@ -129,7 +129,7 @@ func (c *startCmd) config(log *slog.Logger) node.Config {
 		OIDCIssuer: c.OIDCIssuer, OIDCClient: c.OIDCClient, OIDCSecretFile: c.OIDCSecret, OIDCGroups: c.OIDCGroup, OTLPEndpoint: c.OTLPEndpoint, OTLPHeaders: c.OTLPHeader, InsecureListen: c.InsecureListen, AllowHosts: c.AllowHost, AutoApprove: c.AutoApprove, Logger: log}
 }
 
-// given is the option, or def when it was not given.
+// given returns *option, or def if option is nil.
 func given[T any](option *T, def T) T {
 	if option == nil {
 		return def
@@ -137,7 +137,7 @@ func given[T any](option *T, def T) T {
 	return *option
 }
 
-// Run runs a node until a signal or a reason to stop.
+// Run runs a node until a signal or a fatal error.
 func (c *startCmd) Run(ctx context.Context, con console) error {
 	if err := servePprof(c.Pprof); err != nil {
 		return err
@@ -151,7 +151,7 @@ func (c *startCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	if b := cfg.MemoryBudgetBytes; b > 0 && os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(3 * b) // the runtime's soft limit: with less a busy node collects without end (docs/benchmarks.md)
+		debug.SetMemoryLimit(3 * b) // a lower soft limit makes a busy node collect garbage continuously (docs/benchmarks.md)
 	}
 	n, err := node.Open(cfg)
 	if errors.As(err, new(*api.AddressError)) {
@@ -165,17 +165,17 @@ func (c *startCmd) Run(ctx context.Context, con console) error {
 		cfg.Logger.Info("stopping", "layer", "L1", "node", n.NodeID(), "reason", context.Cause(ctx).Error())
 		return n.Close()
 	case err := <-n.Fatal():
-		_ = n.Close() // the reason matters more
-		return api.Errorf(500, 5, "node_stopped", api.RetryNo, "%v", err).WithHint("the node's log has more")
+		_ = n.Close() // report the fatal error instead
+		return api.Errorf(500, 5, "node_stopped", api.RetryNo, "%v", err).WithHint("see the node's log for details")
 	}
 }
 
 type devCmd struct {
-	Nodes        int      `default:"3" help:"1, 3, 5 or 7."`
-	Shards       int      `help:"Task shards of a new cluster; 0: as quorate start."`
-	DataDir      string   `placeholder:"DIR" help:"Keep the cluster here; default a temporary directory, removed at the end."`
-	AutoApprove  []string `placeholder:"ACTION:TARGET" help:"exactly_once actions that need no human; a star stands for all."`
-	SampleLeases int      `placeholder:"N" default:"100" help:"As quorate start."`
+	Nodes        int      `default:"3" help:"Number of nodes: 1, 3, 5 or 7."`
+	Shards       int      `help:"Number of task shards in a new cluster; 0 uses the default of quorate start."`
+	DataDir      string   `placeholder:"DIR" help:"Directory for the cluster's data. Default: a temporary directory that is deleted on exit."`
+	AutoApprove  []string `placeholder:"ACTION:TARGET" help:"exactly_once actions that need no human approval; * is a wildcard."`
+	SampleLeases int      `placeholder:"N" default:"100" help:"Record the candidate agents of one in N leases in the audit log. 0 disables sampling."`
 	logFlags     `embed:""`
 }
 
@@ -194,7 +194,7 @@ func (c *devCmd) Run(ctx context.Context, con console) error {
 		dir = tmp
 	}
 	if c.LogLevel == "info" {
-		c.LogLevel = "warn" // several nodes talk at once
+		c.LogLevel = "warn" // info logs from several nodes are too noisy
 	}
 	var nodes []*node.Node
 	defer func() {
@@ -214,7 +214,7 @@ func (c *devCmd) Run(ctx context.Context, con console) error {
 		cfg := node.Config{DataDir: filepath.Join(dir, name), NodeID: name, APIAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0",
 			Join: join, BootstrapExpect: c.Nodes, Shards: c.Shards, AutoApprove: c.AutoApprove, SampleLeases: cmp.Or(c.SampleLeases, -1), Logger: c.logger(con.err)}
 		if i == 0 {
-			cfg.APIAddr = "127.0.0.1:7700" // where clients look
+			cfg.APIAddr = "127.0.0.1:7700" // the clients' default address
 		}
 		n, err := node.Open(cfg)
 		if errors.Is(err, syscall.EADDRINUSE) && i == 0 {
@@ -240,7 +240,7 @@ func (c *devCmd) Run(ctx context.Context, con console) error {
 		<-fatal.Done()
 	}
 	if ctx.Err() != nil {
-		return nil // the signal
+		return nil // stopped by a signal
 	}
 	return context.Cause(fatal)
 }
@@ -254,7 +254,7 @@ func awaitReady(ctx context.Context, nodes []*node.Node) bool {
 	return true
 }
 
-// isTerminal says whether w is one: colour and redrawing only there.
+// isTerminal reports whether w is a terminal.
 func isTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))

@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
-// TestPresetGivesWay: an option that is given wins over the preset, also when it
-// says what it would be by default.
+// TestPresetGivesWay checks that an explicit flag overrides the preset, even if its value equals
+// the normal default.
 func TestPresetGivesWay(t *testing.T) {
 	edge := node.Edge()
 	for _, tc := range []struct {
@@ -20,9 +20,9 @@ func TestPresetGivesWay(t *testing.T) {
 	}{
 		{"nothing", nil, node.Config{MaxPayloadBytes: 1 << 20, DiskReserveBytes: 256 << 20, TaskRetention: 24 * time.Hour}},
 		{"preset", []string{"--preset", "edge"}, edge},
-		{"defaults beside it", []string{"--preset", "edge", "--max-payload", "1048576", "--disk-reserve", "268435456", "--disk-budget", "0", "--memory-budget", "0",
+		{"preset with default values", []string{"--preset", "edge", "--max-payload", "1048576", "--disk-reserve", "268435456", "--disk-budget", "0", "--memory-budget", "0",
 			"--shards", "0", "--task-retention", "24h"}, node.Config{MaxPayloadBytes: 1 << 20, DiskReserveBytes: 256 << 20, TaskRetention: 24 * time.Hour}},
-		{"others beside it", []string{"--preset", "edge", "--max-payload", "2048", "--disk-reserve", "1", "--disk-budget", "2", "--memory-budget", "3",
+		{"preset with other values", []string{"--preset", "edge", "--max-payload", "2048", "--disk-reserve", "1", "--disk-budget", "2", "--memory-budget", "3",
 			"--shards", "4", "--task-retention", "0"}, node.Config{MaxPayloadBytes: 2048, DiskReserveBytes: 1, DiskBudgetBytes: 2, MemoryBudgetBytes: 3, Shards: 4}},
 	} {
 		var c startCmd
@@ -39,7 +39,7 @@ func TestPresetGivesWay(t *testing.T) {
 			t.Errorf("%s: %+v, want %+v", tc.name, got, want)
 		}
 		if got.SampleLeases != 100 {
-			t.Errorf("%s: one lease in %d leaves a record", tc.name, got.SampleLeases)
+			t.Errorf("%s: SampleLeases is %d, want 100", tc.name, got.SampleLeases)
 		}
 	}
 }

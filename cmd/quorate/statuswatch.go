@@ -19,18 +19,18 @@ import (
 )
 
 const (
-	lookPatience = 3 * time.Second        // for one look, before the screen says that no node answers
-	leastEvery   = 200 * time.Millisecond // between looks
-	clockBeat    = time.Second            // between drawings, so that the clock shows that it lives
-	plainColumns = 80                     // without a terminal that says how wide it is
+	lookPatience = 3 * time.Second        // retry time per poll before the cluster is shown as unreachable
+	leastEvery   = 200 * time.Millisecond // minimum polling interval
+	clockBeat    = time.Second            // redraw interval, which keeps the clock ticking
+	plainColumns = 80                     // size used when the output is not a terminal
 	plainRows    = 200
 )
 
-// watch looks again and again until it is ended. A terminal has one screen, drawn anew in
-// place. Elsewhere each change is printed. When a node dies the client goes on at another.
+// watch polls the cluster until ctx is done. It redraws a terminal in place, and prints each change
+// to any other output. The client fails over if a node goes down.
 func (c *statusCmd) watch(ctx context.Context, con console) error {
 	if c.Every < leastEvery {
-		return usageError{fmt.Errorf("--every %v: want %v at least", c.Every, leastEvery)}
+		return usageError{fmt.Errorf("--every %v: want at least %v", c.Every, leastEvery)}
 	}
 	cl, err := c.patient(lookPatience)
 	if err != nil {
@@ -79,14 +79,14 @@ func (c *statusCmd) watch(ctx context.Context, con console) error {
 		case <-clock.C:
 		case next := <-looks:
 			if e := new(api.Error); errors.As(next.err, &e) && e.Retry == api.RetryNo {
-				return next.err // a token that ended, say: no node will answer otherwise
+				return next.err // a permanent error, such as an expired token
 			}
 			g.take(next)
 		}
 	}
 }
 
-// firstGlance is an error when no node answers within the command's patience.
+// firstGlance polls until a node responds. It fails on a permanent error or after --patience.
 func (c *statusCmd) firstGlance(ctx context.Context, cl *client.Client) (*glance, error) {
 	for began := time.Now(); ; {
 		g := look(ctx, cl)
@@ -97,21 +97,21 @@ func (c *statusCmd) firstGlance(ctx context.Context, cl *client.Client) (*glance
 	}
 }
 
-// glance is what a look at the cluster showed, and when.
+// glance is a snapshot of the cluster status.
 type glance struct {
 	api.Cluster
 	at  time.Time
-	err error // of the looks since then
+	err error // error of the latest poll since the snapshot
 }
 
 func look(ctx context.Context, cl *client.Client) glance {
-	ctx, cancel := context.WithTimeout(ctx, 3*lookPatience) // a node that hangs has the first of it
+	ctx, cancel := context.WithTimeout(ctx, 3*lookPatience) // leaves time to fail over from a hung node
 	defer cancel()
 	v, err := cl.Cluster(ctx)
 	return glance{v, time.Now(), err}
 }
 
-// take keeps the last picture while no node answers.
+// take replaces g with next. If next failed, it keeps the old snapshot and records the error.
 func (g *glance) take(next *glance) {
 	if next.err != nil {
 		g.err = next.err
@@ -120,7 +120,7 @@ func (g *glance) take(next *glance) {
 	*g = *next
 }
 
-// printer prints what has changed.
+// printer prints the status whenever it changes.
 type printer struct {
 	out  io.Writer
 	json bool
@@ -136,7 +136,7 @@ func (p *printer) show(g *glance) error {
 	p.last = still
 	if p.json {
 		if g.err != nil {
-			return nil // there is no picture to print
+			return nil // no new status to print
 		}
 		b, err := json.Marshal(g.Cluster)
 		if err != nil {
@@ -152,7 +152,7 @@ func (p *printer) show(g *glance) error {
 	return err
 }
 
-// screen draws in place, on the terminal's second page, so that what was on it comes back.
+// screen draws on the terminal's alternate screen, which preserves the previous contents.
 type screen struct {
 	out  *os.File
 	open bool
@@ -185,7 +185,7 @@ func (s *screen) show(g *glance) error {
 	return err
 }
 
-// leave gives the terminal back, with the last picture below what was there.
+// leave restores the terminal and prints the final status.
 func (s *screen) leave(g *glance) {
 	if !s.open {
 		return

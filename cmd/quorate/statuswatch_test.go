@@ -16,7 +16,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// picture is a cluster with everything in it, in long words.
+// picture returns a cluster status with many problems and very long names.
 func picture() api.Cluster {
 	long := strings.Repeat("界e\u0301", 60)
 	c := api.Cluster{Cluster: "prod\x1b[2J", NodeID: "n1", Phase: "member", Tasks: map[string]int{"unknown": 1, "awaiting_approval": 2, "failed": 3, "running": 4, "ready": 5},
@@ -28,7 +28,7 @@ func picture() api.Cluster {
 	return c
 }
 
-// However much there is to say, it is on one screen, and the worst comes first.
+// The status always fits the screen and lists the most severe problems first.
 func TestGlanceFitsTheScreen(t *testing.T) {
 	g := &glance{Cluster: picture(), at: time.Now(), err: context.DeadlineExceeded}
 	for _, size := range [][2]int{{80, 24}, {40, 10}, {200, 60}, {20, 5}} {
@@ -44,7 +44,7 @@ func TestGlanceFitsTheScreen(t *testing.T) {
 	}
 	text := strings.Join(g.lines(io.Discard, 80, 24, time.Now()), "\n")
 	last := 0
-	for _, want := range []string{"1 of 2 nodes", "No node answers since", "shard 2 has no leader", "does not answer", "1 task is in doubt", "2 tasks are to approve", "TASKS   5 wait   4 run   not known: shard 2", "lines more"} {
+	for _, want := range []string{"1 of 2 nodes", "No node reachable since", "shard 2 has no leader", "is unreachable", "1 task is in doubt", "2 tasks are awaiting approval", "TASKS   5 queued   4 running   no data for shard 2", "more lines"} {
 		at := strings.Index(text, want)
 		if at < last {
 			t.Errorf("%q is missing, or too early:\n%s", want, text)
@@ -56,7 +56,7 @@ func TestGlanceFitsTheScreen(t *testing.T) {
 	}
 }
 
-// Elsewhere than on a terminal each change is one picture, whichever node tells it.
+// Without a terminal, each change is printed once, even across a failover.
 func TestStatusWatchGoesOn(t *testing.T) {
 	var ready atomic.Int64
 	node := func(id string) *httptest.Server {
@@ -90,22 +90,22 @@ func TestStatusWatchGoesOn(t *testing.T) {
 			}
 		}
 	}
-	await("TASKS   0 wait")
+	await("TASKS   0 queued")
 	one.Close()
 	ready.Store(7)
-	await("told by n2")
-	await("TASKS   7 wait")
+	await("reported by n2")
+	await("TASKS   7 queued")
 	two.Close()
-	await("No node answers since")
+	await("No node reachable since")
 	stop()
 	if err := <-ended; err != nil {
 		t.Error(err)
 	}
 	if n := strings.Count(seen.String(), "TASKS"); n != 3 {
-		t.Errorf("%d pictures of 3 changes:\n%s", n, &seen)
+		t.Errorf("printed the status %d times, want 3:\n%s", n, &seen)
 	}
 	c.Every = time.Millisecond
 	if err := c.Run(t.Context(), console{out: io.Discard}); err == nil {
-		t.Error("it looks a thousand times a second")
+		t.Error("a polling interval of 1ms was accepted")
 	}
 }

@@ -13,7 +13,8 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// bearing adds the login's token to requests, so that no program's settings hold it.
+// bearing adds the login's token to requests, so that the token never appears in an agent's
+// settings.
 type bearing struct {
 	next  http.RoundTripper
 	token string
@@ -27,8 +28,8 @@ func (b bearing) RoundTrip(r *http.Request) (*http.Response, error) {
 	return b.next.RoundTrip(r)
 }
 
-// releaseCutoff adds a cutoff to calls of the release_files tool, so that one which is
-// delayed on its way to the cluster ends no later reservation.
+// releaseCutoff adds a cutoff header to release_files tool calls, so that a delayed call cannot
+// release a reservation made after it.
 type releaseCutoff struct {
 	next http.RoundTripper
 	cl   *client.Client
@@ -53,7 +54,7 @@ func (c releaseCutoff) RoundTrip(r *http.Request) (*http.Response, error) {
 	return c.next.RoundTrip(r)
 }
 
-// unclosed are standard input and output, which stay open for whoever has them.
+// unclosed wraps standard input and output with a no-op Close.
 type unclosed struct {
 	io.Reader
 	io.Writer
@@ -61,8 +62,8 @@ type unclosed struct {
 
 func (unclosed) Close() error { return nil }
 
-// tools passes the messages of an MCP client on standard input and output on to the
-// cluster, with TLS and the token that this command has.
+// tools relays MCP messages between standard input and output and the cluster, adding TLS and the
+// token.
 func tools(ctx context.Context, con console, cl *client.Client, token string) error {
 	here, err := (&mcp.IOTransport{Reader: unclosed{Reader: con.in}, Writer: unclosed{Writer: con.out}}).Connect(ctx)
 	if err != nil {

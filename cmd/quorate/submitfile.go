@@ -14,27 +14,27 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// Limits of what is submitted of a file at once.
+// Batching limits for submit --file.
 const (
-	fileChunk  = 256      // tasks in one request
-	chunkBytes = 8 << 20  // of their payloads, the last one not counted
-	taskRoom   = 1 << 10  // taken for what is around one
-	aheadBytes = 32 << 20 // that are read of a stream before any of it is submitted
-	// streamPause is how long a stream may say nothing before what was read of it is
-	// submitted: somebody writes it by hand, or it has no end.
+	fileChunk  = 256      // tasks per request
+	chunkBytes = 8 << 20  // payload bytes per request, excluding the last task
+	taskRoom   = 1 << 10  // estimated overhead per task
+	aheadBytes = 32 << 20 // bytes of a stream to read before the first request
+	// streamPause is how long a stream may be idle before the buffered tasks are submitted. This
+	// supports interactive and endless streams.
 	streamPause = 500 * time.Millisecond
 )
 
-// fileDefaults are what flags say, as JSON, for lines that don't say it; nil:
-// no flag says anything.
+// fileDefaults returns the flag values as JSON, to use as defaults for each task. It returns nil if
+// no such flag is set.
 func (c *submitCmd) fileDefaults(in io.Reader) ([]byte, error) {
 	switch {
 	case c.What != "":
-		return nil, errors.New("give ACTION:TARGET or --file, not both")
+		return nil, errors.New("specify ACTION:TARGET or --file, not both")
 	case c.Key != "":
-		return nil, errors.New("--key with --file would make one task of all lines: give each line an idempotency_key")
+		return nil, errors.New("--key cannot be combined with --file: give each line an idempotency_key")
 	case c.File == "-" && c.Input == "-":
-		return nil, errors.New("--file and --input can't both be read from standard input")
+		return nil, errors.New("--file and --input cannot both be read from standard input")
 	}
 	spec, err := c.options(in)
 	if err != nil || reflect.ValueOf(spec).IsZero() {
@@ -43,9 +43,9 @@ func (c *submitCmd) fileDefaults(in io.Reader) ([]byte, error) {
 	return json.Marshal(spec)
 }
 
-// file submits the tasks of a file. It is read to its end first: a mistake anywhere
-// in it submits nothing. A stream may have no end: a mistake in it submits what is
-// before. A task that the cluster refuses stops neither.
+// file submits the tasks in a file or stream. A regular file is validated first, so a syntax error
+// submits nothing. A stream may be endless, so tasks before an error may already be submitted. A
+// task that the cluster rejects does not stop the others.
 func (c *submitCmd) file(ctx context.Context, con console, cl *client.Client) error {
 	defaults, err := c.fileDefaults(con.in)
 	if err != nil {
@@ -72,30 +72,30 @@ func (c *submitCmd) file(ctx context.Context, con console, cl *client.Client) er
 		}
 		var wrong usageError
 		if errors.As(err, &wrong) && b.taken() > 0 {
-			return usageError{fmt.Errorf("%s %w; mend it and go on with that line", name, wrong)}
+			return usageError{fmt.Errorf("%s %w; fix the error and resume from that line", name, wrong)}
 		} else if errors.As(err, &wrong) {
 			return usageError{fmt.Errorf("%s %w; nothing was submitted", name, wrong)}
 		}
 		return err
 	}
 	if !c.JSON {
-		say(con.out, "%d accepted, %d known already, %d refused\n", b.accepted, b.replayed, b.refused)
+		say(con.out, "%d accepted, %d already submitted, %d rejected\n", b.accepted, b.replayed, b.refused)
 	}
 	unfinished, err := b.awaitEnds(ctx)
 	if err != nil {
 		return err
 	}
 	if b.refused > 0 {
-		return api.Errorf(422, 5, "some_refused", api.RetryNo, "%d of %d tasks were refused", b.refused, b.taken()).
-			WithHint("the others are submitted: mend the lines named above and submit those alone")
+		return api.Errorf(422, 5, "some_refused", api.RetryNo, "%d of %d tasks were rejected", b.refused, b.taken()).
+			WithHint("the other tasks were submitted; fix the lines listed above and resubmit only those")
 	}
 	if unfinished > 0 {
-		return api.Errorf(409, 5, "not_completed", api.RetryNo, "%d of %d tasks ended otherwise", unfinished, b.accepted+b.replayed)
+		return api.Errorf(409, 5, "not_completed", api.RetryNo, "%d of %d tasks did not complete", unfinished, b.accepted+b.replayed)
 	}
 	return nil
 }
 
-// checkTasks reads a file to its end, and goes back to where it was. A pipe is none.
+// checkTasks validates a regular file and then restores its offset. It does nothing for a pipe.
 func checkTasks(f *os.File, defaults []byte, b *bulk) error {
 	at, err := f.Seek(0, io.SeekCurrent)
 	if fi, statErr := f.Stat(); err != nil || statErr != nil || !fi.Mode().IsRegular() {
@@ -112,38 +112,38 @@ func checkTasks(f *os.File, defaults []byte, b *bulk) error {
 	return err
 }
 
-// bulk collects tasks and submits them by the chunk.
+// bulk buffers tasks and submits them in batches.
 type bulk struct {
 	con                         console
 	cl                          *client.Client
 	json                        bool
-	ahead                       int // bytes to read before the first are submitted
+	ahead                       int // bytes to buffer before the first request
 	specs                       []api.TaskSpec
-	lines                       []int  // where each of specs came from
-	bytes                       int    // of specs
-	next                        int    // the line of the first task that was not submitted
-	doubt                       string // what is not known of those that follow
+	lines                       []int  // source line of each spec
+	bytes                       int    // estimated size of specs
+	next                        int    // line of the first unsubmitted task
+	doubt                       string // note about tasks whose submission has an unknown outcome
 	accepted, replayed, refused int
 	wait                        bool
-	given                       []givenTask // with wait: those to wait for
+	given                       []givenTask // tasks to wait for, with --wait
 }
 
-// taken are the tasks with a verdict.
+// taken returns the number of tasks that the cluster has accepted or rejected.
 func (b *bulk) taken() int { return b.accepted + b.replayed + b.refused }
 
-// readTask is what came of reading one.
+// readTask is the result of reading one task.
 type readTask struct {
 	spec api.TaskSpec
 	line int
 	err  error
 }
 
-// submitAll submits what r reads. What is before a mistake goes out, unless nothing
-// has yet.
+// submitAll submits the tasks from r. On a syntax error it flushes the buffered tasks only if
+// earlier ones were already submitted.
 func (b *bulk) submitAll(ctx context.Context, r *taskFile) error {
 	tasks, over := make(chan readTask, fileChunk), make(chan struct{})
 	defer close(over)
-	go func() { // ends with the input, or with this call once something is read
+	go func() { // exits at the end of input, or at the first read after submitAll returns
 		for {
 			var t readTask
 			t.spec, t.line, t.err = r.next()
@@ -197,8 +197,8 @@ type givenTask struct {
 	line int
 }
 
-// awaitEnds waits until every task that was taken has ended, in the order of
-// the lines, and counts those that did not complete.
+// awaitEnds waits for each submitted task in file order and returns the number that did not
+// complete.
 func (b *bulk) awaitEnds(ctx context.Context) (otherwise int, err error) {
 	for _, g := range b.given {
 		t, err := b.cl.Wait(ctx, g.id)
@@ -216,12 +216,12 @@ func (b *bulk) awaitEnds(ctx context.Context) (otherwise int, err error) {
 		}
 	}
 	if b.wait && !b.json {
-		say(b.con.out, "%d completed, %d ended otherwise\n", len(b.given)-otherwise, otherwise)
+		say(b.con.out, "%d completed, %d did not complete\n", len(b.given)-otherwise, otherwise)
 	}
 	return otherwise, nil
 }
 
-// flush submits what was read.
+// flush submits the buffered tasks.
 func (b *bulk) flush(ctx context.Context) error {
 	for len(b.specs) > 0 {
 		n, size := 0, 0
@@ -236,7 +236,7 @@ func (b *bulk) flush(ctx context.Context) error {
 		}
 		if e := (*api.Error)(nil); err != nil {
 			if !errors.As(err, &e) || e.Retry == api.RetrySameKey {
-				b.doubt = fmt.Sprintf("; the next %d may be, too", n)
+				b.doubt = fmt.Sprintf("; the next %d may also have been submitted", n)
 			}
 			return err
 		}
@@ -249,8 +249,8 @@ func (b *bulk) flush(ctx context.Context) error {
 	return nil
 }
 
-// undecided is why no task of a request got a decision; nil: one did. Those that
-// follow would get none either.
+// undecided returns an error if every task in a batch failed with a retryable error. Later batches
+// would fail the same way.
 func undecided(vs []api.SubmitVerdict) error {
 	var why *api.Error
 	for _, v := range vs {
@@ -283,7 +283,7 @@ func (b *bulk) judge(vs []api.SubmitVerdict) error {
 		if waits {
 			b.given = append(b.given, givenTask{v.TaskID, b.lines[i]})
 		}
-		if b.json && !waits { // of those that are waited for, the end is printed
+		if b.json && !waits { // with --wait, the final state is printed instead
 			if err := json.NewEncoder(b.con.out).Encode(v); err != nil {
 				return err
 			}

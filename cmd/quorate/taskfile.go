@@ -13,21 +13,21 @@ import (
 	"github.com/quorate/quorate/node/api/textfile"
 )
 
-// maxTaskBytes bounds the text of one task in a file: input and context of the
-// largest size, 4 MiB each, and as much white space.
+// maxTaskBytes limits the text of one task. It allows for a 4 MiB input, a 4 MiB context and as
+// much whitespace again.
 const maxTaskBytes = 16 << 20
 
-// taskFile reads tasks as programs write them: one a line, several lines each, or
-// in arrays. It has one in memory at a time.
+// taskFile reads tasks from JSON Lines, concatenated JSON objects or JSON arrays. It holds one task
+// in memory at a time.
 type taskFile struct {
 	in       *bufio.Reader
-	defaults []byte // JSON that each task begins with; nil: none
-	last     byte   // what was read last, and its place, from 1
+	defaults []byte // JSON defaults for each task, or nil
+	last     byte   // last byte read; line and column give its 1-based position
 	line     int
 	column   int
-	array    int  // the line where the array began that is being read; 0: none
-	comma    bool // it has an element, and no comma behind it
-	more     bool // it has a comma, and no element behind it
+	array    int  // line where the current array began, or 0
+	comma    bool // the array needs a comma before the next element
+	more     bool // the array needs an element after a comma
 	buf      []byte
 }
 
@@ -35,14 +35,14 @@ func readTasks(in io.Reader, defaults []byte) *taskFile {
 	return &taskFile{in: bufio.NewReaderSize(textfile.NewReader(in), 64<<10), defaults: defaults, line: 1}
 }
 
-// next is a task and the line where it begins; io.EOF behind the last. Any other
-// error names a line.
+// next returns the next task and its starting line, or io.EOF after the last task. Syntax errors
+// include the line number.
 func (f *taskFile) next() (s api.TaskSpec, line int, err error) {
 	line, err = f.decode(&s)
 	return s, line, err
 }
 
-// decode is next for any type of object.
+// decode is like next, but decodes into any type.
 func (f *taskFile) decode(v any) (line int, err error) {
 	for {
 		if err := f.skip(); err != nil {
@@ -59,13 +59,13 @@ func (f *taskFile) decode(v any) (line int, err error) {
 		case c == ',' && f.comma:
 			f.comma, f.more = false, true
 		case c == ',' && f.array == 0:
-			return f.line, f.wrong("a comma between tasks: leave it out, or put them into an array")
+			return f.line, f.wrong("unexpected comma between tasks: remove it, or put the tasks in an array")
 		case f.comma:
-			return f.line, f.wrong("%q, where a comma or the end of the array should be", c)
+			return f.line, f.wrong("unexpected %q: want a comma or the end of the array", c)
 		default:
 			rest, _ := f.in.Peek(min(f.in.Buffered(), 80))
 			word, _, _ := strings.Cut(string(c)+string(rest), "\n")
-			return f.line, f.wrong(`no task begins with %s: want an object such as {"action":"vet","target":"go"}`, text.Excerpt([]byte(word)))
+			return f.line, f.wrong(`unexpected %s: want a task object such as {"action":"vet","target":"go"}`, text.Excerpt([]byte(word)))
 		}
 	}
 }
@@ -84,28 +84,28 @@ func (f *taskFile) read() error {
 	return err
 }
 
-// skip reads up to what is no white space, nor the mark of a file that was put
-// behind another.
+// skip advances past whitespace and byte-order marks, which appear mid-stream in concatenated
+// files.
 func (f *taskFile) skip() error {
 	for {
 		err := f.read()
 		switch {
 		case errors.Is(err, io.EOF) && f.array != 0:
-			return f.wrong("the array that begins on line %d has no end", f.array)
+			return f.wrong("the array that begins on line %d is not closed", f.array)
 		case err != nil:
 			return err
 		case f.last == text.Mark[0]:
 			if b, _ := f.in.Peek(2); string(b) != text.Mark[1:] {
 				return nil
 			}
-			_, _ = f.in.Discard(2) // they are there
+			_, _ = f.in.Discard(2) // cannot fail after Peek
 		case f.last != ' ' && f.last != '\t' && f.last != '\r' && f.last != '\n':
 			return nil
 		}
 	}
 }
 
-// task reads an object behind its brace.
+// task decodes an object whose opening brace was already read.
 func (f *taskFile) task(v any) (line int, err error) {
 	line, column := f.line, f.column
 	if err := f.object(); err != nil {
@@ -124,14 +124,13 @@ func (f *taskFile) task(v any) (line int, err error) {
 	case fault == nil:
 		return line, fmt.Errorf("line %d: %w", line, inWords(e))
 	case fault.At == len(f.buf):
-		return line, fmt.Errorf("line %d: the task that begins here has no end", line)
+		return line, fmt.Errorf("line %d: the task object is not closed", line)
 	default:
 		return line, textfile.Locate(f.buf, fault, line, column)
 	}
 }
 
-// inWords is what is wrong, and what to do, without layer and code: the mistake is
-// in what was typed.
+// inWords returns e's detail and hint without the layer and code, for errors in user input.
 func inWords(e *api.Error) error {
 	if e.Hint == "" {
 		return errors.New(e.Detail)
@@ -139,14 +138,14 @@ func inWords(e *api.Error) error {
 	return fmt.Errorf("%s (%s)", e.Detail, e.Hint)
 }
 
-// object takes an object into buf, up to its last brace or what can't belong to it.
+// object copies an object into buf, up to its closing brace or an unterminated string.
 func (f *taskFile) object() error {
 	line := f.line
 	f.buf = append(f.buf[:0], '{')
 	quoted, escaped := false, false
 	for depth := 1; depth > 0; {
 		if len(f.buf) == maxTaskBytes {
-			return fmt.Errorf("line %d: a task of more than %d bytes begins here", line, maxTaskBytes)
+			return fmt.Errorf("line %d: task exceeds %d bytes", line, maxTaskBytes)
 		}
 		if err := f.read(); errors.Is(err, io.EOF) {
 			return nil
@@ -156,7 +155,7 @@ func (f *taskFile) object() error {
 		f.buf = append(f.buf, f.last)
 		switch c := f.last; {
 		case quoted && c == '\n':
-			depth = 0 // no string goes on there
+			depth = 0 // a JSON string cannot span lines
 		case escaped:
 			escaped = false
 		case quoted:

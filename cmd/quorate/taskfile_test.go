@@ -32,7 +32,7 @@ func tasksOf(in io.Reader) (targets []string, err error) {
 	}
 }
 
-// TestTaskFiles: tasks are read as jq, editors and spreadsheets write them.
+// TestTaskFiles checks the supported task file formats and their syntax errors.
 func TestTaskFiles(t *testing.T) {
 	const a, b = `{"action":"vet","target":"a"}`, `{"action":"vet","target":"b","input":{"x":"}\\\""}}`
 	for in, want := range map[string]string{
@@ -56,16 +56,16 @@ func TestTaskFiles(t *testing.T) {
 		a + "\n{\"action\":\"vet\",\"target\":\"Gr\xf6\xdfe\"}": "line 2, byte 29: 0xf6 is not UTF-8 (in Latin-1 it is ö): save the file as UTF-8",
 		a + "\n" + a[:15] + "\n" + b:                            "line 3, byte 1: '{', where a comma",
 		a + "\n" + a[:len(a)-2] + "\n" + b:                      `line 2, byte 28: '\n', where the rest of a string`,
-		a + "\n" + `{"action":"vet"`:                            "line 2: the task that begins here has no end",
-		a + ",\n" + b:                                           "line 1, byte 30: a comma between tasks",
-		"[" + a + "\n" + b + "]":                                "line 2, byte 1: '{', where a comma or the end of the array should be",
-		"[" + a + ",\n":                                         "line 2, byte 1: the array that begins on line 1 has no end",
-		"action,target\nvet,a\n":                                "line 1, byte 1: no task begins with action,target",
-		"[" + a + ",]":                                          "line 1, byte 32: no task begins with ]",
-		a + "\n7":                                               "line 2, byte 1: no task begins with 7",
+		a + "\n" + `{"action":"vet"`:                            "line 2: the task object is not closed",
+		a + ",\n" + b:                                           "line 1, byte 30: unexpected comma between tasks",
+		"[" + a + "\n" + b + "]":                                "line 2, byte 1: unexpected '{': want a comma or the end of the array",
+		"[" + a + ",\n":                                         "line 2, byte 1: the array that begins on line 1 is not closed",
+		"action,target\nvet,a\n":                                "line 1, byte 1: unexpected action,target",
+		"[" + a + ",]":                                          "line 1, byte 32: unexpected ]",
+		a + "\n7":                                               "line 2, byte 1: unexpected 7",
 		a + "\n" + `{"actoin":"vet"}`:                           "line 2: there is no field actoin (it has: fleet_id, action,",
 		a + "\n" + `{"lease_seconds":"soon"}`:                   `line 2: field lease_seconds is "soon", want a number`,
-		`{"input":"` + strings.Repeat("x", maxTaskBytes) + `"}`: "line 1: a task of more than 16777216 bytes begins here",
+		`{"input":"` + strings.Repeat("x", maxTaskBytes) + `"}`: "line 1: task exceeds 16777216 bytes",
 	} {
 		if _, err := tasksOf(strings.NewReader(in)); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%.60q: %v, want %q", in, err, want)
@@ -73,14 +73,14 @@ func TestTaskFiles(t *testing.T) {
 	}
 }
 
-// FuzzTasks: what is taken is what encoding/json reads of the file, task by task.
+// FuzzTasks checks that an accepted file yields as many tasks as encoding/json finds.
 func FuzzTasks(f *testing.F) {
 	for _, s := range []string{`{"target":"a"}`, `[{"target":"a"},{"target":"b"}]`, "{\n}\n{}", `{"input":"\"}{"}`, `[{]}`, "[", "{", `{"a`, "\uFEFF{}", "[{},]", "\xff\xfe{\x00}\x00", "{}\xef\xbb\xbf{}"} {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		got, err := tasksOf(strings.NewReader(string(b)))
-		if err != nil || !utf8.Valid(b) || strings.ContainsAny(string(b), "\uFEFF\x00") { // what other encodings are is another test
+		if err != nil || !utf8.Valid(b) || strings.ContainsAny(string(b), "\uFEFF\x00") { // other encodings are tested separately
 			return
 		}
 		d := json.NewDecoder(strings.NewReader(string(b)))
@@ -103,7 +103,7 @@ func FuzzTasks(f *testing.F) {
 	})
 }
 
-// nodeOfTasks takes tasks as a node does, and notes the targets.
+// nodeOfTasks starts a mock node that accepts tasks and records their targets.
 func nodeOfTasks(t *testing.T) (url string, got func() []string) {
 	taken := make(chan string, 10_000)
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -130,8 +130,8 @@ func nodeOfTasks(t *testing.T) (url string, got func() []string) {
 	}
 }
 
-// TestSubmitFile: a mistake anywhere in a file submits nothing of it; one in a stream
-// that went on for longer, what is before it, and that is said.
+// TestSubmitFile checks that a syntax error in a file submits nothing. In a slow stream, the
+// earlier tasks are submitted and reported.
 func TestSubmitFile(t *testing.T) {
 	url, got := nodeOfTasks(t)
 	good := ""
@@ -149,7 +149,7 @@ func TestSubmitFile(t *testing.T) {
 		code, sent int
 	}{
 		{good, "300 accepted", 0, 300},
-		{good + "{}}", "line 301, byte 3: no task begins with }: want an object", 2, 0},
+		{good + "{}}", "line 301, byte 3: unexpected }: want a task object", 2, 0},
 	} {
 		if err := os.WriteFile(path, []byte(c.text), 0o600); err != nil {
 			t.Fatal(err)
@@ -170,8 +170,8 @@ func TestSubmitFile(t *testing.T) {
 	r, w := io.Pipe()
 	go func() {
 		_, _ = io.WriteString(w, good[:strings.Index(good, "\n")+1])
-		for len(got()) == 0 { // submitted, though the stream goes on
-			time.Sleep(time.Millisecond) // the node is asked: it has no event
+		for len(got()) == 0 { // wait until the first task is submitted while the stream is open
+			time.Sleep(time.Millisecond) // poll: the mock node has no event
 		}
 		_, _ = io.WriteString(w, "{\"action\":\"vet\",\"target\":\"second\"}\n{oops}\n")
 	}()
@@ -182,8 +182,8 @@ func TestSubmitFile(t *testing.T) {
 	}
 }
 
-// TestSubmitFileWithoutLeader: when nobody decides any more, the rest of a file is not
-// tried, and what was submitted is said.
+// TestSubmitFileWithoutLeader checks that submission stops when a whole batch fails, and reports
+// how far it got.
 func TestSubmitFileWithoutLeader(t *testing.T) {
 	url, got := nodeOfTasks(t)
 	text := strings.Repeat(`{"action":"vet","target":"go"}`+"\n", fileChunk) + strings.Repeat(`{"action":"lost","target":"go"}`+"\n", 3*fileChunk)

@@ -17,8 +17,8 @@ import (
 type taskReleaseCmd struct {
 	apiFlags  `embed:""`
 	heldFlags `embed:""`
-	ID        string        `arg:"" optional:"" help:"Task ID; default the task of the running command."`
-	After     time.Duration `env:"-" placeholder:"10m" help:"Run the task again no sooner than this."`
+	ID        string        `arg:"" optional:"" help:"Task ID. Default: the current task, inside an agent's command."`
+	After     time.Duration `env:"-" placeholder:"10m" help:"Minimum delay before the task runs again."`
 	NotDone   bool          `env:"-" help:"The effect certainly did not happen, so an exactly_once task needs no verification."`
 	Reason    string        `env:"-" help:"Why the task is released."`
 	JSON      bool          `name:"json" help:"Print JSON."`
@@ -26,9 +26,7 @@ type taskReleaseCmd struct {
 
 // Help returns the text that follows the summary in --help.
 func (*taskReleaseCmd) Help() string {
-	return `Inside a command of "agent run" or "action run", the task is released when that command exits, whatever its exit code.
-
-Example: quorate task release --after 10m --not-done --reason 'rate limited'`
+	return `Inside a command of "agent run" or "action run", the task is released when that command exits, regardless of its exit code.`
 }
 
 // Run releases a task.

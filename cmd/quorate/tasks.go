@@ -19,27 +19,27 @@ import (
 
 type submitCmd struct {
 	apiFlags    `embed:""`
-	What        string        `arg:"" optional:"" name:"action:target" help:"The capability the task needs."`
-	Input       string        `help:"JSON, @FILE, or - for standard input."`
-	Description string        `help:"For people."`
-	Guarantee   string        `help:"best_effort, at_least_once (default) or exactly_once."`
-	Key         keyFlag       `placeholder:"KEY" help:"Idempotency key: the same again is the same task."`
-	Priority    string        `help:"low, normal (default), high or critical."`
-	After       []string      `help:"Task IDs that must complete first."`
-	Deadline    time.Duration `help:"Give up after this long."`
-	Delay       time.Duration `help:"Not before this long from now."`
-	Lease       time.Duration `help:"How long the agent may stay silent."`
-	MaxRetries  *int          `help:"Attempts beyond the first."`
-	Fleet       string        `help:"Tenant."`
+	What        string        `arg:"" optional:"" name:"action:target" help:"Capability that the task requires."`
+	Input       string        `help:"Task input: JSON, @FILE, or - for standard input."`
+	Description string        `help:"Human-readable description."`
+	Guarantee   string        `help:"Delivery guarantee: best_effort, at_least_once (default) or exactly_once."`
+	Key         keyFlag       `placeholder:"KEY" help:"Idempotency key. Resubmitting with the same key returns the same task."`
+	Priority    string        `help:"Priority: low, normal (default), high or critical."`
+	After       []string      `help:"IDs of tasks that must complete first."`
+	Deadline    time.Duration `help:"Time out the task if it has not finished within this duration."`
+	Delay       time.Duration `help:"Delay before the task may start."`
+	Lease       time.Duration `help:"Lease duration. The agent loses the task unless it renews within this time."`
+	MaxRetries  *int          `help:"Maximum number of retries after the first attempt."`
+	Fleet       string        `help:"Fleet (tenant) that owns the task."`
 	Session     string        `help:"Session ID."`
 	termFlags   `embed:""`
-	Skip        bool   `help:"Skip the task when one it comes after fails, instead of failing it."`
-	File        string `placeholder:"TASKS.jsonl" help:"Submit the tasks of a file (- for standard input): one a line, one after the other, or an array. The other options stand for what a task does not say. A mistake in the text of a file submits nothing of it; a task that the cluster refuses stops no other."`
-	Wait        bool   `help:"Wait until the task has ended, or all of the file; exit 1 unless it completed."`
+	Skip        bool   `help:"Skip the task instead of failing it if an --after dependency fails."`
+	File        string `placeholder:"TASKS.jsonl" help:"Submit tasks from a file (- for standard input) of JSON Lines, concatenated objects or an array. Other flags set defaults for each task. A syntax error in a file submits nothing; a rejected task does not stop the others."`
+	Wait        bool   `help:"Wait for the tasks to finish, and exit with 1 unless all complete."`
 	JSON        bool   `name:"json" help:"Print JSON."`
 }
 
-// Run submits one task or a file of them.
+// Run submits one task or a file of tasks.
 func (c *submitCmd) Run(ctx context.Context, con console) error {
 	c.actor = asking("")
 	cl, err := c.client()
@@ -88,7 +88,7 @@ func (c *submitCmd) spec(in io.Reader) (api.TaskSpec, error) {
 	return spec, err
 }
 
-// options reads the flags into a task, all but its capability.
+// options builds a task from the flags, without its capability.
 func (c *submitCmd) options(in io.Reader) (api.TaskSpec, error) {
 	spec := api.TaskSpec{Description: c.Description, Guarantee: c.Guarantee, IdempotencyKey: string(c.Key),
 		Priority: c.Priority, After: c.After, FleetID: c.Fleet, SessionID: c.Session, LeaseSeconds: c.Lease.Seconds()}
@@ -114,7 +114,7 @@ func (c *submitCmd) options(in io.Reader) (api.TaskSpec, error) {
 	return spec, c.terms(&spec)
 }
 
-// readInput takes a flag's JSON as given, from a file, or from standard input.
+// readInput returns a flag's JSON value, given inline, as @FILE, or as "-" for standard input.
 func readInput(flag, s string, in io.Reader) (json.RawMessage, error) {
 	b, from := []byte(s), ""
 	var err error
@@ -139,21 +139,21 @@ func readInput(flag, s string, in io.Reader) (json.RawMessage, error) {
 type taskCmd struct {
 	Get      taskGetCmd      `cmd:"" help:"Show a task."`
 	List     taskListCmd     `cmd:"" help:"List tasks."`
-	Cancel   cancelCmd       `cmd:"" help:"End a task, all that were made for it, or a session."`
-	Retry    taskRetryCmd    `cmd:"" help:"Make a failed, cancelled or timed out task ready again."`
-	Watch    taskWatchCmd    `cmd:"" help:"Follow a task until it has ended."`
-	Why      taskWhyCmd      `cmd:"" help:"Say where a task stands and what it waits for."`
-	Logs     taskLogsCmd     `cmd:"" help:"Show the last of what the work on a task wrote to standard error."`
-	Complete taskCompleteCmd `cmd:"" help:"End a held task well: for people, and for agents that run already."`
-	Fail     taskFailCmd     `cmd:"" help:"End an attempt at a held task."`
-	Release  taskReleaseCmd  `cmd:"" help:"Give a held task back, or defer it, without using an attempt."`
-	Approve  taskApproveCmd  `cmd:"" help:"Consent to a task that awaits approval."`
-	Reject   taskRejectCmd   `cmd:"" help:"End a task that awaits approval."`
-	Resolve  taskResolveCmd  `cmd:"" help:"Settle a task in doubt, or one whose rollback failed."`
-	Rollback taskRollbackCmd `cmd:"" help:"Have a task's effect undone, or a whole session's."`
+	Cancel   cancelCmd       `cmd:"" help:"Cancel a task, a task tree or a session."`
+	Retry    taskRetryCmd    `cmd:"" help:"Requeue a failed, cancelled or timed-out task."`
+	Watch    taskWatchCmd    `cmd:"" help:"Follow a task until it finishes."`
+	Why      taskWhyCmd      `cmd:"" help:"Explain a task's state and what it is waiting for."`
+	Logs     taskLogsCmd     `cmd:"" help:"Show the tail of a task's standard error."`
+	Complete taskCompleteCmd `cmd:"" help:"Mark a held task as completed."`
+	Fail     taskFailCmd     `cmd:"" help:"Mark the current attempt of a held task as failed."`
+	Release  taskReleaseCmd  `cmd:"" help:"Return a held task to the queue without using an attempt."`
+	Approve  taskApproveCmd  `cmd:"" help:"Approve a task that awaits approval."`
+	Reject   taskRejectCmd   `cmd:"" help:"Reject a task that awaits approval."`
+	Resolve  taskResolveCmd  `cmd:"" help:"Record the outcome of an unknown task or a failed rollback."`
+	Rollback taskRollbackCmd `cmd:"" help:"Undo the effects of a task or a session."`
 }
 
-// oneTask has the flags of commands about one task.
+// oneTask holds the flags of commands that operate on one task.
 type oneTask struct {
 	apiFlags `embed:""`
 	ID       string `arg:"" help:"Task ID."`
@@ -171,7 +171,7 @@ func (c *oneTask) show(con console, op func(*client.Client) (api.Task, error)) e
 
 type taskGetCmd struct {
 	oneTask `embed:""`
-	Wait    time.Duration `help:"Wait up to this long for its end."`
+	Wait    time.Duration `help:"Wait up to this long for the task to finish."`
 }
 
 // Run shows a task.
@@ -192,7 +192,7 @@ type taskWatchCmd struct {
 	oneTask `embed:""`
 }
 
-// Run prints a task each time its state is seen to have changed.
+// Run prints each observed state change until the task finishes.
 func (c *taskWatchCmd) Run(ctx context.Context, con console) error {
 	cl, err := c.client()
 	if err != nil {
@@ -241,15 +241,15 @@ func (c *taskWhyCmd) Run(ctx context.Context, con console) error {
 
 type taskListCmd struct {
 	apiFlags `embed:""`
-	State    []string `help:"Only these states."`
-	Fleet    string   `help:"Only this fleet."`
-	Action   string   `env:"-" help:"Only this action."` // an exec agent's command has QUORATE_ACTION set
-	Target   string   `env:"-" help:"Only this target."`
-	Agent    string   `help:"Only of this agent."`
-	Session  string   `help:"Only of this session."`
-	Failed   bool     `name:"rollback-failed" help:"Only those whose rollback failed and that nobody has settled."`
+	State    []string `help:"Filter by states."`
+	Fleet    string   `help:"Filter by fleet."`
+	Action   string   `env:"-" help:"Filter by action."` // no env: agent run sets QUORATE_ACTION for its command
+	Target   string   `env:"-" help:"Filter by target."`
+	Agent    string   `help:"Filter by agent."`
+	Session  string   `help:"Filter by session."`
+	Failed   bool     `name:"rollback-failed" help:"List only tasks with an unresolved rollback failure."`
 	onePage  `embed:""`
-	Last     int `placeholder:"N" help:"Only so many of the newest, the newest first: 1 to 1000. Without it a list begins with the oldest."`
+	Last     int `placeholder:"N" help:"List the newest N tasks (1 to 1000), newest first. By default the list starts with the oldest."`
 }
 
 // Run lists tasks.
@@ -310,7 +310,7 @@ func showTask(w io.Writer, t api.Task, asJSON bool) error {
 	return nil
 }
 
-// saved shows the checkpoint that an agent saved, from which the next attempt goes on.
+// saved formats the checkpoint from which the next attempt resumes.
 func saved(c *api.Checkpoint) string {
 	if c == nil {
 		return ""

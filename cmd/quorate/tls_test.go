@@ -19,8 +19,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// TestTLSFlags: with --tls-ca, --tls-cert and --tls-key commands speak to a
-// proxy that wants a certificate; what is wrong with the files is said.
+// TestTLSFlags checks mutual TLS with --tls-ca, --tls-cert and --tls-key, and the errors for bad
+// files.
 func TestTLSFlags(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, kind string, der []byte) string {
@@ -53,14 +53,14 @@ func TestTLSFlags(t *testing.T) {
 		change func(*apiFlags)
 		says   string
 	}{
-		"all":            {func(*apiFlags) {}, ""},
-		"with a mark":    {func(f *apiFlags) { f.TLSCA, f.TLSCert = marked(t, f.TLSCA), marked(t, f.TLSCert) }, ""},
-		"no certificate": {func(f *apiFlags) { f.TLSCert, f.TLSKey = "", "" }, "certificate"},
-		"another CA":     {func(f *apiFlags) { f.TLSCA = f.TLSCert }, "certificate"},
-		"no key":         {func(f *apiFlags) { f.TLSKey = "" }, "--tls-cert and --tls-key go together"},
-		"no such file":   {func(f *apiFlags) { f.TLSCA = filepath.Join(dir, "absent") }, "--tls-ca: open"},
-		"a key for a CA": {func(f *apiFlags) { f.TLSCA = f.TLSKey }, "has no certificate in PEM"},
-		"cert for a key": {func(f *apiFlags) { f.TLSKey = f.TLSCert }, "--tls-cert, --tls-key"},
+		"all":             {func(*apiFlags) {}, ""},
+		"byte-order mark": {func(f *apiFlags) { f.TLSCA, f.TLSCert = marked(t, f.TLSCA), marked(t, f.TLSCert) }, ""},
+		"no certificate":  {func(f *apiFlags) { f.TLSCert, f.TLSKey = "", "" }, "certificate"},
+		"another CA":      {func(f *apiFlags) { f.TLSCA = f.TLSCert }, "certificate"},
+		"no key":          {func(f *apiFlags) { f.TLSKey = "" }, "--tls-cert and --tls-key must be used together"},
+		"no such file":    {func(f *apiFlags) { f.TLSCA = filepath.Join(dir, "absent") }, "--tls-ca: open"},
+		"a key for a CA":  {func(f *apiFlags) { f.TLSCA = f.TLSKey }, "contains no PEM certificate"},
+		"cert for a key":  {func(f *apiFlags) { f.TLSKey = f.TLSCert }, "--tls-cert, --tls-key"},
 	} {
 		f := good
 		c.change(&f)
@@ -76,7 +76,7 @@ func TestTLSFlags(t *testing.T) {
 	}
 }
 
-// marked is a copy of a file with a byte-order mark.
+// marked returns the path of a copy of the file with a byte-order mark.
 func marked(t *testing.T, path string) string {
 	b, err := os.ReadFile(path)
 	if err == nil {

@@ -13,25 +13,25 @@ import (
 )
 
 type tokenCmd struct {
-	Create tokenCreateCmd `cmd:"" help:"Make a token, and print it once."`
-	List   tokenListCmd   `cmd:"" help:"List the tokens, without their text."`
-	Revoke tokenRevokeCmd `cmd:"" help:"End tokens at once, and what was opened with them."`
+	Create tokenCreateCmd `cmd:"" help:"Create a token and print it once."`
+	List   tokenListCmd   `cmd:"" help:"List tokens, without their secret values."`
+	Revoke tokenRevokeCmd `cmd:"" help:"Revoke tokens and close the sessions that use them."`
 }
 
 type tokenCreateCmd struct {
 	apiFlags `embed:""`
-	Name     string   `required:"" help:"Who gets it, as the ledger will name them. Two tokens of one name are one person."`
-	Role     []string `required:"" enum:"viewer,submitter,agent,approver,auditor,admin" help:"What it may do; several add up. viewer reads, submitter gives work, agent does it and may give some, approver decides about others' work, auditor reads the ledger, admin does everything."`
-	Fleet    string   `help:"It is good for this fleet only."`
-	Agent    []string `placeholder:"ID" help:"Agents that it may speak for, with one star for any letters; default all."`
-	TTL      lifetime `name:"ttl" placeholder:"90d" help:"How long it is good; default for ever."`
+	Name     string   `required:"" help:"Holder's name, as recorded in the audit log. Tokens with the same name count as one person."`
+	Role     []string `required:"" enum:"viewer,submitter,agent,approver,auditor,admin" help:"Roles to grant: viewer (read), submitter (submit tasks), agent (run and submit tasks), approver (approve others' tasks), auditor (read the audit log) or admin (everything)."`
+	Fleet    string   `help:"Restrict the token to this fleet."`
+	Agent    []string `placeholder:"ID" help:"Agent IDs that the token may act as; one * wildcard is allowed. Default: all."`
+	TTL      lifetime `name:"ttl" placeholder:"90d" help:"Token lifetime. Default: no expiry."`
 	JSON     bool     `name:"json" help:"Print JSON."`
 }
 
-// lifetime is a duration that may be in days.
+// lifetime is a duration that also accepts days.
 type lifetime time.Duration
 
-// UnmarshalText reads 90d as well as what Go reads.
+// UnmarshalText parses a Go duration or a number of days, such as 90d.
 func (l *lifetime) UnmarshalText(b []byte) error {
 	text, day := string(b), time.Duration(1)
 	if days, ok := strings.CutSuffix(text, "d"); ok {
@@ -39,13 +39,13 @@ func (l *lifetime) UnmarshalText(b []byte) error {
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil || d*day < time.Second || d > 100*365*24*time.Hour {
-		return fmt.Errorf("%q is no time from 1s to 36500d", b)
+		return fmt.Errorf("%q is not a duration between 1s and 36500d", b)
 	}
 	*l = lifetime(d * day)
 	return nil
 }
 
-// Run makes a token. Standard output has nothing else, so that it can go into a file.
+// Run creates a token. Only the token goes to standard output, so it can be redirected to a file.
 func (c *tokenCreateCmd) Run(ctx context.Context, con console) error {
 	cl, err := c.client()
 	if err != nil {
@@ -64,11 +64,11 @@ func (c *tokenCreateCmd) Run(ctx context.Context, con console) error {
 	}
 	v, err := cl.Cluster(ctx)
 	if err != nil || v.Authority == "" {
-		return nil // the token is there; how to log in is only help
+		return nil // the token was created; the login hint is optional
 	}
 	for _, n := range v.Nodes {
 		if n.NodeID == v.NodeID {
-			say(con.err, "%s logs in with it:  quorate login https://%s --authority %s\n", c.Name, n.APIAddr, v.Authority)
+			say(con.err, "%s can log in with: quorate login https://%s --authority %s\n", c.Name, n.APIAddr, v.Authority)
 		}
 	}
 	return nil
@@ -90,18 +90,18 @@ func (c *tokenListCmd) Run(ctx context.Context, con console) error {
 		if t.ExpiresAt != nil {
 			ends = t.ExpiresAt.Format(time.RFC3339)
 			if t.ExpiresAt.Before(time.Now()) {
-				ends = paint(con.out, red, "ended")
+				ends = paint(con.out, red, "expired")
 			}
 		}
 		rows = append(rows, []string{t.ID, t.Name, strings.Join(t.Roles, ","), dash(t.FleetID), dash(strings.Join(t.Agents, ",")), ends, ago(t.LastUsed), dash(t.CreatedBy)})
 	}
-	table(con.out, "ID NAME ROLES FLEET AGENTS ENDS LAST-USED MADE-BY", rows)
+	table(con.out, "ID NAME ROLES FLEET AGENTS EXPIRES LAST-USED CREATED-BY", rows)
 	return nil
 }
 
 type tokenRevokeCmd struct {
 	apiFlags `embed:""`
-	Token    []string `arg:"" help:"IDs of tokens, or names: then all of that name."`
+	Token    []string `arg:"" help:"Token IDs or names. A name revokes all tokens with that name."`
 }
 
 // Run revokes tokens.
@@ -117,7 +117,7 @@ func (c *tokenRevokeCmd) Run(ctx context.Context, con console) error {
 	}
 	for _, who := range c.Token {
 		if !slices.ContainsFunc(list.Tokens, func(t api.Token) bool { return t.ID == who || t.Name == who }) {
-			return usageError{fmt.Errorf("no token has the ID or the name %q", who)}
+			return usageError{fmt.Errorf("no token has the ID or name %q", who)}
 		}
 	}
 	for _, t := range list.Tokens {
@@ -132,8 +132,8 @@ func (c *tokenRevokeCmd) Run(ctx context.Context, con console) error {
 	return nil
 }
 
-// forOwner has a file that a secret goes to be its owner's alone: a shell makes files
-// that all may read.
+// forOwner sets out to mode 0600 if it is a regular file. Shell redirection usually creates
+// world-readable files.
 func forOwner(out any) error {
 	f, ok := out.(*os.File)
 	if !ok {
@@ -143,7 +143,7 @@ func forOwner(out any) error {
 		return nil // a terminal or a pipe
 	}
 	if err := f.Chmod(0o600); err != nil {
-		return fmt.Errorf("nobody but you may read a secret: %w", err)
+		return fmt.Errorf("cannot restrict the output file to its owner: %w", err)
 	}
 	return nil
 }

@@ -12,24 +12,24 @@ import (
 )
 
 type webhookCmd struct {
-	Add    webhookAddCmd    `cmd:"" help:"Have events sent to an address, or change that."`
-	List   webhookListCmd   `cmd:"" help:"List the webhooks and how they do."`
-	Remove webhookRemoveCmd `cmd:"" help:"End webhooks."`
-	Test   webhookTestCmd   `cmd:"" help:"Send an event that is made up."`
-	Allow  webhookAllowCmd  `cmd:"" help:"List hosts that may be told, at private addresses too."`
+	Add    webhookAddCmd    `cmd:"" help:"Create or update a webhook."`
+	List   webhookListCmd   `cmd:"" help:"List webhooks and their delivery status."`
+	Remove webhookRemoveCmd `cmd:"" help:"Delete webhooks."`
+	Test   webhookTestCmd   `cmd:"" help:"Send a test event."`
+	Allow  webhookAllowCmd  `cmd:"" help:"Add hosts to the webhook allowlist, including hosts with private addresses."`
 }
 
 type webhookAddCmd struct {
 	apiFlags `embed:""`
-	Name     string   `arg:"" help:"What it is called."`
-	URL      string   `arg:"" name:"url" help:"Where events are sent: https://…"`
-	Event    []string `placeholder:"VERB" help:"Only these events, as quorate ledger log names them: complete, fail, approve; default all."`
-	State    []string `placeholder:"STATE" help:"Only when a task gets into one of these states: failed, awaiting_approval."`
-	Fleet    string   `help:"Only of this fleet."`
-	Action   string   `help:"Only of tasks with this action."`
-	Target   string   `help:"Only of tasks with this target."`
-	Agent    string   `help:"Only of this agent."`
-	Secret   string   `placeholder:"@-" help:"@- reads the secret that signs events from standard input; default a new one, which is shown once."`
+	Name     string   `arg:"" help:"Webhook name."`
+	URL      string   `arg:"" name:"url" help:"URL that receives the events."`
+	Event    []string `placeholder:"VERB" help:"Send only these events, named as in quorate ledger log, such as complete, fail or approve. Default: all."`
+	State    []string `placeholder:"STATE" help:"Send only events in which a task enters one of these states, such as failed or awaiting_approval."`
+	Fleet    string   `help:"Send only events of this fleet."`
+	Action   string   `help:"Send only events of tasks with this action."`
+	Target   string   `help:"Send only events of tasks with this target."`
+	Agent    string   `help:"Send only events of this agent."`
+	Secret   string   `placeholder:"@-" help:"Pass @- to read the signing secret from standard input. Default: generate a secret and print it once."`
 	JSON     bool     `name:"json" help:"Print JSON."`
 }
 
@@ -44,22 +44,22 @@ func (c *webhookAddCmd) Run(ctx context.Context, con console) error {
 			return err
 		}
 	default:
-		return usageError{fmt.Errorf("--secret takes %s, and the secret comes from standard input: a command line can be read by others", api.SecretMark)}
+		return usageError{fmt.Errorf("--secret must be %s; pass the secret on standard input, because other users can read command lines", api.SecretMark)}
 	}
 	v, err := ask(c.apiFlags, func(cl *client.Client) (api.Webhook, error) { return cl.PutWebhook(ctx, in) })
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
-	if err := say(con.out, "%s is told from now on. quorate webhook test %s tries it\n", v.URL, v.Name); err != nil {
+	if err := say(con.out, "%s now receives events. To send a test event, run `quorate webhook test %s`\n", v.URL, v.Name); err != nil {
 		return err
 	}
 	if v.Secret != "" {
-		if err := say(con.out, "The secret that signs its events, shown this once: %s\n", v.Secret); err != nil {
+		if err := say(con.out, "Signing secret (shown only once): %s\n", v.Secret); err != nil {
 			return err
 		}
 	}
 	if !v.Sealed {
-		return say(con.err, "The cluster has no key, so it stores the secret as it is: whoever reads its files or backups can sign, too\n")
+		return say(con.err, "warning: the cluster has no key, so the secret is stored unencrypted; anyone who can read its data files or backups can sign events\n")
 	}
 	return nil
 }
@@ -78,7 +78,7 @@ func (c *webhookListCmd) Run(ctx context.Context, con console) error {
 	for _, x := range v.Webhooks {
 		state := "ok"
 		if x.Failing != nil {
-			state = fmt.Sprintf("fails since %s: %s", x.Failing.Format(time.RFC3339), x.Error)
+			state = fmt.Sprintf("failing since %s: %s", x.Failing.Format(time.RFC3339), x.Error)
 		}
 		var only []string
 		for _, s := range []string{strings.Join(x.Events, ","), strings.Join(x.States, ","), x.FleetID, x.Action, x.Target, x.AgentID} {
@@ -88,9 +88,9 @@ func (c *webhookListCmd) Run(ctx context.Context, con console) error {
 		}
 		rows = append(rows, []string{x.Name, x.URL, cmp.Or(strings.Join(only, " "), "everything"), fmt.Sprint(x.Lost), state})
 	}
-	table(con.out, "NAME URL TOLD-OF LOST STATE", rows)
+	table(con.out, "NAME URL EVENTS LOST STATE", rows)
 	for _, h := range v.Hosts {
-		if err := say(con.out, "host %s may be told\n", h.Host); err != nil {
+		if err := say(con.out, "allowed host: %s\n", h.Host); err != nil {
 			return err
 		}
 	}
@@ -99,7 +99,7 @@ func (c *webhookListCmd) Run(ctx context.Context, con console) error {
 
 type webhookRemoveCmd struct {
 	apiFlags `embed:""`
-	Name     []string `arg:"" help:"Their names."`
+	Name     []string `arg:"" help:"Webhook names."`
 }
 
 // Run removes webhooks.
@@ -107,7 +107,7 @@ func (c *webhookRemoveCmd) Run(ctx context.Context, con console) error {
 	return c.each(con, c.Name, "removed %s\n", func(cl *client.Client, name string) error { return cl.RemoveWebhook(ctx, name) })
 }
 
-// each does something with each name.
+// each calls do for each name and prints the format done after each success.
 func (f apiFlags) each(con console, names []string, done string, do func(cl *client.Client, name string) error) error {
 	cl, err := f.client()
 	if err != nil {
@@ -127,7 +127,7 @@ func (f apiFlags) each(con console, names []string, done string, do func(cl *cli
 
 type webhookTestCmd struct {
 	clusterView `embed:""`
-	Name        string `arg:"" help:"Its name."`
+	Name        string `arg:"" help:"Webhook name."`
 }
 
 // Run sends a test event.
@@ -137,21 +137,21 @@ func (c *webhookTestCmd) Run(ctx context.Context, con console) error {
 		return asJSON(con, v, err)
 	}
 	if !v.Delivered {
-		return fmt.Errorf("%s did not take the event: %s", c.Name, v.Error)
+		return fmt.Errorf("delivery to %s failed: %s", c.Name, v.Error)
 	}
-	return say(con.out, "%s took the event in %d ms\n", c.Name, v.TookMS)
+	return say(con.out, "%s accepted the event in %d ms\n", c.Name, v.TookMS)
 }
 
 type webhookAllowCmd struct {
 	apiFlags `embed:""`
-	Host     []string `arg:"" help:"Names or addresses without a port; *.example.org stands for the hosts below it that have public addresses."`
-	Remove   bool     `help:"Take them from the list."`
+	Host     []string `arg:"" help:"Host names or IP addresses, without a port. *.example.org matches subdomains that have public addresses."`
+	Remove   bool     `help:"Remove the hosts from the allowlist."`
 }
 
-// Run lists hosts.
+// Run adds hosts to the allowlist or removes them.
 func (c *webhookAllowCmd) Run(ctx context.Context, con console) error {
 	if c.Remove {
-		return c.each(con, c.Host, "%s is not told any more\n", func(cl *client.Client, host string) error { return cl.ForbidHost(ctx, host) })
+		return c.each(con, c.Host, "removed %s from the allowlist\n", func(cl *client.Client, host string) error { return cl.ForbidHost(ctx, host) })
 	}
-	return c.each(con, c.Host, "%s may be told\n", func(cl *client.Client, host string) error { _, err := cl.AllowHost(ctx, host); return err })
+	return c.each(con, c.Host, "added %s to the allowlist\n", func(cl *client.Client, host string) error { _, err := cl.AllowHost(ctx, host); return err })
 }

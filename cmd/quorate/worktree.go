@@ -12,14 +12,14 @@ import (
 	"github.com/quorate/quorate/node/api/repopath"
 )
 
-// worktree is a working tree of a repository, as reservations name it.
+// worktree identifies a git working tree in reservations.
 type worktree struct {
 	repository string // see repopath.Repository
 	tree       string // host:path of the root
 	root       string
 }
 
-// worktreeOf finds the working tree that a directory is in.
+// worktreeOf returns the working tree that contains dir.
 func worktreeOf(ctx context.Context, dir string) (w worktree, err error) {
 	if w.root, err = git(ctx, dir, "rev-parse", "--show-toplevel"); err != nil {
 		return w, err
@@ -53,15 +53,15 @@ func git(ctx context.Context, dir string, args ...string) (string, error) {
 	return strings.TrimRight(string(out), "\r\n"), err
 }
 
-// path is what a user wrote in a directory, from the root of the tree. A directory that is
-// there ends with a slash.
+// path converts p, which is absolute or relative to dir, to a path relative to the tree's root. An
+// existing directory gets a trailing slash.
 func (w *worktree) path(dir, p string) (string, error) {
 	at := p
 	if !filepath.IsAbs(at) {
 		at = filepath.Join(dir, at)
 	}
 	root := w.root
-	if real, err := filepath.EvalSymlinks(dir); err == nil && !filepath.IsAbs(p) { // as git has it
+	if real, err := filepath.EvalSymlinks(dir); err == nil && !filepath.IsAbs(p) { // git resolves symlinks in the root too
 		at = filepath.Join(real, p)
 	}
 	rel, err := filepath.Rel(root, at)

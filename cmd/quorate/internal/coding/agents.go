@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/settings"
 )
 
-// Names of the agents, as logins, tokens and docs have them.
+// Agent names, as used in logins, tokens and docs.
 const (
 	ClaudeCode  = "claude-code"
 	Codex       = "codex"
@@ -29,40 +29,40 @@ const (
 type Agent struct {
 	Name    string
 	Title   string
-	Confirm string   // what its user has to do in it afterwards
-	Program string   // prints its release for --version; empty: it doesn't matter
-	Signs   []string // files and directories in the user's home that it makes
-	Service string   // whose models it calls, as credentials are called; empty: it takes no other address
-	Start   string   // how its user starts it with another address, if its settings can't say one
+	Confirm string   // step that the user must take after connecting
+	Program string   // executable that prints the version; empty if the version is irrelevant
+	Signs   []string // paths under the home directory that indicate an installation
+	Service string   // credential name of its model provider; empty if the URL cannot be changed
+	Start   string   // command that starts it with a custom model URL, if no setting exists for that
 	home    []entry
 	project []entry
 }
 
-// entry is one thing that a file of settings has to say. The words COMMAND, ARGS, HOOK and
-// those of model are filled in.
+// entry is one setting to add to a file. Agent.fill replaces the placeholders in its value, such as
+// COMMAND, ARGS and HOOK.
 type entry struct {
-	file  string // from the home or the project
-	path  string // keys with dots between; a table if the file is TOML
-	list  bool   // one more member of a list
+	file  string // relative to the home directory or project root
+	path  string // dotted key path, or table name in TOML
+	list  bool   // append to an array
 	value string
-	since string // the agent's release that knows it: an older one may drop the whole file
-	needs string // a file from the home without which the agent had better not get it
-	model bool   // has the agent call its model through the cluster, by LOCAL and with the token that KEY prints
+	since string // minimum agent version; older versions may reject the whole file
+	needs string // path under the home directory that must exist
+	model bool   // applies only when model calls are proxied
 }
 
-// plugin is a program for opencode, which has no hooks that are commands.
+// plugin is an opencode plugin that calls the hook, since opencode has no command hooks.
 //
 //go:embed opencode.js
 var plugin string
 
-// File is a file of settings, and what it has to say.
+// File is a settings file and the entries that it needs.
 type File struct {
 	Path    string
 	entries []entry
 }
 
-// hooks are entries for events whose handlers stand in groups with a matcher. An event
-// may have a time-out of its own behind =.
+// hooks returns entries for agents that group handlers under a matcher. An event written as
+// NAME=TIMEOUT overrides the default timeout.
 func hooks(file, edits, tool string, seconds string, events ...string) (list []entry) {
 	run := func(seconds string) string {
 		return `"hooks":[{"type":"command","command":HOOK,"timeout":` + seconds + `}]}`
@@ -75,13 +75,13 @@ func hooks(file, edits, tool string, seconds string, events ...string) (list []e
 	return list
 }
 
-// from has the last entry be for newer releases alone.
+// from restricts the last entry of list to the given agent version or newer.
 func from(release string, list []entry) []entry {
 	list[len(list)-1].since = release
 	return list
 }
 
-// flat are entries for events that have a list of handlers.
+// flat returns entries for agents that have a flat list of handlers per event.
 func flat(file, edits string, events ...string) []entry {
 	list := []entry{{file: file, path: "version", value: "1"}, {file: file, path: "hooks.preToolUse", list: true, value: `{"command":HOOK,"matcher":"` + edits + `","timeout":10}`}}
 	for _, e := range events {
@@ -101,7 +101,7 @@ func join(lists ...[]entry) (all []entry) {
 	return all
 }
 
-// through are entries for calls to models through the cluster.
+// through returns model proxy entries from pairs of key path and value.
 func through(file string, paths ...string) (list []entry) {
 	for i := 0; i < len(paths); i += 2 {
 		list = append(list, entry{file: file, path: paths[i], value: paths[i+1], model: true})
@@ -118,22 +118,22 @@ const (
 
 	agyHook  = `{"matcher":"` + agyEdits + `","hooks":[{"type":"command","command":HOOK,"timeout":10}]}`
 	codexMCP = "command = COMMAND\nargs = ARGS\n"
-	// It asks the command anew when a token is refused.
+	// Codex runs the auth command again when a token is rejected.
 	codexModels = "name = \"Quorate\"\nbase_url = \"LOCAL/v1/proxy/openai/v1\"\nwire_api = \"responses\"\nauth = { command = COMMAND, args = KEYARGS }\n"
 	openMCP     = `{"type":"local","command":ALL}`
-	codexEnd    = "SessionEnd=3" // it warns of more
-	restartIt   = "start it anew"
+	codexEnd    = "SessionEnd=3" // Codex warns about longer timeouts
+	restartIt   = "restart it"
 )
 
-// Agents are those that quorate connect knows.
+// Agents lists the coding agents that quorate connect supports.
 var Agents = []*Agent{
 	{
-		Name: ClaudeCode, Title: "Claude Code", Program: "claude", Signs: []string{".claude", ".claude.json"}, Service: "anthropic", Confirm: restartIt + "; /mcp and /hooks show what it has",
+		Name: ClaudeCode, Title: "Claude Code", Program: "claude", Signs: []string{".claude", ".claude.json"}, Service: "anthropic", Confirm: restartIt + ", then check /mcp and /hooks",
 		home: join(server(".claude.json", "mcpServers.quorate"), from("2.1.78", hooks(".claude/settings.json", claudeEdits, "PreToolUse", "10", "SessionStart", "UserPromptSubmit", "Stop", "SessionEnd", "StopFailure")),
 			through(".claude/settings.json", "env.ANTHROPIC_BASE_URL", `"LOCAL/v1/proxy/anthropic"`, "apiKeyHelper", `KEY`)),
 		project: join(server(".mcp.json", "mcpServers.quorate"), hooks(".claude/settings.json", claudeEdits, "PreToolUse", "10", "SessionStart", "UserPromptSubmit", "Stop", "SessionEnd")),
 	}, {
-		Name: Codex, Title: "Codex", Signs: []string{".codex"}, Service: "openai", Confirm: restartIt + ", and trust the hooks there with /hooks: until then it passes over them",
+		Name: Codex, Title: "Codex", Signs: []string{".codex"}, Service: "openai", Confirm: restartIt + " and trust the hooks with /hooks; it ignores them until you do",
 		home:    join([]entry{{file: ".codex/config.toml", path: "mcp_servers.quorate", value: codexMCP}}, through(".codex/config.toml", "model_providers.quorate", codexModels, "model_provider", `"quorate"`), hooks(".codex/hooks.json", codexEdits, "PreToolUse", "10", "SessionStart", "UserPromptSubmit", "Stop", codexEnd)),
 		project: join([]entry{{file: ".codex/config.toml", path: "mcp_servers.quorate", value: codexMCP}}, hooks(".codex/hooks.json", codexEdits, "PreToolUse", "10", "SessionStart", "UserPromptSubmit", "Stop", codexEnd)),
 	}, {
@@ -146,7 +146,7 @@ var Agents = []*Agent{
 		home:    join(server(".gemini/settings.json", "mcpServers.quorate"), hooks(".gemini/settings.json", geminiEdits, "BeforeTool", "10000", "SessionStart", "BeforeAgent", "AfterAgent", "SessionEnd")),
 		project: join(server(".gemini/settings.json", "mcpServers.quorate"), hooks(".gemini/settings.json", geminiEdits, "BeforeTool", "10000", "SessionStart", "BeforeAgent", "AfterAgent", "SessionEnd")),
 	}, {
-		Name: Cursor, Title: "Cursor", Signs: []string{".cursor"}, Confirm: "turn the server quorate on in its settings, below MCP",
+		Name: Cursor, Title: "Cursor", Signs: []string{".cursor"}, Confirm: "enable the quorate server in the MCP settings",
 		home:    join(server(".cursor/mcp.json", "mcpServers.quorate"), flat(".cursor/hooks.json", cursorEdits, "sessionStart", "sessionEnd")),
 		project: join(server(".cursor/mcp.json", "mcpServers.quorate"), flat(".cursor/hooks.json", cursorEdits, "sessionStart", "sessionEnd")),
 	}, {
@@ -154,17 +154,18 @@ var Agents = []*Agent{
 		home: []entry{
 			{file: ".config/opencode/opencode.json", path: "mcp.servers.quorate", value: openMCP},
 			{file: ".config/opencode/opencode.json", path: "provider.anthropic.options", value: `{"baseURL":"LOCAL/v1/proxy/anthropic/v1","apiKey":"{file:TOKENFILE}"}`, model: true},
-			// Without this it would wait for minutes for its packages, if it can't load them.
+			// If its packages are missing and cannot be downloaded, opencode hangs for minutes on a
+			// plugin.
 			{file: ".config/opencode/plugins/quorate.js", value: plugin, needs: ".config/opencode/node_modules/@opencode-ai/plugin"},
 		},
 		project: []entry{{file: "opencode.json", path: "mcp.servers.quorate", value: openMCP}},
 	},
 }
 
-// moved are the directories that an agent has elsewhere if a variable says so.
+// moved lists the environment variables that relocate agents' configuration directories.
 var moved = []struct{ variable, dir string }{{"CLAUDE_CONFIG_DIR", ".claude"}, {"CODEX_HOME", ".codex"}, {"XDG_CONFIG_HOME", ".config"}}
 
-// within is where a path from the user's home is.
+// within resolves a home-relative path, honoring the variables in moved.
 func within(home, path string) string {
 	for _, m := range moved {
 		dir := os.Getenv(m.variable)
@@ -181,7 +182,7 @@ func within(home, path string) string {
 	return filepath.Join(home, path)
 }
 
-// Found says whether the user with this home has the agent.
+// Found reports whether the agent is installed under home.
 func (a *Agent) Found(home string) bool {
 	for _, s := range a.Signs {
 		if _, err := os.Stat(within(home, s)); err == nil {
@@ -191,15 +192,15 @@ func (a *Agent) Found(home string) bool {
 	return false
 }
 
-// Lacks says whether the agent has yet to load what some of its settings need.
+// Lacks reports whether a dependency of the agent's settings is not installed yet.
 func (a *Agent) Lacks(home string) bool {
 	return slices.ContainsFunc(a.home, func(e entry) bool { return e.needs != "" && !exists(within(home, e.needs)) })
 }
 
-// Models says how an agent calls its model through the cluster.
+// Models holds an agent's model proxy settings.
 type Models struct {
-	Local string // where the cluster is on this host, as http://127.0.0.1:7799; empty: it does not
-	Token string // the file that has the agent's token alone
+	Local string // URL of quorate local, such as http://127.0.0.1:7799; empty disables the proxy
+	Token string // path of a file that contains only the agent's token
 }
 
 func (a *Agent) fill(command string, m Models) *strings.Replacer {
@@ -209,14 +210,14 @@ func (a *Agent) fill(command string, m Models) *strings.Replacer {
 		"LOCAL", m.Local, "KEY", quote(line), "PRINT", line, "TOKENFILE", m.Token)
 }
 
-// StartLine is how the user starts an agent whose settings can't say where its model is;
-// empty: they can.
+// StartLine returns the command that starts the agent with the model proxy. It returns "" if the
+// agent's settings configure the proxy.
 func (a *Agent) StartLine(command string, m Models) string {
 	return a.fill(command, m).Replace(a.Start)
 }
 
-// Files are those that have to name Quorate: the user's, or with a project's root those
-// of the project. command is how the program is called.
+// Files returns the settings files to modify: the project's if project is set, otherwise the
+// user's. command is the name or path of the quorate binary.
 func (a *Agent) Files(home, project, command string, m Models) (files []File) {
 	list := a.home
 	if project != "" {
@@ -251,12 +252,13 @@ func exists(path string) bool {
 func quote(v any) string {
 	b, err := json.Marshal(v)
 	if err != nil {
-		panic(err) // strings always are JSON
+		panic(err) // strings always encode
 	}
 	return string(b)
 }
 
-// For leaves out what an agent of that release doesn't know; empty: any may read it.
+// For returns f without the entries that the given agent version does not support. An empty release
+// keeps only the entries that all versions support.
 func (f *File) For(release string) File {
 	out := File{Path: f.Path}
 	for _, e := range f.entries {
@@ -267,7 +269,7 @@ func (f *File) For(release string) File {
 	return out
 }
 
-// older compares releases such as 2.1.78, number by number.
+// older reports whether dotted version a, such as 2.1.78, precedes b.
 func older(a, b string) bool {
 	x, y := strings.Split(a, "."), strings.Split(b, ".")
 	for i := range min(len(x), len(y)) {
@@ -282,13 +284,14 @@ func older(a, b string) bool {
 
 func (f *File) toml() bool { return strings.HasSuffix(f.Path, ".toml") }
 
-// hookMark is what every handler of ours has, however the program was called.
+// hookMark appears in every Quorate hook handler, regardless of the binary's path.
 const hookMark = `quorate hook"`
 
-// ownMark is in files that are ours alone.
+// ownMark identifies files that Quorate created in full. It must not change, since installed files
+// contain it.
 const ownMark = "`quorate disconnect` takes it away"
 
-// Put has a text of the file say all that it has to.
+// Put returns text with all of f's entries added.
 func (f *File) Put(text []byte) ([]byte, error) {
 	text, err := f.Drop(text)
 	for _, e := range f.entries {
@@ -300,7 +303,7 @@ func (f *File) Put(text []byte) ([]byte, error) {
 			return nil, err
 		case e.path == "":
 			if len(text) > 0 {
-				return nil, errors.New("it is there already")
+				return nil, errors.New("the file already exists")
 			}
 			text = []byte(e.value)
 		case f.toml() && !strings.Contains(e.path, "."):
@@ -316,18 +319,19 @@ func (f *File) Put(text []byte) ([]byte, error) {
 	return text, err
 }
 
-// free says whether nobody has said yet where the models are: that is not ours to change.
+// free returns an error if the user has already set path. A custom model setting must not be
+// overwritten.
 func (f *File) free(text []byte, path string) error {
 	if f.toml() || len(text) == 0 {
-		return nil // settings.PutKey looks
+		return nil // settings.PutKey checks TOML keys
 	}
 	if without, err := settings.Drop(text, strings.Split(path, "."), ""); err != nil || string(without) == string(text) {
 		return err
 	}
-	return errors.New(path + " is there already")
+	return errors.New(path + " is already set")
 }
 
-// modelMark is in all that has an agent call its model through the cluster.
+// modelMark returns the text that identifies Quorate's model proxy setting at path.
 func modelMark(path string) string {
 	if path == "apiKeyHelper" {
 		return "quorate local"
@@ -335,7 +339,7 @@ func modelMark(path string) string {
 	return "/v1/proxy/"
 }
 
-// Drop takes all of it out of a text.
+// Drop returns text with all of f's entries removed.
 func (f *File) Drop(text []byte) (_ []byte, err error) {
 	if len(text) == 0 {
 		return text, nil
@@ -351,13 +355,13 @@ func (f *File) Drop(text []byte) (_ []byte, err error) {
 		switch {
 		case e.path == "":
 			if strings.Contains(string(text), ownMark) {
-				return nil, nil // it was made whole
+				return nil, nil // Quorate created the whole file
 			}
 		case f.toml() && !strings.Contains(e.path, "."):
 			text, err = settings.DropKey(text, e.path, e.value)
 		case f.toml():
 			text, err = settings.DropTable(text, e.path)
-		case e.path != "version": // others' hooks need it as well
+		case e.path != "version": // other hooks need the version key too
 			text, err = settings.Drop(text, strings.Split(e.path, "."), mark)
 		}
 		if err != nil {
@@ -367,7 +371,7 @@ func (f *File) Drop(text []byte) (_ []byte, err error) {
 	return text, nil
 }
 
-// Lines say what Put adds, for people.
+// Lines describes the entries that Put adds, for display.
 func (f *File) Lines() (list []string) {
 	for _, e := range f.entries {
 		if e.path == "version" {

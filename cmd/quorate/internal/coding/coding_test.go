@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestRead: each agent is known by the shape of its events.
+// TestRead checks that each agent is recognized by its event format.
 func TestRead(t *testing.T) {
 	for _, c := range []struct {
 		text string
@@ -47,14 +47,14 @@ func TestRead(t *testing.T) {
 }
 
 func TestUnknown(t *testing.T) {
-	for text, want := range map[string]string{`{"hook_event_name":"Later"}`: "Later", `[1]`: "one in another form", `{"hook_event_name":"PreToolUse","tool_name":"Read"}`: "", `{"toolCall":{"name":"view_file"}}`: ""} {
+	for text, want := range map[string]string{`{"hook_event_name":"Later"}`: "Later", `[1]`: "(unknown format)", `{"hook_event_name":"PreToolUse","tool_name":"Read"}`: "", `{"toolCall":{"name":"view_file"}}`: ""} {
 		if got := Unknown([]byte(text)); got != want {
 			t.Errorf("%s: %q, want %q", text, got, want)
 		}
 	}
 }
 
-// TestRefuse: each agent is answered in its own words, and never told to allow.
+// TestRefuse checks each agent's format for denying a tool call.
 func TestRefuse(t *testing.T) {
 	for agent, want := range map[string]string{ClaudeCode: `"permissionDecision":"deny"`, Codex: `"hookEventName":"PreToolUse"`, Antigravity: `"decision":"deny"`, Gemini: `"reason":"no"`, Cursor: `"permission":"deny"`} {
 		e := Event{Agent: agent, name: "PreToolUse"}
@@ -108,8 +108,8 @@ func TestOlder(t *testing.T) {
 	}
 }
 
-// TestModels: settings say how an agent calls its model through the cluster, and are given
-// back; what their user has said of it stays.
+// TestModels checks that model proxy settings can be added and removed, and that a user's own model
+// settings are preserved.
 func TestModels(t *testing.T) {
 	home := t.TempDir()
 	for _, a := range Agents {
@@ -123,7 +123,7 @@ func TestModels(t *testing.T) {
 			}
 			then, err := f.Put(before)
 			if err == nil {
-				then, err = f.Put(then) // once more
+				then, err = f.Put(then) // must be idempotent
 			}
 			if strings.Contains(string(then), "qrt_") || err != nil && f.entries[0].path != "" {
 				t.Errorf("%s: %v\n%s", f.Path, err, then)

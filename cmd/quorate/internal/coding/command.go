@@ -6,12 +6,12 @@ import (
 	"strings"
 )
 
-// simple are the simple commands of a shell's line, as words without quotes. It reads
-// what agents write, not all that a shell can: who wants to hide a command can.
+// simple splits a shell line into simple commands, each a list of unquoted words. It handles only
+// common syntax and is not a security boundary: a command can be hidden from it.
 func simple(line string) (list [][]string) {
 	var words []string
 	var word strings.Builder
-	open := false // a word has begun
+	open := false // inside a word
 	end := func() {
 		if open {
 			words = append(words, word.String())
@@ -60,7 +60,7 @@ func simple(line string) (list [][]string) {
 	return list
 }
 
-// called are the words behind a program's name, without options.
+// called returns the non-flag arguments after program, if words contains it.
 func called(words []string, program string) (rest []string, ok bool) {
 	at := slices.IndexFunc(words, func(w string) bool { return filepath.Base(w) == program })
 	if at < 0 {
@@ -74,7 +74,7 @@ func called(words []string, program string) (rest []string, ok bool) {
 	return rest, true
 }
 
-// ForPeople finds a command of Quorate's in a shell's line that agents leave to people.
+// ForPeople returns the first quorate command in a shell line that only people should run, or "".
 func ForPeople(line string) string {
 	if !strings.Contains(line, "quorate") {
 		return ""
@@ -84,7 +84,7 @@ func ForPeople(line string) string {
 		if !ok {
 			continue
 		}
-		for i, w := range rest[:min(len(rest), 3)] { // a value of --config may come first
+		for i, w := range rest[:min(len(rest), 3)] { // a --config value may come first
 			switch {
 			case w == "token" || w == "credential":
 				return "quorate " + w
@@ -96,7 +96,7 @@ func ForPeople(line string) string {
 	return ""
 }
 
-// effects are programs with a word that makes them change the world for others.
+// effects lists the programs and subcommands that have external side effects.
 var effects = []struct{ action, program, words string }{
 	{"publish", "npm", "publish"}, {"publish", "pnpm", "publish"}, {"publish", "yarn", "publish"}, {"publish", "cargo", "publish"},
 	{"publish", "twine", "upload"}, {"publish", "gem", "push"}, {"publish", "docker", "push"}, {"publish", "podman", "push"},
@@ -106,8 +106,8 @@ var effects = []struct{ action, program, words string }{
 	{"drop", "dropdb", ""},
 }
 
-// Effect says which kind of effect on others a shell's line has: deploy, publish, drop or
-// force-push; empty if none that is known.
+// Effect classifies a shell line's side effect as deploy, publish, drop or force-push. It returns
+// "" if it recognizes none.
 func Effect(line string) string {
 	for _, words := range simple(line) {
 		for _, x := range effects {
@@ -136,5 +136,5 @@ func Effect(line string) string {
 	return ""
 }
 
-// reads are programs that only speak of what their words name.
+// reads lists programs that never execute their arguments as deploy or SQL commands.
 var reads = map[string]bool{"grep": true, "rg": true, "cat": true, "ls": true, "echo": true, "git": true, "cd": true, "find": true, "sed": true, "head": true, "tail": true, "less": true, "mkdir": true, "vim": true, "code": true, "gofmt": true}

@@ -1,6 +1,6 @@
-// Package coding knows the coding agents that people have: where each keeps its settings,
-// what its hooks are told, and how they answer.
+// Package coding describes the supported coding agents: their settings files, hook events and hook
+// responses.
 //
-// A row of Agents is all there is to say of one. The package reads and makes texts; it
-// opens no file of an agent's and asks no node.
+// Each agent's settings are defined by one entry in Agents. The package only parses and generates
+// text. It does not read or write agents' files or contact the cluster.
 package coding

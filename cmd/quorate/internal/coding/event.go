@@ -6,36 +6,36 @@ import (
 	"strings"
 )
 
-// Kind is what an event is about.
+// Kind is the type of a hook event.
 type Kind int
 
-// Kinds of events. The zero value is an event that needs no answer.
+// Event kinds. Other needs no response.
 const (
 	Other   Kind = iota
-	Start        // of a session
-	Prompt       // its user asks for something
-	Edit         // it is about to change files
-	Command      // it is about to run a command
-	Stop         // it has answered its user
-	Limit        // it can't go on: its allowance is used up
-	End          // of the session
+	Start        // a session started
+	Prompt       // the user submitted a prompt
+	Edit         // the agent is about to edit files
+	Command      // the agent is about to run a command
+	Stop         // the agent finished its reply
+	Limit        // the agent hit a rate or billing limit
+	End          // the session ended
 )
 
-// Event is what a coding agent tells its hook.
+// Event is a hook event, normalized across coding agents.
 type Event struct {
-	Agent   string // its name, as in Agents
+	Agent   string // name from Agents
 	Kind    Kind
 	Session string
-	Dir     string   // where it works
-	Files   []string // that it is about to change; relative ones are from Dir
-	Command string   // a shell's
-	Text    string   // what the user asked, or the agent answered
-	name    string   // of the event, in the agent's words
+	Dir     string   // working directory
+	Files   []string // files to edit, absolute or relative to Dir
+	Command string   // shell command line
+	Text    string   // the user's prompt or the agent's reply
+	name    string   // the agent's own name for the event
 }
 
-// told has the fields of all agents' events that matter here.
+// told is the union of the relevant fields of all agents' event formats.
 type told struct {
-	Host         string          `json:"host"` // as our plugins say it
+	Host         string          `json:"host"` // set by Quorate's plugins
 	Event        string          `json:"hook_event_name"`
 	Session      string          `json:"session_id"`
 	Dir          string          `json:"cwd"`
@@ -63,17 +63,17 @@ type told struct {
 	AgyRoots        []string `json:"workspacePaths"`
 }
 
-// kinds are the events that matter, in the words of all agents but Antigravity.
+// kinds maps event names to kinds for all agents except Antigravity.
 var kinds = map[string]Kind{
 	"SessionStart": Start, "sessionStart": Start,
 	"UserPromptSubmit": Prompt, "BeforeAgent": Prompt,
-	"PreToolUse": Edit, "BeforeTool": Edit, "preToolUse": Edit, // or Command: the tool says
+	"PreToolUse": Edit, "BeforeTool": Edit, "preToolUse": Edit, // or Command, depending on the tool
 	"Stop": Stop, "AfterAgent": Stop,
-	"StopFailure": Limit, // or none of these: what failed says
+	"StopFailure": Limit, // or Other, depending on the error
 	"SessionEnd":  End, "sessionEnd": End,
 }
 
-// shells and editors are the tools that matter.
+// shells and editors list the tools that run commands and edit files.
 var (
 	shells  = map[string]bool{"Bash": true, "Shell": true, "shell": true, "exec_command": true, "run_shell_command": true, "run_command": true, "bash": true}
 	editors = map[string]bool{
@@ -86,8 +86,8 @@ var (
 	}
 )
 
-// Read finds out by the shape of an event which agent tells it, and what. It is no error
-// not to know an event: ok says whether it is known.
+// Read parses an event and infers the agent from its format. It returns false if the event is
+// unrecognized or needs no response.
 func Read(b []byte) (e Event, ok bool) {
 	var t told
 	if json.Unmarshal(b, &t) != nil {
@@ -108,7 +108,7 @@ func Read(b []byte) (e Event, ok bool) {
 			e.Dir = t.Roots[0]
 		}
 	}
-	if _, said, ok := strings.Cut(e.Text, "</hook_context>"); ok { // what a hook said before
+	if _, said, ok := strings.Cut(e.Text, "</hook_context>"); ok { // strip context added by an earlier hook
 		e.Text = strings.TrimSpace(said)
 	}
 	if e.Kind == Stop {
@@ -123,19 +123,19 @@ func Read(b []byte) (e Event, ok bool) {
 	return e, e.Kind != Other && e.Session != ""
 }
 
-// Unknown names an event that no agent has told so far; empty if it only needs no answer.
+// Unknown returns the name of an unrecognized event, or "" if the event is recognized.
 func Unknown(b []byte) string {
 	var t told
 	switch err := json.Unmarshal(b, &t); {
 	case err != nil:
-		return "one in another form"
+		return "(unknown format)"
 	case t.AgyCall == nil && kinds[t.Event] == Other:
 		return t.Event
 	}
 	return ""
 }
 
-// agent says who speaks so.
+// agent infers which coding agent sent the event.
 func (t *told) agent() string {
 	name, project := filepath.Base(t.Transcript), filepath.Dir(filepath.Dir(t.Transcript))
 	switch {
@@ -153,7 +153,7 @@ func (t *told) agent() string {
 	return ClaudeCode
 }
 
-// input has the arguments of all tools that matter.
+// input is the union of the relevant arguments of all supported tools.
 type input struct {
 	File     string          `json:"file_path"`
 	Notebook string          `json:"notebook_path"`
@@ -172,7 +172,7 @@ type input struct {
 	AgyDir     string `json:"Cwd"`
 }
 
-// uses notes what a tool is about to do.
+// uses sets e's kind, files and command from a tool call.
 func (e *Event) uses(tool string, args json.RawMessage) {
 	var in input
 	if e.Kind = Other; json.Unmarshal(args, &in) != nil || !shells[tool] && !editors[tool] {
@@ -184,7 +184,7 @@ func (e *Event) uses(tool string, args json.RawMessage) {
 		command += strings.Join(words, " ")
 	} else {
 		var line string
-		_ = json.Unmarshal(in.Command, &line) // none
+		_ = json.Unmarshal(in.Command, &line) // the command may be absent
 		command += line
 	}
 	if in.AgyDir != "" {
@@ -204,7 +204,7 @@ func (e *Event) uses(tool string, args json.RawMessage) {
 	}
 }
 
-// patched are the files that a patch for apply_patch names.
+// patched returns the files named in an apply_patch patch.
 func patched(text string) (files []string) {
 	if !strings.Contains(text, "*** Begin Patch") {
 		return nil
@@ -219,8 +219,8 @@ func patched(text string) (files []string) {
 	return files
 }
 
-// Refuse is the answer that keeps the agent from what it is about to do. No answer means
-// that it may: what else its user set decides.
+// Refuse returns the response that denies the agent's tool call. There is no response for allowing
+// a call: the agent's own permission settings decide that.
 func (e *Event) Refuse(why string) string {
 	switch e.Agent {
 	case Antigravity, Gemini:
@@ -231,7 +231,7 @@ func (e *Event) Refuse(why string) string {
 	return quote(map[string]any{"hookSpecificOutput": map[string]string{"hookEventName": e.name, "permissionDecision": "deny", "permissionDecisionReason": why}})
 }
 
-// Tell is the answer that lets the agent know something at the start or with a prompt.
+// Tell returns the response that adds context at session start or to a prompt.
 func (e *Event) Tell(text string) string {
 	if e.Agent == Cursor {
 		return quote(map[string]string{"additional_context": text})
@@ -239,8 +239,7 @@ func (e *Event) Tell(text string) string {
 	return quote(map[string]any{"hookSpecificOutput": map[string]string{"hookEventName": e.name, "additionalContext": text}})
 }
 
-// Warn is the answer that shows something and decides nothing; empty if the agent knows
-// no such answer.
+// Warn returns a response that only displays a message, or "" if the agent does not support one.
 func (e *Event) Warn(text string) string {
 	if e.Agent == Cursor || e.Agent == Antigravity {
 		return ""

@@ -1,10 +1,10 @@
 // Made by `quorate connect`; `quorate disconnect` takes it away.
-// It tells `quorate hook` what opencode does, and has it keep off others' files.
+// Forwards opencode's events to `quorate hook`, which blocks edits to files reserved by others.
 import { spawn, spawnSync } from "node:child_process"
 
 const changes = /^(edit|write|multiedit|patch|apply_patch|bash)$/
 
-// A hook that fails, or is not there, keeps nobody from working.
+// Fail open: a failing or missing hook never blocks the agent.
 const hook = (event) =>
   new Promise((done) => {
     const p = spawn(COMMAND, ["hook"], { stdio: ["pipe", "pipe", "ignore"] })
@@ -24,7 +24,7 @@ const hook = (event) =>
   })
 
 export const Quorate = async ({ directory }) => {
-  const parents = {} // what a session has others do is its own work
+  const parents = {} // a subagent's work belongs to its root session
   const begun = {}
   const news = {}
   const event = (session, name, more) => ({ host: "opencode", session_id: session, cwd: directory, hook_event_name: name, ...more })
@@ -50,7 +50,7 @@ export const Quorate = async ({ directory }) => {
     },
     "experimental.chat.system.transform": async ({ sessionID }, { system }) => {
       const id = of(sessionID)
-      if (!begun[id]) return // a title, or the like
+      if (!begun[id]) return // an internal request, such as title generation
       for (const text of [(await begun[id]).additionalContext, news[id]]) if (text) system.push(text)
     },
     "tool.execute.before": async ({ tool, sessionID }, { args }) => {

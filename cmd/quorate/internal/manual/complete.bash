@@ -1,4 +1,4 @@
-# Completion of quorate for bash 4.4 or later.
+# quorate completion for bash 4.4 or later.
 _quorate() {
   local word help found
   COMPREPLY=()

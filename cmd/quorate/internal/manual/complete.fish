@@ -1,4 +1,4 @@
-# Completion of quorate for fish.
+# quorate completion for fish.
 function __quorate_complete
     set -l typed (commandline -opc) (commandline -ct)
     for line in (command $typed[1] complete -- $typed[2..] 2>/dev/null)

@@ -18,24 +18,24 @@ var (
 	fish string
 )
 
-// Script makes a shell complete the commands of quorate. It asks `quorate complete`
-// at each press of the key, so it outlives upgrades.
+// Script returns the completion script for a shell. The script calls `quorate complete` for every
+// completion, so it stays valid after upgrades.
 func Script(shell string) string {
 	return map[string]string{"bash": bash, "zsh": zsh, "fish": fish}[shell]
 }
 
-// word is something that may be typed next.
+// word is a completion candidate.
 type word struct{ text, help string }
 
-// answer is what may come next. files stands for the names that the shell itself
-// knows: "files", "dirs" or nothing.
+// answer is a completion result. If files is "files" or "dirs", the shell completes those paths
+// itself.
 type answer struct {
 	words []word
 	files string
 }
 
-// Complete writes what the last word may become, a word and its help a line. The
-// line ":files" or ":dirs" leaves the rest to the shell.
+// Complete writes the candidates for the last word, one per line with its help text. A line
+// ":files" or ":dirs" tells the shell to complete paths.
 func Complete(w io.Writer, app *kong.Node, typed []string) error {
 	a := next(app, typed)
 	var b strings.Builder
@@ -49,16 +49,16 @@ func Complete(w io.Writer, app *kong.Node, typed []string) error {
 	return err
 }
 
-// line is how far a command line is understood.
+// line is the parser state of a partial command line.
 type line struct {
 	at    *kong.Node
-	args  int        // how many of its arguments are there
-	value *kong.Flag // the flag whose value is next
-	given []string   // flags that are there
-	plain bool       // "--" was there: no more flags
+	args  int        // number of positional arguments seen
+	value *kong.Flag // flag that expects a value next
+	given []string   // flags seen
+	plain bool       // "--" was seen, so no flags follow
 }
 
-// next reads the words before the last one and says what the last one may be.
+// next returns the completions for the last word of typed.
 func next(app *kong.Node, typed []string) answer {
 	if len(typed) == 0 {
 		typed = []string{""}
@@ -71,7 +71,7 @@ func next(app *kong.Node, typed []string) answer {
 	}
 	name, value, equals := strings.Cut(last, "=")
 	switch {
-	case l.value != nil && last == "=": // bash takes --flag=value apart
+	case l.value != nil && last == "=": // bash splits --flag=value into three words
 		return values(l.value.Value, "", "")
 	case l.value != nil:
 		return values(l.value.Value, "", last)
@@ -86,7 +86,7 @@ func next(app *kong.Node, typed []string) answer {
 	return l.words(last)
 }
 
-// read goes on by one word; false if it fits nowhere.
+// read consumes one word. It returns false for an unknown subcommand.
 func (l *line) read(w string) bool {
 	switch {
 	case l.value != nil:
@@ -119,7 +119,7 @@ func (l *line) read(w string) bool {
 	return true
 }
 
-// flag finds one by the name that was typed, or by its letter.
+// flag looks up a flag by its long or short name.
 func (l *line) flag(typed string) *kong.Flag {
 	for _, group := range l.at.AllFlags(false) {
 		for _, f := range group {
@@ -131,11 +131,10 @@ func (l *line) flag(typed string) *kong.Flag {
 	return nil
 }
 
-// flags are those of the command that begin so, but for what is there already and
-// can't be there twice.
+// flags returns the flags that start with prefix, except non-repeatable flags already given.
 func (l *line) flags(prefix string) (a answer) {
 	groups := l.at.AllFlags(true)
-	slices.Reverse(groups) // the command's own first
+	slices.Reverse(groups) // list the command's own flags first
 	for _, group := range groups {
 		for _, f := range group {
 			again := !slices.Contains(l.given, f.Name) || f.IsCumulative()
@@ -147,7 +146,7 @@ func (l *line) flags(prefix string) (a answer) {
 	return a
 }
 
-// words are subcommands, or what the next argument may be.
+// words returns the matching subcommands or values for the next argument.
 func (l *line) words(prefix string) (a answer) {
 	for _, c := range l.at.Children {
 		if !c.Hidden && strings.HasPrefix(c.Name, prefix) {
@@ -166,7 +165,7 @@ func (l *line) words(prefix string) (a answer) {
 	return a
 }
 
-// values are what a flag or an argument takes; before stands in front of each.
+// values returns the completions for a flag or argument value, each prefixed with before.
 func values(v *kong.Value, before, prefix string) (a answer) {
 	if v.Enum != "" {
 		for _, x := range v.EnumSlice() {
@@ -189,7 +188,7 @@ func values(v *kong.Value, before, prefix string) (a answer) {
 	return a
 }
 
-// firstSentence is what fits beside a word.
+// firstSentence shortens help text to its first sentence.
 func firstSentence(help string) string {
 	head, _, _ := strings.Cut(strings.Join(strings.Fields(help), " "), ". ")
 	head, _, _ = strings.Cut(head, "; default")

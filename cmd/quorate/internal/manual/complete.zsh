@@ -1,5 +1,5 @@
 #compdef quorate
-# Completion of quorate for zsh.
+# quorate completion for zsh.
 _quorate() {
   local line word files
   local -a found

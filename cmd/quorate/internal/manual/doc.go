@@ -1,6 +1,5 @@
-// Package manual tells people about the command line: it completes what they type in
-// a shell, makes manual pages, and shows the pages of the documentation in a terminal.
+// Package manual provides shell completion, man pages and terminal rendering of the documentation.
 //
-// Commands, flags and their help come from kong's model of the command line. A new
-// command or flag is therefore in all of them at once.
+// Commands, flags and help text come from kong's model of the command line, so completion and man
+// pages pick up new commands automatically.
 package manual

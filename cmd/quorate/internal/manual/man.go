@@ -9,15 +9,16 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// Pages are the manual pages, by file name: one of the program, and one of each of its
-// commands. exits are the exit codes, in words.
-func Pages(app *kong.Node, version, exits string) map[string]string {
+// Pages returns man pages keyed by file name: one for the program and one for each top-level
+// command. exits is the text of the EXIT STATUS section, and examples returns a command's
+// example command lines.
+func Pages(app *kong.Node, version, exits string, examples func(*kong.Node) []string) map[string]string {
 	pages := map[string]string{}
 	var commands []*kong.Node
 	for _, c := range app.Children {
 		if !c.Hidden {
 			commands = append(commands, c)
-			pages["quorate-"+c.Name+".1"] = commandPage(c, version, exits)
+			pages["quorate-"+c.Name+".1"] = commandPage(c, version, exits, examples)
 		}
 	}
 	var p page
@@ -27,15 +28,15 @@ func Pages(app *kong.Node, version, exits string) map[string]string {
 	for _, c := range commands {
 		p.line(".TP\n.BR quorate\\-%s (1)\n%s", roff(c.Name), roff(c.Help))
 	}
-	p.flags("FLAGS OF EVERY COMMAND", app.Flags)
-	p.line(".SH ENVIRONMENT\nEach flag has a variable, which its description names. A flag wins over its variable, and that over the file of\n.BR \\-\\-config .\n.TP\n.B QUORATE_CONFIG\nNames that file.")
+	p.flags("GLOBAL FLAGS", app.Flags)
+	p.line(".SH ENVIRONMENT\nA flag's description names its environment variable. Flags override variables, and variables override the file given by\n.BR \\-\\-config .\n.TP\n.B QUORATE_CONFIG\nPath of the configuration file.")
 	p.exits(exits)
-	p.line(".SH SEE ALSO\n.B quorate help\nlists the pages about concepts, operations, security and errors that the program brings.")
+	p.line(".SH SEE ALSO\n.B quorate help\nlists the built-in documentation on concepts, operations, security and errors.")
 	pages["quorate.1"] = p.String()
 	return pages
 }
 
-func commandPage(c *kong.Node, version, exits string) string {
+func commandPage(c *kong.Node, version, exits string, examples func(*kong.Node) []string) string {
 	var p page
 	p.begin("quorate-"+c.Name, version, c.Help)
 	leaves := c.Leaves(true)
@@ -57,14 +58,21 @@ func commandPage(c *kong.Node, version, exits string) string {
 			p.text(".SS "+strings.TrimPrefix(leaf.FullPath(), "quorate "), leaf)
 			p.each(slices.DeleteFunc(slices.Clone(leaf.Flags), func(f *kong.Flag) bool { return shared[flagKey(f)] }))
 		}
-		p.flags("FLAGS OF ALL OF THEM", slices.DeleteFunc(slices.Clone(leaves[0].Flags), func(f *kong.Flag) bool { return !shared[flagKey(f)] }))
+		p.flags("COMMON FLAGS", slices.DeleteFunc(slices.Clone(leaves[0].Flags), func(f *kong.Flag) bool { return !shared[flagKey(f)] }))
 	}
 	p.exits(exits)
-	p.line(".SH SEE ALSO\n.BR quorate (1)")
+	p.line(".SH EXAMPLES\n.nf")
+	for _, leaf := range leaves {
+		p.lines(examples(leaf))
+	}
+	if len(leaves) == 0 {
+		p.lines(examples(c))
+	}
+	p.line(".fi\n.SH SEE ALSO\n.BR quorate (1)")
 	return p.String()
 }
 
-// shared are the flags that all commands of several have alike: they are described once.
+// shared returns the flags common to all leaves, so that they are documented once.
 func shared(leaves []*kong.Node) map[string]bool {
 	all := map[string]bool{}
 	for i, leaf := range leaves {
@@ -82,15 +90,20 @@ func shared(leaves []*kong.Node) map[string]bool {
 
 func flagKey(f *kong.Flag) string { return f.String() + f.Help }
 
-// synopsis is how a command is called: what must be there in place, what may be as
-// [flags].
+// synopsis returns a command's usage line, with optional flags shown as [flags].
 func synopsis(n *kong.Node) string { return ".B " + roff(strings.TrimSpace("quorate "+n.Summary())) }
 
-// page is a page in the language of man(7).
+// page builds a page in man(7) format.
 type page struct{ strings.Builder }
 
 func (p *page) line(format string, args ...any) {
 	p.WriteString(fmt.Sprintf(format, args...) + "\n")
+}
+
+func (p *page) lines(text []string) {
+	for _, l := range text {
+		p.line("%s", roff(l))
+	}
 }
 
 func (p *page) begin(name, version, what string) {
@@ -98,11 +111,11 @@ func (p *page) begin(name, version, what string) {
 	p.line(".SH NAME\n%s \\- %s", roff(name), roff(firstSentence(what)))
 }
 
-// text is a heading, and a command's help below it.
+// text writes a heading followed by a command's help.
 func (p *page) text(heading string, n *kong.Node) {
 	p.line("%s\n%s", heading, roff(n.Help))
 	for paragraph := range strings.SplitSeq(strings.TrimSpace(n.Detail), "\n\n") {
-		if strings.Contains("\n"+paragraph, "\n ") { // drawn in columns
+		if strings.Contains("\n"+paragraph, "\n ") { // preformatted text
 			p.line(".PP\n.nf\n%s\n.fi", roff(paragraph))
 		} else if paragraph != "" {
 			p.line(".PP\n%s", roff(paragraph))
@@ -133,7 +146,7 @@ func (p *page) exits(what string) { p.line(".SH EXIT STATUS\n%s", roff(what)) }
 
 var troff = strings.NewReplacer(`\`, `\e`, "-", `\-`, "\n.", "\n\\&.", "\n'", "\n\\&'", "…", "...", "“", `\(lq`, "”", `\(rq`, "’", "'", "`", `\(ga`)
 
-// roff writes text so that none of it is a command of roff's.
+// roff escapes s for use as literal roff text.
 func roff(s string) string {
 	s = troff.Replace("\n" + s)[1:]
 	if strings.HasPrefix(s, ".") || strings.HasPrefix(s, "'") {

@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// Topic is a page of the documentation, or what an error code means, as text of a
-// terminal that is width columns wide.
+// Topic renders a documentation page or the description of an error code as plain text, wrapped at
+// width columns.
 func Topic(pages fs.FS, name string, width int) (text string, found bool) {
 	if page, err := fs.ReadFile(pages, strings.TrimSuffix(name, ".md")+".md"); err == nil {
 		return render(string(page), width), true
@@ -32,7 +32,7 @@ func Topic(pages fs.FS, name string, width int) (text string, found bool) {
 	return "", false
 }
 
-// Topics are the pages by name, each with its heading.
+// Topics returns the name and title of each page.
 func Topics(pages fs.FS) (topics [][]string) {
 	names, _ := fs.Glob(pages, "*.md")
 	for _, name := range names {
@@ -52,12 +52,12 @@ var (
 	emphasis = strings.NewReplacer("**", "", `\|`, "|")
 )
 
-// renderer writes what these pages have of Markdown: headings, paragraphs, lists, code
-// and tables.
+// renderer converts the Markdown subset used in the docs to plain text: headings, paragraphs,
+// lists, code and tables.
 type renderer struct {
 	strings.Builder
 	width  int
-	header []string // of the table that is being written
+	header []string // header of the current table
 }
 
 func render(page string, width int) string {
@@ -96,7 +96,7 @@ func render(page string, width int) string {
 
 func plain(l string) string { return emphasis.Replace(link.ReplaceAllString(l, "$1")) }
 
-// cells are a row's; a bar behind a backslash is text.
+// cells splits a table row into cells. An escaped "|" is literal text.
 func cells(row string) (found []string) {
 	row = strings.ReplaceAll(strings.Trim(strings.TrimSpace(row), "|"), `\|`, "\x00")
 	for c := range strings.SplitSeq(row, "|") {
@@ -105,7 +105,7 @@ func cells(row string) (found []string) {
 	return found
 }
 
-// row writes a row of a table below its first cell: tables are wider than terminals.
+// row writes a table row vertically, because tables are too wide for a terminal.
 func (r *renderer) row(row []string) {
 	r.wrap("", "  ", row[0])
 	for i, c := range row[1:] {
@@ -119,7 +119,7 @@ func (r *renderer) row(row []string) {
 	}
 }
 
-// wrap breaks text between words; first and rest stand in front of its lines.
+// wrap word-wraps text. The first line is prefixed with first, and later lines with rest.
 func (r *renderer) wrap(first, rest, text string) {
 	r.WriteString(first)
 	at := len(first)

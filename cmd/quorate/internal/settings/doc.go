@@ -1,7 +1,7 @@
-// Package settings changes the settings of other programs and leaves the rest of each
-// file as it is: comments, order and white space.
+// Package settings edits other programs' settings files while preserving comments, order and
+// whitespace.
 //
-// It knows JSON, with the comments and trailing commas that many programs allow, and
-// tables of TOML. What it can't read whole it refuses, so that no half-understood file is
-// written. Texts go in and come out: files are its callers' business.
+// It supports TOML tables and JSON with comments and trailing commas. It rejects a document that it
+// cannot parse completely, so that no file is corrupted. It works on byte slices; callers do the
+// file I/O.
 package settings

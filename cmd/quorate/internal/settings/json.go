@@ -9,20 +9,20 @@ import (
 	"strings"
 )
 
-// value is where a JSON value stands in a text.
+// value records the position of a JSON value in a document.
 type value struct {
 	start, end int
-	kind       byte     // { or [ or 0
-	keys       []string // of an object
+	kind       byte     // '{', '[', or 0 for a scalar
+	keys       []string // object keys
 	keyAt      []int
 	members    []*value
-	commas     []int // behind the members that have one
+	commas     []int // offsets of the commas after members
 }
 
-// closed says whether a comma follows the last member.
+// closed reports whether a comma follows the last member.
 func (v *value) closed() bool { return len(v.commas) == len(v.members) }
 
-// member is the value of a key, or nil; of two alike the last one counts.
+// member returns the index and value of key, or -1 and nil. For duplicate keys, the last one wins.
 func (v *value) member(key string) (int, *value) {
 	for i := len(v.keys) - 1; i >= 0; i-- {
 		if v.keys[i] == key {
@@ -32,10 +32,10 @@ func (v *value) member(key string) (int, *value) {
 	return -1, nil
 }
 
-// maxDepth bounds the nesting: settings have about ten levels.
+// maxDepth limits nesting. Real settings have about ten levels.
 const maxDepth = 100
 
-var errUnread = errors.New("it is no valid JSON")
+var errUnread = errors.New("invalid JSON")
 
 // parser reads JSON with comments and trailing commas.
 type parser struct {
@@ -43,7 +43,7 @@ type parser struct {
 	at   int
 }
 
-// parse reads a whole text, which must be an object.
+// parse parses a whole document, which must be an object.
 func parse(text []byte) (*value, error) {
 	p := &parser{text: text}
 	v, err := p.value(0)
@@ -59,7 +59,7 @@ func parse(text []byte) (*value, error) {
 	return v, nil
 }
 
-// space passes over white space and comments.
+// space skips whitespace and comments.
 func (p *parser) space() error {
 	for p.at < len(p.text) {
 		rest := p.text[p.at:]
@@ -85,7 +85,7 @@ func (p *parser) space() error {
 	return nil
 }
 
-// next passes over white space and says which letter follows.
+// next skips whitespace and returns the next byte without consuming it.
 func (p *parser) next() (byte, error) {
 	if err := p.space(); err != nil {
 		return 0, err
@@ -113,7 +113,7 @@ func (p *parser) value(depth int) (*value, error) {
 	return v, err
 }
 
-// scalar passes over a string, a number or a word.
+// scalar skips a string, number or literal.
 func (p *parser) scalar(c byte) error {
 	end := p.at + 1
 	if c == '"' {
@@ -136,7 +136,7 @@ func (p *parser) scalar(c byte) error {
 	return nil
 }
 
-// members reads an object or an array behind its bracket.
+// members parses an object or array after its opening bracket.
 func (p *parser) members(v *value, depth int) error {
 	for {
 		c, err := p.next()
@@ -177,13 +177,12 @@ func (p *parser) members(v *value, depth int) error {
 	}
 }
 
-// Put has a text say the JSON of a value at a path of keys. An empty text is an empty
-// object.
+// Put sets the value at a key path to the JSON x. An empty document is treated as an empty object.
 func Put(text []byte, path []string, x string) ([]byte, error) {
 	return edit(text, path, func(at *value) bool { return true }, x)
 }
 
-// Add appends the JSON of a value to the array at a path of keys.
+// Add appends the JSON x to the array at a key path.
 func Add(text []byte, path []string, x string) ([]byte, error) {
 	return edit(text, path, nil, x)
 }
@@ -198,7 +197,7 @@ func edit(text []byte, path []string, replace func(*value) bool, x string) ([]by
 	}
 	for len(path) > 0 {
 		if at.kind != '{' {
-			return nil, fmt.Errorf("%s belongs into an object, and there is none", path[0])
+			return nil, fmt.Errorf("cannot set %s: its parent is not an object", path[0])
 		}
 		_, m := at.member(path[0])
 		if m == nil {
@@ -213,7 +212,7 @@ func edit(text []byte, path []string, replace func(*value) bool, x string) ([]by
 		if len(path) > 0 {
 			x = "[" + x + "]"
 		} else if at.kind != '[' {
-			return nil, errors.New("there is something else in place of a list")
+			return nil, errors.New("the existing value is not an array")
 		}
 	}
 	for i := len(path) - 1; i >= 0; i-- {
@@ -225,7 +224,7 @@ func edit(text []byte, path []string, replace func(*value) bool, x string) ([]by
 	return insert(text, at, x), nil
 }
 
-// insert adds a member behind the others, on a line of its own if they have such.
+// insert appends a member to v. It uses a new line if the existing members do.
 func insert(text []byte, v *value, x string) []byte {
 	outer, step := indentAt(text, v.start), unit(text)
 	inner := outer + step
@@ -246,7 +245,7 @@ func insert(text []byte, v *value, x string) []byte {
 		return splice(text, v.end-1, v.end-1, " "+compact(x))
 	}
 	inner = indentAt(text, first)
-	end := v.end - 1 // behind what may be said of the last member
+	end := v.end - 1 // insert after any comment on the last member
 	for end > last && strings.ContainsRune(" \t\r\n", rune(text[end-1])) {
 		end--
 	}
@@ -257,8 +256,8 @@ func insert(text []byte, v *value, x string) []byte {
 	return out
 }
 
-// Drop takes out what a path of keys leads to, and what that leaves empty around it. With
-// a text it takes out only what contains it: of an array, those members.
+// Drop removes the value at a key path, along with any parents that become empty. If containing is
+// set, it removes only a value, or the array elements, containing that text.
 func Drop(text []byte, path []string, containing string) ([]byte, error) {
 	root, err := parse(text)
 	if err != nil {
@@ -294,7 +293,7 @@ func Drop(text []byte, path []string, containing string) ([]byte, error) {
 	return text, nil
 }
 
-// cut takes a member out, with the white space before it and one of the commas around it.
+// cut removes member i, the whitespace before it and one adjacent comma.
 func cut(text []byte, v *value, i int) []byte {
 	from, to := v.members[i].start, v.members[i].end
 	if v.kind == '{' {
@@ -317,13 +316,13 @@ func splice(text []byte, from, to int, x string) []byte {
 	return slices.Concat(text[:from], []byte(x), text[to:])
 }
 
-// indentAt is the white space that the line of a place begins with.
+// indentAt returns the indentation of the line that contains offset at.
 func indentAt(text []byte, at int) string {
 	line := text[bytes.LastIndexByte(text[:at], '\n')+1 : at]
 	return string(line[:len(line)-len(bytes.TrimLeft(line, " \t"))])
 }
 
-// unit is one step of indentation: the first there is, or two spaces.
+// unit returns the document's indentation step: the first indentation found, or two spaces.
 func unit(text []byte) string {
 	for line := range bytes.Lines(text) {
 		if n := len(line) - len(bytes.TrimLeft(line, " \t")); n > 0 && n < 9 {
@@ -333,7 +332,7 @@ func unit(text []byte) string {
 	return "  "
 }
 
-// layout writes JSON, or a member with its key, over several lines.
+// layout indents a JSON value or a "key": value member.
 func layout(x, indent, step string) string {
 	key, x := split(x)
 	var b bytes.Buffer
@@ -352,7 +351,7 @@ func compact(x string) string {
 	return key + b.String()
 }
 
-// split parts a member's key, with its colon, from the value.
+// split separates a member's key and colon from its value.
 func split(x string) (key, rest string) {
 	d := json.NewDecoder(strings.NewReader(x))
 	if t, err := d.Token(); err == nil {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// texts are settings as people and programs write them.
+// texts are settings files in a variety of styles.
 var texts = []string{
 	"{}\n",
 	"{\n}\n",
@@ -18,14 +18,14 @@ var texts = []string{
 	"{\r\n  \"hooks\": {\"PreToolUse\": [{\"k\": \"\\\"}\"}]}\r\n}\r\n",
 }
 
-// TestPutAndDrop: what is put in is there once and can be taken out, and all else stays
-// to the letter.
+// TestPutAndDrop checks that Put is idempotent, that Drop reverses it, and that other content is
+// preserved.
 func TestPutAndDrop(t *testing.T) {
 	const server, hook = `{"command":"quorate","args":["local","--mcp"]}`, `{"hooks":[{"type":"command","command":"quorate hook"}]}`
 	for _, text := range texts {
 		out, err := Put([]byte(text), []string{"mcpServers", "quorate"}, server)
 		if err == nil {
-			out, err = Put(out, []string{"mcpServers", "quorate"}, server) // once more
+			out, err = Put(out, []string{"mcpServers", "quorate"}, server) // must be idempotent
 		}
 		if err == nil {
 			out, err = Add(out, []string{"hooks", "PreToolUse"}, hook)
@@ -58,7 +58,7 @@ func TestPutAndDrop(t *testing.T) {
 	}
 }
 
-// squeezed is a text without white space and the commas that may be left out.
+// squeezed removes whitespace and trailing commas.
 func squeezed(s string) string {
 	s = strings.Join(strings.Fields(s), "")
 	return strings.NewReplacer(",}", "}", ",]", "]").Replace(s)

@@ -10,8 +10,8 @@ import (
 	"github.com/BurntSushi/toml"
 )
 
-// PutTable has a text in TOML say a table, whose lines are given. A table of that name
-// is replaced; others stay, with their comments.
+// PutTable adds a table with the given lines to a TOML document, replacing any table of that name.
+// Other tables and their comments are preserved.
 func PutTable(text []byte, name, lines string) ([]byte, error) {
 	text, err := DropTable(text, name)
 	if err != nil {
@@ -26,7 +26,7 @@ func PutTable(text []byte, name, lines string) ([]byte, error) {
 		before = in[key]
 	}
 	if before != nil {
-		return nil, errors.New(name + " is there in another form")
+		return nil, errors.New(name + " is already defined in another form")
 	}
 	if text = bytes.Clone(text); len(text) > 0 && !bytes.HasSuffix(text, []byte("\n")) {
 		text = append(text, '\n')
@@ -35,20 +35,20 @@ func PutTable(text []byte, name, lines string) ([]byte, error) {
 		text = append(text, '\n')
 	}
 	text = fmt.Appendf(text, "[%s]\n%s", name, lines)
-	if _, err := tables(text); err != nil { // an inline table can't be added to
-		return nil, fmt.Errorf("%s can't be added: %w", name, err)
+	if _, err := tables(text); err != nil { // an inline table cannot be extended
+		return nil, fmt.Errorf("cannot add %s: %w", name, err)
 	}
 	return text, nil
 }
 
 func tables(text []byte) (v map[string]any, err error) {
 	if err := toml.Unmarshal(text, &v); err != nil {
-		return nil, fmt.Errorf("it is no valid TOML: %w", err)
+		return nil, fmt.Errorf("invalid TOML: %w", err)
 	}
 	return v, nil
 }
 
-// DropTable takes a table out, with those below it.
+// DropTable removes a table and its subtables.
 func DropTable(text []byte, name string) ([]byte, error) {
 	before, err := tables(text)
 	if err != nil {
@@ -59,7 +59,7 @@ func DropTable(text []byte, name string) ([]byte, error) {
 		return text, nil
 	}
 	out := ours.ReplaceAll(text, nil)
-	if !bytes.HasSuffix(bytes.TrimRight(text, "\n"), bytes.TrimRight(out, "\n")) { // it was the last one: so is the empty line before it
+	if !bytes.HasSuffix(bytes.TrimRight(text, "\n"), bytes.TrimRight(out, "\n")) { // the table was last, so also remove the blank line before it
 		out = append(bytes.TrimRight(out, "\n"), '\n')
 	}
 	if len(bytes.TrimSpace(out)) == 0 {
@@ -67,12 +67,12 @@ func DropTable(text []byte, name string) ([]byte, error) {
 	}
 	after, err := tables(out)
 	if err != nil || !lost(before, after, strings.Split(name, ".")) {
-		return nil, errors.New("the table " + name + " can't be told from its neighbours")
+		return nil, errors.New("the table " + name + " cannot be removed without affecting other settings")
 	}
 	return out, nil
 }
 
-// lost says whether one table differs from another only by what a path leads to.
+// lost reports whether after equals before with only the value at path removed.
 func lost(before, after map[string]any, path []string) (gone bool) {
 	for key, b := range before {
 		a, ok := after[key]
@@ -94,20 +94,19 @@ func lost(before, after map[string]any, path []string) (gone bool) {
 	return gone
 }
 
-// PutKey has a text in TOML say a key before all tables. One that is there stays, and that
-// is an error.
+// PutKey adds a top-level key to a TOML document. It returns an error if the key exists.
 func PutKey(text []byte, key, value string) ([]byte, error) {
 	before, err := tables(text)
 	if err != nil {
 		return nil, err
 	}
 	if _, ok := before[key]; ok {
-		return nil, errors.New(key + " is there already")
+		return nil, errors.New(key + " is already set")
 	}
 	return fmt.Appendf(nil, "%s = %s\n%s", key, value, text), nil
 }
 
-// DropKey takes out a key that stands before all tables, if it has that value.
+// DropKey removes a top-level key if it has the given value.
 func DropKey(text []byte, key, value string) ([]byte, error) {
 	top := text
 	if i := regexp.MustCompile(`(?m)^[ \t]*\[`).FindIndex(text); i != nil {

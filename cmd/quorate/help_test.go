@@ -1,0 +1,88 @@
+package main
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/alecthomas/kong"
+)
+
+// helpOf returns the output of a command's --help.
+func helpOf(t *testing.T, path string) string {
+	t.Helper()
+	var out, errs strings.Builder
+	if code := run(append(strings.Fields(path), "--help"), nil, &out, &errs); code != exitDone {
+		t.Fatalf("quorate %s --help: exit code %d: %s", path, code, &errs)
+	}
+	return out.String()
+}
+
+// quorateCommand matches the quorate command within a pipeline or process substitution.
+var quorateCommand = regexp.MustCompile(`quorate [^|)]*`)
+
+// TestExamples checks that every visible command's help ends with examples of that command, and
+// that all examples parse.
+func TestExamples(t *testing.T) {
+	app := newGrammar(t, nil).Model.Node
+	var walk func(*kong.Node)
+	walk = func(n *kong.Node) {
+		list := examplesOf(n)
+		if len(list) == 0 {
+			t.Errorf("%s has no example in examples.go", n.FullPath())
+		} else if help := helpOf(t, n.Path()); !strings.HasSuffix(help, "\nExamples:\n  "+strings.Join(list, "\n  ")+"\n") {
+			t.Errorf("the help of %s does not end with its examples:\n%s", n.FullPath(), help)
+		}
+		for _, c := range n.Children {
+			if !c.Hidden {
+				walk(c)
+			}
+		}
+	}
+	walk(app)
+
+	for path, list := range examples {
+		if find(app, strings.Fields(path)...) == nil {
+			t.Errorf("examples for unknown command %q", path)
+		}
+		for _, example := range list {
+			line := quorateCommand.FindString(strings.ReplaceAll(example, "\\\n", ""))
+			if !strings.HasPrefix(line, "quorate "+path) {
+				t.Errorf("%s: not an example of %q", example, path)
+			}
+			if err := parses(t, line, false); err != nil {
+				t.Errorf("%s: %v", example, err)
+			}
+		}
+	}
+}
+
+// TestOverview checks that the top-level help fits one screen and names every visible command,
+// and that a command group's help lists its subcommands.
+func TestOverview(t *testing.T) {
+	const maxRows, maxColumns = 48, 80
+	help := helpOf(t, "")
+	if rows := strings.Count(help, "\n"); rows > maxRows {
+		t.Errorf("the overview has %d lines, want at most %d", rows, maxRows)
+	}
+	for line := range strings.SplitSeq(help, "\n") {
+		if width(line) > maxColumns {
+			t.Errorf("wider than %d columns: %s", maxColumns, line)
+		}
+	}
+	for _, c := range newGrammar(t, nil).Model.Children {
+		listed := regexp.MustCompile(`(?m)^  ` + c.Name + ` +[A-Z]|^Other:.* ` + c.Name + `(,|$)`).MatchString(help)
+		if listed == c.Hidden {
+			t.Errorf("%s: listed %t, hidden %t", c.Name, listed, c.Hidden)
+		}
+		if len(c.Children) == 0 {
+			continue
+		}
+		commands, _, _ := strings.Cut(helpOf(t, c.Name), "\nExamples:")
+		for _, sub := range c.Children {
+			if strings.Contains(commands, "\n  "+sub.Path()+" ") == sub.Hidden {
+				t.Errorf("%s (hidden %t) in the help of %s:\n%s", sub.Path(), sub.Hidden, c.Name, commands)
+			}
+		}
+	}
+}
