@@ -222,7 +222,7 @@ func (*doctorCmd) Help() string {
 
 Exit codes:
 
-  0  no check requires action
+  0  the cluster is healthy, possibly with warnings
   1  a layer is broken
   3  permanently failed tasks (dead letters) need review
   4  a node is down, or stopped because its history diverged`
