@@ -119,7 +119,8 @@ After losing quorum (a majority of the disks is permanently lost):
   1. Make sure that the lost nodes cannot return. Otherwise two clusters
      will run the same tasks.
   2. Stop the survivor. If there are several, use the one with the highest
-     term and last index. Restore prints both and never modifies its source.
+     term and last index. Restore prints the last index and never
+     modifies its source.
   3. Run restore with --from-survivor.
   4. Start the new members as above. Keep the old directory as evidence.
 
