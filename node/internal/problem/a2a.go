@@ -5,37 +5,37 @@ import "github.com/quorate/quorate/node/api"
 var (
 	badRPC = declare(entry{
 		code: "bad_rpc", status: 400, layer: 2, retry: api.RetryNo,
-		means:  "The body is JSON, but no request of JSON-RPC 2.0.",
+		means:  "The body is valid JSON but not a JSON-RPC 2.0 request.",
 		noHint: inDetail,
 	})
 	unknownRPCMethod = declare(entry{
 		code: "unknown_rpc_method", status: 404, layer: 2, retry: api.RetryNo,
-		means: "There is no such method of A2A 1.0 at this node.",
-		hint:  "docs/a2a.md lists what there is: SendMessage, GetTask and others",
+		means: "The node does not support this A2A 1.0 method.",
+		hint:  "see docs/a2a.md for the supported methods, such as SendMessage and GetTask",
 	})
 	rpcVersion = declare(entry{
 		code: "rpc_version", status: 400, layer: 2, retry: api.RetryNo,
-		means: "The client speaks another version of A2A.",
-		hint:  "use a client that speaks 1.0: it sends the header A2A-Version: 1.0, and writes SendMessage where 0.3 had message/send",
+		means: "The client uses an unsupported A2A version.",
+		hint:  "use an A2A 1.0 client: it sends the header A2A-Version: 1.0 and calls SendMessage instead of message/send",
 	})
 	rpcUnsupported = declare(entry{
 		code: "rpc_unsupported", status: 422, layer: 2, retry: api.RetryNo,
-		means:  "A2A knows the request, but the task can't have it, as it is.",
-		varies: "The hint says what can be done.",
+		means:  "The A2A request is valid, but the task does not support it in its current state.",
+		varies: "The hint suggests an alternative.",
 	})
 	notCancelable = declare(entry{
 		code: "not_cancelable", status: 409, layer: 5, retry: api.RetryNo,
-		means: "A2A: the task has ended, so there is nothing to cancel.",
-		hint:  "GetTask shows how it ended",
+		means: "The A2A task has already finished and cannot be cancelled.",
+		hint:  "call GetTask to see its outcome",
 	})
 	noPush = declare(entry{
 		code: "no_push_configuration", status: 404, layer: 2, retry: api.RetryNo,
-		means: "A2A: nobody of that ID is told of the task. Once the task has ended, and the platform knows, the configuration is gone.",
-		hint:  "ListTaskPushNotificationConfigs shows who is told",
+		means: "The A2A task has no push notification configuration with this ID. A configuration is deleted after the task's final notification is delivered.",
+		hint:  "call ListTaskPushNotificationConfigs to list the configurations",
 	})
 	badMessage = declare(entry{
 		code: "bad_message", status: 422, layer: 2, retry: api.RetryNo,
-		means:  "A message of A2A lacks something, or says something impossible.",
+		means:  "The A2A message has a missing or invalid field.",
 		noHint: inDetail,
 	})
 )
@@ -45,10 +45,10 @@ func BadRPC(format string, args ...any) *api.Error { return badRPC.says(format, 
 func NoRPCMethod(name string) *api.Error { return unknownRPCMethod.says("there is no method %s", name) }
 
 func BadRPCVersion(is, want string) *api.Error {
-	return rpcVersion.says("A2A %s is not spoken here, but %s", is, want)
+	return rpcVersion.says("unsupported A2A version %s; use %s", is, want)
 }
 
-// RPCUnsupported is what a task can't have now; hint says what can be done.
+// RPCUnsupported rejects a request that the task does not support in its current state.
 func RPCUnsupported(id, hint, format string, args ...any) *api.Error {
 	return of(id, rpcUnsupported.says(format, args...).WithHint("%s", hint))
 }
@@ -65,7 +65,7 @@ func NoPush(task, id string) *api.Error {
 
 var badCard = declare(entry{
 	code: "bad_agent_card", status: 422, layer: 3, retry: api.RetryNo,
-	means:  "An agent elsewhere has no card that says how to ask it by A2A 1.0.",
+	means:  "The remote agent has no agent card with an A2A 1.0 endpoint.",
 	noHint: inDetail,
 })
 

@@ -10,112 +10,112 @@ import (
 
 var tokenMissing = declare(entry{
 	code: "token_missing", status: 401, layer: 2, retry: api.RetryNo,
-	means: "The cluster wants to know who asks, and the request has no token.",
-	hint:  "send Authorization: Bearer TOKEN, or set QUORATE_TOKEN; quorate token create makes one",
+	means: "The cluster requires authentication, and the request has no token.",
+	hint:  "send Authorization: Bearer TOKEN or set QUORATE_TOKEN; create a token with quorate token create",
 })
 
 func TokenMissing() *api.Error { return tokenMissing.says("the request has no token") }
 
 var tokenRefused = declare(entry{
 	code: "token_refused", status: 401, layer: 2, retry: api.RetryNo,
-	means: "The token is not one of this cluster's: it was revoked, its time is over, it belongs to another cluster, or it lost a letter.",
-	hint:  "ask whoever runs the cluster for another one",
+	means: "The token is revoked, expired, malformed or from another cluster.",
+	hint:  "ask a cluster administrator for a new token",
 })
 
-// TokenRefused never shows the token.
+// TokenRefused rejects a token. The reason must not contain the token.
 func TokenRefused(why string) *api.Error { return tokenRefused.says("%s", why) }
 
 var issuerSilent = declare(entry{
 	code: "issuer_silent", status: 503, layer: 2, retry: api.RetryLater,
-	means: "The company's login can't be asked: the issuer does not answer, or the node can't read the client's secret.",
-	hint:  "check --oidc-issuer and --oidc-secret at the node; a token works all the same",
+	means: "Single sign-on is unavailable: the OIDC issuer is not responding, or the node cannot read the client secret.",
+	hint:  "check the node's --oidc-issuer and --oidc-secret, or sign in with a token",
 })
 
 func IssuerSilent(host string, err error) *api.Error {
-	return issuerSilent.says("%s can't be asked who you are: %v", host, err)
+	return issuerSilent.says("cannot authenticate with OIDC issuer %s: %v", host, err)
 }
 
 var issuerRefused = declare(entry{
 	code: "issuer_refused", status: 403, layer: 2, retry: api.RetryNo,
-	means: "The company's login does not say who signs in.",
-	hint:  "sign in again; if it stays so, compare client, secret and redirect address with what the issuer has",
+	means: "The OIDC issuer did not confirm the user's identity.",
+	hint:  "sign in again; if that fails, check that the client ID, secret and redirect URL match the issuer's settings",
 })
 
 func IssuerRefused(host, why string) *api.Error {
-	return issuerRefused.says("%s does not say who you are: %s", host, why)
+	return issuerRefused.says("OIDC issuer %s did not confirm your identity: %s", host, why)
 }
 
 var notAsked = declare(entry{
 	code: "sign_in_not_asked", status: 400, layer: 2, retry: api.RetryNo,
-	means: "An answer of the company's login came to a browser that did not ask for it, asked too long ago, or has had it.",
+	means: "The OIDC callback does not match a pending sign-in from this browser. The sign-in may have expired or already completed.",
 	hint:  "sign in again",
 })
 
 func NotAsked() *api.Error {
-	return notAsked.says("this browser did not ask to sign in, or did so too long ago")
+	return notAsked.says("this browser has no pending sign-in, or the sign-in expired")
 }
 
 var noGroup = declare(entry{
 	code: "no_group", status: 403, layer: 2, retry: api.RetryNo,
-	means: "The company's login knows who it is, and no group of theirs may do anything here.",
-	hint:  "ask whoever runs the cluster for a group that --oidc-group names",
+	means: "The user signed in with OIDC, but none of their groups has a role in this cluster.",
+	hint:  "ask an administrator to add you to a group listed in --oidc-group",
 })
 
 func NoGroup(who string) *api.Error {
-	return noGroup.says("%s is in no group that this cluster knows", who)
+	return noGroup.says("%s is not in any group that has access to this cluster", who)
 }
 
 var tooManyWrongTokens = declare(entry{
 	code: "too_many_wrong_tokens", status: 429, layer: 2, retry: api.RetryLater,
-	means: "One address sends wrong tokens, many a second.",
-	hint:  "stop the program that does, or give it a token",
+	means: "The client address exceeded the rate limit for invalid tokens.",
+	hint:  "stop the program that sends them, or give it a valid token",
 })
 
 func TooManyWrongTokens(host string) *api.Error {
-	return tooManyWrongTokens.says("%s sent too many wrong tokens in this second", host)
+	return tooManyWrongTokens.says("%s sent too many invalid tokens in one second", host)
 }
 
 var roleMissing = declare(entry{
 	code: "role_missing", status: 403, layer: 2, retry: api.RetryNo,
-	means:  "The caller's token has no role that may do this.",
-	varies: "The hint names the roles that may.",
+	means:  "The token does not have a role that permits this operation.",
+	varies: "The hint lists the roles that permit it.",
 })
 
-// RoleMissing is about an operation, and the roles that may do it.
+// RoleMissing rejects a caller that has none of the roles an operation requires.
 func RoleMissing(who, operation string, roles []string) *api.Error {
-	return roleMissing.says("%s may not %s", who, strings.ReplaceAll(operation, "_", " ")).WithHint("a token needs one of these roles: %s", strings.Join(roles, ", "))
+	return roleMissing.says("%s may not %s", who, strings.ReplaceAll(operation, "_", " ")).WithHint("use a token with one of these roles: %s", strings.Join(roles, ", "))
 }
 
 var fleetNotYours = declare(entry{
 	code: "fleet_not_yours", status: 403, layer: 2, retry: api.RetryNo,
-	means: "The caller's token is good for one fleet, and this is about another, or about all.",
-	hint:  "use a token of that fleet, or one without a fleet",
+	means: "The token is restricted to one fleet, but the request targets another fleet or all fleets.",
+	hint:  "use a token for that fleet, or one with no fleet restriction",
 })
 
-// FleetNotYours is about a caller who may speak for the fleet mine.
+// FleetNotYours rejects a request outside mine, the fleet that the token is restricted to.
 func FleetNotYours(mine, what string) *api.Error {
-	return fleetNotYours.says("the token is good for fleet %s, and this is about %s", mine, what)
+	return fleetNotYours.says("the token is restricted to fleet %s, but the request targets %s", mine, what)
 }
 
 var agentNotYours = declare(entry{
 	code: "agent_not_yours", status: 403, layer: 2, retry: api.RetryNo,
-	means:  "The caller's token may not speak for that agent.",
-	varies: "The hint has the patterns that the agent's ID has to fit.",
+	means:  "The token is not allowed to act as this agent.",
+	varies: "The hint lists the agent ID patterns that the token allows.",
 })
 
 func AgentNotYours(who, agentID string, patterns []string) *api.Error {
-	return agentNotYours.says("%s may not speak for agent %.256q", who, agentID).WithHint("its token is for agents %s", strings.Join(patterns, ", "))
+	return agentNotYours.says("%s may not act as agent %.256q", who, agentID).WithHint("the token is restricted to agents %s", strings.Join(patterns, ", "))
 }
 
 var tokenNotFound = declare(entry{
 	code: "token_not_found", status: 404, layer: 2, retry: api.RetryNo,
-	means: "The cluster has no token of that ID.",
-	hint:  "quorate token list has the IDs",
+	means: "No token has this ID.",
+	hint:  "run quorate token list to see the IDs",
 })
 
 func NoToken(id string) *api.Error { return tokenNotFound.says("there is no token %q", id) }
 
-// RefusedToken says what the ledger refuses about tokens.
+// RefusedToken converts the ledger's rejection of a token command to an API error.
 func RefusedToken(id string, o ledger.Outcome) *api.Error {
 	if o.Code == ledger.NotFound {
 		return NoToken(id)
@@ -125,25 +125,25 @@ func RefusedToken(id string, o ledger.Outcome) *api.Error {
 
 var invalidToken = declare(entry{
 	code: "invalid_token", status: 422, layer: 2, retry: api.RetryNo,
-	means:  "There can't be a token as the request describes it.",
+	means:  "The request to create a token is invalid.",
 	noHint: inDetail,
 })
 
-// InvalidToken is about what a new token is to be.
+// InvalidToken rejects a request to create a token.
 func InvalidToken(format string, args ...any) *api.Error { return invalidToken.says(format, args...) }
 
 var tlsWanted = declare(entry{
 	code: "tls_wanted", status: 400, layer: 2, retry: api.RetryNo,
-	means: "The API speaks TLS, and the client does not.",
-	hint:  "begin the address with https://; quorate login keeps it, and how to know the cluster",
+	means: "The client sent plain HTTP to an address that requires TLS.",
+	hint:  "use an https:// address; quorate login saves the address and the CA fingerprint",
 })
 
-func TLSWanted() *api.Error { return tlsWanted.says("this address speaks TLS only") }
+func TLSWanted() *api.Error { return tlsWanted.says("this address requires TLS") }
 
 var noClusterKey = declare(entry{
 	code: "no_cluster_key", status: 409, layer: 2, retry: api.RetryNo,
-	means: "The cluster was made without a key, so there is none to change.",
-	hint:  "start its nodes again with --cluster-key, one after the other",
+	means: "The cluster has no cluster key to rotate.",
+	hint:  "restart the nodes one at a time with --cluster-key",
 })
 
 func NoClusterKey() *api.Error { return noClusterKey.says("this cluster has no key") }
@@ -161,11 +161,11 @@ func InvalidClusterKey(reason string) *api.Error {
 
 var keyChanges = declare(entry{
 	code: "key_is_changing", status: 409, layer: 2, retry: api.RetryLater,
-	means: "A new cluster key is on its way, and the members sign with it already.",
-	hint:  "wait until quorate doctor says nothing of it",
+	means: "A cluster key rotation is in progress, and the members already sign with the new key.",
+	hint:  "wait until quorate doctor no longer reports the rotation",
 })
 
-// RefusedKey says what the ledger refuses about a new key.
+// RefusedKey converts the ledger's rejection of a key rotation to an API error.
 func RefusedKey(o ledger.Outcome) *api.Error {
 	if o.Code == ledger.BadState {
 		return keyChanges.says("%s", o.Detail)
@@ -173,25 +173,25 @@ func RefusedKey(o ledger.Outcome) *api.Error {
 	return RefusedChange(o)
 }
 
-// NoNewKey is why a node does not follow a change of the key yet.
+// NoNewKey reports that the node could not fetch the new cluster key from any member.
 func NoNewKey(authority string) error {
-	return fmt.Errorf("no member that answers has the key of %s", authority)
+	return fmt.Errorf("no reachable member has the key for CA %s", authority)
 }
 
 var notInvited = declare(entry{
 	code: "not_invited", status: 409, layer: 2, retry: api.RetryNo,
-	means: "An invitation is for a node that was admitted and has not come.",
-	hint:  "quorate node add admits a node, and prints an invitation",
+	means: "An invitation can be created only for a node that has been admitted and has not joined yet.",
+	hint:  "run quorate node add to admit a node and print an invitation",
 })
 
 func NotInvited(nodeID string) *api.Error {
-	return notInvited.says("node %q is not expected: it was not admitted, or is there already", nodeID)
+	return notInvited.says("node %q has not been admitted, or has already joined", nodeID)
 }
 
 var identityNotFound = declare(entry{
 	code: "identity_not_found", status: 404, layer: 2, retry: api.RetryNo,
-	means: "The cluster has no key of that agent.",
-	hint:  "enter its public key: POST /v1/identity/register",
+	means: "The agent has no registered public key.",
+	hint:  "register its public key with POST /v1/identity/register",
 })
 
 func NoIdentity(agentID string) *api.Error {
@@ -200,11 +200,11 @@ func NoIdentity(agentID string) *api.Error {
 
 var identityConflict = declare(entry{
 	code: "identity_conflict", status: 409, layer: 2, retry: api.RetryNo,
-	means: "The agent has another key, or its identity is suspended or revoked.",
-	hint:  "an agent replaces its key by rotation; a revoked ID never returns, so use another",
+	means: "The agent is registered with a different key, or its identity is suspended or revoked.",
+	hint:  "rotate the key to replace it; if the identity is revoked, use a new agent ID",
 })
 
-// RefusedIdentity says what the ledger refuses about an agent's identity.
+// RefusedIdentity converts the ledger's rejection of an identity command to an API error.
 func RefusedIdentity(agentID string, o ledger.Outcome) *api.Error {
 	switch o.Code {
 	case ledger.NotFound:
@@ -217,18 +217,18 @@ func RefusedIdentity(agentID string, o ledger.Outcome) *api.Error {
 
 var badKey = declare(entry{
 	code: "invalid_public_key", status: 422, layer: 2, retry: api.RetryNo,
-	means: "A public key is not one of Ed25519.",
-	hint:  "send its 32 bytes as 64 hexadecimal digits",
+	means: "The public key is not a valid Ed25519 key.",
+	hint:  "send the 32-byte key as 64 hexadecimal digits",
 })
 
-func BadKey(field string) *api.Error { return badKey.says("%s is no Ed25519 key", field) }
+func BadKey(field string) *api.Error { return badKey.says("%s is not an Ed25519 public key", field) }
 
 var notSigned = declare(entry{
 	code: "signature_required", status: 403, layer: 2, retry: api.RetryNo,
-	means: "An agent's key is changed by its own signature, or by a caller that the cluster knows.",
-	hint:  "sign the message as docs/security.md says, within a minute; or use a token of an administrator or for this agent",
+	means: "Changing an agent's key requires a signature by that key or an authenticated caller.",
+	hint:  "sign the message as described in docs/security.md and send it within a minute, or use a token for an administrator or for this agent",
 })
 
 func NotSigned(what string) *api.Error {
-	return notSigned.says("the %s has no signature of the agent's key, or one of another message or time", what)
+	return notSigned.says("the %s is not signed with the agent's key, or the signature covers a different message or time", what)
 }

@@ -9,13 +9,13 @@ import (
 
 var invalidManifest = declare(entry{
 	code: "invalid_manifest", status: 422, layer: 3, retry: api.RetryNo,
-	means: "An agent's manifest lacks something, or says something impossible.",
-	hint:  `the minimal form is {"agent_id":"a","capabilities":["vet:go"]}`,
+	means: "The agent manifest has a missing or invalid field.",
+	hint:  `a minimal manifest is {"agent_id":"a","capabilities":["vet:go"]}`,
 })
 
 func Manifest(detail string) *api.Error { return invalidManifest.says("manifest: %s", detail) }
 
-// RefusedAgent says what the ledger refuses about an agent.
+// RefusedAgent converts the ledger's rejection of an agent command to an API error.
 func RefusedAgent(id string, o ledger.Outcome) *api.Error {
 	o.Detail = "agent " + id + ": " + o.Detail
 	return RefusedChange(o)
@@ -23,7 +23,7 @@ func RefusedAgent(id string, o ledger.Outcome) *api.Error {
 
 var agentNotRegistered = declare(entry{
 	code: "agent_not_registered", status: 404, layer: 3, retry: api.RetryNo,
-	means: "The cluster knows no agent of that ID.",
+	means: "No agent is registered with this ID.",
 	hint:  "register its manifest first: POST /v1/agents/register",
 })
 
@@ -31,45 +31,45 @@ func NoAgent(id string) *api.Error { return agentNotRegistered.says("there is no
 
 var agentIDMissing = declare(entry{
 	code: "agent_id_missing", status: 422, layer: 3, retry: api.RetryNo,
-	means:  "The request does not say which agent it is for.",
-	noHint: "The detail says what has to name it.",
+	means:  "The request does not identify an agent.",
+	noHint: "The detail names the required field.",
 })
 
-// AgentIDMissing says what names an agent, and why.
+// AgentIDMissing rejects a request without an agent ID. detail names the required field.
 func AgentIDMissing(detail string) *api.Error { return agentIDMissing.says("%s", detail) }
 
 var badHeartbeat = declare(entry{
 	code: "bad_heartbeat", status: 422, layer: 3, retry: api.RetryNo,
-	means:  "A heartbeat's load is not within 0 and 1, or its count of tasks is negative.",
+	means:  "The heartbeat's load is outside the range 0 to 1, or its task count is negative.",
 	noHint: inDetail,
 })
 
 func BadHeartbeat(load float64, tasks int) *api.Error {
-	return badHeartbeat.says("load %g is not within 0 and 1, or current_tasks %d is negative", load, tasks)
+	return badHeartbeat.says("load (%g) must be between 0 and 1, and current_tasks (%d) must not be negative", load, tasks)
 }
 
 var unknownState = declare(entry{
 	code: "unknown_state", status: 400, layer: 5, retry: api.RetryNo,
-	means:  "There is no such state of a task or an agent.",
-	varies: "The hint lists the states there are.",
+	means:  "The task or agent state is not recognized.",
+	varies: "The hint lists the valid states.",
 })
 
 func UnknownTaskState(state, known string) *api.Error {
-	return unknownState.says("there is no task state %q", state).WithHint("states: %s", known)
+	return unknownState.says("unknown task state %q", state).WithHint("valid states: %s", known)
 }
 
 func UnknownAgentState(state string, known []string) *api.Error {
-	return unknownState.says("there is no agent state %.64q", state).WithHint("want one of: %s", strings.Join(known, ", "))
+	return unknownState.says("unknown agent state %.64q", state).WithHint("use one of: %s", strings.Join(known, ", "))
 }
 
-// ToldState is a state that no agent says of itself.
+// ToldState rejects a state that an agent cannot report for itself.
 func ToldState(state string) *api.Error {
-	return unknownState.says("state %.64q: an agent says healthy, degraded, busy, stuck, offline or draining", state).WithHint("leave it out while the agent takes tasks")
+	return unknownState.says("invalid state %.64q: use healthy, degraded, busy, stuck, offline or draining", state).WithHint("omit the state while the agent is accepting tasks")
 }
 
 var badRating = declare(entry{
 	code: "bad_rating", status: 422, layer: 3, retry: api.RetryNo,
-	means:  "What an agent says of another, or of itself, can't be taken.",
+	means:  "The rating or self-reported data is invalid.",
 	noHint: inDetail,
 })
 
@@ -77,40 +77,40 @@ func BadRating(format string, args ...any) *api.Error { return badRating.says(fo
 
 var noSharedWork = declare(entry{
 	code: "no_shared_work", status: 409, layer: 3, retry: api.RetryNo,
-	means: "Agents rate those that they have worked with.",
-	hint:  "rate an agent after a task that one asked the other for or handed over, or that was of one session",
+	means: "An agent can rate only agents that it has worked with.",
+	hint:  "rate the agent after one of you has submitted or handed off a task to the other, or after you have worked in the same session",
 })
 
 func NoSharedWork(a, b string) *api.Error {
-	return noSharedWork.says("none of the newest tasks of %s and %s was the other's business, too", a, b)
+	return noSharedWork.says("agents %s and %s have no recent task in common", a, b)
 }
 
 var unknownTier = declare(entry{
 	code: "unknown_tier", status: 422, layer: 3, retry: api.RetryNo,
-	means:  "There is no such tier of trust.",
-	varies: "The hint lists the tiers there are.",
+	means:  "The trust tier is not recognized.",
+	varies: "The hint lists the valid tiers.",
 })
 
 func UnknownTier(tier string, known []string) *api.Error {
-	return unknownTier.says("tier %.64q", tier).WithHint("want one of: %s", strings.Join(known, ", "))
+	return unknownTier.says("unknown tier %.64q", tier).WithHint("use one of: %s", strings.Join(known, ", "))
 }
 
 var manifestChanged = declare(entry{
 	code: "manifest_changed", status: 409, layer: 3, retry: api.RetryNo,
-	means: "An agent opens a session with the digest of a manifest that is not the one it is registered with.",
-	hint:  "send the manifest with the hello, or none of its digest",
+	means: "The manifest digest in the session's hello message does not match the agent's registered manifest.",
+	hint:  "include the manifest in the hello message, or omit the digest",
 })
 
 func ManifestChanged(agent string) *api.Error {
-	return manifestChanged.says("agent %s is registered with another manifest", agent)
+	return manifestChanged.says("agent %s is registered with a different manifest", agent)
 }
 
 var logPieceTooLarge = declare(entry{
 	code: "log_piece_too_large", status: 413, layer: 1, retry: api.RetryNo,
-	means: "An agent sends more of a command's output at once than a node keeps.",
-	hint:  "send the end of it: no more is kept",
+	means: "The chunk of command output is larger than the node's log buffer for a task.",
+	hint:  "send only the end of the output; the node keeps no more than that",
 })
 
 func LogPieceTooLarge(n int, at int64) *api.Error {
-	return logPieceTooLarge.says("%d bytes of log at %d, at most %d at once", n, at, api.MaxLogBytes)
+	return logPieceTooLarge.says("log chunk of %d bytes at offset %d exceeds the limit of %d bytes", n, at, api.MaxLogBytes)
 }

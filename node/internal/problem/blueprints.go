@@ -4,7 +4,7 @@ import "github.com/quorate/quorate/node/api"
 
 var invalidBlueprint = declare(entry{
 	code: "invalid_blueprint", status: 422, layer: 1, retry: api.RetryNo,
-	means:  "The text is no blueprint: it begins with fields in YAML between two lines of three dashes.",
+	means:  "The blueprint is invalid. It must begin with YAML front matter between two lines of three dashes.",
 	noHint: inDetail,
 })
 
@@ -12,8 +12,8 @@ func InvalidBlueprint(err error) *api.Error { return invalidBlueprint.says("%v",
 
 var invalidSystem = declare(entry{
 	code: "invalid_system", status: 422, layer: 1, retry: api.RetryNo,
-	means: "The machine that blueprints are to fit has less than no memory or disk.",
-	hint:  "give ram_gb and disk_gb in GB, 0 or more",
+	means: "The system description has a negative memory or disk size.",
+	hint:  "set ram_gb and disk_gb to 0 or more, in GB",
 })
 
 func InvalidSystem(field string, gb float64) *api.Error {
@@ -22,8 +22,8 @@ func InvalidSystem(field string, gb float64) *api.Error {
 
 var blueprintNotFound = declare(entry{
 	code: "blueprint_not_found", status: 404, layer: 1, retry: api.RetryNo,
-	means: "The cluster has no blueprint of that ID.",
-	hint:  "quorate blueprint list --all has them",
+	means: "No blueprint has this ID.",
+	hint:  "run quorate blueprint list --all to see the IDs",
 })
 
 func NoBlueprint(id string) *api.Error {
@@ -32,7 +32,7 @@ func NoBlueprint(id string) *api.Error {
 
 var blueprintVerified = declare(entry{
 	code: "blueprint_verified", status: 409, layer: 1, retry: api.RetryNo,
-	means: "The blueprint was verified as it is, and another text may not take its place.",
+	means: "A verified blueprint cannot be replaced.",
 	hint:  "submit it under another ID, or remove the verified one first: quorate blueprint remove ID",
 })
 

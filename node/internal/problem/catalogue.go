@@ -2,28 +2,27 @@ package problem
 
 import "github.com/quorate/quorate/node/api"
 
-// entry is one code of the catalogue.
+// entry describes one error code.
 type entry struct {
 	code   string
 	status int
-	full   int // a second status, when the node as a whole has no room; 0: there is none
-	layer  int // 0: that of the cause
+	full   int // status used when a node-wide limit is reached; 0 if none
+	layer  int // 0 means the layer of the cause
 	retry  api.Retry
-	means  string // a sentence
+	means  string // the meaning of the code, as a sentence
 
-	// One of these three is there. hint is what to do: each error has it, unless
-	// its constructor or caller says something closer to the case. varies is what
-	// the hints say when each case has its own, noHint why there are none; both are
-	// sentences.
+	// Exactly one of these is set. hint is the default fix, which a constructor or caller may
+	// override. varies describes the hints if each error has its own. noHint explains why there is
+	// no hint. varies and noHint are full sentences.
 	hint, varies, noHint string
 
-	local bool // made in the caller's own process, by no node
+	local bool // created in the caller's process, never returned by a node
 }
 
-// inDetail is why most refusals of a request need no hint.
-const inDetail = "The detail says what is wrong, and what is wanted."
+// inDetail is the noHint text of most validation errors.
+const inDetail = "The detail describes the problem and the valid values."
 
-// catalogue is every entry, in the order of their files.
+// catalogue holds all entries in declaration order.
 var catalogue []*entry
 
 func declare(e entry) *entry {
@@ -31,21 +30,21 @@ func declare(e entry) *entry {
 	return &e
 }
 
-// says makes an error of the entry.
+// says returns an error with the entry's code and default hint.
 func (x *entry) says(format string, args ...any) *api.Error {
 	e := api.Errorf(x.status, x.layer, x.code, x.retry, format, args...)
 	e.Hint = x.hint
 	return e
 }
 
-// whole makes an error of the entry that is about the node as a whole.
+// whole is like says, but uses the status for a node-wide limit.
 func (x *entry) whole(format string, args ...any) *api.Error {
 	e := x.says(format, args...)
 	e.Status = x.full
 	return e
 }
 
-// of names the task that an error is about.
+// of sets the task ID of e and returns e.
 func of(id string, e *api.Error) *api.Error {
 	e.Task = id
 	return e

@@ -10,45 +10,45 @@ import (
 var (
 	notCertified = declare(entry{
 		code: "not_certified", status: 403, layer: 6, retry: api.RetryNo,
-		means:  "The fleet asks for a certificate that the agent does not have, or has lost: its time is over, or its key, model or capabilities changed.",
-		varies: "The hint has the command that tests the agent.",
+		means:  "The fleet requires a certificate that the agent does not have. A certificate lapses when it expires or when the agent's key, model or capabilities change.",
+		varies: "The hint gives the command that tests the agent.",
 	})
 	certificateNotFound = declare(entry{
 		code: "certificate_not_found", status: 404, layer: 6, retry: api.RetryNo,
-		means:  "The agent never had a certificate.",
-		varies: "The hint has the command that tests the agent.",
+		means:  "The agent has never been certified.",
+		varies: "The hint gives the command that tests the agent.",
 	})
 	invalidReport = declare(entry{
 		code: "invalid_report", status: 422, layer: 6, retry: api.RetryNo,
-		means:  "A test report lacks something, or says what the cluster did not see.",
+		means:  "The test report is incomplete or does not match the cluster's records.",
 		noHint: inDetail,
 	})
 	testOutdated = declare(entry{
 		code: "test_outdated", status: 409, layer: 6, retry: api.RetryNo,
-		means: "The agent has another model, key or set of capabilities than when it was tested.",
-		hint:  "test it again, as it is now",
+		means: "The agent's model, key or capabilities have changed since it was tested.",
+		hint:  "test the agent again",
 	})
 	invalidDemand = declare(entry{
 		code: "invalid_demand", status: 422, layer: 6, retry: api.RetryNo,
-		means:  "What a fleet asks of its agents can't be taken.",
+		means:  "The fleet's certification requirement is invalid.",
 		noHint: inDetail,
 	})
 )
 
-// NotCertified refuses an agent what its fleet asks a certificate for.
+// NotCertified rejects an agent that lacks the certificate its fleet requires for a capability.
 func NotCertified(agent, fleet, capability, tier string) *api.Error {
-	return notCertified.says("agent %s has no certificate %s, which fleet %s asks for %s", agent, tier, fleet, capability).WithHint("quorate agent test %s", agent)
+	return notCertified.says("agent %s has no %s certificate, which fleet %s requires for %s", agent, tier, fleet, capability).WithHint("quorate agent test %s", agent)
 }
 
 var notTheAgent = declare(entry{
 	code: "not_the_agent", status: 403, layer: 6, retry: api.RetryNo,
-	means: "The fleet's tasks are for another agent alone.",
-	hint:  "do nothing: the refusal is an answer",
+	means: "The fleet's tasks are restricted to a different agent.",
+	hint:  "no action is needed; the restriction is intentional",
 })
 
-// NotTheAgent refuses an agent what is another's alone.
+// NotTheAgent rejects an agent because the fleet is restricted to a different one.
 func NotTheAgent(agent, fleet, only string) *api.Error {
-	return notTheAgent.says("fleet %s is for agent %s alone, not for %s", fleet, only, agent)
+	return notTheAgent.says("fleet %s is restricted to agent %s; agent %s is not allowed", fleet, only, agent)
 }
 
 func NoCertificate(agent string) *api.Error {
@@ -59,7 +59,7 @@ func InvalidReport(format string, args ...any) *api.Error { return invalidReport
 
 func InvalidDemand(format string, args ...any) *api.Error { return invalidDemand.says(format, args...) }
 
-// RefusedCertificate says what the ledger refuses about a certificate.
+// RefusedCertificate converts the ledger's rejection of a certificate command to an API error.
 func RefusedCertificate(agent string, o ledger.Outcome) *api.Error {
 	switch o.Code {
 	case ledger.NotFound:
@@ -72,16 +72,16 @@ func RefusedCertificate(agent string, o ledger.Outcome) *api.Error {
 	return RefusedChange(o)
 }
 
-// TestOutdated says what changed since the test.
+// TestOutdated reports that the agent has changed since it was tested.
 func TestOutdated(what string) *api.Error { return testOutdated.says("%s", what) }
 
 var notEarned = declare(entry{
 	code: "not_earned", status: 422, layer: 6, retry: api.RetryNo,
-	means: "The report earns no certificate.",
-	hint:  "quorate help certification says what each test wants, with a script that passes",
+	means: "The test results do not qualify for a certificate.",
+	hint:  "run quorate help certification for each test's requirements and a script that passes",
 })
 
-// NotEarned names the tests that were not passed.
+// NotEarned lists the tests that the agent did not pass.
 func NotEarned(agent string, missing []string) *api.Error {
 	return notEarned.says("agent %s did not pass %s", agent, strings.Join(missing, ", "))
 }

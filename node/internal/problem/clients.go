@@ -2,223 +2,223 @@ package problem
 
 import "github.com/quorate/quorate/node/api"
 
-// Codes of clients: of node/api, node/client and the command line, which can't import
-// this package. A test compares these entries with the errors that they make.
+// This file declares the codes created by node/api, node/client and the CLI, which cannot import
+// this package. A test checks the entries against their source.
 
-// Of node/api/text, which reads JSON for nodes.
+// Codes from node/api/text, which decodes JSON requests.
 var (
 	_ = declare(entry{
 		code: "unknown_field", status: 400, layer: 2, retry: api.RetryNo,
-		means:  "The JSON has a field that the operation does not know.",
-		varies: "The hint lists those it has.",
+		means:  "The JSON contains a field that the operation does not accept.",
+		varies: "The hint lists the valid fields.",
 	})
 	_ = declare(entry{
 		code: "wrong_type", status: 400, layer: 2, retry: api.RetryNo,
-		means: "A field of the JSON is a string where a number is wanted, say.",
-		hint:  "GET /openapi.json has the types",
+		means: "A JSON field has the wrong type, such as a string instead of a number.",
+		hint:  "see GET /openapi.json for the field types",
 	})
 )
 
-// Of node/client and its agents.
+// Codes from node/client and its agents.
 var (
 	_ = declare(entry{
 		code: "no_answer", status: 503, layer: 2, retry: api.RetrySameKey, local: true,
-		means:  "No node answered in the time that the caller waits.",
-		noHint: "The detail names the nodes, and why each did not answer.",
+		means:  "No node responded before the client's timeout.",
+		noHint: "The detail lists each node and its error.",
 	})
 	_ = declare(entry{
 		code: "unexpected_answer", status: 502, layer: 2, retry: api.RetryNo, local: true,
-		means:  "What answered is no node, or one that the client does not understand. A proxy's answer keeps its status, and after 502, 503 and 504 a repetition may help.",
-		noHint: "The detail has what was answered.",
+		means:  "The client does not recognize the response, which may not be from a Quorate node. A proxy's response keeps its HTTP status; a retry may succeed after 502, 503 or 504.",
+		noHint: "The detail includes the response.",
 	})
 	_ = declare(entry{
 		code: "untrusted_node", status: 502, layer: 2, retry: api.RetryNo, local: true,
-		means: "A node's certificate is not one that the client trusts, or the node does not trust the client's.",
+		means: "The client does not trust the node's TLS certificate, or the node does not trust the client's.",
 		hint:  "check Config.TLS, or SSL_CERT_FILE",
 	})
 	_ = declare(entry{
 		code: "bad_answer", status: 502, layer: 7, retry: api.RetryNo, local: true,
-		means:  "A node answered a question about its audit log with something else.",
-		noHint: "The detail has what was answered.",
+		means:  "A node returned an invalid response to an audit log request.",
+		noHint: "The detail includes the response.",
 	})
 	_ = declare(entry{
 		code: "agent_not_at_work", status: 409, layer: 6, retry: api.RetryLater, local: true,
-		means: "An agent that is to be tested takes no work.",
-		hint:  "start it, and test it while it works",
+		means: "The agent under test is not accepting tasks.",
+		hint:  "start the agent, then run the test again",
 	})
 	_ = declare(entry{
 		code: "not_a_capability", status: 422, layer: 6, retry: api.RetryNo, local: true,
-		means:  "An agent was to be tested for something that its manifest does not have.",
-		varies: "The hint lists what it can do.",
+		means:  "The capability to test is not in the agent's manifest.",
+		varies: "The hint lists the agent's capabilities.",
 	})
 	_ = declare(entry{
 		code: "not_a_test", status: 422, layer: 6, retry: api.RetryNo, local: true,
-		means:  "A test was to be left out that the agent does not get.",
-		varies: "The hint lists those that it gets.",
+		means:  "The test to skip does not apply to this agent.",
+		varies: "The hint lists the tests that apply.",
 	})
 	_ = declare(entry{
 		code: "tests_failed", status: 403, layer: 6, retry: api.RetryNo, local: true,
-		means: "The agent failed a test. It may have earned a lower tier all the same.",
-		hint:  "quorate help certification says what each test wants, with a script that passes",
+		means: "The agent failed a test. It may still have qualified for a lower tier.",
+		hint:  "run quorate help certification for each test's requirements and a script that passes",
 	})
 	_ = declare(entry{
 		code: "test_too_long", status: 504, layer: 6, retry: api.RetryNo, local: true,
-		means: "The tests of an agent did not end in two minutes.",
-		hint:  "give each of them less time: --limit",
+		means: "The agent's tests did not finish within two minutes.",
+		hint:  "lower the time limit per test with --limit",
 	})
 	_ = declare(entry{
 		code: "certificate_foreign", status: 422, layer: 6, retry: api.RetryNo, local: true,
-		means: "None of the keys that you trust is of the cluster that gave the certificate: it is another cluster, or one that is gone.",
-		hint:  "take the keys of that cluster; if it was removed, have the agent tested where it works now",
+		means: "The certificate was issued by a cluster that is not among your trusted keys.",
+		hint:  "get the issuing cluster's keys; if that cluster no longer exists, test the agent in its current cluster",
 	})
 	_ = declare(entry{
 		code: "awaiting_approval", status: 409, layer: 7, retry: api.RetryLater, local: true,
-		means:  "The time to wait for an effect's approval is over, and nobody has decided.",
-		varies: "The hint says who is waited for, and how to go on.",
+		means:  "The wait for approval timed out before anyone approved or rejected the effect.",
+		varies: "The hint names the approvers and explains how to continue.",
 	})
 	_ = declare(entry{
 		code: "action_failed", status: 409, layer: 7, retry: api.RetryNo, local: true,
-		means:  "The command that performs an effect failed, so it did not happen.",
-		noHint: "The detail has the end of what the command printed.",
+		means:  "The effect's command failed, so the effect is treated as not performed.",
+		noHint: "The detail includes the end of the command's output.",
 	})
 	_ = declare(entry{
 		code: "action_killed", status: 409, layer: 7, retry: api.RetryNo, local: true,
-		means: "A signal ended the command that performs an effect, at another level than exactly_once: nobody knows whether it happened.",
-		hint:  "the same again does it a second time; only exactly_once finds out first",
+		means: "A signal killed the effect's command. The guarantee is not exactly_once, so the cluster does not check whether the effect happened.",
+		hint:  "running it again may repeat the effect; only exactly_once verifies the outcome first",
 	})
 )
 
-// Of the command line, where a command's answer is an exit code.
+// Codes from the CLI, which maps them to exit codes.
 var (
 	_ = declare(entry{
 		code: "usage", status: 400, layer: 2, retry: api.RetryNo, local: true,
-		means:  "The command line has a flag or an argument that the command does not take.",
+		means:  "The command was given an invalid flag or argument.",
 		noHint: inDetail,
 	})
 	_ = declare(entry{
 		code: "interrupted", status: 499, layer: 2, retry: api.RetrySameKey, local: true,
-		means:  "A signal ended the command before its answer came.",
-		noHint: "Run the command again, with the same idempotency key if it changes something.",
+		means:  "A signal interrupted the command before it received a response.",
+		noHint: "Run the command again. If it makes a change, use the same idempotency key.",
 	})
 	_ = declare(entry{
 		code: "failed", status: 500, layer: 1, retry: api.RetryNo, local: true,
-		means:  "The command failed on this machine, for a reason that has no other code.",
-		noHint: "The detail has the cause.",
+		means:  "The command failed locally for a reason that has no specific code.",
+		noHint: "The detail gives the cause.",
 	})
 	_ = declare(entry{
 		code: "file", status: 500, layer: 2, retry: api.RetryNo, local: true,
-		means:  "A file can't be read or written.",
+		means:  "A file cannot be read or written.",
 		noHint: "The detail names the file and the cause.",
 	})
 	_ = declare(entry{
 		code: "node_stopped", status: 500, layer: 5, retry: api.RetryNo, local: true,
-		means: "A node that this process ran stopped by itself.",
-		hint:  "the node's log has more",
+		means: "A node running in this process stopped unexpectedly.",
+		hint:  "see the node's log",
 	})
 	_ = declare(entry{
 		code: "some_refused", status: 422, layer: 5, retry: api.RetryNo, local: true,
-		means:  "Some tasks of a file were refused.",
-		noHint: "The command has printed each with its reason.",
+		means:  "Some tasks in the file were rejected.",
+		noHint: "The command prints each rejected task and the reason.",
 	})
 	_ = declare(entry{
 		code: "not_completed", status: 409, layer: 5, retry: api.RetryNo, local: true,
-		means:  "A task that the command waited for ended, and not with success.",
-		noHint: "The detail says how it ended.",
+		means:  "The task that the command was waiting for finished unsuccessfully.",
+		noHint: "The detail gives the task's outcome.",
 	})
 	_ = declare(entry{
 		code: "not_accepted", status: 409, layer: 4, retry: api.RetryNo, local: true,
 		means:  "A handoff that the command waited for was not accepted.",
-		noHint: "The detail says what became of it.",
+		noHint: "The detail gives the handoff's outcome.",
 	})
 	_ = declare(entry{
 		code: "dead_letters", status: 409, layer: 5, retry: api.RetryNo, local: true,
-		means:  "All layers are well, and there are tasks that nobody can or may finish.",
+		means:  "All layers are healthy, but some tasks are dead letters that no agent can finish.",
 		varies: "The hint names the command that lists them.",
 	})
 	_ = declare(entry{
 		code: "node_missing", status: 503, layer: 5, retry: api.RetryLater, local: true,
-		means: "All shards are led, and a node can't be reached: it is down, or has stopped because its history is another.",
-		hint:  "look at the end of its log, and keep its data directory until you know why it stopped",
+		means: "All shards have leaders, but a node is unreachable. It is down, or it stopped because its history diverged.",
+		hint:  "check the end of the node's log, and keep its data directory until you know why it stopped",
 	})
 	_ = declare(entry{
 		code: "unhealthy", status: 503, layer: 5, retry: api.RetryLater, local: true,
-		means:  "A layer of the node is broken.",
-		noHint: "The command has printed each check with its advice.",
+		means:  "A health check failed in one of the node's layers.",
+		noHint: "The command prints each check with a suggested fix.",
 	})
 	_ = declare(entry{
 		code: "no_quorum", status: 503, layer: 5, retry: api.RetryLater, local: true,
 		means: "Some shards have no leader.",
-		hint:  "start the nodes that are down; if most of them are lost for good: quorate restore --help",
+		hint:  "start the nodes that are down; if a majority is permanently lost, see quorate restore --help",
 	})
 	_ = declare(entry{
 		code: "nobody_came", status: 504, layer: 5, retry: api.RetryLater, local: true,
-		means:  "No agent took the tasks of an evaluation within the time that --wait gives.",
-		varies: "The hint has the command that lists who could.",
+		means:  "No agent accepted the evaluation's tasks within the --wait timeout.",
+		varies: "The hint gives the command that lists eligible agents.",
 	})
 	_ = declare(entry{
 		code: "still_under_way", status: 504, layer: 5, retry: api.RetryLater, local: true,
-		means: "A node is still coming or leaving when the time to wait is over.",
-		hint:  "it goes on by itself: quorate node list",
+		means: "The wait timed out while a node was still joining or leaving.",
+		hint:  "the change continues in the background; follow it with quorate node list",
 	})
 	_ = declare(entry{
 		code: "backup_failed", status: 500, layer: 5, retry: api.RetryNo, local: true,
-		means:  "No backup was made.",
-		noHint: "The detail has the cause.",
+		means:  "The backup could not be created.",
+		noHint: "The detail gives the cause.",
 	})
 	_ = declare(entry{
 		code: "backup_damaged", status: 500, layer: 5, retry: api.RetryNo, local: true,
-		means:  "The file is no backup, or is damaged.",
-		noHint: "The detail names the place.",
+		means:  "The file is corrupt or is not a backup.",
+		noHint: "The detail gives the location of the problem.",
 	})
 	_ = declare(entry{
 		code: "restore_failed", status: 500, layer: 5, retry: api.RetryNo, local: true,
-		means: "No cluster was made of the backup.",
-		hint:  "nothing was restored; `quorate restore --help` has the steps",
+		means: "The cluster could not be restored from the backup.",
+		hint:  "nothing was restored; see `quorate restore --help` for the steps",
 	})
 )
 
-// Of the command line, about the audit log.
+// Codes from the CLI's audit log commands.
 var (
 	_ = declare(entry{
 		code: "bad_checkpoint", status: 502, layer: 7, retry: api.RetryNo, local: true,
-		means:  "What a node answered is no checkpoint.",
-		noHint: "The detail has the cause.",
+		means:  "The node returned an invalid audit checkpoint.",
+		noHint: "The detail gives the cause.",
 	})
 	_ = declare(entry{
 		code: "export_cut_off", status: 502, layer: 7, retry: api.RetryLater, local: true,
-		means: "An export ended too soon, and its file is not whole.",
+		means: "The export was interrupted, and the file is incomplete.",
 		hint:  "remove the file and export again",
 	})
 	_ = declare(entry{
 		code: "keys_missing", status: 422, layer: 7, retry: api.RetryNo, local: true,
-		means: "There is no file with the public keys that an export is verified with.",
-		hint:  "ask those you trust for their keys (on a node: quorate ledger keys), or give --keys FILE",
+		means: "The public key file needed to verify the export was not found.",
+		hint:  "get the keys from a source that you trust (run quorate ledger keys on a node), or pass --keys FILE",
 	})
-	_ = declare(refuted("not_verified", "The export, its checkpoint or its keys can't be read."))
-	_ = declare(refuted("export_altered", "A record of the export is not the one that the cluster signed."))
-	_ = declare(refuted("export_missing", "The export lacks a record."))
-	_ = declare(refuted("export_reordered", "The export has its records in another order."))
-	_ = declare(refuted("export_truncated", "The export lacks its end."))
-	_ = declare(refuted("export_foreign", "The export and the checkpoint are not of one log."))
+	_ = declare(refuted("not_verified", "The export, its checkpoint or its keys cannot be read."))
+	_ = declare(refuted("export_altered", "A record in the export differs from the one that the cluster signed."))
+	_ = declare(refuted("export_missing", "A record is missing from the export."))
+	_ = declare(refuted("export_reordered", "The records in the export are out of order."))
+	_ = declare(refuted("export_truncated", "The export is truncated."))
+	_ = declare(refuted("export_foreign", "The export and the checkpoint are from different audit logs."))
 	_ = declare(entry{
 		code: "not_all_verified", status: 503, layer: 7, retry: api.RetryLater, local: true,
-		means: "Some nodes did not answer; the ledgers of the others agree.",
-		hint:  "ask again when they are up",
+		means: "Some nodes did not respond. The ledgers of the other nodes agree.",
+		hint:  "retry when all nodes are up",
 	})
 	_ = declare(entry{
 		code: "ledgers_differ", status: 500, layer: 7, retry: api.RetryNo, local: true,
-		means:  "Two nodes have different histories of one shard.",
-		varies: "Keep both directories. The hint says how to find out which one the cluster goes on with.",
+		means:  "Two nodes have different histories for the same shard.",
+		varies: "Keep both data directories. The hint explains how to determine which history the cluster is using.",
 	})
 	_ = declare(entry{
 		code: "ledgers_not_compared", status: 500, layer: 7, retry: api.RetryLater, local: true,
-		means:  "Each node's ledger verifies, and a node can't say what its log was at the other's length.",
-		noHint: "The detail has the node's answer, and its hint, if there was one, is this error's.",
+		means:  "Each node's ledger is valid, but they could not be compared: one node cannot compute its tree head at the other's log size.",
+		noHint: "The detail includes the node's error. The hint, if any, comes from that error.",
 	})
 )
 
-// refuted is a code of an export that does not verify.
+// refuted returns the entry for an export verification failure.
 func refuted(code, means string) entry {
 	return entry{code: code, status: 422, layer: 7, retry: api.RetryNo, local: true, means: means,
-		hint: "take export, checkpoint and keys that belong together; if they do, the file is not what the cluster signed"}
+		hint: "check that the export, checkpoint and keys belong together; if they do, the file differs from the log that the cluster signed"}
 }

@@ -7,19 +7,19 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// ReplaceNode is what to do about a node whose data is damaged beyond mending.
+// ReplaceNode returns the hint for a node whose data cannot be repaired.
 func ReplaceNode(nodeID string) string {
-	return fmt.Sprintf("keep its directory; `quorate node remove %s`, then `quorate node add` with a new node ID, and start that with an empty one. "+
-		"A cluster of one node is restored from a backup: `quorate restore`", nodeID)
+	return fmt.Sprintf("keep its data directory; run `quorate node remove %s`, then `quorate node add` with a new node ID, and start the new node with an empty directory. "+
+		"For a single-node cluster, restore a backup with `quorate restore`", nodeID)
 }
 
 var cannotStart = declare(entry{
 	code: "cannot_start", status: 500, retry: api.RetryNo, local: true,
-	means:  "The node did not start.",
-	noHint: "The detail names the cause; a hint is there when data is damaged.",
+	means:  "The node failed to start.",
+	noHint: "The detail gives the cause. If data is corrupt, the hint explains how to recover.",
 })
 
-// CannotStart names the layer of the cause.
+// CannotStart reports a startup failure in the given layer.
 func CannotStart(layer int, cause error) *api.Error {
 	e := cannotStart.says("%v", cause)
 	e.Layer = layer
@@ -28,8 +28,8 @@ func CannotStart(layer int, cause error) *api.Error {
 
 var noShard = declare(entry{
 	code: "no_shard", status: 404, layer: 5, retry: api.RetryNo,
-	means: "The cluster has no such shard, or the node has no replica of it.",
-	hint:  "`quorate status` lists the shards, and the nodes that have them",
+	means: "The shard does not exist, or this node has no replica of it.",
+	hint:  "run `quorate status` to list the shards and their replicas",
 })
 
 func NoShard(shard uint32) *api.Error { return noShard.says("there is no shard %d", shard) }
@@ -40,23 +40,23 @@ func NoReplica(shard uint32) *api.Error {
 
 var noLeader = declare(entry{
 	code: "no_leader", status: 503, layer: 5, retry: api.RetryLater,
-	means: "A shard has no leader that the node reaches, so nothing can be decided there.",
-	hint:  "a majority of the nodes must be up: look at `quorate status`",
+	means: "The node cannot reach a leader for the shard, so the shard cannot process requests.",
+	hint:  "a majority of the nodes must be up; check `quorate status`",
 })
 
 func NoLeader(shard uint32) *api.Error {
 	return noLeader.says("shard %d has no reachable leader", shard)
 }
 
-// LeaderSilent is a question that no answer came to.
+// LeaderSilent reports that a request to the shard's leader timed out.
 func LeaderSilent(shard uint32) *api.Error {
-	return noLeader.says("the leader of shard %d did not answer in time", shard)
+	return noLeader.says("the leader of shard %d did not respond in time", shard)
 }
 
 var notLeader = declare(entry{
 	code: "not_leader", status: 503, layer: 5, retry: api.RetryLater,
-	means: "Only a shard's leader can do this, and another node leads it.",
-	hint:  "ask the node that `quorate status` names as its leader",
+	means: "The operation must run on the shard's leader, which is another node.",
+	hint:  "send the request to the leader shown by `quorate status`",
 })
 
 func LedElsewhere(shard uint32) *api.Error {
@@ -65,16 +65,16 @@ func LedElsewhere(shard uint32) *api.Error {
 
 var notThereYet = declare(entry{
 	code: "not_there_yet", status: 503, layer: 5, retry: api.RetryLater,
-	means: "The node's replica has not reached what is asked about.",
-	hint:  "ask again in a moment, or another node",
+	means: "The node's replica has not caught up to the requested position.",
+	hint:  "retry shortly, or use another node",
 })
 
-// NotThereYet says how far a replica is.
+// NotThereYet reports that a replica is behind the requested position.
 func NotThereYet(format string, args ...any) *api.Error { return notThereYet.says(format, args...) }
 
 var notFormed = declare(entry{
 	code: "not_formed", status: 503, layer: 5, retry: api.RetryLater,
-	means: "The nodes have not found one another yet, and there is no cluster.",
+	means: "The cluster has not formed yet because its nodes have not discovered each other.",
 	hint:  "start the other nodes with --join pointing at one another",
 })
 
@@ -82,30 +82,30 @@ func NotFormed(waiting string) *api.Error {
 	return notFormed.says("the cluster is not formed yet: %s", waiting)
 }
 
-// NothingToBackUp is a cluster that has no shards yet.
+// NothingToBackUp rejects a backup of a cluster that has no shards yet.
 func NothingToBackUp() *api.Error {
 	return notFormed.says("the cluster has no shards yet: there is nothing to back up")
 }
 
 var noMemberReachable = declare(entry{
 	code: "no_member_reachable", status: 503, layer: 5, retry: api.RetryLater,
-	means: "A gateway reaches no member of its cluster.",
-	hint:  "use a member's address, or wait",
+	means: "The gateway cannot reach any cluster member.",
+	hint:  "connect to a member directly, or retry later",
 })
 
-// NoMember is a gateway that knows none.
+// NoMember reports that a gateway has no member to forward to.
 func NoMember() *api.Error {
-	return noMemberReachable.says("this gateway knows no reachable member of its cluster")
+	return noMemberReachable.says("this gateway has not found a reachable cluster member")
 }
 
-// NoMemberAnswers is a gateway that tried those it knows.
+// NoMemberAnswers reports that a gateway tried all known members without success.
 func NoMemberAnswers(err error) *api.Error {
-	return noMemberReachable.says("this gateway reaches no member of its cluster: %v", err)
+	return noMemberReachable.says("this gateway cannot reach any cluster member: %v", err)
 }
 
 var invalidNodeID = declare(entry{
 	code: "invalid_node_id", status: 422, layer: 5, retry: api.RetryNo,
-	means:  "A node can't have that ID.",
+	means:  "The node ID is invalid.",
 	noHint: inDetail,
 })
 
@@ -113,31 +113,31 @@ func InvalidNodeID(id, want string) *api.Error { return invalidNodeID.says("node
 
 var invalidAddress = declare(entry{
 	code: "invalid_address", status: 422, layer: 5, retry: api.RetryNo,
-	means:  "A node can't be reached at that address.",
+	means:  "The node's peer address is invalid.",
 	noHint: inDetail,
 })
 
 func InvalidAddress(nodeID string, err error) *api.Error {
-	return invalidAddress.says("the peer address of node %s: %v", nodeID, err)
+	return invalidAddress.says("invalid peer address for node %s: %v", nodeID, err)
 }
 
 var invalidJoin = declare(entry{
 	code: "invalid_join", status: 422, layer: 5, retry: api.RetryNo,
-	means: "A node asks to join with no raft ID, or with another cluster's ID.",
-	hint:  "start it with --join ADDRESS of a member of its own cluster",
+	means: "The join request has no raft ID, or has the ID of a different cluster.",
+	hint:  "start the node with --join set to the address of a member of its own cluster",
 })
 
 func InvalidJoin(cluster []byte) *api.Error {
-	return invalidJoin.says("a node joins with its raft ID and the ID of this cluster, %x", cluster)
+	return invalidJoin.says("a join request must include the node's raft ID and this cluster's ID, %x", cluster)
 }
 
-// NotCome is a node that was admitted and is not there.
+// NotCome reports that an admitted node has not joined yet.
 func NotCome(nodeID string) *api.Error {
-	return badState.says("node %s is admitted and has not come yet", nodeID).WithHint("start it with --join ADDRESS of a member")
+	return badState.says("node %s is admitted but has not joined yet", nodeID).WithHint("start it with --join set to the address of a member")
 }
 
 func NodeRemoved(nodeID string) *api.Error {
-	return nodeRemoved.says("node %s was removed from the cluster and never returns", nodeID)
+	return nodeRemoved.says("node %s was removed from the cluster and cannot rejoin", nodeID)
 }
 
 func NoNode(nodeID string) *api.Error {
@@ -146,37 +146,37 @@ func NoNode(nodeID string) *api.Error {
 
 var notCaughtUp = declare(entry{
 	code: "not_caught_up", status: 409, layer: 5, retry: api.RetryLater,
-	means: "A node is to become a full member, and does not have all data yet.",
-	hint:  "it is promoted by itself once it has kept up for a while",
+	means: "The node cannot be promoted to a full member because it is still catching up.",
+	hint:  "it is promoted automatically after it has stayed caught up for a while",
 })
 
 func NotCaughtUp(nodeID string, healthyFor time.Duration) *api.Error {
 	return notCaughtUp.says("node %s has not caught up with the control shard", nodeID).
-		WithHint("it is promoted by itself once it has kept up for %v", healthyFor)
+		WithHint("it is promoted automatically after it has stayed caught up for %v", healthyFor)
 }
 
-// ChangePending is a shard whose members change already.
+// ChangePending reports that the shard already has a membership change in progress.
 func ChangePending(err error) *api.Error { return changeUnderWay.says("%v", err) }
 
 var changeRefused = declare(entry{
 	code: "membership_change_refused", status: 409, layer: 5, retry: api.RetryNo,
-	means: "Raft does not take the change of a shard's members.",
-	hint:  "`quorate node list` and `quorate doctor` show how the members stand",
+	means: "Raft rejected the change to the shard's membership.",
+	hint:  "check the members with `quorate node list` and `quorate doctor`",
 })
 
 func ChangeRefused(err error) *api.Error { return changeRefused.says("%v", err) }
 
 var placedHere = declare(entry{
 	code: "placed_here", status: 409, layer: 5, retry: api.RetryLater,
-	means: "A replica is not dropped, for the cluster has it placed on this node.",
-	hint:  "the nodes move replicas by themselves: `quorate status` shows where they are",
+	means: "The replica cannot be dropped because the cluster has placed it on this node.",
+	hint:  "the cluster moves replicas automatically; run `quorate status` to see their placement",
 })
 
 func PlacedHere(shard uint32) *api.Error {
 	return placedHere.says("shard %d is placed on this node", shard)
 }
 
-// UpgradeNotFinished is a request that earlier releases don't know.
+// UpgradeNotFinished rejects a feature that some nodes' releases do not support.
 func UpgradeNotFinished(what string) *api.Error {
 	return upgradeNotFinished.says("%s needs this release on every node of the cluster", what)
 }

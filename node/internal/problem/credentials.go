@@ -7,18 +7,18 @@ import (
 
 var noKeyForSecrets = declare(entry{
 	code: "cluster_key_needed", status: 409, layer: 2, retry: api.RetryNo,
-	means: "Secrets are stored sealed with the cluster's key, and this cluster has none.",
-	hint:  "start its nodes again with --cluster-key, one after the other; quorate keygen makes a key",
+	means: "Secrets are encrypted with the cluster key, and this cluster has no key.",
+	hint:  "create a key with quorate keygen, then restart the nodes one at a time with --cluster-key",
 })
 
 func NoKeyForSecrets() *api.Error {
-	return noKeyForSecrets.says("this cluster has no key to seal a secret with")
+	return noKeyForSecrets.says("this cluster has no key to encrypt secrets with")
 }
 
 var credentialNotFound = declare(entry{
 	code: "credential_not_found", status: 404, layer: 2, retry: api.RetryNo,
-	means: "The cluster has no credential of that name.",
-	hint:  "quorate credential list has the names",
+	means: "No credential has this name.",
+	hint:  "run quorate credential list to see the names",
 })
 
 func NoCredential(name string) *api.Error {
@@ -27,36 +27,36 @@ func NoCredential(name string) *api.Error {
 
 var invalidCredential = declare(entry{
 	code: "invalid_credential", status: 422, layer: 2, retry: api.RetryNo,
-	means:  "There can't be a credential as the request describes it.",
+	means:  "The credential definition is invalid.",
 	noHint: inDetail,
 })
 
-// InvalidCredential is about what a credential is to be. It never shows the secret.
+// InvalidCredential rejects a credential definition. The message must not contain the secret.
 func InvalidCredential(format string, args ...any) *api.Error {
 	return invalidCredential.says(format, args...)
 }
 
 var unreadSecret = declare(entry{
 	code: "malformed_credential", status: 400, layer: 2, retry: api.RetryNo,
-	means: "The body of a request with a secret is not the JSON that is wanted. No part of it is shown.",
-	hint:  "GET /openapi.json has the fields and their types",
+	means: "The request body is malformed. The error does not quote it because it contains a secret.",
+	hint:  "see GET /openapi.json for the fields and their types",
 })
 
 func UnreadSecret() *api.Error {
-	return unreadSecret.says("the body is no JSON, or has a field that is not known or of another type")
+	return unreadSecret.says("the body is not valid JSON, or has an unknown field or a field of the wrong type")
 }
 
 var credentialSealed = declare(entry{
 	code: "credential_sealed", status: 409, layer: 2, retry: api.RetryNo,
-	means: "The secret was sealed with a cluster key that the node doesn't have, as after a restore with another key.",
-	hint:  "put the credential again, or start the nodes with the key that the cluster had",
+	means: "The secret is encrypted with a cluster key that the node does not have. This can happen after a restore with a different key.",
+	hint:  "store the credential again, or start the nodes with the original cluster key",
 })
 
 func CredentialSealed(name string) *api.Error {
-	return credentialSealed.says("the cluster key does not open credential %s: it was sealed with another one", name)
+	return credentialSealed.says("cannot decrypt credential %s: it was encrypted with a different cluster key", name)
 }
 
-// RefusedCredential says what the ledger refuses about credentials.
+// RefusedCredential converts the ledger's rejection of a credential command to an API error.
 func RefusedCredential(name string, o ledger.Outcome) *api.Error {
 	switch o.Code {
 	case ledger.NotFound:
@@ -69,16 +69,16 @@ func RefusedCredential(name string, o ledger.Outcome) *api.Error {
 
 var unclearPath = declare(entry{
 	code: "unclear_path", status: 400, layer: 2, retry: api.RetryNo,
-	means: "The path of a call through the proxy means different things to different servers, or names no credential.",
-	hint:  "send /v1/proxy/NAME/PATH, without .. and encoded slashes",
+	means: "The proxy path is ambiguous or does not name a credential.",
+	hint:  "use /v1/proxy/NAME/PATH, without .. segments or encoded slashes",
 })
 
-func UnclearPath(why string) *api.Error { return unclearPath.says("the path is refused: %s", why) }
+func UnclearPath(why string) *api.Error { return unclearPath.says("invalid proxy path: %s", why) }
 
 var callNotAllowed = declare(entry{
 	code: "call_not_allowed", status: 403, layer: 2, retry: api.RetryNo,
-	means:  "The credential is not for this method and path.",
-	varies: "The hint has the rules that the credential allows.",
+	means:  "The credential does not allow this method and path.",
+	varies: "The hint lists the credential's allow rules.",
 })
 
 func CallNotAllowed(name, method, path, rules string) *api.Error {
@@ -87,69 +87,71 @@ func CallNotAllowed(name, method, path, rules string) *api.Error {
 
 var notEntitled = declare(entry{
 	code: "credential_not_yours", status: 403, layer: 2, retry: api.RetryNo,
-	means:  "The credential is for agents that hold a task, or are registered, and none that the caller's token speaks for is.",
-	varies: "The hint says what is missing.",
+	means:  "The credential requires a registered agent or one that holds a task, and the token does not act as such an agent.",
+	varies: "The hint names the unmet condition.",
 })
 
-// NotEntitled is about a caller who may not use a credential as things are.
+// NotEntitled rejects a caller that does not currently meet a credential's conditions.
 func NotEntitled(who, name, missing string) *api.Error {
 	return notEntitled.says("%s may not use credential %s now", who, name).WithHint("%s", missing)
 }
 
 var upstreamFailed = declare(entry{
 	code: "upstream_failed", status: 502, layer: 2, retry: api.RetryLater,
-	means: "The origin of a credential can't be reached, or broke off before it answered. It may have got the call.",
-	hint:  "repeat the call if it may happen twice",
+	means: "The credential's origin is unreachable, or closed the connection before responding. It may have received the call.",
+	hint:  "retry if the call is safe to repeat",
 })
 
 func UpstreamFailed(origin string, why error) *api.Error {
-	return upstreamFailed.says("%s does not answer: %v", origin, why)
+	return upstreamFailed.says("%s did not respond: %v", origin, why)
 }
 
 var upstreamTimeout = declare(entry{
 	code: "upstream_timeout", status: 504, layer: 2, retry: api.RetryLater,
-	means: "The origin of a credential took the call, and said nothing for too long.",
-	hint:  "repeat the call if it may happen twice; docs/limits.md has the times",
+	means: "The credential's origin accepted the call but did not respond in time.",
+	hint:  "retry if the call is safe to repeat; see docs/limits.md for the timeouts",
 })
 
 func UpstreamTimeout(origin, within string) *api.Error {
-	return upstreamTimeout.says("%s said nothing for %s", origin, within)
+	return upstreamTimeout.says("%s sent no data for %s", origin, within)
 }
 
 var upstreamAddress = declare(entry{
 	code: "upstream_address_refused", status: 502, layer: 2, retry: api.RetryNo,
-	means: "The name of a credential's origin leads to an address of the node's own network, where no secret is sent by name.",
-	hint:  "if that is meant, put the credential with the address itself as its origin",
+	means: "The origin's host name resolves to a private or local address. The proxy sends secrets to such an address only if the origin is an IP address.",
+	hint:  "if this is intended, store the credential with the IP address as its origin",
 })
 
 func UpstreamAddress(why error) *api.Error { return upstreamAddress.says("%v", why) }
 
 var upstreamRedirect = declare(entry{
 	code: "upstream_redirect_refused", status: 502, layer: 2, retry: api.RetryNo,
-	means: "The origin of a credential sends the caller to another place. A secret goes nowhere but to its origin.",
-	hint:  "put a credential for that place, if agents are to go there",
+	means: "The credential's origin redirected to a different origin. The proxy sends a secret only to its own origin.",
+	hint:  "if agents need the redirect target, store a credential for it",
 })
 
-// UpstreamRedirect names the host that the origin leads to, not the address: that may
-// hold a secret of its own.
+// UpstreamRedirect rejects a redirect to another origin. It includes only the target's host,
+// because the full URL may contain a secret.
 func UpstreamRedirect(origin, host string) *api.Error {
-	return upstreamRedirect.says("%s leads elsewhere, to %.256q", origin, host)
+	return upstreamRedirect.says("%s redirected to a different origin, %.256q", origin, host)
 }
 
 var callTooLarge = declare(entry{
 	code: "call_too_large", status: 413, layer: 2, retry: api.RetryNo,
-	means: "The body of a call through the proxy is larger than it may be.",
-	hint:  "send it in parts; docs/limits.md has the limit",
+	means: "The body of the proxied call exceeds the size limit.",
+	hint:  "send it in parts; see docs/limits.md for the limit",
 })
 
 func CallTooLarge(limit int64) *api.Error {
-	return callTooLarge.says("the body has more than %d bytes", limit)
+	return callTooLarge.says("the body exceeds %d bytes", limit)
 }
 
 var callsFull = declare(entry{
 	code: "calls_full", status: 503, layer: 2, retry: api.RetryLater,
-	means: "The node can't write its records of calls to the ledger, and takes no more calls that it could not record.",
-	hint:  "repeat it later; quorate doctor says why the control shard takes nothing",
+	means: "The node cannot write audit records for proxied calls, so it rejects new calls.",
+	hint:  "retry later; run quorate doctor to find out why the control shard is not accepting writes",
 })
 
-func CallsFull() *api.Error { return callsFull.says("too many calls wait for their audit records") }
+func CallsFull() *api.Error {
+	return callsFull.says("too many calls are waiting for their audit records to be written")
+}

@@ -9,21 +9,20 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Cursor is where a list goes on. It is handed out sealed: a client can keep
-// it as long as it likes and give it to any node of the cluster, but not make
-// one up.
+// Cursor is a position in a paginated list. Clients receive it with a MAC, so they cannot forge
+// one. It does not expire and is valid on every node of the cluster.
 type Cursor struct {
-	Kind   string `json:"k"` // which list
+	Kind   string `json:"k"` // type of list
 	Shard  uint32 `json:"s,omitempty"`
 	After  []byte `json:"a,omitempty"` // last task ID, or the chain's hash after the last record
-	Seq    uint64 `json:"q,omitempty"` // last record, or how many agents
-	Offset int64  `json:"o,omitempty"` // where the next record starts
+	Seq    uint64 `json:"q,omitempty"` // last record, or number of agents returned
+	Offset int64  `json:"o,omitempty"` // offset of the next record
 }
 
-// CursorMACBytes is how long a cursor's seal is.
+// CursorMACBytes is the length of a cursor's MAC.
 const CursorMACBytes = 12
 
-// Seal renders a cursor with a MAC under key.
+// Seal encodes the cursor with a MAC under key.
 func (c Cursor) Seal(key []byte) string {
 	b, err := json.Marshal(c)
 	if err != nil {
@@ -32,7 +31,7 @@ func (c Cursor) Seal(key []byte) string {
 	return base64.RawURLEncoding.EncodeToString(append(CursorMAC(key, b), b...))
 }
 
-// OpenCursor reads a sealed cursor of a kind; "" is the beginning.
+// OpenCursor verifies and decodes a cursor of the given kind. An empty s is the start of the list.
 func OpenCursor(key []byte, kind, s string) (Cursor, error) {
 	if s == "" {
 		return Cursor{Kind: kind}, nil
@@ -48,7 +47,7 @@ func OpenCursor(key []byte, kind, s string) (Cursor, error) {
 	return c, nil
 }
 
-// CursorMAC seals what a caller brings back.
+// CursorMAC returns the MAC of b, a value that a client will send back.
 func CursorMAC(key, b []byte) []byte {
 	h := hmac.New(sha256.New, key)
 	h.Write([]byte("quorate cursor v1\x00"))
@@ -56,7 +55,7 @@ func CursorMAC(key, b []byte) []byte {
 	return h.Sum(nil)[:CursorMACBytes]
 }
 
-// PageLimit checks and defaults a list's limit.
+// PageLimit validates a page size and replaces 0 with the default.
 func PageLimit(n int) (int, error) {
 	switch {
 	case n == 0:

@@ -1,11 +1,9 @@
-// Package problem has the errors that callers see: a catalogue of their codes, and
-// the constructors that everybody calls.
+// Package problem is the catalogue of API error codes and their constructors.
 //
-// Each code is one entry, declared next to what makes its errors. The entry says
-// the status, the layer, whether a repetition helps, what the code means and what
-// to do about it; docs/errors.md is made of the entries. Codes that packages make
-// which can't import this one (node/api, node/client, the command line) are in
+// Each code has one entry, declared next to its constructors. The entry gives the HTTP status,
+// layer, retry policy, meaning and fix. docs/errors.md is generated from the entries. Codes created
+// by packages that cannot import this one (node/api, node/client and the CLI) are declared in
 // clients.go.
 //
-// Every room of package node may call it. It decides nothing.
+// Any package under node may import this one. It contains no policy.
 package problem

@@ -7,16 +7,16 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// ErrShort is what a frame that ends too soon is called, between nodes.
+// ErrShort reports a truncated or malformed frame from a peer.
 var ErrShort = errors.New("short or malformed frame")
 
-// notLeaderMsg is what ErrNotLeader says, also between nodes.
+// notLeaderMsg is the text of ErrNotLeader. It is also sent between nodes.
 const notLeaderMsg = "this node does not lead the shard"
 
-// ErrNotLeader is what a local handler answers when leadership moved: ask again.
+// ErrNotLeader is returned by a local handler after leadership has moved. The caller should retry.
 var ErrNotLeader = errors.New(notLeaderMsg)
 
-// From gives every error the shape callers see.
+// From converts any error to an API error.
 func From(err error) *api.Error {
 	var e *api.Error
 	if errors.As(err, &e) {
@@ -28,7 +28,7 @@ func From(err error) *api.Error {
 	return Internal(err)
 }
 
-// FromOrNil is From, and nil when nothing is wrong.
+// FromOrNil is like From, but returns nil for a nil error.
 func FromOrNil(err error) *api.Error {
 	if err == nil {
 		return nil

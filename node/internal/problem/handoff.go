@@ -7,72 +7,72 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Refusals of handoffs. The first four codes are those that Works With Agents publishes.
+// Handoff errors. The first four codes are defined by Works With Agents.
 var (
 	alreadyDone = declare(entry{
 		code: "already_done", status: 409, layer: 4, retry: api.RetryNo,
-		means: "The task has ended: there is nothing left to hand over.",
-		hint:  "quorate task get shows what became of it",
+		means: "The task has already finished and cannot be handed off.",
+		hint:  "run quorate task get to see its outcome",
 	})
 	duplicate = declare(entry{
 		code: "duplicate", status: 409, layer: 4, retry: api.RetryNo,
-		means: "The task is offered to somebody already. `original_handoff_id` names that handoff.",
-		hint:  "wait for its answer, or withdraw it first",
+		means: "The task already has an open handoff, identified by `original_handoff_id`.",
+		hint:  "wait for the receiver to respond, or withdraw that handoff first",
 	})
 	contextOverflow = declare(entry{
 		code: "context_overflow", status: 413, layer: 4, retry: api.RetryNo,
-		means: "The pack of a handoff is larger than a pack, or the receiver's context, may be.",
-		hint:  "compress it: say what matters, and where the rest is",
+		means: "The handoff context exceeds the size limit or the receiver's context window.",
+		hint:  "summarize the context, and link to the rest",
 	})
 	missingTools = declare(entry{
 		code: "missing_tools", status: 409, layer: 4, retry: api.RetryNo,
-		means: "The receiver does not have each tool that the pack requires.",
+		means: "The receiver lacks a tool that the handoff requires.",
 		hint:  "offer the task to another agent; an agent's manifest lists its tools",
 	})
 	invalidHandoff = declare(entry{
 		code: "invalid_handoff", status: 422, layer: 4, retry: api.RetryNo,
-		means:  "An offer, or an answer to one, lacks something, or says something impossible.",
+		means:  "The handoff offer or response has a missing or invalid field.",
 		noHint: inDetail,
 	})
 	handoffToSelf = declare(entry{
 		code: "handoff_to_self", status: 422, layer: 4, retry: api.RetryNo,
-		means: "An agent offers its task to itself.",
-		hint:  "name another agent, or ask for the best one",
+		means: "An agent cannot hand off a task to itself.",
+		hint:  "name another agent, or let the cluster choose the best one",
 	})
 	unknownReceiver = declare(entry{
 		code: "unknown_receiver", status: 404, layer: 4, retry: api.RetryNo,
-		means: "The cluster knows no agent of the receiver's name.",
-		hint:  "`quorate agent list` shows who is there",
+		means: "The receiver is not a registered agent.",
+		hint:  "run `quorate agent list` to see the agents",
 	})
 	receiverUnable = declare(entry{
 		code: "receiver_unable", status: 409, layer: 4, retry: api.RetryNo,
-		means: "The receiver can't do what the task needs, or not by its deadline.",
+		means: "The receiver lacks the task's capability or cannot meet its deadline.",
 		hint:  "offer the task to another agent",
 	})
 	receiverAway = declare(entry{
 		code: "receiver_away", status: 409, layer: 4, retry: api.RetryLater,
-		means: "The receiver is offline, does not answer, or takes no more work.",
-		hint:  "offer the task to another agent, or later",
+		means: "The receiver is offline, unresponsive or not accepting work.",
+		hint:  "offer the task to another agent, or retry later",
 	})
 	noReceiver = declare(entry{
 		code: "no_receiver", status: 409, layer: 4, retry: api.RetryLater,
-		means: "No agent that takes handoffs is well and can do the task.",
-		hint:  "name an agent; or let the lease end, and the next agent gets the task with the pack of the last offer",
+		means: "No healthy agent both accepts handoffs and has the task's capability.",
+		hint:  "name a receiver, or let the lease expire so that the next agent gets the task with the last offer's context",
 	})
 	handoffNotFound = declare(entry{
 		code: "handoff_not_found", status: 404, layer: 4, retry: api.RetryNo,
-		means: "There is no such handoff, or its task remembers later ones only.",
-		hint:  "quorate handoff inbox",
+		means: "The handoff does not exist, or has been dropped from its task's handoff history.",
+		hint:  "run quorate handoff inbox to see the open handoffs",
 	})
 	handoffOver = declare(entry{
 		code: "handoff_over", status: 409, layer: 4, retry: api.RetryNo,
-		means: "The offer is not open any more: it was accepted, refused or withdrawn, or its time or the sender's lease ended.",
-		hint:  "quorate handoff inbox shows what is open",
+		means: "The offer is closed. It was accepted, refused or withdrawn, or the offer or the sender's lease expired.",
+		hint:  "run quorate handoff inbox to see the open handoffs",
 	})
 	notTheReceiver = declare(entry{
 		code: "not_the_receiver", status: 403, layer: 4, retry: api.RetryNo,
-		means: "The offer is for another agent or person, or another one's to withdraw.",
-		hint:  "who is asked accepts, queues or refuses; who offers withdraws",
+		means: "The caller is not allowed to respond to or withdraw this offer.",
+		hint:  "only the receiver can accept, queue or refuse an offer, and only the sender can withdraw it",
 	})
 )
 
@@ -82,15 +82,15 @@ func HandoffDone(id ledger.TaskID, state string) *api.Error {
 	return e
 }
 
-// Duplicate names the handoff that is open.
+// Duplicate rejects a second offer of a task. original is the ID of the open handoff.
 func Duplicate(id ledger.TaskID, original string) *api.Error {
-	e := of(id.String(), duplicate.says("task %s is offered already, in handoff %s", id, original))
+	e := of(id.String(), duplicate.says("task %s is already offered in handoff %s", id, original))
 	e.Original = original
 	return e
 }
 
 func ContextOverflow(what string, size, limit int) *api.Error {
-	return contextOverflow.says("%s has %d bytes, at most %d", what, size, limit)
+	return contextOverflow.says("%s is %d bytes; the limit is %d", what, size, limit)
 }
 
 func MissingTools(agent string, tools []string) *api.Error {
@@ -100,7 +100,7 @@ func MissingTools(agent string, tools []string) *api.Error {
 func BadHandoff(format string, args ...any) *api.Error { return invalidHandoff.says(format, args...) }
 
 func HandoffToSelf(agent string) *api.Error {
-	return handoffToSelf.says("agent %s has the task already", agent)
+	return handoffToSelf.says("agent %s already holds the task", agent)
 }
 
 func UnknownReceiver(agent string) *api.Error {
@@ -116,12 +116,12 @@ func ReceiverAway(agent, state string) *api.Error {
 }
 
 func NoReceiver(capability string) *api.Error {
-	return noReceiver.says("no agent takes handoffs of %s now", capability)
+	return noReceiver.says("no agent currently accepts handoffs for %s", capability)
 }
 
 func NoHandoff(id string) *api.Error { return handoffNotFound.says("there is no handoff %.80s", id) }
 
-// RefusedHandoff says what the ledger refuses about a handoff.
+// RefusedHandoff converts the ledger's rejection of a handoff command to an API error.
 func RefusedHandoff(o ledger.Outcome, id ledger.TaskID, handoff string) *api.Error {
 	switch {
 	case o.Code == ledger.HandoffOpen:

@@ -10,7 +10,7 @@ import (
 var requestInterrupted = declare(entry{
 	code: "request_interrupted", status: 503, layer: 2, retry: api.RetrySameKey,
 	means: "The node began to stop, or the caller closed the connection, before the request finished. A change may have been made.",
-	hint:  "repeat it at another node, with the same idempotency key (or epoch)",
+	hint:  "retry on another node with the same idempotency key (or epoch)",
 })
 
 // OfRequest returns the error to report for a request that failed with err. If ctx has ended,

@@ -8,7 +8,7 @@ import (
 var (
 	invalidCandidacy = declare(entry{
 		code: "invalid_candidacy", status: 422, layer: 5, retry: api.RetryNo,
-		means:  "An agent can't stand for the leader of a fleet as the request says.",
+		means:  "The request to run for fleet leader is invalid.",
 		noHint: inDetail,
 	})
 	requestAbandoned = declare(entry{
@@ -18,8 +18,8 @@ var (
 	})
 	notTheLeader = declare(entry{
 		code: "not_the_leader", status: 409, layer: 5, retry: api.RetryNo,
-		means: "The agent does not lead the fleet, or not in that term any more.",
-		hint:  "GET /v1/coordination/leaders says who does",
+		means: "The agent is not the fleet's leader in the given term.",
+		hint:  "see GET /v1/coordination/leaders for the current leader",
 	})
 )
 
@@ -39,7 +39,7 @@ func NotTheLeader(agent string, l *api.FleetLeader, term uint64) *api.Error {
 	return notTheLeader.says("agent %s does not lead fleet %s in term %d: %s does, in term %d", agent, l.FleetID, term, who, l.Term)
 }
 
-// RefusedCandidacy says what the ledger refuses about leaders of fleets.
+// RefusedCandidacy converts the ledger's rejection of a fleet election command to an API error.
 func RefusedCandidacy(o ledger.Outcome) *api.Error {
 	switch o.Code {
 	case ledger.NotFound:

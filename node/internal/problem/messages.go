@@ -8,23 +8,23 @@ import (
 var (
 	invalidMessage = declare(entry{
 		code: "invalid_message", status: 422, layer: 2, retry: api.RetryNo,
-		means:  "A message lacks something, says something impossible, or is too large.",
+		means:  "The message is too large, or has a missing or invalid field.",
 		noHint: inDetail,
 	})
 	unknownRecipient = declare(entry{
 		code: "unknown_recipient", status: 404, layer: 2, retry: api.RetryNo,
-		means: "The cluster knows no agent of the recipient's name.",
-		hint:  "`quorate agent list` shows who is there; a person is named in recipient.person",
+		means: "The recipient is not a registered agent.",
+		hint:  "run `quorate agent list` to see the agents; to address a person, use recipient.person",
 	})
 	mailboxFull = declare(entry{
 		code: "mailbox_full", status: 429, layer: 2, retry: api.RetryLater,
-		means: "As many messages as may be wait for the recipient, or wait for it from this sender.",
-		hint:  "the recipient reads its inbox, and marks messages read",
+		means: "The recipient's inbox has reached its limit of unread messages, in total or from this sender.",
+		hint:  "wait for the recipient to mark messages as read",
 	})
 	messageIDTaken = declare(entry{
 		code: "message_id_taken", status: 409, layer: 2, retry: api.RetryNo,
-		means: "The recipient has another message of that ID.",
-		hint:  "give each message an ID of its own",
+		means: "The recipient already has a different message with this ID.",
+		hint:  "give each message a unique ID",
 	})
 )
 
@@ -36,7 +36,7 @@ func UnknownRecipient(agent string) *api.Error {
 	return unknownRecipient.says("there is no agent %s", agent)
 }
 
-// RefusedMessage says what the ledger refuses about a message.
+// RefusedMessage converts the ledger's rejection of a message command to an API error.
 func RefusedMessage(o ledger.Outcome) *api.Error {
 	switch o.Code {
 	case ledger.MailboxFull:

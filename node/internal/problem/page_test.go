@@ -17,26 +17,26 @@ var goldenFlag = flag.Bool("golden", false, "write docs/errors.md")
 
 const head = `# Errors
 
-A node answers each refusal and each failure with problem JSON (RFC 9457, ` + "`application/problem+json`" + `). Streams, verdicts on single tasks, commands with ` + "`--json`" + ` and Go programs (` + "`*api.Error`" + `) have the same fields:
+A node reports every error as problem JSON (RFC 9457, ` + "`application/problem+json`" + `). Streams, per-task results, commands run with ` + "`--json`" + ` and Go programs (` + "`*api.Error`" + `) use the same fields:
 
 ` + "```json\n%s\n```" + `
 
-| Field | What it says |
+| Field | Description |
 |---|---|
-| ` + "`code`" + ` | what is wrong. Programs match this one: it never changes |
-| ` + "`layer`" + ` | where it belongs in the Agent OSI Model, 1 to 7 |
-| ` + "`retry`" + ` | whether to repeat the request: see below |
-| ` + "`detail`, `hint`" + ` | what is wrong in this case, and what to do about it. Their words may change |
-| ` + "`task_id`, `state`" + ` | the task that is meant, and its state, where there is one |
-| ` + "`retry_after_ms`" + ` | how long to wait before a repetition, where the node knows |
+| ` + "`code`" + ` | Stable identifier of the error. Match on this field. |
+| ` + "`layer`" + ` | Layer of the Agent OSI Model, 1 to 7. |
+| ` + "`retry`" + ` | Whether the request can be retried. See below. |
+| ` + "`detail`, `hint`" + ` | The specific problem and a suggested fix. The wording may change between releases. |
+| ` + "`task_id`, `state`" + ` | The affected task and its state, if any. |
+| ` + "`retry_after_ms`" + ` | Time to wait before retrying, if known. |
 
-| ` + "`retry`" + ` | What a caller may do |
+| ` + "`retry`" + ` | What to do |
 |---|---|
-| ` + "`no`" + ` | change the request: the same one fails again |
-| ` + "`later`" + ` | repeat it after a while: nothing was done |
-| ` + "`same_key`" + ` | repeat it with the same idempotency key, or epoch: it may have been done, and is not done twice. Without a key, look first |
+| ` + "`no`" + ` | Change the request. The same request will fail again. |
+| ` + "`later`" + ` | Retry after a delay. The request had no effect. |
+| ` + "`same_key`" + ` | Retry with the same idempotency key or epoch. The request may have taken effect, but is never applied twice. If it had no key, check the outcome before you retry. |
 
-` + "`go test ./node/internal/problem -run Page -golden`" + ` writes this page from the catalogue in ` + "`node/internal/problem`" + `.
+` + "`go test ./node/internal/problem -run Page -golden`" + ` generates this page from the catalogue in ` + "`node/internal/problem`" + `.
 `
 
 // TestPageIsCurrent: docs/errors.md says what the catalogue says.
@@ -66,17 +66,17 @@ func page(t *testing.T) string {
 		if len(list) == 0 {
 			continue
 		}
-		fmt.Fprintf(&b, "\n## L%d: %s\n\n| Code | Status | Retry | What it means | What to do |\n|---|---|---|---|---|\n", layer, api.LayerName(layer))
+		fmt.Fprintf(&b, "\n## L%d: %s\n\n| Code | Status | Retry | Meaning | What to do |\n|---|---|---|---|---|\n", layer, api.LayerName(layer))
 		for _, x := range list {
 			fmt.Fprintf(&b, "| `%s` | %s | `%s` | %s | %s |\n", x.code, statuses(x), x.retry, cell(x.means), cell(x.advice()))
 		}
 	}
-	b.WriteString("\n## In the caller's own process\n\nNo node answers these: the Go client, the command line, or a program that a node runs in, makes them.\n\n" +
-		"| Code | Layer | Status | Retry | What it means | What to do |\n|---|---|---|---|---|---|\n")
+	b.WriteString("\n## Client-side errors\n\nThese errors come from the Go client, the CLI or a program that embeds a node. The API never returns them.\n\n" +
+		"| Code | Layer | Status | Retry | Meaning | What to do |\n|---|---|---|---|---|---|\n")
 	for _, x := range sorted(func(x *entry) bool { return x.local }) {
 		layer := fmt.Sprintf("L%d", x.layer)
 		if x.layer == 0 {
-			layer = "the cause's"
+			layer = "varies"
 		}
 		fmt.Fprintf(&b, "| `%s` | %s | %s | `%s` | %s | %s |\n", x.code, layer, statuses(x), x.retry, cell(x.means), cell(x.advice()))
 	}

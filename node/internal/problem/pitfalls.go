@@ -8,13 +8,13 @@ import (
 var (
 	invalidPitfall = declare(entry{
 		code: "invalid_pitfall", status: 422, layer: 6, retry: api.RetryNo,
-		means:  "A report of a pitfall lacks something, or has too much of it.",
+		means:  "The pitfall report has a missing field or exceeds a limit.",
 		noHint: inDetail,
 	})
 	pitfallNotFound = declare(entry{
 		code: "pitfall_not_found", status: 404, layer: 6, retry: api.RetryNo,
-		means: "The cluster remembers no pitfall of that ID: somebody removed it, or it made room for others.",
-		hint:  "quorate pitfall find",
+		means: "No pitfall has this ID. It may have been deleted, or evicted to make space for others.",
+		hint:  "search with quorate pitfall find",
 	})
 )
 
@@ -24,7 +24,7 @@ func InvalidPitfall(format string, args ...any) *api.Error {
 
 func NoPitfall(id string) *api.Error { return pitfallNotFound.says("there is no pitfall %.64q", id) }
 
-// RefusedPitfall says what the ledger refuses about a pitfall.
+// RefusedPitfall converts the ledger's rejection of a pitfall command to an API error.
 func RefusedPitfall(o ledger.Outcome, id string) *api.Error {
 	switch o.Code {
 	case ledger.NotFound:

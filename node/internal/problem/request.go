@@ -4,61 +4,63 @@ import "github.com/quorate/quorate/node/api"
 
 var malformedJSON = declare(entry{
 	code: "malformed_json", status: 400, layer: 2, retry: api.RetryNo,
-	means:  "The body is not one JSON value in UTF-8.",
-	noHint: "The detail names the byte, or what follows the value.",
+	means:  "The body is not a single JSON value in UTF-8.",
+	noHint: "The detail gives the byte offset or the trailing data.",
 })
 
-// MalformedJSON is a body that ends too soon, or is no JSON.
+// MalformedJSON rejects a body that is truncated or is not JSON.
 func MalformedJSON(format string, args ...any) *api.Error { return malformedJSON.says(format, args...) }
 
 var unreadableBody = declare(entry{
 	code: "unreadable_body", status: 400, layer: 2, retry: api.RetryNo,
-	means: "The body can't be read to its end, for its framing or its compression is broken.",
-	hint:  "look at the client's Content-Length and Transfer-Encoding, and at proxies on the way",
+	means: "The body cannot be read because its framing or compression is invalid.",
+	hint:  "check the client's Content-Length and Transfer-Encoding headers, and any proxies in between",
 })
 
 func UnreadableBody(err error) *api.Error { return unreadableBody.says("%v", err) }
 
 var bodyTimeout = declare(entry{
 	code: "body_timeout", status: 408, layer: 2, retry: api.RetryLater,
-	means: "The body came too slowly.",
-	hint:  "send less at once, or over a faster link",
+	means: "The request body arrived too slowly.",
+	hint:  "send smaller requests, or use a faster connection",
 })
 
 func BodyTimeout() *api.Error { return bodyTimeout.says("the body did not arrive in time") }
 
 var payloadTooLarge = declare(entry{
 	code: "payload_too_large", status: 413, layer: 2, retry: api.RetryNo,
-	means: "A body, or one value in it, has more bytes than the node takes.",
+	means: "The body, or a value in it, exceeds the size limit.",
 	hint:  "store it elsewhere and submit a reference",
 })
 
-// PayloadTooLarge is a value that has n bytes.
+// PayloadTooLarge rejects a value of n bytes.
 func PayloadTooLarge(what string, n, limit int) *api.Error {
-	return payloadTooLarge.says("%s has %d bytes, at most %d", what, n, limit)
+	return payloadTooLarge.says("%s is %d bytes; the limit is %d", what, n, limit)
 }
 
-// BodyTooLarge is a body, or a line of one, that is not read to its end.
+// BodyTooLarge rejects a body, or a line in it, whose full size is unknown because reading stopped
+// at the limit.
 func BodyTooLarge(what string, limit int64) *api.Error {
-	return payloadTooLarge.says("%s is over %d bytes", what, limit)
+	return payloadTooLarge.says("%s exceeds %d bytes", what, limit)
 }
 
-// CommandTooLarge is a request whose values fit each, but not together.
+// CommandTooLarge rejects a request whose values are each within their limits but too large in
+// total.
 func CommandTooLarge() *api.Error {
-	return payloadTooLarge.says("the command does not fit a log entry")
+	return payloadTooLarge.says("the command is too large for a raft log entry")
 }
 
 var batchTooLarge = declare(entry{
 	code: "batch_too_large", status: 413, layer: 2, retry: api.RetryNo,
-	means: "There is more in one request, call or message than one may have.",
-	hint:  "send several requests",
+	means: "The request, call or message contains too many items.",
+	hint:  "split it into several requests",
 })
 
 func BatchTooLarge(format string, args ...any) *api.Error { return batchTooLarge.says(format, args...) }
 
 var badParameter = declare(entry{
 	code: "bad_parameter", status: 400, layer: 2, retry: api.RetryNo,
-	means:  "A parameter of the path or the query has a value that it can't have, or two of them contradict each other.",
+	means:  "A path or query parameter is invalid, or two parameters conflict.",
 	noHint: inDetail,
 })
 
@@ -66,19 +68,18 @@ func BadParameter(format string, args ...any) *api.Error { return badParameter.s
 
 var unknownParameter = declare(entry{
 	code: "unknown_parameter", status: 400, layer: 2, retry: api.RetryNo,
-	means:  "The operation has no such query parameter.",
-	varies: "The hint lists those it takes.",
+	means:  "The operation does not accept this query parameter.",
+	varies: "The hint lists the valid parameters.",
 })
 
-// UnknownParameter is a query parameter, already fit to be shown, that an
-// operation does not take.
+// UnknownParameter rejects a query parameter. name must already be sanitized for display.
 func UnknownParameter(path, name, takes string) *api.Error {
-	return unknownParameter.says("%s has no parameter %s", path, name).WithHint("it takes: %s", takes)
+	return unknownParameter.says("%s has no parameter %s", path, name).WithHint("valid parameters: %s", takes)
 }
 
 var invalidArgument = declare(entry{
 	code: "invalid_argument", status: 400, layer: 2, retry: api.RetryNo,
-	means: "The path names a shard that is no number.",
+	means: "The shard in the path is not a number.",
 	hint:  "`quorate status` lists the shards",
 })
 
@@ -88,38 +89,38 @@ func ShardNotNumber(shard string) *api.Error {
 
 var badCursor = declare(entry{
 	code: "bad_cursor", status: 400, layer: 2, retry: api.RetryNo,
-	means: "The cursor of a list was made up, altered, or belongs to another list or cluster.",
+	means: "The cursor is invalid, or belongs to another list or cluster.",
 	hint:  "start the list again without a cursor, and pass next_cursor back unchanged",
 })
 
 func BadCursor() *api.Error {
-	return badCursor.says("the cursor was not made by this cluster, or was altered")
+	return badCursor.says("the cursor was not issued by this cluster, or was altered")
 }
 
 var badLimit = declare(entry{
 	code: "bad_limit", status: 400, layer: 2, retry: api.RetryNo,
-	means:  "A page of a list can't have that many rows.",
+	means:  "The page size is out of range.",
 	noHint: inDetail,
 })
 
 func BadLimit(n int) *api.Error {
-	return badLimit.says("limit %d is not within 1 to %d", n, api.MaxPage)
+	return badLimit.says("limit %d is not between 1 and %d", n, api.MaxPage)
 }
 
 var badEventID = declare(entry{
 	code: "bad_event_id", status: 400, layer: 2, retry: api.RetryNo,
-	means: "The Last-Event-ID of an event stream was made up, altered, or belongs to another cluster.",
-	hint:  "begin without one, or with from=start",
+	means: "The Last-Event-ID is invalid, or belongs to another cluster.",
+	hint:  "omit the header, or use from=start",
 })
 
 func BadEventID() *api.Error {
-	return badEventID.says("the Last-Event-ID was not made by this cluster, or was altered")
+	return badEventID.says("the Last-Event-ID was not issued by this cluster, or was altered")
 }
 
 var badIdempotencyKey = declare(entry{
 	code: "bad_idempotency_key", status: 400, layer: 2, retry: api.RetryNo,
-	means: "The header Idempotency-Key is empty, not a string, or there more than once.",
-	hint:  "leave it out, or name the request",
+	means: "The Idempotency-Key header is empty, repeated or not a string.",
+	hint:  "omit the header, or send one key that identifies the request",
 })
 
 func BadIdempotencyKey(format string, args ...any) *api.Error {
@@ -128,55 +129,56 @@ func BadIdempotencyKey(format string, args ...any) *api.Error {
 
 var idempotencyKeyConflict = declare(entry{
 	code: "idempotency_key_conflict", status: 400, layer: 2, retry: api.RetryNo,
-	means: "The header Idempotency-Key and the body name different keys.",
-	hint:  "one of them is enough",
+	means: "The Idempotency-Key header and the body contain different keys.",
+	hint:  "send the key in only one of them",
 })
 
-// KeyConflict is a key in a header, already fit to be shown, that is not the body's.
+// KeyConflict rejects a header key that differs from the body's. The keys must already be sanitized
+// for display.
 func KeyConflict(header, key, body string) *api.Error {
-	return idempotencyKeyConflict.says("the header %s says %s, the body %s", header, key, body)
+	return idempotencyKeyConflict.says("the %s header is %s, but the key in the body is %s", header, key, body)
 }
 
 var methodNotAllowed = declare(entry{
 	code: "method_not_allowed", status: 405, layer: 2, retry: api.RetryNo,
-	means:  "The path is there, and does not take this method.",
-	varies: "The hint names those it takes.",
+	means:  "The path does not support this HTTP method.",
+	varies: "The hint lists the supported methods.",
 })
 
 func MethodNotAllowed(method, path, allow string) *api.Error {
-	return methodNotAllowed.says("%s is not possible on %s", method, path).WithHint("use %s", allow)
+	return methodNotAllowed.says("%s is not allowed on %s", method, path).WithHint("use %s", allow)
 }
 
 var noSuchResource = declare(entry{
 	code: "no_such_resource", status: 404, layer: 2, retry: api.RetryNo,
-	means: "The node has no such path.",
-	hint:  "GET /openapi.json lists what there is",
+	means: "The path does not exist.",
+	hint:  "see GET /openapi.json for the available paths",
 })
 
 func NoSuchResource(path string) *api.Error { return noSuchResource.says("there is no %s", path) }
 
 var notYetSupported = declare(entry{
 	code: "not_yet_supported", status: 501, layer: 2, retry: api.RetryNo,
-	means: "This version does not have the operation.",
-	hint:  "GET /openapi.json lists what is",
+	means: "This release does not support the operation.",
+	hint:  "see GET /openapi.json for the supported operations",
 })
 
 var crossOrigin = declare(entry{
 	code: "cross_origin", status: 403, layer: 2, retry: api.RetryNo,
-	means: "A browser sent the request for a web page of another origin.",
-	hint:  "call the node from a program that is no web page, or through a server of that page's own",
+	means: "A browser sent a cross-origin request.",
+	hint:  "call the node from outside the browser, or through the web page's own server",
 })
 
 func CrossOrigin(err error) *api.Error {
-	return crossOrigin.says("a web page of another origin may not do this: %v", err)
+	return crossOrigin.says("cross-origin request rejected: %v", err)
 }
 
 var foreignHost = declare(entry{
 	code: "foreign_host", status: 403, layer: 2, retry: api.RetryNo,
-	means: "The request came to a loopback address under a name that is not this machine's.",
-	hint:  "use localhost or 127.0.0.1; for a proxy that passes its own Host: quorate start --allow-host NAME",
+	means: "The request reached a loopback address with a Host header that does not name this machine.",
+	hint:  "use localhost or 127.0.0.1; behind a proxy that sends its own Host header, use quorate start --allow-host NAME",
 })
 
 func ForeignHost(host string) *api.Error {
-	return foreignHost.says("%s is not a name of this machine: a web page that has its name point here may not use the node", host)
+	return foreignHost.says("host %s is not a name of this machine; the request was rejected to prevent DNS rebinding", host)
 }

@@ -12,38 +12,38 @@ import (
 var (
 	invalidReservation = declare(entry{
 		code: "invalid_reservation", status: 422, layer: 5, retry: api.RetryNo,
-		means:  "There can't be a reservation as the request describes it: a path leads out of the working tree, say, or nothing says whose it is.",
+		means:  "The reservation request is invalid. For example, a path is outside the working tree, or no owner is given.",
 		noHint: inDetail,
 	})
 	reservationNotFound = declare(entry{
 		code: "reservation_not_found", status: 404, layer: 5, retry: api.RetryNo,
-		means: "The cluster has no reservation of that ID: it was released, or its time, task or session is over.",
-		hint:  "ask for it again; others may have changed the files since",
+		means: "No reservation has this ID. It may have been released or expired, or its task or session may have ended.",
+		hint:  "reserve it again; other agents may have changed the files in the meantime",
 	})
 	reserved = declare(entry{
 		code: "reserved", status: 409, layer: 5, retry: api.RetryNo,
-		means: "Others hold what is asked for, and the request does not want to wait.",
-		hint:  "stand in line: --wait, or no_wait false",
+		means: "Another agent holds the resource, and the request asked not to wait.",
+		hint:  "to join the queue, use --wait or set no_wait to false",
 	})
 	inLine = declare(entry{
 		code: "in_line", status: 409, layer: 5, retry: api.RetryNo,
-		means: "`quorate reservation hold` waited for its turn as long as it was told to. Its place in line is given up.",
-		hint:  "wait longer, or do something else first",
+		means: "`quorate reservation hold` timed out waiting for the reservation and left the queue.",
+		hint:  "increase the timeout, or do other work first",
 	})
 	circularWait = declare(entry{
 		code: "circular_wait", status: 409, layer: 5, retry: api.RetryNo,
-		means: "The agent would wait for one that waits for what this agent holds: neither would ever go on.",
-		hint:  "release what you hold, then ask for all of it in one reservation",
+		means: "Waiting would deadlock: the holder is waiting for a resource that this agent holds.",
+		hint:  "release your reservations, then request all the resources in one reservation",
 	})
 	tooManyReservations = declare(entry{
 		code: "too_many_reservations", status: 429, layer: 5, retry: api.RetryLater,
-		means: "The shard of the repository or name has as many reservations as it may.",
-		hint:  "release what nobody works on; one reservation may have many paths",
+		means: "The shard for this repository or name has reached its reservation limit.",
+		hint:  "release unused reservations, or combine paths into one reservation",
 	})
 	taskNotHeld = declare(entry{
 		code: "task_not_held", status: 409, layer: 5, retry: api.RetryNo,
-		means: "A reservation is to end with a task that its agent does not hold.",
-		hint:  "take the task first, or leave task_id out",
+		means: "The reservation is tied to a task that the agent does not hold.",
+		hint:  "lease the task first, or omit task_id",
 	})
 )
 
@@ -55,10 +55,10 @@ func NoReservation(id string) *api.Error {
 	return reservationNotFound.says("there is no reservation %.64q", id)
 }
 
-// ReservedBy names the first of those who are in the way.
+// ReservedBy reports a conflict and names up to four of the holders.
 func ReservedBy(others []api.ReservationHolder) *api.Error {
 	if len(others) == 0 {
-		return reserved.says("others held it a moment ago").WithHint("ask again")
+		return reserved.says("the resource was reserved a moment ago").WithHint("try again")
 	}
 	var who []string
 	for _, h := range others[:min(len(others), 4)] {
@@ -69,14 +69,14 @@ func ReservedBy(others []api.ReservationHolder) *api.Error {
 		who = append(who, s)
 	}
 	return reserved.says("it is reserved by %s", strings.Join(who, ", ")).
-		WithHint("it ends at %s, unless it is renewed; to stand in line, --wait, or no_wait false", others[0].EndsAt.Format(time.RFC3339))
+		WithHint("the reservation expires at %s unless it is renewed; to join the queue, use --wait or set no_wait to false", others[0].EndsAt.Format(time.RFC3339))
 }
 
 func TaskNotHeld(agent, task string) *api.Error {
 	return of(task, taskNotHeld.says("agent %s does not hold task %s", agent, task))
 }
 
-// RefusedReservation says what the ledger refuses about a reservation.
+// RefusedReservation converts the ledger's rejection of a reservation command to an API error.
 func RefusedReservation(o ledger.Outcome, id string) *api.Error {
 	switch o.Code {
 	case ledger.NotFound:
@@ -84,7 +84,7 @@ func RefusedReservation(o ledger.Outcome, id string) *api.Error {
 	case ledger.Invalid:
 		return InvalidReservation("%s", o.Detail)
 	case ledger.CircularWait:
-		return circularWait.says("somebody who holds it waits for what you hold")
+		return circularWait.says("deadlock: a holder of this resource is waiting for one that you hold")
 	}
 	return RefusedChange(o)
 }

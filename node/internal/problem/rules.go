@@ -7,33 +7,33 @@ import (
 
 var rulePackInvalid = declare(entry{
 	code: "rule_pack_invalid", status: 422, layer: 7, retry: api.RetryNo,
-	means: "The text of a rule pack does not parse, or a rule in it is impossible.",
-	hint:  "correct what is named; quorate compliance example prints a pack to start from",
+	means: "The rule pack does not parse or contains an invalid rule.",
+	hint:  "fix the reported problem; quorate compliance example prints a valid pack",
 })
 
 func Pack(err error) *api.Error { return rulePackInvalid.says("%v", err) }
 
 var rulePackNotFound = declare(entry{
 	code: "rule_pack_not_found", status: 404, layer: 7, retry: api.RetryNo,
-	means: "The cluster has no such rule pack.",
-	hint:  "names are ID@version; GET /v1/compliance/packs lists them",
+	means: "The rule pack does not exist.",
+	hint:  "names have the form ID@version; list them with GET /v1/compliance/packs",
 })
 
 func NoPack(name string) *api.Error { return rulePackNotFound.says("there is no rule pack %q", name) }
 
 var rulePackVersionExists = declare(entry{
 	code: "rule_pack_version_exists", status: 409, layer: 7, retry: api.RetryNo,
-	means: "That version of the rule pack is there, with another text.",
+	means: "This version of the rule pack already exists with different content.",
 	hint:  "give it a new version",
 })
 
 var rulePackBound = declare(entry{
 	code: "rule_pack_bound", status: 409, layer: 7, retry: api.RetryNo,
-	means: "A fleet is bound to the rule pack that is to be removed.",
-	hint:  "bind the fleet to others first: quorate compliance bind",
+	means: "The rule pack cannot be removed while a fleet is bound to it.",
+	hint:  "bind the fleet to other packs first with quorate compliance bind",
 })
 
-// RefusedPack says what the ledger refuses about rule packs.
+// RefusedPack converts the ledger's rejection of a rule pack command to an API error.
 func RefusedPack(o ledger.Outcome) *api.Error {
 	switch o.Code {
 	case ledger.NotFound:
@@ -48,8 +48,8 @@ func RefusedPack(o ledger.Outcome) *api.Error {
 
 var rulePackUnreadable = declare(entry{
 	code: "rule_pack_unreadable", status: 503, layer: 7, retry: api.RetryNo,
-	means: "The fleet is bound to a rule pack that a newer release wrote, and this node can't read it.",
-	hint:  "update this node, or bind the fleet to another version",
+	means: "The fleet is bound to a rule pack from a newer release, which this node cannot parse.",
+	hint:  "upgrade this node, or bind the fleet to another version of the pack",
 })
 
 func PackUnreadable(name string, err error) *api.Error {
@@ -58,8 +58,8 @@ func PackUnreadable(name string, err error) *api.Error {
 
 var ruleViolated = declare(entry{
 	code: "rule_violated", status: 403, layer: 7, retry: api.RetryNo,
-	means: "A rule of the cluster's policy, or of a rule pack of the fleet, refuses the task.",
-	hint:  "change the request, or the rules",
+	means: "The task violates a rule in the cluster's policy or in one of the fleet's rule packs.",
+	hint:  "change the request or the rules",
 })
 
 func RuleViolated(rule, pack, message string) *api.Error {

@@ -8,35 +8,35 @@ import (
 
 var taskNotFound = declare(entry{
 	code: "task_not_found", status: 404, layer: 5, retry: api.RetryNo,
-	means: "The cluster has no such task.",
-	hint:  "another cluster's, or evicted after its retention: quorate ledger log --task finds its records",
+	means: "The task does not exist.",
+	hint:  "it may belong to another cluster or have been evicted after its retention period; find its records with quorate ledger log --task",
 })
 
 func NoTask(id string) *api.Error { return of(id, taskNotFound.says("there is no task %s", id)) }
 
-// TaskEvicted reports an exactly_once task of which only the tombstone is left.
+// TaskEvicted reports an evicted exactly_once task that still has a tombstone.
 func TaskEvicted(id, state string) *api.Error {
 	e := of(id, taskNotFound.says("task %s ended as %s and was evicted after its retention", id, state))
 	e.State = state
 	return e.WithHint("its idempotency key is still taken: use a new key to run it again")
 }
 
-// NoTaskShard is a task ID that no task of this cluster can have.
+// NoTaskShard reports a task ID whose shard does not exist in this cluster.
 func NoTaskShard(id string, shard uint32) *api.Error {
 	return of(id, taskNotFound.says("task %s names shard %d, which this cluster does not have", id, shard))
 }
 
 var badTaskID = declare(entry{
 	code: "bad_task_id", status: 400, layer: 5, retry: api.RetryNo,
-	means: "That is no task ID.",
-	hint:  "task IDs are what submit answered: t and 26 characters",
+	means: "The task ID is malformed.",
+	hint:  "use the ID returned by submit: the letter t followed by 26 characters",
 })
 
 func BadTaskID(id string) *api.Error { return badTaskID.says("%q is not a task ID", id) }
 
 var invalidTask = declare(entry{
 	code: "invalid_task", status: 422, layer: 5, retry: api.RetryNo,
-	means:  "A task, or what is said of one, lacks something, or says something impossible.",
+	means:  "The task, or a request about it, has a missing or invalid field.",
 	noHint: inDetail,
 })
 
@@ -46,77 +46,77 @@ func Text(field string, f *text.Fault) *api.Error { return Invalid(field + ", " 
 
 var secretInName = declare(entry{
 	code: "secret_in_name", status: 422, layer: 5, retry: api.RetryNo,
-	means: "A name looks like it holds a secret, and the audit log keeps names.",
-	hint:  "pass the secret in input, of which the audit log has a digest only, or let the agent hold it",
+	means: "A name appears to contain a secret. Names are stored in the audit log.",
+	hint:  "pass the secret in input, which the audit log stores only as a digest, or configure it on the agent",
 })
 
-// SecretInName does not show the name again.
+// SecretInName rejects a name that appears to contain a secret, without quoting it.
 func SecretInName(field string) *api.Error {
-	return secretInName.says("%s looks like it holds a secret, and names stand in the audit log", field)
+	return secretInName.says("%s appears to contain a secret, and names are stored in the audit log", field)
 }
 
 var staleLease = declare(entry{
 	code: "stale_lease", status: 409, layer: 5, retry: api.RetryNo,
-	means: "The agent no longer holds the task: its lease is over, and another agent may have it.",
-	hint:  "drop the work; what it changed outside must be fenced by the epoch",
+	means: "The agent's lease has ended, and another agent may now hold the task.",
+	hint:  "stop working on the task; use the epoch as a fencing token for external changes",
 })
 
 func Stale(id ledger.TaskID, epoch uint64) *api.Error {
-	return of(id.String(), staleLease.says("epoch %d of task %s is over: the task was given to another agent or has ended", epoch, id))
+	return of(id.String(), staleLease.says("epoch %d of task %s is stale: the task was reassigned or has finished", epoch, id))
 }
 
 var dependencyNotCompleted = declare(entry{
 	code: "dependency_not_completed", status: 409, layer: 5, retry: api.RetryNo,
-	means: "The task waits for another one that did not complete.",
-	hint:  "`quorate task retry` the other one first",
+	means: "The task depends on a task that did not complete.",
+	hint:  "retry the dependency first with `quorate task retry`",
 })
 
 func WaitsInVain(id, on, is string) *api.Error {
-	return of(id, dependencyNotCompleted.says("task %s waits for %s, which is %s", id, on, is))
+	return of(id, dependencyNotCompleted.says("task %s depends on %s, which is %s", id, on, is))
 }
 
 var badMax = declare(entry{
 	code: "bad_max", status: 422, layer: 5, retry: api.RetryNo,
-	means:  "Nobody can lease that many tasks at once.",
+	means:  "The number of tasks to lease is out of range.",
 	noHint: inDetail,
 })
 
-func BadMax(n, limit int) *api.Error { return badMax.says("max %d is not within 1 to %d", n, limit) }
+func BadMax(n, limit int) *api.Error { return badMax.says("max %d is not between 1 and %d", n, limit) }
 
 var badWait = declare(entry{
 	code: "bad_wait", status: 422, layer: 5, retry: api.RetryNo,
-	means:  "Nobody can wait that long in one request.",
+	means:  "The wait time is out of range.",
 	noHint: inDetail,
 })
 
 func BadWait(seconds, limit float64) *api.Error {
-	return badWait.says("wait_seconds %g is not within 0 to %g", seconds, limit)
+	return badWait.says("wait_seconds %g is not between 0 and %g", seconds, limit)
 }
 
 var epochMissing = declare(entry{
 	code: "epoch_missing", status: 422, layer: 5, retry: api.RetryNo,
-	means: "The request does not say which lease of the task it is about.",
-	hint:  "send the epoch that the lease has",
+	means: "The request does not include the lease's epoch.",
+	hint:  "send the epoch returned with the lease",
 })
 
 func EpochMissing() *api.Error {
-	return epochMissing.says("a claim carries the epoch that the lease answered")
+	return epochMissing.says("epoch is required")
 }
 
 var unknownVerdict = declare(entry{
 	code: "unknown_verdict", status: 422, layer: 5, retry: api.RetryNo,
-	means:  "No task ends that way.",
+	means:  "The verdict is not recognized.",
 	noHint: inDetail,
 })
 
 func UnknownVerdict(verdict string) *api.Error {
-	return unknownVerdict.says("verdict %q: want complete, fail, unknown or release", verdict)
+	return unknownVerdict.says("unknown verdict %q: use complete, fail, unknown or release", verdict)
 }
 
 var badProgress = declare(entry{
 	code: "bad_progress", status: 422, layer: 5, retry: api.RetryNo,
-	means:  "A task's progress is no JSON.",
-	noHint: "The detail names the byte.",
+	means:  "The task's progress is not valid JSON.",
+	noHint: "The detail gives the byte offset.",
 })
 
 func BadProgress(id string, f *text.Fault) *api.Error {
@@ -125,18 +125,18 @@ func BadProgress(id string, f *text.Fault) *api.Error {
 
 var stateMissing = declare(entry{
 	code: "state_missing", status: 422, layer: 4, retry: api.RetryNo,
-	means: "A checkpoint or a snapshot of a task is empty.",
-	hint:  "send as state what the next attempt needs to go on",
+	means: "The task checkpoint or snapshot is empty.",
+	hint:  "set state to the data that the next attempt needs to resume",
 })
 
-func StateMissing(what string) *api.Error { return stateMissing.says("a %s has a state", what) }
+func StateMissing(what string) *api.Error { return stateMissing.says("a %s requires a state", what) }
 
 var stateNotJSON = declare(entry{
 	code: "state_not_json", status: 422, layer: 4, retry: api.RetryNo,
-	means:  "A checkpoint or a snapshot of a task is no JSON.",
-	noHint: "The detail names the byte.",
+	means:  "The task checkpoint or snapshot is not valid JSON.",
+	noHint: "The detail gives the byte offset.",
 })
 
 func StateNotJSON(what string, f *text.Fault) *api.Error {
-	return stateNotJSON.says("the %s, %v", what, f)
+	return stateNotJSON.says("invalid %s: %v", what, f)
 }

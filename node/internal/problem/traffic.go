@@ -8,49 +8,49 @@ import (
 
 var tooManyConnections = declare(entry{
 	code: "too_many_connections", status: 429, full: 503, layer: 2, retry: api.RetryLater,
-	means: "One host has as many connections open at this node as it may; with 503, all of them together.",
-	hint:  "close some, send more over one, or connect to another node",
+	means: "The node's connection limit was reached, either for one host (429) or in total (503).",
+	hint:  "close or reuse connections, or connect to another node",
 })
 
-// TooManyConnections is about one host.
+// TooManyConnections reports that a host has reached its connection limit.
 func TooManyConnections(host string, open int) *api.Error {
-	return tooManyConnections.says("%s has %d connections open at this node, the limit of one host", host, open)
+	return tooManyConnections.says("%s has %d connections open to this node, which is the limit per host", host, open)
 }
 
-// ConnectionsFull is about the node.
+// ConnectionsFull reports that the node has reached its total connection limit.
 func ConnectionsFull(open int) *api.Error {
-	return tooManyConnections.whole("this node has %d connections open, its limit", open)
+	return tooManyConnections.whole("this node has reached its limit of %d connections", open)
 }
 
 var tooManyStreams = declare(entry{
 	code: "too_many_streams", status: 429, full: 503, layer: 2, retry: api.RetryLater,
-	means: "One host or one identity has as many streams and waiting requests open at this node as it may; with 503, all of them together.",
-	hint:  "close some, or connect to another node",
+	means: "The node's limit on streams and long polls was reached, either for one host or identity (429) or in total (503).",
+	hint:  "close some streams, or connect to another node",
 })
 
-// TooManyStreams is about one host, or one identity.
+// TooManyStreams reports that a host or identity has reached its stream limit.
 func TooManyStreams(who string, open int, whose string) *api.Error {
-	return tooManyStreams.says("%s has %d streams and waiting requests open at this node, the limit of one %s", who, open, whose)
+	return tooManyStreams.says("%s has %d streams and long polls open on this node, which is the limit per %s", who, open, whose)
 }
 
-// StreamsFull is about the node.
+// StreamsFull reports that the node has reached its total stream limit.
 func StreamsFull(open int) *api.Error {
-	return tooManyStreams.whole("this node has %d streams and waiting requests open, its limit", open)
+	return tooManyStreams.whole("this node has reached its limit of %d streams and long polls", open)
 }
 
 var tooManyBytes = declare(entry{
 	code: "too_many_bytes", status: 503, layer: 2, retry: api.RetryLater,
-	means: "Requests and messages that are on their way through the node take all the memory they may.",
-	hint:  "send fewer or smaller batches at a time, or to another node",
+	means: "The node has reached its memory limit for in-flight requests and messages.",
+	hint:  "send fewer or smaller batches at a time, or use another node",
 })
 
 func TooManyBytes(limit int64) *api.Error {
-	return tooManyBytes.says("more than %d bytes of messages and bodies are on their way through this node", limit)
+	return tooManyBytes.says("in-flight requests and messages on this node exceed %d bytes", limit)
 }
 
 var messageTooLarge = declare(entry{
 	code: "message_too_large", status: 413, layer: 2, retry: api.RetryNo,
-	means: "One message of a stream has more bytes than the node takes.",
+	means: "A stream message exceeds the size limit.",
 	hint:  "send smaller batches",
 })
 
@@ -58,26 +58,26 @@ func MessageTooLarge(detail string) *api.Error { return messageTooLarge.says("%s
 
 var messageUnreadable = declare(entry{
 	code: "message_unreadable", status: 400, layer: 2, retry: api.RetryNo,
-	means: "A node can't read a message of a stream.",
-	hint:  "send messages of quorate.v1.Work, in frames as package node/api/line has them",
+	means: "The node cannot decode a stream message.",
+	hint:  "send quorate.v1.Work messages, framed as documented in package node/api/line",
 })
 
 func MessageUnreadable(err error) *api.Error { return messageUnreadable.says("%v", err) }
 
 var messageTimeout = declare(entry{
 	code: "message_timeout", status: 408, layer: 2, retry: api.RetryLater,
-	means: "A message of a stream began, and came too slowly.",
-	hint:  "send smaller batches, or over a faster link",
+	means: "A stream message arrived too slowly.",
+	hint:  "send smaller batches, or use a faster connection",
 })
 
 func MessageTimeout() *api.Error {
-	return messageTimeout.says("the rest of a message did not come in time")
+	return messageTimeout.says("timed out reading the rest of a message")
 }
 
 var helloMissing = declare(entry{
 	code: "hello_missing", status: 408, layer: 2, retry: api.RetryNo,
-	means: "An agent opened a session and did not say who it is.",
-	hint:  "say hello in the first message",
+	means: "The agent opened a session but did not send a hello message in time.",
+	hint:  "send hello as the first message",
 })
 
 func HelloMissing(within time.Duration) *api.Error {
@@ -86,116 +86,116 @@ func HelloMissing(within time.Duration) *api.Error {
 
 var outOfOrder = declare(entry{
 	code: "out_of_order", status: 400, layer: 2, retry: api.RetryNo,
-	means: "A session's first message is not its hello, or a later one is.",
-	hint:  "open with hello, then grant credit",
+	means: "A session must send hello in its first message and in no other.",
+	hint:  "send hello first, then grant credit",
 })
 
-// HelloNotFirst is a session that begins with something else.
+// HelloNotFirst rejects a session whose first message is not hello.
 func HelloNotFirst() *api.Error {
-	return outOfOrder.says("the first message of a session carries hello")
+	return outOfOrder.says("the first message of a session must contain hello")
 }
 
-// HelloTwice is a session that says who it is again.
+// HelloTwice rejects a second hello in a session.
 func HelloTwice() *api.Error {
-	return outOfOrder.says("a second hello in one session").WithHint("say hello once, in the first message")
+	return outOfOrder.says("the session sent a second hello").WithHint("send hello only in the first message")
 }
 
 var negativeCredit = declare(entry{
 	code: "negative_credit", status: 400, layer: 2, retry: api.RetryNo,
-	means: "A session takes back credit.",
-	hint:  "return tasks that were not started, or drain",
+	means: "The session granted negative credit.",
+	hint:  "to take less work, return unstarted tasks or drain the session",
 })
 
 func NegativeCredit(credit int64) *api.Error {
-	return negativeCredit.says("credit %d: it only grows", credit)
+	return negativeCredit.says("credit %d must not be negative", credit)
 }
 
 var creditTooLarge = declare(entry{
 	code: "credit_too_large", status: 400, layer: 2, retry: api.RetryNo,
-	means: "A session grants credit for more tasks than it may hold.",
-	hint:  "grant credit as tasks end",
+	means: "The session granted credit for more tasks than it may hold.",
+	hint:  "grant more credit as tasks finish",
 })
 
 func CreditTooLarge(more, had int64) *api.Error {
-	return creditTooLarge.says("credit of %d on top of %d is over %d", more, had, api.MaxCredit)
+	return creditTooLarge.says("adding %d to the current credit of %d exceeds the limit of %d", more, had, api.MaxCredit)
 }
 
 var badResumeToken = declare(entry{
 	code: "bad_resume_token", status: 403, layer: 2, retry: api.RetryNo,
-	means: "The token to resume a session is not one that this cluster gave the agent.",
-	hint:  "open a session without it",
+	means: "The resume token was not issued to this agent by this cluster.",
+	hint:  "open a session without a resume token",
 })
 
 func BadResumeToken(agent string) *api.Error {
-	return badResumeToken.says("the resume token is not one this cluster gave agent %s", agent)
+	return badResumeToken.says("this cluster did not issue the resume token to agent %s", agent)
 }
 
 var sessionFenced = declare(entry{
 	code: "session_fenced", status: 409, layer: 2, retry: api.RetryNo,
-	means: "The agent opened another session, and this one is over.",
-	hint:  "two processes must not share an agent ID; what this one holds is still checked by its epochs",
+	means: "The agent opened a new session, which replaced this one.",
+	hint:  "give each process its own agent ID; this session's leases are still fenced by their epochs",
 })
 
 var disconnected = declare(entry{
 	code: "disconnected", status: 503, layer: 2, retry: api.RetryLater,
-	means: "Somebody had the agent's connection broken, to see whether it comes back.",
-	hint:  "connect again, to this node or another, with what you hold",
+	means: "The agent was disconnected on purpose to test whether it reconnects.",
+	hint:  "reconnect to any node and report the leases that you hold",
 })
 
-// Disconnected ends a session that may be opened again at once.
+// Disconnected closes a session. The agent may reconnect immediately.
 func Disconnected(agent string) *api.Error {
-	return disconnected.says("the connection of agent %s was broken on purpose", agent)
+	return disconnected.says("agent %s was disconnected on purpose", agent)
 }
 
 func Fenced(agent string) *api.Error {
-	return sessionFenced.says("agent %s connected again: this session is over", agent)
+	return sessionFenced.says("agent %s opened a new session, which replaced this one", agent)
 }
 
 var slowReader = declare(entry{
 	code: "slow_reader", status: 503, layer: 2, retry: api.RetryLater,
-	means: "An agent does not read what its session tells it.",
-	hint:  "read the session's events as they come; a new session says what is still held",
+	means: "The agent is not reading its session's events.",
+	hint:  "read events as they arrive; a new session reports which leases are still held",
 })
 
 func SlowReader(waiting int) *api.Error {
-	return slowReader.says("more than %d revocations wait to be read", waiting)
+	return slowReader.says("more than %d revocations are unread", waiting)
 }
 
 var readerTooSlow = declare(entry{
 	code: "reader_too_slow", status: 503, layer: 2, retry: api.RetryLater,
 	means: "The reader of an event stream fell too far behind the ledger.",
-	hint:  "go on from the last event's ID, and read faster",
+	hint:  "resume from the last event ID, and read faster",
 })
 
 func ReaderTooSlow(lag, limit uint64) *api.Error {
-	return readerTooSlow.says("the reader is %d records behind, at most %d", lag, limit)
+	return readerTooSlow.says("the reader is %d records behind; the limit is %d", lag, limit)
 }
 
 var cancelled = declare(entry{
 	code: "cancelled", status: 503, layer: 2, retry: api.RetryLater,
-	means: "The connection of a session ended before the session was open.",
+	means: "The connection closed before the session was established.",
 	hint:  "connect again",
 })
 
 func Cancelled() *api.Error {
-	return cancelled.says("the connection went while the session was opened")
+	return cancelled.says("the connection closed while the session was being opened")
 }
 
 var memberLost = declare(entry{
 	code: "member_lost", status: 502, layer: 2, retry: api.RetrySameKey,
-	means: "A gateway lost the member that it had passed the request to.",
-	hint:  "repeat it with the same idempotency key (or epoch): it is never done twice",
+	means: "The gateway lost its connection to the member that was handling the request.",
+	hint:  "retry with the same idempotency key (or epoch); the change is never applied twice",
 })
 
 func MemberLost(err error) *api.Error {
-	return memberLost.says("the member did not answer to the end: %v", err)
+	return memberLost.says("the member's response was cut off: %v", err)
 }
 
 var malformed = declare(entry{
 	code: "malformed", status: 400, layer: 2, retry: api.RetryNo,
-	means: "A node does not understand what another one of its cluster sent it.",
-	hint:  "run one release on all nodes: `quorate status` shows their versions",
+	means: "A node cannot decode a message from another node in its cluster.",
+	hint:  "run the same release on all nodes; `quorate status` shows their versions",
 })
 
-// Malformed is between nodes.
+// Malformed reports an undecodable message from a peer.
 func Malformed(format string, args ...any) *api.Error { return malformed.says(format, args...) }

@@ -8,23 +8,23 @@ import (
 var (
 	invalidWebhook = declare(entry{
 		code: "invalid_webhook", status: 422, layer: 2, retry: api.RetryNo,
-		means:  "A webhook, or a push notification, lacks something or says something impossible.",
+		means:  "The webhook or push notification configuration has a missing or invalid field.",
 		noHint: inDetail,
 	})
 	noWebhook = declare(entry{
 		code: "no_webhook", status: 404, layer: 2, retry: api.RetryNo,
-		means: "There is no webhook of that name, or no such host on the list.",
-		hint:  "`quorate webhook list` shows those that there are",
+		means: "The webhook does not exist, or the host is not on the allowlist.",
+		hint:  "run `quorate webhook list` to see the webhooks and allowed hosts",
 	})
 	hostNotListed = declare(entry{
 		code: "host_not_listed", status: 403, layer: 2, retry: api.RetryNo,
-		means:  "The cluster sends events to hosts that an administrator has listed, and to private addresses only if they are listed by name.",
-		varies: "The hint is the command that lists the host.",
+		means:  "The host is not on the webhook allowlist. A private address must be listed explicitly.",
+		varies: "The hint gives the command that adds the host.",
 	})
 	outletsFull = declare(entry{
 		code: "outlets_full", status: 429, layer: 2, retry: api.RetryLater,
-		means: "As many push notifications as may be are waiting for their tasks to end.",
-		hint:  "ask for the tasks instead, or follow them as a stream",
+		means: "The cluster has reached its limit of push subscriptions for unfinished tasks.",
+		hint:  "poll or stream the tasks instead",
 	})
 )
 
@@ -35,15 +35,16 @@ func InvalidWebhook(format string, args ...any) *api.Error {
 func NoWebhook(name string) *api.Error { return noWebhook.says("there is no webhook %.80s", name) }
 
 func HostNotListed(host string) *api.Error {
-	return hostNotListed.says("host %.256s is not listed", host).WithHint("an administrator lists it: quorate webhook allow %.256s", host)
+	return hostNotListed.says("host %.256s is not on the webhook allowlist", host).WithHint("ask an administrator to run quorate webhook allow %.256s", host)
 }
 
-// SecretSealed is a secret that the cluster key does not open.
+// SecretSealed reports a webhook secret that the cluster key cannot decrypt.
 func SecretSealed(name string) *api.Error {
-	return InvalidWebhook("the cluster key does not open the secret of %s: give it a new one", name)
+	return InvalidWebhook("the cluster key cannot decrypt the secret of %s; set a new secret", name)
 }
 
-// RefusedOutlet says what the ledger refuses about who is told.
+// RefusedOutlet converts the ledger's rejection of a webhook or push subscription command to an API
+// error.
 func RefusedOutlet(what string, o ledger.Outcome) *api.Error {
 	switch o.Code {
 	case ledger.NotFound:
