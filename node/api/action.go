@@ -5,28 +5,28 @@ import (
 	"time"
 )
 
-// Hook is a task that the cluster makes about another one: verify or rollback.
+// Hook describes a task that the cluster creates to verify or roll back another task.
 type Hook struct {
 	Action       string          `json:"action,omitempty" doc:"Required unless verify names a person"`
-	Target       string          `json:"target,omitempty" doc:"Default: the task's own"`
-	Input        json.RawMessage `json:"input,omitempty" doc:"Handed to the agent; what the task is about stands in its context"`
+	Target       string          `json:"target,omitempty" doc:"Defaults to the original task's target"`
+	Input        json.RawMessage `json:"input,omitempty" doc:"Passed to the agent; the hook's context describes the original task"`
 	MaxRetries   *int            `json:"max_retries,omitempty" doc:"Default 10"`
-	LeaseSeconds float64         `json:"lease_seconds,omitempty" doc:"Default: the task's own"`
-	OnUnknown    *bool           `json:"on_unknown,omitempty" doc:"rollback: run it when nobody can tell whether the effect happened; default: if there is no verify"`
-	OnFailure    string          `json:"on_failure,omitempty" enum:"nothing,task,session" doc:"rollback: what to undo when the last attempt failed; default nothing"`
-	Person       string          `json:"person,omitempty" doc:"verify: the person who resolves an unknown outcome, instead of an action or when the action cannot tell"`
+	LeaseSeconds float64         `json:"lease_seconds,omitempty" doc:"Defaults to the original task's lease duration"`
+	OnUnknown    *bool           `json:"on_unknown,omitempty" doc:"Rollback only: run it when the outcome is unknown; defaults to true if the task has no verify hook"`
+	OnFailure    string          `json:"on_failure,omitempty" enum:"nothing,task,session" doc:"Rollback only: the scope to undo when the last attempt fails; default nothing"`
+	Person       string          `json:"person,omitempty" doc:"Verify only: the person who resolves an unknown outcome if there is no action or the action is inconclusive"`
 }
 
-// Approval says who must consent before a task may run.
+// Approval specifies the approvals that a task needs before it can run.
 type Approval struct {
-	Approvers int      `json:"approvers,omitempty" doc:"Distinct people; default 1"`
-	Allowed   []string `json:"allowed,omitempty" doc:"Who may; default anyone but the submitter and the agent"`
+	Approvers int      `json:"approvers,omitempty" doc:"Number of distinct approvers required; default 1"`
+	Allowed   []string `json:"allowed,omitempty" doc:"People allowed to approve; defaults to anyone except the submitter and the agent"`
 }
 
-// Compliance is what rules and the ledger are told of a task.
+// Compliance is task metadata for compliance rules and the audit log.
 type Compliance struct {
 	Regulations    []string `json:"regulation_refs,omitempty"`
-	Classification string   `json:"data_classification,omitempty" doc:"Of the data touched"`
+	Classification string   `json:"data_classification,omitempty" doc:"Classification of the data that the task accesses"`
 }
 
 // Checkpoint is an agent's saved progress.
@@ -38,102 +38,102 @@ type Checkpoint struct {
 	SavedAt *time.Time      `json:"saved_at,omitempty"`
 }
 
-// SaveRequest saves a checkpoint, or the target's state before the effect, for
-// a held task.
+// SaveRequest saves a checkpoint for a held task, or a snapshot of the target's state before the
+// effect.
 type SaveRequest struct {
 	AgentID string          `json:"agent_id"`
 	Epoch   uint64          `json:"epoch"`
-	Version uint64          `json:"version,omitempty" doc:"Greater than the one before; default the next"`
-	State   json.RawMessage `json:"state" doc:"Any JSON, up to 256 KiB (a snapshot: 64 KiB)"`
+	Version uint64          `json:"version,omitempty" doc:"Must exceed the previous version; defaults to the next version"`
+	State   json.RawMessage `json:"state" doc:"Any JSON, up to 256 KiB for a checkpoint or 64 KiB for a snapshot"`
 }
 
-// Consent is one person's consent.
+// Consent records one person's approval.
 type Consent struct {
 	By string    `json:"by"`
 	At time.Time `json:"at"`
 }
 
-// TaskTxn is what a task shows that is more than a plain one.
+// TaskTxn holds a task's approval, verification, rollback, checkpoint and handoff state.
 type TaskTxn struct {
-	SubmittedBy     string      `json:"submitted_by,omitempty" doc:"Who asked for it, and can't consent to it"`
-	RequestDigest   string      `json:"request_digest,omitempty" doc:"SHA-256 of the whole request: what an approval is bound to"`
+	SubmittedBy     string      `json:"submitted_by,omitempty" doc:"The submitter, who cannot approve the task"`
+	RequestDigest   string      `json:"request_digest,omitempty" doc:"SHA-256 of the whole request; approvals are bound to this digest"`
 	ApproversNeeded int         `json:"approvers_needed,omitempty"`
 	ApprovedBy      []Consent   `json:"approved_by,omitempty"`
-	Rule            string      `json:"rule,omitempty" doc:"The rule that decided about approval"`
+	Rule            string      `json:"rule,omitempty" doc:"The rule that determined whether approval is required"`
 	RulePack        string      `json:"rule_pack,omitempty"`
 	WaitsFor        []string    `json:"waits_for,omitempty"`
-	Role            string      `json:"role,omitempty" doc:"verify, rollback, saga or check: the ledger made this task itself"`
-	AboutTaskID     string      `json:"about_task_id,omitempty" doc:"verify, rollback: the task it is about"`
+	Role            string      `json:"role,omitempty" doc:"Set on tasks that the ledger created: verify, rollback, saga or check"`
+	AboutTaskID     string      `json:"about_task_id,omitempty" doc:"For a verify or rollback task, the original task"`
 	VerifyTaskID    string      `json:"verify_task_id,omitempty"`
-	CheckTaskID     string      `json:"check_task_id,omitempty" doc:"The newest task that judges this one's result"`
+	CheckTaskID     string      `json:"check_task_id,omitempty" doc:"The latest task that checks this task's result"`
 	RollbackTaskID  string      `json:"rollback_task_id,omitempty"`
-	RollbackFailed  bool        `json:"rollback_failed,omitempty" doc:"Nobody has settled it yet"`
+	RollbackFailed  bool        `json:"rollback_failed,omitempty" doc:"True if the rollback failed and has not been resolved"`
 	SagaTaskID      string      `json:"saga_task_id,omitempty"`
-	Steps           []string    `json:"steps,omitempty" doc:"saga: what is rolled back, in order"`
+	Steps           []string    `json:"steps,omitempty" doc:"For a saga, the tasks to roll back, in order"`
 	StepsDone       int         `json:"steps_done,omitempty"`
 	SelfLeased      bool        `json:"self_leased,omitempty"`
 	InstanceID      string      `json:"instance_id,omitempty"`
 	Checkpoint      *Checkpoint `json:"checkpoint,omitempty"`
-	Handoffs        []Handoff   `json:"handoffs,omitempty" doc:"Offers of the task to other agents, the newest last"`
+	Handoffs        []Handoff   `json:"handoffs,omitempty" doc:"Handoffs of this task, oldest first"`
 }
 
-// ActionRequest declares an intent: the agent that declares it performs it.
+// ActionRequest declares an intent, which the declaring agent then performs itself.
 type ActionRequest struct {
 	TaskSpec
 	AgentID     string  `json:"agent_id"`
-	InstanceID  string  `json:"instance_id,omitempty" doc:"Which process of the agent it is: another one of the same agent is told that the action is under way, instead of go again"`
-	WaitSeconds float64 `json:"wait_seconds,omitempty" doc:"How long to wait for approval, or for another holder's end; default 0, at most 60"`
+	InstanceID  string  `json:"instance_id,omitempty" doc:"Identifies the agent process; other processes of the same agent receive in_progress instead of go"`
+	WaitSeconds float64 `json:"wait_seconds,omitempty" doc:"Time to wait for approval or for another holder to finish; default 0, maximum 60"`
 }
 
 // Decisions on an intent.
 const (
-	DecisionGo         = "go"          // perform it, with this epoch
-	DecisionDone       = "done"        // it was done before: here is the result
-	DecisionWait       = "wait"        // for approval, or for the tasks it comes after
-	DecisionInProgress = "in_progress" // another holder performs it
-	DecisionUnknown    = "unknown"     // it may have happened: verify first
+	DecisionGo         = "go"          // perform the action under the returned epoch
+	DecisionDone       = "done"        // already performed; the result is returned
+	DecisionWait       = "wait"        // waiting for approval or dependencies
+	DecisionInProgress = "in_progress" // another holder is performing it
+	DecisionUnknown    = "unknown"     // may have happened; must be verified first
 	DecisionRefused    = "refused"
 )
 
-// ActionVerdict answers a declared intent.
+// ActionVerdict is the response to an [ActionRequest].
 type ActionVerdict struct {
 	Decision       string          `json:"decision" enum:"go,done,wait,in_progress,unknown,refused"`
 	TaskID         string          `json:"task_id,omitempty"`
 	State          string          `json:"state,omitempty"`
-	Guarantee      string          `json:"guarantee,omitempty" doc:"go: the level the effect is performed at, which a rule may have raised"`
-	Epoch          uint64          `json:"epoch,omitempty" doc:"The fencing token: complete and fail carry it, and so should calls to the target"`
+	Guarantee      string          `json:"guarantee,omitempty" doc:"With go: the effective guarantee level, which a rule may have raised"`
+	Epoch          uint64          `json:"epoch,omitempty" doc:"Fencing token; send it with complete and fail, and with calls to the target system"`
 	Replayed       bool            `json:"idempotent_replayed,omitempty"`
-	LeaseSeconds   float64         `json:"lease_seconds,omitempty" doc:"Complete, fail or renew before"`
-	IdempotencyKey string          `json:"idempotency_key,omitempty" doc:"For the target to honour"`
+	LeaseSeconds   float64         `json:"lease_seconds,omitempty" doc:"Complete, fail or renew the task within this time"`
+	IdempotencyKey string          `json:"idempotency_key,omitempty" doc:"Key to pass to the target system for deduplication"`
 	RequestDigest  string          `json:"request_digest,omitempty"`
-	Result         json.RawMessage `json:"result,omitempty" doc:"done: what the first performance answered"`
+	Result         json.RawMessage `json:"result,omitempty" doc:"With done: the result of the original execution"`
 	Error          *Error          `json:"error,omitempty"`
 
-	AttemptTimeoutSeconds float64 `json:"attempt_timeout_seconds,omitempty" doc:"go: the lease is revoked when the attempt has run this long"`
+	AttemptTimeoutSeconds float64 `json:"attempt_timeout_seconds,omitempty" doc:"With go: the lease is revoked when the attempt has run this long"`
 
-	Evicted bool `json:"evicted,omitempty" doc:"done: retention has deleted the result"`
+	Evicted bool `json:"evicted,omitempty" doc:"With done: true if retention has deleted the result"`
 }
 
-// Judgement approves or rejects.
+// Judgement is a request to approve or reject a task.
 type Judgement struct {
-	By     string `json:"by,omitempty" doc:"Who decides; default the X-Quorate-Actor header, else the remote address"`
+	By     string `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
 	Reason string `json:"reason,omitempty"`
-	Digest string `json:"request_digest,omitempty" doc:"Of the request that was looked at; default the one the ID names, which never changes"`
+	Digest string `json:"request_digest,omitempty" doc:"Digest of the request that was reviewed; defaults to the task's digest, which never changes"`
 }
 
-// Resolution settles a task in doubt, or one whose rollback failed.
+// Resolution settles a task whose outcome is unknown or whose rollback failed.
 type Resolution struct {
 	As       string          `json:"as" enum:"completed,not-done,rolled-back"`
 	Evidence string          `json:"evidence"`
-	By       string          `json:"by,omitempty" doc:"Who says so; default the X-Quorate-Actor header, else the remote address"`
+	By       string          `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
 	Result   json.RawMessage `json:"result,omitempty"`
-	Epoch    uint64          `json:"epoch,omitempty" doc:"The attempt that the evidence is about; refused if there is a later one. Default: the latest"`
+	Epoch    uint64          `json:"epoch,omitempty" doc:"The attempt that the evidence applies to; rejected if a later attempt exists. Defaults to the latest"`
 }
 
-// SessionRollback asks that a session's steps be undone, the last one first.
+// SessionRollback is a request to undo a session's steps in reverse order.
 type SessionRollback struct {
 	FleetID          string `json:"fleet_id,omitempty"`
 	By               string `json:"by,omitempty"`
 	Reason           string `json:"reason,omitempty"`
-	SkipIrreversible bool   `json:"skip_irreversible,omitempty" doc:"Leave steps without a rollback as they are; default: refuse"`
+	SkipIrreversible bool   `json:"skip_irreversible,omitempty" doc:"Skip steps that have no rollback instead of rejecting the request"`
 }

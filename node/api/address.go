@@ -8,16 +8,15 @@ import (
 	"strings"
 )
 
-// The ports that a node listens on unless it is told others.
+// Default ports of a node.
 const (
 	APIPort    = 7700
 	PeerPort   = 7701
 	GossipPort = 7702
 )
 
-// Address reads an address as people write it and renders it as host:port. A
-// host alone has the given port, a port alone is on loopback. What can't be an
-// address is refused before anybody looks it up.
+// Address normalizes a user-supplied address to host:port. A bare host gets the given port, and a
+// bare port gets the loopback address. Address checks syntax only and does not resolve the host.
 func Address(text string, port int) (string, error) {
 	text = strings.TrimSpace(text)
 	if n, ok := portNumber(text); ok {
@@ -33,7 +32,7 @@ func Address(text string, port int) (string, error) {
 		}
 	}
 	n, ok := portNumber(named)
-	if !ok { // a service's name, as in localhost:http
+	if !ok { // a service name, as in localhost:http
 		known, err := net.LookupPort("tcp", named)
 		if err != nil || named == "" {
 			return "", badAddress(text)
@@ -46,16 +45,16 @@ func Address(text string, port int) (string, error) {
 	return net.JoinHostPort(host, n), nil
 }
 
-// AddressError says that a text is not the address that it should be.
+// AddressError reports an invalid address.
 type AddressError struct{ Text, Why string }
 
 func (e *AddressError) Error() string { return fmt.Sprintf("%q is %s", e.Text, e.Why) }
 
 func badAddress(text string) error {
-	return &AddressError{text, "no address: want HOST:PORT such as 10.0.0.5:7700, a host, or a port of this machine"}
+	return &AddressError{text, "not an address: use HOST:PORT such as 10.0.0.5:7700, a host, or a local port"}
 }
 
-// portNumber renders a port's digits without leading zeros.
+// portNumber parses a numeric port and returns it without leading zeros.
 func portNumber(s string) (string, bool) {
 	if strings.Trim(s, "0123456789") != "" {
 		return "", false
@@ -69,8 +68,8 @@ func isIPv6(s string) bool {
 	return err == nil && ip.Is6() && !strings.ContainsFunc(ip.Zone(), notInName)
 }
 
-// isHost says that s is an IP, or could be the name of a host. One that ends in
-// a number is an IP with a mistake in it.
+// isHost reports whether s is an IP address or a valid host name. A name that ends in a numeric
+// label is treated as a mistyped IP address.
 func isHost(s string) bool {
 	if ip, err := netip.ParseAddr(s); err == nil {
 		return ip.Is4() || isIPv6(s)

@@ -14,22 +14,22 @@ type Manifest struct {
 	Description  string          `json:"description,omitempty"`
 	FleetID      string          `json:"fleet_id,omitempty"`
 	Capabilities []Capability    `json:"capabilities"`
-	MaxTasks     int             `json:"max_concurrent_tasks,omitempty" doc:"Default: as many as it asks for"`
-	Heartbeat    float64         `json:"heartbeat_seconds,omitempty" doc:"A promise to send a heartbeat so often: after three that did not come the agent is lost, whatever it holds. Without one, and without a heartbeat ever sent, its leases alone count"`
+	MaxTasks     int             `json:"max_concurrent_tasks,omitempty" doc:"By default, limited only by how many tasks the agent requests"`
+	Heartbeat    float64         `json:"heartbeat_seconds,omitempty" doc:"Heartbeat interval. After three missed heartbeats the agent is considered lost, even if it holds leases. If this is unset and the agent never sends a heartbeat, only its leases determine liveness"`
 	Endpoint     string          `json:"endpoint,omitempty"`
 	Tools        []string        `json:"tools,omitempty"`
-	Blueprint    string          `json:"blueprint,omitempty" doc:"The ID of the blueprint that it runs by. It then does each of its capabilities as action@ID:target, too"`
-	Handoffs     bool            `json:"takes_handoffs,omitempty" doc:"It reads its inbox: other agents' tasks may be offered to it when nobody names a receiver"`
+	Blueprint    string          `json:"blueprint,omitempty" doc:"ID of the blueprint that the agent runs; each capability is then also offered as action@ID:target"`
+	Handoffs     bool            `json:"takes_handoffs,omitempty" doc:"True if the agent reads its inbox and can be chosen for handoffs that name no receiver"`
 	Limits       json.RawMessage `json:"limits,omitempty"`
-	Metadata     json.RawMessage `json:"metadata,omitempty" doc:"The agent's words, which nothing checks, an identity_sig included"`
+	Metadata     json.RawMessage `json:"metadata,omitempty" doc:"Agent-supplied data; nothing in it is verified, including identity_sig"`
 }
 
-// Capability is one thing an agent can do. In JSON the short form is the
-// string "action:target".
+// Capability is an action that an agent can perform on a target. Its short JSON form is the string
+// "action:target".
 type Capability struct {
 	Action        string   `json:"action"`
-	Target        string   `json:"target" doc:"* stands for every target of the action"`
-	Confidence    *float64 `json:"confidence,omitempty" doc:"0 to 1; the declared success rate, a prior only"`
+	Target        string   `json:"target" doc:"Use * for all targets of the action"`
+	Confidence    *float64 `json:"confidence,omitempty" doc:"Declared success rate from 0 to 1, used only as a prior"`
 	MaxConcurrent int      `json:"max_concurrent,omitempty"`
 	AvgSeconds    float64  `json:"avg_duration_seconds,omitempty"`
 	Description   string   `json:"description,omitempty"`
@@ -61,49 +61,49 @@ const (
 	AgentOffline      = "offline"
 )
 
-// What agents say of themselves beside healthy and draining. Who is degraded or busy
-// is asked for later than others; who is stuck or offline takes no work.
+// Additional states that an agent can report. A degraded or busy agent ranks below healthy ones. A
+// stuck or offline agent receives no tasks.
 const (
 	AgentDegraded = "degraded"
 	AgentBusy     = "busy"
 	AgentStuck    = "stuck"
 )
 
-// RestAfter is the number of consecutive failed attempts after which an agent backs off
-// from work that other agents are doing better.
+// RestAfter is the number of consecutive failed attempts after which an agent backs off from tasks
+// that other agents complete more reliably.
 const RestAfter = 5
 
-// Agent is a registered agent as the cluster knows it.
+// Agent is a registered agent and its current status.
 type Agent struct {
 	Manifest
 	State         string     `json:"state"`
 	StateReason   string     `json:"state_reason,omitempty"`
 	RegisteredAt  time.Time  `json:"registered_at"`
 	LastHeartbeat *time.Time `json:"last_heartbeat_at,omitempty"`
-	Load          float64    `json:"load" doc:"0 to 1, as last reported"`
+	Load          float64    `json:"load" doc:"Last reported load, from 0 to 1"`
 	CurrentTasks  int        `json:"current_tasks"`
-	NodeID        string     `json:"node_id,omitempty" doc:"Where it is connected"`
-	Completed     uint64     `json:"completed_tasks" doc:"Attempts, as measured_by counted them since measured_since"`
+	NodeID        string     `json:"node_id,omitempty" doc:"Node that the agent is connected to"`
+	Completed     uint64     `json:"completed_tasks" doc:"Completed attempts, counted by measured_by since measured_since"`
 	Failed        uint64     `json:"failed_tasks"`
 	Success       float64    `json:"measured_success" doc:"Smoothed share of completed attempts"`
-	Lost          uint64     `json:"lost_tasks" doc:"Leases that ended without a word of it"`
-	Trust         float64    `json:"measured_trust" doc:"Smoothed share of leases it ended itself"`
-	Score         float64    `json:"trust_score,omitempty" doc:"The published score; GET /v1/trust/{id} has its parts"`
-	MeasuredBy    string     `json:"measured_by,omitempty" doc:"The node whose counts these are"`
-	MeasuredFrom  time.Time  `json:"measured_since,omitzero" doc:"When that node began to count; earlier attempts are not in the counts"`
-	Says          string     `json:"reported_state,omitempty" doc:"What it says of itself, if that is not healthy: degraded, busy, stuck, offline or draining"`
-	Up            float64    `json:"up_seconds,omitempty" doc:"For how much of watched_seconds it was well"`
+	Lost          uint64     `json:"lost_tasks" doc:"Leases that ended without the agent reporting an outcome"`
+	Trust         float64    `json:"measured_trust" doc:"Smoothed share of leases for which the agent reported an outcome"`
+	Score         float64    `json:"trust_score,omitempty" doc:"Trust score; see GET /v1/trust/{id} for its components"`
+	MeasuredBy    string     `json:"measured_by,omitempty" doc:"Node that collected the counts"`
+	MeasuredFrom  time.Time  `json:"measured_since,omitzero" doc:"Time when that node started counting; earlier attempts are not included"`
+	Says          string     `json:"reported_state,omitempty" doc:"Self-reported state, unless healthy: degraded, busy, stuck, offline or draining"`
+	Up            float64    `json:"up_seconds,omitempty" doc:"The part of watched_seconds during which the agent was healthy"`
 	Watched       float64    `json:"watched_seconds,omitempty"`
-	Available     []string   `json:"available_capabilities,omitempty" doc:"Of those it declares, what it can be given now; none: it takes no work"`
-	Rank          *Rank      `json:"rank,omitempty" doc:"When an action is asked for: why the agent stands where it does"`
+	Available     []string   `json:"available_capabilities,omitempty" doc:"Declared capabilities for which the agent can currently receive tasks; empty if it takes no work"`
+	Rank          *Rank      `json:"rank,omitempty" doc:"Explanation of the agent's rank; set when the query names an action"`
 }
 
-// Rank explains an agent's place among those that can do something.
+// Rank explains an agent's position among the agents with a capability.
 type Rank struct {
-	Score   float64 `json:"score" doc:"The higher, the better"`
-	Success float64 `json:"success" doc:"As measured_success"`
-	Load    float64 `json:"load" doc:"The larger of what it says and its share of max_concurrent_tasks"`
-	Trust   float64 `json:"trust" doc:"As measured_trust"`
+	Score   float64 `json:"score" doc:"Higher is better"`
+	Success float64 `json:"success" doc:"Same as measured_success"`
+	Load    float64 `json:"load" doc:"The larger of the reported load and the fraction of max_concurrent_tasks in use"`
+	Trust   float64 `json:"trust" doc:"Same as measured_trust"`
 	Why     string  `json:"why"`
 }
 
@@ -114,7 +114,7 @@ type AgentFilter struct {
 	Cursor                         string
 }
 
-// AgentPage is one page of agents, best first when an action was asked for.
+// AgentPage is one page of agents. If the filter names an action, the best-ranked agent is first.
 type AgentPage struct {
 	Agents      []Agent `json:"agents"`
 	Count       int     `json:"count"`
@@ -122,15 +122,15 @@ type AgentPage struct {
 	NextCursor  string  `json:"next_cursor,omitempty"`
 }
 
-// Heartbeat is what an agent says of itself.
+// Heartbeat is an agent's periodic status report.
 type Heartbeat struct {
 	Load         float64 `json:"load,omitempty"`
 	CurrentTasks int     `json:"current_tasks,omitempty"`
-	State        string  `json:"state,omitempty" enum:"healthy,degraded,busy,stuck,offline,draining" doc:"stuck, offline and draining: it takes no work"`
+	State        string  `json:"state,omitempty" enum:"healthy,degraded,busy,stuck,offline,draining" doc:"An agent that is stuck, offline or draining receives no tasks"`
 	Status       string  `json:"status,omitempty" doc:"Alias of state"`
 }
 
-// AgentHeartbeat is a heartbeat among many.
+// AgentHeartbeat is one heartbeat in a batch.
 type AgentHeartbeat struct {
 	AgentID      string  `json:"agent_id"`
 	Load         float64 `json:"load,omitempty"`
@@ -138,24 +138,24 @@ type AgentHeartbeat struct {
 	State        string  `json:"state,omitempty" enum:"healthy,degraded,busy,stuck,offline,draining"`
 }
 
-// Heartbeats are those of agents that share a host, or a program.
+// Heartbeats is a batch of heartbeats from agents that share a host or process.
 type Heartbeats struct {
-	Heartbeats []AgentHeartbeat `json:"heartbeats" doc:"1,024 at most"`
+	Heartbeats []AgentHeartbeat `json:"heartbeats" doc:"At most 1,024"`
 }
 
-// HeartbeatsAck names the agents whose heartbeats were refused.
+// HeartbeatsAck is the response to [Heartbeats]. It lists the rejected heartbeats.
 type HeartbeatsAck struct {
 	Refused         []RefusedHeartbeat `json:"refused,omitempty"`
 	IntervalSeconds float64            `json:"interval_seconds,omitempty"`
 }
 
-// RefusedHeartbeat says why.
+// RefusedHeartbeat is a rejected heartbeat and its error.
 type RefusedHeartbeat struct {
 	AgentID string `json:"agent_id"`
 	Error   *Error `json:"error"`
 }
 
-// HeartbeatAck tells the agent when to come again.
+// HeartbeatAck is the response to a [Heartbeat]. It gives the interval until the next one.
 type HeartbeatAck struct {
 	AgentID         string  `json:"agent_id"`
 	State           string  `json:"state"`

@@ -1,7 +1,7 @@
 package api
 
-// Blueprint is a combination of model, harness and hardware that somebody has tried, as Works
-// With Agents publishes them.
+// Blueprint is a tested combination of model, harness and hardware, in the Works With Agents
+// format.
 type Blueprint struct {
 	ID             string    `json:"id"`
 	Name           string    `json:"name"`
@@ -10,18 +10,18 @@ type Blueprint struct {
 	ModelSizeB     float64   `json:"model_size_b,omitempty" doc:"Billions of parameters"`
 	Harness        string    `json:"harness,omitempty"`
 	OS             []string  `json:"os" doc:"For example linux, macos"`
-	GPU            []string  `json:"gpu,omitempty" doc:"Any of these; none: it needs none"`
+	GPU            []string  `json:"gpu,omitempty" doc:"Supported GPUs; empty if no GPU is needed"`
 	MinRAM         float64   `json:"min_ram_gb,omitempty"`
 	RecommendedRAM float64   `json:"recommended_ram_gb,omitempty"`
 	MinDisk        float64   `json:"min_disk_gb,omitempty"`
 	ContextLength  int       `json:"context_length,omitempty"`
 	Quantization   string    `json:"quantization,omitempty"`
-	AvailableSizes []float64 `json:"available_sizes,omitempty" doc:"Of the model's family, in billions of parameters"`
+	AvailableSizes []float64 `json:"available_sizes,omitempty" doc:"Sizes available in the model family, in billions of parameters"`
 	Skills         []string  `json:"skills,omitempty"`
 	Pitfalls       []string  `json:"pitfalls,omitempty"`
 	SetupScript    string    `json:"setup_script,omitempty"`
 	ConfigSnippet  string    `json:"config_snippet,omitempty"`
-	TokensPerSec   float64   `json:"tokens_per_sec,omitempty" doc:"The claim of who submitted it"`
+	TokensPerSec   float64   `json:"tokens_per_sec,omitempty" doc:"Throughput claimed by the submitter"`
 	Verified       bool      `json:"verified"`
 	VerifiedBy     string    `json:"verified_by,omitempty"`
 	VerifiedDate   string    `json:"verified_date,omitempty"`
@@ -29,50 +29,50 @@ type Blueprint struct {
 
 	TokensPerSecText string `json:"tokens_per_sec_text,omitempty" doc:"The claim as written, if it was text such as 25-35; tokens_per_sec is then its leading number"`
 
-	Measured *BlueprintMeasure `json:"measured,omitempty" doc:"What agents here came to whose manifests name it"`
-	Body     string            `json:"body,omitempty" doc:"What the text says besides, in Markdown. Lists leave it out"`
+	Measured *BlueprintMeasure `json:"measured,omitempty" doc:"Results of this cluster's agents whose manifests name the blueprint"`
+	Body     string            `json:"body,omitempty" doc:"Markdown body of the blueprint; omitted in lists"`
 }
 
-// BlueprintMeasure is what agents of a blueprint came to.
+// BlueprintMeasure summarizes the results of the agents that run a blueprint.
 type BlueprintMeasure struct {
 	Agents    int     `json:"agents"`
 	Completed uint64  `json:"completed"`
-	Failed    uint64  `json:"failed" doc:"Lost leases included"`
+	Failed    uint64  `json:"failed" doc:"Includes lost leases"`
 	Success   float64 `json:"success_rate"`
 }
 
-// BlueprintList has blueprints by ID.
+// BlueprintList lists blueprints, sorted by ID.
 type BlueprintList struct {
 	Blueprints []Blueprint `json:"blueprints"`
 	Count      int         `json:"count"`
-	Version    string      `json:"version" doc:"Another one when anything changed"`
+	Version    string      `json:"version" doc:"Changes whenever the list changes"`
 	Updated    string      `json:"updated,omitempty"`
 }
 
-// BlueprintVersion tells whether a list is still the newest.
+// BlueprintVersion identifies the current version of the blueprint list.
 type BlueprintVersion struct {
 	Version string `json:"version"`
 	Updated string `json:"updated,omitempty"`
 	Count   int    `json:"count"`
 }
 
-// NewBlueprint is the text of one: Markdown, with its fields as YAML between two lines of ---.
+// NewBlueprint is a request to submit a blueprint, as Markdown with YAML front matter.
 type NewBlueprint struct {
 	Content string `json:"content"`
 }
 
-// SubmittedBlueprint answers it.
+// SubmittedBlueprint is the response to [NewBlueprint].
 type SubmittedBlueprint struct {
 	Status string `json:"status" enum:"submitted"`
 	ID     string `json:"id"`
 }
 
-// BlueprintTrial says where a blueprint was tried.
+// BlueprintTrial is a request to mark a blueprint as verified.
 type BlueprintTrial struct {
-	System string `json:"verified_system" doc:"For people"`
+	System string `json:"verified_system" doc:"Free-text description of the system that it was tested on"`
 }
 
-// BlueprintSystem is what an agent would run on.
+// BlueprintSystem describes the machine that an agent would run on.
 type BlueprintSystem struct {
 	OS   string  `json:"os"`
 	RAM  float64 `json:"ram_gb"`
@@ -80,9 +80,9 @@ type BlueprintSystem struct {
 	Disk float64 `json:"disk_gb,omitempty"`
 }
 
-// BlueprintMatch says which blueprints fit a system.
+// BlueprintMatch lists the blueprints that fit a system.
 type BlueprintMatch struct {
-	Matches      []BlueprintFit       `json:"matches" doc:"The best first"`
+	Matches      []BlueprintFit       `json:"matches" doc:"Best match first"`
 	Insufficient []BlueprintFit       `json:"insufficient"`
 	Suggestions  BlueprintSuggestions `json:"suggestions"`
 	System       BlueprintSystem      `json:"system"`
@@ -90,13 +90,13 @@ type BlueprintMatch struct {
 	Version      string               `json:"version"`
 }
 
-// BlueprintSuggestions are other sizes of the same families, three at most of a kind.
+// BlueprintSuggestions lists other sizes in the same model families, up to three per list.
 type BlueprintSuggestions struct {
-	Upgrades   []BlueprintSize `json:"upgrades" doc:"What the system could run as well"`
-	Downgrades []BlueprintSize `json:"downgrades" doc:"What it could run instead of what does not fit"`
+	Upgrades   []BlueprintSize `json:"upgrades" doc:"Larger models that the system could also run"`
+	Downgrades []BlueprintSize `json:"downgrades" doc:"Smaller alternatives to models that do not fit"`
 }
 
-// BlueprintFit is how one fits.
+// BlueprintFit is a blueprint and how well it fits a system.
 type BlueprintFit struct {
 	Blueprint
 	Fit string `json:"fit" enum:"optimal,compatible,minimal,insufficient_ram,insufficient_disk"`

@@ -2,45 +2,46 @@ package api
 
 import "time"
 
-// Budget bounds what calls with credentials take. It counts those that fit all it names.
+// Budget limits the rate and cost of proxied calls. It applies to calls that match all of its
+// filters.
 type Budget struct {
-	Name       string      `json:"name,omitempty" doc:"As in the path"`
-	Credential string      `json:"credential,omitempty" doc:"Calls with this one; default any"`
-	FleetID    string      `json:"fleet_id,omitempty" doc:"Calls for tasks of this fleet, or by agents that are registered in it; default any"`
-	Agent      string      `json:"agent,omitempty" doc:"Calls of agents whose ID fits, with one * for any letters; default any"`
-	Each       bool        `json:"each_agent,omitempty" doc:"Each agent has the whole budget for itself"`
+	Name       string      `json:"name,omitempty" doc:"Taken from the path"`
+	Credential string      `json:"credential,omitempty" doc:"Match only calls that use this credential"`
+	FleetID    string      `json:"fleet_id,omitempty" doc:"Match only calls for this fleet's tasks, or by agents registered in it"`
+	Agent      string      `json:"agent,omitempty" doc:"Match only calls by agents with this ID, which may contain one * wildcard"`
+	Each       bool        `json:"each_agent,omitempty" doc:"Apply the limits to each agent separately"`
 	Calls      uint64      `json:"calls_per_minute,omitempty"`
-	Tokens     uint64      `json:"tokens_per_day,omitempty" doc:"As the answers' usage fields say; a day begins at midnight UTC"`
-	Money      float64     `json:"money_per_day,omitempty" doc:"By the credential's prices, or as the answers say"`
-	Open       uint64      `json:"calls_at_once,omitempty" doc:"Further ones wait, those for the most urgent tasks the shortest"`
-	By         string      `json:"by,omitempty" doc:"Who asks; default the X-Quorate-Actor header, else the remote address"`
+	Tokens     uint64      `json:"tokens_per_day,omitempty" doc:"Counted from the usage fields of responses; resets at midnight UTC"`
+	Money      float64     `json:"money_per_day,omitempty" doc:"Computed from the credential's prices, or taken from responses"`
+	Open       uint64      `json:"calls_at_once,omitempty" doc:"Concurrency limit; further calls are queued, with those for higher-priority tasks first"`
+	By         string      `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
 	PutAt      *time.Time  `json:"put_at,omitempty"`
-	Use        []BudgetUse `json:"use,omitempty" doc:"What nodes have drawn of it in the present minute or day"`
+	Use        []BudgetUse `json:"use,omitempty" doc:"Share that nodes have reserved in the current minute or day"`
 }
 
-// BudgetUse is how far a limit of a budget is used up. Nodes draw shares of it, and spend
-// them.
+// BudgetUse is the consumption of one budget limit. Nodes reserve shares of a limit and spend them
+// locally.
 type BudgetUse struct {
-	Limit   string    `json:"limit" doc:"The field that it is about"`
-	AgentID string    `json:"agent_id,omitempty" doc:"Where each agent has the budget for itself"`
+	Limit   string    `json:"limit" doc:"Name of the limit's field"`
+	AgentID string    `json:"agent_id,omitempty" doc:"Set if the budget applies to each agent separately"`
 	Percent int       `json:"percent"`
-	Until   time.Time `json:"until,omitzero" doc:"When it begins anew"`
+	Until   time.Time `json:"until,omitzero" doc:"Time when the limit resets"`
 }
 
-// BudgetList is what GET /v1/budgets answers.
+// BudgetList is the response to GET /v1/budgets.
 type BudgetList struct {
 	Budgets []Budget `json:"budgets"`
 }
 
-// CostFilter selects what calls took; zero fields match all.
+// CostFilter selects cost records; zero fields match all.
 type CostFilter struct {
 	AgentID, TaskID, FleetID string
-	Days                     int // so many, today included; 0: all that are known
+	Days                     int // number of days, including today; 0 means all
 }
 
-// Cost is what an agent's calls with a credential took on a day, for one task.
+// Cost is the usage of one credential by one agent for one task on one day.
 type Cost struct {
-	Day        string  `json:"day" doc:"As 2026-01-31, UTC"`
+	Day        string  `json:"day" doc:"YYYY-MM-DD, UTC"`
 	Credential string  `json:"credential"`
 	AgentID    string  `json:"agent_id"`
 	FleetID    string  `json:"fleet_id,omitempty"`
@@ -51,7 +52,7 @@ type Cost struct {
 	Money      float64 `json:"money"`
 }
 
-// CostList is what GET /v1/costs answers, the newest day first.
+// CostList is the response to GET /v1/costs, newest day first.
 type CostList struct {
 	Costs []Cost `json:"costs"`
 	Total Cost   `json:"total"`

@@ -6,31 +6,32 @@ import (
 	"strings"
 )
 
-// Caller is who asks for something.
+// Caller identifies the sender of a request.
 type Caller struct {
-	Name  string // of a person, a program or an agent, as the ledger records it
-	Known string // how the name is known: one of the words below
+	Name  string // person, program or agent, as recorded in the ledger
+	Known string // source of Name; one of the Known constants
 	Roles []string
-	Fleet string // the only one that the caller may speak for; empty: any
-	// Agents are patterns of the agents' IDs that the caller may speak for, with one
-	// star for any letters; none: any agent.
+	Fleet string // fleet that the caller is restricted to; empty means any
+	// Agents lists the agent IDs that the caller may act as. Each may contain one * wildcard. An
+	// empty list allows any agent.
 	Agents []string
-	Token  string // the ID of the token that proved it; empty: none did
+	Token  string // ID of the token that authenticated the caller, if any
 }
 
-// How a caller's name is known.
+// Sources of a caller's name.
 const (
-	KnownAddress     = "address"     // it said nothing: this is where the request came from
-	KnownClaim       = "claim"       // it said so, and nobody checked
-	KnownCertificate = "certificate" // its certificate names it
-	KnownToken       = "token"       // its token is this name's
-	KnownSocket      = "socket"      // it may read the node's data directory, and says so
+	KnownAddress     = "address"     // the remote address; the caller gave no name
+	KnownClaim       = "claim"       // supplied by the caller and not verified
+	KnownCertificate = "certificate" // from the client certificate
+	KnownToken       = "token"       // from the token
+	KnownSocket      = "socket"      // supplied by a caller with access to the node's data directory
 )
 
-// Proven says that the name was checked: no other counts, whatever a request says.
+// Proven reports whether the name is authenticated. An authenticated name overrides any name in the
+// request.
 func (c Caller) Proven() bool { return c.Known == KnownCertificate || c.Known == KnownToken }
 
-// SpeaksFor says whether the caller may be the agent of that ID.
+// SpeaksFor reports whether the caller may act as the given agent.
 func (c Caller) SpeaksFor(agentID string) bool {
 	return len(c.Agents) == 0 || slices.ContainsFunc(c.Agents, func(pattern string) bool {
 		before, after, star := strings.Cut(pattern, "*")
@@ -43,12 +44,12 @@ func (c Caller) SpeaksFor(agentID string) bool {
 
 type callerKey struct{}
 
-// WithCaller has c ask for what is done under ctx.
+// WithCaller returns a context that carries c.
 func WithCaller(ctx context.Context, c Caller) context.Context {
 	return context.WithValue(ctx, callerKey{}, c)
 }
 
-// CallerOf is who asks for what is done under ctx; the zero Caller is nobody known.
+// CallerOf returns the caller in ctx, or the zero Caller if there is none.
 func CallerOf(ctx context.Context) Caller {
 	c, _ := ctx.Value(callerKey{}).(Caller)
 	return c

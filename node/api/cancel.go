@@ -1,15 +1,15 @@
 package api
 
-// SessionCancel asks that the open tasks of a session be ended.
+// SessionCancel is a request to cancel a session's unfinished tasks.
 type SessionCancel struct {
 	FleetID string `json:"fleet_id,omitempty"`
-	By      string `json:"by,omitempty" doc:"Who asks; default the X-Quorate-Actor header, else the remote address"`
+	By      string `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
 	Reason  string `json:"reason,omitempty"`
 }
 
-// Cancelled answers the end of many tasks.
+// Cancelled is the result of cancelling multiple tasks.
 type Cancelled struct {
 	Cancelled int      `json:"cancelled"`
-	InDoubt   []string `json:"in_doubt,omitempty" doc:"Up to 100 of those that end later, by themselves or by a person: an exactly_once effect was under way, or is being undone"`
-	More      bool     `json:"more,omitempty" doc:"There are more than one call ends: ask again"`
+	InDoubt   []string `json:"in_doubt,omitempty" doc:"Up to 100 tasks that will finish later, automatically or after a person resolves them, because an exactly_once effect was in progress or is being rolled back"`
+	More      bool     `json:"more,omitempty" doc:"True if tasks remain; repeat the request"`
 }

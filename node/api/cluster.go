@@ -5,32 +5,33 @@ import (
 	"time"
 )
 
-// Cluster is what GET /v1/cluster and `quorate status` show.
+// Cluster is the cluster status shown by GET /v1/cluster and `quorate status`.
 type Cluster struct {
 	Cluster   string         `json:"cluster"`
 	ClusterID string         `json:"cluster_id"`
-	Authority string         `json:"authority,omitempty" doc:"The hash by which clients know a cluster with a key"`
-	NodeID    string         `json:"node_id" doc:"Who answered"`
+	Authority string         `json:"authority,omitempty" doc:"CA fingerprint that clients pin; set if the cluster has a key"`
+	NodeID    string         `json:"node_id" doc:"Node that responded"`
 	Phase     string         `json:"phase" enum:"forming,member,gateway"`
-	Waiting   string         `json:"waiting,omitempty" doc:"forming: for what"`
+	Waiting   string         `json:"waiting,omitempty" doc:"In phase forming, the condition that the node is waiting for"`
 	Version   string         `json:"version"`
 	Nodes     []NodeStatus   `json:"nodes"`
 	Shards    []ShardStatus  `json:"shards"`
 	Queue     []QueueStatus  `json:"queue"`
 	Tasks     map[string]int `json:"tasks_by_state"`
 	Agents    map[string]int `json:"agents_by_state"`
-	Steals    Steals         `json:"steals" doc:"Tasks that idle agents took from others, since the nodes started"`
+	Steals    Steals         `json:"steals" doc:"Tasks that idle agents stole from other agents since the nodes started"`
 
-	Authentication string `json:"authentication,omitempty" enum:"none,certificate,token" doc:"The authentication mode recorded in the data directory of the node that answered"`
+	Authentication string `json:"authentication,omitempty" enum:"none,certificate,token" doc:"Authentication mode recorded in the responding node's data directory"`
 }
 
 // Steals counts tasks that agents stole.
 type Steals struct {
-	Nodes  []NodeSteals  `json:"nodes,omitempty" doc:"By the nodes of the victim and the thief"`
-	Agents []AgentSteals `json:"agents,omitempty" doc:"The agents with most"`
+	Nodes  []NodeSteals  `json:"nodes,omitempty" doc:"Counts by source and destination node"`
+	Agents []AgentSteals `json:"agents,omitempty" doc:"Agents with the most steals"`
 }
 
-// NodeSteals counts tasks that went from agents of one node to agents of another, or the same.
+// NodeSteals counts tasks stolen from agents on node From by agents on node To. The two may be the
+// same node.
 type NodeSteals struct {
 	From  string `json:"from"`
 	To    string `json:"to"`
@@ -44,7 +45,7 @@ type AgentSteals struct {
 	StolenFrom uint64 `json:"stolen_from"`
 }
 
-// NodeStatus is one peer.
+// NodeStatus is the status of one node.
 type NodeStatus struct {
 	NodeID     string      `json:"node_id"`
 	RaftID     string      `json:"raft_id"`
@@ -59,35 +60,36 @@ type NodeStatus struct {
 	Disk       *DiskStatus `json:"disk,omitempty"`
 }
 
-// DiskStatus is how the disk under a node's data directory does.
+// DiskStatus is the status of the disk that holds a node's data directory.
 type DiskStatus struct {
-	FreeBytes    int64 `json:"free_bytes" doc:"-1: the file system does not say"`
-	ReserveBytes int64 `json:"reserve_bytes" doc:"With less free, new tasks are refused"`
-	UsedBytes    int64 `json:"used_bytes,omitempty" doc:"In the data directory; only with a budget"`
-	BudgetBytes  int64 `json:"budget_bytes,omitempty" doc:"With seven eighths of it used, new tasks are refused"`
-	Low          bool  `json:"low" doc:"New tasks are being refused"`
-	Stalled      bool  `json:"stalled" doc:"A log write takes too long, or did within the last ten seconds: leaderships are transferred"`
+	FreeBytes    int64 `json:"free_bytes" doc:"-1 if the file system does not report it"`
+	ReserveBytes int64 `json:"reserve_bytes" doc:"New tasks are rejected when free space falls below this"`
+	UsedBytes    int64 `json:"used_bytes,omitempty" doc:"Size of the data directory; reported only if a disk budget is set"`
+	BudgetBytes  int64 `json:"budget_bytes,omitempty" doc:"New tasks are rejected when seven eighths of this is used"`
+	Low          bool  `json:"low" doc:"True if new tasks are being rejected"`
+	Stalled      bool  `json:"stalled" doc:"True if a log write is stalled, or was in the last ten seconds; the node then transfers its leaderships"`
 
-	Parts DiskParts `json:"parts" doc:"Bytes of files, as of the last five seconds"`
+	Parts DiskParts `json:"parts" doc:"Disk usage by component, at most five seconds old"`
 }
 
-// DiskParts is what the parts of a node's data take on disk, in bytes.
+// DiskParts is a node's disk usage by component, in bytes.
 type DiskParts struct {
-	Log     int64 `json:"log" doc:"The replicated log, as far as it is not in state checkpoints"`
+	Log     int64 `json:"log" doc:"Raft log entries not yet covered by state checkpoints"`
 	State   int64 `json:"state" doc:"State checkpoints"`
-	Journal int64 `json:"journal" doc:"Audit records; they leave it when their fleets' record retention is over"`
-	Hashes  int64 `json:"hashes" doc:"Of audit records, 64 bytes each: they stay, so that any old checkpoint can be proved"`
-	Index   int64 `json:"index" doc:"Of audit records in the journal"`
-	Archive int64 `json:"archive" doc:"Audit records that left the journal, wherever the archive directory is"`
-	Other   int64 `json:"other" doc:"Identity, and what was put away"`
+	Journal int64 `json:"journal" doc:"Audit records within their fleets' retention periods"`
+	Hashes  int64 `json:"hashes" doc:"Audit record hashes, 64 bytes per record; kept permanently so that old checkpoints remain provable"`
+	Index   int64 `json:"index" doc:"Index of the audit records in the journal"`
+	Archive int64 `json:"archive" doc:"Archived audit records, even if the archive is outside the data directory"`
+	Other   int64 `json:"other" doc:"Node identity and files that were set aside"`
 	Total   int64 `json:"total"`
 }
 
-// ShardStatus is one raft group, as its leader sees it (or the answering node).
+// ShardStatus is the status of one raft group, as seen by its leader or, failing that, by the
+// responding node.
 type ShardStatus struct {
 	Shard        uint32   `json:"shard"`
 	Kind         string   `json:"kind" enum:"control,tasks"`
-	Leader       string   `json:"leader" doc:"Node ID; empty when none is known"`
+	Leader       string   `json:"leader" doc:"Node ID; empty if no leader is known"`
 	Term         uint64   `json:"term"`
 	Commit       uint64   `json:"commit_index"`
 	Applied      uint64   `json:"applied_index"`
@@ -95,26 +97,26 @@ type ShardStatus struct {
 	LogEntries   uint64   `json:"log_entries"`
 	Voters       []string `json:"voters"`
 	Learners     []string `json:"learners,omitempty"`
-	Placed       []string `json:"placed" doc:"Where its voters belong; the first should lead"`
+	Placed       []string `json:"placed" doc:"Nodes on which the voters are placed; the first is the preferred leader"`
 	Epoch        uint64   `json:"placement_epoch"`
-	Moving       bool     `json:"moving" doc:"Its voters are not where they belong yet"`
+	Moving       bool     `json:"moving" doc:"True if the voters do not match the placement yet"`
 	Lagging      []string `json:"lagging,omitempty"`
-	Stuck        []string `json:"stuck,omitempty" doc:"Of those lagging, the nodes that answer and have got nowhere for a minute: they do not catch up by themselves"`
+	Stuck        []string `json:"stuck,omitempty" doc:"Lagging nodes that respond but have made no progress for a minute; they will not catch up on their own"`
 	LedgerSize   uint64   `json:"ledger_records"`
 	LedgerHead   string   `json:"ledger_head" doc:"Hex SHA-256 of the chain"`
-	JournalBytes int64    `json:"journal_bytes" doc:"Of the audit records that are still in it"`
-	AgreedIndex  uint64   `json:"agreed_index" doc:"Last index at which a majority was seen in the same state; 0: none since the leader started"`
-	Diverged     []string `json:"diverged,omitempty" doc:"Nodes whose state was seen to differ from the leader's"`
+	JournalBytes int64    `json:"journal_bytes" doc:"Size of the audit records still in the journal"`
+	AgreedIndex  uint64   `json:"agreed_index" doc:"Last index at which a majority was confirmed to have the same state; 0 if none since the leader started"`
+	Diverged     []string `json:"diverged,omitempty" doc:"Nodes whose state differed from the leader's"`
 }
 
-// QueueStatus counts one class (capability).
+// QueueStatus summarizes the queue for one capability.
 type QueueStatus struct {
 	Capability    string  `json:"capability"`
 	Queued        int     `json:"queued"`
 	Leased        int     `json:"leased"`
 	Delayed       int     `json:"delayed"`
 	OldestSeconds float64 `json:"oldest_seconds"`
-	Workers       int     `json:"workers" doc:"Healthy agents able to do it"`
+	Workers       int     `json:"workers" doc:"Healthy agents with the capability"`
 }
 
 // Doctor is the layer-by-layer health report.
@@ -124,19 +126,19 @@ type Doctor struct {
 	Checks  []DoctorCheck `json:"checks"`
 }
 
-// CheckDeadLetters is the name of the check for tasks that failed for good.
+// CheckDeadLetters is the name of the check for permanently failed tasks.
 const CheckDeadLetters = "dead letters"
 
-// CheckPeers is the name of the check for nodes that can't be reached.
+// CheckPeers is the name of the check for unreachable nodes.
 const CheckPeers = "peers"
 
-// DoctorCheck is one thing looked at.
+// DoctorCheck is the result of one health check.
 type DoctorCheck struct {
 	Layer  int    `json:"layer"`
 	Name   string `json:"name"`
 	Status string `json:"status" enum:"ok,warn,fail,off"`
 	Detail string `json:"detail"`
-	Hint   string `json:"hint,omitempty" doc:"What to do"`
+	Hint   string `json:"hint,omitempty" doc:"Suggested fix"`
 }
 
 // AuditFilter selects ledger records; zero fields match all.
@@ -152,7 +154,7 @@ type AuditFilter struct {
 // Record is one audit entry.
 type Record struct {
 	Shard      uint32    `json:"shard"`
-	Seq        uint64    `json:"seq" doc:"Dense from 1 within the shard"`
+	Seq        uint64    `json:"seq" doc:"Sequence number within the shard, starting at 1 with no gaps"`
 	Index      uint64    `json:"log_index"`
 	Time       time.Time `json:"time"`
 	Verb       string    `json:"verb"`
@@ -188,36 +190,35 @@ type Record struct {
 	StolenFromLoad uint32   `json:"stolen_from_load_thousandths,omitempty"`
 	StolenToLoad   uint32   `json:"stolen_to_load_thousandths,omitempty"`
 
-	Hash  string `json:"hash" doc:"Hex hash of the record as a leaf of the shard's Merkle tree: SHA-256 of a zero byte and its canonical bytes (RFC 6962)"`
-	Bytes []byte `json:"bytes,omitempty" doc:"export: the canonical bytes, base64"`
+	Hash  string `json:"hash" doc:"Hex Merkle leaf hash of the record: SHA-256 of a zero byte followed by its canonical bytes (RFC 6962)"`
+	Bytes []byte `json:"bytes,omitempty" doc:"In exports, the canonical bytes in base64"`
 }
 
-// RecordPage is one page of records in shard, sequence order.
+// RecordPage is one page of records, sorted by shard and sequence number.
 type RecordPage struct {
 	Records    []Record `json:"records"`
 	NextCursor string   `json:"next_cursor,omitempty"`
-	// Archived says, of the shards looked at, which records are not in the
-	// journals any more, and so not in any page.
+	// Archived lists the records of the queried shards that have left the journals and therefore
+	// appear in no page.
 	Archived []Archived `json:"archived,omitempty"`
 }
 
-// Archived says which records of a shard are not in its journals any more:
-// those from the first on.
+// Archived describes the prefix of a shard's audit log that has been removed from the journal.
 type Archived struct {
 	Shard   uint32 `json:"shard"`
-	Records uint64 `json:"records" doc:"So many, from the first on"`
-	File    string `json:"file,omitempty" doc:"The archive with the last of them; none: dropped without one"`
-	NodeID  string `json:"node_id,omitempty" doc:"Whose archive directory"`
+	Records uint64 `json:"records" doc:"Number of records removed, starting from the first"`
+	File    string `json:"file,omitempty" doc:"Archive that contains the last removed record; empty if the records were deleted without archiving"`
+	NodeID  string `json:"node_id,omitempty" doc:"Node that stores the archive"`
 }
 
-// LedgerHead is the end of one shard's chain on the answering node.
+// LedgerHead is the head of one shard's audit log on the responding node.
 type LedgerHead struct {
 	Shard uint32 `json:"shard"`
 	Size  uint64 `json:"size"`
 	Hash  string `json:"hash"`
 }
 
-// LedgerVerification is what a node found re-reading its own chains from disk.
+// LedgerVerification is the result of a node verifying its audit logs on disk.
 type LedgerVerification struct {
 	NodeID string       `json:"node_id"`
 	OK     bool         `json:"ok"`
@@ -225,7 +226,7 @@ type LedgerVerification struct {
 	Bad    []BadRecord  `json:"bad,omitempty"`
 }
 
-// BadRecord names the first record of a shard that does not verify.
+// BadRecord identifies the first record of a shard that fails verification.
 type BadRecord struct {
 	Shard  uint32 `json:"shard"`
 	Seq    uint64 `json:"seq"`

@@ -5,48 +5,48 @@ import (
 	"time"
 )
 
-// RulePack is a compliance rule pack as the cluster has it. A version never
-// changes: another text wants another version.
+// RulePack is a stored compliance rule pack. Versions are immutable, so a change requires a new
+// version.
 type RulePack struct {
 	Name       string          `json:"name" doc:"ID@version"`
 	Title      string          `json:"title,omitempty"`
 	Regulation string          `json:"regulation,omitempty"`
 	RuleCount  int             `json:"rule_count"`
-	SHA256     string          `json:"sha256" doc:"Of the text, hexadecimal"`
+	SHA256     string          `json:"sha256" doc:"Hex SHA-256 of the text"`
 	EnteredBy  string          `json:"entered_by,omitempty"`
 	EnteredAt  time.Time       `json:"entered_at"`
 	Fleets     []string        `json:"fleets" doc:"Fleets whose intents are checked against it"`
-	Rules      json.RawMessage `json:"rules,omitempty" doc:"One pack only: the rules as parsed"`
-	Text       string          `json:"text,omitempty" doc:"One pack only: the YAML as entered"`
+	Rules      json.RawMessage `json:"rules,omitempty" doc:"The parsed rules; omitted in lists"`
+	Text       string          `json:"text,omitempty" doc:"The YAML as submitted; omitted in lists"`
 }
 
-// PackPage lists rule packs, by name.
+// PackPage lists rule packs, sorted by name.
 type PackPage struct {
 	Packs []RulePack `json:"packs"`
 }
 
-// PackText enters a rule pack.
+// PackText is a request to add a rule pack.
 type PackText struct {
 	Text string `json:"text" doc:"YAML"`
-	By   string `json:"by,omitempty" doc:"Who asks; default the X-Quorate-Actor header, else the remote address"`
+	By   string `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
 }
 
-// FleetPacks says which packs a fleet's intents are checked against, in order.
+// FleetPacks lists, in order, the packs that a fleet's intents are checked against.
 type FleetPacks struct {
 	FleetID string   `json:"fleet_id,omitempty"`
-	Packs   []string `json:"packs" doc:"Names, ID@version; none: the fleet is not checked"`
+	Packs   []string `json:"packs" doc:"Pack names as ID@version; empty disables the checks for the fleet"`
 	By      string   `json:"by,omitempty"`
 }
 
-// ComplianceRequest asks what the rules say of an intent. Nothing is declared.
+// ComplianceRequest is a request to evaluate an intent against the rules without declaring it.
 type ComplianceRequest struct {
 	Task    TaskSpec `json:"task" doc:"The intent as it would be submitted"`
-	AgentID string   `json:"agent_id,omitempty" doc:"Who would perform it"`
-	Packs   []string `json:"packs,omitempty" doc:"In place of those that bind the fleet"`
-	Text    string   `json:"pack_text,omitempty" doc:"A pack in YAML to try, asked after the others"`
+	AgentID string   `json:"agent_id,omitempty" doc:"Agent that would perform the intent"`
+	Packs   []string `json:"packs,omitempty" doc:"Packs to use instead of those bound to the fleet"`
+	Text    string   `json:"pack_text,omitempty" doc:"An additional pack in YAML, evaluated after the others"`
 }
 
-// RuleViolation is one rule that does not hold.
+// RuleViolation describes a violated rule.
 type RuleViolation struct {
 	Pack      string            `json:"pack"`
 	Rule      string            `json:"rule"`
@@ -54,16 +54,16 @@ type RuleViolation struct {
 	Severity  string            `json:"severity" enum:"critical,warning"`
 	Effect    string            `json:"effect" enum:"refuse,require_approval,raise_level,warn"`
 	Message   string            `json:"message"`
-	Why       string            `json:"why" doc:"Which validation, and what it found"`
-	Evidence  map[string]string `json:"evidence_sha256,omitempty" doc:"Field to SHA-256 of its JSON"`
+	Why       string            `json:"why" doc:"The validation that failed and its finding"`
+	Evidence  map[string]string `json:"evidence_sha256,omitempty" doc:"Maps each field to the SHA-256 of its JSON"`
 }
 
-// ComplianceDecision is what the rules say of an intent.
+// ComplianceDecision is the result of evaluating an intent against the rules.
 type ComplianceDecision struct {
-	Decision   string          `json:"decision" enum:"allow,refuse,require_approval,raise_level" doc:"The strictest effect; the fields below have all"`
-	Packs      []string        `json:"packs" doc:"Asked, in order"`
+	Decision   string          `json:"decision" enum:"allow,refuse,require_approval,raise_level" doc:"The strictest effect; the other fields list all effects"`
+	Packs      []string        `json:"packs" doc:"Packs evaluated, in order"`
 	Triggered  int             `json:"rules_triggered"`
-	Approvers  int             `json:"approvers_required,omitempty" doc:"At least so many people must approve"`
-	Guarantee  string          `json:"guarantee_required,omitempty" doc:"At least this level"`
+	Approvers  int             `json:"approvers_required,omitempty" doc:"Minimum number of approvers"`
+	Guarantee  string          `json:"guarantee_required,omitempty" doc:"Minimum guarantee level"`
 	Violations []RuleViolation `json:"violations"`
 }

@@ -2,22 +2,21 @@ package api
 
 import "context"
 
-// How a read may be answered. Linearizable is the default: the answer has
-// everything that was acknowledged anywhere before the question. Stale: what
-// the asked node's own replica has applied, at once and also without a quorum;
-// it may be behind, by milliseconds or for as long as the node is cut off.
+// Read consistency levels. A Linearizable read, the default, reflects every write acknowledged
+// before the request. A Stale read is served immediately from the node's own replica, even without
+// a quorum. It may lag by milliseconds, or for as long as the node is partitioned.
 const (
 	Linearizable = "linearizable"
 	Stale        = "stale"
 )
 
-// ConsistencyHeader labels the answer to a read with one of them.
+// ConsistencyHeader is the response header that gives a read's consistency level.
 const ConsistencyHeader = "Quorate-Consistency"
 
 type staleKey struct{}
 
-// WithStale lets reads under ctx be answered stale, also through the client.
+// WithStale returns a context that allows stale reads, including reads through the client.
 func WithStale(ctx context.Context) context.Context { return context.WithValue(ctx, staleKey{}, true) }
 
-// IsStale says whether reads under ctx may be answered stale.
+// IsStale reports whether ctx allows stale reads.
 func IsStale(ctx context.Context) bool { return ctx.Value(staleKey{}) != nil }

@@ -9,45 +9,45 @@ const (
 	FleetRoleFollower  = "follower"
 )
 
-// Candidacy has an agent stand for the leader of a fleet.
+// Candidacy is an agent's request to run for leader of a fleet.
 type Candidacy struct {
-	FleetID      string  `json:"fleet_id,omitempty" doc:"Default default"`
+	FleetID      string  `json:"fleet_id,omitempty" doc:"Defaults to the fleet named default"`
 	AgentID      string  `json:"agent_id,omitempty"`
 	CandidateID  string  `json:"candidate_id,omitempty" doc:"Alias of agent_id"`
-	LeaseSeconds float64 `json:"lease_seconds,omitempty" doc:"How long it leads without a heartbeat: 1 to 86400, default 120"`
+	LeaseSeconds float64 `json:"lease_seconds,omitempty" doc:"How long leadership lasts without a heartbeat: 1 to 86400, default 120"`
 }
 
-// FleetLeader is who leads a fleet.
+// FleetLeader describes the current leader of a fleet.
 type FleetLeader struct {
 	FleetID    string     `json:"fleet_id"`
-	LeaderID   string     `json:"leader_id,omitempty" doc:"Nobody: there is none"`
-	Term       uint64     `json:"term" doc:"Higher than that of every earlier leader. What a leader changes can refuse a lower one"`
-	Role       string     `json:"role,omitempty" enum:"leader,candidate,follower" doc:"Of the agent that asks"`
+	LeaderID   string     `json:"leader_id,omitempty" doc:"Empty if the fleet has no leader"`
+	Term       uint64     `json:"term" doc:"Fencing token, higher than the term of every earlier leader; external systems can reject lower terms"`
+	Role       string     `json:"role,omitempty" enum:"leader,candidate,follower" doc:"Role of the calling agent"`
 	Since      *time.Time `json:"since,omitempty"`
-	EndsAt     *time.Time `json:"ends_at,omitempty" doc:"Unless a heartbeat comes before. Nobody else leads until then, unless it resigns or is deregistered"`
+	EndsAt     *time.Time `json:"ends_at,omitempty" doc:"Time when leadership expires unless a heartbeat renews it. No other agent can lead before then, unless the leader resigns or is deregistered"`
 	Candidates []string   `json:"candidates,omitempty"`
 }
 
-// FleetLeaders lists the fleets that have, or had, a leader.
+// FleetLeaders lists the fleets that have or had a leader.
 type FleetLeaders struct {
 	Leaders []FleetLeader `json:"leaders"`
 }
 
-// FleetHeartbeat answers a heartbeat of an agent in a fleet.
+// FleetHeartbeat is the response to a fleet member's heartbeat.
 type FleetHeartbeat struct {
 	HeartbeatAck
 	Leader FleetLeader `json:"leader"`
 }
 
-// Distribution is work that the leader of a fleet gives it.
+// Distribution is a batch of tasks that a fleet's leader submits to the fleet.
 type Distribution struct {
 	FleetID string     `json:"fleet_id,omitempty"`
 	AgentID string     `json:"agent_id"`
-	Term    uint64     `json:"term" doc:"In which the agent leads the fleet; refused if that is over"`
+	Term    uint64     `json:"term" doc:"The agent's term as leader; the request is rejected if that term has ended"`
 	Tasks   []TaskSpec `json:"tasks"`
 }
 
-// Distributed has a verdict for each task, in order.
+// Distributed is the response to a [Distribution], with one verdict per task in request order.
 type Distributed struct {
 	Tasks []SubmitVerdict `json:"tasks"`
 }

@@ -2,31 +2,32 @@ package api
 
 import "time"
 
-// SecretMark stands for the secret in a credential's header.
+// SecretMark is the placeholder for the secret in a credential's header.
 const SecretMark = "@-"
 
-// When a credential may be used.
+// Conditions under which an agent may use a credential.
 const (
-	WhileTask       = "task"       // by agents that hold a task
-	WhileRegistered = "registered" // by agents that are registered
+	WhileTask       = "task"       // while it holds a task
+	WhileRegistered = "registered" // while it is registered
 )
 
-// NewCredential is a secret that agents use and never see.
+// NewCredential is a request to store a secret that agents can use through the proxy but cannot
+// read.
 type NewCredential struct {
 	Name    string   `json:"-"`
-	Origin  string   `json:"origin" doc:"The only place that the secret is sent to: https://HOST, or http:// and an address of your own network"`
-	Header  string   `json:"header" doc:"How it is sent, with @- for the secret: Authorization: Bearer @-"`
-	Secret  string   `json:"secret,omitempty" doc:"It is sealed with the cluster's key before it is stored, and no answer has it. Default the one that is there, if origin and header stay"`
-	Allow   []string `json:"allow" doc:"What may be asked: a method and a path, where * is one part of it and ** the rest: GET /repos/**"`
-	FleetID string   `json:"fleet_id,omitempty" doc:"Agents use it for tasks of this fleet, or while registered in it; default any"`
-	Agents  []string `json:"agents,omitempty" doc:"IDs of agents that may use it, with one * for any letters; default every agent"`
-	While   string   `json:"while,omitempty" enum:"task,registered" doc:"task, the default: while an agent holds a task; registered: always"`
-	Prices  []string `json:"prices,omitempty" doc:"What models cost, for budgets and costs: MODEL=IN/OUT/CACHED/WRITTEN, money for a million tokens; MODEL may have one *, the last two are optional"`
-	CA      string   `json:"ca,omitempty" doc:"Certificates (PEM) of the authorities that know the origin; default those of the nodes' systems"`
-	By      string   `json:"by,omitempty" doc:"Who asks; default the X-Quorate-Actor header, else the remote address"`
+	Origin  string   `json:"origin" doc:"The only origin that the secret is sent to: https://HOST, or http:// with a private network address"`
+	Header  string   `json:"header" doc:"Header that carries the secret, with @- as its placeholder, for example Authorization: Bearer @-"`
+	Secret  string   `json:"secret,omitempty" doc:"Encrypted with the cluster key and never returned. Defaults to the stored secret if origin and header are unchanged"`
+	Allow   []string `json:"allow" doc:"Allowed requests, each a method and a path pattern such as GET /repos/**; * matches one segment and ** matches the rest"`
+	FleetID string   `json:"fleet_id,omitempty" doc:"Restricts use to this fleet's tasks, or to agents registered in it"`
+	Agents  []string `json:"agents,omitempty" doc:"IDs of the agents that may use it, each with at most one * wildcard; default all agents"`
+	While   string   `json:"while,omitempty" enum:"task,registered" doc:"task (default): usable while the agent holds a task; registered: usable while it is registered"`
+	Prices  []string `json:"prices,omitempty" doc:"Model prices per million tokens, for budgets and cost reports, as MODEL=IN/OUT/CACHED/WRITTEN; MODEL may contain one *, and the last two prices are optional"`
+	CA      string   `json:"ca,omitempty" doc:"PEM CA certificates for verifying the origin; defaults to each node's system roots"`
+	By      string   `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
 }
 
-// Credential is what the cluster tells of one.
+// Credential is a stored credential without its secret.
 type Credential struct {
 	Name    string    `json:"name"`
 	Origin  string    `json:"origin"`
@@ -39,10 +40,10 @@ type Credential struct {
 	CA      string    `json:"ca,omitempty"`
 	PutBy   string    `json:"put_by,omitempty"`
 	PutAt   time.Time `json:"put_at"`
-	Problem string    `json:"problem,omitempty" doc:"Why the node that answers can't use it"`
+	Problem string    `json:"problem,omitempty" doc:"Reason that the responding node cannot use the credential"`
 }
 
-// CredentialList is what GET /v1/credentials answers.
+// CredentialList is the response to GET /v1/credentials.
 type CredentialList struct {
 	Credentials []Credential `json:"credentials"`
 }

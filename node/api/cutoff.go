@@ -3,14 +3,14 @@ package api
 // CutoffHeader carries a [Cutoff] in a request that releases, resigns or deregisters.
 const CutoffHeader = "Quorate-Cutoff"
 
-// Cutoff marks a moment in the cluster's logs. A request that carries it ends nothing
-// that was requested later, however long the request is delayed.
+// Cutoff marks a position in the cluster's logs. A request that carries it does not affect anything
+// requested after that position, however long the request is delayed.
 type Cutoff struct {
 	Cutoff string `json:"cutoff" doc:"Opaque. Send it in the Quorate-Cutoff header of every copy of the request"`
 }
 
-// CutoffScope narrows a cutoff, so that reading it does not depend on unrelated shards.
-// With several fields it covers each; the zero value covers the whole cluster.
+// CutoffScope narrows a cutoff, so that reading it does not depend on unrelated shards. Multiple
+// fields select their union. The zero value covers the whole cluster.
 type CutoffScope struct {
 	Leaders       bool   // resignations
 	ReservationID string // one reservation

@@ -1,9 +1,8 @@
-// Package api holds the shapes that cross a face of a Quorate node: what the
-// HTTP interface, the Go client, the command line and the embedded node all
-// speak. It is data only: no behaviour beyond parsing and rendering, no import
-// of any other Quorate package.
+// Package api defines the request and response types shared by the HTTP API, the Go client, the CLI
+// and the embedded node. It has no behaviour beyond parsing and formatting, and imports no other
+// Quorate package.
 //
-// Lists answer their plural and a next_cursor; times are RFC 3339 in UTC with
-// milliseconds; numbers carry their unit in the name; an [Error] is RFC 9457
-// problem JSON with layer, code and retry.
+// List responses have a plural field and a next_cursor. Times are RFC 3339 in UTC, with millisecond
+// precision. Numeric field names include their unit. An [Error] is RFC 9457 problem JSON with added
+// layer, code and retry fields.
 package api

@@ -5,39 +5,38 @@ import (
 	"strings"
 )
 
-// Retry says what a caller may do after an error.
+// Retry indicates whether a failed request can be retried.
 type Retry string
 
-// The three answers to "may I try again?".
+// Retry policies.
 const (
-	RetryNo      Retry = "no"       // it will fail again, unchanged
-	RetrySameKey Retry = "same_key" // the outcome is unknown: repeat with the same idempotency key (or epoch)
-	RetryLater   Retry = "later"    // certainly not done: repeat after a while
+	RetryNo      Retry = "no"       // the same request will fail again
+	RetrySameKey Retry = "same_key" // the outcome is unknown; retry with the same idempotency key (or epoch)
+	RetryLater   Retry = "later"    // the request had no effect; retry after a delay
 )
 
-// Error is a refusal or failure as a caller sees it: RFC 9457 problem JSON
-// with the layer (1 to 7) it belongs to, a stable snake_case code and whether
-// a retry is safe.
+// Error is an API error. It is RFC 9457 problem JSON, extended with a layer (1 to 7), a stable
+// snake_case code and a retry policy.
 type Error struct {
 	Type   string `json:"type"`   // URI reference: "https://quorate.dev/problems/" + code
-	Title  string `json:"title"`  // the code in words
+	Title  string `json:"title"`  // the code with spaces instead of underscores
 	Status int    `json:"status"` // HTTP status
 	Detail string `json:"detail,omitempty"`
 	Layer  int    `json:"layer"`
 	Code   string `json:"code"`
 	Retry  Retry  `json:"retry"`
-	Hint   string `json:"hint,omitempty"`           // what to do next
-	Task   string `json:"task_id,omitempty"`        // which task, when one is meant
-	State  string `json:"state,omitempty"`          // its state, when it explains the refusal
-	After  int    `json:"retry_after_ms,omitempty"` // retry later: how much later
+	Hint   string `json:"hint,omitempty"`           // suggested fix
+	Task   string `json:"task_id,omitempty"`        // affected task, if any
+	State  string `json:"state,omitempty"`          // the task's state, if it explains the error
+	After  int    `json:"retry_after_ms,omitempty"` // with RetryLater, the delay in milliseconds
 
-	Original string `json:"original_handoff_id,omitempty"` // code duplicate: the handoff that is open
+	Original string `json:"original_handoff_id,omitempty"` // with code duplicate, the open handoff
 }
 
-// Layer names, by number; index 0 is unused.
+// layerNames is indexed by layer number; index 0 is unused.
 var layerNames = [8]string{"", "execution", "communication", "discovery", "session", "coordination", "verification", "governance"}
 
-// LayerName is the name of a layer of the Agent OSI Model.
+// LayerName returns the name of a layer of the Agent OSI Model.
 func LayerName(layer int) string {
 	if layer < 1 || layer > 7 {
 		return "unknown"
@@ -45,7 +44,7 @@ func LayerName(layer int) string {
 	return layerNames[layer]
 }
 
-// Errorf makes an Error; code also gives type and title.
+// Errorf returns a new Error. Its type and title are derived from code.
 func Errorf(status, layer int, code string, retry Retry, format string, args ...any) *Error {
 	return &Error{
 		Type: "https://quorate.dev/problems/" + code, Title: strings.ReplaceAll(code, "_", " "),
@@ -53,13 +52,13 @@ func Errorf(status, layer int, code string, retry Retry, format string, args ...
 	}
 }
 
-// WithHint returns e with what to do next.
+// WithHint sets the hint of e and returns e.
 func (e *Error) WithHint(format string, args ...any) *Error {
 	e.Hint = fmt.Sprintf(format, args...)
 	return e
 }
 
-// Error renders as "L5 coordination: stale_lease: detail (hint)".
+// Error formats e as "L5 coordination: stale_lease: detail (hint)".
 func (e *Error) Error() string {
 	s := fmt.Sprintf("L%d %s: %s: %s", e.Layer, LayerName(e.Layer), e.Code, e.Detail)
 	if e.Hint != "" {
@@ -68,8 +67,8 @@ func (e *Error) Error() string {
 	return s
 }
 
-// SplitCapability parses "action:target"; both halves are non-empty. The
-// target may contain colons.
+// SplitCapability parses "action:target". Both parts must be non-empty. The target may contain
+// colons.
 func SplitCapability(s string) (action, target string, err error) {
 	action, target, ok := strings.Cut(s, ":")
 	if !ok || action == "" || target == "" {

@@ -1,17 +1,16 @@
 package api
 
-// EventRequest asks for the audit records of the answering node as they come.
+// EventRequest subscribes to the audit records of the responding node.
 type EventRequest struct {
-	// After is the ID of the last event seen; the stream goes on behind it, at
-	// any node that has replicas of the same shards. "start" is the beginning;
-	// empty is now.
+	// After is the ID of the last event received. The stream resumes after it on any node with
+	// replicas of the same shards. "start" streams from the beginning, and an empty value streams
+	// only new events.
 	After  string
 	Filter AuditFilter
 }
 
-// Event is one audit record with the ID to go on from. An Event without an ID
-// is a sign of life; it says in Next how far the stream has looked, which is an
-// ID to go on from as well.
+// Event is an audit record with an ID from which the stream can be resumed. An Event without an ID
+// is a keepalive. Its Next field is the stream's current position, which is also a valid resume ID.
 type Event struct {
 	ID     string
 	Record Record

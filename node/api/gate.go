@@ -5,36 +5,36 @@ import (
 	"time"
 )
 
-// Gate says what a task's result has to pass before it counts. All that is there has to be
-// passed.
+// Gate defines the checks that a task's result must pass to be accepted. All configured checks must
+// pass.
 type Gate struct {
-	Schema     json.RawMessage `json:"schema,omitempty" doc:"A JSON Schema that the result fits. It refers to nothing outside itself"`
-	Expression string          `json:"expression,omitempty" doc:"An expression in CEL over input and result that is true"`
-	Check      *Hook           `json:"check,omitempty" doc:"A task that another agent does than the one that did the work. Its result is true, false, or {\"passed\":true|false,\"reason\":…}"`
-	Gates      []string        `json:"gates,omitempty" doc:"Gates of the cluster that count, too. Those for the task's fleet and capability are added by themselves"`
+	Schema     json.RawMessage `json:"schema,omitempty" doc:"JSON Schema that the result must match; external references are not allowed"`
+	Expression string          `json:"expression,omitempty" doc:"CEL expression over input and result that must be true"`
+	Check      *Hook           `json:"check,omitempty" doc:"A check task, run by a different agent than the one that produced the result. It returns true, false, or {\"passed\":true|false,\"reason\":…}"`
+	Gates      []string        `json:"gates,omitempty" doc:"Named gates that also apply. Gates that match the task's fleet and capability are added automatically"`
 }
 
-// NamedGate is a gate of the cluster: it counts for the tasks that it fits, as soon as they are
+// NamedGate is a gate stored in the cluster. It is attached to matching tasks when they are
 // submitted.
 type NamedGate struct {
 	Name       string `json:"name"`
-	FleetID    string `json:"fleet_id,omitempty" doc:"Only tasks of this fleet"`
-	Capability string `json:"capability,omitempty" doc:"Only tasks of this capability, action:target; action:* is every target"`
+	FleetID    string `json:"fleet_id,omitempty" doc:"Match only tasks of this fleet"`
+	Capability string `json:"capability,omitempty" doc:"Match only tasks with this capability, as action:target; action:* matches every target"`
 	Gate
 	By    string     `json:"by,omitempty"`
 	PutAt *time.Time `json:"put_at,omitempty"`
 }
 
-// GateList has the cluster's gates, and who judged results.
+// GateList lists the cluster's gates and the agents that have checked results.
 type GateList struct {
 	Gates    []NamedGate `json:"gates"`
 	Checkers []Checker   `json:"checkers,omitempty"`
 }
 
-// Checker is an agent that judges others' results.
+// Checker holds the statistics of an agent that checks other agents' results.
 type Checker struct {
 	AgentID string  `json:"agent_id"`
 	Passed  uint64  `json:"passed"`
 	Refused uint64  `json:"refused"`
-	Rate    float64 `json:"pass_rate" doc:"0 to 1: of the results that it judged, how many it let pass"`
+	Rate    float64 `json:"pass_rate" doc:"Share of checked results that the agent passed, from 0 to 1"`
 }

@@ -5,55 +5,55 @@ import (
 	"time"
 )
 
-// NewIdentity enters an agent's public key.
+// NewIdentity is a request to register an agent's public key.
 type NewIdentity struct {
 	AgentID   string          `json:"agent_id"`
-	PublicKey string          `json:"public_key" doc:"Ed25519, 64 hexadecimal digits; ed25519: may stand before them"`
+	PublicKey string          `json:"public_key" doc:"Ed25519 key as 64 hexadecimal digits, with an optional ed25519: prefix"`
 	ExpiresAt *time.Time      `json:"expires_at,omitempty"`
-	Owner     json.RawMessage `json:"owner,omitempty" doc:"Any JSON, kept as it came"`
+	Owner     json.RawMessage `json:"owner,omitempty" doc:"Any JSON, stored unchanged"`
 }
 
-// Identity is how the cluster knows an agent's signatures.
+// Identity is an agent's registered public key and its status.
 type Identity struct {
 	AgentID      string          `json:"agent_id"`
 	PublicKey    string          `json:"public_key" doc:"64 hexadecimal digits"`
-	Status       string          `json:"status" enum:"active,rotating,suspended,revoked" doc:"rotating: the key before is good as well"`
+	Status       string          `json:"status" enum:"active,rotating,suspended,revoked" doc:"While rotating, the previous key is also valid"`
 	OldKeyEnds   *time.Time      `json:"old_key_expires,omitempty"`
 	Reason       string          `json:"reason,omitempty"`
 	Owner        json.RawMessage `json:"owner,omitempty"`
 	RegisteredAt time.Time       `json:"registered_at"`
-	CreatedAt    time.Time       `json:"created_at" doc:"The same"`
-	ChangedAt    time.Time       `json:"updated_at,omitzero" doc:"When its key or status was last changed"`
-	ExpiresAt    *time.Time      `json:"expires_at,omitempty" doc:"None: never"`
+	CreatedAt    time.Time       `json:"created_at" doc:"Same as registered_at"`
+	ChangedAt    time.Time       `json:"updated_at,omitzero" doc:"Time of the last change to the key or status"`
+	ExpiresAt    *time.Time      `json:"expires_at,omitempty" doc:"Absent if the identity does not expire"`
 }
 
-// SignedMessage is to be checked.
+// SignedMessage is a request to verify an agent's signature.
 type SignedMessage struct {
 	AgentID   string          `json:"agent_id"`
-	Message   json.RawMessage `json:"message" doc:"agent_id, timestamp and payload"`
-	Signature string          `json:"signature" doc:"Of message as JSON with sorted keys, in ASCII"`
+	Message   json.RawMessage `json:"message" doc:"An object with agent_id, timestamp and payload"`
+	Signature string          `json:"signature" doc:"Signature of message, serialized as ASCII JSON with sorted keys"`
 }
 
-// Verification says whether an agent signed a message.
+// Verification is the result of verifying a [SignedMessage].
 type Verification struct {
 	Valid      bool      `json:"valid"`
 	AgentID    string    `json:"agent_id"`
 	Status     string    `json:"status,omitempty"`
 	VerifiedAt time.Time `json:"verified_at"`
-	Reason     string    `json:"reason,omitempty" enum:"signature_mismatch,unknown_agent,not_active,message_expired" doc:"Why it is not valid"`
+	Reason     string    `json:"reason,omitempty" enum:"signature_mismatch,unknown_agent,not_active,message_expired" doc:"Reason that the signature is invalid"`
 }
 
-// KeyChange replaces an agent's key.
+// KeyChange is a request to rotate an agent's key.
 type KeyChange struct {
 	NewPublicKey string          `json:"new_public_key"`
-	SignedBy     string          `json:"signed_by,omitempty" doc:"The old key's signature of rotation_message; not needed from a caller that the cluster knows"`
+	SignedBy     string          `json:"signed_by,omitempty" doc:"Signature of rotation_message by the old key; not required from an authenticated caller"`
 	Message      json.RawMessage `json:"rotation_message,omitempty" doc:"agent_id, timestamp, payload{type: key_rotation, new_public_key}"`
-	By           string          `json:"by,omitempty" doc:"Who asks; default the X-Quorate-Actor header, else the remote address"`
+	By           string          `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
 }
 
-// IdentityChange suspends or revokes an identity, or takes a suspension back.
+// IdentityChange is a request to suspend, resume or revoke an identity.
 type IdentityChange struct {
 	Reason   string `json:"reason,omitempty"`
-	SignedBy string `json:"signed_by,omitempty" doc:"revoke: the key's signature of {agent_id, timestamp, payload{type: revocation, reason}}, a minute old at most; not needed from a caller that the cluster knows"`
-	By       string `json:"by,omitempty" doc:"Who asks; default the X-Quorate-Actor header, else the remote address"`
+	SignedBy string `json:"signed_by,omitempty" doc:"Revoke only: the key's signature of {agent_id, timestamp, payload{type: revocation, reason}}, at most one minute old; not required from an authenticated caller"`
+	By       string `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
 }

@@ -2,11 +2,11 @@ package api
 
 import "time"
 
-// Stages of a new cluster key.
+// Stages of a cluster key rotation.
 const (
-	KeySpread = "spread" // the members get it
-	KeyUse    = "use"    // the members begin to sign with it
-	KeyDone   = "done"   // no other is good
+	KeySpread = "spread" // members are fetching the new key
+	KeyUse    = "use"    // members are switching to the new key
+	KeyDone   = "done"   // only the new key is valid
 )
 
 // Authentication modes of a node's API.
@@ -21,14 +21,14 @@ type NextClusterKey struct {
 	ClusterKey string `json:"cluster_key" doc:"The line that quorate keygen prints"`
 }
 
-// Invitation lets the host of an admitted node in, once.
+// Invitation is a single-use token that lets an admitted node join.
 type Invitation struct {
 	NodeID    string    `json:"node_id"`
-	Token     string    `json:"token" doc:"For quorate node join, in this answer and never again"`
+	Token     string    `json:"token" doc:"Token for quorate node join; returned only once"`
 	ExpiresAt time.Time `json:"expires_at"`
 }
 
-// Enrolment is what a new node needs of its cluster.
+// Enrolment holds the configuration that a new node needs to join.
 type Enrolment struct {
 	Cluster    string   `json:"cluster"`
 	NodeID     string   `json:"node_id"`
@@ -36,10 +36,10 @@ type Enrolment struct {
 	Join       []string `json:"join" doc:"Gossip addresses of members"`
 }
 
-// KeyRotation is how far a new cluster key is.
+// KeyRotation is the status of a cluster key rotation.
 type KeyRotation struct {
-	Authority string   `json:"authority" doc:"The hash by which clients know the cluster then"`
-	Before    string   `json:"before,omitempty" doc:"That of the key before"`
-	Stage     string   `json:"stage" enum:"spread,use,done" doc:"done: the key before is good for nothing"`
-	WaitsFor  []string `json:"waits_for,omitempty" doc:"Nodes that have not followed"`
+	Authority string   `json:"authority" doc:"CA fingerprint of the new key"`
+	Before    string   `json:"before,omitempty" doc:"CA fingerprint of the previous key"`
+	Stage     string   `json:"stage" enum:"spread,use,done" doc:"In stage done, the previous key is no longer valid"`
+	WaitsFor  []string `json:"waits_for,omitempty" doc:"Nodes that have not completed the current stage"`
 }

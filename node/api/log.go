@@ -1,38 +1,37 @@
 package api
 
-// MaxLogBytes is what is kept of the log of a task's work, its last bytes, and
-// what one piece may have.
+// MaxLogBytes is the size of the log tail kept for each task, and the maximum size of one
+// [LogPiece].
 const MaxLogBytes = 64 << 10
 
-// LogPiece is what an agent's work has written since the piece before, for
-// people who look on.
+// LogPiece is the next chunk of an attempt's log output.
 type LogPiece struct {
 	AgentID string `json:"agent_id"`
 	Epoch   uint64 `json:"epoch"`
-	Offset  int64  `json:"offset,omitempty" doc:"How many bytes this attempt wrote before the text"`
+	Offset  int64  `json:"offset,omitempty" doc:"Byte offset of text in this attempt's output"`
 	Text    string `json:"text" doc:"Up to 64 KiB"`
-	More    bool   `json:"more_before,omitempty" doc:"The agent still has text from before the offset: a node that lacks it answers from where"`
-	Last    bool   `json:"last,omitempty" doc:"The attempt writes nothing more"`
+	More    bool   `json:"more_before,omitempty" doc:"True if the agent still has output from before the offset; a node that is missing it responds with the offset to resend from"`
+	Last    bool   `json:"last,omitempty" doc:"True if this is the attempt's final chunk"`
 }
 
-// LogKept answers a LogPiece.
+// LogKept is the response to a [LogPiece].
 type LogKept struct {
-	Next int64 `json:"next" doc:"How many bytes of the attempt the node knows of: the next piece begins there"`
+	Next int64 `json:"next" doc:"Offset at which the node expects the next chunk"`
 }
 
-// TaskLog is what the work on a task wrote.
+// TaskLog is the log output of a task's attempts.
 type TaskLog struct {
 	TaskID   string       `json:"task_id"`
-	Attempts []AttemptLog `json:"attempts" doc:"The oldest first"`
-	Next     string       `json:"next,omitempty" doc:"Ask with after= for what follows"`
-	Ended    bool         `json:"ended" doc:"Nothing follows"`
+	Attempts []AttemptLog `json:"attempts" doc:"Oldest first"`
+	Next     string       `json:"next,omitempty" doc:"Pass as the after parameter to read further output"`
+	Ended    bool         `json:"ended" doc:"True if there will be no more output"`
 }
 
-// AttemptLog is what one attempt wrote, as far as it is kept.
+// AttemptLog is the retained log output of one attempt.
 type AttemptLog struct {
 	AgentID string `json:"agent_id"`
 	Epoch   uint64 `json:"epoch"`
-	Offset  int64  `json:"offset" doc:"How many bytes it wrote before the text"`
+	Offset  int64  `json:"offset" doc:"Byte offset of text in the attempt's output"`
 	Text    string `json:"text"`
-	Last    bool   `json:"last,omitempty" doc:"It writes nothing more"`
+	Last    bool   `json:"last,omitempty" doc:"True if the attempt's output is complete"`
 }

@@ -2,36 +2,36 @@ package api
 
 import "time"
 
-// NotAdmitted is the state of a node that was started to join, and whose ID
-// nobody has admitted: POST /v1/nodes does.
+// NotAdmitted is the state of a node that is trying to join but has not been admitted with POST
+// /v1/nodes.
 const NotAdmitted = "not_admitted"
 
-// ClusterNode is one node of the cluster, as the control shard has it.
+// ClusterNode is a node's membership record in the control shard.
 type ClusterNode struct {
 	NodeID    string    `json:"node_id"`
-	RaftID    string    `json:"raft_id,omitempty" doc:"Hex; empty while it has not come"`
-	State     string    `json:"state" enum:"admitted,joining,member,draining,removing,away,maintenance,removed,not_admitted" doc:"away: gone for so long that others have its replicas until it is back"`
-	Since     time.Time `json:"since,omitzero" doc:"When it came to that state"`
+	RaftID    string    `json:"raft_id,omitempty" doc:"Hexadecimal; empty until the node joins"`
+	State     string    `json:"state" enum:"admitted,joining,member,draining,removing,away,maintenance,removed,not_admitted" doc:"away means that the node has been down long enough for its replicas to move to other nodes until it returns"`
+	Since     time.Time `json:"since,omitzero" doc:"Time when the node entered this state"`
 	Reachable bool      `json:"reachable"`
 	PeerAddr  string    `json:"peer_addr"`
 	APIAddr   string    `json:"api_addr"`
-	Shards    []uint32  `json:"shards" doc:"Where it is to be a voter"`
-	Leads     int       `json:"should_lead" doc:"Shards it should lead"`
-	Hosts     int       `json:"holds_replicas" doc:"Shards of tasks it is a member of now, as their leaders know; -1: not known"`
+	Shards    []uint32  `json:"shards" doc:"Shards in which the node is placed as a voter"`
+	Leads     int       `json:"should_lead" doc:"Number of shards that the node should lead"`
+	Hosts     int       `json:"holds_replicas" doc:"Number of task shards that the node is currently a member of, according to their leaders; -1 if unknown"`
 }
 
-// NodeList is what GET /v1/nodes answers.
+// NodeList is the response to GET /v1/nodes.
 type NodeList struct {
 	Nodes []ClusterNode `json:"nodes"`
 }
 
-// AddNode admits a node.
+// AddNode is a request to admit a node.
 type AddNode struct {
 	NodeID   string `json:"node_id"`
-	PeerAddr string `json:"peer_addr,omitempty" doc:"It must listen there; empty: anywhere"`
+	PeerAddr string `json:"peer_addr,omitempty" doc:"Peer address that the node must use; empty allows any"`
 }
 
-// JoinRequest is what a node that wants to be a member says of itself.
+// JoinRequest is a node's request to become a member.
 type JoinRequest struct {
 	ClusterID  string `json:"cluster_id"`
 	RaftID     string `json:"raft_id"`
@@ -42,20 +42,19 @@ type JoinRequest struct {
 	Version    string `json:"version,omitempty"`
 }
 
-// JoinMember is a node that the new one will talk to.
+// JoinMember identifies an existing member to a joining node.
 type JoinMember struct {
 	RaftID   string `json:"raft_id"`
 	NodeID   string `json:"node_id"`
 	PeerAddr string `json:"peer_addr"`
 }
 
-// JoinAnswer lets a node in.
+// JoinAnswer is the response to an accepted [JoinRequest].
 type JoinAnswer struct {
 	Members []JoinMember `json:"members"`
-	Open    bool         `json:"open,omitempty" doc:"Callers of the cluster's APIs need no token"`
+	Open    bool         `json:"open,omitempty" doc:"True if the cluster's API does not require tokens"`
 }
 
-// NodesHeader, in a request of any kind, asks the node that answers for the API
-// addresses of the cluster's nodes, separated by commas, in its answer's header
-// of the same name. A gateway passes on what a member says.
+// NodesHeader can be set on any request to discover the cluster's nodes. The response header of the
+// same name lists their API addresses, separated by commas. A gateway forwards the member's list.
 const NodesHeader = "X-Quorate-Nodes"

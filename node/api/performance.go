@@ -2,27 +2,26 @@ package api
 
 import "encoding/json"
 
-// Performance says what the agent that declares an action is going to run. It
-// stands in the action's context, under "performs", and so is part of the
-// request: who approves sees it, and another command under the same key is
-// another request.
+// Performance describes the command that an agent will run for an action. It is stored under
+// "performs" in the action's context and is therefore part of the request. Approvers see it, and
+// reusing the idempotency key with a different command is a conflict.
 type Performance struct {
-	Command       []string `json:"command" doc:"With what looks like a secret left out"`
-	CommandDigest string   `json:"command_digest,omitempty" doc:"Of the whole command, when something is left out of it"`
-	StdinDigest   string   `json:"stdin_sha256,omitempty" doc:"Of what the command reads, when it is given that"`
+	Command       []string `json:"command" doc:"The command, with apparent secrets redacted"`
+	CommandDigest string   `json:"command_digest,omitempty" doc:"Digest of the full command; set if anything was redacted"`
+	StdinDigest   string   `json:"stdin_sha256,omitempty" doc:"Digest of the command's standard input, if any"`
 }
 
-// performs is the field of a context that has a Performance.
+// performs is the context key of a Performance.
 const performs = "performs"
 
-// In returns context with p in it. What is no object, or says something else
-// under that name, stands under "context" beside p.
+// In returns context with p added. If context is not an object or already has a "performs" key, it
+// is nested under "context".
 func (p Performance) In(context json.RawMessage) (json.RawMessage, error) {
 	said := map[string]json.RawMessage{}
 	if len(context) > 0 && json.Unmarshal(context, &said) != nil || said[performs] != nil {
 		said = map[string]json.RawMessage{"context": context}
 	}
-	if said == nil { // null
+	if said == nil { // the context was JSON null
 		said = map[string]json.RawMessage{}
 	}
 	b, err := json.Marshal(p)
@@ -33,7 +32,7 @@ func (p Performance) In(context json.RawMessage) (json.RawMessage, error) {
 	return json.Marshal(said)
 }
 
-// PerformanceIn is what a context says is run; ok is false when it does not say.
+// PerformanceIn returns the Performance in context and reports whether there is one.
 func PerformanceIn(context json.RawMessage) (p Performance, ok bool) {
 	var said struct {
 		Performs *Performance `json:"performs"`
@@ -44,7 +43,7 @@ func PerformanceIn(context json.RawMessage) (p Performance, ok bool) {
 	return *said.Performs, true
 }
 
-// WithoutPerformance is the context that [Performance.In] was given.
+// WithoutPerformance returns the context that was passed to [Performance.In].
 func WithoutPerformance(context json.RawMessage) json.RawMessage {
 	said := map[string]json.RawMessage{}
 	if json.Unmarshal(context, &said) != nil || said[performs] == nil {

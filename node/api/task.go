@@ -5,39 +5,39 @@ import (
 	"time"
 )
 
-// TaskSpec is a task as submitted. Action and Target are required; the rest
-// defaults as documented on each field.
+// TaskSpec is a task as submitted. Action and Target are required. The other fields document their
+// defaults.
 type TaskSpec struct {
 	FleetID        string          `json:"fleet_id,omitempty" doc:"Tenant the task belongs to; default \"default\""`
-	Action         string          `json:"action" doc:"What is to be done: the first half of the capability action:target"`
-	Target         string          `json:"target" doc:"What it is done to: the second half of the capability"`
+	Action         string          `json:"action" doc:"Operation to perform; the first part of the capability action:target"`
+	Target         string          `json:"target" doc:"Object of the operation; the second part of the capability"`
 	Description    string          `json:"description,omitempty"`
-	Input          json.RawMessage `json:"input,omitempty" doc:"Any JSON, handed to the agent unchanged"`
-	Context        json.RawMessage `json:"context,omitempty" doc:"Any JSON, handed to the agent unchanged"`
+	Input          json.RawMessage `json:"input,omitempty" doc:"Any JSON, passed to the agent unchanged"`
+	Context        json.RawMessage `json:"context,omitempty" doc:"Any JSON, passed to the agent unchanged"`
 	Priority       string          `json:"priority,omitempty" enum:"low,normal,high,critical" doc:"Default normal"`
 	Guarantee      string          `json:"guarantee,omitempty" doc:"best_effort, at_least_once (default) or exactly_once; atp-1, atp-2 and atp-3 are aliases"`
-	IdempotencyKey string          `json:"idempotency_key,omitempty" doc:"Submitting again with the same key and request answers the existing task; empty is none. A request that means the same is the same: JSON members in any order, a delay or deadline as long from now"`
-	Deadline       *time.Time      `json:"deadline,omitempty" doc:"When it passes, a task that has not ended is timed_out"`
-	NotBefore      *time.Time      `json:"not_before,omitempty" doc:"The task is not ready before"`
+	IdempotencyKey string          `json:"idempotency_key,omitempty" doc:"Resubmitting the same request with the same key returns the existing task. Requests are compared by meaning: JSON member order is ignored, and a delay or deadline matches if it is equally far from the time of submission"`
+	Deadline       *time.Time      `json:"deadline,omitempty" doc:"A task that has not finished by this time becomes timed_out"`
+	NotBefore      *time.Time      `json:"not_before,omitempty" doc:"Earliest time at which the task becomes ready"`
 	After          []string        `json:"after,omitempty" doc:"Task IDs that must be completed first"`
-	LeaseSeconds   float64         `json:"lease_seconds,omitempty" doc:"How long an agent may stay silent; default 60"`
+	LeaseSeconds   float64         `json:"lease_seconds,omitempty" doc:"How long a lease lasts without renewal; default 60"`
 	RetryPolicy    *RetryPolicy    `json:"retry_policy,omitempty"`
 	Reversible     bool            `json:"reversible,omitempty"`
 	Rollback       json.RawMessage `json:"rollback,omitempty" doc:"A Hook: the task that undoes the effect"`
-	Verify         json.RawMessage `json:"verify,omitempty" doc:"A Hook: the task that finds out whether the effect happened; its result is true, false, or {\"happened\":true|false|\"partial\",\"result\":…}"`
-	Approval       json.RawMessage `json:"approval,omitempty" doc:"An Approval: who must consent first"`
-	Compliance     json.RawMessage `json:"compliance,omitempty" doc:"A Compliance: regulations and classification, for rules and the ledger"`
-	Gate           json.RawMessage `json:"gate,omitempty" doc:"A Gate: what the result has to pass before it counts"`
+	Verify         json.RawMessage `json:"verify,omitempty" doc:"A Hook: the task that checks whether the effect happened; it returns true, false, or {\"happened\":true|false|\"partial\",\"result\":…}"`
+	Approval       json.RawMessage `json:"approval,omitempty" doc:"An Approval: the approvals required before the task runs"`
+	Compliance     json.RawMessage `json:"compliance,omitempty" doc:"A Compliance: regulations and data classification, for rules and the audit log"`
+	Gate           json.RawMessage `json:"gate,omitempty" doc:"A Gate: the checks that the result must pass"`
 	SessionID      string          `json:"session_id,omitempty"`
-	Traceparent    string          `json:"traceparent,omitempty" doc:"The trace that the task belongs to (W3C Trace Context); default that of the request's header"`
-	ParentTaskID   string          `json:"parent_task_id,omitempty" doc:"The task that this one was made for. It ends nothing: cancel_tree ends a task and all that were made for it"`
-	Snapshot       json.RawMessage `json:"snapshot,omitempty" doc:"The target's state before the effect, up to 64 KiB: handed to the rollback"`
+	Traceparent    string          `json:"traceparent,omitempty" doc:"W3C Trace Context of the task; defaults to the request's traceparent header"`
+	ParentTaskID   string          `json:"parent_task_id,omitempty" doc:"The parent task. Finishing or cancelling the parent does not affect this task; use cancel_tree to cancel a task with its descendants"`
+	Snapshot       json.RawMessage `json:"snapshot,omitempty" doc:"The target's state before the effect, up to 64 KiB; passed to the rollback"`
 
-	AttemptTimeoutSeconds float64 `json:"attempt_timeout_seconds,omitempty" doc:"Time limit of one attempt, however often its lease is renewed; default none"`
-	OnDependencyFailure   string  `json:"on_dependency_failure,omitempty" enum:"fail,skip" doc:"What a failed task named in after does to this one; default fail"`
+	AttemptTimeoutSeconds float64 `json:"attempt_timeout_seconds,omitempty" doc:"Time limit of one attempt, regardless of lease renewals; default none"`
+	OnDependencyFailure   string  `json:"on_dependency_failure,omitempty" enum:"fail,skip" doc:"Outcome of this task if a task listed in after fails; default fail"`
 }
 
-// RetryPolicy says how often and how soon a failed attempt is repeated.
+// RetryPolicy controls the number and timing of retries after a failed attempt.
 type RetryPolicy struct {
 	MaxRetries          *int    `json:"max_retries,omitempty" doc:"Attempts beyond the first; default 3"`
 	Backoff             string  `json:"backoff,omitempty" enum:"exponential,linear,fixed" doc:"Default exponential"`
@@ -45,24 +45,24 @@ type RetryPolicy struct {
 	MaxDelaySeconds     float64 `json:"max_delay_seconds,omitempty" doc:"Default 60"`
 }
 
-// Task is a task as the cluster knows it.
+// Task is a task and its current state.
 type Task struct {
 	TaskID string `json:"task_id"`
 	TaskSpec
 	Evicted      bool            `json:"evicted,omitempty" doc:"Retention has deleted the input, result and other payloads of this exactly_once task"`
 	State        string          `json:"state"`
-	L5           string          `json:"l5_state,omitempty" doc:"The state in the Coordination Protocol's words"`
-	L7           string          `json:"l7_state,omitempty" doc:"The state in the Transaction Protocol's words"`
+	L5           string          `json:"l5_state,omitempty" doc:"The state's name in the Coordination Protocol"`
+	L7           string          `json:"l7_state,omitempty" doc:"The state's name in the Transaction Protocol"`
 	Epoch        uint64          `json:"epoch" doc:"The newest lease's fencing token; strictly increasing"`
 	Attempts     int             `json:"attempts"`
-	AgentID      string          `json:"agent_id,omitempty" doc:"Who holds it, or held it last"`
+	AgentID      string          `json:"agent_id,omitempty" doc:"Current or most recent holder"`
 	Result       json.RawMessage `json:"result,omitempty"`
 	LastError    string          `json:"error,omitempty" doc:"Why the last attempt failed"`
-	Progress     json.RawMessage `json:"progress,omitempty" doc:"What the holder last reported; volatile"`
-	StolenFrom   string          `json:"stolen_from,omitempty" doc:"Whom the present holder took it from; volatile"`
+	Progress     json.RawMessage `json:"progress,omitempty" doc:"The holder's last progress report; kept only in memory"`
+	StolenFrom   string          `json:"stolen_from,omitempty" doc:"Agent that the current holder stole the task from; kept only in memory"`
 	LeaseExpires *time.Time      `json:"lease_expires_at,omitempty"`
-	AssignedAt   *time.Time      `json:"assigned_at,omitempty" doc:"When the present holder got it; volatile"`
-	StartedAt    *time.Time      `json:"started_at,omitempty" doc:"When the present holder began; volatile"`
+	AssignedAt   *time.Time      `json:"assigned_at,omitempty" doc:"Time when the current holder received the task; kept only in memory"`
+	StartedAt    *time.Time      `json:"started_at,omitempty" doc:"Time when the current holder started the task; kept only in memory"`
 	ReadyAt      *time.Time      `json:"ready_at,omitempty"`
 	CreatedAt    time.Time       `json:"created_at"`
 	UpdatedAt    time.Time       `json:"updated_at"`
@@ -70,7 +70,7 @@ type Task struct {
 	TaskTxn
 }
 
-// SubmitVerdict answers one submitted task: the task, or why it was refused.
+// SubmitVerdict is the result of submitting one task: its ID and state, or an error.
 type SubmitVerdict struct {
 	TaskID   string `json:"task_id,omitempty"`
 	State    string `json:"state,omitempty"`
@@ -82,12 +82,12 @@ type SubmitVerdict struct {
 type TaskFilter struct {
 	FleetID, Action, Target, AgentID, SessionID string
 	States                                      []string
-	RollbackFailed                              bool      // only those whose rollback failed and that nobody has settled
+	RollbackFailed                              bool      // only tasks with an unresolved failed rollback
 	Limit                                       int       // 1..[MaxPage], 0 = [DefaultPage]
-	Cursor                                      string    // from the page before
-	Last                                        int       // so many of the newest, the newest first, in one page: neither limit nor cursor
-	Before                                      time.Time // with Last: only those made before
-	Brief                                       bool      // with Last: without input, context, result and what else users sent
+	Cursor                                      string    // from the previous page
+	Last                                        int       // return the newest Last tasks in one page, newest first; excludes Limit and Cursor
+	Before                                      time.Time // with Last, only tasks created before this time
+	Brief                                       bool      // with Last, omit input, context, result and other payloads
 }
 
 // Page sizes of every list.
@@ -96,7 +96,7 @@ const (
 	MaxPage     = 1000
 )
 
-// MaxBatch is how many tasks or settlements one request carries at most.
+// MaxBatch is the maximum number of tasks or settlements in one request.
 const MaxBatch = 1024
 
 // TaskPage is one page of tasks.
@@ -105,14 +105,14 @@ type TaskPage struct {
 	NextCursor string `json:"next_cursor,omitempty"`
 }
 
-// LeaseRequest asks for work for one agent.
+// LeaseRequest requests tasks for one agent.
 type LeaseRequest struct {
 	AgentID     string  `json:"agent_id"`
 	Max         int     `json:"max,omitempty" doc:"1 to 1024; default 1"`
 	WaitSeconds float64 `json:"wait_seconds,omitempty" doc:"How long to wait for work; default 0, at most 60"`
 }
 
-// Lease is a task handed to an agent, with its fencing token.
+// Lease is a task assigned to an agent, with its fencing token.
 type Lease struct {
 	TaskID         string          `json:"task_id"`
 	Epoch          uint64          `json:"epoch"`
@@ -124,32 +124,32 @@ type Lease struct {
 	Context        json.RawMessage `json:"context,omitempty"`
 	Priority       string          `json:"priority,omitempty"`
 	Guarantee      string          `json:"guarantee,omitempty"`
-	Attempt        int             `json:"attempt" doc:"1 for the first"`
+	Attempt        int             `json:"attempt" doc:"Starts at 1"`
 	LeaseSeconds   float64         `json:"lease_seconds"`
 	IdempotencyKey string          `json:"idempotency_key,omitempty"`
 	Deadline       *time.Time      `json:"deadline,omitempty"`
 	SessionID      string          `json:"session_id,omitempty"`
 	ParentTaskID   string          `json:"parent_task_id,omitempty"`
-	Traceparent    string          `json:"traceparent,omitempty" doc:"The trace that the task belongs to"`
-	Checkpoint     *Checkpoint     `json:"checkpoint,omitempty" doc:"What the holder before saved"`
-	Handoff        *Told           `json:"handoff,omitempty" doc:"What a holder before told the next one"`
-	Pitfalls       []Pitfall       `json:"pitfalls,omitempty" doc:"What went wrong on tasks like this one, three at most: other agents' words"`
+	Traceparent    string          `json:"traceparent,omitempty" doc:"W3C Trace Context of the task"`
+	Checkpoint     *Checkpoint     `json:"checkpoint,omitempty" doc:"Progress saved by a previous holder"`
+	Handoff        *Told           `json:"handoff,omitempty" doc:"Handoff context from a previous holder"`
+	Pitfalls       []Pitfall       `json:"pitfalls,omitempty" doc:"Up to three problems that other agents reported for similar tasks"`
 
 	AttemptTimeoutSeconds float64 `json:"attempt_timeout_seconds,omitempty" doc:"The lease is revoked when the attempt has run this long"`
 }
 
-// Leases answers a LeaseRequest; empty when nothing came within the wait.
+// Leases is the response to a [LeaseRequest]. It is empty if the wait timed out.
 type Leases struct {
 	Tasks []Lease `json:"tasks"`
 }
 
-// Claim proves that the caller holds a task.
+// Claim identifies the lease that the caller holds on a task.
 type Claim struct {
 	AgentID  string          `json:"agent_id"`
 	Epoch    uint64          `json:"epoch"`
-	Progress json.RawMessage `json:"progress,omitempty" doc:"progress only: any JSON up to 4 KiB"`
-	// LeaseSeconds is for agents that are silent for long, as while they build.
-	LeaseSeconds float64 `json:"lease_seconds,omitempty" doc:"start, renew, progress: hold it so long from now on, if the task says less; at most an hour"`
+	Progress json.RawMessage `json:"progress,omitempty" doc:"Progress reports only: any JSON up to 4 KiB"`
+	// LeaseSeconds is for agents that cannot renew for a long time, such as during a build.
+	LeaseSeconds float64 `json:"lease_seconds,omitempty" doc:"Extend the lease by this long from now, if that exceeds the task's lease duration; at most one hour"`
 }
 
 // Verdicts of a [Settlement]. A worker reports what it observed; the cluster decides about a retry.
@@ -160,30 +160,30 @@ const (
 	VerdictRelease  = "release"  // the worker gives the task back without using an attempt
 )
 
-// Settlement ends the attempt at one held task.
+// Settlement reports the outcome of an attempt at a held task.
 type Settlement struct {
 	TaskID  string          `json:"task_id"`
-	AgentID string          `json:"agent_id,omitempty" doc:"In a batch, default the batch's agent"`
+	AgentID string          `json:"agent_id,omitempty" doc:"In a batch, defaults to the batch's agent"`
 	Epoch   uint64          `json:"epoch"`
-	Verdict string          `json:"verdict" enum:"complete,fail,unknown,release" doc:"unknown: the agent can't tell whether the effect happened. release: give the task back without using an attempt"`
+	Verdict string          `json:"verdict" enum:"complete,fail,unknown,release" doc:"Use unknown if the agent cannot tell whether the effect happened, and release to return the task without using an attempt"`
 	Result  json.RawMessage `json:"result,omitempty"`
-	Error   string          `json:"error,omitempty" doc:"fail: why"`
-	NoRetry bool            `json:"no_retry,omitempty" doc:"fail: do not try again whatever the policy"`
+	Error   string          `json:"error,omitempty" doc:"With fail: the reason"`
+	NoRetry bool            `json:"no_retry,omitempty" doc:"With fail: do not retry, regardless of the retry policy"`
 
-	NotDone           bool    `json:"not_done,omitempty" doc:"fail, release: the effect certainly did not happen, so an exactly_once task needs no verification"`
-	RetryAfterSeconds float64 `json:"retry_after_seconds,omitempty" doc:"The next attempt starts no sooner than this; at most a year. With unknown: the effect may still happen until then, so an earlier 'did not happen' does not count"`
+	NotDone           bool    `json:"not_done,omitempty" doc:"With fail or release: the effect certainly did not happen, so an exactly_once task needs no verification"`
+	RetryAfterSeconds float64 `json:"retry_after_seconds,omitempty" doc:"Minimum delay before the next attempt; at most one year. With unknown, the effect may still happen during this time, so an earlier 'did not happen' verification is ignored"`
 }
 
-// SettleVerdict answers one settlement.
+// SettleVerdict is the result of one [Settlement].
 type SettleVerdict struct {
 	TaskID   string `json:"task_id"`
 	State    string `json:"state,omitempty"`
 	Replayed bool   `json:"idempotent_replayed,omitempty"`
-	Reason   string `json:"reason,omitempty" doc:"Why the result did not pass the task's gate. The state says what becomes of the task"`
+	Reason   string `json:"reason,omitempty" doc:"Reason that the result failed the task's gate; state gives the task's new state"`
 	Error    *Error `json:"error,omitempty"`
 }
 
-// Held is one task an agent believes it holds, told when it reconnects.
+// Held identifies a lease that a reconnecting agent reports as still held.
 type Held struct {
 	TaskID string `json:"task_id"`
 	Epoch  uint64 `json:"epoch"`
@@ -191,17 +191,17 @@ type Held struct {
 
 // SessionEvent is one line of an agent's session stream.
 type SessionEvent struct {
-	Type   string `json:"type" enum:"hello,revoked,recall,ping,end" doc:"recall, over streams only: give the task back if it was not started"`
+	Type   string `json:"type" enum:"hello,revoked,recall,ping,end" doc:"recall, sent only on streams, asks the agent to return the task if it has not started it"`
 	TaskID string `json:"task_id,omitempty"`
 	Epoch  uint64 `json:"epoch,omitempty"`
 	Reason string `json:"reason,omitempty" doc:"cancelled, timed_out, stale_lease, …"`
-	Error  *Error `json:"error,omitempty" doc:"end: why the node ended the session"`
+	Error  *Error `json:"error,omitempty" doc:"With end: the reason that the node closed the session"`
 }
 
-// EventRecall is the type of an event that asks for a task.
+// EventRecall is the type of an event that asks an agent to return an unstarted task.
 const EventRecall = "recall"
 
-// Why explains where a task stands and why.
+// Why explains a task's current state.
 type Why struct {
 	TaskID  string   `json:"task_id"`
 	State   string   `json:"state"`
@@ -209,7 +209,7 @@ type Why struct {
 	Details []string `json:"details,omitempty"`
 }
 
-// Renewal answers start, renew and progress.
+// Renewal is the response to a start, renew or progress request.
 type Renewal struct {
 	TaskID    string    `json:"task_id"`
 	Epoch     uint64    `json:"epoch"`
@@ -217,6 +217,5 @@ type Renewal struct {
 	ExpiresAt time.Time `json:"lease_expires_at"`
 }
 
-// ExactlyOnce says that a guarantee level, as a task or a lease names it, is
-// exactly_once.
+// ExactlyOnce reports whether level is exactly_once or its alias.
 func ExactlyOnce(level string) bool { return level == "exactly_once" || level == "atp-3" }

@@ -2,41 +2,41 @@ package api
 
 import "time"
 
-// Roles of a token. They add up, and each may read.
+// Token roles. Roles are additive, and each includes read access.
 const (
-	RoleViewer    = "viewer"    // reads
-	RoleSubmitter = "submitter" // gives work, and takes it back
-	RoleAgent     = "agent"     // does work, and may give some
-	RoleApprover  = "approver"  // decides about others' work
-	RoleAuditor   = "auditor"   // reads the audit ledger
-	RoleAdmin     = "admin"     // may do everything
+	RoleViewer    = "viewer"    // read-only access
+	RoleSubmitter = "submitter" // submits and cancels tasks
+	RoleAgent     = "agent"     // performs and submits tasks
+	RoleApprover  = "approver"  // approves, rejects and resolves tasks
+	RoleAuditor   = "auditor"   // reads the audit log
+	RoleAdmin     = "admin"     // full access
 )
 
-// NewToken asks for a token.
+// NewToken is a request to create a token.
 type NewToken struct {
-	Name       string   `json:"name" doc:"Its bearer, as the ledger names whoever asks with it; two tokens of one name are one person"`
+	Name       string   `json:"name" doc:"Name that the audit log records for the token's holder; tokens with the same name count as one person"`
 	Roles      []string `json:"roles" enum:"viewer,submitter,agent,approver,auditor,admin"`
-	FleetID    string   `json:"fleet_id,omitempty" doc:"It is good for this fleet only; not for agents, who work for all"`
-	Agents     []string `json:"agents,omitempty" doc:"IDs of agents that it may speak for, with one * for any letters; default every agent"`
-	TTLSeconds int64    `json:"ttl_seconds,omitempty" doc:"How long it is good; default for ever"`
-	By         string   `json:"by,omitempty" doc:"Who asks; default the X-Quorate-Actor header, else the remote address"`
+	FleetID    string   `json:"fleet_id,omitempty" doc:"Restricts the token to this fleet; not allowed for agents, which serve all fleets"`
+	Agents     []string `json:"agents,omitempty" doc:"IDs of the agents that the token may act as, each with at most one * wildcard; default all agents"`
+	TTLSeconds int64    `json:"ttl_seconds,omitempty" doc:"Lifetime of the token; by default it does not expire"`
+	By         string   `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
 }
 
-// Token is what the cluster knows of a token.
+// Token describes an API token.
 type Token struct {
-	ID        string     `json:"id" doc:"To revoke it by; no secret"`
-	Token     string     `json:"token,omitempty" doc:"The token itself, in the answer that makes it and never again"`
+	ID        string     `json:"id" doc:"Public identifier, used to revoke the token"`
+	Token     string     `json:"token,omitempty" doc:"The secret token; returned only on creation"`
 	Name      string     `json:"name"`
 	Roles     []string   `json:"roles"`
 	FleetID   string     `json:"fleet_id,omitempty"`
 	Agents    []string   `json:"agents,omitempty"`
 	CreatedBy string     `json:"created_by,omitempty"`
 	CreatedAt time.Time  `json:"created_at"`
-	ExpiresAt *time.Time `json:"expires_at,omitempty" doc:"None: never"`
-	LastUsed  *time.Time `json:"last_used_at,omitempty" doc:"As the nodes that answered remember, since they were started"`
+	ExpiresAt *time.Time `json:"expires_at,omitempty" doc:"Absent if the token does not expire"`
+	LastUsed  *time.Time `json:"last_used_at,omitempty" doc:"Last use seen by the responding nodes since they started"`
 }
 
-// TokenList is what GET /v1/tokens answers.
+// TokenList is the response to GET /v1/tokens.
 type TokenList struct {
 	Tokens []Token `json:"tokens"`
 }

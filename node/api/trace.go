@@ -4,13 +4,13 @@ import "context"
 
 type traceKey struct{}
 
-// WithTraceparent has what is submitted under ctx belong to a trace (W3C Trace Context),
-// unless it names its own. One that is none is passed over.
+// WithTraceparent returns a context that sets the default W3C Trace Context of submitted tasks. An
+// invalid traceparent is ignored.
 func WithTraceparent(ctx context.Context, traceparent string) context.Context {
 	return context.WithValue(ctx, traceKey{}, traceparent)
 }
 
-// TraceparentOf is the trace that ctx belongs to; empty: none.
+// TraceparentOf returns the traceparent in ctx, or "" if there is none.
 func TraceparentOf(ctx context.Context) string {
 	s, _ := ctx.Value(traceKey{}).(string)
 	return s

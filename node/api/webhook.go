@@ -2,21 +2,21 @@ package api
 
 import "time"
 
-// NewWebhook asks that events are sent to an address.
+// NewWebhook is a request to create or update a webhook.
 type NewWebhook struct {
 	Name    string   `json:"name"`
-	URL     string   `json:"url" doc:"https://, or http:// to an address or a host that is listed"`
-	Events  []string `json:"events,omitempty" doc:"Verbs of records, for example complete; default all"`
-	States  []string `json:"states,omitempty" doc:"Only records that lead to one of these states of a task, for example awaiting_approval"`
+	URL     string   `json:"url" doc:"An https:// URL, or an http:// URL whose host is on the allowlist"`
+	Events  []string `json:"events,omitempty" doc:"Audit record verbs to send, for example complete; default all"`
+	States  []string `json:"states,omitempty" doc:"Send only records in which a task enters one of these states, for example awaiting_approval"`
 	FleetID string   `json:"fleet_id,omitempty"`
 	Action  string   `json:"action,omitempty"`
 	Target  string   `json:"target,omitempty"`
 	AgentID string   `json:"agent_id,omitempty"`
-	Secret  string   `json:"secret,omitempty" doc:"Signs what is sent; default a new one, which the answer shows once"`
-	By      string   `json:"by,omitempty" doc:"Who asks; default the X-Quorate-Actor header, else the remote address"`
+	Secret  string   `json:"secret,omitempty" doc:"Signing secret; if omitted, one is generated and returned once"`
+	By      string   `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
 }
 
-// Webhook is an address that events are sent to.
+// Webhook describes a webhook and its delivery status.
 type Webhook struct {
 	Name      string     `json:"name"`
 	URL       string     `json:"url"`
@@ -26,45 +26,45 @@ type Webhook struct {
 	Action    string     `json:"action,omitempty"`
 	Target    string     `json:"target,omitempty"`
 	AgentID   string     `json:"agent_id,omitempty"`
-	Secret    string     `json:"secret,omitempty" doc:"In the answer that makes it and never again"`
-	Sealed    bool       `json:"secret_sealed" doc:"With the cluster's key; a cluster without one stores it as it is"`
+	Secret    string     `json:"secret,omitempty" doc:"Returned only on creation"`
+	Sealed    bool       `json:"secret_sealed" doc:"True if the secret is encrypted with the cluster key; a cluster without a key stores it in plain text"`
 	CreatedBy string     `json:"created_by,omitempty"`
 	CreatedAt time.Time  `json:"created_at"`
 	Failing   *time.Time `json:"failing_since,omitempty"`
-	Tries     uint64     `json:"tries,omitempty" doc:"So often the next event was sent without success"`
-	Error     string     `json:"error,omitempty" doc:"How it failed the last time"`
-	Lost      uint64     `json:"lost_events,omitempty" doc:"Given up, in all"`
+	Tries     uint64     `json:"tries,omitempty" doc:"Failed delivery attempts for the next event"`
+	Error     string     `json:"error,omitempty" doc:"Error of the last failed delivery"`
+	Lost      uint64     `json:"lost_events,omitempty" doc:"Total number of events dropped"`
 }
 
-// WebhookList is what GET /v1/webhooks answers.
+// WebhookList is the response to GET /v1/webhooks.
 type WebhookList struct {
 	Webhooks []Webhook     `json:"webhooks"`
-	Hosts    []AllowedHost `json:"hosts" doc:"That may be told, at private addresses too"`
+	Hosts    []AllowedHost `json:"hosts" doc:"The host allowlist; listed hosts may have private addresses"`
 }
 
-// AllowedHost is a host that the cluster may send events to.
+// AllowedHost is an entry in the webhook allowlist.
 type AllowedHost struct {
-	Host string `json:"host" doc:"A name, an address, or *.NAME for the hosts below it that have public addresses"`
+	Host string `json:"host" doc:"A host name, an IP address, or *.NAME for subdomains with public addresses"`
 	By   string `json:"by,omitempty"`
 }
 
-// WebhookTest says how an address took an event that was made up.
+// WebhookTest is the result of sending a test event to a webhook.
 type WebhookTest struct {
 	Delivered bool   `json:"delivered"`
-	Status    int    `json:"status,omitempty" doc:"Of HTTP"`
+	Status    int    `json:"status,omitempty" doc:"HTTP status code"`
 	Error     string `json:"error,omitempty"`
 	TookMS    int64  `json:"took_ms"`
 }
 
-// WebhookEvent is what a webhook gets: an audit record with the ID by which it is known. It
-// may come more than once.
+// WebhookEvent is the payload of a webhook request: an audit record and an event ID. Delivery is at
+// least once.
 type WebhookEvent struct {
-	ID      string `json:"event_id" doc:"Equal when the event comes again"`
+	ID      string `json:"event_id" doc:"Stays the same on redelivery; use it to deduplicate"`
 	Webhook string `json:"webhook"`
 	Record
 }
 
-// Push has a platform told of one task that it gave.
+// Push is an A2A push notification subscription for one task.
 type Push struct {
 	ID          string `json:"id"`
 	TaskID      string `json:"task_id"`

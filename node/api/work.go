@@ -2,20 +2,20 @@ package api
 
 import "encoding/json"
 
-// WorkHello opens an agent's working session.
+// WorkHello opens an agent's work session.
 type WorkHello struct {
 	AgentID string
-	// Manifest is registered first, if it is new or another; empty: the agent
-	// is registered already.
+	// Manifest is registered first if it is new or has changed. Leave it empty if the agent is
+	// already registered.
 	Manifest json.RawMessage
-	// Digest is what a welcome told; a registered manifest with another is
-	// refused. Empty: any.
+	// Digest is the manifest digest from an earlier [WorkWelcome]. If it is set and differs from
+	// the registered manifest's, the session is rejected.
 	Digest string
-	Resume string // the token of the session before
-	Held   []Held // what the agent still holds
+	Resume string // resume token of the previous session
+	Held   []Held // leases that the agent still holds
 }
 
-// WorkWelcome answers a WorkHello.
+// WorkWelcome is the response to a [WorkHello].
 type WorkWelcome struct {
 	NodeID string
 	Resume string   // token for the next session
@@ -23,20 +23,19 @@ type WorkWelcome struct {
 	Nodes  []string // API addresses of the members
 }
 
-// HeldClaim is start or progress of a held task within a session.
+// HeldClaim reports the start or progress of a held task in a session.
 type HeldClaim struct {
 	Held
 	Start    bool
 	Progress json.RawMessage
 }
 
-// Limits of a working session.
+// Limits of a work session.
 const (
-	// MaxProgressBytes bounds one report of progress.
+	// MaxProgressBytes is the maximum size of a progress report.
 	MaxProgressBytes = 4 << 10
-	// MaxCredit bounds the tasks an agent may ask for and not yet have, and
-	// MaxHeld those it may say it holds when it connects: a task held costs its
-	// node about 150 bytes.
+	// MaxCredit limits an agent's unused credit. MaxHeld limits the leases that it can report when
+	// it connects; each costs the node about 150 bytes.
 	MaxCredit = 16 << 10
 	MaxHeld   = 64 << 10
 )

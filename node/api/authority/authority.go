@@ -12,26 +12,26 @@ import (
 	"time"
 )
 
-// Scheme is what the text of a hash begins with.
+// Scheme is the prefix of a CA fingerprint.
 const Scheme = "sha256:"
 
-// Of is the hash of an authority's certificate.
+// Of returns the fingerprint of a CA certificate, which is the hash of its public key.
 func Of(ca *x509.Certificate) string {
 	sum := sha256.Sum256(ca.RawSubjectPublicKeyInfo)
 	return Scheme + hex.EncodeToString(sum[:])
 }
 
-// Pin has a client take only servers whose certificate is of the authority with that
-// hash, under whatever name or address they are reached. Nobody else has one. It also
-// takes those of a newer authority that this one has signed.
+// Pin returns a TLS configuration that accepts only certificates issued by the CA with the given
+// fingerprint, or by a newer CA that it has signed. Host names are not checked, because the CA
+// issues certificates only to the cluster's nodes.
 func Pin(hash string) (*tls.Config, error) { return Follow(hash, nil) }
 
-// Follow is Pin, and tells of a newer authority: the client should know the cluster by
-// that one from then on.
+// Follow is like [Pin], but calls newer when a server presents a newer CA. The client should pin
+// that fingerprint from then on.
 func Follow(hash string, newer func(hash string)) (*tls.Config, error) {
 	hash = strings.ToLower(strings.TrimSpace(hash))
 	if b, err := hex.DecodeString(strings.TrimPrefix(hash, Scheme)); err != nil || len(b) != sha256.Size || !strings.HasPrefix(hash, Scheme) {
-		return nil, fmt.Errorf("%.100q is no authority: want %s and 64 hexadecimal digits", hash, Scheme)
+		return nil, fmt.Errorf("%.100q is not a CA fingerprint: want %s followed by 64 hexadecimal digits", hash, Scheme)
 	}
 	return &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, VerifyConnection: func(s tls.ConnectionState) error {
 		if err := Check(hash, s.PeerCertificates, time.Now()); err != nil {
@@ -44,16 +44,16 @@ func Follow(hash string, newer func(hash string)) (*tls.Config, error) {
 	}}, nil
 }
 
-// Find is the authority that a server says it is of; what it says proves nothing.
+// Find returns the CA certificate that a server presents. It does not verify the chain.
 func Find(chain []*x509.Certificate) (*x509.Certificate, error) {
 	if len(chain) > 1 && chain[1].IsCA {
 		return chain[1], nil
 	}
-	return nil, errors.New("the server's certificate comes without its authority: it is no node of a cluster with a key, or something between has its own")
+	return nil, errors.New("the server sent no CA certificate: it is not a node of a cluster with a key, or a proxy is terminating TLS")
 }
 
-// Check says whether a server's certificates are of the authority with that hash, or of
-// one that it has signed. The first is the server's own, the second its authority's.
+// Check verifies that chain was issued by the CA with the given fingerprint, or by a CA that it has
+// signed. chain starts with the server's certificate, followed by its CA's.
 func Check(hash string, chain []*x509.Certificate, now time.Time) error {
 	if err := check(hash, chain, now); err != nil {
 		return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
@@ -75,11 +75,11 @@ func check(hash string, chain []*x509.Certificate, now time.Time) error {
 		}
 	}
 	if !known {
-		return fmt.Errorf("the server is of another cluster: its authority is %s, not %s", Of(ca), hash)
+		return fmt.Errorf("the server belongs to another cluster: its CA fingerprint is %s, not %s", Of(ca), hash)
 	}
 	_, err = chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: between, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
 	if late := (x509.CertificateInvalidError{}); errors.As(err, &late) && late.Reason == x509.Expired {
-		return fmt.Errorf("the server's certificate is good from %s to %s, and here it is %s: one of the two clocks is wrong",
+		return fmt.Errorf("the server's certificate is valid from %s to %s, but the time on this machine is %s: check both clocks",
 			chain[0].NotBefore.UTC().Format(time.DateTime), chain[0].NotAfter.UTC().Format(time.DateTime), now.UTC().Format(time.DateTime))
 	}
 	return err

@@ -1,3 +1,3 @@
-// Package authority has clients know a cluster by its authority: the hash of the
-// public key that its nodes' certificates are signed with.
+// Package authority verifies a cluster's identity by its CA fingerprint: the hash of the public key
+// that signs its nodes' certificates.
 package authority

@@ -1,24 +1,21 @@
-// Package line carries the messages of one stream over a connection of its own.
+// Package line implements a framed connection that carries one message stream.
 //
-// It stands beside HTTP/2, whose frames, flow control and goroutines cost more than the
-// messages of a busy agent. A client asks for a line with an HTTP/1.1 request, and speaks
-// frames once the node has answered 101:
+// It is an alternative to HTTP/2, whose framing, flow control and goroutines cost more than
+// a busy agent's messages do. The client sends an HTTP/1.1 upgrade request, and both sides
+// switch to frames after the 101 response:
 //
 //	POST /quorate.v1.Work/Session HTTP/1.1
 //	Connection: Upgrade
 //	Upgrade: quorate-line
 //
-// A frame is a byte that says what it is, the length of what follows in four bytes, big-endian,
-// and that:
+// A frame consists of a type byte, a four-byte big-endian length and the payload:
 //
-//	0  a message: what Connect's protocol sends as "proto"
-//	1  the end: the sender says nothing more; quorate.v1.Problem says why, nothing that all is well
-//	2  a beat, of length 0: the sender is there
+//	0  message: encoded with Connect's "proto" codec
+//	1  end of stream: a quorate.v1.Problem, or empty on success
+//	2  heartbeat: empty
 //
-// An end that is silent for longer than its beats allow is taken for lost. A reader that is
-// busy takes nobody for lost: time counts only while it reads.
+// A peer that sends nothing within the read timeout is considered dead. The timeout applies
+// only during reads, so a busy reader does not time out a healthy peer.
 //
-// # Goroutines
-//
-// None: beats are sent by a timer's.
+// The package starts no goroutines. Heartbeats are sent from a timer callback.
 package line

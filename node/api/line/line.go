@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// Protocol is the name in the header Upgrade.
+// Protocol is the value of the Upgrade header.
 const Protocol = "quorate-line"
 
 // Kinds of frames.
@@ -28,53 +28,53 @@ const (
 
 const (
 	headBytes   = 5
-	bufferBytes = 4 << 10  // read at once, beside the rest of a larger message
-	keepBytes   = 64 << 10 // of a buffer for messages, between them
+	bufferBytes = 4 << 10  // read buffer size
+	keepBytes   = 64 << 10 // largest message buffer that is reused
 	stepBytes   = 256 << 10
-	maxEndBytes = 64 << 10 // of a problem
+	maxEndBytes = 64 << 10 // maximum payload of an end frame
 )
 
-// Times are how often an end is heard of, and how long the other may be silent.
+// Times holds a connection's heartbeat interval and its read timeout.
 type Times struct{ Beat, Silence time.Duration }
 
-// Times of both ends. A client notices a node that stands still within ten seconds, as over
+// Defaults for each side. A client detects a stalled node within ten seconds, as it does over
 // HTTP/2.
 var (
 	NodeTimes   = Times{Beat: 4 * time.Second, Silence: 25 * time.Second}
 	ClientTimes = Times{Beat: 10 * time.Second, Silence: 10 * time.Second}
 )
 
-// ErrSilent says that nothing was heard of the other end.
-var ErrSilent = errors.New("line: the other end is silent")
+// ErrSilent reports that the peer sent nothing within the read timeout.
+var ErrSilent = errors.New("line: timed out waiting for the peer")
 
-// ErrTooLarge says that a message is longer than its reader takes.
+// ErrTooLarge reports a message that exceeds the size limit.
 var ErrTooLarge = errors.New("line: the message is too large")
 
-// ErrFrame says that something came that is no frame.
-var ErrFrame = errors.New("line: not a frame")
+// ErrFrame reports an invalid frame.
+var ErrFrame = errors.New("line: invalid frame")
 
-// Ended is the end of a line for a reason.
+// Ended reports that the peer ended the stream with an error.
 type Ended struct{ Problem []byte }
 
 // Error implements error.
-func (e *Ended) Error() string { return "line: the other end gave up" }
+func (e *Ended) Error() string { return "line: the peer ended the stream with an error" }
 
-// Conn is one end of a line. Receive is called by one goroutine at a time; the other methods
-// by any.
+// Conn is a framed connection. Only one goroutine at a time may call Receive. The other methods are
+// safe for concurrent use.
 type Conn struct {
 	c     net.Conn
 	in    *bufio.Reader
 	times Times
 	limit int
 	taken func(n int) error
-	body  []byte // of the last message
+	body  []byte // payload of the last message
 	armed time.Time
 
-	wrote  atomic.Int64 // when, in nanoseconds
+	wrote  atomic.Int64 // time of the last write, in Unix nanoseconds
 	beats  *time.Timer
 	writes sync.Mutex
-	out    []byte // of the last write
-	muted  bool   // there was an end
+	out    []byte // reused write buffer
+	muted  bool   // an end frame was sent
 
 	mu struct {
 		sync.Mutex
@@ -82,14 +82,14 @@ type Conn struct {
 	}
 }
 
-// New makes an end of c. read has what came behind the HTTP request or answer; no message that
-// is received has more than limit bytes. taken, if not nil, hears of its bytes as they arrive,
-// and ends the line with an error.
+// New returns a Conn that uses c. read holds any bytes buffered after the HTTP handshake. limit is
+// the maximum size of a received message. If taken is not nil, it is called with the number of
+// message bytes as they arrive, and an error from it fails Receive.
 func New(c net.Conn, read *bufio.Reader, limit int, t Times, taken func(n int) error) *Conn {
 	l := &Conn{c: c, times: t, limit: limit, taken: taken}
 	var from io.Reader = source{l}
 	if n := read.Buffered(); n > 0 {
-		early, _ := read.Peek(n) // what is buffered is there
+		early, _ := read.Peek(n) // cannot fail for buffered bytes
 		from = io.MultiReader(&io.LimitedReader{R: read, N: int64(len(early))}, from)
 	}
 	l.in = bufio.NewReaderSize(from, bufferBytes)
@@ -99,7 +99,7 @@ func New(c net.Conn, read *bufio.Reader, limit int, t Times, taken func(n int) e
 	return l
 }
 
-// beat says that this end is there, if it said nothing else for a while.
+// beat sends a heartbeat if the connection has been idle for the heartbeat interval.
 func (l *Conn) beat() {
 	idle := time.Duration(time.Now().UnixNano() - l.wrote.Load())
 	if idle >= l.times.Beat {
@@ -117,7 +117,7 @@ func (l *Conn) beat() {
 	l.beats.Reset(l.times.Beat - idle)
 }
 
-// source reads the connection, and gives up on a silent one.
+// source reads from the connection and enforces the read timeout.
 type source struct{ l *Conn }
 
 // Read implements io.Reader.
@@ -138,7 +138,7 @@ func (s source) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// arm sets the earlier one of both deadlines.
+// arm sets the read deadline to the earlier of the read timeout and the caller's deadline.
 func (l *Conn) arm() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -149,7 +149,7 @@ func (l *Conn) arm() {
 	_ = l.c.SetReadDeadline(t) // fails only when the connection is closed
 }
 
-// SetReadDeadline has Receive fail from then on; zero is never.
+// SetReadDeadline sets the deadline for Receive. A zero t means no deadline.
 func (l *Conn) SetReadDeadline(t time.Time) error {
 	l.mu.Lock()
 	l.mu.deadline = t
@@ -158,11 +158,11 @@ func (l *Conn) SetReadDeadline(t time.Time) error {
 	return nil
 }
 
-// SetWriteDeadline has writes fail from then on; zero is never.
+// SetWriteDeadline sets the deadline for writes. A zero t means no deadline.
 func (l *Conn) SetWriteDeadline(t time.Time) error { return l.c.SetWriteDeadline(t) }
 
-// Receive returns the next message, which is good until the next call. It returns io.EOF when
-// the other end has said that all is well, and an [Ended] with any other reason.
+// Receive returns the next message, which is valid until the next call. It returns io.EOF if the
+// peer ended the stream normally, and an [Ended] if the peer sent an error.
 func (l *Conn) Receive() ([]byte, error) {
 	for {
 		head, err := l.in.Peek(headBytes)
@@ -170,14 +170,14 @@ func (l *Conn) Receive() ([]byte, error) {
 			return nil, lost(err)
 		}
 		kind, n := head[0], int(binary.BigEndian.Uint32(head[1:]))
-		_, _ = l.in.Discard(headBytes) // it is buffered
+		_, _ = l.in.Discard(headBytes) // cannot fail after Peek
 		switch {
 		case kind == beat && n == 0:
 			continue
 		case kind == message && n <= l.limit:
 			return l.read(n)
 		case kind == message:
-			return nil, fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, n, l.limit)
+			return nil, fmt.Errorf("%w: %d bytes; the limit is %d", ErrTooLarge, n, l.limit)
 		case kind == end && n == 0:
 			return nil, io.EOF
 		case kind == end && n <= maxEndBytes:
@@ -191,7 +191,8 @@ func (l *Conn) Receive() ([]byte, error) {
 	}
 }
 
-// read reads the rest of a frame. Memory grows with what arrives, not with what is announced.
+// read reads a payload of n bytes. The buffer grows as data arrives, so a false length cannot force
+// a large allocation.
 func (l *Conn) read(n int) ([]byte, error) {
 	if cap(l.body) > keepBytes {
 		l.body = nil
@@ -212,7 +213,7 @@ func (l *Conn) read(n int) ([]byte, error) {
 	return l.body, nil
 }
 
-// lost is what a reader gets when the connection ends without a word.
+// lost maps a close or reset without an end frame to io.ErrUnexpectedEOF.
 func lost(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
 		return io.ErrUnexpectedEOF
@@ -220,7 +221,7 @@ func lost(err error) error {
 	return err
 }
 
-// Send sends the message that append adds to its buffer.
+// Send sends the message that add appends to dst.
 func (l *Conn) Send(add func(dst []byte) ([]byte, error)) error {
 	l.writes.Lock()
 	defer l.writes.Unlock()
@@ -234,7 +235,8 @@ func (l *Conn) Send(add func(dst []byte) ([]byte, error)) error {
 	return l.write(b)
 }
 
-// End says that this end says nothing more; problem, if not empty, is the reason.
+// End sends an end frame, after which nothing more can be sent. A non-empty problem reports an
+// error.
 func (l *Conn) End(problem []byte) error {
 	l.writes.Lock()
 	defer l.writes.Unlock()
@@ -246,7 +248,7 @@ func (l *Conn) End(problem []byte) error {
 	return l.write(append(append(l.out[:0], end, 0, 0, 0, 0), problem...))
 }
 
-// write sends a frame in one piece. Call with writes held.
+// write sends a frame in a single write. The caller must hold l.writes.
 func (l *Conn) write(frame []byte) error {
 	if l.out = frame[:0]; cap(frame) > keepBytes {
 		l.out = nil
@@ -260,8 +262,8 @@ func (l *Conn) write(frame []byte) error {
 	return err
 }
 
-// Linger waits until the other end has closed the connection too, for so long at most: to close
-// it while something comes would take away what this end said last.
+// Linger half-closes the connection, waits up to most for the peer to close it, and then closes it.
+// Closing with unread input would reset the connection and could discard the last frames sent.
 func (l *Conn) Linger(most time.Duration) {
 	if w, ok := l.c.(interface{ CloseWrite() error }); ok && w.CloseWrite() == nil {
 		_ = l.c.SetReadDeadline(time.Now().Add(most))

@@ -3,8 +3,8 @@
 // Source: work.proto
 
 // The streaming protocol of a Quorate node, served as Connect, gRPC and
-// gRPC-Web on the API port. Words and limits are those of the HTTP interface;
-// JSON payloads travel as bytes. Fields and methods are only ever added.
+// gRPC-Web on the API port. Terms and limits match the HTTP API. JSON payloads
+// are sent as bytes. Fields and methods are never removed or changed.
 package quoratev1
 
 import (
@@ -43,14 +43,14 @@ const (
 
 // WorkClient is a client for the quorate.v1.Work service.
 type WorkClient interface {
-	// Session is one agent at work. It opens with hello, then grants credit; the
-	// node pushes as many tasks as credit allows; the agent answers in batches.
-	// Leases are renewed by the node for as long as the session lasts. When it
-	// breaks, the agent opens one at any node and says what it holds: nothing is
-	// lost, nothing given to others.
+	// Session delivers tasks to one agent. The agent sends hello and grants credit,
+	// the node pushes tasks up to that credit, and the agent settles them in batches.
+	// The node renews the agent's leases while the session is open. After a
+	// disconnect, the agent can reconnect to any node and report its leases to
+	// keep them.
 	Session(context.Context) *connect.BidiStreamForClient[SessionRequest, SessionResponse]
-	// Submit declares tasks in batches. Each batch is acknowledged once, with a
-	// verdict for each of its tasks; acknowledgements may overtake one another.
+	// Submit submits tasks in batches. Each batch is acknowledged once, with one
+	// verdict per task. Acknowledgements may arrive out of order.
 	Submit(context.Context) *connect.BidiStreamForClient[SubmitRequest, SubmitResponse]
 }
 
@@ -98,14 +98,14 @@ func (c *workClient) Submit(ctx context.Context) *connect.BidiStreamForClient[Su
 
 // WorkHandler is an implementation of the quorate.v1.Work service.
 type WorkHandler interface {
-	// Session is one agent at work. It opens with hello, then grants credit; the
-	// node pushes as many tasks as credit allows; the agent answers in batches.
-	// Leases are renewed by the node for as long as the session lasts. When it
-	// breaks, the agent opens one at any node and says what it holds: nothing is
-	// lost, nothing given to others.
+	// Session delivers tasks to one agent. The agent sends hello and grants credit,
+	// the node pushes tasks up to that credit, and the agent settles them in batches.
+	// The node renews the agent's leases while the session is open. After a
+	// disconnect, the agent can reconnect to any node and report its leases to
+	// keep them.
 	Session(context.Context, *connect.BidiStream[SessionRequest, SessionResponse]) error
-	// Submit declares tasks in batches. Each batch is acknowledged once, with a
-	// verdict for each of its tasks; acknowledgements may overtake one another.
+	// Submit submits tasks in batches. Each batch is acknowledged once, with one
+	// verdict per task. Acknowledgements may arrive out of order.
 	Submit(context.Context, *connect.BidiStream[SubmitRequest, SubmitResponse]) error
 }
 

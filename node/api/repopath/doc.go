@@ -1,10 +1,8 @@
-// Package repopath says which files of which repository are meant, however somebody
-// wrote it.
+// Package repopath normalizes repository names and file paths.
 //
-//	[Repository]  github.com/acme/shop, for every way to clone it
-//	[Paths]       files and patterns, relative to the root of the working tree
+//	[Repository]  maps every clone URL of a repository to one name, such as github.com/acme/shop
+//	[Paths]       normalizes files and patterns relative to the root of the working tree
 //
-// Nodes, the command line and hooks all ask here, so that two agents who mean one file
-// name one file. Both functions give back what they are given when it was normalised
-// before. Whether two patterns fit one file is for the ledger to say.
+// Nodes, the CLI and hooks all use this package, so that agents agree on the name of a file.
+// Both functions are idempotent. The ledger decides whether two patterns overlap.
 package repopath

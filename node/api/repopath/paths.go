@@ -10,23 +10,24 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// Limits of paths.
+// Path limits.
 const (
 	MaxPathBytes = 1 << 10
-	MaxPaths     = 256 // after {a,b} was written out
+	MaxPaths     = 256 // after brace expansion
 )
 
-// Path is a file, or a pattern of files.
+// Path is a file path or glob pattern.
 type Path struct {
-	Name string // for people
-	Key  string // for comparing: in lower case
+	Name string // for display
+	Key  string // lower-case form for comparison
 }
 
-// Paths normalises paths and patterns below the root of a working tree: ./a, a//b and
-// x/../a are what they lead to, a directory with a slash behind it is all that is in it,
-// and each of {a,b} is a path of its own. The answer is sorted, and has nothing twice. In
-// a segment * is any text and ? any character; the segment ** is any number of segments.
-// Brackets are letters, for some frameworks have them in names.
+// Paths normalizes paths and patterns relative to the root of a working tree, and returns them
+// sorted and deduplicated. It resolves ./a, a//b and x/../a, expands {a,b}, and treats a trailing
+// slash as everything in that directory.
+//
+// Within a segment, * matches any text and ? matches one character. The segment ** matches any
+// number of segments. Square brackets are literal, because some frameworks use them in file names.
 func Paths(list []string) ([]Path, error) {
 	var out []Path
 	for _, p := range list {
@@ -46,7 +47,7 @@ func Paths(list []string) ([]Path, error) {
 	return slices.CompactFunc(out, func(a, b Path) bool { return a.Key == b.Key }), nil
 }
 
-var errAbsolute = errors.New("it begins at the machine's root, not at the working tree's")
+var errAbsolute = errors.New("it is absolute; use a path relative to the working tree")
 
 func path(p string) (Path, error) {
 	s := strings.ReplaceAll(norm.NFC.String(p), `\`, "/")
@@ -54,7 +55,7 @@ func path(p string) (Path, error) {
 	case s == "":
 		return Path{}, errors.New("it is empty")
 	case len(s) > MaxPathBytes:
-		return Path{}, fmt.Errorf("it has %d bytes, at most %d", len(s), MaxPathBytes)
+		return Path{}, fmt.Errorf("it is %d bytes; the limit is %d", len(s), MaxPathBytes)
 	case s[0] == '/':
 		return Path{}, errAbsolute
 	}
@@ -72,9 +73,9 @@ func path(p string) (Path, error) {
 			}
 			out = append(out, part)
 		case len(out) == 0:
-			return Path{}, errors.New("it leads out of the working tree")
+			return Path{}, errors.New("it is outside the working tree")
 		case out[len(out)-1] == "**":
-			return Path{}, errors.New("it has .. behind **")
+			return Path{}, errors.New("it has .. after **")
 		default:
 			out = out[:len(out)-1]
 		}
@@ -82,7 +83,7 @@ func path(p string) (Path, error) {
 	if whole := strings.HasSuffix(s, "/") || strings.HasSuffix(s, "/.") || len(out) == 0; whole && (len(out) == 0 || out[len(out)-1] != "**") {
 		out = append(out, "**")
 	}
-	if len(out[0]) == 2 && out[0][1] == ':' { // a drive
+	if len(out[0]) == 2 && out[0][1] == ':' { // a Windows drive letter
 		return Path{}, errAbsolute
 	}
 	name := strings.Join(out, "/")
@@ -96,12 +97,12 @@ func path(p string) (Path, error) {
 	return Path{Name: name, Key: key}, nil
 }
 
-// braces writes out the first {a,b} of a pattern, and those behind it.
+// braces expands every {a,b} in p. It fails if there are more than room results.
 func braces(p string, room int) ([]string, error) {
 	open, end, parts := alternatives(p)
 	if parts == nil {
 		if room < 1 {
-			return nil, fmt.Errorf("there are more than %d", MaxPaths)
+			return nil, fmt.Errorf("there are more than %d paths", MaxPaths)
 		}
 		return []string{p}, nil
 	}
@@ -116,7 +117,7 @@ func braces(p string, room int) ([]string, error) {
 	return out, nil
 }
 
-// alternatives finds the first braces with a comma of their own in them.
+// alternatives finds the first pair of braces that contains a top-level comma.
 func alternatives(p string) (open, end int, parts []string) {
 	for open = range len(p) {
 		if p[open] != '{' {
@@ -135,7 +136,7 @@ func alternatives(p string) (open, end int, parts []string) {
 			case '}':
 				if depth--; depth == 0 {
 					if parts == nil {
-						i = len(p) // plain letters
+						i = len(p) // the braces are literal
 						break
 					}
 					return open, i + 1, append(parts, p[from:i])

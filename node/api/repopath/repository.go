@@ -10,19 +10,18 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// MaxRepositoryBytes bounds a repository's name.
+// MaxRepositoryBytes is the maximum length of a repository name.
 const MaxRepositoryBytes = 512
 
-// Repository is the name of a repository that is cloned from origin: host and path, in
-// lower case, without scheme, user, password, port and .git. One that has no origin is
-// host:/path/of/it.
+// Repository returns the canonical name for a git origin: the lower-case host and path, without
+// scheme, user, password, port or .git suffix. For a repository without an origin, pass host:/path.
 func Repository(origin string) (string, error) {
 	s := strings.TrimSpace(origin)
 	switch {
 	case s == "":
 		return "", errors.New("it is empty")
 	case len(s) > MaxRepositoryBytes:
-		return "", fmt.Errorf("it has %d bytes, at most %d", len(s), MaxRepositoryBytes)
+		return "", fmt.Errorf("it is %d bytes; the limit is %d", len(s), MaxRepositoryBytes)
 	}
 	if scheme, rest, ok := strings.Cut(s, "://"); ok && !strings.ContainsAny(scheme, "/:@") {
 		s, _, _ = strings.Cut(rest, "?")
@@ -35,9 +34,9 @@ func Repository(origin string) (string, error) {
 	} else {
 		host, path, deep := strings.Cut(s, "/")
 		host = withoutUser(host)
-		if name, first, ok := strings.Cut(host, ":"); ok { // as ssh has it: host:path
+		if name, first, ok := strings.Cut(host, ":"); ok { // SSH syntax, host:path
 			if len(name) == 1 {
-				name = "" // a drive
+				name = "" // a Windows drive letter
 			}
 			host = name + "/" + first
 		}
@@ -46,7 +45,7 @@ func Repository(origin string) (string, error) {
 		}
 	}
 	if strings.HasPrefix(s, "/") || strings.HasPrefix(s, ".") || strings.HasPrefix(s, "~") || strings.HasPrefix(s, `\`) {
-		return "", errors.New("it is a path on one machine, whose name comes in front: host:/path")
+		return "", errors.New("it is a local path; prefix it with the host name, as in host:/path")
 	}
 	return repository(s)
 }
@@ -66,7 +65,7 @@ func repository(s string) (string, error) {
 		switch part = strings.TrimSpace(part); part {
 		case "", ".":
 		case "..":
-			return "", errors.New("it has .. in it")
+			return "", errors.New("it contains ..")
 		default:
 			out = append(out, part)
 		}
@@ -81,18 +80,18 @@ func repository(s string) (string, error) {
 		}
 	}
 	if len(out) == 0 {
-		return "", errors.New("it names no repository")
+		return "", errors.New("it does not name a repository")
 	}
 	name := strings.Join(out, "/")
 	if f := text.Name(name); f != nil {
 		return "", f
 	}
 	if len(name) > MaxRepositoryBytes {
-		return "", fmt.Errorf("it has more than %d bytes in lower case", MaxRepositoryBytes)
+		return "", fmt.Errorf("it is longer than %d bytes in lower case", MaxRepositoryBytes)
 	}
 	return name, nil
 }
 
-// fold is a text for comparing: file systems and hosts take letters of both cases, and
-// accents composed or not, for the same.
+// fold returns s in lower case and NFC, because file systems and git hosts may ignore case and
+// Unicode composition.
 func fold(s string) string { return norm.NFC.String(strings.ToLower(norm.NFC.String(s))) }

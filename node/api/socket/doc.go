@@ -1,2 +1,2 @@
-// Package socket has Unix sockets whose paths may be long.
+// Package socket supports Unix sockets whose paths exceed the system's length limit.
 package socket

@@ -9,17 +9,17 @@ import (
 	"runtime"
 )
 
-// maxPath is how long a socket's path may be everywhere.
+// maxPath is the longest socket path that works on every platform.
 const maxPath = 100
 
-// short runs do with a path that the system takes: through the open directory, where
-// it is too long.
+// short calls do with a path that fits the limit. On Linux it shortens a long path through
+// /proc/self/fd.
 func short(path string, do func(string) error) error {
 	if len(path) <= maxPath {
 		return do(path)
 	}
 	if runtime.GOOS != "linux" {
-		return fmt.Errorf("the path of the socket has %d bytes, at most %d: use a shorter directory", len(path), maxPath)
+		return fmt.Errorf("the socket path is %d bytes and the limit is %d; use a shorter directory", len(path), maxPath)
 	}
 	dir, err := os.Open(filepath.Dir(path))
 	if err != nil {
@@ -29,7 +29,7 @@ func short(path string, do func(string) error) error {
 	return do(fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), filepath.Base(path)))
 }
 
-// Listen makes the socket, for its owner alone, in place of what is left of an old one.
+// Listen creates a socket that only its owner can use, replacing any stale socket file.
 func Listen(path string) (l net.Listener, err error) {
 	if err := os.Remove(path); err != nil && !os.IsNotExist(err) {
 		return nil, err
@@ -39,7 +39,7 @@ func Listen(path string) (l net.Listener, err error) {
 		if err != nil {
 			return err
 		}
-		u.SetUnlinkOnClose(false) // its name may be another's by then
+		u.SetUnlinkOnClose(false) // the path may refer to another file by then
 		l = u
 		return os.Chmod(path, 0o600)
 	})
@@ -50,7 +50,7 @@ func Listen(path string) (l net.Listener, err error) {
 	return l, err
 }
 
-// Dial connects to it.
+// Dial connects to the socket at path.
 func Dial(ctx context.Context, path string) (c net.Conn, err error) {
 	err = short(path, func(name string) error {
 		c, err = new(net.Dialer).DialContext(ctx, "unix", name)

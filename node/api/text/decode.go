@@ -18,19 +18,19 @@ func errBad(code, format string, args ...any) *api.Error {
 	return api.Errorf(400, 2, code, api.RetryNo, format, args...)
 }
 
-// Decode reads strict JSON into v: one value in UTF-8, known fields, right types.
-// A byte-order mark before it is passed over. The text is gone through once; only
-// a refusal goes back to find the byte or the field to name. It is a 400.
+// Decode strictly decodes b into v. b must be one UTF-8 JSON value with only known fields of the
+// right types. A leading byte-order mark is ignored. Valid input is parsed once; invalid input is
+// parsed again to locate the error, which has status 400.
 func Decode(b []byte, v any) *api.Error {
 	return decode(b, v, true)
 }
 
-// Take is Decode for what may have more fields than v.
+// Take is like [Decode], but ignores unknown fields.
 func Take(b []byte, v any) *api.Error { return decode(b, v, false) }
 
 func decode(b []byte, v any, strict bool) *api.Error {
 	b = bytes.TrimPrefix(b, []byte(Mark))
-	if !utf8.Valid(b) { // encoding/json would write other characters in their place
+	if !utf8.Valid(b) { // encoding/json would silently replace invalid bytes
 		return errFault(encoding(b))
 	}
 	d := json.NewDecoder(bytes.NewReader(b))
@@ -41,17 +41,17 @@ func decode(b []byte, v any, strict bool) *api.Error {
 		return mistake(err, b, reflect.TypeOf(v), strict)
 	}
 	if rest := bytes.Trim(b[d.InputOffset():], " \t\r\n"); len(rest) > 0 {
-		return errBad("malformed_json", "something follows the JSON value: %s", Excerpt(rest))
+		return errBad("malformed_json", "unexpected data after the JSON value: %s", Excerpt(rest))
 	}
 	return nil
 }
 
 func errFault(f *Fault) *api.Error { return errBad("malformed_json", "at %v", f) }
 
-// mistake says in the node's words what encoding/json did not take.
+// mistake converts an encoding/json error to an API error.
 func mistake(err error, b []byte, t reflect.Type, strict bool) *api.Error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return errBad("malformed_json", "it is empty, or ends in the middle")
+		return errBad("malformed_json", "the JSON is empty or truncated")
 	}
 	if f := JSON(b); f != nil && errors.As(err, new(*json.SyntaxError)) {
 		return errFault(f)
@@ -62,13 +62,12 @@ func mistake(err error, b []byte, t reflect.Type, strict bool) *api.Error {
 	return errBad("malformed_json", "%v", err)
 }
 
-// Misfit names the first field of b, which is JSON, that v has no room for, also
-// within types that decode themselves and are not strict; nil: there is none.
+// Misfit returns an error for the first field in the JSON b that is unknown to v or has the wrong
+// type, or nil. It also checks types with a lenient UnmarshalJSON method.
 func Misfit(b []byte, v any) *api.Error { return blame(b, reflect.TypeOf(v), "", true) }
 
-// blame finds the first part of b, which is well-formed, that t does not take,
-// and names it by its path; nil when there is none. It also looks inside types
-// that decode themselves.
+// blame returns an error with the path of the first value in b that does not fit t, or nil. b must
+// be well-formed JSON. It also checks types that implement json.Unmarshaler.
 func blame(b []byte, t reflect.Type, path string, strict bool) *api.Error {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
@@ -99,7 +98,7 @@ func blame(b []byte, t reflect.Type, path string, strict bool) *api.Error {
 	return blameFields(b, t, path, strict)
 }
 
-// blameFields is blame of an object, in the order it was written.
+// blameFields is blame for an object. It checks the fields in document order.
 func blameFields(b []byte, t reflect.Type, path string, strict bool) *api.Error {
 	d := json.NewDecoder(bytes.NewReader(b))
 	if tok, err := d.Token(); err != nil || tok != json.Delim('{') {
@@ -111,7 +110,7 @@ func blameFields(b []byte, t reflect.Type, path string, strict bool) *api.Error 
 		name, ok := key.(string)
 		var value json.RawMessage
 		if err != nil || !ok || d.Decode(&value) != nil {
-			return nil // not well-formed after all
+			return nil // b is malformed
 		}
 		at := name
 		if path != "" {
@@ -121,7 +120,7 @@ func blameFields(b []byte, t reflect.Type, path string, strict bool) *api.Error 
 		if i < 0 && !strict {
 			continue
 		} else if i < 0 {
-			return errBad("unknown_field", "there is no field %s", Excerpt([]byte(at))).WithHint("it has: %s", names(known))
+			return errBad("unknown_field", "unknown field %s", Excerpt([]byte(at))).WithHint("valid fields: %s", names(known))
 		}
 		if e := blame(value, known[i].Type, at, strict); e != nil {
 			return e
@@ -132,12 +131,12 @@ func blameFields(b []byte, t reflect.Type, path string, strict bool) *api.Error 
 
 // Field is one field of a JSON object.
 type Field struct {
-	Key      string // its name in JSON
+	Key      string // JSON name
 	Optional bool
 	reflect.StructField
 }
 
-// Fields lists the JSON fields of a struct, embedded ones in place.
+// Fields returns the JSON fields of a struct type, with embedded structs flattened.
 func Fields(t reflect.Type) (out []Field) {
 	for i := range t.NumField() {
 		f := t.Field(i)
@@ -153,7 +152,7 @@ func Fields(t reflect.Type) (out []Field) {
 	return out
 }
 
-// indexFold finds a name as encoding/json does.
+// indexFold finds a field by name, ignoring case as encoding/json does.
 func indexFold(fields []Field, name string) int {
 	for i, f := range fields {
 		if strings.EqualFold(f.Key, name) {
@@ -171,7 +170,7 @@ func names(fields []Field) string {
 	return strings.Join(out, ", ")
 }
 
-// errType says what is wanted in JSON's words, not Go's.
+// errType reports a type mismatch using JSON type names.
 func errType(path string, t reflect.Type, got []byte, err error) *api.Error {
 	where, want := "field "+path, ""
 	if path == "" {
@@ -191,7 +190,7 @@ func errType(path string, t reflect.Type, got []byte, err error) *api.Error {
 	case t.Kind() == reflect.Bool:
 		want = "true or false"
 	case t.Kind() >= reflect.Uint && t.Kind() <= reflect.Uintptr:
-		want = "a whole number, not negative"
+		want = "a non-negative whole number"
 	case t.Kind() >= reflect.Int && t.Kind() <= reflect.Int64:
 		want = "a whole number"
 	case t.Kind() == reflect.Float64:
@@ -199,5 +198,5 @@ func errType(path string, t reflect.Type, got []byte, err error) *api.Error {
 	default:
 		want = fmt.Sprint(err)
 	}
-	return errBad("wrong_type", "%s is %s, want %s", where, Excerpt(got), want).WithHint("GET /openapi.json has the types")
+	return errBad("wrong_type", "%s is %s, want %s", where, Excerpt(got), want).WithHint("see GET /openapi.json for the field types")
 }

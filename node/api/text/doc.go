@@ -1,13 +1,12 @@
-// Package text says which text crosses a node's faces, and tells who sends
-// another one where it is wrong.
+// Package text validates, decodes and sanitizes the text in API requests.
 //
-//	[JSON]    one value, UTF-8, not nested too deep: inputs, results, progress
-//	[Name]    what others match, list and read aloud: no control characters, no white space around it
-//	[Decode]  a request: JSON with known fields of the right types
-//	[Same]    whether two values mean the same
-//	[Shown]   any text, fit for a terminal and a list
-//	[Redact]  free text without recognizable secrets
+//	[JSON]    validates one UTF-8 value of limited depth, such as an input or result
+//	[Name]    validates a name: no control characters or surrounding white space
+//	[Decode]  decodes a request, rejecting unknown fields and wrong types
+//	[Same]    compares two JSON values by meaning
+//	[Shown]   escapes text for a terminal or a list
+//	[Redact]  removes recognizable secrets from free text
 //
-// JSON and Name go over what they check once and allocate nothing unless they
-// refuse it. Each [Fault] names the byte, from 1.
+// JSON and Name make one pass and do not allocate for valid input. The message of a
+// [Fault] gives the byte position, counted from 1.
 package text

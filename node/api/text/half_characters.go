@@ -7,12 +7,12 @@ import (
 	"unicode/utf16"
 )
 
-// escaped is how long \u and four digits are.
+// escaped is the length of a \uXXXX escape.
 const escaped = 6
 
-// halves is b, which is JSON, with U+FFFD for each escape of half a character
-// (\ud83d alone), which text has that was cut by UTF-16 units. JSON allows it, and
-// encoding/json reads U+FFFD there, but jq refuses all that is around it.
+// halves returns the JSON b with each unpaired surrogate escape, such as a lone \ud83d, replaced by
+// U+FFFD. They occur in text that was truncated by UTF-16 code units. JSON allows them and
+// encoding/json decodes them as U+FFFD, but jq rejects the whole document.
 func halves(b []byte) []byte {
 	own := false
 	for i := 0; ; {
@@ -24,7 +24,7 @@ func halves(b []byte) []byte {
 		first := unit(b[i:])
 		switch {
 		case !utf16.IsSurrogate(first):
-			i += 2 // also past an escaped backslash
+			i += 2 // also skips an escaped backslash
 		case utf16.DecodeRune(first, unit(b[min(i+escaped, len(b)):])) != '\uFFFD':
 			i += 2 * escaped
 		default:
@@ -36,7 +36,7 @@ func halves(b []byte) []byte {
 	}
 }
 
-// unit is what the escape \uXXXX stands for that b begins with; 0: another one.
+// unit returns the code unit of the \uXXXX escape at the start of b, or 0 if there is none.
 func unit(b []byte) rune {
 	var u [2]byte
 	if len(b) < escaped || b[0] != '\\' || b[1] != 'u' {

@@ -9,23 +9,22 @@ import (
 	"unicode/utf8"
 )
 
-// MaxDepth is how deep a value may be nested. Go's encoding/json reads 10,000
-// levels; the rest is for what stands around a value in answers and lists.
+// MaxDepth is the maximum nesting depth of a value. encoding/json allows 10,000 levels; the
+// difference leaves space for the responses that wrap the value.
 const MaxDepth = 9_900
 
-// Fault is what is wrong with a text, and where.
+// Fault describes an error in a text and its position.
 type Fault struct {
-	At   int // the byte, from 0
+	At   int // zero-based byte offset
 	What string
 }
 
 // Error implements error.
 func (f *Fault) Error() string { return fmt.Sprintf("byte %d: %s", f.At+1, f.What) }
 
-// JSON is what keeps b from being one JSON value in UTF-8, at most [MaxDepth]
-// deep; nil: nothing. It agrees with encoding/json's Valid, which takes a step for
-// each byte and asks for no UTF-8; this one goes over the text of strings eight
-// bytes at a time.
+// JSON returns nil if b is one UTF-8 JSON value at most [MaxDepth] deep, and the first fault
+// otherwise. It accepts the same grammar as json.Valid, but also checks UTF-8 and scans strings
+// eight bytes at a time.
 func JSON(b []byte) *Fault {
 	s := scan{b: b}
 	s.space()
@@ -40,14 +39,14 @@ func JSON(b []byte) *Fault {
 	return s.fault()
 }
 
-// scan is at byte i of b.
+// scan is a JSON scanner positioned at b[i].
 type scan struct {
 	b    []byte
 	i    int
-	want string // what should have been at i
+	want string // description of the token expected at i
 }
 
-// fault says why the scan ended at i, or what is wrong behind it.
+// fault describes why the scan stopped. An encoding error anywhere in b takes precedence.
 func (s *scan) fault() *Fault {
 	if f := encoding(s.b); f != nil {
 		return f
@@ -58,30 +57,29 @@ func (s *scan) fault() *Fault {
 	case len(bytes.TrimSpace(s.b)) == 0:
 		return &Fault{0, "it is empty"}
 	case s.i >= len(s.b):
-		return &Fault{len(s.b), "it ends in the middle"}
+		return &Fault{len(s.b), "it is truncated"}
 	case s.want == "":
-		return &Fault{s.i, "something follows the value: " + Excerpt(s.b[s.i:])}
+		return &Fault{s.i, "unexpected data after the value: " + Excerpt(s.b[s.i:])}
 	}
 	c, _ := utf8.DecodeRune(s.b[s.i:])
-	return &Fault{s.i, fmt.Sprintf("%q, where %s should be", c, s.want)}
+	return &Fault{s.i, fmt.Sprintf("found %q, expected %s", c, s.want)}
 }
 
-// encoding is what tells that b is no UTF-8; a byte-order mark does, too, for no
-// value begins with one.
+// encoding returns a fault if b is not UTF-8 or starts with a byte-order mark.
 func encoding(b []byte) *Fault {
 	switch {
 	case bytes.HasPrefix(b, []byte("\xff\xfe")), bytes.HasPrefix(b, []byte("\xfe\xff")), len(b) > 1 && b[0]^b[1] != 0 && (b[0] == 0 || b[1] == 0):
 		return &Fault{0, "this is UTF-16, want UTF-8"}
 	case bytes.HasPrefix(b, []byte(Mark)):
-		return &Fault{0, "a byte-order mark, want the value alone"}
+		return &Fault{0, "unexpected byte-order mark"}
 	}
 	return invalid(b)
 }
 
-// Mark is the byte-order mark, which some programs put before UTF-8.
+// Mark is the byte-order mark that some programs write at the start of UTF-8 text.
 const Mark = "\uFEFF"
 
-// UTF8 is the first byte of s that is no UTF-8; nil: there is none.
+// UTF8 returns a fault for the first invalid UTF-8 byte in s, or nil.
 func UTF8(s string) *Fault {
 	if utf8.ValidString(s) {
 		return nil
@@ -89,7 +87,7 @@ func UTF8(s string) *Fault {
 	return invalid(s)
 }
 
-// invalid is the first byte that is no UTF-8; nil: there is none.
+// invalid returns a fault for the first invalid UTF-8 byte in b, or nil.
 func invalid[T []byte | string](b T) *Fault {
 	for i, c := range string(b) {
 		if c == utf8.RuneError && (len(b)-i < 3 || string(b[i:i+3]) != "\uFFFD") {
@@ -99,9 +97,9 @@ func invalid[T []byte | string](b T) *Fault {
 	return nil
 }
 
-// Within is b as it can stand within an answer: a value that is nested deeper than
-// [MaxDepth], which nodes once took, is there as a string, and half a character as
-// U+FFFD. It counts only brackets, and looks at escapes, where there are any.
+// Within makes the stored JSON b safe to embed in a response. It replaces unpaired surrogates with
+// U+FFFD, and encodes a value deeper than [MaxDepth], which earlier releases accepted, as a string.
+// In the common case it only inspects escapes and counts brackets.
 func Within(b []byte) []byte {
 	b = halves(b)
 	if len(b) <= 2*MaxDepth || bytes.Count(b, []byte("["))+bytes.Count(b, []byte("{")) <= MaxDepth || JSON(b) == nil {
@@ -114,7 +112,7 @@ func Within(b []byte) []byte {
 	return out
 }
 
-// tooDeep is the want of a scan that goes no deeper.
+// tooDeep is the value of scan.want when the depth limit is reached.
 const tooDeep = "nested too deep"
 
 func (s *scan) missing(what string) bool {
@@ -122,7 +120,7 @@ func (s *scan) missing(what string) bool {
 	return false
 }
 
-// peek is the next byte, 0 at the end: no JSON has one.
+// peek returns the next byte, or 0 at the end. Valid JSON contains no zero bytes.
 func (s *scan) peek() byte {
 	if s.i < len(s.b) {
 		return s.b[s.i]
@@ -130,7 +128,7 @@ func (s *scan) peek() byte {
 	return 0
 }
 
-// take passes over c, if it is next.
+// take consumes c if it is the next byte.
 func (s *scan) take(c byte) bool {
 	if s.peek() != c {
 		return false
@@ -174,7 +172,7 @@ func (s *scan) word(w string) bool {
 	return true
 }
 
-// list is what is within the brackets of an array or, with names, an object.
+// list scans the rest of an array or, if names is true, an object.
 func (s *scan) list(depth int, names bool) bool {
 	end := byte(']')
 	if names {
@@ -187,7 +185,7 @@ func (s *scan) list(depth int, names bool) bool {
 	for {
 		if names {
 			if !s.take('"') {
-				return s.missing("a field's name in quotes")
+				return s.missing("a quoted field name")
 			}
 			if !s.text() {
 				return false
@@ -211,7 +209,7 @@ func (s *scan) list(depth int, names bool) bool {
 	}
 }
 
-// text is a string behind its first quote.
+// text scans a string after its opening quote.
 func (s *scan) text() bool {
 	for {
 		s.i += plain(s.b[s.i:])
@@ -220,7 +218,7 @@ func (s *scan) text() bool {
 			s.i++
 			return true
 		case c >= 0x80:
-			for s.peek() >= 0x80 { // they come in rows, in most scripts
+			for s.peek() >= 0x80 { // non-ASCII characters usually come in runs
 				n := character(s.b[s.i:])
 				if n == 0 {
 					return false
@@ -229,7 +227,7 @@ func (s *scan) text() bool {
 			}
 			continue
 		case c != '\\': // a control character, or the end
-			return s.missing("the rest of a string (a new line is \\n, a tab \\t)")
+			return s.missing("the rest of a string (escape a newline as \\n and a tab as \\t)")
 		}
 		s.i++
 		switch s.peek() {
@@ -244,7 +242,7 @@ func (s *scan) text() bool {
 				s.i++
 			}
 		default:
-			return s.missing("an escape such as \\n (a backslash itself is \\\\)")
+			return s.missing("an escape such as \\n (escape a backslash as \\\\)")
 		}
 	}
 }
@@ -253,21 +251,21 @@ func hexDigit(c byte) bool {
 	return c >= '0' && c <= '9' || c >= 'a' && c <= 'f' || c >= 'A' && c <= 'F'
 }
 
-// Every byte's lowest and highest bit.
+// Masks for the lowest and highest bit of every byte in a word.
 const (
 	lows  = 0x0101010101010101
 	highs = 0x8080808080808080
 )
 
-// plain is how many bytes b begins with that are ASCII and mean themselves within a
-// string: no quote, backslash or control character.
+// plain returns the length of the ASCII prefix of b that has no quote, backslash or control
+// character.
 func plain(b []byte) int {
 	i := 0
 	for ; len(b)-i >= 8; i += 8 {
 		w := binary.LittleEndian.Uint64(b[i:])
 		quote, slash := w^'"'*lows, w^'\\'*lows
-		// The highest bit of each byte that is zero, zero, under a space, or above ASCII;
-		// a borrow may set others, but only above a right one.
+		// Set the high bit of each byte that is a quote, a backslash, a control character or
+		// non-ASCII. A borrow can set other bits, but only above a true match.
 		if found := ((quote-lows)&^quote | (slash-lows)&^slash | (w - ' '*lows) | w) & highs; found != 0 {
 			return i + bits.TrailingZeros64(found)/8
 		}
@@ -278,7 +276,7 @@ func plain(b []byte) int {
 	return i
 }
 
-// character is how long b's first one is; 0: it is no UTF-8.
+// character returns the length of the first character in b, or 0 if it is invalid UTF-8.
 func character(b []byte) int {
 	switch c := b[0]; {
 	case c < 0x80:

@@ -9,9 +9,9 @@ import (
 	"unsafe"
 )
 
-// Name is what keeps s from being a name: text that is no UTF-8, control
-// characters, white space at either end. nil: nothing does. Names are compared byte
-// by byte, and people read them in lists: two that look alike are one.
+// Name returns a fault if s has invalid UTF-8, control characters, or leading or trailing white
+// space. Names are compared byte by byte, so these rules keep distinct names from looking
+// identical.
 func Name(s string) *Fault {
 	if plainName(s) {
 		return nil
@@ -21,19 +21,20 @@ func Name(s string) *Fault {
 	}
 	for i, c := range s {
 		if breaks(c) {
-			return &Fault{i, fmt.Sprintf("%s, a control character", escape(c))}
+			return &Fault{i, fmt.Sprintf("%s is a control character", escape(c))}
 		}
 	}
 	if first, _ := utf8.DecodeRuneInString(s); blank(first) && s != "" {
 		return &Fault{0, "white space before the name"}
 	}
 	if last, n := utf8.DecodeLastRuneInString(s); blank(last) && s != "" {
-		return &Fault{len(s) - n, "white space behind the name"}
+		return &Fault{len(s) - n, "white space after the name"}
 	}
 	return nil
 }
 
-// plainName says that nearly all names are right, eight bytes at a time.
+// plainName is the fast path of Name. It reports whether s is printable ASCII with no surrounding
+// spaces, checking eight bytes at a time.
 func plainName(s string) bool {
 	n := len(s)
 	if n == 0 {
@@ -45,7 +46,7 @@ func plainName(s string) bool {
 	b, i, odd := unsafe.Slice(unsafe.StringData(s), n), 0, uint64(0)
 	for ; n-i >= 8; i += 8 {
 		w := binary.LittleEndian.Uint64(b[i:])
-		odd |= (w - ' '*lows) | (w + lows) | w // its highest bits: a byte under a space, 0x7f, or more than ASCII
+		odd |= (w - ' '*lows) | (w + lows) | w // high bits mark control and non-ASCII bytes
 	}
 	for ; i < n; i++ {
 		if b[i]-' ' >= 0x7f-' ' {
@@ -55,17 +56,16 @@ func plainName(s string) bool {
 	return odd&highs == 0
 }
 
-// blank is white space, or takes no room at all: a byte-order mark in the
-// middle of a file ends up in a name.
+// blank reports whether c is white space or has zero width. A byte-order mark in the middle of a
+// file can end up in a name.
 func blank(c rune) bool { return unicode.IsSpace(c) || c == '\uFEFF' || c == '\u200B' }
 
-// breaks is what moves a terminal's cursor, ends a line, or turns the direction
-// in which the rest is read.
+// breaks reports whether c is a control character, a line separator or a bidirectional override.
 func breaks(c rune) bool {
 	return unicode.IsControl(c) || c == '\u2028' || c == '\u2029' || c >= '\u202A' && c <= '\u202E' || c >= '\u2066' && c <= '\u2069'
 }
 
-// escape is a character as Go and JSON write it.
+// escape returns c as a Go escape sequence.
 func escape(c rune) string {
 	if c < 0x80 {
 		return fmt.Sprintf(`\x%02x`, c)
@@ -73,8 +73,8 @@ func escape(c rune) string {
 	return fmt.Sprintf(`\u%04x`, c)
 }
 
-// Shown is s as a terminal and one line of a list can show it: control
-// characters, line ends and bytes that are no UTF-8 are escaped.
+// Shown returns s with control characters, line breaks and invalid UTF-8 escaped, so that it is
+// safe to print on one line.
 func Shown(s string) string {
 	if plainName(s) || !strings.ContainsFunc(s, func(c rune) bool { return breaks(c) || c == utf8.RuneError }) {
 		return s
@@ -93,10 +93,10 @@ func Shown(s string) string {
 	return b.String()
 }
 
-// excerptBytes bounds what an error quotes.
+// excerptBytes limits how much input an error quotes.
 const excerptBytes = 60
 
-// Excerpt is the beginning of b, fit to be shown.
+// Excerpt returns the start of b, escaped for display.
 func Excerpt(b []byte) string {
 	end := ""
 	if len(b) > excerptBytes {
@@ -109,8 +109,8 @@ func Excerpt(b []byte) string {
 	return Shown(string(b)) + end
 }
 
-// Header is a header's value as text, at most limit bytes of it: what is no UTF-8
-// there is Latin-1, as HTTP had it first.
+// Header returns an HTTP header value as UTF-8, truncated to limit bytes. A value that is not valid
+// UTF-8 is decoded as Latin-1, the original HTTP encoding.
 func Header(v string, limit int) string {
 	if !utf8.ValidString(v) {
 		latin := make([]rune, len(v))

@@ -11,9 +11,9 @@ import (
 	"strings"
 )
 
-// Same says that two values mean the same: an object's members may come in any
-// order, and a number may be written in any way. No text is null. An object that has
-// a name twice is the same as its own text only, for readers differ on which counts.
+// Same reports whether two JSON values are equal, ignoring member order and number formatting.
+// Empty input equals null. An object with duplicate keys equals only identical bytes, because
+// parsers disagree on which key wins.
 func Same(a, b []byte) bool {
 	if bytes.Equal(a, b) {
 		return true
@@ -60,7 +60,7 @@ func appendCanonical(dst []byte, v any) []byte {
 	return append(dst, "null"...)
 }
 
-// read takes a value apart.
+// read parses b. Empty input is null.
 func read(b []byte) (v any, ok bool) {
 	if len(b) == 0 {
 		return nil, true
@@ -73,8 +73,7 @@ func read(b []byte) (v any, ok bool) {
 	return value(d)
 }
 
-// value reads the next value of text that is JSON; ok is false when an object has
-// a name twice.
+// value decodes the next value from valid JSON. ok is false if an object has duplicate keys.
 func value(d *json.Decoder) (v any, ok bool) {
 	t, err := d.Token()
 	open, nested := t.(json.Delim)
@@ -139,13 +138,12 @@ func equal(a, b any) bool {
 	return a == b
 }
 
-// decimal is a number, exactly: its digits without zeros at either end, times
-// ten to a power.
+// decimal is an exact number: digits, without leading or trailing zeros, times ten to the power.
 type decimal struct {
 	digits   string
 	power    int
 	negative bool
-	text     string // instead, when the power is beyond reason
+	text     string // the original text, set instead if the exponent is out of range
 }
 
 func decimalOf(s string) (d decimal) {

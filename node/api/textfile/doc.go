@@ -1,6 +1,6 @@
-// Package textfile reads text as people's programs save it: with a byte-order mark
-// (Notepad, Excel), in UTF-16 (PowerShell's >), with either line end.
+// Package textfile reads text files in the encodings that common tools write: UTF-8 with or without
+// a byte-order mark (Notepad, Excel) and UTF-16 (PowerShell's > operator), with either line ending.
 //
-// [NewReader] gives UTF-8 whatever of these it is; [Read] takes a whole file, and
-// refuses one in a code page by line and byte, for nothing in it says which one.
+// [NewReader] converts all of these to UTF-8. [Read] converts a whole file. It rejects legacy code
+// pages, which cannot be identified from the content, and reports the line and byte.
 package textfile

@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/node/api/text"
 )
 
-// Read is a whole file's text.
+// Read decodes the contents of a text file to UTF-8.
 func Read(b []byte) ([]byte, error) {
 	b, err := io.ReadAll(NewReader(bytes.NewReader(b)))
 	if err != nil {
@@ -25,8 +25,8 @@ func Read(b []byte) ([]byte, error) {
 	return b, nil
 }
 
-// Locate says where a fault of b is, as an editor counts lines and its bytes, when b
-// begins at this place of its file; and for a code page what to do about it.
+// Locate returns an error that gives the line and byte column of f. b starts at the given line and
+// column of its file. For invalid UTF-8, the error also suggests a fix.
 func Locate(b []byte, f *text.Fault, line, column int) error {
 	before := b[:min(f.At, len(b))]
 	if n := bytes.Count(before, []byte("\n")); n > 0 {
@@ -43,26 +43,25 @@ func Locate(b []byte, f *text.Fault, line, column int) error {
 	return fmt.Errorf("line %d, byte %d: %s", line, column, what)
 }
 
-// unseen are characters that look like a space, or like nothing, and are neither to a
-// parser.
+// unseen lists invisible characters that parsers do not treat as white space.
 const unseen = "\u00a0\u2007\u202f\u200b\ufeff"
 
-// Unseen says where b, which a parser refused, has a space that is none, as text
-// copied from web pages does; empty: nowhere.
+// Unseen describes the first such invisible character in b, or returns "" if there is none. It
+// helps explain parse errors in text copied from web pages.
 func Unseen(b []byte) string {
 	i := bytes.IndexAny(b, unseen)
 	if i < 0 {
 		return ""
 	}
 	c, _ := utf8.DecodeRune(b[i:])
-	return Locate(b, &text.Fault{At: i, What: fmt.Sprintf("U+%04X looks like a space and is none: type one", c)}, 1, 1).Error()
+	return Locate(b, &text.Fault{At: i, What: fmt.Sprintf("U+%04X looks like a space but is not one; replace it with a regular space", c)}, 1, 1).Error()
 }
 
-// NewReader gives r's text in UTF-8, without a byte-order mark. What is in neither
-// UTF-8 nor UTF-16 passes as it is.
+// NewReader returns a reader that converts r to UTF-8 and strips any byte-order mark. Input that is
+// neither UTF-8 nor UTF-16 passes through unchanged.
 func NewReader(r io.Reader) io.Reader { return &reader{in: bufio.NewReader(r)} }
 
-// reader looks at the first bytes when it is first read: a terminal has none before.
+// reader detects the encoding on the first Read, so that NewReader does not block on a terminal.
 type reader struct {
 	in  *bufio.Reader
 	out io.Reader
@@ -79,10 +78,10 @@ func (r *reader) Read(p []byte) (int, error) {
 	return r.out.Read(p)
 }
 
-// decoder is for UTF-16; nil: it is none. JSON and YAML begin with ASCII, of which
-// one byte in two is zero there.
+// decoder returns a decoder if the input is UTF-16, and nil otherwise. JSON and YAML start with
+// ASCII, which has a zero in every other byte in UTF-16.
 func decoder(in *bufio.Reader) *encoding.Decoder {
-	first, _ := in.Peek(1) // what is wrong with the input is said by its Read
+	first, _ := in.Peek(1) // the next Read reports any error
 	if len(first) == 0 {
 		return nil
 	}
@@ -98,7 +97,7 @@ func decoder(in *bufio.Reader) *encoding.Decoder {
 		return unicode.UTF16(unicode.BigEndian, unicode.UseBOM).NewDecoder()
 	case b[0] == text.Mark[0] && b[1] == text.Mark[1]:
 		if b, _ = in.Peek(len(text.Mark)); string(b) == text.Mark {
-			_, _ = in.Discard(len(b)) // it was there
+			_, _ = in.Discard(len(b)) // cannot fail after Peek
 		}
 	}
 	return nil

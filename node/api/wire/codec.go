@@ -10,7 +10,7 @@ import (
 	pb "github.com/quorate/quorate/node/api/quoratev1"
 )
 
-// Proto is Connect's codec for binary messages.
+// Proto is a Connect codec for binary messages.
 type Proto struct{}
 
 // Name implements connect.Codec.
@@ -19,14 +19,14 @@ func (Proto) Name() string { return "proto" }
 // Marshal implements connect.Codec.
 func (Proto) Marshal(m any) ([]byte, error) { return Proto{}.MarshalAppend(nil, m) }
 
-// MarshalAppend is Marshal into a buffer that Connect has: it looks for it.
+// MarshalAppend is like Marshal, but appends to dst. Connect uses it to reuse buffers.
 func (Proto) MarshalAppend(dst []byte, m any) ([]byte, error) {
 	switch m := m.(type) {
 	case *SubmitRequest:
 		return m.append(dst)
 	case *SubmitResponse:
 		return m.append(dst)
-	case *SessionRequest: // before the library's messages, of which they embed one
+	case *SessionRequest: // must precede proto.Message, which these types embed
 		return m.append(dst)
 	case *SessionResponse:
 		return m.append(dst)
@@ -36,7 +36,7 @@ func (Proto) MarshalAppend(dst []byte, m any) ([]byte, error) {
 	return nil, errForeign(m)
 }
 
-// Unmarshal implements connect.Codec. Nothing of b is kept.
+// Unmarshal implements connect.Codec. It does not retain b.
 func (Proto) Unmarshal(b []byte, m any) error {
 	var err error
 	switch m := m.(type) {
@@ -56,9 +56,9 @@ func (Proto) Unmarshal(b []byte, m any) error {
 	return err
 }
 
-func errForeign(m any) error { return fmt.Errorf("wire: %T is no message", m) }
+func errForeign(m any) error { return fmt.Errorf("wire: %T is not a message type", m) }
 
-// JSON is Connect's codec for messages in JSON, by one of its names.
+// JSON is a Connect codec for JSON messages. Its value is the codec name.
 type JSON string
 
 // Names of [JSON].
@@ -88,7 +88,7 @@ func (JSON) Unmarshal(b []byte, m any) error {
 	if len(b) == 0 {
 		return errors.New("wire: an empty message is not JSON")
 	}
-	lenient := protojson.UnmarshalOptions{DiscardUnknown: true} // from a newer client
+	lenient := protojson.UnmarshalOptions{DiscardUnknown: true} // newer clients may send unknown fields
 	switch m := m.(type) {
 	case *SubmitRequest:
 		var x pb.SubmitRequest

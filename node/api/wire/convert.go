@@ -10,7 +10,7 @@ import (
 	pb "github.com/quorate/quorate/node/api/quoratev1"
 )
 
-// ProblemOf is an error as a message; nil for nil.
+// ProblemOf converts e to a protobuf message. It returns nil if e is nil.
 func ProblemOf(e *api.Error) *pb.Problem {
 	if e == nil {
 		return nil
@@ -19,7 +19,7 @@ func ProblemOf(e *api.Error) *pb.Problem {
 		TaskId: e.Task, State: e.State, RetryAfterMs: int64(e.After)}
 }
 
-// ErrorOf is its inverse.
+// ErrorOf is the inverse of [ProblemOf].
 func ErrorOf(p *pb.Problem) *api.Error {
 	if p == nil {
 		return nil
@@ -44,8 +44,7 @@ func stamp(t *time.Time) *timestamppb.Timestamp {
 	return timestamppb.New(*t)
 }
 
-// specOf is a task as submitted, from the generated type; messageOf is its
-// inverse.
+// specOf converts a task from the generated type. messageOf is its inverse.
 func specOf(t *pb.TaskSpec) api.TaskSpec {
 	s := api.TaskSpec{Action: t.Action, Target: t.Target, Input: t.Input, IdempotencyKey: t.IdempotencyKey, Priority: t.Priority,
 		Guarantee: t.Guarantee, LeaseSeconds: t.LeaseSeconds, FleetID: t.FleetId, Description: t.Description, Context: t.Context,
@@ -78,8 +77,7 @@ func messageOf(s *api.TaskSpec) *pb.TaskSpec {
 	return t
 }
 
-// from takes a request from the generated type, which it changes; message is its
-// inverse.
+// from fills m from the generated type and modifies x. message is its inverse.
 func (m *SessionRequest) from(x *pb.SessionRequest) {
 	m.Settle = make([]api.Settlement, min(len(x.Settle), api.MaxBatch+1))
 	for i := range m.Settle {
@@ -110,7 +108,7 @@ func (m *SessionResponse) message() *pb.SessionResponse {
 	return x
 }
 
-// taskOf is a lease as a message, leaseOf its inverse.
+// taskOf converts a lease to the generated type. leaseOf is its inverse.
 func taskOf(l *api.Lease) *pb.Task {
 	t := &pb.Task{TaskId: l.TaskID, Epoch: l.Epoch, FleetId: readable(l.FleetID), Action: readable(l.Action), Target: readable(l.Target), Description: readable(l.Description),
 		Input: l.Input, Context: l.Context, Priority: l.Priority, Guarantee: l.Guarantee, Attempt: int32(l.Attempt), LeaseSeconds: l.LeaseSeconds,

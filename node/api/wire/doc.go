@@ -1,25 +1,22 @@
-// Package wire writes and reads the messages of quorate.v1.Work: the same bytes
-// as any other protobuf library, without reflection and without an allocation
-// for each field of each task.
+// Package wire encodes and decodes the messages of quorate.v1.Work. It produces standard
+// protobuf, but avoids reflection and per-field allocations.
 //
-// [Proto] is the codec that Connect is given at both ends. What makes up nearly
-// all of a busy stream it does by hand:
+// [Proto] is the Connect codec for clients and nodes. It has hand-written code for the
+// fields that make up nearly all traffic on a busy stream:
 //
-//	SubmitRequest   tasks
-//	SubmitResponse  verdicts
-//	SessionRequest  settlements
-//	SessionResponse tasks
+//	SubmitRequest    tasks
+//	SubmitResponse   verdicts
+//	SessionRequest   settlements
+//	SessionResponse  tasks
 //
-// They come from and go to the types of package api, without the generated ones.
-//
-// Everything else, and each task or settlement with a field that is a message of
-// its own (a deadline, a retry policy, a checkpoint), goes through the protobuf
-// library, as do other types of messages. [JSON] is for clients that send that.
+// These fields map directly to the types of package api, bypassing the generated types.
+// The protobuf library handles everything else, including tasks with a nested message
+// such as a deadline, retry policy or checkpoint. [JSON] is the codec for JSON clients.
 //
 // # Memory
 //
-// Connect uses its buffers again, so each message is copied once, and text and
-// byte strings point into the copy. At a node all of them end with the message's
-// answer. What a client gets may live long: there the copy is made in pieces of a
-// few tasks, so that a task that is kept keeps little else.
+// Connect reuses its buffers, so each message is copied once, and decoded strings and byte
+// slices point into the copy. On a node they are needed only until the response is sent.
+// A client may retain tasks for a long time, so it copies a few tasks per allocation, and
+// a retained task pins little extra memory.
 package wire

@@ -11,35 +11,35 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// Wire types, the low three bits of a field's tag; its number is above them.
+// Wire types, stored in the low three bits of a tag. The higher bits hold the field number.
 const (
 	number  = uint64(protowire.VarintType)
 	eight   = uint64(protowire.Fixed64Type)
-	counted = uint64(protowire.BytesType) // text, byte strings, messages
+	counted = uint64(protowire.BytesType) // length-delimited: strings, bytes and messages
 )
 
-// What is not a message, or not one that protobuf would write.
+// Encoding and decoding errors.
 var (
 	errMalformed = errors.New("wire: malformed message")
-	errText      = errors.New("wire: text that is not UTF-8")
+	errText      = errors.New("wire: string is not valid UTF-8")
 )
 
-// fields goes through the fields of an encoded message.
+// fields iterates over the fields of an encoded message.
 type fields struct {
-	b   []byte // what is left
-	tag uint64 // of the field taken last
-	num uint64 // its value, if it is a number or eight bytes
-	val []byte // its value, if it is counted
+	b   []byte // unread input
+	tag uint64 // tag of the current field
+	num uint64 // value of a varint or fixed64 field
+	val []byte // value of a length-delimited field
 	err error
 }
 
-// next takes a field; false at the end, and when there is an err.
+// next advances to the next field. It returns false at the end or on error.
 func (f *fields) next() bool {
 	b := f.b
 	if len(b) == 0 || f.err != nil {
 		return false
 	}
-	// Nearly all fields have a tag of one byte, and are numbers or shorter than 128 bytes.
+	// Fast path: a one-byte tag followed by a one-byte value or length.
 	if len(b) > 1 && b[0] >= 1<<3 && b[0] < 0x80 && b[1] < 0x80 {
 		switch n := int(b[1]); uint64(b[0] & 7) {
 		case counted:
@@ -70,7 +70,7 @@ func (f *fields) next() bool {
 			return f.fail(errMalformed)
 		}
 		f.num, f.b = binary.LittleEndian.Uint64(f.b), f.b[8:]
-	default: // nothing of ours: passed over
+	default: // skip wire types that the protocol does not use
 		n := protowire.ConsumeFieldValue(protowire.Number(f.tag>>3), protowire.Type(f.tag&7), f.b)
 		if n < 0 {
 			return f.fail(errMalformed)
@@ -102,16 +102,16 @@ func (f *fields) varint() uint64 {
 	return v
 }
 
-// text is the value as text, where it stands.
+// text returns the current value as a string, without copying.
 func (f *fields) text() string {
 	if !utf8.Valid(f.val) {
 		f.fail(errText)
 		return ""
 	}
-	return unsafe.String(unsafe.SliceData(f.val), len(f.val)) // nobody writes there: the message was copied for its reader
+	return unsafe.String(unsafe.SliceData(f.val), len(f.val)) // safe: the buffer is a private copy and is never modified
 }
 
-// bytes is the value as a byte string, where it stands.
+// bytes returns the current value without copying.
 func (f *fields) bytes() []byte {
 	if len(f.val) == 0 {
 		return nil
@@ -121,7 +121,7 @@ func (f *fields) bytes() []byte {
 
 func (f *fields) double() float64 { return math.Float64frombits(f.num) }
 
-// has counts a message's fields with a tag, up to most.
+// has counts the fields in b with the given tag, up to most.
 func has(b []byte, tag uint64, most int) (n int) {
 	for f := (fields{b: b}); n < most && f.next(); {
 		if f.tag == tag {
@@ -131,13 +131,12 @@ func has(b []byte, tag uint64, most int) (n int) {
 	return n
 }
 
-// pieceBytes is how much of a message a task that is kept may keep of others.
+// pieceBytes is the chunk size of pieces. It limits how much memory one retained task can pin.
 const pieceBytes = 4 << 10
 
-// pieces copies values of one message that may live longer than it, some to an
-// allocation.
+// pieces copies values that may outlive their message, packing several into each allocation.
 type pieces struct {
-	left int // of the message, at most
+	left int // upper bound on the bytes still to be copied
 	room []byte
 }
 
@@ -151,11 +150,11 @@ func (p *pieces) copy(b []byte) []byte {
 	return p.room[at:len(p.room):len(p.room)]
 }
 
-// writer appends fields to a message. Zero values are left out.
+// writer appends fields to a message, omitting zero values.
 type writer struct {
 	b    []byte
-	bad  bool // text that is not UTF-8
-	mend bool // such text gets other characters, instead: what was stored goes out
+	bad  bool // a string was invalid UTF-8
+	mend bool // replace invalid UTF-8 instead of failing, for stored data
 }
 
 func (w *writer) tag(tag uint64) { w.b = binary.AppendUvarint(w.b, tag) }
@@ -186,7 +185,7 @@ func (w *writer) text(field uint64, v string) {
 	}
 }
 
-// item is text that is written though it may be empty: one of a list.
+// item writes an element of a repeated string field, even if it is empty.
 func (w *writer) item(field uint64, v string) {
 	if !utf8.ValidString(v) {
 		w.bad = w.bad || !w.mend
@@ -201,12 +200,12 @@ func (w *writer) bytes(field uint64, v []byte) {
 	}
 }
 
-// message is an encoded one, which is written though it may be empty.
+// message writes an encoded message, even if it is empty.
 func (w *writer) message(field uint64, v []byte) {
 	w.b = append(appendLength(w.b, field, len(v)), v...)
 }
 
-// appendLength writes what stands before n counted bytes: two bytes, as a rule.
+// appendLength appends the tag and length of a field of n bytes.
 func appendLength(b []byte, field uint64, n int) []byte {
 	if field < 16 && n < 0x80 {
 		return append(b, byte(field<<3|counted), byte(n))
@@ -214,11 +213,10 @@ func appendLength(b []byte, field uint64, n int) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(b, field<<3|counted), uint64(n))
 }
 
-// lengthRoom is what a message within another has its length written in, when
-// that has two bytes, as most have.
+// lengthRoom is the space reserved for the length of a nested message. Most lengths need two bytes.
 const lengthRoom = 2
 
-// open begins a message within this one; close ends it, given what open returned.
+// open starts a nested message. Pass its result to close to finish the message.
 func (w *writer) open(field uint64) (start int) {
 	w.tag(field<<3 | counted)
 	w.b = append(w.b, 0, 0)
@@ -230,14 +228,14 @@ func (w *writer) close(start int) {
 	var length [binary.MaxVarintLen64]byte
 	n := binary.PutUvarint(length[:], uint64(size))
 	if n != lengthRoom {
-		w.b = append(w.b, length[:n]...) // room, if it needs more
+		w.b = append(w.b, length[:n]...) // grow the buffer in case the length needs more space
 		copy(w.b[start-lengthRoom+n:], w.b[start:start+size])
 		w.b = w.b[:start-lengthRoom+n+size]
 	}
 	copy(w.b[start-lengthRoom:], length[:n])
 }
 
-// readable is text with U+FFFD for each run of bytes that is no UTF-8.
+// readable replaces each run of invalid UTF-8 in s with U+FFFD.
 func readable(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
 
 func (w *writer) err() error {

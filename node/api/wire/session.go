@@ -9,23 +9,23 @@ import (
 	pb "github.com/quorate/quorate/node/api/quoratev1"
 )
 
-// SessionRequest is quorate.v1.SessionRequest. The embedded message has all but
-// the settlements.
+// SessionRequest is quorate.v1.SessionRequest. The embedded message holds every field except the
+// settlements.
 type SessionRequest struct {
 	pb.SessionRequest
-	// Settle has, of more than api.MaxBatch settlements, which no node takes, one
-	// more than that when it is read.
+	// Settle holds the settlements. Decoding stops at api.MaxBatch+1 of them, which is enough for
+	// the node to reject an oversized batch.
 	Settle []api.Settlement
 }
 
-// SessionResponse is quorate.v1.SessionResponse. The embedded message has all but
-// the tasks.
+// SessionResponse is quorate.v1.SessionResponse. The embedded message holds every field except the
+// tasks.
 type SessionResponse struct {
 	pb.SessionResponse
 	Tasks []api.Lease
 }
 
-// Fields that a busy session's messages consist of.
+// Numbers of the fields that dominate a busy session's traffic.
 const (
 	requestSettle = 5
 	responseTasks = 2
@@ -147,7 +147,7 @@ func (m *SessionResponse) append(dst []byte) ([]byte, error) {
 	return w.b, w.err()
 }
 
-// lease writes a task without deadline, checkpoint, handoff and pitfalls.
+// lease writes a task that has no deadline, checkpoint, handoff or pitfalls.
 func (w *writer) lease(l *api.Lease) {
 	w.text(1, l.TaskID)
 	w.number(2, l.Epoch)
@@ -224,7 +224,7 @@ func readLease(l *api.Lease, b []byte) error {
 			l.Traceparent = f.text()
 		case 21<<3 | eight:
 			l.AttemptTimeoutSeconds = f.double()
-		case 14<<3 | counted, 17<<3 | counted, 18<<3 | counted, 19<<3 | counted: // messages
+		case 14<<3 | counted, 17<<3 | counted, 18<<3 | counted, 19<<3 | counted: // nested messages
 			var t pb.Task
 			err := proto.Unmarshal(b, &t)
 			*l = leaseOf(&t)
@@ -234,8 +234,8 @@ func readLease(l *api.Lease, b []byte) error {
 	return f.err
 }
 
-// split gives each of a message's fields of one number to each, and returns the
-// others, encoded.
+// split calls each for every occurrence of field in b, and returns the remaining fields still
+// encoded.
 func split(b []byte, field uint64, each func(v []byte) error) (rest []byte, err error) {
 	f := fields{b: b}
 	for {

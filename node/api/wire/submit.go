@@ -13,9 +13,9 @@ import (
 type SubmitRequest struct {
 	Seq uint64
 	By  string
-	// Tasks are lists, one after the other, as a sender has them; one is
-	// received. Of more than api.MaxBatch tasks, which no node takes, one more
-	// than that is read.
+	// Tasks holds lists of tasks, which are concatenated when encoding. Decoding produces a single
+	// list and stops at api.MaxBatch+1 tasks, which is enough for the node to reject an oversized
+	// batch.
 	Tasks [][]api.TaskSpec
 }
 
@@ -25,9 +25,9 @@ type SubmitResponse struct {
 	Verdicts []api.SubmitVerdict
 }
 
-// Received are the tasks of a request that was read.
+// Received returns the tasks of a decoded request.
 func (m *SubmitRequest) Received() []api.TaskSpec {
-	if len(m.Tasks) == 0 { // an empty message is not read at all
+	if len(m.Tasks) == 0 { // an empty message is never decoded
 		return nil
 	}
 	return m.Tasks[0]
@@ -56,7 +56,7 @@ func (m *SubmitRequest) append(dst []byte) ([]byte, error) {
 	return w.b, w.err()
 }
 
-// spec writes a task without times and retry policy.
+// spec writes a task that has no timestamps or retry policy.
 func (w *writer) spec(s *api.TaskSpec) {
 	w.text(1, s.Action)
 	w.text(2, s.Target)
@@ -133,7 +133,7 @@ func readSpec(s *api.TaskSpec, b []byte) error {
 			s.Description = f.text()
 		case 10<<3 | counted:
 			s.Context = f.bytes()
-		case 11<<3 | counted, 12<<3 | counted, 14<<3 | counted: // times and the retry policy: messages
+		case 11<<3 | counted, 12<<3 | counted, 14<<3 | counted: // nested messages: timestamps and the retry policy
 			var t pb.TaskSpec
 			err := proto.Unmarshal(b, &t)
 			*s = specOf(&t)
@@ -145,7 +145,7 @@ func readSpec(s *api.TaskSpec, b []byte) error {
 	return f.err
 }
 
-// readRest takes what few tasks have.
+// readRest decodes the rarely used fields.
 func readRest(s *api.TaskSpec, f *fields) {
 	switch f.tag {
 	case 13<<3 | counted:
@@ -177,7 +177,7 @@ func readRest(s *api.TaskSpec, f *fields) {
 	}
 }
 
-// from takes a request from the generated type.
+// from fills m from the generated type.
 func (m *SubmitRequest) from(x *pb.SubmitRequest) {
 	list := make([]api.TaskSpec, min(len(x.Tasks), api.MaxBatch+1))
 	for i := range list {
@@ -251,7 +251,8 @@ func readVerdict(v *api.SubmitVerdict, b []byte, keep *pieces) error {
 	return f.err
 }
 
-// stateName is a state that new tasks are in, without a copy; "" is another.
+// stateName returns the name of a common initial state without allocating, or "" for any other
+// state.
 func stateName(b []byte) string {
 	switch string(b) {
 	case "ready":
@@ -262,7 +263,7 @@ func stateName(b []byte) string {
 	return ""
 }
 
-// message is the response in the generated type.
+// message converts m to the generated type.
 func (m *SubmitResponse) message() *pb.SubmitResponse {
 	x := &pb.SubmitResponse{Seq: m.Seq, Verdicts: make([]*pb.SubmitVerdict, len(m.Verdicts))}
 	for i := range m.Verdicts {
