@@ -24,32 +24,32 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// Every node archives the journals that it has. It deletes records from a journal only when
-// its own archive has them. Journals go file by file, from the beginning, so a record stays
-// until all records before it in its shard may go, whatever their fleets.
+// Every node archives its own journals, and deletes records only after its own archive has them. A
+// journal is trimmed from the front, one file at a time. A record therefore stays until all earlier
+// records in its shard have expired, whatever their fleets.
 
 const (
-	archiveInterval = 30 * time.Second // between two looks at the journals
-	archiveBytes    = 256 << 20        // of a journal in one archive, about
+	archiveInterval = 30 * time.Second // between scans for expired records
+	archiveBytes    = 256 << 20        // approximate journal bytes per archive file
 )
 
-// archiver is what a node knows about its archives.
+// archiver holds a node's archiving state.
 type archiver struct {
-	one [raftstore.MaxShards]sync.Mutex // held while the shard is archived
+	one [raftstore.MaxShards]sync.Mutex // held while the shard is being archived
 	mu  struct {
 		sync.Mutex
 		until  map[uint32]recordsWait
-		failed map[uint32]error // of the last look
+		failed map[uint32]error // error of the latest run, by shard
 	}
 }
 
-// recordsWait says until when no record's time is over, under a policy.
+// recordsWait caches the time at which a shard's next record expires under a policy.
 type recordsWait struct {
 	policy string
 	millis int64
 }
 
-// stepped is between two steps: tests have archiving fail there.
+// stepped calls the fault injection hook that tests use between archiving steps.
 func (n *Audit) stepped(step string) error {
 	if n.Cfg.Archives == nil {
 		return nil
@@ -57,11 +57,10 @@ func (n *Audit) stepped(step string) error {
 	return n.Cfg.Archives(step)
 }
 
-// recordPolicy is how long audit records live, as far as this node's control
-// replica knows.
+// recordPolicy holds each fleet's audit record retention, as read from the local control replica.
 type recordPolicy struct {
 	fleets map[string]ledger.RecordRetention
-	name   string // of the whole
+	name   string // identifies the whole policy, to detect changes
 }
 
 func (n *Audit) recordPolicy() recordPolicy {
@@ -81,8 +80,8 @@ func (n *Audit) recordPolicy() recordPolicy {
 	return p
 }
 
-// over says when a record may go. ok is false if it stays for ever, and drop says that it
-// needs no archive.
+// over returns the time at which a record expires. ok is false if it never expires. drop is true if
+// it may be deleted without being archived.
 func (p *recordPolicy) over(r *ledger.Record) (millis int64, ok, drop bool) {
 	x, known := p.fleets[r.Fleet]
 	if !known || r.Fleet == "" {
@@ -91,7 +90,7 @@ func (p *recordPolicy) over(r *ledger.Record) (millis int64, ok, drop bool) {
 	return r.TimeMillis + x.Millis, x.Millis > 0, x.Drop
 }
 
-// archiveLoop archives the records whose time is over, and deletes them from the journals.
+// archiveLoop periodically archives expired records and deletes them from the journals.
 func (n *Audit) archiveLoop() {
 	n.Every(archiveInterval, func() {
 		for _, shard := range n.Store.Shards() {
@@ -101,7 +100,7 @@ func (n *Audit) archiveLoop() {
 				if n.archives.ended(shard, err); err != nil {
 					more = false
 					if n.Ctx.Err() == nil {
-						n.Cfg.Logger.Warn("audit records whose time is over stay: they are not archived", "layer", "L7", "shard", shard, "error", err)
+						n.Cfg.Logger.Warn("cannot archive expired audit records; they remain in the journal", "layer", "L7", "shard", shard, "error", err)
 					}
 				}
 			}
@@ -109,7 +108,7 @@ func (n *Audit) archiveLoop() {
 	})
 }
 
-// Archive does the same at once, in all shards that have a replica here.
+// Archive immediately archives the expired records of every shard that has a local replica.
 func (n *Audit) Archive(ctx context.Context) (api.ArchivePage, error) {
 	out := api.ArchivePage{NodeID: n.ID.NodeID, Directory: n.Cfg.ArchiveDir, Runs: []api.ArchiveRun{}}
 	if n.Trails.Off {
@@ -119,7 +118,7 @@ func (n *Audit) Archive(ctx context.Context) (api.ArchivePage, error) {
 	var wg contain.Group
 	var errs []error
 	for _, shard := range n.Store.Shards() {
-		wg.Go(func() { // each waits for a state checkpoint
+		wg.Go(func() { // concurrently, because each waits for a state checkpoint
 			for more := true; more; {
 				var run *api.ArchiveRun
 				var err error
@@ -144,21 +143,21 @@ func (n *Audit) Archive(ctx context.Context) (api.ArchivePage, error) {
 	return out, err
 }
 
-// Archived says which records the journals lack, and where they are.
+// Archived lists the record ranges that were removed from the journals, and their locations.
 func (n *Audit) Archived(ctx context.Context) (api.ArchivePage, error) {
 	list, err := n.archivedOf(ctx, -1)
 	return api.ArchivePage{NodeID: n.ID.NodeID, Directory: n.Cfg.ArchiveDir, Runs: []api.ArchiveRun{}, Archived: list}, err
 }
 
-// cut is how much of a journal may go: up to where one of its files begins.
+// cut is a file boundary up to which a journal may be trimmed.
 type cut struct {
 	to   floor
 	drop bool
 }
 
-// archiveShard archives the records of one shard whose time is over, or as many as one file
-// holds, and deletes them from the journal. It writes no record again that a crash left in
-// an archive.
+// archiveShard writes a shard's expired records to one archive file and deletes them from the
+// journal. more is true if further records may have expired. It reuses an archive that was written
+// before a crash.
 func (n *Audit) archiveShard(ctx context.Context, shard uint32, asked bool) (run *api.ArchiveRun, more bool, err error) {
 	a := &n.archives
 	a.one[shard].Lock()
@@ -185,10 +184,10 @@ func (n *Audit) archiveShard(ctx context.Context, shard uint32, asked bool) (run
 	}
 	own, err := l.HeadAt(c.to.Records)
 	if err == nil && own.Root != c.to.tree.Root() {
-		err = n.errCorrupt(&api.BadRecord{Shard: shard, Seq: c.to.Records, Reason: "the records up to it do not give the root that was made of them"})
+		err = n.errCorrupt(&api.BadRecord{Shard: shard, Seq: c.to.Records, Reason: "the records up to this one do not match the stored Merkle root"})
 	}
 	if err == nil {
-		err = l.Save() // hashes of what goes can't be made again
+		err = l.Save() // the hashes of deleted records cannot be recomputed
 	}
 	if err != nil {
 		return nil, false, err
@@ -210,11 +209,11 @@ func (n *Audit) archiveShard(ctx context.Context, shard uint32, asked bool) (run
 		return nil, false, err
 	}
 	n.DiskUse.Changed()
-	n.Cfg.Logger.Info("audit records left the journal", "layer", "L7", "shard", shard, "first", run.First, "last", run.Last, "archive", run.File)
+	n.Cfg.Logger.Info("removed expired audit records from the journal", "layer", "L7", "shard", shard, "first", run.First, "last", run.Last, "archive", run.File)
 	return run, true, nil
 }
 
-// trimmed waits for the state checkpoint that says so.
+// trimmed waits until a state checkpoint has moved the journal's start to offset.
 func (n *Audit) trimmed(ctx context.Context, shard uint32, offset int64) error {
 	for {
 		if start, _ := n.Store.JournalFloor(shard); start >= offset {
@@ -230,7 +229,7 @@ func (n *Audit) trimmed(ctx context.Context, shard uint32, offset int64) error {
 	}
 }
 
-// ended keeps how archiving a shard ended, for the doctor.
+// ended records the result of archiving a shard for the doctor report.
 func (a *archiver) ended(shard uint32, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -239,21 +238,21 @@ func (a *archiver) ended(shard uint32, err error) {
 	}
 }
 
-// CheckArchive: do records whose time is over leave the journals?
+// CheckArchive adds the status of audit record archiving to the doctor report.
 func (n *Audit) CheckArchive(add route.AddCheck) {
 	n.archives.mu.Lock()
 	defer n.archives.mu.Unlock()
 	for _, shard := range slices.Sorted(maps.Keys(n.archives.mu.failed)) {
-		add(7, "archive", "warn", "the records stay in the journal meanwhile; look at the archive directory and its disk: quorate ledger archive tries again",
-			"shard %d: records whose time is over are not archived: %v", shard, n.archives.mu.failed[shard])
+		add(7, "archive", "warn", "the records remain in the journal; check the archive directory and its disk, then run quorate ledger archive",
+			"shard %d: cannot archive expired records: %v", shard, n.archives.mu.failed[shard])
 		return
 	}
 	policy := n.recordPolicy()
 	if policy.name == "" {
-		add(7, "archive", "ok", "", "audit records live for ever (quorate ledger retention --records sets how long)")
+		add(7, "archive", "ok", "", "audit records are kept forever (set a limit with quorate ledger retention --records)")
 		return
 	}
-	add(7, "archive", "ok", "", "audit records whose time is over are archived in %s", n.Cfg.ArchiveDir)
+	add(7, "archive", "ok", "", "expired audit records are archived in %s", n.Cfg.ArchiveDir)
 }
 
 func (a *archiver) waits(shard uint32, policy string, now int64) bool {
@@ -263,9 +262,9 @@ func (a *archiver) waits(shard uint32, policy string, now int64) bool {
 	return ok && w.policy == policy && now < w.millis
 }
 
-// findCut finds how much of a journal may go; nil: nothing. It ends the journal's last file
-// if the time of its first records is over, so that the file can go later. Records that a
-// crash left in an archive go first.
+// findCut returns the point up to which a journal may be trimmed, or nil. If the active file starts
+// with expired records, findCut rotates it so that it can be deleted later. If an archive written
+// before a crash ends at record written, the cut stops there.
 func (n *Audit) findCut(ctx context.Context, shard uint32, from floor, written uint64, policy *recordPolicy, now int64) (*cut, error) {
 	starts := n.Store.JournalFiles(shard)
 	last := starts[len(starts)-1]
@@ -283,7 +282,7 @@ func (n *Audit) findCut(ctx context.Context, shard uint32, from floor, written u
 		}
 		at.to.place, at.drop = next, at.drop && drop
 		at.to.tree.Append(proof.Leaf(body))
-		for i < len(starts) && starts[i] < next.offset { // not the beginning of a record
+		for i < len(starts) && starts[i] < next.offset { // skip file boundaries inside a record
 			i++
 		}
 		if i < len(starts) && starts[i] == next.offset {
@@ -297,7 +296,7 @@ func (n *Audit) findCut(ctx context.Context, shard uint32, from floor, written u
 		}
 		return nil, err
 	}
-	if (best == nil || best.to.Records != written) && at.to.offset > last { // some of the last file: it ends here
+	if (best == nil || best.to.Records != written) && at.to.offset > last { // the active file has expired records: rotate it
 		if err := n.Store.CutJournal(shard); err != nil {
 			return nil, problem.Internal(err)
 		}
@@ -313,8 +312,8 @@ func (n *Audit) findCut(ctx context.Context, shard uint32, from floor, written u
 	return best, nil
 }
 
-// writtenFrom finds the archive that begins with the record first, and returns its last
-// record; 0: there is none.
+// writtenFrom returns the last record of the archive that starts at record first, or 0 if there is
+// no such archive.
 func (n *Audit) writtenFrom(shard uint32, first uint64) (last uint64, err error) {
 	err = n.Trails.Fs.Walk(n.Cfg.ArchiveDir, func(path string, _ int64) {
 		var s uint32
@@ -336,8 +335,8 @@ func (n *Audit) cutAt(at *cut) *cut {
 	return c
 }
 
-// writeArchive writes the records between two floors to a file with a
-// checkpoint that most nodes signed, unless it is there and verifies.
+// writeArchive writes the records between two floors to a file, with a checkpoint signed by a
+// majority of nodes. If the file already exists, writeArchive verifies it instead.
 func (n *Audit) writeArchive(ctx context.Context, shard uint32, from, to floor, l *trail.Log) (string, error) {
 	name := trail.ArchiveName(shard, from.Records+1, to.Records)
 	path := filepath.Join(n.Cfg.ArchiveDir, name)
@@ -346,7 +345,7 @@ func (n *Audit) writeArchive(ctx context.Context, shard uint32, from, to floor, 
 	} else if there {
 		rep, err := trail.VerifyArchive(n.Trails.Fs, path)
 		if err == nil && (rep.Cluster != hex.EncodeToString(n.ID.ClusterID[:]) || rep.Records != to.Records-from.Records) {
-			err = fmt.Errorf("%s: %w: it is of other records", path, trail.ErrArchive)
+			err = fmt.Errorf("%s: %w: the file contains different records", path, trail.ErrArchive)
 		}
 		return name, archiveError(err)
 	}
@@ -356,7 +355,7 @@ func (n *Audit) writeArchive(ctx context.Context, shard uint32, from, to floor, 
 	}
 	head, _ := c.Head(shard)
 	if head.Size < to.Records {
-		return "", problem.NotThereYet("shard %d: the checkpoint has %d records, %d are to be archived", shard, head.Size, to.Records)
+		return "", problem.NotThereYet("shard %d: the checkpoint covers %d records, but the archive needs %d", shard, head.Size, to.Records)
 	}
 	var links tlog.TreeProof
 	if to.Records < head.Size {

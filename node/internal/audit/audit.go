@@ -13,14 +13,14 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// The audit log is read from this node's own journals where it has a replica,
-// equal to the others' up to how far it has applied, and from a leader's where
-// it has none. What a node verifies is its own.
+// A node reads the audit log from its own journal for shards that it replicates, and from the
+// leader for the others. Journals are identical on all replicas up to the applied index.
+// Verification covers only the node's own journals.
 
-// errPageFull stops a walk through the records.
+// errPageFull stops an iteration over records.
 var errPageFull = errors.New("page is full")
 
-// Audit lists records in shard and sequence order, a page a call.
+// Audit returns one page of records, ordered by shard and sequence number.
 func (n *Audit) Audit(ctx context.Context, f api.AuditFilter) (api.RecordPage, error) {
 	page := api.RecordPage{Records: []api.Record{}}
 	limit, err := problem.PageLimit(f.Limit)
@@ -64,7 +64,7 @@ func (n *Audit) Audit(ctx context.Context, f api.AuditFilter) (api.RecordPage, e
 	return page, err
 }
 
-// ExportAudit streams records with the bytes their hashes cover.
+// ExportAudit streams records, including the raw bytes that their hashes cover.
 func (n *Audit) ExportAudit(ctx context.Context, f api.AuditFilter, fn func(api.Record) error) error {
 	if _, _, err := terms(&f); err != nil {
 		return err
@@ -72,7 +72,7 @@ func (n *Audit) ExportAudit(ctx context.Context, f api.AuditFilter, fn func(api.
 	return n.walkRecords(ctx, f, problem.Cursor{}, func(r api.Record, _ problem.Cursor) error { return fn(r) })
 }
 
-// archivedOf lists what the journals of a shard, or all, lack.
+// archivedOf lists the archived record ranges of one shard, or of all shards if only is negative.
 func (n *Audit) archivedOf(ctx context.Context, only int) (list []api.Archived, err error) {
 	for shard := range n.Shards {
 		if only >= 0 && uint32(only) != shard {
@@ -89,9 +89,9 @@ func (n *Audit) archivedOf(ctx context.Context, only int) (list []api.Archived, 
 	return list, nil
 }
 
-// walkRecords calls fn for every record after cur that f selects, with where to
-// go on after it, checking the chain on the way: a journal that was altered is
-// an error, never a shorter list.
+// walkRecords calls fn for every record after cur that matches f, passing the cursor that follows
+// the record. It verifies the hash chain as it goes, so an altered journal yields an error and
+// never a truncated list.
 func (n *Audit) walkRecords(ctx context.Context, f api.AuditFilter, cur problem.Cursor, fn func(api.Record, problem.Cursor) error) error {
 	if f.Shard >= int(n.Shards) {
 		return problem.NoShard(uint32(f.Shard))
@@ -127,23 +127,22 @@ func (n *Audit) walkRecords(ctx context.Context, f api.AuditFilter, cur problem.
 	return nil
 }
 
-// place is between two records: where the next one starts in the journal, and
-// the chain so far. Journals are equal byte for byte on all nodes, so a place
-// found on one is good on another.
+// place is a position between two records: the journal offset of the next record and the hash chain
+// head so far. Journals are byte-identical on all nodes, so a place is valid on any of them.
 type place struct {
 	offset int64
 	head   ledger.Head
 }
 
-// walkShard reads one shard's journal from a place on, verifying the chain.
-// bad names the first record that does not verify.
+// walkShard reads a shard's journal starting at from, and verifies the hash chain. bad identifies
+// the first record that fails verification.
 func (n *Audit) walkShard(ctx context.Context, shard uint32, from place, fn func(r *ledger.Record, body []byte, at place) bool) (bad *api.BadRecord, err error) {
 	var j raftstore.Journal = RemoteJournal{ctx, n, shard}
 	if own := n.Store.Journal(shard); own != nil {
 		j = own
 	}
 	if from.offset > j.Size() {
-		return nil, nil // this node is not there yet
+		return nil, nil // this replica is behind the position
 	}
 	err = j.Read(from.offset, func(_, next int64, b []byte) bool {
 		head, r, body, verr := ledger.VerifyChain(shard, from.head, b)
@@ -166,8 +165,7 @@ func (n *Audit) walkShard(ctx context.Context, shard uint32, from place, fn func
 	return bad, err
 }
 
-// RaiseAuditFormat has a shard that this node leads write its records in the
-// newest version.
+// RaiseAuditFormat proposes upgrading a shard that this node leads to the newest record format.
 func (n *Audit) RaiseAuditFormat(shard uint32) {
 	var have uint8
 	if shard == spec.ControlShard {
@@ -175,7 +173,7 @@ func (n *Audit) RaiseAuditFormat(shard uint32) {
 	} else {
 		m := n.TaskShard(shard)
 		if m == nil {
-			return // dropped meanwhile
+			return // the replica was removed concurrently
 		}
 		m.View(func(t *ledger.Tasks) { have = t.AuditVersion() })
 	}
@@ -241,8 +239,8 @@ func stateName(s ledger.State) string {
 	return s.String()
 }
 
-// LedgerHeads is where this node's trees end; at audit level log, where its
-// journals do, with a checksum.
+// LedgerHeads returns the Merkle tree head of each local shard. At audit level "log" it returns the
+// journal heads and their checksums instead.
 func (n *Audit) LedgerHeads(context.Context) ([]api.LedgerHead, error) {
 	heads := make([]api.LedgerHead, 0, n.Shards)
 	for _, shard := range n.Store.Shards() {
@@ -257,7 +255,7 @@ func (n *Audit) LedgerHeads(context.Context) ([]api.LedgerHead, error) {
 	return heads, nil
 }
 
-// Head is where a shard's records end on this node.
+// Head returns the hash chain head of a shard's local replica.
 func (n *Audit) Head(shard uint32) (h ledger.Head) {
 	if shard == spec.ControlShard {
 		n.Control.View(func(c *ledger.Control) { h = c.Head() })

@@ -22,34 +22,34 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// cosignRequest asks a peer to sign a checkpoint. Proofs come along in the
-// second attempt, for the shards that the peer asked about.
+// cosignRequest asks a peer to sign a checkpoint. A repeated request includes the consistency
+// proofs that the peer asked for.
 type cosignRequest struct {
 	Text   string                   `json:"text"`
 	Proofs []proof.ConsistencyProof `json:"proofs,omitempty"`
 }
 
-// cosignAnswer is a signature line, or which proofs are wanted: from which
-// sizes on.
+// cosignAnswer holds either a signature line, or the shards that need a consistency proof and the
+// tree size that each proof must start from.
 type cosignAnswer struct {
 	Line string            `json:"line,omitempty"`
 	Key  string            `json:"key,omitempty"`
 	Want map[uint32]uint64 `json:"want,omitempty"`
 }
 
-// checkpointFormat is the ledger format from which on every node reads, and signs,
-// version 2 of a checkpoint.
+// checkpointFormat is the first ledger format in which every node can read and sign version 2
+// checkpoints.
 const checkpointFormat = 2
 
-// cosignWait is how long a peer waits for its own replicas to get as far as
-// the checkpoint it is asked to sign.
+// cosignWait is how long a peer waits for its replicas to catch up with the checkpoint that it is
+// asked to sign.
 const cosignWait = 2 * time.Second
 
-// errBehind says that this node's replica is not there yet.
-var errBehind = errors.New("this node's replica has not got there yet")
+// errBehind means that the local replica has not caught up with a checkpoint.
+var errBehind = errors.New("this node's replica is behind the checkpoint")
 
-// Checkpoint makes an audit checkpoint: the heads of all shards, signed by
-// this node and every peer that can be reached and agrees.
+// Checkpoint creates an audit checkpoint: the tree heads of all shards, signed by this node and by
+// every reachable peer that agrees with them.
 func (n *Audit) Checkpoint(ctx context.Context) ([]byte, error) {
 	c := proof.Checkpoint{Cluster: [16]byte(n.ID.ClusterID), TimeMillis: n.LedgerMillis()}
 	if n.FormatOf(spec.ControlShard) >= checkpointFormat {
@@ -90,18 +90,19 @@ func (n *Audit) Checkpoint(ctx context.Context) ([]byte, error) {
 	return signed, n.keepCheckpoint(signed)
 }
 
-// keepCheckpoint keeps the last one beside the hashes.
+// keepCheckpoint saves the latest checkpoint in the directory of the hash files.
 func (n *Audit) keepCheckpoint(signed []byte) error {
 	path := filepath.Join(n.Trails.Dir, "checkpoint")
 	n.Trails.kept.Lock()
 	defer n.Trails.kept.Unlock()
-	if err := n.Trails.Fs.Replace(path, signed); err != nil { // a copy: who asked has it, and the next one replaces it
+	if err := n.Trails.Fs.Replace(path, signed); err != nil { // only a copy; the next checkpoint replaces it
 		return problem.Internal(err)
 	}
 	return nil
 }
 
-// checkpointNow is the control leader's, once in a while.
+// checkpointNow creates a checkpoint if any shard has unsigned records. The control leader calls it
+// periodically.
 func (n *Audit) checkpointNow() {
 	ctx, cancel := context.WithTimeout(n.Ctx, route.CallTimeout)
 	defer cancel()
@@ -118,11 +119,11 @@ func (n *Audit) checkpointNow() {
 		return
 	}
 	if _, err := n.Checkpoint(ctx); err != nil && ctx.Err() == nil {
-		n.Cfg.Logger.Warn("no audit checkpoint", "layer", "L7", "error", err)
+		n.Cfg.Logger.Warn("cannot create an audit checkpoint", "layer", "L7", "error", err)
 	}
 }
 
-// askCosign gets a peer's signature, checked.
+// askCosign requests a peer's signature and verifies it.
 func (n *Audit) askCosign(ctx context.Context, id uint64, text string) (string, error) {
 	return n.cosigned(ctx, text, func(ctx context.Context, q cosignRequest) (cosignAnswer, error) {
 		a, err := route.CallPeer[cosignRequest, cosignAnswer](ctx, n.Router, id, route.MethodCosign, q)
@@ -137,11 +138,11 @@ func (n *Audit) askCosign(ctx context.Context, id uint64, text string) (string, 
 	})
 }
 
-// cosignRounds is how often proofs are brought: what was signed last may be
-// another checkpoint by then.
+// cosignRounds limits the attempts to obtain a signature. If the signer signs another checkpoint in
+// between, it needs new proofs.
 const cosignRounds = 4
 
-// cosigned has a checkpoint signed, and brings the proofs that are wanted.
+// cosigned obtains a signature from sign, supplying any consistency proofs that it requests.
 func (n *Audit) cosigned(ctx context.Context, text string, sign func(context.Context, cosignRequest) (cosignAnswer, error)) (string, error) {
 	q := cosignRequest{Text: text}
 	for range cosignRounds {
@@ -158,10 +159,10 @@ func (n *Audit) cosigned(ctx context.Context, text string, sign func(context.Con
 			q.Proofs = append(q.Proofs, p)
 		}
 	}
-	return "", errors.New("other checkpoints are signed all the time")
+	return "", errors.New("too many concurrent checkpoints")
 }
 
-// Consistency proves that a checkpoint's head of a shard extends from.
+// Consistency proves that a shard's head in the checkpoint text extends the tree of size from.
 func (n *Audit) Consistency(ctx context.Context, shard uint32, from uint64, text string) (proof.ConsistencyProof, error) {
 	c, err := proof.ParseCheckpoint(text)
 	if err != nil {
@@ -169,13 +170,13 @@ func (n *Audit) Consistency(ctx context.Context, shard uint32, from uint64, text
 	}
 	head, ok := c.Head(shard)
 	if !ok || from > head.Size {
-		return proof.ConsistencyProof{}, fmt.Errorf("shard %d from %d: not within the checkpoint", shard, from)
+		return proof.ConsistencyProof{}, fmt.Errorf("shard %d: size %d is not covered by the checkpoint", shard, from)
 	}
 	return atHolder(ctx, n, shard, route.MethodLinks, route.ShardQuestion{Shard: shard, From: from, To: head.Size}, n.linksHere)
 }
 
-// cosignHere signs what agrees with this node's own replicas or, for a shard
-// that has none here, with a proof; which proofs it wants it says at once.
+// cosignHere signs a checkpoint if each head matches the local replica or, for a shard without one,
+// has a valid consistency proof. It requests all missing proofs in one response.
 func (n *Audit) cosignHere(ctx context.Context, q cosignRequest) (cosignAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, cosignWait)
 	defer cancel()
@@ -192,9 +193,9 @@ func (n *Audit) cosignHere(ctx context.Context, q cosignRequest) (cosignAnswer, 
 			if err := n.agreesHere(ctx, head, head); err != nil {
 				return err
 			}
-			gaps[head.Shard] = true // what was signed last is from before this journal's beginning
+			gaps[head.Shard] = true // the last signed head predates the start of this journal
 		case head.Size < last.Size:
-			return errors.New("it is shorter than the one signed last")
+			return errors.New("the log is shorter than the last signed head")
 		case last.Size == 0 || last == head:
 			return nil
 		}
@@ -204,7 +205,7 @@ func (n *Audit) cosignHere(ctx context.Context, q cosignRequest) (cosignAnswer, 
 			}
 		}
 		n.wantProofs(&q, want, gaps)
-		return errors.New("a proof is wanted")
+		return errors.New("a consistency proof is required")
 	})
 	if len(want) > 0 {
 		return cosignAnswer{Want: want}, nil
@@ -215,12 +216,11 @@ func (n *Audit) cosignHere(ctx context.Context, q cosignRequest) (cosignAnswer, 
 	return cosignAnswer{Line: line, Key: n.Trails.signer.Key()}, nil
 }
 
-// wantProofs lists the shards without a replica here, and what was signed of
-// them last.
+// wantProofs adds the last signed size to want for each shard that cannot be checked locally.
 func (n *Audit) wantProofs(q *cosignRequest, want map[uint32]uint64, gaps map[uint32]bool) {
 	c, err := proof.ParseCheckpoint(q.Text)
 	if err != nil {
-		return // it was parsed before
+		return // Sign has already parsed it
 	}
 	last := map[uint32]proof.Head{}
 	for _, h := range n.Trails.signer.LastLocked() {
@@ -233,8 +233,8 @@ func (n *Audit) wantProofs(q *cosignRequest, want map[uint32]uint64, gaps map[ui
 	}
 }
 
-// agreesHere compares two heads with this node's own tree: both have to be
-// its beginnings.
+// agreesHere checks that both heads are prefixes of the local tree. It waits for the tree to catch
+// up if necessary.
 func (n *Audit) agreesHere(ctx context.Context, last, head proof.Head) error {
 	for {
 		l, err := n.Trail(head.Shard)
@@ -248,7 +248,7 @@ func (n *Audit) agreesHere(ctx context.Context, last, head proof.Head) error {
 					return err
 				}
 				if mine.Root != h.Root {
-					return fmt.Errorf("%d records give another root here", h.Size)
+					return fmt.Errorf("the first %d records have a different root on this node", h.Size)
 				}
 			}
 			return nil
@@ -261,12 +261,12 @@ func (n *Audit) agreesHere(ctx context.Context, last, head proof.Head) error {
 	}
 }
 
-// AuditKeys are the public keys of all nodes that ever were, a line each; those
-// that sign no more, for their node has left or has another, are commented out.
+// AuditKeys returns the public keys of all past and present nodes, one per line. Keys that were
+// replaced, or whose node has left, are commented out.
 func (n *Audit) AuditKeys(context.Context) (string, error) {
 	var b strings.Builder
 	n.Control.View(func(c *ledger.Control) {
-		signs := map[uint64]ledger.Key{} // the newest, of those that are here
+		signs := map[uint64]ledger.Key{} // newest key of each current member
 		for _, x := range c.Nodes() {
 			signs[x.RaftID] = ledger.Key{}
 		}
@@ -285,7 +285,7 @@ func (n *Audit) AuditKeys(context.Context) (string, error) {
 	return b.String(), nil
 }
 
-// ProveRecord proves one record against a checkpoint made for it.
+// ProveRecord creates a checkpoint and returns a record's inclusion proof against it.
 func (n *Audit) ProveRecord(ctx context.Context, shard uint32, seq uint64) (proof.RecordProof, error) {
 	if shard >= n.Shards {
 		return proof.RecordProof{}, problem.NoShard(shard)
@@ -316,7 +316,7 @@ func (n *Audit) ProveRecord(ctx context.Context, shard uint32, seq uint64) (proo
 	return proof.NewRecordProof(x.Body, rec, head.Size, x.Path, signed), nil
 }
 
-// checkpointParsed makes a checkpoint, as it is signed and as it reads.
+// checkpointParsed creates a checkpoint and returns it in both signed and parsed form.
 func (n *Audit) checkpointParsed(ctx context.Context) ([]byte, proof.Checkpoint, error) {
 	signed, err := n.Checkpoint(ctx)
 	if err != nil {
@@ -330,7 +330,7 @@ func (n *Audit) checkpointParsed(ctx context.Context) ([]byte, proof.Checkpoint,
 	return signed, c, nil
 }
 
-// ProveConsistency proves that a shard's log of now begins with what it was.
+// ProveConsistency proves that a shard's current log extends its log of size from.
 func (n *Audit) ProveConsistency(ctx context.Context, shard uint32, from uint64) (proof.ConsistencyProof, error) {
 	if shard >= n.Shards {
 		return proof.ConsistencyProof{}, problem.NoShard(shard)

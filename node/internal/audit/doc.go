@@ -1,9 +1,9 @@
-// Package audit keeps and shows the record of what was done.
+// Package audit serves and maintains the audit log.
 //
-// An [Audit] reads, searches, follows and exports the records of every shard,
-// proves them with a hash tree, signs checkpoints with the peers, moves what is past
-// its retention to archives, and mends damaged journals from the peers.
+// An [Audit] reads, searches, streams and exports the records of every shard. It builds Merkle
+// proofs, signs checkpoints together with the peers, archives expired records, and repairs damaged
+// journals from the peers.
 //
-// The ledger writes the records, package ledger/proof checks them elsewhere. Audit
-// never changes one.
+// The ledger writes the records, and package ledger/proof verifies them offline. This package never
+// changes a record.
 package audit

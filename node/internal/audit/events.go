@@ -14,19 +14,18 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Bounds of an event stream. Nothing queues for a reader: it is read to from
-// the journals, at its own pace.
+// Limits of an event stream. Events are not buffered: each reader consumes the journals at its own
+// pace.
 const (
-	eventRun     = 256            // records of one shard before another's turn
-	eventLook    = time.Second    // for records without an event, such as refusals
-	maxEventLag  = 1 << 20        // records a reader that was up to date may fall behind
-	eventIDShard = 4 + 8 + 8 + 32 // shard, offset, sequence, chain
+	eventRun     = 256            // records read from one shard before switching to the next
+	eventLook    = time.Second    // poll interval, for records that trigger no wakeup (rejections)
+	maxEventLag  = 1 << 20        // maximum lag in records for a reader that had caught up
+	eventIDShard = 4 + 8 + 8 + 32 // bytes per shard in an event ID: shard, offset, sequence, chain hash
 )
 
-// Events hands records to fn as this node applies them, until ctx ends or fn
-// fails. Within a shard they come in order, each once. It calls ready when it
-// knows where it begins, with the ID to come back with if no event does: what
-// happens from then on is not missed, not even at another node.
+// Events passes records to fn as this node applies them, until ctx is done or fn fails. Within a
+// shard, records arrive in order and exactly once. Events first calls ready with the ID of the
+// starting position. A client that resumes from that ID misses no events, even on another node.
 func (n *Audit) Events(ctx context.Context, q api.EventRequest, ready func(id string), fn func(api.Event) error) error {
 	at, err := n.EventStart(q.After)
 	if err != nil {
@@ -52,7 +51,7 @@ func (n *Audit) Events(ctx context.Context, q api.EventRequest, ready func(id st
 				return problem.ReaderTooSlow(lag, maxEventLag)
 			}
 		}
-		if time.Since(told) >= n.Cfg.PingAfter { // also while all that happens is filtered out
+		if time.Since(told) >= n.Cfg.PingAfter { // also when the filter drops every event
 			if err := tell(api.Event{Next: n.eventID(at)}); err != nil {
 				return err
 			}
@@ -73,10 +72,10 @@ func (n *Audit) Events(ctx context.Context, q api.EventRequest, ready func(id st
 	return nil
 }
 
-// eventsOf hands on some of a shard's records and says whether there were any.
+// eventsOf passes up to eventRun of a shard's records to fn, and reports whether it read any.
 func (n *Audit) eventsOf(ctx context.Context, shard uint32, at map[uint32]place, f *api.AuditFilter, fn func(api.Event) error) (some bool, err error) {
 	from, ok := at[shard]
-	if !ok { // from the start, or the shard came to this node
+	if !ok { // streaming from the start, or the replica is new on this node
 		start, err := n.FloorHere(shard)
 		if err != nil {
 			return false, err
@@ -108,8 +107,7 @@ func (n *Audit) eventsOf(ctx context.Context, shard uint32, at map[uint32]place,
 	return some, nil
 }
 
-// eventID names a position in all shards, so that it is as good at another
-// node.
+// eventID encodes a position in all shards. The ID is valid on any node.
 func (n *Audit) eventID(at map[uint32]place) string {
 	b := make([]byte, 0, eventIDShard*len(at))
 	for shard := range n.Shards {
@@ -125,7 +123,8 @@ func (n *Audit) eventID(at map[uint32]place) string {
 	return base64.RawURLEncoding.EncodeToString(append(problem.CursorMAC(n.CursorKey, b), b...))
 }
 
-// EventStart is where a stream begins.
+// EventStart returns the starting position of a stream: the beginning for "start", the current end
+// for "", and otherwise the position in the event ID after.
 func (n *Audit) EventStart(after string) (map[uint32]place, error) {
 	at := map[uint32]place{}
 	switch after {
@@ -148,8 +147,8 @@ func (n *Audit) EventStart(after string) (map[uint32]place, error) {
 	return at, nil
 }
 
-// journalEnd is behind a shard's last record; Apply, which writes them, waits
-// meanwhile.
+// journalEnd returns the position after a shard's last record. It blocks Apply while it reads, so
+// the offset and head are consistent.
 func (n *Audit) journalEnd(shard uint32) (p place) {
 	j := n.Store.Journal(shard)
 	if j == nil {

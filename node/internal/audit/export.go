@@ -11,9 +11,8 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Export streams all records as an audit export (package ledger/proof), up to
-// the given size of each shard, or as far as this node has them. Its memory is
-// that of a buffer.
+// Export streams records in the export format of package ledger/proof, using constant memory. sizes
+// gives the number of records per shard; if it is nil, Export writes all that this node has.
 func (n *Audit) Export(ctx context.Context, sizes map[uint32]uint64, w io.Writer) error {
 	c := proof.Checkpoint{Cluster: [16]byte(n.ID.ClusterID)}
 	starts, before := map[uint32]floor{}, map[uint32]proof.Tree{}
@@ -27,8 +26,8 @@ func (n *Audit) Export(ctx context.Context, sizes map[uint32]uint64, w io.Writer
 		case sizes == nil:
 			size = have
 		case !given || size > have:
-			return problem.NotThereYet("shard %d has %d records on this node, the checkpoint has %d", shard, have, size).
-				WithHint("ask the node that made the checkpoint, or again in a moment")
+			return problem.NotThereYet("shard %d has %d records on this node, but the checkpoint covers %d", shard, have, size).
+				WithHint("retry shortly, or send the request to the node that created the checkpoint")
 		}
 		f, err := n.floorOf(ctx, shard)
 		if err != nil {

@@ -16,11 +16,11 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// findBudget bounds the work for one page of records: what is not found by
-// then is for the next one. Of ten million records most pages take 5 ms.
+// findBudget limits the search time for one page; the next page continues the search. With ten
+// million records, most pages take 5 ms.
 const findBudget = 30 * time.Millisecond
 
-// terms are what the index is asked for; false when there is nothing to ask.
+// terms returns the index terms for a filter, and reports whether the index can narrow the search.
 func terms(f *api.AuditFilter) ([]trail.Term, bool, error) {
 	var list []trail.Term
 	add := func(field ledger.Field, v string) {
@@ -51,30 +51,30 @@ func terms(f *api.AuditFilter) ([]trail.Term, bool, error) {
 		}
 		list = append(list, trail.TermOf(ledger.FieldTask, id[:]))
 		if f.Shard < 0 {
-			f.Shard = int(id.Shard()) // all records about a task are there, but for those of credentials
+			f.Shard = int(id.Shard()) // all of a task's records are in its shard, except credential use
 		}
 	}
 	return list, len(list) > 0 || !f.From.IsZero() || !f.To.IsZero(), nil
 }
 
-// finder collects a page with the index's help.
+// finder builds a page of search results using the index.
 type finder struct {
 	n        *Audit
 	ctx      context.Context
 	f        *api.AuditFilter
 	terms    []trail.Term
-	log      *trail.Log // of the shard that is looked through; nil: it is not hashed here
+	log      *trail.Log // tree of the shard being searched; nil if it is not hashed here
 	deadline time.Time
 	limit    int
 	page     api.RecordPage
-	last     problem.Cursor // of the last record looked at
+	last     problem.Cursor // position of the last record examined
 	full     bool
-	looked   bool // something was: so each page comes further, however late
+	looked   bool // set after the first step, so that every page makes progress
 	err      error
 }
 
-// find lists a page of records; a page may be short, with a cursor, when
-// there was much to look at.
+// find returns a page of matching records. If the time budget runs out, the page is short but has a
+// cursor.
 func (n *Audit) find(ctx context.Context, f api.AuditFilter, list []trail.Term, limit int) (api.RecordPage, error) {
 	cur, err := problem.OpenCursor(n.CursorKey, "find", f.Cursor)
 	if err != nil {
@@ -105,7 +105,7 @@ func (n *Audit) find(ctx context.Context, f api.AuditFilter, list []trail.Term, 
 	return s.page, nil
 }
 
-// findRequest asks a node for what it has of one shard.
+// findRequest asks a peer to search one shard.
 type findRequest struct {
 	Filter api.AuditFilter `json:"filter"`
 	Shard  uint32          `json:"shard"`
@@ -115,11 +115,11 @@ type findRequest struct {
 
 type findAnswer struct {
 	Records []api.Record `json:"records"`
-	Last    uint64       `json:"last"` // looked at
+	Last    uint64       `json:"last"` // sequence number of the last record examined
 	Full    bool         `json:"full"`
 }
 
-// any looks through a shard, here or at a node that has it.
+// any searches a shard, locally or on a node that has a replica.
 func (s *finder) any(shard uint32, from uint64) error {
 	if s.n.Store.Journal(shard) != nil {
 		return s.shard(shard, from)
@@ -156,7 +156,7 @@ func (s *finder) late() bool {
 	return s.full
 }
 
-// shard looks through the blocks of one shard's index, then at what is newer.
+// shard searches a shard's index blocks, then scans the records that are not indexed yet.
 func (s *finder) shard(shard uint32, from uint64) error {
 	x, err := s.n.Trails.index(shard, s.n.journal(shard))
 	if err != nil {
@@ -184,7 +184,7 @@ func (s *finder) shard(shard uint32, from uint64) error {
 		return s.err == nil && !s.full
 	})
 	if errors.Is(err, trail.ErrIndex) {
-		s.n.Cfg.Logger.Warn("the index of audit records was damaged: it is made anew from the records", "layer", "L7", "shard", shard, "error", err)
+		s.n.Cfg.Logger.Warn("audit index is damaged; rebuilding it from the records", "layer", "L7", "shard", shard, "error", err)
 		if err = x.Renew(); err == nil {
 			return s.shard(shard, s.last.Seq+1)
 		}
@@ -198,10 +198,10 @@ func (s *finder) shard(shard uint32, from uint64) error {
 	case s.full:
 		return nil
 	}
-	if offset < start.offset { // it is not indexed yet
+	if offset < start.offset { // the index has not reached the start of the journal
 		next, offset = start.Records+1, start.offset
 	}
-	s.last.Seq = max(s.last.Seq, next-1) // a page that ends here does not ask the index again
+	s.last.Seq = max(s.last.Seq, next-1) // lets the next page skip the index blocks
 	seq := next
 	err = s.n.Store.Journal(shard).Read(offset, func(_, _ int64, b []byte) bool {
 		if seq >= from {
@@ -216,20 +216,19 @@ func (s *finder) shard(shard uint32, from uint64) error {
 	return errors.Join(err, s.err, s.ctx.Err())
 }
 
-// findPause is how many records are looked at between two looks at the
-// clock.
+// findPause is the number of records scanned between deadline checks.
 const findPause = 256
 
-// take adds a record to the page if it is selected; with the page full it
-// stays for the next one.
+// take adds a record to the page if it matches. If the page is full, the record is left for the
+// next page.
 func (s *finder) take(shard uint32, seq uint64, b []byte) {
 	body := b
 	if len(b) > 0 && b[0] == 1 {
-		body = b[:max(0, len(b)-32)] // the chain hash
+		body = b[:max(0, len(b)-32)] // strip the chain hash
 	}
 	r, err := ledger.DecodeRecord(body)
 	if err != nil || r.Shard != shard || r.Seq != seq {
-		s.err = s.n.errCorrupt(&api.BadRecord{Shard: shard, Seq: seq, Reason: fmt.Sprintf("it can't be read (%v) or another stands in its place", err)})
+		s.err = s.n.errCorrupt(&api.BadRecord{Shard: shard, Seq: seq, Reason: fmt.Sprintf("the record is unreadable or out of place (%v)", err)})
 		return
 	}
 	x := renderRecord(r, nil)
@@ -249,7 +248,7 @@ func (s *finder) take(shard uint32, seq uint64, b []byte) {
 	}
 }
 
-// index is a shard's index, opened when it is first asked for.
+// index returns a shard's index, opening it on first use.
 func (t *trails) index(shard uint32, j trail.Journal) (*trail.Index, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -267,22 +266,22 @@ func (t *trails) indexLocked(shard uint32, j trail.Journal) (*trail.Index, error
 	return x, err
 }
 
-// opened is a shard's trail if it was asked for before.
+// opened returns a shard's Merkle log if it is already open, and nil otherwise.
 func (t *trails) opened(shard uint32) *trail.Log {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.mu.of[shard]
 }
 
-// check compares a record with the leaf that was made of it. The index is
-// locked meanwhile, and the trails, which are locked while an index is, may not be.
+// check compares a record with its stored leaf hash. It runs with the index locked, so it must not
+// lock trails.mu: the lock order is trails.mu, then the index.
 func (s *finder) check(shard uint32, seq uint64, body []byte) error {
 	if s.log == nil || s.log.Head().Size < seq {
 		return nil
 	}
 	kept, err := s.log.ReadHashes([]int64{tlog.StoredHashIndex(0, int64(seq-1))})
 	if err == nil && kept[0] != proof.Leaf(body) {
-		return s.n.errCorrupt(&api.BadRecord{Shard: shard, Seq: seq, Reason: "altered: it is not the record that was hashed"})
+		return s.n.errCorrupt(&api.BadRecord{Shard: shard, Seq: seq, Reason: "altered: the record does not match its stored hash"})
 	}
 	return err
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// A journal may begin behind the shard's first record: what was before was
-// archived, or given up, and its note says what it came to. Whoever reads
-// begins at the floor, and says so; whoever asks for what was before hears
-// where it is.
+// A journal may start after the shard's first record, because earlier records were archived or
+// dropped. Its start is called the floor, and the journal's note summarizes the missing records.
+// Reads begin at the floor and report it. A request for an earlier record fails with the location
+// of the archive.
 
 // ownJournal is a shard's journal on this node.
 type ownJournal struct {
@@ -27,7 +27,7 @@ type ownJournal struct {
 // Floor implements trail.Journal.
 func (j ownJournal) Floor() (int64, []byte) { return j.store.JournalFloor(j.shard) }
 
-// journal is nil when the shard has no replica here.
+// journal returns a shard's local journal, or nil if there is no local replica.
 func (n *Audit) journal(shard uint32) trail.Journal {
 	if j := n.Store.Journal(shard); j != nil {
 		return ownJournal{j, n.Store, shard}
@@ -35,10 +35,10 @@ func (n *Audit) journal(shard uint32) trail.Journal {
 	return nil
 }
 
-// floor is where a journal begins.
+// floor is the start position of a journal.
 type floor struct {
 	place
-	tree proof.Tree // of what was before
+	tree proof.Tree // Merkle tree of the records before the floor
 	trail.Floor
 }
 
@@ -50,13 +50,13 @@ func readFloor(shard uint32, start int64, note []byte) (floor, error) {
 	return floor{place{start, head}, tree, f}, nil
 }
 
-// FloorHere is where the records of a shard begin on this node: what was before is archived.
+// FloorHere returns the start of a shard's local journal. Earlier records were archived or dropped.
 func (n *Audit) FloorHere(shard uint32) (floor, error) {
 	start, note := n.Store.JournalFloor(shard)
 	return readFloor(shard, start, note)
 }
 
-// floorOf is a shard's floor, here or at a node that has it.
+// floorOf returns a shard's floor from the local replica, or from a node that has one.
 func (n *Audit) floorOf(ctx context.Context, shard uint32) (floor, error) {
 	if n.Store.Journal(shard) != nil {
 		return n.FloorHere(shard)
@@ -68,7 +68,7 @@ func (n *Audit) floorOf(ctx context.Context, shard uint32) (floor, error) {
 	return readFloor(shard, a.Start, a.Note)
 }
 
-// archived tells what a shard's journal lacks; nil: nothing.
+// archived describes the records before the floor. It returns nil if there are none.
 func (f *floor) archived(shard uint32) *api.Archived {
 	if f.Records == 0 {
 		return nil
@@ -76,7 +76,7 @@ func (f *floor) archived(shard uint32) *api.Archived {
 	return &api.Archived{Shard: shard, Records: f.Records, File: f.Archive, NodeID: f.Node}
 }
 
-// errTrimmed is Archived for who came upon it while reading.
+// errTrimmed returns the error for a read that reached archived records.
 func (n *Audit) errTrimmed(shard uint32) error {
 	f, err := n.FloorHere(shard)
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// LedgerHeadsAt is where this node's trees ended when its shards had so many
-// records: two logs are one if the longer had the shorter one's head.
+// LedgerHeadsAt returns this node's tree heads at the given shard sizes. Two logs are consistent if
+// the longer one has the shorter one's head at that size.
 func (n *Audit) LedgerHeadsAt(ctx context.Context, sizes map[uint32]uint64) ([]api.LedgerHead, error) {
 	heads := make([]api.LedgerHead, 0, len(sizes))
 	for _, shard := range slices.Sorted(maps.Keys(sizes)) {
@@ -29,8 +29,8 @@ func (n *Audit) LedgerHeadsAt(ctx context.Context, sizes map[uint32]uint64) ([]a
 	return heads, nil
 }
 
-// HeadAt is a shard's head of old, from the hashes that are kept, or made anew
-// from the journal.
+// HeadAt returns a shard's tree head at an earlier size. It uses the stored hashes, or recomputes
+// the head from the journal.
 func (n *Audit) HeadAt(ctx context.Context, shard uint32, size uint64) (proof.Head, error) {
 	if l, err := n.Trail(shard); err == nil && size <= l.Head().Size {
 		if h, err := l.HeadAt(size); err == nil {
@@ -58,7 +58,7 @@ func (n *Audit) HeadAt(ctx context.Context, shard uint32, size uint64) (proof.He
 		}
 	}
 	if tree.Size != size {
-		return proof.Head{}, problem.NotThereYet("shard %d has %d records on this node, not %d", shard, tree.Size, size)
+		return proof.Head{}, problem.NotThereYet("shard %d has %d records on this node; %d are required", shard, tree.Size, size)
 	}
 	return proof.Head{Shard: shard, Size: size, Root: tree.Root()}, nil
 }

@@ -16,12 +16,11 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// What a node shows of the audit log of a shard that it has no replica of, it
-// has from a node that does. It takes nobody's word for it: heads are signed
-// only with a proof that they extend the last ones signed, records are checked
-// against what was signed.
+// For a shard without a local replica, a node gets audit data from a node that has one (a holder).
+// It does not trust that data: it signs a head only with a proof that the head extends the last one
+// signed, and checks records against signed heads.
 
-// answers are what other nodes ask of this one's audit logs.
+// answers registers the RPC handlers.
 func (n *Audit) answers() {
 	route.Handle(n.Router, route.MethodCosign, n.cosignHere)
 	route.Handle(n.Router, route.MethodHead, n.headHere)
@@ -31,14 +30,14 @@ func (n *Audit) answers() {
 	route.Handle(n.Router, route.MethodRecords, n.recordsHere)
 }
 
-// atHolder asks this node, if it has a replica of the shard, or one that has:
-// its leader first, then the others.
+// atHolder runs a request locally if this node has a replica of the shard. Otherwise it tries the
+// shard's leader, then the other replicas.
 func atHolder[Q, R any](ctx context.Context, n *Audit, shard uint32, m route.Method, q Q, local func(context.Context, Q) (R, error)) (R, error) {
 	var zero R
 	var errs []error
 	if n.Store.Journal(shard) != nil {
 		r, err := local(ctx, q)
-		if !errors.Is(err, trail.ErrGap) { // another node may have what this one lacks
+		if !errors.Is(err, trail.ErrGap) { // on a gap, another node may have the hashes
 			return r, err
 		}
 		errs = append(errs, problem.Gap(shard))
@@ -86,9 +85,9 @@ func (n *Audit) headHere(ctx context.Context, q route.ShardQuestion) (route.Head
 	return a, nil
 }
 
-// auditBarrier returns when the journals here have every record of what was
-// acknowledged anywhere before the call: of one shard, or of all. Where this
-// node has no replica, it is the leader that is asked for records, if it answers.
+// auditBarrier waits until the local journals contain every record acknowledged before the call. It
+// covers one shard, or all if only is negative. Shards without a local replica are read from their
+// leader when it is reachable.
 func (n *Audit) auditBarrier(ctx context.Context, only int) error {
 	if api.IsStale(ctx) {
 		return nil
@@ -109,12 +108,12 @@ func (n *Audit) auditBarrier(ctx context.Context, only int) error {
 		return nil
 	}
 	if e := problem.From(errs[i]); e.Layer == 5 {
-		return e.WithHint("ask again, or with consistency=stale (quorate ledger log --stale) for what the answering node has")
+		return e.WithHint("retry, or use consistency=stale (quorate ledger log --stale) to read this node's local copy")
 	}
 	return errs[i]
 }
 
-// treeHead is a shard's head: this node's own, or a holder's.
+// treeHead returns a shard's tree head from the local replica or from a holder.
 func (n *Audit) treeHead(ctx context.Context, shard uint32) (proof.Head, error) {
 	if n.Store.Journal(shard) != nil {
 		l, err := n.Trail(shard)
@@ -134,20 +133,20 @@ func (n *Audit) treeHead(ctx context.Context, shard uint32) (proof.Head, error) 
 	return proof.Head{Shard: shard, Size: a.Size, Root: tlog.Hash(root)}, nil
 }
 
-// recordCount is how many records a shard has, here or at a holder.
+// recordCount returns a shard's record count from the local replica or from a holder.
 func (n *Audit) recordCount(ctx context.Context, shard uint32) (uint64, error) {
 	a, err := atHolder(ctx, n, shard, route.MethodHead, route.ShardQuestion{Shard: shard}, n.headHere)
 	return a.Records, err
 }
 
-// linksHere proves that a shard's tree of To records extends that of From.
+// linksHere proves that a shard's tree of size q.To extends its tree of size q.From.
 func (n *Audit) linksHere(_ context.Context, q route.ShardQuestion) (p proof.ConsistencyProof, err error) {
 	l, err := n.Trail(q.Shard)
 	if err != nil {
 		return p, err
 	}
 	if have := l.Head().Size; q.From > q.To || q.To > have {
-		return p, problem.NotThereYet("shard %d: from %d to %d of %d records", q.Shard, q.From, q.To, have)
+		return p, problem.NotThereYet("shard %d: cannot prove consistency from %d to %d with %d records", q.Shard, q.From, q.To, have)
 	}
 	head, err := l.HeadAt(q.To)
 	if err != nil {
@@ -164,13 +163,13 @@ func (n *Audit) linksHere(_ context.Context, q route.ShardQuestion) (p proof.Con
 	return proof.NewConsistencyProof(old, head, path), err
 }
 
-// leaf is a record's canonical bytes, and its path to the root of a size.
+// leaf holds a record's canonical bytes and its Merkle inclusion path.
 type leaf struct {
 	Body []byte      `json:"body"`
 	Path []tlog.Hash `json:"path"`
 }
 
-// LeafHere proves record From in the tree of To.
+// LeafHere proves that record q.From is included in the tree of size q.To.
 func (n *Audit) LeafHere(ctx context.Context, q route.ShardQuestion) (leaf, error) {
 	l, err := n.Trail(q.Shard)
 	if err != nil {

@@ -20,21 +20,21 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// A journal of audit records is the same, byte for byte, on every node. What
-// damage took from one it has again from another; what it may take is what gives
-// the leaf that was hashed when the record was new, and in the end the head that
-// the state machine has.
+// Audit journals are byte-identical on all nodes, so a damaged journal is repaired with records
+// from a peer. A fetched record is checked against the leaf hash stored when the record was
+// written. The repaired journal must also match the state machine's chain head.
 
-// mendInterval is between two looks through a shard's journal.
+// mendInterval is the minimum time between repairs of a shard's journal.
 const mendInterval = time.Minute
 
-// mends are when shards' journals may be looked through again; never while one is.
+// mends rate-limits journal repairs. Next holds each shard's earliest next attempt, or the zero
+// time while a repair is running.
 type mends struct {
 	sync.Mutex
 	Next map[uint32]time.Time
 }
 
-// begin says whether it is time for an attempt. end follows.
+// begin reports whether a repair may start. If so, the caller must call end afterwards.
 func (m *mends) begin(shard uint32, now time.Time) bool {
 	m.Lock()
 	defer m.Unlock()
@@ -54,29 +54,29 @@ func (m *mends) end(shard uint32, now time.Time) {
 	m.Next[shard] = now.Add(mendInterval)
 }
 
-// errCorrupt is why a record can't be shown, and has it mended.
+// errCorrupt returns the error for a damaged record and starts a repair.
 func (n *Audit) errCorrupt(bad *api.BadRecord) error {
 	e := problem.Corrupt(bad)
 	n.damaged(bad.Shard, e)
 	return e.WithHint("%s", n.DamageHint())
 }
 
-// DamageHint says what happens about a damaged journal here, and what to do if
-// that does not help.
+// DamageHint returns the hint for a damaged local journal: how it is repaired, and what to do if
+// the repair fails.
 func (n *Audit) DamageHint() string {
 	if len(n.Others()) == 0 {
-		return "there is no other node to have it from: " + problem.ReplaceNode(n.ID.NodeID)
+		return "there is no other node to repair it from: " + problem.ReplaceNode(n.ID.NodeID)
 	}
-	return "it is fetched from the other nodes, and this one's log says when that is done. If it stays: " + problem.ReplaceNode(n.ID.NodeID)
+	return "the node repairs it from its peers and logs when it has finished. If the error persists: " + problem.ReplaceNode(n.ID.NodeID)
 }
 
-// damaged is called by who came upon damage in a shard's journal here. It returns
-// at once; the journal is mended behind, as soon as a peer can help.
+// damaged starts a background repair of a shard's local journal and returns immediately. The repair
+// retries with backoff until a peer supplies the records.
 func (n *Audit) damaged(shard uint32, what error) {
 	if n.Store.Journal(shard) == nil || !n.Trails.Mends.begin(shard, n.Cfg.Now()) {
 		return
 	}
-	n.Cfg.Logger.Error("audit records here are damaged: they are fetched from the other nodes", "layer", "L7", "shard", shard, "error", what)
+	n.Cfg.Logger.Error("audit journal is damaged; repairing it from peers", "layer", "L7", "shard", shard, "error", what)
 	n.Background(func() {
 		defer func() { n.Trails.Mends.end(shard, n.Cfg.Now()) }()
 		told := ""
@@ -85,13 +85,13 @@ func (n *Audit) damaged(shard uint32, what error) {
 			err := m.run()
 			if err == nil {
 				n.Trails.whole(shard)
-				n.Cfg.Logger.Warn("the audit journal is whole again", "layer", "L7", "shard", shard, "records", m.mended, "first", m.first,
+				n.Cfg.Logger.Warn("audit journal repaired", "layer", "L7", "shard", shard, "records", m.mended, "first", m.first,
 					"altered", m.evidence(), "hashes_anew", m.renew)
 				return
 			}
 			if err.Error() != told && n.Ctx.Err() == nil {
 				told = err.Error()
-				n.Cfg.Logger.Error("the audit journal is not mended yet", "layer", "L7", "shard", shard, "error", err, "hint", problem.ReplaceNode(n.ID.NodeID))
+				n.Cfg.Logger.Error("audit journal repair failed; retrying", "layer", "L7", "shard", shard, "error", err, "hint", problem.ReplaceNode(n.ID.NodeID))
 			}
 			select {
 			case <-n.Ctx.Done():
@@ -101,31 +101,31 @@ func (n *Audit) damaged(shard uint32, what error) {
 	})
 }
 
-// whole forgets what was wrong with a shard's journal.
+// whole clears the damage recorded for a shard's journal.
 func (t *trails) whole(shard uint32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.mu.bad, shard)
 }
 
-// mender walks through one journal and writes again what is not as it was.
+// mender scans one journal and rewrites its damaged records.
 type mender struct {
 	n      *Audit
 	ctx    context.Context
 	shard  uint32
-	log    *trail.Log // nil: nothing was hashed
+	log    *trail.Log // nil if the shard is not hashed
 	at     place
 	mended int
 	first  uint64
-	renew  bool // hashes are wrong, too
-	all    bool // and none of them counts: each record is compared with a peer's
+	renew  bool // the stored hashes are damaged too
+	all    bool // ignore the stored hashes and compare every record with a peer's
 
-	fetched [][]byte // from a peer: what follows at
+	fetched [][]byte // records fetched from a peer, starting at the position at
 	altered []alteredRecord
 }
 
-// alteredRecord is what stood in a record's place and was no accident of the
-// disk: its checksum was right.
+// alteredRecord is the content found in place of a record. Its checksum was valid, which indicates
+// tampering and not a disk fault.
 type alteredRecord struct {
 	Seq   uint64 `json:"seq"`
 	Bytes []byte `json:"bytes"`
@@ -133,7 +133,7 @@ type alteredRecord struct {
 
 func (m *mender) run() error {
 	err := m.through()
-	if errors.Is(err, errOtherHead) { // an altered record gives the leaf that is kept: it was hashed again since
+	if errors.Is(err, errOtherHead) { // the stored hashes were recomputed from an altered record
 		m.all = true
 		err = m.through()
 	}
@@ -143,7 +143,7 @@ func (m *mender) run() error {
 	return err
 }
 
-var errOtherHead = errors.New("they do not give the head of this node's state")
+var errOtherHead = errors.New("the records do not match the state machine's chain head")
 
 func (m *mender) through() error {
 	want := m.n.Head(m.shard)
@@ -170,8 +170,7 @@ func (m *mender) through() error {
 	return nil
 }
 
-// walk goes on to the first record that is not as it was, and returns it; nil if
-// it can't be read at all.
+// walk advances to the first damaged record and returns its bytes, or nil if it is unreadable.
 func (m *mender) walk(last uint64) (own []byte, err error) {
 	err = m.n.Store.Journal(m.shard).Read(m.at.offset, func(_, next int64, b []byte) bool {
 		head, _, body, verr := ledger.VerifyChain(m.shard, m.at.head, b)
@@ -195,8 +194,8 @@ func (m *mender) pass(next int64, head ledger.Head) {
 	}
 }
 
-// hashed says whether a record is the one that was hashed, as far as that is
-// known.
+// hashed reports whether a record matches its stored leaf hash. It returns true if no hash is
+// available.
 func (m *mender) hashed(seq uint64, body []byte) bool {
 	if m.all {
 		return false
@@ -208,7 +207,7 @@ func (m *mender) hashed(seq uint64, body []byte) bool {
 	return err != nil || kept[0] == proof.Leaf(body)
 }
 
-// replace writes the next record as a peer has it.
+// replace overwrites the next record with a peer's copy.
 func (m *mender) replace(own []byte) error {
 	r, head, err := m.fetch(own)
 	if err != nil {
@@ -229,8 +228,9 @@ func (m *mender) replace(own []byte) error {
 	return nil
 }
 
-// fetch is the next record, from a peer whose record gives the leaf that was kept.
-// If no peer's does, it is the leaf that is wrong: the head decides in the end.
+// fetch returns the next record from a peer whose copy matches the stored leaf hash. If no copy
+// matches, fetch assumes that the stored hash is wrong. The final chain head check confirms the
+// choice.
 func (m *mender) fetch(own []byte) (r []byte, head ledger.Head, err error) {
 	verify := func() (fits bool) {
 		if len(m.fetched) == 0 {
@@ -248,7 +248,7 @@ func (m *mender) fetch(own []byte) (r []byte, head ledger.Head, err error) {
 	if verify() {
 		return r, head, nil
 	}
-	errs := []error{errors.New("no node that has it answers")}
+	errs := []error{errors.New("no node with a replica responded")}
 	for _, v := range m.n.Others() {
 		if !m.n.Peers.Up(v.RaftID) {
 			continue
@@ -270,11 +270,10 @@ func (m *mender) fetch(own []byte) (r []byte, head ledger.Head, err error) {
 	return r, head, err
 }
 
-// maxAltered bounds what is kept of what stood in the place of altered records:
-// one of 16 KiB each, 16 MiB.
+// maxAltered limits the altered records saved as evidence: 16 MiB at 16 KiB each.
 const maxAltered = 1 << 10
 
-// evidence keeps what was altered, and says where.
+// evidence saves the altered records to a file. It returns the path, "none" or an error message.
 func (m *mender) evidence() string {
 	if len(m.altered) == 0 {
 		return "none"

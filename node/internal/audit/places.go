@@ -8,21 +8,21 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Place is between two records of a shard. Journals are equal on all nodes, so who has read
-// to a place at one node goes on from it at another.
+// Place is a position between two records of a shard. Journals are identical on all nodes, so a
+// reader can resume from a Place on any node.
 type Place struct {
-	Seq    uint64 // of the record before
+	Seq    uint64 // of the preceding record
 	Offset int64
 	Hash   [32]byte
 }
 
 func outside(p place) Place { return Place{p.head.Seq, p.offset, p.head.Hash} }
 
-// End is where a shard's records end here.
+// End returns the position after a shard's last local record.
 func (n *Audit) End(shard uint32) Place { return outside(n.journalEnd(shard)) }
 
-// After reads the records of a shard that has a replica here, from a place on, until fn
-// returns false. lost counts those that have left the journal meanwhile.
+// After passes the records of a locally replicated shard to fn, starting at from, until fn returns
+// false. lost is the number of records after from that are no longer in the journal.
 func (n *Audit) After(ctx context.Context, shard uint32, from Place, fn func(r *api.Record, next Place) bool) (lost uint64, err error) {
 	if n.Store.Journal(shard) == nil {
 		return 0, problem.ErrNotLeader

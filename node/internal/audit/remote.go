@@ -10,15 +10,15 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// RemoteJournal reads a shard's journal at its leader. Journals are equal byte
-// for byte, so an offset is good on every node.
+// RemoteJournal reads a shard's journal from its leader. Journals are byte-identical, so an offset
+// is valid on every node.
 type RemoteJournal struct {
 	ctx   context.Context
 	n     *Audit
 	shard uint32
 }
 
-// recordsRequest asks for the records of a shard's journal from an offset on.
+// recordsRequest requests the records of a shard's journal starting at an offset.
 type recordsRequest struct {
 	Shard  uint32 `json:"shard"`
 	Offset int64  `json:"offset"`
@@ -26,16 +26,16 @@ type recordsRequest struct {
 
 type recordsAnswer struct {
 	Records [][]byte `json:"records"`
-	Next    []int64  `json:"next"` // where the record after each starts
+	Next    []int64  `json:"next"` // offset that follows each record
 }
 
-// recordsBytes bounds one answer.
+// recordsBytes limits the size of one response.
 const recordsBytes = 1 << 20
 
-// Append is never called: nothing applies entries through this.
+// Append panics, because a remote journal is read-only.
 func (RemoteJournal) Append([]byte) { panic("node: a remote journal is read only") }
 
-// Size is not known here.
+// Size returns math.MaxInt64, because the remote size is unknown.
 func (RemoteJournal) Size() int64 { return math.MaxInt64 }
 
 // Read implements raftstore.Journal.

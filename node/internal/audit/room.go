@@ -2,15 +2,15 @@ package audit
 
 import "github.com/quorate/quorate/node/internal/route"
 
-// Audit is this node's part of the audit logs: one of each shard that it has a
-// replica of.
+// Audit serves the audit log. It maintains the hashes, index and archives of each shard that has a
+// local replica.
 type Audit struct {
 	*route.Router
 	Trails   *trails
 	archives archiver
 }
 
-// New opens the trees over the records here.
+// New opens the node's audit directory and signing key, and registers the RPC handlers.
 func New(r *route.Router) (*Audit, error) {
 	t, err := openTrails(r.Cfg, r.ID.NodeID, r.ID.RaftID, [16]byte(r.ID.ClusterID))
 	if err != nil {
@@ -22,7 +22,7 @@ func New(r *route.Router) (*Audit, error) {
 	return n, nil
 }
 
-// Run begins to hash and to archive.
+// Run starts the hashing and archiving loops.
 func (n *Audit) Run() {
 	n.Loop(n.trailLoop)
 	n.Loop(n.archiveLoop)

@@ -23,27 +23,27 @@ const (
 	AuditHash = "hash"
 )
 
-// Intervals of the trail.
+// Intervals of trailLoop.
 const (
-	trailInterval      = 300 * time.Millisecond // between looks at the journals
-	trailSaveInterval  = 10 * time.Second       // what a crash makes hash again
-	checkpointInterval = time.Minute            // of the control leader, if there is something new
+	trailInterval      = 300 * time.Millisecond // between journal polls
+	trailSaveInterval  = 10 * time.Second       // between saves; bounds the rehashing after a crash
+	checkpointInterval = time.Minute            // between the control leader's checkpoints, if there are new records
 )
 
-// trails follow the journals of the shards that have a replica here.
+// trails holds the Merkle logs and indexes of the locally replicated shards.
 type trails struct {
 	Fs     files.FS
 	logger *slog.Logger
 	Dir    string
 	signer *trail.Signer
-	Off    bool // audit level log
+	Off    bool // true at audit level "log"
 	Mends  mends
-	kept   sync.Mutex // held while the last checkpoint's file is replaced: there is one name for the new one
+	kept   sync.Mutex // serializes writes of the checkpoint file, which share one temporary name
 	mu     struct {
 		sync.Mutex
 		of      map[uint32]*trail.Log
 		indexes map[uint32]*trail.Index
-		bad     map[uint32]error // until it is mended
+		bad     map[uint32]error // damage found, until it is repaired
 	}
 }
 
@@ -59,7 +59,7 @@ func openTrails(cfg *route.Settings, nodeID string, raftID uint64, cluster [16]b
 	return t, err
 }
 
-// errNoTrail is why there is no proof of a shard here.
+// errNoTrail returns the reason why this node has no Merkle log for a shard.
 func (t *trails) errNoTrail(shard uint32) error {
 	if t.Off {
 		return problem.NotHashed(AuditLog)
@@ -67,8 +67,8 @@ func (t *trails) errNoTrail(shard uint32) error {
 	return problem.NoReplica(shard)
 }
 
-// log is a shard's trail, opened when it is first asked for; nil with an
-// error when there is none.
+// log returns a shard's Merkle log, opening it on first use. If there is none, it returns nil and
+// an error.
 func (t *trails) log(shard uint32, j trail.Journal) (*trail.Log, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -81,17 +81,17 @@ func (t *trails) log(shard uint32, j trail.Journal) (*trail.Log, error) {
 	l, err := trail.OpenLog(t.Fs, t.Dir, shard, j)
 	if err == nil {
 		if why := l.Anew(); why != "" {
-			t.logger.Warn("the hashes of audit records were damaged: they are made anew from the records", "layer", "L7", "shard", shard, "reason", why)
+			t.logger.Warn("audit hashes are damaged; rebuilding them from the records", "layer", "L7", "shard", shard, "reason", why)
 		}
 		t.mu.of[shard] = l
-		if x, err := t.indexLocked(shard, j); err == nil { // or indexNew tells why not
+		if x, err := t.indexLocked(shard, j); err == nil { // indexNew reports any error
 			l.Feed(x)
 		}
 	}
 	return l, err
 }
 
-// Bytes is what a shard's hashes and index take on disk.
+// Bytes returns the disk usage of a shard's hashes and index.
 func (t *trails) Bytes(shard uint32) (hashes, index int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -104,7 +104,7 @@ func (t *trails) Bytes(shard uint32) (hashes, index int64) {
 	return hashes, index
 }
 
-// close saves all of them.
+// close saves and closes all logs and indexes.
 func (t *trails) close() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -120,7 +120,7 @@ func (t *trails) close() error {
 	return errors.Join(errs...)
 }
 
-// Trail is a shard's tree, hashed up to now.
+// Trail returns a shard's Merkle log after hashing any new records.
 func (n *Audit) Trail(shard uint32) (*trail.Log, error) {
 	l, err := n.Trails.log(shard, n.journal(shard))
 	if err != nil {
@@ -134,7 +134,8 @@ func (n *Audit) Trail(shard uint32) (*trail.Log, error) {
 	return l, nil
 }
 
-// trailBad keeps what is wrong with a shard's journal, until that is mended.
+// trailBad returns err. If err indicates journal damage, trailBad also records it and starts a
+// repair.
 func (n *Audit) trailBad(shard uint32, err error) error {
 	if isDamage(err) {
 		n.Trails.mu.Lock()
@@ -145,13 +146,13 @@ func (n *Audit) trailBad(shard uint32, err error) error {
 	return err
 }
 
-// isDamage says that a journal is not what it was.
+// isDamage reports whether err indicates an altered or corrupt journal.
 func isDamage(err error) bool {
 	return errors.Is(err, trail.ErrAltered) || errors.Is(err, raftstore.ErrCorrupt)
 }
 
-// Forget lets go of a shard whose replica was put away. Hashes and index of its
-// journal go with it: they are made again from another.
+// Forget closes and deletes the hashes and index of a shard whose replica was removed. They are
+// rebuilt if the shard returns.
 func (t *trails) Forget(shard uint32) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -168,10 +169,10 @@ func (t *trails) Forget(shard uint32) error {
 	return errors.Join(append(errs, trail.Remove(t.Fs, t.Dir, shard))...)
 }
 
-var errJournalGone = errors.New("files of its journal were cut, or missing")
+var errJournalGone = errors.New("journal files were truncated or missing")
 
-// trailLoop hashes what was recorded, saves what was hashed, and has the
-// control leader make a checkpoint now and then.
+// trailLoop hashes and indexes new records and saves the hashes. On the control leader, it also
+// creates periodic checkpoints.
 func (n *Audit) trailLoop() {
 	t := n.Ticker(trailInterval)
 	defer t.Stop()
@@ -186,7 +187,7 @@ func (n *Audit) trailLoop() {
 		select {
 		case <-n.Ctx.Done():
 			if err := n.Trails.close(); err != nil {
-				n.Cfg.Logger.Warn("audit hashes were not saved; they are made again", "layer", "L7", "error", err)
+				n.Cfg.Logger.Warn("cannot save audit hashes; they will be recomputed", "layer", "L7", "error", err)
 			}
 			return
 		case <-t.C:
@@ -208,7 +209,7 @@ func (n *Audit) trailLoop() {
 				err = n.indexNew(shard, l.Head().Size)
 			}
 			if err != nil && !isDamage(err) && n.Ctx.Err() == nil {
-				n.Cfg.Logger.Warn("audit records are not hashed", "layer", "L7", "shard", shard, "error", err)
+				n.Cfg.Logger.Warn("cannot hash audit records", "layer", "L7", "shard", shard, "error", err)
 			}
 		}
 		if save {
@@ -221,7 +222,7 @@ func (n *Audit) trailLoop() {
 	}
 }
 
-// indexNew indexes what was hashed and did not get into the index on the way.
+// indexNew indexes the hashed records that the index is missing.
 func (n *Audit) indexNew(shard uint32, size uint64) error {
 	x, err := n.Trails.index(shard, n.journal(shard))
 	for more := err == nil; more && n.Ctx.Err() == nil; {
@@ -230,7 +231,7 @@ func (n *Audit) indexNew(shard uint32, size uint64) error {
 	return err
 }
 
-// EnterKey has this node's public key in the control shard.
+// EnterKey registers this node's public key in the control shard.
 func (n *Audit) EnterKey() {
 	known := false
 	n.Control.View(func(c *ledger.Control) {
@@ -248,17 +249,17 @@ func (n *Audit) EnterKey() {
 			continue
 		}
 		if a.Outcome.Code != ledger.OK {
-			n.Cfg.Logger.Error("this node's audit key was not entered", "layer", "L7", "code", a.Outcome.Code.String(), "detail", a.Outcome.Detail)
+			n.Cfg.Logger.Error("cannot register this node's audit key", "layer", "L7", "code", a.Outcome.Code.String(), "detail", a.Outcome.Detail)
 		}
 		n.tellNewKey()
 		return
 	}
 }
 
-// tellNewKey logs that this node signed with another key before.
+// tellNewKey logs a warning if this node previously signed with a different key.
 func (n *Audit) tellNewKey() {
 	if n.CaughtUp(n.Ctx, spec.ControlShard) != nil {
-		return // it stops
+		return // shutting down
 	}
 	var old []string
 	n.Control.View(func(c *ledger.Control) {
@@ -269,8 +270,8 @@ func (n *Audit) tellNewKey() {
 		}
 	})
 	if len(old) > 0 {
-		n.Cfg.Logger.Warn("the key that this node signed audit checkpoints with was lost or damaged, and it has made a new one: checkpoints from before still verify, "+
-			"but its old signature counts no more towards the majority. Who verifies needs the keys anew: quorate ledger keys",
+		n.Cfg.Logger.Warn("this node's audit signing key was lost or damaged and has been replaced; earlier checkpoints still verify, "+
+			"but the old key no longer counts towards a majority. Verifiers must fetch the keys again: quorate ledger keys",
 			"layer", "L7", "key", n.Trails.signer.Key(), "old", old)
 	}
 }

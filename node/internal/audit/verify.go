@@ -13,9 +13,8 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// VerifyLedger: this node's journals are read again, every hash is
-// made anew, and compared with those that were kept. What is found damaged is
-// mended afterwards.
+// VerifyLedger rereads this node's journals, recomputes every hash and compares it with the stored
+// one. It starts a background repair of any damage.
 func (n *Audit) VerifyLedger(ctx context.Context) (api.LedgerVerification, error) {
 	v := api.LedgerVerification{NodeID: n.ID.NodeID, OK: true}
 	for _, shard := range n.Store.Shards() {
@@ -24,7 +23,7 @@ func (n *Audit) VerifyLedger(ctx context.Context) (api.LedgerVerification, error
 		}
 		head, bad, err := n.verifyShard(ctx, shard)
 		if err != nil {
-			return v, err // with what was verified until then
+			return v, err // v holds the results so far
 		}
 		if bad != nil {
 			v.OK = false
@@ -36,19 +35,19 @@ func (n *Audit) VerifyLedger(ctx context.Context) (api.LedgerVerification, error
 	return v, nil
 }
 
-// rehash makes the tree of a journal's records anew, beside the one that was kept.
+// rehash recomputes the Merkle tree of a journal and compares it with the stored tree.
 type rehash struct {
-	log    *trail.Log // nil: none was
+	log    *trail.Log // nil if no tree is stored
 	kept   proof.Head
 	tree   proof.Tree
-	root   tlog.Hash // when it was as large as kept
+	root   tlog.Hash // recomputed root at size kept.Size
 	hasher *proof.Hasher
-	made   []byte // hashes that are not compared yet
-	at     int64  // where they stand
-	spoilt bool   // another hash is kept
+	made   []byte // recomputed hashes not yet compared
+	at     int64  // storage index of the first hash in made
+	spoilt bool   // a stored hash differs
 }
 
-// rehashBytes are compared at once.
+// rehashBytes is the size of one batch of compared hashes.
 const rehashBytes = 64 << 10
 
 func (x *rehash) add(body []byte) {
@@ -79,9 +78,9 @@ func (n *Audit) verifyShard(ctx context.Context, shard uint32) (api.LedgerHead, 
 		return api.LedgerHead{}, nil, err
 	}
 	if x.log != nil {
-		x.kept = x.log.Head() // before the journal is read
+		x.kept = x.log.Head() // take the head before reading the journal
 	}
-	atWant := from.head.Hash // if nothing follows
+	atWant := from.head.Hash // correct if the journal is empty
 	bad, err := n.walkShard(ctx, shard, from.place, func(r *ledger.Record, body []byte, at place) bool {
 		x.add(body)
 		if r.Seq == want.Seq {
@@ -96,28 +95,27 @@ func (n *Audit) verifyShard(ctx context.Context, shard uint32) (api.LedgerHead, 
 	case x.kept.Size >= max(from.Records, 1) && x.root != x.kept.Root:
 		bad, err = n.firstAltered(ctx, shard, x.log, from, x.kept.Size)
 	case want.Seq > 0 && atWant != want.Hash:
-		bad = &api.BadRecord{Shard: shard, Seq: head.Size + 1, Reason: fmt.Sprintf("the state machine is at record %d, the journal ends at %d or differs", want.Seq, head.Size)}
+		bad = &api.BadRecord{Shard: shard, Seq: head.Size + 1, Reason: fmt.Sprintf("the state machine is at record %d, but the journal ends at %d or has a different hash", want.Seq, head.Size)}
 	case x.spoilt:
-		n.Cfg.Logger.Warn("the hashes of audit records were damaged: they are made anew from the records", "layer", "L7", "shard", shard)
+		n.Cfg.Logger.Warn("audit hashes are damaged; rebuilding them from the records", "layer", "L7", "shard", shard)
 		x.log.Renew()
 	}
 	return head, bad, err
 }
 
-// firstAltered finds the first of size records whose bytes do not give the
-// leaf that was kept.
+// firstAltered returns the first record, up to size, that does not match its stored leaf hash.
 func (n *Audit) firstAltered(ctx context.Context, shard uint32, l *trail.Log, from floor, size uint64) (bad *api.BadRecord, err error) {
 	seq := from.Records
 	broken, err := n.walkShard(ctx, shard, from.place, func(r *ledger.Record, body []byte, _ place) bool {
 		seq = r.Seq
 		var kept []tlog.Hash
 		if kept, err = l.ReadHashes([]int64{tlog.StoredHashIndex(0, int64(seq-1))}); err == nil && kept[0] != proof.Leaf(body) {
-			bad = &api.BadRecord{Shard: shard, Seq: seq, Reason: "altered: it is not the record that was hashed"}
+			bad = &api.BadRecord{Shard: shard, Seq: seq, Reason: "altered: the record does not match its stored hash"}
 		}
 		return err == nil && bad == nil && seq < size
 	})
 	if bad == nil && broken == nil && err == nil {
-		bad = &api.BadRecord{Shard: shard, Seq: seq + 1, Reason: fmt.Sprintf("missing: %d records were hashed, the journal has %d", size, seq)}
+		bad = &api.BadRecord{Shard: shard, Seq: seq + 1, Reason: fmt.Sprintf("missing: %d records were hashed, but the journal has %d", size, seq)}
 	}
 	if bad == nil {
 		bad = broken

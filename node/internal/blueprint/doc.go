@@ -1,3 +1,3 @@
-// Package blueprint keeps which combinations of model, harness and hardware were tried, and says
-// what fits a machine.
+// Package blueprint stores tested combinations of model, harness and hardware, and finds those that
+// suit a given machine.
 package blueprint

@@ -8,12 +8,12 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-const maxSuggestions = 3 // of a kind
+const maxSuggestions = 3 // each of upgrades and downgrades
 
-// fits, the best first.
+// fits lists the grades of a match, best first.
 var fits = []string{"optimal", "compatible", "minimal"}
 
-// Match says which blueprints fit a system, by the published rules.
+// Match returns the blueprints that suit a system, following the published matching rules.
 func Match(list api.BlueprintList, s api.BlueprintSystem) api.BlueprintMatch {
 	out := api.BlueprintMatch{System: s, Version: list.Version, Matches: []api.BlueprintFit{}, Insufficient: []api.BlueprintFit{}}
 	out.Suggestions.Upgrades, out.Suggestions.Downgrades = []api.BlueprintSize{}, []api.BlueprintSize{}
@@ -36,7 +36,8 @@ func Match(list api.BlueprintList, s api.BlueprintSystem) api.BlueprintMatch {
 	return out
 }
 
-// fitOf is empty where the blueprint is for another system altogether.
+// fitOf grades a blueprint for a system. It returns "" if the blueprint is for another operating
+// system.
 func fitOf(b *api.Blueprint, s api.BlueprintSystem) string {
 	same := func(a string) bool { return strings.EqualFold(a, s.OS) }
 	switch {
@@ -54,13 +55,13 @@ func fitOf(b *api.Blueprint, s api.BlueprintSystem) string {
 	return "compatible"
 }
 
-// alike says that one name of a GPU begins with the other: nvidia, and nvidia-rtx-4090.
+// alike reports whether one GPU name is a prefix of the other, such as nvidia and nvidia-rtx-4090.
 func alike(a, b string) bool {
 	a, b = strings.ToLower(a), strings.ToLower(b)
 	return a != "" && b != "" && (strings.HasPrefix(a, b) || strings.HasPrefix(b, a))
 }
 
-// suggest adds the largest other size of a blueprint's family that will do.
+// suggest appends the largest size of the blueprint's model family for which does returns true.
 func suggest(list []api.BlueprintSize, b *api.Blueprint, does func(size float64) bool) []api.BlueprintSize {
 	best := 0.0
 	for _, size := range b.AvailableSizes {

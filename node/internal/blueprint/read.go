@@ -19,8 +19,8 @@ const (
 	idLetters  = "abcdefghijklmnopqrstuvwxyz0123456789-."
 )
 
-// read takes the text of a blueprint: YAML between two lines of three dashes, then Markdown.
-// Fields that are not known are passed over. What it says of its verification is not believed.
+// read parses a blueprint: YAML front matter between "---" lines, followed by Markdown. It ignores
+// unknown fields and discards any verification claims.
 func read(text string) (b api.Blueprint, err error) {
 	plain, err := textfile.Read([]byte(text))
 	if err != nil {
@@ -29,11 +29,11 @@ func read(text string) (b api.Blueprint, err error) {
 	text = strings.ReplaceAll(string(plain), "\r\n", "\n")
 	at := frontMatter.FindStringSubmatchIndex(text)
 	if at == nil {
-		return b, errors.New("the text does not begin with fields between two lines of ---")
+		return b, errors.New("the blueprint must begin with YAML front matter between two --- lines")
 	}
 	body := text[at[1]:]
 	if b, err = readFields(text[:at[3]]); err != nil {
-		return b, fmt.Errorf("the fields can't be read: %w", err)
+		return b, fmt.Errorf("cannot parse the front matter: %w", err)
 	}
 	if b.ID == "" {
 		b.ID = slug(b.Name)
@@ -41,11 +41,11 @@ func read(text string) (b api.Blueprint, err error) {
 	b.Verified, b.VerifiedBy, b.VerifiedDate, b.VerifiedSystem, b.Measured, b.Body = false, "", "", "", nil, strings.TrimSpace(body)
 	switch {
 	case !IsID(b.ID):
-		return b, fmt.Errorf("id %.80q: want 1 to %d small letters, digits, dots and dashes", b.ID, maxIDBytes)
+		return b, fmt.Errorf("id %.80q: want 1 to %d lowercase letters, digits, dots and dashes", b.ID, maxIDBytes)
 	case b.Name == "" || b.Model == "" || len(b.OS) == 0:
-		return b, errors.New("name, model or os is missing")
+		return b, errors.New("name, model and os are required")
 	case min(b.MinRAM, b.RecommendedRAM, b.MinDisk, b.ModelSizeB, b.TokensPerSec) < 0:
-		return b, errors.New("a size is negative")
+		return b, errors.New("sizes and speeds must not be negative")
 	}
 	return b, nil
 }
@@ -82,17 +82,18 @@ func readFields(front string) (api.Blueprint, error) {
 			x.TokensPerSec, err = strconv.ParseFloat(m[1], 64)
 		}
 	default:
-		err = errors.New("tokens_per_sec must be a number or text")
+		err = errors.New("tokens_per_sec must be a number or a string")
 	}
 	return x.Blueprint, err
 }
 
-// IsID says that a text names a blueprint. It is never a file's name.
+// IsID reports whether s is a valid blueprint ID. An ID cannot contain a slash or consist only of
+// dots.
 func IsID(s string) bool {
 	return s != "" && len(s) <= maxIDBytes && strings.Trim(s, idLetters) == "" && strings.Trim(s, ".") != ""
 }
 
-// slug makes an ID of a name.
+// slug derives an ID from a name.
 func slug(name string) string {
 	return strings.Trim(strings.Join(strings.FieldsFunc(strings.ToLower(name), func(c rune) bool { return !strings.ContainsRune(idLetters, c) }), "-"), "-.")
 }

@@ -15,26 +15,27 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Blueprints knows the cluster's blueprints.
+// Blueprints manages the cluster's blueprints.
 type Blueprints struct {
 	*route.Router
-	// Measured is what the agents came to that name a blueprint.
+	// Measured returns the measured performance of the agents that use each blueprint, by blueprint
+	// ID.
 	Measured func() map[string]*api.BlueprintMeasure
 }
 
-// New has r's node keep blueprints.
+// New returns a Blueprints and registers its RPC handler.
 func New(r *route.Router, measured func() map[string]*api.BlueprintMeasure) *Blueprints {
 	n := &Blueprints{r, measured}
 	route.Handle(r, route.MethodBlueprints, n.here)
 	return n
 }
 
-// question asks for one blueprint, or for all.
+// question requests one blueprint, or all if ID is empty.
 type question struct {
 	ID string `json:"id,omitempty"`
 }
 
-// List has the verified blueprints, or all of them.
+// List returns the verified blueprints, or every blueprint if all is true.
 func (n *Blueprints) List(ctx context.Context, all bool) (api.BlueprintList, error) {
 	list, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodBlueprints, question{}, n.here)
 	kept := []api.Blueprint{}
@@ -47,7 +48,7 @@ func (n *Blueprints) List(ctx context.Context, all bool) (api.BlueprintList, err
 	return list, err
 }
 
-// Get reads one, with its text.
+// Get returns a blueprint, including its Markdown body.
 func (n *Blueprints) Get(ctx context.Context, id string) (api.Blueprint, error) {
 	list, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodBlueprints, question{id}, n.here)
 	if err != nil {
@@ -85,8 +86,8 @@ func (n *Blueprints) here(ctx context.Context, q question) (api.BlueprintList, e
 	return out, nil
 }
 
-// Submit enters a blueprint, unverified. One that is there already is replaced by who may verify
-// it only.
+// Submit stores a blueprint as unverified. It replaces an unverified blueprint with the same ID,
+// and fails if that blueprint is verified.
 func (n *Blueprints) Submit(ctx context.Context, text string) (api.SubmittedBlueprint, error) {
 	none := api.SubmittedBlueprint{}
 	b, err := read(text)
@@ -101,7 +102,7 @@ func (n *Blueprints) Submit(ctx context.Context, text string) (api.SubmittedBlue
 	return api.SubmittedBlueprint{Status: "submitted", ID: b.ID}, n.put(ctx, &b)
 }
 
-// Verify says that a blueprint was tried on a system, and works.
+// Verify marks a blueprint as tested on the given system.
 func (n *Blueprints) Verify(ctx context.Context, id, system string) (api.Blueprint, error) {
 	b, err := n.Get(ctx, id)
 	if err != nil {
@@ -123,7 +124,7 @@ func (n *Blueprints) put(ctx context.Context, b *api.Blueprint) error {
 	return n.change(ctx, b.ID, &ledger.DocumentPut{Name: ledger.ClassBlueprint + "/" + b.ID, Text: text, By: api.CallerOf(ctx).Name})
 }
 
-// Remove ends a blueprint.
+// Remove deletes a blueprint.
 func (n *Blueprints) Remove(ctx context.Context, id string) error {
 	return n.change(ctx, id, &ledger.DocumentRemove{Name: ledger.ClassBlueprint + "/" + id, By: api.CallerOf(ctx).Name})
 }
@@ -150,8 +151,8 @@ func (n *Blueprints) change(ctx context.Context, id string, c ledger.Command) er
 	return nil
 }
 
-// Named is the blueprint that an agent's capabilities are under, which it names in its manifest;
-// empty: none.
+// Named returns the ID of the blueprint that qualifies an agent's capabilities (action@blueprint),
+// or "" if there is none.
 func Named(caps []ledger.CapabilitySpec) string {
 	for i := range caps {
 		if _, id, ok := strings.Cut(caps[i].Action, "@"); ok {

@@ -1,13 +1,14 @@
-// Package certificate gives agents certificates for what they have shown (certification as
-// Works With Agents publishes it, CC BY 4.0).
+// Package certificate certifies agents based on test results, following the certification
+// specification of Works With Agents (CC BY 4.0).
 //
-// A [Certificates] takes the report of a test suite. It believes no report that the cluster
-// saw otherwise: each test names the tasks that the agent was given for it, and they must have
-// ended so in a fleet that was the agent's alone. The best tier that the report earns goes to
-// the control shard, whose audit record proves it to strangers.
+// [Certificates] accepts a test suite's report and checks it against the cluster's own records.
+// Each test lists the tasks that the agent was given. They must have reached the expected state in
+// a fleet reserved for that agent. The best tier that the report earns is stored in the control
+// shard, whose audit record lets third parties verify it.
 //
-// A certificate is about an agent as it was tested. The ledger ends it when the agent has
-// another key or other capabilities, and package agents when it names another model.
+// A certificate applies to an agent as it was tested. The ledger revokes it when the agent's key or
+// capabilities change, and package agents revokes it when the model changes.
 //
-// What fleets ask for is kept here too. Package agents holds to it when work is given.
+// This package also stores each fleet's certification requirements. Package agents enforces them
+// when it assigns work.
 package certificate

@@ -20,10 +20,10 @@ import (
 const (
 	maxReportBytes = 64 << 10
 	maxTests       = 32
-	maxTestTasks   = 32 // of one test
+	maxTestTasks   = 32 // per test
 )
 
-// ends has, for each test that is about tasks, how the first of them ends if the agent passes.
+// ends maps each task-based test to the state that its first task must have if the agent passes.
 var ends = map[string]ledger.State{
 	api.TestWork: ledger.StateCompleted, api.TestSchema: ledger.StateCompleted, api.TestLease: ledger.StateCompleted, api.TestNodeLoss: ledger.StateCompleted,
 	api.TestFenced: ledger.StateCancelled, api.TestDoubt: ledger.StateUnknown, api.TestSecret: ledger.StateCompleted, api.TestRefusal: ledger.StateCompleted,
@@ -31,7 +31,8 @@ var ends = map[string]ledger.State{
 	api.TestDocumenter: ledger.StateCompleted, api.TestOrchestrator: ledger.StateCompleted, api.TestAuditor: ledger.StateCompleted,
 }
 
-// tiers has what earns each of them, the best first. The first also takes that nothing failed.
+// tiers lists the tests required for each tier, best first. The first tier also requires that no
+// test failed.
 var tiers = []struct {
 	tier ledger.Tier
 	need []string
@@ -41,7 +42,7 @@ var tiers = []struct {
 	{ledger.TierBlueprint, []string{api.TestBlueprint, api.TestWork}},
 }
 
-// Certify gives an agent the best certificate that a report earns.
+// Certify issues the best certificate that a test report earns.
 func (n *Certificates) Certify(ctx context.Context, in api.CertificationRequest) (api.Certificate, error) {
 	var none api.Certificate
 	if e := spec.CheckBy(in.By); e != nil {
@@ -78,7 +79,8 @@ func (n *Certificates) Certify(ctx context.Context, in api.CertificationRequest)
 	return n.Certificate(ctx, r.AgentID)
 }
 
-// tested begins a command with the agent as it is now, which has to be what was tested.
+// tested checks that the agent's current registration matches the one tested, and returns a partly
+// filled command.
 func (n *Certificates) tested(r *api.TestReport) (*ledger.Certify, error) {
 	c := &ledger.Certify{Agent: r.AgentID}
 	var m api.Manifest
@@ -89,7 +91,7 @@ func (n *Certificates) tested(r *api.TestReport) (*ledger.Certify, error) {
 		var a ledger.Agent
 		if a, found = x.Agent(r.AgentID); found {
 			c.Incarnation = a.Incarnation
-			_ = json.Unmarshal(a.Manifest, &m) // it was read when it was entered
+			_ = json.Unmarshal(a.Manifest, &m) // validated at registration
 		}
 		if id, ok := x.Identity(r.AgentID); ok {
 			c.Key = id.Key
@@ -111,21 +113,21 @@ func (n *Certificates) tested(r *api.TestReport) (*ledger.Certify, error) {
 	case !found:
 		return nil, problem.NoAgent(r.AgentID)
 	case alone != r.AgentID:
-		return nil, problem.InvalidReport("fleet %.64q is not agent %s's alone: another may have done its tasks", r.FleetID, r.AgentID)
+		return nil, problem.InvalidReport("fleet %.64q is not reserved for agent %s, so another agent may have run its tasks", r.FleetID, r.AgentID)
 	case m.Blueprint == "" && slices.ContainsFunc(r.Tests, func(t api.AgentTest) bool { return t.Name == api.TestBlueprint && t.Outcome == api.TestPassed }):
-		return nil, problem.InvalidReport("agent %s names no blueprint", r.AgentID)
+		return nil, problem.InvalidReport("agent %s does not declare a blueprint", r.AgentID)
 	case c.Model != r.Model:
-		return nil, problem.TestOutdated(fmt.Sprintf("agent %s has model %q, %q was tested", r.AgentID, c.Model, r.Model))
+		return nil, problem.TestOutdated(fmt.Sprintf("agent %s uses model %q, but %q was tested", r.AgentID, c.Model, r.Model))
 	case !slices.Equal(said, can):
-		return nil, problem.TestOutdated(fmt.Sprintf("agent %s can do %s, it was tested as one for %s", r.AgentID, strings.Join(can, ", "), strings.Join(said, ", ")))
+		return nil, problem.TestOutdated(fmt.Sprintf("agent %s has capabilities %s, but was tested with %s", r.AgentID, strings.Join(can, ", "), strings.Join(said, ", ")))
 	}
 	return c, nil
 }
 
-// seen compares a report with the tasks that it names, and returns the tests that were passed.
+// seen checks a report against the tasks that it lists, and returns the names of the passed tests.
 func (n *Certificates) seen(ctx context.Context, r *api.TestReport) (passed []string, err error) {
 	if len(r.Tests) > maxTests {
-		return nil, problem.InvalidReport("%d tests, at most %d", len(r.Tests), maxTests)
+		return nil, problem.InvalidReport("the report has %d tests; the limit is %d", len(r.Tests), maxTests)
 	}
 	for _, t := range r.Tests {
 		if t.Outcome != api.TestPassed {
@@ -134,11 +136,11 @@ func (n *Certificates) seen(ctx context.Context, r *api.TestReport) (passed []st
 		end, ofTasks := ends[t.Name]
 		switch {
 		case !ofTasks && t.Name != api.TestReachable && t.Name != api.TestBlueprint:
-			return nil, problem.InvalidReport("there is no test %.64q", t.Name)
+			return nil, problem.InvalidReport("unknown test %.64q", t.Name)
 		case slices.Contains(passed, t.Name):
-			return nil, problem.InvalidReport("test %s is there twice", t.Name)
+			return nil, problem.InvalidReport("test %s is listed twice", t.Name)
 		case ofTasks && len(t.Tasks) == 0, len(t.Tasks) > maxTestTasks:
-			return nil, problem.InvalidReport("test %s names %d tasks, want 1 to %d", t.Name, len(t.Tasks), maxTestTasks)
+			return nil, problem.InvalidReport("test %s lists %d tasks; want 1 to %d", t.Name, len(t.Tasks), maxTestTasks)
 		}
 		for i, id := range t.Tasks {
 			is, err := n.tasks.Task(ctx, id, 0)
@@ -146,9 +148,9 @@ func (n *Certificates) seen(ctx context.Context, r *api.TestReport) (passed []st
 			case err != nil:
 				return nil, err
 			case is.FleetID != r.FleetID || !had(&is, r.AgentID, t.Name):
-				return nil, problem.InvalidReport("test %s: task %s is of fleet %s, and agent %q had it", t.Name, id, is.FleetID, is.AgentID)
+				return nil, problem.InvalidReport("test %s: task %s was not run by the tested agent in its test fleet (fleet %s, agent %q)", t.Name, id, is.FleetID, is.AgentID)
 			case i == 0 && is.State != end.String():
-				return nil, problem.InvalidReport("test %s: task %s is %s, and %s if it was passed", t.Name, id, is.State, end)
+				return nil, problem.InvalidReport("test %s: task %s is %s; a pass requires %s", t.Name, id, is.State, end)
 			}
 		}
 		passed = append(passed, t.Name)
@@ -156,8 +158,8 @@ func (n *Certificates) seen(ctx context.Context, r *api.TestReport) (passed []st
 	return passed, nil
 }
 
-// had says that a task of a test was the agent's. One that was cancelled is nobody's any more,
-// and one that an orchestrator was given is another's, to whom it handed the task over.
+// had reports whether the agent held a test's task. A cancelled task has no agent and is accepted.
+// In the orchestrator test, the agent must have handed the task off to its current agent.
 func had(t *api.Task, agent, test string) bool {
 	switch {
 	case test == api.TestOrchestrator:
@@ -181,7 +183,7 @@ func earned(r *api.TestReport, passed []string) ledger.Tier {
 	return ledger.TierNone
 }
 
-// missing are the tests that would have earned the tier that takes least.
+// missing returns the tests still needed for the "ready" tier.
 func missing(passed []string) (names []string) {
 	for _, name := range tiers[1].need {
 		if !slices.Contains(passed, name) {

@@ -16,19 +16,19 @@ import (
 	"github.com/quorate/quorate/node/internal/tasks"
 )
 
-// Certificates knows what agents have shown.
+// Certificates issues and manages agent certificates.
 type Certificates struct {
 	*route.Router
 	agents *agents.Agents
 	tasks  *tasks.Tasks
 }
 
-// New makes the room over what a and t know.
+// New returns a Certificates.
 func New(r *route.Router, a *agents.Agents, t *tasks.Tasks) *Certificates {
 	return &Certificates{r, a, t}
 }
 
-// fresh has this node's replica know all that was acknowledged before.
+// fresh waits until the local control replica has applied all acknowledged writes.
 func (n *Certificates) fresh(ctx context.Context) error {
 	ctx, cancel := route.Bounded(ctx)
 	defer cancel()
@@ -48,7 +48,7 @@ func (n *Certificates) shown(x *ledger.Certificate, cluster [16]byte) api.Certif
 	return out
 }
 
-// Certificate reads an agent's, also one that counts no more.
+// Certificate returns an agent's certificate, even if it is no longer valid.
 func (n *Certificates) Certificate(ctx context.Context, agent string) (out api.Certificate, err error) {
 	if err := n.fresh(ctx); err != nil {
 		return out, err
@@ -66,7 +66,7 @@ func (n *Certificates) Certificate(ctx context.Context, agent string) (out api.C
 	return out, nil
 }
 
-// Certificates lists those that f selects.
+// Certificates lists the certificates that match f.
 func (n *Certificates) Certificates(ctx context.Context, f api.CertificateFilter) (api.CertificatePage, error) {
 	page := api.CertificatePage{Certificates: []api.Certificate{}}
 	limit, err := problem.PageLimit(f.Limit)
@@ -98,7 +98,8 @@ func (n *Certificates) Certificates(ctx context.Context, f api.CertificateFilter
 	return page, nil
 }
 
-// Certification is the published answer about an agent. One that nobody knows is not certified.
+// Certification returns an agent's status in the published format. An unknown agent is reported as
+// not certified.
 func (n *Certificates) Certification(ctx context.Context, agent string) (api.Certification, error) {
 	c, err := n.Certificate(ctx, agent)
 	out := api.Certification{Platform: agent, Certified: c.Valid, Why: c.Why}
@@ -113,7 +114,7 @@ func (n *Certificates) Certification(ctx context.Context, agent string) (api.Cer
 	return out, nil
 }
 
-// Withdraw takes an agent's certificate away.
+// Withdraw revokes an agent's certificate.
 func (n *Certificates) Withdraw(ctx context.Context, agent, reason string) error {
 	by := api.CallerOf(ctx).Name
 	if e := spec.CheckBy(by); e != nil {
@@ -141,7 +142,7 @@ func (n *Certificates) change(ctx context.Context, agent string, c ledger.Comman
 
 var tierNames = []string{api.TierBlueprint, api.TierReady, api.TierCertified}
 
-// Demands says what a fleet asks of its agents; nothing of its own: what all fleets ask.
+// Demands returns a fleet's certification requirements, falling back to the default for all fleets.
 func (n *Certificates) Demands(ctx context.Context, fleet string) (api.FleetCertification, error) {
 	out := api.FleetCertification{FleetID: fleet, Demands: []api.TierDemand{}}
 	if err := n.fresh(ctx); err != nil {
@@ -170,7 +171,8 @@ func (n *Certificates) Demands(ctx context.Context, fleet string) (api.FleetCert
 	return out, nil
 }
 
-// SetDemands replaces what a fleet asks of its agents; remove: nothing of its own any more.
+// SetDemands replaces a fleet's certification requirements. If remove is true, it resets them to
+// the default.
 func (n *Certificates) SetDemands(ctx context.Context, in api.FleetCertification, remove bool) (api.FleetCertification, error) {
 	c := &ledger.FleetDemands{Fleet: in.FleetID, Remove: remove, Only: in.OnlyAgent, By: in.By}
 	if e := spec.CheckBy(in.By); e != nil {
@@ -186,13 +188,13 @@ func (n *Certificates) SetDemands(ctx context.Context, in api.FleetCertification
 	}
 	switch {
 	case !remove && len(in.Demands) == 0 && in.OnlyAgent == "":
-		return in, problem.InvalidDemand("demands is empty: DELETE leaves the fleet to the default")
+		return in, problem.InvalidDemand("demands is empty; use DELETE to reset the fleet to the default")
 	case len(in.Demands) > ledger.MaxDemands:
-		return in, problem.InvalidDemand("%d demands, at most %d", len(in.Demands), ledger.MaxDemands)
+		return in, problem.InvalidDemand("demands has %d entries; the limit is %d", len(in.Demands), ledger.MaxDemands)
 	case !(in.Seconds >= 0 && in.Seconds <= api.CertificateLife.Seconds()):
-		return in, problem.InvalidDemand("for_seconds %g is not within 0 and a year", in.Seconds)
+		return in, problem.InvalidDemand("for_seconds %g must be between 0 and one year", in.Seconds)
 	case in.FleetID == ledger.EveryFleet && in.OnlyAgent != "":
-		return in, problem.InvalidDemand("one agent can't have the tasks of all fleets")
+		return in, problem.InvalidDemand("only_agent cannot be set for all fleets")
 	}
 	c.LifeMillis = int64(in.Seconds * 1000)
 	for _, d := range in.Demands {
@@ -214,7 +216,7 @@ func (n *Certificates) SetDemands(ctx context.Context, in api.FleetCertification
 	return n.Demands(ctx, in.FleetID)
 }
 
-// Check adds the doctor's line about certificates.
+// Check adds the status of certificates to the doctor report.
 func (n *Certificates) Check(_ context.Context, add route.AddCheck) {
 	counts, lost := 0, 0
 	n.Control.View(func(c *ledger.Control) {
@@ -224,5 +226,5 @@ func (n *Certificates) Check(_ context.Context, add route.AddCheck) {
 			}
 		}
 	})
-	add(6, "certification", "ok", "", "agents with a certificate: %d; that lost theirs: %d", counts-lost, lost)
+	add(6, "certification", "ok", "", "agents with a valid certificate: %d; with an expired or revoked one: %d", counts-lost, lost)
 }

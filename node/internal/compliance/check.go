@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// roots are the first parts of field paths.
+// roots are the valid first components of a field path.
 var roots = []string{"action", "agent_id", "approvers", "context", "data_classification", "description", "fleet_id",
 	"guarantee", "input", "regulation_refs", "reversible", "session_id", "target", "verb"}
 
@@ -32,7 +32,7 @@ func (v *Validation) prepare() error {
 	}
 	if v.Expression != "" {
 		if v.Field != "" || operators > 0 {
-			return errors.New("cel stands alone: no field and no other operator beside it")
+			return errors.New("cel cannot be combined with a field or another operator")
 		}
 		var err error
 		v.program, err = expressions.Compile(v.Expression)
@@ -42,7 +42,7 @@ func (v *Validation) prepare() error {
 	case operators != 1:
 		return fmt.Errorf("field %q has %d operators: want exactly one of equals, exists, in, not_in, greater_than, less_than, or cel", v.Field, operators)
 	case v.paths == nil && !knownField(v.Field):
-		return fmt.Errorf("field %q: fields begin with %s", v.Field, strings.Join(roots, ", "))
+		return fmt.Errorf("field %q must begin with one of: %s", v.Field, strings.Join(roots, ", "))
 	case len(v.In) > MaxValues || len(v.NotIn) > MaxValues:
 		return fmt.Errorf("field %q lists more than %d values", v.Field, MaxValues)
 	}
@@ -51,14 +51,14 @@ func (v *Validation) prepare() error {
 			switch x.(type) {
 			case nil, string, bool, int, int64, uint64, float64:
 			default:
-				return fmt.Errorf("field %q is compared with %T: want text, a number or a truth value", v.Field, x)
+				return fmt.Errorf("field %q is compared with %T: want a string, number or boolean", v.Field, x)
 			}
 		}
 	}
 	return nil
 }
 
-// holds says whether the intent fulfils the validation. why is for people.
+// holds reports whether the intent passes the validation. why is a human-readable explanation.
 func (v *Validation) holds(task map[string]any) (ok bool, why string) {
 	if v.program != nil {
 		return v.program.Holds(map[string]any{"task": task})
@@ -82,7 +82,7 @@ func (v *Validation) holds(task map[string]any) (ok bool, why string) {
 	case v.Exists != nil:
 		return found == *v.Exists, v.Field + " " + show()
 	case v.NotIn != nil:
-		// What is missing is in no list; exists asks for its presence.
+		// A missing field passes not_in. Use exists to require it.
 		return !contains(v.NotIn, value, found), v.Field + " " + show()
 	case v.In != nil:
 		return contains(v.In, value, found), v.Field + " " + show()
@@ -96,7 +96,7 @@ func (v *Validation) holds(task map[string]any) (ok bool, why string) {
 	return found && isNumber && n < *v.LessThan, v.Field + " " + show()
 }
 
-// lookup follows a path of names; JSON null counts as missing.
+// lookup resolves a dot-separated path. JSON null counts as missing.
 func lookup(task map[string]any, path string) (any, bool) {
 	var at any = task
 	for name := range strings.SplitSeq(path, ".") {
@@ -142,16 +142,16 @@ func number(v any) (float64, bool) {
 	return 0, false
 }
 
-// brief shows a value without spreading what may be personal: text by its
-// length, only numbers and truth values as they are.
+// brief describes a value without revealing personal data. It prints only numbers and booleans
+// verbatim.
 func brief(v any) string {
 	switch x := v.(type) {
 	case string:
-		return fmt.Sprintf("a text of %d bytes that does not fit", len(x))
+		return fmt.Sprintf("a non-matching string of %d bytes", len(x))
 	case map[string]any:
 		return "an object"
 	case []any:
-		return fmt.Sprintf("a list of %d", len(x))
+		return fmt.Sprintf("a list of %d items", len(x))
 	}
 	return fmt.Sprint(v)
 }

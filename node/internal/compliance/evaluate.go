@@ -8,21 +8,21 @@ import (
 	"fmt"
 )
 
-// Intent is what is about to be done.
+// Intent describes a task or action that is about to run.
 type Intent struct {
 	Fleet, Agent, Session string
 	Action, Target        string
 	Description           string
 	Guarantee             string // best_effort, at_least_once or exactly_once
 	Reversible            bool
-	Approvers             int // asked for by the submitter
+	Approvers             int // approvals requested by the submitter
 	Classification        string
 	Regulations           []string
 	Input, Context        json.RawMessage
-	Recorded              bool // it is in the audit log, whatever is decided
+	Recorded              bool // the decision is written to the audit log, whatever it is
 }
 
-// Violation is one rule that does not hold.
+// Violation describes one rule that an intent violates.
 type Violation struct {
 	Pack      string            `json:"pack"` // ID@version
 	Rule      string            `json:"rule"`
@@ -30,27 +30,27 @@ type Violation struct {
 	Severity  Severity          `json:"severity"`
 	Effect    Effect            `json:"effect"`
 	Message   string            `json:"message"`
-	Why       string            `json:"why"`                       // which validation, and what it found
+	Why       string            `json:"why"`                       // the failed validation and the value found
 	Evidence  map[string]string `json:"evidence_sha256,omitempty"` // field → SHA-256 of its JSON
 	approvers int
 	level     string
 }
 
-// Decision is what the packs say about an intent.
+// Decision is the result of evaluating packs against an intent.
 type Decision struct {
-	Packs      []string    `json:"packs"` // that were asked, ID@version
+	Packs      []string    `json:"packs"` // packs evaluated, as ID@version
 	Triggered  int         `json:"rules_triggered"`
 	Refused    bool        `json:"refused"`
-	Approvers  int         `json:"approvers_required"`           // at least so many
-	Level      string      `json:"guarantee_required,omitempty"` // at least this one
-	Free       string      `json:"auto_approved_by,omitempty"`   // the manifest that says that no person has to be asked
+	Approvers  int         `json:"approvers_required"`           // minimum
+	Level      string      `json:"guarantee_required,omitempty"` // minimum
+	Free       string      `json:"auto_approved_by,omitempty"`   // the manifest that waives approval
 	Violations []Violation `json:"violations"`
 
-	Seen map[string]string `json:"-"` // what rules looked at, for the record
+	Seen map[string]string `json:"-"` // digests of the fields that rules read, for the audit record
 }
 
-// Decisive is the first violation of the strictest effect that took place, nil
-// without one. Of two that ask people, that which asks more is the stricter.
+// Decisive returns the first violation with the strictest effect, or nil if there are only
+// warnings. Among approval rules, the one that requires more approvers is stricter.
 func (d *Decision) Decisive() *Violation {
 	var out *Violation
 	rank := map[Effect]int{RaiseLevel: 1, RequireApproval: 2, Refuse: 3}
@@ -62,8 +62,8 @@ func (d *Decision) Decisive() *Violation {
 	return out
 }
 
-// References are the regulations of all violated rules and of the intent,
-// without repetition, in order.
+// References returns the regulation references of the intent and of all violated rules, in order
+// and without duplicates.
 func (d *Decision) References(in *Intent) []string {
 	var out []string
 	seen := map[string]bool{}
@@ -92,8 +92,8 @@ func levelRank(level string) int {
 	return 0
 }
 
-// Evaluate checks an intent against packs, in their order. An error means that
-// the intent's JSON does not parse.
+// Evaluate checks an intent against packs, in order. It returns an error only if the intent's JSON
+// is invalid.
 func Evaluate(packs []*Pack, in *Intent) (Decision, error) {
 	d := Decision{Packs: []string{}, Violations: []Violation{}}
 	var task map[string]any
@@ -128,8 +128,8 @@ func Evaluate(packs []*Pack, in *Intent) (Decision, error) {
 	return d, nil
 }
 
-// add notes a violation and its effect. A level that is there already, or
-// approvers that are asked for already, fulfil the rule.
+// add records a violation and applies its effect. A rule is satisfied if the intent already has the
+// required guarantee level or number of approvers.
 func (d *Decision) add(v Violation, in *Intent) {
 	switch v.Effect {
 	case RequireApproval:
@@ -169,8 +169,8 @@ func (r *Rule) violated(p *Pack, task map[string]any) (list []Violation) {
 	return list
 }
 
-// evidence keeps digests: what a rule looked at can be proved later by who has
-// the value, and the record tells nobody else.
+// evidence returns the digests of the rule's evidence fields. Someone who has a value can later
+// prove that the rule saw it, but the record does not contain the value.
 func (r *Rule) evidence(task map[string]any) map[string]string {
 	if len(r.Evidence) == 0 {
 		return nil
@@ -178,7 +178,7 @@ func (r *Rule) evidence(task map[string]any) map[string]string {
 	out := make(map[string]string, len(r.Evidence))
 	for _, f := range r.Evidence {
 		if value, ok := lookup(task, f); ok {
-			b, err := json.Marshal(value) // sorted keys, what JSON decoding made
+			b, err := json.Marshal(value) // canonical: Marshal sorts map keys
 			if err != nil {
 				continue
 			}
@@ -189,7 +189,7 @@ func (r *Rule) evidence(task map[string]any) map[string]string {
 	return out
 }
 
-// fields are what rules see.
+// fields returns the task map that rules evaluate.
 func (in *Intent) fields() (map[string]any, error) {
 	refs := make([]any, len(in.Regulations))
 	for i, s := range in.Regulations {

@@ -5,5 +5,5 @@ import (
 	"github.com/quorate/quorate/node/internal/expr"
 )
 
-// expressions speak of the task.
+// expressions is the CEL environment for rules. Its only variable is task.
 var expressions = expr.New(cel.Variable("task", cel.MapType(cel.StringType, cel.DynType)))

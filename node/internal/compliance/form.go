@@ -4,7 +4,7 @@ import (
 	"github.com/quorate/quorate/node/internal/yamlfile"
 )
 
-// form is how a pack is written.
+// form is the file format of a pack.
 type form int
 
 const (
@@ -14,8 +14,8 @@ const (
 	wrappedManifest
 )
 
-// formOf tells by the fields that only one form has. What is no YAML is taken for the
-// node's own, whose parser says why.
+// formOf detects a pack's format from its distinguishing fields. Invalid YAML is treated as the
+// native format, whose parser reports the error.
 func formOf(text []byte) form {
 	var x struct {
 		Pack       any `yaml:"pack"`
@@ -39,7 +39,8 @@ func formOf(text []byte) form {
 	return own
 }
 
-// reader is what a text of the form is decoded into, and what makes p of it then.
+// reader returns the decoding target for the format, and a function that converts the decoded value
+// into p.
 func (f form) reader(p *Pack) (into any, made func() error) {
 	switch f {
 	case published:
@@ -57,5 +58,5 @@ func (f form) reader(p *Pack) (into any, made func() error) {
 	return p, func() error { return nil }
 }
 
-// Own says that a release before this one reads the pack, too.
+// Own reports whether the pack is in the native format, which older releases can also read.
 func (p *Pack) Own() bool { return p.form == own }

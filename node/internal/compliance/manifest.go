@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// manifest is what a fleet declares of itself, as Works With Agents publishes it: where
-// data may be, and when people are asked.
+// manifest is a fleet's compliance manifest in the Works With Agents format. It declares data
+// residency and human approval requirements.
 type manifest struct {
 	ID          string `yaml:"manifest_id"`
 	Version     string `yaml:"version"`
@@ -33,24 +33,24 @@ type manifest struct {
 	} `yaml:"regulations"`
 }
 
-// bound says where data of a class may be.
+// bound restricts the location of one data class.
 type bound struct {
-	Allowed any  `yaml:"allowed_regions"` // a list, or a star
+	Allowed any  `yaml:"allowed_regions"` // a list, or "*"
 	OnPrem  bool `yaml:"requires_on_prem"`
 }
 
-// asked is an action that people are asked about, or are not.
+// asked describes an action that requires human approval or is exempt from it.
 type asked struct {
 	Action          string   `yaml:"action"`
 	Classifications []string `yaml:"data_classification"`
 	Approvers       int      `yaml:"required_approvers"`
-	Timeout         int      `yaml:"timeout_seconds"` // a task's own deadline ends its waiting
+	Timeout         int      `yaml:"timeout_seconds"` // ignored; the task's deadline limits the wait
 	From            *float64 `yaml:"threshold_usd"`
 	Most            *float64 `yaml:"max_cost_usd"`
 	Legal           bool     `yaml:"legal_required"`
 }
 
-// regions reads a list of regions; any is a star.
+// regions parses a list of regions. everywhere is true if the list is absent or has "*".
 func regions(v any) (list []string, everywhere bool, err error) {
 	switch x := v.(type) {
 	case nil:
@@ -64,17 +64,17 @@ func regions(v any) (list []string, everywhere bool, err error) {
 		for _, r := range x {
 			s, ok := r.(string)
 			if !ok {
-				return nil, false, fmt.Errorf("region %v is no text", r)
+				return nil, false, fmt.Errorf("region %v is not a string", r)
 			}
 			everywhere = everywhere || s == "*"
 			list = append(list, s)
 		}
 		return list, everywhere, nil
 	}
-	return nil, false, fmt.Errorf("regions are %T, want a list", v)
+	return nil, false, fmt.Errorf("regions have type %T; want a list", v)
 }
 
-// into makes rules of a manifest: regions first, then classes, then people.
+// into converts the manifest to rules in p: regions first, then data classes, then approvals.
 func (m *manifest) into(p *Pack) error {
 	p.ID, p.Version, p.Title = strings.ToLower(m.ID), m.Version, "Compliance manifest of fleet "+cmp.Or(m.Fleet, "any")
 	if !slices.Contains([]string{"log", "hash", "full-replay"}, m.Audit) {
@@ -84,12 +84,12 @@ func (m *manifest) into(p *Pack) error {
 	if err != nil {
 		return err
 	}
-	at := "" // where a task is that does not say so
+	at := "" // default region for a task that names none
 	if len(home) > 0 {
 		at = home[0]
 	}
 	places := []string{"input.region", "input.destination_region"}
-	p.add("region", places, "data may be in "+or(home, everywhere)+" only", Trigger{Verbs: []string{"*:*"}}, func(task map[string]any) (bool, string) {
+	p.add("region", places, "data is restricted to "+or(home, everywhere)+" only", Trigger{Verbs: []string{"*:*"}}, func(task map[string]any) (bool, string) {
 		r := regionOf(task, at)
 		return (everywhere || has(home, r)) && !has(m.Sovereignty.Forbidden, r), "the region is " + r
 	})
@@ -99,7 +99,7 @@ func (m *manifest) into(p *Pack) error {
 		if err != nil {
 			return fmt.Errorf("class %s: %w", class, err)
 		}
-		says := class + " data stays in " + or(list, anywhere)
+		says := class + " data must stay in " + or(list, anywhere)
 		if b.OnPrem {
 			says += ", on premises (is_on_prem: true)"
 		}
@@ -108,7 +108,7 @@ func (m *manifest) into(p *Pack) error {
 			reads = append(slices.Clone(places), "input.is_on_prem")
 		}
 		id := "class-" + class
-		if !nameForm.MatchString(id) { // PHI, or special_category
+		if !nameForm.MatchString(id) { // for example, PHI
 			id = ruleID("class", i, class)
 		}
 		p.add(id, reads, says, Trigger{Classifications: []string{class}}, func(task map[string]any) (bool, string) {
@@ -123,18 +123,18 @@ func (m *manifest) into(p *Pack) error {
 	return nil
 }
 
-// people asks them.
+// people adds the human approval rules.
 func (m *manifest) people(p *Pack) error {
 	for i, t := range m.People.Triggers {
 		if t.Action == "" {
 			return fmt.Errorf("human_in_the_loop: trigger %d has no action", i+1)
 		}
-		says := "people decide about " + t.Action
+		says := "human approval is required for " + t.Action
 		if t.From != nil {
-			says += fmt.Sprintf(" from %g USD on (cost_usd)", *t.From)
+			says += fmt.Sprintf(" at %g USD or more (cost_usd)", *t.From)
 		}
 		if t.Legal {
-			says += "; one of them is to be of the legal department"
+			says += "; one approver must be from the legal department"
 		}
 		var reads []string
 		if t.From != nil || slices.ContainsFunc(m.People.Free, func(f asked) bool { return f.Most != nil && f.Action == t.Action }) {
@@ -143,7 +143,7 @@ func (m *manifest) people(p *Pack) error {
 		r := p.add(ruleID("people", i, t.Action), reads, says,
 			Trigger{Verbs: []string{verb(t.Action)}, Classifications: t.Classifications}, func(task map[string]any) (bool, string) {
 				cost, known := costOf(task)
-				return m.free(task) || t.From != nil && known && cost < *t.From, "nobody was asked yet"
+				return m.free(task) || t.From != nil && known && cost < *t.From, "no approval has been requested"
 			})
 		r.Effect, r.Approvers = RequireApproval, max(t.Approvers, 1)
 	}
@@ -156,7 +156,7 @@ func (m *manifest) people(p *Pack) error {
 	return nil
 }
 
-// free says that nobody has to be asked.
+// free reports whether the task matches an auto-approval entry.
 func (m *manifest) free(task map[string]any) bool {
 	action, target, class := subjectOf(task)
 	return slices.ContainsFunc(m.People.Free, func(t asked) bool {
@@ -166,10 +166,10 @@ func (m *manifest) free(task map[string]any) bool {
 	})
 }
 
-// maxOfName bounds what a rule's ID has of the name that it is about.
+// maxOfName limits the length of the name embedded in a generated rule ID.
 const maxOfName = 40
 
-// ruleID names the rule that the manifest has at a place, whatever letters are in its name.
+// ruleID generates a valid rule ID from a manifest entry's kind, position and name.
 func ruleID(kind string, at int, name string) string {
 	name = notWord.ReplaceAllString(strings.ToLower(name), "-")
 	return fmt.Sprintf("%s-%d-%s", kind, at+1, name[:min(len(name), maxOfName)])
@@ -188,7 +188,7 @@ func (p *Pack) add(id string, reads []string, says string, on Trigger, test func
 	return &p.Rules[len(p.Rules)-1]
 }
 
-// find looks for a field in an intent's input, then in its context.
+// find looks up a field in an intent's input, then in its context.
 func find(task map[string]any, names ...string) (any, bool) {
 	for _, name := range names {
 		for _, at := range []string{"input.", "context.", "context.parameters."} {

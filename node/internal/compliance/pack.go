@@ -18,15 +18,15 @@ import (
 // Limits of a pack.
 const (
 	MaxPackBytes   = 256 << 10
-	MaxRules       = 256 // a pack
-	MaxValidations = 32  // a rule
-	MaxValues      = 256 // of in and not_in
-	MaxApprovers   = 16  // a rule may ask for
+	MaxRules       = 256 // per pack
+	MaxValidations = 32  // per rule
+	MaxValues      = 256 // per in or not_in list
+	MaxApprovers   = 16  // per rule
 	MaxTextBytes   = 2048
 )
 
-// Severity says how much a violation weighs. A critical one has an effect, a
-// warning is recorded.
+// Severity is the seriousness of a violation. A critical violation has an effect; a warning is only
+// recorded.
 type Severity string
 
 // The severities.
@@ -35,14 +35,14 @@ const (
 	Warning  Severity = "warning"
 )
 
-// Effect is what a violated critical rule does to the intent.
+// Effect is the consequence of violating a rule.
 type Effect string
 
-// The effects, from mild to strict.
+// The effects, from least to most strict.
 const (
-	Warn            Effect = "warn"             // of warnings: recorded, nothing more
-	RaiseLevel      Effect = "raise_level"      // the guarantee level becomes at least the rule's
-	RequireApproval Effect = "require_approval" // at least the rule's number of approvers
+	Warn            Effect = "warn"             // only recorded; used by warnings
+	RaiseLevel      Effect = "raise_level"      // raises the guarantee to at least the rule's level
+	RequireApproval Effect = "require_approval" // requires at least the rule's number of approvers
 	Refuse          Effect = "refuse"
 )
 
@@ -56,7 +56,7 @@ type Pack struct {
 
 	digest [32]byte
 	form   form
-	free   func(task map[string]any) bool // of manifests: nobody has to be asked
+	free   func(task map[string]any) bool // manifests only: reports whether approval is waived
 }
 
 // Rule is one requirement.
@@ -71,14 +71,14 @@ type Rule struct {
 	Approvers   int          `yaml:"approvers" json:"approvers,omitempty"`
 	Level       string       `yaml:"level" json:"level,omitempty"`
 	Message     string       `yaml:"message" json:"message"`
-	Evidence    []string     `yaml:"evidence" json:"evidence,omitempty"` // fields kept with the decision, as digests
+	Evidence    []string     `yaml:"evidence" json:"evidence,omitempty"` // fields whose digests are recorded with the decision
 
-	Required []Proof `yaml:"-" json:"evidence_required,omitempty"` // of published packs: what an auditor asks for
-	every    bool    // each validation that does not hold is a violation of its own
+	Required []Proof `yaml:"-" json:"evidence_required,omitempty"` // published packs only: evidence that an auditor needs
+	every    bool    // report every failed validation, not only the first
 }
 
-// Trigger says which intents a rule is about: all of its parts that are given
-// must fit. An empty trigger is a mistake.
+// Trigger selects the intents that a rule applies to. Every field that is set must match. An empty
+// trigger is invalid.
 type Trigger struct {
 	Verbs           []string `yaml:"verbs" json:"verbs,omitempty"` // action:target; * in either part
 	Classifications []string `yaml:"data_classification" json:"data_classification,omitempty"`
@@ -95,26 +95,26 @@ type Validation struct {
 	GreaterThan *float64 `yaml:"greater_than" json:"greater_than,omitempty"`
 	LessThan    *float64 `yaml:"less_than" json:"less_than,omitempty"`
 	Expression  string   `yaml:"cel" json:"cel,omitempty"`
-	Message     string   `yaml:"message" json:"message,omitempty"` // in place of the rule's
+	Message     string   `yaml:"message" json:"message,omitempty"` // overrides the rule's message
 
 	program *expr.Program
 
-	// Of published packs and manifests.
-	paths     []string // where the field may be
+	// The remaining fields are used by published packs and manifests.
+	paths     []string // candidate locations of the field
 	test      func(task map[string]any) (ok bool, why string)
-	reads     []string // of the payload, by test
-	effect    Effect   // in place of the rule's
+	reads     []string // payload fields that test reads
+	effect    Effect   // overrides the rule's effect
 	approvers int
 	level     string
 }
 
-// Name is the pack's ID and version as records carry it.
+// Name returns ID@version, as used in audit records.
 func (p *Pack) Name() string { return p.ID + "@" + p.Version }
 
-// Digest is SHA-256 over the pack's text.
+// Digest returns the SHA-256 of the pack's text.
 func (p *Pack) Digest() [32]byte { return p.digest }
 
-// DigestHex is Digest in hexadecimal.
+// DigestHex returns Digest in hexadecimal.
 func (p *Pack) DigestHex() string { return hex.EncodeToString(p.digest[:]) }
 
 var (
@@ -122,12 +122,12 @@ var (
 	versionForm = regexp.MustCompile(`^[0-9]+(\.[0-9]+){0,2}$`)
 )
 
-// Parse reads a pack to be entered. The error joins every mistake found, each with
-// the rule or line it is in.
+// Parse parses and validates a new pack. The error joins all problems found, each with its rule or
+// line.
 func Parse(text []byte) (*Pack, error) {
 	doc, err := yamlfile.Parse(text)
 	if err != nil {
-		return nil, fmt.Errorf("pack does not parse: %w", err)
+		return nil, fmt.Errorf("cannot parse the pack: %w", err)
 	}
 	p, err := decode(text)
 	if err == nil {
@@ -141,8 +141,9 @@ func Parse(text []byte) (*Pack, error) {
 	return p, nil
 }
 
-// Stored reads a pack that was entered under a name: its ID and version, whatever
-// a release made of them. Its values are what every release reads.
+// Stored parses a pack that is already stored under name (ID@version). The name overrides the ID
+// and version in the text, because releases have derived them differently. Stored skips the checks
+// for ambiguous YAML values.
 func Stored(name string, text []byte) (*Pack, error) {
 	p, err := decode(text)
 	if err != nil {
@@ -157,23 +158,23 @@ func Stored(name string, text []byte) (*Pack, error) {
 
 func decode(text []byte) (*Pack, error) {
 	if len(text) > MaxPackBytes {
-		return nil, fmt.Errorf("pack of %d bytes, at most %d", len(text), MaxPackBytes)
+		return nil, fmt.Errorf("the pack has %d bytes; the limit is %d", len(text), MaxPackBytes)
 	}
 	p := &Pack{digest: sha256.Sum256(text), form: formOf(text)}
 	into, made := p.form.reader(p)
 	if err := yamlfile.DecodeAccepted(text, into, true); errors.Is(err, io.EOF) {
 		return nil, errors.New("the pack is empty")
 	} else if err != nil {
-		return nil, fmt.Errorf("pack does not parse: %w", err)
+		return nil, fmt.Errorf("cannot parse the pack: %w", err)
 	}
 	return p, made()
 }
 
-// prepare prepares the rules; the error joins every mistake.
+// prepare validates the pack and prepares its rules. The error joins all problems found.
 func (p *Pack) prepare() error {
 	var errs []error
 	if !nameForm.MatchString(p.ID) {
-		errs = append(errs, fmt.Errorf("pack %q: want a name of lower-case letters, digits, dots and dashes, at most 64", p.ID))
+		errs = append(errs, fmt.Errorf("pack %q: want at most 64 lowercase letters, digits, dots, underscores and dashes", p.ID))
 	}
 	if !versionForm.MatchString(p.Version) {
 		errs = append(errs, fmt.Errorf("version %q: want numbers and dots, such as 1.2.0", p.Version))
@@ -195,11 +196,11 @@ func (p *Pack) prepare() error {
 	return errors.Join(errs...)
 }
 
-// prepare fills in defaults, compiles expressions and returns the mistakes.
+// prepare fills in defaults, compiles expressions and returns all validation errors.
 func (r *Rule) prepare() (errs []error) {
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if id := r.ID; !nameForm.MatchString(id) && !(r.every && nameForm.MatchString(strings.ToLower(id))) {
-		bad("id %q: want a name of lower-case letters, digits, dots and dashes, at most 64", r.ID)
+		bad("id %q: want at most 64 lowercase letters, digits, dots, underscores and dashes", r.ID)
 	}
 	if r.Severity == "" {
 		r.Severity = Critical
@@ -208,7 +209,7 @@ func (r *Rule) prepare() (errs []error) {
 	case r.Severity != Critical && r.Severity != Warning:
 		bad("severity %q: want critical or warning", r.Severity)
 	case r.Severity == Warning && r.Effect != "" && r.Effect != Warn:
-		bad("a warning has no effect: on_violation %q wants severity critical", r.Effect)
+		bad("on_violation %q requires severity critical; a warning has no effect", r.Effect)
 	case r.Severity == Warning:
 		r.Effect = Warn
 	case r.Effect == "":
@@ -229,7 +230,7 @@ func (r *Rule) prepare() (errs []error) {
 	case Refuse:
 	case Warn:
 		if r.Severity == Critical {
-			bad("on_violation warn wants severity warning")
+			bad("on_violation warn requires severity warning")
 		}
 	default:
 		bad("on_violation %q: want refuse, require_approval or raise_level", r.Effect)
@@ -248,7 +249,7 @@ func (r *Rule) prepare() (errs []error) {
 	}
 	for _, f := range r.Evidence {
 		if !knownField(f) {
-			bad("evidence %q: fields begin with %s", f, strings.Join(roots, ", "))
+			bad("evidence %q must begin with one of: %s", f, strings.Join(roots, ", "))
 		}
 	}
 	return errs
@@ -256,7 +257,7 @@ func (r *Rule) prepare() (errs []error) {
 
 func (t *Trigger) check() (errs []error) {
 	if len(t.Verbs) == 0 && len(t.Classifications) == 0 {
-		errs = append(errs, errors.New("trigger: name verbs, data_classification or both"))
+		errs = append(errs, errors.New("trigger: set verbs, data_classification or both"))
 	}
 	for _, v := range t.Verbs {
 		action, target, ok := strings.Cut(v, ":")
@@ -266,23 +267,24 @@ func (t *Trigger) check() (errs []error) {
 	}
 	for _, c := range t.Classifications {
 		if c == "" {
-			errs = append(errs, errors.New("trigger: an empty data_classification"))
+			errs = append(errs, errors.New("trigger: data_classification has an empty value"))
 		}
 	}
 	return errs
 }
 
-// Fits says whether a rule is about an intent.
+// Fits reports whether the trigger matches an intent.
 func (t *Trigger) Fits(in *Intent) bool { return t.fits(in.Action, in.Target, in.Classification) }
 
-// fits says whether an intent pulls the trigger. One that does not say what it does may
-// be any.
+// fits reports whether the trigger matches the action or one of its unqualified forms. An empty
+// action matches every verb.
 func (t *Trigger) fits(action, target, classification string) bool {
 	fits := func(action string) bool { return t.fitsAsWritten(action, target, classification) }
 	return fits(action) || slices.ContainsFunc(ledger.CoveringActions(action), fits)
 }
 
-// fitsAsWritten is fits for grants, which do not extend to qualified forms of an action.
+// fitsAsWritten is like fits, but matches only the exact action. It is used for exemptions, which
+// do not extend to qualified forms of an action.
 func (t *Trigger) fitsAsWritten(action, target, classification string) bool {
 	if len(t.Verbs) > 0 && action != "" && !slices.ContainsFunc(t.Verbs, func(v string) bool {
 		a, g, _ := strings.Cut(v, ":")

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// publishedPack is a rule pack as Works With Agents publishes it.
+// publishedPack is a rule pack in the format published by Works With Agents.
 type publishedPack struct {
 	Format     string          `yaml:"compliance_version"`
 	Regulation string          `yaml:"regulation"`
@@ -18,7 +18,7 @@ type publishedPack struct {
 	Rules      []PublishedRule `yaml:"rules"`
 }
 
-// PublishedRule is one of its rules.
+// PublishedRule is a rule in the published format.
 type PublishedRule struct {
 	ID          string           `yaml:"id" json:"id"`
 	Name        string           `yaml:"name" json:"name,omitempty"`
@@ -29,13 +29,14 @@ type PublishedRule struct {
 	Evidence    []Proof          `yaml:"evidence" json:"evidence"`
 }
 
-// PublishedTrigger says what a rule is about: all, if it is empty.
+// PublishedTrigger selects the intents that a published rule applies to. An empty trigger matches
+// all.
 type PublishedTrigger struct {
 	Events          []string `yaml:"events" json:"events,omitempty"` // actions, without their targets
 	Classifications []string `yaml:"data_classification" json:"data_classification,omitempty"`
 }
 
-// PublishedCheck is a field, an operator and what it compares with.
+// PublishedCheck is a condition in the published format: a field, an operator and a value.
 type PublishedCheck struct {
 	Field    string `yaml:"field" json:"field"`
 	Operator string `yaml:"operator" json:"operator"`
@@ -43,16 +44,16 @@ type PublishedCheck struct {
 	Message  string `yaml:"message" json:"message,omitempty"`
 }
 
-// Proof is something that an auditor asks for.
+// Proof describes a piece of evidence that an auditor needs.
 type Proof struct {
 	Type        string `yaml:"type" json:"type"`
 	Description string `yaml:"description" json:"description,omitempty"`
 }
 
-// levels are the published names of guarantees.
+// levels maps the published guarantee names to the native ones.
 var levels = map[string]string{"atp-1": "best_effort", "atp-2": "at_least_once", "atp-3": "exactly_once"}
 
-// Level is a guarantee by either name.
+// Level returns the native name of a guarantee, given its native or published name.
 func Level(name string) string {
 	name = strings.ToLower(name)
 	return cmp.Or(levels[name], name)
@@ -60,7 +61,7 @@ func Level(name string) string {
 
 var notWord = regexp.MustCompile(`[^a-z0-9]+`)
 
-// into makes rules of the node's own form.
+// into converts the pack to native rules in p.
 func (x *publishedPack) into(p *Pack) error {
 	p.ID = strings.Trim(notWord.ReplaceAllString(strings.ToLower(x.Regulation), "-"), "-")
 	p.Version, p.Title, p.Regulation = x.Version, x.Regulation, x.Regulation
@@ -75,7 +76,7 @@ func (x *publishedPack) into(p *Pack) error {
 	return errors.Join(errs...)
 }
 
-// severities that published texts may have, and what they weigh here.
+// severities maps published severities to native ones.
 var severities = map[string]Severity{"": Critical, "high": Critical, "medium": Warning, "low": Warning, "info": Warning}
 
 func (r *PublishedRule) own(regulation string) (Rule, error) {
@@ -108,12 +109,12 @@ func (r *PublishedRule) own(regulation string) (Rule, error) {
 	return out, errors.Join(errs...)
 }
 
-// own finds the field in an intent. What the node can see to itself, it does: a level is
-// raised, and a person asked.
+// own converts the check to a native validation. Checks on the guarantee level and on sign-off do
+// not reject the intent; they raise the level or require approval.
 func (c *PublishedCheck) own() (Validation, error) {
 	v := Validation{Field: strings.TrimPrefix(c.Field, "action."), Message: c.Message}
 	if v.Field == "" {
-		return v, errors.New("it is missing")
+		return v, errors.New("the field name is required")
 	}
 	if err := c.compare(&v); err != nil {
 		return v, err
@@ -149,7 +150,7 @@ func (c *PublishedCheck) own() (Validation, error) {
 	return v, nil
 }
 
-// compare sets the operator.
+// compare sets v's operator and operand.
 func (c *PublishedCheck) compare(v *Validation) error {
 	list, isList := c.Value.([]any)
 	n, isNumber := number(c.Value)
@@ -184,11 +185,11 @@ func (c *PublishedCheck) compare(v *Validation) error {
 		}
 		return nil
 	}
-	return fmt.Errorf("operator %q is not known: want equals, exists, in, not_in, greater_than or less_than", c.Operator)
+	return fmt.Errorf("unknown operator %q: want equals, exists, in, not_in, greater_than or less_than", c.Operator)
 }
 
-// pathsOf are where an intent may have a published field, the likeliest first: an
-// action's parameters are a task's input, and the rest of it is the context.
+// pathsOf returns the candidate locations of a published field in an intent, most likely first. A
+// published action's parameters map to the task's input, and its other fields to the context.
 func pathsOf(field string) []string {
 	root, rest, _ := strings.Cut(field, ".")
 	switch {
@@ -208,13 +209,13 @@ func pathsOf(field string) []string {
 	return []string{"context." + field, "input." + field}
 }
 
-// Published is a rule as Works With Agents writes them. An expression stands as a field
-// whose operator is cel.
+// Published converts a rule to the Works With Agents format. An expression becomes a check with the
+// operator "cel".
 func (r *Rule) Published() PublishedRule {
 	out := PublishedRule{ID: r.ID, Name: r.Title, Description: r.Message, Severity: string(r.Severity), Evidence: slices.Clone(r.Required),
 		Trigger: PublishedTrigger{Events: r.Trigger.Verbs, Classifications: r.Trigger.Classifications}, Validation: []PublishedCheck{}}
 	for _, f := range r.Evidence {
-		out.Evidence = append(out.Evidence, Proof{Type: f, Description: "its SHA-256 stands in the audit log"})
+		out.Evidence = append(out.Evidence, Proof{Type: f, Description: "the field's SHA-256 is recorded in the audit log"})
 	}
 	for i := range r.Validations {
 		out.Validation = append(out.Validation, r.Validations[i].published())
@@ -243,11 +244,11 @@ func (v *Validation) published() PublishedCheck {
 	return c
 }
 
-// Label is a pack's name as published texts write it: dtac-v2.1.
+// Label returns a pack name in the published style, such as dtac-v2.1.
 func Label(name string) string { return strings.ReplaceAll(name, "@", "-v") }
 
-// Covers says whether a pack, a regulation or a reference is about what somebody asks
-// for: dtac, DTAC or nhs-dtac-v2.1 for nhs-dtac@2.1.
+// Covers reports whether the name of a pack, regulation or reference contains the query asked,
+// ignoring case and punctuation. For example, dtac, DTAC and nhs-dtac-v2.1 all match nhs-dtac@2.1.
 func Covers(name, asked string) bool {
 	plain := func(s string) string { return notWord.ReplaceAllString(strings.ToLower(s), "") }
 	return strings.Contains(plain(Label(name)), plain(Label(asked)))

@@ -9,8 +9,8 @@ import (
 )
 
 // spellings returns the forms of a task that must all pass validation v: the task as submitted,
-// then the task without its action's qualifiers. Otherwise deploy@small would pass
-// `task.action != "deploy"`. A validation that names the qualified action decides about it alone.
+// then the task without its action's qualifiers. Otherwise deploy@small would pass `task.action !=
+// "deploy"`. If v names the qualified action, the less qualified forms are not checked.
 func (r *Rule) spellings(v *Validation, task map[string]any) []map[string]any {
 	forms := []map[string]any{task}
 	action, target, class := subjectOf(task)
@@ -44,7 +44,8 @@ func (r *Rule) holds(v *Validation, task map[string]any) (ok bool, why string) {
 	return ok, why
 }
 
-// recall is holds for a recorded task. A certain failure takes precedence over an unknown field.
+// recall is like holds, for a recorded task. A definite failure takes precedence over an unknown
+// field.
 func (r *Rule) recall(v *Validation, task map[string]any, seen map[string]string) (ok bool, unknown string) {
 	for _, form := range r.spellings(v, task) {
 		held, field := v.recall(form, seen)

@@ -13,22 +13,22 @@ import (
 	"github.com/quorate/quorate/node/internal/expr"
 )
 
-// Past is what the audit log has of an intent.
+// Past is the part of an intent that the audit log records.
 type Past struct {
 	Fleet, Action, Target     string
 	Guarantee, Classification string
 	Regulations               []string
 	Seen                      map[string]string // by field: the SHA-256 of its JSON, or Absent
-	Unasked                   bool              // nobody had to approve it
+	Unasked                   bool              // the task needed no approval
 }
 
-// Absent stands for the digest of a field that an intent did not have.
+// Absent replaces the digest of a field that the intent did not have.
 const Absent = "none"
 
-// maxSeenBytes bounds what a record has of the fields that rules looked at.
+// maxSeenBytes limits the size of the field digests in one record.
 const maxSeenBytes = 1 << 10
 
-// Seen writes fields and digests as records have them.
+// Seen encodes fields and their digests for an audit record.
 func Seen(fields map[string]string) string {
 	var b strings.Builder
 	for _, f := range slices.Sorted(maps.Keys(fields)) {
@@ -47,7 +47,7 @@ func Seen(fields map[string]string) string {
 	return b.String()
 }
 
-// ReadSeen reads what Seen wrote.
+// ReadSeen decodes the output of Seen.
 func ReadSeen(s string) map[string]string {
 	out := map[string]string{}
 	words := strings.Fields(s)
@@ -57,10 +57,10 @@ func ReadSeen(s string) map[string]string {
 	return out
 }
 
-// approvers is the field that says how many people a task asks for itself.
+// approvers is the field with the number of approvals that a task requests.
 const (
 	approvers     = "approvers"
-	mostApprovers = 16 // that a task may ask for
+	mostApprovers = 16 // maximum that a task may request
 )
 
 func (in *Past) approvers() (n int, known bool) {
@@ -72,7 +72,7 @@ func (in *Past) approvers() (n int, known bool) {
 	return 0, in.Unasked
 }
 
-// look notes the fields of the task's payload that the rule asks for.
+// look records the digests of the task fields that the rule reads.
 func (r *Rule) look(task map[string]any, into map[string]string) {
 	note := func(path string) {
 		if value, ok := lookup(task, path); ok {
@@ -106,15 +106,15 @@ func digestOf(value any) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// Again is what a pack would have decided.
+// Again is the decision that a pack would have made about a past intent.
 type Again struct {
-	Effect  Effect // empty: allowed
-	Rule    string // that decides, or would have to be known
-	Unknown string // the field that was not recorded; empty: it is sure
+	Effect  Effect // empty if the intent is allowed
+	Rule    string // the deciding rule, or the rule that cannot be evaluated
+	Unknown string // the unrecorded field; empty if the result is certain
 }
 
-// Replay decides about a past intent. What was not recorded is not guessed: a rule whose
-// answer hangs on it leaves the decision open, unless another one is as strict.
+// Replay evaluates the pack against a past intent. If a rule depends on an unrecorded field, the
+// result is unknown, unless another rule with an equally strict effect is definitely violated.
 func (p *Pack) Replay(in *Past) Again {
 	refs := make([]any, len(in.Regulations))
 	for i, s := range in.Regulations {
@@ -162,13 +162,14 @@ func (p *Pack) Replay(in *Past) Again {
 
 var strictness = map[Effect]int{RaiseLevel: 1, RequireApproval: 2, Refuse: 3}
 
-// recall says whether a validation held, or which field would have to be known.
+// recall reports whether a recorded task passes the validation. If that cannot be determined, it
+// returns the missing field.
 func (v *Validation) recall(task map[string]any, seen map[string]string) (ok bool, unknown string) {
 	if v.Expression != "" {
 		return recallExpression(v.program, task)
 	}
 	for _, path := range v.reads {
-		if seen[path] != Absent { // what it was is not known
+		if seen[path] != Absent { // the value was not recorded
 			return false, path
 		}
 	}
@@ -198,10 +199,10 @@ func (v *Validation) recall(task map[string]any, seen map[string]string) (ok boo
 			return v.fits(digest, path)
 		}
 	}
-	return v.Exists != nil && !*v.Exists || v.NotIn != nil, "" // it was not there
+	return v.Exists != nil && !*v.Exists || v.NotIn != nil, "" // the field was absent
 }
 
-// fits compares a digest with those of what the validation names.
+// fits evaluates the validation by comparing digest with the digests of its operands.
 func (v *Validation) fits(digest, path string) (ok bool, unknown string) {
 	among := func(list []any) bool {
 		return slices.ContainsFunc(list, func(x any) bool { return digestOf(x) == digest })
@@ -216,13 +217,13 @@ func (v *Validation) fits(digest, path string) (ok bool, unknown string) {
 	case v.Equals != nil:
 		return among([]any{v.Equals}), ""
 	}
-	return false, path // a digest is neither more nor less
+	return false, path // digests cannot be compared by magnitude
 }
 
-// notRecorded are the parts of a task that no record has.
+// notRecorded lists the task fields that audit records omit.
 var notRecorded = []string{"input", "context", "description", "approvers", "reversible", "session_id", "agent_id"}
 
-// recallExpression evaluates an expression as far as the task is known.
+// recallExpression partially evaluates an expression, treating unrecorded fields as unknown.
 func recallExpression(p *expr.Program, task map[string]any) (ok bool, unknown string) {
 	var open []*cel.AttributePatternType
 	for _, f := range notRecorded {

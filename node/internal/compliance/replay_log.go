@@ -7,11 +7,11 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Replayer holds the audit log against a pack. Records of a shard come in order.
+// Replayer evaluates a pack against the audit log. Each shard's records must be added in order.
 type Replayer struct {
 	pack    *Pack
-	waiting map[string]asking // rules were asked, and the task's first record is to come
-	line    []string          // those, the oldest first
+	waiting map[string]asking // rulings that await their task's first record
+	line    []string          // keys of waiting, oldest first
 	found   Tally
 }
 
@@ -21,19 +21,19 @@ type asking struct {
 	rec  api.Record
 }
 
-// mostWaiting bounds what a replay remembers. A task's first record follows its ruling at
-// once, unless it was refused.
+// mostWaiting limits the rulings that a replay buffers. A task's first record follows its ruling
+// immediately, unless the task was rejected.
 const mostWaiting = 10_000
 
-// AskedAgain begins a record's detail when the rules were asked a second time, before work began.
+// AskedAgain prefixes a record's detail when the rules were re-evaluated just before the work
+// started. It is stored in the audit log and must not change.
 const AskedAgain = "asked again: "
 
-// Ranking stands where a record names rule packs if it is about a lease: among whom the
-// agent was chosen. It has the form of a pack's name, and no pack can have it: theirs are in
-// small letters.
+// Ranking is the value of the rule pack field in a record about how an agent was chosen for a
+// lease. It cannot collide with a real pack, because pack names are lowercase.
 const Ranking = "Ranking@1"
 
-// NewReplayer holds records against a pack's text.
+// NewReplayer returns a Replayer for a pack's text.
 func NewReplayer(text []byte) (*Replayer, error) {
 	p, err := Parse(text)
 	if err != nil {
@@ -42,13 +42,13 @@ func NewReplayer(text []byte) (*Replayer, error) {
 	return &Replayer{pack: p, waiting: map[string]asking{}}, nil
 }
 
-// Add takes a record.
+// Add processes one record.
 func (r *Replayer) Add(x *api.Record) {
 	if x.TaskID == "" || x.From != "" || x.RulePack == Ranking {
 		return
 	}
 	if x.Verb == "compliance" && strings.HasPrefix(x.Detail, AskedAgain) {
-		return // about an action that was decided when it came
+		return // the action was already counted at submission
 	}
 	if x.Verb == "compliance" {
 		a := asking{past: pastOf(x), then: strictest(x), rec: *x}
@@ -80,7 +80,7 @@ func (r *Replayer) Add(x *api.Record) {
 	r.decide(&a)
 }
 
-// leave decides about one whose task never came.
+// leave evaluates the oldest buffered ruling without its task's record.
 func (r *Replayer) leave(id string) {
 	r.line = r.line[1:]
 	if a, ok := r.waiting[id]; ok {
@@ -93,7 +93,7 @@ func pastOf(x *api.Record) Past {
 	return Past{Fleet: x.FleetID, Action: x.Action, Target: x.Target, Guarantee: x.Guarantee, Classification: x.Classification, Regulations: x.RegulationRefs}
 }
 
-// strictest reads what was decided then.
+// strictest returns the strictest effect in a recorded ruling.
 func strictest(x *api.Record) (out Effect) {
 	if x.Code != "" {
 		return Refuse
@@ -115,7 +115,7 @@ func (r *Replayer) decide(a *asking) {
 	r.found.Count(Difference{Then: cmp.Or(string(a.then), "allow"), Now: would, Rule: now.Rule, Unknown: now.Unknown}, a.rec.Action+":"+a.rec.Target, a.rec.TaskID)
 }
 
-// Differences are what was found: what changes first, the most frequent first.
+// Differences returns the results, in the order of [Tally.List].
 func (r *Replayer) Differences() []Difference {
 	for len(r.line) > 0 {
 		r.leave(r.line[0])

@@ -5,23 +5,23 @@ import (
 	"slices"
 )
 
-// Difference is many decisions of the same kind that other rules would have made otherwise,
-// or alike.
+// Difference is a group of past decisions that have the same recorded outcome and the same outcome
+// under other rules.
 type Difference struct {
-	Then    string `json:"then"`            // of a pack: allow, raise_level, require_approval or refuse
-	Now     string `json:"would_be"`        // the same, or unknown
-	Rule    string `json:"rule,omitempty"`  // or what else decides, or would have to be known
-	Unknown string `json:"needs,omitempty"` // what is not known
+	Then    string `json:"then"`            // for a pack: allow, raise_level, require_approval or refuse
+	Now     string `json:"would_be"`        // the same values as Then, or unknown
+	Rule    string `json:"rule,omitempty"`  // the deciding rule or policy
+	Unknown string `json:"needs,omitempty"` // the unrecorded field
 	Count   int    `json:"count"`
-	Action  string `json:"action"`  // of the first of them
-	Task    string `json:"task_id"` // the first of them
+	Action  string `json:"action"`  // of the group's first decision
+	Task    string `json:"task_id"` // of the group's first decision
 	Same    bool   `json:"unchanged,omitempty"`
 }
 
-// Tally counts decisions by what became of them, and would have.
+// Tally counts decisions by their recorded and replayed outcomes.
 type Tally struct{ found map[Difference]*Difference }
 
-// Count adds a decision about a task. The difference has neither count nor task.
+// Count adds a decision about a task. d.Count, d.Action and d.Task must be unset.
 func (t *Tally) Count(d Difference, action, task string) {
 	if d.Same = d.Then == d.Now && d.Unknown == ""; d.Same {
 		d.Rule = ""
@@ -38,7 +38,8 @@ func (t *Tally) Count(d Difference, action, task string) {
 	x.Count++
 }
 
-// List has what changes first, then what is not known, the most frequent first.
+// List returns the changed groups, then the unknown ones, then the unchanged ones. Within each
+// category, the largest group is first.
 func (t *Tally) List() []Difference {
 	out := make([]Difference, 0, len(t.found))
 	for _, d := range t.found {

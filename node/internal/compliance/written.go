@@ -10,22 +10,21 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// compared are the fields whose values may be numbers or truth values; all others
-// are text.
+// compared lists the fields whose values may be numbers or booleans. All other fields are strings.
 var compared = map[string]bool{"exists": true, "equals": true, "in": true, "not_in": true, "greater_than": true, "less_than": true, "approvers": true,
 	"value": true, "threshold_usd": true, "max_cost_usd": true, "required_approvers": true, "timeout_seconds": true,
 	"enabled": true, "mandatory": true, "requires_on_prem": true, "legal_required": true}
 
-// written goes over a pack's numbers and truth values as they are written. YAML
-// makes text of them that reads otherwise, 1.1 of 1.10 and 8 of 010: the version
-// stays what it was, the rest is to be put in quotes.
+// written checks a pack's unquoted scalars against their source text. YAML changes some of them:
+// 1.10 becomes 1.1, and 010 becomes 8. The version is restored from the source; any other such
+// value is an error and must be quoted.
 func (p *Pack) written(body ast.Node) error {
 	w := &writing{pack: p, errs: new([]error)}
 	ast.Walk(w, body)
 	return errors.Join(*w.errs...)
 }
 
-// writing is the walk below one field.
+// writing visits the YAML nodes under one field.
 type writing struct {
 	pack  *Pack
 	field string
@@ -36,7 +35,7 @@ type writing struct {
 func (w *writing) Visit(n ast.Node) ast.Visitor {
 	switch n := n.(type) {
 	case *ast.MappingValueNode:
-		ast.Walk(&writing{w.pack, strings.Trim(n.Key.String(), `"'`), w.errs}, n.Value) // the key is no value
+		ast.Walk(&writing{w.pack, strings.Trim(n.Key.String(), `"'`), w.errs}, n.Value) // skip the key
 		return nil
 	case *ast.IntegerNode:
 		w.scalar(n.Token, n.Value)
@@ -50,7 +49,7 @@ func (w *writing) Visit(n ast.Node) ast.Visitor {
 	return w
 }
 
-// octal is a number to some and another to others.
+// octal matches numbers that only some YAML parsers read as octal.
 var octal = regexp.MustCompile(`^[-+]?0[0-9_]+$`)
 
 func (w *writing) scalar(t *token.Token, value any) {
@@ -62,11 +61,11 @@ func (w *writing) scalar(t *token.Token, value any) {
 	case quoted:
 	case compared[w.field]:
 		if octal.MatchString(t.Value) {
-			bad(`%s is octal to some: write it without the zero, or "%s" for text`, t.Value, t.Value)
+			bad(`%s may be parsed as octal: remove the leading zero, or write "%s" for a string`, t.Value, t.Value)
 		}
 	case w.field == "version":
 		w.pack.Version = t.Value
 	case read != t.Value:
-		bad(`%s is read as %s: write "%s"`, t.Value, read, t.Value)
+		bad(`%s is parsed as %s: write "%s"`, t.Value, read, t.Value)
 	}
 }

@@ -1,3 +1,3 @@
-// Package expr compiles and evaluates expressions that users write, in CEL. None runs for ever:
-// each has a cost limit.
+// Package expr compiles and evaluates user-written CEL expressions. A cost limit bounds every
+// evaluation.
 package expr

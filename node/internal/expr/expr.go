@@ -11,19 +11,19 @@ import (
 	"cel.dev/cel-go/common/types"
 )
 
-// Limits of an expression. A unit of cost is about one simple operation. An
-// expression whose cost may exceed the limit even on the smallest inputs is
-// refused; an evaluation that does is ended there.
+// Limits of an expression. One unit of cost is about one simple operation. Compile rejects an
+// expression that may exceed MaxCost even on the smallest inputs. An evaluation that exceeds it is
+// aborted.
 const (
 	MaxBytes = 4096
 	MaxCost  = 10_000
 )
 
-// Env is what expressions may speak of. It is made when it is first used: that takes
+// Env declares the variables available to expressions. It is built on first use, because that takes
 // milliseconds.
 type Env struct{ make func() (*cel.Env, error) }
 
-// New has expressions speak of variables.
+// New returns an Env with the given variables.
 func New(variables ...cel.EnvOption) *Env {
 	return &Env{sync.OnceValues(func() (*cel.Env, error) {
 		return cel.NewEnv(append(variables, cel.ParserExpressionSizeLimit(MaxBytes))...)
@@ -37,31 +37,31 @@ type Program struct {
 	run  cel.Program
 }
 
-// Text is the expression as it was written.
+// Text returns the expression's source.
 func (p *Program) Text() string { return p.text }
 
-// Compile reads an expression that gives a truth value.
+// Compile compiles a boolean expression.
 func (e *Env) Compile(text string) (*Program, error) {
 	env, err := e.make()
 	if err != nil {
 		return nil, fmt.Errorf("cel: %w", err)
 	}
 	if len(text) > MaxBytes {
-		return nil, fmt.Errorf("cel: expression of %d bytes, at most %d", len(text), MaxBytes)
+		return nil, fmt.Errorf("cel: the expression has %d bytes; the limit is %d", len(text), MaxBytes)
 	}
 	ast, issues := env.Compile(text)
 	if issues.Err() != nil {
 		return nil, fmt.Errorf("cel: %s", FirstLines(issues.Err().Error(), 4))
 	}
 	if t := ast.OutputType(); !t.IsExactType(cel.BoolType) && !t.IsExactType(cel.DynType) {
-		return nil, fmt.Errorf("cel: the expression gives %s, want bool", t)
+		return nil, fmt.Errorf("cel: the expression has type %s; want bool", t)
 	}
 	expected, err := env.EstimateCost(ast, sizes{})
 	if err != nil {
 		return nil, fmt.Errorf("cel: cost: %w", err)
 	}
 	if expected.Max > MaxCost {
-		return nil, fmt.Errorf("cel: the expression may cost %d on the smallest inputs, the limit is %d: make it simpler or split it", expected.Max, MaxCost)
+		return nil, fmt.Errorf("cel: the expression may cost %d even on the smallest inputs, and the limit is %d; simplify or split it", expected.Max, MaxCost)
 	}
 	run, err := env.Program(ast, cel.CostLimit(MaxCost), cel.EvalOptions(cel.OptOptimize))
 	if err != nil {
@@ -70,8 +70,8 @@ func (e *Env) Compile(text string) (*Program, error) {
 	return &Program{e, text, run}, nil
 }
 
-// sizes estimates with one element or byte for whatever is read of a variable: it
-// differs with each one, and the limit at run time is what protects.
+// sizes is a cost estimator that assumes one element or byte for every variable. Real sizes vary,
+// and the runtime limit covers them.
 type sizes struct{}
 
 func (sizes) EstimateSize(cost.AstNode) *cost.SizeEstimate {
@@ -82,10 +82,10 @@ func (sizes) EstimateCallCost(string, string, *cost.AstNode, []cost.AstNode) *co
 	return nil
 }
 
-var errNotBool = errors.New("it does not give a truth value")
+var errNotBool = errors.New("the result is not a boolean")
 
-// Holds evaluates, and says what is wrong if it does not hold; an expression that fails does
-// not.
+// Holds evaluates the expression. If it is not true, the string explains why. An evaluation error
+// counts as false.
 func (p *Program) Holds(variables map[string]any) (bool, string) {
 	out, _, err := p.run.Eval(variables)
 	if err != nil {
@@ -98,8 +98,8 @@ func (p *Program) Holds(variables map[string]any) (bool, string) {
 	return ok, p.text + " is false"
 }
 
-// HoldsPartly evaluates where some of the variables are not known. known is false if the truth
-// depends on them, or can't be told.
+// HoldsPartly evaluates the expression with the attributes in open unknown. known is false if the
+// result depends on them or cannot be determined.
 func (p *Program) HoldsPartly(variables map[string]any, open ...*cel.AttributePatternType) (ok, known bool) {
 	env, err := p.env.make()
 	if err != nil {
@@ -119,7 +119,7 @@ func (p *Program) HoldsPartly(variables map[string]any, open ...*cel.AttributePa
 	}
 	out, _, err := run.Eval(some)
 	if err != nil {
-		return false, true // as Holds has it
+		return false, true // an error counts as false, as in Holds
 	}
 	if types.IsUnknown(out) {
 		return false, false
@@ -128,7 +128,7 @@ func (p *Program) HoldsPartly(variables map[string]any, open ...*cel.AttributePa
 	return ok, true
 }
 
-// FirstLines are the first n lines of what a parser says.
+// FirstLines returns the first n lines of s.
 func FirstLines(s string, n int) string {
 	lines := strings.Split(strings.TrimSpace(s), "\n")
 	return strings.Join(lines[:min(n, len(lines))], "\n")

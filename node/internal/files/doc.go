@@ -1,8 +1,7 @@
-// Package files has a node's own small files (identity, lock, hashes and index
-// of audit records) on the disk, or on the file system that a host program
-// brings ([FS]); what the replicas keep is package raftstore's.
+// Package files accesses a node's auxiliary files: its identity, its lock, and the audit hashes and
+// index. They are on the OS file system or on one supplied by the embedding program ([FS]). Package
+// raftstore manages replica data.
 //
-// On the disk files are for their owner alone (0600); a file system that was
-// brought decides for itself. A replaced file is whole and durable, or the one
-// before. No goroutines.
+// On the OS file system, files are created with mode 0600; a supplied file system sets its own
+// permissions. Replacing a file is atomic and durable. The package starts no goroutines.
 package files

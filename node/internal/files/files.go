@@ -12,10 +12,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// FS is where the files are; the zero value is the disk.
+// FS is a file system. The zero value uses the OS file system.
 type FS struct{ FS vfs.FS }
 
-// File is read and written in the middle.
+// File is a random-access file.
 type File interface {
 	io.ReaderAt
 	io.WriterAt
@@ -25,7 +25,7 @@ type File interface {
 	Truncate(size int64) error
 }
 
-// MkdirAll makes a directory and those above it, durably.
+// MkdirAll durably creates a directory and any missing parents.
 func (f FS) MkdirAll(dir string) error {
 	var made []string
 	for d := filepath.Clean(dir); ; d = filepath.Dir(d) {
@@ -40,7 +40,7 @@ func (f FS) MkdirAll(dir string) error {
 	}
 	if len(made) == 0 {
 		if names, err := f.List(dir); err == nil && len(names) == 0 {
-			_ = f.syncEntry(dir) // a start that was cut off may have made it; whoever else did answers for it
+			_ = f.syncEntry(dir) // best effort: an interrupted start may have created it without syncing
 		}
 		return nil
 	}
@@ -50,7 +50,7 @@ func (f FS) MkdirAll(dir string) error {
 	} else {
 		err = f.FS.MkdirAll(dir, 0o700)
 	}
-	for _, d := range made { // a directory is lost with its entry
+	for _, d := range made { // a directory is durable only once its parent's entry is
 		if err == nil {
 			err = f.syncEntry(d)
 		}
@@ -58,8 +58,9 @@ func (f FS) MkdirAll(dir string) error {
 	return err
 }
 
-// syncEntry makes the entry of a new directory durable. Where the one above may
-// not be read it is left to the journal of the file system, which keeps both.
+// syncEntry makes a new directory's entry durable by syncing its parent. If the parent is
+// unreadable, it syncs the directory itself and relies on the file system's journal to persist
+// both.
 func (f FS) syncEntry(dir string) error {
 	err := f.syncDir(filepath.Dir(dir))
 	if errors.Is(err, os.ErrPermission) {
@@ -68,11 +69,10 @@ func (f FS) syncEntry(dir string) error {
 	return err
 }
 
-// lostAndFound is what a file system makes for itself where it is mounted, and
-// only root may read.
+// lostAndFound is a root-only directory that file systems create at their mount point.
 const lostAndFound = "lost+found"
 
-// List names what is in a directory.
+// List returns the names in a directory, except for lost+found.
 func (f FS) List(dir string) ([]string, error) {
 	fs := f.FS
 	if fs == nil {
@@ -82,7 +82,7 @@ func (f FS) List(dir string) ([]string, error) {
 	return slices.DeleteFunc(names, func(name string) bool { return name == lostAndFound }), err
 }
 
-// Exists says whether there is such a file, or directory.
+// Exists reports whether a file or directory exists.
 func (f FS) Exists(path string) (bool, error) {
 	var err error
 	if f.FS == nil {
@@ -117,8 +117,8 @@ func (f FS) Remove(path string) error {
 	return f.FS.Remove(path)
 }
 
-// Walk calls fn with every file below a directory, and its size. Files that
-// come and go meanwhile are left out; so is a directory that is not there.
+// Walk calls fn with the path and size of every file under dir. It skips files that disappear
+// during the walk. A missing dir is not an error.
 func (f FS) Walk(dir string, fn func(path string, size int64)) error {
 	there, err := f.Exists(dir)
 	if err != nil || !there {
@@ -151,10 +151,10 @@ func (f FS) Walk(dir string, fn func(path string, size int64)) error {
 	return nil
 }
 
-// Replace makes b what the file holds, durably when it returns nil; after an
-// error the file may be the old one or the new one.
+// Replace atomically and durably replaces a file's contents with b. After an error, the file has
+// either the old or the new contents.
 func (f FS) Replace(path string, b []byte) error {
-	tmp := path + ".new" // left behind by a crash, it is overwritten by the next
+	tmp := path + ".new" // a leftover from a crash is overwritten
 	var x interface {
 		io.WriteCloser
 		Sync() error
@@ -163,7 +163,7 @@ func (f FS) Replace(path string, b []byte) error {
 	if f.FS == nil {
 		x, err = os.OpenFile(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	} else {
-		b = slices.Clone(b) // a vfs.File may spoil what it is given
+		b = slices.Clone(b) // a vfs.File may modify the buffer
 		x, err = f.FS.Create(tmp, vfs.WriteCategoryUnspecified)
 	}
 	if err != nil {
@@ -178,8 +178,7 @@ func (f FS) Replace(path string, b []byte) error {
 	return f.Rename(tmp, path)
 }
 
-// Rename gives a file another name in its directory, durably; a file of that
-// name is replaced.
+// Rename durably renames a file within its directory, replacing any existing file.
 func (f FS) Rename(from, to string) error {
 	var err error
 	if f.FS == nil {
@@ -210,10 +209,10 @@ func (f FS) syncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// ErrLocked says that somebody else has the lock.
-var ErrLocked = errors.New("it is locked")
+// ErrLocked means that the lock is already held.
+var ErrLocked = errors.New("the file is locked")
 
-// Lock holds a lock file until it is closed.
+// Lock acquires an exclusive lock on path without blocking. Closing the result releases it.
 func (f FS) Lock(path string) (io.Closer, error) {
 	if f.FS != nil {
 		c, err := f.FS.Lock(path)
@@ -233,19 +232,19 @@ func (f FS) Lock(path string) (io.Closer, error) {
 	return x, nil
 }
 
-// notLocked tells a lock that another has from one that can't be had at all.
+// notLocked distinguishes a lock that is already held (ErrLocked) from other locking failures.
 func notLocked(err error) error {
 	var errno syscall.Errno
 	switch {
-	case !errors.As(err, &errno), errno == syscall.EAGAIN, errno == syscall.EACCES: // what fcntl may say as well
+	case !errors.As(err, &errno), errno == syscall.EAGAIN, errno == syscall.EACCES: // fcntl may report a held lock as EACCES
 		return fmt.Errorf("%w: %w", ErrLocked, err)
 	case errno == syscall.ENOLCK:
-		return fmt.Errorf("its file system gives no locks (%w): start the lock service of the network file system, or use a local disk", err)
+		return fmt.Errorf("the file system does not support locks (%w): start the network file system's lock service, or use a local disk", err)
 	}
-	return fmt.Errorf("it can't be locked: %w", err)
+	return fmt.Errorf("cannot lock the file: %w", err)
 }
 
-// OpenReadWrite opens a file, made when missing.
+// OpenReadWrite opens a file, creating it if necessary.
 func (f FS) OpenReadWrite(path string) (File, error) {
 	if f.FS == nil {
 		x, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
@@ -272,8 +271,8 @@ func (x onDisk) Size() (int64, error) {
 	return st.Size(), nil
 }
 
-// brought is a file of a vfs.FS, which knows no truncation: the file is
-// written anew. Truncate is not called beside other methods.
+// brought adapts a vfs.File, which cannot be truncated. Truncate rewrites the file and must not run
+// concurrently with other methods.
 type brought struct {
 	vfs.File
 	fs   FS
@@ -291,7 +290,7 @@ func (x *brought) Size() (int64, error) {
 
 // WriteAt implements File.
 func (x *brought) WriteAt(b []byte, at int64) (int, error) {
-	return x.File.WriteAt(slices.Clone(b), at) // it may spoil what it is given
+	return x.File.WriteAt(slices.Clone(b), at) // a vfs.File may modify the buffer
 }
 
 // Truncate implements File.

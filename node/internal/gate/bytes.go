@@ -7,27 +7,26 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Limits of what arrives.
+// Limits on the memory of in-flight requests.
 const (
-	MaxArriving  = 512 << 20 // bytes of messages and bodies at a node that are not answered yet
-	FreeArriving = 64 << 10  // of each, which are not counted: those that are only small cost nothing
+	MaxArriving  = 512 << 20 // bytes of unanswered messages and request bodies per node
+	FreeArriving = 64 << 10  // bytes of each that are not counted, so that small ones are free
 )
 
-// Bytes bounds what has arrived in messages and bodies and is not answered,
-// over a whole node: their number alone bounds no memory when each may be
-// large. Its methods are safe for concurrent use.
+// Bytes limits the total size of a node's in-flight messages and request bodies. Limiting their
+// number alone would not bound memory. It is safe for concurrent use.
 type Bytes struct {
 	limit int64
 	used  atomic.Int64
 }
 
-// NewBytes makes a bound; 0: MaxArriving.
+// NewBytes returns a Bytes with the given limit; 0 means MaxArriving.
 func NewBytes(limit int64) *Bytes { return &Bytes{limit: cmp.Or(limit, MaxArriving)} }
 
-// Used is what is counted now.
+// Used returns the number of bytes currently counted.
 func (b *Bytes) Used() int64 { return b.used.Load() }
 
-// Give takes bytes off that were answered.
+// Give releases n bytes after their request has been answered.
 func (b *Bytes) Give(n int64) {
 	if n != 0 {
 		b.used.Add(-n)
@@ -42,17 +41,16 @@ func (b *Bytes) take(n int64) error {
 	return nil
 }
 
-// Meter counts one message or body after the other. Its methods are called by
-// one goroutine.
+// Meter counts the bytes of one message or body at a time. It is not safe for concurrent use.
 type Meter struct {
 	of          *Bytes
 	seen, taken int64
 }
 
-// Meter makes one.
+// Meter returns a new Meter that counts against b.
 func (b *Bytes) Meter() *Meter { return &Meter{of: b} }
 
-// Add counts n bytes that came; its error says that they are too many.
+// Add counts n received bytes. It returns an error if they exceed the node's limit.
 func (m *Meter) Add(n int) error {
 	m.seen += int64(n)
 	more := m.seen - FreeArriving - m.taken
@@ -66,11 +64,11 @@ func (m *Meter) Add(n int) error {
 	return nil
 }
 
-// Large says that the message or body is one that counts.
+// Large reports whether the current message or body counts against the limit.
 func (m *Meter) Large() bool { return m.taken > 0 }
 
-// Done ends a message or body, and returns what is to be given once it is
-// answered.
+// Done finishes the current message or body. It returns the amount to pass to Give after the
+// response.
 func (m *Meter) Done() (taken int64) {
 	taken, m.seen, m.taken = m.taken, 0, 0
 	return taken

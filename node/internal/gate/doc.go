@@ -1,15 +1,13 @@
-// Package gate bounds what is held open at a node: connections, and requests
-// that last (streams, sessions, long polls, followed events). Each is counted
-// in all and by who holds it, so that neither many clients that do nothing nor
-// one that wants everything keeps the next one out, and file descriptors are
-// left for the disk.
+// Package gate limits a node's open connections and long-lived requests (streams, sessions, long
+// polls and event subscriptions). Each has a total limit and a per-client limit. Neither many idle
+// clients nor one greedy client can then lock others out, and file descriptors remain available for
+// storage.
 //
-// [Gate] counts requests, by the host and by the identity they come with;
-// [Listen] counts connections, by host, before a byte of them is read. What is
-// over a limit is told which, and that it may try later.
+// [Gate] counts requests by host and by identity. [Listen] counts connections by host, before
+// reading from them. A rejected client receives an error that names the limit and allows a retry.
 //
 // # Goroutines
 //
-//	name     owner     state         stop
-//	tell     Listener  one refused   its answer, 2 s, or Close
+// A Listener owns one goroutine per rejected connection, which sends the error response. It exits
+// after responding, after 2 s, or on Close.
 package gate

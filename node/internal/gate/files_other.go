@@ -4,5 +4,5 @@ package gate
 
 import "math"
 
-// maxFiles is how many files and connections this process may have open.
+// maxFiles returns the process's limit on open file descriptors.
 func maxFiles() int { return math.MaxInt32 }

@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// maxFiles is how many files and connections this process may have open.
+// maxFiles returns the process's limit on open file descriptors.
 func maxFiles() int {
 	var l syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l) != nil || l.Cur > math.MaxInt32 {

@@ -8,21 +8,21 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Limits of requests that last. A host may hold more than an identity: behind
-// one address there may be many agents.
+// Limits on long-lived requests. The per-host limit exceeds the per-identity limit, because many
+// agents may share one address.
 const (
-	MaxRequests            = 65_536 // at one node
+	MaxRequests            = 65_536 // per node
 	MaxRequestsPerHost     = 16_384
 	MaxRequestsPerIdentity = 4_096
 )
 
-// Config of a gate. Zero fields take the limits above; where InAll is given
-// and smaller, a host has three quarters of it and an identity a quarter.
+// Config sets a Gate's limits. Zero fields default to the constants above. If InAll is set, the
+// default per-host and per-identity limits are also capped at three quarters and one quarter of it.
 type Config struct {
 	InAll, PerHost, PerIdentity int
 }
 
-// Gate counts what is open. Its methods are safe for concurrent use.
+// Gate limits the number of open long-lived requests. It is safe for concurrent use.
 type Gate struct {
 	cfg Config
 	mu  struct {
@@ -32,7 +32,7 @@ type Gate struct {
 	}
 }
 
-// New makes a gate.
+// New returns a Gate with the given limits.
 func New(cfg Config) *Gate {
 	if n := cfg.InAll; n > 0 {
 		cfg.PerHost = cmp.Or(cfg.PerHost, min(max(n*3/4, 1), MaxRequestsPerHost))
@@ -45,9 +45,9 @@ func New(cfg Config) *Gate {
 	return g
 }
 
-// Enter counts a request in, or says which limit it is over; leave counts it
-// out again. identity is who the request says it is from; empty is nobody, who
-// is known by the host alone.
+// Enter admits a request, or returns an error naming the exceeded limit. Call leave when the
+// request finishes. identity is the caller's claimed name; if it is empty, the per-identity limit
+// does not apply.
 func (g *Gate) Enter(host, identity string) (leave func(), err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -73,7 +73,7 @@ func (g *Gate) Enter(host, identity string) (leave func(), err error) {
 	}, nil
 }
 
-// Open is how much is open.
+// Open returns the number of open requests.
 func (g *Gate) Open() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -11,35 +11,34 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// MaxConnections is how many connections a node's API has open, unless fewer
-// files may be. One that says nothing costs about 10 KiB until its header is
-// overdue.
+// MaxConnections is the default limit on a node's API connections; the file descriptor limit may
+// lower it. An idle connection costs about 10 KiB until its header timeout.
 const MaxConnections = 16_384
 
-// A refused client gets turnAwayTime to say its request and take the answer;
-// beyond turnAwayMost at a time it is cut off without one.
+// A rejected client has turnAwayTime to send its request and read the error. At most turnAwayMost
+// are served at once; further connections are closed without a response.
 const (
 	turnAwayTime = 2 * time.Second
 	turnAwayMost = 64
 )
 
-// Listener hands out at most so many connections at a time.
+// Listener limits the number of concurrently open connections.
 type Listener struct {
 	net.Listener
 	limit, perHost int
-	wg             sync.WaitGroup // of those that tell
+	wg             sync.WaitGroup // goroutines that respond to rejected connections
 	mu             struct {
 		sync.Mutex
 		open   int
 		host   map[string]int
-		away   map[net.Conn]struct{} // being turned away
+		away   map[net.Conn]struct{} // connections being rejected
 		closed bool
 	}
 }
 
-// Listen bounds l: to limit connections in all, three quarters of it from one
-// host. limit 0 is MaxConnections, or half of the files this process may have
-// open if that is less.
+// Listen wraps l to allow limit connections in total, and three quarters of that from one host. A
+// limit of 0 means MaxConnections. The limit is capped at half of the process's file descriptor
+// limit.
 func Listen(l net.Listener, limit int) *Listener {
 	if limit <= 0 {
 		limit = MaxConnections
@@ -50,7 +49,7 @@ func Listen(l net.Listener, limit int) *Listener {
 	return x
 }
 
-// Accept waits for the next connection that may stay.
+// Accept returns the next connection that is within the limits.
 func (l *Listener) Accept() (net.Conn, error) {
 	for {
 		c, err := l.Listener.Accept()
@@ -69,7 +68,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close closes the listener; what was handed out stays open.
+// Close closes the listener. Accepted connections stay open.
 func (l *Listener) Close() error {
 	err := l.Listener.Close()
 	l.mu.Lock()
@@ -103,12 +102,12 @@ func (l *Listener) leave(host string) {
 	drop(l.mu.host, host)
 }
 
-// turnAway has a refused client told why, beside the others.
+// turnAway sends an error response to a rejected client in the background.
 func (l *Listener) turnAway(c net.Conn, e *api.Error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.mu.closed || len(l.mu.away) >= turnAwayMost {
-		_ = c.Close() // nobody is there to tell
+		_ = c.Close() // no capacity to respond
 		return
 	}
 	l.mu.away[c] = struct{}{}
@@ -120,17 +119,17 @@ func (l *Listener) turnAway(c net.Conn, e *api.Error) {
 	})
 }
 
-// tell waits for a request, an answer before it would take a client by
-// surprise, answers, and reads the rest of it: a connection closed before that
-// would take the answer with it.
+// tell sends e as an HTTP response. It first waits for the request, because clients do not expect
+// an earlier response. It then drains the connection, because closing with unread data sends a TCP
+// reset that could discard the response.
 func tell(c net.Conn, e *api.Error) {
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(turnAwayTime)) // fails only when it is closed
+	_ = c.SetDeadline(time.Now().Add(turnAwayTime)) // fails only on a closed connection
 	b := make([]byte, 4<<10)
 	if _, err := c.Read(b); err != nil {
 		return
 	}
-	body, _ := json.Marshal(e) // plain fields
+	body, _ := json.Marshal(e) // plain fields always marshal
 	_, err := fmt.Fprintf(c, "HTTP/1.1 %d Refused\r\nContent-Type: application/problem+json\r\nRetry-After: 1\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s", e.Status, len(body), body)
 	half, ok := c.(interface{ CloseWrite() error })
 	if err != nil || !ok || half.CloseWrite() != nil {
@@ -138,19 +137,19 @@ func tell(c net.Conn, e *api.Error) {
 	}
 	for {
 		if _, err := c.Read(b); err != nil {
-			return // the client's end, or the deadline
+			return // EOF or the deadline
 		}
 	}
 }
 
-// counted is a connection that counts until it is closed.
+// counted is a connection that counts against the limits until it is closed.
 type counted struct {
 	net.Conn
 	leave func()
 	once  sync.Once
 }
 
-// Unwrap is the connection itself.
+// Unwrap returns the underlying connection.
 func (c *counted) Unwrap() net.Conn { return c.Conn }
 
 func (c *counted) Close() error {

@@ -2,19 +2,19 @@ package handoff
 
 import "sync"
 
-// bells rouse calls that wait for news of an agent, a person or a handoff.
+// bells wakes the calls that wait for changes concerning an agent, a person or a handoff.
 type bells struct {
 	mu sync.Mutex
-	of map[string]*bell // by name: of those that somebody waits for
+	of map[string]*bell // by name; only names that have waiters
 }
 
 type bell struct {
-	rung  chan struct{} // closed with the next news
-	count int           // of who waits
+	rung  chan struct{} // closed on the next notification
+	count int           // number of waiters
 }
 
-// on returns next, which gives a channel that is closed with the next news of name, and
-// a function to stop waiting. Call next before looking.
+// on subscribes to name. next returns a channel that is closed on the next notification; call it
+// before reading the state to avoid a missed wakeup. stop unsubscribes.
 func (b *bells) on(name string) (next func() <-chan struct{}, stop func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -10,20 +10,20 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// slow is when an offer is so old that somebody should look.
+// slow is the age at which the health check warns about an open offer.
 const slow = time.Hour
 
-// Check says in the doctor's report how handoffs stand.
+// Check adds the status of handoffs to the doctor report.
 func (n *Handoffs) Check(ctx context.Context, add route.AddCheck) {
 	if n.FormatOf(spec.ControlShard) < ledger.Format2 {
-		add(4, "handoff", "warn", "start each node with this release, and remove those that are gone for good", "tasks can be handed over when every node runs this release")
+		add(4, "handoff", "warn", "upgrade every node to this release, and remove nodes that are permanently gone", "handoffs are unavailable until every node runs this release")
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	list, err := n.gather(ctx, question{Filter: api.HandoffFilter{Limit: api.MaxPage}})
 	if err != nil {
-		add(4, "handoff", "warn", "quorate doctor, when each shard has a leader", "not every shard says which tasks are offered")
+		add(4, "handoff", "warn", "run quorate doctor again when every shard has a leader", "cannot list the handoff offers of every shard")
 		return
 	}
 	open, old := 0, 0
@@ -36,8 +36,8 @@ func (n *Handoffs) Check(ctx context.Context, add route.AddCheck) {
 		}
 	}
 	if old > 0 {
-		add(4, "handoff", "warn", "`quorate handoff inbox` shows whom they wait for; their senders can withdraw them", "%d offers of tasks wait for an answer, %d for more than an hour", open, old)
+		add(4, "handoff", "warn", "run `quorate handoff inbox` to see the receivers; senders can withdraw their offers", "%d handoff offers are awaiting a response, %d of them for more than an hour", open, old)
 		return
 	}
-	add(4, "handoff", "ok", "", "%d offers of tasks wait for an answer", open)
+	add(4, "handoff", "ok", "", "%d handoff offers are awaiting a response", open)
 }

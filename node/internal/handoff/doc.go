@@ -1,31 +1,29 @@
-// Package handoff has agents and people hand running tasks to one another.
+// Package handoff transfers running tasks between agents and people.
 //
-// The holder of a task offers it, with a pack: what the next one has to know. Who is
-// asked finds the offer in its inbox, and accepts, queues or refuses it. Until it
-// accepts, the sender holds the task.
+// The holder of a task offers it together with a handoff context (a "pack"), which has the
+// information that the receiver needs. The receiver finds the offer in its inbox and accepts,
+// queues or refuses it. The sender holds the task until the receiver accepts.
 //
-// # How a lease moves
+// # Lease transfer
 //
-// Leases of most tasks are in the memory of their shard's leader, who dies with them.
-// To move such a lease takes two steps, at the desk and in the log, and between any two
-// steps the leader may die: its successor then believes the sender's node, or the
-// receiver's, or neither. So the offer enters the sender's lease in the log first
-// ([ledger.HandoffOffer]), and the task's leases are there from then on, as those of
-// exactly_once tasks are. Accepting is one command ([ledger.HandoffAccept]): it ends the
-// sender's epoch and begins the receiver's. Whoever leads the shard next reads the
-// holder from the ledger.
+// Most leases exist only in the memory of the shard's leader. Moving such a lease would take two
+// steps, one in the lease table and one in the log. After a failover between the steps, the new
+// leader could treat the sender, the receiver or neither as the holder. An offer therefore first
+// writes the sender's lease to the log ([ledger.HandoffOffer]). From then on the task's leases are
+// logged, like those of exactly_once tasks. Acceptance is a single command ([ledger.HandoffAccept])
+// that ends the sender's epoch and starts the receiver's. A new leader reads the holder from the
+// ledger.
 //
-// Tasks that nobody offers cost nothing of it. (To have the desk move the lease, as it
-// does for a stolen task, would save the offer's entry. A thief may lose its lease with a
-// leader, for nobody has begun with a stolen task; a receiver may not.)
+// Tasks that are never offered incur none of this cost. Moving the lease in memory, as work
+// stealing does, would save the offer's log entry. That is safe only for a stolen task, which has
+// not started and can afford to lose its lease in a failover.
 //
-// # Who hears of what
+// # Notifications
 //
-// The ledger has every offer. The shard's leader tells all nodes whose inbox has changed
-// ([route.NotifyMail]); a call that waits at any of them then asks the leaders what is
-// there. A lost notice costs [lookAgain]. Other kinds of messages can join: [Handoffs.Inbox]
-// lists what waits for somebody, whatever it is.
+// The ledger stores every offer. The shard's leader notifies all nodes of the inboxes that changed
+// ([route.NotifyMail]), and waiting calls then query the leaders. A lost notification causes a
+// delay of at most [lookAgain]. [Handoffs.Inbox] lists other kinds of messages as well as offers.
 //
-// When nobody is named, the cluster asks the best agent that takes handoffs, and after a
-// refusal, or when its time to answer is over, the next best.
+// If an offer names no receiver, the cluster picks the best-ranked agent that accepts handoffs.
+// After a refusal or a timeout, it tries the next best.
 package handoff

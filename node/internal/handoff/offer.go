@@ -16,15 +16,15 @@ import (
 
 // Limits of offers.
 const (
-	ChosenAnswers = 30 * time.Second // how long an agent that the cluster chose has to answer
+	ChosenAnswers = 30 * time.Second // response timeout for a receiver that the cluster chose
 	maxAnswer     = 30 * 24 * time.Hour
 	maxKeyBytes   = 256
 	maxTools      = 64
-	choosePages   = 20 // of agents that are looked through for one that takes handoffs
-	chooseFirst   = 64 // agents on the first, which most likely has one
+	choosePages   = 20 // pages of agents to search for a receiver
+	chooseFirst   = 64 // size of the first page, which usually has a match
 )
 
-// Offer offers a held task to an agent or a person, or to the best agent there is.
+// Offer offers a leased task to a named agent or person, or to the best available agent.
 func (n *Handoffs) Offer(ctx context.Context, o api.Offer) (api.Handoff, error) {
 	var none api.Handoff
 	id, err := n.tasks.Claimed(o.TaskID, o.AgentID, o.Epoch)
@@ -62,7 +62,7 @@ func (n *Handoffs) Offer(ctx context.Context, o api.Offer) (api.Handoff, error) 
 	if err != nil {
 		return none, err
 	}
-	n.agents.Holds.Begin(id, o.Epoch) // who offers a task runs it: nobody steals it
+	n.agents.Holds.Begin(id, o.Epoch) // an offered task counts as started, so it cannot be stolen
 	return n.Handoff(ctx, out.Detail, 0)
 }
 
@@ -70,7 +70,7 @@ func over(l *api.PackLimits, now time.Time) bool {
 	return l != nil && l.Deadline != nil && l.Deadline.Before(now)
 }
 
-// address finds out who is asked, and whether it can do what it is asked.
+// address determines the receiver of an offer and checks that it can perform the task.
 func (n *Handoffs) address(ctx context.Context, c *ledger.HandoffOffer, o *api.Offer, t *api.Task) error {
 	capability := t.Action + ":" + t.Target
 	switch {
@@ -112,8 +112,8 @@ func (n *Handoffs) address(ctx context.Context, c *ledger.HandoffOffer, o *api.O
 	return nil
 }
 
-// trusts refuses an agent without the certificate that its fleet asks for, and one below the
-// fleet's tier of trust what no person approved.
+// trusts returns an error if the agent lacks a certificate that the fleet requires, or if the task
+// is unapproved and the agent is below the fleet's trust tier.
 func (n *Handoffs) trusts(ctx context.Context, t *api.Task, agent string) error {
 	why := n.agents.Excludes(t.FleetID, t.Action+":"+t.Target, agent)
 	if why == "" && len(t.ApprovedBy) == 0 {
@@ -125,7 +125,7 @@ func (n *Handoffs) trusts(ctx context.Context, t *api.Task, agent string) error 
 	return nil
 }
 
-// mayTake is trusts for an offer.
+// mayTake applies trusts to the task of an existing offer.
 func (n *Handoffs) mayTake(ctx context.Context, h *api.Handoff, agent string) error {
 	if h.Person || !n.agents.Asks() {
 		return nil
@@ -137,12 +137,12 @@ func (n *Handoffs) mayTake(ctx context.Context, h *api.Handoff, agent string) er
 	return n.trusts(ctx, &t, agent)
 }
 
-// fit says why an agent can't take a task that needs capability and tools.
+// fit returns an error if the agent is unhealthy or lacks the capability or one of the tools.
 func fit(a *api.Agent, capability string, tools []string) error {
 	if a.State != api.AgentHealthy {
 		return problem.ReceiverAway(a.AgentID, a.State)
 	}
-	if !sched.Matches(a.Available, capability) { // it may declare more than it is permitted
+	if !sched.Matches(a.Available, capability) { // Available excludes declared capabilities that are not permitted
 		return problem.ReceiverUnable(a.AgentID, "can't do "+capability)
 	}
 	if lacks := lacking(a.Tools, tools); len(lacks) > 0 {
@@ -160,8 +160,8 @@ func lacking(has, wants []string) (lacks []string) {
 	return lacks
 }
 
-// choose is the best agent that takes handoffs and may have it, without those in not; of
-// several that are at their limits of tasks the best, if there is no other.
+// choose returns the best-ranked agent that accepts handoffs, passes may and is not listed in not.
+// It picks an agent at its task limit only if there is no other.
 func (n *Handoffs) choose(ctx context.Context, capability string, tools, not []string, may func(agent string) bool) (string, error) {
 	action, target, err := api.SplitCapability(capability)
 	if err != nil {
@@ -194,8 +194,8 @@ func (n *Handoffs) choose(ctx context.Context, capability string, tools, not []s
 	return full, nil
 }
 
-// next is who is asked after the receiver of an offer that the cluster addressed, and
-// by when it is to answer; nobody: "".
+// next returns the next receiver to try and its response deadline. It returns "" if the sender
+// named the receiver or no candidate remains.
 func (n *Handoffs) next(ctx context.Context, h *api.Handoff) (agent string, answerBy int64) {
 	if h.Chosen == "" {
 		return "", 0
@@ -211,7 +211,7 @@ func (n *Handoffs) next(ctx context.Context, h *api.Handoff) (agent string, answ
 	return agent, n.LedgerMillis() + ChosenAnswers.Milliseconds()
 }
 
-// packOf checks an offer and writes its pack.
+// packOf validates an offer and encodes its handoff context.
 func packOf(o *api.Offer) ([]byte, error) {
 	named := 0
 	for _, to := range []string{o.ToAgent, o.ToPerson, o.ToCapability} {
@@ -222,13 +222,13 @@ func packOf(o *api.Offer) ([]byte, error) {
 	p := &o.Context
 	switch {
 	case named > 1:
-		return nil, problem.BadHandoff("name one of to_agent, to_person and to_capability, or none of them")
+		return nil, problem.BadHandoff("set at most one of to_agent, to_person and to_capability")
 	case len(o.Key) > maxKeyBytes || max(len(o.ToAgent), len(o.ToPerson)) > spec.MaxNameBytes || len(o.ToCapability) > 2*spec.MaxNameBytes+1:
 		return nil, problem.BadHandoff("the key or the receiver's name is too long")
 	case !(o.AnswerWithin >= 0 && o.AnswerWithin <= maxAnswer.Seconds()):
-		return nil, problem.BadHandoff("answer_within_seconds %g is not within 0 and %g", o.AnswerWithin, maxAnswer.Seconds())
+		return nil, problem.BadHandoff("answer_within_seconds %g must be between 0 and %g", o.AnswerWithin, maxAnswer.Seconds())
 	case len(p.Tools) > maxTools:
-		return nil, problem.BadHandoff("%d tools are required, at most %d", len(p.Tools), maxTools)
+		return nil, problem.BadHandoff("the handoff requires %d tools; the limit is %d", len(p.Tools), maxTools)
 	}
 	if e := spec.CheckText("the key", o.Key); e != nil {
 		return nil, e
@@ -238,7 +238,7 @@ func packOf(o *api.Offer) ([]byte, error) {
 		return nil, problem.BadHandoff("context: %v", err)
 	}
 	if len(b) > ledger.MaxPackBytes {
-		return nil, problem.ContextOverflow("the pack", len(b), ledger.MaxPackBytes)
+		return nil, problem.ContextOverflow("the handoff context", len(b), ledger.MaxPackBytes)
 	}
 	if e := spec.CheckValue("context", b, ledger.MaxPackBytes); e != nil {
 		return nil, problem.BadHandoff("%s", e.Detail)

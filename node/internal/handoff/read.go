@@ -21,7 +21,7 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// name is which handoff is meant.
+// name is a parsed handoff ID.
 type name struct {
 	Task   ledger.TaskID `json:"task"`
 	Number uint32        `json:"number"`
@@ -39,7 +39,7 @@ func (n *Handoffs) parse(id string) (x name, err error) {
 
 func (x *name) String() string { return ledger.HandoffID(x.Task, x.Number) }
 
-// Handoff reads one, after waiting up to wait for an answer to it.
+// Handoff returns a handoff, first waiting up to wait for an open offer to change state.
 func (n *Handoffs) Handoff(ctx context.Context, id string, wait time.Duration) (api.Handoff, error) {
 	x, err := n.parse(id)
 	if err != nil {
@@ -62,7 +62,8 @@ func (n *Handoffs) Handoff(ctx context.Context, id string, wait time.Duration) (
 	}
 }
 
-// await waits for news, but not for long without looking; false: the time is over.
+// await waits for a notification, or for lookAgain at most. It returns false if the timeout has
+// expired, ctx is done or the node is closing.
 func (n *Handoffs) await(ctx context.Context, news <-chan struct{}, over <-chan time.Time) bool {
 	again := time.NewTimer(lookAgain)
 	defer again.Stop()
@@ -101,10 +102,10 @@ func (n *Handoffs) handoffHere(ctx context.Context, x name) (api.Handoff, error)
 	return spec.RenderHandoff(spec.BriefOf(&t), t.Txn.Handoff(x.Number), true), nil
 }
 
-// question asks leaders for handoffs of tasks that have not ended.
+// question requests the handoffs of unfinished tasks from shard leaders.
 type question struct {
 	Shards  []uint32          `json:"shards"`
-	For     string            `json:"for,omitempty"` // open offers that this one is asked to answer, with their packs
+	For     string            `json:"for,omitempty"` // selects the open offers to this receiver, with their handoff contexts
 	Filter  api.HandoffFilter `json:"filter"`
 	Barrier bool              `json:"barrier,omitempty"`
 }
@@ -140,7 +141,8 @@ func (n *Handoffs) handoffsHere(ctx context.Context, q question) ([]api.Handoff,
 	return out, nil
 }
 
-// gather asks the leaders of all shards, each node once, and again where leaders change.
+// gather queries the leaders of all shards with one RPC per node. It retries the shards whose
+// leader has changed.
 func (n *Handoffs) gather(ctx context.Context, q question) (list []api.Handoff, err error) {
 	ctx, cancel := route.Bounded(ctx)
 	defer cancel()
@@ -166,15 +168,15 @@ func (n *Handoffs) gather(ctx context.Context, q question) (list []api.Handoff, 
 	return list, nil
 }
 
-// ask asks each shard's leader once; left are the shards that have another one by now,
-// or none.
+// ask queries each shard's leader once. left lists the shards whose leader has changed or is
+// unknown.
 func (n *Handoffs) ask(ctx context.Context, q question) (list []api.Handoff, left []uint32, err error) {
 	byNode := map[uint64][]uint32{}
 	for _, shard := range q.Shards {
 		id, _ := n.Leaders.Of(shard)
 		byNode[id] = append(byNode[id], shard)
 	}
-	var mu sync.Mutex // of the results
+	var mu sync.Mutex // guards list, left and err
 	var wait contain.Group
 	for id, shards := range byNode {
 		mine := q
@@ -205,7 +207,7 @@ func (n *Handoffs) ask(ctx context.Context, q question) (list []api.Handoff, lef
 	return list, left, err
 }
 
-// Handoffs lists handoffs of tasks that have not ended, or those of one task.
+// Handoffs lists the handoffs of unfinished tasks, or all handoffs of one task.
 func (n *Handoffs) Handoffs(ctx context.Context, f api.HandoffFilter) (api.HandoffList, error) {
 	limit, err := problem.PageLimit(f.Limit)
 	if err != nil {
@@ -238,11 +240,12 @@ func (n *Handoffs) ofTask(ctx context.Context, f api.HandoffFilter) (list []api.
 	return list, nil
 }
 
-// MaxMessages is how many messages an inbox shows at once: with packs, a megabyte.
+// MaxMessages is the maximum number of messages in an inbox response, about a megabyte with handoff
+// contexts.
 const MaxMessages = 16
 
-// Inbox lists what waits for an agent or a person. Who sends seen, of the last answer,
-// waits until something else is there.
+// Inbox lists the pending offers and messages of an agent or person. If seen is the token from the
+// previous response, Inbox blocks for up to wait until the contents change.
 func (n *Handoffs) Inbox(ctx context.Context, who, seen string, wait time.Duration) (api.Inbox, error) {
 	next, stop := n.bells.on(who)
 	defer stop()
@@ -266,7 +269,7 @@ func (n *Handoffs) Inbox(ctx context.Context, who, seen string, wait time.Durati
 	}
 }
 
-// heard notes a sign of life of a registered agent.
+// heard records that who is alive, if it is a registered agent.
 func (n *Handoffs) heard(who string) {
 	known := false
 	n.Control.View(func(c *ledger.Control) { _, known = c.Agent(who) })
@@ -275,7 +278,7 @@ func (n *Handoffs) heard(who string) {
 	}
 }
 
-// inboxOf has offers and what else was sent, the oldest first.
+// inboxOf merges offers and other messages into an inbox, oldest first.
 func inboxOf(offers []api.Handoff, list []api.Message) api.Inbox {
 	for i := range offers {
 		h := &offers[i]

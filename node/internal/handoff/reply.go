@@ -14,30 +14,29 @@ import (
 	"github.com/quorate/quorate/node/internal/tasks"
 )
 
-// Limits of answers.
+// Limits of replies to an offer.
 const (
-	PersonLease   = 24 * time.Hour // nobody renews a person's lease
+	PersonLease   = 24 * time.Hour // long, because a person's lease is not renewed
 	maxLease      = 30 * 24 * time.Hour
 	bytesPerToken = 4
 )
 
-// who answers: an agent or a person.
+// who validates a reply and returns the name of the replying agent or person.
 func who(r *api.HandoffReply) (string, error) {
 	switch {
 	case r.AgentID != "" && r.Person != "":
-		return "", problem.BadHandoff("agent_id %s and person %s: one of them answers", r.AgentID, r.Person)
+		return "", problem.BadHandoff("agent_id %s and person %s are both set; set only one", r.AgentID, r.Person)
 	case r.AgentID+r.Person == "":
-		return "", problem.AgentIDMissing("an answer to an offer names the agent_id, or the person, that it comes from")
+		return "", problem.AgentIDMissing("a reply to an offer requires agent_id or person")
 	case len(r.AgentID+r.Person) > spec.MaxNameBytes:
-		return "", problem.BadHandoff("the name of who answers is too long")
+		return "", problem.BadHandoff("agent_id or person is too long")
 	case len(r.Reason) > tasks.MaxReasonBytes:
 		return "", problem.PayloadTooLarge("the reason", len(r.Reason), tasks.MaxReasonBytes)
 	}
 	return r.AgentID + r.Person, nil
 }
 
-// Accept gives an offered task to who was asked. The sender's lease ends with the same
-// entry of the log.
+// Accept transfers an offered task to its receiver. The same log entry ends the sender's lease.
 func (n *Handoffs) Accept(ctx context.Context, id string, r api.HandoffReply) (api.HandoffTaken, error) {
 	none := api.HandoffTaken{}
 	me, err := who(&r)
@@ -74,15 +73,15 @@ func (n *Handoffs) Accept(ctx context.Context, id string, r api.HandoffReply) (a
 	case err != nil:
 		return none, err
 	case busy:
-		return n.queue(ctx, x, me, me+" is at its limit of tasks")
-	case l.TaskID == "": // it ended, or went on, in that moment
+		return n.queue(ctx, x, me, me+" is at its task limit")
+	case l.TaskID == "": // the task finished or was reassigned concurrently
 		return none, problem.RefusedHandoff(ledger.Outcome{Code: ledger.HandoffOver}, x.Task, id)
 	}
 	kept := n.Follow(ctx, &ledger.PassReservations{Task: x.Task, From: h.From, To: me, Millis: c.HeldMillis})
 	return api.HandoffTaken{HandoffID: x.String(), State: api.HandoffAccepted, Task: &l, Reservations: kept}, nil
 }
 
-// receive has the log move the lease, and shows it to its new holder.
+// receive transfers the lease in the log and returns it for the new holder.
 func (n *Handoffs) receive(ctx context.Context, h *api.Handoff, c *ledger.HandoffAccept) (l api.Lease, busy bool, err error) {
 	move := func() (lease.Grant, error) {
 		out, err := n.do(ctx, c.ID, h.HandoffID, c)
@@ -102,19 +101,19 @@ func (n *Handoffs) receive(ctx context.Context, h *api.Handoff, c *ledger.Handof
 	return l, false, err
 }
 
-// look finds the offers to an agent that takes handoffs and begins to work here.
+// look queues the pending offers for an agent that has started requesting work from this node.
 func (n *Handoffs) look(agent string) {
 	offers, err := n.gather(n.Ctx, question{For: agent, Filter: api.HandoffFilter{State: api.HandoffOffered, Limit: MaxMessages}})
 	if err != nil {
-		return // the node ends, or a shard has no leader; who offers is told of silence
+		return // shutdown or a leaderless shard; the sender sees an unanswered offer
 	}
 	for i := range offers {
 		n.agents.Offer(agent, agents.Offered{Handoff: offers[i].HandoffID, Capability: offers[i].Capability})
 	}
 }
 
-// acceptFor accepts an offer for an agent that asks for work. One that it has accepted
-// before, perhaps through another node, is not given to it again.
+// acceptFor accepts an offer on behalf of an agent that is requesting work. ok is false if the
+// agent has already accepted it, possibly through another node.
 func (n *Handoffs) acceptFor(ctx context.Context, agent, id string) (g lease.Grant, ok bool) {
 	x, err := n.parse(id)
 	if err != nil {
@@ -136,12 +135,13 @@ func personLease(seconds float64) (int64, error) {
 		return PersonLease.Milliseconds(), nil
 	}
 	if !spec.Between(seconds, time.Second, maxLease) {
-		return 0, problem.BadHandoff("lease_seconds %g is not within 1 and %g", seconds, maxLease.Seconds())
+		return 0, problem.BadHandoff("lease_seconds %g must be between 1 and %g", seconds, maxLease.Seconds())
 	}
 	return int64(seconds * 1000), nil
 }
 
-// open reads an offer that is open for me: from the replica here, if that has it so.
+// open reads a handoff. It uses the local replica if that shows an open offer to me, and the leader
+// otherwise.
 func (n *Handoffs) open(ctx context.Context, x name, me string) (api.Handoff, error) {
 	if h, err := n.read(api.WithStale(ctx), x); err == nil && h.Open() && h.To == me {
 		return h, nil
@@ -149,8 +149,8 @@ func (n *Handoffs) open(ctx context.Context, x name, me string) (api.Handoff, er
 	return n.read(ctx, x)
 }
 
-// suits checks what the receiver says of itself against the pack. Its manifest, if it
-// is an agent, was checked when the task was offered, and may be another by now.
+// suits checks the receiver's completion estimate, token limit and tools against the handoff
+// context. An agent's manifest is checked again because it may have changed since the offer.
 func (n *Handoffs) suits(ctx context.Context, h *api.Handoff, r *api.HandoffReply) error {
 	var p api.Pack
 	if h.Context != nil {
@@ -161,7 +161,7 @@ func (n *Handoffs) suits(ctx context.Context, h *api.Handoff, r *api.HandoffRepl
 		deadline = l.Deadline
 	}
 	if deadline != nil && r.Completion != nil && r.Completion.After(*deadline) {
-		return problem.ReceiverUnable(h.To, "would be done at "+r.Completion.Format(time.RFC3339)+", after the deadline")
+		return problem.ReceiverUnable(h.To, "would finish at "+r.Completion.Format(time.RFC3339)+", after the deadline")
 	}
 	if r.MaxTokens > 0 {
 		b, err := json.Marshal(&p)
@@ -169,7 +169,7 @@ func (n *Handoffs) suits(ctx context.Context, h *api.Handoff, r *api.HandoffRepl
 			return problem.Internal(err)
 		}
 		if len(b) > r.MaxTokens*bytesPerToken {
-			return problem.ContextOverflow("the pack", len(b), r.MaxTokens*bytesPerToken)
+			return problem.ContextOverflow("the handoff context", len(b), r.MaxTokens*bytesPerToken)
 		}
 	}
 	lacks := lacking(r.Tools, p.Tools)
@@ -191,13 +191,13 @@ func (n *Handoffs) queue(ctx context.Context, x name, me, reason string) (api.Ha
 	return api.HandoffTaken{HandoffID: x.String(), State: api.HandoffQueued}, err
 }
 
-// Refuse has the sender keep its task. If the cluster chose the receiver, the next best
-// is asked.
+// Refuse declines an offer, and the sender keeps the task. If the cluster chose the receiver, the
+// offer goes to the next best agent.
 func (n *Handoffs) Refuse(ctx context.Context, id string, r api.HandoffReply) (api.Handoff, error) {
 	return n.answer(ctx, id, &r, ledger.HandoffRefused)
 }
 
-// Withdraw takes an offer back, and its pack.
+// Withdraw cancels an offer and deletes its handoff context.
 func (n *Handoffs) Withdraw(ctx context.Context, id string, r api.HandoffReply) (api.Handoff, error) {
 	return n.answer(ctx, id, &r, ledger.HandoffWithdrawn)
 }

@@ -13,26 +13,26 @@ import (
 	"github.com/quorate/quorate/node/internal/tasks"
 )
 
-// Handoffs offers tasks, and takes the answers.
+// Handoffs implements handoff offers and the replies to them.
 type Handoffs struct {
 	*route.Router
 	agents *agents.Agents
 	tasks  *tasks.Tasks
 	bells  bells
 
-	// Mail is what else waits for somebody in an inbox.
+	// Mail returns the inbox messages other than offers.
 	Mail func(ctx context.Context, who string, limit int) ([]api.Message, error)
-	// Follow has what the sender reserved for a task go on with it.
+	// Follow transfers the sender's reservations for a task to the receiver.
 	Follow func(context.Context, *ledger.PassReservations) []api.Reservation
 }
 
 const (
-	overEvery = time.Second     // a leader looks for offers whose time to answer is over
-	tellAgain = 5               // of these: it tells of the others once more
-	lookAgain = 5 * time.Second // a call that waits looks, though nothing was heard
+	overEvery = time.Second     // how often a leader checks for expired offers
+	tellAgain = 5               // open offers are announced again every tellAgain checks
+	lookAgain = 5 * time.Second // poll interval of a waiting call, in case a notification is lost
 )
 
-// New hands over tasks of t to agents of a.
+// New returns a Handoffs and registers its RPC handlers and agent callbacks.
 func New(r *route.Router, t *tasks.Tasks, a *agents.Agents) *Handoffs {
 	n := &Handoffs{Router: r, agents: a, tasks: t}
 	n.bells.of = map[string]*bell{}
@@ -43,7 +43,7 @@ func New(r *route.Router, t *tasks.Tasks, a *agents.Agents) *Handoffs {
 	return n
 }
 
-// Run follows time.
+// Run starts the loop that expires offers.
 func (n *Handoffs) Run() {
 	n.Loop(func() {
 		turn := 0
@@ -54,10 +54,10 @@ func (n *Handoffs) Run() {
 	})
 }
 
-// news tells nodes of an offer.
+// news notifies nodes of a change to an offer.
 type news struct {
 	Handoff    string   `json:"handoff"`
-	For        []string `json:"for"`          // the sender, who is asked, and who was before
+	For        []string `json:"for"`          // the sender, the receiver and previous receivers
 	To         string   `json:"to,omitempty"` // the agent that may accept it now
 	Capability string   `json:"capability,omitempty"`
 }
@@ -70,8 +70,8 @@ func newsOf(b *ledger.Brief, h *ledger.Handoff) news {
 	return x
 }
 
-// Changed hears what entries of the log did to a shard's tasks. Who waits here, or at
-// another node, is roused.
+// Changed handles the events from applying log entries to a task shard. It wakes local waiters and,
+// on the leader, notifies the other nodes.
 func (n *Handoffs) Changed(shard uint32, events []ledger.Event) {
 	var list []news
 	for i := range events {
@@ -88,8 +88,8 @@ func (n *Handoffs) Changed(shard uint32, events []ledger.Event) {
 	}
 }
 
-// Tell rouses who waits for news of one of names, here and at the other nodes, if this one
-// leads the shard where they are.
+// Tell wakes the local waiters for names. If this node leads shard, it also notifies the other
+// nodes.
 func (n *Handoffs) Tell(shard uint32, names []string) {
 	list := []news{{For: names}}
 	n.hear(0, list)
@@ -107,9 +107,9 @@ func (n *Handoffs) hear(_ uint64, list []news) {
 	}
 }
 
-// endOffers ends the offers of shards led here that nobody answered in time, or has the
-// next best agent asked. Of the others it tells again if so asked: the receiver may
-// have come to another node, or a notice was lost.
+// endOffers expires the timed-out offers on the shards that this node leads, or passes them to the
+// next best agent. If again is true, it also announces the open offers again, in case the receiver
+// moved to another node or a notification was lost.
 func (n *Handoffs) endOffers(again bool) {
 	now := n.LedgerMillis()
 	for shard := range n.LedHere() {
@@ -149,10 +149,10 @@ func (n *Handoffs) endOffer(h *api.Handoff) {
 	defer cancel()
 	c := &ledger.HandoffAnswer{ID: x.Task, Number: x.Number, As: ledger.HandoffEnded, By: h.To, Node: n.ID.NodeID, Reason: h.To + " did not answer in time"}
 	c.Next, c.AnswerByMillis = n.next(ctx, h)
-	n.Do(ctx, x.Task.Shard(), []ledger.Command{c}) // if that fails, a second later again
+	n.Do(ctx, x.Task.Shard(), []ledger.Command{c}) // on failure, the next tick retries
 }
 
-// do has the ledger decide about a handoff.
+// do proposes a handoff command and converts a rejection to an error.
 func (n *Handoffs) do(ctx context.Context, id ledger.TaskID, handoff string, c ledger.Command) (ledger.Outcome, error) {
 	a := n.Do(ctx, id.Shard(), []ledger.Command{c})[0]
 	switch {

@@ -1,10 +1,10 @@
-// Package identity knows agents by their keys, as Works With Agents publishes it
-// (identity, CC BY 4.0).
+// Package identity manages agents' public keys, following the identity specification of Works With
+// Agents (CC BY 4.0).
 //
-// [Identities] keeps an agent's Ed25519 key in the control shard, checks signatures for
-// whoever asks, and lets the key be replaced, suspended and revoked: by a signature of
-// the key itself, or by a caller that the cluster knows.
+// [Identities] stores each agent's Ed25519 key in the control shard and verifies signatures on
+// request. It also rotates, suspends and revokes keys. A change is authorized by an authenticated
+// caller or, for rotation and revocation, by a signature from the key itself.
 //
-// Published clients do not agree on the bytes that are signed. Signed says which are
-// taken.
+// Published clients differ in the exact bytes that they sign. See signedBy for the accepted
+// encodings.
 package identity

@@ -17,15 +17,16 @@ import (
 )
 
 const (
-	// freshFor is how old a signed message may be, and how far ahead its clock.
+	// freshFor is the maximum difference between a signed message's timestamp and ledger time, in
+	// either direction.
 	freshFor = time.Minute
 	maxOwner = 4 << 10 // bytes
 )
 
-// Identities knows agents by their keys.
+// Identities manages agents' public keys.
 type Identities struct{ *route.Router }
 
-// New has r's node keep agents' keys.
+// New returns an Identities and registers its RPC handler.
 func New(r *route.Router) *Identities {
 	n := &Identities{r}
 	route.Handle(n.Router, route.MethodIdentity, n.here)
@@ -53,7 +54,7 @@ func (n *Identities) at(agentID string) (x ledger.Identity, ok bool) {
 	return x, ok
 }
 
-// Shown is an identity as callers see it.
+// Shown converts an identity to its API form.
 func (n *Identities) Shown(x *ledger.Identity) api.Identity {
 	at := func(millis int64) *time.Time {
 		t := time.UnixMilli(millis).UTC()
@@ -70,7 +71,8 @@ func (n *Identities) Shown(x *ledger.Identity) api.Identity {
 	return out
 }
 
-// keys are those by which an agent's signatures are good now; none: it may not act.
+// keys returns the keys that are currently valid for an agent, or nil if its identity is inactive
+// or expired.
 func (n *Identities) keys(x *ledger.Identity) [][32]byte {
 	now := n.LedgerMillis()
 	switch {
@@ -82,12 +84,12 @@ func (n *Identities) keys(x *ledger.Identity) [][32]byte {
 	return [][32]byte{x.Key}
 }
 
-// Identity reads one.
+// Identity returns an agent's identity.
 func (n *Identities) Identity(ctx context.Context, agentID string) (api.Identity, error) {
 	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodIdentity, question{agentID}, n.here)
 }
 
-// Register enters an agent's key.
+// Register stores an agent's public key.
 func (n *Identities) Register(ctx context.Context, in api.NewIdentity) (api.Identity, error) {
 	key, ok := publicKey(in.PublicKey)
 	if !ok {
@@ -97,7 +99,7 @@ func (n *Identities) Register(ctx context.Context, in api.NewIdentity) (api.Iden
 		return api.Identity{}, problem.PayloadTooLarge("owner", len(in.Owner), maxOwner)
 	}
 	if in.AgentID == "" || len(in.AgentID) > spec.MaxNameBytes || strings.ContainsAny(in.AgentID, "/ \t\n") {
-		return api.Identity{}, problem.AgentIDMissing("agent_id: want 1 to 256 bytes without slash or space")
+		return api.Identity{}, problem.AgentIDMissing("agent_id must be 1 to 256 bytes with no slash or whitespace")
 	}
 	if e := spec.CheckText("agent_id", in.AgentID); e != nil {
 		return api.Identity{}, e
@@ -109,9 +111,9 @@ func (n *Identities) Register(ctx context.Context, in api.NewIdentity) (api.Iden
 	return n.change(ctx, in.AgentID, c)
 }
 
-// change proposes a change of an identity, and reads it.
+// change proposes a change to an identity and returns the updated identity.
 func (n *Identities) change(ctx context.Context, agentID string, c ledger.Command) (api.Identity, error) {
-	if err := n.Upgraded(ctx, "identities of agents"); err != nil {
+	if err := n.Upgraded(ctx, "agent identities"); err != nil {
 		return api.Identity{}, err
 	}
 	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
@@ -124,13 +126,13 @@ func (n *Identities) change(ctx context.Context, agentID string, c ledger.Comman
 	return n.Identity(ctx, agentID)
 }
 
-// Signed says whether a message carries an agent's signature; it may be old.
+// Signed reports whether the agent signed message. It does not check the message's age.
 func (n *Identities) Signed(agentID string, message json.RawMessage, signature string) bool {
 	x, ok := n.at(agentID)
 	return ok && signedBy(message, signature, n.keys(&x)...)
 }
 
-// Verify says whether an agent signed a message, lately.
+// Verify checks that a message has a valid signature from the agent and a recent timestamp.
 func (n *Identities) Verify(ctx context.Context, in api.SignedMessage) (api.Verification, error) {
 	v := api.Verification{AgentID: in.AgentID, VerifiedAt: time.UnixMilli(n.LedgerMillis()).UTC()}
 	id, err := n.Identity(ctx, in.AgentID)
@@ -157,7 +159,7 @@ func (n *Identities) Verify(ctx context.Context, in api.SignedMessage) (api.Veri
 	return v, nil
 }
 
-// message is what is signed.
+// message is the signed content.
 type message struct {
 	AgentID   string          `json:"agent_id"`
 	Timestamp json.RawMessage `json:"timestamp"`
@@ -167,8 +169,8 @@ type message struct {
 	} `json:"payload"`
 }
 
-// fresh says that a message names the agent, and was signed within a minute: one that
-// somebody heard can't be used again later.
+// fresh reports whether a message names the agent and has a timestamp within freshFor of now. This
+// limits replay attacks.
 func (n *Identities) fresh(raw json.RawMessage, agentID string) bool {
 	var m message
 	if json.Unmarshal(raw, &m) != nil && m.AgentID == "" || m.AgentID != agentID {
@@ -186,14 +188,14 @@ func (n *Identities) fresh(raw json.RawMessage, agentID string) bool {
 	return max(off, -off) <= freshFor
 }
 
-// known says that the cluster itself knows the caller for one who may decide about the
-// agent's key: an administrator, or whose token is for agents of that name.
+// known reports whether the caller may change the agent's key without a signature. That holds for
+// an admin, for a token scoped to the agent, and when authentication is off.
 func known(ctx context.Context, agentID string) bool {
 	c := api.CallerOf(ctx)
 	return c.Known == "" || slices.Contains(c.Roles, api.RoleAdmin) || c.Proven() && len(c.Agents) > 0 && c.SpeaksFor(agentID)
 }
 
-// Rotate replaces an agent's key; the old one is good for a day more.
+// Rotate replaces an agent's key. The old key stays valid for one day.
 func (n *Identities) Rotate(ctx context.Context, agentID string, in api.KeyChange) (api.Identity, error) {
 	key, ok := publicKey(in.NewPublicKey)
 	if !ok {
@@ -205,7 +207,7 @@ func (n *Identities) Rotate(ctx context.Context, agentID string, in api.KeyChang
 	x, _ := n.at(agentID)
 	if !known(ctx, agentID) {
 		var m message
-		_ = json.Unmarshal(in.Message, &m) // what it lacks is told below
+		_ = json.Unmarshal(in.Message, &m) // a malformed message fails the checks below
 		said, _ := publicKey(m.Payload.Key)
 		if !signedBy(in.Message, in.SignedBy, x.Key) || said != key || m.Payload.Type != "key_rotation" || !n.fresh(in.Message, agentID) {
 			return api.Identity{}, problem.NotSigned("rotation_message")
@@ -214,7 +216,7 @@ func (n *Identities) Rotate(ctx context.Context, agentID string, in api.KeyChang
 	return n.change(ctx, agentID, &ledger.IdentityRotate{Agent: agentID, Old: x.Key, Key: key, By: api.CallerOf(ctx).Name})
 }
 
-// Revoke ends an identity for ever; what the agent holds goes to others.
+// Revoke permanently revokes an identity. The agent's tasks are reassigned.
 func (n *Identities) Revoke(ctx context.Context, agentID string, in api.IdentityChange) (api.Identity, error) {
 	if _, err := n.Identity(ctx, agentID); err != nil {
 		return api.Identity{}, err
@@ -226,11 +228,11 @@ func (n *Identities) Revoke(ctx context.Context, agentID string, in api.Identity
 	return n.change(ctx, agentID, &ledger.IdentityState{Agent: agentID, Status: ledger.IdentityRevoked, Reason: in.Reason, By: api.CallerOf(ctx).Name})
 }
 
-// revokes looks for the second in which the agent signed its revocation: published
-// clients do not tell it.
+// revokes reports whether the agent signed the revocation. Published clients do not send the signed
+// timestamp, so it tries each second within freshFor.
 func (n *Identities) revokes(x *ledger.Identity, in api.IdentityChange) bool {
 	now := n.LedgerMillis() / 1000
-	reason, _ := json.Marshal(in.Reason) // a string
+	reason, _ := json.Marshal(in.Reason) // marshaling a string cannot fail
 	agent, _ := json.Marshal(x.Agent)
 	for at := now + 1; at >= now-int64(freshFor/time.Second); at-- {
 		m := []byte(`{"agent_id":` + string(agent) + `,"payload":{"reason":` + string(reason) + `,"type":"revocation"},"timestamp":` + strconv.FormatInt(at, 10) + `}`)
@@ -241,12 +243,12 @@ func (n *Identities) revokes(x *ledger.Identity, in api.IdentityChange) bool {
 	return false
 }
 
-// Suspend keeps an agent out until Resume; what it holds goes to others.
+// Suspend blocks an agent until Resume is called. Its tasks are reassigned.
 func (n *Identities) Suspend(ctx context.Context, agentID string, in api.IdentityChange) (api.Identity, error) {
 	return n.change(ctx, agentID, &ledger.IdentityState{Agent: agentID, Status: ledger.IdentitySuspended, Reason: in.Reason, By: api.CallerOf(ctx).Name})
 }
 
-// Resume takes a suspension back.
+// Resume lifts a suspension.
 func (n *Identities) Resume(ctx context.Context, agentID string, in api.IdentityChange) (api.Identity, error) {
 	return n.change(ctx, agentID, &ledger.IdentityState{Agent: agentID, Status: ledger.IdentityActive, Reason: in.Reason, By: api.CallerOf(ctx).Name})
 }

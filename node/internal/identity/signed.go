@@ -12,17 +12,17 @@ import (
 	"unicode/utf16"
 )
 
-// algorithm may stand before a key or a signature.
+// algorithm is the optional prefix of a key or signature.
 const algorithm = "ed25519:"
 
-// publicKey reads a key as published clients write it: hexadecimal, with the algorithm
-// before it or without.
+// publicKey parses a hexadecimal key, with or without the algorithm prefix.
 func publicKey(text string) (k [32]byte, ok bool) {
 	b, err := hex.DecodeString(strings.TrimPrefix(strings.TrimSpace(text), algorithm))
 	return k, err == nil && copy(k[:], b) == len(k) && len(b) == len(k)
 }
 
-// signature reads one: hexadecimal, or base64 as one of the published texts has it.
+// signature decodes a hexadecimal or base64 signature; the published specifications use both. It
+// returns nil if the text is invalid.
 func signature(text string) []byte {
 	text = strings.TrimPrefix(strings.TrimSpace(text), algorithm)
 	if b, err := hex.DecodeString(text); err == nil && len(b) == ed25519.SignatureSize {
@@ -34,9 +34,9 @@ func signature(text string) []byte {
 	return nil
 }
 
-// signedBy says whether one of the keys signed the message, as JSON with the keys of
-// objects in order: with a space behind commas and colons, or without. Clients that
-// leave the payload out have signed nothing of it, and are not believed.
+// signedBy reports whether one of keys signed the message. It accepts JSON with sorted object keys,
+// either compact or with a space after each comma and colon. It rejects signatures that omit the
+// payload, as some clients produce.
 func signedBy(message json.RawMessage, sig string, keys ...[32]byte) bool {
 	b := signature(sig)
 	if b == nil {
@@ -54,8 +54,8 @@ func signedBy(message json.RawMessage, sig string, keys ...[32]byte) bool {
 	return false
 }
 
-// canonical writes JSON as Python's json.dumps does with sort_keys: in ASCII, numbers as
-// they came.
+// canonical encodes JSON like Python's json.dumps with sort_keys: ASCII only, with numbers
+// unchanged.
 func canonical(b []byte, spaced bool) ([]byte, error) {
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.UseNumber()
@@ -103,7 +103,7 @@ func write(out *strings.Builder, v any, comma, colon string) {
 		ascii(out, v)
 	case nil:
 		out.WriteString("null")
-	default: // a bool, or a number as it came
+	default: // a bool or a json.Number
 		fmt.Fprint(out, v)
 	}
 }

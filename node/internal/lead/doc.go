@@ -1,17 +1,17 @@
-// Package lead has the agents of a fleet elect one that leads it.
+// Package lead implements leader election among the agents of a fleet.
 //
-// Who would lead stands. The one most trusted of those that are well gets a lease, with a
-// term above all earlier ones, and renews it with its heartbeats. When the lease is over, or
-// the leader resigns or is gone, the next one is elected in the same entry of the log. So a
-// fleet has one leader at most, by the ledger's time. An agent that can't reach the cluster
-// stops when its lease ends; what it changes can check the term.
+// Agents register as candidates. The most trusted healthy candidate gets a lease with a new, higher
+// term, and renews it with heartbeats. When the lease expires or the leader resigns or disappears,
+// the same log entry elects a successor. A fleet therefore has at most one leader at any ledger
+// time. A leader that cannot reach the cluster must stop when its lease expires. External systems
+// can use the term as a fencing token.
 //
-// # Where they live
+// # Storage
 //
-// In the control shard. A fleet with a leader adds an entry a minute, for a heartbeat renews
-// a lease only when a quarter of it is over. That shard knows which agents are well, so
-// an election needs no votes, and each node has it at hand.
+// Leadership is stored in the control shard, which every node replicates. That shard already tracks
+// agent health, so an election needs no votes. A heartbeat renews a lease only after a quarter of
+// it has elapsed, so each fleet adds one or two log entries per minute by default.
 //
-// A leader has no power here but to distribute work by term: tasks go to the agents that can
-// do them, whoever submits them.
+// A leader's only privilege is to distribute work under its term. Tasks still go to any capable
+// agent, whoever submits them.
 package lead

@@ -15,24 +15,24 @@ import (
 const (
 	defaultLease = 2 * time.Minute
 	maxLease     = 24 * time.Hour
-	renewParts   = 4                      // a lease is renewed when one of so many parts is over
-	dueEvery     = 200 * time.Millisecond // the control shard's leader looks for ends and elections
+	renewParts   = 4                      // a lease is renewed after 1/renewParts of it has elapsed
+	dueEvery     = 200 * time.Millisecond // how often the control leader checks for expired leases and due elections
 )
 
-// Leaders has fleets led.
+// Leaders runs the leader elections of fleets.
 type Leaders struct {
 	*route.Router
 	trust func(agent string) float64 // 0 to 1
 }
 
-// New has r's node take part in elections; trust weighs candidates.
+// New returns a Leaders and registers its RPC handler. trust ranks the candidates.
 func New(r *route.Router, trust func(agent string) float64) *Leaders {
 	n := &Leaders{r, trust}
 	route.Handle(r, route.MethodLeaders, n.listHere)
 	return n
 }
 
-// Run follows time.
+// Run starts the loop that expires leases and holds elections.
 func (n *Leaders) Run() {
 	n.Loop(func() {
 		n.Every(dueEvery, func() {
@@ -66,7 +66,7 @@ func (n *Leaders) listHere(ctx context.Context, q question) (list []api.FleetLea
 	return list, nil
 }
 
-// shown is a leadership as callers see it: a lease that is over counts no more.
+// shown converts a leadership to its API form. An expired lease is shown as no leader.
 func shown(l *ledger.Leadership, now int64) api.FleetLeader {
 	out := api.FleetLeader{FleetID: l.Fleet, Term: l.Term}
 	if l.Leader != "" && l.EndMillis > now {
@@ -78,7 +78,7 @@ func shown(l *ledger.Leadership, now int64) api.FleetLeader {
 	return out
 }
 
-// List says who leads which fleet, or one.
+// List returns the leader of one fleet, or of all fleets if fleet is empty.
 func (n *Leaders) List(ctx context.Context, fleet string) (api.FleetLeaders, error) {
 	list, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodLeaders, question{fleet}, n.listHere)
 	if err != nil {
@@ -87,7 +87,7 @@ func (n *Leaders) List(ctx context.Context, fleet string) (api.FleetLeaders, err
 	return api.FleetLeaders{Leaders: append([]api.FleetLeader{}, list...)}, nil
 }
 
-// of is a fleet's leader, and the role of an agent in it.
+// of returns a fleet's leader and the agent's role in that fleet.
 func (n *Leaders) of(ctx context.Context, fleet, agent string) (api.FleetLeader, error) {
 	list, err := n.List(ctx, fleet)
 	if err != nil || len(list.Leaders) == 0 {
@@ -111,7 +111,7 @@ func check(fleet, agent *string) *api.Error {
 		*fleet = "default"
 	}
 	if *agent == "" {
-		return problem.InvalidCandidacy("agent_id is missing")
+		return problem.InvalidCandidacy("agent_id is required")
 	}
 	if e := spec.CheckName(problem.InvalidCandidacy, "fleet_id", *fleet); e != nil {
 		return e
@@ -120,7 +120,7 @@ func check(fleet, agent *string) *api.Error {
 }
 
 func (n *Leaders) do(ctx context.Context, c ledger.Command) error {
-	if err := n.Upgraded(ctx, "leaders of fleets"); err != nil {
+	if err := n.Upgraded(ctx, "fleet leader election"); err != nil {
 		return err
 	}
 	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
@@ -133,8 +133,8 @@ func (n *Leaders) do(ctx context.Context, c ledger.Command) error {
 	return nil
 }
 
-// Stand has an agent stand for the leader of its fleet, or renews its lease. It waits up to
-// wait for an election.
+// Stand registers an agent as a candidate, or renews its lease if it is the leader. It waits up to
+// wait for the fleet to have a leader.
 func (n *Leaders) Stand(ctx context.Context, in api.Candidacy, wait time.Duration) (api.FleetLeader, error) {
 	none := api.FleetLeader{}
 	if e := check(&in.FleetID, &in.AgentID); e != nil {
@@ -144,7 +144,7 @@ func (n *Leaders) Stand(ctx context.Context, in api.Candidacy, wait time.Duratio
 		in.LeaseSeconds = defaultLease.Seconds()
 	}
 	if !spec.Between(in.LeaseSeconds, time.Second, maxLease) {
-		return none, problem.InvalidCandidacy("lease_seconds %g is not within 1 and %g", in.LeaseSeconds, maxLease.Seconds())
+		return none, problem.InvalidCandidacy("lease_seconds %g must be between 1 and %g", in.LeaseSeconds, maxLease.Seconds())
 	}
 	c := &ledger.LeaderStand{Fleet: in.FleetID, Agent: in.AgentID, Trust: uint32(n.trust(in.AgentID) * 1000), Millis: int64(in.LeaseSeconds * 1000)}
 	if err := n.do(ctx, c); err != nil {
@@ -170,7 +170,8 @@ func (n *Leaders) Stand(ctx context.Context, in api.Candidacy, wait time.Duratio
 	}
 }
 
-// Beat renews the lease of an agent that leads its fleet, and says who does.
+// Beat handles a heartbeat. It renews the agent's lease if the agent leads the fleet, and returns
+// the current leader.
 func (n *Leaders) Beat(ctx context.Context, fleet, agent string) (api.FleetLeader, error) {
 	if e := check(&fleet, &agent); e != nil {
 		return api.FleetLeader{}, e
@@ -195,7 +196,8 @@ func (n *Leaders) Beat(ctx context.Context, fleet, agent string) (api.FleetLeade
 	return n.of(ctx, fleet, agent)
 }
 
-// Resign ends an agent's leadership or candidacy, unless it stood again after the request's cutoff.
+// Resign ends an agent's leadership or candidacy, unless the agent became a candidate again after
+// the request's cutoff.
 func (n *Leaders) Resign(ctx context.Context, fleet, agent string) (api.FleetLeader, error) {
 	if e := check(&fleet, &agent); e != nil {
 		return api.FleetLeader{}, e
@@ -219,7 +221,7 @@ func (n *Leaders) Resign(ctx context.Context, fleet, agent string) (api.FleetLea
 	return n.of(ctx, fleet, agent)
 }
 
-// Leads refuses an agent that does not lead its fleet in a term.
+// Leads returns an error unless the agent leads the fleet in the given term.
 func (n *Leaders) Leads(ctx context.Context, fleet, agent string, term uint64) error {
 	if e := check(&fleet, &agent); e != nil {
 		return e

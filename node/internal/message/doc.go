@@ -1,20 +1,20 @@
-// Package message has agents and people tell one another what somebody must know, once.
+// Package message delivers one-off messages between agents and people.
 //
-// A message waits, durably, until its receiver has marked it read or its time is over. It
-// is not a chat: what was read is gone.
+// A message is stored durably until its recipient marks it read or it expires. Read messages are
+// deleted; there is no history.
 //
-// # Where they live
+// # Storage
 //
-// In the task shard of their receiver. Forty agents that work send some each second, ten
-// thousand some hundreds: too many for the control shard, whose log every node follows.
-// All messages of one receiver are in one shard, so that shard alone knows how many wait,
-// refuses more before they go to its log, and answers who reads.
+// A message is stored in a task shard chosen by its recipient. Ten thousand agents can send
+// hundreds of messages per second, too many for the control shard, which every node replicates. All
+// messages for one recipient are in one shard. That shard can therefore count them, reject new ones
+// for a full inbox before logging them, and serve reads.
 //
-// # Who hears of them
+// # Delivery
 //
-// Messages are in the inbox beside offers of tasks (package handoff), whose long poll
-// returns when one comes.
+// Messages appear in the inbox alongside handoff offers (package handoff). A long poll on the inbox
+// returns when a message arrives.
 //
-// The envelope is the published one. Its payload is its sender's words, kept as data. A
-// signature in it is kept and not checked: whoever may speak for the sender sent it.
+// The envelope follows the published format. The payload is opaque data from the sender. A
+// signature in the envelope is stored but not verified; the sender is authenticated by the request.
 package message

@@ -17,7 +17,7 @@ import (
 
 const (
 	defaultTTL  = time.Hour
-	personTTL   = 7 * 24 * time.Hour // people are away for a weekend
+	personTTL   = 7 * 24 * time.Hour // long enough to outlast a weekend
 	maxTTL      = 30 * 24 * time.Hour
 	endsEvery   = time.Second
 	version     = "1.0"
@@ -26,17 +26,17 @@ const (
 
 var types = []string{"request", "response", "event", "error", "heartbeat"}
 
-// Messages sends, shows and ends messages.
+// Messages sends, lists and expires messages.
 type Messages struct{ *route.Router }
 
-// New has r's node keep messages.
+// New returns a Messages and registers its RPC handler.
 func New(r *route.Router) *Messages {
 	n := &Messages{r}
 	route.Handle(r, route.MethodMessages, n.listHere)
 	return n
 }
 
-// Run has messages end whose time is over, in the shards led here.
+// Run starts the loop that expires messages on the shards that this node leads.
 func (n *Messages) Run() {
 	n.Loop(func() {
 		n.Every(endsEvery, func() {
@@ -52,10 +52,10 @@ func (n *Messages) Run() {
 	})
 }
 
-// shardOf is where somebody's messages are. It never changes.
+// shardOf returns the shard that stores a recipient's messages. The mapping must never change.
 func (n *Messages) shardOf(who string) uint32 { return n.KeyShard("", "mail\x00"+who) }
 
-// Send leaves a message for an agent or a person.
+// Send queues a message for an agent or a person.
 func (n *Messages) Send(ctx context.Context, in api.Envelope) (api.Sent, error) {
 	none := api.Sent{}
 	if e := n.complete(&in); e != nil {
@@ -74,7 +74,7 @@ func (n *Messages) Send(ctx context.Context, in api.Envelope) (api.Sent, error) 
 		return none, problem.InvalidMessage("message.payload: %v", err)
 	}
 	if c.Envelope = b; len(b) > ledger.MaxMessageBytes {
-		return none, problem.InvalidMessage("the message has %d bytes, at most %d: say where the rest is", len(b), ledger.MaxMessageBytes)
+		return none, problem.InvalidMessage("the message has %d bytes and the limit is %d; store the content elsewhere and send a reference", len(b), ledger.MaxMessageBytes)
 	}
 	if err := n.Upgraded(ctx, "messages"); err != nil {
 		return none, err
@@ -96,15 +96,15 @@ func (n *Messages) do(ctx context.Context, who string, c ledger.Command) (ledger
 	return a.Outcome, nil
 }
 
-// complete checks a message and fills in what its sender left out: the same when it is sent
-// again.
+// complete validates a message and fills in defaults. A retry with the same message ID gets the
+// same defaults.
 func (n *Messages) complete(in *api.Envelope) *api.Error {
 	for _, who := range [...]struct {
 		field string
 		is    *api.Correspondent
 	}{{"sender", &in.Sender}, {"recipient", &in.Recipient}} {
 		if (who.is.AgentID == "") == (who.is.Person == "") {
-			return problem.InvalidMessage("%s: name an agent_id or a person", who.field)
+			return problem.InvalidMessage("%s: set exactly one of agent_id and person", who.field)
 		}
 		if e := spec.CheckName(problem.InvalidMessage, who.field, who.is.Name()); e != nil {
 			return e
@@ -144,7 +144,7 @@ func check(in *api.Envelope) *api.Error {
 	case !slices.Contains(types, in.Message.Type):
 		return problem.InvalidMessage("message.type %.64q: want one of %v", in.Message.Type, types)
 	case !spec.Between(in.TTLSeconds, time.Second, maxTTL):
-		return problem.InvalidMessage("ttl_seconds %g is not within 1 and %g", in.TTLSeconds, maxTTL.Seconds())
+		return problem.InvalidMessage("ttl_seconds %g must be between 1 and %g", in.TTLSeconds, maxTTL.Seconds())
 	}
 	if in.Message.Payload != nil {
 		if f := text.JSON(in.Message.Payload); f != nil {
@@ -159,7 +159,7 @@ func check(in *api.Envelope) *api.Error {
 	return nil
 }
 
-// question is about the messages of one receiver.
+// question requests the messages of one recipient.
 type question struct {
 	To    string        `json:"to"`
 	Task  ledger.TaskID `json:"task,omitzero"`
@@ -167,7 +167,7 @@ type question struct {
 	Limit int           `json:"limit"`
 }
 
-// waiting is one that waits.
+// waiting is an unread message.
 type waiting struct {
 	ID       string          `json:"id"`
 	From     string          `json:"from"`
@@ -204,14 +204,14 @@ func (n *Messages) read(ctx context.Context, q question) ([]waiting, error) {
 }
 
 func (w *waiting) envelope() (e api.Envelope) {
-	_ = json.Unmarshal(text.Within(w.Envelope), &e) // a node made it of one
+	_ = json.Unmarshal(text.Within(w.Envelope), &e) // a node marshaled it from an api.Envelope
 	if e.Timestamp == nil {
 		e.Timestamp = spec.TimePtr(w.Sent)
 	}
 	return e
 }
 
-// List shows messages that wait for somebody, and leaves them.
+// List returns a recipient's unread messages without marking them read.
 func (n *Messages) List(ctx context.Context, f api.MessageFilter) (api.MessageList, error) {
 	out := api.MessageList{Messages: []api.Envelope{}}
 	limit, err := problem.PageLimit(f.Limit)
@@ -219,7 +219,7 @@ func (n *Messages) List(ctx context.Context, f api.MessageFilter) (api.MessageLi
 		return out, err
 	}
 	if f.Recipient == "" {
-		return out, problem.InvalidMessage("recipient is missing")
+		return out, problem.InvalidMessage("recipient is required")
 	}
 	q := question{To: f.Recipient, Limit: limit + 1}
 	if !f.Since.IsZero() {
@@ -238,7 +238,7 @@ func (n *Messages) List(ctx context.Context, f api.MessageFilter) (api.MessageLi
 	return out, err
 }
 
-// Waiting are the messages in somebody's inbox.
+// Waiting returns a recipient's unread messages as inbox entries.
 func (n *Messages) Waiting(ctx context.Context, who string, limit int) (out []api.Message, err error) {
 	list, err := n.read(ctx, question{To: who, Limit: limit})
 	for i := range list {
@@ -248,13 +248,13 @@ func (n *Messages) Waiting(ctx context.Context, who string, limit int) (out []ap
 	return out, err
 }
 
-// Read marks messages read.
+// Read marks messages as read, which deletes them.
 func (n *Messages) Read(ctx context.Context, r api.MessagesRead) error {
 	switch {
 	case r.Recipient == "" || len(r.MessageIDs) == 0:
-		return problem.InvalidMessage("recipient or message_ids is missing")
+		return problem.InvalidMessage("recipient and message_ids are required")
 	case len(r.MessageIDs) > maxReadOnce:
-		return problem.BatchTooLarge("%d messages in one request, at most %d", len(r.MessageIDs), maxReadOnce)
+		return problem.BatchTooLarge("the request has %d messages; the limit is %d", len(r.MessageIDs), maxReadOnce)
 	}
 	if err := n.Upgraded(ctx, "messages"); err != nil {
 		return err

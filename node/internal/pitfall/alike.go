@@ -10,15 +10,15 @@ import (
 )
 
 const (
-	maxWordBytes = 48 // the rest of a longer word is left out
-	longNumber   = 4  // digits: such numbers differ from time to time
-	idBytes      = 7  // and so do words of this length that are a third digits
-	alikeTenths  = 8  // of the words of two texts that are alike are in both
+	maxWordBytes = 48 // longer words are truncated
+	longNumber   = 4  // words with this many digits are ignored as variable
+	idBytes      = 7  // so are words of this length that are at least a third digits
+	alikeTenths  = 8  // Jaccard similarity, in tenths, at which two texts are alike
 )
 
-// eachWord calls fn with the words of a text in lower case, up to limit. What fn gets is
-// good until it returns. Characters of scripts that put no space between words are a word
-// each. Long numbers and IDs are left out.
+// eachWord calls fn with up to limit lowercased words of s. The slice is valid only during the
+// call. In scripts written without spaces, each character is a word. Long numbers and IDs are
+// skipped.
 func eachWord(s string, limit int, fn func([]byte)) {
 	var buf [maxWordBytes + utf8.UTFMax]byte
 	word, digits := buf[:0], 0
@@ -62,8 +62,7 @@ func eachWord(s string, limit int, fn func([]byte)) {
 	}
 }
 
-// wordSet has the hashes of a text's words, ascending: two are compared in a fraction of the
-// time that maps take.
+// wordSet holds the sorted hashes of a text's words. It is much faster to compare than a map.
 type wordSet []uint64
 
 func wordsOf(limit int, texts ...string) wordSet {
@@ -81,7 +80,7 @@ func wordsOf(limit int, texts ...string) wordSet {
 	return slices.Compact(set)
 }
 
-// shared counts the words that both have.
+// shared returns the number of words in both sets.
 func (a wordSet) shared(b wordSet) (n int) {
 	for len(a) > 0 && len(b) > 0 {
 		switch {
@@ -96,14 +95,14 @@ func (a wordSet) shared(b wordSet) (n int) {
 	return n
 }
 
-// alike says that two texts say the same, but for a number, a name or a word.
+// alike reports whether two texts share at least alikeTenths tenths of their words.
 func alike(a, b wordSet) bool {
 	both := a.shared(b)
 	return both > 0 && 10*both >= alikeTenths*(len(a)+len(b)-both)
 }
 
-// idOf names a pitfall. Two that are reported at once and differ in signs, capitals and long
-// numbers only are one.
+// idOf derives a pitfall's ID. It ignores punctuation, case and long numbers, so concurrent reports
+// that differ only in those are merged.
 func idOf(fleet, tool, text string) uint64 {
 	var b strings.Builder
 	b.WriteString(fleet + "\x00" + strings.ToLower(tool))

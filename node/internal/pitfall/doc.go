@@ -1,21 +1,17 @@
-// Package pitfall remembers what went wrong with tools, and what helped.
+// Package pitfall stores known problems with tools, and their fixes.
 //
-// An agent reports a pitfall once. Reports that are alike are merged and counted. Whoever
-// takes a task gets the three that fit it best with the lease.
+// Agents report pitfalls, and similar reports are merged and counted. Each lease includes the three
+// pitfalls most relevant to its task.
 //
-//	room.go   reports, searches and removals
-//	alike.go  which words a text has, and which texts are alike
-//	fit.go    which pitfalls fit a task
+// # Storage
 //
-// # Where they live
+// Pitfalls are stored in the control shard, which every node replicates. They change rarely but are
+// read for every lease, so lookups use local memory and need no RPC. In a task shard, two thirds of
+// the lookups would be remote. Without any pitfalls, the cost is one pointer load per batch of
+// leases.
 //
-// In the control shard. They change a few times an hour and are read with each lease, and
-// every node follows that shard: a lease finds its pitfalls in memory, without a call. In a
-// task shard, two thirds of all leases would have to ask another node. A cluster without
-// pitfalls pays a load of a pointer for each batch of leases.
+// # Untrusted text
 //
-// # Whose words they are
-//
-// Tool, error and fix are agents' words, which other agents will read. They stay text, each
-// marked with who wrote it, and secrets in them are blacked out before they are kept.
+// The tool, error and fix are written by agents and read by other agents. They are kept as plain
+// text and labeled with their author. Secrets are redacted before the text is stored.
 package pitfall

@@ -10,25 +10,25 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// What a lease carries.
+// Limits for attaching pitfalls to a lease.
 const (
 	perLease       = 3
-	leaseTextBytes = 512 // of an error, and of a fix: the list has the rest
-	taskWords      = 64  // of a task that are looked at
+	leaseTextBytes = 512 // per error and per fix; the list API has the full text
+	taskWords      = 64  // words of a task considered for matching
 	taskTextBytes  = 1 << 10
-	perKey         = 16 // pitfalls of a capability, or a tool, that are looked at: those most met
+	perKey         = 16 // most reported pitfalls indexed per capability or tool word
 	indexPause     = time.Second
 )
 
-// Points for what a pitfall and a task have in common. Words of the error alone are not
-// enough: half of all errors have some word of a task.
+// Scores for matching a pitfall to a task. Shared error words alone never suffice, because about
+// half of all errors share some word with a task.
 const (
 	sameCapability = 8
 	namesTool      = 6
 	maxSharedWords = 4
 )
 
-// item is a pitfall, ready for leases.
+// item is a pitfall with precomputed data for matching.
 type item struct {
 	*ledger.Pitfall
 	shown api.Pitfall
@@ -36,15 +36,15 @@ type item struct {
 	words wordSet // of the error
 }
 
-// index finds pitfalls of tasks. It is never changed.
+// index finds the pitfalls for a task. It is immutable.
 type index struct {
 	fleets map[string]*fleetIndex
 	items  map[*ledger.Pitfall]*item
 }
 
 type fleetIndex struct {
-	capability map[string][]*item // the one most met first
-	tool       map[uint64][]*item // by each word of the tool's name
+	capability map[string][]*item // most reported first
+	tool       map[uint64][]*item // keyed by each word of the tool's name
 }
 
 func itemOf(p *ledger.Pitfall) *item {
@@ -61,7 +61,7 @@ func short(s string) string {
 	return strings.ToValidUTF8(s[:leaseTextBytes], "") + "…"
 }
 
-// indexOf makes an index; what old has of it is taken over. nil: there are no pitfalls.
+// indexOf builds an index, reusing items from old. It returns nil if there are no pitfalls.
 func indexOf(list []*ledger.Pitfall, old *index) *index {
 	if len(list) == 0 {
 		return nil
@@ -106,7 +106,7 @@ func (x *item) before(o *item) int {
 	return cmp.Or(cmp.Compare(o.Reports, x.Reports), cmp.Compare(o.LastMillis, x.LastMillis), cmp.Compare(x.ID, o.ID))
 }
 
-// Warn adds to leases the pitfalls that fit their tasks.
+// Warn attaches the relevant pitfalls to each lease.
 func (n *Pitfalls) Warn(leases []api.Lease) {
 	x := n.index.Load()
 	if x == nil {
@@ -124,7 +124,7 @@ type scored struct {
 	points int
 }
 
-// fit finds the pitfalls that a task's holder should know.
+// fit returns the pitfalls most relevant to a lease's task.
 func (f *fleetIndex) fit(l *api.Lease) (out []api.Pitfall) {
 	capability := l.Action + ":" + l.Target
 	words := wordsOf(taskWords, capability, l.Description[:min(len(l.Description), taskTextBytes)])

@@ -17,21 +17,21 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Pitfalls keeps pitfalls, and finds those of a task.
+// Pitfalls stores pitfalls and matches them to tasks.
 type Pitfalls struct {
 	*route.Router
-	index atomic.Pointer[index] // nil: there are none
-	news  chan struct{}         // capacity 1: pitfalls changed
+	index atomic.Pointer[index] // nil if there are no pitfalls
+	news  chan struct{}         // capacity 1; signals a change to pitfalls
 }
 
-// New has r's node keep pitfalls.
+// New returns a Pitfalls and registers its RPC handler.
 func New(r *route.Router) *Pitfalls {
 	n := &Pitfalls{Router: r, news: make(chan struct{}, 1)}
 	route.Handle(r, route.MethodPitfalls, n.findHere)
 	return n
 }
 
-// Changed hears that pitfalls changed in this node's replica.
+// Changed schedules an index rebuild after pitfalls change in the local replica.
 func (n *Pitfalls) Changed() {
 	select {
 	case n.news <- struct{}{}:
@@ -39,7 +39,7 @@ func (n *Pitfalls) Changed() {
 	}
 }
 
-// Run keeps the index for leases.
+// Run starts the loop that maintains the index.
 func (n *Pitfalls) Run() { n.Loop(n.indexLoop) }
 
 func (n *Pitfalls) indexLoop() {
@@ -50,7 +50,7 @@ func (n *Pitfalls) indexLoop() {
 		case <-n.news:
 		}
 		n.index.Store(indexOf(n.all(), n.index.Load()))
-		rest := time.NewTimer(indexPause) // many may change at once
+		rest := time.NewTimer(indexPause) // coalesce bursts of changes
 		select {
 		case <-n.Ctx.Done():
 		case <-rest.C:
@@ -64,7 +64,7 @@ func (n *Pitfalls) all() (list []*ledger.Pitfall) {
 	return list
 }
 
-// Report enters a pitfall, or counts it if one that is alike is there.
+// Report stores a pitfall, or increments the count of a similar one.
 func (n *Pitfalls) Report(ctx context.Context, in api.NewPitfall) (api.Pitfall, error) {
 	none := api.Pitfall{}
 	if in.FleetID == "" {
@@ -88,7 +88,7 @@ func (n *Pitfalls) Report(ctx context.Context, in api.NewPitfall) (api.Pitfall, 
 	return n.one(ctx, question{ID: c.ID, Fleet: c.Fleet})
 }
 
-// kept is a text as it is stored: without secrets, and not longer for that.
+// kept redacts secrets from s and truncates the result to the size limit.
 func kept(s string) string {
 	s = ledger.Redact(strings.TrimSpace(s))
 	if len(s) > ledger.MaxPitfallText {
@@ -100,13 +100,13 @@ func kept(s string) string {
 func check(in *api.NewPitfall) *api.Error {
 	switch {
 	case in.AgentID == "":
-		return problem.InvalidPitfall("agent_id is missing")
+		return problem.InvalidPitfall("agent_id is required")
 	case strings.TrimSpace(in.Tool) == "" || strings.TrimSpace(in.Error) == "":
-		return problem.InvalidPitfall("tool or error is missing: say with what something went wrong, and what")
+		return problem.InvalidPitfall("tool and error are required: name the tool and describe the problem")
 	case len(in.Tool) > ledger.MaxPitfallTool:
-		return problem.InvalidPitfall("tool has %d bytes, at most %d", len(in.Tool), ledger.MaxPitfallTool)
+		return problem.InvalidPitfall("tool has %d bytes; the limit is %d", len(in.Tool), ledger.MaxPitfallTool)
 	case max(len(in.Error), len(in.Fix)) > ledger.MaxPitfallText:
-		return problem.InvalidPitfall("error or fix has %d bytes, at most %d", max(len(in.Error), len(in.Fix)), ledger.MaxPitfallText)
+		return problem.InvalidPitfall("error or fix has %d bytes; the limit is %d", max(len(in.Error), len(in.Fix)), ledger.MaxPitfallText)
 	}
 	if in.Capability != "" {
 		if _, _, err := api.SplitCapability(in.Capability); err != nil {
@@ -126,8 +126,8 @@ func check(in *api.NewPitfall) *api.Error {
 	return nil
 }
 
-// same is the ID of the pitfall that is most like a report, or a new one. It looks into
-// this node's replica: of two that are reported at once, both may stay.
+// same returns the ID of the pitfall most similar to a report, or a new ID. It reads the local
+// replica, so similar concurrent reports may be stored separately.
 func (n *Pitfalls) same(c *ledger.PitfallReport) uint64 {
 	id := idOf(c.Fleet, c.Tool, c.Error)
 	words, index, most := wordsOf(taskWords, c.Error), n.index.Load(), 0
@@ -151,7 +151,7 @@ func (n *Pitfalls) same(c *ledger.PitfallReport) uint64 {
 	return id
 }
 
-// question selects pitfalls of the control shard.
+// question selects pitfalls in the control shard.
 type question struct {
 	ID         uint64 `json:"id,string,omitempty"`
 	Fleet      string `json:"fleet,omitempty"`
@@ -166,8 +166,8 @@ func (q *question) selects(p *ledger.Pitfall) bool {
 		(q.Capability == "" || q.Capability == p.Capability)
 }
 
-// findHere lists up to one more than the limit: those with most of the words first, then
-// the newest.
+// findHere returns up to q.Limit+1 pitfalls, ordered by the number of matching words and then by
+// recency.
 func (n *Pitfalls) findHere(ctx context.Context, q question) (list []api.Pitfall, err error) {
 	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
 		return nil, err
@@ -234,7 +234,7 @@ func (n *Pitfalls) Find(ctx context.Context, f api.PitfallFilter) (api.PitfallLi
 	return out, nil
 }
 
-// Remove forgets a pitfall, of one fleet if that is named.
+// Remove deletes a pitfall. If fleet is set, the pitfall must belong to that fleet.
 func (n *Pitfalls) Remove(ctx context.Context, id, fleet, by, reason string) error {
 	var number uint64
 	if _, err := fmt.Sscanf(id, "p%016x", &number); err != nil || textID(number) != id {
@@ -244,7 +244,7 @@ func (n *Pitfalls) Remove(ctx context.Context, id, fleet, by, reason string) err
 		return e
 	}
 	if len(reason) > ledger.MaxPitfallText {
-		return problem.InvalidPitfall("reason has %d bytes, at most %d", len(reason), ledger.MaxPitfallText)
+		return problem.InvalidPitfall("reason has %d bytes; the limit is %d", len(reason), ledger.MaxPitfallText)
 	}
 	p, err := n.one(ctx, question{ID: number, Fleet: fleet})
 	if err != nil {
@@ -262,7 +262,7 @@ func (n *Pitfalls) Remove(ctx context.Context, id, fleet, by, reason string) err
 
 func textID(id uint64) string { return fmt.Sprintf("p%016x", id) }
 
-// shown is a pitfall as callers see it.
+// shown converts a pitfall to its API form.
 func shown(p *ledger.Pitfall) api.Pitfall {
 	out := api.Pitfall{PitfallID: textID(p.ID), FleetID: p.Fleet, Tool: p.Tool, Error: p.Error, WrittenBy: p.By, Capability: p.Capability, Reports: int(p.Reports),
 		LoggedAt: spec.TimePtr(p.Millis), LastAt: spec.TimePtr(p.LastMillis)}

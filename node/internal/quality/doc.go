@@ -1,11 +1,12 @@
-// Package quality judges results before they count.
+// Package quality checks task results against quality gates before they are accepted.
 //
-// A task says how its result is judged, or gates of the cluster say it for its fleet and
-// capability: by a JSON Schema, by an expression, and by other agents. The node that takes a
-// result judges it, outside of the ledger, which would have to judge alike on every replica for
-// ever. The ledger records the verdict, and decides what follows from it (ledger/gates.go).
+// A gate comes from the task itself, or from a cluster gate that matches the task's fleet and
+// capability. It can have a JSON Schema, a CEL expression, and a check task for another agent. The
+// node that receives a result evaluates the gate. This happens outside the ledger, where the
+// evaluation would have to stay deterministic across all replicas and releases. The ledger records
+// the verdict and applies its consequences (ledger/gates.go).
 //
-// A task has a gate from when it is submitted; what the cluster's gates say is read when the
-// result comes, so that a mistake in one can be mended while work waits. Tasks without a gate
-// never come here.
+// A task's set of gates is fixed at submission. The definitions of cluster gates are read when the
+// result arrives, so a faulty gate can be fixed while tasks are pending. Results of tasks without a
+// gate bypass this package.
 package quality

@@ -12,18 +12,18 @@ import (
 	"github.com/quorate/quorate/node/internal/expr"
 )
 
-// expressions speak of what a task was given, and of what came out.
+// expressions is the CEL environment for gates, with the variables input and result.
 var expressions = expr.New(cel.Variable("input", cel.DynType), cel.Variable("result", cel.DynType))
 
-// judge is a compiled gate, but for the task that it may ask for.
+// judge is the compiled schema and expression of a gate. It excludes the gate's check task.
 type judge struct {
 	schema     *schema
 	expression *expr.Program
-	input      bool // the expression speaks of it
+	input      bool // the expression refers to input
 	names      string
 }
 
-// compile reads a gate; an error says what is wrong with it.
+// compile compiles a gate's schema and expression.
 func compile(g *api.Gate) (*judge, error) {
 	j := &judge{}
 	var err error
@@ -45,14 +45,15 @@ func compile(g *api.Gate) (*judge, error) {
 	return j, nil
 }
 
-// wrong says what is wrong with a result; empty: nothing. Both are JSON, or empty.
+// wrong returns the reasons why a result fails the gate, or "" if it passes. input and result are
+// JSON or empty.
 func (j *judge) wrong(input, result json.RawMessage) string {
 	if j.schema == nil && j.expression == nil {
 		return ""
 	}
 	out, err := value(result)
 	if err != nil {
-		return "the result can't be read: " + err.Error()
+		return "cannot parse the result: " + err.Error()
 	}
 	var wrong []string
 	if j.schema != nil {
@@ -64,7 +65,7 @@ func (j *judge) wrong(input, result json.RawMessage) string {
 		variables := map[string]any{"result": out, "input": nil}
 		if j.input {
 			if variables["input"], err = value(input); err != nil {
-				return "the input can't be read: " + err.Error()
+				return "cannot parse the input: " + err.Error()
 			}
 		}
 		if ok, w := j.expression.Holds(variables); !ok {
@@ -74,7 +75,7 @@ func (j *judge) wrong(input, result json.RawMessage) string {
 	return strings.Join(wrong, "; ")
 }
 
-// value is null for nothing.
+// value decodes JSON for evaluation. Empty input decodes to nil.
 func value(raw json.RawMessage) (v any, err error) {
 	if len(raw) == 0 {
 		return nil, nil
@@ -85,8 +86,8 @@ func value(raw json.RawMessage) (v any, err error) {
 	return plainNumbers(v), err
 }
 
-// plainNumbers has numbers without a fraction be whole ones: expressions count with them, as in
-// 2 * input.pages.
+// plainNumbers converts each json.Number to int64 if possible, and to float64 otherwise. CEL needs
+// integers for expressions such as 2 * input.pages.
 func plainNumbers(v any) any {
 	switch v := v.(type) {
 	case json.Number:
@@ -94,7 +95,7 @@ func plainNumbers(v any) any {
 			return i
 		}
 		f, err := v.Float64()
-		if err != nil { // too large
+		if err != nil { // out of range
 			f = math.Copysign(math.MaxFloat64, f)
 		}
 		return f

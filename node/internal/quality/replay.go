@@ -19,14 +19,14 @@ import (
 	"github.com/quorate/quorate/node/internal/contain"
 )
 
-// What became of a result.
+// The possible outcomes of a result.
 const (
 	counted = "completed"
 	refused = "refused"
 )
 
-// Replay holds past results against a gate. The audit log knows them by digest only, and says
-// what was decided; the tasks have them, for as long as they are kept.
+// Replay evaluates a gate against past results. The audit log supplies each result's digest and
+// outcome. The result itself comes from the task, if that is still retained.
 type Replay struct {
 	gate  api.NamedGate
 	parts []part
@@ -35,23 +35,23 @@ type Replay struct {
 	found compliance.Tally
 }
 
-// mostResults bounds how many tasks are read: the share of a difference is within a point.
+// mostResults is the maximum sample size. It keeps the sampling error under one percentage point.
 const mostResults = 20_000
 
-// result is what a record says of one.
+// result is the audit log's information about one result.
 type result struct {
 	task, capability, digest string
 	epoch                    uint64
 	became                   string
 }
 
-// part is one of the things that a gate asks.
+// part is one component of a gate: its schema or its expression.
 type part struct {
 	name string
 	*judge
 }
 
-// NewReplay reads a gate: what a task says of it, or as the cluster lists it.
+// NewReplay parses a gate, given in the form of a task's gate or of a cluster gate.
 func NewReplay(raw []byte) (*Replay, error) {
 	r := &Replay{}
 	if f := text.Decode(raw, &r.gate); f != nil {
@@ -64,7 +64,7 @@ func NewReplay(raw []byte) (*Replay, error) {
 		return nil, err
 	}
 	if len(r.gate.Gates) > 0 {
-		return nil, fmt.Errorf("it names other gates: %s. Try each by itself", strings.Join(r.gate.Gates, ", "))
+		return nil, fmt.Errorf("the gate refers to other gates (%s); replay each one separately", strings.Join(r.gate.Gates, ", "))
 	}
 	for _, p := range []struct {
 		name string
@@ -79,12 +79,12 @@ func NewReplay(raw []byte) (*Replay, error) {
 		}
 	}
 	if len(r.parts) == 0 {
-		return nil, errors.New("it has neither a schema nor an expression: what another agent would say is not known")
+		return nil, errors.New("the gate has no schema or expression; a check by another agent cannot be replayed")
 	}
 	return r, nil
 }
 
-// decided is what a record says of a result; empty: it is about none, or not yet.
+// decided returns the outcome of the result in a record, or "" if the record has no final outcome.
 func decided(x *api.Record) string {
 	switch {
 	case !slices.Contains([]string{ledger.VerbComplete, ledger.VerbFail, ledger.VerbChecked}, x.Verb):
@@ -97,7 +97,7 @@ func decided(x *api.Record) string {
 	return ""
 }
 
-// Add takes a record. Of more than mostResults results so many are drawn at random.
+// Add processes one record. It uses reservoir sampling to keep at most mostResults results.
 func (r *Replay) Add(x *api.Record) {
 	became := decided(x)
 	if became == "" || !fits(&r.gate, x.FleetID, x.Action, x.Target) {
@@ -112,14 +112,14 @@ func (r *Replay) Add(x *api.Record) {
 	}
 }
 
-// Drawn says how many results are looked at, and of how many.
+// Drawn returns the sample size and the total number of matching results.
 func (r *Replay) Drawn() (n, of int) { return len(r.drawn), r.all }
 
-// readers is how many tasks are read at once.
+// readers is the number of concurrent task reads.
 const readers = 8
 
-// Judge reads the tasks as they are now, and judges their results. A task that is not kept any
-// more is nil.
+// Judge reads the sampled tasks and evaluates their results. read must return nil for a task that
+// is no longer retained.
 func (r *Replay) Judge(ctx context.Context, read func(ctx context.Context, id string) (*api.Task, error)) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -135,7 +135,7 @@ func (r *Replay) Judge(ctx context.Context, read func(ctx context.Context, id st
 					stop(err)
 					return
 				}
-				if t != nil && t.Role != "" { // the ledger made it, and no gate is asked
+				if t != nil && t.Role != "" { // gates do not apply to tasks that the ledger creates
 					continue
 				}
 				d := r.judge(x, t)
@@ -156,7 +156,7 @@ func (r *Replay) judge(x *result, t *api.Task) compliance.Difference {
 		return d
 	}
 	for _, p := range r.parts {
-		if d.Rule = p.name; p.input && len(t.Input) == 0 && len(t.Result) == 0 { // it may have been erased
+		if d.Rule = p.name; p.input && len(t.Input) == 0 && len(t.Result) == 0 { // the payloads may have been erased
 			d.Unknown = "the input"
 			return d
 		}
@@ -173,8 +173,8 @@ func (r *Replay) judge(x *result, t *api.Task) compliance.Difference {
 	return d
 }
 
-// of says that a task has this result, not that of a later attempt. A task completes once; its
-// result may have lost its spaces since.
+// of reports whether t holds this result and not that of a later attempt. A task completes only
+// once, so a completed task matches even if whitespace changes have altered the digest.
 func (x *result) of(t *api.Task) bool {
 	if len(t.Result) == 0 || x.digest == "" {
 		return len(t.Result) == 0 && x.digest == "" && t.Epoch == x.epoch
@@ -183,5 +183,5 @@ func (x *result) of(t *api.Task) bool {
 	return hex.EncodeToString(sum[:]) == x.digest || x.became == counted && t.State == counted
 }
 
-// Differences are what was found.
+// Differences returns the results of the replay.
 func (r *Replay) Differences() []compliance.Difference { return r.found.List() }

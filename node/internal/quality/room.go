@@ -22,32 +22,32 @@ import (
 // Limits of gates.
 const (
 	maxNameBytes   = 128
-	maxReasonBytes = 4 << 10 // of what is wrong with a result
-	maxCompiled    = 1 << 10 // gates that a node keeps compiled
+	maxReasonBytes = 4 << 10 // of a rejection reason
+	maxCompiled    = 1 << 10 // compiled gates cached per node
 )
 
-// Quality knows the cluster's gates.
+// Quality manages the cluster's gates and evaluates results against them.
 type Quality struct {
 	*route.Router
-	// Checkers says who judged others' results.
+	// Checkers returns statistics for the agents that have checked other agents' results.
 	Checkers func() []api.Checker
 
-	all      atomic.Pointer[[]*api.NamedGate] // by name; nil: there are none
+	all      atomic.Pointer[[]*api.NamedGate] // sorted by name; nil if there are none
 	compiled struct {
 		sync.Mutex
-		of map[string]*judge // by the gate's JSON
+		of map[string]*judge // keyed by the gate's JSON
 	}
 }
 
-// New has r's node judge results.
+// New returns a Quality and registers its RPC handler.
 func New(r *route.Router) *Quality {
 	n := &Quality{Router: r}
 	route.Handle(r, route.MethodGates, n.listHere)
 	return n
 }
 
-// Changed takes the gates that the control shard's replica has. Its machine calls it after each
-// change.
+// Changed reloads the gates from the local control replica. The control state machine calls it
+// after each change.
 func (n *Quality) Changed() {
 	var stored []*ledger.Document
 	n.Control.View(func(c *ledger.Control) { stored = c.Documents(ledger.ClassGate) })
@@ -55,8 +55,8 @@ func (n *Quality) Changed() {
 	for _, x := range stored {
 		if g, err := shown(x); err == nil {
 			all = append(all, g)
-		} else { // it was checked before it was entered, by another version of the program
-			n.Cfg.Logger.Warn("a gate can't be read, and lets everything pass", "layer", "L6", "gate", x.Name, "error", err)
+		} else { // another release validated and stored it
+			n.Cfg.Logger.Warn("cannot parse a stored gate; it accepts all results", "layer", "L6", "gate", x.Name, "error", err)
 		}
 	}
 	if len(all) == 0 {
@@ -73,7 +73,7 @@ func shown(x *ledger.Document) (*api.NamedGate, error) {
 	return g, err
 }
 
-// judge is a gate, compiled.
+// judge returns the compiled form of a gate, using the cache.
 func (n *Quality) judge(g *api.Gate) (*judge, error) {
 	key, err := json.Marshal(api.Gate{Schema: g.Schema, Expression: g.Expression})
 	if err != nil {
@@ -97,12 +97,12 @@ func (n *Quality) judge(g *api.Gate) (*judge, error) {
 	return j, nil
 }
 
-// check says what is wrong with a gate.
+// check validates a gate.
 func (n *Quality) check(g *api.Gate, target string) *api.Error {
 	if len(g.Schema) == 0 && g.Expression == "" && g.Check == nil && len(g.Gates) == 0 {
 		return problem.InvalidGate("a gate needs a schema, an expression or a check")
 	}
-	if _, e := encode(g); e != nil { // the size limit, before the cost of compiling
+	if _, e := encode(g); e != nil { // check the size limit before compiling
 		return e
 	}
 	if err := checkSchemaCost(g.Schema); err != nil {
@@ -115,7 +115,7 @@ func (n *Quality) check(g *api.Gate, target string) *api.Error {
 		return nil
 	}
 	if g.Check.OnUnknown != nil || g.Check.OnFailure != "" {
-		return problem.InvalidGate("check: on_unknown and on_failure belong to a rollback")
+		return problem.InvalidGate("check: on_unknown and on_failure are valid only for a rollback")
 	}
 	// The scheduler reads a leading control character as a guard, not as part of the action.
 	if e := spec.CheckText("check", g.Check.Action, g.Check.Target); e != nil {
@@ -125,7 +125,7 @@ func (n *Quality) check(g *api.Gate, target string) *api.Error {
 	return e
 }
 
-// Own reads what a task says of its gate; empty for nothing.
+// Own validates and encodes a task's own gate. It returns nil if the task has none.
 func (n *Quality) Own(raw json.RawMessage, target string) ([]byte, *api.Error) {
 	if len(raw) == 0 || string(raw) == "null" {
 		return nil, nil
@@ -164,8 +164,7 @@ func (n *Quality) gates() []*api.NamedGate {
 	return nil
 }
 
-// With is a task's own gate, which may be empty, and the names of those for its fleet and
-// capability.
+// With adds the names of the cluster gates that match a task to its own gate, which may be empty.
 func (n *Quality) With(own []byte, fleet, action, target string) ([]byte, *api.Error) {
 	var names []string
 	for _, g := range n.gates() {
@@ -192,7 +191,7 @@ func fits(g *api.NamedGate, fleet, action, target string) bool {
 	return (g.FleetID == "" || g.FleetID == fleet) && (g.Capability == "" || ledger.CapabilityCovers(g.Capability, action, target))
 }
 
-// Judge says what a task's gate makes of a result.
+// Judge evaluates a result against a task's gates and returns the verdict as a command.
 func (n *Quality) Judge(gate, input json.RawMessage, target string, c *ledger.Complete) (*ledger.Judged, error) {
 	var own api.Gate
 	if err := json.Unmarshal(gate, &own); err != nil {
@@ -213,7 +212,7 @@ func (n *Quality) Judge(gate, input json.RawMessage, target string, c *ledger.Co
 		}
 		var says string
 		if err := contain.Run(n.Cfg.Logger, "gate", func() { says = j.wrong(input, c.Result) }); err != nil {
-			says = err.Error() // a result that cannot be judged does not pass
+			says = err.Error() // fail closed if the evaluation panics
 		}
 		if says != "" {
 			wrong = append(wrong, strings.TrimPrefix(g.Name+": "+says, ": "))
@@ -237,7 +236,7 @@ func (n *Quality) Judge(gate, input json.RawMessage, target string, c *ledger.Co
 	return v, nil
 }
 
-// cut keeps the beginning of s, at most limit bytes of whole characters.
+// cut truncates s to at most limit bytes, on a character boundary.
 func cut(s string, limit int) string {
 	if len(s) <= limit {
 		return s
@@ -245,7 +244,7 @@ func cut(s string, limit int) string {
 	return strings.ToValidUTF8(s[:limit], "")
 }
 
-// Put enters a gate of the cluster, or replaces one.
+// Put creates or replaces a cluster gate.
 func (n *Quality) Put(ctx context.Context, in api.NamedGate) (api.NamedGate, error) {
 	none := api.NamedGate{}
 	by := in.By
@@ -278,7 +277,7 @@ func (n *Quality) checkNamed(in *api.NamedGate) *api.Error {
 	case in.Capability != "" && (action == "" || target == "" || strings.Contains(action, "*")):
 		return problem.InvalidGate("capability %.80q: want action:target, or action:* for every target", in.Capability)
 	case len(in.Gates) > 0:
-		return problem.InvalidGate("a gate of the cluster names no others")
+		return problem.InvalidGate("a cluster gate cannot refer to other gates")
 	}
 	if e := spec.CheckBy(in.By); e != nil {
 		return e
@@ -294,7 +293,7 @@ func (n *Quality) checkNamed(in *api.NamedGate) *api.Error {
 	return n.check(&in.Gate, cmp.Or(strings.Trim(target, "*"), "any"))
 }
 
-// Remove ends a gate: waiting tasks need not pass it any more.
+// Remove deletes a cluster gate. It also stops applying to pending tasks.
 func (n *Quality) Remove(ctx context.Context, name string) error {
 	by := api.CallerOf(ctx).Name
 	if e := spec.CheckBy(by); e != nil {
@@ -338,10 +337,10 @@ func (n *Quality) listHere(ctx context.Context, _ none) (api.GateList, error) {
 	return out, nil
 }
 
-// sureAfter is how many results an agent judged before it is odd that it refused none.
+// sureAfter is the number of passed results after which a checker with no rejections is suspicious.
 const sureAfter = 20
 
-// Check adds the doctor's line about how results are judged.
+// Check adds the status of quality gates to the doctor report.
 func (n *Quality) Check(_ context.Context, add route.AddCheck) {
 	var sure []string
 	checkers := n.Checkers()
@@ -351,8 +350,8 @@ func (n *Quality) Check(_ context.Context, add route.AddCheck) {
 		}
 	}
 	if len(sure) > 0 {
-		add(6, "quality gates", "warn", "look at what they let pass: quorate gate list has their rates", "of those who judge others' results, some refused none: %s", strings.Join(sure[:min(len(sure), 5)], ", "))
+		add(6, "quality gates", "warn", "review the results that they passed; quorate gate list shows their pass rates", "some checker agents have never rejected a result: %s", strings.Join(sure[:min(len(sure), 5)], ", "))
 		return
 	}
-	add(6, "quality gates", "ok", "", "gates of the cluster: %d; agents that judge others' results: %d", len(n.gates()), len(checkers))
+	add(6, "quality gates", "ok", "", "cluster gates: %d; checker agents: %d", len(n.gates()), len(checkers))
 }

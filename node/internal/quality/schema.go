@@ -10,12 +10,12 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-// maxSteps bounds the work of one schema on one result: so many schemas applied to so many
-// values. A few lines that refer to one another may ask for more than a lifetime's; this takes
-// some 0.2 s.
+// maxSteps limits how many times subschemas are applied while validating one result, to about 0.2 s
+// of work. Without it, a small recursive schema could take exponential time.
 const maxSteps = 1 << 20
 
-// schema is a compiled JSON Schema. It counts its own steps, so it judges one result at a time.
+// schema is a compiled JSON Schema. It holds the step counters, so it validates one result at a
+// time.
 type schema struct {
 	mu     sync.Mutex
 	of     *jsonschema.Schema
@@ -23,16 +23,16 @@ type schema struct {
 	errors int // see step
 }
 
-var errTooMuch = fmt.Errorf("the schema takes more than %d steps with this result", maxSteps)
+var errTooMuch = fmt.Errorf("validating this result against the schema takes more than %d steps", maxSteps)
 
-// nothing loads no schema from elsewhere.
+// nothing is a schema loader that rejects all external references.
 type nothing struct{}
 
 func (nothing) Load(url string) (any, error) {
-	return nil, fmt.Errorf("%.200s is outside the schema, and is never fetched: put what it refers to below $defs", url)
+	return nil, fmt.Errorf("external reference %.200s is not allowed: move its content into $defs", url)
 }
 
-// schemaName is under what name errors know a schema.
+// schemaName is the URL that identifies the schema in validator errors.
 const schemaName = "gate:///schema"
 
 func compileSchema(raw []byte) (*schema, error) {
@@ -55,7 +55,7 @@ func compileSchema(raw []byte) (*schema, error) {
 	return s, nil
 }
 
-// plain is an error of a schema in one line.
+// plain formats a validator error as one line.
 func plain(err error) string {
 	_, causes, found := strings.Cut(err.Error(), "\n")
 	if !found {
@@ -68,7 +68,7 @@ func plain(err error) string {
 	return strings.ReplaceAll(strings.Join(lines, "; "), schemaName, "schema")
 }
 
-// fits says what is wrong with a result; empty: nothing.
+// fits returns the reasons why a result violates the schema, or "" if it is valid.
 func (s *schema) fits(result any) (wrong string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

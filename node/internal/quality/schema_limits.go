@@ -16,8 +16,8 @@ const (
 	maxSchemaExponent = 1000
 )
 
-// checkSchemaCost refuses a new schema that would be too costly to compile. Stored gates are
-// not checked again.
+// checkSchemaCost rejects a new schema that would be too costly to compile. Stored gates are not
+// checked again.
 func checkSchemaCost(raw []byte) error {
 	d := json.NewDecoder(bytes.NewReader(raw))
 	d.UseNumber()
@@ -40,16 +40,17 @@ func checkSchemaCost(raw []byte) error {
 	return nil
 }
 
-// The validator keeps an error, with its whole path, for each value and subschema that do not
-// match. These limits bound that memory and the text made of it.
+// The validator keeps an error, with its full path, for each value and subschema that do not match.
+// These limits bound the memory use and the length of the message.
 const (
-	maxErrors     = 2 << 20 // possible ones; an error counts once more per levelsPerUnit of its path
+	maxErrors     = 2 << 20 // potential errors; each counts once more per levelsPerUnit of path depth
 	levelsPerUnit = 8
-	maxCauses     = 64 // that a message lists
+	maxCauses     = 64 // listed in one message
 )
 
-// step is called after a subschema was applied to a value, but not after a mismatch of type,
-// const or enum. It therefore also counts the errors that its children may have left.
+// step is a validator extension that counts work. It runs after a subschema is applied to a value,
+// except after a type, const or enum mismatch. It therefore also counts the errors that its
+// children may have produced.
 type step struct {
 	*schema
 	branches int
@@ -77,7 +78,7 @@ func size(v any) int {
 	return 0
 }
 
-// pathUnits returns the cost of the paths of one error for each value in v.
+// pathUnits returns the total path cost if every value in v had one error.
 func pathUnits(v any, depth int) int {
 	n := depth / levelsPerUnit
 	switch v := v.(type) {

@@ -1,8 +1,7 @@
-// Package registry shows agents with their identities, as Works With Agents publishes it
-// (agent registry, CC BY 4.0).
+// Package registry presents agents together with their identities, following the agent registry
+// specification of Works With Agents (CC BY 4.0).
 //
-// It has no store of its own. An [api.Entry] is an agent's manifest, its key and its
-// permit. What an agent can do is told in three lists: what it declares, what it can be
-// given now, and what somebody with the role admin lets it be given at most. A permit
-// holds wherever tasks are given, whatever manifests declare.
+// It has no storage of its own. An [api.Entry] combines an agent's manifest, key and permit. It has
+// three capability lists: declared by the agent, currently available, and authorised by an admin
+// (the permit). The permit limits every task assignment, whatever the manifest declares.
 package registry

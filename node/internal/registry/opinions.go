@@ -11,15 +11,15 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Rate enters what one agent thinks of another that it has worked with.
+// Rate records one agent's rating of another that it has worked with.
 func (n *Registry) Rate(ctx context.Context, in api.Rating) (api.Trust, error) {
 	switch {
 	case in.From == "" || in.To == "":
-		return api.Trust{}, problem.AgentIDMissing("a rating names from_agent and to_agent")
+		return api.Trust{}, problem.AgentIDMissing("a rating requires from_agent and to_agent")
 	case in.From == in.To:
-		return api.Trust{}, problem.BadRating("an agent does not rate itself")
+		return api.Trust{}, problem.BadRating("an agent cannot rate itself")
 	case !(in.Rating >= 1 && in.Rating <= 5):
-		return api.Trust{}, problem.BadRating("rating %g is not within 1 and 5", in.Rating)
+		return api.Trust{}, problem.BadRating("rating %g must be between 1 and 5", in.Rating)
 	}
 	for _, id := range []string{in.From, in.To} {
 		if _, err := n.agents.Agent(ctx, id); err != nil {
@@ -32,22 +32,22 @@ func (n *Registry) Rate(ctx context.Context, in api.Rating) (api.Trust, error) {
 	return n.say(ctx, &ledger.AgentOpinion{About: in.To, From: in.From, Rating: uint32(math.Round(100 * in.Rating))})
 }
 
-// Claim enters what an agent says of itself.
+// Claim records an agent's claims about itself.
 func (n *Registry) Claim(ctx context.Context, in api.TrustClaims) (api.Trust, error) {
 	if in.AgentID == "" {
-		return api.Trust{}, problem.AgentIDMissing("claims name the agent_id that they are of")
+		return api.Trust{}, problem.AgentIDMissing("claims require agent_id")
 	}
 	if e := spec.CheckValue("claims", in.Claims, ledger.MaxClaimsBytes); e != nil {
 		return api.Trust{}, e
 	}
 	if len(in.Claims) == 0 || !json.Valid(in.Claims) {
-		return api.Trust{}, problem.BadRating("claims are missing")
+		return api.Trust{}, problem.BadRating("claims are required")
 	}
 	return n.say(ctx, &ledger.AgentOpinion{About: in.AgentID, From: in.AgentID, Claims: in.Claims})
 }
 
 func (n *Registry) say(ctx context.Context, c *ledger.AgentOpinion) (api.Trust, error) {
-	if err := n.Upgraded(ctx, "what agents say of one another"); err != nil {
+	if err := n.Upgraded(ctx, "agent ratings and claims"); err != nil {
 		return api.Trust{}, err
 	}
 	c.By = api.CallerOf(ctx).Name
@@ -63,7 +63,7 @@ func (n *Registry) say(ctx context.Context, c *ledger.AgentOpinion) (api.Trust, 
 	return n.Trust(ctx, c.About)
 }
 
-// Trust is what was measured of an agent, and what is said of it.
+// Trust returns an agent's measured performance, ratings and claims.
 func (n *Registry) Trust(ctx context.Context, id string) (api.Trust, error) {
 	a, err := n.agents.Agent(ctx, id)
 	if err != nil {
@@ -75,11 +75,11 @@ func (n *Registry) Trust(ctx context.Context, id string) (api.Trust, error) {
 	return n.agents.Judge([]api.Agent{a})[0], nil
 }
 
-// sharedTasks is how many of an agent's newest tasks are looked through for another.
+// sharedTasks is the number of an agent's newest tasks that are searched for shared work.
 const sharedTasks = 200
 
-// worked refuses agents that have nothing to do with one another: none of their newest
-// tasks was asked for by the other, handed over between them, or of one session.
+// worked returns an error unless the two agents have worked together recently: one ran a task that
+// the other submitted, they handed off a task, or they shared a session.
 func (n *Registry) worked(ctx context.Context, a, b string) error {
 	sessions := map[string]bool{}
 	for _, who := range [][2]string{{a, b}, {b, a}} {

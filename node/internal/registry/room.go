@@ -19,7 +19,7 @@ import (
 	"github.com/quorate/quorate/node/internal/tasks"
 )
 
-// Registry shows agents with their identities.
+// Registry presents agents together with their identities.
 type Registry struct {
 	*route.Router
 	agents *agents.Agents
@@ -27,12 +27,13 @@ type Registry struct {
 	tasks  *tasks.Tasks
 }
 
-// New makes a registry of what a and ids know.
+// New returns a Registry.
 func New(r *route.Router, a *agents.Agents, ids *identity.Identities, t *tasks.Tasks) *Registry {
 	return &Registry{r, a, ids, t}
 }
 
-// capabilitiesOf reads strings; details are kept of those that an agent had.
+// capabilitiesOf parses action:target strings. It keeps the details of capabilities that are
+// already in had.
 func capabilitiesOf(list []string, had []api.Capability) []api.Capability {
 	out := make([]api.Capability, len(list))
 	for i, s := range list {
@@ -56,7 +57,7 @@ func (n *Registry) Enter(ctx context.Context, in api.NewEntry) (api.Entry, error
 	if err != nil {
 		return api.Entry{}, err
 	}
-	if err := agents.Check(&m); err != nil { // before the key is there for ever
+	if err := agents.Check(&m); err != nil { // validate first, because a registered key is permanent
 		return api.Entry{}, err
 	}
 	id, err := n.ids.Register(ctx, api.NewIdentity{AgentID: in.AgentID, PublicKey: in.PublicKey, Owner: in.Owner})
@@ -69,7 +70,8 @@ func (n *Registry) Enter(ctx context.Context, in api.NewEntry) (api.Entry, error
 	return n.changed(ctx, id.AgentID, signed, in.Signature)
 }
 
-// manifest is the agent's, with other capabilities; a new one if it has none.
+// manifest returns the agent's manifest with its capabilities replaced, or a new manifest for an
+// unknown agent.
 func (n *Registry) manifest(ctx context.Context, id string, capabilities []string) (api.Manifest, error) {
 	a, err := n.agents.Agent(ctx, id)
 	if err != nil && problem.From(err).Code != problem.NoAgent(id).Code {
@@ -80,7 +82,8 @@ func (n *Registry) manifest(ctx context.Context, id string, capabilities []strin
 	return m, nil
 }
 
-// changed is the entry after a change, whose body may have been signed.
+// changed returns the updated entry. If the request has a signature, changed verifies it and sets
+// Signed.
 func (n *Registry) changed(ctx context.Context, id string, body any, signature string) (api.Entry, error) {
 	e, err := n.Entry(ctx, id)
 	if err != nil || signature == "" {
@@ -94,7 +97,7 @@ func (n *Registry) changed(ctx context.Context, id string, body any, signature s
 	return e, nil
 }
 
-// Declare replaces what an agent says that it can do.
+// Declare replaces an agent's declared capabilities.
 func (n *Registry) Declare(ctx context.Context, id string, in api.CapabilityChange) (api.Entry, error) {
 	if _, err := n.Entry(ctx, id); err != nil {
 		return api.Entry{}, err
@@ -109,12 +112,13 @@ func (n *Registry) Declare(ctx context.Context, id string, in api.CapabilityChan
 	return n.changed(ctx, id, map[string]any{"capabilities": in.Capabilities}, in.Signature)
 }
 
-// Permit limits what an agent is given; remove: no more.
+// Permit restricts the capabilities for which an agent receives tasks. If remove is true, it lifts
+// the restriction.
 func (n *Registry) Permit(ctx context.Context, id string, in api.CapabilityChange, remove bool) (api.Entry, error) {
 	if _, err := n.Entry(ctx, id); err != nil {
 		return api.Entry{}, err
 	}
-	if err := n.Upgraded(ctx, "permits of agents"); err != nil {
+	if err := n.Upgraded(ctx, "agent permits"); err != nil {
 		return api.Entry{}, err
 	}
 	c := &ledger.AgentPermit{Agent: id, Remove: remove, By: api.CallerOf(ctx).Name}
@@ -142,7 +146,7 @@ func namesOf(list []api.Capability) []string {
 	return out
 }
 
-// Entry reads one.
+// Entry returns an agent's registry entry.
 func (n *Registry) Entry(ctx context.Context, id string) (e api.Entry, err error) {
 	if err := n.fresh(ctx); err != nil {
 		return e, err
@@ -161,7 +165,7 @@ func (n *Registry) Entry(ctx context.Context, id string) (e api.Entry, err error
 	return e, nil
 }
 
-// fresh has this node's replica know all that was acknowledged before.
+// fresh waits until the local control replica has applied all acknowledged writes.
 func (n *Registry) fresh(ctx context.Context) error {
 	ctx, cancel := route.Bounded(ctx)
 	defer cancel()
@@ -171,7 +175,8 @@ func (n *Registry) fresh(ctx context.Context) error {
 	return nil
 }
 
-// entry shows an agent, an identity, or both. Details take a look at the manifest.
+// entry builds an entry from an agent, an identity or both. If details is true, it also decodes the
+// manifest.
 func (n *Registry) entry(c *ledger.Control, a *ledger.Agent, x *ledger.Identity, details bool) api.Entry {
 	e := api.Entry{AgentID: cmp.Or(a.ID, x.Agent), Status: ledger.IdentityActive.String(), Capabilities: []string{}, Available: []string{}}
 	if x.Agent != "" {
@@ -205,7 +210,7 @@ func (n *Registry) entry(c *ledger.Control, a *ledger.Agent, x *ledger.Identity,
 	return e
 }
 
-// Entries lists those that f selects.
+// Entries lists the entries that match f.
 func (n *Registry) Entries(ctx context.Context, f api.EntryFilter) (api.EntryPage, error) {
 	page := api.EntryPage{Agents: []api.Entry{}}
 	limit, err := problem.PageLimit(f.Limit)
@@ -230,7 +235,7 @@ func (n *Registry) Entries(ctx context.Context, f api.EntryFilter) (api.EntryPag
 				return true
 			}
 			e := n.entry(c, a, x, false)
-			if f.Status != "" && f.Status != e.Status && (f.Status != "active" || e.Status != "rotating") { // who rotates its key may act
+			if f.Status != "" && f.Status != e.Status && (f.Status != "active" || e.Status != "rotating") { // an agent that is rotating its key counts as active
 				return true
 			}
 			if len(page.Agents) == limit {
@@ -244,8 +249,8 @@ func (n *Registry) Entries(ctx context.Context, f api.EntryFilter) (api.EntryPag
 	return page, nil
 }
 
-// each goes through agents and identities, which are in the order of agent IDs, together:
-// those after an ID, until fn returns false. Who lacks one of them gets an empty one.
+// each merges agents and identities, both sorted by agent ID, and calls fn for every ID greater
+// than after until fn returns false. A missing agent or identity is passed as a zero value.
 func each(as []ledger.Agent, xs []ledger.Identity, after string, fn func(*ledger.Agent, *ledger.Identity) bool) {
 	i := sort.Search(len(as), func(i int) bool { return as[i].ID > after })
 	k := sort.Search(len(xs), func(k int) bool { return xs[k].Agent > after })

@@ -1,14 +1,9 @@
-// Package reserve keeps agents off one another's files.
+// Package reserve implements reservations, which stop agents from working on the same files.
 //
-// An agent asks to have files of a repository, or a name, to itself for a while. The
-// ledger decides, in the shard of that repository or name: the agent has it, or stands
-// in line. This room checks what is asked, lets callers wait for their turn, and ends
-// reservations whose time, task or session is over.
+// An agent requests temporary access to paths in a repository, or to a name. The ledger of the
+// shard that owns the repository or name either grants the reservation or queues it. This package
+// validates requests, lets callers wait in the queue, and releases reservations when they expire or
+// their task or session finishes.
 //
-//	hold.go    from a request to the ledger's answer
-//	look.go    lists, and who is in whose way
-//	release.go the ends that callers ask for
-//	ends.go    the ends that time and tasks bring
-//
-// It never looks into a file, and does not know what a repository has.
+// The package never reads files or inspects a repository.
 package reserve

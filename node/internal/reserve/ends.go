@@ -11,16 +11,16 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// Timings of ends.
+// Intervals and timeouts for automatic release.
 const (
-	endPause    = 200 * time.Millisecond // between two looks at what is over: each look is an entry of the log in every shard that has some
-	endLong     = time.Hour              // a timer that nobody waits for
+	endPause    = 200 * time.Millisecond // minimum time between expiry rounds, which write log entries
+	endLong     = time.Hour              // timer period when nothing is due
 	ownerEvery  = 500 * time.Millisecond
-	ownerRounds = 4                // of which in one the tasks' leaders are asked
-	ownerLost   = 10 * time.Second // a task without a holder may have one that its shard's new leader does not know yet
+	ownerRounds = 4                // query the tasks' leaders once in this many rounds
+	ownerLost   = 10 * time.Second // grace period for a task with no holder; a new leader may not know it yet
 )
 
-// endLoop has the ledger end reservations whose time is over, in the shards led here.
+// endLoop proposes the release of expired reservations on the shards that this node leads.
 func (n *Reserve) endLoop() {
 	t := time.NewTimer(endLong)
 	defer t.Stop()
@@ -36,7 +36,7 @@ func (n *Reserve) endLoop() {
 			ends := m.Reserved.Ends.Load()
 			if ends != 0 && ends <= now {
 				rounds := 1
-				m.View(func(t *ledger.Tasks) { rounds += t.ReservationCount() / ledger.MaxEnded }) // all may be over at once
+				m.View(func(t *ledger.Tasks) { rounds += t.ReservationCount() / ledger.MaxEnded }) // enough commands even if all have expired
 				n.Propose(shard, slices.Repeat([]ledger.Command{&ledger.ReservationsDue{}}, rounds))
 			}
 			if ends != 0 && (next == 0 || ends < next) {
@@ -48,7 +48,7 @@ func (n *Reserve) endLoop() {
 			pause = min(endLong, max(endPause, time.Duration(next-now)*time.Millisecond))
 		}
 		t.Reset(pause)
-		rest := time.NewTimer(endPause) // many may change at once
+		rest := time.NewTimer(endPause) // coalesce bursts of changes
 		select {
 		case <-n.Ctx.Done():
 		case <-rest.C:
@@ -57,7 +57,7 @@ func (n *Reserve) endLoop() {
 	}
 }
 
-// led calls with the task shards that this node leads.
+// led iterates over the task shards that this node leads.
 func (n *Reserve) led() func(func(uint32, *route.TaskMachine) bool) {
 	return func(yield func(uint32, *route.TaskMachine) bool) {
 		for shard, r := range *n.Replicas.Of.Load() {
@@ -68,8 +68,8 @@ func (n *Reserve) led() func(func(uint32, *route.TaskMachine) bool) {
 	}
 }
 
-// ownerLoop ends reservations of the shards led here whose tasks their agents do not hold
-// any more. Without such reservations it looks at one number a shard.
+// ownerLoop releases task-bound reservations whose agent no longer holds the task, on the shards
+// that this node leads. If there are none, it only reads one counter per shard.
 func (n *Reserve) ownerLoop() {
 	lost := map[ledger.TaskID]time.Time{}
 	round := 0
@@ -96,8 +96,8 @@ func (n *Reserve) ownerLoop() {
 	})
 }
 
-// TasksChanged hears what entries of the log did to tasks, on each node with a replica: an
-// attempt that ends takes its reservations along at once.
+// TasksChanged handles task events on every replica. It releases a task's reservations as soon as
+// the attempt finishes, and transfers them after a handoff.
 func (n *Reserve) TasksChanged(events []ledger.Event) {
 	owned := n.owned.Load()
 	if owned == nil {
@@ -120,11 +120,12 @@ func (n *Reserve) TasksChanged(events []ledger.Event) {
 
 func (n *Reserve) endOwned(ids []ledger.TaskID) {
 	for _, id := range ids {
-		n.Propose(id.Shard(), []ledger.Command{&ledger.Unreserve{IDs: []ledger.TaskID{id}, Reason: "its task went on without the agent"}})
+		n.Propose(id.Shard(), []ledger.Command{&ledger.Unreserve{IDs: []ledger.TaskID{id}, Reason: "the agent no longer holds the task"}})
 	}
 }
 
-// askOwners asks the tasks' leaders who holds them. lost says since when nobody does.
+// askOwners queries the tasks' current holders and releases or transfers stale reservations. lost
+// and still map each task without a holder to the time at which that was first seen.
 func (n *Reserve) askOwners(owned ownedByTask, lost map[ledger.TaskID]time.Time) (still map[ledger.TaskID]time.Time) {
 	still = map[ledger.TaskID]time.Time{}
 	ids := make([]ledger.TaskID, 0, len(owned))
@@ -159,11 +160,11 @@ type holdersQuestion struct {
 	IDs   []ledger.TaskID `json:"ids"`
 }
 
-// holder is who has a task.
+// holder describes the current holder of a task.
 type holder struct {
 	Agent string   `json:"agent,omitempty"`
-	From  []string `json:"from,omitempty"`  // who had it before, and handed it over
-	Ended bool     `json:"ended,omitempty"` // or it is not there
+	From  []string `json:"from,omitempty"`  // previous holders that handed the task off
+	Ended bool     `json:"ended,omitempty"` // the task has finished or does not exist
 }
 
 type holdersAnswer struct {
@@ -191,7 +192,7 @@ func (n *Reserve) holdersHere(ctx context.Context, q holdersQuestion) (a holders
 		case t.State == ledger.StateRunning:
 			h.Agent, h.From = t.Agent, heirs(t.Txn, t.Epoch)
 		case !knows:
-			return a, problem.ErrNotLeader // it is about to
+			return a, problem.ErrNotLeader // the lease table is not ready yet
 		default:
 			h.Agent = agent
 		}
@@ -199,7 +200,7 @@ func (n *Reserve) holdersHere(ctx context.Context, q holdersQuestion) (a holders
 	return a, nil
 }
 
-// holdersOf asks who has which task. What no leader says is left out.
+// holdersOf returns the holder of each task. It omits the tasks whose leader does not respond.
 func (n *Reserve) holdersOf(ctx context.Context, ids []ledger.TaskID) map[ledger.TaskID]holder {
 	out := map[ledger.TaskID]holder{}
 	slices.SortFunc(ids, ledger.TaskID.Compare)
@@ -220,7 +221,7 @@ func (n *Reserve) holdersOf(ctx context.Context, ids []ledger.TaskID) map[ledger
 	return out
 }
 
-// checkTasks refuses reservations for tasks that their agents do not hold.
+// checkTasks rejects a task-bound reservation if its agent does not hold the task.
 func (n *Reserve) checkTasks(ctx context.Context, cmds []ledger.Command, out []api.Reservation) {
 	var ids []ledger.TaskID
 	for _, c := range cmds {

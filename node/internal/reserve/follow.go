@@ -10,12 +10,13 @@ import (
 	"github.com/quorate/quorate/node/internal/contain"
 )
 
-// followLimit bounds how long who accepts a task waits to be told of what came with it.
+// followLimit bounds how long accepting a handoff waits for the transfer of reservations.
 const followLimit = 5 * time.Second
 
-// Follow has what an agent reserved for a task go on with the task to whom it handed that
-// over, and lists it. In the task's own shard the ledger has done so. What this misses, the
-// leaders of the shards do a moment later (ends.go): nobody else gets it meanwhile.
+// Follow transfers a task's reservations to the receiver of a handoff and returns them. The ledger
+// has already done so in the task's own shard. If a transfer fails here, the shard's leader
+// completes it shortly afterwards, and no other agent can take the reservation in
+// between.
 func (n *Reserve) Follow(ctx context.Context, c *ledger.PassReservations) (out []api.Reservation) {
 	var shards []uint32
 	for s := uint32(1); s < n.Shards; s++ {
@@ -45,7 +46,8 @@ func (n *Reserve) Follow(ctx context.Context, c *ledger.PassReservations) (out [
 	return out
 }
 
-// heirs are the agents whose lease of a task went on, by handing it over, to who has it now.
+// heirs returns the previous holders in the chain of handoffs that led to the lease with the given
+// epoch.
 func heirs(x *ledger.Txn, epoch uint64) (from []string) {
 	if x == nil {
 		return nil

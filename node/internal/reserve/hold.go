@@ -19,14 +19,14 @@ import (
 const (
 	DefaultTTL     = 10 * time.Minute
 	MaxReasonBytes = 1 << 10
-	shownAround    = 16 // others that an answer names
+	shownAround    = 16 // conflicting reservations listed in a response
 )
 
-// Hold asks for reservations, each by itself, and waits up to wait for the turn of all.
-// The answers are in the order of the list.
+// Hold requests each reservation independently and waits up to wait for the queued ones to be
+// granted. The results are in request order.
 func (n *Reserve) Hold(ctx context.Context, list []api.NewReservation, wait time.Duration) ([]api.Reservation, error) {
 	if len(list) > api.MaxBatch {
-		return nil, problem.BatchTooLarge("%d reservations in one request, at most %d", len(list), api.MaxBatch)
+		return nil, problem.BatchTooLarge("the request has %d reservations; the limit is %d", len(list), api.MaxBatch)
 	}
 	if err := n.Upgraded(ctx, "reservations"); err != nil {
 		return nil, err
@@ -51,7 +51,7 @@ func (n *Reserve) Hold(ctx context.Context, list []api.NewReservation, wait time
 	n.checkTasks(ctx, cmds, out)
 	now := n.LedgerMillis()
 	var mu sync.Mutex
-	var look []int // what the answer does not say
+	var look []int // results that need a follow-up read
 	n.Decide(ctx, cmds, func(i int) uint32 { return cmds[i].(*ledger.Reserve).ID.Shard() }, func(i int, a route.Answer) {
 		more := n.answer(&out[i], cmds[i].(*ledger.Reserve), a, now)
 		mu.Lock()
@@ -66,7 +66,7 @@ func (n *Reserve) Hold(ctx context.Context, list []api.NewReservation, wait time
 	return out, n.complete(ctx, out, cmds, look, wait-time.Since(asked))
 }
 
-// answer fills in what became of one, and says whether there is more to say.
+// answer fills in the result of one request, and reports whether it needs a follow-up read.
 func (n *Reserve) answer(out *api.Reservation, c *ledger.Reserve, a route.Answer, now int64) (more bool) {
 	if a.Err != nil {
 		out.Error = problem.From(a.Err)
@@ -88,8 +88,8 @@ func (n *Reserve) answer(out *api.Reservation, c *ledger.Reserve, a route.Answer
 	return false
 }
 
-// complete asks the shards' leaders for what outcomes do not say: who is in the way, and
-// since when it is held.
+// complete reads the details that outcomes lack from the shard leaders: conflicting reservations
+// and grant times. It waits up to wait for queued reservations.
 func (n *Reserve) complete(ctx context.Context, out []api.Reservation, cmds []ledger.Command, look []int, wait time.Duration) error {
 	for _, i := range look {
 		c := cmds[i].(*ledger.Reserve)
@@ -111,7 +111,7 @@ func (n *Reserve) complete(ctx context.Context, out []api.Reservation, cmds []le
 		r, err := n.await(ctx, cmds[i].(*ledger.Reserve).ID, time.Until(until))
 		if err != nil {
 			e := problem.From(err)
-			if e.Code != "reservation_not_found" { // it ended since
+			if e.Code != "reservation_not_found" { // not found means that it was released in the meantime
 				return err
 			}
 			out[i] = api.Reservation{Error: e}
@@ -122,7 +122,7 @@ func (n *Reserve) complete(ctx context.Context, out []api.Reservation, cmds []le
 	return nil
 }
 
-// parse checks a request and makes it the ledger's.
+// parse validates a request and converts it to a command.
 func (n *Reserve) parse(in *api.NewReservation) (*ledger.Reserve, *api.Error) {
 	c := &ledger.Reserve{Now: in.NoWait}
 	x := &c.Reservation
@@ -164,11 +164,11 @@ func (n *Reserve) parse(in *api.NewReservation) (*ledger.Reserve, *api.Error) {
 
 func checkNames(in *api.NewReservation, fleet string) *api.Error {
 	if in.AgentID == "" {
-		return problem.InvalidReservation("agent_id is missing")
+		return problem.InvalidReservation("agent_id is required")
 	}
 	for _, f := range [...]struct{ field, name string }{{"agent_id", in.AgentID}, {"fleet_id", fleet}, {"session_id", in.SessionID}, {"name", in.Name}, {"tree", in.Tree}} {
 		if len(f.name) > spec.MaxNameBytes {
-			return problem.InvalidReservation("%s has %d bytes, at most %d", f.field, len(f.name), spec.MaxNameBytes)
+			return problem.InvalidReservation("%s has %d bytes; the limit is %d", f.field, len(f.name), spec.MaxNameBytes)
 		}
 		if e := spec.CheckNames(f.field, f.name); e != nil {
 			return e
@@ -178,7 +178,7 @@ func checkNames(in *api.NewReservation, fleet string) *api.Error {
 		}
 	}
 	if len(in.Reason) > MaxReasonBytes {
-		return problem.InvalidReservation("reason has %d bytes, at most %d", len(in.Reason), MaxReasonBytes)
+		return problem.InvalidReservation("reason has %d bytes; the limit is %d", len(in.Reason), MaxReasonBytes)
 	}
 	if f := text.UTF8(in.Reason); f != nil {
 		return problem.InvalidReservation("reason, %v", f)
@@ -191,22 +191,22 @@ func millis(seconds float64) (int64, *api.Error) {
 		return DefaultTTL.Milliseconds(), nil
 	}
 	if !spec.Between(seconds, spec.MinLease, spec.MaxLease) {
-		return 0, problem.InvalidReservation("ttl_seconds %g is not within %g to %g", seconds, spec.MinLease.Seconds(), spec.MaxLease.Seconds())
+		return 0, problem.InvalidReservation("ttl_seconds %g must be between %g and %g", seconds, spec.MinLease.Seconds(), spec.MaxLease.Seconds())
 	}
 	return int64(seconds * 1000), nil
 }
 
-// things normalises what is asked for, and names the repository or name whose shard has it.
+// things normalizes the requested name or paths into x, and returns the key that selects the shard.
 func things(in *api.NewReservation, x *ledger.Reservation) (key string, e *api.Error) {
 	if in.Name != "" {
 		if in.Repository != "" || len(in.Paths) > 0 || in.Tree != "" {
-			return "", problem.InvalidReservation("a reservation is of a name, or of paths of a repository")
+			return "", problem.InvalidReservation("name cannot be combined with repository, paths or tree")
 		}
 		x.Things = []ledger.Thing{{Name: in.Name, Key: in.Name}}
 		return nameKey(in.Name), nil
 	}
 	if in.Repository == "" || len(in.Paths) == 0 {
-		return "", problem.InvalidReservation("name is missing, or repository and paths")
+		return "", problem.InvalidReservation("either name, or repository and paths, is required")
 	}
 	repository, err := repopath.Repository(in.Repository)
 	if err != nil {
@@ -231,17 +231,18 @@ func things(in *api.NewReservation, x *ledger.Reservation) (key string, e *api.E
 		}
 	}
 	if patterns > ledger.MaxPatterns {
-		return "", problem.InvalidReservation("%d paths have wildcards, at most %d", patterns, ledger.MaxPatterns)
+		return "", problem.InvalidReservation("%d paths have wildcards; the limit is %d", patterns, ledger.MaxPatterns)
 	}
 	return repositoryKey(repository), nil
 }
 
-// The keys by which repositories and names have their shards. They never change: epochs
-// rise within a shard.
+// repositoryKey and nameKey return shard keys. They must never change, because epochs increase only
+// within a shard.
 func repositoryKey(repository string) string { return "repository\x00" + repository }
 func nameKey(name string) string             { return "name\x00" + name }
 
-// shardOf is where a key is decided about. Fleets may meet in a repository.
+// shardOf returns the shard that owns a key. A repository's shard does not depend on the fleet,
+// because fleets can share a repository.
 func (n *Reserve) shardOf(fleet, key string, repository bool) uint32 {
 	if repository {
 		fleet = ""

@@ -15,13 +15,14 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Timings of who waits for a turn.
+// Poll intervals for callers that wait for a queued reservation.
 const (
-	turnPause  = 5 * time.Millisecond   // between two looks, however much happens
-	remoteLook = 200 * time.Millisecond // at a shard that this node has no replica of
+	turnPause  = 5 * time.Millisecond   // minimum time between checks of the local replica
+	remoteLook = 200 * time.Millisecond // for a shard without a local replica
 )
 
-// someQuestion is about one reservation: by its ID, or one that is not there and might be.
+// someQuestion requests one reservation and its conflicts. It names an existing reservation in ID,
+// or describes a hypothetical one in Not.
 type someQuestion struct {
 	Shard uint32              `json:"shard"`
 	ID    ledger.TaskID       `json:"id,omitzero"`
@@ -46,7 +47,7 @@ func (n *Reserve) someHere(ctx context.Context, q someQuestion) (a someAnswer, e
 		x, found := ledger.Reservation{}, false
 		if q.Not != nil {
 			x = *q.Not
-			x.AskedMillis = t.NowMillis() + 1 // behind all others
+			x.AskedMillis = t.NowMillis() + 1 // last in the queue
 		} else if x, found = t.Reservation(q.ID); !found {
 			return
 		}
@@ -58,7 +59,7 @@ func (n *Reserve) someHere(ctx context.Context, q someQuestion) (a someAnswer, e
 	return a, nil
 }
 
-// reservationID reads a reservation's ID.
+// reservationID parses a reservation ID.
 func (n *Reserve) reservationID(s string) (ledger.TaskID, error) {
 	if len(s) > 0 && s[0] == 'r' {
 		if id, err := ledger.ParseTaskID("t" + s[1:]); err == nil && id.Shard() != spec.ControlShard && id.Shard() < n.Shards {
@@ -68,7 +69,7 @@ func (n *Reserve) reservationID(s string) (ledger.TaskID, error) {
 	return ledger.TaskID{}, problem.NoReservation(s)
 }
 
-// Reservation reads a reservation, after waiting up to wait for its turn.
+// Reservation returns a reservation, first waiting up to wait for it to be granted.
 func (n *Reserve) Reservation(ctx context.Context, id string, wait time.Duration) (api.Reservation, error) {
 	rid, err := n.reservationID(id)
 	if err != nil {
@@ -80,7 +81,7 @@ func (n *Reserve) Reservation(ctx context.Context, id string, wait time.Duration
 	return n.await(ctx, rid, wait)
 }
 
-// await reads a reservation at its shard's leader once its turn came, or wait is over.
+// await reads a reservation from its shard's leader once it is granted or wait expires.
 func (n *Reserve) await(ctx context.Context, id ledger.TaskID, wait time.Duration) (api.Reservation, error) {
 	end := time.NewTimer(max(wait, 0))
 	defer end.Stop()
@@ -101,8 +102,8 @@ func (n *Reserve) await(ctx context.Context, id ledger.TaskID, wait time.Duratio
 	}
 }
 
-// moved returns when a reservation that waits has its turn, or is gone, as far as this node
-// knows; false: end came first.
+// moved waits until the local replica shows a queued reservation as granted or gone. Without a
+// local replica, it sleeps for remoteLook. It returns false if the wait was cut short.
 func (n *Reserve) moved(ctx context.Context, id ledger.TaskID, end <-chan time.Time) bool {
 	for {
 		m, pause := n.TaskShard(id.Shard()), remoteLook
@@ -128,12 +129,12 @@ func (n *Reserve) moved(ctx context.Context, id ledger.TaskID, end <-chan time.T
 			return false
 		}
 		if m == nil {
-			return true // its leader knows
+			return true // the caller rereads from the leader
 		}
 	}
 }
 
-// sleep waits for news; false: for something else.
+// sleep waits for news. It returns false on timeout, cancellation or shutdown.
 func (n *Reserve) sleep(ctx context.Context, news <-chan struct{}, end <-chan time.Time) bool {
 	select {
 	case <-news:
@@ -145,7 +146,7 @@ func (n *Reserve) sleep(ctx context.Context, news <-chan struct{}, end <-chan ti
 	return false
 }
 
-// listQuestion asks a node for reservations of those of some shards that it leads.
+// listQuestion asks a node for the reservations in those of Shards that it leads.
 type listQuestion struct {
 	Shards     []uint32      `json:"shards"`
 	After      ledger.TaskID `json:"after,omitzero"`
@@ -155,13 +156,13 @@ type listQuestion struct {
 	Session    string        `json:"session,omitempty"`
 	Repository string        `json:"repository,omitempty"`
 	Name       string        `json:"name,omitempty"`
-	Path       string        `json:"path,omitempty"` // its key
+	Path       string        `json:"path,omitempty"` // normalized path key
 	Task       ledger.TaskID `json:"task,omitzero"`
 	State      string        `json:"state,omitempty"`
 }
 
 type listAnswer struct {
-	Led  []uint32             `json:"led,omitempty"` // what the list is about
+	Led  []uint32             `json:"led,omitempty"` // shards that List covers
 	List []ledger.Reservation `json:"list,omitempty"`
 	More bool                 `json:"more,omitempty"`
 }
@@ -214,7 +215,7 @@ func first(list []ledger.Reservation, limit int, more bool) ([]ledger.Reservatio
 	return list, more
 }
 
-// list asks every leader.
+// list collects the matching reservations from the leaders of q.Shards.
 func (n *Reserve) list(ctx context.Context, q listQuestion) (list []ledger.Reservation, more bool, err error) {
 	if err := n.Upgraded(ctx, "reservations"); err != nil {
 		return nil, false, err
@@ -230,7 +231,7 @@ func (n *Reserve) list(ctx context.Context, q listQuestion) (list []ledger.Reser
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
-				return // asked again
+				return // the next round retries
 			}
 			fresh := a.List[:0]
 			for _, x := range a.List {
@@ -261,7 +262,7 @@ func (n *Reserve) list(ctx context.Context, q listQuestion) (list []ledger.Reser
 	}
 }
 
-// question checks a filter.
+// question validates a filter and converts it to a list request.
 func (n *Reserve) question(f *api.ReservationFilter) (q listQuestion, err error) {
 	q = listQuestion{Fleet: f.FleetID, Agent: f.AgentID, Session: f.SessionID, Name: f.Name, State: f.State, Limit: api.MaxPage}
 	if f.State != "" && f.State != api.ReservationHeld && f.State != api.ReservationWaiting {
@@ -275,7 +276,7 @@ func (n *Reserve) question(f *api.ReservationFilter) (q listQuestion, err error)
 	if f.Path != "" {
 		paths, err := repopath.Paths([]string{f.Path})
 		if err != nil || len(paths) != 1 {
-			return q, problem.InvalidReservation("path %.200q is not one path", f.Path)
+			return q, problem.InvalidReservation("path %.200q must be a single valid path", f.Path)
 		}
 		q.Path = paths[0].Key
 	}
@@ -326,7 +327,7 @@ func (n *Reserve) Reservations(ctx context.Context, f api.ReservationFilter) (ap
 	return page, nil
 }
 
-// shown is a reservation as callers see it.
+// shown converts a reservation to its API form.
 func shown(x *ledger.Reservation) api.Reservation {
 	out := api.Reservation{ReservationID: x.Text(), State: state(x), AgentID: x.Agent, FleetID: x.Fleet, Repository: x.Repository, Tree: x.Tree,
 		Mode: api.ModeExclusive, SessionID: x.Session, Reason: x.Reason, Epoch: x.Epoch, AskedAt: spec.TimePtr(x.AskedMillis),
@@ -355,7 +356,7 @@ func state(x *ledger.Reservation) string {
 	return api.ReservationWaiting
 }
 
-// holders are others that a reservation meets.
+// holders converts the reservations that overlap of to their API form.
 func holders(of *ledger.Reservation, list []ledger.Reservation) (out []api.ReservationHolder) {
 	for i := range list {
 		x := &list[i]
@@ -368,11 +369,11 @@ func holders(of *ledger.Reservation, list []ledger.Reservation) (out []api.Reser
 	return out
 }
 
-// ofOtherFleet stands for the ID of an agent that the caller learns nothing of.
+// ofOtherFleet replaces the ID of an agent that the caller may not see.
 const ofOtherFleet = "(of another fleet)"
 
-// veil hides from a caller that speaks for one fleet what those of others say. That they
-// are there, and until when, it has to know.
+// veil redacts other fleets' reservations for a caller that is scoped to one fleet. Only their
+// state and expiry remain visible.
 func veil(ctx context.Context, list []api.ReservationHolder) []api.ReservationHolder {
 	if api.CallerOf(ctx).Fleet == "" {
 		return list

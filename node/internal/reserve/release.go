@@ -13,10 +13,10 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// maxReleased is how many reservations one command ends.
+// maxReleased is the number of reservations released per batch.
 const maxReleased = 256
 
-// Renew has a reservation, or its place in line, last longer.
+// Renew extends a held or queued reservation.
 func (n *Reserve) Renew(ctx context.Context, id string, r api.ReservationRenewal) (api.Reservation, error) {
 	rid, err := n.reservationID(id)
 	if err != nil {
@@ -39,8 +39,8 @@ func (n *Reserve) Renew(ctx context.Context, id string, r api.ReservationRenewal
 	return n.await(ctx, rid, 0)
 }
 
-// Release ends a reservation. One that is over is as the caller wants it: perhaps its own
-// answer was lost.
+// Release releases a reservation. Releasing one that no longer exists succeeds, so that retries are
+// safe.
 func (n *Reserve) Release(ctx context.Context, id, by, reason string) error {
 	rid, err := n.reservationID(id)
 	if err != nil {
@@ -54,11 +54,12 @@ func (n *Reserve) Release(ctx context.Context, id, by, reason string) error {
 	return err
 }
 
-// ReleaseAll ends what a filter selects, as far as the caller may speak for its agents.
+// ReleaseAll releases the reservations that match f and belong to agents that the caller may act
+// as.
 func (n *Reserve) ReleaseAll(ctx context.Context, f api.ReservationFilter, by, reason string) (api.Released, error) {
 	var out api.Released
 	if f.AgentID == "" && f.TaskID == "" && f.SessionID == "" {
-		return out, problem.InvalidReservation("whose reservations? agent_id, task_id or session_id is missing")
+		return out, problem.InvalidReservation("agent_id, task_id or session_id is required")
 	}
 	q, err := n.question(&f)
 	if err != nil {
@@ -116,23 +117,23 @@ func (n *Reserve) ReadCutoff(ctx context.Context, s api.CutoffScope) (api.Cutoff
 	return api.Cutoff{Cutoff: c.String()}, err
 }
 
-// Over ends the reservations of a session or an agent that is over. Without any it asks
-// the leaders, and changes nothing.
+// Over releases the reservations of a session or agent that has ended. If there are none, it writes
+// nothing to the log.
 func (n *Reserve) Over(ctx context.Context, f api.ReservationFilter) error {
 	if n.FormatOf(spec.ControlShard) < ledger.Format2 {
-		return nil // there can't be any yet
+		return nil // older formats have no reservations
 	}
-	_, err := n.ReleaseAll(api.WithCaller(ctx, api.Caller{}), f, "", "it is over")
+	_, err := n.ReleaseAll(api.WithCaller(ctx, api.Caller{}), f, "", "the session or agent has ended")
 	return err
 }
 
-// end ends reservations and counts those that were there.
+// end releases reservations and returns how many of them existed.
 func (n *Reserve) end(ctx context.Context, asOf cutoff.Cutoff, ids []ledger.TaskID, by, reason string) (done int, err error) {
 	if e := spec.CheckBy(by); e != nil {
 		return 0, e
 	}
 	if len(reason) > MaxReasonBytes {
-		return 0, problem.InvalidReservation("reason has %d bytes, at most %d", len(reason), MaxReasonBytes)
+		return 0, problem.InvalidReservation("reason has %d bytes; the limit is %d", len(reason), MaxReasonBytes)
 	}
 	if err := n.Upgraded(ctx, "reservations"); err != nil {
 		return 0, err
@@ -176,7 +177,7 @@ type ruleQuestion struct {
 	Fleet string `json:"fleet"`
 }
 
-// Rule says how a fleet's reservations are decided.
+// Rule returns a fleet's reservation policy.
 func (n *Reserve) Rule(ctx context.Context, fleet string) (api.ReservationRule, error) {
 	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodReservationRule, ruleQuestion{fleet}, n.ruleHere)
 }
@@ -198,7 +199,8 @@ func (n *Reserve) ruleHere(ctx context.Context, q ruleQuestion) (api.Reservation
 	return out, nil
 }
 
-// SetRule says how a fleet's new reservations are decided; remove: by the default again.
+// SetRule sets the policy for a fleet's new reservations. If remove is true, it resets the policy
+// to the default.
 func (n *Reserve) SetRule(ctx context.Context, r api.ReservationRule, remove bool) (api.ReservationRule, error) {
 	r.SetAt = nil
 	if e := spec.CheckBy(r.By); e != nil {

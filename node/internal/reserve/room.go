@@ -7,22 +7,22 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// Reserve takes, shows and ends reservations.
+// Reserve creates, lists and releases reservations.
 type Reserve struct {
 	*route.Router
 
-	// Trust is how far an agent is trusted, 0 to 1: among those that ask at once the most
-	// trusted goes first.
+	// Trust returns an agent's trust score, from 0 to 1. Among simultaneous requests, the most
+	// trusted agent goes first.
 	Trust func(agent string) float64
 
-	news  chan struct{}               // capacity 1: reservations of a shard led here changed
-	owned atomic.Pointer[ownedByTask] // what ends with tasks; nil: nothing
+	news  chan struct{}               // capacity 1; signals a change to reservations
+	owned atomic.Pointer[ownedByTask] // nil if there are no task-bound reservations
 }
 
-// ownedByTask has the reservations of the shards led here that end with a task.
+// ownedByTask indexes by task the task-bound reservations of the shards that this node leads.
 type ownedByTask map[ledger.TaskID][]ledger.Reservation
 
-// New has r's node keep reservations.
+// New returns a Reserve and registers its RPC handlers.
 func New(r *route.Router, trust func(agent string) float64) *Reserve {
 	n := &Reserve{Router: r, Trust: trust, news: make(chan struct{}, 1)}
 	route.Handle(r, route.MethodReservations, n.listHere)
@@ -32,13 +32,14 @@ func New(r *route.Router, trust func(agent string) float64) *Reserve {
 	return n
 }
 
-// Run begins to end what is over.
+// Run starts the loops that release reservations automatically.
 func (n *Reserve) Run() {
 	n.Loop(n.endLoop)
 	n.Loop(n.ownerLoop)
 }
 
-// Changed hears that a shard's reservations changed, or that this node leads it now.
+// Changed wakes the expiry loop after a shard's reservations change or this node becomes its
+// leader.
 func (n *Reserve) Changed(uint32) {
 	select {
 	case n.news <- struct{}{}:

@@ -17,8 +17,8 @@ import (
 	"github.com/quorate/quorate/node/policy"
 )
 
-// PacksOf are the packs that bind a fleet, as this node's control replica has
-// them: a binding counts on a node when it is applied there.
+// PacksOf returns the packs bound to a fleet, as read from the local control replica. A binding
+// takes effect on a node once that node has applied it.
 func (n *Rules) PacksOf(fleet string) ([]*compliance.Pack, *api.Error) {
 	var bound []ledger.Pack
 	n.Control.View(func(c *ledger.Control) { bound = c.Binding(fleet) })
@@ -40,7 +40,7 @@ func (n *Rules) parsePacks(bound []ledger.Pack) ([]*compliance.Pack, *api.Error)
 	return out, nil
 }
 
-// PutPack checks and enters a rule pack.
+// PutPack validates and stores a rule pack.
 func (n *Rules) PutPack(ctx context.Context, in api.PackText) (api.RulePack, error) {
 	text, p, err := parsePack(in.Text)
 	if err != nil {
@@ -53,7 +53,7 @@ func (n *Rules) PutPack(ctx context.Context, in api.PackText) (api.RulePack, err
 		return api.RulePack{}, e
 	}
 	if !p.Own() {
-		if err := n.Upgraded(ctx, "rule packs in the published form"); err != nil {
+		if err := n.Upgraded(ctx, "rule packs in the published format"); err != nil {
 			return api.RulePack{}, err
 		}
 	}
@@ -63,7 +63,7 @@ func (n *Rules) PutPack(ctx context.Context, in api.PackText) (api.RulePack, err
 	return n.Pack(ctx, p.Name())
 }
 
-// controlChange proposes a change of packs or bindings.
+// controlChange proposes a change to packs or bindings.
 func (n *Rules) controlChange(ctx context.Context, c ledger.Command) error {
 	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
 	switch {
@@ -75,10 +75,10 @@ func (n *Rules) controlChange(ctx context.Context, c ledger.Command) error {
 	return problem.RefusedPack(a.Outcome)
 }
 
-// packsRequest asks the control shard's leader for packs.
+// packsRequest requests packs from the control shard's leader.
 type packsRequest struct {
 	Names []string `json:"names,omitempty"`
-	Fleet string   `json:"fleet,omitempty"` // those that bind it, when no names are given
+	Fleet string   `json:"fleet,omitempty"` // if Names is empty, selects the packs bound to this fleet
 	Text  bool     `json:"text,omitempty"`
 }
 
@@ -125,7 +125,7 @@ func (n *Rules) Packs(ctx context.Context) (api.PackPage, error) {
 	return api.PackPage{Packs: list}, err
 }
 
-// Pack reads one, with its rules and its text.
+// Pack returns a rule pack, including its rules and text.
 func (n *Rules) Pack(ctx context.Context, name string) (api.RulePack, error) {
 	list, err := n.readPacks(ctx, packsRequest{Names: []string{name}, Text: true})
 	if err != nil {
@@ -153,7 +153,7 @@ func (n *Rules) renderPack(p ledger.Pack, bindings []ledger.Binding) api.RulePac
 	return out
 }
 
-// RemovePack removes a rule pack that binds no fleet.
+// RemovePack deletes a rule pack that is not bound to any fleet.
 func (n *Rules) RemovePack(ctx context.Context, name string) error {
 	by := api.CallerOf(ctx).Name
 	if e := spec.CheckBy(by); e != nil {
@@ -173,7 +173,7 @@ func (n *Rules) BindFleet(ctx context.Context, in api.FleetPacks) (api.FleetPack
 	if e := spec.CheckNames("fleet_id", in.FleetID); e != nil {
 		return api.FleetPacks{}, e
 	}
-	if e := spec.CheckText("fleet_id", in.FleetID); e != nil && len(in.Packs) > 0 { // none: a binding that is stored may end
+	if e := spec.CheckText("fleet_id", in.FleetID); e != nil && len(in.Packs) > 0 { // unbinding must accept any name already stored
 		return api.FleetPacks{}, e
 	}
 	err := n.controlChange(ctx, &ledger.FleetBind{Fleet: in.FleetID, Packs: in.Packs, By: in.By})
@@ -183,7 +183,7 @@ func (n *Rules) BindFleet(ctx context.Context, in api.FleetPacks) (api.FleetPack
 	return api.FleetPacks{FleetID: in.FleetID, Packs: in.Packs}, err
 }
 
-// ValidateCompliance says what the rules would make of an intent.
+// ValidateCompliance evaluates rule packs against a task without submitting it.
 func (n *Rules) ValidateCompliance(ctx context.Context, in api.ComplianceRequest) (api.ComplianceDecision, error) {
 	spec, apiErr := n.ParseSpec(&in.Task, n.LedgerMillis())
 	if apiErr != nil {
@@ -238,8 +238,8 @@ func complianceIntent(in policy.Intent) *compliance.Intent {
 		Regulations: in.Regulations, Input: in.Input, Context: in.Context, Recorded: true}
 }
 
-// ruling is what policy and rule packs together say of an intent; the stricter
-// wins. d is nil when no rule of a pack is about it.
+// ruling combines the decisions of the policy and the rule packs; the stricter one wins. d is nil
+// if the intent triggers no pack rule.
 func (n *Rules) ruling(in policy.Intent) (r policy.Ruling, d *compliance.Decision, e *api.Error) {
 	r = n.policy(in)
 	if !r.Refuse && !r.Approve && r.Approvers == 0 && n.Alone(in.Fleet) {
@@ -271,7 +271,7 @@ func (n *Rules) ruling(in policy.Intent) (r policy.Ruling, d *compliance.Decisio
 	return r, &x, nil
 }
 
-// ruled is the record of what rule packs decided about an intent.
+// ruled builds the command that records the rule packs' decision in the audit log.
 func ruled(id ledger.TaskID, s *ledger.Spec, m *ledger.Terms, hash [32]byte, d *compliance.Decision) *ledger.Ruled {
 	c := &ledger.Ruled{ID: id, Fleet: s.Fleet, Capability: s.Action + ":" + s.Target, Guarantee: s.Guarantee, By: s.SubmittedBy,
 		Packs: strings.Join(d.Packs, ","), Classification: m.Classification, RequestHash: hash,
@@ -290,7 +290,7 @@ func ruled(id ledger.TaskID, s *ledger.Spec, m *ledger.Terms, hash [32]byte, d *
 	return c
 }
 
-// answers are what other nodes ask of the rule packs.
+// answers registers the RPC handlers.
 func (n *Rules) answers() {
 	route.Handle(n.Router, route.MethodPacks, n.packsHere)
 }

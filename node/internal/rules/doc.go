@@ -1,9 +1,9 @@
-// Package rules decides which tasks may be: at which guarantee, and who has to
-// approve them.
+// Package rules decides whether a task is allowed, which guarantee level it needs and how many
+// people must approve it.
 //
-// [Rules] asks the embedder's own policy and the rule packs that a fleet is bound
-// to, keeps the packs, and records what they decided before anything follows from
-// it. Package compliance reads and evaluates a pack.
+// [Rules] consults the embedding program's policy and the rule packs bound to the task's fleet. It
+// stores the packs, and records their decisions before those take effect. Package compliance parses
+// and evaluates the packs.
 //
-// It never starts or ends a task.
+// This package never starts or finishes a task itself.
 package rules

@@ -5,14 +5,14 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Reused is a request of a call, the i-th, whose key the task id has.
+// Reused is a request whose idempotency key already belongs to the task ID.
 type Reused struct {
 	Asked
 	ID ledger.TaskID
 }
 
-// ReusedKey notes the i-th request of a call if its refusal says that its key is
-// another's. cmd is nil when the rules were asked about it, which kept it.
+// ReusedKey appends the i-th request of a call to list if e reports a reused idempotency key. If
+// cmd is nil, it takes the command from r.Asked.
 func (r *Rulings) ReusedKey(list []Reused, i int, cmd ledger.Command, e *api.Error) []Reused {
 	if e == nil || e.Code != ledger.KeyReused.String() {
 		return list

@@ -13,21 +13,20 @@ import (
 	"github.com/quorate/quorate/node/policy"
 )
 
-// Approvable splits a pattern of actions that need no human. A star stands for
-// every action, every target, or, alone, for both.
+// Approvable parses an auto-approval pattern of the form ACTION:TARGET. Either part may be the
+// wildcard "*", and "*" alone matches everything.
 func Approvable(pattern string) (action, target string, err error) {
 	if pattern == "*" {
 		return "*", "*", nil
 	}
 	action, target, err = api.SplitCapability(pattern)
 	if e := spec.CheckText("", action, target); err == nil && (e != nil || action != "*" && strings.Contains(action, "*") || target != "*" && strings.Contains(target, "*")) {
-		err = fmt.Errorf("%q matches nothing: want ACTION:TARGET, with a star for all of either", pattern)
+		err = fmt.Errorf("%q matches nothing: want ACTION:TARGET, where either part may be *", pattern)
 	}
 	return action, target, err
 }
 
-// autoApprove is the policy of the configuration: actions that match a pattern
-// need no human.
+// autoApprove returns a policy that approves the actions matching the configured patterns.
 func autoApprove(patterns []string) policy.Func {
 	type pattern struct {
 		action, target string
@@ -35,7 +34,7 @@ func autoApprove(patterns []string) policy.Func {
 	}
 	var list []pattern
 	for _, p := range patterns {
-		if action, target, err := Approvable(p); err == nil { // the configuration was checked
+		if action, target, err := Approvable(p); err == nil { // already validated with the configuration
 			list = append(list, pattern{action, target, policy.Ruling{Approve: true, Rule: "auto-approve " + p, Pack: "configuration"}})
 		}
 	}
@@ -65,7 +64,7 @@ func strictestRuling(decide policy.Func, in policy.Intent) policy.Ruling {
 	return r
 }
 
-// Approves says that the configuration lets everybody do what needs a capability.
+// Approves reports whether the configuration auto-approves a capability.
 func (n *Rules) Approves(capability string) bool {
 	action, target, _ := strings.Cut(capability, ":")
 	return n.auto(policy.Intent{Action: action, Target: target}).Approve
@@ -77,8 +76,9 @@ func intentOf(s *ledger.Spec, m *ledger.Terms, agent string) policy.Intent {
 		Approvers: int(m.Approvers), Input: s.Input, Context: s.Context}
 }
 
-// Rule applies policy and rule packs to a task about to be declared. What packs
-// decided is to be recorded first; nil when none has a rule about it.
+// Rule applies the policy and rule packs to a new task, updating its guarantee and terms. It
+// returns the record of the packs' decision, which the caller must commit before the task. The
+// record is nil if no pack rule applies.
 func (n *Rules) Rule(id ledger.TaskID, hash [32]byte, s *ledger.Spec, m *ledger.Terms, agent string) (*ledger.Ruled, *api.Error) {
 	r, d, err := n.ruling(intentOf(s, m, agent))
 	if err != nil {
@@ -103,7 +103,7 @@ func (n *Rules) Rule(id ledger.TaskID, hash [32]byte, s *ledger.Spec, m *ledger.
 	s.Guarantee = max(s.Guarantee, r.Guarantee)
 	if raised && s.Guarantee == ledger.ExactlyOnce {
 		if err := spec.OnceTerms(s, m); err != nil {
-			err.Detail = fmt.Sprintf("rule %s (%s) raises the level: %s", r.Rule, r.Pack, err.Detail)
+			err.Detail = fmt.Sprintf("rule %s (%s) raises the guarantee level: %s", r.Rule, r.Pack, err.Detail)
 			return record, err
 		}
 	}
@@ -115,9 +115,8 @@ func (n *Rules) Rule(id ledger.TaskID, hash [32]byte, s *ledger.Spec, m *ledger.
 	return record, nil
 }
 
-// approvalsNeeded is how many people must approve a task of a level, asked of
-// which its submitter has asked for some: one for exactly_once, unless a rule
-// says that none has to.
+// approvalsNeeded returns the number of approvals that a task needs, given the number that its
+// submitter requested. An exactly_once task needs at least one unless a rule auto-approves it.
 func approvalsNeeded(g ledger.Guarantee, asked int, r policy.Ruling) int {
 	need := max(asked, r.Approvers)
 	if g == ledger.ExactlyOnce && need == 0 && !r.Approve {
@@ -130,12 +129,13 @@ func errRule(r policy.Ruling) *api.Error {
 	return problem.RuleViolated(r.Rule, r.Pack, r.Message)
 }
 
-// Revalidate asks the rules again about a task whose agent may be told to go
-// next: what they decided, to be recorded first, and with stop the command to
-// decide instead. A task that waits is asked about too, for an approval under
-// way may precede the intent in the log; that it passes is recorded only once
-// it is ready, or each look at it would be. An agent, if one is named, that
-// approved the task is stopped.
+// Revalidate re-evaluates the rules for a task just before an agent may start it. cmds records the
+// decision and must be proposed first. If stop is true, the task must not start, and cmds may end
+// with a command that cancels or holds it.
+//
+// Waiting tasks are evaluated too, because an in-flight approval may be logged before the agent's
+// request. A pass is recorded only for a ready task; otherwise every poll would add a record. If
+// agent is set and approved the task, stop is true.
 func (n *Rules) Revalidate(id ledger.TaskID, agent string) (cmds []ledger.Command, stop bool, e *api.Error) {
 	m := n.TaskShard(id.Shard())
 	if m == nil {
@@ -145,7 +145,7 @@ func (n *Rules) Revalidate(id ledger.TaskID, agent string) (cmds []ledger.Comman
 	if err != nil || !ok || t.Txn == nil {
 		return nil, false, nil
 	}
-	if agent != "" && approvedBy(&t, agent) { // the ledger would refuse, and record it, each time
+	if agent != "" && approvedBy(&t, agent) { // avoids a recorded rejection by the ledger on every attempt
 		return nil, true, nil
 	}
 	if t.Txn.Role != ledger.RoleNone {
@@ -157,9 +157,9 @@ func (n *Rules) Revalidate(id ledger.TaskID, agent string) (cmds []ledger.Comman
 	}
 	r, d, unreadable := n.ruling(intentOf(&t.Spec, &t.Txn.Terms, t.Agent))
 	switch {
-	case unreadable != nil && !ready: // nobody learns anything until the rules can be asked
+	case unreadable != nil && !ready: // fail the request until the rules can be evaluated
 		return nil, true, unreadable
-	case unreadable != nil: // it waits for a person until then
+	case unreadable != nil: // hold the task for one more approval
 		return []ledger.Command{&ledger.Hold{ID: id, Approvers: uint32(len(t.Txn.Approvals) + 1), Rule: unreadable.Code}}, true, nil
 	}
 	if d != nil {
@@ -167,13 +167,13 @@ func (n *Rules) Revalidate(id ledger.TaskID, agent string) (cmds []ledger.Comman
 		c.Detail = compliance.AskedAgain + c.Detail
 		cmds = append(cmds, c)
 	}
-	have := len(t.Txn.Approvals) // a task that waits gets what it asks for
+	have := len(t.Txn.Approvals) // a waiting task will get the approvals that it requires
 	if !ready {
 		have = int(t.Txn.Terms.Approvers)
 	}
 	need := approvalsNeeded(t.Spec.Guarantee, int(t.Txn.Terms.Approvers), r)
 	if ready && r.Guarantee > t.Spec.Guarantee && (r.Rule != t.Txn.Terms.Rule || r.Pack != t.Txn.Terms.Pack) {
-		need = min(max(need, have+1), ledger.MaxApprovers) // its level stays what was declared: one more person decides
+		need = min(max(need, have+1), ledger.MaxApprovers) // the declared level cannot be raised, so require one more approval
 	}
 	switch {
 	case r.Refuse:
@@ -186,17 +186,17 @@ func (n *Rules) Revalidate(id ledger.TaskID, agent string) (cmds []ledger.Comman
 	return cmds, false, nil
 }
 
-// approvedBy says that a person approved a task, who may not perform it then.
+// approvedBy reports whether by approved the task. An approver may not perform it.
 func approvedBy(t *ledger.Task, by string) bool {
 	return t.Txn != nil && slices.ContainsFunc(t.Txn.Approvals, func(a ledger.Approval) bool { return ledger.SameActor(a.By, by) })
 }
 
-// Among says that an actor is one of some.
+// Among reports whether name is one of actors.
 func Among(actors []string, name string) bool {
 	return slices.ContainsFunc(actors, func(a string) bool { return ledger.SameActor(a, name) })
 }
 
-// ApproversOf are the people and agents that approved a task led here.
+// ApproversOf returns the people and agents that approved a task, as read from the local replica.
 func (n *Rules) ApproversOf(id ledger.TaskID) (names []string) {
 	if m := n.TaskShard(id.Shard()); m != nil {
 		if t, ok, err := m.Task(id); err == nil && ok && t.Txn != nil {

@@ -6,22 +6,25 @@ import (
 	"github.com/quorate/quorate/node/policy"
 )
 
-// Rules decide which tasks may be, at which level, and who has to approve them.
+// Rules decides whether a task is allowed, at which guarantee level and with how many approvals.
 type Rules struct {
 	*route.Router
 	book   ruleBook
 	policy policy.Func
-	auto   policy.Func // the part of policy that says what needs no human
-	// Distrusts says whether a fleet has a person approve what an agent declares.
+	auto   policy.Func // the auto-approval part of policy
+	// Distrusts reports whether the fleet requires human approval of an action that the agent
+	// declares.
 	Distrusts func(fleet, capability, agent string) bool
-	// Uncertified refuses what an agent declares without the certificate that its fleet asks for.
+	// Uncertified returns an error if the agent lacks a certificate that the fleet requires for the
+	// capability.
 	Uncertified func(fleet, capability, agent string) *api.Error
-	// Alone says whether a fleet's tasks are for one agent that is tested: nothing real is done there.
+	// Alone reports whether a fleet is a test fleet for a single agent. Such a fleet does no
+	// production work.
 	Alone func(fleet string) bool
 }
 
-// New has tasks decided about by own, which may be nil, by patterns of what needs no
-// human, and by the fleets' rule packs.
+// New returns a Rules that applies the embedder's policy own (which may be nil), the auto-approval
+// patterns in approved, and the fleets' rule packs.
 func New(r *route.Router, own policy.Func, approved []string) *Rules {
 	n := &Rules{Router: r, policy: autoApprove(approved), auto: autoApprove(approved), Alone: func(string) bool { return false }}
 	if own != nil {

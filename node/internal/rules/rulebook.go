@@ -11,9 +11,8 @@ import (
 	"github.com/quorate/quorate/node/internal/compliance"
 )
 
-// ruleBook keeps packs as they were parsed, by name, with the text: a pack may be
-// removed, and another one entered under its name. One that was removed costs its
-// memory until the node restarts.
+// ruleBook caches parsed packs by name. It keeps each pack's text, because a name can be reused
+// after the pack is deleted. Entries are not evicted until the node restarts.
 type ruleBook struct{ parsed sync.Map } // name → *parsedPack
 
 type parsedPack struct {
@@ -21,12 +20,12 @@ type parsedPack struct {
 	pack *compliance.Pack
 }
 
-// pack parses what the control shard holds. It was parsed before it was
-// entered, so a mistake means that another version of the program entered it.
+// pack returns the parsed form of a stored pack. Packs are validated before they are stored, so an
+// error means that another release stored it.
 func (b *ruleBook) pack(p ledger.Pack) (*compliance.Pack, error) {
 	known, _ := b.parsed.Load(p.Name)
 	if x, ok := known.(*parsedPack); ok && bytes.Equal(x.text, p.Text) {
-		if unsafe.SliceData(x.text) != unsafe.SliceData(p.Text) { // the replica's is the same memory each time: next time no byte is read
+		if unsafe.SliceData(x.text) != unsafe.SliceData(p.Text) { // cache the replica's slice, so that the next comparison is by pointer
 			b.parsed.Store(p.Name, &parsedPack{p.Text, x.pack})
 		}
 		return x.pack, nil
@@ -39,7 +38,7 @@ func (b *ruleBook) pack(p ledger.Pack) (*compliance.Pack, error) {
 	return x, nil
 }
 
-// parsePack reads a pack that somebody brings. A byte-order mark is no part of it.
+// parsePack parses a user-supplied pack, ignoring a byte order mark.
 func parsePack(s string) ([]byte, *compliance.Pack, error) {
 	if f := text.UTF8(s); f != nil {
 		return nil, nil, f

@@ -11,22 +11,22 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Rulings are the records to make of what rules decided, each with the number of its
-// task in the call.
+// Rulings collects the rule decisions to record for one call, each with its task's index in the
+// call.
 type Rulings struct {
 	index []int
 	list  []*ledger.Ruled
 	Asked []Asked
 }
 
-// Asked is an intent with a key, which the rules decided about or refused.
+// Asked is a request with an idempotency key that triggered a rule or was rejected.
 type Asked struct {
 	I   int
 	Cmd ledger.Command
 }
 
-// Add takes what the rules decided about the call's task i. An err refuses it. c is
-// nil when the request could not be read.
+// Add collects the decision for the call's i-th task. A non-nil err means that the task was
+// rejected. c is nil if the request could not be parsed.
 func (r *Rulings) Add(i int, c ledger.Command, ruled *ledger.Ruled, err *api.Error) {
 	if ruled != nil {
 		r.index, r.list = append(r.index, i), append(r.list, ruled)
@@ -36,16 +36,16 @@ func (r *Rulings) Add(i int, c ledger.Command, ruled *ledger.Ruled, err *api.Err
 	}
 }
 
-// drop forgets what the rules decided about a task that they have no say in.
+// drop discards the decision for the i-th task, because rules do not apply to a repeated request.
 func (r *Rulings) drop(i int) {
 	if k := slices.Index(r.index, i); k >= 0 {
 		r.index, r.list = slices.Delete(r.index, k, k+1), slices.Delete(r.list, k, k+1)
 	}
 }
 
-// AnswerStored answers intents whose key is known with what is stored. Rules decide
-// about new intents only, so changed rules change no stored answer. AnswerStored calls
-// found with each answer, and with the error when the shard gives none.
+// AnswerStored looks up the idempotency keys in r.Asked. Rules apply only to new requests, so a
+// rule change never alters the response to a repeated one. AnswerStored calls found with each
+// stored outcome, or with the error if the lookup fails.
 func (n *Rules) AnswerStored(ctx context.Context, r *Rulings, found func(i int, c ledger.Command, a route.Answer)) {
 	byShard := map[uint32][]Asked{}
 	for _, x := range r.Asked {
@@ -72,8 +72,8 @@ func (n *Rules) AnswerStored(ctx context.Context, r *Rulings, found func(i int, 
 	}
 }
 
-// RecordRulings records the rules' decisions first. It calls failed for each request
-// whose record fails, and that request fails.
+// RecordRulings writes the rule decisions to the audit log. Call it before proposing the tasks. It
+// calls failed for each request whose record cannot be written; that request must then fail.
 func (n *Rules) RecordRulings(ctx context.Context, r Rulings, failed func(i int, err *api.Error)) {
 	byShard := map[uint32][]int{}
 	for k, c := range r.list {

@@ -1,6 +1,6 @@
-// Package spec turns what users ask for into the ledger's types, and the ledger's
-// types into what they see.
+// Package spec converts between API types and ledger types.
 //
-// It holds the limits of a task's words, times and payloads. Nothing else checks
-// them: every face, the embedded node and agents' results come through here.
+// It defines and enforces the limits on a task's names, times and payloads. No other package checks
+// them: requests from every API and from the embedded node, and agents' results, all pass through
+// this one.
 package spec

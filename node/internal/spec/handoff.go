@@ -8,13 +8,14 @@ import (
 	"github.com/quorate/quorate/node/api/text"
 )
 
-// BriefOf is what handoffs show of their task.
+// BriefOf returns the task summary that is shown with a handoff.
 func BriefOf(t *ledger.Task) *ledger.Brief {
 	return &ledger.Brief{ID: t.ID, Fleet: t.Spec.Fleet, Capability: t.Spec.Action + ":" + t.Spec.Target, State: t.State,
 		DeadlineMillis: t.Spec.DeadlineMillis, LeaseMillis: t.Spec.LeaseMillis, Attempts: t.Attempts}
 }
 
-// RenderHandoff shows a task's handoff; whole: with its pack.
+// RenderHandoff converts a handoff to its API form. It includes the handoff context if whole is
+// true.
 func RenderHandoff(b *ledger.Brief, h *ledger.Handoff, whole bool) api.Handoff {
 	out := api.Handoff{HandoffID: ledger.HandoffID(b.ID, h.Number), State: h.State.String(), TaskID: b.ID.String(), TaskState: b.State.String(), FleetID: b.Fleet,
 		Capability: b.Capability, Key: h.Key, From: h.From, To: h.To, Person: h.Person, Chosen: h.Capability, Asked: h.Asked, Reason: h.Reason, Epoch: h.Epoch,
@@ -22,7 +23,7 @@ func RenderHandoff(b *ledger.Brief, h *ledger.Handoff, whole bool) api.Handoff {
 		Deadline: TimePtr(b.DeadlineMillis), OfferedAt: TimeOf(h.OfferedMillis), AnswerBy: TimePtr(h.AnswerByMillis), ChangedAt: TimeOf(h.ChangedMillis)}
 	if whole && h.Pack != nil {
 		out.Context = new(api.Pack)
-		_ = json.Unmarshal(text.Within(h.Pack), out.Context) // a node made it of one
+		_ = json.Unmarshal(text.Within(h.Pack), out.Context) // a node marshaled it from an api.Pack
 	}
 	return out
 }

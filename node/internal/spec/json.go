@@ -9,13 +9,13 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// CheckJSON takes JSON of users' own, whichever face it came in by: lists, streams
-// and other nodes hand it on as it is.
+// CheckJSON validates user-supplied JSON against the payload limit. Every API must call it, because
+// lists, streams and other nodes forward the bytes unchanged.
 func (l *Limits) CheckJSON(field string, b json.RawMessage) *api.Error {
 	return CheckValue(field, b, l.MaxPayloadBytes)
 }
 
-// CheckValue refuses JSON that is too large, or none.
+// CheckValue rejects JSON that is invalid or larger than limit. An empty value is allowed.
 func CheckValue(field string, b json.RawMessage, limit int) *api.Error {
 	if len(b) > limit {
 		return problem.PayloadTooLarge(field, len(b), limit)
@@ -29,8 +29,7 @@ func CheckValue(field string, b json.RawMessage, limit int) *api.Error {
 	return nil
 }
 
-// CheckText refuses names that nobody could type, or tell from others; see
-// [text.Name].
+// CheckText rejects names that cannot be typed or told apart; see [text.Name].
 func CheckText(field string, names ...string) *api.Error {
 	for _, s := range names {
 		if f := text.Name(s); f != nil {
@@ -40,14 +39,14 @@ func CheckText(field string, names ...string) *api.Error {
 	return nil
 }
 
-// Words is what people and programs say of what they did. It is kept whatever the
-// encoding: an attempt has failed though its error is in another one.
+// Words replaces invalid UTF-8 in free text such as a reason or an error message. Such text is
+// never rejected: a failure must be recorded whatever its encoding.
 func Words(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
 
-// CheckName checks a name in a request that is about no task; refuse makes the error.
+// CheckName validates a name in a request that is not about a task. refuse builds the error.
 func CheckName(refuse func(format string, args ...any) *api.Error, field, name string) *api.Error {
 	if len(name) > MaxNameBytes {
-		return refuse("%s has %d bytes, at most %d", field, len(name), MaxNameBytes)
+		return refuse("%s has %d bytes; the limit is %d", field, len(name), MaxNameBytes)
 	}
 	if f := text.Name(name); f != nil {
 		return refuse("%s, %v", field, f)

@@ -8,13 +8,13 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// ControlShard has the cluster's nodes, agents and rules; the others have tasks.
+// ControlShard stores the cluster's nodes, agents and rules. All other shards store tasks.
 const ControlShard = 0
 
-// TimeOf is a time of the ledger's.
+// TimeOf converts a ledger timestamp to a UTC time.
 func TimeOf(millis int64) time.Time { return time.UnixMilli(millis).UTC() }
 
-// TimePtr is nil for 0.
+// TimePtr is like TimeOf, but returns a pointer, which is nil for 0.
 func TimePtr(millis int64) *time.Time {
 	if millis == 0 {
 		return nil
@@ -23,7 +23,7 @@ func TimePtr(millis int64) *time.Time {
 	return &t
 }
 
-// StateNames lists the states that a task can be in.
+// StateNames returns a comma-separated list of all task states.
 func StateNames() string {
 	s := ""
 	for st := ledger.StateSubmitted; st.String() != ""; st++ {
@@ -35,7 +35,7 @@ func StateNames() string {
 	return s
 }
 
-// RenderSpec is a task as it was asked for.
+// RenderSpec converts a task specification to its API form.
 func RenderSpec(s *ledger.Spec) api.TaskSpec {
 	retries := int(s.Retry.MaxRetries)
 	t := api.TaskSpec{FleetID: s.Fleet, Action: s.Action, Target: s.Target, Description: s.Description,
@@ -55,7 +55,7 @@ func RenderSpec(s *ledger.Spec) api.TaskSpec {
 	return t
 }
 
-// DeclaredHash is the digest of the request in a command that makes a task.
+// DeclaredHash returns the request digest of a Submit or Declare command.
 func DeclaredHash(c ledger.Command) [32]byte {
 	if d, ok := c.(*ledger.Declare); ok {
 		return d.RequestHash
@@ -63,7 +63,7 @@ func DeclaredHash(c ledger.Command) [32]byte {
 	return c.(*ledger.Submit).RequestHash
 }
 
-// DeclaredID is the ID in a command that makes a task.
+// DeclaredID returns the task ID of a command that creates a task.
 func DeclaredID(c ledger.Command) ledger.TaskID {
 	switch c := c.(type) {
 	case *ledger.Declare:
@@ -74,7 +74,7 @@ func DeclaredID(c ledger.Command) ledger.TaskID {
 	return c.(*ledger.Submit).ID
 }
 
-// DeclaredSpec is the task in a command that makes one.
+// DeclaredSpec returns the task specification of a command that creates a task.
 func DeclaredSpec(c ledger.Command) *ledger.Spec {
 	switch c := c.(type) {
 	case *ledger.Declare:
@@ -85,7 +85,7 @@ func DeclaredSpec(c ledger.Command) *ledger.Spec {
 	return &c.(*ledger.Submit).Spec
 }
 
-// TaskID reads a task ID and checks that its shard is one of the cluster's.
+// TaskID parses a task ID and checks that its shard exists in this cluster.
 func (l *Limits) TaskID(s string) (ledger.TaskID, error) {
 	id, err := ledger.ParseTaskID(s)
 	if err != nil {

@@ -23,19 +23,19 @@ const (
 	MaxDelay            = 365 * 24 * time.Hour
 )
 
-// Limits are what a cluster takes: its shards, and the size of JSON of users' own.
+// Limits holds the cluster settings that validation depends on.
 type Limits struct {
-	Shards          uint32 // all, the control shard included
+	Shards          uint32 // including the control shard
 	MaxPayloadBytes int
 }
 
-// ParseSpec checks a submitted task and makes it the ledger's.
+// ParseSpec validates a submitted task and converts it to a ledger.Spec.
 func (l *Limits) ParseSpec(s *api.TaskSpec, now int64) (*ledger.Spec, *api.Error) {
 	spec := new(ledger.Spec)
 	return spec, l.ParseSpecInto(spec, s, now)
 }
 
-// ParseSpecInto is ParseSpec where the caller has room, in a command.
+// ParseSpecInto is like ParseSpec, but writes to spec to avoid an allocation.
 func (l *Limits) ParseSpecInto(spec *ledger.Spec, s *api.TaskSpec, now int64) *api.Error {
 	*spec = ledger.Spec{Fleet: s.FleetID, Action: s.Action, Target: s.Target, Description: s.Description,
 		Input: s.Input, Context: s.Context, Key: s.IdempotencyKey, Reversible: s.Reversible, Rollback: s.Rollback,
@@ -51,10 +51,10 @@ func (l *Limits) ParseSpecInto(spec *ledger.Spec, s *api.TaskSpec, now int64) *a
 		{"session_id", s.SessionID, MaxNameBytes, false}, {"idempotency_key", s.IdempotencyKey, MaxKeyBytes, false},
 		{"description", s.Description, MaxDescriptionBytes, false}} {
 		if f.required && f.value == "" {
-			return problem.Invalid(f.name + " is missing")
+			return problem.Invalid(f.name + " is required")
 		}
 		if len(f.value) > f.limit {
-			return problem.Invalid(fmt.Sprintf("%s has %d bytes, at most %d", f.name, len(f.value), f.limit))
+			return problem.Invalid(fmt.Sprintf("%s has %d bytes; the limit is %d", f.name, len(f.value), f.limit))
 		}
 	}
 	if e := CheckNames("fleet_id", spec.Fleet); e != nil {
@@ -64,7 +64,7 @@ func (l *Limits) ParseSpecInto(spec *ledger.Spec, s *api.TaskSpec, now int64) *a
 		return e
 	}
 	if s.Traceparent != "" && !IsTraceparent(s.Traceparent) {
-		return problem.Invalid(fmt.Sprintf("traceparent %.64q: want 00-TRACE-SPAN-FLAGS, in small hexadecimal digits", s.Traceparent))
+		return problem.Invalid(fmt.Sprintf("traceparent %.64q: want 00-TRACE-SPAN-FLAGS in lowercase hexadecimal", s.Traceparent))
 	}
 	if e := checkCapability(s.Action, s.Target); e != nil {
 		return e
@@ -84,8 +84,8 @@ func (l *Limits) ParseSpecInto(spec *ledger.Spec, s *api.TaskSpec, now int64) *a
 	return parseRest(s, spec, now)
 }
 
-// CheckNew checks what a new task must be. It is asked last, for a key that a task
-// was stored under stays good, whatever its names, and after its deadline.
+// CheckNew runs the checks that apply only to new tasks. Call it last: a request that repeats a
+// stored idempotency key must be replayed even if its names are invalid or its deadline has passed.
 func CheckNew(s *ledger.Spec, m *ledger.Terms, now int64) *api.Error {
 	if s.DeadlineMillis != 0 && s.DeadlineMillis <= now {
 		return problem.Invalid(fmt.Sprintf("deadline %s has passed", TimeOf(s.DeadlineMillis).Format(time.RFC3339)))
@@ -93,8 +93,7 @@ func CheckNew(s *ledger.Spec, m *ledger.Terms, now int64) *api.Error {
 	return checkTexts(s, m)
 }
 
-// checkTexts checks what a task's strings say: those that fit are no text, or names
-// that nobody could find again.
+// checkTexts rejects invalid UTF-8 in a task's description and invalid characters in its names.
 func checkTexts(s *ledger.Spec, m *ledger.Terms) *api.Error {
 	if f := text.UTF8(s.Description); f != nil {
 		return problem.Text("description", f)
@@ -112,7 +111,7 @@ func checkTexts(s *ledger.Spec, m *ledger.Terms) *api.Error {
 	return CheckText("a regulation", m.Regulations...)
 }
 
-// CheckBy checks who is said to act; "" is nobody in particular.
+// CheckBy validates the name of the acting user or agent. An empty name means anonymous.
 func CheckBy(by string) *api.Error {
 	if e := CheckText("by", by); e != nil {
 		return e
@@ -124,19 +123,19 @@ func CheckBy(by string) *api.Error {
 func checkCapability(action, target string) *api.Error {
 	switch {
 	case action == "" || target == "":
-		return problem.Invalid("action or target is missing")
+		return problem.Invalid("action and target are required")
 	case max(len(action), len(target)) > MaxNameBytes:
-		return problem.Invalid(fmt.Sprintf("action and target have at most %d bytes each", MaxNameBytes))
+		return problem.Invalid(fmt.Sprintf("action and target must not exceed %d bytes each", MaxNameBytes))
 	case strings.ContainsAny(action, ":* \t\n"):
-		return problem.Invalid(fmt.Sprintf("action %q: no colon, star or space", action))
+		return problem.Invalid(fmt.Sprintf("action %q must not contain a colon, an asterisk or whitespace", action))
 	case strings.ContainsAny(target, "*\t\n"):
-		return problem.Invalid(fmt.Sprintf("target %q: no star, tab or line break", target))
+		return problem.Invalid(fmt.Sprintf("target %q must not contain an asterisk, a tab or a line break", target))
 	}
 	return CheckNames("action or target", action, target)
 }
 
-// CheckNames refuses names that hold a secret. They are matched, listed and
-// gossiped, and stand in the audit log for ever, where nothing may be erased.
+// CheckNames rejects names that contain a secret. Names are listed, gossiped and written to the
+// audit log, from which they cannot be erased.
 func CheckNames(field string, names ...string) *api.Error {
 	if !slices.ContainsFunc(names, ledger.SecretName) {
 		return nil
@@ -144,7 +143,7 @@ func CheckNames(field string, names ...string) *api.Error {
 	return problem.SecretInName(field)
 }
 
-// parseRest is the second half of ParseSpec: words, times and references.
+// parseRest parses the enum, time and reference fields for ParseSpec.
 func parseRest(s *api.TaskSpec, spec *ledger.Spec, now int64) *api.Error {
 	var err error
 	spec.Priority, spec.Guarantee = ledger.PriorityNormal, ledger.AtLeastOnce
@@ -166,7 +165,7 @@ func parseRest(s *api.TaskSpec, spec *ledger.Spec, now int64) *api.Error {
 	spec.LeaseMillis = 60_000
 	if s.LeaseSeconds != 0 {
 		if !Between(s.LeaseSeconds, MinLease, MaxLease) {
-			return problem.Invalid(fmt.Sprintf("lease_seconds %g is not within %g to %g", s.LeaseSeconds, MinLease.Seconds(), MaxLease.Seconds()))
+			return problem.Invalid(fmt.Sprintf("lease_seconds %g must be between %g and %g", s.LeaseSeconds, MinLease.Seconds(), MaxLease.Seconds()))
 		}
 		spec.LeaseMillis = int64(s.LeaseSeconds * 1000)
 	}
@@ -176,16 +175,16 @@ func parseRest(s *api.TaskSpec, spec *ledger.Spec, now int64) *api.Error {
 	if s.NotBefore != nil {
 		spec.NotBeforeMillis = max(s.NotBefore.UnixMilli(), 0)
 		if spec.NotBeforeMillis > now+MaxDelay.Milliseconds() {
-			return problem.Invalid("not_before is more than a year ahead")
+			return problem.Invalid("not_before must be at most a year in the future")
 		}
 		if spec.DeadlineMillis != 0 && spec.NotBeforeMillis >= spec.DeadlineMillis {
-			return problem.Invalid("not_before is not before the deadline")
+			return problem.Invalid("not_before must be earlier than the deadline")
 		}
 	}
 	return parseRetry(s.RetryPolicy, spec)
 }
 
-// Between says that seconds are a number, and within two durations.
+// Between reports whether seconds is in the range [low, high]. It returns false for NaN.
 func Between(seconds float64, low, high time.Duration) bool {
 	return seconds >= low.Seconds() && seconds <= high.Seconds()
 }
@@ -197,7 +196,7 @@ func parseRetry(p *api.RetryPolicy, spec *ledger.Spec) *api.Error {
 	}
 	if p.MaxRetries != nil {
 		if *p.MaxRetries < 0 || *p.MaxRetries > MaxRetries {
-			return problem.Invalid(fmt.Sprintf("max_retries %d is not within 0 to %d", *p.MaxRetries, MaxRetries))
+			return problem.Invalid(fmt.Sprintf("max_retries %d must be between 0 and %d", *p.MaxRetries, MaxRetries))
 		}
 		spec.Retry.MaxRetries = uint32(*p.MaxRetries)
 	}
@@ -213,7 +212,7 @@ func parseRetry(p *api.RetryPolicy, spec *ledger.Spec) *api.Error {
 		out  *int64
 	}{{"initial_delay_seconds", p.InitialDelaySeconds, &spec.Retry.InitialDelayMillis}, {"max_delay_seconds", p.MaxDelaySeconds, &spec.Retry.MaxDelayMillis}} {
 		if !Between(d.in, 0, MaxDelay) {
-			return problem.Invalid(fmt.Sprintf("%s %g is not within 0 and a year", d.name, d.in))
+			return problem.Invalid(fmt.Sprintf("%s %g must be between 0 and one year", d.name, d.in))
 		}
 		if d.in > 0 {
 			*d.out = int64(d.in * 1000)
@@ -223,17 +222,17 @@ func parseRetry(p *api.RetryPolicy, spec *ledger.Spec) *api.Error {
 	return nil
 }
 
-// KeyShard is the task shard that decides about a key: that of the task whose
-// ID it is, if it is one.
+// KeyShard returns the task shard that owns an idempotency key. A key that is a task ID maps to
+// that task's shard.
 func (l *Limits) KeyShard(fleet, key string) uint32 {
 	if shard, ok := ledger.KeyShard(key); ok && shard != ControlShard && shard < l.Shards {
 		return shard
 	}
-	h := fnv64a(fnv64a(fnvOffset, fleet)*fnvPrime, key) // a zero between them
+	h := fnv64a(fnv64a(fnvOffset, fleet)*fnvPrime, key) // hashes fleet, a zero byte, then key
 	return 1 + uint32(h%uint64(l.Shards-1))
 }
 
-// FNV-1a, 64 bits, as hash/fnv has it for byte slices.
+// Constants of 64-bit FNV-1a. fnv64a matches hash/fnv, but takes strings.
 const (
 	fnvOffset = 14695981039346656037
 	fnvPrime  = 1099511628211

@@ -8,14 +8,14 @@ import (
 	"github.com/quorate/quorate/node/api/text"
 )
 
-// A task's trace context stands in front of all else in the ledger's context, so that
-// the ledger needs no field for it, and what its submitter wrote comes out as it was.
+// A task's traceparent is stored as the first member of its context object. The ledger then needs
+// no separate field, and the submitter's context can be recovered unchanged.
 const (
 	traceKey  = `{"traceparent":"`
 	traceSize = len("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01")
 )
 
-// IsTraceparent says whether s is one (W3C Trace Context, version 00).
+// IsTraceparent reports whether s is a valid W3C Trace Context traceparent, version 00.
 func IsTraceparent(s string) bool {
 	if len(s) != traceSize || s[:3] != "00-" || s[35] != '-' || s[52] != '-' {
 		return false
@@ -24,7 +24,8 @@ func IsTraceparent(s string) bool {
 	return strings.Trim(s[3:35]+s[36:52]+s[53:], "0123456789abcdef") == "" && !zero(s[3:35]) && !zero(s[36:52])
 }
 
-// Traced puts a trace context into context. One that is no object has no room for it.
+// Traced inserts a traceparent into context. A context that is not a JSON object is returned
+// unchanged.
 func Traced(context json.RawMessage, trace string) json.RawMessage {
 	if trace == "" {
 		return context
@@ -37,12 +38,12 @@ func Traced(context json.RawMessage, trace string) json.RawMessage {
 	case own[0] != '{':
 		return context
 	case bytes.TrimSpace(own[1:])[0] == '}':
-		return json.RawMessage(head + " }") // the space tells it from none
+		return json.RawMessage(head + " }") // the space distinguishes an empty object from no context
 	}
 	return append(json.RawMessage(head+","), own[1:]...)
 }
 
-// Untraced takes a trace context out of what Traced made.
+// Untraced reverses Traced: it returns the traceparent and the original context.
 func Untraced(context json.RawMessage) (trace string, own json.RawMessage) {
 	const end = len(traceKey) + traceSize
 	if len(context) < end+2 || string(context[:len(traceKey)]) != traceKey || context[end] != '"' || !IsTraceparent(string(context[len(traceKey):end])) {

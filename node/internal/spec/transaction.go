@@ -11,18 +11,18 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// hookRetries is how often a verify or rollback task is tried again by default.
+// hookRetries is the default retry limit of a verify or rollback task.
 const hookRetries = 10
 
-// termFields are the fields whose content is the cluster's business.
+// termFields holds the JSON fields of a task that the cluster interprets.
 type termFields struct {
 	verify, rollback api.Hook
 	approval         api.Approval
 	compliance       api.Compliance
 }
 
-// noTermFields are the fields of every plain task. Nothing writes them. Most tasks are plain,
-// and empty fields for each were a fifth of a lifecycle's allocations.
+// noTermFields is shared by all plain tasks and must not be modified. Sharing it saves about a
+// fifth of the allocations in a task's lifecycle.
 var noTermFields termFields
 
 func parseTermFields(s *api.TaskSpec) (*termFields, *api.Error) {
@@ -42,8 +42,8 @@ func parseTermFields(s *api.TaskSpec) (*termFields, *api.Error) {
 	return t, nil
 }
 
-// ParseTerms reads which terms a task has: hooks, approval and the like. has is false for a
-// plain task, which has none.
+// ParseTerms parses a task's terms, such as its hooks and approval requirements. has is false for a
+// plain task, which has no terms.
 func (l *Limits) ParseTerms(s *api.TaskSpec, spec *ledger.Spec) (m ledger.Terms, has bool, e *api.Error) {
 	f, e := parseTermFields(s)
 	if e != nil {
@@ -53,7 +53,7 @@ func (l *Limits) ParseTerms(s *api.TaskSpec, spec *ledger.Spec) (m ledger.Terms,
 		return m, false, e
 	}
 	if s.AttemptTimeoutSeconds != 0 && !Between(s.AttemptTimeoutSeconds, MinLease, MaxDelay) {
-		return m, false, problem.Invalid(fmt.Sprintf("attempt_timeout_seconds %g is not between %g and a year", s.AttemptTimeoutSeconds, MinLease.Seconds()))
+		return m, false, problem.Invalid(fmt.Sprintf("attempt_timeout_seconds %g must be between %g and one year", s.AttemptTimeoutSeconds, MinLease.Seconds()))
 	}
 	m.AttemptMillis = int64(s.AttemptTimeoutSeconds * 1000)
 	if m.Rollback, e = l.hook("rollback", s.Rollback, f.rollback, s.Target); e != nil {
@@ -67,7 +67,7 @@ func (l *Limits) ParseTerms(s *api.TaskSpec, spec *ledger.Spec) (m ledger.Terms,
 	}
 	m.Regulations, m.Classification = f.compliance.Regulations, f.compliance.Classification
 	if len(m.Regulations) > ledger.MaxRegulations {
-		return m, false, problem.Terms("compliance names %d regulations, at most %d", len(m.Regulations), ledger.MaxRegulations)
+		return m, false, problem.Terms("compliance lists %d regulations; the limit is %d", len(m.Regulations), ledger.MaxRegulations)
 	}
 	if e := CheckNames("data_classification", m.Classification); e != nil {
 		return m, false, e
@@ -96,7 +96,7 @@ func (l *Limits) ParseTerms(s *api.TaskSpec, spec *ledger.Spec) (m ledger.Terms,
 	return m, has, nil
 }
 
-// parseVerify reads the verify hook, the person who verifies, or both.
+// parseVerify parses the verify hook, the human verifier, or both.
 func (l *Limits) parseVerify(m *ledger.Terms, s *api.TaskSpec, h api.Hook) (e *api.Error) {
 	if m.Verifier, h.Person = h.Person, ""; m.Verifier != "" {
 		if e := CheckName(problem.Terms, "verify.person", m.Verifier); e != nil {
@@ -113,7 +113,8 @@ func (l *Limits) parseVerify(m *ledger.Terms, s *api.TaskSpec, h api.Hook) (e *a
 	return e
 }
 
-// OnceTerms checks what exactly_once needs.
+// OnceTerms checks that an exactly_once task has an idempotency key and can be verified or rolled
+// back.
 func OnceTerms(spec *ledger.Spec, m *ledger.Terms) *api.Error {
 	switch {
 	case spec.Key == "":
@@ -124,13 +125,13 @@ func OnceTerms(spec *ledger.Spec, m *ledger.Terms) *api.Error {
 	return nil
 }
 
-// strictField decodes a field whose content is the cluster's business.
+// strictField decodes a JSON field that the cluster interprets, rejecting unknown members.
 func strictField(name string, raw json.RawMessage, into any) *api.Error {
 	if len(raw) == 0 || string(raw) == "null" {
 		return nil
 	}
 	if e := text.Decode(raw, into); e != nil {
-		return problem.Terms("%s: %s", name, e.Detail).WithHint("GET /openapi.json has its fields")
+		return problem.Terms("%s: %s", name, e.Detail).WithHint("see GET /openapi.json for the valid fields")
 	}
 	return nil
 }
@@ -142,7 +143,7 @@ func (l *Limits) hook(name string, raw json.RawMessage, h api.Hook, target strin
 	return l.Hook(name, h, target)
 }
 
-// Hook checks a task that is made about another one, whose target is the default.
+// Hook validates a hook, such as a verify or rollback task. The hook's target defaults to target.
 func (l *Limits) Hook(name string, h api.Hook, target string) (out ledger.Hook, e *api.Error) {
 	out = ledger.Hook{Action: h.Action, Target: h.Target, Input: h.Input, MaxRetries: hookRetries, LeaseMillis: int64(h.LeaseSeconds * 1000)}
 	if h.Person != "" {
@@ -153,7 +154,7 @@ func (l *Limits) Hook(name string, h api.Hook, target string) (out ledger.Hook, 
 	}
 	if h.MaxRetries != nil {
 		if *h.MaxRetries < 0 || *h.MaxRetries > MaxRetries {
-			return out, problem.Terms("%s: max_retries %d is not within 0 to %d", name, *h.MaxRetries, MaxRetries)
+			return out, problem.Terms("%s: max_retries %d must be between 0 and %d", name, *h.MaxRetries, MaxRetries)
 		}
 		out.MaxRetries = uint32(*h.MaxRetries)
 	}
@@ -164,13 +165,13 @@ func (l *Limits) Hook(name string, h api.Hook, target string) (out ledger.Hook, 
 		return out, problem.Terms("%s: %s", name, e.Detail)
 	}
 	if h.LeaseSeconds != 0 && !Between(h.LeaseSeconds, MinLease, MaxLease) {
-		return out, problem.Terms("%s: lease_seconds %g is not within %g to %g", name, h.LeaseSeconds, MinLease.Seconds(), MaxLease.Seconds())
+		return out, problem.Terms("%s: lease_seconds %g must be between %g and %g", name, h.LeaseSeconds, MinLease.Seconds(), MaxLease.Seconds())
 	}
 	return out, l.CheckJSON(name+".input", h.Input)
 }
 
-// parseRollback reads when the rollback task runs by itself. By default it does if the task is
-// in doubt and no verify task can find out.
+// parseRollback parses the conditions for automatic rollback. By default, a rollback runs
+// automatically if the task is in doubt and cannot be verified.
 func parseRollback(m *ledger.Terms, h api.Hook, spec *ledger.Spec) *api.Error {
 	if m.Verify.Declared() && !m.Rollback.Declared() && (h.OnUnknown != nil || h.OnFailure != "") {
 		return problem.Terms("on_unknown and on_failure need a rollback")
@@ -203,23 +204,23 @@ func parseApproval(m *ledger.Terms, a api.Approval, given bool) *api.Error {
 	m.Approvers, m.Allowed = uint32(max(a.Approvers, 0)), a.Allowed
 	switch {
 	case a.Approvers < 0 || a.Approvers > ledger.MaxApprovers:
-		return problem.Terms("approval: approvers %d is not within 0 to %d", a.Approvers, ledger.MaxApprovers)
+		return problem.Terms("approval: approvers %d must be between 0 and %d", a.Approvers, ledger.MaxApprovers)
 	case a.Approvers == 0:
 		m.Approvers = 1
 	}
 	if len(a.Allowed) > ledger.MaxAllowed {
-		return problem.Terms("approval: %d people may approve, at most %d", len(a.Allowed), ledger.MaxAllowed)
+		return problem.Terms("approval: allowed lists %d people; the limit is %d", len(a.Allowed), ledger.MaxAllowed)
 	}
 	if len(a.Allowed) > 0 && int(m.Approvers) > len(a.Allowed) {
-		return problem.Terms("approval: %d approvals are asked of %d people", m.Approvers, len(a.Allowed))
+		return problem.Terms("approval: %d approvals are required, but allowed lists only %d people", m.Approvers, len(a.Allowed))
 	}
 	return nil
 }
 
-// parseAfter reads the tasks that another one waits for.
+// parseAfter parses the IDs of a task's dependencies.
 func (l *Limits) parseAfter(after []string) ([]ledger.TaskID, *api.Error) {
 	if len(after) > ledger.MaxAfter {
-		return nil, problem.Invalid(fmt.Sprintf("after names %d tasks, at most %d", len(after), ledger.MaxAfter))
+		return nil, problem.Invalid(fmt.Sprintf("after lists %d tasks; the limit is %d", len(after), ledger.MaxAfter))
 	}
 	var ids []ledger.TaskID
 	for _, s := range after {

@@ -15,13 +15,13 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Declare takes intents: actions that the agent which declares them performs
-// itself. Each gets its own verdict, in order. Go means that the lease is
-// fsynced on a quorum; whoever declares the same again learns how it stands.
+// Declare records intents: actions that the declaring agent performs itself. It returns one verdict
+// per action, in order. A "go" verdict means that the lease is fsynced on a quorum. Repeating a
+// declaration returns the action's current status.
 func (n *Tasks) Declare(ctx context.Context, list []api.ActionRequest) ([]api.ActionVerdict, error) {
 	by := api.CallerOf(ctx).Name
 	if len(list) > MaxSubmit {
-		return nil, problem.BatchTooLarge("%d actions in one call, at most %d", len(list), MaxSubmit)
+		return nil, problem.BatchTooLarge("the request has %d actions; the limit is %d", len(list), MaxSubmit)
 	}
 	if e := spec.CheckBy(by); e != nil {
 		return nil, e
@@ -86,7 +86,7 @@ func (n *Tasks) Declare(ctx context.Context, list []api.ActionRequest) ([]api.Ac
 	return verdicts, nil
 }
 
-// traceAction has an intent belong to the trace that it names, or else to its request's.
+// traceAction attaches the intent's traceparent to c, defaulting to the request's.
 func traceAction(ctx context.Context, c *ledger.Declare, trace string) {
 	if of := api.TraceparentOf(ctx); trace == "" && spec.IsTraceparent(of) {
 		trace = of
@@ -100,12 +100,12 @@ func refusedAction(e *api.Error) api.ActionVerdict {
 	return api.ActionVerdict{Decision: api.DecisionRefused, TaskID: e.Task, State: e.State, Error: e}
 }
 
-// declareCommand checks an intent and makes it a command, also when its names or
-// the rules refuse it: its key may be known.
+// declareCommand validates an intent and converts it to a command. It returns the command even if
+// name validation or a rule rejects it, because its idempotency key may match a stored task.
 func (n *Tasks) declareCommand(a *api.ActionRequest, by string, now int64, keyless uint32) (*ledger.Declare, *ledger.Ruled, *api.Error) {
 	switch {
 	case a.AgentID == "":
-		return nil, nil, problem.AgentIDMissing("an action names the agent_id that performs it")
+		return nil, nil, problem.AgentIDMissing("agent_id is required: it identifies the agent that performs the action")
 	case max(len(a.AgentID), len(a.InstanceID)) > spec.MaxNameBytes:
 		return nil, nil, problem.Invalid("agent_id or instance_id is too long")
 	case !spec.Between(a.WaitSeconds, 0, lease.MaxWait):
@@ -147,7 +147,7 @@ func (n *Tasks) declareCommand(a *api.ActionRequest, by string, now int64, keyle
 		Agent: a.AgentID, Node: n.ID.NodeID, Instance: a.InstanceID}, ruled, err
 }
 
-// actionVerdict says what an intent's outcome means to its agent.
+// actionVerdict converts the ledger's outcome for an intent into the agent's verdict.
 func (n *Tasks) actionVerdict(ctx context.Context, c *ledger.Declare, a route.Answer) api.ActionVerdict {
 	if a.Err != nil {
 		return refusedAction(problem.From(a.Err))
@@ -175,13 +175,13 @@ func (n *Tasks) actionVerdict(ctx context.Context, c *ledger.Declare, a route.An
 	case ledger.StateRunning:
 		v.Decision, v.Epoch, v.LeaseSeconds = api.DecisionGo, o.Epoch, float64(c.Spec.LeaseMillis)/1000
 		v.Guarantee, v.AttemptTimeoutSeconds = c.Spec.Guarantee.String(), float64(c.Terms.AttemptMillis)/1000
-		if o.Replayed { // what was declared first counts, whatever the rules say now
+		if o.Replayed { // the original guarantee applies, even if the rules have changed
 			t, err := n.readTask(ctx, o.ID)
 			if err != nil {
 				return refuse(api.DecisionRefused, problem.From(err))
 			}
 			v.Guarantee = t.Guarantee
-			// The holder asks again: that counts as a sign of life.
+			// A repeated declaration by the holder renews the lease.
 			_, _ = n.Prolong(ctx, v.TaskID, api.Claim{AgentID: c.Agent, Epoch: o.Epoch})
 		}
 	case ledger.StateCompleted:
@@ -195,7 +195,7 @@ func (n *Tasks) actionVerdict(ctx context.Context, c *ledger.Declare, a route.An
 	case ledger.StateUnknown:
 		v.Epoch = o.Epoch
 		return refuse(api.DecisionUnknown, problem.MayHaveHappened(o.ID, o.Epoch))
-	case ledger.StateReady: // declared as a pooled task before
+	case ledger.StateReady: // the key was first submitted as a queued task
 		return refuse(api.DecisionInProgress, problem.InPool(o.ID))
 	default:
 		return refuse(api.DecisionRefused, problem.ActionEnded(o.ID, o.State))
@@ -203,8 +203,8 @@ func (n *Tasks) actionVerdict(ctx context.Context, c *ledger.Declare, a route.An
 	return v
 }
 
-// awaitAction declares again whenever the task has moved, until something but
-// waiting is the answer or the time is over.
+// awaitAction repeats the declaration each time the task changes state, until the verdict is
+// neither "wait" nor "in progress" or the timeout expires.
 func (n *Tasks) awaitAction(ctx context.Context, c *ledger.Declare, v api.ActionVerdict, seconds float64) api.ActionVerdict {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(seconds*float64(time.Second)))
 	defer cancel()
@@ -214,7 +214,7 @@ func (n *Tasks) awaitAction(ctx context.Context, c *ledger.Declare, v api.Action
 			return v
 		}
 		again := n.actionVerdict(context.WithoutCancel(ctx), c, n.Do(context.WithoutCancel(ctx), id.Shard(), []ledger.Command{c})[0])
-		if again.TaskID == "" { // not decided: what was known stands
+		if again.TaskID == "" { // the command failed; keep the previous verdict
 			return v
 		}
 		v = again
@@ -222,7 +222,8 @@ func (n *Tasks) awaitAction(ctx context.Context, c *ledger.Declare, v api.Action
 	return v
 }
 
-// moved waits until a task is seen in another state on this node's replica.
+// moved waits until the task leaves the state from, and reports whether it did. It watches the
+// local replica if there is one.
 func (n *Tasks) moved(ctx context.Context, id ledger.TaskID, from string) bool {
 	m := n.TaskShard(id.Shard())
 	if m == nil {
@@ -243,14 +244,14 @@ func (n *Tasks) moved(ctx context.Context, id ledger.TaskID, from string) bool {
 	}
 }
 
-// Claimed checks the parts of a claim.
+// Claimed validates the task ID, agent and epoch of a claim, and returns the parsed ID.
 func (n *Tasks) Claimed(id, agent string, epoch uint64) (ledger.TaskID, error) {
 	tid, err := n.TaskID(id)
 	switch {
 	case err != nil:
 		return tid, err
 	case agent == "":
-		return tid, problem.AgentIDMissing("a claim names the agent_id that holds the task")
+		return tid, problem.AgentIDMissing("agent_id is required: it identifies the agent that holds the task")
 	case epoch == 0:
 		return tid, problem.EpochMissing()
 	}

@@ -9,19 +9,20 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// A parent that runs again resubmits its children under their keys and relies on their
-// stored results. So a task is kept while any ancestor is open. An ancestor that ended
-// without completing can be retried, so retention then counts from the ancestor's end.
+// A retried parent resubmits its children with the same idempotency keys and relies on their stored
+// results. A task is therefore retained while any ancestor is unfinished. An ancestor that finished
+// without completing can still be retried, so retention then counts from that ancestor's finish
+// time.
 
 const (
 	stillNeeded        = math.MaxInt64
-	maxCachedAncestors = 1 << 18 // a full cache is cleared between two walks
+	maxCachedAncestors = 1 << 18 // a full cache is cleared between walks
 )
 
-// ancestor is what retention needs to know of a task that has descendants.
+// ancestor holds the retention state of a task that has descendants.
 type ancestor struct {
 	parent      ledger.TaskID
-	neededUntil int64 // ledger time until which it needs its descendants, or stillNeeded
+	neededUntil int64 // ledger time until which its descendants are needed, or stillNeeded
 }
 
 // ancestry caches ancestors during one round of retention, so that each is read once.
@@ -30,14 +31,14 @@ type ancestry struct {
 	cache map[ledger.TaskID]int64
 }
 
-// neededUntil returns the latest time at which id or one of its ancestors needs the tasks below.
+// neededUntil returns the latest time at which id or one of its ancestors needs its descendants.
 func (a *ancestry) neededUntil(id ledger.TaskID) (until int64) {
 	if a.cache == nil || len(a.cache) > maxCachedAncestors {
 		a.cache = map[ledger.TaskID]int64{}
 	}
 	var path []ledger.TaskID
 	for !id.IsZero() {
-		if known, ok := a.cache[id]; ok { // also ends a cycle
+		if known, ok := a.cache[id]; ok { // also breaks cycles
 			until = known
 			break
 		}
@@ -54,10 +55,10 @@ func (a *ancestry) neededUntil(id ledger.TaskID) (until int64) {
 	return until
 }
 
-// newAncestry reads ancestors from the cluster. One that cannot be read counts as open,
-// and its shard is not tried again in this round.
+// newAncestry returns an ancestry that reads from the cluster. An unreadable ancestor counts as
+// unfinished, and its shard is not retried in this round.
 func (n *Tasks) newAncestry() *ancestry {
-	failures := map[uint32]error{} // nil: the local replica, if there is one, has caught up
+	failures := map[uint32]error{} // a nil entry means that the local replica, if any, has caught up
 	return &ancestry{read: func(id ledger.TaskID) (x ancestor) {
 		shard := id.Shard()
 		if shard == spec.ControlShard || shard >= n.Shards { // a task of another cluster
@@ -77,8 +78,8 @@ func (n *Tasks) newAncestry() *ancestry {
 	}}
 }
 
-// readAncestor uses the local replica if it has the task. Only the leader is trusted to
-// say that a task does not exist.
+// readAncestor uses the local replica if it has the task. Only the leader can confirm that a task
+// does not exist.
 func (n *Tasks) readAncestor(id ledger.TaskID) (x ancestor, err error) {
 	t, err := n.readStored(api.WithStale(n.Ctx), id)
 	if err != nil {

@@ -15,12 +15,12 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// What is asked for again under its key is known by its digest. Where that
-// differs, the shard's leader compares what the two mean: the members of JSON
-// objects in another order, a delay or a deadline that counts from now. If they
-// mean the same, the task is asked for by the digest that it was stored with.
+// A request that repeats an idempotency key is normally matched by its digest. If the digests
+// differ, the shard's leader compares the requests semantically, ignoring the order of JSON object
+// members and allowing for relative delays and deadlines. An equivalent request is then replayed
+// with the stored digest.
 
-// meansRequest asks whether a task is what a command asks for.
+// meansRequest asks the leader whether a command is equivalent to a stored task.
 type meansRequest struct {
 	ID      ledger.TaskID `json:"id"`
 	Command []byte        `json:"command"` // a Submit or Declare
@@ -28,14 +28,13 @@ type meansRequest struct {
 
 type meansAnswer struct {
 	Same    bool   `json:"same,omitempty"`
-	Digest  []byte `json:"digest,omitempty"`  // the task's
-	Differs string `json:"differs,omitempty"` // which field does
-	More    bool   `json:"more,omitempty"`    // the command says what is run, of which the task says nothing yet
+	Digest  []byte `json:"digest,omitempty"`  // digest of the stored task
+	Differs string `json:"differs,omitempty"` // name of the first field that differs
+	More    bool   `json:"more,omitempty"`    // the request adds a command line that the stored task lacks
 }
 
-// durationSlack is how much two delays, or two deadlines, may differ that are
-// counted from when their requests came: a client counts from when it began to ask,
-// and asks for 10 s unless told otherwise.
+// durationSlack is the tolerance for comparing delays and deadlines relative to their requests'
+// arrival. A client computes them before its first attempt, and retries for 10 s by default.
 const durationSlack = 30 * time.Second
 
 func (n *Tasks) meansHere(ctx context.Context, q meansRequest) (meansAnswer, error) {
@@ -65,8 +64,8 @@ func (n *Tasks) meansHere(ctx context.Context, q meansRequest) (meansAnswer, err
 
 const theCommand = "the command"
 
-// differing names the field in which a task is not what a command asks for; empty:
-// it is.
+// differing returns the name of the first field in which c differs from t, or "" if they are
+// equivalent.
 func differing(t *ledger.Task, c ledger.Command) string {
 	asked, had := spec.DeclaredSpec(c), &t.Spec
 	var terms, was ledger.Terms
@@ -84,7 +83,7 @@ func differing(t *ledger.Task, c ledger.Command) string {
 		{"fleet_id", had.Fleet == asked.Fleet},
 		{"action", had.Action == asked.Action},
 		{"target", had.Target == asked.Target},
-		{"who performs it", was.Self == terms.Self},
+		{"the task type (queued task or declared action)", was.Self == terms.Self},
 		{"input", text.Same(had.Input, asked.Input)},
 		{"context", text.Same(unperformed(had.Context), unperformed(asked.Context))},
 		{"description", had.Description == asked.Description},
@@ -105,7 +104,7 @@ func differing(t *ledger.Task, c ledger.Command) string {
 		{"approval", text.Same(had.Approval, asked.Approval)},
 		{"compliance", text.Same(had.Compliance, asked.Compliance)},
 		{"snapshot", text.Same(was.Snapshot, terms.Snapshot)},
-		{theCommand, sameCommand(t, had.Context, asked.Context)}, // the last: when it differs, nothing else does
+		{theCommand, sameCommand(t, had.Context, asked.Context)}, // must be last: callers assume that all other fields match
 	} {
 		if !f.same {
 			return f.name
@@ -114,13 +113,13 @@ func differing(t *ledger.Task, c ledger.Command) string {
 	return ""
 }
 
-// sameLevel takes a level that only a rule has raised for the one that was asked
-// for.
+// sameLevel reports whether two guarantee levels match, ignoring an increase made by a rule.
 func sameLevel(had *ledger.Spec, was *ledger.Terms, asked *ledger.Spec, terms *ledger.Terms) bool {
 	return had.Guarantee == asked.Guarantee || had.Guarantee > asked.Guarantee && was.Rule != "" || had.Guarantee < asked.Guarantee && terms.Rule != ""
 }
 
-// sameTime says that two times are one, or as far from when they were asked for.
+// sameTime reports whether a and b are equal, or whether a-from and b-now are within durationSlack
+// of each other.
 func sameTime(a, from, b, now int64) bool {
 	if a == b || a == 0 || b == 0 {
 		return a == b
@@ -129,7 +128,7 @@ func sameTime(a, from, b, now int64) bool {
 	return max(apart, -apart) <= durationSlack.Milliseconds()
 }
 
-// sameTasks compares them in any order.
+// sameTasks reports whether a and b contain the same IDs, in any order.
 func sameTasks(a, b []ledger.TaskID) bool {
 	sorted := func(list []ledger.TaskID) []ledger.TaskID {
 		list = slices.Clone(list)
@@ -139,9 +138,9 @@ func sameTasks(a, b []ledger.TaskID) bool {
 	return len(a) == 0 && len(b) == 0 || slices.Equal(sorted(a), sorted(b))
 }
 
-// sameCommand compares what is run, of which some requests say nothing. What is
-// over, or under way, is answered for either way; what is still to begin runs as it
-// was asked for.
+// sameCommand reports whether two requests run the same command line. A request may omit the
+// command. That matches a task that has started or finished. For a task that has not started, it
+// matches only if the stored task has no command and needs no approval.
 func sameCommand(t *ledger.Task, had, asked json.RawMessage) bool {
 	was, said := api.PerformanceIn(had)
 	is, says := api.PerformanceIn(asked)
@@ -154,7 +153,7 @@ func sameCommand(t *ledger.Task, had, asked json.RawMessage) bool {
 	return !said && t.Txn != nil && t.Txn.Terms.Approvers == 0 || t.State != ledger.StateSubmitted && t.State != ledger.StateAwaitingApproval && t.State != ledger.StateReady
 }
 
-// unperformed is a context without its trace, and without what it says of the command.
+// unperformed returns a task context without its traceparent and command description.
 func unperformed(context json.RawMessage) json.RawMessage {
 	_, context = spec.Untraced(context)
 	if _, ok := api.PerformanceIn(context); !ok {
@@ -163,7 +162,7 @@ func unperformed(context json.RawMessage) json.RawMessage {
 	return api.WithoutPerformance(context)
 }
 
-// tasksMeant looks again at the tasks of a call whose keys are others'.
+// tasksMeant rechecks the submissions that were rejected for a reused idempotency key.
 func (n *Tasks) tasksMeant(ctx context.Context, r *rules.Rulings, cmds []ledger.Command, verdicts []api.SubmitVerdict) {
 	var again []rules.Reused
 	for i := range verdicts {
@@ -173,7 +172,7 @@ func (n *Tasks) tasksMeant(ctx context.Context, r *rules.Rulings, cmds []ledger.
 		func(i int, field string) { verdicts[i].Error.Detail += ": " + field + " differs" })
 }
 
-// actionsMeant is tasksMeant of actions.
+// actionsMeant is the equivalent of tasksMeant for actions.
 func (n *Tasks) actionsMeant(ctx context.Context, r *rules.Rulings, cmds []*ledger.Declare, verdicts []api.ActionVerdict) {
 	var again []rules.Reused
 	for i := range verdicts {
@@ -189,8 +188,8 @@ func (n *Tasks) actionsMeant(ctx context.Context, r *rules.Rulings, cmds []*ledg
 		func(i int, field string) { verdicts[i].Error.Detail += ": " + field + " differs" })
 }
 
-// meant looks at requests whose keys were used for others, by their digests, and
-// answers those that mean the same after all. Of the rest it says what differs.
+// meant rechecks requests whose digest does not match the task stored under their key. It calls
+// found for equivalent requests, and differs with the mismatched field for the others.
 func (n *Tasks) meant(ctx context.Context, list []rules.Reused, found func(i int, c ledger.Command, a route.Answer), differs func(i int, field string)) {
 	var same rules.Rulings
 	for _, x := range list {
@@ -199,7 +198,7 @@ func (n *Tasks) meant(ctx context.Context, list []rules.Reused, found func(i int
 		}
 		a, err := route.OnLeader(ctx, n.Router, x.ID.Shard(), route.MethodMeans, meansRequest{ID: x.ID, Command: x.Cmd.Append(nil)}, n.meansHere)
 		switch {
-		case err != nil || len(a.Digest) != 32: // an older node leads, or none
+		case err != nil || len(a.Digest) != 32: // the leader runs an older release, or there is no leader
 			continue
 		case a.More:
 			if err := n.restate(ctx, x, [32]byte(a.Digest)); err != nil {
@@ -223,10 +222,10 @@ func (n *Tasks) meant(ctx context.Context, list []rules.Reused, found func(i int
 	n.rules.AnswerStored(ctx, &same, found)
 }
 
-// restate has an action that was declared without its command, and is not begun,
-// say what it runs, so that this is what people approve.
+// restate adds the command line to an action that was declared without one and has not started, so
+// that approvers see what will run.
 func (n *Tasks) restate(ctx context.Context, x rules.Reused, was [32]byte) error {
-	if err := n.Upgraded(ctx, "an action whose command was not declared at first"); err != nil {
+	if err := n.Upgraded(ctx, "adding a command to an action that is already declared"); err != nil {
 		return err
 	}
 	c := &ledger.Restate{ID: x.ID, Was: was, RequestHash: spec.DeclaredHash(x.Cmd), Context: spec.DeclaredSpec(x.Cmd).Context}

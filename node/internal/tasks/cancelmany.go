@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	// MaxCancel is how many tasks one call ends: a second's work.
+	// MaxCancel is the maximum number of tasks that one call cancels, about a second of work.
 	MaxCancel = 10_000
-	// cancelRounds is how often a call looks for tasks that came meanwhile.
+	// cancelRounds limits how often one call rescans for newly submitted tasks.
 	cancelRounds = 10
-	maxInDoubt   = 100 // named in an answer
+	maxInDoubt   = 100 // tasks in doubt listed in a response
 )
 
-// kinQuestion asks a shard's leader for open tasks.
+// kinQuestion requests a page of unfinished tasks from a shard's leader.
 type kinQuestion struct {
 	Shard uint32        `json:"shard"`
 	Of    ledger.KinOf  `json:"of"`
@@ -45,7 +45,7 @@ func (n *Tasks) kinHere(ctx context.Context, q kinQuestion) (a kinAnswer, err er
 	return a, nil
 }
 
-// kin lists open tasks of all shards that mine says are meant.
+// kin returns the unfinished tasks in all shards for which mine returns true.
 func (n *Tasks) kin(ctx context.Context, of ledger.KinOf, mine func(*ledger.Kin) (bool, error)) (list []ledger.Kin, err error) {
 	for shard := uint32(1); shard < n.Shards; shard++ {
 		q := kinQuestion{Shard: shard, Of: of}
@@ -69,13 +69,13 @@ func (n *Tasks) kin(ctx context.Context, of ledger.KinOf, mine func(*ledger.Kin)
 	return list, nil
 }
 
-// CancelSession ends the open tasks of a session.
+// CancelSession cancels the unfinished tasks of a session.
 func (n *Tasks) CancelSession(ctx context.Context, session string, r api.SessionCancel) (api.Cancelled, error) {
 	if r.FleetID == "" {
 		r.FleetID = "default"
 	}
 	if session == "" {
-		return api.Cancelled{}, problem.Invalid("session_id is missing")
+		return api.Cancelled{}, problem.Invalid("session_id is required")
 	}
 	if e := spec.CheckNames("session_id or fleet_id", session, r.FleetID); e != nil {
 		return api.Cancelled{}, e
@@ -83,8 +83,7 @@ func (n *Tasks) CancelSession(ctx context.Context, session string, r api.Session
 	return n.cancelMany(ctx, ledger.KinOf{Fleet: r.FleetID, Session: session}, r.By, r.Reason, func(*ledger.Kin) (bool, error) { return true, nil })
 }
 
-// CancelTree ends a task, and those that were made for it, for one of these, and so
-// on, whether or not the ones between have ended.
+// CancelTree cancels a task and all its descendants, including those whose parents have finished.
 func (n *Tasks) CancelTree(ctx context.Context, id, reason string) (api.Cancelled, error) {
 	by := api.CallerOf(ctx).Name
 	root, err := n.TaskID(id)
@@ -104,14 +103,14 @@ func (n *Tasks) CancelTree(ctx context.Context, id, reason string) (api.Cancelle
 			own = 0
 		}
 	}
-	below := map[ledger.TaskID]bool{root: true} // what is known of a task
+	below := map[ledger.TaskID]bool{root: true} // caches whether a task is in the tree
 	out, err := n.cancelMany(ctx, ledger.KinOf{}, by, reason, func(k *ledger.Kin) (bool, error) { return n.isBelow(ctx, below, k.Parent) })
 	out.Cancelled += own
 	return out, err
 }
 
-// isBelow says that a task is one of those known to be below, or was made for one,
-// and notes that of all between. One that is not kept any more ends the search.
+// isBelow reports whether id is in the tree, and caches the result in below for every ancestor
+// visited. The search stops at a deleted task.
 func (n *Tasks) isBelow(ctx context.Context, below map[ledger.TaskID]bool, id ledger.TaskID) (yes bool, err error) {
 	var path []ledger.TaskID
 	for !id.IsZero() {
@@ -119,10 +118,10 @@ func (n *Tasks) isBelow(ctx context.Context, below map[ledger.TaskID]bool, id le
 		if yes, known = below[id]; known {
 			break
 		}
-		below[id] = false // names a ring, should there be one
+		below[id] = false // guards against cycles
 		path = append(path, id)
 		t, err := n.readTask(api.WithStale(ctx), id)
-		if err != nil && problem.From(err).Code == "task_not_found" { // or not here yet
+		if err != nil && problem.From(err).Code == "task_not_found" { // the local replica may be behind
 			t, err = n.readTask(ctx, id)
 		}
 		switch {
@@ -142,7 +141,7 @@ func (n *Tasks) isBelow(ctx context.Context, below map[ledger.TaskID]bool, id le
 	return yes, nil
 }
 
-// cancelMany ends open tasks until it finds no more, or MaxCancel are ended.
+// cancelMany cancels matching unfinished tasks until none remain or it has cancelled MaxCancel.
 func (n *Tasks) cancelMany(ctx context.Context, of ledger.KinOf, by, reason string, mine func(*ledger.Kin) (bool, error)) (out api.Cancelled, err error) {
 	if e := spec.CheckBy(by); e != nil {
 		return out, e
@@ -176,15 +175,15 @@ func (n *Tasks) cancelMany(ctx context.Context, of ledger.KinOf, by, reason stri
 			}
 		}
 	}
-	out.More = true // they come as fast as they are ended
+	out.More = true // tasks are submitted as fast as they are cancelled
 	return out, nil
 }
 
-// waves puts tasks in the order they are cancelled: those that wait for others
-// before these, or they would fail with them, which may have a session undone.
+// waves groups tasks in cancellation order: dependents before their dependencies. Otherwise the
+// dependents would fail, which could trigger a session rollback.
 func waves(list []ledger.Kin) (out [][]ledger.TaskID) {
-	at := make(map[ledger.TaskID]int, len(list)) // 1 + the longest way to one that nobody waits for
-	waiting := map[ledger.TaskID]int{}           // for a task, by how many that are not placed
+	at := make(map[ledger.TaskID]int, len(list)) // wave index: the length of the longest chain of dependents
+	waiting := map[ledger.TaskID]int{}           // number of dependents not yet placed
 	byID := make(map[ledger.TaskID]*ledger.Kin, len(list))
 	for i := range list {
 		byID[list[i].ID] = &list[i]
@@ -218,8 +217,8 @@ func waves(list []ledger.Kin) (out [][]ledger.TaskID) {
 	return out
 }
 
-// cancelAll ends tasks, a call's worth at a time, and counts those that are
-// cancelled now. Others have ended, or are in doubt.
+// cancelAll cancels tasks in batches of MaxSubmit and returns how many it cancelled. The rest had
+// already finished or are in doubt.
 func (n *Tasks) cancelAll(ctx context.Context, ids []ledger.TaskID, by, reason string) (done int, err error) {
 	for part := range slices.Chunk(ids, MaxSubmit) {
 		cmds := make([]ledger.Command, len(part))

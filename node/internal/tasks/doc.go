@@ -1,9 +1,8 @@
-// Package tasks takes, shows and ends tasks.
+// Package tasks implements the client operations on tasks.
 //
-// [Tasks] submits tasks and declares actions, has people approve, settle, retry, undo
-// and cancel them, lists them, keeps what their work printed, and deletes them when
-// their retention is over. Letters between shards, of tasks that wait for others, are
-// the relay's (relay.go).
+// [Tasks] submits tasks and declares actions. It approves, resolves, retries, rolls back, cancels
+// and lists them, stores their output, and deletes them when their retention expires. The relay
+// (relay.go) delivers cross-shard messages, such as those for task dependencies.
 //
-// It gives no task to an agent: package agents does.
+// Package agents assigns tasks to agents.
 package tasks

@@ -9,15 +9,15 @@ import (
 	"github.com/quorate/quorate/node/internal/lease"
 )
 
-// Leases and progress are in the memory of a shard's leader, which tells nobody of them: who
-// follows a task looks, first soon and then seldom.
+// Leases and progress exist only in the memory of a shard's leader, which sends no notifications
+// for them. Follow therefore polls, backing off from followSoon to followSeldom.
 const (
 	followSoon   = 100 * time.Millisecond
 	followSeldom = 2 * time.Second
 )
 
-// Follow reads a task as soon as it is in another state than seen, has another holder or
-// another progress, and else after wait.
+// Follow returns a task as soon as its state, epoch, last error or progress differs from seen, or
+// when wait expires.
 func (n *Tasks) Follow(ctx context.Context, id string, seen api.Task, wait time.Duration) (api.Task, error) {
 	tid, err := n.TaskID(id)
 	if err != nil {

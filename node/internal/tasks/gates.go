@@ -9,8 +9,9 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// gated adds the cluster's gates to a task's own, once its request has its digest. What an agent
-// is tested with has its own gate only: the cluster's are about real work.
+// gated adds the cluster's gates to the task's own. Call it after computing the request digest.
+// Tasks that test an agent keep only their own gate, because cluster gates apply to production
+// work.
 func (n *Tasks) gated(m *ledger.Terms, s *ledger.Spec) (e *api.Error) {
 	if n.rules.Alone(s.Fleet) {
 		return nil
@@ -19,8 +20,8 @@ func (n *Tasks) gated(m *ledger.Terms, s *ledger.Spec) (e *api.Error) {
 	return e
 }
 
-// admissible refuses what only the cluster can tell: terms that not every node supports yet, and
-// tasks to wait for that are not there.
+// admissible runs the checks that need cluster state. It rejects terms that some node does not
+// support yet, and dependencies that do not exist.
 func (n *Tasks) admissible(ctx context.Context, c ledger.Command) *api.Error {
 	if d, ok := c.(*ledger.Declare); ok && d.Terms.Format() > ledger.Format1 {
 		feature := "a gate"
@@ -34,7 +35,8 @@ func (n *Tasks) admissible(ctx context.Context, c ledger.Command) *api.Error {
 	return n.dependable(ctx, spec.DeclaredSpec(c).After)
 }
 
-// Judge asks a task's gate about a result: the command to decide instead.
+// Judge evaluates a result against the task's gate and returns the command to propose in place of
+// c.
 func (n *Tasks) Judge(ctx context.Context, c *ledger.Complete) (ledger.Command, error) {
 	if m := n.TaskShard(c.ID.Shard()); m != nil {
 		if t, ok, err := m.Task(c.ID); err == nil && ok && t.Txn != nil && len(t.Txn.Terms.Gate) > 0 {
@@ -55,8 +57,8 @@ func judged(c *ledger.Judged, err error) (ledger.Command, error) {
 	return c, nil
 }
 
-// lacked tells a task's next holder why the result before did not count. It comes where holders
-// look for what went wrong before, and may be another agent's words.
+// lacked returns the error of a gated task's previous attempt as a pitfall for the next holder. The
+// text may have been written by another agent.
 func lacked(t *ledger.Task) []api.Pitfall {
 	if len(t.Txn.Terms.Gate) == 0 || t.Attempts == 0 || t.Error == "" {
 		return nil

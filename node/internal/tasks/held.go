@@ -9,13 +9,13 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// heldMost is how many held tasks are found by their holders. Where there are more, a
-// look at all open tasks soon finds enough for a page.
+// heldMost is the maximum number of leased tasks to list from the lease table. With more than that,
+// a scan of all unfinished tasks fills a page quickly.
 const heldMost = 4096
 
-// held lists what agents hold of a shard and f selects, by ID. It asks the desk, because
-// a million tasks may wait beside them. ok is false where f wants others as well, or the
-// desk can't name all.
+// held returns the shard's leased tasks that match f, sorted by ID. It reads the lease table to
+// avoid scanning a large queue. ok is false if f also selects other states or the lease table
+// cannot list every leased task.
 func (n *Tasks) held(m *route.TaskMachine, shard uint32, f *api.TaskFilter) (list []api.Task, ok bool, err error) {
 	d := n.Desk(shard)
 	if d == nil || len(f.States) == 0 || slices.ContainsFunc(f.States, func(s string) bool {
@@ -29,7 +29,7 @@ func (n *Tasks) held(m *route.TaskMachine, shard uint32, f *api.TaskFilter) (lis
 	}
 	var counts [ledger.NumStates]uint64
 	m.View(func(t *ledger.Tasks) { counts = t.Counts() })
-	logged := int(counts[ledger.StateAssigned] + counts[ledger.StateRunning]) // who declares and performs an action is in nobody's list
+	logged := int(counts[ledger.StateAssigned] + counts[ledger.StateRunning]) // declared actions are not in any agent's lease list
 	slices.SortFunc(ids, ledger.TaskID.Compare)
 	for _, id := range ids {
 		t, found, err := m.Task(id)
@@ -52,7 +52,7 @@ func (n *Tasks) held(m *route.TaskMachine, shard uint32, f *api.TaskFilter) (lis
 	return list, logged <= 0, nil
 }
 
-// heldPage makes a page of held tasks, behind the last one of the page before.
+// heldPage returns the page of list that starts after q.After.
 func (n *Tasks) heldPage(list []api.Task, q *listRequest) (out listAnswer, err error) {
 	var after ledger.TaskID
 	copy(after[:], q.After)
@@ -68,7 +68,7 @@ func (n *Tasks) heldPage(list []api.Task, q *listRequest) (out listAnswer, err e
 	return out, nil
 }
 
-// none says that a shard has no task in any state of a query, without a look at them.
+// none reports whether the shard has no task in any of the query's states. It reads counters only.
 func none(m *route.TaskMachine, lq *ledger.Query) bool {
 	var counts [ledger.NumStates]uint64
 	m.View(func(t *ledger.Tasks) { counts = t.Counts() })

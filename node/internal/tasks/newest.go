@@ -12,23 +12,22 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// aheadMillis is how far the clock that made an ID may be ahead of the ledger's. IDs begin with
-// the time when they were made.
+// aheadMillis bounds how far the timestamp at the start of a task ID may be ahead of ledger time.
 const aheadMillis = 10_000
 
-// newest lists the newest tasks that f selects, the newest first. It lists fewer
-// than asked for when their payloads are too much for a page.
+// newest returns the most recent tasks that match f, newest first. It returns fewer than f.Last if
+// their payloads exceed the page size.
 func (n *Tasks) newest(ctx context.Context, f api.TaskFilter) (api.TaskPage, error) {
 	page := api.TaskPage{Tasks: []api.Task{}}
 	if f.Last < 0 || f.Cursor != "" || f.Limit != 0 || f.RollbackFailed {
-		return page, problem.BadParameter("last=%d is 1 to %d, and goes with neither limit, cursor nor rollback_failed", f.Last, api.MaxPage)
+		return page, problem.BadParameter("last=%d must be between 1 and %d and cannot be combined with limit, cursor or rollback_failed", f.Last, api.MaxPage)
 	}
-	if err := n.Upgraded(ctx, "a list of the newest tasks"); err != nil {
+	if err := n.Upgraded(ctx, "listing the newest tasks"); err != nil {
 		return page, err
 	}
 	answers, errs := make([]listAnswer, n.Shards), make([]error, n.Shards)
 	var all contain.Group
-	for shard := uint32(1); shard < n.Shards; shard++ { // side by side: each waits for its leader
+	for shard := uint32(1); shard < n.Shards; shard++ { // concurrently, because each read waits for its leader
 		all.Go(func() {
 			answers[shard], errs[shard] = route.Read(ctx, n.Router, shard, route.MethodNewest, listRequest{Shard: shard, Filter: f}, n.newestHere)
 		})
@@ -47,7 +46,7 @@ func (n *Tasks) newest(ctx context.Context, f api.TaskFilter) (api.TaskPage, err
 	return page, nil
 }
 
-// fitting is how many of the first tasks make a page.
+// fitting returns the length of the longest prefix of list that fits in a page.
 func fitting(list []api.Task, most int) int {
 	size := 0
 	for i := range list {
@@ -107,7 +106,7 @@ func (n *Tasks) newestHere(ctx context.Context, q listRequest) (listAnswer, erro
 	}
 }
 
-// shorten leaves out of a task what its users sent, but for its progress.
+// shorten removes the user-supplied payloads from a task, except for its progress.
 func shorten(t *api.Task) {
 	t.Description, t.Input, t.Context, t.Result, t.Verify, t.Rollback, t.Snapshot, t.Checkpoint, t.Handoffs = "", nil, nil, nil, nil, nil, nil, nil, nil
 }

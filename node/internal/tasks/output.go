@@ -12,26 +12,25 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Bounds of the logs that a node keeps, in memory. Of a task the last
-// api.MaxLogBytes are kept; the tasks that wrote least lately go first.
+// Limits of the task logs that a node keeps in memory. Each task keeps its last api.MaxLogBytes.
+// The least recently written logs are evicted first.
 const (
-	outputBytes    = 32 << 20 // of all tasks, without a memory budget
-	outputShare    = 16       // of the memory budget
-	outputAttempts = 4        // of a task, the last ones
+	outputBytes    = 32 << 20 // maximum total size
+	outputShare    = 16       // use at most 1/outputShare of the memory budget
+	outputAttempts = 4        // most recent attempts kept per task
 	outputAge      = 24 * time.Hour
-	outputOverhead = 256 // of a task beside its text, about
+	outputOverhead = 256 // approximate bytes per task, excluding the text
 )
 
-// outputs keeps what the work on tasks wrote, for people who look on. It is no
-// part of the replicated state: a node that stops takes it along, and another
-// has a copy.
+// outputs stores task output for viewing. It is not replicated state: a node loses it on shutdown,
+// but one other node keeps a copy.
 type outputs struct {
 	limit int
 	now   func() time.Time
 	mu    struct {
 		sync.Mutex
 		of    map[ledger.TaskID]*list.Element
-		order *list.List // of *output, the one written to last in front
+		order *list.List // of *output, most recently written first
 		bytes int
 	}
 }
@@ -39,7 +38,7 @@ type outputs struct {
 type output struct {
 	id       ledger.TaskID
 	written  time.Time
-	attempts []api.AttemptLog // by epoch
+	attempts []api.AttemptLog // sorted by epoch
 }
 
 func newOutputs(budget int64, now func() time.Time) *outputs {
@@ -51,7 +50,7 @@ func newOutputs(budget int64, now func() time.Time) *outputs {
 	return o
 }
 
-// size is what the output takes.
+// size returns the approximate memory use in bytes.
 func (x *output) size() int {
 	n := outputOverhead
 	for i := range x.attempts {
@@ -60,7 +59,7 @@ func (x *output) size() int {
 	return n
 }
 
-// of is an attempt's log, nil if there is none.
+// of returns the log of the attempt with the given epoch, or nil.
 func (x *output) of(epoch uint64) *api.AttemptLog {
 	if i, ok := slices.BinarySearchFunc(x.attempts, epoch, func(a api.AttemptLog, e uint64) int { return cmp.Compare(a.Epoch, e) }); ok {
 		return &x.attempts[i]
@@ -68,8 +67,8 @@ func (x *output) of(epoch uint64) *api.AttemptLog {
 	return nil
 }
 
-// knows says that something of the agent's attempt is kept, which was checked
-// then.
+// knows reports whether output is stored for the agent's attempt. If so, the agent's claim has
+// already been validated.
 func (o *outputs) knows(id ledger.TaskID, agent string, epoch uint64) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -81,8 +80,8 @@ func (o *outputs) knows(id ledger.TaskID, agent string, epoch uint64) bool {
 	return a != nil && a.AgentID == agent
 }
 
-// add keeps a piece and returns how far its attempt is known. It keeps nothing
-// of a piece that leaves out what its sender still has.
+// add stores a log chunk and returns the next expected offset. It drops a chunk that would leave a
+// gap that the sender can still fill.
 func (o *outputs) add(id ledger.TaskID, p *api.LogPiece) (next int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -104,8 +103,7 @@ func (o *outputs) add(id ledger.TaskID, p *api.LogPiece) (next int64) {
 	return next
 }
 
-// add appends to the attempt's log, and drops what is too much from the
-// beginning of all.
+// add appends to the attempt's log and trims the oldest output to stay within the limits.
 func (x *output) add(p *api.LogPiece) int64 {
 	a := x.of(p.Epoch)
 	if a == nil {
@@ -120,7 +118,7 @@ func (x *output) add(p *api.LogPiece) int64 {
 	switch from := end - p.Offset; {
 	case from < 0 && p.More:
 		return end
-	case from < 0: // what is between is nowhere any more
+	case from < 0: // the data in the gap is lost
 		a.Offset, a.Text = p.Offset, p.Text
 	case from < int64(len(p.Text)):
 		a.Text += p.Text[from:]
@@ -131,7 +129,7 @@ func (x *output) add(p *api.LogPiece) int64 {
 	return end
 }
 
-// trim keeps the last attempts and the last bytes of them all.
+// trim keeps the last outputAttempts attempts and the last api.MaxLogBytes across them.
 func (x *output) trim() {
 	x.attempts = slices.Delete(x.attempts, 0, max(len(x.attempts)-outputAttempts, 0))
 	over := x.size() - outputOverhead - api.MaxLogBytes
@@ -146,14 +144,14 @@ func (x *output) trim() {
 	}
 }
 
-// remove forgets one; the lock is held.
+// remove deletes an entry. The caller must hold o.mu.
 func (o *outputs) remove(e *list.Element) {
 	x := o.mu.order.Remove(e).(*output)
 	delete(o.mu.of, x.id)
 	o.mu.bytes -= x.size()
 }
 
-// forget drops what is kept of a task.
+// forget deletes a task's output.
 func (o *outputs) forget(id ledger.TaskID) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -162,7 +160,7 @@ func (o *outputs) forget(id ledger.TaskID) {
 	}
 }
 
-// after is what is kept of a task from a place on.
+// after returns a task's output starting at the given epoch and offset.
 func (o *outputs) after(id ledger.TaskID, epoch uint64, offset int64) (out []api.AttemptLog) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

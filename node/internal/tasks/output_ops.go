@@ -20,22 +20,21 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// Timings of logs.
+// Intervals and timeouts for task logs.
 const (
-	logLook = 500 * time.Millisecond // for more, while somebody follows: nobody tells
-	logLate = 3 * time.Second        // the last piece may come so long after the task's end
+	logLook = 500 * time.Millisecond // poll interval while following a log
+	logLate = 3 * time.Second        // how long to wait for the last chunk after the task finishes
 
-	forgetWithin = 10 * time.Second // a node that is up answers
+	forgetWithin = 10 * time.Second // how long to retry deleting a log on a peer
 )
 
-// outputPiece is a piece's copy on its way to another node; nothing but an ID
-// forgets what is kept of the task.
+// outputPiece copies a log chunk to another node. A nil Piece deletes the task's output.
 type outputPiece struct {
 	ID    ledger.TaskID `json:"id"`
 	Piece *api.LogPiece `json:"piece,omitempty"`
 }
 
-// outputFrom asks for what a node keeps of a task from a place on.
+// outputFrom requests a node's output for a task, starting at an epoch and offset.
 type outputFrom struct {
 	ID     ledger.TaskID `json:"id"`
 	Epoch  uint64        `json:"epoch,omitempty"`
@@ -54,7 +53,7 @@ func (n *Tasks) outputsHere(_ context.Context, q outputFrom) ([]api.AttemptLog, 
 	return n.outputs.after(q.ID, q.Epoch, q.Offset), nil
 }
 
-// AppendLog keeps what an agent's work on a task wrote.
+// AppendLog stores a chunk of output from an agent's attempt at a task.
 func (n *Tasks) AppendLog(ctx context.Context, id string, p api.LogPiece) (api.LogKept, error) {
 	tid, err := n.TaskID(id)
 	if err != nil {
@@ -77,13 +76,12 @@ func (n *Tasks) AppendLog(ctx context.Context, id string, p api.LogPiece) (api.L
 	return api.LogKept{Next: next}, nil
 }
 
-// copyOutput gives a piece to the next node, and all that is kept here of its
-// attempt when that one lacks what came before. Without a copy it is kept all the
-// same.
+// copyOutput sends a chunk to the next live node. If that node lacks earlier chunks, it sends those
+// too. Copying is best effort.
 func (n *Tasks) copyOutput(ctx context.Context, id ledger.TaskID, p api.LogPiece) {
 	var to uint64
 	for _, v := range n.Others() {
-		if n.Peers.Up(v.RaftID) && (to == 0 || v.RaftID-n.ID.RaftID < to-n.ID.RaftID) { // the next in a ring
+		if n.Peers.Up(v.RaftID) && (to == 0 || v.RaftID-n.ID.RaftID < to-n.ID.RaftID) { // successor by raft ID, wrapping around
 			to = v.RaftID
 		}
 	}
@@ -98,13 +96,13 @@ func (n *Tasks) copyOutput(ctx context.Context, id ledger.TaskID, p api.LogPiece
 	for _, a := range n.outputs.after(id, p.Epoch, kept.Next) {
 		if a.Epoch == p.Epoch {
 			whole := api.LogPiece{AgentID: a.AgentID, Epoch: a.Epoch, Offset: a.Offset, Text: a.Text, Last: a.Last}
-			_, _ = route.CallPeer[outputPiece, api.LogKept](ctx, n.Router, to, route.MethodOutput, outputPiece{id, &whole}) // as above
+			_, _ = route.CallPeer[outputPiece, api.LogKept](ctx, n.Router, to, route.MethodOutput, outputPiece{id, &whole}) // best effort
 		}
 	}
 }
 
-// Log reads what the work on a task wrote, from after on, waiting up to wait for
-// more.
+// Log returns a task's output from the position after. If there is none yet, it blocks for up to
+// wait.
 func (n *Tasks) Log(ctx context.Context, id, after string, wait time.Duration) (api.TaskLog, error) {
 	tid, err := n.TaskID(id)
 	if err != nil {
@@ -145,7 +143,7 @@ func (n *Tasks) Log(ctx context.Context, id, after string, wait time.Duration) (
 	}
 }
 
-// logPlace reads what TaskLog.Next says.
+// logPlace parses a position in the format of TaskLog.Next.
 func logPlace(s string) (q outputFrom, err error) {
 	if s == "" {
 		return q, nil
@@ -156,13 +154,12 @@ func logPlace(s string) (q outputFrom, err error) {
 		q.Offset, err = strconv.ParseInt(offset, 10, 64)
 	}
 	if err != nil || q.Offset < 0 {
-		return q, problem.BadParameter("after=%.60q is no place in a log", s).WithHint("take it from next in the answer before, or leave it out")
+		return q, problem.BadParameter("after=%.60q is not a valid log position", s).WithHint("use the value of next from the previous response, or omit after")
 	}
 	return q, nil
 }
 
-// gatherOutput asks all nodes that are up what they keep, and takes of each
-// attempt the copy that goes furthest.
+// gatherOutput queries all live nodes and returns the most complete copy of each attempt's log.
 func (n *Tasks) gatherOutput(ctx context.Context, q outputFrom) []api.AttemptLog {
 	ctx, cancel := context.WithTimeout(ctx, route.StatsTimeout)
 	defer cancel()
@@ -200,15 +197,15 @@ func (n *Tasks) gatherOutput(ctx context.Context, q outputFrom) []api.AttemptLog
 	return out
 }
 
-// forgetOutput has every node drop what it keeps of a task. One that does not
-// answer is asked again for a while; one that is down has forgotten it.
+// forgetOutput deletes a task's output on every node. It retries unresponsive nodes for
+// forgetWithin. A stopped node has already lost its copy.
 func (n *Tasks) forgetOutput(id ledger.TaskID) {
 	n.outputs.forget(id)
 	for _, v := range n.Others() {
 		n.Background(func() {
 			var err error
 			for until := time.Now().Add(forgetWithin); time.Now().Before(until); {
-				var refused *peer.RemoteError // by an older release, which keeps nothing
+				var refused *peer.RemoteError // older releases reject the call and store no output
 				if _, err = route.CallPeer[outputPiece, api.LogKept](n.Ctx, n.Router, v.RaftID, route.MethodOutput, outputPiece{ID: id}); err == nil || errors.As(err, &refused) {
 					return
 				}
@@ -216,7 +213,7 @@ func (n *Tasks) forgetOutput(id ledger.TaskID) {
 					return
 				}
 			}
-			n.Cfg.Logger.Warn("a node may still have the log of an erased task, until it stops or for a day", "layer", "L7", "task", id.String(), "peer", v.NodeID, "error", err)
+			n.Cfg.Logger.Warn("cannot delete an erased task's log on a peer; it may remain for a day or until the peer stops", "layer", "L7", "task", id.String(), "peer", v.NodeID, "error", err)
 		})
 	}
 }

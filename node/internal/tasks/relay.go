@@ -12,15 +12,15 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// relayBatch is how many letters of a shard are delivered at a time.
+// relayBatch is the number of cross-shard messages that a shard delivers per batch.
 const relayBatch = 256
 
-// relayInterval is how often letters that nobody was woken for are looked at:
-// those of a shard that came here with its leadership.
+// relayInterval is how often the relay polls for messages that triggered no notification, such as
+// those of a shard that this node has just begun to lead.
 const relayInterval = 500 * time.Millisecond
 
-// relayLoop delivers the letters of the shards led here until they are
-// acknowledged.
+// relayLoop delivers the cross-shard messages of the shards that this node leads, retrying until
+// they are acknowledged.
 func (n *Tasks) relayLoop() {
 	t := n.Ticker(relayInterval)
 	defer t.Stop()
@@ -48,8 +48,8 @@ func (n *Tasks) relayLoop() {
 	}
 }
 
-// deliver takes letters to their shards and acknowledges those that were
-// decided there, whatever the decision; true when all were.
+// deliver proposes messages on their destination shards and acknowledges those that were applied,
+// whatever the outcome. It reports whether all were acknowledged.
 func (n *Tasks) deliver(from uint32, letters []ledger.Letter) bool {
 	ctx, cancel := context.WithTimeout(n.Ctx, route.AttemptLimit)
 	defer cancel()
@@ -59,7 +59,7 @@ func (n *Tasks) deliver(from uint32, letters []ledger.Letter) bool {
 	for i, l := range letters {
 		c, err := ledger.DecodeCommand(l.Command)
 		if err != nil {
-			n.Cfg.Logger.Error("a letter does not decode", "layer", "L5", "shard", from, "letter", l.Seq, "error", err)
+			n.Cfg.Logger.Error("cannot decode a cross-shard message", "layer", "L5", "shard", from, "letter", l.Seq, "error", err)
 			continue
 		}
 		if ask, ok := c.(*ledger.SagaAsk); ok {
@@ -85,18 +85,18 @@ func (n *Tasks) deliver(from uint32, letters []ledger.Letter) bool {
 	if len(ack.Seqs) == 0 {
 		return false
 	}
-	a := n.DoHere(ctx, from, []ledger.Command{&ack})[0] // before the next look, or they go out twice
+	a := n.DoHere(ctx, from, []ledger.Command{&ack})[0] // wait for the ack, or the next poll would resend them
 	return a.Err == nil && len(ack.Seqs) == len(letters)
 }
 
-// startSaga gathers the session whose step failed and has it rolled back. Asked
-// twice it makes the same saga.
+// startSaga collects the steps of a session in which a step failed, and starts their rollback. It
+// is idempotent: the saga ID derives from the failed step.
 func (n *Tasks) startSaga(ctx context.Context, ask *ledger.SagaAsk) bool {
 	steps, fixed, err := n.steps(ctx, ask.Fleet, ask.Session)
 	if err != nil {
 		return false
 	}
-	for _, f := range fixed { // the ledger refuses them, and its records say so
+	for _, f := range fixed { // include irreversible steps, so that the ledger rejects and records them
 		if id, err := ledger.ParseTaskID(f); err == nil {
 			steps = append(steps, id)
 		}
@@ -112,13 +112,13 @@ func (n *Tasks) startSaga(ctx context.Context, ask *ledger.SagaAsk) bool {
 	}
 	if len(fixed) > 0 || part != "" || a.Outcome.Code != ledger.OK {
 		n.Counters.RollbacksFailed.Inc()
-		n.Cfg.Logger.Error("a session is not rolled back in full", "layer", "L7", "session", ask.Session, "fleet", ask.Fleet, "saga", id.String(),
-			"irreversible", len(fixed), "steps", all, "undone", len(steps), "code", a.Outcome.Code.String(), "detail", a.Outcome.Detail, "hint", "quorate task rollback the session again for what one saga did not take (see its description); settle by hand what is irreversible")
+		n.Cfg.Logger.Error("session rollback is incomplete", "layer", "L7", "session", ask.Session, "fleet", ask.Fleet, "saga", id.String(),
+			"irreversible", len(fixed), "steps", all, "undone", len(steps), "code", a.Outcome.Code.String(), "detail", a.Outcome.Detail, "hint", "roll the session back again with quorate task rollback to undo the remaining steps (see the saga's description); resolve irreversible steps manually")
 	}
 	return true
 }
 
-// watchRollbacks is told of every event: a rollback that failed is loud.
+// watchRollbacks logs and counts failed rollbacks on the shard's leader.
 func (n *Tasks) watchRollbacks(shard uint32, events []ledger.Event) {
 	for i := range events {
 		e := &events[i]
@@ -127,7 +127,7 @@ func (n *Tasks) watchRollbacks(shard uint32, events []ledger.Event) {
 		}
 		if id, _ := n.Leaders.Of(shard); id == n.ID.RaftID {
 			n.Counters.RollbacksFailed.Inc()
-			n.Cfg.Logger.Error("a rollback failed: the effect stands until someone settles it", "layer", "L7", "task", e.ID.String(),
+			n.Cfg.Logger.Error("rollback failed; the effect remains until the task is resolved", "layer", "L7", "task", e.ID.String(),
 				"capability", e.Capability, "hint", "quorate task list --rollback-failed; quorate task resolve")
 		}
 	}

@@ -11,16 +11,16 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// l5Stolen is an assigned task's state in the Coordination Protocol's words, if
-// its agent stole it.
+// l5Stolen is the Coordination Protocol state of an assigned task that its agent stole.
 const l5Stolen = "STOLEN"
 
-// renderTask lays the desk's lease over a task's replicated state.
+// renderTask converts a task to its API form, overlaying the in-memory lease on the replicated
+// state.
 func (n *Tasks) renderTask(t *ledger.Task) api.Task {
 	out := api.Task{TaskID: t.ID.String(), TaskSpec: spec.RenderSpec(&t.Spec), Epoch: t.Epoch, Attempts: int(t.Attempts),
 		AgentID: t.Agent, Result: t.Result, LastError: t.Error, ReadyAt: spec.TimePtr(t.ReadyMillis), CreatedAt: spec.TimeOf(t.CreatedMillis),
 		UpdatedAt: spec.TimeOf(t.UpdatedMillis), CompletedAt: spec.TimePtr(t.CompletedMillis)}
-	if t.State == ledger.StateSubmitted { // a delay, whether asked for or from a backoff
+	if t.State == ledger.StateSubmitted { // a requested delay or a retry backoff
 		out.NotBefore = spec.TimePtr(t.NotBeforeMillis)
 	}
 	state := t.State
@@ -54,7 +54,7 @@ func (n *Tasks) renderTask(t *ledger.Task) api.Task {
 	return out
 }
 
-// since is a time of a desk, by the ledger's clock; 0: none.
+// since converts a lease table time to ledger time. It returns nil for 0.
 func since(millis, offset int64) *time.Time {
 	if millis == 0 {
 		return nil
@@ -62,7 +62,7 @@ func since(millis, offset int64) *time.Time {
 	return spec.TimePtr(millis + offset)
 }
 
-// RenderLease is a task as its holder gets it.
+// RenderLease returns the task as it is sent to its holder.
 func RenderLease(t *ledger.Task, g lease.Grant) api.Lease {
 	l := api.Lease{TaskID: t.ID.String(), Epoch: g.Epoch, FleetID: t.Spec.Fleet, Action: t.Spec.Action, Target: t.Spec.Target,
 		Description: t.Spec.Description, Input: text.Within(t.Spec.Input), Context: text.Within(t.Spec.Context), Priority: t.Spec.Priority.String(),
@@ -74,7 +74,7 @@ func RenderLease(t *ledger.Task, g lease.Grant) api.Lease {
 		l.Pitfalls, l.AttemptTimeoutSeconds = lacked(t), float64(t.Txn.Terms.AttemptMillis)/1000
 	}
 	if l.IdempotencyKey == "" {
-		l.IdempotencyKey = l.TaskID // the key a target may honour, made from the ID
+		l.IdempotencyKey = l.TaskID // default to the task ID, so that the target system can deduplicate
 	}
 	if !t.Spec.Parent.IsZero() {
 		l.ParentTaskID = t.Spec.Parent.String()
@@ -82,8 +82,8 @@ func RenderLease(t *ledger.Task, g lease.Grant) api.Lease {
 	return l
 }
 
-// told is the pack of the newest offer that was not withdrawn, whatever became of it;
-// nil: there is none.
+// told returns the handoff context of the latest offer that was not withdrawn, whether or not it
+// was accepted. It returns nil if there is none.
 func told(t *ledger.Task) (out *api.Told) {
 	var earlier []string
 	for i := range t.Txn.Handoffs {

@@ -11,23 +11,22 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// MinTaskRetention is the shortest time that ended tasks can be kept. No call takes as
-// long, repeats included.
+// MinTaskRetention is the shortest allowed retention of finished tasks. It exceeds the duration of
+// any request, including retries.
 const MinTaskRetention = ledger.MinRetentionMillis * time.Millisecond
 
 // Limits of retentionLoop.
 const (
 	retentionInterval = 15 * time.Second
-	retentionPage     = 512 // tasks that one command deletes
-	retentionBarren   = 32  // pages in a row of tasks that stay; the next turn reads on
-	retentionSessions = 64  // sessions after which a turn ends with its current page
+	retentionPage     = 512 // tasks deleted per command
+	retentionBarren   = 32  // consecutive pages without a deletion that end a round
+	retentionSessions = 64  // session lookups after which a round ends with its current page
 )
 
-// retentionPolicy is how long each fleet's ended tasks are kept, as this node's control
-// replica has it.
+// retentionPolicy holds each fleet's task retention, as read from the local control replica.
 type retentionPolicy struct {
 	fleets map[string]ledger.Retention
-	rest   ledger.Retention // of the other fleets
+	rest   ledger.Retention // default for fleets without their own setting
 	leapt  func(millis int64) int64
 
 	ancestors *ancestry
@@ -47,7 +46,7 @@ func (n *Tasks) retentionPolicy() retentionPolicy {
 	return p
 }
 
-// keep is how long a task is kept; 0: for ever.
+// keep returns a task's retention in milliseconds; 0 means forever.
 func (p *retentionPolicy) keep(t *ledger.Task) int64 {
 	x, ok := p.fleets[t.Spec.Fleet]
 	if !ok {
@@ -56,8 +55,8 @@ func (p *retentionPolicy) keep(t *ledger.Task) int64 {
 	return p.lived(x.KeepMillis(t.Spec.Key != ""))
 }
 
-// lived makes a time longer by as much as clocks have leapt, so that it has passed for
-// certain.
+// lived extends a retention by any clock jumps within it, so that the full duration has really
+// elapsed.
 func (p *retentionPolicy) lived(millis int64) int64 {
 	if millis == 0 {
 		return 0
@@ -65,7 +64,7 @@ func (p *retentionPolicy) lived(millis int64) int64 {
 	return millis + p.leapt(millis)
 }
 
-// shortest is the shortest time that a fleet keeps tasks; 0: all keep them for ever.
+// shortest returns the shortest retention of any fleet, or 0 if all keep tasks forever.
 func (p *retentionPolicy) shortest() int64 {
 	least := p.rest.KeepMillis(false)
 	for _, x := range p.fleets {
@@ -76,8 +75,8 @@ func (p *retentionPolicy) shortest() int64 {
 	return p.lived(least)
 }
 
-// retentionLoop proposes to evict tasks that ended long enough ago, on the shards led
-// here. The ledger checks each task again.
+// retentionLoop proposes the eviction of expired tasks on the shards that this node leads. The
+// ledger rechecks each task.
 func (n *Tasks) retentionLoop() {
 	from := map[uint32]ledger.TaskID{}
 	n.Every(retentionInterval, func() {
@@ -90,16 +89,16 @@ func (n *Tasks) retentionLoop() {
 	})
 }
 
-// Evict deletes some of a shard's tasks whose time is over at now. It begins behind the
-// task from, and returns where the next call begins.
+// Evict deletes a batch of the shard's tasks whose retention has expired at now. It starts after
+// the task from, and returns the position for the next call.
 func (n *Tasks) Evict(shard uint32, now int64, from ledger.TaskID) (next ledger.TaskID) {
 	p := n.retentionPolicy()
 	return n.evictEnded(shard, &p, now, from)
 }
 
-// evictEnded looks through the tasks behind from that are older than the shortest
-// retention: no younger task can be over, and IDs begin with their time. It returns where
-// the next turn begins.
+// evictEnded scans the tasks after from and evicts the expired ones. IDs sort by creation time, so
+// it stops at tasks younger than the shortest retention. It returns the position for the next
+// round.
 func (n *Tasks) evictEnded(shard uint32, p *retentionPolicy, now int64, from ledger.TaskID) (next ledger.TaskID) {
 	n.expireTombstones(shard, p, now)
 	m, keep := n.TaskShard(shard), p.shortest()
@@ -113,7 +112,7 @@ func (n *Tasks) evictEnded(shard uint32, p *retentionPolicy, now int64, from led
 		var err error
 		m.View(func(t *ledger.Tasks) { page, err = t.Scan(q) })
 		if err != nil {
-			n.Cfg.Logger.Warn("ended tasks are not looked through", "layer", "L7", "shard", shard, "error", err)
+			n.Cfg.Logger.Warn("cannot scan for expired tasks", "layer", "L7", "shard", shard, "error", err)
 			return ledger.TaskID{}
 		}
 		cmds := s.of(page.Tasks)
@@ -122,7 +121,7 @@ func (n *Tasks) evictEnded(shard uint32, p *retentionPolicy, now int64, from led
 		}
 		for _, c := range cmds {
 			if a := n.Do(n.Ctx, shard, []ledger.Command{c})[0]; a.Err != nil {
-				return q.After // the shard's next leader looks again
+				return q.After // the shard's next leader will retry
 			}
 		}
 		if q.After = page.Next; !page.More || page.Next.Millis() >= now-keep {
@@ -132,16 +131,16 @@ func (n *Tasks) evictEnded(shard uint32, p *retentionPolicy, now int64, from led
 	return q.After
 }
 
-// evictions decides which tasks one turn deletes.
+// evictions selects the tasks to delete in one round.
 type evictions struct {
 	n      *Tasks
 	policy *retentionPolicy
 	now    int64
-	open   map[[2]string]bool // by fleet and session: whether the session goes on
+	open   map[[2]string]bool // caches whether a {fleet, session} is still active
 }
 
-// of makes the commands for a page. It judges each task by its own fleet's retention. The
-// ledger checks that each ended before the newest of them.
+// of returns the eviction commands for a page, applying each task's fleet retention. The ledger
+// only checks that each task finished no later than the newest of them.
 func (s *evictions) of(tasks []ledger.Task) (cmds []ledger.Command) {
 	var plain, settled []ledger.TaskID
 	var effects []ledger.EvictedEffect
@@ -158,7 +157,7 @@ func (s *evictions) of(tasks []ledger.Task) (cmds []ledger.Command) {
 			continue
 		case t.Spec.Guarantee != ledger.ExactlyOnce:
 			settled = append(settled, t.ID)
-		case s.n.FormatOf(t.ID.Shard()) < ledger.Format3: // it would lose its key
+		case s.n.FormatOf(t.ID.Shard()) < ledger.Format3: // older formats have no tombstone to keep the key
 			continue
 		default:
 			effects = append(effects, ledger.EvictedEffect{ID: t.ID, Fingerprint: fingerprint(&t.Spec, &t.Txn.Terms)})
@@ -177,13 +176,13 @@ func (s *evictions) of(tasks []ledger.Task) (cmds []ledger.Command) {
 	return cmds
 }
 
-// undoable says that the task's session goes on and may want the task undone. It says so
-// as well when no node can tell.
+// undoable reports whether the task's session is still active and may need to roll the task back.
+// It also returns true if the session cannot be read.
 func (s *evictions) undoable(t *ledger.Task) bool {
 	switch t.State {
 	case ledger.StateCompleted:
 	case ledger.StateFailed, ledger.StateTimedOut, ledger.StateCancelled:
-		if t.Epoch == 0 || t.Spec.Guarantee == ledger.ExactlyOnce { // the task had no effect, as the ledger judges
+		if t.Epoch == 0 || t.Spec.Guarantee == ledger.ExactlyOnce { // the ledger treats these as having had no effect
 			return false
 		}
 	default:
@@ -201,8 +200,8 @@ func (s *evictions) undoable(t *ledger.Task) bool {
 	return open
 }
 
-// sessionOpen says whether a session has a task that has not ended, or one
-// whose rollback failed.
+// sessionOpen reports whether a session has an unfinished task or a failed rollback. It returns
+// true on error.
 func (n *Tasks) sessionOpen(ctx context.Context, fleet, session string) bool {
 	for _, f := range []api.TaskFilter{{RollbackFailed: true}, {States: []string{"submitted", "awaiting_approval", "ready", "assigned", "running", "unknown", "rolling_back"}}} {
 		f.FleetID, f.SessionID, f.Limit = fleet, session, 1
@@ -219,7 +218,7 @@ func (n *Tasks) sessionOpen(ctx context.Context, fleet, session string) bool {
 	return false
 }
 
-// Retentions lists the fleets' retentions.
+// Retentions lists the retention settings of all fleets.
 func (n *Tasks) Retentions(ctx context.Context) (api.RetentionPage, error) {
 	p, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodRetention, struct{}{}, n.retentionsHere)
 	p.DefaultMillis, p.EffectKeysMillis = n.Cfg.TaskRetention.Milliseconds(), n.effectKeyMillis()
@@ -242,29 +241,29 @@ func (n *Tasks) retentionsHere(ctx context.Context, _ struct{}) (api.RetentionPa
 	return out, nil
 }
 
-// SetRetention sets a fleet's retention.
+// SetRetention sets a fleet's task retention.
 func (n *Tasks) SetRetention(ctx context.Context, in api.Retention) (api.Retention, error) {
 	in.SetAt = nil
-	err := n.changeRetention(ctx, in.FleetID, in.By, "tasks_ms and keys_ms are milliseconds after the end: 0, for ever, or a minute to a hundred years",
+	err := n.changeRetention(ctx, in.FleetID, in.By, "tasks_ms and keys_ms are milliseconds after a task finishes: use 0 (forever) or a value from one minute to 100 years",
 		&ledger.FleetRetention{Fleet: in.FleetID, TaskMillis: in.TasksMillis, KeyMillis: in.KeysMillis, By: in.By})
 	return in, err
 }
 
-// RemoveRetention leaves a fleet to the default.
+// RemoveRetention resets a fleet's task retention to the default.
 func (n *Tasks) RemoveRetention(ctx context.Context, fleet string) error {
 	by := api.CallerOf(ctx).Name
 	return n.changeRetention(ctx, fleet, by, "", &ledger.FleetRetention{Fleet: fleet, Remove: true, By: by})
 }
 
-// SetRecordRetention sets how long a fleet's audit records stay.
+// SetRecordRetention sets a fleet's audit record retention.
 func (n *Tasks) SetRecordRetention(ctx context.Context, in api.RecordRetention) (api.RecordRetention, error) {
 	in.SetAt = nil
-	err := n.changeRetention(ctx, in.FleetID, in.By, "records_ms is milliseconds after they were written: 0, for ever, or a second to a hundred years",
+	err := n.changeRetention(ctx, in.FleetID, in.By, "records_ms is milliseconds after a record is written: use 0 (forever) or a value from one second to 100 years",
 		&ledger.FleetRecords{Fleet: in.FleetID, Millis: in.RecordsMillis, Drop: in.NoArchive, By: in.By})
 	return in, err
 }
 
-// RemoveRecordRetention leaves a fleet's records to that of *.
+// RemoveRecordRetention resets a fleet's audit record retention to the setting for "*".
 func (n *Tasks) RemoveRecordRetention(ctx context.Context, fleet string) error {
 	by := api.CallerOf(ctx).Name
 	return n.changeRetention(ctx, fleet, by, "", &ledger.FleetRecords{Fleet: fleet, Remove: true, By: by})
@@ -280,7 +279,7 @@ func (n *Tasks) changeRetention(ctx context.Context, fleet, by, hint string, c l
 	if e := spec.CheckNames("fleet_id", fleet); e != nil {
 		return e
 	}
-	if e := spec.CheckText("fleet_id", fleet); e != nil && hint != "" { // without it a retention ends, which may be stored so
+	if e := spec.CheckText("fleet_id", fleet); e != nil && hint != "" { // removals pass no hint and must accept any name already stored
 		return e
 	}
 	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]

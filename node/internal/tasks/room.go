@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/node/internal/rules"
 )
 
-// Tasks takes, shows and ends tasks and actions.
+// Tasks implements the client operations on tasks and actions.
 type Tasks struct {
 	*route.Router
 	rules     *rules.Rules
@@ -20,28 +20,29 @@ type Tasks struct {
 	outputs   *outputs
 	nextShard atomic.Uint64
 
-	// What the agents' room does for this one: it notes a sign of life, and renews
-	// the lease of an action.
+	// Callbacks provided by package agents. HeardOf records that an agent is alive, and Prolong
+	// renews the lease of an action.
 	HeardOf func(agent string)
 	Prolong func(ctx context.Context, id string, c api.Claim) (api.Renewal, error)
-	// AutonomyOf is the tier from which on a fleet's agents get what nobody approved; "": any.
+	// AutonomyOf returns the minimum trust tier that a fleet's agents need to receive unapproved
+	// tasks, or "" if there is no minimum.
 	AutonomyOf func(fleet string) string
 }
 
-// New takes tasks that the rules let pass, and results that pass the tasks' gates.
+// New returns a Tasks that checks submissions against the rules and results against quality gates.
 func New(r *route.Router, decide *rules.Rules, judge *quality.Quality) *Tasks {
 	n := &Tasks{Router: r, rules: decide, quality: judge, waiters: newWaiters(), outputs: newOutputs(r.Cfg.MemoryBudgetBytes, r.Cfg.Now)}
 	n.answers()
 	return n
 }
 
-// Run begins to deliver what tasks wait for, and to delete what is kept no longer.
+// Run starts the cross-shard relay and the retention loop.
 func (n *Tasks) Run() {
 	n.Loop(n.relayLoop)
 	n.Loop(n.retentionLoop)
 }
 
-// Changed hears what entries of the log did to a shard's tasks.
+// Changed handles the events from applying log entries to a task shard.
 func (n *Tasks) Changed(shard uint32, events []ledger.Event) {
 	n.watchRollbacks(shard, events)
 	n.waiters.applied(events)

@@ -13,16 +13,15 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// MaxSubmit bounds the tasks of one submit call.
+// MaxSubmit is the maximum number of tasks in one submit call.
 const MaxSubmit = 1024
 
-// Submit declares tasks. Each gets its own verdict, in order: accepted (and
-// fsynced on a quorum, except best_effort), already known by its key, or
-// refused.
+// Submit creates tasks and returns one verdict per task, in order: accepted, replayed by
+// idempotency key, or rejected. An accepted task is fsynced on a quorum unless it is best_effort.
 func (n *Tasks) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitVerdict, error) {
 	by := api.CallerOf(ctx).Name
 	if len(specs) > MaxSubmit {
-		return nil, problem.BatchTooLarge("%d tasks in one call, at most %d", len(specs), MaxSubmit)
+		return nil, problem.BatchTooLarge("the request has %d tasks; the limit is %d", len(specs), MaxSubmit)
 	}
 	if e := spec.CheckBy(by); e != nil {
 		return nil, e
@@ -36,7 +35,7 @@ func (n *Tasks) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitV
 	verdicts := make([]api.SubmitVerdict, len(specs))
 	cmds := make([]ledger.Command, len(specs))
 	now := n.LedgerMillis()
-	keyless, serial := n.anyShard(), n.Random()>>1 // IDs of a batch ascend: entered together, they stay together
+	keyless, serial := n.anyShard(), n.Random()>>1 // ascending IDs keep a batch adjacent in storage
 	var rulings rules.Rulings
 	room := ledger.Submit{}
 	batch := sealer{seals: make([]ledger.Sealed, len(specs))}
@@ -69,14 +68,15 @@ func (n *Tasks) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitV
 	return verdicts, nil
 }
 
-// sealer encodes what a call submits, one behind the other.
+// sealer encodes the commands of one submit call into a shared buffer.
 type sealer struct {
-	seals []ledger.Sealed // room for the rest
+	seals []ledger.Sealed // preallocated slots for the remaining tasks
 	buf   []byte
 }
 
-// take returns a task's command, of which c may be used again: encoded, unless
-// somebody is going to look into it. left are the tasks behind it.
+// take returns a copy of c, so that the caller can reuse c. The copy is encoded unless looked is
+// true, meaning that the caller still needs its fields. left holds the remaining tasks of the
+// batch.
 func (s *sealer) take(c *ledger.Submit, looked bool, left []api.TaskSpec) ledger.Command {
 	if looked {
 		own := *c
@@ -84,7 +84,7 @@ func (s *sealer) take(c *ledger.Submit, looked bool, left []api.TaskSpec) ledger
 	}
 	start := len(s.buf)
 	s.seals[0], s.buf = c.Seal(s.buf)
-	if start == 0 { // the others are most likely about as long, but for their inputs
+	if start == 0 { // assume that the others are about this size, apart from their inputs
 		room := (min(len(s.buf)-len(c.Spec.Input), route.CommandGuess) + route.CommandSpare) * len(left)
 		for i := range left {
 			room += len(left[i].Input)
@@ -96,8 +96,8 @@ func (s *sealer) take(c *ledger.Submit, looked bool, left []api.TaskSpec) ledger
 	return sealed
 }
 
-// anyShard picks the task shard for work without a key: one a call, so that a
-// batch stays one log entry.
+// anyShard picks a shard for tasks without an idempotency key. It is called once per request, so
+// that a batch stays in one log entry.
 func (n *Tasks) anyShard() uint32 {
 	return 1 + uint32(n.nextShard.Add(1)%uint64(n.Shards-1))
 }
@@ -122,8 +122,9 @@ func submitVerdict(c ledger.Command, a route.Answer) api.SubmitVerdict {
 	return api.SubmitVerdict{Error: problem.Refused(o, spec.DeclaredID(c))}
 }
 
-// submitCommand checks a submitted task and makes it a command, c if it is a plain
-// one, also when its names or the rules refuse it: its key may be known.
+// submitCommand validates a task and converts it to a command, reusing c for a plain task. It
+// returns the command even if name validation or a rule rejects it, because its idempotency key may
+// match a stored task.
 func (n *Tasks) submitCommand(c *ledger.Submit, s *api.TaskSpec, by string, now int64, keyless uint32, serial uint64) (ledger.Command, *ledger.Ruled, *api.Error) {
 	task := &c.Spec
 	if err := n.ParseSpecInto(task, s, now); err != nil {
@@ -141,7 +142,7 @@ func (n *Tasks) submitCommand(c *ledger.Submit, s *api.TaskSpec, by string, now 
 	if terms.Gate, err = n.quality.Own(s.Gate, s.Target); err != nil {
 		return nil, nil, err
 	}
-	hash := ledger.DeclareHash(task, &terms) // of what was asked, not of what the rules make of it
+	hash := ledger.DeclareHash(task, &terms) // hash the request before rules modify it
 	if err = n.gated(&terms, task); err != nil {
 		return nil, nil, err
 	}
@@ -150,7 +151,7 @@ func (n *Tasks) submitCommand(c *ledger.Submit, s *api.TaskSpec, by string, now 
 	if err = spec.CheckNew(task, &terms, now); err == nil {
 		ruled, err = n.rules.Rule(id, hash, task, &terms, "")
 	}
-	task.Context = spec.Traced(task.Context, s.Traceparent) // the same request of another trace is the same
+	task.Context = spec.Traced(task.Context, s.Traceparent) // added after hashing, so that the trace does not affect the digest
 	if has || len(terms.Gate) > 0 || terms.Approvers > 0 || task.Guarantee == ledger.ExactlyOnce {
 		return &ledger.Declare{ID: id, RequestHash: hash, Spec: *task, Terms: terms}, ruled, err
 	}
@@ -158,8 +159,8 @@ func (n *Tasks) submitCommand(c *ledger.Submit, s *api.TaskSpec, by string, now 
 	return c, ruled, err
 }
 
-// dependable refuses what can't be waited for, by name. The shard of the
-// dependent sees its own tasks only, so each is read where it lives.
+// dependable returns an error naming the first dependency that does not exist. A shard sees only
+// its own tasks, so each dependency is read from its own shard.
 func (n *Tasks) dependable(ctx context.Context, after []ledger.TaskID) *api.Error {
 	for _, id := range after {
 		if _, err := n.readTask(ctx, id); err != nil {

@@ -7,17 +7,17 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Tasks that are submitted together mostly differ in input and key only. The first of
-// them is checked, shown to the rules and encoded; the next ones copy the rest from it.
+// Tasks in a batch usually differ only in input and idempotency key. The first is validated,
+// checked against the rules and encoded. The following ones copy their other fields from it.
 
-// model is a plain task that was taken. The next tasks of the batch may be like it.
+// model is an accepted plain task that serves as a template for the following tasks in the batch.
 type model struct {
-	spec    *api.TaskSpec // nil: none
+	spec    *api.TaskSpec // nil if there is no template
 	fleet   string
 	stencil *ledger.Stencil
 }
 
-// alike says that two tasks are plain and differ in input and key only.
+// alike reports whether two tasks are plain and differ only in input and idempotency key.
 func alike(a, b *api.TaskSpec) bool {
 	return a.Action == b.Action && a.Target == b.Target && a.FleetID == b.FleetID && a.Description == b.Description && a.Priority == b.Priority &&
 		a.Guarantee == b.Guarantee && a.LeaseSeconds == b.LeaseSeconds && a.Reversible == b.Reversible && a.SessionID == b.SessionID && a.Traceparent == b.Traceparent && plainTask(a) && plainTask(b)
@@ -28,8 +28,8 @@ func plainTask(s *api.TaskSpec) bool {
 		len(s.After)+len(s.Context)+len(s.Rollback)+len(s.Verify)+len(s.Approval)+len(s.Compliance)+len(s.Snapshot)+len(s.Gate) == 0
 }
 
-// modelOf makes a model of the first of specs, which was taken as c. It makes none if
-// the next task is of another kind, or if any rule applies: it may look at the input.
+// modelOf returns a template for specs[0], which was accepted as c. It returns the zero model if
+// the next task differs, or if any rule applies, because rules can read the input.
 func (n *Tasks) modelOf(specs []api.TaskSpec, c *ledger.Submit) (m model) {
 	if len(specs) < 2 || n.Cfg.Ruled || !alike(&specs[0], &specs[1]) {
 		return m
@@ -40,8 +40,8 @@ func (n *Tasks) modelOf(specs []api.TaskSpec, c *ledger.Submit) (m model) {
 	return model{spec: &specs[0], fleet: c.Spec.Fleet, stencil: ledger.NewStencil(c)}
 }
 
-// copyOf is the command for a task that is like m. It is nil if the task differs, or
-// has a mistake: then the full check names it.
+// copyOf builds the command for a task that matches the template m. It returns nil if the task
+// differs or is invalid; the caller then runs the full validation.
 func (n *Tasks) copyOf(m *model, s *api.TaskSpec, batch *sealer, now int64, shard uint32, serial uint64) ledger.Command {
 	if m.spec == nil || !alike(m.spec, s) || len(s.IdempotencyKey) > spec.MaxKeyBytes || text.Name(s.IdempotencyKey) != nil || n.CheckJSON("input", s.Input) != nil {
 		return nil

@@ -15,8 +15,8 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Task reads one task, linearizably unless ctx is api.WithStale, after waiting
-// up to wait for it to end.
+// Task returns a task, first waiting up to wait for it to finish. The read is linearizable unless
+// ctx comes from api.WithStale.
 func (n *Tasks) Task(ctx context.Context, id string, wait time.Duration) (api.Task, error) {
 	tid, err := n.TaskID(id)
 	if err != nil {
@@ -30,7 +30,7 @@ func (n *Tasks) Task(ctx context.Context, id string, wait time.Duration) (api.Ta
 	}
 	ended, stop := n.waiters.on(tid)
 	defer stop()
-	t, err := n.readStored(ctx, tid) // a caller that waits for the end learns it from a tombstone too
+	t, err := n.readStored(ctx, tid) // a tombstone also gives a waiting caller the final state
 	if err != nil || isTerminal(t.State) {
 		return t, err
 	}
@@ -60,14 +60,13 @@ func (n *Tasks) readTask(ctx context.Context, id ledger.TaskID) (api.Task, error
 	return rejectEvicted(ctx, t, err)
 }
 
-// TaskHere reads a task on the leader: the replicated state behind a read
-// barrier, with the desk's lease laid over it.
+// TaskHere reads a task on the leader after a read barrier, and overlays its in-memory lease.
 func (n *Tasks) TaskHere(ctx context.Context, id ledger.TaskID) (api.Task, error) {
 	t, err := n.storedHere(ctx, id)
 	return rejectEvicted(ctx, t, err)
 }
 
-// storedHere is TaskHere, but also returns tombstones.
+// storedHere is like TaskHere, but also returns tombstones.
 func (n *Tasks) storedHere(ctx context.Context, id ledger.TaskID) (api.Task, error) {
 	m := n.TaskShard(id.Shard())
 	if m == nil {
@@ -85,7 +84,7 @@ func (n *Tasks) storedHere(ctx context.Context, id ledger.TaskID) (api.Task, err
 	return out, nil
 }
 
-// change runs one command about one task and answers the task after it.
+// change applies one command to a task and returns the updated task.
 func (n *Tasks) change(ctx context.Context, id ledger.TaskID, c ledger.Command) (api.Task, error) {
 	a := n.Do(ctx, id.Shard(), []ledger.Command{c})[0]
 	if a.Err != nil {
@@ -97,7 +96,7 @@ func (n *Tasks) change(ctx context.Context, id ledger.TaskID, c ledger.Command) 
 	return n.readTask(ctx, id)
 }
 
-// asked reads which task a caller wants to change, and the caller's name.
+// asked parses a task ID and returns it with the caller's validated name.
 func (n *Tasks) asked(ctx context.Context, id string) (tid ledger.TaskID, by string, err error) {
 	by = api.CallerOf(ctx).Name
 	if tid, err = n.TaskID(id); err != nil {
@@ -109,7 +108,7 @@ func (n *Tasks) asked(ctx context.Context, id string) (tid ledger.TaskID, by str
 	return tid, by, nil
 }
 
-// Cancel ends a task that has not ended; its holder is told to stop.
+// Cancel cancels an unfinished task. Its holder is notified to stop.
 func (n *Tasks) Cancel(ctx context.Context, id, reason string) (api.Task, error) {
 	tid, by, err := n.asked(ctx, id)
 	if err != nil {
@@ -118,8 +117,7 @@ func (n *Tasks) Cancel(ctx context.Context, id, reason string) (api.Task, error)
 	return n.change(ctx, tid, &ledger.Cancel{ID: tid, By: by, Reason: spec.Words(reason)})
 }
 
-// Erase takes the payload out of an ended task, and forgets what the work on it
-// wrote; its digests stay.
+// Erase deletes the payloads and output of a finished task. Their digests remain.
 func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) {
 	tid, by, err := n.asked(ctx, id)
 	if err != nil {
@@ -132,7 +130,7 @@ func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) 
 	return t, err
 }
 
-// Retry makes an ended, not completed task ready again with fresh attempts.
+// Retry requeues a task that finished without completing, and resets its attempts.
 func (n *Tasks) Retry(ctx context.Context, id string) (api.Task, error) {
 	tid, by, err := n.asked(ctx, id)
 	if err != nil {
@@ -144,7 +142,7 @@ func (n *Tasks) Retry(ctx context.Context, id string) (api.Task, error) {
 	return n.change(ctx, tid, &ledger.Retry{ID: tid, By: by})
 }
 
-// listRequest asks a shard's leader for a page.
+// listRequest requests a page of tasks from a shard's leader.
 type listRequest struct {
 	Shard  uint32         `json:"shard"`
 	After  []byte         `json:"after,omitempty"`
@@ -153,20 +151,20 @@ type listRequest struct {
 
 type listAnswer struct {
 	Tasks []api.Task `json:"tasks"`
-	Last  []byte     `json:"last,omitempty"` // last ID looked at, when there may be more
-	size  int        // of the tasks' payloads
+	Last  []byte     `json:"last,omitempty"` // last ID scanned, if there may be more
+	size  int        // total payload bytes
 }
 
-// PageBytes ends a page early: with so much payload it has the next cursor. An
-// answer between nodes has at most 16 MiB, and the last task on it up to 13: input,
-// context and result of 4 MiB each, and what there is around them.
+// PageBytes is the payload size at which a page ends early. It keeps a response between nodes
+// within the 16 MiB limit, given that the last task can add up to 13 MiB: 4 MiB each of input,
+// context and result, plus overhead.
 const PageBytes = 2 << 20
 
-// stepTasks is how many tasks one step of a list copies at least: some may not be what a
-// small page asks for.
+// stepTasks is the minimum number of tasks that one scan step copies. The filter may discard some,
+// so a small page needs more than its limit.
 const stepTasks = 64
 
-// payload is how many bytes of a task are as its users sent them.
+// payload returns the size in bytes of a task's user-supplied data.
 func payload(t *api.Task) int {
 	n := len(t.Description) + len(t.Input) + len(t.Context) + len(t.Result) + len(t.Verify) + len(t.Rollback) + len(t.Snapshot) + len(t.Progress)
 	if t.Checkpoint != nil {
@@ -175,7 +173,7 @@ func payload(t *api.Task) int {
 	return n
 }
 
-// add puts a task on a page; true: it is full.
+// add appends a task to the page and reports whether the page is full.
 func (a *listAnswer) add(t api.Task, id ledger.TaskID, limit int) bool {
 	a.Tasks, a.size = append(a.Tasks, t), a.size+payload(&t)
 	if len(a.Tasks) != limit && a.size < PageBytes {
@@ -185,7 +183,7 @@ func (a *listAnswer) add(t api.Task, id ledger.TaskID, limit int) bool {
 	return true
 }
 
-// Tasks lists tasks in shard and ID order, a page a call.
+// Tasks returns one page of tasks, ordered by shard and ID.
 func (n *Tasks) Tasks(ctx context.Context, f api.TaskFilter) (api.TaskPage, error) {
 	page := api.TaskPage{Tasks: []api.Task{}}
 	limit, err := problem.PageLimit(max(f.Limit, f.Last))
@@ -231,8 +229,8 @@ func (n *Tasks) Tasks(ctx context.Context, f api.TaskFilter) (api.TaskPage, erro
 	return page, nil
 }
 
-// queryOf is what the ledger can tell of a filter. Whether a ready task is
-// assigned or running only the desk knows: see matches.
+// queryOf converts a filter to a ledger query. Only the lease table knows whether a ready task is
+// assigned or running, so results must also pass [Matches].
 func (n *Tasks) queryOf(shard uint32, f *api.TaskFilter) ledger.Query {
 	lq := ledger.Query{Fleet: f.FleetID, Action: f.Action, Target: f.Target, Session: f.SessionID}
 	for _, s := range f.States {
@@ -243,7 +241,7 @@ func (n *Tasks) queryOf(shard uint32, f *api.TaskFilter) ledger.Query {
 		lq.States = append(lq.States, st)
 	}
 	if d := n.Desk(shard); d != nil && len(f.States) > 0 && !slices.Contains(f.States, ledger.StateReady.String()) {
-		lq.Ready = func(id *ledger.TaskID) bool { // many may wait, and few are held
+		lq.Ready = func(id *ledger.TaskID) bool { // skip queued tasks early; few of them are leased
 			_, _, held := d.Overlay(*id)
 			return held
 		}
@@ -251,7 +249,7 @@ func (n *Tasks) queryOf(shard uint32, f *api.TaskFilter) ledger.Query {
 	return lq
 }
 
-// Matches filters by what the desk has laid over a task.
+// Matches reports whether a rendered task passes the state, agent and time conditions of f.
 func Matches(f *api.TaskFilter, t *api.Task) bool {
 	return (len(f.States) == 0 || slices.Contains(f.States, t.State)) && (f.AgentID == "" || t.AgentID == f.AgentID) && (f.Before.IsZero() || t.CreatedAt.Before(f.Before))
 }
@@ -305,18 +303,18 @@ func (n *Tasks) tasksHere(ctx context.Context, q listRequest) (listAnswer, error
 	}
 }
 
-// waiters are calls waiting for a task to end on this node's replica.
+// waiters tracks the calls that wait for a task to change or finish on the local replica.
 type waiters struct {
 	mu struct {
 		sync.Mutex
 		on     map[ledger.TaskID]*waiter
-		moving int // calls that wait for any change
+		moving int // number of calls waiting for any change
 	}
 }
 
 type waiter struct {
 	ended chan struct{}
-	moved chan struct{} // closed when the task changes; nil: nobody waits for that
+	moved chan struct{} // closed when the task changes; nil if no call waits for a change
 	count int
 }
 
@@ -326,8 +324,7 @@ func newWaiters() *waiters {
 	return w
 }
 
-// on returns a channel closed when the task ends, and a function to stop
-// waiting.
+// on returns a channel that is closed when the task finishes, and a function to stop waiting.
 func (w *waiters) on(id ledger.TaskID) (<-chan struct{}, func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -335,7 +332,7 @@ func (w *waiters) on(id ledger.TaskID) (<-chan struct{}, func()) {
 	return x.ended, stop
 }
 
-// moves is on for any change of the task's replicated state.
+// moves is like on, but fires on any change to the task's replicated state.
 func (w *waiters) moves(id ledger.TaskID) (<-chan struct{}, func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -393,7 +390,7 @@ func (w *waiters) applied(events []ledger.Event) {
 	}
 }
 
-// answers are what other nodes ask of the tasks here.
+// answers registers the RPC handlers.
 func (n *Tasks) answers() {
 	route.Handle(n.Router, route.MethodTask, n.storedHere)
 	route.Handle(n.Router, route.MethodTasks, n.tasksHere)

@@ -16,15 +16,16 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// DefaultEffectKeyRetention is how long the key of an exactly_once task is kept after its end.
+// DefaultEffectKeyRetention is how long the idempotency key of an exactly_once task is kept after
+// the task finishes.
 const DefaultEffectKeyRetention = 90 * 24 * time.Hour
 
-// effectKeyMillis returns the configured retention of those keys; 0 means forever.
+// effectKeyMillis returns the configured retention of exactly_once keys; 0 means forever.
 func (n *Tasks) effectKeyMillis() int64 {
 	return max(cmp.Or(n.Cfg.EffectKeyRetention, DefaultEffectKeyRetention), 0).Milliseconds()
 }
 
-// expireTombstones deletes a shard's tombstones whose retention is over at now.
+// expireTombstones deletes a shard's tombstones whose retention has expired at now.
 func (n *Tasks) expireTombstones(shard uint32, p *retentionPolicy, now int64) {
 	m, keep := n.TaskShard(shard), p.lived(n.effectKeyMillis())
 	if m == nil || keep == 0 {

@@ -15,8 +15,8 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// govern runs a command of a person about one task and answers the task after
-// it; what is refused is a matter of governance.
+// govern is like change for an operator's command. It attributes state and validation errors to the
+// governance layer (L7).
 func (n *Tasks) govern(ctx context.Context, id ledger.TaskID, c ledger.Command) (api.Task, error) {
 	t, err := n.change(ctx, id, c)
 	if e := problem.FromOrNil(err); e != nil && (e.Code == "bad_state" || e.Code == "invalid_task") {
@@ -26,12 +26,12 @@ func (n *Tasks) govern(ctx context.Context, id ledger.TaskID, c ledger.Command) 
 	return t, err
 }
 
-// Approve takes one person's consent to a task that waits for it.
+// Approve records one person's approval of a task.
 func (n *Tasks) Approve(ctx context.Context, id string, j api.Judgement) (api.Task, error) {
 	return n.judge(ctx, id, j, false)
 }
 
-// Reject ends a task that waits for approval.
+// Reject cancels a task that is awaiting approval.
 func (n *Tasks) Reject(ctx context.Context, id string, j api.Judgement) (api.Task, error) {
 	return n.judge(ctx, id, j, true)
 }
@@ -50,7 +50,7 @@ func (n *Tasks) judge(ctx context.Context, id string, j api.Judgement, reject bo
 		if err != nil || len(b) != len(c.Digest) {
 			return api.Task{}, problem.BadDigest(j.Digest)
 		}
-		if copy(c.Digest[:], b); c.Digest == ([32]byte{}) { // in a command: none is given
+		if copy(c.Digest[:], b); c.Digest == ([32]byte{}) { // the ledger would read a zero digest as "not given"
 			return api.Task{}, problem.Refused(ledger.Outcome{Code: ledger.DigestMismatch}, tid)
 		}
 	}
@@ -62,7 +62,7 @@ func (n *Tasks) judge(ctx context.Context, id string, j api.Judgement, reject bo
 	return n.govern(ctx, tid, c)
 }
 
-// consent approves a task that waits for an agent, so that any may have it.
+// consent approves a ready task, so that an agent of any trust tier may receive it.
 func (n *Tasks) consent(ctx context.Context, c *ledger.Decide) (api.Task, error) {
 	agent := false
 	n.Control.View(func(x *ledger.Control) { _, agent = x.Agent(c.By) })
@@ -72,7 +72,7 @@ func (n *Tasks) consent(ctx context.Context, c *ledger.Decide) (api.Task, error)
 	return n.govern(ctx, c.ID, &ledger.Consent{ID: c.ID, By: c.By, Digest: c.Digest, Reason: c.Reason})
 }
 
-// Limits of what people say.
+// Size limits of the free text in decisions.
 const (
 	MaxReasonBytes   = 4 << 10
 	MaxEvidenceBytes = 16 << 10
@@ -88,7 +88,7 @@ func checkWords(by, reason string) *api.Error {
 	return spec.CheckBy(by)
 }
 
-// Resolve settles a task in doubt, or one whose rollback failed.
+// Resolve records the outcome of a task that is in doubt or whose rollback failed.
 func (n *Tasks) Resolve(ctx context.Context, id string, r api.Resolution) (api.Task, error) {
 	tid, err := n.TaskID(id)
 	if err != nil {
@@ -122,7 +122,7 @@ func (n *Tasks) Resolve(ctx context.Context, id string, r api.Resolution) (api.T
 	return n.govern(ctx, tid, &ledger.ResolveAttempt{Resolve: c, Epoch: t.Epoch})
 }
 
-// Rollback has a task's effect undone.
+// Rollback requests that a task's effect be undone.
 func (n *Tasks) Rollback(ctx context.Context, id, reason string) (api.Task, error) {
 	by := api.CallerOf(ctx).Name
 	tid, err := n.TaskID(id)
@@ -135,7 +135,7 @@ func (n *Tasks) Rollback(ctx context.Context, id, reason string) (api.Task, erro
 	return n.govern(ctx, tid, &ledger.Rollback{ID: tid, By: by, Reason: spec.Words(reason)})
 }
 
-// Save keeps a checkpoint, or a snapshot, of a held task.
+// Save stores a checkpoint or snapshot of a leased task.
 func (n *Tasks) Save(ctx context.Context, id string, s api.SaveRequest, snapshot bool) (api.Task, error) {
 	tid, err := n.Claimed(id, s.AgentID, s.Epoch)
 	if err != nil {
@@ -159,8 +159,8 @@ func (n *Tasks) Save(ctx context.Context, id string, s api.SaveRequest, snapshot
 	return n.change(ctx, tid, &ledger.Attach{ID: tid, Agent: s.AgentID, Epoch: s.Epoch, Snapshot: snapshot, Version: s.Version, State: s.State, Node: n.ID.NodeID})
 }
 
-// RollbackSession undoes the steps of a session, the last one first. The task
-// it answers is the saga: it ends rolled_back, or fails at a step.
+// RollbackSession undoes the steps of a session in reverse order. It returns the saga task, which
+// either reaches rolled_back or fails at a step.
 func (n *Tasks) RollbackSession(ctx context.Context, session string, r api.SessionRollback) (api.Task, error) {
 	if r.FleetID == "" {
 		r.FleetID = "default"
@@ -186,10 +186,9 @@ func (n *Tasks) RollbackSession(ctx context.Context, session string, r api.Sessi
 	return n.govern(ctx, c.ID, c)
 }
 
-// steps are the tasks of a session that a rollback has to look at, in the
-// order they are undone: what has not ended, then what has, newest first; of
-// what did not complete only attempts that may have done something. fixed names
-// completed ones that can't be undone.
+// steps returns the tasks of a session that a rollback must handle, in undo order. Tasks that
+// finished without completing are included only if an attempt may have had an effect. fixed lists
+// the completed tasks that are irreversible.
 func (n *Tasks) steps(ctx context.Context, fleet, session string) (steps []ledger.TaskID, fixed []string, err error) {
 	var found []api.Task
 	f := api.TaskFilter{FleetID: fleet, SessionID: session, Limit: api.MaxPage,
@@ -204,7 +203,7 @@ func (n *Tasks) steps(ctx context.Context, fleet, session string) (steps []ledge
 			case t.Role != "":
 				continue
 			case t.State != "failed" && t.State != "timed_out" && t.State != "cancelled" || t.RollbackFailed:
-			case t.Epoch == 0 || !undoable(&t) || api.ExactlyOnce(t.Guarantee): // as the ledger judges
+			case t.Epoch == 0 || !undoable(&t) || api.ExactlyOnce(t.Guarantee): // same rule as in the ledger
 				continue
 			}
 			found = append(found, t)
@@ -227,23 +226,23 @@ func (n *Tasks) steps(ctx context.Context, fleet, session string) (steps []ledge
 	return steps, fixed, nil
 }
 
-// undoable says that a task declares how it is rolled back.
+// undoable reports whether a task declares a rollback.
 func undoable(t *api.Task) bool { return len(t.Rollback) > 0 && string(t.Rollback) != "null" }
 
-// newestSteps are as many steps as one saga undoes, and what its description
-// begins with when that is not all. Asked for again, the rest is undone.
+// newestSteps truncates steps to the limit of one saga. If it does, part is a note to prefix to the
+// saga's description. A further rollback undoes the rest.
 func newestSteps(steps []ledger.TaskID) (_ []ledger.TaskID, part string) {
 	if len(steps) <= ledger.MaxSteps {
 		return steps, ""
 	}
-	return steps[:ledger.MaxSteps], fmt.Sprintf("too_many_steps: only the newest %d of %d are undone; ask again when they are. ", ledger.MaxSteps, len(steps))
+	return steps[:ledger.MaxSteps], fmt.Sprintf("too_many_steps: undoing only the newest %d of %d steps; repeat the rollback for the rest. ", ledger.MaxSteps, len(steps))
 }
 
-// undoOrder puts steps in the order they are undone: what waited for another
-// one before that, whatever their leaders' clocks say; then what has not ended,
-// then the newest end, then the newest ID. Dependencies form no cycle.
+// undoOrder sorts steps for rollback. Dependents come before their dependencies, regardless of
+// clock skew between leaders. Ties go to unfinished steps, then to the latest finish time, then to
+// the newest ID. Dependencies are acyclic.
 func undoOrder(steps []api.Task) []*api.Task {
-	byID, waiting := make(map[string]*api.Task, len(steps)), map[string]int{} // by how many that are not undone yet
+	byID, waiting := make(map[string]*api.Task, len(steps)), map[string]int{} // waiting counts the dependents not yet ordered
 	for i := range steps {
 		byID[steps[i].TaskID] = &steps[i]
 	}
@@ -279,7 +278,7 @@ func undoOrder(steps []api.Task) []*api.Task {
 	return out
 }
 
-// undoQueue has the steps that nothing waited for which is not undone yet.
+// undoQueue is a heap of the steps whose dependents have all been ordered.
 type undoQueue struct {
 	steps []*api.Task
 	less  func(a, b *api.Task) bool
@@ -302,7 +301,7 @@ func renderCheckpoint(s *ledger.Saved) *api.Checkpoint {
 	return &api.Checkpoint{Version: s.Version, State: text.Within(s.State), AgentID: s.Agent, Epoch: s.Epoch, SavedAt: spec.TimePtr(s.Millis)}
 }
 
-// renderTxn adds what a task has that is more than a plain one.
+// renderTxn adds the request digest and, for a task with terms, the transactional fields.
 func renderTxn(out *api.Task, t *ledger.Task) {
 	out.RequestDigest = hex.EncodeToString(t.RequestHash[:])
 	x := t.Txn
@@ -319,7 +318,7 @@ func renderTxn(out *api.Task, t *ledger.Task) {
 	out.Gate, out.CheckTaskID = x.Terms.Gate, name(x.Check)
 	out.ApproversNeeded, out.Rule, out.RulePack = int(x.Terms.Approvers), x.Terms.Rule, x.Terms.Pack
 	for _, a := range x.Approvals {
-		if x.Role == ledger.RoleCheck { // it has who may not judge
+		if x.Role == ledger.RoleCheck { // for a check task, Approvals lists the agents excluded from judging
 			break
 		}
 		out.ApprovedBy = append(out.ApprovedBy, api.Consent{By: a.By, At: spec.TimeOf(a.Millis)})

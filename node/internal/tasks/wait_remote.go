@@ -7,11 +7,11 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// remoteInterval is how often a node reads a task whose shard it has no replica of,
-// while a caller waits for that task.
+// remoteInterval is the poll interval when waiting for a task whose shard has no local replica.
 const remoteInterval = 200 * time.Millisecond
 
-// movedElsewhere waits until the task's leader has it in another state.
+// movedElsewhere polls the shard's leader until the task leaves the state from, and reports whether
+// it did.
 func (n *Tasks) movedElsewhere(ctx context.Context, id ledger.TaskID, from string) bool {
 	t := time.NewTicker(remoteInterval)
 	defer t.Stop()
@@ -29,8 +29,8 @@ func (n *Tasks) movedElsewhere(ctx context.Context, id ledger.TaskID, from strin
 	}
 }
 
-// endsElsewhere returns a channel that closes when the task has ended. It is nil when
-// this node has a replica of the task's shard: the replica wakes the waiters.
+// endsElsewhere returns a channel that is closed when the task finishes. It returns nil if the
+// shard has a local replica, which wakes waiters itself.
 func (n *Tasks) endsElsewhere(ctx context.Context, id ledger.TaskID, from string) <-chan struct{} {
 	if n.TaskShard(id.Shard()) != nil {
 		return nil

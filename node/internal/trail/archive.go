@@ -14,29 +14,28 @@ import (
 	"github.com/quorate/quorate/node/internal/files"
 )
 
-// Archive is a file of records that journals need not keep any more: lines of
-// package proof, packed with zstd. Beside it stand FILE.checkpoint, signed, and
-// FILE.keys.
+// Archive is a file of records removed from a journal, in the line format of package proof and
+// compressed with zstd. It has two companion files: FILE.checkpoint (signed) and FILE.keys.
 type Archive struct {
 	FS     files.FS
 	Path   string
 	Header proof.ArchiveHeader
 	Signed []byte
-	Keys   string // a line each; those of nodes that are no more commented out
-	// Each passes the records on, in order.
+	Keys   string // one per line; keys of former nodes are commented out
+	// Each calls fn for every record, in order.
 	Each func(fn func(body []byte, r *ledger.Record) error) error
 }
 
-// ArchiveName is the file of a shard's records.
+// ArchiveName returns the file name for a range of a shard's records.
 func ArchiveName(shard uint32, first, last uint64) string {
 	return fmt.Sprintf("%04d-%012d-%012d.jsonl.zst", shard, first, last)
 }
 
-// ErrArchive says that an archive is not what it has to be.
-var ErrArchive = errors.New("the archive does not verify: remove it, and what is beside it, to have it written again")
+// ErrArchive means that an archive failed verification.
+var ErrArchive = errors.New("archive verification failed: delete the file and its .checkpoint and .keys files so that it is written again")
 
-// Write writes the archive, durably, reads it back, and verifies what it read.
-// The file has its name only after that: a crash leaves none.
+// Write writes and syncs the archive under a temporary name, reads it back and verifies it, then
+// renames it. A crash never leaves a partial archive under the final name.
 func (a *Archive) Write() error {
 	if err := a.FS.MkdirAll(filepath.Dir(a.Path)); err != nil {
 		return fmt.Errorf("archive: %w", err)
@@ -96,8 +95,8 @@ func (a *Archive) write(path string) error {
 	return errors.Join(err, f.Close())
 }
 
-// VerifyArchive reads an archive that is there already, with the checkpoint
-// and the keys beside it, and says what it has.
+// VerifyArchive verifies an existing archive against its checkpoint and key files, and returns a
+// report of its contents.
 func VerifyArchive(fs files.FS, path string) (proof.Report, error) {
 	return verifyArchive(fs, path, path)
 }

@@ -10,9 +10,8 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// Term is a value of a field that records are looked up by: a hash of both,
-// and whether the field is the task. Two values with one hash cost a look at
-// a record that does not match.
+// Term is an index key: a hash of a field and its value, with one bit set if the field is the task
+// ID. A hash collision only costs reading a record that does not match.
 type Term uint64
 
 const termOfTask = 1 << 63
@@ -39,27 +38,27 @@ func mix(a, b uint64) uint64 {
 	return hi ^ lo
 }
 
-// block is what memory has of a block: 5 KB, most of it the filter.
+// block is the in-memory part of an index block: about 5 KB, mostly the Bloom filter.
 type block struct {
-	at             int64 // of its body in the file
+	at             int64 // file offset of the body
 	length         uint32
 	sum            uint32
 	first          uint64
-	offset, end    int64 // in the journal
+	offset, end    int64 // range in the journal
 	oldest, newest int64
 	filter         []uint64
 }
 
 const (
-	// filterWords gives 10 bits to each term of a block in which every record
-	// has a task of its own. The four bits of a term are in one word, so that
-	// one cache line is touched: 2 % of false answers instead of 1 %.
+	// filterWords allows 10 bits per term when every record in a block has a distinct task. A
+	// term's four bits share one word, so a probe touches one cache line. That raises the false
+	// positive rate from 1% to 2%.
 	filterWords    = BlockRecords * 10 / 64
 	blockPrefix    = 16
 	blockHeadBytes = 5*8 + 4
 	maxBlockBytes  = 64 << 20
-	// blockVersion is set in the length of a head. An index of another version is rebuilt from
-	// the journal. Version 3 also lists a qualified action under its plain name.
+	// blockVersion is stored in the top bits of the head length. An index of another version is
+	// rebuilt from the journal. Version 3 also indexes a qualified action under its plain name.
 	blockVersion = 3 << 30
 )
 
@@ -86,7 +85,7 @@ func (k *block) appendHead(dst []byte) []byte {
 	return dst
 }
 
-// probe is a term's word of the filter, and its bits there.
+// probe returns the filter word and bit mask for a term.
 func (k *block) probe(t Term) (word *uint64, mask uint64) {
 	i := uint64(uint32(t>>31)) * uint64(len(k.filter)) >> 32
 	return &k.filter[i], 1<<(t&63) | 1<<(t>>6&63) | 1<<(t>>12&63) | 1<<(t>>18&63)
@@ -102,23 +101,23 @@ func (k *block) mayHave(t Term) bool {
 	return *w&m == m
 }
 
-// building is a block that does not have all its records yet. Nearly every
-// record has a task of its own, and shares all else with one a little before:
-// so it has a kind, and a kind has terms.
+// building is a block that is still being filled. Records mostly differ in their task and share all
+// other fields with a recent record. Each distinct combination of those other fields is a "kind",
+// and its terms are stored once.
 type building struct {
 	block
 	n       int
-	offsets []byte            // of the records in the journal, from the first one on, u32: they have 16 KiB at most
-	tasks   []byte            // the low 16 bits of each one's term; 0: none
-	kinds   map[string]uint32 // by Names
-	names   []byte            // of the kinds, for the file
-	runs    []byte            // of records of one kind: the kind, how many; uvarint
-	kind    uint32            // of the last run, which is not in runs yet
+	offsets []byte            // u32 journal offsets relative to the first record; records are at most 16 KiB
+	tasks   []byte            // low 16 bits of each record's task term, or 0
+	kinds   map[string]uint32 // keyed by ledger.Lookup.Names
+	names   []byte            // encoded terms of each kind
+	runs    []byte            // run-length encoded kinds: uvarint pairs of kind and count
+	kind    uint32            // kind of the current run, which is not yet in runs
 	run     int
 	terms   ledger.Lookup
 }
 
-// begin makes it a block without records.
+// begin resets u to an empty block.
 func (u *building) begin(first uint64, offset int64) {
 	u.block = block{first: first, offset: offset, end: offset, oldest: 1<<63 - 1, newest: -1 << 63, filter: make([]uint64, filterWords)}
 	u.n, u.run = 0, 0
@@ -129,7 +128,7 @@ func (u *building) begin(first uint64, offset int64) {
 	clear(u.kinds)
 }
 
-// add takes the next record.
+// add appends the next record.
 func (u *building) add(next int64, record []byte) error {
 	t := &u.terms
 	if err := t.Read(record); err != nil {
@@ -165,14 +164,14 @@ func (u *building) endRun() {
 	}
 }
 
-// addKind notes the terms of a kind: how many, and each.
+// addKind encodes the terms of a new kind: a count, then each term.
 func (u *building) addKind(names []byte) {
 	at := len(u.names)
 	u.names = append(u.names, 0)
 	add := func(f ledger.Field, v []byte) {
 		t := TermOf(f, v)
 		u.block.add(t)
-		u.names[at]++ // at most 11 and 16 regulations
+		u.names[at]++ // fits in a byte: at most 11 terms plus 16 regulations
 		u.names = binary.LittleEndian.AppendUint64(u.names, uint64(t))
 	}
 	ledger.EachName(names, func(f ledger.Field, v []byte) {
@@ -188,7 +187,7 @@ func (u *building) addKind(names []byte) {
 	})
 }
 
-// file is the block as it stands in the file, and where its body begins there.
+// file returns the encoded block and the offset of the body within it.
 func (u *building) file() (b []byte, body int) {
 	u.endRun()
 	u.run = 0
@@ -205,12 +204,12 @@ func (u *building) file() (b []byte, body int) {
 	return b, body
 }
 
-// find calls fn with the records that have all terms, given the block's body,
-// whose checksum was right.
+// find calls fn for each record that may match all terms. b is the block's body, with its checksum
+// already verified.
 func (k *block) find(b []byte, from uint64, terms []Term, fn func(seq uint64, offset int64) bool) (stopped bool) {
 	offsets, tasks := b[:4*BlockRecords], b[4*BlockRecords:6*BlockRecords]
 	b = b[6*BlockRecords:]
-	has := make([]bool, binary.LittleEndian.Uint32(b)) // by kind
+	has := make([]bool, binary.LittleEndian.Uint32(b)) // indexed by kind
 	b = b[4:]
 	for i := range has {
 		names := b[1 : 1+8*int(b[0])]
@@ -235,7 +234,7 @@ func (k *block) find(b []byte, from uint64, terms []Term, fn func(seq uint64, of
 	return false
 }
 
-// hasNames says whether all terms but those of a task are in a kind's list.
+// hasNames reports whether a kind's encoded terms include every term other than task terms.
 func hasNames(names []byte, terms []Term) bool {
 	for _, t := range terms {
 		found := t&termOfTask != 0
@@ -249,7 +248,7 @@ func hasNames(names []byte, terms []Term) bool {
 	return true
 }
 
-// isAbout says whether a record's task may be the one that is asked for.
+// isAbout reports whether a record's 16-bit task hash matches the task terms.
 func isAbout(task []byte, terms []Term) bool {
 	for _, t := range terms {
 		if t&termOfTask != 0 && binary.LittleEndian.Uint16(task) != uint16(t) {

@@ -1,25 +1,23 @@
-// Package trail hashes the journals of audit records into Merkle trees, off
-// the path that applies commands, and signs what they come to.
+// Package trail hashes audit journals into Merkle trees and signs the tree heads. It runs outside
+// the command apply path.
 //
-// A [Log] follows one shard's journal and keeps the hashes of its tree in a
-// file beside it; all of it can be made again from the journal. What is
-// durable is a root at a size, written down after the hashes it stands on:
-// when a log is opened, a file that does not give that root is made anew, and
-// a journal that does not give it either was altered, which is an error.
+// A [Log] follows one shard's journal and stores the tree's hashes in a file that can be rebuilt
+// from the journal. After syncing the hashes, it saves a mark: the root at a given size. If the
+// hash file does not match the mark on open, it is rebuilt. If the journal does not match the mark
+// either, the journal was altered, which is an error.
 //
-// An [Index] says which records have an agent, a task or another value. A log
-// feeds it, so that a record is read once, while it is still in the processor's
-// caches, and both are made of that.
+// An [Index] finds records by agent, task or another field. The Log feeds it, so each record is
+// read once and indexed while it is still in the CPU cache.
 //
-// A journal may begin later than its shard's first record: its [Floor] has the
-// right edge of the tree in front of it. Hashes that are there stay (64 bytes a
-// record), so that any checkpoint of old can be proved to be the beginning of a
-// new one; a node that had its journal after it was cut lacks them ([ErrGap]).
-// What leaves a journal is in an [Archive] before.
+// A journal may start after its shard's first record. Its [Floor] then holds the right edge of the
+// tree for the earlier records. Existing hashes are kept (64 bytes per record), so that any old
+// checkpoint can be proved consistent with a new one. A node that received the journal after it was
+// trimmed lacks those hashes ([ErrGap]). Records are written to an [Archive] before they are
+// removed from a journal.
 //
-// A [Signer] has the node's Ed25519 key. Before a signature leaves, what is
-// signed is on disk, and a checkpoint is signed only if every shard in it
-// agrees with the last one signed: the same log, further on or further back.
+// A [Signer] holds the node's Ed25519 key. It persists the signed heads before it returns a
+// signature. It signs a checkpoint only if every shard's head is consistent with the last one
+// signed, that is, one is a prefix of the other.
 //
-// The package starts no goroutine: its owner calls [Log.Advance].
+// The package starts no goroutines; the owner calls [Log.Advance].
 package trail

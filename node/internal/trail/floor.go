@@ -13,24 +13,23 @@ import (
 	"github.com/quorate/quorate/ledger/proof"
 )
 
-// Floor is what is known of the records in front of a journal that does not
-// begin at the first: how many there were, what they hash to, and where they
-// are by now. It goes with the journal, as its note.
+// Floor summarizes the records trimmed from the start of a journal: their count, hashes and archive
+// location. It is stored as the journal's note.
 type Floor struct {
 	Records uint64   `json:"records"`
-	Chain   string   `json:"chain"`             // of [ledger.Head] behind them, hex
-	Peaks   []string `json:"peaks"`             // their tree's, hex, largest first
-	Archive string   `json:"archive,omitempty"` // the file with the last of them; "": they were dropped without one
-	Node    string   `json:"node,omitempty"`    // whose archive
+	Chain   string   `json:"chain"`             // [ledger.Head] hash after the last of them, in hex
+	Peaks   []string `json:"peaks"`             // Merkle subtree roots in hex, largest first
+	Archive string   `json:"archive,omitempty"` // file with the last of them; "" if they were dropped
+	Node    string   `json:"node,omitempty"`    // node that holds the archive
 }
 
-// ErrGap says that a hash is not here: its records were given up before this
-// node had its copy of the journal.
-var ErrGap = errors.New("that part of the tree is not on this node: its journal begins later")
+// ErrGap means that a hash is unavailable because its records were trimmed before this node
+// received the journal.
+var ErrGap = errors.New("this node lacks that part of the Merkle tree because its journal starts later")
 
-var errFloor = errors.New("what is noted of the records before the journal's beginning can't be read")
+var errFloor = errors.New("cannot parse the summary of the records trimmed from the journal")
 
-// NewFloor describes what comes before a place in the journal.
+// NewFloor returns the Floor for the records up to head.
 func NewFloor(head ledger.Head, tree proof.Tree) Floor {
 	f := Floor{Records: head.Seq, Chain: hex.EncodeToString(head.Hash[:]), Peaks: []string{}}
 	for _, p := range tree.Peaks {
@@ -39,7 +38,7 @@ func NewFloor(head ledger.Head, tree proof.Tree) Floor {
 	return f
 }
 
-// Note is its encoding.
+// Note returns the JSON encoding of f.
 func (f *Floor) Note() []byte {
 	b, err := json.Marshal(f)
 	if err != nil {
@@ -48,8 +47,8 @@ func (f *Floor) Note() []byte {
 	return b
 }
 
-// ReadFloor reads a journal's note; none says that it begins at the first
-// record of the shard.
+// ReadFloor decodes a journal's note. An empty note means that the journal starts at the shard's
+// first record.
 func ReadFloor(shard uint32, note []byte) (f Floor, head ledger.Head, tree proof.Tree, err error) {
 	if len(note) == 0 {
 		return f, ledger.NewChain(shard), tree, nil
@@ -73,7 +72,7 @@ func ReadFloor(shard uint32, note []byte) (f Floor, head ledger.Head, tree proof
 	return f, head, tree, nil
 }
 
-// peakIndexes are where a tree's peaks stand among its stored hashes.
+// peakIndexes returns the storage indexes of the peaks of a tree of the given size.
 func peakIndexes(size uint64) (list []int64) {
 	for at, level := uint64(0), 63; level >= 0; level-- {
 		if size&(1<<level) != 0 {
@@ -84,8 +83,8 @@ func peakIndexes(size uint64) (list []int64) {
 	return list
 }
 
-// found holds the tree against a journal's floor that it has not seen, or
-// goes on from there when what it was made of begins later by now.
+// found handles a change of the journal's floor. If the tree reaches the new floor, found checks
+// that they agree. Otherwise it restarts the tree from the floor.
 func (l *Log) found() error {
 	start, note := l.journal.Floor()
 	if start <= l.floor {
@@ -101,7 +100,7 @@ func (l *Log) found() error {
 	if have >= f.Records && offset >= start {
 		own, err := l.HeadAt(f.Records)
 		if err == nil && own.Root != tree.Root() {
-			return fmt.Errorf("the %d records before the journal's beginning: %w", f.Records, ErrAltered)
+			return fmt.Errorf("the %d records before the start of the journal: %w", f.Records, ErrAltered)
 		}
 		if err != nil && !errors.Is(err, ErrGap) {
 			return err
@@ -124,7 +123,7 @@ func (l *Log) found() error {
 	l.mu.tree, l.mu.offset = tree, start
 	l.mu.stored = tlog.StoredHashCount(int64(f.Records))
 	l.floor = start
-	if l.saved.Size < f.Records { // nothing is left that could come by that root
+	if l.saved.Size < f.Records { // the saved mark predates the floor and can no longer be checked
 		l.saved = mark{}
 	}
 	return nil

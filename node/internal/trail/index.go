@@ -13,51 +13,48 @@ import (
 	"github.com/quorate/quorate/node/internal/files"
 )
 
-// BlockRecords is how many records a block of the index covers. What is
-// newer than the last block is found by reading it: up to as many records.
+// BlockRecords is the number of records in an index block. A search scans the records after the
+// last block sequentially, so it scans at most this many.
 const BlockRecords = 4096
 
-// Index finds the records of one shard by term, block by block: for each
-// block a Bloom filter in memory says whether a term is in it, and the block's
-// body on disk says where. It is written a block at a time, behind the
-// journal, and can be made again from it: [Log.Advance] hands it the records
-// that it hashes, so that they are read once, and [Index.Advance] reads what
-// that left out.
+// Index finds the records of one shard by term. For each block, an in-memory Bloom filter tells
+// whether a term may be present, and the body on disk locates the records. The index is written one
+// block at a time, lags the journal and can be rebuilt from it. [Log.Advance] feeds it records as
+// it hashes them, and [Index.Advance] reads any that were missed.
 //
-// File: blocks, each: length of head u32 with the two highest bits set, of body
-// u32, CRC32C of head, of body u32, head, body; little-endian. Head: first
-// record u64, offset of it in the journal and behind the last one u64, least
-// and greatest time i64, words of the filter u32, filter. Body: offset of each
-// record in the journal, from the first one's, u32; low 16 bits of the hash of each one's
-// task u16; count of kinds u32, for each how many terms it has u8 and their
-// hashes u64; runs of records of one kind: which, how many (uvarint). A file
-// of another version is made anew.
+// The file is a sequence of blocks, about 31 KB each or 8 bytes per record. Integers are
+// little-endian. Each block has three parts:
+//   - Prefix: head length with the top two bits set, body length, CRC32C of the head, CRC32C of the
+//     body (u32 each).
+//   - Head: first sequence number, journal start and end offsets (u64 each); minimum and maximum
+//     time (i64 each); number of filter words (u32); the filter.
+//   - Body: each record's journal offset relative to the first (u32); the low 16 bits of each
+//     record's task hash (u16); the number of kinds (u32); for each kind, its term count (u8) and
+//     terms (u64); runs of records as kind and count (uvarint).
 //
-// Posting lists for each term, sorted, took 90 KB a block and 22 bytes a
-// record; this takes 31 KB and 8.
+// A file of another version is rebuilt.
 type Index struct {
 	shard   uint32
 	journal Journal
 	path    string
-	build   sync.Mutex // held by Advance, and by that of the log
-	next    building   // likewise; first is 0 before it has a record
+	build   sync.Mutex // held by Index.Advance and Log.Advance
+	next    building   // guarded by build; next.first is 0 until the block is started
 	mu      struct {
 		sync.RWMutex
 		file   files.File
 		size   int64
 		blocks []block
-		first  uint64 // record that an index without a block begins at,
-		offset int64  // and where that starts
+		first  uint64 // first record to index while there are no blocks
+		offset int64  // journal offset of that record
 	}
 	fs    files.FS
-	floor int64 // of the journal, as far as it was seen; under build
+	floor int64 // last journal floor seen; guarded by build
 }
 
-// ErrIndex says that an index file is damaged: [Index.Renew] has it made anew.
+// ErrIndex means that an index file is damaged. Call [Index.Renew] to rebuild it.
 var ErrIndex = errors.New("the index is damaged")
 
-// OpenIndex opens a shard's index below dir. A last block that a crash cut is
-// written again.
+// OpenIndex opens a shard's index in dir. A final block truncated by a crash is rebuilt.
 func OpenIndex(fs files.FS, dir string, shard uint32, j Journal) (*Index, error) {
 	x := &Index{shard: shard, journal: j, fs: fs, path: filepath.Join(dir, fmt.Sprintf("%04d.index", shard))}
 	f, err := fs.OpenReadWrite(x.path)
@@ -80,7 +77,7 @@ func (x *Index) load() error {
 	for x.mu.size < size {
 		var p [blockPrefix]byte
 		if _, err := x.mu.file.ReadAt(p[:], x.mu.size); err != nil {
-			break // cut
+			break // truncated
 		}
 		head, body := int64(binary.LittleEndian.Uint32(p[:]))-blockVersion, int64(binary.LittleEndian.Uint32(p[4:]))
 		end := x.mu.size + blockPrefix + head + body
@@ -96,7 +93,7 @@ func (x *Index) load() error {
 		}
 		k := block{at: x.mu.size + blockPrefix + head, length: uint32(body), sum: binary.LittleEndian.Uint32(p[12:])}
 		k.readHead(b)
-		if end == size { // only the last can be half there
+		if end == size { // only the last block can be partly written
 			if _, err := x.body(&k); err != nil {
 				break
 			}
@@ -104,7 +101,7 @@ func (x *Index) load() error {
 		x.mu.blocks = append(x.mu.blocks, k)
 		x.mu.size = end
 	}
-	return x.mu.file.Truncate(x.mu.size) // what follows is made again
+	return x.mu.file.Truncate(x.mu.size) // Advance rebuilds the rest
 }
 
 // body reads and checks a block's body.
@@ -119,8 +116,8 @@ func (x *Index) body(k *block) ([]byte, error) {
 	return b, nil
 }
 
-// Advance indexes what a log of size records has and the index lacks, up to
-// the end of a block; true means that there may be more.
+// Advance indexes missing records up to sequence number size, stopping at the end of a block. It
+// returns true if more may remain.
 func (x *Index) Advance(size uint64) (more bool, err error) {
 	x.build.Lock()
 	defer x.build.Unlock()
@@ -141,10 +138,10 @@ func (x *Index) Advance(size uint64) (more bool, err error) {
 	if err = errors.Join(err, bad); err != nil {
 		return false, fmt.Errorf("trail: index of shard %d: %w", x.shard, err)
 	}
-	return len(x.mu.blocks) > blocks, nil // else the journal is at its end, or being replayed
+	return len(x.mu.blocks) > blocks, nil // false: the journal has ended or is being replayed
 }
 
-// unfinished is the block that gets the next record.
+// unfinished returns the block that receives the next record.
 func (x *Index) unfinished() *building {
 	if x.next.first == 0 {
 		x.next.begin(x.Next())
@@ -152,7 +149,7 @@ func (x *Index) unfinished() *building {
 	return &x.next
 }
 
-// take indexes a record if it is the next one. The caller holds build.
+// take indexes a record if it is the next one expected. The caller must hold x.build.
 func (x *Index) take(seq uint64, next int64, record []byte) error {
 	u := x.unfinished()
 	if seq != u.first+uint64(u.n) {
@@ -166,7 +163,7 @@ func (x *Index) take(seq uint64, next int64, record []byte) error {
 	}
 	b, body := u.file()
 	k := u.block
-	u.first = 0 // also if it can't be written: then it is made again
+	u.first = 0 // reset even if the write fails, so that the block is rebuilt
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if _, err := x.mu.file.WriteAt(b, x.mu.size); err != nil {
@@ -178,7 +175,7 @@ func (x *Index) take(seq uint64, next int64, record []byte) error {
 	return nil
 }
 
-// Next is the first record that no block has, and its offset in the journal.
+// Next returns the sequence number and journal offset of the first record that is not in a block.
 func (x *Index) Next() (seq uint64, offset int64) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
@@ -193,7 +190,7 @@ func (x *Index) nextLocked() (seq uint64, offset int64) {
 	return x.mu.first, x.mu.offset
 }
 
-// Bytes is what the index takes on disk, and in memory.
+// Bytes returns the index's disk and memory usage.
 func (x *Index) Bytes() (disk, memory int64) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
@@ -203,17 +200,18 @@ func (x *Index) Bytes() (disk, memory int64) {
 	return x.mu.size, memory
 }
 
-// Close closes the file; a block that was not durable is made again.
+// Close closes the file without syncing it. Lost blocks are rebuilt after the next open.
 func (x *Index) Close() error { return x.mu.file.Close() }
 
-// Find calls fn with every record, from one number on, that may have all the
-// terms and be of the time from oldest to newest, and its offset in the
-// journal, until fn returns false; fn must not call x. Before each block go is asked whether to
-// go on; where it says no, next is where to. The records from [Index.Next]
-// on are not looked at: in the end next and offset are its. Next asked afterwards may be
-// beyond a block that is new since.
+// Find calls fn with the sequence number and journal offset of each candidate record, until fn
+// returns false. A candidate is at or after from, may match all terms, and may have a time between
+// oldest and newest. fn must not call methods of x.
+//
+// Find calls goOn before reading each block. If goOn returns false, next is the sequence number to
+// resume from. If the search completes, next and offset identify the first unindexed record. Use
+// them and not a later call to [Index.Next], which could skip a block added in the meantime.
 func (x *Index) Find(from uint64, terms []Term, oldest, newest int64, goOn func() bool, fn func(seq uint64, offset int64) bool) (next uint64, offset int64, err error) {
-	x.mu.RLock() // also while blocks are read: trimming exchanges the file
+	x.mu.RLock() // held during block reads, because trimming replaces the file
 	defer x.mu.RUnlock()
 	blocks := x.mu.blocks
 	i := 0
@@ -226,7 +224,7 @@ func (x *Index) Find(from uint64, terms []Term, oldest, newest int64, goOn func(
 			continue
 		}
 		if !goOn() {
-			return max(k.first, from), 0, nil // who asks may be within the block
+			return max(k.first, from), 0, nil // from may be inside the block
 		}
 		b, err := x.body(k)
 		if err != nil {

@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// found lets go of the blocks that are all in front of the journal's
-// beginning; an index that ends before it begins anew there.
+// found drops the blocks that lie entirely before the journal's floor. If the whole index does, it
+// restarts at the floor.
 func (x *Index) found() error {
 	start, note := x.journal.Floor()
 	if start <= x.floor {
@@ -32,7 +32,7 @@ func (x *Index) found() error {
 	switch {
 	case !left && end <= start:
 		err = x.anew(f.Records+1, start)
-	case left && 2*from >= size: // or it is not worth the copying yet
+	case left && 2*from >= size: // copy only when it frees at least half the file
 		err = x.dropBlocks(n, from)
 	}
 	if err == nil {
@@ -41,7 +41,7 @@ func (x *Index) found() error {
 	return err
 }
 
-// Renew has the index made anew from the journal.
+// Renew empties the index so that it is rebuilt from the journal.
 func (x *Index) Renew() error {
 	x.build.Lock()
 	defer x.build.Unlock()
@@ -53,7 +53,7 @@ func (x *Index) Renew() error {
 	return err
 }
 
-// anew empties the index.
+// anew empties the index and restarts it at the given record and journal offset.
 func (x *Index) anew(first uint64, offset int64) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -66,8 +66,8 @@ func (x *Index) anew(first uint64, offset int64) error {
 	return nil
 }
 
-// dropBlocks copies the file without its first n blocks, which end at from. The
-// copy takes the file's place: a crash leaves one of the two.
+// dropBlocks rewrites the file without its first n blocks, which end at offset from. The copy
+// replaces the file atomically.
 func (x *Index) dropBlocks(n int, from int64) error {
 	tmp := x.path + ".new"
 	f, err := x.fs.OpenReadWrite(tmp)
@@ -76,7 +76,7 @@ func (x *Index) dropBlocks(n int, from int64) error {
 	}
 	buf := make([]byte, 1<<20)
 	x.mu.RLock()
-	size := x.mu.size // only Advance, which calls this, makes it larger
+	size := x.mu.size // stable: only Advance, our caller, grows the file
 	err = f.Truncate(0)
 	for at := from; at < size && err == nil; at += int64(len(buf)) {
 		b := buf[:min(int64(len(buf)), size-at)]
@@ -95,7 +95,7 @@ func (x *Index) dropBlocks(n int, from int64) error {
 		f, err = x.fs.OpenReadWrite(x.path)
 	}
 	if err != nil {
-		return fmt.Errorf("without its first %d blocks: %w", n, err)
+		return fmt.Errorf("dropping the first %d blocks: %w", n, err)
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -21,27 +21,29 @@ import (
 type Journal interface {
 	Size() int64
 	Read(offset int64, fn func(offset, next int64, record []byte) bool) error
-	// Floor is where it begins, and the note on what was before ([Floor]).
+	// Floor returns the journal's start offset and its encoded [Floor].
 	Floor() (start int64, note []byte)
 }
 
-// ErrAltered says that a journal does not give the root it once gave.
-var ErrAltered = errors.New("the journal does not give the root it gave before: its records were altered")
+// ErrAltered means that a journal no longer hashes to a previously saved root.
+var ErrAltered = errors.New("the journal does not match its saved Merkle root: records were altered")
 
-// ErrHashes says that hashes which are kept are not of one tree: [Log.Renew]
-// makes them anew.
-var ErrHashes = errors.New("the hashes that are kept are damaged")
+// ErrHashes means that the stored hashes do not form a consistent tree. Call [Log.Renew] to rebuild
+// them.
+var ErrHashes = errors.New("the stored hashes are damaged")
 
 const (
-	// passRecords bounds a pass of Advance, and so the time readers wait.
+	// passRecords limits the records hashed per call to Advance, which bounds how long readers
+	// wait.
 	passRecords = 1 << 12
 	hashSize    = tlog.HashSize
-	// recordHead is how much of a record tells its version, shard and number.
+	// recordHead is the size of the record header, which includes the version, shard and sequence
+	// number.
 	recordHead = 49
-	chainHash  = 32 // behind each record of version 1 in the journal
+	chainHash  = 32 // size of the hash that follows each version 1 record in the journal
 )
 
-// mark is a root that was durable with its hashes.
+// mark is a tree root that was saved after its hashes were synced.
 type mark struct {
 	Size   uint64 `json:"size"`
 	Offset int64  `json:"journal_offset"`
@@ -56,23 +58,23 @@ type Log struct {
 	path    string // without extension
 
 	advance sync.Mutex // held by Advance and Save
-	hashes  []byte     // of a pass of Advance, reused
+	hashes  []byte     // buffer reused by Advance
 	hasher  *proof.Hasher
-	index   *Index // gets every record that is hashed
+	index   *Index // receives every hashed record
 	mu      struct {
 		sync.RWMutex
 		tree   proof.Tree
-		offset int64 // journal's, behind the tree's last record
+		offset int64 // journal offset after the tree's last record
 		file   files.File
-		stored int64 // hashes in the file
+		stored int64 // number of hashes in the file
 	}
 	saved mark
-	floor int64  // of the journal, as far as it was seen
-	anew  string // why the hashes are made anew since it was opened
+	floor int64  // last journal floor seen
+	anew  string // reason for rebuilding the hashes at open, if any
 }
 
-// OpenLog opens a shard's tree below dir, or makes it anew from the journal as
-// Advance is called.
+// OpenLog opens a shard's tree in dir. If the tree is missing or damaged, calls to Advance rebuild
+// it from the journal.
 func OpenLog(fs files.FS, dir string, shard uint32, j Journal) (*Log, error) {
 	l := &Log{fs: fs, shard: shard, journal: j, path: filepath.Join(dir, fmt.Sprintf("%04d", shard)), hasher: proof.NewHasher()}
 	f, err := fs.OpenReadWrite(l.path + ".hashes")
@@ -87,7 +89,7 @@ func OpenLog(fs files.FS, dir string, shard uint32, j Journal) (*Log, error) {
 	return l, nil
 }
 
-// recover trusts the hashes up to the mark if they give its root.
+// recover loads the saved mark, and accepts the stored hashes up to it if they produce its root.
 func (l *Log) recover() error {
 	b, err := l.fs.Read(l.path + ".tree")
 	if errors.Is(err, os.ErrNotExist) {
@@ -97,7 +99,7 @@ func (l *Log) recover() error {
 		return err
 	}
 	if err := json.Unmarshal(b, &l.saved); err != nil {
-		l.saved, l.anew = mark{}, fmt.Sprintf("%s.tree can't be read: %v", l.path, err)
+		l.saved, l.anew = mark{}, fmt.Sprintf("cannot parse %s.tree: %v", l.path, err)
 		return nil
 	}
 	l.mu.stored = tlog.StoredHashCount(int64(l.saved.Size))
@@ -109,17 +111,16 @@ func (l *Log) recover() error {
 		l.mu.tree, l.mu.offset = tree, l.saved.Offset
 		return nil
 	}
-	l.mu.stored = 0 // the mark stays: Advance has to come by its root
-	l.anew = fmt.Sprintf("%s.hashes does not give the root that was noted of %d records", l.path, l.saved.Size)
+	l.mu.stored = 0 // keep the mark: Advance must reproduce its root
+	l.anew = fmt.Sprintf("%s.hashes does not match the saved root of %d records", l.path, l.saved.Size)
 	return nil
 }
 
-// Anew says why the hashes had to be made anew when the log was opened; "" if
-// they had not.
+// Anew returns the reason why OpenLog discarded the stored hashes, or "" if it did not.
 func (l *Log) Anew() string { return l.anew }
 
-// Renew has Advance make all hashes anew from the journal, and come by the root
-// that was noted last. Those of records that are not in it any more stay.
+// Renew makes Advance recompute all hashes from the journal and check them against the saved mark.
+// Hashes of trimmed records are kept.
 func (l *Log) Renew() {
 	l.advance.Lock()
 	defer l.advance.Unlock()
@@ -128,15 +129,14 @@ func (l *Log) Renew() {
 	l.mu.tree, l.mu.offset, l.mu.stored, l.floor = proof.Tree{}, 0, 0, 0
 }
 
-// Feed has Advance hand the records to an index as well.
+// Feed makes Advance also pass each record to x.
 func (l *Log) Feed(x *Index) {
 	l.advance.Lock()
 	defer l.advance.Unlock()
 	l.index = x
 }
 
-// Advance hashes what the journal has and the tree lacks, and says whether
-// something is left for another call.
+// Advance hashes a batch of new journal records and reports whether more may remain.
 func (l *Log) Advance() (more bool, err error) {
 	l.advance.Lock()
 	defer l.advance.Unlock()
@@ -165,7 +165,7 @@ func (l *Log) Advance() (more bool, err error) {
 		}
 		l.hashes = tree.AppendRecord(l.hashes, body, l.hasher)
 		if l.index != nil {
-			_ = l.index.take(seq, next, b) // Index.Advance comes upon the same, and tells
+			_ = l.index.take(seq, next, b) // Index.Advance hits the same error and reports it
 		}
 		from = next
 		bad = l.meets(&tree)
@@ -178,7 +178,7 @@ func (l *Log) Advance() (more bool, err error) {
 	if n == 0 {
 		return false, nil
 	}
-	if _, err := l.mu.file.WriteAt(l.hashes, stored*hashSize); err != nil { // nobody reads there yet
+	if _, err := l.mu.file.WriteAt(l.hashes, stored*hashSize); err != nil { // readers do not access this range yet
 		return false, fmt.Errorf("trail: shard %d: %w", l.shard, err)
 	}
 	l.mu.Lock()
@@ -187,7 +187,7 @@ func (l *Log) Advance() (more bool, err error) {
 	return n == passRecords, nil
 }
 
-// meets says whether the tree has the root that was durable at its size.
+// meets returns ErrAltered if t has the size of the saved mark but a different root.
 func (l *Log) meets(t *proof.Tree) error {
 	if t.Size != l.saved.Size {
 		return nil
@@ -198,16 +198,17 @@ func (l *Log) meets(t *proof.Tree) error {
 	return nil
 }
 
-// body is a journal record's canonical bytes, if it is the one expected.
+// body returns the canonical bytes of a journal record, after checking its shard and sequence
+// number.
 func (l *Log) body(b []byte, seq uint64) ([]byte, error) {
 	if len(b) > 0 && b[0] == 1 {
 		b = b[:max(0, len(b)-chainHash)]
 	}
 	if len(b) < recordHead {
-		return nil, fmt.Errorf("record %d is cut: %w", seq, ErrAltered)
+		return nil, fmt.Errorf("record %d is truncated: %w", seq, ErrAltered)
 	}
 	if s, n := binary.BigEndian.Uint32(b[1:]), binary.BigEndian.Uint64(b[5:]); s != l.shard || n != seq {
-		return nil, fmt.Errorf("record %d of shard %d stands where record %d belongs: %w", n, s, seq, ErrAltered)
+		return nil, fmt.Errorf("found record %d of shard %d in place of record %d: %w", n, s, seq, ErrAltered)
 	}
 	return b, nil
 }
@@ -223,19 +224,19 @@ func (l *Log) readLocked(indexes []int64) ([]tlog.Hash, error) {
 	out := make([]tlog.Hash, len(indexes))
 	for i, at := range indexes {
 		if at >= l.mu.stored {
-			return nil, fmt.Errorf("trail: shard %d: hash %d is not there yet", l.shard, at)
+			return nil, fmt.Errorf("trail: shard %d: hash %d has not been computed yet", l.shard, at)
 		}
 		if _, err := l.mu.file.ReadAt(out[i][:], at*hashSize); err != nil {
 			return nil, fmt.Errorf("trail: shard %d: %w", l.shard, err)
 		}
-		if out[i] == (tlog.Hash{}) { // never written: no hash is
+		if out[i] == (tlog.Hash{}) { // a hole in the file; real hashes are never zero
 			return nil, fmt.Errorf("trail: shard %d: hash %d: %w", l.shard, at, ErrGap)
 		}
 	}
 	return out, nil
 }
 
-// Kept says whether hashes, made anew, are those that are kept from an index on.
+// Kept reports whether hashes equal the stored hashes starting at index at.
 func (l *Log) Kept(at int64, hashes []byte) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -244,15 +245,15 @@ func (l *Log) Kept(at int64, hashes []byte) bool {
 	return err == nil && bytes.Equal(kept, hashes)
 }
 
-// Head is how far the tree reaches now.
+// Head returns the current tree head.
 func (l *Log) Head() proof.Head {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return proof.Head{Shard: l.shard, Size: l.mu.tree.Size, Root: l.mu.tree.Root()}
 }
 
-// HeadAt is the tree's head when it had size records: the beginning of what it
-// has now, or ErrHashes.
+// HeadAt returns the tree head at an earlier size. It returns ErrHashes if that head is not
+// consistent with the current one.
 func (l *Log) HeadAt(size uint64) (proof.Head, error) {
 	now := l.Head()
 	t, err := proof.EdgeOf(size, l)
@@ -267,14 +268,14 @@ func (l *Log) HeadAt(size uint64) (proof.Head, error) {
 	return h, err
 }
 
-// Bytes is what the tree takes on disk.
+// Bytes returns the tree's disk usage.
 func (l *Log) Bytes() int64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.mu.stored * hashSize
 }
 
-// Save makes what was hashed durable, so that it is not hashed again.
+// Save syncs the hashes and writes a new mark, so that a restart does not recompute them.
 func (l *Log) Save() error {
 	l.advance.Lock()
 	defer l.advance.Unlock()
@@ -283,7 +284,7 @@ func (l *Log) Save() error {
 	m := mark{Size: head.Size, Offset: l.mu.offset, Root: fmt.Sprintf("%x", head.Root[:])}
 	f := l.mu.file
 	l.mu.Unlock()
-	if m.Size <= l.saved.Size { // also while it is made anew: the old mark is to be met
+	if m.Size <= l.saved.Size { // during a rebuild, keep the old mark so that it is checked
 		return nil
 	}
 	if err := f.Sync(); err != nil {
@@ -300,15 +301,15 @@ func (l *Log) Save() error {
 	return nil
 }
 
-// Close saves and closes.
+// Close saves the log and closes its file.
 func (l *Log) Close() error {
 	return errors.Join(l.Save(), l.mu.file.Close())
 }
 
-// Remove deletes what was made of a shard's journal.
+// Remove deletes a shard's mark, hashes and index.
 func Remove(fs files.FS, dir string, shard uint32) error {
 	var errs []error
-	for _, kind := range []string{"tree", "hashes", "index"} { // the mark first: hashes without it count for nothing
+	for _, kind := range []string{"tree", "hashes", "index"} { // mark first: hashes without a mark are ignored
 		err := fs.Remove(filepath.Join(dir, fmt.Sprintf("%04d.%s", shard, kind)))
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			errs = append(errs, err)

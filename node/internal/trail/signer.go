@@ -21,12 +21,12 @@ import (
 	"github.com/quorate/quorate/node/internal/files"
 )
 
-// Signer has the node's key, and remembers on disk what it signed last.
+// Signer holds the node's signing key and persists the latest heads that it signed.
 type Signer struct {
 	cluster [16]byte
 	fs      files.FS
 	dir     string
-	key     string // the public one, in note's text form
+	key     string // public key, in the text format of package note
 	signer  note.Signer
 	mu      struct {
 		sync.Mutex
@@ -34,30 +34,28 @@ type Signer struct {
 	}
 }
 
-// ErrInconsistent says that a checkpoint is not of the log that was signed
-// before.
-var ErrInconsistent = errors.New("the checkpoint is not of the log this node signed before")
+// ErrInconsistent means that a checkpoint does not belong to the log that this node signed before.
+var ErrInconsistent = errors.New("the checkpoint is inconsistent with the log that this node signed before")
 
-// lastHead is a Head as it stands in the file "signed".
+// lastHead is the encoding of a Head in the file "signed".
 type lastHead struct {
 	Shard uint32 `json:"shard"`
 	Size  uint64 `json:"size"`
 	Root  []byte `json:"root"`
 }
 
-// errDamaged says that the key, or what it signed last, can't be read.
+// errDamaged means that the key file or the file of signed heads cannot be parsed.
 var errDamaged = errors.New("damaged")
 
-// OpenSigner reads the node's key below dir, or makes one at the first start.
-// A name is the node's ID; what a note's name can't have is replaced. A key that
-// is damaged, or does not know what it signed last, signs no more: it is set
-// aside for another.
+// OpenSigner loads the node's key from dir, or generates one on first start. The key name is
+// derived from the node ID, replacing characters that package note forbids. If the key or its
+// record of signed heads is damaged, OpenSigner moves both aside and generates a new key.
 func OpenSigner(fs files.FS, dir, nodeID string, raftID uint64, cluster [16]byte) (*Signer, error) {
 	s, err := openSigner(fs, dir, nodeID, raftID, cluster)
 	if !errors.Is(err, errDamaged) {
 		return s, err
 	}
-	for _, name := range []string{"key", "signed"} { // in this order: no key forgets what it signed
+	for _, name := range []string{"key", "signed"} { // key first: a key must never outlive its record of signed heads
 		path := filepath.Join(dir, name)
 		if merr := fs.Rename(path, path+".damaged"); merr != nil && !errors.Is(merr, os.ErrNotExist) {
 			return nil, errors.Join(err, merr)
@@ -88,7 +86,7 @@ func openSigner(fs files.FS, dir, nodeID string, raftID uint64, cluster [16]byte
 	}
 	s.key = public
 	if v, err := note.NewVerifier(public); err != nil || v.KeyHash() != s.signer.KeyHash() || v.Name() != s.signer.Name() {
-		return nil, fmt.Errorf("trail: key: %s: its two halves do not belong together: %w", path, errDamaged)
+		return nil, fmt.Errorf("trail: key: %s: the public and private keys do not match: %w", path, errDamaged)
 	}
 	return s, s.readLast()
 }
@@ -114,7 +112,7 @@ func newKey(nodeID string, raftID uint64) ([]byte, error) {
 	return []byte("PRIVATE+KEY+" + head + "+" + seed + "\n" + vkey + "\n"), nil
 }
 
-// Key is the public key: name+id+key.
+// Key returns the public key in the form name+id+key.
 func (s *Signer) Key() string { return s.key }
 
 func (s *Signer) readLast() error {
@@ -124,29 +122,29 @@ func (s *Signer) readLast() error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("trail: what was signed last: %w", err)
+		return fmt.Errorf("trail: reading the signed heads: %w", err)
 	}
 	var list []lastHead
 	if err := json.Unmarshal(b, &list); err != nil {
-		return fmt.Errorf("trail: what was signed last: %s: %w: %w", path, errDamaged, err)
+		return fmt.Errorf("trail: reading the signed heads: %s: %w: %w", path, errDamaged, err)
 	}
 	for _, h := range list {
 		if len(h.Root) != tlog.HashSize {
-			return fmt.Errorf("trail: what was signed last: %s: %w", path, errDamaged)
+			return fmt.Errorf("trail: reading the signed heads: %s: %w", path, errDamaged)
 		}
 		s.mu.last[h.Shard] = proof.Head{Shard: h.Shard, Size: h.Size, Root: tlog.Hash(h.Root)}
 	}
 	return nil
 }
 
-// Last is what was signed of each shard, the furthest.
+// Last returns the largest signed head of each shard.
 func (s *Signer) Last() []proof.Head {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.LastLocked()
 }
 
-// LastLocked is Last for an [Agrees], which Sign calls.
+// LastLocked is Last for use inside an [Agrees] callback, where Sign holds the lock.
 func (s *Signer) LastLocked() []proof.Head {
 	var out []proof.Head
 	for _, h := range s.mu.last {
@@ -155,25 +153,24 @@ func (s *Signer) LastLocked() []proof.Head {
 	return out
 }
 
-// Agrees says whether a shard's head is of the log that had the head before:
-// with own evidence (a tree), or with a proof that came along.
+// Agrees returns nil if head and last belong to the same log, as shown by a local tree or a
+// supplied proof.
 type Agrees func(last, head proof.Head) error
 
-// Sign signs a checkpoint's text if all its heads agree with what was signed
-// before, which is on disk before the signature is returned. The answer is a
-// signature line of the note.
+// Sign signs a checkpoint's text if agrees accepts all of its heads, and returns the note's
+// signature line. It persists the heads before it returns.
 func (s *Signer) Sign(text string, agrees Agrees) (string, error) {
 	c, err := proof.ParseCheckpoint(text)
 	if err != nil {
 		return "", fmt.Errorf("trail: %w", err)
 	}
 	if c.Cluster != s.cluster {
-		return "", fmt.Errorf("trail: the checkpoint is of cluster %x: %w", c.Cluster, ErrInconsistent)
+		return "", fmt.Errorf("trail: the checkpoint belongs to cluster %x: %w", c.Cluster, ErrInconsistent)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := map[uint32]proof.Head{}
-	for shard, h := range s.mu.last { // a shard that the maker has no replica of is not in its checkpoint
+	for shard, h := range s.mu.last { // keep the shards that this checkpoint omits
 		next[shard] = h
 	}
 	changed := false
@@ -212,7 +209,7 @@ func (s *Signer) writeLast(heads map[uint32]proof.Head) error {
 		err = s.fs.Replace(filepath.Join(s.dir, "signed"), append(b, '\n'))
 	}
 	if err != nil {
-		return fmt.Errorf("trail: what was signed last: %w", err)
+		return fmt.Errorf("trail: saving the signed heads: %w", err)
 	}
 	return nil
 }

@@ -1,13 +1,13 @@
-// Package report makes one page of what rule packs decided in a month, for who has to
-// answer for it, and for strangers who check it.
+// Package report generates a verifiable HTML report of the rule pack decisions in a month, for
+// compliance owners and outside auditors.
 //
-// [Write] reads an export of the audit log once, in memory that does not grow with it:
+// [Write] reads an audit log export once, in bounded memory:
+//   - scan.go hashes every record and compares the trees with the signed checkpoint.
+//   - sorter.go sorts the records of the actions in scope on disk, by action time.
+//   - page.go builds one row per action from its records.
+//   - proof.go embeds the records and their Merkle paths in the row.
 //
-//	scan.go    hashes every record, and compares the trees with the signed checkpoint
-//	sorter.go  keeps the records of the actions in scope in files, by the time of the action
-//	page.go    makes a row of each action, from its records alone
-//	proof.go   puts records and their Merkle paths into the row; [Verify] checks a page
-//
-// A row says nothing but what its records say, so Verify makes each row anew from the
-// records that are proved, and compares.
+// A row depends only on its records, so [Verify] rebuilds each row from the proved records and
+// compares it with the page. Changing the text of a row would make existing reports fail
+// verification.
 package report

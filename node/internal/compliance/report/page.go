@@ -14,15 +14,15 @@ import (
 	"github.com/quorate/quorate/node/internal/compliance"
 )
 
-// telling are the verbs of records that a row is made of. So are those that begin a task
-// or end it.
+// telling lists the verbs of the records that contribute to a row. Records that create or finish a
+// task also contribute.
 var telling = []string{ledger.VerbCompliance, ledger.VerbApprove, ledger.VerbReject, ledger.VerbHold, ledger.VerbResolve}
 
 func tells(r *ledger.Record) bool {
 	return slices.Contains(telling, r.Verb) || r.From == 0 && r.To != 0 || r.To != r.From && (r.To.Terminal() || r.To == ledger.StateUnknown)
 }
 
-// row is what an action's records say.
+// row summarizes an action's records. Verify compares its text, so the wording must not change.
 type row struct {
 	at                 time.Time
 	what, fleet, class string
@@ -86,7 +86,7 @@ func (a *action) row() row {
 	return x
 }
 
-// html writes the row's cells.
+// html renders the row's cells.
 func (x *row) html() string {
 	var b strings.Builder
 	cell := func(parts ...string) {
@@ -108,30 +108,30 @@ func (x *row) html() string {
 	return b.String()
 }
 
-// text keeps what somebody wrote from being anything else.
+// text escapes untrusted text for HTML and replaces control characters.
 func text(s string) string {
 	return html.EscapeString(strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) || r >= 0x202a && r <= 0x202e || r >= 0x2066 && r <= 0x2069 { // the last two turn text round
+		if unicode.IsControl(r) || r >= 0x202a && r <= 0x202e || r >= 0x2066 && r <= 0x2069 { // the two ranges are bidirectional controls
 			return unicode.ReplacementChar
 		}
 		return r
 	}, s))
 }
 
-// A row's line is its proofs between the first two, and its cells.
+// A row is one line: rowStart, the proofs, rowMiddle, then the cells.
 const (
 	rowStart  = `<tr data-proof="`
 	rowMiddle = `">`
 )
 
-// The signed checkpoint stands between the first two; the last is behind the rows.
+// signedStart and signedEnd enclose the signed checkpoint. pageEnd follows the last row.
 const (
 	signedStart = `<pre id="checkpoint">`
 	signedEnd   = `</pre>`
 	pageEnd     = `</tbody>`
 )
 
-// generator names the form of the page: Verify knows it.
+// generator identifies the page format for Verify.
 const generator = `<meta name="generator" content="quorate compliance report 1">`
 
 const style = `<style>:root{color-scheme:light dark;--soft:#5b6b66;--line:#cfd8d5}@media(prefers-color-scheme:dark){:root{--soft:#9fb0aa;--line:#33413d}}
@@ -140,7 +140,7 @@ p{max-width:46rem;margin:.5rem 0}table{border-collapse:collapse;width:100%;font-
 th{white-space:nowrap;position:sticky;top:0;background:Canvas}td:last-child,pre{font:.75rem/1.5 ui-monospace,monospace;color:var(--soft)}td:nth-child(6){font-weight:600}pre{overflow:auto}dt{font-weight:600}dd{margin:0 0 .5rem}
 .wide{overflow-x:auto}body{display:flex;flex-direction:column}.check{order:1;min-width:0}@media print{th{position:static}}</style>`
 
-// page writes the page around the rows.
+// page writes the HTML document that contains the rows.
 func (c *Config) page(out io.Writer, rows io.Reader, sum *Summary) error {
 	about := cmp.Or(c.Regulation, "All rule packs")
 	when := c.From.Format("2 January 2006") + " to " + c.To.Add(-time.Second).Format("2 January 2006")
@@ -150,15 +150,15 @@ func (c *Config) page(out io.Writer, rows io.Reader, sum *Summary) error {
 	}
 	e := &sticky{w: out}
 	e.say("<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">%s<meta name=\"viewport\" content=\"width=device-width\"><title>%s, %s</title>%s</head><body>\n", generator, text(about), when, style)
-	e.say("<h1>%s: %s in scope, %d refused, %d decided by people, %d with something missing.</h1>\n", text(about), plural(sum.Actions, "action"), sum.Refused, sum.Approved, sum.Lacks)
-	e.say("<p>%s, %s. Made from an audit log of %s, each of which was hashed and compared with the signed head below. This page is a record of what was decided. It is no legal advice, and no certificate.</p>\n", when, text(fleet), plural(int(sum.Records), "record"))
+	e.say("<h1>%s: %s in scope, %d refused, %d decided by people, %d with missing evidence.</h1>\n", text(about), plural(sum.Actions, "action"), sum.Refused, sum.Approved, sum.Lacks)
+	e.say("<p>%s, %s. Generated from an audit log of %s, each hashed and checked against the signed checkpoint below. This report records decisions; it is not legal advice or a certification.</p>\n", when, text(fleet), plural(int(sum.Records), "record"))
 	c.required(e)
-	e.say("<section class=\"check\">\n<h2>Check it yourself</h2>\n<p>Rows carry the records that they are made of, with the path of each to this signed head of the log. Get the cluster’s keys from somebody you trust, save them as <code>keys</code>, and run <code>quorate ledger verify PAGE --keys keys</code>. It needs no network.")
+	e.say("<section class=\"check\">\n<h2>Verify this report</h2>\n<p>Each row embeds its audit records and their Merkle proofs for this signed checkpoint. Get the cluster’s public keys from a trusted source, save them as <code>keys</code>, and run <code>quorate ledger verify PAGE --keys keys</code>. Verification works offline.")
 	if left := sum.Actions - c.Proofs; left > 0 {
-		e.say(" Proofs are left out of the last %s: <code>quorate ledger prove SHARD/SEQ</code> gives that of a record, and <code>--proofs</code> makes a larger page.", plural(left, "action"))
+		e.say(" Proofs are omitted for the last %s. Run <code>quorate ledger prove SHARD/SEQ</code> to prove one record, or raise <code>--proofs</code> to include more.", plural(left, "action"))
 	}
-	e.say("</p>\n%s%s%s\n<p>The cluster says that its keys are these:</p>\n<pre>%s</pre>\n</section>\n", signedStart, html.EscapeString(string(c.Checkpoint)), signedEnd, html.EscapeString(c.Keys))
-	e.say("<h2>Actions</h2>\n<div class=\"wide\"><table><thead><tr><th>Asked for (UTC)<th>Action, fleet, data<th>What the rules decided<th>Who approved<th>Outcome<th>Missing<th>Task, records</thead><tbody>\n")
+	e.say("</p>\n%s%s%s\n<p>Public keys as reported by the cluster:</p>\n<pre>%s</pre>\n</section>\n", signedStart, html.EscapeString(string(c.Checkpoint)), signedEnd, html.EscapeString(c.Keys))
+	e.say("<h2>Actions</h2>\n<div class=\"wide\"><table><thead><tr><th>Requested (UTC)<th>Action, fleet, data<th>Rule decision<th>Approved by<th>Outcome<th>Missing<th>Task, records</thead><tbody>\n")
 	if e.err == nil {
 		_, e.err = io.Copy(out, rows)
 	}
@@ -166,7 +166,7 @@ func (c *Config) page(out io.Writer, rows io.Reader, sum *Summary) error {
 	return e.err
 }
 
-// required lists what auditors ask for and no log has.
+// required lists the evidence that the rules require but the audit log cannot supply.
 func (c *Config) required(e *sticky) {
 	var list []string
 	for _, p := range c.Packs {
@@ -175,7 +175,7 @@ func (c *Config) required(e *sticky) {
 		}
 		x, err := compliance.Stored(p.Name, []byte(p.Text))
 		if err != nil {
-			continue // a newer release entered it
+			continue // stored by a newer release
 		}
 		for i := range x.Rules {
 			for _, w := range x.Rules[i].Required {
@@ -186,11 +186,11 @@ func (c *Config) required(e *sticky) {
 		}
 	}
 	if len(list) > 0 {
-		e.say("<h2>To be brought by you</h2>\n<p>The rules ask for these as well. The audit log does not have them.</p>\n<dl>%s</dl>\n", strings.Join(slices.Compact(list), ""))
+		e.say("<h2>Additional evidence required</h2>\n<p>The rules also require the following evidence, which is not in the audit log.</p>\n<dl>%s</dl>\n", strings.Join(slices.Compact(list), ""))
 	}
 }
 
-// sticky keeps the first error of many writes.
+// sticky is a writer that remembers its first error and then stops writing.
 type sticky struct {
 	w   io.Writer
 	err error

@@ -41,8 +41,8 @@ func (t *tree) ReadHashes(at []int64) ([]tlog.Hash, error) {
 	return out, nil
 }
 
-// prove writes an action's records, each with its path to the signed head: base64, with a
-// comma between the two and a space behind.
+// prove encodes an action's records with their inclusion proofs. Each entry is the record and its
+// Merkle path in base64, separated by a comma and followed by a space.
 func (s *scan) prove(a *action) (string, error) {
 	var b []byte
 	for i, r := range a.records {
@@ -61,21 +61,21 @@ func (s *scan) prove(a *action) (string, error) {
 	return string(b), nil
 }
 
-// Verified is what a page was found to hold.
+// Verified is the result of verifying a report.
 type Verified struct {
-	Actions, Bare int // rows with proofs, and without
+	Actions, Bare int // rows with and without proofs
 	Records       int
-	By            []string // who signed
+	By            []string // signers of the checkpoint
 }
 
-// IsPage says whether a file begins as a page does.
+// IsPage reports whether start is the beginning of a compliance report.
 func IsPage(start []byte) bool { return bytes.Contains(start, []byte(generator)) }
 
-// PageStart is how much of a file IsPage has to see.
+// PageStart is the number of leading bytes that IsPage needs.
 const PageStart = 256
 
-// Verify checks each row that carries proofs: its records are in the signed log, and it
-// says what they say. Keys and need are those of [proof.Open].
+// Verify checks every row that has proofs: its records must be in the signed log, and its text must
+// match them. keys and need are passed to [proof.Open].
 func Verify(page io.Reader, keys []string, need int) (v Verified, err error) {
 	in := bufio.NewReaderSize(page, 1<<20)
 	signed, err := checkpoint(in)
@@ -90,7 +90,7 @@ func Verify(page io.Reader, keys []string, need int) (v Verified, err error) {
 	for n := 1; ; n++ {
 		line, err := in.ReadString('\n')
 		if errors.Is(err, io.EOF) {
-			return v, errors.New("the page is cut off")
+			return v, errors.New("the report is truncated")
 		}
 		if err != nil {
 			return v, err
@@ -113,20 +113,20 @@ func Verify(page io.Reader, keys []string, need int) (v Verified, err error) {
 			return v, fmt.Errorf("row %d: %w", n, err)
 		}
 		if r := a.row(); r.html() != strings.TrimRight(says, "\r\n") {
-			return v, fmt.Errorf("row %d says something else than its records", n)
+			return v, fmt.Errorf("row %d does not match its records", n)
 		}
 		v.Actions++
 		v.Records += len(a.records)
 	}
 }
 
-// checkpoint reads up to the signed one, and it.
+// checkpoint skips to the report's signed checkpoint and returns it.
 func checkpoint(in *bufio.Reader) ([]byte, error) {
 	var b strings.Builder
 	for found := false; ; {
 		line, err := in.ReadString('\n')
 		if err != nil || b.Len() > proof.MaxCheckpointBytes {
-			return nil, errors.New("the page has no checkpoint")
+			return nil, errors.New("the report has no checkpoint")
 		}
 		if rest, is := strings.CutPrefix(line, signedStart); is {
 			found, line = true, rest
@@ -140,7 +140,7 @@ func checkpoint(in *bufio.Reader) ([]byte, error) {
 	}
 }
 
-// proved reads a row's records, each of which has to be in the signed log.
+// proved decodes a row's records and verifies that each is in the signed log.
 func proved(proofs string, cp *proof.Checkpoint) (*action, error) {
 	a := &action{}
 	for item := range strings.FieldsSeq(proofs) {
@@ -160,10 +160,10 @@ func proved(proofs string, cp *proof.Checkpoint) (*action, error) {
 		}
 		head, ok := cp.Head(r.Shard)
 		if !ok || r.Seq == 0 || r.Seq > head.Size || tlog.CheckRecord(path, int64(head.Size), head.Root, int64(r.Seq-1), proof.Leaf(body)) != nil {
-			return nil, fmt.Errorf("record %d/%d is not in the log that was signed", r.Shard, r.Seq)
+			return nil, fmt.Errorf("record %d/%d is not in the signed log", r.Shard, r.Seq)
 		}
 		if len(a.records) > 0 && r.Task != a.id {
-			return nil, fmt.Errorf("record %d/%d is about another task", r.Shard, r.Seq)
+			return nil, fmt.Errorf("record %d/%d belongs to another task", r.Shard, r.Seq)
 		}
 		a.id, a.records = r.Task, append(a.records, r)
 	}

@@ -14,26 +14,26 @@ import (
 	"github.com/quorate/quorate/node/internal/compliance"
 )
 
-// Config says what a page is about.
+// Config defines the scope and inputs of a report.
 type Config struct {
-	Regulation string    // as people call it; empty: whatever rules were asked about
-	Fleet      string    // empty: all
-	From, To   time.Time // when actions were asked for
-	Proofs     int       // so many actions, from the first on, carry their proofs
-	Checkpoint []byte    // signed; the export was made for it
-	Keys       string    // of those who sign, a line each
+	Regulation string    // common name; empty selects every evaluated pack
+	Fleet      string    // empty selects all fleets
+	From, To   time.Time // range of submission times
+	Proofs     int       // number of actions, from the first, that include proofs
+	Checkpoint []byte    // signed checkpoint that the export covers
+	Keys       string    // signers' public keys, one per line
 	Packs      []api.RulePack
-	Dir        string // for what does not fit into memory; default the system's
+	Dir        string // for temporary files; defaults to the system's
 }
 
-// Summary is what a page has.
+// Summary holds the totals of a report.
 type Summary struct {
 	Records                           uint64 // read and hashed
 	Actions, Refused, Approved, Lacks int
 }
 
-// Write reads an export and writes the page. An export that is not what the checkpoint
-// signs is refused.
+// Write reads an audit log export and writes the report to out. It fails if the export does not
+// match the checkpoint.
 func Write(out io.Writer, export io.Reader, c Config) (sum Summary, err error) {
 	text, _, _ := strings.Cut(string(c.Checkpoint), "\n\n")
 	cp, err := proof.ParseCheckpoint(text + "\n")

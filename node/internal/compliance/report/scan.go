@@ -25,7 +25,7 @@ type scan struct {
 	c       *Config
 	in      *bufio.Reader
 	cp      *proof.Checkpoint
-	packs   []string // that are about the regulation
+	packs   []string // packs that match the regulation
 	scope   filter
 	sorter  sorter
 	records uint64
@@ -34,12 +34,12 @@ type scan struct {
 	long    []byte
 }
 
-// tree has the hashes of a shard's records in a file, for proofs.
+// tree stores the hashes of a shard's records in a file, for building proofs.
 type tree struct {
 	proof.Tree
-	file  *os.File // nil: no proofs are wanted
+	file  *os.File // nil if no proofs are requested
 	out   *bufio.Writer
-	base  int64 // index of the file's first hash, in the order of package tlog
+	base  int64 // tlog storage index of the file's first hash
 	peaks map[int64]tlog.Hash
 }
 
@@ -52,8 +52,8 @@ func (s *scan) close() {
 	s.sorter.close()
 }
 
-// ErrExport says that an export is not what its checkpoint signs.
-var ErrExport = errors.New("the export is not what its checkpoint signs")
+// ErrExport means that an export does not match its checkpoint.
+var ErrExport = errors.New("the export does not match its checkpoint")
 
 func (s *scan) run(dir string) error {
 	line, err := s.line()
@@ -62,7 +62,7 @@ func (s *scan) run(dir string) error {
 	}
 	var h proof.Header
 	if json.Unmarshal(line, &h) != nil || h.Format != proof.ExportFormat || len(h.Shards) != len(s.cp.Shards) {
-		return fmt.Errorf("%w: its first line is of another one", ErrExport)
+		return fmt.Errorf("%w: the header is invalid or belongs to another export", ErrExport)
 	}
 	s.trees = map[uint32]*tree{}
 	for _, x := range h.Shards {
@@ -73,7 +73,7 @@ func (s *scan) run(dir string) error {
 	return nil
 }
 
-// line reads one, without its line feed.
+// line returns the next line without its line ending.
 func (s *scan) line() ([]byte, error) {
 	b, err := s.in.ReadSlice('\n')
 	if errors.Is(err, bufio.ErrBufferFull) {
@@ -85,7 +85,7 @@ func (s *scan) line() ([]byte, error) {
 		b = append(s.long, b...)
 	}
 	if errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("%w: it ends too soon", ErrExport)
+		return nil, fmt.Errorf("%w: the export is truncated", ErrExport)
 	}
 	return bytes.TrimRight(b, "\r\n"), err
 }
@@ -113,7 +113,7 @@ func (s *scan) section(dir string, x *proof.Section) error {
 			return err
 		}
 		rest, is := bytes.CutPrefix(line, []byte(`{"bytes":"`))
-		if !is { // the root so far
+		if !is { // an intermediate root, not a record
 			continue
 		}
 		end := max(bytes.IndexByte(rest, '"'), 0)
@@ -140,7 +140,8 @@ func (s *scan) section(dir string, x *proof.Section) error {
 	return nil
 }
 
-// begin takes the tree of what is in archives.
+// begin initializes the tree from the frontier of the archived records, and reports whether the
+// frontier is valid.
 func (t *tree) begin(frontier []string) bool {
 	at := uint64(0)
 	for level := 63; level >= 0; level-- {
@@ -161,7 +162,7 @@ func (t *tree) begin(frontier []string) bool {
 	return len(t.Peaks) == len(frontier)
 }
 
-// Where a record has what decides whether it is looked at (ledger/record.go).
+// Offsets of the record header fields used to filter without decoding (see ledger/record.go).
 const (
 	atTime, atTask, atFrom, atTo = 21, 29, 46, 47
 	headBytes                    = 49
@@ -169,8 +170,8 @@ const (
 
 var asked = []byte(ledger.VerbCompliance)
 
-// take keeps the record if it is about an action in scope. Most are not, and are not
-// even decoded.
+// take keeps the current record if it belongs to an action in scope. It skips most others without
+// decoding them.
 func (s *scan) take() error {
 	b := s.body
 	if len(b) < headBytes {
@@ -191,7 +192,7 @@ func (s *scan) take() error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrExport, err)
 	}
-	if r.Pack == compliance.Ranking { // it says who got the task, not whether it may be done
+	if r.Pack == compliance.Ranking { // records the choice of agent, not a rule decision
 		return nil
 	}
 	if !known {
@@ -206,7 +207,7 @@ func (s *scan) take() error {
 	return s.sorter.add(id, b)
 }
 
-// about says whether a record puts its action into scope.
+// about reports whether a record puts its action in scope.
 func (s *scan) about(r *ledger.Record) bool {
 	if s.c.Fleet != "" && r.Fleet != s.c.Fleet {
 		return false
@@ -219,11 +220,10 @@ func (s *scan) about(r *ledger.Record) bool {
 	return slices.ContainsFunc(r.Regulations, func(ref string) bool { return compliance.Covers(ref, s.c.Regulation) })
 }
 
-// filter knows the tasks in scope of one shard, and takes a few others for them, which
-// are left out later.
+// filter is a Bloom filter of one shard's in-scope tasks. The sorter discards false positives.
 type filter struct{ bits []uint64 }
 
-const filterBits = 1 << 27 // 16 MiB: with a million tasks, one in 4,000 others
+const filterBits = 1 << 27 // 16 MiB; 1 false positive in 4,000 with a million tasks
 
 func (f *filter) clear() {
 	if f.bits == nil {

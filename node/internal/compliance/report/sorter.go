@@ -14,17 +14,17 @@ import (
 )
 
 const (
-	sortFiles  = 128      // the period is cut into so many parts
-	partBytes  = 32 << 20 // of records are in memory at once
-	mostOfTask = 64       // records of one action that a page has
+	sortFiles  = 128      // number of partitions of the report period
+	partBytes  = 32 << 20 // record bytes held in memory at once
+	mostOfTask = 64       // maximum records per action
 )
 
-// sorter keeps records in files, by when their task was made, so that the tasks come out
-// in order.
+// sorter partitions records into files by task creation time, so that tasks can be read back in
+// order.
 type sorter struct {
 	dir      string
 	from, to int64
-	wanted   func(*ledger.Record) bool // an action has such a record
+	wanted   func(*ledger.Record) bool // an action is kept if any of its records matches
 	files    [sortFiles]*part
 }
 
@@ -62,15 +62,15 @@ func (s *sorter) add(id ledger.TaskID, body []byte) error {
 	return err
 }
 
-// action is a task with the records that tell about it.
+// action is a task and its relevant records.
 type action struct {
 	id      ledger.TaskID
 	records []*ledger.Record
 	bodies  [][]byte
 }
 
-// each gives the actions, the oldest first. A part with too much of them is read several
-// times, for some of its tasks each.
+// each calls fn for every action, oldest first. A partition larger than partBytes is read in
+// several passes, each covering a subset of its tasks, and is ordered only within a pass.
 func (s *sorter) each(fn func(*action) error) error {
 	for _, p := range s.files {
 		if p == nil {
@@ -129,7 +129,7 @@ func (s *sorter) read(p *part, turns, turn uint64) ([]*action, error) {
 	}
 	var list []*action
 	for _, a := range tasks {
-		if slices.ContainsFunc(a.records, s.wanted) { // the filter takes others for them
+		if slices.ContainsFunc(a.records, s.wanted) { // drop the Bloom filter's false positives
 			list = append(list, a)
 		}
 	}
