@@ -189,7 +189,7 @@ func (n *Identities) fresh(raw json.RawMessage, agentID string) bool {
 }
 
 // known reports whether the caller may change the agent's key without a signature. That holds for
-// an admin, for a token scoped to the agent, and when authentication is off.
+// an admin, for a token scoped to the agent, and for an in-process caller.
 func known(ctx context.Context, agentID string) bool {
 	c := api.CallerOf(ctx)
 	return c.Known == "" || slices.Contains(c.Roles, api.RoleAdmin) || c.Proven() && len(c.Agents) > 0 && c.SpeaksFor(agentID)
