@@ -2,11 +2,10 @@ package ledger
 
 import "unicode/utf8"
 
-// The JSON that the ledger itself reads and writes. It has its own reader and
-// writer because a library's may change what it accepts, and a log must decide
-// the same for ever.
+// The ledger has its own JSON reader and writer. A library's parser may change between releases,
+// and replaying a log must always give the same result.
 
-// answer is what a verify task found out.
+// answer is the verdict of a verify task.
 type answer uint8
 
 const (
@@ -20,9 +19,9 @@ var answerNames = []string{"can't tell", "yes", "no", "partly"}
 
 func (a answer) String() string { return word(answerNames, uint8(a)) }
 
-// readAnswer reads a verify task's result: true, false, "yes", "no",
-// "partial", or an object whose member "happened" is one of these, and whose
-// member "result", if any, becomes the task's. Anything else can't tell.
+// readAnswer parses a verify task's result: true, false, "yes", "no", "partial", or an object with
+// one of these in its "happened" member. The object's optional "result" member becomes the verified
+// task's result. Any other input gives answerCantTell.
 func readAnswer(result []byte) (answer, []byte) {
 	b := skipSpace(result)
 	if len(b) == 0 || b[0] != '{' {
@@ -40,8 +39,8 @@ func readAnswer(result []byte) (answer, []byte) {
 	return says, value
 }
 
-// eachMember calls fn with the members of the object that b begins with, names as they are
-// written.
+// eachMember calls fn for each member of the JSON object at the start of b. Names keep their quotes
+// and escapes.
 func eachMember(b []byte, fn func(name string, value []byte)) {
 	for b = skipSpace(b[1:]); len(b) > 0 && b[0] == '"'; {
 		n := jsonLength(b)
@@ -61,7 +60,8 @@ func eachMember(b []byte, fn func(name string, value []byte)) {
 	}
 }
 
-// plainText is what a JSON string says; escapes by number stay as they are.
+// plainText unquotes a JSON string. Escaped whitespace becomes a space, and \u escapes are left
+// unchanged.
 func plainText(b []byte) (string, bool) {
 	if len(b) < 2 || b[0] != '"' {
 		return "", false
@@ -107,8 +107,8 @@ func skipSpace(b []byte) []byte {
 	return b
 }
 
-// jsonLength is how long the JSON value at the beginning of b is, 0 if it has
-// no end. It trusts that the whole is JSON: only where it ends matters.
+// jsonLength returns the length of the JSON value at the start of b, or 0 if the value is
+// unterminated. It does not validate the value.
 func jsonLength(b []byte) int {
 	depth := 0
 	for i := 0; i < len(b); i++ {
@@ -146,8 +146,7 @@ func jsonLength(b []byte) int {
 
 func appendJSON(dst []byte, a, b string) []byte { return append(append(dst, a...), b...) }
 
-// appendQuoted writes s as a JSON string; bytes that are no text become
-// U+FFFD.
+// appendQuoted appends s as a JSON string. Invalid UTF-8 becomes U+FFFD.
 func appendQuoted(dst []byte, s string) []byte {
 	const hex = "0123456789abcdef"
 	dst = append(dst, '"')

@@ -17,7 +17,7 @@ func (t *Tasks) submit(r *reader) Outcome {
 	if o := t.admissible(id, &v); o.Code != OK {
 		return o
 	}
-	switch { // they need terms: see Declare
+	switch { // these features require Terms; see Declare
 	case v.guarantee == ExactlyOnce:
 		return Outcome{Code: NotYetSupported, ID: id, Detail: "guarantee exactly_once"}
 	case len(v.after) > 0:
@@ -61,7 +61,7 @@ func (t *Tasks) submit(r *reader) Outcome {
 	return e.outcome(OK, false)
 }
 
-// replay answers a submit whose key (or ID) is known.
+// replay returns the outcome of a submit whose idempotency key or ID already exists.
 func replay(e *entry, request *[32]byte) Outcome {
 	if e.request != *request {
 		return e.outcome(KeyReused, false)
@@ -69,7 +69,7 @@ func replay(e *entry, request *[32]byte) Outcome {
 	return e.outcome(OK, true)
 }
 
-// admissible checks what does not depend on the state.
+// admissible runs the checks on a spec that do not depend on ledger state.
 func (t *Tasks) admissible(id TaskID, v *specView) Outcome {
 	bad := ""
 	switch {
@@ -102,17 +102,17 @@ func (t *Tasks) admissible(id TaskID, v *specView) Outcome {
 	return Outcome{}
 }
 
-// claim is what complete and fail say of themselves.
+// claim identifies the lease that a holder's command, such as Complete or Fail, acts under.
 type claim struct {
 	verb        string
 	agent, node string
 	epoch       uint64
 	as          ending
-	result      []byte // complete
+	result      []byte // set by Complete only
 }
 
-// claimed finds the task of a claim and says whether it stands. If e is nil
-// the outcome answers the command.
+// claimed looks up the task and validates the claim against it. If the returned entry is nil, the
+// caller must return the outcome unchanged.
 func (t *Tasks) claimed(id TaskID, c claim) (uint32, *entry, Outcome) {
 	if c.agent == "" || max(len(c.agent), len(c.node)) > maxNameBytes {
 		return 0, nil, Outcome{Code: Invalid, ID: id, Detail: "the agent's name is missing, or a name is too long"}
@@ -129,9 +129,9 @@ func (t *Tasks) claimed(id TaskID, c claim) (uint32, *entry, Outcome) {
 		}
 		return 0, nil, e.outcome(OK, true)
 	case e.x != nil && e.logged() && c.epoch > e.epoch:
-		return 0, nil, t.refuse(e, StaleLease, c) // the log gives these epochs: nobody was given that one
+		return 0, nil, t.refuse(e, StaleLease, c) // the ledger assigns this task's epochs and never issued this one
 	case e.x != nil && (e.state == StateAwaitingApproval || len(e.x.Waits) > 0):
-		return 0, nil, t.refuse(e, BadState, c) // nobody can hold it yet
+		return 0, nil, t.refuse(e, BadState, c) // the task cannot be leased yet
 	case c.epoch <= e.epoch:
 		return 0, nil, t.refuse(e, StaleLease, c)
 	case e.state.Terminal():
@@ -140,7 +140,7 @@ func (t *Tasks) claimed(id TaskID, c claim) (uint32, *entry, Outcome) {
 	return i, e, Outcome{}
 }
 
-// refuse turns a claim down and records it.
+// refuse rejects a claim and records the rejection.
 func (t *Tasks) refuse(e *entry, code Code, c claim) Outcome {
 	t.rec = Record{Verb: VerbRefused, Agent: c.agent, Actor: c.node, Epoch: c.epoch, Code: code, Detail: c.verb}
 	t.record(e, e.state, e.state)
@@ -218,11 +218,11 @@ func (t *Tasks) expire(c *Expire) Outcome {
 func (t *Tasks) endAttempt(e *entry, agent string, epoch uint64, as ending) {
 	e.agent, e.epoch, e.ended = agent, epoch, as
 	if e.attempts++; e.attempts == 0 {
-		e.attempts-- // 2^32 attempts: the count stays
+		e.attempts-- // saturate instead of overflowing
 	}
 }
 
-// afterFailure is where a task goes whose attempt failed, with its times set.
+// afterFailure returns the task's next state after a failed attempt and sets its retry times.
 func (t *Tasks) afterFailure(e *entry, retryable bool) State {
 	p := e.retryPolicy()
 	e.notBefore = 0
@@ -237,10 +237,10 @@ func (t *Tasks) afterFailure(e *entry, retryable bool) State {
 	return StateReady
 }
 
-// maxDelayMillis keeps every sum of times far from overflow: ten years.
+// maxDelayMillis caps delays at ten years, so that time arithmetic cannot overflow.
 const maxDelayMillis = 10 * 365 * 24 * 3600 * 1000
 
-// delayMillis is how long to wait after the n-th failed attempt.
+// delayMillis returns the backoff after the n-th failed attempt.
 func (p *RetryPolicy) delayMillis(n uint32) int64 {
 	limit := int64(maxDelayMillis)
 	if p.MaxDelayMillis > 0 {
@@ -277,8 +277,8 @@ func (t *Tasks) due(id TaskID) Outcome {
 	return e.outcome(OK, false)
 }
 
-// timeout ends a task whose deadline has passed; held says who performs it, if the
-// log does not.
+// timeout finishes a task whose deadline has passed. held describes the task's lease if that lease
+// is not in the log.
 func (t *Tasks) timeout(id TaskID, held *Interrupt) Outcome {
 	i, e := t.find(id)
 	switch {
@@ -294,7 +294,7 @@ func (t *Tasks) timeout(id TaskID, held *Interrupt) Outcome {
 	e.notBefore = 0
 	agent, epoch := t.cutOff(e)
 	t.rec = Record{Verb: VerbTimeout, Agent: agent, Epoch: epoch}
-	if x := e.x; x != nil && e.epoch > 0 && x.Terms.Rollback.Declared() && (x.Terms.OnFailure || x.Undo) { // it was begun: what it did is undone
+	if x := e.x; x != nil && e.epoch > 0 && x.Terms.Rollback.Declared() && (x.Terms.OnFailure || x.Undo) { // an attempt started, so roll back its effect
 		e.err = "the deadline passed"
 		t.undoBegun(i, e, false)
 		return e.outcome(OK, false)
@@ -340,7 +340,7 @@ func (t *Tasks) retry(c *Retry) Outcome {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: "the name of who asks is too long"}
 	}
 	i, e := t.find(c.ID)
-	if e != nil && i == 0 { // awaited looks for another one
+	if e != nil && i == 0 { // copy: awaited calls find, which overwrites t.scratch
 		own := *e
 		e = &own
 	}
@@ -350,7 +350,7 @@ func (t *Tasks) retry(c *Retry) Outcome {
 	case e.ended == endErased, e.state != StateFailed && e.state != StateTimedOut && e.state != StateCancelled, e.x != nil && (e.x.Stuck || e.x.Role == RoleSaga), !t.awaited(e):
 		return e.outcome(BadState, false)
 	}
-	if i == 0 { // it had left memory
+	if i == 0 { // reload from the checkpoint
 		i, e = t.keep(e)
 	}
 	e.attempts, e.result, e.notBefore = 0, nil, 0
@@ -359,10 +359,10 @@ func (t *Tasks) retry(c *Retry) Outcome {
 	}
 	if e.x != nil {
 		if e.x.Waits, e.x.Cancel, e.x.Undo = nil, false, false; e.x.Role != RoleCheck {
-			e.x.Approvals = nil // what was approved has ended
+			e.x.Approvals = nil // a retry needs new approvals
 		}
 	}
-	if t.journal.rules >= Format2 && e.x != nil && e.ready == 0 && e.epoch == 0 { // it has never come past those it waits for
+	if t.journal.rules >= Format2 && e.x != nil && e.ready == 0 && e.epoch == 0 { // its dependencies were never satisfied
 		var v specView
 		r := newReader(e.spec)
 		v.read(&r)
@@ -391,8 +391,7 @@ func (t *Tasks) refused(c *Refused) Outcome {
 	return e.outcome(OK, false)
 }
 
-// retryPolicy reads it from the spec: it is wanted only when an attempt
-// fails.
+// retryPolicy decodes the policy from the spec on demand, because only failed attempts need it.
 func (e *entry) retryPolicy() RetryPolicy {
 	r := newReader(e.spec[4:])
 	return RetryPolicy{Backoff: Backoff(e.spec[2]), MaxRetries: r.uint32(), InitialDelayMillis: r.int(), MaxDelayMillis: r.int()}

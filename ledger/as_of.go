@@ -1,10 +1,10 @@
 package ledger
 
-// A request that ends a reservation, a candidacy or a registration can be delayed, on its
-// way to the cluster or between nodes, until its sender has acquired the same thing again.
-// Each of them therefore has a revision: the log index of the last command that requested
-// it. The AsOf commands carry a log index that was read before they were first sent, and
-// leave anything with a later revision alone.
+// A request to release a reservation, withdraw a candidacy or deregister an agent can be delayed in
+// the network until after its sender has acquired the same resource again. Each such resource
+// therefore has a revision: the log index of the last command that requested it. An AsOf command
+// carries a log index read before the command was first sent, and ignores resources with a later
+// revision.
 
 const (
 	kindUnreserveAsOf       kind = 170
@@ -21,7 +21,8 @@ func (j *journal) revision(index uint64) uint64 {
 	return index
 }
 
-// appendRevision ends a row with a revision. Rows without one keep their released encoding.
+// appendRevision appends a revision to a row. Revision 0 is omitted, so such rows keep their
+// released encoding.
 func appendRevision(dst []byte, revision uint64) []byte {
 	if revision == 0 {
 		return dst

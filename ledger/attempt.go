@@ -7,7 +7,7 @@ const (
 	kindResolveAttempt
 )
 
-// Observed is how a holder saw its attempt end without a result.
+// Observed is the holder's account of how an attempt ended without a result.
 type Observed uint8
 
 // The observations.
@@ -40,7 +40,7 @@ type EndAttempt struct {
 	Fail
 	Observed    Observed
 	NotDone     bool  // the holder is certain that the effect did not happen
-	DelayMillis int64 // minimum wait before the next attempt; if unknown, the effect may still happen until then
+	DelayMillis int64 // minimum wait before the next attempt; with ObservedUnknown, the effect may happen until then
 }
 
 func (*EndAttempt) kind() kind { return kindEndAttempt }
@@ -56,7 +56,7 @@ func (c *EndAttempt) read(r *reader) {
 	c.Observed, c.NotDone, c.DelayMillis = Observed(r.u8()), r.bool(), r.int()
 }
 
-// needsEvidence reports whether the task must not run again on the strength of this report.
+// needsEvidence reports whether this report alone is insufficient to run the task again.
 func (c *EndAttempt) needsEvidence(e *entry) bool {
 	if e.guarantee != ExactlyOnce || c.NotDone {
 		return false
@@ -64,7 +64,7 @@ func (c *EndAttempt) needsEvidence(e *entry) bool {
 	return c.Observed != ObservedFailure || e.x.Terms.Verifiable()
 }
 
-// attemptEnded decides what follows a holder's report.
+// attemptEnded applies a holder's report.
 func (t *Tasks) attemptEnded(c *EndAttempt) Outcome {
 	verb := c.Observed.Verb()
 	switch {
@@ -88,7 +88,7 @@ func (t *Tasks) attemptEnded(c *EndAttempt) Outcome {
 	}
 	q := t.inquiryAfter(e, c)
 	if e.x != nil {
-		t.settle(e) // a verification under way may have looked before the holder acted
+		t.settle(e) // a verification in progress may have run before the holder acted
 	}
 	e.agent, e.epoch, e.result, e.err = c.Agent, c.Epoch, clone(c.Result), c.Error
 	t.rec = Record{Verb: verb, Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch, AssignedMillis: c.AssignedMillis,
@@ -126,8 +126,8 @@ func (t *Tasks) inquiryAfter(e *entry, c *EndAttempt) Inquiry {
 	return q
 }
 
-// nextAttempt ends an attempt that may be repeated, and schedules the next one or
-// fails the task. rec is set.
+// nextAttempt ends an attempt that is safe to repeat, then schedules a retry or fails the task. The
+// caller sets t.rec.
 func (t *Tasks) nextAttempt(i uint32, e *entry, q Inquiry, settled bool) {
 	var to State
 	if q.Uncounted {

@@ -2,24 +2,22 @@ package ledger
 
 import "encoding/binary"
 
-// bloom answers "certainly never entered" for 16-byte names, so that the
-// checkpoint is not read for every new key. Layers, each four times as large
-// as the one before, are added as they fill; 24 bits a name in blocks of one
-// cache line give 1 in 4,000 to 10,000 false answers a layer, each of which
-// costs a read of some 50 µs: at 16 bits, 1 in 1,000, they were a twelfth of
-// what submitting costs. A name takes 3 bytes; ten million, with the room of
-// the last layer, 44 MB. A layer's memory is taken a chunk at a time: all of it
-// at once, 33 MB in each of four shards at 14.6 million names, held applying up
-// for as long as 0.5 s on a machine that had to find the pages.
+// bloom is a scalable Bloom filter over 16-byte names. It avoids a checkpoint read (about 50 µs)
+// for each new key. When a layer fills, a layer four times as large is added.
+//
+// Each name takes 24 bits in a block of one cache line. The false positive rate per layer is
+// between 1 in 4,000 and 1 in 10,000. Ten million names take 44 MB, including the last layer's
+// spare capacity. Layers are allocated one chunk at a time, because allocating a large layer at
+// once can stall Apply for up to 0.5 s.
 type bloom struct {
 	layers []bloomLayer
-	ids    bool // names are task IDs: those made within 8 ms are in one chunk, so that entering one after another is no cache miss each
+	ids    bool // names are task IDs; IDs created within 8 ms share a chunk, to avoid cache misses
 }
 
 type bloomLayer struct {
-	chunks []*bloomChunk // a power of two of blocks; nil: nothing was entered there
-	mask   uint64        // of blocks
-	room   int           // names it still takes
+	chunks []*bloomChunk // the block count is a power of two; nil: the chunk is empty
+	mask   uint64        // block count - 1
+	room   int           // remaining capacity, in names
 }
 
 type (
@@ -28,7 +26,7 @@ type (
 )
 
 const (
-	bloomFirstNames = bloomBlockNames << 15 // 2 MB: each further layer is a cache miss for every new key
+	bloomFirstNames = bloomBlockNames << 15 // 2 MB; each extra layer costs one cache miss per new key
 	bloomGrowth     = 4
 	bloomBlockNames = 512 / 24
 	bloomProbes     = 7

@@ -8,22 +8,22 @@ import (
 
 const hashSize = sha256.Size
 
-// NewChain is the head of a shard's log before its first record.
+// NewChain returns the head of a shard's empty audit log.
 func NewChain(shard uint32) Head {
 	return Head{Hash: sha256.Sum256(binary.BigEndian.AppendUint32([]byte("quorate audit v1"), shard))}
 }
 
-// LeafHash is the hash of a record, given by its canonical bytes of any
-// version, as a leaf of its shard's Merkle tree (RFC 6962, section 2.1).
+// LeafHash returns the Merkle leaf hash (RFC 6962, section 2.1) of a record's canonical bytes, in
+// any version.
 func LeafHash(body []byte) [32]byte {
 	var buf [512]byte
 	return sha256.Sum256(append(append(buf[:0], 0), body...))
 }
 
-// ChainError names the first record that does not verify.
+// ChainError identifies the first record that fails verification.
 type ChainError struct {
 	Shard  uint32
-	Seq    uint64 // the record that was expected
+	Seq    uint64 // sequence number of the expected record
 	Reason string
 }
 
@@ -31,12 +31,13 @@ func (e *ChainError) Error() string {
 	return fmt.Sprintf("ledger: shard %d record %d: %s", e.Shard, e.Seq, e.Reason)
 }
 
-// VerifyChain checks the next journal record of a shard (canonical bytes, of
-// version 1 with the chain hash) against the head before it. It returns the
-// head after it, the record, and its canonical bytes, which point into
-// journal. The error is a *ChainError. That records are missing at the very
-// end only a head from elsewhere can tell: see [Head.Reaches]; and that the
-// bytes of a record of version 2 were altered, only its Merkle tree can.
+// VerifyChain checks a shard's next journal record against the previous head. journal holds the
+// record's canonical bytes, followed in version 1 by the chain hash. VerifyChain returns the new
+// head, the decoded record and its canonical bytes, which alias journal. Any error is a
+// *ChainError.
+//
+// Detecting a truncated log requires an independent head; see [Head.Reaches]. Detecting an altered
+// version 2 record requires the Merkle tree.
 func VerifyChain(shard uint32, prev Head, journal []byte) (next Head, rec *Record, body []byte, err error) {
 	fail := func(format string, args ...any) (Head, *Record, []byte, error) {
 		return prev, nil, nil, &ChainError{Shard: shard, Seq: prev.Seq + 1, Reason: fmt.Sprintf(format, args...)}
@@ -86,22 +87,20 @@ func (h Head) Reaches(shard uint32, head Head) error {
 	return nil
 }
 
-// runningSum is the head's hash after a record of version 2: 8 bytes, for
-// comparing replicas. It withstands accidents, not adversaries: what proves
-// is the Merkle tree over the same bytes, which is hashed off this path.
-// Extending a chain of SHA-256 here was 0.3 of the 1.5 µs a lifecycle took (BenchmarkLifecycle).
+// runningSum returns the head hash after a version 2 record. It is an 8-byte checksum for comparing
+// replicas and is not tamper-proof. Tamper evidence comes from the Merkle tree, which is hashed
+// outside Apply because SHA-256 would take a fifth of the time in BenchmarkLifecycle.
 func runningSum(prev *[hashSize]byte, body []byte) (sum [hashSize]byte) {
 	binary.BigEndian.PutUint64(sum[:], hashBytes(binary.BigEndian.Uint64(prev[:]), body))
 	return sum
 }
 
-// journal extends a shard's log of records. In version 1 the buffer always
-// begins with the hash of the last record, so that a record is hashed and
-// written where it was built.
+// journal appends records to a shard's audit log. In version 1, buf always starts with the previous
+// record's hash, so a record can be hashed and written without a copy.
 type journal struct {
 	shard  uint32
-	format uint8 // version of the records it writes
-	rules  uint8 // the shard's format, see Format
+	format uint8 // record version to write
+	rules  uint8 // the shard's ledger format; see Format
 	head   Head
 	buf    []byte
 	sink   func([]byte)
@@ -118,7 +117,7 @@ func (j *journal) restore(f formats, h Head) {
 	j.buf = append(j.buf[:0], h.Hash[:]...)
 }
 
-// write numbers a record and appends it.
+// write assigns the next sequence number to r and appends it.
 func (j *journal) write(r *Record) {
 	j.head.Seq++
 	r.Shard, r.Seq = j.shard, j.head.Seq
@@ -134,7 +133,7 @@ func (j *journal) write(r *Record) {
 	copy(j.buf, j.head.Hash[:])
 }
 
-// chain appends a record of version 2, built in buf.
+// chain appends a version 2 record that was encoded in j.buf.
 func (j *journal) chain(body []byte) {
 	j.buf = body
 	j.head.Hash = runningSum(&j.head.Hash, body)

@@ -6,18 +6,16 @@ import (
 	"slices"
 )
 
-// Freeze returns what changed since the last Freeze: rows to write, keys to
-// delete, and the meta that goes with them. Everything stays readable in
-// memory until Thaw.
+// Freeze returns the changes since the last Freeze: rows to write, keys to delete and the
+// checkpoint metadata. All tasks remain in memory until Thaw.
 func (t *Tasks) Freeze() (puts []KV, deletes [][]byte, meta []byte) {
 	meta = t.BeginFreeze()
 	puts, deletes, _ = t.FreezeSome(len(t.frozen))
 	return puts, deletes, meta
 }
 
-// BeginFreeze fixes what the next checkpoint holds, the state as it is now,
-// and returns its meta. It costs the same however much changed; FreezeSome
-// gives the rows.
+// BeginFreeze starts a checkpoint of the current state and returns its metadata. Its cost does not
+// depend on the number of changed tasks. Call FreezeSome to get the rows.
 func (t *Tasks) BeginFreeze() (meta []byte) {
 	if t.encoded < len(t.frozen) {
 		panic("ledger: invariant: a Freeze begins while the last one is not taken whole")
@@ -25,28 +23,27 @@ func (t *Tasks) BeginFreeze() (meta []byte) {
 	t.freezeExtras()
 	if len(t.frozen) == 0 {
 		t.frozen, t.dirty = t.dirty, t.frozen
-	} else { // the Freeze before was never thawed
+	} else { // the previous Freeze was never thawed
 		t.frozen, t.dirty = append(t.frozen, t.dirty...), t.dirty[:0]
 	}
 	t.freeze++
 	return t.appendMeta(nil)
 }
 
-// FreezeSome encodes up to n further tasks of the last BeginFreeze, and says
-// whether there are more. Apply may run between two calls: a task it is about
-// to change is encoded first, see held.
+// FreezeSome encodes up to n more tasks of the current checkpoint and reports whether any remain.
+// Apply may run between calls; it encodes a frozen task before changing it.
 func (t *Tasks) FreezeSome(n int) (puts []KV, deletes [][]byte, more bool) {
 	return t.FreezeInto(new(Room), n)
 }
 
-// Room is memory for the rows of one FreezeInto. The zero value is one.
+// Room is a reusable buffer for FreezeInto. The zero value is ready to use.
 type Room struct {
 	arena []byte
 	puts  []KV
 }
 
-// FreezeInto is FreezeSome into memory that may have been used before: what was
-// returned then is written over.
+// FreezeInto is like FreezeSome but reuses room. It overwrites the rows previously returned from
+// that buffer.
 func (t *Tasks) FreezeInto(room *Room, n int) (puts []KV, deletes [][]byte, more bool) {
 	from, to := t.encoded, min(t.encoded+n, len(t.frozen))
 	size := 0
@@ -69,7 +66,7 @@ func (t *Tasks) FreezeInto(room *Room, n int) (puts []KV, deletes [][]byte, more
 	return puts, deletes, to < len(t.frozen)
 }
 
-// rows are encoded and not yet taken.
+// rows holds encoded rows that FreezeSome has not returned yet.
 type rows struct {
 	puts    []KV
 	deletes [][]byte
@@ -120,9 +117,8 @@ func (t *Tasks) encode(e *entry) {
 	e.listed = 0
 }
 
-// held is the entry at a place for a command that may change it: every path
-// from a command to an entry in memory goes through here. What a checkpoint
-// still needs of it is encoded first.
+// held returns the entry at slab index i for modification, after encoding it if the current
+// checkpoint still needs it. Commands must access in-memory entries only through this method.
 func (t *Tasks) held(i uint32) *entry {
 	e := t.slab.at(i)
 	if t.encoded < len(t.frozen) && e.listed == t.freeze-1 {
@@ -131,15 +127,15 @@ func (t *Tasks) held(i uint32) *entry {
 	return e
 }
 
-// Thaw says that the last Freeze can be read from Cold: the ended tasks it
-// covered leave memory, save for those that changed since.
+// Thaw tells the ledger that the last Freeze is readable from Cold. The finished tasks in that
+// checkpoint are dropped from memory, unless they have changed since.
 func (t *Tasks) Thaw() {
 	for t.ThawSome(len(t.frozen)) {
 	}
 }
 
-// ThawSome is Thaw for up to n tasks at a time; true means that there are
-// more. Apply may run between two calls.
+// ThawSome is like Thaw but handles at most n tasks and reports whether any remain. Apply may run
+// between calls.
 func (t *Tasks) ThawSome(n int) (more bool) {
 	if t.encoded < len(t.frozen) {
 		panic("ledger: invariant: thawed while the Freeze is not taken whole")
@@ -168,8 +164,8 @@ func (t *Tasks) ThawSome(n int) (more bool) {
 	return false
 }
 
-// Restore rebuilds the state from the checkpoint in Cold; meta is what the
-// Freeze it came from returned, nil if there never was one.
+// Restore rebuilds the state from the checkpoint in Cold. meta is the metadata that Freeze returned
+// for that checkpoint, or nil if there is no checkpoint.
 func (t *Tasks) Restore(meta []byte) error {
 	t.reset()
 	if meta == nil {

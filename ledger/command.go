@@ -2,12 +2,11 @@ package ledger
 
 import "fmt"
 
-// Command is one decision asked of the ledger, the unit of the replicated
-// log. Its encoding is version u8, kind u8, and the fields in the order of their
-// declaration. DecodeCommand refuses versions and kinds that it does not know, and reads
-// the encodings of every released version.
+// Command is one operation in the replicated log. Its encoding is version u8, kind u8, then the
+// fields in declaration order. DecodeCommand reads every released encoding and rejects unknown
+// versions and kinds.
 type Command interface {
-	// Append writes the command's encoding.
+	// Append appends the command's encoding to dst.
 	Append(dst []byte) []byte
 	read(r *reader)
 	kind() kind
@@ -15,11 +14,11 @@ type Command interface {
 
 const commandVersion = 1
 
-// MaxCommandBytes bounds an encoded command: seven JSON fields of 1 MiB, the
-// default payload limit, with room for a raised one.
+// MaxCommandBytes limits an encoded command. It fits seven JSON fields at the default payload limit
+// of 1 MiB, with headroom for a higher limit.
 const MaxCommandBytes = 16 << 20
 
-// kind numbers are part of the codec: they never change.
+// kind identifies a command type. The values are part of the encoding and must not change.
 type kind uint8
 
 const (
@@ -34,7 +33,7 @@ const (
 	kindRefused
 )
 
-// Audit and retention. The control shard decides kindAuditFormat, too.
+// Audit and retention commands. kindAuditFormat also applies to the control shard.
 const (
 	kindAuditFormat kind = iota + 40
 	kindErase
@@ -88,7 +87,7 @@ const (
 	kindFleetReservations
 )
 
-// What agents tell one another.
+// Pitfall, message and fleet leader commands.
 const (
 	kindPitfallReport kind = iota + 160
 	kindPitfallRemove
@@ -100,7 +99,7 @@ const (
 	kindLeadersDue
 )
 
-// Of credentials.
+// Credential and budget commands.
 const (
 	kindCredentialPut kind = iota + 180
 	kindCredentialRemove
@@ -111,7 +110,7 @@ const (
 	kindBudgetDraw
 )
 
-// Of what is told outside the cluster.
+// Outlet (outbound destination) commands.
 const (
 	kindOutletPut kind = iota + 190
 	kindOutletRemove
@@ -119,7 +118,7 @@ const (
 	_
 )
 
-// DecodeCommand reads one encoded command that fills b. Nothing of b is kept.
+// DecodeCommand decodes b, which must hold exactly one command. The result does not alias b.
 func DecodeCommand(b []byte) (Command, error) {
 	if len(b) > MaxCommandBytes {
 		return nil, fmt.Errorf("ledger: command of %d bytes, at most %d: %w", len(b), MaxCommandBytes, ErrMalformed)
@@ -138,7 +137,7 @@ func DecodeCommand(b []byte) (Command, error) {
 	return c, nil
 }
 
-// readHead takes the version and returns the kind.
+// readHead checks the command version and returns the kind.
 func readHead(r *reader) kind {
 	if v := r.u8(); r.err == nil && v != commandVersion {
 		r.fail(fmt.Sprintf("command version %d is not known", v))
@@ -148,12 +147,12 @@ func readHead(r *reader) kind {
 
 func appendHead(dst []byte, k kind) []byte { return append(dst, commandVersion, uint8(k)) }
 
-// Limits of text in commands, far above what a node lets in. They keep a record within
-// about a page of memory, whatever a node proposes.
+// Size limits for text in commands, far above the API's own limits. They bound the size of a record
+// regardless of what a node proposes.
 const (
-	maxNameBytes        = 1 << 10  // fleet, action, target, session, agent, node, who
+	maxNameBytes        = 1 << 10  // fleet, action, target, session, agent, node, caller
 	maxKeyBytes         = 4 << 10  // idempotency key
 	maxDescriptionBytes = 64 << 10 // description
 	maxErrorBytes       = 64 << 10 // error, reason
-	maxDetailBytes      = 512      // of an error that go into its record
+	maxDetailBytes      = 512      // error text copied into a record
 )

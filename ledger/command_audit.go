@@ -2,13 +2,12 @@ package ledger
 
 import "fmt"
 
-// AuditFormat sets the version that the shard's audit records are written in
-// from here on. A log from before version 2 has no such command, so it gives
-// the records that it gave then; a leader that finds a shard behind
-// [AuditFormatNow] proposes it. It is a command of both kinds of shard.
+// AuditFormat sets the version of the shard's subsequent audit records. Logs that predate version 2
+// lack this command, so replaying them reproduces their original records. A leader proposes it when
+// its shard is below [AuditFormatNow]. It applies to task shards and the control shard.
 type AuditFormat struct{ Version uint8 }
 
-// AuditFormatNow is the newest version of records this package writes.
+// AuditFormatNow is the newest record version that this package writes.
 const AuditFormatNow = recordVersion2
 
 func (*AuditFormat) kind() kind { return kindAuditFormat }
@@ -19,13 +18,13 @@ func (c *AuditFormat) Append(dst []byte) []byte {
 }
 
 func (c *AuditFormat) read(r *reader) {
-	// A replica that does not know the version has to stop: others go on in it.
+	// A replica that does not support the version must stop, or it would diverge.
 	if c.Version = r.u8(); c.Version > AuditFormatNow {
 		r.fail(fmt.Sprintf("audit records of version %d are not known", c.Version))
 	}
 }
 
-// setFormat switches the journal; a version that is not newer changes nothing.
+// setFormat raises the record version. An equal or older version is a no-op.
 func (j *journal) setFormat(c *AuditFormat, index uint64, now int64) Outcome {
 	if c.Version <= j.format {
 		return Outcome{Replayed: true}
@@ -35,8 +34,8 @@ func (j *journal) setFormat(c *AuditFormat, index uint64, now int64) Outcome {
 	return Outcome{}
 }
 
-// AuditVersion is the version the shard's audit records are written in.
+// AuditVersion returns the version of the audit records that the shard writes.
 func (t *Tasks) AuditVersion() uint8 { return t.journal.format }
 
-// AuditVersion is the version the shard's audit records are written in.
+// AuditVersion returns the version of the audit records that the shard writes.
 func (c *Control) AuditVersion() uint8 { return c.journal.format }

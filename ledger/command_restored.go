@@ -7,16 +7,16 @@ import (
 
 const kindClusterRestored kind = 110
 
-// ClusterRestored is the first command of every shard of a cluster that was made of
-// another cluster's backup or survivor. It enters the new cluster and its members, and
-// ends every lease of the old cluster's agents.
+// ClusterRestored is the first command in every shard of a cluster restored from a backup or a
+// surviving node. It records the new cluster and its members, and revokes all leases of the old
+// cluster.
 type ClusterRestored struct {
-	ClusterID, From [16]byte // of the new cluster, and of the old one
+	ClusterID, From [16]byte // IDs of the new and the old cluster
 	Name            string
 	Shards          uint32
 	Members         []Node
-	EpochFloor      uint64 // leases of the old cluster have at most this epoch, new ones at least
-	Source          string // the backup or survivor, in words for people
+	EpochFloor      uint64 // old leases have at most this epoch; new leases have at least this epoch
+	Source          string // human-readable description of the backup or surviving node
 }
 
 func (*ClusterRestored) kind() kind { return kindClusterRestored }

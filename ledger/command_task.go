@@ -1,9 +1,9 @@
 package ledger
 
-// Submit declares a task. A second Submit with the same fleet and key (or,
-// without a key, the same ID) answers the first one's task.
+// Submit creates a task. A repeated Submit with the same fleet and idempotency key returns the
+// existing task. Tasks without a key are deduplicated by ID.
 type Submit struct {
-	ID          TaskID   // of this shard, never used before
+	ID          TaskID   // must be unused and belong to this shard
 	RequestHash [32]byte // RequestHash(&Spec)
 	Spec        Spec
 }
@@ -26,16 +26,16 @@ func (c *Submit) read(r *reader) {
 	}
 }
 
-// Complete ends a task's attempt with success.
+// Complete reports that an attempt succeeded.
 type Complete struct {
 	ID             TaskID
 	Agent          string
 	Epoch          uint64
 	Result         []byte // JSON
-	AssignedMillis int64  // as the shard leader's lease says; 0: not known
+	AssignedMillis int64  // from the shard leader's lease; 0: unknown
 	StartedMillis  int64
-	StolenFrom     string // node or worker the task was taken from
-	Node           string // where the agent is connected
+	StolenFrom     string // node or worker that the task was stolen from
+	Node           string // node that the agent is connected to
 }
 
 func (*Complete) kind() kind { return kindComplete }
@@ -63,14 +63,13 @@ func (c *Complete) read(r *reader) {
 	c.StolenFrom, c.Node = r.string(), r.string()
 }
 
-// Fail ends a task's attempt without success. The task is tried again if it
-// is Retryable and the policy has attempts left. Since format 3 an effect with a
-// verifier is verified first: see [EndAttempt].
+// Fail reports that an attempt failed. The task is retried if Retryable is set and its policy has
+// attempts left. Since format 3, an effect with a verifier is verified first; see [EndAttempt].
 type Fail struct {
 	ID             TaskID
 	Agent          string
 	Epoch          uint64
-	Result         []byte // JSON, what there is of it
+	Result         []byte // partial result, as JSON
 	Error          string
 	Retryable      bool
 	AssignedMillis int64
@@ -105,9 +104,8 @@ func (c *Fail) read(r *reader) {
 	c.StolenFrom, c.Node = r.string(), r.string()
 }
 
-// Expire ends an attempt whose holder fell silent or is gone. It carries the lease that
-// the proposer saw. The ledger ignores a lease that is not newer than the last one it
-// knows of.
+// Expire ends an attempt whose holder is unresponsive or gone. It carries the lease that the
+// proposer observed. The ledger ignores the command if that lease has already ended.
 type Expire struct {
 	ID     TaskID
 	Agent  string
@@ -140,7 +138,7 @@ func (c *Due) Append(dst []byte) []byte { return append(appendHead(dst, kindDue)
 
 func (c *Due) read(r *reader) { r.fixed(c.ID[:]) }
 
-// Timeout ends a task whose deadline has passed by ledger time.
+// Timeout finishes a task whose deadline has passed by ledger time.
 type Timeout struct{ ID TaskID }
 
 func (*Timeout) kind() kind { return kindTimeout }
@@ -150,7 +148,7 @@ func (c *Timeout) Append(dst []byte) []byte { return append(appendHead(dst, kind
 
 func (c *Timeout) read(r *reader) { r.fixed(c.ID[:]) }
 
-// Cancel ends a task that has not ended.
+// Cancel cancels an unfinished task.
 type Cancel struct {
 	ID     TaskID
 	By     string
@@ -170,8 +168,8 @@ func (c *Cancel) read(r *reader) {
 	c.By, c.Reason = r.string(), r.text()
 }
 
-// Retry makes a failed, timed out or cancelled task ready again, with all its attempts.
-// Its epochs go on from the last one.
+// Retry requeues a failed, timed-out or cancelled task and resets its attempt count. Epochs are not
+// reset.
 type Retry struct {
 	ID TaskID
 	By string
@@ -189,13 +187,13 @@ func (c *Retry) read(r *reader) {
 	c.By = r.string()
 }
 
-// Refused records that the shard's leader refused a call without the log, because its
-// leases show that the call's epoch is over.
+// Refused records that the shard leader rejected a request with a stale epoch, based on its
+// in-memory leases.
 type Refused struct {
 	ID    TaskID
 	Agent string
 	Epoch uint64
-	Verb  string // what was refused: start, renew, progress, complete, fail
+	Verb  string // the rejected operation: start, renew, progress, complete or fail
 	Code  Code
 }
 

@@ -1,7 +1,6 @@
 package ledger
 
-// The commands of transactions. Their kinds are 10 to 39; a field is only ever
-// added by a new kind.
+// Transaction commands use kinds 10 to 39. Adding a field requires a new kind.
 const (
 	kindDeclare kind = iota + 10
 	kindLease
@@ -26,17 +25,17 @@ const (
 	kindRestate
 )
 
-// Declare is Submit with terms. If Terms.Self, the agent that declares the
-// task performs it: it is given the lease at once if nothing stands against
-// it, and declaring it again says how it stands.
+// Declare is a Submit with [Terms]. If Terms.Self is set, the declaring agent performs the task and
+// gets the lease as soon as the task is ready. Repeating the declaration returns the task's current
+// state.
 type Declare struct {
 	ID          TaskID
 	RequestHash [32]byte
 	Spec        Spec
 	Terms       Terms
-	Agent       string // Self: who declares it
-	Node        string // where
-	Instance    string // which of its processes; empty: it does not say
+	Agent       string // the declaring agent, if Terms.Self
+	Node        string // node that the agent is connected to
+	Instance    string // the agent's process; optional
 }
 
 func (c *Declare) kind() kind {
@@ -67,8 +66,8 @@ func (c *Declare) read(r *reader) {
 	c.readTerms(r)
 }
 
-// readTerms reads what follows the spec. Terms with a gate came with a kind of their own, which
-// shards of an older format refuse.
+// readTerms reads the fields after the spec. Terms that need a newer format use a separate command
+// kind, which shards on an older format reject.
 func (c *Declare) readTerms(r *reader) {
 	c.Terms.read(r)
 	if r.err == nil && c.kind() != kind(r.b[1]) {
@@ -77,8 +76,8 @@ func (c *Declare) readTerms(r *reader) {
 	c.Agent, c.Node, c.Instance = r.string(), r.string(), r.string()
 }
 
-// Lease gives a ready declared task to an agent, before the agent hears of it.
-// The ledger makes the epoch.
+// Lease assigns a ready declared task to an agent. It is committed before the agent is notified.
+// The ledger assigns the epoch.
 type Lease struct {
 	ID                    TaskID
 	Agent, Node, Instance string
@@ -97,8 +96,8 @@ func (c *Lease) read(r *reader) {
 	c.Agent, c.Node, c.Instance = r.string(), r.string(), r.string()
 }
 
-// Release takes a replicated lease back of which the agent certainly never
-// heard; no attempt is counted.
+// Release revokes a replicated lease that is known not to have reached its agent. It does not count
+// as an attempt.
 type Release struct {
 	ID    TaskID
 	Agent string
@@ -117,11 +116,11 @@ func (c *Release) read(r *reader) {
 	c.Agent, c.Epoch = r.string(), r.uint()
 }
 
-// Decide approves or rejects a task that waits for it.
+// Decide approves or rejects a task that is awaiting approval.
 type Decide struct {
 	ID     TaskID
 	By     string
-	Digest [32]byte // of the request that was looked at; zero: the one the ID names
+	Digest [32]byte // hash of the reviewed request; zero: not checked
 	Reject bool
 	Reason string
 }
@@ -141,8 +140,7 @@ func (c *Decide) read(r *reader) {
 	c.Reject, c.Reason = r.bool(), r.text()
 }
 
-// Hold sends a ready task back for approval: a rule that was not there when it
-// was declared asks for it.
+// Hold makes a task require more approvals, because of a rule added after the task was declared.
 type Hold struct {
 	ID         TaskID
 	Approvers  uint32
@@ -162,14 +160,13 @@ func (c *Hold) read(r *reader) {
 	c.Approvers, c.Rule, c.Pack = r.uint32(), r.string(), r.string()
 }
 
-// Resolve is a human's word on a task in doubt, or on one whose rollback
-// failed.
+// Resolve is a person's ruling on a task whose outcome is unknown or whose rollback failed.
 type Resolve struct {
 	ID       TaskID
 	By       string
 	As       Resolution
 	Evidence string
-	Result   []byte // JSON, of what was done
+	Result   []byte // the effect's result, as JSON
 }
 
 func (*Resolve) kind() kind { return kindResolve }
@@ -187,7 +184,7 @@ func (c *Resolve) read(r *reader) {
 	c.By, c.As, c.Evidence, c.Result = r.string(), Resolution(r.u8()), r.text(), r.bytes()
 }
 
-// Doubt is the holder's word that it can't tell whether the effect happened.
+// Doubt is the holder's report that it does not know whether the effect happened.
 type Doubt struct {
 	ID     TaskID
 	Agent  string
@@ -209,13 +206,13 @@ func (c *Doubt) read(r *reader) {
 	c.Agent, c.Epoch, c.Reason, c.Node = r.string(), r.uint(), r.text(), r.string()
 }
 
-// Attach saves a task checkpoint, or the target's state before the effect.
+// Attach saves a task checkpoint, or a snapshot of the target's state before the effect.
 type Attach struct {
 	ID       TaskID
 	Agent    string
 	Epoch    uint64
 	Snapshot bool
-	Version  uint64 // of the checkpoint; 0: the next one
+	Version  uint64 // checkpoint version; 0: the next one
 	State    []byte // JSON
 	Node     string
 }
@@ -234,12 +231,11 @@ func (c *Attach) read(r *reader) {
 	c.Snapshot, c.Version, c.State, c.Node = r.bool(), r.uint(), r.bytes(), r.string()
 }
 
-// Rollback asks that a task's effect be undone: by a person, or by the saga it
-// is a step of.
+// Rollback requests that a task's effect be undone. A person or the task's saga sends it.
 type Rollback struct {
 	ID         TaskID
 	By, Reason string
-	Saga       TaskID // zero: a person asks
+	Saga       TaskID // zero: requested by a person
 }
 
 func (*Rollback) kind() kind { return kindRollback }
@@ -256,13 +252,13 @@ func (c *Rollback) read(r *reader) {
 	r.fixed(c.Saga[:])
 }
 
-// Saga undoes the steps of a session in the order given, one after the other.
+// Saga rolls back the steps of a session one at a time, in the given order.
 type Saga struct {
 	ID             TaskID
 	Fleet, Session string
 	Steps          []TaskID
 	By, Reason     string
-	Cause          TaskID // the step whose failure asked for it; zero: a person did
+	Cause          TaskID // the failed step that triggered the saga; zero: requested by a person
 }
 
 func (*Saga) kind() kind { return kindSaga }
@@ -281,8 +277,8 @@ func (c *Saga) read(r *reader) {
 	r.fixed(c.Cause[:])
 }
 
-// SagaAsk is a letter to the nodes, not to a shard: who delivers it gathers
-// the steps of the session and proposes a Saga.
+// SagaAsk requests a session rollback. It is an outbox message that no shard applies: the
+// delivering node collects the session's steps and proposes a Saga.
 type SagaAsk struct {
 	Fleet, Session string
 	Cause          TaskID
@@ -300,11 +296,11 @@ func (c *SagaAsk) read(r *reader) {
 	r.fixed(c.Cause[:])
 }
 
-// StepEnded tells a saga what became of a step.
+// StepEnded notifies a saga of a step's final state.
 type StepEnded struct {
 	Saga, Step TaskID
-	State      State // 0: there is no such task
-	Stuck      bool  // its rollback failed
+	State      State // 0: the task does not exist
+	Stuck      bool  // the step's rollback failed
 }
 
 func (*StepEnded) kind() kind { return kindStepEnded }
@@ -321,7 +317,7 @@ func (c *StepEnded) read(r *reader) {
 	c.State, c.Stuck = State(r.u8()), r.bool()
 }
 
-// Watch asks a task's shard to tell a dependent when it ends.
+// Watch asks a task's shard to notify a dependent task when the task finishes.
 type Watch struct{ ID, Dependent TaskID }
 
 func (*Watch) kind() kind { return kindWatch }
@@ -336,10 +332,10 @@ func (c *Watch) read(r *reader) {
 	r.fixed(c.Dependent[:])
 }
 
-// Dependency tells a dependent how a task it waits for ended.
+// Dependency notifies task ID of the final state of its dependency On.
 type Dependency struct {
 	ID, On TaskID
-	State  State // 0: there is no such task
+	State  State // 0: the dependency does not exist
 }
 
 func (*Dependency) kind() kind { return kindDependency }
@@ -355,7 +351,7 @@ func (c *Dependency) read(r *reader) {
 	c.State = State(r.u8())
 }
 
-// Ack says that letters of the outbox were delivered.
+// Ack removes delivered messages from the outbox.
 type Ack struct{ Seqs []uint64 }
 
 func (*Ack) kind() kind { return kindAck }

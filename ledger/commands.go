@@ -1,9 +1,7 @@
 package ledger
 
-// commands has a row for each kind of command: how an empty one is made, the
-// format that it came with, and whether [Tasks] decides it with transactions.
-// A new command is a file with its type, and a row here; docs/contributing.md
-// has the steps.
+// commands describes each command kind: its constructor, the format that introduced it, and whether
+// [Tasks] dispatches it to decideTxn. See docs/contributing.md for how to add a command.
 var commands = [256]struct {
 	empty func() Command
 	since uint8
@@ -77,7 +75,7 @@ var commands = [256]struct {
 	kindLeaderRenew:         {fresh[LeaderRenew], Format3, false},
 	kindCutoffPut:           {fresh[CutoffPut], Format3, false},
 
-	// Of both kinds of shard, or either
+	// Shard maintenance
 	kindAuditFormat:     {fresh[AuditFormat], Format1, false},
 	kindFormat:          {fresh[Format], Format1, false},
 	kindErase:           {fresh[Erase], Format1, false},
@@ -140,7 +138,7 @@ var commands = [256]struct {
 	kindDocumentRemove:   {fresh[DocumentRemove], Format2, false},
 }
 
-// fresh makes an empty command of a type.
+// fresh returns a zero command of type T.
 func fresh[T any, P interface {
 	*T
 	Command
@@ -148,7 +146,7 @@ func fresh[T any, P interface {
 	return P(new(T))
 }
 
-// newCommand makes an empty command of a kind; nil: the kind is not known.
+// newCommand returns a zero command of kind k, or nil if k is unknown.
 func newCommand(k kind) Command {
 	if commands[k].empty == nil {
 		return nil

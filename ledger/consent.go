@@ -2,13 +2,13 @@ package ledger
 
 const kindConsent kind = 134
 
-// Consent is a person's approval of a task that does not wait for one: any agent may have it
-// then, in a fleet that gives some agents only what people approved. The task stays ready,
-// and who has it keeps it.
+// Consent records a person's approval of a ready task that does not require one. In a fleet that
+// limits some agents to approved tasks, any agent may then take the task. The task's state and
+// lease do not change.
 type Consent struct {
 	ID     TaskID
 	By     string
-	Digest [32]byte // zero: none was given
+	Digest [32]byte // hash of the reviewed request; zero: not checked
 	Reason string
 }
 

@@ -17,40 +17,40 @@ type Cluster struct {
 // Agent is a registered agent.
 type Agent struct {
 	ID               string
-	Manifest         []byte // JSON as registered; shared, read only
+	Manifest         []byte // JSON as registered; shared, read-only
 	Capabilities     []CapabilitySpec
 	MaxTasks         uint32
 	State            AgentStatus
-	Reason           string // why it is in State
-	Incarnation      uint64 // of this registration: the log index of its command
+	Reason           string // reason for the current State
+	Incarnation      uint64 // log index of the command that created this registration
 	RegisteredMillis int64
 	UpdatedMillis    int64
 
 	revision uint64 // of the last unchanged re-registration; see as_of.go
 }
 
-// AgentEvent says that an agent registered, changed state or is gone.
+// AgentEvent reports that an agent registered, changed state or deregistered.
 type AgentEvent struct {
 	ID          string
-	From, State AgentStatus // From 0: it is new
+	From, State AgentStatus // From is 0 for a new agent
 	Index       uint64
 	Reason      string
 }
 
-// Control is the state machine of the control shard: the cluster, its nodes and the
-// registered agents. All of it is small and stays in memory, and the checkpoint holds a
-// row for each. Callers use it as they use [Tasks].
+// Control is the state machine of the control shard. It holds the cluster, its nodes and the
+// registered agents. This state is small and stays in memory, with one checkpoint row per object.
+// Its life cycle is the same as that of [Tasks].
 type Control struct {
 	cold    Cold
 	journal journal
 	now     int64
-	index   uint64 // of the entry being applied
+	index   uint64 // index of the log entry being applied
 
 	cluster Cluster
 	nodes   []Node   // by raft ID
-	keys    []Key    // by text; of removed nodes as well
-	removed []uint64 // raft IDs that never return, ascending
-	agents  []*Agent // by ID; an Agent is replaced, never changed
+	keys    []Key    // by key text; includes removed nodes
+	removed []uint64 // permanently removed raft IDs, ascending
+	agents  []*Agent // by ID; copy-on-write
 	membership
 
 	packs    []Pack    // by name
@@ -59,34 +59,34 @@ type Control struct {
 	tokens       []Token // by hash
 	tokenChanges uint64  // not stored
 
-	rekeys     []Rekey     // the newest last
-	identities []*Identity // by agent; an Identity is replaced, never changed
+	rekeys     []Rekey     // oldest first
+	identities []*Identity // by agent; copy-on-write
 	permits    []Permit    // by agent
 	opinions   map[string][]Opinion
 
-	certificates []*Certificate // by agent; a Certificate is replaced, never changed
+	certificates []*Certificate // by agent; copy-on-write
 	demands      policies[Demands, *Demands]
 
-	pitfalls       []*Pitfall // by fleet and ID; a Pitfall is replaced, never changed
-	pitfallBytes   int        // what they take, about
+	pitfalls       []*Pitfall // by fleet and ID; copy-on-write
+	pitfallBytes   int        // approximate size of pitfalls
 	pitfallChanges uint64     // not stored
 
-	leaderships    []*Leadership // by fleet; a Leadership is replaced, never changed
+	leaderships    []*Leadership // by fleet; copy-on-write
 	leadersChanges uint64        // not stored
 
 	cutoffs []storedCutoff // by key
 
-	credentials       []*Credential // by name; a Credential is replaced, never changed
+	credentials       []*Credential // by name; copy-on-write
 	credentialChanges uint64        // not stored
 	callCounts        []callCount   // by node
-	spends            []*Spend      // by day; a Spend is replaced, never changed
-	budgets           []*Budget     // by name; a Budget is replaced, never changed
-	shares            []*Share      // by budget, agent and meter; a Share is replaced, never changed
+	spends            []*Spend      // by day; copy-on-write
+	budgets           []*Budget     // by name; copy-on-write
+	shares            []*Share      // by budget, agent and meter; copy-on-write
 
-	outlets       []*Outlet // by name; an Outlet is replaced, never changed
+	outlets       []*Outlet // by name; copy-on-write
 	outletChanges uint64    // not stored
 
-	documents       []*Document // by name; a Document is replaced, never changed
+	documents       []*Document // by name; copy-on-write
 	documentChanges uint64      // not stored
 
 	retentions       policies[Retention, *Retention]
@@ -96,7 +96,7 @@ type Control struct {
 	autonomyChanges  uint64 // not stored
 
 	dirty   []rowName // rows changed since the last Freeze
-	changed []rowName // by this command
+	changed []rowName // rows changed by the current command
 	changes uint64    // see Changed
 	events  []AgentEvent
 }
@@ -104,7 +104,7 @@ type Control struct {
 // ControlShard is the number of the control shard.
 const ControlShard = 0
 
-// Limits of what a control command carries, above what a node lets in.
+// Limits for control commands, above the API's own limits.
 const (
 	maxManifestBytes = 256 << 10
 	maxCapabilities  = 1 << 10
@@ -112,22 +112,22 @@ const (
 	maxConfidence    = 1000 // thousandths
 )
 
-// NewControl makes the state machine of the control shard. appendRecord is that of
-// [NewTasks]. Callers call Restore first.
+// NewControl returns the state machine of the control shard. See [NewTasks] for appendRecord. Call
+// Restore before any other method.
 func NewControl(cold Cold, appendRecord func([]byte)) *Control {
 	return &Control{cold: cold, journal: newJournal(ControlShard, appendRecord)}
 }
 
-// Cluster is the cluster's identity.
+// Cluster returns the cluster's identity.
 func (c *Control) Cluster() Cluster { return c.cluster }
 
-// Nodes are the registered nodes, by raft ID.
+// Nodes returns the registered nodes, sorted by raft ID.
 func (c *Control) Nodes() []Node { return slices.Clone(c.nodes) }
 
-// Removed are the raft IDs of removed nodes, ascending.
+// Removed returns the raft IDs of removed nodes, in ascending order.
 func (c *Control) Removed() []uint64 { return slices.Clone(c.removed) }
 
-// Agents are the registered agents, by ID, with the capabilities that they may use.
+// Agents returns the registered agents, sorted by ID, with only their permitted capabilities.
 func (c *Control) Agents() []Agent {
 	out := make([]Agent, len(c.agents))
 	for i, a := range c.agents {
@@ -136,7 +136,8 @@ func (c *Control) Agents() []Agent {
 	return out
 }
 
-// EachAgent calls fn with what Agents lists, without a copy: read only, and not kept.
+// EachAgent is like Agents but calls fn for each agent without copying. fn must not modify or
+// retain a.
 func (c *Control) EachAgent(fn func(i int, a *Agent)) {
 	var x Agent
 	for i, a := range c.agents {
@@ -148,10 +149,10 @@ func (c *Control) EachAgent(fn func(i int, a *Agent)) {
 	}
 }
 
-// AgentAt is the one of a number in that list.
+// AgentAt returns the i-th agent in ID order.
 func (c *Control) AgentAt(i int) Agent { return c.permitted(c.agents[i]) }
 
-// Agent is one agent.
+// Agent returns the agent with the given ID.
 func (c *Control) Agent(id string) (Agent, bool) {
 	if i, ok := c.agentAt(id); ok {
 		return c.permitted(c.agents[i]), true
@@ -159,10 +160,10 @@ func (c *Control) Agent(id string) (Agent, bool) {
 	return Agent{}, false
 }
 
-// Head is the end of the shard's audit chain.
+// Head returns the head of the shard's audit chain.
 func (c *Control) Head() Head { return c.journal.head }
 
-// NowMillis is the ledger's time.
+// NowMillis returns the ledger time.
 func (c *Control) NowMillis() int64 { return c.now }
 
 func (c *Control) agentAt(id string) (int, bool) {

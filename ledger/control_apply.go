@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Apply decides about one command of the log, as Tasks.Apply does.
+// Apply applies one log command; see [Tasks.Apply].
 func (c *Control) Apply(at At, cmd []byte, events []AgentEvent) (Outcome, []AgentEvent) {
 	c.now, c.index, c.events = max(c.now, at.TimeMillis), at.Index, events
 	o := c.decide(cmd)
@@ -80,7 +80,7 @@ func (c *Control) decide(b []byte) Outcome {
 	return c.decideMember(x)
 }
 
-// decideAgent decides the commands about agents and their identities.
+// decideAgent applies agent and identity commands.
 func (c *Control) decideAgent(x Command) (o Outcome, ok bool) {
 	switch x := x.(type) {
 	case *AgentRegister:
@@ -113,7 +113,7 @@ func (c *Control) decideAgent(x Command) (o Outcome, ok bool) {
 	return o, false
 }
 
-// decideAmongAgents decides what agents tell one another, and whom they elect.
+// decideAmongAgents applies pitfall and fleet leader commands.
 func (c *Control) decideAmongAgents(x Command) (o Outcome, ok bool) {
 	switch x := x.(type) {
 	case *PitfallReport:
@@ -134,8 +134,7 @@ func (c *Control) decideAmongAgents(x Command) (o Outcome, ok bool) {
 	return Outcome{}, false
 }
 
-// decideCredential decides about secrets, what calls with them take, places outside that
-// know one, and documents.
+// decideCredential applies credential, budget, outlet and document commands.
 func (c *Control) decideCredential(x Command) (o Outcome, ok bool) {
 	switch x := x.(type) {
 	case *CredentialPut:
@@ -195,7 +194,7 @@ func (c *Control) clusterInit(x *ClusterInit) Outcome {
 	c.touch(rowCluster, "")
 	for i := range x.Members {
 		m := &x.Members[i]
-		if _, known := c.nodeAt(m.RaftID); !known && c.mayBear(m) == OK { // what a node says of itself is newer
+		if _, known := c.nodeAt(m.RaftID); !known && c.mayBear(m) == OK { // an earlier NodeUp has newer addresses
 			c.putNode(m)
 		}
 	}
@@ -213,8 +212,8 @@ func badNode(n *Node) string {
 	return ""
 }
 
-// mayBear says whether a raft identity may bear a node ID: both belong to each
-// other from the first time on, until the node is removed.
+// mayBear checks that n's raft ID may use n's node ID. The two are bound on first use, until the
+// node is removed.
 func (c *Control) mayBear(n *Node) Code {
 	if c.isRemoved(n.RaftID) {
 		return NodeRemoved
@@ -378,8 +377,7 @@ func (c *Control) agentDeregister(x *AgentDeregister) Outcome {
 	return Outcome{}
 }
 
-// restored replaces the cluster: its old nodes never return, the new members
-// are all there is.
+// restored replaces the cluster's identity and members, and permanently removes the old nodes.
 func (c *Control) restored(x *ClusterRestored) Outcome {
 	if detail := x.bad(); detail != "" {
 		return invalid(detail)

@@ -34,8 +34,8 @@ func (l *Leadership) agents() []string {
 	return list
 }
 
-// currentRevisions returns a copy of the revisions of the leader and the candidates; nil
-// if there are none.
+// currentRevisions returns a copy of the leader's and the candidates' revisions, or nil if there
+// are none.
 func (l *Leadership) currentRevisions() map[string]uint64 {
 	var current Leadership
 	for _, agent := range l.agents() {

@@ -7,16 +7,17 @@ import (
 
 const kindFleetAutonomy kind = 135
 
-// Autonomy is what a fleet asks of agents before it gives them tasks that nobody approved.
+// Autonomy is the minimum trust score that a fleet requires before giving an agent unapproved
+// tasks.
 type Autonomy struct {
 	Fleet     string // or EveryFleet
-	Score     uint32 // of their trust, in thousandths
+	Score     uint32 // in thousandths
 	By        string
 	SetMillis int64
 }
 
-// FleetAutonomy switches a fleet's autonomy on, or off: then what [EveryFleet] has counts,
-// or agents get any task.
+// FleetAutonomy sets or removes a fleet's [Autonomy] policy. A fleet without one uses the
+// [EveryFleet] policy. If neither exists, any agent may take any task.
 type FleetAutonomy struct {
 	Fleet  string
 	Remove bool
@@ -36,10 +37,11 @@ func (c *FleetAutonomy) read(r *reader) {
 	c.Fleet, c.Remove, c.Score, c.By = r.string(), r.bool(), r.uint32(), r.string()
 }
 
-// Autonomies are the fleets' own, by fleet.
+// Autonomies returns the autonomy policies, sorted by fleet.
 func (c *Control) Autonomies() []Autonomy { return slices.Clone(c.autonomies) }
 
-// AutonomyChanges counts what commands did to them since the state was made.
+// AutonomyChanges returns a counter of changes to autonomy policies and [Demands]. Restore resets
+// it.
 func (c *Control) AutonomyChanges() uint64 { return c.autonomyChanges }
 
 func (c *Control) fleetAutonomy(x *FleetAutonomy) Outcome {
@@ -74,7 +76,7 @@ func (p *Autonomy) read(r *reader) {
 	p.Fleet, p.Score, p.By, p.SetMillis = r.string(), r.uint32(), r.string(), r.int()
 }
 
-// restorePolicy takes a row of what fleets have one of each.
+// restorePolicy restores the row of a per-fleet policy.
 func (c *Control) restorePolicy(prefix byte, r *reader) (fleet string) {
 	switch prefix {
 	case rowRetention:

@@ -34,7 +34,7 @@ func (s *Share) read(r *reader) {
 	}
 }
 
-// spendingRow encodes a row of what calls take; nil when it is gone.
+// spendingRow encodes a call count, spend, budget or share row. It returns nil for a deleted row.
 func (c *Control) spendingRow(d rowName, b []byte) []byte {
 	switch d.prefix {
 	case rowCalls:
@@ -71,7 +71,7 @@ func (c *Control) restoreSpending(prefix byte, r *reader) (name string) {
 	return s.row()
 }
 
-// spendingDigest leaves h as it is when nothing was called.
+// spendingDigest returns h unchanged if there are no calls or budgets.
 func (c *Control) spendingDigest(h uint64) uint64 {
 	for _, x := range c.callCounts {
 		h = mix(mix(h, x.node), x.number)

@@ -7,31 +7,31 @@ import (
 	"strings"
 )
 
-// The commands of budgets: what calls with credentials may take. Nodes hold shares of a
-// budget, and draw the next one when they have spent theirs. So a call needs no log entry,
-// and what a dead node had is spent.
+// Budgets limit the calls that agents make with credentials. Each node holds a share of a budget
+// and draws another when that share runs out, so individual calls need no log entry. The share of a
+// failed node counts as spent.
 
-// Limits of budgets.
+// Budget limits.
 const (
 	MaxBudgets       = 1 << 8
-	maxShares        = 1 << 13 // by budget, agent and meter
-	openShareMillis  = 60_000  // how long a node may have calls open without drawing again
+	maxShares        = 1 << 13 // one share per budget, agent and meter
+	openShareMillis  = 60_000  // lifetime of a node's MeterOpen share unless it draws again
 	minuteMillis     = 60_000
-	budgetWarns      = 80 // percent
+	budgetWarns      = 80 // warning threshold, in percent
 	maxDrawnNodes    = 1 << 7
 	minNodeDrawBytes = 5
-	nano             = 1_000_000_000 // of MeterNano is one of money
+	nano             = 1_000_000_000 // MeterNano units per currency unit
 )
 
-// Meter is what a budget counts. Numbers are part of the codec.
+// Meter is a quantity that a budget limits. The values are part of the encoding.
 type Meter uint8
 
 // The meters.
 const (
-	MeterCalls  Meter = iota + 1 // in a minute
-	MeterTokens                  // in a day
-	MeterNano                    // of money, in a day
-	MeterOpen                    // calls at a time
+	MeterCalls  Meter = iota + 1 // calls per minute
+	MeterTokens                  // tokens per day
+	MeterNano                    // cost per day, in billionths of a currency unit
+	MeterOpen                    // concurrent calls
 	meterEnd
 )
 
@@ -42,7 +42,7 @@ func (m Meter) String() string {
 	return word([]string{"", "calls a minute", "tokens a day", "money a day", "calls at a time"}, uint8(m))
 }
 
-// Amount writes so much of the meter, with its unit: money is counted in billionths.
+// Amount formats n with the meter's unit. For MeterNano, n is in billionths.
 func (m Meter) Amount(n uint64) string {
 	s := fmt.Sprint(n)
 	if m == MeterNano {
@@ -51,10 +51,11 @@ func (m Meter) Amount(n uint64) string {
 	return s + " " + m.String()
 }
 
-// Window is the meter's minute or day at a time of the ledger; what is open has none.
+// Window returns the number of the minute or day that contains a ledger time. It is always 0 for
+// MeterOpen.
 func (m Meter) Window(millis int64) int64 { return millis / m.Period() }
 
-// Period is how long a window is, in milliseconds.
+// Period returns the window length in milliseconds.
 func (m Meter) Period() int64 {
 	switch m {
 	case MeterCalls:
@@ -65,19 +66,19 @@ func (m Meter) Period() int64 {
 	return dayMillis
 }
 
-// Budget bounds the calls that fit all it names.
+// Budget limits the calls that match its credential, fleet and agent.
 type Budget struct {
 	Name       string
 	Credential string // empty: any
 	Fleet      string // empty: any
-	Agent      string // a pattern of agents; empty: any
-	Each       bool   // each agent has it for itself
+	Agent      string // agent ID pattern; empty: any
+	Each       bool   // the limits apply to each agent separately
 	Limits     [NumMeters]uint64
 	By         string
-	Millis     int64 // when it was put
+	Millis     int64 // time of the last update
 }
 
-// BudgetPut enters a budget, or replaces one. Millis is the ledger's to set.
+// BudgetPut creates or replaces a budget. The ledger sets Millis.
 type BudgetPut struct{ Budget }
 
 func (*BudgetPut) kind() kind { return kindBudgetPut }
@@ -87,7 +88,7 @@ func (c *BudgetPut) Append(dst []byte) []byte { return c.Budget.append(appendHea
 
 func (c *BudgetPut) read(r *reader) { c.Budget.read(r) }
 
-// BudgetRemove ends a budget.
+// BudgetRemove deletes a budget.
 type BudgetRemove struct{ Name, By string }
 
 func (*BudgetRemove) kind() kind { return kindBudgetRemove }
@@ -99,13 +100,13 @@ func (c *BudgetRemove) Append(dst []byte) []byte {
 
 func (c *BudgetRemove) read(r *reader) { c.Name, c.By = r.string(), r.string() }
 
-// BudgetDraw gives a node a further share of a budget, and takes back what it has left.
-// The outcome's epoch is what it got.
+// BudgetDraw returns a node's unused amount (Back) to a budget and requests a new one (More).
+// Outcome.Epoch holds the amount granted.
 type BudgetDraw struct {
-	Node       uint64 // its raft ID
-	Number     uint64 // greater than that of the node's last one about this share
+	Node       uint64 // raft ID
+	Number     uint64 // increases with each of the node's draws on this share
 	Budget     string
-	Of         string // the agent, where each has it for itself
+	Of         string // the agent, if Budget.Each is set
 	Meter      Meter
 	Window     int64
 	More, Back uint64
@@ -125,7 +126,7 @@ func (c *BudgetDraw) read(r *reader) {
 	c.Window, c.More, c.Back = r.int(), r.uint(), r.uint()
 }
 
-// Share is what nodes have drawn of a budget in its present minute or day.
+// Share is the amount that nodes have drawn from a budget in the current window.
 type Share struct {
 	Budget, Of string
 	Meter      Meter
@@ -134,18 +135,18 @@ type Share struct {
 	Nodes      []NodeDraw // by node
 }
 
-// NodeDraw is what one node has drawn.
+// NodeDraw is one node's part of a [Share].
 type NodeDraw struct {
 	Node, Number uint64
-	Got          uint64 // with the last command
-	Held         uint64 // in all
-	EndMillis    int64  // then it holds no open calls any more; 0: it has no end
+	Got          uint64 // granted by the last draw
+	Held         uint64 // total held
+	EndMillis    int64  // expiry of a MeterOpen share; 0: never
 }
 
-// Budgets are the cluster's budgets, by name. They are shared, read only.
+// Budgets returns the budgets, sorted by name. Callers must not modify them.
 func (c *Control) Budgets() []*Budget { return slices.Clone(c.budgets) }
 
-// Shares are what nodes have drawn. They are shared, read only.
+// Shares returns the amounts that nodes have drawn. Callers must not modify them.
 func (c *Control) Shares() []*Share { return slices.Clone(c.shares) }
 
 func (c *Control) budgetAt(name string) (int, bool) {
@@ -256,10 +257,10 @@ func (c *Control) budgetDraw(x *BudgetDraw) Outcome {
 	return Outcome{Epoch: got}
 }
 
-// draw gives the node k what is left, up to what it wants.
+// draw grants s.Nodes[k] the requested amount, or the remaining budget if that is less.
 func (s *Share) draw(x *BudgetDraw, k int, limit uint64, now int64) (got uint64) {
 	for i := range s.Nodes {
-		if d := &s.Nodes[i]; i != k && d.EndMillis != 0 && d.EndMillis < now { // it is gone, and so are its calls
+		if d := &s.Nodes[i]; i != k && d.EndMillis != 0 && d.EndMillis < now { // reclaim an expired share
 			s.Drawn -= d.Held
 			d.Held, d.EndMillis = 0, 0
 		}
@@ -276,7 +277,7 @@ func (s *Share) draw(x *BudgetDraw, k int, limit uint64, now int64) (got uint64)
 	return got
 }
 
-// budgetNews records when a budget is nearly spent, and when it is. What was spent is in
+// budgetNews writes an audit record when a budget is nearly or fully drawn. Actual spending is in
 // the records of the calls.
 func (c *Control) budgetNews(b *Budget, s *Share, got uint64) {
 	limit := b.Limits[s.Meter]
@@ -289,7 +290,7 @@ func (c *Control) budgetNews(b *Budget, s *Share, got uint64) {
 	}
 }
 
-// sweepShares forgets those of windows that are over.
+// sweepShares deletes the shares of past windows and reports whether there were any.
 func (c *Control) sweepShares() bool {
 	before := len(c.shares)
 	c.shares = slices.DeleteFunc(c.shares, func(s *Share) bool {

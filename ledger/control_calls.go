@@ -7,28 +7,28 @@ import (
 	"slices"
 )
 
-// CallsMade records calls that agents made with credentials, many at a time.
+// CallsMade records a batch of calls that agents made with credentials.
 type CallsMade struct {
-	Node   uint64 // its raft ID
-	Number uint64 // greater than that of the node's last one: what comes twice counts once
+	Node   uint64 // raft ID
+	Number uint64 // increases with each of the node's batches; used for deduplication
 	Calls  []Call
 }
 
 // Call is one call that an agent made with a credential.
 type Call struct {
-	Millis       int64 // when it began
+	Millis       int64 // start time
 	Credential   string
-	Actor        string // whose token it was
+	Actor        string // owner of the API token
 	Agent        string
 	Fleet        string
-	Task         TaskID // zero: the agent held none
+	Task         TaskID // zero: the agent held no task
 	Method, Path string
-	Status       uint32 // that the caller got
-	In, Out      uint64 // tokens, as the answer says
-	Nano         uint64 // of money
+	Status       uint32 // HTTP status returned to the caller
+	In, Out      uint64 // token counts from the response
+	Nano         uint64 // cost, in billionths of a currency unit
 }
 
-// MaxCalls is how many calls one command has at most.
+// MaxCalls is the maximum number of calls in one command.
 const MaxCalls = 1 << 12
 
 const minCallBytes = 11 + 16

@@ -12,15 +12,15 @@ const (
 	kindFleetDemands
 )
 
-// Tier is what a certificate says of an agent. A higher tier has what a lower one has.
+// Tier is an agent's certification level. Each tier includes the lower ones.
 type Tier uint8
 
-// The tiers. Numbers are part of the codec.
+// The tiers. The values are part of the encoding.
 const (
 	TierNone      Tier = iota
-	TierBlueprint      // it runs as a known combination of model, harness and hardware
-	TierReady          // others reach it, and it takes work
-	TierCertified      // it passed the test suite
+	TierBlueprint      // runs a known combination of model, harness and hardware
+	TierReady          // is reachable and accepts work
+	TierCertified      // passed the test suite
 	tierEnd
 )
 
@@ -28,7 +28,7 @@ var tierNames = []string{"", "blueprint", "ready", "certified"}
 
 func (t Tier) String() string { return word(tierNames, uint8(t)) }
 
-// ParseTier reads a tier's name.
+// ParseTier parses a tier name.
 func ParseTier(name string) (Tier, error) {
 	i, err := parseWord("tier", tierNames[1:], name)
 	if err != nil {
@@ -37,25 +37,25 @@ func ParseTier(name string) (Tier, error) {
 	return Tier(i + 1), nil
 }
 
-// Certificate is what an agent has shown, and as what: with another key, model or set of
-// capabilities it has shown nothing.
+// Certificate records the tier that an agent earned. It is valid only for the key, model and
+// capabilities that were tested.
 type Certificate struct {
 	Agent     string
 	Tier      Tier
-	Model     string   // as its manifest named it; empty: none
-	Key       [32]byte // of its identity; zero: it had none
-	Can       [32]byte // digest of its capabilities
-	Evidence  [32]byte // digest of the report that earned it
-	Passed    string   // the tests in that report, in words
+	Model     string   // from the manifest; may be empty
+	Key       [32]byte // the agent's identity key; zero: none
+	Can       [32]byte // digest of the agent's capabilities
+	Evidence  [32]byte // digest of the test report
+	Passed    string   // names of the tests passed
 	By        string
-	Cluster   [16]byte // that gave it
-	Record    uint64   // of the control shard's log, which proves it
+	Cluster   [16]byte // issuing cluster
+	Record    uint64   // sequence number of its audit record in the control shard
 	Millis    int64
 	EndMillis int64
-	Lost      string // why it counts no more; empty: it was not lost
+	Lost      string // reason for revocation; empty: not revoked
 }
 
-// Certify gives an agent a certificate in place of the one it had.
+// Certify issues a certificate to an agent, replacing any previous one.
 type Certify struct {
 	Agent       string
 	Incarnation uint64 // of the registration that was tested
@@ -84,10 +84,10 @@ func (c *Certify) read(r *reader) {
 	c.Passed, c.LifeMillis, c.By = r.string(), r.int(), r.string()
 }
 
-// CertificateEnd takes an agent's certificate away.
+// CertificateEnd revokes an agent's certificate.
 type CertificateEnd struct {
 	Agent      string
-	Manifest   [32]byte // only if the agent is registered with a manifest of this digest; zero: in any case
+	Manifest   [32]byte // revoke only if the agent's manifest has this digest; zero: always
 	Reason, By string
 }
 
@@ -105,19 +105,19 @@ func (c *CertificateEnd) read(r *reader) {
 	c.Reason, c.By = r.string(), r.string()
 }
 
-// Limits of certificates.
+// Certificate limits.
 const (
-	MaxCertificates       = 1 << 14 // in a cluster
+	MaxCertificates       = 1 << 14 // per cluster
 	MaxCertificateMillis  = 366 * 24 * 3600 * 1000
-	MaxCertificateText    = 512 // bytes of a model's name, and of what was passed
+	MaxCertificateText    = 512 // bytes, for each of Model and Passed
 	CertificateChanged    = "certificate changed"
 	lostKey, lostCapacity = "its key changed", "its capabilities changed"
 )
 
-// Certificates are those of all agents, by agent. A Certificate is replaced, never changed.
+// Certificates returns all certificates, sorted by agent. Callers must not modify them.
 func (c *Control) Certificates() []*Certificate { return slices.Clone(c.certificates) }
 
-// Certificate is an agent's.
+// Certificate returns an agent's certificate.
 func (c *Control) Certificate(agent string) (Certificate, bool) {
 	if i, ok := c.certificateAt(agent); ok {
 		return *c.certificates[i], true
@@ -125,7 +125,8 @@ func (c *Control) Certificate(agent string) (Certificate, bool) {
 	return Certificate{}, false
 }
 
-// TierOf is what an agent's certificate is worth at a time.
+// TierOf returns the tier of an agent's certificate, or TierNone if it has none that is valid at
+// now.
 func (c *Control) TierOf(agent string, now int64) Tier {
 	if i, ok := c.certificateAt(agent); ok && c.certificates[i].Worthless(c.cluster.ID, now) == "" {
 		return c.certificates[i].Tier
@@ -133,7 +134,8 @@ func (c *Control) TierOf(agent string, now int64) Tier {
 	return TierNone
 }
 
-// Worthless says why a certificate counts nothing at a time in a cluster; "": it counts.
+// Worthless returns the reason why the certificate is invalid in cluster at time now, or "" if it
+// is valid.
 func (x *Certificate) Worthless(cluster [16]byte, now int64) string {
 	switch {
 	case x.Lost != "":
@@ -196,7 +198,8 @@ func (c *Control) certify(x *Certify) Outcome {
 	return Outcome{}
 }
 
-// certificateTouched has the nodes look at what the agent may have now.
+// certificateTouched marks the row dirty and emits an event, so that nodes re-evaluate which tasks
+// the agent may take.
 func (c *Control) certificateTouched(agent string) {
 	c.touch(rowCertificate, agent)
 	if k, ok := c.agentAt(agent); ok {
@@ -218,7 +221,7 @@ func (c *Control) certificateEnd(x *CertificateEnd) Outcome {
 	return Outcome{}
 }
 
-// loseCertificate ends an agent's certificate, if it has one.
+// loseCertificate revokes an agent's certificate, if it has one.
 func (c *Control) loseCertificate(agent, why, by string) {
 	i, known := c.certificateAt(agent)
 	if !known || c.certificates[i].Lost != "" {
@@ -231,7 +234,7 @@ func (c *Control) loseCertificate(agent, why, by string) {
 	c.certificateTouched(agent)
 }
 
-// recertify compares what an agent registers with what it was certified as.
+// recertify revokes an agent's certificate if caps differ from the certified capabilities.
 func (c *Control) recertify(agent string, caps []CapabilitySpec) {
 	if i, known := c.certificateAt(agent); known && c.certificates[i].Can != canDigest(caps) {
 		c.loseCertificate(agent, lostCapacity, "")
@@ -245,7 +248,7 @@ func (c *Control) keyOf(agent string) (key [32]byte) {
 	return key
 }
 
-// canDigest is of what an agent can do, whatever the order and its own estimates.
+// canDigest hashes the capability names, ignoring their order, confidence and limits.
 func canDigest(caps []CapabilitySpec) [32]byte {
 	names := make([]string, len(caps))
 	for i := range caps {
@@ -282,7 +285,7 @@ func (c *Control) certificateRow(agent string, b []byte) []byte {
 	return nil
 }
 
-// restoreAbout takes a row of what is known about an agent.
+// restoreAbout restores an agent's permit, ratings or certificate row.
 func (c *Control) restoreAbout(prefix byte, r *reader) (agent string) {
 	switch prefix {
 	case rowPermit:
@@ -300,7 +303,7 @@ func (c *Control) restoreCertificate(r *reader) (name string) {
 	return x.Agent
 }
 
-// certificateDigest leaves h as it is when there are none.
+// certificateDigest returns h unchanged if there are no certificates or tier requirements.
 func (c *Control) certificateDigest(h uint64) uint64 {
 	var buf []byte
 	for _, x := range c.certificates {

@@ -1,6 +1,6 @@
 package ledger
 
-// Node is a member of the cluster as the control shard knows it.
+// Node is the control shard's record of a cluster node.
 type Node struct {
 	RaftID                        uint64
 	NodeID                        string
@@ -24,7 +24,7 @@ func (n *Node) read(r *reader) {
 
 const minNodeBytes = 6
 
-// ClusterInit enters the cluster that its founders agreed on.
+// ClusterInit records the cluster that the bootstrap nodes agreed on.
 type ClusterInit struct {
 	ClusterID [16]byte
 	Name      string
@@ -58,8 +58,8 @@ func (c *ClusterInit) read(r *reader) {
 	}
 }
 
-// NodeUp enters a node's present addresses. The first raft identity that enters a node
-// ID keeps it.
+// NodeUp records a node's current addresses. A node ID belongs to the first raft ID that registers
+// it.
 type NodeUp struct {
 	RaftID                        uint64
 	NodeID                        string
@@ -76,8 +76,8 @@ func (c *NodeUp) Append(dst []byte) []byte {
 
 func (c *NodeUp) read(r *reader) { (*Node)(c).read(r) }
 
-// NodeRemove takes a node out of the registry. Its raft identity never returns. Another
-// node may take its node ID.
+// NodeRemove deletes a node from the registry. Its raft ID can never be reused, but its node ID
+// can.
 type NodeRemove struct {
 	RaftID uint64
 	By     string
@@ -92,11 +92,11 @@ func (c *NodeRemove) Append(dst []byte) []byte {
 
 func (c *NodeRemove) read(r *reader) { c.RaftID, c.By = r.uint(), r.string() }
 
-// CapabilitySpec is one thing an agent can do, as its manifest declares it.
+// CapabilitySpec is a capability as declared in an agent's manifest.
 type CapabilitySpec struct {
-	Action, Target   string // * stands for every one
+	Action, Target   string // * is a wildcard
 	ConfidenceMillis uint32 // declared success rate in thousandths
-	MaxConcurrent    uint32 // 0: no limit of its own
+	MaxConcurrent    uint32 // 0: no per-capability limit
 }
 
 const minCapabilityBytes = 4
@@ -124,13 +124,12 @@ func readCapabilities(r *reader) []CapabilitySpec {
 	return caps
 }
 
-// AgentRegister enters an agent's manifest in place of its old one, and makes the agent
-// healthy.
+// AgentRegister creates or replaces an agent's manifest and marks the agent healthy.
 type AgentRegister struct {
 	ID           string
 	Manifest     []byte // JSON, kept byte for byte
 	Capabilities []CapabilitySpec
-	MaxTasks     uint32 // 0: as many as it asks for
+	MaxTasks     uint32 // 0: no limit
 }
 
 func (*AgentRegister) kind() kind { return kindAgentRegister }
@@ -153,7 +152,7 @@ type AgentState struct {
 	ID          string
 	State       AgentStatus
 	Reason      string
-	Incarnation uint64 // of the registration that is meant; 0: any
+	Incarnation uint64 // apply only to this registration; 0: any
 }
 
 func (*AgentState) kind() kind { return kindAgentState }

@@ -7,36 +7,36 @@ import (
 	"strings"
 )
 
-// The commands of credentials: secrets that agents use and never see. The ledger keeps
-// them sealed, with the hash of the authority whose cluster key opens them. So no log,
-// snapshot, backup or record has one in the clear.
+// Credentials are secrets that agents use without seeing them. The ledger stores each one
+// encrypted, with the CA hash of the cluster key that decrypts it. No log, snapshot, backup or
+// record contains the plaintext.
 
-// Limits of credentials.
+// Credential limits.
 const (
-	MaxCredentials   = 1 << 10  // in a cluster
-	MaxCABytes       = 16 << 10 // ten or so
+	MaxCredentials   = 1 << 10  // per cluster
+	MaxCABytes       = 16 << 10 // about ten certificates
 	maxSealedBytes   = 16 << 10
-	maxCredentialSet = 1 << 8 // rules, patterns or prices of one
+	maxCredentialSet = 1 << 8 // rules, patterns or prices per credential
 )
 
-// Credential is a secret, and what it is good for.
+// Credential is an encrypted secret and the rules for using it.
 type Credential struct {
 	Name       string
-	Origin     string   // the only place that it is sent to
-	Header     string   // "Name: value", where the value has a mark for the secret
-	Allow      []string // what may be asked there: "METHOD /path"
-	Fleet      string   // of those who may use it; empty: any
-	Agents     []string // who may use it, as patterns; none: every agent
-	Registered bool     // by agents that are registered; else by those that hold a task
-	Prices     []string // of models, for budgets
-	CA         string   // certificates of the authorities that know the origin, in PEM; empty: the system's
-	Key        string   // hash of the authority of the cluster key that opens Sealed
+	Origin     string   // the only origin that receives the secret
+	Header     string   // "Name: value", with a placeholder for the secret in the value
+	Allow      []string // permitted requests, as "METHOD /path"
+	Fleet      string   // fleet that may use it; empty: any
+	Agents     []string // patterns of the agents that may use it; empty: all
+	Registered bool     // any registered agent may use it, not only those holding a task
+	Prices     []string // model prices, for budgets
+	CA         string   // PEM CA certificates for the origin; empty: system roots
+	Key        string   // CA hash of the cluster key that decrypts Sealed
 	Sealed     []byte
-	By         string // who put it
-	Millis     int64  // when
+	By         string // author of the last update
+	Millis     int64  // time of the last update
 }
 
-// CredentialPut enters a credential, or replaces one. Millis is the ledger's to set.
+// CredentialPut creates or replaces a credential. The ledger sets Millis.
 type CredentialPut struct{ Credential }
 
 func (*CredentialPut) kind() kind { return kindCredentialPut }
@@ -48,7 +48,7 @@ func (c *CredentialPut) Append(dst []byte) []byte {
 
 func (c *CredentialPut) read(r *reader) { c.Credential.read(r) }
 
-// CredentialRemove ends a credential.
+// CredentialRemove deletes a credential.
 type CredentialRemove struct{ Name, By string }
 
 func (*CredentialRemove) kind() kind { return kindCredentialRemove }
@@ -60,11 +60,10 @@ func (c *CredentialRemove) Append(dst []byte) []byte {
 
 func (c *CredentialRemove) read(r *reader) { c.Name, c.By = r.string(), r.string() }
 
-// Credentials are the cluster's credentials, by name. They are shared, read only.
+// Credentials returns the credentials, sorted by name. Callers must not modify them.
 func (c *Control) Credentials() []*Credential { return slices.Clone(c.credentials) }
 
-// CredentialChanges counts how often credentials came, went or changed since the state
-// was made.
+// CredentialChanges returns a counter of changes to credentials and budgets. Restore resets it.
 func (c *Control) CredentialChanges() uint64 { return c.credentialChanges }
 
 func (c *Control) credentialAt(name string) (int, bool) {
@@ -93,7 +92,7 @@ func (x *Credential) bad() string {
 	return ""
 }
 
-// ended says that a cluster key is good for nothing any more.
+// ended reports whether a completed rotation has retired a cluster key.
 func (c *Control) ended(key string) bool {
 	return slices.ContainsFunc(c.rekeys, func(k Rekey) bool { return k.From == key && k.Stage == RekeyDone })
 }
@@ -127,7 +126,7 @@ func (c *Control) credentialPut(x *CredentialPut) Outcome {
 	return Outcome{}
 }
 
-// detail says what a credential is for, without its secret.
+// detail describes the credential for the audit log, without its secret.
 func (x *Credential) detail() string {
 	who := "who hold a task"
 	if x.Registered {
@@ -165,7 +164,7 @@ func (x *Credential) read(r *reader) {
 	x.Key, x.Sealed, x.By, x.Millis = r.string(), r.bytes(), r.string(), r.int()
 }
 
-// credentialRow encodes a credential's row; nil when it is gone.
+// credentialRow encodes a credential's row, or returns nil if it was deleted.
 func (c *Control) credentialRow(name string, b []byte) []byte {
 	if i, ok := c.credentialAt(name); ok {
 		return c.credentials[i].append(b)
@@ -180,7 +179,7 @@ func (c *Control) restoreCredential(r *reader) (name string) {
 	return x.Name
 }
 
-// credentialDigest leaves h as it is when there are none.
+// credentialDigest returns h unchanged if there are no credentials.
 func (c *Control) credentialDigest(h uint64) uint64 {
 	var buf []byte
 	for _, x := range c.credentials {

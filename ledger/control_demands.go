@@ -6,29 +6,30 @@ import (
 	"strings"
 )
 
-// Demand is the tier that an agent needs for what a fleet has done.
+// Demand is the certification tier that a fleet requires for a capability.
 type Demand struct {
-	Capability string // action:target; a star stands for all of either
+	Capability string // action:target; either part may be the wildcard *
 	Tier       Tier
 }
 
-// Demands are what a fleet asks of the agents that get its tasks.
+// Demands are a fleet's requirements for the agents that take its tasks.
 type Demands struct {
 	Fleet     string // or EveryFleet
 	List      []Demand
-	Only      string // its tasks are for this agent alone; empty: for all
-	EndMillis int64  // then they count no more; 0: never
+	Only      string // the only agent that may take the tasks; empty: any
+	EndMillis int64  // expiry time; 0: never
 	By        string
 	SetMillis int64
 }
 
-// FleetDemands sets what a fleet asks, or no more: then what [EveryFleet] asks counts.
+// FleetDemands sets or removes a fleet's requirements. A fleet without any uses those of
+// [EveryFleet].
 type FleetDemands struct {
 	Fleet      string
 	Remove     bool
 	List       []Demand
 	Only       string
-	LifeMillis int64 // 0: for ever
+	LifeMillis int64 // 0: no expiry
 	By         string
 }
 
@@ -45,7 +46,7 @@ func (c *FleetDemands) read(r *reader) {
 	c.Only, c.LifeMillis, c.By = r.string(), r.int(), r.string()
 }
 
-// MaxDemands bounds what one fleet asks.
+// MaxDemands is the maximum number of requirements per fleet.
 const MaxDemands = 64
 
 func appendDemands(dst []byte, list []Demand) []byte {
@@ -63,11 +64,11 @@ func readDemands(r *reader) (list []Demand) {
 	return list
 }
 
-// Demands are the fleets' own, by fleet, those that are over included.
+// Demands returns all requirements, including expired ones, sorted by fleet.
 func (c *Control) Demands() []Demands { return slices.Clone(c.demands) }
 
 func (c *Control) fleetDemands(x *FleetDemands) Outcome {
-	for i := len(c.demands) - 1; i >= 0; i-- { // those of tests that nobody ended
+	for i := len(c.demands) - 1; i >= 0; i-- { // drop expired requirements left behind by test runs
 		if p := &c.demands[i]; p.EndMillis != 0 && p.EndMillis <= c.now && p.Fleet != x.Fleet {
 			c.demands.set(c, rowDemands, Demands{Fleet: p.Fleet}, true)
 		}

@@ -7,22 +7,21 @@ import (
 	"strings"
 )
 
-// Documents are texts that the cluster keeps for its nodes: the gates that results have to
-// pass, and blueprints of what agents run on. The ledger keeps them by name; what they say, the
-// nodes know.
+// Documents are named texts that the cluster stores for its nodes, such as quality gates and
+// blueprints. Their content is opaque to the ledger.
 
 const (
 	kindDocumentPut kind = iota + 142
 	kindDocumentRemove
 )
 
-// Limits of documents.
+// Document limits.
 const (
-	MaxDocuments     = 1 << 10 // of a class
+	MaxDocuments     = 1 << 10 // per class
 	MaxDocumentBytes = 64 << 10
 )
 
-// Classes of documents: the part of the name before the slash.
+// Document classes. The class is the part of a name before the slash.
 const (
 	ClassGate      = "gate"
 	ClassBlueprint = "blueprint"
@@ -32,7 +31,7 @@ const (
 // VerbRestorePoint records a change of the restore history.
 const VerbRestorePoint = "restore_point"
 
-// Document is one of these texts.
+// Document is a named text that is opaque to the ledger.
 type Document struct {
 	Name   string // CLASS/NAME
 	Text   []byte
@@ -45,7 +44,7 @@ func (x *Document) class() string {
 	return class
 }
 
-// DocumentPut enters a document, or replaces one.
+// DocumentPut creates or replaces a document.
 type DocumentPut struct {
 	Name string
 	Text []byte
@@ -61,7 +60,7 @@ func (c *DocumentPut) Append(dst []byte) []byte {
 
 func (c *DocumentPut) read(r *reader) { c.Name, c.Text, c.By = r.string(), r.bytes(), r.string() }
 
-// DocumentRemove ends a document.
+// DocumentRemove deletes a document.
 type DocumentRemove struct{ Name, By string }
 
 func (*DocumentRemove) kind() kind { return kindDocumentRemove }
@@ -73,7 +72,7 @@ func (c *DocumentRemove) Append(dst []byte) []byte {
 
 func (c *DocumentRemove) read(r *reader) { c.Name, c.By = r.string(), r.string() }
 
-// Documents are those of a class, by name. They are shared, read only.
+// Documents returns the documents of a class, sorted by name. Callers must not modify them.
 func (c *Control) Documents(class string) (list []*Document) {
 	for _, x := range c.documents {
 		if x.class() == class {
@@ -83,14 +82,14 @@ func (c *Control) Documents(class string) (list []*Document) {
 	return list
 }
 
-// DocumentChanges counts how often documents came, went or changed since the state was made.
+// DocumentChanges returns a counter of changes to documents. Restore resets it.
 func (c *Control) DocumentChanges() uint64 { return c.documentChanges }
 
 func (c *Control) documentAt(name string) (int, bool) {
 	return slices.BinarySearchFunc(c.documents, name, func(x *Document, name string) int { return strings.Compare(x.Name, name) })
 }
 
-// verbs are those of a change of a document; none: there is no such class.
+// verbs returns the audit verbs for the document's class, or empty strings if the class is unknown.
 func (x *Document) verbs() (put, remove string) {
 	switch x.class() {
 	case ClassGate:
@@ -152,7 +151,7 @@ func (x *Document) append(dst []byte) []byte {
 	return appendInt(appendString(appendBytes(appendString(dst, x.Name), x.Text), x.By), x.Millis)
 }
 
-// documentRow encodes a document's row; nil when it is gone.
+// documentRow encodes a document's row, or returns nil if it was deleted.
 func (c *Control) documentRow(name string, b []byte) []byte {
 	if i, ok := c.documentAt(name); ok {
 		return c.documents[i].append(b)
@@ -166,7 +165,7 @@ func (c *Control) restoreDocument(r *reader) (name string) {
 	return x.Name
 }
 
-// documentDigest leaves h as it is when there are none.
+// documentDigest returns h unchanged if there are no documents.
 func (c *Control) documentDigest(h uint64) uint64 {
 	var buf []byte
 	for _, x := range c.documents {

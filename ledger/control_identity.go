@@ -6,46 +6,46 @@ import (
 	"strings"
 )
 
-// The commands of agents' identities: which key an agent's signatures are checked by.
-// The ledger keeps public keys, and checks no signature.
+// An identity binds an agent to the public key that verifies its signatures. The ledger stores the
+// keys but does not verify signatures.
 
-// Limits of identities.
+// Identity limits.
 const (
-	MaxIdentities      = 1 << 17 // in a cluster; revoked ones count, for their IDs never return
-	maxIdentityAbout   = 8 << 10 // bytes of what is said of one
+	MaxIdentities      = 1 << 17 // per cluster; includes revoked identities, whose IDs cannot be reused
+	maxIdentityAbout   = 8 << 10 // bytes of Identity.About
 	RotationGraceMilli = 24 * 3600 * 1000
 )
 
-// IdentityStatus is where an identity stands. Numbers are part of the codec.
+// IdentityStatus is the state of an identity. The values are part of the encoding.
 type IdentityStatus uint8
 
-// The states of an identity. One whose old key is still good is active.
+// The identity states. An identity stays active during a key rotation.
 const (
 	IdentityActive IdentityStatus = iota + 1
 	IdentitySuspended
-	IdentityRevoked // for ever
+	IdentityRevoked // permanent
 )
 
 var identityStatusNames = []string{"", "active", "suspended", "revoked"}
 
 func (s IdentityStatus) String() string { return word(identityStatusNames, uint8(s)) }
 
-// Identity is the key of an agent.
+// Identity is an agent's public key and its status.
 type Identity struct {
 	Agent          string
 	Key            [32]byte // Ed25519
-	Old            [32]byte // the one before, good until OldUntilMillis
+	Old            [32]byte // previous key, valid until OldUntilMillis
 	OldUntilMillis int64
 	Status         IdentityStatus
 	Reason         string
-	About          []byte // JSON: the owner and what else was said; shared, read only
-	EndMillis      int64  // 0: never
-	By             string // who changed it last
-	Millis         int64  // when it was entered
+	About          []byte // JSON metadata, such as the owner; shared, read-only
+	EndMillis      int64  // expiry time; 0: never
+	By             string // author of the last change
+	Millis         int64  // creation time
 	ChangedMillis  int64
 }
 
-// IdentityPut enters an agent's key. An agent has one, for ever.
+// IdentityPut creates an agent's identity. An agent ID can have only one, even after revocation.
 type IdentityPut struct {
 	Agent     string
 	Key       [32]byte
@@ -68,7 +68,7 @@ func (c *IdentityPut) read(r *reader) {
 	c.About, c.EndMillis, c.By = r.bytes(), r.int(), r.string()
 }
 
-// IdentityRotate replaces a key; the old one is good for a day more.
+// IdentityRotate replaces an agent's key. The old key stays valid for one more day.
 type IdentityRotate struct {
 	Agent    string
 	Old, Key [32]byte
@@ -90,8 +90,8 @@ func (c *IdentityRotate) read(r *reader) {
 	c.By = r.string()
 }
 
-// IdentityState suspends an identity, takes that back, or revokes it. The agent itself
-// leaves the registry, and what it holds goes to others.
+// IdentityState suspends, reactivates or revokes an identity. Suspending or revoking it also
+// deregisters the agent, which releases its work to other agents.
 type IdentityState struct {
 	Agent      string
 	Status     IdentityStatus
@@ -110,7 +110,7 @@ func (c *IdentityState) read(r *reader) {
 	c.Agent, c.Status, c.Reason, c.By = r.string(), IdentityStatus(r.u8()), r.string(), r.string()
 }
 
-// Identities are the agents' identities, by agent.
+// Identities returns all identities, sorted by agent.
 func (c *Control) Identities() []Identity {
 	out := make([]Identity, len(c.identities))
 	for i, x := range c.identities {
@@ -119,7 +119,7 @@ func (c *Control) Identities() []Identity {
 	return out
 }
 
-// Identity is that of one agent.
+// Identity returns an agent's identity.
 func (c *Control) Identity(agent string) (Identity, bool) {
 	if i, ok := c.identityAt(agent); ok {
 		return *c.identities[i], true

@@ -6,15 +6,15 @@ import (
 	"strings"
 )
 
-// NodeKey enters the public key that a node signs audit checkpoints with, as a note's
-// verifier key: name+id+key. A node may enter several keys in its life. The ledger keeps
-// every key, because old checkpoints are verified with old keys.
+// NodeKey registers the public key that verifies a node's audit checkpoints, in signed-note form:
+// name+id+key. A node may register several keys over time. The ledger keeps all of them so that old
+// checkpoints stay verifiable.
 type NodeKey struct {
 	RaftID uint64
 	Key    string
 }
 
-// Key is a public key that checkpoints are signed with.
+// Key is a public key that verifies audit checkpoints.
 type Key struct {
 	RaftID        uint64
 	Key           string
@@ -23,7 +23,7 @@ type Key struct {
 
 const (
 	maxKeyTextBytes = 256
-	maxNodeKeys     = 4 << 10 // seven nodes, replaced every month for 48 years
+	maxNodeKeys     = 4 << 10 // enough to replace seven nodes every month for 48 years
 )
 
 func (*NodeKey) kind() kind { return kindNodeKey }
@@ -35,7 +35,7 @@ func (c *NodeKey) Append(dst []byte) []byte {
 
 func (c *NodeKey) read(r *reader) { c.RaftID, c.Key = r.uint(), r.string() }
 
-// Keys are the keys of all nodes, removed ones included, in the order of their text.
+// Keys returns the keys of all nodes, including removed nodes, sorted by key text.
 func (c *Control) Keys() []Key { return slices.Clone(c.keys) }
 
 func (c *Control) keyAt(text string) (int, bool) {

@@ -7,42 +7,42 @@ import (
 	"strings"
 )
 
-// Leaders of fleets are in the control shard, which knows the agents that may be elected. It
-// gets an entry a minute for each fleet that has one.
+// Fleet leader elections run in the control shard, because it has the agent registry. Each fleet
+// with a leader adds about one log entry per minute.
 
-// Limits of elections.
+// Election limits.
 const (
 	MaxLedFleets   = 1 << 10 // fleets with a leader or candidates
-	maxCandidates  = 1 << 6  // of a fleet
-	electionMillis = 1000    // how long the first candidate of a fleet without a leader waits for others
-	electionAgain  = 5000    // when no candidate is well
+	maxCandidates  = 1 << 6  // per fleet
+	electionMillis = 1000    // how long a leaderless fleet waits for more candidates
+	electionAgain  = 5000    // retry delay when no candidate is healthy
 	maxLeadMillis  = 24 * 3600 * 1000
 )
 
-// Leadership is who leads a fleet, and who would. At any ledger time a fleet has one leader
-// at most.
+// Leadership holds a fleet's leader and candidates. A fleet has at most one leader at any ledger
+// time.
 type Leadership struct {
 	Fleet       string
-	Leader      string // empty: there is none
-	Term        uint64 // above that of every earlier leader
+	Leader      string // empty: no leader
+	Term        uint64 // increases with each new leader
 	SinceMillis int64
-	EndMillis   int64 // of the leader's lease, unless it is renewed
-	Millis      int64 // how long the lease lasts from a renewal
-	ElectMillis int64 // when one of the candidates is elected; 0: when the leader's lease ends
+	EndMillis   int64 // expiry of the leader's lease
+	Millis      int64 // lease duration per renewal
+	ElectMillis int64 // time of the next election; 0: when the leader's lease ends
 	Candidates  []Candidate
 
 	revisions map[string]uint64 // by agent; see as_of.go
 }
 
-// Candidate would lead a fleet.
+// Candidate is an agent that is running for fleet leader.
 type Candidate struct {
 	Agent       string
-	Trust       uint32 // thousandths: the one most trusted is elected, of several the first that asked
+	Trust       uint32 // in thousandths; the highest wins, and ties go to the earliest candidate
 	AskedMillis int64
-	Millis      int64 // how long its lease would be
+	Millis      int64 // requested lease duration
 }
 
-// LeaderStand has an agent stand for the leader of a fleet, or renew its lease.
+// LeaderStand makes an agent a candidate for fleet leader, or renews its lease if it is the leader.
 type LeaderStand struct {
 	Fleet  string
 	Agent  string
@@ -62,7 +62,7 @@ func (c *LeaderStand) read(r *reader) {
 	c.Fleet, c.Agent, c.Trust, c.Millis = r.string(), r.string(), r.uint32(), r.int()
 }
 
-// LeaderResign ends an agent's lease as leader of a fleet, or takes back that it stands.
+// LeaderResign ends an agent's leader lease or withdraws its candidacy.
 type LeaderResign struct{ Fleet, Agent string }
 
 func (*LeaderResign) kind() kind { return kindLeaderResign }
@@ -74,7 +74,8 @@ func (c *LeaderResign) Append(dst []byte) []byte {
 
 func (c *LeaderResign) read(r *reader) { c.Fleet, c.Agent = r.string(), r.string() }
 
-// LeadersDue ends leases that are over, and elects. Whoever leads the shard proposes it.
+// LeadersDue expires leader leases and runs the elections that are due. The shard leader proposes
+// it.
 type LeadersDue struct{}
 
 func (*LeadersDue) kind() kind { return kindLeadersDue }
@@ -84,7 +85,7 @@ func (*LeadersDue) Append(dst []byte) []byte { return appendHead(dst, kindLeader
 
 func (*LeadersDue) read(*reader) {}
 
-// Leaderships are those of all fleets that have a leader or candidates, or had, by fleet.
+// Leaderships returns the election state of each fleet that has or had candidates, sorted by fleet.
 func (c *Control) Leaderships() (list []Leadership) {
 	for _, l := range c.leaderships {
 		if l.Fleet != "" {
@@ -94,10 +95,10 @@ func (c *Control) Leaderships() (list []Leadership) {
 	return list
 }
 
-// LeadersChanges counts how often leaders and candidates changed since the state was made.
+// LeadersChanges returns a counter of changes to leaders and candidates. Restore resets it.
 func (c *Control) LeadersChanges() uint64 { return c.leadersChanges }
 
-// LeadersEnd is when the next lease ends, or the next election is; 0: there is none.
+// LeadersEnd returns the time of the next lease expiry or election, or 0 if there is none.
 func (c *Control) LeadersEnd() (next int64) {
 	for _, l := range c.leaderships {
 		if at := l.due(); at != 0 && (next == 0 || at < next) {
@@ -118,13 +119,13 @@ func (c *Control) leadershipAt(fleet string) (int, bool) {
 	return slices.BinarySearchFunc(c.leaderships, fleet, func(l *Leadership, fleet string) int { return strings.Compare(l.Fleet, fleet) })
 }
 
-// leadership is a copy of a fleet's that may be changed, and is then to be put back.
+// leadership returns a mutable copy of a fleet's election state. Store changes with putLeadership.
 func (c *Control) leadership(fleet string) *Leadership {
 	l := &Leadership{Fleet: fleet}
 	if i, known := c.leadershipAt(fleet); known {
 		*l = *c.leaderships[i]
 		l.Candidates, l.revisions = slices.Clone(l.Candidates), l.currentRevisions()
-	} else if i, known := c.leadershipAt(""); known { // fleets that were forgotten had terms up to this one's
+	} else if i, known := c.leadershipAt(""); known { // the "" entry holds the highest term of any evicted fleet
 		l.Term = c.leaderships[i].Term
 	}
 	return l
@@ -184,8 +185,8 @@ func (c *Control) leaderStand(x *LeaderStand) Outcome {
 	return Outcome{Epoch: l.Term}
 }
 
-// extendLeader renews the leader's lease. From Format3 on it never shortens it:
-// the leader relies on the end it was told, and the request may be a delayed duplicate.
+// extendLeader renews the leader's lease. Since Format3 it never shortens the lease, because the
+// leader relies on the expiry it was given and the request may be a delayed duplicate.
 func (c *Control) extendLeader(l *Leadership, millis int64) Outcome {
 	end := c.now + millis
 	if c.journal.rules >= Format3 {
@@ -201,7 +202,8 @@ func (l *Leadership) candidate(agent string) int {
 	return slices.IndexFunc(l.Candidates, func(x Candidate) bool { return x.Agent == agent })
 }
 
-// endLeader ends a lease that is over, or now. Who stands already is elected at once.
+// endLeader ends the leader's lease if it has expired or if now is set. If there are candidates, an
+// election is due immediately.
 func (c *Control) endLeader(l *Leadership, now bool) {
 	if l.Leader == "" || !now && l.EndMillis > c.now {
 		return
@@ -217,8 +219,8 @@ func (c *Control) endLeader(l *Leadership, now bool) {
 	}
 }
 
-// elect gives a fleet without a leader the one most trusted of the candidates that are well,
-// if it is time.
+// elect makes the most trusted healthy candidate the leader, if the fleet is leaderless and an
+// election is due.
 func (c *Control) elect(l *Leadership) {
 	if l.Leader != "" || l.ElectMillis == 0 || l.ElectMillis > c.now {
 		return
@@ -254,7 +256,7 @@ func (c *Control) leaderResign(x *LeaderResign) Outcome {
 	return Outcome{Replayed: !c.leaves(x.Fleet, x.Agent)}
 }
 
-// leaves takes an agent out of a fleet's leadership; false: it was not in it.
+// leaves removes an agent as a fleet's leader or candidate, and reports whether it was either.
 func (c *Control) leaves(fleet, agent string) bool {
 	l := c.leadership(fleet)
 	i := l.candidate(agent)
@@ -271,7 +273,7 @@ func (c *Control) leaves(fleet, agent string) bool {
 	return true
 }
 
-// agentLeaves has an agent that is gone lead no fleet.
+// agentLeaves removes a deregistered agent from the elections of all fleets.
 func (c *Control) agentLeaves(agent string) {
 	for _, l := range slices.Clone(c.leaderships) {
 		c.leaves(l.Fleet, agent)
@@ -292,8 +294,8 @@ func (c *Control) leadersDue() Outcome {
 	return o
 }
 
-// forgetLeadership makes room: a fleet without leader and candidates is forgotten, but not
-// how far terms went.
+// forgetLeadership evicts one fleet that has no leader or candidates, and keeps its term as the
+// floor for new fleets. It reports whether it found such a fleet.
 func (c *Control) forgetLeadership() bool {
 	i := slices.IndexFunc(c.leaderships, func(l *Leadership) bool { return l.Fleet != "" && l.Leader == "" && len(l.Candidates) == 0 })
 	if i < 0 {
@@ -306,7 +308,7 @@ func (c *Control) forgetLeadership() bool {
 	return true
 }
 
-// raiseTerms has fleets that are not known yet begin above floor.
+// raiseTerms makes the terms of new fleets start above floor.
 func (c *Control) raiseTerms(floor uint64) {
 	if l := c.leadership(""); floor > l.Term {
 		l.Term = floor
@@ -314,7 +316,8 @@ func (c *Control) raiseTerms(floor uint64) {
 	}
 }
 
-// restoredLeaders ends the leaders of the old cluster, whose later terms are not known here.
+// restoredLeaders removes the old cluster's leaders and raises terms to floor, because terms issued
+// after the backup are unknown.
 func (c *Control) restoredLeaders(floor uint64) {
 	if c.journal.rules < Format2 {
 		return

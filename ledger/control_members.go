@@ -8,50 +8,46 @@ import (
 	"strings"
 )
 
-// ReplicationFactor is how many voters a shard has in a cluster of at least as many
-// nodes.
+// ReplicationFactor is the number of voters per shard, given enough nodes.
 const ReplicationFactor = 3
 
-// controlFactor is how many voters the control shard has in a cluster of at least as
-// many nodes. With five voters it survives two nodes that die at once, and places their
-// replicas anew.
+// controlFactor is the number of voters in the control shard, given enough nodes. With five, it
+// survives two simultaneous node failures and can reassign the lost replicas.
 const controlFactor = 5
 
-// minMembers is how many members a removal has to leave, so that each shard keeps two
-// voters.
+// minMembers is the number of members that must remain after a removal, so that each shard keeps
+// two voters.
 const minMembers = 2
 
 // maxInvites bounds the admitted nodes that have not joined yet.
 const maxInvites = 64
 
-// MemberState is where a node stands in the cluster. Numbers are part of the
-// codec.
+// MemberState is a node's membership state. The values are part of the encoding.
 type MemberState uint8
 
-// The states of a member. A retired node is no member: the registry of removed nodes has
-// it.
+// The member states. A removed node has none; it is listed in [Control.Retired].
 const (
 	MemberJoining     MemberState = iota + 1 // a learner of the control shard
-	MemberActive                             // gets replicas
-	MemberDraining                           // its replicas move away
-	MemberRemoving                           // the same, and then it leaves for good
-	MemberAway                               // gone for a while: others have its replicas until it is back
-	MemberMaintenance                        // keeps its replicas, however long it is down
+	MemberActive                             // eligible for replicas
+	MemberDraining                           // its replicas are moving to other nodes
+	MemberRemoving                           // like draining, followed by permanent removal
+	MemberAway                               // temporarily down; other nodes hold its replicas until it returns
+	MemberMaintenance                        // keeps its replicas even while down
 )
 
 var memberStateNames = []string{"", "joining", "member", "draining", "removing", "away", "maintenance"}
 
 func (s MemberState) String() string { return word(memberStateNames, uint8(s)) }
 
-// Member is a node's place in the cluster.
+// Member is a node's membership record.
 type Member struct {
 	RaftID      uint64
 	NodeID      string
 	State       MemberState
-	SinceMillis int64 // when it came to that state
+	SinceMillis int64 // time of the last state change
 }
 
-// keeps says that shards may have replicas on the member.
+// keeps reports whether the member may hold replicas.
 func (m *Member) keeps() bool { return m.State == MemberActive || m.State == MemberMaintenance }
 
 // Invite is an admitted node that has not joined yet.
@@ -60,33 +56,32 @@ type Invite struct {
 	SinceMillis          int64
 }
 
-// Placement says on which nodes a shard's replicas belong. Epoch grows with each change.
-// The first voter should lead.
+// Placement lists the nodes that should hold a shard's replicas. The first voter is the preferred
+// leader. Epoch increases with each change.
 type Placement struct {
 	Shard            uint32
 	Epoch            uint64
 	Voters, Learners []uint64
 }
 
-// membership is the part of Control about nodes and where shards live.
+// membership is the part of Control that tracks members and shard placement.
 type membership struct {
 	members    []Member      // by raft ID
 	invites    []Invite      // by node ID
-	placements []Placement   // by shard, all of them or none
+	placements []Placement   // indexed by shard; empty before PlacementInit
 	retired    []RemovedNode // by node ID
 }
 
-// RemovedNode is an identity that never returns.
+// RemovedNode holds the IDs of a permanently removed node.
 type RemovedNode struct {
 	NodeID string
 	RaftID uint64
 }
 
-// Members are the nodes of the cluster, by raft ID; none before placement
-// began.
+// Members returns the cluster's members, sorted by raft ID. There are none before [PlacementInit].
 func (c *Control) Members() []Member { return slices.Clone(c.members) }
 
-// Member is one node of the cluster.
+// Member returns the member with the given raft ID.
 func (c *Control) Member(raftID uint64) (Member, bool) {
 	if i, ok := c.memberAt(raftID); ok {
 		return c.members[i], true
@@ -94,17 +89,17 @@ func (c *Control) Member(raftID uint64) (Member, bool) {
 	return Member{}, false
 }
 
-// Invites are the admitted nodes that have not joined yet, by node ID.
+// Invites returns the admitted nodes that have not joined yet, sorted by node ID.
 func (c *Control) Invites() []Invite { return slices.Clone(c.invites) }
 
-// Retired are the identities of removed nodes, by node ID.
+// Retired returns the removed nodes, sorted by node ID.
 func (c *Control) Retired() []RemovedNode { return slices.Clone(c.retired) }
 
-// IsRemoved says that a raft identity was removed and never returns.
+// IsRemoved reports whether a raft ID was permanently removed.
 func (c *Control) IsRemoved(raftID uint64) bool { return c.isRemoved(raftID) }
 
-// Placements say where shards belong, by shard. The slices in them are shared
-// and read only.
+// Placements returns the placement of each shard, indexed by shard. Callers must not modify the
+// slices in them.
 func (c *Control) Placements() []Placement { return slices.Clone(c.placements) }
 
 func (c *Control) memberAt(raftID uint64) (int, bool) {
@@ -119,7 +114,7 @@ func (c *Control) retiredAt(nodeID string) (int, bool) {
 	return slices.BinarySearchFunc(c.retired, nodeID, func(v RemovedNode, id string) int { return strings.Compare(v.NodeID, id) })
 }
 
-// active counts the full members, one left out.
+// active counts the members that may hold replicas, excluding raft ID without.
 func (c *Control) active(without uint64) (n int) {
 	for i := range c.members {
 		if c.members[i].keeps() && c.members[i].RaftID != without {
@@ -129,9 +124,9 @@ func (c *Control) active(without uint64) (n int) {
 	return n
 }
 
-// inTheWay is a leaving member that keeps another one from beginning to leave; 0: none.
-// Two removals go on side by side. If each had to wait for the other, two dead nodes that
-// are given each other's replicas would never leave.
+// inTheWay returns a draining or removing member that blocks the given state change, or 0 if there
+// is none. Removals may run concurrently. Otherwise two failed nodes that were assigned each
+// other's replicas would deadlock.
 func (c *Control) inTheWay(of uint64, to MemberState) uint64 {
 	for i := range c.members {
 		if m := &c.members[i]; m.RaftID != of && (m.State == MemberDraining || m.State == MemberRemoving && to != MemberRemoving) {
@@ -150,12 +145,12 @@ func (c *Control) putMember(m Member) {
 	c.touch(rowMember, raftName(m.RaftID))
 }
 
-// Rows of the membership, beside those in control_rows.go:
+// Membership rows; see control_rows.go for the other control rows:
 //
 //	'm' raft ID u64 BE  a member: raft ID, node ID, state u8, since
 //	'i' node ID         an admitted node: node ID, peer address, by, since
 //	'p' shard u32 BE    a placement: epoch, voters, learners
-//	'y' node ID         a retired identity: node ID, raft ID
+//	'y' node ID         a removed node: node ID, raft ID
 const (
 	rowMember    = 'm'
 	rowInvite    = 'i'
@@ -182,7 +177,7 @@ func (p *Placement) append(dst []byte) []byte {
 	return appendRaftIDs(appendRaftIDs(appendUint(dst, p.Epoch), p.Voters), p.Learners)
 }
 
-// memberRow encodes a row of the membership; nil when it is no more.
+// memberRow encodes a membership row, or returns nil if it was deleted.
 func (c *Control) memberRow(b []byte, d rowName) []byte {
 	switch d.prefix {
 	case rowMember:
@@ -205,7 +200,7 @@ func (c *Control) memberRow(b []byte, d rowName) []byte {
 	return nil
 }
 
-// restoreMemberRow reads a row of the membership, and returns the name in its key.
+// restoreMemberRow restores a membership row and returns the name in its key.
 func (c *Control) restoreMemberRow(prefix byte, r *reader) (name string) {
 	switch prefix {
 	case rowMember:
@@ -253,8 +248,7 @@ func (m *membership) digest(h uint64) uint64 {
 	return h
 }
 
-// clearMembers forgets the members of the cluster that this one was made of. Removed
-// nodes stay removed.
+// clearMembers deletes the old cluster's members after a restore. Removed nodes stay removed.
 func (c *Control) clearMembers() {
 	for i := range c.members {
 		c.touch(rowMember, raftName(c.members[i].RaftID))

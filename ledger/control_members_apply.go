@@ -5,9 +5,8 @@ import (
 	"slices"
 )
 
-// What the commands about members do. Every command that changes which members may have
-// replicas ends in replan, so the placement always fits the members. The administrator
-// (package members of node) then moves the replicas there, step by step.
+// Every command that changes which members may hold replicas calls replan, so the placement always
+// matches the membership. The node's members package then moves the replicas one step at a time.
 
 func (c *Control) decideMember(x Command) Outcome {
 	switch x := x.(type) {
@@ -55,7 +54,7 @@ func (c *Control) placementInit(x *PlacementInit) Outcome {
 	return Outcome{}
 }
 
-// refuseMember refuses a command and records that.
+// refuseMember rejects a membership command and records the rejection.
 func (c *Control) refuseMember(verb, who, by string, code Code, format string, args ...any) Outcome {
 	detail := fmt.Sprintf(format, args...)
 	actor := by
@@ -126,7 +125,7 @@ func (c *Control) nodeJoin(n *Node) Outcome {
 		c.putNode(n)
 		return Outcome{}
 	}
-	refuse := func(code Code, format string, args ...any) Outcome { // the node asks again and again: not recorded
+	refuse := func(code Code, format string, args ...any) Outcome { // not recorded, because the node keeps retrying
 		return Outcome{Code: code, Detail: fmt.Sprintf(format, args...)}
 	}
 	if _, gone := c.retiredAt(n.NodeID); gone || c.isRemoved(n.RaftID) {
@@ -180,11 +179,11 @@ func (c *Control) nodeState(x *NodeState) Outcome {
 	return Outcome{}
 }
 
-// stateFlaw says why a member must not go to a state.
+// stateFlaw returns the reason why a member cannot move to a state, or OK.
 func (c *Control) stateFlaw(m *Member, to MemberState) (Code, string) {
 	others := c.active(m.RaftID)
 	switch {
-	case to == MemberActive: // which also takes draining and removing back, until it has retired
+	case to == MemberActive: // also cancels a drain or an unfinished removal
 		return OK, ""
 	case to >= MemberAway && m.State != MemberActive:
 		return BadState, fmt.Sprintf("node %s is %s, not a member that has replicas", m.NodeID, m.State)

@@ -1,6 +1,6 @@
 package ledger
 
-// Commands about the cluster's members. Numbers 70 to 89 are theirs.
+// Membership commands use kinds 70 to 89.
 const (
 	kindPlacementInit kind = iota + 70
 	kindNodeAdmit
@@ -10,8 +10,8 @@ const (
 	kindNodeUninvite
 )
 
-// PlacementInit makes the nodes that founded the cluster its members, each
-// with a replica of every shard. It is the first command about placement.
+// PlacementInit makes the bootstrap nodes the first members and computes the initial shard
+// placement. It precedes all other placement commands.
 type PlacementInit struct{ Members []uint64 }
 
 func (*PlacementInit) kind() kind { return kindPlacementInit }
@@ -43,10 +43,10 @@ func readRaftIDs(r *reader) []uint64 {
 	return ids
 }
 
-// NodeAdmit lets a node that is to be started join, by its node ID.
+// NodeAdmit allows a new node with the given node ID to join.
 type NodeAdmit struct {
 	NodeID   string
-	PeerAddr string // it must listen there; empty: anywhere
+	PeerAddr string // required peer address; empty: any
 	By       string
 }
 
@@ -59,7 +59,7 @@ func (c *NodeAdmit) Append(dst []byte) []byte {
 
 func (c *NodeAdmit) read(r *reader) { c.NodeID, c.PeerAddr, c.By = r.string(), r.string(), r.string() }
 
-// NodeUninvite takes back a NodeAdmit that no node has used.
+// NodeUninvite cancels an unused NodeAdmit.
 type NodeUninvite struct{ NodeID, By string }
 
 func (*NodeUninvite) kind() kind { return kindNodeUninvite }
@@ -71,8 +71,8 @@ func (c *NodeUninvite) Append(dst []byte) []byte {
 
 func (c *NodeUninvite) read(r *reader) { c.NodeID, c.By = r.string(), r.string() }
 
-// NodeJoin makes an admitted node a member. It binds the node's raft identity to its
-// node ID, and the node gets the control shard's log as a learner.
+// NodeJoin makes an admitted node a member and binds its raft ID to its node ID. The node becomes a
+// learner of the control shard.
 type NodeJoin Node
 
 func (*NodeJoin) kind() kind { return kindNodeJoin }
@@ -84,7 +84,7 @@ func (c *NodeJoin) Append(dst []byte) []byte {
 
 func (c *NodeJoin) read(r *reader) { (*Node)(c).read(r) }
 
-// NodeState moves a member to another state: [Control] checks which moves are possible.
+// NodeState changes a member's state. [Control] validates the transition.
 type NodeState struct {
 	RaftID uint64
 	State  MemberState
@@ -103,8 +103,8 @@ func (c *NodeState) read(r *reader) {
 	c.RaftID, c.State, c.By = r.uint(), MemberState(r.u8()), r.string()
 }
 
-// NodeRetire ends a removal, once no shard has a replica on the node. The node's raft
-// identity and node ID never return.
+// NodeRetire completes a removal once the node holds no replicas. Its raft ID and node ID can never
+// be reused.
 type NodeRetire struct{ RaftID uint64 }
 
 func (*NodeRetire) kind() kind { return kindNodeRetire }

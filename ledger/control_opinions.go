@@ -6,16 +6,16 @@ import (
 	"strings"
 )
 
-// Opinion is what one agent says of another, or of itself: words that are kept as they
-// came, and nothing that the cluster measured.
+// Opinion is an agent's rating of another agent, or its claims about itself. The cluster stores it
+// as reported and does not verify it.
 type Opinion struct {
 	About, From string
-	Rating      uint32 // of another, in hundredths: 100 to 500
-	Claims      []byte // of itself: JSON
+	Rating      uint32 // rating of another agent, in hundredths: 100 to 500
+	Claims      []byte // the agent's claims about itself, as JSON
 	Millis      int64
 }
 
-// AgentOpinion enters an opinion in place of the one that From had.
+// AgentOpinion records an [Opinion], replacing the previous one from the same agent.
 type AgentOpinion struct {
 	About, From string
 	Rating      uint32
@@ -35,15 +35,15 @@ func (c *AgentOpinion) read(r *reader) {
 	c.About, c.From, c.Rating, c.Claims, c.By = r.string(), r.string(), r.uint32(), r.bytes(), r.string()
 }
 
-// Limits of opinions.
+// Rating limits.
 const (
-	MaxOpinions    = 64 // about one agent; a newer one takes the place of the oldest
+	MaxOpinions    = 64 // per rated agent; a new rating evicts the oldest
 	MaxClaimsBytes = 1 << 10
 	minRating      = 100
 	maxRating      = 500
 )
 
-// Opinions are those about an agent, by who has them.
+// Opinions returns the ratings and claims about an agent, sorted by author.
 func (c *Control) Opinions(about string) []Opinion { return c.opinions[about] }
 
 func (c *Control) agentOpinion(x *AgentOpinion) Outcome {
@@ -57,7 +57,7 @@ func (c *Control) agentOpinion(x *AgentOpinion) Outcome {
 	if _, ok := c.agentAt(x.About); !ok {
 		return Outcome{Code: NotFound, Detail: fmt.Sprintf("agent %s is not registered", x.About)}
 	}
-	list := slices.Clone(c.opinions[x.About]) // readers have the old one
+	list := slices.Clone(c.opinions[x.About]) // readers may hold the old slice
 	at := func(from string) (int, bool) {
 		return slices.BinarySearchFunc(list, from, func(o Opinion, from string) int { return strings.Compare(o.From, from) })
 	}
@@ -91,7 +91,7 @@ func (c *Control) agentOpinion(x *AgentOpinion) Outcome {
 	return Outcome{}
 }
 
-// forgetOpinions drops those about an agent that is gone.
+// forgetOpinions deletes the ratings of a deregistered agent.
 func (c *Control) forgetOpinions(about string) {
 	if _, ok := c.opinions[about]; ok {
 		delete(c.opinions, about)
@@ -129,7 +129,7 @@ func (c *Control) opinionDigest(h uint64) uint64 {
 	if len(c.opinions) == 0 {
 		return h
 	}
-	for _, a := range c.agents { // opinions are about those, and a map has no order
+	for _, a := range c.agents { // iterate over agents, because map order is not deterministic
 		if b := c.opinionRow(a.ID, nil); b != nil {
 			h = hashBytes(h, b)
 		}

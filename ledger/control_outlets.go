@@ -7,46 +7,46 @@ import (
 	"strings"
 )
 
-// Outlets are places outside the cluster that it tells of what happens, or gives work to. The
-// ledger keeps what a node needs to speak to one, and how far it has come, so that another
-// node goes on. What an outlet is for, the node knows.
+// An outlet is an external destination, such as a webhook, that receives events or work from the
+// cluster. The ledger stores its configuration and delivery progress, so that another node can
+// resume after a failover. Only nodes interpret the configuration.
 
-// Limits of outlets.
+// Outlet limits.
 const (
-	MaxOutlets      = 1 << 11 // of a class: the part of the name before the first slash
+	MaxOutlets      = 1 << 11 // per class (the part of the name before the first slash)
 	maxOutletAbout  = 4 << 10
 	maxOutletSealed = 8 << 10
 	maxOutletMark   = 256
-	sentBytes       = 40 // of a Sent without texts
+	sentBytes       = 40 // minimum encoded size of a Sent
 )
 
-// Outlet is one of these places.
+// Outlet is an external destination for events or work.
 type Outlet struct {
 	Name   string // CLASS/NAME
 	Fleet  string
-	About  []byte // what the node makes of it
-	Key    string // hash of the authority of the cluster key that opens Sealed; empty: it is in the clear
-	Sealed []byte // its secret
+	About  []byte // configuration; opaque to the ledger
+	Key    string // CA hash of the cluster key that decrypts Sealed; empty: not encrypted
+	Sealed []byte // the outlet's secret
 	By     string
 	Millis int64
-	Sent   []Sent // how far it has come, by shard
+	Sent   []Sent // delivery progress, by shard
 }
 
-// Sent is how far an outlet has come with a shard's records, or with what a mark says.
+// Sent is an outlet's delivery cursor: a position in a shard's audit log, or a node-defined Mark.
 type Sent struct {
 	Shard  uint32
-	Seq    uint64 // of the last record that is done with
-	Offset int64  // where the next one is in the journal
+	Seq    uint64 // last record processed
+	Offset int64  // journal offset of the next record
 	Hash   [32]byte
 	Mark   string
-	Tries  uint64 // of what comes next, which failed; 0: none did
-	Millis int64  // when the first of them did
-	Lost   uint64 // given up, in all
-	Why    string // it failed the last time
+	Tries  uint64 // failed attempts to deliver the next item
+	Millis int64  // time of the first failed attempt
+	Lost   uint64 // total deliveries abandoned
+	Why    string // last delivery error
 }
 
-// OutletPut enters an outlet, or changes one, which goes on where it is. Millis is the
-// ledger's to set.
+// OutletPut creates or updates an outlet. An update keeps the delivery progress. The ledger sets
+// Millis.
 type OutletPut struct{ Outlet }
 
 func (*OutletPut) kind() kind { return kindOutletPut }
@@ -58,7 +58,7 @@ func (c *OutletPut) Append(dst []byte) []byte {
 
 func (c *OutletPut) read(r *reader) { c.Outlet.read(r) }
 
-// OutletRemove ends an outlet.
+// OutletRemove deletes an outlet.
 type OutletRemove struct{ Name, By string }
 
 func (*OutletRemove) kind() kind { return kindOutletRemove }
@@ -70,8 +70,8 @@ func (c *OutletRemove) Append(dst []byte) []byte {
 
 func (c *OutletRemove) read(r *reader) { c.Name, c.By = r.string(), r.string() }
 
-// OutletSent says how far an outlet has come. It leaves no record: each would be told of,
-// and leave another.
+// OutletSent saves an outlet's delivery progress. It writes no audit record, because delivering
+// that record would cause another OutletSent.
 type OutletSent struct {
 	Name string
 	Sent Sent
@@ -89,18 +89,18 @@ func (c *OutletSent) read(r *reader) {
 	c.Sent.read(r)
 }
 
-// Outlets are the cluster's outlets, by name. They are shared, read only.
+// Outlets returns the outlets, sorted by name. Callers must not modify them.
 func (c *Control) Outlets() []*Outlet { return slices.Clone(c.outlets) }
 
-// OutletChanges counts how often outlets came, went or changed since the state was made; how
-// far they come is no change.
+// OutletChanges returns a counter of changes to outlets, excluding delivery progress. Restore
+// resets it.
 func (c *Control) OutletChanges() uint64 { return c.outletChanges }
 
 func (c *Control) outletAt(name string) (int, bool) {
 	return slices.BinarySearchFunc(c.outlets, name, func(x *Outlet, name string) int { return strings.Compare(x.Name, name) })
 }
 
-// Outlet is one of a name.
+// Outlet returns the outlet with the given name.
 func (c *Control) Outlet(name string) (*Outlet, bool) {
 	if i, ok := c.outletAt(name); ok {
 		return c.outlets[i], true
@@ -188,7 +188,7 @@ func (c *Control) outletSent(x *OutletSent) Outcome {
 	k, had := slices.BinarySearchFunc(now.Sent, x.Sent.Shard, func(s Sent, shard uint32) int { return int(int64(s.Shard) - int64(shard)) })
 	now.Sent = slices.Clone(now.Sent)
 	switch {
-	case had && now.Sent[k].Seq > x.Sent.Seq: // a leader that was replaced says it late
+	case had && now.Sent[k].Seq > x.Sent.Seq: // late update from a former leader
 		return Outcome{Replayed: true}
 	case had:
 		now.Sent[k] = x.Sent
@@ -233,7 +233,7 @@ func (x *Outlet) read(r *reader) {
 	}
 }
 
-// outletRow encodes an outlet's row; nil when it is gone.
+// outletRow encodes an outlet's row, or returns nil if it was deleted.
 func (c *Control) outletRow(name string, b []byte) []byte {
 	if i, ok := c.outletAt(name); ok {
 		return c.outlets[i].append(b)
@@ -248,7 +248,7 @@ func (c *Control) restoreOutlet(r *reader) (name string) {
 	return x.Name
 }
 
-// outletDigest leaves h as it is when there are none.
+// outletDigest returns h unchanged if there are no outlets.
 func (c *Control) outletDigest(h uint64) uint64 {
 	var buf []byte
 	for _, x := range c.outlets {

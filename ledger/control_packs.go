@@ -6,33 +6,32 @@ import (
 	"strings"
 )
 
-// The commands of compliance: which rule packs there are, and which of them bind
-// a fleet. The ledger keeps the text of a pack and never reads it; [Ruled] says
-// what a pack decided.
+// Compliance commands store rule packs and bind them to fleets. A pack's text is opaque to the
+// ledger. Nodes evaluate packs and record the verdict with [Ruled].
 
-// Limits of packs.
+// Rule pack limits.
 const (
-	MaxPacks         = 64        // in a cluster, versions counted apart: at most 16 MiB in memory
-	MaxPackTextBytes = 256 << 10 // of one
-	MaxFleetPacks    = 16        // bound to one fleet
+	MaxPacks         = 64        // per cluster, counting each version; at most 16 MiB in memory
+	MaxPackTextBytes = 256 << 10 // per pack
+	MaxFleetPacks    = 16        // per fleet
 	MaxBoundFleets   = 1 << 10
 )
 
-// Pack is a rule pack, byte for byte. A version never changes.
+// Pack is a rule pack, stored verbatim. Each version is immutable.
 type Pack struct {
 	Name   string // ID@version
-	Text   []byte // YAML; shared, read only
+	Text   []byte // YAML; shared, read-only
 	By     string
 	Millis int64
 }
 
-// Binding is the packs that a fleet's intents are checked against.
+// Binding lists the packs that a fleet's intents are checked against.
 type Binding struct {
 	Fleet string
-	Packs []string // names, in the order they are asked
+	Packs []string // pack names, in evaluation order
 }
 
-// PackPut enters a rule pack.
+// PackPut stores a rule pack.
 type PackPut struct {
 	Name string
 	Text []byte
@@ -48,7 +47,7 @@ func (c *PackPut) Append(dst []byte) []byte {
 
 func (c *PackPut) read(r *reader) { c.Name, c.Text, c.By = r.string(), r.bytes(), r.string() }
 
-// PackRemove removes a pack that binds no fleet.
+// PackRemove deletes a pack that is not bound to any fleet.
 type PackRemove struct{ Name, By string }
 
 func (*PackRemove) kind() kind { return kindPackRemove }
@@ -60,7 +59,7 @@ func (c *PackRemove) Append(dst []byte) []byte {
 
 func (c *PackRemove) read(r *reader) { c.Name, c.By = r.string(), r.string() }
 
-// FleetBind replaces the packs of a fleet; none unbinds it.
+// FleetBind replaces a fleet's packs. An empty list removes the binding.
 type FleetBind struct {
 	Fleet string
 	Packs []string
@@ -76,13 +75,13 @@ func (c *FleetBind) Append(dst []byte) []byte {
 
 func (c *FleetBind) read(r *reader) { c.Fleet, c.Packs, c.By = r.string(), readStrings(r), r.string() }
 
-// Packs are the rule packs, by name.
+// Packs returns the rule packs, sorted by name.
 func (c *Control) Packs() []Pack { return slices.Clone(c.packs) }
 
-// Bindings are the fleets with packs, by name.
+// Bindings returns the bindings, sorted by fleet.
 func (c *Control) Bindings() []Binding { return slices.Clone(c.bindings) }
 
-// Binding are the packs that bind a fleet, in the order they are asked.
+// Binding returns the packs bound to a fleet, in evaluation order.
 func (c *Control) Binding(fleet string) []Pack {
 	i, ok := c.bindingAt(fleet)
 	if !ok {
@@ -105,7 +104,7 @@ func (c *Control) bindingAt(fleet string) (int, bool) {
 	return slices.BinarySearchFunc(c.bindings, fleet, func(b Binding, fleet string) int { return strings.Compare(b.Fleet, fleet) })
 }
 
-// decidePack decides the commands of this file. ok is false for all others.
+// decidePack applies rule pack commands. ok is false for other commands.
 func (c *Control) decidePack(x Command) (o Outcome, ok bool) {
 	switch x := x.(type) {
 	case *PackPut:
@@ -199,7 +198,7 @@ func (b *Binding) append(dst []byte) []byte {
 	return appendStrings(appendString(dst, b.Fleet), b.Packs)
 }
 
-// packRow encodes the row of a pack or a binding; nil when that is gone.
+// packRow encodes a pack's or a binding's row, or returns nil if it was deleted.
 func (c *Control) packRow(d rowName, b []byte) []byte {
 	if d.prefix == rowPack {
 		if i, ok := c.packAt(d.name); ok {

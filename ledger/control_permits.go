@@ -6,15 +6,15 @@ import (
 	"strings"
 )
 
-// Permit limits what an agent is given, whatever its manifest declares.
+// Permit restricts the capabilities that an agent may use, regardless of its manifest.
 type Permit struct {
 	Agent        string
-	Capabilities []string // action:target; * stands for all
+	Capabilities []string // action:target; * is a wildcard
 	By           string
 	SetMillis    int64
 }
 
-// AgentPermit limits an agent, or no more.
+// AgentPermit sets or removes an agent's [Permit].
 type AgentPermit struct {
 	Agent        string
 	Remove       bool
@@ -34,16 +34,16 @@ func (c *AgentPermit) read(r *reader) {
 	c.Agent, c.Remove, c.Capabilities, c.By = r.string(), r.bool(), readStrings(r), r.string()
 }
 
-// Limits of permits.
+// Permit limits.
 const (
-	MaxPermits            = 1 << 14 // in a cluster
+	MaxPermits            = 1 << 14 // per cluster
 	MaxPermitCapabilities = 256
 )
 
-// PermitChanged is the reason of the event that tells of a changed permit.
+// PermitChanged is the [AgentEvent] reason for a permit change.
 const PermitChanged = "permit changed"
 
-// Permit is an agent's; false: nobody has limited it.
+// Permit returns an agent's permit, or false if the agent is unrestricted.
 func (c *Control) Permit(agent string) (Permit, bool) {
 	if i, ok := c.permitAt(agent); ok {
 		return c.permits[i], true
@@ -94,7 +94,7 @@ func (c *Control) agentPermit(x *AgentPermit) Outcome {
 	return Outcome{}
 }
 
-// permitted is an agent with the capabilities that it has and may use.
+// permitted returns a copy of a whose capabilities are intersected with its permit.
 func (c *Control) permitted(a *Agent) Agent {
 	out := *a
 	if len(c.permits) == 0 {
@@ -119,7 +119,8 @@ func (c *Control) permitted(a *Agent) Agent {
 	return out
 }
 
-// narrow makes a word one that both allow; false: there is none.
+// narrow intersects *has with may, either of which can be a wildcard. It reports whether they
+// overlap.
 func narrow(has *string, may string) bool {
 	if *has == "*" {
 		*has = may

@@ -8,46 +8,46 @@ import (
 	"slices"
 )
 
-// Pitfalls are in the control shard: they change when somebody meets one, which is seldom
-// beside leases, and every node has them at hand for each lease.
+// Pitfalls are stored in the control shard, because they rarely change and every node reads them
+// locally for each lease.
 
-// Limits of pitfalls.
+// Pitfall limits.
 const (
-	MaxPitfalls       = 1 << 12 // in a cluster
+	MaxPitfalls       = 1 << 12 // per cluster
 	MaxPitfallTool    = 128     // bytes
-	MaxPitfallText    = 1 << 10 // bytes of an error, and of what helped
-	maxPitfallBytes   = 4 << 20 // of all: a full list of long ones would take 17 MB on every node
-	maxPitfallFixes   = 3       // of one
-	pitfallFixed      = 256     // bytes that one takes beside its texts, about
+	MaxPitfallText    = 1 << 10 // bytes per error or fix
+	maxPitfallBytes   = 4 << 20 // total; without this cap, pitfalls could take 17 MB per node
+	maxPitfallFixes   = 3       // per pitfall
+	pitfallFixed      = 256     // approximate bytes per pitfall, excluding text
 	pitfallAgain      = 10 * 60 * 1000
-	pitfallWorthMilli = 7 * 24 * 3600 * 1000 // that twice as many reports are worth, when there is no room
+	pitfallWorthMilli = 7 * 24 * 3600 * 1000 // eviction bonus for each doubling of the report count
 )
 
-// Pitfall is what went wrong with a tool, and what helped. All texts are agents' words.
+// Pitfall is a known problem with a tool, and its fixes. All text is supplied by agents.
 type Pitfall struct {
-	ID         uint64 // made by the node that heard of it: equal for equal fleets, tools and errors
+	ID         uint64 // derived from fleet, tool and error by the receiving node
 	Fleet      string
 	Tool       string
 	Error      string
-	Capability string // action:target of the task on which it went wrong; empty: not known
-	By         string // who reported it first
+	Capability string // action:target of the affected task; empty: unknown
+	By         string // first reporter
 	Millis     int64
 	Reports    uint64
 	LastBy     string
 	LastMillis int64
-	Fixes      []Fix // what helped; the one most reported first
+	Fixes      []Fix // most reported first
 }
 
-// Fix is what helped against a pitfall.
+// Fix is a reported solution to a pitfall.
 type Fix struct {
 	Text    string
 	By      string
 	Reports uint64
 }
 
-// PitfallReport enters a pitfall, or counts one more report of it.
+// PitfallReport creates a pitfall or increments its report count.
 type PitfallReport struct {
-	ID         uint64 // of the pitfall that is alike, or a new one
+	ID         uint64 // ID of a similar existing pitfall, or a new ID
 	Fleet      string
 	Tool       string
 	Error      string
@@ -75,7 +75,7 @@ func (c *PitfallReport) read(r *reader) {
 	}
 }
 
-// PitfallRemove forgets a pitfall.
+// PitfallRemove deletes a pitfall.
 type PitfallRemove struct {
 	ID     uint64
 	Fleet  string
@@ -95,13 +95,13 @@ func (c *PitfallRemove) read(r *reader) {
 	c.ID, c.Fleet, c.By, c.Reason = r.uint(), r.text(), r.text(), r.text()
 }
 
-// Pitfalls are those of all fleets, by fleet. A Pitfall is replaced, never changed.
+// Pitfalls returns all pitfalls, sorted by fleet. Callers must not modify them.
 func (c *Control) Pitfalls() []*Pitfall { return slices.Clone(c.pitfalls) }
 
-// PitfallChanges counts how often pitfalls changed since the state was made.
+// PitfallChanges returns a counter of changes to pitfalls. Restore resets it.
 func (c *Control) PitfallChanges() uint64 { return c.pitfallChanges }
 
-// Pitfall is one of a fleet.
+// Pitfall returns a fleet's pitfall by ID.
 func (c *Control) Pitfall(fleet string, id uint64) (Pitfall, bool) {
 	if i, ok := c.pitfallAt(fleet, id); ok {
 		return *c.pitfalls[i], true
@@ -127,7 +127,7 @@ func (p *Pitfall) size() int {
 	return n
 }
 
-// worth is how long a pitfall is kept when there is no room for all.
+// worth returns the pitfall's eviction score. The lowest score is evicted first.
 func (p *Pitfall) worth() int64 {
 	return p.LastMillis + int64(bits.Len64(p.Reports))*pitfallWorthMilli
 }
@@ -159,7 +159,7 @@ func (c *Control) pitfallReport(x *PitfallReport) Outcome {
 	if known {
 		old := c.pitfalls[i]
 		if old.LastBy == x.Agent && c.now-old.LastMillis < pitfallAgain && (x.Fix == "" || old.helped(x.Fix) >= 0) {
-			return Outcome{Replayed: true} // its answer was lost, or the agent goes round in circles
+			return Outcome{Replayed: true} // a retry, or an agent stuck in a loop
 		}
 		*p = *old
 		p.Fixes = slices.Clone(old.Fixes)
@@ -185,8 +185,7 @@ func (p *Pitfall) helped(text string) int {
 	return slices.IndexFunc(p.Fixes, func(f Fix) bool { return f.Text == text })
 }
 
-// fixed counts what helped. A new one takes the place of the last, but never of the one
-// that helped most.
+// fixed counts a report of a fix. If the list is full, a new fix replaces the least reported one.
 func (p *Pitfall) fixed(text, by string) {
 	if text == "" {
 		return
@@ -203,11 +202,12 @@ func (p *Pitfall) fixed(text, by string) {
 	slices.SortStableFunc(p.Fixes, func(a, b Fix) int { return cmp.Compare(b.Reports, a.Reports) })
 }
 
-// pitfallRoom makes room for one more. The fleet that takes most gives its least worthy.
+// pitfallRoom evicts pitfalls until one of the given size fits. It evicts the lowest-scoring
+// pitfall of the fleet that uses the most space.
 func (c *Control) pitfallRoom(size int) {
 	for len(c.pitfalls) >= MaxPitfalls || c.pitfallBytes+size > maxPitfallBytes {
 		least, most := 0, 0
-		for i := 0; i < len(c.pitfalls); { // fleet by fleet
+		for i := 0; i < len(c.pitfalls); { // one fleet per iteration
 			low, sum, k := i, 0, i
 			for ; k < len(c.pitfalls) && c.pitfalls[k].Fleet == c.pitfalls[i].Fleet; k++ {
 				if sum += c.pitfalls[k].size(); c.pitfalls[k].worth() < c.pitfalls[low].worth() {
@@ -266,7 +266,7 @@ func (p *Pitfall) read(r *reader) {
 	}
 }
 
-// pitfallRow encodes a pitfall's row; nil when it is gone.
+// pitfallRow encodes a pitfall's row, or returns nil if it was deleted.
 func (c *Control) pitfallRow(name string, b []byte) []byte {
 	if i, ok := c.pitfallAt(name[8:], binary.BigEndian.Uint64([]byte(name))); ok {
 		return c.pitfalls[i].append(b)
@@ -274,7 +274,7 @@ func (c *Control) pitfallRow(name string, b []byte) []byte {
 	return nil
 }
 
-// restorePitfall enters a row. Rows come by ID, the list is by fleet.
+// restorePitfall restores a row. Rows arrive in ID order, but the list is sorted by fleet.
 func (c *Control) restorePitfall(r *reader) (name string) {
 	p := new(Pitfall)
 	p.read(r)
@@ -284,7 +284,7 @@ func (c *Control) restorePitfall(r *reader) (name string) {
 	return p.row()
 }
 
-// pitfallDigest leaves h as it is when there are none.
+// pitfallDigest returns h unchanged if there are no pitfalls.
 func (c *Control) pitfallDigest(h uint64) uint64 {
 	var buf []byte
 	for _, p := range c.pitfalls {

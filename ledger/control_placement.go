@@ -2,15 +2,15 @@ package ledger
 
 import "slices"
 
-// planner spreads shards over the members and moves as little as it can. It moves a
-// voter only off a node that may have none, or to even out the nodes.
+// planner distributes shards across members with as few moves as possible. It moves a voter only to
+// vacate an ineligible node or to balance load.
 type planner struct {
-	nodes []uint64 // that may have voters, ascending
-	load  []int    // voters of task shards
-	leads []int    // shards it should lead
+	nodes []uint64 // nodes eligible for voters, ascending
+	load  []int    // task shard voters per node
+	leads []int    // preferred leaderships per node
 }
 
-// replan makes the placement fit the members.
+// replan recomputes the placement for the current members.
 func (c *Control) replan() {
 	p := planner{}
 	var learners []uint64
@@ -39,7 +39,7 @@ func (c *Control) replan() {
 		p.lead(next[shard], c.placements[shard].Voters, len(next))
 	}
 	p.levelLeads(next)
-	for i := range c.members { // every other node follows the control shard
+	for i := range c.members { // the remaining nodes are learners of the control shard
 		if id := c.members[i].RaftID; !slices.Contains(next[ControlShard], id) && c.members[i].State != MemberRemoving {
 			learners = append(learners, id)
 		}
@@ -60,7 +60,7 @@ func (c *Control) replan() {
 
 func (p *planner) at(id uint64) (int, bool) { return slices.BinarySearch(p.nodes, id) }
 
-// keep leaves those voters that may stay.
+// keep returns the voters that are on eligible nodes.
 func (p *planner) keep(voters []uint64, counts bool) []uint64 {
 	var out []uint64
 	for _, id := range voters {
@@ -74,8 +74,8 @@ func (p *planner) keep(voters []uint64, counts bool) []uint64 {
 	return out
 }
 
-// fill brings a shard to its number of voters: it takes voters off the fullest nodes, or
-// puts them on the emptiest.
+// fill adjusts a shard to want voters. It removes voters from the most loaded nodes or adds them to
+// the least loaded.
 func (p *planner) fill(voters []uint64, want int, counts bool) []uint64 {
 	for len(voters) > want {
 		out := 0
@@ -109,8 +109,8 @@ func (p *planner) loadOf(id uint64) int {
 	return p.load[i]
 }
 
-// level moves voters of task shards from the fullest node to the emptiest until the two
-// differ by one at most. Each move lowers the sum of squares, so level ends.
+// level moves task shard voters from the most to the least loaded node until their loads differ by
+// at most one. It terminates because each move lowers the sum of squared loads.
 func (p *planner) level(next [][]uint64) {
 	for {
 		full, empty := extremes(p.load)
@@ -132,8 +132,8 @@ func (p *planner) move(next [][]uint64, from, to uint64) bool {
 	return false
 }
 
-// lead puts the voter that should lead first, and sorts the others. The former leader
-// keeps the shard unless it leads too many; then the voter that leads fewest takes it.
+// lead puts the preferred leader first and sorts the other voters. The previous leader is kept
+// unless it leads too many shards. In that case the voter that leads the fewest replaces it.
 func (p *planner) lead(voters, before []uint64, shards int) {
 	slices.Sort(voters)
 	fair := (shards + len(p.nodes) - 1) / len(p.nodes)
@@ -159,8 +159,8 @@ func putFirst(voters []uint64, k int) {
 	voters[0] = first
 }
 
-// levelLeads moves leads from the node that should lead most shards to the node that
-// should lead fewest, in shards where both have a voter.
+// levelLeads moves preferred leaderships from the node with the most to the node with the fewest,
+// in shards where both are voters.
 func (p *planner) levelLeads(next [][]uint64) {
 	for {
 		full, empty := extremes(p.leads)
@@ -177,7 +177,7 @@ func (p *planner) levelLeads(next [][]uint64) {
 	}
 }
 
-// extremes are the places of the greatest and the least count; of equals the first.
+// extremes returns the indexes of the first maximum and the first minimum.
 func extremes(counts []int) (most, least int) {
 	for i := range counts {
 		if counts[i] > counts[most] {

@@ -6,16 +6,16 @@ import (
 	"strings"
 )
 
-// policies are what fleets may have one of each, by fleet.
+// policies holds at most one policy per fleet, sorted by fleet.
 type policies[P any, R policy[P]] []P
 
-// policy is a [Retention] or a [RecordRetention].
+// policy is a per-fleet setting, such as [Retention] or [Autonomy].
 type policy[P any] interface {
 	*P
 	names() (fleet, by string)
-	what() string               // what fleets have, for a refusal
-	flaw() string               // why it can't be set; empty: it can
-	detail(removed bool) string // for the audit record; equal details are equal policies
+	what() string               // names the policy type in rejections
+	flaw() string               // validation error; empty: valid
+	detail(removed bool) string // audit record text; also used to compare policies
 	append(dst []byte) []byte
 	read(r *reader)
 }
@@ -27,7 +27,7 @@ func (l policies[P, R]) at(fleet string) (int, bool) {
 	})
 }
 
-// set gives a fleet the policy p in place of its old one, or only removes that.
+// set creates or replaces a fleet's policy, or deletes it if remove is set.
 func (l *policies[P, R]) set(c *Control, row byte, p P, remove bool) Outcome {
 	x := R(&p)
 	fleet, by := x.names()
@@ -56,7 +56,7 @@ func (l *policies[P, R]) set(c *Control, row byte, p P, remove bool) Outcome {
 	return Outcome{}
 }
 
-// row encodes a fleet's policy behind b; nil when the fleet has none.
+// row appends a fleet's policy to b, or returns nil if the fleet has none.
 func (l policies[P, R]) row(fleet string, b []byte) []byte {
 	if i, ok := l.at(fleet); ok {
 		return R(&l[i]).append(b)
@@ -64,7 +64,7 @@ func (l policies[P, R]) row(fleet string, b []byte) []byte {
 	return nil
 }
 
-// restore takes the rows in the order of their fleets.
+// restore restores one row. Rows must arrive in fleet order.
 func (l *policies[P, R]) restore(r *reader) (fleet string) {
 	var p P
 	R(&p).read(r)
@@ -73,8 +73,8 @@ func (l *policies[P, R]) restore(r *reader) (fleet string) {
 	return fleet
 }
 
-// digest leaves h as it is when there are none, so that clusters without policies
-// keep their digests.
+// digest returns h unchanged if there are no policies, so that clusters without policies keep their
+// digests.
 func (l policies[P, R]) digest(h uint64) uint64 {
 	var buf []byte
 	for i := range l {

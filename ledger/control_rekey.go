@@ -5,38 +5,38 @@ import (
 	"slices"
 )
 
-// The commands of a new cluster key. The ledger knows keys by the hashes of their
-// authorities, and never sees one. First every member gets the new key, then all sign
-// with it, then the old one ends.
+// Cluster key rotation has three stages: every member receives the new key, all members sign with
+// it, and the old key is retired. The ledger identifies a key by its CA hash and never sees the key
+// itself.
 
-// Limits of authorities.
+// Key rotation limits.
 const (
-	MaxRekeys   = 8       // that are remembered, so that clients find from an old authority to the new one
-	maxRekeyDER = 4 << 10 // bytes of one certificate
+	MaxRekeys   = 8       // rotations kept, so that clients can follow them from an old CA
+	maxRekeyDER = 4 << 10 // bytes per certificate
 )
 
-// RekeyStage is how far a new key is. Numbers are part of the codec.
+// RekeyStage is the progress of a key rotation. The values are part of the encoding.
 type RekeyStage uint8
 
-// The stages of a new key.
+// The stages of a key rotation.
 const (
-	RekeySpread RekeyStage = iota + 1 // members get it, and take both
-	RekeyUse                          // members sign with it, and take both
-	RekeyDone                         // the old one is good for nothing
+	RekeySpread RekeyStage = iota + 1 // members receive the new key and accept both
+	RekeyUse                          // members sign with the new key and accept both
+	RekeyDone                         // the old key is retired
 )
 
-// Rekey is the change from one authority to the next.
+// Rekey is a rotation from one cluster CA to the next.
 type Rekey struct {
-	From, To string // hashes of the authorities
-	// Old is the certificate of the old authority, Cross the new one's, signed by the
-	// old one: by both a client that knows the old one finds the new one.
+	From, To string // CA hashes
+	// Old is the old CA's certificate. Cross is the new CA's certificate, signed by the old CA.
+	// Together they let a client that trusts the old CA trust the new one.
 	Old, Cross []byte
 	Stage      RekeyStage
 	By         string
-	Millis     int64 // when it came to its stage
+	Millis     int64 // time of the last stage change
 }
 
-// RekeyBegin begins a new key, or replaces one that did not get to all.
+// RekeyBegin starts a key rotation. It replaces a rotation that is still in RekeySpread.
 type RekeyBegin struct {
 	From, To   string
 	Old, Cross []byte
@@ -55,7 +55,7 @@ func (c *RekeyBegin) read(r *reader) {
 	c.From, c.To, c.Old, c.Cross, c.By = r.string(), r.string(), r.bytes(), r.bytes(), r.string()
 }
 
-// RekeyStep brings a new key to its next stage, when all members are ready for it.
+// RekeyStep advances a rotation to its next stage. It is proposed once all members are ready.
 type RekeyStep struct {
 	To    string
 	Stage RekeyStage
@@ -70,7 +70,7 @@ func (c *RekeyStep) Append(dst []byte) []byte {
 
 func (c *RekeyStep) read(r *reader) { c.To, c.Stage = r.string(), RekeyStage(r.u8()) }
 
-// Rekeys are the changes of the cluster's key, the newest last.
+// Rekeys returns the key rotations, oldest first.
 func (c *Control) Rekeys() []Rekey { return slices.Clone(c.rekeys) }
 
 func (c *Control) rekeyBegin(x *RekeyBegin) Outcome {
@@ -85,7 +85,7 @@ func (c *Control) rekeyBegin(x *RekeyBegin) Outcome {
 	case last >= 0 && c.rekeys[last].Stage == RekeyUse:
 		return Outcome{Code: BadState, Detail: "the key is being changed, and members sign with the new one already: wait for its end"}
 	case last >= 0 && c.rekeys[last].Stage == RekeySpread:
-		c.rekeys = c.rekeys[:last] // nobody has signed with it
+		c.rekeys = c.rekeys[:last] // no member has signed with the abandoned key
 	case len(c.rekeys) == MaxRekeys:
 		c.rekeys = slices.Delete(c.rekeys, 0, 1)
 	}
@@ -115,7 +115,7 @@ func (c *Control) rekeyStep(x *RekeyStep) Outcome {
 	return Outcome{}
 }
 
-// rekeyRow encodes all of them; nil when there are none.
+// rekeyRow encodes all rotations in one row, or returns nil if there are none.
 func (c *Control) rekeyRow(b []byte) []byte {
 	if len(c.rekeys) == 0 {
 		return nil

@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// SecretReseal has the same secret sealed with another cluster key. It is that of a
-// credential, or of an outlet, whose name has a slash.
+// SecretReseal replaces a secret's ciphertext with one encrypted under another cluster key. Name
+// refers to an outlet if it contains a slash, and otherwise to a credential.
 type SecretReseal struct {
 	Name   string
-	Was    [32]byte // SHA-256 of what was sealed: a secret that was replaced since stays
+	Was    [32]byte // SHA-256 of the old ciphertext; guards against overwriting a newer secret
 	Key    string
 	Sealed []byte
 }
@@ -63,7 +63,7 @@ func (c *Control) secretReseal(x *SecretReseal) Outcome {
 	return Outcome{}
 }
 
-// sealedWith says that a secret can be opened with this cluster key only.
+// sealedWith reports whether any secret is still encrypted with the given cluster key.
 func (c *Control) sealedWith(key string) bool {
 	return slices.ContainsFunc(c.credentials, func(x *Credential) bool { return x.Key == key }) ||
 		slices.ContainsFunc(c.outlets, func(x *Outlet) bool { return x.Key == key })

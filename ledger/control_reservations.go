@@ -2,17 +2,17 @@ package ledger
 
 import "slices"
 
-// Strictness is how a fleet's reservations are decided.
+// Strictness is a fleet's policy for reservation conflicts.
 type Strictness struct {
 	Fleet     string // or EveryFleet
-	Strict    bool   // they keep agents out of other working trees of the repository, too
-	Across    bool   // and meet those of other fleets that say the same
+	Strict    bool   // reservations also conflict across working trees
+	Across    bool   // reservations also conflict with those of other fleets that set Across
 	By        string
 	SetMillis int64
 }
 
-// FleetReservations says how a fleet's new reservations are decided, or no more: then what
-// [EveryFleet] has counts, or neither is so.
+// FleetReservations sets or removes the [Strictness] for a fleet's new reservations. A fleet
+// without one uses the [EveryFleet] policy. If neither exists, both options are off.
 type FleetReservations struct {
 	Fleet  string
 	Remove bool
@@ -53,10 +53,10 @@ func readStrictness(r *reader) (strict, across bool) {
 	return flags&1 != 0, flags&2 != 0
 }
 
-// Strictnesses are the fleets' own, by fleet.
+// Strictnesses returns the reservation policies, sorted by fleet.
 func (c *Control) Strictnesses() []Strictness { return slices.Clone(c.strictness) }
 
-// StrictnessOf says how a fleet's new reservations are decided.
+// StrictnessOf returns the policy that applies to a fleet's new reservations.
 func (c *Control) StrictnessOf(fleet string) Strictness {
 	i, known := c.strictness.at(fleet)
 	if !known {
@@ -68,7 +68,7 @@ func (c *Control) StrictnessOf(fleet string) Strictness {
 	return c.strictness[i]
 }
 
-// Strict says whether a fleet's new reservations are.
+// Strict reports whether a fleet's new reservations conflict across working trees.
 func (c *Control) Strict(fleet string) bool { return c.StrictnessOf(fleet).Strict }
 
 func (c *Control) fleetReservations(x *FleetReservations) Outcome {

@@ -5,30 +5,29 @@ import (
 	"slices"
 )
 
-// EveryFleet is the name under which the retention of fleets without one of
-// their own is set.
+// EveryFleet is the fleet name of a default policy, which applies to fleets without their own.
 const EveryFleet = "*"
 
-// Limits of retention. No call takes as long as the shortest, repeats included.
-// The longest keeps sums of times far from overflow.
+// Retention limits. The minimum is longer than any request, including its retries. The maximum
+// keeps time arithmetic from overflowing.
 const (
 	MinRetentionMillis = 60_000
 	MaxRetentionMillis = 100 * 365 * 24 * 3600 * 1000
 	MaxRetentionFleets = 1 << 10
 )
 
-// Retention is how long a fleet's ended tasks stay. A key answers with its
-// task's stored result, so a task with a key stays for the longer of the two.
+// Retention sets how long a fleet's finished tasks are kept. A repeated idempotency key returns the
+// stored result, so a task with a key is kept for the longer of TaskMillis and KeyMillis.
 type Retention struct {
 	Fleet      string // or EveryFleet
-	TaskMillis int64  // after the end; 0: for ever
-	KeyMillis  int64  // likewise
+	TaskMillis int64  // measured from when the task finished; 0: forever
+	KeyMillis  int64  // measured the same way; 0: forever
 	By         string
 	SetMillis  int64
 }
 
-// FleetRetention sets a fleet's retention, or removes it: then that of
-// [EveryFleet] counts, or the leaders' own default.
+// FleetRetention sets or removes a fleet's [Retention]. A fleet without one uses the [EveryFleet]
+// policy, or else the shard leader's default.
 type FleetRetention struct {
 	Fleet      string
 	Remove     bool
@@ -50,10 +49,10 @@ func (c *FleetRetention) read(r *reader) {
 	c.TaskMillis, c.KeyMillis, c.By = r.int(), r.int(), r.string()
 }
 
-// Retentions are the fleets' retentions, by fleet.
+// Retentions returns the task retention policies, sorted by fleet.
 func (c *Control) Retentions() []Retention { return slices.Clone(c.retentions) }
 
-// KeepMillis is how long an ended task is kept; 0: for ever.
+// KeepMillis returns how long a finished task is kept. 0 means forever.
 func (p *Retention) KeepMillis(keyed bool) int64 {
 	switch {
 	case p.TaskMillis == 0 || keyed && p.KeyMillis == 0:
@@ -97,23 +96,22 @@ func (p *Retention) read(r *reader) {
 	p.By, p.SetMillis = r.string(), r.int()
 }
 
-// MinRecordMillis is the shortest time that audit records may live: no call under
-// way reads them. Their other limits are those of retention.
+// MinRecordMillis is the minimum retention of audit records. It is short because requests in flight
+// do not read records. The other retention limits apply unchanged.
 const MinRecordMillis = 1000
 
-// RecordRetention is how long a fleet's audit records stay in the journals
-// that replicas keep. Replicas cut a journal at its beginning, so a record stays
-// until all records before it may go.
+// RecordRetention sets how long replicas keep a fleet's audit records. Journals are truncated from
+// the front, so a record is kept until all earlier records have expired too.
 type RecordRetention struct {
-	Fleet     string // or EveryFleet: also of records that name no fleet
-	Millis    int64  // after it was written; 0: for ever
-	Drop      bool   // without an archive
+	Fleet     string // or EveryFleet, which also covers records without a fleet
+	Millis    int64  // measured from when the record was written; 0: forever
+	Drop      bool   // delete without archiving
 	By        string
 	SetMillis int64
 }
 
-// FleetRecords sets how long a fleet's records stay, or removes it: then that
-// of [EveryFleet] counts, or for ever.
+// FleetRecords sets or removes a fleet's [RecordRetention]. A fleet without one uses the
+// [EveryFleet] policy, or else keeps its records forever.
 type FleetRecords struct {
 	Fleet  string
 	Remove bool
@@ -135,7 +133,7 @@ func (c *FleetRecords) read(r *reader) {
 	c.Millis, c.Drop, c.By = r.int(), r.bool(), r.string()
 }
 
-// RecordRetentions are how long the fleets' records stay, by fleet.
+// RecordRetentions returns the audit retention policies, sorted by fleet.
 func (c *Control) RecordRetentions() []RecordRetention { return slices.Clone(c.recordRetentions) }
 
 func (c *Control) fleetRecords(x *FleetRecords) Outcome {

@@ -8,42 +8,48 @@ import (
 	"strings"
 )
 
-// Rows of the control shard's checkpoint, each beginning with a version u8:
+// Rows of the control shard's checkpoint, by key. Each value starts with a version u8.
+// Brackets mark a list, which is prefixed with its count.
 //
-//	'c'                 cluster ID 16 bytes, name, shards
-//	'n' raft ID u64 BE  a node: raft ID, node ID, peer, api, gossip address, version
-//	'k' key             raft ID, key, entered at
-//	'x' raft ID u64 BE  (nothing more): a removed node
-//	'q' name            a rule pack: name, text (byte string), by, entered at
-//	'b' fleet           its packs: fleet, names
-//	'r' fleet           its retention: fleet, tasks, keys (ms each), by, set at
-//	'l' fleet           that of its audit records: fleet, ms, drop, by, set at
-//	'w'                 changes of the cluster's key: count, and of each from, to, old and cross certificate, stage u8, by, since
-//	'd' agent ID        its identity: agent, key and old one 32 bytes each, old until, status u8, reason, about, end, by, entered at, changed at
-//	'u' agent ID        what it may do at most: agent, capabilities, by, set at
-//	'C' agent ID        its certificate: agent, tier u8, model, key, capabilities' and report's digest 32 bytes each, passed, by, cluster 16 bytes, record, at, end, lost
-//	'N' fleet           what its agents need: fleet, count, and of each capability and tier u8, only agent, end, by, set at
-//	'o' agent ID        opinions about it: agent, count, and of each from, rating, claims, entered at
-//	'v' fleet           whether its reservations are strict: fleet, strict, by, set at
-//	'h' fleet           what trust its agents need without approval: fleet, score, by, set at
-//	't' hash            a token: hash, name, roles, fleet, agents, end, by, made at
-//	's' name            a credential: name, origin, header, allow, fleet, agents, registered, prices, key, sealed (byte string), by, put at
-//	'z' raft ID u64 BE  which calls of a node are recorded: raft ID, number
-//	'S' day u32 BE, task, credential 0 agent   what calls took: day, credential, agent, fleet, task, calls, tokens in and out, money
-//	'B' name            a budget: name, credential, fleet, agent, each, the limit of each meter, by, put at
-//	'j' budget 0 agent 0 meter   its shares: budget, agent, meter u8, window, drawn, count, and of each node raft ID, number, got, held, end
-//	'e' name            an outlet: name, fleet, about, key, sealed (byte strings), by, put at, count, and of each shard number, record, offset, hash,
-//	                    mark, tries, first of them at, lost, why
-//	'D' name            a document: name, text (byte string), by, put at
-//	'f' ID u64 BE fleet a pitfall: ID, fleet, tool, error, capability, by, last by, reports, at, last at, and of each fix text, by, reports
-//	'g' fleet           who leads it: fleet, leader, term, since, end, ms, election, and of each candidate agent, trust, asked at, ms;
-//	                    without a fleet, what term others begin above
-//	'a' agent ID        ID, manifest, capabilities, max tasks, state u8, reason, incarnation, registered at, updated at
-//	'K' key hash        the cutoff of a request: key hash 16 bytes, cutoff, log index
+//	'c'                 cluster: ID (16 bytes), name, shards
+//	'n' raft ID u64 BE  node: raft ID, node ID, peer, API and gossip addresses, version
+//	'k' key             checkpoint key: raft ID, key, created at
+//	'x' raft ID u64 BE  removed node: no fields
+//	'q' name            rule pack: name, text (byte string), by, created at
+//	'b' fleet           pack binding: fleet, [name]
+//	'r' fleet           task retention: fleet, task ms, key ms, by, set at
+//	'l' fleet           audit retention: fleet, ms, drop, by, set at
+//	'w'                 key rotations: [from, to, old certificate, cross certificate, stage u8, by, since]
+//	'd' agent ID        identity: agent, key and old key (32 bytes each), old until, status u8, reason, about, expiry, by,
+//	                    created at, changed at
+//	'u' agent ID        permit: agent, [capability], by, set at
+//	'C' agent ID        certificate: agent, tier u8, model, key, capability digest and report digest (32 bytes each), passed,
+//	                    by, cluster (16 bytes), record, issued at, expiry, revocation reason
+//	'N' fleet           tier requirements: fleet, [capability, tier u8], only agent, expiry, by, set at
+//	'o' agent ID        ratings: agent, [from, rating, claims, created at]
+//	'v' fleet           reservation policy: fleet, flags u8, by, set at
+//	'h' fleet           autonomy policy: fleet, score, by, set at
+//	't' hash            token: hash, name, [role], fleet, [agent], expiry, by, created at
+//	's' name            credential: name, origin, header, [allow], fleet, [agent], registered, [price], CA, key,
+//	                    ciphertext (byte string), by, updated at
+//	'z' raft ID u64 BE  last call batch: raft ID, number
+//	'S' day u32 BE, task, credential 0 agent
+//	                    usage: day, credential, agent, fleet, task, calls, tokens in, tokens out, cost
+//	'B' name            budget: name, credential, fleet, agent, each, one limit per meter, by, updated at
+//	'j' budget 0 agent 0 meter
+//	                    share: budget, agent, meter u8, window, drawn, [raft ID, number, granted, held, expiry]
+//	'e' name            outlet: name, fleet, about, key, ciphertext (byte string), by, updated at,
+//	                    [shard, record, offset, hash, mark, failures, first failure at, lost, last error]
+//	'D' name            document: name, text (byte string), by, updated at
+//	'f' ID u64 BE fleet pitfall: ID, fleet, tool, error, capability, by, last by, reports, created at, last at, [fix, by, reports]
+//	'g' fleet           leadership: fleet, leader, term, since, expiry, ms, election at, [agent, trust, asked at, ms];
+//	                    the row with an empty fleet holds the term floor for new fleets
+//	'a' agent ID        agent: ID, manifest, capabilities, max tasks, state u8, reason, incarnation, registered at, updated at
+//	'K' key hash        request cutoff: key hash (16 bytes), cutoff, log index
 //
-// From format 3 on, rows 'g' and 'a' may end with revisions (as_of.go).
+// Since format 3, rows 'g' and 'a' may end with revisions (see as_of.go).
 //
-// Meta: versions (format.go), ledger time, records, last chain hash 32 bytes.
+// The metadata holds the versions (see format.go), ledger time, record count and chain hash (32 bytes).
 const (
 	rowCluster = 'c'
 	rowNode    = 'n'
@@ -94,7 +100,7 @@ func (c *Control) touch(prefix byte, name string) {
 	c.changed = append(c.changed, rowName{prefix, name})
 }
 
-// Freeze returns what changed since the last Freeze.
+// Freeze returns the changes since the last Freeze; see [Tasks.Freeze].
 func (c *Control) Freeze() (puts []KV, deletes [][]byte, meta []byte) {
 	slices.SortFunc(c.dirty, func(a, b rowName) int {
 		return cmp.Or(cmp.Compare(a.prefix, b.prefix), strings.Compare(a.name, b.name))
@@ -111,7 +117,7 @@ func (c *Control) Freeze() (puts []KV, deletes [][]byte, meta []byte) {
 	return puts, deletes, c.appendMeta(nil)
 }
 
-// Thaw does nothing: all of it stays in memory.
+// Thaw does nothing, because all control state stays in memory.
 func (c *Control) Thaw() {}
 
 func (c *Control) appendMeta(dst []byte) []byte {
@@ -120,7 +126,7 @@ func (c *Control) appendMeta(dst []byte) []byte {
 	return append(dst, c.journal.head.Hash[:]...)
 }
 
-// row encodes a row; nil when what it is about is gone.
+// row encodes a row, or returns nil if its object was deleted.
 func (c *Control) row(d rowName) []byte {
 	b := []byte{rowVersion}
 	switch d.prefix {
@@ -205,7 +211,7 @@ func (a *Agent) read(r *reader) {
 	}
 }
 
-// Restore rebuilds the state from the checkpoint in Cold; nil meta: empty.
+// Restore rebuilds the state from the checkpoint in Cold. A nil meta gives an empty state.
 func (c *Control) Restore(meta []byte) error {
 	*c = *NewControl(c.cold, c.journal.sink)
 	if meta == nil {
@@ -233,8 +239,8 @@ func (c *Control) Restore(meta []byte) error {
 	return nil
 }
 
-// restoreRow appends what a row is about to its list. Rows come in key order, so the
-// lists are sorted.
+// restoreRow decodes a row and appends the object to its list. Rows arrive in key order, so the
+// lists stay sorted.
 func (c *Control) restoreRow(key, value []byte) error {
 	r := newReader(value)
 	if v := r.u8(); r.err == nil && v != rowVersion {
@@ -305,20 +311,19 @@ func (c *Control) restoreRow(key, value []byte) error {
 	return nil
 }
 
-// Summary is a digest of ledger time and the audit chain, and so of every
-// decision that was ever recorded.
+// Summary returns a digest of the ledger time and the audit chain, which covers every recorded
+// decision.
 func (c *Control) Summary() uint64 { return hashBytes(ControlShard, c.appendMeta(nil)) }
 
-// Changed is a digest of the rows that commands changed since the last call, or since
-// the shard was restored. Replicas that ask at equal indexes, and were restored at equal
-// indexes, get equal digests.
+// Changed returns a digest of the rows changed since the last call or Restore. Replicas get the
+// same digest if they call it, and were restored, at the same log indexes.
 func (c *Control) Changed() uint64 {
 	h := c.changes
 	c.changes = 0
 	return h
 }
 
-// noteChanged adds what a command changed to Changed.
+// noteChanged adds the current command's changes to the Changed digest.
 func (c *Control) noteChanged() {
 	for _, d := range c.changed {
 		c.changes = hashBytes(mix(c.changes, uint64(d.prefix)), []byte(d.name))

@@ -6,37 +6,38 @@ import (
 	"strings"
 )
 
-// Spend is what an agent's calls with a credential took in a day, for one task.
+// Spend is one agent's daily usage of a credential for one task.
 type Spend struct {
-	Day        uint32 // since 1970, UTC
+	Day        uint32 // days since 1970, UTC
 	Credential string
 	Agent      string
 	Fleet      string
-	Task       TaskID // zero: the agent held none
+	Task       TaskID // zero: the agent held no task
 	Calls      uint64
 	In, Out    uint64 // tokens
-	Nano       uint64 // of money
+	Nano       uint64 // cost, in billionths of a currency unit
 }
 
-// MaxSpends is how many sums are kept; those of the oldest day go first.
+// MaxSpends is the number of usage totals kept. Those of the oldest day are evicted first.
 const MaxSpends = 1 << 13
 
 const dayMillis = 24 * 3600 * 1000
 
-// row is the key: days come in their order.
+// row returns the row key, which sorts by day.
 func (s *Spend) row() string {
 	b := append(binary.BigEndian.AppendUint32(nil, s.Day), s.Task[:]...)
 	return string(b) + s.Credential + "\x00" + s.Agent
 }
 
-// Spends are the sums, the oldest first. They are shared, read only.
+// Spends returns the usage totals, oldest first. Callers must not modify them.
 func (c *Control) Spends() []*Spend { return slices.Clone(c.spends) }
 
 func (c *Control) spendAt(row string) (int, bool) {
 	return slices.BinarySearchFunc(c.spends, row, func(s *Spend, row string) int { return strings.Compare(s.row(), row) })
 }
 
-// spend adds a call to its sum. One that took nothing that is counted is in its record only.
+// spend adds a call to its usage total. A call without tokens or cost appears only in the audit
+// log.
 func (c *Control) spend(x *Call) {
 	if x.In+x.Out+x.Nano == 0 {
 		return

@@ -7,31 +7,31 @@ import (
 	"strings"
 )
 
-// The commands of tokens: who may ask for what. The ledger keeps the hash of each
-// token and never sees the token; what a role may do is the node's to know.
+// The ledger stores the hash of each API token and never sees the token itself. Nodes define the
+// permissions of each role.
 
-// Limits of tokens.
+// Token limits.
 const (
-	MaxTokens       = 1 << 14 // in a cluster
+	MaxTokens       = 1 << 14 // per cluster
 	maxTokenRoles   = 1 << 4
 	maxTokenAgents  = 1 << 6
-	tokenKeepMillis = 30 * 24 * 3600 * 1000 // one that ended by itself stays in the list for so long
-	tokenSweep      = 1 << 6                // and then goes with the next new ones, so many at a time
+	tokenKeepMillis = 30 * 24 * 3600 * 1000 // how long an expired token stays listed
+	tokenSweep      = 1 << 6                // maximum expired tokens deleted per TokenPut
 )
 
-// Token lets its bearer ask for what the roles may.
+// Token is an API token that grants roles to its bearer.
 type Token struct {
-	Hash      [32]byte // SHA-256 of its text
-	Name      string   // of its bearer
+	Hash      [32]byte // SHA-256 of the token text
+	Name      string   // name of the bearer
 	Roles     []string
-	Fleet     string   // the only one it is good for; empty: all
-	Agents    []string // whose IDs fit one of these patterns it may speak for; none: every agent
-	EndMillis int64    // from then on it is good for nothing; 0: never
-	By        string   // who made it
-	Millis    int64    // when
+	Fleet     string   // restricts the token to one fleet; empty: all
+	Agents    []string // ID patterns of the agents that it may act as; empty: all
+	EndMillis int64    // expiry time; 0: never
+	By        string   // creator
+	Millis    int64    // creation time
 }
 
-// TokenPut enters a token.
+// TokenPut creates a token.
 type TokenPut struct {
 	Hash      [32]byte
 	Name      string
@@ -58,7 +58,7 @@ func (c *TokenPut) read(r *reader) {
 	c.EndMillis, c.By = r.int(), r.string()
 }
 
-// TokenRemove ends a token at once.
+// TokenRemove revokes a token immediately.
 type TokenRemove struct {
 	Hash [32]byte
 	By   string
@@ -76,10 +76,10 @@ func (c *TokenRemove) read(r *reader) {
 	c.By = r.string()
 }
 
-// Tokens are the cluster's tokens, by hash.
+// Tokens returns the tokens, sorted by hash.
 func (c *Control) Tokens() []Token { return slices.Clone(c.tokens) }
 
-// TokenChanges counts how often tokens came or went since the state was made.
+// TokenChanges returns a counter of created and deleted tokens. Restore resets it.
 func (c *Control) TokenChanges() uint64 { return c.tokenChanges }
 
 func (c *Control) tokenAt(hash []byte) (int, bool) {
@@ -127,7 +127,7 @@ func (c *Control) tokenPut(x *TokenPut) Outcome {
 	return Outcome{}
 }
 
-// detail says what a token is, without its text.
+// detail describes the token for the audit log.
 func (t *Token) detail() string {
 	s := fmt.Sprintf("%s %x: %s", t.Name, t.Hash[:8], strings.Join(t.Roles, ","))
 	if t.Fleet != "" {
@@ -158,7 +158,7 @@ func (c *Control) dropToken(i int, by, why string) {
 	c.record(Record{Verb: VerbTokenRemove, Actor: by, Fleet: t.Fleet, Detail: cut(why+t.detail(), maxDetailBytes)})
 }
 
-// sweepTokens forgets some that ended long ago.
+// sweepTokens deletes up to tokenSweep tokens that expired more than tokenKeepMillis ago.
 func (c *Control) sweepTokens() {
 	gone := 0
 	for i := len(c.tokens) - 1; i >= 0 && gone < tokenSweep; i-- {
@@ -181,7 +181,7 @@ func (t *Token) read(r *reader) {
 	t.EndMillis, t.By, t.Millis = r.int(), r.string(), r.int()
 }
 
-// tokenRow encodes a token's row; nil when it is gone.
+// tokenRow encodes a token's row, or returns nil if it was deleted.
 func (c *Control) tokenRow(hash string, b []byte) []byte {
 	if i, ok := c.tokenAt([]byte(hash)); ok {
 		return c.tokens[i].append(b)
@@ -196,7 +196,7 @@ func (c *Control) restoreToken(r *reader) (name string) {
 	return string(t.Hash[:])
 }
 
-// tokenDigest leaves h as it is when there are none.
+// tokenDigest returns h unchanged if there are no tokens.
 func (c *Control) tokenDigest(h uint64) uint64 {
 	var buf []byte
 	for i := range c.tokens {

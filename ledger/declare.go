@@ -6,23 +6,23 @@ import (
 	"slices"
 )
 
-// Limits of terms.
+// Limits for [Terms].
 const (
-	MaxAfter           = 64             // tasks one task waits for
-	MaxApprovers       = 16             // people who must approve
-	MaxAllowed         = 64             // people who may
-	MaxRegulations     = maxRegulations // references
-	MaxSnapshotBytes   = 64 << 10       // of the target's state before
-	MaxCheckpointBytes = 256 << 10      // of a task checkpoint
-	maxWatchers        = 10_000         // tasks that wait for one
+	MaxAfter           = 64             // dependencies per task
+	MaxApprovers       = 16             // required approvals
+	MaxAllowed         = 64             // people allowed to approve
+	MaxRegulations     = maxRegulations // regulation references
+	MaxSnapshotBytes   = 64 << 10       // snapshot of the target's prior state
+	MaxCheckpointBytes = 256 << 10      // task checkpoint
+	maxWatchers        = 10_000         // dependents per task
 )
 
-// EpochTermShift places the raft term in an epoch: 2^20 leases a task and
-// term, and 2^33 terms within the 53 bits that JSON numbers carry exactly.
+// EpochTermShift is the bit position of the raft term in an epoch. It allows 2^20 leases per task
+// and term, and 2^33 terms within the 53 bits that JSON numbers represent exactly.
 const EpochTermShift = 20
 
-// DeclareHash is RequestHash for a declared task: over the terms its submitter
-// chose too, where they say more than the spec.
+// DeclareHash is like RequestHash but also covers the submitter's terms that the spec does not
+// imply.
 func DeclareHash(s *Spec, m *Terms) [32]byte {
 	if !m.Self && !m.SkipDependents && len(m.Snapshot) == 0 && len(m.Gate) == 0 && m.AttemptMillis == 0 {
 		return RequestHash(s)
@@ -43,7 +43,7 @@ func (t *Tasks) decideTxn(k kind, r *reader) Outcome {
 	if k == kindDeclare || k == kindDeclareGated || k == kindDeclareFormat3 {
 		return t.declare(r)
 	}
-	c, own := newCommand(k), *r // the caller's stays off the heap
+	c, own := newCommand(k), *r // copy, so that r does not escape to the heap
 	c.read(&own)
 	t.whole(&own)
 	switch c := c.(type) {
@@ -101,7 +101,7 @@ func (t *Tasks) decideTxn(k kind, r *reader) Outcome {
 	return t.decideAuxiliary(c)
 }
 
-// decideAuxiliary decides commands about what a shard keeps beside its tasks.
+// decideAuxiliary applies reservation, tombstone and message commands.
 func (t *Tasks) decideAuxiliary(c Command) Outcome {
 	switch c := c.(type) {
 	case *Reserve, *Prolong, *Unreserve, *UnreserveAsOf, *PassReservations, *ReservationsDue:
@@ -156,8 +156,8 @@ func (t *Tasks) declare(r *reader) Outcome {
 	return t.enter(&c, &v, clone(spec), x)
 }
 
-// known is the task that a declaration repeats, by its key or, without one,
-// its ID.
+// known returns the existing task with the declaration's idempotency key, or with its ID if it has
+// no key.
 func (t *Tasks) known(c *Declare, v *specView) *entry {
 	if len(v.key) > 0 {
 		key := keyHash(v.fleet, v.key)
@@ -169,7 +169,7 @@ func (t *Tasks) known(c *Declare, v *specView) *entry {
 	return nil
 }
 
-// enter makes a declared task and takes it as far as it can go at once.
+// enter creates a declared task and advances it as far as its terms allow.
 func (t *Tasks) enter(c *Declare, v *specView, spec []byte, x *Txn) Outcome {
 	fresh := entry{id: c.ID, request: c.RequestHash, class: t.names.class(v.fleet, v.action, v.target), spec: spec, x: x,
 		created: t.now, deadline: v.deadline, notBefore: v.notBefore, leaseMs: v.lease, priority: v.priority, guarantee: v.guarantee,
@@ -197,7 +197,7 @@ func (t *Tasks) enter(c *Declare, v *specView, spec []byte, x *Txn) Outcome {
 	return e.outcome(OK, false)
 }
 
-// terms checks what does not depend on the state.
+// terms runs the checks on a declaration's terms that do not depend on ledger state.
 func (t *Tasks) terms(c *Declare, v *specView) Outcome {
 	m := &c.Terms
 	bad := ""
@@ -238,8 +238,8 @@ func (t *Tasks) terms(c *Declare, v *specView) Outcome {
 	return Outcome{}
 }
 
-// declaredAgain answers a declaration whose key (or ID) is known: who declares
-// an action again learns how it stands, and gets the go if nobody has it.
+// declaredAgain handles a repeated declaration and returns the task's current state. If the task is
+// self-performed and ready, the declaring agent gets the lease.
 func (t *Tasks) declaredAgain(id TaskID, c *Declare) Outcome {
 	i, e := t.find(id)
 	switch {
@@ -257,7 +257,7 @@ func (t *Tasks) declaredAgain(id TaskID, c *Declare) Outcome {
 	return e.outcome(OK, true)
 }
 
-// gate is where a task goes that nothing has to end for any more.
+// gate returns the next state of a task without a lease: submitted, awaiting approval or ready.
 func (t *Tasks) gate(e *entry) State {
 	switch {
 	case e.x != nil && len(e.x.Waits) > 0:
@@ -273,21 +273,21 @@ func (t *Tasks) gate(e *entry) State {
 	return StateReady
 }
 
-// logged says that leases of the task are in the log: whoever undoes it, or
-// approved it, must know whether and by whom it was begun, a handoff moves them, and a check is
-// not for everybody.
+// logged reports whether the task's leases are replicated in the log. Rollbacks and approvals need
+// to know which agent, if any, started the task. Handoffs transfer the lease, and check tasks
+// exclude the agent being checked.
 func (e *entry) logged() bool {
 	m := &e.x.Terms
 	return m.Self || e.guarantee == ExactlyOnce || m.Approvers > 0 || m.AttemptMillis > 0 || m.Rollback.Declared() || len(e.x.Handoffs) > 0 || e.x.Role == RoleCheck
 }
 
-// open says that the log has a lease on the task that nothing has ended:
-// e.agent holds it, at e.epoch.
+// open reports whether the task has a replicated lease that has not ended. If so, e.agent holds it
+// at e.epoch.
 func (e *entry) open() bool {
 	return e.x != nil && (e.state == StateRunning || e.state == StateUnknown)
 }
 
-// close ends an open lease without its holder.
+// close revokes the replicated lease, if any, and clears the pending dependencies.
 func (e *entry) close() {
 	if e.open() {
 		e.ended = endSettled
@@ -297,14 +297,14 @@ func (e *entry) close() {
 	}
 }
 
-// grant makes a lease.
+// grant starts a replicated lease with a new epoch.
 func (t *Tasks) grant(e *entry, agent, node, instance string) {
 	e.epoch = max(e.epoch+1, t.term<<EpochTermShift|1)
 	e.agent, e.ended, e.err = agent, endNone, ""
 	e.x.Node, e.x.Instance, e.x.Leased, e.x.HeldMillis = node, instance, t.now, 0
 }
 
-// give gives a ready task to an agent.
+// give leases a ready task to an agent.
 func (t *Tasks) give(i uint32, e *entry, agent, node, instance string) Outcome {
 	t.rec = Record{Verb: VerbRefused, Agent: agent, Actor: node, Detail: VerbLease}
 	switch {
@@ -319,7 +319,7 @@ func (t *Tasks) give(i uint32, e *entry, agent, node, instance string) Outcome {
 	return e.outcome(OK, false)
 }
 
-// turnDown records the refusal that rec describes.
+// turnDown records a rejection. The caller sets t.rec.
 func (t *Tasks) turnDown(e *entry, code Code) Outcome {
 	t.rec.Verb, t.rec.Code = VerbRefused, code
 	t.record(e, e.state, e.state)
@@ -355,15 +355,15 @@ func (t *Tasks) release(c *Release) Outcome {
 	switch {
 	case e.x == nil || !e.x.Undo:
 		t.move(i, e, StateReady, false)
-	case e.attempts > 0 && e.perhaps(): // not by this attempt, perhaps by one before
+	case e.attempts > 0 && e.perhaps(): // an earlier attempt may have had an effect
 		t.undoBegun(i, e, false)
-	default: // its session is rolled back
+	default: // the session is being rolled back
 		t.move(i, e, StateCancelled, false)
 	}
 	return e.outcome(OK, false)
 }
 
-// judge takes one person's word on a task that waits for approval.
+// judge applies one person's approval or rejection.
 func (t *Tasks) judge(c *Decide) Outcome {
 	if c.By == "" || len(c.By) > maxNameBytes || len(c.Reason) > maxErrorBytes {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: "who decides is missing, or the name or the reason is too long"}
@@ -405,7 +405,7 @@ func (t *Tasks) judge(c *Decide) Outcome {
 	return e.outcome(OK, false)
 }
 
-// submitter reads it from the spec.
+// submitter decodes SubmittedBy from the spec.
 func (e *entry) submitter() string {
 	var v specView
 	r := newReader(e.spec)
@@ -430,7 +430,7 @@ func (t *Tasks) hold(c *Hold) Outcome {
 	}
 	e.x.Terms.Approvers, e.x.Terms.Rule, e.x.Terms.Pack = max(c.Approvers, e.x.Terms.Approvers), c.Rule, c.Pack
 	t.rec = Record{Verb: VerbHold, Detail: cut(c.Rule, maxDetailBytes)}
-	if waits { // for one more
+	if waits { // already waiting; only the required count changes
 		e.updated = t.now
 		t.touch(i, e)
 		t.record(e, e.state, e.state)
@@ -440,7 +440,7 @@ func (t *Tasks) hold(c *Hold) Outcome {
 	return e.outcome(OK, false)
 }
 
-// attach keeps what the holder of a task hands in.
+// attach stores the holder's task checkpoint or snapshot.
 func (t *Tasks) attach(c *Attach) Outcome {
 	verb, limit := VerbCheckpoint, MaxCheckpointBytes
 	if c.Snapshot {

@@ -1,80 +1,75 @@
-// Package ledger decides, deterministically, what each command does, and
-// chains the proof.
+// Package ledger implements Quorate's deterministic state machines and their audit log.
 //
-// It is the state machine behind every shard: [Tasks] behind a task shard,
-// [Control] behind the control shard. [Tasks.Apply] takes one [Command] of the
-// replicated log with the time its proposer stamped; it changes typed memory,
-// appends an audit [Record] for each change to the shard's hash chain, and
-// returns an [Outcome] and the [Event]s that follow. The same log gives the same state,
-// the same outcomes and the same bytes on every replica, for ever.
+// [Tasks] is the state machine of a task shard, and [Control] is that of the control
+// shard. [Tasks.Apply] takes one [Command] from the replicated log, with its proposer's
+// timestamp. It updates the state, appends an audit [Record] for each change, and returns
+// an [Outcome] and [Event]s. The same log always produces the same state, outcomes and
+// records on every replica.
 //
 // # Life cycle
 //
 //	NewTasks → Restore → { Apply | Freeze … Thaw }*
 //
-// Freeze encodes what changed since the last one; when that is durable, Thaw
-// lets ended tasks leave memory. Apply may run between the two: what changed
-// after Freeze stays until the next pair. So that a checkpoint stalls nobody
-// both come in parts: BeginFreeze fixes what is covered, FreezeSome encodes,
-// ThawSome lets go, with Apply between any two parts. Restore starts over from
-// a checkpoint. These need exclusion; every other method only reads and may
-// run concurrently with others that do.
+// Restore loads a checkpoint. Freeze encodes the changes since the previous one. Once those
+// are durable, Thaw drops finished tasks from memory. Apply may run in between; its changes
+// go into the next checkpoint. BeginFreeze, FreezeSome and ThawSome do the same work
+// incrementally, so that a checkpoint does not stall Apply. All of these methods require
+// exclusive access. Methods that only read may run concurrently.
 //
 // # Invariants
 //
-//   - A task is in one state; it leaves a terminal one by Retry only.
-//   - Epochs of ended attempts increase strictly per task. What carries one
-//     that is not newer is refused, and the refusal recorded.
-//   - An idempotency key names one task for as long as it is kept.
-//   - Records are dense from 1. Which version they are written in is part of
-//     the state, set by [AuditFormat], so old logs give old records.
-//   - Nothing but Apply's input decides: no clock, randomness, goroutine,
-//     lock, float or order of a map is in here. Where a task is read from
-//     (memory or checkpoint) shows nowhere.
+//   - Only a retry, rollback or manual resolution moves a task out of a terminal state.
+//   - A task's epochs increase strictly. A stale epoch is rejected, and the rejection
+//     is recorded.
+//   - An idempotency key identifies one task for as long as the key is retained.
+//   - Records are numbered from 1 without gaps. Their version is part of the state (see
+//     [AuditFormat]), so replaying an old log reproduces its original records.
+//   - Apply depends only on its input. The package uses no clock, randomness, goroutines,
+//     locks, floating point or map order. Results do not depend on whether a task is
+//     read from memory or from the checkpoint.
 //
-// A refusal is an Outcome with a [Code]. A log that can't be decoded and a
-// checkpoint that can't be read are panics: the replica must stop, not guess.
-// Damage found by Restore and by readers is an error.
+// A rejection is an Outcome with a [Code]. Apply panics on an undecodable command or an
+// unreadable checkpoint, because the replica must stop rather than diverge. Restore and
+// the read methods return an error for corrupt data.
 //
 // # Time
 //
-// Ledger time is the largest stamp so far. What time brings about (lease end,
-// delay, deadline) is a command that someone proposes and that is checked
-// again here: [Expire], [Due], [Timeout].
+// Ledger time is the latest timestamp applied. Timers run outside the ledger: a node
+// proposes [Expire], [Due] or [Timeout], and the ledger validates the command.
 //
 // # Memory
 //
-// Open tasks are entries of a slab: hot fields decoded, the rest one encoded
-// spec that is never changed, so readers may keep pieces of it. Ended tasks
-// stay until thawed. Bloom filters over keys and old IDs (3 bytes each) keep
-// the checkpoint out of a submit's way: a read per submit cost 40 % of the
-// throughput. A write per command costs more still: 2 µs a key and replica.
+// Unfinished tasks are entries in a slab. Frequently used fields are decoded. The rest stay
+// in an immutable encoded spec, which readers may retain. Bloom filters over keys and old
+// IDs (3 bytes each) avoid a checkpoint read per submit, which would cost 40% of throughput.
+// Writes are batched into checkpoints, because each key costs 2 µs per replica.
 //
 // # Transactions
 //
-// A task with terms comes by [Declare]: see [Terms] and [Txn]. Its leases are
-// in the log if it is exactly_once, self-leased, approved or to be undone
-// ([Lease]; the ledger makes the epoch), those of others are the shard
-// leader's, who ends an attempt with its epoch and the ledger sees such a task
-// as ready until then. An exactly_once task whose holder disappears is unknown,
-// never ready (doubt.go says what follows); verify and rollback are tasks that
-// the ledger makes itself, in the same shard. A failure of exactly_once says
-// that nothing happened: a session's rollback leaves such a step out, a
-// person's request for it alone undoes it. What concerns other shards
-// (dependencies, steps of a saga) is a [Letter] in the state, delivered until
-// acknowledged. A task waits only for tasks that are there: there is no cycle.
+// [Declare] creates a task with [Terms]; see also [Txn]. The task's leases are replicated
+// through [Lease] if, for example, it is exactly_once, is self-performed, needs approval or
+// has a rollback. Other leases exist only in the shard leader's memory, and the ledger
+// sees those tasks as ready until the attempt ends.
+//
+// If the holder of an exactly_once task disappears, the task becomes unknown instead of
+// ready (see doubt.go). The ledger creates verify and rollback tasks in the same shard. A
+// failed exactly_once task had no effect, so a session rollback skips it. A person can
+// still roll it back individually.
+//
+// Dependencies and saga steps cross shards as [Letter] messages, which are redelivered until
+// acknowledged. A task can depend only on existing tasks, so cycles are impossible.
 //
 // # Files
 //
-// Files that begin with control are the control state's; chaos/tidy lists those of both
-// states and keeps the rest apart. Programs know 275 names here, so it is one package.
+// Files named control* implement [Control]. Apart from the shared files listed in
+// chaos/tidy, the rest implement [Tasks].
 //
-//	apply.go               what each command does to a task: read this first
+//	apply.go                        task commands; start here
 //	declare.go, doubt.go, links.go  transactions
-//	reservations.go        what agents hold, so that others keep off it
-//	tasks.go, read.go      the task state, its one way to change, its queries
-//	control_apply.go       what each command does to nodes and agents
-//	command.go, wire.go    the commands, and the primitives of every encoding
-//	record2.go, chain.go   the record, to the byte; version 1 and its hash chain
-//	checkpoint.go, row.go  Freeze, Thaw, Restore, and the rows
+//	reservations.go                 locks on files and names
+//	tasks.go, read.go               task state, transitions and queries
+//	control_apply.go                node and agent commands
+//	command.go, wire.go             commands and encoding primitives
+//	record2.go, chain.go            audit record encoding and hash chain
+//	checkpoint.go, row.go           Freeze, Thaw, Restore and checkpoint rows
 package ledger

@@ -6,12 +6,11 @@ import (
 	"fmt"
 )
 
-// What becomes of a task whose agent disappeared in the middle. An exactly_once
-// task is unknown until, in this order, its agent comes back and says, its
-// verify hook has found out, its rollback has undone whatever it was, or a
-// human has settled it.
+// This file handles tasks whose agent disappeared during an attempt. An exactly_once task stays
+// unknown until one of these resolves it, in order of preference: a late report from the agent, the
+// verify hook, a rollback, or a person.
 
-// expireLogged ends a lease that is in the log.
+// expireLogged expires a replicated lease.
 func (t *Tasks) expireLogged(i uint32, e *entry, c *Expire) Outcome {
 	if e.state != StateRunning || c.Epoch != e.epoch || c.Agent != e.agent {
 		return e.outcome(NotDue, false)
@@ -29,15 +28,15 @@ func (t *Tasks) expireLogged(i uint32, e *entry, c *Expire) Outcome {
 	return e.outcome(OK, false)
 }
 
-// undoBegun undoes a task that was begun and that nobody performs any more:
-// what it did, if anything, is compensated. rec is set.
+// undoBegun starts the rollback of a task that was started and no longer has a holder. The caller
+// sets t.rec.
 func (t *Tasks) undoBegun(i uint32, e *entry, settled bool) {
 	e.x.Undo, e.notBefore = false, 0
 	t.move(i, e, StateRollingBack, settled)
 	e.x.Rollback = t.hook(e, RoleRollback)
 }
 
-// doubted takes the holder's own word that it can't tell.
+// doubted applies the holder's report that the outcome is unknown.
 func (t *Tasks) doubted(c *Doubt) Outcome {
 	if t.journal.rules >= Format3 {
 		return t.attemptEnded(&EndAttempt{Observed: ObservedUnknown,
@@ -63,7 +62,7 @@ func (t *Tasks) doubted(c *Doubt) Outcome {
 	return e.outcome(OK, false)
 }
 
-// doubt makes a running task unknown; rec says why.
+// doubt moves a running task to unknown. The caller sets t.rec.
 func (t *Tasks) doubt(i uint32, e *entry, reason string) Outcome {
 	e.err = reason
 	t.move(i, e, StateUnknown, false)
@@ -71,8 +70,8 @@ func (t *Tasks) doubt(i uint32, e *entry, reason string) Outcome {
 	return e.outcome(OK, false)
 }
 
-// inquire takes the next step towards knowing; when there is none, the task
-// waits for its agent or a human.
+// inquire starts the verify hook or the automatic rollback of an unknown task. If neither applies,
+// the task waits for its agent or a person.
 func (t *Tasks) inquire(i uint32, e *entry) {
 	x := e.x
 	switch {
@@ -80,13 +79,12 @@ func (t *Tasks) inquire(i uint32, e *entry) {
 		x.Asked = true
 		x.Verify = t.hook(e, RoleVerify)
 		t.touch(i, e)
-	case x.Terms.Rollback.Declared() && x.Terms.OnUnknown && !x.Inquiry.Restored: // nothing shows that a restored one began
+	case x.Terms.Rollback.Declared() && x.Terms.OnUnknown && !x.Inquiry.Restored: // after a restore, there is no evidence that the task started
 		t.undo(i, e, "", "nobody can tell whether it happened")
 	}
 }
 
-// settle is called when a doubt, if there was one, is over: the question is
-// taken back.
+// settle clears the state of an unknown outcome and cancels any pending verify task.
 func (t *Tasks) settle(e *entry) {
 	if e.state == StateUnknown && !e.x.Verify.IsZero() {
 		if i, v := t.find(e.x.Verify); v != nil && !v.state.Terminal() {
@@ -102,7 +100,7 @@ func (t *Tasks) settle(e *entry) {
 	e.x.Asked, e.x.Inquiry = false, Inquiry{}
 }
 
-// failed moves a task whose attempt failed; rec is set.
+// failed moves a task to its next state after a failed attempt. The caller sets t.rec.
 func (t *Tasks) failed(i uint32, e *entry, to State, settled bool) {
 	if e.x == nil {
 		t.move(i, e, to, settled)
@@ -115,13 +113,13 @@ func (t *Tasks) failed(i uint32, e *entry, to State, settled bool) {
 	case e.x.Undo && e.perhaps(), to == StateFailed && e.x.Terms.OnFailure && !e.x.Cancel && !e.x.Undo:
 		t.undoBegun(i, e, settled)
 		return
-	case e.x.Cancel || e.x.Undo: // nobody wants it any more
+	case e.x.Cancel || e.x.Undo: // do not retry
 		e.notBefore, to = 0, StateCancelled
 	}
 	t.move(i, e, to, settled)
 }
 
-// happened ends a doubt: the effect did happen. rec is set.
+// happened completes an unknown task whose effect did happen. The caller sets t.rec.
 func (t *Tasks) happened(i uint32, e *entry, result []byte) {
 	rec, q := t.rec, e.x.Inquiry
 	t.settle(e)
@@ -140,12 +138,12 @@ func (t *Tasks) happened(i uint32, e *entry, result []byte) {
 	}
 }
 
-// notDone ends a doubt: the effect did not happen. rec is set.
+// notDone retries or fails an unknown task whose effect did not happen. The caller sets t.rec.
 func (t *Tasks) notDone(i uint32, e *entry) {
 	t.nextAttempt(i, e, e.x.Inquiry, false)
 }
 
-// resolve takes a human's word.
+// resolve applies a person's ruling.
 func (t *Tasks) resolve(c *Resolve) Outcome {
 	if c.By == "" || len(c.By) > maxNameBytes || c.Evidence == "" || len(c.Evidence) > maxErrorBytes || c.As == 0 || c.As >= resolutionEnd {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: "a resolution says by whom, as what (completed, not-done, rolled-back) and on what evidence"}
@@ -180,7 +178,7 @@ func (t *Tasks) resolve(c *Resolve) Outcome {
 	}
 	switch c.As {
 	case ResolveCompleted:
-		if len(c.Result) == 0 && e.gated() { // the agent's is good enough
+		if len(c.Result) == 0 && e.gated() { // accept the agent's result
 			c.Result = e.result
 		}
 		t.happened(i, e, c.Result)
@@ -197,7 +195,7 @@ func (t *Tasks) resolve(c *Resolve) Outcome {
 	return e.outcome(OK, false)
 }
 
-// rollback asks for a task's effect to be undone.
+// rollback applies a request to undo a task's effect.
 func (t *Tasks) rollback(c *Rollback) Outcome {
 	if max(len(c.By), len(c.Reason)) > maxErrorBytes || len(c.By) > maxNameBytes || c.By == "" {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: "who asks is missing, or the name or the reason is too long"}
@@ -217,7 +215,7 @@ func (t *Tasks) rollback(c *Rollback) Outcome {
 	switch {
 	case e.state == StateRollingBack || e.state == StateRolledBack:
 		return e.outcome(OK, true)
-	case e.x == nil || !e.x.Terms.Rollback.Declared() || e.ended == endErased: // what it would be undone with is gone
+	case e.x == nil || !e.x.Terms.Rollback.Declared() || e.ended == endErased: // erasing deletes the rollback's input
 		return t.turnDown(e, Irreversible)
 	case e.x.Stuck || e.state != StateCompleted && e.state != StateUnknown && !e.broken():
 		return t.turnDown(e, BadState)
@@ -229,7 +227,7 @@ func (t *Tasks) rollback(c *Rollback) Outcome {
 	return e.outcome(OK, false)
 }
 
-// undo starts the rollback of a task in memory, if it has one.
+// undo starts the rollback of an in-memory task, if the task declares one.
 func (t *Tasks) undo(i uint32, e *entry, by, reason string) {
 	if !e.x.Terms.Rollback.Declared() {
 		return
@@ -246,8 +244,7 @@ func (t *Tasks) undo(i uint32, e *entry, by, reason string) {
 	e.x.Rollback = t.hookAt(e, RoleRollback, &e.x.Terms.Rollback, notBefore)
 }
 
-// hook makes the task of a hook: the agent that takes it finds what it is
-// about in its context.
+// hook creates the verify or rollback task for e. The new task's context describes e.
 func (t *Tasks) hook(e *entry, role Role) TaskID {
 	if role == RoleRollback {
 		return t.hookAt(e, role, &e.x.Terms.Rollback, 0)
@@ -272,12 +269,12 @@ func (t *Tasks) hookAt(e *entry, role Role, h *Hook, notBefore int64) TaskID {
 		s.LeaseMillis = e.leaseMs
 	}
 	if role == RoleVerify && x.Rounds > 1 && t.journal.rules >= Format3 {
-		s.Key += fmt.Sprintf("-%d", x.Rounds) // a verifier that caches by key must look again
+		s.Key += fmt.Sprintf("-%d", x.Rounds) // a new key, so that a verifier cannot return a cached answer
 	}
 	fresh := entry{id: id, class: t.names.class([]byte(s.Fleet), []byte(s.Action), []byte(s.Target)), spec: s.Append(nil),
 		request: RequestHash(&s), created: t.now, notBefore: notBefore, leaseMs: s.LeaseMillis, priority: s.Priority, guarantee: s.Guarantee,
 		x: &Txn{Role: role, Of: e.id}, flags: flagRelated}
-	switch role { // the one before it is found through this one
+	switch role { // link to the previous hook task of this role
 	case RoleVerify:
 		fresh.x.Verify = x.Verify
 	case RoleCheck:
@@ -291,7 +288,7 @@ func (t *Tasks) hookAt(e *entry, role Role, h *Hook, notBefore int64) TaskID {
 	return id
 }
 
-// hookID is the same on every replica, and new.
+// hookID returns an unused task ID that is the same on every replica.
 func (t *Tasks) hookID(of TaskID, round uint32) TaskID {
 	h := sha256.Sum256(binary.BigEndian.AppendUint32(of[:len(of):len(of)], round))
 	for n := binary.BigEndian.Uint64(h[:]); ; n++ {
@@ -302,12 +299,11 @@ func (t *Tasks) hookID(of TaskID, round uint32) TaskID {
 	}
 }
 
-// maxEchoBytes bounds what a hook's context repeats of the task's input,
-// result and snapshot, each; what is longer is left out, and is to be read
-// from the task itself.
+// maxEchoBytes limits each of the input, result and snapshot copied into a hook's context. Larger
+// values are omitted and must be read from the original task.
 const maxEchoBytes = 64 << 10
 
-// about is the context of a hook's task.
+// about returns the JSON context for a hook task of e.
 func (e *entry) about(role Role, s *Spec) []byte {
 	b := appendJSON([]byte(`{"`), role.String()+`":`, "")
 	b = appendQuoted(b, e.id.String())
@@ -330,12 +326,12 @@ func (e *entry) about(role Role, s *Spec) []byte {
 	return append(b, '}')
 }
 
-// ended tells whoever waits for a task's end; each command's ends are told
-// when it is done otherwise.
+// ended notifies the dependents, parent task and saga of a finished task. Apply calls it after the
+// rest of the command has run.
 func (t *Tasks) ended(id TaskID) {
 	i, e := t.find(id)
 	if e == nil || !e.state.Terminal() {
-		return // it went on within the command
+		return // the same command reopened the task
 	}
 	x := e.x
 	if watchers := x.Watchers; len(watchers) > 0 {
@@ -370,7 +366,7 @@ func (e *entry) session() string {
 	return string(v.session)
 }
 
-// answered takes what a verify task found out.
+// answered applies the verdict of a finished verify task.
 func (t *Tasks) answered(v *entry) {
 	i, e := t.find(v.x.Of)
 	if e == nil || e.state != StateUnknown || e.x.Verify != v.id {
@@ -409,14 +405,14 @@ func (t *Tasks) answered(v *entry) {
 	}
 }
 
-// undone takes the end of a rollback task.
+// undone applies the outcome of a finished rollback task.
 func (t *Tasks) undone(u *entry) {
 	i, e := t.find(u.x.Of)
 	if e == nil || e.x == nil || e.x.Rollback != u.id || e.state != StateRollingBack && !e.x.Stuck {
 		return
 	}
 	if u.state != StateCompleted && e.x.Stuck {
-		return // tried again, and failed again
+		return // a retried rollback failed again
 	}
 	if i == 0 {
 		i, e = t.keep(e)

@@ -7,19 +7,18 @@ import (
 	"slices"
 )
 
-// eraRecordsBits: the row of an idempotency key begins with an era, which is 1
-// and how many times 2²¹ records the shard had when its task was entered. Keys
-// are hashes, and those of one checkpoint are spread over all there are: with
-// eras they are merged with a million others at most, whatever number came
-// before. Who looks for a key asks era by era, once the filter has said that
-// it may be in one.
+// eraRecordsBits sets the length of an era to 2²¹ audit records. Each idempotency key row is
+// prefixed with the era, numbered from 1, in which its task was created. Keys are hashes, so
+// without the prefix each checkpoint would touch the whole key range. With it, compaction merges
+// new keys with at most a million others. A lookup that passes the Bloom filter tries each era in
+// turn.
 var eraRecordsBits = 21 // smaller in tests
 
-// rowKeysSize is what the keys of a task's rows take, and its key's row.
+// rowKeysSize is the size of a task's row keys plus its idempotency key row.
 const rowKeysSize = 2*rowKeySize + keyKeySize + len(TaskID{})
 
-// eras counts the rows of keys in each era that has some, ascending. Era 0 is
-// that of rows without one.
+// eras counts the key rows in each non-empty era, in ascending order. Era 0 holds legacy rows
+// without an era prefix.
 type eras []eraRows
 
 type eraRows struct {
@@ -37,7 +36,7 @@ func (s *eras) add(era uint32, rows int64) {
 	}
 }
 
-// keepKey enters the key of a task that was entered in memory.
+// keepKey indexes the idempotency key of a task that was added to memory.
 func (t *Tasks) keepKey(i uint32, e *entry) {
 	if e.key == ([16]byte{}) {
 		return
@@ -49,8 +48,8 @@ func (t *Tasks) keepKey(i uint32, e *entry) {
 	}
 }
 
-// freezeGoneKey deletes the row of an evicted task's key, unless another task
-// has the key since, in the same era: its row is written over that one.
+// freezeGoneKey deletes the key row of an evicted task. If a new task has reused the key in the
+// same era, that task's row overwrites the old one instead.
 func (t *Tasks) freezeGoneKey(x extra) {
 	t.eras.add(x.era, -1)
 	if i := t.byKey.find(&x.name); i != 0 && t.slab.at(i).era == x.era {
@@ -59,7 +58,7 @@ func (t *Tasks) freezeGoneKey(x extra) {
 	t.rows.deletes = append(t.rows.deletes, appendKeyKey(nil, x.era, &x.name))
 }
 
-// restoreKeys reads the rows of keys.
+// restoreKeys rebuilds the era counts and the key filter from the checkpoint.
 func (t *Tasks) restoreKeys() error {
 	var bad error
 	scan := func(prefix byte, size int) error {

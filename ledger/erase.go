@@ -1,13 +1,12 @@
 package ledger
 
-// Erase takes the payload out of an ended task: input, context, description,
-// result, error, what its hooks were given or were to be given, snapshots and what was
-// saved of its progress. Records never had any of it, only digests, so the
-// audit log stays as it is; the request hash stays too, so that its key still
-// answers. An erased task is never tried again.
+// Erase deletes a finished task's payloads: input, context, description, result, error, hook
+// inputs, snapshots and task checkpoint. The audit log is unaffected, because it holds only their
+// digests. The request hash is kept, so the idempotency key still deduplicates. An erased task
+// cannot be retried.
 //
-// The log has the payload until its entries are truncated behind the next
-// state checkpoints, and backups taken before keep what they have.
+// The payloads remain in the raft log until it is truncated after later state checkpoints. They
+// also remain in existing backups.
 type Erase struct {
 	ID     TaskID
 	By     string
@@ -27,7 +26,7 @@ func (c *Erase) read(r *reader) {
 	c.By, c.Reason = r.string(), r.text()
 }
 
-// decideAudit decides the commands about records and payloads.
+// decideAudit applies erase, evict and audit format commands.
 func (t *Tasks) decideAudit(k kind, r *reader) Outcome {
 	if k == kindErase {
 		var c Erase
@@ -58,7 +57,7 @@ func (t *Tasks) erase(c *Erase) Outcome {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: "the reason or the name of who asks is too long"}
 	}
 	i, e := t.find(c.ID)
-	if e != nil && i == 0 { // hooks are looked for, too
+	if e != nil && i == 0 { // copy: hooksOf calls find, which overwrites t.scratch
 		own := *e
 		e = &own
 	}
@@ -74,7 +73,7 @@ func (t *Tasks) erase(c *Erase) Outcome {
 	if open {
 		return Outcome{Code: BadState, ID: c.ID, State: e.state, Detail: "the task that undoes or verifies it has not ended"}
 	}
-	for _, h := range hooks { // their context repeats what it was given and what came of it
+	for _, h := range hooks { // hook contexts contain copies of the input and result
 		if k, v := t.find(h); v != nil && v.ended != endErased {
 			t.erasePayload(k, v, c)
 		}
@@ -83,9 +82,9 @@ func (t *Tasks) erase(c *Erase) Outcome {
 	return e.outcome(OK, false)
 }
 
-// erasePayload empties one ended task, and records it.
+// erasePayload clears one finished task's payloads and writes an audit record.
 func (t *Tasks) erasePayload(i uint32, e *entry, c *Erase) *entry {
-	if i == 0 { // it had left memory
+	if i == 0 { // reload from the checkpoint
 		i, e = t.keep(e)
 	}
 	s, err := decodeSpec(e.spec)

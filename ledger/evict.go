@@ -2,11 +2,9 @@ package ledger
 
 import "fmt"
 
-// Evict takes ended tasks, with their idempotency keys, out of the state for
-// ever. Whoever leads the shard proposes it when their time is over; a task
-// that has not ended before BeforeMillis stays, and so does one that belongs
-// to a transaction ([EvictSettled] takes those). The audit records of an
-// evicted task stay.
+// Evict permanently deletes finished tasks and their idempotency keys, but not their audit records.
+// The shard leader proposes it when their retention expires. It skips tasks that did not finish
+// before BeforeMillis, and tasks with a [Txn] (see [EvictSettled]).
 type Evict struct {
 	BeforeMillis int64
 	IDs          []TaskID // at most maxEvict
@@ -14,8 +12,8 @@ type Evict struct {
 
 const maxEvict = 1024
 
-// EvictSettled is Evict for tasks of transactions, too, once nothing is left
-// to settle about them. (Evict goes on to let them be: old logs have it.)
+// EvictSettled is like Evict but also deletes tasks with a [Txn], once they need no further
+// resolution. Evict keeps its behavior so that old logs replay unchanged.
 type EvictSettled Evict
 
 func (*EvictSettled) kind() kind { return kindEvictSettled }
@@ -62,14 +60,14 @@ func (t *Tasks) evictEach(c *Evict, txns bool, evicting func(k int, e *entry)) O
 	n := 0
 	for k, id := range c.IDs {
 		i, e := t.find(id)
-		if e != nil && i == 0 { // settled looks for another one
+		if e != nil && i == 0 { // copy: settled calls find, which overwrites t.scratch
 			own := *e
 			e = &own
 		}
 		if e == nil || !e.state.Terminal() || e.completed >= c.BeforeMillis || e.x != nil && !(txns && t.settled(e)) {
 			continue
 		}
-		if i == 0 { // it had left memory
+		if i == 0 { // reload from the checkpoint
 			i, e = t.keep(e)
 		}
 		evicting(k, e)
@@ -82,7 +80,7 @@ func (t *Tasks) evictEach(c *Evict, txns bool, evicting func(k int, e *entry)) O
 			}
 			e.key = [16]byte{}
 		}
-		e.flags |= flagEvicted // it stays in memory, seen by nobody, until the checkpoint lacks it
+		e.flags |= flagEvicted // hidden, but in memory until a checkpoint deletes its rows
 		t.slab.bytes -= len(e.spec)
 		e.result, e.spec, e.err, e.x = nil, nil, "", nil
 		t.touch(i, e)
@@ -96,9 +94,9 @@ func (t *Tasks) evictEach(c *Evict, txns bool, evicting func(k int, e *entry)) O
 	return Outcome{}
 }
 
-// settled says that nothing can ask for an ended transaction any more, but a
-// human who undoes what was done: whoever evicts it decided that that time is
-// over. A saga that stopped, and a rollback that failed, wait for a human.
+// settled reports whether a finished transactional task can be evicted. A halted saga or a failed
+// rollback cannot, because it waits for a person. A possible manual rollback does not block
+// eviction.
 func (t *Tasks) settled(e *entry) bool {
 	x := e.x
 	if x.Stuck || x.Role == RoleSaga && e.state == StateFailed {
@@ -107,11 +105,11 @@ func (t *Tasks) settled(e *entry) bool {
 	if x.Role != RoleVerify && x.Role != RoleRollback {
 		return true
 	}
-	_, of := t.find(x.Of) // a hook is tried again as long as its task needs it
+	_, of := t.find(x.Of) // a hook must stay retryable while its task needs it
 	return of == nil || of.state.Terminal() && (of.x == nil || !of.x.Stuck)
 }
 
-// encodeGone writes what an evicted task leaves of rows: none.
+// encodeGone deletes the rows of an evicted task.
 func (t *Tasks) encodeGone(e *entry) {
 	for _, row := range []struct {
 		flag   entryFlags
@@ -125,5 +123,5 @@ func (t *Tasks) encodeGone(e *entry) {
 	e.listed = 0
 }
 
-// evicted says that a task in memory is one that nobody sees any more.
+// evicted reports whether the entry was evicted and only awaits the next checkpoint.
 func (e *entry) evicted() bool { return e.flags&flagEvicted != 0 }

@@ -2,26 +2,25 @@ package ledger
 
 import "fmt"
 
-// The ledger's formats. A shard decides commands by the rules of its format;
-// [Format] raises it, and nothing lowers it. Replicas that decided one entry
-// differently would stop, so whatever [Tasks.Apply] or [Control.Apply] decides
-// anew, and each new kind of command, row or record, counts from a format on:
+// The ledger formats. A shard applies commands by the rules of its format, which [Format] can only
+// raise. Replicas stop if they apply an entry differently. Any change to [Tasks.Apply] or
+// [Control.Apply], and any new kind of command, row or record, must therefore be gated on a format:
 //
-//	if t.journal.rules >= Format2 { the new way } else { the old way, for ever }
+//	if t.journal.rules >= Format2 { new behavior } else { old behavior, kept forever }
 //
-// A node proposes a format once every member of the cluster can read it, and
-// proposes commands of that format once every shard has it (node/internal/route).
+// A node proposes a format once every member supports it. It proposes commands of that format once
+// every shard has adopted it.
 const (
-	Format1   = 1       // build 5c1d095
-	Format2   = 2       // builds 2074e12 and 688a257
+	Format1   = 1       // tasks, transactions and membership
+	Format2   = 2       // adds tokens, reservations, handoffs, gates and more
 	Format3   = 3       // effects are repeated only on evidence
-	FormatNow = Format3 // the newest that this package decides by
+	FormatNow = Format3 // the newest format that this package supports
 )
 
 const kindFormat kind = 46
 
-// Format sets the format that a shard decides commands by from here on. It is a
-// command of both kinds of shard.
+// Format sets the ledger format for the shard's subsequent commands. It applies to task shards and
+// the control shard.
 type Format struct{ Version uint8 }
 
 func (*Format) kind() kind { return kindFormat }
@@ -30,13 +29,13 @@ func (*Format) kind() kind { return kindFormat }
 func (c *Format) Append(dst []byte) []byte { return append(appendHead(dst, kindFormat), c.Version) }
 
 func (c *Format) read(r *reader) {
-	// A replica that does not know the format has to stop: others go on in it.
+	// A replica that does not support the format must stop, or it would diverge.
 	if c.Version = r.u8(); c.Version > FormatNow {
 		r.fail(fmt.Sprintf("format %d is not known, this build knows up to %d", c.Version, FormatNow))
 	}
 }
 
-// raise switches the rules; a format that is not newer changes nothing.
+// raise raises the shard's format. An equal or older format is a no-op.
 func (j *journal) raise(c *Format, index uint64, now int64) Outcome {
 	if c.Version <= j.rules {
 		return Outcome{Replayed: true}
@@ -46,7 +45,7 @@ func (j *journal) raise(c *Format, index uint64, now int64) Outcome {
 	return Outcome{}
 }
 
-// early refuses a command that came with a later format than the shard's.
+// early rejects a command kind that requires a newer format than the shard's.
 func (j *journal) early(k kind) (Outcome, bool) {
 	if since := commands[k].since; since > j.rules {
 		return Outcome{Code: UpgradeNotFinished, Detail: fmt.Sprintf("shard %d has format %d, this needs %d", j.shard, j.rules, since)}, true
@@ -54,26 +53,24 @@ func (j *journal) early(k kind) (Outcome, bool) {
 	return Outcome{}, false
 }
 
-// Format is the format that the shard decides commands by.
+// Format returns the shard's ledger format.
 func (t *Tasks) Format() uint8 { return t.journal.rules }
 
-// Format is the format that the shard decides commands by.
+// Format returns the shard's ledger format.
 func (c *Control) Format() uint8 { return c.journal.rules }
 
-// rowVersion is the first byte of a checkpoint's rows. Tasks with a transaction have
-// another.
+// rowVersion is the first byte of a checkpoint row. Tasks with a Txn use rowVersionTxn.
 const rowVersion = 1
 
-// A checkpoint's meta begins with its version. Version 2 comes with the first
-// [AuditFormat]: the version of the audit records follows. Version 3 comes with format 2:
-// the shard's format follows as well.
+// Checkpoint metadata starts with its version. Version 2, used after the first [AuditFormat], adds
+// the audit record version. Version 3, used since format 2, also adds the ledger format.
 const (
 	metaVersion  = 1
 	metaVersion2 = 2
 	metaVersion3 = 3
 )
 
-// formats are the versions of a shard's audit records and of its rules.
+// formats holds a shard's audit record version and ledger format.
 type formats struct{ records, rules uint8 }
 
 func (j *journal) appendMetaVersion(dst []byte) []byte {

@@ -5,17 +5,17 @@ import (
 	"slices"
 )
 
-// A gate is what a task's result has to pass before it counts. The node that takes the result
-// judges it, and the ledger decides what follows: it keeps a gate's text, and never reads it.
+// A quality gate is a check that a task's result must pass. The node that receives the result
+// evaluates the gate, and the ledger applies the verdict. The gate's text is opaque to the ledger.
 //
-// What is done is never done again because somebody dislikes the answer: an exactly_once task
-// whose result did not pass is in doubt, until its agent gives a better answer, the rollback
-// that it declared has undone it, or a person has settled it.
+// A rejected result never causes an effect to be repeated. An exactly_once task whose result fails
+// the gate becomes unknown until its agent reports a better result, its rollback undoes it, or a
+// person resolves it.
 
-// Limits of gates.
+// Gate limits.
 const (
-	MaxGateBytes = 64 << 10 // what a task says of its gate
-	MaxChecks    = 8        // agents that judge one result
+	MaxGateBytes = 64 << 10 // size of Terms.Gate
+	MaxChecks    = 8        // check tasks per result
 )
 
 // Since format 2.
@@ -24,13 +24,13 @@ const (
 	kindJudged
 )
 
-// Judged is a [Complete] of a task with a gate, and what the gate says of the result.
+// Judged is a [Complete] for a task with a gate, together with the gate's verdict.
 type Judged struct {
 	Complete
 	Passed bool
-	Reason string // not passed: what is wrong, for the next agent
-	By     string // what judged
-	Checks []Hook // passed so far: tasks of other agents, one after the other, that judge the rest
+	Reason string // why the result failed; shown to the next agent
+	By     string // name of the evaluator
+	Checks []Hook // if Passed: check tasks that other agents must still run, in order
 }
 
 func (*Judged) kind() kind { return kindJudged }
@@ -68,23 +68,22 @@ func readHooks(r *reader) []Hook {
 	return list
 }
 
-// Said is what a check's event tells of its answer, and the event of a task of its waiting
-// for one.
+// Said annotates an [Event] with the status of a result check, or marks a release.
 type Said uint8
 
-// What is said.
+// The event annotations.
 const (
 	SaidNothing Said = iota
 	SaidWait         // the result is being checked
-	SaidYes          // the check's answer: it passes
+	SaidYes          // the check task accepted the result
 	SaidNo
 	SaidReleased // the holder gave the task back, which is not a failure
 )
 
-// gated says that a result has to pass something.
+// gated reports whether the task has a quality gate.
 func (e *entry) gated() bool { return e.x != nil && len(e.x.Terms.Gate) > 0 }
 
-// checking is the check that a task waits for, zero if it waits for none.
+// checking returns the check task that e is waiting for, or zero if there is none.
 func (t *Tasks) checking(e *entry) (id TaskID) {
 	if e.x.Check.IsZero() || e.state != StateUnknown && (e.state != StateSubmitted || !slices.Contains(e.x.Waits, e.x.Check)) {
 		return id
@@ -95,7 +94,7 @@ func (t *Tasks) checking(e *entry) (id TaskID) {
 	return e.x.Check
 }
 
-// judged takes a result that a gate was asked about.
+// judged applies a result and its gate's verdict.
 func (t *Tasks) judged(c *Judged) Outcome {
 	as := endCompleted
 	if !c.Passed {
@@ -149,7 +148,7 @@ func (t *Tasks) judged(c *Judged) Outcome {
 	return o
 }
 
-// fit completes a task whose result passed; rec is set.
+// fit completes a task whose result passed its gate. The caller sets t.rec.
 func (t *Tasks) fit(i uint32, e *entry) {
 	e.err, e.x.Asked, e.x.Inquiry = "", false, Inquiry{}
 	t.move(i, e, StateCompleted, true)
@@ -158,8 +157,8 @@ func (t *Tasks) fit(i uint32, e *entry) {
 	}
 }
 
-// unfit takes a result that did not pass: the attempt has failed, unless the effect happened
-// once and for all. rec is set.
+// unfit handles a result that failed its gate. An exactly_once task becomes unknown; any other task
+// fails the attempt. The caller sets t.rec.
 func (t *Tasks) unfit(i uint32, e *entry, reason string) {
 	e.err, e.x.Checks = reason, nil
 	if e.guarantee != ExactlyOnce {
@@ -174,7 +173,7 @@ func (t *Tasks) unfit(i uint32, e *entry, reason string) {
 	}
 }
 
-// check has another agent judge a result. The task waits for that; rec is set.
+// check creates a task for the first of checks and makes e wait for it. The caller sets t.rec.
 func (t *Tasks) check(i uint32, e *entry, checks []Hook) {
 	rec := t.rec
 	id := t.hookAt(e, RoleCheck, &checks[0], 0)
@@ -189,7 +188,7 @@ func (t *Tasks) check(i uint32, e *entry, checks []Hook) {
 	t.say(e.id, SaidWait)
 }
 
-// say adds to the newest event of a task.
+// say annotates the task's latest event.
 func (t *Tasks) say(id TaskID, s Said) {
 	for k := len(t.events) - 1; k >= 0; k-- {
 		if t.events[k].ID == id {
@@ -199,7 +198,8 @@ func (t *Tasks) say(id TaskID, s Said) {
 	}
 }
 
-// checked takes the end of a check. One that came to no answer is there to be tried again.
+// checked applies the outcome of a finished check task. If the check did not complete, the checked
+// task keeps waiting, so that the check can be retried.
 func (t *Tasks) checked(v *entry) {
 	i, e := t.find(v.x.Of)
 	if e == nil || e.x == nil || e.x.Check != v.id || e.state != StateUnknown && (e.state != StateSubmitted || !slices.Contains(e.x.Waits, v.id)) {
@@ -237,7 +237,7 @@ func (t *Tasks) checked(v *entry) {
 	t.unfit(i, e, cut(reason, maxErrorBytes))
 }
 
-// dropCheck takes a question back whose answer no longer matters.
+// dropCheck cancels a check task whose verdict is no longer needed.
 func (t *Tasks) dropCheck(x *Txn) {
 	if x.Check.IsZero() || x.Role == RoleCheck {
 		return
@@ -252,8 +252,8 @@ func (t *Tasks) dropCheck(x *Txn) {
 	t.move(i, v, StateCancelled, false)
 }
 
-// readVerdict reads a check's result: true, or an object whose member "passed" is true.
-// Anything else did not pass, for the reason in the member "reason", if any.
+// readVerdict parses a check task's result. It passes if it is true, or an object whose "passed"
+// member is true. The optional "reason" member explains a failure.
 func readVerdict(result []byte) (passed bool, reason string) {
 	b := skipSpace(result)
 	if len(b) == 0 || b[0] != '{' {

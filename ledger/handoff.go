@@ -5,25 +5,25 @@ import (
 	"slices"
 )
 
-// Limits of handoffs.
+// Handoff limits.
 const (
-	MaxPackBytes    = 64 << 10 // of what a holder tells the next one
-	MaxHandoffs     = 16       // that a task remembers; the oldest are forgotten first
-	MaxHandoffPacks = 4        // of these have their pack: at most 256 KiB a task, as a task checkpoint
-	maxHandoffAsked = 32       // agents that one offer went to
+	MaxPackBytes    = 64 << 10 // size of the handoff context
+	MaxHandoffs     = 16       // handoffs kept per task; the oldest is dropped first
+	MaxHandoffPacks = 4        // handoffs that keep their context: 256 KiB per task, like a task checkpoint
+	maxHandoffAsked = 32       // agents that one offer can go to
 )
 
-// HandoffState is what became of an offer. Numbers are part of the codec.
+// HandoffState is the status of a handoff offer. The values are part of the encoding.
 type HandoffState uint8
 
-// The states of a handoff. Offered and queued are open: the sender has the task.
+// The handoff states. In the open states, offered and queued, the sender still holds the task.
 const (
 	HandoffOffered   HandoffState = iota + 1
-	HandoffQueued                 // the receiver wants it later
-	HandoffAccepted               // the receiver has the task
+	HandoffQueued                 // the receiver will accept later
+	HandoffAccepted               // the receiver holds the task
 	HandoffRefused                // by the receiver
 	HandoffWithdrawn              // by the sender
-	HandoffEnded                  // nobody answered in time, or the sender's lease ended first
+	HandoffEnded                  // the offer timed out, or the sender's lease ended first
 	handoffEnd
 )
 
@@ -31,38 +31,38 @@ var handoffNames = []string{"", "offered", "queued", "accepted", "refused", "wit
 
 func (s HandoffState) String() string { return word(handoffNames, uint8(s)) }
 
-// Open says that the receiver may still accept.
+// Open reports whether the receiver can still accept.
 func (s HandoffState) Open() bool { return s == HandoffOffered || s == HandoffQueued }
 
-// Handoff is a task that its holder offers to another one, with what that one has to
-// know. The first offer enters the sender's lease in the log, where the task's leases
-// are from then on: accepting is one command, which ends one lease and begins the next.
+// Handoff is a holder's offer to transfer a task, with the context that the receiver needs. The
+// first offer replicates the sender's lease, and all later leases of the task are replicated too. A
+// single command can then atomically end one lease and start the next.
 type Handoff struct {
-	Number         uint32 // among the task's, from 1
+	Number         uint32 // sequence number within the task, from 1
 	State          HandoffState
-	Key            string // the sender's name for it
+	Key            string // the sender's idempotency key
 	From           string
 	FromEpoch      uint64
-	To             string   // who may accept it
-	Person         bool     // To is one, whose lease nobody renews
-	Capability     string   // the sender asked for anybody who can do it; empty: for To
-	Asked          []string // who was asked before To
-	Epoch          uint64   // of To's lease; 0: not accepted
-	Reason         string   // of a refusal, of queueing, or of the end
+	To             string   // the receiver
+	Person         bool     // To is a person, whose lease is not renewed
+	Capability     string   // any agent with this capability may be asked; empty: only To
+	Asked          []string // agents asked before To
+	Epoch          uint64   // epoch of the receiver's lease; 0: not accepted
+	Reason         string   // why the offer was refused, queued or ended
 	OfferedMillis  int64
-	AnswerByMillis int64 // 0: as long as the sender has the task
+	AnswerByMillis int64 // offer deadline; 0: until the sender's lease ends
 	ChangedMillis  int64
-	Pack           []byte // JSON; nil: it was forgotten
+	Pack           []byte // handoff context, as JSON; nil: dropped
 }
 
-// Versions of a row's transaction.
+// Versions of the Txn encoding.
 const (
-	txnVersionHandoffs = 2 // handoffs follow
-	txnVersionCheck    = 3 // a check, and whether handoffs follow
+	txnVersionHandoffs = 2 // adds handoffs
+	txnVersionCheck    = 3 // adds checks, and a flag for whether handoffs follow
 )
 
-// appendHandoffs writes how long a person has the lease, and a count of handoffs with
-// the fields of each in their order.
+// appendHandoffs appends HeldMillis, the handoff count, and each handoff's fields in declaration
+// order.
 func (x *Txn) appendHandoffs(dst []byte) []byte {
 	dst = appendUint(appendInt(dst, x.HeldMillis), uint64(len(x.Handoffs)))
 	for i := range x.Handoffs {
@@ -98,15 +98,15 @@ func (x *Txn) readHandoffs(r *reader) {
 	}
 }
 
-// The commands of handoffs. Their kinds are 130 to 139, since format 2.
+// Handoff commands use kinds 130 to 139. Since format 2.
 const (
 	kindHandoffOffer kind = iota + 130
 	kindHandoffAccept
 	kindHandoffAnswer
 )
 
-// HandoffOffer offers a held task. The shard's leader knows when its lease was given
-// and begun; the ledger only if it has the lease.
+// HandoffOffer offers a leased task to another agent or a person. The shard leader supplies
+// AssignedMillis and StartedMillis, because the lease may not be in the log yet.
 type HandoffOffer struct {
 	ID             TaskID
 	Agent          string
@@ -114,12 +114,12 @@ type HandoffOffer struct {
 	Node           string
 	AssignedMillis int64
 	StartedMillis  int64
-	Key            string // one offer of a task; who repeats it is told how it stands
+	Key            string // idempotency key; a repeated offer returns the existing handoff
 	To             string
 	Person         bool
 	Capability     string
 	AnswerByMillis int64
-	Pack           []byte // JSON
+	Pack           []byte // handoff context, as JSON
 }
 
 func (*HandoffOffer) kind() kind { return kindHandoffOffer }
@@ -141,13 +141,13 @@ func (c *HandoffOffer) read(r *reader) {
 	c.Pack = r.bytes()
 }
 
-// HandoffAccept gives the task to who was asked. The ledger makes the epoch.
+// HandoffAccept transfers the task to the offer's receiver. The ledger assigns the epoch.
 type HandoffAccept struct {
 	ID         TaskID
 	Number     uint32
 	Agent      string
 	Node       string
-	HeldMillis int64 // how long a person has the lease; 0: as long as the task says
+	HeldMillis int64 // lease duration for a person; 0: the task's own
 }
 
 func (*HandoffAccept) kind() kind { return kindHandoffAccept }
@@ -163,18 +163,17 @@ func (c *HandoffAccept) read(r *reader) {
 	c.Number, c.Agent, c.Node, c.HeldMillis = r.uint32(), r.string(), r.string(), r.int()
 }
 
-// HandoffAnswer is what else may become of an open offer: the receiver refuses or
-// queues it, the sender withdraws it, or the shard's leader ends it when its time is
-// over.
+// HandoffAnswer updates an open offer without accepting it. The receiver can refuse or queue the
+// offer, the sender can withdraw it, and the shard leader ends it on timeout.
 type HandoffAnswer struct {
 	ID             TaskID
 	Number         uint32
 	As             HandoffState
-	By             string // the leader: whom it had waited for
+	By             string // the responder; on timeout, the receiver that did not respond
 	Node           string
 	Reason         string
-	Next           string // refused or ended: who is asked instead; empty: nobody
-	AnswerByMillis int64  // by when Next is to answer
+	Next           string // next agent to ask after a refusal or timeout; empty: none
+	AnswerByMillis int64  // deadline for Next
 }
 
 func (*HandoffAnswer) kind() kind { return kindHandoffAnswer }
@@ -192,10 +191,10 @@ func (c *HandoffAnswer) read(r *reader) {
 	c.Reason, c.Next, c.AnswerByMillis = r.text(), r.string(), r.int()
 }
 
-// HandoffID is the name of a handoff: its task's, a dash, and its number.
+// HandoffID returns a handoff's ID: the task ID, a dash and the handoff number.
 func HandoffID(id TaskID, number uint32) string { return fmt.Sprintf("%s-%d", id, number) }
 
-// OpenHandoff is the task's open offer, nil if it has none.
+// OpenHandoff returns the task's open offer, or nil.
 func (x *Txn) OpenHandoff() *Handoff {
 	if x == nil || len(x.Handoffs) == 0 {
 		return nil
@@ -206,7 +205,7 @@ func (x *Txn) OpenHandoff() *Handoff {
 	return nil
 }
 
-// Handoff is one of the task's by its number; nil: it is not known, or not any more.
+// Handoff returns the handoff with the given number, or nil if it is unknown or was dropped.
 func (x *Txn) Handoff(number uint32) *Handoff {
 	if x == nil {
 		return nil
@@ -217,8 +216,8 @@ func (x *Txn) Handoff(number uint32) *Handoff {
 	return nil
 }
 
-// Handed calls fn with each task that has not ended and was ever offered, by ID, and
-// with its handoffs, which are shared: read only.
+// Handed calls fn for each unfinished task that has handoffs, in ID order. fn must not modify the
+// handoffs.
 func (t *Tasks) Handed(fn func(Brief, []Handoff)) {
 	for _, id := range t.handed {
 		if i := t.byID.find((*[16]byte)(&id)); i != 0 {

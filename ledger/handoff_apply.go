@@ -5,8 +5,7 @@ import (
 	"slices"
 )
 
-// offer enters the holder's lease in the log, if it is not there yet, and the offer
-// with it.
+// offer records a handoff offer, and replicates the holder's lease if it is not in the log yet.
 func (t *Tasks) offer(c *HandoffOffer) Outcome {
 	if bad := c.check(); bad != "" {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: bad}
@@ -61,7 +60,7 @@ func (c *HandoffOffer) check() string {
 	return ""
 }
 
-// handedAlready answers an offer whose key is known.
+// handedAlready returns the outcome of an offer whose idempotency key already exists.
 func handedAlready(e *entry, h *Handoff, c *HandoffOffer) Outcome {
 	code := OK
 	if h.Pack != nil && digest(h.Pack) != digest(c.Pack) || h.FromEpoch != c.Epoch {
@@ -72,7 +71,7 @@ func handedAlready(e *entry, h *Handoff, c *HandoffOffer) Outcome {
 	return o
 }
 
-// remember adds a handoff, and forgets what is too much.
+// remember appends a handoff, then drops old handoffs and contexts beyond the limits.
 func (x *Txn) remember(h Handoff) *Handoff {
 	h.Number = 1
 	if n := len(x.Handoffs); n > 0 {
@@ -85,7 +84,7 @@ func (x *Txn) remember(h Handoff) *Handoff {
 	return &x.Handoffs[len(x.Handoffs)-1]
 }
 
-// moveHanded records and tells what became of a handoff whose task runs.
+// moveHanded writes the record and the event for a change to a running task's handoff.
 func (t *Tasks) moveHanded(i uint32, e *entry, h *Handoff) {
 	t.move(i, e, StateRunning, false)
 	told := *h
@@ -175,8 +174,8 @@ func (t *Tasks) answer(c *HandoffAnswer) Outcome {
 var handoffVerbs = [handoffEnd]string{HandoffQueued: VerbHandoffQueued, HandoffRefused: VerbHandoffRefused,
 	HandoffWithdrawn: VerbHandoffWithdrawn, HandoffEnded: VerbHandoffEnded}
 
-// handedOn is called when a task that was ever offered has moved: an offer is over
-// with the lease of who made it, and its pack stays for the next holder.
+// handedOn runs after each state change of a task with handoffs. It ends the open offer if the
+// sender's lease has ended. The handoff context is kept for the next holder.
 func (t *Tasks) handedOn(e *entry) {
 	if e.state.Terminal() {
 		if at, ok := slices.BinarySearchFunc(t.handed, e.id, TaskID.Compare); ok {

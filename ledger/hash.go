@@ -5,7 +5,7 @@ import (
 	"math/bits"
 )
 
-// Multipliers with well-spread bits (wyhash's).
+// Mixing constants from wyhash.
 const (
 	mixA = 0xa0761d6478bd642f
 	mixB = 0xe7037ed1a0b428db
@@ -16,8 +16,8 @@ func mix(a, b uint64) uint64 {
 	return hi ^ lo
 }
 
-// hashBytes spreads b over 64 bits, fast. An adversary can make two texts collide, so it
-// serves only for places in caches and for digests that replicas compare.
+// hashBytes is a fast, non-cryptographic 64-bit hash. Use it only for cache slots and for digests
+// that replicas compare.
 func hashBytes(seed uint64, b []byte) uint64 {
 	h := mix(seed, uint64(len(b)))
 	for len(b) >= 8 {

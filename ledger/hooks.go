@@ -2,14 +2,14 @@ package ledger
 
 import "slices"
 
-// broken says that an attempt may have left something to be undone, though
-// the task did not complete.
+// broken reports whether the task finished unsuccessfully after at least one lease, and so may have
+// left an effect to undo.
 func (e *entry) broken() bool {
 	return e.epoch > 0 && (e.state == StateFailed || e.state == StateTimedOut || e.state == StateCancelled)
 }
 
-// hooksOf lists the verify, rollback and check tasks made for a task, as far as they
-// are still there; open if one of them has not ended.
+// hooksOf returns the verify, rollback and check tasks of e that still exist. open reports whether
+// any of them is unfinished.
 func (t *Tasks) hooksOf(e *entry) (hooks []TaskID, open bool) {
 	if e.x == nil || e.x.Role != RoleNone {
 		return nil, false
@@ -28,7 +28,8 @@ func (t *Tasks) hooksOf(e *entry) (hooks []TaskID, open bool) {
 	return hooks, open
 }
 
-// hook is the newest hook of a task, or of a hook the one before it.
+// hook returns a task's latest hook task of the given role. For a hook task, it returns the
+// previous one.
 func (x *Txn) hook(role Role) TaskID {
 	switch role {
 	case RoleVerify:
@@ -39,8 +40,8 @@ func (x *Txn) hook(role Role) TaskID {
 	return x.Rollback
 }
 
-// awaited says that a task's end still matters: a hook's only while the task
-// it is about waits for it.
+// awaited reports whether a task's outcome still matters. A hook task matters only while its parent
+// task waits for it.
 func (t *Tasks) awaited(e *entry) bool {
 	if e.x == nil || e.x.Role != RoleVerify && e.x.Role != RoleRollback && e.x.Role != RoleCheck {
 		return true
@@ -58,8 +59,8 @@ func (t *Tasks) awaited(e *entry) bool {
 	return of.state == StateRollingBack || of.x.Stuck
 }
 
-// dropUndo takes back a rollback task that was tried again, before someone
-// settles what it is about; not if it is running.
+// dropUndo cancels e's retried rollback task before a person resolves e. It returns false if the
+// rollback task is running.
 func (t *Tasks) dropUndo(e *entry) bool {
 	i, u := t.find(e.x.Rollback)
 	switch {

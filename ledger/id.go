@@ -7,10 +7,10 @@ import (
 	"fmt"
 )
 
-// TaskID names a task for ever: shard (16 bits), creation time in
-// milliseconds since the Unix epoch (48 bits), random (64 bits; tasks of one
-// batch have numbers in a row), all big-endian. Byte order is shard, then creation order. Any node finds the
-// shard of a task from its ID alone.
+// TaskID is a task's permanent identifier. Its big-endian fields are the shard (16 bits), the
+// creation time in Unix milliseconds (48 bits) and a random number (64 bits, consecutive within a
+// batch). IDs therefore sort by shard and then by creation time, and any node can route a request
+// from the ID alone.
 type TaskID [16]byte
 
 const (
@@ -18,7 +18,7 @@ const (
 	taskIDTextSize = 1 + 26 // 128 bits in base 32
 )
 
-// idDigits are base32hex in lower case, idValues what each is worth.
+// idDigits is the lower-case base32hex alphabet. idValues is its inverse.
 const idDigits = "0123456789abcdefghijklmnopqrstuv"
 
 const notADigit = 0xff
@@ -33,27 +33,27 @@ var idValues = func() (v [256]uint8) {
 	return v
 }()
 
-// ErrBadTaskID wraps what ParseTaskID refuses.
+// ErrBadTaskID is wrapped by errors from ParseTaskID.
 var ErrBadTaskID = errors.New("not a task ID")
 
-// NewTaskID makes an ID from its parts. Only the low 16 bits of shard and the
-// low 48 of nowMillis are kept.
+// NewTaskID builds an ID from its parts. It keeps only the low 16 bits of shard and the low 48 bits
+// of nowMillis.
 func NewTaskID(shard uint32, nowMillis int64, random uint64) (id TaskID) {
 	binary.BigEndian.PutUint64(id[:8], uint64(shard)<<48|uint64(nowMillis)&(1<<48-1))
 	binary.BigEndian.PutUint64(id[8:], random)
 	return id
 }
 
-// Shard is the shard that decides about the task.
+// Shard returns the shard that owns the task.
 func (id TaskID) Shard() uint32 { return uint32(binary.BigEndian.Uint16(id[:])) }
 
-// Millis is the proposer's wall clock when it made the ID, a hint only.
+// Millis returns the proposer's wall-clock time when it created the ID. It is only a hint.
 func (id TaskID) Millis() int64 { return int64(binary.BigEndian.Uint64(id[:]) & (1<<48 - 1)) }
 
-// IsZero says that id names no task.
+// IsZero reports whether id is the zero value.
 func (id TaskID) IsZero() bool { return id == TaskID{} }
 
-// Compare orders IDs as their bytes.
+// Compare orders IDs bytewise.
 func (id TaskID) Compare(other TaskID) int {
 	a, b := binary.BigEndian.Uint64(id[:8]), binary.BigEndian.Uint64(other[:8])
 	if a == b {
@@ -62,13 +62,13 @@ func (id TaskID) Compare(other TaskID) int {
 	return cmp.Compare(a, b)
 }
 
-// String is "t" and 26 characters of lower-case base32hex.
+// String returns "t" followed by 26 lower-case base32hex characters.
 func (id TaskID) String() string {
 	t := id.text()
 	return string(t[:])
 }
 
-// text is the ID five bits a character, of which the last has two to spare.
+// text encodes the ID at five bits per character. The last character has two padding bits.
 func (id *TaskID) text() (t [taskIDTextSize]byte) {
 	hi, lo := binary.BigEndian.Uint64(id[:8]), binary.BigEndian.Uint64(id[8:])
 	t[0] = taskIDPrefix
@@ -76,7 +76,7 @@ func (id *TaskID) text() (t [taskIDTextSize]byte) {
 		t[i] = idDigits[hi>>59]
 		hi <<= 5
 	}
-	t[13] = idDigits[hi>>59|lo>>63] // four bits and one
+	t[13] = idDigits[hi>>59|lo>>63] // four bits from hi, one from lo
 	lo <<= 1
 	for i := 14; i < taskIDTextSize; i++ {
 		t[i] = idDigits[lo>>59]
@@ -85,7 +85,7 @@ func (id *TaskID) text() (t [taskIDTextSize]byte) {
 	return t
 }
 
-// ParseTaskID reads what String writes, and nothing else.
+// ParseTaskID parses the exact form that String returns.
 func ParseTaskID(s string) (TaskID, error) {
 	id, ok := parseID(s)
 	if !ok {
@@ -99,7 +99,7 @@ func parseID[T string | []byte](s T) (id TaskID, ok bool) {
 		return id, false
 	}
 	var hi, lo uint64
-	seen := uint8(0) // bits of all values: a digit's are the low five
+	seen := uint8(0) // OR of all digit values; above 31 if any is invalid
 	for i := 1; i < 13; i++ {
 		v := idValues[s[i]]
 		seen |= v
@@ -123,8 +123,8 @@ func parseID[T string | []byte](s T) (id TaskID, ok bool) {
 	return id, true
 }
 
-// KeyShard is the shard of the task that an idempotency key names by its ID;
-// false for other keys. Such a key is decided there.
+// KeyShard returns the shard of an idempotency key that is itself a task ID. Requests with such a
+// key must go to that shard. It returns false for other keys.
 func KeyShard(key string) (uint32, bool) {
 	id, ok := parseID(key)
 	return id.Shard(), ok

@@ -59,8 +59,8 @@ func (t *Tasks) knownToHaveHappened(e *entry) {
 	e.x.Asked, e.x.Inquiry.Happened = true, t.journal.rules >= Format3
 }
 
-// verifyAfterLease records a premature "no" and schedules another verification for
-// the time when the holder can no longer act. rec is set.
+// verifyAfterLease records a premature "no" and schedules another verification for the time when
+// the holder can no longer act. The caller sets t.rec.
 func (t *Tasks) verifyAfterLease(i uint32, e *entry) {
 	t.rec.Detail += ", but the lease has not expired"
 	t.record(e, e.state, e.state)

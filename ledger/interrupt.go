@@ -1,7 +1,7 @@
 package ledger
 
-// Interrupt is a [Cancel], or a [Timeout], of a task that somebody performs whose
-// lease is not in the log: the shard's leader, who has it, says who. Since format 2.
+// Interrupt is a [Cancel] or [Timeout] of a task whose lease exists only in the shard leader's
+// memory. The leader includes the lease so that the audit log names the holder. Since format 2.
 type Interrupt struct {
 	ID             TaskID
 	TimedOut       bool
@@ -9,7 +9,7 @@ type Interrupt struct {
 	Agent          string
 	Epoch          uint64
 	AssignedMillis int64
-	StartedMillis  int64 // 0: not yet
+	StartedMillis  int64 // 0: not started
 }
 
 func (*Interrupt) kind() kind { return kindInterrupt }
@@ -33,7 +33,7 @@ func (t *Tasks) interrupt(c *Interrupt) Outcome {
 	}
 	held := c
 	if _, e := t.find(c.ID); e == nil || e.state != StateReady || c.Epoch <= e.epoch || e.x != nil && e.logged() {
-		held = nil // it has moved on, or the log knows better
+		held = nil // the lease is stale, or the log has its own
 	}
 	if c.TimedOut {
 		return t.timeout(c.ID, held)
@@ -41,8 +41,8 @@ func (t *Tasks) interrupt(c *Interrupt) Outcome {
 	return t.cancel(&Cancel{ID: c.ID, By: c.By, Reason: c.Reason}, held)
 }
 
-// end moves a task whose attempt is cut off, if there is one; rec is set. A lease
-// that is not in the log is recorded before its end is, from when it was given.
+// end moves a cancelled or timed-out task to its final state. If held is not nil, end first records
+// that unreplicated lease. The caller sets t.rec.
 func (t *Tasks) end(i uint32, e *entry, to State, held *Interrupt) {
 	if held == nil {
 		t.move(i, e, to, false)
@@ -58,8 +58,8 @@ func (t *Tasks) end(i uint32, e *entry, to State, held *Interrupt) {
 	t.tell(e, from, "", false)
 }
 
-// cutOff ends an open lease without its holder, and says whose it was; in format 1
-// records don't.
+// cutOff revokes a replicated lease and returns its holder and epoch for the audit record. In
+// format 1 it returns zero values.
 func (t *Tasks) cutOff(e *entry) (agent string, epoch uint64) {
 	if t.journal.rules >= Format2 && e.open() {
 		agent, epoch = e.agent, e.epoch

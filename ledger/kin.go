@@ -1,19 +1,19 @@
 package ledger
 
-// Kin is an open task that was made for another one, or belongs to a session.
+// Kin is an unfinished task that has a parent or belongs to a session.
 type Kin struct {
 	ID, Parent TaskID
 	State      State
 	Role       Role
-	After      []TaskID // those it was to wait for
+	After      []TaskID // declared dependencies
 }
 
-// KinOf selects open tasks: those of a fleet's session, or, without one, those that
-// have a parent.
+// KinOf selects the unfinished tasks of a fleet's session. If Session is empty, it selects all
+// unfinished tasks that have a parent.
 type KinOf struct{ Fleet, Session string }
 
-// Kin lists open tasks that of selects, in ID order behind after. It looks at a
-// bounded number of them; more says that there are others behind next.
+// Kin lists the matching tasks with IDs greater than after, in ID order. It examines a bounded
+// number of tasks. If more is true, call it again with next.
 func (t *Tasks) Kin(of KinOf, after TaskID) (list []Kin, next TaskID, more bool) {
 	next = after
 	seen := 0

@@ -5,15 +5,14 @@ import (
 	"slices"
 )
 
-// Links between tasks, which may live in different shards: dependencies and
-// the steps of a saga. A task can only name tasks that are there already (IDs
-// are made at submission), so dependencies form no cycle.
+// This file handles dependencies and saga steps, which may cross shards. Dependencies cannot form a
+// cycle, because IDs are assigned at submission and a task can refer only to existing tasks.
 
 // MaxSteps bounds the steps of a saga: 160 kB of IDs in one command.
 const MaxSteps = 10_000
 
-// dependable refuses what can't be waited for; of tasks of other shards only
-// their shards know.
+// dependable validates a task's dependencies. Those in other shards are checked later by their own
+// shard.
 func (t *Tasks) dependable(id TaskID, on []TaskID) Outcome {
 	for _, d := range on {
 		switch {
@@ -32,7 +31,7 @@ func (t *Tasks) dependable(id TaskID, on []TaskID) Outcome {
 	return Outcome{}
 }
 
-// waitFor lists the tasks to be waited for: those of a spec.
+// waitFor adds a spec's encoded dependencies to x.Waits, without duplicates.
 func (x *Txn) waitFor(after []byte) {
 	for ; len(after) > 0; after = after[len(TaskID{}):] {
 		if id := TaskID(after[:len(TaskID{})]); !slices.Contains(x.Waits, id) {
@@ -41,7 +40,7 @@ func (x *Txn) waitFor(after []byte) {
 	}
 }
 
-// await has the task on told of to e when it ends.
+// await subscribes e to the outcome of the given dependency.
 func (t *Tasks) await(e *entry, on TaskID) {
 	if on.Shard() != t.shard {
 		t.post(on.Shard(), &Watch{ID: on, Dependent: e.id})
@@ -52,14 +51,13 @@ func (t *Tasks) await(e *entry, on TaskID) {
 	}
 }
 
-// crowded says that no more tasks can wait for one.
+// crowded returns the error detail for a task that has too many dependents.
 func crowded(id TaskID) string {
 	return fmt.Sprintf("%s is waited for by %d tasks, the most there may be", id, maxWatchers)
 }
 
-// watchHere notes who waits for a task of this shard; over if it has ended, is
-// not there (state 0), or is waited for by as many as may be (the state it is
-// in, not a terminal one).
+// watchHere registers a dependent on a task in this shard. over is true if the task has finished,
+// does not exist (state 0), or already has maxWatchers dependents (a non-terminal state).
 func (t *Tasks) watchHere(id, dependent TaskID) (state State, over bool) {
 	i, e := t.find(id)
 	switch {
@@ -99,7 +97,7 @@ func (t *Tasks) tellDependent(dependent, on TaskID, state State) {
 	t.dependency(dependent, on, state)
 }
 
-// dependency takes the end of a task that another one waits for.
+// dependency updates task id with the final state of one of its dependencies.
 func (t *Tasks) dependency(id, on TaskID, state State) Outcome {
 	i, e := t.find(id)
 	switch {
@@ -118,7 +116,7 @@ func (t *Tasks) dependency(id, on TaskID, state State) Outcome {
 		}
 		to := t.gate(e)
 		if to == StateReady && e.x.Terms.Self {
-			e.ready = t.now // until its agent declares it again
+			e.ready = t.now // stays ready until its agent declares it again
 		}
 		t.move(i, e, to, false)
 		return e.outcome(OK, false)
@@ -140,7 +138,7 @@ func (t *Tasks) dependency(id, on TaskID, state State) Outcome {
 	return e.outcome(OK, false)
 }
 
-// saga starts undoing a session.
+// saga starts a session rollback.
 func (t *Tasks) saga(c *Saga) Outcome {
 	if c.ID.Shard() != t.shard || c.Fleet == "" || c.By == "" || len(c.Steps) > MaxSteps ||
 		max(len(c.Fleet), len(c.Session), len(c.By)) > maxNameBytes || len(c.Reason) > maxDescriptionBytes {
@@ -164,8 +162,7 @@ func (t *Tasks) saga(c *Saga) Outcome {
 	return e.outcome(OK, false)
 }
 
-// advance undoes the next step of a saga, and those behind it that need
-// nothing.
+// advance rolls back a saga's steps in order until one has to be waited for or fails.
 func (t *Tasks) advance(i uint32, e *entry) {
 	x := e.x
 	for int(x.Next) < len(x.Steps) {
@@ -190,32 +187,30 @@ func (t *Tasks) advance(i uint32, e *entry) {
 	t.move(i, e, StateRolledBack, false)
 }
 
-// halt stops a saga at a step whose rollback failed; it goes on when the step
-// is settled.
+// halt stops a saga at a step whose rollback failed. The saga resumes when the step is resolved.
 func (t *Tasks) halt(i uint32, e *entry, step TaskID) {
 	e.err = "rollback_failed: step " + step.String()
 	t.rec = Record{Verb: VerbSaga, Detail: e.err}
 	t.move(i, e, StateFailed, false)
 }
 
-// perhaps says that an attempt which did not complete may have done something,
-// and that it can be undone. Of exactly_once a failure says that it did not
-// happen, and what nobody can tell is unknown: compensating it might take back
-// what never was.
+// perhaps reports whether an incomplete attempt may have left an effect that can be rolled back. It
+// is false for exactly_once tasks: their failure means that the effect did not happen, so a
+// rollback could undo something that never occurred.
 func (e *entry) perhaps() bool {
 	return e.x != nil && e.epoch > 0 && e.guarantee != ExactlyOnce && e.x.Terms.Rollback.Declared() && e.ended != endErased
 }
 
-// undoStep does to a step of this shard what its saga asks. over: nothing is
-// left to do; otherwise the saga is told when there isn't. Irreversible and
-// failed means that its rollback failed.
+// undoStep rolls back or cancels a saga step in this shard. If over is false, the saga is notified
+// when the step finishes. Code Irreversible with state failed means that the step's rollback
+// failed.
 func (t *Tasks) undoStep(id, saga TaskID, by string) (o Outcome, over bool) {
 	i, e := t.find(id)
 	if e == nil {
 		return Outcome{Code: NotFound, ID: id}, true
 	}
 	if e.x != nil && !e.x.Saga.IsZero() && e.x.Saga != saga && (!e.state.Terminal() || e.x.Stuck) {
-		t.tellSaga(e.x.Saga, id, StateRollingBack, false) // who waited for it waits no more
+		t.tellSaga(e.x.Saga, id, StateRollingBack, false) // cancel the previous saga
 		i, e = t.find(id)
 	}
 	switch {
@@ -223,7 +218,7 @@ func (t *Tasks) undoStep(id, saga TaskID, by string) (o Outcome, over bool) {
 		if i == 0 {
 			i, e = t.keep(e)
 		}
-		e.x.Saga = saga // told again when it is settled
+		e.x.Saga = saga // notified again when the step is resolved
 		t.touch(i, e)
 		return e.outcome(Irreversible, false), true
 	case e.state == StateRollingBack:
@@ -237,7 +232,7 @@ func (t *Tasks) undoStep(id, saga TaskID, by string) (o Outcome, over bool) {
 				t.touch(i, e)
 				return e.outcome(OK, false), false
 			}
-			t.rec = Record{Actor: by, Detail: VerbRollback} // the effect stands, and the records say so
+			t.rec = Record{Actor: by, Detail: VerbRollback} // record that the effect cannot be undone
 			return t.turnDown(e, Irreversible), true
 		}
 		if i == 0 {
@@ -280,8 +275,8 @@ func (t *Tasks) tellSaga(saga, step TaskID, state State, stuck bool) {
 	t.stepEnded(saga, step, state, stuck)
 }
 
-// stepEnded takes a saga on. A step that has not ended is one that another saga
-// of the session waits for now: that one has all that was left of this one.
+// stepEnded advances a saga past a finished step. A non-terminal state means that a newer saga of
+// the same session has taken over the remaining steps, so this saga is cancelled.
 func (t *Tasks) stepEnded(saga, step TaskID, state State, stuck bool) Outcome {
 	i, e := t.find(saga)
 	switch {

@@ -7,8 +7,8 @@ import (
 	"math/bits"
 )
 
-// Field is a field by which records are looked up. Index files hold its number, so
-// numbers never change.
+// Field is an indexed field of an audit record. The values are stored in index files and must not
+// change.
 type Field uint8
 
 // The fields.
@@ -19,26 +19,26 @@ const (
 	FieldAgent
 	FieldSession
 	FieldRegulation
-	FieldGuarantee // the value is its number, one byte
-	FieldTask      // the value is its ID, 16 bytes
-	FieldAction    // of the capability
+	FieldGuarantee // the value is the Guarantee, 1 byte
+	FieldTask      // the value is the TaskID, 16 bytes
+	FieldAction    // the action part of the capability
 )
 
 // Lookup is the part of a record that an index needs.
 type Lookup struct {
-	Millis int64  // its time
-	Task   TaskID // zero: it is about none
-	Names  []byte // all else, for [EachName]
-	Same   bool   // Names are those of the record that was read before
+	Millis int64  // record time
+	Task   TaskID // zero: no task
+	Names  []byte // the other fields, encoded for [EachName]
+	Same   bool   // Names is unchanged from the previous record
 
-	level       int    // of the last record; -1: it had no task
-	numbers     int    // between its mask and its names
-	verb, texts []byte // its bytes for verb and mask, and for the names; no verb: they are not known
+	level       int    // guarantee of the previous record; -1: it had no task
+	numbers     int    // count of varints between its mask and its names
+	verb, texts []byte // its encoded verb and mask, and its encoded names; empty verb: not cached
 }
 
-// Read takes the fields of a record, given by its canonical bytes, and writes over
-// Names. Records of one kind about one fleet and agent have equal Names and mostly follow
-// each other: Read then makes two comparisons only.
+// Read extracts the indexed fields from a record's canonical bytes, overwriting Names. Consecutive
+// records often share their verb, fleet and agent. Read detects this with two comparisons and skips
+// decoding.
 func (t *Lookup) Read(body []byte) error {
 	if len(body) < recordFixedSize || body[0] != recordVersion1 && body[0] != recordVersion2 {
 		return fmt.Errorf("ledger: record of %d bytes: %w", len(body), ErrMalformed)
@@ -71,8 +71,8 @@ func (t *Lookup) Read(body []byte) error {
 	return r.err
 }
 
-// likeLast says whether the record in r has the verb, the mask and the names of the last
-// one. Each of them says where it ends, so equal bytes are equal fields.
+// likeLast reports whether the record in r has the same verb, mask and names as the previous one.
+// The fields are self-delimiting, so equal bytes mean equal fields.
 func (t *Lookup) likeLast(r reader) bool {
 	if len(t.verb) == 0 || !bytes.HasPrefix(r.rest(), t.verb) {
 		return false
@@ -114,7 +114,7 @@ func (t *Lookup) readV2(names []byte, r *reader) []byte {
 	return names
 }
 
-// appendName adds a text that has its length in front.
+// appendName appends a field tag and its length-prefixed value, unless the value is empty.
 func appendName(names []byte, f Field, v []byte) []byte {
 	if len(v) <= 1 {
 		return names
@@ -122,7 +122,7 @@ func appendName(names []byte, f Field, v []byte) []byte {
 	return append(append(names, byte(f)), v...)
 }
 
-// raw is a text with its length in front.
+// raw reads a string and returns it with its length prefix.
 func (r *reader) raw() []byte {
 	from := r.at
 	r.view()
@@ -141,8 +141,7 @@ func (r *reader) skipNumbers(n int) {
 	}
 }
 
-// EachName calls fn with the fields that [Lookup] has in Names. Values point
-// into names.
+// EachName calls fn for each field encoded in [Lookup].Names. The values alias names.
 func EachName(names []byte, fn func(f Field, value []byte)) {
 	r := newReader(names)
 	for r.at < len(r.b) {
@@ -160,7 +159,7 @@ func EachName(names []byte, fn func(f Field, value []byte)) {
 	}
 }
 
-// skipToRegulations skips what stands between names and regulations.
+// skipToRegulations skips the fields between the names and the regulations.
 func skipToRegulations(r *reader, m uint64) {
 	if m&maskLoads != 0 {
 		r.skipNumbers(2)

@@ -1,39 +1,39 @@
 package ledger
 
-// Message is what an agent or a person is told, until it has read it. It is in the task
-// shard of its receiver, whom all may write to at once.
+// Message is a message to an agent or a person, stored until it is read or expires. It lives in the
+// recipient's task shard, which orders concurrent senders.
 type Message struct {
-	ID         string // its sender's; who sends it again within a minute sends it once
+	ID         string // chosen by the sender; deduplicates resends
 	To         string
 	From       string
-	Task       TaskID // that it is about; zero: none
-	Envelope   []byte // JSON, as it was sent; shared, read only. Nothing once it was read
-	Number     uint64 // of the messages of the shard
+	Task       TaskID // related task; zero: none
+	Envelope   []byte // JSON as sent; shared, read-only; nil once read
+	Number     uint64 // sequence number within the shard
 	SentMillis int64
-	EndMillis  int64 // then it is gone, read or not
-	Read       bool  // it is there so that it is not sent twice
+	EndMillis  int64 // expiry time, whether read or not
+	Read       bool  // already read; kept only for deduplication
 }
 
-// Limits of messages.
+// Message limits.
 const (
-	MaxMessageBytes  = 8 << 10  // of an envelope
-	MaxMailbox       = 256      // messages that wait for one receiver
-	MaxFromOne       = 64       // of them from one sender
-	maxShardMessages = 1 << 14  // in one shard, read ones among them
-	maxShardMail     = 16 << 20 // bytes of their envelopes
+	MaxMessageBytes  = 8 << 10  // per envelope
+	MaxMailbox       = 256      // unread messages per recipient
+	MaxFromOne       = 64       // unread messages per recipient from one sender
+	maxShardMessages = 1 << 14  // per shard, including read messages
+	maxShardMail     = 16 << 20 // envelope bytes per shard
 	maxMessageMillis = 30 * 24 * 3600 * 1000
-	messageAgain     = 60 * 1000 // how long one that was read is known
-	messageFixed     = 256       // bytes that one takes beside its envelope, about
+	messageAgain     = 60 * 1000 // how long a read message is kept for deduplication
+	messageFixed     = 256       // approximate bytes per message, excluding the envelope
 )
 
-// MessageSend leaves a message for somebody.
+// MessageSend adds a message to the recipient's mailbox.
 type MessageSend struct {
 	ID       string
 	To       string
 	From     string
 	Task     TaskID
 	Envelope []byte
-	Millis   int64 // how long it waits to be read
+	Millis   int64 // time to live
 }
 
 func (*MessageSend) kind() kind { return kindMessageSend }
@@ -50,7 +50,7 @@ func (c *MessageSend) read(r *reader) {
 	c.Envelope, c.Millis = r.bytes(), r.int()
 }
 
-// MessageRead says that somebody has read messages. They are gone.
+// MessageRead marks messages as read and deletes their content.
 type MessageRead struct {
 	To  string
 	IDs []string // at most 1,024
@@ -65,8 +65,7 @@ func (c *MessageRead) Append(dst []byte) []byte {
 
 func (c *MessageRead) read(r *reader) { c.To, c.IDs = r.string(), readStrings(r) }
 
-// MessagesDue ends messages whose time is over, up to 1,024. Whoever leads the shard
-// proposes it.
+// MessagesDue deletes up to 1,024 expired messages. The shard leader proposes it.
 type MessagesDue struct{}
 
 func (*MessagesDue) kind() kind { return kindMessagesDue }

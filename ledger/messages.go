@@ -8,19 +8,19 @@ import (
 	"slices"
 )
 
-// mail is the messages of a shard. All are in memory, and in rows of the checkpoint.
+// mail holds a shard's messages. All of them are in memory as well as in the checkpoint.
 type mail struct {
 	boxes map[string]*mailbox
-	last  uint64 // number of the newest message ever
+	last  uint64 // highest message number assigned
 	count int
-	bytes int   // of envelopes
-	next  int64 // none ends before; 0: there is none
+	bytes int   // total envelope size
+	next  int64 // lower bound on the next expiry; 0: no messages
 
-	news    []string // who got some since the last TakeMailNews
-	changed []uint64 // numbers of those that did since the last Freeze
+	news    []string // recipients of new messages since the last TakeMailNews
+	changed []uint64 // numbers of the messages changed since the last Freeze
 }
 
-// mailbox has one receiver's messages by number.
+// mailbox holds one recipient's messages, sorted by number.
 type mailbox struct {
 	list   []*Message
 	unread int
@@ -39,7 +39,8 @@ func (b *mailbox) from(sender string, now int64) (n int) {
 	return n
 }
 
-// waiting is how many wait to be read.
+// waiting returns the number of unread messages. It excludes expired ones only if the mailbox would
+// otherwise be full.
 func (b *mailbox) waiting(now int64) (n int) {
 	if b.unread < MaxMailbox {
 		return b.unread
@@ -52,7 +53,8 @@ func (b *mailbox) waiting(now int64) (n int) {
 	return n
 }
 
-// TakeMailNews is who got messages since the last call. It needs exclusion.
+// TakeMailNews returns the recipients of new messages since the last call. It requires exclusive
+// access.
 func (t *Tasks) TakeMailNews() []string {
 	if len(t.mail.news) == 0 {
 		return nil
@@ -62,13 +64,14 @@ func (t *Tasks) TakeMailNews() []string {
 	return news
 }
 
-// MessagesEnd is a time before which no message ends, 0 if there is none, and how many bytes
-// messages take.
+// MessagesEnd returns a lower bound on the next message expiry, or 0 if there are no messages. It
+// also returns their approximate total size in bytes.
 func (t *Tasks) MessagesEnd() (millis int64, size int) {
 	return t.mail.next, t.mail.bytes + t.mail.count*messageFixed
 }
 
-// Messages are those that wait for somebody, the oldest first.
+// Messages calls fn for each of a recipient's unread messages, oldest first, until fn returns
+// false.
 func (t *Tasks) Messages(to string, fn func(*Message) bool) {
 	if b := t.mail.boxes[to]; b != nil {
 		for _, m := range b.list {
@@ -79,7 +82,7 @@ func (t *Tasks) Messages(to string, fn func(*Message) bool) {
 	}
 }
 
-// MailboxRoom says why a message would be refused now: OK, or [MailboxFull].
+// MailboxRoom returns [MailboxFull] if the message would exceed a limit, and OK otherwise.
 func (t *Tasks) MailboxRoom(c *MessageSend) Outcome {
 	b := t.mail.boxes[c.To]
 	switch {
@@ -168,7 +171,7 @@ func (t *Tasks) messageRead(c *MessageRead) Outcome {
 		if i < 0 || b.list[i].Read {
 			continue
 		}
-		m := *b.list[i] // readers may have the old one
+		m := *b.list[i] // copy: readers may hold the old message
 		t.mail.bytes -= len(m.Envelope)
 		m.Envelope, m.Read, m.EndMillis = nil, true, min(m.EndMillis, t.now+messageAgain)
 		b.list[i] = &m
@@ -281,7 +284,7 @@ func (s *mail) digest(h uint64) uint64 {
 		return h
 	}
 	var sum uint64
-	for _, b := range s.boxes { // in no order that replicas share
+	for _, b := range s.boxes { // a sum, because map order is not deterministic
 		for _, m := range b.list {
 			sum += mix(hashBytes(m.Number, m.Envelope), uint64(m.EndMillis))
 		}

@@ -1,7 +1,7 @@
 package ledger
 
-// names turns bytes into strings, and allocates only for strings that it does not hold. It
-// is a direct-mapped cache: of two names with one slot the newer one stays.
+// names interns strings to avoid allocations. It is a direct-mapped cache: on a collision, the
+// newer string wins.
 type names struct {
 	slots   [1 << nameBits]string
 	classes [1 << nameBits]*class
@@ -9,11 +9,11 @@ type names struct {
 
 const nameBits = 10
 
-// class is what tasks of one fleet and capability share.
+// class holds the strings shared by all tasks with the same fleet and capability.
 type class struct {
 	fleet, action, target string
 	capability            string
-	text                  []byte // fleet and capability as a record has them
+	text                  []byte // fleet and capability, encoded as in a record
 }
 
 func (n *names) intern(b []byte) string {

@@ -6,13 +6,14 @@ import (
 	"slices"
 )
 
-// ColdBack is a [Cold] that reads from the end on, too.
+// ColdBack is implemented by a [Cold] that supports reverse scans.
 type ColdBack interface {
 	// ScanBack is Scan in descending order.
 	ScanBack(from, to []byte, fn func(key, value []byte) bool) error
 }
 
-// scanBack reads rows in descending order. Where the store can't, it reads all of them first.
+// scanBack scans rows in descending order. If c does not implement ColdBack, scanBack buffers the
+// whole range first.
 func scanBack(c Cold, from, to []byte, fn func(key, value []byte) bool) error {
 	if b, ok := c.(ColdBack); ok {
 		return b.ScanBack(from, to, fn)
@@ -30,8 +31,8 @@ func scanBack(c Cold, from, to []byte, fn func(key, value []byte) bool) error {
 	return err
 }
 
-// ScanBack is [Tasks.Scan] from the last ID on: the page has the newest tasks that q selects, the
-// newest first. More of them are before Next ([Query].Before).
+// ScanBack is like [Tasks.Scan] but lists the newest tasks first. To continue, set [Query].Before
+// to the page's Next.
 func (t *Tasks) ScanBack(q Query) (Page, error) {
 	s := scan{t: t, q: &q, mem: t.order.before(q.Before), page: Page{Next: q.Before}}
 	if len(q.States) > 0 && !slices.ContainsFunc(q.States, State.Terminal) {
@@ -59,7 +60,8 @@ func (t *Tasks) ScanBack(q Query) (Page, error) {
 	return s.page, nil
 }
 
-// memoryBack takes the tasks in memory down to downTo (nil: all); false when the page is full.
+// memoryBack visits in-memory tasks in descending order as far as downTo, or all of them if it is
+// nil. It returns false when the page is full.
 func (s *scan) memoryBack(downTo *TaskID) bool {
 	for ; ; s.mem.item-- {
 		it, ok := s.mem.peekBack()
@@ -72,7 +74,7 @@ func (s *scan) memoryBack(downTo *TaskID) bool {
 	}
 }
 
-// before stands at the last item ahead of id; zero: at the last of all.
+// before returns a cursor at the last item less than id. A zero id selects the last item.
 func (o *order) before(id TaskID) walk {
 	w := walk{o: o, run: len(o.runs) - 1}
 	if !id.IsZero() {
@@ -91,7 +93,7 @@ func (o *order) before(id TaskID) walk {
 	return w
 }
 
-// peekBack is the item here, or the one before that is still there; false at the beginning.
+// peekBack returns the live item at or before the cursor, or false if there is none.
 func (w *walk) peekBack() (orderItem, bool) {
 	for w.run >= 0 {
 		for r := w.o.runs[w.run]; w.item >= 0; w.item-- {

@@ -5,20 +5,19 @@ import (
 	"sort"
 )
 
-// order lists slab places by ascending task ID: sorted runs of bounded length.
-// IDs begin with their creation time, so almost every insertion is at or near
-// the end.
+// order keeps slab indexes sorted by task ID, in runs of bounded length. IDs sort by creation time,
+// so almost every insertion is at or near the end.
 type order struct {
 	places  *slab
 	runs    []*run
-	dropped []int // runs that lack some since the last sweep
+	dropped []int // runs with items dropped since the last sweep
 }
 
 const runSize = 256
 
 type run struct {
 	count uint32
-	gone  uint32 // items that were dropped: the entry at their place is another's by now
+	gone  uint32 // dropped items; their slab entries no longer match their IDs
 	items [runSize]orderItem
 }
 
@@ -27,12 +26,12 @@ type orderItem struct {
 	place uint32
 }
 
-// orderNear is how many runs, or items, from the end on are looked at one by
-// one before the rest is halved: that is where new IDs are.
+// orderNear is the number of trailing runs or items to search linearly before a binary search. New
+// IDs are usually among them.
 const orderNear = 8
 
-// runOf is the run that has id or would have it: the last one that does not
-// begin behind it.
+// runOf returns the index of the run where id belongs: the last run whose first ID is not greater
+// than id.
 func (o *order) runOf(id TaskID) int {
 	n := len(o.runs)
 	for k := n - 1; k >= max(n-orderNear, 0); k-- {
@@ -43,7 +42,7 @@ func (o *order) runOf(id TaskID) int {
 	return max(sort.Search(n, func(i int) bool { return o.runs[i].items[0].id.Compare(id) > 0 })-1, min(n, 1)-1)
 }
 
-// after is the first item of the run behind id.
+// after returns the index of the first item greater than id.
 func (r *run) after(id TaskID) int {
 	n := int(r.count)
 	for i := n; i > max(n-orderNear, 0); i-- {
@@ -54,7 +53,7 @@ func (r *run) after(id TaskID) int {
 	return sort.Search(n, func(i int) bool { return r.items[i].id.Compare(id) > 0 })
 }
 
-// add enters an ID that is not there.
+// add inserts an ID, which must not be present.
 func (o *order) add(id TaskID, place uint32) {
 	k := o.runOf(id)
 	if k < 0 {
@@ -66,14 +65,14 @@ func (o *order) add(id TaskID, place uint32) {
 		r.compact(o.places)
 	}
 	i := r.after(id)
-	if i > 0 && r.items[i-1].id == id { // dropped, and back
+	if i > 0 && r.items[i-1].id == id { // the ID was dropped and is being added again
 		r.items[i-1].place = place
-		r.gone -= min(r.gone, 1) // it was counted, unless compact took it for the new one
+		r.gone -= min(r.gone, 1) // compact may already have reset the count
 		return
 	}
 	if r.count == runSize {
 		half := runSize / 2
-		if k == len(o.runs)-1 && i == runSize { // growing at the end: leave full runs behind
+		if k == len(o.runs)-1 && i == runSize { // appending: leave the old run full
 			half = runSize
 		}
 		next := new(run)
@@ -89,11 +88,10 @@ func (o *order) add(id TaskID, place uint32) {
 	r.count++
 }
 
-// drop takes an ID out, whose entry goes now; sweep comes before anything is
-// added.
+// drop removes the ID of an entry that is about to be freed. Call sweep before the next add.
 func (o *order) drop(id TaskID) {
 	k := -1
-	if n := len(o.dropped); n > 0 { // tasks go about as they came
+	if n := len(o.dropped); n > 0 { // tasks are dropped in roughly ID order
 		k = o.dropped[n-1]
 	}
 	if k < 0 || o.runs[k].items[0].id.Compare(id) > 0 || k+1 < len(o.runs) && o.runs[k+1].items[0].id.Compare(id) <= 0 {
@@ -103,7 +101,7 @@ func (o *order) drop(id TaskID) {
 	o.runs[k].gone++
 }
 
-// sweep gives back what dropped items took, once that is much of a run.
+// sweep compacts the runs in which more than half of the items were dropped.
 func (o *order) sweep() {
 	slices.Sort(o.dropped)
 	o.dropped = slices.Compact(o.dropped)
@@ -114,7 +112,7 @@ func (o *order) sweep() {
 			continue
 		}
 		r.compact(o.places)
-		if k > 0 && o.runs[k-1].count+r.count <= runSize/2 { // join what has become short
+		if k > 0 && o.runs[k-1].count+r.count <= runSize/2 { // merge short runs
 			last := o.runs[k-1]
 			last.count += uint32(copy(last.items[last.count:], r.items[:r.count]))
 			last.gone += r.gone
@@ -127,7 +125,7 @@ func (o *order) sweep() {
 	o.dropped = o.dropped[:0]
 }
 
-// compact takes out the items that were dropped.
+// compact removes dropped items.
 func (r *run) compact(places *slab) {
 	if r.gone == 0 {
 		return
@@ -142,14 +140,14 @@ func (r *run) compact(places *slab) {
 	r.count, r.gone = n, 0
 }
 
-// walk is a place in the order; it must not outlive a change of it.
+// walk is a cursor into an order. Any change to the order invalidates it.
 type walk struct {
 	o    *order
 	run  int
 	item int
 }
 
-// from stands at the first item behind id.
+// from returns a cursor at the first item greater than id.
 func (o *order) from(id TaskID) walk {
 	k := o.runOf(id)
 	if k < 0 {
@@ -158,7 +156,7 @@ func (o *order) from(id TaskID) walk {
 	return walk{o: o, run: k, item: o.runs[k].after(id)}
 }
 
-// peek is the item here, or the next one that is still there; false at the end.
+// peek returns the live item at or after the cursor, or false if there is none.
 func (w *walk) peek() (orderItem, bool) {
 	for w.run < len(w.o.runs) {
 		for r := w.o.runs[w.run]; w.item < int(r.count); w.item++ {

@@ -8,30 +8,30 @@ import (
 	"slices"
 )
 
-// Letter is a command that one shard has for another. Letters are part of the
-// state: whoever leads the shard delivers them until they are acknowledged
-// ([Ack]). What they ask is idempotent, so one that arrives twice does no harm.
+// Letter is a cross-shard message that carries a command. Letters are replicated state, and the
+// shard leader redelivers them until an [Ack] removes them. Their commands are idempotent, so
+// duplicates are harmless.
 type Letter struct {
 	Seq     uint64
-	Shard   uint32 // it is for; of a [SagaAsk] the sender's own
+	Shard   uint32 // destination shard; for a [SagaAsk], the sending shard
 	Command []byte
 }
 
-// outbox has the letters not known to have arrived, by ascending number.
+// outbox holds unacknowledged cross-shard messages, sorted by Seq.
 type outbox struct {
-	last    uint64 // number of the newest letter ever posted
+	last    uint64 // highest Seq assigned
 	letters []Letter
 }
 
-// Rows beside the tasks':
+// Auxiliary rows of a task shard's checkpoint:
 //
-//	'x' zeros            number of the newest letter (a number)
-//	'x' letter's number  its shard (a number) and its command
-//	's' task ID          a failed rollback nobody has settled (one byte)
-//	'r' zeros            epoch and place of the newest reservation (two numbers)
-//	'r' reservation's ID what it is: see appendRow
-//	'm' zeros            number of the newest message (a number)
-//	'm' message's number what it is: see appendRow
+//	'x' zeros           highest outbox sequence number
+//	'x' Letter.Seq      destination shard (a number) and command
+//	's' task ID         marks an unresolved failed rollback (one byte)
+//	'r' zeros           highest reservation epoch and place (two numbers)
+//	'r' reservation ID  see Reservation.appendRow
+//	'm' zeros           highest message number
+//	'm' Message.Number  see Message.appendRow
 const (
 	prefixLetter      = 'x'
 	prefixStuck       = 's'
@@ -39,11 +39,11 @@ const (
 	prefixMessage     = 'm'
 )
 
-// extra names such a row, or that of a key.
+// extra identifies an auxiliary row or an idempotency key row.
 type extra struct {
 	prefix byte
 	name   [16]byte
-	era    uint32 // of a key
+	era    uint32 // for key rows only
 }
 
 func letterName(seq uint64) (name [16]byte) {
@@ -51,15 +51,14 @@ func letterName(seq uint64) (name [16]byte) {
 	return name
 }
 
-// Outbox is up to limit letters still to be delivered, oldest first. They are
-// shared: read only.
+// Outbox returns up to limit unacknowledged cross-shard messages, oldest first. Callers must not
+// modify their commands.
 func (t *Tasks) Outbox(limit int) []Letter {
 	n := min(limit, len(t.outbox.letters))
 	return slices.Clone(t.outbox.letters[:n])
 }
 
-// Stuck are the tasks whose rollback failed and that nobody has settled, by
-// ID.
+// Stuck returns the IDs of tasks with an unresolved failed rollback, in ascending order.
 func (t *Tasks) Stuck() []TaskID { return slices.Clone(t.stuck) }
 
 func (t *Tasks) post(shard uint32, c Command) {
@@ -71,7 +70,7 @@ func (t *Tasks) post(shard uint32, c Command) {
 func (t *Tasks) ack(c *Ack) Outcome {
 	seqs := slices.Clone(c.Seqs)
 	slices.Sort(seqs)
-	left := t.outbox.letters[:0:0] // a reader may have the old ones
+	left := t.outbox.letters[:0:0] // copy: readers may hold the old slice
 	for _, l := range t.outbox.letters {
 		if _, ok := slices.BinarySearch(seqs, l.Seq); ok {
 			t.extras = append(t.extras, extra{prefix: prefixLetter, name: letterName(l.Seq)})
@@ -84,7 +83,7 @@ func (t *Tasks) ack(c *Ack) Outcome {
 	return Outcome{Replayed: replayed}
 }
 
-// setStuck enters a task among those whose rollback failed, or takes it out.
+// setStuck adds a task to the list of failed rollbacks, or removes it.
 func (t *Tasks) setStuck(e *entry, on bool) {
 	i, ok := slices.BinarySearchFunc(t.stuck, e.id, TaskID.Compare)
 	if e.x.Stuck = on; on == ok {
@@ -98,7 +97,7 @@ func (t *Tasks) setStuck(e *entry, on bool) {
 	t.extras = append(t.extras, extra{prefix: prefixStuck, name: e.id})
 }
 
-// freezeExtras encodes the rows that changed.
+// freezeExtras encodes the auxiliary rows that changed.
 func (t *Tasks) freezeExtras() {
 	slices.SortFunc(t.extras, func(a, b extra) int {
 		return cmp.Or(cmp.Compare(a.prefix, b.prefix), cmp.Compare(a.era, b.era), bytes.Compare(a.name[:], b.name[:]))
@@ -120,7 +119,7 @@ func (t *Tasks) freezeExtras() {
 	t.freezeMail()
 }
 
-// extraRow is a row's value, nil if it is not there any more.
+// extraRow encodes an auxiliary row, or returns nil if it was deleted.
 func (t *Tasks) extraRow(x extra) []byte {
 	switch {
 	case x.prefix == prefixPin:
@@ -143,7 +142,7 @@ func (t *Tasks) extraRow(x extra) []byte {
 	return appendBytes(appendUint(nil, uint64(t.outbox.letters[i].Shard)), t.outbox.letters[i].Command)
 }
 
-// restoreExtras reads the rows.
+// restoreExtras loads the auxiliary rows from the checkpoint.
 func (t *Tasks) restoreExtras() error {
 	var bad error
 	scan := func(prefix byte, fn func(name [16]byte, r *reader)) error {
@@ -194,7 +193,7 @@ func (t *Tasks) restoreExtras() error {
 	return scan(prefixMessage, t.restoreMessage)
 }
 
-// digestExtras adds what is beside the tasks to the shard's digest.
+// digestExtras adds the auxiliary state to the shard's digest.
 func (t *Tasks) digestExtras(h uint64) uint64 {
 	if t.outbox.last > 0 {
 		h = mix(h, t.outbox.last)

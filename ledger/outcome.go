@@ -2,14 +2,14 @@ package ledger
 
 import "fmt"
 
-// Outcome answers a command: what became of it, and of the task.
+// Outcome is the result of applying a command.
 type Outcome struct {
 	Code     Code
-	ID       TaskID // the task meant; after a replayed Submit the existing one
-	State    State  // the task's afterwards
-	Epoch    uint64 // the task's afterwards
-	Replayed bool   // the command had been done before; nothing was changed
-	Detail   string // for people
+	ID       TaskID // the affected task; for a replayed Submit, the existing task
+	State    State  // the task's state after the command
+	Epoch    uint64 // the task's epoch after the command
+	Replayed bool   // the command was a duplicate and changed nothing
+	Detail   string // human-readable explanation
 }
 
 const outcomeVersion = 1
@@ -22,7 +22,7 @@ func (o Outcome) Append(dst []byte) []byte {
 	return appendString(appendUint(dst, o.Epoch), o.Detail)
 }
 
-// DecodeOutcome reads what Append wrote.
+// DecodeOutcome decodes the output of [Outcome.Append].
 func DecodeOutcome(b []byte) (Outcome, error) {
 	var o Outcome
 	r := newReader(b)

@@ -5,12 +5,12 @@ import (
 	"unicode/utf8"
 )
 
-// Overlap says whether one file may fit both of two paths or patterns. Segments stand
-// between slashes; in one, * is any text and ? any character; the segment ** is any
-// number of segments. A path without wildcards has what is below it, too.
+// Overlap reports whether some file could match both a and b, each a slash-separated path or glob
+// pattern. Within a segment, * matches any text and ? matches one character. The segment ** matches
+// any number of segments. A path without wildcards also matches everything below it.
 //
-// Both may have wildcards. It decides without trying out strings: where both have a
-// star, what one of them leaves open takes in what the other one says.
+// If both patterns have wildcards, Overlap compares only their fixed prefixes and suffixes, because
+// each wildcard can absorb the middle of the other pattern.
 func Overlap(a, b string) bool {
 	for {
 		x, restA, moreA := strings.Cut(a, "/")
@@ -24,7 +24,7 @@ func Overlap(a, b string) bool {
 		switch {
 		case !moreA && !moreB:
 			return true
-		case !moreA: // b goes on below a
+		case !moreA: // b is deeper than a
 			return plain(x) || onlyDeep(restB)
 		case !moreB:
 			return plain(y) || onlyDeep(restA)
@@ -35,13 +35,13 @@ func Overlap(a, b string) bool {
 
 func plain(segment string) bool { return !strings.ContainsAny(segment, "*?") }
 
-// onlyDeep says that nothing more has to follow.
+// onlyDeep reports whether rest can match zero segments.
 func onlyDeep(rest string) bool { return rest == "**" }
 
-// overlapDeep is for what is left of two patterns, of which one begins with **.
+// overlapDeep is Overlap for two patterns, at least one of which starts with **.
 func overlapDeep(a, b string) bool {
 	deepA, deepB := hasDeep(a), hasDeep(b)
-	if deepA && deepB { // the ends have to fit, the rest is left open
+	if deepA && deepB { // only the suffixes need to match
 		for {
 			i, j := strings.LastIndexByte(a, '/'), strings.LastIndexByte(b, '/')
 			x, y := a[i+1:], b[j+1:]
@@ -51,7 +51,7 @@ func overlapDeep(a, b string) bool {
 			if !segmentsMeet(x, y) {
 				return false
 			}
-			a, b = a[:i], b[:j] // there is a ** before
+			a, b = a[:i], b[:j] // i and j are valid, because both patterns still contain **
 		}
 	}
 	if deepB {
@@ -64,8 +64,8 @@ func hasDeep(p string) bool {
 	return p == "**" || strings.HasPrefix(p, "**/") || strings.HasSuffix(p, "/**") || strings.Contains(p, "/**/")
 }
 
-// deepFits matches segments against a pattern with **: where it fails, the last ** takes
-// one more.
+// deepFits matches path segments against a pattern with **. On a mismatch it backtracks, and the
+// last ** consumes one more segment.
 func deepFits(pattern, path []string) bool {
 	i, k, star, from := 0, 0, -1, 0
 	for k < len(path) {
@@ -88,7 +88,7 @@ func deepFits(pattern, path []string) bool {
 	return i == len(pattern)
 }
 
-// segmentsMeet says whether one name fits both of two segments.
+// segmentsMeet reports whether some name matches both segment patterns.
 func segmentsMeet(a, b string) bool {
 	if a == b {
 		return true
@@ -105,7 +105,8 @@ func segmentsMeet(a, b string) bool {
 	return starFits(a, b)
 }
 
-// plainMeet compares texts that may have question marks, whole or as far as both go.
+// plainMeet reports whether a and b match, treating ? as any character. Unless whole is set, it
+// compares only up to the shorter length.
 func plainMeet(a, b string, whole bool) bool {
 	for a != "" && b != "" {
 		x, n := utf8.DecodeRuneInString(a)
@@ -118,7 +119,7 @@ func plainMeet(a, b string, whole bool) bool {
 	return !whole || a == b
 }
 
-// endsMeet is plainMeet from the end.
+// endsMeet is like plainMeet but compares suffixes.
 func endsMeet(a, b string) bool {
 	for a != "" && b != "" {
 		x, n := utf8.DecodeLastRuneInString(a)
@@ -131,8 +132,8 @@ func endsMeet(a, b string) bool {
 	return true
 }
 
-// starFits matches a text against a pattern with stars: where it fails, the last star
-// takes one character more.
+// starFits matches s against a pattern with * wildcards. On a mismatch it backtracks, and the last
+// * consumes one more character.
 func starFits(pattern, s string) bool {
 	i, k, star, from := 0, 0, -1, 0
 	for k < len(s) {

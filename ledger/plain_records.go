@@ -2,18 +2,17 @@ package ledger
 
 import "encoding/binary"
 
-// Nearly all that a shard records is plain tasks being submitted and completed.
-// These two records are written from where their fields stand: a [Record], half
-// a kilobyte that is cleared, filled, bounded and then asked for what it has,
-// costs three times as much. The bytes are those of [Record.Append].
+// Most audit records are submissions and completions of plain tasks. This file encodes those two
+// records directly, at a third of the cost of building a [Record]. The bytes are identical to those
+// from [Record.Append].
 
-// plain says that a task's records have nothing but what stands in its entry
-// and its command.
+// plain reports whether a task's records can use the fast path, which needs only the entry and the
+// command.
 func (t *Tasks) plain(e *entry) bool {
 	return e.x == nil && e.flags&flagRelated == 0 && t.journal.format == recordVersion2
 }
 
-// recordSubmit records that a plain task came.
+// recordSubmit records the submission of a plain task.
 func (t *Tasks) recordSubmit(e *entry, by []byte) {
 	mask := uint64(maskFleet | maskCapability)
 	if len(by) > 0 {
@@ -33,7 +32,7 @@ func (t *Tasks) recordSubmit(e *entry, by []byte) {
 	t.journal.chain(b)
 }
 
-// recordComplete records that a plain task's attempt ended well.
+// recordComplete records the completion of a plain task.
 func (t *Tasks) recordComplete(e *entry, from State, c *Complete) {
 	mask := uint64(maskFleet | maskCapability | maskAgent)
 	numbers := [...]uint64{c.Epoch, uint64(e.attempts), zigzag(c.AssignedMillis), zigzag(c.StartedMillis)}
@@ -73,7 +72,7 @@ func (t *Tasks) recordComplete(e *entry, from State, c *Complete) {
 	t.journal.chain(b)
 }
 
-// plainHead begins the next record, in the journal's buffer.
+// plainHead encodes the next record's header into the journal's buffer.
 func (t *Tasks) plainHead(e *entry, from State, verb string, mask uint64) []byte {
 	j := &t.journal
 	j.head.Seq++

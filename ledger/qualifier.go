@@ -5,7 +5,7 @@ import "strings"
 // An action may name a blueprint as a qualifier: deploy@small is the action deploy, limited to
 // agents with the blueprint small. Restrictions (rules, gates, certificate requirements) and
 // filters therefore match through the functions in this file. Grants, such as auto-approval,
-// compare the action as written, so they never extend to a spelling that nobody listed.
+// compare the action exactly, so they never extend to an unlisted variant.
 
 // ActionCovers reports whether action is name, or name followed by qualifiers.
 func ActionCovers(name, action string) bool {

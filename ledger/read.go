@@ -44,8 +44,8 @@ func (t *Tasks) inMemory(e *entry) Task {
 	return e.task(s)
 }
 
-// LiveKey is the task in memory that a fleet's key names, or is the ID of;
-// zero when there is none, or it has left memory.
+// LiveKey returns the ID of the in-memory task that has the given idempotency key, or whose ID is
+// the key. It returns zero if no such task is in memory.
 func (t *Tasks) LiveKey(fleet, key string) TaskID {
 	k := keyHash([]byte(fleet), []byte(key))
 	if i := t.byKey.find(&k); i != 0 {
@@ -59,7 +59,7 @@ func (t *Tasks) LiveKey(fleet, key string) TaskID {
 	return TaskID{}
 }
 
-// Live calls fn with every open task in ID order until it returns false.
+// Live calls fn for each unfinished task in ID order until fn returns false.
 func (t *Tasks) Live(fn func(Brief) bool) {
 	for w := t.order.from(TaskID{}); ; w.next() {
 		it, ok := w.peek()
@@ -72,8 +72,8 @@ func (t *Tasks) Live(fn func(Brief) bool) {
 	}
 }
 
-// List returns the tasks that q selects, in ID order, however many it has to
-// look at; a caller that holds a lock should [Tasks.Scan] instead.
+// List returns the tasks that match q, in ID order. Its running time is unbounded, so a caller that
+// holds a lock should use [Tasks.Scan].
 func (t *Tasks) List(q Query) ([]Task, error) {
 	var out []Task
 	limit := q.Limit
@@ -91,15 +91,15 @@ func (t *Tasks) List(q Query) ([]Task, error) {
 	}
 }
 
-// scanTasks bounds the tasks one Scan looks at: a few milliseconds.
+// scanTasks limits the tasks that one Scan examines, so that it takes a few milliseconds.
 const scanTasks = 4096
 
-// Scan is one step of listing the tasks that q selects, in ID order. It looks
-// at a bounded number of tasks and says where to go on.
+// Scan returns one page of the tasks that match q, in ID order. It examines a bounded number of
+// tasks and returns a cursor for the next page.
 func (t *Tasks) Scan(q Query) (Page, error) {
 	s := scan{t: t, q: &q, mem: t.order.from(q.After), page: Page{Next: q.After}}
 	if len(q.States) > 0 && !slices.ContainsFunc(q.States, State.Terminal) {
-		s.memory(nil) // tasks that have not ended are all there
+		s.memory(nil) // all unfinished tasks are in memory
 		return s.page, nil
 	}
 	from, to := q.endedRange()
@@ -123,19 +123,19 @@ func (t *Tasks) Scan(q Query) (Page, error) {
 	return s.page, nil
 }
 
-// endedRange has the rows of ended tasks that q may select.
+// endedRange returns the key range of the finished tasks that q can match.
 func (q *Query) endedRange() (from, to []byte) {
 	from = endedKey(q.After)
 	if _, to = prefixRange(prefixEnded); !q.Before.IsZero() {
 		to = endedKey(q.Before)
 	}
 	if !q.After.IsZero() {
-		from = append(from, 0) // the first key behind
+		from = append(from, 0) // After is exclusive
 	}
 	return from, to
 }
 
-// scan merges memory into what comes from the checkpoint.
+// scan merges in-memory tasks with checkpoint rows.
 type scan struct {
 	t    *Tasks
 	q    *Query
@@ -145,14 +145,14 @@ type scan struct {
 	bad  error
 }
 
-// full says that the page is done with more to come.
+// full reports whether the page has reached a limit, and sets page.More accordingly.
 func (s *scan) full() bool {
 	s.page.More = s.seen >= scanTasks || s.q.Limit > 0 && len(s.page.Tasks) >= s.q.Limit
 	return s.page.More
 }
 
-// memory takes the tasks in memory up to upTo (nil: all); false when the page
-// is full.
+// memory visits in-memory tasks as far as upTo, or all of them if it is nil. It returns false when
+// the page is full.
 func (s *scan) memory(upTo *TaskID) bool {
 	for ; ; s.mem.next() {
 		it, ok := s.mem.peek()
@@ -165,7 +165,7 @@ func (s *scan) memory(upTo *TaskID) bool {
 	}
 }
 
-// entry looks at a task in memory; false when the page is full.
+// entry visits one in-memory task. It returns false when the page is full.
 func (s *scan) entry(it orderItem) bool {
 	if s.full() {
 		return false
@@ -178,10 +178,10 @@ func (s *scan) entry(it orderItem) bool {
 	return true
 }
 
-// row looks at a task of the checkpoint; false when the page is full, or the row is bad.
+// row visits one checkpoint row. It returns false when the page is full or the row is corrupt.
 func (s *scan) row(w *row, id TaskID, value []byte) bool {
 	if s.t.byID.find((*[16]byte)(&id)) != 0 {
-		return true // memory knows better
+		return true // the in-memory entry is authoritative
 	}
 	if s.full() {
 		return false
@@ -230,24 +230,23 @@ func (q *Query) selectsState(s State) bool {
 	return false
 }
 
-// Counts is how many tasks are in each state, indexed by State, ended ones
-// since the shard's beginning included.
+// Counts returns the number of tasks in each state, indexed by State. It includes finished tasks
+// that have not been evicted.
 func (t *Tasks) Counts() [NumStates]uint64 { return t.counts }
 
-// InMemory is how many tasks memory holds, those that ended since the last
-// checkpoint among them, and how long their specs are together.
+// InMemory returns the number of tasks in memory and the total size of their specs. It includes
+// tasks that finished since the last checkpoint.
 func (t *Tasks) InMemory() (tasks, specBytes int) { return t.slab.used, t.slab.bytes }
 
-// Head is the end of the shard's audit chain.
+// Head returns the head of the shard's audit chain.
 func (t *Tasks) Head() Head { return t.journal.head }
 
-// NowMillis is the ledger's time: the latest that any applied command was
-// stamped with.
+// NowMillis returns the ledger time, which is the latest timestamp of any applied command.
 func (t *Tasks) NowMillis() int64 { return t.now }
 
-// Summary is a digest that reads no task: it covers ledger time, the audit
-// chain (so every decision that was ever recorded), the counts of states and
-// what has ended. It is equal on all replicas that have applied the same log.
+// Summary returns a digest that is computed without reading any task. It covers the ledger time,
+// the audit chain, the state counts and the checksum of finished tasks. Replicas that have applied
+// the same log return the same value.
 func (t *Tasks) Summary() uint64 {
 	h := hashBytes(uint64(t.now), t.journal.head.Hash[:])
 	h = mix(mix(h, t.journal.head.Seq), t.endedSum)
@@ -257,17 +256,16 @@ func (t *Tasks) Summary() uint64 {
 	return t.digestExtras(h)
 }
 
-// Changed is a digest of every task that commands changed since it was last
-// called (or since the shard was restored), as each of them left it: what the
-// audit chain does not say of a task is in it. Equal on all replicas that
-// asked, and were restored, at equal indexes.
+// Changed returns a digest of every task change since the last call or Restore. It covers task
+// fields that the audit chain omits. Replicas get the same digest if they call it, and were
+// restored, at the same log indexes.
 func (t *Tasks) Changed() uint64 {
 	h := t.changes
 	t.changes = 0
 	return h
 }
 
-// noteChanged adds what a command changed to Changed.
+// noteChanged adds the current command's changes to the Changed digest.
 func (t *Tasks) noteChanged() {
 	for _, i := range t.changed {
 		h := t.slab.at(i).hash(t.changes)
@@ -280,8 +278,8 @@ func (t *Tasks) noteChanged() {
 	t.changed = t.changed[:0]
 }
 
-// hash is of what an entry's row says, texts by their lengths: the audit chain
-// has their digests.
+// hash mixes the entry's stored fields into h. Text fields contribute only their lengths, because
+// the audit chain covers their content.
 func (e *entry) hash(h uint64) uint64 {
 	h = mix(h^binary.BigEndian.Uint64(e.id[:8]), binary.BigEndian.Uint64(e.id[8:]))
 	h = mix(h^binary.BigEndian.Uint64(e.key[:8]), binary.BigEndian.Uint64(e.request[:8]))
@@ -293,8 +291,8 @@ func (e *entry) hash(h uint64) uint64 {
 	return mix(h^uint64(len(e.result)), uint64(len(e.spec)))
 }
 
-// Digest hashes the logical state: equal on all replicas that have applied
-// the same log, whatever of it is in the checkpoint. It reads every open task.
+// Digest hashes the logical state and reads every unfinished task to do so. Replicas that have
+// applied the same log return the same value, regardless of when they checkpointed.
 func (t *Tasks) Digest() uint64 {
 	h := t.Summary()
 	var buf []byte

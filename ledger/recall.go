@@ -1,12 +1,12 @@
 package ledger
 
-// Recall asks for the task that a key names, and answers as declaring it again
-// would; when there is none, [NotFound], and nothing changes. Rules decide
-// about new intents only: who is refused by them asks this first.
+// Recall looks up a task by idempotency key and behaves like a repeated [Declare]. If the task does
+// not exist, the outcome is [NotFound] and nothing changes. Rules apply only to new intents, so a
+// node proposes Recall before it rejects a declaration.
 type Recall struct {
 	Fleet, Key            string
 	RequestHash           [32]byte
-	Agent, Node, Instance string // as in Declare, if it is for its agent to perform
+	Agent, Node, Instance string // as in Declare, for self-performed tasks
 }
 
 func (*Recall) kind() kind { return kindRecall }

@@ -5,25 +5,25 @@ import (
 	"fmt"
 )
 
-// Record is one entry of a shard's audit log: a change of state, or a refusal
-// that matters. Fields that do not apply are zero.
+// Record is one entry of a shard's audit log: a state change or a significant
+// rejection. Fields that do not apply are zero.
 //
-// Canonical bytes of version 2 are described in record2.go. Those of version
-// 1, which have no room for what stands below Detail (numbers and text as described in wire.go; fixed
-// integers are big-endian; times are milliseconds since the Unix epoch):
+// See record2.go for the canonical bytes of version 2. Version 1, shown below, omits the
+// fields after Detail. Numbers and text are encoded as in wire.go. Fixed-size integers
+// are big-endian, and times are Unix milliseconds.
 //
 //	offset  size  field
 //	0       1     version, 1
 //	1       4     shard
-//	5       8     seq: dense within the shard, from 1
+//	5       8     seq: consecutive within the shard, from 1
 //	13      8     index of the log entry
 //	21      8     ledger time
-//	29      16    task ID (zero: about no task)
+//	29      16    task ID (zero: no task)
 //	45      1     guarantee (0: none, 1 best_effort, 2 at_least_once, 3 exactly_once)
-//	46      1     state before (0: none; numbers as the State constants)
+//	46      1     state before (0: none; see the State constants)
 //	47      1     state after
-//	48      1     code (0: done; numbers as the Code constants)
-//	49      …     epoch, attempt  (numbers), assigned at, started at  (signed numbers; 0: not known)
+//	48      1     code (0: OK; see the Code constants)
+//	49      …     epoch, attempt  (numbers), assigned at, started at  (signed numbers; 0: unknown)
 //	        …     verb, fleet, capability (action:target), agent, actor, stolen from  (text)
 //	        …     request digest, result digest  (each 1 byte length, 0 or 32, and the bytes)
 //	        …     detail  (text)
@@ -33,9 +33,8 @@ import (
 //	h(0) = SHA-256("quorate audit v1" || shard as 4 bytes)
 //	h(n) = SHA-256(h(n-1) || canonical bytes of record n)
 //
-// The request digest is the submitted request's ([RequestHash]); the result
-// digest is SHA-256 over the result as the agent sent it, or of an agent's
-// manifest.
+// The request digest is the task's [RequestHash], or the SHA-256 of a registering agent's
+// manifest. The result digest is the SHA-256 of the result as the agent sent it.
 type Record struct {
 	Shard          uint32
 	Seq            uint64
@@ -53,28 +52,28 @@ type Record struct {
 	Fleet          string
 	Capability     string // action:target
 	Agent          string
-	Actor          string // who asked for it: a submitter, an operator, the agent's node
+	Actor          string // the caller: a submitter, an operator or the agent's node
 	StolenFrom     string
 	RequestDigest  [32]byte
 	ResultDigest   [32]byte
 	Detail         string
 
-	// Version 2.
-	Approver       string // approve, reject, resolve: by whom
+	// The remaining fields exist only in version 2.
+	Approver       string // the person who approved, rejected or resolved
 	Session        string
-	FromLoad       uint32   // stolen: thousandths of StolenFrom's load then
-	ToLoad         uint32   // and of Agent's
-	ParamsDigest   [32]byte // of what an effect is done with
+	FromLoad       uint32   // load of StolenFrom at the time of a steal, in thousandths
+	ToLoad         uint32   // load of Agent at the same time
+	ParamsDigest   [32]byte // digest of the effect's parameters
 	Parent         TaskID
-	VerifyTask     TaskID // the task that asks whether it happened
-	RollbackTask   TaskID // the task that compensates it
-	Classification string // of the data touched
+	VerifyTask     TaskID // the task that verifies the effect
+	RollbackTask   TaskID // the task that undoes the effect
+	Classification string // data classification
 	Regulations    []string
-	Pack           string // rule pack that decided, with its version: id@version
-	Evidence       string // what a person gave as the reason to believe
+	Pack           string // the deciding rule pack, as id@version
+	Evidence       string // justification given by a person
 }
 
-// The verbs of records.
+// The audit record verbs.
 const (
 	VerbSubmit          = "submit"
 	VerbComplete        = "complete"
@@ -87,7 +86,7 @@ const (
 	VerbDeclare         = "declare"
 	VerbLease           = "lease"
 	VerbRelease         = "release"
-	VerbStolen          = "stolen" // Agent has it now, StolenFrom had it, with both loads
+	VerbStolen          = "stolen" // the task moved from StolenFrom to Agent
 	VerbApprove         = "approve"
 	VerbReject          = "reject"
 	VerbHold            = "hold"
@@ -100,7 +99,7 @@ const (
 	VerbRolledBack      = "rolled_back"
 	VerbSaga            = "saga"
 	VerbDependency      = "dependency"
-	VerbRefused         = "refused" // Detail is the verb that was refused, Code why
+	VerbRefused         = "refused" // Detail is the rejected verb; Code is the reason
 	VerbClusterInit     = "cluster_init"
 	VerbNodeUp          = "node_up"
 	VerbNodeRemove      = "node_remove"
@@ -113,14 +112,14 @@ const (
 	VerbAgentRegister   = "agent_register"
 	VerbAgentState      = "agent_state"
 	VerbAgentDeregister = "agent_deregister"
-	VerbClusterRestored = "cluster_restored" // of the shard, and of each task it put in doubt
+	VerbClusterRestored = "cluster_restored" // written for the shard and for each interrupted task
 	VerbAuditFormat     = "audit_format"
 	VerbFormat          = "format"
 	VerbNodeKey         = "node_key"
 	VerbErase           = "erase"
 	VerbEvict           = "evict"
 	VerbFleetRetention  = "fleet_retention"
-	VerbCompliance      = "compliance" // what rule packs decided about an intent
+	VerbCompliance      = "compliance" // the rule packs' verdict on an intent
 	VerbPackPut         = "pack_put"
 	VerbPackRemove      = "pack_remove"
 	VerbFleetBind       = "fleet_bind"
@@ -133,23 +132,23 @@ const (
 	VerbAgentPermit     = "agent_permit"
 	VerbAgentOpinion    = "agent_opinion"
 
-	VerbHandoffOffered   = "handoff_offered" // Agent's task; Detail is the handoff's number, and to whom
+	VerbHandoffOffered   = "handoff_offered" // Agent is the sender; Detail has the handoff number and the receiver
 	VerbHandoffQueued    = "handoff_queued"
-	VerbHandoffAccepted  = "handoff_accepted" // Agent has the task now
+	VerbHandoffAccepted  = "handoff_accepted" // Agent is the new holder
 	VerbHandoffRefused   = "handoff_refused"
 	VerbHandoffWithdrawn = "handoff_withdrawn"
 	VerbHandoffEnded     = "handoff_ended"
-	VerbReserve          = "reserve"         // its turn came
-	VerbReserveLine      = "reserve_line"    // it waits for its turn
-	VerbReserveProlong   = "reserve_prolong" // held or in line
+	VerbReserve          = "reserve"         // the reservation was granted
+	VerbReserveLine      = "reserve_line"    // the reservation was queued
+	VerbReserveProlong   = "reserve_prolong" // a held or queued reservation was extended
 	VerbReserveEnd       = "reserve_end"
 	VerbReserveExpire    = "reserve_expire"
-	VerbReservePass      = "reserve_pass" // to Agent, with its task, from Actor
-	VerbPitfall          = "pitfall"      // Agent reports it
+	VerbReservePass      = "reserve_pass" // moved with its task from Actor to Agent
+	VerbPitfall          = "pitfall"      // Agent is the reporter
 	VerbPitfallRemove    = "pitfall_remove"
-	VerbMessage          = "message" // Agent sent it; Parent is the task that it is about
+	VerbMessage          = "message" // Agent is the sender; Parent is the related task
 	VerbMessageRead      = "message_read"
-	VerbMessageEnd       = "message_end" // nobody read it in time
+	VerbMessageEnd       = "message_end" // the message expired unread
 	VerbLeaderStand      = "leader_stand"
 	VerbLeaderElect      = "leader_elect" // Epoch is the term
 	VerbLeaderRenew      = "leader_renew"
@@ -159,16 +158,16 @@ const (
 	VerbCredentialRemove = "credential_remove"
 	VerbBudgetPut        = "budget_put"
 	VerbBudgetRemove     = "budget_remove"
-	VerbBudgetSpent      = "budget_spent"   // or nearly
-	VerbCredentialUse    = "credential_use" // Agent called something with it, for Task
+	VerbBudgetSpent      = "budget_spent"   // the budget is nearly or fully drawn
+	VerbCredentialUse    = "credential_use" // Agent made a call for Task
 
-	VerbCertify        = "certify" // Agent's; RequestDigest is of what it can do, ResultDigest of the report, ParamsDigest its key
+	VerbCertify        = "certify" // RequestDigest: capabilities; ResultDigest: test report; ParamsDigest: Agent's key
 	VerbCertificateEnd = "certificate_end"
 
 	VerbOutletPut    = "outlet_put"
 	VerbOutletRemove = "outlet_remove"
 
-	VerbChecked         = "checked" // Agent's result is judged by Actor, in the task that Detail names
+	VerbChecked         = "checked" // Actor checks Agent's result in the task that Detail names
 	VerbGatePut         = "gate_put"
 	VerbGateRemove      = "gate_remove"
 	VerbBlueprintPut    = "blueprint_put"
@@ -181,7 +180,7 @@ const (
 	recordFixedSize = 49
 )
 
-// appendFixed writes the head that both versions have.
+// appendFixed appends the fixed-size header that both versions share.
 func (r *Record) appendFixed(dst []byte, version uint8) []byte {
 	dst = append(dst, version)
 	dst = binary.BigEndian.AppendUint32(dst, r.Shard)
@@ -192,7 +191,7 @@ func (r *Record) appendFixed(dst []byte, version uint8) []byte {
 	return append(dst, uint8(r.Guarantee), uint8(r.From), uint8(r.To), uint8(r.Code))
 }
 
-// appendV1 writes the record's canonical bytes of version 1.
+// appendV1 appends the record's canonical bytes in version 1.
 func (r *Record) appendV1(dst []byte) []byte {
 	dst = r.appendFixed(dst, recordVersion1)
 	dst = appendUint(dst, r.Epoch)
@@ -210,8 +209,7 @@ func (r *Record) appendV1(dst []byte) []byte {
 	return appendString(dst, r.Detail)
 }
 
-// DecodeRecord reads the canonical bytes of a record, of any version, that
-// fill b.
+// DecodeRecord decodes b, which must hold the canonical bytes of exactly one record of any version.
 func DecodeRecord(b []byte) (*Record, error) {
 	r := newReader(b)
 	x, err := readRecord(&r)

@@ -5,21 +5,21 @@ import (
 	"encoding/hex"
 )
 
-// Canonical bytes of a record, version 2 (numbers and text as described in
-// wire.go). The first 49 bytes are those of version 1 with a 2 in front; then
+// Canonical bytes of a version 2 record. Numbers and text are encoded as in wire.go. The
+// first 49 bytes are as in version 1, with the version byte set to 2. They are followed by:
 //
 //	verb  text, never empty in a record that a shard wrote
-//	mask  number: which of the fields below follow, bit by bit from the lowest
+//	mask  number: a bit set of the fields that follow, lowest bit first
 //	 0 epoch, 1 attempt        numbers          12 request, 13 result, 14 params digest   32 bytes each
 //	 2 assigned, 3 started     signed numbers   15 parent, 16 verify, 17 rollback task    16 bytes each
 //	 4 fleet, 5 capability     text             18 classification                         text
-//	 6 agent, 7 actor          text             19 regulations    a count, and as many texts
+//	 6 agent, 7 actor          text             19 regulations    a count, then that many texts
 //	 8 approver, 9 session     text             20 pack, 21 evidence, 22 detail           text
 //	10 stolen from             text
-//	11 loads                   two numbers: thousandths of stolen from's and of agent's
+//	11 loads                   two numbers: FromLoad and ToLoad, in thousandths
 //
-// A field that is zero or empty is left out, so a record has one encoding. In
-// the journal the bytes stand alone: the shard's Merkle tree proves them.
+// Zero and empty fields are omitted, so each record has exactly one encoding. The journal
+// stores no chain hash for these records; the shard's Merkle tree authenticates them.
 const (
 	maskEpoch = 1 << iota
 	maskAttempt
@@ -47,8 +47,7 @@ const (
 	maskEnd
 )
 
-// Bounds of a record's text. What is longer is cut when a record is written,
-// and refused when one is read.
+// Size limits for a record's text fields. Longer text is truncated on write and rejected on read.
 const (
 	maxCapabilityBytes     = 2*maxNameBytes + 1 // action:target
 	maxClassificationBytes = 128
@@ -56,10 +55,10 @@ const (
 	maxRegulationBytes     = 128
 	maxPackBytes           = 256
 	maxEvidenceBytes       = 2 << 10
-	// MaxRecordBytes bounds the canonical bytes of a record of version 2: head
-	// 49, verb and 6 names of 1 KiB, capability, 2 loads, mask and 4 numbers,
-	// 3 digests, 3 tasks, classification, 16 regulations, pack, evidence,
-	// detail, and a length of at most 3 bytes with each text.
+	// MaxRecordBytes is the maximum size of a version 2 record. It sums the 49-byte header, the
+	// verb and 6 names of 1 KiB, the capability, 7 varints, 3 digests, 3 task IDs, the
+	// classification, 16 regulations, the pack, evidence and detail. Each text adds a length prefix
+	// of up to 3 bytes.
 	MaxRecordBytes = 49 + 7*maxNameBytes + maxCapabilityBytes + 7*10 + 3*32 + 3*16 + maxClassificationBytes +
 		maxRegulations*(maxRegulationBytes+3) + maxPackBytes + maxEvidenceBytes + 2*maxDetailBytes + 13*3 + 1
 )
@@ -96,7 +95,7 @@ func (r *Record) mask() (m uint64) {
 	return m
 }
 
-// Append writes the record's canonical bytes, version 2.
+// Append appends the record's canonical bytes in version 2.
 func (r *Record) Append(dst []byte) []byte {
 	m := r.mask()
 	dst = appendUint(appendString(r.appendFixed(dst, recordVersion2), r.Verb), m)
@@ -202,7 +201,7 @@ func (r *Record) readV2(in *reader) {
 	}
 }
 
-// bounded is text of at most limit bytes.
+// bounded reads a string of at most limit bytes.
 func (r *reader) bounded(limit int) string {
 	v := r.view()
 	if len(v) > limit {
@@ -228,8 +227,7 @@ func (r *reader) regulations() []string {
 	return list
 }
 
-// bound makes a record fit its bounds before it is written, and takes out of
-// people's words what looks like a secret.
+// bound truncates the record's fields to their limits and redacts secrets in its free text.
 func (r *Record) bound() {
 	for _, s := range [...]*string{&r.Verb, &r.Fleet, &r.Agent, &r.Actor, &r.Approver, &r.Session, &r.StolenFrom} {
 		if len(*s) > maxNameBytes {
@@ -250,15 +248,14 @@ func (r *Record) bound() {
 	}
 	for i, s := range r.Regulations {
 		if len(s) > maxRegulationBytes {
-			r.Regulations = append([]string(nil), r.Regulations...) // the caller's stays as it is
+			r.Regulations = append([]string(nil), r.Regulations...) // copy: the caller owns the slice
 			r.Regulations[i] = cut(s, maxRegulationBytes)
 		}
 	}
 }
 
-// relate adds the task's session and parent, which stand in its spec, and what
-// a transaction has. Tasks that have none of it, most of them, are not decoded
-// for it.
+// relate copies the task's session, parent and transaction fields into r. It decodes the spec only
+// if the task has a session or a parent.
 func (t *Tasks) relate(e *entry, r *Record) {
 	if x := e.x; x != nil {
 		r.VerifyTask, r.RollbackTask = x.Verify, x.Rollback
@@ -273,7 +270,7 @@ func (t *Tasks) relate(e *entry, r *Record) {
 	r.Session, r.Parent = t.names.intern(v.session), v.parent
 }
 
-// related says that a spec has what relate looks for.
+// related returns flagRelated if the spec has a session or a parent.
 func (v *specView) related() entryFlags {
 	if len(v.session) > 0 || !v.parent.IsZero() {
 		return flagRelated
@@ -281,9 +278,9 @@ func (v *specView) related() entryFlags {
 	return 0
 }
 
-// errorDetail is what a record says of a failed attempt's error. The text is
-// the agent's and may hold anything, so a record of version 2 has its digest
-// only; the text stays with the task, where it can be erased.
+// errorDetail returns the record detail for a failed attempt's error. The agent's text may contain
+// sensitive data, so a version 2 record holds only its digest. The text is stored with the task,
+// where it can be erased.
 func (t *Tasks) errorDetail(text string) string {
 	switch {
 	case t.journal.format == recordVersion1:

@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// Redacted stands in a record where a secret was.
+// Redacted replaces a secret in a record.
 const Redacted = "[redacted]"
 
-// What looks like a secret in people's words. The first group is kept.
+// secrets match likely secrets in free text. Redact keeps the first capture group.
 var secrets = []*regexp.Regexp{
 	regexp.MustCompile(`(?s)()-----BEGIN [A-Z0-9 ]*PRIVATE KEY-----.*`),
 	regexp.MustCompile(`(?i)([\w.-]*(?:passw(?:or)?d|passphrase|secret|token|api[_-]?key|access[_-]?key|private[_-]?key|credentials?|authorization)["']?\s*[=:]\s*(?:bearer |basic )?)(?:"[^"]*"?|'[^']*'?|[^\s,;&"']+)`),
@@ -18,15 +18,14 @@ var secrets = []*regexp.Regexp{
 	regexp.MustCompile(`()\b(?:sk-|gh[opusr]_|github_pat_|glpat-|xox[abprs]-|AKIA|ASIA|AIza|eyJ)[A-Za-z0-9._-]{12,}`),
 }
 
-// Redact takes out of a text what looks like a secret: private keys, values of
-// names like password, token or api_key, credentials of a header or a URL, and
-// keys by their well-known beginnings. It is for the two fields of a record
-// that people write, Detail and Evidence; no field holds input, context,
-// result or an agent's error, of which records have digests only. Names stand
-// as they are: [SecretName] keeps secrets out of them. It can't know every
-// secret: what is secret belongs into the input, not into a reason.
+// Redact replaces likely secrets in s: private keys, values of names such as password, token or
+// api_key, credentials in a header or URL, and keys with well-known prefixes. Detection is
+// heuristic, so secrets belong in a task's input and never in a reason.
+//
+// Redact is applied to a record's free-text fields, Detail and Evidence. Inputs, contexts, results
+// and agent errors are recorded only as digests. Names are not redacted; see [SecretName].
 func Redact(s string) string {
-	if len(s) < 8 || harmless(s) { // too short for any of them
+	if len(s) < 8 || harmless(s) { // no pattern can match
 		return s
 	}
 	for _, x := range secrets {
@@ -37,18 +36,18 @@ func Redact(s string) string {
 	return s
 }
 
-// named are the ends of the names whose values are secret, in small letters.
+// named lists the lower-case suffixes of names whose values are secret.
 var named = []string{"password", "passwd", "passphrase", "secret", "token", "key", "credential", "credentials", "authorization"}
 
-// keysBegin are the well-known beginnings of keys.
+// keysBegin lists well-known API key prefixes.
 var keysBegin = []string{"sk-", "gho_", "ghp_", "ghu_", "ghs_", "ghr_", "github_pat_", "glpat-", "xox", "AKIA", "ASIA", "AIza", "eyJ"}
 
-// harmless says that none of secrets can match. Every record asks it, and the expressions
-// take a hundred times as long.
+// harmless reports whether no pattern in secrets can match s. It runs for every record and is a
+// hundred times faster than the regular expressions.
 func harmless(s string) bool {
 	for i := range len(s) {
 		switch c := s[i]; {
-		case c >= 0x80: // letters that some expressions take for others
+		case c >= 0x80: // some non-ASCII letters case-fold to ASCII
 			return false
 		case c == '-' && strings.HasPrefix(s[i:], "-----BEGIN"), c == '/' && strings.HasPrefix(s[i:], "//") && i > 0 && s[i-1] == ':':
 			return false
@@ -65,7 +64,7 @@ func folded(s, prefix string) bool {
 	return len(s) >= len(prefix) && strings.EqualFold(s[:len(prefix)], prefix)
 }
 
-// secretBefore says whether a name of a secret stands right before a sign.
+// secretBefore reports whether s, the text before = or :, ends with the name of a secret.
 func secretBefore(s string) bool {
 	s = strings.TrimRight(s, " \t\n\f\r")
 	s = strings.TrimSuffix(strings.TrimSuffix(s, `"`), "'")
@@ -77,8 +76,8 @@ func secretBefore(s string) bool {
 	return false
 }
 
-// What is certainly no name. Stricter than secrets, for a name is refused and
-// not only shortened: "secret:db" and "sk-learn-pipeline" are names.
+// secretNames match secrets inside names. They are narrower than secrets, because a match rejects
+// the request: "secret:db" and "sk-learn-pipeline" are valid names.
 var secretNames = []*regexp.Regexp{
 	secrets[0],
 	regexp.MustCompile(`(?i)(?:passw(?:or)?d|passphrase|secret|token|api[_-]?key|access[_-]?key|private[_-]?key|credentials?|authorization)["']?\s*=\s*["']?[^\s,;&"']{4,}`),
@@ -87,13 +86,12 @@ var secretNames = []*regexp.Regexp{
 	regexp.MustCompile(`\b(?:sk-(?:[a-z0-9]+-){0,3}[A-Za-z0-9_]{24,}|gh[opusr]_[A-Za-z0-9]{20,}|github_pat_\w{20,}|glpat-[\w-]{20,}|xox[abprs]-[\w-]{12,}|A[KS]IA[A-Z0-9]{16}\b|AIza[\w-]{30,}|eyJ[\w-]{10,}\.[\w-]{10,})`),
 }
 
-// hints are in every text that secretNames match: looking for them takes a
-// hundredth of the time.
+// hints is a fast prefilter: text must contain one of them to be matched against secretNames.
 var hints = []string{"=", "://", " ", "-----BEGIN", "sk-", "gh", "github_pat_", "glpat-", "xox", "AKIA", "ASIA", "AIza", "eyJ"}
 
-// SecretName says that a name (of a target, a session, a person, …) holds what
-// looks like a secret. Names are matched, listed, gossiped, and stand in
-// records for ever, so whoever takes them in refuses such a one.
+// SecretName reports whether a name, such as a target, session or person, appears to contain a
+// secret. Callers must reject such names, because names are listed, gossiped and recorded
+// permanently.
 func SecretName(s string) bool {
 	if len(s) < 8 {
 		return false
@@ -111,12 +109,12 @@ func SecretName(s string) bool {
 	return false
 }
 
-// words are what a person said, for the Detail of a record: cut last, for half
-// a secret may look like none.
+// words prepares free text for a record's Detail. It redacts before truncating, because a truncated
+// secret might not be detected.
 func (t *Tasks) words(s string) string { return t.journal.words(s) }
 
 func (j *journal) words(s string) string {
-	if j.format == recordVersion1 { // has no redaction
+	if j.format == recordVersion1 { // version 1 does not redact
 		return cut(s, maxDetailBytes)
 	}
 	return cut(Redact(s), maxDetailBytes)

@@ -6,50 +6,50 @@ import (
 	"strings"
 )
 
-// Reservation is what an agent holds for a while, so that others keep off it, or
-// stands in line for: files of a repository, or a name.
+// Reservation is an agent's time-limited lock on files in a repository, or on a name. It is either
+// held or queued.
 type Reservation struct {
-	ID         TaskID // made like a task's: it names the shard
+	ID         TaskID // built like a task ID, so it identifies the shard
 	Fleet      string
-	Repository string // empty: Things is one name
+	Repository string // empty: Things holds a single name
 	Things     []Thing
-	Tree       string // the working tree; empty: it may be any
-	Shared     bool   // beside others that are shared
-	Strict     bool   // other working trees count as well
-	Across     bool   // it meets those of other fleets in the repository that say the same
+	Tree       string // working tree; empty: conflicts with every tree
+	Shared     bool   // compatible with other shared reservations
+	Strict     bool   // also conflicts across working trees
+	Across     bool   // also conflicts with other fleets' reservations that set Across
 	Agent      string
-	Task       TaskID // it ends with this task; zero: there is none
+	Task       TaskID // released when this task finishes; zero: none
 	Session    string
 	Reason     string
-	Millis     int64  // how long it lasts, from its turn or from the last renewal
-	Trust      uint32 // thousandths: who goes first of those that asked at once
+	Millis     int64  // duration, from the grant or the last renewal
+	Trust      uint32 // in thousandths; orders simultaneous requests
 
-	Epoch       uint64 // of its turn, above that of every earlier one in the shard; 0: it stands in line
+	Epoch       uint64 // fencing token, increasing within the shard; 0: queued
 	AskedMillis int64
-	HeldMillis  int64 // since when; 0: it stands in line
+	HeldMillis  int64 // grant time; 0: queued
 	EndMillis   int64
-	Place       uint64 // by which those that asked at once are told apart
+	Place       uint64 // arrival order; the final tie-breaker
 }
 
-// Thing is a path or pattern of files, or a name.
+// Thing is a reserved file path, glob pattern or name.
 type Thing struct {
-	Name string // as people write it
-	Key  string // as it is compared; see Overlap
+	Name string // as the caller wrote it
+	Key  string // normalized for comparison; see Overlap
 }
 
-// Held says that it is not in line any more.
+// Held reports whether the reservation has been granted.
 func (r *Reservation) Held() bool { return r.Epoch != 0 }
 
-// Limits of reservations.
+// Reservation limits.
 const (
-	MaxThings       = 256     // in one reservation
-	MaxPatterns     = 16      // of them with wildcards
-	MaxReservations = 1 << 14 // held or in line in one shard
+	MaxThings       = 256     // paths per reservation
+	MaxPatterns     = 16      // paths with wildcards per reservation
+	MaxReservations = 1 << 14 // held or queued, per shard
 	maxHoldMillis   = 366 * 24 * 3600 * 1000
-	MaxEnded        = 1 << 10 // by one command
+	MaxEnded        = 1 << 10 // reservations or messages removed per command
 )
 
-// meets says that two reservations can't be held at once, if both are in one tree.
+// meets reports whether two reservations conflict, ignoring their working trees.
 func (r *Reservation) meets(o *Reservation) bool {
 	if r.Shared && o.Shared || r.owns(o) || r.Fleet != o.Fleet && !(r.Across && o.Across) {
 		return false
@@ -64,27 +64,26 @@ func (r *Reservation) meets(o *Reservation) bool {
 	return false
 }
 
-// owns says that two reservations have one owner, who does not wait for itself: an agent,
-// and within it a task if both name one.
+// owns reports whether two reservations have the same owner: the same agent and, if both name a
+// task, the same task. An owner never waits for itself.
 func (r *Reservation) owns(o *Reservation) bool {
 	return r.Agent == o.Agent && (r.Task == o.Task || r.Task.IsZero() || o.Task.IsZero())
 }
 
-// apart says that each may go on in its own working tree.
+// apart reports whether two reservations can coexist because they are in different working trees.
 func (r *Reservation) apart(o *Reservation) bool {
 	return r.Tree != "" && o.Tree != "" && r.Tree != o.Tree && !r.Strict && !o.Strict
 }
 
-// bars says that o has to wait for r.
+// bars reports whether o must wait for r.
 func (r *Reservation) bars(o *Reservation) bool {
 	return (r.Held() || r.before(o)) && !r.apart(o) && r.meets(o)
 }
 
-// before is the order of the line: who asked first, and of those that asked at once, who
-// is trusted more.
+// before defines the queue order: earlier requests first, then higher trust.
 func (r *Reservation) before(o *Reservation) bool { return r.compare(o) < 0 }
 
-// same says that a reservation asks for what another one has.
+// same reports whether r and o are the same request.
 func (r *Reservation) same(o *Reservation) bool {
 	return r.Fleet == o.Fleet && r.Agent == o.Agent && r.Task == o.Task && r.Shared == o.Shared && r.Tree == o.Tree && r.Session == o.Session &&
 		slices.EqualFunc(r.Things, o.Things, func(a, b Thing) bool { return a.Key == b.Key })
@@ -94,7 +93,7 @@ func (r *Reservation) compare(o *Reservation) int {
 	return cmp.Or(cmp.Compare(r.AskedMillis, o.AskedMillis), cmp.Compare(o.Trust, r.Trust), cmp.Compare(r.Place, o.Place))
 }
 
-// flaw says what no state makes good.
+// flaw returns a validation error that does not depend on ledger state, or "".
 func (r *Reservation) flaw(shard uint32) string {
 	patterns := 0
 	for i := range r.Things {

@@ -1,7 +1,6 @@
 package ledger
 
-// UnreserveAsOf ends a reservation unless it was requested or handed over after log
-// index AsOf.
+// UnreserveAsOf releases a reservation unless it was requested or transferred after log index AsOf.
 type UnreserveAsOf struct {
 	ID         TaskID
 	AsOf       uint64
@@ -29,7 +28,7 @@ func (t *Tasks) unreserveAsOf(c *UnreserveAsOf) Outcome {
 	return t.unreserve(&Unreserve{IDs: []TaskID{c.ID}, By: c.By, Reason: c.Reason})
 }
 
-// reviseBooking notes that the current command requests b, or hands it over.
+// reviseBooking notes that the current command requests or transfers b.
 func (t *Tasks) reviseBooking(b *booking) {
 	if revision := t.journal.revision(t.index); revision != b.revision {
 		b.revision = revision

@@ -1,11 +1,11 @@
 package ledger
 
-// Reserve asks for a reservation: its turn comes at once, or it stands in line. Who asks
-// again for what it has prolongs it. ID names it; what the ledger sets (Epoch and what
-// stands below it in [Reservation]) is left out.
+// Reserve requests a reservation, which is either granted immediately or queued. Repeating a
+// request extends the existing reservation. The ledger sets Epoch and the later fields of
+// [Reservation], so they are not encoded.
 type Reserve struct {
 	Reservation
-	Now bool // it does not stand in line
+	Now bool // fail instead of queueing
 }
 
 func (*Reserve) kind() kind { return kindReserve }
@@ -20,7 +20,7 @@ func (c *Reserve) read(r *reader) {
 	c.Now = r.bool()
 }
 
-// Prolong has a reservation, or its place in line, last for Millis from now on.
+// Prolong extends a held or queued reservation to Millis from now.
 type Prolong struct {
 	ID     TaskID
 	Millis int64
@@ -38,7 +38,7 @@ func (c *Prolong) read(r *reader) {
 	c.Millis = r.int()
 }
 
-// Unreserve ends reservations.
+// Unreserve releases reservations.
 type Unreserve struct {
 	IDs    []TaskID // at most 1,024
 	By     string
@@ -54,8 +54,7 @@ func (c *Unreserve) Append(dst []byte) []byte {
 
 func (c *Unreserve) read(r *reader) { c.IDs, c.By, c.Reason = readIDs(r), r.string(), r.text() }
 
-// ReservationsDue ends reservations whose time is over, up to 1,024. Whoever leads the
-// shard proposes it.
+// ReservationsDue releases up to 1,024 expired reservations. The shard leader proposes it.
 type ReservationsDue struct{}
 
 func (*ReservationsDue) kind() kind { return kindReservationsDue }
@@ -68,14 +67,14 @@ func (*ReservationsDue) read(*reader) {}
 const (
 	reservationShared = 1 << iota
 	reservationStrict
-	reservationTask // its 16 bytes follow
+	reservationTask // a 16-byte task ID is present
 	reservationAcross
 	reservationEnd
 )
 
-// appendAsked writes what was asked for: ID 16 bytes, flags u8, fleet, repository, tree,
-// agent, session, reason, task 16 bytes if there is one, ms, trust, and for each thing its
-// name and its key, which is empty if it is the name.
+// appendAsked appends the request fields: ID (16 bytes), flags u8, fleet, repository, tree, agent,
+// session, reason, optional task (16 bytes), duration, trust, and each Thing's name and key. A key
+// equal to its name is encoded as empty.
 func (x *Reservation) appendAsked(dst []byte) []byte {
 	var flags uint8
 	for i, on := range []bool{x.Shared, x.Strict, !x.Task.IsZero(), x.Across} {

@@ -7,15 +7,16 @@ import (
 
 const kindPassReservations kind = 133
 
-// PassReservations has what an agent reserved for a task go on with the task, when it has
-// handed that over. What is held stays so, with a higher epoch, unless the sender has it for
-// itself as well: then the receiver waits for it. Who stands in line keeps its place. In the task's own shard that is a part of [HandoffAccept]. Whoever hears of
-// the handoff proposes it for another one: until then the sender has what it had, and
-// nobody else.
+// PassReservations transfers a task's reservations to the receiver of a handoff. Held reservations
+// stay held with a higher epoch, and queued ones keep their position. If the sender holds a
+// conflicting reservation of its own, the receiver's is queued instead.
+//
+// In the task's shard, [HandoffAccept] does the transfer. For other shards, a node that observes
+// the handoff proposes this command. The sender keeps the reservations until then.
 type PassReservations struct {
 	Task     TaskID
 	From, To string
-	Millis   int64 // how long they last at least, from now on
+	Millis   int64 // minimum remaining duration
 }
 
 func (*PassReservations) kind() kind { return kindPassReservations }
@@ -38,7 +39,7 @@ func (t *Tasks) passReservations(c *PassReservations) Outcome {
 	return Outcome{ID: c.Task, Replayed: !t.pass(c)}
 }
 
-// pass says whether there was anything to pass on.
+// pass transfers the reservations and reports whether there were any.
 func (t *Tasks) pass(c *PassReservations) bool {
 	if t.booked.ofTasks == 0 || c.From == c.To {
 		return false
@@ -49,7 +50,7 @@ func (t *Tasks) pass(c *PassReservations) bool {
 			list = append(list, b)
 		}
 	}
-	slices.SortFunc(list, func(a, b *booking) int { return cmp.Compare(a.Place, b.Place) }) // ends has no order that replicas share
+	slices.SortFunc(list, func(a, b *booking) int { return cmp.Compare(a.Place, b.Place) }) // heap order differs between replicas
 	for _, b := range list {
 		b.Agent = c.To
 		t.reviseBooking(b)
@@ -57,7 +58,7 @@ func (t *Tasks) pass(c *PassReservations) bool {
 	for _, b := range list {
 		switch {
 		case !b.Held():
-		case b.at.taken(b): // the sender has the same for itself as well, and keeps that
+		case b.at.taken(b): // the sender keeps a conflicting reservation of its own
 			b.Epoch, b.HeldMillis = 0, 0
 			b.at.line++
 		default:
@@ -74,22 +75,22 @@ func (t *Tasks) pass(c *PassReservations) bool {
 	return len(list) > 0
 }
 
-// taken says that another one holds what b holds.
+// taken reports whether a held reservation conflicts with b.
 func (at *space) taken(b *booking) bool {
 	return slices.ContainsFunc(at.near(&b.Reservation), func(o *booking) bool {
 		return o != b && o.Held() && !o.apart(&b.Reservation) && o.meets(&b.Reservation)
 	})
 }
 
-// outlast has a reservation last for its time once more, or for longer.
+// outlast renews a reservation for its own duration or millis, whichever is longer.
 func (t *Tasks) outlast(b *booking, millis int64) {
 	b.Millis = max(b.Millis, millis)
 	b.EndMillis = max(b.EndMillis, t.now+b.Millis)
 	t.booked.ends.fix(b)
 }
 
-// meetOwner gives those their turn that waited for who owns them now. One that waits for
-// somebody who waits for that owner would wait for ever: it ends.
+// meetOwner runs after b changes owner. It grants the new owner's queued reservations that are no
+// longer blocked, and cancels those that would now deadlock.
 func (t *Tasks) meetOwner(b *booking) {
 	at := b.at
 	if at == nil || at.line == 0 {

@@ -4,16 +4,15 @@ import (
 	"slices"
 )
 
-// Text is how people name the reservation.
+// Text returns the reservation's ID as shown to users.
 func (r *Reservation) Text() string {
 	t := r.ID.text()
 	t[0] = 'r'
 	return string(t[:])
 }
 
-// recordBooking writes what became of a reservation. What it is about stands where tasks
-// have their capability, among the names: people's words are searched for secrets, which
-// takes ten times as long as all the rest here.
+// recordBooking writes a reservation's audit record. The reserved paths go in Capability rather
+// than Detail, because redacting Detail costs ten times as much as the rest of the command.
 func (t *Tasks) recordBooking(verb string, x *Reservation, by, why string, code Code) {
 	var buf [256]byte
 	b := append(buf[:0], "exclusive:"...)
@@ -34,10 +33,10 @@ func (t *Tasks) recordBooking(verb string, x *Reservation, by, why string, code 
 	t.journal.write(&t.rec)
 }
 
-// ReservationChanges counts what commands did to reservations since the state was made.
+// ReservationChanges returns a counter of changes to reservations. Restore resets it.
 func (t *Tasks) ReservationChanges() uint64 { return t.booked.changes }
 
-// ReservationsEnd is when the next reservation ends, and how many there are.
+// ReservationsEnd returns the next expiry time and the number of reservations.
 func (t *Tasks) ReservationsEnd() (millis int64, count int) {
 	if len(t.booked.ends) == 0 {
 		return 0, 0
@@ -45,13 +44,13 @@ func (t *Tasks) ReservationsEnd() (millis int64, count int) {
 	return t.booked.ends[0].EndMillis, len(t.booked.ends)
 }
 
-// ReservationCount is how many are held or in line.
+// ReservationCount returns the number of held and queued reservations.
 func (t *Tasks) ReservationCount() int { return len(t.booked.byID) }
 
-// ReservationsOfTasks is how many reservations end with a task.
+// ReservationsOfTasks returns the number of reservations that are tied to a task.
 func (t *Tasks) ReservationsOfTasks() int { return t.booked.ofTasks }
 
-// Reservation is one that is held or in line.
+// Reservation returns a held or queued reservation by ID.
 func (t *Tasks) Reservation(id TaskID) (Reservation, bool) {
 	if b := t.booked.byID[id]; b != nil {
 		return b.Reservation, true
@@ -59,7 +58,8 @@ func (t *Tasks) Reservation(id TaskID) (Reservation, bool) {
 	return Reservation{}, false
 }
 
-// Reservations are up to limit of those behind an ID that fn selects, by ID.
+// Reservations returns up to limit reservations that match fn and have IDs greater than after, in
+// ID order.
 func (t *Tasks) Reservations(after TaskID, limit int, fn func(*Reservation) bool) (list []Reservation, more bool) {
 	for _, b := range t.booked.ends {
 		if b.ID.Compare(after) > 0 && fn(&b.Reservation) {
@@ -73,8 +73,8 @@ func (t *Tasks) Reservations(after TaskID, limit int, fn func(*Reservation) bool
 	return list, false
 }
 
-// Around are up to limit of those that a reservation waits for, and of those that hold the
-// same in another working tree. It need not be in the state itself.
+// Around returns the reservations that block x, and those that hold the same paths in another
+// working tree. Each list has at most limit entries. x need not exist in the ledger.
 func (t *Tasks) Around(x *Reservation, limit int) (bars, beside []Reservation) {
 	at := t.booked.spaces[x.space()]
 	if at == nil {
@@ -92,7 +92,7 @@ func (t *Tasks) Around(x *Reservation, limit int) (bars, beside []Reservation) {
 	return bars, beside
 }
 
-// raise has new epochs be above floor.
+// raise makes future epochs greater than floor.
 func (s *reservations) raise(floor uint64) { s.epoch = max(s.epoch, floor) }
 
 // freezeBookings encodes the rows that changed.
@@ -118,7 +118,7 @@ func (t *Tasks) freezeBookings() {
 	s.dirty, s.gone = s.dirty[:0], s.gone[:0]
 }
 
-// appendRow writes what was asked for, epoch, asked at, held at, end and place.
+// appendRow appends the request fields, Epoch, AskedMillis, HeldMillis, EndMillis and Place.
 func (r *Reservation) appendRow(dst []byte) []byte {
 	dst = appendInt(appendUint(r.appendAsked(append(dst, rowVersion)), r.Epoch), r.AskedMillis)
 	return appendUint(appendInt(appendInt(dst, r.HeldMillis), r.EndMillis), r.Place)
@@ -148,14 +148,14 @@ func (t *Tasks) restoreBooking(name [16]byte, r *reader) {
 	s.enter(b)
 }
 
-// digest adds what is reserved to the shard's digest: the counters, and of each
-// reservation what the audit chain says as well.
+// digest adds the counters and each reservation's ID, epoch, expiry and revision to the shard's
+// digest.
 func (s *reservations) digest(h uint64) uint64 {
 	if s.place == 0 && s.epoch == 0 {
 		return h
 	}
 	var sum uint64
-	for _, b := range s.ends { // in no order that replicas share
+	for _, b := range s.ends { // a sum, because heap order differs between replicas
 		sum += mix(mix(hashBytes(b.Place, b.ID[:]), b.Epoch), uint64(b.EndMillis)) + b.revision
 	}
 	return mix(mix(mix(h, s.epoch), s.place), sum)

@@ -5,25 +5,26 @@ import (
 	"strings"
 )
 
-// spaceName is where reservations may meet: a repository, or a name of a fleet.
+// spaceName identifies a scope in which reservations can conflict: a repository, or one name in a
+// fleet.
 type spaceName struct{ fleet, repository, name string }
 
-// space has its reservations by the order of the line, those that are held among them.
+// space holds the held and queued reservations of one scope, in queue order.
 type space struct {
 	name spaceName
 	list []*booking
-	line int // how many of them wait
+	line int // number of queued reservations
 
-	// A path without wildcards meets those at the same path, above and below it, and
-	// patterns. So it is looked up, not compared with all.
+	// A path without wildcards can conflict only with itself, its ancestors, its descendants and
+	// patterns. This index avoids comparing it with every reservation.
 	paths    map[string]*spot
-	patterns []*booking // with wildcards in one of their paths; in order
+	patterns []*booking // reservations with a wildcard path, in queue order
 }
 
-// spot is a path at which something is reserved, or below which.
+// spot is the index entry for a reserved path or one of its ancestors.
 type spot struct {
-	here  []*booking // in order
-	below int        // paths further down
+	here  []*booking // reservations of this path, in queue order
+	below int        // number of reserved descendant paths
 }
 
 func (s *reservations) spaceOf(x *Reservation) *space {
@@ -46,7 +47,7 @@ func (r *Reservation) space() spaceName {
 	return spaceName{r.Fleet, "", r.Things[0].Key}
 }
 
-// above calls fn with the directories above a path, the nearest first.
+// above calls fn for each ancestor directory of path, nearest first.
 func above(path string, fn func(dir string)) {
 	for i := strings.LastIndexByte(path, '/'); i > 0; i = strings.LastIndexByte(path[:i], '/') {
 		fn(path[:i])
@@ -55,7 +56,7 @@ func above(path string, fn func(dir string)) {
 
 func insert(list []*booking, b *booking) []*booking {
 	i, known := slices.BinarySearchFunc(list, &b.Reservation, (*booking).order)
-	if known { // with another of its paths
+	if known { // already added for another of its paths
 		return list
 	}
 	return slices.Insert(list, i, b)
@@ -127,7 +128,7 @@ func (at *space) leave(b *booking) {
 	}
 }
 
-// near are those that a reservation may meet, in order.
+// near returns the reservations that may conflict with x, in queue order.
 func (at *space) near(x *Reservation) []*booking {
 	if at == nil {
 		return nil
@@ -161,29 +162,31 @@ func (at *space) near(x *Reservation) []*booking {
 	return slices.Compact(out)
 }
 
-// nearAll is a list that is as quickly gone through as anything is looked up.
+// nearAll is the list length up to which a linear scan is as fast as the index.
 const nearAll = 4
 
-// bars says that x waits for r: not if r waits for x's owner, who would wait for itself.
+// bars reports whether x must wait for r. A queued r does not block x if r waits for x's owner,
+// because that would deadlock.
 func (at *space) bars(r, x *Reservation) bool {
 	return r.bars(x) && (r.Held() || !slices.ContainsFunc(at.near(r), func(b *booking) bool { return b.owns(x) && b.bars(r) }))
 }
 
-// free says that one in line waits for nobody.
+// free reports whether nothing blocks the queued reservation w.
 func (at *space) free(w *booking) bool {
 	return !slices.ContainsFunc(at.near(&w.Reservation), func(b *booking) bool { return at.bars(&b.Reservation, &w.Reservation) })
 }
 
-// beside says that others are at it in another working tree.
+// beside reports whether another owner holds an overlapping reservation in a different working
+// tree.
 func (at *space) beside(x *Reservation) bool {
 	return x.Tree != "" && slices.ContainsFunc(at.near(x), func(b *booking) bool { return b.Held() && b.apart(x) && b.meets(x) })
 }
 
-// circularSteps bounds how far a ring of owners who wait for one another is followed, and
-// how many of those are looked at that one of them waits for.
+// circularSteps limits deadlock detection. It bounds both the waiters visited and the blockers
+// examined per waiter.
 const circularSteps = 16
 
-// circular says that one that x would wait for waits for what x's owner holds.
+// circular reports whether queueing x would cause a deadlock.
 func (at *space) circular(x *Reservation) bool {
 	next := []*Reservation{x}
 	for i := 0; i < len(next); i++ {
@@ -198,7 +201,7 @@ func (at *space) circular(x *Reservation) bool {
 			if looked++; looked > circularSteps {
 				break
 			}
-			for _, w := range at.list { // what its owner waits for
+			for _, w := range at.list { // follow the queued requests of b's owner
 				if w.Agent == b.Agent && !w.Held() && w.owns(&b.Reservation) && len(next) < circularSteps && !slices.Contains(next, &w.Reservation) {
 					next = append(next, &w.Reservation)
 				}

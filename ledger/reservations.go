@@ -7,34 +7,34 @@ import (
 	"slices"
 )
 
-// reservations are those of a shard. All of them are in memory, and in rows of the
-// checkpoint; one that ends leaves nothing but its audit records.
+// reservations holds a shard's reservations. All of them are in memory as well as in the
+// checkpoint. A released reservation leaves only its audit records.
 type reservations struct {
 	byID   map[TaskID]*booking
 	spaces map[spaceName]*space
 	ends   bookingEnds
-	epoch  uint64 // of the newest turn ever given here
-	place  uint64 // of the newest one ever asked for
+	epoch  uint64 // highest epoch granted
+	place  uint64 // highest Place assigned
 
-	ofTasks int // how many have one
+	ofTasks int // number of reservations tied to a task
 
-	changes uint64     // counts what commands did; see ReservationChanges
-	dirty   []*booking // changed since the last Freeze; some have ended
-	gone    []TaskID   // ended since, and have a row
+	changes uint64     // see ReservationChanges
+	dirty   []*booking // changed since the last Freeze; may include released ones
+	gone    []TaskID   // released since the last Freeze; their rows must be deleted
 }
 
-// booking is a reservation in the state.
+// booking is a reservation with its in-memory bookkeeping.
 type booking struct {
 	Reservation
 	at    *space
-	index int // in ends
+	index int // position in ends
 	dirty bool
-	row   bool // the checkpoint has one
+	row   bool // has a checkpoint row
 
 	revision uint64 // see as_of.go
 }
 
-// bookingEnds is a heap: what ends first is first.
+// bookingEnds is a min-heap ordered by expiry time.
 type bookingEnds []*booking
 
 func (h bookingEnds) Len() int { return len(h) }
@@ -74,7 +74,7 @@ func (t *Tasks) reserve(c *Reserve) Outcome {
 	if s.byID == nil {
 		s.byID, s.spaces = map[TaskID]*booking{}, map[spaceName]*space{}
 	}
-	if b := s.byID[c.ID]; b != nil { // its answer was lost
+	if b := s.byID[c.ID]; b != nil { // a retried command
 		return t.booking(b, true)
 	}
 	x := c.Reservation
@@ -124,10 +124,11 @@ func (h *bookingEnds) fix(b *booking) { heap.Fix(h, b.index) }
 
 func (b *booking) order(o *Reservation) int { return b.compare(o) }
 
-// BesideOthers is the detail of an outcome: others hold the same in another working tree.
+// BesideOthers is the outcome detail when another owner holds the same paths in a different working
+// tree.
 const BesideOthers = "others are there in another working tree"
 
-// booking answers about a reservation.
+// booking returns the outcome that describes b.
 func (t *Tasks) booking(b *booking, replayed bool) Outcome {
 	o := Outcome{ID: b.ID, Epoch: b.Epoch, Replayed: replayed}
 	if !b.Held() {
@@ -138,7 +139,7 @@ func (t *Tasks) booking(b *booking, replayed bool) Outcome {
 	return o
 }
 
-// barred says that a reservation has to wait. What bars it and is over ends now.
+// barred reports whether x must wait. It first releases any expired reservations that block x.
 func (t *Tasks) barred(at *space, x *Reservation) bool {
 	for {
 		near := at.near(x)
@@ -160,12 +161,12 @@ func (t *Tasks) takeTurn(b *booking) {
 	heap.Fix(&t.booked.ends, b.index)
 	t.touchBooking(b)
 	t.recordBooking(VerbReserve, &b.Reservation, "", "", OK)
-	if b.at.line > 0 { // who waited behind one that waits for this owner now does not
+	if b.at.line > 0 { // the owner's other requests may now skip waiters that b blocks
 		t.turns(b.at, b.at.list, func(w *booking) bool { return w.owns(&b.Reservation) })
 	}
 }
 
-// turns gives those of a list their turn that fn selects and that wait for nobody.
+// turns grants each queued reservation in list that matches fn and is not blocked.
 func (t *Tasks) turns(at *space, list []*booking, fn func(w *booking) bool) {
 	for _, w := range list {
 		if !w.Held() && w.EndMillis > t.now && fn(w) && at.free(w) {
@@ -186,7 +187,7 @@ func (t *Tasks) prolong(c *Prolong) Outcome {
 	return t.booking(b, false)
 }
 
-// prolongBooking never makes it shorter: who asks twice does not lose time.
+// prolongBooking extends a reservation. It never shortens one, so a repeated request is harmless.
 func (t *Tasks) prolongBooking(b *booking, millis int64) {
 	if end := t.now + millis; end > b.EndMillis {
 		late := b.EndMillis <= t.now
@@ -194,7 +195,7 @@ func (t *Tasks) prolongBooking(b *booking, millis int64) {
 		heap.Fix(&t.booked.ends, b.index)
 		t.touchBooking(b)
 		t.recordBooking(VerbReserveProlong, &b.Reservation, "", "", OK)
-		if late && !b.Held() && b.at.free(b) { // its turn went by
+		if late && !b.Held() && b.at.free(b) { // it was skipped while expired
 			t.takeTurn(b)
 		}
 	}
@@ -227,7 +228,7 @@ func (t *Tasks) reservationsDue() Outcome {
 	return o
 }
 
-// endBooking ends a reservation, and those have their turn that waited for it alone.
+// endBooking releases a reservation and grants the waiters that only it was blocking.
 func (t *Tasks) endBooking(b *booking, verb, by, why string) {
 	s, at := &t.booked, b.at
 	delete(s.byID, b.ID)

@@ -2,9 +2,8 @@ package ledger
 
 import "fmt"
 
-// Restate gives a declared action that nobody has begun the context that it is
-// declared with now, which says what its agent runs. Who approved the request
-// without it has not approved that. Since format 2.
+// Restate replaces the context of a self-performed task that has not started. The context describes
+// what the agent will run, so earlier approvals are discarded. Since format 2.
 type Restate struct {
 	ID          TaskID
 	Was         [32]byte // RequestHash of the request that it replaces

@@ -1,10 +1,11 @@
 package ledger
 
-// restored ends every lease of the old cluster. Each open task takes the floor as its
-// ended epoch, so the ledger refuses the old holder. Reservations stay until their time is
-// over, and new ones have epochs above the floor. An exactly_once task that an agent
-// may be performing right now is in doubt, and since format 3 so is every one that could
-// have run after the backup was taken.
+// restored revokes every lease of the old cluster. It raises each unfinished task's epoch to the
+// floor, which fences out the old holder. Existing reservations last until they expire, and new
+// ones get epochs above the floor.
+//
+// A running exactly_once task becomes unknown. Since format 3, so does every exactly_once task that
+// could have run after the backup was taken.
 func (t *Tasks) restored(c *ClusterRestored) Outcome {
 	if detail := c.bad(); detail != "" {
 		return Outcome{Code: Invalid, Detail: detail}
@@ -12,7 +13,7 @@ func (t *Tasks) restored(c *ClusterRestored) Outcome {
 	t.rec = Record{Verb: VerbClusterRestored, Detail: c.detail()}
 	t.recordShard()
 	t.booked.raise(c.EpochFloor)
-	var affected []TaskID // handled after the walk, which would not survive new verify tasks
+	var affected []TaskID // handled after the loop, because new verify tasks would invalidate the cursor
 	for w := t.order.from(TaskID{}); ; w.next() {
 		it, ok := w.peek()
 		if !ok {
@@ -42,8 +43,9 @@ func (t *Tasks) restored(c *ClusterRestored) Outcome {
 	return Outcome{}
 }
 
-// mayHaveRun makes an effect unknown that was waiting when the backup was taken. If it did
-// not happen, it resumes waiting with its approvals, dependencies and attempts unchanged.
+// mayHaveRun marks as unknown an exactly_once task that was waiting when the backup was taken. If
+// its effect did not happen, the task resumes waiting with its approvals, dependencies and attempts
+// unchanged.
 func (t *Tasks) mayHaveRun(i uint32, e *entry) {
 	const reason = "it may have run after the restored backup was taken"
 	e.ended, e.notBefore, e.x.Inquiry = endSettled, 0, Inquiry{Restored: true, Uncounted: true}
@@ -52,7 +54,7 @@ func (t *Tasks) mayHaveRun(i uint32, e *entry) {
 	t.doubt(i, e, reason)
 }
 
-// interrupted ends a logged lease that an agent of the old cluster holds.
+// interrupted revokes a replicated lease held by an agent of the old cluster.
 func (t *Tasks) interrupted(i uint32, e *entry) {
 	const reason = "the cluster was restored while it was performed"
 	t.rec = Record{Verb: VerbClusterRestored, Agent: e.agent, Epoch: e.epoch, Detail: reason}
@@ -66,7 +68,7 @@ func (t *Tasks) interrupted(i uint32, e *entry) {
 	t.failed(i, e, t.afterFailure(e, true), false)
 }
 
-// recordShard writes a record about no task.
+// recordShard writes t.rec as a shard-level record, without a task.
 func (t *Tasks) recordShard() {
 	t.rec.Index, t.rec.TimeMillis = t.index, t.now
 	t.journal.write(&t.rec)

@@ -7,32 +7,30 @@ import (
 
 // Rows of a task shard's checkpoint:
 //
-//	'o' task ID           an open task
-//	'e' task ID           an ended one
-//	'n' era u32, key hash task ID: the task of an idempotency key
-//	'k' key hash          the same, of era 0: as it was written formerly
+//	'o' task ID            an unfinished task
+//	'e' task ID            a finished task
+//	'n' era u32, key hash  the task ID for an idempotency key
+//	'k' key hash           the same, in the legacy layout (era 0)
 //
-// A task's row, version 1: version u8, state u8, ending u8, has-key u8, the
-// key hash if so, and its era behind it if has-key is 2, request hash 32
-// bytes, epoch, attempts, then the times created, updated, completed,
-// not-before, ready, deadline (signed numbers), agent, error (text), result,
-// spec (byte strings). Version 2, of a task that is more than a plain one, has
-// its transaction ([Txn]) behind that.
+// A version 1 task row holds: version u8, state u8, ending u8, has-key u8, key hash (if
+// has-key is not 0), era (if has-key is 2), request hash (32 bytes), epoch, attempts, the
+// times created, updated, completed, not-before, ready and deadline (signed numbers), agent
+// and error (text), result and spec (byte strings). Version 2 appends the task's [Txn].
 const (
 	prefixOpen   = 'o'
 	prefixEnded  = 'e'
 	prefixKey    = 'n'
 	prefixOldKey = 'k'
 
-	keyNone = 0 // has-key
+	keyNone = 0 // values of the has-key byte
 	keyOld  = 1
 	keyEra  = 2
 
 	rowVersionTxn = 2 // followed by the transaction, a byte string
 	rowKeySize    = 1 + 16
 	keyKeySize    = 1 + 4 + 16
-	// rowFixedBytes is no less than a row takes beside its text and byte
-	// strings: 4 + 16 + 5 + 32 + 10 + 5 + 6×10 + 4×5.
+	// rowFixedBytes is an upper bound on a row's size, excluding its text and byte strings: 4 + 16
+	// + 5 + 32 + 10 + 5 + 6×10 + 4×5.
 	rowFixedBytes = 152
 )
 
@@ -93,7 +91,7 @@ func (e *entry) appendRow(dst []byte) []byte {
 	return dst
 }
 
-// row is a decoded row: an entry whose text still points into the row.
+// row is a decoded task row whose text fields alias the encoded bytes.
 type row struct {
 	e          entry
 	agent, err []byte
@@ -150,7 +148,7 @@ func (w *row) decode(id TaskID, b []byte) error {
 	return nil
 }
 
-// entry is the row as it stands in memory, with nothing of the row kept.
+// entry converts the row to an in-memory entry that does not alias the encoded bytes.
 func (w *row) entry(n *names) entry {
 	e := w.e
 	e.class = n.class(w.v.fleet, w.v.action, w.v.target)
@@ -165,7 +163,7 @@ func (w *row) entry(n *names) entry {
 	return e
 }
 
-// task is the row as callers see it, with nothing of the row kept.
+// task converts the row to a Task that does not alias the encoded bytes.
 func (w *row) task() Task {
 	e := w.e
 	e.agent, e.err, e.result = string(w.agent), string(w.err), clone(e.result)
@@ -179,9 +177,9 @@ func (e *entry) task(s Spec) Task {
 		NotBeforeMillis: e.notBefore, ReadyMillis: e.ready, Txn: e.x.copy()}
 }
 
-// Meta of a task shard's checkpoint, version 1: version u8, shard, ledger
-// time, records, last chain hash 32 bytes, count of states and the number of
-// tasks in each, sum of the ended 8 bytes, greatest ID time of an ended row.
+// appendMeta appends a task shard's checkpoint metadata: versions (see format.go), shard, ledger
+// time, record count, chain hash (32 bytes), number of states, task count per state, endedSum (8
+// bytes) and coldMillis.
 func (t *Tasks) appendMeta(dst []byte) []byte {
 	dst = appendUint(t.journal.appendMetaVersion(dst), uint64(t.shard))
 	dst = appendInt(dst, t.now)

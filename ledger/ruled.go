@@ -1,16 +1,16 @@
 package ledger
 
-// Ruled records in a task shard's audit log what rule packs decided about an intent. The
-// intent need not have become a task. A node also records with it, of some leases, among
-// whom the agent was chosen; no pack has the name that Packs then has.
+// Ruled records the rule packs' verdict on an intent in a task shard's audit log. The intent need
+// not have become a task. Nodes also use Ruled to record the candidate agents for some leases;
+// Packs then holds a name that no pack can have.
 type Ruled struct {
-	ID             TaskID // that the intent has, or would have had, as a task
+	ID             TaskID // the intent's task ID, even if no task was created
 	Fleet          string
 	Capability     string
 	Guarantee      Guarantee
-	By             string // who asked
+	By             string // the caller
 	Code           Code   // OK, or ComplianceRefused
-	Packs          string // asked, id@version, comma-separated
+	Packs          string // evaluated packs, as comma-separated id@version
 	Detail         string
 	Evidence       string // digests
 	Regulations    []string

@@ -1,8 +1,8 @@
 package ledger
 
-// SameActor says that two names are one person's, or one agent's: an agent
-// without a name of its own acts as user@host, and nobody becomes somebody else by
-// a capital letter. The same user of two hosts is two.
+// SameActor reports whether two names refer to the same person or agent. It ignores ASCII case. An
+// unnamed agent acts as user@host, so "user" matches "user@host". The same user on two different
+// hosts does not match.
 func SameActor(a, b string) bool {
 	if len(a) > len(b) {
 		a, b = b, a
@@ -15,8 +15,8 @@ func SameActor(a, b string) bool {
 	return len(a) == len(b) || a != "" && b[len(a)] == '@'
 }
 
-// smallASCII folds ASCII letters only: tables of other alphabets change from one
-// release of Go to the next, and replicas must agree.
+// smallASCII lower-cases ASCII letters only. Unicode tables change between Go releases, and
+// replicas must agree.
 func smallASCII(c byte) byte {
 	if c >= 'A' && c <= 'Z' {
 		return c + 'a' - 'A'
@@ -24,12 +24,12 @@ func smallASCII(c byte) byte {
 	return c
 }
 
-// same is SameActor; format 1 compares names byte by byte.
+// same is SameActor, except that format 1 compares names exactly.
 func (t *Tasks) same(a, b string) bool {
 	return a == b || t.journal.rules >= Format2 && SameActor(a, b)
 }
 
-// approvedBy says that an actor consented to a task.
+// approvedBy reports whether the named actor approved the task.
 func (t *Tasks) approvedBy(e *entry, name string) bool {
 	for i := range e.x.Approvals {
 		if t.same(e.x.Approvals[i].By, name) {

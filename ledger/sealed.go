@@ -2,40 +2,38 @@ package ledger
 
 import "fmt"
 
-// Sealed is an encoded Submit. Between the node that made it and the log nobody
-// looks into it, and it is passed on as it is.
+// Sealed is a pre-encoded Submit. It is forwarded to the log without being decoded again. It is not
+// encrypted.
 type Sealed struct {
 	b     []byte
 	async bool
 }
 
-// sealedHead is what stands in a Submit before its spec: version, kind, ID and
-// hash.
+// sealedHead is the size of the Submit fields before the spec: version, kind, ID and hash.
 const sealedHead = 2 + len(TaskID{}) + 32
 
-// Seal encodes a Submit behind dst, which it returns extended.
+// Seal appends the encoded Submit to dst. It returns the Sealed command and the extended buffer.
 func (c *Submit) Seal(dst []byte) (Sealed, []byte) {
 	at := len(dst)
 	dst = c.Append(dst)
 	return Sealed{b: dst[at:len(dst):len(dst)], async: c.Spec.Guarantee == BestEffort && c.Spec.Key == ""}, dst
 }
 
-// Decoder decodes commands on their way to the log: names that it has seen are
-// not made again, and byte strings point into what it is given. It is used by one
-// goroutine at a time.
+// Decoder decodes commands before they are proposed. It interns names, and decoded byte strings
+// alias the input. It is not safe for concurrent use.
 type Decoder struct {
 	names names
-	seals []Sealed // room for the next
+	seals []Sealed // preallocated
 	ends  []Complete
 }
 
-// decoderRoom is for how many commands a Decoder makes room at once.
+// decoderRoom is the number of commands that a Decoder allocates at once.
 const decoderRoom = 64
 
-// Command is DecodeCommand, except that a Submit is checked and stays [Sealed].
+// Command is like DecodeCommand, but it validates a Submit and returns it as a [Sealed].
 func (d *Decoder) Command(b []byte) (Command, error) {
 	if len(b) < sealedHead || len(b) > MaxCommandBytes || b[0] != commandVersion {
-		return DecodeCommand(b) // short, or wrong
+		return DecodeCommand(b) // too short for the fast path, or invalid
 	}
 	r := newReader(b)
 	r.alias, r.names = true, &d.names
@@ -44,7 +42,7 @@ func (d *Decoder) Command(b []byte) (Command, error) {
 		var v specView
 		r.at = sealedHead
 		if v.read(&r); r.end() != nil {
-			break // it will say why
+			break // DecodeCommand reports the error
 		}
 		if len(d.seals) == 0 {
 			d.seals = make([]Sealed, decoderRoom)
@@ -68,14 +66,14 @@ func (d *Decoder) Command(b []byte) (Command, error) {
 	return DecodeCommand(b)
 }
 
-// ID is the task's.
+// ID returns the task's ID.
 func (c *Sealed) ID() TaskID { return TaskID(c.b[2:]) }
 
-// Bytes are the encoding: read only.
+// Bytes returns the encoding. Callers must not modify it.
 func (c *Sealed) Bytes() []byte { return c.b }
 
-// Async says that nobody needs to wait for the answer: the task is best_effort
-// and has no key.
+// Async reports whether the caller can skip waiting for the outcome. This is true for a best_effort
+// task without an idempotency key.
 func (c *Sealed) Async() bool { return c.async }
 
 // Open decodes the Submit.
@@ -98,7 +96,7 @@ func (c *Sealed) read(r *reader) {
 	*c, _ = s.Seal(nil)
 }
 
-// some is b, nil when it is empty.
+// some returns b, or nil if b is empty.
 func some(b []byte) []byte {
 	if len(b) == 0 {
 		return nil
@@ -106,9 +104,8 @@ func some(b []byte) []byte {
 	return b
 }
 
-// Offer reads into t what the agent that gets a task is told of it: all but who
-// submitted it, and its request's hash. False: the task is not in memory, or was
-// evicted. Names that tasks share are shared here, too.
+// Offer fills into with the task fields that are sent to an agent with a lease. These exclude the
+// submitter and the request hash. It returns false if the task is not in memory or was evicted.
 func (t *Tasks) Offer(id *TaskID, into *Task) bool {
 	i := t.byID.find((*[16]byte)(id))
 	if i == 0 {

@@ -1,33 +1,33 @@
 package ledger
 
-// entry is one task in memory: open, or ended and not yet in the checkpoint.
+// entry is an in-memory task. It is either unfinished, or finished and not yet checkpointed.
 type entry struct {
 	id      TaskID
-	key     [16]byte // of (fleet, idempotency key); zero: none
+	key     [16]byte // hash of fleet and idempotency key; zero: none
 	request [32]byte
 	class   *class
-	spec    []byte // canonical, as submitted; never changed, so readers may keep it
-	result  []byte // likewise
+	spec    []byte // canonical encoding; never modified in place, so readers may retain it
+	result  []byte // never modified in place
 	err     string
-	agent   string // of the last attempt, or who holds the replicated lease
-	x       *Txn   // what a plain task does not have; nil: it is one
+	agent   string // agent of the last attempt, or holder of the replicated lease
+	x       *Txn   // nil for a plain task
 
 	epoch                               uint64
 	created, updated, completed         int64
 	notBefore, ready, deadline, leaseMs int64
 
 	attempts  uint32
-	era       uint32 // that the row of its key is in
+	era       uint32 // era of the idempotency key row
 	state     State
 	priority  Priority
 	guarantee Guarantee
 	ended     ending
 	flags     entryFlags
-	listed    uint32 // Tasks.freeze: in Tasks.dirty; one less: frozen and not encoded; 0: neither
+	listed    uint32 // Tasks.freeze: dirty; Tasks.freeze-1: frozen but not encoded; 0: clean
 }
 
-// ending is how the last attempt ended: it tells a repeated call from a stale
-// one. Numbers are part of the row encoding.
+// ending records how the last attempt ended, to distinguish a duplicate request from a stale one.
+// The values are part of the row encoding.
 type ending uint8
 
 const (
@@ -35,8 +35,8 @@ const (
 	endCompleted
 	endFailed
 	endExpired
-	endSettled  // by somebody else than the holder
-	endErased   // its payload is gone
+	endSettled  // ended by someone other than the holder
+	endErased   // the payloads were erased
 	endReleased // given back by the holder; since format 3
 	endingEnd
 )
@@ -44,13 +44,13 @@ const (
 type entryFlags uint8
 
 const (
-	flagOpenRow  entryFlags = 1 << iota // has a row among the open tasks (in the checkpoint, or frozen)
-	flagEndedRow                        // has a row among the ended ones
-	flagKeyRow                          // its key has a row
+	flagOpenRow  entryFlags = 1 << iota // has a prefixOpen row, checkpointed or frozen
+	flagEndedRow                        // has a prefixEnded row
+	flagKeyRow                          // has an idempotency key row
 	flagUnused                          // the slot is free
-	flagEvicted                         // nobody sees it; its rows go with the next checkpoint
-	flagRelated                         // its spec names a session or a parent
-	flagPacked                          // its spec and result are in memory that is others' too
+	flagEvicted                         // hidden; the next checkpoint deletes its rows
+	flagRelated                         // the spec has a session or a parent
+	flagPacked                          // spec and result share an allocation with other tasks
 )
 
 const (
@@ -58,23 +58,22 @@ const (
 	slabChunk     = 1 << slabChunkBits
 )
 
-// slab keeps entries at numbered places that never move. Place 0 is never
-// used: a table's empty slot.
+// slab stores entries at stable indexes. Index 0 is unused, because it marks an empty table slot.
 type slab struct {
 	chunks []*[slabChunk]entry
 	free   []uint32
 	used   int
-	bytes  int // of the specs of the entries in use
+	bytes  int // total spec size of the entries in use
 }
 
 func (s *slab) at(i uint32) *entry { return &s.chunks[i>>slabChunkBits][i%slabChunk] }
 
-// take returns a free place; the entry there is zero.
+// take allocates a zeroed entry and returns its index.
 func (s *slab) take() (uint32, *entry) {
 	if len(s.free) == 0 {
 		first := uint32(len(s.chunks)) << slabChunkBits
 		s.chunks = append(s.chunks, new([slabChunk]entry))
-		for i := slabChunk - 1; i >= 0; i-- { // lowest on top
+		for i := slabChunk - 1; i >= 0; i-- { // allocate the lowest index first
 			if p := first + uint32(i); p != 0 {
 				s.free = append(s.free, p)
 			}
@@ -95,10 +94,9 @@ func (s *slab) put(i uint32) {
 	s.used--
 }
 
-// pack keeps the byte strings of tasks that come together some dozens to an
-// allocation: most end within seconds, and go together. Who is still open at a
-// checkpoint gets memory of its own then (encode), so nobody keeps that of
-// others for long.
+// pack is an arena that stores the byte strings of dozens of tasks in one allocation. Most tasks
+// finish within seconds and are freed together. encode copies out the tasks that are still
+// unfinished at a checkpoint, so they do not keep the arena alive.
 type pack struct {
 	room []byte
 	lent bool // see Tasks.KeepCommands
@@ -106,7 +104,7 @@ type pack struct {
 
 const packBytes = 16 << 10
 
-// keep is b, in memory that nobody writes to.
+// keep returns the contents of b in memory that will not be modified.
 func (p *pack) keep(b []byte) []byte {
 	if len(b) > packBytes/8 && p.lent {
 		return b[:len(b):len(b)]

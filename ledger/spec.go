@@ -2,7 +2,7 @@ package ledger
 
 import "crypto/sha256"
 
-// Encoding of a Spec, version 1 of every command and row that contains one:
+// Encoding of a Spec in commands and rows:
 //
 //	priority u8, guarantee u8, backoff u8, flags u8 (1 reversible, 2 has a parent)
 //	max_retries, initial_delay_ms, max_delay_ms, deadline_ms, not_before_ms, lease_ms  (numbers; all but the first signed)
@@ -23,7 +23,7 @@ func (s *Spec) append(dst []byte, key, by string) []byte {
 	return s.appendBack(appendBytes(s.appendMiddle(dst), s.Input))
 }
 
-// appendFront writes the fields before the key.
+// appendFront appends the fields before the key.
 func (s *Spec) appendFront(dst []byte) []byte {
 	var flags uint8
 	if s.Reversible {
@@ -51,7 +51,8 @@ func (s *Spec) appendFront(dst []byte) []byte {
 	return appendString(dst, s.Target)
 }
 
-// appendMiddle writes those between submitter and input, appendBack those behind it.
+// appendMiddle appends the fields between the submitter and the input. appendBack appends those
+// after the input.
 func (s *Spec) appendMiddle(dst []byte) []byte {
 	return appendString(appendString(dst, s.Session), s.Description)
 }
@@ -64,14 +65,14 @@ func (s *Spec) appendBack(dst []byte) []byte {
 	return appendBytes(dst, s.Compliance)
 }
 
-// RequestHash says whether two submissions ask for the same: SHA-256 over the
-// canonical encoding without the key and the submitter.
+// RequestHash returns a hash that identifies equivalent submissions. It is the SHA-256 of the
+// spec's canonical encoding without the key and the submitter.
 func RequestHash(s *Spec) [32]byte {
 	var buf [512]byte
 	return sha256.Sum256(s.append(buf[:0], "", ""))
 }
 
-// specView is a decoded spec whose fields still point into the encoding.
+// specView is a decoded spec whose fields alias the encoding.
 type specView struct {
 	priority                         Priority
 	guarantee                        Guarantee
@@ -108,7 +109,7 @@ func (v *specView) read(r *reader) {
 	v.approval, v.compliance = r.view(), r.view()
 }
 
-// spec copies the text out; byte strings are copied unless alias.
+// spec converts the view to a Spec. It copies byte strings unless alias is set.
 func (v *specView) spec(alias bool) Spec {
 	raw := func(b []byte) []byte {
 		switch {
@@ -133,8 +134,7 @@ func (v *specView) spec(alias bool) Spec {
 	return s
 }
 
-// decodeSpec reads the encoding of a spec that fills b; byte strings point
-// into b.
+// decodeSpec decodes b, which must hold exactly one spec. Byte strings in the result alias b.
 func decodeSpec(b []byte) (Spec, error) {
 	var v specView
 	r := newReader(b)

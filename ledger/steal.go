@@ -3,22 +3,22 @@ package ledger
 // kindSteal follows the kinds of command_txn.go.
 const kindSteal kind = 26
 
-// MaxLoad is a full load: loads are told in thousandths.
+// MaxLoad represents 100% load. Loads are in thousandths.
 const MaxLoad = 1000
 
-// Steal gives a task that its holder had not started, and gave up, to another
-// agent. The thief hears of it only when the command was applied, so every
-// steal is in the audit log. If the leases of the task are in the log, it is
-// the command that moves the lease, and the ledger makes the epoch. Of another
-// task the shard's leader moved it and made Epoch: the ledger, to which such a
-// task is ready until its attempt ends, records it.
+// Steal moves a task that its holder gave up before starting to another agent. The new agent is
+// notified only after the command is applied, so every steal is in the audit log.
+//
+// If the task's leases are replicated, this command moves the lease and the ledger assigns the
+// epoch. Otherwise the shard leader has already moved the lease and chosen Epoch, and the ledger
+// only records the steal.
 type Steal struct {
 	ID        TaskID
-	From      string // who held it
+	From      string // previous holder
 	FromEpoch uint64
-	Agent     string // who gets it
-	Node      string // where Agent is connected
-	Epoch     uint64 // of the new lease; 0: the ledger makes it
+	Agent     string // new holder
+	Node      string // node that Agent is connected to
+	Epoch     uint64 // epoch of the new lease; 0: the ledger assigns it
 	FromLoad  uint32 // up to MaxLoad
 	ToLoad    uint32
 }

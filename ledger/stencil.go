@@ -2,17 +2,16 @@ package ledger
 
 import "crypto/sha256"
 
-// Stencil makes Submits that differ from one another in nothing but ID, key and
-// input, as most of those that come together do: what is the same in all is
-// encoded once.
+// Stencil is a template for Submits that differ only in ID, key and input, as is typical within a
+// batch. It encodes the shared fields once.
 type Stencil struct {
-	front, behindKey, back []byte // of a spec: up to the key, from there to the input, and the rest
-	asked                  []byte // what is hashed of a request: the first asks bytes are the same for all
+	front, behindKey, back []byte // the encoded spec before the key, between key and input, and after the input
+	asked                  []byte // input of RequestHash; asked[:asks] is the shared prefix
 	asks                   int
 	guarantee              Guarantee
 }
 
-// NewStencil makes one for submits like c.
+// NewStencil returns a Stencil with the shared fields of c.
 func NewStencil(c *Submit) *Stencil {
 	s := &c.Spec
 	x := &Stencil{front: s.appendFront(nil), back: s.appendBack(nil), guarantee: s.Guarantee}
@@ -22,7 +21,7 @@ func NewStencil(c *Submit) *Stencil {
 	return x
 }
 
-// Seal appends what Submit.Seal would, with its RequestHash, to dst.
+// Seal is like [Submit.Seal] for the given ID, key and input. It also computes the RequestHash.
 func (x *Stencil) Seal(dst []byte, id TaskID, key string, input []byte) (Sealed, []byte) {
 	x.asked = append(appendBytes(x.asked[:x.asks], input), x.back...)
 	hash := sha256.Sum256(x.asked)

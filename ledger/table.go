@@ -2,32 +2,24 @@ package ledger
 
 import "encoding/binary"
 
-// table finds slab places by 16-byte names. It is cut into parts that grow
-// each on its own: one table of a quarter of a million names took 20 to 40 ms
-// to grow, and Apply waited for it.
+// table maps 16-byte names to slab indexes. It is split into partitions that grow independently,
+// because growing a single table of 250,000 names would stall Apply for 20 to 40 ms.
 //
-// Tasks whose IDs were made within a short time are in one part: of all that
-// wait for a checkpoint, some megabytes of slots, those that commands ask for are
-// then in a few kilobytes. Where they are anywhere, each look-up is a cache miss.
-// Who has but a key looks through all parts, some 5 µs; that is for the few keys
-// that were there before, or seem to have been.
-// (To read first what all commands of an entry will look for, so that the
-// misses overlap, took 2 to 5 % less time for a hundred lines: not worth it.)
+// Tasks created at about the same time share a partition, which keeps the active slots in the CPU
+// cache. A lookup by idempotency key must search every partition (about 5 µs), but only keys that
+// pass the Bloom filter need one.
 type table struct {
 	parts  [tableParts]part
-	byKey  bool // entries are named by their key; otherwise by their ID
+	byKey  bool // keyed by idempotency key hash instead of ID
 	places *slab
 }
 
-// part is an open-addressing hash table with linear probing, where removal
-// moves what follows back, so no tombstones gather. A slot has 32 bits of the
-// hash beside the place, so a probe reads an entry only when it is most likely
-// the one.
+// part is an open-addressing hash table with linear probing and backward-shift deletion. Each slot
+// holds 32 bits of the hash, so a probe rarely reads a non-matching entry.
 //
-// A Go map[[16]byte]uint32 does the same at about twice the cost a look-up
-// and keeps the names a second time.
+// Compared with a map[[16]byte]uint32, lookups take half the time and names are not stored twice.
 type part struct {
-	slots []tableSlot // a power of two of them
+	slots []tableSlot // the length is a power of two
 	count int
 }
 
@@ -35,7 +27,7 @@ type tableSlot struct{ tag, place uint32 } // place 0: empty
 
 const (
 	tablePartBits = 6
-	tablePartTime = 6 // IDs of 2⁶ ms are in one part
+	tablePartTime = 6 // IDs from the same 2⁶ ms interval share a partition
 	tableParts    = 1 << tablePartBits
 	minPart       = 16 // slots
 )
@@ -49,7 +41,7 @@ func newTable(places *slab, byKey bool) table {
 	return t
 }
 
-// count is how many names there are.
+// count returns the number of entries.
 func (t *table) count() (n int) {
 	for i := range t.parts {
 		n += t.parts[i].count
@@ -57,7 +49,7 @@ func (t *table) count() (n int) {
 	return n
 }
 
-// part is where a task is whose ID begins so.
+// part returns the partition for a task ID.
 func (t *table) part(id *TaskID) *part {
 	return &t.parts[binary.BigEndian.Uint64(id[:])>>tablePartTime*mixA>>(64-tablePartBits)]
 }
@@ -75,7 +67,7 @@ func (t *table) name(place uint32) *[16]byte {
 	return (*[16]byte)(&e.id)
 }
 
-// find returns the place of name, 0 when it has none.
+// find returns the slab index for name, or 0 if it is absent.
 func (t *table) find(name *[16]byte) uint32 {
 	tag := tagOf(name)
 	if !t.byKey {
@@ -102,7 +94,7 @@ func (t *table) findIn(p *part, name *[16]byte, tag uint32) uint32 {
 	}
 }
 
-// add enters the entry at place, whose name is not there.
+// add inserts the entry at slab index place. Its name must not be present.
 func (t *table) add(place uint32) {
 	tag := tagOf(t.name(place))
 	p := t.part(&t.places.at(place).id)
@@ -132,7 +124,7 @@ func (p *part) grow() {
 	}
 }
 
-// remove takes the name of the entry at place out.
+// remove deletes the entry at slab index place.
 func (t *table) remove(place uint32) {
 	tag := tagOf(t.name(place))
 	p := t.part(&t.places.at(place).id)
@@ -145,7 +137,7 @@ func (t *table) remove(place uint32) {
 		i = (i + 1) & mask
 	}
 	p.count--
-	for j := i; ; { // move back what would not be found past the hole
+	for j := i; ; { // shift back the slots that the gap would make unreachable
 		j = (j + 1) & mask
 		s := p.slots[j]
 		if s.place == 0 {

@@ -1,24 +1,24 @@
 package ledger
 
-// RetryPolicy says how often and how soon a failed attempt is repeated.
+// RetryPolicy sets the number of retries and the backoff between them.
 type RetryPolicy struct {
 	MaxRetries         uint32 // attempts beyond the first
 	Backoff            Backoff
-	InitialDelayMillis int64 // 0: at once
+	InitialDelayMillis int64 // 0: retry immediately
 	MaxDelayMillis     int64 // 0: no cap
 }
 
-// Spec is a task as submitted; it never changes. JSON fields are kept byte
-// for byte. Slices of a Spec that the ledger returned are shared: read only.
+// Spec is a task as submitted. It is immutable, and its JSON fields are stored verbatim. Callers
+// must not modify the slices of a Spec that the ledger returns.
 type Spec struct {
 	Fleet, Action, Target string
 	Description           string
 	Input, Context        []byte // any JSON
 	Priority              Priority
 	Guarantee             Guarantee
-	Key                   string // idempotency key; empty: the task is known by its ID only
+	Key                   string // idempotency key; empty: deduplicated by ID only
 	DeadlineMillis        int64  // 0: none
-	NotBeforeMillis       int64  // 0: at once
+	NotBeforeMillis       int64  // 0: no delay
 	After                 []TaskID
 	LeaseMillis           int64
 	Retry                 RetryPolicy
@@ -30,27 +30,27 @@ type Spec struct {
 	SubmittedBy           string
 }
 
-// Task is a task as the ledger knows it.
+// Task is a snapshot of a task's ledger state.
 type Task struct {
 	ID              TaskID
-	Spec            Spec // DeadlineMillis is cleared by a retry after it passed
+	Spec            Spec // a retry clears a DeadlineMillis that has passed
 	RequestHash     [32]byte
 	State           State
-	Epoch           uint64 // of the newest lease known to have ended; 0: none
-	Attempts        uint32 // that ended
-	Agent           string // who made the last of them
-	Result          []byte // JSON; shared, read only
-	Error           string // why the last failed attempt failed
+	Epoch           uint64 // epoch of the latest lease known to the ledger; 0: none
+	Attempts        uint32 // number of finished attempts
+	Agent           string // agent of the latest attempt
+	Result          []byte // JSON; shared, read-only
+	Error           string // error of the last failed attempt
 	CreatedMillis   int64  // ledger time of the submit
-	UpdatedMillis   int64  // of the last change
-	CompletedMillis int64  // of the end; 0: not ended
-	NotBeforeMillis int64  // submitted: becomes ready then
+	UpdatedMillis   int64  // time of the last change
+	CompletedMillis int64  // time of finishing; 0: unfinished
+	NotBeforeMillis int64  // when a submitted task becomes ready
 	ReadyMillis     int64  // when it last became ready; 0: never
-	Txn             *Txn   // what a plain task does not have; nil: it is one
+	Txn             *Txn   // nil for a plain task
 }
 
-// Brief is what a scheduler needs of a task: a copy, with nothing of the
-// ledger's behind it but immutable strings.
+// Brief is the summary of a task that the scheduler needs. It shares no mutable memory with the
+// ledger.
 type Brief struct {
 	ID              TaskID
 	Fleet           string
@@ -65,24 +65,24 @@ type Brief struct {
 	DeadlineMillis  int64
 	CreatedMillis   int64
 	ReadyMillis     int64
-	Logged          bool   // its leases are in the log
-	Self            bool   // performed by who declares it: not the scheduler's
-	Approved        bool   // somebody approved it
-	Holder          string // running or unknown: who holds (held) Epoch
+	Logged          bool   // its leases are replicated in the log
+	Self            bool   // performed by the declaring agent, so not scheduled
+	Approved        bool   // has at least one approval
+	Holder          string // holder of Epoch, if the task is running or unknown
 	LeasedMillis    int64  // when Holder was granted the lease
 	AttemptMillis   int64  // time limit of Holder's attempt; 0: none
 }
 
-// Event says that a task was created or changed: Brief is the task after it.
+// Event reports that a task was created or changed. Brief is the task's new state.
 type Event struct {
 	Brief
-	From    State // 0: it was created
+	From    State // 0: the task was created
 	Index   uint64
-	Agent   string   // complete, fail, expire: whose attempt ended
-	Settled bool     // its holder ended it: complete or fail
-	Consent bool     // somebody approved it, and nothing else changed
-	Handoff *Handoff // what became of it; nil: the command was about none
-	Said    Said     // about a result
+	Agent   string   // agent whose attempt completed, failed or expired
+	Settled bool     // the holder itself ended the attempt
+	Consent bool     // only an approval was added
+	Handoff *Handoff // the handoff that changed; nil: none
+	Said    Said     // check status or release, if any
 }
 
 // Query selects tasks; zero fields match all.
@@ -90,14 +90,14 @@ type Query struct {
 	Fleet, Action, Target, Agent, Session string
 	States                                []State
 	After                                 TaskID             // exclusive
-	Before                                TaskID             // exclusive; zero: no end
-	Limit                                 int                // 0: none
-	Ready                                 func(*TaskID) bool // which of those that are ready; nil: all
+	Before                                TaskID             // exclusive; zero: unbounded
+	Limit                                 int                // 0: no limit
+	Ready                                 func(*TaskID) bool // filters ready tasks; nil: all match
 }
 
-// Page is one step of a listing.
+// Page is one page of a task listing.
 type Page struct {
 	Tasks []Task
-	Next  TaskID // where to go on ([Query].After)
-	More  bool   // there may be more behind Next
+	Next  TaskID // cursor for the next page ([Query].After)
+	More  bool   // more tasks may follow Next
 }

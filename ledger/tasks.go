@@ -6,19 +6,19 @@ import (
 	"slices"
 )
 
-// Tasks is the state machine of one task shard: a deterministic fold over the
-// shard's log. Everything that has not ended is in memory; what has ended
-// stays there until it is in the checkpoint, and is read from it afterwards.
+// Tasks is the deterministic state machine of one task shard. Unfinished tasks are always in
+// memory. Finished tasks stay in memory until they are checkpointed, and are read from the
+// checkpoint after that.
 //
-// Restore, Apply, Freeze and Thaw change it and need exclusion; all other
-// methods only read, and any number of them may run at once.
+// Restore, Apply, Freeze and Thaw modify the state and require exclusive access. Methods that only
+// read may run concurrently.
 type Tasks struct {
 	shard uint32
 	cold  Cold
 
 	now      int64 // ledger time
 	counts   [NumStates]uint64
-	endedSum uint64 // of every ended task: see entry.sum
+	endedSum uint64 // checksum of all finished tasks; see entry.sum
 	journal  journal
 
 	slab  slab
@@ -28,61 +28,60 @@ type Tasks struct {
 	order order
 	names *names
 
-	dirty   []uint32 // places changed since the last Freeze
-	frozen  []uint32 // places the last Freeze covers; until Thaw
-	freeze  uint32   // Freezes begun, and 1: what entries say that are listed in dirty
-	encoded int      // of frozen: how many FreezeSome went through
-	thawed  int      // of frozen: how many ThawSome went through
-	rows    rows     // encoded ahead of FreezeSome, because a command came for them
+	dirty   []uint32 // slab indexes changed since the last Freeze
+	frozen  []uint32 // slab indexes in the last Freeze; cleared by Thaw
+	freeze  uint32   // 1 + number of freezes begun; see entry.listed
+	encoded int      // progress of FreezeSome in frozen
+	thawed  int      // progress of ThawSome in frozen
+	rows    rows     // rows encoded early because a command changed their task
 
-	// What memory does not have may be in the checkpoint. Keys: keys has all
-	// that ever were, in memory or not, and is asked first, since almost every
-	// key is new; eras is how many rows there are in each. IDs: one made after
-	// leftMillis is not there, and one made after restoredMillis only if oldIDs
-	// has it; reading the IDs of all ended tasks at Restore would cost more than
-	// a read for each late one.
+	// These fields avoid needless checkpoint reads. keys contains every idempotency key and is
+	// checked first, because almost every key is new. eras counts the key rows per era.
+	//
+	// An ID newer than leftMillis is not in the checkpoint. An ID newer than restoredMillis is
+	// there only if oldIDs contains it. Older IDs always cost a read, which is cheaper than loading
+	// all of them in Restore.
 	keys           bloom
 	eras           eras
 	oldIDs         bloom
-	restoredMillis int64 // greatest ID time among rows of ended tasks, at Restore
-	leftMillis     int64 // greatest ID time among tasks that left memory, before Restore or since
-	coldMillis     int64 // greatest ID time among tasks that ended
+	restoredMillis int64 // latest ID time of a finished task in the checkpoint at Restore
+	leftMillis     int64 // latest ID time of a task that is no longer in memory
+	coldMillis     int64 // latest ID time of any finished task
 
-	outbox outbox   // letters to other shards, until acknowledged
-	stuck  []TaskID // whose rollback failed, until somebody settles them; ascending
-	handed []TaskID // open tasks that were ever offered; ascending
-	extras []extra  // rows of the two changed since the last Freeze
-	todo   []TaskID // ended by this command: who hears of it is still to be told
+	outbox outbox   // unacknowledged cross-shard messages
+	stuck  []TaskID // tasks with an unresolved failed rollback; ascending
+	handed []TaskID // unfinished tasks that have handoffs; ascending
+	extras []extra  // auxiliary rows changed since the last Freeze
+	todo   []TaskID // tasks finished by the current command, pending notification
 
 	booked reservations
 	mail   mail
 
-	pending map[extra]pendingRow // of tombstones, until the checkpoint has them
+	pending map[extra]pendingRow // tombstone rows that are not checkpointed yet
 	pins    pinTable
 
-	changed []uint32 // places that this command changed
+	changed []uint32 // slab indexes changed by the current command
 	changes uint64   // see Changed
 	row     []byte   // scratch
 
-	index   uint64 // of the entry being applied
-	term    uint64 // its
+	index   uint64 // index of the log entry being applied
+	term    uint64 // raft term of that entry
 	events  []Event
-	scratch entry // an ended task read from the checkpoint
+	scratch entry // a finished task read from the checkpoint
 	rec     Record
 }
 
-// NewTasks makes the state machine of a shard. appendRecord gets every audit
-// record with its chain hash, in order; it must copy it. Restore comes before
-// anything else.
+// NewTasks returns the state machine of a task shard. appendRecord receives every audit record in
+// order, in journal encoding, and must copy the bytes. Call Restore before any other method.
 func NewTasks(shard uint32, cold Cold, appendRecord func([]byte)) *Tasks {
 	t := &Tasks{shard: shard, cold: cold, journal: newJournal(shard, appendRecord), names: new(names)}
 	t.reset()
 	return t
 }
 
-// KeepCommands says that nobody writes to a command's memory after Apply had it.
-// Long inputs and results then stay where they are: they are not copied, and keep
-// what they came with, a part of the log, until the next checkpoint has them.
+// KeepCommands promises that the caller never modifies a command's bytes after Apply. The ledger
+// then aliases large inputs and results instead of copying them. This keeps their log buffers alive
+// until the next checkpoint.
 func (t *Tasks) KeepCommands() { t.pack.lent = true }
 
 func (t *Tasks) reset() {
@@ -98,9 +97,9 @@ func (t *Tasks) reset() {
 	t.pending = nil
 }
 
-// Apply decides about one command of the log and changes the state. Events
-// are appended to events. A command that can't be decoded, or a checkpoint
-// that can't be read, is a panic: this replica can't go on.
+// Apply applies one log command and appends the resulting events to events. It panics if the
+// command cannot be decoded or the checkpoint cannot be read, because the replica cannot safely
+// continue.
 func (t *Tasks) Apply(at At, cmd []byte, events []Event) (Outcome, []Event) {
 	t.now, t.index, t.term, t.events = max(t.now, at.TimeMillis), at.Index, at.Term, events
 	r := reader{b: cmd, alias: true, names: t.names}
@@ -195,15 +194,15 @@ func (t *Tasks) decideRare(k kind, r *reader) Outcome {
 	return Outcome{}
 }
 
-// whole panics unless the command was read to its end.
+// whole panics unless the command was decoded completely and without error.
 func (t *Tasks) whole(r *reader) {
 	if err := r.end(); err != nil {
 		panic(fmt.Sprintf("ledger: shard %d entry %d: %v", t.shard, t.index, err))
 	}
 }
 
-// find looks a task up: its place, 0 if it is in the checkpoint only (the
-// entry is then good until the next find), and nil if it is nowhere.
+// find returns a task's slab index and entry, or a nil entry if the task does not exist. For a task
+// that is only in the checkpoint, the index is 0 and the entry is valid until the next find.
 func (t *Tasks) find(id TaskID) (uint32, *entry) {
 	if i := t.byID.find((*[16]byte)(&id)); i != 0 {
 		if e := t.held(i); !e.evicted() {
@@ -234,8 +233,8 @@ func (t *Tasks) mayBeCold(id *TaskID) bool {
 	return made <= t.restoredMillis || made <= t.leftMillis && t.oldIDs.mayHave((*[16]byte)(id))
 }
 
-// named is the task that a fleet's key names: the one stored under it, or else
-// the one whose ID it is, which is the key that a task without one is given.
+// named returns the task for a fleet's idempotency key. If no task has that key, it tries the key
+// as a task ID, because a task's ID is its default key.
 func (t *Tasks) named(fleet, key []byte, hash *[16]byte) *entry {
 	if e := t.findKey(hash); e != nil {
 		return e
@@ -264,7 +263,7 @@ func (t *Tasks) findKey(key *[16]byte) *entry {
 		if id, ok := t.keyRow(t.eras[i].era, key); ok {
 			_, e := t.find(id)
 			if t.byID.find((*[16]byte)(&id)) != 0 && (e == nil || e.key != *key) {
-				continue // evicted: the row of its key goes with the next checkpoint
+				continue // evicted; the next checkpoint deletes the key row
 			}
 			if e == nil {
 				panic(fmt.Sprintf("ledger: shard %d: a key's task %s is not there", t.shard, id))
@@ -290,16 +289,15 @@ func (t *Tasks) keyRow(era uint32, key *[16]byte) (id TaskID, ok bool) {
 	return id, ok
 }
 
-// keyHash names an idempotency key within a fleet: the first half of SHA-256
-// over the fleet's length as a number, fleet and key. Half a digest is enough:
-// who makes two keys collide harms only the fleet that both are in.
+// keyHash returns the first 16 bytes of the SHA-256 of the length-prefixed fleet and the key. That
+// is enough, because a crafted collision affects only the attacker's own fleet.
 func keyHash(fleet, key []byte) [16]byte {
 	var buf [256]byte
 	h := sha256.Sum256(append(appendBytes(buf[:0], fleet), key...))
 	return [16]byte(h[:16])
 }
 
-// keep enters a task in memory.
+// keep copies e into memory and indexes it.
 func (t *Tasks) keep(e *entry) (uint32, *entry) {
 	i, p := t.room(&e.id)
 	rows, listed := p.flags, p.listed
@@ -309,8 +307,8 @@ func (t *Tasks) keep(e *entry) (uint32, *entry) {
 	return i, p
 }
 
-// room is an entry for a new task: zero, but for the ID and what there is of
-// rows of an evicted one that had it. The task is there when it was entered.
+// room allocates an entry for id. If an evicted task with that ID is still in memory, its entry is
+// reused with the row flags intact. The caller fills in the entry and then calls [Tasks.entered].
 func (t *Tasks) room(id *TaskID) (uint32, *entry) {
 	if i := t.byID.find((*[16]byte)(id)); i != 0 {
 		p := t.held(i)
@@ -329,7 +327,7 @@ func (t *Tasks) entered(i uint32, e *entry) {
 	t.keepKey(i, e)
 }
 
-// touch lists a task for the next Freeze, and for Changed.
+// touch marks a task dirty for the next Freeze and for Changed.
 func (t *Tasks) touch(i uint32, e *entry) {
 	if n := len(t.changed); n == 0 || t.changed[n-1] != i {
 		t.changed = append(t.changed, i)
@@ -344,8 +342,8 @@ func (t *Tasks) touch(i uint32, e *entry) {
 	t.dirty = append(t.dirty, i)
 }
 
-// move takes a task to a state, records it and tells of it. The verb's own
-// fields of rec are set; so are the entry's, save for the state.
+// move changes a task's state, writes the audit record and emits the event. The caller first sets
+// the verb-specific fields of t.rec and updates the entry's other fields.
 func (t *Tasks) move(i uint32, e *entry, to State, settled bool) {
 	from := t.turn(i, e, to)
 	t.record(e, from, to)
@@ -355,7 +353,7 @@ func (t *Tasks) move(i uint32, e *entry, to State, settled bool) {
 	}
 }
 
-// turn is move without record and event.
+// turn is like move but writes no record or event.
 func (t *Tasks) turn(i uint32, e *entry, to State) (from State) {
 	from = e.state
 	if from != 0 {
@@ -381,8 +379,7 @@ func (t *Tasks) turn(i uint32, e *entry, to State) (from State) {
 	return from
 }
 
-// tell appends the event of a move. It is written where it stays: a copy of
-// one costs as much as making it.
+// tell appends the event for a state change. It fills the event in place to avoid a copy.
 func (t *Tasks) tell(e *entry, from State, agent string, settled bool) {
 	n := len(t.events)
 	if n == cap(t.events) {
@@ -394,7 +391,7 @@ func (t *Tasks) tell(e *entry, from State, agent string, settled bool) {
 	v.From, v.Index, v.Agent, v.Settled, v.Consent, v.Handoff, v.Said = from, t.index, agent, settled, false, nil, SaidNothing
 }
 
-// record completes rec with what is the task's and writes it.
+// record adds the task's fields to t.rec and writes it.
 func (t *Tasks) record(e *entry, from, to State) {
 	r := &t.rec
 	r.Index, r.TimeMillis = t.index, t.now
@@ -406,8 +403,8 @@ func (t *Tasks) record(e *entry, from, to State) {
 	t.journal.write(r)
 }
 
-// sum stands for an ended task in the shard's digest; it is added up over all
-// of them, which no longer fit in memory.
+// sum returns a finished task's contribution to endedSum. The total is kept incrementally, because
+// finished tasks do not stay in memory.
 func (e *entry) sum() uint64 {
 	return mix(mix(hashBytes(uint64(e.state), e.id[:]), e.epoch), uint64(e.completed))
 }
@@ -430,12 +427,12 @@ func (e *entry) describe(b *Brief) {
 		b.Self, b.Logged = e.x.Terms.Self, e.logged()
 		if e.open() {
 			b.AttemptMillis, b.LeasedMillis = e.x.Terms.AttemptMillis, e.x.Leased
-			if b.Holder = e.agent; e.x.HeldMillis > 0 { // a person holds it
+			if b.Holder = e.agent; e.x.HeldMillis > 0 { // the holder is a person
 				b.LeaseMillis, b.AttemptMillis = e.x.HeldMillis, 0
 			}
 		}
 		if e.state == StateUnknown || e.state == StateRollingBack {
-			b.DeadlineMillis = 0 // it binds no more: what happened is still to be found out
+			b.DeadlineMillis = 0 // the deadline does not apply in these states
 		}
 	}
 }

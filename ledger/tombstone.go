@@ -8,8 +8,8 @@ import (
 )
 
 // An evicted exactly_once task leaves a tombstone, so that its idempotency key still
-// answers and the effect is not repeated. Tombstones are read from the checkpoint; in
-// memory each takes only its bits in the filter of keys.
+// deduplicates and the effect is not repeated. Tombstones are read from the checkpoint.
+// Their only memory cost is an entry in the Bloom filter of keys.
 //
 //	't' task ID   fingerprint 32 bytes, then the task's row without payloads
 //	'u' key hash  task ID
@@ -18,7 +18,7 @@ const (
 	prefixTombstoneKey = 'u'
 )
 
-// Tombstone is what remains of an evicted exactly_once task.
+// Tombstone is the record kept for an evicted exactly_once task.
 type Tombstone struct {
 	Task                 // without payloads and without the text of its key
 	Fingerprint [32]byte // see [EvictedEffect]

@@ -2,17 +2,16 @@ package ledger
 
 import "fmt"
 
-// Hook is a task that the ledger makes by itself about another one: to find
-// out whether its effect happened (verify), or to undo it (rollback). It is
-// run at_least_once under a key of its own.
+// Hook describes a task that the ledger creates to verify, roll back or check another task. A hook
+// task runs at_least_once with its own idempotency key.
 type Hook struct {
-	Action, Target string // empty: there is no hook
-	Input          []byte // JSON, handed to who performs it
+	Action, Target string // empty: no hook
+	Input          []byte // JSON input of the hook task
 	MaxRetries     uint32
-	LeaseMillis    int64 // 0: as the task's own
+	LeaseMillis    int64 // 0: same as the original task
 }
 
-// Declared says that there is a hook.
+// Declared reports whether the hook is set.
 func (h *Hook) Declared() bool { return h.Action != "" }
 
 func (h *Hook) flawed() bool {
@@ -29,23 +28,23 @@ func (h *Hook) read(r *reader) {
 	h.MaxRetries, h.LeaseMillis = r.uint32(), r.int()
 }
 
-// Terms are what a declared task asks beyond being run. They never change,
-// save for Approvers, Rule and Pack, which a Hold raises.
+// Terms are a declared task's approval, verification and rollback requirements. They are immutable,
+// except that a [Hold] updates Approvers, Rule and Pack.
 type Terms struct {
-	Self           bool     // performed by the agent that declares it, never by the scheduler's choice
-	Approvers      uint32   // distinct people who must approve it first
-	Allowed        []string // who may; empty: anyone but its submitter and its agent
-	Rule, Pack     string   // the rule that decided about approval, and its pack's version
+	Self           bool     // performed by the declaring agent, never scheduled
+	Approvers      uint32   // number of distinct approvals required
+	Allowed        []string // allowed approvers; empty: anyone except the submitter and the agent
+	Rule, Pack     string   // the rule that decided on approval, and its pack version
 	SkipDependents bool     // a failed dependency cancels this task, instead of failing it
 	Verify         Hook
 	Rollback       Hook
-	OnUnknown      bool   // roll back what nobody can tell
-	OnFailure      bool   // roll back when the last attempt failed
-	OnFailureAll   bool   // roll the whole session back then
-	Snapshot       []byte // JSON, the target's state before: handed to the rollback
+	OnUnknown      bool   // roll back if the outcome cannot be determined
+	OnFailure      bool   // roll back if the last attempt fails
+	OnFailureAll   bool   // roll back the whole session if the last attempt fails
+	Snapshot       []byte // the target's prior state, as JSON; passed to the rollback
 	Regulations    []string
 	Classification string
-	Gate           []byte // JSON: what the result has to pass before it counts; empty: nothing
+	Gate           []byte // quality gate for the result, as JSON; empty: none
 	Verifier       string // the person who resolves an unknown outcome; since format 3
 	AttemptMillis  int64  // time limit of one attempt, 0 for none; since format 3
 }
@@ -121,62 +120,63 @@ func (m *Terms) read(r *reader) {
 	}
 }
 
-// Role is why the ledger made a task by itself.
+// Role is the purpose of a task that the ledger created.
 type Role uint8
 
-// The roles. A task somebody submitted has none.
+// The roles. Submitted tasks have RoleNone.
 const (
 	RoleNone     Role = iota
-	RoleVerify        // asks whether another task's effect happened
+	RoleVerify        // determines whether another task's effect happened
 	RoleRollback      // undoes another task's effect
-	RoleSaga          // undoes the steps of a session, one after the other
-	RoleCheck         // judges another task's result
+	RoleSaga          // undoes the steps of a session, one at a time
+	RoleCheck         // evaluates another task's result
 	roleEnd
 )
 
-// Approval is one person's consent.
+// Approval records one person's approval.
 type Approval struct {
 	By     string
 	Millis int64
 }
 
-// Saved is what the holder of a task left for the next one.
+// Saved is a task checkpoint: progress that a holder saved for the next holder.
 type Saved struct {
 	Version uint64 // strictly increasing per task; 0: nothing is saved
-	Epoch   uint64 // of the lease it was saved under
+	Epoch   uint64 // epoch of the lease that saved it
 	Agent   string
 	Millis  int64
 	State   []byte // JSON
 }
 
-// Txn is the part of a task that a plain one does not have.
+// Txn is a task's transactional state: terms, approvals, dependencies, hooks and handoffs. Plain
+// tasks have none.
 type Txn struct {
 	Terms     Terms
-	Approvals []Approval // of a check: who did the work, and so may not judge it
-	Waits     []TaskID   // dependencies not known to have ended
-	Watchers  []TaskID   // tasks that wait for this one's end
-	Node      string     // where the holder of the replicated lease is connected
-	Instance  string     // which of the holder's processes it is
-	Leased    int64      // since when
+	Approvals []Approval // for a check task: the agent being checked, which may not run it
+	Waits     []TaskID   // dependencies not yet known to have finished
+	Watchers  []TaskID   // tasks that depend on this one
+	Node      string     // node that the holder of the replicated lease is connected to
+	Instance  string     // the holder's process
+	Leased    int64      // grant time of the lease
 	Role      Role
-	Of        TaskID // verify, rollback: the task it is about
-	Verify    TaskID // the newest task that verifies this one
-	Rollback  TaskID // the newest task that undoes this one
-	Check     TaskID // the newest task that judges this one's result
-	Checks    []Hook // that judge it after that
-	Saga      TaskID // the saga this is a step of
+	Of        TaskID // for a hook task: the original task
+	Verify    TaskID // latest verify task
+	Rollback  TaskID // latest rollback task
+	Check     TaskID // latest check task
+	Checks    []Hook // checks still to run after Check
+	Saga      TaskID // the saga that is rolling this task back
 	Steps     []TaskID
-	Next      uint32 // saga: the step being undone
-	Rounds    uint32 // hooks made so far
-	Asked     bool   // verify was asked in the present doubt
-	Cancel    bool   // someone cancelled it while it ran: not done means cancelled
-	Undo      bool   // roll it back when it completes
-	Stuck     bool   // its rollback failed: listed until someone settles it
+	Next      uint32 // for a saga: index of the current step
+	Rounds    uint32 // number of hook tasks created
+	Asked     bool   // verification of the current unknown outcome has started
+	Cancel    bool   // cancelled while running; do not retry if the effect did not happen
+	Undo      bool   // roll back on completion
+	Stuck     bool   // the rollback failed and awaits manual resolution
 	Saved     Saved
-	Snapshot  []byte // attached by the holder, in place of the terms'
+	Snapshot  []byte // attached by the holder; overrides Terms.Snapshot
 
-	Handoffs   []Handoff // the newest last
-	HeldMillis int64     // a person's lease lasts so long; 0: as the task says
+	Handoffs   []Handoff // oldest first
+	HeldMillis int64     // lease duration for a person; 0: the task's own
 	Inquiry    Inquiry   // set while the outcome is unknown
 }
 
@@ -191,12 +191,11 @@ const (
 	txnFlagsEnd
 )
 
-// append writes the encoding of rows: version u8, role u8, flags u8, terms,
-// approvals (count, text and time each), waits, watchers (count and 16 bytes
-// each), node, instance, leased at, of, verify, rollback, saga (16 bytes
-// each), steps, next, rounds, saved (version, epoch, agent, time, state),
-// snapshot, in version 2 the handoffs, and in version 3 the check (16 bytes), those
-// that follow (hooks), and the handoffs if there are any.
+// append appends the row encoding: version u8, role u8, flags u8, terms, approvals (count, then
+// name and time), waits and watchers (count, then 16 bytes each), node, instance, leased at, of,
+// verify, rollback and saga (16 bytes each), steps, next, rounds, saved (version, epoch, agent,
+// time, state), snapshot, and the inquiry if flagged. Version 2 adds the handoffs. Version 3 adds
+// the check (16 bytes), the remaining checks and any handoffs.
 func (x *Txn) append(dst []byte) []byte {
 	var flags uint8
 	for i, on := range []bool{x.Asked, x.Cancel, x.Undo, x.Stuck, x.Inquiry != Inquiry{}} {
@@ -237,7 +236,7 @@ func (x *Txn) append(dst []byte) []byte {
 	return dst
 }
 
-// decodeTxn reads the encoding that fills b; nothing of b is kept.
+// decodeTxn decodes b, which must hold exactly one Txn. The result does not alias b.
 func decodeTxn(b []byte) (*Txn, error) {
 	r := newReader(b)
 	x := new(Txn)
@@ -285,7 +284,7 @@ func decodeTxn(b []byte) (*Txn, error) {
 	return x, nil
 }
 
-// copy is the transaction for a caller: what Apply may change is its own.
+// copy returns a copy that later calls to Apply do not modify.
 func (x *Txn) copy() *Txn {
 	if x == nil {
 		return nil

@@ -2,7 +2,7 @@ package ledger
 
 import "slices"
 
-// verbs are all that records have.
+// verbs lists every audit record verb.
 var verbs = []string{
 	VerbSubmit, VerbComplete, VerbFail, VerbExpire, VerbDue, VerbTimeout, VerbCancel, VerbRetry, VerbDeclare,
 	VerbLease, VerbRelease, VerbStolen, VerbApprove, VerbReject, VerbHold, VerbResolve, VerbDoubt,
@@ -21,5 +21,5 @@ var verbs = []string{
 	VerbBlueprintPut, VerbBlueprintRemove, VerbRestorePoint,
 }
 
-// KnownVerb says whether there are records with a verb.
+// KnownVerb reports whether verb is a valid audit record verb.
 func KnownVerb(verb string) bool { return slices.Contains(verbs, verb) }

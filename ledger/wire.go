@@ -8,12 +8,12 @@ import (
 	"unicode/utf8"
 )
 
-// The primitives of every encoding here. A number is an unsigned varint
-// (LEB128, at most 10 bytes) in its shortest form; a signed number is zigzag
-// coded first; text and byte strings are their length as a number and their
-// bytes. Each value has exactly one encoding, and anything else is refused.
+// This file defines the encoding primitives. A number is an unsigned varint (LEB128, at most 10
+// bytes) in its shortest form. A signed number is zigzag-encoded first. Text and byte strings are
+// prefixed with their length as a number. Each value has exactly one encoding, and decoders reject
+// any other.
 
-// ErrMalformed wraps what a decoder refuses.
+// ErrMalformed is wrapped by all decoding errors.
 var ErrMalformed = errors.New("malformed")
 
 func appendUint(dst []byte, v uint64) []byte { return binary.AppendUvarint(dst, v) }
@@ -35,15 +35,14 @@ func appendHash(dst []byte, h *[32]byte) []byte {
 	return append(append(dst, 32), h[:]...)
 }
 
-// reader takes values off b, one after the other. It keeps its first failure, so callers
-// check once, at the end. It counts its place and does not shorten b: storing a pointer
-// for each value was a third of what decoding cost.
+// reader decodes values from b in sequence. It keeps the first error, so callers check once at the
+// end. It advances an offset instead of reslicing b, which avoids a costly pointer write per value.
 type reader struct {
 	b     []byte
 	at    int
 	err   error
-	alias bool   // byte strings may point into b
-	names *names // where text is interned; nil: copied
+	alias bool   // byte strings may alias b
+	names *names // interns strings; nil: strings are copied
 }
 
 func newReader(b []byte) reader { return reader{b: b} }
@@ -55,7 +54,7 @@ func (r *reader) fail(what string) {
 	r.at = len(r.b)
 }
 
-// rest is what was not read yet.
+// rest returns the unread bytes.
 func (r *reader) rest() []byte { return r.b[r.at:] }
 
 func (r *reader) u8() uint8 {
@@ -76,7 +75,7 @@ func (r *reader) bool() bool {
 }
 
 func (r *reader) uint() uint64 {
-	if at := r.at; at < len(r.b) && r.b[at] < 0x80 { // the common case, without a call
+	if at := r.at; at < len(r.b) && r.b[at] < 0x80 { // fast path for one-byte values
 		r.at = at + 1
 		return uint64(r.b[at])
 	}
@@ -119,7 +118,7 @@ func (r *reader) fixed(dst []byte) {
 	r.at += copy(dst, r.b[r.at:])
 }
 
-// view is a byte string inside b.
+// view reads a byte string that aliases b.
 func (r *reader) view() []byte {
 	n := r.uint()
 	if n > uint64(len(r.b)-r.at) {
@@ -131,7 +130,7 @@ func (r *reader) view() []byte {
 	return r.b[from:r.at:r.at]
 }
 
-// bytes is a byte string, nil when empty.
+// bytes reads a byte string. It returns nil for an empty one.
 func (r *reader) bytes() []byte {
 	v := r.view()
 	if len(v) == 0 {
@@ -143,10 +142,10 @@ func (r *reader) bytes() []byte {
 	return append([]byte(nil), v...)
 }
 
-// text reads a string that hardly ever comes again, so it is not interned.
+// text reads a string without interning it, for values that rarely repeat.
 func (r *reader) text() string { return string(r.view()) }
 
-// string reads a name, and interns it if the reader has names.
+// string reads a string, and interns it if r.names is set.
 func (r *reader) string() string {
 	v := r.view()
 	if r.names != nil {
@@ -168,7 +167,7 @@ func (r *reader) hash(h *[32]byte) {
 	}
 }
 
-// count reads how many items follow, each at least min bytes long.
+// count reads an item count and checks that so many items of at least min bytes fit in the input.
 func (r *reader) count(min int) int {
 	n := r.uint()
 	if n > uint64((len(r.b)-r.at)/min) {
@@ -178,7 +177,7 @@ func (r *reader) count(min int) int {
 	return int(n)
 }
 
-// end fails unless everything was read.
+// end returns the first error, or an error if any bytes are unread.
 func (r *reader) end() error {
 	if r.err == nil && r.at != len(r.b) {
 		r.fail("trailing bytes")
@@ -220,7 +219,7 @@ func clone(b []byte) []byte {
 	return append([]byte(nil), b...)
 }
 
-// digest of nothing is nothing.
+// digest returns the SHA-256 of b, or zero if b is empty.
 func digest(b []byte) [32]byte {
 	if len(b) == 0 {
 		return [32]byte{}
@@ -228,7 +227,7 @@ func digest(b []byte) [32]byte {
 	return sha256.Sum256(b)
 }
 
-// cut keeps the beginning of s, at most limit bytes of whole characters.
+// cut truncates s to at most limit bytes, at a UTF-8 character boundary.
 func cut(s string, limit int) string {
 	if len(s) <= limit {
 		return s

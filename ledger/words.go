@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// State is where a task stands. Numbers are part of the codec: they never
-// change. Assigned and running are told apart by the shard leader's leases
-// only: the ledger keeps such tasks in ready.
+// State is a task's life cycle state. The values are part of the encoding and must not change. The
+// ledger never stores StateAssigned. A task whose lease exists only in the shard leader's memory
+// stays in StateReady.
 type State uint8
 
 // The states.
@@ -31,8 +31,8 @@ const (
 // NumStates bounds arrays indexed by State; index 0 is unused.
 const NumStates = int(stateEnd)
 
-// stateNames: name, L5 name (Coordination Protocol), L7 name (Transaction
-// Protocol).
+// stateNames holds each state's Quorate name, L5 (Coordination Protocol) name and L7 (Transaction
+// Protocol) name.
 var stateNames = [NumStates][3]string{
 	StateSubmitted:        {"submitted", "SUBMITTED", "INTENDED"},
 	StateAwaitingApproval: {"awaiting_approval", "SUBMITTED", "INTENDED"},
@@ -48,13 +48,13 @@ var stateNames = [NumStates][3]string{
 	StateRolledBack:       {"rolled_back", "FAILED", "ROLLED_BACK"},
 }
 
-// String is the state's name; empty for a number that is no state.
+// String returns the state's name, or "" for an invalid state.
 func (s State) String() string { return s.name(0) }
 
-// L5 is the state in the Coordination Protocol's words.
+// L5 returns the state's name in the Coordination Protocol.
 func (s State) L5() string { return s.name(1) }
 
-// L7 is the state in the Transaction Protocol's words.
+// L7 returns the state's name in the Transaction Protocol.
 func (s State) L7() string { return s.name(2) }
 
 func (s State) name(i int) string {
@@ -64,12 +64,13 @@ func (s State) name(i int) string {
 	return stateNames[s][i]
 }
 
-// Terminal says that nothing but a retry leaves the state.
+// Terminal reports whether the task has finished. Only a retry, rollback or manual resolution
+// leaves a terminal state.
 func (s State) Terminal() bool {
 	return s >= StateCompleted && s <= StateTimedOut || s == StateRolledBack
 }
 
-// ParseState reads a state's name.
+// ParseState parses a state name.
 func ParseState(name string) (State, error) {
 	for s := StateSubmitted; s < stateEnd; s++ {
 		if means(name, s.String()) {
@@ -94,13 +95,14 @@ var priorityNames = []string{"low", "normal", "high", "critical"}
 
 func (p Priority) String() string { return word(priorityNames, uint8(p)) }
 
-// ParsePriority reads a priority's name.
+// ParsePriority parses a priority name.
 func ParsePriority(name string) (Priority, error) {
 	i, err := parseWord("priority", priorityNames, name)
 	return Priority(i), err
 }
 
-// Guarantee says what happens to a task whose agent disappears.
+// Guarantee is a task's delivery guarantee. It determines what happens if the task's agent
+// disappears.
 type Guarantee uint8
 
 // The guarantees.
@@ -115,7 +117,7 @@ var guaranteeAliases = []string{"", "atp-1", "atp-2", "atp-3"}
 
 func (g Guarantee) String() string { return word(guaranteeNames, uint8(g)) }
 
-// ParseGuarantee reads a guarantee's name or its Transaction Protocol alias.
+// ParseGuarantee parses a guarantee name or its Transaction Protocol alias.
 func ParseGuarantee(name string) (Guarantee, error) {
 	i, err := parseWord("guarantee", guaranteeNames[1:], name)
 	if err != nil {
@@ -131,7 +133,7 @@ func ParseGuarantee(name string) (Guarantee, error) {
 // Backoff is how the delay between attempts grows.
 type Backoff uint8
 
-// The backoffs.
+// The backoff strategies.
 const (
 	BackoffExponential Backoff = iota
 	BackoffLinear
@@ -142,18 +144,18 @@ var backoffNames = []string{"exponential", "linear", "fixed"}
 
 func (b Backoff) String() string { return word(backoffNames, uint8(b)) }
 
-// ParseBackoff reads a backoff's name.
+// ParseBackoff parses a backoff name.
 func ParseBackoff(name string) (Backoff, error) {
 	i, err := parseWord("backoff", backoffNames, name)
 	return Backoff(i), err
 }
 
-// Reason is why a lease ended without its holder.
+// Reason explains why a lease ended without a report from its holder.
 type Reason uint8
 
 // The reasons.
 const (
-	ReasonLeaseExpired   Reason = iota // the lease's time ran out
+	ReasonLeaseExpired   Reason = iota // the lease was not renewed in time
 	ReasonAgentLost                    // the holder closed its connection or deregistered
 	ReasonAgentSilent                  // ended early while the holder may still be running; since format 3
 	ReasonAttemptTimeout               // the attempt exceeded [Terms.AttemptMillis]; since format 3
@@ -163,14 +165,14 @@ var reasonNames = []string{"lease_expired", "agent_lost", "agent_silent", "attem
 
 func (r Reason) String() string { return word(reasonNames, uint8(r)) }
 
-// Resolution is what a human says of a task in doubt.
+// Resolution is a person's ruling on a task with an unknown outcome.
 type Resolution uint8
 
 // The resolutions.
 const (
 	ResolveCompleted  Resolution = iota + 1 // the effect happened
-	ResolveNotDone                          // it did not
-	ResolveRolledBack                       // it was undone
+	ResolveNotDone                          // the effect did not happen
+	ResolveRolledBack                       // the effect was undone
 	resolutionEnd
 )
 
@@ -178,7 +180,7 @@ var resolutionNames = []string{"", "completed", "not-done", "rolled-back"}
 
 func (r Resolution) String() string { return word(resolutionNames, uint8(r)) }
 
-// ParseResolution reads a resolution's name.
+// ParseResolution parses a resolution name.
 func ParseResolution(name string) (Resolution, error) {
 	i, err := parseWord("resolution", resolutionNames[1:], name)
 	return Resolution(i + 1), err
@@ -191,8 +193,8 @@ func (r Role) String() string { return word(roleNames, uint8(r)) }
 // AgentStatus is the state of an agent.
 type AgentStatus uint8
 
-// The agent states. AgentGone is said of an agent that was deregistered; none is
-// kept in it.
+// The agent states. AgentGone appears only in the event for a deregistered agent and is never
+// stored.
 const (
 	AgentHealthy AgentStatus = iota + 1
 	AgentDraining
@@ -205,8 +207,8 @@ var agentStatusNames = []string{"", "healthy", "draining", "unresponsive", "offl
 
 func (s AgentStatus) String() string { return word(agentStatusNames, uint8(s)) }
 
-// Code is what became of a command: OK, or why it was refused. Numbers are
-// part of the codec: they never change.
+// Code is a command's result: OK or the reason for its rejection. The values are part of the
+// encoding and must not change.
 type Code uint8
 
 // The codes.
@@ -214,39 +216,39 @@ const (
 	OK                 Code = iota
 	KeyReused               // the idempotency key belongs to another request
 	NotFound                // no such task or agent
-	StaleLease              // the epoch is over
-	BadState                // not possible in the state the task is in
-	NotDue                  // nothing to do (yet): the clock, the epoch or the task has moved
-	Invalid                 // malformed whatever the state; Detail says what
-	Exists                  // the ID, or the cluster, is there already
-	NodeIDTaken             // the node ID belongs to another raft identity
-	NodeRemoved             // that raft identity was removed and never returns
-	NotYetSupported         // a later version does this
-	InProgress              // another holder performs it
-	DigestMismatch          // another request than the one the task was declared with
-	SelfApproval            // who asks for it, or performs it, may not approve it
-	AlreadyApproved         // one person approves once
-	NotApprover             // not one of those who may approve it
+	StaleLease              // the lease with this epoch has ended
+	BadState                // not allowed in the current state
+	NotDue                  // no effect: the command is early or out of date
+	Invalid                 // invalid in any state; see Detail
+	Exists                  // the ID or the cluster already exists
+	NodeIDTaken             // the node ID belongs to another raft ID
+	NodeRemoved             // the raft ID was permanently removed
+	NotYetSupported         // this command does not support the feature
+	InProgress              // another holder is running the task
+	DigestMismatch          // the digest does not match the task's request
+	SelfApproval            // the submitter or the agent cannot also be an approver
+	AlreadyApproved         // this person has already approved
+	NotApprover             // the caller is not an allowed approver
 	DeadlinePassed          // the task's deadline has passed
-	Irreversible            // no compensation was declared
-	ResultDiffers           // confirmed before, with another result
-	CheckpointStale         // a newer task checkpoint is there
+	Irreversible            // the task declares no rollback
+	ResultDiffers           // already completed with a different result
+	CheckpointStale         // a newer task checkpoint exists
 	DependencyMissing       // a task named in after does not exist
 	NotAdmitted             // the node was not admitted to the cluster
-	MembersBusy             // another node is leaving, or too many are about to come
-	LastMembers             // too few nodes would be left
-	ComplianceRefused       // a rule of a pack that binds the fleet is violated
-	TooManyDependents       // as many tasks as may be wait for that one
+	MembersBusy             // another node is leaving, or too many joins are pending
+	LastMembers             // too few nodes would remain
+	ComplianceRefused       // the request violates a rule pack bound to the fleet
+	TooManyDependents       // the dependency has the maximum number of dependents
 	UpgradeNotFinished      // the shard's format is older than this command
-	HandoffOpen             // the task is offered already; Detail says in which handoff
-	HandoffOver             // the offer is not open any more
-	NotReceiver             // the offer is another's to answer
-	InLine                  // the reservation waits for its turn
-	Reserved                // others hold what it asks for, and it does not wait
-	CircularWait            // it would wait for one who waits for what its owner holds
-	ReservationsFull        // the shard has as many as it may
-	MailboxFull             // as many messages as may be wait for the receiver
-	NotJudged               // the result has to pass the task's gate: see Judged
+	HandoffOpen             // the task already has an open offer; Detail has its ID
+	HandoffOver             // the offer is no longer open
+	NotReceiver             // the offer is addressed to someone else
+	InLine                  // the reservation is queued
+	Reserved                // another owner holds the resource, and Reserve.Now is set
+	CircularWait            // waiting would deadlock
+	ReservationsFull        // the shard has the maximum number of reservations
+	MailboxFull             // a mailbox, document or outlet limit was reached
+	NotJudged               // the result must pass the task's gate; see Judged
 	NotVerifier             // the task names another person as its verifier; Detail has the name
 
 	codeEnd
@@ -261,7 +263,7 @@ var codeNames = []string{"ok", "idempotency_key_reused", "not_found", "stale_lea
 	"in_line", "reserved", "circular_wait", "too_many_reservations", "mailbox_full", "not_judged",
 	"not_the_verifier"}
 
-// String is the stable name used in errors and records.
+// String returns the stable name used in errors and records.
 func (c Code) String() string { return word(codeNames, uint8(c)) }
 
 func word(names []string, i uint8) string {
@@ -280,7 +282,8 @@ func parseWord(what string, names []string, name string) (int, error) {
 	return 0, fmt.Errorf("ledger: no %s %q", what, name)
 }
 
-// means says that somebody wrote a word, perhaps as High or Timed-out.
+// means reports whether written matches word, ignoring case, surrounding space and the difference
+// between - and _.
 func means(written, word string) bool {
 	return written == word || strings.EqualFold(strings.ReplaceAll(strings.TrimSpace(written), "-", "_"), strings.ReplaceAll(word, "-", "_"))
 }

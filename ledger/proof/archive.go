@@ -11,17 +11,15 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// ArchiveFormat is the name in the first line of an archive.
+// ArchiveFormat is the format name in an archive's header.
 const (
 	ArchiveFormat  = "quorate-audit-archive"
 	archiveVersion = 1
 )
 
-// ArchiveHeader is the first line of an archive: the records First to Last of
-// one shard, which journals may lack from then on. Behind it come the lines
-// that an export would have of them. Path proves that the shard's log of Last
-// records is the beginning of that of Size, which a checkpoint signs (RFC
-// 6962, section 2.1.2).
+// ArchiveHeader is the first line of an archive. The archive holds records First to Last of one
+// shard, in the line format of an export, so that journals can delete them. Path is the consistency
+// proof (RFC 6962, section 2.1.2) from Last records to the Size records that a checkpoint signs.
 type ArchiveHeader struct {
 	Format    string   `json:"format"`
 	Version   int      `json:"version"`
@@ -34,7 +32,8 @@ type ArchiveHeader struct {
 	Path      []string `json:"path"`
 }
 
-// NewArchiveHeader begins an archive of the records behind before, up to last.
+// NewArchiveHeader returns the header of an archive that ends at record last. before is the tree of
+// the records that precede the archive.
 func NewArchiveHeader(c *Checkpoint, before *Tree, last uint64, head Head, path tlog.TreeProof) ArchiveHeader {
 	h := ArchiveHeader{Format: ArchiveFormat, Version: archiveVersion, ClusterID: hex.EncodeToString(c.Cluster[:]), Shard: head.Shard,
 		First: before.Size + 1, Last: last, Frontier: []string{}, Size: head.Size, Path: []string{}}
@@ -47,7 +46,7 @@ func NewArchiveHeader(c *Checkpoint, before *Tree, last uint64, head Head, path 
 	return h
 }
 
-// Append writes the header's line.
+// Append appends the header line to dst.
 func (h *ArchiveHeader) Append(dst []byte) []byte {
 	b, err := json.Marshal(h)
 	if err != nil {
@@ -60,10 +59,9 @@ func (h *ArchiveHeader) section() Section {
 	return Section{Shard: h.Shard, First: h.First, Size: h.Last, Frontier: h.Frontier}
 }
 
-// VerifyArchive reads an archive, unpacked, and checks every byte of it
-// against the checkpoint that belongs to it, whose signatures were checked
-// ([Open]). Its report has one section. The error is a *Fault, or what
-// reading r failed with.
+// VerifyArchive reads a decompressed archive and checks every byte against its checkpoint. The
+// caller must first verify the checkpoint's signatures with [Open]. The report has one section. The
+// error is a *Fault or a read error.
 func VerifyArchive(r io.Reader, c *Checkpoint) (Report, error) {
 	v := verifier{in: bufio.NewReaderSize(r, 64<<10), c: c}
 	err := v.archive()
@@ -81,11 +79,11 @@ func (v *verifier) archive() error {
 	_, whole := s.tree()
 	switch {
 	case h.ClusterID != hex.EncodeToString(v.c.Cluster[:]):
-		return v.fault(Foreign, 0, "the archive is of cluster %s, the checkpoint of %x", h.ClusterID, v.c.Cluster)
+		return v.fault(Foreign, 0, "the archive is from cluster %s, but the checkpoint is from cluster %x", h.ClusterID, v.c.Cluster)
 	case !ok || !whole || perr != nil || h.First > h.Last || h.Last > h.Size:
-		return v.fault(Altered, 0, "what the header says of shard %d", h.Shard)
+		return v.fault(Altered, 0, "the header is invalid for shard %d", h.Shard)
 	case h.Size != head.Size:
-		return v.fault(Foreign, 0, "the archive's proof is to %d records of shard %d, the checkpoint has %d: take the one that belongs to it", h.Size, h.Shard, head.Size)
+		return v.fault(Foreign, 0, "the archive's proof is for %d records of shard %d, but the checkpoint has %d; use the archive's own checkpoint", h.Size, h.Shard, head.Size)
 	}
 	v.header.Shards = []Section{s}
 	v.report.Cluster, v.report.Shards = h.ClusterID, v.header.Shards
@@ -94,7 +92,7 @@ func (v *verifier) archive() error {
 	}
 	root := v.lines.Tree.Root()
 	if h.Last == head.Size && (root != head.Root || len(path) > 0) || h.Last < head.Size && tlog.CheckTree(path, int64(head.Size), head.Root, int64(h.Last), root) != nil {
-		return v.fault(Altered, v.last+1, "records %d to %d are not the ones the checkpoint signs, or the header's frontier or path is altered", h.First, h.Last)
+		return v.fault(Altered, v.last+1, "records %d to %d do not match the checkpoint, or the header's frontier or path was altered", h.First, h.Last)
 	}
 	v.at++
 	return v.end()
@@ -109,12 +107,13 @@ func (v *verifier) archiveHeader() (h ArchiveHeader, err error) {
 		return h, err
 	}
 	if json.Unmarshal(b, &h) != nil || h.Format != ArchiveFormat || h.Version != archiveVersion || !bytes.Equal(h.Append(nil), b) {
-		return h, v.fault(Altered, 0, "the first line is not the header of an audit archive, version %d", archiveVersion)
+		return h, v.fault(Altered, 0, "the first line is not a version %d audit archive header", archiveVersion)
 	}
 	return h, nil
 }
 
-// Tree is that of the records before the archive's first.
+// Tree returns the tree of the records that precede the archive, and whether the header describes a
+// valid one.
 func (h *ArchiveHeader) Tree() (Tree, bool) {
 	s := h.section()
 	return s.tree()

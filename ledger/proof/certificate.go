@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// Certificate is what an audit record says of an agent that was certified.
+// Certificate is an agent certification, as stated in an audit record.
 type Certificate struct {
 	Agent     string
 	Tier      string
@@ -20,7 +20,7 @@ type Certificate struct {
 	EndMillis int64
 }
 
-// CertificateOf reads a record of a certificate; false: it is about something else.
+// CertificateOf extracts the certificate from a record. It returns false for other kinds of record.
 func CertificateOf(r *ledger.Record) (c Certificate, ok bool) {
 	if r.Verb != ledger.VerbCertify {
 		return c, false
@@ -33,11 +33,11 @@ func CertificateOf(r *ledger.Record) (c Certificate, ok bool) {
 	return c, true
 }
 
-// ErrForeign says that none of the known keys signed a checkpoint.
+// ErrForeign means that no known key signed a checkpoint.
 var ErrForeign = errors.New("no known key signed it")
 
-// Claimed is what a record's proof says of itself before anything of it is verified: the
-// cluster that it is of, and whether it is a certificate.
+// Claimed returns the cluster ID in a record proof and reports whether the record is a certificate.
+// It does not verify the proof.
 func Claimed(b []byte) (cluster string, certificate bool) {
 	var p RecordProof
 	if json.Unmarshal(b, &p) != nil {

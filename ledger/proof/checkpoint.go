@@ -12,38 +12,37 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// Head is how far a shard's log reaches, and the root over it.
+// Head is the size and Merkle root of a shard's audit log.
 type Head struct {
 	Shard uint32
 	Size  uint64
 	Root  tlog.Hash
 }
 
-// Checkpoint is one audit checkpoint: the heads of all shards of a cluster,
-// ascending by shard. As text it is the body of a signed note:
+// Checkpoint is an audit checkpoint: the heads of all of a cluster's shards, sorted by
+// shard. Its text form is the body of a signed note:
 //
 //	quorate audit checkpoint 2
 //	quorate/CLUSTER/audit            the log's name; CLUSTER is the cluster ID, 32 hex digits
-//	time MILLISECONDS                since the Unix epoch, as the signing node saw it
-//	shard NUMBER SIZE ROOT           one line a shard, ROOT in base64
+//	time MILLISECONDS                Unix time on the signing node
+//	shard NUMBER SIZE ROOT           one line per shard, ROOT in base64
 //
-// Version 1 began with three lines that look like a tlog-checkpoint's (C2SP), and
-// are none: FORMAT.md has it. What was signed so is read for ever.
+// Version 1 has a different header and remains supported; see FORMAT.md.
 type Checkpoint struct {
-	Version    int // 2; 0 is version 1
+	Version    int // 2, or 0 for version 1
 	Cluster    [16]byte
 	TimeMillis int64
 	Shards     []Head
 }
 
-// MaxCheckpointBytes bounds a signed checkpoint: 1024 shards of 80 bytes and
-// as many signatures of 150.
+// MaxCheckpointBytes limits a signed checkpoint. It fits 1024 shard lines of 80 bytes and 1024
+// signatures of 150 bytes.
 const MaxCheckpointBytes = 1024 * 256
 
-// ErrCheckpoint wraps what is wrong with the text of a checkpoint.
+// ErrCheckpoint is wrapped by errors about malformed checkpoint text.
 var ErrCheckpoint = errors.New("not an audit checkpoint")
 
-// Origin names the log of a cluster.
+// Origin returns the name of a cluster's audit log.
 func Origin(cluster [16]byte) string { return fmt.Sprintf("quorate/%x/audit", cluster) }
 
 func (h *Head) line() string {
@@ -53,7 +52,7 @@ func (h *Head) line() string {
 // begin2 is the first line of version 2.
 const begin2 = "quorate audit checkpoint 2\n"
 
-// Text is what is signed.
+// Text returns the text that nodes sign.
 func (c *Checkpoint) Text() string {
 	var top Tree
 	var size uint64
@@ -71,42 +70,42 @@ func (c *Checkpoint) Text() string {
 	return fmt.Sprintf("%s\n%d\n%s\ntime %d\n%s", Origin(c.Cluster), size, base64.StdEncoding.EncodeToString(root[:]), c.TimeMillis, lines.String())
 }
 
-// ParseCheckpoint reads the text, without its signatures. There is one text
-// to a checkpoint: any other is refused.
+// ParseCheckpoint parses checkpoint text without signatures. It accepts only the canonical form
+// that [Checkpoint.Text] returns.
 func ParseCheckpoint(text string) (Checkpoint, error) {
 	var c Checkpoint
 	bad := func(line int, what string) (Checkpoint, error) {
 		return Checkpoint{}, fmt.Errorf("line %d: %s: %w", line, what, ErrCheckpoint)
 	}
 	lines := strings.Split(text, "\n")
-	of, at := 0, 3 // lines of the cluster and of the time
+	of, at := 0, 3 // indexes of the origin line and the time line
 	if strings.HasPrefix(text, begin2) {
 		c.Version, of, at = 2, 1, 2
 	}
 	if len(lines) < at+2 || lines[len(lines)-1] != "" {
-		return bad(len(lines), "it is too short")
+		return bad(len(lines), "the text is too short")
 	}
 	var cluster []byte
 	if n, err := fmt.Sscanf(lines[of], "quorate/%x/audit", &cluster); n != 1 || err != nil || len(cluster) != len(c.Cluster) {
-		return bad(of+1, "not a cluster's audit log")
+		return bad(of+1, "expected quorate/CLUSTER/audit")
 	}
 	c.Cluster = [16]byte(cluster)
 	var err error
 	if t, ok := strings.CutPrefix(lines[at], "time "); !ok {
 		return bad(at+1, "the time is missing")
 	} else if c.TimeMillis, err = strconv.ParseInt(t, 10, 64); err != nil {
-		return bad(at+1, "not a time")
+		return bad(at+1, "invalid time")
 	}
 	for i, l := range lines[at+1 : len(lines)-1] {
 		f := strings.Split(l, " ")
 		if len(f) != 4 || f[0] != "shard" {
-			return bad(i+at+2, "not a shard's head")
+			return bad(i+at+2, "expected shard NUMBER SIZE ROOT")
 		}
 		shard, err1 := strconv.ParseUint(f[1], 10, 32)
 		size, err2 := strconv.ParseUint(f[2], 10, 63)
 		root, err3 := base64.StdEncoding.DecodeString(f[3])
 		if err1 != nil || err2 != nil || err3 != nil || len(root) != tlog.HashSize {
-			return bad(i+at+2, "not a shard's head")
+			return bad(i+at+2, "invalid shard number, size or root")
 		}
 		if n := len(c.Shards); n > 0 && c.Shards[n-1].Shard >= uint32(shard) {
 			return bad(i+at+2, "shards out of order")
@@ -114,12 +113,12 @@ func ParseCheckpoint(text string) (Checkpoint, error) {
 		c.Shards = append(c.Shards, Head{uint32(shard), size, tlog.Hash(root)})
 	}
 	if c.Text() != text {
-		return bad(2, "it is not written as what it says is")
+		return bad(2, "the text is not in canonical form")
 	}
 	return c, nil
 }
 
-// Head is a shard's.
+// Head returns the head of the given shard.
 func (c *Checkpoint) Head(shard uint32) (Head, bool) {
 	for _, h := range c.Shards {
 		if h.Shard == shard {
@@ -129,21 +128,21 @@ func (c *Checkpoint) Head(shard uint32) (Head, bool) {
 	return Head{}, false
 }
 
-// Signed is a checkpoint whose signatures were checked.
+// Signed is a checkpoint with verified signatures.
 type Signed struct {
 	Checkpoint
 	By []string // names of the known keys that signed it
 }
 
-// Open checks a signed checkpoint: each signature by one of the given keys
-// (note's text form: name+hash+key, after [Removed] if its node has left) must
-// be good, and need of them must be there; 0 means more than half of the keys
-// whose nodes have not left, by those alone.
+// Open verifies and parses a signed checkpoint. Each key has the signed-note form name+hash+key,
+// prefixed with [Removed] if its node has left the cluster. Every signature by one of these keys
+// must be valid, and there must be at least need of them. If need is 0, Open requires a majority of
+// the current nodes' keys and does not count removed nodes.
 func Open(signed []byte, keys []string, need int) (Signed, error) {
 	if len(signed) > MaxCheckpointBytes {
-		return Signed{}, fmt.Errorf("%d bytes, at most %d: %w", len(signed), MaxCheckpointBytes, ErrCheckpoint)
+		return Signed{}, fmt.Errorf("%d bytes exceeds the limit of %d: %w", len(signed), MaxCheckpointBytes, ErrCheckpoint)
 	}
-	signed = bytes.ReplaceAll(signed, []byte("\r\n"), []byte("\n")) // no text that was signed has a carriage return
+	signed = bytes.ReplaceAll(signed, []byte("\r\n"), []byte("\n")) // signed text never contains a carriage return
 	type identity struct {
 		name string
 		hash uint32
@@ -172,7 +171,7 @@ func Open(signed []byte, keys []string, need int) (Signed, error) {
 		err = fmt.Errorf("%w: %w", ErrForeign, err)
 	}
 	if err != nil {
-		return Signed{}, fmt.Errorf("checkpoint: it is altered, or no known key signed it: %w", err)
+		return Signed{}, fmt.Errorf("checkpoint: it was altered, or no known key signed it: %w", err)
 	}
 	c, err := ParseCheckpoint(n.Text)
 	if err != nil {
@@ -182,7 +181,7 @@ func Open(signed []byte, keys []string, need int) (Signed, error) {
 	signers := 0
 	for _, sig := range n.Sigs {
 		if raw, err := base64.StdEncoding.DecodeString(sig.Base64); err != nil || base64.StdEncoding.EncodeToString(raw) != sig.Base64 {
-			return Signed{}, fmt.Errorf("checkpoint: the signature by %s is not in its one form: %w", sig.Name, ErrCheckpoint)
+			return Signed{}, fmt.Errorf("checkpoint: the signature by %s is not canonical base64: %w", sig.Name, ErrCheckpoint)
 		}
 		s.By = append(s.By, sig.Name)
 		if counts[identity{sig.Name, sig.Hash}] {
@@ -190,17 +189,17 @@ func Open(signed []byte, keys []string, need int) (Signed, error) {
 		}
 	}
 	if signers < need {
-		return s, fmt.Errorf("checkpoint: signed by %s: %d of the %d keys that count, %d are needed (keys of removed nodes count only towards a number of signatures that is asked for)",
+		return s, fmt.Errorf("checkpoint: signed by %s: %d of %d eligible keys, but %d are needed (keys of removed nodes count only if you set the required number of signatures)",
 			strings.Join(s.By, ", "), signers, known, need)
 	}
 	return s, nil
 }
 
-// Removed stands before the key of a node that has left.
+// Removed is the prefix for the key of a node that has left the cluster.
 const Removed = "# removed: "
 
-// ReadKeys reads the keys of checkpoints, a line each, as Open takes them, and
-// says how many of them are of nodes that are still there.
+// ReadKeys parses one key per line into the form that [Open] takes. current is the number of keys
+// whose nodes have not been removed.
 func ReadKeys(text string) (keys []string, current int) {
 	for _, l := range strings.Split(text, "\n") {
 		l = strings.TrimSpace(l)

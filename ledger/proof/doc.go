@@ -1,16 +1,17 @@
-// Package proof is the audit log as a stranger sees it: what is signed, what
-// is exported, and how both are verified without the cluster.
+// Package proof defines the signed and exported forms of the audit log, and verifies them without
+// access to the cluster.
 //
-// FORMAT.md describes every byte; testdata has records, hashes, proofs,
-// checkpoints and keys to check another implementation against, and
-// verify.py is one, in Python's standard library.
+// FORMAT.md specifies the formats. The testdata directory has test vectors for other
+// implementations, and verify.py is an independent verifier that uses only Python's standard
+// library.
 //
-// Each shard's records are the leaves of a Merkle tree (RFC 6962, SHA-256). A
-// [Checkpoint] states the size and root of all of them and is signed by nodes.
-// An export has the records a checkpoint covers, a line each; [Verify] reads
-// it in constant memory and names the first fault. A [RecordProof] shows one
-// record. What was archived and deleted is represented by the peaks of its
-// tree, so that the rest stays verifiable; [VerifyArchive] reads the archive.
+// Each shard's records are the leaves of a Merkle tree (RFC 6962, SHA-256). Nodes sign a
+// [Checkpoint] with the size and root of every shard's tree. An export holds the records that a
+// checkpoint covers, one per line. [Verify] reads an export in constant memory and reports the
+// first fault. A [RecordProof] proves the inclusion of one record.
 //
-// The package is as pure as ledger: it reads no clock, file or network.
+// Archived records are represented by their subtree roots, so the remaining log stays verifiable.
+// [VerifyArchive] verifies an archive.
+//
+// Like package ledger, this package does not access the clock, files or the network.
 package proof

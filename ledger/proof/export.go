@@ -9,20 +9,20 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// ExportFormat is the name in an export's first line.
+// ExportFormat is the format name in an export's header.
 const (
 	ExportFormat  = "quorate-audit-export"
 	exportVersion = 1
-	// MilestoneEvery is after how many records of a shard an export states
-	// the root so far: what was altered is found within as many.
+	// MilestoneEvery is the number of records between intermediate roots in an export. It bounds
+	// how precisely an alteration can be located.
 	MilestoneEvery = 256
-	// MaxLineBytes bounds a line of an export: the canonical bytes in base64
-	// (4/3), and the words, where each byte may take six.
+	// MaxLineBytes limits a line of an export. A line holds the canonical bytes in base64 and the
+	// decoded fields, where JSON escaping can expand a byte to six.
 	MaxLineBytes = 8 * (ledger.MaxRecordBytes + 4<<10)
 )
 
-// Section says which records of a shard an export has: First to Size. What
-// was before First is in an archive; Frontier are the peaks of its tree.
+// Section describes one shard in an export, which holds its records First to Size. Earlier records
+// are archived, and Frontier holds their subtree roots.
 type Section struct {
 	Shard    uint32   `json:"shard"`
 	First    uint64   `json:"first"`
@@ -38,8 +38,8 @@ type Header struct {
 	Shards    []Section `json:"shards"`
 }
 
-// NewHeader begins an export of the records that a checkpoint covers; before
-// has, for shards that do not begin at record 1, the tree of what is gone.
+// NewHeader returns the header for an export of the records that c covers. For each shard that does
+// not start at record 1, before holds the tree of the archived records.
 func NewHeader(c *Checkpoint, before map[uint32]Tree) Header {
 	h := Header{Format: ExportFormat, Version: exportVersion, ClusterID: hex.EncodeToString(c.Cluster[:]), Shards: []Section{}}
 	for _, s := range c.Shards {
@@ -55,7 +55,7 @@ func NewHeader(c *Checkpoint, before map[uint32]Tree) Header {
 	return h
 }
 
-// Append writes the header's line.
+// Append appends the header line to dst.
 func (h *Header) Append(dst []byte) []byte {
 	b, err := json.Marshal(h)
 	if err != nil {
@@ -64,7 +64,7 @@ func (h *Header) Append(dst []byte) []byte {
 	return append(append(dst, b...), '\n')
 }
 
-// tree is the tree of what comes before the section.
+// tree returns the tree of the records that precede the section, and whether it is valid.
 func (s *Section) tree() (Tree, bool) {
 	t := Tree{Size: s.First - 1}
 	for _, p := range s.Frontier {
@@ -77,8 +77,8 @@ func (s *Section) tree() (Tree, bool) {
 	return t, s.First >= 1 && t.Size <= s.Size && t.valid()
 }
 
-// AppendMilestone writes the line that follows every MilestoneEvery-th record
-// of a shard: the root up to it.
+// AppendMilestone appends a line with the current root of t. An export has one after every
+// MilestoneEvery records of a shard.
 func AppendMilestone(dst []byte, shard uint32, t *Tree) []byte {
 	l := line{append(dst, `{"root":"`...)}
 	h := t.Root()
@@ -88,13 +88,13 @@ func AppendMilestone(dst []byte, shard uint32, t *Tree) []byte {
 	return append(l.b, '}', '\n')
 }
 
-// Lines writes the records of a shard with their milestones.
+// Lines encodes a shard's records and milestones as export lines.
 type Lines struct {
 	Shard uint32
-	Tree  Tree // of what was written, and what is before it
+	Tree  Tree // covers all records so far, including archived ones
 }
 
-// Append writes a record's lines.
+// Append appends a record's line, followed by a milestone if one is due.
 func (x *Lines) Append(dst, body []byte, r *ledger.Record) []byte {
 	dst = AppendLine(dst, body, r)
 	x.Tree.Append(Leaf(body))
@@ -104,26 +104,25 @@ func (x *Lines) Append(dst, body []byte, r *ledger.Record) []byte {
 	return dst
 }
 
-// RecordFormat and ConsistencyFormat are the names in the two kinds of proof.
+// RecordFormat and ConsistencyFormat are the format names of the two kinds of proof.
 const (
 	RecordFormat      = "quorate-audit-proof"
 	ConsistencyFormat = "quorate-audit-consistency"
 )
 
-// RecordProof shows that a record is in the log that a checkpoint signs:
-// the audit path of RFC 6962, section 2.1.1, from its leaf to the shard's
-// root, lowest first.
+// RecordProof proves that a record is in the log that a checkpoint signs. Path is the audit path
+// (RFC 6962, section 2.1.1) from the record's leaf up to the shard's root.
 type RecordProof struct {
 	Format     string          `json:"format"`
 	Version    int             `json:"version"`
-	Record     json.RawMessage `json:"record"` // its line of an export
+	Record     json.RawMessage `json:"record"` // the record's export line
 	Shard      uint32          `json:"shard"`
 	Size       uint64          `json:"size"`
 	Path       []string        `json:"path"`
 	Checkpoint string          `json:"checkpoint"`
 }
 
-// NewRecordProof puts a proof together.
+// NewRecordProof returns the inclusion proof for a record.
 func NewRecordProof(body []byte, r *ledger.Record, size uint64, path tlog.RecordProof, signed []byte) RecordProof {
 	l := AppendLine(nil, body, r)
 	p := RecordProof{Format: RecordFormat, Version: exportVersion, Record: l[:len(l)-1], Shard: r.Shard, Size: size, Path: []string{}, Checkpoint: string(signed)}
@@ -133,8 +132,8 @@ func NewRecordProof(body []byte, r *ledger.Record, size uint64, path tlog.Record
 	return p
 }
 
-// ConsistencyProof shows that the log of Size records begins with that of
-// From (RFC 6962, section 2.1.2).
+// ConsistencyProof proves that the log of From records is a prefix of the log of Size records (RFC
+// 6962, section 2.1.2).
 type ConsistencyProof struct {
 	Format   string   `json:"format"`
 	Version  int      `json:"version"`
@@ -146,7 +145,7 @@ type ConsistencyProof struct {
 	Path     []string `json:"path"`
 }
 
-// NewConsistencyProof puts a proof together.
+// NewConsistencyProof returns the consistency proof between two heads.
 func NewConsistencyProof(from, to Head, path tlog.TreeProof) ConsistencyProof {
 	p := ConsistencyProof{Format: ConsistencyFormat, Version: exportVersion, Shard: to.Shard, From: from.Size, FromRoot: hex.EncodeToString(from.Root[:]),
 		Size: to.Size, Root: hex.EncodeToString(to.Root[:]), Path: []string{}}
@@ -156,10 +155,10 @@ func NewConsistencyProof(from, to Head, path tlog.TreeProof) ConsistencyProof {
 	return p
 }
 
-// Check verifies it between two heads.
+// Check verifies the proof against two heads.
 func (p *ConsistencyProof) Check(from, to Head) error {
 	if from.Size == 0 {
-		return nil // everything begins with nothing
+		return nil // the empty log is a prefix of every log
 	}
 	path, err := parsePath(p.Path)
 	if err != nil {

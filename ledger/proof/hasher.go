@@ -11,20 +11,17 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// Hasher makes the hashes of a stored tree, for who makes very many one after
-// another: in 340 ns a record and its share of the nodes above, instead of the
-// 440 of [Leaf] and tlog.NodeHash (390 with a digest that is used again, and no
-// more than that). Package sha256 compresses, which takes 220 of them; but
-// messages are padded here, so that they go there in one piece, and then the
-// digest's state is the hash: no copy of it has to be finished.
+// Hasher computes Merkle tree hashes in bulk. It takes about 340 ns per record, including inner
+// nodes, compared with 440 ns for [Leaf] and tlog.NodeHash. It pads each message itself and reads
+// the hash from the marshaled SHA-256 state, which skips finalization.
 //
-// The package does not promise where the state has it. So a Hasher tries that
-// first, and calls sha256.Sum256 if something else comes out. Verifiers don't
-// use it. It is not for several goroutines at once.
+// Package sha256 does not guarantee the layout of that state. NewHasher therefore runs a self-test
+// and falls back to sha256.Sum256 if it fails. Verifiers do not use Hasher. It is not safe for
+// concurrent use.
 type Hasher struct {
-	digest digest // nil: the hash is not where it is looked for
+	digest digest // nil: the self-test failed
 	state  []byte
-	record [512]byte // 0, a record, padding
+	record [512]byte // leaf prefix 0x00, record, padding
 	pair   [2 * sha256.BlockSize]byte
 }
 
@@ -34,8 +31,8 @@ type digest interface {
 }
 
 const (
-	stateHash  = 4     // where a digest's state has it: behind its name
-	paddingMin = 1 + 8 // a bit, and the length
+	stateHash  = 4     // offset of the hash in the marshaled state
+	paddingMin = 1 + 8 // the 0x80 marker and the length
 	pairBytes  = 1 + 2*tlog.HashSize
 )
 
@@ -53,7 +50,7 @@ func NewHasher() *Hasher {
 	return h
 }
 
-// pad pads a message of n bytes, and returns it.
+// pad adds SHA-256 padding to the n-byte message in b and returns the padded message.
 func pad(b []byte, n int) []byte {
 	end := (n + paddingMin + sha256.BlockSize - 1) &^ (sha256.BlockSize - 1)
 	b[n] = 0x80
@@ -62,7 +59,7 @@ func pad(b []byte, n int) []byte {
 	return b[:end]
 }
 
-// leaf appends the hash of a record as a leaf to dst.
+// leaf appends a record's leaf hash to dst.
 func (h *Hasher) leaf(dst, body []byte) []byte {
 	if h.digest == nil || 1+len(body)+paddingMin > len(h.record) {
 		sum := ledger.LeafHash(body)
@@ -71,7 +68,7 @@ func (h *Hasher) leaf(dst, body []byte) []byte {
 	return h.sum(dst, pad(h.record[:], 1+copy(h.record[1:], body)))
 }
 
-// node appends the hash of two subtrees, given by theirs, to dst.
+// node appends the parent hash of two subtree hashes to dst.
 func (h *Hasher) node(dst, left, right []byte) []byte {
 	copy(h.pair[1:], left)
 	copy(h.pair[1+tlog.HashSize:], right)
@@ -85,6 +82,6 @@ func (h *Hasher) node(dst, left, right []byte) []byte {
 func (h *Hasher) sum(dst, padded []byte) []byte {
 	h.digest.Reset()
 	h.digest.Write(padded)
-	h.state, _ = h.digest.AppendBinary(h.state[:0]) // it did not fail before
+	h.state, _ = h.digest.AppendBinary(h.state[:0]) // succeeded in the self-test
 	return append(dst, h.state[stateHash:stateHash+tlog.HashSize]...)
 }

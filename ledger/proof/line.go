@@ -10,9 +10,9 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// AppendLine writes a record's line of an export, line feed included: what it
-// proves (canonical bytes and leaf hash) first, then the same in words. The
-// words follow from the bytes, so a line has one form.
+// AppendLine appends a record's export line, including the line feed. The line holds the canonical
+// bytes and the leaf hash, followed by the decoded fields. The canonical bytes determine the whole
+// line.
 func AppendLine(dst, body []byte, r *ledger.Record) []byte {
 	l := line{append(dst, `{"bytes":"`...)}
 	l.b = base64.StdEncoding.AppendEncode(l.b, body)
@@ -71,8 +71,7 @@ func AppendLine(dst, body []byte, r *ledger.Record) []byte {
 	return append(l.b, '}', '\n')
 }
 
-// line appends members of a JSON object; what is zero is left out unless it
-// always stands there.
+// line appends the members of a JSON object. It omits zero values unless always is set.
 type line struct{ b []byte }
 
 func (l *line) name(n string) {
@@ -113,9 +112,8 @@ func (l *line) time(name string, millis int64, always bool) {
 	}
 }
 
-// appendQuoted writes a JSON string: quote, backslash and what is below a
-// space escaped (as \", \\ and \u00xx), each byte that is not UTF-8 as \ufffd,
-// all else as it is.
+// appendQuoted appends a JSON string. It escapes quotes as \", backslashes as \\, control
+// characters as \u00xx and each invalid UTF-8 byte as \ufffd. All other bytes are copied unchanged.
 func appendQuoted(dst []byte, s string) []byte {
 	dst = append(dst, '"')
 	start := 0
@@ -151,9 +149,9 @@ func appendQuoted(dst []byte, s string) []byte {
 
 const hexDigits = "0123456789abcdef"
 
-// appendTime writes milliseconds since the Unix epoch as RFC 3339 in UTC with
-// three decimals. The date is Howard Hinnant's days_from_civil turned round
-// (chrono-Compatible Low-Level Date Algorithms).
+// appendTime appends Unix milliseconds as an RFC 3339 UTC time with three decimals. The date
+// calculation is the inverse of Howard Hinnant's days_from_civil (chrono-Compatible Low-Level Date
+// Algorithms).
 func appendTime(dst []byte, millis int64) []byte {
 	days, rest := millis/86_400_000, millis%86_400_000
 	if rest < 0 {

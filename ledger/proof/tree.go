@@ -10,15 +10,14 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// Tree is the right edge of a shard's Merkle tree (RFC 6962, section 2.1): the
-// roots of the perfect subtrees that its leaves make up, largest first. It is
-// all that is needed to go on and to give the root.
+// Tree is the right edge of a shard's Merkle tree (RFC 6962, section 2.1): the roots of its perfect
+// subtrees, largest first. This is enough to append leaves and compute the root.
 type Tree struct {
 	Size  uint64
-	Peaks []tlog.Hash // as many as Size has bits set
+	Peaks []tlog.Hash // one per set bit of Size
 }
 
-// EmptyRoot is the root of a tree without leaves: SHA-256 of nothing.
+// EmptyRoot is the root of an empty tree: the SHA-256 of the empty string.
 var EmptyRoot = tlog.Hash{0xe3, 0xb0, 0xc4, 0x42, 0x98, 0xfc, 0x1c, 0x14, 0x9a, 0xfb, 0xf4, 0xc8, 0x99, 0x6f, 0xb9, 0x24,
 	0x27, 0xae, 0x41, 0xe4, 0x64, 0x9b, 0x93, 0x4c, 0xa4, 0x95, 0x99, 0x1b, 0x78, 0x52, 0xb8, 0x55}
 
@@ -33,9 +32,8 @@ func (t *Tree) Append(leaf tlog.Hash) {
 	t.Size++
 }
 
-// AppendRecord adds a record, and appends to stored the hashes that a stored
-// tree gets with it: the leaf, and each subtree it completes (the order of
-// package tlog).
+// AppendRecord adds a record to the tree. It appends the leaf hash and the hash of each completed
+// subtree to stored, in the storage order of package tlog.
 func (t *Tree) AppendRecord(stored, body []byte, h *Hasher) []byte {
 	stored = h.leaf(stored, body)
 	for n := t.Size; n&1 == 1; n >>= 1 {
@@ -48,7 +46,7 @@ func (t *Tree) AppendRecord(stored, body []byte, h *Hasher) []byte {
 	return stored
 }
 
-// Root is the tree's hash.
+// Root returns the tree's root hash.
 func (t *Tree) Root() tlog.Hash {
 	if t.Size == 0 {
 		return EmptyRoot
@@ -60,18 +58,18 @@ func (t *Tree) Root() tlog.Hash {
 	return h
 }
 
-// Clone is a copy that goes on by itself.
+// Clone returns an independent copy of the tree.
 func (t *Tree) Clone() Tree {
 	return Tree{Size: t.Size, Peaks: append([]tlog.Hash(nil), t.Peaks...)}
 }
 
-// valid says whether there are as many peaks as the size needs.
+// valid reports whether the number of peaks matches the size.
 func (t *Tree) valid() bool { return bits.OnesCount64(t.Size) == len(t.Peaks) }
 
-// Leaf is the hash of a record as a leaf: [ledger.LeafHash].
+// Leaf returns a record's leaf hash; see [ledger.LeafHash].
 func Leaf(body []byte) tlog.Hash { return ledger.LeafHash(body) }
 
-// EdgeOf reads the right edge of a stored tree of size records.
+// EdgeOf reads the right edge of a stored tree with the given number of records.
 func EdgeOf(size uint64, r tlog.HashReader) (Tree, error) {
 	t := Tree{Size: size}
 	var indexes []int64
@@ -91,7 +89,7 @@ func EdgeOf(size uint64, r tlog.HashReader) (Tree, error) {
 	return t, nil
 }
 
-var errHash = errors.New("not 32 bytes in hex")
+var errHash = errors.New("invalid hash: expected 64 lower-case hex digits")
 
 func parseHash(s string) (h tlog.Hash, err error) {
 	b, err := hex.DecodeString(s)

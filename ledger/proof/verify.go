@@ -15,10 +15,10 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// Kind is what is wrong with an export.
+// Kind classifies a verification failure.
 type Kind string
 
-// The kinds.
+// The kinds of failure.
 const (
 	Altered   Kind = "altered"
 	Missing   Kind = "missing"
@@ -27,12 +27,12 @@ const (
 	Foreign   Kind = "foreign"
 )
 
-// Fault is the first thing that is wrong with an export.
+// Fault is the first verification failure in an export.
 type Fault struct {
 	Kind   Kind
 	Line   int // 1 is the header
 	Shard  uint32
-	Seq    uint64 // 0: not a record
+	Seq    uint64 // 0: the fault is not in a record
 	Reason string
 }
 
@@ -43,19 +43,19 @@ func (f *Fault) Error() string {
 	return fmt.Sprintf("%s: shard %d record %d (line %d): %s", f.Kind, f.Shard, f.Seq, f.Line, f.Reason)
 }
 
-// Report is what was verified.
+// Report summarizes a verified export or archive.
 type Report struct {
 	Cluster string
 	Records uint64
 	Shards  []Section
-	// CRLF says that the file's line feeds had carriage returns put in front of
-	// them, as some programs do. No record has one, so nothing else was changed.
+	// CRLF reports whether the file's line endings were converted to CR LF. Records never contain a
+	// raw carriage return, so the conversion is harmless.
 	CRLF bool
 }
 
-// Verify reads an export and checks every byte of it against a checkpoint
-// whose signatures were checked ([Open]). It needs memory for one line. The
-// error is a *Fault, or what reading r failed with.
+// Verify reads an export and checks every byte against a checkpoint. The caller must first verify
+// the checkpoint's signatures with [Open]. Verify buffers only one line at a time. The error is a
+// *Fault or a read error.
 func Verify(r io.Reader, c *Checkpoint) (Report, error) {
 	v := verifier{in: bufio.NewReaderSize(r, 64<<10), c: c}
 	err := v.run()
@@ -96,14 +96,14 @@ func (v *verifier) run() error {
 		}
 		head, _ := v.c.Head(s.Shard)
 		if v.lines.Tree.Root() != head.Root {
-			return v.fault(Altered, v.last+1, "records %d to %d do not give the root in the checkpoint; if earlier milestones were forged as well, what was altered stands before", v.last+1, s.Size)
+			return v.fault(Altered, v.last+1, "records %d to %d do not match the checkpoint's root; if earlier milestones were also forged, the altered record may be earlier", v.last+1, s.Size)
 		}
 		v.at++
 	}
 	return v.end()
 }
 
-// section takes the lines of a shard.
+// section verifies the lines of one shard.
 func (v *verifier) section(s *Section) error {
 	v.lines.Shard = s.Shard
 	v.lines.Tree, _ = s.tree()
@@ -116,15 +116,15 @@ func (v *verifier) section(s *Section) error {
 	return nil
 }
 
-// end refuses what stands behind the last section.
+// end rejects any data after the last section.
 func (v *verifier) end() error {
 	b, err := v.next()
 	if err == nil {
 		if body, rec := v.decode(b); rec != nil {
 			_ = body
-			return v.fault(Altered, 0, "record %d of shard %d stands behind the end that the checkpoint signs", rec.Seq, rec.Shard)
+			return v.fault(Altered, 0, "record %d of shard %d is beyond the end that the checkpoint signs", rec.Seq, rec.Shard)
 		}
-		return v.fault(Altered, 0, "something stands behind the end")
+		return v.fault(Altered, 0, "unexpected data after the last record")
 	}
 	if !errors.Is(err, io.EOF) {
 		return err
@@ -132,7 +132,7 @@ func (v *verifier) end() error {
 	return nil
 }
 
-// next is the next line with its line feed; io.EOF at the end.
+// next returns the next line with its line feed, or io.EOF.
 func (v *verifier) next() ([]byte, error) {
 	v.lineNo++
 	b, err := v.in.ReadSlice('\n')
@@ -140,7 +140,7 @@ func (v *verifier) next() ([]byte, error) {
 		v.long = append(v.long[:0], b...)
 		for errors.Is(err, bufio.ErrBufferFull) {
 			if len(v.long) > MaxLineBytes {
-				return nil, v.fault(Altered, v.expected(), "the line is over %d bytes", MaxLineBytes)
+				return nil, v.fault(Altered, v.expected(), "the line exceeds %d bytes", MaxLineBytes)
 			}
 			b, err = v.in.ReadSlice('\n')
 			v.long = append(v.long, b...)
@@ -148,7 +148,7 @@ func (v *verifier) next() ([]byte, error) {
 		b = v.long
 	}
 	if errors.Is(err, io.EOF) && len(b) > 0 {
-		return nil, v.fault(Truncated, v.expected(), "the last line is cut off, or its line feed is altered")
+		return nil, v.fault(Truncated, v.expected(), "the last line is truncated, or its line feed was altered")
 	}
 	if err != nil {
 		return b, err
@@ -159,9 +159,9 @@ func (v *verifier) next() ([]byte, error) {
 	}
 	switch {
 	case crlf != v.report.CRLF:
-		return nil, v.fault(Altered, v.expected(), "its line end was changed: not all lines of the file end alike")
+		return nil, v.fault(Altered, v.expected(), "the file mixes LF and CR LF line endings")
 	case crlf:
-		b = append(line, '\n') // where the carriage return was
+		b = append(line, '\n') // overwrites the carriage return
 	}
 	return b, nil
 }
@@ -183,36 +183,36 @@ func (v *verifier) readHeader() error {
 	}
 	h := Header{}
 	if json.Unmarshal(b, &h) != nil || h.Format != ExportFormat || h.Version != exportVersion || !bytes.Equal(h.Append(nil), b) {
-		return v.fault(Altered, 0, "the first line is not the header of an audit export, version %d", exportVersion)
+		return v.fault(Altered, 0, "the first line is not a version %d audit export header", exportVersion)
 	}
 	v.report.Cluster = h.ClusterID
 	if h.ClusterID != hex.EncodeToString(v.c.Cluster[:]) {
-		return v.fault(Foreign, 0, "the export is of cluster %s, the checkpoint of %x", h.ClusterID, v.c.Cluster)
+		return v.fault(Foreign, 0, "the export is from cluster %s, but the checkpoint is from cluster %x", h.ClusterID, v.c.Cluster)
 	}
 	if len(h.Shards) != len(v.c.Shards) {
-		return v.fault(Altered, 0, "the header has %d shards, the checkpoint %d", len(h.Shards), len(v.c.Shards))
+		return v.fault(Altered, 0, "the header has %d shards, but the checkpoint has %d", len(h.Shards), len(v.c.Shards))
 	}
 	for i := range h.Shards {
 		s, head := &h.Shards[i], v.c.Shards[i]
 		_, ok := s.tree()
 		switch {
 		case s.Shard != head.Shard || !ok:
-			return v.fault(Altered, 0, "what the header says of shard %d", s.Shard)
+			return v.fault(Altered, 0, "the header is invalid for shard %d", s.Shard)
 		case s.Size < head.Size:
-			return v.fault(Truncated, 0, "shard %d ends at record %d, the checkpoint signs %d: it is of a later time, or records were cut off", s.Shard, s.Size, head.Size)
+			return v.fault(Truncated, 0, "shard %d ends at record %d, but the checkpoint signs %d; the checkpoint is newer than the export, or records were removed", s.Shard, s.Size, head.Size)
 		case s.Size > head.Size:
-			return v.fault(Altered, 0, "shard %d ends at record %d, the checkpoint signs only %d: take the checkpoint that belongs to the export", s.Shard, s.Size, head.Size)
+			return v.fault(Altered, 0, "shard %d ends at record %d, but the checkpoint signs only %d; use the export's own checkpoint", s.Shard, s.Size, head.Size)
 		}
 	}
 	v.header, v.report.Shards = h, h.Shards
 	return nil
 }
 
-// step takes the next line of a section.
+// step verifies the next line of a section.
 func (v *verifier) step(s *Section) error {
 	b, err := v.next()
 	if errors.Is(err, io.EOF) {
-		return v.fault(Truncated, v.expected(), "the file ends before it; the checkpoint signs %d records", s.Size)
+		return v.fault(Truncated, v.expected(), "the file ends before this record; the checkpoint signs %d records", s.Size)
 	}
 	if err != nil {
 		return err
@@ -220,17 +220,17 @@ func (v *verifier) step(s *Section) error {
 	if v.due {
 		v.buf = AppendMilestone(v.buf[:0], s.Shard, &v.lines.Tree)
 		if !bytes.Equal(v.buf, b) {
-			return v.fault(Altered, v.last+1, "records %d to %d do not give the root that is stated behind them", v.last+1, v.lines.Tree.Size)
+			return v.fault(Altered, v.last+1, "records %d to %d do not match the milestone root that follows them", v.last+1, v.lines.Tree.Size)
 		}
 		v.due, v.last = false, v.lines.Tree.Size
 		return nil
 	}
 	body, rec := v.decode(b)
 	if rec == nil && bytes.HasPrefix(b, []byte(`{"root":"`)) {
-		return v.fault(Missing, v.expected(), "the root of the records before stands in its place")
+		return v.fault(Missing, v.expected(), "found a milestone root instead of this record")
 	}
 	if rec == nil {
-		return v.fault(Altered, v.expected(), "the line is not what an intact record gives")
+		return v.fault(Altered, v.expected(), "the line is not a valid record, or its fields do not match its canonical bytes")
 	}
 	if rec.Shard != s.Shard || rec.Seq != v.expected() {
 		return v.misplaced(s, rec)
@@ -243,8 +243,8 @@ func (v *verifier) step(s *Section) error {
 
 const lineStart = `{"bytes":"`
 
-// decode reads a record's line; nil when the line is not the one its bytes
-// give.
+// decode parses a record's line. It returns nil unless the line is exactly what its canonical bytes
+// produce.
 func (v *verifier) decode(b []byte) ([]byte, *ledger.Record) {
 	if !bytes.HasPrefix(b, []byte(lineStart)) {
 		return nil, nil
@@ -267,8 +267,8 @@ func (v *verifier) decode(b []byte) ([]byte, *ledger.Record) {
 	return v.body, rec
 }
 
-// misplaced says what a record that stands where another belongs means: the
-// other comes later, or not at all.
+// misplaced classifies an unexpected record. It searches the rest of the file to determine whether
+// the expected record is reordered or missing.
 func (v *verifier) misplaced(s *Section, rec *ledger.Record) error {
 	shard, seq := rec.Shard, rec.Seq
 	known := false
@@ -276,7 +276,7 @@ func (v *verifier) misplaced(s *Section, rec *ledger.Record) error {
 		known = known || v.header.Shards[i].Shard == shard && seq <= v.header.Shards[i].Size
 	}
 	want := v.expected()
-	here := v.fault(Foreign, want, "record %d of shard %d stands in its place", seq, shard).(*Fault)
+	here := v.fault(Foreign, want, "found record %d of shard %d instead", seq, shard).(*Fault)
 	switch {
 	case !known:
 		return here
@@ -285,27 +285,27 @@ func (v *verifier) misplaced(s *Section, rec *ledger.Record) error {
 		return here
 	}
 	here.Kind = Missing
-	for { // the rest of the file
+	for {
 		b, err := v.next()
 		if err != nil {
 			return here
 		}
 		if _, x := v.decode(b); x != nil && x.Shard == s.Shard && x.Seq == want {
 			here.Kind = Reordered
-			here.Reason += fmt.Sprintf(", it stands in line %d", v.lineNo)
+			here.Reason += fmt.Sprintf("; the expected record is on line %d", v.lineNo)
 			return here
 		}
 	}
 }
 
-// VerifyRecord checks a record's proof with the given keys. A signed
-// checkpoint from elsewhere stands in for the one the proof carries.
+// VerifyRecord verifies a record proof with the given keys; see [Open] for keys and need. If signed
+// is not nil, it replaces the checkpoint embedded in the proof.
 func VerifyRecord(b, signed []byte, keys []string, need int) (*ledger.Record, Signed, error) {
 	var p RecordProof
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&p); err != nil || p.Format != RecordFormat || p.Version != exportVersion {
-		return nil, Signed{}, fmt.Errorf("not a record's proof, version %d: %w", exportVersion, errors.Join(err))
+		return nil, Signed{}, fmt.Errorf("not a version %d record proof: %w", exportVersion, errors.Join(err))
 	}
 	if signed == nil {
 		signed = []byte(p.Checkpoint)
@@ -317,18 +317,18 @@ func VerifyRecord(b, signed []byte, keys []string, need int) (*ledger.Record, Si
 	var v verifier
 	body, rec := v.decode(append(bytes.Clone(p.Record), '\n'))
 	if rec == nil {
-		return nil, c, &Fault{Kind: Altered, Reason: "the record is not what its bytes give"}
+		return nil, c, &Fault{Kind: Altered, Reason: "the record's fields do not match its canonical bytes"}
 	}
 	head, ok := c.Head(rec.Shard)
 	path, err := parsePath(p.Path)
 	if !ok || rec.Shard != p.Shard || head.Size != p.Size || rec.Seq == 0 || rec.Seq > head.Size {
-		return nil, c, &Fault{Kind: Foreign, Shard: rec.Shard, Seq: rec.Seq, Reason: "the proof is not to the shard's head in the checkpoint"}
+		return nil, c, &Fault{Kind: Foreign, Shard: rec.Shard, Seq: rec.Seq, Reason: "the proof does not match the shard's head in the checkpoint"}
 	}
 	if err == nil {
 		err = tlog.CheckRecord(path, int64(head.Size), head.Root, int64(rec.Seq-1), Leaf(body))
 	}
 	if err != nil {
-		return nil, c, &Fault{Kind: Altered, Shard: rec.Shard, Seq: rec.Seq, Reason: "record and proof do not give the root in the checkpoint"}
+		return nil, c, &Fault{Kind: Altered, Shard: rec.Shard, Seq: rec.Seq, Reason: "the record and its proof do not match the checkpoint's root"}
 	}
 	return rec, c, nil
 }
