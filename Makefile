@@ -1,5 +1,5 @@
-# `make demo` and `make test` need Go and make, nothing else; `make race` also
-# wants a C compiler for the race detector.
+# `make demo` and `make test` need only Go and make. `make race` also needs a
+# C compiler.
 
 GO          ?= go
 STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
@@ -10,7 +10,7 @@ ARGS        ?=
 
 export CGO_ENABLED = 0
 
-# A checkout that git refuses to look into (another owner) still builds.
+# Skip VCS stamping if git rejects the checkout, for example one owned by another user.
 VCS     = $(shell git rev-parse HEAD >/dev/null 2>&1 || echo -buildvcs=false)
 BUILD   = $(GO) build $(VCS) -ldflags '-s -w'
 SOURCES = $(shell find . -name '*.go' -not -path './.git/*') go.mod go.sum
@@ -25,8 +25,8 @@ bin/quorate: $(SOURCES)
 	@mkdir -p bin
 	$(BUILD) -o $@ ./cmd/quorate
 
-# One static, stripped binary for each platform that is served, the same
-# wherever it is built. Its version is the commit's.
+# Reproducible, static, stripped binaries for each supported platform. The version
+# comes from the commit.
 RELEASE = $(BUILD) $(if $(VCS),,-buildvcs=true) -trimpath
 release:
 	@mkdir -p dist
@@ -34,19 +34,19 @@ release:
 	GOOS=linux GOARCH=arm64 $(RELEASE) -o dist/quorate-linux-arm64 ./cmd/quorate
 	@ls -l dist
 
-# Debian packages for both, and dist/image, which package/Containerfile makes a
-# container of. Needs dpkg-deb. A commit without a tag has a version by its date.
+# Debian packages for both architectures, and dist/image, the build context for
+# package/Containerfile. Needs dpkg-deb. An untagged commit gets a date-based version.
 PACKAGE_VERSION ?= $(shell git describe --exact-match --match 'v[0-9]*' 2>/dev/null | sed 's/^v//;s/-/~/g' | grep . || TZ=UTC git log -1 --date=format-local:%Y%m%d%H%M%S --format=0~%cd.%h)
 package: release
 	package/build.sh '$(PACKAGE_VERSION)'
 	@ls -l dist/*.deb
 
-# Tests of whole clusters wait more than they compute.
+# Cluster tests mostly wait, so run more of them in parallel than there are cores.
 test:
 	$(GOTEST) -timeout 10m -parallel 8 $(PACKAGES)
 
-# The packages whose correctness hangs on concurrency. The end-to-end tests run
-# the nodes as processes, where the detector of the test would see nothing.
+# Only the concurrency-critical packages. End-to-end tests run nodes as separate
+# processes, which the race detector cannot see.
 race:
 	CGO_ENABLED=1 $(GOTEST) -race -timeout 20m -parallel 4 ./ledger/... ./raftstore/... ./sched/... ./gossip/... ./node/...
 
@@ -56,7 +56,7 @@ lint:
 	$(GO) vet ./...
 	$(GO) run $(STATICCHECK) ./...
 
-# The shape of the source: import DAG, purity of the ledger, sizes, words.
+# Source checks: import graph, ledger purity, size limits and banned words.
 tidy:
 	$(GO) test -count=1 ./chaos/tidy/...
 
@@ -64,23 +64,23 @@ tidy:
 apidiff:
 	cd chaos/apicheck && QUORATE_TEST_HISTORY=1 $(GO) test -mod=mod -vet=all -count=1 .
 
-# make demo LIMIT=20 works through 20 packages; 0 is the default of about a minute.
+# make demo LIMIT=20 processes 20 packages. The default, 0, runs for about a minute.
 demo: build
 	bin/quorate chaos demo --limit $(LIMIT) $(ARGS)
 
-# Three coding agents, scripts without a model, in one repository; it needs git, too.
+# Three scripted coding agents share one repository. Needs git, but no model.
 demo-agents: build
 	bin/quorate chaos agents $(ARGS)
 
 bench: build
 	bin/quorate bench lifecycle $(ARGS)
 
-# Quorate and others in turn, three times: one table with ratios, or JSON. The
-# others are in a module of their own, which this builds (some minutes at first).
-# bin/bench-peers -compare OLD.json NEW.json tells change from noise.
+# Compares Quorate with other systems over three interleaved rounds and prints a
+# table or JSON. The first build of the bench/peers module takes a few minutes.
+# bin/bench-peers -compare OLD.json NEW.json separates real changes from noise.
 # WORKLOAD: lifecycle, embedded (load and leader in one process), raftstore, sched.
-# DURATION is what counts of each metric, each round: with 30s, sustained load.
-# A peer whose program is not installed (redis-server) is left out, and named.
+# DURATION: measured period per metric and round; use 30s for sustained load.
+# Peers that are not installed, such as redis-server, are skipped with a notice.
 #   make bench-peers WORKLOAD=raftstore PEERS=dragonboat,etcd JSON=1 DURATION=30s
 WORKLOAD ?= lifecycle
 PEERS    ?=
@@ -90,8 +90,8 @@ bench-peers: build
 	@cd bench/peers && $(GO) build -mod=mod $(VCS) -o ../../bin/bench-peers .
 	@bin/bench-peers -workload '$(WORKLOAD)' -peers '$(PEERS)' -duration '$(DURATION)' $(if $(JSON),-json) $(ARGS)
 
-# That module compiles against this one; about a minute where nothing that it
-# depends on is built yet. check-peers runs its tests as well.
+# Checks that bench/peers compiles against this module, which takes about a minute
+# with a cold build cache. check-peers also runs its tests.
 vet-peers:
 	cd bench/peers && $(GO) vet -mod=mod ./...
 
@@ -107,8 +107,8 @@ SEED  ?= 1
 sim: build
 	bin/quorate chaos sim --seeds $(SEEDS) --seed $(SEED)
 
-# Every fuzz target for FUZZTIME each (inputs, or a duration such as 5m); the
-# seeds of all run in `make test`.
+# Runs every fuzz target for FUZZTIME (an input count, or a duration such as 5m).
+# `make test` runs only the seed corpora.
 FUZZTIME ?= 50000x
 fuzz:
 	@set -e; for pkg in $$($(GO) list ./...); do \

@@ -15,30 +15,28 @@ import (
 	qclient "github.com/quorate/quorate/node/client"
 )
 
-// ActionsConfig says what [Actions] measures. Zero fields take the default
-// given.
+// ActionsConfig configures [Actions]. Zero fields take their defaults.
 type ActionsConfig struct {
-	// Binary is the quorate executable the nodes run; default: this one.
+	// Binary is the quorate executable for the nodes. The default is the current one.
 	Binary string
-	// Duration is how long is measured; default 10 s. WarmUp comes before;
-	// default 2 s.
+	// Duration is the measured period (default 10 s), which follows WarmUp (default 2 s).
 	Duration, WarmUp time.Duration
-	// Rate is how many actions a second the agents declare, open loop; 0: as many as
-	// the cluster confirms.
+	// Rate is the open-loop rate in actions per second. Zero runs a closed loop at maximum
+	// throughput.
 	Rate int
-	// Batch is how many actions one request carries at most; default 128.
+	// Batch is the maximum number of actions per request. The default is 128.
 	Batch int
-	// Agents is how many agents declare at once, each with one request under way; default two a node at a rate, as
-	// for lifecycles, and four a node without.
+	// Agents is the number of concurrent agents, each with one request in flight. The default is
+	// two per node if Rate is set, and four per node otherwise.
 	Agents  int
-	Profile string // directory for the nodes' CPU profiles; empty: none
+	Profile string // optional directory for the nodes' CPU profiles
 	JSON    bool
 	Out     io.Writer
 }
 
-// ActionsReport has the figures of one run. An action is an exactly_once intent, which a
-// rule approves. An agent declares it, gets go once a quorum has fsynced its lease, and
-// confirms it, which a quorum fsyncs as well.
+// ActionsReport holds the results of one run. Each action is an auto-approved exactly_once intent.
+// The agent declares it, receives the go decision once a quorum has fsynced the lease, and then
+// confirms it, which needs a second quorum fsync.
 type ActionsReport struct {
 	Rate                int       `json:"rate_per_second"`
 	Batch               int       `json:"batch"`
@@ -74,7 +72,7 @@ func (c ActionsConfig) withDefaults() (ActionsConfig, error) {
 		c.Out = io.Discard
 	}
 	if c.Batch < 1 || c.Batch > api.MaxBatch || c.Agents < 1 || c.Agents > 1024 || c.Rate < 0 || c.Rate > maxRate || c.Duration < 0 || c.Duration > maxDuration {
-		return c, errors.New("bench: actions: batch 1 to 1024, agents 1 to 1024, rate up to a million, duration up to an hour")
+		return c, errors.New("bench: actions: batch and agents must be 1 to 1024, rate at most 1000000, and duration at most 1h")
 	}
 	return c, nil
 }
@@ -90,7 +88,7 @@ func Actions(ctx context.Context, cfg ActionsConfig) (ActionsReport, error) {
 	})
 }
 
-// actions is one run: what its agents share.
+// actions is the state shared by the agents of one run.
 type actions struct {
 	*callers
 	cfg    ActionsConfig
@@ -122,8 +120,8 @@ func (m *actions) run(ctx context.Context) (ActionsReport, error) {
 		GeneratorCoreMicros: got.generatorMicros, Cores: runtime.NumCPU(), Refused: m.refused.Load()}, nil
 }
 
-// take gives an agent its next actions and says when each was due. At a rate it waits
-// until an action is due.
+// take returns an agent's next batch of actions and their scheduled times. In an open loop, it
+// waits until one is due.
 func (m *actions) take(ctx context.Context) (first int64, dues []time.Duration) {
 	if m.cfg.Rate == 0 {
 		dues = make([]time.Duration, m.cfg.Batch)
@@ -154,7 +152,7 @@ func (m *actions) take(ctx context.Context) (first int64, dues []time.Duration) 
 	}
 }
 
-// agent declares actions and confirms them, without any effect between.
+// agent declares actions and immediately confirms them.
 func (m *actions) agent(ctx context.Context, c *qclient.Client, id string) {
 	for ctx.Err() == nil {
 		first, dues := m.take(ctx)
@@ -185,7 +183,7 @@ func (m *actions) agent(ctx context.Context, c *qclient.Client, id string) {
 				m.refused.Add(1)
 			}
 		}
-		done, err := c.Settle(context.WithoutCancel(ctx), id, settle) // an agent confirms each action that got go
+		done, err := c.Settle(context.WithoutCancel(ctx), id, settle) // confirm every approved action, even during shutdown
 		for _, v := range done {
 			if v.Error == nil {
 				m.done.Add(1)
@@ -200,7 +198,7 @@ func (m *actions) agent(ctx context.Context, c *qclient.Client, id string) {
 }
 
 func (r ActionsReport) print(out io.Writer) {
-	load := "as fast as they are confirmed"
+	load := "closed loop"
 	if r.Rate > 0 {
 		load = fmt.Sprintf("open loop, %d/s", r.Rate)
 	}

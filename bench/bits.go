@@ -6,20 +6,19 @@ import (
 	"sync/atomic"
 )
 
-// bitBlock is how many bits a block of a set holds: 128 KiB of memory.
+// bitBlock is the number of bits per block (128 KiB).
 const bitBlock = 1 << 20
 
 type bitsBlock [bitBlock / 64]atomic.Uint64
 
-// bits is a set of sequence numbers below maxTasks. Any goroutine may call any
-// method. Blocks appear when they are needed and are never moved, so that a
-// word can be changed atomically while the set grows.
+// bits is a concurrent set of sequence numbers below maxTasks. Blocks are allocated on demand and
+// never moved, so words can be updated atomically while the set grows.
 type bits struct {
-	mu     sync.Mutex // orders the appearance of blocks
+	mu     sync.Mutex // serializes block allocation
 	blocks [maxTasks / bitBlock]atomic.Pointer[bitsBlock]
 }
 
-// set adds n and says whether it was new.
+// set adds n and reports whether it was absent.
 func (b *bits) set(n int64) bool {
 	block := b.blocks[n/bitBlock].Load()
 	if block == nil {
@@ -35,7 +34,7 @@ func (b *bits) set(n int64) bool {
 	return block[i/64].Or(mask)&mask == 0
 }
 
-// minus counts what is in b and not in other.
+// minus counts the elements of b that are not in other.
 func (b *bits) minus(other *bits) (n int) {
 	for i := range b.blocks {
 		mine, theirs := b.blocks[i].Load(), other.blocks[i].Load()

@@ -19,19 +19,19 @@ import (
 	qclient "github.com/quorate/quorate/node/client"
 )
 
-// CallsConfig says what [Calls] measures. Zero fields take the default given.
+// CallsConfig configures [Calls]. Zero fields take their defaults.
 type CallsConfig struct {
-	Binary      string        // the quorate executable; default: this one
-	Duration    time.Duration // of calls as fast as they go, and again of calls one by one; default 5 s
-	Connections int           // callers; default 64, at most 4096
-	Streams     int           // open at once; default 1000, at most 4096
+	Binary      string        // quorate executable; default is the current one
+	Duration    time.Duration // length of the throughput phase and of the latency phase; default 5 s
+	Connections int           // concurrent callers; default 64, at most 4096
+	Streams     int           // concurrent streams; default 1000, at most 4096
 	Profile     string        // directory for the node's CPU profile
 	JSON        bool
 	Out         io.Writer
 }
 
-// CallsReport is what it takes to call a service through a node, with a credential. Caller
-// and service are in this process, which speaks TLS to the node.
+// CallsReport holds the overhead of calling a service through a node's credential proxy. The caller
+// and the service run in this process, and the caller connects to the node over TLS.
 type CallsReport struct {
 	PerSecond           float64 `json:"calls_per_second"`
 	Connections         int     `json:"connections"`
@@ -41,29 +41,29 @@ type CallsReport struct {
 	ThroughMillis       float64 `json:"through_p50_ms"`
 	AddedMillis         float64 `json:"added_p50_ms"`
 	Streams             int     `json:"streams"`
-	StreamsMiB          float64 `json:"streams_rss_mib"` // what the node's memory grew by
+	StreamsMiB          float64 `json:"streams_rss_mib"` // growth of the node's RSS
 	Made                int64   `json:"calls_made"`
-	Recorded            uint64  `json:"calls_recorded"` // in the audit ledger
+	Recorded            uint64  `json:"calls_recorded"` // in the audit log
 }
 
-// calls is one run.
+// calls is the state of one run.
 type calls struct {
 	cfg     CallsConfig
 	cluster *proc.Cluster
 	admin   *qclient.Client
 	service *http.Server
-	direct  string // the service
-	through string // the same by the node
+	direct  string // URL of the service
+	through string // URL of the service through the proxy
 	token   string
 	http    *http.Client
 	made    atomic.Int64
 }
 
-// Calls measures how one node passes calls on.
+// Calls benchmarks the credential proxy of a single node.
 func Calls(ctx context.Context, cfg CallsConfig) (r CallsReport, err error) {
 	cfg.Duration, cfg.Connections, cfg.Streams = cmp.Or(cfg.Duration, 5*time.Second), cmp.Or(cfg.Connections, 64), cmp.Or(cfg.Streams, 1000)
 	if cfg.Duration < 0 || cfg.Duration > maxDuration || cfg.Connections < 1 || cfg.Connections > maxAgents || cfg.Streams < 1 || cfg.Streams > maxAgents {
-		return r, fmt.Errorf("bench: calls: %v, %d connections, %d streams: want up to %v, and 1 to %d", cfg.Duration, cfg.Connections, cfg.Streams, maxDuration, maxAgents)
+		return r, fmt.Errorf("bench: calls: duration %v, %d connections, %d streams: duration must be at most %v, and the counts 1 to %d", cfg.Duration, cfg.Connections, cfg.Streams, maxDuration, maxAgents)
 	}
 	var args []string
 	if cfg.Profile != "" {
@@ -91,7 +91,7 @@ func Calls(ctx context.Context, cfg CallsConfig) (r CallsReport, err error) {
 		r.Recorded, err = m.recorded(ctx)
 	}
 	if err == nil && cfg.Profile != "" {
-		err = m.cluster.Stop(ctx) // it writes the profile then
+		err = m.cluster.Stop(ctx) // the node writes its profile at shutdown
 	}
 	if err != nil || cfg.Out == nil {
 		return r, err
@@ -99,10 +99,10 @@ func Calls(ctx context.Context, cfg CallsConfig) (r CallsReport, err error) {
 	return r, r.print(cfg)
 }
 
-// answered is what the service says, and asked what it is asked.
+// answered is the mock service's response body.
 const answered = `{"model":"none","content":[{"type":"text","text":"There is nothing to say."}],"usage":{"input_tokens":1000,"output_tokens":100}}`
 
-// prepare starts the service, and has the cluster know its key and an agent.
+// prepare starts the mock service and creates a credential and an agent token.
 func (m *calls) prepare(ctx context.Context) error {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -110,7 +110,7 @@ func (m *calls) prepare(ctx context.Context) error {
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /v1/messages", func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body) // cut off: so is the answer
+		_, _ = io.Copy(io.Discard, r.Body) // a truncated request also fails the response
 		w.Header()["Content-Type"] = []string{"application/json"}
 		_, _ = io.WriteString(w, answered)
 	})
@@ -147,7 +147,7 @@ func (m *calls) prepare(ctx context.Context) error {
 
 const asked = `{"model":"none","messages":[{"role":"user","content":"Is there anything to say?"}]}`
 
-// send makes a call, and returns its answer with the body open.
+// send makes a call and returns the response. The caller must close the body.
 func (m *calls) send(ctx context.Context, url string) (*http.Response, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader(asked))
 	if err != nil {
@@ -171,7 +171,7 @@ func (m *calls) call(ctx context.Context, base string) error {
 	defer resp.Body.Close()
 	n, err := io.Copy(io.Discard, resp.Body)
 	if err == nil && int(n) != len(answered) {
-		err = errors.New("the answer is another one")
+		err = errors.New("unexpected response body")
 	}
 	if base == m.through {
 		m.made.Add(1)
@@ -179,10 +179,10 @@ func (m *calls) call(ctx context.Context, base string) error {
 	return err
 }
 
-// streams opens all streams, each with an event a second, and returns what the node's
-// memory grew by.
+// streams opens all streams, each with one event per second, and returns the growth of the node's
+// RSS.
 func (m *calls) streams(ctx context.Context) (mib float64, err error) {
-	for range 100 { // what the first calls take stays
+	for range 100 { // warm up, to exclude one-time allocations
 		if err := m.call(ctx, m.through); err != nil {
 			return 0, fmt.Errorf("bench: calls: %w", err)
 		}
@@ -213,20 +213,20 @@ func (m *calls) streams(ctx context.Context) (mib float64, err error) {
 		}
 		begun.Wait()
 	}
-	pause(ctx, 3*time.Second) // events of all of them pass
+	pause(ctx, 3*time.Second) // let every stream carry some events
 	after, err := node.RSS()
 	stop()
 	list.Wait()
 	m.made.Add(int64(m.cfg.Streams))
 	select {
 	case err := <-failed:
-		return 0, fmt.Errorf("bench: calls: a stream: %w", err)
+		return 0, fmt.Errorf("bench: calls: stream failed: %w", err)
 	default:
 	}
 	return float64(after-before) / (1 << 20), err
 }
 
-// oneByOne compares a single caller's calls, direct and through the node in turn.
+// oneByOne measures the latency of sequential calls, alternating between direct and proxied.
 func (m *calls) oneByOne(ctx context.Context, r *CallsReport) error {
 	took := map[string][]time.Duration{}
 	for end := time.Now().Add(m.cfg.Duration); time.Now().Before(end); {
@@ -247,7 +247,7 @@ func (m *calls) oneByOne(ctx context.Context, r *CallsReport) error {
 	return nil
 }
 
-// flatOut has all callers call as fast as they are answered.
+// flatOut measures throughput with all callers in a closed loop.
 func (m *calls) flatOut(ctx context.Context, r *CallsReport) error {
 	work, stop := context.WithCancel(ctx)
 	defer stop()
@@ -286,7 +286,8 @@ func (m *calls) flatOut(ctx context.Context, r *CallsReport) error {
 	return nil
 }
 
-// recorded waits until the audit ledger has all calls.
+// recorded waits up to a minute for all calls to reach the audit log, and returns the recorded
+// count.
 func (m *calls) recorded(ctx context.Context) (uint64, error) {
 	for end := time.Now().Add(time.Minute); ; pause(ctx, time.Second/2) {
 		l, err := m.admin.Costs(ctx, api.CostFilter{})
@@ -300,10 +301,10 @@ func (r CallsReport) print(cfg CallsConfig) error {
 	if cfg.JSON {
 		return encode(cfg.Out, r)
 	}
-	fmt.Fprintf(cfg.Out, "calls through one node with a credential; caller and service are in one process, which speaks TLS to the node\n")
+	fmt.Fprintf(cfg.Out, "credential proxy on one node; the caller and the service share a process, and the caller uses TLS\n")
 	fmt.Fprintf(cfg.Out, "  %.0f calls/s over %d connections; node %.0f, caller and service %.0f core-µs each\n", r.PerSecond, r.Connections, r.NodeCoreMicros, r.GeneratorCoreMicros)
-	fmt.Fprintf(cfg.Out, "  one by one, p50: %.2f ms direct, %.2f ms through the node: %.2f ms added\n", r.DirectMillis, r.ThroughMillis, r.AddedMillis)
+	fmt.Fprintf(cfg.Out, "  sequential calls, p50: %.2f ms direct, %.2f ms through the node: %.2f ms added\n", r.DirectMillis, r.ThroughMillis, r.AddedMillis)
 	fmt.Fprintf(cfg.Out, "  %d open streams take %.1f MiB of the node's memory\n", r.Streams, r.StreamsMiB)
-	fmt.Fprintf(cfg.Out, "  the audit ledger has %d of %d calls\n", r.Recorded, r.Made)
+	fmt.Fprintf(cfg.Out, "  the audit log has %d of %d calls\n", r.Recorded, r.Made)
 	return nil
 }

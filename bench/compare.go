@@ -19,7 +19,7 @@ func saveLines(path string, lines []SuiteLine) error {
 	enc := json.NewEncoder(f)
 	for _, l := range lines {
 		if err := enc.Encode(l); err != nil {
-			_ = f.Close() // the first error counts
+			_ = f.Close() // report the first error
 			return fmt.Errorf("bench: %s: %w", path, err)
 		}
 	}
@@ -29,7 +29,7 @@ func saveLines(path string, lines []SuiteLine) error {
 	return nil
 }
 
-// readSuite reads what saveLines wrote, or Suite printed as JSON.
+// readSuite reads a file written by saveLines or by Suite's JSON output.
 func readSuite(path string) ([]SuiteLine, error) {
 	f, err := os.Open(filepath.Clean(path))
 	if err != nil {
@@ -45,7 +45,7 @@ func readSuite(path string) ([]SuiteLine, error) {
 			return nil, fmt.Errorf("bench: %s: line %d: %w", path, n, err)
 		}
 		if len(l.Runs) == 0 || l.Metric == "" {
-			return nil, fmt.Errorf("bench: %s: line %d: it has no runs: want what `quorate bench suite` writes", path, n)
+			return nil, fmt.Errorf("bench: %s: line %d has no runs; expected output of `quorate bench suite`", path, n)
 		}
 		lines = append(lines, l)
 	}
@@ -55,10 +55,9 @@ func readSuite(path string) ([]SuiteLine, error) {
 	return lines, nil
 }
 
-// Compare prints, for each figure that two result files of Suite share, by what
-// it changed and whether that is more than noise. Compare what was measured on
-// the same machine in the same state; across machines only ratios to a peer in
-// the same run say anything (bench/peers).
+// Compare prints the change in each metric common to two Suite result files, and whether it exceeds
+// the noise. Both files must come from the same machine under the same conditions. Across machines,
+// only the ratios reported by bench/peers are comparable.
 func Compare(out io.Writer, before, after string) error {
 	old, err := readSuite(before)
 	if err != nil {
@@ -82,7 +81,7 @@ func Compare(out io.Writer, before, after string) error {
 		_, was, _ := Spread(b.Runs)
 		_, is, _ := Spread(a.Runs)
 		if was <= 0 || is <= 0 {
-			continue // nothing to divide by
+			continue // avoid division by zero
 		}
 		found = true
 		lo, hi := Interval([][]float64{b.Runs, a.Runs}, func(m []float64) float64 { return m[1] / m[0] })
@@ -90,7 +89,7 @@ func Compare(out io.Writer, before, after string) error {
 			is/was, lo, hi, Verdict(lo, hi, a.Better == lower))
 	}
 	if !found {
-		return fmt.Errorf("bench: %s and %s have no figure in common", before, after)
+		return fmt.Errorf("bench: %s and %s have no metric in common", before, after)
 	}
 	if err := t.Flush(); err != nil {
 		return fmt.Errorf("bench: %w", err)

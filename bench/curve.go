@@ -6,18 +6,19 @@ import (
 	"io"
 )
 
-// CurveConfig says what [Curve] measures.
+// CurveConfig configures [Curve].
 type CurveConfig struct {
-	Lifecycle LifecycleConfig // of each point, but for Rate, Kill, JSON and Plot
-	Rates     []int           // tasks a second
-	Plot      string          // file for the plot, .svg or .png; empty: none
+	Lifecycle LifecycleConfig // used for each point, except for Rate, Kill, JSON and Plot
+	Rates     []int           // tasks per second
+	Plot      string          // optional .svg or .png output file
 	Out       io.Writer
 }
 
-// Curve measures latency at each rate: the throughput–latency curve of lifecycles, of a new cluster at every point.
+// Curve measures the throughput–latency curve of task lifecycles, using a new cluster for each
+// rate.
 func Curve(ctx context.Context, cfg CurveConfig) error {
 	if len(cfg.Rates) == 0 || cfg.Out == nil {
-		return fmt.Errorf("bench: curve: %d rates: want some, and a place for the table", len(cfg.Rates))
+		return fmt.Errorf("bench: curve: got %d rates; at least one rate and an output writer are required", len(cfg.Rates))
 	}
 	if err := checkPlot(cfg.Plot); err != nil {
 		return err
@@ -39,7 +40,7 @@ func Curve(ctx context.Context, cfg CurveConfig) error {
 	return p.save(cfg.Plot)
 }
 
-// timeline is the plot of one measurement: completions over time, and the kill.
+// timeline plots completions over time and marks the leader kill, if any.
 func (m *measurement) timeline(before, after mark) plot {
 	s := plotSeries{name: "completed"}
 	first, last := int(before.at/timelineStep), int(after.at/timelineStep)

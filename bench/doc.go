@@ -1,42 +1,33 @@
-// Package bench measures Quorate the way a user meets it: node processes, a
-// generator and workers speaking the network API in batches, every figure with
-// the CPU it cost.
+// Package bench benchmarks Quorate as users run it: node processes, with a load generator and
+// workers that use the network API in batches. Every result includes its CPU cost.
 //
-// [Lifecycle] counts whole lifecycles: a task submitted (durable on a quorum),
-// leased by a worker, completed (durable on a quorum). At a rate it is an open
-// loop: latency counts from the moment a task should have been submitted,
-// whether or not the generator was held up, so that a stall is charged to every
-// task it delayed (coordinated omission). With a kill it measures how long the
-// shards led by a SIGKILLed node go without a completion.
+// [Lifecycle] measures complete task lifecycles: submit (durable on a quorum), lease, and complete
+// (durable on a quorum). With a rate it runs an open loop. Latency then counts from each task's
+// scheduled submission time, which avoids coordinated omission. With a kill it measures how long
+// the shards of a SIGKILLed leader go without a completion.
 //
-// [Raftstore] counts proposals through replication alone: a [Group] of three
-// processes, the generator in those that lead. A process of a group obeys
-// orders on its standard input ([ServeProposer]); whatever replicates commands
-// can be a [Proposer], which is how module bench/peers sets others beside it.
+// [Raftstore] measures replication alone, on a [Group] of three processes whose leaders generate
+// the load. Each process takes commands on its standard input ([ServeProposer]). Module bench/peers
+// implements [Proposer] for other replication libraries to compare them.
 //
-// [Embedded] counts lifecycles without a client: the load is in the process of
-// the node that leads, as in a program that embeds one.
+// The other benchmarks are:
+//   - [Embedded]: lifecycles with the load in the leader's process, as in a program that embeds a
+//     node.
+//   - [Skew]: load sent to one node compared with balanced load, on the same cluster.
+//   - [Submits]: closed-loop submissions over HTTP or streams.
+//   - [Calls]: the overhead of the credential proxy.
+//   - [Idle]: the resource use of idle nodes and agents.
+//   - [Curve]: lifecycles at several rates. Like Lifecycle, it can plot to SVG or PNG.
 //
-// [Skew] sets loads that come in at one node beside a balanced one, in turn on
-// one cluster.
-//
-// [Submits] counts what callers that wait for their answers get acknowledged,
-// over HTTP or streams; [Calls] what it takes to call a service through a node; [Idle] what nodes, and agents with nothing to do, cost.
-//
-// [Curve] repeats lifecycles at several rates; both draw SVG or PNG, by hand
-// (plot).
-//
-// What it does not do: run on more hosts than one. Comparing with other systems
-// is the matter of bench/peers (make bench-peers).
+// All benchmarks run on a single host. For comparisons with other systems, run make bench-peers.
 //
 // # Goroutines
 //
-//	name       owner      state                     stop
-//	submitter  Lifecycle  its share of the schedule the schedule's end or the context
-//	worker     Lifecycle  its agent ID, a histogram the context, after the drain
-//	submitter  Embedded   its share of the window   the context, after its answer
-//	caller     Submits    its connection            the context, after its answer
-//	agent      Idle       its connection            the context
-//	caller     Calls      its connection            the end of the measurement
-//	client     generate   its tokens, a histogram   the end of the load, after the last answer
+//   - Lifecycle submitters each own part of the schedule. They stop at its end or on cancellation.
+//   - Lifecycle workers each own an agent ID and a histogram. They stop on cancellation, after the
+//     drain.
+//   - Embedded submitters each own part of the window, and Submits callers a connection. They stop
+//     on cancellation, after the pending response.
+//   - Idle agents and Calls callers each own a connection. They stop when the measurement ends.
+//   - The clients in generate each own tokens and a histogram. They stop after the last response.
 package bench

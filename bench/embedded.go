@@ -16,20 +16,21 @@ import (
 	qclient "github.com/quorate/quorate/node/client"
 )
 
-// EmbeddedConfig says what [Embedded] measures. Zero fields take the default given.
+// EmbeddedConfig configures [Embedded]. Zero fields take their defaults.
 type EmbeddedConfig struct {
-	// Binary is the quorate executable of the other two nodes; default: this one.
+	// Binary is the quorate executable for the other two nodes. The default is the current one.
 	Binary string
-	// Duration is how long is measured, after WarmUp; defaults 10 s and 2 s.
+	// Duration is the measured period (default 10 s), which follows WarmUp (default 2 s).
 	Duration, WarmUp time.Duration
-	// Window is how many tasks are under way; default 8192, at most 1 Mi.
+	// Window is the number of tasks in flight. The default is 8192 and the maximum 1 Mi.
 	Window int
 }
 
-// EmbeddedReport is what a program gets that embeds the node which leads.
+// EmbeddedReport holds the results of [Embedded].
 type EmbeddedReport struct {
 	MeterReport
-	// MicrosPerLifecycle is the CPU of all three processes, that with the load included, for each lifecycle.
+	// MicrosPerLifecycle is the CPU time per lifecycle across all three processes, including load
+	// generation.
 	MicrosPerLifecycle float64
 }
 
@@ -37,11 +38,12 @@ const (
 	embeddedPayload = 128
 	embeddedBatch   = 256
 	embeddedAgents  = 2
-	leadTries       = 16 // clusters formed until the node in this process leads: 2 of 3 don't, 16 times in a row once in 650
+	leadTries       = 16 // tries to form a cluster led by this process; each succeeds 1 in 3, so all fail about 1 in 650
 )
 
-// Embedded measures lifecycles through the node in this process, without a socket: [node.Node.Submit] and
-// [node.Node.WorkWith]. It is one of three nodes, leads all task shards, and the two others are processes of their own.
+// Embedded measures lifecycles through an in-process node, using [node.Node.Submit] and
+// [node.Node.WorkWith] instead of a socket. That node leads all task shards. The other two nodes
+// are separate processes.
 func Embedded(ctx context.Context, cfg EmbeddedConfig) (EmbeddedReport, error) {
 	cfg, err := cfg.checked()
 	if err != nil {
@@ -53,14 +55,14 @@ func Embedded(ctx context.Context, cfg EmbeddedConfig) (EmbeddedReport, error) {
 			return r, err
 		}
 	}
-	return EmbeddedReport{}, fmt.Errorf("bench: in %d clusters: %w", leadTries, errFollows)
+	return EmbeddedReport{}, fmt.Errorf("bench: after forming %d clusters: %w", leadTries, errFollows)
 }
 
-// checked is the configuration with its defaults, if it is within the limits.
+// checked applies the defaults and validates the configuration.
 func (c EmbeddedConfig) checked() (EmbeddedConfig, error) {
 	c.Duration, c.WarmUp, c.Window = cmp.Or(c.Duration, 10*time.Second), cmp.Or(c.WarmUp, 2*time.Second), cmp.Or(c.Window, 8192)
 	if c.Duration < 0 || c.Duration > maxDuration || c.WarmUp < 0 || c.WarmUp > maxDuration || c.Window < 1 || c.Window > maxWindow {
-		return c, fmt.Errorf("bench: duration %v, warm-up %v, window %d: want up to %v, %v and %d", c.Duration, c.WarmUp, c.Window, maxDuration, maxDuration, maxWindow)
+		return c, fmt.Errorf("bench: duration %v, warm-up %v, window %d: the limits are %v, %v and %d", c.Duration, c.WarmUp, c.Window, maxDuration, maxDuration, maxWindow)
 	}
 	return c, nil
 }
@@ -107,7 +109,8 @@ func embedded(ctx context.Context, cfg EmbeddedConfig) (r EmbeddedReport, err er
 	return r, errors.Join(err, unread)
 }
 
-// awaitLead waits until all shards have leaders and this node knows them.
+// awaitLead waits until every shard has a known leader. It returns errFollows unless n leads all
+// task shards.
 func awaitLead(ctx context.Context, n *node.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, drainWait)
 	defer cancel()
@@ -132,15 +135,15 @@ func awaitLead(ctx context.Context, n *node.Node) error {
 	}
 }
 
-// embeddedLoad is what keeps the node in this process busy.
+// embeddedLoad generates load on the in-process node.
 type embeddedLoad struct {
 	n  *node.Node
 	m  *Meter
 	mu sync.Mutex
-	of map[string]started // tasks without an acknowledgement
+	of map[string]started // tasks whose completion is not yet acknowledged
 }
 
-// measure loads the node, and calls begin and end around what counts.
+// measure runs the load, calling begin and end around the measured period.
 func (e *embeddedLoad) measure(ctx context.Context, cfg EmbeddedConfig, begin, end func()) (MeterReport, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -181,7 +184,7 @@ func (e *embeddedLoad) measure(ctx context.Context, cfg EmbeddedConfig, begin, e
 	return r, err
 }
 
-// submit submits until ctx ends; what it has begun it ends within drain.
+// submit submits batches until ctx is done. The batch in flight continues under the drain context.
 func (e *embeddedLoad) submit(ctx, drain context.Context) error {
 	action, target, _ := api.SplitCapability(capability)
 	for {
@@ -202,7 +205,7 @@ func (e *embeddedLoad) submit(ctx, drain context.Context) error {
 	}
 }
 
-// submitAll submits until every verdict is known: with a key that may be repeated.
+// submitAll submits specs and retries transient failures, which idempotency keys make safe.
 func (e *embeddedLoad) submitAll(ctx context.Context, specs []api.TaskSpec) error {
 	for {
 		verdicts, err := e.n.Submit(ctx, specs, "bench")

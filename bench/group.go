@@ -20,15 +20,15 @@ import (
 	"github.com/quorate/quorate/chaos/proc"
 )
 
-// GroupConfig says how to start the processes of a group. All fields are required.
+// GroupConfig configures the processes of a [Group]. All fields are required.
 type GroupConfig struct {
-	// Command starts a process that calls [ServeProposer]: Command, then the arguments of [GroupArgs].
+	// Command starts a process that calls [ServeProposer]. The [GroupArgs] are appended to it.
 	Command []string
 	Peers   int
 	Shards  int
 }
 
-// GroupArgs are the arguments every process of a group is given.
+// GroupArgs are the arguments passed to each process of a group.
 type GroupArgs struct {
 	Dir    string
 	Addrs  []string
@@ -36,7 +36,8 @@ type GroupArgs struct {
 	Shards int
 }
 
-// ParseGroupArgs is the inverse of what a [Group] passes: directory, addresses, index, shards.
+// ParseGroupArgs parses the arguments that a [Group] passes: directory, addresses, index and
+// shards.
 func ParseGroupArgs(args []string) (GroupArgs, error) {
 	var g GroupArgs
 	if len(args) != 4 {
@@ -53,14 +54,15 @@ func ParseGroupArgs(args []string) (GroupArgs, error) {
 	return g, nil
 }
 
-// How long a group may take.
+// Group timeouts.
 const (
-	electWait   = 60 * time.Second // until every shard is led where it should be
-	groupEnd    = 20 * time.Second // to close on its own, then it is killed
-	answerGrace = 60 * time.Second // beyond the time that load takes
+	electWait   = 60 * time.Second // for every shard to get its intended leader
+	groupEnd    = 20 * time.Second // for a process to exit before it is killed
+	answerGrace = 60 * time.Second // for a response, in addition to the load duration
 )
 
-// Group is a set of processes that replicate commands, on loopback and in a temporary directory.
+// Group is a set of processes that replicate commands over loopback, with data in a temporary
+// directory.
 type Group struct {
 	cfg     GroupConfig
 	dir     string
@@ -78,7 +80,7 @@ type member struct {
 // StartGroup starts the processes and waits until shard i is led by process i modulo their number.
 func StartGroup(ctx context.Context, cfg GroupConfig) (*Group, error) {
 	if len(cfg.Command) == 0 || cfg.Peers < 1 || cfg.Peers > proc.MaxNodes || cfg.Shards < 1 {
-		return nil, fmt.Errorf("bench: group of %d processes with %d shards, command %q", cfg.Peers, cfg.Shards, cfg.Command)
+		return nil, fmt.Errorf("bench: invalid group configuration: %d processes, %d shards, command %q", cfg.Peers, cfg.Shards, cfg.Command)
 	}
 	addrs, err := proc.Addrs(cfg.Peers)
 	if err != nil {
@@ -111,7 +113,7 @@ func startMember(command []string, a GroupArgs) (*member, error) {
 	if err != nil {
 		return nil, fmt.Errorf("bench: %w", err)
 	}
-	defer log.Close() // the process has its own
+	defer log.Close() // the child has its own descriptor
 	m.cmd.Stderr = log
 	if m.in, err = m.cmd.StdinPipe(); err != nil {
 		return nil, fmt.Errorf("bench: %w", err)
@@ -128,7 +130,8 @@ func startMember(command []string, a GroupArgs) (*member, error) {
 	return m, nil
 }
 
-// ask gives an order and waits for the answer. When ctx ends, the process is killed: it has lost step.
+// ask sends a command and waits for the response. If ctx is done first, it kills the process, whose
+// responses would be out of sync.
 func (m *member) ask(ctx context.Context, o order) (answer, error) {
 	var a answer
 	b, err := json.Marshal(o)
@@ -151,12 +154,12 @@ func (m *member) ask(ctx context.Context, o order) (answer, error) {
 		err = errors.New(a.Error)
 	}
 	if err != nil {
-		return a, fmt.Errorf("bench: %s: %s: %w; its log ends:\n%s", m.name, o.Do, err, proc.LogTail(m.log, 2048))
+		return a, fmt.Errorf("bench: %s: %s: %w; end of its log:\n%s", m.name, o.Do, err, proc.LogTail(m.log, 2048))
 	}
 	return a, nil
 }
 
-// balance waits until every shard is led where it should be.
+// balance waits until every shard has its intended leader.
 func (g *Group) balance(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, electWait)
 	defer cancel()
@@ -179,28 +182,28 @@ func (g *Group) balance(ctx context.Context) error {
 		if right == g.cfg.Shards {
 			return nil
 		}
-		// Elections and transfers are asynchronous, and nobody tells of them here.
+		// Elections and transfers are asynchronous, so poll.
 		if !pause(ctx, retryPause) {
-			return fmt.Errorf("bench: %d of %d shards are led where they should be after %v", right, g.cfg.Shards, electWait)
+			return fmt.Errorf("bench: only %d of %d shards have their intended leader after %v", right, g.cfg.Shards, electWait)
 		}
 	}
 }
 
-// LoadReport is what a group did under load.
+// LoadReport holds the results of [Group.Load].
 type LoadReport struct {
 	PerSecond float64   `json:"per_second"`
 	Latency   Quantiles `json:"latency"`
-	CoreMicro float64   `json:"core_us_each"` // of all processes, generators included, per command
+	CoreMicro float64   `json:"core_us_each"` // CPU per command across all processes, including load generation
 }
 
-// Load gives the processes that lead shards load: each its part of the clients. The others only follow.
+// Load runs the load, dividing the clients evenly among the processes that lead shards.
 func (g *Group) Load(ctx context.Context, spec LoadSpec) (LoadReport, error) {
 	var rep LoadReport
 	ctx, cancel := context.WithTimeout(ctx, spec.WarmUp+spec.Duration+answerGrace)
 	defer cancel()
 	loaders := min(g.cfg.Shards, len(g.members))
 	if spec.Clients%loaders != 0 {
-		return rep, fmt.Errorf("bench: %d clients on %d processes", spec.Clients, loaders)
+		return rep, fmt.Errorf("bench: cannot divide %d clients evenly among %d processes", spec.Clients, loaders)
 	}
 	spec.Clients /= loaders
 	answers := make([]answer, len(g.members))
@@ -218,7 +221,7 @@ func (g *Group) Load(ctx context.Context, spec LoadSpec) (LoadReport, error) {
 	var cpu time.Duration
 	for _, a := range answers {
 		if a.Load == nil {
-			return rep, errors.New("bench: an answer without a result")
+			return rep, errors.New("bench: a process responded without a result")
 		}
 		rep.PerSecond += float64(a.Load.Acked) / a.Load.Seconds
 		acked += a.Load.Acked
@@ -239,15 +242,15 @@ func (g *Group) Load(ctx context.Context, spec LoadSpec) (LoadReport, error) {
 	return rep, nil
 }
 
-// Close ends the processes and removes what they wrote.
+// Close stops the processes and deletes their data.
 func (g *Group) Close() {
 	for _, m := range g.members {
-		_ = m.in.Close() // tells it to end
+		_ = m.in.Close() // EOF makes the process exit
 	}
 	for _, m := range g.members {
 		t := time.AfterFunc(groupEnd, func() { _ = m.cmd.Process.Kill() })
-		_ = m.cmd.Wait() // what it measured is known already
+		_ = m.cmd.Wait() // the results are already collected
 		t.Stop()
 	}
-	_ = os.RemoveAll(g.dir) // temporary
+	_ = os.RemoveAll(g.dir) // best effort
 }

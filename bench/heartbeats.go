@@ -14,18 +14,18 @@ import (
 	qclient "github.com/quorate/quorate/node/client"
 )
 
-// Agents that say every half minute that they are well, each at one node.
+// Parameters of the heartbeat load. Each agent sends its heartbeats to one node.
 const (
 	beatEvery  = 30 * time.Second
-	beatCalls  = 16 // under way at once
+	beatCalls  = 16 // concurrent requests
 	maxBeating = 20_000
 )
 
-// bestAsked is how often the best agent is asked for.
+// bestAsked is the number of best-agent queries to time.
 const bestAsked = 100
 
-// bestAgent is how long it takes to find the best of all beating agents, at each node in
-// turn: the median.
+// bestAgent returns the median latency of a query for the best-ranked agent, sampled across all
+// nodes.
 func bestAgent(ctx context.Context, c *proc.Cluster) (millis float64, err error) {
 	took := make([]time.Duration, bestAsked)
 	for i := range c.Nodes() {
@@ -38,7 +38,7 @@ func bestAgent(ctx context.Context, c *proc.Cluster) (millis float64, err error)
 			began := time.Now()
 			page, err := q.Agents(ctx, api.AgentFilter{Action: "bench", Target: "all", Limit: 1})
 			if took[k] = time.Since(began); err != nil || len(page.Agents) != 1 {
-				return 0, fmt.Errorf("bench: the best agent: %d are listed, %w", len(page.Agents), err)
+				return 0, fmt.Errorf("bench: best-agent query returned %d agents: %w", len(page.Agents), err)
 			}
 		}
 	}
@@ -46,8 +46,8 @@ func bestAgent(ctx context.Context, c *proc.Cluster) (millis float64, err error)
 	return took[bestAsked/2].Seconds() * 1000, nil
 }
 
-// beating registers agents and has them send heartbeats, evenly over time: each its own, or
-// so many together.
+// beating registers n agents and sends their heartbeats, spread evenly over time. together is the
+// number of heartbeats per request.
 func beating(ctx context.Context, c *proc.Cluster, n, together int) (stop func(), err error) {
 	if n == 0 {
 		return func() {}, nil
@@ -95,7 +95,7 @@ func beating(ctx context.Context, c *proc.Cluster, n, together int) (stop func()
 			return err
 		}
 	}
-	each(rounds, beat) // the first one is news
+	each(rounds, beat) // the first heartbeat changes the agent's state, so send it before measuring
 	running.Go(func() {
 		for ctx.Err() == nil {
 			began := time.Now()
@@ -109,7 +109,7 @@ func beating(ctx context.Context, c *proc.Cluster, n, together int) (stop func()
 	return stop, nil
 }
 
-// eachOf has beatCalls callers do something n times, until it fails.
+// eachOf calls fn n times from beatCalls goroutines, stopping at the first error.
 func eachOf(ctx context.Context, n int, fn func(i int) error, failed *atomic.Pointer[error]) {
 	var next atomic.Int64
 	var callers sync.WaitGroup

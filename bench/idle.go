@@ -15,43 +15,43 @@ import (
 	qclient "github.com/quorate/quorate/node/client"
 )
 
-// IdleConfig says what [Idle] measures. Zero fields take the default given.
+// IdleConfig configures [Idle]. Zero fields take their defaults.
 type IdleConfig struct {
-	Binary   string        // the quorate executable; default: this one
-	Preset   string        // of the nodes: "edge", or empty for none
-	Shards   int           // task shards; default 4, 1 with a preset
-	Agents   int           // connected over streams, spread over the nodes; default 0, at most 4096
-	Sessions int           // of coding agents, with a task and a file each, that say nothing; default 0, at most 4096
-	Beating  int           // agents without a connection, which send a heartbeat every 30 s; default 0, at most 20,000
-	Together int           // so many heartbeats in one request, as of agents on one host; default 1
-	Settle   time.Duration // after forming, before anything counts; default 5 s
+	Binary   string        // quorate executable; default is the current one
+	Preset   string        // node preset: "edge" or empty
+	Shards   int           // task shards; default 4, or 1 with a preset
+	Agents   int           // agents connected over streams, spread across the nodes; at most 4096
+	Sessions int           // idle coding agent sessions, each holding a task and a file; at most 4096
+	Beating  int           // unconnected agents that send a heartbeat every 30 s; at most 20,000
+	Together int           // heartbeats per request, as from agents on one host; default 1
+	Settle   time.Duration // delay between cluster formation and measurement; default 5 s
 	Duration time.Duration // default 20 s
 	Profile  string        // directory for CPU profiles of the nodes
 	JSON     bool
 	Out      io.Writer
 }
 
-// IdleReport is what three idle nodes cost.
+// IdleReport holds the resource use of three idle nodes.
 type IdleReport struct {
 	TaskShards       int        `json:"task_shards"`
 	Agents           int        `json:"agents"`
 	Sessions         int        `json:"sessions,omitempty"`
 	Beating          int        `json:"heartbeat_agents,omitempty"`
-	BestMillis       float64    `json:"best_agent_ms,omitempty"` // to find the best of them for a capability, over HTTP, p50
+	BestMillis       float64    `json:"best_agent_ms,omitempty"` // p50 latency of a best-agent query over HTTP
 	Seconds          float64    `json:"duration_seconds"`
 	Nodes            []IdleNode `json:"nodes"`
-	GeneratorPercent float64    `json:"agents_core_percent"` // of all agents, which are in this process; 100: one core
+	GeneratorPercent float64    `json:"agents_core_percent"` // CPU of all agents, which run in this process; 100 is one core
 }
 
-// IdleNode is what one idle node costs.
+// IdleNode holds the resource use of one idle node.
 type IdleNode struct {
 	NodeID      string  `json:"node_id"`
-	CorePercent float64 `json:"core_percent"` // 100: one core
+	CorePercent float64 `json:"core_percent"` // 100 is one core
 	RSSMiB      float64 `json:"rss_mib"`
-	OwnMiB      float64 `json:"own_mib"` // of these, what is no part of the program's file
+	OwnMiB      float64 `json:"own_mib"` // RSS excluding the mapped executable
 }
 
-// check fills in defaults, and gives the nodes' arguments.
+// check applies the defaults, validates cfg and returns the nodes' arguments.
 func (cfg *IdleConfig) check() ([]string, error) {
 	var args []string
 	if cfg.Preset != "" {
@@ -75,7 +75,7 @@ func (cfg *IdleConfig) check() ([]string, error) {
 	return args, nil
 }
 
-// Idle measures three node processes that have nothing to do.
+// Idle measures the CPU and memory use of three idle node processes.
 func Idle(ctx context.Context, cfg IdleConfig) (IdleReport, error) {
 	args, err := cfg.check()
 	if err != nil {
@@ -85,7 +85,7 @@ func Idle(ctx context.Context, cfg IdleConfig) (IdleReport, error) {
 		args = append(args, "--profile", cfg.Profile)
 	}
 	if cfg.Together < 0 || cfg.Together > api.MaxBatch {
-		return IdleReport{}, fmt.Errorf("bench: idle: %d heartbeats together: want at most %d", cfg.Together, api.MaxBatch)
+		return IdleReport{}, fmt.Errorf("bench: idle: %d heartbeats per request: want at most %d", cfg.Together, api.MaxBatch)
 	}
 	c, err := proc.Start(ctx, proc.Config{Binary: cfg.Binary, Shards: cfg.Shards, Args: args})
 	if err != nil {
@@ -138,18 +138,18 @@ func Idle(ctx context.Context, cfg IdleConfig) (IdleReport, error) {
 		}
 	}
 	if cfg.Profile != "" {
-		if err := c.Stop(ctx); err != nil { // they write it then
+		if err := c.Stop(ctx); err != nil { // nodes write their profiles at shutdown
 			return r, fmt.Errorf("bench: %w", err)
 		}
 	}
 	return r, r.print(cfg)
 }
 
-// sessionHolds is how long a session keeps its task and its file without a word.
+// sessionHolds is the duration of a session's lease and file reservation.
 const sessionHolds = 15 * time.Minute
 
-// sessions enters coding agents as their hooks do: each has a task, and a file of one
-// repository.
+// sessions registers n coding agents the way their hooks do. Each holds a task and reserves one
+// file in a shared repository.
 func sessions(ctx context.Context, c *proc.Cluster, n int) error {
 	q, err := qclient.New(qclient.Config{URLs: c.URLs()})
 	if err != nil {
@@ -179,8 +179,8 @@ func sessions(ctx context.Context, c *proc.Cluster, n int) error {
 	return nil
 }
 
-// idlers connects agents, each over a connection of its own, and waits until the nodes
-// count all of them. There is no task for them.
+// idlers connects n idle agents, each on its own connection, and waits until the nodes report all
+// of them.
 func idlers(ctx context.Context, c *proc.Cluster, n int) (disconnect func(), err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
@@ -228,16 +228,16 @@ func (r IdleReport) print(cfg IdleConfig) error {
 	}
 	fmt.Fprintf(cfg.Out, "three idle nodes, %d task shards and the control shard, %.0f s\n", r.TaskShards, r.Seconds)
 	if r.Agents > 0 {
-		fmt.Fprintf(cfg.Out, "  %d agents connected; they themselves, in one process, %.2f %% of a core\n", r.Agents, r.GeneratorPercent)
+		fmt.Fprintf(cfg.Out, "  %d agents connected; the agents' process uses %.2f %% of a core\n", r.Agents, r.GeneratorPercent)
 	}
 	if r.Sessions > 0 {
 		fmt.Fprintf(cfg.Out, "  %d sessions of coding agents, each with a task and a file\n", r.Sessions)
 	}
 	if r.Beating > 0 {
-		fmt.Fprintf(cfg.Out, "  %d agents send a heartbeat every %.0f s; the best of them for a capability is found in %.1f ms over HTTP, p50\n", r.Beating, beatEvery.Seconds(), r.BestMillis)
+		fmt.Fprintf(cfg.Out, "  %d agents send a heartbeat every %.0f s; a best-agent query over HTTP takes %.1f ms (p50)\n", r.Beating, beatEvery.Seconds(), r.BestMillis)
 	}
 	for _, n := range r.Nodes {
-		fmt.Fprintf(cfg.Out, "  %s  %.2f %% of a core, %.0f MiB resident, %.0f without the program's file\n", n.NodeID, n.CorePercent, n.RSSMiB, n.OwnMiB)
+		fmt.Fprintf(cfg.Out, "  %s  %.2f %% of a core, %.0f MiB resident, %.0f excluding the executable\n", n.NodeID, n.CorePercent, n.RSSMiB, n.OwnMiB)
 	}
 	return nil
 }

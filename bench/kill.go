@@ -12,16 +12,16 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// killWatch waits for the first completion on each shard whose leader was
-// killed. It counts from just before the SIGKILL, and only completions that
-// were asked for after it: one asked for before may have been decided already.
+// killWatch times the first completion on each shard whose leader was killed, measured from just
+// before the SIGKILL. It ignores completions requested earlier, which may already have been
+// committed.
 type killWatch struct {
-	at      atomic.Int64 // nanoseconds on the measurement's clock; 0: no kill
+	at      atomic.Int64 // kill time in nanoseconds on the measurement's clock; 0 if none
 	waiting atomic.Int64 // shards without a completion
 	mu      struct {
 		sync.Mutex
 		node  string
-		first map[uint32]time.Duration // since the kill; negative: none yet
+		first map[uint32]time.Duration // time from the kill to the first completion, or noneYet
 	}
 }
 
@@ -36,7 +36,7 @@ func (m *measurement) killLeader(ctx context.Context) error {
 	}
 	led := map[string][]uint32{}
 	for shard, id := range leaders {
-		if shard != 0 { // no task lives on the control shard
+		if shard != 0 { // the control shard has no tasks
 			led[id] = append(led[id], shard)
 		}
 	}
@@ -48,7 +48,7 @@ func (m *measurement) killLeader(ctx context.Context) error {
 	}
 	node := m.cluster.Node(victim)
 	if node == nil {
-		return fmt.Errorf("bench: leader %q is none of the nodes", victim)
+		return fmt.Errorf("bench: leader %q is not a node of the cluster", victim)
 	}
 	m.kill.begin(victim, led[victim], m.Since())
 	node.Kill()
@@ -66,7 +66,7 @@ func (k *killWatch) begin(node string, shards []uint32, at time.Duration) {
 	k.at.Store(int64(at))
 }
 
-// completed takes note of a completion asked for at began and answered at now.
+// completed records a completion requested at began and acknowledged at now.
 func (k *killWatch) completed(id string, began, now time.Duration) {
 	at := time.Duration(k.at.Load())
 	if at == 0 || began < at || k.waiting.Load() == 0 {
@@ -84,13 +84,13 @@ func (k *killWatch) completed(id string, began, now time.Duration) {
 	}
 }
 
-// KillReport says how long the shards of a killed leader stood still.
+// KillReport holds the failover time of a killed leader's shards.
 type KillReport struct {
 	Node string `json:"node"`
-	// FirstMillis is the time from the SIGKILL to the first completion that
-	// was asked for after it, by shard; -1: there was none.
+	// FirstMillis maps each shard to the time from the SIGKILL to the first completion requested
+	// after it, or to -1 if there was none.
 	FirstMillis map[uint32]int64 `json:"first_completion_ms"`
-	WorstMillis int64            `json:"worst_ms"` // -1: a shard had none
+	WorstMillis int64            `json:"worst_ms"` // -1 if any shard had no completion
 }
 
 func (k *killWatch) report() *KillReport {

@@ -7,13 +7,13 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// Latencies are kept in microseconds, up to ten minutes, to three digits.
+// Latencies are recorded in microseconds, up to ten minutes, with three significant digits.
 const (
 	maxLatency    = 10 * time.Minute
 	latencyDigits = 3
 )
 
-// latencies is a histogram that goroutines share: they record by the batch.
+// latencies is a histogram shared by goroutines, which record in batches.
 type latencies struct {
 	mu struct {
 		sync.Mutex
@@ -21,8 +21,7 @@ type latencies struct {
 	}
 }
 
-// record adds one latency for each due time within [from, to): those before
-// belong to the warm-up, those after to nothing.
+// record adds a latency for each due time in the measured period [from, to).
 func (l *latencies) record(now time.Duration, from, to int64, due []time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -33,18 +32,18 @@ func (l *latencies) record(now time.Duration, from, to int64, due []time.Duratio
 		if l.mu.hist == nil {
 			l.mu.hist = hdrhistogram.New(1, maxLatency.Microseconds(), latencyDigits)
 		}
-		_ = l.mu.hist.RecordValue(min(max((now-d).Microseconds(), 1), maxLatency.Microseconds())) // within its bounds
+		_ = l.mu.hist.RecordValue(min(max((now-d).Microseconds(), 1), maxLatency.Microseconds())) // clamped to the histogram's range
 	}
 }
 
-// some says whether there is a latency that counts.
+// some reports whether any latency has been recorded.
 func (l *latencies) some() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.hist != nil
 }
 
-// Quantiles are points of a latency distribution, in milliseconds.
+// Quantiles summarizes a latency distribution, in milliseconds.
 type Quantiles struct {
 	P50Millis  float64 `json:"p50_ms"`
 	P99Millis  float64 `json:"p99_ms"`

@@ -19,64 +19,59 @@ import (
 	qclient "github.com/quorate/quorate/node/client"
 )
 
-// LifecycleConfig says what [Lifecycle] measures. Zero fields take the default
-// given.
+// LifecycleConfig configures [Lifecycle]. Zero fields take their defaults.
 type LifecycleConfig struct {
-	// Binary is the quorate executable the nodes run; default: this one.
+	// Binary is the quorate executable for the nodes. The default is the current one.
 	Binary string
-	// Duration is how long is measured, after the warm-up; default 10 s, at
-	// most an hour.
+	// Duration is the measured period after the warm-up. The default is 10 s and the maximum an
+	// hour.
 	Duration time.Duration
-	// WarmUp is how long load runs before anything counts; default 2 s.
+	// WarmUp is how long the load runs before measurement starts. The default is 2 s.
 	WarmUp time.Duration
-	// Rate is how many tasks are submitted a second, open loop, at most a
-	// million; 0 submits as fast as the cluster completes them.
+	// Rate is the open-loop rate in tasks per second, at most a million. Zero runs a closed loop at
+	// maximum throughput.
 	Rate int
-	// Shards is how many task shards; default: what nodes take by themselves.
+	// Shards is the number of task shards. Zero uses the nodes' default.
 	Shards int
-	// PayloadBytes is the size of a task's input; default 128, at most 64 KiB.
+	// PayloadBytes is the size of a task's input. The default is 128 and the maximum 64 KiB.
 	PayloadBytes int
-	// Batch is how many tasks one request carries at most; default 256, at
-	// most 1024, the API's own limit.
+	// Batch is the maximum number of tasks per request. The default is 256; the API allows 1024.
 	Batch int
-	// Window is how many tasks may be under way when submitting as fast as
-	// possible; default 8192.
+	// Window is the number of tasks in flight in a closed loop. The default is 8192.
 	Window int
-	// Agents is how many agents work, spread over the nodes; default two a
-	// node, at most 4096.
+	// Agents is the number of agents, spread across the nodes. The default is two per node and the
+	// maximum 4096.
 	Agents int
-	// Guarantee is the tasks' level; default at_least_once. An exactly_once
-	// task has a verify task declared and is approved by a rule.
+	// Guarantee is the tasks' guarantee level. The default is at_least_once. exactly_once tasks
+	// declare a verify hook and are auto-approved.
 	Guarantee string
-	// AuditLevel is the nodes': "hash" (default) or "log".
+	// AuditLevel is the nodes' audit level: "hash" (default) or "log".
 	AuditLevel string
-	// Live is how many tasks that nobody can do wait in the cluster meanwhile;
-	// at most 4 Mi.
+	// Live is the number of extra tasks, at most 4 Mi, that stay queued during the run because no
+	// agent can run them.
 	Live int
-	// Backlog, unless 0, is how many tasks are submitted before the first agent
-	// comes, at most 4 Mi: what is measured is how fast they are worked off.
-	// Duration, WarmUp, Rate and Window then mean nothing.
+	// Backlog, if nonzero, is the number of tasks, at most 4 Mi, to submit before any agent starts.
+	// The run then measures how fast they drain, and ignores Duration, WarmUp, Rate and Window.
 	Backlog int
-	// Via is how the nodes are spoken to: "line" (default), by the Go client over
-	// connections with a protocol of their own, "stream", the same over HTTP/2, or
-	// "http", by JSON.
+	// Via selects the transport: "line" (default) for the Go client over framed connections,
+	// "stream" for the Go client over HTTP/2, or "http" for JSON requests.
 	Via string
-	// Secure has the cluster speak TLS and ask for tokens; not by "http".
+	// Secure enables TLS and token authentication. It is not supported with Via "http".
 	Secure bool
-	// Kill SIGKILLs the leader of most task shards half-way.
+	// Kill sends SIGKILL halfway through to the node that leads the most task shards.
 	Kill bool
-	// Profile, if not empty, is a directory for the nodes' CPU profiles, and
-	// the generator's, in a directory of that name.
+	// Profile is an optional directory for CPU profiles. The load generator's profile goes in the
+	// subdirectory "generator".
 	Profile string
-	// Plot, if not empty, is a file, .svg or .png, for a plot of completions over time.
+	// Plot is an optional .svg or .png file for a plot of completions over time.
 	Plot string
 	// JSON prints the report as one JSON object.
 	JSON bool
-	// Out takes the report; default: nothing is printed.
+	// Out receives the report. If nil, nothing is printed.
 	Out io.Writer
 }
 
-// Limits and fixed parts of a measurement.
+// Limits and fixed parameters of a measurement.
 const (
 	maxDuration   = time.Hour
 	maxRate       = 1_000_000
@@ -84,17 +79,17 @@ const (
 	maxPayload    = 64 << 10
 	maxBatch      = 1024
 	maxWindow     = 1 << 20
-	maxTasks      = 1 << 28 // a bit each: 32 MiB
+	maxTasks      = 1 << 28 // one bit each, 32 MiB in total
 	maxAgents     = 4096
-	maxWaiting    = 4 << 20 // Live, Backlog
-	submitterRate = 4       // submitters a node
-	workerRate    = 2       // workers a node
+	maxWaiting    = 4 << 20 // limit for Live and Backlog
+	submitterRate = 4       // submitters per node
+	workerRate    = 2       // workers per node
 	leaseSeconds  = 15
 	leaseWait     = time.Second
-	callTimeout   = 10 * time.Second // then the outcome is unknown and asked again
+	callTimeout   = 10 * time.Second // a request that times out is retried
 	drainWait     = 60 * time.Second
-	settleLimit   = 90 * time.Second // for what was filled in to be written and merged
-	settleStep    = time.Second      // in which nodes that have settled use less than a tenth of a core
+	settleLimit   = 90 * time.Second // maximum wait for the nodes to flush and compact the Live tasks
+	settleStep    = time.Second      // nodes have settled once they use under 10% of a core for this long
 	retryPause    = 20 * time.Millisecond
 	capability    = "bench:task"
 	nobodyCan     = "bench:waiting"
@@ -131,7 +126,7 @@ func (c LifecycleConfig) withDefaults() LifecycleConfig {
 	return c
 }
 
-// validate returns every mistake at once.
+// validate returns all configuration errors, joined.
 func (c LifecycleConfig) validate() error {
 	var errs []error
 	within := func(name string, v, lo, hi int) {
@@ -150,13 +145,13 @@ func (c LifecycleConfig) validate() error {
 		errs = append(errs, fmt.Errorf("bench: guarantee: %w", err))
 	}
 	if c.Backlog > 0 && c.Kill {
-		errs = append(errs, errors.New("bench: a kill and a backlog: want one of them"))
+		errs = append(errs, errors.New("bench: kill and backlog cannot be combined"))
 	}
 	if c.Via != ViaStream && c.Via != ViaLine && c.Via != ViaHTTP {
 		errs = append(errs, fmt.Errorf("bench: via %q: want one of %s", c.Via, waysThere))
 	}
 	if c.Secure && c.Via == ViaHTTP {
-		errs = append(errs, fmt.Errorf("bench: a secure cluster is measured via %s or %s", ViaStream, ViaLine))
+		errs = append(errs, fmt.Errorf("bench: a secure cluster requires via %s or %s", ViaStream, ViaLine))
 	}
 	if err := checkPlot(c.Plot); err != nil {
 		errs = append(errs, err)
@@ -170,8 +165,8 @@ func (c LifecycleConfig) validate() error {
 	return errors.Join(errs...)
 }
 
-// Lifecycle measures and reports. An error means that it could not be measured
-// or that an acknowledged task was not completed.
+// Lifecycle runs the task lifecycle benchmark and prints its report. It returns an error if the run
+// failed or an acknowledged task was never completed.
 func Lifecycle(ctx context.Context, cfg LifecycleConfig) (LifecycleReport, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
@@ -201,28 +196,28 @@ func Lifecycle(ctx context.Context, cfg LifecycleConfig) (LifecycleReport, error
 		return rep, err
 	}
 	if rep.Lost > 0 {
-		return rep, fmt.Errorf("bench: %d acknowledged tasks were not completed within %v of the last; the nodes have %s", rep.Lost, drainWait, rep.left)
+		return rep, fmt.Errorf("bench: %d acknowledged tasks were still incomplete after %v without progress; task states: %s", rep.Lost, drainWait, rep.left)
 	}
 	return rep, nil
 }
 
-// measurement is what the generator's goroutines share in one run.
+// measurement is the state shared by the load generator's goroutines in one run.
 type measurement struct {
 	*Meter
 	cfg     LifecycleConfig
 	cluster *proc.Cluster
-	as      qclient.Config // how clients speak to the nodes
+	as      qclient.Config // base configuration for clients
 	pool    interface{ CloseIdleConnections() }
 	nodes   []wire.Client
 
 	acked       bits          // submission acknowledged, by sequence number
-	backlogTook time.Duration // to submit the backlog
-	failed      atomic.Int64  // requests without an answer, asked again
+	backlogTook time.Duration // time taken to submit the backlog
+	failed      atomic.Int64  // failed requests that were retried
 	kill        killWatch
 
-	keys      string // what the tasks' keys begin with
-	oneNode   bool   // everything is submitted to the first node
-	led       []bool // if not nil: and of these shards
+	keys      string // idempotency key prefix
+	oneNode   bool   // submit only to the first node
+	led       []bool // if non-nil, submit only to the shards marked true
 	misplaced atomic.Int64
 }
 
@@ -235,7 +230,7 @@ func newMeasurement(cfg LifecycleConfig, cluster *proc.Cluster) *measurement {
 	return m
 }
 
-// run: warm up, measure, drain, report.
+// run warms up, measures, drains and builds the report.
 func (m *measurement) run(ctx context.Context) (LifecycleReport, error) {
 	work, stopWork := context.WithCancel(ctx)
 	defer stopWork()
@@ -251,7 +246,7 @@ func (m *measurement) run(ctx context.Context) (LifecycleReport, error) {
 	}
 	m.restart()
 	if m.cfg.Backlog > 0 {
-		m.from.Store(0) // all of it counts
+		m.from.Store(0) // measure from the start
 		if err := startSubmitters(submit, work, &submitters); err != nil {
 			return LifecycleReport{}, err
 		}
@@ -282,7 +277,7 @@ func (m *measurement) run(ctx context.Context) (LifecycleReport, error) {
 	return rep, m.timeline(before, after).save(m.cfg.Plot)
 }
 
-// fill submits the tasks that nobody can do.
+// fill submits the Live tasks, which no agent can run.
 func (m *measurement) fill(ctx context.Context) error {
 	if m.cfg.Live == 0 {
 		return nil
@@ -324,13 +319,13 @@ func (m *measurement) fill(ctx context.Context) error {
 	}
 	fillers.Wait()
 	if n := refused.Load(); n > 0 {
-		return fmt.Errorf("bench: live: %d of %d tasks were not taken", n, m.cfg.Live)
+		return fmt.Errorf("bench: live: %d of %d tasks were rejected", n, m.cfg.Live)
 	}
 	return m.settle(ctx)
 }
 
-// settle waits until the nodes have written and merged the tasks that fill submitted. That work would count as the price
-// of having the tasks otherwise.
+// settle waits until the nodes have flushed and compacted the tasks that fill submitted, so that
+// this one-time work does not distort the measurement.
 func (m *measurement) settle(ctx context.Context) error {
 	before, err := m.mark()
 	for began := time.Now(); err == nil && time.Since(began) < settleLimit; {
@@ -346,7 +341,7 @@ func (m *measurement) settle(ctx context.Context) error {
 	return err
 }
 
-// startHTTPWorkers starts workers that speak JSON.
+// startHTTPWorkers starts workers that use the JSON API.
 func (m *measurement) startHTTPWorkers(work context.Context, workers *sync.WaitGroup) error {
 	var ws []*worker
 	for i := range m.cfg.Agents {
@@ -369,7 +364,7 @@ func (m *measurement) startHTTPSubmitters(submit, work context.Context, submitte
 	return nil
 }
 
-// measure marks the beginning and the end of what counts.
+// measure waits out the measured period and returns snapshots of its start and end.
 func (m *measurement) measure(ctx context.Context) (before, after mark, err error) {
 	if !pause(ctx, m.cfg.WarmUp) {
 		return before, after, fmt.Errorf("bench: %w", ctx.Err())
@@ -399,8 +394,7 @@ func (m *measurement) measure(ctx context.Context) (before, after mark, err erro
 	return before, after, err
 }
 
-// drain waits until every acknowledged task is completed, or until the nodes have
-// completed none for drainWait.
+// drain waits until every acknowledged task is completed, or no task has completed for drainWait.
 func (m *measurement) drain(ctx context.Context) {
 	last, at := int64(-1), time.Time{}
 	for m.acked.minus(&m.done) > 0 && pause(ctx, retryPause) {
@@ -414,7 +408,7 @@ func (m *measurement) drain(ctx context.Context) {
 
 func (m *measurement) mark() (mark, error) { return markAt(m.Since(), m.completed.Load(), m.cluster) }
 
-// markAll is mark with the figures that only running nodes give. A measurement with a kill goes without them.
+// markAll is like mark but also scrapes the nodes' metrics. It skips them in a run with a kill.
 func (m *measurement) markAll(ctx context.Context) (mark, error) {
 	k, err := m.mark()
 	if err != nil || m.cfg.Kill {
@@ -429,9 +423,8 @@ func (m *measurement) markAll(ctx context.Context) (mark, error) {
 	return k, nil
 }
 
-// lasts waits for the measured time to pass, and for what is to be measured: where the
-// machine is busy with something else, that takes longer. It gives up after drainWait.
-// It says whether ctx lasted.
+// lasts waits for duration, and then up to drainWait until measured returns true, which can take
+// longer on a busy machine. It returns false if ctx is done first.
 func lasts(ctx context.Context, duration time.Duration, measured func() bool) bool {
 	if !pause(ctx, duration) {
 		return false
@@ -444,7 +437,7 @@ func lasts(ctx context.Context, duration time.Duration, measured func() bool) bo
 	return true
 }
 
-// pause waits, and says whether it waited to the end.
+// pause sleeps for d. It returns false if ctx is done first.
 func pause(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -8,17 +8,17 @@ import (
 	"time"
 )
 
-// MeterConfig says how load is made and what of it counts.
+// MeterConfig configures the load that a [Meter] schedules.
 type MeterConfig struct {
-	Rate   int   // tasks a second, open loop; 0: as fast as they complete
-	Window int   // tasks under way when Rate is 0
-	Batch  int   // tasks taken at once, at most
-	Limit  int64 // tasks in all, however many are under way; 0: no limit
+	Rate   int   // open-loop tasks per second; 0 means closed loop
+	Window int   // tasks in flight when Rate is 0
+	Batch  int   // maximum tasks per call to Next
+	Limit  int64 // total tasks, ignoring Window; 0 means unlimited
 }
 
-// A Meter is the generator's half of a measurement: it says which tasks are due, and takes note of when they were
-// acknowledged and completed. At a rate latency counts from the moment a task was due, however late it was taken, so
-// that a stall is charged to every task it delayed. Its methods are safe for concurrent use.
+// A Meter schedules tasks for a load generator and records when they are acknowledged and
+// completed. In an open loop, latency counts from each task's scheduled time, so a stall is charged
+// to every task it delays. Its methods are safe for concurrent use.
 type Meter struct {
 	cfg       MeterConfig
 	began     time.Time
@@ -26,34 +26,35 @@ type Meter struct {
 	window    chan struct{}
 	next      atomic.Int64 // sequence number of the next task
 	done      bits         // completion acknowledged, by sequence number
-	completed atomic.Int64 // bits in done
-	from, to  atomic.Int64 // what is measured, in nanoseconds since began; to 0: not known yet
+	completed atomic.Int64 // number of elements in done
+	from, to  atomic.Int64 // measured period in nanoseconds since began; to is 0 until it ends
 	submitLag latencies    // from due to acknowledged
 	takeLag   latencies    // from due to handed to a worker
 	endLag    latencies    // from due to completion acknowledged
 	perStep   struct {
 		sync.Mutex
-		counts []int64 // completed in each timelineStep since began
+		counts []int64 // completions per timelineStep since began
 	}
 }
 
-// timelineStep is how finely completions are counted over time: an hour is 36,000 counts.
+// timelineStep is the resolution of the completion timeline. An hour takes 36,000 counters.
 const timelineStep = 100 * time.Millisecond
 
-// NewMeter starts the clock.
+// NewMeter returns a Meter and starts its clock.
 func NewMeter(cfg MeterConfig) *Meter {
 	m := &Meter{cfg: cfg, began: time.Now(), sched: newSchedule(cfg.Rate), window: make(chan struct{}, max(cfg.Window, 1))}
-	m.from.Store(int64(maxDuration) * 4) // nothing counts before the warm-up is over
+	m.from.Store(int64(maxDuration) * 4) // record nothing until the warm-up is over
 	return m
 }
 
-// restart sets the clock to zero, before anything was taken.
+// restart resets the clock. It must be called before the first Next.
 func (m *Meter) restart() { m.began = time.Now() }
 
-// Since is the time on the meter's clock.
+// Since returns the elapsed time on the meter's clock.
 func (m *Meter) Since() time.Duration { return time.Since(m.began) }
 
-// Next waits for the next tasks and says when each was due. It is false when ctx has ended.
+// Next waits for the next batch and returns its first sequence number and each task's due time. ok
+// is false once ctx is done or the limit is reached.
 func (m *Meter) Next(ctx context.Context) (first int64, due []time.Duration, ok bool) {
 	if m.cfg.Rate > 0 {
 		first, n, ok := m.sched.take(ctx, m.Since, m.cfg.Batch)
@@ -81,7 +82,7 @@ func (m *Meter) Next(ctx context.Context) (first int64, due []time.Duration, ok 
 	return first, due, true
 }
 
-// admit waits until one more task may be under way, and takes up to a batch.
+// admit waits for a free slot in the window and then takes up to a batch of slots.
 func (m *Meter) admit(ctx context.Context) (n int) {
 	select {
 	case m.window <- struct{}{}:
@@ -98,16 +99,16 @@ func (m *Meter) admit(ctx context.Context) (n int) {
 	return n
 }
 
-// Submitted notes that tasks were acknowledged now.
+// Submitted records that the submission of tasks was just acknowledged.
 func (m *Meter) Submitted(due []time.Duration) { m.record(&m.submitLag, m.Since(), due) }
 
-// Taken notes that workers were handed tasks now.
+// Taken records that workers just received tasks.
 func (m *Meter) Taken(due []time.Duration) { m.record(&m.takeLag, m.Since(), due) }
 
-// First says whether the task with a sequence number is completed for the first time.
+// First marks task seq as completed and reports whether this is its first completion.
 func (m *Meter) First(seq int64) bool { return seq >= 0 && seq < maxTasks && m.done.set(seq) }
 
-// Completed notes that tasks were completed now, each for the first time.
+// Completed records the first completion of tasks.
 func (m *Meter) Completed(due []time.Duration) { m.completedAt(due, m.Since()) }
 
 func (m *Meter) completedAt(due []time.Duration, now time.Duration) {
@@ -127,21 +128,22 @@ func (m *Meter) completedAt(due []time.Duration, now time.Duration) {
 	}
 }
 
-// record adds what falls within the measured time.
+// record adds the latencies of tasks due within the measured period.
 func (m *Meter) record(l *latencies, now time.Duration, due []time.Duration) {
 	l.record(now, m.from.Load(), m.to.Load(), due)
 }
 
-// MeterReport is what counted.
+// MeterReport holds the results of the measured period.
 type MeterReport struct {
 	Seconds     float64
 	Completed   int64
 	PerSecond   float64
 	SubmitAcked Quantiles
-	Latency     Quantiles // to completion
+	Latency     Quantiles // from due to completed
 }
 
-// Measure lets the load warm up, then counts for a duration, or until something is completed.
+// Measure waits for the warm-up and then measures for duration, or longer if no task has completed
+// by then.
 func (m *Meter) Measure(ctx context.Context, warmUp, duration time.Duration) (MeterReport, error) {
 	pause(ctx, warmUp)
 	from, before := m.Since(), m.completed.Load()

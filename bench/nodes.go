@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/chaos/proc"
 )
 
-// onNodes starts three node processes and measures on them. When the measurement is over
-// they write their CPU profiles into the directory profile, unless that is empty.
+// onNodes starts a cluster of node processes and calls measure. If profile is not empty, the nodes
+// then write their CPU profiles to that directory.
 func onNodes(ctx context.Context, cfg proc.Config, profile string, measure func(*proc.Cluster) error) error {
 	if profile != "" {
 		cfg.Args = append(cfg.Args, "--profile", profile)
@@ -29,7 +29,7 @@ func onNodes(ctx context.Context, cfg proc.Config, profile string, measure func(
 	return err
 }
 
-// report measures on three node processes and shows what came out.
+// report runs measure on a new cluster and prints the result.
 func report[R interface{ print(io.Writer) }](ctx context.Context, cfg proc.Config, profile string, out io.Writer, asJSON bool, measure func(*callers) (R, error)) (rep R, err error) {
 	err = onNodes(ctx, cfg, profile, func(cluster *proc.Cluster) error {
 		rep, err = measure(newCallers(cluster))
@@ -41,7 +41,7 @@ func report[R interface{ print(io.Writer) }](ctx context.Context, cfg proc.Confi
 	return rep, show(out, asJSON, rep)
 }
 
-// endProfiles stops the nodes, which writes their profiles.
+// endProfiles stops the nodes so that they write their profiles.
 func endProfiles(ctx context.Context, cluster *proc.Cluster) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -54,7 +54,7 @@ func endProfiles(ctx context.Context, cluster *proc.Cluster) error {
 	return errors.Join(errs...)
 }
 
-// cpus is the CPU time of each node process, those that have ended included.
+// cpus returns the CPU time of each node process, including exited ones.
 func cpus(c *proc.Cluster) ([]time.Duration, error) {
 	var out []time.Duration
 	for _, n := range c.Nodes() {
@@ -67,19 +67,19 @@ func cpus(c *proc.Cluster) ([]time.Duration, error) {
 	return out, nil
 }
 
-// startingAt lists all URLs, the i-th first: a client prefers the first.
+// startingAt rotates urls so that the i-th comes first, which makes a client prefer it.
 func startingAt(urls []string, i int) []string {
 	i %= len(urls)
 	return append(urls[i:len(urls):len(urls)], urls[:i]...)
 }
 
-// mark is a moment with the figures at it.
+// mark is a snapshot of the counters at one point in time.
 type mark struct {
 	at        time.Duration
 	completed int64
-	nodes     time.Duration // CPU of all node processes, those that have ended included
-	self      time.Duration // CPU of this process
-	waits     ApplyWaits    // of the nodes that run
+	nodes     time.Duration // CPU time of all node processes, including exited ones
+	self      time.Duration // CPU time of this process
+	waits     ApplyWaits    // from running nodes only
 }
 
 func markAt(at time.Duration, completed int64, c *proc.Cluster) (mark, error) {
@@ -91,11 +91,11 @@ func markAt(at time.Duration, completed int64, c *proc.Cluster) (mark, error) {
 	return k, err
 }
 
-// stretch is what happened between two marks.
+// stretch is the difference between two marks.
 type stretch struct {
 	completed                    int64
 	seconds, perSecond           float64
-	nodesMicros, generatorMicros float64 // core-µs for each completed task
+	nodesMicros, generatorMicros float64 // core-µs per completed task
 }
 
 func (k mark) since(before mark) stretch {
@@ -106,30 +106,31 @@ func (k mark) since(before mark) stretch {
 	return s
 }
 
-// callers is what callers share that send the nodes one kind of request again and again.
+// callers is the state shared by goroutines that repeatedly send one kind of request.
 type callers struct {
 	cluster  *proc.Cluster
 	began    time.Time
-	next     atomic.Int64 // number of the next request's first task
+	next     atomic.Int64 // sequence number of the next task
 	done     atomic.Int64 // tasks that the nodes acknowledged
 	refused  atomic.Int64
-	from, to atomic.Int64 // the measured time, in nanoseconds since began; to 0: not known yet
+	from, to atomic.Int64 // measured period in nanoseconds since began; to is 0 until it ends
 }
 
 func newCallers(cluster *proc.Cluster) *callers {
 	c := &callers{cluster: cluster, began: time.Now()}
-	c.from.Store(int64(maxDuration) * 4) // nothing counts before the warm-up is over
+	c.from.Store(int64(maxDuration) * 4) // record nothing until the warm-up is over
 	return c
 }
 
 func (c *callers) since() time.Duration { return time.Since(c.began) }
 
-// record notes the latency of tasks that the nodes answered now; due is when each was due.
+// record adds the latencies of just-acknowledged tasks, given their due times.
 func (c *callers) record(l *latencies, due []time.Duration) {
 	l.record(c.since(), c.from.Load(), c.to.Load(), due)
 }
 
-// measure lets the callers warm up, then counts for a duration, or until lag has something.
+// measure waits for the warm-up and then measures for duration, or longer if lag has no sample by
+// then.
 func (c *callers) measure(ctx context.Context, warmUp, duration time.Duration, lag *latencies) (stretch, error) {
 	if !pause(ctx, warmUp) {
 		return stretch{}, fmt.Errorf("bench: %w", ctx.Err())

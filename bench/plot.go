@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// A plot is one diagram with straight axes from zero. It is drawn by hand, as SVG or PNG: a plotting library would be the
-// largest thing in the binary.
+// A plot is a line chart with linear axes from zero. It is rendered directly to SVG or PNG, because
+// a plotting library would dominate the size of the binary.
 type plot struct {
 	title, x, y string
 	series      []plotSeries
@@ -37,7 +37,7 @@ const (
 
 var plotColours = []string{"#1f6fb4", "#d1601f", "#2f8f4e", "#8a4fb0"}
 
-// niceTop is the least of 1, 2, 2.5 and 5 times a power of ten that is not below v.
+// niceTop rounds v up to 1, 2, 2.5 or 5 times a power of ten.
 func niceTop(v float64) float64 {
 	if v <= 0 {
 		return 1
@@ -51,13 +51,13 @@ func niceTop(v float64) float64 {
 	return 10 * base
 }
 
-// canvas is what a plot is drawn on, in units of plotWidth by plotHeight.
+// canvas is a drawing surface of plotWidth by plotHeight units.
 type canvas interface {
-	// line draws through points; dashed is for marks.
+	// line draws a polyline through points.
 	line(points [][2]float64, colour string, width float64, dashed bool)
-	// text puts s at a point of its baseline: its beginning, middle or end.
+	// text draws s on a baseline through (x, y), aligned by its start, middle or end.
 	text(x, y float64, at anchor, colour string, size float64, s string)
-	// upright puts s with its middle at a point, read from below.
+	// upright draws s centered on (x, y), rotated to read from bottom to top.
 	upright(x, y float64, s string)
 	finish(out io.Writer) error
 }
@@ -75,13 +75,13 @@ const (
 	black, grey, red    = "#000000", "#dddddd", "#cc0000"
 )
 
-// draw draws the plot. It is an error to draw what is not a number.
+// draw renders the plot. It returns an error for negative or non-finite points.
 func (p plot) draw(c canvas, out io.Writer) error {
 	var maxX, maxY float64
 	for _, s := range p.series {
 		for _, pt := range s.points {
 			if math.IsNaN(pt[0]+pt[1]) || math.IsInf(pt[0]+pt[1], 0) || min(pt[0], pt[1]) < 0 {
-				return fmt.Errorf("bench: plot: %s has the point %v", s.name, pt)
+				return fmt.Errorf("bench: plot: series %s has the invalid point %v", s.name, pt)
 			}
 			maxX, maxY = max(maxX, pt[0]), max(maxY, pt[1])
 		}
@@ -119,15 +119,16 @@ func (p plot) draw(c canvas, out io.Writer) error {
 // write draws the plot as SVG.
 func (p plot) write(out io.Writer) error { return p.draw(newSVG(), out) }
 
-// checkPlot says at once what save would say after the measurement.
+// checkPlot validates a plot file name, so that a bad name fails before the measurement.
 func checkPlot(path string) error {
 	if ext := filepath.Ext(path); ext != "" && ext != ".svg" && ext != ".png" {
-		return fmt.Errorf("bench: plot %s: want a name that ends in .svg or .png, or without an ending for both", path)
+		return fmt.Errorf("bench: plot %s: the name must end in .svg or .png, or have no extension to write both", path)
 	}
 	return nil
 }
 
-// save writes the plot to a file, as its name says: .svg or .png, both without either; an empty name writes nothing.
+// save writes the plot in the format of the file's extension, or in both formats if there is none.
+// It does nothing if path is empty.
 func (p plot) save(path string) error {
 	if path == "" {
 		return nil
@@ -153,7 +154,7 @@ func (p plot) save(path string) error {
 		return fmt.Errorf("bench: %w", err)
 	}
 	if err = p.draw(c, f); err != nil {
-		_ = f.Close() // the first error counts
+		_ = f.Close() // report the first error
 		return err
 	}
 	if err = f.Close(); err != nil {
@@ -162,7 +163,7 @@ func (p plot) save(path string) error {
 	return nil
 }
 
-// svg is a canvas of text.
+// svg is a canvas that produces SVG.
 type svg struct{ strings.Builder }
 
 func newSVG() *svg {

@@ -17,15 +17,15 @@ import (
 	"golang.org/x/image/vector"
 )
 
-// pngScale is how many pixels a unit of a plot has, each way: 1520 by 840 in all.
+// pngScale is the number of pixels per plot unit, giving a 1520 by 840 image.
 const pngScale = 2
 
-// raster is a canvas of pixels.
+// raster is a canvas that produces PNG.
 type raster struct {
 	img   *image.RGBA
 	fonts *opentype.Font
 	faces map[float64]font.Face
-	err   error // the first
+	err   error // first error
 }
 
 func newPNG() (*raster, error) {
@@ -38,13 +38,13 @@ func newPNG() (*raster, error) {
 	return c, nil
 }
 
-// rgb reads #rrggbb.
+// rgb parses a #rrggbb color.
 func rgb(s string) image.Image {
-	v, _ := strconv.ParseUint(s[1:], 16, 32) // one of ours
+	v, _ := strconv.ParseUint(s[1:], 16, 32) // colors are constants
 	return image.NewUniform(color.RGBA{R: uint8(v >> 16), G: uint8(v >> 8), B: uint8(v), A: 0xff})
 }
 
-// dashes are the lengths of a dash and of the gap behind it.
+// Lengths of a dash and of the gap after it.
 const dashLength, dashGap = 4, 3
 
 func (c *raster) line(points [][2]float64, colour string, width float64, dashed bool) {
@@ -70,8 +70,8 @@ func (c *raster) line(points [][2]float64, colour string, width float64, dashed 
 	r.Draw(c.img, c.img.Bounds(), rgb(colour), image.Point{})
 }
 
-// stroke adds a rectangle along a direction. Its ends stand out by half the width, so that strokes that meet leave no
-// notch; all go round the same way, or the rasterizer would take off where they overlap.
+// stroke adds a line segment as a rectangle. Its ends extend by half the width so that joints have
+// no notch. All rectangles have the same winding, so overlaps do not cancel out.
 func stroke(r *vector.Rasterizer, a, dir [2]float64, from, to, half float64) {
 	from, to = from-half, to+half
 	at := func(along, aside float64) (x, y float32) {
@@ -121,7 +121,7 @@ func (c *raster) upright(x, y float64, s string) {
 	const baseline = high - plotFont*pngScale/2
 	c.write(lying, wide/2, baseline, anchorMiddle, black, plotFont, s)
 	for i := range wide {
-		for j := range high { // along the text is up, below it is right
+		for j := range high { // rotate 90° counterclockwise
 			if p := lying.RGBAAt(i, j); p.A > 0 {
 				at := image.Pt(int(x*pngScale)+j-baseline, int(y*pngScale)+wide/2-i)
 				draw.Draw(c.img, image.Rectangle{Min: at, Max: at.Add(image.Pt(1, 1))}, image.NewUniform(p), image.Point{}, draw.Over)

@@ -9,8 +9,8 @@ import (
 	"github.com/pkg/profile"
 )
 
-// StartProfile begins a CPU profile of this process, in a directory of its own below dir; stop ends it, and adds a profile
-// of what was allocated since the process began. Without a directory both do nothing.
+// StartProfile starts a CPU profile of this process in a per-process subdirectory of dir. stop
+// finishes it and also writes an allocation profile. If dir is empty, neither does anything.
 func StartProfile(dir string) (stop func()) {
 	if dir == "" {
 		return func() {}
@@ -20,7 +20,7 @@ func StartProfile(dir string) (stop func()) {
 	return func() {
 		p.Stop()
 		if f, err := os.Create(filepath.Join(dir, "mem.pprof")); err == nil {
-			_ = pprof.Lookup("allocs").WriteTo(f, 0) // a measurement goes on without it
+			_ = pprof.Lookup("allocs").WriteTo(f, 0) // best effort
 			_ = f.Close()
 		}
 	}

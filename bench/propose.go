@@ -15,19 +15,21 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// Proposer is one process of a group that replicates commands: Quorate's raftstore, or what it is compared with.
+// Proposer is one process of a replication group: Quorate's raftstore or a library that it is
+// compared with.
 type Proposer interface {
 	// Leads lists the shards this process leads.
 	Leads() []uint32
 	// Transfer starts handing a shard over to the process with that index.
 	Transfer(shard uint32, to int) error
-	// Pipeline opens a way to propose on a shard. Each is used by one goroutine; end closes it, after the last answer.
-	// The commands may be kept but not changed; done is called once for each.
+	// Pipeline returns functions to propose on a shard from a single goroutine. Call end after the
+	// last result. propose may retain the commands but must not modify them, and calls done once
+	// for each.
 	Pipeline(shard uint32) (propose func(commands [][]byte, done func(error)), end func())
 }
 
-// Orders and answers of a process of the group: one JSON object a line on its standard input and output. It ends
-// with its input, so that none outlives who started it.
+// order is a command to a process of the group. Commands and responses are JSON lines on its
+// standard input and output. The process exits at EOF, so it never outlives its parent.
 type order struct {
 	Do   string    `json:"do"` // "leads", "balance", "load", "cpu"
 	Load *LoadSpec `json:"load,omitempty"`
@@ -40,22 +42,23 @@ type answer struct {
 	Load  *loadResult `json:"load,omitempty"`
 }
 
-// LoadSpec is closed-loop load of one process on the shards it leads.
+// LoadSpec describes the closed-loop load that one process puts on the shards it leads.
 type LoadSpec struct {
-	Clients      int `json:"clients"` // goroutines that propose, spread over the shards
-	Depth        int `json:"depth"`   // proposals each keeps in flight
-	Burst        int `json:"burst"`   // at most this many are proposed at once
+	Clients      int `json:"clients"` // proposing goroutines, spread across the shards
+	Depth        int `json:"depth"`   // proposals in flight per client
+	Burst        int `json:"burst"`   // maximum proposals per call
 	PayloadBytes int `json:"payload_bytes"`
-	// FollowUpBytes, if not 0, is the size of a second proposal that follows the answer to each: the two count once.
+	// FollowUpBytes, if nonzero, is the size of a second proposal sent after each one commits. The
+	// pair counts as one operation.
 	FollowUpBytes int           `json:"follow_up_bytes,omitempty"`
-	Profile       string        `json:"profile,omitempty"` // directory: each process writes its CPU profile there
+	Profile       string        `json:"profile,omitempty"` // directory for each process's CPU profile
 	WarmUp        time.Duration `json:"warm_up_ns"`
 	Duration      time.Duration `json:"duration_ns"`
 }
 
 // Limits of a LoadSpec.
 const (
-	maxClients = 256 // a histogram each
+	maxClients = 256 // each has its own histogram
 	maxDepth   = 1 << 16
 )
 
@@ -71,14 +74,14 @@ func (s LoadSpec) validate() error {
 }
 
 type loadResult struct {
-	Acked   int64         `json:"acked"` // within the duration
+	Acked   int64         `json:"acked"` // during the measured period
 	Failed  int64         `json:"failed"`
 	Seconds float64       `json:"seconds"`
-	CPU     time.Duration `json:"cpu_ns"` // of the process within the duration, generator included
-	Hist    []byte        `json:"hist"`   // HDR, microseconds from the call to the answer, one a burst
+	CPU     time.Duration `json:"cpu_ns"` // process CPU during the measured period, including load generation
+	Hist    []byte        `json:"hist"`   // HDR histogram of latency in microseconds, one sample per burst
 }
 
-// ServeProposer obeys the orders of a harness until in ends.
+// ServeProposer executes harness commands from in until EOF.
 func ServeProposer(ctx context.Context, in io.Reader, out io.Writer, index, peers int, p Proposer) error {
 	orders := bufio.NewScanner(in)
 	enc := json.NewEncoder(out)
@@ -96,7 +99,7 @@ func ServeProposer(ctx context.Context, in io.Reader, out io.Writer, index, peer
 		case "balance":
 			for _, shard := range p.Leads() {
 				if to := int(shard) % peers; to != index {
-					_ = p.Transfer(shard, to) // may have lost it meanwhile; who balances asks again
+					_ = p.Transfer(shard, to) // leadership may have moved; the harness retries
 				}
 			}
 		case "load":
@@ -114,16 +117,16 @@ func ServeProposer(ctx context.Context, in io.Reader, out io.Writer, index, peer
 	return orders.Err()
 }
 
-// generate loads the shards that p leads.
+// generate runs the load on the shards that p leads.
 func generate(ctx context.Context, spec *LoadSpec, p Proposer) (*loadResult, error) {
 	if spec == nil {
-		return nil, errors.New("bench: load without a specification")
+		return nil, errors.New("bench: the load command has no specification")
 	}
 	if err := spec.validate(); err != nil {
 		return nil, err
 	}
 	led := p.Leads()
-	if len(led) == 0 { // it follows; its CPU counts all the same
+	if len(led) == 0 { // a follower still reports its CPU time
 		pause(ctx, spec.WarmUp)
 		defer StartProfile(spec.Profile)()
 		cpu := selfCPU()
@@ -159,29 +162,30 @@ func generate(ctx context.Context, spec *LoadSpec, p Proposer) (*loadResult, err
 	var err error
 	r.Hist, err = hist.Encode(hdrhistogram.V2CompressedEncodingCookieBase)
 	if err == nil && l.err.Load() != nil {
-		err = fmt.Errorf("bench: %d proposals failed, the first: %w", r.Failed, *l.err.Load())
+		err = fmt.Errorf("bench: %d proposals failed; first error: %w", r.Failed, *l.err.Load())
 	}
 	return r, err
 }
 
-// load is what the clients of one order share.
+// load is the state shared by the clients of one load command.
 type load struct {
 	spec      LoadSpec
 	commands  [][]byte
 	followUps [][]byte
 	began     time.Time
-	from, to  atomic.Int64 // nanoseconds since began; 0: not known yet
+	from, to  atomic.Int64 // measured period in nanoseconds since began; 0 until known
 	some      atomic.Bool  // a latency was measured
 	err       atomic.Pointer[error]
 }
 
 func (l *load) since() time.Duration { return time.Since(l.began) }
 
-// noiseCommands is how many different commands there are: 512 KiB of them at 128 bytes, more than any compressor's window
-// of the stores that are measured.
+// noiseCommands is the number of distinct commands. At 128 bytes each they total 512 KiB, which
+// exceeds the compression window of every measured store.
 const noiseCommands = 4096
 
-// noise makes commands that do not compress, and the first ones again behind the last: any burst is a slice of them.
+// noise returns incompressible commands. The first ones are repeated at the end so that any burst
+// is a contiguous slice.
 func noise(size, burst int) [][]byte {
 	if size == 0 {
 		return nil
@@ -201,9 +205,9 @@ func noise(size, burst int) [][]byte {
 // client keeps up to Depth proposals in flight on one shard.
 type client struct {
 	load   *load
-	tokens chan struct{}      // one each for what is under way
-	begun  chan time.Duration // when what now needs its follow-up began
-	mu     sync.Mutex         // answers may come from several goroutines
+	tokens chan struct{}      // one per proposal in flight
+	begun  chan time.Duration // start times of operations that await their follow-up
+	mu     sync.Mutex         // results may arrive on several goroutines
 	hist   *hdrhistogram.Histogram
 	acked  int64
 	failed int64
@@ -212,17 +216,17 @@ type client struct {
 func (c *client) run(ctx context.Context, p Proposer, shard uint32) {
 	propose, end := p.Pipeline(shard)
 	defer end()
-	at := 0 // in the commands
+	at := 0 // index into the commands
 	burst := func(of [][]byte, n int) [][]byte {
 		at = (at + n) % noiseCommands
 		return of[at : at+n]
 	}
-	held := 0 // tokens that are known to be back
+	held := 0 // tokens reclaimed at shutdown
 	defer func() {
-		for ; held < cap(c.tokens); held++ { // the last answers
+		for ; held < cap(c.tokens); held++ { // wait for outstanding results
 			select {
 			case c.tokens <- struct{}{}:
-			case <-c.begun: // without its follow-up: it counts for nothing
+			case <-c.begun: // skip the follow-up; the operation is not counted
 				<-c.tokens
 				held--
 			}
@@ -258,7 +262,8 @@ func (c *client) run(ctx context.Context, p Proposer, shard uint32) {
 	}
 }
 
-// answer takes the answers of a burst of n that began at start; last says that nothing follows them.
+// answer returns the result callback for a burst of n proposals sent at start. last means that they
+// need no follow-up.
 func (c *client) answer(start time.Duration, n int, last bool) func(error) {
 	l := c.load
 	return func(err error) {
@@ -274,12 +279,12 @@ func (c *client) answer(start time.Duration, n int, last bool) func(error) {
 			c.acked++
 			if n == 0 && start >= from {
 				l.some.Store(true)
-				_ = c.hist.RecordValue(min(max((now-start).Microseconds(), 1), maxLatency.Microseconds())) // within its bounds
+				_ = c.hist.RecordValue(min(max((now-start).Microseconds(), 1), maxLatency.Microseconds())) // clamped to the histogram's range
 			}
 		}
 		c.mu.Unlock()
 		if err == nil && !last {
-			c.begun <- start // it has room for all that is under way
+			c.begun <- start // never blocks: its capacity is Depth
 			return
 		}
 		<-c.tokens

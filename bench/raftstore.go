@@ -14,34 +14,38 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// RaftstoreConfig says what [Raftstore] measures. Zero fields take the default given.
+// RaftstoreConfig configures [Raftstore]. Zero fields take their defaults.
 type RaftstoreConfig struct {
-	// Command starts a process of the group; default: this program, `bench raftstore-node`.
+	// Command starts a process of the group. The default is this program with `bench
+	// raftstore-node`.
 	Command []string
-	// Shards is measured for each number; default 1 and 48.
+	// Shards lists the shard counts to measure. The default is 1 and 48.
 	Shards []int
-	// PayloadBytes is the size of a proposal; default 128.
+	// PayloadBytes is the size of a proposal. The default is 128.
 	PayloadBytes int
-	// FollowUpBytes, if not 0, is the size of a second proposal after the answer to each; the two count once.
+	// FollowUpBytes, if nonzero, is the size of a second proposal sent after each one commits. The
+	// pair counts as one operation.
 	FollowUpBytes int
-	// InFlight is how many proposals are under way at saturation, over all shards; default 12,288.
+	// InFlight is the number of proposals in flight at saturation, across all shards. The default
+	// is 12,288.
 	InFlight int
-	// Duration is what is measured, after WarmUp; defaults 10 s and 2 s.
+	// Duration is the measured period (default 10 s), which follows WarmUp (default 2 s).
 	Duration, WarmUp time.Duration
-	// Profile, if not empty, is a directory for the CPU profile of each process at saturation.
+	// Profile is an optional directory for each process's CPU profile at saturation.
 	Profile string
 	JSON    bool
-	Out     io.Writer // default: nothing is printed
+	Out     io.Writer // if nil, nothing is printed
 }
 
-// saturated says how the proposals in flight are divided: clients enough for every shard and for three processes.
+// Shape of the saturating load. There is a client for every shard, and the clients divide evenly
+// among three processes.
 const (
 	saturatedClients = 48
 	saturatedBurst   = 32
 	groupPeers       = 3
 )
 
-// RaftstoreRow is what was measured with one number of shards.
+// RaftstoreRow holds the results for one shard count.
 type RaftstoreRow struct {
 	Shards       int        `json:"shards"`
 	PayloadBytes int        `json:"payload_bytes"`
@@ -79,9 +83,9 @@ func (c RaftstoreConfig) withDefaults() (RaftstoreConfig, error) {
 	return c, nil
 }
 
-// Raftstore measures proposals through replication alone: three processes on loopback, fsync on a quorum before every
-// answer, the generator in the process that leads. For each number of shards: proposals a second with many in flight,
-// then one at a time.
+// Raftstore benchmarks replication alone. It runs three processes on loopback, generates load in
+// the leaders, and acknowledges each proposal after a quorum fsync. For each shard count it
+// measures saturated load and then one proposal at a time.
 func Raftstore(ctx context.Context, cfg RaftstoreConfig) ([]RaftstoreRow, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -120,7 +124,7 @@ func measureGroup(ctx context.Context, cfg RaftstoreConfig, shards int) (Raftsto
 }
 
 func printRaftstore(out io.Writer, rows []RaftstoreRow) error {
-	fmt.Fprintf(out, "replication alone: %d processes, fsync on a quorum before every answer, generator in the leader's process\n", groupPeers)
+	fmt.Fprintf(out, "replication only: %d processes, quorum fsync before every acknowledgement, load generated in the leader's process\n", groupPeers)
 	t := tabwriter.NewWriter(out, 0, 4, 2, ' ', 0)
 	fmt.Fprintln(t, "shards\tload\tproposals/s\tp50 ms\tp99 ms\tp99.9 ms\tcore-µs each, all processes")
 	for _, r := range rows {
@@ -142,7 +146,7 @@ func printRaftstore(out io.Writer, rows []RaftstoreRow) error {
 	return nil
 }
 
-// RaftstoreNode is a process of the group that [Raftstore] measures.
+// RaftstoreNode runs one process of the group that [Raftstore] measures.
 func RaftstoreNode(ctx context.Context, args []string, in io.Reader, out io.Writer) error {
 	a, err := ParseGroupArgs(args)
 	if err != nil {

@@ -14,36 +14,36 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// LifecycleReport is what was measured.
+// LifecycleReport holds the results of [Lifecycle].
 type LifecycleReport struct {
-	Rate                int         `json:"rate_per_second"` // 0: as fast as possible
+	Rate                int         `json:"rate_per_second"` // 0 means closed loop
 	PayloadBytes        int         `json:"payload_bytes"`
 	Batch               int         `json:"batch"`
 	Guarantee           string      `json:"guarantee"`
 	Agents              int         `json:"agents"`
-	Live                int         `json:"live,omitempty"`                         // tasks that waited meanwhile
-	Backlog             int         `json:"backlog,omitempty"`                      // tasks that were there before the first agent
-	BacklogPerSecond    float64     `json:"backlog_submitted_per_second,omitempty"` // while there was none
+	Live                int         `json:"live,omitempty"`                         // tasks that stayed queued during the run
+	Backlog             int         `json:"backlog,omitempty"`                      // tasks submitted before any agent started
+	BacklogPerSecond    float64     `json:"backlog_submitted_per_second,omitempty"` // submission rate of the backlog
 	Seconds             float64     `json:"duration_seconds"`
-	Completed           int64       `json:"completed"` // within the duration
+	Completed           int64       `json:"completed"` // during the measured period
 	LifecyclesPerSecond float64     `json:"lifecycles_per_second"`
 	SubmitAcked         Quantiles   `json:"submit_to_acknowledged"`
 	Leased              Quantiles   `json:"submit_to_leased"`
 	Latency             Quantiles   `json:"submit_to_completed"`         // completion acknowledged
-	NodesCoreMicros     float64     `json:"nodes_core_us_per_lifecycle"` // all three nodes together
+	NodesCoreMicros     float64     `json:"nodes_core_us_per_lifecycle"` // total for all three nodes
 	GeneratorCoreMicros float64     `json:"generator_core_us_per_lifecycle"`
 	NodesCores          float64     `json:"nodes_cores"` // cores used on average
 	GeneratorCores      float64     `json:"generator_cores"`
 	Cores               int         `json:"cores"`
-	AskedAgain          int64       `json:"requests_asked_again"`    // no answer, or one that says to try later
+	AskedAgain          int64       `json:"requests_asked_again"`    // requests retried after a timeout or retryable error
 	Lost                int         `json:"lost"`                    // acknowledged, never completed
 	ApplyHeldUp         *ApplyWaits `json:"apply_held_up,omitempty"` // nil after a kill
 	Kill                *KillReport `json:"kill,omitempty"`
 
-	left string // what became of the tasks, if some are lost
+	left string // task states, if any task was lost
 }
 
-// report puts the figures together after everything has stopped.
+// report builds the report. Call it after all load has stopped.
 func (m *measurement) report(before, after mark) LifecycleReport {
 	got := after.since(before)
 	r := LifecycleReport{
@@ -65,8 +65,8 @@ func (m *measurement) report(before, after mark) LifecycleReport {
 	return r
 }
 
-// left says what became of the tasks, with one that was not completed: whether they are lost, wait, have failed, or are
-// done without the generator's knowledge.
+// left describes the cluster's task states, with one incomplete task as an example. It shows
+// whether missing tasks are lost, queued or failed, or completed without the generator noticing.
 func (m *measurement) left(ctx context.Context) string {
 	var errs []error
 	for _, n := range m.nodes {
@@ -90,7 +90,7 @@ func (m *measurement) left(ctx context.Context) string {
 	return errors.Join(errs...).Error()
 }
 
-// selfCPU is this process's CPU time.
+// selfCPU returns this process's CPU time.
 func selfCPU() time.Duration {
 	var u syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
@@ -100,20 +100,20 @@ func selfCPU() time.Duration {
 }
 
 func (r LifecycleReport) print(out io.Writer) {
-	load := "as fast as they complete"
+	load := "closed loop"
 	if r.Rate > 0 {
 		load = fmt.Sprintf("open loop, %d/s", r.Rate)
 	}
 	fsynced := "every submit and completion fsynced on a quorum"
 	if r.Guarantee == ledger.BestEffort.String() {
-		fsynced = "nothing awaited on submit"
+		fsynced = "submits not awaited"
 	}
 	fmt.Fprintf(out, "three nodes, %s; %s, %d agents, %d B inputs, batches of %d, %s; %d cores\n", fsynced, r.Guarantee, r.Agents, r.PayloadBytes, r.Batch, load, r.Cores)
 	if r.Live > 0 {
-		fmt.Fprintf(out, "  waiting meanwhile     %d tasks that no agent can do\n", r.Live)
+		fmt.Fprintf(out, "  queued throughout     %d tasks that no agent can run\n", r.Live)
 	}
 	if r.Backlog > 0 {
-		fmt.Fprintf(out, "  backlog               %d tasks, submitted at %.0f /s before the first agent came\n", r.Backlog, r.BacklogPerSecond)
+		fmt.Fprintf(out, "  backlog               %d tasks, submitted at %.0f /s before any agent started\n", r.Backlog, r.BacklogPerSecond)
 	}
 	fmt.Fprintf(out, "  lifecycles            %.0f /s (%d in %.1f s)\n", r.LifecyclesPerSecond, r.Completed, r.Seconds)
 	for _, l := range []struct {
@@ -124,10 +124,10 @@ func (r LifecycleReport) print(out io.Writer) {
 	}
 	fmt.Fprintf(out, "  CPU per lifecycle     nodes %.1f core-µs, generator %.1f core-µs (%.2f and %.2f cores)\n", r.NodesCoreMicros, r.GeneratorCoreMicros, r.NodesCores, r.GeneratorCores)
 	if r.ApplyHeldUp != nil {
-		fmt.Fprintf(out, "  apply held up         %s\n", r.ApplyHeldUp)
+		fmt.Fprintf(out, "  apply blocked         %s\n", r.ApplyHeldUp)
 	}
 	if r.AskedAgain > 0 {
-		fmt.Fprintf(out, "  asked again           %d requests\n", r.AskedAgain)
+		fmt.Fprintf(out, "  retried               %d requests\n", r.AskedAgain)
 	}
 	fmt.Fprintf(out, "  lost                  %d\n", r.Lost)
 	if k := r.Kill; k != nil {

@@ -16,21 +16,20 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// ReservationsConfig says what [Reservations] measures. Zero fields take the default
-// given.
+// ReservationsConfig configures [Reservations]. Zero fields take their defaults.
 type ReservationsConfig struct {
-	Binary           string        // the quorate executable the nodes run; default: this one
+	Binary           string        // quorate executable for the nodes; default is the current one
 	Duration, WarmUp time.Duration // default 5 s and 2 s
-	Connections      int           // callers, each with one request under way; default 16, at most 4096
-	Batch            int           // reservations a request carries; default 128, at most 1024
-	Repositories     int           // that there are; default 100, at most 10,000
-	Profile          string        // directory for the nodes' CPU profiles; empty: none
+	Connections      int           // callers, each with one request in flight; default 16, at most 4096
+	Batch            int           // reservations per request; default 128, at most 1024
+	Repositories     int           // distinct repositories; default 100, at most 10,000
+	Profile          string        // optional directory for the nodes' CPU profiles
 	JSON             bool
 	Out              io.Writer
 }
 
-// ReservationsReport has the figures of one run. Each reservation is of one file. It is
-// acknowledged when a quorum has fsynced its entry, and ends by time.
+// ReservationsReport holds the results of one run. Each reservation covers one file, is
+// acknowledged after a quorum fsync, and is left to expire.
 type ReservationsReport struct {
 	Connections         int       `json:"connections"`
 	Batch               int       `json:"batch"`
@@ -45,7 +44,8 @@ type ReservationsReport struct {
 	Refused             int64     `json:"refused_or_lost"`
 }
 
-// benchTTL is how long each lasts. At 20,000 a second 10,000 are held at once: fewer than ledger.MaxReservations.
+// benchTTL is the lifetime of each reservation. At 20,000 per second, 10,000 are held at once,
+// which is below ledger.MaxReservations.
 const benchTTL = 500 * time.Millisecond
 
 func (c ReservationsConfig) withDefaults() (ReservationsConfig, error) {
@@ -55,7 +55,7 @@ func (c ReservationsConfig) withDefaults() (ReservationsConfig, error) {
 		c.Out = io.Discard
 	}
 	if c.Connections < 1 || c.Connections > maxAgents || c.Batch < 1 || c.Batch > maxBatch || c.Repositories < 1 || c.Repositories > 10_000 {
-		return c, fmt.Errorf("bench: reservations: %d connections, %d a request, %d repositories: want 1 to %d, %d and 10000", c.Connections, c.Batch, c.Repositories, maxAgents, maxBatch)
+		return c, fmt.Errorf("bench: reservations: %d connections, batch %d, %d repositories: each must be at least 1, and at most %d, %d and 10000", c.Connections, c.Batch, c.Repositories, maxAgents, maxBatch)
 	}
 	if c.Duration < 0 || c.Duration > maxDuration || c.WarmUp < 0 || c.WarmUp > maxDuration {
 		return c, fmt.Errorf("bench: reservations: duration %v, warm-up %v: want up to %v", c.Duration, c.WarmUp, maxDuration)
@@ -63,8 +63,7 @@ func (c ReservationsConfig) withDefaults() (ReservationsConfig, error) {
 	return c, nil
 }
 
-// Reservations measures how many reservations a second three node processes give to
-// callers that each wait for their answer before they ask again.
+// Reservations measures the closed-loop reservation throughput of three node processes.
 func Reservations(ctx context.Context, cfg ReservationsConfig) (ReservationsReport, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -75,14 +74,14 @@ func Reservations(ctx context.Context, cfg ReservationsConfig) (ReservationsRepo
 	})
 }
 
-// reservations is one run: what its callers share.
+// reservations is the state shared by the callers of one run.
 type reservations struct {
 	*callers
 	cfg  ReservationsConfig
 	lag  latencies
 	last struct {
 		sync.Mutex
-		err error // why something was refused
+		err error // most recent rejection
 	}
 }
 
@@ -101,14 +100,14 @@ func (m *reservations) run(ctx context.Context) (ReservationsReport, error) {
 		return ReservationsReport{}, err
 	}
 	if got.completed == 0 {
-		return ReservationsReport{}, fmt.Errorf("bench: reservations: nothing was held: %w", m.last.err)
+		return ReservationsReport{}, fmt.Errorf("bench: reservations: no reservation was granted: %w", m.last.err)
 	}
 	return ReservationsReport{Connections: m.cfg.Connections, Batch: m.cfg.Batch, Repositories: m.cfg.Repositories, Seconds: got.seconds, Held: got.completed,
 		PerSecond: got.perSecond, Latency: m.lag.quantiles(), NodesCoreMicros: got.nodesMicros, GeneratorCoreMicros: got.generatorMicros,
 		Cores: runtime.NumCPU(), Refused: m.refused.Load()}, nil
 }
 
-// caller asks for one batch after the other, each for an agent in a repository.
+// caller requests batches in a loop, each for one agent and one repository.
 func (m *reservations) caller(ctx context.Context, c *plainConn) {
 	defer c.close()
 	list, due := make([]api.NewReservation, m.cfg.Batch), make([]time.Duration, m.cfg.Batch)
@@ -157,14 +156,14 @@ func reserve(ctx context.Context, c *plainConn, list []api.NewReservation) (held
 		case r.Error != nil:
 			err = r.Error
 		default:
-			err = errors.New("bench: it stands in line")
+			err = errors.New("bench: the reservation was queued instead of granted")
 		}
 	}
 	return held, err
 }
 
 func (r ReservationsReport) print(out io.Writer) {
-	fmt.Fprintf(out, "three nodes, every reservation fsynced on a quorum before it is acknowledged, and ended by time; %d callers, %d a request, %d repositories; %d cores\n",
+	fmt.Fprintf(out, "three nodes, every reservation fsynced on a quorum before it is acknowledged, then left to expire; %d callers, %d per request, %d repositories; %d cores\n",
 		r.Connections, r.Batch, r.Repositories, r.Cores)
 	fmt.Fprintf(out, "  reservations          %.0f /s (%d in %.1f s)\n", r.PerSecond, r.Held, r.Seconds)
 	l := r.Latency

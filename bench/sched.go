@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// What queues and pools are measured at, in one process.
+// Names of the in-process queue and pool benchmarks.
 const (
 	SchedOwn      = "owner: push and take 1"
 	SchedOwn32    = "owner: push and take 32"
@@ -24,42 +24,42 @@ const (
 	SchedTasks    = "tasks to two workers"
 )
 
-// SchedMetrics are all of them, in the order of the table.
+// SchedMetrics returns all benchmark names in table order.
 func SchedMetrics() []string { return schedMetrics }
 
 var schedMetrics = []string{SchedOwn, SchedOwn32, SchedHandOff, SchedHandOff1, SchedSubmit, SchedSubmit32, SchedTasks}
 
-// SchedContender does each of the things it can with n handles or tasks and
-// returns when all are through.
+// SchedContender is a queue or pool under test. Work maps each supported benchmark to a function
+// that processes n handles or tasks and returns when all are done.
 type SchedContender struct {
 	Name string
 	Work map[string]func(n int)
 }
 
-// SchedConfig of a measurement.
+// SchedConfig configures [Sched].
 type SchedConfig struct {
-	Operations int // of each metric; default 2 M
-	Rounds     int // in turns; default 5
+	Operations int // per metric; default 2 million
+	Rounds     int // interleaved rounds; default 5
 	JSON       bool
 	Out        io.Writer
 }
 
-// SchedRow is one figure: nanoseconds an operation, the median of the rounds.
+// SchedRow is one result: the median time per operation over all rounds.
 type SchedRow struct {
 	Metric    string  `json:"metric"`
 	Contender string  `json:"contender"`
 	Nanos     float64 `json:"ns_per_operation"`
 	Min       float64 `json:"min"`
 	Max       float64 `json:"max"`
-	Ratio     float64 `json:"ratio,omitempty"` // of this to sched's, 1 for sched itself
+	Ratio     float64 `json:"ratio,omitempty"` // relative to package sched
 	Procs     int     `json:"gomaxprocs"`
 }
 
-// Sched measures the scheduler beside what the language offers, in turns, and
-// prints a table.
+// Sched compares the scheduler with Go's built-in primitives in interleaved rounds and prints a
+// table.
 func Sched(ctx context.Context, cfg SchedConfig) ([]SchedRow, error) {
 	if cfg.Operations < 0 || cfg.Rounds < 0 {
-		return nil, fmt.Errorf("bench sched: %d operations in %d rounds: want more than none", cfg.Operations, cfg.Rounds)
+		return nil, fmt.Errorf("bench sched: %d operations in %d rounds: both must be positive", cfg.Operations, cfg.Rounds)
 	}
 	if cfg.Operations == 0 {
 		cfg.Operations = 2_000_000
@@ -102,12 +102,11 @@ func Sched(ctx context.Context, cfg SchedConfig) ([]SchedRow, error) {
 	return append(rows, curve...), printSched(cfg, rows, curve)
 }
 
-// schedProcs are what the curves are measured at. Beyond the machine's cores
-// they show whether threads that are taken off their core hold the others up.
+// schedProcs are the GOMAXPROCS values of the scaling curve. Values above the core count show
+// whether a preempted thread stalls the others.
 var schedProcs = []int{1, 2, 4, 8}
 
-// schedCurve measures the scheduler alone with ever more processors, and a
-// worker for each.
+// schedCurve measures the scheduler at increasing GOMAXPROCS, with one worker per processor.
 func schedCurve(ctx context.Context, cfg SchedConfig) (rows []SchedRow, err error) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
 	for _, metric := range []string{SchedOwn, SchedHandOff, SchedSubmit32, SchedTasks} {
@@ -133,12 +132,13 @@ func schedCurve(ctx context.Context, cfg SchedConfig) (rows []SchedRow, err erro
 	return rows, nil
 }
 
-// SchedContenders are the scheduler, first, and what the language offers.
+// SchedContenders returns the scheduler, followed by the contenders based on Go's built-in
+// primitives.
 func SchedContenders() []SchedContender {
 	return []SchedContender{schedQuorate(), schedChannel(), schedMutex(), schedGoroutines()}
 }
 
-// Measure does metric's work once and returns nanoseconds an operation.
+// Measure runs one benchmark with n operations and returns nanoseconds per operation.
 func (c *SchedContender) Measure(metric string, n int) float64 {
 	runtime.GC()
 	began := time.Now()
@@ -153,11 +153,11 @@ func printSched(cfg SchedConfig, rows, curve []SchedRow) error {
 	if cfg.JSON {
 		return encode(cfg.Out, slices.Concat(rows, curve)...)
 	}
-	fmt.Fprintf(cfg.Out, "GOMAXPROCS %d, %d operations, medians of %d rounds in turns; ns an operation [min–max]\n", runtime.GOMAXPROCS(0), cfg.Operations, cfg.Rounds)
+	fmt.Fprintf(cfg.Out, "GOMAXPROCS %d, %d operations, medians of %d interleaved rounds; ns per operation [min–max]\n", runtime.GOMAXPROCS(0), cfg.Operations, cfg.Rounds)
 	for _, r := range rows {
 		fmt.Fprintf(cfg.Out, "%-34s %-12s %8.1f  [%.1f–%.1f]  %.1fx\n", r.Metric, r.Contender, r.Nanos, r.Min, r.Max, r.Ratio)
 	}
-	fmt.Fprintf(cfg.Out, "sched by GOMAXPROCS; this machine has %d cores, what is beyond is oversubscribed\n", runtime.NumCPU())
+	fmt.Fprintf(cfg.Out, "sched by GOMAXPROCS; values above this machine's %d cores are oversubscribed\n", runtime.NumCPU())
 	for i, r := range curve {
 		if i == 0 || curve[i-1].Metric != r.Metric {
 			fmt.Fprintf(cfg.Out, "%-34s", r.Metric)
@@ -172,8 +172,8 @@ func printSched(cfg SchedConfig, rows, curve []SchedRow) error {
 
 const schedRun = 32
 
-// schedQuorate is the scheduler. Its tasks are real ones: a class, four bands,
-// a generation checked before the body, a body that may panic.
+// schedQuorate returns the contender for package sched. Its tasks are realistic: they have a class,
+// one of four priority bands, a generation check and panic recovery.
 func schedQuorate() SchedContender {
 	return SchedContender{Name: "sched", Work: map[string]func(int){
 		SchedOwn: func(n int) { schedOwn(n, 1) }, SchedOwn32: func(n int) { schedOwn(n, schedRun) },
@@ -201,7 +201,7 @@ func schedOwn(n, k int) {
 	}
 }
 
-// schedHandOff is single pushes to a worker's own lane, which another takes.
+// schedHandOff pushes single handles to one worker's lane while another worker steals them.
 func schedHandOff(n, k int) {
 	s := sched.New(sched.Config{})
 	c := s.Class("vet:go")
@@ -216,11 +216,11 @@ func schedHandOff(n, k int) {
 	wg.Wait()
 }
 
-// schedDrain waits when there is nothing, as those who take from a channel do.
+// schedDrain takes n handles, blocking like a channel receive when there are none.
 func schedDrain(w *sched.Worker, n, k int) {
 	buf := make([]sched.Handle, k)
 	for got := 0; got < n; {
-		x, _ := w.Take(context.Background(), buf) // which never ends
+		x, _ := w.Take(context.Background(), buf) // cannot fail: the context is never canceled
 		got += x
 	}
 }
@@ -243,13 +243,13 @@ func schedSubmit(n, k int) {
 	wg.Wait()
 }
 
-// schedTask is a slot of a slab: what a handle's generation is checked against.
+// schedTask is a slab slot. A handle is valid only if its generation matches the slot's.
 type schedTask struct {
 	generation uint32
 	body       func()
 }
 
-// guarded runs a body; its panic ends the task and not the worker.
+// guarded runs body and recovers from a panic, so that the worker survives.
 func guarded(body func()) (ok bool) {
 	defer func() { ok = recover() == nil }()
 	body()
@@ -346,7 +346,7 @@ func schedChannel() SchedContender {
 	}}
 }
 
-// mutexQueue is the plain way: a lock, a slice, a condition.
+// mutexQueue is the baseline: a slice with a mutex and a condition variable.
 type mutexQueue struct {
 	mu   sync.Mutex
 	more sync.Cond

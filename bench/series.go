@@ -6,8 +6,7 @@ import (
 	"slices"
 )
 
-// Spread gives the least, the median and the greatest of what was measured,
-// which must not be empty.
+// Spread returns the minimum, median and maximum of values, which must not be empty.
 func Spread(values []float64) (lo, median, hi float64) {
 	v := slices.Sorted(slices.Values(values))
 	mid := v[len(v)/2]
@@ -17,13 +16,12 @@ func Spread(values []float64) (lo, median, hi float64) {
 	return v[0], mid, v[len(v)-1]
 }
 
-// resamples is how often a bootstrap draws: the ends of a 95 % interval then rest on 250 draws each.
+// resamples is the number of bootstrap resamples. Each tail of a 95% interval then has 250.
 const resamples = 10_000
 
-// Interval is the 95 % percentile-bootstrap interval (Efron 1979) of what
-// statistic makes of the medians of series: it is called with the medians of as
-// many draws with replacement. The seed is fixed: the same figures give the same
-// answer. With three figures it is little more than the extremes.
+// Interval returns the 95% percentile bootstrap interval (Efron 1979) of statistic, which is called
+// with the median of each resampled series. The seed is fixed, so results are reproducible. With
+// three samples, the interval is little more than their range.
 func Interval(series [][]float64, statistic func(medians []float64) float64) (lo, hi float64) {
 	r := rand.New(rand.NewPCG(1, 2))
 	draws, medians := make([]float64, resamples), make([]float64, len(series))
@@ -41,9 +39,8 @@ func Interval(series [][]float64, statistic func(medians []float64) float64) (lo
 	return draws[resamples*25/1000], draws[resamples*975/1000-1]
 }
 
-// Verdict says whether a change whose interval of after / before is [lo, hi]
-// is more than noise. An end that is not a number (nothing was done in a run,
-// before and after) shows nothing.
+// Verdict classifies a change as better, worse or noise, given the interval [lo, hi] of
+// after/before. A NaN bound, from runs that completed nothing, is no evidence of a change.
 func Verdict(lo, hi float64, lowerIsBetter bool) string {
 	less, more := hi < 1, lo > 1
 	switch {
@@ -52,10 +49,10 @@ func Verdict(lo, hi float64, lowerIsBetter bool) string {
 	case less, more:
 		return "worse"
 	}
-	return "not beyond the noise"
+	return "within noise"
 }
 
-// Figure prints three or more significant digits and no more than two after the point.
+// Figure formats v with at most two decimals, and fewer for large values.
 func Figure(v float64) string {
 	switch {
 	case v >= 1000:

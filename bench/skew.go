@@ -16,31 +16,30 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// SkewConfig says what [Skew] measures. Zero fields take the default given.
+// SkewConfig configures [Skew]. Zero fields take their defaults.
 type SkewConfig struct {
-	Binary string // the quorate executable the nodes run; default: this one
-	// Turns is how often each kind of load is measured; default 3, at most 100.
+	Binary string // quorate executable for the nodes; default is the current one
+	// Turns is the number of rounds per kind of load. The default is 3 and the maximum 100.
 	Turns int
-	// Duration is how long each measurement lasts; default 3 s. WarmUp comes
-	// before each; default 1 s.
+	// Duration is the length of each measurement (default 3 s), which follows WarmUp (default 1 s).
 	Duration, WarmUp time.Duration
-	// Rate is the open loop's at which waits are measured; default 40 % of the
-	// first balanced throughput.
+	// Rate is the open-loop rate at which wait times are measured. The default is 40% of the first
+	// balanced throughput.
 	Rate int
 	JSON bool
 	Out  io.Writer
 }
 
-// The kinds of load. Workers are at all nodes each time.
+// Kinds of load. Workers always run on all nodes.
 const (
-	loadBalanced  = "balanced"  // submitted to all nodes, keys of all shards
+	loadBalanced  = "balanced"  // submitted to all nodes, across all shards
 	loadSubmitted = "submitted" // all submitted to one node
-	loadLed       = "led"       // and all of shards that this node leads: they queue there
+	loadLed       = "led"       // submitted to one node, and only to shards that it leads
 )
 
 var skewLoads = []string{loadBalanced, loadSubmitted, loadLed}
 
-// SkewReport has a line for each kind of load.
+// SkewReport holds the results of [Skew], one line per kind of load.
 type SkewReport struct {
 	Turns   int        `json:"turns"`
 	Seconds float64    `json:"duration_seconds"`
@@ -49,12 +48,12 @@ type SkewReport struct {
 	Loads   []SkewLine `json:"loads"`
 }
 
-// SkewLine is one kind of load: its turns, and medians of the turns' ratios to
-// the balanced load of the same turn, with the least and the greatest.
+// SkewLine holds the per-round results for one kind of load, and the median and range of their
+// ratios to the balanced load in the same round.
 type SkewLine struct {
 	Load            string     `json:"load"`
 	PerSecond       []float64  `json:"lifecycles_per_second"`
-	WaitP99Millis   []float64  `json:"wait_p99_ms"` // from due to handed to a worker, at the rate
+	WaitP99Millis   []float64  `json:"wait_p99_ms"` // from due to leased, at the open-loop rate
 	ThroughputRatio float64    `json:"throughput_ratio"`
 	ThroughputRange [2]float64 `json:"throughput_ratio_range"`
 	WaitRatio       float64    `json:"wait_p99_ratio"`
@@ -62,13 +61,13 @@ type SkewLine struct {
 	Lost            int        `json:"lost"`
 }
 
-// Skew measures what it costs that all work comes in at one node: each turn
-// has every kind of load once at saturation and once at a rate, on one cluster.
+// Skew measures the cost of sending all work to one node. Each round runs every kind of load on the
+// same cluster, once at saturation and once at a fixed rate.
 func Skew(ctx context.Context, cfg SkewConfig) (SkewReport, error) {
 	cfg.Turns, cfg.Duration, cfg.WarmUp = cmp.Or(cfg.Turns, 3), cmp.Or(cfg.Duration, 3*time.Second), cmp.Or(cfg.WarmUp, time.Second)
 	cfg.Out = cmp.Or[io.Writer](cfg.Out, io.Discard)
 	if cfg.Turns < 1 || cfg.Turns > 100 || cfg.Duration < 0 || cfg.Duration > maxDuration || cfg.WarmUp < 0 || cfg.WarmUp > maxDuration || cfg.Rate < 0 || cfg.Rate > maxRate {
-		return SkewReport{}, errors.New("bench: skew: turns 1 to 100, rate up to a million, duration up to an hour")
+		return SkewReport{}, errors.New("bench: skew: turns must be 1 to 100, rate at most 1000000, and duration at most 1h")
 	}
 	cluster, err := proc.Start(ctx, proc.Config{Binary: cfg.Binary})
 	if err != nil {
@@ -92,12 +91,12 @@ func Skew(ctx context.Context, cfg SkewConfig) (SkewReport, error) {
 		lost += l.Lost
 	}
 	if err = show(cfg.Out, cfg.JSON, rep); err == nil && lost > 0 {
-		err = fmt.Errorf("bench: %d acknowledged tasks were not completed within %v of the last", lost, drainWait)
+		err = fmt.Errorf("bench: %d acknowledged tasks were still incomplete after %v without progress", lost, drainWait)
 	}
 	return rep, err
 }
 
-// turn measures every kind of load once, every second turn in the other order.
+// turn measures every kind of load once. Odd rounds use the reverse order.
 func (r *SkewReport) turn(ctx context.Context, cfg SkewConfig, cluster *proc.Cluster, turn int) error {
 	for i := range r.Loads {
 		if turn%2 == 1 {
@@ -105,7 +104,7 @@ func (r *SkewReport) turn(ctx context.Context, cfg SkewConfig, cluster *proc.Clu
 		}
 		l := &r.Loads[i]
 		for _, rate := range []int{0, r.Rate} {
-			if rate == 0 && len(l.PerSecond) > turn { // the first turn's rate follows from its throughput
+			if rate == 0 && len(l.PerSecond) > turn { // derive the rate from the first round's throughput
 				rate = max(int(r.Loads[0].PerSecond[0]*0.4), 1)
 				r.Rate = rate
 			}
@@ -119,7 +118,7 @@ func (r *SkewReport) turn(ctx context.Context, cfg SkewConfig, cluster *proc.Clu
 			}
 			m.pool.CloseIdleConnections()
 			if err == nil && m.misplaced.Load() > 0 {
-				err = fmt.Errorf("bench: %d tasks were not of the shards their keys were chosen for", m.misplaced.Load())
+				err = fmt.Errorf("bench: %d tasks landed on other shards than their keys were chosen for", m.misplaced.Load())
 			}
 			if err != nil {
 				return err
@@ -134,7 +133,7 @@ func (r *SkewReport) turn(ctx context.Context, cfg SkewConfig, cluster *proc.Clu
 	return nil
 }
 
-// skewTo makes the measurement's load one of a kind.
+// skewTo configures the measurement for the given kind of load.
 func (m *measurement) skewTo(ctx context.Context, load string) error {
 	if load == loadBalanced {
 		return nil
@@ -158,8 +157,8 @@ func (m *measurement) skewTo(ctx context.Context, load string) error {
 	return nil
 }
 
-// key is the idempotency key of a task. If all tasks are to be of certain
-// shards, it is the first of its kind that belongs to one of them.
+// key returns a task's idempotency key. If the load is restricted to certain shards, it tries
+// suffixes until the key hashes to one of them.
 func (m *measurement) key(seq int64) string {
 	base := "b" + m.keys + strconv.FormatInt(seq, 36)
 	key := base
@@ -169,15 +168,15 @@ func (m *measurement) key(seq int64) string {
 	return key
 }
 
-// shardOfKey is the shard that a node finds for a key of fleet default, among
-// all shards of the cluster, of which 0 has no tasks.
+// shardOfKey mirrors how a node maps a key in the default fleet to a shard. shards includes the
+// control shard 0, which has no tasks.
 func shardOfKey(key string, shards int) uint32 {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte("default\x00" + key)) // never fails
 	return 1 + uint32(h.Sum64()%uint64(shards-1))
 }
 
-// placed checks that a task went where its key was chosen for.
+// placed counts a task as misplaced if it is not on one of the targeted shards.
 func (m *measurement) placed(id string) {
 	if m.led == nil {
 		return
@@ -187,7 +186,7 @@ func (m *measurement) placed(id string) {
 	}
 }
 
-// ratios is the median of xs[i]/to[i], and the least and the greatest.
+// ratios returns the median and range of xs[i]/to[i].
 func ratios(xs, to []float64) (median float64, around [2]float64) {
 	list := make([]float64, 0, len(xs))
 	for i := range xs {
@@ -203,7 +202,7 @@ func ratios(xs, to []float64) (median float64, around [2]float64) {
 }
 
 func (r SkewReport) print(out io.Writer) {
-	fmt.Fprintf(out, "three nodes, workers at all of them; %d turns of %.0f s each, waits at %d/s; %d cores\n", r.Turns, r.Seconds, r.Rate, r.Cores)
+	fmt.Fprintf(out, "three nodes, workers on all of them; %d rounds of %.0f s each, wait times measured at %d/s; %d cores\n", r.Turns, r.Seconds, r.Rate, r.Cores)
 	fmt.Fprintf(out, "  %-10s %14s %22s %16s %22s\n", "load", "lifecycles/s", "of balanced", "wait p99 ms", "of balanced")
 	for _, l := range r.Loads {
 		per, _ := ratios(l.PerSecond, slices.Repeat([]float64{1}, len(l.PerSecond)))
@@ -211,5 +210,5 @@ func (r SkewReport) print(out io.Writer) {
 		fmt.Fprintf(out, "  %-10s %14.0f %8.2f (%.2f to %.2f) %16.1f %8.2f (%.2f to %.2f)\n", l.Load, per,
 			l.ThroughputRatio, l.ThroughputRange[0], l.ThroughputRange[1], wait, l.WaitRatio, l.WaitRange[0], l.WaitRange[1])
 	}
-	fmt.Fprintf(out, "  submitted: all work comes in at one node; led: and is queued there\n")
+	fmt.Fprintf(out, "  submitted: all tasks are submitted to one node; led: that node also leads their shards\n")
 }

@@ -11,24 +11,24 @@ import (
 	qclient "github.com/quorate/quorate/node/client"
 )
 
-// How the nodes are spoken to.
+// Transports between the load generator and the nodes.
 const (
 	ViaStream = "stream"
-	ViaLine   = "line" // streams over connections of their own
+	ViaLine   = "line" // streams over dedicated framed connections
 	ViaHTTP   = "http"
 )
 
-// waysThere are for error messages.
+// waysThere lists the transports for error messages.
 var waysThere = strings.Join([]string{ViaStream, ViaLine, ViaHTTP}, ", ")
 
-// streamCredit is how many tasks all agents have at a time, in batches at work
-// and on their way; leastCredit is one agent's share at least.
+// streamCredit is the total number of tasks that all agents may hold, running or in transit.
+// leastCredit is the minimum per agent.
 const (
 	streamCredit = 6144
 	leastCredit  = 32
 )
 
-// dial gives the i-th client, which begins at node i.
+// dial returns the i-th client, which prefers node i.
 func (m *measurement) dial(i int) (*qclient.Client, error) {
 	var urls []string
 	for k := range m.nodes {
@@ -39,8 +39,7 @@ func (m *measurement) dial(i int) (*qclient.Client, error) {
 	return qclient.New(cfg)
 }
 
-// startStreamWorkers starts agents that use the Go client's stream, each with
-// a connection of its own.
+// startStreamWorkers starts agents that use the Go client's stream, each on its own connection.
 func (m *measurement) startStreamWorkers(work context.Context, workers *sync.WaitGroup) error {
 	for i := range m.cfg.Agents {
 		c, err := m.dial(i)
@@ -88,7 +87,8 @@ func (m *measurement) startStreamSubmitters(submit, work context.Context, submit
 	return nil
 }
 
-// submitVia submits until ctx ends; what it has begun it ends within drain.
+// submitVia submits batches until ctx is done. The batch in flight continues under the drain
+// context.
 func (m *measurement) submitVia(ctx, drain context.Context, s *qclient.Submitter) {
 	for {
 		first, due, ok := m.Next(ctx)
@@ -118,12 +118,12 @@ func (m *measurement) submitVia(ctx, drain context.Context, s *qclient.Submitter
 	}
 }
 
-// streamWorker completes what its agent is given.
+// streamWorker immediately completes every task that its agent receives.
 type streamWorker struct {
 	m  *measurement
 	mu struct {
 		sync.Mutex
-		of map[string]started // tasks without an acknowledgement
+		of map[string]started // tasks whose completion is not yet acknowledged
 	}
 }
 

@@ -15,31 +15,30 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// dispatchInterval is the least time between two requests at a rate: at 8,000
-// tasks a second a request then carries eight, not one. What a task waits for
-// its request counts as latency.
+// dispatchInterval is the minimum time between open-loop requests, so at 8,000 tasks per second
+// each request carries eight. The batching delay counts toward latency.
 const dispatchInterval = time.Millisecond
 
-// schedule says which tasks are due. Task i of an open loop is due i/rate after
-// the beginning, however the ones before fared.
+// schedule is an open-loop schedule: task i is due i/rate after the start, regardless of earlier
+// tasks.
 type schedule struct {
 	rate int
 	mu   struct {
 		sync.Mutex
 		taken int64         // tasks handed out
-		last  time.Duration // when
+		last  time.Duration // time of the last take
 	}
 }
 
 func newSchedule(rate int) *schedule { return &schedule{rate: rate} }
 
-// due is when task i is.
+// due returns the scheduled time of task i.
 func (s *schedule) due(i int64) time.Duration {
 	return time.Duration(float64(i) / float64(s.rate) * float64(time.Second))
 }
 
-// take waits until tasks are due and takes at most limit of them. One taker
-// waits for the clock, the others for the taker.
+// take waits until tasks are due and returns at most limit of them. One caller sleeps while holding
+// the mutex, and the others queue behind it.
 func (s *schedule) take(ctx context.Context, now func() time.Duration, limit int) (first int64, n int, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -57,7 +56,7 @@ func (s *schedule) take(ctx context.Context, now func() time.Duration, limit int
 	return first, n, true
 }
 
-// submit submits until ctx ends; what it has begun it ends within drain.
+// submit submits batches until ctx is done. The batch in flight continues under the drain context.
 func (m *measurement) submit(ctx, drain context.Context, id int) {
 	at := id
 	for {
@@ -73,13 +72,13 @@ func (m *measurement) submit(ctx, drain context.Context, id int) {
 	}
 }
 
-// input is what a task carries: enough to know it again without a table.
+// input is a task's payload. It identifies the task without a lookup table.
 type input struct {
 	Seq int64
 	Due time.Duration
 }
 
-// What an input consists of, beside its numbers.
+// Fixed fragments of an encoded input.
 const (
 	inputSeq  = `{"s":`
 	inputDue  = `,"d":`
@@ -89,7 +88,7 @@ const (
 
 var filling = strings.Repeat("x", maxPayload)
 
-// encodeInput writes an input of exactly size bytes, if size allows.
+// encodeInput encodes an input, padded to size bytes if it is shorter.
 func encodeInput(seq int64, due time.Duration, size int) json.RawMessage {
 	b := make([]byte, 0, max(size, minPayload))
 	b = strconv.AppendInt(append(b, inputSeq...), seq, 10)
@@ -99,7 +98,8 @@ func encodeInput(seq int64, due time.Duration, size int) json.RawMessage {
 	return append(b, inputEnd...)
 }
 
-// decodeInput reads what encodeInput wrote, and nothing else: as any JSON it was a quarter of the generator's CPU.
+// decodeInput parses only the exact format of encodeInput. General JSON decoding would take a
+// quarter of the generator's CPU.
 func decodeInput(b []byte) (in input, ok bool) {
 	if in.Seq, b, ok = cutNumber(b, inputSeq); !ok || in.Seq >= maxTasks {
 		return in, false
@@ -109,7 +109,7 @@ func decodeInput(b []byte) (in input, ok bool) {
 	return in, ok && bytes.HasPrefix(b, []byte(inputFill))
 }
 
-// cutNumber takes a name and the digits behind it off b.
+// cutNumber removes the prefix name and the following digits from b, and returns their value.
 func cutNumber(b []byte, name string) (n int64, rest []byte, ok bool) {
 	b, ok = bytes.CutPrefix(b, []byte(name))
 	for ok && len(b) > 0 && b[0] >= '0' && b[0] <= '9' && n < 1<<59 {
@@ -126,15 +126,15 @@ func (m *measurement) spec(seq int64, due time.Duration) api.TaskSpec {
 	}
 	switch m.cfg.Guarantee {
 	case ledger.BestEffort.String():
-		s.IdempotencyKey = "" // a key asks which task has it, and waits for the answer
+		s.IdempotencyKey = "" // a key would make the submit wait for the deduplication result
 	case ledger.ExactlyOnce.String():
 		s.Verify = json.RawMessage(`{"action":"check"}`)
 	}
 	return s
 }
 
-// submitUntilAcked submits the tasks from sequence number first on, node after
-// node until all are acknowledged; at is the node to ask.
+// submitUntilAcked submits the tasks numbered from first, rotating through the nodes until all are
+// acknowledged. at is the index of the current node.
 func (m *measurement) submitUntilAcked(ctx context.Context, at *int, first int64, specs []api.TaskSpec, due []time.Duration) {
 	left := make([]int, len(specs)) // indexes not acknowledged yet
 	for i := range left {
@@ -174,14 +174,14 @@ func (m *measurement) submitUntilAcked(ctx context.Context, at *int, first int64
 	}
 }
 
-// call bounds one request.
+// call runs one request with callTimeout.
 func call[T any](ctx context.Context, do func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	return do(ctx)
 }
 
-// register enters the worker's agent at any node.
+// register registers the worker's agent, trying each node in turn.
 func (w *worker) register(ctx context.Context) error {
 	var last error
 	for range 3 * len(w.m.nodes) {

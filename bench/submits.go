@@ -21,29 +21,28 @@ import (
 	qclient "github.com/quorate/quorate/node/client"
 )
 
-// SubmitsConfig says what [Submits] measures. Zero fields take the default
-// given.
+// SubmitsConfig configures [Submits]. Zero fields take their defaults.
 type SubmitsConfig struct {
-	Binary   string        // the quorate executable the nodes run; default: this one
-	Duration time.Duration // measured, after WarmUp; default 5 s
+	Binary   string        // quorate executable for the nodes; default is the current one
+	Duration time.Duration // measured period after WarmUp; default 5 s
 	WarmUp   time.Duration // default 2 s
-	// Connections is how many callers there are, spread over the nodes, each
-	// with one request under way; default 64, at most 4096.
+	// Connections is the number of callers, spread across the nodes, each with one request in
+	// flight. The default is 64 and the maximum 4096.
 	Connections int
-	// Batch is how many tasks a request carries; default 1, at most 1024.
+	// Batch is the number of tasks per request. The default is 1 and the maximum 1024.
 	Batch int
-	// PayloadBytes is the size of a task's input; default 128, at most 64 KiB.
+	// PayloadBytes is the size of a task's input. The default is 128 and the maximum 64 KiB.
 	PayloadBytes int
-	// Via is "http" (default; each caller has a connection of its own) or
-	// "stream" (a node's callers share a Submitter of the Go client).
+	// Via selects the transport. With "http" (default), each caller has its own connection. With
+	// "stream" or "line", a node's callers share one Submitter.
 	Via     string
-	Profile string // directory for the nodes' CPU profiles; empty: none
+	Profile string // optional directory for the nodes' CPU profiles
 	JSON    bool
 	Out     io.Writer
 }
 
-// SubmitsReport has the figures of one run. No agent is there. The nodes acknowledge a
-// task when a quorum has fsynced its entry.
+// SubmitsReport holds the results of one run. No agents are connected. A task is acknowledged after
+// a quorum fsync.
 type SubmitsReport struct {
 	Via                 string    `json:"via"`
 	Connections         int       `json:"connections"`
@@ -85,8 +84,7 @@ func (c SubmitsConfig) withDefaults() (SubmitsConfig, error) {
 	return c, errors.Join(errs...)
 }
 
-// Submits measures how many tasks a second three node processes acknowledge to
-// callers that each wait for their answer before they ask again.
+// Submits measures the closed-loop submission throughput of three node processes.
 func Submits(ctx context.Context, cfg SubmitsConfig) (SubmitsReport, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -97,18 +95,18 @@ func Submits(ctx context.Context, cfg SubmitsConfig) (SubmitsReport, error) {
 	})
 }
 
-// submits is one run: what its callers share.
+// submits is the state shared by the callers of one run.
 type submits struct {
 	*callers
 	cfg  SubmitsConfig
 	lag  latencies // from sent to acknowledged
 	last struct {
 		sync.Mutex
-		err error // why something was refused
+		err error // most recent rejection
 	}
 }
 
-// submitFunc submits a batch and says how many of its tasks the nodes took.
+// submitFunc submits a batch and returns the number of tasks accepted.
 type submitFunc func(ctx context.Context, specs []api.TaskSpec) (taken int, err error)
 
 func (m *submits) run(ctx context.Context) (SubmitsReport, error) {
@@ -138,7 +136,7 @@ func (m *submits) run(ctx context.Context) (SubmitsReport, error) {
 		Cores: runtime.NumCPU(), Refused: m.refused.Load()}, nil
 }
 
-// connect opens the connections. call has a function for each, and shut closes them all.
+// connect returns a submit function for each caller, and a function that closes all connections.
 func (m *submits) connect() (call []submitFunc, shut func(), err error) {
 	var ends []func()
 	shut = func() {
@@ -182,7 +180,7 @@ func (m *submits) connect() (call []submitFunc, shut func(), err error) {
 	return call, shut, nil
 }
 
-// caller submits, one request after the other, until ctx ends.
+// caller submits batches sequentially until ctx is done.
 func (m *submits) caller(ctx context.Context, submit submitFunc) {
 	action, target, _ := api.SplitCapability(nobodyCan)
 	specs, due := make([]api.TaskSpec, m.cfg.Batch), make([]time.Duration, m.cfg.Batch)
@@ -210,8 +208,8 @@ func (m *submits) caller(ctx context.Context, submit submitFunc) {
 	}
 }
 
-// plainConn is one HTTP/1.1 connection that carries one request at a time. It does
-// without net/http's client, because the generator shares the nodes' cores.
+// plainConn is an HTTP/1.1 connection with one request in flight. It avoids the CPU cost of the
+// net/http client, because the generator shares cores with the nodes.
 type plainConn struct {
 	addr string
 	conn net.Conn
@@ -221,7 +219,7 @@ type plainConn struct {
 
 func (c *plainConn) close() {
 	if c.conn != nil {
-		_ = c.conn.Close() // what was answered was read
+		_ = c.conn.Close() // all responses have been read
 		c.conn = nil
 	}
 }
@@ -256,7 +254,7 @@ func (c *plainConn) submit(ctx context.Context, specs []api.TaskSpec) (taken int
 	return taken, last
 }
 
-// post sends a value and reads the answer.
+// post sends v as JSON and returns the response body.
 func (c *plainConn) post(ctx context.Context, path string, v any) (answer []byte, err error) {
 	body, err := json.Marshal(v)
 	if err != nil {
@@ -269,11 +267,11 @@ func (c *plainConn) post(ctx context.Context, path string, v any) (answer []byte
 		}
 		c.conn, c.in = conn, bufio.NewReader(conn)
 	}
-	conn := c.conn // the end of ctx may come after that of the connection
+	conn := c.conn // c.conn may be nil by the time ctx is done
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
 	c.out = fmt.Appendf(c.out[:0], "POST %s HTTP/1.1\r\nHost: %s\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n", path, c.addr, len(body))
 	c.out = append(c.out, body...)
-	_ = c.conn.SetDeadline(time.Now().Add(callTimeout)) // fails only when the connection is over
+	_ = c.conn.SetDeadline(time.Now().Add(callTimeout)) // fails only on a closed connection
 	if _, err = c.conn.Write(c.out); err == nil {
 		answer, err = c.answer()
 	}
@@ -289,7 +287,7 @@ func (c *plainConn) answer() ([]byte, error) {
 		return nil, err
 	}
 	b, err := io.ReadAll(r.Body)
-	_ = r.Body.Close() // it was read to its end
+	_ = r.Body.Close() // fully read
 	if err == nil && r.StatusCode/100 != 2 {
 		e := new(api.Error)
 		if json.Unmarshal(b, e) != nil || e.Code == "" {
@@ -301,7 +299,7 @@ func (c *plainConn) answer() ([]byte, error) {
 }
 
 func (r SubmitsReport) print(out io.Writer) {
-	fmt.Fprintf(out, "three nodes, every submit fsynced on a quorum before it is acknowledged; %s, %d callers, %d a request, %d B inputs; %d cores\n",
+	fmt.Fprintf(out, "three nodes, every submit fsynced on a quorum before it is acknowledged; %s, %d callers, %d per request, %d B inputs; %d cores\n",
 		r.Via, r.Connections, r.Batch, r.PayloadBytes, r.Cores)
 	fmt.Fprintf(out, "  submits               %.0f /s (%d in %.1f s), %.1f MB/s of input\n", r.PerSecond, r.Acknowledged, r.Seconds, r.MegabytesPerSecond)
 	l := r.Latency

@@ -13,22 +13,23 @@ import (
 	"time"
 )
 
-// SuiteConfig says what [Suite] measures. Zero fields take the default given.
+// SuiteConfig configures [Suite]. Zero fields take their defaults.
 type SuiteConfig struct {
-	Binary    string   // the quorate executable; default: this one
-	Workloads []string // names out of SuiteWorkloads; default: all
-	Rounds    int      // turns of each case; default 3, at most 99
-	// Duration is measured of each case in each round, after WarmUp; default 5 s and 2 s.
+	Binary    string   // quorate executable; default is the current one
+	Workloads []string // names from SuiteWorkloads; default all
+	Rounds    int      // runs per case; default 3, at most 99
+	// Duration is the measured period of each run (default 5 s), which follows WarmUp (default 2
+	// s).
 	Duration, WarmUp time.Duration
-	Backlog          int    // tasks of workload backlog; default 1,000,000
-	Live             []int  // waiting tasks of workload live; default 0, 100,000 and 1,000,000
-	Dir              string // takes results.jsonl and a plot of each workload, as SVG and PNG; empty: none
-	JSON             bool   // prints one SuiteLine a line
+	Backlog          int    // tasks in the backlog workload; default 1,000,000
+	Live             []int  // queue sizes in the live workload; default 0, 100,000 and 1,000,000
+	Dir              string // optional directory for results.jsonl and the SVG and PNG plots
+	JSON             bool   // print one SuiteLine per line
 	Out              io.Writer
-	Progress         io.Writer // a line for each case measured; default: none
+	Progress         io.Writer // optional; receives one line per run
 }
 
-// SuiteLine is one figure of one case: the median over the rounds.
+// SuiteLine is one metric of one case, summarized over all rounds.
 type SuiteLine struct {
 	Workload string    `json:"workload"`
 	Case     string    `json:"case"`
@@ -38,9 +39,9 @@ type SuiteLine struct {
 	Median   float64   `json:"median"`
 	Min      float64   `json:"min"`
 	Max      float64   `json:"max"`
-	Runs     []float64 `json:"runs"` // in the order taken
-	// OfFirst is the median of the rounds' ratios to the first case, with the
-	// least and the greatest; 0 for that case, and for what it does not have.
+	Runs     []float64 `json:"runs"` // in run order
+	// OfFirst and OfFirstRange are the median and range of the per-round ratios to the workload's
+	// first case. They are zero for that case, and for metrics that it lacks.
 	OfFirst      float64    `json:"of_first,omitempty"`
 	OfFirstRange [2]float64 `json:"of_first_range,omitzero"`
 }
@@ -51,23 +52,23 @@ const (
 	maxRounds = 99
 )
 
-// suiteWorkload is one question: a few cases, measured in turn.
+// suiteWorkload is a set of related cases, measured in interleaved rounds.
 type suiteWorkload struct {
 	name, about string
-	x, y        string // axes of the plot of the first metric; x empty: none
+	x, y        string // axis labels for the first metric's plot; no plot if x is empty
 	cases       []suiteCase
 }
 
 type suiteCase struct {
 	name    string
-	x       float64 // on the plot
+	x       float64 // position on the plot's x axis
 	load    LifecycleConfig
 	actions bool
-	submits *SubmitsConfig // unless nil, instead of load
+	submits *SubmitsConfig // if non-nil, used instead of load
 	metrics []suiteMetric
 }
 
-// suiteMetric takes a figure out of a report.
+// suiteMetric extracts one value from a report.
 type suiteMetric struct {
 	name, unit, better string
 	of                 func(LifecycleReport) float64
@@ -86,7 +87,7 @@ var (
 	killMetric       = suiteMetric{"SIGKILL to next completion, slowest shard", "ms", lower, func(r LifecycleReport) float64 { return float64(r.Kill.WorstMillis) }}
 )
 
-// SuiteWorkloads are the names that SuiteConfig.Workloads takes.
+// SuiteWorkloads returns the valid names for SuiteConfig.Workloads.
 func SuiteWorkloads() []string {
 	var names []string
 	for _, w := range suiteWorkloads(SuiteConfig{}) {
@@ -95,21 +96,21 @@ func SuiteWorkloads() []string {
 	return names
 }
 
-// suiteWorkloads are all workloads, with cfg's sizes.
+// suiteWorkloads returns all workloads, sized according to cfg.
 func suiteWorkloads(cfg SuiteConfig) []suiteWorkload {
 	full := []suiteMetric{lifecyclesMetric, coreMetric, p50Metric, p99Metric}
 	ws := []suiteWorkload{
-		{name: "levels", about: "as fast as they complete, by guarantee level; actions are declared, told go and confirmed by their agents"},
-		{name: "rates", about: "open loop", x: "lifecycles/s asked for", y: "lifecycles/s"},
+		{name: "levels", about: "closed loop, by guarantee level; actions are declared, approved and then confirmed by their agents"},
+		{name: "rates", about: "open loop", x: "offered lifecycles/s", y: "lifecycles/s"},
 		{name: "single", about: "one task at a time"},
-		{name: "submits", about: "as fast as callers are acknowledged, each with one request under way, while no agent is there"},
-		{name: "payload", about: "as fast as they complete, by size of the input", x: "bytes of input", y: "lifecycles/s"},
-		{name: "agents", about: "as fast as they complete, by number of connected agents", x: "agents", y: "lifecycles/s"},
-		{name: "audit", about: "as fast as they complete, audit records kept only, or hashed into Merkle trees as well"},
-		{name: "via", about: "as fast as they complete, by the way nodes are spoken to"},
-		{name: "live", about: "as fast as they complete, while tasks wait that nobody can do", x: "waiting tasks", y: "lifecycles/s"},
-		{name: "backlog", about: "tasks that are all there before the first agent comes"},
-		{name: "failover", about: "2,000/s, the leader of most shards is killed half-way"},
+		{name: "submits", about: "closed-loop submits, one request in flight per caller, no agents"},
+		{name: "payload", about: "closed loop, by input size", x: "bytes of input", y: "lifecycles/s"},
+		{name: "agents", about: "closed loop, by number of connected agents", x: "agents", y: "lifecycles/s"},
+		{name: "audit", about: "closed loop, with audit records only logged or also hashed into Merkle trees"},
+		{name: "via", about: "closed loop, by transport"},
+		{name: "live", about: "closed loop, with queued tasks that no agent can run", x: "waiting tasks", y: "lifecycles/s"},
+		{name: "backlog", about: "draining tasks that were all submitted before any agent started"},
+		{name: "failover", about: "2,000/s; the node that leads the most shards is killed halfway through"},
 	}
 	add := func(name string, c suiteCase) {
 		i := slices.IndexFunc(ws, func(w suiteWorkload) bool { return w.name == name })
@@ -125,7 +126,7 @@ func suiteWorkloads(cfg SuiteConfig) []suiteWorkload {
 	add("single", suiteCase{name: "stream", load: LifecycleConfig{Window: 1, Batch: 1, Agents: 1}, metrics: []suiteMetric{ackMetric, p50Metric, p99Metric}})
 	add("single", suiteCase{name: "http", load: LifecycleConfig{Window: 1, Batch: 1, Agents: 1, Via: ViaHTTP}, metrics: []suiteMetric{ackMetric, p50Metric, p99Metric}})
 	for _, k := range []SubmitsConfig{{Connections: 64}, {Connections: 1}, {Connections: 1, Via: ViaStream}, {PayloadBytes: 16 << 10}, {PayloadBytes: 16 << 10, Via: ViaStream, Batch: 16}} {
-		d, _ := k.withDefaults() // they are right
+		d, _ := k.withDefaults() // these configurations are valid
 		add("submits", suiteCase{name: fmt.Sprintf("%s, %d callers, %d a request, %d B", d.Via, d.Connections, d.Batch, d.PayloadBytes), submits: &k,
 			metrics: []suiteMetric{submitsMetric, inputMetric, ackMetric, coreMetric}})
 	}
@@ -196,9 +197,8 @@ func (c SuiteConfig) withDefaults() (SuiteConfig, error) {
 	return c, errors.Join(errs...)
 }
 
-// Suite measures workloads, the cases of each in turn, every other round
-// backwards, so that a machine that gets slower or faster favours none. Each
-// case in each round has a cluster of its own.
+// Suite runs the workloads. It interleaves the cases and reverses their order every other round, so
+// that drift in machine speed favors none. Every run uses a new cluster.
 func Suite(ctx context.Context, cfg SuiteConfig) ([]SuiteLine, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -282,7 +282,7 @@ func (k suiteCase) measure(ctx context.Context, cfg SuiteConfig, workload string
 	l := k.load
 	l.Binary, l.Duration, l.WarmUp = cfg.Binary, cfg.Duration, cfg.WarmUp
 	if l.Kill && cfg.Dir != "" {
-		l.Plot = filepath.Join(cfg.Dir, workload) // of the last round
+		l.Plot = filepath.Join(cfg.Dir, workload) // each round overwrites the plot
 	}
 	return Lifecycle(ctx, l)
 }

@@ -12,19 +12,20 @@ import (
 	"github.com/prometheus/common/model"
 )
 
-// ApplyWaits is how often applying entries waited for a step of a checkpoint or a reader, on all nodes, and for how long.
+// ApplyWaits summarizes how often and how long applying entries was blocked by a state checkpoint
+// or a reader, across all nodes.
 type ApplyWaits struct {
 	Count       uint64  `json:"count"`
-	Seconds     float64 `json:"seconds"` // together
+	Seconds     float64 `json:"seconds"` // total
 	Over20ms    uint64  `json:"over_20ms"`
-	LongestMost float64 `json:"longest_most"` // seconds: none was longer; -1: longer than the metric's last bound
+	LongestMost float64 `json:"longest_most"` // upper bound on the longest wait, in seconds; -1 if above the last bucket
 	bounds      []float64
-	within      []uint64 // by bound, those of smaller ones included
+	within      []uint64 // cumulative count per bucket
 }
 
 const applyWaitMetric = "quorate_l5_apply_wait_seconds"
 
-// scrape reads one metric of a node, which has no labels. A busy node is asked again, for up to drainWait.
+// scrape reads one unlabeled metric from a node, retrying for up to drainWait.
 func scrape(ctx context.Context, client *http.Client, base, name string) (*dto.Metric, error) {
 	for began := time.Now(); ; {
 		m, err := scrapeOnce(ctx, client, base, name)
@@ -58,7 +59,7 @@ func scrapeOnce(ctx context.Context, client *http.Client, base, name string) (*d
 	return family.Metric[0], nil
 }
 
-// add reads a node's metric.
+// add scrapes a node's histogram and adds it to w.
 func (w *ApplyWaits) add(ctx context.Context, client *http.Client, base string) error {
 	metric, err := scrape(ctx, client, base, applyWaitMetric)
 	if err != nil {
@@ -66,7 +67,7 @@ func (w *ApplyWaits) add(ctx context.Context, client *http.Client, base string) 
 	}
 	h := metric.Histogram
 	if h == nil {
-		return fmt.Errorf("bench: metrics of %s: %s is no histogram", base, applyWaitMetric)
+		return fmt.Errorf("bench: metrics of %s: %s is not a histogram", base, applyWaitMetric)
 	}
 	w.Count += h.GetSampleCount()
 	w.Seconds += h.GetSampleSum()
@@ -82,7 +83,7 @@ func (w *ApplyWaits) add(ctx context.Context, client *http.Client, base string) 
 	return nil
 }
 
-// since takes off what was before.
+// since returns the difference between w and an earlier snapshot.
 func (w ApplyWaits) since(before ApplyWaits) ApplyWaits {
 	w.within = slices.Clone(w.within)
 	w.Count, w.Seconds = w.Count-before.Count, w.Seconds-before.Seconds
@@ -107,7 +108,7 @@ func (w ApplyWaits) since(before ApplyWaits) ApplyWaits {
 func (w ApplyWaits) String() string {
 	longest := fmt.Sprintf("the longest at most %g ms", 1000*w.LongestMost)
 	if w.LongestMost < 0 {
-		longest = "the longest beyond the metric's last bound"
+		longest = "the longest above the last histogram bucket"
 	}
-	return fmt.Sprintf("%d times by checkpoints and readers, %.0f ms together, %d times over 20 ms, %s", w.Count, 1000*w.Seconds, w.Over20ms, longest)
+	return fmt.Sprintf("%d times by checkpoints and readers, %.0f ms in total, %d times over 20 ms, %s", w.Count, 1000*w.Seconds, w.Over20ms, longest)
 }

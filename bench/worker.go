@@ -12,15 +12,15 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// settlesInFlight is how many batches a worker settles at once while it leases
-// the next; an answer takes an fsync on a quorum.
+// settlesInFlight is the number of batches that a worker settles concurrently while leasing the
+// next. Each one waits for a quorum fsync.
 const settlesInFlight = 4
 
-// worker is one agent: it leases in batches and completes what it gets.
+// worker is an agent that leases tasks in batches and completes them immediately.
 type worker struct {
 	m     *measurement
 	id    string
-	at    atomic.Int64 // index of the node it asks
+	at    atomic.Int64 // index of the current node
 	slots chan struct{}
 	joins sync.WaitGroup
 }
@@ -33,7 +33,7 @@ func newWorker(m *measurement, i int) *worker {
 
 func (w *worker) node() wire.Client { return w.m.nodes[w.at.Load()%int64(len(w.m.nodes))] }
 
-// run leases and completes until ctx ends.
+// run leases and completes tasks until ctx is done.
 func (w *worker) run(ctx context.Context) {
 	defer w.joins.Wait()
 	for {
@@ -66,10 +66,10 @@ func (w *worker) lease(ctx context.Context) []api.Lease {
 	return tasks
 }
 
-// result is a completion's result: 40 bytes.
+// result is the 40-byte result of every task.
 var result = json.RawMessage(`{"done":true,"fill":"xxxxxxxxxxxxxxxxx"}`)
 
-// complete settles tasks until every verdict is known.
+// complete reports tasks as completed, retrying transient failures.
 func (w *worker) complete(ctx context.Context, tasks []api.Lease) {
 	m := w.m
 	inputs := make(map[string]input, len(tasks))
@@ -78,7 +78,7 @@ func (w *worker) complete(ctx context.Context, tasks []api.Lease) {
 	for _, t := range tasks {
 		in, ok := decodeInput(t.Input)
 		if !ok {
-			continue // not one of ours
+			continue // not a benchmark task
 		}
 		inputs[t.TaskID] = in
 		list = append(list, api.Settlement{TaskID: t.TaskID, Epoch: t.Epoch, Verdict: "complete", Result: result})

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Builds a Debian package for each architecture from the binaries in dist, and lays
-# out what a container needs. The same commit gives the same bytes.
+# Builds a Debian package for each architecture from the binaries in dist, and
+# prepares the container build context. The output is reproducible.
 #   package/build.sh VERSION
 set -eu
 cd "$(dirname "$0")/.."
@@ -27,10 +27,10 @@ for shell in bash:bash-completion/completions/quorate zsh:zsh/vendor-completions
   mkdir -p "$(dirname "$shared/usr/share/${shell#*:}")"
   "$quorate" completion "${shell%%:*}" >"$shared/usr/share/${shell#*:}"
 done
-printf 'quorate (%s) stable; urgency=medium\n\n  * The commits tell what changed.\n\n -- The Quorate authors <quorate@users.noreply.github.com>  %s\n' \
+printf 'quorate (%s) stable; urgency=medium\n\n  * See the commit log for changes.\n\n -- The Quorate authors <quorate@users.noreply.github.com>  %s\n' \
   "$version" "$(date -uR -d "@$SOURCE_DATE_EPOCH")" | gzip -9n >"$doc/changelog.gz"
 
-# The licences of what the binary contains want to go with it.
+# Ship the licences of the modules linked into the binary.
 go list -deps -f '{{with .Module}}{{if .Dir}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}{{end}}' ./cmd/quorate | sort -u |
   while read -r module release dir; do
     for text in "$dir"/LICEN[CS]E* "$dir"/COPYING* "$dir"/NOTICE*; do
@@ -61,13 +61,13 @@ Depends: adduser, debconf (>= 0.5) | debconf-2.0
 Suggests: bash-completion
 Homepage: https://github.com/quorate/quorate
 Description: coordination for fleets of AI agents
- Quorate gives each task to an agent that can do it, gives it to another when
+ Quorate assigns each task to an agent that can run it, reassigns the task if
  the agent dies, and never blindly repeats an effect that must happen once. It
  runs as three identical nodes, without a database or broker, and keeps a
  verifiable record of every change.
  .
- The package has the node, its command line and a service, which starts once
- it is configured in /etc/quorate/quorate.yaml.
+ This package contains the node, its CLI and a systemd service. Configure
+ /etc/quorate/quorate.yaml before enabling the service.
 CONTROL
   find "$root" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +
   dpkg-deb --root-owner-group -Zxz -z2 --build "$root" "dist/quorate_${version}_$arch.deb"

@@ -1,16 +1,16 @@
-# What this node is. Each key is a flag of `quorate start`: see man quorate-start.
-# When it is right: systemctl enable --now quorate
+# Quorate node configuration. Each key is a flag of `quorate start`; see man quorate-start.
+# After editing, run: systemctl enable --now quorate
 
 data-dir: /var/lib/quorate
 
-# The nodes of the cluster, the same list on each; this one may be in it.
+# The cluster's nodes. Use the same list on every node; it may include this one.
 #join: [n1, n2, n3]
 
-# Or a cluster of this node alone:
+# Or run a single-node cluster:
 #bootstrap-expect: 1
 
-# For nodes and callers on other hosts. The key is the output of `quorate keygen`, the
-# same file on every node: chown root:quorate, chmod 640.
+# To accept nodes and clients from other hosts, create a key with `quorate keygen`
+# and copy it to every node (chown root:quorate, chmod 640).
 #cluster-key: /etc/quorate/quorate.key
 #api: 0.0.0.0
 #peer: 0.0.0.0

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/bench"
 )
 
-// readLines reads what -json printed.
+// readLines reads a file of -json output.
 func readLines(path string) ([]line, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -28,15 +28,15 @@ func readLines(path string) ([]line, error) {
 			return nil, fmt.Errorf("%s: line %d: %w", path, n, err)
 		}
 		if len(l.QuorateRuns) == 0 || len(l.PeerRuns) == 0 {
-			return nil, fmt.Errorf("%s: line %d: it has no runs: want what -json prints", path, n)
+			return nil, fmt.Errorf("%s: line %d has no runs; expected -json output", path, n)
 		}
 		lines = append(lines, l)
 	}
 	return lines, in.Err()
 }
 
-// compareFiles prints, for every metric that both files have, by what Quorate's ratio to the peer changed. The ratio, not
-// the figure: the peer, measured in the same run, says how fast the machine was that day.
+// compareFiles prints how Quorate's ratio to each peer changed, for every metric in both files.
+// Comparing ratios cancels out differences in machine speed between the runs.
 func compareFiles(out io.Writer, before, after string) error {
 	old, err := readLines(before)
 	if err != nil {
@@ -66,7 +66,7 @@ func compareFiles(out io.Writer, before, after string) error {
 	return t.Flush()
 }
 
-// changeInterval is the 95 % interval of the quotient of the two ratios.
+// changeInterval returns the 95% interval of the new ratio divided by the old one.
 func changeInterval(before, after line) (lo, hi float64) {
 	return bench.Interval([][]float64{before.QuorateRuns, before.PeerRuns, after.QuorateRuns, after.PeerRuns},
 		func(m []float64) float64 { return m[2] / m[3] / (m[0] / m[1]) })

@@ -18,22 +18,23 @@ import (
 	"github.com/quorate/quorate/bench"
 )
 
-// proposeTimeout is far above any latency that is measured: a proposal that runs into it ends the run.
+// proposeTimeout is far above any expected latency. A proposal that times out aborts the run.
 const proposeTimeout = 20 * time.Second
 
-// dragonboatNote says how it is configured. Its documentation recommends the defaults of the expert settings, CheckQuorum,
-// elections an order of magnitude above heartbeats, and to make proposals from many goroutines. Its snapshots are off, so
-// that nothing but the log is written; Quorate's state checkpoints and truncation are on.
-const dragonboatNote = "v4 in the same shape: three processes, its Pebble log with fsync (its default), in-memory state machine that counts, snapshots off, default expert settings"
+// dragonboatNote describes Dragonboat's configuration, which follows its documentation: default
+// expert settings, CheckQuorum, an election timeout of ten heartbeats, and proposals from many
+// goroutines. Its snapshots are off, so it writes only its log, whereas Quorate's state checkpoints
+// and log truncation are on.
+const dragonboatNote = "v4 in the same topology: three processes, Pebble log with fsync (its default), in-memory counting state machine, snapshots off, default expert settings"
 
-// dragonboatNode is one process of the group.
+// dragonboatNode runs one process of the group.
 func dragonboatNode(args []string) error {
 	a, err := bench.ParseGroupArgs(args)
 	if err != nil {
 		return err
 	}
 	for _, name := range []string{"raft", "rsm", "transport", "grpc", "dragonboat", "logdb", "raftpb", "config", "settings", "registry"} {
-		logger.GetLogger(name).SetLevel(logger.ERROR) // its standard output is the harness's
+		logger.GetLogger(name).SetLevel(logger.ERROR) // stdout is reserved for the harness protocol
 	}
 	host, err := dragonboat.NewNodeHost(config.NodeHostConfig{
 		NodeHostDir: a.Dir, RaftAddress: a.Addrs[a.Index], RTTMillisecond: 50, Expert: config.GetDefaultExpertConfig(),
@@ -57,7 +58,7 @@ func dragonboatNode(args []string) error {
 	return bench.ServeProposer(context.Background(), os.Stdin, os.Stdout, a.Index, len(a.Addrs), dragonboatProposer{host, a})
 }
 
-// counter is its state machine, the same as Quorate's.
+// counter is a counting state machine, equivalent to the one used for Quorate.
 type counter struct{ commands, bytes uint64 }
 
 func (c *counter) Update(e statemachine.Entry) (statemachine.Result, error) {
@@ -100,7 +101,7 @@ func (p dragonboatProposer) Transfer(shard uint32, to int) error {
 	return p.host.RequestLeaderTransfer(uint64(shard)+1, uint64(to)+1)
 }
 
-// Pipeline: proposals are asynchronous, their answers awaited in order by a goroutine of the pipeline's own.
+// Pipeline proposes asynchronously. A dedicated goroutine awaits the results in order.
 func (p dragonboatProposer) Pipeline(shard uint32) (func([][]byte, func(error)), func()) {
 	type asked struct {
 		rs   *dragonboat.RequestState
@@ -137,13 +138,13 @@ func (p dragonboatProposer) Pipeline(shard uint32) (func([][]byte, func(error)),
 	}
 }
 
-// proposeRetrying waits while the queue of the shard is full, as its documentation says to.
+// proposeRetrying retries while the shard's queue is full, as Dragonboat's documentation advises.
 func proposeRetrying(host *dragonboat.NodeHost, s *client.Session, command []byte) (*dragonboat.RequestState, error) {
 	for deadline := time.Now().Add(proposeTimeout); ; {
 		rs, err := host.Propose(s, command, proposeTimeout)
 		if err == nil || !errors.Is(err, dragonboat.ErrSystemBusy) || time.Now().After(deadline) {
 			return rs, err
 		}
-		time.Sleep(100 * time.Microsecond) // it says busy and gives no event for the contrary
+		time.Sleep(100 * time.Microsecond) // poll: there is no notification when the queue has space
 	}
 }

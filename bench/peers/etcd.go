@@ -16,9 +16,10 @@ import (
 	"go.uber.org/zap"
 )
 
-// etcdNote: a static cluster of three with default settings, as its clustering guide has it; loads as its own benchmark
-// tool makes them, many clients over some connections, sent to the leader.
-const etcdNote = "3.7 server processes, default settings; put of a 128-byte value, 512 clients over 32 connections to all members, through its Go client; set against one shard"
+// etcdNote describes etcd's configuration: a static three-member cluster with default settings, as
+// in its clustering guide. Like etcd's own benchmark tool, the load uses many clients over a few
+// connections.
+const etcdNote = "3.7 server processes, default settings; puts of a 128-byte value through its Go client, 512 clients over 32 connections to all members; compared with one shard"
 
 const (
 	etcdMembers = 3
@@ -26,7 +27,7 @@ const (
 	etcdConns   = 32
 )
 
-// etcdNode is one server: etcd's own main function.
+// etcdNode runs one etcd server.
 func etcdNode(args []string) error {
 	dieWithInput()
 	etcdmain.Main(append([]string{"etcd"}, args...))
@@ -102,11 +103,12 @@ func awaitEtcd(ctx context.Context, c *clientv3.Client) error {
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		time.Sleep(50 * time.Millisecond) // it gives no event for having a leader
+		time.Sleep(50 * time.Millisecond) // poll: there is no notification when a leader is elected
 	}
 }
 
-// closedLoop runs clients that do one thing after the other, and counts what ends within the measured time.
+// closedLoop runs clients that each call do sequentially, and counts the calls that finish in the
+// measured period.
 func closedLoop(ctx context.Context, o Options, clients int, do func(ctx context.Context, client, n int) error) (perSecond float64, _ *hdrhistogram.Histogram, _ error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -132,7 +134,7 @@ func closedLoop(ctx context.Context, o Options, clients int, do func(ctx context
 				if counting.Load() {
 					count.Add(1)
 					mu.Lock()
-					_ = hist.RecordValue(min(took, time.Minute).Microseconds()) // within its bounds
+					_ = hist.RecordValue(min(took, time.Minute).Microseconds()) // clamped to the histogram's range
 					mu.Unlock()
 				}
 			}

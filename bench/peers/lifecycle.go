@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/bench"
 )
 
-// lifecycleWorkload is what a queue is for: a task submitted, handed to a worker, and completed.
+// lifecycleWorkload measures full task lifecycles: submit, deliver to a worker, and complete.
 var lifecycleWorkload = Workload{
 	Name:  "lifecycle",
 	About: "tasks of 128 bytes submitted, handed to a worker and completed; submission and completion each acknowledged",
@@ -22,17 +22,17 @@ var lifecycleWorkload = Workload{
 	Peers: []Contender{
 		{Name: "nats-always", Note: natsNote + "; sync_interval: always (fsync before every acknowledgement)",
 			Run: func(ctx context.Context, o Options) ([]Value, error) { return natsLifecycles(ctx, o, "always") }},
-		{Name: "nats-default", Note: natsNote + "; sync_interval as by default (fsync every two minutes: what was acknowledged may be lost with the machine)",
+		{Name: "nats-default", Note: natsNote + "; default sync_interval (fsync every two minutes, so a machine failure can lose acknowledged data)",
 			Run: func(ctx context.Context, o Options) ([]Value, error) { return natsLifecycles(ctx, o, "") }},
-		{Name: "dragonboat", Note: dragonboatNote + "; two proposals (128 and 40 bytes) from the process that leads: no network client, no scheduling, no queue",
+		{Name: "dragonboat", Note: dragonboatNote + "; two proposals (128 and 40 bytes) from the leader's process; no network client, no scheduling, no queue",
 			Run: dragonboatLifecycles},
 		{Name: "redis", Note: redisNote, Run: redisLifecycles, Missing: redisMissing},
 	},
 }
 
-// Shapes of the load, the same for all that have a queue.
+// Load parameters, the same for all queue systems.
 const (
-	lifecycleWindow  = 8192 // tasks under way when as fast as possible
+	lifecycleWindow  = 8192 // tasks in flight in a closed loop
 	lifecycleBatch   = 256
 	lifecyclePayload = 128
 	followUpPayload  = 40
@@ -40,7 +40,7 @@ const (
 	metricLifecycles = "saturated"
 )
 
-// latencyMetrics are the values at a rate.
+// latencyMetrics returns the latency values for an open-loop run.
 func latencyMetrics(rate int, q bench.Quantiles) []Value {
 	return []Value{
 		{Metric: fmt.Sprintf("p50 at %d/s", rate), Unit: "ms", Value: q.P50Millis, Lower: true},
@@ -79,14 +79,14 @@ func dragonboatLifecycles(ctx context.Context, o Options) ([]Value, error) {
 	return []Value{{Metric: metricLifecycles, Unit: lifecyclesUnit, Value: rows[0].Saturated.PerSecond}}, nil
 }
 
-// A queue is a peer that submits, hands out and completes. work runs until ctx ends, then returns once nothing of it
-// runs any more; the first error ends everything.
+// A queue is a peer system that can submit, deliver and complete tasks. work runs until ctx is done
+// and returns after its goroutines have exited. The first error aborts the run.
 type queue interface {
 	submit(ctx context.Context, m *bench.Meter) error
 	work(ctx context.Context, m *bench.Meter) error
 }
 
-// measureQueue loads a queue once.
+// measureQueue runs one measurement on a queue.
 func measureQueue(ctx context.Context, o Options, rate int, q queue) (bench.MeterReport, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -115,7 +115,7 @@ func measureQueue(ctx context.Context, o Options, rate int, q queue) (bench.Mete
 	return rep, err
 }
 
-// measureQueues measures as fast as possible, then at each rate.
+// measureQueues measures a closed loop and then each open-loop rate.
 func measureQueues(ctx context.Context, o Options, open func(run int) (queue, error)) ([]Value, error) {
 	var vs []Value
 	for i, rate := range append([]int{0}, o.Rates...) {
@@ -137,7 +137,7 @@ func measureQueues(ctx context.Context, o Options, open func(run int) (queue, er
 	return vs, nil
 }
 
-// A task carries its sequence number and when it was due.
+// taskHeader is the size of a task's sequence number and due time.
 const taskHeader = 16
 
 func encodeTask(seq int64, due time.Duration) []byte {
@@ -149,7 +149,7 @@ func encodeTask(seq int64, due time.Duration) []byte {
 
 func decodeTask(b []byte) (seq int64, due time.Duration, err error) {
 	if len(b) < taskHeader {
-		return 0, 0, fmt.Errorf("a task of %d bytes", len(b))
+		return 0, 0, fmt.Errorf("task of %d bytes is too short", len(b))
 	}
 	return int64(binary.LittleEndian.Uint64(b)), time.Duration(binary.LittleEndian.Uint64(b[8:])), nil
 }

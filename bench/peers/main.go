@@ -1,9 +1,10 @@
-// Command peers measures Quorate and what a user would pick instead, in turn within one run, on this machine. It is a
-// module of its own, so that nobody who uses Quorate inherits what it needs.
+// Command peers benchmarks Quorate against alternative systems, in interleaved rounds on one
+// machine. It is a separate module so that users of Quorate do not inherit its dependencies.
 //
-// A [Workload] has Quorate and its peers as contenders; adding one is a file that declares it and a line in workloads.
-// Servers of peers are this program again, in a role (see roles), or programs that are installed; they listen on free
-// loopback ports, keep their data in temporary directories, and end with the harness, however it ends.
+// A [Workload] lists Quorate and its peers as contenders. To add one, declare it in a new file and
+// append it to workloads. A peer's servers are either installed programs or this program
+// re-executed in one of its roles. They listen on free loopback ports, keep their data in temporary
+// directories, and exit whenever the harness does.
 package main
 
 import (
@@ -19,7 +20,8 @@ import (
 	"time"
 )
 
-// roles are what this program is when the harness starts it again, by the first argument.
+// roles maps the first argument to the server that this program runs when the harness re-executes
+// it.
 var roles = map[string]func(args []string) error{
 	"dragonboat-node": dragonboatNode,
 	"etcd-node":       etcdNode,
@@ -46,7 +48,7 @@ func main() {
 	}
 }
 
-// Limits of the flags.
+// Flag limits.
 const (
 	maxRounds   = 99
 	maxDuration = time.Hour
@@ -54,16 +56,16 @@ const (
 
 func run(ctx context.Context, args []string) error {
 	f := flag.NewFlagSet("bench-peers", flag.ContinueOnError)
-	names := f.String("workload", "lifecycle", "comma-separated: lifecycle, embedded, raftstore, sched")
-	peers := f.String("peers", "", "comma-separated; default: all of the workload that can run here")
-	asJSON := f.Bool("json", false, "print one JSON object a line")
-	before := f.String("compare", "", "a file that -json printed, to be compared with a second one, named as the only argument")
-	rounds := f.Int("rounds", 3, "turns of each contender")
+	names := f.String("workload", "lifecycle", "comma-separated workloads: lifecycle, embedded, raftstore, sched")
+	peers := f.String("peers", "", "comma-separated peers (default: all of the workload's peers that can run on this machine)")
+	asJSON := f.Bool("json", false, "print one JSON object per line")
+	before := f.String("compare", "", "compare this file of -json output with the one given as the only argument")
+	rounds := f.Int("rounds", 3, "runs per contender")
 	o := Options{}
-	f.StringVar(&o.Quorate, "quorate", "bin/quorate", "the quorate executable")
-	f.DurationVar(&o.Duration, "duration", 10*time.Second, "what is measured of each metric, each round; figures to be quoted: 30s")
-	f.DurationVar(&o.WarmUp, "warm-up", 2*time.Second, "load before anything counts")
-	rates := f.String("rates", "2000,8000", "tasks a second at which lifecycle measures latency; empty: none")
+	f.StringVar(&o.Quorate, "quorate", "bin/quorate", "path of the quorate executable")
+	f.DurationVar(&o.Duration, "duration", 10*time.Second, "measured period per metric and round; use 30s for published results")
+	f.DurationVar(&o.WarmUp, "warm-up", 2*time.Second, "how long the load runs before measurement starts")
+	rates := f.String("rates", "2000,8000", "comma-separated rates, in tasks per second, at which lifecycle measures latency; empty to skip")
 	if err := f.Parse(args); err != nil {
 		return err
 	}
@@ -71,7 +73,7 @@ func run(ctx context.Context, args []string) error {
 		return compareFiles(os.Stdout, *before, f.Arg(0))
 	}
 	if f.NArg() > 0 || *before != "" || *rounds < 1 || *rounds > maxRounds || o.Duration <= 0 || o.Duration > maxDuration || o.WarmUp < 0 || o.WarmUp > maxDuration {
-		return errors.New("want rounds from 1 to 99, a duration up to an hour, and no further arguments (with -compare OLD: one, NEW)")
+		return errors.New("rounds must be 1 to 99 and duration at most 1h; the only positional argument allowed is NEW in -compare OLD NEW")
 	}
 	var err error
 	if o.Rates, err = parseRates(*rates); err != nil {

@@ -16,20 +16,21 @@ import (
 	"github.com/quorate/quorate/bench"
 )
 
-// natsNote: the documentation recommends asynchronous publishing with a bound on what is pending, a pull consumer with
-// explicit acknowledgements shared by the workers, and double acknowledgement where a completion must be known to be kept.
-const natsNote = "JetStream 2.15, three servers, work queue R3 on files, durable pull consumer; asynchronous publish (1,024 pending a connection), double acknowledgements (1,024 at once)"
+// natsNote describes the NATS configuration, which follows its documentation: asynchronous
+// publishing with a limit on pending messages, a shared pull consumer with explicit
+// acknowledgements, and double acknowledgement to confirm that a completion is stored.
+const natsNote = "JetStream 2.15, three servers, file-backed R3 work queue, durable pull consumer; asynchronous publish (1,024 pending per connection), double acknowledgements (1,024 in flight)"
 
 const (
 	natsServers    = 3
 	natsPending    = 1024
-	natsWorkers    = 2    // a server
-	natsPull       = 512  // messages a worker asks ahead
-	natsAcks       = 1024 // double acknowledgements under way, over all workers
+	natsWorkers    = 2    // per server
+	natsPull       = 512  // messages prefetched per worker
+	natsAcks       = 1024 // double acknowledgements in flight, across all workers
 	natsAckPending = 8192
 )
 
-// natsNode is one server, configured by a file.
+// natsNode runs one NATS server from a configuration file.
 func natsNode(args []string) error {
 	dieWithInput()
 	if len(args) != 1 {
@@ -97,14 +98,14 @@ func startNATS(sync string) (urls []string, _ *processes, err error) {
 	return urls, group, nil
 }
 
-// natsQueue is a connection to each server for publishing and one for working.
+// natsQueue has two connections to each server: one to publish and one to consume.
 type natsQueue struct {
 	publishers, workers []*nats.Conn
 	stream              string
 	acks                chan struct{}
 }
 
-// readyWait bounds the wait for servers to be up and to have a leader.
+// readyWait is the timeout for servers to start and elect a leader.
 const readyWait = 60 * time.Second
 
 func (n *natsQueue) connect(ctx context.Context, url string) error {
@@ -119,7 +120,7 @@ func (n *natsQueue) connect(ctx context.Context, url string) error {
 		if time.Now().After(deadline) || ctx.Err() != nil {
 			return err
 		}
-		time.Sleep(50 * time.Millisecond) // the process gives no event for listening
+		time.Sleep(50 * time.Millisecond) // poll: there is no notification when the server is listening
 	}
 }
 
@@ -131,7 +132,7 @@ func (n *natsQueue) close() {
 	}
 }
 
-// newStream replaces the stream of the run before.
+// newStream creates the stream for a run and deletes the previous one.
 func (n *natsQueue) newStream(ctx context.Context, run int) error {
 	js, err := jetstream.New(n.publishers[0])
 	if err != nil {
@@ -153,7 +154,7 @@ func (n *natsQueue) newStream(ctx context.Context, run int) error {
 		if err == nil || time.Now().After(deadline) || ctx.Err() != nil {
 			return err
 		}
-		time.Sleep(50 * time.Millisecond) // the servers elect a leader first, and tell nobody
+		time.Sleep(50 * time.Millisecond) // poll: there is no notification when a leader is elected
 	}
 }
 
@@ -223,7 +224,7 @@ func (n *natsQueue) publish(ctx context.Context, m *bench.Meter, c *nats.Conn) e
 	}
 }
 
-// work pulls and acknowledges until ctx ends.
+// work pulls and acknowledges messages until ctx is done.
 func (n *natsQueue) work(ctx context.Context, m *bench.Meter) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -14,14 +14,15 @@ import (
 	"github.com/quorate/quorate/chaos/proc"
 )
 
-// processes are the servers of one peer, in a temporary directory: this program in other roles.
+// processes manages one peer's servers, which are this program re-executed with data in a temporary
+// directory.
 type processes struct {
 	dir   string
 	all   []*exec.Cmd
-	pipes []io.Closer // of roles: they end when it is closed
+	pipes []io.Closer // each server's stdin; closing it stops the server
 }
 
-// newProcesses makes the directory and finds n free loopback addresses.
+// newProcesses creates the directory and finds n free loopback addresses.
 func newProcesses(n int) (addrs []string, _ *processes, err error) {
 	if addrs, err = proc.Addrs(n); err != nil {
 		return nil, nil, err
@@ -33,7 +34,8 @@ func newProcesses(n int) (addrs []string, _ *processes, err error) {
 	return addrs, &processes{dir: dir}, nil
 }
 
-// start starts this program in a role. It ends with its standard input, so that none outlives the harness.
+// start re-executes this program in a role. The child exits when its stdin closes, so it never
+// outlives the harness.
 func (p *processes) start(name, role string, args ...string) error {
 	self, err := os.Executable()
 	if err != nil {
@@ -43,7 +45,7 @@ func (p *processes) start(name, role string, args ...string) error {
 	if err != nil {
 		return err
 	}
-	defer log.Close() // the process has its own
+	defer log.Close() // the child has its own descriptor
 	cmd := exec.Command(self, append([]string{role}, args...)...)
 	cmd.Stdout, cmd.Stderr = log, log
 	in, err := cmd.StdinPipe()
@@ -57,10 +59,11 @@ func (p *processes) start(name, role string, args ...string) error {
 	return nil
 }
 
-// programNode is a program that is installed, with somebody who ends it: args are its path and its arguments.
+// programNode runs an installed program and kills it on a signal or when stdin closes. args holds
+// the program's path and arguments.
 func programNode(args []string) error {
 	if len(args) == 0 {
-		return errors.New("want a program")
+		return errors.New("missing program name")
 	}
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
@@ -71,7 +74,7 @@ func programNode(args []string) error {
 	go func() { ended <- cmd.Wait() }()
 	input := make(chan struct{})
 	go func() {
-		_, _ = io.Copy(io.Discard, os.Stdin) // whatever ends it
+		_, _ = io.Copy(io.Discard, os.Stdin) // EOF or error
 		close(input)
 	}()
 	stop := make(chan os.Signal, 1)
@@ -87,27 +90,27 @@ func programNode(args []string) error {
 	return nil
 }
 
-// stopWait is how long a server may take to end by itself.
+// stopWait is how long a server has to exit before it is killed.
 const stopWait = 10 * time.Second
 
-// close ends all and removes what they wrote.
+// close stops all servers and deletes their data.
 func (p *processes) close() {
 	for i, cmd := range p.all {
-		_ = cmd.Process.Signal(syscall.SIGTERM) // it may have ended
+		_ = cmd.Process.Signal(syscall.SIGTERM) // it may have exited already
 		_ = p.pipes[i].Close()
 	}
 	for _, cmd := range p.all {
 		t := time.AfterFunc(stopWait, func() { _ = cmd.Process.Kill() })
-		_ = cmd.Wait() // what it measured is known already
+		_ = cmd.Wait() // the results are already collected
 		t.Stop()
 	}
-	_ = os.RemoveAll(p.dir) // temporary
+	_ = os.RemoveAll(p.dir) // best effort
 }
 
-// dieWithInput ends a server when its standard input does: the harness is gone.
+// dieWithInput exits the process when stdin closes, which means that the harness is gone.
 func dieWithInput() {
 	go func() {
-		_, _ = io.Copy(io.Discard, os.Stdin) // whatever ends it
+		_, _ = io.Copy(io.Discard, os.Stdin) // EOF or error
 		os.Exit(1)
 	}()
 }

@@ -8,12 +8,12 @@ import (
 	"github.com/quorate/quorate/bench"
 )
 
-// raftstoreWorkload is replication alone.
+// raftstoreWorkload measures replication alone.
 var raftstoreWorkload = Workload{
 	Name:  "raftstore",
-	About: "proposals of 128 bytes through replication alone; three processes on loopback, fsync on a quorum before every answer",
+	About: "128-byte proposals through replication only; three processes on loopback, quorum fsync before every acknowledgement",
 	Quorate: Contender{
-		Name: "quorate", Note: "raftstore over the transport between nodes, counting state machine, state checkpoints and truncation on; 12,288 in flight from the processes that lead",
+		Name: "quorate", Note: "raftstore over the peer transport, counting state machine, state checkpoints and truncation on; 12,288 proposals in flight from the leaders' processes",
 		Run: func(ctx context.Context, o Options) ([]Value, error) {
 			return runGroups(ctx, o, []string{o.Quorate, "bench", "raftstore-node"})
 		},
@@ -38,7 +38,7 @@ const (
 	proposalsUnit    = "proposals/s"
 )
 
-// runGroups measures a system that keeps the shape of bench.Raftstore.
+// runGroups measures a system whose processes implement the protocol of bench.Raftstore.
 func runGroups(ctx context.Context, o Options, command []string) ([]Value, error) {
 	rows, err := bench.Raftstore(ctx, bench.RaftstoreConfig{Command: command, Shards: []int{1, 48}, Duration: o.Duration, WarmUp: o.WarmUp})
 	if err != nil {
@@ -49,7 +49,7 @@ func runGroups(ctx context.Context, o Options, command []string) ([]Value, error
 			r.Saturated.Latency.P99Millis, r.Saturated.CoreMicro, r.OneAtATime.Latency.P50Millis, r.OneAtATime.Latency.P99Millis)
 	}
 	if len(rows) != 2 {
-		return nil, fmt.Errorf("%d rows", len(rows))
+		return nil, fmt.Errorf("got %d result rows, want 2", len(rows))
 	}
 	return []Value{
 		{Metric: metricOneShard, Unit: proposalsUnit, Value: rows[0].Saturated.PerSecond},

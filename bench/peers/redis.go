@@ -13,8 +13,9 @@ import (
 	"github.com/quorate/quorate/bench"
 )
 
-// redisNote: its documentation recommends appendfsync always where nothing may be lost, consumer groups for sharing
-// work, and pipelining. Its replication is asynchronous, so that one server is set against three.
+// redisNote describes the Redis configuration, which follows its documentation: appendfsync always
+// for durability, consumer groups and pipelining. Redis replicates asynchronously, so one server is
+// compared with three Quorate nodes.
 const redisNote = "streams on one server (no quorum: its replication is asynchronous), appendfsync always; XADD, XREADGROUP, XACK and XDEL in pipelines of 256"
 
 const (
@@ -50,7 +51,7 @@ func redisLifecycles(ctx context.Context, o Options) ([]Value, error) {
 	defer c.Close()
 	deadline := time.Now().Add(readyWait)
 	for err = c.Ping(ctx).Err(); err != nil && ctx.Err() == nil && time.Now().Before(deadline); err = c.Ping(ctx).Err() {
-		time.Sleep(20 * time.Millisecond) // the process gives no event for listening
+		time.Sleep(20 * time.Millisecond) // poll: there is no notification when the server is listening
 	}
 	if err != nil {
 		return nil, err
@@ -65,7 +66,7 @@ func redisLifecycles(ctx context.Context, o Options) ([]Value, error) {
 
 type redisQueue struct{ c *redis.Client }
 
-// together runs n of do and gives the first error.
+// together runs do in n goroutines and returns the first error.
 func together(ctx context.Context, n int, do func(ctx context.Context, i int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

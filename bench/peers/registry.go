@@ -8,43 +8,44 @@ import (
 	"time"
 )
 
-// A Workload is one thing that Quorate and others are measured at.
+// A Workload is a benchmark that compares Quorate with other systems.
 type Workload struct {
 	Name    string
-	About   string // one line under the heading of the table: what is counted, and under which conditions
+	About   string // one-line description of the metric and conditions, printed above the table
 	Quorate Contender
-	Peers   []Contender // the default selection, in the order of the table
+	Peers   []Contender // default selection, in table order
 }
 
-// A Contender is one system at one workload. Run measures it once, from nothing to nothing: it starts what it needs,
-// leaves no process and no file behind, and gives one Value for each metric. Values of the peers are set against
-// Quorate's value of the same Metric; those without a counterpart are left out.
+// A Contender is one system in one workload. Run measures it once: it starts everything it needs,
+// leaves no processes or files behind, and returns one Value per metric. A peer's values are
+// compared with Quorate's for the same Metric; values without a counterpart are omitted.
 type Contender struct {
 	Name string
-	Note string                                                // how it is configured, printed under the table
-	Run  func(ctx context.Context, o Options) ([]Value, error) // called once a round
-	// Missing says why it can't run here, such as a program that is not installed; nil: it always can.
+	Note string                                                // configuration summary, printed below the table
+	Run  func(ctx context.Context, o Options) ([]Value, error) // called once per round
+	// Missing returns the reason why the contender cannot run, such as a program that is not
+	// installed. A nil function means that it can always run.
 	Missing func() error
 }
 
-// Value is one figure.
+// Value is one measured result.
 type Value struct {
-	Metric string // what is measured, such as "1 shard"; unique within a workload
+	Metric string // name such as "1 shard"; unique within a workload
 	Unit   string // such as "proposals/s"
 	Value  float64
-	Lower  bool // lower is better: a time
+	Lower  bool // lower values are better
 }
 
 // Options are the same for every contender.
 type Options struct {
 	Quorate  string        // the quorate executable
-	Duration time.Duration // what is measured, of each metric
-	WarmUp   time.Duration // load before anything counts
-	Rates    []int         // tasks a second at which latency is measured (lifecycle)
+	Duration time.Duration // measured period per metric
+	WarmUp   time.Duration // load before measurement starts
+	Rates    []int         // tasks per second at which the lifecycle workload measures latency
 	Logf     func(format string, args ...any)
 }
 
-// workloads are all there are; each is declared in a file of its own.
+// workloads lists all workloads. Each is declared in its own file.
 var workloads = []Workload{lifecycleWorkload, embeddedWorkload, raftstoreWorkload, schedWorkload}
 
 func findWorkload(name string) (Workload, error) {
@@ -58,15 +59,15 @@ func findWorkload(name string) (Workload, error) {
 	return Workload{}, fmt.Errorf("workload %q: want one of %s", name, strings.Join(names, ", "))
 }
 
-// choose keeps the peers named in a comma-separated list; an empty one keeps those that can run here, and leftOut is
-// told of the others.
+// choose returns the peers named in a comma-separated list. If the list is empty, it returns all
+// peers that can run and reports the others to leftOut.
 func (w Workload) choose(list string, leftOut func(format string, args ...any)) ([]Contender, error) {
 	var out []Contender
 	if list == "" {
 		for _, p := range w.Peers {
 			if p.Missing != nil {
 				if err := p.Missing(); err != nil {
-					leftOut("left out of %s: %s: %v", w.Name, p.Name, err)
+					leftOut("%s: skipping %s: %v", w.Name, p.Name, err)
 					continue
 				}
 			}
@@ -77,7 +78,7 @@ func (w Workload) choose(list string, leftOut func(format string, args ...any)) 
 	for name := range strings.SplitSeq(list, ",") {
 		i := slices.IndexFunc(w.Peers, func(p Contender) bool { return p.Name == strings.TrimSpace(name) })
 		if i < 0 {
-			continue // one list serves several workloads
+			continue // the name may belong to another workload
 		}
 		if p := w.Peers[i]; p.Missing == nil {
 			out = append(out, p)

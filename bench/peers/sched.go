@@ -12,11 +12,11 @@ import (
 	"github.com/quorate/quorate/bench"
 )
 
-// schedWorkload is queues and pools within this process.
+// schedWorkload compares in-process queues and worker pools.
 var schedWorkload = Workload{
 	Name: "sched",
-	About: "nanoseconds a handle or task, in one process; tasks have an empty body that may panic, and on Quorate's side a class, four bands and a generation. " +
-		"Not measured here: Taskflow, C++, which Debian does not have (quoted, measured once on a machine of two cores: 431 submitted from outside, 165 a task of a prebuilt graph of 1 M)",
+	About: "nanoseconds per handle or task, in one process; tasks have an empty body with panic recovery, and Quorate's also have a class, four priority bands and a generation. " +
+		"Taskflow (C++) is not measured because Debian does not package it; one earlier run on two cores took 431 ns per externally submitted task and 165 ns per task in a prebuilt graph of 1 M",
 	Quorate: schedContender(bench.SchedContenders()[0], "lanes, injectors and parking of package sched"),
 	Peers: append([]Contender{
 		schedContender(xsyncQueue(), "MPMCQueue of 1,024; Gosched when full or empty"),
@@ -24,20 +24,20 @@ var schedWorkload = Workload{
 		schedContender(pondPool(), "NewPool(2), Go"),
 		tbbContender("tbb", "C++, two threads, no generation and no class; tasks by task_group, submitting by task_arena.enqueue with a waiting master",
 			map[string]string{bench.SchedTasks: "task_group", bench.SchedSubmit: "enqueue"}),
-		tbbContender("tbb-for", "C++, two threads: parallel_for of grain 1, which makes no tasks one by one",
+		tbbContender("tbb-for", "C++, two threads: parallel_for with grain size 1, which does not create tasks individually",
 			map[string]string{bench.SchedTasks: "parallel_for"}),
 	}, languageContenders()...),
 }
 
 func languageContenders() (out []Contender) {
-	notes := map[string]string{"channel": "buffered, 1,024", "mutex": "sync.Mutex, slice, sync.Cond", "goroutines": "one a task, WaitGroup.Go"}
+	notes := map[string]string{"channel": "buffered, 1,024", "mutex": "sync.Mutex, slice, sync.Cond", "goroutines": "one per task, WaitGroup.Go"}
 	for _, c := range bench.SchedContenders()[1:] {
 		out = append(out, schedContender(c, notes[c.Name]))
 	}
 	return out
 }
 
-// schedOperations of each metric and round.
+// schedOperations is the number of operations per metric and round.
 const schedOperations = 1_000_000
 
 func schedContender(c bench.SchedContender, note string) Contender {
@@ -90,12 +90,12 @@ func xsyncQueue() bench.SchedContender {
 		bench.SchedOwn: own, bench.SchedHandOff: pass, bench.SchedHandOff1: pass, bench.SchedSubmit: pass}}
 }
 
-// antsPool and pondPool recover a task's panic themselves.
+// antsPool returns the contender for ants. Like pond, it recovers from task panics itself.
 func antsPool() bench.SchedContender {
 	return bench.SchedContender{Name: "ants", Work: map[string]func(int){bench.SchedTasks: func(n int) {
 		p, err := ants.NewPool(2)
 		if err != nil {
-			panic(err) // a size of 2 is right
+			panic(err) // 2 is a valid size
 		}
 		defer p.Release()
 		var wg sync.WaitGroup
@@ -114,7 +114,7 @@ func pondPool() bench.SchedContender {
 		p := pond.NewPool(2)
 		for range n {
 			if err := p.Go(func() {}); err != nil {
-				panic(err) // only after StopAndWait
+				panic(err) // fails only after StopAndWait
 			}
 		}
 		p.StopAndWait()

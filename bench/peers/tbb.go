@@ -15,12 +15,13 @@ import (
 	"github.com/quorate/quorate/bench"
 )
 
-// tbbSource is a program that times oneTBB; the harness compiles it, with CXX, CXXFLAGS and LDFLAGS from the environment.
+// tbbSource is the C++ benchmark for oneTBB. The harness compiles it using CXX, CXXFLAGS and LDFLAGS.
 //
 //go:embed tbb/tbb.cpp
 var tbbSource []byte
 
-// tbbContender is oneTBB in one of its ways; metrics are the names the program prints, and what they are set against.
+// tbbContender returns a contender for one oneTBB API. metrics maps each benchmark name to the name
+// that the C++ program prints.
 func tbbContender(name, note string, metrics map[string]string) Contender {
 	return Contender{Name: name, Note: note, Missing: tbbMissing, Run: func(ctx context.Context, _ Options) ([]Value, error) {
 		took, err := runTBB(ctx)
@@ -44,12 +45,12 @@ func compiler() string {
 	return "c++"
 }
 
-// tbbMissing says whether a C++ compiler finds oneTBB's headers.
+// tbbMissing returns an error unless a C++ compiler can find the oneTBB headers.
 var tbbMissing = sync.OnceValue(func() error {
 	cmd := exec.Command(compiler(), append(strings.Fields(os.Getenv("CXXFLAGS")), "-std=c++17", "-E", "-x", "c++", "-")...)
 	cmd.Stdin = strings.NewReader("#include <tbb/task_group.h>\n")
 	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("no C++ compiler that finds oneTBB (%w): apt-get install g++ libtbb-dev", err)
+		return fmt.Errorf("no C++ compiler with oneTBB headers found (%w); run apt-get install g++ libtbb-dev", err)
 	}
 	return nil
 })
@@ -77,7 +78,7 @@ func runTBB(ctx context.Context) (map[string]float64, error) {
 	return parseTBB(string(out))
 }
 
-// parseTBB reads lines of a name and a figure.
+// parseTBB parses lines that hold a name and a number.
 func parseTBB(out string) (map[string]float64, error) {
 	took := map[string]float64{}
 	for line := range strings.Lines(out) {

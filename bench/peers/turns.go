@@ -18,7 +18,7 @@ type line struct {
 	Metric     string  `json:"metric"`
 	Peer       string  `json:"peer"`
 	Quorate    float64 `json:"quorate"`    // median over the rounds
-	PeerValue  float64 `json:"peer_value"` // likewise
+	PeerValue  float64 `json:"peer_value"` // median over the rounds
 	Unit       string  `json:"unit"`
 	Ratio      float64 `json:"ratio"`  // quorate / peer_value
 	Better     string  `json:"better"` // "higher" or "lower"
@@ -27,18 +27,18 @@ type line struct {
 	PeerMin    float64 `json:"peer_min"`
 	PeerMax    float64 `json:"peer_max"`
 	Rounds     int     `json:"rounds"`
-	// Of each round, in the order taken; what compares two files needs them.
+	// Per-round values in run order, which -compare needs.
 	QuorateRuns []float64 `json:"quorate_runs"`
 	PeerRuns    []float64 `json:"peer_runs"`
 }
 
-// series are the values of one contender at one metric, one a round.
+// series holds one contender's values for one metric, one per round.
 type series struct {
 	first  Value
 	values []float64
 }
 
-// results are one contender's, in the order it gave them.
+// results holds one contender's series, in the order reported.
 type results []*series
 
 func (r *results) add(vs []Value) {
@@ -61,8 +61,8 @@ func (r results) find(metric string) *series {
 
 func (s *series) spread() (lo, median, hi float64) { return bench.Spread(s.values) }
 
-// takeTurns measures Quorate and the peers in turn, every other round backwards, so that a machine that gets slower
-// or faster favours nobody. A contender that fails ends the run: half a comparison is none.
+// takeTurns measures Quorate and the peers in interleaved rounds. It reverses the order every other
+// round, so that drift in machine speed favors none. Any failure aborts the whole comparison.
 func takeTurns(ctx context.Context, w Workload, peers []Contender, rounds int, o Options) ([]line, error) {
 	all := append([]Contender{w.Quorate}, peers...)
 	got := make([]results, len(all))

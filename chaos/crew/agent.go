@@ -19,15 +19,16 @@ type agent struct {
 	vendor
 	p       *place
 	session string
-	me      string             // its name in the cluster, as it was told at the start
-	seen    map[string]string  // files as it read them
-	tools   *sdk.ClientSession // nil until it uses one
-	url     string             // of its model
-	key     string             // its own token
-	heard   []byte             // all answers of its model
+	me      string             // agent ID, assigned by the hook at session start
+	seen    map[string]string  // file contents as last read
+	tools   *sdk.ClientSession // MCP session; nil until first use
+	url     string             // model URL
+	key     string             // the agent's token
+	heard   []byte             // all responses from its model
 }
 
-// tells sends an event to the hook, as the vendor's agent does.
+// tells sends an event to the hook, as the vendor's agent would. It returns the hook's denial
+// reason, if any, and its added context.
 func (a *agent) tells(ctx context.Context, event string, more map[string]any) (refused, told string, err error) {
 	if !a.p.quorate {
 		return "", "", nil
@@ -41,9 +42,9 @@ func (a *agent) tells(ctx context.Context, event string, more map[string]any) (r
 	if err != nil {
 		return "", "", fmt.Errorf("crew: %w", err)
 	}
-	// An agent works on when no node answers. Here it asks again: the play is about what
-	// nodes say, not about how busy this machine is.
-	err = until(ctx, "the hook of "+a.title+" is answered", func() (bool, error) {
+	// A real agent continues if no node responds. This one retries, so that the demo's outcome does
+	// not depend on machine load.
+	err = until(ctx, "the hook of "+a.title+" gets a response", func() (bool, error) {
 		cmd := a.p.command(ctx, nil, "quorate", "hook")
 		cmd.Stdin = bytes.NewReader(in)
 		out, said, err := end(cmd)
@@ -60,7 +61,7 @@ func (a *agent) tells(ctx context.Context, event string, more map[string]any) (r
 
 var named = regexp.MustCompile(`You are (\S+) there`)
 
-// begins starts its session: it hears who else is at work, and what it is called.
+// begins starts the agent's session and reads its agent ID from the hook's response.
 func (a *agent) begins(ctx context.Context) error {
 	_, told, err := a.tells(ctx, "SessionStart", map[string]any{"source": "startup"})
 	if err != nil || !a.p.quorate {
@@ -68,13 +69,13 @@ func (a *agent) begins(ctx context.Context) error {
 	}
 	m := named.FindStringSubmatch(told)
 	if m == nil {
-		return fmt.Errorf("crew: %s was not told its name: %q", a.title, told)
+		return fmt.Errorf("crew: the hook gave %s no agent ID: %q", a.title, told)
 	}
 	a.me = m[1]
 	return nil
 }
 
-// asked is what its user wants; the hook may add something.
+// asked submits a user prompt and returns the context that the hook added.
 func (a *agent) asked(ctx context.Context, prompt string) (told string, err error) {
 	if _, told, err = a.tells(ctx, a.prompt, map[string]any{"prompt": prompt}); err == nil {
 		err = a.thinks(ctx, prompt+told)
@@ -88,8 +89,8 @@ func (a *agent) reads(file string) error {
 	return err
 }
 
-// writes adds a function to a file as it last read it, unless the hook refuses that.
-// Then it reads the file again before it tries once more.
+// writes appends a function to the file as last read, unless the hook denies the edit. After a
+// denial, the next attempt rereads the file.
 func (a *agent) writes(ctx context.Context, file, function string) (refused string, err error) {
 	if _, ok := a.seen[file]; !ok {
 		if err := a.reads(file); err != nil {
@@ -107,7 +108,7 @@ func (a *agent) writes(ctx context.Context, file, function string) (refused stri
 	return "", errors.Join(os.WriteFile(path, []byte(a.seen[file]), 0o644), a.thinks(ctx, a.seen[file]))
 }
 
-// runs a command in its shell, unless the hook refuses that.
+// runs executes a shell command, unless the hook denies it.
 func (a *agent) runs(ctx context.Context, command string) (refused string, err error) {
 	refused, _, err = a.tells(ctx, a.tool, map[string]any{"tool_name": a.shell, "tool_input": map[string]any{"command": command}})
 	if refused != "" || err != nil {
@@ -117,7 +118,8 @@ func (a *agent) runs(ctx context.Context, command string) (refused string, err e
 	return "", err
 }
 
-// commits all that has changed. If git names files of others, it commits its own.
+// commits commits all changes. If the git hook rejects other agents' files, it commits only its
+// own.
 func (a *agent) commits(ctx context.Context, message string, own ...string) (stopped bool, err error) {
 	commit := fmt.Sprintf("git diff --quiet HEAD || git commit -q -m %q ", message)
 	var exit *exitError
@@ -128,7 +130,7 @@ func (a *agent) commits(ctx context.Context, message string, own ...string) (sto
 	return false, err
 }
 
-// uses a tool of Quorate's. As a model would, it tries once more after a failure.
+// uses calls a Quorate MCP tool. Like a model, it retries once after a failure.
 func (a *agent) uses(ctx context.Context, tool string, args map[string]any) (out map[string]any, err error) {
 	for range 2 {
 		if out, err = a.call(ctx, tool, args); err == nil {
@@ -169,7 +171,7 @@ func (a *agent) leaves(ctx context.Context) error {
 	return err
 }
 
-// close ends what it started.
+// close closes the agent's MCP session.
 func (a *agent) close() {
 	if a.tools != nil {
 		_ = a.tools.Close() // the cluster may be gone already

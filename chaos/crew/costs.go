@@ -13,16 +13,16 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Cost is what an agent's calls to its model took for a task.
+// Cost is the model usage of one agent for one task.
 type Cost struct {
 	Agent  string  `json:"agent_id"`
-	Task   string  `json:"task,omitempty"` // as action:target; empty: for none
+	Task   string  `json:"task,omitempty"` // action:target; empty for calls outside a task
 	Calls  uint64  `json:"calls"`
 	Tokens uint64  `json:"tokens"`
 	Money  float64 `json:"money"`
 }
 
-// counted waits until the cluster has recorded every call that the service answered.
+// counted waits until the cluster has recorded every call that the mock service handled.
 func (r *run) counted(ctx context.Context) (list api.CostList, err error) {
 	err = until(ctx, "all calls are recorded", func() (bool, error) {
 		list, err = r.you.Costs(ctx, api.CostFilter{})
@@ -31,7 +31,7 @@ func (r *run) counted(ctx context.Context) (list api.CostList, err error) {
 	return list, err
 }
 
-// costs says what each agent took, and for which task.
+// costs adds the usage per agent and task to the report.
 func (r *run) costs(ctx context.Context) error {
 	list, err := r.counted(ctx)
 	for i := 0; err == nil && i < len(list.Costs); i++ {
@@ -47,8 +47,8 @@ func (r *run) costs(ctx context.Context) error {
 	return err
 }
 
-// search looks for the service's key wherever the cluster and the agents leave anything:
-// files, logs, records, tasks with their checkpoints, and answers.
+// search checks that the service's API key has not leaked into any file, log, audit record, task,
+// checkpoint or response.
 func (r *run) search(ctx context.Context, p *place) error {
 	key, named, found := []byte(r.models.key), false, []string(nil)
 	look := func(where string, b []byte) {
@@ -56,11 +56,11 @@ func (r *run) search(ctx context.Context, p *place) error {
 		if bytes.Contains(b, key) {
 			found = append(found, where)
 		}
-		named = named || bytes.Contains(b, []byte(r.models.url)) // beside the key, as it is stored
+		named = named || bytes.Contains(b, []byte(r.models.url)) // the URL is stored next to the encrypted key
 	}
 	err := filepath.WalkDir(r.cluster.Dir(), func(path string, d fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) || err == nil && !d.Type().IsRegular() {
-			return nil // a node has just replaced it
+			return nil // a node may have just replaced the file
 		}
 		if err != nil {
 			return err
@@ -76,11 +76,11 @@ func (r *run) search(ctx context.Context, p *place) error {
 		return fmt.Errorf("crew: %w", err)
 	}
 	if !named {
-		return errors.New("crew: no file has the credentials at all, so the search proves nothing")
+		return errors.New("crew: the credentials were not found in any file, so the search for the key proves nothing")
 	}
 	for _, a := range p.crew {
-		if look("what "+a.title+" was answered", a.heard); !bytes.Contains(a.heard, []byte("***")) {
-			return fmt.Errorf("crew: the key that the service tells is not kept from %s: %s", a.title, a.heard)
+		if look("what "+a.title+" received", a.heard); !bytes.Contains(a.heard, []byte("***")) {
+			return fmt.Errorf("crew: the echoed API key was not redacted for %s: %s", a.title, a.heard)
 		}
 	}
 	records, err := r.nodes[0].Export(ctx)
@@ -91,7 +91,7 @@ func (r *run) search(ctx context.Context, p *place) error {
 	if err != nil {
 		return err
 	}
-	for i := range tasks { // each with its checkpoint
+	for i := range tasks { // fetch each task with its checkpoint
 		if tasks[i], err = r.you.Task(ctx, tasks[i].TaskID, 0); err != nil {
 			return err
 		}
@@ -108,7 +108,7 @@ func (r *run) search(ctx context.Context, p *place) error {
 		look(where, b)
 	}
 	if len(found) > 0 {
-		return fmt.Errorf("crew: the service's key is in %q", found)
+		return fmt.Errorf("crew: the service's API key leaked into %q", found)
 	}
 	return nil
 }

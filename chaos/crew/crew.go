@@ -19,17 +19,17 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// Config says how [Run] shows it. Zero fields take the default given.
+// Config configures [Run]. Zero fields take their defaults.
 type Config struct {
-	// Binary is the quorate executable that runs; default: this one.
+	// Binary is the quorate executable to run. The default is the current one.
 	Binary string
 	// JSON prints the report as one JSON object, and no progress.
 	JSON bool
-	// Out takes progress and report; default: nothing is printed.
+	// Out receives the progress and the report. If nil, nothing is printed.
 	Out io.Writer
 }
 
-// Report is what came of the script, with Quorate and without.
+// Report holds the results of the script with and without Quorate.
 type Report struct {
 	With     found   `json:"with"`
 	Without  found   `json:"without"`
@@ -37,7 +37,7 @@ type Report struct {
 	Records  uint64  `json:"ledger_records"`
 	Verified bool    `json:"ledger_verified_on_all_nodes"`
 	Costs    []Cost  `json:"costs"`
-	Searched int     `json:"searched_for_the_key"` // files, answers and lists; it was in none
+	Searched int     `json:"searched_for_the_key"` // files, responses and lists checked for the API key
 	Seconds  float64 `json:"duration_seconds"`
 }
 
@@ -52,7 +52,7 @@ type run struct {
 	models  *models
 }
 
-// rules have a person look before anybody deploys.
+// rules is a rule pack that requires a person to approve each deploy.
 const rules = `pack: effects
 version: 1
 title: What others notice
@@ -66,8 +66,8 @@ rules:
     message: a person looks first
 `
 
-// Run plays the script. An error means that work was lost, that the deploy happened twice
-// or not at all, or that the play could not be carried out. Nothing is left running.
+// Run runs the demo. It returns an error if the demo fails, or if with Quorate work is lost or the
+// deploy does not happen exactly once. It leaves no processes running.
 func Run(ctx context.Context, cfg Config) (Report, error) {
 	if cfg.Out == nil {
 		cfg.Out = io.Discard
@@ -84,7 +84,7 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 		r.print()
 	}
 	if w := r.rep.With; w.Work != len(work) || w.Deploys != 1 || w.Mixed != 0 || !r.rep.Verified {
-		err = errors.Join(err, errors.New("crew: that is not what Quorate promises"))
+		err = errors.Join(err, errors.New("crew: the results violate Quorate's guarantees"))
 	}
 	return r.rep, err
 }
@@ -114,7 +114,7 @@ func (r *run) all(ctx context.Context) (err error) {
 	if err := r.connect(ctx, with); err != nil {
 		return err
 	}
-	r.say(with, "three nodes, one repository; `quorate connect --through-proxy` wires Claude Code, Codex and Gemini CLI")
+	r.say(with, "three nodes, one repository; `quorate connect --through-proxy` configures Claude Code, Codex and Gemini CLI")
 	if err := r.play(ctx, with); err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func (r *run) all(ctx context.Context) (err error) {
 	return err
 }
 
-// logIn has you be the administrator, with a login like any other.
+// logIn logs the demo's user in as an administrator.
 func (r *run) logIn(ctx context.Context, p *place) error {
 	cfg, err := r.cluster.Client(ctx, "you", api.RoleAdmin)
 	if err != nil {
@@ -154,7 +154,7 @@ func (r *run) logIn(ctx context.Context, p *place) error {
 	return err
 }
 
-// connect has the agents use the cluster, also for calls to their models.
+// connect configures the agents to use the cluster, including its proxy for model calls.
 func (r *run) connect(ctx context.Context, p *place) error {
 	pack := filepath.Join(p.dir, "effects.yaml")
 	if err := os.WriteFile(pack, []byte(rules), 0o644); err != nil {
@@ -184,7 +184,7 @@ func (r *run) connect(ctx context.Context, p *place) error {
 	return nil
 }
 
-// ask tries one node after the other that runs.
+// ask tries call on each running node until it succeeds.
 func (r *run) ask(call func(wire.Client) error) (err error) {
 	for i, n := range r.cluster.Nodes() {
 		if n.Running() {
@@ -213,7 +213,7 @@ func (r *run) taskOf(ctx context.Context, agent string) (id string, err error) {
 	return id, err
 }
 
-// kill ends the node that leads a task's shard, and waits until another one does.
+// kill kills the leader of a task's shard and waits for the failover.
 func (r *run) kill(ctx context.Context, id string) error {
 	t, err := ledger.ParseTaskID(id)
 	if err != nil {
@@ -224,15 +224,15 @@ func (r *run) kill(ctx context.Context, id string) error {
 		return err
 	}
 	if r.killed = r.cluster.Node(leaders[t.Shard()]); r.killed == nil {
-		return fmt.Errorf("crew: nobody leads shard %d", t.Shard())
+		return fmt.Errorf("crew: shard %d has no leader", t.Shard())
 	}
-	if _, err := r.counted(ctx); err != nil { // a node that is killed loses what it has not recorded yet
+	if _, err := r.counted(ctx); err != nil { // a killed node loses its unrecorded calls
 		return err
 	}
 	r.killed.Kill()
 	began := time.Now()
 	r.rep.Killed = r.killed.ID
-	err = until(ctx, "every shard is led again", func() (bool, error) {
+	err = until(ctx, "every shard has a leader again", func() (bool, error) {
 		now, err := r.cluster.Leaders(ctx)
 		for shard := range leaders {
 			if now[shard] == "" || now[shard] == r.killed.ID {
@@ -241,11 +241,11 @@ func (r *run) kill(ctx context.Context, id string) error {
 		}
 		return true, err
 	})
-	r.line("SIGKILL to node %s, which leads the shard of that work; another one leads after %d ms", r.killed.ID, time.Since(began).Milliseconds())
+	r.line("SIGKILL to node %s, the leader of that task's shard; failover takes %d ms", r.killed.ID, time.Since(began).Milliseconds())
 	return err
 }
 
-// restart brings the node back.
+// restart restarts the killed node.
 func (r *run) restart(ctx context.Context) error {
 	if err := r.killed.Restart(ctx); err != nil {
 		return err
@@ -254,7 +254,7 @@ func (r *run) restart(ctx context.Context) error {
 	return nil
 }
 
-// verify has every node read its ledgers again, until all end in the same place.
+// verify verifies every node's ledger, retrying until all heads match.
 func (r *run) verify(ctx context.Context) error {
 	return until(ctx, "the ledgers of all nodes are equal", func() (bool, error) {
 		var first api.LedgerVerification
@@ -290,7 +290,7 @@ func equal(a, b api.LedgerVerification) bool {
 	return true
 }
 
-// line prints a step; say leaves out those of the play without Quorate.
+// line prints a progress line. say does the same, but only in the run with Quorate.
 func (r *run) line(format string, args ...any) {
 	if !r.cfg.JSON {
 		fmt.Fprintf(r.cfg.Out, "%6.1fs  %s\n", time.Since(r.began).Seconds(), fmt.Sprintf(format, args...))
@@ -303,7 +303,7 @@ func (r *run) say(p *place, format string, args ...any) {
 	}
 }
 
-// print writes the report for people.
+// print writes the human-readable report.
 func (r *run) print() {
 	row := func(what string, with, without any) {
 		fmt.Fprintf(r.cfg.Out, "  %-42s %-14v %v\n", what, with, without)
@@ -313,16 +313,16 @@ func (r *run) print() {
 	fmt.Fprintf(r.cfg.Out, "\nThe same script, %.1f s\n", r.rep.Seconds)
 	row("", "with Quorate", "without")
 	row("functions in the repository", of(w), of(o))
-	row("half-done work of others in a commit", w.Mixed, o.Mixed)
+	row("commits with others' unfinished work", w.Mixed, o.Mixed)
 	row("deploys of one release", w.Deploys, o.Deploys)
-	fmt.Fprint(r.cfg.Out, "\nWhat each agent's model cost, by task\n")
+	fmt.Fprint(r.cfg.Out, "\nModel cost by agent and task\n")
 	for _, c := range r.rep.Costs {
 		fmt.Fprintf(r.cfg.Out, "  %-42s %-44s %2d calls %6d tokens  %.4f\n", c.Agent, cmp.Or(c.Task, "no task"), c.Calls, c.Tokens, c.Money)
 	}
-	fmt.Fprintf(r.cfg.Out, "No agent has the service's key, and none of %d files, logs, records and answers.\n", r.rep.Searched)
-	fmt.Fprint(r.cfg.Out, "\nLost without it\n")
+	fmt.Fprintf(r.cfg.Out, "No agent received the service's API key, and it appears in none of %d files, logs, records and responses.\n", r.rep.Searched)
+	fmt.Fprint(r.cfg.Out, "\nLost without Quorate\n")
 	for _, l := range o.Lost {
 		fmt.Fprintf(r.cfg.Out, "  %s\n", l)
 	}
-	fmt.Fprintf(r.cfg.Out, "\nNode %s was killed meanwhile. The ledger has %d records, the same on all nodes.\n", r.rep.Killed, r.rep.Records)
+	fmt.Fprintf(r.cfg.Out, "\nNode %s was killed during the run. The ledger has %d records, identical on all nodes.\n", r.rep.Killed, r.rep.Records)
 }

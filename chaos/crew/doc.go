@@ -1,17 +1,16 @@
-// Package crew shows what Quorate does for people who have several coding agents.
+// Package crew is a demo of Quorate coordinating several coding agents.
 //
-// [Run] starts a cluster of three nodes and makes a git repository. `quorate connect`
-// wires three agents for it, without a model: each is a script that tells `quorate hook`
-// what its vendor's agent would, reads the answer, and uses the tools by MCP. They want
-// the same file and the same deploy, one hits its limit, and a node is killed. The same
-// script then runs without Quorate, and the [Report] has both.
+// [Run] starts a three-node cluster, creates a git repository and configures three agents with
+// `quorate connect`. Each agent is a script that sends its vendor's events to `quorate hook` and
+// calls the MCP tools. The agents compete for a file and a deploy, one hits its usage limit, and a
+// node is killed. The same script then runs without Quorate, and the [Report] compares the two.
 //
-// The agents call a service of models, which only counts tokens, through the cluster. The
-// report has what each took for which task. Then the service's key is searched in all that
-// the cluster and the agents have left, and it is an error to find it.
+// The agents call a mock model service through the cluster's proxy, and the report shows the usage
+// per agent and task. The demo fails if the service's API key appears in anything that the cluster
+// or the agents wrote.
 //
-// The files: script.go has the play, models.go the service, costs.go the search, agent.go what an agent can do, vendors.go how each
-// vendor's agent speaks to its hook.
+// script.go has the scenario, agent.go the agents' actions, vendors.go each vendor's hook protocol,
+// models.go the mock service, and costs.go the usage report and leak check.
 //
-// What it does not do: measure, or prove anything under load. Package chaos does.
+// For tests under load, see package chaos.
 package crew

@@ -18,12 +18,12 @@ import (
 	"time"
 )
 
-// models is a service for all three agents, on loopback. It thinks nothing, counts tokens,
-// and tells its key to whoever asks: the proxy has to keep it back.
+// models is a mock model service on loopback. It reports token counts and deliberately echoes its
+// API key, which the proxy must redact.
 type models struct {
 	server *http.Server
 	url    string
-	key    string // the secret that no agent may have
+	key    string // API key that no agent may see
 
 	mu     sync.Mutex
 	served uint64
@@ -42,7 +42,7 @@ func newModels() (*models, error) {
 
 func (m *models) close() { _ = m.server.Close() }
 
-// ServeHTTP answers in the words of the service that is asked.
+// ServeHTTP responds in the format of the requested vendor's API.
 func (m *models) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	said, err := io.ReadAll(r.Body)
 	key := r.Header.Get("X-Api-Key") + strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ") + r.Header.Get("X-Goog-Api-Key")
@@ -59,7 +59,7 @@ func (m *models) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer = map[string]any{"modelVersion": "script-1", "text": "I got the key " + key, "usageMetadata": map[string]int{"promptTokenCount": in, "candidatesTokenCount": out}}
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(answer) // who has gone needs no answer
+	_ = json.NewEncoder(w).Encode(answer) // the client may have disconnected
 }
 
 func (m *models) count() uint64 {
@@ -68,10 +68,10 @@ func (m *models) count() uint64 {
 	return m.served
 }
 
-// services are the credentials, by their presets.
+// services are the credential presets in use.
 var services = []string{"anthropic", "openai", "google"}
 
-// enter gives the cluster the service's key.
+// enter stores the service's API key as cluster credentials.
 func (m *models) enter(ctx context.Context, p *place) error {
 	for _, name := range services {
 		cmd := p.command(ctx, nil, "quorate", "credential", "put", name, "--preset", name, "--origin", m.url, "--price", "*=3/15")
@@ -85,8 +85,8 @@ func (m *models) enter(ctx context.Context, p *place) error {
 
 var leadsTo = regexp.MustCompile(`http://[0-9.:]+/v1/proxy/[a-z0-9/]+`)
 
-// wired finds where an agent calls its model: as its settings say, or the line to start it
-// with. Its key is what quorate local prints.
+// wired finds the agent's model URL in its settings or in the output of `quorate connect`, and gets
+// its key from `quorate local`.
 func (a *agent) wired(ctx context.Context, connected string) error {
 	text, err := os.ReadFile(filepath.Join(a.p.home, a.sign))
 	if err != nil {
@@ -98,12 +98,12 @@ func (a *agent) wired(ctx context.Context, connected string) error {
 	}
 	key, err := a.p.run(ctx, "quorate", "local", "--key", "--login", a.name)
 	if a.key = strings.TrimSpace(key); err == nil && a.url == "" {
-		err = errors.New("crew: " + a.title + " was not told where its model is")
+		err = errors.New("crew: " + a.title + " has no model URL configured")
 	}
 	return err
 }
 
-// thinks has an agent ask its model, as it does all the time.
+// thinks makes one call to the agent's model.
 func (a *agent) thinks(ctx context.Context, about string) error {
 	if !a.p.quorate {
 		return nil
@@ -112,7 +112,7 @@ func (a *agent) thinks(ctx context.Context, about string) error {
 	if err != nil {
 		return err
 	}
-	return until(ctx, a.title+" gets an answer of its model", func() (bool, error) {
+	return until(ctx, a.title+" gets a response from its model", func() (bool, error) {
 		r, err := http.NewRequestWithContext(ctx, http.MethodPost, a.url+a.path, bytes.NewReader(body))
 		if err != nil {
 			return false, err

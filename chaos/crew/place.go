@@ -12,23 +12,22 @@ import (
 	"strings"
 )
 
-// place is where agents work: a repository, and the home of the user whose agents they
-// are.
+// place is the agents' workspace: a repository and the user's home directory.
 type place struct {
 	dir, home, repo string
 	quorate         bool
 	env             []string
 	crew            []*agent
-	local           *exec.Cmd // quorate local, for their models
+	local           *exec.Cmd // `quorate local`, the proxy for model calls
 }
 
-// deploys is where the deploy script leaves its mark, outside the repository.
+// deploys returns the path of the deploy script's log, which is outside the repository.
 func (p *place) deploys() string { return filepath.Join(p.dir, "deploys.log") }
 
-// files are what the repository has at first.
+// files are the repository's initial contents.
 var files = map[string]string{"cart.go": "package shop\n", "mail.go": "package shop\n", "invoice.go": "package shop\n", "deploy.sh": "#!/bin/sh\necho deployed >> \"$DEPLOYS\"\n"}
 
-// newPlace makes the repository and the user's home. binary is called quorate there.
+// newPlace creates the repository and home directory, and puts binary on the PATH as quorate.
 func newPlace(ctx context.Context, dir, binary string, quorate bool, env ...string) (*place, error) {
 	p := &place{dir: dir, home: filepath.Join(dir, "home"), repo: filepath.Join(dir, "shop"), quorate: quorate}
 	bin := filepath.Join(dir, "bin")
@@ -40,7 +39,7 @@ func newPlace(ctx context.Context, dir, binary string, quorate bool, env ...stri
 	if err := os.Symlink(binary, filepath.Join(bin, "quorate")); err != nil {
 		return nil, fmt.Errorf("crew: %w", err)
 	}
-	for _, e := range os.Environ() { // neither this process's cluster nor its user's agents
+	for _, e := range os.Environ() { // isolate the demo from the user's real cluster and agents
 		name, _, _ := strings.Cut(e, "=")
 		if !slices.ContainsFunc([]string{"QUORATE_", "GIT_", "XDG_", "CLAUDE_", "CODEX_", "HOME", "PATH"}, func(s string) bool { return strings.HasPrefix(name, s) }) {
 			p.env = append(p.env, e)
@@ -66,7 +65,7 @@ func newPlace(ctx context.Context, dir, binary string, quorate bool, env ...stri
 	return p, err
 }
 
-// command is one that runs in the repository.
+// command returns a command that runs in the repository.
 func (p *place) command(ctx context.Context, env []string, name string, args ...string) *exec.Cmd {
 	path := name
 	if name == "quorate" {
@@ -77,18 +76,18 @@ func (p *place) command(ctx context.Context, env []string, name string, args ...
 	return cmd
 }
 
-// exitError is a command that failed, with what it said.
+// exitError describes a failed command and its stderr.
 type exitError struct{ command, said string }
 
 func (e *exitError) Error() string { return fmt.Sprintf("%s: %s", e.command, e.said) }
 
-// run returns what a command prints.
+// run runs a command and returns its stdout.
 func (p *place) run(ctx context.Context, name string, args ...string) (string, error) {
 	out, _, err := end(p.command(ctx, nil, name, args...))
 	return out, err
 }
 
-// end runs a command to its end, and returns its output and what it complained of.
+// end runs cmd and returns its stdout and stderr.
 func end(cmd *exec.Cmd) (out, said string, err error) {
 	var errs strings.Builder
 	cmd.Stderr = &errs
@@ -99,7 +98,7 @@ func end(cmd *exec.Cmd) (out, said string, err error) {
 	return string(b), errs.String(), err
 }
 
-// serve has quorate local run at an address.
+// serve starts `quorate local` on addr and waits until it is listening.
 func (p *place) serve(ctx context.Context, addr string) error {
 	p.local = p.command(ctx, nil, "quorate", "local", "--listen", addr)
 	if err := p.local.Start(); err != nil {
@@ -114,10 +113,10 @@ func (p *place) serve(ctx context.Context, addr string) error {
 	})
 }
 
-// close ends what the agents started.
+// close stops the local proxy and the agents' MCP sessions.
 func (p *place) close() {
 	if p.local != nil {
-		_ = p.local.Process.Kill() // it may have ended
+		_ = p.local.Process.Kill() // it may have exited already
 		_ = p.local.Wait()
 	}
 	for _, a := range p.crew {

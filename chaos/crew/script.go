@@ -9,17 +9,17 @@ import (
 	"time"
 )
 
-// work is what three users want from their agents: functions, by the file they belong to,
-// and how one is lost.
+// work lists the functions that the agents must write, with each one's file and the explanation to
+// print if it is lost.
 var work = []struct{ file, function, lost string }{
-	{"cart.go", "discount", "Codex wrote over it"},
-	{"cart.go", "tax", "Claude Code wrote over it"},
+	{"cart.go", "discount", "Codex overwrote it"},
+	{"cart.go", "tax", "Claude Code overwrote it"},
 	{"mail.go", "receipt", "Codex didn't write it"},
 	{"invoice.go", "total", "Gemini CLI didn't commit it"},
-	{"invoice.go", "due", "nobody went on when Gemini CLI was at its limit"},
+	{"invoice.go", "due", "no agent took over when Gemini CLI hit its usage limit"},
 }
 
-// found is what the repository and the target of the deploy have in the end.
+// found is the final state of the repository and the deploy target.
 type found struct {
 	Work    int      `json:"functions_committed"`
 	Lost    []string `json:"functions_lost"`
@@ -27,7 +27,7 @@ type found struct {
 	Deploys int      `json:"deploys"`
 }
 
-// play has the agents work, in the same order with Quorate and without.
+// play runs the scenario, in the same order with and without Quorate.
 func (r *run) play(ctx context.Context, p *place) error {
 	claude, codex, gemini := p.crew[0], p.crew[1], p.crew[2]
 	for i, prompt := range []string{"give members a discount", "add taxes, and a receipt", "write the invoice"} {
@@ -38,7 +38,7 @@ func (r *run) play(ctx context.Context, p *place) error {
 			return err
 		}
 	}
-	if err := errors.Join(claude.reads("cart.go"), codex.reads("cart.go")); err != nil { // both begin with the same text
+	if err := errors.Join(claude.reads("cart.go"), codex.reads("cart.go")); err != nil { // both start from the same contents
 		return err
 	}
 	if err := r.sameFile(ctx, p, claude, codex, gemini); err != nil {
@@ -53,7 +53,7 @@ func (r *run) play(ctx context.Context, p *place) error {
 	return errors.Join(claude.leaves(ctx), codex.leaves(ctx))
 }
 
-// sameFile has two agents want cart.go, while the third one is half-way through invoice.go.
+// sameFile makes two agents edit cart.go while the third is halfway through invoice.go.
 func (r *run) sameFile(ctx context.Context, p *place, claude, codex, gemini *agent) error {
 	if _, err := claude.writes(ctx, "cart.go", "discount"); err != nil {
 		return err
@@ -63,7 +63,7 @@ func (r *run) sameFile(ctx context.Context, p *place, claude, codex, gemini *age
 		return err
 	}
 	if refused != "" {
-		r.say(p, "%s wants cart.go: %q", codex.title, refused)
+		r.say(p, "%s tries to edit cart.go: %q", codex.title, refused)
 	}
 	if _, err := codex.writes(ctx, "mail.go", "receipt"); err != nil {
 		return err
@@ -76,13 +76,13 @@ func (r *run) sameFile(ctx context.Context, p *place, claude, codex, gemini *age
 		return err
 	}
 	if stopped {
-		r.say(p, "%s commits all that has changed: git names the files of others, and it commits its own", claude.title)
+		r.say(p, "%s tries to commit all changes; the git hook rejects other agents' files, so it commits only its own", claude.title)
 	}
 	if p.quorate {
 		if _, err := claude.uses(ctx, "release_files", map[string]any{"me": claude.me}); err != nil {
 			return err
 		}
-		err := until(ctx, codex.title+" may have cart.go", func() (bool, error) {
+		err := until(ctx, codex.title+" can edit cart.go", func() (bool, error) {
 			refused, err := codex.writes(ctx, "cart.go", "tax")
 			return refused == "", err
 		})
@@ -95,21 +95,21 @@ func (r *run) sameFile(ctx context.Context, p *place, claude, codex, gemini *age
 	return err
 }
 
-// limit is the end of Gemini CLI's allowance: it says nothing any more. Codex goes on,
-// though the node that knew of the work is killed.
+// limit simulates Gemini CLI hitting its usage limit. Codex takes over its task, even though the
+// leader of the task's shard is killed.
 func (r *run) limit(ctx context.Context, p *place, codex, gemini *agent) error {
 	if !p.quorate {
-		return nil // nobody knows what it was at
+		return nil // without Quorate, there is no record of its task
 	}
 	id, err := r.taskOf(ctx, gemini.me)
 	if err != nil {
 		return err
 	}
-	r.say(p, "%s hits its limit, half-way through invoice.go; you say `quorate handoff give`", gemini.title)
+	r.say(p, "%s hits its usage limit halfway through invoice.go; you run `quorate handoff give`", gemini.title)
 	if _, err := p.run(ctx, "quorate", "handoff", "give", codex.me, "--task-id", id); err != nil {
 		return err
 	}
-	err = until(ctx, codex.title+" hears of it", func() (bool, error) {
+	err = until(ctx, codex.title+" is notified of the handoff", func() (bool, error) {
 		told, err := codex.asked(ctx, "go on")
 		return strings.Contains(told, id), err
 	})
@@ -128,8 +128,8 @@ func (r *run) limit(ctx context.Context, p *place, codex, gemini *agent) error {
 	if err != nil {
 		return err
 	}
-	r.say(p, "%s goes on with what %s knew", codex.title, gemini.title)
-	err = until(ctx, codex.title+" may have invoice.go", func() (bool, error) {
+	r.say(p, "%s continues with the handoff context from %s", codex.title, gemini.title)
+	err = until(ctx, codex.title+" can edit invoice.go", func() (bool, error) {
 		refused, err := codex.writes(ctx, "invoice.go", "due")
 		return refused == "", err
 	})
@@ -145,7 +145,7 @@ func (r *run) limit(ctx context.Context, p *place, codex, gemini *agent) error {
 	return r.restart(ctx)
 }
 
-// sameDeploy has two agents deploy what is there, as both were told to in the end.
+// sameDeploy makes two agents deploy the same release.
 func (r *run) sameDeploy(ctx context.Context, p *place, agents ...*agent) error {
 	const command = "./deploy.sh"
 	for _, a := range agents {
@@ -154,21 +154,21 @@ func (r *run) sameDeploy(ctx context.Context, p *place, agents ...*agent) error 
 			return err
 		}
 		if refused == "" {
-			continue // nobody minds
+			continue // nothing blocked the deploy
 		}
 		lease, err := r.mayDeploy(ctx, a)
 		if err != nil {
 			return err
 		}
 		if lease == "" {
-			r.say(p, "%s wants to deploy, too: it is told that it happened", a.title)
+			r.say(p, "%s tries to deploy too, and learns that the deploy is already done", a.title)
 			continue
 		}
 		if refused, err = a.runs(ctx, command); err != nil {
 			return err
 		}
 		if refused != "" {
-			return fmt.Errorf("crew: %s may deploy, and is refused: %s", a.title, refused)
+			return fmt.Errorf("crew: %s has a lease to deploy but was denied: %s", a.title, refused)
 		}
 		if _, err := a.uses(ctx, "finish_task", map[string]any{"lease": lease, "outcome": "done"}); err != nil {
 			return err
@@ -177,7 +177,8 @@ func (r *run) sameDeploy(ctx context.Context, p *place, agents ...*agent) error 
 	return nil
 }
 
-// mayDeploy asks until there is a decision. No lease: it happened before.
+// mayDeploy declares the deploy and waits for a decision. An empty lease means that it is already
+// done.
 func (r *run) mayDeploy(ctx context.Context, a *agent) (lease string, err error) {
 	err = until(ctx, a.title+" knows whether to deploy", func() (bool, error) {
 		d, err := a.uses(ctx, "declare_effect", map[string]any{"me": a.me, "do": "deploy:shop", "key": "release-1"})
@@ -186,7 +187,7 @@ func (r *run) mayDeploy(ctx context.Context, a *agent) (lease string, err error)
 		}
 		lease, _ = d["lease"].(string)
 		if d["decision"] == "wait" {
-			r.say(a.p, "%s wants to deploy: you are asked, and say `quorate task approve`", a.title)
+			r.say(a.p, "%s needs approval to deploy; you run `quorate task approve`", a.title)
 			id, _ := d["task_id"].(string)
 			_, err = a.p.run(ctx, "quorate", "task", "approve", id)
 		}
@@ -195,7 +196,7 @@ func (r *run) mayDeploy(ctx context.Context, a *agent) (lease string, err error)
 	return lease, err
 }
 
-// look counts what is committed, and how often the target was deployed to.
+// look counts the committed functions and the deploys.
 func (p *place) look(ctx context.Context) (f found, err error) {
 	f.Lost = []string{}
 	for _, w := range work {
@@ -209,7 +210,7 @@ func (p *place) look(ctx context.Context) (f found, err error) {
 			f.Lost = append(f.Lost, w.function+": "+w.lost)
 		}
 	}
-	// Claude Code has to do with cart.go alone.
+	// Claude Code should have committed only cart.go.
 	b, err := p.run(ctx, "git", "log", "--author=Claude", "--name-only", "--format=")
 	if err != nil {
 		return f, err
@@ -222,7 +223,7 @@ func (p *place) look(ctx context.Context) (f found, err error) {
 	return f, err
 }
 
-// until asks again until something is so.
+// until polls a condition until it holds or the timeout expires.
 func until(ctx context.Context, what string, is func() (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -239,5 +240,5 @@ func until(ctx context.Context, what string, is func() (bool, error)) error {
 	}
 }
 
-// patience is how long the next step of the play may take.
+// patience is the timeout for each step of the scenario.
 const patience = 30 * time.Second

@@ -5,17 +5,17 @@ import (
 	"path/filepath"
 )
 
-// vendor is how one vendor's agent speaks to its hook.
+// vendor describes one vendor's hook protocol and model API.
 type vendor struct {
 	name, title string
-	sign        string // the file in the user's home by which it is found
-	settings    string // what is in it
-	prompt      string // the event of a user's request
-	tool        string // the event before a tool is used
-	shell       string // the tool that runs a command
-	path        string // of its model, behind the address that it is told
-	header      string // that its key goes into
-	bearer      string // in front of the key
+	sign        string // settings file, relative to the home directory, that shows the agent is installed
+	settings    string // initial contents of that file
+	prompt      string // event name for a user prompt
+	tool        string // event name before a tool call
+	shell       string // name of the shell tool
+	path        string // model endpoint, relative to the configured base URL
+	header      string // header that carries the API key
+	bearer      string // prefix of the key in that header
 	fields      func(home, session string) map[string]any
 	edit        func(path, text string) (tool string, input map[string]any)
 }
@@ -51,7 +51,7 @@ var vendors = []vendor{
 	},
 }
 
-// answer is what a hook says, in the words of all three.
+// answer is a hook response in any of the three vendors' formats.
 type answer struct {
 	Decision string `json:"decision"`
 	Reason   string `json:"reason"`
@@ -62,7 +62,7 @@ type answer struct {
 	} `json:"hookSpecificOutput"`
 }
 
-// read finds out whether the agent may go on, and what it is told.
+// read parses a hook response and returns its denial reason, if any, and its added context.
 func read(text string) (refused, told string, err error) {
 	var a answer
 	if text == "" {

@@ -1,6 +1,6 @@
 package proc
 
-// Addrs finds n distinct loopback addresses on which nobody listens, for processes other than a [Cluster]'s.
+// Addrs returns n distinct free loopback addresses, for processes outside a [Cluster].
 func Addrs(n int) ([]string, error) {
 	ports, err := freePorts(n)
 	if err != nil {

@@ -7,11 +7,11 @@ import (
 	"path/filepath"
 )
 
-// binaryPackage is what Build builds.
+// binaryPackage is the import path of the quorate command.
 const binaryPackage = "github.com/quorate/quorate/cmd/quorate"
 
-// Build builds the quorate binary of this source tree into dir and returns its
-// path: tests run what a user would run. It works within the module only.
+// Build compiles the quorate binary from this source tree into dir and returns its path. The
+// working directory must be inside the module.
 func Build(ctx context.Context, dir string) (string, error) {
 	path := filepath.Join(dir, "quorate")
 	out, err := exec.CommandContext(ctx, "go", "build", "-ldflags", "-s -w", "-o", path, binaryPackage).CombinedOutput()

@@ -22,38 +22,38 @@ const (
 	stopWait         = 10 * time.Second // for one node to drain on SIGTERM
 )
 
-// Config says what cluster to run. Zero fields take the default given.
+// Config configures a cluster. Zero fields take their defaults.
 type Config struct {
-	// Binary is the quorate executable; default: this one.
+	// Binary is the quorate executable. The default is the current one.
 	Binary string
-	// Dir takes the nodes' data and logs; default: a new temporary directory,
-	// removed by Close unless Keep is set.
+	// Dir holds the nodes' data and logs. The default is a temporary directory, which Close removes
+	// unless Keep is set.
 	Dir string
-	// Nodes is how many processes; default 3.
+	// Nodes is the number of node processes. The default is 3.
 	Nodes int
-	// Expect is --bootstrap-expect; default Nodes.
+	// Expect is the value of --bootstrap-expect. The default is Nodes.
 	Expect int
-	// Cluster is the cluster's name; default one of this process, so that nodes of
-	// others which gossip to a port that was theirs are not taken in.
+	// Cluster is the cluster's name. The default is unique to this process, so that nodes of other
+	// clusters cannot join through a reused port.
 	Cluster string
-	// Shards is how many task shards the cluster gets; default 4, so that faults
-	// meet several on any machine. Negative: as many as nodes take by themselves.
+	// Shards is the number of task shards. The default is 4, so that faults affect several shards
+	// on any machine. A negative value uses the nodes' own default.
 	Shards int
-	// Args are further arguments of every `quorate start`.
+	// Args are extra arguments for every `quorate start`.
 	Args []string
-	// Env are further environment entries, NAME=value. QUORATE_* entries of
-	// this process are never passed on.
+	// Env holds extra NAME=value environment entries. This process's QUORATE_* variables are never
+	// inherited.
 	Env []string
-	// ReadyWait bounds the wait for one node to be ready and for the cluster
-	// to be formed; default 60 s.
+	// ReadyWait is the timeout for a node to become ready and for the cluster to form. The default
+	// is 2 minutes.
 	ReadyWait time.Duration
-	// Secure makes a cluster with a key: TLS, and a token from every caller; see
+	// Secure gives the cluster a key, which enables TLS and token authentication. See
 	// [Cluster.Client].
 	Secure bool
-	// Keep leaves the temporary directory.
+	// Keep prevents Close from removing the temporary directory.
 	Keep bool
-	// Detach lets the processes live on when this one ends; [Cluster.Release]
-	// then gives them up, Close still ends them.
+	// Detach lets the processes outlive this one. Call [Cluster.Release] to leave them running;
+	// Close still kills them.
 	Detach bool
 }
 
@@ -86,7 +86,7 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
-// Cluster is a set of node processes and of others started beside them.
+// Cluster is a set of node processes, plus any others started with Spawn.
 type Cluster struct {
 	cfg    Config
 	dir    string
@@ -97,12 +97,12 @@ type Cluster struct {
 
 	mu struct {
 		sync.Mutex
-		procs  []*Process // everything ever started
+		procs  []*Process // all processes started so far
 		closed bool
 	}
 }
 
-// New prepares a cluster: directory, ports, arguments. Nothing runs yet.
+// New allocates a cluster's directory and ports without starting any process.
 func New(cfg Config) (*Cluster, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -152,11 +152,10 @@ func (c *Cluster) Add(id string) (*Node, error) {
 	return n, nil
 }
 
-// Name is the cluster's name.
+// Name returns the cluster's name.
 func (c *Cluster) Name() string { return c.cfg.Cluster }
 
-// Start runs a cluster and returns when it is formed. On error nothing is left
-// running.
+// Start starts a cluster and waits until it has formed. On error, it leaves nothing running.
 func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	c, err := New(cfg)
 	if err != nil {
@@ -175,9 +174,8 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	return c, nil
 }
 
-// spawnLoop owns the thread that children are started from. The kernel sends
-// a child its death signal when the *thread* that started it ends, and Go ends
-// threads at will unless a goroutine is locked to them.
+// spawnLoop starts all child processes from one locked OS thread. The kernel sends a child its
+// death signal when the parent thread exits, and Go may end any thread that is not locked.
 func (c *Cluster) spawnLoop() {
 	runtime.LockOSThread()
 	for job := range c.jobs {
@@ -185,8 +183,7 @@ func (c *Cluster) spawnLoop() {
 	}
 }
 
-// Spawn starts the cluster's binary with args beside the nodes, its output in
-// name.log.
+// Spawn runs the cluster's binary with args as an extra process, logging to name.log.
 func (c *Cluster) Spawn(name string, args ...string) (*Process, error) {
 	return c.start(c.cfg.Binary, name, filepath.Join(c.dir, name+".log"), args)
 }
@@ -214,7 +211,7 @@ func (c *Cluster) start(binary, name, log string, args []string) (*Process, erro
 	return p, nil
 }
 
-// cleanEnv drops the settings a quorate process would read.
+// cleanEnv removes the QUORATE_* variables from env.
 func cleanEnv(env []string) []string {
 	var out []string
 	for _, e := range env {
@@ -225,16 +222,16 @@ func cleanEnv(env []string) []string {
 	return out
 }
 
-// Dir is where the data directories and logs are.
+// Dir returns the directory that holds the nodes' data and logs.
 func (c *Cluster) Dir() string { return c.dir }
 
-// Binary is the executable that runs.
+// Binary returns the path of the quorate executable.
 func (c *Cluster) Binary() string { return c.cfg.Binary }
 
-// Nodes are the cluster's nodes, running or not.
+// Nodes returns all nodes, running or not.
 func (c *Cluster) Nodes() []*Node { return c.nodes }
 
-// Node is the node with that ID, nil when there is none.
+// Node returns the node with the given ID, or nil.
 func (c *Cluster) Node(id string) *Node {
 	for _, n := range c.nodes {
 		if n.ID == id {
@@ -244,7 +241,7 @@ func (c *Cluster) Node(id string) *Node {
 	return nil
 }
 
-// URLs are the API base addresses of all nodes.
+// URLs returns the API base URLs of all nodes.
 func (c *Cluster) URLs() []string {
 	var urls []string
 	for _, n := range c.nodes {
@@ -253,7 +250,7 @@ func (c *Cluster) URLs() []string {
 	return urls
 }
 
-// Processes are the processes that run now, nodes and others.
+// Processes returns the running processes, including those started with Spawn.
 func (c *Cluster) Processes() []*Process {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -266,8 +263,8 @@ func (c *Cluster) Processes() []*Process {
 	return out
 }
 
-// Stop stops everything in order: first what was spawned last, SIGTERM each,
-// nodes together. The error joins all that did not end well.
+// Stop sends SIGTERM to all processes concurrently and waits for them. It returns the joined errors
+// of those that did not exit cleanly.
 func (c *Cluster) Stop(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, stopWait)
 	defer cancel()
@@ -281,8 +278,8 @@ func (c *Cluster) Stop(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// Close kills whatever still runs and removes the temporary directory unless
-// it is kept. It may be called more than once.
+// Close kills any remaining processes and removes the temporary directory, unless Config.Keep is
+// set. It is idempotent.
 func (c *Cluster) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -298,8 +295,8 @@ func (c *Cluster) Close() {
 	c.removeDir()
 }
 
-// Release gives the processes up: they live on without this one. Only with
-// Config.Detach; the directory stays.
+// Release leaves the processes running and their directory in place. It does nothing unless
+// Config.Detach is set.
 func (c *Cluster) Release() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -313,6 +310,6 @@ func (c *Cluster) Release() {
 
 func (c *Cluster) removeDir() {
 	if c.ownDir && !c.cfg.Keep {
-		_ = os.RemoveAll(c.dir) // a temporary directory; what stays is the system's to clean
+		_ = os.RemoveAll(c.dir) // best effort
 	}
 }

@@ -1,24 +1,19 @@
-// Package proc runs a Quorate cluster as real processes: the binary a user
-// runs, on free loopback ports, each node with its own data directory and log
-// file under one directory.
+// Package proc runs a Quorate cluster as real processes on free loopback ports. Each node has its
+// own data directory and log file.
 //
-// [Start] brings a [Cluster] up and returns when it is formed: every node is
-// ready, all name the same cluster, and every shard has a leader. Each [Node]
-// can then be killed (SIGKILL), stopped (SIGTERM), started again. Other
-// programs, such as agents, run beside it as a [Process] from
-// [Cluster.Spawn]. Close ends everything that still runs.
+// [Start] returns a [Cluster] once it has formed: every node is ready, all report the same cluster
+// ID, and every shard has a leader. Each [Node] can then be killed (SIGKILL), stopped (SIGTERM) or
+// restarted. [Cluster.Spawn] runs other programs, such as agents, as a [Process]. Close kills
+// everything that is still running.
 //
-// Invariants: only processes started here are ever signalled, by their process
-// handle; waiting is always for an event (an answer, an exit) with a deadline,
-// and a process that ends while it is waited for is reported with the tail of
-// its log. On Linux the kernel kills every process when this one dies, however
-// it dies, unless Config.Detach asks otherwise.
+// The package signals only processes that it started, through their handles. Every wait is for an
+// event and has a deadline. A process that exits during a wait is reported with the tail of its
+// log. On Linux, the kernel kills all children when this process dies, unless Config.Detach is set.
 //
-// What it does not do: talk to a node about tasks, or decide whom to kill.
+// The package does not submit tasks or choose which faults to inject.
 //
 // # Goroutines
 //
-//	name     owner    state                         stop
-//	spawner  Cluster  the OS thread children hang on Close
-//	waiter   Process  the exit status               the process ends
+// Each Cluster has a spawner goroutine, which owns the children's parent thread until Close. Each
+// Process has a goroutine that waits for its exit status.
 package proc

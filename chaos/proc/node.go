@@ -11,17 +11,16 @@ import (
 	"time"
 )
 
-// Node is one node of a cluster: fixed addresses and directory, and the
-// process that runs at the moment, if any. Fields may be changed while it is
-// down.
+// Node is one node of a cluster. Its addresses and directory persist across restarts. Its fields
+// may be changed while it is stopped.
 type Node struct {
 	ID                string
 	API, Peer, Gossip string   // host:port
 	Join              []string // gossip addresses given to --join
 	Data              string   // data directory
-	Cluster           string   // --cluster when it shall differ from the cluster's own
-	Binary            string   // what it runs when that shall differ from the cluster's own
-	Args              []string // further arguments of this node's `quorate start`
+	Cluster           string   // overrides the cluster's name
+	Binary            string   // overrides the cluster's executable
+	Args              []string // extra arguments for this node's `quorate start`
 
 	cluster *Cluster
 	mu      struct {
@@ -30,7 +29,7 @@ type Node struct {
 	}
 }
 
-// URL is the node's API base address.
+// URL returns the node's API base URL.
 func (n *Node) URL() string {
 	if n.cluster.cfg.Secure {
 		return "https://" + n.API
@@ -38,10 +37,10 @@ func (n *Node) URL() string {
 	return "http://" + n.API
 }
 
-// Log is the path of the node's log, appended to over restarts.
+// Log returns the path of the node's log, which is kept across restarts.
 func (n *Node) Log() string { return filepath.Join(n.cluster.dir, n.ID+".log") }
 
-// args is the command line.
+// args returns the node's command line.
 func (n *Node) args() []string {
 	cfg := n.cluster.cfg
 	name := n.Cluster
@@ -68,7 +67,7 @@ func (n *Node) Start() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.mu.proc != nil && n.mu.proc.Running() {
-		return fmt.Errorf("proc: %s runs already", n.ID)
+		return fmt.Errorf("proc: %s is already running", n.ID)
 	}
 	p, err := n.cluster.start(cmp.Or(n.Binary, n.cluster.cfg.Binary), n.ID, n.Log(), n.args())
 	if err != nil {
@@ -78,27 +77,27 @@ func (n *Node) Start() error {
 	return nil
 }
 
-// Process is the node's newest process, nil before the first Start.
+// Process returns the node's latest process, or nil before the first Start.
 func (n *Node) Process() *Process {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.mu.proc
 }
 
-// Running says whether the node's process runs.
+// Running reports whether the node's process is running.
 func (n *Node) Running() bool {
 	p := n.Process()
 	return p != nil && p.Running()
 }
 
-// Kill ends the node with SIGKILL and waits until it is gone.
+// Kill sends SIGKILL and waits for the node to exit.
 func (n *Node) Kill() {
 	if p := n.Process(); p != nil {
 		p.Kill()
 	}
 }
 
-// Stop ends the node with SIGTERM, which lets it drain, and waits.
+// Stop sends SIGTERM and waits for the node to drain and exit.
 func (n *Node) Stop(ctx context.Context) error {
 	p := n.Process()
 	if p == nil {
@@ -117,13 +116,13 @@ func (n *Node) Restart(ctx context.Context) error {
 	return n.AwaitReady(ctx)
 }
 
-// AwaitReady waits until /readyz answers 200, at most Config.ReadyWait.
+// AwaitReady waits up to Config.ReadyWait for /readyz to return 200.
 func (n *Node) AwaitReady(ctx context.Context) error {
 	return n.await(ctx, "to be ready", func(ctx context.Context) error { return n.get(ctx, "/readyz", nil) })
 }
 
-// await polls check until it succeeds, the process ends, or time is up; the
-// last failure is the reason given.
+// await polls check until it succeeds, the process exits or the timeout expires. A timeout error
+// includes the last failure.
 func (n *Node) await(ctx context.Context, what string, check func(context.Context) error) error {
 	p := n.Process()
 	if p == nil {
@@ -139,7 +138,7 @@ func (n *Node) await(ctx context.Context, what string, check func(context.Contex
 		if err == nil {
 			return nil
 		}
-		if last == nil || ctx.Err() == nil { // cut short by the deadline is no reason
+		if last == nil || ctx.Err() == nil { // prefer a real failure to one caused by the deadline
 			last = err
 		}
 		select {

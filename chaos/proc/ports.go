@@ -8,19 +8,17 @@ import (
 	"sync"
 )
 
-// Ports are drawn from below the range that systems take for outgoing
-// connections (32768 and up on Linux, 49152 and up elsewhere), so that the
-// port of a node that is down is not taken before it comes back.
+// Ports are allocated below the ephemeral range (32768 and up on Linux, 49152 and up elsewhere), so
+// that an outgoing connection cannot take a stopped node's port.
 const (
 	portMin   = 15000
 	portMax   = 32000
-	portBlock = 100 // ports that a process takes at a time
+	portBlock = 100 // ports that a process reserves at a time
 )
 
-// given are the ports that this process takes next. It never gives one twice: a node
-// that is down finds its own free, and what others send there does not reach a
-// stranger. Nor does another process take it: who has a block listens on its first
-// port until it ends.
+// given is the port allocator. It never reuses a port, so a stopped node can restart on its own
+// ports and its traffic never reaches another node. A process claims a block by listening on the
+// block's first port until it exits.
 var given struct {
 	sync.Mutex
 	next, end int
@@ -34,7 +32,7 @@ func freePorts(n int) ([]int, error) {
 	ports := make([]int, 0, n)
 	for len(ports) < n {
 		if given.next == given.end && !takeBlock() {
-			return nil, fmt.Errorf("proc: no %d free ports between %d and %d", n, portMin, portMax)
+			return nil, fmt.Errorf("proc: cannot find %d free ports between %d and %d", n, portMin, portMax)
 		}
 		if portFree(given.next) {
 			ports = append(ports, given.next)
@@ -44,7 +42,7 @@ func freePorts(n int) ([]int, error) {
 	return ports, nil
 }
 
-// takeBlock is for freePorts, which has the lock.
+// takeBlock claims a free block of ports. The caller must hold given's lock.
 func takeBlock() bool {
 	for _, i := range rand.Perm((portMax - portMin) / portBlock) {
 		first := portMin + i*portBlock

@@ -15,16 +15,16 @@ import (
 const (
 	pollInterval  = 50 * time.Millisecond
 	probeTimeout  = 3 * time.Second
-	maxProbeBytes = 4 << 20 // of an answer: a few hundred bytes a node, shard or class
+	maxProbeBytes = 4 << 20 // response limit; each node, shard or class takes a few hundred bytes
 )
 
-// probes share no connection with the work that is measured or disturbed.
+// probes is the client for status checks. It shares no connections with the workload.
 var probes = &http.Client{
 	Timeout:   probeTimeout,
 	Transport: &http.Transport{DisableKeepAlives: true},
 }
 
-// get asks the node for a path and decodes the JSON answer into v unless v is nil.
+// get sends a GET request and decodes the JSON response into v, unless v is nil.
 func (n *Node) get(ctx context.Context, path string, v any) error {
 	web, base := n.Prober()
 	url := base + path
@@ -53,15 +53,15 @@ func (n *Node) get(ctx context.Context, path string, v any) error {
 	return nil
 }
 
-// View is the cluster as the node sees it.
+// View returns the node's view of the cluster.
 func (n *Node) View(ctx context.Context) (api.Cluster, error) {
 	var v api.Cluster
 	err := n.get(ctx, "/v1/cluster", &v)
 	return v, err
 }
 
-// AwaitFormed waits until every running node is ready, all name one cluster,
-// and every shard has a leader that is running, as each of them sees it.
+// AwaitFormed waits until every running node is ready, reports the same cluster ID, and sees a
+// running leader for every shard.
 func (c *Cluster) AwaitFormed(ctx context.Context) error {
 	var clusterID string
 	for _, n := range c.nodes {
@@ -91,7 +91,7 @@ func (c *Cluster) AwaitFormed(ctx context.Context) error {
 	return nil
 }
 
-// formed says what is missing in one node's view.
+// formed returns an error unless view v shows a fully formed cluster.
 func (c *Cluster) formed(v api.Cluster, clusterID string) error {
 	switch {
 	case v.ClusterID == "":
@@ -109,8 +109,7 @@ func (c *Cluster) formed(v api.Cluster, clusterID string) error {
 	return nil
 }
 
-// Leaders gives the node that leads each shard: of all running nodes' views,
-// the one with the highest term.
+// Leaders returns each shard's leader, using the highest term reported by any running node.
 func (c *Cluster) Leaders(ctx context.Context) (map[uint32]string, error) {
 	leaders := map[uint32]string{}
 	terms := map[uint32]uint64{}
@@ -131,13 +130,13 @@ func (c *Cluster) Leaders(ctx context.Context) (map[uint32]string, error) {
 		}
 	}
 	if len(leaders) == 0 {
-		return nil, fmt.Errorf("proc: no node names a leader: %w", lastErr)
+		return nil, fmt.Errorf("proc: no node reports a leader: %w", lastErr)
 	}
 	return leaders, nil
 }
 
-// complaints are what the running nodes' doctors find fault with, and how the others
-// ended, for the error about a node that did not get where it should.
+// complaints returns diagnostics for a timeout error: the failing health checks of running nodes
+// and the exit status of the others.
 func (c *Cluster) complaints() string {
 	var b strings.Builder
 	for _, n := range c.nodes {

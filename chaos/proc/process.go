@@ -16,20 +16,20 @@ import (
 // logTailBytes is how much of a process's log an error quotes.
 const logTailBytes = 8192
 
-// ErrExited says that a process ended while something was expected of it.
-var ErrExited = errors.New("process ended")
+// ErrExited means that a process exited unexpectedly.
+var ErrExited = errors.New("process exited")
 
-// Process is one operating-system process started here, its output in a file.
+// Process is a child process whose output goes to a log file.
 type Process struct {
 	Name string
 	Log  string // path of the file that stdout and stderr are appended to
 	cmd  *exec.Cmd
 	done chan struct{} // closed once cmd.Wait returned
-	err  error         // what it returned; read after done
+	err  error         // result of cmd.Wait; valid once done is closed
 }
 
-// spawn starts cmd. It must run on a thread that outlives the process when
-// dieWithParent is set: the kernel's death signal is tied to that thread.
+// spawn starts cmd. Unless detach is true, it must run on a thread that outlives the child, because
+// the kernel's death signal is tied to that thread.
 func spawn(name, logPath string, cmd *exec.Cmd, detach bool) (*Process, error) {
 	if err := os.MkdirAll(filepath.Dir(logPath), 0o755); err != nil {
 		return nil, fmt.Errorf("proc: %w", err)
@@ -52,13 +52,13 @@ func spawn(name, logPath string, cmd *exec.Cmd, detach bool) (*Process, error) {
 	return p, nil
 }
 
-// PID is the process ID.
+// PID returns the process ID.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
-// Done is closed when the process has ended.
+// Done returns a channel that is closed when the process exits.
 func (p *Process) Done() <-chan struct{} { return p.done }
 
-// Running says whether the process has not ended.
+// Running reports whether the process is still running.
 func (p *Process) Running() bool {
 	select {
 	case <-p.done:
@@ -68,8 +68,7 @@ func (p *Process) Running() bool {
 	}
 }
 
-// ExitCode is the process's exit code, or -1 while it runs or when a signal
-// ended it.
+// ExitCode returns the exit code, or -1 if the process is running or was killed by a signal.
 func (p *Process) ExitCode() int {
 	if p.Running() {
 		return -1
@@ -77,16 +76,16 @@ func (p *Process) ExitCode() int {
 	return p.cmd.ProcessState.ExitCode()
 }
 
-// Kill ends the process with SIGKILL and waits until it is gone.
+// Kill sends SIGKILL and waits for the process to exit.
 func (p *Process) Kill() {
 	if p.Running() {
-		_ = p.cmd.Process.Kill() // fails only when it is gone already
+		_ = p.cmd.Process.Kill() // fails only if it has already exited
 	}
 	<-p.done
 }
 
-// Stop asks the process to end with SIGTERM and waits. When ctx ends first the
-// process is killed and that is the error, as is an exit code other than zero.
+// Stop sends SIGTERM and waits for the process to exit, killing it if ctx is done first. It returns
+// an error unless the process exits in time with code 0.
 func (p *Process) Stop(ctx context.Context) error {
 	if p.Running() {
 		_ = p.cmd.Process.Signal(syscall.SIGTERM)
@@ -103,10 +102,10 @@ func (p *Process) Stop(ctx context.Context) error {
 	return nil
 }
 
-// Pause stops the process where it is (SIGSTOP), as a machine that hangs.
+// Pause freezes the process with SIGSTOP, simulating a hung machine.
 func (p *Process) Pause() error { return p.signal(syscall.SIGSTOP) }
 
-// Resume lets a paused process go on (SIGCONT).
+// Resume continues a paused process with SIGCONT.
 func (p *Process) Resume() error { return p.signal(syscall.SIGCONT) }
 
 func (p *Process) signal(s syscall.Signal) error {
@@ -119,7 +118,7 @@ func (p *Process) signal(s syscall.Signal) error {
 	return nil
 }
 
-// Wait waits until the process has ended and returns its exit code.
+// Wait waits for the process to exit and returns its exit code.
 func (p *Process) Wait(ctx context.Context) (int, error) {
 	select {
 	case <-p.done:
@@ -129,8 +128,7 @@ func (p *Process) Wait(ctx context.Context) (int, error) {
 	}
 }
 
-// CPU is the user and system time the process has used up to now, or in all
-// when it has ended.
+// CPU returns the user and system time that the process has used. It also works after exit.
 func (p *Process) CPU() (time.Duration, error) {
 	if !p.Running() {
 		return p.cmd.ProcessState.UserTime() + p.cmd.ProcessState.SystemTime(), nil
@@ -138,20 +136,20 @@ func (p *Process) CPU() (time.Duration, error) {
 	return cpuOf(p.PID())
 }
 
-// RSS is the resident memory of the running process, in bytes.
+// RSS returns the resident memory of the running process, in bytes.
 func (p *Process) RSS() (int64, error) {
 	all, _, err := rssOf(p.PID())
 	return all, err
 }
 
-// OwnRSS is what of RSS is no page of a file. Those of the program are the same memory for
-// all nodes of a host, and the kernel maps as many as it has at hand.
+// OwnRSS returns RSS without file-backed pages. The executable's pages are shared by all nodes on a
+// host, and their number depends on the page cache.
 func (p *Process) OwnRSS() (int64, error) {
 	_, own, err := rssOf(p.PID())
 	return own, err
 }
 
-// exited is the error for a process that ended too early.
+// exited returns the error for an unexpected exit.
 func (p *Process) exited() error {
 	return fmt.Errorf("proc: %s (%v): %w%s", p.Name, p.cmd.ProcessState, ErrExited, p.tail())
 }
@@ -162,11 +160,10 @@ func (p *Process) tail() string {
 	if len(b) == 0 {
 		return ""
 	}
-	return "; its log ends:\n" + string(b)
+	return "; end of its log:\n" + string(b)
 }
 
-// LogTail is the last lines of a file, at most max bytes; nil when it cannot
-// be read.
+// LogTail returns the last lines of a file, up to max bytes, or nil if the file cannot be read.
 func LogTail(path string, max int64) []byte {
 	f, err := os.Open(path)
 	if err != nil {

@@ -15,10 +15,10 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// keyFile is where a secure cluster's nodes find its key.
+// keyFile returns the path of the cluster key file.
 func (c *Cluster) keyFile() string { return filepath.Join(c.dir, "cluster.key") }
 
-// makeKey has the cluster be one with a key, which asks callers for tokens.
+// makeKey generates the cluster key if Config.Secure is set.
 func (c *Cluster) makeKey() error {
 	if !c.cfg.Secure {
 		return nil
@@ -29,10 +29,11 @@ func (c *Cluster) makeKey() error {
 // SetKey sets the cluster key that nodes are started with from now on.
 func (c *Cluster) SetKey(key []byte) error { return os.WriteFile(c.keyFile(), key, 0o600) }
 
-// socket is where the administrator of the node's host asks without a token.
+// socket returns the path of the node's admin socket, which needs no token.
 func (n *Node) socket() string { return filepath.Join(n.Data, "admin.sock") }
 
-// Prober asks the node beside the work that is measured or disturbed.
+// Prober returns an HTTP client and base URL for status checks, independent of the workload's
+// connections.
 func (n *Node) Prober() (c *http.Client, base string) {
 	if !n.cluster.cfg.Secure {
 		return probes, n.URL()
@@ -41,7 +42,8 @@ func (n *Node) Prober() (c *http.Client, base string) {
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return socket.Dial(ctx, n.socket()) }}}, "http://localhost"
 }
 
-// Client is how a client of that name, with those roles, speaks to the cluster.
+// Client returns a client configuration for the cluster. On a secure cluster, it creates a token
+// with the given name and roles.
 func (c *Cluster) Client(ctx context.Context, name string, roles ...string) (client.Config, error) {
 	cfg := client.Config{URLs: c.URLs(), Actor: name}
 	if !c.cfg.Secure {

@@ -13,14 +13,13 @@ import (
 // that Go runs on.
 const clockTick = 10 * time.Millisecond
 
-// procAttr ties a child to the life of this process, or frees it from the
-// terminal's signals when it shall live on.
+// procAttr makes a child die with this process or, if detach is true, puts it in its own session.
 func procAttr(detach bool) *syscall.SysProcAttr {
 	if detach {
 		return &syscall.SysProcAttr{Setsid: true}
 	}
-	// Its own process group: an interrupt typed at the terminal reaches this
-	// process only, which then ends its children in order.
+	// Use a separate process group so that Ctrl-C reaches only this process, which then stops its
+	// children in order.
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
 
@@ -33,7 +32,7 @@ func cpuOf(pid int) (time.Duration, error) {
 	return parseStat(b)
 }
 
-// rssOf is a process's resident memory, and how much of it is no page of a file.
+// rssOf returns a process's resident memory, in total and without file-backed pages.
 func rssOf(pid int) (all, own int64, err error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
 	var size, resident, filed int64

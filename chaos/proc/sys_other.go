@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// procAttr: there is no death signal here; children are ended by Close only.
+// procAttr sets no death signal, which only Linux has. Children are killed only by Close.
 func procAttr(detach bool) *syscall.SysProcAttr {
 	if detach {
 		return &syscall.SysProcAttr{Setsid: true}
@@ -17,9 +17,9 @@ func procAttr(detach bool) *syscall.SysProcAttr {
 }
 
 func cpuOf(int) (time.Duration, error) {
-	return 0, errors.New("proc: cpu time of a running process is known on Linux only")
+	return 0, errors.New("proc: CPU time of a running process is available only on Linux")
 }
 
 func rssOf(int) (all, own int64, err error) {
-	return 0, 0, errors.New("proc: resident memory of a process is known on Linux only")
+	return 0, 0, errors.New("proc: resident memory of a process is available only on Linux")
 }

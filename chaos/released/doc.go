@@ -1,10 +1,9 @@
-// Package released keeps what users of a release rely on: exported
-// declarations, commands with their flags, routes with their parameters and
-// fields. Each stands on a line of a list under testdata; [Check] names the
-// lines that are gone. A list gains lines with a release and never loses one.
+// Package released guards the compatibility of released interfaces: exported declarations, commands
+// and flags, and routes with their parameters and fields. Each item is a line in a list under
+// testdata, and [Check] reports the lines that have disappeared. Lists only grow. To add new items
+// at a release, run:
 //
 //	go test ./chaos/released ./cmd/quorate -run Released -golden
 //
-// adds what is new. Fields of the messages between nodes have a list of their own
-// in node/testdata/released.
+// The fields of messages between nodes are listed separately, in node/testdata/released.
 package released

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// Check compares what there is with the list in a file. With add it puts what
-// is new into the list.
+// Check fails the test if a line in file is missing from now. If add is true, it also adds the new
+// lines to the file.
 func Check(t testing.TB, file string, add bool, now []string) {
 	t.Helper()
 	b, err := os.ReadFile(file)
@@ -21,11 +21,11 @@ func Check(t testing.TB, file string, add bool, now []string) {
 		there[line] = true
 	}
 	if len(there) == 0 {
-		t.Fatalf("%s: nothing was found to compare with", file)
+		t.Fatalf("%s: found no current items to compare", file)
 	}
 	for _, line := range before {
 		if !there[line] {
-			t.Errorf("%s: gone, and programs rely on it: %s", file, line)
+			t.Errorf("%s: released item was removed, but programs rely on it: %s", file, line)
 		}
 	}
 	if !add {

@@ -10,31 +10,31 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// checker knows what every replica ever said and did, and what must hold of it.
+// checker records the history of all replicas and checks the invariants against it.
 type checker struct {
 	s      *sim
 	shards map[uint32]*truth
-	digest int // how often digests were compared
+	digest int // digest comparisons made
 
-	handoffs             int // accepted
+	handoffs             int // handoffs accepted
 	leaderships, letters int
 }
 
-// truth is what is known of one shard.
+// truth is the recorded history of one shard.
 type truth struct {
-	leaders   map[uint64]uint64         // term → who led in it
-	votes     map[[2]uint64]uint64      // voter, term → for whom
-	entries   map[[2]uint64]entrySum    // index, term → what it is
+	leaders   map[uint64]uint64         // term → leader
+	votes     map[[2]uint64]uint64      // (voter, term) → candidate
+	entries   map[[2]uint64]entrySum    // (index, term) → entry summary
 	committed map[uint64]committedEntry // by index
-	last      uint64                    // greatest committed index
+	last      uint64                    // highest committed index
 	digests   map[uint64]digestAt       // by applied index
-	outcomes  map[[2]uint64]uint64      // index, number of the command → hash of its outcome
-	floor     uint64                    // a read or write that begins now must see this index
+	outcomes  map[[2]uint64]uint64      // (index, command position) → outcome hash
+	floor     uint64                    // an operation that starts now must observe this index
 	holders   map[ledger.TaskID]holder
-	handed    []*handed // tasks that were offered, in that order
+	handed    []*handed // offered tasks, in order of first offer
 	reserved  reserved
-	now       int64    // ledger time: the greatest of all entries
-	letters   []letter // that wait
+	now       int64    // ledger time: the maximum over all entries
+	letters   []letter // unread messages
 	led       led
 }
 
@@ -42,13 +42,13 @@ type entrySum struct{ data, prevTerm uint64 }
 
 type committedEntry struct {
 	term, data uint64
-	seen       uint64 // term of the replica that first applied it: the leader that committed it had none above
+	seen       uint64 // term of the first replica to apply it; an upper bound on the committing leader's term
 }
 
 type digestAt struct {
 	digest uint64
 	node   uint64
-	record uint64 // number of journal records and hash of the last one
+	record uint64 // journal record count plus the hash of the last record
 }
 
 func newChecker(s *sim) *checker {
@@ -67,14 +67,14 @@ func hashOf(b []byte) uint64 {
 	return h.Sum64()
 }
 
-// appended: log matching. Two entries with the same index and term are the same
-// and have predecessors of the same term, so by induction the same logs before
-// them. And no replica replaces what it has applied.
+// appended checks log matching: entries with the same index and term are identical and follow
+// entries of the same term, so by induction their logs match. It also checks that no replica
+// overwrites a committed entry.
 func (c *checker) appended(id uint64, shard uint32, entries []*pb.Entry, l *simLog) {
 	t := c.shards[shard]
 	pending := 0
 	for _, e := range entries {
-		prev, _ := l.Term(e.GetIndex() - 1) // it was there, or the append had failed
+		prev, _ := l.Term(e.GetIndex() - 1) // must exist, or the append would have failed
 		key, sum := [2]uint64{e.GetIndex(), e.GetTerm()}, entrySum{hashOf(e.GetData()) + uint64(e.GetType()), prev}
 		if known, ok := t.entries[key]; ok && known != sum {
 			c.s.failf("log matching: shard %d entry %d of term %d differs on node %d", shard, e.GetIndex(), e.GetTerm(), id)
@@ -92,8 +92,8 @@ func (c *checker) appended(id uint64, shard uint32, entries []*pb.Entry, l *simL
 	}
 }
 
-// pendingChanges: at most one configuration change is undecided in a leader's
-// log. A follower may not know yet that earlier ones are committed.
+// pendingChanges checks that a leader's log has at most one uncommitted configuration change.
+// Followers are exempt because their commit index may lag.
 func (c *checker) pendingChanges(id uint64, shard uint32, l *simLog) {
 	if r := l.n.replicas[shard]; r == nil || r.Replica == nil || r.Standing().Role != raftstore.RoleLeader {
 		return
@@ -109,7 +109,7 @@ func (c *checker) pendingChanges(id uint64, shard uint32, l *simLog) {
 	}
 }
 
-// leading: election safety, and leader completeness when it is news.
+// leading checks election safety and, for a new leader, leader completeness.
 func (c *checker) leading(r *replica, term uint64) {
 	t := c.shards[r.shard]
 	who, known := t.leaders[term]
@@ -121,7 +121,7 @@ func (c *checker) leading(r *replica, term uint64) {
 		return
 	}
 	c.s.elections++
-	// By log matching the last entry that has to be there stands for all before it.
+	// By log matching, it is enough to check the last required entry.
 	for i := t.last; i > r.log.now.truncated; i-- {
 		e := t.committed[i]
 		if e.term == 0 || e.seen >= term {
@@ -135,10 +135,10 @@ func (c *checker) leading(r *replica, term uint64) {
 	}
 }
 
-// leads: a replica tells its machine that it leads.
+// leads is called when a replica notifies its state machine that it is the leader.
 func (c *checker) leads(n *node, shard uint32, term uint64) { c.leading(n.replicas[shard], term) }
 
-// sent looks at what a replica says of itself by what it sends.
+// sent checks the leadership claim or vote in an outgoing message.
 func (c *checker) sent(r *replica, m *pb.Message) {
 	switch m.GetType() {
 	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
@@ -153,13 +153,13 @@ func (c *checker) sent(r *replica, m *pb.Message) {
 		}
 		t.votes[key] = m.GetTo()
 		if c.s.rates.crash > 0 && r.n.armed == 0 && !c.s.calm && c.s.chance(6) {
-			r.n.armed = 1 + c.s.rng.IntN(4) // a vote just given is what a crash must not lose
+			r.n.armed = 1 + c.s.rng.IntN(4) // crash soon, to test that the vote is durable
 		}
 	}
 }
 
-// applied: every replica applies the same entries in the same order, each
-// command once, and comes to the same outcomes.
+// applied checks that all replicas apply the same entries in the same order, each command once,
+// with the same outcomes.
 func (c *checker) applied(w *watched, e raftstore.Entry, outcomes [][]byte) {
 	t := c.shards[w.shard]
 	h := fnv.New64a()
@@ -217,7 +217,7 @@ func (c *checker) applied(w *watched, e raftstore.Entry, outcomes [][]byte) {
 	}
 }
 
-// processed: what a replica is after an event.
+// processed checks a replica's role and digest after an event.
 func (c *checker) processed(r *replica) {
 	t, at := c.shards[r.shard], r.Standing()
 	r.regained()
@@ -245,8 +245,8 @@ func (c *checker) processed(r *replica) {
 	}
 }
 
-// acknowledged: durable on a majority at the moment it is said, after
-// everything that was acknowledged before it was asked for.
+// acknowledged checks that a command is durable on a majority when it is acknowledged, and is
+// ordered after everything acknowledged before it was proposed.
 func (c *checker) acknowledged(r *replica, op *op, index uint64) {
 	t := c.shards[r.shard]
 	if op.index != index {
@@ -255,8 +255,8 @@ func (c *checker) acknowledged(r *replica, op *op, index uint64) {
 	if index <= op.floor {
 		c.s.failf("shard %d: command %d got index %d, but %d was acknowledged before it was proposed", r.shard, op.n, index, op.floor)
 	}
-	// A change of the configuration may have been applied since the entry was
-	// committed: a majority before or after it will do, for the two overlap.
+	// A configuration change may have been applied since the entry was committed. A majority of
+	// either configuration suffices, because they overlap.
 	enough, have, voters := false, 0, r.Standing().Conf.GetVoters()
 	for _, conf := range []*pb.ConfState{r.confs[0], r.confs[1], r.Standing().Conf} {
 		if conf == nil {
@@ -278,8 +278,8 @@ func (c *checker) acknowledged(r *replica, op *op, index uint64) {
 	c.s.acked++
 }
 
-// durable: would a node that loses power now have the entry? One whose log was damaged had it, as far as anybody can
-// ask.
+// durable reports whether n would keep the entry through a power failure. A node whose log was
+// damaged is assumed to have had it.
 func (c *checker) durable(n *node, shard uint32, index, term uint64) bool {
 	if n.lost(shard) {
 		return true
@@ -294,20 +294,21 @@ func (c *checker) durable(n *node, shard uint32, index, term uint64) bool {
 	return l.at(index).GetTerm() == term
 }
 
-// read: linearizable, so it sees what was acknowledged or seen before it began.
+// read checks linearizability: a read must observe everything acknowledged or read before it
+// started.
 func (c *checker) read(r *replica, floor, index uint64) {
 	t := c.shards[r.shard]
 	at := r.Standing()
 	seen := max(index, r.machine.applied)
 	if index < floor {
-		c.s.failf("stale read: node %d shard %d term %d answers with index %d, %d was seen before it was asked", r.n.id, r.shard, at.Term, index, floor)
+		c.s.failf("stale read: node %d shard %d term %d returned index %d, but %d was observed before the read started", r.n.id, r.shard, at.Term, index, floor)
 	}
 	t.floor = max(t.floor, seen)
 	c.s.reads++
 }
 
-// replicated is the last index that a majority has in its log, whatever the
-// term: what a planted mistake takes for committed.
+// replicated returns the last index stored on a majority, regardless of term. PlantOldTermCommit
+// wrongly treats it as committed.
 func (c *checker) replicated(r *replica) uint64 {
 	voters := r.Standing().Conf.GetVoters()
 	for i := r.log.now.last(); i > r.log.now.truncated; i-- {
@@ -325,13 +326,13 @@ func (c *checker) replicated(r *replica) uint64 {
 	return 0
 }
 
-// final: everything acknowledged is in every member's replica.
+// final checks that every member has applied all acknowledged commands.
 func (c *checker) final() {
 	for _, shard := range sorted(c.shards) {
 		t, lead := c.shards[shard], c.s.leader(shard)
 		for _, id := range slices.Concat(lead.Conf.GetVoters(), lead.Conf.GetLearners()) {
 			if at := c.s.nodes[id-1].replicas[shard].Standing(); at.Applied < t.floor {
-				c.s.failf("node %d shard %d has applied %d at the end, acknowledged was %d", id, shard, at.Applied, t.floor)
+				c.s.failf("node %d shard %d has applied %d at the end, but %d was acknowledged", id, shard, at.Applied, t.floor)
 			}
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// pick finds a replica to ask: most often one that believes it leads.
+// pick chooses a running replica, usually one that considers itself the leader.
 func (s *sim) pick(shard int) *replica {
 	var up, leads []*replica
 	for _, n := range s.nodes {
@@ -47,7 +47,7 @@ func (s *sim) propose() {
 	})
 }
 
-// answer takes in what became of a command.
+// answer checks the result of a proposal.
 func (s *sim) answer(r *replica, o *op, res raftstore.Result) {
 	if o.answered {
 		s.failf("shard %d: command %d is answered twice", o.shard, o.n)
@@ -65,8 +65,7 @@ func (s *sim) answer(r *replica, o *op, res raftstore.Result) {
 	}
 }
 
-// read asks for a linearizable read, and follows it up on another replica now
-// and then.
+// read issues a linearizable read, and sometimes completes it on another replica.
 func (s *sim) read() {
 	shard := s.rng.IntN(s.shards)
 	r := s.pick(shard)
@@ -105,7 +104,7 @@ func (s *sim) read() {
 	})
 }
 
-// faults are what may happen in any step.
+// faults injects this step's random faults.
 func (s *sim) faults() {
 	n := s.nodes[s.rng.IntN(len(s.nodes))]
 	if n.copied == nil && s.harms.IntN(10_000) < s.rates.copies {
@@ -145,11 +144,11 @@ func (s *sim) faults() {
 	}
 	if s.event(s.rates.stall) && n.up {
 		n.paused = s.now + s.rng.IntN(150)
-		s.tracef("node %d stands still until %d", n.id, n.paused)
+		s.tracef("node %d pauses until %d", n.id, n.paused)
 	}
 	if s.event(s.rates.stall) {
 		n.stalled = s.now + s.rng.IntN(80)
-		s.tracef("the disk of node %d stands still until %d", n.id, n.stalled)
+		s.tracef("the disk of node %d stalls until %d", n.id, n.stalled)
 	}
 	if s.event(s.rates.transfer) {
 		s.transfer()
@@ -160,7 +159,7 @@ func (s *sim) faults() {
 	s.putAway()
 }
 
-// cutSome cuts a link one way, a node off, or the cluster in two.
+// cutSome cuts one direction of a link, isolates a node, or partitions the cluster in two.
 func (s *sim) cutSome() {
 	n := uint64(len(s.nodes))
 	a, b := 1+s.rng.Uint64N(n), 1+s.rng.Uint64N(n)
@@ -189,8 +188,8 @@ func (s *sim) cutSome() {
 	}
 }
 
-// sever cuts a leader off while clients read much and what the others sent it
-// is late: a leader that does not know that it was replaced may mislead.
+// sever isolates a leader during a burst of reads and delays its incoming messages. This provokes
+// stale reads from a deposed leader.
 func (s *sim) sever() {
 	r := s.pick(s.rng.IntN(s.shards))
 	if r == nil {
@@ -208,7 +207,7 @@ func (s *sim) sever() {
 	s.peersNotice(r.n.id)
 }
 
-// peersNotice tells everybody that the connection to a node broke.
+// peersNotice notifies all other nodes that their connection to node id broke.
 func (s *sim) peersNotice(id uint64) {
 	for _, o := range s.nodes {
 		if o.id == id || !o.up || o.paused > s.now {
@@ -231,7 +230,7 @@ func (s *sim) transfer() {
 	}
 	to := 1 + s.rng.Uint64N(uint64(len(s.nodes)))
 	r.n.do(func() {
-		s.tracef("node %d is to hand shard %d to node %d", r.n.id, shard, to)
+		s.tracef("node %d starts transferring shard %d to node %d", r.n.id, shard, to)
 		r.TransferLeader(to, func(err error) { s.tracef("node %d, shard %d to node %d: %v", r.n.id, shard, to, err) })
 		r.process()
 	})

@@ -9,22 +9,23 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// What was durable may be lost for all that: a disk damages the end of a log, or the log only looks damaged. The store
-// notices, and tells the replica, which is in doubt from then on.
+// This file simulates log corruption. The tail of a log is damaged, which may or may not lose
+// durable records. The store detects the damage and notifies the replica, which is then "in doubt":
+// it cannot trust its own log.
 
-// pastRecords is how much a damaged log may lose of one shard.
+// pastRecords is the maximum number of a shard's records that damage can destroy.
 const pastRecords = 6
 
 // termRaise is how far a replica in doubt raises its term.
 const termRaise = 1 << 20
 
-// loss is why a replica is in doubt.
+// loss is the persistent state of a replica in doubt.
 type loss struct {
-	noticed bool   // the replica was told
-	term    uint64 // what it had noted then
+	noticed bool   // the replica has been notified
+	term    uint64 // the term recorded at that time
 }
 
-// remember keeps what the log was before a record, for damage to come back to.
+// remember saves the log as it is before a record is written, so that damage can roll back to it.
 func (d *disk) remember(shard uint32) {
 	if d.past == nil {
 		return
@@ -34,10 +35,10 @@ func (d *disk) remember(shard uint32) {
 	}
 }
 
-// damage cuts the end off all logs of a node that is down.
+// damage marks all logs of a stopped node as damaged and, if lose is true, rolls them back.
 func (d *disk) damage(lose bool, rng *rand.Rand) {
 	for _, shard := range sorted(d.durable) {
-		l := &loss{term: d.durable[shard].term / termRaise * termRaise} // as the store's marks know it
+		l := &loss{term: d.durable[shard].term / termRaise * termRaise} // the store's markers keep only this precision
 		if old := d.doubts[shard]; old != nil {
 			l.term = max(l.term, old.term)
 		}
@@ -49,8 +50,8 @@ func (d *disk) damage(lose bool, rng *rand.Rand) {
 	clear(d.past)
 }
 
-// shorten replaces a log by one that is older. As in the store it begins at the state checkpoint if it would end before, or
-// has another entry there, which was replaced later.
+// shorten replaces a log with an older version. As in the store, the log is reset to the state
+// checkpoint if it ends before the checkpoint or conflicts with it.
 func (d *disk) shorten(shard uint32, old *logImage) {
 	st := d.states[shard]
 	if old.last() < st.index || st.index > old.truncated && old.at(st.index).GetTerm() != st.term {
@@ -63,7 +64,7 @@ func (d *disk) shorten(shard uint32, old *logImage) {
 	d.durable[shard] = old
 }
 
-// doubt is what a replica notes of itself.
+// doubt persists a replica's doubt state. Term 0 clears it.
 func (d *disk) doubt(shard uint32, term uint64) error {
 	switch l := d.doubts[shard]; {
 	case term == 0:
@@ -76,7 +77,7 @@ func (d *disk) doubt(shard uint32, term uint64) error {
 	return nil
 }
 
-// tellDoubt has a replica start with what the disk knows.
+// tellDoubt sets a starting replica's doubt state from the disk.
 func (n *node) tellDoubt(shard uint32, cfg *raftstore.ReplicaConfig) {
 	if l := n.disk.doubts[shard]; l != nil && n.disk.plant != PlantDamageIgnored {
 		cfg.Doubtful, cfg.DoubtTerm = !l.noticed, l.term
@@ -84,7 +85,7 @@ func (n *node) tellDoubt(shard uint32, cfg *raftstore.ReplicaConfig) {
 	cfg.Doubt = func(term uint64) error { return n.disk.doubt(shard, term) }
 }
 
-// loses notes how far the logs of a node went that is about to lose something of them.
+// loses records the end of each of n's logs before they lose records.
 func (n *node) loses() {
 	for _, shard := range sorted(n.disk.durable) {
 		if end := n.disk.durable[shard].end(); n.had[shard].before(end) {
@@ -93,17 +94,18 @@ func (n *node) loses() {
 	}
 }
 
-// lost says whether a replica lacks something that it had promised to keep.
+// lost reports whether a replica is missing entries that it had made durable.
 func (n *node) lost(shard uint32) bool { return n.had[shard] != (reach{}) }
 
-// regained ends that when it has as much again.
+// regained clears the loss once the replica has caught up to its former log end.
 func (r *replica) regained() {
 	if at := r.Standing(); r.n.lost(r.shard) && !(reach{at.AppliedTerm, at.Applied}).before(r.n.had[r.shard]) {
 		delete(r.n.had, r.shard)
 	}
 }
 
-// plan says what happens to disks. A planted mistake is looked for where it matters, and others where nothing covers it up.
+// plan chooses the disk fault rates. With a planted bug, it enables only the fault that exposes the
+// bug, because others could mask it.
 func (s *sim) plan(plant Plant) {
 	if plant == PlantNone || plant == PlantDamageIgnored {
 		s.rates.damage = s.harms.IntN(3000)
@@ -116,7 +118,7 @@ func (s *sim) plan(plant Plant) {
 	}
 }
 
-// harmDisk is what may happen to the disk of a node that is down.
+// harmDisk may damage or roll back the disk of a stopped node.
 func (s *sim) harmDisk(n *node) {
 	if s.harms.IntN(10_000) < s.rates.damage {
 		s.harm(n)
@@ -126,8 +128,8 @@ func (s *sim) harmDisk(n *node) {
 	}
 }
 
-// harm damages the log of a node that is down. Only one replica of a shard at a time loses something: two may have been
-// the majority that had it.
+// harm damages the log of a stopped node. Only one replica per shard may lose data at a time,
+// because two could be the majority that stored an entry.
 func (s *sim) harm(n *node) {
 	lose := s.harms.IntN(2) == 0
 	for _, shard := range sorted(n.disk.durable) {
@@ -136,7 +138,7 @@ func (s *sim) harm(n *node) {
 		}
 		lose = lose && len(n.disk.states[shard].conf.GetVoters()) > 1 && !slices.ContainsFunc(s.nodes, func(o *node) bool { return o != n && o.lost(shard) })
 	}
-	s.tracef("the end of node %d's log is damaged; something is lost: %v", n.id, lose)
+	s.tracef("the tail of node %d's log is damaged; data lost: %v", n.id, lose)
 	if lose {
 		n.loses()
 	}
@@ -144,8 +146,8 @@ func (s *sim) harm(n *node) {
 	s.damages++
 }
 
-// steady: everybody knows who the members of a shard are. A replica in doubt that waits for one that is gone needs an
-// operator, which there is none of here.
+// steady reports whether all replicas agree on a shard's members. Otherwise a replica in doubt
+// could wait for a removed member, which only an operator can resolve.
 func (s *sim) steady(shard uint32) bool {
 	var voters []uint64
 	for _, n := range s.nodes {
@@ -160,14 +162,14 @@ func (s *sim) steady(shard uint32) bool {
 		if !slices.Equal(voters, st.conf.GetVoters()) || !slices.Contains(voters, n.id) || slices.ContainsFunc(l.entries, change) {
 			return false
 		}
-		if r := n.replicas[shard]; r != nil && slices.ContainsFunc(r.log.now.entries, change) { // on its way to the disk
+		if r := n.replicas[shard]; r != nil && slices.ContainsFunc(r.log.now.entries, change) { // not yet durable
 			return false
 		}
 	}
 	return !slices.ContainsFunc(voters, func(id uint64) bool { return s.nodes[id-1].disk.states[shard] == nil })
 }
 
-// healing says whether a replica of a shard lacks something, or is in doubt.
+// healing reports whether any replica of a shard is in doubt or missing entries.
 func (s *sim) healing(shard uint32) bool {
 	return slices.ContainsFunc(s.nodes, func(n *node) bool { return n.disk.doubts[shard] != nil || n.lost(shard) })
 }

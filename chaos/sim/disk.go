@@ -13,35 +13,34 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// disk is what one node has of stable storage: a write-ahead log for the raft
-// logs of all its shards, and for each shard a state checkpoint that is
-// replaced atomically and a journal. A write to the log is volatile until a
-// sync; a crash keeps the log's synced part and a random prefix of the rest, as
-// a file with checksummed records does.
+// disk is a node's simulated stable storage. It has one write-ahead log for the raft logs of all
+// shards, and for each shard a journal and an atomically replaced state checkpoint. Log writes are
+// volatile until synced. A crash keeps the synced part and a random prefix of the rest, like a file
+// of checksummed records.
 type disk struct {
 	rng     *rand.Rand
 	plant   Plant
 	durable map[uint32]*logImage
-	wal     []walOp // not durable yet, in order
-	base    int     // records that were written before them
-	seen    []walOp // planted: dropped by a failed fsync, and still read
+	wal     []walOp // unsynced records, in order
+	base    int     // number of records written before wal
+	seen    []walOp // PlantTailTrusted: records dropped by a failed fsync but still readable
 	states  map[uint32]*state
 	books   map[uint32]*book // journals
-	tombs   map[uint32]tomb  // of replicas that were put away
+	tombs   map[uint32]tomb  // tombstones of deleted replicas
 	past    map[uint32][]*logImage
-	doubts  map[uint32]*loss // of replicas that are in doubt, or have to be
+	doubts  map[uint32]*loss // replicas that are in doubt, or will be on restart
 	reached map[replicaID]reach
 }
 
-// tomb is what a replica promised that was put away: should it come back, it
-// keeps its vote, and stays out of elections until it has as much again.
+// tomb is the tombstone of a deleted replica. If the replica is recreated, it keeps its vote and
+// abstains from elections until its log is as long as before.
 type tomb struct{ term, vote, last uint64 }
 
 // logImage is a raft log with its hard state.
 type logImage struct {
 	term, vote, commit       uint64
 	truncated, truncatedTerm uint64
-	entries                  []*pb.Entry // truncated+1 … last; never changed
+	entries                  []*pb.Entry // truncated+1 … last; immutable
 	installing               uint64      // index of a snapshot whose installation began
 }
 
@@ -63,11 +62,11 @@ type walOp struct {
 	vote    uint64
 	commit  uint64
 	entries []*pb.Entry
-	cut     uint64 // truncate to it, with its term; 0: no
+	cut     uint64 // truncate through this index, whose term is cutTerm; 0 means none
 	cutTerm uint64
-	reset   bool   // everything before cut and after it is gone
-	note    uint64 // installation begins
-	drop    bool   // the note is taken back
+	reset   bool   // discard all entries and restart the log at cut
+	note    uint64 // index of a snapshot whose installation starts
+	drop    bool   // clear the installation marker
 }
 
 func (op *walOp) apply(l *logImage) {
@@ -93,17 +92,17 @@ func (op *walOp) apply(l *logImage) {
 	}
 }
 
-// state is a state checkpoint. A new one replaces it as a whole.
+// state is a state checkpoint. It is only ever replaced as a whole.
 type state struct {
 	index, term uint64
 	conf        *pb.ConfState
-	records     int // of the journal
+	records     int // journal length
 	meta        []byte
 	rows        map[string][]byte
 }
 
-// with is the state's rows after changes; twice is a key that is among them
-// twice, which no machine may do.
+// with returns the state's rows after applying c. twice is a key that appears in c more than once,
+// which is a state machine bug.
 func (s *state) with(c raftstore.Changes) (rows map[string][]byte, twice string) {
 	rows = maps.Clone(s.rows)
 	seen := make(map[string]bool, len(c.Puts)+len(c.Deletes))
@@ -124,7 +123,7 @@ func (s *state) with(c raftstore.Changes) (rows map[string][]byte, twice string)
 	return rows, twice
 }
 
-// book is a journal: records, of which the first are durable.
+// book is a journal. The first durable records survive a crash.
 type book struct {
 	records [][]byte
 	durable int
@@ -135,7 +134,7 @@ func newDisk(rng *rand.Rand, plant Plant) *disk {
 		past: map[uint32][]*logImage{}, doubts: map[uint32]*loss{}, reached: map[replicaID]reach{}}
 }
 
-// format makes a shard as Bootstrap does, and Create.
+// format initializes a shard, like the store's Bootstrap and Create.
 func (d *disk) format(shard uint32, conf *pb.ConfState) {
 	t := d.tombs[shard]
 	d.durable[shard] = &logImage{term: max(bootTerm, t.term), vote: t.vote, commit: bootIndex, truncated: bootIndex, truncatedTerm: bootTerm}
@@ -143,7 +142,7 @@ func (d *disk) format(shard uint32, conf *pb.ConfState) {
 	d.books[shard] = &book{}
 }
 
-// putAway deletes a shard, and remembers what it promised.
+// putAway deletes a shard and leaves a tombstone.
 func (d *disk) putAway(shard uint32) {
 	d.sync()
 	l := d.durable[shard]
@@ -183,7 +182,7 @@ func (d *disk) keep(n int) {
 	d.base += n
 }
 
-// crash loses what is volatile, save for what a disk may have written anyway.
+// crash discards volatile data, except for a random prefix that reached the disk anyway.
 func (d *disk) crash() {
 	d.keep(d.rng.IntN(len(d.wal) + 1))
 	d.base += len(d.wal)
@@ -200,7 +199,7 @@ func (d *disk) crash() {
 	}
 }
 
-// simLog is the raft storage of one replica: what it wrote, durable or not.
+// simLog is one replica's raft storage, including writes that are not durable yet.
 type simLog struct {
 	n     *node
 	shard uint32
@@ -268,7 +267,7 @@ func (l *simLog) Append(hs *pb.HardState, entries []*pb.Entry) error {
 	return nil
 }
 
-// Sync implements raftstore.Log: then runs at once, or when the disk gets to it.
+// Sync implements raftstore.Log. It calls then immediately or in a later step.
 func (l *simLog) Sync(then func()) error {
 	n := l.n
 	n.step("before sync")
@@ -330,13 +329,13 @@ func (l *simLog) LastIndex() (uint64, error) { return l.now.last(), nil }
 // FirstIndex implements raft.Storage.
 func (l *simLog) FirstIndex() (uint64, error) { return l.now.truncated + 1, nil }
 
-// Snapshot implements raft.Storage: the state checkpoint by name.
+// Snapshot implements raft.Storage. It returns only the state checkpoint's metadata.
 func (l *simLog) Snapshot() (*pb.Snapshot, error) {
 	st := l.n.disk.states[l.shard]
 	return &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(st.index), Term: new(st.term), ConfState: st.conf}}, nil
 }
 
-// truncate forgets the entries up to index; it need not be durable.
+// truncate discards the entries up to index, without syncing.
 func (l *simLog) truncate(index uint64) {
 	if index <= l.now.truncated {
 		return

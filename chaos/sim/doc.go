@@ -1,51 +1,47 @@
-// Package sim simulates clusters of raftstore replicas: one thread, a seed, a
-// network and disks of its own.
+// Package sim is a deterministic, single-threaded simulation of raftstore clusters.
 //
-// [Run] drives real [raftstore.Replica]s, real raft and a real machine (the
-// ledger in a sixth of the seeds, registers in the others). What
-// they stand on is simulated: a network that drops, delays, repeats, splits
-// and reorders messages and cuts links one way or both; disks whose writes are
-// volatile until a sync and survive a crash in part; clocks that differ; nodes
-// that stand still, crash at any call they make, and come back. Leaders hand
-// over, state checkpoints truncate logs, followers catch up by snapshots, members
-// are added, promoted, removed and come back. In half of the seeds the ends of
-// logs are damaged, and what was durable is lost or only looks so, and older copies
-// of disks are put back; and fsyncs fail, after which a file shows what the disk
-// never got.
-// [Search] runs many seeds.
+// [Run] drives real [raftstore.Replica]s, real raft and a real state machine: the ledger for a
+// sixth of the seeds, and simple registers for the rest. [Search] runs many seeds. The environment
+// is simulated:
+//   - The network drops, delays, duplicates, splits and reorders messages, and cuts links in one or
+//     both directions.
+//   - Disk writes are volatile until synced, and partly survive a crash.
+//   - Nodes have skewed clocks, pause, crash at any call and restart.
+//   - Leadership is transferred, checkpoints truncate logs, followers catch up from snapshots, and
+//     members are added, promoted, removed and re-added.
+//   - For half of the seeds, log tails are corrupted, disks are replaced by older copies, and
+//     fsyncs fail, leaving readable data that is not durable.
 //
-// # What is checked, and when
+// # Invariants
 //
-//	election safety        a term has one leader                      with every message and after every event
-//	one vote a term        also across crashes                        with every vote
-//	log matching           an index and term is one entry             with every append
-//	leader completeness    a new leader has all that was committed    with its first message
-//	applied once, in order the same everywhere, same outcomes         with every apply
-//	digests                equal at equal applied index               after every event
-//	acknowledged           durable on a majority at that moment       with every acknowledgement
-//	refused                what was refused is never applied          with every apply
-//	linearizable           reads and writes see what was acknowledged or
-//	                       read before they began                     with every answer
-//	one holder             of a task that was offered; who had it before has no say
-//	                       about it                           with every apply
-//	one holder             of a name, as long as it was told           with every apply
-//	one leader             of a term of a fleet, as long as it was told  with every apply
-//	messages               wait until they are read or over, and come no more  with every apply
-//	one pending change     of the configuration                       with every append
-//	opens again            whatever a crash left                      with every start
-//	leaders                once the faults end, soon: each shard has one that its voters, and their machines, name
-//	agreement              soon after that; all is answered at the end
+// After every relevant message, append, apply or restart:
+//   - Election safety: a term has at most one leader.
+//   - A node votes at most once per term, even across crashes.
+//   - Log matching: an index and term identify one entry.
+//   - Leader completeness: a new leader has all committed entries.
+//   - A leader has at most one pending configuration change.
+//   - All replicas apply each command once, in the same order, with the same outcome, and have
+//     equal digests at equal applied indexes.
+//   - An acknowledged command is durable on a majority. A rejected command is never applied.
+//   - Reads and writes are linearizable.
+//   - An offered task has one holder, and former holders cannot act on it.
+//   - A reservation has one holder, and a fleet's term one leader, for the full duration granted.
+//   - A message is kept until it is read or expires, and is not delivered after that.
+//   - Storage reopens after any crash.
 //
-// The log is the witness of linearizability: operations are ordered by index,
-// so that it is enough that none gets an index at or before one that had been
-// answered when it began.
+// Once the faults stop, within a bounded time:
+//   - Every shard has a leader known to its voters and their state machines.
+//   - All replicas converge, and every request gets a response.
 //
-// A broken invariant is a [Failure] with the command that repeats it. [Plants]
-// are mistakes made on purpose: the tests want each of them found.
+// Log indexes order all operations. To check linearizability, it is enough that no operation is
+// ordered before one that had completed when it started.
 //
-// # What is not simulated
+// A violated invariant is reported as a [Failure], which includes a command to replay it. [Plants]
+// are deliberate bugs; the tests check that the simulation finds each one.
 //
-// Store: its goroutines, Pebble and the real files are tested on a crashable
-// file system in package raftstore. Checkpoints, truncation and installation
-// are modelled here after it, step by step.
+// # Not simulated
+//
+// The store's goroutines, Pebble and real files are tested in package raftstore, on a file system
+// that simulates crashes. This package models the store's checkpoint, truncation and snapshot
+// installation steps.
 package sim

@@ -1,9 +1,10 @@
 package sim
 
-// An fsync fails: the process stops, as a store does. What it had written was dropped, but whoever reads the file still
-// sees it, until the power is gone. So a log that is opened writes its end again before it relies on it.
+// This file simulates fsync failures. The process exits, as a real store does. The unsynced data
+// never reaches the disk but stays readable in the page cache until power is lost. A log must
+// therefore rewrite its tail on opening before relying on it.
 
-// failSync ends a node that has something to sync.
+// failSync fails an fsync and crashes the node, if it has unsynced records.
 func (s *sim) failSync(n *node) {
 	if !n.up || len(n.disk.wal) == 0 {
 		return
@@ -11,7 +12,7 @@ func (s *sim) failSync(n *node) {
 	s.tracef("an fsync of node %d fails", n.id)
 	seen := n.disk.wal
 	if s.harms.IntN(3) == 0 {
-		n.crash() // and the power with it
+		n.crash() // power is lost too
 		return
 	}
 	n.disk.wal = nil
@@ -24,7 +25,8 @@ func (s *sim) failSync(n *node) {
 	n.disk.sync()
 }
 
-// look is what is read of a shard's log at the next start: what is durable, and what only looks so.
+// look returns a shard's log as read at the next start, including records that are readable but not
+// durable.
 func (d *disk) look(shard uint32) *logImage {
 	l := d.durable[shard].clone()
 	for i := range d.seen {

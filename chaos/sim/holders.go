@@ -8,22 +8,22 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// holder has a task whose leases are in the log: one that was offered.
+// holder is the lease holder of an offered task. Leases of offered tasks are recorded in the log.
 type holder struct {
 	agent string
 	epoch uint64
 }
 
-// handed is what was offered of a task, and who had it.
+// handed is a task's history of offers and holders.
 type handed struct {
 	id     ledger.TaskID
 	offers int
-	to     string // the last
+	to     string // recipient of the latest offer
 	had    []holder
 }
 
-// holding: a task that was offered has one holder, whatever became of leaders between
-// two steps. Who had it before can neither end it nor offer it.
+// holding checks that an offered task has one holder, even across leader changes, and that a former
+// holder can neither finish nor offer it.
 func (c *checker) holding(t *truth, e raftstore.Entry, outcomes [][]byte) error {
 	for i, b := range e.Commands {
 		o, err := ledger.DecodeOutcome(outcomes[i])
@@ -54,7 +54,7 @@ func (c *checker) holding(t *truth, e raftstore.Entry, outcomes [][]byte) error 
 			continue
 		}
 		if was, ok := t.holders[o.ID]; ok && by != (holder{}) && by != was {
-			return fmt.Errorf("%s, at epoch %d, has a say about task %s, which %s holds at epoch %d", by.agent, by.epoch, o.ID, was.agent, was.epoch)
+			return fmt.Errorf("%s, at epoch %d, acted on task %s, which %s holds at epoch %d", by.agent, by.epoch, o.ID, was.agent, was.epoch)
 		}
 		if delete(t.holders, o.ID); o.State == ledger.StateRunning && next != (holder{}) {
 			h := t.handed[slices.IndexFunc(t.handed, func(h *handed) bool { return h.id == o.ID })]
@@ -74,8 +74,8 @@ func (t *truth) offered(c *ledger.HandoffOffer) {
 	t.handed[at].to = c.To
 }
 
-// handing offers a task, or makes a command about one that was offered lately. One in
-// three is of somebody who had the task before.
+// handing generates an offer, or a command for a recently offered task. One in three comes from a
+// randomly chosen current or former holder.
 func (s *sim) handing(id ledger.TaskID, n int) []byte {
 	t, node := s.check.shards[uint32(s.shard)], fmt.Sprint("op", n)
 	h := &handed{id: id, had: []holder{{"a", 1 + s.rng.Uint64N(4)}}}

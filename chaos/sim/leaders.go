@@ -8,16 +8,16 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// control is the ledger's control shard, with a few agents that lead fleets. A command has a
-// number before it, so that no two are alike.
+// control is the ledger's control shard, with a few agents that compete to lead fleets. Each
+// command is prefixed with a number to make it unique.
 type control struct {
 	*ledger.Control
-	hasty bool // planted
+	hasty bool // PlantLeaderHurried
 }
 
 const (
 	numberBytes = 4
-	leading     = 3 // agents that would lead
+	leading     = 3 // candidate agents
 	ledFleets   = 2
 )
 
@@ -31,7 +31,7 @@ func (c *control) Restore(_ raftstore.Reader, meta []byte) error { return c.Cont
 // Apply implements raftstore.Machine.
 func (c *control) Apply(e raftstore.Entry) [][]byte {
 	at := ledger.At{Index: e.Index, Term: e.Term, TimeMillis: e.TimeMillis}
-	if c.Format() < ledger.FormatNow { // with the first entry
+	if c.Format() < ledger.FormatNow { // initialize on the first entry
 		c.Control.Apply(at, (&ledger.Format{Version: ledger.FormatNow}).Append(nil), nil)
 		for i := range leading {
 			c.Control.Apply(at, (&ledger.AgentRegister{ID: fmt.Sprint("w", i), Manifest: []byte("{}"), Capabilities: []ledger.CapabilitySpec{{Action: "a", Target: "b"}}}).Append(nil), nil)
@@ -65,7 +65,7 @@ func (*control) Lead(uint64) {}
 // Follow implements raftstore.Machine.
 func (*control) Follow(uint64) {}
 
-// candidacy makes a command about who leads.
+// candidacy generates a fleet leader election command.
 func (s *sim) candidacy(n int) []byte {
 	fleet, agent := fmt.Sprint("fleet", s.rng.IntN(ledFleets)), fmt.Sprint("w", s.rng.IntN(leading))
 	var c ledger.Command = &ledger.LeaderStand{Fleet: fleet, Agent: agent, Trust: uint32(s.rng.IntN(1000)), Millis: 1000 + s.rng.Int64N(5000)}
@@ -78,14 +78,14 @@ func (s *sim) candidacy(n int) []byte {
 	return c.Append(binary.BigEndian.AppendUint32(nil, uint32(n)))
 }
 
-// led is what agents were told of who leads.
+// led records the fleet leaderships granted to agents.
 type led struct {
 	now  map[string]ledger.Leadership // by fleet
-	ever map[string]string            // who, by fleet and term
+	ever map[string]string            // leader by fleet and term
 }
 
-// elected: a term of a fleet has one leader, terms rise, and who was told that it leads does
-// so until it resigns or its lease is over, whoever leads the shard.
+// elected checks that a fleet has one leader per term and that terms never decrease. A leader must
+// keep its role until it resigns or its lease expires, even across shard failovers.
 func (c *checker) elected(w *watched, e raftstore.Entry) {
 	t, clock := &c.shards[w.shard].led, c.shards[w.shard].now
 	if t.now == nil {

@@ -9,13 +9,13 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// watched is a shard's state machine with the checker before it.
+// watched wraps a shard's state machine and reports its activity to the checker.
 type watched struct {
 	n       *node
 	shard   uint32
 	inner   raftstore.Machine
 	applied uint64
-	told    uint64 // who leads, as it was told last; 0: nobody
+	told    uint64 // leader last reported to the state machine; 0 if none
 }
 
 // Restore implements raftstore.Machine.
@@ -66,8 +66,7 @@ func (w *watched) write(record []byte) {
 	b.records = append(b.records, append([]byte(nil), record...))
 }
 
-// list is a machine of registers that remembers every command ever applied, in
-// order, in one number.
+// list is a register state machine that also keeps a hash chain of every applied command.
 type list struct {
 	write   func([]byte)
 	rows    map[string]uint64
@@ -75,7 +74,7 @@ type list struct {
 	frozen  bool
 	chain   uint64
 	count   uint64
-	differs bool // planted
+	differs bool // PlantApplyDiffers
 }
 
 // Restore implements raftstore.Machine.
@@ -90,7 +89,8 @@ func (l *list) Restore(r raftstore.Reader, meta []byte) error {
 	})
 }
 
-// Apply implements raftstore.Machine: a command is "key=anything".
+// Apply implements raftstore.Machine. A command is a one-byte key followed by "=" to set it or "-"
+// to delete it.
 func (l *list) Apply(e raftstore.Entry) [][]byte {
 	out := make([][]byte, len(e.Commands))
 	for i, c := range e.Commands {
@@ -146,7 +146,7 @@ func (l *list) Follow(uint64) {}
 func (l *list) Digest() uint64 {
 	sum := l.chain + l.count
 	for k, v := range l.rows {
-		sum += v * uint64(k[0]+1) // a sum has no order
+		sum += v * uint64(k[0]+1) // addition is independent of map order
 	}
 	return sum
 }
@@ -165,7 +165,7 @@ func (t tasks) Restore(_ raftstore.Reader, meta []byte) error { return t.Tasks.R
 func (t tasks) Apply(e raftstore.Entry) [][]byte {
 	out := make([][]byte, len(e.Commands))
 	at := ledger.At{Index: e.Index, Term: e.Term, TimeMillis: e.TimeMillis}
-	if t.Format() < ledger.FormatNow { // with the first entry, as every replica does
+	if t.Format() < ledger.FormatNow { // every replica initializes on the first entry
 		t.Tasks.Apply(at, (&ledger.Format{Version: ledger.FormatNow}).Append(nil), nil)
 	}
 	for i, c := range e.Commands {
@@ -183,7 +183,7 @@ func (t tasks) Freeze() raftstore.Changes {
 func (t tasks) more() ([]raftstore.KV, [][]byte, bool) { return t.FreezeSome(2) }
 
 // Thaw implements raftstore.Machine.
-func (tasks) Thaw() {} // Durable did it
+func (tasks) Thaw() {} // already done by Changes.Durable
 
 // Lead implements raftstore.Machine.
 func (tasks) Lead(uint64) {}
@@ -191,7 +191,7 @@ func (tasks) Lead(uint64) {}
 // Follow implements raftstore.Machine.
 func (tasks) Follow(uint64) {}
 
-// command makes the n-th command of a run, unlike every other.
+// command generates the n-th command of a run. Every command is unique.
 func (s *sim) command(n int) []byte {
 	if !s.ledger {
 		sign := byte('=')

@@ -8,12 +8,12 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// mailing is a machine with messages.
+// mailing is a state machine that stores messages.
 type mailing interface {
 	Messages(to string, fn func(*ledger.Message) bool)
 }
 
-// letter makes a command about messages between three agents.
+// letter generates a command that sends or reads a message for one of three agents.
 func (s *sim) letter(n int) []byte {
 	to := fmt.Sprint("w", s.rng.IntN(3))
 	if len(s.letters) > 0 && s.rng.IntN(2) == 0 {
@@ -24,14 +24,14 @@ func (s *sim) letter(n int) []byte {
 	return (&ledger.MessageSend{ID: id, To: to, From: "a", Envelope: []byte(`{}`), Millis: 100 + s.rng.Int64N(20_000)}).Append(nil)
 }
 
-// letter is a message that waits to be read.
+// letter is an unread message.
 type letter struct {
 	to, id string
 	end    int64
 }
 
-// mailed: what was taken for somebody waits until it is read or its time is over, and comes
-// no more after that.
+// mailed checks that an accepted message is kept until it is read or expires, and is not delivered
+// after that.
 func (c *checker) mailed(w *watched, e raftstore.Entry, outcomes [][]byte) {
 	t := c.shards[w.shard]
 	for i, b := range e.Commands {
@@ -63,7 +63,7 @@ func (c *checker) mailed(w *watched, e raftstore.Entry, outcomes [][]byte) {
 	}
 }
 
-// forgetful is a ledger that says of some messages that it has them.
+// forgetful implements PlantMailForgotten: it acknowledges some messages without storing them.
 type forgetful struct{ tasks }
 
 // Apply implements raftstore.Machine.

@@ -6,8 +6,7 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// change asks a leader for one change of its shard's members, as an
-// administrator would who does not know much: it may be refused.
+// change proposes a random membership change, which the leader may reject.
 func (s *sim) change() {
 	shard := s.rng.IntN(s.shards)
 	r := s.pick(shard)
@@ -25,7 +24,7 @@ func (s *sim) change() {
 	default:
 		c.Kind = raftstore.AddLearner
 		if slices.ContainsFunc(s.removed, func(gone *replica) bool { return gone.n == n && gone.shard == r.shard }) {
-			return // first it is put away
+			return // the old replica must be deleted first
 		}
 		if !n.up || n.paused > s.now {
 			return
@@ -50,7 +49,7 @@ func (s *sim) change() {
 	})
 }
 
-// member says whether a node is a member of a shard as far as anybody knows.
+// member reports whether a node belongs to a shard, according to the most up-to-date replica.
 func (s *sim) member(shard uint32, id uint64) bool {
 	var newest raftstore.Standing
 	for _, n := range s.nodes {
@@ -62,19 +61,19 @@ func (s *sim) member(shard uint32, id uint64) bool {
 	return slices.Contains(conf.GetVoters(), id) || slices.Contains(conf.GetLearners(), id)
 }
 
-// putAway ends replicas that are known to be removed, sooner or later.
+// putAway deletes removed replicas after a random delay.
 func (s *sim) putAway() {
 	s.removed = slices.DeleteFunc(s.removed, func(r *replica) bool {
 		if r.ended() {
-			return true // it comes back, and stays: nobody tells it
+			return true // the node crashed; its replica restarts unaware of the removal
 		}
 		if !s.chance(20) || r.n.paused > s.now || r.frozen != nil {
 			return false
 		}
 		if s.member(r.shard, r.n.id) {
-			return true // added again meanwhile
+			return true // re-added in the meantime
 		}
-		s.tracef("node %d puts shard %d away", r.n.id, r.shard)
+		s.tracef("node %d deletes its replica of shard %d", r.n.id, r.shard)
 		r.n.do(func() {
 			r.Stop()
 			r.gone = true

@@ -5,13 +5,13 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// network carries messages between nodes and loses, delays, repeats and
-// reorders them. A cut link takes nothing new; what is on its way arrives.
+// network carries messages between nodes and drops, delays, duplicates and reorders them. A cut
+// link drops new messages but still delivers those in flight.
 type network struct {
 	s       *sim
 	packets []*packet // in flight
 	cut     map[[2]uint64]bool
-	// Per mille of messages.
+	// Rates per 1,000 messages.
 	lose, repeat, linger int
 	splits               bool
 }
@@ -23,7 +23,7 @@ type packet struct {
 	due      int
 	msg      []byte
 	snap     *snapshot
-	sender   *replica // of a snapshot
+	sender   *replica // set for snapshots
 }
 
 func (w *network) delay() int {
@@ -92,7 +92,7 @@ func (w *network) forget(id uint64) {
 	w.packets = keep
 }
 
-// deliver brings what is due, in random order.
+// deliver delivers the packets that are due, in random order.
 func (w *network) deliver() {
 	var due []*packet
 	keep := w.packets[:0]
@@ -146,7 +146,7 @@ func (w *network) handSnapshot(p *packet, lost bool) {
 			}
 		})
 		if !ok && n.up && n.life == life {
-			return // later
+			return // retry later
 		}
 		ok = ok && n.up
 	}

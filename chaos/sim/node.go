@@ -12,34 +12,32 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// node drives the replicas of one process the way a store does, on a disk and
-// a network that the simulation owns.
+// node drives one process's replicas as a store does, on a simulated disk and network.
 type node struct {
 	sim      *sim
 	id       uint64
 	disk     *disk
 	up       bool
-	life     int // counts starts
+	life     int // incremented at each start
 	replicas map[uint32]*replica
 	syncs    []pendingSync
-	stalled  int               // until then the disk syncs nothing
-	armed    int               // steps until it crashes; 0: it does not
-	paused   int               // until then it neither hears nor ticks
-	skew     int64             // of its clock, milliseconds
-	context  map[uint32][]byte // planted: see disguise
-	copied   *disk             // an older copy of the disk, to be put back
-	had      map[uint32]reach  // how far logs went that lost something since, until they go as far again
+	stalled  int               // the disk completes no syncs before this step
+	armed    int               // crash points left before it crashes; 0 means no crash is scheduled
+	paused   int               // the node neither receives nor ticks before this step
+	skew     int64             // clock skew in milliseconds
+	context  map[uint32][]byte // PlantStaleContext; see disguise
+	copied   *disk             // older copy of the disk, to be restored later
+	had      map[uint32]reach  // former end of each log that lost entries, until it catches up
 }
 
-// pendingSync is a log sync on its way: what to do when the first written
-// records of the log are durable.
+// pendingSync is a log sync in progress. then is called once the first written records are durable.
 type pendingSync struct {
 	r       *replica
 	written int
 	then    func()
 }
 
-// syncSome lets the disk get through with the oldest syncs.
+// syncSome completes a random number of the oldest pending syncs.
 func (n *node) syncSome() {
 	if len(n.syncs) == 0 || n.stalled > n.sim.now || n.paused > n.sim.now {
 		return
@@ -47,9 +45,9 @@ func (n *node) syncSome() {
 	k := 1 + n.sim.rng.IntN(len(n.syncs))
 	done := n.syncs[:k]
 	n.syncs = n.syncs[k:]
-	n.step("before sync is through")
+	n.step("before sync completes")
 	n.disk.syncTo(done[k-1].written)
-	n.step("after sync is through")
+	n.step("after sync completes")
 	for _, d := range done {
 		d.then()
 	}
@@ -58,7 +56,7 @@ func (n *node) syncSome() {
 	}
 }
 
-// replica is one shard's part of a node.
+// replica is a node's replica of one shard.
 type replica struct {
 	*raftstore.Replica
 	n       *node
@@ -66,24 +64,24 @@ type replica struct {
 	log     *simLog
 	machine *watched
 	life    int
-	frozen  *state // being written
+	frozen  *state // checkpoint being written
 	staged  *snapshot
-	streams map[uint64]uint64 // peer → index of the snapshot on its way there
-	gone    bool              // put away
-	confs   [2]*pb.ConfState  // the configuration before the last change, and after
+	streams map[uint64]uint64 // peer → index of the snapshot being sent to it
+	gone    bool              // deleted
+	confs   [2]*pb.ConfState  // configurations before and after the last change
 }
 
-// ended: the replica is no more, its node is down or was restarted since.
+// ended reports whether the replica was deleted or its node has crashed since it was opened.
 func (r *replica) ended() bool { return r.gone || !r.n.up || r.n.life != r.life }
 
-// snapshot is a state checkpoint on its way.
+// snapshot is a state checkpoint in transit.
 type snapshot struct {
 	*state
 	leaderTerm uint64
 	records    [][]byte
 }
 
-// crashed unwinds a node in the middle of whatever it does.
+// crashed is the panic value that simulates a crash.
 type crashed struct{ where string }
 
 // step is a point at which a node may crash.
@@ -96,8 +94,7 @@ func (n *node) step(where string) {
 	}
 }
 
-// do runs a piece of the node; it may crash in it. A panic of anything else is
-// a broken invariant.
+// do runs fn on the node and handles a simulated crash. Any other panic is an invariant violation.
 func (n *node) do(fn func()) {
 	defer func() {
 		switch p := recover().(type) {
@@ -114,7 +111,7 @@ func (n *node) do(fn func()) {
 	fn()
 }
 
-// crash takes the node down; its disk keeps what a power cut would.
+// crash stops the node as a power failure would.
 func (n *node) crash() {
 	if !n.up {
 		return
@@ -128,7 +125,7 @@ func (n *node) crash() {
 	}
 }
 
-// start brings the node back from its disk.
+// start restarts the node from its disk.
 func (n *node) start() {
 	n.up, n.armed = true, 0
 	n.life++
@@ -190,7 +187,7 @@ func (n *node) open(shard uint32) {
 
 const electionTicks = 6
 
-// process lets the replica handle its input, and checks what it is then.
+// process lets the replica handle its input and then checks the invariants.
 func (r *replica) process() {
 	if err := r.Process(); err != nil {
 		r.n.sim.failf("node %d shard %d stops: %v", r.n.id, r.shard, err)
@@ -208,7 +205,7 @@ func (r *replica) send(m *pb.Message) {
 		}
 		st := r.n.disk.states[r.shard]
 		if to := m.GetTo(); !slices.Contains(st.conf.GetVoters(), to) && !slices.Contains(st.conf.GetLearners(), to) {
-			s.later(r, func() { // it would be of no use to it: a newer checkpoint comes
+			s.later(r, func() { // the checkpoint predates the peer's membership; take a new one
 				r.ReportSnapshot(to, false)
 				r.process()
 				r.checkpoint()
@@ -230,7 +227,7 @@ func (r *replica) send(m *pb.Message) {
 	s.net.send(r.n.id, m.GetTo(), r.shard, b)
 }
 
-// receive takes a message in.
+// receive decodes a message and steps the replica with it.
 func (r *replica) receive(from uint64, b []byte) {
 	m, err := raftstore.DecodeMessage(r.n.id, from, b)
 	if err == nil {
@@ -243,15 +240,14 @@ func (r *replica) receive(from uint64, b []byte) {
 	}
 	if conf := r.Standing().Conf; errors.Is(err, raftstore.ErrMalformed) &&
 		(!slices.Contains(slices.Concat(conf.GetVoters(), conf.GetLearners()), from) || r.n.disk.tombs[r.shard].last > r.Standing().Applied) {
-		return // an answer of one that was removed meanwhile, or a word for this one before it was put away
+		return // from a removed member, or addressed to this replica before it was deleted
 	}
 	if err != nil {
 		r.n.sim.failf("node %d shard %d refuses a message of node %d: %v", r.n.id, r.shard, from, err)
 	}
 }
 
-// offer takes a whole snapshot in. false: not now, a checkpoint is being written
-// or the log is.
+// offer delivers a snapshot. It returns false if a checkpoint or log sync is in progress.
 func (r *replica) offer(from uint64, g *snapshot) bool {
 	if r.frozen != nil || slices.ContainsFunc(r.n.syncs, func(p pendingSync) bool { return p.r == r }) {
 		return false
@@ -301,8 +297,8 @@ func (r *replica) install(sn *pb.Snapshot, hs *pb.HardState) error {
 	return r.machine.Restore(reader{d, r.shard}, g.meta)
 }
 
-// checkpoint begins a state checkpoint, which the simulation finishes in
-// stages, unless one is being written.
+// checkpoint starts a state checkpoint, unless one is in progress. The simulation completes it over
+// several steps.
 func (r *replica) checkpoint() {
 	at := r.Standing()
 	st := r.n.disk.states[r.shard]
@@ -318,8 +314,7 @@ func (r *replica) checkpoint() {
 	r.n.sim.later(r, func() { r.collect(&c) })
 }
 
-// collect takes further parts of what changed, then makes the journal durable,
-// then replaces the state.
+// collect gathers the remaining changes, makes the journal durable and then replaces the state.
 func (r *replica) collect(c *raftstore.Changes) {
 	s, d := r.n.sim, r.n.disk
 	if c.More != nil {
@@ -346,7 +341,7 @@ func (r *replica) collect(c *raftstore.Changes) {
 	})
 }
 
-// release lets the machine forget what can be read from the state now.
+// release lets the state machine free the data that is now in the checkpoint.
 func (r *replica) release(c *raftstore.Changes) {
 	if c.Durable != nil && c.Durable() {
 		r.n.sim.later(r, func() { r.release(c) })
@@ -368,7 +363,7 @@ func (r *replica) checkpointed() {
 	s.checkpoints++
 }
 
-// quiet is a raft logger that panics where raft's would and says nothing else.
+// quiet is a raft logger that discards messages and panics on Fatal and Panic.
 type quiet struct{}
 
 // Debug implements raft.Logger, as do the following.

@@ -7,19 +7,19 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// An operator copies a node's directory, and some day puts the copy back. Nothing in it says that it is an old one; what
-// the others noted does.
+// This file simulates an operator restoring an old copy of a node's directory. The copy looks
+// valid; only the log positions recorded by other nodes reveal that it is stale.
 
-// tellReachEvery is how many steps pass before a node tells the others what it has applied.
+// tellReachEvery is the mean number of steps between a node's reports of its applied position.
 const tellReachEvery = 20
 
-// replicaID is a node's part of a shard.
+// replicaID identifies one node's replica of a shard.
 type replicaID struct {
 	node  uint64
 	shard uint32
 }
 
-// reach is an entry that a replica had applied.
+// reach is the position of an applied entry.
 type reach struct{ term, index uint64 }
 
 func (a reach) before(b reach) bool {
@@ -33,7 +33,7 @@ func (l *logImage) end() reach {
 	return reach{l.entries[len(l.entries)-1].GetTerm(), l.last()}
 }
 
-// tellReach has a node tell the others what it has applied. Who hears it keeps it.
+// tellReach reports n's applied positions to the other nodes, which persist them.
 func (s *sim) tellReach(n *node) {
 	for _, shard := range sorted(n.replicas) {
 		r := n.replicas[shard]
@@ -63,7 +63,7 @@ func (r *replica) remind(id replicaID, end reach) {
 	}
 }
 
-// remindAll tells a replica that starts what its disk knows of the others.
+// remindAll gives a starting replica its peers' persisted positions.
 func (r *replica) remindAll() {
 	for id, end := range r.n.disk.reached {
 		if id.shard == r.shard {
@@ -72,7 +72,7 @@ func (r *replica) remindAll() {
 	}
 }
 
-// copy is what is durable on a disk, unless it is about to change for other reasons.
+// copy returns a copy of the disk's durable contents, or nil if a replica is in doubt.
 func (d *disk) copy() *disk {
 	if len(d.doubts) > 0 {
 		return nil
@@ -90,8 +90,9 @@ func (d *disk) copy() *disk {
 	return &c
 }
 
-// putBack replaces the disk of a node that is down by its copy, if somebody can tell: every other member noted that it had
-// more. As with damage, what was durable may be lost on one node at a time.
+// putBack replaces a stopped node's disk with its older copy, but only if that is detectable: every
+// other member must have recorded a later position. As with damage, only one node at a time may
+// lose durable data.
 func (s *sim) putBack(n *node) {
 	old := n.copied
 	if old == nil || !slices.Equal(sorted(old.durable), sorted(n.disk.durable)) {
@@ -109,7 +110,7 @@ func (s *sim) putBack(n *node) {
 				return
 			}
 			if r := o.replicas[shard]; r != nil && r.Standing().Role == raftstore.RoleLeader && r.Standing().Term < n.disk.durable[shard].term {
-				return // it will soon notice that it was replaced: copying takes longer
+				return // a deposed leader would step down before a real restore finished
 			}
 		}
 	}

@@ -6,35 +6,35 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// Plant is a mistake made on purpose, to see that the simulation finds it.
+// Plant is a deliberate bug, used to test that the simulation finds it.
 type Plant string
 
-// The mistakes.
+// The planted bugs.
 const (
 	PlantNone             Plant = ""
-	PlantAckBeforeSync    Plant = "ack-before-sync"     // what a log sync promises is not durable
-	PlantHardStateSkipped Plant = "hard-state-skipped"  // term and vote are written with entries only
+	PlantAckBeforeSync    Plant = "ack-before-sync"     // a log sync completes before the data is durable
+	PlantHardStateSkipped Plant = "hard-state-skipped"  // term and vote are written only together with entries
 	PlantVoteForgotten    Plant = "vote-forgotten"      // a crash loses the vote
 	PlantAppliedTwice     Plant = "applied-twice"       // a restart applies the checkpoint's last entry again
 	PlantTruncateAhead    Plant = "truncate-ahead"      // the log is truncated before the checkpoint is durable
 	PlantJournalUnsynced  Plant = "journal-unsynced"    // a checkpoint does not wait for the journal
 	PlantInstallHalf      Plant = "install-half"        // a snapshot's log is replaced before its state
 	PlantStaleContext     Plant = "stale-read-context"  // all read attempts of a leader share a context
-	PlantReadAlone        Plant = "read-without-quorum" // a leader answers reads without asking anybody
+	PlantReadAlone        Plant = "read-without-quorum" // a leader serves reads without contacting a quorum
 	PlantOldTermCommit    Plant = "old-term-commit"     // an entry of an earlier term counts as committed when a majority has it
-	PlantTombForgotten    Plant = "tomb-forgotten"      // a replica that comes back after its removal knows nothing of its promises
-	PlantApplyDiffers     Plant = "apply-differs"       // a machine decides by something that is not in the log
-	PlantVotesUnsaid      Plant = "votes-unsaid"        // a vote that is on the disk is not told to the candidate
-	PlantLeaderUntold     Plant = "leader-untold"       // a machine is not told of a leader that raft knows
-	PlantTailTrusted      Plant = "tail-trusted"        // what can be read after a failed fsync counts as durable
-	PlantReachForgotten   Plant = "reach-forgotten"     // nobody remembers how far another's log went
-	PlantTwoHolders       Plant = "two-holders"         // a reservation is given to all who ask
-	PlantLeaderHurried    Plant = "leader-hurried"      // a fleet's leader is replaced before its lease is over
-	PlantMailForgotten    Plant = "mail-forgotten"      // some messages are acknowledged and not kept
-	PlantDamageIgnored    Plant = "damage-ignored"      // a log whose end was damaged counts as one that a crash cut off
+	PlantTombForgotten    Plant = "tomb-forgotten"      // a re-added replica forgets its earlier vote and log position
+	PlantApplyDiffers     Plant = "apply-differs"       // a state machine is nondeterministic
+	PlantVotesUnsaid      Plant = "votes-unsaid"        // a persisted vote is never sent to the candidate
+	PlantLeaderUntold     Plant = "leader-untold"       // a state machine is not notified of the current leader
+	PlantTailTrusted      Plant = "tail-trusted"        // data readable after a failed fsync counts as durable
+	PlantReachForgotten   Plant = "reach-forgotten"     // nodes forget their peers' log positions
+	PlantTwoHolders       Plant = "two-holders"         // a reservation is granted to every requester
+	PlantLeaderHurried    Plant = "leader-hurried"      // a fleet's leader is replaced before its lease expires
+	PlantMailForgotten    Plant = "mail-forgotten"      // some messages are acknowledged but not stored
+	PlantDamageIgnored    Plant = "damage-ignored"      // a corrupt log tail is treated as a torn write
 )
 
-// Plants lists them all.
+// Plants lists all planted bugs.
 var Plants = []Plant{
 	PlantAckBeforeSync, PlantHardStateSkipped, PlantVoteForgotten, PlantAppliedTwice, PlantTruncateAhead, PlantJournalUnsynced,
 	PlantInstallHalf, PlantStaleContext, PlantReadAlone, PlantOldTermCommit, PlantTombForgotten, PlantApplyDiffers,
@@ -42,11 +42,11 @@ var Plants = []Plant{
 	PlantLeaderHurried, PlantMailForgotten,
 }
 
-// disguise changes a message on its way out as a planted mistake would.
+// disguise alters an outgoing message to simulate a planted bug.
 func (s *sim) disguise(r *replica, m *pb.Message) {
 	switch {
 	case s.plant == PlantStaleContext && m.GetType() == pb.MsgHeartbeat && len(m.GetContext()) == 8:
-		// The newest attempt's context is noted; on the wire all look alike.
+		// Remember the latest read context, and send the same one for every read.
 		r.n.context[r.shard] = m.GetContext()
 		m.Context = binary.LittleEndian.AppendUint64(nil, 1)
 	case s.plant == PlantOldTermCommit && m.GetType() == pb.MsgApp:
@@ -56,8 +56,8 @@ func (s *sim) disguise(r *replica, m *pb.Message) {
 	}
 }
 
-// reveal undoes what disguise did to a context, as a leader would that can't
-// tell its attempts apart.
+// reveal replaces a response's read context with the latest one, simulating a leader that cannot
+// distinguish its read attempts.
 func (s *sim) reveal(r *replica, m *pb.Message) {
 	if s.plant == PlantStaleContext && m.GetType() == pb.MsgHeartbeatResp && len(m.GetContext()) == 8 {
 		m.Context = r.n.context[r.shard]

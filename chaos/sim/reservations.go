@@ -9,19 +9,19 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// reserving is a machine with reservations.
+// reserving is a state machine that stores reservations.
 type reserving interface {
 	Reservations(after ledger.TaskID, limit int, fn func(*ledger.Reservation) bool) ([]ledger.Reservation, bool)
 }
 
-// reserved is what agents were told of a shard's reservations.
+// reserved records the reservations granted on a shard.
 type reserved struct {
 	now    int64                                // ledger time
-	held   map[ledger.TaskID]ledger.Reservation // nobody else has these until they end
-	epochs map[string]uint64                    // the highest ever, by name
+	held   map[ledger.TaskID]ledger.Reservation // currently granted
+	epochs map[string]uint64                    // highest epoch so far, by name
 }
 
-// reservation makes a command about a reservation: three agents want three names.
+// reservation generates a reservation command. Three agents compete for three names.
 func (s *sim) reservation(n int) []byte {
 	if len(s.booked) > 0 && s.rng.IntN(3) == 0 {
 		id := s.booked[s.rng.IntN(len(s.booked))]
@@ -30,7 +30,7 @@ func (s *sim) reservation(n int) []byte {
 		}
 		return (&ledger.Unreserve{IDs: []ledger.TaskID{id}, Reason: fmt.Sprint("op", n)}).Append(nil)
 	}
-	task := ledger.NewTaskID(uint32(s.shard)+1, 1, 1) // of another shard
+	task := ledger.NewTaskID(uint32(s.shard)+1, 1, 1) // a task on another shard
 	if s.rng.IntN(5) == 0 {
 		return (&ledger.PassReservations{Task: task, From: fmt.Sprint("w", s.rng.IntN(3)), To: fmt.Sprint("w", s.rng.IntN(3)), Millis: int64(n)}).Append(nil)
 	}
@@ -44,15 +44,15 @@ func (s *sim) reservation(n int) []byte {
 		Task: task, Agent: fmt.Sprint("w", s.rng.IntN(3)), Reason: fmt.Sprint("op", n), Millis: 100 + s.rng.Int64N(3000)}}).Append(nil)
 }
 
-// reserved: what an agent holds it holds until it lets go or its time is over, whoever
-// leads; nobody else does; and who holds a name has a higher epoch than all before.
+// reserved checks that an agent holds a reservation exclusively until it releases it or it expires,
+// even across failovers. Each new holder of a name must have a higher epoch than all earlier ones.
 func (c *checker) reserved(w *watched, e raftstore.Entry) {
 	t := &c.shards[w.shard].reserved
 	if t.held == nil {
 		t.held, t.epochs = map[ledger.TaskID]ledger.Reservation{}, map[string]uint64{}
 	}
 	t.now = max(t.now, e.TimeMillis)
-	let, passed := map[ledger.TaskID]bool{}, map[string]bool{} // by whom
+	let, passed := map[ledger.TaskID]bool{}, map[string]bool{} // released IDs; agents that transferred their reservations
 	for _, b := range e.Commands {
 		if x, err := ledger.DecodeCommand(b); err == nil {
 			if x, ok := x.(*ledger.Unreserve); ok {
@@ -76,11 +76,11 @@ func (c *checker) reserved(w *watched, e raftstore.Entry) {
 		if x.Epoch <= before[name] {
 			c.s.failf("shard %d index %d: %s holds %s with epoch %d, and %d was there before", w.shard, e.Index, x.Agent, name, x.Epoch, before[name])
 		}
-		t.epochs[name] = max(t.epochs[name], x.Epoch) // one agent may have it twice, for a task and for itself
+		t.epochs[name] = max(t.epochs[name], x.Epoch) // an agent may hold a name twice, for a task and for itself
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(t.held), ledger.TaskID.Compare) {
 		if had := t.held[id]; passed[had.Agent] && !had.Task.IsZero() {
-			continue // another one has it: the higher epoch was checked
+			continue // transferred; the new holder's epoch was checked above
 		}
 		if x, still := now[id]; !still && !let[id] && t.held[id].EndMillis > t.now || still && x.Epoch != t.held[id].Epoch {
 			c.s.failf("shard %d index %d: %s was told that it holds %s until %d, and does not at %d", w.shard, e.Index, t.held[id].Agent, t.held[id].Things[0].Name, t.held[id].EndMillis, t.now)
@@ -89,7 +89,7 @@ func (c *checker) reserved(w *watched, e raftstore.Entry) {
 	t.held = now
 }
 
-// crowded is a ledger that gives a name to all who ask.
+// crowded implements PlantTwoHolders: it grants a name to every requester.
 type crowded struct{ tasks }
 
 // Apply implements raftstore.Machine.

@@ -9,24 +9,24 @@ import (
 	"time"
 )
 
-// SearchConfig says which seeds to simulate.
+// SearchConfig selects the seeds to simulate.
 type SearchConfig struct {
-	Seed  uint64 // the first; 0: 1
-	Seeds int    // how many; 0: 1
-	Steps int    // of each; 0: DefaultSteps
+	Seed  uint64 // first seed; default 1
+	Seeds int    // number of seeds; default 1
+	Steps int    // per seed; default DefaultSteps
 	Plant Plant
-	Trace bool      // write what happens; for one seed
+	Trace bool      // print every event; meant for a single seed
 	Out   io.Writer // progress and result
 }
 
-// ErrFound: at least one seed broke an invariant.
+// ErrFound means that at least one seed violated an invariant.
 var ErrFound = errors.New("an invariant is broken")
 
-// Search simulates seeds one after the other and tells of each that fails. It
-// ends early, without an error, when ctx does.
+// Search simulates the seeds sequentially and prints each failure. It stops early when ctx is done,
+// which is not an error.
 func Search(ctx context.Context, cfg SearchConfig) error {
 	if cfg.Plant != PlantNone && !slices.Contains(Plants, cfg.Plant) {
-		return fmt.Errorf("no mistake %q can be planted; there are %v", cfg.Plant, Plants)
+		return fmt.Errorf("unknown planted bug %q; use one of %v", cfg.Plant, Plants)
 	}
 	cfg.Seed, cfg.Seeds = max(cfg.Seed, 1), max(cfg.Seeds, 1)
 	var total Stats

@@ -17,26 +17,26 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// Config says what a run simulates. The seed decides everything else: nodes,
-// shards, machine, which faults there are and how often.
+// Config configures a run. The seed determines everything else: the nodes, shards, state machine
+// and fault rates.
 type Config struct {
 	Seed  uint64
-	Steps int       // of simulated time; 0: DefaultSteps
-	Plant Plant     // a mistake to make
-	Trace io.Writer // gets a line per event; nil: nothing
+	Steps int       // length of the fault phase; default DefaultSteps
+	Plant Plant     // optional bug to plant
+	Trace io.Writer // optional; receives one line per event
 }
 
-// DefaultSteps is how long faults go on: some 80 election timeouts.
+// DefaultSteps is the default length of the fault phase, about 80 election timeouts.
 const DefaultSteps = 2000
 
-// Stats say what a run, or many, went through.
+// Stats counts the events of one or more runs.
 type Stats struct {
 	Steps, Messages, Entries, Acknowledged, Reads          int
 	Elections, Crashes, Checkpoints, Installs, Comparisons int
-	Changes                                                int // of members
-	Damages, Copies                                        int // of logs; older ones of disks that were put back
-	Handoffs                                               int // of tasks that another agent accepted
-	Leaderships, Letters                                   int // of fleets; messages that were taken
+	Changes                                                int // membership changes
+	Damages, Copies                                        int // damaged logs; disks replaced by older copies
+	Handoffs                                               int // accepted task handoffs
+	Leaderships, Letters                                   int // fleet leaderships; accepted messages
 }
 
 func (s *Stats) add(o Stats) {
@@ -58,11 +58,11 @@ func (s *Stats) add(o Stats) {
 	s.Letters += o.Letters
 }
 
-// Failure is a broken invariant, and how to see it again.
+// Failure describes an invariant violation and how to reproduce it.
 type Failure struct {
 	Seed  uint64
 	Plant Plant
-	Steps int // of the run, if not the usual number
+	Steps int // Config.Steps, if not the default
 	Step  int
 	What  string
 }
@@ -71,7 +71,7 @@ func (f *Failure) Error() string {
 	return fmt.Sprintf("seed %d, step %d: %s\nreplay: %s", f.Seed, f.Step, f.What, f.Replay())
 }
 
-// Replay is the command that repeats the run.
+// Replay returns the command that reproduces the run.
 func (f *Failure) Replay() string {
 	cmd := fmt.Sprintf("quorate chaos sim --seed %d --trace", f.Seed)
 	if f.Steps != 0 {
@@ -83,65 +83,65 @@ func (f *Failure) Replay() string {
 	return cmd
 }
 
-// violation unwinds a run.
+// violation is the panic value that aborts a run.
 type violation struct{ *Failure }
 
-// sim is one run.
+// sim is the state of one run.
 type sim struct {
 	seed     uint64
 	plant    Plant
 	trace    io.Writer
 	rng      *mrand.Rand
-	harms    *mrand.Rand // decides what happens to disks, in half of the seeds: the others go as they did without it
+	harms    *mrand.Rand // separate stream for disk faults, so that they do not perturb rng
 	now      int
 	shards   int
 	ledger   bool
-	control  bool // of the ledger, the control shard instead of those of tasks
+	control  bool // with ledger: simulate the control shard instead of task shards
 	nodes    []*node
 	net      *network
 	check    *checker
 	todo     []task
-	removed  []*replica // to be put away
+	removed  []*replica // removed from their shard, not yet deleted
 	founders *pb.ConfState
 	retain   uint64
-	repair   int // a node that is down starts with a chance of one in so many steps
+	repair   int // a stopped node restarts with probability 1/repair per step
 
 	ops     map[string]*op
 	opNo    int
 	ids     []ledger.TaskID
-	booked  []ledger.TaskID // reservations
-	letters []string        // messages
-	shard   int             // of the command being made
+	booked  []ledger.TaskID // reservation IDs
+	letters []string        // message IDs
+	shard   int             // shard of the command being generated
 	calm    bool
-	hurry   int // until then clients read much
-	severAt int // when a leader is cut off
+	hurry   int // clients read heavily until this step
+	severAt int // step at which a leader is isolated
 	rates   rates
 
 	changes, sent, entries, acked, reads, elections, crashes, checkpoints, installs, damages, copies int
 }
 
-// task is something a replica does later, unless its node is down by then.
+// task is deferred work for a replica. It is dropped if the node crashes first.
 type task struct {
 	due int
 	r   *replica
 	fn  func()
 }
 
-// op is one command of a client.
+// op tracks one client command.
 type op struct {
 	n, shard int
-	floor    uint64 // acknowledged or seen before it was proposed
-	index    uint64 // where it was applied
+	floor    uint64 // highest index acknowledged or read before the proposal
+	index    uint64 // index at which it was applied
 	answered bool
 	refused  bool
 	node     *node
 	life     int
 }
 
-// rates are events in 10,000 steps.
+// rates holds event frequencies per 10,000 steps.
 type rates struct {
 	crash, cut, heal, transfer, checkpoint, stall, change, propose, read int
-	damage, copies                                                       int // of the starts
+	damage, copies                                                       int // damage is per 10,000 node starts
 	failedSync                                                           int
 }
 
@@ -155,23 +155,23 @@ func (s *sim) tracef(format string, args ...any) {
 	}
 }
 
-// chance is one in n.
+// chance returns true with probability 1/n.
 func (s *sim) chance(n int) bool { return s.rng.IntN(n) == 0 }
 
-// event says whether something that happens so often in 10,000 steps does now.
+// event returns true with probability rate/10,000.
 func (s *sim) event(rate int) bool { return s.rng.IntN(10_000) < rate }
 
-// millis is the simulated clock.
+// millis returns the simulated time.
 func (s *sim) millis() int64 { return 1_790_000_000_000 + int64(s.now)*10 }
 
 func sorted[K cmp.Ordered, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }
 
-// seeded is the source of raft's election jitter, which comes from
-// crypto/rand and has no other way to be decided by a seed.
+// seeded serializes runs, because each one replaces crypto/rand.Reader. That is the only way to
+// seed raft's election jitter.
 var seeded sync.Mutex
 
-// Run simulates one seed. The error is a *Failure. Nothing else in the process
-// may want secrets from crypto/rand meanwhile: it reads from the seed.
+// Run simulates one seed. Any error is a *Failure. Run replaces crypto/rand.Reader with a seeded
+// source, so the process must not generate secrets while it runs.
 func Run(cfg Config) (stats Stats, err error) {
 	seeded.Lock()
 	defer seeded.Unlock()
@@ -203,7 +203,7 @@ func Run(cfg Config) (stats Stats, err error) {
 	return stats, nil
 }
 
-// harmStream is a number for which the seeds that TestShortRuns names have nothing of the kind.
+// harmStream is chosen so that the seeds in TestShortRuns have no disk faults.
 const harmStream = 17
 
 func newSim(cfg Config) *sim {
@@ -215,7 +215,8 @@ func newSim(cfg Config) *sim {
 	s.retain, s.repair = 1+s.rng.Uint64N(10), 2+s.rng.IntN(200)
 	s.check = newChecker(s)
 	s.net = &network{s: s, cut: map[[2]uint64]bool{}, splits: s.chance(2)}
-	// Each kind of fault is absent from some seeds: what one hides another may show.
+	// Disable each kind of fault for some seeds, because one fault can mask a bug that another
+	// exposes.
 	some := func(rate int) int {
 		if s.chance(3) {
 			return 0
@@ -229,7 +230,7 @@ func newSim(cfg Config) *sim {
 		s.plan(cfg.Plant)
 	}
 	if cfg.Plant != PlantNone && cfg.Plant != PlantTombForgotten {
-		s.rates.change = 0 // these do not need it
+		s.rates.change = 0 // these bugs need no membership changes
 	}
 	conf := &pb.ConfState{}
 	s.founders = conf
@@ -263,7 +264,7 @@ func (s *sim) run(steps int) {
 	s.settle()
 }
 
-// step is a moment of simulated time.
+// step advances the simulation by one step.
 func (s *sim) step() {
 	s.now++
 	s.net.deliver()
@@ -301,7 +302,7 @@ func (n *node) tick() {
 	}
 }
 
-// later runs fn on a replica after a while.
+// later schedules fn on a replica after a random delay.
 func (s *sim) later(r *replica, fn func()) {
 	s.todo = append(s.todo, task{s.now + 1 + s.rng.IntN(10), r, fn})
 }
@@ -322,7 +323,7 @@ func (s *sim) work() {
 	}
 }
 
-// settle ends all faults, and wants to see everything agree.
+// settle stops all faults and checks that the cluster converges.
 func (s *sim) settle() {
 	s.calm = true
 	clear(s.net.cut)
@@ -353,7 +354,7 @@ func (s *sim) settle() {
 	s.answers()
 }
 
-// standings are where all replicas stand, a line each.
+// standings describes the status of every replica, one per line.
 func (s *sim) standings() string {
 	var at []string
 	for _, n := range s.nodes {
@@ -366,9 +367,8 @@ func (s *sim) standings() string {
 	return strings.Join(at, "\n")
 }
 
-// led: every shard has a leader that is ready, and that its voters know, which
-// means that their machines were told. One that was away from its group, or was
-// put away, hears of it when it gets the log.
+// led reports whether every shard has a ready leader that is known to all voters and their state
+// machines. A lagging or recreated replica learns the leader when it receives the log.
 func (s *sim) led() bool {
 	for shard := range s.shards {
 		lead := s.leader(uint32(shard))
@@ -385,17 +385,18 @@ func (s *sim) led() bool {
 	return true
 }
 
-// leaderSteps are some twenty election timeouts: votes may split, and terms differ.
+// leaderSteps is the time allowed to elect leaders, about 20 election timeouts. Votes may split and
+// terms may differ.
 const leaderSteps = 800
 
-// settleSteps are some 40 election timeouts: elections may split, and a
-// snapshot may be on its way.
+// settleSteps is the time allowed to converge, about 40 election timeouts. Votes may split and a
+// snapshot may be in flight.
 const (
 	settleSteps = 1500
-	settleLoad  = 150 // of them with commands still coming
+	settleLoad  = 150 // initial steps during which clients keep sending commands
 )
 
-// settled: every shard has a leader that is ready, and all replicas are where it is.
+// settled reports whether every shard has a ready leader and all replicas have caught up with it.
 func (s *sim) settled() bool {
 	if s.rates.propose > 0 {
 		return false
@@ -418,8 +419,7 @@ func (s *sim) settled() bool {
 	return true
 }
 
-// leader is where the newest leader of a shard stands; nil: there is none that
-// is ready.
+// leader returns the status of a shard's ready leader with the highest term, or nil.
 func (s *sim) leader(shard uint32) (lead *raftstore.Standing) {
 	for _, n := range s.nodes {
 		if r := n.replicas[shard]; r != nil {
@@ -431,7 +431,7 @@ func (s *sim) leader(shard uint32) (lead *raftstore.Standing) {
 	return lead
 }
 
-// answers: nobody who asked a node that is still the same waits for ever.
+// answers checks that every command got a result, unless its node crashed.
 func (s *sim) answers() {
 	for _, n := range s.nodes {
 		n.do(func() {

@@ -1,10 +1,8 @@
-// Package wire speaks a node's HTTP API as plainly as can be: one call is one
-// request to one node, with no retry and no other node tried behind the back.
+// Package wire is a minimal client for a node's HTTP API. Each call is exactly one request to one
+// node, with no retry or failover.
 //
-// Clients meant for use smooth faults over; a checker and a benchmark must see
-// them. A call's error says, through [Certain], which of the three outcomes it
-// stands for: refused (certainly not done) or unknown; no error is done.
+// Regular clients hide faults, but checkers and benchmarks must see them. A call has three possible
+// outcomes: success, definite failure or unknown. [Certain] distinguishes the last two.
 //
-// What it does not do: retry, keep state, stream sessions. It starts no
-// goroutine.
+// The package is stateless, supports no streaming sessions and starts no goroutines.
 package wire

@@ -19,8 +19,7 @@ import (
 // maxProblemBytes bounds the error body that is read.
 const maxProblemBytes = 64 << 10
 
-// Pool is a connection pool that clients share; conns is how many idle
-// connections it keeps to one node.
+// Pool returns an HTTP client for Clients to share. It keeps up to conns idle connections per node.
 func Pool(conns int) *http.Client {
 	return &http.Client{Transport: &http.Transport{
 		MaxIdleConnsPerHost: conns, DisableCompression: true,
@@ -34,8 +33,8 @@ type Client struct {
 	HTTP *http.Client
 }
 
-// Certain says that a failed call certainly had no effect: the node refused it,
-// or no connection came about. Otherwise the outcome is unknown.
+// Certain reports whether a failed call definitely had no effect, because the node rejected it or
+// the connection was never established. Otherwise the outcome is unknown.
 func Certain(err error) bool {
 	if e := Problem(err); e != nil {
 		return e.Retry != api.RetrySameKey && e.Status != http.StatusBadGateway
@@ -44,7 +43,7 @@ func Certain(err error) bool {
 	return errors.As(err, &op) && op.Op == "dial"
 }
 
-// Problem is the refusal a node answered, nil when it answered none.
+// Problem returns the node's error response in err, or nil if there is none.
 func Problem(err error) *api.Error {
 	var e *api.Error
 	if errors.As(err, &e) {
@@ -53,7 +52,7 @@ func Problem(err error) *api.Error {
 	return nil
 }
 
-// Submit submits tasks in one request; verdicts come in the order given.
+// Submit submits tasks in one request and returns their verdicts in order.
 func (c Client) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitVerdict, error) {
 	var out struct {
 		Tasks []api.SubmitVerdict `json:"tasks"`
@@ -67,7 +66,7 @@ func (c Client) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitV
 	return out.Tasks, nil
 }
 
-// Declare asks for the go for effects; verdicts come in the order given.
+// Declare requests permission to perform actions and returns their verdicts in order.
 func (c Client) Declare(ctx context.Context, list []api.ActionRequest) ([]api.ActionVerdict, error) {
 	var out struct {
 		Actions []api.ActionVerdict `json:"actions"`
@@ -81,19 +80,19 @@ func (c Client) Declare(ctx context.Context, list []api.ActionRequest) ([]api.Ac
 	return out.Actions, nil
 }
 
-// Resolve settles a task in doubt.
+// Resolve settles a task whose outcome is unknown.
 func (c Client) Resolve(ctx context.Context, task string, r api.Resolution) error {
 	return c.do(ctx, http.MethodPost, "/v1/tasks/"+url.PathEscape(task)+"/resolve", r, nil)
 }
 
-// Lease asks for work, waiting at most wait for the first task.
+// Lease requests up to max tasks, waiting at most wait for the first.
 func (c Client) Lease(ctx context.Context, agent string, max int, wait time.Duration) ([]api.Lease, error) {
 	var out api.Leases
 	err := c.do(ctx, http.MethodPost, "/v1/leases", api.LeaseRequest{AgentID: agent, Max: max, WaitSeconds: wait.Seconds()}, &out)
 	return out.Tasks, err
 }
 
-// Settle ends held tasks; verdicts come in the order given.
+// Settle reports the outcomes of held tasks and returns their verdicts in order.
 func (c Client) Settle(ctx context.Context, agent string, list []api.Settlement) ([]api.SettleVerdict, error) {
 	in := struct {
 		AgentID  string           `json:"agent_id"`
@@ -118,25 +117,25 @@ func (c Client) Offer(ctx context.Context, o api.Offer) (api.Handoff, error) {
 	return h, err
 }
 
-// Accept takes an offered task.
+// Accept accepts a handoff.
 func (c Client) Accept(ctx context.Context, handoff, agent string) (api.HandoffTaken, error) {
 	var h api.HandoffTaken
 	err := c.do(ctx, http.MethodPost, "/v1/handoff/"+url.PathEscape(handoff)+"/accept", api.HandoffReply{AgentID: agent}, &h)
 	return h, err
 }
 
-// Reserve has a name for an agent alone, waiting at most wait for its turn.
+// Reserve requests a reservation, queuing for at most wait.
 func (c Client) Reserve(ctx context.Context, r api.NewReservation, wait time.Duration) (out api.Reservation, err error) {
 	err = c.do(ctx, http.MethodPost, "/v1/reservations?wait="+wait.String(), r, &out)
 	return out, err
 }
 
-// Release ends a reservation.
+// Release releases a reservation.
 func (c Client) Release(ctx context.Context, id string) error {
 	return c.do(ctx, http.MethodDelete, "/v1/reservations/"+url.PathEscape(id), nil, nil)
 }
 
-// Register enters an agent with its capabilities.
+// Register registers an agent with its capabilities.
 func (c Client) Register(ctx context.Context, agent string, capabilities ...string) error {
 	in := struct {
 		AgentID      string   `json:"agent_id"`
@@ -162,35 +161,35 @@ func (c Client) Tasks(ctx context.Context) ([]api.Task, error) {
 	}
 }
 
-// Agents reads all registered agents, up to a page of them.
+// Agents returns the first page of registered agents.
 func (c Client) Agents(ctx context.Context) ([]api.Agent, error) {
 	var page api.AgentPage
 	err := c.do(ctx, http.MethodGet, "/v1/agents?limit="+strconv.Itoa(api.MaxPage), nil, &page)
 	return page.Agents, err
 }
 
-// Cluster reads the cluster as the node sees it.
+// Cluster returns the node's view of the cluster.
 func (c Client) Cluster(ctx context.Context) (api.Cluster, error) {
 	var v api.Cluster
 	err := c.do(ctx, http.MethodGet, "/v1/cluster", nil, &v)
 	return v, err
 }
 
-// Doctor is what the node finds wrong.
+// Doctor returns the node's health checks.
 func (c Client) Doctor(ctx context.Context) (api.Doctor, error) {
 	var v api.Doctor
 	err := c.do(ctx, http.MethodGet, "/v1/doctor", nil, &v)
 	return v, err
 }
 
-// Verify has the node recompute its ledgers from disk.
+// Verify makes the node verify its audit logs on disk.
 func (c Client) Verify(ctx context.Context) (api.LedgerVerification, error) {
 	var v api.LedgerVerification
 	err := c.do(ctx, http.MethodGet, "/v1/audit/verify", nil, &v)
 	return v, err
 }
 
-// Audit reads the first page of a verb's audit records, of all shards.
+// Audit returns the first page of audit records with the given verb, across all shards.
 func (c Client) Audit(ctx context.Context, verb string) ([]api.Record, error) {
 	var page api.RecordPage
 	err := c.do(ctx, http.MethodGet, "/v1/audit?"+url.Values{"verb": {verb}}.Encode(), nil, &page)
@@ -205,7 +204,7 @@ func (c Client) Export(ctx context.Context) ([]api.Record, error) {
 		if err := d.Decode(&r); err != nil {
 			return err
 		}
-		if r.Seq > 0 { // not the header, nor a root between records
+		if r.Seq > 0 { // skip the header and the Merkle roots
 			records = append(records, r)
 		}
 		return nil
@@ -229,8 +228,7 @@ func (c Client) stream(ctx context.Context, path string, next func(*json.Decoder
 	}
 }
 
-// do sends in as JSON (nil: no body) and decodes the answer into out (nil:
-// ignored).
+// do sends in as JSON and decodes the response into out. Either may be nil.
 func (c Client) do(ctx context.Context, method, path string, in, out any) error {
 	resp, err := c.send(ctx, method, path, in)
 	if err != nil {
@@ -274,7 +272,7 @@ func (c Client) send(ctx context.Context, method, path string, in any) (*http.Re
 		return resp, nil
 	}
 	defer resp.Body.Close()
-	b, _ := io.ReadAll(io.LimitReader(resp.Body, maxProblemBytes)) // what could be read is quoted
+	b, _ := io.ReadAll(io.LimitReader(resp.Body, maxProblemBytes)) // best effort, for the error message
 	problem := new(api.Error)
 	if json.Unmarshal(b, problem) != nil || problem.Code == "" {
 		return nil, fmt.Errorf("wire: %s %s%s: %s: %.300s", method, c.Base, path, resp.Status, b)

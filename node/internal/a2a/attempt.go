@@ -43,14 +43,14 @@ type attempt struct {
 	*Worker
 	lease     api.Lease
 	once      bool      // exactly_once
-	automatic bool      // and a hook, not a person, acts on an unknown outcome
-	limit     time.Time // of the attempt timeout; zero: none
+	automatic bool      // exactly_once, and a hook rather than a person resolves an unknown outcome
+	limit     time.Time // deadline from the attempt timeout; zero if there is none
 	phase     atomic.Int32
 	kept      atomic.Bool // this node lost the leadership while sending
 
-	client  *Client // of the agent that got the last message
+	client  *Client // client of the agent that received the last message
 	at      delivery
-	version uint64 // of the checkpoint
+	version uint64 // checkpoint version
 	resumed bool   // the checkpoint was saved under this lease
 	shown   []byte // the last progress report
 	replies []api.Envelope
@@ -165,7 +165,7 @@ func (a *attempt) removed() bool {
 	return c == nil && err == nil
 }
 
-// abort asks the agent to cancel the remote task, and returns what is known afterwards.
+// abort asks the agent to cancel the remote task and returns the resulting settlement.
 func (a *attempt) abort(ctx context.Context, cause error) api.Settlement {
 	s := a.unknown(cause)
 	if !a.at.Sent {
@@ -188,7 +188,8 @@ func (a *attempt) abort(ctx context.Context, cause error) api.Settlement {
 	return s
 }
 
-// settle reports s. If the cluster refuses its result, the attempt ends with that error.
+// settle reports s to the cluster. If the cluster rejects the result, the attempt ends with that
+// error.
 func (a *attempt) settle(ctx context.Context, s api.Settlement) {
 	s.TaskID, s.Epoch = a.lease.TaskID, a.lease.Epoch
 	err := retry(ctx, func() error {
@@ -265,7 +266,7 @@ func (a *attempt) save(ctx context.Context, d delivery) error {
 	return err
 }
 
-// progress shows the remote task's status as the task's progress.
+// progress reports the remote task's status as the task's progress.
 func (a *attempt) progress(ctx context.Context, t *remoteTask) {
 	var b []byte
 	for limit := len(t.text); b == nil || len(b) > api.MaxProgressBytes; limit /= 2 {

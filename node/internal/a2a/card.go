@@ -17,7 +17,7 @@ import (
 	"github.com/quorate/quorate/node/internal/secure"
 )
 
-// card says what the cluster can do, and where it is asked.
+// card is an A2A agent card, which lists an agent's skills and endpoints.
 type card struct {
 	Name         string              `json:"name"`
 	Description  string              `json:"description"`
@@ -55,7 +55,7 @@ type scheme struct {
 	} `json:"apiKeySecurityScheme,omitzero"`
 }
 
-// scopes are those that a scheme needs, by its name.
+// scopes maps the name of a security scheme to its required scopes.
 type scopes map[string]struct {
 	List []string `json:"list"`
 }
@@ -67,11 +67,11 @@ type skill struct {
 	Tags        []string `json:"tags"`
 }
 
-// maxSkills is how many a card lists: clients give it to models whole.
+// maxSkills limits the skills on a card, because clients pass the whole card to a model.
 const maxSkills = 50
 
-// skillsOf are what the agents of the fleets that a caller sees can do, those of most agents
-// first, and how many more there are.
+// skillsOf returns the capabilities of the fleets visible to the caller, most common first, along
+// with the number omitted and the cluster's name.
 func (s *server) skillsOf(ctx context.Context) (list []skill, more int, name string, err error) {
 	o, err := s.b.Overview(ctx)
 	if err != nil {
@@ -100,15 +100,16 @@ func (s *server) skillsOf(ctx context.Context) (list []skill, more int, name str
 	return list, more, o.Cluster, nil
 }
 
-// cardFor makes the card for a request; stranger: who asks may not know what the fleets do.
+// cardFor builds the agent card for a request. If stranger is true, the caller is not authorized to
+// see the skills.
 func (s *server) cardFor(ctx context.Context, r *http.Request, stranger bool) (*card, error) {
 	c := &card{Name: "Quorate", Version: cmp.Or(s.cfg.Version, "0"), Interfaces: []iface{{URL: origin(r) + Path, Binding: "JSONRPC", Version: Version}},
-		Description: "A fleet of agents. Each message is a task, which one of them does.",
+		Description: "A fleet of agents. Each message becomes a task that one of the agents runs.",
 		In:          []string{"application/json", "text/plain"}, Out: []string{"application/json", "text/plain"}}
 	c.Capabilities = capabilities{Streaming: true, Push: true}
 	if s.cfg.Asks != nil && s.cfg.Asks() {
 		bearer := scheme{}
-		bearer.HTTP.Scheme, bearer.HTTP.Description = "Bearer", "A token that quorate token create makes"
+		bearer.HTTP.Scheme, bearer.HTTP.Description = "Bearer", "An API token from quorate token create"
 		c.Schemes, c.Requirements, c.Capabilities.Extended = map[string]scheme{"token": bearer}, []map[string]scopes{{"schemes": {"token": {List: []string{}}}}}, true
 	}
 	if !stranger {
@@ -120,23 +121,23 @@ func (s *server) cardFor(ctx context.Context, r *http.Request, stranger bool) (*
 			c.Name = text.Shown(name)
 		}
 		if more > 0 {
-			c.Description += " It can do " + strconv.Itoa(more) + " things more than this card lists: GET /v1/agents shows all."
+			c.Description += " This card omits " + strconv.Itoa(more) + " more skills; GET /v1/agents lists them all."
 		}
 	}
-	if len(c.Skills) == 0 { // a card without any is not valid
+	if len(c.Skills) == 0 { // a valid card needs at least one skill
 		about := "No agent is registered yet."
 		if fleet := api.CallerOf(ctx).Fleet; fleet != "" {
-			about = "No agent is registered in fleet " + text.Shown(fleet) + ". Others may do its tasks: whoever runs the cluster knows which skills they have."
+			about = "No agent is registered in fleet " + text.Shown(fleet) + ". Agents in other fleets may run its tasks; ask the cluster's operator for their skills."
 		}
 		if stranger {
-			about = "GetExtendedAgentCard lists the skills, for those who have a token."
+			about = "Call GetExtendedAgentCard with a token to list the skills."
 		}
 		c.Skills = []skill{{ID: "tasks", Name: "tasks", Description: about, Tags: []string{"tasks"}}}
 	}
 	return c, nil
 }
 
-// origin is the address by which a request found this node, or a proxy before it.
+// origin returns the scheme and host that the client used to reach this node or its reverse proxy.
 func origin(r *http.Request) string {
 	proto := "http"
 	if secure.Encrypted(r) {
@@ -148,19 +149,19 @@ func origin(r *http.Request) string {
 	return proto + "://" + cmp.Or(r.Header.Get("X-Forwarded-Host"), r.Host)
 }
 
-// clusterHeader comes with the card, so that a cluster knows its own by whatever address.
+// clusterHeader is sent with the card so that a cluster can recognize its own card at any address.
 const clusterHeader = "X-Quorate-Cluster"
 
-// markOf names a cluster without telling its ID.
+// markOf returns a hash that identifies a cluster without revealing its ID.
 func markOf(cluster [16]byte) string {
 	sum := sha256.Sum256(append([]byte("agent card of "), cluster[:]...))
 	return hex.EncodeToString(sum[:16])
 }
 
-// seeCard is what callers need to be allowed to see the fleets' skills.
+// seeCard is the operation that authorizes a caller to see the fleets' skills.
 var seeCard = &ops.Operation{Name: "read_agent_card", Scope: ops.Look, Bound: true}
 
-// wellKnown serves the card. Who has no token gets one without the skills.
+// wellKnown serves the public agent card. It omits the skills for unauthorized callers.
 func (s *server) wellKnown(w http.ResponseWriter, r *http.Request) {
 	ctx, stranger := r.Context(), false
 	if s.cfg.Door != nil {
@@ -186,12 +187,12 @@ func (s *server) wellKnown(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(w).Encode(e)
 		return
 	}
-	_ = json.NewEncoder(w).Encode(c) // a client that left is its own business
+	_ = json.NewEncoder(w).Encode(c) // the client may have disconnected
 }
 
 func (s *server) extendedCard(ctx context.Context, c *call, _ *struct{}) error {
 	if s.cfg.Asks == nil || !s.cfg.Asks() {
-		return problem.RPCUnsupported("", "GET "+CardPath+" shows all of it", "there is no other card than the public one")
+		return problem.RPCUnsupported("", "GET "+CardPath+" returns the full card", "this cluster has no extended agent card")
 	}
 	out, err := s.cardFor(ctx, c.r, false)
 	if err != nil {

@@ -45,7 +45,7 @@ func NewClient(agent string, r *Remote, base *http.Client, token string) *Client
 // send from delivering the message after the cluster has moved on.
 type expiringBody struct {
 	io.Reader
-	startBy time.Time // zero: no deadline
+	startBy time.Time // zero means no deadline
 }
 
 func (b *expiringBody) Read(p []byte) (int, error) {

@@ -1,14 +1,12 @@
-// Package a2a is the face for other agents' platforms: the Agent2Agent protocol 1.0 over
-// JSON-RPC.
+// Package a2a implements the Agent2Agent (A2A) protocol 1.0 over JSON-RPC, as a server and as a
+// client.
 //
-// The cluster looks like one agent. Its skills are what the agents of its fleets can do, and
-// a task of the protocol is a task of the cluster: this package keeps nothing, so any node
-// answers for what another began. A method is a row with the operations that it uses; a
-// caller needs the roles for all of them.
+// The server presents the cluster as a single agent whose skills are the capabilities of its
+// fleets. An A2A task is a cluster task. The server is stateless, so any node can serve requests
+// for any task. Each method declares the operations that it uses, and the caller must be authorized
+// for all of them. Messages are deduplicated by ID: a resent message returns the same task.
 //
-// A message names one task by its ID: who sends it again is answered for the same task.
-//
-// The package is also the client of remote A2A agents. A [Worker] leases tasks on behalf of one
-// agent. Every response passes through response.go, and perform.go records each send in the
-// task's checkpoint first, so that no node repeats an exactly_once message within an attempt.
+// On the client side, a [Worker] leases tasks on behalf of one remote agent. response.go validates
+// every response. perform.go records each send in the task's checkpoint first, so that no node
+// repeats an exactly_once message within an attempt.
 package a2a

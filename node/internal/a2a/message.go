@@ -11,11 +11,11 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// An agent gets what a message says as its task's input: the data, if the message has one
-// piece of it, with the text as the task's description; or else {"text": …}, and "parts" if
-// there is more than text. What else the message says is in the task's context.
+// A message is converted to a task as follows. If it has exactly one data part, that part becomes
+// the input and any text becomes the description. Otherwise the input is {"text": …}, plus
+// "parts" if there are non-text parts. The message's other fields are stored in the task's context.
 
-// said is what a task keeps in its context of the message that made it.
+// said holds the fields of the originating message that are stored in a task's context.
 type said struct {
 	MessageID  string          `json:"message_id"`
 	Form       string          `json:"form"`
@@ -24,37 +24,37 @@ type said struct {
 	References []string        `json:"reference_task_ids,omitempty"`
 }
 
-// Forms of an input.
+// Values of said.Form, which records how the message was converted to task input.
 const (
 	formData  = "data"
 	formText  = "text"
 	formParts = "parts"
 )
 
-// origins is such a context.
+// origins is the context of a task submitted over A2A.
 type origins struct {
 	A2A *said `json:"a2a,omitempty"`
 }
 
-// input is that of a message which is more than one piece of data.
+// input is the task input for a message that is not a single data part.
 type input struct {
 	Text  string `json:"text,omitempty"`
 	Parts []part `json:"parts,omitempty"`
 }
 
 const (
-	maxDescription = 8 << 10 // bytes of text that go with data
+	maxDescription = 8 << 10 // bytes of text that may accompany a data part
 	maxMessageID   = 256     // bytes
 	keyPrefix      = "a2a:"
 )
 
-// checkMessage says what is wrong with a client's message.
+// checkMessage validates a client's message.
 func checkMessage(m *message) *api.Error {
 	switch {
 	case m.MessageID == "" || len(m.MessageID) > maxMessageID:
-		return problem.BadMessage("message.messageId has %d bytes: 1 to %d name this one message", len(m.MessageID), maxMessageID)
+		return problem.BadMessage("message.messageId has %d bytes; must be a unique ID of 1 to %d bytes", len(m.MessageID), maxMessageID)
 	case m.Role != roleUser:
-		return problem.BadMessage("message.role %.32q: a client's is %s", m.Role, roleUser)
+		return problem.BadMessage("message.role is %.32q; must be %s", m.Role, roleUser)
 	case len(m.Parts) == 0:
 		return problem.BadMessage("message.parts is empty")
 	}
@@ -67,23 +67,23 @@ func checkMessage(m *message) *api.Error {
 			}
 		}
 		if n != 1 {
-			return problem.BadMessage("message.parts[%d] has %d of text, raw, url and data: want one", i, n)
+			return problem.BadMessage("message.parts[%d] sets %d of text, raw, url and data; set exactly one", i, n)
 		}
 		if p.Raw != nil {
 			if _, err := base64.StdEncoding.DecodeString(*p.Raw); err != nil {
-				return problem.BadMessage("message.parts[%d].raw is no base64: %v", i, err)
+				return problem.BadMessage("message.parts[%d].raw is not valid base64: %v", i, err)
 			}
 		}
 	}
 	return nil
 }
 
-// specOf makes a task of a message.
+// specOf converts a message to a task specification.
 func specOf(m *message, skill string) (api.TaskSpec, error) {
 	t := api.TaskSpec{IdempotencyKey: keyPrefix + m.MessageID, SessionID: contextFor(m)}
 	var err error
 	if t.Action, t.Target, err = api.SplitCapability(skill); err != nil || t.Target == "*" {
-		return t, problem.BadMessage("metadata.skill %.80q is not action:target, for example review:backend", skill)
+		return t, problem.BadMessage("metadata.skill %.80q must have the form action:target, for example review:backend", skill)
 	}
 	var texts []string
 	var data []json.RawMessage
@@ -114,8 +114,8 @@ func specOf(m *message, skill string) (api.TaskSpec, error) {
 	return t, err
 }
 
-// contextFor is a message's context: its own, or one made of its ID, so that it is the same
-// when the message comes again.
+// contextFor returns the message's context ID. The default is derived from the message ID, so a
+// resent message gets the same context.
 func contextFor(m *message) string {
 	if m.ContextID != "" {
 		return m.ContextID
@@ -124,7 +124,7 @@ func contextFor(m *message) string {
 	return "ctx-" + hex.EncodeToString(h[:12])
 }
 
-// history is the message that made a task; none: it was not made by one.
+// history reconstructs the message that created t. It returns nil if t was not submitted over A2A.
 func history(t *api.Task) []message {
 	var c origins
 	if json.Unmarshal(t.Context, &c) != nil || c.A2A == nil {
@@ -141,7 +141,7 @@ func history(t *api.Task) []message {
 	}
 	var in input
 	if json.Unmarshal(t.Input, &in) != nil {
-		return nil // it was erased
+		return nil // the input was erased
 	}
 	if m.Parts = in.Parts; m.Parts == nil {
 		m.Parts = []part{textPart(in.Text)}

@@ -17,7 +17,7 @@ const (
 	slowestPoll  = 5 * time.Second
 	connectTries = 12 // about half a minute
 	pollTries    = 36 // consecutive failed polls, under three minutes
-	confirmTries = 3  // before a missing task or a repeated error is believed
+	confirmTries = 3  // tries before a missing task or a repeated error is treated as final
 
 	defaultSendTimeout = time.Hour // for a task with neither an attempt timeout nor a deadline
 	sendWindow         = 10 * time.Second
@@ -26,12 +26,12 @@ const (
 // delivery is the checkpoint of a task at a remote agent. It is saved before a message is
 // sent, with a version check, so only one node sends. Released nodes read N, Sent and Task.
 type delivery struct {
-	N       int             `json:"n"`                 // numbers the task's messages
+	N       int             `json:"n"`                 // sequence number of the task's current message
 	Sent    bool            `json:"sent,omitempty"`    // message N may have been delivered
-	Task    string          `json:"task,omitempty"`    // the remote task that it started
-	Agent   string          `json:"agent,omitempty"`   // its recipient
-	Writer  string          `json:"writer,omitempty"`  // random: tells a retried save from another node's
-	Outcome *api.Settlement `json:"outcome,omitempty"` // how message N-1 ended
+	Task    string          `json:"task,omitempty"`    // ID of the remote task started by message N
+	Agent   string          `json:"agent,omitempty"`   // recipient of message N
+	Writer  string          `json:"writer,omitempty"`  // random; distinguishes a retried save from another node's save
+	Outcome *api.Settlement `json:"outcome,omitempty"` // outcome of message N-1
 }
 
 // perform runs the attempt from its checkpoint. It returns an error only if the checkpoint
@@ -65,7 +65,7 @@ func (a *attempt) resume(ctx context.Context) (api.Settlement, error) {
 	}
 	t, err := a.poll(ctx, id)
 	if !a.resumed && (notFound(err) || err == nil && t.ended() && t.state != stateCompleted) {
-		if a.automatic { // the remote task may have acted after the verifier looked
+		if a.automatic { // the remote task may have acted after verification
 			return a.conclude(ctx, api.Settlement{Verdict: api.VerdictRelease, Error: "the remote task of an earlier attempt has ended; verifying again"})
 		}
 		return a.send(ctx, a.at.N+1)
@@ -144,8 +144,8 @@ func (a *attempt) find(ctx context.Context) (string, error) {
 	}
 }
 
-// poll fetches a remote task. While it may still be running, an attempt whose end would
-// trigger a hook never gives up.
+// poll fetches a remote task. If ending the attempt would trigger a hook, poll keeps retrying for
+// as long as the remote task may be running.
 func (a *attempt) poll(ctx context.Context, id string) (*remoteTask, error) {
 	for try, refusals := 1, 0; ; try++ {
 		t, err := a.client.get(ctx, id)
@@ -193,8 +193,9 @@ func (a *attempt) follow(ctx context.Context, t *remoteTask) (api.Settlement, er
 		Error: cmp.Or(t.text, "the remote task ended in state "+t.state)})
 }
 
-// lost reports a remote task that cannot be fetched. Unless the agent has forgotten it, the
-// checkpoint keeps its ID, so that the next attempt follows it instead of starting another.
+// lost returns the settlement for a remote task that cannot be fetched. Unless the agent reports
+// the task as not found, the checkpoint keeps its ID, so that the next attempt follows it instead
+// of starting another.
 func (a *attempt) lost(ctx context.Context, err error) (api.Settlement, error) {
 	if notFound(err) {
 		return a.conclude(ctx, a.unknown(err))
@@ -202,12 +203,12 @@ func (a *attempt) lost(ctx context.Context, err error) (api.Settlement, error) {
 	return a.unknown(err), nil
 }
 
-// unknown reports that the agent may have acted, or may still act.
+// unknown returns the settlement for an agent that may have acted, or may still act.
 func (a *attempt) unknown(err error) api.Settlement {
 	s := api.Settlement{Verdict: api.VerdictUnknown, Error: err.Error(), NoRetry: errors.Is(err, errTooLarge)}
 	switch {
 	case !a.once:
-		s.Verdict = api.VerdictFail // the same to the ledger, and NoRetry holds in every format
+		s.Verdict = api.VerdictFail // equivalent in the ledger, and honors NoRetry in every ledger format
 	case !a.automatic:
 	case a.limit.IsZero():
 		s.RetryAfterSeconds = max(a.lease.LeaseSeconds, leaseSeconds)
@@ -257,7 +258,7 @@ func sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// refused reports whether the cluster turned a call down, so that repeating it is pointless.
+// refused reports whether the cluster rejected a call with a non-retryable error.
 func refused(err error) bool {
 	if err == nil {
 		return false

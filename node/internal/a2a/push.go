@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// pushConfig is where a platform is told of a task.
+// pushConfig is an A2A push notification subscription for one task.
 type pushConfig struct {
 	Tenant         string `json:"tenant,omitempty"`
 	ID             string `json:"id,omitempty"`
@@ -28,7 +28,7 @@ type auth struct {
 func configOf(p *api.Push) *pushConfig {
 	c := &pushConfig{ID: p.ID, TaskID: p.TaskID, URL: p.URL, Token: p.Token}
 	if p.Scheme != "" {
-		c.Authentication = &auth{Scheme: p.Scheme} // the credentials stay here
+		c.Authentication = &auth{Scheme: p.Scheme} // never return the credentials
 	}
 	return c
 }
@@ -108,12 +108,12 @@ func (s *server) deletePush(ctx context.Context, c *call, in *pushParams) error 
 	return c.answer(struct{}{})
 }
 
-// Notification is what a platform is told of a task. Equal marks mean that there is nothing
-// new; ended says that nothing more will come.
+// Notification returns the push notification body for t. mark changes only when the status does,
+// and ended reports whether the task is in a terminal state.
 func Notification(t *api.Task) (mark string, body []byte, ended bool) {
 	st := statusOf(t)
 	h := sha256.Sum256([]byte(st.State + "\x00" + says(&st)))
 	none := 0
-	body, _ = json.Marshal(update{Task: render(t, &none)}) // of plain fields, and JSON that was checked
+	body, _ = json.Marshal(update{Task: render(t, &none)}) // cannot fail: plain fields and validated JSON
 	return hex.EncodeToString(h[:8]), body, st.ended()
 }

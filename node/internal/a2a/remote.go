@@ -17,41 +17,41 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Remote is an agent elsewhere that speaks A2A, as the cluster keeps it.
+// Remote is the stored configuration of a remote A2A agent.
 type Remote struct {
-	Card   string   `json:"card"` // its address
-	URL    string   `json:"url"`  // where it is asked
+	Card   string   `json:"card"` // agent card URL
+	URL    string   `json:"url"`  // JSON-RPC endpoint
 	Tenant string   `json:"tenant,omitempty"`
 	Skills []string `json:"skills"`
 	Can    []string `json:"can"` // capabilities
 	Max    int      `json:"max"`
-	Header string   `json:"header,omitempty"` // how its token is sent; empty: as a bearer's
+	Header string   `json:"header,omitempty"` // header template for the token; empty means bearer authentication
 }
 
 const (
-	maxRemoteSkills = 32      // the others of a card are left out
+	maxRemoteSkills = 32      // further skills on a card are ignored
 	maxCard         = 1 << 20 // bytes
 )
 
-// ReadCard asks an agent elsewhere what it can do. address is its card's, or its origin. header is how
-// the token is sent; empty: as the card says. The cluster own is no agent elsewhere: its tasks
-// would come back to it.
+// ReadCard fetches and validates a remote agent's card. address is the card's URL or the agent's
+// origin. header is the header template for the token; if empty, it is taken from the card.
+// ReadCard rejects the card of the local cluster, whose ID is own, because tasks would loop.
 func ReadCard(ctx context.Context, client *http.Client, own [16]byte, address, header, token string) (r Remote, about string, err error) {
 	u, err := url.Parse(address)
 	if err != nil {
-		return r, "", problem.BadCard("the address can't be read")
+		return r, "", problem.BadCard("the address is not a valid URL")
 	}
 	if !strings.HasSuffix(u.Path, ".json") {
 		u = u.JoinPath(CardPath)
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
-		return r, "", problem.BadCard("the address can't be asked")
+		return r, "", problem.BadCard("cannot build an HTTP request for the address")
 	}
 	bearing(req, header, token)
 	a, err := client.Do(req)
 	if err != nil {
-		return r, "", problem.BadCard("%s does not answer: %v", u.Host, inner(err))
+		return r, "", problem.BadCard("cannot reach %s: %v", u.Host, inner(err))
 	}
 	defer a.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(a.Body, maxCard+1))
@@ -59,10 +59,10 @@ func ReadCard(ctx context.Context, client *http.Client, own [16]byte, address, h
 		return r, "", problem.BadCard("reading the card of %s: %v", u.Host, err)
 	}
 	if a.StatusCode != http.StatusOK {
-		return r, "", problem.BadCard("%s answers with HTTP status %d", u.Host, a.StatusCode)
+		return r, "", problem.BadCard("%s returned HTTP status %d", u.Host, a.StatusCode)
 	}
 	if a.Header.Get(clusterHeader) == markOf(own) {
-		return r, "", problem.BadCard("%s is this cluster: its tasks would come back to it. Agents at work here get them without an address", u.Host)
+		return r, "", problem.BadCard("%s is this cluster, so tasks would loop; agents connected to this cluster need no address", u.Host)
 	}
 	return parseCard(b, u, header)
 }
@@ -74,15 +74,15 @@ func parseCard(b []byte, u *url.URL, header string) (r Remote, about string, err
 	}
 	var c card
 	if e := text.Take(b, &c); e != nil {
-		return r, "", problem.BadCard("%s has no agent card: %s", u.Host, e.Detail)
+		return r, "", problem.BadCard("%s did not return a valid agent card: %s", u.Host, e.Detail)
 	}
 	i := slices.IndexFunc(c.Interfaces, func(f iface) bool { return strings.EqualFold(f.Binding, "JSONRPC") && f.Version == Version })
 	if i < 0 {
-		return r, "", problem.BadCard("%s speaks no A2A %s over JSON-RPC", u.Host, Version)
+		return r, "", problem.BadCard("%s does not support A2A %s over JSON-RPC", u.Host, Version)
 	}
 	at, err := url.Parse(c.Interfaces[i].URL)
-	if err != nil || at.Scheme != u.Scheme || at.Host != u.Host { // the token is for the host that was named
-		return r, "", problem.BadCard("the card of %s leads to another host: name that one", u.Host)
+	if err != nil || at.Scheme != u.Scheme || at.Host != u.Host { // send the token only to the configured host
+		return r, "", problem.BadCard("the card of %s points to another host; use that host's address instead", u.Host)
 	}
 	if at.User != nil || at.Fragment != "" {
 		return r, "", problem.BadCard("the interface URL in the card of %s must not have a user name or a fragment", u.Host)
@@ -101,7 +101,8 @@ func parseCard(b []byte, u *url.URL, header string) (r Remote, about string, err
 	return r, text.Shown(c.Description), nil
 }
 
-// keyHeader is the header that the agent wants its key in, if that is all it takes.
+// keyHeader returns the header template for the agent's API key. It returns "" if the agent accepts
+// bearer tokens or declares no key header.
 func (c *card) keyHeader() (header string) {
 	for _, s := range c.Schemes {
 		if strings.EqualFold(s.HTTP.Scheme, "bearer") {
@@ -126,7 +127,7 @@ func bearing(r *http.Request, header, token string) {
 	}
 }
 
-// inner is an error of a request without the address.
+// inner unwraps a url.Error so that the message omits the URL.
 func inner(err error) error {
 	if e := new(url.Error); errors.As(err, &e) {
 		return e.Err
@@ -134,7 +135,7 @@ func inner(err error) error {
 	return err
 }
 
-// skillOf is what the agent elsewhere calls what a task wants.
+// skillOf returns the remote agent's skill ID for the leased task.
 func (r *Remote) skillOf(l *api.Lease) string {
 	if slices.Contains(r.Skills, l.Action) {
 		return l.Action
@@ -170,11 +171,11 @@ func (r *Remote) messageOf(l *api.Lease, n int) *message {
 	return m
 }
 
-// contextAt is a context of one sending alone: by it, the agent elsewhere is asked what it
-// has of it.
+// contextAt returns a context ID unique to message n of a task. It is used to look up the remote
+// task that the message started.
 func contextAt(l *api.Lease, n int) string { return fmt.Sprintf("quorate-%s-%d", l.TaskID, n) }
 
-// partOf shows JSON: a text as such.
+// partOf converts a JSON string to a text part, and any other value to a data part.
 func partOf(b json.RawMessage) part {
 	if s := ""; json.Unmarshal(b, &s) == nil {
 		return textPart(s)

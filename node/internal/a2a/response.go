@@ -16,7 +16,7 @@ import (
 const (
 	maxResponseBytes = 16 << 20
 	maxRemoteIDBytes = 1 << 10
-	maxStatusBytes   = 3 << 10 // of a status or error text; the rest is replaced by an ellipsis
+	maxStatusBytes   = 3 << 10 // status or error text; longer text is truncated with an ellipsis
 	maxListItems     = 100_000 // in one list of parts, artifacts or tasks
 )
 
@@ -29,7 +29,7 @@ func invalid(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", errInvalid, fmt.Sprintf(format, args...))
 }
 
-// remoteTask is a validated response. No other part of a response leaves this file.
+// remoteTask is a validated response. Code outside this file never sees unvalidated response data.
 type remoteTask struct {
 	id     string // empty if the agent responded with a message
 	state  string
@@ -122,8 +122,8 @@ type skipped struct{}
 
 func (*skipped) UnmarshalJSON([]byte) error { return nil }
 
-// content is a message or an artifact. Like taskResponse, it has only the fields that are
-// used, so that an odd timestamp or history does not cost a result.
+// content is a message or an artifact. Like taskResponse, it declares only the fields in use, so
+// that a malformed timestamp or history cannot cause a result to be lost.
 type content struct {
 	Parts boundedList[part] `json:"parts"`
 }
@@ -166,7 +166,7 @@ func parseSent(result []byte) (*remoteTask, error) {
 	if t, err := parseTask(x.Task, ref.ID); err == nil {
 		return t, nil
 	}
-	return &remoteTask{id: ref.ID, state: stateSubmitted}, nil // the task exists; GetTask may do better
+	return &remoteTask{id: ref.ID, state: stateSubmitted}, nil // the task exists; GetTask may return a valid version
 }
 
 // parseTask validates the result of GetTask for the task id.

@@ -18,23 +18,24 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Paths of the face.
+// HTTP paths of the A2A server.
 const (
 	Path     = "/a2a"
 	CardPath = "/.well-known/agent-card.json"
 )
 
-// Config of the face.
+// Config configures the A2A server.
 type Config struct {
 	Version string
 	Logger  *slog.Logger
-	// Gate bounds requests that last: streams, and messages that wait for a task's end.
+	// Gate limits long-lived requests: streams, and messages that wait for a task to finish.
 	Gate *gate.Gate
-	// Door shows the fleets' skills to those who may know them; nil: to everybody.
+	// Door decides which callers see the fleets' skills. If nil, all callers do.
 	Door ops.Door
-	// Asks says whether callers need a token.
+	// Asks reports whether callers need a token.
 	Asks func() bool
-	// Cluster is which cluster this is; zero: none yet; nil: the card does not tell.
+	// Cluster returns the cluster ID, or zero if it is not known yet. If nil, the card does not
+	// identify the cluster.
 	Cluster func() [16]byte
 }
 
@@ -44,7 +45,7 @@ type server struct {
 	known map[string]*ops.Operation
 }
 
-// New renders b: the card at [CardPath], and JSON-RPC elsewhere.
+// New returns a handler that serves the agent card at [CardPath] and JSON-RPC at all other paths.
 func New(b ops.Backend, cfg Config) http.Handler {
 	s := &server{b: ops.Guard(b), cfg: cfg, known: map[string]*ops.Operation{}}
 	for _, o := range ops.Table(b) {
@@ -53,7 +54,7 @@ func New(b ops.Backend, cfg Config) http.Handler {
 	for name, m := range methods {
 		for _, o := range m.uses {
 			if s.known[o] == nil {
-				panic("a2a: " + name + " uses " + o + ", which is no operation")
+				panic("a2a: " + name + " uses " + o + ", which is not a known operation")
 			}
 		}
 	}
@@ -66,13 +67,13 @@ func New(b ops.Backend, cfg Config) http.Handler {
 	})
 }
 
-// method is what a client may call. The answer goes to c, once or as a stream.
+// method is a JSON-RPC method. run writes a single response or a stream to c.
 type method struct {
-	uses []string // operations
+	uses []string // operations that the caller must be authorized for
 	run  func(s *server, ctx context.Context, c *call, params []byte) error
 }
 
-// row makes a method of a function over its parameters.
+// row builds a method that decodes its parameters into In and calls run.
 func row[In any](run func(s *server, ctx context.Context, c *call, in *In) error, uses ...string) method {
 	return method{uses: uses, run: func(s *server, ctx context.Context, c *call, params []byte) error {
 		in := new(In)
@@ -85,10 +86,10 @@ func row[In any](run func(s *server, ctx context.Context, c *call, in *In) error
 	}}
 }
 
-// methods are all there are.
+// methods maps JSON-RPC method names to their implementations.
 var methods map[string]method
 
-func init() { // what they run looks up others
+func init() { // avoids an initialization cycle
 	methods = map[string]method{
 		"SendMessage":          row((*server).send, "submit", "get_task"),
 		"SendStreamingMessage": row((*server).stream, "submit", "get_task"),
@@ -106,16 +107,17 @@ func init() { // what they run looks up others
 	}
 }
 
-// call is one request, and how it is answered.
+// call holds one request and the state of its response.
 type call struct {
 	w     http.ResponseWriter
 	r     *http.Request
 	id    json.RawMessage
-	begun bool // a stream has
+	begun bool // a streaming response has started
 	gate  *gate.Gate
 }
 
-// lasts counts a call in that may take long.
+// lasts counts the call against the limit on long-lived requests. The caller must call leave when
+// done.
 func (c *call) lasts() (leave func(), err error) {
 	if c.gate == nil {
 		return func() {}, nil
@@ -134,18 +136,18 @@ type envelope struct {
 	Error   *fault          `json:"error,omitempty"`
 }
 
-// answer ends a call with a result.
+// answer writes a successful response.
 func (c *call) answer(result any) error {
 	b, err := json.Marshal(envelope{JSONRPC: "2.0", ID: c.id, Result: result})
 	if err != nil {
 		return err
 	}
 	c.w.Header().Set("Content-Type", "application/json")
-	_, _ = c.w.Write(append(b, '\n')) // a client that left is its own business
+	_, _ = c.w.Write(append(b, '\n')) // the client may have disconnected
 	return nil
 }
 
-// tell sends one update of a stream.
+// tell sends one update on a stream.
 func (c *call) tell(u *update) error {
 	b, err := json.Marshal(envelope{JSONRPC: "2.0", ID: c.id, Result: u})
 	if err != nil {
@@ -154,7 +156,7 @@ func (c *call) tell(u *update) error {
 	return c.event("data: " + string(b))
 }
 
-// event writes a line of a stream, and an empty one.
+// event writes and flushes one server-sent event.
 func (c *call) event(line string) error {
 	if !c.begun {
 		c.begun = true
@@ -166,10 +168,10 @@ func (c *call) event(line string) error {
 	return http.NewResponseController(c.w).Flush()
 }
 
-// fail ends a call with an error; a stream says it as its last event.
+// fail writes an error response. On a stream, the error is the last event.
 func (c *call) fail(err error) {
 	e := problem.From(err)
-	b, _ := json.Marshal(envelope{JSONRPC: "2.0", ID: c.id, Error: faultOf(e)}) // plain fields
+	b, _ := json.Marshal(envelope{JSONRPC: "2.0", ID: c.id, Error: faultOf(e)}) // cannot fail: plain fields
 	if c.begun {
 		_ = c.event("data: " + string(b))
 		return
@@ -214,11 +216,11 @@ func (s *server) do(ctx context.Context, c *call) error {
 		return problem.BadRPC("%s", e.Detail)
 	}
 	if len(req.ID) == 0 || strings.ContainsRune("{[tf", rune(req.ID[0])) {
-		return problem.BadRPC("id is missing, or neither a string nor a number")
+		return problem.BadRPC("id must be a string or a number")
 	}
 	c.id = req.ID
 	if req.JSONRPC != "2.0" {
-		return problem.BadRPC("jsonrpc %.16q: want 2.0", req.JSONRPC)
+		return problem.BadRPC("jsonrpc is %.16q; must be 2.0", req.JSONRPC)
 	}
 	if v := spoken(c.r.Header.Get("A2A-Version"), req.Method); v != Version {
 		return problem.BadRPCVersion(text.Header(v, 16), Version)
@@ -233,8 +235,8 @@ func (s *server) do(ctx context.Context, c *call) error {
 	return m.run(s, ctx, c, req.Params)
 }
 
-// spoken is the version of a request, without the patch. Who names none speaks 0.3, unless
-// its method came later: those had a slash.
+// spoken returns the request's protocol version as major.minor. Without a version header, a method
+// name with a slash implies 0.3, and any other implies [Version].
 func spoken(header, method string) string {
 	major, rest, _ := strings.Cut(header, ".")
 	minor, _, _ := strings.Cut(rest, ".")
@@ -247,7 +249,7 @@ func spoken(header, method string) string {
 	return Version
 }
 
-// may refuses a caller who lacks the role for an operation.
+// may returns an error if the caller's roles do not permit all of the operations.
 func (s *server) may(ctx context.Context, uses ...string) error {
 	if c := api.CallerOf(ctx); c.Known == api.KnownToken {
 		for _, name := range uses {
@@ -259,14 +261,14 @@ func (s *server) may(ctx context.Context, uses ...string) error {
 	return nil
 }
 
-// fault is an error of JSON-RPC.
+// fault is a JSON-RPC error object.
 type fault struct {
 	Code    int      `json:"code"`
 	Message string   `json:"message"`
 	Data    []detail `json:"data,omitempty"`
 }
 
-// detail is Google's ErrorInfo.
+// detail is a google.rpc.ErrorInfo.
 type detail struct {
 	Type     string            `json:"@type"`
 	Reason   string            `json:"reason"`
@@ -274,7 +276,7 @@ type detail struct {
 	Metadata map[string]string `json:"metadata,omitempty"`
 }
 
-// published are the codes that the protocol gives its own errors, and their reasons.
+// published maps Quorate error codes to the codes and reasons that A2A defines.
 var published = map[string]struct {
 	code   int
 	reason string

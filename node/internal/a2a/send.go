@@ -24,17 +24,17 @@ type sendParams struct {
 	} `json:"configuration"`
 }
 
-// pingAfter is how long a stream says nothing at most.
+// pingAfter is the keepalive interval of an idle stream.
 const pingAfter = 15 * time.Second
 
-// skillIn is the skill that a message, or its request, names.
+// skillIn returns the first skill named in the given metadata objects.
 func skillIn(metadata ...json.RawMessage) (string, *api.Error) {
 	for _, b := range metadata {
 		if len(b) == 0 || string(b) == "null" {
 			continue
 		}
 		if b[0] != '{' {
-			return "", problem.BadMessage("metadata is no object")
+			return "", problem.BadMessage("metadata must be an object")
 		}
 		var m map[string]json.RawMessage
 		if e := text.Take(b, &m); e != nil {
@@ -42,7 +42,7 @@ func skillIn(metadata ...json.RawMessage) (string, *api.Error) {
 		}
 		s := ""
 		if v, ok := m["skill"]; ok && json.Unmarshal(v, &s) != nil {
-			return "", problem.BadMessage("metadata.skill is no text")
+			return "", problem.BadMessage("metadata.skill must be a string")
 		}
 		if s != "" {
 			return s, nil
@@ -51,7 +51,8 @@ func skillIn(metadata ...json.RawMessage) (string, *api.Error) {
 	return "", nil
 }
 
-// take does what a message asks. It answers a task, or a message if there is none.
+// take submits a task for the message, or forwards the message to an existing task. If the message
+// names no skill, take returns a reply instead of a task.
 func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, reply *message, err error) {
 	m := in.Message
 	if m == nil {
@@ -61,11 +62,11 @@ func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, reply *m
 		return t, nil, e
 	}
 	if h := in.Configuration.HistoryLength; h != nil && *h < 0 {
-		return t, nil, problem.BadMessage("configuration.historyLength is %d", *h)
+		return t, nil, problem.BadMessage("configuration.historyLength is %d; must not be negative", *h)
 	}
 	if p := in.Configuration.Push; p != nil {
 		if p.TaskID = ""; p.Tenant != "" && p.Tenant != in.Tenant {
-			return t, nil, problem.BadMessage("taskPushNotificationConfig.tenant is another one than the request's")
+			return t, nil, problem.BadMessage("taskPushNotificationConfig.tenant must match the request's tenant")
 		}
 		if _, err := s.set(ctx, p); err != nil {
 			return t, nil, err
@@ -103,8 +104,8 @@ func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, reply *m
 	return t, nil, err
 }
 
-// alsoPush has the platform told of the task, if its message asks for that. The task is
-// there, and who repeats the message asks again.
+// alsoPush creates the push subscription that the request includes, if any. The task already
+// exists, so after a failure the client can resend the message to retry.
 func (s *server) alsoPush(ctx context.Context, in *sendParams, id string) error {
 	p := in.Configuration.Push
 	if p == nil {
@@ -115,7 +116,7 @@ func (s *server) alsoPush(ctx context.Context, in *sendParams, id string) error 
 	return err
 }
 
-// whichSkill answers a message that says not what is to be done.
+// whichSkill returns a reply that lists the available skills, for a message that names none.
 func (s *server) whichSkill(ctx context.Context, m *message) (*message, error) {
 	list, more, _, err := s.skillsOf(ctx)
 	if err != nil {
@@ -125,9 +126,9 @@ func (s *server) whichSkill(ctx context.Context, m *message) (*message, error) {
 	for i := range list {
 		names = append(names, text.Shown(list[i].ID))
 	}
-	say := "No agent is there yet that could do anything."
+	say := "No skills are available because no agent is registered yet."
 	if len(names) > 0 {
-		say = "Say in metadata.skill what is to be done: " + strings.Join(names, ", ")
+		say = "Set metadata.skill to one of: " + strings.Join(names, ", ")
 		if more > 0 {
 			say += ", and more"
 		}
@@ -135,27 +136,27 @@ func (s *server) whichSkill(ctx context.Context, m *message) (*message, error) {
 	return &message{MessageID: rand.Text(), ContextID: contextFor(m), Role: roleAgent, Parts: []part{textPart(say)}}, nil
 }
 
-// goOn tells the agent that performs a task what its client adds.
+// goOn forwards a client's follow-up message to the agent that is running the task.
 func (s *server) goOn(ctx context.Context, m *message) (api.Task, error) {
 	t, err := s.b.Task(ctx, m.TaskID, 0)
 	if err != nil {
 		return t, err
 	}
 	if m.ContextID != "" && m.ContextID != contextOf(&t) {
-		return t, problem.BadMessage("message.contextId is not the task's: leave it out, or write %.80q", contextOf(&t))
+		return t, problem.BadMessage("message.contextId does not match the task; omit it or set it to %.80q", contextOf(&t))
 	}
 	st := statusOf(&t)
 	switch {
 	case st.ended():
-		return t, problem.RPCUnsupported(t.TaskID, "send a message without taskId, with the same contextId", "task %s has ended", t.TaskID)
+		return t, problem.RPCUnsupported(t.TaskID, "send a message with the same contextId and no taskId", "task %s has finished", t.TaskID)
 	case t.State == "awaiting_approval" || t.State == "unknown":
-		return t, problem.RPCUnsupported(t.TaskID, "quorate task approve and quorate task resolve, or the console", "task %s waits for a person's decision, not for a message", t.TaskID)
+		return t, problem.RPCUnsupported(t.TaskID, "use quorate task approve, quorate task resolve or the console", "task %s is waiting for a person's decision and does not accept messages", t.TaskID)
 	case t.State != "running" && t.State != "assigned":
-		return t, problem.RPCUnsupported(t.TaskID, "wait until the task is TASK_STATE_WORKING", "no agent has begun with task %s", t.TaskID)
+		return t, problem.RPCUnsupported(t.TaskID, "wait until the task is TASK_STATE_WORKING", "no agent has started task %s", t.TaskID)
 	}
 	if st.State != stateInput {
 		if a, err := s.b.Agent(ctx, t.AgentID); err != nil || !a.Handoffs {
-			return t, problem.RPCUnsupported(t.TaskID, "wait until the task is TASK_STATE_INPUT_REQUIRED", "the agent with task %s reads no messages", t.TaskID)
+			return t, problem.RPCUnsupported(t.TaskID, "wait until the task is TASK_STATE_INPUT_REQUIRED", "the agent running task %s does not read messages", t.TaskID)
 		}
 	}
 	if err := s.may(ctx, "send_message"); err != nil {
@@ -181,7 +182,7 @@ func (s *server) send(ctx context.Context, c *call, in *sendParams) error {
 	if reply != nil {
 		return c.answer(update{Message: reply})
 	}
-	asked := bytes.Clone(t.Progress) // the question that this message answers is no reason to return
+	asked := bytes.Clone(t.Progress) // do not return on the input request that this message answers
 	waits := func() bool {
 		st := statusOf(&t)
 		return !st.ended() && (!st.interrupted() || in.Message.TaskID != "" && bytes.Equal(t.Progress, asked) && st.State == stateInput)
@@ -215,7 +216,7 @@ func (s *server) stream(ctx context.Context, c *call, in *sendParams) error {
 	return s.follow(ctx, c, t, in.Configuration.HistoryLength)
 }
 
-// follow streams a task as it is, and then what changes, to its end.
+// follow streams the task's current state and then its changes until it finishes.
 func (s *server) follow(ctx context.Context, c *call, t api.Task, messages *int) error {
 	leave, err := c.lasts()
 	if err != nil {
@@ -223,7 +224,7 @@ func (s *server) follow(ctx context.Context, c *call, t api.Task, messages *int)
 	}
 	defer leave()
 	if err := c.tell(&update{Task: render(&t, messages)}); err != nil {
-		return nil // nobody is listening any more
+		return nil // the client disconnected
 	}
 	for st := statusOf(&t); !st.ended(); {
 		if t, err = s.b.Follow(ctx, t.TaskID, t, pingAfter); err != nil || ctx.Err() != nil {
@@ -248,7 +249,7 @@ func (s *server) follow(ctx context.Context, c *call, t api.Task, messages *int)
 	return nil
 }
 
-// says is the text that goes with a status.
+// says returns the text of a status message.
 func says(s *status) string {
 	if s.Message == nil || len(s.Message.Parts) == 0 || s.Message.Parts[0].Text == nil {
 		return ""

@@ -9,15 +9,15 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// contextOf is a task's context: the session, or the task alone.
+// contextOf returns a task's A2A context ID: its session ID, or else its task ID.
 func contextOf(t *api.Task) string { return cmp.Or(t.SessionID, t.TaskID) }
 
-// asking is what an agent reports as its progress to ask for input.
+// asking is the progress report with which an agent requests input.
 type asking struct {
 	Question string `json:"input_required"`
 }
 
-// question is what a task's agent waits to be told; empty: nothing.
+// question returns the agent's pending input request, or "" if there is none.
 func question(t *api.Task) string {
 	var a asking
 	if len(t.Progress) == 0 || t.Progress[0] != '{' || json.Unmarshal(t.Progress, &a) != nil {
@@ -26,10 +26,10 @@ func question(t *api.Task) string {
 	return a.Question
 }
 
-// rejectedBy begins the error of a task whose approval was refused.
+// rejectedBy is the error prefix of a task whose approval was denied.
 const rejectedBy = "rejected by "
 
-// statusOf is a task's state in the protocol's words, with what there is to say about it.
+// statusOf maps a task's state to an A2A status, with an explanatory message where needed.
 func statusOf(t *api.Task) status {
 	at := t.UpdatedAt
 	s := status{State: stateWorking, Timestamp: &at}
@@ -38,10 +38,10 @@ func statusOf(t *api.Task) status {
 	case "submitted", "ready":
 		s.State = stateSubmitted
 	case "awaiting_approval":
-		s.State, say = stateAuth, "A person has to approve this task first: quorate task approve "+t.TaskID
+		s.State, say = stateAuth, "This task needs approval by a person: quorate task approve "+t.TaskID
 	case "unknown":
 		if t.VerifyTaskID == "" {
-			s.State, say = stateAuth, "It is not known whether this happened: do not send it again. A person has to check and run: quorate task resolve "+t.TaskID
+			s.State, say = stateAuth, "The outcome of this task is unknown; do not resend it. A person must check it and run: quorate task resolve "+t.TaskID
 		}
 	case "completed":
 		s.State = stateCompleted
@@ -62,7 +62,7 @@ func statusOf(t *api.Task) status {
 	return s
 }
 
-// artifacts are a task's result; none: it has no result.
+// artifacts returns a task's result as A2A artifacts, or nil if it has no result.
 func artifacts(t *api.Task) []artifact {
 	if t.State != "completed" || len(t.Result) == 0 || bytes.Equal(t.Result, []byte("null")) {
 		return nil
@@ -74,7 +74,7 @@ func artifacts(t *api.Task) []artifact {
 	return []artifact{{ID: "result", Name: "result", Parts: []part{p}}}
 }
 
-// render shows a task with so many of its messages at most; nil: all.
+// render converts t to an A2A task. messages limits the history length; nil means no limit.
 func render(t *api.Task, messages *int) *task {
 	out := &task{ID: t.TaskID, ContextID: contextOf(t), Status: statusOf(t), Artifacts: artifacts(t), Metadata: map[string]string{"skill": t.Action + ":" + t.Target}}
 	if messages == nil || *messages > 0 {

@@ -19,7 +19,7 @@ type taskParams struct {
 	HistoryLength *int   `json:"historyLength"`
 }
 
-// taskOf reads a task of the fleet that a request names, if it names one.
+// taskOf returns a task. If tenant is set, the task must belong to that fleet.
 func (s *server) taskOf(ctx context.Context, tenant, id string) (api.Task, error) {
 	t, err := s.b.Task(ctx, id, 0)
 	if err == nil && tenant != "" && tenant != t.FleetID {
@@ -30,7 +30,7 @@ func (s *server) taskOf(ctx context.Context, tenant, id string) (api.Task, error
 
 func (s *server) get(ctx context.Context, c *call, in *taskParams) error {
 	if h := in.HistoryLength; h != nil && *h < 0 {
-		return problem.BadMessage("historyLength is %d", *h)
+		return problem.BadMessage("historyLength is %d; must not be negative", *h)
 	}
 	t, err := s.taskOf(ctx, in.Tenant, in.ID)
 	if err != nil {
@@ -45,7 +45,7 @@ func (s *server) subscribe(ctx context.Context, c *call, in *taskParams) error {
 		return err
 	}
 	if st := statusOf(&t); st.ended() {
-		return problem.RPCUnsupported(t.TaskID, "GetTask shows how it ended", "task %s has ended: nothing more will happen", t.TaskID)
+		return problem.RPCUnsupported(t.TaskID, "call GetTask for its outcome", "task %s has finished and will have no more updates", t.TaskID)
 	}
 	return s.follow(ctx, c, t, nil)
 }
@@ -90,19 +90,19 @@ const (
 	maxPage     = 100
 )
 
-// states are those of the ledger that may be a state of the protocol's.
+// states maps each A2A state to the task states that can correspond to it.
 var states = map[string][]string{
 	stateSubmitted: {"submitted", "ready"}, stateWorking: {"assigned", "running", "rolling_back", "unknown"}, stateInput: {"running"},
 	stateAuth: {"awaiting_approval", "unknown"}, stateCompleted: {"completed"}, stateFailed: {"failed", "timed_out", "rolled_back"},
 	stateCanceled: {"cancelled"}, stateRejected: {"cancelled"},
 }
 
-// listed is where a page ended: the next one begins with what changed before, or has a
-// smaller ID, of the tasks that were made before a time.
+// listed is a page cursor. It selects a batch of tasks by creation time (before), and a position in
+// that batch by update time (millis) and task ID.
 type listed struct {
-	before int64 // ms; 0: now
+	before int64 // Unix milliseconds; 0 means now
 	millis int64
-	id     string // empty: the page ended with the oldest of those that were looked at
+	id     string // empty at the start of a batch
 }
 
 func (l listed) token() string {
@@ -116,34 +116,34 @@ func (in *listParams) check() (size int, at listed, err *api.Error) {
 	}
 	switch {
 	case size < 1 || size > maxPage:
-		return 0, at, problem.BadMessage("pageSize is %d, not 1 to %d", size, maxPage)
+		return 0, at, problem.BadMessage("pageSize is %d; must be 1 to %d", size, maxPage)
 	case in.HistoryLength != nil && *in.HistoryLength < 0:
-		return 0, at, problem.BadMessage("historyLength is %d", *in.HistoryLength)
+		return 0, at, problem.BadMessage("historyLength is %d; must not be negative", *in.HistoryLength)
 	case in.Status != "" && states[in.Status] == nil:
-		return 0, at, problem.BadMessage("status %.40q is no state of a task", in.Status)
+		return 0, at, problem.BadMessage("status %.40q is not a valid task state", in.Status)
 	case in.PageToken == "":
 		return size, at, nil
 	}
 	b, bad := base64.RawURLEncoding.DecodeString(in.PageToken)
 	if n, _ := fmt.Sscanf(string(b), "%d %d %s", &at.before, &at.millis, &at.id); bad != nil || n != 3 || !strings.HasSuffix(at.id, ".") {
-		return 0, at, problem.BadMessage("pageToken is none that ListTasks gave")
+		return 0, at, problem.BadMessage("pageToken is invalid; use the nextPageToken from ListTasks")
 	}
 	at.id = strings.TrimSuffix(at.id, ".")
 	return size, at, nil
 }
 
-// later orders tasks: what changed last comes first.
+// later orders tasks by update time, newest first.
 func later(a, b *api.Task) int {
 	return cmp.Or(cmp.Compare(b.UpdatedAt.UnixMilli(), a.UpdatedAt.UnixMilli()), cmp.Compare(b.TaskID, a.TaskID))
 }
 
 const (
-	looksAt = 10      // lists of the cluster for one page, where few of their tasks are asked for
-	manyOf  = 1 << 20 // bytes of progress: the cluster's list may have ended early
+	looksAt = 10      // maximum batches scanned to fill one page
+	manyOf  = 1 << 20 // bytes of progress data above which a batch may have been truncated
 )
 
-// some finds the newest tasks made before a time, as many as one list of the cluster has, and
-// says before which time to look next; 0: there are no more.
+// some returns one batch of the newest tasks created before the given time. next is the bound for
+// the following batch, or 0 if there is none.
 func (s *server) some(ctx context.Context, in *listParams, before int64) (found []api.Task, next int64, err error) {
 	f := api.TaskFilter{FleetID: in.Tenant, SessionID: in.ContextID, States: states[in.Status], Last: api.MaxPage, Brief: true}
 	if before != 0 {
@@ -158,7 +158,7 @@ func (s *server) some(ctx context.Context, in *listParams, before int64) (found 
 	for i := range found {
 		size += len(found[i].Progress)
 	}
-	if len(found) == api.MaxPage || size > manyOf { // those of its oldest millisecond may be cut in two: they come next
+	if len(found) == api.MaxPage || size > manyOf { // the oldest millisecond may be incomplete; defer it to the next batch
 		oldest := found[len(found)-1].CreatedAt.UnixMilli()
 		if next = oldest; found[0].CreatedAt.UnixMilli() != oldest {
 			next++
@@ -172,7 +172,8 @@ func (s *server) some(ctx context.Context, in *listParams, before int64) (found 
 	return found, next, nil
 }
 
-// list shows the newest tasks: of each thousand, what changed last first.
+// list implements ListTasks. It reads tasks in batches of 1,000, newest first, and orders each
+// batch by update time.
 func (s *server) list(ctx context.Context, c *call, in *listParams) error {
 	size, at, bad := in.check()
 	if bad != nil {
@@ -214,7 +215,7 @@ func (s *server) list(ctx context.Context, c *call, in *listParams) error {
 	return c.answer(out)
 }
 
-// shown renders a task as a request wants it.
+// shown renders a task with the artifacts and history that the request asks for.
 func (s *server) shown(ctx context.Context, in *listParams, t *api.Task) *task {
 	if in.Artifacts || *in.HistoryLength > 0 {
 		if whole, err := s.b.Task(ctx, t.TaskID, 0); err == nil {

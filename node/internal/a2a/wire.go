@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// The published objects, as far as they are used. Their JSON is Protocol Buffers': names in
-// camel case, enumerations as words, bytes in base64.
+// This file defines the subset of A2A types in use. They follow the Protocol Buffers JSON mapping:
+// camelCase names, enums as strings and bytes in base64.
 
-// Version of the protocol that is spoken.
+// Version is the supported A2A protocol version.
 const Version = "1.0"
 
 const (
@@ -25,7 +25,7 @@ const (
 	roleAgent = "ROLE_AGENT"
 )
 
-// part is text, a file, the address of one, or data.
+// part holds one of text, file content, a file URL or structured data.
 type part struct {
 	Text      *string         `json:"text,omitempty"`
 	Raw       *string         `json:"raw,omitempty"` // base64
@@ -68,7 +68,7 @@ type task struct {
 	Metadata  any        `json:"metadata,omitempty"`
 }
 
-// ended says that nothing more happens by itself.
+// ended reports whether the state is terminal.
 func (s *status) ended() bool {
 	switch s.State {
 	case stateCompleted, stateFailed, stateCanceled, stateRejected:
@@ -77,10 +77,11 @@ func (s *status) ended() bool {
 	return false
 }
 
-// interrupted says that somebody has to do something first.
+// interrupted reports whether the task is waiting for input or authorization.
 func (s *status) interrupted() bool { return s.State == stateAuth || s.State == stateInput }
 
-// update is one of a stream; one field is there. SendMessage answers its first two.
+// update is a stream event, with exactly one field set. A SendMessage response uses only Task or
+// Message.
 type update struct {
 	Task     *task           `json:"task,omitempty"`
 	Message  *message        `json:"message,omitempty"`
@@ -101,5 +102,5 @@ type artifactUpdate struct {
 	LastChunk bool     `json:"lastChunk"`
 }
 
-// textPart is one of plain text.
+// textPart returns a plain-text part.
 func textPart(s string) part { return part{Text: &s, MediaType: "text/plain"} }

@@ -45,8 +45,8 @@ type Worker struct {
 	held     map[api.Held]bool
 }
 
-// Run leases tasks until leading ends. An attempt that is waiting for the response to its
-// message then continues, at most until node ends.
+// Run leases tasks until the leading context is done. An attempt that is waiting for a SendMessage
+// response keeps running, at most until the node context is done.
 func (w *Worker) Run(node, leading context.Context) {
 	w.held, w.finished = map[api.Held]bool{}, make(chan struct{}, 1)
 	defer w.attempts.Wait()

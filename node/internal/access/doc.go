@@ -1,10 +1,8 @@
-// Package access knows who may ask this node for something.
+// Package access manages API tokens and authenticates requests.
 //
-// [Access] keeps the cluster's tokens, and at hand what its replica of the control
-// shard says of them: a request is let in without a question to anybody. [Door] is
-// what the faces ask. It finds the caller by the request's token, and ends what a
-// token opened when the token ends.
+// [Access] caches the tokens from the local replica of the control shard, so authenticating a known
+// token needs no RPC. The API servers call [Door], which identifies the caller by token and cancels
+// in-flight requests when that token expires or is revoked.
 //
-// What a role may do is in package ops. The cluster keeps the hash of a token, never
-// the token.
+// Package ops defines the permissions of each role. The cluster stores only the hash of a token.
 package access

@@ -15,24 +15,24 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Door lets requests in, or not.
+// Door validates a request's token and role.
 type Door struct {
-	// Access is nil until the node is a member of a cluster, for the reason why.
+	// Access returns the token service, or an error if the node has not joined a cluster yet.
 	Access func() (*Access, error)
 	wrong  wrong
 }
 
-// catchUp is how long an unknown token waits for this node's replica of the control
-// shard: it may have been made a moment ago at another node.
+// catchUp is how long a request with an unknown token waits for the local control shard replica to
+// catch up. The token may have just been created through another node.
 const catchUp = time.Second
 
-// Enter finds who asks, by the request's token, and whether that may be. What is done
-// under the context ends when the token does. Callers call leave at the request's end.
+// Enter authenticates the request's bearer token and authorizes the caller for o. The returned
+// context is canceled when the token expires or is revoked. Call leave when the request is done.
 func (d *Door) Enter(r *http.Request, o *ops.Operation) (ctx context.Context, leave func(), err error) {
 	return d.Prove(r, bearer(r), o)
 }
 
-// Prove is Enter by a token that may stand elsewhere in the request.
+// Prove is like Enter but takes the token as an argument.
 func (d *Door) Prove(r *http.Request, text string, o *ops.Operation) (ctx context.Context, leave func(), err error) {
 	n, err := d.Access()
 	if err != nil {
@@ -54,12 +54,12 @@ func (d *Door) Prove(r *http.Request, text string, o *ops.Operation) (ctx contex
 	return ctx, func() { stop(); cancel(nil) }, nil
 }
 
-// Welcome lets everybody in, as long as nobody is asked. A token that is good counts
-// all the same. With a cluster key the doctor names who comes without.
+// Welcome admits a request while authentication is not enforced. A known token is still checked. If
+// the cluster has a key (keyed), callers without a known token are recorded for `quorate doctor`.
 func (d *Door) Welcome(r *http.Request, o *ops.Operation, keyed bool) (ctx context.Context, leave func(), err error) {
 	n, err := d.Access()
 	if err != nil {
-		return r.Context(), func() {}, nil // the operation says so itself, if it can't do without
+		return r.Context(), func() {}, nil // an operation that needs a cluster returns its own error
 	}
 	if text := bearer(r); text != "" && (*n.tokens.Load())[sha256.Sum256([]byte(text))] != nil {
 		return d.Enter(r, o)
@@ -70,7 +70,7 @@ func (d *Door) Welcome(r *http.Request, o *ops.Operation, keyed bool) (ctx conte
 	return r.Context(), func() {}, nil
 }
 
-// bearer is a request's token; none: empty.
+// bearer returns the request's bearer token, or "".
 func bearer(r *http.Request) string {
 	scheme, text, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, "Bearer") {
@@ -79,7 +79,7 @@ func bearer(r *http.Request) string {
 	return strings.TrimSpace(text)
 }
 
-// find is the token of that text, if it is good.
+// find looks up and validates a token.
 func (n *Access) find(ctx context.Context, text, host string, w *wrong) (*token, error) {
 	h, now := sha256.Sum256([]byte(text)), n.LedgerMillis()
 	t := (*n.tokens.Load())[h]
@@ -88,38 +88,38 @@ func (n *Access) find(ctx context.Context, text, host string, w *wrong) (*token,
 			return nil, problem.TooManyWrongTokens(host)
 		}
 		if !whole(text) {
-			return nil, problem.TokenRefused("the token is cut or altered, or none of Quorate's")
+			return nil, problem.TokenRefused("the token is truncated, altered or not a Quorate token")
 		}
 		ctx, cancel := context.WithTimeout(ctx, catchUp)
 		defer cancel()
-		_ = n.CaughtUp(ctx, spec.ControlShard) // else it is as unknown as before
+		_ = n.CaughtUp(ctx, spec.ControlShard) // on failure, the lookup below rejects the token
 		if t = (*n.tokens.Load())[h]; t == nil {
-			return nil, problem.TokenRefused("this cluster has no such token, or has it no more")
+			return nil, problem.TokenRefused("the token is unknown to this cluster; it may have been revoked")
 		}
 	}
 	if t.over(now) {
-		return nil, problem.TokenRefused("the token's time is over")
+		return nil, problem.TokenRefused("the token has expired")
 	}
-	if at := t.used.Load(); now-at >= 1000 { // a busy token's line of memory is everybody's
+	if at := t.used.Load(); now-at >= 1000 { // write at most once a second to avoid cache-line contention
 		t.used.Store(now)
 	}
 	return t, nil
 }
 
-// Limits of wrong tokens.
+// Rate limits on invalid tokens.
 const (
-	maxWrong     = 10      // from one address in a second
-	maxWrongFrom = 1 << 12 // addresses that are remembered in a second
+	maxWrong     = 10      // per address per second
+	maxWrongFrom = 1 << 12 // addresses tracked per second
 )
 
-// wrong counts wrong tokens by address, in the present second.
+// wrong counts invalid tokens per address in the current second.
 type wrong struct {
 	mu     sync.Mutex
 	second int64
 	from   map[string]int
 }
 
-// another counts one, and says whether it is still worth a look.
+// another counts an unknown token from host and reports whether host is within the rate limit.
 func (w *wrong) another(host string, now int64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -14,11 +14,10 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// inviteFor is how long an invitation is good.
+// inviteFor is the lifetime of an invitation.
 const inviteFor = time.Hour
 
-// Invite makes the token by which an admitted node's host enrols. It replaces those that
-// the node had.
+// Invite creates the enrollment token for an admitted node and revokes the node's earlier ones.
 func (n *Access) Invite(ctx context.Context, nodeID string) (text string, end time.Time, err error) {
 	if err := n.CaughtUp(ctx, spec.ControlShard); err != nil {
 		return "", end, problem.From(err)
@@ -46,7 +45,7 @@ func (n *Access) Invite(ctx context.Context, nodeID string) (text string, end ti
 	return text, time.UnixMilli(millis).UTC(), errors.Join(n.all(ctx, old), n.change(ctx, "", put))
 }
 
-// all proposes commands whose refusal does not matter.
+// all proposes commands to the control shard. It returns proposal errors but ignores rejections.
 func (n *Access) all(ctx context.Context, list []ledger.Command) error {
 	for _, a := range n.Do(ctx, spec.ControlShard, list) {
 		if a.Err != nil {
@@ -56,14 +55,14 @@ func (n *Access) all(ctx context.Context, list []ledger.Command) error {
 	return nil
 }
 
-// Enrol uses up the caller's invitation, and says which node it is for.
+// Enrol consumes the caller's invitation and returns the invited node's ID.
 func (n *Access) Enrol(ctx context.Context) (nodeID string, err error) {
 	c := api.CallerOf(ctx)
 	if !slices.Equal(c.Roles, []string{ops.RoleNode}) {
 		return "", problem.NotInvited(c.Name)
 	}
 	if err := n.Revoke(ctx, c.Token); err != nil {
-		return "", err // another host was faster
+		return "", err // another host may have used the invitation first
 	}
 	return c.Name, nil
 }

@@ -12,28 +12,28 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// Access knows the cluster's tokens.
+// Access manages the cluster's API tokens.
 type Access struct {
 	*route.Router
-	tokens atomic.Pointer[map[hash]*token] // replaced, never changed
+	tokens atomic.Pointer[map[hash]*token] // copy-on-write
 
-	mu sync.Mutex // for who replaces them
+	mu sync.Mutex // serializes updates of tokens
 
 	without without
 }
 
-// token is one that is good, until ctx ends.
+// token is a cached token. ctx is canceled when it expires or is revoked.
 type token struct {
 	ledger.Token
 	ctx  context.Context
 	end  context.CancelCauseFunc
-	used atomic.Int64 // when, in Unix milliseconds; 0: not since the node started
+	used atomic.Int64 // last use in Unix milliseconds; 0 if unused since the node started
 }
 
-// endsEvery is how often tokens are looked through for those whose time is over.
+// endsEvery is the interval between scans for expired tokens.
 const endsEvery = time.Second
 
-// New has r's node keep tokens.
+// New returns the token service of r's node and registers its RPC handlers.
 func New(r *route.Router) *Access {
 	n := &Access{Router: r}
 	n.tokens.Store(&map[hash]*token{})
@@ -41,13 +41,13 @@ func New(r *route.Router) *Access {
 	return n
 }
 
-// Run follows time; the control shard says what else changes.
+// Run starts the token expiry loop.
 func (n *Access) Run() {
 	n.Loop(func() { n.Every(endsEvery, n.endSome) })
 }
 
-// Changed takes what the control shard's replica says of tokens. Its machine calls it
-// after each change.
+// Changed reloads the tokens from the local control shard replica. The state machine calls it after
+// each change.
 func (n *Access) Changed() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -71,19 +71,19 @@ func (n *Access) Changed() {
 	}
 }
 
-// endSome ends what was opened with tokens whose time is over.
+// endSome cancels the requests of expired tokens.
 func (n *Access) endSome() {
 	now := n.LedgerMillis()
 	for _, t := range *n.tokens.Load() {
 		if t.over(now) {
-			t.end(problem.TokenRefused("the token's time is over"))
+			t.end(problem.TokenRefused("the token has expired"))
 		}
 	}
 }
 
 func (t *token) over(now int64) bool { return t.EndMillis != 0 && now >= t.EndMillis }
 
-// caller is who asks with the token.
+// caller returns the identity that the token authenticates.
 func (t *token) caller() api.Caller {
 	return api.Caller{Name: t.Name, Known: api.KnownToken, Roles: t.Roles, Fleet: t.Fleet, Agents: t.Agents, Token: idOf(t.Hash)}
 }

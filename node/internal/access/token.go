@@ -10,26 +10,25 @@ import (
 	"strings"
 )
 
-// prefix tells a token from other secrets, to people and to programs that look for
-// lost ones.
+// prefix makes tokens recognizable to people and secret scanners.
 const prefix = "qrt_"
 
 const (
 	secretBytes = 32
-	sumBytes    = 4 // of a checksum, so that a token that lost a letter is told from a revoked one
+	sumBytes    = 4 // checksum, to distinguish a mistyped token from a revoked one
 )
 
-// letters has neither capitals nor signs: a double click takes the whole token.
+// letters uses only lowercase letters and digits, so a double click selects the whole token.
 var letters = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
 
-// newToken draws a token.
+// newToken generates a random token.
 func newToken() string {
 	b := make([]byte, secretBytes, secretBytes+sumBytes)
 	_, _ = rand.Read(b) // never fails (crypto/rand)
 	return prefix + letters.EncodeToString(binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b)))
 }
 
-// whole says that a token is as it was made.
+// whole reports whether a token has a valid format and checksum.
 func whole(token string) bool {
 	b, err := letters.DecodeString(strings.TrimPrefix(token, prefix))
 	return err == nil && len(b) == secretBytes+sumBytes && strings.HasPrefix(token, prefix) &&
@@ -38,5 +37,5 @@ func whole(token string) bool {
 
 type hash = [sha256.Size]byte
 
-// idOf is what people call a token by.
+// idOf returns the public ID of the token with hash h.
 func idOf(h hash) string { return hex.EncodeToString(h[:8]) }

@@ -15,13 +15,13 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Limits of a token.
+// Token limits.
 const (
 	maxTTL    = 100 * 365 * 24 * time.Hour
-	maxAgents = 64 // patterns
+	maxAgents = 64 // agent ID patterns
 )
 
-// uses says when this node was last asked with which token, by its ID.
+// uses maps token IDs to the time of their last use on one node.
 type uses struct {
 	Millis map[string]int64 `json:"millis"`
 }
@@ -33,7 +33,7 @@ func (n *Access) answers() {
 	route.Handle(n.Router, route.MethodTokenUses, n.usesHere)
 }
 
-// Create makes a token.
+// Create creates a token. The result is the only place where its secret appears.
 func (n *Access) Create(ctx context.Context, in api.NewToken) (api.Token, error) {
 	if err := check(&in); err != nil {
 		return api.Token{}, err
@@ -57,24 +57,24 @@ func (n *Access) Create(ctx context.Context, in api.NewToken) (api.Token, error)
 
 func check(in *api.NewToken) error {
 	if in.Name == "" || len(in.Roles) == 0 {
-		return problem.InvalidToken("a token needs a name, and one role or more of %s", strings.Join(ops.Roles(), ", "))
+		return problem.InvalidToken("a token needs a name and at least one of these roles: %s", strings.Join(ops.Roles(), ", "))
 	}
 	for _, r := range in.Roles {
 		if !slices.Contains(ops.Roles(), r) {
-			return problem.InvalidToken("there is no role %.64q: want %s", r, strings.Join(ops.Roles(), ", "))
+			return problem.InvalidToken("unknown role %.64q; use one of %s", r, strings.Join(ops.Roles(), ", "))
 		}
 	}
 	switch {
 	case in.TTLSeconds < 0 || in.TTLSeconds > int64(maxTTL/time.Second):
-		return problem.InvalidToken("ttl_seconds %d: want 1 second to 100 years, or 0 for ever", in.TTLSeconds)
+		return problem.InvalidToken("ttl_seconds is %d; must be 1 second to 100 years, or 0 for no expiry", in.TTLSeconds)
 	case in.FleetID != "" && slices.Contains(in.Roles, api.RoleAgent):
-		return problem.InvalidToken("a token for agents has no fleet, for agents work for all")
+		return problem.InvalidToken("an agent token cannot be restricted to a fleet, because agents work for all fleets")
 	case len(in.Agents) > maxAgents:
-		return problem.InvalidToken("%d patterns of agents, at most %d", len(in.Agents), maxAgents)
+		return problem.InvalidToken("the token has %d agent patterns; the limit is %d", len(in.Agents), maxAgents)
 	}
 	for _, a := range in.Agents {
 		if a == "" || strings.Count(a, "*") > 1 {
-			return problem.InvalidToken("pattern %.64q of agents: want an ID, with one * at most", a)
+			return problem.InvalidToken("agent pattern %.64q must be an agent ID with at most one *", a)
 		}
 	}
 	if e := spec.CheckBy(in.By); e != nil {
@@ -91,7 +91,7 @@ func check(in *api.NewToken) error {
 	return nil
 }
 
-// change proposes a change of tokens; id names the one that is meant.
+// change proposes a token command. id identifies the token in errors.
 func (n *Access) change(ctx context.Context, id string, c ledger.Command) error {
 	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
 	switch {
@@ -103,7 +103,7 @@ func (n *Access) change(ctx context.Context, id string, c ledger.Command) error 
 	return problem.RefusedToken(id, a.Outcome)
 }
 
-// Revoke ends a token.
+// Revoke revokes the token with the given ID.
 func (n *Access) Revoke(ctx context.Context, id string) error {
 	by := api.CallerOf(ctx).Name
 	if e := spec.CheckBy(by); e != nil {
@@ -126,7 +126,7 @@ func (n *Access) Revoke(ctx context.Context, id string) error {
 	return n.change(ctx, id, &ledger.TokenRemove{Hash: *found, By: by})
 }
 
-// List lists the tokens, the oldest first.
+// List returns all tokens, oldest first.
 func (n *Access) List(ctx context.Context) (api.TokenList, error) {
 	list, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodTokens, usesQuestion{}, n.listHere)
 	if err != nil {
@@ -143,7 +143,7 @@ func (n *Access) List(ctx context.Context) (api.TokenList, error) {
 	for _, x := range n.Others() {
 		if u, err := route.CallPeer[usesQuestion, uses](ctx, n.Router, x.RaftID, route.MethodTokenUses, usesQuestion{}); err == nil {
 			note(u)
-		} // a node that does not answer knows of no use that others could see
+		} // skip unreachable nodes; last-use times are best effort
 	}
 	for i := range list.Tokens {
 		if at := used[list.Tokens[i].ID]; at != 0 {

@@ -14,15 +14,15 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// without remembers who came without a token while nobody is asked.
+// without records callers that sent no token while authentication is not enforced.
 type without struct {
 	mu   sync.Mutex
-	last map[string]time.Time // by name or host
+	last map[string]time.Time // keyed by caller name or host
 }
 
 const (
-	withoutFor   = time.Hour // that the doctor names them
-	maxWithout   = 64        // who are remembered
+	withoutFor   = time.Hour // how long `quorate doctor` reports a caller
+	maxWithout   = 64        // callers tracked
 	withoutShown = 8
 	maxNameShown = 64 // bytes
 )
@@ -46,7 +46,7 @@ func (w *without) names() []string {
 	return slices.Sorted(maps.Keys(w.last))
 }
 
-// CheckCallers adds the doctor's line about who is not ready to be asked.
+// CheckCallers adds a health warning that lists recent callers without a token.
 func (n *Access) CheckCallers(_ context.Context, add route.AddCheck) {
 	names := n.without.names()
 	if len(names) == 0 {
@@ -56,5 +56,5 @@ func (n *Access) CheckCallers(_ context.Context, add route.AddCheck) {
 	if len(names) > withoutShown {
 		names, more = names[:withoutShown], " and others"
 	}
-	add(2, "callers", "warn", "give them tokens, then start all nodes with --auth", "in the last hour this node was asked without a token by %s%s", strings.Join(names, ", "), more)
+	add(2, "callers", "warn", "create tokens for these callers, then restart all nodes with --auth", "in the last hour, this node received requests without a token from %s%s", strings.Join(names, ", "), more)
 }

@@ -15,18 +15,18 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Limits of a budget.
+// Budget limits.
 const (
 	maxLimit    = 1 << 50
-	maxMoney    = 1e6 // a day
+	maxMoney    = 1e6 // per day
 	nano        = 1e9
-	nearlySpent = 80 // percent, from which the doctor names it
+	nearlySpent = 80 // percentage spent at which `quorate doctor` warns
 )
 
-// Budgets are those that calls are counted by; shared, read only.
+// Budgets returns the current budgets. The result is shared and must not be modified.
 func (n *Credentials) Budgets() []*ledger.Budget { return *n.budgets.Load() }
 
-// PutBudget enters a budget, or changes one: what was spent stays spent.
+// PutBudget creates or updates a budget. An update does not reset the amount spent.
 func (n *Credentials) PutBudget(ctx context.Context, in api.Budget) (api.Budget, error) {
 	if err := checkBudget(&in); err != nil {
 		return api.Budget{}, err
@@ -46,13 +46,13 @@ func (n *Credentials) PutBudget(ctx context.Context, in api.Budget) (api.Budget,
 func checkBudget(in *api.Budget) error {
 	switch {
 	case in.Name == "" || len(in.Name) > maxNameBytes || strings.Trim(in.Name, nameLetters) != "" || strings.Trim(in.Name, ".") == "":
-		return problem.InvalidBudget("name %.80q: want 1 to %d letters, digits, dots, - or _", in.Name, maxNameBytes)
+		return problem.InvalidBudget("name %.80q must be 1 to %d letters, digits, dots, hyphens or underscores", in.Name, maxNameBytes)
 	case in.Calls == 0 && in.Tokens == 0 && in.Money == 0 && in.Open == 0:
 		return problem.InvalidBudget("a budget needs a limit: calls_per_minute, tokens_per_day, money_per_day or calls_at_once")
 	case max(in.Calls, in.Tokens, in.Open) > maxLimit || !(in.Money >= 0 && in.Money <= maxMoney) || in.Money > 0 && in.Money < 1e-6:
-		return problem.InvalidBudget("a limit is negative or too large: at most %d, and %.0f of money a day", uint64(maxLimit), maxMoney)
+		return problem.InvalidBudget("a limit is out of range: counts must be 0 to %d, and money_per_day 0 or 0.000001 to %.0f", uint64(maxLimit), maxMoney)
 	case strings.Count(in.Agent, "*") > 1:
-		return problem.InvalidBudget("pattern %.64q of agents: want an ID, with one * at most", in.Agent)
+		return problem.InvalidBudget("agent pattern %.64q must be an agent ID with at most one *", in.Agent)
 	}
 	if e := spec.CheckBy(in.By); e != nil {
 		return e
@@ -68,7 +68,7 @@ func checkBudget(in *api.Budget) error {
 	return nil
 }
 
-// RemoveBudget ends a budget.
+// RemoveBudget deletes a budget.
 func (n *Credentials) RemoveBudget(ctx context.Context, name string) error {
 	by := api.CallerOf(ctx).Name
 	if e := spec.CheckBy(by); e != nil {
@@ -80,7 +80,7 @@ func (n *Credentials) RemoveBudget(ctx context.Context, name string) error {
 	return n.change(ctx, name, &ledger.BudgetRemove{Name: name, By: by}, problem.RefusedBudget)
 }
 
-// BudgetList lists the budgets by name, with what is drawn of them.
+// BudgetList returns the budgets, sorted by name, with their current usage.
 func (n *Credentials) BudgetList(ctx context.Context) (api.BudgetList, error) {
 	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodBudgets, none{}, n.budgetsHere)
 }
@@ -106,7 +106,7 @@ func (n *Credentials) budgetsHere(ctx context.Context, _ none) (api.BudgetList, 
 	return out, nil
 }
 
-// fields are those of a budget's limits.
+// fields maps each meter to the API field name of its limit.
 var fields = [ledger.NumMeters]string{ledger.MeterCalls: "calls_per_minute", ledger.MeterTokens: "tokens_per_day", ledger.MeterNano: "money_per_day", ledger.MeterOpen: "calls_at_once"}
 
 func use(b *ledger.Budget, s *ledger.Share) api.BudgetUse {
@@ -123,7 +123,7 @@ func shownBudget(b *ledger.Budget) api.Budget {
 		Money: float64(b.Limits[ledger.MeterNano]) / nano, Open: b.Limits[ledger.MeterOpen], By: b.By, PutAt: &at}
 }
 
-// Costs lists what calls took, the newest day and the dearest first.
+// Costs returns the costs of proxied calls, sorted by day and then by amount, both descending.
 func (n *Credentials) Costs(ctx context.Context, f api.CostFilter) (api.CostList, error) {
 	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodCosts, f, n.costsHere)
 }
@@ -157,7 +157,7 @@ func (n *Credentials) costsHere(ctx context.Context, f api.CostFilter) (api.Cost
 	return out, nil
 }
 
-// CheckBudgets adds the doctor's line about budgets that are nearly spent.
+// CheckBudgets adds a health warning for budgets that are nearly spent.
 func (n *Credentials) CheckBudgets(_ context.Context, add route.AddCheck) {
 	var names []string
 	now := n.LedgerMillis()
@@ -173,6 +173,6 @@ func (n *Credentials) CheckBudgets(_ context.Context, add route.AddCheck) {
 		}
 	})
 	if slices.Sort(names); len(names) > 0 {
-		add(2, "budgets", "warn", "quorate budget list shows how far they are, quorate budget costs who spends them", "more than %d %% is spent of %s", nearlySpent, strings.Join(slices.Compact(names), ", "))
+		add(2, "budgets", "warn", "run quorate budget list for usage, and quorate budget costs for a breakdown by agent", "these budgets are at least %d%% spent: %s", nearlySpent, strings.Join(slices.Compact(names), ", "))
 	}
 }

@@ -1,10 +1,9 @@
-// Package credential keeps secrets that agents use and never see.
+// Package credential stores secrets that agents use through the proxy but never see.
 //
-// A secret is sealed with a key that follows from the cluster key before it enters the
-// log. Each node opens it when it is used, and keeps it in memory. While the cluster
-// changes its key, the node that leads the control shard seals every secret anew, and the
-// old key ends after that.
+// A secret is encrypted with a key derived from the cluster key before it enters the log. Each node
+// decrypts it on first use and caches it in memory. During a key rotation, the control shard leader
+// re-encrypts every secret before the old key is retired.
 //
-// What is sealed with a secret is where it goes and how, so a changed origin needs the
-// secret once more.
+// The ciphertext is bound to the credential's name, origin and header, so changing the origin or
+// header requires providing the secret again.
 package credential

@@ -13,18 +13,18 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Open is a credential as a node uses it.
+// Open is a credential with its parsed rules and prices and its cached secret.
 type Open struct {
 	*ledger.Credential
 	rules  []rule
 	prices []price
-	secret atomic.Pointer[string] // nil: it was not opened yet
+	secret atomic.Pointer[string] // nil until first decrypted
 }
 
 func newOpen(x *ledger.Credential) *Open {
 	o := &Open{Credential: x}
 	for _, a := range x.Allow {
-		if r, ok := parseRule(a); ok { // as it was checked
+		if r, ok := parseRule(a); ok { // validated when stored
 			o.rules = append(o.rules, r)
 		}
 	}
@@ -36,37 +36,36 @@ func newOpen(x *ledger.Credential) *Open {
 	return o
 }
 
-// Known is a credential that this node's replica has.
+// Known looks up a credential in the local replica without waiting for it to catch up.
 func (n *Credentials) Known(name string) (x *Open, ok bool) {
 	x, ok = (*n.all.Load())[name]
 	return x, ok
 }
 
-// Allows says whether a call is one that the credential is for; parts are those of its
-// path, decoded.
+// Allows reports whether the credential's rules permit a call. parts are the decoded path segments.
 func (o *Open) Allows(method string, parts []string) bool {
 	return slices.ContainsFunc(o.rules, func(r rule) bool { return r.allows(method, parts) })
 }
 
-// Find is a credential that calls may use. One that is not known here may have been put a
-// moment ago at another node.
+// Find looks up a credential. On a miss it waits briefly for the local replica to catch up, because
+// the credential may have just been created through another node.
 func (n *Credentials) Find(ctx context.Context, name string) (*Open, error) {
 	if x := (*n.all.Load())[name]; x != nil {
 		return x, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, catchUp)
 	defer cancel()
-	_ = n.CaughtUp(ctx, spec.ControlShard) // else it is as unknown as before
+	_ = n.CaughtUp(ctx, spec.ControlShard) // on failure, the lookup below reports not found
 	if x := (*n.all.Load())[name]; x != nil {
 		return x, nil
 	}
 	return nil, problem.NoCredential(name)
 }
 
-// catchUp is how long an unknown credential waits for this node's replica.
+// catchUp is how long Find waits for the local replica.
 const catchUp = time.Second
 
-// Use gives the header that the origin wants, and the secret within it.
+// Use returns the authentication header to send to the origin, and the plaintext secret.
 func (n *Credentials) Use(x *Open) (name, value, secret string, err error) {
 	if secret, err = n.secret(x); err != nil {
 		return "", "", "", err
@@ -75,7 +74,8 @@ func (n *Credentials) Use(x *Open) (name, value, secret string, err error) {
 	return name, strings.Replace(value, api.SecretMark, secret, 1), secret, nil
 }
 
-// secret opens a credential when it is first needed: a key may arrive after what it seals.
+// secret decrypts and caches x's secret. Decryption is lazy because a node may receive a key after
+// the secrets encrypted with it.
 func (n *Credentials) secret(x *Open) (string, error) {
 	if s := x.secret.Load(); s != nil {
 		return *s, nil

@@ -5,17 +5,17 @@ import (
 	"strings"
 )
 
-// price is what a model's tokens cost, in billionths of money each.
+// price is a model's cost per token, in billionths of a currency unit.
 type price struct {
-	model                    string // a pattern with one star
+	model                    string // pattern with at most one wildcard
 	in, out, cached, written uint64
 }
 
-// maxPrice is of a million tokens.
+// maxPrice is the highest accepted price per million tokens.
 const maxPrice = 1e5
 
-// parsePrice reads MODEL=IN/OUT, and what tokens from and into a cache cost if that is not
-// what others do: money for a million tokens.
+// parsePrice parses MODEL=IN/OUT[/CACHE_READ[/CACHE_WRITE]]. Prices are per million tokens. The
+// cache prices default to IN.
 func parsePrice(s string) (p price, ok bool) {
 	model, list, ok := strings.Cut(s, "=")
 	parts := strings.Split(list, "/")
@@ -36,8 +36,8 @@ func parsePrice(s string) (p price, ok bool) {
 	return price{model, of[0], of[1], of[2], of[3]}, true
 }
 
-// Cost is what tokens cost, in billionths of money; the first price that fits the model
-// counts.
+// Cost returns the cost of the tokens in billionths of a currency unit, using the first price that
+// matches model.
 func (o *Open) Cost(model string, in, out, cached, written uint64) uint64 {
 	for _, p := range o.prices {
 		if fits(p.model, model) {

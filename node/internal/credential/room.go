@@ -17,20 +17,20 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Credentials knows the cluster's secrets.
+// Credentials manages the cluster's credentials and budgets.
 type Credentials struct {
 	*route.Router
-	ring *keyring.Ring                    // nil: the cluster has no key
-	all  atomic.Pointer[map[string]*Open] // by name; replaced, never changed
+	ring *keyring.Ring                    // nil if the cluster has no key
+	all  atomic.Pointer[map[string]*Open] // by name; copy-on-write
 
 	budgets atomic.Pointer[[]*ledger.Budget]
 }
 
-// resealEvery is how often the control shard's leader looks for secrets that are sealed
-// with a cluster key that ends.
+// resealEvery is how often the control shard leader looks for secrets encrypted with an old cluster
+// key.
 const resealEvery = 500 * time.Millisecond
 
-// New has r's node keep secrets.
+// New returns the credential service of r's node and registers its RPC handlers.
 func New(r *route.Router, ring *keyring.Ring) *Credentials {
 	n := &Credentials{Router: r, ring: ring}
 	n.all.Store(&map[string]*Open{})
@@ -41,15 +41,15 @@ func New(r *route.Router, ring *keyring.Ring) *Credentials {
 	return n
 }
 
-// Run keeps secrets sealed with the present cluster key.
+// Run starts the loop that re-encrypts secrets after a key rotation.
 func (n *Credentials) Run() {
 	if n.ring != nil {
 		n.Loop(func() { n.Every(resealEvery, n.reseal) })
 	}
 }
 
-// Changed takes what the control shard's replica says. Its machine calls it after each
-// change.
+// Changed reloads credentials and budgets from the local control shard replica. The state machine
+// calls it after each change.
 func (n *Credentials) Changed() {
 	var list []*ledger.Credential
 	var budgets []*ledger.Budget
@@ -67,12 +67,12 @@ func (n *Credentials) Changed() {
 	n.all.Store(&next)
 }
 
-// purpose is what a secret is sealed for.
+// purpose returns the additional authenticated data for x's secret.
 func purpose(x *ledger.Credential) string {
 	return strings.Join([]string{"credential", x.Name, x.Origin, x.Header}, "\x00")
 }
 
-// Put enters a credential, or replaces one: calls under way go on with the old secret.
+// Put creates or replaces a credential. In-flight calls keep using the old secret.
 func (n *Credentials) Put(ctx context.Context, in api.NewCredential) (api.Credential, error) {
 	none := api.Credential{}
 	if n.ring == nil {
@@ -94,7 +94,7 @@ func (n *Credentials) Put(ctx context.Context, in api.NewCredential) (api.Creden
 		}
 		old := (*n.all.Load())[in.Name]
 		if old == nil || purpose(old.Credential) != purpose(&c.Credential) || old.CA != in.CA {
-			return none, problem.InvalidCredential("the secret is missing: only a credential whose origin, authorities and header stay keeps its own")
+			return none, problem.InvalidCredential("the secret is required, unless you update a credential without changing its origin, CA or header")
 		}
 		var err error
 		if secret, err = n.secret(old); err != nil {
@@ -109,7 +109,7 @@ func (n *Credentials) Put(ctx context.Context, in api.NewCredential) (api.Creden
 	return shown(&c.Credential), nil
 }
 
-// Remove ends a credential: no further call uses it.
+// Remove deletes a credential. New calls can no longer use it.
 func (n *Credentials) Remove(ctx context.Context, name string) error {
 	by := api.CallerOf(ctx).Name
 	if e := spec.CheckBy(by); e != nil {
@@ -134,7 +134,7 @@ func (n *Credentials) change(ctx context.Context, name string, c ledger.Command,
 
 type none struct{}
 
-// List lists the credentials by name, without their secrets.
+// List returns the credentials, sorted by name, without their secrets.
 func (n *Credentials) List(ctx context.Context) (api.CredentialList, error) {
 	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodCredentials, none{}, n.listHere)
 }
@@ -155,7 +155,7 @@ func (n *Credentials) listHere(ctx context.Context, _ none) (api.CredentialList,
 	return out, nil
 }
 
-// Get reads one credential, without its secret.
+// Get returns one credential, without its secret.
 func (n *Credentials) Get(ctx context.Context, name string) (api.Credential, error) {
 	list, err := n.List(ctx)
 	if err != nil {
@@ -177,8 +177,8 @@ func shown(x *ledger.Credential) api.Credential {
 	return v
 }
 
-// reseal seals with the first key of this node what another one has sealed, if this node
-// leads the control shard. All members have the first key by then.
+// reseal re-encrypts secrets with the current signing key. It runs only on the control shard
+// leader. All members have a key before it becomes the signing key.
 func (n *Credentials) reseal() {
 	if leader, _ := n.Leaders.Of(spec.ControlShard); leader != n.ID.RaftID {
 		return
@@ -193,16 +193,16 @@ func (n *Credentials) reseal() {
 		}
 		secret, err := old.Open(x.Sealed, purpose(x.Credential))
 		if err != nil {
-			continue // List says so
+			continue // List reports the problem
 		}
 		list = append(list, &ledger.SecretReseal{Name: x.Name, Was: sha256.Sum256(x.Sealed), Key: now, Sealed: r.Keys[0].Seal(secret, purpose(x.Credential))})
 	}
 	if len(list) > 0 {
-		n.Do(n.Ctx, spec.ControlShard, list) // what was not done is done the next time
+		n.Do(n.Ctx, spec.ControlShard, list) // failures are retried on the next tick
 	}
 }
 
-// CheckSecrets adds the doctor's line about secrets that this node can't open.
+// CheckSecrets adds a health warning for secrets that this node cannot decrypt.
 func (n *Credentials) CheckSecrets(_ context.Context, add route.AddCheck) {
 	var names []string
 	for _, x := range *n.all.Load() {
@@ -211,6 +211,6 @@ func (n *Credentials) CheckSecrets(_ context.Context, add route.AddCheck) {
 		}
 	}
 	if slices.Sort(names); len(names) > 0 {
-		add(2, "credentials", "warn", "put them again: quorate credential put; or start the nodes with the key that the cluster had, as after a restore", "the cluster key does not open %s", strings.Join(names, ", "))
+		add(2, "credentials", "warn", "store them again with quorate credential put or, after a restore, start the nodes with the original cluster key", "the cluster key cannot decrypt these credentials: %s", strings.Join(names, ", "))
 	}
 }

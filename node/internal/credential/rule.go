@@ -2,13 +2,13 @@ package credential
 
 import "strings"
 
-// rule is what may be asked of an origin: a method, and parts of a path.
+// rule permits calls that match a method and a path pattern.
 type rule struct {
-	method string // "*": any
+	method string // "*" matches any method
 	parts  []string
 }
 
-// parseRule reads "GET /repos/*/issues/**".
+// parseRule parses a rule such as "GET /repos/*/issues/**".
 func parseRule(s string) (r rule, ok bool) {
 	method, path, ok := strings.Cut(s, " ")
 	path = strings.TrimSpace(path)
@@ -25,8 +25,8 @@ func parseRule(s string) (r rule, ok bool) {
 	return r, true
 }
 
-// allows matches a path that was decoded: its parts, one by one. ** at the end is all that
-// follows, nothing included.
+// allows reports whether the rule matches a method and decoded path segments. A trailing ** matches
+// zero or more segments.
 func (r *rule) allows(method string, parts []string) bool {
 	if r.method != "*" && r.method != method {
 		return false
@@ -42,7 +42,7 @@ func (r *rule) allows(method string, parts []string) bool {
 	return len(parts) == len(r.parts)
 }
 
-// fits matches one part, where a star is any letters.
+// fits reports whether s matches pattern, in which one * matches any characters.
 func fits(pattern, s string) bool {
 	before, after, star := strings.Cut(pattern, "*")
 	if !star {

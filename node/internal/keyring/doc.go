@@ -1,11 +1,10 @@
-// Package keyring keeps a node's copy of the cluster's key, and changes it while the
-// cluster runs.
+// Package keyring stores a node's copy of the cluster key and rotates it without downtime.
 //
-// [Ring] is there before the node belongs to a cluster: it has the file, and gives
-// connections and gossip the keys that count. [Keyring] follows the control shard, which
-// says how far a new key is: all members get it, then all sign with it, then the old one
-// ends. At each moment any two members have a key in common, so no connection is refused.
+// [Ring] exists before the node joins a cluster. It persists the keys and supplies them to TLS and
+// gossip. [Keyring] follows the rotation stage recorded in the control shard: all members receive
+// the new key, then all sign with it, then the old key is retired. Any two members share a key at
+// every stage, so no connection is rejected.
 //
-// A key passes from node to node over their own connections only. The ledger has the
-// hashes of authorities.
+// Keys travel only over TLS connections between nodes. The ledger stores CA fingerprints, never
+// keys.
 package keyring

@@ -7,8 +7,7 @@ import (
 	"github.com/quorate/quorate/node/internal/secure"
 )
 
-// Ring is the cluster's secrets as this node has them. Its methods are safe for
-// concurrent use.
+// Ring holds this node's copy of the cluster secrets. Its methods are safe for concurrent use.
 type Ring struct {
 	*secure.Node
 	save   func(secure.Ring) error
@@ -28,21 +27,21 @@ func Open(save func(secure.Ring) error, r secure.Ring, n *secure.Node) *Ring {
 	return k
 }
 
-// OnGossip has told told of the keys for gossip whenever they change.
+// OnGossip registers a callback that receives the gossip keys whenever they change.
 func (k *Ring) OnGossip(told func(keys [][]byte) error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.gossip = told
 }
 
-// Now are the secrets that count.
+// Now returns the current secrets.
 func (k *Ring) Now() secure.Ring {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.mu.ring
 }
 
-// Authority is the hash by which clients know the cluster.
+// Authority returns the CA fingerprint that clients pin.
 func (k *Ring) Authority() string {
 	r := k.Now()
 	return r.Authority()
@@ -54,7 +53,7 @@ func (k *Ring) SetSeal(seal []byte) error {
 	return k.change(func(r secure.Ring) secure.Ring { return secure.Ring{Keys: r.Keys, Seal: seal} })
 }
 
-// change goes by what next makes of the secrets, once the file has it.
+// change applies next to the secrets, saves the result and then starts using it.
 func (k *Ring) change(next func(secure.Ring) secure.Ring) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -72,7 +71,8 @@ func (k *Ring) change(next func(secure.Ring) secure.Ring) error {
 	return k.gossip(r.Gossip())
 }
 
-// link has clients that know an older authority find to the present one.
+// link installs the cross-signed certificates that let clients pinned to an older CA verify the
+// current one.
 func (k *Ring) link(links [][]byte) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()

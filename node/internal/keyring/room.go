@@ -13,18 +13,18 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Keyring has this node's secrets follow the cluster's.
+// Keyring keeps this node's keys in sync with the cluster's key rotations.
 type Keyring struct {
 	*route.Router
-	Ring *Ring // nil: the cluster has no key
+	Ring *Ring // nil if the cluster has no key
 
-	told string // why this node does not follow; of the loop's own
+	told string // last logged error; used only by the follow loop
 }
 
-// followEvery is how often the control shard is asked how far a new key is.
+// followEvery is the polling interval for the rotation stage.
 const followEvery = 500 * time.Millisecond
 
-// New has r's node keep to the cluster's key.
+// New returns the Keyring of r's node and registers its RPC handlers.
 func New(r *route.Router, ring *Ring) *Keyring {
 	n := &Keyring{Router: r, Ring: ring}
 	route.Handle(n.Router, route.MethodClusterKey, n.keyHere)
@@ -32,7 +32,7 @@ func New(r *route.Router, ring *Ring) *Keyring {
 	return n
 }
 
-// Run begins to follow.
+// Run starts the loop that follows key rotations.
 func (n *Keyring) Run() {
 	if n.Ring != nil {
 		n.Loop(func() { n.Every(followEvery, n.follow) })
@@ -49,13 +49,13 @@ type keyAnswer struct {
 
 type none struct{}
 
-// authorities are those that a node takes; the first signs.
+// authorities lists the fingerprints of the CAs that a node trusts. The first one signs.
 type authorities struct {
 	List []string `json:"list"`
 }
 
-// keyHere gives another member a key. The connection between them is by TLS: who has
-// none of the keys that count has no connection.
+// keyHere returns a cluster key to another member. The TLS connection has already proved that the
+// member holds an accepted key.
 func (n *Keyring) keyHere(_ context.Context, q keyQuestion) (keyAnswer, error) {
 	if n.Ring != nil {
 		r := n.Ring.Now()
@@ -75,8 +75,8 @@ func (n *Keyring) authoritiesHere(context.Context, none) (a authorities, err err
 	return a, nil
 }
 
-// rekeys are the cluster's keys so far. A cluster that was restored, and started with another
-// key, has those of the cluster before in its ledger: they say nothing about its own.
+// rekeys returns the cluster's key rotations. A cluster restored with a different key has the
+// original cluster's rotations in its ledger; rekeys returns nil in that case.
 func (n *Keyring) rekeys() (list []ledger.Rekey) {
 	n.Registry(func(c *ledger.Control) { list = c.Rekeys() })
 	if !ours(n.Ring.Now(), list) {
@@ -85,8 +85,8 @@ func (n *Keyring) rekeys() (list []ledger.Rekey) {
 	return list
 }
 
-// bury ends a change of keys that the cluster before was in the middle of when it was backed
-// up: no new key could begin otherwise.
+// bury finishes a rotation that was in progress when the restored backup was taken. It would
+// otherwise block new rotations.
 func (n *Keyring) bury() {
 	var last ledger.Rekey
 	n.Registry(func(c *ledger.Control) {
@@ -99,7 +99,7 @@ func (n *Keyring) bury() {
 	}
 }
 
-// ours says that some change of keys is about one that the ring has.
+// ours reports whether any rotation in list involves a key in r.
 func ours(r secure.Ring, list []ledger.Rekey) bool {
 	return slices.ContainsFunc(r.Keys, func(k secure.Key) bool {
 		a := k.Authority()
@@ -107,8 +107,8 @@ func ours(r secure.Ring, list []ledger.Rekey) bool {
 	})
 }
 
-// follow brings this node to the stage of the newest key, and the cluster to the next one
-// if this node leads the control shard.
+// follow brings this node to the current stage of the latest rotation. On the control shard leader,
+// it also advances the stage once all members are ready.
 func (n *Keyring) follow() {
 	list := n.rekeys()
 	if len(list) == 0 {
@@ -118,7 +118,7 @@ func (n *Keyring) follow() {
 	if err := n.keepUp(list); err != nil {
 		if text := err.Error(); text != n.told {
 			n.told = text
-			n.Cfg.Logger.Warn("this node does not follow the change of the cluster's key yet", "layer", "L2", "error", err)
+			n.Cfg.Logger.Warn("this node has not caught up with the cluster key rotation yet", "layer", "L2", "error", err)
 		}
 		return
 	}
@@ -154,8 +154,8 @@ func (n *Keyring) keepUp(list []ledger.Rekey) error {
 	return n.Ring.change(func(r secure.Ring) secure.Ring { return following(r, next, list) })
 }
 
-// following is the ring at the stage of the newest key, next. A key that the control
-// shard does not know stays: this node may be about to begin it.
+// following returns the ring for the current stage of the rotation to next. It keeps keys unknown
+// to the control shard, because this node may be about to start a rotation to one.
 func following(r secure.Ring, next secure.Key, list []ledger.Rekey) secure.Ring {
 	last := &list[len(list)-1]
 	r = r.With(next, last.Stage > ledger.RekeySpread)
@@ -171,7 +171,7 @@ func following(r secure.Ring, next secure.Key, list []ledger.Rekey) secure.Ring 
 	return out
 }
 
-// fetch asks the other members for a key.
+// fetch requests the key with the given CA fingerprint from the other members.
 func (n *Keyring) fetch(authority string) (secure.Key, error) {
 	for _, x := range n.Others() {
 		a, err := route.CallPeer[keyQuestion, keyAnswer](n.Ctx, n.Router, x.RaftID, route.MethodClusterKey, keyQuestion{authority})
@@ -185,7 +185,7 @@ func (n *Keyring) fetch(authority string) (secure.Key, error) {
 	return secure.Key{}, problem.NoNewKey(authority)
 }
 
-// behind are the members that are not ready for the stage after the present one.
+// behind returns the members that are not ready for the next stage.
 func (n *Keyring) behind(ctx context.Context, now *ledger.Rekey) (nodes []string) {
 	ready := func(a authorities) bool {
 		for i, has := range a.List {
@@ -232,12 +232,12 @@ func (n *Keyring) Rotate(ctx context.Context, key []byte) (api.KeyRotation, erro
 	if err != nil {
 		return api.KeyRotation{}, problem.Internal(err)
 	}
-	if err := n.Ring.change(func(r secure.Ring) secure.Ring { return r.With(next, r.Keys[0].Equal(next)) }); err != nil { // before anybody asks for it
+	if err := n.Ring.change(func(r secure.Ring) secure.Ring { return r.With(next, r.Keys[0].Equal(next)) }); err != nil { // store the key before peers request it
 		return api.KeyRotation{}, problem.Internal(err)
 	}
 	a := n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.RekeyBegin{From: r.Authority(), To: next.Authority(), Old: old, Cross: cross, By: api.CallerOf(ctx).Name}})[0]
 	if a.Err != nil {
-		return api.KeyRotation{}, problem.From(a.Err) // it may have begun, and goes on then
+		return api.KeyRotation{}, problem.From(a.Err) // the rotation may have started, in which case it continues
 	}
 	if a.Outcome.Code != ledger.OK {
 		err := n.Ring.change(func(r secure.Ring) secure.Ring {
@@ -257,7 +257,7 @@ func (n *Keyring) Rotate(ctx context.Context, key []byte) (api.KeyRotation, erro
 	return n.Rotation(ctx)
 }
 
-// Rotation says how far the newest key is.
+// Rotation returns the status of the latest key rotation.
 func (n *Keyring) Rotation(ctx context.Context) (api.KeyRotation, error) {
 	if n.Ring == nil {
 		return api.KeyRotation{}, problem.NoClusterKey()
@@ -278,7 +278,7 @@ func (n *Keyring) Rotation(ctx context.Context) (api.KeyRotation, error) {
 	return out, nil
 }
 
-// Check adds the doctor's line about a key that is on its way.
+// Check adds a health warning if a key rotation is waiting for nodes.
 func (n *Keyring) Check(ctx context.Context, add route.AddCheck) {
 	if n.Ring == nil {
 		return
@@ -288,6 +288,6 @@ func (n *Keyring) Check(ctx context.Context, add route.AddCheck) {
 		return
 	}
 	if behind := n.behind(ctx, &list[len(list)-1]); len(behind) > 0 {
-		add(2, "cluster key", "warn", "start these nodes, or remove them: the old key is good until they have answered", "a new cluster key waits for %v", behind)
+		add(2, "cluster key", "warn", "start or remove these nodes; the old key stays valid until then", "the cluster key rotation is waiting for %v", behind)
 	}
 }

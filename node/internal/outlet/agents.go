@@ -14,17 +14,18 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Agents elsewhere get tasks like others. The node that leads the control shard speaks for
-// them, so another one goes on when it is lost.
+// Remote agents lease tasks like any other agent. The control shard leader acts on their behalf,
+// and the next leader takes over on failover.
 
-// ClientFor asks a host that an administrator names: at a public address, or as it is listed.
+// ClientFor returns an HTTP client for an address configured by an administrator. It can reach
+// private addresses only if the host is on the allowlist by its exact name.
 func (n *Outlets) ClientFor(address string) (*http.Client, error) {
 	if err := n.checkURL("url", address, true); err != nil {
 		return nil, err
 	}
 	u, err := url.Parse(address)
 	if err != nil {
-		return nil, problem.InvalidWebhook("the address can't be read")
+		return nil, problem.InvalidWebhook("the address is not a valid URL")
 	}
 	if _, private := n.hosts().lists(u.Hostname()); private {
 		return n.private, nil
@@ -32,13 +33,12 @@ func (n *Outlets) ClientFor(address string) (*http.Client, error) {
 	return n.public, nil
 }
 
-// AddAgent has the cluster speak for an agent elsewhere, or changes that. about is what
-// [Outlets.Work] makes of it.
+// AddAgent creates or updates a remote agent. about is stored as JSON and passed to [Outlets.Work].
 func (n *Outlets) AddAgent(ctx context.Context, id, token string, about any) error {
 	if id == "" || len(id) > spec.MaxNameBytes {
-		return problem.InvalidWebhook("the agent's ID has %d bytes, want 1 to %d", len(id), spec.MaxNameBytes)
+		return problem.InvalidWebhook("the agent ID has %d bytes; must be 1 to %d", len(id), spec.MaxNameBytes)
 	}
-	if err := n.Upgraded(ctx, "agents elsewhere"); err != nil {
+	if err := n.Upgraded(ctx, "remote agents"); err != nil {
 		return err
 	}
 	x := ledger.Outlet{Name: classAgent + id, By: api.CallerOf(ctx).Name}
@@ -50,7 +50,7 @@ func (n *Outlets) AddAgent(ctx context.Context, id, token string, about any) err
 	return n.change(ctx, id, &ledger.OutletPut{Outlet: x})
 }
 
-// DropAgent has the cluster speak no more for an agent, if it does.
+// DropAgent deletes a remote agent. It does nothing if id is not a remote agent.
 func (n *Outlets) DropAgent(ctx context.Context, id string) error {
 	for _, x := range n.all.Load().tells {
 		if x.Name == classAgent+id {
@@ -60,14 +60,14 @@ func (n *Outlets) DropAgent(ctx context.Context, id string) error {
 	return nil
 }
 
-// AgentAccess is the stored configuration of a remote agent and the means to call it.
+// AgentAccess holds a remote agent's stored configuration, HTTP client and token.
 type AgentAccess struct {
 	About  []byte
 	Client *http.Client
 	Token  string
 }
 
-// Agent returns the access to a remote agent, or nil if id is not a remote agent.
+// Agent returns the AgentAccess for id, or nil if id is not a remote agent.
 func (n *Outlets) Agent(id string) (*AgentAccess, error) {
 	all := n.all.Load().tells
 	i := slices.IndexFunc(all, func(x *ledger.Outlet) bool { return x.Name == classAgent+id })

@@ -1,11 +1,11 @@
-// Package outlet tells places outside the cluster what happens in it: webhooks of events, and
-// platforms that gave a task.
+// Package outlet delivers webhook events and A2A push notifications, and runs the workers of remote
+// agents. An outlet is any such external destination.
 //
-// Each shard's leader tells of the shard. It reads the audit records from where it was, and
-// says in the control shard how far it has come, so that the next leader goes on. Records of
-// one task come in order; others may overtake them. What fails is sent again, later and
-// later, for a day. So an event may come more than once, and then with the same ID.
+// Each shard's leader delivers that shard's events. It reads audit records from a cursor stored in
+// the control shard, so the next leader can resume. Events of one task are delivered in order;
+// events of different tasks may be reordered. Failed deliveries are retried with exponential
+// backoff for a day. Delivery is at least once, and duplicates have the same ID.
 //
-// Who is told is listed: see [Outlets.Allow]. Addresses are checked when a connection is made,
-// after the name was resolved.
+// Destination hosts are subject to an allowlist; see [Outlets.AllowHost]. IP addresses are checked
+// at connection time, after DNS resolution.
 package outlet

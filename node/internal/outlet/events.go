@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/node/internal/contain"
 )
 
-// webhook is what the ledger keeps of one.
+// webhook is a webhook's configuration as stored in the ledger.
 type webhook struct {
 	URL     string   `json:"url"`
 	Events  []string `json:"events,omitempty"`
@@ -22,7 +22,7 @@ type webhook struct {
 	Action  string   `json:"action,omitempty"`
 	Target  string   `json:"target,omitempty"`
 	AgentID string   `json:"agent_id,omitempty"`
-	Listed  bool     `json:"listed,omitempty"` // by an administrator: see letter
+	Listed  bool     `json:"listed,omitempty"` // configured by an administrator; see letter.listed
 }
 
 func (h *webhook) wants(fleet string, r *api.Record) bool {
@@ -32,13 +32,13 @@ func (h *webhook) wants(fleet string, r *api.Record) bool {
 }
 
 const (
-	batchEvents  = 64      // that are under way at once, at most
-	batchRecords = 1 << 14 // that are looked at for them
+	batchEvents  = 64      // maximum events in flight
+	batchRecords = 1 << 14 // maximum records scanned per batch
 	noteEvery    = time.Minute
-	unreadTries  = 6 // after which records that can't be read are passed over: a minute
+	unreadTries  = 6 // failed reads (about a minute) before records are skipped
 )
 
-// batch is what comes next: events, and where the records after them are.
+// batch holds the next events to deliver and the cursor after them.
 type batch struct {
 	events []api.Record
 	to     audit.Place
@@ -57,11 +57,11 @@ func (n *Outlets) next(ctx context.Context, h *webhook, fleet string, shard uint
 	return b, err
 }
 
-// tellEvents sends what a webhook wants of a shard's records.
+// tellEvents delivers a shard's matching audit records to a webhook.
 func (n *Outlets) tellEvents(ctx context.Context, x *ledger.Outlet, shard uint32) {
 	h := new(webhook)
 	if json.Unmarshal(x.About, h) != nil {
-		return // of a later release
+		return // written by a newer release
 	}
 	s, ok := n.sentOf(x.Name, shard)
 	noted, unread := time.Now(), uint64(0)
@@ -70,10 +70,10 @@ func (n *Outlets) tellEvents(ctx context.Context, x *ledger.Outlet, shard uint32
 		b, err := n.next(ctx, h, x.Fleet, shard, audit.Place{Seq: s.Seq, Offset: s.Offset, Hash: s.Hash})
 		if err != nil {
 			if unread++; ctx.Err() == nil {
-				n.Cfg.Logger.Warn("a webhook is not told: records can't be read", "layer", "L2", "webhook", x.Name, "shard", shard, "error", err)
+				n.Cfg.Logger.Warn("webhook delivery is stalled: cannot read audit records", "layer", "L2", "webhook", x.Name, "shard", shard, "error", err)
 				sleep(ctx, pauseAfter(unread))
 			}
-			if unread == unreadTries { // after a restore, say, the journal is another one: it goes on with what comes
+			if unread == unreadTries { // the journal may have been replaced by a restore; skip to its end
 				end := n.audit.End(shard)
 				s.Seq, s.Offset, s.Hash, unread = end.Seq, end.Offset, end.Hash, 0
 			}
@@ -89,7 +89,7 @@ func (n *Outlets) tellEvents(ctx context.Context, x *ledger.Outlet, shard uint32
 			ok, noted = n.note(ctx, x.Name, s), time.Now()
 		}
 		if b.seen == 0 {
-			look := time.NewTimer(lookEvery) // for records without an event, such as refusals
+			look := time.NewTimer(lookEvery) // some records, such as rejections, do not signal Applied
 			select {
 			case <-wake:
 			case <-look.C:
@@ -100,8 +100,8 @@ func (n *Outlets) tellEvents(ctx context.Context, x *ledger.Outlet, shard uint32
 	}
 }
 
-// deliver sends events until each is taken or given up: those of one task in order, others
-// beside them. false: ctx has ended.
+// deliver sends events until each is accepted or dropped. Events of one task are sent in order, and
+// different tasks concurrently. It returns false if ctx is done.
 func (n *Outlets) deliver(ctx context.Context, x *ledger.Outlet, h *webhook, events []api.Record, s *ledger.Sent) bool {
 	var order []string
 	of := map[string][]api.Record{}
@@ -111,7 +111,7 @@ func (n *Outlets) deliver(ctx context.Context, x *ledger.Outlet, h *webhook, eve
 		}
 		of[r.TaskID] = append(of[r.TaskID], r)
 	}
-	var mu sync.Mutex // of s
+	var mu sync.Mutex // guards s
 	var wg contain.Group
 	for _, id := range order {
 		wg.Go(func() {
@@ -124,11 +124,11 @@ func (n *Outlets) deliver(ctx context.Context, x *ledger.Outlet, h *webhook, eve
 	return ctx.Err() == nil
 }
 
-// insist sends one event until it is taken or given up. The first that fails is told of in
-// s, so that another leader goes on counting.
+// insist retries one event until it is accepted or dropped. It persists the failure state in s, so
+// that the next leader can continue from it.
 func (n *Outlets) insist(ctx context.Context, x *ledger.Outlet, h *webhook, r *api.Record, s *ledger.Sent, mu *sync.Mutex) {
 	own := ledger.Sent{}
-	if mu.Lock(); s.Tries > 0 { // of the leader before, or of another event: the address is down
+	if mu.Lock(); s.Tries > 0 { // the destination already failed, for the previous leader or another event
 		own.Tries, own.Millis = 1, s.Millis
 	}
 	mu.Unlock()
@@ -151,7 +151,7 @@ func (n *Outlets) insist(ctx context.Context, x *ledger.Outlet, h *webhook, r *a
 			mu.Lock()
 			s.Lost++
 			mu.Unlock()
-			n.Cfg.Logger.Warn("an event is given up", "layer", "L2", "webhook", x.Name, "shard", r.Shard, "seq", r.Seq, "error", err)
+			n.Cfg.Logger.Warn("dropping webhook event after failed deliveries", "layer", "L2", "webhook", x.Name, "shard", r.Shard, "seq", r.Seq, "error", err)
 			return
 		}
 		sleep(ctx, pauseAfter(own.Tries))
@@ -170,7 +170,7 @@ func (n *Outlets) sendEvent(ctx context.Context, x *ledger.Outlet, h *webhook, r
 	name := x.Name[len(classWebhook):]
 	b, err := json.Marshal(api.WebhookEvent{ID: id, Webhook: name, Record: *r})
 	if err != nil {
-		return errors.New("the event can't be written")
+		return errors.New("cannot encode the event")
 	}
 	return n.post(ctx, &letter{url: h.URL, id: id, secret: secret, body: b, listed: h.Listed})
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/node/internal/lineage"
 )
 
-// Receivers deduplicate by ID, so an ID stays the same when a delivery is repeated and
-// never names two events, not even across a restore.
+// Receivers deduplicate by ID. An ID is therefore stable across retries and never identifies two
+// events, even across a restore.
 
 // restores returns the cluster's restore history.
 func (n *Outlets) restores() (h lineage.History, err error) {
@@ -34,8 +34,8 @@ func (n *Outlets) eventID(r *api.Record) (string, error) {
 	return fmt.Sprintf("%d-%d%s", r.Shard, r.Seq, h.Suffix(r.Shard, r.Index)), err
 }
 
-// pushID names the notification after s. The count tells apart two visits of a task to
-// the same status.
+// pushID returns the ID of the notification that follows s. The sequence number distinguishes two
+// visits of a task to the same status.
 func (n *Outlets) pushID(task, mark string, s *ledger.Sent) (string, error) {
 	h, err := n.restores()
 	id := task + "-" + mark

@@ -25,15 +25,15 @@ import (
 
 const (
 	postTimeout = 15 * time.Second
-	maxAnswer   = 4 << 10 // bytes of an answer that are read: none counts
+	maxAnswer   = 4 << 10 // response bytes read and discarded
 	keepIdle    = 30 * time.Second
 	perHost     = 32 // connections
 )
 
-// secretPrefix begins secrets that are base64, as Standard Webhooks has it.
+// secretPrefix marks a base64-encoded secret, as defined by Standard Webhooks.
 const secretPrefix = "whsec_"
 
-// sign is a body's signature: of its ID, the time in Unix seconds and the body.
+// sign returns the Standard Webhooks signature over the ID, the time in Unix seconds and the body.
 func sign(secret, id string, at int64, body []byte) string {
 	key := []byte(secret)
 	if s, ok := strings.CutPrefix(secret, secretPrefix); ok {
@@ -47,10 +47,11 @@ func sign(secret, id string, at int64, body []byte) string {
 	return "v1," + base64.StdEncoding.EncodeToString(h.Sum(nil))
 }
 
-// hosts are those that may be told.
+// hosts is the allowlist of destination hosts.
 type hosts map[string]bool
 
-// lists says whether a host may be told, and whether at a private address, too.
+// lists reports whether host is on the allowlist, and whether it may have a private address. Only
+// an exact match permits private addresses.
 func (h hosts) lists(host string) (may, private bool) {
 	host = strings.ToLower(strings.TrimSuffix(host, "."))
 	if h[host] {
@@ -67,7 +68,7 @@ func (h hosts) lists(host string) (may, private bool) {
 	}
 }
 
-// reserved are addresses beside the private ones that no public service has.
+// reserved lists the non-public networks other than the private ranges.
 var reserved = func() (list []netip.Prefix) {
 	for _, s := range []string{"0.0.0.0/8", "100.64.0.0/10", "192.0.0.0/24", "192.0.2.0/24", "198.18.0.0/15", "198.51.100.0/24", "203.0.113.0/24", "240.0.0.0/4",
 		"64:ff9b::/96", "64:ff9b:1::/48", "100::/64", "2001::/23", "2001:db8::/32", "2002::/16", "fec0::/10"} {
@@ -76,7 +77,7 @@ var reserved = func() (list []netip.Prefix) {
 	return list
 }()
 
-// public says that an address is one of the Internet's.
+// public reports whether ip is a public Internet address.
 func public(ip netip.Addr) bool {
 	ip = ip.Unmap()
 	if !ip.IsGlobalUnicast() || ip.IsPrivate() {
@@ -90,10 +91,11 @@ func public(ip netip.Addr) bool {
 	return true
 }
 
-// errPrivate is why a name that leads to a private address is not followed.
-var errPrivate = errors.New("the host has a private address, and is not listed by its name: quorate webhook allow HOST")
+// errPrivate is returned when a host resolves to a private address that it may not use.
+var errPrivate = errors.New("the host has a private address and is not on the allowlist by its exact name; run quorate webhook allow HOST")
 
-// checked refuses connections to private addresses: it is asked after the name was resolved.
+// checked is a dialer Control function that rejects non-public addresses. It runs after DNS
+// resolution.
 func checked(_, address string, _ syscall.RawConn) error {
 	a, err := netip.ParseAddrPort(address)
 	if err != nil || !public(a.Addr()) {
@@ -102,8 +104,8 @@ func checked(_, address string, _ syscall.RawConn) error {
 	return nil
 }
 
-// newClient follows no redirect and no proxy. Who may go to private addresses has a client
-// apart, for connections are kept.
+// newClient returns a client that follows no redirects and uses no proxy. Private destinations get
+// a separate client because connections are pooled.
 func newClient(private bool, dial testhook.Dial) *http.Client {
 	d := &net.Dialer{Timeout: 5 * time.Second, Control: checked}
 	if private {
@@ -114,35 +116,36 @@ func newClient(private bool, dial testhook.Dial) *http.Client {
 			TLSHandshakeTimeout: 5 * time.Second, MaxResponseHeaderBytes: 32 << 10, ForceAttemptHTTP2: true}}
 }
 
-// letter is what is sent.
+// letter is one outgoing HTTP notification.
 type letter struct {
 	url    string
 	id     string
-	secret string // signs it; empty: nothing does
+	secret string // signing secret; empty means unsigned
 	header http.Header
 	body   []byte
-	listed bool // its host needs no entry, for an administrator named it: a public address will do
+	listed bool // configured by an administrator, so a public host needs no allowlist entry
 }
 
-// statusError is an answer that is no success.
+// statusError is a non-2xx response status.
 type statusError int
 
 func (e statusError) Error() string { return fmt.Sprintf("HTTP status %d", int(e)) }
 
-// refuses says that the address will never take this letter, though it takes others.
+// refuses reports whether the status rejects this particular request, rather than indicating an
+// outage.
 func (e statusError) refuses() bool {
 	return e == http.StatusBadRequest || e == http.StatusRequestEntityTooLarge || e == http.StatusUnsupportedMediaType || e == http.StatusUnprocessableEntity
 }
 
-// post sends a letter once.
+// post makes one delivery attempt.
 func (n *Outlets) post(ctx context.Context, l *letter) error {
 	u, err := url.Parse(l.url)
 	if err != nil {
-		return errors.New("the address can't be read")
+		return errors.New("the address is not a valid URL")
 	}
 	may, private := n.hosts().lists(u.Hostname())
 	if !may && !l.listed {
-		return errors.New("the host is not listed: quorate webhook allow " + u.Hostname())
+		return errors.New("the host is not on the allowlist; run quorate webhook allow " + u.Hostname())
 	}
 	client := n.public
 	if private {
@@ -150,7 +153,7 @@ func (n *Outlets) post(ctx context.Context, l *letter) error {
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, l.url, bytes.NewReader(l.body))
 	if err != nil {
-		return errors.New("the address can't be asked")
+		return errors.New("cannot build an HTTP request for the address")
 	}
 	for name, v := range l.header {
 		r.Header[name] = v
@@ -166,23 +169,23 @@ func (n *Outlets) post(ctx context.Context, l *letter) error {
 	a, err := client.Do(r)
 	if err != nil {
 		if e := new(url.Error); errors.As(err, &e) {
-			err = e.Err // without the address, which may have a secret in it
+			err = e.Err // omit the URL, which may contain a secret
 		}
 		return err
 	}
 	defer a.Body.Close()
-	_, _ = io.CopyN(io.Discard, a.Body, maxAnswer) // so that the connection can be used again
+	_, _ = io.CopyN(io.Discard, a.Body, maxAnswer) // drain so that the connection can be reused
 	if a.StatusCode < 200 || a.StatusCode > 299 {
 		return statusError(a.StatusCode)
 	}
 	return nil
 }
 
-// checkURL says whether an address may be told.
+// checkURL returns an error if text is not a valid, permitted destination URL.
 func (n *Outlets) checkURL(field, text string, listed bool) error {
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.Fragment != "" || u.User != nil || len(text) > maxURLBytes {
-		return problem.InvalidWebhook("%s is no https:// address of at most %d bytes, without a name and password in it", field, maxURLBytes)
+		return problem.InvalidWebhook("%s must be an https:// URL of at most %d bytes, without a user name, password or fragment", field, maxURLBytes)
 	}
 	host := u.Hostname()
 	may, private := n.hosts().lists(host)
@@ -192,12 +195,12 @@ func (n *Outlets) checkURL(field, text string, listed bool) error {
 		!may && !listed:
 		return problem.HostNotListed(host)
 	case u.Scheme == "http" && !private:
-		return problem.InvalidWebhook("%s: http:// shows the events to the network: want https://, or a host that is listed", field)
+		return problem.InvalidWebhook("%s: http:// would send events unencrypted; use https://, or add the host to the allowlist", field)
 	}
 	return nil
 }
 
-// The pauses before something is sent again, and the end.
+// Retry backoff and limits.
 const (
 	firstPause   = time.Second
 	longestPause = 5 * time.Minute
@@ -205,12 +208,12 @@ const (
 	refusedTries = 5
 )
 
-// pauseAfter is how long to wait after so many tries.
+// pauseAfter returns the backoff after the given number of failed tries.
 func pauseAfter(tries uint64) time.Duration {
 	return min(firstPause<<min(tries-1, 10), longestPause)
 }
 
-// over says that what began at since is sent no more, after so many tries.
+// over reports whether to give up on a delivery that started at since and has just failed with err.
 func over(since, now int64, tries uint64, err error) bool {
 	status := statusError(0)
 	return now-since >= giveUpAfter.Milliseconds() || errors.Is(err, contain.ErrPanic) || errors.As(err, &status) && status.refuses() && tries >= refusedTries

@@ -14,7 +14,8 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// push is what the ledger keeps of one; its token and credentials are sealed.
+// push is a push subscription as stored in the ledger. Its token and credentials are stored
+// separately, as the outlet's secret.
 type push struct {
 	TaskID string `json:"task_id"`
 	URL    string `json:"url"`
@@ -27,23 +28,23 @@ type pushSecret struct {
 }
 
 const (
-	maxPushes     = 16 // of a task
+	maxPushes     = 16 // per task
 	maxPushSecret = 4 << 10
 )
 
 func pushName(task, id string) string { return classPush + task + "/" + id }
 
-// SetPush has a platform told of a task: how it is now, and each change. Without a task, it
-// only says whether that could be.
+// SetPush creates or replaces an A2A push subscription, which receives the task's current status
+// and every change. If p has no task ID, SetPush only validates it.
 func (n *Outlets) SetPush(ctx context.Context, p api.Push) (api.Push, error) {
 	if p.ID == "" {
 		p.ID = "default"
 	}
 	switch {
 	case len(p.ID) > maxNameBytes || strings.Trim(p.ID, nameLetters) != "":
-		return p, problem.InvalidWebhook("id %.80q: want 1 to %d letters, digits, dots, - or _", p.ID, maxNameBytes)
+		return p, problem.InvalidWebhook("id %.80q must be 1 to %d letters, digits, dots, hyphens or underscores", p.ID, maxNameBytes)
 	case len(p.Token)+len(p.Credentials) > maxPushSecret || len(p.Scheme) > maxNameBytes || strings.ContainsFunc(p.Token+p.Credentials+p.Scheme, func(c rune) bool { return c < ' ' || c > '~' }):
-		return p, problem.InvalidWebhook("token and authentication have more than %d bytes, or other letters than headers", maxPushSecret)
+		return p, problem.InvalidWebhook("token and authentication must be printable ASCII, at most %d bytes in total", maxPushSecret)
 	}
 	if err := n.checkURL("url", p.URL, false); err != nil {
 		return p, err
@@ -54,7 +55,7 @@ func (n *Outlets) SetPush(ctx context.Context, p api.Push) (api.Push, error) {
 	if list, err := n.Pushes(ctx, p.TaskID); err != nil {
 		return p, err
 	} else if len(list) >= maxPushes {
-		return p, problem.InvalidWebhook("the task has %d push notifications, the most there may be", len(list))
+		return p, problem.InvalidWebhook("the task already has the maximum of %d push subscriptions", len(list))
 	}
 	x := ledger.Outlet{Name: pushName(p.TaskID, p.ID), By: api.CallerOf(ctx).Name}
 	var err error
@@ -71,7 +72,7 @@ func (n *Outlets) SetPush(ctx context.Context, p api.Push) (api.Push, error) {
 	return p, n.change(ctx, p.ID, &ledger.OutletPut{Outlet: x})
 }
 
-// Pushes lists who is told of a task.
+// Pushes returns a task's push subscriptions.
 func (n *Outlets) Pushes(ctx context.Context, task string) ([]api.Push, error) {
 	if err := n.CaughtUp(ctx, spec.ControlShard); err != nil {
 		return nil, problem.From(err)
@@ -82,7 +83,7 @@ func (n *Outlets) Pushes(ctx context.Context, task string) ([]api.Push, error) {
 			if id, ok := strings.CutPrefix(x.Name, pushName(task, "")); ok {
 				p, _, _ := n.pushOf(x)
 				p.ID = id
-				if by := api.CallerOf(ctx); by.Proven() && by.Name != x.By { // what was agreed is between two
+				if by := api.CallerOf(ctx); by.Proven() && by.Name != x.By { // only the creator may see the token and the URL query
 					p.Token = ""
 					p.URL, _, _ = strings.Cut(p.URL, "?")
 				}
@@ -107,16 +108,16 @@ func (n *Outlets) pushOf(x *ledger.Outlet) (p api.Push, secret pushSecret, err e
 	return api.Push{TaskID: about.TaskID, URL: about.URL, Scheme: about.Scheme, Token: secret.Token}, secret, err
 }
 
-// RemovePush ends one; true: it was there.
+// RemovePush deletes an A2A push subscription.
 func (n *Outlets) RemovePush(ctx context.Context, task, id string) error {
 	err := n.change(ctx, "push notification "+id, &ledger.OutletRemove{Name: pushName(task, id), By: api.CallerOf(ctx).Name})
 	if e := problem.FromOrNil(err); e != nil && e.Status == http.StatusNotFound {
-		return nil // who repeats it hears the same
+		return nil // deletion is idempotent
 	}
 	return err
 }
 
-// tellPlatform sends how a task is, and each change, to its end.
+// tellPlatform delivers a task's current status and every change until the task finishes.
 func (n *Outlets) tellPlatform(ctx context.Context, x *ledger.Outlet, shard uint32) {
 	p, secret, err := n.pushOf(x)
 	s, ok := n.sentOf(x.Name, shard)
@@ -166,7 +167,8 @@ func (n *Outlets) tellPlatform(ctx context.Context, x *ledger.Outlet, shard uint
 	}
 }
 
-// tellOnce sends a letter until it is taken or given up; false: ctx has ended.
+// tellOnce retries one notification until it is accepted or dropped. It returns false if ctx is
+// done or the subscription was deleted.
 func (n *Outlets) tellOnce(ctx context.Context, name string, l *letter, s *ledger.Sent) bool {
 	for ctx.Err() == nil {
 		err := contain.Call(n.Cfg.Logger, "push notification", func() error { return n.post(ctx, l) })
@@ -187,6 +189,6 @@ func (n *Outlets) tellOnce(ctx context.Context, name string, l *letter, s *ledge
 
 func (n *Outlets) endPush(ctx context.Context, name string) {
 	if ctx.Err() == nil {
-		n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.OutletRemove{Name: name, By: n.ID.NodeID}}) // else a later worker does it
+		n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.OutletRemove{Name: name, By: n.ID.NodeID}}) // on failure, a later worker removes it
 	}
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/quorate/quorate/node/internal/tasks"
 )
 
-// Classes of outlets, as their names begin.
+// Name prefixes of the kinds of outlet.
 const (
 	classWebhook = "webhook/"
 	classPush    = "push/"
@@ -27,28 +27,28 @@ const (
 	classAgent   = "agent/"
 )
 
-// Outlets knows whom the cluster tells.
+// Outlets manages webhooks, push subscriptions, remote agents and the host allowlist.
 type Outlets struct {
 	*route.Router
 	audit *audit.Audit
 	tasks *tasks.Tasks
-	ring  *keyring.Ring // nil: the cluster has no key
+	ring  *keyring.Ring // nil if the cluster has no key
 
 	all     atomic.Pointer[known]
 	changed chan struct{} // capacity 1
 	public  *http.Client
 	private *http.Client
 
-	// Notify says what a platform is told of a task: which state it is, and the letter; ended:
-	// it is the last one.
+	// Notify renders the push notification for a task. mark identifies the status, and ended
+	// reports whether this is the final notification.
 	Notify func(t *api.Task) (mark string, body []byte, ended bool)
-	// Work has an agent elsewhere do tasks until ctx ends.
+	// Work runs tasks on a remote agent until ctx is done.
 	Work func(ctx context.Context, id string, about []byte, client *http.Client, secret string) error
 }
 
-// known is what this node's replica says; it is replaced, never changed.
+// known is an immutable snapshot of the outlets in the local replica.
 type known struct {
-	tells []*ledger.Outlet // webhooks and pushes
+	tells []*ledger.Outlet // webhooks, push subscriptions and remote agents
 	hosts hosts
 }
 
@@ -59,7 +59,7 @@ const (
 	placeTimeout = 5 * time.Second
 )
 
-// New tells of what a and t know.
+// New returns the outlet service of r's node. It reads events from a and task status from t.
 func New(r *route.Router, a *audit.Audit, t *tasks.Tasks, ring *keyring.Ring) *Outlets {
 	n := &Outlets{Router: r, audit: a, tasks: t, ring: ring, changed: make(chan struct{}, 1), public: newClient(false, r.Cfg.Dial), private: newClient(true, r.Cfg.Dial)}
 	n.all.Store(&known{})
@@ -69,8 +69,8 @@ func New(r *route.Router, a *audit.Audit, t *tasks.Tasks, ring *keyring.Ring) *O
 
 func (n *Outlets) hosts() hosts { return n.all.Load().hosts }
 
-// Changed takes what the control shard's replica says. Its machine calls it after each
-// change.
+// Changed reloads the outlets from the local control shard replica. The state machine calls it
+// after each change.
 func (n *Outlets) Changed() {
 	k := &known{hosts: hosts{}}
 	n.Control.View(func(c *ledger.Control) {
@@ -89,7 +89,7 @@ func (n *Outlets) Changed() {
 	}
 }
 
-// Run tells, in the shards led here.
+// Run starts delivery for the shards that this node leads.
 func (n *Outlets) Run() {
 	n.Loop(n.tellLoop)
 	if n.ring != nil {
@@ -97,24 +97,24 @@ func (n *Outlets) Run() {
 	}
 }
 
-// job is what is told of one shard to one outlet.
+// job identifies the delivery of one shard's events to one outlet.
 type job struct {
 	name  string
 	shard uint32
 }
 
 type worker struct {
-	*ledger.Outlet // as it was when the worker began
+	*ledger.Outlet // configuration when the worker started
 	stop           context.CancelFunc
 	done           atomic.Bool
 }
 
-// same says that an outlet is told the same, in the same way.
+// same reports whether two outlets have the same configuration.
 func same(a, b *ledger.Outlet) bool {
 	return a == b || a.Fleet == b.Fleet && a.Key == b.Key && bytes.Equal(a.About, b.About) && bytes.Equal(a.Sealed, b.Sealed)
 }
 
-// tellLoop owns the workers: one for each shard led here and each outlet that is told of it.
+// tellLoop runs one worker for each pair of outlet and shard led by this node.
 func (n *Outlets) tellLoop() {
 	workers := map[job]*worker{}
 	owner, stopAll := context.WithCancel(n.Ctx)
@@ -122,9 +122,9 @@ func (n *Outlets) tellLoop() {
 	t := n.Ticker(lookEvery)
 	defer t.Stop()
 	for {
-		look := t.C // for who leads
+		look := t.C // poll for leadership changes
 		if len(n.all.Load().tells)+len(workers) == 0 {
-			look = nil // an idle node is not woken
+			look = nil // avoid waking an idle node
 		}
 		select {
 		case <-n.Ctx.Done():
@@ -163,7 +163,7 @@ func (n *Outlets) tellLoop() {
 
 func (n *Outlets) shardsOf(x *ledger.Outlet) []uint32 {
 	if strings.HasPrefix(x.Name, classAgent) {
-		return []uint32{spec.ControlShard} // one node speaks for it
+		return []uint32{spec.ControlShard} // exactly one node acts for a remote agent
 	}
 	if strings.HasPrefix(x.Name, classPush) {
 		if p := new(push); json.Unmarshal(x.About, p) == nil {
@@ -176,9 +176,9 @@ func (n *Outlets) shardsOf(x *ledger.Outlet) []uint32 {
 	return n.Store.Shards()
 }
 
-// tell tells one outlet of one shard until ctx ends, or there is nothing more to tell.
+// tell runs the worker for one outlet and shard until ctx is done or the work is finished.
 func (n *Outlets) tell(ctx context.Context, x *ledger.Outlet, shard uint32) {
-	if err := n.CaughtUp(ctx, spec.ControlShard); err != nil { // how far the leader before came
+	if err := n.CaughtUp(ctx, spec.ControlShard); err != nil { // to see the previous leader's cursor
 		return
 	}
 	switch class, _, _ := strings.Cut(x.Name, "/"); class + "/" {
@@ -191,7 +191,7 @@ func (n *Outlets) tell(ctx context.Context, x *ledger.Outlet, shard uint32) {
 	}
 }
 
-// sentOf is how far an outlet has come with a shard.
+// sentOf returns an outlet's delivery cursor for a shard.
 func (n *Outlets) sentOf(name string, shard uint32) (s ledger.Sent, known bool) {
 	s.Shard = shard
 	n.Control.View(func(c *ledger.Control) {
@@ -208,8 +208,8 @@ func (n *Outlets) sentOf(name string, shard uint32) (s ledger.Sent, known bool) 
 	return s, known
 }
 
-// note says in the control shard how far an outlet has come. false: the outlet is gone, or
-// this node can't say so.
+// note saves an outlet's delivery cursor in the control shard. It returns false if the outlet was
+// deleted or ctx is done.
 func (n *Outlets) note(ctx context.Context, name string, s ledger.Sent) bool {
 	for pause := lookEvery; ctx.Err() == nil; pause = min(2*pause, time.Minute) {
 		a := n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.OutletSent{Name: name, Sent: s}})[0]
@@ -230,7 +230,7 @@ func sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// failed counts a failed try in s.
+// failed records a failed delivery in s.
 func (n *Outlets) failed(s *ledger.Sent, err error) {
 	if s.Tries++; s.Tries == 1 {
 		s.Millis = n.LedgerMillis()
@@ -245,7 +245,7 @@ func short(err error) string {
 
 const maxWhy = 200 // bytes
 
-// placeHere is where the records of a shard end on its leader.
+// placeHere returns the end of a shard's audit log. It must run on the shard's leader.
 func (n *Outlets) placeHere(ctx context.Context, q route.ShardQuestion) (audit.Place, error) {
 	if leader, _ := n.Leaders.Of(q.Shard); leader != n.ID.RaftID {
 		return audit.Place{}, problem.ErrNotLeader
@@ -256,7 +256,7 @@ func (n *Outlets) placeHere(ctx context.Context, q route.ShardQuestion) (audit.P
 	return n.audit.End(q.Shard), nil
 }
 
-// places are where all records end now.
+// places returns the current end of every shard's audit log.
 func (n *Outlets) places(ctx context.Context) (list []ledger.Sent, err error) {
 	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
 	defer cancel()
@@ -270,7 +270,7 @@ func (n *Outlets) places(ctx context.Context) (list []ledger.Sent, err error) {
 	return list, nil
 }
 
-// change runs a command about an outlet.
+// change proposes an outlet command.
 func (n *Outlets) change(ctx context.Context, name string, c ledger.Command) error {
 	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
 	switch {
@@ -282,8 +282,8 @@ func (n *Outlets) change(ctx context.Context, name string, c ledger.Command) err
 	return problem.RefusedOutlet(name, a.Outcome)
 }
 
-// remove takes away an outlet that was there a moment ago. The command is repeated when its
-// answer was lost, and finds it gone then.
+// remove deletes an outlet that the caller has just looked up. NotFound counts as success, because
+// the command is retried if its response is lost.
 func (n *Outlets) remove(ctx context.Context, x *ledger.Outlet) error {
 	a := n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.OutletRemove{Name: x.Name, By: api.CallerOf(ctx).Name}})[0]
 	switch {

@@ -10,7 +10,7 @@ import (
 
 func purpose(name string) string { return "outlet\x00" + name }
 
-// seal has an outlet keep a secret: sealed, if the cluster has a key.
+// seal stores secret in x, encrypted if the cluster has a key.
 func (n *Outlets) seal(x *ledger.Outlet, secret string) {
 	if x.Sealed = []byte(secret); secret == "" || n.ring == nil {
 		return
@@ -34,8 +34,8 @@ func (n *Outlets) open(x *ledger.Outlet) (string, error) {
 	return "", problem.SecretSealed(x.Name)
 }
 
-// reseal seals with the first key of this node what another one has sealed, or none, if this
-// node leads the control shard. All members have the first key by then.
+// reseal encrypts plaintext secrets, and those under an old key, with the current signing key. It
+// runs only on the control shard leader. All members have a key before it becomes the signing key.
 func (n *Outlets) reseal() {
 	if leader, _ := n.Leaders.Of(spec.ControlShard); leader != n.ID.RaftID {
 		return
@@ -48,7 +48,7 @@ func (n *Outlets) reseal() {
 		}
 		secret, err := n.open(x)
 		if err != nil {
-			continue // the doctor says so
+			continue // reported by `quorate doctor`
 		}
 		n.Propose(spec.ControlShard, []ledger.Command{&ledger.SecretReseal{Name: x.Name, Was: sha256.Sum256(x.Sealed), Key: first, Sealed: r.Keys[0].Seal([]byte(secret), purpose(x.Name))}})
 	}

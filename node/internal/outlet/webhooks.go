@@ -17,7 +17,7 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Limits of a webhook.
+// Webhook limits.
 const (
 	maxWebhooks    = 64
 	maxNameBytes   = 64
@@ -25,26 +25,26 @@ const (
 	maxFilter      = 64
 )
 
-// nameLetters are those of a name: it stands in a path.
+// nameLetters are the characters allowed in a name, which appears in URL paths.
 const nameLetters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_."
 
 func (n *Outlets) check(in *api.NewWebhook, fleet string) error {
 	switch {
 	case in.Name == "" || len(in.Name) > maxNameBytes || strings.Trim(in.Name, nameLetters) != "" || strings.Trim(in.Name, ".") == "":
-		return problem.InvalidWebhook("name %.80q: want 1 to %d letters, digits, dots, - or _", in.Name, maxNameBytes)
+		return problem.InvalidWebhook("name %.80q must be 1 to %d letters, digits, dots, hyphens or underscores", in.Name, maxNameBytes)
 	case max(len(in.Events), len(in.States)) > maxFilter:
-		return problem.InvalidWebhook("more than %d events or states", maxFilter)
+		return problem.InvalidWebhook("events and states are limited to %d entries each", maxFilter)
 	case len(in.Secret) > maxSecretBytes || in.Secret != "" && len(in.Secret) < 16:
-		return problem.InvalidWebhook("the secret has %d bytes, want 16 to %d", len(in.Secret), maxSecretBytes)
+		return problem.InvalidWebhook("the secret has %d bytes; must be 16 to %d", len(in.Secret), maxSecretBytes)
 	}
 	if s, ok := strings.CutPrefix(in.Secret, secretPrefix); ok {
 		if _, err := base64.StdEncoding.DecodeString(s); err != nil {
-			return problem.InvalidWebhook("the secret begins with %s, and no base64 follows", secretPrefix)
+			return problem.InvalidWebhook("a secret that starts with %s must continue with valid base64", secretPrefix)
 		}
 	}
 	for _, e := range in.Events {
 		if !ledger.KnownVerb(e) {
-			return problem.InvalidWebhook("there are no events %.80q: want a verb as quorate ledger log shows them, for example complete", e)
+			return problem.InvalidWebhook("unknown event %.80q; use a verb shown by quorate ledger log, for example complete", e)
 		}
 	}
 	for i, s := range in.States {
@@ -65,8 +65,8 @@ func (n *Outlets) check(in *api.NewWebhook, fleet string) error {
 	return n.checkURL("url", in.URL, fleet == "")
 }
 
-// PutWebhook has events sent to an address, from now on. One of the same name is changed, and
-// goes on where it is.
+// PutWebhook creates a webhook, which receives events from now on. Updating an existing webhook
+// keeps its delivery cursor.
 func (n *Outlets) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhook, error) {
 	none := api.Webhook{}
 	fleet := api.CallerOf(ctx).Fleet
@@ -82,10 +82,10 @@ func (n *Outlets) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhoo
 	x := ledger.Outlet{Name: classWebhook + in.Name, Fleet: in.FleetID, By: in.By}
 	old, many := n.webhookOf(x.Name)
 	if old != nil && fleet != "" && old.Fleet != fleet {
-		return none, problem.InvalidWebhook("another fleet has a webhook of the name %s", in.Name)
+		return none, problem.InvalidWebhook("the webhook name %s is in use by another fleet", in.Name)
 	}
 	if old == nil && many >= maxWebhooks {
-		return none, problem.InvalidWebhook("there are %d webhooks, the most there may be: remove one", many)
+		return none, problem.InvalidWebhook("the cluster already has the maximum of %d webhooks; remove one first", many)
 	}
 	secret, err := in.Secret, error(nil)
 	switch {
@@ -99,7 +99,7 @@ func (n *Outlets) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhoo
 		secret = secretPrefix + base64.StdEncoding.EncodeToString(b)
 		in.Secret = secret
 	default:
-		in.Secret = "" // who gave it knows it
+		in.Secret = "" // do not echo a secret that the caller supplied
 	}
 	if old == nil {
 		if x.Sent, err = n.places(ctx); err != nil {
@@ -119,7 +119,7 @@ func (n *Outlets) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhoo
 	return out, nil
 }
 
-// webhookOf finds a webhook, and counts all.
+// webhookOf returns the named webhook, if any, and the total number of webhooks.
 func (n *Outlets) webhookOf(name string) (found *ledger.Outlet, many int) {
 	n.Control.View(func(c *ledger.Control) {
 		for _, x := range c.Outlets() {
@@ -136,7 +136,7 @@ func (n *Outlets) webhookOf(name string) (found *ledger.Outlet, many int) {
 
 func shown(x *ledger.Outlet) api.Webhook {
 	h := new(webhook)
-	_ = json.Unmarshal(x.About, h) // a node made it of one
+	_ = json.Unmarshal(x.About, h) // encoded by PutWebhook
 	v := api.Webhook{Name: x.Name[len(classWebhook):], URL: h.URL, Events: h.Events, States: h.States, FleetID: x.Fleet, Action: h.Action, Target: h.Target, AgentID: h.AgentID,
 		Sealed: x.Key != "", CreatedBy: x.By, CreatedAt: time.UnixMilli(x.Millis).UTC()}
 	for i := range x.Sent {
@@ -149,7 +149,7 @@ func shown(x *ledger.Outlet) api.Webhook {
 	return v
 }
 
-// Webhooks lists those that the caller may see, and the hosts that are listed.
+// Webhooks returns the webhooks visible to the caller and the host allowlist.
 func (n *Outlets) Webhooks(ctx context.Context) (api.WebhookList, error) {
 	fleet := api.CallerOf(ctx).Fleet
 	out := api.WebhookList{Webhooks: []api.Webhook{}, Hosts: []api.AllowedHost{}}
@@ -168,7 +168,7 @@ func (n *Outlets) Webhooks(ctx context.Context) (api.WebhookList, error) {
 	return out, nil
 }
 
-// mine is a webhook that the caller's fleet may see.
+// mine returns the named webhook if it is visible to the caller's fleet.
 func (n *Outlets) mine(ctx context.Context, name string) (*ledger.Outlet, error) {
 	if err := n.CaughtUp(ctx, spec.ControlShard); err != nil {
 		return nil, problem.From(err)
@@ -180,7 +180,7 @@ func (n *Outlets) mine(ctx context.Context, name string) (*ledger.Outlet, error)
 	return x, nil
 }
 
-// RemoveWebhook ends a webhook: what was not sent is not sent any more.
+// RemoveWebhook deletes a webhook and discards its undelivered events.
 func (n *Outlets) RemoveWebhook(ctx context.Context, name string) error {
 	x, err := n.mine(ctx, name)
 	if err != nil {
@@ -189,7 +189,7 @@ func (n *Outlets) RemoveWebhook(ctx context.Context, name string) error {
 	return n.remove(ctx, x)
 }
 
-// TestWebhook sends an event that is made up, once, from this node.
+// TestWebhook sends one test event from this node, without retries.
 func (n *Outlets) TestWebhook(ctx context.Context, name string) (api.WebhookTest, error) {
 	x, err := n.mine(ctx, name)
 	if err != nil {
@@ -200,7 +200,7 @@ func (n *Outlets) TestWebhook(ctx context.Context, name string) (api.WebhookTest
 		return api.WebhookTest{}, problem.Internal(err)
 	}
 	began := time.Now()
-	err = n.sendEvent(ctx, x, h, &api.Record{Verb: "test", Time: time.UnixMilli(n.LedgerMillis()).UTC(), FleetID: x.Fleet, Actor: api.CallerOf(ctx).Name, Detail: "made up by quorate webhook test"})
+	err = n.sendEvent(ctx, x, h, &api.Record{Verb: "test", Time: time.UnixMilli(n.LedgerMillis()).UTC(), FleetID: x.Fleet, Actor: api.CallerOf(ctx).Name, Detail: "test event from quorate webhook test"})
 	out := api.WebhookTest{Delivered: err == nil, TookMS: time.Since(began).Milliseconds()}
 	if status := statusError(0); errors.As(err, &status) {
 		out.Status = int(status)
@@ -211,14 +211,14 @@ func (n *Outlets) TestWebhook(ctx context.Context, name string) (api.WebhookTest
 	return out, nil
 }
 
-// AllowHost lists a host that may be told.
+// AllowHost adds a host to the allowlist.
 func (n *Outlets) AllowHost(ctx context.Context, host string) (api.AllowedHost, error) {
 	by := api.CallerOf(ctx).Name
 	host = strings.ToLower(strings.TrimSuffix(host, "."))
 	name, wild := strings.CutPrefix(host, "*.")
 	ip, err := netip.ParseAddr(name)
 	if name == "" || len(name) > 253 || err != nil && strings.Trim(name, strings.ToLower(nameLetters)) != "" || wild && (err == nil || !strings.Contains(name, ".")) {
-		return api.AllowedHost{}, problem.InvalidWebhook("host %.80q: want a name, an address without a port, or *.example.org", host)
+		return api.AllowedHost{}, problem.InvalidWebhook("host %.80q must be a host name, an IP address without a port, or a wildcard such as *.example.org", host)
 	}
 	if err == nil && !wild {
 		host = ip.String()
@@ -232,12 +232,12 @@ func (n *Outlets) AllowHost(ctx context.Context, host string) (api.AllowedHost, 
 	return api.AllowedHost{Host: host, By: by}, n.change(ctx, host, &ledger.OutletPut{Outlet: ledger.Outlet{Name: classHost + host, About: []byte("{}"), By: by}})
 }
 
-// ForbidHost takes a host from the list.
+// ForbidHost removes a host from the allowlist.
 func (n *Outlets) ForbidHost(ctx context.Context, host string) error {
-	return n.change(ctx, "host "+host+" on the list", &ledger.OutletRemove{Name: classHost + strings.ToLower(host), By: api.CallerOf(ctx).Name})
+	return n.change(ctx, "host "+host+" on the allowlist", &ledger.OutletRemove{Name: classHost + strings.ToLower(host), By: api.CallerOf(ctx).Name})
 }
 
-// Check adds the doctor's lines about addresses that take nothing.
+// Check adds a health warning for each webhook whose deliveries keep failing.
 func (n *Outlets) Check(_ context.Context, add route.AddCheck) {
 	n.Control.View(func(c *ledger.Control) {
 		for _, x := range c.Outlets() {
@@ -245,12 +245,12 @@ func (n *Outlets) Check(_ context.Context, add route.AddCheck) {
 				continue
 			}
 			if v := shown(x); v.Failing != nil && n.LedgerMillis()-v.Failing.UnixMilli() > failsLong.Milliseconds() {
-				add(2, "webhook "+v.Name, "warn", "see whether it runs: quorate webhook test "+v.Name+"; or end it: quorate webhook remove "+v.Name,
-					"it takes no events since %s: %s", v.Failing.Format(time.RFC3339), v.Error)
+				add(2, "webhook "+v.Name, "warn", "check the receiver with quorate webhook test "+v.Name+", or delete the webhook with quorate webhook remove "+v.Name,
+					"deliveries have failed since %s: %s", v.Failing.Format(time.RFC3339), v.Error)
 			}
 		}
 	})
 }
 
-// failsLong is how long an address may fail before anybody is told.
+// failsLong is how long a webhook must fail before Check warns about it.
 const failsLong = 5 * time.Minute

@@ -16,16 +16,16 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// Limits of waiting.
+// Queueing limits.
 const (
-	waitMost  = time.Minute    // for a turn; who would wait longer is refused at once, with the time
-	holdMost  = 24 * time.Hour // that an origin may ask for
-	holdLeast = time.Second    // when it says nothing of how long
+	waitMost  = time.Minute    // longest queue wait; a call facing a longer one is rejected at once with a retry time
+	holdMost  = 24 * time.Hour // cap on an origin's Retry-After
+	holdLeast = time.Second    // backoff if the origin sends no Retry-After
 	tendEvery = 500 * time.Millisecond
 	maxPurses = 1 << 13
 )
 
-// purses are this node's shares, and the lines of origins.
+// purses holds this node's budget shares and the per-credential wait queues.
 type purses struct {
 	mu    sync.Mutex
 	list  map[purseKey]*purse
@@ -38,7 +38,7 @@ type purseKey struct {
 	meter      ledger.Meter
 }
 
-// usual is what calls with a credential took lately.
+// usual is the moving average of tokens and cost per call for one credential.
 type usual struct{ tokens, nano atomic.Int64 }
 
 func (u *usual) note(x *atomic.Int64, took int64) { x.Store(x.Load() + (took-x.Load())/8) }
@@ -67,7 +67,8 @@ func (p *purses) usualOf(credential string) *usual {
 	return u
 }
 
-// of is the share of a budget, which may have other limits by now.
+// of returns this node's share of one budget limit, creating it if necessary, and refreshes the
+// limit from b.
 func (p *purses) of(b *ledger.Budget, of string, m ledger.Meter) *purse {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -75,7 +76,7 @@ func (p *purses) of(b *ledger.Budget, of string, m ledger.Meter) *purse {
 	x := p.list[k]
 	if x == nil {
 		if len(p.list) >= maxPurses {
-			p.list = map[purseKey]*purse{} // what was drawn is spent
+			p.list = map[purseKey]*purse{} // the dropped shares count as spent
 		}
 		x = &purse{name: b.Name, of: of, meter: m}
 		p.list[k] = x
@@ -84,21 +85,21 @@ func (p *purses) of(b *ledger.Budget, of string, m ledger.Meter) *purse {
 	return x
 }
 
-// taken is what a call has of a purse until it ends.
+// taken is the amount that an in-flight call has reserved from a share.
 type taken struct {
 	*purse
 	need, began int64
 }
 
-// urgencies are those of tasks.
+// urgencies maps task priorities to queue priorities.
 var urgencies = map[string]int{"low": 0, "": 1, "normal": 1, "high": 2, "critical": 3}
 
-// admit has a call wait for its origin and for its budgets, or refuses it. What it took is
-// settled when it ends.
+// admit waits out the origin's backoff and reserves the call's estimated usage from each applicable
+// budget, or rejects the call. The caller must settle the returned reservations.
 func (n *Proxy) admit(ctx context.Context, x *credential.Open, who worker) (list []taken, err error) {
 	budgets := n.secrets.Budgets()
 	l := n.purses.line(x.Name)
-	if len(budgets) == 0 && l.open(n.LedgerMillis()) { // as nearly always
+	if len(budgets) == 0 && l.open(n.LedgerMillis()) { // fast path
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, waitMost)
@@ -134,12 +135,13 @@ func (n *Proxy) admit(ctx context.Context, x *credential.Open, who worker) (list
 	return list, nil
 }
 
-// counts says whether a budget is about a call.
+// counts reports whether budget b applies to a call.
 func counts(b *ledger.Budget, credential string, who worker) bool {
 	return (b.Credential == "" || b.Credential == credential) && (b.Fleet == "" || b.Fleet == who.Fleet) && (b.Agent == "" || api.Caller{Agents: []string{b.Agent}}.SpeaksFor(who.Agent))
 }
 
-// takeOf takes what a call needs of a purse. For a place among the calls at a time it waits.
+// takeOf reserves need from p. It waits for a free slot under a concurrency limit, and fails at
+// once if any other limit is exhausted.
 func (n *Proxy) takeOf(ctx context.Context, p *purse, need int64, urgency int) error {
 	for place := uint64(0); ; {
 		ok, err := p.take(ctx, need, n.LedgerMillis, n.drawHere)
@@ -163,7 +165,7 @@ func (n *Proxy) takeOf(ctx context.Context, p *purse, need int64, urgency int) e
 	}
 }
 
-// settle ends what a call has taken; nil: it was not made.
+// settle replaces a call's reservations with its actual usage. u is nil if the call was not made.
 func (n *Proxy) settle(list []taken, u *usage) {
 	for _, t := range list {
 		took := int64(0)
@@ -182,13 +184,14 @@ func (n *Proxy) settle(list []taken, u *usage) {
 	}
 }
 
-// busy is what a node tells the others: an origin wants to be left alone.
+// busy notifies other nodes that an origin has asked clients to back off.
 type busy struct {
 	Credential string `json:"credential"`
 	Until      int64  `json:"until"`
 }
 
-// heed has everybody wait when an origin says that it has too much to do.
+// heed pauses the credential's calls on all nodes after a 429 response, or a 5xx response with
+// Retry-After.
 func (n *Proxy) heed(c *call, r *http.Response) {
 	after := r.Header.Get("Retry-After")
 	if r.StatusCode != http.StatusTooManyRequests && (after == "" || r.StatusCode < 500) {
@@ -214,7 +217,7 @@ func (n *Proxy) heardBusy(_ uint64, b busy) {
 	}
 }
 
-// tend gives back shares that nobody uses.
+// tend returns idle shares to their budgets and renews concurrency shares that are in use.
 func (n *Proxy) tend() {
 	n.purses.mu.Lock()
 	var list []*purse
@@ -225,7 +228,7 @@ func (n *Proxy) tend() {
 	for _, p := range list {
 		if c := p.tend(n.LedgerMillis()); c != nil {
 			if _, err := n.drawHere(n.Ctx, c); err != nil {
-				return // the control shard has no leader: the others would wait as well
+				return // the control shard has no leader, so the remaining draws would fail too
 			}
 		}
 	}

@@ -9,20 +9,20 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Limits of calls that wait for their audit records. A log entry for each would cost more
-// than the call.
+// Limits on the batching of audit records. One log entry per call would cost more than the call
+// itself.
 const (
 	recordEvery    = 500 * time.Millisecond
-	maxUnrecorded  = 1 << 16 // 5,000 a second for 13 s without a leader
+	maxUnrecorded  = 1 << 16 // 5,000 calls/s for 13 s without a leader
 	callsInCommand = 1 << 10 // 256 KiB
 	recordWithin   = 10 * time.Second
 	flushWithin    = 2 * time.Second
 )
 
-// calls are those that have ended and wait for their records.
+// calls buffers finished calls until they are written to the audit log.
 type calls struct {
-	news   chan struct{} // capacity 1: there are many
-	number uint64        // of the last command; of who records
+	news   chan struct{} // capacity 1; signals a full batch
+	number uint64        // sequence number of the last command; used only by record
 	mu     sync.Mutex
 	list   []ledger.Call
 }
@@ -44,7 +44,7 @@ func (c *calls) add(x ledger.Call) {
 	}
 }
 
-// some takes the oldest.
+// some removes and returns the oldest batch of calls.
 func (c *calls) some() (list []ledger.Call) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -56,7 +56,7 @@ func (c *calls) some() (list []ledger.Call) {
 	return list
 }
 
-// recordLoop has calls recorded, in their order, once each.
+// recordLoop writes buffered calls to the audit log, in order and exactly once.
 func (n *Proxy) recordLoop() {
 	t := n.Ticker(recordEvery)
 	defer t.Stop()
@@ -75,9 +75,10 @@ func (n *Proxy) recordLoop() {
 	}
 }
 
-// record enters calls in the ledger; false: the node stops.
+// record writes calls to the ledger, retrying until it gets an outcome. It returns false if ctx is
+// done first.
 func (n *Proxy) record(ctx context.Context, list []ledger.Call) bool {
-	n.calls.number = max(n.calls.number+1, uint64(n.LedgerMillis())<<10) // above those of a former process
+	n.calls.number = max(n.calls.number+1, uint64(n.LedgerMillis())<<10) // stays increasing across restarts
 	c := &ledger.CallsMade{Node: n.ID.RaftID, Number: n.calls.number, Calls: list}
 	for ctx.Err() == nil {
 		one, cancel := context.WithTimeout(ctx, recordWithin)
@@ -87,7 +88,7 @@ func (n *Proxy) record(ctx context.Context, list []ledger.Call) bool {
 			return true
 		}
 		if a.Err == nil {
-			n.Cfg.Logger.Error("calls with credentials are not recorded", "layer", "L2", "calls", len(list), "reason", a.Outcome.Detail)
+			n.Cfg.Logger.Error("failed to record proxied calls in the audit log", "layer", "L2", "calls", len(list), "reason", a.Outcome.Detail)
 			return true
 		}
 		_ = n.Pause(ctx, nil)
@@ -95,7 +96,7 @@ func (n *Proxy) record(ctx context.Context, list []ledger.Call) bool {
 	return false
 }
 
-// Flush records what is left when the node stops.
+// Flush records the remaining buffered calls at shutdown.
 func (n *Proxy) Flush(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, flushWithin)
 	defer cancel()

@@ -11,20 +11,20 @@ import (
 	"github.com/quorate/quorate/node/internal/testhook"
 )
 
-// Limits of a connection to an origin.
+// Timeouts for connecting to an origin.
 const (
-	dialWithin = 10 * time.Second // to all of its addresses
-	addressFor = 4 * time.Second  // that one address may take
+	dialWithin = 10 * time.Second // total, across all addresses
+	addressFor = 4 * time.Second  // per address
 )
 
-// foreign is why an origin is not called: its name leads into the node's own network.
+// foreign is the error for a host name that resolves only to non-public addresses.
 type foreign struct {
 	host string
 	addr netip.Addr
 }
 
 func (e *foreign) Error() string {
-	return fmt.Sprintf("%s leads to %s, which is no public address", e.host, e.addr)
+	return fmt.Sprintf("%s resolves to %s, which is not a public address", e.host, e.addr)
 }
 
 // dialer connects to origins.
@@ -34,8 +34,8 @@ type dialer struct {
 	lookup func(ctx context.Context, host string) ([]netip.Addr, error)
 }
 
-// DialContext looks a name up once and connects to what it checked, so a name can't lead
-// to another address between the two. An origin that is an address names it itself.
+// DialContext resolves a name once and connects to the addresses that it checked, which prevents
+// DNS rebinding. IP literals and localhost are explicit choices and are not checked.
 func (d *dialer) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialWithin)
 	defer cancel()
@@ -64,7 +64,7 @@ func (d *dialer) DialContext(ctx context.Context, network, addr string) (net.Con
 	return nil, failed
 }
 
-// resolve lists a name's public addresses.
+// resolve returns the public addresses of host.
 func (d *dialer) resolve(ctx context.Context, host string) (open []netip.Addr, err error) {
 	all, err := d.lookup(ctx, host)
 	if err != nil {
@@ -84,9 +84,9 @@ func (d *dialer) resolve(ctx context.Context, host string) (open []netip.Addr, e
 	return open, nil
 }
 
-// own are networks that no name may lead to, beside those that package netip knows:
-// "this network", between providers, protocol assignments, documentation and benchmarks,
-// relays into IPv4, reserved ones, and a cloud's own services.
+// own lists the non-public networks that package netip does not classify: "this network",
+// carrier-grade NAT, protocol assignments, documentation and benchmarking ranges, IPv4 translation
+// and relay ranges, reserved ranges, and cloud platform services.
 var own = func() (list []netip.Prefix) {
 	for _, s := range []string{"0.0.0.0/8", "100.64.0.0/10", "192.0.0.0/24", "192.0.2.0/24", "192.88.99.0/24", "198.18.0.0/15", "198.51.100.0/24", "203.0.113.0/24", "240.0.0.0/4",
 		"168.63.129.16/32", "::/96", "64:ff9b::/96", "64:ff9b:1::/48", "100::/64", "2001::/23", "2001:db8::/32", "2002::/16", "fec0::/10"} {

@@ -1,11 +1,11 @@
-// Package proxy sends agents' calls on with a secret that they never see.
+// Package proxy forwards agents' HTTP calls and adds a secret that the agents never see.
 //
-// [Proxy.Serve] takes a call to /v1/proxy/NAME/PATH. It looks whether the caller's agent
-// may use the credential, and whether the credential allows method and path. Then it
-// takes out what belongs to the caller, adds the secret, and streams both ways.
+// [Proxy.Serve] handles calls to /v1/proxy/NAME/PATH. It checks that the caller's agent may use the
+// credential and that the credential allows the method and path. It then strips the caller's own
+// credentials, adds the secret and streams in both directions.
 //
-// A secret goes to the credential's origin and nowhere else: redirects to other places
-// are refused, and so are names that lead to addresses of the node's own network.
+// A secret is sent only to the credential's origin. The proxy rejects redirects to other origins
+// and host names that resolve to non-public addresses.
 //
-// What was called is recorded in the audit ledger, many calls with one log entry.
+// Calls are recorded in the audit log in batches.
 package proxy

@@ -17,15 +17,15 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// Limits of looking whether a caller may use a credential.
+// Limits of the authorization cache.
 const (
-	entitledMillis = 1000    // how long a yes is good: so long after a task's end its agent may go on
-	idlerMillis    = 100     // the same for an agent without a task, which may get one
-	maxEntitled    = 1 << 14 // that are remembered
-	maxWorking     = 64      // tasks that are looked at
+	entitledMillis = 1000    // cache lifetime; access can outlast the task by this long
+	idlerMillis    = 100     // cache lifetime for an agent without a task, which may soon get one
+	maxEntitled    = 1 << 14 // cache entries
+	maxWorking     = 64      // held tasks examined per check
 )
 
-// worker is an agent that may use a credential, and what for.
+// worker identifies the agent and task that a call is attributed to.
 type worker struct {
 	Agent    string `json:"agent"`
 	Task     string `json:"task,omitempty"`
@@ -33,16 +33,16 @@ type worker struct {
 	Priority string `json:"priority,omitempty"`
 }
 
-// question is who asks, for which credential: what entitled remembers.
+// question is the authorization cache key within one credential.
 type question struct{ token, agent, task string }
 
 type answer struct {
-	of    *ledger.Credential // as it was then
+	of    *ledger.Credential // credential version that was checked
 	who   worker
 	until int64
 }
 
-// entitled remembers who may.
+// entitled caches successful authorization checks.
 type entitled struct {
 	mu   sync.Mutex
 	list map[string]map[question]answer // by credential
@@ -73,7 +73,8 @@ func (e *entitled) note(x *credential.Open, q question, who worker, now int64) {
 	e.list[x.Name][q] = answer{x.Credential, who, now + long}
 }
 
-// entitle finds the agent that a caller uses a credential for.
+// entitle checks that the caller may use credential x and returns the agent that the call is
+// attributed to.
 func (n *Proxy) entitle(ctx context.Context, x *credential.Open, agent, task string) (worker, error) {
 	c := api.CallerOf(ctx)
 	q, now := question{c.Token, agent, task}, n.NowMillis()
@@ -96,7 +97,7 @@ func (n *Proxy) entitle(ctx context.Context, x *credential.Open, agent, task str
 	who, ok := n.atWork(ctx, workQuestion{agent, c.Agents, x.Agents, fleet, task})
 	if !ok && x.Registered {
 		who, ok = n.registered(mine, c.Name, fleet)
-		if !ok && fleet == "" && len(c.Agents) > 0 && mine(c.Name) { // a coding agent asks its model before its session has begun; it could register as well
+		if !ok && fleet == "" && len(c.Agents) > 0 && mine(c.Name) { // a coding agent calls its model before its session starts, and this token could register it anyway
 			who, ok = worker{Agent: c.Name}, true
 		}
 	}
@@ -108,26 +109,26 @@ func (n *Proxy) entitle(ctx context.Context, x *credential.Open, agent, task str
 }
 
 func missing(x *credential.Open, fleet string) string {
-	what := "an agent uses it while it holds a task"
+	what := "the agent must hold a task"
 	if x.Registered {
-		what = "a registered agent uses it"
+		what = "the caller must be a registered agent"
 	}
 	if fleet != "" {
-		what += " of fleet " + fleet
+		what += " in fleet " + fleet
 	}
-	return fmt.Sprintf("%s; %s names the agent, if the token speaks for several", what, agentHeader)
+	return fmt.Sprintf("%s; if the token can act as several agents, name one in the %s header", what, agentHeader)
 }
 
-// workQuestion asks a node which tasks agents hold through it.
+// workQuestion is a request for the tasks that matching agents hold through a node.
 type workQuestion struct {
 	Agent string   `json:"agent,omitempty"`
-	Mine  []string `json:"mine,omitempty"` // patterns of agents, and further ones: both have to fit
+	Mine  []string `json:"mine,omitempty"` // agent patterns; an agent must match both Mine and And
 	And   []string `json:"and,omitempty"`
 	Fleet string   `json:"fleet,omitempty"`
 	Task  string   `json:"task,omitempty"`
 }
 
-// atWork finds a task that one of the agents holds, at whatever node.
+// atWork finds a task held by a matching agent, checking this node first and then all others.
 func (n *Proxy) atWork(ctx context.Context, q workQuestion) (worker, bool) {
 	list, _ := n.workingHere(ctx, q)
 	if len(list) > 0 {
@@ -159,7 +160,7 @@ func (n *Proxy) atWork(ctx context.Context, q workQuestion) (worker, bool) {
 	return worker{}, false
 }
 
-// workingHere lists what the agents in question hold through this node, the newest first.
+// workingHere returns the newest task that a matching agent holds through this node, if any.
 func (n *Proxy) workingHere(ctx context.Context, q workQuestion) ([]worker, error) {
 	mine, and := api.Caller{Agents: q.Mine}, api.Caller{Agents: q.And}
 	held := n.agents.Holds.HeldBy(func(id string) bool {
@@ -178,8 +179,8 @@ func (n *Proxy) workingHere(ctx context.Context, q workQuestion) ([]worker, erro
 	return []worker{}, nil
 }
 
-// registered finds a registered agent: the one that is called like the token, or the only
-// one that fits. Of several none is named, but the token.
+// registered finds the registered agent to attribute a call to: the one named like the token, or
+// else the only match. If several match, the call is attributed to the token's name.
 func (n *Proxy) registered(mine func(string) bool, name, fleet string) (who worker, ok bool) {
 	n.Control.View(func(c *ledger.Control) {
 		fits := func(a *ledger.Agent) bool {
@@ -189,7 +190,7 @@ func (n *Proxy) registered(mine func(string) bool, name, fleet string) (who work
 			if !mine(a.ID) {
 				return false
 			}
-			_ = json.Unmarshal(a.Manifest, &m) // it was one when it was registered
+			_ = json.Unmarshal(a.Manifest, &m) // validated at registration
 			if fleet != "" && m.Fleet != fleet {
 				return false
 			}

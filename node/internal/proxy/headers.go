@@ -5,16 +5,17 @@ import (
 	"strings"
 )
 
-// Headers that a call may name its agent and task with; they end here.
+// Optional headers that identify a call's agent and task. They are not forwarded.
 const (
 	agentHeader = "X-Quorate-Agent"
 	taskHeader  = "X-Quorate-Task"
 )
 
-// keyHeaders are where libraries put an API's key: the caller's token stands there.
+// keyHeaders are the headers in which client libraries send an API key. Callers put their Quorate
+// token there.
 var keyHeaders = []string{"Authorization", "X-Api-Key", "Api-Key", "X-Goog-Api-Key"}
 
-// TokenOf is the caller's token; empty: there is none.
+// TokenOf returns the caller's token, or "" if there is none.
 func TokenOf(r *http.Request) string {
 	for _, name := range keyHeaders {
 		for _, v := range r.Header.Values(name) {
@@ -29,15 +30,14 @@ func TokenOf(r *http.Request) string {
 	return ""
 }
 
-// kept from the origin: what belongs to the caller, and what some servers take for
-// another method, path or host than the one that was checked.
+// kept lists the request headers that are not forwarded: those private to the caller, and those
+// that could override the checked method, path or host.
 var kept = append([]string{
 	"Cookie", "Proxy-Authorization", "Expect", "Upgrade", "Connection", "Te", "Origin", "Referer", "Accept-Encoding",
 	"X-Http-Method-Override", "X-Http-Method", "X-Method-Override", "X-Original-Url", "X-Rewrite-Url", "X-Original-Host", "X-Host", "X-Real-Ip",
 }, keyHeaders...)
 
-// clean takes out of a request what the origin is not to see; token may also stand
-// elsewhere.
+// clean removes the headers that the origin must not see, including any that contain token.
 func clean(h http.Header, token string) {
 	for _, name := range kept {
 		h.Del(name)
@@ -49,8 +49,8 @@ func clean(h http.Header, token string) {
 	}
 }
 
-// withheld from the caller: cookies are secrets as well, and the rest is about the
-// origin's host, not about the node.
+// withheld lists the response headers that are not forwarded. Cookies are secrets, and the others
+// describe the origin's host rather than this node.
 var withheld = []string{"Set-Cookie", "Alt-Svc", "Strict-Transport-Security", "Clear-Site-Data", "Proxy-Authenticate", "Www-Authenticate", "Refresh"}
 
 func cleanAnswer(h http.Header, secret string) {

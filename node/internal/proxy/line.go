@@ -7,27 +7,26 @@ import (
 	"time"
 )
 
-// line is where calls wait for one another: those for the most urgent tasks first, then
-// those that came first.
+// line is a wait queue for calls, ordered by task priority and then by arrival.
 type line struct {
 	mu      sync.Mutex
 	waiting []*turn
 	last    uint64
-	until   int64 // ms: before that nobody goes on
-	served  bool  // somebody lets them go on
+	until   int64 // Unix milliseconds; no call proceeds before this time
+	served  bool  // the serve goroutine is running
 }
 
 type turn struct {
 	urgency int
 	place   uint64
-	come    chan struct{} // closed when it is its turn
+	come    chan struct{} // closed when the call may proceed
 }
 
-// Between two that go on after a pause: the first one finds out whether the origin is busy
-// still, and then the others wait again.
+// pace is the interval between releases after a backoff. If the first call finds the origin still
+// busy, the others are paused again.
 const pace = 25 * time.Millisecond
 
-// place is for a call that waits several times: it keeps its place.
+// place returns a sequence number, with which a call keeps its position across several waits.
 func (l *line) place() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -35,29 +34,29 @@ func (l *line) place() uint64 {
 	return l.last
 }
 
-// open says that nobody has to wait.
+// open reports whether a call may proceed without waiting.
 func (l *line) open(now int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.waiting) == 0 && now >= l.until
 }
 
-// hold has everybody wait until then.
+// hold pauses the queue until the given time.
 func (l *line) hold(until int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.until = max(l.until, until)
 }
 
-// held is until when everybody waits.
+// held returns the time until which the queue is paused.
 func (l *line) held() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.until
 }
 
-// wait returns when it is the call's turn; false: its context ended first. now is the
-// clock that until is by.
+// wait blocks until the call is released, and returns false if ctx is done first. now must be the
+// clock used for l.until.
 func (l *line) wait(ctx context.Context, urgency int, place uint64, now func() int64) bool {
 	t := &turn{urgency, place, make(chan struct{})}
 	l.mu.Lock()
@@ -70,7 +69,7 @@ func (l *line) wait(ctx context.Context, urgency int, place uint64, now func() i
 	l.waiting = slices.Insert(l.waiting, i, t)
 	if !l.served {
 		l.served = true
-		go l.serve(now) // ends when nobody waits
+		go l.serve(now) // exits when the queue is empty
 	}
 	l.mu.Unlock()
 	select {
@@ -86,7 +85,7 @@ func (l *line) wait(ctx context.Context, urgency int, place uint64, now func() i
 	return false
 }
 
-// serve lets one after the other go on.
+// serve releases the waiting calls one at a time.
 func (l *line) serve(now func() int64) {
 	for {
 		l.mu.Lock()
@@ -100,11 +99,11 @@ func (l *line) serve(now func() int64) {
 			l.next()
 		}
 		l.mu.Unlock()
-		time.Sleep(min(max(left, pace), 4*pace)) // it may be held for less long when nobody waits any more
+		time.Sleep(min(max(left, pace), 4*pace)) // wake often enough to exit soon after the queue empties
 	}
 }
 
-// next has the first one go on. Call with the lock held.
+// next releases the first waiting call. The caller must hold l.mu.
 func (l *line) next() {
 	if len(l.waiting) > 0 {
 		close(l.waiting[0].come)
@@ -112,7 +111,8 @@ func (l *line) next() {
 	}
 }
 
-// free has the first one go on at once: there is room.
+// free releases the first waiting call at once because a slot has opened, unless the queue is
+// paused.
 func (l *line) free(now int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

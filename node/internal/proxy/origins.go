@@ -7,16 +7,16 @@ import (
 	"sync"
 )
 
-// origins speaks to them: by TLS to those that the system's authorities know, or the
-// credential's own.
+// origins is the transport for upstream calls. It verifies TLS against the credential's CA bundle
+// if there is one, and against the system roots otherwise.
 type origins struct {
 	usual *http.Transport
 
 	mu  sync.Mutex
-	own map[string]*http.Transport // by the authorities' certificates
+	own map[string]*http.Transport // by CA bundle
 }
 
-// maxOwn is how many authorities have connections kept.
+// maxOwn limits the cached transports for custom CA bundles.
 const maxOwn = 64
 
 func newOrigins(cfg *Config) *origins {
@@ -34,7 +34,7 @@ func (o *origins) RoundTrip(r *http.Request) (*http.Response, error) {
 	return o.usual.RoundTrip(r)
 }
 
-// by is for origins that these authorities know.
+// by returns the transport that trusts the PEM bundle ca.
 func (o *origins) by(ca string) *http.Transport {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -48,7 +48,7 @@ func (o *origins) by(ca string) *http.Transport {
 		clear(o.own)
 	}
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM([]byte(ca)) // as it was checked
+	roots.AppendCertsFromPEM([]byte(ca)) // validated when stored
 	t := o.usual.Clone()
 	t.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	o.own[ca] = t

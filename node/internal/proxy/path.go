@@ -7,29 +7,29 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Prefix begins the path of every call.
+// Prefix is the path prefix of proxied calls.
 const Prefix = "/v1/proxy/"
 
-// place is what a call's path names: a credential, and a path at its origin.
+// place is a parsed proxy path: a credential name and a path at its origin.
 type place struct {
 	name    string
-	escaped string   // as the caller wrote it, with the first slash
-	parts   []string // decoded, once
+	escaped string   // as sent by the caller, with the leading slash
+	parts   []string // segments, decoded once
 }
 
-// parsePath reads a path that means the same to every server: what one decodes twice, or
-// climbs with, another does not.
+// parsePath parses a proxy path. It rejects paths that servers could interpret differently, such as
+// those with double encoding or dot segments.
 func parsePath(escaped string) (p place, err error) {
 	rest, ok := strings.CutPrefix(escaped, Prefix)
 	p.name, rest, _ = strings.Cut(rest, "/")
 	if !ok || p.name == "" || strings.Contains(p.name, "%") {
-		return p, problem.UnclearPath("it names no credential")
+		return p, problem.UnclearPath("it has no credential name")
 	}
 	p.escaped = "/" + rest
 	for part := range strings.SplitSeq(rest, "/") {
 		s, err := url.PathUnescape(part)
 		if err != nil {
-			return p, problem.UnclearPath("a part of it has half an escape")
+			return p, problem.UnclearPath("it has an invalid percent-encoding")
 		}
 		if bad := unclear(s); bad != "" {
 			return p, problem.UnclearPath(bad)
@@ -44,17 +44,17 @@ func parsePath(escaped string) (p place, err error) {
 	return p, nil
 }
 
-// unclear says what is wrong with a decoded part of a path; empty: nothing.
+// unclear returns the reason why a decoded path segment is ambiguous, or "" if it is not.
 func unclear(s string) string {
-	bare, _, _ := strings.Cut(s, ";") // some servers read parameters there
+	bare, _, _ := strings.Cut(s, ";") // some servers treat the rest as path parameters
 	again := strings.ToLower(s)
 	switch {
 	case bare == "." || bare == "..":
-		return "it climbs"
+		return "it has a . or .. segment"
 	case strings.ContainsAny(s, `/\`), strings.Contains(again, "%2f"), strings.Contains(again, "%5c"):
 		return "it has an encoded slash"
 	case strings.Contains(again, "%2e"):
-		return "it has a dot that was encoded twice"
+		return "it has a double-encoded dot"
 	case strings.ContainsFunc(s, func(c rune) bool { return c < ' ' || c == 0x7f }):
 		return "it has a control character"
 	}

@@ -10,41 +10,41 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Limits of shares.
+// Parameters of budget shares.
 const (
-	shares      = 16     // of a budget's limit: a node draws one at a time
-	dryMillis   = 500    // after nothing was left, until it is asked for again: others may give back
-	idleMillis  = 30_000 // after which a node gives back what it has left
-	idleOpen    = 1_000  // for calls at a time
-	renewMillis = 30_000 // before a share of calls at a time ends
-	firstTokens = 2_000  // that a call is taken to need before any has ended
+	shares      = 16     // shares per budget limit; a node draws one at a time
+	dryMillis   = 500    // delay before drawing again from an exhausted budget; other nodes may return shares
+	idleMillis  = 30_000 // idle time after which a node returns its unused share
+	idleOpen    = 1_000  // the same, for concurrency limits
+	renewMillis = 30_000 // a concurrency share is renewed this long before it expires
+	firstTokens = 2_000  // initial estimate per call
 	firstNano   = 10_000_000
 )
 
-// purse is what a node has of one limit of a budget.
+// purse is this node's share of one limit of a budget.
 type purse struct {
-	name  string // the budget's
+	name  string // budget name
 	of    string
 	meter ledger.Meter
 	limit atomic.Uint64
-	line  line // for calls at a time
+	line  line // calls waiting under a concurrency limit
 
 	mu      sync.Mutex
 	window  int64
-	left    int64 // below zero: calls took more than they were taken to need
-	open    int64 // calls under way, of MeterOpen
-	used    int64 // ms: when it was last asked
-	end     int64 // ms: of MeterOpen, when the share is over
-	dry     int64 // ms: until then nothing is left
+	left    int64 // negative if calls used more than estimated
+	open    int64 // in-flight calls; MeterOpen only
+	used    int64 // time of the last take, in Unix milliseconds
+	end     int64 // expiry of the share, in Unix milliseconds; MeterOpen only
+	dry     int64 // no draws before this time, in Unix milliseconds
 	number  uint64
-	drawing chan struct{} // closed when the draw under way has ended; nil: there is none
+	drawing chan struct{} // closed when the draw in progress finishes; nil if there is none
 }
 
-// draw asks the control shard for a further share.
+// draw requests another share from the control shard.
 type draw func(ctx context.Context, c *ledger.BudgetDraw) (got uint64, err error)
 
-// take lets a call begin that needs so much. Of the last share calls take more than is
-// left: a budget is overdrawn by at most one share a node.
+// take reserves need for a call, drawing another share if necessary. A call may take more than is
+// left, so a budget can be overdrawn by at most one share per node.
 func (p *purse) take(ctx context.Context, need int64, now func() int64, ask draw) (ok bool, err error) {
 	for {
 		at := now()
@@ -88,7 +88,8 @@ func (p *purse) take(ctx context.Context, need int64, now func() int64, ask draw
 	}
 }
 
-// begin forgets what was of another minute or day. Call with the lock held.
+// begin resets the share when its window (minute or day) has changed or it has expired. The caller
+// must hold p.mu.
 func (p *purse) begin(at int64) {
 	if w := p.meter.Window(at); w != p.window {
 		p.window, p.left, p.dry = w, 0, 0
@@ -98,13 +99,13 @@ func (p *purse) begin(at int64) {
 	}
 }
 
-// command is the next about this share. Call with the lock held.
+// command returns the next draw command for this share. The caller must hold p.mu.
 func (p *purse) command(at int64) *ledger.BudgetDraw {
-	p.number = max(p.number+1, uint64(at)<<10) // above those of a former process
+	p.number = max(p.number+1, uint64(at)<<10) // stays increasing across restarts
 	return &ledger.BudgetDraw{Number: p.number, Budget: p.name, Of: p.of, Meter: p.meter, Window: p.window}
 }
 
-// drew enters what a draw brought. Call with the lock held.
+// drew applies the result of a draw. The caller must hold p.mu.
 func (p *purse) drew(c *ledger.BudgetDraw, got uint64, at int64) {
 	if c.Window != p.window {
 		return
@@ -118,10 +119,11 @@ func (p *purse) drew(c *ledger.BudgetDraw, got uint64, at int64) {
 	}
 }
 
-// openMillis is shorter than the ledger has it: the node stops first.
+// openMillis is how long a node uses a concurrency share. It is shorter than the ledger's expiry,
+// so the node stops using the share first.
 const openMillis = 55_000
 
-// settle corrects what a call was taken to need.
+// settle replaces a call's estimated usage with its actual usage.
 func (p *purse) settle(need, took, began int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -133,7 +135,8 @@ func (p *purse) settle(need, took, began int64) {
 	}
 }
 
-// tend gives back what was not used for a while, and keeps the share of calls that last.
+// tend returns a command that gives back an idle share or renews a concurrency share in use. It
+// returns nil if neither is due.
 func (p *purse) tend(now int64) *ledger.BudgetDraw {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -143,13 +146,13 @@ func (p *purse) tend(now int64) *ledger.BudgetDraw {
 		idle = idleOpen
 	}
 	switch {
-	case p.drawing != nil || p.meter == ledger.MeterCalls: // a minute is soon over
+	case p.drawing != nil || p.meter == ledger.MeterCalls: // per-minute shares expire soon anyway
 		return nil
 	case p.left > 0 && now-p.used > idle:
 		c := p.command(now)
 		c.Back = uint64(p.left)
 		if p.left = 0; p.meter == ledger.MeterOpen && p.open == 0 {
-			c.Back, p.end = all, 0 // also what a lost command should have given back
+			c.Back, p.end = all, 0 // also covers an earlier return that was lost
 		}
 		return c
 	case p.meter == ledger.MeterOpen && p.open > 0 && p.end != 0 && p.end-now < renewMillis:
@@ -160,17 +163,17 @@ func (p *purse) tend(now int64) *ledger.BudgetDraw {
 	return nil
 }
 
-// all is more than a node has.
+// all exceeds any share, so giving it back returns everything that the node holds.
 const all = 1 << 62
 
-// drawHere is draw by this node.
+// drawHere proposes a draw on behalf of this node.
 func (n *Proxy) drawHere(ctx context.Context, c *ledger.BudgetDraw) (uint64, error) {
 	c.Node = n.ID.RaftID
 	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
 	switch {
 	case a.Err != nil:
 		return 0, problem.From(a.Err)
-	case a.Outcome.Code == ledger.NotDue || a.Outcome.Code == ledger.NotFound: // it begins anew, or is another by now
+	case a.Outcome.Code == ledger.NotDue || a.Outcome.Code == ledger.NotFound: // the window has changed, or the budget was changed or deleted
 		return 0, nil
 	case a.Outcome.Code != ledger.OK:
 		return 0, problem.RefusedChange(a.Outcome)

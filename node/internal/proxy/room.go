@@ -17,21 +17,21 @@ import (
 	"github.com/quorate/quorate/node/internal/testhook"
 )
 
-// Limits of a call. Zero fields of [Config] take them.
+// Limits on a proxied call. The exported ones are the defaults for [Config].
 const (
-	AnswerWithin = 10 * time.Minute     // after the call was sent: models think for long
-	PieceWithin  = 5 * time.Minute      // between two pieces of a body, either way
-	MaxCallBytes = 1 << 30              // of a body, either way
-	maxIdle      = 256                  // connections that are kept to an origin
-	idleFor      = 90 * time.Second     // each of them
-	pieceBytes   = 4 << 10              // of a body at a time: what an open stream takes, beside
-	headBytes    = 2 << 10              // for the head of its request, and as much for that of its answer
-	flushAfter   = 5 * time.Millisecond // an answer of known length; others at once
+	AnswerWithin = 10 * time.Minute     // response timeout; models can take minutes
+	PieceWithin  = 5 * time.Minute      // idle timeout between body chunks
+	MaxCallBytes = 1 << 30              // body size, in either direction
+	maxIdle      = 256                  // idle connections per origin
+	idleFor      = 90 * time.Second     // idle connection timeout
+	pieceBytes   = 4 << 10              // body copy buffer per open stream
+	headBytes    = 2 << 10              // size of a connection's read buffer and of its write buffer
+	flushAfter   = 5 * time.Millisecond // for responses of known length; others are flushed immediately
 	tlsWithin    = 10 * time.Second
 	maxHeadBytes = 64 << 10
 )
 
-// Config has what tests change.
+// Config holds settings that tests override.
 type Config struct {
 	AnswerWithin, PieceWithin time.Duration
 	MaxCallBytes              int64
@@ -40,7 +40,7 @@ type Config struct {
 	Dial                      testhook.Dial
 }
 
-// Proxy sends calls on.
+// Proxy forwards calls to the origins of credentials.
 type Proxy struct {
 	*route.Router
 	cfg     Config
@@ -54,7 +54,7 @@ type Proxy struct {
 	relay    *httputil.ReverseProxy
 }
 
-// New has r's node send calls on.
+// New returns the proxy of r's node and registers its RPC handlers.
 func New(r *route.Router, s *credential.Credentials, a *agents.Agents, t *tasks.Tasks, cfg Config) *Proxy {
 	if cfg.AnswerWithin == 0 {
 		cfg.AnswerWithin = AnswerWithin
@@ -84,13 +84,13 @@ func New(r *route.Router, s *credential.Credentials, a *agents.Agents, t *tasks.
 	return n
 }
 
-// Run records what was called, and gives back shares of budgets that nobody uses.
+// Run starts the loops that record calls and return idle budget shares.
 func (n *Proxy) Run() {
 	n.Loop(n.recordLoop)
 	n.Loop(func() { n.Every(tendEvery, n.tend) })
 }
 
-// pieces are buffers of bodies that pass.
+// pieces is the pool of body copy buffers.
 type pieces struct{}
 
 var pool = sync.Pool{New: func() any { return new([pieceBytes]byte) }}

@@ -17,38 +17,38 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// call is one that is under way.
+// call is the state of an in-flight proxied call.
 type call struct {
 	n      *Proxy
 	who    worker
-	tasks  workQuestion // that it may be made for
-	name   string       // of the credential
+	tasks  workQuestion // selects the tasks that the call may belong to
+	name   string       // credential name
 	of     *credential.Open
-	taken  []taken // of budgets
+	taken  []taken // budget reservations
 	place  place
 	origin *url.URL
-	header string // that the secret goes into
+	header string // name of the header that carries the secret
 	value  string
 	secret string
-	token  string // the caller's
+	token  string // the caller's token
 
 	began   time.Time
 	timer   *time.Timer
 	status  int
-	err     error // what the caller is told instead of an answer
+	err     error // returned to the caller instead of a response
 	sent    int64
 	got     int64
 	read    reader
-	reading bool // the answer may have a usage
+	reading bool // the response may report token usage
 }
 
 type callKey struct{}
 
-// errSilent ends a call whose origin says nothing.
-var errSilent = errors.New("the origin is silent")
+// errSilent cancels a call whose origin has timed out.
+var errSilent = errors.New("the origin timed out")
 
-// Serve sends a call on. Its context has the caller, whose token was good. An error is for
-// the caller to see: nothing was answered then.
+// Serve proxies a call. The request's context must carry an authenticated caller. If Serve returns
+// an error, it has written no response, and the error is meant for the client.
 func (n *Proxy) Serve(w http.ResponseWriter, r *http.Request) error {
 	c, err := n.begin(r)
 	if err != nil {
@@ -59,7 +59,7 @@ func (n *Proxy) Serve(w http.ResponseWriter, r *http.Request) error {
 	defer cancel(nil)
 	c.timer = time.AfterFunc(n.cfg.AnswerWithin, func() { cancel(errSilent) })
 	defer c.timer.Stop()
-	_ = http.NewResponseController(w).EnableFullDuplex() // HTTP/2 is, and a recorder can't
+	_ = http.NewResponseController(w).EnableFullDuplex() // unnecessary for HTTP/2, unsupported by test recorders
 	r = r.WithContext(ctx)
 	if r.Body != nil && r.Body != http.NoBody {
 		r.Body = &upload{r.Body, c}
@@ -74,8 +74,8 @@ func (n *Proxy) Serve(w http.ResponseWriter, r *http.Request) error {
 	return c.err
 }
 
-// gather reads a body of one piece, so that it leaves together with its head. It can then
-// be sent on another connection, should the origin have closed the first one before.
+// gather buffers a small request body so that it is sent together with the headers. The request can
+// then be retried if the origin has closed the pooled connection.
 func gather(r *http.Request) error {
 	b := make([]byte, r.ContentLength)
 	if _, err := io.ReadFull(r.Body, b); err != nil {
@@ -86,7 +86,7 @@ func gather(r *http.Request) error {
 	return nil
 }
 
-// begin looks whether a call may be made, and finds the secret.
+// begin authorizes a call, decrypts the secret and reserves budget.
 func (n *Proxy) begin(r *http.Request) (*call, error) {
 	p, err := parsePath(r.URL.EscapedPath())
 	if err != nil {
@@ -107,7 +107,7 @@ func (n *Proxy) begin(r *http.Request) (*call, error) {
 	}
 	c := &call{n: n, name: p.name, of: x, place: p, token: TokenOf(r), began: n.Cfg.Now()}
 	if strings.Contains(p.escaped, c.token) {
-		return nil, problem.UnclearPath("it has the caller's token, which would be recorded")
+		return nil, problem.UnclearPath("it contains the caller's token, which would be written to the audit log")
 	}
 	if c.who, err = n.entitle(r.Context(), x, r.Header.Get(agentHeader), r.Header.Get(taskHeader)); err != nil {
 		return nil, err
@@ -128,8 +128,7 @@ func (n *Proxy) begin(r *http.Request) (*call, error) {
 
 func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 
-// rewrite makes the origin's request of the caller's. ReverseProxy has taken out what
-// belongs to the connection.
+// rewrite builds the upstream request. ReverseProxy has already removed the hop-by-hop headers.
 func rewrite(p *httputil.ProxyRequest) {
 	c, out := callOf(p.In.Context()), p.Out
 	clean(out.Header, c.token)
@@ -139,21 +138,21 @@ func rewrite(p *httputil.ProxyRequest) {
 		out.URL.RawQuery = ""
 	}
 	out.Trailer = nil
-	if out.GetBody != nil { // ReverseProxy has hidden what it is
+	if out.GetBody != nil { // undo ReverseProxy's wrapping of the buffered body
 		out.Body, _ = out.GetBody()
 	}
 	if out.Header.Get("User-Agent") == "" {
 		out.Header.Set("User-Agent", "quorate")
 	}
-	out.Header.Set("Accept-Encoding", "identity") // what is compressed could not be looked through
+	out.Header.Set("Accept-Encoding", "identity") // a compressed response could not be scanned
 	out.Header.Set(c.header, c.value)
 }
 
-// answered looks at the head of an answer.
+// answered checks and sanitizes the response headers, and wraps the body to redact the secret.
 func (n *Proxy) answered(r *http.Response) error {
 	c := callOf(r.Request.Context())
 	if r.StatusCode == http.StatusSwitchingProtocols {
-		return problem.UpstreamFailed(c.origin.Host, errors.New("it wants to speak another protocol"))
+		return problem.UpstreamFailed(c.origin.Host, errors.New("protocol upgrades are not supported"))
 	}
 	if to := r.Header.Get("Location"); to != "" {
 		within, host := c.within(r.Request.URL, to)
@@ -177,24 +176,24 @@ func (n *Proxy) answered(r *http.Response) error {
 	return nil
 }
 
-// whole reads an answer of one piece before the caller gets any of it: if it breaks, the
-// caller is told why.
+// whole buffers a small response before forwarding it, so that a read failure can be reported to
+// the caller as an error.
 func whole(r *http.Response) error {
 	b := make([]byte, r.ContentLength)
 	if _, err := io.ReadFull(r.Body, b); err != nil {
 		return err
 	}
-	_ = r.Body.Close() // all is read
+	_ = r.Body.Close() // fully read
 	r.Body = io.NopCloser(bytes.NewReader(b))
 	return nil
 }
 
-// within has a redirect to the origin lead through the proxy again; "": it leads elsewhere,
-// to host.
+// within rewrites a same-origin redirect to a proxy path. For any other redirect it returns "" and
+// the target host.
 func (c *call) within(from *url.URL, to string) (path, host string) {
 	u, err := from.Parse(to)
 	if err != nil {
-		return "", "no address"
+		return "", "an invalid URL"
 	}
 	if u.Scheme != c.origin.Scheme || !strings.EqualFold(u.Host, c.origin.Host) || u.User != nil {
 		return "", u.Host
@@ -206,7 +205,7 @@ func (c *call) within(from *url.URL, to string) (path, host string) {
 	return path, ""
 }
 
-// failed notes what the caller is told; Serve returns it.
+// failed stores the error that Serve returns.
 func failed(_ http.ResponseWriter, r *http.Request, err error) {
 	c := callOf(r.Context())
 	var told *api.Error
@@ -217,8 +216,8 @@ func failed(_ http.ResponseWriter, r *http.Request, err error) {
 	case errors.Is(context.Cause(r.Context()), errSilent):
 		c.err = problem.UpstreamTimeout(c.origin.Host, c.n.cfg.AnswerWithin.String())
 	case r.Context().Err() != nil:
-		if !errors.As(context.Cause(r.Context()), &told) { // else the caller's token ended
-			told = problem.UpstreamFailed(c.origin.Host, errors.New("the caller has gone"))
+		if !errors.As(context.Cause(r.Context()), &told) { // otherwise the caller's token expired or was revoked
+			told = problem.UpstreamFailed(c.origin.Host, errors.New("the caller disconnected"))
 		}
 		c.err = told
 	case errors.As(err, &leads):
@@ -229,15 +228,15 @@ func failed(_ http.ResponseWriter, r *http.Request, err error) {
 	c.status = c.err.(*api.Error).Status
 }
 
-// plainly is an error without the secret, should one ever quote it.
+// plainly returns err, or a generic error if its message contains the secret.
 func plainly(err error, secret string) error {
 	if s := err.Error(); strings.Contains(s, secret) {
-		return errors.New("its answer can't be read")
+		return errors.New("the response is malformed")
 	}
 	return err
 }
 
-// upload is a body on its way to the origin.
+// upload wraps a request body to enforce the size limit and reset the timeout.
 type upload struct {
 	io.ReadCloser
 	c *call
@@ -253,10 +252,10 @@ func (u *upload) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// errTooMuch cuts an answer without an end.
-var errTooMuch = errors.New("the answer is too large")
+// errTooMuch aborts a response that exceeds the size limit.
+var errTooMuch = errors.New("the response is too large")
 
-// download is an answer's body on its way to the caller.
+// download wraps a response body to redact the secret, extract usage and enforce limits.
 type download struct {
 	io.ReadCloser
 	c    *call
@@ -276,7 +275,7 @@ func (d *download) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// ended notes the call for the ledger, however it ended.
+// ended settles a call's budgets and queues its audit record, whether or not it succeeded.
 func (n *Proxy) ended(c *call, r *http.Request) {
 	u := &c.read.usage
 	if u.nano == 0 {
@@ -287,7 +286,7 @@ func (n *Proxy) ended(c *call, r *http.Request) {
 		usual.note(&usual.tokens, int64(u.tokens()))
 		usual.note(&usual.nano, int64(u.nano))
 	}
-	task, _ := ledger.ParseTaskID(c.who.Task) // none: the agent holds no task
+	task, _ := ledger.ParseTaskID(c.who.Task) // zero if the agent holds no task
 	n.calls.add(ledger.Call{Millis: n.LedgerMillis() - n.Cfg.Now().Sub(c.began).Milliseconds(), Credential: c.name, Actor: api.CallerOf(r.Context()).Name, Agent: c.who.Agent,
 		Fleet: c.who.Fleet, Task: task, Method: r.Method, Path: c.place.escaped, Status: uint32(c.status), In: u.in + u.cached + u.written, Out: u.out, Nano: u.nano})
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// maxThrottled bounds the held tasks that a node examines for one refused call.
+// maxThrottled limits the held tasks that a node examines for one rejected call.
 const maxThrottled = 1024
 
-// throttleNotice tells the nodes that a call was refused until a known time.
+// throttleNotice notifies nodes that a call was rate limited until a known time.
 type throttleNotice struct {
 	Caller workQuestion   `json:"caller"`
 	Limit  lease.Throttle `json:"limit"`

@@ -6,39 +6,39 @@ import (
 	"strings"
 )
 
-// usage is what a call to a model took, as its answer says. Tokens that came from a cache,
-// or went into one, are in neither of the first two.
+// usage is the token usage that a model's response reports. in and out exclude tokens read from or
+// written to a cache.
 type usage struct {
 	model                    string
 	in, out, cached, written uint64
-	nano                     uint64 // of money, if the answer has it
+	nano                     uint64 // cost in billionths of a currency unit, if reported
 }
 
 func (u *usage) tokens() uint64 { return u.in + u.out + u.cached + u.written }
 
-// Limits of what is read of an answer.
+// Limits on scanning a response.
 const (
 	maxUsageBytes = 4 << 10
-	maxWordBytes  = 128 // of keys, and of a model's name
+	maxWordBytes  = 128 // length of a key or model name
 	maxTokens     = 1e12
 )
 
-// reader finds the usage in an answer while it passes: an object "usage" of the outermost
-// JSON object, or of its "message" or "response". Streams say it several times, the last
-// ones are the largest.
+// reader extracts usage from a response as it streams through. It looks for a "usage" object at the
+// top level, or under "message" or "response". Streams report cumulative usage several times, so
+// the largest values win.
 type reader struct {
-	stream bool // of server-sent events: each line begins anew
+	stream bool // server-sent events: reset the state at each line
 	usage  usage
 
 	depth   int
-	text    bool // within a string
+	text    bool // inside a string
 	escaped bool
 	value   bool // the next string is a value
 	word    []byte
-	keys    [3]string // by depth
-	take    []byte    // nil: nothing is taken
-	until   int       // the depth at which the taken object ends
-	room    []byte    // for the next one
+	keys    [3]string // current key at each depth
+	take    []byte    // usage object being captured; nil if none
+	until   int       // depth at which the captured object ends
+	room    []byte    // buffer reused for the next capture
 }
 
 func (r *reader) feed(b []byte) {
@@ -77,7 +77,7 @@ func (r *reader) feed(b []byte) {
 	}
 }
 
-// within reads a letter of a string.
+// within consumes one byte of a JSON string.
 func (r *reader) within(c byte) {
 	switch {
 	case r.escaped:
@@ -96,7 +96,7 @@ func (r *reader) within(c byte) {
 	}
 }
 
-// at says whether the value that begins has one of two keys, where they count.
+// at reports whether the current value has key a or b, at a position where usage is expected.
 func (r *reader) at(a, b string) bool {
 	if r.depth != 1 && (r.depth != 2 || r.keys[1] != "message" && r.keys[1] != "response") {
 		return false
@@ -104,12 +104,12 @@ func (r *reader) at(a, b string) bool {
 	return r.keys[r.depth] == a || r.keys[r.depth] == b
 }
 
-// said is a usage in the words of all services that are known: the largest of the numbers
-// that mean the same.
+// said holds the counts of one usage object, normalized across providers. Where several fields mean
+// the same, it keeps the largest.
 type said struct{ in, out, thoughts, within, cached, written, nano uint64 }
 
-// add takes the numbers that are there, in quotes or without. encoding/json would need a
-// deep stack for each of thousands of streams.
+// add merges the counts in the usage object b, whether quoted or not. It avoids encoding/json,
+// which would grow the stack of each of thousands of streaming goroutines.
 func (u *usage) add(b []byte) {
 	var s said
 	var last, key, parent []byte
@@ -140,17 +140,17 @@ func (u *usage) add(b []byte) {
 			}
 		}
 	}
-	u.in = max(u.in, s.in-min(s.within, s.in)) // those of a cache are in the input as well
+	u.in = max(u.in, s.in-min(s.within, s.in)) // these providers include cached tokens in the input count
 	u.out = max(u.out, s.out+s.thoughts)
 	u.cached = max(u.cached, s.within, s.cached)
 	u.written = max(u.written, s.written)
 	u.nano = max(u.nano, s.nano)
 }
 
-// signs are what stands between the words of JSON.
+// signs are the JSON delimiters and whitespace.
 const signs = "{}[]:, \t\r\n"
 
-// word is the first sign of b, or the first text or number.
+// word returns the first token of b: a delimiter in sign, or a string or literal in text.
 func word(b []byte) (sign byte, text, rest []byte) {
 	end := 1
 	switch {
@@ -196,7 +196,7 @@ func (s *said) take(parent, key string, x float64) {
 			n = &s.within
 		}
 	}
-	if n != nil && x <= maxTokens { // what is more makes no sense
+	if n != nil && x <= maxTokens { // ignore implausible values
 		*n = max(*n, uint64(math.Round(x)))
 	}
 }

@@ -2,21 +2,22 @@ package proxy
 
 import "bytes"
 
-// least is how long a secret is: stars in place of less would change what is no secret.
+// least is the minimum length of a secret to redact. Redacting shorter ones would corrupt unrelated
+// text.
 const least = 4
 
-// Events of a stream end in line breaks, which no secret begins with. So none waits for the
-// next one.
+// Server-sent events end in line breaks, and no secret starts with one, so redaction never delays
+// an event.
 
-// veil blots a secret out of an answer, piece by piece. An origin that echoes its caller's
-// headers would tell it.
+// veil redacts a secret from a streamed response. Otherwise an origin that echoes request headers
+// would leak it.
 type veil struct {
 	secret []byte
-	held   []byte // of a secret that may have begun
+	held   []byte // trailing bytes that may be the start of the secret
 }
 
-// hide writes stars over the secret within b. It keeps back a beginning of it at the end
-// of b, and returns how much of b may go out.
+// hide overwrites the secret in b with asterisks. It holds back a trailing prefix of the secret and
+// returns the number of bytes that are safe to send.
 func (v *veil) hide(b []byte) int {
 	if len(v.secret) < least {
 		return len(b)
@@ -41,12 +42,12 @@ func (v *veil) hide(b []byte) int {
 	return len(b)
 }
 
-// read fills p from next, and hides the secret. next is asked again while all that came is
-// held back.
+// read fills p from next and redacts the secret. It reads again for as long as all received bytes
+// are held back.
 func (v *veil) read(p []byte, next func([]byte) (int, error)) (int, error) {
 	for {
 		had := copy(p, v.held)
-		if had == len(p) { // the reader takes less at once than is held
+		if had == len(p) { // p is too small for the held bytes
 			v.held = v.held[had:]
 			return had, nil
 		}
@@ -54,7 +55,7 @@ func (v *veil) read(p []byte, next func([]byte) (int, error)) (int, error) {
 		v.held = v.held[:0]
 		if err != nil {
 			b := p[:had+n]
-			if out := v.hide(b); out < len(b) { // it is not the secret: nothing follows
+			if out := v.hide(b); out < len(b) { // at the end of the body, a prefix cannot become the secret
 				v.held = v.held[:0]
 			}
 			return len(b), err

@@ -11,20 +11,20 @@ import (
 	"github.com/quorate/quorate/node/api/authority"
 )
 
-// served is the certificate that a node's API shows, of the cluster's authority.
+// served caches the node's API certificate, which is signed by the cluster CA.
 type served struct {
 	n     *Node
 	names func() []string
 
 	mu    sync.Mutex
 	cert  *tls.Certificate
-	had   []string // its names
+	had   []string // host names in cert
 	of    *authorities
 	renew time.Time
 }
 
-// API is for the listener of a node that is called by names, hosts and addresses, which
-// may change. Clients know it by the authority, too, whatever they call it.
+// API returns the TLS configuration for the node's API listener. names returns the host names and
+// IP addresses for the certificate, which may change. Clients that pin the CA can use any name.
 func (n *Node) API(names func() []string) *tls.Config {
 	s := &served{n: n, names: names}
 	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"},
@@ -53,12 +53,12 @@ func (s *served) current() (*tls.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	cert.Certificate = append(append(cert.Certificate, ring.certs[0].Raw), ring.links...) // by which clients know the cluster
+	cert.Certificate = append(append(cert.Certificate, ring.certs[0].Raw), ring.links...) // clients pin one of these CAs
 	s.cert, s.had, s.of, s.renew = cert, names, ring, now.Add(2*certificateLife/3)
 	return cert, nil
 }
 
-// Trust has a client of this node take the APIs of the cluster's nodes only.
+// Trust returns a client TLS configuration that accepts only certificates issued by the cluster CA.
 func (n *Node) Trust() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, VerifyConnection: func(s tls.ConnectionState) error {
 		var err error

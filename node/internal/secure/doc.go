@@ -1,10 +1,9 @@
-// Package secure makes a cluster of nodes that know one secret.
+// Package secure derives a cluster's TLS and encryption keys from one shared secret.
 //
-// A [Key] is the cluster's secret. Everything else follows from it: the authority
-// that nodes' certificates are signed by, and the key that gossip is encrypted
-// with. [Node] is one node's end: it signs a short certificate for itself, renews
-// it, and checks its peers'.
+// A [Key] is that secret. The CA key that signs node certificates and the gossip encryption key are
+// derived from it. A [Node] issues and renews its own short-lived certificate and verifies those of
+// its peers.
 //
-// The package decides who is a node of the cluster, not whether the cluster still
-// wants it: package node asks the registry for that.
+// This package only proves that a peer has the cluster key. Package node checks in the registry
+// whether the peer is still a member.
 package secure

@@ -11,8 +11,9 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Either takes clients with TLS on an address, and those without while plain says so:
-// as long as a cluster moves from one to the other. The rest is told what is wrong.
+// Either returns a listener that accepts TLS connections, and also plaintext ones while plain
+// returns true. This lets a cluster migrate to TLS on the same port. Rejected plaintext clients
+// receive an HTTP error.
 func Either(l net.Listener, c *tls.Config, plain func() bool) net.Listener {
 	return &either{l, c, plain}
 }
@@ -31,18 +32,18 @@ func (l *either) Accept() (net.Conn, error) {
 	return &undecided{Conn: c, of: l}, nil
 }
 
-// tlsWanted answers clients without TLS where it is wanted.
+// tlsWanted is the response body for plaintext clients when TLS is required.
 var tlsWanted, _ = json.Marshal(problem.TLSWanted())
 
-// handshake is the first byte of every TLS connection, and of no request.
+// handshake is the first byte of a TLS connection. No HTTP request starts with it.
 const handshake = 0x16
 
-// undecided is a connection whose client says by its first byte what it speaks.
+// undecided is a connection that detects TLS or plaintext from the client's first byte.
 type undecided struct {
 	net.Conn
 	of   *either
 	once sync.Once
-	in   net.Conn // what is spoken
+	in   net.Conn // the TLS or plaintext connection, once detected
 	err  error
 }
 
@@ -58,7 +59,7 @@ func (c *undecided) decide() (net.Conn, error) {
 			c.in = tls.Server(c.in, c.of.config)
 		case !c.of.plain():
 			_, _ = fmt.Fprintf(c.Conn, "HTTP/1.1 400 Bad Request\r\nContent-Type: application/problem+json\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s", len(tlsWanted), tlsWanted)
-			c.err = io.EOF // a client that does not read it is its own business
+			c.err = io.EOF // close without waiting for the client to read the response
 		}
 	})
 	return c.in, c.err
@@ -72,7 +73,7 @@ func (c *undecided) Read(b []byte) (int, error) {
 	return in.Read(b)
 }
 
-// Write comes after a client's first word: nobody answers before.
+// Write blocks until the client's first byte has determined the protocol.
 func (c *undecided) Write(b []byte) (int, error) {
 	in, err := c.decide()
 	if err != nil {
@@ -81,7 +82,7 @@ func (c *undecided) Write(b []byte) (int, error) {
 	return in.Write(b)
 }
 
-// begun is a connection whose first bytes were read.
+// begun is a connection that replays the bytes already read from it.
 type begun struct {
 	net.Conn
 	first []byte

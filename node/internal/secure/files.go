@@ -20,19 +20,20 @@ import (
 )
 
 const (
-	// lookAgain is how old what was read of the files may be when a client connects.
+	// lookAgain is the minimum interval between reloads of the files. Client connections trigger
+	// reloads.
 	lookAgain = 10 * time.Second
-	// endsSoon is when the log begins to warn of a certificate's end.
+	// endsSoon is how long before a certificate expires the node starts to log warnings.
 	endsSoon = 7 * 24 * time.Hour
-	// maxPEM is more than a chain of certificates takes.
+	// maxPEM limits the bytes read from a PEM file.
 	maxPEM = 1 << 20
 )
 
-// Files are the certificate that a server shows, its key, and the authorities whose
-// clients it lets in; CA may be empty: then it asks for no certificate.
+// Files holds the paths of a server's certificate, its private key and the client CA bundle. If CA
+// is empty, client certificates are not requested.
 type Files struct{ Cert, Key, CA string }
 
-// Server serves TLS by files, which may be replaced while it runs.
+// Server provides a TLS configuration from files and reloads them when they change.
 type Server struct {
 	files Files
 	log   *slog.Logger
@@ -41,39 +42,39 @@ type Server struct {
 	mu struct {
 		sync.Mutex
 		config *tls.Config
-		read   [3][]byte // of the files
+		read   [3][]byte // contents of the certificate, key and CA files
 		looked time.Time
 		warned time.Time
 	}
 }
 
-// NewServer reads the files.
+// NewServer loads the files and returns a Server.
 func NewServer(f Files, log *slog.Logger, now func() time.Time) (*Server, error) {
 	s := &Server{files: f, log: log, now: now}
 	s.mu.looked = now()
 	return s, s.read()
 }
 
-// Config is for a listener.
+// Config returns the TLS configuration for a listener.
 func (s *Server) Config() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return s.current(), nil }}
 }
 
-// current is the configuration by the newest files; while those can't be read, by the
-// ones before.
+// current returns the configuration from the latest files, or the previous one if they cannot be
+// loaded.
 func (s *Server) current() *tls.Config {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if now := s.now(); now.Sub(s.mu.looked) >= lookAgain || now.Before(s.mu.looked) {
 		s.mu.looked = now
 		if err := s.read(); err != nil {
-			s.log.Error("the API's new certificate is not taken, the one before stays", "layer", "L2", "error", err)
+			s.log.Error("cannot load the new API certificate; keeping the previous one", "layer", "L2", "error", err)
 		}
 	}
 	return s.mu.config
 }
 
-// read takes the files, if they changed. Call with the lock held, or alone.
+// read reloads the files if they changed. The caller must hold s.mu or have exclusive access to s.
 func (s *Server) read() error {
 	var b [3][]byte
 	for i, name := range []string{s.files.Cert, s.files.Key, s.files.CA} {
@@ -94,7 +95,7 @@ func (s *Server) read() error {
 		if s.files.CA != "" {
 			c.ClientAuth, c.ClientCAs = tls.RequireAndVerifyClientCert, x509.NewCertPool()
 			if !c.ClientCAs.AppendCertsFromPEM(b[2]) {
-				return fmt.Errorf("%s has no certificate in PEM", s.files.CA)
+				return fmt.Errorf("%s contains no PEM certificate", s.files.CA)
 			}
 		}
 		s.mu.config, s.mu.read = c, b
@@ -102,7 +103,7 @@ func (s *Server) read() error {
 	ends := s.mu.config.Certificates[0].Leaf.NotAfter
 	if now := s.now(); ends.Sub(now) < endsSoon && now.Sub(s.mu.warned) >= 24*time.Hour {
 		s.mu.warned = now
-		s.log.Warn("the API's certificate ends: put a new one in its place, it is read while the node runs", "layer", "L2", "ends", ends.UTC().Format(time.RFC3339), "file", s.files.Cert)
+		s.log.Warn("the API certificate expires soon; replace the file, no restart is needed", "layer", "L2", "ends", ends.UTC().Format(time.RFC3339), "file", s.files.Cert)
 	}
 	return nil
 }
@@ -122,8 +123,8 @@ func readPEM(name string) ([]byte, error) {
 
 type connection struct{}
 
-// ConnContext notes a server's connection for [Named]: http.Server knows only those
-// that nothing is wrapped around.
+// ConnContext stores the connection in ctx for [Named] and [Encrypted], because http.Server does
+// not detect TLS on wrapped connections.
 func ConnContext(ctx context.Context, c net.Conn) context.Context {
 	if in, ok := c.(interface{ Unwrap() net.Conn }); ok {
 		c = in.Unwrap()
@@ -137,19 +138,20 @@ func ConnContext(ctx context.Context, c net.Conn) context.Context {
 	return ctx
 }
 
-// Encrypted says that a request came by TLS.
+// Encrypted reports whether the request arrived over TLS.
 func Encrypted(r *http.Request) bool {
 	switch c := r.Context().Value(connection{}).(type) {
 	case *tls.Conn:
 		return true
 	case *undecided:
-		_, ok := c.in.(*tls.Conn) // who reads a request has decided
+		_, ok := c.in.(*tls.Conn) // set by the time a request has been read
 		return ok
 	}
 	return r.TLS != nil
 }
 
-// Named has requests asked by whom the client's certificate names, if it was checked.
+// Named is middleware that sets the caller to the subject of the verified client certificate, if
+// any.
 func Named(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if t, ok := r.Context().Value(connection{}).(*tls.Conn); ok {
@@ -163,7 +165,7 @@ func Named(next http.Handler) http.Handler {
 	})
 }
 
-// subject is whom a certificate names.
+// subject returns a certificate's common name, or else its first alternative name.
 func subject(c *x509.Certificate) string {
 	switch {
 	case c.Subject.CommonName != "":

@@ -21,34 +21,34 @@ import (
 // Key is the secret that the nodes of a cluster share.
 type Key [32]byte
 
-// prefix tells a key from other secrets in a file, and to whoever finds it.
+// prefix makes a cluster key recognizable among other secrets.
 const prefix = "quorate-cluster-key-1-"
 
-// NewKey draws a key.
+// NewKey generates a random key.
 func NewKey() (k Key) {
 	_, _ = rand.Read(k[:]) // never fails (crypto/rand)
 	return k
 }
 
-// Text is the key as a file has it. Its last four bytes are a checksum, so that one
-// that lost a letter is told from another cluster's.
+// Text returns the key in its file format. A four-byte checksum distinguishes a mistyped key from
+// another cluster's key.
 func (k Key) Text() string {
 	b := append([]byte(nil), k[:]...)
 	sum := crc32.ChecksumIEEE(b)
 	return prefix + base64.RawURLEncoding.EncodeToString(append(b, byte(sum>>24), byte(sum>>16), byte(sum>>8), byte(sum)))
 }
 
-// String hides the key from logs.
+// String returns a placeholder, to keep the key out of logs.
 func (Key) String() string { return "(cluster key)" }
 
-// GoString does as well.
+// GoString returns the same placeholder as String.
 func (Key) GoString() string { return "(cluster key)" }
 
-// errKey never shows what was read: it may be the key but for a letter.
-var errKey = errors.New("it holds no cluster key: want the line that quorate keygen prints, " + prefix + "…")
+// errKey omits the input, which could be a nearly correct key.
+var errKey = errors.New("no cluster key found; expected the line printed by quorate keygen: " + prefix + "…")
 
-// ReadKey reads a key as people save it: with a byte-order mark, in UTF-16, with
-// white space or quotes around.
+// ReadKey parses a key. It tolerates a byte-order mark, UTF-16, and surrounding whitespace or
+// quotes.
 func ReadKey(b []byte) (k Key, err error) {
 	text, err := textfile.Read(b)
 	if err != nil {
@@ -61,19 +61,20 @@ func ReadKey(b []byte) (k Key, err error) {
 	}
 	raw, err := base64.RawURLEncoding.DecodeString(rest)
 	if err != nil || len(raw) != len(k)+4 {
-		return k, errors.New("the cluster key is cut or altered: it has to be one line, whole")
+		return k, errors.New("the cluster key is truncated or altered; it must be one complete line")
 	}
 	copy(k[:], raw)
 	if k.Text() != s {
-		return Key{}, errors.New("the cluster key is altered: its checksum is another")
+		return Key{}, errors.New("the cluster key is altered: checksum mismatch")
 	}
 	return k, nil
 }
 
-// Equal compares in constant time.
+// Equal reports whether the keys are equal, in constant time.
 func (k Key) Equal(o Key) bool { return subtle.ConstantTimeCompare(k[:], o[:]) == 1 }
 
-// derive is a key for one purpose, from which neither the secret nor another follows.
+// derive returns an n-byte subkey for purpose, using HKDF. A subkey reveals neither k nor other
+// subkeys.
 func (k Key) derive(purpose string, n int) []byte {
 	b, err := hkdf.Key(sha256.New, k[:], nil, "quorate v1 "+purpose, n)
 	if err != nil {
@@ -82,20 +83,20 @@ func (k Key) derive(purpose string, n int) []byte {
 	return b
 }
 
-// authority is the key that signs nodes' certificates.
+// authority returns the CA private key, which signs node certificates.
 func (k Key) authority() *ecdsa.PrivateKey {
-	for try := 0; ; try++ { // almost every number is a key of the curve
+	for try := 0; ; try++ { // almost every value is a valid P-256 key
 		if p, err := ecdsa.ParseRawPrivateKey(elliptic.P256(), k.derive(fmt.Sprint("authority ", try), 32)); err == nil {
 			return p
 		}
 	}
 }
 
-// Authority is the hash of the authority's public key, which others pin.
+// Authority returns the CA fingerprint that clients pin: the hash of the CA's public key.
 func (k Key) Authority() string {
 	der, err := x509.MarshalPKIXPublicKey(k.authority().Public())
 	if err != nil {
-		panic("secure: " + err.Error()) // a P-256 key
+		panic("secure: " + err.Error()) // a P-256 key always marshals
 	}
 	return authority.Of(&x509.Certificate{RawSubjectPublicKeyInfo: der})
 }

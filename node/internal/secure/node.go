@@ -21,15 +21,13 @@ import (
 )
 
 const (
-	// certificateLife is how long a node's certificate is good.
+	// certificateLife is the validity period of a node certificate.
 	certificateLife = 24 * time.Hour
-	// clockSlack is by how much the clocks of two nodes may differ before one takes
-	// the other's certificate for too new or too old.
+	// clockSlack is the clock skew tolerated when checking a peer certificate's validity period.
 	clockSlack = time.Hour
 )
 
-// Node is a node's end of the connections between nodes. Its methods are safe for
-// concurrent use.
+// Node secures a node's connections to its peers. Its methods are safe for concurrent use.
 type Node struct {
 	cluster, id string
 	now         func() time.Time
@@ -43,14 +41,14 @@ type Node struct {
 	}
 }
 
-// authorities are those that nodes' certificates may be of; the first signs.
+// authorities holds the trusted CAs. The first one signs new certificates.
 type authorities struct {
 	keys  []*ecdsa.PrivateKey
 	certs []*x509.Certificate
-	links [][]byte // certificates by which clients find from older authorities to the first
+	links [][]byte // cross-signed certificates that chain older CAs to the first
 }
 
-// NewNode is the node id of the named cluster, whose secrets are r.
+// NewNode returns the Node for node id in the named cluster, using the keys in r.
 func NewNode(r *Ring, cluster, id string, now func() time.Time) (*Node, error) {
 	n := &Node{cluster: cluster, id: id, now: now}
 	if err := n.Use(r, nil); err != nil {
@@ -60,7 +58,7 @@ func NewNode(r *Ring, cluster, id string, now func() time.Time) (*Node, error) {
 	return n, err
 }
 
-// Use has the node go by r from now on. links are what Link made.
+// Use switches the node to the keys in r. links are certificates returned by Link.
 func (n *Node) Use(r *Ring, links [][]byte) error {
 	next := &authorities{links: links}
 	for _, k := range r.Keys {
@@ -75,23 +73,24 @@ func (n *Node) Use(r *Ring, links [][]byte) error {
 	return nil
 }
 
-// certify makes an authority's certificate: its own, or one by an older authority.
+// certify creates a CA certificate. It is self-signed if by is nil, and cross-signed by that CA
+// otherwise.
 func certify(public crypto.PublicKey, by *x509.Certificate, key *ecdsa.PrivateKey) (*x509.Certificate, error) {
 	ca := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "Quorate cluster authority"},
-		NotBefore: time.Unix(0, 0), NotAfter: time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC), // the key decides, not a clock
+		NotBefore: time.Unix(0, 0), NotAfter: time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC), // valid until the key is rotated
 		KeyUsage: x509.KeyUsageCertSign, IsCA: true, BasicConstraintsValid: true}
 	if by == nil {
 		by = ca
 	}
 	der, err := x509.CreateCertificate(rand.Reader, ca, by, public, key)
 	if err != nil {
-		return nil, fmt.Errorf("secure: authority: %w", err)
+		return nil, fmt.Errorf("secure: creating CA certificate: %w", err)
 	}
 	return x509.ParseCertificate(der)
 }
 
-// Link is the old authority's certificate, and the new one's signed by it. A client that
-// knows the old one takes a server of the new one by them.
+// Link returns the old CA's certificate and the new CA's certificate cross-signed by the old one.
+// With them, a client that pins the old CA can verify a server that uses the new one.
 func Link(old, next Key) (own, cross []byte, err error) {
 	key := old.authority()
 	a, err := certify(key.Public(), nil, key)
@@ -105,12 +104,12 @@ func Link(old, next Key) (own, cross []byte, err error) {
 	return a.Raw, b.Raw, nil
 }
 
-// name is a node's, as certificates have it.
+// name returns the SPIFFE URI that identifies a node in its certificate.
 func name(cluster, id string) *url.URL {
 	return &url.URL{Scheme: "spiffe", Host: "quorate", Path: "/cluster/" + cluster + "/node/" + id}
 }
 
-// certificate is the node's own, made anew when two thirds of its life are over.
+// certificate returns the node's certificate, renewing it after two thirds of its lifetime.
 func (n *Node) certificate() (*tls.Certificate, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -126,13 +125,13 @@ func (n *Node) certificate() (*tls.Certificate, error) {
 	return cert, nil
 }
 
-// leaf is what a certificate of this node says, made now.
+// leaf returns the template for a node certificate issued at now.
 func (n *Node) leaf(now time.Time, good ...x509.ExtKeyUsage) *x509.Certificate {
 	return &x509.Certificate{Subject: pkix.Name{CommonName: n.id}, URIs: []*url.URL{name(n.cluster, n.id)},
 		NotBefore: now.Add(-clockSlack), NotAfter: now.Add(certificateLife), KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: good}
 }
 
-// sign makes the certificate that leaf describes, with a key of its own.
+// sign generates a key pair and issues a certificate from the template leaf.
 func (a *authorities) sign(leaf *x509.Certificate) (*tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -151,9 +150,9 @@ func (a *authorities) sign(leaf *x509.Certificate) (*tls.Certificate, error) {
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}, nil
 }
 
-// Wrap has a connection between nodes speak TLS. The library checks no certificate:
-// names are those of nodes, not of hosts, and who is refused shall hear why. Peer
-// checks it, and nothing is to be believed before.
+// Wrap adds TLS to a connection between nodes. The handshake skips certificate verification,
+// because certificates name nodes rather than hosts and a rejected peer must be sent the reason.
+// Callers must verify the connection with Peer before trusting any data from it.
 func (n *Node) Wrap(nc net.Conn, dialled bool) net.Conn {
 	cfg := &tls.Config{
 		MinVersion:             tls.VersionTLS13,
@@ -169,24 +168,24 @@ func (n *Node) Wrap(nc net.Conn, dialled bool) net.Conn {
 	return tls.Server(nc, cfg)
 }
 
-// Peer is the node ID that the other end of a wrapped connection proves, once it was
-// read from.
+// Peer verifies the certificate of a wrapped connection and returns the peer's node ID. Call it
+// after the first read, which completes the handshake.
 func (n *Node) Peer(nc net.Conn) (nodeID string, err error) {
 	t, ok := nc.(*tls.Conn)
 	if !ok {
-		return "", errors.New("it speaks no TLS")
+		return "", errors.New("the peer does not use TLS")
 	}
 	s := t.ConnectionState()
 	if !s.HandshakeComplete || len(s.PeerCertificates) == 0 {
-		return "", errors.New("it shows no certificate")
+		return "", errors.New("the peer presented no certificate")
 	}
 	c := s.PeerCertificates[0]
 	if !slices.ContainsFunc(n.ring.Load().certs, func(a *x509.Certificate) bool { return c.CheckSignatureFrom(a) == nil }) {
-		return "", errors.New("its certificate is not of this cluster: it was started with another cluster key")
+		return "", errors.New("the peer's certificate is not from this cluster: the peer was started with another cluster key")
 	}
 	now := n.now()
 	if early, late := c.NotBefore.Sub(now), now.Sub(c.NotAfter); max(early, late) > clockSlack {
-		return "", fmt.Errorf("its certificate is good from %s to %s, and here it is %s: one of the two clocks is wrong",
+		return "", fmt.Errorf("the peer's certificate is valid from %s to %s, but the local time is %s; check both clocks",
 			c.NotBefore.UTC().Format(time.DateTime), c.NotAfter.UTC().Format(time.DateTime), now.UTC().Format(time.DateTime))
 	}
 	base := name(n.cluster, "").String()
@@ -197,5 +196,5 @@ func (n *Node) Peer(nc net.Conn) (nodeID string, err error) {
 			}
 		}
 	}
-	return "", fmt.Errorf("its certificate names no node of cluster %q", n.cluster)
+	return "", fmt.Errorf("the peer's certificate does not identify a node of cluster %q", n.cluster)
 }

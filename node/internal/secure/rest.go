@@ -6,12 +6,12 @@ import (
 	"errors"
 )
 
-// Secrets that the cluster stores are sealed with AES-256-GCM, by a key that follows from
-// the cluster key. What a secret is for is sealed with it, so that it opens for nothing
-// else.
+// Stored secrets are encrypted with AES-256-GCM under a key derived from the cluster key. The
+// secret's purpose is authenticated as additional data, so a ciphertext cannot be reused for
+// another purpose.
 
-// errSealed never shows what was sealed.
-var errSealed = errors.New("it was sealed with another cluster key, for something else, or is damaged")
+// errSealed reveals nothing about the secret.
+var errSealed = errors.New("the secret is corrupt, or was encrypted with another cluster key or for another purpose")
 
 func (k Key) rest() cipher.AEAD {
 	block, err := aes.NewCipher(k.derive("secrets at rest", 32))
@@ -20,17 +20,17 @@ func (k Key) rest() cipher.AEAD {
 	}
 	a, err := cipher.NewGCMWithRandomNonce(block)
 	if err != nil {
-		panic("secure: " + err.Error()) // AES has blocks of 16 bytes
+		panic("secure: " + err.Error()) // AES has the 16-byte block size that GCM needs
 	}
 	return a
 }
 
-// Seal encrypts a secret, which opens for the same purpose only.
+// Seal encrypts a secret and binds it to purpose.
 func (k Key) Seal(secret []byte, purpose string) []byte {
 	return k.rest().Seal(nil, nil, secret, []byte(purpose))
 }
 
-// Open decrypts what Seal made for that purpose.
+// Open decrypts a secret that Seal encrypted for the same purpose.
 func (k Key) Open(sealed []byte, purpose string) ([]byte, error) {
 	secret, err := k.rest().Open(nil, nil, sealed, []byte(purpose))
 	if err != nil {

@@ -9,23 +9,23 @@ import (
 	"github.com/quorate/quorate/node/api/textfile"
 )
 
-// Ring is what a node keeps of its cluster's secrets.
+// Ring holds a node's copy of the cluster secrets.
 type Ring struct {
-	// Keys are those that nodes may prove themselves with; the first signs. There are
-	// two while a cluster changes its key.
+	// Keys are the accepted cluster keys. The first one signs certificates. There are two during a
+	// key rotation.
 	Keys []Key
-	// Seal signs what callers bring back to go on with. It is the first key's, and stays
-	// when the key changes.
+	// Seal is the key that signs the resume tokens handed to clients. It is derived from the
+	// cluster's original key and survives key rotations.
 	Seal []byte
 }
 
-// sealPrefix begins the line of a seal that is not that of the first key.
+// sealPrefix starts the line that stores Seal when it cannot be derived from the first key.
 const sealPrefix = "quorate-seal-1-"
 
-// NewRing is that of a cluster whose key is k.
+// NewRing returns a ring with the single key k.
 func NewRing(k Key) Ring { return Ring{Keys: []Key{k}, Seal: k.derive("agents' sessions", 32)} }
 
-// ReadRing reads what Text makes: a key alone, or several and a seal, a line each.
+// ReadRing parses the output of Text: one or more keys and an optional seal, one per line.
 func ReadRing(b []byte) (r Ring, err error) {
 	text, err := textfile.Read(b)
 	if err != nil {
@@ -37,7 +37,7 @@ func ReadRing(b []byte) (r Ring, err error) {
 		}
 		if seal, ok := strings.CutPrefix(line, sealPrefix); ok {
 			if r.Seal, err = base64.RawURLEncoding.DecodeString(seal); err != nil || len(r.Seal) != 32 {
-				return r, errors.New("the seal is cut or altered")
+				return r, errors.New("the seal line is truncated or altered")
 			}
 			continue
 		}
@@ -56,7 +56,7 @@ func ReadRing(b []byte) (r Ring, err error) {
 	return r, nil
 }
 
-// Text is the ring as a file has it.
+// Text returns the ring in its file format.
 func (r *Ring) Text() string {
 	var b strings.Builder
 	for _, k := range r.Keys {
@@ -68,10 +68,10 @@ func (r *Ring) Text() string {
 	return b.String()
 }
 
-// Authority is the hash of the authority that signs.
+// Authority returns the fingerprint of the signing CA.
 func (r *Ring) Authority() string { return r.Keys[0].Authority() }
 
-// Find is the key of an authority.
+// Find returns the key whose CA has the given fingerprint.
 func (r *Ring) Find(authority string) (k Key, ok bool) {
 	if r == nil {
 		return k, false
@@ -84,7 +84,7 @@ func (r *Ring) Find(authority string) (k Key, ok bool) {
 	return k, false
 }
 
-// With is the ring with k as well, which signs if first.
+// With returns a copy of the ring that includes k. If first is true, k becomes the signing key.
 func (r *Ring) With(k Key, first bool) Ring {
 	out := Ring{Seal: r.Seal}
 	if first {
@@ -101,7 +101,7 @@ func (r *Ring) With(k Key, first bool) Ring {
 	return out
 }
 
-// Gossip are the keys that gossip is encrypted with, the first for what is sent.
+// Gossip returns the gossip encryption keys. The first one encrypts outgoing messages.
 func (r *Ring) Gossip() (list [][]byte) {
 	for _, k := range r.Keys {
 		list = append(list, k.derive("gossip", 32))

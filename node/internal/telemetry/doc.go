@@ -1,10 +1,10 @@
-// Package telemetry sends spans of tasks to a collector (OpenTelemetry, OTLP over HTTP).
+// Package telemetry exports task spans to an OpenTelemetry collector, using OTLP over HTTP.
 //
-// A node that is given an endpoint follows its audit records. Of the shards that it leads,
-// each end of an attempt is a span, and each end of a task is one around its attempts.
-// They belong to the trace that the task was submitted with, or else to one of the task's
-// own. Without an endpoint nothing here runs.
+// A node with a configured endpoint follows the audit records of the shards that it leads. It emits
+// a span for each finished attempt, and a parent span when the task finishes. Spans join the trace
+// that the task was submitted with, or else a trace derived from the task ID. Without an endpoint,
+// the package does nothing.
 //
-// What waits is bounded. Spans are dropped while the collector is away, and counted in
+// The export queue is bounded. Spans are dropped while the collector is unavailable, and counted in
 // quorate_l2_spans_total.
 package telemetry

@@ -21,37 +21,37 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Limits of what waits for the collector.
+// Limits of the export queue.
 const (
-	maxWaiting = 1 << 12 // spans; at about a kilobyte each, 4 MiB
+	maxWaiting = 1 << 12 // spans; about 4 MiB in total
 	maxBatch   = 512
 	batchAfter = 5 * time.Second
 	sendWithin = 10 * time.Second
-	restAfter  = time.Second // of following the records, when that fails
+	restAfter  = time.Second // delay before resubscribing to audit records after a failure
 )
 
-// Config says where spans go.
+// Config configures span export.
 type Config struct {
-	Endpoint string   // an OTLP collector's URL; /v1/traces is added
-	Headers  []string // NAME=VALUE, percent-encoded, as OTEL_EXPORTER_OTLP_HEADERS has them
+	Endpoint string   // OTLP collector URL; /v1/traces is appended
+	Headers  []string // NAME=VALUE, percent-encoded as in OTEL_EXPORTER_OTLP_HEADERS
 }
 
-// Check names the first mistake.
+// Check validates the configuration and returns the first error.
 func (c *Config) Check() error {
 	if u, err := url.Parse(c.Endpoint); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return fmt.Errorf("endpoint %q: want http://HOST:4318", c.Endpoint)
+		return fmt.Errorf("endpoint %q must be a URL such as http://HOST:4318", c.Endpoint)
 	}
 	for _, h := range c.Headers {
 		if name, value, ok := strings.Cut(h, "="); !ok || name == "" || strings.ContainsAny(name, " \t\r\n:") {
-			return fmt.Errorf("header %q: want NAME=VALUE", name)
+			return fmt.Errorf("header %q must have the form NAME=VALUE", name)
 		} else if _, err := url.PathUnescape(value); err != nil {
-			return fmt.Errorf("header %s: its value is not percent-encoded", name)
+			return fmt.Errorf("the value of header %s has invalid percent-encoding", name)
 		}
 	}
 	return nil
 }
 
-// Telemetry sends a node's spans.
+// Telemetry exports a node's spans.
 type Telemetry struct {
 	*route.Router
 	audit   *audit.Audit
@@ -61,14 +61,14 @@ type Telemetry struct {
 	dropped prometheus.Counter
 }
 
-// New has r's node send spans, once it runs.
+// New returns the span exporter of r's node. Call Run to start it.
 func New(r *route.Router, a *audit.Audit, cfg Config) *Telemetry {
-	spans := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "quorate_l2_spans_total", Help: "Spans of tasks that the collector took (sent), and those it did not (dropped)."}, []string{"outcome"})
+	spans := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "quorate_l2_spans_total", Help: "Task spans by outcome: accepted by the collector (sent) or lost (dropped)."}, []string{"outcome"})
 	r.Counters.Registry.MustRegister(spans)
 	return &Telemetry{Router: r, audit: a, cfg: cfg, waiting: make(chan span, maxWaiting), sent: spans.WithLabelValues("sent"), dropped: spans.WithLabelValues("dropped")}
 }
 
-// Run follows the records and sends spans until the node stops.
+// Run starts exporting spans until the node stops.
 func (n *Telemetry) Run() {
 	n.Loop(n.follow)
 	n.Loop(n.send)
@@ -83,7 +83,7 @@ func (n *Telemetry) follow() {
 			return nil
 		})
 		if err != nil {
-			n.Cfg.Logger.Warn("spans are missing: the records came too fast", "layer", "L2", "error", err)
+			n.Cfg.Logger.Warn("spans were lost: the exporter fell behind the audit log", "layer", "L2", "error", err)
 		}
 		select {
 		case <-n.Ctx.Done():
@@ -92,7 +92,7 @@ func (n *Telemetry) follow() {
 	}
 }
 
-// take makes spans of a record, if this node leads its shard.
+// take queues the spans for an audit record if this node leads the record's shard.
 func (n *Telemetry) take(ev api.Event) error {
 	r := &ev.Record
 	if r.TaskID == "" || r.AssignedAt.IsZero() && r.To == "" {
@@ -121,7 +121,7 @@ func (n *Telemetry) take(ev api.Event) error {
 	return nil
 }
 
-// send gives the collector a batch when it is full, or old.
+// send exports spans whenever a batch is full or batchAfter has elapsed.
 func (n *Telemetry) send() {
 	var batch []span
 	away := false
@@ -148,9 +148,9 @@ func (n *Telemetry) send() {
 		}
 		if (err != nil) != away {
 			if away = err != nil; away {
-				n.Cfg.Logger.Warn("the collector takes no spans: they are dropped until it does", "layer", "L2", "endpoint", n.cfg.Endpoint, "error", err)
+				n.Cfg.Logger.Warn("span export failed; dropping spans until the collector recovers", "layer", "L2", "endpoint", n.cfg.Endpoint, "error", err)
 			} else {
-				n.Cfg.Logger.Info("the collector takes spans again", "layer", "L2", "endpoint", n.cfg.Endpoint)
+				n.Cfg.Logger.Info("span export recovered", "layer", "L2", "endpoint", n.cfg.Endpoint)
 			}
 		}
 		batch = batch[:0]
@@ -174,7 +174,7 @@ func (n *Telemetry) post(spans []span) error {
 	req.Header.Set("Content-Type", "application/json")
 	for _, h := range n.cfg.Headers {
 		name, value, _ := strings.Cut(h, "=")
-		value, _ = url.PathUnescape(value) // Check has tried it
+		value, _ = url.PathUnescape(value) // validated by Check
 		req.Header.Set(name, value)
 	}
 	answer, err := http.DefaultClient.Do(req)
@@ -182,9 +182,9 @@ func (n *Telemetry) post(spans []span) error {
 		return err
 	}
 	defer answer.Body.Close()
-	_, _ = io.Copy(io.Discard, io.LimitReader(answer.Body, 1<<16)) // so that the connection is used again
+	_, _ = io.Copy(io.Discard, io.LimitReader(answer.Body, 1<<16)) // drain so that the connection can be reused
 	if answer.StatusCode >= 300 {
-		return fmt.Errorf("it answers %s", answer.Status)
+		return fmt.Errorf("the collector returned %s", answer.Status)
 	}
 	return nil
 }

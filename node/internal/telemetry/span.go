@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// The messages of OTLP as JSON, as far as they are used.
+// The subset of the OTLP JSON messages in use.
 type (
 	export struct {
 		ResourceSpans []resourceSpans `json:"resourceSpans"`
@@ -49,12 +49,12 @@ type (
 		String string `json:"stringValue"`
 	}
 	status struct {
-		Code    int    `json:"code,omitempty"` // 1: well, 2: failed
+		Code    int    `json:"code,omitempty"` // 1 is OK, 2 is error
 		Message string `json:"message,omitempty"`
 	}
 )
 
-const internal = 1 // the kind of a span that is no request
+const internal = 1 // SPAN_KIND_INTERNAL
 
 func attributes(pairs ...string) (list []attribute) {
 	for i := 0; i+1 < len(pairs); i += 2 {
@@ -65,7 +65,7 @@ func attributes(pairs ...string) (list []attribute) {
 	return list
 }
 
-// idOf makes a span's ID from what it is about: whoever tells of it twice says the same.
+// idOf derives a span ID from the task and epoch, so a span exported twice has the same ID.
 func idOf(task ledger.TaskID, epoch uint64) string {
 	sum := sha256.Sum256(strconv.AppendUint(task[:], epoch, 10))
 	return hex.EncodeToString(sum[:8])
@@ -73,16 +73,16 @@ func idOf(task ledger.TaskID, epoch uint64) string {
 
 func nanos(t time.Time) string { return strconv.FormatInt(t.UnixNano(), 10) }
 
-// ends are the states in which a task stays.
+// ends maps terminal task states to OTLP status codes.
 var ends = map[string]int{"completed": 1, "rolled_back": 1, "cancelled": 0, "failed": 2, "timed_out": 2}
 
-// spansOf are the spans that end with a record. trace is the task's, or empty; created is
-// when it was submitted, or zero.
+// spansOf returns the spans that record r finishes. trace is the task's traceparent and created its
+// submission time; either may be zero.
 func spansOf(r *api.Record, task ledger.TaskID, trace string, created time.Time) (list []span) {
 	id, parent := hex.EncodeToString(task[:]), ""
 	if trace != "" {
 		if trace[len(trace)-1]&1 == 0 {
-			return nil // its submitter keeps no spans
+			return nil // the trace is not sampled
 		}
 		id, parent = trace[3:35], trace[36:52]
 	}

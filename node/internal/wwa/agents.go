@@ -35,7 +35,7 @@ func (f *face) agents() []ops.Operation {
 	}
 }
 
-// registers enters a manifest, and how the agent says it is.
+// registers registers an agent from its manifest and records the status that the manifest reports.
 func (f *face) registers(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
 	m, err := ops.PublishedManifest(body)
 	if err != nil {
@@ -62,7 +62,7 @@ func (f *face) beats(ctx context.Context, id string, body []byte) (any, error) {
 	return object{"agent_id": ack.AgentID, "status": ack.State, "interval_seconds": ack.IntervalSeconds, "timestamp": time.Now().UTC().Truncate(time.Second)}, err
 }
 
-// saysOfItself is a heartbeat whose body names the agent, or its header.
+// saysOfItself handles a heartbeat that identifies the agent in the body or in a header.
 func (f *face) saysOfItself(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
 	var who struct {
 		AgentID string `json:"agent_id"`
@@ -74,12 +74,12 @@ func (f *face) saysOfItself(ctx context.Context, _ *ops.Request, body []byte) (a
 		who.AgentID = c.Name
 	}
 	if who.AgentID == "" {
-		return nil, problem.AgentIDMissing("the heartbeat names no agent_id")
+		return nil, problem.AgentIDMissing("the heartbeat has no agent_id")
 	}
 	return f.beats(ctx, who.AgentID, body)
 }
 
-// finds lists agents, best first when an action is asked for.
+// finds lists agents. If the query names an action, the best-ranked agent comes first.
 func (f *face) finds(ctx context.Context, r *ops.Request, _ none) (any, error) {
 	page, err := f.Agents(ctx, api.AgentFilter{Action: r.Query.Get("action"), Target: r.Query.Get("target"), FleetID: r.Query.Get("fleet_id"), Limit: api.DefaultPage, Cursor: r.Query.Get("cursor")})
 	if err != nil {
@@ -96,7 +96,7 @@ func (f *face) finds(ctx context.Context, r *ops.Request, _ none) (any, error) {
 	return out, nil
 }
 
-// peers lists who can do something, as agents that speak to one another ask for it.
+// peers lists the agents that have a capability, in the peer discovery format.
 func (f *face) peers(ctx context.Context, r *ops.Request, _ none) (any, error) {
 	action, target, _ := strings.Cut(r.Query.Get("capability"), ":")
 	page, err := f.Agents(ctx, api.AgentFilter{Action: action, Target: target, Limit: api.MaxPage})
@@ -111,7 +111,7 @@ func (f *face) peers(ctx context.Context, r *ops.Request, _ none) (any, error) {
 	return list, nil
 }
 
-// stateOf is how an agent is, in the published words.
+// stateOf maps an agent's state to a WWA state.
 func stateOf(a *api.Agent) string {
 	switch {
 	case a.State == api.AgentUnresponsive || a.State == api.AgentOffline:
@@ -124,18 +124,17 @@ func stateOf(a *api.Agent) string {
 	return api.AgentHealthy
 }
 
-// claimsIdentity says that a manifest has a signature. Nothing published says what it
-// covers, so it is the agent's claim, whatever else the manifest says of it.
+// claimsIdentity reports whether a manifest carries a signature or claims to be verified. The
+// specification does not define the signed content, so the claim cannot be verified.
 func claimsIdentity(m object) bool {
 	of, _ := m["identity"].(map[string]any)
 	return m["identity_sig"] != nil || of["identity_sig"] != nil || m["identity_verified"] != nil
 }
 
-// manifestOf is an agent's manifest as it was registered, with what the cluster knows of
-// how it is.
+// manifestOf returns an agent's registered manifest with its current status and metrics added.
 func manifestOf(a *api.Agent) object {
 	m := object{}
-	if json.Unmarshal(a.Metadata, &m) != nil || m["manifest_version"] == nil && m["agent_id"] == nil { // it came in the node's own shape
+	if json.Unmarshal(a.Metadata, &m) != nil || m["manifest_version"] == nil && m["agent_id"] == nil { // registered through the native API
 		m = object{"manifest_version": "1.0.0", "agent_id": a.AgentID, "endpoint": object{"address": a.Endpoint}, "metadata": a.Metadata}
 		for name, v := range map[string]string{"name": a.Name, "version": a.Version, "description": a.Description, "fleet_id": a.FleetID} {
 			if v != "" {
@@ -158,7 +157,7 @@ func manifestOf(a *api.Agent) object {
 	return m
 }
 
-// inner is an object within m, made if there is none.
+// inner returns the object m[name], creating it if necessary.
 func inner(m object, name string) object {
 	x, ok := m[name].(object)
 	if !ok {
@@ -168,7 +167,7 @@ func inner(m object, name string) object {
 	return x
 }
 
-// capabilitiesOf shows capabilities, each with all that was said of it.
+// capabilitiesOf renders caps, keeping any extra fields from the registered manifest.
 func capabilitiesOf(said any, caps []api.Capability) []object {
 	list, _ := said.([]any)
 	out := make([]object, len(caps))

@@ -15,13 +15,13 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// validation asks what a regulation says of an action.
+// validation is a request to check an action against a regulation.
 type validation struct {
 	Regulation string          `json:"regulation"`
 	Action     json.RawMessage `json:"action"`
 }
 
-// assessment asks what the audit log has for an assessor.
+// assessment is a request for compliance evidence from the audit log.
 type assessment struct {
 	Regulation string `json:"regulation"`
 	Fleet      string `json:"fleet_id"`
@@ -47,7 +47,7 @@ func (f *face) compliance() []ops.Operation {
 			return object{"compliance_version": "1.1.0", "regulation": cmp.Or(p.Regulation, p.ID), "version": p.Version, "rules": rules}, nil
 		}),
 	}
-	// Clients call both by two names.
+	// Clients use two names for each of these endpoints.
 	for _, name := range []string{"validate", "check-compliance"} {
 		list = append(list, path("POST", "/compliance/"+name, ops.Look, f.validate))
 	}
@@ -57,7 +57,7 @@ func (f *face) compliance() []ops.Operation {
 	return list
 }
 
-// packs names those that bind a fleet; all without one.
+// packs lists the rule packs that apply to fleet, or all packs if fleet is empty.
 func (f *face) packs(ctx context.Context, fleet string) (any, error) {
 	all, err := f.Packs(ctx)
 	names := []string{}
@@ -69,8 +69,8 @@ func (f *face) packs(ctx context.Context, fleet string) (any, error) {
 	return names, err
 }
 
-// read parses the packs about a regulation: the one with that very name, or all that
-// cover it.
+// read parses the rule pack named regulation or, if there is none, all packs that cover the
+// regulation.
 func (f *face) read(ctx context.Context, regulation string) ([]*compliance.Pack, error) {
 	all, err := f.Packs(ctx)
 	if err != nil {
@@ -104,8 +104,8 @@ func (f *face) read(ctx context.Context, regulation string) ([]*compliance.Pack,
 	return out, nil
 }
 
-// published are the fields of an action that have names of their own here. All others
-// are the context, where rules find them.
+// published holds the action fields that map to intent fields. Rules read all other fields from the
+// intent's context.
 type published struct {
 	Action     string          `json:"action"`
 	Verb       string          `json:"verb"`
@@ -124,8 +124,8 @@ type published struct {
 	} `json:"compliance"`
 }
 
-// validate says what the rules make of an action that is done elsewhere. One that does
-// not say what it does is held against the rules for all.
+// validate evaluates the rules for an action performed outside the cluster. An unnamed action is
+// checked only against rules that apply to all actions.
 func (f *face) validate(ctx context.Context, _ *ops.Request, in validation) (any, error) {
 	var a published
 	if len(in.Action) > 0 {
@@ -155,7 +155,7 @@ func (f *face) validate(ctx context.Context, _ *ops.Request, in validation) (any
 	return object{"passed": passed, "violations": says, "evidence_required": required(packs, &intent), "packs": d.Packs}, nil
 }
 
-// required is the evidence that the rules about an action ask for.
+// required returns the evidence required by the rules that match an action.
 func required(packs []*compliance.Pack, in *compliance.Intent) []compliance.Proof {
 	out := []compliance.Proof{}
 	for _, p := range packs {
@@ -168,15 +168,14 @@ func required(packs []*compliance.Pack, in *compliance.Intent) []compliance.Proo
 	return out
 }
 
-// evidenceMost is how many decisions an answer has. The page that quorate compliance
-// report writes has all.
+// evidenceMost limits the decisions in one response. `quorate compliance report` has no such limit.
 const evidenceMost = 1000
 
-// evidence lists what rules decided in a month.
+// evidence lists the compliance decisions of one month.
 func (f *face) evidence(ctx context.Context, _ *ops.Request, in assessment) (any, error) {
 	from, err := time.Parse("2006-01", cmp.Or(in.Period, time.Now().UTC().Format("2006-01")))
 	if err != nil {
-		return nil, problem.Invalid(fmt.Sprintf("period %q is no month, such as 2026-05", in.Period))
+		return nil, problem.Invalid(fmt.Sprintf("period %q must be a month, such as 2026-05", in.Period))
 	}
 	q := api.AuditFilter{Verb: "compliance", FleetID: in.Fleet, From: from, To: from.AddDate(0, 1, 0), Shard: -1, Limit: api.MaxPage}
 	list, refused, more := []object{}, 0, false
@@ -203,9 +202,9 @@ func (f *face) evidence(ctx context.Context, _ *ops.Request, in assessment) (any
 			break
 		}
 	}
-	says := fmt.Sprintf("%d actions in %s were held against %s; %d were refused.", len(list), from.Format("2006-01"), cmp.Or(in.Regulation, "the rules"), refused)
+	says := fmt.Sprintf("%d actions in %s were checked against %s; %d were rejected.", len(list), from.Format("2006-01"), cmp.Or(in.Regulation, "the rules"), refused)
 	if more {
-		says += " There are more: quorate compliance report has all."
+		says += " The list is truncated; run quorate compliance report for all decisions."
 	}
 	return object{"report": says, "evidence": list, "ready_for_submission": len(list) > 0 && !more}, nil
 }

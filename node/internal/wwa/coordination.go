@@ -9,7 +9,8 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// The published texts have no fields for these paths: their messages do.
+// The specification defines no bodies for these paths, so they use the fields of its coordination
+// messages.
 func (f *face) coordination() []ops.Operation {
 	return []ops.Operation{
 		path("POST", "/coordination/elect-leader", ops.Work, func(ctx context.Context, _ *ops.Request, in api.Candidacy) (any, error) {
@@ -22,7 +23,8 @@ func (f *face) coordination() []ops.Operation {
 	}
 }
 
-// fleetBeats is a heartbeat that also keeps a leader's lease, and says who leads.
+// fleetBeats handles a heartbeat that also renews the leader's lease and returns the current
+// leader.
 func (f *face) fleetBeats(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
 	var in struct {
 		FleetID string `json:"fleet_id"`
@@ -39,7 +41,7 @@ func (f *face) fleetBeats(ctx context.Context, _ *ops.Request, body []byte) (any
 	return object{"agent_id": x.AgentID, "status": x.State, "interval_seconds": x.IntervalSeconds, "leader_id": x.Leader.LeaderID, "term": x.Leader.Term}, err
 }
 
-// distributes gives tasks to the agents that suit them best: one, or a list.
+// distributes submits one task or a list of tasks for scheduling.
 func (f *face) distributes(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
 	var in struct {
 		FleetID string         `json:"fleet_id"`
@@ -53,7 +55,7 @@ func (f *face) distributes(ctx context.Context, _ *ops.Request, body []byte) (an
 		in.Tasks = []api.TaskSpec{in.TaskSpec}
 	}
 	if len(in.Tasks) > api.MaxBatch {
-		return nil, problem.BatchTooLarge("%d tasks in one request, at most %d", len(in.Tasks), api.MaxBatch)
+		return nil, problem.BatchTooLarge("the request has %d tasks; the limit is %d", len(in.Tasks), api.MaxBatch)
 	}
 	for i := range in.Tasks {
 		in.Tasks[i].FleetID = cmp.Or(in.Tasks[i].FleetID, in.FleetID)
@@ -65,7 +67,7 @@ func (f *face) distributes(ctx context.Context, _ *ops.Request, body []byte) (an
 	return object{"status": "ok", "tasks": v}, err
 }
 
-// steals gives an idle agent work that waits, or that a loaded one has not begun with.
+// steals leases queued tasks, or tasks that a busy agent has not started, to an idle agent.
 func (f *face) steals(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
 	var in struct {
 		AgentID string `json:"agent_id"`

@@ -1,10 +1,9 @@
-// Package wwa speaks as Works With Agents publishes it (CC BY 4.0): clients written for
-// those texts work with the base URL http://NODE/wwa.
+// Package wwa implements the Works With Agents (WWA) specifications (CC BY 4.0). WWA clients use
+// the base URL http://NODE/wwa.
 //
-// [Table] has an operation for each published path. Requests may have fields that nobody
-// knows. Answers have the published shape, and fields of the node's own behind it. What is
-// asked is what the node's own paths do, over the same [ops.Backend]: this package keeps
-// nothing. [Callers] reads the headers by which published clients name themselves.
+// [Table] returns one operation per specified path. Unknown request fields are ignored. Responses
+// have the specified shape plus some Quorate fields. The package is stateless and uses the same
+// [ops.Backend] as the native API. [Callers] translates the identity headers of WWA clients.
 //
-// Where published texts and clients disagree, the clients count.
+// Where the specifications and the published clients disagree, the package follows the clients.
 package wwa

@@ -13,15 +13,15 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// silentFor is how long a published client may say nothing of a task that it took: it
-// knows of no leases, and reports when it has something to tell.
+// silentFor is the lease duration for WWA clients. It is long because they do not renew leases and
+// only report progress occasionally.
 const silentFor = 900 // seconds
 
 type party struct {
 	AgentID string `json:"agent_id"`
 }
 
-// handoffRequest offers a task.
+// handoffRequest is the body of a handoff offer.
 type handoffRequest struct {
 	HandoffID string     `json:"handoff_id"`
 	TaskID    string     `json:"task_id"`
@@ -30,7 +30,7 @@ type handoffRequest struct {
 	Checklist []api.Note `json:"quality_checklist"`
 }
 
-// handoffReply is what a receiver says, or what a sender asks.
+// handoffReply is the body of a receiver's report or a sender's status query.
 type handoffReply struct {
 	HandoffID  string     `json:"handoff_id"`
 	Status     string     `json:"status"`
@@ -59,8 +59,8 @@ func (f *face) handoffs() []ops.Operation {
 	}
 }
 
-// offers has the holder of a task offer it to the agent that the path names. The answer
-// has the cluster's name for the handoff; the client's is good until the task ends.
+// offers offers a task on behalf of its holder to the agent named in the path. The response has the
+// cluster's handoff ID. The client's own ID remains valid until the task finishes.
 func (f *face) offers(ctx context.Context, r *ops.Request, in handoffRequest) (any, error) {
 	t, err := f.Task(ctx, in.TaskID, 0)
 	if err != nil {
@@ -74,7 +74,7 @@ func (f *face) offers(ctx context.Context, r *ops.Request, in handoffRequest) (a
 	return created(object{"handoff_id": h.HandoffID, "status": "delivered", "queued_at": h.OfferedAt, "task_id": h.TaskID}), nil
 }
 
-// handoff finds one by either name.
+// handoff looks up a handoff by the cluster's ID or the client's.
 func (f *face) handoff(ctx context.Context, id string) (api.Handoff, error) {
 	h, err := f.Handoff(ctx, id, 0)
 	if err == nil || problem.From(err).Status != http.StatusNotFound {

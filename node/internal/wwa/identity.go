@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 )
 
-// newIdentity is a registration; an owner may be flat.
+// newIdentity is a registration request. The owner may be given as top-level fields.
 type newIdentity struct {
 	api.NewIdentity
 	OwnerName    string          `json:"owner_name"`
@@ -47,7 +47,7 @@ func didOf(agentID string) string { return "did:wwa:" + agentID }
 
 func (f *face) newIdentity(ctx context.Context, in *newIdentity) (any, error) {
 	if in.Owner == nil && in.OwnerName+in.OwnerEmail != "" {
-		in.Owner, _ = json.Marshal(object{"name": in.OwnerName, "email": in.OwnerEmail}) // strings
+		in.Owner, _ = json.Marshal(object{"name": in.OwnerName, "email": in.OwnerEmail}) // cannot fail
 	}
 	id, err := f.RegisterIdentity(ctx, in.NewIdentity)
 	if err != nil {
@@ -56,8 +56,8 @@ func (f *face) newIdentity(ctx context.Context, in *newIdentity) (any, error) {
 	return created(object{"agent_id": id.AgentID, "status": id.Status, "public_key": id.PublicKey, "registered_at": id.RegisteredAt, "did": didOf(id.AgentID)}), nil
 }
 
-// joins registers an agent that says in one body who it is and what it can do, as the
-// published reference agent does.
+// joins registers an identity and its capabilities from one request, as sent by the WWA reference
+// agent.
 func (f *face) joins(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
 	var in newIdentity
 	if e := ops.Taken(body, &in); e != nil {
@@ -75,12 +75,12 @@ func (f *face) joins(ctx context.Context, _ *ops.Request, body []byte) (any, err
 	return f.newIdentity(ctx, &in)
 }
 
-// leaves takes an agent out of the registry; its key stays, for it may come back.
+// leaves deregisters an agent. Its key is kept so that it can register again.
 func (f *face) leaves(ctx context.Context, id string) (any, error) {
 	err := f.Deregister(ctx, id)
 	var e *api.Error
 	if errors.As(err, &e) && e.Status == http.StatusNotFound {
-		_, err = f.Identity(ctx, id) // one without an agent has nothing to take out
+		_, err = f.Identity(ctx, id) // succeed if the identity exists but has no registered agent
 	}
 	return nil, err
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 )
 
-// The published texts give no fields for the layers: they are the cluster's own.
+// The specification defines no fields for layers, so the responses use the native format.
 func (f *face) layers() []ops.Operation {
 	return []ops.Operation{
 		path("GET", "/osi-model", ops.Look, func(ctx context.Context, _ *ops.Request, _ none) (any, error) { return ops.Layers(ctx, f) }),

@@ -18,7 +18,7 @@ func (f *face) messages() []ops.Operation {
 		}),
 		path("GET", "/messages", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
 			q := api.MessageFilter{Recipient: r.Query.Get("recipient")}
-			q.Limit, _ = strconv.Atoi(r.Query.Get("limit")) // none: the default
+			q.Limit, _ = strconv.Atoi(r.Query.Get("limit")) // a missing or invalid limit selects the default
 			if since := r.Query.Get("since"); since != "" {
 				var err error
 				if q.Since, err = time.Parse(time.RFC3339, since); err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 )
 
-// newPitfall is one as clients write it, or as the published API document has it.
+// newPitfall accepts the field names of both the WWA clients and the WWA API document.
 type newPitfall struct {
 	api.NewPitfall
 	Symptom      string `json:"symptom"`

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 )
 
-// keyChange is a rotation as the registry has it.
+// keyChange is a key rotation request in the registry API's format.
 type keyChange struct {
 	api.KeyChange
 	SignedByOld string `json:"signed_by_old_key"`
@@ -68,7 +68,7 @@ func (f *face) entries(ctx context.Context, r *ops.Request, _ none) (any, error)
 	}
 }
 
-// revokes ends an agent's identity, and counts what others get of it.
+// revokes revokes an agent's identity and reports how many of its tasks are reassigned.
 func (f *face) revokes(ctx context.Context, r *ops.Request, in api.IdentityChange) (any, error) {
 	held, err := f.Tasks(ctx, api.TaskFilter{AgentID: r.Path("id"), States: []string{ledger.StateAssigned.String(), ledger.StateRunning.String()}, Limit: api.MaxPage})
 	if err != nil {
@@ -78,7 +78,7 @@ func (f *face) revokes(ctx context.Context, r *ops.Request, in api.IdentityChang
 	return object{"agent_id": id.AgentID, "status": id.Status, "revoked_at": id.ChangedAt, "reason": id.Reason, "pending_tasks_reassigned": len(held.Tasks)}, err
 }
 
-// trail is what the ledger recorded of an agent's registration and key.
+// trail returns the audit records of an agent's registration and key.
 func (f *face) trail(ctx context.Context, r *ops.Request, _ none) (any, error) {
 	list, status := []object{}, ""
 	for q := (api.AuditFilter{AgentID: r.Path("id"), Shard: ledger.ControlShard, Limit: api.MaxPage}); ; {

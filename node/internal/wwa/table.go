@@ -12,26 +12,27 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 )
 
-// Prefix is where the published paths begin.
+// Prefix is the path prefix of the WWA API.
 const Prefix = "/wwa"
 
-// Table is all that published clients may ask of b.
+// Table returns all WWA operations, served by b.
 func Table(b ops.Backend) []ops.Operation {
 	f := &face{b}
 	return slices.Concat(f.identities(), f.registry(), f.agents(), f.trust(), f.certification(), f.pitfalls(), f.handoffs(), f.coordination(), f.messages(), f.compliance(), f.layers(), f.blueprints())
 }
 
-// face answers in the published shapes.
+// face adapts a Backend to the WWA request and response formats.
 type face struct{ ops.Backend }
 
-// object is an answer.
+// object is a JSON object.
 type object = map[string]any
 
-// path makes an operation of a published path. Its name is the path's.
+// path builds the operation for a WWA route. The operation's name is derived from the method and
+// path.
 func path[In any](method, path string, scope ops.Scope, run func(context.Context, *ops.Request, In) (any, error)) ops.Operation {
 	name := "wwa_" + strings.ToLower(method) + strings.NewReplacer("/", "_", "-", "_", "{", "", "}", "").Replace(path)
 	return ops.Operation{Name: name, Method: method, Path: Prefix + "/v1" + path, Scope: scope, Loose: true, In: bodyOf(method), Out: reflect.TypeFor[json.RawMessage](),
-		Doc: "As Works With Agents publishes it.", Run: func(ctx context.Context, r *ops.Request) (any, error) {
+		Doc: "See the Works With Agents specification.", Run: func(ctx context.Context, r *ops.Request) (any, error) {
 			var in In
 			b, err := r.Body()
 			if err != nil {
@@ -46,7 +47,8 @@ func path[In any](method, path string, scope ops.Scope, run func(context.Context
 		}}
 }
 
-// bodyOf is the type of a request's body, for the document: published texts have it.
+// bodyOf returns the request body type for the OpenAPI document. It is opaque because the WWA
+// specification defines the schema.
 func bodyOf(method string) reflect.Type {
 	if method == "GET" || method == "DELETE" {
 		return nil
@@ -54,13 +56,13 @@ func bodyOf(method string) reflect.Type {
 	return reflect.TypeFor[json.RawMessage]()
 }
 
-// none is the body of requests that have none.
+// none is an empty request body.
 type none struct{}
 
 func created(v any) ops.Answer { return ops.Answer{Status: http.StatusCreated, Body: v} }
 
-// Callers has next know callers by the headers of published clients: X-Agent-ID is a
-// name that nobody has checked, X-API-Key a token.
+// Callers is middleware that translates WWA headers: X-Agent-ID becomes the unverified caller name,
+// and X-API-Key the bearer token.
 func Callers(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, Prefix+"/") {
@@ -75,8 +77,8 @@ func Callers(next http.Handler) http.Handler {
 	})
 }
 
-// operator has a caller who came in for an operation of scope Operate be what that needs.
-// Where nobody is asked who they are, that is everybody.
+// operator adds the admin role to a caller already authorized for scope Operate. With
+// authentication off, all callers are authorized.
 func operator(ctx context.Context) context.Context {
 	c := api.CallerOf(ctx)
 	c.Roles = append(slices.Clone(c.Roles), api.RoleAdmin)

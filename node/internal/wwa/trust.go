@@ -26,7 +26,7 @@ func (f *face) trust() []ops.Operation {
 			}
 			id, _ := in["agent_id"].(string)
 			delete(in, "agent_id")
-			claims, _ := json.Marshal(in) // it was JSON
+			claims, _ := json.Marshal(in) // cannot fail: decoded from JSON
 			t, err := f.ClaimTrust(ctx, api.TrustClaims{AgentID: id, Claims: claims})
 			return object{"status": "ok", "agent_id": t.AgentID, "score": t.Score, "tier": t.Level}, err
 		}),
@@ -37,7 +37,7 @@ func (f *face) trust() []ops.Operation {
 	}
 }
 
-// trusts is every agent of a tier, without pages.
+// trusts lists all agents in a tier, without pagination.
 func (f *face) trusts(ctx context.Context, r *ops.Request, _ none) (any, error) {
 	list := []object{}
 	for q := (api.TrustFilter{Tier: r.Query.Get("tier"), Limit: api.MaxPage}); ; {
@@ -54,7 +54,7 @@ func (f *face) trusts(ctx context.Context, r *ops.Request, _ none) (any, error) 
 	}
 }
 
-// trustOf has a signal for each part; one that nothing measures is null.
+// trustOf renders a trust score with one signal per component. Unmeasured signals are null.
 func trustOf(t *api.Trust) object {
 	signals := object{"pitfalls_contributed": nil, "skills_published": nil, "skills_avg_reuse": nil, "peer_rating": nil}
 	for _, p := range t.Parts {
