@@ -1,11 +1,9 @@
-// Package mcp is the face for models: a dozen tools and a few resources over the table of
-// operations, by the Model Context Protocol.
+// Package mcp is the Model Context Protocol server. It exposes about a dozen tools and a few
+// resources on top of the operations in package ops.
 //
-// A tool is a row with the operations that it uses; a caller needs the roles for all of
-// them. Each call stands alone: whatever a tool needs to know comes back to it in a lease
-// or an ID, so any node answers for what another began. No call takes longer than
-// clients wait.
+// Each tool lists the operations that it uses, and a caller needs the roles for all of them. The
+// server is stateless: clients send back a lease or an ID with each call, so any node can continue
+// work that another node started. Every call finishes within the clients' timeout.
 //
-// Agents that speak MCP are silent while they work. What they claim is theirs for a
-// quarter of an hour after each call.
+// MCP agents send no heartbeats while they work, so each call extends the lease by 15 minutes.
 package mcp

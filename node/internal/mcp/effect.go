@@ -43,12 +43,12 @@ type declareArgs struct {
 	taskFields
 }
 
-// next says what a model does with a decision.
+// next maps each decision to an instruction for the model.
 var next = map[string]string{
 	api.DecisionGo:         "do it now, once, then call finish_task. If you already began under this lease, do not repeat it",
-	api.DecisionDone:       "it happened before: don't do it again",
-	api.DecisionWait:       "a person has to approve it: call declare_effect again later, with the same key",
-	api.DecisionInProgress: "another agent does it now: call again later, with the same key",
+	api.DecisionDone:       "it already happened: do not do it again",
+	api.DecisionWait:       "a person must approve it: call declare_effect again later with the same key",
+	api.DecisionInProgress: "another agent is doing it: call again later with the same key",
 	api.DecisionUnknown:    nextIfUnknown,
 }
 
@@ -66,7 +66,7 @@ func (s *server) declare(ctx context.Context, in *declareArgs) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if x.Error != nil && next[x.Decision] == "" { // in_progress and unknown are answers, not errors
+	if x.Error != nil && next[x.Decision] == "" { // in_progress and unknown are results, not errors
 		return nil, x.Error
 	}
 	out := answer{Decision: x.Decision, TaskID: x.TaskID, Result: x.Result, Next: next[x.Decision], AttemptTimeout: x.AttemptTimeoutSeconds}
@@ -87,14 +87,15 @@ func (s *server) sendEffect(ctx context.Context, r api.ActionRequest) (api.Actio
 	return v[0], nil
 }
 
-// Verifiers of an effect that names none. Earlier releases always used verifyByCheck.
+// Default verifiers for an effect that names none. Earlier releases always used verifyByCheck.
 const (
 	verifyByAnyPerson = `{"person":"*"}`
 	verifyByCheck     = `{"action":"check"}`
 )
 
-// sendWithoutVerifier declares an effect that a person resolves. For compatibility, an agent that
-// is registered for check:TARGET is still asked, and a known key keeps its verifier.
+// sendWithoutVerifier declares an effect that a person will verify. For compatibility, it uses a
+// check task instead if an agent is registered for check:TARGET, and an existing key keeps its
+// verifier.
 func (s *server) sendWithoutVerifier(ctx context.Context, r api.ActionRequest) (api.ActionVerdict, error) {
 	checkers, err := s.b.Agents(ctx, api.AgentFilter{Action: "check", Target: r.Target})
 	if err != nil {

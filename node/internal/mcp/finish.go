@@ -31,7 +31,7 @@ func (s *server) finish(ctx context.Context, in *finishArgs) (any, error) {
 	}
 	verdict := verdicts[in.Outcome]
 	if verdict == "" {
-		return nil, problem.BadParameter("outcome %.40q: want done, failed, not_done, unknown or release", in.Outcome)
+		return nil, problem.BadParameter("invalid outcome %.40q: use done, failed, not_done, unknown or release", in.Outcome)
 	}
 	v, err := s.b.Settle(ctx, l.agent, []api.Settlement{{TaskID: l.task, AgentID: l.agent, Epoch: l.epoch, Verdict: verdict,
 		Result: in.Result, Error: text.Redact(in.Error), NotDone: in.NotDone || in.Outcome == "not_done", RetryAfterSeconds: in.RetryAfter}})
@@ -53,9 +53,9 @@ func (s *server) finish(ctx context.Context, in *finishArgs) (any, error) {
 }
 
 // nextIfUnknown is the instruction for a task in state unknown.
-const nextIfUnknown = "it may have happened: do not do it again, also not with another key. Its verifier or a person finds out; tell your user"
+const nextIfUnknown = "it may have happened: do not do it again, even with another key. Its verifier or a person will check; tell your user"
 
-// afterAttempt tells the former holder of t what happens next. accepted means that the holder
+// afterAttempt returns the instruction for the former holder of t. accepted means that the holder
 // delivered a result that no gate has rejected yet.
 func afterAttempt(t *api.Task, accepted bool) string {
 	switch {

@@ -9,13 +9,14 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// lease is what a model holds a task by: one string that can't be mixed up, TASK.EPOCH.AGENT.
+// lease identifies a held task. Models see it as one string, TASK.EPOCH.AGENT, so that they cannot
+// mix up its parts.
 type lease struct {
 	task, agent string
 	epoch       uint64
 }
 
-// holdFor is how long an agent may be silent: as long as a build takes.
+// holdFor is the lease duration for MCP agents. It is long enough for a build.
 const holdFor = 15 * 60 // seconds
 
 func (l lease) String() string { return fmt.Sprintf("%s.%d.%s", l.task, l.epoch, l.agent) }
@@ -27,7 +28,7 @@ func readLease(text string) (l lease, err error) {
 		l.epoch, err = strconv.ParseUint(parts[1], 10, 64)
 	}
 	if len(parts) != 3 || err != nil || l.task == "" || l.agent == "" {
-		return l, problem.BadParameter("lease %.80q is not one that claim_task or declare_effect gave", text)
+		return l, problem.BadParameter("invalid lease %.80q: use the value returned by claim_task or declare_effect", text)
 	}
 	return l, nil
 }

@@ -7,16 +7,16 @@ import (
 	"github.com/quorate/quorate/node/api/text"
 )
 
-// learning is for what went wrong before.
+// learning holds the pitfall tools.
 var learning = []*tool{
-	row("find_pitfalls", "What went wrong before with a tool, file or task, and the cure. Look before you start.",
+	row("find_pitfalls", "Find known problems and fixes for a tool, file or task. Check before you start.",
 		`{"type":"object","properties":{"about":{"type":"string"}},"required":["about"]}`, []string{"find_pitfalls"}, (*server).findPitfalls).looks(),
-	row("report_pitfall", "Save others the trap you just met.",
+	row("report_pitfall", "Report a problem and its fix.",
 		`{"type":"object","properties":{"me":{"type":"string"},"about":{"type":"string","description":"the tool, for example git"},"trap":{"type":"string"},"cure":{"type":"string"}},"required":["me","about","trap","cure"]}`,
 		[]string{"report_pitfall"}, (*server).reportPitfall),
 }
 
-// pitfall is one in short: other agents' words.
+// pitfall is the short form of an api.Pitfall. Its text comes from other agents.
 type pitfall struct {
 	About string `json:"about"`
 	Trap  string `json:"trap"`

@@ -11,22 +11,21 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// resource is what a user points a model at. What is in braces at the end of its address
-// says which one.
+// resource is an MCP resource. A URI that ends in a {parameter} is a template.
 type resource struct {
 	uri, name, about string
-	uses             []string // operations
+	uses             []string // names of the operations that it uses
 	read             func(s *server, ctx context.Context, which string) (any, error)
 }
 
 var resources = []resource{
-	{"quorate://fleet", "fleet", "How the fleet is, and what needs a person.", []string{"list_tasks"},
+	{"quorate://fleet", "fleet", "Fleet status and tasks that need a person.", []string{"list_tasks"},
 		func(s *server, ctx context.Context, _ string) (any, error) { return s.status(ctx, &taskArgs{}) }},
-	{"quorate://inbox", "inbox", "What waits for you: messages, and tasks that others hand over.", []string{"inbox"},
+	{"quorate://inbox", "inbox", "Your messages and handoff offers.", []string{"inbox"},
 		func(s *server, ctx context.Context, _ string) (any, error) {
 			return s.b.Inbox(ctx, api.CallerOf(ctx).Name, "", 0)
 		}},
-	{"quorate://inbox/{agent}", "agent-inbox", "What waits for an agent.", []string{"inbox"},
+	{"quorate://inbox/{agent}", "agent-inbox", "An agent's inbox.", []string{"inbox"},
 		func(s *server, ctx context.Context, agent string) (any, error) { return s.b.Inbox(ctx, agent, "", 0) }},
 	{"quorate://task/{task_id}", "task", "A task: state, input, result, checkpoint.", []string{"get_task"},
 		func(s *server, ctx context.Context, id string) (any, error) { return s.b.Task(ctx, id, 0) }},
@@ -34,7 +33,7 @@ var resources = []resource{
 
 const jsonText = "application/json"
 
-// offer has the SDK's server know a resource.
+// offer registers the resource with srv.
 func (r *resource) offer(s *server, srv *sdk.Server) {
 	if !strings.HasSuffix(r.uri, "}") {
 		srv.AddResource(&sdk.Resource{URI: r.uri, Name: r.name, Description: r.about, MIMEType: jsonText}, s.reader(r))

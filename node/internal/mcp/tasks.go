@@ -13,16 +13,16 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// tasksExtension is for clients that follow a task by themselves, so that no model has to
-// ask for its result. To them submit_task answers a handle instead. Any node answers for
-// it.
+// tasksExtension is the MCP extension with which a client polls a task itself, so that the model
+// does not have to. For clients that declare it, submit_task returns a handle, which is valid on
+// any node.
 const tasksExtension = "io.modelcontextprotocol/tasks"
 
-// pollMillis is how often a client may ask.
+// pollMillis is the polling interval suggested to clients.
 const pollMillis = 2000
 
-// handle is a task as the extension has it. An ended one is kept for as long as its fleet
-// says, counted from its end, so no time is promised from the beginning.
+// handle is a task in the extension's format. TTL is always null, because it would count from the
+// task's creation, while retention counts from its end.
 type handle struct {
 	sdk.ResultBase
 	ResultType string              `json:"resultType"`
@@ -41,7 +41,7 @@ type handleParams struct {
 	TaskID string `json:"taskId"`
 }
 
-// done is the answer that has nothing to say.
+// done is an empty result.
 type done struct {
 	sdk.ResultBase
 	ResultType string `json:"resultType"`
@@ -52,16 +52,16 @@ func handleOf(t *api.Task, kind string) *handle {
 	switch t.State {
 	case "cancelled":
 		h.Status = t.State
-	case "completed", "failed", "timed_out", "rolled_back": // a tool that fails has an answer as well
+	case "completed", "failed", "timed_out", "rolled_back": // the extension treats a failed tool call as completed
 		h.Status = "completed"
 		if kind != "task" {
-			h.Result, _ = result(answer{TaskID: t.TaskID, State: t.State, Result: t.Result, Error: t.LastError}, t.State != "completed") // what is stored was JSON
+			h.Result, _ = result(answer{TaskID: t.TaskID, State: t.State, Result: t.Result, Error: t.LastError}, t.State != "completed") // the stored result is valid JSON
 		}
 	}
 	return h
 }
 
-// result is what a tool says, as text and as data.
+// result encodes a tool's output as both text and structured content.
 func result(out any, failed bool) (*sdk.CallToolResult, error) {
 	b, err := json.Marshal(out)
 	if err != nil {
@@ -70,7 +70,7 @@ func result(out any, failed bool) (*sdk.CallToolResult, error) {
 	return &sdk.CallToolResult{IsError: failed, Content: []sdk.Content{&sdk.TextContent{Text: string(b)}}, StructuredContent: json.RawMessage(b)}, nil
 }
 
-// follow adds the extension to a server.
+// follow registers the tasks extension with srv.
 func (s *server) follow(srv *sdk.Server) error {
 	srv.AddReceivingMiddleware(s.negotiate)
 	method := func(name, operation string, do func(ctx context.Context, id string) (sdk.Result, error)) error {
@@ -98,7 +98,7 @@ func (s *server) follow(srv *sdk.Server) error {
 			}
 			return &done{ResultType: "complete"}, err
 		}),
-		method("tasks/update", "get_task", func(ctx context.Context, id string) (sdk.Result, error) { // no task asks its client for anything
+		method("tasks/update", "get_task", func(ctx context.Context, id string) (sdk.Result, error) { // tasks never request input from the client
 			_, err := s.b.Task(ctx, id, 0)
 			return &done{ResultType: "complete"}, err
 		}),
@@ -110,13 +110,13 @@ func (s *server) follow(srv *sdk.Server) error {
 	return nil
 }
 
-// refusal is an error outside tools.
+// refusal converts e to a JSON-RPC error, for methods other than tool calls.
 func refusal(e *api.Error) error {
-	data, _ := json.Marshal(map[string]any{"layer": e.Layer, "code": e.Code, "retry": e.Retry}) // words and a number
+	data, _ := json.Marshal(map[string]any{"layer": e.Layer, "code": e.Code, "retry": e.Retry}) // cannot fail
 	return &jsonrpc.Error{Code: jsonrpc.CodeInvalidParams, Message: e.Error(), Data: data}
 }
 
-// negotiate gives handles to clients that declare the extension, and to no other.
+// negotiate restricts task handles and tasks/ methods to clients that declare the extension.
 func (s *server) negotiate(next sdk.MethodHandler) sdk.MethodHandler {
 	return func(ctx context.Context, method string, req sdk.Request) (sdk.Result, error) {
 		declared := false
@@ -129,12 +129,12 @@ func (s *server) negotiate(next sdk.MethodHandler) sdk.MethodHandler {
 			if !declared {
 				need := new(sdk.ClientCapabilities)
 				need.AddExtension(tasksExtension, nil)
-				data, _ := json.Marshal(sdk.MissingRequiredClientCapabilityData{RequiredCapabilities: need}) // a name
+				data, _ := json.Marshal(sdk.MissingRequiredClientCapabilityData{RequiredCapabilities: need}) // cannot fail
 				return nil, &jsonrpc.Error{Code: sdk.CodeMissingRequiredClientCapabilities, Message: "the client does not declare " + tasksExtension, Data: data}
 			}
 			if p, ok := req.GetParams().(*handleParams); ok && req.GetExtra() != nil {
 				if name := req.GetExtra().Header.Get("Mcp-Name"); name != "" && name != p.TaskID {
-					return nil, &jsonrpc.Error{Code: sdk.CodeHeaderMismatch, Message: "the header Mcp-Name names another task"}
+					return nil, &jsonrpc.Error{Code: sdk.CodeHeaderMismatch, Message: "the Mcp-Name header names a different task"}
 				}
 			}
 		}
@@ -152,8 +152,8 @@ func (s *server) negotiate(next sdk.MethodHandler) sdk.MethodHandler {
 			return res, nil
 		}
 		t, err := s.b.Task(ctx, a.TaskID, 0)
-		if err != nil { // it is submitted all the same
-			return res, nil //nolint:nilerr // its ID is in the answer
+		if err != nil { // the task was still submitted
+			return res, nil //nolint:nilerr // the result has its ID
 		}
 		return handleOf(&t, "task"), nil
 	}

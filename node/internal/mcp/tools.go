@@ -12,21 +12,22 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// tools are all there are. Approving, cancelling and resolving stay with people.
+// tools lists all tools. There are none for approving, cancelling or resolving, which are left to
+// people.
 var tools = slices.Concat(giving, working, together, learning)
 
-// giving is for who has work.
+// giving holds the tools for submitting tasks.
 var giving = []*tool{
-	row("submit_task", "Hand work to the fleet; answers a task_id at once. Repeat it with the same key if the answer was lost. With verify or verify_by it runs exactly once, after approval.",
-		`{"type":"object","properties":{"do":{"type":"string","description":"action:target"},"input":{"type":"object"},"key":{"type":"string","description":"names this one task"},"after":{"type":"array","items":{"type":"string"},"description":"task_ids to wait for"},`+attemptProperties+`},"required":["do","key"]}`,
+	row("submit_task", "Submit a task to the fleet; returns a task_id at once. Safe to retry with the same key. With verify or verify_by it runs exactly once, after approval.",
+		`{"type":"object","properties":{"do":{"type":"string","description":"action:target"},"input":{"type":"object"},"key":{"type":"string","description":"unique to this task"},"after":{"type":"array","items":{"type":"string"},"description":"task_ids to wait for"},`+attemptProperties+`},"required":["do","key"]}`,
 		[]string{"submit"}, (*server).submit),
-	row("await_task", "Wait up to 45 s for a task's result. If it is still going, call again.",
+	row("await_task", "Wait up to 45 s for a task's result. If it is unfinished, call again.",
 		`{"type":"object","properties":{"task_id":{"type":"string"}},"required":["task_id"]}`, []string{"get_task"}, (*server).await).looks(),
-	row("status", "Why a task waits; without task_id, how the fleet is and what needs a person.",
+	row("status", "Explain a task's state, or without task_id, the fleet's and what needs a person.",
 		`{"type":"object","properties":{"task_id":{"type":"string"}}}`, []string{"why", "list_tasks"}, (*server).status).looks(),
 }
 
-// answer is what a tool says; what is empty is left out.
+// answer is a tool's output. Empty fields are omitted.
 type answer struct {
 	TaskID     string          `json:"task_id,omitempty"`
 	State      string          `json:"state,omitempty"`
@@ -53,7 +54,7 @@ type submitArgs struct {
 	After []string `json:"after"`
 }
 
-// capability reads action:target.
+// capability parses action:target.
 func capability(do string) (action, target string, err error) {
 	if action, target, err = api.SplitCapability(do); err != nil {
 		err = problem.BadParameter("do %.80q is not action:target, for example review:backend", do)
@@ -67,7 +68,7 @@ func (s *server) submit(ctx context.Context, in *submitArgs) (any, error) {
 		return nil, err
 	}
 	if in.Key == "" {
-		return nil, problem.BadParameter("key is empty: name this one task, so that a repetition is the same task")
+		return nil, problem.BadParameter("key is required: choose one that is unique to this task, so that a retry does not create a duplicate")
 	}
 	spec.After = in.After
 	v, err := s.b.Submit(ctx, []api.TaskSpec{spec}, api.CallerOf(ctx).Name)
@@ -93,7 +94,7 @@ func (s *server) await(ctx context.Context, in *taskArgs) (any, error) {
 	if t.State == "unknown" {
 		out.Next = nextIfUnknown
 	} else if t.CompletedAt == nil {
-		out.Next = "it is still going: call await_task again, or status to see what it waits for"
+		out.Next = "it has not finished: call await_task again, or status to see what it is waiting for"
 	}
 	return out, nil
 }
@@ -136,21 +137,21 @@ func (s *server) status(ctx context.Context, in *taskArgs) (any, error) {
 	return out, nil
 }
 
-// listed is how many rows a tool shows at most.
+// listed is the maximum number of rows that a tool returns.
 const listed = 10
 
-// together is for agents that work side by side.
+// together holds the tools for coordinating with other agents.
 var together = []*tool{
-	row("reserve_files", "Reserve files before you edit them. Says who holds them if you can't have them.",
-		`{"type":"object","properties":{"me":{"type":"string"},"repo":{"type":"string","description":"what git remote get-url origin says"},"paths":{"type":"array","items":{"type":"string"},"description":"globs from the repository's root"},"why":{"type":"string"},"minutes":{"type":"integer"}},"required":["me","repo","paths"]}`,
+	row("reserve_files", "Reserve files before you edit them. On a conflict, returns who holds them.",
+		`{"type":"object","properties":{"me":{"type":"string"},"repo":{"type":"string","description":"output of git remote get-url origin"},"paths":{"type":"array","items":{"type":"string"},"description":"globs from the repository root"},"why":{"type":"string"},"minutes":{"type":"integer"}},"required":["me","repo","paths"]}`,
 		[]string{"reserve"}, (*server).reserve),
-	row("release_files", "Give reserved files back; without paths, all of yours.",
+	row("release_files", "Release reserved files; without paths, all of yours.",
 		`{"type":"object","properties":{"me":{"type":"string"},"repo":{"type":"string"},"paths":{"type":"array","items":{"type":"string"}}},"required":["me"]}`,
 		[]string{"release_all"}, (*server).release),
-	row("hand_off", "Pass your task on, with all the next agent needs to know. It comes to it through claim_task.",
-		`{"type":"object","properties":{"lease":{"type":"string"},"me":{"type":"string","description":"instead of a lease: what you are at"},"summary":{"type":"string","description":"done, decided, open, pitfalls"},"to":{"type":"string","description":"an agent; default any able one"}},"required":["summary"]}`,
+	row("hand_off", "Hand off your task with the context the next agent needs. It receives it through claim_task.",
+		`{"type":"object","properties":{"lease":{"type":"string"},"me":{"type":"string","description":"your name, if you have no lease"},"summary":{"type":"string","description":"done, decided, open, pitfalls"},"to":{"type":"string","description":"agent; default any capable one"}},"required":["summary"]}`,
 		[]string{"offer_handoff", "list_tasks"}, (*server).handOff),
-	row("find_agents", "Who can do something, best first, and how busy they are.",
+	row("find_agents", "List capable agents, best first, with their load.",
 		`{"type":"object","properties":{"do":{"type":"string","description":"action:target"}}}`, []string{"list_agents"}, (*server).findAgents).looks(),
 }
 
@@ -162,15 +163,15 @@ type reserveArgs struct {
 	Minutes int      `json:"minutes"`
 }
 
-// maxMinutes is how long files may be reserved at once: a day.
+// maxMinutes is the maximum duration of a reservation.
 const maxMinutes = 24 * 60
 
 func (s *server) reserve(ctx context.Context, in *reserveArgs) (any, error) {
 	switch {
 	case in.Minutes < 0 || in.Minutes > maxMinutes:
-		return nil, problem.BadParameter("minutes %d: want up to %d, or none", in.Minutes, maxMinutes)
+		return nil, problem.BadParameter("minutes %d is out of range: use up to %d, or omit it", in.Minutes, maxMinutes)
 	case in.Repo == "" || len(in.Paths) == 0:
-		return nil, problem.BadParameter("repo or paths are missing: which files of which repository?")
+		return nil, problem.BadParameter("repo and paths are required")
 	}
 	r, err := s.b.Reserve(ctx, []api.NewReservation{{AgentID: in.Me, Repository: in.Repo, Paths: in.Paths, Reason: text.Redact(in.Why), TTLSeconds: float64(in.Minutes) * 60}}, 0)
 	if err != nil {
@@ -196,7 +197,7 @@ func (s *server) reserve(ctx context.Context, in *reserveArgs) (any, error) {
 	for _, h := range r[0].WaitsFor {
 		out.Held = append(out.Held, holder{h.AgentID, h.Reason, h.EndsAt})
 	}
-	out.Next = "don't edit them. You are in line: call reserve_files again later, or take other work"
+	out.Next = "do not edit them. You are queued: call reserve_files again later, or do other work"
 	return out, nil
 }
 
@@ -205,7 +206,7 @@ func (s *server) release(ctx context.Context, in *reserveArgs) (any, error) {
 		Released int `json:"released"`
 	}
 	if in.Me == "" {
-		return nil, problem.AgentIDMissing("me is empty: whose files?")
+		return nil, problem.AgentIDMissing("me is required: give the name of the agent that reserved the files")
 	}
 	filters := []api.ReservationFilter{{AgentID: in.Me, Repository: in.Repo}}
 	if len(in.Paths) > 0 {
@@ -248,24 +249,24 @@ func (s *server) handOff(ctx context.Context, in *handOffArgs) (any, error) {
 	}
 	out := answer{State: h.State}
 	if h.Open() {
-		out.Next = "the task is yours until somebody takes it: call hand_off again to see, or finish_task"
+		out.Next = "you keep the task until another agent accepts it: call hand_off again to check, or finish_task"
 	}
 	return out, nil
 }
 
-// current is the lease of the newest task that an agent has: a coding agent's hook takes
-// one for each session, and keeps the lease to itself.
+// current returns the lease of the agent's newest held task. A coding agent's hook leases one task
+// per session and does not show the lease to the model.
 func (s *server) current(ctx context.Context, agent string) (l lease, err error) {
 	page, err := s.b.Tasks(ctx, api.TaskFilter{AgentID: agent, States: []string{"assigned", "running"}, Last: listed})
 	if err != nil {
 		return l, err
 	}
 	for i := range page.Tasks {
-		if t := &page.Tasks[i]; t.Guarantee != "exactly_once" { // an effect is nobody else's
+		if t := &page.Tasks[i]; t.Guarantee != "exactly_once" { // effects are not handed off
 			return lease{t.TaskID, agent, t.Epoch}, nil
 		}
 	}
-	return l, problem.BadParameter("%.80s has no task: there is nothing to hand over", agent)
+	return l, problem.BadParameter("%.80s has no task to hand off", agent)
 }
 
 type findArgs struct {

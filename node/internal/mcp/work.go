@@ -12,20 +12,20 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// working is for who does work.
+// working holds the tools for performing tasks.
 var working = []*tool{
 	row("claim_task", "Take the next task you can do. Keep its lease; end it with finish_task.",
 		`{"type":"object","properties":{"me":{"type":"string","description":"your agent name, always the same"},"can":{"type":"array","items":{"type":"string"},"description":"action:target, * for any target"},"wait":{"type":"integer","description":"seconds, up to 45"}},"required":["me"]}`,
 		[]string{"register_agent", "lease", "renew"}, (*server).claim).takes(),
-	row("report_progress", "Call every 10 minutes of work to keep a lease; a checkpoint is for whoever goes on if you stop.",
+	row("report_progress", "Call every 10 minutes to keep a lease. A checkpoint lets another agent resume if you stop.",
 		`{"type":"object","properties":{"lease":{"type":"string"},"note":{"type":"string"},"checkpoint":{"type":"object"}},"required":["lease"]}`,
 		[]string{"progress", "save_checkpoint"}, (*server).progress),
 	row("finish_task", "End a task or an effect. done: you saw it succeed. not_done: it failed and certainly had no effect. failed: any other error. "+
 		"unknown: timeout, abort, or you can't tell. release: give it back without using an attempt.",
 		`{"type":"object","properties":{"lease":{"type":"string"},"outcome":{"type":"string","enum":["done","failed","not_done","unknown","release"]},"not_done":{"type":"boolean","description":"with release: it certainly had no effect"},"retry_after_seconds":{"type":"number","description":"defers the next attempt"},"result":{"type":"object"},"error":{"type":"string"}},"required":["lease","outcome"]}`,
 		[]string{"complete"}, (*server).finish),
-	row("declare_effect", "Before anything that must not happen twice (deploy, pay, send, delete): ask. Act only on decision go, then finish_task.",
-		`{"type":"object","properties":{"me":{"type":"string"},"do":{"type":"string","description":"verb:target"},"key":{"type":"string","description":"names this one effect"},"input":{"type":"object"},`+attemptProperties+`},"required":["me","do","key"]}`,
+	row("declare_effect", "Call before anything that must not happen twice (deploy, pay, send, delete). Act only on decision go, then finish_task.",
+		`{"type":"object","properties":{"me":{"type":"string"},"do":{"type":"string","description":"verb:target"},"key":{"type":"string","description":"unique to this effect"},"input":{"type":"object"},`+attemptProperties+`},"required":["me","do","key"]}`,
 		[]string{"declare_action", "renew"}, (*server).declare),
 }
 
@@ -37,7 +37,7 @@ type claimArgs struct {
 
 func (s *server) claim(ctx context.Context, in *claimArgs) (any, error) {
 	if in.Me == "" {
-		return nil, problem.AgentIDMissing("me is empty: give yourself a name, always the same")
+		return nil, problem.AgentIDMissing("me is required: choose an agent name and use it in every call")
 	}
 	if len(in.Can) > 0 {
 		m := api.Manifest{AgentID: in.Me, Description: "by MCP", Handoffs: true}
@@ -52,26 +52,26 @@ func (s *server) claim(ctx context.Context, in *claimArgs) (any, error) {
 			return nil, err
 		}
 	}
-	// A client that hung up never heard of the task it was given.
+	// Redeliver an assigned task, in case the client disconnected before it received the response.
 	held, err := s.b.Tasks(ctx, api.TaskFilter{AgentID: in.Me, States: []string{"assigned"}, Limit: listed})
 	if err != nil {
 		return nil, err
 	}
 	for i := range held.Tasks {
 		t := &held.Tasks[i]
-		if t.Checkpoint == nil || t.Checkpoint.Epoch != t.Epoch { // else it is at work: a coding agent's hook has one for its session
+		if t.Checkpoint == nil || t.Checkpoint.Epoch != t.Epoch { // otherwise it is in use, such as the session task of a coding agent's hook
 			return s.claimAgain(ctx, t)
 		}
 	}
 	got, err := s.b.Lease(ctx, api.LeaseRequest{AgentID: in.Me, Max: 1, WaitSeconds: min(float64(in.Wait), maxWait.Seconds())})
 	if e := new(api.Error); errors.As(err, &e) && e.Code == "agent_not_registered" {
-		return nil, e.WithHint(`say what you can do, for example can=["review:*"]`)
+		return nil, e.WithHint(`list your capabilities, for example can=["review:*"]`)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if len(got.Tasks) == 0 {
-		return answer{Next: "nothing for you now: call again, with wait up to 45"}, nil
+		return answer{Next: "no task is available: call again, with wait up to 45"}, nil
 	}
 	return s.deliver(ctx, in.Me, &got.Tasks[0], answer{})
 }
@@ -111,7 +111,7 @@ func (s *server) deliver(ctx context.Context, agent string, t *api.Lease, out an
 		out.Handoff = t.Handoff.Context
 	}
 	l := lease{t.TaskID, agent, t.Epoch}
-	if t.AttemptTimeoutSeconds > 0 { // the limit counts from the start, which a model never reports
+	if t.AttemptTimeoutSeconds > 0 { // the timeout counts from the start, which models never report
 		if _, err := s.b.Start(ctx, l.task, l.claim()); err != nil {
 			return nil, err
 		}
@@ -134,7 +134,7 @@ type taskDetails struct {
 	Traceparent    string          `json:"traceparent,omitempty"`
 }
 
-// keep has the agent hold a task through its silence.
+// keep renews the lease for holdFor and adds it to out.
 func (s *server) keep(ctx context.Context, l lease, out answer) (any, error) {
 	r, err := s.b.Renew(ctx, l.task, l.claim())
 	if err != nil {
@@ -168,10 +168,10 @@ func (s *server) progress(ctx context.Context, in *progressArgs) (any, error) {
 	return answer{Until: &r.ExpiresAt}, stop(err)
 }
 
-// stop tells a model what a lost lease means.
+// stop replaces the hint of a stale_lease error with an instruction for the model.
 func stop(err error) error {
 	if e := new(api.Error); errors.As(err, &e) && e.Code == "stale_lease" {
-		return e.WithHint("the task is not yours any more: stop working on it, and claim another")
+		return e.WithHint("you no longer hold the task: stop working on it, and claim another")
 	}
 	return err
 }

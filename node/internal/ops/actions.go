@@ -7,30 +7,30 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// ActionsAnswer has a verdict for each of many actions.
+// ActionsAnswer is the response to a batch of actions, with one verdict each.
 type ActionsAnswer struct {
 	Actions []api.ActionVerdict `json:"actions"`
 }
 
-// actionTable is what is done to transactions.
+// actionTable returns the operations for intents, approvals, rollbacks and checkpoints.
 func actionTable(b Backend) []Operation {
 	return []Operation{
-		stream[struct{ Body api.ActionRequest }]("POST", "/v1/actions", "declare_action", "Declare an intent, or an array of them; the agent that declares it performs it. One: 201 go, 200 done before (Idempotent-Replayed) or go again, 202 wait for approval, 409 in progress elsewhere (Retry-After) or in doubt. Many: 200 with a verdict each.",
+		stream[struct{ Body api.ActionRequest }]("POST", "/v1/actions", "declare_action", "Declare an intent that the calling agent will perform, or an array of intents. A single intent returns 201 (go), 200 (already done, with Idempotent-Replayed, or a repeated go), 202 (awaiting approval) or 409 (in doubt, or in progress elsewhere, with Retry-After). An array returns 200 with one verdict each.",
 			Work, reflect.TypeFor[api.ActionVerdict]()).many(Many),
-		row("POST", "/v1/tasks/{id}/approve", "approve", "Consent to a task that awaits approval.", Approve, judged(b.Approve)).bound(),
-		row("POST", "/v1/tasks/{id}/reject", "reject", "End a task that awaits approval.", Approve, judged(b.Reject)).bound(),
-		row("POST", "/v1/tasks/{id}/resolve", "resolve", "Settle a task in doubt, or one whose rollback failed.", Approve, func(ctx context.Context, in ofTask[api.Resolution]) (api.Task, error) {
+		row("POST", "/v1/tasks/{id}/approve", "approve", "Approve a task that is awaiting approval.", Approve, judged(b.Approve)).bound(),
+		row("POST", "/v1/tasks/{id}/reject", "reject", "Reject a task that is awaiting approval.", Approve, judged(b.Reject)).bound(),
+		row("POST", "/v1/tasks/{id}/resolve", "resolve", "Resolve a task whose outcome is unknown or whose rollback failed.", Approve, func(ctx context.Context, in ofTask[api.Resolution]) (api.Task, error) {
 			in.Body.By = by(ctx, in.Body.By)
 			return b.Resolve(ctx, in.ID, in.Body)
 		}).bound(),
-		row("POST", "/v1/tasks/{id}/rollback", "rollback", "Have a task's effect undone by the rollback it declared.", Submit, reasoned(b.Rollback)).bound(),
-		row("POST", "/v1/sessions/{id}/rollback", "rollback_session", "Undo the steps of a session, the last one first; answers the task that does it.", Submit,
+		row("POST", "/v1/tasks/{id}/rollback", "rollback", "Undo a task's effect by running its rollback.", Submit, reasoned(b.Rollback)).bound(),
+		row("POST", "/v1/sessions/{id}/rollback", "rollback_session", "Undo a session's steps in reverse order. Returns the task that performs the rollback.", Submit,
 			func(ctx context.Context, in ofTask[api.SessionRollback]) (api.Task, error) {
 				in.Body.By = by(ctx, in.Body.By)
 				return b.RollbackSession(ctx, in.ID, in.Body)
 			}).bound(),
-		row("POST", "/v1/tasks/{id}/checkpoint", "save_checkpoint", "Save progress on a held task for whoever holds it next.", Work, saved(b, false)),
-		row("POST", "/v1/tasks/{id}/snapshot", "save_snapshot", "Attach the target's state before the effect to a held task.", Work, saved(b, true)),
+		row("POST", "/v1/tasks/{id}/checkpoint", "save_checkpoint", "Save a checkpoint of a held task for its next holder.", Work, saved(b, false)),
+		row("POST", "/v1/tasks/{id}/snapshot", "save_snapshot", "Save a snapshot of the target's state before a held task's effect.", Work, saved(b, true)),
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// leaseBody is a call that waits for work.
+// leaseBody is the input of a long poll for tasks.
 type leaseBody struct{ Body api.LeaseRequest }
 
 func (*leaseBody) lasts() bool { return true }
@@ -22,7 +22,7 @@ type settleAnswer struct {
 	Outcomes []api.SettleVerdict `json:"outcomes"`
 }
 
-// SessionBody is what an agent that connects still holds.
+// SessionBody lists the leases that a connecting agent still holds.
 type SessionBody struct {
 	Held []api.Held `json:"held,omitempty"`
 }
@@ -44,37 +44,37 @@ type trustQuery struct {
 
 func agentTable(b Backend) []Operation {
 	return []Operation{
-		row("POST", "/v1/leases", "lease", "Take work for an agent, waiting for the first task.", Work, func(ctx context.Context, in leaseBody) (api.Leases, error) {
+		row("POST", "/v1/leases", "lease", "Lease tasks for an agent, waiting up to wait_seconds for the first one.", Work, func(ctx context.Context, in leaseBody) (api.Leases, error) {
 			in.Body.WaitSeconds = min(in.Body.WaitSeconds, MaxWait.Seconds())
 			return b.Lease(ctx, in.Body)
 		}),
-		row("POST", "/v1/leases/settle", "settle", "Complete and fail many held tasks, a verdict each.", Work, func(ctx context.Context, in struct{ Body settleBody }) (settleAnswer, error) {
+		row("POST", "/v1/leases/settle", "settle", "Report the outcomes of a batch of held tasks. Returns one verdict per task.", Work, func(ctx context.Context, in struct{ Body settleBody }) (settleAnswer, error) {
 			if n := len(in.Body.Outcomes); n > api.MaxBatch {
-				return settleAnswer{}, problem.BatchTooLarge("%d outcomes in one request, at most %d", n, api.MaxBatch)
+				return settleAnswer{}, problem.BatchTooLarge("the request has %d outcomes; the limit is %d", n, api.MaxBatch)
 			}
 			v, err := b.Settle(ctx, in.Body.AgentID, in.Body.Outcomes)
 			return settleAnswer{v}, err
 		}).many(Many),
-		row("POST", "/v1/agents/register", "register_agent", "Enter an agent's capability manifest; capabilities may be \"action:target\" strings. Published manifests (with manifest_version) may be JSON or YAML.", Work,
+		row("POST", "/v1/agents/register", "register_agent", "Register an agent's capability manifest. Capabilities may be \"action:target\" strings. A Works With Agents manifest (with manifest_version) may be JSON or YAML.", Work,
 			func(ctx context.Context, in struct{ Body manifest }) (api.Agent, error) {
 				return b.Register(ctx, in.Body.Manifest)
 			}),
-		row("GET", "/v1/agents", "list_agents", "List agents, best first when an action is given.", Look, func(ctx context.Context, q agentQuery) (api.AgentPage, error) {
+		row("GET", "/v1/agents", "list_agents", "List agents. If an action is given, the best-ranked agent is first.", Look, func(ctx context.Context, q agentQuery) (api.AgentPage, error) {
 			return b.Agents(ctx, api.AgentFilter{Action: q.Action, Target: q.Target, FleetID: q.FleetID, State: q.State, Limit: q.Limit, Cursor: q.Cursor})
 		}).read(),
-		row("GET", "/v1/agents/{id}", "get_agent", "Read an agent.", Look, func(ctx context.Context, in taskID) (api.Agent, error) { return b.Agent(ctx, in.ID) }).read(),
-		row("POST", "/v1/agents/remote", "add_remote_agent", "Have an agent elsewhere, which speaks A2A 1.0, get tasks like any other. Who asks again changes it.", Operate,
+		row("GET", "/v1/agents/{id}", "get_agent", "Get an agent.", Look, func(ctx context.Context, in taskID) (api.Agent, error) { return b.Agent(ctx, in.ID) }).read(),
+		row("POST", "/v1/agents/remote", "add_remote_agent", "Register or update a remote agent that receives tasks over A2A 1.0.", Operate,
 			func(ctx context.Context, in struct{ Body api.NewRemoteAgent }) (api.RemoteAgent, error) {
 				in.Body.By = by(ctx, in.Body.By)
 				return b.AddRemoteAgent(ctx, in.Body)
 			}),
-		row("DELETE", "/v1/agents/{id}", "deregister_agent", "Remove an agent; what it holds goes to others.", Work, func(ctx context.Context, in taskID) (none, error) {
+		row("DELETE", "/v1/agents/{id}", "deregister_agent", "Deregister an agent and reassign its tasks.", Work, func(ctx context.Context, in taskID) (none, error) {
 			return none{}, b.Deregister(ctx, in.ID)
 		}).Ending(),
-		row("POST", "/v1/agents/heartbeats", "heartbeats", "Say of many agents in one request that they are alive, and how loaded.", Work,
+		row("POST", "/v1/agents/heartbeats", "heartbeats", "Send heartbeats for a batch of agents.", Work,
 			func(ctx context.Context, in struct{ Body api.Heartbeats }) (out api.HeartbeatsAck, err error) {
 				if n := len(in.Body.Heartbeats); n > api.MaxBatch {
-					return out, problem.BatchTooLarge("%d heartbeats in one request, at most %d", n, api.MaxBatch)
+					return out, problem.BatchTooLarge("the request has %d heartbeats; the limit is %d", n, api.MaxBatch)
 				}
 				for _, h := range in.Body.Heartbeats {
 					ack, err := b.Heartbeat(ctx, h.AgentID, api.Heartbeat{Load: h.Load, CurrentTasks: h.CurrentTasks, State: h.State})
@@ -86,20 +86,20 @@ func agentTable(b Backend) []Operation {
 				}
 				return out, nil
 			}),
-		row("POST", "/v1/agents/{id}/heartbeat", "heartbeat", "Say that an agent is alive, and how loaded.", Work, func(ctx context.Context, in ofTask[heartbeat]) (api.HeartbeatAck, error) {
+		row("POST", "/v1/agents/{id}/heartbeat", "heartbeat", "Send an agent's heartbeat and load.", Work, func(ctx context.Context, in ofTask[heartbeat]) (api.HeartbeatAck, error) {
 			return b.Heartbeat(ctx, in.ID, in.Body.Heartbeat)
 		}),
-		stream[ofTask[SessionBody]]("POST", "/v1/agents/{id}/session", "session", "Stay connected (NDJSON of events): the end of the connection is the agent's loss.", Work, reflect.TypeFor[api.SessionEvent]()),
-		row("GET", "/v1/trust", "list_trust", "What was measured of agents: the share of leases they ended themselves, the published trust score with its parts, and the tiers that both make.", Look,
+		stream[ofTask[SessionBody]]("POST", "/v1/agents/{id}/session", "session", "Open a session that streams NDJSON events. The agent is considered lost when the connection closes.", Work, reflect.TypeFor[api.SessionEvent]()),
+		row("GET", "/v1/trust", "list_trust", "List agents' trust measurements, scores and tiers.", Look,
 			func(ctx context.Context, q trustQuery) (api.TrustPage, error) {
 				return b.Trusts(ctx, api.TrustFilter{Tier: q.Tier, Limit: q.Limit, Cursor: q.Cursor})
 			}),
-		row("GET", "/v1/trust/{id}", "trust", "The same of one agent.", Look, func(ctx context.Context, in taskID) (api.Trust, error) { return b.Trust(ctx, in.ID) }),
-		row("GET", "/v1/trust/{id}/history", "trust_history", "An agent's score by day.", Look, func(ctx context.Context, in taskID) (api.TrustHistory, error) { return b.TrustHistory(ctx, in.ID) }),
-		row("POST", "/v1/trust/rate", "rate_agent", "Say what one agent thinks of another that it has worked with.", Work, func(ctx context.Context, in struct{ Body api.Rating }) (api.Trust, error) {
+		row("GET", "/v1/trust/{id}", "trust", "Get an agent's trust measurements, score and tiers.", Look, func(ctx context.Context, in taskID) (api.Trust, error) { return b.Trust(ctx, in.ID) }),
+		row("GET", "/v1/trust/{id}/history", "trust_history", "Get an agent's daily trust scores.", Look, func(ctx context.Context, in taskID) (api.TrustHistory, error) { return b.TrustHistory(ctx, in.ID) }),
+		row("POST", "/v1/trust/rate", "rate_agent", "Submit one agent's rating of another agent that it has worked with.", Work, func(ctx context.Context, in struct{ Body api.Rating }) (api.Trust, error) {
 			return b.RateAgent(ctx, in.Body)
 		}),
-		row("POST", "/v1/trust/report", "claim_trust", "Say what an agent claims of itself; it is shown, and counts nothing.", Work, func(ctx context.Context, in struct{ Body api.TrustClaims }) (api.Trust, error) {
+		row("POST", "/v1/trust/report", "claim_trust", "Store an agent's claims about itself. They are displayed but do not affect its score.", Work, func(ctx context.Context, in struct{ Body api.TrustClaims }) (api.Trust, error) {
 			return b.ClaimTrust(ctx, in.Body)
 		}),
 	}

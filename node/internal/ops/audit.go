@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Records says which audit records are meant.
+// Records holds the query parameters that select audit records.
 type Records struct {
 	AgentID        string    `query:"agent_id"`
 	From           time.Time `query:"from"`
@@ -29,7 +29,7 @@ type Records struct {
 	Cursor         string    `query:"cursor"`
 }
 
-// Filter is the same as the node has it.
+// Filter converts q to an [api.AuditFilter].
 func (q *Records) Filter() api.AuditFilter {
 	f := api.AuditFilter{AgentID: q.AgentID, From: q.From, To: q.To, Verb: q.Verb, TaskID: q.TaskID, FleetID: q.FleetID, RegulationRef: q.RegulationRef,
 		GuaranteeLevel: q.GuaranteeLevel, SessionID: q.SessionID, Action: q.Action, Target: q.Target, Limit: q.Limit, Cursor: q.Cursor, Shard: -1}
@@ -39,13 +39,14 @@ func (q *Records) Filter() api.AuditFilter {
 	return f
 }
 
-// Export says what is exported: some records, or all up to the sizes of a checkpoint.
+// Export selects the records to export, either by filter or up to the log sizes of a checkpoint.
 type Export struct {
 	Records
 	Sizes string `query:"sizes"`
 }
 
-// EventQuery says which events are followed; From is start, or nothing: from now on.
+// EventQuery selects the events to stream. From is "start" for all events, or empty for new events
+// only.
 type EventQuery struct {
 	AgentID   string `query:"agent_id"`
 	Verb      string `query:"verb"`
@@ -68,12 +69,12 @@ type proofQuery struct {
 func auditTable(b Backend) []Operation {
 	return []Operation{
 		row("GET", "/v1/audit", "list_records", "List audit records.", Audit, func(ctx context.Context, q Records) (api.RecordPage, error) { return b.Audit(ctx, q.Filter()) }).bound().read(),
-		stream[Export]("GET", "/v1/audit/export", "export_records", "Stream the audit log as NDJSON with canonical bytes: all of it, up to the sizes given (SHARD:SIZE,…), verifiable offline; or with a filter some records of it.", Audit, reflect.TypeFor[api.Record]()).bound(),
-		stream[none]("GET", "/v1/audit/checkpoint", "audit_checkpoint", "Make an audit checkpoint: a signed note (text/plain) of all shards' tree heads, cosigned by the peers.", Audit, nil),
-		stream[none]("GET", "/v1/audit/keys", "audit_keys", "The public keys of audit checkpoints (text/plain), a line each.", Audit, nil),
-		row("GET", "/v1/audit/proof", "audit_proof", "Prove a record (shard, seq), or that a shard's log extends what it was (shard, from_size).", Audit, func(ctx context.Context, q proofQuery) (any, error) {
+		stream[Export]("GET", "/v1/audit/export", "export_records", "Export the audit log as NDJSON with canonical bytes. Without a filter, the export covers the whole log up to sizes (SHARD:SIZE,…) and can be verified offline.", Audit, reflect.TypeFor[api.Record]()).bound(),
+		stream[none]("GET", "/v1/audit/checkpoint", "audit_checkpoint", "Create an audit checkpoint: a signed note (text/plain) of all shards' tree heads, cosigned by the other nodes.", Audit, nil),
+		stream[none]("GET", "/v1/audit/keys", "audit_keys", "Get the public keys that verify audit checkpoints (text/plain, one per line).", Audit, nil),
+		row("GET", "/v1/audit/proof", "audit_proof", "Get an inclusion proof for a record (shard, seq) or a consistency proof for a shard's log (shard, from_size).", Audit, func(ctx context.Context, q proofQuery) (any, error) {
 			if q.Shard == nil || (q.Seq != 0) == (q.FromSize != nil) {
-				return nil, problem.BadParameter("a proof needs shard, and seq or from_size")
+				return nil, problem.BadParameter("a proof requires shard and exactly one of seq and from_size")
 			}
 			var from uint64
 			if q.FromSize != nil {
@@ -81,7 +82,7 @@ func auditTable(b Backend) []Operation {
 			}
 			return b.Prove(ctx, *q.Shard, q.Seq, from)
 		}),
-		row("GET", "/v1/audit/heads", "ledger_heads", "Where the answering node's trees end, or ended when its shards had the sizes given (SHARD:SIZE,…).", Audit,
+		row("GET", "/v1/audit/heads", "ledger_heads", "Get the responding node's tree heads, either current or at the given sizes (SHARD:SIZE,…).", Audit,
 			func(ctx context.Context, q struct {
 				Sizes string `query:"sizes"`
 			}) (headsAnswer, error) {
@@ -96,26 +97,26 @@ func auditTable(b Backend) []Operation {
 				v, err := b.LedgerHeadsAt(ctx, sizes)
 				return headsAnswer{v}, err
 			}),
-		row("GET", "/v1/audit/verify", "verify_ledger", "Have the answering node recompute its chains from disk.", Audit, func(ctx context.Context, _ none) (api.LedgerVerification, error) {
+		row("GET", "/v1/audit/verify", "verify_ledger", "Verify the responding node's audit log on disk.", Audit, func(ctx context.Context, _ none) (api.LedgerVerification, error) {
 			return b.VerifyLedger(ctx)
 		}),
 		stream[struct {
 			Shard string `path:"shard"`
-		}]("GET", "/v1/backup/{shard}", "backup", "Stream one shard as of now, for `quorate backup`; only the node that leads it does.", Operate, nil),
-		stream[EventQuery]("GET", "/v1/events", "events", "Audit records of the answering node as server-sent events; go on with the Last-Event-ID header, or begin with from=start.", Look, nil).bound(),
-		row("POST", "/v1/audit/archive", "archive_records", "Have the answering node archive the audit records whose time is over, and let go of them.", Operate, func(ctx context.Context, _ none) (api.ArchivePage, error) {
+		}]("GET", "/v1/backup/{shard}", "backup", "Stream a backup of one shard, for `quorate backup`. Only the shard's leader serves this request.", Operate, nil),
+		stream[EventQuery]("GET", "/v1/events", "events", "Stream the responding node's audit records as server-sent events. Resume with the Last-Event-ID header, or use from=start for all records.", Look, nil).bound(),
+		row("POST", "/v1/audit/archive", "archive_records", "Archive the responding node's expired audit records and remove them from its journals.", Operate, func(ctx context.Context, _ none) (api.ArchivePage, error) {
 			return b.Archive(ctx)
 		}),
-		row("GET", "/v1/audit/archive", "archived_records", "Which audit records the journals do not have any more, and where they are.", Audit, func(ctx context.Context, _ none) (api.ArchivePage, error) {
+		row("GET", "/v1/audit/archive", "archived_records", "List the audit records that were removed from the journals, and their archives.", Audit, func(ctx context.Context, _ none) (api.ArchivePage, error) {
 			return b.Archived(ctx)
 		}),
 	}
 }
 
-// maxSizes bounds the shards that a request names.
+// maxSizes limits the number of shards in the sizes parameter.
 const maxSizes = 1024
 
-// Sizes reads the lengths of shards' logs, as a checkpoint has them: 0:12,1:400.
+// Sizes parses a list of per-shard log sizes, such as 0:12,1:400.
 func Sizes(text string) (map[uint32]uint64, error) {
 	if text == "" {
 		return nil, nil

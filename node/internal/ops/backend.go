@@ -9,7 +9,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Backend is what a node offers every face. Errors are, or wrap, *api.Error.
+// Backend is the interface between a node and its API servers. Every error is or wraps an
+// *api.Error.
 type Backend interface {
 	Submit(ctx context.Context, specs []api.TaskSpec, by string) ([]api.SubmitVerdict, error)
 	Task(ctx context.Context, id string, wait time.Duration) (api.Task, error)

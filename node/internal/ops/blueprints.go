@@ -21,42 +21,42 @@ type verifyBlueprint struct {
 	Body api.BlueprintTrial
 }
 
-// blueprintTable is about what agents run on.
+// blueprintTable returns the blueprint operations.
 func blueprintTable(b Backend) []Operation {
 	return []Operation{
-		row("GET", "/v1/blueprints", "list_blueprints", "List the verified combinations of model, harness and hardware; with all, the others too.", Look,
+		row("GET", "/v1/blueprints", "list_blueprints", "List verified blueprints (combinations of model, harness and hardware). Set all to include unverified ones.", Look,
 			func(ctx context.Context, q blueprintQuery) (api.BlueprintList, error) {
 				return b.Blueprints(ctx, q.All)
 			}),
-		row("GET", "/v1/blueprints/version", "blueprint_version", "Say whether the list of blueprints has changed.", Look,
+		row("GET", "/v1/blueprints/version", "blueprint_version", "Get the version of the blueprint list, to detect changes.", Look,
 			func(ctx context.Context, _ none) (api.BlueprintVersion, error) { return VersionOfBlueprints(ctx, b) }),
-		row("GET", "/v1/blueprints/{id}", "get_blueprint", "Read one blueprint, with its text.", Look,
+		row("GET", "/v1/blueprints/{id}", "get_blueprint", "Get a blueprint, including its Markdown body.", Look,
 			func(ctx context.Context, in blueprintID) (api.Blueprint, error) { return b.Blueprint(ctx, in.ID) }),
-		row("POST", "/v1/blueprints/submit", "submit_blueprint", "Enter a blueprint, unverified.", Submit,
+		row("POST", "/v1/blueprints/submit", "submit_blueprint", "Submit an unverified blueprint.", Submit,
 			func(ctx context.Context, in struct{ Body api.NewBlueprint }) (api.SubmittedBlueprint, error) {
 				return b.SubmitBlueprint(ctx, in.Body.Content, by(ctx, ""))
 			}),
-		row("POST", "/v1/blueprints/match", "match_blueprints", "Say which blueprints fit a machine, and which would.", Look,
+		row("POST", "/v1/blueprints/match", "match_blueprints", "Find the blueprints that fit a machine, and suggest alternatives.", Look,
 			func(ctx context.Context, in struct{ Body api.BlueprintSystem }) (api.BlueprintMatch, error) {
 				return MatchBlueprints(ctx, b, in.Body)
 			}),
-		row("POST", "/v1/blueprints/{id}/verify", "verify_blueprint", "Say that a blueprint was tried, and works.", Operate,
+		row("POST", "/v1/blueprints/{id}/verify", "verify_blueprint", "Mark a blueprint as verified.", Operate,
 			func(ctx context.Context, in verifyBlueprint) (api.Blueprint, error) {
 				return b.VerifyBlueprint(ctx, in.ID, in.Body.System, by(ctx, ""))
 			}),
-		row("DELETE", "/v1/blueprints/{id}", "remove_blueprint", "End a blueprint.", Operate, func(ctx context.Context, in blueprintID) (none, error) {
+		row("DELETE", "/v1/blueprints/{id}", "remove_blueprint", "Delete a blueprint.", Operate, func(ctx context.Context, in blueprintID) (none, error) {
 			return none{}, b.RemoveBlueprint(ctx, in.ID, by(ctx, ""))
 		}),
 	}
 }
 
-// VersionOfBlueprints is the version of the list.
+// VersionOfBlueprints returns the version of the blueprint list.
 func VersionOfBlueprints(ctx context.Context, b Backend) (api.BlueprintVersion, error) {
 	list, err := b.Blueprints(ctx, false)
 	return api.BlueprintVersion{Version: list.Version, Updated: list.Updated, Count: list.Count}, err
 }
 
-// MatchBlueprints says which verified blueprints fit a machine.
+// MatchBlueprints returns the verified blueprints that fit a machine.
 func MatchBlueprints(ctx context.Context, b Backend, s api.BlueprintSystem) (api.BlueprintMatch, error) {
 	if s.RAM < 0 {
 		return api.BlueprintMatch{}, problem.InvalidSystem("ram_gb", s.RAM)

@@ -18,19 +18,19 @@ type costQuery struct {
 	Days    int    `query:"days"`
 }
 
-// budgetTable is about what calls with credentials take.
+// budgetTable returns the budget and cost operations.
 func budgetTable(b Backend) []Operation {
 	return []Operation{
-		row("PUT", "/v1/budgets/{name}", "put_budget", "Bound what calls with credentials take: in a minute, in a day, at a time. When a limit is changed, what was spent stays spent.", Operate,
+		row("PUT", "/v1/budgets/{name}", "put_budget", "Create or update a budget, which sets rate, daily and concurrency limits on proxied calls. Changing a limit does not reset its usage.", Operate,
 			func(ctx context.Context, in putBudget) (api.Budget, error) {
 				in.Body.Name, in.Body.By = in.Name, by(ctx, in.Body.By)
 				return b.PutBudget(ctx, in.Body)
 			}),
-		row("GET", "/v1/budgets", "list_budgets", "List the budgets, and how far they are used up.", Look, func(ctx context.Context, _ none) (api.BudgetList, error) { return b.Budgets(ctx) }),
-		row("DELETE", "/v1/budgets/{name}", "remove_budget", "End a budget.", Operate, func(ctx context.Context, in credentialName) (none, error) {
+		row("GET", "/v1/budgets", "list_budgets", "List budgets and their usage.", Look, func(ctx context.Context, _ none) (api.BudgetList, error) { return b.Budgets(ctx) }),
+		row("DELETE", "/v1/budgets/{name}", "remove_budget", "Delete a budget.", Operate, func(ctx context.Context, in credentialName) (none, error) {
 			return none{}, b.RemoveBudget(ctx, in.Name, by(ctx, ""))
 		}),
-		row("GET", "/v1/costs", "list_costs", "Say what agents' calls with credentials took, by day, credential, agent and task.", Look, func(ctx context.Context, q costQuery) (api.CostList, error) {
+		row("GET", "/v1/costs", "list_costs", "List the cost of proxied calls by day, credential, agent and task.", Look, func(ctx context.Context, q costQuery) (api.CostList, error) {
 			return b.Costs(ctx, api.CostFilter(q))
 		}).bound(),
 	}

@@ -12,41 +12,41 @@ type certificateQuery struct {
 	Cursor string `query:"cursor"`
 }
 
-// certificationTable is about what agents have shown, and what fleets ask for.
+// certificationTable returns the operations for agent certificates and fleet requirements.
 func certificationTable(b Backend) []Operation {
 	return []Operation{
-		row("GET", "/v1/certification", "list_certificates", "List agents' certificates, those that count no more included.", Look, func(ctx context.Context, q certificateQuery) (api.CertificatePage, error) {
+		row("GET", "/v1/certification", "list_certificates", "List agents' certificates, including those that are no longer valid.", Look, func(ctx context.Context, q certificateQuery) (api.CertificatePage, error) {
 			return b.Certificates(ctx, api.CertificateFilter(q))
 		}),
-		row("POST", "/v1/certification", "certify_agent", "Give an agent the certificate that a test report earns. The cluster compares the report with the tasks that it names.", Operate,
+		row("POST", "/v1/certification", "certify_agent", "Issue a certificate from a test report. The cluster checks the report against the tasks that it lists.", Operate,
 			func(ctx context.Context, in struct{ Body api.CertificationRequest }) (api.Certificate, error) {
 				in.Body.By = by(ctx, in.Body.By)
 				return b.Certify(ctx, in.Body)
 			}),
-		row("GET", "/v1/certification/{id}", "get_certificate", "Read an agent's certificate.", Look, func(ctx context.Context, in taskID) (api.Certificate, error) { return b.Certificate(ctx, in.ID) }),
-		row("DELETE", "/v1/certification/{id}", "withdraw_certificate", "Take an agent's certificate away.", Operate, func(ctx context.Context, in struct {
+		row("GET", "/v1/certification/{id}", "get_certificate", "Get an agent's certificate.", Look, func(ctx context.Context, in taskID) (api.Certificate, error) { return b.Certificate(ctx, in.ID) }),
+		row("DELETE", "/v1/certification/{id}", "withdraw_certificate", "Revoke an agent's certificate.", Operate, func(ctx context.Context, in struct {
 			ID     string `path:"id"`
 			Reason string `query:"reason"`
 		}) (none, error) {
 			return none{}, b.WithdrawCertificate(ctx, in.ID, in.Reason)
 		}),
-		row("GET", "/v1/certification/verify/{id}", "verify_certification", "Say whether an agent is certified, as Works With Agents publishes it.", Look, func(ctx context.Context, in taskID) (api.Certification, error) {
+		row("GET", "/v1/certification/verify/{id}", "verify_certification", "Get an agent's certification status in the Works With Agents format.", Look, func(ctx context.Context, in taskID) (api.Certification, error) {
 			return b.Certification(ctx, in.ID)
 		}),
-		row("POST", "/v1/agents/{id}/disconnect", "disconnect_agent", "Break an agent's connection, as the end of its node would. It keeps what it holds if it comes back.", Operate,
+		row("POST", "/v1/agents/{id}/disconnect", "disconnect_agent", "Close an agent's connection to simulate a node failure. The agent keeps its leases if it reconnects.", Operate,
 			func(ctx context.Context, in taskID) (none, error) { return none{}, b.Disconnect(ctx, in.ID) }),
-		row("GET", "/v1/fleets/{fleet}/certification", "get_fleet_certification", "Say which certificates a fleet asks for.", Look,
+		row("GET", "/v1/fleets/{fleet}/certification", "get_fleet_certification", "Get a fleet's certification requirements.", Look,
 			func(ctx context.Context, in fleetID) (api.FleetCertification, error) {
 				return b.FleetCertification(ctx, in.Fleet)
 			}).bound(),
-		row("PUT", "/v1/fleets/{fleet}/certification", "set_fleet_certification", "Give a fleet's tasks only to agents with a certificate; fleet * is for those that ask nothing of their own.", Operate,
+		row("PUT", "/v1/fleets/{fleet}/certification", "set_fleet_certification", "Require certificates from the agents that receive a fleet's tasks. Fleet * sets the default.", Operate,
 			func(ctx context.Context, in ofFleet[api.FleetCertification]) (api.FleetCertification, error) {
 				if err := fill(ctx, in.Fleet, &in.Body.FleetID, &in.Body.By); err != nil {
 					return api.FleetCertification{}, err
 				}
 				return b.SetFleetCertification(ctx, in.Body)
 			}).bound(),
-		row("DELETE", "/v1/fleets/{fleet}/certification", "remove_fleet_certification", "Leave a fleet to what all fleets ask.", Operate, func(ctx context.Context, in fleetID) (none, error) {
+		row("DELETE", "/v1/fleets/{fleet}/certification", "remove_fleet_certification", "Reset a fleet's certification requirements to the default.", Operate, func(ctx context.Context, in fleetID) (none, error) {
 			return none{}, b.RemoveFleetCertification(ctx, in.Fleet, by(ctx, ""))
 		}).bound(),
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// loose is a body whose unknown fields are ignored: published ones have a type and a
-// timestamp as well.
+// loose is a body whose unknown fields are ignored. Works With Agents requests also include a type
+// and a timestamp.
 type loose[T any] struct{ is T }
 
 func (l *loose[T]) readBody(b []byte) error {
@@ -31,10 +31,10 @@ type candidacyWait struct {
 
 func (w *candidacyWait) lasts() bool { return w.Wait > 0 }
 
-// FleetBeat is a heartbeat, with the agent and its fleet in the body.
+// FleetBeat is a heartbeat that names the agent and its fleet in the body.
 type FleetBeat struct {
 	AgentID string `json:"agent_id"`
-	FleetID string `json:"fleet_id,omitempty" doc:"Default default"`
+	FleetID string `json:"fleet_id,omitempty" doc:"Defaults to the fleet named default"`
 	api.Heartbeat
 }
 
@@ -55,7 +55,7 @@ func (f *fleetBeat) readBody(b []byte) (err error) {
 
 func (*fleetBeat) shown() reflect.Type { return reflect.TypeFor[FleetBeat]() }
 
-// Theft is an idle agent that asks for work.
+// Theft is an idle agent's request to steal work.
 type Theft struct {
 	AgentID string `json:"agent_id,omitempty"`
 	Target  string `json:"target_agent,omitempty" doc:"Alias of agent_id"`
@@ -66,11 +66,11 @@ type leadersQuery struct {
 	FleetID string `query:"fleet_id"`
 }
 
-// coordinationTable is about agents that lead fleets, and has published names for what tasks
-// and leases do.
+// coordinationTable returns the fleet leadership operations, and the Works With Agents equivalents
+// of submit and lease.
 func coordinationTable(b Backend) []Operation {
 	return []Operation{
-		row("POST", "/v1/coordination/elect-leader", "stand_for_leader", "Stand for the leader of a fleet, waiting up to ?wait= for an election. The candidate most trusted gets a lease.", Work,
+		row("POST", "/v1/coordination/elect-leader", "stand_for_leader", "Run for leader of a fleet, waiting up to ?wait= for an election. The most trusted candidate gets the leadership lease.", Work,
 			func(ctx context.Context, in candidacyWait) (api.FleetLeader, error) {
 				c := in.Body.is
 				if c.AgentID == "" {
@@ -78,25 +78,25 @@ func coordinationTable(b Backend) []Operation {
 				}
 				return b.StandForLeader(ctx, c, in.Wait)
 			}).bound(),
-		row("POST", "/v1/coordination/heartbeat", "fleet_heartbeat", "Say that an agent is alive, and who leads its fleet. A leader's lease is renewed.", Work,
+		row("POST", "/v1/coordination/heartbeat", "fleet_heartbeat", "Send an agent's heartbeat and get its fleet's leader. A heartbeat from the leader renews its lease.", Work,
 			func(ctx context.Context, in struct{ Body fleetBeat }) (api.FleetHeartbeat, error) {
 				return b.FleetHeartbeat(ctx, in.Body.FleetID, in.Body.AgentID, in.Body.Heartbeat)
 			}).bound(),
-		row("POST", "/v1/coordination/resign", "resign", "Lead a fleet no more, or stand for it no more.", Work,
+		row("POST", "/v1/coordination/resign", "resign", "Resign as a fleet's leader, or withdraw as a candidate.", Work,
 			func(ctx context.Context, in struct{ Body api.Resignation }) (api.FleetLeader, error) {
 				return b.Resign(cutoff.WithEpoch(ctx, in.Body.Term), in.Body.FleetID, in.Body.AgentID)
 			}).bound().Ending(),
-		row("GET", "/v1/coordination/leaders", "list_leaders", "List who leads which fleet.", Look, func(ctx context.Context, q leadersQuery) (api.FleetLeaders, error) {
+		row("GET", "/v1/coordination/leaders", "list_leaders", "List fleets and their leaders.", Look, func(ctx context.Context, q leadersQuery) (api.FleetLeaders, error) {
 			return b.FleetLeaders(ctx, q.FleetID)
 		}).bound().read(),
-		row("POST", "/v1/coordination/distribute-work", "distribute_work", "Submit tasks to a fleet as its leader. They go to the agents that do them best.", Work,
+		row("POST", "/v1/coordination/distribute-work", "distribute_work", "Submit tasks as a fleet's leader. They are assigned to the best-ranked agents.", Work,
 			func(ctx context.Context, in struct{ Body api.Distribution }) (api.Distributed, error) {
 				if n := len(in.Body.Tasks); n > api.MaxBatch {
-					return api.Distributed{}, problem.BatchTooLarge("%d tasks in one request, at most %d", n, api.MaxBatch)
+					return api.Distributed{}, problem.BatchTooLarge("the request has %d tasks; the limit is %d", n, api.MaxBatch)
 				}
 				return b.Distribute(ctx, in.Body)
 			}).bound().many(Many),
-		row("POST", "/v1/coordination/steal-work", "steal_work", "Take what waits elsewhere for an idle agent, as a lease without a wait does.", Work,
+		row("POST", "/v1/coordination/steal-work", "steal_work", "Steal queued tasks for an idle agent. Equivalent to a lease request that does not wait.", Work,
 			func(ctx context.Context, in struct{ Body loose[Theft] }) (api.Leases, error) {
 				t := in.Body.is
 				if t.AgentID == "" {
@@ -107,7 +107,7 @@ func coordinationTable(b Backend) []Operation {
 	}
 }
 
-// ofAgent asks b for an agent that the caller speaks for, within the caller's fleet.
+// ofAgent scopes fleet to the caller's, and calls ask if the caller may act as agent.
 func ofAgent[R any](ctx context.Context, fleet *string, agent string, ask func() (R, error)) (R, error) {
 	if err := fleetOf(ctx, fleet); err != nil {
 		var none R

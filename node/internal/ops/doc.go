@@ -1,10 +1,10 @@
-// Package ops has the one table of what may be asked of a cluster.
+// Package ops defines the table of API operations.
 //
-// A row, an [Operation], says what an operation is called, where HTTP has it, what
-// it takes and answers, who may ask, and how it is done. Whatever shows operations
-// reads the table: the HTTP face, its OpenAPI document, and any other face.
+// Each [Operation] has a name, an HTTP route, input and output types, a required scope and a
+// handler. The HTTP server, its OpenAPI document and the other API servers are all built from this
+// table.
 //
-// To add an operation, add a method to [Backend] and a row to one of the tables; the
-// type of its input says which of it is in the path, in the query and in the body.
-// An operation whose answer is a stream or a text has no Run: each face renders it.
+// To add an operation, add a method to [Backend] and a row to one of the tables. The fields of its
+// input type map to path parameters, query parameters and the body. An operation that returns a
+// stream or plain text has no Run function; each server implements it directly.
 package ops

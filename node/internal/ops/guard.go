@@ -10,13 +10,14 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Guard narrows what a caller asks of b to the fleet and the agents that it may speak
-// for. [May] has let it in. A task of another fleet is not there for it.
+// Guard returns a Backend that enforces the caller's fleet and agent restrictions on b. Roles must
+// already have been checked with [May]. Tasks of other fleets are reported as not found.
 func Guard(b Backend) Backend { return &guard{b} }
 
 type guard struct{ Backend }
 
-// fleetOf has what a request says of a fleet be the caller's.
+// fleetOf defaults *fleet to the caller's fleet and rejects any other. It does nothing for an
+// unrestricted caller.
 func fleetOf(ctx context.Context, fleet *string) error {
 	mine := api.CallerOf(ctx).Fleet
 	if mine == "" || *fleet == mine {
@@ -29,7 +30,7 @@ func fleetOf(ctx context.Context, fleet *string) error {
 	return nil
 }
 
-// Speaks refuses a caller who pretends to be another's agent.
+// Speaks returns an error if the caller may not act as the given agent.
 func Speaks(ctx context.Context, agentID string) error {
 	if c := api.CallerOf(ctx); !c.SpeaksFor(agentID) {
 		return problem.AgentNotYours(c.Name, agentID, c.Agents)
@@ -37,7 +38,7 @@ func Speaks(ctx context.Context, agentID string) error {
 	return nil
 }
 
-// sees says whether a task is there for the caller.
+// sees returns an error if the task is not visible to the caller.
 func (g *guard) sees(ctx context.Context, id string) error {
 	if api.CallerOf(ctx).Fleet == "" {
 		return nil
@@ -46,7 +47,7 @@ func (g *guard) sees(ctx context.Context, id string) error {
 	return err
 }
 
-// owns says whether all tasks of a session are of the caller's fleet.
+// owns returns an error unless all of the session's tasks belong to the caller's fleet.
 func (g *guard) owns(ctx context.Context, session string) error {
 	mine := api.CallerOf(ctx).Fleet
 	if mine == "" {
@@ -59,7 +60,7 @@ func (g *guard) owns(ctx context.Context, session string) error {
 		}
 		for i := range page.Tasks {
 			if of := page.Tasks[i].FleetID; of != mine {
-				return problem.FleetNotYours(mine, "a session with tasks of others")
+				return problem.FleetNotYours(mine, "a session with tasks of other fleets")
 			}
 		}
 		if f.Cursor = page.NextCursor; f.Cursor == "" {
@@ -68,7 +69,7 @@ func (g *guard) owns(ctx context.Context, session string) error {
 	}
 }
 
-// OwnFleet has new tasks be of the caller's fleet.
+// OwnFleet defaults each task's fleet to the caller's and rejects any other.
 func OwnFleet(ctx context.Context, specs []api.TaskSpec) error {
 	for i := range specs {
 		if err := fleetOf(ctx, &specs[i].FleetID); err != nil {
@@ -90,7 +91,7 @@ func (g *guard) Task(ctx context.Context, id string, wait time.Duration) (api.Ta
 		if wait > 0 {
 			ctx = spec.WithTombstones(ctx)
 		}
-		t, err := g.Backend.Task(ctx, id, 0) // before the wait: who may not see it learns nothing of its end
+		t, err := g.Backend.Task(ctx, id, 0) // check before waiting, so that the timing reveals nothing to another fleet
 		if err == nil && t.FleetID != mine {
 			err = problem.NoTask(id)
 		}
@@ -112,7 +113,7 @@ func (g *guard) Tasks(ctx context.Context, f api.TaskFilter) (api.TaskPage, erro
 	return g.Backend.Tasks(ctx, f)
 }
 
-// seen asks b about a task that the caller sees.
+// seen calls ask if the task is visible to the caller.
 func seen[R any](ctx context.Context, g *guard, id string, ask func() (R, error)) (R, error) {
 	if err := g.sees(ctx, id); err != nil {
 		var none R
@@ -189,10 +190,10 @@ func (g *guard) ExportAudit(ctx context.Context, f api.AuditFilter, fn func(api.
 	return g.Backend.ExportAudit(ctx, f, fn)
 }
 
-// Export is the whole ledger.
+// Export covers the whole ledger, so it rejects callers restricted to a fleet.
 func (g *guard) Export(ctx context.Context, sizes map[uint32]uint64, w io.Writer) error {
 	if mine := api.CallerOf(ctx).Fleet; mine != "" {
-		return problem.FleetNotYours(mine, "the records of all")
+		return problem.FleetNotYours(mine, "the records of all fleets")
 	}
 	return g.Backend.Export(ctx, sizes, w)
 }

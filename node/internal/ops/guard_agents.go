@@ -6,9 +6,9 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// What agents ask: the caller has to speak for the agent that it names.
+// Agent operations require that the caller may act as the agent named in the request.
 
-// spoken asks b for an agent that the caller speaks for.
+// spoken calls ask if the caller may act as the given agent.
 func spoken[R any](ctx context.Context, agentID string, ask func() (R, error)) (R, error) {
 	if err := Speaks(ctx, agentID); err != nil {
 		var none R

@@ -29,7 +29,7 @@ func (g *guard) Reservations(ctx context.Context, f api.ReservationFilter) (api.
 
 func (g *guard) Reservation(ctx context.Context, id string, wait time.Duration) (api.Reservation, error) {
 	if mine := api.CallerOf(ctx).Fleet; mine != "" {
-		r, err := g.Backend.Reservation(ctx, id, 0) // before the wait: who may not see it learns nothing
+		r, err := g.Backend.Reservation(ctx, id, 0) // check before waiting, so that the timing reveals nothing to another fleet
 		if err == nil && r.FleetID != mine {
 			err = problem.NoReservation(id)
 		}
@@ -40,7 +40,7 @@ func (g *guard) Reservation(ctx context.Context, id string, wait time.Duration) 
 	return g.Backend.Reservation(ctx, id, wait)
 }
 
-// ownsReservation says whether the caller speaks for the agent that has a reservation.
+// ownsReservation returns an error unless the caller may act as the reservation's agent.
 func (g *guard) ownsReservation(ctx context.Context, id string) error {
 	if c := api.CallerOf(ctx); c.Fleet == "" && len(c.Agents) == 0 {
 		return nil
@@ -63,27 +63,27 @@ func (g *guard) Release(ctx context.Context, id, by, reason string) error {
 	if err := g.ownsReservation(ctx, id); err != nil {
 		if e := problem.From(err); e.Code == "reservation_not_found" {
 			if _, err := g.Backend.Reservation(ctx, id, 0); err == nil || problem.From(err).Code != e.Code {
-				return err // nil: it belongs to another fleet, and stays
+				return err // nil if it belongs to another fleet; it is not released
 			}
-			return g.Backend.Release(ctx, id, by, reason) // it says so of what is no ID
+			return g.Backend.Release(ctx, id, by, reason) // reports a malformed ID
 		}
 		return err
 	}
 	return g.Backend.Release(ctx, id, by, reason)
 }
 
-// Overrule asks whether the caller is the leader, not whether it has the reservation.
+// Overrule requires that the caller may act as the leader, rather than as the reservation's agent.
 func (g *guard) Overrule(ctx context.Context, id, leader string, term uint64, reason string) error {
 	if err := Speaks(ctx, leader); err != nil {
 		return err
 	}
-	if _, err := g.Reservation(ctx, id, 0); err != nil { // perhaps of a fleet that is not the caller's
+	if _, err := g.Reservation(ctx, id, 0); err != nil { // it may belong to another fleet
 		return err
 	}
 	return g.Backend.Overrule(ctx, id, leader, term, reason)
 }
 
-// ReleaseAll leaves out what the caller does not speak for.
+// ReleaseAll skips the reservations of agents that the caller may not act as.
 func (g *guard) ReleaseAll(ctx context.Context, f api.ReservationFilter, by, reason string) (api.Released, error) {
 	if err := fleetOf(ctx, &f.FleetID); err != nil {
 		return api.Released{}, err

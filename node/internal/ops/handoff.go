@@ -25,38 +25,38 @@ type inboxWait struct {
 
 func (w *inboxWait) lasts() bool { return w.Wait > 0 }
 
-// handoffTable is about running tasks that go from one holder to another.
+// handoffTable returns the handoff and inbox operations.
 func handoffTable(b Backend) []Operation {
 	return []Operation{
-		row("POST", "/v1/handoff", "offer_handoff", "Offer a held task to another agent or a person, with what the next holder has to know. Until it is accepted, the sender holds the task.",
+		row("POST", "/v1/handoff", "offer_handoff", "Offer a held task, with context, to another agent or a person. The sender keeps the task until the offer is accepted.",
 			Work, func(ctx context.Context, in struct{ Body api.Offer }) (api.Handoff, error) {
 				return b.Offer(ctx, in.Body)
 			}),
-		row("GET", "/v1/handoff", "list_handoffs", "List the handoffs of tasks that have not ended, or with task_id those that a task remembers.", Look,
+		row("GET", "/v1/handoff", "list_handoffs", "List the handoffs of unfinished tasks or, with task_id, all stored handoffs of one task.", Look,
 			func(ctx context.Context, q handoffQuery) (api.HandoffList, error) {
 				return b.Handoffs(ctx, api.HandoffFilter(q))
 			}).bound(),
-		row("GET", "/v1/handoff/{id}", "get_handoff", "Read a handoff, waiting up to ?wait= for an answer to it.", Look, func(ctx context.Context, in taskWait) (api.Handoff, error) {
+		row("GET", "/v1/handoff/{id}", "get_handoff", "Get a handoff, waiting up to ?wait= for the receiver to respond.", Look, func(ctx context.Context, in taskWait) (api.Handoff, error) {
 			return b.Handoff(ctx, in.ID, in.Wait)
 		}).bound(),
-		row("POST", "/v1/handoff/{id}/accept", "accept_handoff", "Take an offered task, or queue the offer.", Work, func(ctx context.Context, in ofTask[api.HandoffReply]) (api.HandoffTaken, error) {
+		row("POST", "/v1/handoff/{id}/accept", "accept_handoff", "Accept a handoff, or queue it for later.", Work, func(ctx context.Context, in ofTask[api.HandoffReply]) (api.HandoffTaken, error) {
 			return b.AcceptHandoff(ctx, in.ID, in.Body)
 		}),
-		row("POST", "/v1/handoff/{id}/refuse", "refuse_handoff", "Leave an offered task with its sender.", Work, func(ctx context.Context, in ofTask[api.HandoffReply]) (api.Handoff, error) {
+		row("POST", "/v1/handoff/{id}/refuse", "refuse_handoff", "Refuse a handoff. The sender keeps the task.", Work, func(ctx context.Context, in ofTask[api.HandoffReply]) (api.Handoff, error) {
 			return b.RefuseHandoff(ctx, in.ID, in.Body)
 		}),
-		row("POST", "/v1/handoff/{id}/withdraw", "withdraw_handoff", "Take an offer back, as its sender.", Work, func(ctx context.Context, in ofTask[api.HandoffReply]) (api.Handoff, error) {
+		row("POST", "/v1/handoff/{id}/withdraw", "withdraw_handoff", "Withdraw a handoff as its sender.", Work, func(ctx context.Context, in ofTask[api.HandoffReply]) (api.Handoff, error) {
 			return b.WithdrawHandoff(ctx, in.ID, in.Body)
 		}),
-		row("GET", "/v1/agents/{id}/inbox", "inbox", "Read what waits for an agent or a person, waiting up to ?wait= until something else is there than the answer before had (?seen= its seen).",
+		row("GET", "/v1/agents/{id}/inbox", "inbox", "Get the inbox of an agent or person. To wait for a change, set ?wait= and pass the previous response's seen value as ?seen=.",
 			Look, func(ctx context.Context, in inboxWait) (api.Inbox, error) {
 				return b.Inbox(ctx, in.ID, in.Seen, in.Wait)
 			}).bound(),
 	}
 }
 
-// answers asks b for who answers an offer: an agent that the caller speaks for, or the
-// caller, if it is known who that is.
+// answers calls ask if the caller may respond as the agent or person in r. An authenticated caller
+// cannot respond as another person.
 func answers[R any](ctx context.Context, r *api.HandoffReply, ask func() (R, error)) (R, error) {
 	var none R
 	c := api.CallerOf(ctx)
@@ -87,7 +87,7 @@ func (g *guard) WithdrawHandoff(ctx context.Context, id string, r api.HandoffRep
 
 func (g *guard) Handoff(ctx context.Context, id string, wait time.Duration) (api.Handoff, error) {
 	if mine := api.CallerOf(ctx).Fleet; mine != "" {
-		h, err := g.Backend.Handoff(ctx, id, 0) // before the wait, as of a task
+		h, err := g.Backend.Handoff(ctx, id, 0) // check before waiting, as Task does
 		if err == nil && h.FleetID != mine {
 			err = problem.NoHandoff(id)
 		}
@@ -105,7 +105,7 @@ func (g *guard) Handoffs(ctx context.Context, f api.HandoffFilter) (api.HandoffL
 	return g.Backend.Handoffs(ctx, f)
 }
 
-// Inbox is read by who speaks for the agent, or is the person.
+// Inbox requires that the caller is the inbox's owner or may act as that agent.
 func (g *guard) Inbox(ctx context.Context, who, seen string, wait time.Duration) (api.Inbox, error) {
 	if c := api.CallerOf(ctx); c.Proven() && c.Name == who {
 		return g.Backend.Inbox(ctx, who, seen, wait)

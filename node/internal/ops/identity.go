@@ -6,8 +6,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// identityTable is about agents' keys. Its requests and answers have the fields that
-// Works With Agents publishes.
+// identityTable returns the agent identity operations. Their requests and responses use the Works
+// With Agents fields.
 func identityTable(b Backend) []Operation {
 	change := func(do func(context.Context, string, api.IdentityChange) (api.Identity, error)) func(context.Context, ofTask[api.IdentityChange]) (api.Identity, error) {
 		return func(ctx context.Context, in ofTask[api.IdentityChange]) (api.Identity, error) {
@@ -15,23 +15,23 @@ func identityTable(b Backend) []Operation {
 		}
 	}
 	return []Operation{
-		row("POST", "/v1/identity/register", "register_identity", "Enter an agent's public key, for ever; it is replaced by rotation.", Work, func(ctx context.Context, in struct{ Body api.NewIdentity }) (api.Identity, error) {
+		row("POST", "/v1/identity/register", "register_identity", "Register an agent's public key. Afterwards it can be changed only by rotation.", Work, func(ctx context.Context, in struct{ Body api.NewIdentity }) (api.Identity, error) {
 			return b.RegisterIdentity(ctx, in.Body)
 		}),
-		row("GET", "/v1/identity/{id}", "get_identity", "Read an agent's public key, to check its signatures by.", Look, func(ctx context.Context, in taskID) (api.Identity, error) { return b.Identity(ctx, in.ID) }),
-		row("POST", "/v1/identity/verify", "verify_signature", "Say whether an agent signed a message within the last minute.", Look, func(ctx context.Context, in struct{ Body api.SignedMessage }) (api.Verification, error) {
+		row("GET", "/v1/identity/{id}", "get_identity", "Get an agent's public key, to verify its signatures.", Look, func(ctx context.Context, in taskID) (api.Identity, error) { return b.Identity(ctx, in.ID) }),
+		row("POST", "/v1/identity/verify", "verify_signature", "Verify that an agent signed a message within the last minute.", Look, func(ctx context.Context, in struct{ Body api.SignedMessage }) (api.Verification, error) {
 			return b.VerifySignature(ctx, in.Body)
 		}),
-		row("POST", "/v1/identity/{id}/rotate", "rotate_identity", "Replace an agent's key; the old one is good for a day more.", Work, func(ctx context.Context, in ofTask[api.KeyChange]) (api.Identity, error) {
+		row("POST", "/v1/identity/{id}/rotate", "rotate_identity", "Rotate an agent's key. The old key stays valid for one day.", Work, func(ctx context.Context, in ofTask[api.KeyChange]) (api.Identity, error) {
 			return b.RotateIdentity(named(ctx, in.Body.By), in.ID, in.Body)
 		}),
-		row("POST", "/v1/identity/{id}/revoke", "revoke_identity", "End an agent's identity for ever; what it holds goes to others.", Work, change(b.RevokeIdentity)),
-		row("POST", "/v1/identity/{id}/suspend", "suspend_identity", "Keep an agent out; what it holds goes to others.", Operate, change(b.SuspendIdentity)),
-		row("POST", "/v1/identity/{id}/unsuspend", "resume_identity", "Let a suspended agent in again.", Operate, change(b.ResumeIdentity)),
+		row("POST", "/v1/identity/{id}/revoke", "revoke_identity", "Permanently revoke an agent's identity and reassign its tasks.", Work, change(b.RevokeIdentity)),
+		row("POST", "/v1/identity/{id}/suspend", "suspend_identity", "Suspend an agent and reassign its tasks.", Operate, change(b.SuspendIdentity)),
+		row("POST", "/v1/identity/{id}/unsuspend", "resume_identity", "Reinstate a suspended agent.", Operate, change(b.ResumeIdentity)),
 	}
 }
 
-// named has who a body names ask, if nothing better is known.
+// named sets the caller's name to said, unless said is empty or the caller is authenticated.
 func named(ctx context.Context, said string) context.Context {
 	c := api.CallerOf(ctx)
 	c.Name = by(ctx, said)

@@ -12,19 +12,19 @@ type layerNumber struct {
 	N string `path:"n"`
 }
 
-// layerTable is about the Agent OSI Model.
+// layerTable returns the Agent OSI Model operations.
 func layerTable(b Backend) []Operation {
 	return []Operation{
-		row("GET", "/v1/osi-model", "osi_model", "The layers of the Agent OSI Model, with what the cluster does in each, and how it stands.", Look,
+		row("GET", "/v1/osi-model", "osi_model", "List the layers of the Agent OSI Model, with the cluster's features and health in each.", Look,
 			func(ctx context.Context, _ none) (api.Layers, error) { return Layers(ctx, b) }),
-		row("GET", "/v1/osi-model/layer/{n}", "osi_layer", "One of these layers.", Look,
+		row("GET", "/v1/osi-model/layer/{n}", "osi_layer", "Get one layer of the Agent OSI Model.", Look,
 			func(ctx context.Context, in layerNumber) (api.Layer, error) { return Layer(ctx, b, in.N) }),
-		row("GET", "/v1/osi-model/dependencies", "osi_dependencies", "Which layer builds on which.", Look,
+		row("GET", "/v1/osi-model/dependencies", "osi_dependencies", "List the dependencies between layers.", Look,
 			func(context.Context, none) (api.LayerDependencies, error) { return Dependencies(), nil }),
 	}
 }
 
-// Layers is the table of layers with the cluster's state in it: the doctor's checks.
+// Layers returns the layers, annotated with the cluster's health checks.
 func Layers(ctx context.Context, b Backend) (api.Layers, error) {
 	out := api.Layers{Model: "Agent OSI Model", Source: "Works With Agents, CC BY 4.0", Layers: api.LayerTable()}
 	d, err := b.Doctor(ctx)
@@ -45,7 +45,7 @@ func Layers(ctx context.Context, b Backend) (api.Layers, error) {
 	return out, nil
 }
 
-// Layer is one of them.
+// Layer returns one layer, annotated with its health checks.
 func Layer(ctx context.Context, b Backend, number string) (api.Layer, error) {
 	n, err := strconv.Atoi(number)
 	if err != nil || n < 1 || n > len(api.LayerTable()) {
@@ -55,7 +55,7 @@ func Layer(ctx context.Context, b Backend, number string) (api.Layer, error) {
 	return all.Layers[n-1], err
 }
 
-// Dependencies says which layer builds on which.
+// Dependencies returns the dependencies between layers.
 func Dependencies() (out api.LayerDependencies) {
 	for _, x := range api.LayerTable() {
 		out.Dependencies = append(out.Dependencies, api.LayerDependency{Layer: x.Layer, Name: x.Name, DependsOn: x.DependsOn})

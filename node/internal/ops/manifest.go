@@ -16,10 +16,10 @@ import (
 	"github.com/quorate/quorate/node/internal/yamlfile"
 )
 
-// What agents say of themselves, in the node's shape or as Works With Agents publishes it
-// (capability manifest, coordination; CC BY 4.0).
+// This file decodes manifests and heartbeats, in the native format or the Works With Agents format
+// (Capability Manifest and Coordination Protocol, CC BY 4.0).
 
-// manifest is a body that registers an agent.
+// manifest is the body of an agent registration, in either format.
 type manifest struct{ api.Manifest }
 
 func (m *manifest) readBody(b []byte) (err error) {
@@ -29,7 +29,7 @@ func (m *manifest) readBody(b []byte) (err error) {
 
 func (*manifest) shown() reflect.Type { return reflect.TypeFor[api.Manifest]() }
 
-// heartbeat is a body that says how an agent is.
+// heartbeat is the body of a heartbeat, in either format.
 type heartbeat struct{ api.Heartbeat }
 
 func (h *heartbeat) readBody(b []byte) (err error) {
@@ -48,7 +48,7 @@ func (h *heartbeat) readBody(b []byte) (err error) {
 
 func (*heartbeat) shown() reflect.Type { return reflect.TypeFor[api.Heartbeat]() }
 
-// published is an Agent Capability Manifest; its manifest_version tells it apart.
+// published is a Works With Agents capability manifest, recognized by its manifest_version field.
 type published struct {
 	AgentID      string                `json:"agent_id"`
 	Name         string                `json:"name"`
@@ -68,8 +68,8 @@ type published struct {
 	} `json:"status"`
 }
 
-// publishedCapability is an object, or a string: "build:spfx", or "build" for all that it
-// may be done to.
+// publishedCapability is an object, a string such as "build:spfx", or a bare action such as "build"
+// for all targets.
 type publishedCapability struct {
 	Action        string   `json:"action"`
 	Target        string   `json:"target"`
@@ -93,7 +93,7 @@ func (c *publishedCapability) UnmarshalJSON(b []byte) error {
 	return json.Unmarshal(b, (*plain)(c))
 }
 
-// endpoint is an object, or its address.
+// endpoint is an address, given as a string or as an object with an address field.
 type endpoint string
 
 func (e *endpoint) UnmarshalJSON(b []byte) error {
@@ -108,11 +108,11 @@ func (e *endpoint) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-// publishedBeat is how often published agents say how they are; after three times without
-// a word they are lost.
+// publishedBeat is the default heartbeat interval for Works With Agents manifests. An agent that
+// misses three heartbeats is considered lost.
 const publishedBeat = 30 // seconds
 
-// manifestOf reads a manifest, in the node's shape or the published one.
+// manifestOf decodes a manifest in either format.
 func manifestOf(b []byte) (m api.Manifest, err error) {
 	if b = decoded(b); yamlManifest.Match(b) {
 		return PublishedManifest(b)
@@ -126,14 +126,14 @@ func manifestOf(b []byte) (m api.Manifest, err error) {
 	if e := text.Decode(b, &m); e != nil {
 		return m, e
 	}
-	if e := text.Misfit(b, &m); e != nil { // a capability decodes itself, and not strictly
+	if e := text.Misfit(b, &m); e != nil { // Capability.UnmarshalJSON accepts unknown fields
 		return m, e
 	}
 	return m, nil
 }
 
-// PublishedManifest reads a published manifest, in JSON or YAML. What has no field here is
-// in the metadata, as is all the rest: nothing of it is lost.
+// PublishedManifest decodes a Works With Agents manifest in JSON or YAML. The whole document is
+// kept as metadata, so unmapped fields are not lost.
 func PublishedManifest(b []byte) (m api.Manifest, err error) {
 	if b = decoded(b); yamlManifest.Match(b) {
 		if b, err = jsonOf(b); err != nil {
@@ -160,14 +160,14 @@ func PublishedManifest(b []byte) (m api.Manifest, err error) {
 	return m, nil
 }
 
-// yamlManifest finds what no JSON has: a line that begins with a field.
+// yamlManifest detects YAML by a line that starts with an unquoted manifest field.
 var yamlManifest = regexp.MustCompile(`(?m)^(manifest_version|agent_id)[ \t]*:`)
 
 // jsonOf converts a YAML manifest to JSON.
 func jsonOf(b []byte) ([]byte, error) {
 	d, err := yamlfile.Read(b)
 	if err == nil && d.HasAliases() {
-		err = errors.New("write aliases (*name) out")
+		err = errors.New("aliases (*name) are not supported; write the values out")
 	}
 	if err == nil {
 		b, err = d.JSON()
@@ -187,7 +187,7 @@ func decoded(b []byte) []byte {
 	return b
 }
 
-// Taken reads JSON that may have more fields than v.
+// Taken decodes the JSON b into v, ignoring unknown fields. An empty b leaves v unchanged.
 func Taken(b []byte, v any) error {
 	if len(bytes.TrimSpace(b)) == 0 {
 		return nil
@@ -198,7 +198,8 @@ func Taken(b []byte, v any) error {
 	return nil
 }
 
-// heartbeatPublished says that a heartbeat has fields that only published ones have.
+// heartbeatPublished reports whether a heartbeat has fields specific to the Works With Agents
+// format.
 func heartbeatPublished(b []byte) bool {
 	var is struct {
 		Timestamp json.RawMessage `json:"timestamp"`
@@ -209,8 +210,8 @@ func heartbeatPublished(b []byte) bool {
 	return json.Unmarshal(b, &is) == nil && (is.Timestamp != nil || is.Version != nil || bytes.HasPrefix(is.Tasks, []byte("[")) || bytes.HasPrefix(is.Status, []byte("{")))
 }
 
-// PublishedHeartbeat reads a published heartbeat: how an agent is stands in state, in
-// status, or in an object of that name.
+// PublishedHeartbeat decodes a Works With Agents heartbeat. The agent's state may be in state,
+// status or status.state.
 func PublishedHeartbeat(b []byte) (h api.Heartbeat, err error) {
 	var p struct {
 		Load   float64 `json:"load"`
@@ -230,7 +231,7 @@ func PublishedHeartbeat(b []byte) (h api.Heartbeat, err error) {
 	return h, nil
 }
 
-// status is a word, or an object as manifests have it.
+// status is either a state name or a status object, as in a manifest.
 type status struct {
 	State string  `json:"state"`
 	Load  float64 `json:"load"`
@@ -245,7 +246,7 @@ func (s *status) UnmarshalJSON(b []byte) error {
 	return json.Unmarshal(b, (*plain)(s))
 }
 
-// number is a count, or a list of what is counted.
+// number is a count, given as an integer or as a list of the counted items.
 type number int
 
 func (n *number) UnmarshalJSON(b []byte) error {

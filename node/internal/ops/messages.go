@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// envelope is a message whose unknown fields are ignored, as is published.
+// envelope is a message body. Unknown fields are ignored, as the Works With Agents format requires.
 type envelope struct{ api.Envelope }
 
 func (e *envelope) readBody(b []byte) error {
@@ -29,25 +29,26 @@ type messageQuery struct {
 	Limit     int       `query:"limit"`
 }
 
-// messageTable is about what agents and people tell one another.
+// messageTable returns the messaging operations.
 func messageTable(b Backend) []Operation {
 	return []Operation{
-		row("POST", "/v1/messages", "send_message", "Tell an agent or a person something. It waits in the inbox until it is marked read, or its time is over.", Submit,
+		row("POST", "/v1/messages", "send_message", "Send a message to an agent or person. It stays in the inbox until it is marked as read or expires.", Submit,
 			func(ctx context.Context, in struct{ Body envelope }) (api.Sent, error) {
 				return b.SendMessage(ctx, in.Body.Envelope)
 			}).bound(),
-		row("GET", "/v1/messages", "list_messages", "List the messages that wait for a recipient, the oldest first. They stay.", Look,
+		row("GET", "/v1/messages", "list_messages", "List a recipient's unread messages, oldest first, without marking them as read.", Look,
 			func(ctx context.Context, q messageQuery) (api.MessageList, error) {
 				return b.Messages(ctx, api.MessageFilter(q))
 			}).bound(),
-		row("POST", "/v1/messages/read", "read_messages", "Mark messages read, as their recipient: they are gone.", Submit,
+		row("POST", "/v1/messages/read", "read_messages", "Mark a recipient's messages as read, which deletes them.", Submit,
 			func(ctx context.Context, in struct{ Body api.MessagesRead }) (none, error) {
 				return none{}, b.ReadMessages(ctx, in.Body)
 			}).bound(),
 	}
 }
 
-// isOrSpeaks refuses a caller who is not who, and does not speak for an agent of that name.
+// isOrSpeaks returns an error unless the caller is authenticated as who or may act as an agent with
+// that ID.
 func isOrSpeaks(ctx context.Context, who string) error {
 	if c := api.CallerOf(ctx); c.Proven() && c.Name == who {
 		return nil

@@ -5,66 +5,65 @@ import (
 	"reflect"
 )
 
-// Scope is what a caller has to be allowed for an operation.
+// Scope is the permission that an operation requires.
 type Scope string
 
 // Scopes.
 const (
-	Look    Scope = "look"    // read what is there
-	Submit  Scope = "submit"  // give work, and take back one's own
-	Work    Scope = "work"    // do work, as an agent
-	Approve Scope = "approve" // decide about others' work
-	Audit   Scope = "audit"   // read the ledger's records, and prove them
-	Operate Scope = "operate" // change nodes, rules, retentions and tokens, copy the ledger
-	Join    Scope = "join"    // what nodes ask before they are members
+	Look    Scope = "look"    // read cluster state
+	Submit  Scope = "submit"  // submit and cancel tasks
+	Work    Scope = "work"    // perform tasks as an agent
+	Approve Scope = "approve" // approve, reject and resolve tasks
+	Audit   Scope = "audit"   // read audit records and proofs
+	Operate Scope = "operate" // manage nodes, rules, retention and tokens; take backups
+	Join    Scope = "join"    // join the cluster as a node
 )
 
-// Size is how much an operation's body may carry.
+// Size selects the body size limit of an operation.
 type Size int
 
 // Sizes.
 const (
 	One   Size = iota // one task's payloads
 	Many              // a batch
-	Lines             // a batch, or a stream without an end, or one, and held to it
+	Lines             // a single item, a batch or an NDJSON stream, each with its own limit
 )
 
-// Operation is one row of the table.
+// Operation describes one API operation.
 type Operation struct {
-	Name         string // in snake_case, and for ever
-	Method, Path string // of the HTTP face
+	Name         string // snake_case; never changes
+	Method, Path string // HTTP route
 	Doc          string
 	Scope        Scope
-	In, Out      reflect.Type // JSON bodies; nil: none
+	In, Out      reflect.Type // JSON body types; nil if there is no body
 	Query        []Parameter
-	Stale        bool // a read that may be answered stale
-	Bound        bool // callers who may speak for one fleet only may ask: [Guard] narrows it
-	Ends         bool // it ends something that can be acquired again: see package cutoff
+	Stale        bool // a read that supports stale consistency
+	Bound        bool // open to callers restricted to one fleet; [Guard] enforces the restriction
+	Ends         bool // releases something that can be acquired again; see package cutoff
 	Size         Size
-	Loose        bool // parameters that are not known are passed over
-	// Run does it; nil: each face does, for the answer is more than one value. A
-	// nil value is no answer but that it was done.
+	Loose        bool // unknown query parameters are ignored
+	// Run executes the operation and returns the response body, or nil if there is none. Run is nil
+	// if the response is not a single value; each server then implements the operation itself.
 	Run func(ctx context.Context, r *Request) (any, error)
 }
 
-// Answer is one whose status is not 200.
+// Answer is a response with a status other than 200.
 type Answer struct {
 	Status int
 	Body   any
 }
 
-// Parameter is one of a query, or a path.
+// Parameter describes a query or path parameter.
 type Parameter struct {
 	Name string
-	Kind string // as JSON Schema has it: string, integer, boolean
-	Many bool   // may be there several times
+	Kind string // JSON Schema type: string, integer or boolean
+	Many bool   // may be repeated
 }
 
-// none is the answer of operations that have none, and the input of those that take
-// nothing.
+// none is the input or output type of an operation that has no input or output.
 type none struct{}
 
-// row is a plain operation: a value in, a value out.
+// row returns an operation with one input value and one output value.
 func row[In, Out any](method, path, name, doc string, scope Scope, run func(context.Context, In) (Out, error)) Operation {
 	p := planOf(reflect.TypeFor[In]())
 	o := Operation{Name: name, Method: method, Path: path, Doc: doc, Scope: scope, In: p.shown, Query: p.parameters()}
@@ -92,20 +91,20 @@ func row[In, Out any](method, path, name, doc string, scope Scope, run func(cont
 	return o
 }
 
-// stream is an operation that each face renders itself; In is what its path and query
-// are, and its body.
+// stream returns an operation that each server implements itself. In describes its path, query and
+// body.
 func stream[In any](method, path, name, doc string, scope Scope, out reflect.Type) Operation {
 	p := planOf(reflect.TypeFor[In]())
 	return Operation{Name: name, Method: method, Path: path, Doc: doc, Scope: scope, In: p.shown, Out: out, Query: p.parameters()}
 }
 
-// read makes an operation one that may be answered stale.
+// read marks o as supporting stale reads.
 func (o Operation) read() Operation {
 	o.Stale = true
 	return o
 }
 
-// many has an operation take a batch.
+// many sets the body size limit of a batch operation.
 func (o Operation) many(s Size) Operation {
 	o.Size = s
 	return o
@@ -117,7 +116,7 @@ func (o Operation) Ending() Operation {
 	return o
 }
 
-// bound has an operation answer callers of one fleet, too.
+// bound opens o to callers restricted to one fleet.
 func (o Operation) bound() Operation {
 	o.Bound = true
 	return o

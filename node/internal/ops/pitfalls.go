@@ -19,18 +19,18 @@ type pitfallID struct {
 	Reason string `query:"reason"`
 }
 
-// pitfallTable is about what went wrong with tools.
+// pitfallTable returns the pitfall operations.
 func pitfallTable(b Backend) []Operation {
 	return []Operation{
-		row("POST", "/v1/pitfalls", "report_pitfall", "Say what went wrong with a tool, and what helped. Reports that are alike are merged and counted; leases bring the three that fit their task best.",
+		row("POST", "/v1/pitfalls", "report_pitfall", "Report a problem with a tool and its fix. Similar reports are merged and counted. Each lease includes up to three relevant pitfalls.",
 			Work, func(ctx context.Context, in struct{ Body api.NewPitfall }) (api.Pitfall, error) {
 				return b.ReportPitfall(ctx, in.Body)
 			}).bound(),
-		row("GET", "/v1/pitfalls", "find_pitfalls", "Search what went wrong with tools: those with most words of keyword first, without any the newest.", Look,
+		row("GET", "/v1/pitfalls", "find_pitfalls", "Search pitfalls. Results are ranked by keyword matches, or newest first if there is no keyword.", Look,
 			func(ctx context.Context, q pitfallQuery) (api.PitfallList, error) {
 				return b.Pitfalls(ctx, api.PitfallFilter(q))
 			}).bound().read(),
-		row("DELETE", "/v1/pitfalls/{id}", "remove_pitfall", "Forget a pitfall that is wrong.", Operate, func(ctx context.Context, in pitfallID) (none, error) {
+		row("DELETE", "/v1/pitfalls/{id}", "remove_pitfall", "Delete a pitfall.", Operate, func(ctx context.Context, in pitfallID) (none, error) {
 			return none{}, b.RemovePitfall(ctx, in.ID, "", by(ctx, ""), in.Reason)
 		}).bound(),
 	}

@@ -14,34 +14,34 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// MaxWait caps what a caller waits for with one call.
+// MaxWait is the maximum duration of a long poll.
 const MaxWait = time.Minute
 
-// Request is one call, as a face got it.
+// Request is the raw input of one operation call.
 type Request struct {
 	Path  func(name string) string
 	Query url.Values
 	Body  func() ([]byte, error)
-	// Last is asked before a call that may last; leave is called at its end. nil:
-	// nothing bounds them.
+	// Last admits a long-running call and returns a function to call when it finishes. If Last is
+	// nil, such calls are not limited.
 	Last func() (leave func(), err error)
 }
 
-// lasting is an input whose call may last.
+// lasting is implemented by inputs of calls that may be long-running.
 type lasting interface{ lasts() bool }
 
-// reader is a body that is more than strict JSON of its type; shown is the type that
-// describes it.
+// reader is implemented by bodies with custom decoding. shown returns the type to document in
+// OpenAPI.
 type reader interface {
 	readBody(b []byte) error
 	shown() reflect.Type
 }
 
-// plan is how an input is read: its fields with the tag path or query, and one called
-// Body.
+// plan describes how to decode an input type: its fields with a path or query tag, and its Body
+// field.
 type plan struct {
 	fields []planned
-	body   int // -1: none
+	body   int // index of the Body field, or -1
 	shown  reflect.Type
 }
 
@@ -57,7 +57,7 @@ func planOf(t reflect.Type) plan {
 	for _, f := range reflect.VisibleFields(t) {
 		i := f.Index
 		switch {
-		case f.Anonymous: // its fields come as well
+		case f.Anonymous: // its promoted fields are visited separately
 		case f.Tag.Get("path") != "":
 			p.fields = append(p.fields, planned{i, f.Tag.Get("path"), true, f.Type})
 		case f.Tag.Get("query") != "":
@@ -68,7 +68,7 @@ func planOf(t reflect.Type) plan {
 				p.shown = r.shown()
 			}
 		default:
-			panic(fmt.Sprintf("ops: %s.%s is neither in the path, the query nor the body", t, f.Name))
+			panic(fmt.Sprintf("ops: %s.%s is not a path parameter, a query parameter or the body", t, f.Name))
 		}
 	}
 	return p
@@ -94,7 +94,7 @@ func (p *plan) parameters() (list []Parameter) {
 	return list
 }
 
-// Read fills an input from a request, for a face that renders the operation itself.
+// Read decodes the input of an operation that a server implements itself.
 func Read[In any](r *Request) (in In, err error) {
 	p := planOf(reflect.TypeFor[In]())
 	return in, p.read(r, reflect.ValueOf(&in).Elem())
@@ -166,29 +166,29 @@ func parameter(name string, values []string, into reflect.Value) error {
 	case *uint64:
 		n, err := strconv.ParseUint(s, 10, 63)
 		if err != nil || n == 0 {
-			return bad("not a number that fits")
+			return bad("not a positive integer in the supported range")
 		}
 		*p = n
 	case **uint64:
 		n, err := strconv.ParseUint(s, 10, 63)
 		if err != nil {
-			return bad("not a number that fits")
+			return bad("not a non-negative integer in the supported range")
 		}
 		*p = &n
 	case **uint32:
 		n, err := strconv.ParseUint(s, 10, 32)
 		if err != nil {
-			return bad("not a shard")
+			return bad("not a shard number")
 		}
 		shard := uint32(n)
 		*p = &shard
 	default:
-		panic("ops: no parameter is a " + into.Type().String())
+		panic("ops: unsupported parameter type " + into.Type().String())
 	}
 	return nil
 }
 
-// seconds reads a duration parameter, "30s" or "30", and caps it.
+// seconds parses a duration parameter, such as "30s" or "30", and caps it at MaxWait.
 func seconds(name, s string) (time.Duration, error) {
 	if s == "" {
 		return 0, nil

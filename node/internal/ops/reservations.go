@@ -11,12 +11,12 @@ import (
 	"github.com/quorate/quorate/node/internal/cutoff"
 )
 
-// ReservationsAnswer has each of many reservations, in the order they were asked for.
+// ReservationsAnswer is the response to a batch of reservation requests, in request order.
 type ReservationsAnswer struct {
 	Reservations []api.Reservation `json:"reservations"`
 }
 
-// askedFor is one reservation, or an array of them.
+// askedFor is a body with one reservation request or an array of them.
 type askedFor struct {
 	list []api.NewReservation
 	many bool
@@ -32,7 +32,7 @@ func (a *askedFor) readBody(b []byte) error {
 	}
 	a.list = make([]api.NewReservation, 1)
 	if len(b) == 0 {
-		return nil // the answer says what is missing
+		return nil // validation reports the missing fields
 	}
 	if e := text.Decode(b, &a.list[0]); e != nil {
 		return e
@@ -92,7 +92,7 @@ type cutoffQuery struct {
 }
 
 func reservationTable(b Backend) []Operation {
-	hold := row("POST", "/v1/reservations", "reserve", "Have files of a repository, or a name, for an agent alone, waiting up to ?wait= for its turn. Who asks again for the same prolongs it. An array: an answer each, in order.",
+	hold := row("POST", "/v1/reservations", "reserve", "Reserve files in a repository, or a named resource, waiting up to ?wait= for the grant. Repeating the request renews the reservation. An array returns one result per request, in order.",
 		Work, func(ctx context.Context, in holdBody) (any, error) {
 			out, err := b.Reserve(ctx, in.Body.list, in.Wait)
 			if err != nil {
@@ -109,41 +109,41 @@ func reservationTable(b Backend) []Operation {
 	hold.Out = reflect.TypeFor[api.Reservation]()
 	return []Operation{
 		hold,
-		row("GET", "/v1/reservations", "list_reservations", "List what agents have to themselves, and who waits in line; path selects those that a file, or a pattern, meets.", Look,
+		row("GET", "/v1/reservations", "list_reservations", "List held and queued reservations. The path parameter selects those that overlap a file or pattern.", Look,
 			func(ctx context.Context, q reservationPage) (api.ReservationPage, error) {
 				f := q.filter()
 				f.Limit, f.Cursor = q.Limit, q.Cursor
 				return b.Reservations(ctx, f)
 			}).bound(),
-		row("GET", "/v1/reservations/{id}", "get_reservation", "Read a reservation, waiting up to ?wait= for its turn.", Look, func(ctx context.Context, in taskWait) (api.Reservation, error) {
+		row("GET", "/v1/reservations/{id}", "get_reservation", "Get a reservation, waiting up to ?wait= for it to be granted.", Look, func(ctx context.Context, in taskWait) (api.Reservation, error) {
 			return b.Reservation(ctx, in.ID, in.Wait)
 		}).bound().read(),
-		row("POST", "/v1/reservations/{id}/renew", "renew_reservation", "Have a reservation, or its place in line, last longer.", Work, func(ctx context.Context, in ofTask[api.ReservationRenewal]) (api.Reservation, error) {
+		row("POST", "/v1/reservations/{id}/renew", "renew_reservation", "Renew a held or queued reservation.", Work, func(ctx context.Context, in ofTask[api.ReservationRenewal]) (api.Reservation, error) {
 			return b.RenewReservation(ctx, in.ID, in.Body)
 		}).bound(),
-		row("DELETE", "/v1/reservations/{id}", "release", "End a reservation. A fleet's leader, in its term, may end those of others.", Work, func(ctx context.Context, in whyReleased) (none, error) {
+		row("DELETE", "/v1/reservations/{id}", "release", "Release a reservation. A fleet's current leader may release other agents' reservations.", Work, func(ctx context.Context, in whyReleased) (none, error) {
 			ctx = cutoff.WithEpoch(ctx, in.Epoch)
 			if in.Leader != "" {
 				return none{}, b.Overrule(ctx, in.ID, in.Leader, in.Term, in.Reason)
 			}
 			return none{}, b.Release(ctx, in.ID, by(ctx, ""), in.Reason)
 		}).bound().Ending(),
-		row("DELETE", "/v1/reservations", "release_all", "End the reservations of an agent, a task or a session.", Work, func(ctx context.Context, q releaseQuery) (api.Released, error) {
+		row("DELETE", "/v1/reservations", "release_all", "Release all reservations of an agent, task or session.", Work, func(ctx context.Context, q releaseQuery) (api.Released, error) {
 			return b.ReleaseAll(cutoff.WithEpoch(ctx, q.Epoch), q.filter(), by(ctx, ""), q.Reason)
 		}).bound().Ending(),
-		row("GET", "/v1/cutoff", "get_cutoff", "Read a value for the Quorate-Cutoff header, which makes a delayed release, resignation or deregistration harmless.", Look,
+		row("GET", "/v1/cutoff", "get_cutoff", "Get a value for the Quorate-Cutoff header, which makes a delayed release, resignation or deregistration harmless.", Look,
 			func(ctx context.Context, q cutoffQuery) (api.Cutoff, error) { return b.Cutoff(ctx, api.CutoffScope(q)) }).bound(),
-		row("GET", "/v1/fleets/{fleet}/reservations", "reservation_rule", "Say how a fleet's reservations are decided.", Look, func(ctx context.Context, in fleetID) (api.ReservationRule, error) {
+		row("GET", "/v1/fleets/{fleet}/reservations", "reservation_rule", "Get a fleet's reservation conflict rule.", Look, func(ctx context.Context, in fleetID) (api.ReservationRule, error) {
 			return b.ReservationRule(ctx, in.Fleet)
 		}).bound().read(),
-		row("PUT", "/v1/fleets/{fleet}/reservations", "set_reservation_rule", "Set how a fleet's new reservations are decided; fleet * is for those without their own.", Operate,
+		row("PUT", "/v1/fleets/{fleet}/reservations", "set_reservation_rule", "Set the conflict rule for a fleet's new reservations. Fleet * sets the default.", Operate,
 			func(ctx context.Context, in ofFleet[api.ReservationRule]) (api.ReservationRule, error) {
 				if err := fill(ctx, in.Fleet, &in.Body.FleetID, &in.Body.By); err != nil {
 					return api.ReservationRule{}, err
 				}
 				return b.SetReservationRule(ctx, in.Body)
 			}).bound(),
-		row("DELETE", "/v1/fleets/{fleet}/reservations", "remove_reservation_rule", "Leave a fleet to the default.", Operate, func(ctx context.Context, in fleetID) (none, error) {
+		row("DELETE", "/v1/fleets/{fleet}/reservations", "remove_reservation_rule", "Reset a fleet's reservation conflict rule to the default.", Operate, func(ctx context.Context, in fleetID) (none, error) {
 			return none{}, b.RemoveReservationRule(ctx, in.Fleet, by(ctx, ""))
 		}).bound(),
 	}

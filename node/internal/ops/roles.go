@@ -9,13 +9,13 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Door says who asks, and whether they may. What is done under ctx ends when they may
-// no more; leave is called at the request's end.
+// Door authenticates and authorizes requests. The returned context is cancelled when the caller
+// loses access. Call leave when the request finishes.
 type Door interface {
 	Enter(r *http.Request, o *Operation) (ctx context.Context, leave func(), err error)
 }
 
-// roles are what each role may do. They add up.
+// roles lists the scopes of each role. Roles are additive.
 var roles = []struct {
 	name string
 	may  []Scope
@@ -29,11 +29,11 @@ var roles = []struct {
 	{api.RoleAdmin, []Scope{Look, Submit, Work, Approve, Audit, Operate, Join}},
 }
 
-// RoleNode is that of a node's host before it has the cluster's key. Nobody gives it to
-// anybody else.
+// RoleNode is the role of a joining node before it has the cluster key. It cannot be granted to
+// other tokens.
 const RoleNode = "node"
 
-// Roles lists the names of the roles that tokens may be given.
+// Roles returns the names of the roles that can be granted to tokens.
 func Roles() (names []string) {
 	for _, r := range roles {
 		if r.name != RoleNode {
@@ -43,8 +43,8 @@ func Roles() (names []string) {
 	return names
 }
 
-// May refuses a caller whose roles do not allow an operation. What no role names
-// nobody may.
+// May returns an error unless the caller's roles and fleet restriction allow o. Access is denied by
+// default.
 func May(c *api.Caller, o *Operation) error {
 	able := RolesOf(o)
 	if slices.ContainsFunc(able, func(r string) bool { return slices.Contains(c.Roles, r) }) {
@@ -53,7 +53,7 @@ func May(c *api.Caller, o *Operation) error {
 	return problem.RoleMissing(c.Name, o.Name, able)
 }
 
-// RolesOf are the roles that may have an operation done. Each suffices.
+// RolesOf returns the roles that allow o. Any one of them is sufficient.
 func RolesOf(o *Operation) (names []string) {
 	for _, r := range roles {
 		if slices.Contains(r.may, o.Scope) {
@@ -63,7 +63,7 @@ func RolesOf(o *Operation) (names []string) {
 	return names
 }
 
-// within refuses callers of one fleet what is about all.
+// within rejects a cluster-wide operation from a caller restricted to one fleet.
 func within(c *api.Caller, o *Operation) error {
 	if c.Fleet == "" || o.Bound {
 		return nil

@@ -1,6 +1,6 @@
 package ops
 
-// Table is all that may be asked of b, in the order in which it is shown.
+// Table returns all operations, bound to b, in documentation order.
 func Table(b Backend) []Operation {
 	var all []Operation
 	for _, part := range [][]Operation{

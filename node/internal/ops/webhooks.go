@@ -19,27 +19,27 @@ type hostName struct {
 	Host string `path:"host"`
 }
 
-// webhookTable is about who is told outside the cluster.
+// webhookTable returns the webhook operations.
 func webhookTable(b Backend) []Operation {
 	return []Operation{
-		row("PUT", "/v1/webhooks/{name}", "put_webhook", "Have events sent to an address from now on, signed, at least once, those of a task in order; or change that.", Operate,
+		row("PUT", "/v1/webhooks/{name}", "put_webhook", "Create or update a webhook. New events are signed and delivered at least once, in order for each task.", Operate,
 			func(ctx context.Context, in putWebhook) (api.Webhook, error) {
 				w := in.Body
 				w.Name, w.By = in.Name, by(ctx, w.By)
 				return b.PutWebhook(ctx, w)
 			}).bound(),
-		row("GET", "/v1/webhooks", "list_webhooks", "List the webhooks with how they do, and the hosts that may be told.", Operate, func(ctx context.Context, _ none) (api.WebhookList, error) { return b.Webhooks(ctx) }).bound(),
-		row("DELETE", "/v1/webhooks/{name}", "remove_webhook", "End a webhook: what was not sent is not sent any more.", Operate, func(ctx context.Context, in webhookName) (none, error) {
+		row("GET", "/v1/webhooks", "list_webhooks", "List webhooks with their delivery status, and the host allowlist.", Operate, func(ctx context.Context, _ none) (api.WebhookList, error) { return b.Webhooks(ctx) }).bound(),
+		row("DELETE", "/v1/webhooks/{name}", "remove_webhook", "Delete a webhook and drop its undelivered events.", Operate, func(ctx context.Context, in webhookName) (none, error) {
 			return none{}, b.RemoveWebhook(ctx, in.Name, by(ctx, ""))
 		}).bound(),
-		row("POST", "/v1/webhooks/{name}/test", "test_webhook", "Send an event that is made up, once, and say how it was taken.", Operate, func(ctx context.Context, in webhookName) (api.WebhookTest, error) {
+		row("POST", "/v1/webhooks/{name}/test", "test_webhook", "Send one test event to a webhook and return the result.", Operate, func(ctx context.Context, in webhookName) (api.WebhookTest, error) {
 			return b.TestWebhook(ctx, in.Name)
 		}).bound(),
-		row("PUT", "/v1/webhook_hosts/{host}", "allow_host", "List a host that events may be sent to, at private addresses too; *.NAME stands for the hosts below it that have public ones.", Operate,
+		row("PUT", "/v1/webhook_hosts/{host}", "allow_host", "Add a host to the webhook allowlist, even if its address is private. *.NAME allows subdomains with public addresses.", Operate,
 			func(ctx context.Context, in hostName) (api.AllowedHost, error) {
 				return b.AllowHost(ctx, in.Host, by(ctx, ""))
 			}),
-		row("DELETE", "/v1/webhook_hosts/{host}", "forbid_host", "Take a host from that list.", Operate, func(ctx context.Context, in hostName) (none, error) {
+		row("DELETE", "/v1/webhook_hosts/{host}", "forbid_host", "Remove a host from the webhook allowlist.", Operate, func(ctx context.Context, in hostName) (none, error) {
 			return none{}, b.ForbidHost(ctx, in.Host, by(ctx, ""))
 		}),
 	}

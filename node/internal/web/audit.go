@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 )
 
-// fullExport streams everything in the format of ledger/proof. sizes gives
-// the length of each shard, as a checkpoint has it: 0:12,1:400.
+// fullExport streams the whole audit log in the format of ledger/proof. list gives each shard's log
+// size from a checkpoint, such as 0:12,1:400.
 func (s *server) fullExport(w http.ResponseWriter, r *http.Request, list string) error {
 	sizes, err := ops.Sizes(list)
 	if err != nil {
@@ -22,13 +22,13 @@ func (s *server) fullExport(w http.ResponseWriter, r *http.Request, list string)
 			return err
 		}
 		s.cfg.Logger.Warn("export ended early", "layer", "L7", "error", err)
-		panic(http.ErrAbortHandler) // the client must see that the stream is cut
+		panic(http.ErrAbortHandler) // abort, so that the client sees a truncated stream
 	}
 	return nil
 }
 
-// lazyBody sends the header with the first byte, so that an error before it
-// can still be answered.
+// lazyBody delays the response header until the first write, so that an earlier error can still be
+// reported.
 type lazyBody struct {
 	w     http.ResponseWriter
 	kind  string
@@ -65,7 +65,7 @@ func plain(w http.ResponseWriter, text string) error {
 	return err
 }
 
-// filtered says that an export is asked for a part only.
+// filtered reports whether f selects only part of the audit log.
 func filtered(f *api.AuditFilter) bool {
 	g := *f
 	g.Shard = -1

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// beside serves the operations of Config.Beside, and what those who certify a platform
-// look for beside them.
+// beside registers the operations of Config.Beside, and the OpenAPI, health and llms.txt endpoints
+// that platform certification expects under the same prefix.
 func (s *server) beside(mux *http.ServeMux) {
 	var list []operation
 	for _, o := range s.cfg.Beside(s.b) {

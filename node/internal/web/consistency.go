@@ -7,10 +7,10 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// consistency is the parameter of reads that says how they may be answered.
+// consistency is the query parameter that selects a read's consistency level.
 const consistency = "consistency"
 
-// consistent reads the parameter, and labels the answer.
+// consistent applies the consistency parameter to r and sets the response header.
 func consistent(w http.ResponseWriter, r *http.Request) (*http.Request, error) {
 	q := r.URL.Query()
 	word := q.Get(consistency)
@@ -20,7 +20,7 @@ func consistent(w http.ResponseWriter, r *http.Request) (*http.Request, error) {
 	case word == api.Stale && len(q[consistency]) == 1:
 		r = r.WithContext(api.WithStale(r.Context()))
 	default:
-		return r, problem.BadParameter("%s=%s is not known", consistency, excerpt([]byte(word))).WithHint("%s or %s, once", api.Linearizable, api.Stale)
+		return r, problem.BadParameter("%s=%s is not valid", consistency, excerpt([]byte(word))).WithHint("use %s or %s, and give the parameter only once", api.Linearizable, api.Stale)
 	}
 	w.Header().Set(api.ConsistencyHeader, word)
 	return r, nil
@@ -29,8 +29,8 @@ func consistent(w http.ResponseWriter, r *http.Request) (*http.Request, error) {
 var consistencyWords = map[string]any{"type": "string", "enum": []string{api.Linearizable, api.Stale}, "default": api.Linearizable}
 
 var consistencyParameter = map[string]any{"name": consistency, "in": "query", "schema": consistencyWords,
-	"description": "linearizable: everything acknowledged before the request is in the answer. stale: what the answering node has applied, " +
-		"at once and also without a quorum; it may be behind."}
+	"description": "linearizable reflects every write acknowledged before the request. stale is served from the responding node's replica, " +
+		"immediately and even without a quorum, and may lag."}
 
 var consistencyHeader = map[string]any{api.ConsistencyHeader: map[string]any{"schema": consistencyWords,
-	"description": "How the request was answered."}}
+	"description": "Consistency level of the response."}}

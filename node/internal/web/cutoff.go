@@ -11,18 +11,19 @@ import (
 	"github.com/quorate/quorate/node/internal/cutoff"
 )
 
-// TCP delivers a request even after its sender has closed the connection, and the close
-// arrives behind it. A request without a cutoff waits for that close before it ends anything.
+// TCP delivers a request even after its sender has closed the connection, and the close arrives
+// after it. A request without a cutoff therefore waits briefly for a close before it releases
+// anything.
 const (
-	closeGrace = 5 * time.Millisecond // for a close that has arrived but is not read yet
-	// A connection that is not known to have worked within stallAfter may be recovering
-	// from packet loss, and then the close can be a round trip behind.
+	closeGrace = 5 * time.Millisecond // for a close that has arrived but has not been read yet
+	// A connection that is not known to have worked within stallAfter may be recovering from packet
+	// loss, so its close can arrive a round trip later.
 	stallAfter      = time.Second
 	stallCloseGrace = 250 * time.Millisecond
 )
 
-// lastAliveKey is the context key of a connection's *atomic.Pointer[time.Time]: when it
-// was accepted, or last outlasted a grace period.
+// lastAliveKey is the context key of a connection's *atomic.Pointer[time.Time], which holds the
+// time when the connection was accepted or last survived a grace period.
 type lastAliveKey struct{}
 
 func withLastAlive(ctx context.Context) context.Context {
@@ -47,7 +48,7 @@ func abandoned(ctx context.Context) bool {
 	return ctx.Err() != nil
 }
 
-// withCutoff passes on to next what HTTP reveals about the age of a request.
+// withCutoff adds the request's cutoff, idempotency key and disconnect check to its context.
 func withCutoff(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx := r.Context()
@@ -56,10 +57,10 @@ func withCutoff(next http.Handler) http.Handler {
 	})
 }
 
-// cutoffParameters describes those headers in the OpenAPI document.
+// cutoffParameters describes the cutoff headers in the OpenAPI document.
 var cutoffParameters = []any{
 	map[string]any{"name": api.CutoffHeader, "in": "header", "schema": map[string]any{"type": "string"},
-		"description": "From GET /v1/cutoff: the request ends nothing that was requested later"},
+		"description": "Value from GET /v1/cutoff; the request does not affect anything requested after it"},
 	map[string]any{"name": idempotencyHeader, "in": "header", "schema": map[string]any{"type": "string"},
-		"description": "Copies with one key end only what existed when the first of them arrived"},
+		"description": "Requests with the same key affect only what existed when the first one arrived"},
 }

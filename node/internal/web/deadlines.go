@@ -10,30 +10,28 @@ import (
 	"github.com/quorate/quorate/node/internal/gate"
 )
 
-// writeTimeout is how long a client may take nothing of its answer before it is
-// gone.
+// writeTimeout is the default time limit for each write to a client.
 const writeTimeout = 30 * time.Second
 
-// HTTP/2 counts a deadline down between reads and writes as well, and ends the
-// stream with it. What may pause therefore has a deadline only while it reads or
-// writes.
+// In HTTP/2, a deadline also expires between reads and writes, and resets the stream. Streams that
+// may pause therefore set a deadline only while they read or write.
 
-// timedBody ends a body that does not arrive: the whole within the timeout, or
-// each read of a stream. The deadline goes away with the end of the body: a
-// long poll waits much longer, and a deadline would look like a lost client.
+// timedBody applies a timeout to a whole request body or, if each is set, to each read. It clears
+// the deadline at the end of the body, because a long poll outlasts it and would look like a
+// disconnect.
 type timedBody struct {
 	io.ReadCloser
 	rc      *http.ResponseController
 	timeout time.Duration
 	each    bool
 	begun   bool
-	meter   *gate.Meter // nil: what has passed is not kept
+	meter   *gate.Meter // nil if the bytes read are not retained
 }
 
 func (b *timedBody) Read(p []byte) (int, error) {
 	if !b.begun || b.each {
 		b.begun = true
-		_ = b.rc.SetReadDeadline(time.Now().Add(b.timeout)) // a recorder in a test has none
+		_ = b.rc.SetReadDeadline(time.Now().Add(b.timeout)) // httptest.ResponseRecorder has no deadlines
 	}
 	n, err := b.ReadCloser.Read(p)
 	if b.meter != nil {
@@ -47,19 +45,19 @@ func (b *timedBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// reply notes what was answered, and gives up on a client that reads nothing.
+// reply is a ResponseWriter that records the status and applies a write timeout.
 type reply struct {
 	http.ResponseWriter
-	rc      *http.ResponseController // of ResponseWriter
+	rc      *http.ResponseController // controls ResponseWriter
 	timeout time.Duration
 	status  int
-	wrote   bool // a byte of the body
+	wrote   bool // some of the body was written
 	http2   bool
-	whole   bool // what is written now is all of the answer
+	whole   bool // the next write is the complete response
 }
 
-// last says that the answer is written at once: its deadline stays until it is
-// sent.
+// last marks the next write as the complete response, so that its deadline stays in effect until it
+// is sent.
 func last(w http.ResponseWriter) {
 	if r, ok := w.(*reply); ok {
 		r.whole = true
@@ -83,7 +81,7 @@ func (w *reply) Write(b []byte) (int, error) {
 	return w.ResponseWriter.Write(b)
 }
 
-// FlushError is for http.ResponseController.
+// FlushError supports http.ResponseController.
 func (w *reply) FlushError() error {
 	w.status = cmp.Or(w.status, http.StatusOK)
 	w.hurry()
@@ -91,22 +89,22 @@ func (w *reply) FlushError() error {
 	return w.rc.Flush()
 }
 
-// Unwrap is for http.ResponseController.
+// Unwrap supports http.ResponseController.
 func (w *reply) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// hurry gives the client its time to take what is written.
+// hurry sets the write deadline.
 func (w *reply) hurry() {
-	_ = w.rc.SetWriteDeadline(time.Now().Add(w.timeout)) // a recorder in a test has none
+	_ = w.rc.SetWriteDeadline(time.Now().Add(w.timeout)) // httptest.ResponseRecorder has no deadlines
 }
 
-// rest ends that time until something is written again.
+// rest clears the write deadline of an HTTP/2 stream until the next write.
 func (w *reply) rest() {
 	if w.http2 && !w.whole {
 		_ = w.rc.SetWriteDeadline(time.Time{})
 	}
 }
 
-// end is for what the server sends when the request has been handled.
+// end sets a deadline for the data that the server sends after the handler returns.
 func (w *reply) end() {
 	if w.http2 && !w.whole {
 		w.hurry()

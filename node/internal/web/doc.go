@@ -1,17 +1,15 @@
-// Package web is the HTTP face of a node: it renders the operations of
-// [Backend] as JSON over HTTP, described by an OpenAPI 3.1 document made from
-// the same table.
+// Package web is a node's HTTP server. It serves the operations of [Backend] as JSON and generates
+// an OpenAPI 3.1 document from the same table.
 //
-// Bodies are strict: an unknown field, a wrong type or anything behind the
-// value is refused with its name. Every error is RFC 9457 problem JSON with
-// layer, code and retry. A web page of another origin may change nothing. A
-// body that does not arrive and a client that takes no answer are given up; a
-// long poll or a session ends with its client. A gateway (a process without
-// replicas) passes every /v1 request on to a member, without TLS. A request with
-// the header X-Quorate-Nodes is answered with one that lists the API addresses
-// of the cluster's nodes (the node's handler around this one says them).
+// Decoding is strict: an unknown field, a wrong type or trailing data is rejected with an error
+// that identifies it. Every error is RFC 9457 problem JSON with layer, code and retry. Cross-origin
+// browser requests cannot make changes. Slow request bodies and slow readers time out, and a long
+// poll or session ends when its client disconnects.
 //
-// The table is rendered by hand over net/http: a framework's validation would
-// decode a batch of 256 tasks twice, and half of the routes take one object,
-// an array or a stream.
+// A gateway (a process without replicas) forwards every /v1 request to a member, over TLS if
+// Config.Trust is set. If a request has the X-Quorate-Nodes header, an outer handler in package
+// node lists the nodes' API addresses in the response.
+//
+// The package uses net/http directly. A framework's validation would decode each batch twice, and
+// many routes accept an object, an array or a stream.
 package web

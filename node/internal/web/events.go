@@ -9,15 +9,15 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// events streams records as server-sent events. The event's name is the
-// record's verb; its ID is where to go on.
+// events streams audit records as server-sent events. An event's name is the record's verb, and its
+// ID is the position to resume from.
 func (s *server) events(w http.ResponseWriter, r *http.Request) error {
 	q := r.URL.Query()
 	req := api.EventRequest{After: r.Header.Get("Last-Event-ID"), Filter: api.AuditFilter{AgentID: q.Get("agent_id"), Verb: q.Get("verb"),
 		TaskID: q.Get("task_id"), FleetID: q.Get("fleet_id"), SessionID: q.Get("session_id"), Shard: -1}}
 	if from := q.Get("from"); req.After == "" && from != "" {
 		if from != "start" {
-			return problem.BadParameter("from=%s: want start", excerpt([]byte(from)))
+			return problem.BadParameter("from=%s is not valid: use from=start, or omit it", excerpt([]byte(from)))
 		}
 		req.After = from
 	}
@@ -34,7 +34,7 @@ func (s *server) events(w http.ResponseWriter, r *http.Request) error {
 		w.WriteHeader(http.StatusOK)
 		_, _ = fmt.Fprint(w, ": events follow\n")
 		if req.After == "" {
-			_, _ = fmt.Fprintf(w, "id: %s\n", id) // where to go on, though nothing has happened yet
+			_, _ = fmt.Fprintf(w, "id: %s\n", id) // lets the client resume before the first event
 		}
 		_, _ = fmt.Fprint(w, "\n")
 		_ = rc.Flush()
@@ -58,7 +58,7 @@ func (s *server) events(w http.ResponseWriter, r *http.Request) error {
 	if err == nil || !begun {
 		return err
 	}
-	b, _ := json.Marshal(asError(err)) // plain fields
+	b, _ := json.Marshal(asError(err)) // cannot fail
 	_, _ = fmt.Fprintf(w, "event: end\ndata: %s\n\n", b)
 	_ = rc.Flush()
 	return nil

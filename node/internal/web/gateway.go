@@ -10,19 +10,20 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// newGateway passes requests on to members; answers arrive line by line.
+// newGateway returns a reverse proxy that forwards requests to members and streams their responses
+// without buffering.
 func newGateway(b Backend, s *server) *httputil.ReverseProxy {
 	relay := client.NewRelay(b.Gateway, s.cfg.Trust)
 	relay.SetDial(s.cfg.Dial)
 	return &httputil.ReverseProxy{
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.SetXForwarded()
-			p.Out.Header.Del("Origin") // it was looked at here, and the member has another name
+			p.Out.Header.Del("Origin") // already checked, and it would not match the member's host
 			if p.Out.Header.Get("X-Quorate-Actor") == "" {
-				p.Out.Header.Set("X-Quorate-Actor", actor(p.In)) // not the gateway's own address
+				p.Out.Header.Set("X-Quorate-Actor", actor(p.In)) // otherwise the member would record the gateway's address
 			}
 		},
-		ModifyResponse: func(r *http.Response) error { // ours are set already
+		ModifyResponse: func(r *http.Response) error { // the gateway has already set these headers
 			r.Header.Del("X-Request-Id")
 			r.Header.Del("Cache-Control")
 			return nil
@@ -34,7 +35,7 @@ func newGateway(b Backend, s *server) *httputil.ReverseProxy {
 			var tooLarge *http.MaxBytesError
 			switch {
 			case r.Context().Err() != nil:
-				panic(http.ErrAbortHandler) // nobody is listening any more
+				panic(http.ErrAbortHandler) // the client has disconnected
 			case errors.As(err, &tooLarge):
 				s.fail(w, bodyError(err))
 			case errors.Is(err, client.ErrNoNode):

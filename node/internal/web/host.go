@@ -14,21 +14,21 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// hostsFile maps names to addresses, this machine's own among them.
+// hostsFile is the source of this machine's aliases.
 const hostsFile = "/etc/hosts"
 
-// containerHosts are what containers call the machine they run on. No public
-// DNS answers for .internal.
+// containerHosts are the names that containers use for their host. Public DNS does not resolve
+// .internal.
 var containerHosts = []string{"host.docker.internal", "host.containers.internal"}
 
 // AnyHost in Config.Hosts accepts every name.
 const AnyHost = "*"
 
-// loopback marks the context of plain connections to a loopback address.
+// loopback is the context key that marks a non-TLS connection to a loopback address.
 type loopback struct{}
 
-// ConnContext is the http.Server's: what it notes of a connection says which
-// requests [New]'s handler accepts under this machine's names only.
+// ConnContext is the http.Server.ConnContext function for the handler returned by [New]. It marks
+// the connections whose Host header must name this machine.
 func ConnContext(ctx context.Context, c net.Conn) context.Context {
 	ctx = withLastAlive(ctx)
 	if in, ok := c.(interface{ Unwrap() net.Conn }); ok {
@@ -43,10 +43,10 @@ func ConnContext(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, loopback{}, true)
 }
 
-// knownHosts refuses requests to a loopback address under a name that is not
-// this machine's. The owner of a web page can have its name point to 127.0.0.1
-// once the page is loaded (DNS rebinding): page and node are one origin then, and
-// only the Host header tells. Over TLS the certificate keeps such names out.
+// knownHosts prevents DNS rebinding by rejecting loopback requests whose Host header does not name
+// this machine. An attacker can point a loaded page's domain at 127.0.0.1, which makes the node
+// same-origin, and only the Host header reveals this. Over TLS, certificate verification prevents
+// the attack.
 func (s *server) knownHosts(next http.Handler) http.Handler {
 	names := append(machineNames(), containerHosts...)
 	for _, h := range s.cfg.Hosts {
@@ -60,21 +60,20 @@ func (s *server) knownHosts(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
-		clear(w.Header()) // what was to be told to clients
+		clear(w.Header()) // do not leak headers meant for real clients
 		w.Header().Set("X-Request-Id", requestID(r))
 		s.fail(w, problem.ForeignHost(excerpt([]byte(r.Host))))
 	})
 }
 
-// known says that a host is an address, which no web page can have point
-// elsewhere, or one of names.
+// known reports whether host is an IP address (which cannot be rebound), a localhost name or one of
+// names.
 func known(host string, names []string) bool {
 	return strings.Trim(host, "0123456789.") == "" || strings.Contains(host, ":") ||
 		host == "localhost" || strings.HasSuffix(host, ".localhost") || slices.Contains(names, host)
 }
 
-// hostName is a Host header without port, brackets and the root's dot, in lower
-// case.
+// hostName returns a Host header in lower case, without its port, brackets or trailing dot.
 func hostName(host string) string {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
@@ -82,22 +81,22 @@ func hostName(host string) string {
 	return strings.ToLower(strings.TrimSuffix(strings.Trim(host, "[]"), "."))
 }
 
-// machineNames are this machine's.
+// machineNames returns this machine's host name and its aliases.
 func machineNames() []string {
 	own, err := os.Hostname()
 	if err != nil {
-		return nil // localhost remains
+		return nil // localhost is still accepted
 	}
 	f, err := os.Open(hostsFile)
 	if err != nil {
-		return []string{strings.ToLower(own)} // not every system has one
+		return []string{strings.ToLower(own)} // not every system has a hosts file
 	}
 	defer f.Close()
 	return namesBeside(own, f)
 }
 
-// namesBeside are own and what the lines of a hosts file call the machine
-// beside it, or beside localhost. Other lines may be about anybody.
+// namesBeside returns own and the names that share a hosts file line with own or localhost. Other
+// lines may describe other machines.
 func namesBeside(own string, hosts io.Reader) []string {
 	own = strings.ToLower(own)
 	names := []string{own}

@@ -10,19 +10,19 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// idempotencyHeader names a request, as draft-ietf-httpapi-idempotency-key-header
-// has it: sent again with the same key, it is done once. The value is a string in
-// quotes, or, as most clients send it, the key alone.
+// idempotencyHeader carries a request's idempotency key, as in
+// draft-ietf-httpapi-idempotency-key-header. The value is a quoted string or, as most clients send
+// it, a bare key.
 const idempotencyHeader = "Idempotency-Key"
 
-// headerKey is the key that a request's header gives; empty: there is none.
+// headerKey returns the key in the request's Idempotency-Key header, or "" if there is none.
 func headerKey(r *http.Request) (string, error) {
 	values := r.Header.Values(idempotencyHeader)
 	switch {
 	case len(values) == 0:
 		return "", nil
 	case len(values) > 1:
-		return "", problem.BadIdempotencyKey("the header %s is there %d times", idempotencyHeader, len(values)).WithHint("once")
+		return "", problem.BadIdempotencyKey("the %s header appears %d times", idempotencyHeader, len(values)).WithHint("send it only once")
 	}
 	key := strings.TrimSpace(text.Header(values[0], 2*len(values[0])))
 	if rest, quoted := strings.CutPrefix(key, `"`); quoted {
@@ -33,19 +33,19 @@ func headerKey(r *http.Request) (string, error) {
 			}
 			end++
 		}
-		if end >= len(rest) || rest[end+1:] != "" && rest[end+1] != ';' { // parameters follow, which mean nothing here
-			return "", problem.BadIdempotencyKey("the header %s is no string: %s", idempotencyHeader, text.Excerpt([]byte(key)))
+		if end >= len(rest) || rest[end+1:] != "" && rest[end+1] != ';' { // any parameters after ; are ignored
+			return "", problem.BadIdempotencyKey("the %s header is not a valid string: %s", idempotencyHeader, text.Excerpt([]byte(key)))
 		}
 		key = strings.NewReplacer(`\\`, `\`, `\"`, `"`).Replace(rest[:end])
 	}
 	if key == "" {
-		return "", problem.BadIdempotencyKey("the header %s is empty", idempotencyHeader)
+		return "", problem.BadIdempotencyKey("the %s header is empty", idempotencyHeader)
 	}
 	return key, nil
 }
 
-// name gives one request the key of its header, which must not contradict the
-// body's.
+// name sets a single task's idempotency key from the header. It rejects a body with a different
+// key.
 func name(r *http.Request, s *api.TaskSpec) error {
 	key, err := headerKey(r)
 	switch {
@@ -58,8 +58,8 @@ func name(r *http.Request, s *api.TaskSpec) error {
 	return nil
 }
 
-// nameEach gives the i-th of many, from 0, the key KEY/i of a header's, unless it
-// has one of its own: sent again, the same body is the same tasks.
+// nameEach sets the key of the i-th task in a batch (from 0) to key/i, unless the task has its own.
+// This makes resending the batch idempotent.
 func nameEach(key string, i int, s *api.TaskSpec) {
 	if key != "" && s.IdempotencyKey == "" {
 		s.IdempotencyKey = fmt.Sprintf("%s/%d", key, i)

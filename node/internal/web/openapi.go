@@ -11,14 +11,14 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 )
 
-// openAPI describes the operations, from the table and the types' tags: json
-// names fields, doc describes them, enum lists their words.
+// openAPI generates the OpenAPI document for list. Struct tags supply field names (json),
+// descriptions (doc) and allowed values (enum).
 func openAPI(list []operation) []byte {
 	schemas := map[string]any{}
 	problem := map[string]any{"description": "Problem (RFC 9457) with layer, code and retry",
 		"content": map[string]any{"application/problem+json": map[string]any{"schema": schemaOf(reflect.TypeFor[api.Error](), schemas)}}}
 	for _, t := range []reflect.Type{reflect.TypeFor[api.Hook](), reflect.TypeFor[api.Approval](), reflect.TypeFor[api.Compliance]()} {
-		schemaOf(t, schemas) // fields that take any JSON in the first place, and these in fact
+		schemaOf(t, schemas) // TaskSpec holds these as json.RawMessage, so nothing else references them
 	}
 	paths := map[string]map[string]any{}
 	for _, o := range list {
@@ -27,10 +27,10 @@ func openAPI(list []operation) []byte {
 		if o.In != nil {
 			body := schemaOf(o.In, schemas)
 			content := map[string]any{"application/json": map[string]any{"schema": body}}
-			if ways[o.Name] != nil { // one, or an array
+			if ways[o.Name] != nil { // accepts an object or an array
 				content["application/json"] = map[string]any{"schema": map[string]any{"oneOf": []any{body, map[string]any{"type": "array", "maxItems": api.MaxBatch, "items": body}}}}
 			}
-			if o.Size == ops.Lines { // or a line each
+			if o.Size == ops.Lines { // also accepts NDJSON
 				content["application/x-ndjson"] = map[string]any{"schema": body}
 			}
 			op["requestBody"] = map[string]any{"content": content}
@@ -45,29 +45,29 @@ func openAPI(list []operation) []byte {
 	}
 	b, err := json.MarshalIndent(map[string]any{
 		"openapi": "3.1.0",
-		"info": map[string]any{"title": "Quorate", "version": "1", "description": "Coordination for fleets of AI agents. An error is problem JSON; docs/errors.md in the source lists the codes, and what to do about each.",
+		"info": map[string]any{"title": "Quorate", "version": "1", "description": "Coordination for fleets of AI agents. Errors are problem JSON; docs/errors.md in the source lists the codes and their fixes.",
 			"license": map[string]any{"name": "Apache 2.0", "identifier": "Apache-2.0"}},
 		"servers": []any{map[string]any{"url": "http://127.0.0.1:7700"}},
 		"paths":   paths,
 		"components": map[string]any{"schemas": schemas, "securitySchemes": map[string]any{"token": map[string]any{"type": "http", "scheme": "bearer",
-			"description": "A token of any of the roles that the operation names. A cluster that asks nobody who they are needs none."}}},
+			"description": "A token with any of the roles that the operation lists. Not required if the cluster has no authentication."}}},
 	}, "", " ")
 	if err != nil {
-		panic("web: openapi: " + err.Error()) // maps and strings only
+		panic("web: openapi: " + err.Error()) // only maps and strings are marshalled
 	}
 	return b
 }
 
 var inPath = regexp.MustCompile(`\{(\w+)\}`)
 
-// parametersOf are an operation's, in its path and behind it.
+// parametersOf returns an operation's path, header and query parameters.
 func parametersOf(o operation, op map[string]any) (params []any) {
 	for _, m := range inPath.FindAllStringSubmatch(o.Path, -1) {
 		params = append(params, map[string]any{"name": m[1], "in": "path", "required": true, "schema": map[string]any{"type": "string"}})
 	}
 	if o.Name == "submit" || o.Name == "declare_action" {
 		params = append(params, map[string]any{"name": idempotencyHeader, "in": "header", "schema": map[string]any{"type": "string"},
-			"description": "The idempotency_key of a body without one; of many, the i-th gets KEY/i, from 0"})
+			"description": "Default for the body's idempotency_key; in a batch, item i (from 0) gets KEY/i"})
 	}
 	if o.Ends {
 		params = append(params, cutoffParameters...)
@@ -82,7 +82,7 @@ func parametersOf(o operation, op map[string]any) (params []any) {
 	return params
 }
 
-// schemaOf is a reference to t's schema, entered in all.
+// schemaOf returns the schema of t. It adds struct schemas to all and returns references to them.
 func schemaOf(t reflect.Type, all map[string]any) any {
 	switch {
 	case t == reflect.TypeFor[time.Time]():
@@ -121,7 +121,7 @@ func structRef(t reflect.Type, all map[string]any) any {
 		return ref
 	}
 	props, required := map[string]any{}, []string{}
-	all[name] = nil // a type that contains itself ends here
+	all[name] = nil // stops recursion in self-referential types
 	addFields(t, props, &required, all)
 	s := map[string]any{"type": "object", "properties": props}
 	if len(required) > 0 {
@@ -140,7 +140,7 @@ func addFields(t reflect.Type, props map[string]any, required *[]string, all map
 			}
 			if e := f.Tag.Get("enum"); e != "" {
 				of := m
-				if items, ok := m["items"].(map[string]any); ok { // the words are those of a list
+				if items, ok := m["items"].(map[string]any); ok { // for an array, the enum applies to its items
 					of = items
 				}
 				of["enum"] = strings.Split(e, ",")

@@ -12,13 +12,13 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// operation is a row of the table with how HTTP renders it.
+// operation is an ops.Operation and its HTTP handler.
 type operation struct {
 	ops.Operation
 	handle func(*server, http.ResponseWriter, *http.Request) error
 }
 
-// rendered are the operations whose answers are more than a JSON value.
+// rendered holds the handlers of operations whose response is not a single JSON value.
 var rendered = map[string]func(*server, http.ResponseWriter, *http.Request) error{
 	"submit": (*server).submit, "declare_action": (*server).declare, "session": (*server).session, "events": (*server).events, "backup": (*server).backup,
 	"export_records": (*server).export, "audit_checkpoint": (*server).checkpoint, "audit_keys": (*server).auditKeys,
@@ -35,7 +35,7 @@ func (s *server) operations() (list []operation) {
 	return list
 }
 
-// plainly answers what an operation returns.
+// plainly returns a handler that runs o and writes its result as JSON.
 func plainly(o ops.Operation) func(*server, http.ResponseWriter, *http.Request) error {
 	return func(s *server, w http.ResponseWriter, r *http.Request) error {
 		v, err := o.Run(api.WithCaller(r.Context(), callerOf(r)), s.request(r))
@@ -55,7 +55,7 @@ func plainly(o ops.Operation) func(*server, http.ResponseWriter, *http.Request) 
 	}
 }
 
-// request is what an operation reads.
+// request converts r to an ops.Request.
 func (s *server) request(r *http.Request) *ops.Request {
 	return &ops.Request{Path: r.PathValue, Query: r.URL.Query(), Body: func() ([]byte, error) { return body(r) }, Last: func() (func(), error) { return s.lasts(r) }}
 }
@@ -104,7 +104,7 @@ func (s *server) export(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	for _, a := range gone.Archived { // what the stream can't have
+	for _, a := range gone.Archived { // report the records that the export cannot include
 		if f.Shard < 0 || uint32(f.Shard) == a.Shard {
 			w.Header().Add("Quorate-Archived", fmt.Sprintf("shard=%d; records=1-%d; file=%q; node=%q", a.Shard, a.Records, a.File, a.NodeID))
 		}
@@ -125,14 +125,14 @@ func (s *server) export(w http.ResponseWriter, r *http.Request) error {
 	case err != nil:
 		_ = buf.Flush()
 		s.cfg.Logger.Warn("export ended early", "layer", "L7", "error", err)
-		panic(http.ErrAbortHandler) // the client must see that the stream is cut
+		panic(http.ErrAbortHandler) // abort, so that the client sees a truncated stream
 	case !begun:
 		w.Header().Set("Content-Type", "application/x-ndjson")
 	}
 	return buf.Flush()
 }
 
-// backup streams one shard.
+// backup streams a backup of one shard.
 func (s *server) backup(w http.ResponseWriter, r *http.Request) error {
 	shard, err := strconv.ParseUint(r.PathValue("shard"), 10, 32)
 	if err != nil {
@@ -145,7 +145,7 @@ func (s *server) backup(w http.ResponseWriter, r *http.Request) error {
 	}
 	if err != nil && out.begun {
 		s.cfg.Logger.Warn("backup ended early", "layer", "L5", "shard", shard, "error", err)
-		panic(http.ErrAbortHandler) // the client must see that the stream is cut
+		panic(http.ErrAbortHandler) // abort, so that the client sees a truncated stream
 	}
 	return err
 }

@@ -23,17 +23,17 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Limits of a request beside its body.
+// Limits on request headers.
 const (
 	maxActorBytes     = 256
 	maxRequestIDBytes = 64
 )
 
-// oneLimit bounds a body about one task: input and context (or a result) of
-// the largest size, and what is around them.
+// oneLimit returns the body size limit for a single task: two payloads of the maximum size, plus
+// bodySlack.
 func (s *server) oneLimit() int64 { return int64(2*s.cfg.MaxPayloadBytes + bodySlack) }
 
-// enter lets a caller in who may do o.
+// enter authenticates the request and authorizes it for o.
 func (s *server) enter(r *http.Request, o *ops.Operation) (ctx context.Context, leave func(), err error) {
 	if s.cfg.Door == nil {
 		return r.Context(), func() {}, nil
@@ -41,7 +41,7 @@ func (s *server) enter(r *http.Request, o *ops.Operation) (ctx context.Context, 
 	return s.cfg.Door.Enter(r, o)
 }
 
-// asked has next serve those who may do o.
+// asked wraps next so that it serves only callers authorized for o.
 func (s *server) asked(o *ops.Operation, next http.Handler) http.Handler {
 	if s.cfg.Door == nil {
 		return next
@@ -83,7 +83,7 @@ func (s *server) handler(o operation) http.Handler {
 		r.Body = b
 		b.meter = s.cfg.Bytes.Meter()
 		defer func() { s.cfg.Bytes.Give(b.meter.Done()) }()
-		if !stream { // a stream has no end to speak of; each of its lines has
+		if !stream { // streams are limited per line, not in total
 			r.Body = http.MaxBytesReader(w, b, limit)
 		}
 		if err := o.within(s, w, r); err != nil {
@@ -96,8 +96,8 @@ func (s *server) handler(o operation) http.Handler {
 	return h
 }
 
-// within handles a request, and gives up in time for a caller who says how long
-// it waits: "Prefer: wait=2", in seconds (RFC 7240). Streams take their time.
+// within handles a request, with the timeout in seconds from a "Prefer: wait=2" header (RFC 7240)
+// if there is one. Streams ignore the header.
 func (o *operation) within(s *server, w http.ResponseWriter, r *http.Request) error {
 	wait, ok := strings.CutPrefix(r.Header.Get("Prefer"), "wait=")
 	n, err := strconv.ParseUint(wait, 10, 16)
@@ -112,8 +112,7 @@ func (o *operation) within(s *server, w http.ResponseWriter, r *http.Request) er
 	return err
 }
 
-// parameters checks that those of a request are known, and none is there twice
-// that is one value.
+// parameters rejects unknown query parameters and repeated single-value ones.
 func (o *operation) parameters(r *http.Request) error {
 	if r.URL.RawQuery == "" || o.Loose {
 		return nil
@@ -127,13 +126,13 @@ func (o *operation) parameters(r *http.Request) error {
 		case i < 0:
 			return problem.UnknownParameter(o.Path, excerpt([]byte(q)), o.takes())
 		case len(values) > 1 && !o.Query[i].Many:
-			return problem.BadParameter("%s is there %d times", q, len(values)).WithHint("once")
+			return problem.BadParameter("%s appears %d times", q, len(values)).WithHint("send it only once")
 		}
 	}
 	return nil
 }
 
-// takes lists the parameters.
+// takes returns the operation's query parameter names, separated by commas.
 func (o *operation) takes() string {
 	var list []string
 	for _, p := range o.Query {
@@ -148,9 +147,8 @@ func (o *operation) takes() string {
 	return strings.Join(list, ", ")
 }
 
-// outer is around every request: it names it, keeps foreign web pages out,
-// passes a gateway's requests on, and turns panics and missing routes into
-// problems.
+// outer is the middleware for all requests. It assigns a request ID, rejects cross-origin requests,
+// forwards a gateway's requests, and converts panics and unknown routes to problem responses.
 func (s *server) outer(mux *http.ServeMux) http.Handler {
 	foreign := http.NewCrossOriginProtection()
 	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
@@ -180,11 +178,11 @@ func (s *server) outer(mux *http.ServeMux) http.Handler {
 		}
 		if passed(r.URL.Path) && len(s.b.Gateway()) > 0 {
 			r.Header.Set("X-Request-Id", id)
-			_ = w.rc.EnableFullDuplex() // a bulk submit answers while it reads; a recorder can't
+			_ = w.rc.EnableFullDuplex() // a bulk submit responds while it reads; test recorders do not support this
 			s.gateway.ServeHTTP(w, r)
 			return
 		}
-		if s.cfg.Proxy != nil && strings.HasPrefix(r.URL.Path, s.cfg.ProxyPrefix) { // the mux would mend the path
+		if s.cfg.Proxy != nil && strings.HasPrefix(r.URL.Path, s.cfg.ProxyPrefix) { // bypass the mux, which would clean the path
 			s.proxied(w, r)
 			return
 		}
@@ -196,7 +194,7 @@ func (s *server) outer(mux *http.ServeMux) http.Handler {
 	})
 }
 
-// proxied has a call sent on, whose body may last as long as pieces of it arrive.
+// proxied serves a credential proxy call. The body timeout applies to each read.
 func (s *server) proxied(w http.ResponseWriter, r *http.Request) {
 	if r.Body != http.NoBody {
 		r.Body = &timedBody{ReadCloser: r.Body, rc: http.NewResponseController(w), timeout: s.cfg.BodyTimeout, each: true}
@@ -206,19 +204,18 @@ func (s *server) proxied(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// cardPath is where other platforms look for what an agent can do.
+// cardPath is the path of the A2A agent card.
 const cardPath = "/.well-known/agent-card.json"
 
-// passed says which paths a gateway leaves to members.
+// passed reports whether a gateway forwards path to a member.
 func passed(path string) bool {
 	return strings.HasPrefix(path, "/v1/") || strings.HasPrefix(path, "/ui/") || strings.HasPrefix(path, "/wwa/") || path == "/mcp" || path == "/a2a" || path == cardPath
 }
 
-// noStore keeps caches in between from answering a read: what they have may be
-// older than what was acknowledged since.
+// noStore prevents intermediate caches from serving stale reads.
 var noStore = []string{"no-store"}
 
-// requestID is the caller's name for the request, or a new one.
+// requestID returns the request's X-Request-Id if it is valid, or a new ID.
 func requestID(r *http.Request) string {
 	id := r.Header.Get("X-Request-Id")
 	printable := func(c rune) bool { return c > ' ' && c < 0x7f }
@@ -233,8 +230,8 @@ func (s *server) access(r *http.Request, w *reply, id string, began time.Time) {
 		slog.String("path", r.URL.Path), slog.Int("status", w.status), slog.Duration("took", time.Since(began)), slog.String("by", actor(r)), slog.String("request_id", id))
 }
 
-// recovered turns a panic into a problem; an answer that has begun is cut, so
-// that the client sees that it is not whole.
+// recovered converts a panic to a problem response. If the response has already started, it aborts
+// it so that the client sees the truncation.
 func (s *server) recovered(w *reply, r *http.Request, id string) {
 	p := recover()
 	if p == nil {
@@ -251,8 +248,8 @@ func (s *server) recovered(w *reply, r *http.Request, id string) {
 	s.fail(w, problem.Panicked(id))
 }
 
-// refusal takes what the mux answers to a request it has no route for: the
-// status, 404 or 405, and the Allow header.
+// refusal captures the status (404 or 405) and Allow header of the mux's response to an unknown
+// route.
 type refusal struct {
 	header http.Header
 	status int
@@ -262,7 +259,7 @@ func (r *refusal) Header() http.Header         { return r.header }
 func (r *refusal) Write(b []byte) (int, error) { return len(b), nil }
 func (r *refusal) WriteHeader(status int)      { r.status = status }
 
-// noRoute says as a problem what the mux says as text.
+// noRoute converts the mux's plain-text 404 or 405 to a problem response.
 func (s *server) noRoute(w http.ResponseWriter, r *http.Request, mux http.Handler) {
 	ref := &refusal{header: http.Header{}}
 	mux.ServeHTTP(ref, r)
@@ -274,23 +271,23 @@ func (s *server) noRoute(w http.ResponseWriter, r *http.Request, mux http.Handle
 	s.fail(w, problem.NoSuchResource(excerpt([]byte(r.URL.Path))))
 }
 
-// write answers JSON.
+// write sends v as a JSON response.
 func (s *server) write(w http.ResponseWriter, status int, v any) {
 	b, err := json.Marshal(v)
 	if err != nil {
-		s.fail(w, fmt.Errorf("answer: %w", err))
+		s.fail(w, fmt.Errorf("encode response: %w", err))
 		return
 	}
-	if !utf8.Valid(b) { // payloads that older nodes took stand there as they came
+	if !utf8.Valid(b) { // earlier releases stored payloads without validating UTF-8
 		b = bytes.ToValidUTF8(b, []byte("\uFFFD"))
 	}
 	w.Header().Set("Content-Type", "application/json")
 	last(w)
 	w.WriteHeader(status)
-	_, _ = w.Write(append(b, '\n')) // a client that left is its own business
+	_, _ = w.Write(append(b, '\n')) // a write error means that the client disconnected
 }
 
-// answer writes what an operation returned.
+// answer writes v with status 200, or returns err if it is not nil.
 func answer[T any](s *server, w http.ResponseWriter, v T, err error) error {
 	if err != nil {
 		return err
@@ -299,27 +296,28 @@ func answer[T any](s *server, w http.ResponseWriter, v T, err error) error {
 	return nil
 }
 
-// fail answers a problem.
+// fail sends err as a problem response.
 func (s *server) fail(w http.ResponseWriter, err error) {
 	e := asError(err)
 	status := e.Status
 	if status < 400 || status > 599 {
-		status = http.StatusInternalServerError // a program error of the node, still answered
+		status = http.StatusInternalServerError // an error with a non-error status is a bug in the node
 	}
 	w.Header().Set("Content-Type", "application/problem+json")
 	if status == http.StatusUnauthorized {
 		w.Header().Set("WWW-Authenticate", "Bearer")
-		w.Header().Del(api.NodesHeader) // strangers learn of no node
+		w.Header().Del(api.NodesHeader) // do not reveal node addresses to unauthenticated callers
 	}
 	if e.Retry == api.RetryLater {
 		w.Header().Set("Retry-After", strconv.Itoa(max((e.After+999)/1000, 1)))
 	}
-	b, _ := json.Marshal(e) // plain fields
+	b, _ := json.Marshal(e) // cannot fail
 	w.WriteHeader(status)
 	_, _ = w.Write(append(b, '\n'))
 }
 
-// callerOf is who calls: by its certificate, by its own word, or by its address.
+// callerOf identifies the caller by authentication, then by the X-Quorate-Actor header, then by
+// remote address.
 func callerOf(r *http.Request) api.Caller {
 	if c := api.CallerOf(r.Context()); c.Known != "" {
 		return c
@@ -330,7 +328,7 @@ func callerOf(r *http.Request) api.Caller {
 	return api.Caller{Name: hostOf(r), Known: api.KnownAddress}
 }
 
-// named has next know who calls, and read a body of one task's size at most.
+// named adds the caller to the request context and limits the body to oneLimit.
 func (s *server) named(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, s.oneLimit())
@@ -338,10 +336,10 @@ func (s *server) named(next http.Handler) http.Handler {
 	})
 }
 
-// formLimit bounds the body of a form: many IDs, and a reason.
+// formLimit is the body size limit of a console form, which may hold many IDs and a reason.
 const formLimit = 256 << 10
 
-// page has next know who calls, and read a body of limit bytes at most that arrives in time.
+// page adds the caller to the request context, and applies a size limit and a timeout to the body.
 func (s *server) page(limit int64, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		b := &timedBody{ReadCloser: r.Body, rc: http.NewResponseController(w), timeout: s.cfg.BodyTimeout, meter: s.cfg.Bytes.Meter()}
@@ -351,7 +349,7 @@ func (s *server) page(limit int64, next http.Handler) http.Handler {
 	})
 }
 
-// actor is who calls, as the ledger records it.
+// actor returns the caller's name for the audit log.
 func actor(r *http.Request) string { return callerOf(r).Name }
 
 func hostOf(r *http.Request) string {
@@ -362,7 +360,7 @@ func hostOf(r *http.Request) string {
 	return host
 }
 
-// lasts counts a request in that may last: leave is called at its end.
+// lasts admits a long-running request under the stream limits. Call leave when it finishes.
 func (s *server) lasts(r *http.Request) (leave func(), err error) {
 	return s.cfg.Gate.Enter(hostOf(r), r.Header.Get("X-Quorate-Actor"))
 }

@@ -13,15 +13,14 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// bodyGrow is how much of an announced length is believed before it has
-// arrived.
+// bodyGrow is the most memory that is preallocated based on Content-Length.
 const bodyGrow = 1 << 20
 
-// body reads a whole body.
+// body reads the whole request body and strips any byte-order mark.
 func body(r *http.Request) ([]byte, error) {
 	var buf bytes.Buffer
 	if r.ContentLength > 0 {
-		buf.Grow(int(min(r.ContentLength, bodyGrow)) + bytes.MinRead) // so that the end is found without growing
+		buf.Grow(int(min(r.ContentLength, bodyGrow)) + bytes.MinRead) // the extra space lets ReadFrom reach EOF without growing
 	}
 	_, err := buf.ReadFrom(r.Body)
 	return bytes.TrimPrefix(buf.Bytes(), []byte(text.Mark)), bodyError(err)
@@ -33,19 +32,19 @@ func bodyError(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.As(err, &e): // too much is on its way already
+	case errors.As(err, &e): // the in-flight byte limit was exceeded
 		return e
 	case errors.As(err, &tooLarge):
 		return problem.BodyTooLarge("the body", tooLarge.Limit)
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return problem.BodyTimeout()
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return problem.MalformedJSON("the body ends in the middle")
+		return problem.MalformedJSON("the body is truncated")
 	}
 	return problem.UnreadableBody(err)
 }
 
-// strict reads a body of one object; an empty body is the zero value.
+// strict decodes a body that holds one object. An empty body yields the zero value.
 func strict[T any](r *http.Request) (v T, err error) {
 	b, err := body(r)
 	if err != nil || len(bytes.TrimSpace(b)) == 0 {
@@ -54,7 +53,7 @@ func strict[T any](r *http.Request) (v T, err error) {
 	return v, decode(b, &v)
 }
 
-// decode reads strict JSON: one value, known fields, right types.
+// decode calls text.Decode and returns its result as an error.
 func decode(b []byte, v any) error {
 	if e := text.Decode(b, v); e != nil {
 		return e
@@ -62,7 +61,7 @@ func decode(b []byte, v any) error {
 	return nil
 }
 
-// field is one field of a JSON object, for the document.
+// field describes a JSON field for the OpenAPI document.
 type field struct {
 	name string
 	typ  reflect.Type
@@ -70,7 +69,7 @@ type field struct {
 	optional bool
 }
 
-// fieldsOf lists the JSON fields of a struct, embedded ones in place.
+// fieldsOf returns the JSON fields of a struct type, with embedded structs flattened.
 func fieldsOf(t reflect.Type) (out []field) {
 	for _, f := range text.Fields(t) {
 		out = append(out, field{f.Key, f.Type, f.StructField, f.Optional})
@@ -78,5 +77,5 @@ func fieldsOf(t reflect.Type) (out []field) {
 	return out
 }
 
-// excerpt is the beginning of b, fit to be shown.
+// excerpt returns the start of b, escaped for display.
 func excerpt(b []byte) string { return text.Excerpt(b) }

@@ -16,18 +16,18 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// ndjsonChunk is how many lines of a bulk submit go to the cluster at once, and
-// chunkBytes how long they are together, the last one not counted.
+// A bulk submit is processed in chunks. A chunk ends after ndjsonChunk lines, or with the line that
+// takes it to chunkBytes.
 const (
 	ndjsonChunk = 256
 	chunkBytes  = 4 << 20
 )
 
-// lineTypes are the names that JSON Lines go by.
+// lineTypes lists the accepted content types for JSON Lines.
 var lineTypes = []string{"application/x-ndjson", "application/ndjson", "application/jsonl", "application/x-jsonl", "application/jsonlines",
 	"application/x-jsonlines", "application/json-lines"}
 
-// isLines says that a body is a stream of lines.
+// isLines reports whether the request body is JSON Lines.
 func isLines(r *http.Request) bool {
 	ct, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";")
 	return slices.Contains(lineTypes, strings.ToLower(strings.TrimSpace(ct)))
@@ -72,26 +72,26 @@ func (s *server) submit(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// severalTasks is err with what to do about a body that is one task after
-// another: curl sends lines under the name of a form.
+// severalTasks adds a hint to err if b holds several concatenated tasks. This happens when curl
+// sends NDJSON with its default form content type.
 func severalTasks(b []byte, err error) error {
 	d := json.NewDecoder(bytes.NewReader(b))
 	var first, second json.RawMessage
 	if e := asError(err); d.Decode(&first) == nil && d.Decode(&second) == nil && second[0] == '{' {
-		return e.WithHint("several tasks are an array, or lines with Content-Type: %s", lineTypes[0])
+		return e.WithHint("send several tasks as an array, or one per line with Content-Type: %s", lineTypes[0])
 	}
 	return err
 }
 
-// submitMany takes an array: one that does not decode is refused whole, one
-// that does gets a verdict for each task.
+// submitMany submits an array of tasks and returns one verdict each. If the array does not decode,
+// the whole request is rejected.
 func (s *server) submitMany(w http.ResponseWriter, r *http.Request, b []byte) error {
 	var specs []api.TaskSpec
 	if err := decode(b, &specs); err != nil {
 		return err
 	}
 	if len(specs) > api.MaxBatch {
-		return problem.BatchTooLarge("%d tasks in one request, at most %d", len(specs), api.MaxBatch).WithHint("send several requests, or NDJSON, which has no limit")
+		return problem.BatchTooLarge("the request has %d tasks; the limit is %d", len(specs), api.MaxBatch).WithHint("split it into several requests, or use NDJSON, which has no limit")
 	}
 	key, err := headerKey(r)
 	if err != nil {
@@ -104,10 +104,10 @@ func (s *server) submitMany(w http.ResponseWriter, r *http.Request, b []byte) er
 	return answer(s, w, ops.SubmitAnswer{Tasks: verdicts}, err)
 }
 
-// submitLines takes NDJSON in constant memory: a chunk is submitted and its
-// verdicts are written before the next is read. A line that is no task gets a
-// verdict like any other. When the cluster refuses a whole chunk, its lines
-// get that verdict and the answer ends: what has no verdict was not submitted.
+// submitLines submits NDJSON in constant memory. It submits each chunk and writes its verdicts
+// before reading the next. An invalid line gets an error verdict. If the cluster rejects a whole
+// chunk, its lines get that error and the response ends. Lines without a verdict were not
+// submitted.
 func (s *server) submitLines(w http.ResponseWriter, r *http.Request) error {
 	key, err := headerKey(r)
 	if err != nil {
@@ -124,7 +124,7 @@ func (s *server) submitLines(w http.ResponseWriter, r *http.Request) error {
 	}
 	limit := int(s.oneLimit())
 	in := bufio.NewScanner(r.Body)
-	in.Buffer(make([]byte, 64<<10), limit+len("\r\n")+1) // the scanner wants room behind the longest line
+	in.Buffer(make([]byte, 64<<10), limit+len("\r\n")+1) // the scanner needs extra space after the longest line
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	w.WriteHeader(http.StatusOK)
 	out := json.NewEncoder(w)
@@ -137,13 +137,13 @@ func (s *server) submitLines(w http.ResponseWriter, r *http.Request) error {
 		verdicts, err := s.verdicts(r, c, by)
 		for _, v := range verdicts {
 			if out.Encode(v) != nil {
-				return nil // the client has gone
+				return nil // the client disconnected
 			}
 		}
 		if _ = rc.Flush(); err != nil {
-			return nil // its verdicts say so
+			return nil // the verdicts carry the error
 		}
-		if b, ok := r.Body.(*timedBody); ok { // what was read of the next ones as well is not counted: at most a line
+		if b, ok := r.Body.(*timedBody); ok { // also releases read-ahead for the next chunk, at most one line
 			s.cfg.Bytes.Give(b.meter.Done())
 		}
 	}
@@ -152,20 +152,19 @@ func (s *server) submitLines(w http.ResponseWriter, r *http.Request) error {
 		if errors.Is(err, bufio.ErrTooLong) {
 			e = problem.BodyTooLarge("a line", int64(limit))
 		}
-		_ = out.Encode(api.SubmitVerdict{Error: e}) // the last word either way
+		_ = out.Encode(api.SubmitVerdict{Error: e}) // the response ends here even if the write fails
 	}
 	return nil
 }
 
-// chunk is some lines: the tasks among them, and what is wrong with the
-// others.
+// chunk holds the tasks and decoding errors of consecutive lines.
 type chunk struct {
 	specs []api.TaskSpec
-	bad   []*api.Error // for each line; nil: the next of specs
+	bad   []*api.Error // one per line; nil means that the line is the next entry in specs
 }
 
-// name gives the tasks of a chunk, which lines were read before, the keys of a
-// header's.
+// name derives the tasks' idempotency keys from the header's key. lines is the number of lines in
+// earlier chunks.
 func (c *chunk) name(key string, lines int) {
 	task := 0
 	for i, e := range c.bad {
@@ -176,8 +175,8 @@ func (c *chunk) name(key string, lines int) {
 	}
 }
 
-// readChunk reads up to ndjsonChunk lines, or chunkBytes of them; more is false
-// behind the last.
+// readChunk reads up to ndjsonChunk lines or chunkBytes bytes. more is false at the end of the
+// input.
 func readChunk(in *bufio.Scanner, limit int) (c chunk, more bool) {
 	for size := 0; len(c.bad) < ndjsonChunk && size < chunkBytes; {
 		if !in.Scan() {
@@ -200,7 +199,7 @@ func readChunk(in *bufio.Scanner, limit int) (c chunk, more bool) {
 	return c, true
 }
 
-// verdicts submits a chunk and gives a verdict for each line.
+// verdicts submits a chunk and returns one verdict per line.
 func (s *server) verdicts(r *http.Request, c chunk, by string) ([]api.SubmitVerdict, error) {
 	var got []api.SubmitVerdict
 	var err error
@@ -221,10 +220,10 @@ func (s *server) verdicts(r *http.Request, c chunk, by string) ([]api.SubmitVerd
 	return out, err
 }
 
-// asError is err as every face shows it; nil stays nil.
+// asError converts err to an API error. It returns nil if err is nil.
 func asError(err error) *api.Error {
 	if errors.Is(err, io.ErrUnexpectedEOF) && !errors.As(err, new(*api.Error)) {
-		return problem.MalformedJSON("the body ends in the middle")
+		return problem.MalformedJSON("the body is truncated")
 	}
 	return problem.FromOrNil(err)
 }

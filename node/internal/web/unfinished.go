@@ -15,7 +15,8 @@ func (s *server) unanswered(ctx context.Context, w http.ResponseWriter) {
 	}
 }
 
-// failRequest reports err. A response that has begun is cut, so that it does not look complete.
+// failRequest reports err. If the response has already started, it aborts it so that it does not
+// look complete.
 func (s *server) failRequest(ctx context.Context, w http.ResponseWriter, err error) {
 	if r, ok := w.(*reply); ok && r.status != 0 {
 		panic(http.ErrAbortHandler)

@@ -15,56 +15,56 @@ import (
 	"github.com/quorate/quorate/node/internal/testhook"
 )
 
-// Backend is what a node offers every face.
+// Backend is the interface between a node and its API servers.
 type Backend = ops.Backend
 
-// Config of the face. Zero fields take the default.
+// Config configures the HTTP server. Zero fields use their defaults.
 type Config struct {
-	MaxPayloadBytes int // of one task's input, context or result; default 1 MiB
-	MaxBatchBytes   int // of a body that carries many; default 64 MiB
-	// BodyTimeout is how long a body may take to arrive; each read of a
-	// stream. Default one minute.
+	MaxPayloadBytes int // limit on one task's input, context or result; default 1 MiB
+	MaxBatchBytes   int // limit on the body of a batch request; default 64 MiB
+	// BodyTimeout is the time limit for reading a request body, or for each read of a stream. The
+	// default is one minute.
 	BodyTimeout time.Duration
-	// WriteTimeout is how long a client may take nothing of its answer. Default
-	// 30 s.
+	// WriteTimeout is the time limit for each write to a client. The default is 30 s.
 	WriteTimeout time.Duration
 	Logger       *slog.Logger
-	// Hosts are names that requests to a loopback address may be for, beside
-	// addresses, localhost and this machine's own names; AnyHost is any.
+	// Hosts lists extra Host header values to accept on loopback connections, in addition to IP
+	// addresses, localhost and this machine's names. AnyHost accepts all.
 	Hosts []string
-	// Gate bounds requests that last: sessions, events, long polls, NDJSON.
-	// Default: one of its own.
+	// Gate limits long-running requests: sessions, events, long polls and NDJSON. If it is nil, New
+	// creates one.
 	Gate *gate.Gate
-	// Bytes bounds what the bodies of all requests take; default: one of its own.
+	// Bytes limits the total memory of in-flight request bodies. If it is nil, New creates one.
 	Bytes *gate.Bytes
-	// Door lets callers in by what they may do; nil: nobody is asked.
+	// Door authenticates and authorizes requests. If it is nil, all requests are allowed.
 	Door ops.Door
-	// Beside makes more operations, in shapes that others publish: they are below
-	// BesidePrefix, with a document of their own. nil: there are none.
+	// Beside, if not nil, returns additional operations that implement a third-party API. They are
+	// served under BesidePrefix, with their own OpenAPI document.
 	Beside       func(Backend) []ops.Operation
 	BesidePrefix string
-	// Version is the node's, where clients ask for it.
+	// Version is the node version reported to clients.
 	Version string
-	// Trust is how a gateway knows the members' APIs; nil: they have no TLS.
+	// Trust is the TLS configuration that a gateway uses to connect to members. If it is nil, the
+	// gateway uses plain HTTP.
 	Trust *tls.Config
 	// Dial replaces the network between a gateway and the members in tests.
 	Dial testhook.Dial
-	// MCP serves /mcp; nil: nothing does.
+	// MCP, if not nil, serves /mcp.
 	MCP http.Handler
-	// Proxy serves the paths below ProxyPrefix. An error is the answer. nil: nothing does.
+	// Proxy, if not nil, serves the paths under ProxyPrefix. A returned error is sent as a problem
+	// response.
 	Proxy       func(w http.ResponseWriter, r *http.Request) error
 	ProxyPrefix string
-	// A2A serves /a2a and the agent card; nil: nothing does.
+	// A2A, if not nil, serves /a2a and the agent card.
 	A2A http.Handler
-	// Console serves the paths below /ui/, where browsers are led from /; nil: nothing
-	// does.
+	// Console, if not nil, serves the paths under /ui/, and / redirects to it.
 	Console http.Handler
-	// Streams serves the paths under StreamPrefix; nil: nothing does.
+	// Streams, if not nil, serves the paths under StreamPrefix.
 	Streams      http.Handler
 	StreamPrefix string
 }
 
-// bodySlack is what a body may have beside its payloads: names, keys, braces.
+// bodySlack is the allowance for the parts of a body other than payloads, such as names and keys.
 const bodySlack = 64 << 10
 
 type server struct {
@@ -73,7 +73,7 @@ type server struct {
 	gateway *httputil.ReverseProxy
 }
 
-// New renders b.
+// New returns the HTTP handler for b.
 func New(b Backend, cfg Config) http.Handler {
 	if cfg.MaxPayloadBytes == 0 {
 		cfg.MaxPayloadBytes = 1 << 20
@@ -144,7 +144,7 @@ func withTombstones(next http.Handler) http.Handler {
 	})
 }
 
-// ready is nil when requests are served; by a gateway, when it knows a member.
+// ready returns nil if the node can serve requests. A gateway is ready when it knows a member.
 func (s *server) ready() error {
 	urls := s.b.Gateway()
 	switch {
