@@ -7,14 +7,13 @@ import (
 )
 
 const (
-	// bindTries: a port that is free for streams may be taken for datagrams;
-	// then another one is picked.
+	// bindTries limits attempts to find a port that is free for both TCP and UDP.
 	bindTries = 10
-	// receiveBytes is what the system should keep of datagrams that wait.
+	// receiveBytes is the requested size of the UDP receive buffer.
 	receiveBytes = 2 << 20
 )
 
-// bind listens on one port for streams and datagrams; port 0 is any free one.
+// bind listens on the same TCP and UDP port. Port 0 selects a free port.
 func bind(at *net.TCPAddr) (net.Listener, net.PacketConn, error) {
 	for try := 1; ; try++ {
 		l, err := net.ListenTCP("tcp", at)
@@ -23,11 +22,11 @@ func bind(at *net.TCPAddr) (net.Listener, net.PacketConn, error) {
 		}
 		p, err := net.ListenUDP("udp", &net.UDPAddr{IP: at.IP, Port: l.Addr().(*net.TCPAddr).Port, Zone: at.Zone})
 		if err == nil {
-			for n := receiveBytes; n > 0 && p.SetReadBuffer(n) != nil; n /= 2 { // as much as it gives
+			for n := receiveBytes; n > 0 && p.SetReadBuffer(n) != nil; n /= 2 { // halve the size until the OS accepts it
 			}
 			return l, p, nil
 		}
-		_ = l.Close() // the other error matters
+		_ = l.Close() // report the UDP error instead
 		if at.Port != 0 || try == bindTries || !errors.Is(err, syscall.EADDRINUSE) {
 			return nil, nil, err
 		}

@@ -1,50 +1,50 @@
-// Package gossip knows which nodes are probably alive, where they are and what
-// they tell about themselves (memberlist: SWIM with Lifeguard). Hints only:
-// nothing correct depends on it, and it never changes who is a member.
+// Package gossip tracks which nodes are probably alive, with their addresses and
+// metadata. It wraps memberlist (SWIM with Lifeguard). The results are hints:
+// correctness never depends on them, and they never change raft membership.
 //
 // # Types
 //
-// [Gossip] is a running instance. [Member] is a node believed alive with its
-// [Meta], at most 512 bytes on the wire. [Config] names the cluster (the label
-// on every packet: nodes of another never mix), seeds and callbacks.
+// [Gossip] is a running instance. [Member] is a live node with its [Meta], which
+// is at most 512 bytes when encoded. [Config] sets the seeds, callbacks and cluster
+// name. The name labels every packet, so differently named clusters never merge.
 //
 // # Life cycle
 //
-//	g, err := gossip.Open(cfg)   // bound; seeds are contacted in the background
-//	g.Members()                  // any time; OnChange says when to look again
-//	g.SetMeta(m)                 // spread in the background
-//	g.Leave(timeout)             // optional: tell the others
+//	g, err := gossip.Open(cfg) // binds; seeds are contacted in the background
+//	g.Members()                // call at any time; OnChange signals changes
+//	g.SetMeta(m)               // broadcast in the background
+//	g.Leave(timeout)           // optional: notify the other nodes
 //	g.Close()
 //
 // # Invariants
 //
-//   - memberlist calls back under its lock: the callbacks here copy what they
-//     are given into an own table, and wake goroutines that call the user.
-//   - Members reads that table only; memberlist's own node list is shared memory
-//     that changes under its readers.
-//   - A Meta that does not fit, or does not decode, is refused: the member that
-//     sent it is left out and logged.
-//   - Nodes of another cluster with the same name (another [Meta].ClusterID, both
-//     known) are kept out, with what they say of others: an address that changed
-//     hands, or a cluster restored beside the old one, must not join the two.
-//   - Seeds and Known addresses that are not among the living are contacted again
-//     and again, at most RejoinMax apart: memberlist by itself never heals a full
-//     partition. Names are resolved anew each time.
-//   - A node of another cluster is told why it is not let in; one that is only
-//     hung up on by a seed tries again: a proxy may stand before it.
-//   - Others are told an address that leads to this host, also when it listens
-//     everywhere ([OwnIP]).
+//   - memberlist invokes delegates under its lock. They copy their arguments into
+//     a private table and wake a goroutine that runs the user's callbacks.
+//   - Members reads only that table, because memberlist mutates its own node list
+//     while readers hold references to it.
+//   - An oversized or malformed Meta is rejected. Its sender is logged and ignored.
+//   - A node with the same cluster name but a different non-zero [Meta].ClusterID
+//     is rejected along with its view of other nodes. A reassigned address or a
+//     cluster restored next to the original must not merge two clusters.
+//   - Seeds and Known addresses without a live member are resolved and contacted
+//     at least every RejoinMax, because memberlist alone never heals a full partition.
+//   - A node of another cluster receives the reason for its rejection. If a seed
+//     just closes the connection, the node retries, since a proxy may be in between.
+//   - The advertised address is a specific IP, even when the node listens on a
+//     wildcard address ([OwnIP]).
 //
-// # What it does not do
+// # Non-goals
 //
-// No user messages, no membership, no proof of who speaks (without a key anyone
-// who can reach the port can take part).
+// The package provides no user messages, cluster membership or per-node
+// authentication. Without a key, anyone who can reach the port can participate.
 //
 // # Goroutines
 //
-//	memberlist's own  Open  Close (they end shortly after it returned)
-//	notify            Open  Close: calls OnChange, OnConflict, OnForeign, OnRefused
-//	spread            Open  Close: re-advertises after SetMeta
-//	receive, accept   Open  Close: of sockets that were brought
-//	rejoin            Open  Close: contacts seeds and known addresses
+// Open starts all goroutines and Close stops them.
+//
+//	memberlist's own  exit shortly after Close returns
+//	notify            runs OnChange, OnConflict, OnMoved, OnForeign and OnRefused
+//	spread            re-advertises this node after SetMeta
+//	receive, accept   read the UDP and TCP sockets
+//	rejoin            contacts seeds and known addresses
 package gossip

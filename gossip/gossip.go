@@ -16,32 +16,32 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Config of one gossip instance.
+// Config configures a gossip instance.
 type Config struct {
 	Cluster string // label on every packet: 1 to 255 bytes
 	NodeID  string // unique in the cluster
 
 	BindAddr string // host:port, TCP and UDP; port 0 = any free one
-	// Listener and PacketConn, both or neither, are used instead of sockets of
-	// its own, and closed by Close.
+	// Listener and PacketConn replace the sockets that Open would bind. Set both or neither. Close
+	// closes them.
 	Listener      net.Listener
 	PacketConn    net.PacketConn
-	AdvertiseAddr string // host:port others use, port 0 the bound one; default what was bound, or [OwnIP] when that is everywhere
+	AdvertiseAddr string // host:port advertised to peers; port 0 means the bound port. Default: the bound address, or [OwnIP] for a wildcard address
 	// Dial opens TCP connections to other nodes; default a net.Dialer.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 
 	Meta  Meta
-	Seeds []string        // host:port of others, own address allowed
-	Known func() []string // further gossip addresses to keep in touch with (members known from raft); may be nil
-	Keys  [][]byte        // of 16, 24 or 32 bytes encrypt gossip (AES-GCM), the first what is sent; nil = plain
+	Seeds []string        // host:port of other nodes; may include this node
+	Known func() []string // returns more gossip addresses to contact, such as raft members; may be nil
+	Keys  [][]byte        // AES-GCM keys of 16, 24 or 32 bytes; the first encrypts outgoing messages; nil disables encryption
 	Key   []byte          // a single key; ignored if Keys is set
 
-	// The callbacks come from one goroutine of their own and may block it. Any may be nil.
-	OnChange   func()                       // members changed; coalesced
-	OnConflict func(nodeID, addr string)    // another process claims this node ID at addr; repeated while it does. Shortly after a node moved to another address it is that node
-	OnMoved    func(Member)                 // with OnConflict: what the process tells, by which it may be known as the node, started anew elsewhere
-	OnForeign  func(Member)                 // a node of another cluster with the same name wants in, and is kept out; repeated while it does
-	OnRefused  func(seed string, err error) // a seed or known address says that it will not gossip with this node: another cluster name or key; repeated while it does
+	// The callbacks run on one dedicated goroutine and may block. Any may be nil.
+	OnChange   func()                       // membership changed; calls are coalesced
+	OnConflict func(nodeID, addr string)    // another process at addr claims a known node ID; repeats while the conflict lasts. Also fires briefly after a node changes address
+	OnMoved    func(Member)                 // called with OnConflict; the claimant's metadata shows whether it is the same node, restarted at a new address
+	OnForeign  func(Member)                 // a node of a different cluster with the same name was rejected; repeats with each attempt
+	OnRefused  func(seed string, err error) // a seed or known address rejected this node because the cluster name or key differs; repeats with each attempt
 
 	// OnPanic is called, while recovering, for a panic in a callback or in the handling of another
 	// node's metadata. That event is dropped. If OnPanic is nil, the panic ends the process.
@@ -52,17 +52,17 @@ type Config struct {
 	RejoinMax time.Duration // longest wait between attempts to reach missing seeds and known addresses. Default 10 s
 }
 
-// Profile is a set of timings.
+// Profile selects a set of protocol timings.
 type Profile uint8
 
-// Profiles.
+// Timing profiles.
 const (
 	Auto  Profile = iota // Local when bound to a loopback address, else LAN
-	Local                // one host
+	Local                // all nodes on one host
 	LAN
 )
 
-// Member is a node believed alive (this one included).
+// Member is a node that is considered alive, including the local node.
 type Member struct {
 	NodeID string
 	Addr   string // gossip host:port
@@ -70,22 +70,23 @@ type Member struct {
 }
 
 const (
-	// rejoinMin is the first wait for a seed that is not there yet; it doubles.
+	// rejoinMin is the initial backoff for an unreachable seed. It doubles with each attempt.
 	rejoinMin = 100 * time.Millisecond
-	// lonelyMax is the longest wait while no seed has answered.
+	// lonelyMax caps the backoff until at least one seed has responded.
 	lonelyMax = 2 * time.Second
-	// streamTimeout bounds a state exchange with one node, and so how long Close
-	// may wait for one.
+	// streamTimeout bounds a state exchange with one node, and therefore how long Close may block.
 	streamTimeout  = 2 * time.Second
 	gossipInterval = 300 * time.Millisecond
-	// retransmits: a piece of news goes out that often for each digit of the number of nodes. memberlist counts
-	// every recipient; two, its preset on loopback, left one of four nodes without the news.
+	// retransmits is how often an update is sent per decimal digit of the cluster size. memberlist
+	// counts each recipient as one transmission, so its loopback preset of 2 can miss a node in a
+	// four-node cluster.
 	retransmits = 4
-	// exchangeMax is the longest between two state exchanges with a random node, which bring what datagrams lost.
+	// exchangeMax is the maximum interval between state exchanges with a random node. The exchanges
+	// recover updates lost over UDP.
 	exchangeMax = 10 * time.Second
-	// reclaimAfter: a node that was dead for so long may come back at another address.
+	// reclaimAfter is how long a node must be dead before it may rejoin at another address.
 	reclaimAfter = time.Second
-	// spreadTimeout bounds one wait for a new Meta to leave this node.
+	// spreadTimeout bounds the wait for a new Meta to be broadcast.
 	spreadTimeout = 500 * time.Millisecond
 )
 
@@ -93,24 +94,24 @@ const (
 type Gossip struct {
 	cfg    Config
 	list   *memberlist.Memberlist
-	keys   *memberlist.Keyring // nil: plain
+	keys   *memberlist.Keyring // nil if unencrypted
 	table  *table
 	logs   *logs
 	addr   string
-	ctx    context.Context // ends at Close
+	ctx    context.Context // cancelled by Close
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
 	respread chan struct{} // capacity 1: Meta changed
 	again    chan struct{} // capacity 1: rejoin now
-	refused  chan refusal  // to notify; further ones are dropped
+	refused  chan refusal  // read by notify; dropped when full
 
 	mu struct {
 		sync.Mutex
 		meta  Meta
-		heard map[string]bool // seeds, as given, that have answered
+		heard map[string]bool // seeds that have responded, by configured name
 	}
-	life struct { // held while leaving: memberlist panics when that meets Shutdown
+	life struct { // held during Leave: memberlist panics if Leave races with Shutdown
 		sync.Mutex
 		closed bool
 	}
@@ -138,7 +139,7 @@ func Open(cfg Config) (*Gossip, error) {
 		return nil, err
 	}
 	g.table = newTable(func(nodeID string, err error) {
-		g.logs.warn("a node tells what is not understood; it is ignored: "+nodeID, "error", err)
+		g.logs.warn("ignoring node with invalid metadata: "+nodeID, "error", err)
 	})
 	g.table.onPanic = cfg.OnPanic
 	g.table.setMeta(cfg.Meta, meta)
@@ -148,13 +149,13 @@ func Open(cfg Config) (*Gossip, error) {
 		return nil, fmt.Errorf("gossip: %w", err)
 	}
 	if g.list, err = memberlist.Create(mc); err != nil {
-		_ = mc.Transport.Shutdown() // the first error counts
+		_ = mc.Transport.Shutdown() // report the first error
 		return nil, fmt.Errorf("gossip: %w", err)
 	}
-	g.addr = g.table.addrOf(cfg.NodeID) // Create has announced this node to the table, where others may be by now
+	g.addr = g.table.addrOf(cfg.NodeID) // Create added this node to the table, which may already hold others
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	g.wg.Go(func() {
-		for g.ctx.Err() == nil { // again after a panic
+		for g.ctx.Err() == nil { // restart after a panic
 			g.notify()
 		}
 	})
@@ -163,21 +164,21 @@ func Open(cfg Config) (*Gossip, error) {
 	return g, nil
 }
 
-// config translates Config, naming every mistake.
+// config converts Config to a memberlist configuration and reports all validation errors together.
 func (g *Gossip) config() (*memberlist.Config, error) {
 	var errs []error
 	if n := len(g.cfg.Cluster); n == 0 || n > memberlist.LabelMaxSize {
-		errs = append(errs, fmt.Errorf("cluster name of %d bytes, want 1 to %d", n, memberlist.LabelMaxSize))
+		errs = append(errs, fmt.Errorf("cluster name is %d bytes, want 1 to %d", n, memberlist.LabelMaxSize))
 	}
 	if g.cfg.NodeID == "" {
-		errs = append(errs, errors.New("no node ID"))
+		errs = append(errs, errors.New("node ID is required"))
 	}
 	if (g.cfg.Listener == nil) != (g.cfg.PacketConn == nil) {
-		errs = append(errs, errors.New("a listener or a packet connection alone: want both or neither"))
+		errs = append(errs, errors.New("set both Listener and PacketConn, or neither"))
 	} else if g.cfg.Listener != nil {
 		g.cfg.BindAddr = g.cfg.Listener.Addr().String()
 		if p := g.cfg.PacketConn.LocalAddr().String(); p != g.cfg.BindAddr {
-			errs = append(errs, fmt.Errorf("the listener is on %s, the packet connection on %s: want one address", g.cfg.BindAddr, p))
+			errs = append(errs, fmt.Errorf("the listener is on %s but the packet connection is on %s; they must use the same address", g.cfg.BindAddr, p))
 		}
 	}
 	at, err := net.ResolveTCPAddr("tcp", g.cfg.BindAddr)
@@ -203,9 +204,9 @@ func (g *Gossip) config() (*memberlist.Config, error) {
 	}
 	mc.Delegate, mc.Events, mc.Conflict = g.table, g.table, g.table
 	mc.Alive, mc.Merge = g.table, g.table
-	mc.EnableCompression = false // LZW: costs more than it saves on a packet of 1400 bytes
+	mc.EnableCompression = false // LZW costs more than it saves on a 1400-byte packet
 	mc.TCPTimeout = streamTimeout
-	mc.GossipInterval = gossipInterval // also on loopback, where 100 ms is the preset: ten wake-ups a second of an idle node
+	mc.GossipInterval = gossipInterval // the loopback preset of 100 ms would wake an idle node ten times a second
 	mc.RetransmitMult = max(mc.RetransmitMult, retransmits)
 	mc.PushPullInterval = min(mc.PushPullInterval, exchangeMax)
 	mc.DeadNodeReclaimTime = reclaimAfter
@@ -213,11 +214,11 @@ func (g *Gossip) config() (*memberlist.Config, error) {
 	return mc, g.listen(mc, at)
 }
 
-// SetKeys has gossip go by other keys. Those that send by the first of them have to be
-// heard by all: they get it before.
+// SetKeys replaces the encryption keys. The first key encrypts outgoing messages, so all nodes must
+// have it before any node puts it first.
 func (g *Gossip) SetKeys(keys [][]byte) error {
 	if g.keys == nil {
-		return errors.New("gossip: it is plain")
+		return errors.New("gossip: cannot set keys: encryption is disabled")
 	}
 	for _, k := range keys {
 		if err := g.keys.AddKey(k); err != nil {
@@ -237,7 +238,7 @@ func (g *Gossip) SetKeys(keys [][]byte) error {
 	return nil
 }
 
-// listen gives memberlist its sockets and the address that others use.
+// listen sets memberlist's transport and advertised address.
 func (g *Gossip) listen(mc *memberlist.Config, at *net.TCPAddr) (err error) {
 	l, p := g.cfg.Listener, g.cfg.PacketConn
 	if l == nil {
@@ -257,24 +258,24 @@ func (g *Gossip) listen(mc *memberlist.Config, at *net.TCPAddr) (err error) {
 	return nil
 }
 
-// Addr is the advertised gossip address.
+// Addr returns the advertised gossip address.
 func (g *Gossip) Addr() string { return g.addr }
 
-// Members lists who is believed alive, by node ID.
+// Members returns the nodes considered alive, sorted by node ID.
 func (g *Gossip) Members() []Member {
 	out := g.table.list()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for i := range out {
 		if out[i].NodeID == g.cfg.NodeID {
-			out[i].Meta = g.mu.meta // newer than what has been spread
+			out[i].Meta = g.mu.meta // may be newer than the broadcast version
 		}
 	}
 	return out
 }
 
-// SetMeta replaces what this node tells; spread in the background. One that is
-// too large is refused, and the old one stays.
+// SetMeta replaces this node's metadata and broadcasts it in the background. If m is too large,
+// SetMeta returns an error and keeps the old metadata.
 func (g *Gossip) SetMeta(m Meta) error {
 	b, err := m.encode()
 	if err != nil {
@@ -288,7 +289,7 @@ func (g *Gossip) SetMeta(m Meta) error {
 	return nil
 }
 
-// Rejoin asks for an attempt to reach missing seeds and known addresses now.
+// Rejoin triggers an immediate attempt to reach missing seeds and known addresses.
 func (g *Gossip) Rejoin() { poke(g.again) }
 
 func poke(c chan<- struct{}) {
@@ -298,7 +299,7 @@ func poke(c chan<- struct{}) {
 	}
 }
 
-// notify calls the user, from outside memberlist's lock.
+// notify runs the user's callbacks outside memberlist's lock.
 func (g *Gossip) notify() {
 	defer g.table.recoverPanic()
 	for {
@@ -328,13 +329,12 @@ func (g *Gossip) notify() {
 	}
 }
 
-// spreadDirect is how many nodes hear of a new Meta by a state exchange, over
-// TCP: datagrams alone may all be lost on a busy host, and the next periodic
-// exchange is up to half a minute away.
+// spreadDirect is the number of nodes that receive a new Meta by a TCP state exchange. On a busy
+// host all UDP packets may be lost, and the next periodic exchange can be exchangeMax away.
 const spreadDirect = 8
 
-// spread re-advertises this node after SetMeta. A Meta that found nobody to go
-// to in time goes with the next state exchange.
+// spread re-advertises this node after SetMeta. If the broadcast times out, the next state exchange
+// carries the Meta.
 func (g *Gossip) spread() {
 	for {
 		select {
@@ -342,7 +342,7 @@ func (g *Gossip) spread() {
 			return
 		case <-g.respread:
 			if err := g.list.UpdateNode(spreadTimeout); err != nil {
-				g.cfg.Logger.Debug("spreading new meta", "layer", layer, "error", err)
+				g.cfg.Logger.Debug("cannot broadcast new metadata", "layer", layer, "error", err)
 			}
 			told := 0
 			for _, m := range g.table.list() {
@@ -355,7 +355,7 @@ func (g *Gossip) spread() {
 	}
 }
 
-// Leave tells the others that this node goes on purpose, for at most timeout. Close is still needed.
+// Leave announces a graceful departure and waits at most timeout. The caller must still call Close.
 func (g *Gossip) Leave(timeout time.Duration) error {
 	g.life.Lock()
 	defer g.life.Unlock()
@@ -368,7 +368,7 @@ func (g *Gossip) Leave(timeout time.Duration) error {
 	return nil
 }
 
-// Close stops gossiping without a word; safe to call again.
+// Close stops gossiping without notifying other nodes. It is idempotent.
 func (g *Gossip) Close() error {
 	g.life.Lock()
 	closed := g.life.closed
@@ -386,5 +386,5 @@ func (g *Gossip) Close() error {
 	return nil
 }
 
-// hostPort joins what memberlist takes.
+// hostPort formats an address for memberlist.
 func hostPort(ip net.IP, port int) string { return net.JoinHostPort(ip.String(), strconv.Itoa(port)) }

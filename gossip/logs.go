@@ -8,17 +8,18 @@ import (
 	"time"
 )
 
-// layer is what errors and logs of this package are filed under.
+// layer is the Agent OSI layer reported in this package's errors and logs.
 const layer = "L3"
 
 const (
-	logQuiet   = 10 * time.Second // a warning like the last is logged this often
-	logKeyLen  = 48               // warnings alike in so many bytes are alike: addresses come last
-	logEntries = 64               // warnings remembered
+	logQuiet   = 10 * time.Second // minimum interval between similar warnings
+	logKeyLen  = 48               // warnings are similar if this many leading bytes match; addresses come last
+	logEntries = 64               // number of warnings tracked
 )
 
-// logs turns memberlist's log lines into records: errors into warnings at a
-// limited rate (it repeats itself, and recovers), all else into debug.
+// logs converts memberlist's log lines to slog records. Errors become rate-limited warnings,
+// because memberlist repeats them and recovers on its own. All other lines are logged at debug
+// level.
 type logs struct {
 	to *slog.Logger
 	mu struct {
@@ -27,7 +28,7 @@ type logs struct {
 	}
 }
 
-// Write implements io.Writer for a log.Logger without flags: one line a call.
+// Write implements io.Writer for a log.Logger without flags. Each call carries one line.
 func (l *logs) Write(line []byte) (int, error) {
 	level, text := slog.LevelDebug, strings.TrimSpace(string(line))
 	if rest, ok := strings.CutPrefix(text, "[ERR] "); ok {
@@ -43,7 +44,7 @@ func (l *logs) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// allow reports whether a warning is not like one just given.
+// allow reports whether the rate limit permits logging the warning.
 func (l *logs) allow(text string) bool {
 	key := text[:min(len(text), logKeyLen)]
 	l.mu.Lock()
@@ -59,7 +60,7 @@ func (l *logs) allow(text string) bool {
 	return true
 }
 
-// warn logs at the same limited rate.
+// warn logs a rate-limited warning.
 func (l *logs) warn(text string, attrs ...any) {
 	if l.allow(text) {
 		l.to.Warn(text, append([]any{"layer", layer}, attrs...)...)

@@ -8,21 +8,21 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Meta is what a node tells about itself.
+// Meta is the metadata that a node advertises.
 type Meta struct {
 	RaftID    uint64
-	ClusterID [16]byte // zero = not formed
-	Gateway   bool     // joined, but no member
+	ClusterID [16]byte // zero until the cluster is bootstrapped
+	Gateway   bool     // joined the cluster but is not a raft member
 	PeerAddr  string
 	APIAddr   string
 	Version   string
 }
 
-// MaxMetaBytes is the most an encoded Meta may take; memberlist panics above.
+// MaxMetaBytes is the maximum size of an encoded Meta. memberlist panics on larger values.
 const MaxMetaBytes = memberlist.MetaMaxSize
 
-// The encoding: version, flags, raft ID, cluster ID, three strings each with its
-// length in a byte: 29 bytes and the strings.
+// A Meta is encoded as version, flags, raft ID, cluster ID and three strings, each with a one-byte
+// length prefix. The overhead is 29 bytes.
 const (
 	metaVersion    = 1
 	metaFixedBytes = 1 + 1 + 8 + 16
@@ -31,7 +31,7 @@ const (
 
 var errMeta = errors.New("malformed meta")
 
-// encode refuses what does not fit.
+// encode serializes m. It fails if a string or the result is too large.
 func (m Meta) encode() ([]byte, error) {
 	b := make([]byte, 0, 128)
 	var flags byte
@@ -43,7 +43,7 @@ func (m Meta) encode() ([]byte, error) {
 	b = append(b, m.ClusterID[:]...)
 	for _, s := range []string{m.PeerAddr, m.APIAddr, m.Version} {
 		if len(s) > 255 {
-			return nil, fmt.Errorf("gossip: meta: a string of %d bytes, limit 255", len(s))
+			return nil, fmt.Errorf("gossip: meta: string is %d bytes, limit 255", len(s))
 		}
 		b = append(append(b, byte(len(s))), s...)
 	}
@@ -53,7 +53,7 @@ func (m Meta) encode() ([]byte, error) {
 	return b, nil
 }
 
-// decodeMeta is the inverse of encode; an unknown version is refused.
+// decodeMeta is the inverse of encode. It rejects unknown versions.
 func decodeMeta(b []byte) (Meta, error) {
 	var m Meta
 	if len(b) < metaFixedBytes || len(b) > MaxMetaBytes {
@@ -68,13 +68,13 @@ func decodeMeta(b []byte) (Meta, error) {
 	b = b[metaFixedBytes:]
 	for _, s := range []*string{&m.PeerAddr, &m.APIAddr, &m.Version} {
 		if len(b) == 0 || len(b) < 1+int(b[0]) {
-			return Meta{}, fmt.Errorf("%w: cut short", errMeta)
+			return Meta{}, fmt.Errorf("%w: truncated", errMeta)
 		}
 		n := 1 + int(b[0])
 		*s, b = string(b[1:n]), b[n:]
 	}
 	if len(b) > 0 {
-		return Meta{}, fmt.Errorf("%w: %d bytes too many", errMeta, len(b))
+		return Meta{}, fmt.Errorf("%w: %d trailing bytes", errMeta, len(b))
 	}
 	return m, nil
 }

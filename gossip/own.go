@@ -12,14 +12,13 @@ import (
 	"time"
 )
 
-// resolveTime bounds the search for this host's own address: a seed whose name
-// is not known yet says nothing about it.
+// resolveTime bounds DNS lookups while determining this host's address. Seeds that do not resolve
+// in time are ignored.
 const resolveTime = 2 * time.Second
 
-// OwnIP is the IP by which others reach this host: the one towards the seeds, or
-// the only one that is not loopback. others are those that it may be as well,
-// when nothing but the default route spoke for it. Without any network it is
-// 127.0.0.1.
+// OwnIP returns the IP at which other nodes can reach this host. It prefers the source address for
+// traffic to the seeds, then the only non-loopback address, then the address on the default route.
+// In the last case, others lists the remaining candidates. Without a network it returns 127.0.0.1.
 func OwnIP(ctx context.Context, seeds []string) (own netip.Addr, others []netip.Addr) {
 	if own, known := IPTowards(ctx, seeds); known {
 		return own, nil
@@ -27,8 +26,8 @@ func OwnIP(ctx context.Context, seeds []string) (own netip.Addr, others []netip.
 	return choose(hostIPs(), defaultInterface())
 }
 
-// IPTowards is this host's IP that a seed names, or that packets to a seed leave
-// from. It is not known before a seed's name is, and a way there.
+// IPTowards returns the local IP that is itself a seed, or else the source IP for packets to a
+// seed. known is false if no seed resolves and has a route.
 func IPTowards(ctx context.Context, seeds []string) (own netip.Addr, known bool) {
 	here, far := HostIPs(), resolveAll(ctx, seeds)
 	for _, ip := range far {
@@ -44,12 +43,12 @@ func IPTowards(ctx context.Context, seeds []string) (own netip.Addr, known bool)
 	return netip.Addr{}, false
 }
 
-// Lookup says where a host:port with a name leads now; none: nowhere.
+// Lookup resolves the host in a host:port address. It returns nil if the lookup fails.
 func Lookup(ctx context.Context, addr string) []netip.Addr { return resolveAll(ctx, []string{addr}) }
 
-// HostIPs are this host's addresses that others may reach.
+// HostIPs returns this host's global unicast addresses.
 func HostIPs() (out []netip.Addr) {
-	addrs, _ := net.InterfaceAddrs() // none: only loopback is left
+	addrs, _ := net.InterfaceAddrs() // on error, callers fall back to loopback
 	for _, a := range addrs {
 		if p, err := netip.ParsePrefix(a.String()); err == nil && p.Addr().IsGlobalUnicast() {
 			out = append(out, p.Addr().Unmap())
@@ -58,10 +57,11 @@ func HostIPs() (out []netip.Addr) {
 	return out
 }
 
-// advertised is the address that others use, as an IP: memberlist knows no names.
+// advertised returns the address to advertise. It is an IP because memberlist does not support host
+// names.
 func (g *Gossip) advertised(bound *net.TCPAddr) netip.AddrPort {
 	at := netip.AddrPortFrom(bound.AddrPort().Addr().Unmap(), uint16(bound.Port))
-	host, port, _ := net.SplitHostPort(g.cfg.AdvertiseAddr) // config has read it
+	host, port, _ := net.SplitHostPort(g.cfg.AdvertiseAddr) // validated by config
 	if n, err := net.LookupPort("tcp", port); err == nil && n != 0 {
 		at = netip.AddrPortFrom(at.Addr(), uint16(n))
 	}
@@ -76,20 +76,20 @@ func (g *Gossip) advertised(bound *net.TCPAddr) netip.AddrPort {
 	}
 	own, _ := OwnIP(context.Background(), g.cfg.Seeds)
 	if host != "" {
-		g.logs.warn("the advertised name "+host+" leads nowhere yet: others are told this host's address", "told", own.String())
+		g.logs.warn("advertised name "+host+" does not resolve yet; advertising this host's IP instead", "told", own.String())
 	}
 	return netip.AddrPortFrom(own, at.Port())
 }
 
-// hostIP is an address of this host that others may reach.
+// hostIP is a global unicast address of this host and its interface name.
 type hostIP struct {
 	ip   netip.Addr
 	name string
 }
 
-// hostIPs lists them, IPv4 first.
+// hostIPs returns the addresses of all interfaces that are up, IPv4 first.
 func hostIPs() (out []hostIP) {
-	all, _ := net.Interfaces() // none: only loopback is left
+	all, _ := net.Interfaces() // on error, callers fall back to loopback
 	for _, i := range all {
 		addrs, _ := i.Addrs()
 		for _, a := range addrs {
@@ -103,7 +103,7 @@ func hostIPs() (out []hostIP) {
 	return out
 }
 
-// choose takes the only address, or the one that the default route leaves by.
+// choose returns the only address, or the one on the default route's interface.
 func choose(here []hostIP, route string) (own netip.Addr, others []netip.Addr) {
 	if len(here) == 0 {
 		return netip.AddrFrom4([4]byte{127, 0, 0, 1}), nil
@@ -118,17 +118,18 @@ func choose(here []hostIP, route string) (own netip.Addr, others []netip.Addr) {
 	return here[at].ip, others
 }
 
-// leaves is the address that packets to ip leave this host from. None is sent.
+// leaves returns the source address for packets to ip. It sends no packet.
 func leaves(ip netip.Addr) netip.Addr {
 	c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip, 9)))
 	if err != nil {
-		return netip.Addr{} // no route there
+		return netip.Addr{} // no route
 	}
 	defer c.Close()
 	return c.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()
 }
 
-// resolveAll finds the IPs of host:port each, in their order, loopback last.
+// resolveAll resolves each host:port and returns the IPs in input order, with loopback addresses
+// last.
 func resolveAll(ctx context.Context, seeds []string) (out []netip.Addr) {
 	ctx, cancel := context.WithTimeout(ctx, resolveTime)
 	defer cancel()
@@ -140,7 +141,7 @@ func resolveAll(ctx context.Context, seeds []string) (out []netip.Addr) {
 			continue
 		}
 		wg.Go(func() {
-			ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host) // unknown: others may be known
+			ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host) // skip names that do not resolve
 			found[i] = telling(host, ips)
 		})
 	}
@@ -152,8 +153,8 @@ func resolveAll(ctx context.Context, seeds []string) (out []netip.Addr) {
 	return out
 }
 
-// telling leaves out what says nothing: a host's own name is often loopback in
-// its own files.
+// telling drops loopback results for names other than localhost, because /etc/hosts often maps a
+// host's own name to loopback.
 func telling(host string, ips []netip.Addr) []netip.Addr {
 	_, err := netip.ParseAddr(host)
 	named := err != nil && host != "localhost"
@@ -167,8 +168,7 @@ func loops(ip netip.Addr) int {
 	return 0
 }
 
-// defaultInterface names the interface of the IPv4 default route, where the
-// system tells it.
+// defaultInterface returns the interface of the IPv4 default route, or "" if it is unknown.
 func defaultInterface() string {
 	f, err := os.Open("/proc/net/route")
 	if err != nil {

@@ -9,26 +9,25 @@ import (
 	"time"
 )
 
-// A node ends the exchange with one of another cluster name by hanging up, and
-// so does a proxy whose node is not up yet. So that the two can be told apart it
-// says why first, in memberlist's own words: an error message, which those who
-// ask know how to read.
+// memberlist rejects a node with a different cluster name by closing the connection. A proxy whose
+// backend is not up yet does the same. To distinguish the two, this package first sends a
+// memberlist error message, which the dialing node can decode.
 
-// What memberlist's streams begin with.
+// Leading bytes of memberlist streams.
 const (
-	errorByte = 13  // an error
-	labelByte = 244 // a label: its length in a byte, and itself
+	errorByte = 13  // error message
+	labelByte = 244 // label, followed by a one-byte length and the text
 )
 
-// farewell bounds the wait for a refused node to have read why.
+// farewell bounds the wait for a rejected node to read the reason.
 const farewell = time.Second
 
-// caller is a connection that another node opened. One goroutine uses it.
+// caller is an inbound connection. It is not safe for concurrent use.
 type caller struct {
 	net.Conn
 	cluster string // this node's label
-	head    []byte // what came first, as far as a label reaches
-	said    bool   // something was written
+	head    []byte // first bytes received, up to the maximum label size
+	said    bool   // Write was called
 }
 
 // Read implements net.Conn.
@@ -46,27 +45,28 @@ func (c *caller) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// Close implements net.Conn. A caller with another label is told so first.
+// Close implements net.Conn. If the remote label differs, it first sends the reason for the
+// rejection.
 func (c *caller) Close() error {
 	if label, ok := labelOf(c.head); ok && label != c.cluster && !c.said {
-		c.refuse(fmt.Sprintf("it is of cluster %q, not %q", c.cluster, label))
+		c.refuse(fmt.Sprintf("remote node belongs to cluster %q, not %q", c.cluster, label))
 	}
 	return c.Conn.Close()
 }
 
-// refuse says why and reads the rest, so that the answer is not lost with the
-// connection.
+// refuse sends the reason and drains the connection, so that closing it does not discard the
+// response.
 func (c *caller) refuse(why string) {
-	_ = c.Conn.SetDeadline(time.Now().Add(farewell)) // fails only when it is closed
+	_ = c.Conn.SetDeadline(time.Now().Add(farewell)) // fails only if the connection is closed
 	if _, err := c.Conn.Write(errorMessage(why)); err != nil {
 		return
 	}
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil {
-		_, _ = io.Copy(io.Discard, c.Conn) // its end, or the deadline
+		_, _ = io.Copy(io.Discard, c.Conn) // until EOF or the deadline
 	}
 }
 
-// labelOf reads the label that a stream begins with.
+// labelOf parses the label at the start of a stream.
 func labelOf(head []byte) (string, bool) {
 	if len(head) < 2 || head[0] != labelByte || len(head) < 2+int(head[1]) {
 		return "", false
@@ -74,19 +74,19 @@ func labelOf(head []byte) (string, bool) {
 	return string(head[2 : 2+int(head[1])]), true
 }
 
-// errorMessage is MessagePack's {"Error": why} behind its type.
+// errorMessage encodes errorByte followed by {"Error": why} in MessagePack.
 func errorMessage(why string) []byte {
 	b := append([]byte{errorByte, 0x81, 0xa5}, "Error"...)
 	b = binary.BigEndian.AppendUint16(append(b, 0xda), uint16(len(why)))
 	return append(b, why...)
 }
 
-// refusals are what memberlist's flattened errors say when a node answered and
-// will not gossip with this one. Whoever only hangs up may be a proxy.
+// refusals are substrings of memberlist errors that indicate an explicit rejection. A closed
+// connection alone does not count, because it may come from a proxy.
 var refusals = []string{"remote error: ", "could decrypt the message", "encryption is not configured", "remote state is not encrypted", errForeign.Error()}
 
-// isRefusal tells a node that says no from one that is not there, slow, or
-// behind something that hangs up for it.
+// isRefusal reports whether err is an explicit rejection, as opposed to an unreachable or slow node
+// or a dropped connection.
 func isRefusal(err error) bool {
 	for _, s := range refusals {
 		if strings.Contains(err.Error(), s) {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// rejoin contacts seeds and known addresses that are not among the living, until Close.
+// rejoin periodically contacts seeds and known addresses that have no live member, until Close.
 func (g *Gossip) rejoin() {
 	wait := rejoinMin
 	timer := time.NewTimer(0)
@@ -40,13 +40,14 @@ func (g *Gossip) rejoin() {
 	}
 }
 
-// absent is an address where nobody of the living is, and the seeds that led to it.
+// absent is an address without a live member, and the seeds that resolve to it.
 type absent struct {
 	addr  string
 	seeds []string
 }
 
-// missing resolves seeds and known addresses and leaves out who is alive, or this node.
+// missing resolves the seeds and known addresses and returns those that belong to neither a live
+// member nor this node.
 func (g *Gossip) missing() (out []absent) {
 	there := map[string]bool{g.addr: true}
 	for _, m := range g.table.list() {
@@ -76,7 +77,7 @@ func (g *Gossip) missing() (out []absent) {
 	return out
 }
 
-// heard notes seeds that have answered.
+// heard marks seeds as having responded.
 func (g *Gossip) heard(seeds []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -85,16 +86,16 @@ func (g *Gossip) heard(seeds []string) {
 	}
 }
 
-// Silent lists the seeds that have not answered since Open, nor been found to
-// be this node. Who hangs up has not answered.
+// Silent returns the seeds that have not responded since Open, excluding this node. A dropped
+// connection does not count as a response.
 func (g *Gossip) Silent() []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(g.cfg.Seeds), func(name string) bool { return g.mu.heard[name] })
 }
 
-// resolve turns host:port into IP:port; memberlist's own way asks name servers
-// in a manner some of them do not answer.
+// resolve converts host:port to IP:port addresses. It replaces memberlist's resolver, whose queries
+// some DNS servers ignore.
 func (g *Gossip) resolve(name string) []string {
 	host, portName, err := net.SplitHostPort(name)
 	if err != nil {
@@ -103,12 +104,12 @@ func (g *Gossip) resolve(name string) []string {
 	}
 	port, err := net.DefaultResolver.LookupPort(g.ctx, "tcp", portName)
 	if err != nil {
-		g.logs.warn("seed has no port: "+name, "error", err)
+		g.logs.warn("seed has an invalid port: "+name, "error", err)
 		return nil
 	}
 	ips, err := net.DefaultResolver.LookupIP(g.ctx, "ip", host)
 	if err != nil {
-		g.cfg.Logger.Debug("resolving seed", "layer", layer, "seed", name, "error", err)
+		g.cfg.Logger.Debug("cannot resolve seed", "layer", layer, "seed", name, "error", err)
 		return nil
 	}
 	out := make([]string, len(ips))
@@ -118,7 +119,7 @@ func (g *Gossip) resolve(name string) []string {
 	return out
 }
 
-// contact exchanges states with one address, and says whether it came about.
+// contact exchanges state with addr and reports whether it succeeded.
 func (g *Gossip) contact(addr string) bool {
 	_, err := g.list.Join([]string{addr})
 	if err != nil {
@@ -129,28 +130,27 @@ func (g *Gossip) contact(addr string) bool {
 		return true
 	case g.ctx.Err() != nil:
 	case isRefusal(err):
-		g.logs.warn("seed "+addr+" is there, but does not gossip with this node", "error", err,
-			"hint", "do both nodes name the same cluster, and have the same gossip key?")
+		g.logs.warn("seed "+addr+" rejected gossip from this node", "error", err,
+			"hint", "check that both nodes use the same cluster name and gossip key")
 		select {
 		case g.refused <- refusal{addr, err}:
 		default:
 		}
 	case isAbsence(err):
-		g.cfg.Logger.Debug("contacting seed", "layer", layer, "seed", addr, "error", err)
+		g.cfg.Logger.Debug("cannot reach seed", "layer", layer, "seed", addr, "error", err)
 	default:
-		g.logs.warn("seed "+addr+" hangs up; it is tried again", "error", err,
-			"hint", "there may be a proxy whose node is not up yet, or a node of an earlier version that is of another cluster")
+		g.logs.warn("seed "+addr+" closed the connection; retrying", "error", err,
+			"hint", "the seed may be a proxy whose node is not up yet, or a node of another cluster that runs an older version")
 	}
 	return false
 }
 
-// onOneLine is what memberlist says of one address, without what it puts around
-// a list of several.
+// onOneLine strips the multi-error prefix from a memberlist error about a single address.
 func onOneLine(err error) error {
 	return errors.New(strings.TrimSpace(strings.TrimPrefix(err.Error(), "1 error occurred:\n\t* ")))
 }
 
-// isAbsence says that nobody took the connection, or was too slow.
+// isAbsence reports whether err is a dial failure or a timeout.
 func isAbsence(err error) bool {
 	return strings.Contains(err.Error(), "dial ") || strings.Contains(err.Error(), "timeout")
 }

@@ -13,17 +13,16 @@ import (
 )
 
 const (
-	// maxPacket is more than a datagram can be.
+	// maxPacket exceeds the largest possible UDP payload.
 	maxPacket = 64 << 10
-	// maxPackets wait for memberlist; datagrams beyond are dropped, as the
-	// network would.
+	// maxPackets limits the packets queued for memberlist. Further packets are dropped.
 	maxPackets = 256
-	// acceptPause is before the next attempt after one that failed.
+	// acceptPause is the delay after a failed accept or read.
 	acceptPause = 50 * time.Millisecond
 )
 
-// sockets is memberlist's transport over a listener and a packet connection,
-// its own or brought.
+// sockets implements memberlist.Transport over a listener and a packet connection, which may be
+// supplied by the caller.
 type sockets struct {
 	l       net.Listener
 	p       net.PacketConn
@@ -50,7 +49,7 @@ func (s *sockets) start() {
 func (s *sockets) FinalAdvertiseAddr(ip string, port int) (net.IP, int, error) {
 	addr := net.ParseIP(ip)
 	if addr == nil {
-		return nil, 0, fmt.Errorf("gossip: advertised address %q is no IP", ip)
+		return nil, 0, fmt.Errorf("gossip: advertised address %q is not an IP address", ip)
 	}
 	if four := addr.To4(); four != nil {
 		addr = four
@@ -92,7 +91,7 @@ func (s *sockets) Shutdown() error {
 	return err
 }
 
-// receive hands datagrams on until Shutdown.
+// receive passes UDP packets to memberlist until Shutdown.
 func (s *sockets) receive() {
 	b := make([]byte, maxPacket)
 	for {
@@ -106,7 +105,7 @@ func (s *sockets) receive() {
 		if n == 0 {
 			continue
 		}
-		small := append([]byte(nil), b[:n]...) // memberlist keeps parts of it
+		small := append([]byte(nil), b[:n]...) // memberlist retains parts of the buffer
 		select {
 		case s.packets <- &memberlist.Packet{Buf: small, From: from, Timestamp: time.Now()}:
 		case <-s.done:
@@ -116,7 +115,7 @@ func (s *sockets) receive() {
 	}
 }
 
-// accept hands connections on until Shutdown.
+// accept passes inbound connections to memberlist until Shutdown.
 func (s *sockets) accept() {
 	for {
 		c, err := s.l.Accept()
@@ -135,16 +134,16 @@ func (s *sockets) accept() {
 	}
 }
 
-// over says that it is, or waits a moment after an error.
+// over reports whether the loop should stop after err. If not, it pauses before returning.
 func (s *sockets) over(what string, err error) bool {
 	select {
 	case <-s.done:
 		return true
 	default:
 	}
-	s.log.Printf("[ERR] memberlist: no %s was taken: %v", what, err)
+	s.log.Printf("[ERR] memberlist: cannot accept %s: %v", what, err)
 	if errors.Is(err, net.ErrClosed) {
-		return true // whoever brought it closed it: nothing more will come
+		return true // the owner closed the socket
 	}
 	select {
 	case <-s.done:

@@ -11,20 +11,20 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// table is the living, copied from memberlist's events. It is memberlist's
-// delegate: its methods run under memberlist's lock and neither block nor call back.
+// table holds the live members, copied from memberlist events. It is also memberlist's delegate.
+// Delegate methods run under memberlist's lock, so they must not block or call memberlist.
 type table struct {
 	onPanic  func(any)     // may be nil
 	changed  chan struct{} // capacity 1
-	conflict chan conflict // further ones are dropped: they are repeated while the conflict lasts
-	foreign  chan Member   // likewise: nodes of another cluster with the same name
+	conflict chan conflict // dropped when full; events repeat while the conflict lasts
+	foreign  chan Member   // nodes of a different cluster with the same name; also dropped when full
 	bad      func(nodeID string, err error)
 
 	mu struct {
 		sync.Mutex
 		members map[string]Member
-		meta    []byte   // this node's, encoded
-		cluster [16]byte // this node's, zero before there is one
+		meta    []byte   // this node's encoded Meta
+		cluster [16]byte // this node's cluster ID; zero before bootstrap
 	}
 }
 
@@ -66,7 +66,8 @@ func (t *table) NotifyLeave(n *memberlist.Node) {
 	t.wake()
 }
 
-// decode is decodeMeta on memberlist's goroutines, where a panic makes the metadata invalid.
+// decode wraps decodeMeta for use on memberlist's goroutines. It treats a panic as invalid
+// metadata.
 func (t *table) decode(b []byte) (m Meta, err error) {
 	err = errMeta
 	defer t.recoverPanic()
@@ -92,20 +93,19 @@ func (t *table) wake() {
 
 // NotifyConflict implements memberlist.ConflictDelegate.
 func (t *table) NotifyConflict(_, other *memberlist.Node) {
-	m, _ := t.decode(other.Meta) // one that does not decode still claims the ID
+	m, _ := t.decode(other.Meta) // invalid metadata is still a conflict
 	select {
 	case t.conflict <- conflict{Member{NodeID: other.Name, Addr: address(other), Meta: m}}:
 	default:
 	}
 }
 
-// NotifyAlive implements memberlist.AliveDelegate: a node of another cluster
-// with the same name is kept out. It may have been asked because an address
-// changed hands; taken in, the two clusters' nodes of one name would hide each
-// other.
+// NotifyAlive implements memberlist.AliveDelegate. It rejects nodes of a different cluster with the
+// same name, which can be contacted when an address is reassigned. Otherwise nodes with the same ID
+// in the two clusters would shadow each other.
 func (t *table) NotifyAlive(n *memberlist.Node) error {
 	m, err := t.decode(n.Meta)
-	if err != nil || !t.isForeign(m) { // one that does not decode is dealt with when it joins
+	if err != nil || !t.isForeign(m) { // NotifyJoin handles invalid metadata
 		return nil
 	}
 	select {
@@ -115,9 +115,9 @@ func (t *table) NotifyAlive(n *memberlist.Node) error {
 	return errForeign
 }
 
-// NotifyMerge implements memberlist.MergeDelegate: the states of another
-// cluster's nodes are not taken, or a dead node of theirs would make one of ours
-// of the same name suspect. A node without a cluster may have heard of both.
+// NotifyMerge implements memberlist.MergeDelegate. It rejects state from a different cluster, where
+// a dead node would cast suspicion on a local node with the same ID. It accepts state that includes
+// a node of this cluster, because a node without a cluster may know nodes of both.
 func (t *table) NotifyMerge(nodes []*memberlist.Node) (err error) {
 	for _, n := range nodes {
 		m, bad := t.decode(n.Meta)
@@ -146,28 +146,28 @@ func (t *table) NodeMeta(int) []byte {
 	return t.mu.meta
 }
 
-// The rest of memberlist.Delegate: nothing is sent but Meta.
+// The remaining memberlist.Delegate methods are no-ops, because only Meta is gossiped.
 
 func (t *table) NotifyMsg([]byte)                {}
 func (t *table) GetBroadcasts(int, int) [][]byte { return nil }
 func (t *table) LocalState(bool) []byte          { return nil }
 func (t *table) MergeRemoteState([]byte, bool)   {}
 
-// setMeta takes this node's, and b, the same encoded.
+// setMeta stores this node's metadata m and its encoding b.
 func (t *table) setMeta(m Meta, b []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.meta, t.mu.cluster = b, m.ClusterID
 }
 
-// addrOf is where a member is.
+// addrOf returns a member's gossip address.
 func (t *table) addrOf(nodeID string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.mu.members[nodeID].Addr
 }
 
-// list is the members by node ID.
+// list returns the members sorted by node ID.
 func (t *table) list() []Member {
 	t.mu.Lock()
 	defer t.mu.Unlock()

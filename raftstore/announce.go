@@ -6,18 +6,16 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A leader tells its followers of a commit in the next append, or in an append without entries. At low rates most
-// appends are of the second kind: a frame to each follower, a turn of its engine and a batch applied, for news that
-// nobody waits for and that the next command brings along. So these are held for announceAfter; the next append with
-// entries takes their place.
-//
-// Three nodes, 2,000 lifecycles a second: 2,580 such messages a second for 3,470 with entries.
+// announceAfter is how long a leader delays an append that has no entries and only carries the
+// commit index. At low rates about 40% of appends are of this kind. Each costs a frame and a
+// wake-up per follower, although followers rarely wait for it. The next append with entries carries
+// the commit index too and replaces the delayed message.
 const announceAfter = time.Millisecond
 
-// announcements holds, by peer, the last append without entries that was not sent.
+// announcements holds the latest delayed empty append for each peer.
 type announcements map[uint64]*pb.Message
 
-// take says whether m is held, and lets go of what m makes superfluous.
+// take reports whether m is delayed. It drops any delayed message that m supersedes.
 func (a announcements) take(m *pb.Message) (held bool) {
 	if m.GetType() != pb.MsgApp {
 		return false
@@ -30,7 +28,7 @@ func (a announcements) take(m *pb.Message) (held bool) {
 	return true
 }
 
-// announce sends what is held. It runs on the engine's goroutine.
+// announce sends the delayed appends. It runs on the engine's goroutine.
 func (e *engine) announce() {
 	e.announcing = false
 	for _, s := range e.shards {
@@ -46,7 +44,8 @@ func (e *engine) announce() {
 	}
 }
 
-// Announce has a shard's followers told of what is committed now, if it is led here: somebody waits for it there.
+// Announce immediately sends the commit index to the followers of a shard led by this node. Call it
+// when a request on a follower is waiting for the commit.
 func (s *Store) Announce(shard uint32) {
 	if sh, err := s.running(shard); err == nil {
 		e := s.env.engine(sh.id)
@@ -54,7 +53,7 @@ func (s *Store) Announce(shard uint32) {
 	}
 }
 
-// armAnnounce has announce run soon.
+// armAnnounce schedules announce.
 func (e *engine) armAnnounce() {
 	if !e.announcing {
 		e.announcing = true
@@ -62,24 +61,25 @@ func (e *engine) armAnnounce() {
 	}
 }
 
-// Each shard's heartbeats have a phase of their own, from when its leader was elected: with some shards led here, hardly
-// a tick passes without one to somebody. They are held for the tick that is every shard's, so that they share a frame,
-// and a wake-up on both sides: no later than HeartbeatTicks-1 ticks, and as often as before. Those that a read waits for
-// are not held. What answers them is held in the same way while nothing happens, and goes with the heartbeats of the shards
-// led here: a third of the frames of idle nodes. Not before, because an answer is also how a leader learns that what it
-// sent got lost.
+// Each shard's heartbeat phase depends on when its leader was elected, so a node that leads several
+// shards would send heartbeats on almost every tick. Heartbeats are therefore delayed to a tick
+// common to all shards, where they share one frame and wake-up. The delay is at most
+// HeartbeatTicks-1 ticks and the rate is unchanged. Heartbeats that confirm a read are not delayed.
+//
+// Heartbeat responses, a third of an idle node's frames, are delayed in the same way, but only on
+// idle shards. A leader relies on them to detect lost appends.
 
-// quietTicks without entries, and answers to heartbeats are held.
+// quietTicks is the number of ticks without entries after which heartbeat responses are delayed.
 const quietTicks = 20
 
-// heartbeats are what a shard sends when its process's beat is due.
+// heartbeats holds a shard's delayed heartbeats and responses until the common tick.
 type heartbeats struct {
 	held, answers map[uint64]*pb.Message // by peer
 	due           bool
-	quiet         int // ticks since entries came
+	quiet         int // ticks since entries were last received
 }
 
-// take says whether m is held. One that a read waits for is not.
+// take reports whether m is delayed. Messages that confirm a read never are.
 func (h *heartbeats) take(m *pb.Message) bool {
 	if len(m.GetContext()) > 0 {
 		return false
@@ -97,7 +97,7 @@ func (h *heartbeats) take(m *pb.Message) bool {
 	return false
 }
 
-// sendBeats sends the heartbeats, if they are due.
+// sendBeats sends the delayed heartbeats and responses if they are due.
 func (s *shard) sendBeats() {
 	if !s.beats.due {
 		return

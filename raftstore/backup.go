@@ -6,9 +6,10 @@ import (
 	"io"
 )
 
-// Backup streams one shard as of an index at or above everything that was acknowledged before the call, in the
-// snapshot format, while the shard works on. This replica must lead it: a NotLeaderError says who does. Memory is
-// constant; the state checkpoint that is streamed stays on disk until the stream ends. A failed write ends it.
+// Backup writes an online snapshot of one shard to w. It includes every write acknowledged before
+// the call. This replica must be the leader; otherwise Backup returns a NotLeaderError. Memory use
+// is constant, and the state checkpoint stays on disk until the stream ends. A write error aborts
+// the backup.
 func (s *Store) Backup(ctx context.Context, shard uint32, w io.Writer) error {
 	index, err := s.ReadIndex(ctx, shard)
 	if err != nil {
@@ -25,7 +26,7 @@ func (s *Store) Backup(ctx context.Context, shard uint32, w io.Writer) error {
 	return nil
 }
 
-// checkpointAt returns when a state checkpoint at index or above is durable, and has one taken if need be.
+// checkpointAt waits for a durable state checkpoint at or above index, triggering one if needed.
 func (s *Store) checkpointAt(ctx context.Context, shard uint32, index uint64) error {
 	sh, err := s.running(shard)
 	if err != nil {
@@ -38,13 +39,14 @@ func (s *Store) checkpointAt(ctx context.Context, shard uint32, index uint64) er
 	return err
 }
 
-// demand waits for a state checkpoint.
+// demand is a pending request for a state checkpoint.
 type demand struct {
 	index  uint64
 	answer func(struct{}, error)
 }
 
-// meetDemands answers who waits for a checkpoint that is there now. maybeCheckpoint takes one while any are left.
+// meetDemands completes the requests that the current checkpoint satisfies. maybeCheckpoint starts
+// a new one while any remain.
 func (s *shard) meetDemands() {
 	left := s.demands[:0]
 	for _, d := range s.demands {
@@ -58,7 +60,7 @@ func (s *shard) meetDemands() {
 	s.demands = left
 }
 
-// interrupted refuses to write once one of its contexts has ended.
+// interrupted is a writer that fails once either context is done.
 type interrupted struct {
 	w         io.Writer
 	call, own context.Context

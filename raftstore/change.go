@@ -12,14 +12,15 @@ import (
 // MaxReplicas bounds the voters and learners of one shard.
 const MaxReplicas = 15
 
-// minVoters are never gone below: the last two hold each other up. When one of two is removed, the other may restart
-// without knowing that the change was committed, and then waits for a vote that nobody can give any more.
+// minVoters is the number of voters below which removal is rejected. If one of two voters were
+// removed, the other could restart without knowing that the change committed, and would wait
+// forever for the removed voter.
 const minVoters = 2
 
-// ChangeKind says what a Change does.
+// ChangeKind is the type of a membership change.
 type ChangeKind uint8
 
-// The changes. A replica begins as a learner, which gets the log and has no vote.
+// Membership changes. A new replica starts as a learner, which receives the log but does not vote.
 const (
 	AddLearner ChangeKind = iota + 1
 	Promote
@@ -38,13 +39,13 @@ func (k ChangeKind) String() string {
 	return fmt.Sprintf("change %d", uint8(k))
 }
 
-// Change is one step of a shard's membership.
+// Change is a single change to a shard's membership.
 type Change struct {
 	Kind   ChangeKind
 	RaftID uint64
 }
 
-// ChangeError refuses a change; nothing was changed.
+// ChangeError reports a rejected membership change. The membership is unchanged.
 type ChangeError struct {
 	Shard  uint32
 	Change Change
@@ -55,22 +56,24 @@ func (e *ChangeError) Error() string {
 	return fmt.Sprintf("raftstore: shard %d: %v %x: %s", e.Shard, e.Change.Kind, e.Change.RaftID, e.Reason)
 }
 
-// changeContextBytes mark a change as the proposer's own: raft turns a change that it refuses into an empty entry
-// without a word, so the entry itself has to say whose it is.
+// changeContextBytes is the size of the tag (raft ID and sequence number) that identifies a
+// proposed change in the log. The tag is needed because raft silently replaces a rejected change
+// with an empty entry.
 const changeContextBytes = 16
 
-// pendingChange is the one change this replica proposed and whose fate is open.
+// pendingChange is the unresolved membership change proposed by this replica.
 type pendingChange struct {
 	change      Change
 	done        func(index uint64, err error)
 	proposed    bool
 	seq         uint64
-	index, term uint64 // 0: not in the log yet
+	index, term uint64 // 0 until it is in the log
 	orphanTicks int
 }
 
-// ProposeChange asks for one change of the group's members; done runs in Process: with the index of its entry once it
-// is applied here, or with a *ChangeError, ErrChangePending or *NotLeaderError (certainly not done), or ErrUnknown.
+// ProposeChange proposes a membership change. Process calls done with the entry's index once it is
+// applied locally. A *ChangeError, ErrChangePending or *NotLeaderError means that the change was
+// not applied; ErrUnknown means that it may have been.
 func (r *Replica) ProposeChange(c Change, done func(index uint64, err error)) {
 	if r.change != nil {
 		done(0, ErrChangePending)
@@ -79,7 +82,8 @@ func (r *Replica) ProposeChange(c Change, done func(index uint64, err error)) {
 	r.change = &pendingChange{change: c, done: done}
 }
 
-// proposeChange takes the decision right before the entry is made, so that nothing comes between them.
+// proposeChange validates the pending change immediately before proposing it, so that the state
+// cannot change in between.
 func (r *Replica) proposeChange() {
 	p := r.change
 	if p == nil || p.proposed {
@@ -103,7 +107,7 @@ func (r *Replica) refuseChange(c Change) error {
 	case !r.leads():
 		return r.notLeader()
 	case r.ledTerm != r.term:
-		return ErrChangePending // a change of an earlier leader may be in the entries not applied yet
+		return ErrChangePending // unapplied entries may hold a change from an earlier leader
 	}
 	if why := r.changeFlaw(c); why != "" {
 		return &ChangeError{Shard: r.cfg.Shard, Change: c, Reason: why}
@@ -111,43 +115,43 @@ func (r *Replica) refuseChange(c Change) error {
 	return nil
 }
 
-// changeFlaw says why a change must not be made, "" if it may.
+// changeFlaw returns the reason to reject c, or "" if it is safe.
 func (r *Replica) changeFlaw(c Change) string {
 	voters, learners := r.confState.GetVoters(), r.confState.GetLearners()
 	voter, learner := slices.Contains(voters, c.RaftID), slices.Contains(learners, c.RaftID)
 	switch {
 	case c.RaftID == 0 || c.RaftID >= 1<<63:
-		return "not a raft ID"
+		return "invalid raft ID"
 	case c.Kind == AddLearner && voter:
-		return "it is a voter already"
+		return "the replica is already a voter"
 	case c.Kind == AddLearner && learner:
-		return "it is a learner already"
+		return "the replica is already a learner"
 	case c.Kind == AddLearner && len(voters)+len(learners) >= MaxReplicas:
-		return fmt.Sprintf("the shard has %d replicas, the most there may be", MaxReplicas)
+		return fmt.Sprintf("the shard already has the maximum of %d replicas", MaxReplicas)
 	case c.Kind == Promote && voter:
-		return "it is a voter already"
+		return "the replica is already a voter"
 	case c.Kind == Promote && !learner:
-		return "it is not a learner"
+		return "the replica is not a learner"
 	case c.Kind == Promote:
 		return r.notCaughtUp(c.RaftID)
 	case c.Kind == Remove && !voter && !learner:
-		return "it is not a replica of the shard"
+		return "the node is not a replica of the shard"
 	case c.Kind == Remove && c.RaftID == r.cfg.ID:
-		return "it leads the shard: transfer the leadership first"
+		return "the replica leads the shard; transfer the leadership first"
 	case c.Kind == Remove && voter && len(voters) <= minVoters:
-		return fmt.Sprintf("it is one of the last %d voters: add another first", minVoters)
+		return fmt.Sprintf("the replica is one of the last %d voters; add another first", minVoters)
 	case c.Kind == Remove && voter:
 		if live, need := r.liveVoters(c.RaftID), (len(voters)-1)/2+1; live < need {
-			return fmt.Sprintf("without it %d voters are reachable, %d are needed", live, need)
+			return fmt.Sprintf("only %d reachable voters would remain, and a quorum needs %d", live, need)
 		}
 	case c.Kind != Remove && c.Kind != AddLearner:
-		return "no such change"
+		return "unknown change kind"
 	}
 	return ""
 }
 
-// notCaughtUp says what a learner lacks, "" if nothing that matters: one that does not keep up would hold up commits
-// if another voter failed just then.
+// notCaughtUp returns the reason why a learner cannot be promoted yet, or "". A lagging voter would
+// delay commits if another voter failed.
 func (r *Replica) notCaughtUp(id uint64) string {
 	for _, f := range r.followers() {
 		if f.RaftID != id {
@@ -155,16 +159,16 @@ func (r *Replica) notCaughtUp(id uint64) string {
 		}
 		switch {
 		case !f.Active:
-			return "it does not answer"
+			return "the replica is not responding"
 		case f.Snapshot || !f.KeepsUp:
-			return fmt.Sprintf("it has not caught up: it has the log up to %d of %d", f.Match, r.lastIndex())
+			return fmt.Sprintf("the replica has not caught up: its log is at index %d of %d", f.Match, r.lastIndex())
 		}
 		return ""
 	}
-	return "it is not known"
+	return "unknown replica"
 }
 
-// liveVoters counts the voters that answer, this one included and one left out.
+// liveVoters counts the responsive voters, including this replica and excluding without.
 func (r *Replica) liveVoters(without uint64) int {
 	live := 1
 	for _, f := range r.followers() {
@@ -182,7 +186,8 @@ func (r *Replica) endChange(index uint64, err error) {
 	}
 }
 
-// assignChange finds the entry that a change became. If there is none, raft refused it.
+// assignChange finds the log entry of the pending change. If there is none, raft rejected the
+// change.
 func (r *Replica) assignChange(entries []*pb.Entry) {
 	p := r.change
 	if p == nil || !p.proposed || p.index != 0 {
@@ -201,7 +206,8 @@ func (r *Replica) assignChange(entries []*pb.Entry) {
 	r.endChange(0, ErrChangePending)
 }
 
-// settleChange answers a change whose index was just applied: it is the entry that was proposed, or it is lost.
+// settleChange resolves the pending change when its index is applied. A different term at that
+// index means that the change was lost.
 func (r *Replica) settleChange(index, term uint64) {
 	p := r.change
 	switch {
@@ -213,14 +219,15 @@ func (r *Replica) settleChange(index, term uint64) {
 	}
 }
 
-// overtakeChange: a snapshot was installed. Whether a change at or before it is in there is not known.
+// overtakeChange fails the pending change with ErrUnknown if an installed snapshot covers its
+// index.
 func (r *Replica) overtakeChange() {
 	if p := r.change; p != nil && p.index != 0 && p.index <= r.applied {
 		r.endChange(p.index, ErrUnknown)
 	}
 }
 
-// stopChange answers what is open when the replica stops.
+// stopChange fails the pending change when the replica stops.
 func (r *Replica) stopChange() {
 	if p := r.change; p != nil && !p.proposed {
 		r.endChange(0, ErrStopped)
@@ -228,7 +235,7 @@ func (r *Replica) stopChange() {
 	r.endChange(0, ErrUnknown)
 }
 
-// tickChange gives up a change that a lost leadership left open.
+// tickChange times out a change that is still pending after leadership was lost.
 func (r *Replica) tickChange() {
 	p := r.change
 	if p == nil || r.leads() {
@@ -239,7 +246,7 @@ func (r *Replica) tickChange() {
 	}
 }
 
-// applyChange applies a configuration change of the log.
+// applyChange applies a committed configuration change.
 func (r *Replica) applyChange(e *pb.Entry) error {
 	var cc pb.ConfChangeV2
 	if e.GetType() == pb.EntryConfChange {
@@ -258,7 +265,8 @@ func (r *Replica) applyChange(e *pb.Entry) error {
 	return nil
 }
 
-// silent: this replica promised more than it still has. Its data was put away after it had been removed from the
-// group, and it came back as a learner; until it has what it once acknowledged again, a vote of it could help a
-// candidate to win that lacks what was committed with its help.
+// silent reports whether this replica must stay out of elections. That is the case if it was
+// removed, dropped its data and rejoined, until it has reapplied all entries it once acknowledged.
+// An earlier vote could elect a candidate that lacks entries committed with this replica's
+// acknowledgement.
 func (r *Replica) silent() bool { return r.applied < r.cfg.SilentUntil }

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// Close asks the peers how far they are, writes a last state checkpoint, stops everything and waits for it. After a fatal
-// error it writes nothing more and returns that error, at the latest after abandonWait: on a failed disk a goroutine may
-// be stuck for good.
+// Close collects the peers' applied positions, writes a final state checkpoint and waits for all
+// goroutines. After a fatal error it writes nothing and returns that error within abandonWait,
+// because a goroutine may be stuck on a failed disk.
 func (s *Store) Close() error {
 	if s.started.Load() {
 		s.askReached()
@@ -26,7 +26,7 @@ func (s *Store) stop(abort bool) error {
 	}
 	close(s.quit)
 	s.env.group.pace.hurry.Store(true)
-	s.admin.Lock() // what Create or Drop began comes to its end; nothing begins any more
+	s.admin.Lock() // waits for a running Create or Drop and blocks new ones
 	defer s.admin.Unlock()
 	if !s.started.Swap(true) {
 		for _, sh := range s.all() { // never ran
@@ -71,19 +71,19 @@ func (s *Store) stop(abort bool) error {
 	return nil
 }
 
-// abandonWait is how long Close waits, after a fatal error, for what may be stuck on a failed disk.
+// abandonWait is how long Close waits for goroutines after a fatal error.
 const abandonWait = 2 * time.Second
 
 func (s *Store) abandon() error {
 	s.cancel()
 	ended := make(chan struct{})
-	go func() { // outlives Close only when something is stuck, and then only the end of the process helps
+	go func() { // outlives Close only if a goroutine is stuck, until the process exits
 		defer close(ended)
 		for _, e := range s.env.engines {
 			<-e.done
 		}
 		s.work.Wait()
-		_ = s.guard(s.closeFiles) // the fatal error is the one to report
+		_ = s.guard(s.closeFiles) // report the fatal error instead
 	}()
 	t := time.NewTimer(abandonWait)
 	defer t.Stop()

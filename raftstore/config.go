@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// MaxShards bounds Bootstrap.
+// MaxShards is the maximum number of shards.
 const MaxShards = 4096
 
 // maxCommand bounds Config.MaxCommandBytes and Config.MaxBatchBytes.
@@ -18,47 +18,48 @@ const maxCommand = 64 << 20
 
 // Config configures a Store. Zero means the default.
 type Config struct {
-	Dir     string         // data directory; the store keeps log/, state/, journal/, staging/ and marks in it
-	RaftID  uint64         // this process, never 0; data written under another ID is refused
-	FS      vfs.FS         // nil: the disk, with health checks
+	Dir     string         // data directory; holds log/, state/, journal/, staging/ and marks
+	RaftID  uint64         // non-zero ID of this process; data written under another ID is rejected
+	FS      vfs.FS         // nil selects the OS file system, with health checks
 	Machine MachineFactory // required
-	// Transport carries what is sent; required. What is received goes to Step and Receive.
+	// Transport sends outgoing messages and is required. Pass incoming ones to Step and Receive.
 	Transport Transport
 	Logger    *slog.Logger     // nil: discard
-	Now       func() time.Time // nil: time.Now. Stamps entries; nothing else depends on it.
+	Now       func() time.Time // default time.Now; used only for entry timestamps
 
 	TickInterval   time.Duration // default 100 ms: one step of raft's clock
-	ElectionTicks  int           // default 10: a silent leader is replaced after 1–2 × this
+	ElectionTicks  int           // default 10: an unresponsive leader is replaced after 1 to 2 times this many ticks
 	HeartbeatTicks int           // default 3
 
-	Engines            int // default half of GOMAXPROCS: goroutines that drive the shards, each some of them
-	MaxCommandBytes    int // default 4 MiB: a larger command is ErrTooLarge
-	MaxBatchCommands   int // default 256 commands an entry
-	MaxBatchBytes      int // default 64 KiB an entry; one bigger command goes alone
-	MaxInflightEntries int // default 16 entries proposed and not yet applied, a shard
-	MailboxCommands    int // default 65,536 queued commands a shard, then ErrOverloaded
-	MailboxBytes       int // default 64 MiB of queued commands a shard, then ErrOverloaded
+	Engines            int // goroutines that share the work of driving the shards; default GOMAXPROCS/2
+	MaxCommandBytes    int // default 4 MiB; larger commands get ErrTooLarge
+	MaxBatchCommands   int // default 256 commands per entry
+	MaxBatchBytes      int // default 64 KiB per entry; a larger command gets its own entry
+	MaxInflightEntries int // default 16 proposed but unapplied entries per shard
+	MailboxCommands    int // default 65,536 queued commands per shard, then ErrOverloaded
+	MailboxBytes       int // default 64 MiB of queued commands per shard, then ErrOverloaded
 
-	CheckpointInterval time.Duration // default 2 s between state checkpoints of a shard that changes
-	CheckpointBytes    int64         // default 32 MiB of applied entries force one earlier
-	LogRetainEntries   uint64        // default 512 entries kept behind the state checkpoint for peers that lag
-	LogRetainMax       uint64        // default 4,096: a peer further behind gets a snapshot instead
+	CheckpointInterval time.Duration // default 2 s between state checkpoints of an active shard
+	CheckpointBytes    int64         // default 32 MiB of applied entries trigger an early checkpoint
+	LogRetainEntries   uint64        // default 512 entries retained before the checkpoint for lagging peers
+	LogRetainMax       uint64        // default 4,096; a peer that lags further gets a snapshot
 
-	JournalSegmentBytes int64 // default 64 MiB: size of a journal's files, which TrimJournal deletes whole
+	JournalSegmentBytes int64 // default 64 MiB per journal file; TrimJournal deletes whole files
 
-	DiskReserveBytes int64         // default 256 MiB: with less free, proposals that are New are refused; negative: never
-	DiskBudgetBytes  int64         // default 0, no bound: with seven eighths of it in Dir, proposals that are New are refused
-	StallAfter       time.Duration // default 2 s: a log write that takes longer has the leaderships transferred
+	DiskReserveBytes int64         // default 256 MiB; New proposals are rejected below this much free space; negative disables
+	DiskBudgetBytes  int64         // default 0 (unlimited); New proposals are rejected once Dir uses 7/8 of it
+	StallAfter       time.Duration // default 2 s; a slower log write triggers leadership transfers
 
-	// SnapshotBytesPerSecond bounds what snapshots and backups write together, packed; default
-	// DefaultSnapshotBytesPerSecond, negative: no bound.
+	// SnapshotBytesPerSecond limits the combined compressed output of snapshots and backups. The
+	// default is DefaultSnapshotBytesPerSecond. A negative value disables the limit.
 	SnapshotBytesPerSecond int64
 
-	CacheBytes      int64 // default 16 MiB block cache of the state
-	LogSegmentBytes int64 // default 16 MiB: size of the log's files, of which there are some more than what is needed takes
+	CacheBytes      int64 // default 16 MiB of block cache for the state database
+	LogSegmentBytes int64 // default 16 MiB per log file; a few spare files are kept
 
-	// OnFatal is called once, when the store must not go on: fsync failure, corruption, divergence. It must not
-	// block nor call the store; the process should exit. nil: panic.
+	// OnFatal is called once after an unrecoverable error such as a failed fsync, corruption or
+	// divergence. It must not block or call the store, and the process should exit. If nil, the
+	// store panics.
 	OnFatal func(error)
 }
 
@@ -87,7 +88,8 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.LogRetainEntries, 512)
 	setDefault(&c.LogRetainMax, 4096)
 	setDefault(&c.JournalSegmentBytes, 64<<20)
-	// The log's files (4 × 16 MiB and what is needed of it), a table being written and one being compacted (64 MiB each).
+	// Enough for the log (4 × 16 MiB plus live entries), one table being written and one being
+	// compacted (64 MiB each).
 	setDefault(&c.DiskReserveBytes, 256<<20)
 	setDefault(&c.StallAfter, 2*time.Second)
 	setDefault(&c.SnapshotBytesPerSecond, DefaultSnapshotBytesPerSecond)
@@ -103,7 +105,7 @@ func setDefault[T comparable](field *T, value T) {
 	}
 }
 
-// validate returns every mistake at once.
+// validate reports all configuration errors together.
 func (c Config) validate() error {
 	var errs []error
 	check := func(ok bool, format string, args ...any) {

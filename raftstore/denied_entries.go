@@ -8,25 +8,27 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// A replica that was removed, put away and added again begins with nothing. An acknowledgement of its former life that
-// arrives only then makes the leader believe that it has what it lacks. No commit depends on that: it is a learner,
-// and what it acknowledged was decided before it was added again. But raft never lowers what it believes a follower
-// has: every append would be refused, for as long as this leader leads. So it gives the lead away; the next one asks anew.
+// A replica that is removed and added again starts with an empty log. A delayed acknowledgement
+// from its previous incarnation can make the leader overestimate that log. This is safe, because
+// the replica is a learner and the entries were already committed. However, raft never lowers a
+// follower's match index, so every append would be rejected for the rest of the term. The leader
+// therefore transfers leadership, and the new leader probes the follower again.
 
-// minDenials and denialTimeouts (election timeouts) is how often and for how long, without an append taken between, a
-// follower denies what it acknowledged before its leader gives up. Refusals that were merely late are fewer.
+// A leader transfers leadership after a follower rejects minDenials appends in a row, over at least
+// denialTimeouts election timeouts, with a log shorter than it acknowledged. Merely delayed
+// rejections stay below these thresholds.
 const (
 	minDenials     = 8
 	denialTimeouts = 3
 )
 
-// denial is a follower that refuses appends and says that it has less than it acknowledged.
+// denial tracks a follower that reports a shorter log than it acknowledged.
 type denial struct {
 	since uint64 // tick
 	count int
 }
 
-// noteAppended takes notice of a follower's answer to an append, before raft does.
+// noteAppended inspects a follower's append response before raft processes it.
 func (r *Replica) noteAppended(m *pb.Message) {
 	from := m.GetFrom()
 	if !m.GetReject() {
@@ -55,13 +57,14 @@ func (r *Replica) noteAppended(m *pb.Message) {
 		return
 	}
 	if best := r.mostAdvanced(nil); best.RaftID != 0 {
-		r.cfg.Logger.Warningf("%x denies having entries up to %d, which it acknowledged: %x shall lead, and ask it anew", from, match, best.RaftID)
+		r.cfg.Logger.Warningf("%x no longer has the entries up to %d that it acknowledged; transferring leadership to %x to reset its progress", from, match, best.RaftID)
 		delete(r.denials, from)
-		r.TransferLeader(best.RaftID, func(error) {}) // what follows is another denial, and another attempt
+		r.TransferLeader(best.RaftID, func(error) {}) // on failure, further rejections trigger a retry
 	}
 }
 
-// mostAdvanced is the voter that answers and has most of the log, but for those that are excluded; RaftID 0 without one.
+// mostAdvanced returns the responsive, non-excluded voter with the longest log. RaftID is 0 if
+// there is none.
 func (r *Replica) mostAdvanced(excluded func(id uint64) bool) FollowerStatus {
 	best := FollowerStatus{}
 	for _, f := range r.followers() {

@@ -7,30 +7,30 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// Diagnosis is why a shard may have no leader, as its replica here sees it.
+// Diagnosis is the local replica's state, for explaining why a shard has no leader.
 type Diagnosis struct {
 	Shard              uint32
-	State              string // of raft: StateFollower, StatePreCandidate, StateCandidate, StateLeader
+	State              string // raft state: StateFollower, StatePreCandidate, StateCandidate or StateLeader
 	Term, Vote, Leader uint64
-	Last, Commit       uint64 // index of the last entry in the log here, and known to be committed
+	Last, Commit       uint64 // last and committed index of the local log
 	Applied            uint64
 	Voters             []uint64
-	LeaderlessTicks    int // since no leader is known
+	LeaderlessTicks    int // ticks without a known leader
 	Campaigns          int // early campaigns still planned
 	Silent             bool
-	Doubtful           bool          // it lost what it had acknowledged, and does not vote before it knows that others have it
-	SilentUntil        uint64        // has no part in elections before it applied that index
-	HeldRequests       int           // requests for votes that wait for the log
-	HeldTicks          uint64        // how long the oldest of them does
-	Heard              []HeardFrom   // since no leader is known; by peer
-	Installing         bool          // a snapshot is being installed or waits for that
-	DiskStalled        bool          // a log write takes too long, or did lately
-	DiskPending        time.Duration // how long the log write that is waited for has been on its way
-	Transferring       uint64        // to whom leadership is being transferred
+	Doubtful           bool          // the replica lost acknowledged entries and does not vote until it confirms that others have them
+	SilentUntil        uint64        // the replica stays out of elections until it has applied this index
+	HeldRequests       int           // vote requests waiting for a log sync
+	HeldTicks          uint64        // age of the oldest held request
+	Heard              []HeardFrom   // each peer's last message while there was no leader
+	Installing         bool          // a snapshot is pending or being installed
+	DiskStalled        bool          // a log write is stalled, or was recently
+	DiskPending        time.Duration // age of the current log write
+	Transferring       uint64        // target of a leadership transfer
 	Waiting            int           // commands queued
 }
 
-// HeardFrom is the last message of a peer.
+// HeardFrom describes the last message from a peer.
 type HeardFrom struct {
 	RaftID   uint64
 	Type     string
@@ -38,19 +38,20 @@ type HeardFrom struct {
 	TicksAgo uint64
 }
 
-// heardMessage is what is noted of it.
+// heardMessage records the last message from a peer.
 type heardMessage struct {
 	kind       string
 	term, tick uint64
 }
 
-// votesHeld counts requests for votes whose term is not on the disk yet.
+// votesHeld counts vote requests whose term is not durable yet.
 type votesHeld struct {
 	n     int
 	since uint64 // tick
 }
 
-// holdVotes: a candidacy waits for its term to be durable. The function says that it is.
+// holdVotes records n vote requests that wait for their term to be durable. Call release once it
+// is.
 func (r *Replica) holdVotes(n int) (release func()) {
 	if r.held.n == 0 {
 		r.held.since = r.ticks
@@ -89,8 +90,8 @@ func (r *Replica) diagnose() Diagnosis {
 	return d
 }
 
-// Diagnose says where a replica stands and what may keep its shard from having a leader. It waits for the shard's
-// engine: one that does not answer before ctx ends is stuck.
+// Diagnose returns the state that explains why a shard has no leader. It runs on the shard's
+// engine, so a timeout indicates that the engine is stuck.
 func (s *Store) Diagnose(ctx context.Context, shard uint32) (Diagnosis, error) {
 	sh, err := s.running(shard)
 	if err != nil {

@@ -13,42 +13,45 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Replicas that applied the same log must be in the same state. Each makes a digest after every digestEvery-th entry
-// and tells the others; who finds that a majority of the voters has another one than itself stops for good and leaves
-// its data as it is. Nobody else can tell a wrong replica from a right one, and a wrong one that goes on may lead.
+// Replicas that have applied the same log must have the same state. Each replica computes a digest
+// every digestEvery entries and sends it to the others. A replica whose digest differs from a
+// majority of the voters stops permanently and preserves its data. If it kept running, it could
+// become leader.
 const (
-	digestEvery = 128 // entries from one digest to the next
-	digestsKept = 32  // of each replica: one that trails by more than 4,096 entries is compared when it has caught up
+	digestEvery = 128 // entries between digests
+	digestsKept = 32  // per replica; one that lags by more than 4,096 entries is compared after it catches up
 )
 
-// Summary is implemented by machines whose state can be hashed in next to no time: equal on all replicas at equal
-// applied index. Changed is of what commands changed since it was last called, or since Restore: equal on all that
-// asked and were restored at equal indexes. Without it only the journal is compared.
+// Summary is an optional interface for machines that can hash their state cheaply. Summary must
+// return the same value on all replicas at the same applied index. Changed hashes the modifications
+// since the previous Changed or Restore call, and must match across replicas for the same index
+// range. For other machines only the journal is compared.
 type Summary interface {
 	Summary() uint64
 	Changed() uint64
 }
 
-// ErrDiverged: this replica's state is not the majority's. The store stops, and does not open again.
+// ErrDiverged means that this replica's state differs from the majority's. The store stops and
+// cannot be reopened.
 var ErrDiverged = errors.New("diverged")
 
 type digestPoint struct{ index, digest uint64 }
 
-// digests are what a shard's replicas said of themselves lately. A shard's goroutine uses it.
+// digests holds the recent digests of a shard's replicas. Only the shard's goroutine uses it.
 type digests struct {
 	self     uint64
 	of       map[uint64]*[digestsKept]digestPoint
-	agreed   uint64            // last index at which a majority, this replica among it, had the same
-	differ   map[uint64]uint64 // replica → index at which it had another digest than this one
-	since    uint64            // index of the state that the machine's next Changed is counted from
-	compared uint64            // digests of others that were equal to the own one
+	agreed   uint64            // last index at which this replica matched a majority
+	differ   map[uint64]uint64 // replica → index at which its digest differed from the local one
+	since    uint64            // index at which the range of the next Changed call starts
+	compared uint64            // number of peer digests that matched the local one
 }
 
 func newDigests(self, restored uint64) *digests {
 	return &digests{self: self, since: restored, of: map[uint64]*[digestsKept]digestPoint{}, differ: map[uint64]uint64{}}
 }
 
-// note takes down what a replica said.
+// note records a replica's digest.
 func (d *digests) note(id uint64, p digestPoint) {
 	ring := d.of[id]
 	if ring == nil {
@@ -69,8 +72,8 @@ func (d *digests) at(id, index uint64) (uint64, bool) {
 	return p.digest, p.index == index
 }
 
-// judge compares what is known of one index. wrong: a majority of the voters has the same digest, and it is not this
-// replica's. differ is who has another one than this replica, majority or not.
+// judge compares the known digests at index. wrong is true if a majority of the voters agree on a
+// digest other than the local one. differ lists the voters whose digest differs from the local one.
 func (d *digests) judge(index uint64, voters []uint64) (wrong bool, differ []uint64) {
 	mine, ok := d.at(d.self, index)
 	if !ok {
@@ -86,7 +89,7 @@ func (d *digests) judge(index uint64, voters []uint64) (wrong bool, differ []uin
 			differ = append(differ, id)
 			d.differ[id] = max(d.differ[id], index)
 		} else if d.differ[id] < index {
-			delete(d.differ, id) // it has been replaced since
+			delete(d.differ, id) // its state has since been replaced
 		}
 	}
 	for digest, n := range votes {
@@ -101,15 +104,16 @@ func (d *digests) judge(index uint64, voters []uint64) (wrong bool, differ []uin
 	return wrong, differ
 }
 
-// A digest travels between peers as a message that no raft message can be: protobuf has no field 0.
+// A digest is sent as a control message. Control messages start with a zero byte, which no raft message does because
+// protobuf has no field 0.
 //
 //	0 u8, kind u8 (3), index u64, digest u64; little-endian
 //
-// The kind also says how the digest was made: whoever changes what a Summary or the journal holds raises it, so that
-// processes of two versions compare nothing instead of taking each other for diverged.
+// The kind also versions the digest algorithm. Use a new kind whenever the contents of a Summary or the journal change, so
+// that different versions skip the comparison instead of reporting divergence.
 const (
 	noteByte     = 0
-	noteDigest   = 3 // 1: without Changed
+	noteDigest   = 3 // kind 1 did not include Changed
 	digestLength = 2 + 8 + 8
 )
 
@@ -122,16 +126,16 @@ func encodeDigest(p digestPoint) []byte {
 
 func decodeDigest(b []byte) (digestPoint, error) {
 	if len(b) != digestLength || b[0] != noteByte || b[1] != noteDigest {
-		return digestPoint{}, fmt.Errorf("a note of %d bytes that is not known: %w", len(b), ErrMalformed)
+		return digestPoint{}, fmt.Errorf("unrecognized control message of %d bytes: %w", len(b), ErrMalformed)
 	}
 	p := digestPoint{binary.LittleEndian.Uint64(b[2:]), binary.LittleEndian.Uint64(b[10:])}
 	if p.index == 0 || p.index >= maxIndex || p.index%digestEvery != 0 {
-		return p, fmt.Errorf("a digest as of index %d: %w", p.index, ErrMalformed)
+		return p, fmt.Errorf("digest at invalid index %d: %w", p.index, ErrMalformed)
 	}
 	return p, nil
 }
 
-// note takes in what is not a raft message.
+// note handles a control message, that is, any message not meant for raft.
 func (s *Store) note(sh *shard, from uint64, msg []byte) error {
 	if len(msg) > 1 && msg[1] == noteDisk {
 		flags, err := decodeDiskNote(msg)
@@ -150,7 +154,7 @@ func (s *Store) note(sh *shard, from uint64, msg []byte) error {
 	return err
 }
 
-// digested comes after every digestEvery-th entry.
+// digested computes, sends and checks the digest. It runs after every digestEvery-th entry.
 func (s *shard) digested(index uint64) error {
 	sum := journalDigest(s.journal.end())
 	if m, ok := s.machine.(Summary); ok {
@@ -158,7 +162,7 @@ func (s *shard) digested(index uint64) error {
 		sum = sum*0x9e3779b97f4a7c15 ^ m.Changed()
 		whole := s.digests.since+digestEvery == index
 		if s.digests.since = index; !whole {
-			return nil // restored in between: others have the changes before that too
+			return nil // restored mid-range, so Changed covers fewer entries than on other replicas
 		}
 	}
 	p := digestPoint{index, sum}
@@ -177,16 +181,16 @@ func (s *shard) digested(index uint64) error {
 
 func journalDigest(size int64, crc uint32) uint64 { return uint64(crc) | uint64(size)<<32 }
 
-// rest comes when there is a new status. Two histories that went apart in one term look like one to raft: when old copies
-// of directories lead again, they count on from the same term as the cluster did that they left. So replicas are compared
-// wherever they come to rest, too, and not after digestEvery more entries only.
+// rest compares journal digests whenever a new status is published. Raft cannot distinguish two
+// histories that forked within one term, which happens when stale copies of data directories elect
+// a leader. Comparing at idle positions detects this without waiting for the next periodic digest.
 func (s *shard) rest(at rested) {
 	if _, known := s.rests.at(s.env.cfg.RaftID, at.index); !known {
 		s.heardDigest(s.rests, s.env.cfg.RaftID, digestPoint{at.index, at.journal})
 	}
 }
 
-// heardDigest is what a replica says of itself.
+// heardDigest records a replica's digest and stops the store if the local replica has diverged.
 func (s *shard) heardDigest(d *digests, from uint64, p digestPoint) {
 	d.note(from, p)
 	if mine, ok := d.at(s.env.cfg.RaftID, p.index); ok && mine == p.digest && from != s.env.cfg.RaftID {
@@ -206,11 +210,12 @@ func (s *shard) judge(d *digests, index uint64) error {
 	if !wrong {
 		return nil
 	}
-	err := fmt.Errorf("at index %d this replica is in another state than the majority: %w", index, ErrDiverged)
+	err := fmt.Errorf("this replica's state differs from the majority at index %d: %w", index, ErrDiverged)
 	return errors.Join(err, writeEvidence(s.env.fs, s.env.cfg, s.evidence(d, index)))
 }
 
-// evidence is what a diverged replica leaves in its directory, for people; it also keeps the store from opening.
+// evidence is the report that a diverged replica writes to its directory for operators. Its
+// presence prevents the store from opening.
 type evidence struct {
 	Layer           string            `json:"layer"`
 	What            string            `json:"what"`
@@ -219,7 +224,7 @@ type evidence struct {
 	Shard           uint32            `json:"shard"`
 	RaftID          string            `json:"raft_id"`
 	Index           uint64            `json:"index"`        // where the digests differ
-	AgreedIndex     uint64            `json:"agreed_index"` // where they were last equal; 0: not since the start
+	AgreedIndex     uint64            `json:"agreed_index"` // last index at which they matched; 0 if none since startup
 	Digests         map[string]string `json:"digests"`      // raft ID → digest, at Index
 	JournalBytes    int64             `json:"journal_bytes"`
 	JournalCRC32C   uint32            `json:"journal_crc32c"`
@@ -233,7 +238,7 @@ const evidenceFile = "diverged.json"
 func (s *shard) evidence(d *digests, index uint64) evidence {
 	size, crc := s.journal.end()
 	e := evidence{
-		Layer: "L5", What: fmt.Sprintf("shard %d: after log entry %d this replica's state is not the majority's", s.id, index),
+		Layer: "L5", What: fmt.Sprintf("shard %d: this replica's state differs from the majority after log entry %d", s.id, index),
 		Hint: keepHint,
 		Time: s.env.cfg.Now().UTC(), Shard: s.id, RaftID: fmt.Sprintf("%016x", s.env.cfg.RaftID), Index: index, AgreedIndex: d.agreed,
 		Digests: map[string]string{}, JournalBytes: size, JournalCRC32C: crc,
@@ -255,7 +260,7 @@ func writeEvidence(fs vfs.FS, cfg *Config, e evidence) error {
 	return replaceFile(fs, cfg.Dir, evidenceFile, append(b, '\n'))
 }
 
-// refuseDiverged: a replica that stopped as diverged does not come back with what it had.
+// refuseDiverged returns ErrDiverged if dir contains a divergence report.
 func refuseDiverged(fs vfs.FS, dir string) error {
 	b, err := readFile(fs, fs.PathJoin(dir, evidenceFile))
 	if errors.Is(err, os.ErrNotExist) {
@@ -266,12 +271,12 @@ func refuseDiverged(fs vfs.FS, dir string) error {
 	}
 	var e evidence
 	if err := json.Unmarshal(b, &e); err != nil {
-		return fmt.Errorf("%s can't be read (%v): %w", evidenceFile, err, ErrDiverged)
+		return fmt.Errorf("cannot read %s (%v): %w", evidenceFile, err, ErrDiverged)
 	}
 	return fmt.Errorf("%s, see %s; %s: %w", e.What, evidenceFile, e.Hint, ErrDiverged)
 }
 
-// differing lists the replicas that were seen in another state than this one.
+// differing returns the replicas whose state was seen to differ from the local one.
 func differing(all ...*digests) (ids []uint64) {
 	for _, d := range all {
 		ids = slices.AppendSeq(ids, maps.Keys(d.differ))

@@ -13,22 +13,22 @@ import (
 	"github.com/quorate/quorate/raftstore/internal/wal"
 )
 
-// Every replica begins as if it had applied an entry with this index and term: all know the voters from there on,
-// and a replica that knows nothing can't be mistaken for one that does.
+// Every replica starts as if it had applied an entry with this index and term. The initial voters
+// are known as of that entry, and an initialized replica is distinguishable from an empty one.
 const (
 	bootIndex = 1
 	bootTerm  = 1
 )
 
-// disk is everything a store keeps in its directory.
+// disk holds the open contents of a store's directory.
 type disk struct {
 	cfg     Config
 	fs      vfs.FS
 	logDB   *wal.Log
 	state   *stateDB
 	marks   *marks
-	present []uint32 // the shards there are replicas of, ascending
-	known   bool     // there are, or were, shards
+	present []uint32 // shards with a local replica, ascending
+	known   bool     // the directory holds or once held shards
 	accept  bool     // see acceptFile
 	fatal   func(error)
 }
@@ -36,7 +36,7 @@ type disk struct {
 func openDisk(cfg Config, fatal func(error)) (d *disk, err error) {
 	d = &disk{cfg: cfg, fs: cfg.FS, fatal: fatal}
 	if d.fs == nil {
-		d.fs = vfs.Default // for Pebble it stays nil: it adds health checks then
+		d.fs = vfs.Default // cfg.FS stays nil so that Pebble adds health checks
 	}
 	defer func() {
 		if err != nil {
@@ -81,7 +81,8 @@ func openDisk(cfg Config, fatal func(error)) (d *disk, err error) {
 	return d, d.salvage()
 }
 
-// makeDir makes a directory durably. The one above it, which may be anybody's, is not touched when it is there.
+// makeDir creates a directory durably. If it already exists, the parent, which may belong to
+// another user, is not accessed.
 func makeDir(fs vfs.FS, dir string) error {
 	if _, err := fs.Stat(dir); !errors.Is(err, os.ErrNotExist) {
 		return err
@@ -103,7 +104,7 @@ func (d *disk) close() error {
 	return err
 }
 
-// identify checks whose data this is, or makes a fresh directory this process's.
+// identify verifies that the directory belongs to this raft ID, or initializes a fresh one.
 func (d *disk) identify() error {
 	v, found := d.logDB.Get(identityKey)
 	if !found {
@@ -114,10 +115,10 @@ func (d *disk) identify() error {
 		id = binary.LittleEndian.Uint64(v[1:])
 	}
 	if version != logVersion || id == 0 {
-		return fmt.Errorf("log: identity of version %d is not known", version)
+		return fmt.Errorf("log: unknown identity version %d", version)
 	}
 	if id != d.cfg.RaftID {
-		return fmt.Errorf("the data belongs to raft ID %x, this is %x", id, d.cfg.RaftID)
+		return fmt.Errorf("the data belongs to raft ID %x, but this node is %x", id, d.cfg.RaftID)
 	}
 	var err error
 	if d.marks, err = readMarks(d.fs, d.cfg.Dir, d.cfg.RaftID); err != nil {
@@ -127,7 +128,7 @@ func (d *disk) identify() error {
 		return err
 	}
 	if !d.known && len(d.marks.mu.now) > 0 {
-		return fmt.Errorf("the log lost its shards: %w", ErrCorrupt)
+		return fmt.Errorf("the log's shard list is missing: %w", ErrCorrupt)
 	}
 	return nil
 }
@@ -150,8 +151,8 @@ func (d *disk) initialize() error {
 	return d.logDB.Apply(&b)
 }
 
-// bootstrap writes state checkpoints and journals first, then all logs and the shard count in one batch: before it
-// the directory is still fresh, after it everything is there.
+// bootstrap writes the state checkpoints first, then all logs and the shard count in one batch.
+// That batch is the commit point; until it is durable the directory counts as fresh.
 func (d *disk) bootstrap(shards uint32, voters []uint64) error {
 	var b wal.Batch
 	for id := range shards {
@@ -169,8 +170,8 @@ func (d *disk) bootstrap(shards uint32, voters []uint64) error {
 	return d.adopt(&b, all)
 }
 
-// adopt writes the logs and the number of the shards, whose state and journals are there. It is durable when it
-// returns.
+// adopt durably writes the logs and the shard count. The shards' state and journals must already
+// exist.
 func (d *disk) adopt(logs *wal.Batch, all []mark) error {
 	shards := uint32(len(all))
 	logs.Set(shardCountKey, binary.LittleEndian.AppendUint32(nil, shards))
@@ -186,7 +187,8 @@ func (d *disk) adopt(logs *wal.Batch, all []mark) error {
 	return d.marks.flush()
 }
 
-// openShard opens log and journal of one shard and checks them against each other and against the marks.
+// openShard opens a shard's log and journal and validates them against the checkpoint and the
+// high-water marks.
 func (d *disk) openShard(id uint32) (*shardLog, *journal, error) {
 	l, c, err := d.readShard(id)
 	if err != nil {
@@ -227,28 +229,28 @@ func (d *disk) readShard(id uint32) (*shardLog, checkpoint, error) {
 	return l, c, d.marks.check(id, mark{l.hard.GetTerm(), l.hard.GetVote(), l.last})
 }
 
-// checkShard holds log and state checkpoint against each other.
+// checkShard verifies that the log and the state checkpoint are consistent.
 func (d *disk) checkShard(l *shardLog) error {
 	c := l.checkpoint
 	l.setHard(l.hard.GetTerm(), l.hard.GetVote(), max(l.hard.GetCommit(), c.index))
 	switch {
 	case c.index > l.last:
-		return fmt.Errorf("the state is as of %d but the log ends at %d: it lost entries: %w", c.index, l.last, ErrCorrupt)
+		return fmt.Errorf("the state is at index %d but the log ends at %d: it lost entries: %w", c.index, l.last, ErrCorrupt)
 	case c.index < l.truncated:
-		return fmt.Errorf("the state is as of %d but the log begins after %d: %w", c.index, l.truncated, ErrCorrupt)
+		return fmt.Errorf("the state is at index %d but the log begins after %d: %w", c.index, l.truncated, ErrCorrupt)
 	case l.hard.GetCommit() > l.last:
 		return fmt.Errorf("committed up to %d but the log ends at %d: it lost entries: %w", l.hard.GetCommit(), l.last, ErrCorrupt)
 	}
 	return nil
 }
 
-// finishInstall completes or forgets a snapshot installation that a crash interrupted.
+// finishInstall completes or rolls back a snapshot installation that was interrupted by a crash.
 func (l *shardLog) finishInstall() error {
 	if l.installing == 0 {
 		return nil
 	}
 	c := l.checkpoint
-	if c.index != l.installing { // the state was not replaced: as if nothing had happened
+	if c.index != l.installing { // the state was not replaced, so roll back
 		l.installing = 0
 		var b wal.Batch
 		b.Delete(logKey(l.shard, 's'))

@@ -11,30 +11,30 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// A disk that is about to be full, and one that takes too long, are no reason to stop: while less than
-// Config.DiskReserveBytes is free, new work is refused and the reserve is left to what ends or removes work; while a
-// log write is on its way for longer than Config.StallAfter, the shards led here are led by somebody else. A disk that
-// is full for all that, or fails, stops the store.
+// An almost full or slow disk does not stop the store. While less than Config.DiskReserveBytes is
+// free, new work is rejected so that existing work can still finish or be deleted. While a log
+// write takes longer than Config.StallAfter, the node transfers its leaderships away. The store
+// stops only if the disk fills up completely or fails.
 const (
-	spaceInterval   = time.Second // between two looks at the free space
+	spaceInterval   = time.Second // between free space checks
 	diskNoteKept    = 5 * time.Second
-	stallRemembered = 10 * time.Second // leaderships do not come back sooner
+	stallRemembered = 10 * time.Second // leadership is not transferred back during this time
 )
 
-// DiskHealth is how the disk under a store does.
+// DiskHealth describes the state of a store's disk.
 type DiskHealth struct {
-	FreeBytes    int64 // -1: the file system does not say
-	ReserveBytes int64 // below it new work is refused; 0: never
-	UsedBytes    int64 // in the data directory; 0 without a budget
-	BudgetBytes  int64 // from seven eighths of it on new work is refused; 0: never
-	Low          bool  // it is being refused
-	Stalled      bool  // a log write takes too long, or did within the last ten seconds
+	FreeBytes    int64 // -1 if unknown
+	ReserveBytes int64 // new work is rejected below this much free space; 0 if disabled
+	UsedBytes    int64 // size of the data directory; 0 without a budget
+	BudgetBytes  int64 // new work is rejected above 7/8 of this; 0 if disabled
+	Low          bool  // new work is being rejected
+	Stalled      bool  // a log write is stalled, or was in the last ten seconds
 	Stalls       uint64
-	Pending      time.Duration // how long the log write that is waited for has been on its way
-	Refused      uint64        // proposals refused with ErrDiskFull
+	Pending      time.Duration // age of the current log write
+	Refused      uint64        // proposals rejected with ErrDiskFull
 }
 
-// diskWatch is what a store knows about its own disk and its peers'.
+// diskWatch tracks the health of the local disk and the peers' disks.
 type diskWatch struct {
 	free    atomic.Int64
 	used    atomic.Int64
@@ -42,13 +42,13 @@ type diskWatch struct {
 	stalled atomic.Bool
 	stalls  atomic.Uint64
 	refused atomic.Uint64
-	trouble atomic.Bool // somebody's disk is low: proposals are looked at one by one
+	trouble atomic.Bool // some node is low on space, so proposals must be checked individually
 	mu      struct {
 		sync.Mutex
 		peers     map[uint64]diskNote
 		lastStall time.Time
-		lastHand  time.Time // when leaderships were last offered to others
-		told      time.Time // when the peers were last told
+		lastHand  time.Time // last attempt to transfer leaderships
+		told      time.Time // last notification to peers
 		toldFlags byte
 	}
 }
@@ -58,7 +58,7 @@ type diskNote struct {
 	at    time.Time
 }
 
-// Flags of a disk note. Between peers it is a message that no raft message can be (see noteByte):
+// A disk status message is a control message (see noteByte) with these flags:
 //
 //	0 u8, kind u8 (2), flags u8
 const (
@@ -70,12 +70,12 @@ const (
 
 func decodeDiskNote(b []byte) (flags byte, err error) {
 	if len(b) != 3 || b[2]&^diskFlags != 0 {
-		return 0, fmt.Errorf("a disk note of %d bytes that is not known: %w", len(b), ErrMalformed)
+		return 0, fmt.Errorf("unrecognized disk status message of %d bytes: %w", len(b), ErrMalformed)
 	}
 	return b[2], nil
 }
 
-// DiskHealth says how the disk does.
+// DiskHealth returns the current state of the disk.
 func (s *Store) DiskHealth() DiskHealth {
 	w := &s.watch
 	h := DiskHealth{FreeBytes: w.free.Load(), ReserveBytes: max(s.cfg.DiskReserveBytes, 0),
@@ -87,7 +87,7 @@ func (s *Store) DiskHealth() DiskHealth {
 	return h
 }
 
-// pendingSync is how long the log write being waited for has been on its way. Any goroutine.
+// pendingSync returns the age of the current log write. It is safe for concurrent use.
 func (e *engine) pendingSync(now time.Time) time.Duration {
 	if since := e.waiting.Load(); since != nil {
 		return max(now.Sub(*since), 0)
@@ -95,7 +95,7 @@ func (e *engine) pendingSync(now time.Time) time.Duration {
 	return 0
 }
 
-// spaceLoop looks at the free space. It is a goroutine of its own because the file system may keep it waiting.
+// spaceLoop polls the free space. It has its own goroutine because the file system may block.
 func (s *Store) spaceLoop() {
 	t := s.ticker(spaceInterval)
 	defer t.Stop()
@@ -115,34 +115,34 @@ func (s *Store) lookAtSpace() {
 	if budget > 0 {
 		used := diskBytes(s.fs, s.cfg.Dir)
 		w.used.Store(used)
-		limit := budget - budget/8 // the rest is for what ends or removes work
+		limit := budget - budget/8 // the rest is reserved for finishing or deleting work
 		if w.low.Load() {
 			limit -= budget / 64
 		}
 		over = used > limit
 	}
-	free := int64(-1) // the file system does not say
+	free := int64(-1) // unknown
 	if usage, err := s.fs.GetDiskUsage(s.cfg.Dir); err == nil {
 		free = int64(min(usage.AvailBytes, 1<<62))
 	}
 	w.free.Store(free)
 	enough := reserve
 	if w.low.Load() {
-		enough += reserve / 8 // so that it does not come and go
+		enough += reserve / 8 // hysteresis
 	}
 	if low := over || reserve > 0 && free >= 0 && free < enough; low != w.low.Swap(low) {
 		if low {
-			s.cfg.Logger.Error("raftstore: the disk is almost full: new work is refused", "layer", "L5", "free_bytes", free, "reserve_bytes", reserve,
+			s.cfg.Logger.Error("raftstore: the disk is almost full; rejecting new work", "layer", "L5", "free_bytes", free, "reserve_bytes", reserve,
 				"used_bytes", w.used.Load(), "budget_bytes", budget)
 		} else {
-			s.cfg.Logger.Info("raftstore: the disk has room again", "layer", "L5", "free_bytes", free)
+			s.cfg.Logger.Info("raftstore: disk space recovered; accepting new work", "layer", "L5", "free_bytes", free)
 		}
 	}
 	s.updateTrouble(time.Now())
 }
 
-// diskBytes is what the files below dir hold. Files come and go meanwhile:
-// what can't be read counts nothing.
+// diskBytes returns the total size of the files under dir. It skips unreadable files, which may
+// have been deleted concurrently.
 func diskBytes(fs vfs.FS, dir string) (n int64) {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -161,7 +161,7 @@ func diskBytes(fs vfs.FS, dir string) (n int64) {
 	return n
 }
 
-// updateTrouble forgets old notes of peers.
+// updateTrouble expires old peer reports and recomputes the trouble flag.
 func (s *Store) updateTrouble(now time.Time) {
 	w := &s.watch
 	w.mu.Lock()
@@ -192,7 +192,7 @@ func (s *Store) heardDisk(from uint64, flags byte) {
 	s.updateTrouble(time.Now())
 }
 
-// said tells whether a peer lately said so of its disk.
+// said reports whether a peer recently reported flag for its disk.
 func (w *diskWatch) said(id uint64, flag byte) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -200,12 +200,12 @@ func (w *diskWatch) said(id uint64, flag byte) bool {
 	return ok && n.flags&flag != 0 && time.Since(n.at) <= diskNoteKept
 }
 
-// full: new work for this shard is refused, because this node leads it and its disk is low, or because so many of the
-// others' are that no majority has room.
+// full reports whether new work for a shard led by this node must be rejected. That is the case if
+// the local disk is low on space, or if no majority of the voters has enough space.
 func (s *Store) full(sh *shard) bool {
 	st := sh.status.Load()
 	if st.Leader != s.cfg.RaftID {
-		return false // it is refused as not the leader
+		return false // rejected later with NotLeaderError
 	}
 	if s.watch.low.Load() {
 		return true
@@ -219,7 +219,7 @@ func (s *Store) full(sh *shard) bool {
 	return room <= len(st.Voters)/2
 }
 
-// refuseNew answers the new work among proposals, and returns the rest.
+// refuseNew fails the New proposals if the shard is full, and returns the remaining ones.
 func (s *Store) refuseNew(sh *shard, ps []Proposal) []Proposal {
 	if !slices.ContainsFunc(ps, func(p Proposal) bool { return p.New }) || !s.full(sh) {
 		return ps
@@ -236,7 +236,7 @@ func (s *Store) refuseNew(sh *shard, ps []Proposal) []Proposal {
 	return keep
 }
 
-// watchSyncs looks, every tick, whether the log is stuck.
+// watchSyncs runs every tick and handles stalled log writes.
 func (s *Store) watchSyncs(now time.Time) {
 	w := &s.watch
 	stuck := false
@@ -259,7 +259,7 @@ func (s *Store) watchSyncs(now time.Time) {
 	w.mu.Unlock()
 	if began {
 		w.stalls.Add(1)
-		s.cfg.Logger.Error("raftstore: the disk is stuck in a log write: leaderships are transferred", "layer", "L5", "after", s.cfg.StallAfter)
+		s.cfg.Logger.Error("raftstore: log write stalled; transferring leaderships", "layer", "L5", "after", s.cfg.StallAfter)
 	}
 	s.tellPeers(now)
 	if !offer {
@@ -270,7 +270,8 @@ func (s *Store) watchSyncs(now time.Time) {
 	}
 }
 
-// tellPeers says how the disk does: at once when that changes, and every second while there is trouble.
+// tellPeers sends the disk status to peers when it changes, and every second while the disk is
+// unhealthy.
 func (s *Store) tellPeers(now time.Time) {
 	w := &s.watch
 	var flags byte
@@ -301,7 +302,8 @@ func (s *Store) tellPeers(now time.Time) {
 	}
 }
 
-// giveLead gives the leadership to the follower that has most, if one answers whose disk does not stand still too.
+// giveLead transfers leadership to the most up-to-date responsive follower whose disk is not
+// stalled.
 func (s *shard) giveLead() {
 	if s.replica.role != raft.StateLeader {
 		return
@@ -312,7 +314,7 @@ func (s *shard) giveLead() {
 	}
 	s.replica.TransferLeader(best.RaftID, func(err error) {
 		if err != nil {
-			s.env.log.Warn("raftstore: leadership not transferred", "layer", "L5", "shard", s.id, "peer", best.RaftID, "error", err)
+			s.env.log.Warn("raftstore: leadership transfer failed", "layer", "L5", "shard", s.id, "peer", best.RaftID, "error", err)
 		}
 	})
 }

@@ -1,80 +1,79 @@
-// Package raftstore replicates commands over etcd raft and applies them durably, shard by shard.
+// Package raftstore replicates commands with etcd raft and applies them durably, with one raft group per shard.
 //
 // # Types
 //
-// A Replica is one member of one raft group: synchronous, without goroutine or clock, its I/O behind Log and a few
-// functions. A Store drives one Replica per shard on a log, a Pebble database and flat journals; an engine, one goroutine,
-// drives several of them, so that one log write, one fsync and one frame to each peer carry what all of them have. The
-// caller brings a Machine per shard, which turns commands into state and outcomes, and a Transport.
+// A Replica is one member of a raft group. It is synchronous, has no goroutine or clock, and does I/O through Log and
+// callbacks. A Store runs one Replica per shard on top of a write-ahead log, a Pebble database and journal files. An engine is
+// a goroutine that drives several replicas, so that they share log writes, fsyncs and network writes. The caller provides a
+// Transport and, for each shard, a Machine that turns commands into state and outcomes.
 //
 // # Life of a command
 //
-// Store.Propose puts it in the shard's mailbox. Its engine packs what is there into one entry (two entries
-// go at once, further ones when full, at most MaxInflightEntries), hands it to raft, sends it to the followers, and
-// while its own fsync runs applies what was committed before. A quorum's fsyncs commit it; Machine.Apply changes
-// memory and appends to the Journal; Done gets the outcome. Every two seconds Machine.Freeze fixes what changed: a
-// writer takes it in parts, beside Apply, makes the journal durable, then ingests sorted tables with the changes and
-// the applied index; only then the log is truncated. After a crash the Machine is restored from there and the log is
-// applied again. Backup streams a shard's checkpoint; a Seed makes another cluster of such streams, or of a Survivor.
+// Store.Propose queues the command in the shard's mailbox. The engine batches queued commands into an entry, proposes it and
+// sends it to the followers. It applies earlier committed entries while the local fsync runs. Once a quorum has synced the
+// entry, Machine.Apply updates memory and appends to the Journal, and Done receives the outcome.
+//
+// Every two seconds, Machine.Freeze captures the changes. A background writer syncs the journal and ingests the changes and
+// the applied index into Pebble. Only then is the log truncated. After a crash, the Machine is restored from this checkpoint
+// and the log is replayed. Backup streams a checkpoint. A Seed creates a new cluster from backups or from a Survivor.
 //
 // # Directory
 //
-//	log/      raft entries and hard states of all shards (internal/wal), the only files fsynced per command
-//	state/    Pebble: state checkpoints, written by ingest only
-//	journal/  files of 64 MiB a shard; what counts begins and ends where the state checkpoint says, replay appends the rest
-//	marks     how far each log reached, outside the log
-//	staging/  unfinished tables and snapshots, emptied at open
-//	removed/  journals of replicas that were put away
+//	log/      raft entries and hard states of all shards (internal/wal); the only files synced per command
+//	state/    state checkpoints in Pebble, written only by ingestion
+//	journal/  64 MiB files per shard; the checkpoint defines the valid range, and replay appends the rest
+//	marks     high-water marks of the logs, stored outside the log
+//	staging/  unfinished tables and snapshots; emptied at open
+//	removed/  journals of dropped replicas
 //
-// # Invariants, and where they are kept (faults_test.go: the table of fault tests)
+// # Invariants
 //
-//	nothing is acknowledged before a quorum's fsync           Replica.handleReady: responses in Log.Sync's then
-//	nobody leads in a term that is not on its disk            Replica.handleReady: requests for votes after Log.Sync
-//	applied once, in order                                    Replica.apply; checkpoint key in the ingest (stateDB.write)
-//	applied index and state can't part                        one atomic Ingest per checkpoint
-//	journal durable before its log entries go                 stateWrite.prepare, stateGroup.next
-//	journal files go after a checkpoint that says so           Store.TrimJournal, journal.drop; streams pin them
-//	log truncated behind durable state only                   shard.checkpointWritten
-//	a command is lost only if another entry has its index     pendingBatches.take, Replica.failUnlogged; otherwise ErrUnknown
-//	Lead only after an entry of the own term was applied      Replica.apply
-//	no stale read, also with one voter                        Replica.startReads; a context per attempt
-//	who lost its log's end, or is an older copy, does not vote disk.salvage, by the marks; Replica.remind, by peers; doubt
-//	a flipped bit in a log is noticed                         wal.Open: chained checksums, how far it was durable or whole
-//	data of another raft ID is refused                        disk.identify, readMarks
-//	a snapshot counts whole or not at all                     readSnapshot; shard.install and shardLog.finishInstall
-//	raft hears how a snapshot ended; the log follows it       shard.startStream, shard.retained
-//	a seeded cluster knows no vote or epoch of the old one    Seed.writeLog: new IDs, termRaise, a first entry
-//	after a failed fsync nothing goes on, nor counts unwritten pebbleLogger.Fatalf, Store.fatal; wal.Log.secure
-//	replicas of one log are in one state                      digests, compared between peers; the minority stops
-//	what was committed here the leader has, or this one stops Replica.contradicted; lineage, before a snapshot is installed
-//	one membership change at a time, each by its own name      Replica.proposeChange, assignChange
-//	no change that can wedge the group                        Replica.changeFlaw
-//	what a put-away replica promised it still keeps           disk.putAway, disk.create, Replica.silent, .noteAppended
-//	every Done is called once                                 mailbox.close, Replica.Stop
+// The right column names the code that enforces each invariant. faults_test.go lists the fault tests.
+//
+//	no acknowledgement precedes a quorum's fsync             Replica.handleReady (responses follow Log.Sync)
+//	a leader's term is durable on its own disk               Replica.handleReady (vote requests follow Log.Sync)
+//	entries are applied once, in order                       Replica.apply, stateDB.write
+//	the applied index and the state are written atomically   stateDB.write (one Ingest per checkpoint)
+//	the journal is durable before its entries are truncated  stateWrite.prepare, stateGroup.next
+//	journal files are deleted only after a checkpoint        Store.TrimJournal, journal.drop, journal.pin
+//	the log is truncated only up to durable state            shard.checkpointWritten
+//	a command fails definitely only if it cannot commit      pendingBatches.take, Replica.failUnlogged
+//	Lead follows an applied entry of the leader's term       Replica.apply
+//	reads are never stale, even with one voter               Replica.startReads
+//	a replica with a damaged or stale log does not vote      disk.salvage, Replica.remind, doubt.go
+//	log corruption is detected                               wal.Open (chained checksums, durable positions)
+//	data of another raft ID is rejected                      disk.identify, readMarks
+//	snapshot installation is atomic                          readSnapshot, shard.install, shardLog.finishInstall
+//	raft learns each snapshot's result; later entries stay   shard.startStream, shard.retained
+//	a seeded cluster reuses no vote or epoch of its source   Seed.writeLog (new IDs, termRaise, a first entry)
+//	a failed fsync stops the store; reopening rewrites data  pebbleLogger.Fatalf, Store.fatal, wal.Log.secure
+//	a replica whose state differs from the majority stops    digest.go
+//	a replica stops if the leader lacks a committed entry    Replica.contradicted, lineage
+//	one tagged membership change runs at a time              Replica.proposeChange, Replica.assignChange
+//	no membership change may block the group                 Replica.changeFlaw
+//	a re-created replica honors its earlier votes and acks   disk.putAway, disk.create, Replica.silent
+//	every Done is called exactly once                        mailbox.close, Replica.Stop
 //
 // # Goroutines
 //
-//	name        owner   stops
-//	engine.run  Store   Close: after last checkpoints; a fatal error: at once
-//	sync waiter engine  with it
-//	installer   engine  when a snapshot is installed; the engine waits
-//	tick, marks, space  Store  Close
-//	checkpoint  shard   when written; Close waits
-//	sender      shard   when streamed, or when Close ends its context; Close waits
-//	guard       Store   with the call it serves (Open, Bootstrap, Close): Pebble's fatal errors may end it
+//	name                owner   exits
+//	engine.run          Store   on Close, after the final checkpoints; immediately on a fatal error
+//	sync waiter         engine  with the engine
+//	installer           engine  when the snapshot is installed; the engine waits for it
+//	tick, marks, space  Store   on Close
+//	checkpoint          shard   when the checkpoint is written; Close waits for it
+//	sender              shard   when the snapshot is sent or Close cancels it; Close waits for it
+//	guard               Store   with the guarded call (Open, Bootstrap, Close), or on a fatal Pebble error
 //
-// # What was measured
+// # Performance
 //
-// Three stores in one process on two cores, 128-byte commands, real disk (go test -bench .): about 0.5 M commands/s
-// with 8,192 in flight, 90,000/s with 64, one at a time p50 0.41 ms. Three processes, large
-// states, snapshots and the designs that lost: docs/benchmarks.md.
+// Three stores in one process, on two cores with a real disk, commit about 500,000 128-byte commands/s with 8,192 in flight
+// and 90,000/s with 64. A single command takes 0.41 ms at p50 (go test -bench .). See docs/benchmarks.md for more.
+// The leader sends entries before its own fsync completes, which saves a round trip. Compared with a goroutine per shard,
+// engines cut task completion latency from 12.6 to 8.0 ms at p50 and from 49 to 30 ms at p99 (three nodes, 2,000 tasks/s).
 //
-// Rejected: waiting for the own fsync before sending to the followers (a round trip more for a lone command); a
-// goroutine per shard that also waits for its fsync (three nodes at 2,000 lifecycles/s, completed p50 / p99: 12.6 / 49 ms
-// against 8.0 / 30 ms with engines); a Pebble snapshot for streams (an excise takes keys away under it).
+// # Limitations
 //
-// # What it does not do
-//
-// It routes nothing, knows no cluster beyond raft IDs, decides no membership (Change, Create, Drop: an administrator's).
-// Damage to a log's last record, within a second of a power loss, looks like a crash in mid-write.
+// The package does not route requests or decide membership. It knows peers only by raft ID, and the caller drives Change,
+// Create and Drop. Corruption of a log's last record within a second of a power loss is indistinguishable from a torn write.
 package raftstore

@@ -8,30 +8,34 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A replica is in doubt when its log lost its end, or is an older one than it was: it had acknowledged entries and given
-// votes that it knows nothing of. With its vote a candidate could win that lacks what was committed with its help, and a
-// leader that it had left could commit something else instead. So it goes to a term above any that it can have been in,
-// in which it never votes: no vote of before can be given twice, and no leader of before gets an answer any more. Then it
-// follows, acknowledges, and has no part in elections until one of two things happens:
+// A replica enters recovery mode (doubt in identifiers) when its log has lost its tail or is a
+// stale copy. It has then forgotten entries that it acknowledged and votes that it cast. Its vote
+// could elect a candidate that lacks committed entries, and its acknowledgements could let a
+// deposed leader commit conflicting ones.
 //
-//   - It applied an entry of a later term. Who leads there was elected without it, so by a majority that has everything
-//     committed with its help, and it has that now too.
-//   - The others told it, from that term or a later one, how far their logs go: all of them, or so many that are not in
-//     doubt that no majority with this replica was without one. They can't get entries of earlier terms any more. So a log
-//     that goes as far as the farthest has all there is, and its owner gets this replica's vote, or stands, if it is this
-//     one. Without this rule two that lost their ends at once would wait for ever.
+// The replica therefore jumps to a term above any it could have seen, and never votes in that term.
+// This prevents double votes and cuts off earlier leaders. It follows and acknowledges as usual,
+// but stays out of elections until one of these holds:
 //
-// What replicas say of their logs is in their requests for pre-votes, which one in doubt makes like any other, but for a
-// mark. It only does not count what it is granted.
+//   - It has applied an entry of a later term. That term's leader was elected without it, by a
+//     majority that holds every committed entry, so the replica now has them too.
+//   - It has learned the peers' last log positions in that term or later. It needs them from all
+//     peers, or from enough peers outside recovery mode to intersect every majority. Those peers
+//     can no longer accept entries of earlier terms, so a log at least as up to date as all of
+//     theirs is complete. The replica votes for such a log, or campaigns if its own qualifies.
+//     Without this rule, two replicas that lost their tails together would wait forever.
+//
+// Log positions are taken from pre-vote requests. A replica in recovery mode sends them as usual,
+// tagged with doubtMark, but ignores granted pre-votes until its log qualifies.
 
-// DoubtHint says what to do about a replica that is Doubtful.
-const DoubtHint = "start the other nodes: it catches up by itself, and has no vote until then. If one of them is lost for good: `quorate node remove` it, then `quorate node add` a new one; " +
-	"while there is no leader for that, create the file " + acceptFile + " in this node's data directory and start it again, to do without what nobody else has"
+// DoubtHint tells an operator how to handle a replica whose status is Doubtful.
+const DoubtHint = "start the other nodes; this node catches up automatically and does not vote until then. If a node is permanently lost, run `quorate node remove` for it, then `quorate node add` for a replacement. " +
+	"If no leader can be elected, create the file " + acceptFile + " in this node's data directory and restart it to accept the loss of entries that no other node has"
 
-// doubt is what a replica in doubt knows.
+// doubt is the state of a replica in recovery mode.
 type doubt struct {
-	term  uint64              // no entry of a later one was applied yet; 0: there is no doubt
-	heard map[uint64]heardEnd // from that term or a later one; by peer
+	term  uint64              // recovery ends when an entry of a later term is applied; 0 outside recovery mode
+	heard map[uint64]heardEnd // log positions reported in that term or later, by peer
 }
 
 type heardEnd struct {
@@ -39,10 +43,12 @@ type heardEnd struct {
 	doubtful bool
 }
 
-// doubtMark is the context of a request for a vote by a replica in doubt. Who does not know it takes no notice.
+// doubtMark is the context of vote requests from a replica in recovery mode. Older versions ignore
+// it.
 var doubtMark = []byte("in doubt")
 
-// logEnd is the last entry of a log. Of two the greater one has all that is committed in either.
+// logEnd identifies the last entry of a log. Of two logs, the one with the greater logEnd holds
+// every entry committed in either.
 type logEnd struct{ term, index uint64 }
 
 func (a logEnd) before(b logEnd) bool {
@@ -53,12 +59,12 @@ func (r *Replica) logEnd() logEnd {
 	last := r.lastIndex()
 	term, err := r.cfg.Log.Term(last)
 	if err != nil {
-		return logEnd{} // no log that can be asked for its last entry ends so
+		return logEnd{} // a valid log never has the zero position
 	}
 	return logEnd{term, last}
 }
 
-// reaches says whether a log has all there is; false while that is not known.
+// reaches reports whether a log that ends at end is known to hold all committed entries.
 func (r *Replica) reaches(end logEnd) bool {
 	voters := r.confState.GetVoters()
 	heard, sure := 0, 0
@@ -78,7 +84,7 @@ func (r *Replica) reaches(end logEnd) bool {
 	return heard >= len(voters)-1 || sure > len(voters)-majority
 }
 
-// takesPart says whether a message of an election is for this replica.
+// takesPart reports whether an election message should be passed to raft.
 func (r *Replica) takesPart(m *pb.Message) bool {
 	switch {
 	case r.silent():
@@ -104,7 +110,7 @@ func (r *Replica) takesPart(m *pb.Message) bool {
 	return r.reaches(end)
 }
 
-// startDoubt takes up the doubt of before, or one that the log brings.
+// startDoubt enters recovery mode at startup if the log lost data, or resumes an earlier recovery.
 func (r *Replica) startDoubt() error {
 	r.doubt.term = r.cfg.DoubtTerm
 	if r.cfg.Doubtful {
@@ -113,7 +119,7 @@ func (r *Replica) startDoubt() error {
 	return errors.Join(r.leaveTerm(r.doubt.term), r.settleDoubt())
 }
 
-// enterDoubt: the log does not have what this replica acknowledged, or voted for, in terms up to the one given.
+// enterDoubt enters recovery mode after the log lost entries or votes from terms up to term.
 func (r *Replica) enterDoubt(term uint64) error {
 	term = max(term, r.term) + termRaise
 	if err := r.cfg.Doubt(term); err != nil {
@@ -123,7 +129,7 @@ func (r *Replica) enterDoubt(term uint64) error {
 	return r.leaveTerm(term)
 }
 
-// leaveTerm goes to a later term, without having voted in it or knowing a leader.
+// leaveTerm advances to a later term with no vote and no known leader.
 func (r *Replica) leaveTerm(to uint64) error {
 	if to <= r.rn.BasicStatus().HardState.GetTerm() {
 		return nil
@@ -131,7 +137,7 @@ func (r *Replica) leaveTerm(to uint64) error {
 	return r.rn.Step(&pb.Message{Type: pb.MsgForgetLeader.Enum(), From: new(r.cfg.ID), Term: new(to)})
 }
 
-// settleDoubt ends it when an entry of a later term was applied.
+// settleDoubt leaves recovery mode once an entry of a later term has been applied.
 func (r *Replica) settleDoubt() error {
 	if r.doubt.term == 0 || r.appliedTerm <= r.doubt.term {
 		return nil

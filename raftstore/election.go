@@ -8,24 +8,24 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// A broken connection to the leader is a better sign of its death than silence, so followers look for a new leader
-// at once. Two of them doing that in the same moment would split the vote; they are ranked instead, and the rank
-// rotates with the shard so that the leaderships of a dead process do not all go to the same survivor. Pre-votes
-// change nothing when the leader is in fact alive.
+// A broken connection signals a leader's failure sooner than a timeout, so followers campaign as
+// soon as it breaks. To avoid split votes, they campaign in rank order. The rank rotates with the
+// shard number, which spreads a failed node's leaderships over the survivors. Pre-vote makes this
+// harmless if the leader is still alive.
 const (
-	campaignStaggerTicks = 3 // between one rank and the next
-	campaignRetryTicks   = 2 // others may learn of the broken connection a little later
+	campaignStaggerTicks = 3 // delay between consecutive ranks
+	campaignRetryTicks   = 2 // retry, because other voters may notice the failure later
 )
 
-// campaignPlan is a sequence of early campaigns; its zero value plans none.
+// campaignPlan schedules early campaigns. The zero value schedules none.
 type campaignPlan struct {
-	wait     int // ticks until the next one
-	attempts int // left
+	wait     int // ticks until the next campaign
+	attempts int // remaining campaigns
 }
 
-// PeerDown says that the connection to a peer broke.
+// PeerDown notifies the replica that the connection to a peer broke.
 func (r *Replica) PeerDown(id uint64) {
-	delete(r.acked, id) // what was on its way is lost
+	delete(r.acked, id) // in-flight acknowledgements are lost
 	if r.role == raft.StateLeader {
 		r.rn.ReportUnreachable(id)
 		delete(r.heard, id)
@@ -34,13 +34,13 @@ func (r *Replica) PeerDown(id uint64) {
 	if r.lead != id {
 		return
 	}
-	// It can only be refused in the lease-based read mode, which is not used.
+	// ForgetLeader fails only with lease-based reads, which are not used.
 	_ = r.rn.ForgetLeader()
 	r.planCampaign(id)
 }
 
-// SeekLeader plans early campaigns at start, ranked as after PeerDown, so that fresh groups need not sit out an
-// election timeout and their leaders are spread.
+// SeekLeader schedules early campaigns at startup, ranked as in PeerDown. New groups then elect a
+// leader without waiting for an election timeout, and leaders are spread across nodes.
 func (r *Replica) SeekLeader() { r.planCampaign(0) }
 
 func (r *Replica) planCampaign(without uint64) {
@@ -71,13 +71,13 @@ func (r *Replica) tryCampaign() {
 	r.campaign.attempts--
 	r.campaign.wait = campaignRetryTicks
 	st := r.rn.BasicStatus()
-	// A real candidacy is not restarted: that would raise the term once more.
+	// Do not restart a real candidacy, which would raise the term again.
 	if st.Lead == 0 && (st.RaftState == raft.StateFollower || st.RaftState == raft.StatePreCandidate) {
-		_ = r.rn.Campaign() // refused while configuration changes wait to be applied; the next attempt may do
+		_ = r.rn.Campaign() // fails while configuration changes are unapplied; the next attempt retries
 	}
 }
 
-// followers lists what a leader knows about the others, by ID.
+// followers returns the leader's view of the other replicas, sorted by ID.
 func (r *Replica) followers() []FollowerStatus {
 	var fs []FollowerStatus
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
@@ -99,7 +99,8 @@ func (r *Replica) followers() []FollowerStatus {
 	return fs
 }
 
-// slowestActive is the lowest index on the disk of a peer that answers, or MaxUint64 without one. Only a leader knows.
+// slowestActive returns the lowest match index among responsive followers at or above tooFarBehind.
+// It returns MaxUint64 if there is none or this replica is not the leader.
 func (r *Replica) slowestActive(tooFarBehind uint64) uint64 {
 	slowest := uint64(math.MaxUint64)
 	if r.role != raft.StateLeader {

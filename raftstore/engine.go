@@ -9,39 +9,39 @@ import (
 	"time"
 )
 
-// maxSyncs bounds the log writes of an engine that are on their way to the disk; with more the engine waits. One fsync
-// covers all that were written when it began, so two or three are usual.
+// maxSyncs limits an engine's in-flight log writes. The engine blocks at the limit. One fsync
+// covers all earlier writes, so two or three in flight is typical.
 const maxSyncs = 64
 
-// crowdedSyncs is from how many on leaders propose nothing more. The rest is left to what an engine has to go on with
-// while the disk stands still: it gives leaderships away, and answers what it was asked.
+// crowdedSyncs is the number of in-flight writes at which leaders stop proposing. The remaining
+// capacity lets the engine transfer leaderships and serve requests while the disk is stalled.
 const crowdedSyncs = maxSyncs / 2
 
-// engine drives several shards in one goroutine. What they append in one pass goes to the log as one write, and its
-// fsync overlaps with whatever comes next: a second goroutine waits for it. Few, large steps are what a busy machine
-// needs: a goroutine a shard cost two more wake-ups, a log write and a peer frame each for the same command.
+// engine drives several shards on one goroutine. Their appends in one pass form a single log write.
+// A second goroutine waits for the fsync, so that it overlaps with the next pass. A goroutine per
+// shard would cost two more wake-ups, a log write and a peer frame for each shard.
 type engine struct {
 	env     *shardEnv
 	shards  []*shard
 	sink    logSink
-	wake    chan struct{} // capacity 1: mail, or something below
+	wake    chan struct{} // capacity 1: a mailbox or a field of mu has changed
 	syncs   chan logWrite
-	waiting atomic.Pointer[time.Time] // since when the log write being waited for has been on its way; nil: none
+	waiting atomic.Pointer[time.Time] // start time of the current log write; nil if none
 	mu      struct {
 		sync.Mutex
-		synced []logWrite // durable now, oldest first
+		synced []logWrite // completed writes, oldest first
 		spare  []logWrite
 		calls  []func() // run on the engine's goroutine
-		stop   bool     // end when every shard has
-		abort  bool     // end at once
+		stop   bool     // exit after all shards have stopped
+		abort  bool     // exit immediately
 	}
-	done    chan struct{} // closed at the end
-	batcher Batcher       // the transport, if it is one
-	current *shard        // being worked on, for the message of a panic
-	froze   bool          // a checkpoint began in this turn
+	done    chan struct{} // closed when run returns
+	batcher Batcher       // the transport, if it implements Batcher
+	current *shard        // shard being processed, for error messages
+	froze   bool          // a checkpoint started in this turn
 
 	announcer  *time.Timer // posts announce
-	announcing bool        // it was started
+	announcing bool        // announcer is running
 }
 
 func newEngine(env *shardEnv) *engine {
@@ -52,7 +52,7 @@ func newEngine(env *shardEnv) *engine {
 	return e
 }
 
-// crowded says that the disk is far behind. Call it on the engine's goroutine.
+// crowded reports whether too many log writes are in flight. Call it on the engine's goroutine.
 func (e *engine) crowded() bool { return len(e.syncs) >= crowdedSyncs }
 
 func (e *engine) signal() {
@@ -62,7 +62,7 @@ func (e *engine) signal() {
 	}
 }
 
-// post runs fn on the engine's goroutine, if that still runs.
+// post queues fn to run on the engine's goroutine. It is dropped if the engine has exited.
 func (e *engine) post(fn func()) {
 	e.mu.Lock()
 	e.mu.calls = append(e.mu.calls, fn)
@@ -70,7 +70,7 @@ func (e *engine) post(fn func()) {
 	e.signal()
 }
 
-// finish ends the engine once its shards have ended, or at once.
+// finish stops the engine after its shards have stopped, or immediately if abort is set.
 func (e *engine) finish(abort bool) {
 	e.mu.Lock()
 	e.mu.stop, e.mu.abort = true, e.mu.abort || abort
@@ -78,7 +78,7 @@ func (e *engine) finish(abort bool) {
 	e.signal()
 }
 
-// run is the engine's goroutine.
+// run is the engine's main loop.
 func (e *engine) run() {
 	waiter := make(chan struct{})
 	go func() { // joined below
@@ -124,7 +124,7 @@ func (e *engine) run() {
 	}
 }
 
-// waitForSyncs passes log writes on when they are durable.
+// waitForSyncs hands log writes back to the engine once they are durable.
 func (e *engine) waitForSyncs() {
 	for w := range e.syncs {
 		began := time.Now()
@@ -133,7 +133,7 @@ func (e *engine) waitForSyncs() {
 		e.waiting.Store(nil)
 		if err != nil {
 			e.env.fatal(fmt.Errorf("log sync: %w", err))
-			for range e.syncs { // nobody may be left waiting for room
+			for range e.syncs { // drain so that senders do not block
 			}
 			return
 		}
@@ -144,7 +144,7 @@ func (e *engine) waitForSyncs() {
 	}
 }
 
-// awaitDetached gets back the shards that install a snapshot.
+// awaitDetached waits for shards that are installing a snapshot.
 func (e *engine) awaitDetached() {
 	for {
 		detached := false
@@ -169,7 +169,7 @@ func (e *engine) runCalls() {
 	}
 }
 
-// intake takes what arrived. ended: every shard has stopped.
+// intake processes completed writes, calls and mailboxes. ended is true if the engine should exit.
 func (e *engine) intake() (ended bool, err error) {
 	e.mu.Lock()
 	synced := e.mu.synced
@@ -211,7 +211,7 @@ func (e *engine) intake() (ended bool, err error) {
 	return ended, nil
 }
 
-// letGo ends the shards that leave this process and have nothing under way any more.
+// letGo releases the shards being dropped once they have no work in flight.
 func (e *engine) letGo() {
 	e.shards = slices.DeleteFunc(e.shards, func(s *shard) bool {
 		if !s.leaving || !s.ended || s.detached || len(s.log.unsynced) > 0 {
@@ -224,8 +224,8 @@ func (e *engine) letGo() {
 	})
 }
 
-// turn does everything there is to do. First all shards write, then the messages and the log write leave, then all
-// apply what was committed, while the disk works.
+// turn processes all pending work. Each pass collects output from every shard, submits the log
+// write and messages, and then applies committed entries while the disk syncs.
 func (e *engine) turn() error {
 	for more := true; more; {
 		more = false
@@ -274,8 +274,8 @@ func (e *engine) turn() error {
 	return nil
 }
 
-// detach lets a shard with a snapshot to install do that in a goroutine of its own: it takes long, and the other
-// shards' heartbeats must not wait for it.
+// detach installs a shard's pending snapshot in a separate goroutine, so that the slow installation
+// does not delay other shards' heartbeats.
 func (e *engine) detach(s *shard) {
 	if s.arrived == nil || s.stopping || s.frozen.index != 0 || len(s.log.unsynced) > 0 {
 		return

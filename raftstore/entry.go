@@ -6,16 +6,16 @@ import (
 	"slices"
 )
 
-// The payload of a normal log entry:
+// The payload of a normal log entry is exactly:
 //
-//	version  u8      entryVersion
-//	time     u64 LE  milliseconds since the Unix epoch, the proposer's clock (two's complement)
-//	proposer u64 LE  raft ID
-//	seq      u64 LE  counts the proposer's entries since it started; for people reading logs
-//	n        uvarint number of commands, 1..maxCommandsPerEntry
+//	version   u8       entryVersion
+//	time      u64 LE   proposer's clock in milliseconds since the Unix epoch (two's complement)
+//	proposer  u64 LE   raft ID
+//	seq       u64 LE   sequence number of the entry since the proposer started
+//	n         uvarint  number of commands, 1..maxCommandsPerEntry
 //	n × { length uvarint, bytes }
 //
-// and nothing after it. An empty payload is raft's own entry, appended by a new leader.
+// An empty payload is the no-op entry that raft appends for a new leader.
 const (
 	entryVersion        = 1
 	entryHeaderBytes    = 1 + 8 + 8 + 8
@@ -28,7 +28,7 @@ type entryHeader struct {
 	proposer, seq uint64
 }
 
-// packEntry copies every command once, into b if there is room.
+// packEntry encodes an entry, reusing b if it is large enough. Each command is copied once.
 func packEntry(b []byte, h entryHeader, proposals []Proposal) []byte {
 	size := entryHeaderBytes + uvarintLen(uint64(len(proposals)))
 	for i := range proposals {

@@ -7,31 +7,33 @@ import (
 	"github.com/quorate/quorate/raftstore/internal/wal"
 )
 
-// The refusals of Propose and ReadIndex. All but ErrUnknown mean: certainly not done.
+// Errors returned by the store. For a proposal or read, every error except ErrUnknown means that it
+// had no effect.
 var (
-	// ErrUnknown: the command may or may not take effect, now or later.
+	// ErrUnknown means that the command may or may not take effect, now or later.
 	ErrUnknown = errors.New("outcome unknown")
-	// ErrOverloaded: the shard's mailbox is full.
+	// ErrOverloaded means that the shard's mailbox is full.
 	ErrOverloaded = errors.New("overloaded")
-	// ErrDiskFull: new work while too little space is free. Later.
+	// ErrDiskFull means that new work was rejected for lack of disk space. Retry later.
 	ErrDiskFull = errors.New("disk almost full")
-	// ErrTooLarge: the command is over Config.MaxCommandBytes.
+	// ErrTooLarge means that the command exceeds Config.MaxCommandBytes.
 	ErrTooLarge = errors.New("command too large")
-	// ErrStopped: the store is closed, not started yet, or has failed.
+	// ErrStopped means that the store is closed, has not started or has failed.
 	ErrStopped = errors.New("store stopped")
-	// ErrNoShard: this process has no replica of the shard.
-	ErrNoShard = errors.New("no such shard here")
-	// ErrCorrupt: bytes on disk or on the wire are not what was written.
+	// ErrNoShard means that this process has no replica of the shard.
+	ErrNoShard = errors.New("no local replica of the shard")
+	// ErrCorrupt means that data on disk or on the wire is damaged.
 	ErrCorrupt = wal.ErrCorrupt
-	// ErrChangePending: another change of the shard's replicas is under way, or may be.
-	ErrChangePending = errors.New("another membership change is under way")
-	// ErrTrimmed: that part of the journal was given up (Store.TrimJournal).
-	ErrTrimmed = errors.New("the journal begins later")
-	// ErrMalformed: a message or stream that no correct peer sends.
+	// ErrChangePending means that another membership change may be in progress.
+	ErrChangePending = errors.New("another membership change is in progress")
+	// ErrTrimmed means that the requested part of the journal was deleted by Store.TrimJournal.
+	ErrTrimmed = errors.New("this part of the journal was trimmed")
+	// ErrMalformed means that a message or stream violates the protocol.
 	ErrMalformed = errors.New("malformed")
 )
 
-// NotLeaderError: the command was certainly not done here; Leader, unless 0, is who to ask.
+// NotLeaderError means that this replica is not the leader and the command was not applied. Leader
+// is the current leader, or 0 if unknown.
 type NotLeaderError struct {
 	Shard  uint32
 	Leader uint64

@@ -9,15 +9,15 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A leader has everything that was ever committed. One that has not was elected by replicas that had lost it: an older
-// copy of a data directory was put back, or a disk did not keep what it had promised. Raft does not notice: to every
-// append the replica that still has the entries answers how much it has, and the leader takes that for somebody else's
-// mistake. What was acknowledged may be nowhere else by then, so that replica stops, for good, and keeps its data.
+// Raft assumes that a leader has every committed entry. That fails if the leader was elected by
+// replicas that lost entries, because a stale data directory was restored or a disk lost synced
+// writes. Raft does not detect such a fork. A replica that still has the entries may hold the only
+// copy of acknowledged data, so it stops permanently and preserves its directory.
 
-// contradicted is the index of the first committed entry that an append contradicts; 0 for none.
+// contradicted returns the index of the first committed entry that conflicts with an append, or 0.
 func (r *Replica) contradicted(m *pb.Message) uint64 {
 	if m.GetIndex() >= r.commit || m.GetTerm() < r.term {
-		return 0 // nearly always
+		return 0 // common case
 	}
 	newest, err := r.cfg.Log.Term(r.commit)
 	if err != nil {
@@ -25,7 +25,7 @@ func (r *Replica) contradicted(m *pb.Message) uint64 {
 	}
 	differs := func(index, term uint64) bool {
 		own, err := r.cfg.Log.Term(index)
-		if err != nil { // it is truncated; terms do not fall
+		if err != nil { // truncated; terms never decrease
 			return term > newest
 		}
 		return term != own
@@ -44,8 +44,9 @@ func (r *Replica) contradicted(m *pb.Message) uint64 {
 	return 0
 }
 
-// aheadError: a follower acknowledges entries of this leader's term that it never made. The leader has no use for the
-// message, but tells the follower: that one has another history of the same term.
+// aheadError means that a follower acknowledged entries of this leader's term that the leader never
+// wrote. The follower has a different history of the same term, so the leader drops the message and
+// notifies the follower.
 type aheadError struct{ index, last uint64 }
 
 func (e *aheadError) Error() string {
@@ -54,45 +55,47 @@ func (e *aheadError) Error() string {
 
 func (e *aheadError) Unwrap() error { return ErrMalformed }
 
-// noteAhead: 0 u8, kind u8, term u64 that the sender leads in, last index u64 of its log; little-endian.
+// A noteAhead message is 0 u8, kind u8, the leader's term u64 and its last index u64,
+// little-endian.
 const (
 	noteAhead   = 4
 	aheadLength = 2 + 8 + 8
 )
 
-// ahead comes from a leader to whom this replica acknowledged more than there is.
+// ahead handles a leader's report that this replica acknowledged entries beyond the leader's log.
 func (s *shard) ahead(from uint64, msg []byte) error {
 	if len(msg) != aheadLength {
-		return fmt.Errorf("a note of %d bytes that is not known: %w", len(msg), ErrMalformed)
+		return fmt.Errorf("unrecognized control message of %d bytes: %w", len(msg), ErrMalformed)
 	}
 	term, last := binary.LittleEndian.Uint64(msg[2:]), binary.LittleEndian.Uint64(msg[10:])
 	s.mail.call(func() {
 		if r := s.replica; r.term == term && r.lead == from && r.commit > last {
-			err := s.keep(&forkError{from, last + 1, fmt.Sprintf("the log was committed here up to %d", r.commit)})
+			err := s.keep(&forkError{from, last + 1, fmt.Sprintf("this replica committed the log up to index %d", r.commit)})
 			s.env.fatal(fmt.Errorf("shard %d: %w", s.id, err))
 		}
 	})
 	return nil
 }
 
-// forkError: others lost what was committed here.
+// forkError means that other replicas lost entries that this replica committed.
 type forkError struct {
-	leader, index uint64 // index: from where on it has none of it, as far as that is known
+	leader, index uint64 // index is the first entry known to be missing on the leader
 	what          string
 }
 
 func (e *forkError) Error() string {
-	return fmt.Sprintf("%s, and leader %x does not have it: others lost what had been acknowledged", e.what, e.leader)
+	return fmt.Sprintf("%s, but leader %x lacks that data: other replicas lost acknowledged entries", e.what, e.leader)
 }
 
 func (e *forkError) Unwrap() error { return ErrDiverged }
 
-const keepHint = "keep this directory, it may be the only one that has what others lost: `quorate restore --from-survivor` makes a cluster of it. " +
-	"To do without, `quorate node remove` this node, then `quorate node add` one with a new ID and an empty directory"
+const keepHint = "keep this directory, which may hold the only copy of the lost data; `quorate restore --from-survivor` creates a cluster from it. " +
+	"To discard the data instead, run `quorate node remove` for this node, then `quorate node add` with a new ID and an empty directory"
 
-// keep leaves evidence of a fork in the directory, so that it stays as it is.
+// keep writes a divergence report if err is a forkError, which prevents further changes to the
+// directory.
 func (s *shard) keep(err error) error {
-	if err == nil { // with every message: what follows allocates
+	if err == nil { // hot path; the code below allocates
 		return nil
 	}
 	var fork *forkError
@@ -104,17 +107,18 @@ func (s *shard) keep(err error) error {
 	return errors.Join(fmt.Errorf("%w; %s", err, e.Hint), writeEvidence(s.env.fs, s.env.cfg, e))
 }
 
-// forked ends the process that a snapshot would have robbed of what only it has.
+// forked stops the store because a snapshot would overwrite data that only this replica has.
 func (s *shard) forked(err error) {
 	s.mail.call(func() { s.env.fatal(fmt.Errorf("shard %d: %w", s.id, s.keep(err))) })
 }
 
-// lineage checks that a journal goes on from the one that is here, which a snapshot is about to replace.
+// lineage verifies that a snapshot's journal extends the local journal that it will replace.
 type lineage struct {
 	mine, seen journalBase
 }
 
-// lineage is what a journal from a place on must agree with. Everything in the one that is here was committed.
+// lineage returns a verifier for a journal stream that starts at from. The local journal holds only
+// committed records.
 func (s *shard) lineage(from journalBase) lineage {
 	size, sum := s.journal.end()
 	if size <= from.bytes {
@@ -123,7 +127,7 @@ func (s *shard) lineage(from journalBase) lineage {
 	return lineage{journalBase{size, sum}, from}
 }
 
-// follow takes in the next bytes of the journal.
+// follow consumes the next bytes of the stream. It returns false if the journals differ.
 func (l *lineage) follow(p []byte) (same bool) {
 	if rest := l.mine.bytes - l.seen.bytes; rest > 0 {
 		p = p[:min(rest, int64(len(p)))]

@@ -13,42 +13,45 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// A journal is a flat sequence of frames: length u32, CRC32C of the record u32, record; little-endian. What counts of
-// it is the size in the state checkpoint plus what was appended since: bytes beyond are from entries that replay appends
-// again, to the same place and with the same content, so that nothing needs to be cut off. It stands in segments, files
-// of about JournalSegmentBytes that begin with a frame; offsets count from the first byte that ever was. The state
-// checkpoint also says where it begins by now (floor).
+// A journal is a sequence of frames: length u32, CRC32C of the record u32, record; little-endian.
+// Its valid size is the size in the state checkpoint plus later appends. Bytes beyond that need no
+// truncation, because log replay rewrites them identically.
+//
+// The journal is stored in segment files of about JournalSegmentBytes, each starting at a frame
+// boundary. Offsets count from the first byte ever written. The state checkpoint also records the
+// first retained offset, called the floor.
 const (
 	journalFrameBytes  = 8
 	maxJournalRecord   = 16 << 20
-	journalBufferBytes = 256 << 10 // appended to the file at once
+	journalBufferBytes = 256 << 10 // write buffer size
 	journalReadBytes   = 128 << 10
 )
 
-// journal implements Journal. Append and reset are the shard goroutine's; everybody may read.
+// journal implements Journal. Only the shard's goroutine may call Append and reset. Reads are safe
+// for concurrent use.
 type journal struct {
 	fs           vfs.FS
 	dir, name    string
 	shard        uint32
 	segmentBytes int64
 	fatal        func(error)
-	patched      bool // there are holes in it since it was opened
+	patched      bool // missing data was zero-filled at open
 	mu           struct {
 		sync.Mutex
-		segs    []*segment // in order, at least one; replaced, never changed
+		segs    []*segment // ordered and non-empty; copy-on-write
 		size    int64      // including buf
 		rollAt  int64      // size at which the next segment begins
-		durable int64      // up to here, since reset; -1: nothing is known
-		newFile bool       // its directory entry may not be durable
+		durable int64      // size at the last sync; -1 if there was none since reset
+		newFile bool       // the newest file's directory entry may not be durable
 		resets  int
-		buf     []byte // not written yet: the last len(buf) bytes
-		sum     uint32 // CRC32C of everything that was ever appended but what follows buf[summed]; in large pieces it costs a third
+		buf     []byte // unwritten tail of the journal
+		sum     uint32 // CRC32C of the journal up to buf[summed]; updated in large pieces, which is 3x cheaper
 		summed  int
 		closed  bool
-		err     error // the first failed write: there is a hole since, so nothing may become durable
+		err     error // first write error; it leaves a gap, so all later syncs fail
 
-		floor journalFloor // what the next state checkpoint says
-		kept  journalFloor // what the last one said
+		floor journalFloor // floor for the next state checkpoint
+		kept  journalFloor // floor in the last state checkpoint
 		pins  int
 	}
 }
@@ -64,14 +67,14 @@ func openJournal(fs vfs.FS, dir string, shard uint32, c checkpoint, segmentBytes
 	return j, err
 }
 
-// nextFrame takes the first record off b; n is 0 when b ends before it does.
+// nextFrame decodes the first record in b. n is 0 if the record is incomplete.
 func nextFrame(b []byte) (record []byte, n int, err error) {
 	if len(b) < journalFrameBytes {
 		return nil, 0, nil
 	}
 	length, sum := int(binary.LittleEndian.Uint32(b)), binary.LittleEndian.Uint32(b[4:])
 	if length == 0 || length > maxJournalRecord {
-		return nil, 0, fmt.Errorf("a record of %d bytes: %w", length, ErrCorrupt)
+		return nil, 0, fmt.Errorf("invalid record length %d: %w", length, ErrCorrupt)
 	}
 	if n = journalFrameBytes + length; len(b) < n {
 		return nil, 0, nil
@@ -82,8 +85,7 @@ func nextFrame(b []byte) (record []byte, n int, err error) {
 	return record, n, nil
 }
 
-// reset opens the files anew and takes beginning and end from a state checkpoint. Files that do not belong to it are
-// deleted.
+// reset reopens the files with the bounds in a state checkpoint and deletes files outside them.
 func (j *journal) reset(c checkpoint) error {
 	used, left, err := openSegments(j.fs, j.dir, j.shard, c.extent())
 	if err != nil {
@@ -99,7 +101,7 @@ func (j *journal) reset(c checkpoint) error {
 		errs = append(errs, j.letGoLocked(s))
 	}
 	for _, s := range used[:len(used)-1] {
-		s.durable = true // or the state checkpoint would not be there
+		s.durable = true // synced before the checkpoint was written
 	}
 	j.mu.segs, j.mu.size, j.mu.buf, j.mu.durable, j.mu.newFile = used, c.journalBytes, nil, -1, false
 	j.mu.floor, j.mu.kept, j.mu.rollAt = c.floor, c.floor, used[len(used)-1].start+j.segmentBytes
@@ -123,7 +125,7 @@ func (j *journal) Append(record []byte) {
 		if err := j.flushLocked(); err != nil {
 			j.fatal(fmt.Errorf("journal %s: %w", j.name, err))
 		} else if full {
-			_ = j.rollLocked() // tried again
+			_ = j.rollLocked() // retried later
 		}
 	}
 }
@@ -150,7 +152,7 @@ func (j *journal) Size() int64 {
 	return j.mu.size
 }
 
-// end is the size, and the CRC32C of everything up to there.
+// end returns the journal's size and CRC32C.
 func (j *journal) end() (size int64, sum uint32) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -163,7 +165,7 @@ func (j *journal) sumLocked() uint32 {
 	return j.mu.sum
 }
 
-// sync makes everything appended so far durable. Any goroutine.
+// sync makes all appended records durable. It is safe for concurrent use.
 func (j *journal) sync() error {
 	segs, size, err := j.acquire()
 	if err != nil {
@@ -221,7 +223,7 @@ func (j *journal) readableLocked() error {
 	return errors.Join(j.mu.err, j.flushLocked())
 }
 
-// acquireAt is acquire for the file that offset is in, with where it ends.
+// acquireAt is like acquire, but returns only the file that contains offset, and its end offset.
 func (j *journal) acquireAt(offset int64) (s *segment, end int64, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -231,9 +233,9 @@ func (j *journal) acquireAt(offset int64) (s *segment, end int64, err error) {
 	segs := j.mu.segs
 	switch {
 	case offset < 0 || offset > j.mu.size:
-		return nil, 0, fmt.Errorf("offset %d is not within its %d bytes", offset, j.mu.size)
+		return nil, 0, fmt.Errorf("offset %d is outside the journal of %d bytes", offset, j.mu.size)
 	case offset < segs[0].start:
-		return nil, 0, fmt.Errorf("offset %d: it begins at %d: %w", offset, segs[0].start, ErrTrimmed)
+		return nil, 0, fmt.Errorf("offset %d is before the first retained offset %d: %w", offset, segs[0].start, ErrTrimmed)
 	}
 	i, found := slices.BinarySearchFunc(segs, offset, func(s *segment, at int64) int { return cmp.Compare(s.start, at) })
 	if !found {
@@ -282,7 +284,7 @@ func (j *journal) Read(offset int64, fn func(offset, next int64, record []byte) 
 		if err != nil {
 			return fmt.Errorf("raftstore: journal %s: %w", j.name, err)
 		}
-		end = min(end, max(limit, offset)) // what comes meanwhile is for another call
+		end = min(end, max(limit, offset)) // ignore records appended during this call
 		if offset == end {
 			return j.release([]*segment{s})
 		}
@@ -294,7 +296,8 @@ func (j *journal) Read(offset int64, fn func(offset, next int64, record []byte) 
 	return nil
 }
 
-// readSegment reads the records of one file up to end, and says where and whether to go on.
+// readSegment reads one file's records up to end. It returns the next offset and whether to
+// continue.
 func (j *journal) readSegment(s *segment, offset, end int64, fn func(offset, next int64, record []byte) bool) (int64, bool, error) {
 	corrupt := func(what string) (int64, bool, error) {
 		return offset, false, fmt.Errorf("raftstore: journal %s: offset %d: %s: %w", j.name, offset, what, ErrCorrupt)
@@ -309,7 +312,7 @@ func (j *journal) readSegment(s *segment, offset, end int64, fn func(offset, nex
 		}
 		length, sum := int64(binary.LittleEndian.Uint32(head)), binary.LittleEndian.Uint32(head[4:])
 		if length == 0 || length > maxJournalRecord || offset+journalFrameBytes+length > end {
-			return corrupt(fmt.Sprintf("a record of %d bytes", length))
+			return corrupt(fmt.Sprintf("invalid record length %d", length))
 		}
 		record, err := r.next(int(length))
 		if err != nil {
@@ -327,16 +330,16 @@ func (j *journal) readSegment(s *segment, offset, end int64, fn func(offset, nex
 	return offset, true, nil
 }
 
-// journalReader reads ahead, in larger pieces the longer it goes on: who looks one record up reads 4 KiB.
+// journalReader reads with growing read-ahead. A single-record lookup reads only 4 KiB.
 type journalReader struct {
 	f       vfs.File
-	at, end int64 // of the file: what comes after buf
+	at, end int64 // file range not yet read into buf
 	buf     []byte
 	start   int
 	ahead   int
 }
 
-// journalBuffers are those of readers, *[]byte of at least journalReadBytes.
+// journalBuffers is a pool of *[]byte read buffers of at least journalReadBytes.
 var journalBuffers = sync.Pool{New: func() any {
 	b := make([]byte, 0, journalReadBytes)
 	return &b

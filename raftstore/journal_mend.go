@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// patchSegments fills what is missing of a journal's files with zeros, which no record is: a replica that is not alone
-// gets them from another ([Store.MendJournal]), and needs them for nothing else.
+// patchSegments fills missing journal data with zeros, which never form a valid record. The replica
+// can run without these records and repair them from a peer with [Store.MendJournal].
 func patchSegments(fs vfs.FS, dir string, shard uint32, e extent) error {
 	all, err := listSegments(fs, dir, shard)
 	if err != nil {
@@ -29,7 +29,7 @@ func patchSegments(fs vfs.FS, dir string, shard uint32, e extent) error {
 	return errors.Join(err, last.fill(fs, e.size), syncDir(fs, dir))
 }
 
-// fill makes a file reach up to an offset of its journal.
+// fill extends the file with zeros up to the journal offset end.
 func (s *segment) fill(fs vfs.FS, end int64) error {
 	if s.bytes >= end-s.start && s.bytes > 0 {
 		return nil
@@ -45,15 +45,16 @@ func (s *segment) fill(fs vfs.FS, end int64) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// JournalPatched says that files of a shard's journal were missing, or cut, when the store was opened.
+// JournalPatched reports whether a shard's journal files were missing or truncated when the store
+// was opened.
 func (s *Store) JournalPatched(shard uint32) bool {
 	sh := s.shard(shard)
 	return sh != nil && sh.journal.patched
 }
 
-// MendJournal writes a record again where a shard's journal had it, durably, and returns the bytes that stood there.
-// Journals are equal byte for byte on all replicas, so what damage took from one is had from another: the caller says
-// where it begins and answers for the record. Nothing behind the journal's end is written.
+// MendJournal durably overwrites the record at offset and returns the previous bytes. Journals are
+// byte-identical across replicas, so a damaged record can be repaired from a peer. The caller is
+// responsible for the offset and content. MendJournal never extends the journal.
 func (s *Store) MendJournal(shard uint32, offset int64, record []byte) (was []byte, err error) {
 	sh := s.shard(shard)
 	if sh == nil {
@@ -67,7 +68,7 @@ func (s *Store) MendJournal(shard uint32, offset int64, record []byte) (was []by
 
 func (j *journal) mend(offset int64, record []byte) (was []byte, err error) {
 	if len(record) == 0 || len(record) > maxJournalRecord {
-		return nil, fmt.Errorf("a record of %d bytes", len(record))
+		return nil, fmt.Errorf("invalid record length %d", len(record))
 	}
 	s, end, err := j.acquireAt(offset)
 	if err != nil {
@@ -83,11 +84,11 @@ func (j *journal) mend(offset int64, record []byte) (was []byte, err error) {
 	binary.LittleEndian.PutUint32(frame[4:], crcOf(record))
 	frame = append(frame, record...)
 	if offset+int64(len(frame)) > end {
-		return nil, fmt.Errorf("%d bytes at %d: that file ends at %d", len(frame), offset, end)
+		return nil, fmt.Errorf("%d bytes at offset %d extend past the file's end at %d", len(frame), offset, end)
 	}
 	was = make([]byte, len(frame))
 	if n, err := s.file.ReadAt(was, offset-s.start); err != nil && err != io.EOF {
-		was = was[:n] // the disk can't read it: it may still take what is written
+		was = was[:n] // unreadable, but the write may still succeed
 	}
 	if _, err = s.file.WriteAt(frame, offset-s.start); err == nil {
 		err = s.file.SyncData()
@@ -95,5 +96,5 @@ func (j *journal) mend(offset int64, record []byte) (was []byte, err error) {
 	return was, err
 }
 
-// JournalFrame is how many bytes a record takes in a journal.
+// JournalFrame returns the size of a record in the journal, including its header.
 func JournalFrame(record []byte) int64 { return int64(journalFrameBytes + len(record)) }

@@ -6,9 +6,10 @@ import (
 	"slices"
 )
 
-// TrimJournal gives up a shard's journal in front of offset, where one of its files begins (JournalFiles). The files are
-// deleted after a state checkpoint that says so; snapshots and backups begin there from then on, and have the note,
-// which says what their receiver must know of what is gone. What must not be lost has to be elsewhere before.
+// TrimJournal discards a shard's journal before offset, which must be a file boundary (see
+// JournalFiles). The files are deleted after the next state checkpoint. Later snapshots and backups
+// start at offset and carry note, the caller's description of the discarded data. Archive any data
+// that must be kept before calling it.
 func (s *Store) TrimJournal(shard uint32, offset int64, note []byte) error {
 	sh := s.shard(shard)
 	if sh == nil {
@@ -20,7 +21,8 @@ func (s *Store) TrimJournal(shard uint32, offset int64, note []byte) error {
 	return nil
 }
 
-// JournalFloor is where a shard's journal begins, 0 unless it was trimmed, and the note on what was before.
+// JournalFloor returns the first retained offset of a shard's journal and the note passed to
+// TrimJournal. The offset is 0 if the journal was never trimmed.
 func (s *Store) JournalFloor(shard uint32) (start int64, note []byte) {
 	if sh := s.shard(shard); sh != nil {
 		f := sh.journal.beginning()
@@ -29,7 +31,7 @@ func (s *Store) JournalFloor(shard uint32) (start int64, note []byte) {
 	return 0, nil
 }
 
-// JournalFiles is where the files of a shard's journal begin, ascending.
+// JournalFiles returns the start offsets of a shard's journal files in ascending order.
 func (s *Store) JournalFiles(shard uint32) []int64 {
 	if sh := s.shard(shard); sh != nil {
 		return sh.journal.starts()
@@ -37,7 +39,8 @@ func (s *Store) JournalFiles(shard uint32) []int64 {
 	return nil
 }
 
-// CutJournal has a new file of a shard's journal begin here, so that TrimJournal may give up to this point one day.
+// CutJournal starts a new journal file, so that TrimJournal can later trim up to the current
+// offset.
 func (s *Store) CutJournal(shard uint32) error {
 	sh := s.shard(shard)
 	if sh == nil {
@@ -49,25 +52,25 @@ func (s *Store) CutJournal(shard uint32) error {
 	return nil
 }
 
-// maxFloorNote bounds what TrimJournal's caller wants kept of what goes.
+// maxFloorNote is the maximum size of the note passed to TrimJournal.
 const maxFloorNote = 16 << 10
 
-// journalFloor is where a journal begins, and what its owner wants known of what was before.
+// journalFloor is a journal's first retained offset and the note about the trimmed data.
 type journalFloor struct {
 	journalBase
 	note []byte
 }
 
-// trim gives up the journal before a segment's first byte: it is deleted once a state checkpoint says that the journal
-// begins there. Any goroutine.
+// trim moves the floor to the segment that starts at offset. Earlier segments are deleted after the
+// next state checkpoint. It is safe for concurrent use.
 func (j *journal) trim(offset int64, note []byte) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	switch {
 	case offset <= j.mu.floor.bytes:
-		return nil // as far or further already
+		return nil // already trimmed
 	case len(note) > maxFloorNote:
-		return fmt.Errorf("a note of %d bytes, at most %d", len(note), maxFloorNote)
+		return fmt.Errorf("note of %d bytes exceeds the limit of %d", len(note), maxFloorNote)
 	}
 	for _, s := range j.mu.segs {
 		if s.start == offset {
@@ -78,28 +81,28 @@ func (j *journal) trim(offset int64, note []byte) error {
 	return fmt.Errorf("no file begins at %d", offset)
 }
 
-// wantedFloor is where the journal begins as of the next state checkpoint.
+// wantedFloor returns the floor for the next state checkpoint.
 func (j *journal) wantedFloor() journalFloor {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.mu.floor
 }
 
-// beginning is where the journal begins as of the last state checkpoint.
+// beginning returns the floor of the last state checkpoint.
 func (j *journal) beginning() journalFloor {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.mu.kept
 }
 
-// trimmed says that a state checkpoint has to tell where the journal begins by now, or has files to delete.
+// trimmed reports whether a state checkpoint is needed to record a new floor or to delete files.
 func (j *journal) trimmed() bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.mu.floor.bytes != j.mu.kept.bytes || j.mu.pins == 0 && len(j.mu.segs) > 1 && j.mu.segs[1].start <= j.mu.kept.bytes
 }
 
-// starts are where the files begin.
+// starts returns the start offsets of the files.
 func (j *journal) starts() []int64 {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -110,11 +113,13 @@ func (j *journal) starts() []int64 {
 	return list
 }
 
-// dropAtOnce is how many files a state checkpoint deletes at most: applying waits for it. The next one goes on.
+// dropAtOnce limits the files deleted per state checkpoint, because deletion blocks Apply. Later
+// checkpoints delete the rest.
 const dropAtOnce = 4
 
-// drop deletes what is in front of the floor of the state checkpoint that was just written, unless somebody reads it.
-// The shard goroutine's alone: an installation may bring files of the same names.
+// drop deletes the files before the floor of the checkpoint just written, unless the journal is
+// pinned. Only the shard's goroutine may call it, because a snapshot installation can create files
+// with the same names.
 func (j *journal) drop(floor journalFloor) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -128,7 +133,7 @@ func (j *journal) drop(floor journalFloor) error {
 	return errors.Join(errs...)
 }
 
-// roll ends the present file, so that it can be trimmed some day; an empty one goes on. Any goroutine.
+// roll starts a new file unless the current one is empty. It is safe for concurrent use.
 func (j *journal) roll() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()

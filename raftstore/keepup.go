@@ -1,13 +1,14 @@
 package raftstore
 
-// Under load no follower ever has the leader's whole log: how many entries it lacks says how many come, not how it is
-// doing. What counts is the time that it is behind, which is what everybody would wait for it.
+// Under load a follower always lacks some entries, and their number reflects the write rate rather
+// than its health. Lag is therefore measured in time.
 
-// trail is how long a leader's log was lately: a follower keeps up if it has all that there was half an election
-// timeout ago. If another voter fails, commits wait for it for less time than an election takes.
+// trail records the leader's recent last indexes. A follower keeps up if it has all entries that
+// existed half an election timeout ago. If another voter fails, such a follower delays commits by
+// less than an election would.
 type trail struct {
-	term  uint64   // that the replica leads in
-	lasts []uint64 // last index at each of the last ticks, the oldest first
+	term  uint64   // term of this leadership
+	lasts []uint64 // last index at each recent tick, oldest first
 }
 
 func (r *Replica) tickTrail() {
@@ -17,7 +18,7 @@ func (r *Replica) tickTrail() {
 		*t = trail{}
 	case t.term != r.term:
 		*t = trail{term: r.term, lasts: make([]uint64, max(1, r.cfg.ElectionTicks/2))}
-		for i := range t.lasts { // what it lacks of earlier terms counts as old
+		for i := range t.lasts { // treat entries of earlier terms as old
 			t.lasts[i] = r.lastIndex()
 		}
 	default:
@@ -26,7 +27,7 @@ func (r *Replica) tickTrail() {
 	}
 }
 
-// keepsUp says that a follower with the log up to match is not behind by much time.
+// keepsUp reports whether a follower at index match lags by less than half an election timeout.
 func (r *Replica) keepsUp(match uint64) bool {
 	if r.trail.term != r.term || len(r.trail.lasts) == 0 {
 		return match >= r.lastIndex()
@@ -34,15 +35,15 @@ func (r *Replica) keepsUp(match uint64) bool {
 	return match >= r.trail.lasts[0]
 }
 
-// catchUp is a follower that got a snapshot and has the log after it still to take.
+// catchUp tracks a follower that received a snapshot and still needs the entries after it.
 type catchUp struct {
 	from uint64 // index of the snapshot
-	most uint64 // entries that it may lack and still be catching up
+	most uint64 // maximum lag in entries before the log is no longer retained for it
 }
 
-// retained is where the log must begin for those that got a snapshot. Without it a snapshot that takes longer than
-// the log is kept for would be followed by another one, for as long as the load lasts. A follower that falls back
-// further than it was when it began gets another snapshot.
+// retained lowers a truncation target to keep the entries needed by followers that just received a
+// snapshot. Otherwise, under sustained load, each slow snapshot would require another. A follower
+// whose lag exceeds catchUp.most loses this protection.
 func (s *shard) retained(target uint64) uint64 {
 	if len(s.catching) == 0 {
 		return target
@@ -65,7 +66,7 @@ func (s *shard) retained(target uint64) uint64 {
 	return target
 }
 
-// delivered notes a follower that has taken a snapshot, for retained.
+// delivered records that a follower received a snapshot. See retained.
 func (s *shard) delivered(to, from uint64) {
 	lag := s.log.last - min(s.log.last, from)
 	s.catching[to] = catchUp{from: from, most: 2*lag + s.env.cfg.LogRetainMax}

@@ -7,18 +7,18 @@ import (
 	"time"
 )
 
-// DefaultSnapshotBytesPerSecond is about one gigabit link. A stream costs either end some 5 ns a byte, two thirds of a
-// processor at this rate.
+// DefaultSnapshotBytesPerSecond is roughly the speed of a gigabit link. Streaming costs each side
+// about 5 ns per byte, or two thirds of a core at this rate.
 const DefaultSnapshotBytesPerSecond = 128 << 20
 
-// limiter spaces writes so that together they stay below a rate. What was not used is not saved up.
+// limiter limits the combined rate of several writers. It allows no bursts.
 type limiter struct {
-	perSecond int64 // not positive: no bound
+	perSecond int64 // unlimited if not positive
 	mu        sync.Mutex
 	next      time.Time // when the next write may begin
 }
 
-// wait takes n bytes' worth of time, and waits for the writes before to have had theirs.
+// wait reserves time for n bytes and blocks until earlier reservations have elapsed.
 func (l *limiter) wait(ctx context.Context, n int) error {
 	if l == nil || l.perSecond <= 0 {
 		return nil

@@ -11,23 +11,24 @@ import (
 	"github.com/quorate/quorate/raftstore/internal/wal"
 )
 
-// One write-ahead log serves all shards, so that concurrent fsyncs become one. An entry in it is type u8, term uvarint,
-// data. Beside entries it has small values:
+// All shards share one write-ahead log, so that their fsyncs are combined. An entry is stored as type u8, term uvarint,
+// data. The log also holds these small values:
 //
-//	'i'                       identity: version u8, raft ID u64
-//	'n'                       number of shards u32; written by Bootstrap, last
-//	'l' shard u32 'h'         hard state: term, vote, commit u64
-//	'l' shard u32 's'         index u64 of a snapshot whose installation has begun
-//	'l' shard u32 't'         what was truncated: index, term u64
-//	'l' shard u32 'q'         term u64: its replica is in doubt, see there
-//	'l' shard u32 'd'         of a replica that was put away: term, vote, last index u64
-//	'p'                       the shards there are, see present_shards.go
+//	'i'                identity: version u8, raft ID u64
+//	'n'                number of shards u32; written last by Bootstrap
+//	'l' shard u32 'h'  hard state: term, vote, commit u64
+//	'l' shard u32 's'  index u64 of a snapshot being installed
+//	'l' shard u32 't'  last truncated entry: index, term u64
+//	'l' shard u32 'q'  term u64 of recovery mode; see doubt.go
+//	'l' shard u32 'd'  tombstone of a dropped replica: term, vote, last index u64
+//	'p'                list of local shards; see present_shards.go
+//	'r'                applied positions of peers; see peer_reach.go
 //
-// Numbers in keys are big-endian, in values little-endian.
+// Integers are big-endian in keys and little-endian in values.
 const (
 	logVersion    = 1
-	cacheLogBytes = 4 << 20 // of recent entries kept in memory, a shard; older ones are read from the log
-	entryOverhead = 64      // bytes a cached entry takes beside its data
+	cacheLogBytes = 4 << 20 // per-shard cache of recent entries; older ones are read from the log
+	entryOverhead = 64      // memory overhead of a cached entry
 	maxEntryHead  = 1 + binary.MaxVarintLen64
 )
 
@@ -48,7 +49,7 @@ func u64s(values ...uint64) []byte {
 	return b
 }
 
-// readU64s reads a value made by u64s; found is false when there is none.
+// readU64s reads a value encoded by u64s. found is false if the key is absent.
 func readU64s(db *wal.Log, key []byte, n int) (values []uint64, found bool, err error) {
 	v, found := db.Get(key)
 	if !found {
@@ -71,23 +72,23 @@ type shardLog struct {
 
 	hard          pb.HardState
 	hardDurable   [2]uint64 // term and vote as last written
-	truncated     uint64    // index of the last entry that is gone
+	truncated     uint64    // index of the last truncated entry
 	truncatedTerm uint64
 	last          uint64
 	silentUntil   uint64 // see Replica.silent
 	doubtTerm     uint64 // see doubt
-	installing    uint64 // snapshot whose installation began and did not end, 0 for none
+	installing    uint64 // index of an unfinished snapshot installation, or 0
 	checkpoint    checkpoint
 	cache         []*pb.Entry // cacheFirst..last
 	cacheBytes    int
-	sink          *logSink // where appends are gathered; nil: each is written, and waited for, by itself
-	owner         *shard   // whose log it is, for the sink
-	appended      bool     // since the last Sync
-	unsynced      []mark   // of Syncs that are not through, oldest first: what the log is when they are
+	sink          *logSink // batches appends; if nil, each append is written synchronously
+	owner         *shard   // used by the sink
+	appended      bool     // data was appended since the last Sync
+	unsynced      []mark   // log state at each pending Sync, oldest first
 	scratch       []byte
 }
 
-// openShardLog reads what is there and checks that it hangs together.
+// openShardLog loads a shard's log and verifies its consistency.
 func openShardLog(db *wal.Log, shard uint32, m *marks) (*shardLog, error) {
 	l := &shardLog{db: db, shard: shard, marks: m}
 	hs, found, err := readU64s(db, logKey(shard, 'h'), 3)
@@ -99,7 +100,7 @@ func openShardLog(db *wal.Log, shard uint32, m *marks) (*shardLog, error) {
 		return nil, err
 	}
 	if !found || !foundTr {
-		return nil, fmt.Errorf("the log has no hard state or no beginning: %w", ErrCorrupt)
+		return nil, fmt.Errorf("the log has no hard state or truncation record: %w", ErrCorrupt)
 	}
 	if hs[2] < tr[0] {
 		hs[2] = tr[0] // the commit index is stored lazily; only committed entries are ever truncated
@@ -129,7 +130,8 @@ func (l *shardLog) setHard(term, vote, commit uint64) {
 	l.hardDurable = [2]uint64{term, vote}
 }
 
-// checkEntries walks the log: indexes dense, terms not falling, none above the current term.
+// checkEntries verifies that indexes are consecutive and that terms neither decrease nor exceed the
+// current term.
 func (l *shardLog) checkEntries() error {
 	term := l.truncatedTerm
 	err := l.scan(l.truncated+1, ^uint64(0), func(e *pb.Entry) bool {
@@ -143,7 +145,7 @@ func (l *shardLog) checkEntries() error {
 		return err
 	}
 	if _, last := l.db.Bounds(l.shard); last > l.last {
-		return fmt.Errorf("log entry after %d does not follow it: %w", l.last, ErrCorrupt)
+		return fmt.Errorf("the log entry after %d is out of sequence: %w", l.last, ErrCorrupt)
 	}
 	return nil
 }
@@ -161,7 +163,7 @@ func (l *shardLog) scan(lo, hi uint64, fn func(*pb.Entry) bool) error {
 	return errors.Join(err, bad)
 }
 
-// decodeEntry copies what it needs of v.
+// decodeEntry decodes a stored entry. The result does not alias v.
 func decodeEntry(index uint64, v []byte) (*pb.Entry, error) {
 	if len(v) == 0 || v[0] > byte(pb.EntryConfChangeV2) {
 		return nil, fmt.Errorf("log entry %d: %w", index, ErrCorrupt)
@@ -178,8 +180,8 @@ func decodeEntry(index uint64, v []byte) (*pb.Entry, error) {
 	return e, nil
 }
 
-// Append implements Log. The commit index alone is not worth a write: it is stored with the next entries, and after
-// a crash it is found again from the checkpoint and from the leader.
+// Append implements Log. A change to the commit index alone is not written until the next entries
+// are. After a crash it is recovered from the checkpoint and the leader.
 func (l *shardLog) Append(hs *pb.HardState, entries []*pb.Entry) error {
 	if hs != nil {
 		l.hard.Term, l.hard.Vote, l.hard.Commit = new(hs.GetTerm()), new(hs.GetVote()), new(hs.GetCommit())
@@ -220,13 +222,13 @@ func (l *shardLog) Append(hs *pb.HardState, entries []*pb.Entry) error {
 	return nil
 }
 
-// replaceFrom drops the entries from first on, which a new leader replaces. The high-water mark goes down first:
-// a log shorter than its mark is never opened.
+// replaceFrom drops the entries from first onward, which a new leader is replacing. It lowers the
+// high-water mark first, because a log shorter than its mark is treated as damaged.
 func (l *shardLog) replaceFrom(b *wal.Batch, first uint64) error {
 	if first <= l.truncated {
 		return fmt.Errorf("entry %d is at or before %d, which is truncated", first, l.truncated)
 	}
-	for i := range l.unsynced { // nor may a write that is still under way raise it again
+	for i := range l.unsynced { // keep in-flight writes from raising the mark again
 		l.unsynced[i].last = min(l.unsynced[i].last, first-1)
 	}
 	if err := l.marks.lower(l.shard, first-1); err != nil {
@@ -274,7 +276,7 @@ func (l *shardLog) Sync(then func()) error {
 	}
 	l.appended = false
 	l.unsynced = append(l.unsynced, mark{l.hard.GetTerm(), l.hard.GetVote(), l.last})
-	if l.sink == nil { // Append has waited
+	if l.sink == nil { // Append already synced
 		if err := l.persisted(); err != nil {
 			return err
 		}
@@ -285,7 +287,7 @@ func (l *shardLog) Sync(then func()) error {
 	return nil
 }
 
-// persisted notes that the oldest Sync is through.
+// persisted records that the oldest pending Sync has completed.
 func (l *shardLog) persisted() error {
 	durable := l.unsynced[0]
 	l.unsynced = slices.Delete(l.unsynced, 0, 1)
@@ -294,7 +296,8 @@ func (l *shardLog) persisted() error {
 
 func (l *shardLog) cacheFirst() uint64 { return l.last + 1 - uint64(len(l.cache)) }
 
-// truncate forgets the entries up to index. It need not be durable: what comes back is only unneeded.
+// truncate drops the entries up to index. It does not sync, because entries that reappear after a
+// crash are harmless.
 func (l *shardLog) truncate(index uint64) error {
 	term, err := l.Term(index)
 	if err != nil {
@@ -316,7 +319,7 @@ func (l *shardLog) truncate(index uint64) error {
 	return nil
 }
 
-// noteDoubt is ReplicaConfig.Doubt.
+// noteDoubt implements ReplicaConfig.Doubt.
 func (l *shardLog) noteDoubt(term uint64) error {
 	l.doubtTerm = term
 	var b wal.Batch
@@ -329,8 +332,8 @@ func (l *shardLog) noteDoubt(term uint64) error {
 	return l.db.Apply(&b)
 }
 
-// beginInstall notes durably that the log is about to be replaced by the state as of index. Without the note a state
-// ahead of its log means that the log lost entries.
+// beginInstall durably records that a snapshot at index is about to replace the log. Without this
+// record, a state that is ahead of the log indicates lost entries.
 func (l *shardLog) beginInstall(index uint64) error {
 	var b wal.Batch
 	b.Set(logKey(l.shard, 's'), u64s(index))
@@ -341,7 +344,7 @@ func (l *shardLog) beginInstall(index uint64) error {
 	return nil
 }
 
-// reset makes the log end at a snapshot, with nothing before it.
+// reset replaces the log with an empty one that starts after a snapshot.
 func (l *shardLog) reset(index, term uint64, hs *pb.HardState) error {
 	if index < l.last {
 		if err := l.marks.lower(l.shard, index); err != nil {

@@ -2,7 +2,8 @@ package raftstore
 
 import "github.com/quorate/quorate/raftstore/internal/wal"
 
-// logSink gathers what several shards append, so that one write and one fsync carry it. One goroutine uses it.
+// logSink batches the appends of several shards into one write and fsync. It is not safe for
+// concurrent use.
 type logSink struct {
 	db      *wal.Log
 	batch   wal.Batch
@@ -10,20 +11,20 @@ type logSink struct {
 	free    [][]durable
 }
 
-// durable is what a shard does once an append is on the disk.
+// durable is a callback to run once a shard's append is durable.
 type durable struct {
 	log  *shardLog
 	then func()
 }
 
-// logWrite is one write on its way to the disk.
+// logWrite is an in-flight log write.
 type logWrite struct {
 	db      *wal.Log
-	upTo    int64 // 0: only what was written before counts
+	upTo    int64 // 0 if it only waits for earlier writes
 	durable []durable
 }
 
-// commit hands what was gathered to the log; ok is false when there is nothing to wait for.
+// commit appends the batch to the log. ok is false if there is nothing to wait for.
 func (k *logSink) commit() (w logWrite, ok bool, err error) {
 	if k.batch.Empty() && len(k.durable) == 0 {
 		return w, false, nil

@@ -9,7 +9,8 @@ import (
 
 var _ Log = (*shardLog)(nil)
 
-// InitialState implements raft.Storage. The configuration is the checkpoint's; later changes of it are in the log.
+// InitialState implements raft.Storage. It returns the checkpoint's configuration; later changes
+// are replayed from the log.
 func (l *shardLog) InitialState() (*pb.HardState, *pb.ConfState, error) {
 	return &pb.HardState{
 		Term: new(l.hard.GetTerm()), Vote: new(l.hard.GetVote()), Commit: new(l.hard.GetCommit()),
@@ -81,7 +82,8 @@ func (l *shardLog) LastIndex() (uint64, error) { return l.last, nil }
 // FirstIndex implements raft.Storage.
 func (l *shardLog) FirstIndex() (uint64, error) { return l.truncated + 1, nil }
 
-// Snapshot implements raft.Storage: the latest state checkpoint, by name. Its bytes are streamed beside raft.
+// Snapshot implements raft.Storage. It returns only the metadata of the latest state checkpoint.
+// The data is streamed outside raft.
 func (l *shardLog) Snapshot() (*pb.Snapshot, error) {
 	return &pb.Snapshot{Metadata: l.checkpoint.snapshotMetadata()}, nil
 }

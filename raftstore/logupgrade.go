@@ -14,15 +14,15 @@ import (
 	"github.com/quorate/quorate/raftstore/internal/wal"
 )
 
-// The log was a Pebble database formerly, with the same small values and each entry under 'l' shard 'e' index, numbers
-// big-endian. Such a directory is read whole, written as a log beside it, and put away; a crash at any point leaves one of
-// the two complete under a name that says which.
+// Older versions stored the log in Pebble, with the same small values and each entry under the
+// big-endian key 'l' shard 'e' index. The upgrade copies that database to a new directory and then
+// swaps the two. After a crash, the directory suffixes show which copy is complete.
 const (
 	oldLogSuffix = ".old"
 	newLogSuffix = ".new"
 )
 
-// upgradeLog makes sure that dir, if it is there, is a log of today.
+// upgradeLog converts the log in dir to the current format, if needed.
 func upgradeLog(fs vfs.FS, dir string, segmentBytes int64) error {
 	names, err := fs.List(dir)
 	_, errOld := fs.Stat(dir + oldLogSuffix)
@@ -33,7 +33,7 @@ func upgradeLog(fs vfs.FS, dir string, segmentBytes int64) error {
 		return nil // a fresh directory
 	case !missing && isOldLog(names):
 		if err := copyOldLog(fs, dir, segmentBytes); err != nil {
-			return fmt.Errorf("the log of an earlier version: %w", err)
+			return fmt.Errorf("convert the log of an earlier version: %w", err)
 		}
 		if err := fs.Rename(dir, dir+oldLogSuffix); err != nil {
 			return err

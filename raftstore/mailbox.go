@@ -7,23 +7,24 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// Raft messages queued for one shard; more are dropped, which raft repairs.
+// Limits on the raft messages queued for one shard. Further messages are dropped, and raft resends
+// them.
 const (
 	mailboxMessages     = 4096
 	mailboxMessageBytes = 64 << 20
 )
 
-// mailbox is how everybody talks to a shard's goroutine. Two sets of slices take turns, so that taking is a swap.
+// mailbox is the input queue of a shard's goroutine. It is double-buffered, so that take is a swap.
 type mailbox struct {
-	pending     atomic.Bool // something is there
-	wake        func()      // tells the goroutine that takes
+	pending     atomic.Bool // the mailbox has input
+	wake        func()      // wakes the consumer
 	maxCommands int
 	maxBytes    int
 	mu          struct {
 		sync.Mutex
 		letters
 		spare    letters
-		commands int // queued, here and in the replica, until they are proposed or refused
+		commands int // commands queued here or in the replica, until proposed or rejected
 		bytes    int
 		closed   bool
 	}
@@ -35,23 +36,23 @@ type letters struct {
 	proposals    []Proposal
 	calls        []func() // run on the shard's goroutine
 	tick         bool
-	beat         bool // the heartbeats held back are due
-	stop         bool // finish: last checkpoint, then end
-	abort        bool // end at once
+	beat         bool // delayed heartbeats are due
+	stop         bool // write a final checkpoint, then stop
+	abort        bool // stop immediately
 }
 
 func newMailbox(maxCommands, maxBytes int, wake func()) *mailbox {
 	return &mailbox{wake: wake, maxCommands: maxCommands, maxBytes: maxBytes}
 }
 
-// signal comes after something was put in; the taker clears pending before it takes.
+// signal wakes the consumer after an enqueue. The consumer clears pending before it calls take.
 func (m *mailbox) signal() {
 	if !m.pending.Load() && !m.pending.Swap(true) {
 		m.wake()
 	}
 }
 
-// take swaps the letters out. They belong to the caller until the next take.
+// take returns the queued input. The caller owns it until the next take.
 func (m *mailbox) take() letters {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -61,14 +62,14 @@ func (m *mailbox) take() letters {
 	return l
 }
 
-// release lets go of what the letters point to.
+// release clears the references so that they can be garbage collected.
 func (l letters) release() {
 	clear(l.messages)
 	clear(l.proposals)
 	clear(l.calls)
 }
 
-// tick leaves the waking to its caller, who has ticks for all the shards of an engine.
+// tick queues a tick without waking the engine. The caller wakes it once after ticking all shards.
 func (m *mailbox) tick(beat bool) {
 	m.mu.Lock()
 	m.mu.tick, m.mu.beat = true, m.mu.beat || beat
@@ -87,7 +88,7 @@ func (m *mailbox) finish(abort bool) {
 	m.signal()
 }
 
-// call runs fn on the shard's goroutine; false means never.
+// call queues fn to run on the shard's goroutine. It returns false if the mailbox is closed.
 func (m *mailbox) call(fn func()) bool {
 	m.mu.Lock()
 	ok := !m.mu.closed
@@ -115,7 +116,7 @@ func (m *mailbox) message(msg *pb.Message, size int) {
 	}
 }
 
-// propose queues what fits and answers the rest.
+// propose queues the proposals that fit and fails the rest.
 func (m *mailbox) propose(ps []Proposal, maxCommandBytes int) {
 	refused := ErrOverloaded
 	m.mu.Lock()
@@ -151,7 +152,7 @@ func (m *mailbox) propose(ps []Proposal, maxCommandBytes int) {
 	}
 }
 
-// left gives the room of commands back that were proposed or refused.
+// left releases the capacity of commands that were proposed or rejected.
 func (m *mailbox) left(commands, bytes int) {
 	m.mu.Lock()
 	m.mu.commands -= commands
@@ -165,8 +166,8 @@ func (m *mailbox) queued() int {
 	return m.mu.commands
 }
 
-// close refuses everything from now on and what is still there. Calls are dropped: who waits for one also waits for the
-// shard's end.
+// close fails queued proposals and rejects further input. Queued calls are dropped, so their
+// callers must also wait on shard.done.
 func (m *mailbox) close() {
 	m.mu.Lock()
 	m.mu.closed = true

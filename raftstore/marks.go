@@ -13,14 +13,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// The marks file remembers, outside Pebble's write-ahead log, how far each shard's log is known to reach. Damage at
-// the end of a write-ahead log looks like a crash in the middle of a write and is cut off silently; a replica that
-// lost its last vote or entries that way must not take part again.
+// The marks file stores each shard's high-water mark outside the write-ahead log. Corruption at the tail of a log can look
+// like a torn write and be truncated silently. The marks detect this, so that a replica that lost a vote or entries does
+// not take part in elections.
 //
 //	magic "QMRK", version u8, raft ID u64, n u32, n × { shard u32, term, vote, last index u64 }, CRC32C u32
 //
-// little-endian, replaced by rename. The file trails the log by up to marksInterval, and is lowered before a log is
-// shortened on purpose.
+// The file is little-endian and replaced by rename. It lags the log by up to marksInterval. A mark is lowered before a log
+// is deliberately shortened.
 const (
 	marksMagic   = "QMRK"
 	marksVersion = 1
@@ -37,8 +37,8 @@ type marks struct {
 	raftID uint64
 	mu     struct {
 		sync.Mutex
-		now     map[uint32]mark // what is durable in the log
-		written map[uint32]mark // what the file says
+		now     map[uint32]mark // durable state of each log
+		written map[uint32]mark // contents of the file
 		dirty   bool
 	}
 	file sync.Mutex // held while the file is written; taken before mu
@@ -50,7 +50,7 @@ func newMarks(fs vfs.FS, dir string, raftID uint64) *marks {
 	return m
 }
 
-// readMarks reads the file; it is an error if there is none.
+// readMarks reads the marks file. A missing file is an error.
 func readMarks(fs vfs.FS, dir string, raftID uint64) (*marks, error) {
 	name := fs.PathJoin(dir, "marks")
 	b, err := readFile(fs, name)
@@ -67,10 +67,10 @@ func readMarks(fs vfs.FS, dir string, raftID uint64) (*marks, error) {
 		return nil, bad("checksum mismatch")
 	}
 	if body[4] != marksVersion {
-		return nil, fmt.Errorf("%s: version %d is not known", name, body[4])
+		return nil, fmt.Errorf("%s: unknown version %d", name, body[4])
 	}
 	if id := binary.LittleEndian.Uint64(body[5:]); id != raftID {
-		return nil, fmt.Errorf("%s: written by raft ID %x, this is %x", name, id, raftID)
+		return nil, fmt.Errorf("%s: written by raft ID %x, but this node is %x", name, id, raftID)
 	}
 	n, rest := binary.LittleEndian.Uint32(body[13:]), body[head:]
 	if uint64(len(rest)) != uint64(n)*markBytes {
@@ -90,7 +90,7 @@ func readMarks(fs vfs.FS, dir string, raftID uint64) (*marks, error) {
 	return m, nil
 }
 
-// check compares a log as found at open with its mark.
+// check verifies at open that a log has reached its high-water mark.
 func (m *marks) check(shard uint32, found mark) error {
 	m.mu.Lock()
 	want, ok := m.mu.now[shard]
@@ -99,31 +99,32 @@ func (m *marks) check(shard uint32, found mark) error {
 	case !ok:
 		return nil
 	case found.term < want.term:
-		return fmt.Errorf("the log is at term %d but was at %d: it lost its end: %w", found.term, want.term, ErrCorrupt)
+		return fmt.Errorf("the log lost its tail: it is at term %d but had reached %d: %w", found.term, want.term, ErrCorrupt)
 	case found.term == want.term && want.vote != 0 && found.vote != want.vote:
-		return fmt.Errorf("the log has a vote for %x in term %d but it was for %x: it lost its end: %w", found.vote, found.term, want.vote, ErrCorrupt)
+		return fmt.Errorf("the log lost its tail: it has a vote for %x in term %d but had voted for %x: %w", found.vote, found.term, want.vote, ErrCorrupt)
 	case found.last < want.last:
-		return fmt.Errorf("the log ends at %d but reached %d: it lost its end: %w", found.last, want.last, ErrCorrupt)
+		return fmt.Errorf("the log lost its tail: it ends at index %d but had reached %d: %w", found.last, want.last, ErrCorrupt)
 	}
 	return nil
 }
 
-// shards lists those that have a mark.
+// shards returns the shards that have a mark.
 func (m *marks) shards() []uint32 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Sorted(maps.Keys(m.mu.now))
 }
 
-// term is the greatest one known of a shard.
+// term returns the highest recorded term of a shard.
 func (m *marks) term(shard uint32) uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.mu.now[shard].term
 }
 
-// raise notes what is durable now. The file follows later; at once when somebody in doubt raised the term: who loses the end
-// of its log has to know of that, or it would not get above the terms that it was in.
+// raise records a shard's durable state. The file is normally written later. After a jump of
+// termRaise it is written immediately, so that a replica that later loses its log tail can still
+// choose a term above all that it has seen.
 func (m *marks) raise(shard uint32, v mark) error {
 	m.mu.Lock()
 	m.mu.now[shard] = v
@@ -136,7 +137,7 @@ func (m *marks) raise(shard uint32, v mark) error {
 	return nil
 }
 
-// lower makes the file say no more than last, before the log is shortened to it.
+// lower reduces the mark on disk to at most last. Call it before shortening the log.
 func (m *marks) lower(shard uint32, last uint64) error {
 	m.file.Lock()
 	defer m.file.Unlock()
@@ -152,7 +153,7 @@ func (m *marks) lower(shard uint32, last uint64) error {
 	return m.write()
 }
 
-// forget drops a shard whose replica is about to be put away.
+// forget removes the mark of a replica that is about to be dropped.
 func (m *marks) forget(shard uint32) error {
 	m.file.Lock()
 	defer m.file.Unlock()
@@ -215,7 +216,7 @@ func readFile(fs vfs.FS, name string) ([]byte, error) {
 	return io.ReadAll(f)
 }
 
-// replaceFile writes dir/name so that after a crash either the old or the new content is there.
+// replaceFile atomically and durably replaces dir/name.
 func replaceFile(fs vfs.FS, dir, name string, content []byte) error {
 	tmp := fs.PathJoin(dir, name+".new")
 	f, err := fs.Create(tmp, vfs.WriteCategoryUnspecified)

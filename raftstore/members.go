@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// What an administrator does to the replicas of a shard, one plain call a step. Each may be repeated.
+// This file implements the administrative operations on a shard's replicas. Each is safe to retry.
 
 // all lists the shards of this process in ascending order.
 func (s *Store) all() []*shard {
@@ -18,7 +18,7 @@ func (s *Store) all() []*shard {
 	return slices.DeleteFunc(slices.Clone(*table), func(sh *shard) bool { return sh == nil })
 }
 
-// place puts shards into the table.
+// place adds shards to the table.
 func (s *Store) place(shards ...*shard) {
 	var next []*shard
 	if old := s.shards.Load(); old != nil {
@@ -33,8 +33,8 @@ func (s *Store) place(shards ...*shard) {
 	s.shards.Store(&next)
 }
 
-// Change makes one change of a shard's members, on the replica that leads it, and returns when it is applied there.
-// A *ChangeError, ErrChangePending and *NotLeaderError mean that nothing was changed.
+// Change applies one membership change on the shard's leader and waits until it is applied there. A
+// *ChangeError, ErrChangePending or *NotLeaderError means that nothing was changed.
 func (s *Store) Change(ctx context.Context, shard uint32, c Change) (index uint64, err error) {
 	sh, err := s.running(shard)
 	if err != nil {
@@ -43,9 +43,9 @@ func (s *Store) Change(ctx context.Context, shard uint32, c Change) (index uint6
 	return ask(ctx, sh, func(answer func(uint64, error)) { sh.replica.ProposeChange(c, answer) })
 }
 
-// Create makes an empty replica of a shard that was founded by the given voters and runs elsewhere. It has no part in
-// the group before that adds it as a learner; then it catches up from the log, or by a snapshot. It is durable when
-// it returns, and nothing is done if the replica exists.
+// Create durably creates an empty local replica of an existing shard. founders are the shard's
+// initial voters. The replica is inactive until the group adds it as a learner, and then catches up
+// from the log or a snapshot. Create does nothing if the replica exists.
 func (s *Store) Create(shard uint32, founders []uint64) error {
 	s.admin.Lock()
 	defer s.admin.Unlock()
@@ -55,7 +55,7 @@ func (s *Store) Create(shard uint32, founders []uint64) error {
 	case s.shard(shard) != nil:
 		return nil
 	case shard >= MaxShards || len(founders) == 0 || slices.Contains(founders, 0):
-		return fmt.Errorf("raftstore: create shard %d with founders %x: not a shard", shard, founders)
+		return fmt.Errorf("raftstore: create shard %d with founders %x: invalid shard number or founders", shard, founders)
 	}
 	var sh *shardHandle
 	err := s.guard(func() error {
@@ -81,10 +81,9 @@ func (s *Store) Create(shard uint32, founders []uint64) error {
 // shardHandle carries a shard out of a guarded call.
 type shardHandle struct{ *shard }
 
-// Drop ends this process's replica of a shard that it was removed from, and puts its data away: log and state are
-// deleted, the journal is kept in removed/, and what the replica promised (term, vote, how far its log reached) is
-// remembered, should it ever be created again. A replica that is still a member, as far as it knows, is refused
-// unless removed says that the group is known to have removed it.
+// Drop stops the local replica of a shard and deletes its log and state. The journal is moved to
+// removed/. The term, vote and last index are retained in case the replica is created again. Drop
+// fails if the replica still considers itself a member, unless removed is true.
 func (s *Store) Drop(shard uint32, removed bool) error {
 	s.admin.Lock()
 	defer s.admin.Unlock()
@@ -96,7 +95,7 @@ func (s *Store) Drop(shard uint32, removed bool) error {
 		return fmt.Errorf("raftstore: drop shard %d: %w", shard, ErrStopped)
 	}
 	if st := sh.status.Load(); !removed && (slices.Contains(st.Voters, s.cfg.RaftID) || slices.Contains(st.Learners, s.cfg.RaftID)) {
-		return fmt.Errorf("raftstore: drop shard %d: this replica is still a member of it", shard)
+		return fmt.Errorf("raftstore: drop shard %d: this replica is still a member", shard)
 	}
 	s.env.engine(shard).post(func() { sh.leaving = true })
 	sh.mail.finish(false)
@@ -127,7 +126,7 @@ func (s *Store) isClosed() bool {
 	return s.life.closed || s.life.err != nil
 }
 
-// Fresh says that the directory never held a replica.
+// Fresh reports whether the directory has never held a replica.
 func (s *Store) Fresh() bool {
 	s.admin.Lock()
 	defer s.admin.Unlock()

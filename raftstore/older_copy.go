@@ -7,13 +7,13 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// An older copy of a data directory looks like any other: only others can know that the replica had more. So each tells
-// the others now and then what it has applied, they keep it with their logs, and remind it: requests for votes,
-// heartbeats, and appends that begin before what it had, say how far its log went when it was last heard of. It is in
-// doubt if that is further than it goes. Fields that raft does not use in these messages carry it: the term of the entry
-// in vote, its index in rejectHint.
+// A node cannot tell by itself that its data directory is a stale copy. Replicas therefore report
+// their applied positions periodically, and peers persist them. Peers echo the position in vote
+// requests, heartbeats and appends that start before it. A replica whose log ends before the echoed
+// position enters recovery mode (doubt.go). The position is sent in fields that raft does not use
+// in these messages: the term in Vote and the index in RejectHint.
 
-// Reached notes that a peer said that it had applied an entry.
+// Reached records that a peer has applied the given entry.
 func (r *Replica) Reached(peer, term, index uint64) {
 	end := logEnd{term, index}
 	if r.reached == nil {
@@ -24,7 +24,7 @@ func (r *Replica) Reached(peer, term, index uint64) {
 	}
 }
 
-// remind makes a message say how far its receiver's log went.
+// remind adds the recipient's last known log position to m.
 func (r *Replica) remind(m *pb.Message) {
 	switch m.GetType() {
 	case pb.MsgVote, pb.MsgPreVote, pb.MsgHeartbeat, pb.MsgApp:
@@ -32,13 +32,13 @@ func (r *Replica) remind(m *pb.Message) {
 		return
 	}
 	end, known := r.reached[m.GetTo()]
-	if !known || m.GetType() == pb.MsgApp && m.GetIndex() >= end.index { // nearly always
+	if !known || m.GetType() == pb.MsgApp && m.GetIndex() >= end.index { // common case
 		return
 	}
 	m.Vote, m.RejectHint = new(end.term), new(end.index)
 }
 
-// reminded compares the log with what a peer knows of it.
+// reminded checks the local log against the position that a peer echoed in m.
 func (r *Replica) reminded(m *pb.Message) error {
 	if m.RejectHint == nil || r.doubt.term != 0 || r.silent() {
 		return nil
@@ -55,17 +55,18 @@ func (r *Replica) reminded(m *pb.Message) error {
 	return r.lose(m, had.index)
 }
 
-// lose: the log does not go as far as it did, up to an index.
+// lose handles the discovery that the log once reached index but no longer does.
 func (r *Replica) lose(m *pb.Message, index uint64) error {
 	if r.cfg.Doubt == nil {
-		return fmt.Errorf("leader %x has an acknowledgement by this replica of index %d, but its log ends at %d: entries were lost",
+		return fmt.Errorf("entries were lost: leader %x has this replica's acknowledgement of index %d, but the log ends at %d",
 			m.GetFrom(), index, r.lastIndex())
 	}
-	r.cfg.Logger.Errorf("%x knows that this log reached %d, and it ends at %d", m.GetFrom(), index, r.lastIndex())
+	r.cfg.Logger.Errorf("%x reports that this log reached index %d, but it ends at %d", m.GetFrom(), index, r.lastIndex())
 	return r.enterDoubt(m.GetTerm())
 }
 
-// forgot says that a peer asks for a vote with less in its log than it had, and does not know.
+// forgot reports whether m is a vote request from a peer that has lost entries and is not in
+// recovery mode.
 func (r *Replica) forgot(m *pb.Message) bool {
 	switch m.GetType() {
 	case pb.MsgVote, pb.MsgPreVote:

@@ -2,17 +2,17 @@ package raftstore
 
 import pb "go.etcd.io/raft/v3/raftpb"
 
-// raft answers each append, also one that only tells the commit index, and tells each follower of each commit at once.
-// At some thousand commands a second these messages are most of what peers say to one another, and each costs wake-ups
-// and system calls on both sides. Those that say nothing new stay here. raft loses nothing by it: it repeats after a
-// heartbeat whatever got lost.
+// Raft sends every commit to each follower immediately and acknowledges every append, even an empty
+// one. At a few thousand commands per second these messages dominate peer traffic, and each costs
+// wake-ups and system calls on both sides. Redundant ones are therefore dropped. This is safe
+// because raft resends lost messages after a heartbeat.
 
-// acknowledged is the last success told to a peer.
+// acknowledged is the last successful append response sent to a peer.
 type acknowledged struct {
 	term, index, tick uint64
 }
 
-// sendAll sends what others do not make superfluous.
+// sendAll sends the messages that are not superseded by later ones.
 func (r *Replica) sendAll(messages []*pb.Message) {
 	for i, m := range messages {
 		if !superseded(m, messages[i+1:]) {
@@ -21,7 +21,7 @@ func (r *Replica) sendAll(messages []*pb.Message) {
 	}
 }
 
-// superseded: a later message to the same peer says the same and more.
+// superseded reports whether a later message to the same peer makes m redundant.
 func superseded(m *pb.Message, later []*pb.Message) bool {
 	switch m.GetType() {
 	case pb.MsgApp:
@@ -44,8 +44,8 @@ func superseded(m *pb.Message, later []*pb.Message) bool {
 	return false
 }
 
-// send passes a message on, unless it repeats a success told in this tick. After a tick it may be told again: the first
-// one may not have arrived.
+// send sends m unless it repeats an acknowledgement from the same tick. Repeats in later ticks are
+// sent, because the first may have been lost.
 func (r *Replica) send(m *pb.Message) {
 	if r.doubt.term != 0 && (m.GetType() == pb.MsgPreVote || m.GetType() == pb.MsgVote) {
 		m.Context = doubtMark

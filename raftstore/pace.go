@@ -5,18 +5,19 @@ import (
 	"time"
 )
 
-// A checkpoint of a busy shard is a tenth of a second of computing and some megabytes for the disk. Done in one go, and
-// by all replicas together since all apply the same, it holds everything else up for as long. So replicas take turns,
-// each in its own part of the interval (checkpointPhase), which leaves a majority without a checkpoint to commit; and
-// writers rest after every paceWork for paceRest times as long, but never more than half of the time: what is under so
-// much load that it needs the other half has no slack to spread it over.
+// A checkpoint of a busy shard takes about 100 ms of CPU and writes several megabytes. If all
+// replicas did that at once, commits would stall. Each replica therefore checkpoints in its own
+// part of the interval (checkpointPhase), which leaves a majority free to commit. Writers also
+// sleep after every paceWork of work, for paceRest times as long. Sleep is capped at half of the
+// elapsed time, because a heavily loaded node has no slack.
 const (
 	paceWork = time.Millisecond
 	paceRest = 3
-	paceRows = 64 // between two looks at the clock
+	paceRows = 64 // rows between clock reads
 )
 
-// checkpointPhase is where in an interval a replica begins: its rank among the voters, of as many.
+// checkpointPhase returns a replica's slot in the checkpoint interval: its rank among the voters,
+// and their number.
 func checkpointPhase(id uint64, voters []uint64) (part, of int) {
 	for _, v := range voters {
 		if v < id {
@@ -27,18 +28,19 @@ func checkpointPhase(id uint64, voters []uint64) (part, of int) {
 	return part % of, of
 }
 
-// pacer spreads work over time. It has one user at a time, who calls rest between small steps; nil never rests.
+// pacer throttles background work. One goroutine at a time calls rest between small steps. A nil
+// pacer never sleeps.
 type pacer struct {
-	most     time.Duration // of rest in one piece of work
+	most     time.Duration // maximum sleep per job
 	left     time.Duration
-	worked   time.Time // since when
+	worked   time.Time // start of the current work period
 	refilled time.Time
-	hurry    atomic.Bool // nobody rests any more
+	hurry    atomic.Bool // disables sleeping
 }
 
 func newPacer(most time.Duration) *pacer { return &pacer{most: most, left: most} }
 
-// begin is called before a piece of work.
+// begin starts a job and refills the sleep budget.
 func (p *pacer) begin() {
 	if p == nil {
 		return
@@ -48,7 +50,7 @@ func (p *pacer) begin() {
 	p.refilled = p.worked
 }
 
-// rest returns at once unless paceWork has passed since the last one.
+// rest sleeps if at least paceWork has passed since the last sleep.
 func (p *pacer) rest() {
 	if p == nil || p.left <= 0 || p.hurry.Load() {
 		return
@@ -58,7 +60,7 @@ func (p *pacer) rest() {
 	if worked < paceWork {
 		return
 	}
-	time.Sleep(min(paceRest*worked, p.left)) // leaving the processor and the disk to others is the purpose
+	time.Sleep(min(paceRest*worked, p.left)) // yields the CPU and disk to foreground work
 	p.worked = time.Now()
 	p.left -= p.worked.Sub(began)
 }

@@ -11,15 +11,15 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// pebbleLogger turns Pebble's fatal errors into a stop of the store. Pebble does not expect Fatalf to return, so the
-// calling goroutine ends here; it never acknowledges what it was about to.
+// pebbleLogger stops the store on Pebble's fatal errors. Pebble does not expect Fatalf to return,
+// so Fatalf exits the calling goroutine before it can acknowledge anything.
 type pebbleLogger struct {
 	name  string
 	log   *slog.Logger
 	fatal func(error)
 }
 
-func (l *pebbleLogger) Infof(string, ...any) {} // Pebble tells of every flush and compaction
+func (l *pebbleLogger) Infof(string, ...any) {} // Pebble logs every flush and compaction
 
 func (l *pebbleLogger) Errorf(format string, args ...any) {
 	l.log.Error("raftstore: pebble", "layer", "L5", "db", l.name, "error", fmt.Sprintf(format, args...))
@@ -30,8 +30,8 @@ func (l *pebbleLogger) Fatalf(format string, args ...any) {
 	runtime.Goexit()
 }
 
-// openPebble opens a database, with the newest format: at older ones a flipped bit in its write-ahead log silently drops
-// every later record.
+// openPebble opens a database in the newest format. In older formats, a flipped bit in Pebble's
+// write-ahead log silently drops all later records.
 func openPebble(name, dir string, fs vfs.FS, cache *pebble.Cache, tune func(*pebble.Options), log *slog.Logger, fatal func(error)) (*pebble.DB, *pebble.Options, error) {
 	logger := &pebbleLogger{name: name, log: log, fatal: fatal}
 	opts := &pebble.Options{
@@ -43,9 +43,10 @@ func openPebble(name, dir string, fs vfs.FS, cache *pebble.Cache, tune func(*peb
 		MaxOpenFiles:                512,
 		Logger:                      logger,
 		EventListener: &pebble.EventListener{
-			// A disk that is full, or a table that can't be read; what fsync refused ends the store: gatherFS.
+			// Typically a full disk or an unreadable table. A failed fsync stops the store through
+			// gatherFS.
 			BackgroundError: func(err error) { logger.Errorf("background work failed, it will be retried: %v", err) },
-			// The reader that met it gets the error too; nothing read from this store can be trusted any more.
+			// The reader also gets the error, but no data in this store can be trusted any more.
 			DataCorruption: func(info pebble.DataCorruptionInfo) {
 				fatal(fmt.Errorf("%s: %s: %v: %w", name, info.Path, info.Details, ErrCorrupt))
 			},
@@ -54,14 +55,14 @@ func openPebble(name, dir string, fs vfs.FS, cache *pebble.Cache, tune func(*peb
 			},
 		},
 	}
-	// One compaction runs at a time, and the next begins when it ends: the default scheduler's look every 100 ms has
-	// nothing to find, and wakes an idle node 20 times a second.
+	// Compactions run one at a time and each starts the next. The default scheduler's 100 ms
+	// polling is therefore useless, and would wake an idle node 20 times a second.
 	opts.CompactionConcurrencyRange = func() (lower, upper int) { return 1, 1 }
 	opts.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
-	// The zstd of the stronger settings is slow without cgo.
+	// Stronger settings use zstd, which is slow without cgo.
 	opts.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionFastest })
 	if opts.FS == nil {
-		opts.WithFSDefaults() // the health checks
+		opts.WithFSDefaults() // enables health checks
 	}
 	told := &gatherFS{FS: opts.FS, unsynced: fatal}
 	told.opening.Store(true)
@@ -75,24 +76,25 @@ func openPebble(name, dir string, fs vfs.FS, cache *pebble.Cache, tune func(*peb
 	return db, opts, nil
 }
 
-// stateMemTableBytes: the state is written by ingest.
+// stateMemTableBytes is small because the state is written only by ingestion.
 const stateMemTableBytes = 1 << 20
 
-// The rows of a checkpoint whose keys are in no order are a table of L0, and every other second there is one (those in
-// order of time are not: tops). They are merged when so many overlap at one key, and are not compressed until then: most
-// rows are read never or once. The ledger begins such keys with an era, and a busy shard fills one with fewer tables:
-// its rows are merged only once there are 500 tables. Who looks for one of them finds its table by filters.
+// Each checkpoint adds an L0 table for rows with unordered keys. Time-ordered rows bypass L0; see
+// tops. L0 is compacted once stateTables tables overlap at one key. Its tables are uncompressed,
+// because most rows are read at most once, and lookups use Bloom filters. The ledger prefixes
+// unordered keys with an era. A busy shard fills an era with fewer than stateTables tables, so it
+// is compacted only when L0 reaches 500 tables.
 const (
 	stateTables     = 32
-	stateTablesStop = 512       // nothing waits for it: the state is written by ingest
-	stateBaseBytes  = 256 << 20 // of the first level below
-	stateFilterBits = 10        // a row in a table of L0: wrong one time in a hundred
-	stateBlockBytes = 16 << 10  // at 4 KiB writing and merging costs a sixth more; at 32 nothing less
+	stateTablesStop = 512       // blocks nothing, since the state is written by ingestion
+	stateBaseBytes  = 256 << 20 // size of the base level
+	stateFilterBits = 10        // Bloom filter bits per L0 row: 1% false positives
+	stateBlockBytes = 16 << 10  // 4 KiB makes writes and compactions a sixth slower; 32 KiB gains nothing
 )
 
 func stateOptions(o *pebble.Options) {
 	o.MemTableSize = stateMemTableBytes
-	o.L0CompactionThreshold, o.L0StopWritesThreshold = 2*stateTables, stateTablesStop // Pebble counts each twice
+	o.L0CompactionThreshold, o.L0StopWritesThreshold = 2*stateTables, stateTablesStop // Pebble counts each sublevel twice
 	o.LBaseMaxBytes = stateBaseBytes
 	for i := range o.Levels {
 		o.Levels[i].BlockSize = stateBlockBytes

@@ -14,36 +14,39 @@ import (
 	"github.com/quorate/quorate/raftstore/internal/wal"
 )
 
-// Each process tells the others, with the marks, what its replicas have applied. What it is told it keeps, in the log, and
-// gives to its own replicas (remind). Such a message is for no shard. It is version u8, then shard u32, term u64 and index
-// u64 of the entry applied last, and u64 of the journal's end there (rested), for each shard. The log has version u8, then
-// raft ID u64, shard, term and index for each peer and shard, under 'r'. Little-endian.
+// Every marksInterval, each process reports its replicas' applied positions to its peers. They
+// persist the positions in the log and pass them to their own replicas (see remind). These messages
+// are addressed to noShard.
+//
+// A report is version u8, then for each shard: shard u32, applied term u64, applied index u64 and
+// journal digest u64. The log stores version u8, then raft ID u64, shard, term and index for each
+// peer and shard, under the key 'r'. Integers are little-endian.
 const (
-	noShard      = ^uint32(0) // a process that does not know of these messages drops what is for a shard that it has not
+	noShard      = ^uint32(0) // older versions drop messages for unknown shards
 	tellVersion  = 2
 	askVersion   = 3
 	tellBytes    = reachBytes + 8
 	reachVersion = 1
 	reachBytes   = 4 + 8 + 8
-	reachRepeat  = 30                     // times that a peer is told nothing new before it is told again: it may not have been there
-	askWait      = 250 * time.Millisecond // for the peers' answers, at most
+	reachRepeat  = 30                     // an unchanged report is resent after this many intervals, in case it was missed
+	askWait      = 250 * time.Millisecond // maximum wait for the peers' responses
 )
 
 var reachedKey = []byte{'r'}
 
-// peerReach is what a process knows of its peers' replicas, and what it told them.
+// peerReach tracks the applied positions received from and sent to peers.
 type peerReach struct {
 	sync.Mutex
 	of    map[uint64]map[uint32]logEnd // by peer and shard
 	dirty bool
-	told  map[uint64][]byte // by peer: the last message, until the connection breaks
+	told  map[uint64][]byte // last report sent to each peer on the current connection
 	turns int
-	here  map[uint64]bool // peers that told something on the connection there is
-	asked map[uint64]bool // of these, who has not answered yet
-	all   chan struct{}   // closed when they have
+	here  map[uint64]bool // peers that have reported on the current connection
+	asked map[uint64]bool // peers whose response is outstanding
+	all   chan struct{}   // closed when all have responded
 }
 
-// told takes in what a peer has applied.
+// told handles a peer's report, or its request for one.
 func (s *Store) told(from uint64, msg []byte) error {
 	if len(msg) == 1 && msg[0] == askVersion {
 		s.answerReached(from)
@@ -51,7 +54,7 @@ func (s *Store) told(from uint64, msg []byte) error {
 	}
 	list, err := decodeReach(msg)
 	if err != nil {
-		return fmt.Errorf("raftstore: told by %x: %w", from, err)
+		return fmt.Errorf("raftstore: applied-position report from %x: %w", from, err)
 	}
 	s.reached.Lock()
 	defer s.reached.Unlock()
@@ -74,8 +77,8 @@ func (s *Store) told(from uint64, msg []byte) error {
 	return nil
 }
 
-// askReached has the peers say once more what they have applied: an older copy of one's directory may be put back while
-// this process is stopped.
+// askReached requests a final report from the peers before shutdown. A peer's directory may be
+// replaced by a stale copy while this process is stopped.
 func (s *Store) askReached() {
 	s.reached.Lock()
 	s.reached.asked, s.reached.all = maps.Clone(s.reached.here), make(chan struct{})
@@ -99,7 +102,7 @@ func (s *Store) askReached() {
 	}
 }
 
-// answerReached tells a peer what the replicas here have applied by now.
+// answerReached sends a peer the current applied positions.
 func (s *Store) answerReached(peer uint64) {
 	var left atomic.Int64
 	shards := s.all()
@@ -119,7 +122,7 @@ func (s *Store) answerReached(peer uint64) {
 	}
 }
 
-// answered: a peer said what it has applied, or is gone.
+// answered records that a peer has responded or disconnected.
 func (r *peerReach) answered(peer uint64) {
 	if !r.asked[peer] {
 		return
@@ -129,7 +132,7 @@ func (r *peerReach) answered(peer uint64) {
 	}
 }
 
-// note takes down how far a replica went; false: that was known.
+// note records a replica's position and reports whether it advanced.
 func (r *peerReach) note(peer uint64, shard uint32, end logEnd) bool {
 	if !r.of[peer][shard].before(end) {
 		return false
@@ -144,7 +147,7 @@ func (r *peerReach) note(peer uint64, shard uint32, end logEnd) bool {
 	return true
 }
 
-// remind gives a replica what is known of the others.
+// remind passes the known peer positions to a replica.
 func (r *peerReach) remind(sh *shard) {
 	r.Lock()
 	defer r.Unlock()
@@ -155,7 +158,7 @@ func (r *peerReach) remind(sh *shard) {
 	}
 }
 
-// forget: the connection to a peer broke, and with it what it was being told.
+// forget resets a peer's connection state after the connection breaks.
 func (r *peerReach) forget(peer uint64) {
 	r.Lock()
 	defer r.Unlock()
@@ -164,7 +167,7 @@ func (r *peerReach) forget(peer uint64) {
 	r.answered(peer)
 }
 
-// tellReached tells each peer what the replicas here have applied, if it does not know.
+// tellReached sends the applied positions to each peer that does not have them yet.
 func (s *Store) tellReached() {
 	msg, peers := []byte{tellVersion}, map[uint64]bool{}
 	for _, sh := range s.all() {
@@ -178,7 +181,7 @@ func (s *Store) tellReached() {
 	}
 	s.reached.Lock()
 	defer s.reached.Unlock()
-	maps.DeleteFunc(s.reached.of, func(id uint64, _ map[uint32]logEnd) bool { return !peers[id] }) // it never comes back
+	maps.DeleteFunc(s.reached.of, func(id uint64, _ map[uint32]logEnd) bool { return !peers[id] }) // removed peers never return
 	if s.reached.turns++; s.reached.told == nil || s.reached.turns%reachRepeat == 0 {
 		s.reached.told = map[uint64][]byte{}
 	}
@@ -193,7 +196,7 @@ func (s *Store) tellReached() {
 	}
 }
 
-// keepReached makes durable what was told since the last time.
+// keepReached persists the peer positions if they have changed.
 func (s *Store) keepReached() error {
 	s.reached.Lock()
 	dirty := s.reached.dirty
@@ -213,14 +216,14 @@ func (s *Store) keepReached() error {
 	return s.disk.logDB.Apply(&b)
 }
 
-// readReached reads what was kept.
+// readReached loads the persisted peer positions.
 func (s *Store) readReached() error {
 	v, found := s.disk.logDB.Get(reachedKey)
 	if !found {
 		return nil
 	}
 	if v[0] != reachVersion || len(v[1:])%(8+reachBytes) != 0 {
-		return fmt.Errorf("what peers had applied: %w", ErrCorrupt)
+		return fmt.Errorf("applied positions of peers: %w", ErrCorrupt)
 	}
 	for v = v[1:]; len(v) > 0; v = v[8+reachBytes:] {
 		shard, end := readReach(v[8:])
@@ -237,7 +240,8 @@ func readReach(b []byte) (shard uint32, end logEnd) {
 	return binary.LittleEndian.Uint32(b), logEnd{binary.LittleEndian.Uint64(b[4:]), binary.LittleEndian.Uint64(b[12:])}
 }
 
-// rested is what a replica had applied, and where its journal ended then: at equal indexes the same on all.
+// rested is a replica's applied position and its journal digest at that position. The digest is
+// equal on all replicas at the same index.
 type rested struct {
 	logEnd
 	journal uint64
@@ -245,7 +249,7 @@ type rested struct {
 
 func decodeReach(msg []byte) (map[uint32]rested, error) {
 	if len(msg) == 0 || msg[0] != tellVersion {
-		return nil, errors.New("a message of a version that is not known")
+		return nil, errors.New("unknown message version")
 	}
 	if b := msg[1:]; len(b)%tellBytes != 0 || len(b)/tellBytes > MaxShards {
 		return nil, fmt.Errorf("%d bytes: %w", len(msg), ErrMalformed)

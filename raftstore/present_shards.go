@@ -14,17 +14,18 @@ import (
 	"github.com/quorate/quorate/raftstore/internal/wal"
 )
 
-// Which replicas a directory holds. A store that only ever knew Bootstrap has the number of its shards under 'n'; from
-// the first Create or Drop on, 'p' lists them: version u8, shard u32 each.
+// The log records which replicas a directory holds. Bootstrap stores the shard count under the key
+// 'n'. After the first Create or Drop, the key 'p' lists the shards: version u8, then a u32 per
+// shard.
 const presentVersion = 1
 
 var presentKey = []byte{'p'}
 
-// readPresent finds the shards of the directory; known is false when there never were any.
+// readPresent returns the directory's shards. known is false if it never had any.
 func (d *disk) readPresent() (ids []uint32, known bool, err error) {
 	if v, found := d.logDB.Get(presentKey); found {
 		if len(v) == 0 || v[0] != presentVersion {
-			return nil, false, fmt.Errorf("list of shards of a version that is not known")
+			return nil, false, fmt.Errorf("list of shards has an unknown version")
 		}
 		for v = v[1:]; len(v) >= 4; v = v[4:] {
 			ids = append(ids, binary.LittleEndian.Uint32(v))
@@ -60,8 +61,8 @@ func presentValue(ids []uint32) []byte {
 	return v
 }
 
-// create makes a replica at the shard's very beginning. The state comes first, the log last: before that nothing
-// refers to it. Leftovers of a replica that was put away are cleared.
+// create initializes an empty replica and clears any leftovers of a dropped one. The log is written
+// last and is the commit point.
 func (d *disk) create(id uint32, founders []uint64) error {
 	if err := d.clearState(id); err != nil {
 		return err
@@ -74,7 +75,7 @@ func (d *disk) create(id uint32, founders []uint64) error {
 	if found {
 		term, vote = max(term, tomb[0]), tomb[1]
 	} else if slices.Contains(founders, d.cfg.RaftID) {
-		return fmt.Errorf("this process founded the shard and its replica is gone: what it promised is not known: %w", ErrCorrupt)
+		return fmt.Errorf("this node was an initial voter of the shard, but its replica is missing and its earlier votes are unknown: %w", ErrCorrupt)
 	}
 	c := checkpoint{index: bootIndex, term: bootTerm, conf: &pb.ConfState{Voters: founders}}
 	if err := d.state.write(fmt.Sprintf("create-%d", id), []*stateWrite{{shard: id, c: c}}, nil); err != nil {
@@ -94,7 +95,7 @@ func (d *disk) create(id uint32, founders []uint64) error {
 	return errors.Join(d.marks.raise(id, mark{term, vote, bootIndex}), d.marks.flush())
 }
 
-// putAway deletes a replica. What it promised is remembered in the same write that makes it gone.
+// putAway deletes a replica. The same write stores a tombstone with its term, vote and last index.
 func (d *disk) putAway(l *shardLog) error {
 	present := slices.DeleteFunc(slices.Clone(d.present), func(id uint32) bool { return id == l.shard })
 	if err := d.marks.forget(l.shard); err != nil {
@@ -114,7 +115,7 @@ func (d *disk) putAway(l *shardLog) error {
 	return d.clearState(l.shard)
 }
 
-// clearState deletes the state of a shard that is not here and moves its journal away.
+// clearState deletes an absent shard's state and moves its journal to removed/.
 func (d *disk) clearState(id uint32) error {
 	err := d.state.db.Excise(context.Background(), pebble.KeyRange{Start: shardPrefix(id), End: shardPrefix(id + 1)})
 	if err != nil {
@@ -136,7 +137,7 @@ func (d *disk) clearState(id uint32) error {
 	return errors.Join(syncDir(d.fs, dir), syncDir(d.fs, d.path("journal")), syncDir(d.fs, d.cfg.Dir))
 }
 
-// moveAway moves a file below dir, under a name that is free: the same shard may come and go more than once.
+// moveAway moves a file into dir under an unused name, since a shard can be dropped more than once.
 func (d *disk) moveAway(from, dir string) error {
 	for n := 0; ; n++ {
 		to := d.fs.PathJoin(dir, fmt.Sprintf("%s.%d", d.fs.PathBase(from), n))

@@ -13,15 +13,16 @@ type proposalQueue struct {
 	items                 []Proposal
 	start                 int
 	maxCommands, maxBytes int
-	held                  bool                      // raft dropped a proposal: wait for a tick or a change of leader
-	left                  func(commands, bytes int) // told when commands leave the queue; may be nil
-	packed                []byte                    // the last entry
+	held                  bool                      // raft dropped a proposal; wait for a tick or a leader change
+	left                  func(commands, bytes int) // called when commands leave the queue; may be nil
+	packed                []byte                    // reusable entry buffer
 }
 
 func (q *proposalQueue) len() int { return len(q.items) - q.start }
 
-// push makes room by moving what waits to the front rather than by growing: a queue that is never empty would grow for
-// as long as the load lasts. It moves only when at least as many have left as stay, so that each moves once.
+// push appends proposals. It compacts the slice instead of growing it, because a queue that never
+// empties would grow without bound. It compacts only when at least half of the slice is consumed,
+// so the cost is amortized.
 func (q *proposalQueue) push(ps []Proposal) {
 	if q.start == len(q.items) {
 		q.items, q.start = q.items[:0], 0
@@ -33,7 +34,7 @@ func (q *proposalQueue) push(ps []Proposal) {
 	q.items = append(q.items, ps...)
 }
 
-// next says how many commands the next entry takes, and whether it is full.
+// next returns the number of commands in the next entry, and whether that entry is full.
 func (q *proposalQueue) next() (n int, full bool) {
 	bytes := 0
 	for _, p := range q.items[q.start:] {
@@ -50,7 +51,8 @@ func (q *proposalQueue) next() (n int, full bool) {
 
 func (q *proposalQueue) head(n int) []Proposal { return q.items[q.start : q.start+n] }
 
-// pack makes an entry of the first n, good until the next call: raft copies what is proposed.
+// pack encodes the first n commands as an entry. The result is valid until the next call; raft
+// copies it.
 func (q *proposalQueue) pack(h entryHeader, n int) []byte {
 	b := packEntry(q.packed, h, q.head(n))
 	if q.packed = nil; cap(b) <= 2*q.maxBytes {
@@ -71,7 +73,7 @@ func (q *proposalQueue) pop(n int) {
 	}
 }
 
-// refuseAll answers with an error that means: certainly not done.
+// refuseAll fails all queued proposals with err, which must mean that they were not applied.
 func (q *proposalQueue) refuseAll(err error) {
 	for q.len() > 0 {
 		p := q.items[q.start]
@@ -80,16 +82,16 @@ func (q *proposalQueue) refuseAll(err error) {
 	}
 }
 
-// pendingBatches are the entries this process proposed and whose fate is open, in index order (failUnless sees to that
-// when a leader comes back). An entry is lost for certain once another one is committed at its index: log positions are
-// committed once and for all.
+// pendingBatches holds the unresolved entries proposed by this process, in index order. failUnless
+// preserves that order when the replica regains leadership. An entry is known to be lost once a
+// different entry commits at its index.
 type pendingBatches struct {
 	batches     []*pendingBatch
 	start       int
-	unassigned  int // how many at the end have no index yet
+	unassigned  int // number of trailing batches without an index
 	seq         uint64
 	orphanTicks int
-	applying    *pendingBatch // taken, not answered yet
+	applying    *pendingBatch // batch being applied
 	free        []*pendingBatch
 }
 
@@ -123,8 +125,8 @@ func (p *pendingBatches) add(seq uint64, ps []Proposal) {
 	p.unassigned++
 }
 
-// assign finds the index each batch got. Process calls Ready right after proposing, so every new batch is among the
-// entries: nothing was stepped in between that could have removed one.
+// assign records the log index of each new batch. Process calls Ready immediately after proposing,
+// so entries contains every new batch.
 func (p *pendingBatches) assign(entries []*pb.Entry, id, term uint64) {
 	for i := 0; p.unassigned > 0 && i < len(entries); i++ {
 		e := entries[i]
@@ -147,8 +149,8 @@ func (p *pendingBatches) assign(entries []*pb.Entry, id, term uint64) {
 	}
 }
 
-// take removes the batch that the committed entry at index is, if it is one of ours, and answers those that it
-// proves lost.
+// take removes and returns the batch for the committed entry at index, if this replica proposed it.
+// It fails the batches that the entry proves lost.
 func (p *pendingBatches) take(index, term uint64, lost func() *NotLeaderError) (*pendingBatch, bool) {
 	for p.len() > 0 {
 		b := p.batches[p.start]
@@ -181,7 +183,7 @@ func (p *pendingBatches) failUpTo(index uint64, err error) {
 	}
 }
 
-// failUnless answers what is not logged; see failUnlogged.
+// failUnless fails the batches that are no longer in the log. See failUnlogged.
 func (p *pendingBatches) failUnless(logged func(index, term uint64) bool, err error) {
 	kept := p.batches[:p.start]
 	for _, b := range p.batches[p.start:] {
@@ -196,7 +198,7 @@ func (p *pendingBatches) failUnless(logged func(index, term uint64) bool, err er
 }
 
 func (p *pendingBatches) failAll(err error) {
-	if b := p.applying; b != nil { // the machine panicked in it
+	if b := p.applying; b != nil { // the machine panicked while applying it
 		p.applying = nil
 		b.fail(err)
 	}
@@ -214,7 +216,7 @@ func (b *pendingBatch) fail(err error) {
 
 func (b *pendingBatch) answer(index uint64, outcomes [][]byte) {
 	if outcomes != nil && len(outcomes) != len(b.proposals) {
-		panic("the machine returned another number of outcomes than it was given commands")
+		panic("the machine must return one outcome per command")
 	}
 	for i, p := range b.proposals {
 		if p.Async {
@@ -228,8 +230,9 @@ func (b *pendingBatch) answer(index uint64, outcomes [][]byte) {
 	}
 }
 
-// failUnlogged answers what this replica proposed in a term before the one it begins to lead and what another leader
-// has taken from its log since: it may still be committed, by a third, and this log grows over its indices.
+// failUnlogged runs when this replica becomes leader. It fails earlier proposals that another
+// leader overwrote in the local log. Their outcome is unknown, because a third replica may still
+// commit them, and new proposals will reuse their indexes.
 func (r *Replica) failUnlogged() {
 	logged := func(index, term uint64) bool {
 		at, err := r.cfg.Log.Term(index)

@@ -5,53 +5,57 @@ import (
 	"io"
 )
 
-// Entry is one committed log entry, as a Machine sees it. Its slices are valid during the call only.
+// Entry is a committed log entry passed to a Machine. Its slices are valid only during the call.
 type Entry struct {
 	Index, Term uint64
 	TimeMillis  int64    // wall clock of the proposer, milliseconds since the Unix epoch
 	Commands    [][]byte // in the order proposed, at least one
-	Local       bool     // proposed by this process since it started: the outcomes are wanted
+	Local       bool     // proposed by this process since it started, so outcomes are needed
 }
 
 // Machine is the state machine one shard replicates. Restore, Apply, Freeze, Thaw, Lead and Follow are called from
 // the shard's goroutine only, one at a time.
 type Machine interface {
-	// Restore rebuilds the state from the state checkpoint in r, at open and after a snapshot was installed.
-	// A nil meta means that nothing was ever checkpointed.
+	// Restore rebuilds the state from the state checkpoint in r, at open and after a snapshot
+	// installation. meta is nil if there has never been a checkpoint.
 	Restore(r Reader, meta []byte) error
 	// Apply changes the state. It returns nil or one outcome per command; outcomes are ignored unless e.Local.
 	// It must be deterministic. A panic is a broken invariant and stops the store.
 	Apply(e Entry) (outcomes [][]byte)
-	// Freeze returns what changed since the last Freeze. Apply waits for it: what takes longer than a few
-	// milliseconds goes into Changes.More. A second Freeze never comes before Thaw.
+	// Freeze returns the changes since the last Freeze. It blocks Apply, so work longer than a few
+	// milliseconds belongs in Changes.More. It is not called again before Thaw.
 	Freeze() Changes
-	// Thaw says that the changes of the last Freeze are durable and visible in Reader. Apply waits for it too: see
-	// Changes.Durable.
+	// Thaw signals that the frozen changes are durable and visible in Reader. It blocks Apply, so
+	// long work belongs in Changes.Durable.
 	Thaw()
-	// Lead says that this replica leads in term and has applied an entry of that term, so everything before it too.
+	// Lead signals that this replica is the leader in term and has applied all entries of earlier
+	// terms.
 	Lead(term uint64)
-	// Follow says that this replica does not lead; leader is 0 when none is known.
+	// Follow signals that this replica is not the leader. leader is 0 if unknown.
 	Follow(leader uint64)
-	// Digest hashes the logical state: equal on all replicas at equal applied index. It may be costly.
+	// Digest hashes the logical state. It must be equal on all replicas at the same applied index,
+	// and may be slow.
 	Digest() uint64
 }
 
-// Changes are what a Machine wants written at a state checkpoint, in any order. Keys are local to the shard and
-// must be unique across Puts and Deletes. The store owns the slices until it calls Durable, or Thaw.
+// Changes are the writes of one state checkpoint, in any order. Keys are local to the shard and
+// must be unique across Puts and Deletes. The store owns the slices until it calls Durable or Thaw.
 type Changes struct {
 	Puts    []KV
 	Deletes [][]byte
-	Meta    []byte // handed back to Restore
+	Meta    []byte // passed to Restore
 
-	// More, unless nil, gives further parts of the same Freeze until more is false. It is called beside Apply, from
-	// another goroutine, and gives the state as of Freeze all the same.
+	// More, if set, returns further changes until more is false. It runs concurrently with Apply,
+	// but must return the state as of Freeze.
 	More func() (puts []KV, deletes [][]byte, more bool)
-	// Durable, unless nil, is called before Thaw, until it returns false, beside Apply and from another goroutine:
-	// what is visible in Reader may be let go, a part at a time.
+	// Durable, if set, is called repeatedly before Thaw until it returns false. It runs
+	// concurrently with Apply and lets the machine incrementally release data that is now visible
+	// in Reader.
 	Durable func() (more bool)
 }
 
-// KV is one key and its value. Who makes them may call the same type by another name, and need not know this package.
+// KV is a key-value pair. It is an alias, so producers can declare an identical type without
+// importing this package.
 type KV = struct{ Key, Value []byte }
 
 // Reader reads the state of a shard as of its last state checkpoint. It is safe for concurrent use.
@@ -63,48 +67,51 @@ type Reader interface {
 	Scan(from, to []byte, fn func(key, value []byte) bool) error
 }
 
-// Journal is the shard's append-only flat file. Records are appended in Apply, durable before the log entries they
-// came from are truncated, cut back to the state checkpoint at open and rebuilt by replay.
+// Journal is a shard's append-only record file. Apply appends records, and they become durable
+// before their log entries are truncated. At open, the journal is reset to the state checkpoint and
+// rebuilt by replay.
 type Journal interface {
-	// Append adds a record, from Apply only. The record is copied.
+	// Append copies a record to the journal. Only Apply may call it.
 	Append(record []byte)
-	// Size is the length in bytes including what is still buffered, and what was trimmed.
+	// Size returns the length in bytes, including buffered and trimmed data.
 	Size() int64
-	// Read calls fn with the records from offset on, until fn returns false: where the record starts, where the
-	// next one starts, and its bytes (valid during the call only). Any goroutine may call it. Damage is an error
-	// wrapping ErrCorrupt that names the offset; ErrTrimmed says that the journal begins later.
+	// Read calls fn for each record from offset onward until fn returns false. fn receives the
+	// record's offset, the next offset and the record, which is valid only during the call. Read is
+	// safe for concurrent use. It returns an error wrapping ErrCorrupt, with the offset, for
+	// damaged data, and ErrTrimmed if offset was trimmed.
 	Read(offset int64, fn func(offset, next int64, record []byte) bool) error
 }
 
-// MachineFactory makes the state machine of a shard; Restore follows before anything else.
+// MachineFactory creates a shard's state machine. The store calls Restore before any other method.
 type MachineFactory func(shard uint32, r Reader, j Journal) (Machine, error)
 
-// Transport carries messages and snapshots to the other processes. raftstore needs no order, no exactly-once and no
-// completeness from it.
+// Transport carries messages and snapshots to other processes. It may reorder, duplicate or drop
+// messages.
 type Transport interface {
-	// Send queues a message and never blocks. It is dropped when the peer is down; raft retries. msg is copied: it is
-	// written over when Send has returned.
+	// Send queues a message without blocking. It may drop the message if the peer is down; raft
+	// retries. Send must copy msg, because the caller reuses it.
 	Send(to uint64, shard uint32, msg []byte)
-	// SendSnapshot opens a stream, lets write fill it, and returns nil only when the other side's Receive did.
+	// SendSnapshot opens a stream and calls write to fill it. It returns nil only if the peer's
+	// Receive did.
 	SendSnapshot(ctx context.Context, to uint64, write func(io.Writer) error) error
 }
 
-// Batcher is a Transport whose Send may hold messages back until Flush, which an engine calls when all its shards have
-// sent what they had: one frame to a peer then carries them.
+// Batcher is a Transport whose Send may buffer messages until Flush. An engine calls Flush after
+// all its shards have sent, so that each peer gets one write.
 type Batcher interface{ Flush() }
 
-// JournalAsker is a Transport that can ask a peer what its Store.JournalBase says. Snapshots then leave out what the
-// peer has of the journal.
+// JournalAsker is a Transport that can query a peer's Store.JournalBase. Snapshots then omit the
+// part of the journal that the peer already has.
 type JournalAsker interface {
 	AskJournal(ctx context.Context, to uint64, shard uint32) (size int64, sum uint32, err error)
 }
 
-// Proposal is one command and where its result goes.
+// Proposal is a command and the callback for its result.
 type Proposal struct {
-	Command []byte // not copied before it is packed: do not change it until Done
-	New     bool   // new work: refused with ErrDiskFull while space is short, so that what ends work has room
-	Async   bool   // answer as soon as it is proposed: Result has the index, no outcome, and it may still be lost
-	Ref     uint32 // handed back in the Result: one Done may serve many
+	Command []byte // must not be modified until Done is called
+	New     bool   // adds work; rejected with ErrDiskFull while space is low, so that existing work can finish
+	Async   bool   // call Done once proposed, with an index but no outcome; the command may still be lost
+	Ref     uint32 // copied to the Result, so that proposals can share one Done
 	Done    func(Result)
 }
 
@@ -113,19 +120,19 @@ func (p *Proposal) answer(r Result) {
 	p.Done(r)
 }
 
-// Result is the one answer to a Proposal. Done is called exactly once, from the shard's goroutine or from Propose
-// itself, and must neither block nor call back into the store, save for Propose.
+// Result is the result of a Proposal. Done is called exactly once, from the shard's goroutine or
+// from Propose. It must not block or call any store method except Propose.
 type Result struct {
-	Index   uint64 // of the log entry that carries the command; 0 when it was refused
-	Outcome []byte // what Apply returned, the caller's to keep
+	Index   uint64 // index of the command's log entry; 0 if it was rejected
+	Outcome []byte // returned by Apply; owned by the caller
 	Err     error
-	Ref     uint32 // the Proposal's
+	Ref     uint32 // Proposal.Ref
 }
 
-// Role is the part a replica plays in its group.
+// Role is a replica's raft role.
 type Role uint8
 
-// The roles, as raft names them.
+// Raft roles.
 const (
 	RoleFollower Role = iota
 	RoleCandidate
@@ -143,7 +150,8 @@ func (r Role) String() string {
 	}
 }
 
-// ShardStatus describes one replica. Commit and Applied are current, the rest is at most a tick old.
+// ShardStatus describes one replica. Commit and Applied are current; other fields are at most one
+// tick old.
 type ShardStatus struct {
 	Shard           uint32
 	Term            uint64
@@ -158,23 +166,23 @@ type ShardStatus struct {
 	Voters          []uint64
 	Learners        []uint64
 	Followers       []FollowerStatus // on the leader only
-	JournalBytes    int64            // that there ever were
-	JournalStart    int64            // so many of them are gone
+	JournalBytes    int64            // total bytes ever appended
+	JournalStart    int64            // bytes trimmed
 	QueuedCommands  int
-	AgreedIndex     uint64   // last index at which a majority was seen in the same state; 0: none since the start
-	Differ          []uint64 // replicas seen in another state than this one since the start
-	DigestsEqual    uint64   // digests of other replicas that were found equal, since the start
-	Doubtful        bool     // it lost what it had acknowledged, and does not vote before it knows that others have it
+	AgreedIndex     uint64   // last index at which the state matched a majority; 0 if none since startup
+	Differ          []uint64 // replicas whose state differed from this one since startup
+	DigestsEqual    uint64   // matching peer digests since startup
+	Doubtful        bool     // the replica lost acknowledged entries and does not vote until it confirms that others have them
 
-	statusTick uint64 // when it was made
-	reach      rested // as of then
+	statusTick uint64 // tick at which the status was built
+	reach      rested // applied position at that tick
 }
 
-// FollowerStatus is what a leader knows about another replica.
+// FollowerStatus is the leader's view of another replica.
 type FollowerStatus struct {
 	RaftID   uint64
 	Match    uint64 // last index known to be on its disk
 	Active   bool   // heard from within two election timeouts
-	Snapshot bool   // a snapshot is on its way to it
-	KeepsUp  bool   // it has all that the leader had half an election timeout ago
+	Snapshot bool   // a snapshot is being sent to it
+	KeepsUp  bool   // it has all entries that the leader had half an election timeout ago
 }

@@ -6,13 +6,14 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// readQueue batches linearizable reads: one attempt at a time carries everybody who asked before it started, and
-// each attempt has a context never used before (a reused one could be answered by an older round).
+// readQueue batches linearizable reads. One ReadIndex attempt runs at a time and covers all reads
+// queued before it started. Each attempt uses a new context, so that a response to an older attempt
+// cannot confirm it.
 type readQueue struct {
 	waiting   []func(uint64, error) // for the next attempt
 	attempt   []func(uint64, error) // in flight
-	context   uint64                // of the attempt in flight, or the last one
-	ticks     uint64                // since it started
+	context   uint64                // context of the current or last attempt
+	ticks     uint64                // age of the current attempt
 	confirmed []confirmedRead       // waiting until index is applied
 }
 
@@ -23,7 +24,7 @@ type confirmedRead struct {
 
 func (q *readQueue) push(done func(uint64, error)) { q.waiting = append(q.waiting, done) }
 
-// tick gives up an attempt that raft dropped without a word.
+// tick retries an attempt that raft dropped silently.
 func (q *readQueue) tick(timeout uint64) {
 	if q.attempt == nil {
 		return
@@ -38,8 +39,8 @@ func (q *readQueue) retry() {
 	q.attempt = nil
 }
 
-// startReads begins an attempt. It waits for an entry of the leader's own term to be applied: before that a group
-// with one voter answers with a stale index.
+// startReads starts an attempt. It waits until an entry of the leader's term is applied, because a
+// single-voter group would otherwise return a stale index.
 func (r *Replica) startReads() {
 	q := &r.reads
 	if len(q.waiting) == 0 {
@@ -55,7 +56,7 @@ func (r *Replica) startReads() {
 		return
 	}
 	if r.rn.BasicStatus().RaftState != raft.StateLeader {
-		return // a message just stepped in ended it; raft would forward the read to the new leader, which refuses it
+		return // leadership was just lost; raft would forward the read, and the new leader would reject it
 	}
 	q.context++
 	q.ticks = 0
@@ -87,7 +88,8 @@ func (q *readQueue) applied(applied uint64) {
 	q.confirmed = keep
 }
 
-// failAll answers everybody whose read index is not confirmed. Confirmed ones stay: their index is good whoever leads.
+// failAll fails all unconfirmed reads. Confirmed reads stay valid under any leader, so they fail
+// only on ErrStopped.
 func (q *readQueue) failAll(err error) {
 	for _, done := range q.attempt {
 		done(0, err)

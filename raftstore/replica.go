@@ -9,29 +9,29 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// Limits handed to raft.
+// Limits passed to raft.
 const (
-	maxAppendBytes      = 1 << 20  // of entries in one append message (one larger entry goes alone)
-	maxInflightMessages = 64       // append messages to one peer not yet acknowledged: at most 64 MiB
-	maxUncommittedBytes = 64 << 20 // of the leader's uncommitted tail; beyond it proposals wait in the mailbox
-	maxApplyBytes       = 4 << 20  // of committed entries in one step
-	leaderlessTicks     = 5        // commands wait this long for a leader to emerge: two rounds of early campaigns
+	maxAppendBytes      = 1 << 20  // entry bytes per append message; a larger entry is sent alone
+	maxInflightMessages = 64       // unacknowledged append messages per peer: at most 64 MiB
+	maxUncommittedBytes = 64 << 20 // size of the leader's uncommitted tail; further proposals wait in the mailbox
+	maxApplyBytes       = 4 << 20  // committed entry bytes applied per step
+	leaderlessTicks     = 5        // how long commands wait for a leader: two rounds of early campaigns
 )
 
-// Log is where a Replica keeps its entries and its hard state.
+// Log stores a Replica's entries and hard state.
 type Log interface {
 	raft.Storage
-	// Append stores the hard state, if not nil, and entries, replacing what is stored from the first one's index
-	// on. It may return before they are durable.
+	// Append stores the hard state, if not nil, and the entries, replacing any existing entries
+	// from the first new index onward. It may return before they are durable.
 	Append(hs *pb.HardState, entries []*pb.Entry) error
-	// Sync calls then once everything appended so far is durable: at once, or later on the goroutine that drives
-	// the replica, but in the order of the calls to Sync.
+	// Sync runs the callback once all earlier appends are durable. Callbacks run in order, either
+	// inline or later on the goroutine that drives the replica.
 	Sync(then func()) error
 }
 
-// Replica is one member of one raft group: raft, the fate of proposals, linearizable reads and the application of
-// entries, all synchronous. It has no goroutine and no clock, and does I/O through ReplicaConfig only. Give it input
-// (Tick, Step, Propose, …), then call Process.
+// Replica is one member of a raft group. It tracks proposals, serves linearizable reads and applies
+// entries. It is synchronous, has no goroutine or clock, and does all I/O through ReplicaConfig.
+// Feed it input (Tick, Step, Propose, …), then call Process.
 type Replica struct {
 	cfg       ReplicaConfig
 	rn        *raft.RawNode
@@ -43,8 +43,8 @@ type Replica struct {
 	ledTerm      uint64 // the term Machine.Lead was last called with, 0 after Follow
 
 	applied, appliedTerm uint64
-	appliedBytes         int64       // of entries, since the driver reset it
-	committed            *pb.Message // by Collect, to be applied
+	appliedBytes         int64       // entry bytes applied since the driver reset this field
+	committed            *pb.Message // entries found by Collect, for Apply
 	commands             [][]byte    // scratch
 
 	queue   proposalQueue
@@ -53,20 +53,20 @@ type Replica struct {
 	waits   []appliedWait
 
 	ticks      uint64
-	leaderless int               // ticks since no leader is known
-	heard      map[uint64]uint64 // peer → tick of its last answer
+	leaderless int               // ticks without a known leader
+	heard      map[uint64]uint64 // peer → tick of its last response
 	acked      map[uint64]acknowledged
 	campaign   campaignPlan
 	held       votesHeld
 	spoke      map[uint64]heardMessage // peer → its last message while no leader was known
 	denials    map[uint64]denial
 	doubt      doubt
-	reached    map[uint64]logEnd // how far peers' logs went; see remind
+	reached    map[uint64]logEnd // last known log positions of peers; see remind
 
 	trail       trail
 	transfer    *transfer
 	change      *pendingChange
-	confChanged bool // since the driver reset it
+	confChanged bool // membership changed since the driver reset this field
 }
 
 type appliedWait struct {
@@ -74,7 +74,7 @@ type appliedWait struct {
 	done  func(error)
 }
 
-// NewReplica starts from what the log and the machine hold.
+// NewReplica creates a replica from the state in the log and the machine.
 func NewReplica(cfg ReplicaConfig) (*Replica, error) {
 	hs, cs, err := cfg.Log.InitialState()
 	if err != nil {
@@ -109,7 +109,7 @@ func NewReplica(cfg ReplicaConfig) (*Replica, error) {
 func (r *Replica) Tick() {
 	r.ticks++
 	if !r.silent() {
-		r.rn.Tick() // which may call an election
+		r.rn.Tick() // may start an election
 		r.tickCampaign()
 	}
 	r.tickTrail()
@@ -120,7 +120,7 @@ func (r *Replica) Tick() {
 		r.leaderless++
 	}
 	r.reads.tick(uint64(r.cfg.ElectionTicks))
-	// A command whose entry is undecided this long after leadership was lost is answered: nobody may wait for ever.
+	// Time out proposals that are still unresolved long after leadership was lost.
 	if r.role != raft.StateLeader && r.pending.len() > 0 {
 		if r.pending.orphanTicks++; r.pending.orphanTicks > 2*r.cfg.ElectionTicks {
 			r.pending.failAll(ErrUnknown)
@@ -128,8 +128,8 @@ func (r *Replica) Tick() {
 	}
 }
 
-// Step takes in a message from a peer. The message is the replica's from then on. An error wrapping ErrMalformed
-// refuses the message and leaves everything as it was; any other means that this replica must stop.
+// Step processes a message from a peer and takes ownership of it. An error wrapping ErrMalformed
+// means that the message was rejected without effect. After any other error the replica must stop.
 func (r *Replica) Step(m *pb.Message) error {
 	if err := r.reminded(m); err != nil {
 		return err
@@ -161,13 +161,14 @@ func (r *Replica) Step(m *pb.Message) error {
 	return err
 }
 
-// Propose queues commands; Process packs and proposes them, or refuses them when this replica does not lead.
+// Propose queues commands. Process batches and proposes them, or rejects them if this replica is
+// not the leader.
 func (r *Replica) Propose(ps []Proposal) { r.queue.push(ps) }
 
-// Read asks for a linearizable read index. done runs in Process once everything up to it is applied.
+// Read requests a linearizable read index. Process calls done once that index is applied.
 func (r *Replica) Read(done func(index uint64, err error)) { r.reads.push(done) }
 
-// Await runs done once index is applied here, possibly at once.
+// Await calls done once index is applied locally, possibly before returning.
 func (r *Replica) Await(index uint64, done func(error)) {
 	if index <= r.applied {
 		done(nil)
@@ -176,7 +177,7 @@ func (r *Replica) Await(index uint64, done func(error)) {
 	r.waits = append(r.waits, appliedWait{index, done})
 }
 
-// ReportSnapshot ends what a MsgSnap began, for better or worse.
+// ReportSnapshot reports the result of sending a MsgSnap.
 func (r *Replica) ReportSnapshot(to uint64, ok bool) {
 	status := raft.SnapshotFailure
 	if ok {
@@ -185,7 +186,7 @@ func (r *Replica) ReportSnapshot(to uint64, ok bool) {
 	r.rn.ReportSnapshot(to, status)
 }
 
-// Stop answers everything that still waits.
+// Stop fails all pending requests.
 func (r *Replica) Stop() {
 	r.pending.failAll(ErrUnknown)
 	r.queue.refuseAll(ErrStopped)
@@ -198,11 +199,12 @@ func (r *Replica) Stop() {
 	r.stopChange()
 }
 
-// leads says whether raft takes this replica for the leader.
+// leads reports whether this replica is the raft leader.
 func (r *Replica) leads() bool { return r.role == raft.StateLeader }
 
-// choosing: there is no leader, but probably there is one soon. Commands and reads wait that long, because most
-// transfers take milliseconds and a refusal that names nobody helps nobody.
+// choosing reports whether the shard became leaderless only recently. Commands and reads wait
+// during this time, because most transfers take milliseconds and a rejection could not name a
+// leader.
 func (r *Replica) choosing() bool { return r.lead == 0 && r.leaderless < leaderlessTicks }
 
 func (r *Replica) notLeader() *NotLeaderError {
@@ -226,8 +228,8 @@ func (r *Replica) Process() error {
 	}
 }
 
-// Collect is the first half of a step: what is queued is proposed, messages leave, entries go to the log. more is
-// false when there was nothing to do.
+// Collect is the first half of a step. It proposes queued commands, sends messages and appends
+// entries to the log. more is false if there was nothing to do.
 func (r *Replica) Collect() (more bool, err error) {
 	r.proposeQueued()
 	r.proposeChange()
@@ -239,8 +241,8 @@ func (r *Replica) Collect() (more bool, err error) {
 	return true, r.handleReady(r.rn.Ready())
 }
 
-// Apply is the second half: what Collect found committed is applied. It comes second so that the disk and the peers
-// work meanwhile.
+// Apply is the second half of a step. It applies the committed entries found by Collect,
+// overlapping with disk and network I/O.
 func (r *Replica) Apply() error {
 	m := r.committed
 	if m == nil {
@@ -254,8 +256,9 @@ func (r *Replica) Apply() error {
 	return nil
 }
 
-// proposeQueued packs what is queued into entries. The first two entries in flight go at once, so that a lone
-// command never waits; further ones only when full, because many small entries cost more than they gain.
+// proposeQueued batches queued commands into entries. Up to two in-flight entries are proposed
+// immediately, so that a single command never waits. Further entries must be full, because many
+// small ones reduce throughput.
 func (r *Replica) proposeQueued() {
 	if r.queue.len() == 0 {
 		return
@@ -277,8 +280,8 @@ func (r *Replica) proposeQueued() {
 		batch := r.queue.head(n)
 		seq := r.pending.nextSeq()
 		if err := r.rn.Propose(r.queue.pack(entryHeader{r.cfg.NowMillis(), r.cfg.ID, seq}, n)); err != nil {
-			// Leadership is being transferred, or too much is uncommitted: they wait for the next tick or for
-			// the new leader's name.
+			// Leadership is being transferred, or the uncommitted tail is too large. Wait for the
+			// next tick or a new leader.
 			r.queue.held = true
 			return
 		}
@@ -287,10 +290,10 @@ func (r *Replica) proposeQueued() {
 	}
 }
 
-// handleReady follows raft's rules for asynchronous storage writes: messages to peers may leave at once, those in
-// the append message only after it is durable. Requests for votes wait too. With the votes of all others a candidate
-// would lead in a term that is not on its own disk; after a crash it could win that term again, and write other
-// entries under the same index and term.
+// handleReady follows raft's rules for asynchronous storage writes. Messages to peers are sent
+// immediately, and responses attached to the append are sent once it is durable. Vote requests also
+// wait for the sync. Otherwise a candidate could lead in a term that is not on its disk, win that
+// term again after a crash, and write different entries at the same index and term.
 func (r *Replica) handleReady(rd raft.Ready) error {
 	var appendMsg, applyMsg *pb.Message
 	var candidacy []*pb.Message
@@ -334,7 +337,8 @@ func (r *Replica) handleReady(rd raft.Ready) error {
 	return nil
 }
 
-// observe notes term, commit, leader and role, and tells the machine when leadership is gone.
+// observe records the term, commit index, leader and role, and notifies the machine when leadership
+// is lost.
 func (r *Replica) observe(rd raft.Ready) {
 	was := r.role
 	oldTerm, oldLead := r.term, r.lead
@@ -356,7 +360,7 @@ func (r *Replica) observe(rd raft.Ready) {
 		r.ledTerm = 0
 		follow := r.lead
 		if r.role == raft.StateLeader {
-			follow = 0 // lost and won between two Readies
+			follow = 0 // lost and regained leadership between two Ready calls
 		}
 		r.cfg.Machine.Follow(follow)
 	}
@@ -365,7 +369,7 @@ func (r *Replica) observe(rd raft.Ready) {
 			r.failUnlogged()
 		}
 		r.pending.orphanTicks = 0
-		for id := range r.heard { // what was heard before this term says nothing about it
+		for id := range r.heard { // responses from earlier terms do not count
 			delete(r.heard, id)
 		}
 	}
@@ -397,7 +401,8 @@ func (r *Replica) beginAppend(m *pb.Message) error {
 	return nil
 }
 
-// installed: everything up to the snapshot happened, but which of our commands were in it is not known.
+// installed updates the replica after a snapshot installation. Pending commands that the snapshot
+// covers fail with ErrUnknown.
 func (r *Replica) installed(s *pb.Snapshot) {
 	meta := s.GetMetadata()
 	r.applied, r.appliedTerm, r.appliedBytes = meta.GetIndex(), meta.GetTerm(), 0
@@ -407,12 +412,13 @@ func (r *Replica) installed(s *pb.Snapshot) {
 	r.wake()
 }
 
-// deliver hands raft's responses to itself or to peers. It runs after what they promise is durable.
+// deliver routes raft's storage responses to this replica or to peers. The data that they
+// acknowledge must already be durable.
 func (r *Replica) deliver(responses []*pb.Message) {
 	others := responses[:0]
 	for _, m := range responses {
 		if m.GetTo() == r.cfg.ID {
-			// Responses to oneself are acknowledgements; raft refuses none that matters.
+			// Local responses are acknowledgements, and errors from them are harmless.
 			_ = r.rn.Step(m)
 		} else {
 			others = append(others, m)
@@ -472,7 +478,7 @@ func (r *Replica) applyEntry(e *pb.Entry) error {
 	return nil
 }
 
-// wake answers everyone who waited for the applied index.
+// wake completes the reads and waits whose index has been applied.
 func (r *Replica) wake() {
 	r.reads.applied(r.applied)
 	keep := r.waits[:0]

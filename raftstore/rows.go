@@ -11,50 +11,50 @@ import (
 	"time"
 )
 
-// rowSet gathers the rows of a checkpoint and gives them kind by kind, by the first byte of their keys, in the order of
-// their keys. A busy shard has tens of thousands, more than the processor's caches hold. So what orders a row is noted
-// when it comes, for it was written a moment before, and a small row is copied to the other small ones: those under
-// digests are read in another order than they came in.
+// rowSet collects a checkpoint's rows and returns them sorted, one kind at a time. A row's kind is
+// the first byte of its key. A busy shard has tens of thousands of rows, more than fit in the CPU
+// cache. The sort key is therefore extracted on insertion, while the row is still cached. Small
+// rows are copied into one buffer, because rows with hashed keys are read in random order.
 type rowSet struct {
 	kinds [256]rowKind
-	parts [][]KV // as they came, partRows at most: the large rows stay there
-	small []byte // keys and values of the others
+	parts [][]KV // input in chunks of up to partRows; large rows are read from here
+	small []byte // keys and values of small rows
 	count int
-	order [2][]rowRef // of the kind that is being read, and room to sort it
+	order [2][]rowRef // sorted rows of the current kind, and scratch space
 	seen  byte
-	uses  atomic.Uint64 // times it was free
+	uses  atomic.Uint64 // number of calls to free
 }
 
 const (
-	smallRow = 64      // bytes that key and value take at most
-	partRows = 1 << 12 // a row's place is 20 bits for its part, 12 for its number there: 64 Mi tasks at 64 a part
+	smallRow = 64      // maximum key and value size of a small row
+	partRows = 1 << 12 // a location has 20 bits for the part and 12 for the row: 64 Mi tasks at 64 per part
 )
 
 type rowKind struct {
 	places []rowPlace
-	bytes  int // of keys and values
+	bytes  int // total size of keys and values
 }
 
-// rowPlace is a row as it came.
+// rowPlace is an unsorted row.
 type rowPlace struct {
-	high, low uint64 // the 16 bytes of its key behind the kind
+	high, low uint64 // the 16 key bytes after the kind
 	rowAt
 }
 
-// rowRef is a row on its way into order.
+// rowRef is a row prepared for sorting.
 type rowRef struct {
-	head uint64 // the 64 bits of its key behind those that all of its kind share
+	head uint64 // the 64 key bits after the prefix common to its kind
 	rowAt
 }
 
 type rowAt struct {
-	at             uint32 // in small or parts
-	key, value     uint8  // bytes, in small
+	at             uint32 // location in small or parts
+	key, value     uint8  // lengths, for a small row
 	large, deleted bool
 }
 
-// A busy shard needs its set every other second, and some MiB for it. That is longer than the collector leaves anything
-// in a pool, so one set is kept for rowsKept.
+// A busy shard needs a rowSet of several MiB every two seconds. The garbage collector clears a
+// sync.Pool sooner than that, so one set is also retained in keptSet for rowsKept.
 var (
 	rowSets = sync.Pool{New: func() any { return new(rowSet) }}
 	keptSet atomic.Pointer[rowSet]
@@ -69,7 +69,7 @@ func newRowSet() *rowSet {
 	return rowSets.Get().(*rowSet)
 }
 
-// free forgets the rows; the memory is used again.
+// free empties the set and makes it available for reuse.
 func (s *rowSet) free() {
 	for i := range s.kinds {
 		s.kinds[i] = rowKind{places: s.kinds[i].places[:0]}
@@ -105,7 +105,7 @@ func (s *rowSet) add(puts []KV, deletes [][]byte) {
 	}
 }
 
-// put adds a row that is at a place in parts, if it is a large one.
+// put adds a row. at is its location in parts, which is used only for large rows.
 func (s *rowSet) put(key, value []byte, at rowAt) {
 	if len(key)+len(value) > smallRow {
 		at.large = true
@@ -127,8 +127,8 @@ func (s *rowSet) put(key, value []byte, at rowAt) {
 	s.count++
 }
 
-// twice has room for n more. It grows by as much as there is: append adds a quarter, and so allocates and copies five
-// times what it ends with.
+// twice ensures capacity for n more elements by doubling. append grows by a quarter, which
+// allocates and copies five times the final size in total.
 func twice[T any](s []T, n int) []T {
 	if cap(s)-len(s) < n {
 		return slices.Grow(s, max(n, len(s)))
@@ -152,11 +152,11 @@ func (s *rowSet) row(r rowAt) (key, value []byte) {
 	return b[:r.key], b[r.key : int(r.key)+int(r.value)]
 }
 
-// fetchRows is how many rows fetch is asked for at once. Their memory takes some KiB, a part of the nearest cache.
+// fetchRows is the prefetch batch size. That many rows fit in a few KiB of L1 cache.
 const fetchRows = 16
 
-// fetch has memory begin to bring rows that are about to be read, all at the same time. Reading them one after the other
-// waits for each: they were written long ago, and are in no order that the processor could foresee.
+// fetch prefetches rows by touching their cache lines in parallel. The rows are cold and scattered,
+// so reading them one at a time would stall on each.
 func (s *rowSet) fetch(refs []rowRef) {
 	const line = 64
 	seen := 0
@@ -173,11 +173,12 @@ func (s *rowSet) fetch(refs []rowRef) {
 			seen += int(value[at])
 		}
 	}
-	s.seen = byte(seen) // or the compiler would drop it all
+	s.seen = byte(seen) // keeps the compiler from removing the loads
 }
 
-// sorted returns the rows of a kind in order, valid until the next call: spread by the 16 bits that tell their keys apart
-// first, and what agrees in them, a few as a rule, is compared.
+// sorted returns the rows of a kind in key order. The result is valid until the next call. It
+// radix-sorts on the first 16 distinguishing bits, then sorts the small remaining groups by
+// comparison.
 func (s *rowSet) sorted(kind int) []rowRef {
 	places := s.kinds[kind].places
 	if len(places) == 0 {

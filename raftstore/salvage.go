@@ -8,11 +8,11 @@ import (
 	"github.com/quorate/quorate/raftstore/internal/wal"
 )
 
-// acceptFile is how an operator tells a node to go on though its log lost its end and nobody can say what was in there. It
-// counts for one start.
+// acceptFile is the file that an operator creates to accept the loss of a log tail that cannot be
+// recovered. It applies to one start only.
 const acceptFile = "accept-lost-entries"
 
-// accepted takes the file away when it was heeded.
+// accepted removes acceptFile after it has been applied.
 func (d *disk) accepted() error {
 	if !d.accept {
 		return nil
@@ -20,7 +20,7 @@ func (d *disk) accepted() error {
 	return errors.Join(d.fs.Remove(d.path(acceptFile)), syncDir(d.fs, d.cfg.Dir))
 }
 
-// lostEnd says what the log lost that it had promised to keep; nil: nothing, as far as it and the marks know.
+// lostEnd returns an error if the log or the high-water marks show that durable data was lost.
 func (d *disk) lostEnd() error {
 	if err := d.logDB.Lost(); err != nil {
 		return err
@@ -37,7 +37,7 @@ func (d *disk) lostEnd() error {
 	return nil
 }
 
-// logHead is what a shard's log says of itself, its entries unread.
+// logHead is a shard's log metadata, without the entries.
 type logHead struct {
 	hard      [3]uint64 // term, vote, commit
 	truncated [2]uint64 // index, term
@@ -49,7 +49,7 @@ func (d *disk) logHead(id uint32) (h logHead, err error) {
 	hs, found, err := readU64s(d.logDB, logKey(id, 'h'), 3)
 	tr, foundTr, errTr := readU64s(d.logDB, logKey(id, 't'), 2)
 	if err = errors.Join(err, errTr); err != nil || !found || !foundTr || !slices.Contains(d.present, id) {
-		return h, errors.Join(err, fmt.Errorf("the log does not know it: %w", ErrCorrupt))
+		return h, errors.Join(err, fmt.Errorf("the shard is missing from the log: %w", ErrCorrupt))
 	}
 	h = logHead{hard: [3]uint64(hs), truncated: [2]uint64(tr)}
 	if h.first, h.last = d.logDB.Bounds(id); h.last < h.first {
@@ -58,8 +58,9 @@ func (d *disk) logHead(id uint32) (h logHead, err error) {
 	return h, nil
 }
 
-// salvage goes on with a log that lost its end, if others can have what was in there: all replicas are in doubt then. The
-// marks are raised first: until the log says the same it counts as one that lost its end, whatever became of the damage.
+// salvage recovers a log that lost its tail, provided that other nodes may have the data. It puts
+// all local replicas in recovery mode. The marks are raised first, so that the loss is still
+// detected if the process crashes before the log is updated.
 func (d *disk) salvage() error {
 	if !d.known {
 		return d.logDB.Discard()
@@ -72,7 +73,7 @@ func (d *disk) salvage() error {
 		return nil
 	}
 	if slices.ContainsFunc(d.marks.shards(), func(id uint32) bool { return !slices.Contains(d.present, id) }) {
-		return why // which replicas there are was in there too
+		return why // the shard list was lost too
 	}
 	var b wal.Batch
 	for _, id := range d.present {
@@ -80,13 +81,13 @@ func (d *disk) salvage() error {
 			return err
 		}
 	}
-	d.cfg.Logger.Error("raftstore: the log lost its end: this node votes again when it knows that the others have what was acknowledged",
+	d.cfg.Logger.Error("raftstore: the log lost its tail; this node will not vote until it confirms that other nodes have the acknowledged entries",
 		"layer", "L5", "error", why, "accepted", d.accept)
 	return errors.Join(d.marks.flush(), d.logDB.Apply(&b), d.logDB.Discard())
 }
 
-// parted says that a log has another entry where the state checkpoint ends: one that was replaced later, by a write that is
-// lost now.
+// parted reports whether the log's entry at the checkpoint index has a different term. That happens
+// when the write that replaced the entry was lost.
 func (d *disk) parted(id uint32, h *logHead, c *checkpoint) bool {
 	if c.index < h.first || c.index > h.last {
 		return false
@@ -100,8 +101,8 @@ func (d *disk) parted(id uint32, h *logHead, c *checkpoint) bool {
 	return err != nil || !same
 }
 
-// salvageShard puts a shard's replica in doubt. A log that does not reach the state checkpoint begins there, and so does one
-// that has parted from it.
+// salvageShard puts a replica in recovery mode. If its log does not reach the state checkpoint or
+// conflicts with it, the log restarts at the checkpoint.
 func (d *disk) salvageShard(b *wal.Batch, id uint32, why error) error {
 	h, err := d.logHead(id)
 	c, found, errState := d.state.checkpoint(id)
@@ -109,14 +110,14 @@ func (d *disk) salvageShard(b *wal.Batch, id uint32, why error) error {
 		return fmt.Errorf("%w; shard %d: %w", why, id, errors.Join(err, ErrCorrupt))
 	}
 	if len(c.conf.GetVoters()) < 2 && !d.accept {
-		return fmt.Errorf("%w; nobody else has shard %d: restore a backup, or create the file %s in the data directory and start again, to do without what was acknowledged last", why, id, acceptFile)
+		return fmt.Errorf("%w; no other node has shard %d: restore a backup, or create the file %s in the data directory and restart to accept the loss of the latest acknowledged writes", why, id, acceptFile)
 	}
 	switch {
 	case d.parted(id, &h, &c) || h.last < c.index || h.first > c.index+1:
 		b.Cut(id, 0)
 		h.last = c.index
 		h.truncated = [2]uint64{c.index, c.term}
-	case h.first != h.truncated[0]+1: // what was truncated later is gone, what said so was lost
+	case h.first != h.truncated[0]+1: // entries were truncated, but the truncation record was lost
 		b.Trim(id, c.index)
 		h.truncated = [2]uint64{c.index, c.term}
 	}

@@ -15,17 +15,18 @@ import (
 	"github.com/quorate/quorate/raftstore/internal/wal"
 )
 
-// termRaise is how far above every term the old group is known to have had the new one's terms begin: the old
-// one may have gone on after the backup, and nothing it gave out in a term may look current in the new one. A
-// million elections are more than a group lives to see, and 2^43 such raises fit below maxIndex.
+// termRaise is the gap between the highest known term of an old group and the first term of its
+// successor. The old group may have kept running after the backup, and its terms must never look
+// current. No group sees a million elections, and 2^42 such gaps fit below maxIndex.
 const termRaise = 1 << 20
 
-// Seed fills a fresh directory with shards that have a past: from a backup or from a survivor. All members of the
-// new cluster are seeded from the same source with the same voters, commands and time, each into a directory of
-// its own and under a raft ID that was never used. Nothing there counts before Finish.
+// Seed initializes a fresh directory from a backup or a surviving node. All members of the new
+// cluster must use the same source, voters, commands and timestamp. Each needs its own directory
+// and a raft ID that was never used. The directory is not valid until Finish.
 //
-// Each shard begins where the source ended, with one more entry: the commands that tell the state machine of the
-// new cluster. It counts as committed, as all members have it and no leader ever was; so nothing can come before it.
+// Each shard continues from the end of the source with one extra entry, whose commands introduce
+// the new cluster to the state machine. That entry is treated as committed, because all members
+// have it and no leader has been elected yet.
 type Seed struct {
 	d      *disk
 	voters []uint64
@@ -35,51 +36,52 @@ type Seed struct {
 	err    error
 }
 
-// SeedConfig says what to seed. All fields are required.
+// SeedConfig configures a Seed. All fields are required.
 type SeedConfig struct {
 	Dir        string // empty or absent
 	RaftID     uint64
 	Voters     []uint64
-	TimeMillis int64 // stamps the commands
+	TimeMillis int64 // timestamp of the commands
 	Config     Config
 }
 
 // SeedShard is one shard of the source.
 type SeedShard struct {
-	// Stream is as Store.Backup wrote it; no byte behind it is read if it is a bufio.Reader of 256 KiB. nil: the shard
-	// is lost and begins empty; see Survivor.Lost.
+	// Stream is the output of Store.Backup. If it is a bufio.Reader of 256 KiB, no data after the
+	// shard's stream is consumed. If nil, the shard is lost and starts empty; see Survivor.Lost.
 	Stream io.Reader
-	// Commands of the first entry of the new cluster, at least one. NewTerm, Index and Last are known to it.
+	// Commands returns at least one command for the new cluster's first entry. NewTerm, Index and
+	// Last are set in its argument.
 	Commands func(SeedInfo) [][]byte
 	Journal  JournalSight
 	// FirstTerm, unless nil, chooses NewTerm given the highest term of the source.
 	FirstTerm func(highest uint64) uint64
 
-	tail func(fn func(*pb.Entry) error) error // entries behind the stream's index
-	term uint64                               // the least that the new term must be above
+	tail func(fn func(*pb.Entry) error) error // iterates over the entries after the stream's index
+	term uint64                               // the new term must exceed this
 }
 
-// JournalSight sees a journal as it passes; an error refuses its source.
+// JournalSight observes a journal while it is streamed. An error rejects the source.
 type JournalSight struct {
-	Floor  func(note []byte) error   // first: the note on what was before (TrimJournal); nil if it begins at the beginning
-	Record func(record []byte) error // every record; nil if nobody looks
+	Floor  func(note []byte) error   // called first, with the TrimJournal note or nil if the journal is untrimmed
+	Record func(record []byte) error // called for every record; may be nil
 }
 
-// SeedInfo says what a shard was seeded with.
+// SeedInfo describes the data that a shard was seeded with.
 type SeedInfo struct {
 	Shard        uint32
-	Index, Term  uint64 // of the source's state
-	Last         uint64 // of the source's log: what was behind Index was kept
+	Index, Term  uint64 // position of the source's state
+	Last         uint64 // last index of the source's log; entries after Index are kept
 	NewTerm      uint64 // above every term of the source
 	JournalBytes int64
 	Keys         int
 }
 
-// NewSeed begins in cfg.Dir.
+// NewSeed starts seeding cfg.Dir.
 func NewSeed(cfg SeedConfig) (*Seed, error) {
 	c := cfg.Config
 	c.Dir, c.RaftID = cfg.Dir, cfg.RaftID
-	c.Machine = func(uint32, Reader, Journal) (Machine, error) { return nil, ErrStopped } // none runs here
+	c.Machine = func(uint32, Reader, Journal) (Machine, error) { return nil, ErrStopped } // never called
 	c.Transport = noTransport{}
 	c = c.withDefaults()
 	if err := c.validate(); err != nil {
@@ -87,14 +89,14 @@ func NewSeed(cfg SeedConfig) (*Seed, error) {
 	}
 	voters := slices.Compact(slices.Sorted(slices.Values(cfg.Voters)))
 	if !slices.Contains(voters, cfg.RaftID) || voters[0] == 0 {
-		return nil, fmt.Errorf("raftstore: seed: voters %x, this is %x", voters, cfg.RaftID)
+		return nil, fmt.Errorf("raftstore: seed: voters %x must be non-zero and include this node, %x", voters, cfg.RaftID)
 	}
 	fs := c.FS
 	if fs == nil {
 		fs = vfs.Default
 	}
 	if names, err := wal.List(fs, cfg.Dir); err == nil && len(names) > 0 {
-		return nil, fmt.Errorf("raftstore: seed: %s is not empty: it has %s", cfg.Dir, names[0])
+		return nil, fmt.Errorf("raftstore: seed: %s is not empty: it contains %s", cfg.Dir, names[0])
 	} else if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("raftstore: seed: %w", err)
 	}
@@ -109,7 +111,7 @@ func NewSeed(cfg SeedConfig) (*Seed, error) {
 
 type noTransport struct{ Transport }
 
-// Add seeds the next shard, number 0 first.
+// Add seeds the next shard, starting with shard 0.
 func (s *Seed) Add(sh SeedShard) (SeedInfo, error) {
 	info, err := s.add(sh)
 	if err != nil {
@@ -125,7 +127,7 @@ func (s *Seed) add(sh SeedShard) (info SeedInfo, err error) {
 		return info, s.err
 	}
 	if sh.Commands == nil {
-		return info, errors.New("no command begins the new log")
+		return info, errors.New("SeedShard.Commands is required")
 	}
 	if sh.Stream == nil {
 		c := checkpoint{index: bootIndex, term: bootTerm, conf: &pb.ConfState{Voters: s.voters}}
@@ -138,7 +140,7 @@ func (s *Seed) add(sh SeedShard) (info SeedInfo, err error) {
 	g := &stagedSnapshot{fs: s.d.fs, tables: tableSet{d: s.d.state, name: fmt.Sprintf("seed-%d", id)}}
 	g.accept = func(h snapshotHeader) error {
 		if h.shard != id {
-			return fmt.Errorf("the stream is of shard %d: %w", h.shard, ErrMalformed)
+			return fmt.Errorf("the stream belongs to shard %d: %w", h.shard, ErrMalformed)
 		}
 		if h.base.bytes > 0 {
 			return errNotWhole
@@ -173,7 +175,8 @@ func (s *Seed) add(sh SeedShard) (info SeedInfo, err error) {
 	return info, s.writeLog(&info, sh)
 }
 
-// writeLog makes the log: what the source had behind its state, and the commands of the new cluster.
+// writeLog builds the new log from the source's entries after its checkpoint, followed by the new
+// cluster's commands.
 func (s *Seed) writeLog(info *SeedInfo, sh SeedShard) error {
 	term := info.Term
 	put := func(e *pb.Entry) error {
@@ -182,7 +185,7 @@ func (s *Seed) writeLog(info *SeedInfo, sh SeedShard) error {
 		}
 		info.Last, term = e.GetIndex(), e.GetTerm()
 		info.NewTerm = max(info.NewTerm, term+termRaise)
-		if e.GetType() != pb.EntryNormal { // the old cluster's members are none of the new one's
+		if e.GetType() != pb.EntryNormal { // drop the old cluster's membership changes
 			e = &pb.Entry{Type: pb.EntryNormal.Enum(), Index: e.Index, Term: e.Term}
 		}
 		s.logs.Put(info.Shard, e.GetIndex(), binary.AppendUvarint([]byte{byte(e.GetType())}, e.GetTerm()), e.GetData())
@@ -199,7 +202,7 @@ func (s *Seed) writeLog(info *SeedInfo, sh SeedShard) error {
 	kept := info.Last
 	commands := sh.Commands(*info)
 	if len(commands) == 0 || len(commands) > maxCommandsPerEntry {
-		return fmt.Errorf("%d commands begin the new log", len(commands))
+		return fmt.Errorf("invalid number of commands for the first entry: %d", len(commands))
 	}
 	ps := make([]Proposal, len(commands))
 	for i, c := range commands {
@@ -215,7 +218,7 @@ func (s *Seed) writeLog(info *SeedInfo, sh SeedShard) error {
 	return err
 }
 
-// Finish makes all of it count, durably.
+// Finish durably commits the seeded shards.
 func (s *Seed) Finish() error {
 	err := s.err
 	if err == nil && len(s.marks) == 0 {
@@ -230,7 +233,7 @@ func (s *Seed) Finish() error {
 	return nil
 }
 
-// Abort gives up; what was written does not count, and the directory can not be used.
+// Abort abandons the seed. The directory is left unusable.
 func (s *Seed) Abort() { _ = s.close() }
 
 func (s *Seed) close() error {
@@ -242,19 +245,19 @@ func (s *Seed) close() error {
 	return d.close()
 }
 
-// frameCheck shows the records of a journal to somebody as they pass.
+// frameCheck passes each record of a streamed journal to a JournalSight.
 type frameCheck struct {
 	snapshotSink
 	sight  JournalSight
-	rest   []byte // of a frame whose end has not come
-	offset int64  // of rest
+	rest   []byte // incomplete frame
+	offset int64  // journal offset of rest
 }
 
 func (f *frameCheck) begin(h snapshotHeader) error {
 	floor := h.checkpoint.floor
 	if f.offset = floor.bytes; f.sight.Floor != nil {
 		if err := f.sight.Floor(floor.note); err != nil {
-			return fmt.Errorf("journal: what is noted of its beginning: %w", err)
+			return fmt.Errorf("journal: trim note: %w", err)
 		}
 	}
 	return f.snapshotSink.begin(h)
@@ -277,17 +280,17 @@ func (f *frameCheck) journal(p []byte) error {
 		b, f.offset = b[n:], f.offset+int64(n)
 	}
 	f.rest = append(f.rest[:0], b...)
-	return f.snapshotSink.journal(p) // last, as a file may change what it is given
+	return f.snapshotSink.journal(p) // last, because a file write may modify p
 }
 
 func (f *frameCheck) end() error {
 	if len(f.rest) > 0 {
-		return fmt.Errorf("journal: offset %d: it ends within a record: %w", f.offset, ErrCorrupt)
+		return fmt.Errorf("journal: offset %d: truncated record: %w", f.offset, ErrCorrupt)
 	}
 	return nil
 }
 
-// CheckStream reads one stream as Store.Backup writes it, verifies all of it and writes nothing.
+// CheckStream verifies one stream written by Store.Backup, without writing anything.
 func CheckStream(r *bufio.Reader, sight JournalSight) (SeedInfo, error) {
 	var d discardSink
 	f := &frameCheck{snapshotSink: &d, sight: sight}

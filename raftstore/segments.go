@@ -12,22 +12,22 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// segment is a file of a journal. Its name says where it starts, counted from the journal's very beginning, and the
-// CRC32C of all that comes before: what is in front of it can be dropped and the rest still be checked.
+// segment is one journal file. Its name holds its start offset and the CRC32C of all preceding
+// data, so the journal stays verifiable after earlier files are deleted.
 type segment struct {
 	path  string
 	start int64
 	sum   uint32
 	file  vfs.File
 
-	// Under the journal's lock, from here on.
-	bytes   int64 // at open
-	refs    int   // readers; the last one closes a segment that was let go
+	// The remaining fields are guarded by the journal's lock.
+	bytes   int64 // size at open
+	refs    int   // readers; the last one closes a removed segment
 	gone    bool
-	durable bool // and nothing will be written to it any more
+	durable bool // synced and no longer written to
 }
 
-// journalName names the first segment. (Journals that were never cut have only this one.)
+// journalName returns the name of a journal's first segment.
 func journalName(shard uint32) string { return segmentName(shard, journalBase{}) }
 
 func segmentName(shard uint32, at journalBase) string {
@@ -37,7 +37,7 @@ func segmentName(shard uint32, at journalBase) string {
 	return fmt.Sprintf("%04d-%016x-%08x.qj", shard, at.bytes, at.sum)
 }
 
-// parseSegment says where a file of a shard's journal starts; false for other files.
+// parseSegment parses the name of one of the shard's journal files. ok is false for other names.
 func parseSegment(shard uint32, name string) (at journalBase, ok bool) {
 	rest, ok := strings.CutPrefix(name, fmt.Sprintf("%04d", shard))
 	if !ok {
@@ -57,7 +57,7 @@ func parseSegment(shard uint32, name string) (at journalBase, ok bool) {
 	return at, err1 == nil && err2 == nil && start > 0 && segmentName(shard, at) == name
 }
 
-// listSegments lists the files of a shard's journal, by where they start.
+// listSegments returns a shard's journal files, sorted by start offset.
 func listSegments(fs vfs.FS, dir string, shard uint32) ([]*segment, error) {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -81,7 +81,8 @@ func listSegments(fs vfs.FS, dir string, shard uint32) ([]*segment, error) {
 	return all, nil
 }
 
-// extent is what a state checkpoint says of a journal: from floor to size, and whether that is one file.
+// extent is the journal range recorded in a state checkpoint. whole means that the range is a
+// single file.
 type extent struct {
 	floor journalBase
 	size  int64
@@ -90,10 +91,10 @@ type extent struct {
 
 func (c *checkpoint) extent() extent { return extent{c.floor.journalBase, c.journalBytes, c.whole} }
 
-// chain picks the files that make up a journal. What is left over are segments in front of the floor, those that replay
-// writes again, and the remains of an installation that a crash interrupted.
+// chain selects the files that cover e. left holds the others: segments before the floor, segments
+// that replay will rewrite, and remnants of an interrupted installation.
 func chain(all []*segment, e extent) (used, left []*segment, err error) {
-	next := make([]int, len(all)) // the segment that goes on where this one is left; 0: it reaches the end; -1: it does not
+	next := make([]int, len(all)) // index of the following segment; 0 if this one reaches the end; -1 if the chain breaks
 	first := -1
 	for i := len(all) - 1; i >= 0; i-- {
 		s := all[i]
@@ -115,7 +116,7 @@ func chain(all []*segment, e extent) (used, left []*segment, err error) {
 		}
 	}
 	if first < 0 || next[first] < 0 {
-		return nil, nil, fmt.Errorf("its %d files do not hold bytes %d to %d, which the state checkpoint needs: %w", len(all), e.floor.bytes, e.size, ErrCorrupt)
+		return nil, nil, fmt.Errorf("the %d journal files do not cover bytes %d to %d, which the state checkpoint needs: %w", len(all), e.floor.bytes, e.size, ErrCorrupt)
 	}
 	for i, at := 0, first; i < len(all); i++ {
 		if i == at {
@@ -127,7 +128,8 @@ func chain(all []*segment, e extent) (used, left []*segment, err error) {
 	return used, left, nil
 }
 
-// openSegments finds a journal's files; nothing is changed, but that a journal without a byte gets its first file.
+// openSegments opens a journal's files. Its only modification is to create the first file of an
+// empty journal.
 func openSegments(fs vfs.FS, dir string, shard uint32, e extent) (used, left []*segment, err error) {
 	all, err := listSegments(fs, dir, shard)
 	if err != nil {
@@ -170,7 +172,7 @@ func removeSegments(fs vfs.FS, list []*segment) error {
 	return nil
 }
 
-// eachSegmentPiece reads a journal's bytes from from to to, piece by piece.
+// eachSegmentPiece calls fn with successive chunks of the journal range [from, to).
 func eachSegmentPiece(list []*segment, from, to int64, fn func([]byte) error) error {
 	for i, s := range list {
 		end := to
@@ -191,7 +193,7 @@ func eachSegmentPiece(list []*segment, from, to int64, fn func([]byte) error) er
 	return nil
 }
 
-// letGoLocked closes a segment that is not the journal's any more, or leaves that to its last reader.
+// letGoLocked marks a segment as removed and closes it, unless a reader still holds it.
 func (j *journal) letGoLocked(s *segment) error {
 	s.gone = true
 	if s.refs > 0 {
@@ -200,7 +202,8 @@ func (j *journal) letGoLocked(s *segment) error {
 	return s.file.Close()
 }
 
-// pin keeps the files that are there until unpin: a stream reads them, or a snapshot is about to be appended to them.
+// pin prevents file deletion until unpin is called. It is used while a snapshot is sent or
+// received.
 func (j *journal) pin() (unpin func()) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -212,7 +215,8 @@ func (j *journal) pin() (unpin func()) {
 	}
 }
 
-// rollLocked begins the next segment behind what was written. When that fails the present one goes on for a while.
+// rollLocked starts a new segment at the current offset. On failure, the current segment keeps
+// growing until the next attempt.
 func (j *journal) rollLocked() error {
 	at := journalBase{j.mu.size, j.sumLocked()}
 	s := &segment{path: j.fs.PathJoin(j.dir, segmentName(j.shard, at)), start: at.bytes, sum: at.sum}

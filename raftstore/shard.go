@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// shardEnv is what the shards of a store share.
+// shardEnv holds the resources shared by a store's shards.
 type shardEnv struct {
 	cfg     *Config
 	fs      vfs.FS
@@ -25,56 +25,56 @@ type shardEnv struct {
 	state   *stateDB
 	log     *slog.Logger
 	fatal   func(error)
-	ctx     context.Context // ends when the store closes
+	ctx     context.Context // cancelled when the store closes
 	work    *sync.WaitGroup // checkpoint writers and snapshot senders
 	group   *stateGroup     // writes state checkpoints
-	senders chan struct{}   // the same for snapshot senders
-	limit   *limiter        // of what they write
+	senders chan struct{}   // semaphore for snapshot senders
+	limit   *limiter        // rate limit for snapshots and backups
 	engines []*engine
 }
 
-// engine is the one that drives a shard.
+// engine returns the engine that drives a shard.
 func (e *shardEnv) engine(shard uint32) *engine { return e.engines[int(shard)%len(e.engines)] }
 
-// shard drives one replica. Everything not named otherwise belongs to its engine's goroutine.
+// shard drives one replica. Unless noted otherwise, its fields are owned by the engine's goroutine.
 type shard struct {
 	env     *shardEnv
 	id      uint32
-	mail    *mailbox // everybody's
+	mail    *mailbox // safe for concurrent use
 	replica *Replica
 	machine Machine
 	log     *shardLog
-	journal *journal // see there
+	journal *journal // has its own lock
 	reader  stateReader
 
-	frozen   checkpoint // being written, index 0 for none
-	cpTicks  int        // since the last checkpoint began
+	frozen   checkpoint // checkpoint being written; index is 0 if none
+	cpTicks  int        // ticks since the last checkpoint started
 	cpSeq    uint64
 	stopping bool
-	leaving  bool // is about to be dropped
-	ended    bool // stopped, and everything is in the state checkpoint
-	active   bool // there may be something to do in this turn
-	detached bool // installs a snapshot in a goroutine of its own, which has the shard until it is done
+	leaving  bool // about to be dropped
+	ended    bool // stopped and fully checkpointed
+	active   bool // may have work in this turn
+	detached bool // a separate goroutine owns the shard while it installs a snapshot
 
-	demands  []demand           // wait for a state checkpoint
+	demands  []demand           // pending checkpoint requests
 	jobs     sync.WaitGroup     // its checkpoint writer and snapshot senders
-	streams  map[uint64]uint64  // peer → index of the snapshot on its way there: the log behind it stays
-	catching map[uint64]catchUp // peers that have taken one, until they keep up
+	streams  map[uint64]uint64  // peer → index of the snapshot being sent; later entries are retained
+	catching map[uint64]catchUp // peers catching up after a snapshot
 	staged   *stagedSnapshot    // offered to raft
-	arrived  *stagedSnapshot    // waits for the checkpoint being written
+	arrived  *stagedSnapshot    // received; waits for the current checkpoint to finish
 
 	digests *digests
-	rests   *digests // of replicas that applied nothing for a while; see rested
+	rests   *digests // journal digests at reported positions; see rested
 	held    announcements
 	beats   heartbeats
 
-	offered         atomic.Pointer[journalBase] // what JournalBase said last
-	applied, commit atomic.Uint64               // written by the goroutine, read by everybody
+	offered         atomic.Pointer[journalBase] // last result of JournalBase
+	applied, commit atomic.Uint64               // written by the engine, read by any goroutine
 	status          atomic.Pointer[ShardStatus]
-	done            chan struct{} // closed when its engine has ended
+	done            chan struct{} // closed when the shard has stopped
 }
 
-// newShard makes the replica; its machine is restored, its goroutine not started.
+// newShard creates a shard around a restored machine. It does not start it.
 func newShard(env *shardEnv, id uint32, l *shardLog, j *journal, m Machine) (*shard, error) {
 	s := &shard{
 		env: env, id: id, log: l, journal: j, machine: m, reader: stateReader{env.state, id},
@@ -100,10 +100,11 @@ func newShard(env *shardEnv, id uint32, l *shardLog, j *journal, m Machine) (*sh
 	return s, nil
 }
 
-// intake takes the mail. abort: end at once.
+// intake processes the mailbox. abort is true if the engine must exit immediately.
 func (s *shard) intake() (abort bool, err error) {
 	in := s.mail.take()
-	// First of all: whatever ends this goroutine, the replica answers what it was given.
+	// Hand over the proposals first, so that the replica completes them even if this goroutine
+	// exits.
 	s.replica.Propose(in.proposals)
 	if in.abort {
 		return true, nil
@@ -141,20 +142,20 @@ func (s *shard) step(m *pb.Message) error {
 		s.beats.quiet = 0
 	}
 	if m.GetType() == pb.MsgApp && s.env.engine(s.id).crowded() {
-		return nil // as if it was lost: the leader sends it again, also what waits for the disk here
+		return nil // drop it while the disk is backlogged; the leader resends it
 	}
 	err := s.replica.Step(m)
 	if ahead := (*aheadError)(nil); err != nil && errors.As(err, &ahead) {
 		s.env.cfg.Transport.Send(m.GetFrom(), s.id, append([]byte{noteByte, noteAhead}, u64s(s.replica.term, ahead.last)...))
 	}
 	if errors.Is(err, ErrMalformed) {
-		s.env.log.Warn("raftstore: message refused", "layer", "L5", "shard", s.id, "peer", m.GetFrom(), "error", err)
+		s.env.log.Warn("raftstore: message rejected", "layer", "L5", "shard", s.id, "peer", m.GetFrom(), "error", err)
 		return nil
 	}
 	return s.keep(err)
 }
 
-// send passes a message on, at once or a little later; a snapshot becomes a stream.
+// send sends or delays a message. A MsgSnap starts a snapshot stream.
 func (s *shard) send(m *pb.Message) {
 	if m.GetType() == pb.MsgSnap {
 		s.startStream(m.GetTo(), m.GetTerm())
@@ -170,7 +171,7 @@ func (s *shard) send(m *pb.Message) {
 	s.transmit(m)
 }
 
-// outgoing are buffers for messages that are marshalled and then copied by the transport: *[]byte.
+// outgoing is a pool of *[]byte buffers for marshalling messages, which the transport copies.
 var outgoing = sync.Pool{New: func() any { return new([]byte) }}
 
 // transmit marshals a message for the transport.
@@ -185,22 +186,22 @@ func (s *shard) transmit(m *pb.Message) {
 	s.env.cfg.Transport.Send(m.GetTo(), s.id, b)
 }
 
-// doubt notes that the replica lost something durable, or that it has it again.
+// doubt logs and persists entering (term != 0) or leaving recovery mode.
 func (s *shard) doubt(term uint64) error {
 	if term != 0 {
-		s.env.log.Error("raftstore: this replica lost what it had acknowledged; an older copy of the data directory was put back, or the disk did not keep it", "layer", "L5", "shard", s.id,
+		s.env.log.Error("raftstore: this replica lost acknowledged entries; an older copy of the data directory was restored, or the disk lost writes", "layer", "L5", "shard", s.id,
 			"hint", DoubtHint)
 	} else {
-		s.env.log.Info("raftstore: this replica has all that is committed again, and votes", "layer", "L5", "shard", s.id)
+		s.env.log.Info("raftstore: this replica has recovered all committed entries and votes again", "layer", "L5", "shard", s.id)
 	}
 	return s.log.noteDoubt(term)
 }
 
-// publish lets others see where the replica is. The full status is made once a tick and when something changes
-// that people wait for.
+// publish exposes the replica's progress to other goroutines. The full status is rebuilt once per
+// tick and on significant changes.
 func (s *shard) publish() { s.publishUnless(s.status.Load()) }
 
-// publishAnew does it also when it was done in this tick.
+// publishAnew is like publish, but always rebuilds the status.
 func (s *shard) publishAnew() { s.publishUnless(nil) }
 
 func (s *shard) publishUnless(old *ShardStatus) {
@@ -236,7 +237,7 @@ func roleOf(st raft.StateType) Role {
 	return RoleFollower
 }
 
-// ask runs fn on the shard's goroutine and waits for what it reports. fn's answer must come at last.
+// ask runs fn on the shard's goroutine and waits for its result. fn must eventually call answer.
 func ask[T any](ctx context.Context, s *shard, fn func(answer func(T, error))) (T, error) {
 	type result struct {
 		v   T
@@ -262,8 +263,9 @@ func ask[T any](ctx context.Context, s *shard, fn func(answer func(T, error))) (
 	}
 }
 
-// maybeCheckpoint begins a state checkpoint when one is due and none is being written. One that is due may wait a
-// tick for another shard's (later), or their freezes add up.
+// maybeCheckpoint starts a state checkpoint if one is due and none is in progress, and reports
+// whether it did. later defers it because another shard already froze in this turn, and the pauses
+// would add up.
 func (s *shard) maybeCheckpoint(later bool) bool {
 	cfg := s.env.cfg
 	idle := s.replica.applied == s.log.checkpoint.index && !s.journal.trimmed()
@@ -274,7 +276,7 @@ func (s *shard) maybeCheckpoint(later bool) bool {
 		return false
 	}
 	due := time.Duration(s.cpTicks)*cfg.TickInterval >= cfg.CheckpointInterval || s.replica.appliedBytes >= cfg.CheckpointBytes ||
-		s.replica.confChanged // a snapshot without its receiver among the members is refused
+		s.replica.confChanged // a new member rejects snapshots that do not list it
 	if !due && !s.stopping && len(s.demands) == 0 {
 		return false
 	}
@@ -295,14 +297,15 @@ func (s *shard) maybeCheckpoint(later bool) bool {
 	return true
 }
 
-// awaitChanges has the first checkpoint of what is to come begin at the replica's part of the interval.
+// awaitChanges offsets an idle shard's counters, so that its next checkpoint falls in this
+// replica's slot of the interval.
 func (s *shard) awaitChanges() {
 	part, of := checkpointPhase(s.env.cfg.RaftID, s.replica.confState.GetVoters())
 	ticks := int(s.env.cfg.CheckpointInterval / s.env.cfg.TickInterval)
 	s.cpTicks, s.replica.appliedBytes = ticks*part/of, s.env.cfg.CheckpointBytes*int64(part)/int64(of)
 }
 
-// background runs one of the shard's jobs; the store waits for it, and whoever drops the shard.
+// background runs a job in a goroutine. Close and Drop wait for it.
 func (s *shard) background(fn func()) {
 	s.jobs.Add(1)
 	s.env.work.Go(func() {
@@ -313,8 +316,8 @@ func (s *shard) background(fn func()) {
 
 const freezeWarning = 20 * time.Millisecond
 
-// writeCheckpoint runs in a goroutine of its own: journal first, then state and applied index in one ingest, perhaps
-// together with those of other shards.
+// writeCheckpoint runs in the background. It syncs the journal, then ingests the state and applied
+// index atomically, possibly together with other shards' checkpoints.
 func (s *shard) writeCheckpoint(name string, changes Changes, c checkpoint) {
 	err := s.env.group.put(&stateWrite{name: name, shard: s.id, changes: changes, c: c, prepare: func(w *stateWrite) error {
 		w.gathered(s.env.group.pace)
@@ -325,9 +328,9 @@ func (s *shard) writeCheckpoint(name string, changes Changes, c checkpoint) {
 		return
 	}
 	if durable := changes.Durable; durable != nil {
-		changes = Changes{} // the rows are written: let go of them before anything else
+		changes = Changes{} // release the written rows first
 		for durable() {
-			runtime.Gosched() // as above
+			runtime.Gosched() // let Apply run between steps
 		}
 	}
 	s.mail.call(s.checkpointWritten)
@@ -336,8 +339,8 @@ func (s *shard) writeCheckpoint(name string, changes Changes, c checkpoint) {
 func (s *shard) checkpointWritten() {
 	s.log.checkpoint, s.frozen = s.frozen, checkpoint{}
 	s.machine.Thaw()
-	if err := s.journal.drop(s.log.checkpoint.floor); err != nil { // what is left is deleted at the next open
-		s.env.log.Warn("raftstore: journal files were not deleted", "layer", "L5", "shard", s.id, "error", err)
+	if err := s.journal.drop(s.log.checkpoint.floor); err != nil { // leftover files are deleted at the next open
+		s.env.log.Warn("raftstore: cannot delete journal files", "layer", "L5", "shard", s.id, "error", err)
 	}
 	s.meetDemands()
 	if err := s.truncateLog(); err != nil {
@@ -345,8 +348,8 @@ func (s *shard) checkpointWritten() {
 	}
 }
 
-// truncateLog drops entries that the checkpoint covers, but keeps some for peers that lag a little: sending them is
-// cheaper than a snapshot.
+// truncateLog drops entries covered by the checkpoint. It retains some for slightly lagging peers,
+// because entries are cheaper to send than a snapshot.
 func (s *shard) truncateLog() error {
 	cfg := s.env.cfg
 	target := s.log.checkpoint.index - min(s.log.checkpoint.index, cfg.LogRetainEntries)
@@ -355,14 +358,14 @@ func (s *shard) truncateLog() error {
 		target = min(target, index)
 	}
 	target = s.retained(target)
-	// Each truncation leaves a range tombstone: not one for every few entries.
+	// Each truncation writes a log record, so skip small ones.
 	if step := 1 + min(cfg.LogRetainEntries/8, 64); target < s.log.truncated+step {
 		return nil
 	}
 	return s.log.truncate(target)
 }
 
-// raftLogger passes raft's warnings on and the rest as debugging.
+// raftLogger logs raft's errors as warnings and its other messages at debug level.
 type raftLogger struct{ log *slog.Logger }
 
 func (l *raftLogger) at(level slog.Level, format string, args []any) {

@@ -13,21 +13,22 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// maxSenders bounds the snapshots a process sends at once; further ones wait.
+// maxSenders limits the snapshots that a process sends concurrently. Others wait.
 const maxSenders = 2
 
-// errNotMember: the checkpoint is from before the peer was added, and would be refused there. The next one follows soon.
+// errNotMember means that the checkpoint predates the peer's membership, so the peer would reject
+// it. A newer checkpoint follows shortly.
 var errNotMember = errors.New("the peer is not a member as of the state checkpoint")
 
 func isMember(c *pb.ConfState, id uint64) bool {
 	return slices.Contains(c.GetVoters(), id) || slices.Contains(c.GetLearners(), id)
 }
 
-// startStream sends the shard's latest state checkpoint. raft hears how it ended in all cases, or it would never
-// send that peer anything again.
+// startStream sends the shard's latest state checkpoint. It always reports the result to raft,
+// which would otherwise stop sending to that peer.
 func (s *shard) startStream(to, term uint64) {
 	if _, busy := s.streams[to]; busy {
-		return // the end of that one is reported
+		return // the running stream will report its result
 	}
 	s.streams[to] = s.log.checkpoint.index
 	member := isMember(s.log.checkpoint.conf, to)
@@ -62,8 +63,8 @@ func (s *shard) sendSnapshot(to, term uint64) error {
 	})
 }
 
-// commonJournal is the beginning of the journal that a peer has already, if it can be asked: a journal is by far the
-// largest part of a shard, and a replica that was away for a while lacks the end of it only.
+// commonJournal returns the journal prefix that a peer already has, if the transport can query it.
+// The journal is by far the largest part of a shard, and a returning replica lacks only its tail.
 func (s *shard) commonJournal(to uint64) journalBase {
 	asker, ok := s.env.cfg.Transport.(JournalAsker)
 	if !ok {
@@ -78,17 +79,17 @@ func (s *shard) commonJournal(to uint64) journalBase {
 		return journalBase{}
 	}
 	defer func() { _ = s.journal.release(segs) }()
-	if size > have || size < segs[0].start { // what it lacks is partly gone: it gets all there is
+	if size > have || size < segs[0].start { // no usable common prefix; send the whole journal
 		return journalBase{}
 	}
 	if got, err := sumJournal(segs, size); err != nil || got != sum {
-		s.env.log.Warn("raftstore: a peer's journal is not the beginning of this one", "layer", "L5", "shard", s.id, "peer", to, "bytes", size, "error", err)
+		s.env.log.Warn("raftstore: a peer's journal is not a prefix of the local journal", "layer", "L5", "shard", s.id, "peer", to, "bytes", size, "error", err)
 		return journalBase{}
 	}
 	return journalBase{size, sum}
 }
 
-// JournalBase is how much of a shard's journal is durable here: length and CRC32C. It answers AskJournal.
+// JournalBase returns the length and CRC32C of a shard's durable journal. It serves AskJournal.
 func (s *Store) JournalBase(shard uint32) (size int64, sum uint32, err error) {
 	sh, err := s.running(shard)
 	if err != nil {
@@ -102,10 +103,10 @@ func (s *Store) JournalBase(shard uint32) (size int64, sum uint32, err error) {
 	return base.bytes, base.sum, err
 }
 
-// writeSnapshot streams one consistent view, the journal from base on. The journal may have grown or have been
-// replaced meanwhile, but replicas' journals are equal, so its first bytes are the same.
+// writeSnapshot streams a consistent view of the state, and the journal from base onward. The
+// journal may grow or be replaced concurrently, but its prefix is identical on all replicas.
 func (s *shard) writeSnapshot(w io.Writer, term uint64, base journalBase) error {
-	defer s.journal.pin()() // before the view is: what it needs stays
+	defer s.journal.pin()() // pin before opening the view
 	return streamState(s.env.state, s.id, term, base, w, func(sw *snapshotWriter, from, size int64) error {
 		segs, have, err := s.journal.acquire()
 		if err != nil {
@@ -119,8 +120,9 @@ func (s *shard) writeSnapshot(w io.Writer, term uint64, base journalBase) error 
 	})
 }
 
-// streamState streams a shard's state checkpoint, then what journal gives. An iterator pins the view, checkpoint key
-// and state together; a Pebble snapshot would not, because an excise takes keys away under it.
+// streamState streams a shard's state checkpoint and then calls journal. An iterator pins a
+// consistent view of the checkpoint key and the state. A Pebble snapshot would not, because an
+// excise removes keys from it.
 func streamState(d *stateDB, shard uint32, term uint64, base journalBase, w io.Writer, journal func(sw *snapshotWriter, from, size int64) error) error {
 	d.life.RLock()
 	defer d.life.RUnlock()
@@ -139,9 +141,9 @@ func streamState(d *stateDB, shard uint32, term uint64, base journalBase, w io.W
 	if err != nil {
 		return err
 	}
-	c.whole = false // here, not there
+	c.whole = false // describes only the local file layout
 	if base.bytes > c.journalBytes || base.bytes < c.floor.bytes {
-		base = journalBase{} // the peer is ahead of this checkpoint, or what it lacks is partly gone
+		base = journalBase{} // the peer is ahead of this checkpoint, or needs trimmed data
 	}
 	sw, err := newSnapshotWriter(w)
 	if err != nil {
@@ -169,7 +171,7 @@ func streamState(d *stateDB, shard uint32, term uint64, base journalBase, w io.W
 	return sw.end()
 }
 
-// sumJournal is the CRC32C of a journal's first bytes, those that are gone included.
+// sumJournal returns the CRC32C of a journal's first size bytes, including trimmed data.
 func sumJournal(segs []*segment, size int64) (sum uint32, err error) {
 	sum = segs[0].sum
 	err = eachSegmentPiece(segs, segs[0].start, size, func(p []byte) error {
@@ -179,7 +181,7 @@ func sumJournal(segs []*segment, size int64) (sum uint32, err error) {
 	return sum, err
 }
 
-// eachPiece reads a file piece by piece.
+// eachPiece calls fn with successive chunks of the file range [from, to).
 func eachPiece(f vfs.File, from, to int64, fn func([]byte) error) error {
 	buf := make([]byte, min(chunkBytes, max(to-from, 0)))
 	for at := from; at < to; {
@@ -195,22 +197,22 @@ func eachPiece(f vfs.File, from, to int64, fn func([]byte) error) error {
 	return nil
 }
 
-// stagedSnapshot is a verified snapshot on disk that nothing refers to yet. It implements snapshotSink for its own
-// making, on the goroutine that receives it; after that it is the shard's.
+// stagedSnapshot is a received snapshot on disk that is not installed yet. The receiving goroutine
+// builds it through the snapshotSink methods and then hands it to the shard.
 type stagedSnapshot struct {
 	snapshotHeader
 	from        uint64
 	marked      bool // the shard is marked as receiving
 	unpin       func()
-	ownFloor    journalFloor // where the journal begins that the stream goes on from
-	lineage     lineage      // what the journal must agree with
+	ownFloor    journalFloor // floor of the local journal that the stream extends
+	lineage     lineage      // verifies the stream against the local journal
 	fs          vfs.FS
 	tables      tableSet
 	journalPath string
 	journalFile vfs.File
 	keys        int
 	accept      func(snapshotHeader) error
-	adopt       func(*checkpoint) // nil, or changes the checkpoint before it is written
+	adopt       func(*checkpoint) // optionally modifies the checkpoint before it is written
 	answer      func(struct{}, error)
 }
 
@@ -250,7 +252,7 @@ func (g *stagedSnapshot) put(key, value []byte) error {
 
 func (g *stagedSnapshot) journal(p []byte) error {
 	if !g.lineage.follow(p) {
-		return &forkError{g.from, 0, fmt.Sprintf("%d bytes of the journal are here", g.lineage.mine.bytes)}
+		return &forkError{g.from, 0, fmt.Sprintf("this replica has %d bytes of committed journal", g.lineage.mine.bytes)}
 	}
 	_, err := g.journalFile.Write(p)
 	return err
@@ -263,7 +265,7 @@ func (g *stagedSnapshot) finish() error {
 	return errors.Join(f.Sync(), f.Close(), g.tables.cut())
 }
 
-// discard removes the files. What a crash leaves is removed at the next open.
+// discard removes the staged files. Files left by a crash are removed at the next open.
 func (g *stagedSnapshot) discard() {
 	if g.journalFile != nil {
 		_ = g.journalFile.Close()
@@ -274,7 +276,7 @@ func (g *stagedSnapshot) discard() {
 	_ = g.tables.abort()
 }
 
-// offerArrived hands a received snapshot to raft, unless a checkpoint is just being written.
+// offerArrived passes a received snapshot to raft, unless a checkpoint is in progress.
 func (s *shard) offerArrived() error {
 	g := s.arrived
 	if g == nil || s.frozen.index != 0 {
@@ -291,7 +293,7 @@ func (s *shard) offerArrived() error {
 	if err != nil {
 		return err
 	}
-	if s.staged != nil { // raft had no use for it
+	if s.staged != nil { // raft ignored the snapshot
 		s.staged = nil
 		g.discard()
 		g.answer(struct{}{}, nil)
@@ -309,9 +311,9 @@ func (s *shard) dropStaged(err error) {
 	s.arrived, s.staged = nil, nil
 }
 
-// takeJournal makes the staged journal the shard's: as a file of its own, which may be the only one then, or by appending
-// it to what is there already. Up to the present checkpoint nothing is written again; bytes behind it do not count
-// before the state was replaced, and files that are not needed any more are deleted after that (journal.reset).
+// takeJournal adopts the staged journal. A full journal is renamed into place; a partial one is
+// appended to the existing files. Data covered by the current checkpoint is preserved, and later
+// bytes become valid only when the state is replaced. journal.reset then deletes obsolete files.
 func (s *shard) takeJournal(g *stagedSnapshot) error {
 	if g.base.bytes == 0 {
 		to := g.fs.PathJoin(s.journal.dir, segmentName(s.id, g.checkpoint.floor.journalBase))
@@ -328,7 +330,7 @@ func (s *shard) takeJournal(g *stagedSnapshot) error {
 		return err
 	}
 	last := used[len(used)-1]
-	err = removeSegments(g.fs, left) // what was applied behind the checkpoint stands in the stream as well
+	err = removeSegments(g.fs, left) // the stream also contains the data after the checkpoint
 	if err == nil {
 		err = eachPiece(from, at-g.base.bytes, g.checkpoint.journalBytes-g.base.bytes, func(p []byte) error {
 			_, err := last.file.WriteAt(p, at-last.start)
@@ -342,7 +344,7 @@ func (s *shard) takeJournal(g *stagedSnapshot) error {
 	return errors.Join(err, closeSegments(used), g.fs.Remove(g.journalPath))
 }
 
-// installStep, set by tests only, may fail an installation between two steps.
+// installStep lets tests inject a failure between installation steps.
 var installStep func(string) error
 
 func reached(step string) error {
@@ -352,9 +354,10 @@ func reached(step string) error {
 	return installStep(step)
 }
 
-// install replaces log, state, journal and machine by the staged snapshot. A crash between any two steps is
-// completed or undone at open: before the state is replaced the journal's files, or the longer one, still have what it
-// needs; after it, the note in the log says that the log must follow.
+// install replaces the log, state, journal and machine with the staged snapshot. After a crash,
+// Open completes or rolls back the installation. Until the state is replaced, the journal files
+// still cover the old checkpoint. Afterwards, the record written by beginInstall makes Open reset
+// the log.
 func (s *shard) install(sn *pb.Snapshot, hs *pb.HardState) error {
 	g := s.staged
 	if g == nil || g.checkpoint.index != sn.GetMetadata().GetIndex() || g.checkpoint.term != sn.GetMetadata().GetTerm() {
@@ -382,7 +385,7 @@ func (s *shard) install(sn *pb.Snapshot, hs *pb.HardState) error {
 	if err := reached("replaced"); err != nil {
 		return err
 	}
-	if err := s.journal.reset(c); err != nil { // only now: it deletes what the old state needed
+	if err := s.journal.reset(c); err != nil { // must come after the replacement: it deletes files that the old state needs
 		return err
 	}
 	if err := reached("state"); err != nil {

@@ -5,19 +5,19 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// What a driver of a Replica other than Store needs: where it stands, and the check every message passes on its way in.
+// This file exports the status and message validation needed to drive a Replica without a Store.
 
-// Standing is where a replica stands, as of its last Process.
+// Standing is a replica's state as of its last Process call.
 type Standing struct {
-	Term, Leader    uint64 // 0 when no leader is known
+	Term, Leader    uint64 // Leader is 0 if unknown
 	Role            Role
 	Ready           bool // leads and has applied an entry of its own term
 	Commit, Applied uint64
-	AppliedTerm     uint64        // of the entry at Applied
-	Conf            *pb.ConfState // as of Applied; not to be changed
+	AppliedTerm     uint64        // term of the entry at Applied
+	Conf            *pb.ConfState // as of Applied; must not be modified
 }
 
-// Standing says where the replica stands.
+// Standing returns the replica's current state.
 func (r *Replica) Standing() Standing {
 	return Standing{
 		Term: r.term, Leader: r.lead, Role: roleOf(r.role), Ready: r.ledTerm == r.term && r.role == raft.StateLeader,
@@ -25,7 +25,7 @@ func (r *Replica) Standing() Standing {
 	}
 }
 
-// DecodeMessage is the check that Store.Step makes of a message from a peer. Its entries point into b.
+// DecodeMessage decodes and validates a peer's message as Store.Step does. Its entries alias b.
 func DecodeMessage(self, from uint64, b []byte) (*pb.Message, error) {
 	return decodeMessage(self, from, b)
 }

@@ -20,17 +20,16 @@ import (
 
 // Keys of the state database:
 //
-//	's' shard u32 BE 0x00        checkpoint, see encodeCheckpoint
-//	's' shard u32 BE 0x01 key    state, as the Machine wrote it
+//	's' shard u32 BE 0x00      checkpoint, see encodeCheckpoint
+//	's' shard u32 BE 0x01 key  state written by the Machine
 //
-// A state checkpoint is one Ingest of sorted tables: those with the changes and one with the checkpoint key alone.
-// An ingest is atomic, so the applied index and the state it covers can't part; the key has a table of its own
-// because inside a data table it would make every table overlap every other. Nothing is ever written any other way:
-// a set costs 2 µs a replica in memtable, flush and compaction, a sorted table a fraction of it.
+// A state checkpoint is one atomic Ingest of sorted tables, so the applied index always matches the state. The checkpoint
+// key gets its own table, because it would otherwise make all data tables overlap. All writes use ingestion: a Set costs
+// each replica 2 µs in memtable, flush and compaction, while a row in a sorted table costs a fraction of that.
 const (
 	stateTableBytes   = 64 << 20
 	checkpointVersion = 1
-	checkpointFloor   = 2 // version of one whose journal does not begin at 0, or was installed
+	checkpointFloor   = 2 // version used if the journal was trimmed or installed
 	floorSize         = baseSize + 1
 )
 
@@ -44,14 +43,14 @@ func stateKey(shard uint32, key []byte) []byte {
 	return append(append(b, 1), key...)
 }
 
-// checkpoint says what the state database and the journal hold of a shard.
+// checkpoint describes a shard's durable state and journal.
 type checkpoint struct {
 	index, term  uint64
 	conf         *pb.ConfState
 	journalBytes int64
-	journalSum   uint32       // CRC32C of all of them
-	floor        journalFloor // where the journal begins: what was before it is gone
-	whole        bool         // an installed journal: one file, whatever others a crash left beside it
+	journalSum   uint32       // CRC32C of the first journalBytes bytes
+	floor        journalFloor // first retained journal offset
+	whole        bool         // the journal was installed as one file; ignore other files left by a crash
 	machine      []byte       // the Machine's meta, nil if it never wrote one
 }
 
@@ -59,9 +58,13 @@ func (c checkpoint) snapshotMetadata() *pb.SnapshotMetadata {
 	return &pb.SnapshotMetadata{Index: new(c.index), Term: new(c.term), ConfState: c.conf}
 }
 
-// encodeCheckpoint: version u8, index, term, journal bytes u64, journal sum u32, in version 2 the floor (u64, u32), whole
-// u8, and as third part the floor's note; conf state and machine meta, each as u32 length + 1 (0 = nil) and bytes; CRC32C
-// of all that; little-endian.
+// encodeCheckpoint serializes c in little-endian order:
+//
+//   - version u8; index, term and journal bytes u64; journal sum u32
+//   - version 2 only: floor offset u64, floor sum u32, whole u8
+//   - conf state, machine meta and (version 2 only) floor note, each prefixed by its length + 1 as
+//     u32, or 0 for nil
+//   - CRC32C of all preceding bytes
 func encodeCheckpoint(c checkpoint) ([]byte, error) {
 	conf, err := proto.Marshal(c.conf)
 	if err != nil {
@@ -96,7 +99,7 @@ func decodeCheckpoint(b []byte) (checkpoint, error) {
 		return checkpoint{}, fmt.Errorf("checkpoint: %w", ErrCorrupt)
 	}
 	if b[0] != checkpointVersion && (b[0] != checkpointFloor || len(b) < head+floorSize+4+4+4+4) {
-		return checkpoint{}, fmt.Errorf("checkpoint version %d is not known", b[0])
+		return checkpoint{}, fmt.Errorf("unknown checkpoint version %d", b[0])
 	}
 	c := checkpoint{
 		index: binary.LittleEndian.Uint64(b[1:]), term: binary.LittleEndian.Uint64(b[9:]),
@@ -112,7 +115,7 @@ func decodeCheckpoint(b []byte) (checkpoint, error) {
 		}
 		rest = rest[floorSize:]
 	}
-	for i := range int(b[0]) + 1 { // version 2 has a part more
+	for i := range int(b[0]) + 1 { // version 2 has one more part
 
 		if len(rest) < 4 {
 			return checkpoint{}, fmt.Errorf("checkpoint: %w", ErrCorrupt)
@@ -148,7 +151,7 @@ type stateDB struct {
 	staging string
 	tops    tops // only write uses it
 	life    struct {
-		sync.RWMutex // readers hold it while they read, close takes it
+		sync.RWMutex // read-locked by readers, write-locked by close
 		closed       bool
 	}
 }
@@ -163,7 +166,7 @@ func (d *stateDB) close() error {
 	return d.db.Close()
 }
 
-// checkpoint reads what was last ingested for a shard.
+// checkpoint returns a shard's latest checkpoint.
 func (d *stateDB) checkpoint(shard uint32) (checkpoint, bool, error) {
 	v, closer, err := d.db.Get(checkpointKey(shard))
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -177,8 +180,8 @@ func (d *stateDB) checkpoint(shard uint32) (checkpoint, bool, error) {
 	return c, err == nil, err
 }
 
-// write ingests the changes of shards, in ascending order, and the checkpoints that cover them: all or nothing. name is
-// unique among writers; pace may be nil.
+// write atomically ingests the changes and checkpoints of several shards, which must be in
+// ascending order. name must be unique among writers. pace may be nil.
 func (d *stateDB) write(name string, writes []*stateWrite, pace *pacer) error {
 	defer func() {
 		for _, w := range writes {
@@ -192,11 +195,12 @@ func (d *stateDB) write(name string, writes []*stateWrite, pace *pacer) error {
 	return d.db.Ingest(context.Background(), t.paths)
 }
 
-// soloBytes of changes end a table: one that spans many shards is compacted with all of them.
+// soloBytes is the size at which a table ends at a shard boundary. A table that spans many shards
+// is compacted with all of them.
 const soloBytes = 1 << 20
 
-// checkpoints writes keys in ascending order, so that the tables of one ingest never overlap: each shard's checkpoint
-// key comes right before its changes.
+// checkpoints writes keys in ascending order, so that the tables of one ingest never overlap. Each
+// shard's checkpoint key directly precedes its changes.
 func (t *tableSet) checkpoints(writes []*stateWrite) error {
 	for _, w := range writes {
 		meta, err := encodeCheckpoint(w.c)
@@ -204,7 +208,7 @@ func (t *tableSet) checkpoints(writes []*stateWrite) error {
 			err = t.set(checkpointKey(w.shard), meta)
 		}
 		if err == nil && len(writes) == 1 {
-			err = t.cut() // alone, the key has a table that overlaps no other
+			err = t.cut() // in its own table, the key overlaps no data
 		}
 		if err == nil {
 			err = t.changes(w.shard, w.gathered(nil))
@@ -219,7 +223,7 @@ func (t *tableSet) checkpoints(writes []*stateWrite) error {
 	return t.cut()
 }
 
-// replace ingests finished tables in place of everything the shard had.
+// replace atomically replaces all of a shard's data with the given tables.
 func (d *stateDB) replace(shard uint32, paths []string) error {
 	_, err := d.db.IngestAndExcise(context.Background(), paths, nil, nil,
 		pebble.KeyRange{Start: shardPrefix(shard), End: shardPrefix(shard + 1)})
@@ -233,8 +237,8 @@ type tableSet struct {
 	paths []string
 	w     *sstable.Writer
 	bytes int
-	timed bool   // the next table has rows above all that there are: nobody looks for them in vain
-	pace  *pacer // perhaps nil
+	timed bool   // the next table holds only keys above all existing ones, so it needs no Bloom filter
+	pace  *pacer // may be nil
 }
 
 func (t *tableSet) open() error {
@@ -259,7 +263,7 @@ func (t *tableSet) open() error {
 	return nil
 }
 
-// steadySyncBytes is how much of a large file waits for the disk at once. Without a bound an fsync of the log waits
+// steadySyncBytes limits the unsynced data of a large file. Without a limit, a log fsync would wait
 // for all of it.
 const steadySyncBytes = 512 << 10
 
@@ -269,7 +273,7 @@ func steadily(f vfs.File) vfs.File {
 
 func (t *tableSet) set(key, value []byte) error { return t.row(key, value, false) }
 
-// row adds a row, greater than the last one, or its deletion.
+// row adds a row or a deletion. Keys must be ascending.
 func (t *tableSet) row(key, value []byte, deleted bool) error {
 	if err := t.open(); err != nil {
 		return err
@@ -314,7 +318,7 @@ func (t *tableSet) changes(shard uint32, rows *rowSet) error {
 	return nil
 }
 
-// rows writes some of the sorted rows of a kind.
+// rows writes sorted[from:to].
 func (t *tableSet) rows(shard uint32, rows *rowSet, sorted []rowRef, from, to int) error {
 	key := stateKey(shard, nil)
 	prefix := len(key)
@@ -328,7 +332,7 @@ func (t *tableSet) rows(shard uint32, rows *rowSet, sorted []rowRef, from, to in
 		k, value := rows.row(sorted[i].rowAt)
 		if i > 0 && sorted[i].head == sorted[i-1].head {
 			if before, _ := rows.row(sorted[i-1].rowAt); bytes.Equal(k, before) {
-				return fmt.Errorf("key %x is there twice", k)
+				return fmt.Errorf("duplicate key %x", k)
 			}
 		}
 		key = append(key[:prefix], k...)
@@ -425,7 +429,8 @@ func (r stateReader) wrap(err error) error {
 	return fmt.Errorf("raftstore: shard %d: state: %w", r.shard, readError(err))
 }
 
-// readError says of damage that it is some, in one line: Pebble adds a second one, for machines.
+// readError converts a Pebble corruption error to ErrCorrupt and drops its machine-readable second
+// line.
 func readError(err error) error {
 	if !pebble.IsCorruptionError(err) {
 		return err

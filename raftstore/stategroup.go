@@ -7,16 +7,16 @@ import (
 	"sync"
 )
 
-// maxGroupRows ends a group: its rows are in memory together. 64 Ki rows of 256 B are 16 MiB.
+// maxGroupRows limits a group, whose rows are all held in memory. 64 Ki rows of 256 B take 16 MiB.
 const maxGroupRows = 64 << 10
 
-// stateGroup writes the state checkpoints of the shards of a store. Those that come while one is being written are
-// written together afterwards, as one set of tables and one ingest: with many shards the fsyncs of their checkpoints,
-// not their bytes, are what stands in the way of the log's.
+// stateGroup writes the state checkpoints of a store's shards. Checkpoints that arrive during a
+// write are batched into one ingest. With many shards, the number of checkpoint fsyncs delays the
+// log more than their size does.
 type stateGroup struct {
 	write func(name string, writes []*stateWrite, pace *pacer) error
-	turn  chan struct{} // capacity 1: held by whoever writes
-	pace  *pacer        // the turn's holder's
+	turn  chan struct{} // capacity 1: held by the current writer
+	pace  *pacer        // owned by the current writer
 	mu    struct {
 		sync.Mutex
 		waiting []*stateWrite
@@ -28,10 +28,10 @@ type stateWrite struct {
 	name    string // unique among writers
 	shard   uint32
 	changes Changes
-	rows    *rowSet // of the changes, once gathered
+	rows    *rowSet // set by gathered
 	c       checkpoint
-	prepare func(*stateWrite) error // before it is written: what must be durable first
-	done    bool                    // written, or failed with err; the turn's holder's
+	prepare func(*stateWrite) error // syncs data that must be durable before the checkpoint
+	done    bool                    // written, or failed with err; owned by the current writer
 	err     error
 }
 
@@ -46,13 +46,13 @@ func (g *stateGroup) put(w *stateWrite) error {
 	g.mu.Unlock()
 	g.turn <- struct{}{}
 	defer func() { <-g.turn }()
-	for !w.done { // otherwise somebody before took it along
+	for !w.done { // an earlier writer may have included w
 		g.next()
 	}
 	return w.err
 }
 
-// next writes what waits, up to the limit. It is the turn's holder's.
+// next writes the waiting checkpoints, up to maxGroupRows. The caller must hold turn.
 func (g *stateGroup) next() {
 	g.mu.Lock()
 	group := g.mu.waiting
@@ -81,7 +81,7 @@ func (g *stateGroup) next() {
 	}
 }
 
-// gathered takes all parts of the changes, once.
+// gathered collects all changes on the first call and returns the rows.
 func (w *stateWrite) gathered(pace *pacer) *rowSet {
 	if w.rows != nil {
 		return w.rows
@@ -93,13 +93,13 @@ func (w *stateWrite) gathered(pace *pacer) *rowSet {
 	for more := ch.More != nil; more; {
 		ch.Puts, ch.Deletes, more = ch.More()
 		w.rows.add(ch.Puts, ch.Deletes)
-		runtime.Gosched() // or the turn of this goroutine ends within More, and Apply waits for its lock meanwhile
+		runtime.Gosched() // yield here; preemption inside More would block Apply on the machine's lock
 		pace.rest()
 	}
 	return w.rows
 }
 
-// release lets go of the rows.
+// release frees the rows.
 func (w *stateWrite) release() {
 	if w.rows != nil {
 		w.rows.free()

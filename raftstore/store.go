@@ -14,11 +14,11 @@ import (
 // marksInterval is how far the high-water marks may trail the log.
 const marksInterval = time.Second
 
-// Store holds the replicas of this process: a few engines that drive them, one write-ahead log for all of them.
+// Store hosts a process's replicas, which share a few engines and one write-ahead log.
 type Store struct {
 	*disk
 	env     shardEnv
-	shards  atomic.Pointer[[]*shard] // by number, nil where there is none; replaced, never changed
+	shards  atomic.Pointer[[]*shard] // indexed by shard number, nil if absent; copy-on-write
 	cancel  context.CancelFunc
 	onFatal func(error)
 	work    sync.WaitGroup // checkpoint writers, snapshot senders
@@ -35,12 +35,13 @@ type Store struct {
 		sync.Mutex
 		closed bool
 		opened bool
-		err    error // the fatal one
+		err    error // first fatal error
 	}
 }
 
-// Open opens what is in cfg.Dir and checks it. A fresh directory gives a store without shards. Damage, data of
-// another raft ID, or a log shorter than its high-water mark is an error.
+// Open opens and validates the data in cfg.Dir. A fresh directory yields a store without shards.
+// Open fails if the data is corrupt, belongs to another raft ID, or has lost log entries that no
+// other node can supply.
 func Open(cfg Config) (*Store, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
@@ -54,7 +55,7 @@ func Open(cfg Config) (*Store, error) {
 		if err != nil {
 			return err
 		}
-		s.life.Lock() // a database may fail in the background already
+		s.life.Lock() // Pebble may already report a background failure
 		s.env = shardEnv{
 			cfg: &d.cfg, fs: d.fs, watch: &s.watch, state: d.state, log: cfg.Logger, fatal: s.fatal, ctx: ctx, work: &s.work,
 			group: newStateGroup(newPacer(d.cfg.CheckpointInterval/2), d.state.write), senders: make(chan struct{}, maxSenders),
@@ -79,7 +80,7 @@ func Open(cfg Config) (*Store, error) {
 	return s, nil
 }
 
-// guard runs fn in a goroutine that Pebble's fatal errors may end, and waits for it.
+// guard runs fn in a new goroutine, which a fatal Pebble error may exit, and waits for it.
 func (s *Store) guard(fn func() error) error {
 	ch := make(chan error, 1)
 	go func() {
@@ -123,7 +124,7 @@ func (s *Store) openShards(ids []uint32) error {
 	defer s.life.Unlock()
 	if s.life.err != nil {
 		for _, sh := range shards {
-			_ = sh.journal.close() // the fatal error is the one to report
+			_ = sh.journal.close() // report the fatal error instead
 		}
 		return s.life.err
 	}
@@ -153,14 +154,14 @@ func (s *Store) openShard(id uint32) (*shard, error) {
 	return sh, nil
 }
 
-// Bootstrap creates shards 0..shards-1, replicated by voters, in a fresh directory. It is durable when it returns.
-// Every voter must do the same with the same arguments. It refuses when shards exist already. Call it before Start.
+// Bootstrap durably creates shards 0..shards-1 in a fresh directory, replicated by voters. Every
+// voter must call it with the same arguments, before Start. It fails if shards already exist.
 func (s *Store) Bootstrap(shards uint32, voters []uint64) error {
 	if s.disk.known || s.started.Load() {
 		return fmt.Errorf("raftstore: bootstrap: there are %d shards already", len(s.all()))
 	}
 	if shards == 0 || shards > MaxShards || !slices.Contains(voters, s.cfg.RaftID) || slices.Contains(voters, 0) {
-		return fmt.Errorf("raftstore: bootstrap: %d shards on voters %x, this is %x", shards, voters, s.cfg.RaftID)
+		return fmt.Errorf("raftstore: bootstrap: invalid configuration: %d shards, voters %x, local raft ID %x", shards, voters, s.cfg.RaftID)
 	}
 	voters = slices.Compact(slices.Sorted(slices.Values(voters)))
 	s.admin.Lock()
@@ -177,7 +178,7 @@ func (s *Store) Bootstrap(shards uint32, voters []uint64) error {
 	return nil
 }
 
-// Start starts the goroutines. Step and Receive work from then on.
+// Start starts the store's goroutines. Call it before Step and Receive.
 func (s *Store) Start() {
 	if s.started.Swap(true) {
 		return
@@ -194,7 +195,7 @@ func (s *Store) Start() {
 	s.loops.Go(s.spaceLoop)
 }
 
-// ticker is time.NewTicker on the process's beat.
+// ticker returns a ticker aligned with Beat.
 func (s *Store) ticker(interval time.Duration) *time.Ticker {
 	t := time.NewTimer(UntilBeat(time.Now(), s.cfg.RaftID))
 	defer t.Stop()
@@ -205,8 +206,8 @@ func (s *Store) ticker(interval time.Duration) *time.Ticker {
 	return time.NewTicker(interval)
 }
 
-// tickLoop gives every shard its ticks. A shard that is busy for longer gets one, not all it missed: a replica that
-// was stuck must hear from its leader before it believes that it lost it.
+// tickLoop ticks all shards. Missed ticks are coalesced, so that a stalled replica can hear from
+// its leader before its election timeout fires.
 func (s *Store) tickLoop() {
 	t := s.ticker(s.cfg.TickInterval)
 	defer t.Stop()
@@ -238,7 +239,7 @@ func (s *Store) marksLoop() {
 			}
 			s.tellReached()
 			if err := s.keepReached(); err != nil {
-				s.fatal(fmt.Errorf("what peers had applied: %w", err))
+				s.fatal(fmt.Errorf("applied positions of peers: %w", err))
 				return
 			}
 		case <-s.quit:
@@ -247,7 +248,7 @@ func (s *Store) marksLoop() {
 	}
 }
 
-// fatal stops the store for good.
+// fatal stops the store permanently.
 func (s *Store) fatal(err error) {
 	err = fmt.Errorf("raftstore: %w", err)
 	s.life.Lock()
@@ -267,12 +268,12 @@ func (s *Store) fatal(err error) {
 	for _, e := range engines {
 		e.finish(true)
 	}
-	if opened { // otherwise Open fails with it
+	if opened { // otherwise Open returns the error
 		s.onFatal(err)
 	}
 }
 
-// shard finds one; nil when there is none.
+// shard returns the shard with the given ID, or nil.
 func (s *Store) shard(id uint32) *shard {
 	table := s.shards.Load()
 	if table == nil || int64(id) >= int64(len(*table)) {
@@ -317,8 +318,8 @@ func (s *Store) Propose(shard uint32, ps []Proposal) {
 	sh.mail.propose(ps, s.cfg.MaxCommandBytes)
 }
 
-// ReadIndex is the linearizable barrier: it returns when this replica, the leader, has applied everything that was
-// acknowledged anywhere before the call.
+// ReadIndex is a linearizable read barrier. It waits until this replica, which must be the leader,
+// has applied every write acknowledged before the call.
 func (s *Store) ReadIndex(ctx context.Context, shard uint32) (index uint64, err error) {
 	sh, err := s.running(shard)
 	if err != nil {
@@ -338,15 +339,14 @@ func (s *Store) WaitApplied(ctx context.Context, shard uint32, index uint64) err
 	}
 	_, err = ask(ctx, sh, func(answer func(struct{}, error)) {
 		sh.replica.Await(index, func(err error) {
-			sh.publish() // so that Status does not lag behind what was waited for
+			sh.publish() // Status must reflect the awaited index
 			answer(struct{}{}, err)
 		})
 	})
 	return err
 }
 
-// Step takes in a raft message. Malformed ones are refused and change nothing. msg is the store's from then
-// on: nobody may write there.
+// Step delivers a raft message and takes ownership of msg. Malformed messages have no effect.
 func (s *Store) Step(shard uint32, from uint64, msg []byte) error {
 	sh, err := s.running(shard)
 	if err != nil {
@@ -357,7 +357,7 @@ func (s *Store) Step(shard uint32, from uint64, msg []byte) error {
 	}
 	if isNote(msg) {
 		if err := s.note(sh, from, msg); err != nil {
-			return fmt.Errorf("raftstore: shard %d: note from %x: %w", shard, from, err)
+			return fmt.Errorf("raftstore: shard %d: control message from %x: %w", shard, from, err)
 		}
 		return nil
 	}
@@ -369,7 +369,7 @@ func (s *Store) Step(shard uint32, from uint64, msg []byte) error {
 	return nil
 }
 
-// PeerDown says that the connection to a peer broke: shards it leads look for another leader at once.
+// PeerDown reports a broken connection. Shards led by that peer start an election immediately.
 func (s *Store) PeerDown(raftID uint64) {
 	s.reached.forget(raftID)
 	for _, sh := range s.all() {
@@ -377,7 +377,7 @@ func (s *Store) PeerDown(raftID uint64) {
 	}
 }
 
-// Receive takes in a snapshot stream. A damaged or truncated one is refused and changes nothing.
+// Receive installs a snapshot stream. A corrupt or truncated stream is rejected without effect.
 func (s *Store) Receive(from uint64, r io.Reader) error {
 	if !s.started.Load() {
 		return fmt.Errorf("raftstore: snapshot from %x: %w", from, ErrStopped)
@@ -390,15 +390,15 @@ func (s *Store) Receive(from uint64, r io.Reader) error {
 		}
 		offered := sh.offered.Load()
 		if h.base.bytes > 0 && (offered == nil || *offered != h.base) {
-			return fmt.Errorf("shard %d: a journal from byte %d on, which was not asked for: %w", h.shard, h.base.bytes, ErrMalformed)
+			return fmt.Errorf("shard %d: unrequested partial journal starting at byte %d: %w", h.shard, h.base.bytes, ErrMalformed)
 		}
 		if _, busy := s.receiving.LoadOrStore(h.shard, true); busy {
 			return fmt.Errorf("shard %d: another snapshot is being received", h.shard)
 		}
 		g.shard, g.marked = h.shard, true
-		g.unpin = sh.journal.pin() // what the stream goes on from must be there when it is installed
+		g.unpin = sh.journal.pin() // keep the files that the stream extends until it is installed
 		if g.ownFloor = sh.journal.beginning(); h.base.bytes > 0 && g.ownFloor.bytes > h.base.bytes {
-			return fmt.Errorf("shard %d: the journal in front of byte %d was trimmed meanwhile", h.shard, h.base.bytes)
+			return fmt.Errorf("shard %d: the local journal was trimmed past byte %d before the transfer", h.shard, h.base.bytes)
 		}
 		begins := h.base
 		if begins.bytes == 0 {
@@ -437,26 +437,27 @@ func (s *Store) Receive(from uint64, r io.Reader) error {
 	return nil
 }
 
-// TransferLeader gives the leadership of a shard away and returns when the other is known to lead, or with what was in
-// the way (*NotLeaderError, *TransferError, ErrStopped); proposals wait meanwhile, for an election timeout at most.
+// TransferLeader transfers a shard's leadership and waits until the target is known to lead. It
+// fails with *NotLeaderError, *TransferError or ErrStopped. Proposals are held during the transfer,
+// for at most one election timeout.
 func (s *Store) TransferLeader(ctx context.Context, shard uint32, to uint64) error {
 	sh, err := s.running(shard)
 	if err != nil {
 		return err
 	}
 	if s.watch.said(to, diskStall) {
-		return &TransferError{Shard: shard, To: to, Reason: "its disk stands still"}
+		return &TransferError{Shard: shard, To: to, Reason: "the target's disk is stalled"}
 	}
 	_, err = ask(ctx, sh, func(answer func(struct{}, error)) {
 		sh.replica.TransferLeader(to, func(err error) {
-			sh.publish() // so that Status does not lag behind
+			sh.publish() // Status must reflect the transfer
 			answer(struct{}{}, err)
 		})
 	})
 	return err
 }
 
-// Status describes every shard. It never blocks.
+// Status returns the status of every local shard. It never blocks.
 func (s *Store) Status() []ShardStatus {
 	shards := s.all()
 	all := make([]ShardStatus, len(shards))
@@ -466,7 +467,7 @@ func (s *Store) Status() []ShardStatus {
 	return all
 }
 
-// ShardStatus describes one shard; false when there is no replica of it here.
+// ShardStatus returns the status of one shard, or false if there is no local replica.
 func (s *Store) ShardStatus(shard uint32) (ShardStatus, bool) {
 	if sh := s.shard(shard); sh != nil {
 		return sh.describe(), true
@@ -481,7 +482,7 @@ func (s *shard) describe() ShardStatus {
 	return st
 }
 
-// Reader reads the checkpointed state of a shard; nil when there is none.
+// Reader returns a reader for a shard's checkpointed state, or nil if there is no local replica.
 func (s *Store) Reader(shard uint32) Reader {
 	if sh := s.shard(shard); sh != nil {
 		return sh.reader
@@ -489,7 +490,7 @@ func (s *Store) Reader(shard uint32) Reader {
 	return nil
 }
 
-// Journal is the journal of a shard; nil when there is none.
+// Journal returns a shard's journal, or nil if there is no local replica.
 func (s *Store) Journal(shard uint32) Journal {
 	if sh := s.shard(shard); sh != nil {
 		return sh.journal

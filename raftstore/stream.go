@@ -17,24 +17,24 @@ import (
 
 // A snapshot stream is the magic "QSNP", version u8, then chunks:
 //
-//	kind u8, raw length u32, packed length u32, CRC32C u32 of the 9 bytes before and of the packed bytes,
-//	packed bytes (zstd; as they are if the kind's highest bit is set)
+//	kind u8, raw length u32, compressed length u32, CRC32C u32 of the preceding 9 bytes and the data,
+//	data (zstd, or uncompressed if the highest bit of kind is set)
 //
 //	kind 1, once, first: shard u32, leader's term u64, base, checkpoint (encodeCheckpoint)
-//	kind 2: pairs of state key and value, each with its length as uvarint, keys ascending, no pair split
-//	kind 3: the journal from the base on, cut anywhere
-//	kind 4, once, last: SHA-256 over kind, raw length and raw bytes of every chunk before
+//	kind 2: state key-value pairs with uvarint length prefixes; keys ascend and no pair spans chunks
+//	kind 3: journal data from the base onward, split at arbitrary offsets
+//	kind 4, once, last: SHA-256 of the kind, raw length and raw bytes of all earlier chunks
 //
-// Numbers are little-endian. The journal's length and CRC32C in the checkpoint must match too. The base is how much of
-// the journal the receiver said that it has: length u64 and CRC32C u32, both 0 for nothing: the
-// journal then begins at the checkpoint's floor. Version 1 has no base and packs every chunk.
+// Integers are little-endian. The journal must also match the length and CRC32C in the checkpoint. The base is the journal
+// prefix that the receiver already has, as length u64 and CRC32C u32. If both are 0, the journal data starts at the
+// checkpoint's floor. Version 1 has no base and compresses every chunk.
 const (
 	streamMagic      = "QSNP"
 	streamVersion    = 2
-	chunkStored      = 0x80 // flag of a kind
+	chunkStored      = 0x80 // flag in kind: the chunk is uncompressed
 	chunkHeadBytes   = 1 + 4 + 4 + 4
 	chunkBytes       = 256 << 10
-	maxChunkBytes    = 80 << 20 // one chunk holds at least one pair: the largest value and room for its key
+	maxChunkBytes    = 80 << 20 // fits the largest value and its key, since pairs are never split
 	chunkHeader      = 1
 	chunkState       = 2
 	chunkJournal     = 3
@@ -42,12 +42,13 @@ const (
 	snapshotHeadSize = 4 + 8
 	baseSize         = 8 + 4
 
-	// What packing leaves above seven eighths of a chunk is not worth the receiver's time; then so many chunks of the
-	// kind are not even tried.
+	// unpackable is the number of chunks sent without trying compression after one fails to shrink
+	// to 7/8 of its size.
 	unpackable = 8
 )
 
-// codec is shared by all streams: an encoder's and a decoder's tables are large, and both are safe to share.
+// codec is shared by all streams. The encoder and decoder have large tables and are safe for
+// concurrent use.
 var codec = sync.OnceValue(func() (c struct {
 	enc *zstd.Encoder
 	dec *zstd.Decoder
@@ -58,12 +59,12 @@ var codec = sync.OnceValue(func() (c struct {
 	c.dec, derr = zstd.NewReader(nil, zstd.WithDecoderConcurrency(maxSenders), zstd.WithDecoderLowmem(true),
 		zstd.WithDecoderMaxMemory(maxChunkBytes))
 	if err != nil || derr != nil {
-		panic(fmt.Sprint(err, derr)) // constant options
+		panic(fmt.Sprint(err, derr)) // the options are constant
 	}
 	return c
 })
 
-// journalBase is the beginning of a journal, by length and CRC32C.
+// journalBase identifies a journal prefix by its length and CRC32C.
 type journalBase struct {
 	bytes int64
 	sum   uint32
@@ -72,7 +73,7 @@ type journalBase struct {
 // snapshotHeader is the first chunk of a stream.
 type snapshotHeader struct {
 	shard      uint32
-	term       uint64 // of the leader that sends it
+	term       uint64 // term of the sending leader
 	base       journalBase
 	checkpoint checkpoint
 }
@@ -84,7 +85,7 @@ type snapshotWriter struct {
 	raw  []byte
 	kind byte
 	out  []byte
-	skip int // chunks that are not worth packing
+	skip int // remaining chunks to send uncompressed
 }
 
 func newSnapshotWriter(w io.Writer) (*snapshotWriter, error) {
@@ -105,7 +106,7 @@ func (s *snapshotWriter) header(h snapshotHeader) error {
 	s.raw = binary.LittleEndian.AppendUint64(s.raw, uint64(h.base.bytes))
 	s.raw = binary.LittleEndian.AppendUint32(s.raw, h.base.sum)
 	s.raw = append(s.raw, c...)
-	defer func() { s.skip = 0 }() // that this one is too short to pack says nothing about others
+	defer func() { s.skip = 0 }() // a short, incompressible header does not predict other chunks
 	return s.flush()
 }
 
@@ -119,7 +120,7 @@ func (s *snapshotWriter) put(key, value []byte) error {
 	return s.flush()
 }
 
-// journal comes after the last put.
+// journal writes journal data. Call it after the last put.
 func (s *snapshotWriter) journal(p []byte) error {
 	if s.kind == chunkState {
 		if err := s.flush(); err != nil {
@@ -172,18 +173,18 @@ func (s *snapshotWriter) flush() error {
 	binary.LittleEndian.PutUint32(s.out[9:], crc32.Update(crc, castagnoli, s.out[head:]))
 	s.raw = s.raw[:0]
 	_, err := s.w.Write(s.out)
-	runtime.Gosched() // a chunk is a millisecond of work: nobody should wait for ten of them
+	runtime.Gosched() // a chunk takes about 1 ms; yield instead of waiting for preemption
 	return err
 }
 
-// snapshotSink takes in a stream. What it was given counts only when readSnapshot returns nil.
+// snapshotSink consumes a stream. The data is valid only if readSnapshot returns nil.
 type snapshotSink interface {
 	begin(snapshotHeader) error
 	put(key, value []byte) error
 	journal(p []byte) error
 }
 
-// snapshotReader checks a stream.
+// snapshotReader decodes and verifies a stream.
 type snapshotReader struct {
 	r          *bufio.Reader
 	version    byte
@@ -199,7 +200,8 @@ type snapshotReader struct {
 	journalSum uint32
 }
 
-// readSnapshot reads one stream and no byte of what follows it, save for read-ahead.
+// readSnapshot reads one stream. It consumes no data after the stream, except for buffered
+// read-ahead.
 func readSnapshot(r io.Reader, sink snapshotSink) error {
 	s := &snapshotReader{r: bufio.NewReaderSize(r, chunkBytes), sum: sha256.New(), sink: sink}
 	magic := make([]byte, len(streamMagic)+1)
@@ -207,7 +209,7 @@ func readSnapshot(r io.Reader, sink snapshotSink) error {
 		return fmt.Errorf("snapshot: %w: %w", err, ErrMalformed)
 	}
 	if s.version = magic[len(streamMagic)]; string(magic[:len(streamMagic)]) != streamMagic || s.version < 1 || s.version > streamVersion {
-		return fmt.Errorf("snapshot: not a stream of a known version: %w", ErrMalformed)
+		return fmt.Errorf("snapshot: unknown format or version: %w", ErrMalformed)
 	}
 	for {
 		if end, err := s.chunk(); err != nil {
@@ -221,15 +223,15 @@ func readSnapshot(r io.Reader, sink snapshotSink) error {
 func (s *snapshotReader) chunk() (end bool, err error) {
 	var head [chunkHeadBytes]byte
 	if _, err := io.ReadFull(s.r, head[:]); err != nil {
-		return false, fmt.Errorf("cut short: %w: %w", err, ErrMalformed)
+		return false, fmt.Errorf("truncated: %w: %w", err, ErrMalformed)
 	}
 	kind, rawLen, packedLen := head[0], binary.LittleEndian.Uint32(head[1:]), binary.LittleEndian.Uint32(head[5:])
 	if rawLen == 0 || rawLen > maxChunkBytes || packedLen > rawLen+chunkBytes {
-		return false, fmt.Errorf("chunk of %d bytes: %w", rawLen, ErrMalformed)
+		return false, fmt.Errorf("invalid chunk size %d: %w", rawLen, ErrMalformed)
 	}
 	s.packed.Reset()
 	if _, err := io.CopyN(&s.packed, s.r, int64(packedLen)); err != nil {
-		return false, fmt.Errorf("cut short: %w: %w", err, ErrMalformed)
+		return false, fmt.Errorf("truncated: %w: %w", err, ErrMalformed)
 	}
 	crc := crc32.Update(crcOf(head[:9]), castagnoli, s.packed.Bytes())
 	if crc != binary.LittleEndian.Uint32(head[9:]) {
@@ -242,7 +244,7 @@ func (s *snapshotReader) chunk() (end bool, err error) {
 		s.raw, err = codec().dec.DecodeAll(s.packed.Bytes(), s.raw[:0])
 	}
 	if err != nil || len(s.raw) != int(rawLen) {
-		return false, fmt.Errorf("chunk does not unpack: %v: %w", err, ErrCorrupt)
+		return false, fmt.Errorf("cannot decompress chunk: %v: %w", err, ErrCorrupt)
 	}
 	runtime.Gosched() // as in flush
 	if kind == chunkEnd {
@@ -260,12 +262,12 @@ func (s *snapshotReader) chunk() (end bool, err error) {
 	case kind == chunkJournal:
 		s.inJournal = true
 		if s.journalGot += int64(len(s.raw)); s.journalGot > s.header.checkpoint.journalBytes {
-			return false, fmt.Errorf("journal longer than announced: %w", ErrMalformed)
+			return false, fmt.Errorf("journal is longer than the header declares: %w", ErrMalformed)
 		}
 		s.journalSum = crc32.Update(s.journalSum, castagnoli, s.raw)
 		return false, s.sink.journal(s.raw)
 	}
-	return false, fmt.Errorf("chunk of kind %d out of place: %w", kind, ErrMalformed)
+	return false, fmt.Errorf("unexpected chunk of kind %d: %w", kind, ErrMalformed)
 }
 
 func (s *snapshotReader) begin() error {
@@ -286,13 +288,13 @@ func (s *snapshotReader) begin() error {
 		return err
 	}
 	if h.base.bytes < 0 || h.base.bytes > h.checkpoint.journalBytes {
-		return fmt.Errorf("a journal from %d of %d bytes on: %w", h.base.bytes, h.checkpoint.journalBytes, ErrMalformed)
+		return fmt.Errorf("journal base %d is outside the journal of %d bytes: %w", h.base.bytes, h.checkpoint.journalBytes, ErrMalformed)
 	}
 	start := h.base
 	if floor := h.checkpoint.floor; start.bytes == 0 {
 		start = floor.journalBase
-	} else if start.bytes < floor.bytes { // it would be in the receiver's way
-		return fmt.Errorf("a journal from %d on, which begins at %d: %w", start.bytes, floor.bytes, ErrMalformed)
+	} else if start.bytes < floor.bytes { // the sender has trimmed that range
+		return fmt.Errorf("journal base %d is before the first retained offset %d: %w", start.bytes, floor.bytes, ErrMalformed)
 	}
 	s.journalGot, s.journalSum = start.bytes, start.sum
 	if h.term < h.checkpoint.term || h.term >= maxIndex || h.checkpoint.index >= maxIndex {
@@ -339,11 +341,11 @@ func (s *snapshotReader) end() error {
 		return fmt.Errorf("no header: %w", ErrMalformed)
 	}
 	if !bytes.Equal(s.raw, s.sum.Sum(nil)) {
-		return fmt.Errorf("checksum of the whole does not match: %w", ErrCorrupt)
+		return fmt.Errorf("stream checksum mismatch: %w", ErrCorrupt)
 	}
 	c := s.header.checkpoint
 	if s.journalGot != c.journalBytes || s.journalSum != c.journalSum {
-		return fmt.Errorf("journal of %d bytes is not the one announced (%d): %w", s.journalGot, c.journalBytes, ErrCorrupt)
+		return fmt.Errorf("journal of %d bytes does not match the header's checksum or size (%d): %w", s.journalGot, c.journalBytes, ErrCorrupt)
 	}
 	return nil
 }

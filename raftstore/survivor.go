@@ -15,17 +15,18 @@ import (
 	"github.com/quorate/quorate/raftstore/internal/wal"
 )
 
-// Survivor reads the directory of a store that does not run, and changes nothing there: it is evidence.
+// Survivor reads the directory of a stopped store for disaster recovery. It never modifies the
+// directory.
 type Survivor struct {
 	d *disk
 }
 
-// SurvivorShard is what one shard of a survivor has. What was acknowledged up to Commit is there for certain. Entries
-// from there to Last were on their way: they may have been acknowledged, and are kept. What the others acknowledged
-// without this replica, behind Last, is lost with them; nobody left can tell how much that is.
+// SurvivorShard describes one shard of a survivor. Entries up to Commit are known to be committed.
+// Entries from there to Last may have been acknowledged, and are kept. An unknown number of entries
+// after Last may have been committed without this replica, and are lost.
 type SurvivorShard struct {
 	Shard         uint32
-	Checkpoint    uint64 // index of the state
+	Checkpoint    uint64 // index of the state checkpoint
 	Commit, Last  uint64
 	Term, Vote    uint64
 	Voters        []uint64
@@ -33,8 +34,8 @@ type SurvivorShard struct {
 	UncertainSize int64
 }
 
-// OpenSurvivor opens cfg.Dir of cfg.RaftID; of the rest only FS counts. Damage, a log that lost its end, and a
-// directory in use are refused.
+// OpenSurvivor opens cfg.Dir read-only. It uses only Dir, RaftID and FS from cfg. It fails if the
+// directory is corrupt or in use, or the log lost its tail.
 func OpenSurvivor(cfg Config) (*Survivor, error) {
 	c := cfg.withDefaults()
 	d := &disk{cfg: c, fs: cfg.FS, fatal: func(err error) { panic(err) }}
@@ -64,25 +65,25 @@ func (s *Survivor) open() (err error) {
 	}
 	d.state = &stateDB{db: db, fs: d.fs}
 	if names, err := d.fs.List(d.path("log")); err == nil && isOldLog(names) {
-		return errors.New("its log was written by an earlier version: start the node once, alone, to convert it")
+		return errors.New("the log was written by an earlier version; start the node once, in isolation, to convert it")
 	}
 	if d.logDB, err = wal.Open(wal.Config{FS: d.fs, Dir: d.path("log"), ReadOnly: true}); err != nil {
 		return err
 	}
 	if _, found := d.logDB.Get(identityKey); !found {
-		return fmt.Errorf("the log names no owner: %w", ErrCorrupt)
+		return fmt.Errorf("the log has no raft ID: %w", ErrCorrupt)
 	}
 	return d.identify()
 }
 
-// Close closes it.
+// Close closes the directory.
 func (s *Survivor) Close() error { return s.d.close() }
 
-// Shards are those it has a replica of, in ascending order.
+// Shards returns the survivor's shards in ascending order.
 func (s *Survivor) Shards() []uint32 { return slices.Clone(s.d.present) }
 
-// Lost stands for a shard that the survivor has no replica of: in the new cluster it begins empty, in a term above
-// every one that the survivor knows of any shard.
+// Lost returns the seed for a shard of which the survivor has no replica. The shard starts empty,
+// in a term above those of all the survivor's shards.
 func (s *Survivor) Lost(commands func(SeedInfo) [][]byte) (SeedShard, error) {
 	sh := SeedShard{Commands: commands}
 	for _, id := range s.d.present {
@@ -95,7 +96,7 @@ func (s *Survivor) Lost(commands func(SeedInfo) [][]byte) (SeedShard, error) {
 	return sh, nil
 }
 
-// Shard describes one, after checking it.
+// Shard validates and describes one shard.
 func (s *Survivor) Shard(id uint32) (SurvivorShard, error) {
 	l, err := s.log(id)
 	if err != nil {
@@ -116,14 +117,14 @@ func (s *Survivor) log(id uint32) (*shardLog, error) {
 		return nil, err
 	}
 	if l.installing != 0 {
-		return nil, fmt.Errorf("a snapshot at %d was being installed when it stopped: start the node once, alone, to complete or undo that", l.installing)
+		return nil, fmt.Errorf("the node stopped while installing a snapshot at index %d; start it once, in isolation, to complete or roll back the installation", l.installing)
 	}
 	l.checkpoint = c
 	return l, s.d.checkShard(l)
 }
 
-// Seed is the shard as a source for a new cluster, its log behind the state included. The stream ends with
-// ctx.
+// Seed returns a shard, including the log after its checkpoint, as the source for a new cluster.
+// Cancelling ctx aborts the stream.
 func (s *Survivor) Seed(ctx context.Context, id uint32, commands func(SeedInfo) [][]byte) (SeedShard, error) {
 	l, err := s.log(id)
 	if err != nil {
@@ -131,7 +132,7 @@ func (s *Survivor) Seed(ctx context.Context, id uint32, commands func(SeedInfo) 
 	}
 	pr, pw := io.Pipe()
 	stop := context.AfterFunc(ctx, func() { pr.CloseWithError(ctx.Err()) })
-	go func() { // ends with the stream, or with ctx
+	go func() { // exits when the stream ends or ctx is done
 		defer stop()
 		pw.CloseWithError(streamState(s.d.state, id, l.hard.GetTerm(), journalBase{}, pw, func(sw *snapshotWriter, from, size int64) error {
 			used, _, err := openSegments(s.d.fs, s.d.path("journal"), id, extent{l.checkpoint.floor.journalBase, size, l.checkpoint.whole})

@@ -5,17 +5,17 @@ import (
 	"sort"
 )
 
-// ownTableBytes of rows of one kind (by the first byte of their keys) get tables of their own.
+// ownTableBytes is the size at which the rows of one kind (first key byte) get their own tables.
 const ownTableBytes = 256 << 10
 
-// lateShare of the rows above the top (one eighth, the highest) have a table of their own: rows that are late belong
-// among them, and what they are merged with should be small.
+// lateShare puts the highest eighth of the new rows in a separate table. Late-arriving rows fall
+// into that range, and a small table is cheap to compact with them.
 const lateShare = 8
 
-// tops is the greatest key each shard wrote of a kind in its last large checkpoint. It decides nothing but where tables
-// begin. Keys that begin with a time grow: the rows above the top overlap nothing that is there, and a table of such
-// rows alone goes to the lowest level at once, never to be merged. In one table with rows of another kind, or with the
-// few that are late, they would be merged with all rows there are.
+// tops holds the greatest key of each shard and kind in its last large checkpoint. It affects only
+// table boundaries. Time-prefixed keys increase, so rows above the top overlap no existing data. A
+// table with only such rows is ingested into the lowest level and never compacted. Mixing in late
+// rows or another kind would force a compaction with all existing rows.
 type tops map[topOf][]byte
 
 type topOf struct {
@@ -23,8 +23,9 @@ type topOf struct {
 	kind  byte
 }
 
-// starts says where tables begin in the rows of a kind, n in order that take size bytes, ascending: the first with the
-// first row, others where rows above the top begin. There must be many of those, or the keys are in another order.
+// starts returns the ascending row indexes at which to start tables, given n sorted rows of one
+// kind that total size bytes. It splits at the previous top only if many rows lie above it;
+// otherwise the keys are not time-ordered.
 func (m tops) starts(id topOf, n, size int, key func(i int) []byte) (at []int) {
 	if size < ownTableBytes {
 		return nil

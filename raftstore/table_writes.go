@@ -9,21 +9,23 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Pebble hands a table's file its blocks in pieces of 4 KiB, and each is a system call: a tenth of a node's CPU at
-// saturation. So what is written to a table is gathered first. Tables count for nothing before they were synced whole.
+// gatherBytes is the write buffer size for tables. Pebble writes 4 KiB per system call, which costs
+// a tenth of a saturated node's CPU. Buffering is safe because a table is not used until it is
+// fully synced.
 const gatherBytes = 128 << 10
 
-const walCategory = "pebble-wal" // as Pebble names its own logs
+const walCategory = "pebble-wal" // Pebble's write category for its own WAL
 
 var gatherBuffers = sync.Pool{New: func() any { return new([gatherBytes]byte) }}
 
-// gatherFS gathers what is written to tables. Pebble would write a table anew whose fsync failed, and say no more than
-// that; but a disk that lost one write may have lost others, so unsynced is told, and the store stops.
+// gatherFS buffers table writes and reports failed fsyncs to unsynced, which stops the store.
+// Pebble would just rewrite the table, but a disk that lost one write may have lost others.
 type gatherFS struct {
 	vfs.FS
 	unsynced func(error)
 
-	// opening: one goroutine works here, and what it syncs next is the directory of the log it has made.
+	// While opening is set, only one goroutine uses the file system. newLog means that it just
+	// created a WAL file and will sync the WAL directory next.
 	opening, newLog atomic.Bool
 }
 
@@ -50,10 +52,10 @@ func (fs *gatherFS) OpenDir(name string) (vfs.File, error) {
 	return &toldDir{File: f, fs: fs, name: name}, nil
 }
 
-// toldDir is a directory whose failed fsync is told, as a table's is. The one that Pebble keeps for its write-ahead logs
-// has succeeded all the same, once the store is open: Pebble would panic while it makes a new log, where the way out
-// unlocks a mutex that is not locked, and that ends the process. The store has stopped by then; nothing that is written
-// to that log is acknowledged.
+// toldDir is a directory that reports a failed fsync to gatherFS.unsynced. Once the store is open,
+// the failure is hidden from Pebble for its WAL directory. Pebble would otherwise panic during WAL
+// rotation and unlock an unlocked mutex, which kills the process. The store has already stopped by
+// then, so no write to that WAL is acknowledged.
 type toldDir struct {
 	vfs.File
 	fs   *gatherFS
@@ -80,23 +82,23 @@ func (d *toldDir) Sync() error {
 // Unwrap implements vfs.FS.
 func (fs *gatherFS) Unwrap() vfs.FS { return fs.FS }
 
-// gatherInto takes a new file.
+// gatherInto wraps a new file in a write buffer.
 func gatherInto(f vfs.File) *gatherFile {
 	return &gatherFile{File: f, buf: gatherBuffers.Get().(*[gatherBytes]byte)}
 }
 
-// gatherFile is a file that is written from its beginning to its end by one goroutine, then synced and closed.
+// gatherFile is a buffered file that one goroutine writes sequentially, syncs and closes.
 type gatherFile struct {
 	vfs.File
 	buf     *[gatherBytes]byte // nil once closed
-	n       int                // of buf, not written yet
+	n       int                // unwritten bytes in buf
 	written int64
-	err     error // the first failed write: there is a hole since, so a sync must fail too
+	err     error // first write error; it leaves a gap, so later syncs fail too
 
-	unsynced func(error) // nil: whoever made it looks itself
+	unsynced func(error) // nil if the creator checks sync errors itself
 }
 
-// Write implements vfs.File. An error may be one of an earlier write.
+// Write implements vfs.File. It may return the error of an earlier write.
 func (f *gatherFile) Write(p []byte) (int, error) {
 	for done := 0; done < len(p); {
 		if f.n == gatherBytes {
@@ -130,7 +132,7 @@ func (f *gatherFile) Sync() error {
 	return f.tell(f.File.Sync())
 }
 
-// tell passes on what became of a sync.
+// tell reports a sync error to unsynced and returns it.
 func (f *gatherFile) tell(err error) error {
 	if err != nil && f.unsynced != nil {
 		f.unsynced(err)
@@ -146,7 +148,7 @@ func (f *gatherFile) SyncData() error {
 	return f.tell(f.File.SyncData())
 }
 
-// SyncTo implements vfs.File. It promises nothing, so what is still gathered may stay.
+// SyncTo implements vfs.File. It guarantees no durability, so it does not flush the buffer.
 func (f *gatherFile) SyncTo(length int64) (bool, error) {
 	if f.err != nil || f.written == 0 {
 		return false, f.err

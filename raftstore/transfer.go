@@ -7,15 +7,15 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// Raft tells the follower that is to lead so once, and forgets the transfer after an election timeout without a word:
-// a message that was lost, or came while the follower could not campaign, made a transfer that did nothing. Here it
-// is told again until it leads, and who asked for it hears how it ended.
+// Raft sends MsgTimeoutNow once and silently abandons a leadership transfer after an election
+// timeout. The transfer has no effect if that message is lost or the follower cannot campaign yet.
+// This file adds retries and reports the result to the caller.
 
-// transferRetryTicks is how long a follower that was told to lead has before it is told again. One that campaigns
-// already takes no notice.
+// transferRetryTicks is the interval between transfer retries. A follower that is already
+// campaigning ignores them.
 const transferRetryTicks = 2
 
-// TransferError says why leadership was not transferred to somebody.
+// TransferError reports why a leadership transfer failed.
 type TransferError struct {
 	Shard  uint32
 	To     uint64
@@ -26,18 +26,18 @@ func (e *TransferError) Error() string {
 	return fmt.Sprintf("raftstore: shard %d: leadership not transferred to %x: %s", e.Shard, e.To, e.Reason)
 }
 
-// transfer is a leadership on its way to another replica.
+// transfer is a leadership transfer in progress.
 type transfer struct {
 	to    uint64
-	term  uint64 // that is to end
+	term  uint64 // term in which the transfer started
 	ticks int
-	told  bool // it, by raft: proposals wait
+	told  bool // raft has started the transfer, so proposals are held
 	done  []func(error)
 }
 
-// TransferLeader gives the leadership to another; proposals wait meanwhile, for an election timeout at most. done runs at
-// once or in a later Process or Tick: with nil when that replica is known to lead, with a *NotLeaderError, ErrStopped or a
-// *TransferError otherwise.
+// TransferLeader transfers leadership to another replica. Proposals are held meanwhile, for at most
+// one election timeout. done is called inline or from a later Process or Tick. It receives nil once
+// the target is known to lead, and otherwise *NotLeaderError, ErrStopped or *TransferError.
 func (r *Replica) TransferLeader(to uint64, done func(error)) {
 	switch {
 	case r.role != raft.StateLeader:
@@ -47,7 +47,7 @@ func (r *Replica) TransferLeader(to uint64, done func(error)) {
 		done(nil)
 		return
 	case !slices.Contains(r.confState.GetVoters(), to):
-		done(r.transferError(to, "it is not a voter"))
+		done(r.transferError(to, "the target is not a voter"))
 		return
 	}
 	if t := r.transfer; t != nil && t.to == to {
@@ -59,9 +59,9 @@ func (r *Replica) TransferLeader(to uint64, done func(error)) {
 	r.pursueTransfer()
 }
 
-// pursueTransfer has raft begin the transfer once the follower is near. Raft takes no proposal from then on until it
-// has the whole log. So it may lack no more at first than what is always under way, and four times as much with each
-// tick, because under load one that is never nearer must do as well.
+// pursueTransfer starts the transfer in raft once the target is nearly caught up, because raft then
+// drops proposals until the target has the whole log. The allowed lag starts at MaxInflightEntries
+// and quadruples each tick, so that transfers also succeed under load.
 func (r *Replica) pursueTransfer() {
 	t := r.transfer
 	if t == nil || t.told || !r.leads() {
@@ -80,7 +80,7 @@ func (r *Replica) transferError(to uint64, reason string) error {
 	return &TransferError{Shard: r.cfg.Shard, To: to, Reason: reason}
 }
 
-// tickTransfer tells again, or gives up.
+// tickTransfer retries the transfer or times it out.
 func (r *Replica) tickTransfer() {
 	t := r.transfer
 	if t == nil {
@@ -89,39 +89,39 @@ func (r *Replica) tickTransfer() {
 	t.ticks++
 	switch {
 	case t.ticks >= r.cfg.ElectionTicks && r.leads():
-		r.tellRaft(r.cfg.ID) // calls raft's own attempt off: proposals go on
+		r.tellRaft(r.cfg.ID) // cancels raft's transfer so that proposals resume
 		r.queue.held = false
 		r.endTransfer(r.whyKept(t.to))
 	case t.ticks >= 2*r.cfg.ElectionTicks:
-		r.endTransfer("this replica gave it up, and no leader is known yet")
+		r.endTransfer("this replica stepped down, and no leader is known yet")
 	case t.told && t.ticks%transferRetryTicks == 0 && r.leads():
 		r.tellRaft(r.cfg.ID)
 		r.tellRaft(t.to)
 	}
 }
 
-// tellRaft begins a transfer, or calls one off. Raft may have lost the leadership in a message that was just taken in;
-// a follower would send its leader the wish, which no peer takes.
+// tellRaft starts a transfer in raft, or cancels it if to is this replica. It does nothing if
+// leadership was just lost, because raft would forward the request and peers reject that message.
 func (r *Replica) tellRaft(to uint64) {
 	if r.rn.BasicStatus().RaftState == raft.StateLeader {
 		r.rn.TransferLeader(to)
 	}
 }
 
-// whyKept says what a follower lacked that did not take over in time.
+// whyKept explains why the target did not take over in time.
 func (r *Replica) whyKept(to uint64) string {
 	for _, f := range r.followers() {
 		switch {
 		case f.RaftID != to:
 		case !f.Active:
-			return "it does not answer"
+			return "the target is not responding"
 		case f.Snapshot:
-			return "it is being sent a snapshot"
+			return "the target is receiving a snapshot"
 		case f.Match < r.lastIndex():
-			return fmt.Sprintf("it has the log up to %d of %d", f.Match, r.lastIndex())
+			return fmt.Sprintf("the target's log is at index %d of %d", f.Match, r.lastIndex())
 		}
 	}
-	return "it was told to and did not win in time"
+	return "the target did not win the election in time"
 }
 
 func (r *Replica) lastIndex() uint64 {
@@ -132,7 +132,7 @@ func (r *Replica) lastIndex() uint64 {
 	return last
 }
 
-// observeTransfer sees how a transfer ended.
+// observeTransfer completes the transfer once a new leader is known.
 func (r *Replica) observeTransfer() {
 	t := r.transfer
 	switch {

@@ -9,7 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// Fields that messages which are large consist of: raftpb.Message's entries, raftpb.Entry's.
+// Protobuf field numbers of raftpb.Message.Entries and raftpb.Entry.
 const (
 	messageEntries protowire.Number = 7
 
@@ -21,19 +21,19 @@ const (
 
 var errEntry = errors.New("malformed entry")
 
-// receivedEntry is an entry with room for its numbers, which raftpb has as pointers.
+// receivedEntry is an entry together with the storage for its pointer fields.
 type receivedEntry struct {
 	pb.Entry
 	typ         pb.EntryType
 	term, index uint64
 }
 
-// unmarshal reads a message whose entries' data stays where it is in b. The generated code copies it into memory that
-// grows, which was a tenth of all that a follower allocates.
+// unmarshal decodes a message whose entry data aliases b. The generated code copies that data,
+// which would be a tenth of a follower's allocations.
 func unmarshal(b []byte, m *pb.Message) error {
 	options := proto.UnmarshalOptions{DiscardUnknown: true}
 	var room [128]byte
-	rest := room[:0] // all but the entries
+	rest := room[:0] // all fields except the entries
 	var entries [][]byte
 	for at := b; len(at) > 0; {
 		number, typ, n := protowire.ConsumeTag(at)

@@ -14,9 +14,9 @@ const maxIndex = 1 << 62
 
 var commandScratch = sync.Pool{New: func() any { return new([][]byte) }}
 
-// decodeMessage refuses everything that no correct peer sends, as far as the message alone tells: raft panics on
-// some of it, and an entry that can't be unpacked would stop every replica when it is applied. The message's entries
-// point into b.
+// decodeMessage decodes a message and rejects it if no correct peer could have sent it. Raft panics
+// on some invalid messages, and an undecodable entry would stop every replica that applies it. The
+// entries alias b.
 func decodeMessage(self, from uint64, b []byte) (*pb.Message, error) {
 	m := new(pb.Message)
 	if err := unmarshal(b, m); err != nil {
@@ -29,31 +29,31 @@ func decodeMessage(self, from uint64, b []byte) (*pb.Message, error) {
 	case pb.MsgApp, pb.MsgAppResp, pb.MsgVote, pb.MsgVoteResp, pb.MsgPreVote, pb.MsgPreVoteResp,
 		pb.MsgHeartbeat, pb.MsgHeartbeatResp, pb.MsgTimeoutNow:
 	default:
-		return bad("not a message between peers")
+		return bad("message type is not allowed between peers")
 	}
 	switch {
 	case m.Type == nil:
 		return bad("no type")
 	case m.GetFrom() != from || from == 0:
-		return bad(fmt.Sprintf("it says it is from %x", m.GetFrom()))
+		return bad(fmt.Sprintf("wrong sender %x", m.GetFrom()))
 	case m.GetTo() != self:
-		return bad(fmt.Sprintf("it is for %x", m.GetTo()))
+		return bad(fmt.Sprintf("wrong recipient %x", m.GetTo()))
 	case m.GetTerm() == 0:
 		return bad("no term")
 	case max(m.GetTerm(), m.GetIndex(), m.GetLogTerm(), m.GetCommit(), m.GetRejectHint(), m.GetVote()) >= maxIndex:
-		return bad("a number out of range")
+		return bad("field out of range")
 	case m.GetSnapshot() != nil || len(m.GetResponses()) > 0:
-		return bad("a part it must not have")
+		return bad("unexpected snapshot or responses")
 	case m.GetType() != pb.MsgApp && len(m.GetEntries()) > 0:
 		return bad("entries")
 	case m.GetType() == pb.MsgHeartbeatResp && len(m.GetContext()) != 0 && len(m.GetContext()) != 8:
-		return bad("a context of another size")
+		return bad("invalid context size")
 	}
 	term, index := m.GetLogTerm(), m.GetIndex()
 	for _, e := range m.GetEntries() {
 		index++
 		if e.GetIndex() != index || e.GetTerm() < term || e.GetTerm() > m.GetTerm() || e.GetTerm() == 0 {
-			return bad("entries that do not follow each other")
+			return bad("entries are out of sequence")
 		}
 		term = e.GetTerm()
 		if err := checkEntryData(e); err != nil {
@@ -83,19 +83,20 @@ func checkEntryData(e *pb.Entry) error {
 	return fmt.Errorf("entry type %d", e.GetType())
 }
 
-// check refuses what would make raft panic.
+// check rejects messages that would make raft panic or that reveal lost entries.
 func (r *Replica) check(m *pb.Message) error {
 	switch m.GetType() {
 	case pb.MsgApp:
 		if index := r.contradicted(m); index != 0 {
-			return &forkError{m.GetFrom(), index, fmt.Sprintf("the log was committed here from %d to %d", index, r.commit)}
+			return &forkError{m.GetFrom(), index, fmt.Sprintf("this replica committed log entries %d to %d", index, r.commit)}
 		}
 	case pb.MsgAppResp:
 		last, err := r.cfg.Log.LastIndex()
 		if err != nil {
 			return err
 		}
-		// Entries are stored in the same Process that proposed them, so a peer can't have more than the log has.
+		// Entries are stored by the Process call that proposes them, so a peer cannot be ahead of
+		// the leader's log.
 		if r.role == raft.StateLeader && m.GetTerm() == r.term && !m.GetReject() && m.GetIndex() > last {
 			return &aheadError{m.GetIndex(), last}
 		}
@@ -105,10 +106,11 @@ func (r *Replica) check(m *pb.Message) error {
 			return err
 		}
 		if r.silent() && m.GetCommit() > last {
-			// Meant for the replica that was put away, or its leader believes it: then it has to be answered (noteAppended).
+			// The commit index refers to this replica's previous incarnation. Clamp it so that the
+			// replica still responds; see noteAppended.
 			m.Commit = &last
 		}
-		if m.GetTerm() >= r.term && m.GetCommit() > last { // acknowledged to this leader
+		if m.GetTerm() >= r.term && m.GetCommit() > last { // the leader has acknowledgements for entries that are missing here
 			return r.lose(m, m.GetCommit())
 		}
 	}

@@ -8,28 +8,24 @@ const (
 	pageBits  = pageWords * wordBits
 )
 
-// bitmap is a growing set of small numbers. Pages are never moved or dropped,
-// so that set and clear are single atomic operations (lock-free: And and Or
-// with a result are compare-and-swap loops); only grow wants the scheduler's
-// lock.
+// bitmap is a growable set of small integers. Pages are never moved or freed, so set and clear are
+// lock-free. Only grow requires the scheduler's lock.
 type bitmap struct {
-	// sum is at least the number of bits set, as count is in each page: the one
-	// load that tells every pusher and taker that there is nobody, or nothing.
+	// sum is an upper bound on the number of set bits. It makes the emptiness check a single load.
 	sum   atomic.Int64
 	pages atomic.Pointer[[]*bitPage]
 }
 
 type bitPage struct {
-	// count is at least the number of bits set: it is raised before a bit is
-	// set and lowered after one was cleared. So 0 proves the page empty to
-	// whoever looks after the setter is done. A summary word cleared after its
-	// last bit would not: a setter that still saw it set could go unseen.
+	// count is an upper bound on the number of set bits. It is incremented before a bit is set and
+	// decremented after one is cleared, so 0 proves that the page is empty. A summary bit would
+	// not: clearing it could race with a setter that saw it set.
 	count atomic.Int64
 	_     [cacheLine - 8]byte
 	words [pageWords]atomic.Uint64
 }
 
-// grow makes room for the numbers below n. The scheduler's lock is held.
+// grow extends the set to hold values below n. The caller must hold the scheduler's lock.
 func (m *bitmap) grow(n int) {
 	var old []*bitPage
 	if p := m.pages.Load(); p != nil {
@@ -53,13 +49,13 @@ func (m *bitmap) all() []*bitPage {
 	return nil
 }
 
-// has says that i is in; numbers beyond the last page are not.
+// has reports whether i is in the set. It returns false beyond the last page.
 func (m *bitmap) has(i uint32) bool {
 	pages := m.all()
 	return int(i/pageBits) < len(pages) && pages[i/pageBits].word(i).Load()&bit(i) != 0
 }
 
-// set adds i, which must be below what grow made room for.
+// set adds i, which must be below the size passed to grow.
 func (m *bitmap) set(i uint32) {
 	p := m.all()[i/pageBits]
 	m.sum.Add(1)
@@ -70,7 +66,8 @@ func (m *bitmap) set(i uint32) {
 	}
 }
 
-// clear removes i and says whether this call did: of several that try, one.
+// clear removes i and reports whether this call removed it. At most one concurrent caller gets
+// true.
 func (m *bitmap) clear(i uint32) bool {
 	pages := m.all()
 	if int(i/pageBits) >= len(pages) {
@@ -87,11 +84,11 @@ func (m *bitmap) clear(i uint32) bool {
 
 func (m *bitmap) empty() bool { return m.sum.Load() == 0 }
 
-// mask is the classes that a worker can do. Those that fit stand in itself: who
-// takes for one of ten thousand workers follows no pointer to them.
+// mask is the set of classes that a worker can run. The first nearBits classes are stored inline to
+// avoid a cache miss.
 type mask struct {
 	near [nearWords]atomic.Uint64
-	far  bitmap // the others
+	far  bitmap // classes from nearBits up
 }
 
 const (
@@ -99,7 +96,7 @@ const (
 	nearBits  = nearWords * wordBits
 )
 
-// grow makes room for the numbers below n. The scheduler's lock is held.
+// grow extends the mask to hold values below n. The caller must hold the scheduler's lock.
 func (m *mask) grow(n int) {
 	if n > nearBits {
 		m.far.grow(n)
@@ -122,7 +119,7 @@ func (m *mask) clear(i uint32) {
 	}
 }
 
-// word is the k-th 64 of the set.
+// word returns the k-th 64-bit word of the mask.
 func (m *mask) word(k int) uint64 {
 	if k < nearWords {
 		return m.near[k].Load()
@@ -133,15 +130,17 @@ func (m *mask) word(k int) uint64 {
 	return 0
 }
 
-// scores are the ranks of workers by index, side by side: looking at 32 of thousands of workers would else fetch two lines
-// of memory for each. Pages are never moved or dropped, so that a worker keeps its cell.
+// scores stores worker ranks contiguously by worker index. Reading them from the workers would cost
+// two cache misses each. Pages are never moved or freed, so a worker can keep a pointer to its
+// cell.
 type scores struct {
 	pages atomic.Pointer[[]*scorePage]
 }
 
 type scorePage [pageBits]atomic.Int64
 
-// cell makes room for a worker's score. The scheduler's lock is held.
+// cell returns a worker's score cell, allocating it if needed. The caller must hold the scheduler's
+// lock.
 func (x *scores) cell(i uint32) *atomic.Int64 {
 	var pages []*scorePage
 	if p := x.pages.Load(); p != nil {

@@ -1,77 +1,70 @@
-// Package sched matches ready tasks to workers without a lock, and lets whoever
-// is idle take the oldest work it is able to do. It knows handles, classes
-// (capabilities, by fleet), bands (priorities) and workers; nothing of raft or
-// agents. Whether a handle still stands for anything is its owner's business:
-// a cancelled task's handle comes out like any other. It starts no goroutine.
+// Package sched is a lock-free, work-stealing scheduler that matches ready tasks to
+// workers. It deals in handles (tasks), classes (a fleet's capability), bands (priorities)
+// and workers, and knows nothing about raft or agents. It starts no goroutines. Handles
+// cannot be cancelled: the caller must check that a taken handle is still valid.
 //
 // # Life of a handle
 //
-// Push writes it into the buffer of the best-ranked worker that waits for its
-// class, or queues it in the class's injector of its band; Offer queues nothing.
-// Worker.Push queues it in the worker's own lane. Take looks at own lanes and
-// the injectors of its classes, then steals half of a lane, then parks; TakeFor
-// does the same for another node. Each handle pushed comes out of one of them
-// once. Lanes are per class: a thief never meets what it can't do. Close moves lanes to injectors.
-// PushLater publishes by runs of 32; call Flush before a long body.
+// Push gives a handle to the best-ranked waiting worker that can run its class. If there is
+// none, Push queues it in the injector, the shared queue of its class and band. Offer is
+// similar but never queues. Worker.Push queues a handle in a lane, the worker's local queue
+// for a class and band. PushLater publishes in groups of 32; call Flush before long work.
 //
-// Order: of the fleets that have work for a worker, the one it has served least
-// for its weight (shares); of a fleet's queues, by ready time less
-// Band·AgingMillis; FIFO in each. So a fleet's flood, however critical, takes
-// its share and no more, and a task is taken before any of its fleet's next band
-// that became ready AgingMillis after it: low is late, never never.
+// Take checks the worker's lanes and injectors, then steals half of another lane, then parks.
+// TakeFor takes handles for a remote worker. Each pushed handle is returned exactly once. Lanes
+// are per class, so a thief steals only work it can run. Close moves lanes to the injectors.
 //
-// Best-ranked is of those that wait here. One that waits at another node is not given the handle, however much better: nodes tell one
-// another what their idle agents can do, not who waits with what rank, and a lease sent there may be refused there and come back.
+// # Ordering
 //
-// # Progress
+// A worker first picks the fleet that it has served least relative to its weight (see shares).
+// Among that fleet's queues, the lowest ready time minus Band·AgingMillis wins. Each queue is
+// FIFO. A flood of critical tasks thus cannot exceed its fleet's share, and low bands never starve.
 //
-//	Push          lock-free   fetch-and-add wins slots, CAS publishes a run (injector)
-//	Worker.Push   wait-free   when the lane has room and nobody waits (lane)
-//	PushLater     wait-free   the same; no atomic write until it publishes
-//	TryTake       lock-free   it fails only by another's success
-//	steal         obstruction-free against thieves of that lane, who look elsewhere
-//	finding a waiting worker  lock-free; a load per 64 workers, 32 scores; waking
-//	              it is a channel send: the runtime's lock, for that moment
-//	Take          TryTake, then blocking, that being its purpose
-//	AddWorker, Close, UpdateCapabilities, Workers, ClassOf the first times: a mutex
+// Ranking considers only local workers. Nodes exchange the capabilities of their idle agents
+// but not their ranks, and a remote node may reject a lease and return it.
 //
-// # No wake-up is lost
+// # Progress guarantees
 //
-// A pusher publishes (1), sets the class's ready bit unless it is set (2), then
-// searches the waiting workers (3). A worker sets its waiting bit (4), then
-// looks at the ready classes of its mask (5). All are sequentially consistent:
-// either 4 precedes 3 and the pusher finds the worker, or 1 and 2 precede 5 and
-// the worker finds the work. What else can happen, and why it does no harm:
-//   - Who clears a waiting bit owns the wait and sends exactly one token; a
-//     worker that finds its bit cleared by another waits for that token.
-//   - Bits are counted before they are set and after they are cleared, so a
-//     count of 0 proves a page empty (a summary word does not).
-//   - A taker clears a ready bit before it looks again, and if it was wrong does
-//     2 and 3 itself: a pusher may have relied on the bit it cleared.
-//   - A worker roused for a class may take other work first: it then rouses the
-//     next (duty). So does a thief that left something: who found the lane
-//     pinned may have parked.
-//   - An index changes hands: who takes a worker checks that it can do it.
+//	Push               lock-free; fetch-and-add claims slots, CAS publishes them (injector)
+//	Worker.Push        wait-free if the lane has space and no worker is waiting (lane)
+//	PushLater          the same, with no atomic write until it publishes
+//	TryTake            lock-free
+//	steal              obstruction-free; competing thieves try other lanes
+//	finding a waiter   lock-free; one load per 64 workers, plus up to 32 scores
+//	waking a waiter    a channel send, which briefly takes a runtime lock
+//	Take               TryTake, then blocks
 //
-// When no call runs, nobody is parked who can do something queued: Lane-, Wake-,
-// Hint-, Reuse- and TestInjectorExhaustive try every interleaving; 23 planted mistakes are found.
+// AddWorker, Close, UpdateCapabilities, Workers and a class's first few ClassOf calls take a mutex.
 //
-// # Who uses one class and one band
+// # No lost wake-ups
 //
-// pays for no others. A worker that found one queue with work keeps to it, with a
-// single load to learn that another got some (Scheduler.changes). As long as it
-// does, a drained queue stays ready and its hint unsure (fronts.go): neither end
-// writes anything but the queue. A list of one class and band is queued as it is.
-// PushRun takes handles alone, with one ready time, and copies them; a
-// lane that was filled by it with one ready time writes no more times.
+// A producer publishes (1), sets the class's ready bit (2), then searches for waiting workers (3).
+// A worker sets its waiting bit (4), then checks the ready classes in its mask (5). All steps are
+// sequentially consistent. Either 4 precedes 3 and the producer finds the worker, or 1 and 2
+// precede 5 and the worker finds the work. The remaining races are handled as follows:
+//   - The goroutine that clears a waiting bit sends exactly one token. A worker whose bit
+//     was cleared by another goroutine waits for that token.
+//   - Page counters are incremented before a bit is set and decremented after it is
+//     cleared, so a count of 0 proves that a page is empty.
+//   - A consumer rechecks a class after clearing its ready bit. If it finds work, it performs
+//     steps 2 and 3, because a producer may have relied on the bit.
+//   - A worker woken for a class wakes the next waiter if it leaves work in that class. So does
+//     a thief that leaves handles behind, because a competing thief may have parked.
+//   - Worker indexes are reused, so capabilities are rechecked after a worker is claimed.
 //
-// # Measured
+// When no call is running, no parked worker can run a queued handle. The exhaustive tests (Lane,
+// Wake, Hint, Reuse and Injector) check every interleaving and detect 23 injected bugs.
 //
-// docs/benchmarks.md has the figures, beside other queues. go test -run xxx -bench . ./sched
-// prints them anew.
+// # Single-queue fast path
 //
-// # Rejected
+// A worker with only one non-empty queue keeps taking from it, and detects work in other queues
+// with a single load of Scheduler.changes. Meanwhile a drained queue keeps its ready bit and an
+// unsure hint (fronts.go), so producers and consumers write only to the queue. A batch with one
+// class and band is queued without regrouping. PushRun copies handles in bulk, and skips writing
+// ready times once every slot of a lane has the same one.
 //
-// Three other lanes: at the type lane, with figures. One mutex over rings: submit 1 / 32 80 / 83, with a taker 57 / 57, 1 M tasks 51, parked 688.
-// One account of fleets for all workers: one served well by some starves elsewhere.
+// # Performance
+//
+// docs/benchmarks.md compares the scheduler with other queues. To reproduce the figures, run
+// go test -run xxx -bench . ./sched. The lane type documents the alternative lane designs.
 package sched

@@ -7,31 +7,30 @@ import (
 )
 
 const (
-	// MaxClasses bounds the pairs of fleet and capability: at about 2 KiB each
-	// they are 64 MiB. They are never forgotten.
+	// MaxClasses limits the number of (fleet, capability) pairs. Classes are never freed and take
+	// about 2 KiB each, or 64 MiB at the limit.
 	MaxClasses = 1 << 15
-	// MaxFleets bounds the fleets that are told apart; those that come later
-	// have one share together.
+	// MaxFleets limits the fleets that have their own fair share. Further fleets have one share in
+	// common.
 	MaxFleets = 1024
 	// MaxFleetWeight bounds Config.FleetWeights.
 	MaxFleetWeight = 1000
-	// fairRun is how many handles are taken from one queue while another fleet
-	// has work for the same worker.
+	// fairRun limits the handles taken from one queue in a row while another fleet has work for the
+	// same worker.
 	fairRun = 8
-	// oneTurn is what a handle costs a fleet of weight 1.
+	// oneTurn is the virtual-time cost of one handle for a fleet of weight 1.
 	oneTurn = 1_000_000
 )
 
-// ErrTooManyClasses is what ClassOf refuses with: there are MaxClasses already.
+// ErrTooManyClasses is returned by ClassOf when MaxClasses classes exist.
 var ErrTooManyClasses = errors.New("sched: too many classes")
 
-// className is what a class is interned by.
+// className is the interning key of a class.
 type className struct{ fleet, capability string }
 
-// ClassOf interns a capability as asked for by one fleet. Every fleet has
-// queues of its own, and the worker that can do several fleets' work divides
-// itself among them by Config.FleetWeights. Known ones are looked up without a
-// lock, but for the first few times.
+// ClassOf interns a fleet's capability. Each fleet has its own queues, and a worker that serves
+// several fleets divides its capacity by Config.FleetWeights. Lookups of an existing class are
+// lock-free after the first few.
 func (s *Scheduler) ClassOf(fleet, capability string) (Class, error) {
 	n := className{fleet, capability}
 	if c, ok := (*s.names.Load())[n]; ok {
@@ -40,8 +39,8 @@ func (s *Scheduler) ClassOf(fleet, capability string) (Class, error) {
 	return s.classSlow(n)
 }
 
-// Class is ClassOf for the tasks of no fleet, and for who names few
-// capabilities itself: it panics beyond MaxClasses.
+// Class is ClassOf without a fleet, for callers with a small fixed set of capabilities. It panics
+// beyond MaxClasses.
 func (s *Scheduler) Class(capability string) Class {
 	c, err := s.ClassOf("", capability)
 	if err != nil {
@@ -50,7 +49,8 @@ func (s *Scheduler) Class(capability string) Class {
 	return c
 }
 
-// fleetIndex numbers a fleet. The scheduler's lock is held.
+// fleetIndex returns a fleet's index, assigning one if needed. The caller must hold the scheduler's
+// lock.
 func (s *Scheduler) fleetIndex(name string) uint32 {
 	i, ok := s.mu.fleets[name]
 	if !ok {
@@ -63,7 +63,7 @@ func (s *Scheduler) fleetIndex(name string) uint32 {
 	return i
 }
 
-// strideOf is what a handle costs a fleet's account.
+// strideOf returns the virtual-time cost of one handle for a fleet.
 func (c *Config) strideOf(fleet string) uint64 {
 	return oneTurn / uint64(max(c.FleetWeights[fleet], 1))
 }
@@ -71,29 +71,26 @@ func (c *Config) strideOf(fleet string) uint64 {
 func (c *Config) validateFleets() (errs []error) {
 	for name, w := range c.FleetWeights {
 		if w < 1 || w > MaxFleetWeight {
-			errs = append(errs, fmt.Errorf("sched: weight %d of fleet %q is not within 1 and %d", w, name, MaxFleetWeight))
+			errs = append(errs, fmt.Errorf("sched: weight %d of fleet %q must be between 1 and %d", w, name, MaxFleetWeight))
 		}
 	}
 	return errs
 }
 
-// shares is one taker's account of what it took for whom, while several fleets
-// had work for it (start-time fair queueing: Goyal, Vin, Cheng, SIGCOMM '96).
-// The fleet with the smallest account comes next; what it is given is added,
-// divided by its weight; who comes back after a pause begins at the account of
-// who was served last, and so has saved nothing up.
+// shares is one consumer's state for start-time fair queueing (Goyal, Vin, Cheng, SIGCOMM '96). It
+// is updated only while several fleets have work. The fleet with the lowest virtual time is served
+// next, and each handle advances that time in inverse proportion to the fleet's weight. A fleet
+// that was idle resumes at the current virtual time, so it cannot save up credit.
 //
-// It belongs to the taker alone, so fairness costs no atomic operation, and
-// each worker is fair by itself: an account kept for all of them would let a
-// fleet that is served well by some starve at the others. A taker's first
-// choices are drawn at random by weight, so that many takers who take once
-// each are fair as well.
+// The state is private to the consumer, so it needs no atomics and each worker is fair on its own.
+// With global state, a fleet that some workers serve well could starve on the others. Initial
+// virtual times are random and weighted, so that many consumers that each take once are also fair.
 type shares struct {
-	at   uint64   // the account of the fleet served last, as it began
-	owed []uint64 // by fleet; 0: never met
+	at   uint64   // current virtual time: the start time of the fleet served last
+	owed []uint64 // virtual time by fleet; 0 if not seen yet
 }
 
-// of is the account of a class's fleet.
+// of returns the virtual time of a class's fleet.
 func (sh *shares) of(c *front) uint64 {
 	if int(c.fleet) >= len(sh.owed) {
 		sh.owed = append(sh.owed, make([]uint64, int(c.fleet)+1-len(sh.owed))...)
@@ -106,7 +103,7 @@ func (sh *shares) of(c *front) uint64 {
 	return *p
 }
 
-// charge enters n handles taken of a class.
+// charge accounts for n handles taken from a class.
 func (sh *shares) charge(c *front, n int) {
 	sh.at = sh.of(c)
 	sh.owed[c.fleet] += uint64(n) * c.stride

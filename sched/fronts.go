@@ -2,32 +2,28 @@ package sched
 
 import "sync/atomic"
 
-// front is what a class shows to who chooses among queues: one line of memory,
-// where the queues themselves are some twenty. Who takes one handle for a
-// worker of eight classes would else wait for most of those.
+// front summarizes a class's queues in one cache line. The queues themselves span about twenty
+// lines, so comparing them directly would cause many cache misses.
 //
-// oldest are hints; the queue is the truth. A hint may be late, and what is
-// chosen by it is checked by taking. It is never lost: a pusher publishes (1)
-// and raises a hint of 0 (2); a taker lowers it to 0 (3) and then looks at the
-// queue again (4). Either 3 precedes 2, or 1 precedes 4. Waking does not rest on
-// hints at all: what a worker looks at before it parks are the queues.
+// The values in oldest are hints and may be stale; the take that follows verifies them. A hint is
+// never lost. A producer publishes (1) and then raises a zero hint (2). A consumer zeroes the hint
+// (3) and then rechecks the queue (4). Either 3 precedes 2, or 1 precedes 4. Wake-ups do not depend
+// on hints, because a worker checks the queues themselves before it parks.
 //
-// A queue that a take drained has the hint unsure, and who compares it with
-// others looks at it. So a queue that is drained again and again, as most are,
-// costs its pushers and its taker no write here.
-//
-// Tried: leaving the hint of a drained queue as it was. It looks old for ever, and
-// the lower bands starve (TestNoStarvation).
+// A take that drains a queue sets its hint to unsure, which makes later comparisons inspect the
+// queue. A queue that is drained repeatedly, as most are, thus causes no writes here. Leaving the
+// old hint in place would make the queue look old forever and starve lower bands
+// (TestNoStarvation).
 type front struct {
-	oldest [bands]atomic.Int64 // by injector: the oldest handle's ready time<<1 | 1; unsure; 0: it is empty
-	stride uint64              // what a handle costs the fleet, see shares
+	oldest [bands]atomic.Int64 // per band: oldest ready time<<1 | 1, or unsure, or 0 if empty
+	stride uint64              // virtual-time cost of a handle; see shares
 	fleet  uint32
 	_      [20]byte
 }
 
-const unsure = 2 // the hint of a queue that has to be looked at
+const unsure = 2 // hint meaning that the queue must be inspected
 
-// fronts are every class's, side by side. Pages are never moved or dropped.
+// fronts stores the front of every class contiguously. Pages are never moved or freed.
 type fronts struct {
 	pages atomic.Pointer[[]*frontPage]
 }
@@ -40,7 +36,7 @@ func (x *fronts) of(c Class) *front {
 	return &(*x.pages.Load())[c/frontsInPage][c%frontsInPage]
 }
 
-// add makes room for a class. The scheduler's lock is held.
+// add allocates the front of a class. The caller must hold the scheduler's lock.
 func (x *fronts) add(c Class) *front {
 	var pages []*frontPage
 	if p := x.pages.Load(); p != nil {
@@ -56,23 +52,23 @@ func (x *fronts) add(c Class) *front {
 	return x.of(c)
 }
 
-// raise follows a push that saw a hint of 0: it becomes what was pushed. Any
-// other stays, being of an older handle or a taker's to correct.
+// raise sets a zero hint to the ready time just pushed. A non-zero hint is kept, because it belongs
+// to an older handle or a consumer will correct it.
 func (s *Scheduler) raise(f *front, b Band, millis int64) {
 	if f.oldest[b].CompareAndSwap(0, millis<<1|1) {
-		s.changes.Add(1) // partner: who believes that there is only one queue looks at it
+		s.changes.Add(1) // pairs with the load in takeSole
 	}
 }
 
-// show stores a hint that is not 0. Whoever made it so counts it, by what it was
-// and not by what it had seen before.
+// show stores a non-zero hint. It increments changes based on the swapped-out value, because an
+// earlier load may be stale.
 func (s *Scheduler) show(hint *atomic.Int64, x int64) {
 	if hint.Swap(x) == 0 {
 		s.changes.Add(1)
 	}
 }
 
-// note corrects the hint of a queue by looking at it, and returns the right one.
+// note refreshes a queue's hint from the queue and returns it.
 func (s *Scheduler) note(c *class, b int) int64 {
 	hint := &c.front.oldest[b]
 	for {
@@ -91,19 +87,19 @@ func (s *Scheduler) note(c *class, b int) int64 {
 	}
 }
 
-// classQueue is an injector to take from.
+// classQueue identifies the injector of one class and band.
 type classQueue struct {
-	front *front // nil: none
+	front *front // nil if unset
 	class Class
 	band  Band
 }
 
-// take corrects the hint as well, unless that is unsure. It says whether the
-// queue may have more.
+// take takes handles and updates the hint unless it is unsure. more reports whether the queue may
+// have more handles.
 func (q *classQueue) take(s *Scheduler, buf []Handle) (n int, more bool) {
 	n, next := s.class(q.class).bands[q.band].take(buf)
 	if more = next != 0; !more {
-		next = unsure // not 0: that is for who looks next, if nobody pushes before
+		next = unsure // the next reader sets it to 0 if the queue is still empty
 	}
 	hint := &q.front.oldest[q.band]
 	if old := hint.Load(); old != next && old != unsure {
@@ -112,8 +108,9 @@ func (q *classQueue) take(s *Scheduler, buf []Handle) (n int, more bool) {
 	return n, more
 }
 
-// again takes from the queue that was the only one with work for the worker, if
-// no other can have got some since. After maxMisses vain calls it looks for others.
+// again is the fast path for a worker that had only one non-empty queue. It takes from that queue
+// as long as no other can have received work. After maxMisses empty attempts it falls back to a
+// full search.
 func (w *Worker) again(buf []Handle) (n int, sole bool) {
 	if n, sole = w.takeSole(buf); n > 0 {
 		w.misses = 0
@@ -127,8 +124,7 @@ func (w *Worker) again(buf []Handle) (n int, sole bool) {
 	return n, sole || n > 0
 }
 
-// takeSole takes what there is, up to len(buf); false: another queue may have
-// work as well.
+// takeSole takes up to len(buf) handles from w.sole. sole is false if another queue may have work.
 func (w *Worker) takeSole(buf []Handle) (n int, sole bool) {
 	for w.s.changes.Load() == w.changes {
 		k, more := w.sole.take(w.s, buf[n:])
@@ -139,14 +135,13 @@ func (w *Worker) takeSole(buf []Handle) (n int, sole bool) {
 	return n, false
 }
 
-// source is a queue, or a lane of its class and band, and what made it the
-// choice.
+// source is a candidate injector or lane, with the data used to select it.
 type source struct {
 	classQueue
-	lane   *lane // nil: the queue itself
+	lane   *lane // nil selects the injector
 	millis int64 // ready time of its oldest handle
 	shared bool  // another fleet has work as well
-	others bool  // there were others to compare it with
+	others bool  // there were other candidates
 }
 
 func (x *source) take(s *Scheduler, buf []Handle) int {
@@ -157,16 +152,16 @@ func (x *source) take(s *Scheduler, buf []Handle) int {
 	return n
 }
 
-// choice is one taker's, among the queues that it may take from.
+// choice selects the next source for one consumer.
 type choice struct {
 	s    *Scheduler
 	sh   *shares
-	now  int64 // 0 until it mattered
+	now  int64 // 0 until first needed
 	best source
 }
 
-// consider keeps that of best and x which comes first: by the taker's account
-// of their fleets, then by priority.
+// consider replaces best if the candidate ranks higher, first by fleet virtual time and then by
+// priority.
 func (c *choice) consider(f *front, id Class, l *lane, b Band, millis int64) {
 	best := &c.best
 	if best.front == nil {
@@ -186,8 +181,8 @@ func (c *choice) consider(f *front, id Class, l *lane, b Band, millis int64) {
 	best.classQueue, best.lane, best.millis = classQueue{f, id, b}, l, millis
 }
 
-// before is the order of priority: a band is worth AgingMillis of waiting. The
-// clock is asked once, and only if it decides.
+// before reports whether a candidate has priority over best. One band is equivalent to AgingMillis
+// of waiting. The clock is read at most once, and only if needed.
 func (c *choice) before(b Band, millis int64) bool {
 	y := &c.best
 	if millis == y.millis {
@@ -201,9 +196,9 @@ func (c *choice) before(b Band, millis int64) bool {
 	return mine < its || mine == its && b > y.band
 }
 
-// pick compares the worker's own lanes and the injectors of the classes in
-// mask; false: there is nothing. Of a fleet's queues that comes first whose
-// oldest handle has the smallest ready time, less what its band is worth.
+// pick selects the best source among the worker's own lanes and the injectors of the classes in
+// mask. It returns false if all are empty. Within a fleet, the lowest ready time minus
+// band·AgingMillis wins.
 func (c *choice) pick(own []*laneSet, mask *mask) bool {
 	s := c.s
 	c.best = source{}
@@ -228,8 +223,7 @@ func (c *choice) pick(own []*laneSet, mask *mask) bool {
 	return c.best.front != nil
 }
 
-// hinted considers a class's queues by their hints; false: they all say that
-// there is nothing.
+// hinted considers a class's queues based on their hints. It returns false if all hints are empty.
 func (c *choice) hinted(f *front, id Class) (some bool) {
 	for b := range f.oldest {
 		x := f.oldest[b].Load()

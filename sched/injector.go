@@ -6,73 +6,70 @@ import (
 )
 
 const (
-	cacheLine  = 128 // two lines: the prefetcher fetches them in pairs
-	blockSlots = 191 // with its life 3 KiB, a size class of the allocator; 17.4 bytes a handle
-	// publishSpins is how often a taker looks again at a run whose slots are won
-	// and not yet published, before it gives it up.
+	cacheLine  = 128 // two 64-byte lines, because the prefetcher loads them in pairs
+	blockSlots = 191 // makes a block 3 KiB, an allocator size class; 17.4 bytes per handle
+	// publishSpins is how many times a consumer rechecks a claimed but unpublished slot before
+	// invalidating it.
 	publishSpins = 16
 )
 
-// A stamp is millis<<stampBits | count<<lifeBits | life: of a run, where it
-// begins, in that life of the block; without a count, of a slot that was given
-// up. A stamp of an earlier life is as good as none.
+// A stamp is millis<<stampBits | count<<lifeBits | life. It marks the first slot of a run, which is
+// a sequence of handles with the same ready time. life is the block's generation, and stamps of
+// earlier generations are ignored. A count of 0 marks an invalidated slot.
 const (
 	lifeBits  = 8
 	maxLife   = 1<<lifeBits - 1
-	countBits = 8 // how many handles a run has
+	countBits = 8 // width of the run length
 	stampBits = lifeBits + countBits
 )
 
-// injector is an unbounded FIFO with any number of pushers and takers: a list
-// of nodes, each filled and drained once (after the FAA array queue of
-// Ramalhete and Correia, where a whole run is won at once).
+// injector is an unbounded multi-producer, multi-consumer FIFO. It is a linked list of nodes, each
+// filled and drained once. It follows the FAA array queue of Ramalhete and Correia, but claims a
+// whole run of slots at once.
 //
-// Nodes are left to the collector; their blocks, which are nine tenths of them,
-// are used again. Who reads the last handle of a block knows that everybody else has
-// read theirs (node.read), and gives it back. No hazard pointers: nothing but
-// stamps is read without having been won, and those tell lives apart.
+// Nodes are garbage collected. Their blocks, which are nine tenths of the memory, are pooled. The
+// consumer that reads a block's last handle (see node.read) returns the block to the pool. No
+// hazard pointers are needed, because only stamps are read without being claimed, and stamps carry
+// the block's generation.
 //
-// push is lock-free: one fetch-and-add wins slots, one compare-and-swap
-// publishes the handles of one ready time; it starts over only if a taker voided
-// their run, and a taker does that only when it can take another instead, so
-// the system moved. take is lock-free: its compare-and-swap fails only if
-// another's succeeded.
+// push is lock-free. One fetch-and-add claims slots and one compare-and-swap publishes a run. push
+// retries only if a consumer invalidated the run, which a consumer does only when it can take a
+// later handle. take is lock-free: its compare-and-swap fails only if another consumer's succeeded.
 //
-// Tried: a stamp in each slot, set one by one; 32 handles a call then took 1.8
-// times as long.
+// Stamping each slot instead of each run makes a 32-handle push 1.8 times slower.
 type injector struct {
-	head atomic.Pointer[node] // takers; at or behind tail except while tail lags
+	head atomic.Pointer[node] // consumer end; not past tail unless tail is lagging
 	_    [cacheLine - 8]byte
-	tail atomic.Pointer[node] // pushers
+	tail atomic.Pointer[node] // producer end
 	_    [cacheLine - 8]byte
 }
 
 type node struct {
-	enq atomic.Uint64 // slots won by pushers; runs past blockSlots when full
+	enq atomic.Uint64 // slots claimed by producers; exceeds blockSlots when full
 	_   [cacheLine - 8]byte
-	// deq is where takers stand: the run in its upper half, the next slot in the
-	// lower. They are the same unless part of the run was taken.
+	// deq is the consumer position: the run's first slot in the upper half and the next slot in the
+	// lower. They differ only if a run is partly consumed.
 	deq atomic.Uint64
-	// read is how many handles were won and read. It gets to blockSlots only if
-	// no slot was given up: then no pusher is still writing either.
+	// read counts the handles claimed and read. It reaches blockSlots only if no slot was
+	// invalidated, which also proves that no producer is still writing.
 	read atomic.Uint64
 	next atomic.Pointer[node]
-	base uint64 // handles before this node, since the beginning
-	life uint64 // of its block
+	base uint64 // total slots in earlier nodes
+	life uint64 // generation of the block
 	*block
 	_ [cacheLine - 48]byte
 }
 
 type block struct {
-	lives  uint64                    // how many nodes had it, this one included
-	stamps [blockSlots]atomic.Uint64 // what is within a run stays as it is
-	// handles are plain: written by the pusher that won them before it stamps
-	// the run (partner: the loads of stamps in front and take), read by the one
-	// taker that moved deq past them.
+	lives  uint64                    // number of nodes that have used the block, including the current one
+	stamps [blockSlots]atomic.Uint64 // only the first slot of a run is stamped
+	// handles is accessed without atomics. A producer writes its claimed slots before stamping the
+	// run, which pairs with the stamp loads in front and take. Only the consumer that advanced deq
+	// past a slot reads it.
 	handles [blockSlots]Handle
 }
 
-// item is an Item whose class and band are known already.
+// item is an Item whose class and band are implied by the queue.
 type item = Item
 
 func (q *injector) push(xs []item) {
@@ -87,7 +84,7 @@ func (q *injector) push(xs []item) {
 			q.extend(b)
 			continue
 		}
-		for end := min(i+k, blockSlots); i < end; { // by runs of the same ready time
+		for end := min(i+k, blockSlots); i < end; { // one run per ready time
 			millis, from, n := xs[0].ReadyMillis, i, 0
 			for ; i < end && xs[n].ReadyMillis == millis; i++ {
 				b.handles[i] = xs[n].Handle
@@ -101,7 +98,7 @@ func (q *injector) push(xs []item) {
 	}
 }
 
-// pushRun is push for handles of one ready time.
+// pushRun is push for handles with the same ready time.
 func (q *injector) pushRun(hs []Handle, millis int64) {
 	for len(hs) > 0 {
 		b := q.tail.Load()
@@ -120,8 +117,8 @@ func (q *injector) pushRun(hs []Handle, millis int64) {
 	}
 }
 
-// pushOne is push for one. It returns false when that takes more than a slot of
-// the block that is there.
+// pushOne is the fast path for a single handle. It returns false if the caller must fall back to
+// push.
 func (q *injector) pushOne(h Handle, millis int64) bool {
 	b := q.tail.Load()
 	if b == nil {
@@ -135,27 +132,27 @@ func (q *injector) pushOne(h Handle, millis int64) bool {
 	return b.publish(i, 1, millis)
 }
 
-// publish stamps a run; false: it was given up.
+// publish stamps a run. It returns false if a consumer invalidated the run.
 func (b *node) publish(from uint64, n int, millis int64) bool {
 	s := &b.stamps[from]
 	old := s.Load()
 	return old&maxLife != b.life && s.CompareAndSwap(old, uint64(millis)<<stampBits|uint64(n)<<lifeBits|b.life)
 }
 
-// first makes the first node; classes that see no work cost none.
+// first allocates the first node lazily, so that unused classes cost no memory.
 func (q *injector) first() *node {
 	if q.head.Load() == nil {
 		if n := newNode(0); !q.head.CompareAndSwap(nil, n) {
 			n.giveBack()
 		}
 	}
-	// Head moves on only after a block was filled, which takes a tail: whoever
-	// still finds none sees the first node.
+	// head advances only after a block is filled, which requires a tail. So if tail is still nil,
+	// head is the first node.
 	q.tail.CompareAndSwap(nil, q.head.Load())
 	return q.tail.Load()
 }
 
-// extend moves tail behind the full node b.
+// extend advances tail past the full node b.
 func (q *injector) extend(b *node) {
 	next := b.next.Load()
 	if next == nil {
@@ -168,7 +165,7 @@ func (q *injector) extend(b *node) {
 	q.tail.CompareAndSwap(b, next)
 }
 
-// blocks are those that every handle was read of, whatever the queue.
+// blocks is a pool of fully consumed blocks, shared by all queues.
 var blocks = sync.Pool{New: func() any { return new(block) }}
 
 func newNode(base uint64) *node {
@@ -177,21 +174,21 @@ func newNode(base uint64) *node {
 	return &node{base: base, life: b.lives, block: b}
 }
 
-// giveBack is for who knows that nobody else has a slot of the block.
+// giveBack returns the block to the pool. No other goroutine may hold one of its slots.
 func (b *node) giveBack() {
 	if b.life < maxLife {
 		blocks.Put(b.block)
 	}
 }
 
-// place is where takers stand in a block, see node.deq.
+// place is a decoded consumer position. See node.deq.
 type place struct{ run, at uint64 }
 
 func placeOf(deq uint64) place { return place{deq >> 32, deq & (1<<32 - 1)} }
 func (p place) deq() uint64    { return p.run<<32 | p.at }
 
-// step goes over up to limit handles of the run at p, or over a slot that was
-// given up; false: nothing is published there.
+// step advances p over up to limit handles of its run, or over one invalidated slot. It returns
+// false if nothing is published at p.
 func (b *node) step(p *place, limit int) (n uint64, ok bool) {
 	x := b.stamps[p.run].Load()
 	if x&maxLife != b.life {
@@ -210,7 +207,7 @@ func (b *node) step(p *place, limit int) (n uint64, ok bool) {
 	return n, true
 }
 
-// front finds the oldest published handle. Slots given up on are passed.
+// front finds the oldest published handle, skipping invalidated slots.
 func (q *injector) front() (b *node, p place, millis int64, ok bool) {
 	b = q.head.Load()
 	if b == nil {
@@ -236,17 +233,17 @@ func (q *injector) front() (b *node, p place, millis int64, ok bool) {
 		case life == b.life:
 			b.deq.CompareAndSwap(p.deq(), place{p.at + 1, p.at + 1}.deq())
 		case life < b.life:
-			// Nobody has pushed here, or a pusher is between its slots and its
-			// stamp. It may be off its thread for long: what was published behind
-			// it must not wait, and that alone justifies making it push again. Of
-			// its run the other slots are given up like the first.
+			// The slot is unused, or a producer has claimed it but not stamped it yet. That
+			// producer may be descheduled for a long time. If later handles are already published,
+			// invalidate the slot so that they are not blocked; the producer then pushes again. The
+			// other slots of its run are invalidated in the same way.
 			if !publishedAfter(b, p.at) {
 				return nil, place{}, 0, false
 			}
 			if spins++; spins > publishSpins {
 				s.CompareAndSwap(x, b.life)
 			}
-		} // else the block is another node's by now, and this one's deq has moved
+		} // otherwise the block was recycled and b.deq has advanced
 	}
 }
 
@@ -261,9 +258,9 @@ func publishedAfter(b *node, at uint64) bool {
 	return false
 }
 
-// take wins a stretch of at most len(buf) handles, all of one block, and then
-// reads it: nobody writes to a published slot before. next is the hint of what is
-// now the oldest; 0: it saw nothing more.
+// take claims up to len(buf) handles from one block and then reads them. Published slots are not
+// overwritten until they have been read. next is the hint for the new oldest handle, or 0 if none
+// was seen.
 func (q *injector) take(buf []Handle) (n int, next int64) {
 	if len(buf) == 0 {
 		return 0, 0
@@ -299,7 +296,7 @@ func (q *injector) take(buf []Handle) (n int, next int64) {
 	}
 }
 
-// takeOne is take for one, if the next is published and nobody else takes it.
+// takeOne is the uncontended fast path for one published handle.
 func (q *injector) takeOne(h *Handle) (next int64, ok bool) {
 	b := q.head.Load()
 	if b == nil {
@@ -320,15 +317,15 @@ func (q *injector) takeOne(h *Handle) (next int64, ok bool) {
 	return next, true
 }
 
-// done follows the last look at n handles that were won. The block is not b's
-// any more afterwards.
+// done records that n claimed handles have been read. The caller must not access the block
+// afterwards.
 func (b *node) done(n int) {
 	if b.read.Add(uint64(n)) == blockSlots {
 		b.giveBack()
 	}
 }
 
-// hint is that of what is at p.
+// hint returns the front hint for the handle at p.
 func (b *node) hint(p place) int64 {
 	if p.at >= blockSlots {
 		return unsure
@@ -339,8 +336,8 @@ func (b *node) hint(p place) int64 {
 	return 0
 }
 
-// len counts the handles queued; those being pushed count in, those given up
-// on count until they are passed.
+// len returns the approximate queue length. It includes pushes in progress and invalidated slots
+// not yet skipped.
 func (q *injector) len() int {
 	h, t := q.head.Load(), q.tail.Load()
 	if h == nil || t == nil {

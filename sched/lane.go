@@ -2,58 +2,57 @@ package sched
 
 import "sync/atomic"
 
-// laneSlots bounds a lane: 256·16 bytes are a page. What does not fit goes to
-// the class's injector, where everybody finds it.
+// laneSlots is the capacity of a lane; 256 slots of 16 bytes fill a page. Overflow goes to the
+// class's shared injector.
 const laneSlots = 256
 
-// publishRun is how many handles add may leave unpublished.
+// publishRun limits the handles that add may leave unpublished.
 const publishRun = 32
 
-// lane is a bounded FIFO of one worker's own pushes of one class and band.
-// Its owner pushes; owner and thieves take, oldest first. What the owner added
-// and did not publish yet is its alone, and it takes that without an atomic.
+// lane is a bounded FIFO for one worker's pushes of one class and band. Only the
+// owner pushes. The owner and thieves take, oldest first. Unpublished handles are
+// private to the owner, which takes them without atomics.
 //
-// Slots are plain and won before they are read (after Tokio's queue). Head
-// holds two positions: real, the next handle nobody won, and steal, the
-// first one a thief may still be reading; they differ only while a thief is
-// copying. The owner writes a slot only if it is laneSlots before steal.
+// As in Tokio's queue, slots are not atomic and are claimed before they are read.
+// head holds two positions: real is the next unclaimed handle, and steal is the
+// first one that a thief may still be reading. They differ only while a thief is
+// copying. The owner never writes laneSlots or more ahead of steal.
 //
-// push is wait-free. take is lock-free: its compare-and-swap fails only when
-// a thief's succeeded. steal is obstruction-free towards other thieves: while
-// one copies, the others find the lane busy and look elsewhere; a thief taken
-// off its thread there holds back laneSlots of space and nothing else.
+// push is wait-free. take is lock-free: its compare-and-swap fails only if a thief's
+// succeeded. steal is obstruction-free: while one thief copies, others try other
+// lanes. A descheduled thief only prevents the reuse of this lane's slots.
 //
-// What else was built and measured, bare, behind one seam (BenchmarkDesigns),
-// ns: own push and take 1 / 32; that under 3 thieves; passed on in ≤ 32; a
-// steal of 32, a call, alone / with 3 thieves; and (on a loaded machine) the
-// larger of two workers' shares of long bodies, 1 being fair:
+// BenchmarkDesigns compares the alternatives. Times are in ns. The columns are: owner
+// push and take in batches of 1 / 32; the same with 3 thieves; handover in batches of
+// up to 32; one steal of 32, alone / with 3 thieves; and the larger of two workers'
+// shares of long tasks on a loaded machine, where 1 is fair.
 //
-//	ring, each push published        7.1 / 1.4   17   20   53 / 85    1.2   chosen
-//	ring, published by runs          6.9 / 1.9    8    9   54 / 102   1.4   PushLater
-//	ring, owner wins 16 ahead        11  / 1.0   43   22   55 / 92    1.4   what it won nobody can steal
-//	block queue (BWoS)               8.9 / 1.3   11   16   72 / 163   1.7   a whole block or nothing
+//	ring, each push published    7.1 / 1.4   17   20   53 / 85    1.2   used by Push
+//	ring, published in runs      6.9 / 1.9    8    9   54 / 102   1.4   used by PushLater
+//	ring, owner claims 16 ahead   11 / 1.0   43   22   55 / 92    1.4   claimed handles cannot be stolen
+//	block queue (BWoS)           8.9 / 1.3   11   16   72 / 163   1.7   steals only whole blocks
 type lane struct {
-	// head is steal<<32 | real. Written by owner and thieves; partner of each
-	// write is the load before the next (take, steal, push for the space).
+	// head is steal<<32 | real. The owner and thieves write it. Each write pairs with the next load
+	// in take, steal or room.
 	head atomic.Uint64
 	_    [cacheLine - 8]byte
-	// tail is where the owner pushes next. Its store publishes the slots before
-	// it; partner: the loads in steal, size and stealable. A sequentially
-	// consistent store, because the owner looks for waiting workers next.
+	// tail is the end of the published slots. Storing it publishes them, and pairs with the loads
+	// in steal, size and stealable. The store must be sequentially consistent, because the owner
+	// checks for waiting workers next.
 	tail atomic.Uint32
-	// The owner's: tail as it stored it, the end of what it added since, a
-	// position steal has reached, and that its last take emptied what was
-	// published.
+	// Owner-only fields. told is the last value stored in tail, next is the end of the added slots,
+	// and seen is a cached steal position. drained means that the last take emptied the published
+	// slots.
 	told, next, seen uint32
 	drained          bool
-	// The times of the last same slots are lap, as pushRun knows. When those of all
-	// are, one more of it needs no writing.
+	// same counts the most recent slots whose ready time is lap. Once all slots have that time,
+	// pushRun skips writing it.
 	same uint32
 	lap  int64
-	// since is no later than the ready time of the oldest handle; for Depths.
+	// since is a lower bound on the oldest handle's ready time, for Depths.
 	since atomic.Int64
 	_     [cacheLine - 40]byte
-	// What the owner wrote: whole stretches are copied out.
+	// Handles and times are separate arrays so that ranges can be copied in bulk.
 	handles [laneSlots]Handle
 	times   [laneSlots]int64 // ready times
 }
@@ -74,7 +73,7 @@ func (l *lane) push(xs []item) int {
 	return n
 }
 
-// write fills slots from next to the end of the ring, at most, and says how many.
+// write copies xs to the slots from next up to the end of the ring, and returns the count.
 func (l *lane) write(xs []item) int {
 	at := l.next % laneSlots
 	k := min(len(xs), laneSlots-int(at))
@@ -86,7 +85,7 @@ func (l *lane) write(xs []item) int {
 	return k
 }
 
-// pushRun is push for handles of one ready time.
+// pushRun is push for handles with the same ready time.
 func (l *lane) pushRun(hs []Handle, millis int64) int {
 	n := min(len(hs), l.room(len(hs)))
 	at := l.next % laneSlots
@@ -101,8 +100,8 @@ func (l *lane) pushRun(hs []Handle, millis int64) int {
 	return n
 }
 
-// timed says that the next slot's time is millis already; else it is for the
-// caller to write.
+// timed reports whether the next slot's time already equals millis. If not, the caller must write
+// it.
 func (l *lane) timed(millis int64) bool {
 	if l.lap != millis {
 		l.lap, l.same = millis, 0
@@ -114,7 +113,7 @@ func (l *lane) timed(millis int64) bool {
 	return false
 }
 
-// read copies the handles from position at on.
+// read fills buf with the handles starting at position at.
 func (l *lane) read(buf []Handle, at uint32) {
 	if len(buf) == 1 {
 		buf[0] = l.handles[at%laneSlots]
@@ -123,7 +122,7 @@ func (l *lane) read(buf []Handle, at uint32) {
 	}
 }
 
-// add appends a handle unpublished; false when the lane is full. Owner only.
+// add appends a handle without publishing it. It returns false if the lane is full. Owner only.
 func (l *lane) add(h Handle, millis int64) bool {
 	if l.next-l.seen >= laneSlots && l.room(1) == 0 {
 		return false
@@ -134,8 +133,8 @@ func (l *lane) add(h Handle, millis int64) bool {
 	return true
 }
 
-// put is add and publish of one handle. It does nothing when the lane is full or
-// has some unpublished. Owner only.
+// put adds and publishes one handle. It returns false if the lane is full or has unpublished
+// handles. Owner only.
 func (l *lane) put(h Handle, millis int64) bool {
 	at := l.next
 	if at != l.told || at-l.seen >= laneSlots && l.room(1) == 0 {
@@ -152,7 +151,7 @@ func (l *lane) put(h Handle, millis int64) bool {
 	return true
 }
 
-// room says how many slots are free, at least want if there are so many.
+// room returns the number of free slots. It reloads head only if the cached count is below want.
 func (l *lane) room(want int) int {
 	if laneSlots-int(l.next-l.seen) < want {
 		l.seen, _ = unpack(l.head.Load())
@@ -160,7 +159,7 @@ func (l *lane) room(want int) int {
 	return laneSlots - int(l.next-l.seen)
 }
 
-// publish lets thieves see what was added. Owner only.
+// publish makes the added handles visible to thieves. Owner only.
 func (l *lane) publish() {
 	if l.next == l.told {
 		return
@@ -173,11 +172,11 @@ func (l *lane) publish() {
 	l.tail.Store(l.next)
 }
 
-// unpublished says that the owner added what nobody else can see.
+// unpublished reports whether the lane has handles that only the owner can see.
 func (l *lane) unpublished() bool { return l.next != l.told }
 
-// take takes up to len(buf) handles, those published first. Owner only: it
-// reads what it won before it can push over it.
+// take takes up to len(buf) handles, published ones first. Only the owner may call it; it needs no
+// pin because only the owner overwrites slots.
 func (l *lane) take(buf []Handle) int {
 	for {
 		h := l.head.Load()
@@ -201,8 +200,8 @@ func (l *lane) take(buf []Handle) int {
 	}
 }
 
-// takeAdded takes what was never published, which costs no atomic operation,
-// if buf has room for all of it; else it publishes it.
+// takeAdded takes the unpublished handles without atomics if they all fit in buf. Otherwise it
+// publishes them and calls take.
 func (l *lane) takeAdded(buf []Handle) int {
 	n := int(l.next - l.told)
 	if n == 0 || len(buf) == 0 {
@@ -217,8 +216,8 @@ func (l *lane) takeAdded(buf []Handle) int {
 	return n
 }
 
-// oldest peeks at the ready time of the oldest handle. Owner only: nobody else
-// writes slots. A thief may take the handle meanwhile.
+// oldest returns the ready time of the oldest handle, which a thief may take concurrently. Owner
+// only.
 func (l *lane) oldest() (millis int64, ok bool) {
 	_, real := unpack(l.head.Load())
 	if real == l.next {
@@ -233,10 +232,9 @@ func (l *lane) noteSince(millis int64) {
 	}
 }
 
-// steal takes up to halves/2 of what is there, at least one, and says whether
-// some may be left that nobody is taking. Anyone. (Positions wrap after 2³²
-// handles: a thief would have to stand between its load and its
-// compare-and-swap for exactly so many.)
+// steal takes up to halves/2 of the published handles, and at least one. left reports whether
+// unclaimed handles may remain. Any goroutine may call it. Positions wrap after 2³² handles, so
+// ABA would require a thief to stall for exactly that many between its load and compare-and-swap.
 func (l *lane) steal(out []item, halves uint32) (n int, left bool) {
 	at, n, left := l.pin(len(out), halves)
 	if n == 0 {
@@ -249,7 +247,7 @@ func (l *lane) steal(out []item, halves uint32) (n int, left bool) {
 	return n, l.unpin()
 }
 
-// stealHandles is steal of half for who asks for no times.
+// stealHandles steals half of the handles, without their ready times.
 func (l *lane) stealHandles(buf []Handle) (n int, left bool) {
 	at, n, left := l.pin(len(buf), 1)
 	if n == 0 {
@@ -259,18 +257,18 @@ func (l *lane) stealHandles(buf []Handle) (n int, left bool) {
 	return n, l.unpin()
 }
 
-// pin wins n handles from at on, and keeps the owner from writing over them until
+// pin claims n handles starting at position at, and prevents the owner from overwriting them until
 // unpin.
 func (l *lane) pin(limit int, halves uint32) (at uint32, n int, left bool) {
 	h := l.head.Load()
 	steal, real := unpack(h)
 	if steal != real {
-		return 0, 0, false // that thief looks after the rest
+		return 0, 0, false // another thief is active and handles the remainder
 	}
 	size := l.tail.Load() - real
 	n = min(limit, max(int(size*halves/2), min(int(size), 1)))
 	if n == 0 || size > laneSlots {
-		return 0, 0, size > laneSlots // head was old: others are at it
+		return 0, 0, size > laneSlots // head was stale because of contention
 	}
 	if !l.head.CompareAndSwap(h, pack(steal, real+uint32(n))) {
 		return 0, 0, true
@@ -281,14 +279,15 @@ func (l *lane) pin(limit int, halves uint32) (at uint32, n int, left bool) {
 func (l *lane) unpin() (left bool) {
 	for {
 		h := l.head.Load()
-		_, real := unpack(h) // the owner may have taken behind us
+		_, real := unpack(h) // the owner may have advanced real
 		if l.head.CompareAndSwap(h, pack(real, real)) {
 			return l.tail.Load() != real
 		}
 	}
 }
 
-// size counts what is published and nobody won; exact when nothing moves.
+// size returns the number of published, unclaimed handles. It is exact only when the lane is
+// quiescent.
 func (l *lane) size() int {
 	_, real := unpack(l.head.Load())
 	return int(min(l.tail.Load()-real, laneSlots))
@@ -296,8 +295,8 @@ func (l *lane) size() int {
 
 func newLane() *lane { return &lane{drained: true} }
 
-// stealable says that a thief would find something now. A lane another thief
-// is at does not count: that one looks for waiting workers when it is done.
+// stealable reports whether a steal would find handles. It returns false while another thief is
+// active, because that thief wakes waiting workers when it finishes.
 func (l *lane) stealable() bool {
 	steal, real := unpack(l.head.Load())
 	return steal == real && l.tail.Load() != real

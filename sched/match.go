@@ -7,17 +7,16 @@ import (
 )
 
 const (
-	// rankChoices is how many waiting workers are compared for a task: exact up
-	// to here, beyond it the best of so many from a rotating start, which is
-	// close to the best of all and bounds Push.
+	// rankChoices limits the waiting workers compared for one task, which bounds the cost of Push.
+	// With more waiters, the best of this many from a rotating start approximates the best overall.
 	rankChoices = 32
 	maxWeight   = 1000
-	// stealRun bounds what one steal moves; also the size of its buffer.
+	// stealRun is the maximum number of handles per steal, and the size of the steal buffer.
 	stealRun = 32
 )
 
-// giveWaiters gives the first of xs to waiting workers, straight into the buffers
-// they wait with, and returns how many it gave.
+// giveWaiters writes a prefix of xs directly into the buffers of waiting workers and returns its
+// length.
 func (s *Scheduler) giveWaiters(c *class, xs []item) (given int) {
 	share := 1
 	if len(xs) > 1 {
@@ -42,9 +41,9 @@ func (s *Scheduler) giveWaiters(c *class, xs []item) (given int) {
 	return given
 }
 
-// Offer hands a task to the best-ranked of the waiting workers that may have it,
-// by name, and says whether there was one. It queues nothing, so that who may
-// not have it can't come for it. Lock-free; O(waiting).
+// Offer gives a task to the best-ranked waiting worker whose name may accepts, and reports whether
+// there was one. It never queues the task, so ineligible workers cannot take it. It is lock-free
+// and O(waiting workers).
 func (s *Scheduler) Offer(h Handle, id Class, may func(worker string) bool) bool {
 	c := s.class(id)
 	for {
@@ -63,9 +62,9 @@ func (s *Scheduler) Offer(h Handle, id Class, may func(worker string) bool) bool
 		}
 		w := s.takeAt(c, best.index)
 		switch {
-		case w == nil: // another's: look again
+		case w == nil: // claimed by another goroutine; retry
 		case !may(w.name):
-			w.send(0, nil) // the index changed hands meanwhile
+			w.send(0, nil) // the index was reassigned to another worker
 		default:
 			c.turn.Store(w.index + 1)
 			w.buf[0] = h
@@ -75,8 +74,8 @@ func (s *Scheduler) Offer(h Handle, id Class, may func(worker string) bool) bool
 	}
 }
 
-// Waiting names up to limit of the workers that wait and can do a class, the next to be
-// looked at first. Lock-free; a hint.
+// Waiting returns the names of up to limit waiting workers that can run a class, in search order.
+// It is lock-free, and the result may be stale.
 func (s *Scheduler) Waiting(id Class, limit int) (names []string) {
 	c := s.class(id)
 	s.eachWaiting(c, c.turn.Load(), func(i uint32) bool {
@@ -88,9 +87,8 @@ func (s *Scheduler) Waiting(id Class, limit int) (names []string) {
 	return names
 }
 
-// rouse wakes the best worker that waits for c, to look for itself; it says
-// whether there was one. The worker takes over a duty: if it leaves c with
-// something queued, because it took other work first, it rouses the next.
+// rouse wakes the best worker waiting for c and reports whether there was one. If that worker takes
+// other work and leaves c non-empty, it must wake the next waiter.
 func (s *Scheduler) rouse(c *class) bool {
 	w := s.takeWaiter(c)
 	if w == nil {
@@ -100,18 +98,17 @@ func (s *Scheduler) rouse(c *class) bool {
 	return true
 }
 
-// nudge wakes whoever waits at index i, for nothing in particular.
+// nudge wakes the worker at index i, if it is waiting, without giving it work.
 func (s *Scheduler) nudge(i uint32) {
 	if s.waiting.clear(i) {
 		s.worker(i).send(0, nil)
 	}
 }
 
-// takeWaiter takes the best-ranked of the workers waiting for c out of the
-// waiting, ties in turn. The caller sends it a token, at once: until then the
-// worker's Take can't return.
+// takeWaiter claims the best-ranked worker waiting for c, breaking ties round-robin. The caller
+// must send it a token immediately, because its Take cannot return until then.
 //
-// Lock-free: it starts over only when somebody else took the worker.
+// It is lock-free: it retries only if another goroutine claimed the worker.
 func (s *Scheduler) takeWaiter(c *class) *Worker {
 	for {
 		i, ok := s.bestWaiter(c)
@@ -125,22 +122,21 @@ func (s *Scheduler) takeWaiter(c *class) *Worker {
 	}
 }
 
-// takeAt takes the worker at index i if it waits and can do c.
+// takeAt claims the worker at index i if it is waiting and can run c.
 func (s *Scheduler) takeAt(c *class, i uint32) *Worker {
 	if !s.waiting.clear(i) {
 		return nil
 	}
-	w := s.worker(i) // stays: it is in Take, and gets nowhere without a token
+	w := s.worker(i) // cannot be removed: it is blocked in Take until it gets a token
 	if !c.able.has(i) {
-		w.send(0, nil) // the index changed hands between looking and taking
+		w.send(0, nil) // the index was reassigned after the search
 		return nil
 	}
 	return w
 }
 
-// bestWaiter looks, from where the last search ended, at up to rankChoices of
-// the workers that wait and can do c. It costs a load per 64 workers (157 for
-// 10,000), none when nobody waits.
+// bestWaiter returns the best of up to rankChoices workers waiting for c, starting where the last
+// search ended. It costs one load per 64 workers, and skips pages without waiters.
 func (s *Scheduler) bestWaiter(c *class) (best uint32, ok bool) {
 	var bestScore int64
 	seen := 0
@@ -164,9 +160,8 @@ func (s *Scheduler) countWaiting(c *class, limit int) (n int) {
 	return n
 }
 
-// eachWaiting visits the workers that wait and can do c, from start around,
-// until fn returns false. A worker that waits from before the call to its end
-// is visited.
+// eachWaiting calls fn for each waiting worker that can run c, from start and wrapping around,
+// until fn returns false. It never misses a worker that waits for the whole call.
 func (s *Scheduler) eachWaiting(c *class, start uint32, fn func(uint32) bool) {
 	waiting, able := s.waiting.all(), c.able.all()
 	words := min(len(waiting)*pageWords, len(able)*pageWords, (len(*s.workers.Load())+wordBits-1)/wordBits)
@@ -203,9 +198,8 @@ func (s *Scheduler) eachWaiting(c *class, start uint32, fn func(uint32) bool) {
 	}
 }
 
-// eachClass visits the classes in both sets until fn returns false. Words of
-// the set are read before the mask's: whoever entered a class in the set had
-// it in the masks before.
+// eachClass calls fn for each class in both set and mask until fn returns false. It reads set
+// before mask, because a class is added to the masks before it can appear in set.
 func (s *Scheduler) eachClass(set *bitmap, mask *mask, fn func(Class) bool) {
 	words := (len(*s.classes.Load()) + wordBits - 1) / wordBits
 	for pi, p := range set.all() {
@@ -226,13 +220,12 @@ func (s *Scheduler) eachClass(set *bitmap, mask *mask, fn func(Class) bool) {
 	}
 }
 
-// collect takes up to len(buf) handles: own lanes and injectors in their order,
-// then, if that was nothing, a share of somebody's lane. w is whom it is for; nil:
-// an agent of another node.
+// collect takes up to len(buf) handles from the own lanes and injectors in priority order. If they
+// are empty, it steals from another lane. w is nil when taking for a remote agent.
 func (s *Scheduler) collect(w *Worker, own []*laneSet, mask *mask, buf []Handle, sh *shares) int {
 	n := 0
 	c := choice{s: s, sh: sh}
-	changes := s.changes.Load() // before it looks: partner is the Add in fronts.go
+	changes := s.changes.Load() // load before searching; pairs with the Add calls in fronts.go
 	for n < len(buf) && c.pick(own, mask) {
 		src, room := &c.best, buf[n:]
 		if src.shared {
@@ -270,20 +263,19 @@ func (s *Scheduler) collect(w *Worker, own []*laneSet, mask *mask, buf []Handle,
 	return n
 }
 
-// maxMisses bounds what a thief waits between two vain looks: 16·32 turns of
-// an empty loop are about 200 ns. Each look fetches the lines the owners are
-// writing, which costs an owner far more than the thief.
+// maxMisses caps the backoff between failed steals at 16·32 loop iterations, about 200 ns. Each
+// attempt reads cache lines that owners are writing, which slows them far more than the thief.
 const maxMisses = 16
 
-// backOff passes time without touching memory.
+// backOff spins without touching memory.
 func backOff(misses uint32) {
 	for range misses * 32 {
 		continue
 	}
 }
 
-// steal takes half of a lane of somebody else's, at most stealRun: the highest
-// band any has, victims from a random start.
+// steal takes half of another worker's lane, up to stealRun handles. It prefers the highest band
+// and starts at a random victim.
 func (s *Scheduler) steal(mask *mask, buf []Handle) (n int) {
 	buf = buf[:min(len(buf), stealRun)]
 	for b := bands - 1; b >= 0 && n == 0; b-- {
@@ -314,8 +306,8 @@ func (s *Scheduler) steal(mask *mask, buf []Handle) (n int) {
 	return n
 }
 
-// anything says that there is work for a worker with mask: the check between
-// registering as waiting and parking.
+// anything reports whether there is work for mask. A worker calls it after registering as waiting
+// and before parking.
 func (s *Scheduler) anything(mask *mask) (found bool) {
 	s.eachClass(&s.ready, mask, func(id Class) bool {
 		c := s.class(id)
@@ -332,9 +324,9 @@ func (s *Scheduler) anything(mask *mask) (found bool) {
 	return found
 }
 
-// TakeFor takes up to len(buf) queued handles that caps can do, for a worker
-// of another node, in the order of a worker here. Classes some local worker waits for
-// are left to it. Lock-free; it allocates the mask.
+// TakeFor takes up to len(buf) queued handles that match caps for a remote worker, in the same
+// order as Take. It skips classes for which a local worker is waiting. It is lock-free but
+// allocates a mask.
 func (s *Scheduler) TakeFor(caps []string, buf []Handle) int {
 	classes := *s.classes.Load()
 	var mask mask
@@ -348,16 +340,15 @@ func (s *Scheduler) TakeFor(caps []string, buf []Handle) int {
 			mask.set(id)
 		}
 	}
-	var sh shares // drawn anew: fair over many calls
+	var sh shares // random initial state is fair over many calls
 	return s.collect(nil, nil, &mask, buf, &sh)
 }
 
-// scoreOf is a worker's rank in millionths: whole numbers compare the same
-// everywhere.
+// scoreOf returns a worker's rank in millionths. Integers compare identically on all platforms.
 func (c *Config) scoreOf(success, load, trust float64) int64 {
 	x := c.WeightSuccess*success + c.WeightTrust*trust - c.WeightLoad*load
 	if math.IsNaN(x) {
-		return math.MinInt64 // last, never unfindable
+		return math.MinInt64 // ranks last but remains selectable
 	}
 	return int64(max(-maxWeight*10, min(maxWeight*10, x)) * 1e6)
 }

@@ -1,7 +1,6 @@
 package sched
 
-// PushRun is PushBatch for handles of one class, band and ready time: it reads
-// nothing else.
+// PushRun is a faster PushBatch for handles with the same class, band and ready time.
 func (s *Scheduler) PushRun(list []Handle, id Class, b Band, readyMillis int64) {
 	c := s.class(id)
 	b = min(b, bands-1)
@@ -21,7 +20,7 @@ func (s *Scheduler) PushRun(list []Handle, id Class, b Band, readyMillis int64) 
 	}
 }
 
-// PushRun is PushBatch for handles of one class, band and ready time.
+// PushRun is a faster PushBatch for handles with the same class, band and ready time.
 func (w *Worker) PushRun(list []Handle, c Class, b Band, readyMillis int64) {
 	l := w.hot
 	if l == nil || w.band != b || w.class != c {

@@ -12,46 +12,44 @@ import (
 	"time"
 )
 
-// Handle names a task to its owner; opaque here.
+// Handle is an opaque task identifier chosen by the caller.
 type Handle uint64
 
 // Class is an interned capability.
 type Class uint32
 
-// Band is a priority, 0 (low) to 3 (critical); higher is taken for 3.
+// Band is a priority from 0 (low) to 3 (critical). Higher values are treated as 3.
 type Band uint8
 
 const (
 	bands = 4
-	// DefaultAgingMillis is how much longer than a task of the next band a task
-	// waits before it goes first.
+	// DefaultAgingMillis is the default for Config.AgingMillis.
 	DefaultAgingMillis = 10_000
-	// takeRun is how many handles are taken from one queue while others wait to
-	// be compared with it again.
+	// takeRun limits the handles taken from one queue before the queues are compared again.
 	takeRun = 32
 )
 
-// Config of a Scheduler. Zero fields take the default.
+// Config configures a Scheduler. Zero values select the defaults.
 type Config struct {
-	// NowMillis is the clock that ready times are of; default the wall clock. A
-	// ready time beyond it counts as now.
+	// NowMillis is the clock for ready times; the default is the wall clock. Future ready times are
+	// treated as now.
 	NowMillis func() int64
-	// OnBacklog is called, with no lock held, after work was queued that no
-	// waiting worker took; then not again before the next call of Depths. It
-	// runs on the pusher's goroutine and must not block.
+	// OnBacklog is called when work is queued that no waiting worker took. It fires at most once
+	// between calls to Depths. It runs on the producer's goroutine without locks held, and must not
+	// block.
 	OnBacklog func()
-	// AgingMillis: a task is taken before one of the next higher band that
-	// became ready so much later; default DefaultAgingMillis.
+	// AgingMillis is the waiting time that equals one band. A task precedes tasks of the next
+	// higher band that became ready more than this much later. The default is DefaultAgingMillis.
 	AgingMillis int64
 	// WeightSuccess, WeightLoad and WeightTrust rank workers by
 	// success·ws + trust·wt − load·wl. Default, when all are 0: 1, 0.3 and 0.3.
 	WeightSuccess, WeightLoad, WeightTrust float64
-	// FleetWeights are the fleets' shares of a worker that several of them have
-	// work for, against each other; default 1, at most MaxFleetWeight.
+	// FleetWeights sets each fleet's relative share of a worker when several fleets have work. The
+	// default is 1 and the maximum is MaxFleetWeight.
 	FleetWeights map[string]int
 }
 
-// WithDefaults fills in what is zero.
+// WithDefaults returns c with zero fields set to their defaults.
 func (c Config) WithDefaults() Config {
 	if c.NowMillis == nil {
 		c.NowMillis = func() int64 { return time.Now().UnixMilli() }
@@ -68,7 +66,7 @@ func (c Config) WithDefaults() Config {
 	return c
 }
 
-// Validate returns every mistake at once.
+// Validate reports all configuration errors together.
 func (c Config) Validate() error {
 	var errs []error
 	if c.AgingMillis < 0 {
@@ -76,7 +74,7 @@ func (c Config) Validate() error {
 	}
 	for _, w := range []float64{c.WeightSuccess, c.WeightLoad, c.WeightTrust} {
 		if !(w >= 0 && w <= maxWeight) {
-			errs = append(errs, fmt.Errorf("sched: weight %g is not within 0 and %g", w, float64(maxWeight)))
+			errs = append(errs, fmt.Errorf("sched: weight %g must be between 0 and %g", w, float64(maxWeight)))
 		}
 	}
 	return errors.Join(append(errs, c.validateFleets()...)...)
@@ -87,25 +85,24 @@ func (c Config) Validate() error {
 type Scheduler struct {
 	cfg Config
 
-	classes atomic.Pointer[[]*class] // by Class; replaced under mu, elements stay
+	classes atomic.Pointer[[]*class] // indexed by Class; append-only, replaced under mu
 	names   atomic.Pointer[map[className]Class]
-	workers atomic.Pointer[[]atomic.Pointer[Worker]] // by index; a free one is nil
+	workers atomic.Pointer[[]atomic.Pointer[Worker]] // indexed by worker index; nil if free
 
-	// ready has the classes whose injectors hold something. A pusher sets the
-	// bit after it published; a taker that finds the class empty clears it,
-	// looks once more and, if it was wrong, does what a pusher does.
+	// ready holds the classes with non-empty injectors. A producer sets the bit after publishing. A
+	// consumer that finds the class empty clears the bit and rechecks. If it then finds work, it
+	// sets the bit and wakes a worker as a producer would.
 	ready bitmap
-	// laned has the classes that ever had a lane.
+	// laned holds the classes that have ever had a lane.
 	laned bitmap
-	// waiting has the indexes of parked workers, and decides who gets them: who
-	// clears the bit, and nobody else, sends the worker its token.
+	// waiting holds the indexes of parked workers. Only the goroutine that clears a worker's bit
+	// may send it a token.
 	waiting bitmap
 	scores  scores
 	fronts  fronts
 	_       [cacheLine]byte
-	// changes counts the queues that got work when they had none, and workers
-	// whose capabilities changed: as long as it stands still, who found one queue
-	// with work for it need not look for others.
+	// changes increases when an empty queue receives work or a worker's capabilities change. While
+	// it is unchanged, a worker with only one non-empty queue need not search the others.
 	changes atomic.Uint64
 	_       [cacheLine]byte
 
@@ -113,14 +110,14 @@ type Scheduler struct {
 	maxSpinners int32
 	announced   atomic.Bool // OnBacklog was called since the last Depths
 
-	// mu is for what is rare: new classes and workers, and their going.
+	// mu guards rare operations: adding classes, and adding or removing workers.
 	mu struct {
 		sync.Mutex
-		names  map[className]Class // all; the published map lags
-		kin    map[string]*class   // by capability, the first class of it
+		names  map[className]Class // all classes; the published map may lag
+		kin    map[string]*class   // first class of each capability
 		fleets map[string]uint32
-		missed int      // lookups the published map could not serve
-		free   []uint32 // worker indexes
+		missed int      // lookups that missed the published map
+		free   []uint32 // unused worker indexes
 		all    map[*Worker]struct{}
 	}
 }
@@ -129,22 +126,22 @@ type class struct {
 	id    Class
 	name  string // the capability
 	front *front
-	first uint32        // where the capability stands among all that were ever seen
-	able  bitmap        // worker indexes; changed under Scheduler.mu
+	first uint32        // index of the capability, in order of first use
+	able  bitmap        // indexes of the workers that can run the class; modified under Scheduler.mu
 	turn  atomic.Uint32 // where the next search for a waiting worker starts
 	lanes atomic.Pointer[[]*laneSet]
 	_     [cacheLine]byte
 	bands [bands]injector
 }
 
-// laneSet is the lanes of one worker for one class, made when first used.
+// laneSet holds one worker's lanes for one class. Lanes are created on first use.
 type laneSet struct {
 	class *class
 	owner *Worker
 	bands [bands]atomic.Pointer[lane]
 }
 
-// New makes a scheduler. It panics on a Config that Validate refuses.
+// New returns a Scheduler. It panics if cfg is invalid.
 func New(cfg Config) *Scheduler {
 	if err := cfg.Validate(); err != nil {
 		panic(err)
@@ -159,8 +156,8 @@ func New(cfg Config) *Scheduler {
 	return s
 }
 
-// Matches says that a worker with caps can do capability. A cap is
-// "action:target"; "*" stands for every target, or every action.
+// Matches reports whether a worker with caps can run capability. Each cap has the form
+// "action:target", and either part may be the wildcard "*".
 func Matches(caps []string, capability string) bool {
 	for _, c := range caps {
 		if matches(c, capability) {
@@ -185,11 +182,11 @@ func matches(pattern, capability string) bool {
 	return (pa == "*" || pa == a) && (pt == "*" || pt == t)
 }
 
-// Guarded is a capability that only workers have whose capabilities have the same guard,
-// whatever their stars say. A guard is a byte below a space.
+// Guarded prefixes a capability with guard, which must be a byte below 0x20. The result matches
+// only worker capabilities with the same guard, even if they use wildcards.
 func Guarded(guard byte, capability string) string { return string(rune(guard)) + capability }
 
-// Unguarded is a capability without its guard, if it has one.
+// Unguarded returns a capability without its guard prefix.
 func Unguarded(capability string) string {
 	if guarded(capability) {
 		return capability[1:]
@@ -206,12 +203,12 @@ func (s *Scheduler) classSlow(n className) (Class, error) {
 	c, ok := s.mu.names[n]
 	if !ok {
 		if len(s.mu.names) >= MaxClasses {
-			return 0, fmt.Errorf("%w: %d, and fleet %q asks for %q", ErrTooManyClasses, MaxClasses, n.fleet, n.capability)
+			return 0, fmt.Errorf("%w: the limit is %d; fleet %q requested %q", ErrTooManyClasses, MaxClasses, n.fleet, n.capability)
 		}
 		c = s.intern(className{strings.Clone(n.fleet), strings.Clone(n.capability)})
 	}
-	// Copying the map costs as much as so many misses: interning n names stays
-	// O(n), and a name in use is soon found without the lock.
+	// Republish the map only after enough misses to pay for the copy. Interning n names stays O(n),
+	// and frequently used names soon become lock-free.
 	if s.mu.missed++; s.mu.missed >= len(s.mu.names)/2 {
 		m := maps.Clone(s.mu.names)
 		s.names.Store(&m)
@@ -220,15 +217,15 @@ func (s *Scheduler) classSlow(n className) (Class, error) {
 	return c, nil
 }
 
-// intern makes a class: first everything that says who can do it, then the
-// class itself, so that nobody can push to it before.
+// intern creates a class. It updates the workers' masks before publishing the class, so that no
+// push can precede them.
 func (s *Scheduler) intern(n className) Class {
 	old := *s.classes.Load()
 	id := Class(len(old))
 	c := &class{id: id, name: n.capability, front: s.fronts.add(id)}
 	c.front.fleet, c.front.stride = s.fleetIndex(n.fleet), s.cfg.strideOf(n.fleet)
 	if kin := s.mu.kin[c.name]; kin != nil {
-		c.name, c.first = kin.name, kin.first // one string for all
+		c.name, c.first = kin.name, kin.first // share the string
 	} else {
 		c.first = uint32(len(s.mu.kin))
 		s.mu.kin[c.name] = c
@@ -269,9 +266,8 @@ type Item struct {
 	ReadyMillis int64
 }
 
-// Push makes a task available: to the best-ranked waiting worker that can do
-// it, or else in its class's queue. It never blocks or fails. Lock-free; O(1)
-// but for the search, see takeWaiter.
+// Push gives a task to the best-ranked waiting worker that can run it, or else queues it. It is
+// lock-free and never fails. It is O(1) apart from the search in takeWaiter.
 func (s *Scheduler) Push(h Handle, c Class, b Band, readyMillis int64) {
 	cl := s.class(c)
 	b = min(b, bands-1)
@@ -283,9 +279,8 @@ func (s *Scheduler) Push(h Handle, c Class, b Band, readyMillis int64) {
 	s.push(cl, b, x[:])
 }
 
-// PushBatch is Push for many. Of every takeRun, those of the same class and band
-// are queued at once, in their order, and divided among the workers waiting
-// for them.
+// PushBatch pushes several tasks. Within each group of takeRun items, those with the same class and
+// band are divided among waiting workers or queued together, in order.
 func (s *Scheduler) PushBatch(list []Item) {
 	for len(list) > 0 {
 		part := list[:min(len(list), takeRun)]
@@ -301,8 +296,8 @@ func (s *Scheduler) PushBatch(list []Item) {
 	}
 }
 
-// alike says that all are of one class and band: then they are queued from where
-// they are.
+// alike reports whether all items have the same class and band, so that they can be queued without
+// regrouping.
 func alike(list []Item) bool {
 	class, band := list[0].Class, list[0].Band
 	for i := range list {
@@ -313,11 +308,11 @@ func alike(list []Item) bool {
 	return true
 }
 
-// runs gathers what is equal in class and band among up to takeRun of a list.
-// (An iterator, not a function with a callback: its array stays on the stack.)
+// runs groups up to takeRun items by class and band. It is an iterator rather than a callback so
+// that its array stays on the stack.
 type runs struct {
 	list  []Item
-	rest  uint64 // those to come; 0 at first
+	rest  uint64 // bit set of the remaining items; 0 before the first call
 	class Class
 	band  Band
 	n     int
@@ -348,8 +343,8 @@ func (r *runs) next() bool {
 	return true
 }
 
-// push hands xs out, or queues them and looks again for waiting workers: the
-// second half of the wake-up argument in doc.go.
+// push gives xs to waiting workers, or queues them and then rechecks for waiters. See "No lost
+// wake-ups" in doc.go.
 func (s *Scheduler) push(c *class, b Band, xs []item) {
 	if !s.waiting.empty() {
 		if xs = xs[s.giveWaiters(c, xs):]; len(xs) == 0 {
@@ -360,7 +355,7 @@ func (s *Scheduler) push(c *class, b Band, xs []item) {
 	s.queued(c, b, xs[0].ReadyMillis, len(xs))
 }
 
-// queued follows the publication of n handles in the injector of b.
+// queued updates the hint and wakes workers after n handles are published in band b.
 func (s *Scheduler) queued(c *class, b Band, millis int64, n int) {
 	if c.front.oldest[b].Load() == 0 {
 		s.raise(c.front, b, millis)
@@ -368,19 +363,18 @@ func (s *Scheduler) queued(c *class, b Band, millis int64, n int) {
 	s.announce(c, n)
 }
 
-// announce follows the publication of n handles in c's injectors.
+// announce marks c ready and wakes workers after n handles are published.
 func (s *Scheduler) announce(c *class, n int) {
 	if !s.ready.has(uint32(c.id)) {
 		s.ready.set(uint32(c.id))
-		s.changes.Add(1) // who saw it clear did not look at the class's hints
+		s.changes.Add(1) // workers that saw the bit clear skipped this class's hints
 	}
 	if !s.waiting.empty() || !s.announced.Load() {
 		s.seekTakers(c, n)
 	}
 }
 
-// seekTakers wakes up to n workers for what was queued, and the owner's hook
-// if there were fewer.
+// seekTakers wakes up to n workers for c. If fewer are waiting, it calls OnBacklog.
 func (s *Scheduler) seekTakers(c *class, n int) {
 	for ; n > 0; n-- {
 		if s.waiting.empty() || !s.rouse(c) {
@@ -392,7 +386,7 @@ func (s *Scheduler) seekTakers(c *class, n int) {
 	}
 }
 
-// queued says that c's injectors hold something published.
+// queued reports whether any of c's injectors has a published handle.
 func (c *class) queued() bool {
 	for b := range c.bands {
 		if _, _, _, ok := c.bands[b].front(); ok {
@@ -402,7 +396,7 @@ func (c *class) queued() bool {
 	return false
 }
 
-// stealable says that somebody's lane of c holds something for a thief.
+// stealable reports whether any lane of c has handles to steal.
 func (c *class) stealable() bool {
 	for _, ls := range *c.lanes.Load() {
 		for b := range ls.bands {
@@ -414,8 +408,8 @@ func (c *class) stealable() bool {
 	return false
 }
 
-// settle clears the ready bit of a class that seems empty; it says whether it
-// is not.
+// settle refreshes a class's hints and reports whether it has queued handles. If not, it clears the
+// ready bit.
 func (s *Scheduler) settle(c *class) (queued bool) {
 	for b := range c.bands {
 		queued = s.note(c, b) != 0 || queued
@@ -426,28 +420,28 @@ func (s *Scheduler) settle(c *class) (queued bool) {
 	return queued
 }
 
-// unready clears a ready bit. If that was wrong, it does what a pusher does.
+// unready clears a class's ready bit. If a push raced with it, it announces the class again.
 func (s *Scheduler) unready(c *class) {
 	if s.ready.clear(uint32(c.id)) && c.queued() {
 		s.announce(c, 1)
 	}
 }
 
-// Depth is how much of a capability is queued, and since when.
+// Depth describes the queued work for one capability.
 type Depth struct {
 	Capability   string
-	Queued       int   // exact when nothing moves
-	OldestMillis int64 // ready time of the oldest, or earlier; 0: nothing queued
+	Queued       int   // exact only when quiescent
+	OldestMillis int64 // lower bound on the oldest ready time; 0 if nothing is queued
 }
 
-// Depths lists every capability ever seen, in the order they were, and arms
-// OnBacklog again: what was queued before is listed, what comes later calls it.
+// Depths returns the depth of every capability, in order of first use. It re-arms OnBacklog, so
+// queued work is either included in the result or triggers the callback.
 func (s *Scheduler) Depths() []Depth {
 	s.announced.Store(false)
 	classes := *s.classes.Load()
 	out := make([]Depth, 0, len(classes))
 	for _, c := range classes {
-		if int(c.first) == len(out) { // capabilities are numbered as their first classes come
+		if int(c.first) == len(out) { // first class of this capability
 			out = append(out, Depth{Capability: c.name})
 		}
 		d, o := c.depth(), &out[c.first]

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 )
 
-// spinTries is how often a worker looks again before it parks. Waking a parked
-// goroutine on an idle processor costs its waker 12 µs and takes 110; beyond
-// about 8 tries spinning costs more than it gives when workers outnumber cores.
+// spinTries is how many times a worker retries before it parks. Waking a parked goroutine on an
+// idle CPU costs the waker 12 µs and takes 110 µs. More than about 8 tries is a net loss when
+// workers outnumber cores.
 const spinTries = 8
 
 // WorkerConfig describes a worker.
@@ -22,50 +22,49 @@ type WorkerConfig struct {
 	Trust        float64  // 0 to 1
 }
 
-// Worker takes handles it is able to do. Push, TryTake and Take are called by
-// one goroutine at a time, its owner; the other methods by anyone.
+// Worker takes the handles that match its capabilities. Only one goroutine at a time, the owner,
+// may call the Push methods, Flush, TryTake and Take. The other methods are safe for concurrent
+// use.
 type Worker struct {
-	// What taking without waiting looks at comes first, close together: of ten
-	// thousand workers it is in no cache.
+	// Fields used by TryTake come first and are adjacent, because with thousands of workers they
+	// are rarely cached.
 	s     *Scheduler
 	index uint32
-	// The owner's: how often in a row it found nothing to steal, how many lanes
-	// it has, the set pushed to last, the lane of it and its band (the only one
-	// that may hold unpublished handles), and what it took for which fleet.
+	// Owner-only fields. misses counts consecutive failed steals and lanes counts the worker's
+	// lanes. hot is the lane pushed to last, and the only one that may hold unpublished handles.
 	misses uint32
 	lanes  int
 	hot    *lane
 	last   *laneSet
-	class  Class // of last
+	class  Class // class of last
 	band   Band
 	closed atomic.Bool
-	// sole was the only queue with work for it when Scheduler.changes was so; 0: it
-	// pushed to its own lanes since.
+	// sole was the worker's only non-empty queue when Scheduler.changes equalled changes. A push to
+	// the worker's own lanes resets changes to 0.
 	sole    classQueue
 	changes uint64
-	sets    []*laneSet // the owner's to read; changed under Scheduler.mu
+	sets    []*laneSet // read by the owner; modified under Scheduler.mu
 	shares  shares
-	mask    mask // classes; changed under Scheduler.mu
+	mask    mask // runnable classes; modified under Scheduler.mu
 
 	name  string
 	caps  []string      // guarded by Scheduler.mu
 	score *atomic.Int64 // its cell in Scheduler.scores
-	since atomic.Int64  // parked since, ms; 0 is not parked
+	since atomic.Int64  // time at which it parked, in ms; 0 if not parked
 
-	// The wait. The worker writes these before it sets its bit in
-	// Scheduler.waiting; whoever clears the bit owns them until it sends the
-	// token; then they are the worker's again.
+	// Wait state. The worker writes these fields before setting its bit in Scheduler.waiting. The
+	// goroutine that clears the bit owns them until it sends the token.
 	buf   []Handle
 	given int    // handles put in buf
-	duty  *class // roused for this class
+	duty  *class // class for which the worker was woken
 	token chan struct{}
 
-	woken   atomic.Bool // by Wake; partner: the check in park
-	busy    atomic.Bool // in wait: retiring is left to it
+	woken   atomic.Bool // set by Wake; pairs with the check in park
+	busy    atomic.Bool // wait is running and will retire the worker if it is closed
 	retired atomic.Bool
 }
 
-// AddWorker enters a worker. Blocking (a mutex), O(classes).
+// AddWorker registers a worker. It takes a mutex and is O(classes).
 func (s *Scheduler) AddWorker(cfg WorkerConfig) *Worker {
 	w := &Worker{s: s, name: cfg.Name, caps: slices.Clone(cfg.Capabilities), token: make(chan struct{}, 1)}
 	s.mu.Lock()
@@ -92,7 +91,7 @@ func (s *Scheduler) AddWorker(cfg WorkerConfig) *Worker {
 	return w
 }
 
-// seat makes w findable by its index; the array is doubled when it is full.
+// seat stores w at its index, doubling the array if needed.
 func (s *Scheduler) seat(w *Worker) {
 	ws := *s.workers.Load()
 	if int(w.index) >= len(ws) {
@@ -110,16 +109,16 @@ func (s *Scheduler) seat(w *Worker) {
 // Name returns the name the worker was added with.
 func (w *Worker) Name() string { return w.name }
 
-// Update changes what the worker is ranked by, unless it was closed. Wait-free.
+// Update sets the worker's ranking inputs. It is wait-free and does nothing after Close.
 func (w *Worker) Update(success, load, trust float64) {
 	if w.closed.Load() {
-		return // the cell may be another's by now
+		return // the score cell may have been reassigned
 	}
 	w.score.Store(w.s.cfg.scoreOf(success, load, trust))
 }
 
-// UpdateCapabilities changes what the worker can do. Handles given to it
-// before are its own to do or give back; its lanes keep what it pushed.
+// UpdateCapabilities replaces the worker's capabilities. The worker remains responsible for handles
+// that it already received, and its lanes keep their contents.
 func (w *Worker) UpdateCapabilities(caps []string) {
 	s := w.s
 	s.mu.Lock()
@@ -140,14 +139,14 @@ func (w *Worker) UpdateCapabilities(caps []string) {
 		}
 	}
 	s.changes.Add(1)
-	s.nudge(w.index) // if it waits, it looks again with the new mask
+	s.nudge(w.index) // make a parked worker search with the new mask
 }
 
-// TryTake takes up to len(buf) handles without waiting: own lanes and queues
-// in order of priority, or else a share of another worker's lane. Lock-free.
+// TryTake takes up to len(buf) handles without blocking. It takes from the worker's lanes and the
+// shared queues in priority order, or else steals from another worker. It is lock-free.
 func (w *Worker) TryTake(buf []Handle) int {
 	var n int
-	if w.lanes == 1 && w.s.ready.empty() { // nothing to compare it with
+	if w.lanes == 1 && w.s.ready.empty() { // the only possible source
 		n = w.hot.take(buf)
 	} else if w.sole.front != nil {
 		if n, ok := w.again(buf); ok {
@@ -158,19 +157,17 @@ func (w *Worker) TryTake(buf []Handle) int {
 		n = w.s.collect(w, w.sets, &w.mask, buf, &w.shares)
 	}
 	if l := w.hot; l != nil && l.unpublished() {
-		w.Flush() // what was taken may be long
+		w.Flush() // the caller may be busy for a long time
 	}
 	return n
 }
 
-// Take takes as many handles as there are for the worker, up to len(buf), and
-// waits for the first. It returns 0 and nil after Wake or Close, or when buf is
-// empty, and ctx's error when that ends first. Whatever it returns, the n
-// handles are the caller's.
+// Take takes up to len(buf) handles, blocking until at least one is available. It returns 0 and nil
+// after Wake or Close, or if buf is empty. It returns the context's error if ctx is done first. The
+// caller owns the returned handles even if the error is non-nil.
 //
-// The taking is lock-free; waiting is blocking: on a pusher, on ctx, and for
-// the few instructions in which a pusher has taken the worker and not yet sent
-// its token.
+// Taking is lock-free. While parked, Take waits for a producer or ctx. If a producer has already
+// claimed the worker, Take also waits briefly for its token.
 func (w *Worker) Take(ctx context.Context, buf []Handle) (int, error) {
 	if len(buf) == 0 {
 		return 0, nil
@@ -193,10 +190,10 @@ func (w *Worker) Take(ctx context.Context, buf []Handle) (int, error) {
 
 func (w *Worker) wait(ctx context.Context, buf []Handle) (int, error) {
 	if w.busy.Swap(true) {
-		panic("sched: Take of one worker called twice at once")
+		panic("sched: concurrent calls to Take on one worker")
 	}
 	defer w.leave()
-	if w.closed.Load() { // partner: Close stores it, then loads busy
+	if w.closed.Load() { // pairs with Close, which stores closed and then loads busy
 		return 0, nil
 	}
 	for {
@@ -214,8 +211,7 @@ func (w *Worker) wait(ctx context.Context, buf []Handle) (int, error) {
 	}
 }
 
-// spin looks a few times more, unless half of the processors have somebody
-// spinning.
+// spin retries TryTake a few times, unless half of the CPUs are already spinning.
 func (w *Worker) spin(buf []Handle) int {
 	s := w.s
 	defer s.spinners.Add(-1)
@@ -231,9 +227,9 @@ func (w *Worker) spin(buf []Handle) int {
 	return 0
 }
 
-// park waits for a token, or withdraws. Registering comes before the last look
-// at the queues, as publishing comes before a pusher's last look at the
-// waiting: one of the two sees the other.
+// park registers the worker as waiting and blocks for a token, unless it finds work first. The
+// worker registers before its last check of the queues, and a producer publishes before its last
+// check for waiters. At least one of them therefore sees the other.
 func (w *Worker) park(ctx context.Context, buf []Handle) (n int, err error) {
 	s := w.s
 	w.buf, w.given, w.duty = buf, 0, nil
@@ -263,41 +259,41 @@ func (w *Worker) park(ctx context.Context, buf []Handle) (n int, err error) {
 	return n, err
 }
 
-// send ends a wait; only for who took the worker. It never blocks: there is
-// one token each time it is taken, and none is left when the next wait starts.
+// send wakes the worker. Only the goroutine that claimed the worker may call it. It never blocks,
+// because each claim sends one token and the worker consumes it before waiting again.
 func (w *Worker) send(given int, duty *class) {
 	w.given, w.duty = given, duty
 	w.token <- struct{}{}
 }
 
-// leave ends the time in which only this goroutine may retire the worker.
+// leave clears busy and retires the worker if it was closed during the wait.
 func (w *Worker) leave() {
 	w.busy.Store(false)
-	if w.closed.Load() { // partner: Close, see there
+	if w.closed.Load() { // pairs with Close
 		w.retire()
 	}
 }
 
-// Wake makes the worker's Take, present or else next, return without waiting:
-// a hint that there is work elsewhere. Lock-free.
+// Wake makes the worker's current or next Take return without blocking, for example because there
+// is work elsewhere. It is lock-free.
 func (w *Worker) Wake() {
 	w.woken.Store(true)
-	w.s.nudge(w.index) // the index may be another's by now: that one looks again
+	w.s.nudge(w.index) // if the index was reassigned, the spurious wake-up is harmless
 }
 
-// Close removes the worker: a Take that waits returns, and what is left in its
-// lanes goes to the queues of its classes. It does not wait for that Take.
+// Close removes the worker and moves the handles in its lanes to the shared queues. A blocked Take
+// returns, but Close does not wait for it.
 func (w *Worker) Close() {
 	w.closed.Store(true)
 	w.s.nudge(w.index)
-	// Either a Take that starts now sees closed, or we see it busy and it
-	// retires the worker when it leaves.
+	// Either a concurrent Take sees closed, or Close sees busy and that Take retires the worker on
+	// return.
 	if !w.busy.Load() {
 		w.retire()
 	}
 }
 
-// retire takes the worker out of every list, once. Blocking (a mutex).
+// retire unregisters the worker and drains its lanes. It is idempotent and takes a mutex.
 func (w *Worker) retire() {
 	if w.retired.Swap(true) {
 		return
@@ -324,9 +320,8 @@ func (w *Worker) delist() []*laneSet {
 	return w.sets
 }
 
-// drain moves what is left in closed lanes to the class's queues. It goes in
-// as a thief does: the owner may be pushing. It waits while another thief
-// copies.
+// drain moves the handles in a closed worker's lanes to the class's queues. It steals them, because
+// the owner may still be pushing, and waits for any active thief.
 func (w *Worker) drain(ls *laneSet) {
 	var xs [stealRun]item
 	for b := range ls.bands {
@@ -342,15 +337,15 @@ func (w *Worker) drain(ls *laneSet) {
 	}
 }
 
-// WorkerStatus is what Workers tells of one.
+// WorkerStatus describes a worker.
 type WorkerStatus struct {
 	Name          string
 	Capabilities  []string
 	Score         float64 // see Config's weights
-	WaitingMillis int64   // parked since then; 0: not waiting
+	WaitingMillis int64   // time at which it parked; 0 if not waiting
 }
 
-// Workers lists the workers in the order of their names. Blocking (a mutex).
+// Workers returns the status of all workers, sorted by name. It takes a mutex.
 func (s *Scheduler) Workers() []WorkerStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -2,10 +2,9 @@ package sched
 
 import "slices"
 
-// Push queues a task in the worker's own lane, for itself or a thief; the oldest
-// of a full lane go to the class's queue. Wait-free while nobody waits
-// and the lane has room (but for the first push of a class and band, which
-// makes the lane, under a lock), else lock-free.
+// Push queues a task in the worker's own lane, where other workers can steal it. If the lane is
+// full, its oldest handles move to the class's queue. Push is wait-free if the lane has space and
+// no worker is waiting, and otherwise lock-free. The first push of a class takes a lock.
 func (w *Worker) Push(h Handle, c Class, b Band, readyMillis int64) {
 	l := w.hot
 	if l == nil || w.band != b || w.class != c {
@@ -16,7 +15,7 @@ func (w *Worker) Push(h Handle, c Class, b Band, readyMillis int64) {
 	}
 	w.changes = 0
 	if !l.put(h, readyMillis) {
-		if w.spill(); !l.put(h, readyMillis) { // a thief is at it
+		if w.spill(); !l.put(h, readyMillis) { // a thief has pinned the lane
 			w.s.Push(h, c, b, readyMillis)
 			return
 		}
@@ -26,8 +25,7 @@ func (w *Worker) Push(h Handle, c Class, b Band, readyMillis int64) {
 	}
 }
 
-// spill publishes the hot lane, and if it is full moves its oldest to the class's
-// queue.
+// spill publishes the hot lane and, if it is full, moves its oldest handles to the class's queue.
 func (w *Worker) spill() {
 	w.Flush()
 	if w.hot.room(1) > 0 {
@@ -39,11 +37,10 @@ func (w *Worker) spill() {
 	}
 }
 
-// PushLater is Push that leaves it to the worker when others may see the
-// task: at the latest when it has added publishRun of them, at its next
-// TryTake, Take, Push or Flush, or its next PushLater while somebody waits. For
-// the children of a short task: those the worker takes itself cost no atomic
-// operation. Before a long body call Flush.
+// PushLater is like Push, but defers publishing the task to other workers. Tasks are published
+// after publishRun pushes, on the next TryTake, Take, Push or Flush, or by PushLater if a worker is
+// waiting. Use it for the children of a short task: handles that the worker takes back itself cost
+// no atomic operation. Call Flush before long-running work.
 func (w *Worker) PushLater(h Handle, c Class, b Band, readyMillis int64) {
 	l := w.hot
 	if l == nil || w.band != b || w.class != c {
@@ -71,7 +68,7 @@ func (w *Worker) Flush() {
 	}
 }
 
-// PushBatch is Push for many, with one publication for equal ones.
+// PushBatch pushes several tasks and publishes those with the same class and band together.
 func (w *Worker) PushBatch(list []Item) {
 	for len(list) > 0 {
 		part := list[:min(len(list), takeRun)]
@@ -87,7 +84,7 @@ func (w *Worker) PushBatch(list []Item) {
 	}
 }
 
-// push queues xs in one lane, and what does not fit in the class's queue.
+// push queues xs in one lane and sends any overflow to the class's queue.
 func (w *Worker) push(c Class, b Band, xs []item) {
 	l := w.laneFor(c, b)
 	if l == nil { // closed
@@ -105,8 +102,8 @@ func (w *Worker) push(c Class, b Band, xs []item) {
 	}
 }
 
-// laneFor makes the lane of a class and band the hot one; nil when the worker
-// is closed.
+// laneFor returns the lane of a class and band and makes it the hot lane. It returns nil if the
+// worker is closed.
 func (w *Worker) laneFor(id Class, b Band) *lane {
 	if w.hot != nil {
 		if w.last.class.id == id && w.band == b {
@@ -130,9 +127,9 @@ func (w *Worker) laneFor(id Class, b Band) *lane {
 	return l
 }
 
-// published follows the publication of n handles in the hot lane.
+// published wakes waiting workers after n handles are published in the hot lane.
 func (w *Worker) published(n int) {
-	if w.closed.Load() { // partner: Close stores, then retire drains
+	if w.closed.Load() { // pairs with Close, which stores closed before retire drains
 		w.drain(w.last)
 	}
 	if s := w.s; !s.waiting.empty() || !s.announced.Load() {
@@ -140,7 +137,7 @@ func (w *Worker) published(n int) {
 	}
 }
 
-// setFor finds or makes the worker's lanes for a class.
+// setFor returns the worker's lanes for a class, creating the set if needed.
 func (w *Worker) setFor(id Class) *laneSet {
 	for _, ls := range w.sets {
 		if ls.class.id == id {

@@ -10,30 +10,31 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Told reads an address that others are told: it leads to one host.
+// Told parses an advertised address. It rejects wildcard addresses.
 func Told(text string, port int) (string, error) {
 	addr, err := api.Address(text, port)
 	if err == nil && Everywhere(addr) {
-		err = &api.AddressError{Text: text, Why: "an address to listen on, not one that others reach"}
+		err = &api.AddressError{Text: text, Why: "a wildcard address is valid for listening but cannot be advertised"}
 	}
 	return addr, err
 }
 
-// Everywhere says that an address means all of a host's, and so none to others.
+// Everywhere reports whether addr is a wildcard address, which other hosts cannot dial.
 func Everywhere(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	ip, _ := netip.ParseAddr(host)
 	return err == nil && (host == "" || ip.IsValid() && ip.Unmap().IsUnspecified())
 }
 
-// Loopback says that an address leads to this host alone.
+// Loopback reports whether addr is a loopback IP and port.
 func Loopback(addr string) bool {
 	ip, err := netip.ParseAddrPort(addr)
 	return err == nil && ip.Addr().Unmap().IsLoopback()
 }
 
-// Beside is addr, or, where that means everywhere, its port at a host that is
-// known from another address of the same node.
+// Beside returns addr unless it is a wildcard address. In that case it combines addr's port with
+// the first specific host in others, which are addresses of the same node. It returns "" if there
+// is no such host.
 func Beside(addr string, others ...string) string {
 	if !Everywhere(addr) {
 		return addr
@@ -47,11 +48,10 @@ func Beside(addr string, others ...string) string {
 	return ""
 }
 
-// lookupTime bounds the wait for a name to be resolved.
+// lookupTime is the DNS lookup timeout.
 const lookupTime = 2 * time.Second
 
-// Same says that two addresses lead to one place, as far as names can be
-// resolved here.
+// Same reports whether two addresses have the same port and resolve to a common IP.
 func Same(ctx context.Context, a, b string) bool {
 	hostA, portA, errA := net.SplitHostPort(a)
 	hostB, portB, errB := net.SplitHostPort(b)
@@ -60,7 +60,7 @@ func Same(ctx context.Context, a, b string) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTime)
 	defer cancel()
-	ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", hostA) // none: no
+	ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", hostA) // a failed lookup means no match
 	others, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", hostB)
 	return slices.ContainsFunc(ips, func(ip netip.Addr) bool {
 		return slices.ContainsFunc(others, func(o netip.Addr) bool { return o.Unmap() == ip.Unmap() })

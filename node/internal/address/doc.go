@@ -1,2 +1,2 @@
-// Package address judges and compares the addresses that nodes tell one another.
+// Package address validates and compares the addresses that nodes advertise.
 package address

@@ -9,61 +9,57 @@ import (
 	"time"
 )
 
-// Clock tells the time that goes into the ledger. A stamp that is a day ahead
-// ends every deadline of that day and forgets what was kept for one, for
-// everybody and for good, because the ledger's time never goes back. So no clock
-// is believed at once, or alone:
+// Clock provides the timestamps that are written to the ledger. Ledger time never goes back, so one
+// timestamp that is a day ahead would permanently expire a day of deadlines and retained data
+// across the cluster. Clock therefore never trusts a single wall clock or a sudden change:
 //
-//   - What only lasts (leases, silence, patience) is measured by steady, which no
-//     setting of a clock touches. It stands while the machine sleeps.
-//   - The ledger's time is steady and a correction. When the own clock is set,
-//     the ledger's time goes on as before; what the clock shows counts when it has
-//     shown it for holdsFor.
-//   - A node goes by the middle one of the clocks it knows, its own among them; by
-//     the earlier of two, since time that stands still does less harm than time
-//     that is over. A clock is known by how far it is ahead of steady, so what was
-//     heard of the peers' stays right when the own one is set.
-//   - A node that knows no other stamps everything itself. When its clock was set
-//     back, its time goes on at half speed until the clock has caught up: if it
-//     stood still, so would every delay.
+//   - Durations (leases, inactivity, timeouts) use Steady, a monotonic clock that ignores wall
+//     clock changes and stops while the machine is suspended.
+//   - Ledger time is Steady plus an offset. A change to the local wall clock takes effect only
+//     after it has persisted for holdsFor.
+//   - A node follows the median of the clocks it knows, including its own. Of two middle values it
+//     takes the earlier, because running late does less harm than expiring things early. Clocks are
+//     stored as offsets from Steady, so peer readings stay valid when the local wall clock changes.
+//   - On a node without peers, setting the wall clock back makes ledger time run at half speed
+//     until the wall clock catches up. Stopping it would stall every delay.
 type Clock struct {
 	own    func() time.Time
 	Steady func() time.Time
-	Ahead  atomic.Int64 // milliseconds that the ledger's time is ahead of steady
+	Ahead  atomic.Int64 // offset of ledger time from Steady, in ms
 	mu     struct {
 		sync.Mutex
-		peers  map[uint64][2]int64 // how far each is ahead of steady, as heard last and before
-		own    int64               // how far the own one is, as believed
-		shows  int64               // and by what it shows,
-		since  time.Time           // since then
+		peers  map[uint64][2]int64 // each peer's latest and previous offset from Steady
+		own    int64               // accepted offset of the local wall clock
+		shows  int64               // observed offset of the local wall clock
+		since  time.Time           // when shows last changed
 		looked time.Time
-		told   int64  // apart, as it was logged
+		told   int64  // skew that was last logged
 		leaps  []leap // oldest first
 	}
 }
 
-// leap is when ahead became larger by more than clocks may differ.
+// leap records an increase of Ahead by at least Tolerance.
 type leap struct {
-	at     time.Time // steady
+	at     time.Time // Steady time
 	before int64
 }
 
-// news is what follows from a look at the clocks.
+// news describes the changes found by a clock update.
 type news struct {
-	set   time.Duration // the own clock was set by so much since the last look, or the machine slept
-	Moved bool          // the ledger's time leapt ahead: what waits for it may be due
-	apart bool          // how far it is from the own clock is another
+	set   time.Duration // size of a local wall clock step or suspend since the last check
+	Moved bool          // ledger time moved forward, so timers may be due
+	apart bool          // the skew between ledger time and the local wall clock changed
 }
 
 const (
-	Tolerance  = 2000             // ms: clocks that differ by less are left alone
-	Interval   = 10 * time.Second // between two notices of the own clock
-	holdsFor   = 30 * time.Second // that a clock has to show another time
-	clockSlack = 50               // ms: by less it shows the same time
-	clockLeaps = 64               // that are remembered: a machine that sleeps every night makes one a day
+	Tolerance  = 2000             // skew in ms below which no correction is made
+	Interval   = 10 * time.Second // interval between clock notifications to peers
+	holdsFor   = 30 * time.Second // how long a wall clock change must persist
+	clockSlack = 50               // changes up to this many ms are ignored
+	clockLeaps = 64               // leaps retained; a machine that is suspended nightly adds one a day
 )
 
-// New goes by this node's own clock until it hears of others.
+// New returns a Clock that follows the wall clock own until it receives readings from peers.
 func New(own func() time.Time) *Clock { return newClockOf(own, steadied(own)) }
 
 func newClockOf(own, steady func() time.Time) *Clock {
@@ -73,8 +69,8 @@ func newClockOf(own, steady func() time.Time) *Clock {
 	return c
 }
 
-// steadied begins as a clock does and goes on by the system's monotonic one. A
-// clock that stands still is moved by hand, in a test: that is steady enough.
+// steadied returns a monotonic clock that starts at own's current time. If own does not advance, it
+// is a manual test clock and is returned unchanged.
 func steadied(own func() time.Time) func() time.Time {
 	origin := time.Now()
 	for first := own(); own().Equal(first); {
@@ -87,21 +83,21 @@ func steadied(own func() time.Time) func() time.Time {
 	return func() time.Time { return began.Add(time.Since(origin)) }
 }
 
-const standsStill = 20 * time.Millisecond // longer than between two ticks of any system's clock
+const standsStill = 20 * time.Millisecond // longer than any system clock's resolution
 
-// Now is the ledger's time.
+// Now returns the ledger time.
 func (c *Clock) Now() time.Time {
 	return c.Steady().Add(time.Duration(c.Ahead.Load()) * time.Millisecond)
 }
 
-// Notice tells peers what the own clock shows, as far as that is believed.
+// Notice encodes the accepted local wall clock time for sending to peers.
 func (c *Clock) Notice() []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return binary.LittleEndian.AppendUint64(nil, uint64(c.Steady().UnixMilli()+c.mu.own))
 }
 
-// Heard takes a peer's notice.
+// Heard records a peer's clock notification.
 func (c *Clock) Heard(peer uint64, notice []byte) news {
 	if len(notice) != 8 {
 		return news{}
@@ -117,7 +113,7 @@ func (c *Clock) Heard(peer uint64, notice []byte) news {
 	return c.settle(0)
 }
 
-// Forget leaves a node out that was removed.
+// Forget discards the readings of a removed node.
 func (c *Clock) Forget(peer uint64) news {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -125,7 +121,7 @@ func (c *Clock) Forget(peer uint64) news {
 	return c.settle(0)
 }
 
-// Look compares the own clock with the steady one.
+// Look compares the local wall clock with Steady and updates the offset.
 func (c *Clock) Look() (news news) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -133,7 +129,7 @@ func (c *Clock) Look() (news news) {
 	own := c.own()
 	now := c.Steady()
 	if now.Sub(before) > clockSlack*time.Millisecond/2 {
-		return news // this process was put aside in between
+		return news // descheduled between the readings
 	}
 	shows := own.UnixMilli() - now.UnixMilli()
 	set := shows - c.mu.shows
@@ -150,12 +146,12 @@ func (c *Clock) Look() (news news) {
 	return news
 }
 
-// settle finds the middle clock, some time after the last look. Call with the lock
-// held.
+// settle moves Ahead to the median offset. passed is the time since the last Look. The caller must
+// hold mu.
 func (c *Clock) settle(passed time.Duration) (news news) {
 	all := []int64{c.mu.own}
 	for _, p := range c.mu.peers {
-		all = append(all, max(p[0], p[1])) // a notice that was long on its way makes its sender look behind
+		all = append(all, max(p[0], p[1])) // a delayed notification makes the sender appear slow
 	}
 	slices.Sort(all)
 	was, middle := c.Ahead.Load(), all[(len(all)-1)/2]
@@ -183,22 +179,21 @@ func (c *Clock) settle(passed time.Duration) (news news) {
 	return news
 }
 
-// near says that two clocks do not differ by much.
+// near reports whether two offsets differ by less than Tolerance.
 func near(a, b int64) bool { return max(a-b, b-a) < Tolerance }
 
-// noteLeap is called with the lock held, before ahead grows.
+// noteLeap records a leap before Ahead increases. The caller must hold mu.
 func (c *Clock) noteLeap(was int64) {
 	l := c.mu.leaps
-	if len(l) == clockLeaps { // the two oldest become one
+	if len(l) == clockLeaps { // merge the two oldest
 		l[1].before = min(l[0].before, l[1].before)
 		l = slices.Delete(l, 0, 1)
 	}
 	c.mu.leaps = append(l, leap{c.mu.looked, was})
 }
 
-// Leapt is how much of the last so many milliseconds of the ledger's time never
-// passed here: clocks were set right, or the machine slept. What is kept for a
-// time is kept for so much longer.
+// Leapt returns how far ledger time jumped forward during the last millis milliseconds, because of
+// clock corrections or a suspend. Callers extend retention periods by this amount.
 func (c *Clock) Leapt(millis int64) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -212,25 +207,25 @@ func (c *Clock) Leapt(millis int64) int64 {
 	return ahead - least
 }
 
-// Apart is how far the ledger's time is ahead of the own clock, if it is believed.
+// Apart returns how far ledger time is ahead of the accepted local wall clock time.
 func (c *Clock) Apart() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return time.Duration(c.Ahead.Load()-c.mu.own) * time.Millisecond
 }
 
-// Tell logs what an operator may want to know.
+// Tell logs wall clock steps and changes in clock skew.
 func (c *Clock) Tell(log *slog.Logger, news news) {
 	if news.set != 0 {
-		log.Info("this node's clock was set, or the machine slept: the ledger's time goes on, and follows when that has lasted",
+		log.Info("the system clock changed or the machine was suspended; ledger time will follow if the change persists",
 			"layer", "L5", "by", news.set.String(), "for", holdsFor.String())
 	}
 	if !news.apart {
 		return
 	}
 	if off := -c.Apart(); max(off, -off) < Tolerance*time.Millisecond {
-		log.Info("this node's clock agrees with its peers' again", "layer", "L5")
+		log.Info("this node's clock is back in sync with its peers", "layer", "L5")
 	} else {
-		log.Warn("this node's clock is not its peers': the ledger goes by theirs; set it", "layer", "L5", "ahead", off.String())
+		log.Warn("this node's clock differs from its peers; the ledger uses their time; synchronize this node's clock", "layer", "L5", "ahead", off.String())
 	}
 }

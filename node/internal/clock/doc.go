@@ -1,5 +1,5 @@
-// Package clock is the time that the ledger goes by, on one node.
+// Package clock provides a node's ledger time.
 //
-// A [Clock] compares this node's clock with its peers', and goes on steadily when
-// the machine's is set. It asks nobody: package node tells it what peers said.
+// A [Clock] compares the local clock with those of its peers and keeps a steady pace when the
+// system clock changes. It does no I/O: package node passes it the peers' readings.
 package clock

@@ -8,26 +8,26 @@ import (
 	"time"
 )
 
-// call is one Call that waits. Whoever takes it out of the table sends to done,
-// once; so it can be used again.
+// call is a pending Call. The goroutine that removes it from the table sends to done exactly once,
+// so calls can be pooled.
 type call struct {
 	done chan answer // capacity 1
 }
 
 type answer struct {
 	status uint8
-	broken bool   // the connection ended
-	taken  uint64 // broken: bytes the writer had taken
+	broken bool   // the connection closed
+	taken  uint64 // if broken, the total bytes dequeued by the writer
 	body   []byte
 }
 
 var callPool = sync.Pool{New: func() any { return &call{done: make(chan answer, 1)} }}
 
-// callTable holds the calls of one connection that wait for an answer.
+// callTable holds the pending calls of one connection.
 type callTable struct {
 	mu      sync.Mutex
 	last    uint64
-	waiting map[uint64]*call // nil = the connection ended
+	waiting map[uint64]*call // nil after the connection closes
 }
 
 func (ct *callTable) add(c *call) (id uint64, ok bool) {
@@ -41,7 +41,8 @@ func (ct *callTable) add(c *call) (id uint64, ok bool) {
 	return ct.last, true
 }
 
-// remove takes a call out; nil means that someone else did and its answer comes.
+// remove removes and returns a call. It returns nil if another goroutine removed the call and will
+// deliver the result.
 func (ct *callTable) remove(id uint64) *call {
 	ct.mu.Lock()
 	defer ct.mu.Unlock()
@@ -50,14 +51,14 @@ func (ct *callTable) remove(id uint64) *call {
 	return c
 }
 
-// answer delivers a response; one to a call that gave up is nobody's.
+// answer delivers a response. Responses to abandoned calls are dropped.
 func (ct *callTable) answer(f *frame) {
 	if c := ct.remove(f.id); c != nil {
 		c.done <- answer{status: f.kind, body: f.body}
 	}
 }
 
-// fail ends every call, when the connection did.
+// fail fails all pending calls after the connection closes.
 func (ct *callTable) fail(taken uint64) {
 	ct.mu.Lock()
 	all := ct.waiting
@@ -68,10 +69,12 @@ func (ct *callTable) fail(taken uint64) {
 	}
 }
 
-// Call asks a peer and waits for the answer; ctx bounds the wait and its
-// deadline is passed on. Errors: *RemoteError; ErrPeerDown, ErrOverloaded,
-// ErrTooLarge (certainly not delivered); ErrCallLost (unknown), which wraps the
-// error of ctx if that was the reason.
+// Call sends a request to a peer and waits for the response. The deadline of ctx is propagated to
+// the peer.
+//
+// A handler error is returned as *RemoteError. ErrPeerDown, ErrOverloaded and ErrTooLarge mean that
+// the request was not delivered. ErrCallLost means that the outcome is unknown; it wraps the
+// context's error if that was the cause.
 func (t *Transport) Call(ctx context.Context, to uint64, method uint8, body []byte) ([]byte, error) {
 	_, c := t.conn(to)
 	if c == nil {
@@ -101,7 +104,7 @@ func (c *conn) call(ctx context.Context, f *frame) ([]byte, error) {
 	start, err := c.out.put(laneCall, f, c.compressAbove)
 	if err != nil {
 		if c.calls.remove(id) == nil {
-			<-w.done // the connection ended at the same moment
+			<-w.done // the connection closed concurrently
 		}
 		callPool.Put(w)
 		return nil, err
@@ -128,12 +131,12 @@ func (c *conn) call(ctx context.Context, f *frame) ([]byte, error) {
 	case a.status == statusOverloaded:
 		return nil, ErrOverloaded
 	case a.status == statusLost:
-		return nil, fmt.Errorf("%w: the handler ran out of time or failed", ErrCallLost)
+		return nil, fmt.Errorf("%w: the handler timed out or failed", ErrCallLost)
 	}
 	return nil, parseError(a.body)
 }
 
-// request runs the handler for a request, in a goroutine of its own if need be.
+// request runs the handler for a request, inline if possible and otherwise in a new goroutine.
 func (c *conn) request(f *frame) {
 	id, method, body := f.id, f.kind, f.body
 	if c.serveInline(id, method, body) {
@@ -141,7 +144,7 @@ func (c *conn) request(f *frame) {
 	}
 	if c.inflight.Add(1) > MaxInflightRequests {
 		c.inflight.Add(-1)
-		// When even this finds no room the caller waits for its own deadline.
+		// If the queue is full, the caller waits until its deadline.
 		_, _ = c.out.put(laneRaft, &frame{typ: typeResponse, id: id, kind: statusOverloaded}, 0)
 		return
 	}
@@ -166,17 +169,18 @@ func (c *conn) request(f *frame) {
 	})
 }
 
-// respondNow is respond for who must not wait.
+// respondNow is the non-blocking form of respond.
 func (c *conn) respondNow(id uint64, out []byte, err error) {
 	if err == nil && len(out) <= c.t.cfg.MaxFrameBytes {
 		if _, err := c.out.put(laneRaft, &frame{typ: typeResponse, id: id, body: out}, c.compressAbove); !errors.Is(err, ErrOverloaded) {
-			return // a lost connection takes its answers with it
+			return // sent, or discarded because the connection closed
 		}
 	}
-	go c.respond(id, out, err) // ends when there is room, or with the connection
+	go c.respond(id, out, err) // exits when the queue has space or the connection closes
 }
 
-// respond queues an answer, waiting for room; it is lost with the connection.
+// respond queues a response and blocks while the queue is full. The response is discarded if the
+// connection closes.
 func (c *conn) respond(id uint64, out []byte, err error) {
 	f := frame{typ: typeResponse, id: id, body: out}
 	if err == nil && len(out) > c.t.cfg.MaxFrameBytes {

@@ -12,60 +12,62 @@ import (
 	"github.com/quorate/quorate/node/internal/testhook"
 )
 
-// Limits that are not configuration.
+// Fixed limits.
 const (
-	// MaxInflightRequests bounds the requests one peer may have running here; one
-	// more is answered ErrOverloaded. 4096 goroutines of 8 KiB are 32 MiB.
+	// MaxInflightRequests limits concurrent requests from one peer. Further requests get
+	// ErrOverloaded. At 8 KiB per goroutine, the limit amounts to 32 MiB.
 	MaxInflightRequests = 4096
-	// MaxNameBytes bounds cluster name, node ID and refusal text in a hello (one length byte).
+	// MaxNameBytes limits the cluster name, node ID and rejection text in a handshake. Lengths are
+	// encoded in one byte.
 	MaxNameBytes = 255
-	// MaxAuxConns bounds snapshot and forming connections being served at once.
+	// MaxAuxConns limits concurrent inbound snapshot and bootstrap connections.
 	MaxAuxConns = 64
-	// MaxGreeting bounds connections whose handshake is under way.
+	// MaxGreeting limits concurrent inbound handshakes.
 	MaxGreeting = 128
 	// SnapshotChunkBytes is the size of one chunk of a snapshot stream.
 	SnapshotChunkBytes = 256 << 10
-	// MaxFormBytes bounds a forming request and its answer: 64 voters of 1 KiB.
+	// MaxFormBytes limits a bootstrap request or response. It fits 64 voters of 1 KiB each.
 	MaxFormBytes = 64 << 10
 
-	// HandshakeTimeout ends a handshake that does not come to an end.
+	// HandshakeTimeout limits the duration of a handshake.
 	HandshakeTimeout = 5 * time.Second
-	// StallTimeout ends a snapshot stream that makes no progress.
+	// StallTimeout aborts a snapshot stream that makes no progress.
 	StallTimeout = 30 * time.Second
 )
 
-// Identity is who this node is to others.
+// Identity identifies this node to its peers.
 type Identity struct {
 	Cluster     string
-	ClusterID   [16]byte // zero until formed; see SetCluster
+	ClusterID   [16]byte // zero until bootstrapped; see SetCluster
 	RaftID      uint64
 	NodeID      string
-	Incarnation uint64 // grows with each start; 0 = not compared
+	Incarnation uint64 // increases with each start; 0 disables the check
 }
 
-// Config of a Transport. Zero values mean the default.
+// Config configures a Transport. Zero values select the defaults.
 type Config struct {
-	Listener net.Listener  // taken over; or
+	Listener net.Listener  // owned by the Transport; overrides Addr
 	Addr     string        // host:port to listen on
 	Dial     testhook.Dial // tests only
 
 	Self   Identity
 	Logger *slog.Logger // default slog.Default()
 
-	// Admit is consulted on every handshake of a peer, in either direction: is
-	// this raft ID with this node ID a member? nil admits all.
+	// Admit is called on every inbound and outbound peer handshake. It returns an error unless the
+	// raft ID and node ID belong to a member. If nil, all peers are admitted.
 	Admit func(raftID uint64, nodeID string) error
 
-	// Guard has nodes prove who they are; nil: they are believed.
+	// Guard authenticates peers. If nil, the identity they claim is trusted.
 	Guard Guard
 
-	MaxFrameBytes int // payload of one frame, uncompressed. Default 16 MiB. Larger is refused at both ends
-	MaxQueueBytes int // waiting for one peer. Default 64 MiB; calls and notices get half, raft the rest
-	CompressAbove int // bytes of a payload. Default 4 KiB, but never to a loopback address; > 0 always; < 0 never
+	MaxFrameBytes int // uncompressed payload limit, enforced by sender and receiver. Default 16 MiB
+	MaxQueueBytes int // send queue limit per peer. Default 64 MiB; calls and notifications may use half
+	CompressAbove int // compress payloads above this size. 0: 4 KiB, except on loopback; < 0: never
 
 	PingInterval time.Duration // default 1 s
-	DeadAfter    time.Duration // silence that ends a connection. Default 3 s
-	// UntilBeat is how long until this process's periodic work is done, so that pings fall together with it; nil: no matter.
+	DeadAfter    time.Duration // close a connection after this long without traffic. Default 3 s
+	// UntilBeat returns the time until the process's next periodic wake-up, so that pings can be
+	// aligned with it. It may be nil.
 	UntilBeat   func(raftID uint64) time.Duration
 	DialTimeout time.Duration // default 2 s
 	RedialMin   time.Duration // first wait after a failed dial. Default 20 ms, doubling with jitter
@@ -107,63 +109,61 @@ func (c Config) validate() error {
 			errs = append(errs, fmt.Errorf("peer: config: "+format, args...))
 		}
 	}
-	bad(c.Listener == nil && c.Addr == "", "neither Listener nor Addr")
-	bad(c.Self.RaftID == 0, "raft ID 0 is nobody's")
-	bad(c.Self.NodeID == "" || len(c.Self.NodeID) > MaxNameBytes, "node ID of %d bytes, want 1 to %d", len(c.Self.NodeID), MaxNameBytes)
-	bad(c.Self.Cluster == "" || len(c.Self.Cluster) > MaxNameBytes, "cluster name of %d bytes, want 1 to %d", len(c.Self.Cluster), MaxNameBytes)
+	bad(c.Listener == nil && c.Addr == "", "Listener or Addr is required")
+	bad(c.Self.RaftID == 0, "raft ID must not be 0")
+	bad(c.Self.NodeID == "" || len(c.Self.NodeID) > MaxNameBytes, "node ID is %d bytes, want 1 to %d", len(c.Self.NodeID), MaxNameBytes)
+	bad(c.Self.Cluster == "" || len(c.Self.Cluster) > MaxNameBytes, "cluster name is %d bytes, want 1 to %d", len(c.Self.Cluster), MaxNameBytes)
 	bad(c.MaxFrameBytes < SnapshotChunkBytes || c.MaxFrameBytes > 1<<30, "MaxFrameBytes %d out of [256 KiB, 1 GiB]", c.MaxFrameBytes)
 	bad(c.MaxQueueBytes < 2*c.MaxFrameBytes, "MaxQueueBytes %d is less than two frames", c.MaxQueueBytes)
 	bad(c.DeadAfter <= c.PingInterval, "DeadAfter %v must exceed PingInterval %v", c.DeadAfter, c.PingInterval)
 	return errors.Join(errs...)
 }
 
-// Guard makes a connection between nodes one that nobody else can read, and tells who
-// is at its other end.
+// Guard encrypts connections between nodes and authenticates the remote node.
 type Guard interface {
 	Wrap(nc net.Conn, dialled bool) net.Conn
-	// Peer is the node ID that the other end proves; called when it was read from.
+	// Peer returns the authenticated node ID of the remote end. It is called after the first read.
 	Peer(nc net.Conn) (nodeID string, err error)
 }
 
-// Handler is what a node does with what its peers send. Byte slices belong to
-// the handler. Raft, Notify, PeerUp and PeerDown run on a connection's reader
-// and must not block; Request and Snapshot have a goroutine of their own.
+// Handler processes messages from peers. It owns the byte slices passed to it. Raft, Notify, PeerUp
+// and PeerDown run on the connection's reader goroutine and must not block. Request and Snapshot
+// run in their own goroutines.
 type Handler interface {
 	Raft(from uint64, shard uint32, msg []byte)
 	Notify(from uint64, kind uint8, body []byte)
-	// Request may block; ctx ends when the caller gives up, its deadline passes
-	// or the connection breaks. The caller gets the answer; or a *RemoteError as
-	// it was returned; or, for ErrOverloaded and ErrCallLost, the same; the error
-	// of an ended context is ErrCallLost there; any other is CodeInternal.
+	// Request may block. ctx is cancelled when the caller cancels, its deadline passes or the
+	// connection breaks. A *RemoteError, ErrOverloaded or ErrCallLost reaches the caller unchanged.
+	// A context error becomes ErrCallLost, and any other error becomes CodeInternal.
 	Request(ctx context.Context, from uint64, method uint8, body []byte) ([]byte, error)
-	// Snapshot reads a stream to its end. r returns io.EOF only after the whole
-	// was verified; the sender learns the error returned.
+	// Snapshot consumes a snapshot stream. r returns io.EOF only after the whole stream has been
+	// verified. The returned error is reported to the sender.
 	Snapshot(from uint64, r io.Reader) error
 	PeerUp(id uint64)
 	PeerDown(id uint64)
 }
 
-// Server is a Handler that needs no goroutine for some requests.
+// Server is an optional Handler extension that serves some requests without a goroutine.
 type Server interface {
-	// Serve runs on a connection's reader and must not block. It returns true
-	// when it will call answer, or has: once, from any goroutine, as Request would
-	// return. What it is asked then is not limited in number or time, nor told
-	// that the caller gave up. false: Request is to be called.
+	// Serve runs on the connection's reader goroutine and must not block. If it returns true, it
+	// must call answer exactly once, from any goroutine, with the values Request would return. Such
+	// requests have no concurrency limit, timeout or cancellation. If it returns false, Request is
+	// called instead.
 	Serve(from uint64, method uint8, body []byte, answer func(body []byte, err error)) bool
 }
 
-// PeerStatus is one peer as this node sees it.
+// PeerStatus is the local view of one peer.
 type PeerStatus struct {
 	RaftID        uint64
 	NodeID        string
-	Addr          string // as configured, or of the connection
+	Addr          string // configured address, or the connection's remote address
 	Up            bool
-	Since         time.Time     // of the last change of Up
-	RTT           time.Duration // of the last ping; 0 = none yet
+	Since         time.Time     // when Up last changed
+	RTT           time.Duration // round-trip time of the last ping; 0 if none
 	QueuedBytes   int
 	SentBytes     uint64
 	ReceivedBytes uint64
-	Dropped       uint64 // raft messages, queue full
-	LastRefusal   string // "" = none; kept until the next success
+	Dropped       uint64 // raft messages dropped because the queue was full
+	LastRefusal   string // cleared by the next successful connection
 	LastError     string
 }

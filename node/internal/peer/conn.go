@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// Why a connection ended, where the network does not say.
+// Local reasons for closing a connection.
 var (
 	errReplaced = errors.New("replaced by a newer connection")
 	errRemoved  = errors.New("peer was removed")
-	errSilent   = errors.New("silent for too long")
+	errSilent   = errors.New("no traffic within the timeout")
 )
 
 // conn is one established main connection.
@@ -26,12 +26,12 @@ type conn struct {
 	fr            *frameReader // owned by read
 	out           *outbox
 	compressAbove int
-	ctx           context.Context // of requests served here
+	ctx           context.Context // parent context of inbound requests
 	cancel        context.CancelFunc
 	rtt           atomic.Int64  // nanoseconds; stored by read
 	sent          atomic.Uint64 // stored by write
-	inflight      atomic.Int64  // requests running; added by read, taken off by themselves
-	done          chan struct{} // closed when torn down and reported
+	inflight      atomic.Int64  // running requests; incremented by read, decremented by each request
+	done          chan struct{} // closed after teardown and PeerDown
 
 	calls   callTable
 	running struct { // requests that can be cancelled
@@ -44,8 +44,8 @@ type conn struct {
 	}
 }
 
-// install makes a fresh connection the one of r, after its predecessor is torn
-// down. nil means r was removed or the transport closed.
+// install makes a new connection the current one for r, after the previous one is torn down. It
+// returns nil if the peer's incarnation is stale, r was removed or the transport is closed.
 func (t *Transport) install(r *remote, h Handler, nc *counted, fr *frameReader, hi *hello) *conn {
 	r.installing.Lock()
 	defer r.installing.Unlock()
@@ -66,13 +66,14 @@ func (t *Transport) install(r *remote, h Handler, nc *counted, fr *frameReader, 
 	c.running.cancel = make(map[uint64]context.CancelFunc)
 	r.came(hi)
 	r.conn.Store(c)
-	if r.ctx.Err() != nil { // RemovePeer may have looked before the store
+	if r.ctx.Err() != nil { // RemovePeer may have loaded r.conn before the store
 		c.shut(errRemoved)
 	}
 	return c
 }
 
-// compressAbove: between processes of one host bytes are cheaper than s2.
+// compressAbove returns the compression threshold for nc. By default loopback traffic is not
+// compressed, because copying is cheaper than s2.
 func (t *Transport) compressAbove(nc net.Conn) int {
 	if t.cfg.CompressAbove != 0 {
 		return t.cfg.CompressAbove
@@ -83,7 +84,7 @@ func (t *Transport) compressAbove(nc net.Conn) int {
 	return defaultCompressAbove
 }
 
-// serve runs an installed connection to its end.
+// serve runs an installed connection until it closes.
 func (c *conn) serve() {
 	c.h.PeerUp(c.peer.id)
 	var wg sync.WaitGroup
@@ -101,12 +102,12 @@ func (c *conn) serve() {
 	why := c.mu.why
 	c.mu.Unlock()
 	c.peer.went(c, why)
-	c.t.cfg.Logger.Debug("peer connection ended", "layer", layer, "peer", c.nc.RemoteAddr().String(), "error", why)
+	c.t.cfg.Logger.Debug("peer connection closed", "layer", layer, "peer", c.nc.RemoteAddr().String(), "error", why)
 	c.h.PeerDown(c.peer.id)
 	close(c.done)
 }
 
-// shut makes the connection end; the first reason is kept.
+// shut closes the connection and records the first reason.
 func (c *conn) shut(why error) {
 	c.mu.Lock()
 	if c.mu.why == nil {
@@ -117,7 +118,7 @@ func (c *conn) shut(why error) {
 	_ = c.nc.Close()
 }
 
-// write sends what is queued, a chunk at a time.
+// write sends queued frames, one chunk at a time.
 func (c *conn) write() {
 	var ch *chunk
 	for {
@@ -133,7 +134,7 @@ func (c *conn) write() {
 	}
 }
 
-// read hands on what arrives until the connection ends, and says why.
+// read dispatches incoming frames until the connection closes, and returns the cause.
 func (c *conn) read() error {
 	from := c.peer.id
 	var f frame
@@ -160,7 +161,7 @@ func (c *conn) read() error {
 			}
 			c.running.Unlock()
 		case typePing:
-			// Dropped when the queue is full: there is traffic enough then.
+			// Dropping the pong is safe: a full queue means other traffic is flowing.
 			_, _ = c.out.put(laneRaft, &frame{typ: typePong, id: f.id}, 0)
 		case typePong:
 			if rtt := time.Since(c.t.epoch) - time.Duration(f.id); rtt > 0 && rtt < time.Minute {
@@ -172,7 +173,7 @@ func (c *conn) read() error {
 	}
 }
 
-// isViolation tells a bad frame from a broken connection.
+// isViolation reports whether err is a protocol violation rather than a network error.
 func isViolation(err error) bool {
 	for _, e := range []error{errFrameLarge, errFrameShort, errFrameType, errFrameCRC, errFrameS2, errFrameUnasked} {
 		if errors.Is(err, e) {
@@ -182,7 +183,7 @@ func isViolation(err error) bool {
 	return false
 }
 
-// beat pings, and ends a connection that is silent.
+// beat sends pings and closes the connection after DeadAfter without traffic.
 func (c *conn) beat(stop <-chan struct{}) {
 	step := min(c.t.cfg.PingInterval, c.t.cfg.DeadAfter/6)
 	if until := c.t.cfg.UntilBeat; until != nil {
@@ -208,8 +209,8 @@ func (c *conn) beat(stop <-chan struct{}) {
 		}
 		now := time.Now()
 		if n := c.nc.received.Load(); n != received || now.Sub(last) > 2*step {
-			// A tick that comes late means that this process stood still: what
-			// arrived meanwhile gets its chance to be read first.
+			// A late tick means that this process was paused. Restart the timeout so that the
+			// reader can process buffered data first.
 			received, heard = n, now
 		}
 		last = now

@@ -14,10 +14,10 @@ import (
 	"github.com/quorate/quorate/node/internal/contain"
 )
 
-// counted counts what a connection receives: the sign of life beat looks at.
+// counted counts the bytes received on a connection. beat uses the count to detect liveness.
 type counted struct {
 	net.Conn
-	raw      net.Conn      // below what Config.Guard made of it; the same without one
+	raw      net.Conn      // the connection underneath Config.Guard; equal to Conn without a Guard
 	received atomic.Uint64 // written by the reader, read by beat and status
 }
 
@@ -27,10 +27,10 @@ func (c *counted) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Close ends it at once: a farewell could wait for a peer that takes nothing.
+// Close closes the raw connection, because a TLS close could block on a peer that is not reading.
 func (c *counted) Close() error { return c.raw.Close() }
 
-// counts has nc guarded, if nodes have to prove who they are.
+// counts wraps nc in a byte counter and, if configured, the Guard.
 func (t *Transport) counts(nc net.Conn, dialled bool) *counted {
 	if t.cfg.Guard == nil {
 		return &counted{Conn: nc, raw: nc}
@@ -38,14 +38,14 @@ func (t *Transport) counts(nc net.Conn, dialled bool) *counted {
 	return &counted{Conn: t.cfg.Guard.Wrap(nc, dialled), raw: nc}
 }
 
-// identity refuses whoever does not prove to be the node that its hello names.
+// identity rejects a peer whose authenticated node ID differs from the one in its hello.
 func (t *Transport) identity(nc *counted, h *hello) *RefusedError {
 	if t.cfg.Guard == nil {
 		return nil
 	}
 	id, err := t.cfg.Guard.Peer(nc.Conn)
 	if err == nil && id != h.nodeID {
-		err = fmt.Errorf("it says that it is node %q, and its certificate that it is %q", h.nodeID, id)
+		err = fmt.Errorf("peer claims to be node %q, but its certificate is for %q", h.nodeID, id)
 	}
 	if err != nil {
 		return &RefusedError{Code: RefusedIdentity, Text: err.Error(), Local: true}
@@ -53,14 +53,14 @@ func (t *Transport) identity(nc *counted, h *hello) *RefusedError {
 	return nil
 }
 
-// hello of this node, for a connection to wanted.
+// hello returns this node's hello for a connection to the raft ID wanted.
 func (t *Transport) hello(purpose uint8, wanted uint64) hello {
 	self, _, _ := t.self()
 	return hello{version: protocolVersion, purpose: purpose, clusterID: self.ClusterID, raftID: self.RaftID, wanted: wanted,
 		incarnation: self.Incarnation, cluster: self.Cluster, nodeID: self.NodeID}
 }
 
-// accept takes connections until the listener is closed.
+// accept accepts connections until the listener is closed.
 func (t *Transport) accept() {
 	pause := time.NewTimer(0)
 	defer pause.Stop()
@@ -70,9 +70,9 @@ func (t *Transport) accept() {
 			if t.ctx.Err() != nil {
 				return
 			}
-			// Out of file descriptors, most likely: the ones in use will be given back.
+			// The likely cause is running out of file descriptors, which is temporary.
 			if t.refusals.allow("accept", 0) {
-				t.cfg.Logger.Error("accepting peer connections", "layer", "L2", "error", err)
+				t.cfg.Logger.Error("cannot accept peer connection", "layer", "L2", "error", err)
 			}
 			pause.Reset(acceptPause)
 			select {
@@ -85,7 +85,7 @@ func (t *Transport) accept() {
 		select {
 		case t.greeting <- struct{}{}:
 		default:
-			_ = nc.Close() // more handshakes than MaxGreeting: the dialer comes again
+			_ = nc.Close() // over MaxGreeting; the dialer will retry
 			continue
 		}
 		c := t.counts(nc, false)
@@ -101,10 +101,10 @@ func (t *Transport) accept() {
 
 const acceptPause = 50 * time.Millisecond
 
-// plainText is what is wrong with a node that does not encrypt.
-const plainText = "it speaks no TLS, as a node without the cluster key: every node of a cluster is started with the same one"
+// plainText is the rejection reason for a node that does not use TLS.
+const plainText = "the node does not use TLS, so it probably has no cluster key; start all nodes with the same cluster key"
 
-// accepted does the acceptor's side of the handshake and serves the connection.
+// accepted performs the server side of the handshake and serves the connection.
 func (t *Transport) accepted(nc *counted) {
 	var h hello
 	var fr *frameReader
@@ -131,8 +131,8 @@ func (t *Transport) accepted(nc *counted) {
 	}
 }
 
-// receive reads a hello and welcomes or refuses it. With ok, an aux slot is held
-// unless the connection is a peer's.
+// receive reads a hello and accepts or rejects it. If ok is true for a snapshot or bootstrap
+// connection, the caller must release an aux slot.
 func (t *Transport) receive(nc *counted) (h hello, fr *frameReader, ok bool) {
 	_ = nc.SetDeadline(time.Now().Add(HandshakeTimeout))
 	fr = newFrameReader(nc, maxHelloBytes)
@@ -141,10 +141,10 @@ func (t *Transport) receive(nc *counted) (h hello, fr *frameReader, ok bool) {
 	var r *RefusedError
 	switch {
 	case err != nil && t.ctx.Err() != nil, errors.Is(err, io.EOF):
-		return h, nil, false // closing, or a port check
+		return h, nil, false // shutting down, or a port probe
 	case errors.As(err, new(tls.RecordHeaderError)):
 		r, known = &RefusedError{Code: RefusedIdentity, Text: plainText, Local: true}, nil
-		nc.Conn = nc.raw // so that it can read why
+		nc.Conn = nc.raw // reply in plaintext so that the peer can read the reason
 	case err != nil:
 		r, known = &RefusedError{Code: RefusedMalformed, Text: err.Error(), Local: true}, nil
 	default:
@@ -156,7 +156,7 @@ func (t *Transport) receive(nc *counted) (h hello, fr *frameReader, ok bool) {
 		select {
 		case t.aux <- struct{}{}:
 		default:
-			r = &RefusedError{Code: RefusedBusy, Text: "too many snapshot and forming connections", Local: true}
+			r = &RefusedError{Code: RefusedBusy, Text: "too many snapshot and bootstrap connections", Local: true}
 		}
 	}
 	if r != nil {
@@ -176,17 +176,17 @@ func (t *Transport) receive(nc *counted) (h hello, fr *frameReader, ok bool) {
 	return h, fr, err == nil
 }
 
-// link is a connection this node dialled and was welcomed on.
+// link is an outbound connection that has completed the handshake.
 type link struct {
 	nc  *counted
 	fr  *frameReader
 	got hello
-	// release ends the tie to the context it was dialled under, and closes it.
+	// release detaches the connection from its dial context and closes it.
 	release func()
 }
 
-// connect dials an address and does the dialer's side of the handshake. The
-// connection is closed when ctx ends.
+// connect dials addr and performs the client side of the handshake. The connection is closed when
+// ctx is done.
 func (t *Transport) connect(ctx context.Context, addr string, purpose uint8, wanted uint64, maxBody int) (*link, error) {
 	dial := t.cfg.Dial.Or(&net.Dialer{Timeout: t.cfg.DialTimeout})
 	raw, err := dial(ctx, "tcp", addr)
@@ -215,7 +215,7 @@ func (t *Transport) connect(ctx context.Context, addr string, purpose uint8, wan
 			r = &RefusedError{Code: RefusedWrongNode, Text: "another node listens at this address", Local: true}
 		}
 		if r == nil && got.purpose != purpose {
-			r = &RefusedError{Code: RefusedMalformed, Text: "welcome for another purpose", Local: true}
+			r = &RefusedError{Code: RefusedMalformed, Text: "handshake response is for a different connection type", Local: true}
 		}
 		if r == nil {
 			return &link{nc, fr, got, release}, nil
@@ -234,11 +234,10 @@ func (t *Transport) connect(ctx context.Context, addr string, purpose uint8, wan
 	return nil, err
 }
 
-// steadyAfter: a connection that lived this long was a good one, the next
-// attempt is made at once.
+// steadyAfter is how long a connection must last to reset the redial backoff.
 const steadyAfter = time.Second
 
-// dial keeps a connection to r until r is removed or the transport closes.
+// dial maintains a connection to r until r is removed or the transport closes.
 func (t *Transport) dial(r *remote, h Handler) {
 	pause := t.cfg.RedialMin
 	timer := time.NewTimer(0)
@@ -254,7 +253,7 @@ func (t *Transport) dial(r *remote, h Handler) {
 				l.release()
 			} else if r.ctx.Err() == nil {
 				r.failed(err)
-				t.cfg.Logger.Debug("dialling peer", "layer", layer, "peer", addr, "error", err)
+				t.cfg.Logger.Debug("cannot dial peer", "layer", layer, "peer", addr, "error", err)
 			}
 			if time.Since(began) > steadyAfter && err == nil {
 				pause = t.cfg.RedialMin

@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/node/internal/contain"
 )
 
-// A panic in a handler fails one request or drops one notification. Raft messages and snapshots
-// are not contained, because they belong to the replicas.
+// A panic in a handler fails one request or drops one notification. Panics while handling raft
+// messages and snapshots are not recovered here, because they affect replica state.
 
 // handleRequest reports a panic as a lost call, since the handler may have changed something.
 func (c *conn) handleRequest(ctx context.Context, method uint8, body []byte) (out []byte, err error) {
@@ -18,7 +18,7 @@ func (c *conn) handleRequest(ctx context.Context, method uint8, body []byte) (ou
 	return out, err
 }
 
-// serveInline reports whether the handler took a request on the reader's goroutine.
+// serveInline reports whether the handler accepted a request on the reader goroutine.
 func (c *conn) serveInline(id uint64, method uint8, body []byte) (taken bool) {
 	s, ok := c.h.(Server)
 	if !ok {

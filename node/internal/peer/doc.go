@@ -1,57 +1,57 @@
-// Package peer carries everything one node says to another over one framed TCP
-// connection per pair: raft messages of all shards, calls, notices. Snapshot
-// streams and the requests of cluster forming use connections of their own, so
-// that neither delays a heartbeat.
+// Package peer is the transport between nodes. Each pair of nodes shares one framed
+// TCP connection for the raft messages of all shards, RPCs and notifications.
+// Snapshots and bootstrap requests use separate connections so that they cannot
+// delay heartbeats.
 //
 // # Types
 //
-// [Transport] owns the listener, the dialers and the connections. [Handler] is
-// what the node does with what arrives. [Config] fixes identity and limits.
-// [RemoteError], [RefusedError], [ErrPeerDown], [ErrCallLost] and
-// [ErrOverloaded] are the errors a caller branches on.
+// [Transport] owns the listener, dialers and connections. [Handler] processes
+// incoming messages. [Config] sets the node's identity and limits. Callers branch
+// on [RemoteError], [RefusedError], [ErrPeerDown], [ErrCallLost] and [ErrOverloaded].
 //
 // # Life cycle
 //
-//	t, err := peer.Listen(cfg)       // bound, nothing accepted yet
-//	t.SetForm(former.Answer)         // how a forming request is answered
-//	t.Start()                        // forming connections are served
-//	t.SetHandler(h)                  // after forming
-//	t.SetCluster(clusterID)          // from now on peers are dialled and accepted
-//	t.SetPeer(id, nodeID, addr)      // any time, again when an address changes
-//	t.Close()                        // joins every goroutine
+//	t, err := peer.Listen(cfg)  // binds, but does not accept yet
+//	t.SetForm(former.Answer)    // sets the bootstrap handler
+//	t.Start()                   // serves bootstrap connections
+//	t.SetHandler(h)             // after bootstrap
+//	t.SetCluster(clusterID)     // starts dialling and accepting peers
+//	t.SetPeer(id, nodeID, addr) // at any time, and when an address changes
+//	t.Close()                   // waits for the goroutines
 //
 // # Invariants
 //
-//   - Of two nodes the one with the smaller raft ID dials. At most one main
-//     connection per pair is up; a new one replaces the old (a restarted node),
-//     after the old one was torn down and reported.
-//   - Per connection: PeerUp, then what arrived, then PeerDown, each once and in
-//     that order. PeerDown follows a FIN or RST at once, silence after 3 s.
-//   - A frame is checked (length, CRC-32C, type, encoding) before anything is done
-//     with it; a bad one changes nothing and ends the connection.
-//   - A queue that is full never blocks a sender: raft messages are dropped (raft
-//     sends them again), calls and notices are answered ErrOverloaded.
-//   - ErrPeerDown and ErrOverloaded mean certainly not delivered; ErrCallLost
-//     means it may have been.
-//   - What is handed to a Handler belongs to it; what is passed to Send, Call and
-//     Notify is copied before they return.
+//   - The node with the smaller raft ID dials. Each pair has at most one main
+//     connection. A new one, as after a restart, replaces the old one only after
+//     the old one has been torn down and reported.
+//   - For each connection the handler sees PeerUp, the messages, then PeerDown.
+//     PeerDown follows a FIN or RST immediately, or 3 s without traffic.
+//   - A frame's length, CRC-32C, type and encoding are validated before use. An
+//     invalid frame closes the connection and has no other effect.
+//   - A full queue never blocks a sender. Raft messages are dropped, and raft resends
+//     them. Calls and notifications fail with ErrOverloaded.
+//   - ErrPeerDown and ErrOverloaded mean that the message was not delivered.
+//     ErrCallLost means that it may have been.
+//   - A Handler owns the slices passed to it. Send, Call and Notify copy their
+//     arguments before returning.
 //
-// # What it does not do
+// # Non-goals
 //
-// No TLS but through [Guard], no membership, no ordering between calls, no retry of anything: the
-// caller knows what is safe to repeat.
+// The package does not manage membership, order calls or provide TLS other than
+// through [Guard]. It never retries, because only the caller knows if that is safe.
 //
 // # Goroutines
 //
-//	accept      Transport  the listener is closed
-//	greet       accept     the handshake ended or took 5 s (HandshakeTimeout)
-//	dial        Transport  one per known peer with a larger raft ID; Close, RemovePeer
-//	serve       greet/dial one per connection: joins read, write and beat
-//	read        serve      the connection is closed
-//	write       serve      the outbox is closed
-//	beat        serve      the connection is closed
-//	request     read       the handler returned; its context ends with the connection
-//	respond     a [Server] an answer that found no room: there is some, or the connection ended
+//	name     started by    exits when
+//	accept   Transport     the listener is closed
+//	greet    accept        the handshake ends or exceeds HandshakeTimeout
+//	dial     Transport     Close or RemovePeer is called; one per peer with a larger raft ID
+//	serve    greet, dial   read, write and beat have exited; one per connection
+//	read     serve         the connection is closed
+//	write    serve         the outbox is closed
+//	beat     serve         the connection is closed
+//	request  read          the handler returns; closing the connection cancels its context
+//	respond  a [Server]    the full queue has space again, or the connection is closed
 //
-// Close waits for all of them but the last, which does not wait then.
+// Close waits for all of them except respond, which no longer blocks at that point.
 package peer

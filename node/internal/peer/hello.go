@@ -10,30 +10,31 @@ import (
 	"time"
 )
 
-// Every connection starts with these four bytes from the dialer, so that a
-// stray client of another protocol is told apart before its first frame.
+// magic is the first four bytes that a dialer sends. It identifies clients of other protocols
+// before any frame is parsed.
 const magic = "QRT1"
 
-// protocolVersion covers everything behind the hello's first field.
+// protocolVersion covers everything after the hello's first field.
 const protocolVersion = 1
 
-// What a connection is for.
+// Connection types.
 const (
 	forPeer     = 1
 	forSnapshot = 2
 	forForm     = 3
 )
 
-// maxHelloBytes: version, purpose, cluster ID, three numbers, two names.
+// maxHelloBytes fits the version, purpose, cluster ID, three integers and two names.
 const maxHelloBytes = 2 + 1 + 16 + 3*8 + 2*(1+MaxNameBytes)
 
-// hello is what each side says of itself; the acceptor's is the welcome.
+// hello is the handshake message that identifies each side. The acceptor sends its own in a welcome
+// frame.
 type hello struct {
 	version     uint16
 	purpose     uint8
 	clusterID   [16]byte
 	raftID      uint64
-	wanted      uint64 // whom the dialer believes to have reached; 0 = anyone
+	wanted      uint64 // raft ID that the dialer expects; 0 accepts any
 	incarnation uint64
 	cluster     string
 	nodeID      string
@@ -55,7 +56,7 @@ func (h *hello) append(dst []byte) []byte {
 	return dst
 }
 
-// parseHello decodes a hello; of an unknown version only the version is read.
+// parseHello decodes a hello. For an unknown version it decodes only the version.
 func parseHello(b []byte) (hello, error) {
 	var h hello
 	if len(b) < 2 {
@@ -91,16 +92,16 @@ func appendRefusal(dst []byte, r *RefusedError) []byte {
 	return append(append(dst, byte(r.Code)), text...)
 }
 
-// readHello reads magic and hello of a dialer.
+// readHello reads the dialer's magic bytes and hello.
 func readHello(fr *frameReader) (hello, error) {
 	head, err := fr.r.Peek(len(magic))
 	if err != nil {
 		return hello{}, err
 	}
 	if !bytes.Equal(head, []byte(magic)) {
-		return hello{}, fmt.Errorf("%w: not this protocol", errHello)
+		return hello{}, fmt.Errorf("%w: not the Quorate peer protocol", errHello)
 	}
-	_, _ = fr.r.Discard(len(magic)) // peeked
+	_, _ = fr.r.Discard(len(magic)) // cannot fail after Peek
 	var f frame
 	if err := fr.next(&f); err != nil {
 		return hello{}, err
@@ -111,8 +112,8 @@ func readHello(fr *frameReader) (hello, error) {
 	return parseHello(f.body)
 }
 
-// greet is the dialer's side of the handshake: say h, hear the other. A refusal
-// is a *RefusedError. The connection has a deadline, which is cleared on success.
+// greet performs the client side of the handshake: it sends h and reads the peer's hello. A
+// rejection is returned as *RefusedError. greet sets a deadline on nc and clears it on success.
 func greet(nc net.Conn, h hello, maxBody int) (*frameReader, hello, error) {
 	_ = nc.SetDeadline(time.Now().Add(HandshakeTimeout))
 	if _, err := nc.Write(appendFrame([]byte(magic), &frame{typ: typeHello, body: h.append(nil)})); err != nil {
@@ -143,7 +144,7 @@ func greet(nc net.Conn, h hello, maxBody int) (*frameReader, hello, error) {
 	}
 	if got.version != protocolVersion {
 		return nil, got, &RefusedError{Addr: addr, Code: RefusedVersion, Local: true,
-			Text: fmt.Sprintf("speaks protocol %d, this node %d", got.version, protocolVersion)}
+			Text: fmt.Sprintf("peer uses protocol version %d, this node uses %d", got.version, protocolVersion)}
 	}
 	fr.max = maxBody
 	return fr, got, nc.SetDeadline(time.Time{})

@@ -2,34 +2,32 @@ package peer
 
 import "sync"
 
-// outbox is what waits to be written to one connection: encoded frames, end to
-// end, in chunks of memory. Senders append under the lock; the one writer takes a
-// chunk and writes it in one call. Under load a write carries what was queued
-// while the one before it was under way, without a timer; an idle connection
-// pays one wake-up.
+// outbox is the send queue of one connection. It stores encoded frames contiguously in fixed-size
+// chunks. Senders append under the lock, and a single writer sends one chunk per write. Under load,
+// frames queued during one write are batched into the next without a timer. An idle connection
+// costs one wake-up per frame.
 //
-// Rejected: a channel of frames and net.Buffers (a wake-up and an iovec per
-// frame; copying 64 KiB costs less than the CRC over it); one growing buffer
-// (a queue that backs up is copied again with each growth: 4 KiB messages into a
-// full queue cost 11.7 us each).
+// A channel of frames with net.Buffers would cost a wake-up and an iovec per frame, while copying
+// 64 KiB is cheaper than computing its CRC. A single growing buffer would recopy a backlog each
+// time it grew.
 type outbox struct {
-	limit int           // bytes, waiting and being written
-	wake  chan struct{} // capacity 1: there is something, or it is closed
+	limit int           // maximum bytes queued or being written
+	wake  chan struct{} // capacity 1: data is queued, or the outbox is closed
 
 	mu struct {
 		sync.Mutex
-		space  sync.Cond // room was made, or it is closed
-		chunks []*chunk  // waiting, oldest first; only the last has room
-		head   int       // chunks before it were taken
-		bytes  int       // waiting, and taken but not finished
-		queued uint64    // bytes ever accepted
-		taken  uint64    // of these, taken by the writer
-		held   bool      // something waits and the writer was not woken
+		space  sync.Cond // signalled when space is freed or the outbox is closed
+		chunks []*chunk  // oldest first; only the last has free space
+		head   int       // index of the first chunk not yet dequeued
+		bytes  int       // queued or being written
+		queued uint64    // total bytes accepted
+		taken  uint64    // total bytes dequeued by the writer
+		held   bool      // data is queued but the writer has not been woken
 		closed bool
 	}
 }
 
-// chunkBytes is the most one write carries: two full reads of the other side.
+// chunkBytes is the maximum size of one write. It is twice the receiver's read buffer.
 const chunkBytes = 128 << 10
 
 type chunk struct {
@@ -39,14 +37,14 @@ type chunk struct {
 
 var chunkPool = sync.Pool{New: func() any { return new(chunk) }}
 
-// lane says how much of the limit a frame may use, and what happens above.
+// lane determines how much of the queue a frame may use and what happens when it is full.
 type lane uint8
 
 const (
-	laneCall  lane = iota // half; refused
-	laneRaft              // all; refused
-	laneHeld              // the same; stays until flush, or until another frame is put
-	laneReply             // all; waits
+	laneCall  lane = iota // half of the limit; rejected when full
+	laneRaft              // the whole limit; rejected when full
+	laneHeld              // like laneRaft, but held until flush or a frame on another lane
+	laneReply             // the whole limit; blocks when full
 )
 
 func newOutbox(limit int) *outbox {
@@ -55,9 +53,9 @@ func newOutbox(limit int) *outbox {
 	return o
 }
 
-// put queues a frame. start is the position of its first byte, to be compared
-// with what was taken when the connection broke. Errors: ErrPeerDown (closed),
-// ErrOverloaded.
+// put queues a frame and returns the stream offset of its first byte. If the connection breaks,
+// comparing start with the result of close shows whether the frame may have been sent. put returns
+// ErrPeerDown if the outbox is closed and ErrOverloaded if it is full.
 func (o *outbox) put(l lane, f *frame, compressAbove int) (start uint64, err error) {
 	body, flags := f.body, uint8(0)
 	if compressAbove > 0 && len(body) > compressAbove {
@@ -85,7 +83,7 @@ func (o *outbox) put(l lane, f *frame, compressAbove int) (start uint64, err err
 	o.mu.bytes += n
 	if first := o.mu.head == len(o.mu.chunks); l == laneHeld {
 		o.mu.held = o.mu.held || first
-	} else if first || o.mu.held { // the first of a batch wakes the writer
+	} else if first || o.mu.held { // the first frame of a batch wakes the writer
 		o.rouse()
 	}
 	o.append(h.b[:h.n])
@@ -93,7 +91,7 @@ func (o *outbox) put(l lane, f *frame, compressAbove int) (start uint64, err err
 	return start, nil
 }
 
-// rouse wakes the writer; the lock is held.
+// rouse wakes the writer. The caller must hold mu.
 func (o *outbox) rouse() {
 	o.mu.held = false
 	select {
@@ -102,7 +100,7 @@ func (o *outbox) rouse() {
 	}
 }
 
-// flush wakes the writer if what waits was held back.
+// flush wakes the writer if frames are being held.
 func (o *outbox) flush() {
 	o.mu.Lock()
 	if o.mu.held {
@@ -111,7 +109,7 @@ func (o *outbox) flush() {
 	o.mu.Unlock()
 }
 
-// append copies b behind what waits; the lock is held.
+// append copies b to the end of the queue. The caller must hold mu.
 func (o *outbox) append(b []byte) {
 	for len(b) > 0 {
 		if last := len(o.mu.chunks) - 1; last < o.mu.head || o.mu.chunks[last].n == chunkBytes {
@@ -126,7 +124,7 @@ func (o *outbox) append(b []byte) {
 	}
 }
 
-// fits reports whether n more bytes may be queued; the lock is held.
+// fits reports whether n more bytes may be queued. The caller must hold mu.
 func (o *outbox) fits(l lane, n int) bool {
 	total := o.mu.bytes + n
 	switch l {
@@ -136,8 +134,8 @@ func (o *outbox) fits(l lane, n int) bool {
 	return total <= o.limit
 }
 
-// take hands the oldest chunk to the writer, waiting for one, and takes back the
-// one before, which is written. nil means that the outbox is closed. The writer only.
+// take recycles the written chunk done, then waits for the oldest queued chunk and returns it. It
+// returns nil if the outbox is closed. Only the writer may call it.
 func (o *outbox) take(done *chunk) *chunk {
 	for {
 		o.mu.Lock()
@@ -154,7 +152,7 @@ func (o *outbox) take(done *chunk) *chunk {
 		if o.mu.head < len(o.mu.chunks) {
 			c := o.mu.chunks[o.mu.head]
 			o.mu.chunks[o.mu.head] = nil
-			if o.mu.head++; o.mu.head > len(o.mu.chunks)/2 { // half of it is holes
+			if o.mu.head++; o.mu.head > len(o.mu.chunks)/2 { // compact once half the slots are empty
 				o.mu.chunks, o.mu.head = append(o.mu.chunks[:0], o.mu.chunks[o.mu.head:]...), 0
 			}
 			o.mu.taken += uint64(c.n)
@@ -166,7 +164,7 @@ func (o *outbox) take(done *chunk) *chunk {
 	}
 }
 
-// close refuses everything from now on and reports how much was ever taken.
+// close rejects further frames and returns the total bytes dequeued by the writer.
 func (o *outbox) close() (taken uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -182,7 +180,7 @@ func (o *outbox) close() (taken uint64) {
 	return o.mu.taken
 }
 
-// size is the bytes waiting or being written.
+// size returns the number of bytes queued or being written.
 func (o *outbox) size() int {
 	o.mu.Lock()
 	defer o.mu.Unlock()

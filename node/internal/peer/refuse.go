@@ -7,24 +7,24 @@ import (
 	"time"
 )
 
-// layer is what errors and logs of this package are filed under.
+// layer is the Agent OSI layer reported in this package's errors and logs.
 const layer = "L5"
 
-// refusal judges what the other side said of itself. dialled is the peer that
-// was called, 0 for an accepted connection. nil admits.
+// refusal validates a peer's hello and returns nil if it is acceptable. dialled is true for
+// outbound connections.
 func (t *Transport) refusal(h *hello, dialled bool) *RefusedError {
 	self, _, open := t.self()
 	no := func(code RefusalCode, format string, args ...any) *RefusedError {
 		return &RefusedError{Code: code, Text: fmt.Sprintf(format, args...), Local: true}
 	}
 	if h.version != protocolVersion {
-		return no(RefusedVersion, "protocol %d is not spoken here, %d is", h.version, protocolVersion)
+		return no(RefusedVersion, "unsupported protocol version %d; this node uses %d", h.version, protocolVersion)
 	}
 	if h.cluster != self.Cluster {
 		return no(RefusedCluster, "this node belongs to cluster %q, not %q", self.Cluster, h.cluster)
 	}
 	if h.purpose == forForm {
-		return nil // who it is matters to the forming protocol, not here
+		return nil // the bootstrap protocol checks identity itself
 	}
 	if !open {
 		return no(RefusedNotFormed, "this node is not part of a cluster yet")
@@ -35,11 +35,11 @@ func (t *Transport) refusal(h *hello, dialled bool) *RefusedError {
 	case !dialled && h.wanted != self.RaftID:
 		return no(RefusedWrongNode, "this is node %q (raft ID %x), not raft ID %x", self.NodeID, self.RaftID, h.wanted)
 	case h.raftID == self.RaftID:
-		return no(RefusedNodeID, "raft ID %x is this node's own: is a data directory used twice?", h.raftID)
+		return no(RefusedNodeID, "raft ID %x is already used by this node; check that two nodes do not use copies of one data directory", h.raftID)
 	case h.nodeID == self.NodeID:
-		return no(RefusedNodeID, "node ID %q is this node's own", h.nodeID)
+		return no(RefusedNodeID, "node ID %q is already used by this node", h.nodeID)
 	case !dialled && h.purpose == forPeer && h.raftID > self.RaftID:
-		return no(RefusedDirection, "of two nodes the one with the smaller raft ID dials")
+		return no(RefusedDirection, "the node with the smaller raft ID must open the connection")
 	}
 	for id, r := range *t.peers.Load() {
 		name, incarnation := r.name()
@@ -49,7 +49,7 @@ func (t *Transport) refusal(h *hello, dialled bool) *RefusedError {
 		case id != h.raftID && name == h.nodeID:
 			return no(RefusedNodeID, "node ID %q belongs to raft ID %x, not %x", name, id, h.raftID)
 		case id == h.raftID && h.incarnation != 0 && h.incarnation < incarnation:
-			return no(RefusedRolledBack, "start %d of node %q, but start %d was seen: its data directory is an older copy. Put the newest back, or `quorate node remove` it, then `quorate node add` another", h.incarnation, name, incarnation)
+			return no(RefusedRolledBack, "stale data directory: incarnation %d of node %q is older than %d. Restore the latest copy, or run `quorate node remove`, then `quorate node add` with a new node", h.incarnation, name, incarnation)
 		}
 	}
 	if err := t.cfg.Admit(h.raftID, h.nodeID); err != nil {
@@ -58,8 +58,8 @@ func (t *Transport) refusal(h *hello, dialled bool) *RefusedError {
 	return nil
 }
 
-// noteRefusal logs a refusal, at most once in refusalQuiet per host and code,
-// and keeps it for the status of the peer it names.
+// noteRefusal records a rejection in the peer's status and logs it, at most once per refusalQuiet
+// for each host and code.
 func (t *Transport) noteRefusal(r *RefusedError, h *hello) {
 	if h != nil {
 		if p := (*t.peers.Load())[h.raftID]; p != nil {
@@ -77,7 +77,7 @@ func (t *Transport) noteRefusal(r *RefusedError, h *hello) {
 	if h != nil {
 		attrs = append(attrs, "node_id", h.nodeID, "raft_id", fmt.Sprintf("%x", h.raftID))
 	}
-	if r.Code == RefusedNotFormed || r.Code == RefusedBusy { // will pass
+	if r.Code == RefusedNotFormed || r.Code == RefusedBusy { // transient
 		t.cfg.Logger.Debug("peer connection refused", attrs...)
 		return
 	}
@@ -85,8 +85,8 @@ func (t *Transport) noteRefusal(r *RefusedError, h *hello) {
 }
 
 const (
-	refusalQuiet   = 10 * time.Second // the same refusal of the same host is logged this often
-	refusalEntries = 256              // hosts and codes remembered: some 20 KiB
+	refusalQuiet   = 10 * time.Second // minimum log interval per host and code
+	refusalEntries = 256              // host and code pairs tracked; about 20 KiB
 )
 
 type refusalKey struct {
@@ -94,7 +94,7 @@ type refusalKey struct {
 	code RefusalCode
 }
 
-// refusalLog limits the rate of log lines.
+// refusalLog rate-limits log messages.
 type refusalLog struct {
 	mu struct {
 		sync.Mutex

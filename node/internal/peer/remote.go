@@ -8,24 +8,24 @@ import (
 	"time"
 )
 
-// remote is what is known of one peer, whether connected or not.
+// remote holds the state of one peer, whether or not it is connected.
 type remote struct {
 	id      uint64
-	conn    atomic.Pointer[conn] // nil = down; set by install, cleared by serve
+	conn    atomic.Pointer[conn] // nil while down; set by install, cleared by serve
 	dropped atomic.Uint64
-	kick    chan struct{}   // capacity 1: try now
-	ctx     context.Context // ends with RemovePeer or Close
+	kick    chan struct{}   // capacity 1: redial now
+	ctx     context.Context // cancelled by RemovePeer or Close
 	cancel  context.CancelFunc
 
-	installing sync.Mutex // one connection replaces another at a time
+	installing sync.Mutex // serializes connection replacement
 
 	mu struct {
 		sync.Mutex
 		nodeID, addr          string
 		dialing               bool
-		incarnation           uint64 // newest seen
+		incarnation           uint64 // highest seen
 		since                 time.Time
-		sent, received        uint64 // of connections that are gone
+		sent, received        uint64 // totals of closed connections
 		lastRefusal, lastFail string
 	}
 }
@@ -48,7 +48,7 @@ func (r *remote) configure(nodeID, addr string) {
 	}
 }
 
-// startDialing reports true to the one caller that has to start the dialer.
+// startDialing returns true only for the first caller, which must start the dialer.
 func (r *remote) startDialing() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -71,7 +71,7 @@ func (r *remote) name() (nodeID string, incarnation uint64) {
 	return r.mu.nodeID, r.mu.incarnation
 }
 
-// failed notes why there is no connection.
+// failed records why a connection attempt failed.
 func (r *remote) failed(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -83,7 +83,7 @@ func (r *remote) failed(err error) {
 	}
 }
 
-// came notes a connection that was established.
+// came records an established connection.
 func (r *remote) came(h *hello) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -93,7 +93,7 @@ func (r *remote) came(h *hello) {
 	r.mu.lastRefusal, r.mu.lastFail = "", ""
 }
 
-// went notes that connection c broke, why.
+// went records that c closed, and the reason.
 func (r *remote) went(c *conn, why error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -13,15 +13,15 @@ import (
 	"github.com/quorate/quorate/node/internal/contain"
 )
 
-// A snapshot stream: chunks, an end frame with length and checksum of the
-// whole, a verdict back. Either side may send one; the direction rule is for
-// main connections only.
+// A snapshot stream consists of chunks and an end frame with the total length and checksum. The
+// receiver replies with a verdict frame. Either node may open a stream; the dial direction rule
+// applies only to main connections.
 
-// errVerdict: the verdict came before the stream's end.
-var errVerdict = errors.New("the receiver gave up")
+// errVerdict means that the receiver replied before the stream ended.
+var errVerdict = errors.New("the receiver aborted the stream")
 
-// SendSnapshot streams what write writes to the peer's Handler.Snapshot and
-// waits for its verdict: nil means taken over whole. ctx ends it at any point.
+// SendSnapshot streams the output of write to the peer's Handler.Snapshot and waits for the result.
+// It returns nil if the peer accepted the whole snapshot. Cancelling ctx aborts the transfer.
 func (t *Transport) SendSnapshot(ctx context.Context, to uint64, write func(io.Writer) error) error {
 	r, _ := t.conn(to)
 	if r == nil || r.address() == "" {
@@ -36,7 +36,7 @@ func (t *Transport) SendSnapshot(ctx context.Context, to uint64, write func(io.W
 
 	w := &chunkWriter{nc: nc, buf: make([]byte, 0, SnapshotChunkBytes)}
 	verdict := make(chan error, 1)
-	go func() { // ends with the connection, which this function closes
+	go func() { // exits when this function closes the connection
 		v := readVerdict(l.fr)
 		w.over.Store(true)
 		_ = nc.SetWriteDeadline(time.Unix(1, 0)) // wakes a blocked write
@@ -46,12 +46,12 @@ func (t *Transport) SendSnapshot(ctx context.Context, to uint64, write func(io.W
 		err = w.end()
 	}
 	if err != nil && w.err == nil {
-		_ = nc.Close() // the writer's own failure: no end frame, the receiver discards
+		_ = nc.Close() // write itself failed; without an end frame the receiver discards the stream
 		<-verdict
 		return fmt.Errorf("peer: snapshot: %w", err)
 	}
 	if err != nil {
-		_ = nc.SetReadDeadline(time.Now().Add(HandshakeTimeout)) // a verdict may say why
+		_ = nc.SetReadDeadline(time.Now().Add(HandshakeTimeout)) // the verdict may explain the failure
 	}
 	switch v := <-verdict; {
 	case ctx.Err() != nil:
@@ -78,15 +78,15 @@ func readVerdict(fr *frameReader) error {
 	return parseError(f.body)
 }
 
-// chunkWriter cuts a stream into frames.
+// chunkWriter splits a stream into frames.
 type chunkWriter struct {
 	nc    net.Conn
-	buf   []byte // less than a chunk
+	buf   []byte // partial chunk
 	out   []byte
 	total uint64
 	crc   uint32
-	err   error       // of the connection; sticky
-	over  atomic.Bool // the verdict is there: stored before the write deadline is moved into the past, loaded after it was set ahead
+	err   error       // sticky connection error
+	over  atomic.Bool // the verdict arrived; stored before the write deadline is expired, loaded after it is extended
 }
 
 func (w *chunkWriter) Write(b []byte) (int, error) {
@@ -133,8 +133,8 @@ func (w *chunkWriter) end() error {
 	return w.err
 }
 
-// chunkReader is the receiving end. io.EOF comes after the end frame agreed
-// with what was read, and never otherwise.
+// chunkReader reads a snapshot stream. It returns io.EOF only if the end frame matches the length
+// and checksum of the data.
 type chunkReader struct {
 	nc    net.Conn
 	fr    *frameReader
@@ -173,25 +173,25 @@ func (r *chunkReader) fill() error {
 		return nil
 	case typeEnd:
 		if f.id != r.total || f.crc != r.crc {
-			return fmt.Errorf("%w: stream of %d bytes, %d announced", errFrameCRC, r.total, f.id)
+			return fmt.Errorf("%w: received %d bytes, sender reported %d", errFrameCRC, r.total, f.id)
 		}
 		return io.EOF
 	}
 	return errFrameUnasked
 }
 
-// serveSnapshot hands a stream to the handler and answers with its verdict.
+// serveSnapshot passes a stream to the handler and replies with the result.
 func (t *Transport) serveSnapshot(nc *counted, fr *frameReader, h *hello) {
 	fr.max = SnapshotChunkBytes
 	_, handler, _ := t.self()
 	r := &chunkReader{nc: nc, fr: fr}
 	err := handler.Snapshot(h.raftID, r)
-	if err == nil { // what a handler leaves unread is verified all the same
+	if err == nil { // verify any data that the handler left unread
 		_, err = io.Copy(io.Discard, r)
 	}
 	f := frame{typ: typeVerdict, kind: statusOK}
 	if err != nil {
-		t.cfg.Logger.Warn("snapshot refused", "layer", layer, "peer", nc.RemoteAddr().String(), "error", err)
+		t.cfg.Logger.Warn("snapshot rejected", "layer", layer, "peer", nc.RemoteAddr().String(), "error", err)
 		var re *RemoteError
 		if !errors.As(err, &re) {
 			re = &RemoteError{Code: "snapshot_refused", Text: err.Error()}
@@ -202,21 +202,21 @@ func (t *Transport) serveSnapshot(nc *counted, fr *frameReader, h *hello) {
 	if _, werr := nc.Write(appendFrame(nil, &f)); werr != nil || err == nil {
 		return
 	}
-	// Closing with data unread would reset the connection and could overtake the
-	// verdict; the sender stops when it has it.
+	// Closing with unread data would reset the connection and could discard the verdict. The sender
+	// stops writing once it receives the verdict.
 	_ = nc.SetReadDeadline(time.Now().Add(HandshakeTimeout))
 	_, _ = io.Copy(io.Discard, nc)
 }
 
-// CallForm sends a forming request to an address and returns the answer. A
-// *RefusedError says that the node there will not hear it, and why.
+// CallForm sends a bootstrap request to addr and returns the response. It returns a *RefusedError
+// if the handshake is rejected.
 func (t *Transport) CallForm(ctx context.Context, addr string, req []byte) ([]byte, error) {
 	if len(req) > MaxFormBytes {
 		return nil, ErrTooLarge
 	}
 	l, err := t.connect(ctx, addr, forForm, 0, MaxFormBytes)
 	if err != nil {
-		return nil, fmt.Errorf("peer: form: %w", err)
+		return nil, fmt.Errorf("peer: bootstrap: %w", err)
 	}
 	defer l.release()
 	_ = l.nc.SetDeadline(time.Now().Add(StallTimeout))
@@ -228,12 +228,12 @@ func (t *Transport) CallForm(ctx context.Context, addr string, req []byte) ([]by
 		err = errFrameUnasked
 	}
 	if err != nil {
-		return nil, fmt.Errorf("peer: form: %w", errors.Join(ctx.Err(), err))
+		return nil, fmt.Errorf("peer: bootstrap: %w", errors.Join(ctx.Err(), err))
 	}
 	return f.body, nil
 }
 
-// serveForm answers one forming request.
+// serveForm serves one bootstrap request.
 func (t *Transport) serveForm(nc *counted, fr *frameReader) {
 	t.mu.Lock()
 	answer := t.mu.form
@@ -249,6 +249,6 @@ func (t *Transport) serveForm(nc *counted, fr *frameReader) {
 	if out == nil || len(out) > MaxFormBytes {
 		return
 	}
-	_ = nc.SetDeadline(time.Now().Add(HandshakeTimeout)) // answering may have meant an fsync
+	_ = nc.SetDeadline(time.Now().Add(HandshakeTimeout)) // the handler may have waited for an fsync
 	_, _ = nc.Write(appendFrame(nil, &frame{typ: typeAnswer, body: out}))
 }

@@ -12,20 +12,19 @@ import (
 	"time"
 )
 
-// Transport is the node's end of all peer connections. Its methods are safe for
-// concurrent use.
+// Transport manages a node's peer connections. Its methods are safe for concurrent use.
 type Transport struct {
 	cfg      Config
 	ln       net.Listener
-	ctx      context.Context // ends at Close
+	ctx      context.Context // cancelled by Close
 	cancel   context.CancelFunc
-	wg       sync.WaitGroup // every goroutine
-	greeting chan struct{}  // a slot per handshake under way
-	aux      chan struct{}  // a slot per snapshot or forming connection served
+	wg       sync.WaitGroup // tracks all goroutines
+	greeting chan struct{}  // semaphore for inbound handshakes
+	aux      chan struct{}  // semaphore for inbound snapshot and bootstrap connections
 	refusals refusalLog
-	epoch    time.Time // what ping tokens count from
+	epoch    time.Time // base time for ping tokens
 
-	// peers is read by Send without a lock; a new map is stored for each change, under mu.
+	// peers is copy-on-write. Readers take no lock; writers hold mu.
 	peers atomic.Pointer[map[uint64]*remote]
 
 	mu struct {
@@ -39,7 +38,7 @@ type Transport struct {
 	}
 }
 
-// Listen binds the address; nothing is accepted before Start.
+// Listen binds the address. Connections are not accepted until Start.
 func Listen(cfg Config) (*Transport, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
@@ -60,26 +59,25 @@ func Listen(cfg Config) (*Transport, error) {
 	return t, nil
 }
 
-// Addr is the bound address.
+// Addr returns the bound address.
 func (t *Transport) Addr() net.Addr { return t.ln.Addr() }
 
-// SetForm sets how a forming request is answered; without it they are refused as busy.
+// SetForm sets the handler for bootstrap requests. Without one, such requests get no response.
 func (t *Transport) SetForm(answer func(req []byte) []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.form = answer
 }
 
-// SetHandler sets the handler, once, before SetCluster.
+// SetHandler sets the handler. Call it once, before SetCluster.
 func (t *Transport) SetHandler(h Handler) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.handler = h
 }
 
-// SetCluster says which cluster this node is part of, once. Peers are accepted
-// and dialled from then on. Config.Self may carry the ID already: call it all
-// the same, when the handler is ready.
+// SetCluster sets the cluster ID and starts accepting and dialling peers. Call it once the handler
+// is ready, even if Config.Self already has the ID.
 func (t *Transport) SetCluster(id [16]byte) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -100,7 +98,7 @@ func (t *Transport) SetCluster(id [16]byte) error {
 	return nil
 }
 
-// Start begins accepting.
+// Start begins accepting connections.
 func (t *Transport) Start() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -111,14 +109,14 @@ func (t *Transport) Start() {
 	t.wg.Go(t.accept)
 }
 
-// self returns the identity as of now, and whether peers are welcome.
+// self returns the current identity and handler, and whether peer connections are accepted.
 func (t *Transport) self() (Identity, Handler, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.mu.self, t.mu.handler, t.mu.handler != nil && t.mu.self.ClusterID != [16]byte{} && !t.mu.closed
 }
 
-// SetPeer names a peer and its address, and tries it at once if it is down.
+// SetPeer adds or updates a peer. If the peer is down, it is redialled immediately.
 func (t *Transport) SetPeer(id uint64, nodeID, addr string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -136,7 +134,7 @@ func (t *Transport) SetPeer(id uint64, nodeID, addr string) {
 	}
 }
 
-// RemovePeer forgets a peer and closes its connection.
+// RemovePeer removes a peer and closes its connection.
 func (t *Transport) RemovePeer(id uint64) {
 	t.mu.Lock()
 	r := (*t.peers.Load())[id]
@@ -149,13 +147,13 @@ func (t *Transport) RemovePeer(id uint64) {
 	if r == nil {
 		return
 	}
-	r.cancel() // stops the dialer, and refuses a connection being installed
+	r.cancel() // stops the dialer and aborts a concurrent install
 	if c := r.conn.Load(); c != nil {
 		c.shut(errRemoved)
 	}
 }
 
-// remoteLocked finds or makes a peer; mu is held.
+// remoteLocked returns the peer, creating it if needed. The caller must hold mu.
 func (t *Transport) remoteLocked(id uint64) *remote {
 	old := *t.peers.Load()
 	if r := old[id]; r != nil {
@@ -168,7 +166,7 @@ func (t *Transport) remoteLocked(id uint64) *remote {
 	return r
 }
 
-// dialLocked starts the dialer of a peer that is ours to dial; mu is held.
+// dialLocked starts the dialer for r if this node has the smaller raft ID. The caller must hold mu.
 func (t *Transport) dialLocked(r *remote) {
 	if r.id < t.mu.self.RaftID || !r.startDialing() {
 		return
@@ -177,7 +175,7 @@ func (t *Transport) dialLocked(r *remote) {
 	t.wg.Go(func() { t.dial(r, h) })
 }
 
-// conn finds the established connection to a peer.
+// conn returns a peer and its established connection. Either may be nil.
 func (t *Transport) conn(id uint64) (*remote, *conn) {
 	r := (*t.peers.Load())[id]
 	if r == nil {
@@ -190,8 +188,7 @@ func (t *Transport) conn(id uint64) (*remote, *conn) {
 // peer is down or its queue is full.
 func (t *Transport) Send(to uint64, shard uint32, msg []byte) { t.queue(laneRaft, to, shard, msg) }
 
-// Queue is Send, but the message stays until Flush, or until something else
-// goes to that peer.
+// Queue is like Send, but holds the message until Flush or the next send to that peer.
 func (t *Transport) Queue(to uint64, shard uint32, msg []byte) { t.queue(laneHeld, to, shard, msg) }
 
 func (t *Transport) queue(l lane, to uint64, shard uint32, msg []byte) {
@@ -202,7 +199,7 @@ func (t *Transport) queue(l lane, to uint64, shard uint32, msg []byte) {
 	if len(msg) > t.cfg.MaxFrameBytes {
 		r.dropped.Add(1)
 		if t.refusals.allow("too large", 0) {
-			t.cfg.Logger.Error("raft message over the frame limit dropped", "layer", layer, "bytes", len(msg), "limit_bytes", t.cfg.MaxFrameBytes)
+			t.cfg.Logger.Error("dropped a raft message that exceeds the frame size limit", "layer", layer, "bytes", len(msg), "limit_bytes", t.cfg.MaxFrameBytes)
 		}
 		return
 	}
@@ -212,8 +209,8 @@ func (t *Transport) queue(l lane, to uint64, shard uint32, msg []byte) {
 	}
 }
 
-// Flush sends what was queued. Replicas that have much to say at once say it in
-// one write, and wake the other side once.
+// Flush sends the messages held by Queue. Batching them takes one write and wakes the receiver
+// once.
 func (t *Transport) Flush() {
 	for _, r := range *t.peers.Load() {
 		if c := r.conn.Load(); c != nil {
@@ -222,8 +219,8 @@ func (t *Transport) Flush() {
 	}
 }
 
-// Notify queues a notice. nil means queued, not delivered; ErrPeerDown,
-// ErrOverloaded and ErrTooLarge mean certainly not.
+// Notify queues a one-way notification. A nil error does not guarantee delivery. ErrPeerDown,
+// ErrOverloaded and ErrTooLarge mean that it was not delivered.
 func (t *Transport) Notify(to uint64, kind uint8, body []byte) error {
 	_, c := t.conn(to)
 	if c == nil {
@@ -243,8 +240,8 @@ func (t *Transport) Up(id uint64) bool {
 	return c != nil
 }
 
-// Received counts the bytes that came by the present connection to a peer: more of them are
-// a sign of life.
+// Received returns the number of bytes received on the current connection to a peer. An increase
+// shows that the peer is alive.
 func (t *Transport) Received(id uint64) uint64 {
 	if _, c := t.conn(id); c != nil {
 		return c.nc.received.Load()
@@ -252,7 +249,7 @@ func (t *Transport) Received(id uint64) uint64 {
 	return 0
 }
 
-// Peers lists every known peer, by raft ID.
+// Peers returns the status of all known peers, sorted by raft ID.
 func (t *Transport) Peers() []PeerStatus {
 	all := *t.peers.Load()
 	out := make([]PeerStatus, 0, len(all))
@@ -262,7 +259,8 @@ func (t *Transport) Peers() []PeerStatus {
 	return out
 }
 
-// track registers a connection for Close; false means closed already.
+// track registers a connection to be closed by Close. It returns false if the transport is already
+// closed.
 func (t *Transport) track(nc net.Conn) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -281,8 +279,8 @@ func (t *Transport) untrack(nc net.Conn) {
 	delete(t.mu.conns, nc)
 }
 
-// Close closes everything and waits for every goroutine, running requests
-// included; their contexts have ended.
+// Close closes the listener and all connections, cancels running requests and waits for all
+// goroutines.
 func (t *Transport) Close() error {
 	t.mu.Lock()
 	if t.mu.closed {

@@ -12,17 +12,17 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// A frame, all integers little-endian:
+// Frame layout, with little-endian integers:
 //
-//	u32 length of what follows the checksum
-//	u32 CRC-32C of what follows it
-//	u8  type
-//	u8  flags (bit 0: the body is one s2 block)
-//	    prefix, its length given by the type (prefixBytes)
-//	    body
+//	u32  length of the data after the checksum
+//	u32  CRC-32C of that data
+//	u8   type
+//	u8   flags (bit 0: the body is one s2 block)
+//	     prefix, whose length depends on the type (prefixBytes)
+//	     body
 //
-// The layout of a frame never changes; the protocol version in the hello covers
-// types, prefixes and bodies.
+// This layout is fixed. The protocol version in the hello covers types, prefixes
+// and bodies.
 const (
 	frameHeaderBytes = 10
 	maxPrefixBytes   = 13
@@ -39,9 +39,9 @@ const (
 	typeResponse = 7  // prefix: id u64, status u8
 	typeCancel   = 8  // prefix: id u64
 	typePing     = 9  // prefix: opaque u64
-	typePong     = 10 // prefix: the ping's
+	typePong     = 10 // prefix: copied from the ping
 	typeChunk    = 11
-	typeEnd      = 12 // prefix: bytes u64, CRC-32C of them all u32
+	typeEnd      = 12 // prefix: total bytes u64, CRC-32C of the stream u32
 	typeVerdict  = 13 // prefix: status u8
 	typeForm     = 14
 	typeAnswer   = 15
@@ -51,24 +51,24 @@ const (
 var prefixBytes = [typeLast + 1]int{typeRaft: 4, typeNotify: 1, typeRequest: 13, typeResponse: 9,
 	typeCancel: 8, typePing: 8, typePong: 8, typeEnd: 12, typeVerdict: 1}
 
-// What became of a request or a snapshot.
+// Status codes of a request or snapshot.
 const (
 	statusOK         = 0
 	statusError      = 1 // body: u8 length of the code, code, text
 	statusOverloaded = 2
-	statusLost       = 3 // the handler's context ended first: unknown
+	statusLost       = 3 // the handler's context was done; outcome unknown
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// A frame that breaks one of these rules ends the connection.
+// Protocol violations. Each closes the connection.
 var (
-	errFrameLarge   = errors.New("frame over the limit")
-	errFrameShort   = errors.New("frame shorter than its type needs")
+	errFrameLarge   = errors.New("frame exceeds the size limit")
+	errFrameShort   = errors.New("frame is too short for its type")
 	errFrameType    = errors.New("unknown frame type or flag")
 	errFrameCRC     = errors.New("frame checksum does not match")
-	errFrameS2      = errors.New("frame body does not decompress")
-	errFrameUnasked = errors.New("frame out of place")
+	errFrameS2      = errors.New("cannot decompress frame body")
+	errFrameUnasked = errors.New("unexpected frame type")
 )
 
 // frame is a decoded frame. Fields a type does not have are zero.
@@ -123,13 +123,13 @@ func (f *frame) parse(p []byte) {
 	}
 }
 
-// head is the encoded front of a frame: header and prefix.
+// head holds the encoded header and prefix of a frame.
 type head struct {
 	b [frameHeaderBytes + maxPrefixBytes]byte
 	n int
 }
 
-// seal computes the front of a frame whose body, compressed or not, is body.
+// seal fills h with the header and prefix for body, which may be compressed.
 func (f *frame) seal(h *head, flags uint8, body []byte) {
 	var p [maxPrefixBytes]byte
 	prefix := f.prefix(&p)
@@ -140,8 +140,8 @@ func (f *frame) seal(h *head, flags uint8, body []byte) {
 	binary.LittleEndian.PutUint32(h.b[4:], crc32.Update(crc, castagnoli, body))
 }
 
-// appendFrame encodes f, uncompressed: handshakes, streams and tests. The hot
-// path is outbox.put.
+// appendFrame encodes f without compression, for handshakes, streams and tests. The hot path is
+// outbox.put.
 func appendFrame(dst []byte, f *frame) []byte {
 	var h head
 	f.seal(&h, 0, f.body)
@@ -165,22 +165,22 @@ func compress(buf *[]byte, body []byte) (out []byte, flags uint8) {
 	return enc, flagS2
 }
 
-// frameReader reads frames and trusts nothing in them.
+// frameReader reads and validates untrusted frames.
 type frameReader struct {
 	r      *bufio.Reader
-	max    int    // bytes of a body, uncompressed
-	packed []byte // of the last compressed body
+	max    int    // maximum uncompressed body size
+	packed []byte // reused buffer for compressed bodies
 }
 
-// readBufferBytes is one read of the socket: at least a batch of 64 small frames.
+// readBufferBytes is the socket read size. It holds a batch of at least 64 small frames.
 const readBufferBytes = 64 << 10
 
 func newFrameReader(r io.Reader, max int) *frameReader {
 	return &frameReader{r: bufio.NewReaderSize(r, readBufferBytes), max: max}
 }
 
-// next reads one frame into f. The body is the caller's. io.EOF means a clean
-// end between frames.
+// next reads one frame into f. The caller owns the body. io.EOF means that the stream ended at a
+// frame boundary.
 func (fr *frameReader) next(f *frame) error {
 	hdr, err := fr.r.Peek(frameHeaderBytes)
 	if err != nil {
@@ -202,7 +202,7 @@ func (fr *frameReader) next(f *frame) error {
 	if size > int64(fr.max)+int64(prefixBytes[typ]) {
 		return fmt.Errorf("%w: type %d, %d bytes, limit %d", errFrameLarge, typ, size, fr.max)
 	}
-	_, _ = fr.r.Discard(frameHeaderBytes) // peeked
+	_, _ = fr.r.Discard(frameHeaderBytes) // cannot fail after Peek
 	payload, err := fr.payload(int(size), flags)
 	if err != nil {
 		return err
@@ -219,8 +219,8 @@ func (fr *frameReader) next(f *frame) error {
 	return err
 }
 
-// payload reads size bytes: into a buffer kept for the next when they are still
-// to be decompressed, else into memory that will be the handler's.
+// payload reads size bytes. Compressed payloads use a reused buffer; others get a new one that the
+// handler will own.
 func (fr *frameReader) payload(size int, flags uint8) ([]byte, error) {
 	var b []byte
 	if flags&flagS2 != 0 {
@@ -262,10 +262,10 @@ func appendError(dst []byte, err *RemoteError) []byte {
 	return append(append(dst, code...), err.Text...)
 }
 
-// parseError is its inverse; what cannot be parsed is still an error.
+// parseError is the inverse of appendError. Malformed input yields a CodeInternal error.
 func parseError(b []byte) *RemoteError {
 	if len(b) == 0 || len(b) < 1+int(b[0]) {
-		return &RemoteError{Code: CodeInternal, Text: "unreadable error"}
+		return &RemoteError{Code: CodeInternal, Text: "malformed error response"}
 	}
 	n := 1 + int(b[0])
 	return &RemoteError{Code: string(b[1:n]), Text: string(b[n:])}

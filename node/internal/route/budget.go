@@ -1,6 +1,6 @@
 package route
 
-// LiveBytes is what the tasks in memory take here, about.
+// LiveBytes returns the approximate memory used by live tasks on this node.
 func (n *Router) LiveBytes() (sum int64) {
 	for _, r := range *n.Replicas.Of.Load() {
 		if r.Machine != nil {
@@ -10,7 +10,7 @@ func (n *Router) LiveBytes() (sum int64) {
 	return sum
 }
 
-// MemoryFull says that live tasks take all they may.
+// MemoryFull reports whether live tasks have exhausted the memory budget.
 func (n *Router) MemoryFull() bool {
 	b := n.Cfg.MemoryBudgetBytes
 	return b != 0 && n.LiveBytes() >= b

@@ -14,9 +14,10 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Cutoff returns the log indexes up to which the request in ctx may end things in shards.
-// subject identifies what it ends, and scopes its idempotency key. The cutoff is nil until
-// the cluster has ledger format 3: the caller then proposes an unconditional command.
+// Cutoff returns, for each shard, the log index that limits a destructive request: the request may
+// affect only objects created up to that index. subject identifies the target and scopes the
+// idempotency key. The cutoff is nil until the cluster has ledger format 3; the caller then
+// proposes an unconditional command.
 func (n *Router) Cutoff(ctx context.Context, subject string, shards ...uint32) (cutoff.Cutoff, error) {
 	r, supported := cutoff.Of(ctx), n.FormatOf(spec.ControlShard) >= ledger.Format3
 	if supported && r.Cutoff != "" {
@@ -26,7 +27,8 @@ func (n *Router) Cutoff(ctx context.Context, subject string, shards ...uint32) (
 	if err != nil {
 		return nil, err
 	}
-	// The order matters: a sender that still waits now had not moved on when the indexes were read.
+	// Check after reading the indexes. If the client is still waiting now, it had not abandoned the
+	// request when they were read.
 	if ctx.Err() != nil || r.Abandoned != nil && r.Abandoned() {
 		return nil, problem.RequestAbandoned()
 	}
@@ -52,7 +54,7 @@ func parseCutoff(s string, shards []uint32) (cutoff.Cutoff, error) {
 	for _, shard := range shards {
 		if _, ok := c[shard]; !ok {
 			return nil, problem.BadParameter("header %s: %.64q is not a cutoff for this request", api.CutoffHeader, s).
-				WithHint("send the value that GET /v1/cutoff returns")
+				WithHint("send the value returned by GET /v1/cutoff")
 		}
 	}
 	return c, nil

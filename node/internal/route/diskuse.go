@@ -7,14 +7,14 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// diskUse is what the parts of a node's data take on disk.
+// diskUse caches the disk usage of a node's data, by component.
 type diskUse struct {
 	Mu   sync.Mutex
 	At   time.Time
 	Last api.DiskParts
 }
 
-// Changed has them measured when they are asked for next.
+// Changed invalidates the cached measurement.
 func (u *diskUse) Changed() {
 	u.Mu.Lock()
 	defer u.Mu.Unlock()

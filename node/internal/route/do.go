@@ -15,19 +15,19 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// Answer is what became of one command: decided (the ledger's outcome, which
-// may be a refusal), or an error that says whether it may have happened.
+// Answer is the result of one command. It holds either the ledger's outcome, which may be a
+// rejection, or an error that indicates whether the command may have been applied.
 type Answer struct {
 	Outcome ledger.Outcome
 	Err     error
 }
 
-// Do is the one door in: it takes commands of one shard to that shard's
-// leader, has them decided through the log, and returns an answer per command
-// in order. Commands are idempotent (a submit by its key, the others by epoch
-// or state), so do repeats what got lost on the way until ctx ends; what is
-// still open then is unknown if it may have been proposed, and certainly not
-// done otherwise.
+// Do is the entry point for writes. It sends commands to the shard's leader and returns one Answer
+// per command, in order.
+//
+// Commands are idempotent (a submit by its key, others by epoch or state), so Do retries transient
+// failures until ctx is done. A command that is still unresolved then gets an unknown-outcome error
+// if it may have been proposed, and a no-leader error otherwise.
 func (n *Router) Do(ctx context.Context, shard uint32, cmds []ledger.Command) []Answer {
 	ctx, cancel := Bounded(ctx)
 	defer cancel()
@@ -49,7 +49,7 @@ func (n *Router) Do(ctx context.Context, shard uint32, cmds []ledger.Command) []
 		for k, i := range open {
 			if got[k].Err != nil && mayRepeat(got[k].Err) {
 				if Certain(answers[i].Err) {
-					answers[i].Err = got[k].Err // an uncertain failure stays uncertain
+					answers[i].Err = got[k].Err // never overwrite an unknown outcome
 				}
 				left = append(left, i)
 				continue
@@ -68,8 +68,8 @@ func (n *Router) Do(ctx context.Context, shard uint32, cmds []ledger.Command) []
 	return answers
 }
 
-// Decide has a call's commands decided, those of each shard together, and hands
-// on what became of each; nil is none.
+// Decide groups commands by shard, runs the groups concurrently and calls each with every result.
+// It skips nil commands.
 func (n *Router) Decide(ctx context.Context, cmds []ledger.Command, shard func(i int) uint32, each func(i int, a Answer)) {
 	of := func(idx []int) {
 		batch := make([]ledger.Command, len(idx))
@@ -85,7 +85,7 @@ func (n *Router) Decide(ctx context.Context, cmds []ledger.Command, shard func(i
 		for i := 1; i < len(cmds) && same; i++ {
 			same = shard(i) == only
 		}
-		if same { // as nearly always
+		if same { // common case
 			for i, a := range n.Do(ctx, only, cmds) {
 				each(i, a)
 			}
@@ -109,8 +109,7 @@ func (n *Router) Decide(ctx context.Context, cmds []ledger.Command, shard func(i
 	wait.Wait()
 }
 
-// attempt takes commands to the shard's leader, once; changed is closed when
-// another node leads.
+// attempt sends commands to the shard's leader once. changed is closed on a leader change.
 func (n *Router) attempt(ctx context.Context, shard uint32, cmds []ledger.Command) (answers []Answer, changed <-chan struct{}) {
 	id, changed := n.Leaders.Of(shard)
 	switch id {
@@ -122,10 +121,10 @@ func (n *Router) attempt(ctx context.Context, shard uint32, cmds []ledger.Comman
 	return n.doThere(ctx, id, shard, cmds), changed
 }
 
-// mayRepeat says that a command which got err is worth sending again.
+// mayRepeat reports whether a command that failed with err should be retried.
 func mayRepeat(err error) bool { return isRetryable(err) || errors.Is(err, raftstore.ErrUnknown) }
 
-// Certain says that a command which got err was certainly not done.
+// Certain reports whether err guarantees that the command was not applied.
 func Certain(err error) bool {
 	return !errors.Is(err, raftstore.ErrUnknown) && !errors.Is(err, peer.ErrCallLost) && !errors.Is(err, context.DeadlineExceeded)
 }
@@ -138,21 +137,21 @@ func failAll(count int, err error) []Answer {
 	return a
 }
 
-// Of a batch's commands: how long another is taken to be at most, and how much
-// longer than the first.
+// Buffer sizing for a batch: the maximum estimated size of a command, and the allowance for
+// commands longer than the first.
 const (
 	CommandGuess = 1 << 10
 	CommandSpare = 16
 )
 
-// outcomes gathers a batch's answers.
+// outcomes collects the results of a batch.
 type outcomes struct {
 	answers []Answer
 	left    atomic.Int32
-	done    chan struct{} // closed with the last answer
+	done    chan struct{} // closed after the last result
 	mu      struct {
 		sync.Mutex
-		abandoned bool // the caller has gone: answers stay as they are
+		abandoned bool // the caller has returned; answers must not change
 	}
 }
 
@@ -193,12 +192,12 @@ func (n *Router) DoHere(ctx context.Context, shard uint32, cmds []ledger.Command
 	return answers
 }
 
-// proposals are lists that are used again: *[]raftstore.Proposal.
+// proposals is a pool of *[]raftstore.Proposal.
 var proposals = sync.Pool{New: func() any { return new([]raftstore.Proposal) }}
 
-// proposeAll proposes commands on this node. Each is answered once, here or from
-// the shard's goroutine, by a Result whose Ref is its number; what is refused
-// before it is proposed has an answer's err.
+// proposeAll proposes commands on this node. It calls done once per command, either inline or from
+// the shard's goroutine. Result.Ref is the command's index. Result.Err is set for a command that is
+// rejected before being proposed.
 func (n *Router) proposeAll(shard uint32, cmds []ledger.Command, done func(raftstore.Result)) {
 	list := proposals.Get().(*[]raftstore.Proposal)
 	ps := (*list)[:0]
@@ -224,7 +223,7 @@ func (n *Router) proposeAll(shard uint32, cmds []ledger.Command, done func(rafts
 			raw = sealed.Bytes()
 		} else {
 			start := len(buf)
-			if buf = c.Append(buf); start == 0 { // the others are most likely about as long
+			if buf = c.Append(buf); start == 0 { // assume that the others have a similar size
 				buf = slices.Grow(buf, (min(len(buf), CommandGuess)+CommandSpare)*(len(cmds)-1-i))
 			}
 			raw = buf[start:len(buf):len(buf)]
@@ -232,16 +231,16 @@ func (n *Router) proposeAll(shard uint32, cmds []ledger.Command, done func(rafts
 		ps = append(ps, raftstore.Proposal{Command: raw, New: fresh, Async: isAsync(c), Ref: uint32(i), Done: done})
 	}
 	if len(ps) > 0 {
-		n.Store.Propose(shard, ps) // which copies the list
+		n.Store.Propose(shard, ps) // Propose copies the slice
 	}
 	clear(ps)
 	*list = ps
 	proposals.Put(list)
 }
 
-// isAsync says that a command is answered when it was proposed: best_effort
-// submissions without a key (a key asks which task has it), and records of
-// refusals.
+// isAsync reports whether a command is acknowledged as soon as it is proposed. This applies to
+// rejection records and to best_effort submissions without a key. A submission with a key must wait
+// for deduplication.
 func isAsync(c ledger.Command) bool {
 	switch c := c.(type) {
 	case *ledger.Sealed:
@@ -254,8 +253,8 @@ func isAsync(c ledger.Command) bool {
 	return false
 }
 
-// isNew says that a command brings work, and so is refused while a disk or
-// memory is almost full. What ends work, or keeps track of it, is not.
+// isNew reports whether a command adds work, and so is rejected while disk or memory is almost
+// full. Commands that finish or track existing work are still accepted.
 func isNew(c ledger.Command) bool {
 	switch c.(type) {
 	case *ledger.Sealed, *ledger.Submit, *ledger.Declare, *ledger.Reserve, *ledger.MessageSend:
@@ -264,11 +263,11 @@ func isNew(c ledger.Command) bool {
 	return false
 }
 
-// ResultAnswer is a proposal's result as its caller sees it.
+// ResultAnswer converts a proposal result to an Answer.
 func ResultAnswer(r raftstore.Result) Answer {
 	switch {
 	case r.Err == nil && r.Outcome == nil:
-		return Answer{Outcome: ledger.Outcome{Code: ledger.OK}} // answered when proposed
+		return Answer{Outcome: ledger.Outcome{Code: ledger.OK}} // async command
 	case r.Err == nil:
 		o, err := ledger.DecodeOutcome(r.Outcome)
 		return Answer{Outcome: o, Err: err}
@@ -278,15 +277,14 @@ func ResultAnswer(r raftstore.Result) Answer {
 		return Answer{Err: problem.DiskFull()}
 	case errors.Is(r.Err, raftstore.ErrTooLarge):
 		return Answer{Err: problem.CommandTooLarge()}
-	case errors.Is(r.Err, raftstore.ErrStopped): // certainly not done: another node leads soon
+	case errors.Is(r.Err, raftstore.ErrStopped): // not applied; another node will take over
 		return Answer{Err: problem.ErrNotLeader}
 	}
 	return Answer{Err: r.Err}
 }
 
-// admit is the leader's check before a command goes to the log: a claim on a
-// lease must be the one the desk knows. What is refused here for its epoch is
-// also recorded.
+// admit validates a command on the leader before it is proposed. A command that claims a lease must
+// match the lease table. Rejections for a stale epoch are recorded in the audit log.
 func (n *Router) admit(shard uint32, c ledger.Command, nowMillis int64) error {
 	d := n.Desk(shard)
 	if d == nil {
@@ -343,9 +341,8 @@ func (n *Router) admit(shard uint32, c ledger.Command, nowMillis int64) error {
 	return nil
 }
 
-// admitAgain asks the rules once more about an intent that is declared again,
-// by its key or the ID it was given, and may get its go. An error: the rules
-// can't be asked.
+// admitAgain re-evaluates the rules for an intent that is declared again, by key or ID, and might
+// now be allowed to proceed. It returns an error if the rules cannot be evaluated.
 func (n *Router) admitAgain(shard uint32, id ledger.TaskID, fleet, key string) error {
 	m := n.TaskShard(shard)
 	if m == nil {
@@ -362,12 +359,12 @@ func (n *Router) admitAgain(shard uint32, id ledger.TaskID, fleet, key string) e
 		return e
 	}
 	if len(cmds) > 0 {
-		n.Propose(shard, cmds) // decided before the intent, which follows them in the log
+		n.Propose(shard, cmds) // these precede the intent in the log
 	}
 	return nil
 }
 
-// Refused has a refusal recorded in the audit log; nobody waits for it.
+// Refused records a stale-lease rejection in the audit log asynchronously.
 func (n *Router) Refused(shard uint32, id ledger.TaskID, agent string, epoch uint64, verb string) {
 	c := &ledger.Refused{ID: id, Agent: agent, Epoch: epoch, Verb: verb, Code: ledger.StaleLease}
 	n.Store.Propose(shard, []raftstore.Proposal{{Command: c.Append(nil), Async: true, Done: func(raftstore.Result) {}}})

@@ -1,9 +1,8 @@
-// Package route brings commands and questions to the shard that they are about.
+// Package route routes commands and reads to the shard that owns the data.
 //
-// A [Router] knows this node's replicas, who leads which shard and how to reach
-// the peers. It proposes commands where the shard is led, reads linearizably or
-// from this node's replica, and gives every question between nodes its number.
-// The rooms above embed it.
+// A [Router] tracks the local replicas, shard leaders and peer connections. It proposes commands on
+// the shard's leader and serves linearizable or local reads. The package also assigns the method
+// numbers of all inter-node RPCs. Higher-level services embed the Router.
 //
-// It never decides what a command says, and never looks into a task.
+// It neither builds the services' commands nor inspects task contents.
 package route

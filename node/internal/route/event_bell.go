@@ -2,13 +2,13 @@ package route
 
 import "sync"
 
-// bell wakes those who wait for the next event.
+// bell notifies goroutines that wait for the next event.
 type bell struct {
 	mu sync.Mutex
-	ch chan struct{} // nil when nobody waits
+	ch chan struct{} // nil if there are no waiters
 }
 
-// Next is closed when the bell rings next.
+// Next returns a channel that the next call to Ring closes.
 func (b *bell) Next() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -18,7 +18,7 @@ func (b *bell) Next() <-chan struct{} {
 	return b.ch
 }
 
-// Ring wakes all who wait.
+// Ring wakes all waiters.
 func (b *bell) Ring() {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -11,26 +11,25 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Nodes of two releases run side by side during an upgrade. A replica that does
-// not know a command stops, so nobody proposes anything of a new ledger format
-// before every member of the cluster can read it:
+// During a rolling upgrade, nodes of two releases run side by side. A replica stops on an unknown
+// command, so a new ledger format is not used until every member can read it:
 //
-//  1. The leader of each task shard asks all members which format they read.
-//     Once all read the newest, it proposes [ledger.Format] to its shard.
-//  2. The control shard's leader does the same after every task shard has the
-//     new format. So who sees it in the control shard, which every node has,
-//     may use it everywhere: see upgraded.
+//  1. Each task shard's leader asks all members which format they support. Once all support the
+//   newest, it proposes [ledger.Format] to its shard.
+//  2. The control shard's leader does the same after every task shard has the new format. Every
+//   node has the control shard, so a node that sees the format there may use it on any shard. See
+//   Upgraded.
 //
-// A node of build 5c1d095 does not know the question, which is its answer.
+// A node that does not implement the RPC is treated as running an older release.
 
-// Intervals of the upgrade.
+// Upgrade timing.
 const (
-	formatFirst    = 10 * time.Millisecond // a leader asks again, ever more rarely
+	formatFirst    = 10 * time.Millisecond // initial poll interval; doubles up to formatSeldom
 	formatSeldom   = 5 * time.Second
-	formatPatience = 5 * time.Second // a request waits for an upgrade that is about to end, as in a new cluster
+	formatPatience = 5 * time.Second // how long a request waits for an upgrade to finish, as in a new cluster
 )
 
-// formatQuestion asks a node what it reads, and what it leads.
+// formatQuestion requests the newest format a node supports and the formats of the shards it leads.
 type formatQuestion struct{}
 
 type formatAnswer struct {
@@ -51,7 +50,7 @@ func (n *Router) formatsHere(context.Context, formatQuestion) (formatAnswer, err
 	return a, nil
 }
 
-// FormatOf is a shard's format by the replica here.
+// FormatOf returns a shard's ledger format according to the local replica.
 func (n *Router) FormatOf(shard uint32) (format uint8) {
 	if shard == spec.ControlShard {
 		n.Control.View(func(c *ledger.Control) { format = c.Format() })
@@ -61,8 +60,8 @@ func (n *Router) FormatOf(shard uint32) (format uint8) {
 	return format
 }
 
-// RaiseFormat has a shard that this node leads decide by the newest format as
-// soon as that may be. It ends when the shard does, or has another leader.
+// RaiseFormat upgrades a shard led by this node to the newest ledger format as soon as that is
+// safe. It returns when the shard is upgraded, leadership changes or the node stops.
 func (n *Router) RaiseFormat(shard uint32) {
 	told := ""
 	for pause := formatFirst; n.FormatOf(shard) < ledger.FormatNow; pause = min(2*pause, formatSeldom) {
@@ -70,7 +69,7 @@ func (n *Router) RaiseFormat(shard uint32) {
 		if waits == "" {
 			n.Propose(shard, []ledger.Command{&ledger.Format{Version: ledger.FormatNow}})
 		} else if pause == formatSeldom && waits != told && shard == spec.ControlShard {
-			n.Cfg.Logger.Info("the upgrade is not finished: what is new in this release waits", "layer", "L5", "for", waits)
+			n.Cfg.Logger.Info("upgrade in progress; this release's new features are not available yet", "layer", "L5", "for", waits)
 			told = waits
 		}
 		again := time.NewTimer(pause)
@@ -92,7 +91,7 @@ func (n *Router) RaiseFormat(shard uint32) {
 	}
 }
 
-// formatWaits says what the newest format of a shard waits for; "" for nothing.
+// formatWaits describes what blocks a shard's format upgrade. It returns "" if nothing does.
 func (n *Router) formatWaits(shard uint32) string {
 	var old []string
 	own, _ := n.formatsHere(n.Ctx, formatQuestion{})
@@ -121,18 +120,17 @@ func (n *Router) formatWaits(shard uint32) string {
 	return ""
 }
 
-// Founded has the node be ready only when the cluster that it founds has the newest format.
-// Only a node that is down or of an older release keeps a new cluster from it: then
-// formatPatience ends the wait.
+// Founded records that this node has just bootstrapped the cluster. Readiness then waits for the
+// newest format, for at most formatPatience. Only a node that is down or runs an older release can
+// delay the format that long.
 func (n *Router) Founded() { n.founded = time.Now() }
 
-// Founding says that a cluster founded just now still decides by an older format.
+// Founding reports whether a newly bootstrapped cluster is still waiting for the newest format.
 func (n *Router) Founding() bool {
 	return !n.founded.IsZero() && time.Since(n.founded) < formatPatience && n.FormatOf(spec.ControlShard) < ledger.FormatNow
 }
 
-// Upgraded refuses what came with ledger format 2 until every shard has it; what
-// says what was asked for.
+// Upgraded is RequireFormat for ledger format 2. what names the requested feature.
 func (n *Router) Upgraded(ctx context.Context, what string) error {
 	return n.RequireFormat(ctx, ledger.Format2, what)
 }
@@ -156,5 +154,5 @@ func (n *Router) RequireFormat(ctx context.Context, format uint8, feature string
 	}
 }
 
-// AddCheck enters a line of the doctor's.
+// AddCheck adds a check result to the doctor report.
 type AddCheck func(layer int, name, status, hint, format string, args ...any)

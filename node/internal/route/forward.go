@@ -15,15 +15,14 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// frames are buffers for forwarded batches: *[]byte.
+// frames is a pool of *[]byte buffers for forwarded batches.
 var frames = sync.Pool{New: func() any { return new([]byte) }}
 
-// forwardedBytes bounds the commands of one forwarded batch, beyond the first: a
-// frame between nodes has at most 16 MiB, and one command up to 9 (budget.go).
+// forwardedBytes limits the size of a forwarded batch. The first command is exempt: it can be up to
+// 9 MiB, which fits in a 16 MiB peer frame.
 const forwardedBytes = 4 << 20
 
-// doThere forwards commands, each once, to the node that leads the shard, in as many
-// batches as they take.
+// doThere forwards each command once to the shard's leader, splitting them into batches as needed.
 func (n *Router) doThere(ctx context.Context, id uint64, shard uint32, cmds []ledger.Command) []Answer {
 	answers, err := n.forward(ctx, id, shard, cmds)
 	for err == nil && len(answers) < len(cmds) {
@@ -31,15 +30,15 @@ func (n *Router) doThere(ctx context.Context, id uint64, shard uint32, cmds []le
 		more, err = n.forward(ctx, id, shard, cmds[len(answers):])
 		answers = append(answers, more...)
 	}
-	return append(answers, failAll(len(cmds)-len(answers), problem.ErrNotLeader)...) // those were not sent
+	return append(answers, failAll(len(cmds)-len(answers), problem.ErrNotLeader)...) // the rest were not sent
 }
 
-// forward sends as many of the commands as one batch takes. With an error each of
-// them has it.
+// forward sends as many commands as fit in one batch. On error, every returned Answer carries that
+// error.
 func (n *Router) forward(ctx context.Context, id uint64, shard uint32, cmds []ledger.Command) ([]Answer, error) {
 	buf := frames.Get().(*[]byte)
 	defer frames.Put(buf)
-	var head [2 * binary.MaxVarintLen32]byte // shard and count, written when they are known
+	var head [2 * binary.MaxVarintLen32]byte // shard and count, filled in later
 	b := append((*buf)[:0], head[:]...)
 	var one []byte
 	sent := 0
@@ -51,7 +50,7 @@ func (n *Router) forward(ctx context.Context, id uint64, shard uint32, cmds []le
 			one = c.Append(one[:0])
 			raw = one
 		}
-		if i == 0 { // the others are probably as long
+		if i == 0 { // assume that the others have a similar size
 			b = slices.Grow(b, min(len(cmds)*(len(raw)+forwardedHead), forwardedRoom))
 		} else if len(b)+len(raw) > forwardedBytes {
 			break
@@ -63,7 +62,7 @@ func (n *Router) forward(ctx context.Context, id uint64, shard uint32, cmds []le
 	*buf = b
 	h := binary.AppendUvarint(binary.AppendUvarint(head[:0], uint64(shard)), uint64(sent))
 	start := copy(b[len(head)-len(h):], h)
-	r, err := n.CallRaw(ctx, id, MethodDo, b[len(head)-start:]) // which copies it
+	r, err := n.CallRaw(ctx, id, MethodDo, b[len(head)-start:]) // CallRaw copies the buffer
 	if err != nil {
 		return failAll(sent, err), err
 	}
@@ -75,7 +74,7 @@ func (n *Router) forward(ctx context.Context, id uint64, shard uint32, cmds []le
 	return answers, nil
 }
 
-// serveDo is doThere's other end, for commands that can't be admitted at once.
+// serveDo handles a forwarded batch whose admission may block.
 func (n *Router) serveDo(ctx context.Context, b []byte) []byte {
 	shard, cmds, err := decodeDo(b)
 	if err != nil {
@@ -93,12 +92,11 @@ func errForwarded(err error) []byte {
 	return AnswerOf(nil, problem.Malformed("forwarded commands: %v", err))
 }
 
-// forwarded gathers what became of a batch that another node sent. Nobody waits
-// for it here: who brings the last answer, the shard's goroutine as a rule, sends
-// them all. (A goroutine for each batch that waited cost two switches, and often
-// the waking of a thread.)
+// forwarded collects the results of a batch from another node. The goroutine that delivers the last
+// result, usually the shard's, sends the response. This avoids a goroutine per batch, which would
+// cost two context switches and often a thread wake-up.
 type forwarded struct {
-	results []raftstore.Result // each is written by who answers it
+	results []raftstore.Result // each element has a single writer
 	left    atomic.Int32
 	answer  func(body []byte, err error)
 }
@@ -110,8 +108,8 @@ func (w *forwarded) take(r raftstore.Result) {
 	}
 }
 
-// ForwardedNow is serveDo for what is admitted without waiting for anything,
-// which nearly all is: what tasks consist of. false: it is not.
+// ForwardedNow is the non-blocking fast path of serveDo. It handles the common task and reservation
+// commands, whose admission never blocks. It returns false if the batch needs serveDo.
 func (n *Router) ForwardedNow(b []byte, answer func(body []byte, err error)) bool {
 	shard, cmds, err := decodeDo(b)
 	if err != nil {
@@ -138,16 +136,16 @@ func (n *Router) ForwardedNow(b []byte, answer func(body []byte, err error)) boo
 	return true
 }
 
-// MaxForwarded bounds the commands of one forwarded batch.
+// MaxForwarded limits the number of commands in a forwarded batch.
 const MaxForwarded = 4096
 
-// Room that is made for a forwarded batch before its length is known.
+// Preallocation for a forwarded batch.
 const (
-	forwardedHead = 8 // a command's length, and by how much others may be longer
+	forwardedHead = 8 // per command: length prefix and size variation
 	forwardedRoom = 512 << 10
 )
 
-// decoders are of forwarded commands: *ledger.Decoder.
+// decoders is a pool of *ledger.Decoder for forwarded commands.
 var decoders = sync.Pool{New: func() any { return new(ledger.Decoder) }}
 
 func decodeDo(b []byte) (shard uint32, cmds []ledger.Command, err error) {
@@ -173,7 +171,7 @@ func decodeDo(b []byte) (shard uint32, cmds []ledger.Command, err error) {
 	return shard, cmds, nil
 }
 
-// Answers on the wire: a kind, then an outcome or an error.
+// An Answer is encoded as one of these kinds, followed by an outcome or an error.
 const (
 	wireOutcome byte = iota
 	wireNotLeader
@@ -181,7 +179,7 @@ const (
 	wireError
 )
 
-// usualAnswerBytes is what one takes as a rule.
+// usualAnswerBytes is the typical size of an encoded Answer.
 const usualAnswerBytes = 40
 
 func encodeAnswers(answers []Answer) []byte {
@@ -192,7 +190,7 @@ func encodeAnswers(answers []Answer) []byte {
 	return b
 }
 
-// encodeResults is encodeAnswers without a look into the outcomes.
+// encodeResults is like encodeAnswers, but copies outcomes without decoding them.
 func encodeResults(results []raftstore.Result) []byte {
 	b := append(make([]byte, 0, 1+usualAnswerBytes*len(results)), AnswerOK)
 	for i := range results {
@@ -260,8 +258,8 @@ func decodeAnswers(b []byte, count int) ([]Answer, error) {
 	return answers, nil
 }
 
-// frame reads length-prefixed fields; after a mistake every read is zero and
-// bad is set.
+// frame reads length-prefixed fields. After a decoding error, bad is set and all reads return zero
+// values.
 type frame struct {
 	b   []byte
 	bad bool

@@ -8,15 +8,15 @@ import (
 	"strconv"
 )
 
-// handler answers one method; asked and answered are its JSON bodies' types, nil
-// for what is binary.
+// handler serves one RPC method. asked and answered are the JSON request and response types, or nil
+// for a binary method.
 type handler struct {
 	run             func(ctx context.Context, from uint64, body []byte) ([]byte, error)
 	asked, answered reflect.Type
 }
 
-// Handle has local answer what other nodes ask with m. Its own check says whether
-// this node is the right one to ask. Rooms call it before the node takes requests.
+// Handle registers local as the handler of method m. The handler must check that this node is the
+// right recipient. Services call Handle before the node starts serving.
 func Handle[Q, R any](n *Router, m Method, local func(context.Context, Q) (R, error)) {
 	n.handle(m, handler{func(ctx context.Context, _ uint64, body []byte) ([]byte, error) { return serve(ctx, body, local), nil },
 		reflect.TypeFor[Q](), reflect.TypeFor[R]()})
@@ -29,15 +29,15 @@ func (n *Router) HandleBytes(m Method, local func(ctx context.Context, from uint
 
 func (n *Router) handle(m Method, h handler) {
 	if n.handlers[m].run != nil {
-		panic(fmt.Sprintf("route: two handlers of method %d", m))
+		panic(fmt.Sprintf("route: duplicate handler for method %d", m))
 	}
 	n.handlers[m] = h
 }
 
-// OnNotice has heard told of notices of a kind, which may be lost.
+// OnNotice registers the handler for one kind of notification. Delivery is best effort.
 func (n *Router) OnNotice(kind uint8, heard func(from uint64, body []byte)) { n.notices[kind] = heard }
 
-// Hear is OnNotice for notices in JSON; one that can't be read is nobody's.
+// Hear is OnNotice for JSON notifications. Malformed notifications are dropped.
 func Hear[T any](n *Router, kind uint8, heard func(from uint64, notice T)) {
 	n.told[kind] = reflect.TypeFor[T]()
 	n.OnNotice(kind, func(from uint64, body []byte) {
@@ -48,7 +48,7 @@ func Hear[T any](n *Router, kind uint8, heard func(from uint64, notice T)) {
 	})
 }
 
-// Request answers what another node asks.
+// Request dispatches an RPC from another node.
 func (n *Router) Request(ctx context.Context, from uint64, m Method, body []byte) ([]byte, error) {
 	if h := n.handlers[m]; h.run != nil {
 		return h.run(ctx, from, body)
@@ -56,15 +56,15 @@ func (n *Router) Request(ctx context.Context, from uint64, m Method, body []byte
 	return nil, fmt.Errorf("node: unknown request %d from %x", m, from)
 }
 
-// Notified hands on a notice; one of a later version's is nobody's.
+// Notified dispatches a notification. Unknown kinds, such as those of a newer release, are dropped.
 func (n *Router) Notified(from uint64, kind uint8, body []byte) {
 	if heard := n.notices[kind]; heard != nil {
 		heard(from, body)
 	}
 }
 
-// Bodies lists the methods that are asked in JSON, with their bodies' types: nodes
-// of two releases read one another's.
+// Bodies returns the request and response types of all JSON methods. These types must stay
+// compatible between releases.
 func (n *Router) Bodies() map[Method][2]reflect.Type {
 	list := map[Method][2]reflect.Type{}
 	for m, h := range n.handlers {
@@ -75,7 +75,7 @@ func (n *Router) Bodies() map[Method][2]reflect.Type {
 	return list
 }
 
-// Told lists the notices that are JSON, with their types.
+// Told returns the types of all JSON notifications.
 func (n *Router) Told() map[uint8]reflect.Type {
 	list := map[uint8]reflect.Type{}
 	for kind, t := range n.told {
@@ -86,13 +86,13 @@ func (n *Router) Told() map[uint8]reflect.Type {
 	return list
 }
 
-// answers are the router's own.
+// answers registers the router's own handlers.
 func (n *Router) answers() {
 	n.HandleBytes(MethodDo, func(ctx context.Context, _ uint64, body []byte) ([]byte, error) { return n.serveDo(ctx, body), nil })
 	n.HandleBytes(MethodJournal, func(_ context.Context, from uint64, body []byte) ([]byte, error) {
 		shard, err := strconv.ParseUint(string(body), 10, 32)
 		if err != nil {
-			return nil, fmt.Errorf("node: shard %q from %x", body, from)
+			return nil, fmt.Errorf("node: invalid shard %q from %x", body, from)
 		}
 		return n.journalHere(uint32(shard))
 	})

@@ -2,20 +2,18 @@ package route
 
 import "time"
 
-// HeadlessAfter is how long a shard may have no leader before the node says
-// what its replica knows about it, once.
+// HeadlessAfter is how long a shard may be leaderless before the node logs a one-time diagnosis.
 const HeadlessAfter = 5 * time.Second
 
-// Headless remembers since when which shards have no leader that this node
-// knows.
+// Headless tracks how long each shard has had no known leader.
 type Headless struct {
 	since map[uint32]time.Time
 	Told  map[uint32]bool
-	Asked time.Time // whether this node was removed
+	Asked time.Time // when this node last asked whether it was removed
 }
 
-// Look finds the shards that are due to be told of, and those whose leader is
-// there again after that.
+// Look returns the shards that have just reached HeadlessAfter without a leader, and the previously
+// reported shards that have a leader again.
 func (h *Headless) Look(now time.Time, shards uint32, leader func(uint32) uint64) (due, back []uint32) {
 	for shard := range shards {
 		began, ok := h.since[shard]

@@ -7,13 +7,14 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Inboxes is what a shard's replica says of messages without a look into its state.
+// Inboxes exposes a replica's message activity without locking its state.
 type Inboxes struct {
-	Changed func(shard uint32, who []string) // who got some; on the shard's goroutine
-	Ends    atomic.Int64                     // ledger time before which none ends; 0: there is none
+	Changed func(shard uint32, who []string) // called on the shard's goroutine with the recipients of new messages
+	Ends    atomic.Int64                     // no message expires before this ledger time; 0 if there are no messages
 }
 
-// noteInboxes returns who got messages. Call it with the lock held.
+// noteInboxes updates the next expiry time and returns the recipients of new messages. The caller
+// must hold Mu.
 func (m *TaskMachine) noteInboxes() []string {
 	if ends, _ := m.Mu.Tasks.MessagesEnd(); ends != m.Inboxes.Ends.Load() {
 		m.Inboxes.Ends.Store(ends)
@@ -21,7 +22,7 @@ func (m *TaskMachine) noteInboxes() []string {
 	return m.Mu.Tasks.TakeMailNews()
 }
 
-// admitMessage refuses one for a full inbox before it goes to the log.
+// admitMessage rejects a message to a full inbox before it is proposed.
 func (n *Router) admitMessage(shard uint32, c *ledger.MessageSend) (err error) {
 	if m := n.TaskShard(shard); m != nil {
 		m.View(func(t *ledger.Tasks) {

@@ -2,11 +2,11 @@ package route
 
 import "github.com/quorate/quorate/ledger"
 
-// A task whose lease this node has, and the log does not, may end without its
-// holder: it is cancelled, or its deadline passes. The records say who that was.
+// A task can be cancelled or time out while its lease exists only in the leader's memory. The audit
+// records must still name the lease holder.
 
-// Interrupting is c with who performs its task, if c is a Cancel or Timeout that
-// cuts such an attempt off.
+// Interrupting converts a Cancel or Timeout of such a task to an Interrupt that carries the lease.
+// It returns other commands unchanged.
 func (n *Router) Interrupting(shard uint32, c ledger.Command) ledger.Command {
 	var x *ledger.Interrupt
 	switch c := c.(type) {

@@ -2,22 +2,22 @@ package route
 
 import "sync"
 
-// leaders knows, per shard, whom this node believes to lead it. It is a hint
-// that routing starts from; whoever is asked checks for itself.
+// leaders tracks the presumed leader of each shard. This is only a routing hint: the recipient of a
+// request verifies that it is the leader.
 //
-// What this node's own replica says and what peers say are kept apart. They
-// come from different goroutines, so that a peer's older word ("I lead
-// nothing") may arrive after raft has named that peer: were there one entry
-// for both, it would be gone, and raft names a leader once.
+// Reports from the local replica and from peers are stored separately because they arrive on
+// different goroutines. A peer's outdated report that it leads no shard can arrive after raft has
+// named it leader. With a shared entry, that report would erase the leader, and raft announces each
+// leader only once.
 type leaders struct {
 	mu struct {
 		sync.Mutex
-		own     map[uint32]uint64 // what the replica here says; 0: none
-		told    map[uint32]uint64 // what peers say; counts where own says none
-		terms   map[uint32]uint64 // of what peers say
-		away    map[uint32]bool   // the replica here is no member: peers know better
+		own     map[uint32]uint64 // leader according to the local replica; 0 if none
+		told    map[uint32]uint64 // leader according to peers; used when own is 0
+		terms   map[uint32]uint64 // terms of the entries in told
+		away    map[uint32]bool   // the local replica is not a member, so told takes precedence
 		changed chan struct{}
-		logged  map[uint32]uint64 // whom the log names last
+		logged  map[uint32]uint64 // leader most recently logged
 	}
 }
 
@@ -28,7 +28,7 @@ func newLeaders() *leaders {
 	return l
 }
 
-// known is shard's leader, 0 for none; the lock is held.
+// known returns the shard's leader, or 0. The caller must hold mu.
 func (l *leaders) known(shard uint32) uint64 {
 	own, told := l.mu.own[shard], l.mu.told[shard]
 	if own == 0 || told != 0 && l.mu.away[shard] {
@@ -37,7 +37,7 @@ func (l *leaders) known(shard uint32) uint64 {
 	return own
 }
 
-// update changes what is known of a shard and wakes who waits for that.
+// update runs change under the lock and wakes waiters if the shard's leader changed.
 func (l *leaders) update(shard uint32, change func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -50,20 +50,19 @@ func (l *leaders) update(shard uint32, change func()) {
 	l.mu.changed = make(chan struct{})
 }
 
-// Set notes the leader that the replica here names (0: it hears of none). What
-// peers said before that is no news any more.
+// Set records the leader reported by the local replica, or 0 for none. It discards earlier hints
+// from peers.
 func (l *leaders) Set(shard uint32, id uint64) {
 	l.update(shard, func() { l.mu.own[shard], l.mu.told[shard] = id, 0 })
 }
 
-// member says whether the replica here, if any, is a member of the shard.
+// member records whether the local replica is a member of the shard.
 func (l *leaders) member(shard uint32, is bool) {
 	l.update(shard, func() { l.mu.away[shard] = !is })
 }
 
-// hint notes what a peer says of a shard that has no replica here, or one that
-// hears of no leader: that it leads it in a term, or that it does not. Who
-// leads in a later term wins.
+// hint records a peer's report that it does or does not lead a shard. The highest term wins. Hints
+// are used when there is no local replica or it knows no leader.
 func (l *leaders) hint(shard uint32, from, term uint64, leads bool) {
 	l.update(shard, func() {
 		switch {
@@ -75,16 +74,14 @@ func (l *leaders) hint(shard uint32, from, term uint64, leads bool) {
 	})
 }
 
-// Of returns shard's leader and a channel that is closed at the next change
-// of any.
+// Of returns the shard's leader and a channel that is closed when any shard's leader changes.
 func (l *leaders) Of(shard uint32) (uint64, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.known(shard), l.mu.changed
 }
 
-// news says that the log has not named id as shard's leader yet, or another
-// since.
+// news records id as the shard's last logged leader and reports whether that is a change.
 func (l *leaders) news(shard uint32, id uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -93,8 +90,8 @@ func (l *leaders) news(shard uint32, id uint64) bool {
 	return was != id
 }
 
-// TellLeader logs who leads a shard from now on; 0 is nobody, which
-// watchHeadless tells of when it lasts.
+// TellLeader logs a leader change. It ignores id 0, because watchHeadless reports shards that stay
+// leaderless.
 func (n *Router) TellLeader(shard uint32, id uint64) {
 	if id != 0 && n.Leaders.news(shard, id) {
 		n.Background(func() { n.Cfg.Logger.Info("new leader", "layer", "L5", "shard", shard, "leader", n.NodeName(id)) })

@@ -13,34 +13,34 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// TaskMachine is one task shard's state machine as the replica drives it: the
-// ledger under a lock for readers, with its events handed on in log order.
+// TaskMachine is the raft state machine of a task shard. It guards the ledger with a lock for
+// concurrent readers and publishes ledger events in log order.
 type TaskMachine struct {
 	Shard    uint32
 	Desk     *lease.Desk
-	Notify   func(shard uint32, events []ledger.Event) // every replica: waiters, holders
-	Mail     chan<- struct{}                           // told when letters wait for delivery
-	OnLead   func(shard uint32, term uint64)           // this node leads; the desk waits to be opened
+	Notify   func(shard uint32, events []ledger.Event) // called on every replica, for waiters and lease holders
+	Mail     chan<- struct{}                           // signalled when cross-shard messages are pending
+	OnLead   func(shard uint32, term uint64)           // this node became leader; the lease table is not open yet
 	OnFollow func(shard uint32, leader uint64)
-	Waits    prometheus.Observer // of Apply, for the lock
+	Waits    prometheus.Observer // time that Apply waits for the lock
 	Reserved Reserved
 	Inboxes  Inboxes
 
 	Mu struct {
 		sync.RWMutex
 		Tasks    *ledger.Tasks
-		progress chan struct{} // closed when an entry was applied; nil when nobody waits
+		progress chan struct{} // closed after the next entry is applied; nil if there are no waiters
 	}
-	events []ledger.Event // Apply's, reused
-	lent   []*ledger.Room // to the store, with the rows of the checkpoint that it writes
-	held   atomic.Int64   // bytes that the tasks in memory take, about; set with mu held
+	events []ledger.Event // buffer reused by Apply
+	lent   []*ledger.Room // buffers that hold the rows of the checkpoint being written
+	held   atomic.Int64   // approximate bytes used by live tasks; written under Mu
 }
 
-// taskBytes is what a task in memory takes beside its payload, here and with
-// the scheduler.
+// taskBytes is the memory overhead of a live task in the ledger and scheduler, excluding its
+// payload.
 const taskBytes = 1 << 10
 
-// weigh notes what the tasks in memory take. Call with the lock held.
+// weigh updates the memory estimate. The caller must hold Mu.
 func (m *TaskMachine) weigh() {
 	tasks, specs := m.Mu.Tasks.InMemory()
 	_, reserved := m.Mu.Tasks.ReservationsEnd()
@@ -108,9 +108,8 @@ func (m *TaskMachine) Apply(e raftstore.Entry) [][]byte {
 	return outcomes
 }
 
-// lockToApply takes the lock for the shard's goroutine, and notes how long that
-// took unless it was free. Who has it needs some 10 to 60 µs: it is awaited
-// awake at first.
+// lockToApply locks Mu for the shard's goroutine and records the wait if the lock was contended.
+// Holders typically need 10 to 60 µs, so it spins before blocking.
 func (m *TaskMachine) lockToApply() {
 	if m.Mu.TryLock() {
 		return
@@ -128,12 +127,12 @@ func (m *TaskMachine) lockToApply() {
 	m.Waits.Observe(time.Since(began).Seconds())
 }
 
-// Nobody else queues for the lock. Who did was given it asleep, as an RWMutex
-// does, and on a busy machine came to use it 10 to 50 ms later: that, and not
-// what is done with the lock, was what applying waited for. Only who was unlucky
-// for triesForLock times does: readers that overlap would keep it out for ever.
+// Other goroutines poll the lock instead of queueing for it. An RWMutex hands ownership to a
+// sleeping waiter, which on a busy machine may not run for 10 to 50 ms and stalls Apply meanwhile.
+// A goroutine queues only after triesForLock failed attempts, so that overlapping readers cannot
+// starve it.
 
-// lockBeside takes the lock for what can wait.
+// lockBeside locks Mu for low-priority work.
 func (m *TaskMachine) lockBeside() {
 	for n := 0; !m.Mu.TryLock(); n++ {
 		if n == triesForLock {
@@ -144,7 +143,7 @@ func (m *TaskMachine) lockBeside() {
 	}
 }
 
-// rlock takes it for a reader.
+// rlock read-locks Mu by polling.
 func (m *TaskMachine) rlock() {
 	for n := 0; !m.Mu.TryRLock(); n++ {
 		if n == triesForLock {
@@ -155,7 +154,7 @@ func (m *TaskMachine) rlock() {
 	}
 }
 
-// stepAside comes before the nth next attempt.
+// stepAside yields or sleeps after failed attempt n.
 func stepAside(n int) {
 	if n < yieldsForLock {
 		runtime.Gosched()
@@ -166,22 +165,21 @@ func stepAside(n int) {
 
 const (
 	awakeForLock  = 250 * time.Microsecond
-	readsForLock  = 1 << 15 // of the clock; ends the spin in virtual time, which does not advance meanwhile
+	readsForLock  = 1 << 15 // limit on clock reads; ends the spin in virtual time, which does not advance meanwhile
 	yieldsForLock = 8
 	pauseForLock  = 50 * time.Microsecond
 	triesForLock  = 200 // at least 10 ms
 )
 
-// freezeStep is how many tasks are encoded, or let go, at a time while Apply
-// waits: some 60 µs. With 512 a busy machine now and then took the processor
-// away in the middle of a step: 1 to 3 waits of 20 to 50 ms in ten seconds of
-// saturation, where 64 has none over 20.
+// freezeStep is the number of tasks encoded or released per lock acquisition, about 60 µs of work.
+// Larger steps are more often preempted while holding the lock: at 512, a saturated node
+// occasionally stalls Apply for 20 to 50 ms.
 const freezeStep = 64
 
 func (m *TaskMachine) Freeze() raftstore.Changes {
 	m.lockToApply()
 	defer m.Mu.Unlock()
-	m.lent = nil // what was lent and never thawed may be in use
+	m.lent = nil // buffers that were never thawed may still be in use
 	return raftstore.Changes{Meta: m.Mu.Tasks.BeginFreeze(), More: m.freezeSome, Durable: m.thawSome}
 }
 
@@ -193,8 +191,8 @@ func (m *TaskMachine) freezeSome() (puts []raftstore.KV, deletes [][]byte, more 
 	return m.Mu.Tasks.FreezeInto(room, freezeStep)
 }
 
-// freezeRooms have held the rows of a checkpoint that is written: a fifth of what
-// a node allocates at saturation.
+// freezeRooms pools checkpoint row buffers, which would otherwise be a fifth of a saturated node's
+// allocations.
 var freezeRooms = sync.Pool{New: func() any { return new(ledger.Room) }}
 
 func (m *TaskMachine) thawSome() bool {
@@ -209,7 +207,7 @@ func (m *TaskMachine) thawSome() bool {
 	return m.Mu.Tasks.ThawSome(freezeStep)
 }
 
-func (m *TaskMachine) Thaw() {} // thawSome did it
+func (m *TaskMachine) Thaw() {} // thawSome does the work
 
 func (m *TaskMachine) Lead(term uint64) {
 	m.rlock()
@@ -250,7 +248,7 @@ func (m *TaskMachine) Task(id ledger.TaskID) (ledger.Task, bool, error) {
 	return m.Mu.Tasks.Task(id)
 }
 
-// Progress is closed when the next entry was applied.
+// Progress returns a channel that is closed after the next entry is applied.
 func (m *TaskMachine) Progress() <-chan struct{} {
 	m.lockBeside()
 	defer m.Mu.Unlock()
@@ -260,7 +258,7 @@ func (m *TaskMachine) Progress() <-chan struct{} {
 	return m.Mu.progress
 }
 
-// View runs fn with the shard's state, which must not be kept or changed.
+// View calls fn with the shard's state under the read lock. fn must not retain or modify the state.
 func (m *TaskMachine) View(fn func(*ledger.Tasks)) {
 	m.rlock()
 	defer m.Mu.RUnlock()
@@ -272,19 +270,19 @@ type ControlMachine struct {
 	Notify   func(events []ledger.AgentEvent)
 	OnLead   func(shard uint32, term uint64)
 	OnFollow func(shard uint32, leader uint64)
-	OnTokens func() // tokens came or went, or the state is another
-	// OnPitfalls is told when pitfalls changed, or the state is another.
+	OnTokens func() // called when tokens change or a snapshot is restored
+	// OnPitfalls is called when pitfalls change or a snapshot is restored.
 	OnPitfalls func()
-	// OnAutonomy is told when a fleet's autonomy changed, or the state is another.
+	// OnAutonomy is called when a fleet's autonomy changes or a snapshot is restored.
 	OnAutonomy func()
-	// OnCredentials is told when credentials changed, or the state is another.
+	// OnCredentials is called when credentials change or a snapshot is restored.
 	OnCredentials func()
-	// OnOutlets is told when outlets changed, or the state is another.
+	// OnOutlets is called when webhook destinations change or a snapshot is restored.
 	OnOutlets func()
-	// OnDocuments is told when gates or blueprints changed, or the state is another.
+	// OnDocuments is called when gates or blueprints change or a snapshot is restored.
 	OnDocuments func()
-	Elected     bell // rung when leaders of fleets, or candidates, changed
-	raised      bell // rung when the format changed
+	Elected     bell // signalled when fleet leaders or candidates change
+	raised      bell // signalled when the ledger format changes
 	Mu          struct {
 		sync.RWMutex
 		Control *ledger.Control
@@ -296,7 +294,7 @@ var (
 	_ raftstore.Summary = (*ControlMachine)(nil)
 )
 
-// Reset gives the machine its replica; before that it is empty.
+// Reset attaches the machine to its replica's storage. Until then the machine is empty.
 func (m *ControlMachine) Reset(r raftstore.Reader, j raftstore.Journal) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
@@ -338,7 +336,7 @@ func (m *ControlMachine) Apply(e raftstore.Entry) [][]byte {
 	return outcomes
 }
 
-// versions tell whether a part of the state changed.
+// versions holds change counters for the parts of the control state.
 type versions struct {
 	format                    uint8
 	tokens, pitfalls, leaders uint64
@@ -346,13 +344,13 @@ type versions struct {
 	autonomies, documents     uint64
 }
 
-// versions needs the lock.
+// versions returns the current counters. The caller must hold Mu.
 func (m *ControlMachine) versions() versions {
 	c := m.Mu.Control
 	return versions{c.Format(), c.TokenChanges(), c.PitfallChanges(), c.LeadersChanges(), c.CredentialChanges(), c.OutletChanges(), c.AutonomyChanges(), c.DocumentChanges()}
 }
 
-// tell rouses those who follow what changed.
+// tell runs the callbacks for the parts that changed.
 func (m *ControlMachine) tell(before, after versions) {
 	if before.tokens != after.tokens {
 		m.OnTokens()
@@ -416,12 +414,12 @@ func (m *ControlMachine) Changed() uint64 {
 	return m.Mu.Control.Changed()
 }
 
-// View runs fn with the control state, which must not be kept or changed.
+// View calls fn with the control state under the read lock. fn must not retain or modify the state.
 func (m *ControlMachine) View(fn func(*ledger.Control)) {
 	m.Mu.RLock()
 	defer m.Mu.RUnlock()
 	fn(m.Mu.Control)
 }
 
-// hasMail says whether a shard has letters to deliver.
+// hasMail reports whether the shard has cross-shard messages to deliver.
 func (m *TaskMachine) hasMail() bool { return len(m.Mu.Tasks.Outbox(1)) > 0 }

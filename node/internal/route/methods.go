@@ -1,8 +1,7 @@
 package route
 
-// Method numbers what one node asks of another over the peer connection. Nodes
-// of different versions speak to one another: a number is never given to
-// anything else.
+// Method identifies an RPC between nodes. Nodes of different releases interoperate, so numbers must
+// never be reused.
 type Method = uint8
 
 const (
@@ -10,8 +9,8 @@ const (
 	MethodTask  Method = 2
 	MethodTasks Method = 3
 	MethodRenew Method = 4
-	// 5 asked for leases and was answered in JSON
-	MethodHeld      Method = 6 // what agents hold of a shard, for its new leader
+	// 5 is reserved: it was the JSON lease request.
+	MethodHeld      Method = 6 // leases held by a node's agents, for a shard's new leader
 	MethodStats     Method = 7
 	MethodAgents    Method = 8
 	MethodSeen      Method = 9
@@ -19,94 +18,94 @@ const (
 	MethodWhy       Method = 11
 	MethodCosign    Method = 12
 	MethodPacks     Method = 13
-	MethodSteal     Method = 14 // leases for an idle node's agents (grantwire.go)
+	MethodSteal     Method = 14 // request leases for an idle node's agents
 	MethodRenewMany Method = 40
 
-	MethodBodies  Method = 60 // of leased tasks, for a node without a replica
+	MethodBodies  Method = 60 // payloads of leased tasks, for a node without a replica
 	MethodRecords Method = 61
-	MethodShard   Method = 62 // how a shard's members stand, on its leader
-	MethodChange  Method = 63 // one change of a shard's members, on its leader
-	MethodHosts   Method = 64 // which replicas a node has
-	MethodCreate  Method = 65 // make a replica
-	MethodDrop    Method = 66 // put one away
+	MethodShard   Method = 62 // a shard's membership status, from its leader
+	MethodChange  Method = 63 // change a shard's membership, on its leader
+	MethodHosts   Method = 64 // list a node's replicas
+	MethodCreate  Method = 65 // create a replica
+	MethodDrop    Method = 66 // drop a replica
 	MethodRetired Method = 67
 	MethodNodes   Method = 68 // an operation on nodes, on the control shard's leader
 
 	MethodGiveBack  Method = 90
 	MethodHolding   Method = 91
-	MethodJournal   Method = 92 // how much of a shard's journal a node has
+	MethodJournal   Method = 92 // extent of a node's journal for a shard
 	MethodElsewhere Method = 93
 	MethodRetention Method = 97
 	MethodRob       Method = 110
 	MethodMove      Method = 111
 
-	MethodHead  Method = 120 // of an audit log, from a node that has it
+	MethodHead  Method = 120 // head of an audit log
 	MethodLinks Method = 121
 	MethodLeaf  Method = 122
 	MethodFind  Method = 123
 
-	MethodNewest  Method = 124 // tasks, the newest first (newest.go)
-	MethodOutput  Method = 125 // keep a copy of what work on a task wrote, or forget it (output_ops.go)
-	MethodOutputs Method = 126 // what of it is kept
+	MethodNewest  Method = 124 // list tasks, newest first
+	MethodOutput  Method = 125 // store or delete a copy of a task's output
+	MethodOutputs Method = 126 // read stored task output
 
-	MethodFormats Method = 130 // which ledger format a node reads, and what it leads (format.go)
-	MethodMeans   Method = 131 // whether a request means what its key's task was asked for
-	MethodKin     Method = 135 // open tasks of a session, or with a parent
+	MethodFormats Method = 130 // supported ledger format and formats of the shards led (format.go)
+	MethodMeans   Method = 131 // check that a request matches the task that has its idempotency key
+	MethodKin     Method = 135 // unfinished tasks of a session or parent
 
-	MethodAgentPage Method = 132 // a part of the agents
+	MethodAgentPage Method = 132 // one page of agents
 
-	MethodReservations    Method = 150 // those that a filter selects, of the shards that a node leads
-	MethodReservation     Method = 151 // some by their IDs, and who is around
-	MethodHolders         Method = 152 // which agents hold tasks of a shard
-	MethodReservationRule Method = 153 // how a fleet's are decided
+	MethodReservations    Method = 150 // reservations that match a filter, in the shards a node leads
+	MethodReservation     Method = 151 // reservations by ID, and agent presence
+	MethodHolders         Method = 152 // agents that hold tasks of a shard
+	MethodReservationRule Method = 153 // a fleet's reservation policy
 
 	MethodTokens    Method = 140
-	MethodTokenUses Method = 141 // when a node was last asked with which token
+	MethodTokenUses Method = 141 // last use of each token on a node
 
-	MethodClusterKey Method = 142 // a key of the cluster, for a member that lacks it
-	MethodKeyring    Method = 143 // which authorities a node takes
+	MethodClusterKey Method = 142 // fetch a cluster key for a member that lacks it
+	MethodKeyring    Method = 143 // CAs that a node trusts
 
 	MethodIdentity Method = 144 // an agent's key
 
 	MethodPitfalls Method = 180
-	MethodMessages Method = 181 // that wait for somebody
-	MethodLeaders  Method = 182 // of fleets
+	MethodMessages Method = 181 // pending messages for a recipient
+	MethodLeaders  Method = 182 // fleet leaders
 
 	MethodCredentials Method = 183
 	MethodBudgets     Method = 186
-	MethodCosts       Method = 187 // of calls with credentials
-	MethodWorking     Method = 185 // tasks that agents hold through a node, to know what they may
-	MethodPlace       Method = 184 // where a shard's records end
+	MethodCosts       Method = 187 // costs of proxied calls
+	MethodWorking     Method = 185 // tasks held through a node, for access checks
+	MethodPlace       Method = 184 // position of a shard's last record
 
-	MethodGates      Method = 188 // that results have to pass
+	MethodGates      Method = 188 // quality gates
 	MethodBlueprints Method = 189
 
-	MethodActivities Method = 175 // which agents work or back off at a node
+	MethodActivities Method = 175 // agents that are working or backing off on a node
 
-	MethodAutonomy  Method = 172 // a fleet's
+	MethodAutonomy  Method = 172 // a fleet's autonomy settings
 	MethodTrustDays Method = 170 // an agent's score by day
 
-	MethodHandoff  Method = 160 // one, by its task and number
-	MethodHandoffs Method = 161 // those of tasks that have not ended, by shard
+	MethodHandoff  Method = 160 // one handoff, by task and number
+	MethodHandoffs Method = 161 // handoffs of unfinished tasks, by shard
 )
 
-// Notifications between nodes, which may be lost.
+// Kinds of best-effort notifications between nodes.
 const (
 	NotifyDepths  uint8 = 1
-	NotifyConfirm uint8 = 3 // leases that arrived (grantwire.go); as 2 in JSON
+	NotifyConfirm uint8 = 3 // confirms receipt of leases; replaces the JSON kind 2
 	NotifySession uint8 = 40
-	NotifyLoad    uint8 = 50 // what an agent says of its load; told by earlier releases
+	NotifyLoad    uint8 = 50 // an agent's reported load; sent by older releases
 	NotifyLoads   uint8 = 170
 	NotifyLeads   uint8 = 60
-	NotifyClock   uint8 = 61 // what the sender's clock shows
+	NotifyClock   uint8 = 61 // the sender's clock reading
 	NotifyIdle    uint8 = 93
 	NotifySpare   uint8 = 94
-	NotifyWaits   uint8 = 95  // agents that wait
-	NotifyGift    uint8 = 96  // leases for one of them
-	NotifyWitness uint8 = 97  // leases that last, of agents without a session
-	NotifyBusy    uint8 = 184 // the origin of a credential wants no calls for a while
-	NotifyCut     uint8 = 146 // an agent whose connection is to break
-	NotifyMail    uint8 = 160 // whose inbox has changed, and which handoffs
+	NotifyWaits   uint8 = 95  // idle agents
+	NotifyGift    uint8 = 96  // leases assigned to an idle agent
+	NotifyWitness uint8 = 97  // leases still held by agents without a session
+	NotifyBusy    uint8 = 184 // a credential's upstream service asked callers to back off
+	NotifyCut     uint8 = 146 // disconnect an agent
+	NotifyMail    uint8 = 160 // changed inboxes and handoffs
 
 	NotifyThrottled uint8 = 187 // a proxied call was refused until a known time
 )

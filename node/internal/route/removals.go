@@ -2,7 +2,7 @@ package route
 
 import "github.com/quorate/quorate/ledger"
 
-// removes says that a command asks for something to be gone.
+// removes reports whether c is a delete command.
 func removes(c ledger.Command) bool {
 	switch c.(type) {
 	case *ledger.AgentDeregister, *ledger.BudgetRemove, *ledger.CertificateEnd, *ledger.CredentialRemove, *ledger.DocumentRemove, *ledger.OutletRemove,
@@ -12,8 +12,9 @@ func removes(c ledger.Command) bool {
 	return false
 }
 
-// after is the answer to a command that was repeated after err. A removal that finds nothing
-// may have been done by the attempt before, whose answer was lost: what was asked for is so.
+// after adjusts the result of a command that was retried after err. If the earlier outcome is
+// unknown, a delete that finds nothing counts as successful, because the earlier attempt may have
+// been applied.
 func (a Answer) after(err error, c ledger.Command) Answer {
 	if a.Err == nil && a.Outcome.Code == ledger.NotFound && !Certain(err) && removes(c) {
 		return Answer{Outcome: ledger.Outcome{Replayed: true}}

@@ -12,14 +12,13 @@ import (
 	"github.com/quorate/quorate/node/internal/lease"
 )
 
-// replicas are the task shards this node has a replica of. They come and go
-// with placement, so the table is replaced, never changed.
+// replicas is a copy-on-write table of the task shards hosted on this node.
 type replicas struct {
 	mu sync.Mutex
 	Of atomic.Pointer[map[uint32]TaskReplica]
 }
 
-// TaskReplica is a task shard on this node: its state, and the desk beside it.
+// TaskReplica is a local task shard's state machine and lease table.
 type TaskReplica struct {
 	Machine *TaskMachine
 	Desk    *lease.Desk
@@ -31,7 +30,7 @@ func newReplicas() *replicas {
 	return r
 }
 
-// Put enters a replica.
+// Put adds a replica.
 func (r *replicas) Put(shard uint32, x TaskReplica) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -40,7 +39,7 @@ func (r *replicas) Put(shard uint32, x TaskReplica) {
 	r.Of.Store(&next)
 }
 
-// Drop forgets one.
+// Drop removes a replica.
 func (r *replicas) Drop(shard uint32) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -49,15 +48,15 @@ func (r *replicas) Drop(shard uint32) {
 	r.Of.Store(&next)
 }
 
-// TaskShard is the state of a shard, nil when this node has no replica of it.
+// TaskShard returns a shard's state machine, or nil if there is no local replica.
 func (n *Router) TaskShard(shard uint32) *TaskMachine { return (*n.Replicas.Of.Load())[shard].Machine }
 
-// Desk is the desk of a shard, nil when this node has no replica of it.
+// Desk returns a shard's lease table, or nil if there is no local replica.
 func (n *Router) Desk(shard uint32) *lease.Desk { return (*n.Replicas.Of.Load())[shard].Desk }
 
-// Registry shows the control state once it is that of this cluster: the replica
-// of a restored node begins as the old cluster's, whose nodes may still run, and
-// turns with the first command it applies.
+// Registry calls see with the control state, unless that state belongs to another cluster. After a
+// restore, the replica describes the old cluster, whose nodes may still be running, until it
+// applies its first command.
 func (n *Router) Registry(see func(*ledger.Control)) {
 	n.Control.View(func(c *ledger.Control) {
 		if id := c.Cluster().ID; id == n.ID.ClusterID || id == ([16]byte{}) {
@@ -66,9 +65,8 @@ func (n *Router) Registry(see func(*ledger.Control)) {
 	})
 }
 
-// Members are the members of the cluster as this node knows them: from its
-// replica of the control shard, or, before that says anything, the founders
-// and whom it was told of when it joined.
+// Members returns the cluster members according to the local control shard replica. Until that
+// replica lists any, it returns the founding voters and the contacts received when joining.
 func (n *Router) Members() []lease.NodeRef {
 	var out []lease.NodeRef
 	n.Registry(func(c *ledger.Control) {
@@ -96,19 +94,19 @@ func (n *Router) Members() []lease.NodeRef {
 	return out
 }
 
-// Others are the nodes without this one.
+// Others returns all members except this node.
 func (n *Router) Others() []lease.NodeRef {
 	return slices.DeleteFunc(n.Members(), func(x lease.NodeRef) bool { return x.RaftID == n.ID.RaftID })
 }
 
-// IsRemoved says that a node was removed from the cluster for good.
+// IsRemoved reports whether a node was permanently removed from the cluster.
 func (n *Router) IsRemoved(raftID uint64) (gone bool) {
 	n.Control.View(func(c *ledger.Control) { gone = c.IsRemoved(raftID) })
 	return gone
 }
 
-// Serving says that this node knows the cluster well enough to serve: one that
-// joined has its own joining in its replica of the control shard.
+// Serving reports whether this node knows enough cluster state to serve requests. A node that
+// joined must first see its own membership in its control shard replica.
 func (n *Router) Serving() bool {
 	if !n.ID.Joined {
 		return true
@@ -118,7 +116,7 @@ func (n *Router) Serving() bool {
 	return ok
 }
 
-// Placement is where a shard belongs; false before placement began.
+// Placement returns a shard's assigned nodes. ok is false until placement has run.
 func (n *Router) Placement(shard uint32) (p ledger.Placement, ok bool) {
 	n.Control.View(func(c *ledger.Control) {
 		if all := c.Placements(); int(shard) < len(all) {
@@ -128,13 +126,13 @@ func (n *Router) Placement(shard uint32) (p ledger.Placement, ok bool) {
 	return p, ok
 }
 
-// Intervals of what follows the cluster's members.
+// Membership synchronization intervals.
 const (
-	PeersInterval = 500 * time.Millisecond // connections follow the members
-	LeadsEvery    = 4                      // of these: leaders tell the nodes without a replica who they are, unless it changed
+	PeersInterval = 500 * time.Millisecond // how often peer connections are reconciled with the members
+	LeadsEvery    = 4                      // leaders re-announce unchanged leadership after this many PeersIntervals
 )
 
-// LedHere are the shards led from here, with their terms.
+// LedHere returns the shards led by this node and their terms.
 func (n *Router) LedHere() map[uint32]uint64 {
 	led := map[uint32]uint64{}
 	for _, s := range n.Store.Status() {
@@ -145,7 +143,7 @@ func (n *Router) LedHere() map[uint32]uint64 {
 	return led
 }
 
-// TellPeers sends a notice to all peers, as JSON. Who is away misses it.
+// TellPeers sends a JSON notification to all peers. Disconnected peers miss it.
 func (n *Router) TellPeers(kind uint8, notice any) {
 	b := noticeOf(notice)
 	for _, v := range n.Others() {
@@ -153,7 +151,7 @@ func (n *Router) TellPeers(kind uint8, notice any) {
 	}
 }
 
-// Tell tells one peer of something, unless it is away.
+// Tell sends a JSON notification to one peer, if it is connected.
 func (n *Router) Tell(peer uint64, kind uint8, notice any) {
 	_ = n.Peers.Notify(peer, kind, noticeOf(notice))
 }
@@ -161,14 +159,13 @@ func (n *Router) Tell(peer uint64, kind uint8, notice any) {
 func noticeOf(notice any) []byte {
 	b, err := json.Marshal(notice)
 	if err != nil {
-		panic("node: notice: " + err.Error()) // plain fields always marshal
+		panic("node: marshal notification: " + err.Error()) // plain fields always marshal
 	}
 	return b
 }
 
-// leadsHeard takes what a peer says it leads, for shards that have no replica
-// here, or one that was removed or hears of no leader: otherwise raft knows
-// better.
+// leadsHeard handles a peer's list of the shards it leads. The hint is ignored for a shard whose
+// local replica is a member and knows the leader.
 func (n *Router) leadsHeard(from uint64, body []byte) {
 	var led map[uint32]uint64
 	if json.Unmarshal(body, &led) != nil {

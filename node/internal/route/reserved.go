@@ -2,19 +2,19 @@ package route
 
 import "sync/atomic"
 
-// Reserved is what a shard's replica says of its reservations without a look into its
-// state. A shard that has none costs a comparison for each entry of the log.
+// Reserved exposes a replica's reservation activity without locking its state. A shard without
+// reservations pays one comparison per log entry.
 type Reserved struct {
-	Changed func(shard uint32) // after an entry that changed some; on the shard's goroutine
-	News    bell               // rings then, too
-	Ends    atomic.Int64       // ledger time at which the next one ends; 0: there is none
-	OfTasks atomic.Int64       // how many end with a task
+	Changed func(shard uint32) // called on the shard's goroutine after an entry changes reservations
+	News    bell               // signalled at the same time
+	Ends    atomic.Int64       // ledger time of the next expiry; 0 if none
+	OfTasks atomic.Int64       // number of reservations tied to a task's lifetime
 
-	seen uint64 // the ledger's count of changes; with the machine's lock held
+	seen uint64 // last value of the ledger's change counter; guarded by the machine's lock
 }
 
-// noteReserved says whether reservations changed since the last call; restored, that the
-// state is another. Call it with the lock held.
+// noteReserved updates Reserved and reports whether reservations changed since the last call.
+// restored forces the update after a snapshot restore. The caller must hold Mu.
 func (m *TaskMachine) noteReserved(restored bool) bool {
 	changes := m.Mu.Tasks.ReservationChanges()
 	if changes == m.Reserved.seen && !restored {
@@ -27,7 +27,7 @@ func (m *TaskMachine) noteReserved(restored bool) bool {
 	return true
 }
 
-// reservedNews tells those who wait for it.
+// reservedNews notifies waiters of a reservation change.
 func (m *TaskMachine) reservedNews() {
 	m.Reserved.News.Ring()
 	if m.Reserved.Changed != nil {

@@ -14,26 +14,23 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// CallTimeout is that of one operation, unless the caller's context ends before. Tests on
-// busy machines give it more.
+// CallTimeout limits one operation, including retries. Tests raise it on busy machines.
 var CallTimeout = 10 * time.Second
 
-// Timings of routing.
+// Routing timeouts.
 const (
-	leaderPause  = 25 * time.Millisecond // before a leader that refused or did not answer is asked again
-	AttemptLimit = 3 * time.Second       // of one call to another node
+	leaderPause  = 25 * time.Millisecond // delay before retrying after a leader rejects a request or does not respond
+	AttemptLimit = 3 * time.Second       // timeout of a single RPC
 )
 
-// Bounded gives ctx the operation's time limit if it has none sooner.
+// Bounded returns ctx limited to CallTimeout.
 func Bounded(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, CallTimeout)
 }
 
-// OnLeader runs an operation where shard is led: local when that is here,
-// otherwise over the peer connection, following the leader as it moves until
-// ctx ends. Operations are idempotent, so one whose answer was lost is
-// repeated; if the end comes before an answer, the error says whether it may
-// have happened.
+// OnLeader runs an idempotent operation on the shard's leader, by calling local or by RPC. It
+// follows leader changes and retries after lost responses until ctx is done. If no attempt
+// succeeds, the error indicates whether the operation may have been applied.
 func OnLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, q Q, local func(context.Context, Q) (R, error)) (R, error) {
 	r, lost, err := onLeader(ctx, n, shard, m, q, local)
 	if lost {
@@ -42,7 +39,8 @@ func OnLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, 
 	return r, err
 }
 
-// AskLeader is OnLeader for what changes nothing: without an answer it can be asked again.
+// AskLeader is OnLeader for read-only operations. A lost response is reported as a retryable error
+// instead of an unknown outcome.
 func AskLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, q Q, local func(context.Context, Q) (R, error)) (R, error) {
 	r, lost, err := onLeader(ctx, n, shard, m, q, local)
 	if lost {
@@ -51,7 +49,8 @@ func AskLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method,
 	return r, err
 }
 
-// onLeader also says whether an answer was lost, and none came after it.
+// onLeader implements OnLeader. lost is true if a response was lost and no later attempt got a
+// result.
 func onLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, q Q, local func(context.Context, Q) (R, error)) (r R, lost bool, err error) {
 	ctx, cancel := Bounded(ctx)
 	defer cancel()
@@ -76,7 +75,8 @@ func onLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, 
 	}
 }
 
-// Pause waits for a change of leaders or a short while; false when ctx ended.
+// Pause waits for a leader change or leaderPause. It returns false if ctx is done or the node is
+// stopping.
 func (n *Router) Pause(ctx context.Context, changed <-chan struct{}) bool {
 	t := time.NewTimer(leaderPause)
 	defer t.Stop()
@@ -91,21 +91,21 @@ func (n *Router) Pause(ctx context.Context, changed <-chan struct{}) bool {
 	return ctx.Err() == nil
 }
 
-// isRetryable says that asking again, perhaps elsewhere, makes sense.
+// isRetryable reports whether a retry, possibly on another node, may succeed.
 func isRetryable(err error) bool {
 	var nl *raftstore.NotLeaderError
 	return errors.Is(err, problem.ErrNotLeader) || errors.As(err, &nl) || errors.Is(err, peer.ErrPeerDown) ||
 		errors.Is(err, peer.ErrCallLost) || errors.Is(err, context.DeadlineExceeded)
 }
 
-// Answers between nodes start with one of these.
+// Status codes in the first byte of an RPC response.
 const (
 	AnswerOK        byte = 0
 	answerNotLeader byte = 1
 	answerError     byte = 2
 )
 
-// CallPeer asks one node, once.
+// CallPeer sends a JSON RPC to one node, without retries.
 func CallPeer[Q, R any](ctx context.Context, n *Router, id uint64, m Method, q Q) (R, error) {
 	var r R
 	body, err := json.Marshal(q)
@@ -117,12 +117,12 @@ func CallPeer[Q, R any](ctx context.Context, n *Router, id uint64, m Method, q Q
 		return r, err
 	}
 	if err := json.Unmarshal(b, &r); err != nil {
-		return r, problem.Internal(fmt.Errorf("answer of node %x: %w", id, err))
+		return r, problem.Internal(fmt.Errorf("response from node %x: %w", id, err))
 	}
 	return r, nil
 }
 
-// CallRaw asks one node and unwraps the kind of its answer.
+// CallRaw sends an RPC to one node and returns the response body, or the error that it encodes.
 func (n *Router) CallRaw(ctx context.Context, id uint64, m Method, body []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, AttemptLimit)
 	defer cancel()
@@ -131,7 +131,7 @@ func (n *Router) CallRaw(ctx context.Context, id uint64, m Method, body []byte) 
 		return nil, err
 	}
 	if len(b) == 0 {
-		return nil, problem.Internal(errors.New("empty answer from a peer"))
+		return nil, problem.Internal(errors.New("empty response from a peer"))
 	}
 	switch b[0] {
 	case AnswerOK:
@@ -141,7 +141,7 @@ func (n *Router) CallRaw(ctx context.Context, id uint64, m Method, body []byte) 
 	}
 	e := &api.Error{}
 	if err := json.Unmarshal(b[1:], e); err != nil {
-		return nil, problem.Internal(fmt.Errorf("error answer of a peer: %w", err))
+		return nil, problem.Internal(fmt.Errorf("error response from a peer: %w", err))
 	}
 	return nil, e
 }
@@ -161,8 +161,8 @@ func serve[Q, R any](ctx context.Context, body []byte, local func(context.Contex
 	return AnswerOf(plainJSON(r))
 }
 
-// plainJSON is v with payloads as they are: json.Marshal makes six bytes of each <,
-// > and &, for web pages.
+// plainJSON encodes v without HTML escaping, which would expand each <, > and & in a payload to six
+// bytes.
 func plainJSON(v any) ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
@@ -171,7 +171,7 @@ func plainJSON(v any) ([]byte, error) {
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
 }
 
-// AnswerOf frames an answer.
+// AnswerOf encodes an RPC response.
 func AnswerOf(b []byte, err error) []byte {
 	if err == nil {
 		return append([]byte{AnswerOK}, b...)

@@ -21,15 +21,15 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// Router brings commands and questions to the shard that they are about. The rooms
-// above embed it: what it has, all of them share.
+// Router routes commands and reads to the shard that owns the data. Higher-level services embed it
+// and share its fields.
 type Router struct {
 	Cfg *Settings
 	ID  form.Identity
 	spec.Limits
-	Ctx     context.Context // ends when the node's work does
+	Ctx     context.Context // cancelled when the node stops
 	Stop    context.CancelFunc
-	TasksWG sync.WaitGroup // everything started by Background and Loop
+	TasksWG sync.WaitGroup // tracks goroutines started by Background and Loop
 
 	Store    *raftstore.Store
 	Peers    *peer.Transport
@@ -37,36 +37,36 @@ type Router struct {
 	Control  *ControlMachine
 	Replicas *replicas
 	Leaders  *leaders
-	Contacts atomic.Pointer[[]lease.NodeRef] // members as told when joining
+	Contacts atomic.Pointer[[]lease.NodeRef] // members reported when this node joined
 	Counters *metrics
 	DiskUse  diskUse
 	Fatal    func(error)
 
-	CursorKey []byte // seals what callers bring back to go on with
+	CursorKey []byte // protects pagination cursors
 
-	// AskAgain asks the rules once more about a task that they decided before.
+	// AskAgain re-evaluates the rules for a task that was evaluated before.
 	AskAgain func(id ledger.TaskID, agent string) ([]ledger.Command, bool, *api.Error)
 
-	LedChanged chan struct{} // capacity 1: what this node leads changed, or somebody came who does not know it
-	Backlog    chan struct{} // capacity 1: queued work no local worker took
-	Mail       chan struct{} // capacity 1: a shard led here may have letters to deliver
-	Applied    bell          // rung when entries were applied
+	LedChanged chan struct{} // capacity 1: this node's leaderships changed, or a new peer must learn them
+	Backlog    chan struct{} // capacity 1: work is queued that no local worker took
+	Mail       chan struct{} // capacity 1: a shard led here may have cross-shard messages to deliver
+	Applied    bell          // signalled after entries are applied
 	Draining   atomic.Bool
-	founded    time.Time     // when this node founded its cluster, if this process did
+	founded    time.Time     // when this process bootstrapped the cluster; zero if it did not
 	Leaving    chan struct{} // closed when draining starts
 
 	handlers [256]handler
 	notices  [256]func(from uint64, body []byte)
-	told     [256]reflect.Type // of notices in JSON
+	told     [256]reflect.Type // types of JSON notifications
 }
 
-// New is a router without replicas: Store, Sched and Control are still to come.
+// New returns a Router without replicas. The caller must set Store, Sched and Control.
 func New(cfg *Settings, id form.Identity, maxPayloadBytes int, peers *peer.Transport, fatal func(error)) *Router {
 	n := &Router{Cfg: cfg, ID: id, Limits: spec.Limits{Shards: id.Shards, MaxPayloadBytes: maxPayloadBytes}, Peers: peers, Fatal: fatal,
 		Leaders: newLeaders(), Replicas: newReplicas(), Counters: newMetrics(cfg.Version),
 		LedChanged: make(chan struct{}, 1), Backlog: make(chan struct{}, 1), Mail: make(chan struct{}, 1), Leaving: make(chan struct{})}
 	key := sha256.Sum256(append([]byte("quorate cursor key v1\x00"), id.ClusterID[:]...))
-	if n.CursorKey = key[:]; cfg.Secret != nil { // the ID is no secret
+	if n.CursorKey = key[:]; cfg.Secret != nil { // the cluster ID is public, so prefer the secret
 		n.CursorKey = cfg.Secret
 	}
 	n.Ctx, n.Stop = context.WithCancel(context.Background())
@@ -75,31 +75,32 @@ func New(cfg *Settings, id form.Identity, maxPayloadBytes int, peers *peer.Trans
 	return n
 }
 
-// Closing says that the node takes no new work.
+// Closing reports whether the node has stopped accepting new work.
 func (n *Router) Closing() bool { return n.Draining.Load() || n.Ctx.Err() != nil }
 
-// Loop runs fn until the node stops; Background runs it once. The node waits for both
-// when it stops. After a panic, Loop calls fn again.
+// Loop runs the long-lived function fn in a goroutine and restarts it after a panic. The node waits
+// for it on shutdown.
 func (n *Router) Loop(fn func()) {
 	n.TasksWG.Go(func() { contain.Loop(n.Ctx, n.Cfg.Logger, "background loop", fn) })
 }
 
-// Background runs fn once, unless the node stops; see Loop.
+// Background runs fn once in a goroutine, unless the node is stopping. The node waits for it on
+// shutdown.
 func (n *Router) Background(fn func()) {
 	if n.Ctx.Err() == nil {
 		n.TasksWG.Go(contain.Func(n.Cfg.Logger, "background job", fn))
 	}
 }
 
-// NowMillis is this node's steady clock; see LedgerMillis.
+// NowMillis returns this node's monotonic time. See LedgerMillis.
 func (n *Router) NowMillis() int64 { return n.Cfg.Now().UnixMilli() }
 
-// Random is 64 bits that make task IDs of one millisecond differ.
+// Random returns 64 random bits, which distinguish task IDs created in the same millisecond.
 func (n *Router) Random() uint64 {
 	return rand.Uint64()
 }
 
-// LeadsNews has the other nodes told what this one leads.
+// LeadsNews schedules an announcement of this node's leaderships to its peers.
 func (n *Router) LeadsNews() {
 	select {
 	case n.LedChanged <- struct{}{}:
@@ -107,7 +108,7 @@ func (n *Router) LeadsNews() {
 	}
 }
 
-// Ticker is time.NewTicker on the process's beat.
+// Ticker returns a ticker aligned with [raftstore.Beat]. It blocks until the next beat.
 func (n *Router) Ticker(interval time.Duration) *time.Ticker {
 	t := time.NewTimer(raftstore.UntilBeat(time.Now(), n.ID.RaftID))
 	defer t.Stop()
@@ -118,8 +119,8 @@ func (n *Router) Ticker(interval time.Duration) *time.Ticker {
 	return time.NewTicker(interval)
 }
 
-// Every calls fn once in each interval until the node stops. The calls are on the process's
-// beat, and the first comes one interval after it.
+// Every calls fn at each interval until the node stops. Calls are aligned with [raftstore.Beat],
+// starting one interval after the next beat.
 func (n *Router) Every(interval time.Duration, fn func()) {
 	t := n.Ticker(interval)
 	defer t.Stop()
@@ -133,7 +134,7 @@ func (n *Router) Every(interval time.Duration, fn func()) {
 	}
 }
 
-// Propose sends commands to the log without waiting. Its callers look again later.
+// Propose proposes commands without waiting for the results. Callers must check the state later.
 func (n *Router) Propose(shard uint32, cmds []ledger.Command) {
 	ps := make([]raftstore.Proposal, len(cmds))
 	for i, c := range cmds {
@@ -142,10 +143,10 @@ func (n *Router) Propose(shard uint32, cmds []ledger.Command) {
 	n.Store.Propose(shard, ps)
 }
 
-// StatsTimeout bounds what a slow peer can cost a status.
+// StatsTimeout limits how long a slow peer can delay a status request.
 const StatsTimeout = time.Second
 
-// NodeName is a voter's node ID, or the raft ID if no member has it.
+// NodeName returns the node ID for a raft ID, or the raft ID in hex if it is not a member.
 func (n *Router) NodeName(id uint64) string {
 	if id == 0 {
 		return ""
@@ -158,11 +159,11 @@ func (n *Router) NodeName(id uint64) string {
 	return fmt.Sprintf("%016x", id)
 }
 
-// LedgerMillis is now, as the ledger has it; NowMillis is this node's steady
-// clock, and good only for what is compared with it.
+// LedgerMillis returns the current ledger time. It is not comparable with NowMillis, which is this
+// node's monotonic time.
 func (n *Router) LedgerMillis() int64 { return n.Cfg.Clock.Now().UnixMilli() }
 
-// LookAtClock is called every half second or so.
+// LookAtClock checks for wall clock changes. Call it about every half second.
 func (n *Router) LookAtClock() {
 	news := n.Cfg.Clock.Look()
 	n.Cfg.Clock.Tell(n.Cfg.Logger, news)
@@ -171,17 +172,17 @@ func (n *Router) LookAtClock() {
 	}
 }
 
-// ClockMoved has the desks set their timers anew by the ledger's time.
+// ClockMoved resets the lease tables' timers after ledger time jumps.
 func (n *Router) ClockMoved() {
 	for _, r := range *n.Replicas.Of.Load() {
 		r.Desk.RearmAll()
 	}
 }
 
-// TellClock tells the connected peers what this node's clock shows.
+// TellClock sends this node's clock reading to the connected peers.
 func (n *Router) TellClock() {
 	notice := n.Cfg.Clock.Notice()
 	for _, v := range n.Others() {
-		_ = n.Peers.Notify(v.RaftID, NotifyClock, notice) // told again
+		_ = n.Peers.Notify(v.RaftID, NotifyClock, notice) // resent periodically
 	}
 }

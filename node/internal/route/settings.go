@@ -9,30 +9,30 @@ import (
 	"github.com/quorate/quorate/node/internal/testhook"
 )
 
-// Settings are what a member's rooms know of the node's configuration; each
-// field is explained at [Config].
+// Settings is the part of the node configuration that a member's services use. The fields are
+// documented on node.Config.
 type Settings struct {
 	FS         vfs.FS
 	DataDir    string
 	ArchiveDir string
 	Logger     *slog.Logger
-	Now        func() time.Time // steady
-	Clock      *clock.Clock     // the ledger's
+	Now        func() time.Time // monotonic clock
+	Clock      *clock.Clock     // ledger time
 	Version    string
-	Secret     []byte // of the cluster, for what callers bring back; nil: it has none
+	Secret     []byte // cluster secret that protects cursors; nil if there is none
 
 	AgentInterval      time.Duration
 	RepairAfter        time.Duration
 	EffectKeyRetention time.Duration
 	TaskRetention      time.Duration
-	SampleLeases       int // negative: none
+	SampleLeases       int // negative disables sampling
 	MemoryBudgetBytes  int64
-	Ruled              bool // by a Policy
-	Unhashed           bool // audit records are kept only
+	Ruled              bool // a Policy is configured
+	Unhashed           bool // audit records are stored but not hashed
 
 	HealthyFor time.Duration
 	PingAfter  time.Duration
 	Dial       testhook.Dial      // tests only
 	Reads      func() uint8       // tests only
-	Archives   func(string) error // tests only: may fail archiving between two steps
+	Archives   func(string) error // tests only: injects failures between archiving steps
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/quorate/quorate/node/internal/peer"
 )
 
-// RaftTransport lets the replicas send over the peer connections.
+// RaftTransport adapts the peer transport for raftstore.
 type RaftTransport struct{ *peer.Transport }
 
-// Send queues: the engine flushes when all its shards have sent.
+// Send queues a message. The engine flushes after all its shards have sent.
 func (t RaftTransport) Send(to uint64, shard uint32, msg []byte) { t.Queue(to, shard, msg) }
 
 type journalBase struct {

@@ -8,14 +8,14 @@ import (
 	"slices"
 )
 
-// The changes in a record's body, one after the other, little-endian:
+// A record's body is a sequence of these little-endian operations:
 //
 //	1 key length u8, value length u32, key, value    Set
 //	2 key length u8, key                             Delete
 //	3 shard u32, index u64, length u32, entry        Put
 //	4 shard u32, index u64                           Cut
 //	5 shard u32, index u64                           Trim
-//	6 shard u32, index u64, length u32, entry        an entry that is needed, of a file that goes
+//	6 shard u32, index u64, length u32, entry        move a live entry out of an old file
 const (
 	opSet = iota + 1
 	opDelete
@@ -27,18 +27,18 @@ const (
 
 const (
 	maxKeyBytes = 255
-	entryBytes  = 1 + 4 + 8 + 4 // an entry's beside its own
+	entryBytes  = 1 + 4 + 8 + 4 // encoding overhead of an entry
 )
 
-// Batch is a set of changes that count together. The zero value is empty.
+// Batch is a set of changes that are applied atomically. The zero value is empty.
 type Batch struct {
-	buf []byte // the record, with room for its head
+	buf []byte // the record, including space for its header
 }
 
-// Empty says whether there are no changes.
+// Empty reports whether the batch has no changes.
 func (b *Batch) Empty() bool { return len(b.buf) == 0 }
 
-// sum is the body's.
+// sum returns the checksum of the body.
 func (b *Batch) sum() uint32 { return crc32.Checksum(b.buf[headBytes:], castagnoli) }
 
 func (b *Batch) op(kind uint8) {
@@ -48,10 +48,10 @@ func (b *Batch) op(kind uint8) {
 	b.buf = append(b.buf, kind)
 }
 
-// Set stores a small value, which memory keeps.
+// Set stores a small value. The log keeps all such values in memory.
 func (b *Batch) Set(key, value []byte) {
 	if len(key) > maxKeyBytes {
-		panic(fmt.Sprintf("wal: a key of %d bytes", len(key)))
+		panic(fmt.Sprintf("wal: key of %d bytes is too long", len(key)))
 	}
 	b.op(opSet)
 	b.buf = append(b.buf, uint8(len(key)))
@@ -65,14 +65,13 @@ func (b *Batch) Delete(key []byte) {
 	b.buf = append(append(b.buf, uint8(len(key))), key...)
 }
 
-// Put stores the entry of a shard that follows its last one, given in two
-// pieces. The first entry of a shard may have any index.
+// Put appends an entry, consisting of head followed by data, to a shard. index must follow the
+// shard's last index; the first entry may have any index.
 func (b *Batch) Put(shard uint32, index uint64, head, data []byte) {
 	b.entry(opPut, shard, index, head, data)
 }
 
-// Grow makes room for entries of so many bytes, all together: who knows what
-// comes saves copying what is there each time it grows.
+// Grow preallocates space for the given number of entries and total bytes.
 func (b *Batch) Grow(entries, bytes int) {
 	b.buf = slices.Grow(b.buf, headBytes+entries*entryBytes+bytes+endBytes)
 }
@@ -83,10 +82,10 @@ func (b *Batch) entry(kind uint8, shard uint32, index uint64, head, data []byte)
 	b.buf = append(append(b.buf, head...), data...)
 }
 
-// Cut drops the entries of a shard from index on: others take their place.
+// Cut drops a shard's entries from index onward, so that they can be replaced.
 func (b *Batch) Cut(shard uint32, index uint64) { b.bound(opCut, shard, index) }
 
-// Trim drops the entries of a shard up to index.
+// Trim drops a shard's entries up to and including index.
 func (b *Batch) Trim(shard uint32, index uint64) { b.bound(opTrim, shard, index) }
 
 func (b *Batch) bound(kind uint8, shard uint32, index uint64) {
@@ -95,18 +94,18 @@ func (b *Batch) bound(kind uint8, shard uint32, index uint64) {
 	b.buf = binary.LittleEndian.AppendUint64(b.buf, index)
 }
 
-// change is one of a record's; what it does not have is zero.
+// change is one decoded operation of a record. Unused fields are zero.
 type change struct {
 	op         uint8
 	shard      uint32
 	index      uint64
-	key, value []byte // value: the entry, of Put and move
-	at         int    // of value, in the body
+	key, value []byte // for opPut and opMove, value is the entry
+	at         int    // offset of value in the body
 }
 
-var errBody = errors.New("its changes can't be read")
+var errBody = errors.New("cannot decode the record body")
 
-// eachChange calls fn with the changes of a body, which it points into.
+// eachChange calls fn for each change in body. The key and value alias body.
 func eachChange(body []byte, fn func(c *change) error) error {
 	var c change
 	for at := 0; at < len(body); {
@@ -154,7 +153,7 @@ func eachChange(body []byte, fn func(c *change) error) error {
 				}
 			}
 		default:
-			return fmt.Errorf("change of kind %d is not known", c.op)
+			return fmt.Errorf("unknown change kind %d", c.op)
 		}
 		if err := fn(&c); err != nil {
 			return err

@@ -9,20 +9,22 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Who writes ends with a mark, in the same write as the last record; the next record takes its place. It tells damage to
-// that record from a write that was cut off: while the operating system has not been started anew, what stands before a
-// mark was written whole. A power loss may leave a mark behind what it took, so after another start it says nothing.
+// Every write ends with an end marker, which the next record overwrites. The marker distinguishes
+// corruption of the last record from a torn write. If the OS has not rebooted, everything before a
+// marker was written completely. After a reboot the marker proves nothing, because a power loss can
+// persist it without the preceding data.
 //
-// It has the form of a record's head, which no reader takes for one: a body of no bytes has the checksum 0. In place of
-// how far the log is durable it names the start of the operating system.
+// A marker has the layout of a record header, with length 0 and body checksum endSum. No real
+// record matches, since an empty body has checksum 0. The durable-position field holds the OS boot
+// ID.
 //
-// An fsync later, and for 7 µs each time, a mark could say that the record is durable.
+// Writing the marker after the fsync would prove durability as well, but costs 7 µs per sync.
 const (
-	endBytes = alignment + headBytes // it takes, at most
+	endBytes = alignment + headBytes // maximum size of a marker, including padding
 	endSum   = ^uint32(0)
 )
 
-// appendEnd appends the mark to what is about to be written at a position.
+// appendEnd appends an end marker to b, which will be written at pos.
 func (l *Log) appendEnd(b []byte, pos int64) []byte {
 	size := int(aligned(len(b)))
 	b = append(b, make([]byte, size-len(b)+headBytes)...)
@@ -34,10 +36,10 @@ func (l *Log) appendEnd(b []byte, pos int64) []byte {
 	return b
 }
 
-// end says that it is a mark.
+// end reports whether h is an end marker.
 func (h *head) end() bool { return h.length == 0 && h.body == endSum }
 
-// systemStart differs with each start of the operating system; 0 where that can't be told.
+// systemStart returns a hash of the OS boot ID, or 0 if it is unavailable.
 func systemStart(fs vfs.FS) uint64 {
 	if fs != vfs.Default {
 		return 0

@@ -12,86 +12,86 @@ import (
 
 const (
 	headBytes = 32
-	alignment = 8 // of records
-	// MaxRecordBytes bounds a batch: 64 entries of the largest command a store takes would still fit.
+	alignment = 8 // record alignment
+	// MaxRecordBytes is the maximum size of a batch.
 	MaxRecordBytes = 1 << 30
 )
 
 var (
-	// ErrCorrupt is damage: something that was durable can't be read.
+	// ErrCorrupt means that durable data cannot be read.
 	ErrCorrupt = errors.New("corrupt")
-	// ErrClosed is the answer of a log that was closed.
+	// ErrClosed is returned after Close.
 	ErrClosed  = errors.New("the log is closed")
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
 )
 
-// Config says where a log is. Dir is required.
+// Config configures a Log. Dir is required.
 type Config struct {
-	FS           vfs.FS // nil: the disk
-	Dir          string // made if it is not there
-	SegmentBytes int64  // size of a file that is full; default 16 MiB
-	ReadOnly     bool   // nothing is changed, nothing can be appended
-	Salvage      bool   // a damaged end is cut off: see Lost
-	Boot         uint64 // differs with each start of the operating system; default what the system says, if FS is the disk
+	FS           vfs.FS // nil selects the OS file system
+	Dir          string // created if missing
+	SegmentBytes int64  // maximum file size; default 16 MiB
+	ReadOnly     bool   // disallows all writes
+	Salvage      bool   // truncate a corrupt tail instead of failing; see Lost
+	Boot         uint64 // OS boot ID; detected by default on the OS file system
 }
 
-// Log is an open log. Any goroutine may call its methods; who appends entries
-// of a shard must be the only one that does.
+// Log is an open write-ahead log. It is safe for concurrent use, but each shard's entries must be
+// appended by a single goroutine.
 type Log struct {
 	cfg Config
 
 	mu struct {
 		sync.Mutex
-		turn      sync.Cond // of those that wait for writer to end
-		writing   bool      // somebody writes and syncs; file, spares and what is on the disk are that one's
-		queue     []*record // appended and not written, oldest first
-		free      [][]byte  // of records that are written
+		turn      sync.Cond // signalled when the writer finishes
+		writing   bool      // a goroutine is the writer and owns file, spares and the files on disk
+		queue     []*record // appended but not written, oldest first
+		free      [][]byte  // reusable record buffers
 		freeBytes int
 		end       int64      // position of the next record
-		durable   int64      // up to here it is
+		durable   int64      // the log is durable up to this position
 		segments  []*segment // oldest first; the last one is being written
 		values    map[string][]byte
 		runs      map[uint32]*run
-		err       error // of the first failed write: nothing becomes durable any more
+		err       error // first write error; all later writes fail
 	}
-	files   sync.RWMutex // held while an entry is read, and by who lets a file go
-	opening bool         // what is there is being read: entries may come before those in front of them
-	lost    error        // what was cut off, until Discard
+	files   sync.RWMutex // read-locked while reading an entry, write-locked to close a file
+	opening bool         // recovery is in progress, so entries may arrive out of order
+	lost    error        // why the tail was truncated; cleared by Discard
 
-	file    *segment // the last one that was made; the writer's
-	spares  []string // files to write over; the writer's
-	surplus []string // files to delete; the writer's
-	last    uint32   // checksum of the last record that was written; the writer's
+	file    *segment // newest file; owned by the writer
+	spares  []string // files to recycle; owned by the writer
+	surplus []string // files to delete; owned by the writer
+	last    uint32   // checksum of the last record written; owned by the writer
 }
 
-// record is a batch on its way to the disk.
+// record is a batch queued for writing.
 type record struct {
 	buf []byte
 	pos int64
 	seg *segment
 }
 
-// segment is a file.
+// segment is one log file.
 type segment struct {
 	start  int64 // position of its first record
 	file   vfs.File
-	filled int64 // its size, at least
-	live   int64 // bytes of entries that are needed; under the lock
+	filled int64 // lower bound on the file size
+	live   int64 // bytes of live entries; guarded by Log.mu
 }
 
-// Append gives a batch its place and makes it visible. The batch is empty
-// afterwards. It is durable when Wait returns for the position returned.
+// Append assigns the batch a position, makes it visible and empties it. The batch is durable once
+// Wait(upTo) returns.
 func (l *Log) Append(b *Batch) (upTo int64, err error) {
 	if b.Empty() {
 		return 0, nil
 	}
 	if l.cfg.ReadOnly {
-		return 0, errors.New("wal: the log was opened to be read")
+		return 0, errors.New("wal: the log is read-only")
 	}
 	if len(b.buf) > MaxRecordBytes {
-		return 0, fmt.Errorf("wal: a batch of %d bytes, at most %d", len(b.buf), MaxRecordBytes)
+		return 0, fmt.Errorf("wal: batch of %d bytes exceeds the limit of %d", len(b.buf), MaxRecordBytes)
 	}
-	sum := b.sum() // the long part, before the lock
+	sum := b.sum() // expensive, so done before locking
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.appendLocked(b, sum)
@@ -115,8 +115,8 @@ func (l *Log) appendLocked(b *Batch, sum uint32) (int64, error) {
 	return l.mu.end, err
 }
 
-// appendValuesLocked begins a file with all small values, so that those before
-// it can go.
+// appendValuesLocked writes all small values at the start of a file, so that older files can be
+// deleted.
 func (l *Log) appendValuesLocked(seg *segment) error {
 	var b Batch
 	for k, v := range l.mu.values {
@@ -131,7 +131,7 @@ func (l *Log) appendValuesLocked(seg *segment) error {
 // placeLocked queues a record and applies its changes.
 func (l *Log) placeLocked(seg *segment, b *Batch, sum uint32) error {
 	r := &record{buf: l.takeLocked(b), pos: l.mu.end, seg: seg}
-	h := r.buf[:headBytes] // the rest of it comes when it is written
+	h := r.buf[:headBytes] // completed by follow when the record is written
 	binary.LittleEndian.PutUint32(h[8:], sum)
 	binary.LittleEndian.PutUint32(h[12:], uint32(len(r.buf)-headBytes))
 	binary.LittleEndian.PutUint64(h[16:], uint64(r.pos))
@@ -143,7 +143,7 @@ func (l *Log) placeLocked(seg *segment, b *Batch, sum uint32) error {
 	return nil
 }
 
-// takeLocked takes what is in a batch, and leaves it memory for the next ones.
+// takeLocked returns the contents of b and leaves b with an empty buffer for reuse.
 func (l *Log) takeLocked(b *Batch) (buf []byte) {
 	if len(b.buf) < largeRecord {
 		buf = append(make([]byte, 0, len(b.buf)+endBytes), b.buf...)
@@ -200,7 +200,7 @@ func (l *Log) changeLocked(seg *segment, pos int64, body []byte) error {
 	})
 }
 
-// Apply appends a batch and waits for it.
+// Apply appends a batch and waits until it is durable.
 func (l *Log) Apply(b *Batch) error {
 	upTo, err := l.Append(b)
 	if err != nil {
@@ -217,7 +217,7 @@ func (l *Log) Get(key []byte) (value []byte, found bool) {
 	return append([]byte(nil), v...), found
 }
 
-// Bounds says which entries a shard has: first to last, or none if last is less.
+// Bounds returns a shard's first and last entry index. last < first means that it has no entries.
 func (l *Log) Bounds(shard uint32) (first, last uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -227,8 +227,8 @@ func (l *Log) Bounds(shard uint32) (first, last uint64) {
 	return 1, 0
 }
 
-// Scan calls fn with the entries from index lo to before hi, as far as there are
-// any, until it returns false. The entry is good until fn returns.
+// Scan calls fn for each existing entry in [lo, hi) until fn returns false. The entry is valid only
+// during the call.
 func (l *Log) Scan(shard uint32, lo, hi uint64, fn func(index uint64, entry []byte) bool) error {
 	var buf []byte
 	for i := lo; i < hi; i++ {
@@ -251,11 +251,11 @@ func (l *Log) entry(shard uint32, index uint64, buf []byte) ([]byte, bool, error
 		if err != nil || p.seg == nil {
 			return nil, false, err
 		}
-		if err := l.Wait(upTo); err != nil { // nearly always it is long through
+		if err := l.Wait(upTo); err != nil { // usually written long ago
 			return nil, false, err
 		}
 		l.files.RLock()
-		if now, _, err := l.placeOf(shard, index); err != nil || now != p { // written anew meanwhile, its file may be gone
+		if now, _, err := l.placeOf(shard, index); err != nil || now != p { // the entry was moved and its old file may be gone
 			l.files.RUnlock()
 			continue
 		}
@@ -270,7 +270,7 @@ func (l *Log) entry(shard uint32, index uint64, buf []byte) ([]byte, bool, error
 	}
 }
 
-// placeOf finds an entry, and up to where the log must be written for it to be read.
+// placeOf returns an entry's location and the position that must be written before it can be read.
 func (l *Log) placeOf(shard uint32, index uint64) (p place, upTo int64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -279,7 +279,7 @@ func (l *Log) placeOf(shard uint32, index uint64) (p place, upTo int64, err erro
 		return p, 0, nil
 	}
 	if p = r.places[index-r.first]; p.seg == nil {
-		return p, 0, fmt.Errorf("it is missing: %w", ErrCorrupt)
+		return p, 0, fmt.Errorf("entry is missing: %w", ErrCorrupt)
 	}
 	return p, min(p.seg.start+int64(p.at)+int64(p.n), l.mu.end), nil
 }

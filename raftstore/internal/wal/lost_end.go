@@ -1,11 +1,12 @@
 package wal
 
-// Lost says what was durable and had to be cut off at open, with Config.Salvage; nil: nothing. As long as Discard was not
-// called, every Open says the same: what was lost is forgotten only when the caller has noted it.
+// Lost returns the corruption that made Open truncate durable data under Config.Salvage, or nil.
+// Every Open reports the same error until Discard is called, so that the caller can first record
+// the loss.
 func (l *Log) Lost() error { return l.lost }
 
-// Discard forgets what is behind the end of a log that was salvaged. What was appended since must be durable; nothing may
-// be appended meanwhile.
+// Discard zeroes the data after the end of a salvaged log. All appended batches must be durable,
+// and no Append may run concurrently.
 func (l *Log) Discard() error {
 	if l.lost == nil {
 		return nil

@@ -22,8 +22,8 @@ const (
 	defaultSegmentBytes = 16 << 20
 )
 
-// Open reads the log in a directory. An empty directory is an empty log.
-// Damage is ErrCorrupt: only what a crash may leave unwritten is cut off.
+// Open opens the log in a directory, which may be empty. It discards a torn write at the tail and
+// returns ErrCorrupt for any other damage.
 func Open(cfg Config) (*Log, error) {
 	if cfg.FS == nil {
 		cfg.FS = vfs.Default
@@ -81,16 +81,17 @@ func (l *Log) open() error {
 	return l.secure(sure)
 }
 
-// secure makes what was read durable from a position on. An fsync alone does not: after one that failed the system may
-// take the pages for clean, though the disk never got them, and still show them to who reads.
+// secure rewrites and syncs the log from the given position. An fsync alone is not enough: after a
+// failed fsync, the OS may mark pages clean and keep serving them although they never reached the
+// disk.
 func (l *Log) secure(from int64) error {
 	s := l.file
 	if from = max(from, s.start); from < l.mu.end {
 		b := make([]byte, l.mu.end-from, l.mu.end-from+endBytes)
-		if _, err := s.file.ReadAt(b, from-s.start); err != nil && !errors.Is(err, io.EOF) { // the last 8 bytes may not be whole
+		if _, err := s.file.ReadAt(b, from-s.start); err != nil && !errors.Is(err, io.EOF) { // the final padding may be missing
 			return err
 		}
-		if l.lost == nil { // what is behind has still to be told from a write that was cut off
+		if l.lost == nil { // if salvaged, the damaged tail must remain detectable
 			b = l.appendEnd(b, from)
 		}
 		if err := s.write(b, from-s.start, false); err != nil {
@@ -100,7 +101,7 @@ func (l *Log) secure(from int64) error {
 	return errors.Join(l.sync(), l.syncDir(l.cfg.Dir))
 }
 
-// list finds the files, and those that are to be written over.
+// list returns the start positions of the log files and deletes leftover spare files.
 func (l *Log) list() (starts []int64, err error) {
 	names, err := List(l.cfg.FS, l.cfg.Dir)
 	if err != nil {
@@ -111,7 +112,7 @@ func (l *Log) list() (starts []int64, err error) {
 	}
 	for _, name := range names {
 		if strings.HasSuffix(name, spareSuffix) {
-			if !l.cfg.ReadOnly { // whether it may be written over is easier to say than to check
+			if !l.cfg.ReadOnly { // simpler than verifying that it can be recycled
 				if err := l.cfg.FS.Remove(l.cfg.FS.PathJoin(l.cfg.Dir, name)); err != nil {
 					return nil, err
 				}
@@ -121,7 +122,7 @@ func (l *Log) list() (starts []int64, err error) {
 		digits, ok := strings.CutSuffix(name, suffix)
 		start, err := strconv.ParseInt(digits, 16, 64)
 		if !ok || err != nil || l.cfg.FS.PathBase(l.path(start)) != name {
-			return nil, fmt.Errorf("%s is no file of a log", name)
+			return nil, fmt.Errorf("%s is not a log file", name)
 		}
 		starts = append(starts, start)
 	}
@@ -129,10 +130,10 @@ func (l *Log) list() (starts []int64, err error) {
 	return starts, nil
 }
 
-// read reads a file and applies what is in it.
+// read replays one file.
 func (l *Log) read(start int64, first, last bool) error {
 	if !first && start != l.mu.end {
-		return fmt.Errorf("the record at %016x can't be read, and was durable: %w", l.mu.end, ErrCorrupt)
+		return fmt.Errorf("cannot read durable record at %016x: %w", l.mu.end, ErrCorrupt)
 	}
 	l.mu.end = start
 	s := &segment{start: start}
@@ -159,8 +160,8 @@ func (l *Log) read(start int64, first, last bool) error {
 	for at := int64(0); ; {
 		h, body, ok := recordAt(b, at, start)
 		if !ok || !(first && at == 0) && h.before != l.last {
-			if first && at == 0 && start > 0 { // those before it went when this was durable
-				return fmt.Errorf("it can't be read from its beginning, and was durable: %w", ErrCorrupt)
+			if first && at == 0 && start > 0 { // older files are deleted only after this record is durable
+				return fmt.Errorf("cannot read the file's first record, which was durable: %w", ErrCorrupt)
 			}
 			err := l.ends(b, at, start, last)
 			if l.cfg.Salvage {
@@ -177,10 +178,11 @@ func (l *Log) read(start int64, first, last bool) error {
 	}
 }
 
-// ends decides what it means that there is no record at a place: the end, or damage.
+// ends checks an offset that has no valid record. It returns nil for the end of the log and
+// ErrCorrupt for damage.
 func (l *Log) ends(b []byte, at, start int64, last bool) error {
 	if !last {
-		return nil // all of it was durable when the next one was begun, whose name must be where this ends
+		return nil // read verifies that the next file starts where this one ends
 	}
 	for later := at + alignment; later+headBytes <= int64(len(b)); later += alignment {
 		h, ok := headAt(b[later:], start+later)
@@ -188,10 +190,10 @@ func (l *Log) ends(b []byte, at, start int64, last bool) error {
 		case !ok:
 		case h.end():
 			if l.cfg.Boot != 0 && uint64(h.durable) == l.cfg.Boot {
-				return fmt.Errorf("the record at %d can't be read, and was written whole: %w", at, ErrCorrupt)
+				return fmt.Errorf("cannot read completely written record at %d: %w", at, ErrCorrupt)
 			}
 		case h.durable > start+at:
-			return fmt.Errorf("the record at %d can't be read, and was durable: %w", at, ErrCorrupt)
+			return fmt.Errorf("cannot read durable record at %d: %w", at, ErrCorrupt)
 		}
 	}
 	return nil
@@ -203,7 +205,7 @@ type head struct {
 	durable           int64
 }
 
-// headAt reads the head of the record at a position of the log, if there is one.
+// headAt decodes and verifies the record header for log position pos.
 func headAt(b []byte, pos int64) (h head, ok bool) {
 	le := binary.LittleEndian
 	if len(b) < headBytes || le.Uint64(b[16:]) != uint64(pos) {
@@ -213,7 +215,7 @@ func headAt(b []byte, pos int64) (h head, ok bool) {
 	return h, crc32.Checksum(b[4:headBytes], castagnoli) == h.sum
 }
 
-// recordAt reads the record at an offset of a file, if there is one.
+// recordAt decodes and verifies the record at a file offset.
 func recordAt(b []byte, at, start int64) (h head, body []byte, ok bool) {
 	b = b[min(at, int64(len(b))):]
 	if h, ok = headAt(b, start+at); !ok || h.length > int64(len(b))-headBytes {

@@ -5,16 +5,18 @@ import (
 	"slices"
 )
 
-// A file may go once nothing needs its entries, the changes that say so are durable, and there is none before it:
-// otherwise what an older one says would hold again. So the oldest file holds all up, and a shard that is seldom
-// written to would keep it for ever. When the files take more than spareSegments and twice what is needed, what the
-// oldest has left is written again, a little with each write.
+// A file can be removed once it has no live entries, the changes that dropped them are durable, and
+// all older files are gone. Otherwise replay would resurrect old data. A rarely written shard could
+// thus pin the oldest file, and all later ones, forever. When the log exceeds spareSegments files
+// plus twice the live data, each write also moves some of the oldest file's live entries to the end
+// of the log.
 const (
 	spareSegments = 4
-	rewriteBytes  = 1 << 20 // at a time
+	rewriteBytes  = 1 << 20 // maximum moved per write
 )
 
-// deadLocked takes the files off the list that may go when everything appended so far is durable.
+// deadLocked unlists and returns the files that can be removed once all appended records are
+// durable.
 func (l *Log) deadLocked() []*segment {
 	n := 0
 	for n < len(l.mu.segments)-1 && l.mu.segments[n].live == 0 {
@@ -25,8 +27,9 @@ func (l *Log) deadLocked() []*segment {
 	return dead
 }
 
-// letGo keeps files to be written over. Those that the oldest one held up go with it, ten and more at saturation, and the
-// log takes as many again before the next time. What it did not take since the last time is too much.
+// letGo turns dead files into spares. At saturation ten or more die at once, and as many are reused
+// before the next call. Spares beyond minSpares that were not reused since the previous call are
+// marked for deletion.
 func (l *Log) letGo(dead []*segment) error {
 	if len(dead) == 0 {
 		return nil
@@ -37,7 +40,7 @@ func (l *Log) letGo(dead []*segment) error {
 	defer l.files.Unlock()
 	for _, s := range dead {
 		if s.file == nil {
-			continue // it never had one: all of it was in one turn
+			continue // no file was ever created for it
 		}
 		if err := s.file.Close(); err != nil {
 			return err
@@ -55,7 +58,8 @@ func (l *Log) letGo(dead []*segment) error {
 	return nil
 }
 
-// shed deletes a file that is not needed, one a turn: on a busy disk that takes up to 40 ms, and the next write waits.
+// shed deletes one surplus file. Deletion can take 40 ms on a busy disk and delays the next write,
+// so each turn deletes only one.
 func (l *Log) shed() error {
 	n := len(l.surplus) - 1
 	if n < 0 {
@@ -66,7 +70,8 @@ func (l *Log) shed() error {
 	return l.cfg.FS.Remove(name)
 }
 
-// rewriteLocked appends again what the oldest file has left, if the files take too much. It belongs to the writer's turn.
+// rewriteLocked re-appends live entries of the oldest file if the log is too large. Only the writer
+// may call it.
 func (l *Log) rewriteLocked() {
 	oldest := l.mu.segments[0]
 	needed := int64(0)
@@ -91,7 +96,7 @@ func (l *Log) rewriteLocked() {
 			}
 		}
 	}
-	l.mu.Unlock() // the file stays: only who writes lets it go
+	l.mu.Unlock() // safe: only the writer removes files
 
 	entries := make([][]byte, len(list))
 	var err error
@@ -112,6 +117,6 @@ func (l *Log) rewriteLocked() {
 		_, err = l.appendLocked(&b, b.sum())
 	}
 	if err != nil && l.mu.err == nil {
-		l.mu.err = fmt.Errorf("wal: writing entries again: %w", err)
+		l.mu.err = fmt.Errorf("wal: move entries: %w", err)
 	}
 }

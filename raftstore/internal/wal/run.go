@@ -2,24 +2,24 @@ package wal
 
 import "slices"
 
-// place is where an entry is.
+// place is the location of an entry.
 type place struct {
-	seg *segment // nil: not known
-	at  uint32   // in the file
+	seg *segment // nil if unknown
+	at  uint32   // file offset
 	n   uint32
 }
 
-// run is the entries that a shard has: dense, from first on. While a log is
-// being read there may be holes, which entries that were written again fill.
+// run indexes a shard's consecutive entries, starting at first. During recovery it may have gaps,
+// which moved entries fill later.
 type run struct {
 	first  uint64
 	places []place
 }
 
-// last is the index of the last entry, first-1 without one.
+// last returns the index of the last entry, or first-1 if there is none.
 func (r *run) last() uint64 { return r.first + uint64(len(r.places)) - 1 }
 
-// put enters an entry, or gives it another place.
+// put adds an entry or updates its location.
 func (r *run) put(index uint64, p place) {
 	switch {
 	case len(r.places) == 0:
@@ -36,12 +36,12 @@ func (r *run) put(index uint64, p place) {
 	p.seg.live += p.size()
 }
 
-// whole says whether no entry is missing.
+// whole reports whether the run has no gaps.
 func (r *run) whole() bool {
 	return !slices.ContainsFunc(r.places, func(p place) bool { return p.seg == nil })
 }
 
-// size is what the entry takes in a record: never nothing.
+// size returns the entry's encoded size, which is always positive.
 func (p *place) size() int64 { return entryBytes + int64(p.n) }
 
 func (p *place) drop() {
@@ -73,7 +73,7 @@ func (r *run) trim(index uint64) {
 		r.places[i].drop()
 	}
 	if r.places = r.places[n:]; len(r.places) < cap(r.places)/4 {
-		r.places = append(make([]place, 0, 2*len(r.places)), r.places...) // let go of what was in front
+		r.places = append(make([]place, 0, 2*len(r.places)), r.places...) // release the trimmed prefix
 	}
 	r.first += n
 }

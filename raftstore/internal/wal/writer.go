@@ -10,30 +10,29 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// A small write that makes its file longer costs its fsync the file's new size and extents beside the data: two writes
-// to the disk instead of one. So a new file is filled with zeros ahead of what is written to it; one that is written over
-// has all it needs. A log that ends in zeros reads as one that ends.
-//
-// 4 KiB appended and fdatasynced, on ext4, beside compilers: p50 0.45 to 0.57 ms, p90 1.3 to 2.8; into zeros 0.24 to
-// 0.31 and 0.6 to 1.5.
+// A write that extends a file makes fsync persist the new size and extents too, which takes two
+// disk writes instead of one. New files are therefore zero-filled ahead of the write position;
+// recycled files need no filling. Recovery treats zeros as the end of the log. On ext4 this roughly
+// halves the latency of a synced 4 KiB append.
 const (
-	aheadBytes = 256 << 10 // zeros at a time: one fsync in some hundred carries them, a millisecond at 256 MiB/s
-	// aheadWrite is the most between two fsyncs that is worth it. Beyond, the disk is busy with data, and writing the zeros
-	// before it would halve what it takes.
+	aheadBytes = 256 << 10 // zero-fill step; about 1 ms at 256 MiB/s, paid by one fsync in a few hundred
+	// aheadWrite is the largest write that triggers zero-filling. Larger writes are limited by
+	// bandwidth, which zero-filling would halve.
 	aheadWrite = 16 << 10
-	minSpares  = 2 // files kept to be written over, whether the log took any since the last ones came or not
+	minSpares  = 2 // spare files that are kept even if unused
 	maxSpares  = 16
 
-	// A busy log appends some dozens of records of up to a MiB during an fsync. Their memory is used again by records
-	// that are as large; small ones are copied, and keep none from those.
+	// A busy log appends dozens of records of up to 1 MiB during one fsync. Buffers of at least
+	// largeRecord bytes are reused, up to freeBytes in total. Smaller records are copied so that
+	// they do not hold large buffers.
 	freeBytes   = 4 << 20
 	largeRecord = 16 << 10
 )
 
 var zeros [aheadBytes]byte
 
-// Wait returns when everything up to a position that Append returned is
-// durable. Who comes first writes and syncs for all; an error is for good.
+// Wait blocks until the log is durable up to a position returned by Append. The first waiter writes
+// and syncs for all others (group commit). Errors are permanent.
 func (l *Log) Wait(upTo int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -50,7 +49,7 @@ func (l *Log) Wait(upTo int64) error {
 	return nil
 }
 
-// writeLocked is one turn of the writer: everything queued becomes durable. The lock is not held meanwhile.
+// writeLocked writes and syncs all queued records. It releases the lock during I/O.
 func (l *Log) writeLocked() {
 	queue, end := l.mu.queue, l.mu.end
 	l.mu.queue, l.mu.writing = nil, true
@@ -71,7 +70,7 @@ func (l *Log) writeLocked() {
 	}
 	l.mu.turn.Broadcast()
 	if err == nil && len(dead)+len(l.surplus) > 0 {
-		l.mu.Unlock() // who waited goes on
+		l.mu.Unlock() // let waiters proceed
 		err = errors.Join(l.letGo(dead), l.shed())
 		l.mu.Lock()
 		if err != nil && l.mu.err == nil {
@@ -108,8 +107,8 @@ func (l *Log) write(queue []*record) error {
 	return l.sync()
 }
 
-// follow completes the head of a record: the checksum of the one before, and how far the log is durable. It returns the
-// record's own.
+// follow fills in the previous record's checksum and the durable position, and returns this
+// record's header checksum.
 func (r *record) follow(last uint32, durable int64) uint32 {
 	h := r.buf[:headBytes]
 	binary.LittleEndian.PutUint32(h[4:], last)
@@ -119,14 +118,14 @@ func (r *record) follow(last uint32, durable int64) uint32 {
 	return sum
 }
 
-// write writes a record; ahead: with zeros before it, if it would make the file longer.
+// write writes a record. If ahead is set and the write would extend the file, it zero-fills first.
 func (s *segment) write(b []byte, at int64, ahead bool) error {
 	end := at + int64(len(b))
 	if ahead && end > s.filled {
 		n, err := s.file.WriteAt(zeros[:], s.filled)
 		s.filled += int64(n)
 		if err != nil && s.filled < end {
-			s.filled = end // the disk takes no more zeros: the write itself decides whether there is room
+			s.filled = end // zero-filling failed; the write below reports any real error
 		}
 	}
 	_, err := s.file.WriteAt(b, at)
@@ -148,7 +147,7 @@ func (l *Log) path(start int64) string {
 	return l.cfg.FS.PathJoin(l.cfg.Dir, fmt.Sprintf("%016x.wal", start))
 }
 
-// create makes a segment's file, of one that is to be written over if there is one.
+// create opens the file for a new segment, recycling a spare if possible.
 func (l *Log) create(s *segment) (err error) {
 	name := l.path(s.start)
 	if n := len(l.spares); n > 0 {
@@ -172,7 +171,7 @@ func (l *Log) create(s *segment) (err error) {
 	return l.syncDir(l.cfg.Dir)
 }
 
-// createNew makes a file that can be read, too.
+// createNew creates a file and opens it for reading and writing.
 func (l *Log) createNew(name string) (vfs.File, error) {
 	f, err := l.cfg.FS.Create(name, vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -195,7 +194,7 @@ func (l *Log) syncDir(dir string) error {
 	return nil
 }
 
-// Close writes what was appended and closes the files.
+// Close writes pending records and closes the files.
 func (l *Log) Close() error {
 	l.mu.Lock()
 	for l.mu.writing {
