@@ -13,11 +13,11 @@ import (
 	"github.com/quorate/quorate/node/internal/address"
 )
 
-// addresses are one node's three, each host:port.
+// addresses holds a node's three addresses, each as host:port.
 type addresses struct{ api, peer, gossip string }
 
-// parseAdvertise reads Config.Advertise: a host for all three, or some by name.
-// What is not given stays empty; a port that is not given is 0.
+// parseAdvertise parses Config.Advertise: one host for all three addresses, or a list of named
+// addresses. An omitted address stays empty, and an omitted port is 0.
 func parseAdvertise(text string) (a addresses, err error) {
 	for item := range strings.SplitSeq(text, ",") {
 		if item = strings.TrimSpace(item); item == "" {
@@ -40,7 +40,7 @@ func parseAdvertise(text string) (a addresses, err error) {
 			a.gossip = full
 		default:
 			if _, port, _ := net.SplitHostPort(full); named || port != "0" || a != (addresses{}) {
-				return a, &api.AddressError{Text: text, Why: "nothing to advertise: want one HOST, or api=HOST:PORT,peer=HOST:PORT,gossip=HOST:PORT"}
+				return a, &api.AddressError{Text: text, Why: "not a valid address to advertise: use one HOST, or api=HOST:PORT,peer=HOST:PORT,gossip=HOST:PORT"}
 			}
 			a = addresses{full, full, full}
 		}
@@ -48,8 +48,8 @@ func parseAdvertise(text string) (a addresses, err error) {
 	return a, nil
 }
 
-// seeds reads the addresses to join. What is empty is none; what is no address
-// stays, for validateAddresses to name it.
+// seeds normalizes the addresses to join. It drops empty entries and keeps invalid ones, so that
+// validateAddresses can report them.
 func seeds(list []string) (out []string) {
 	for _, s := range list {
 		if s = strings.TrimSpace(s); s == "" {
@@ -63,7 +63,7 @@ func seeds(list []string) (out []string) {
 	return out
 }
 
-// validateAddresses checks where to listen, whom to join and what to advertise.
+// validateAddresses checks the listen, join and advertise addresses.
 func (c *Config) validateAddresses() (errs []error) {
 	if _, err := c.decideSecurity(); err != nil {
 		errs = append(errs, err)
@@ -75,21 +75,21 @@ func (c *Config) validateAddresses() (errs []error) {
 	}
 	for _, s := range c.Join {
 		if _, err := api.Address(s, 0); err != nil {
-			errs = append(errs, fmt.Errorf("to join: %w", err))
+			errs = append(errs, fmt.Errorf("join address: %w", err))
 		}
 	}
 	if _, err := parseAdvertise(c.Advertise); err != nil {
-		errs = append(errs, fmt.Errorf("to advertise: %w", err))
+		errs = append(errs, fmt.Errorf("advertise address: %w", err))
 	}
 	return errs
 }
 
-// reached finds the addresses by which others reach this node: those that were
-// given, those it listens on, or, when it listens everywhere, this host's.
+// reached returns the addresses to advertise. It prefers the configured address, then the listen
+// address, and uses the host's IP address for a wildcard listener.
 func (c *Config) reached(ctx context.Context, bound addresses) addresses {
-	given, _ := parseAdvertise(c.Advertise) // validate has read it
+	given, _ := parseAdvertise(c.Advertise) // already checked by validate
 
-	var hosts []string // that other listeners are on, and others reach
+	var hosts []string // listen addresses that are reachable from other hosts
 	for _, a := range []string{bound.peer, bound.gossip, bound.api} {
 		if !address.Everywhere(a) && !address.Loopback(a) {
 			hosts = append(hosts, a)
@@ -109,7 +109,7 @@ func (c *Config) reached(ctx context.Context, bound addresses) addresses {
 		return address.Beside(bound, hosts...)
 	}
 	near := sync.OnceValue(func() string { return c.ownHost(ctx, c.Join) })
-	far := func() string { // nodes of one host may serve agents of others
+	far := func() string { // agents may be remote even if all nodes share a host
 		if h := near(); !address.Loopback(h) {
 			return h
 		}
@@ -118,11 +118,11 @@ func (c *Config) reached(ctx context.Context, bound addresses) addresses {
 	return addresses{tell(given.api, bound.api, far), tell(given.peer, bound.peer, near), tell(given.gossip, bound.gossip, near)}
 }
 
-// ownHost is this host's address, with a port that means nothing.
+// ownHost returns this host's IP address with a placeholder port.
 func (c *Config) ownHost(ctx context.Context, seeds []string) string {
 	ip, others := gossip.OwnIP(ctx, seeds)
 	if len(others) > 0 {
-		c.Logger.Warn("this host has several addresses and tells the others one of them: --advertise names another", "layer", "L3", "told", ip.String(), "others", fmt.Sprint(others))
+		c.Logger.Warn("this host has several addresses and advertises one of them; use --advertise to choose another", "layer", "L3", "told", ip.String(), "others", fmt.Sprint(others))
 	}
 	return netip.AddrPortFrom(ip, 0).String()
 }

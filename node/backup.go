@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// Backup streams one shard as of now in raftstore's snapshot format; only the
-// node that leads the shard does.
+// Backup streams a current snapshot of one shard in raftstore's snapshot format. It fails unless
+// this node leads the shard.
 func (n *Node) Backup(ctx context.Context, shard uint32, w io.Writer) error {
 	c, err := n.member()
 	if err != nil {
@@ -20,7 +20,7 @@ func (n *Node) Backup(ctx context.Context, shard uint32, w io.Writer) error {
 	return c.Backup(ctx, shard, w)
 }
 
-// Backup streams one shard as of now; only its leader does.
+// Backup streams a current snapshot of a shard that this node leads.
 func (n *core) Backup(ctx context.Context, shard uint32, w io.Writer) error {
 	if shard >= n.Shards {
 		return problem.NoShard(shard)

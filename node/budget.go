@@ -8,19 +8,19 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// Parts of a memory budget. They are bounds that are seldom reached together:
-// an idle node fills none of them, a busy one the first two.
+// Divisors that split the memory budget. The limits are rarely reached together: an idle node
+// reaches none, and a busy node reaches the first two.
 const (
 	cachePart      = 8 // Pebble's block cache
-	mailboxPart    = 8 // commands that wait, of all shards
-	checkpointPart = 8 // applied entries until a state checkpoint
+	mailboxPart    = 8 // queued commands of all shards
+	checkpointPart = 8 // entries applied since the last state checkpoint
 	bodyPart       = 4 // one HTTP body or NDJSON chunk that carries many tasks
-	arrivingPart   = 4 // bodies and messages that are not answered
+	arrivingPart   = 4 // request bodies and messages in flight
 	streamBytes    = 32 << 10
 	connBytes      = 16 << 10
 )
 
-// storeBudget sizes the replicas' store.
+// storeBudget applies the disk and memory budgets to the raft store's configuration.
 func (c *Config) storeBudget(s *raftstore.Config, shards uint32) {
 	s.DiskReserveBytes, s.DiskBudgetBytes = c.DiskReserveBytes, c.DiskBudgetBytes
 	s.MaxCommandBytes = c.commandBytes()
@@ -34,22 +34,22 @@ func (c *Config) storeBudget(s *raftstore.Config, shards uint32) {
 	s.Engines = 1
 }
 
-// Bounds of a command. It goes alone when it is large: in an entry of the log, and
-// in a frame of 16 MiB between nodes.
+// Size limits of a command. A large command gets its own log entry and must fit in a 16 MiB peer
+// frame.
 const (
-	minCommandBytes   = 4 << 20 // whatever the payloads: four of the default size
+	minCommandBytes   = 4 << 20 // four payloads of the default size
 	commandSlackBytes = 1 << 20
 )
 
-// commandBytes has room for a task's input and context, as an HTTP body has, and
-// for what is around them: description, names, snapshot, hooks.
+// commandBytes returns the maximum command size. It covers a task's input and context, plus
+// metadata such as the description, names, snapshot and hooks.
 func (c *Config) commandBytes() int {
 	return max(minCommandBytes, 2*c.MaxPayloadBytes+commandSlackBytes)
 }
 
 func (c *Config) peerBudget(p *peer.Config) {
 	if c.MemoryBudgetBytes != 0 {
-		p.MaxFrameBytes = 16 << 20 // as everywhere: nodes of one cluster agree on it
+		p.MaxFrameBytes = 16 << 20 // the default; must be the same on all nodes
 		p.MaxQueueBytes = 2 * p.MaxFrameBytes
 	}
 }
@@ -68,12 +68,12 @@ func (c *Config) faceBudget(w *web.Config, s *stream.Config) {
 	s.Gate = w.Gate
 }
 
-// connections is how many the API has open; 0: package gate's limit.
+// connections returns the limit on open API connections; 0 selects package gate's default.
 func (c *Config) connections() int { return int(c.MemoryBudgetBytes / connBytes) }
 
-// messageSlackBytes is what a message may have beside the two payloads of one
-// task: a client sends up to 1 MiB of other tasks or results with it.
+// messageSlackBytes is the allowance in a stream message beyond one task's two payloads. A client
+// may batch up to 1 MiB of other tasks or results with that task.
 const messageSlackBytes = 2 << 20
 
-// bodySlackBytes is what a body has beside its payloads.
+// bodySlackBytes is the allowance in an HTTP body beyond its payloads.
 const bodySlackBytes = 64 << 10

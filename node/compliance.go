@@ -9,52 +9,53 @@ import (
 	"github.com/quorate/quorate/node/internal/quality"
 )
 
-// What a compliance report is about, and what it and its verification found.
+// The configuration, summary and verification result of a compliance report.
 type (
 	ComplianceReport   = report.Config
 	ComplianceSummary  = report.Summary
 	ComplianceVerified = report.Verified
 )
 
-// WriteComplianceReport makes one page out of an export of the audit log. It needs no
-// cluster, and memory that does not grow with the log.
+// WriteComplianceReport writes a single-page report from an audit log export. It needs no cluster,
+// and its memory use does not grow with the log.
 func WriteComplianceReport(page io.Writer, export io.Reader, c ComplianceReport) (ComplianceSummary, error) {
 	return report.Write(page, export, c)
 }
 
-// IsComplianceReport tells such a page by its first [ComplianceReportStart] bytes.
+// IsComplianceReport reports whether start, the first [ComplianceReportStart] bytes of a file,
+// begins a compliance report.
 func IsComplianceReport(start []byte) bool { return report.IsPage(start) }
 
-// ComplianceReportStart is how much of a file IsComplianceReport has to see.
+// ComplianceReportStart is the number of bytes that IsComplianceReport needs.
 const ComplianceReportStart = report.PageStart
 
-// VerifyComplianceReport checks a page with the keys of those who sign the audit log; need
-// of them have to have signed, 0: more than half.
+// VerifyComplianceReport verifies a report against the public keys that sign the audit log. need is
+// the number of signatures required; 0 requires a majority.
 func VerifyComplianceReport(page io.Reader, keys []string, need int) (ComplianceVerified, error) {
 	return report.Verify(page, keys, need)
 }
 
-// What a rule pack would have decided about the past.
+// Types for replaying past audit records against a rule pack.
 type (
 	ComplianceReplay     = compliance.Replayer
 	ComplianceDifference = compliance.Difference
 )
 
-// NewComplianceReplay holds audit records, in the order of their shards, against a rule
-// pack's text.
+// NewComplianceReplay returns a replayer for the rule pack in text. It must receive each shard's
+// audit records in order.
 func NewComplianceReplay(text []byte) (*ComplianceReplay, error) { return compliance.NewReplayer(text) }
 
-// RankingReplay holds the leases that left a record against other weights of the ranking of
-// agents; see [Config.SampleLeases].
+// RankingReplay re-evaluates sampled leases with different agent ranking weights; see
+// [Config.SampleLeases].
 type RankingReplay = agents.Replay
 
-// NewRankingReplay weighs as [Config.RankSuccess] and its neighbours do.
+// NewRankingReplay returns a replay with the given weights; see [Config.RankSuccess].
 func NewRankingReplay(success, load, trust float64) (*RankingReplay, error) {
 	return agents.NewReplay(success, load, trust)
 }
 
-// GateReplay holds past results against a quality gate.
+// GateReplay evaluates past results against a quality gate.
 type GateReplay = quality.Replay
 
-// NewGateReplay reads a gate as tasks have it, or as the cluster lists it.
+// NewGateReplay returns a replay for a gate, given either as in a task or as the cluster lists it.
 func NewGateReplay(gate []byte) (*GateReplay, error) { return quality.NewReplay(gate) }

@@ -24,185 +24,175 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// Config says what one node is. Zero fields take the default given.
+// Config configures a node. Zero fields take the documented default.
 type Config struct {
-	// DataDir holds everything the node keeps; created when missing. Required.
+	// DataDir holds all of the node's data. It is created if missing. Required.
 	DataDir string
-	// NodeID names the node in the cluster for ever; default: made up at the
-	// first start and kept in DataDir.
+	// NodeID is the node's permanent name in the cluster. By default it is generated at the first
+	// start and stored in DataDir.
 	NodeID string
-	// APIAddr, PeerAddr and GossipAddr are host:port to listen on, or one of the
-	// two; port 0 picks a free one. Defaults: 127.0.0.1 with ports 7700, 7701, 7702.
+	// APIAddr, PeerAddr and GossipAddr are the listen addresses: host:port, a host or a port. Port
+	// 0 picks a free port. Default: 127.0.0.1 with ports 7700, 7701 and 7702.
 	APIAddr, PeerAddr, GossipAddr string
-	// APIListener, PeerListener and GossipListener are listened on instead, and
-	// taken over: the node closes them. Gossip wants datagrams as well:
-	// GossipPacketConn, on the address of GossipListener; both or neither. An
-	// APIListener may be tls.NewListener's: its config offers h2 and http/1.1
-	// (NextProtos), and its certificate is for the address it listens on, by which
-	// clients find the node. Nodes speak to one another's APIs without TLS: such a
-	// node lets none join by way of its API, and no gateway forwards to it.
+	// APIListener, PeerListener and GossipListener replace the listen addresses. The node takes
+	// ownership and closes them. GossipListener and GossipPacketConn must be set together, on the
+	// same address.
+	//
+	// APIListener may come from tls.NewListener. Its NextProtos must offer h2 and http/1.1, and its
+	// certificate must cover the listen address, which clients use to find the node. Because nodes
+	// call each other's APIs without TLS, no node can join through such a listener, and no gateway
+	// can forward to it.
 	APIListener, PeerListener, GossipListener net.Listener
 	GossipPacketConn                          net.PacketConn
-	// Advertise is the host by which the others and the agents reach this node, or
-	// api=HOST:PORT,peer=HOST:PORT,gossip=HOST:PORT, any of them. Default: where it
-	// listens; when that is everywhere (0.0.0.0), the address that packets to Join
-	// leave from, or this host's only one.
+	// Advertise is the host at which other nodes and agents reach this node, or any subset of
+	// api=HOST:PORT,peer=HOST:PORT,gossip=HOST:PORT. The default is the listen address. For a
+	// wildcard listener (0.0.0.0), it is the local address of the route to Join, or the host's only
+	// address.
 	Advertise string
-	// ClusterKey is the secret that all nodes of the cluster share, as NewClusterKey
-	// makes it; nil: none. With it nodes speak TLS to one another, prove who they are,
-	// and encrypt gossip. Once the node belongs to a cluster the copy in DataDir counts.
-	// The API of a cluster that is made with a key speaks TLS and wants a token from
-	// everybody; an older cluster's takes callers with and without, until Auth.
+	// ClusterKey is the secret shared by all nodes; see NewClusterKey. With a key, nodes use mutual
+	// TLS and encrypt gossip. Once the node belongs to a cluster, the copy in DataDir takes
+	// precedence. A cluster created with a key serves its API over TLS and requires a token from
+	// every caller. A cluster that got its key later also accepts callers without TLS or a token,
+	// until Auth is set. Default: no key.
 	ClusterKey []byte
 	// AcceptNewKey uses ClusterKey when the cluster's key is lost. Secrets encrypted
 	// with the lost key stay unreadable. It has no effect while DataDir has the key.
 	AcceptNewKey bool
-	// Auth makes the API require a token from every caller. DataDir remembers it.
+	// Auth makes the API require a token from every caller. It is persisted in DataDir.
 	Auth bool
-	// NoAuth accepts callers without a token for this run, whatever DataDir remembers.
+	// NoAuth accepts callers without a token for this run, overriding DataDir.
 	NoAuth bool
-	// TLSCert and TLSKey are files with the certificate that the API shows, in PEM;
-	// without them it has that of the ClusterKey, or no TLS. TLSCA has the authorities whose clients the API lets
-	// in: their certificates name who asks. The files are read again when they change.
+	// TLSCert and TLSKey are PEM files with the API's certificate and key. Without them the API
+	// uses a certificate derived from ClusterKey, or no TLS. TLSCA is a file with the CAs for
+	// client certificates, which then identify callers. All three files are reloaded when they
+	// change.
 	TLSCert, TLSKey, TLSCA string
-	// OIDCIssuer is the URL of the company's login (OpenID Connect), by which people get
-	// into the console; default none. OIDCClient is the client's ID there, OIDCSecretFile
-	// has its secret, and OIDCGroups say what people may do: GROUP=ROLE, more roles with
-	// a plus, and @FLEET behind them for one fleet only. A star is everybody.
+	// OIDCIssuer is the URL of the OpenID Connect provider for single sign-on to the console;
+	// default none. OIDCClient is the client ID, and OIDCSecretFile contains the client secret.
+	// OIDCGroups maps groups to roles as GROUP=ROLE[+ROLE...][@FLEET], where @FLEET limits the
+	// roles to one fleet. The group "*" matches every user.
 	OIDCIssuer, OIDCClient, OIDCSecretFile string
 	OIDCGroups                             []string
-	// OTLPEndpoint is the URL of an OpenTelemetry collector (OTLP over HTTP) that gets
-	// spans of tasks; default none. OTLPHeaders go with them: NAME=VALUE, the value
-	// percent-encoded.
+	// OTLPEndpoint is the URL of an OpenTelemetry collector (OTLP over HTTP) for task spans;
+	// default none. OTLPHeaders are request headers as NAME=VALUE, with percent-encoded values.
 	OTLPEndpoint string
 	OTLPHeaders  []string
-	// InsecureListen allows addresses outside loopback for what lets anybody in: the
-	// API without TLSCA, and without a ClusterKey everything.
+	// InsecureListen allows unauthenticated listeners on non-loopback addresses: the API without
+	// TLSCA, and all listeners without a ClusterKey.
 	InsecureListen bool
-	// AllowHosts are names under which the API is used through a loopback address,
-	// beside localhost, addresses and this machine's names: that of a reverse proxy
-	// in front which passes its own Host header on. Any other name is refused, for
-	// it may be a web page's that was made to point here. "*" allows every name.
+	// AllowHosts lists extra Host header values that the API accepts on a loopback address, such as
+	// a reverse proxy's name. IP addresses, localhost and this machine's names are always accepted.
+	// Other names are rejected to prevent DNS rebinding. "*" allows every name.
 	AllowHosts []string
-	// AutoApprove lists the actions that need no human's approval when they are
-	// exactly_once: ACTION:TARGET, with a star for all of either, or one for both.
-	// Give all nodes the same.
+	// AutoApprove lists exactly_once actions that need no human approval, as ACTION:TARGET. Either
+	// part may be "*", and "*" alone matches everything. Use the same list on all nodes.
 	AutoApprove []string
-	// Policy decides about intents beside AutoApprove; nil: nothing does.
+	// Policy is an optional function that rules on intents, in addition to AutoApprove.
 	Policy Policy
-	// Join lists gossip addresses of other nodes; this one's own may be among them.
-	// They are asked before a cluster is founded. Default those that [Enrol] was told of.
+	// Join lists the gossip addresses of other nodes, and may include this node's. They are
+	// contacted before a new cluster is bootstrapped. Default: the addresses that [Enrol] stored.
 	Join []string
-	// BootstrapExpect is how many nodes make a new cluster; default 3. Only a
-	// node that belongs to no cluster reads it.
+	// BootstrapExpect is the number of nodes that form a new cluster; default 3. It is ignored once
+	// the node belongs to a cluster.
 	BootstrapExpect int
-	// Cluster is the cluster's name; default that of the data directory's node, or
-	// "quorate".
+	// Cluster is the cluster's name. Default: the name stored in DataDir, or "quorate".
 	Cluster string
-	// Shards is how many task shards a new cluster gets, for ever; at most 64.
-	// Default: one for every four processors of the node that founds it, at
-	// least one: fewer are faster as long as one node's processors can do all
-	// (docs/benchmarks.md).
+	// Shards is the number of task shards of a new cluster, at most 64. It cannot be changed later.
+	// Default: one per four CPUs of the bootstrapping node, and at least one. Fewer shards are
+	// faster as long as one node's CPUs can handle the load; see docs/benchmarks.md.
 	Shards int
-	// AgentInterval is how often an agent should be heard of; after three
-	// silent intervals it is unresponsive. Default 30 s.
+	// AgentInterval is the expected heartbeat interval of agents. An agent that misses three
+	// intervals is unresponsive. Default 30 s.
 	AgentInterval time.Duration
-	// RepairAfter is how long a node may be gone before others get its replicas,
-	// as long as more than three nodes are there; default DefaultRepairAfter,
-	// negative never. The node that leads the control shard goes by it: give all
-	// nodes the same.
+	// RepairAfter is how long a node may be down before its replicas move to other nodes, in a
+	// cluster of more than three nodes. Default DefaultRepairAfter; negative disables repair. The
+	// control shard's leader applies its own value, so use the same on all nodes.
 	RepairAfter time.Duration
-	// MaxPayloadBytes bounds one task's input, context and result each;
-	// default 1 MiB, at most 4 MiB.
+	// MaxPayloadBytes limits each of a task's input, context and result; default 1 MiB, at most 4
+	// MiB.
 	MaxPayloadBytes int
-	// DiskReserveBytes: with less free on the data directory's disk, new tasks
-	// are refused (disk_full) and the rest is kept for what ends them; default
-	// 256 MiB, negative never.
+	// DiskReserveBytes is the free disk space below which new tasks are rejected (disk_full). The
+	// reserve lets existing tasks finish. Default 256 MiB; negative disables the check.
 	DiskReserveBytes int64
-	// DiskBudgetBytes: from seven eighths of it in the data directory on, new
-	// tasks are refused (disk_full) and the rest is kept for what ends them; at
-	// least MinDiskBudget. Default 0: as much as there is. Ended tasks make room
-	// after TaskRetention, audit records when their fleets' retention
-	// (SetRecordRetention) is over; what is archived in DataDir counts.
+	// DiskBudgetBytes limits the size of DataDir, including any archives in it. At seven eighths of
+	// the budget, new tasks are rejected (disk_full) so that existing tasks can finish. Finished
+	// tasks free space after TaskRetention, and audit records after their fleet's retention
+	// (SetRecordRetention). At least MinDiskBudget; default 0, unlimited.
 	DiskBudgetBytes int64
-	// MemoryBudgetBytes sizes caches, memtables, queues and the bounds of what
-	// may arrive at once; at least MinMemoryBudget. Live tasks may take as much
-	// again, 1 KiB and their payload each; from then on new ones are refused
-	// (memory_full) on the shards this node leads: give all nodes the same.
-	// Default 0: sizes for throughput, and as many live tasks as there is memory
-	// for. Give the Go runtime a limit of its own (GOMEMLIMIT) of three times this.
+	// MemoryBudgetBytes sizes caches, memtables, queues and the limits on requests in flight; at
+	// least MinMemoryBudget. Live tasks may use the same amount again, counted as 1 KiB plus
+	// payload each. Beyond that, the shards this node leads reject new tasks (memory_full), so use
+	// the same value on all nodes. Set GOMEMLIMIT to three times the budget. The default, 0, sizes
+	// for throughput and limits live tasks only by available memory.
 	MemoryBudgetBytes int64
-	// TaskRetention is how long ended tasks and their idempotency keys are kept
-	// on the shards this node leads, in fleets without a retention of their own
-	// (SetRetention); default 0, for ever. Their audit records stay. It is at
-	// least MinTaskRetention.
+	// TaskRetention is how long the shards this node leads keep finished tasks and their
+	// idempotency keys, unless the fleet has its own retention (SetRetention). Audit records are
+	// not affected. At least MinTaskRetention; default 0, forever.
 	TaskRetention time.Duration
-	// AuditLevel is "hash" (default: audit records are hashed into Merkle trees
-	// as they come, for checkpoints and proofs) or "log" (they are kept only).
+	// AuditLevel is "hash" or "log". The default, "hash", adds audit records to Merkle trees for
+	// checkpoints and proofs. "log" only stores them.
 	AuditLevel string
-	// ArchiveDir takes the audit records that leave the journals, when their
-	// fleets' retention says so: files of zstd-packed JSON Lines, each with a
-	// signed checkpoint. Default: archive in DataDir. A node's own, not shared.
+	// ArchiveDir receives audit records whose retention has expired, as zstd-compressed JSON Lines
+	// files with a signed checkpoint each. It must not be shared between nodes. Default:
+	// DataDir/archive.
 	ArchiveDir string
-	// RankSuccess, RankLoad and RankTrust weigh what agents are ranked by:
-	// success·s + trust·t − load·l; default, when all are 0: 1, 0.3 and 0.3.
+	// RankSuccess, RankLoad and RankTrust are the weights of an agent's rank: success·s + trust·t
+	// − load·l. If all are 0, they default to 1, 0.3 and 0.3.
 	RankSuccess, RankLoad, RankTrust float64
-	// SampleLeases is one lease in how many leaves an audit record with the agents that
-	// it was decided among, at most ten a second: other weights can be tried on them.
-	// Default 100; negative: none.
+	// SampleLeases records the candidate agents of one in every SampleLeases leases in the audit
+	// log, at most ten per second. The samples let you replay the ranking with other weights.
+	// Default 100; negative disables sampling.
 	SampleLeases int
-	// FleetWeights are the fleets' shares, against each other, of the agents
-	// that several fleets have work for: 1 to sched.MaxFleetWeight, default 1.
+	// FleetWeights sets each fleet's relative share of the agents that serve several fleets: 1 to
+	// sched.MaxFleetWeight, default 1.
 	FleetWeights map[string]int
-	// FS holds DataDir; default nil, the disk. What is brought must make durable
-	// what is synced, and lock.
+	// FS is the file system for DataDir; default the operating system's. It must support locking
+	// and make synced data durable.
 	FS vfs.FS
-	// Logger takes the node's log; default slog.Default.
+	// Logger receives the node's log; default slog.Default.
 	Logger *slog.Logger
-	// Now is the time of day that records are stamped with, and that delays and
-	// deadlines go by, as long as most of the peers' clocks do not say otherwise.
-	// It may be off by any amount, and be set at any time: a node without peers
-	// follows half a minute later. Leases and all that only lasts are measured by
-	// the system's monotonic clock; only a Now that stands still when the node is
-	// opened, as one that a test moves by hand, is taken for both. Default time.Now.
+	// Now is the wall clock for record timestamps, delays and deadlines, unless a majority of
+	// peers' clocks disagree with it. It may be off by any amount and may jump; a node without
+	// peers follows a jump after 30 seconds. Leases and other durations use the system's monotonic
+	// clock. The exception is a Now that is frozen when the node opens, such as a manual test
+	// clock, which is used for both. Default time.Now.
 	Now func() time.Time
 
-	clock *clock.Clock // the ledger's, made of Now and the peers'; Now is its steady one by then
+	clock *clock.Clock // ledger clock, from Now and the peers; withDefaults sets Now to its Steady
 
 	hooks      testhook.Hooks     // set by package nodetest only
-	ring       *keyring.Ring      // the cluster's secrets; nil: it has none
+	ring       *keyring.Ring      // the cluster's keys; nil without a cluster key
 	healthyFor time.Duration      // tests only; 0: HealthyFor
-	archives   func(string) error // tests only: may fail archiving between two steps
-	reads      func() uint8       // tests only: the newest ledger format that this node says it reads
-	logRetain  uint64             // tests only: entries of a log that are kept; 0: as many as is good
-	proxy      proxy.Config       // tests only: shorter times of calls with credentials
-	pingAfter  time.Duration      // tests only: of silence on a stream's connection; 0: PingAfter
-	tick       time.Duration      // tests only: a step of the shards' clocks; 0: raftstore's
-	patience   int                // tests only: steps until a silent leader is replaced; 0: raftstore's
+	archives   func(string) error // tests only: injects a failure between archiving steps
+	reads      func() uint8       // tests only: the newest ledger format that this node advertises
+	logRetain  uint64             // tests only: raft log entries to retain; 0: default
+	proxy      proxy.Config       // tests only: shorter timeouts for the credential proxy
+	pingAfter  time.Duration      // tests only: idle time before an HTTP/2 ping; 0: pingAfter
+	tick       time.Duration      // tests only: raft tick interval; 0: raftstore's default
+	patience   int                // tests only: election timeout in ticks; 0: raftstore's default
 }
 
-// Edge is a preset for a small device, or a program that has better uses for
-// its memory: idle below 64 MiB, data below 1 GiB. The directory and, outside a
-// cluster of three, BootstrapExpect are still to be given.
+// Edge returns a preset for small devices and memory-constrained programs: under 64 MiB of memory
+// when idle and under 1 GiB of data. The caller must set DataDir, and BootstrapExpect unless the
+// cluster has three nodes.
 func Edge() Config {
 	return Config{Shards: 1, MemoryBudgetBytes: 32 << 20, DiskBudgetBytes: 1 << 30, DiskReserveBytes: 64 << 20,
 		TaskRetention: 24 * time.Hour, MaxPayloadBytes: 256 << 10}
 }
 
-// ranking is what the configuration says about the scheduler.
+// ranking returns the scheduler's configuration.
 func (c *Config) ranking() sched.Config {
 	return sched.Config{WeightSuccess: c.RankSuccess, WeightLoad: c.RankLoad, WeightTrust: c.RankTrust, FleetWeights: c.FleetWeights}.WithDefaults()
 }
 
-// Limits of a configuration.
+// Configuration limits.
 const (
 	MaxShards        = 64
-	maxDefaultShards = 16 // on 64 processors
+	maxDefaultShards = 16 // reached with 64 CPUs
 	MaxVoters        = 7
 	maxPayloadLimit  = 4 << 20
-	// MinMemoryBudget holds one task of the largest size, 4 MiB of input and of
-	// context, on its way through a node, twice; MinDiskBudget the log's
-	// memtables and tables, and a state checkpoint beside the last.
+	// MinMemoryBudget fits two copies of the largest task (4 MiB each of input and context).
+	// MinDiskBudget fits the log's memtables and tables, and two state checkpoints.
 	MinMemoryBudget = 16 << 20
 	MinDiskBudget   = 256 << 20
 )
@@ -229,7 +219,7 @@ func (c Config) withDefaults() Config {
 		addr *string
 		port int
 	}{{&c.APIAddr, api.APIPort}, {&c.PeerAddr, api.PeerPort}, {&c.GossipAddr, api.GossipPort}} {
-		if full, err := api.Address(*a.addr, a.port); err == nil { // else validate says so
+		if full, err := api.Address(*a.addr, a.port); err == nil { // validate reports an invalid address
 			*a.addr = full
 		}
 	}
@@ -273,18 +263,18 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// validate returns every mistake at once.
+// validate returns all configuration errors, joined.
 func (c Config) validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if (c.TLSCert == "") != (c.TLSKey == "") || c.TLSCA != "" && c.TLSCert == "" {
-		bad("the API's certificate and its key go together, and a CA for clients needs both")
+		bad("the API's TLS certificate and key must be set together, and a client CA requires both")
 	}
 	if c.TLSCert != "" && c.APIListener != nil {
-		bad("an API listener that was given has its own TLS")
+		bad("TLSCert cannot be combined with APIListener: configure TLS on the listener")
 	}
 	if c.DataDir == "" {
-		bad("data directory is missing: give --data-dir")
+		bad("data directory is missing: set --data-dir")
 	} else if fi, err := os.Stat(c.DataDir); c.FS == nil && err == nil && !fi.IsDir() {
 		bad("data directory %s is a file", c.DataDir)
 	}
@@ -298,13 +288,13 @@ func (c Config) validate() error {
 		bad("gossip listener and gossip packet connection: want both or neither")
 	}
 	if c.TaskRetention != 0 && c.TaskRetention < tasks.MinTaskRetention {
-		bad("task retention %v: want %v or more, or 0 for ever", c.TaskRetention, tasks.MinTaskRetention)
+		bad("task retention %v: want at least %v, or 0 to keep tasks forever", c.TaskRetention, tasks.MinTaskRetention)
 	}
 	if c.AuditLevel != audit.AuditHash && c.AuditLevel != audit.AuditLog {
 		bad("audit level %q: want %s or %s", c.AuditLevel, audit.AuditHash, audit.AuditLog)
 	}
 	if c.DiskBudgetBytes != 0 && c.DiskBudgetBytes < MinDiskBudget {
-		bad("disk budget %d: want at least %d bytes, or 0 for no bound", c.DiskBudgetBytes, int64(MinDiskBudget))
+		bad("disk budget %d: want at least %d bytes, or 0 for no limit", c.DiskBudgetBytes, int64(MinDiskBudget))
 	}
 	if c.MemoryBudgetBytes != 0 && c.MemoryBudgetBytes < MinMemoryBudget {
 		bad("memory budget %d: want at least %d bytes, or 0 for the default sizes", c.MemoryBudgetBytes, int64(MinMemoryBudget))
@@ -324,15 +314,15 @@ func (c Config) validate() error {
 	errs = append(errs, c.validateAddresses()...)
 	if c.OTLPEndpoint != "" {
 		if err := c.spans().Check(); err != nil {
-			bad("the collector of spans: %w", err)
+			bad("OTLP collector: %w", err)
 		}
 	}
 	if x := c.company(); x != nil {
 		if err := x.Check(); err != nil {
-			bad("the company's login: %w", err)
+			bad("single sign-on (OIDC): %w", err)
 		}
 	} else if c.OIDCClient != "" || c.OIDCSecretFile != "" || len(c.OIDCGroups) > 0 {
-		bad("the company's login: its issuer is missing")
+		bad("single sign-on (OIDC): the issuer is missing")
 	}
 	for _, p := range c.AutoApprove {
 		if _, _, err := rules.Approvable(p); err != nil {
@@ -340,7 +330,7 @@ func (c Config) validate() error {
 		}
 	}
 	if err := c.ranking().Validate(); err != nil {
-		bad("ranking of agents, weights of fleets: %w", err)
+		bad("agent ranking or fleet weights: %w", err)
 	}
 	return errors.Join(errs...)
 }

@@ -36,8 +36,8 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// core is a member of a formed cluster: its replicas, desks, scheduler and
-// what it knows of agents. Its methods are the operations every face renders.
+// core holds the services of a cluster member: its replicas, lease tables, scheduler and agent
+// state. Node delegates its operations to them.
 type core struct {
 	health  *health.Health
 	members *members.Members
@@ -63,12 +63,11 @@ type core struct {
 	pitfalls     *pitfall.Pitfalls
 	messages     *message.Messages
 	leaders      *lead.Leaders
-	spans        *telemetry.Telemetry // nil: no collector wants them
+	spans        *telemetry.Telemetry // nil without an OTLP collector
 	*route.Router
 }
 
-// newCore opens the replicas of a formed cluster and starts everything that
-// drives them.
+// newCore opens the replicas of a formed cluster and creates the services that use them.
 func newCore(cfg Config, id form.Identity, peers *peer.Transport, fatal func(error)) (*core, error) {
 	n := &core{Router: route.New(cfg.settings(), id, cfg.MaxPayloadBytes, peers, fatal)}
 	rank := cfg.ranking()
@@ -140,7 +139,7 @@ func newCore(cfg Config, id form.Identity, peers *peer.Transport, fatal func(err
 	return n, nil
 }
 
-// start lets messages in and the replicas run.
+// start starts the replicas and all services.
 func (n *core) start() {
 	n.TellClock() // before any vote
 	n.Store.Start()
@@ -163,8 +162,8 @@ func (n *core) start() {
 	}
 }
 
-// stop ends everything in the order that lets callers finish: leadership goes
-// to others first.
+// stop shuts down the services and the store. It transfers leadership first, so that requests in
+// flight can finish.
 func (n *core) stop(ctx context.Context) error {
 	if !n.Draining.Swap(true) {
 		close(n.Leaving)
@@ -177,7 +176,7 @@ func (n *core) stop(ctx context.Context) error {
 	return n.Store.Close()
 }
 
-// machine makes a shard's state machine.
+// machine creates a shard's state machine.
 func (n *core) machine(shard uint32, r raftstore.Reader, j raftstore.Journal) (raftstore.Machine, error) {
 	if shard == spec.ControlShard {
 		n.Control.Reset(r, j)
@@ -186,7 +185,7 @@ func (n *core) machine(shard uint32, r raftstore.Reader, j raftstore.Journal) (r
 	d := n.agents.NewDesk(shard)
 	m := &route.TaskMachine{Shard: shard, Desk: d, Notify: n.taskEvents, Mail: n.Mail, OnLead: n.onLead, OnFollow: n.onFollow, Waits: n.Counters.ApplyWaits}
 	m.Mu.Tasks, m.Reserved.Changed = ledger.NewTasks(shard, r, j.Append), n.reserve.Changed
-	m.Mu.Tasks.KeepCommands() // entries of the log have memory of their own
+	m.Mu.Tasks.KeepCommands() // log entries own their memory
 	m.Inboxes.Changed = n.handoffs.Tell
 	n.Replicas.Put(shard, route.TaskReplica{Machine: m, Desk: d})
 	if wrapMachine != nil {
@@ -195,10 +194,10 @@ func (n *core) machine(shard uint32, r raftstore.Reader, j raftstore.Journal) (r
 	return m, nil
 }
 
-// wrapMachine, set by tests only, watches what is asked of a machine.
+// wrapMachine lets tests observe calls to a state machine.
 var wrapMachine func(raftstore.Machine) raftstore.Machine
 
-// taskEvents runs on every replica after its desk has seen the events.
+// taskEvents runs on every replica, after its lease table has processed the events.
 func (n *core) taskEvents(shard uint32, events []ledger.Event) {
 	n.Applied.Ring()
 	n.tasks.Changed(shard, events)
@@ -207,8 +206,8 @@ func (n *core) taskEvents(shard uint32, events []ledger.Event) {
 	n.reserve.TasksChanged(events)
 }
 
-// onLead runs on the shard's goroutine when this node leads it and has applied
-// everything before its term.
+// onLead runs on the shard's goroutine once this node leads the shard and has applied all entries
+// of earlier terms.
 func (n *core) onLead(shard uint32, term uint64) {
 	if shard == spec.ControlShard {
 		n.agents.ControlLed()
@@ -218,7 +217,7 @@ func (n *core) onLead(shard uint32, term uint64) {
 	}
 	n.Leaders.Set(shard, n.ID.RaftID)
 	n.TellLeader(shard, n.ID.RaftID)
-	n.Background(func() { // in this order: a shard of the newest format has the newest records
+	n.Background(func() { // in this order: the newest ledger format implies the newest audit format
 		n.audit.RaiseAuditFormat(shard)
 		n.RaiseFormat(shard)
 	})
@@ -228,7 +227,7 @@ func (n *core) onLead(shard uint32, term uint64) {
 
 func (n *core) onFollow(shard uint32, leader uint64) {
 	if leader == n.ID.RaftID {
-		leader = 0 // elected, but not yet through with its own term's first entry
+		leader = 0 // elected, but the term's first entry is not applied yet
 	}
 	n.Leaders.Set(shard, leader)
 	n.TellLeader(shard, leader)

@@ -1,74 +1,74 @@
-// Package node composes one Quorate peer: gossip finds the others, form makes
-// one cluster of them, raftstore replicates the ledger, sched matches ready
-// tasks to workers, and the operations on [Node] are what every face (HTTP,
-// command line, Go) is rendered from.
+// Package node assembles one Quorate peer. Gossip discovers other nodes, form
+// bootstraps the cluster, raftstore replicates the ledger, and sched matches
+// ready tasks to agents. The HTTP API, the command line and embedding programs
+// all use the operations on [Node].
 //
-// # Rooms
+// # Packages
 //
-// What a member does is in packages below node/internal, each above the ones
-// before it. This package wires them (core.go), and keeps Config, Open, Restore
-// and the methods of Node.
+// The services live under node/internal. This package wires them together
+// (core.go) and provides Config, Open, Restore and the methods of Node.
 //
-//	problem  errors that callers see       agents   who does which work
-//	spec     what users ask for, checked   members  nodes, replicas, leaders
-//	lease    who holds which task          health   status, doctor, why, metrics
-//	route    the way to a shard            ops      the table of operations
-//	audit    records, proved               web      HTTP
-//	rules    what may be                   access   who may ask
-//	tasks    what is to be done            stream   agents' sessions
-//	handoff  who gives a task to whom
-//	reserve  who has which files to itself
-//	pitfall  what went wrong with tools
-//	message  who tells whom what
-//	lead     who leads a fleet
+//	problem  API errors                    agents   registration, assignment
+//	spec     request validation            members  nodes, replicas, leaders
+//	lease    lease tables                  health   status, doctor, why, metrics
+//	route    routing to shard leaders      ops      the table of API operations
+//	audit    audit records and proofs      web      HTTP server
+//	rules    policies and rule packs       access   authentication, roles
+//	tasks    task operations               stream   agent sessions
+//	handoff  task handoffs                 reserve  reservations
+//	pitfall  known tool problems           message  messages between agents
+//	lead     fleet leader election
 //
-// # The way of a task
+// # Life of a task
 //
-// tasks.Submit checks a task, gives it an ID that names its shard, and hands it
-// to route.Do, the one door in. Do takes it to the shard's leader, which proposes
-// it; ledger.Apply decides on every replica. On the leader the lease.Desk hears of
-// the ready task and pushes a handle to the scheduler, which gives it to the best
-// ranked of the agents that wait at this node, or to a far better one that waits
-// at another; if none does here, it is queued, and other nodes' agents fetch it as
-// they come. The desk turns handles into leases with epochs, the agent's node reads
-// the bodies from its own replica. agents.Settle goes through Do again: the desk
-// admits what still holds its lease, the ledger decides, the answer goes out when
-// the entry is durable on a quorum.
+//  1. tasks.Submit validates the task and assigns an ID that encodes its shard.
+//  2. route.Do, the entry point for all writes, sends the command to the shard's
+//     leader. The leader proposes it, and ledger.Apply runs on every replica.
+//  3. The leader's lease table (lease.Desk) passes the ready task to the scheduler.
+//  4. The scheduler picks the best-ranked agent waiting on this node, or a much
+//     better one on another node. If no local agent is waiting, it queues the task,
+//     and agents on other nodes fetch it when they have capacity.
+//  5. The lease table issues a lease with an epoch. The agent's node reads the
+//     task's payload from its own replica.
+//  6. agents.Settle sends the outcome through route.Do. The lease table checks the
+//     lease, the ledger applies the outcome, and the agent gets a response once the
+//     entry is durable on a quorum.
 //
-// # Who holds what
+// # Where state lives
 //
-//	replicated (ledger)    tasks, keys, attempts, ended epochs, agents, nodes, audit;
-//	                       offers of tasks, and the leases of tasks that were offered
-//	leader's memory        open leases, their expiry, start and progress (lease.Desk)
-//	node's memory          which tasks its agents hold (lease.Holdings), who is
-//	                       connected, what waits and who idles at the peers (agents)
+//	replicated ledger  tasks, keys, attempts, ended epochs, agents, nodes, audit
+//	                   records, handoff offers and the leases of offered tasks
+//	leader's memory    open leases with their expiry, start and progress (lease.Desk)
+//	node's memory      its agents' connections and leases (lease.Holdings), and the
+//	                   peers' queue depths and idle agents (agents)
 //
-// A desk dies with its leader. The next one first asks every reachable node what its
-// agents hold; what nobody reports is given again, and the first epoch is refused.
+// A lease table is lost when its leader fails. The new leader first asks every
+// reachable node for its agents' leases. It reassigns tasks that no node reports,
+// and rejects their old epochs.
 //
-// # Inside a program
+// # Embedding
 //
-// A program needs no connection to the node it embeds: Submit, Task and the
-// others are the API, and Work performs tasks over a pipe by the stream's rules.
-// No global state, no signal handled, no process ended; several may be open in
-// one. [Edge] is the preset for little memory.
+// A program can call an embedded node directly: Submit, Task and the other methods
+// are the API, and Work runs an agent over an in-memory stream. A node has no global
+// state, handles no signals and never exits the process, so one program can open
+// several. [Edge] is a low-memory preset.
 //
 // # Invariants
 //
-//   - Nothing is acknowledged before its log entry is fsynced on a quorum,
-//     except best_effort submissions, which say so.
-//   - Epochs of a task increase strictly: term first, then the desk's counter.
-//   - Gossip and peers' depths are hints: every decision is checked by the
-//     desk or the ledger.
-//   - An operation between nodes is idempotent, or undone.
+//   - No write is acknowledged before its log entry is fsynced on a quorum,
+//     except best_effort submissions, whose response says so.
+//   - A task's epochs increase strictly: by raft term, then by the lease table's counter.
+//   - Gossip and peers' queue depths are only hints. The lease table or the ledger
+//     checks every decision.
+//   - Every operation between nodes is idempotent, or is undone on failure.
 //
 // # Goroutines
 //
-//	name        owner        ends
-//	form        Node         cluster formed or joined, or Close
-//	serve       Node         Close shuts the HTTP server down
-//	…Loop       a room's Run core.stop; their comments say what each does
-//	joinLoop    Node         member, or Close; asks to be let in
-//	of agents   Work         Work returns; Close waits for it, for 10 s
-//	background  core         one job each, bounded by a timeout or core.stop
+//	name        owner            exits when
+//	form        Node             the cluster is formed or joined, or on Close
+//	serve       Node             Close shuts down the HTTP server
+//	…Loop       a service's Run  core.stop is called
+//	joinLoop    Node             the node is a member, or on Close
+//	agents      Work             Work returns; Close waits up to 10 s
+//	background  core             its job finishes or times out, or on core.stop
 package node

@@ -21,11 +21,11 @@ import (
 	"github.com/quorate/quorate/node/internal/secure"
 )
 
-// listenAPI opens the address that callers use. With a cluster key it speaks TLS; and
-// without, too, as long as the cluster asks nobody who they are.
+// listenAPI opens the API listener. With a cluster key it serves TLS, and also accepts plaintext
+// while the cluster does not require tokens.
 func (n *Node) listenAPI() (err error) {
 	if n.api = n.cfg.APIListener; n.api != nil {
-		return nil // it has its own TLS
+		return nil // the caller's listener handles TLS
 	}
 	listen := net.Listen
 	if n.cfg.hooks.Listen != nil {
@@ -38,7 +38,7 @@ func (n *Node) listenAPI() (err error) {
 	case n.cfg.TLSCert != "":
 		s, err := secure.NewServer(secure.Files{Cert: n.cfg.TLSCert, Key: n.cfg.TLSKey, CA: n.cfg.TLSCA}, n.cfg.Logger, n.cfg.Now)
 		if err != nil {
-			return fmt.Errorf("the API's certificate: %w", err)
+			return fmt.Errorf("API certificate: %w", err)
 		}
 		n.api = tls.NewListener(n.api, s.Config())
 	case n.cfg.ring != nil:
@@ -47,7 +47,7 @@ func (n *Node) listenAPI() (err error) {
 	return nil
 }
 
-// names are what callers may call this node by.
+// names returns the host names and IP addresses for the API's certificate.
 func (n *Node) names() []string {
 	names := []string{"localhost", "127.0.0.1", "::1", n.id.NodeID}
 	if own, err := os.Hostname(); err == nil {
@@ -69,7 +69,7 @@ func (n *Node) names() []string {
 	return names
 }
 
-// scheme is how this node speaks to the others' APIs.
+// scheme returns the URL scheme for requests to other nodes' APIs.
 func (n *Node) scheme() string {
 	if n.cfg.ring != nil {
 		return "https://"
@@ -77,7 +77,7 @@ func (n *Node) scheme() string {
 	return "http://"
 }
 
-// door lets callers of the API in.
+// door authenticates API callers.
 type door struct {
 	n *Node
 	access.Door
@@ -101,7 +101,7 @@ func (d *door) Enter(r *http.Request, o *ops.Operation) (context.Context, func()
 	return d.Welcome(r, o, d.n.cfg.ring != nil)
 }
 
-// company is the login by which people get into the console; nil: there is none.
+// company returns the console's single sign-on (OIDC) configuration, or nil.
 func (c *Config) company() *console.Company {
 	if c.OIDCIssuer == "" {
 		return nil
@@ -109,7 +109,8 @@ func (c *Config) company() *console.Company {
 	return &console.Company{Issuer: c.OIDCIssuer, Client: c.OIDCClient, Secret: c.OIDCSecretFile, Groups: c.OIDCGroups}
 }
 
-// proxied sends agents' calls on. They need a token wherever they come from.
+// proxied returns the handler of the credential proxy. It always requires a token, even if the API
+// does not.
 func (n *Node) proxied(d *door) func(http.ResponseWriter, *http.Request) error {
 	use := &ops.Operation{Name: "use_credential", Scope: ops.Work, Bound: true}
 	return func(w http.ResponseWriter, r *http.Request) error {
@@ -126,19 +127,19 @@ func (n *Node) proxied(d *door) func(http.ResponseWriter, *http.Request) error {
 	}
 }
 
-// socketFile is where this host's administrator asks without a token: whoever may open
-// it may read the whole data directory.
+// socketFile is the admin socket. It needs no token, because anyone who can open it can also read
+// the data directory.
 const socketFile = "admin.sock"
 
-// serveAdmin serves the socket; h asks nobody.
+// serveAdmin serves h on the admin socket. h must not authenticate callers.
 func (n *Node) serveAdmin(h http.Handler) {
 	if n.cfg.FS != nil {
-		return // there is no directory
+		return // the data directory is not on disk
 	}
 	path := filepath.Join(n.cfg.DataDir, socketFile)
 	l, err := socket.Listen(path)
 	if err != nil {
-		n.cfg.Logger.Warn("the administrator's socket is not there: tokens can be made by who has one", "layer", "L2", "path", path, "error", err)
+		n.cfg.Logger.Warn("cannot open the admin socket; creating a token requires an existing token", "layer", "L2", "path", path, "error", err)
 		return
 	}
 	named := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -147,10 +148,10 @@ func (n *Node) serveAdmin(h http.Handler) {
 	})
 	n.socket = &http.Server{Handler: named, Protocols: n.server.Protocols, HTTP2: n.server.HTTP2, ReadHeaderTimeout: n.server.ReadHeaderTimeout,
 		IdleTimeout: n.server.IdleTimeout, MaxHeaderBytes: n.server.MaxHeaderBytes, ErrorLog: n.server.ErrorLog, BaseContext: n.server.BaseContext}
-	n.wg.Go(func() { _ = n.socket.Serve(l) }) // it ends with the node
+	n.wg.Go(func() { _ = n.socket.Serve(l) }) // returns when the node closes
 }
 
-// closeAPI ends what callers use.
+// closeAPI shuts down the API server and the admin socket.
 func (n *Node) closeAPI(ctx context.Context) {
 	for _, s := range []*http.Server{n.socket, n.server} {
 		if s != nil && s.Shutdown(ctx) != nil {

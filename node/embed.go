@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/node/internal/stream"
 )
 
-// embedded are the agents that work in this process, without a connection.
+// embedded tracks the agents that run in this process.
 type embedded struct {
 	open func(ctx context.Context) *stream.Pipe
 	mu   struct {
@@ -20,9 +20,9 @@ type embedded struct {
 		closed bool
 		pipes  map[*stream.Pipe]struct{}
 	}
-	drain          context.Context // ended: they take no more
+	drain          context.Context // when done, agents take no new tasks
 	stop           context.CancelFunc
-	abort          context.Context // ended: their handlers are cancelled
+	abort          context.Context // when done, handlers are cancelled
 	cancelHandlers context.CancelFunc
 	active         sync.WaitGroup
 }
@@ -35,24 +35,23 @@ func newEmbedded(n *Node) *embedded {
 	return e
 }
 
-// How long Close waits for agents in this process: for calls under way to end
-// well, and then for them to notice that their contexts ended and release their tasks.
+// Timeouts of Close for embedded agents. It first waits for running handlers to finish, then
+// cancels them and waits for them to release their tasks.
 const (
 	embeddedDrain = 5 * time.Second
 	embeddedStop  = 4 * time.Second
-	embeddedCut   = time.Second // for Work to return once its session is cut
+	embeddedCut   = time.Second // for Work to return after its session is closed
 )
 
-// Work performs tasks as the agent of the manifest until ctx ends, like
-// [client.Client.Work], but within this process: no socket, nothing encoded,
-// the same rules. It registers the agent, waits for the cluster to form, and
-// ends with an error when the agent is refused, when another session takes its
-// ID, or when the node is closed.
+// Work runs an in-process agent until ctx is done. It follows the same rules as
+// [client.Client.Work], but uses no socket and no encoding. It registers the agent and waits for
+// the cluster to form. It returns an error if the agent is rejected, another session takes its ID,
+// or the node is closed.
 func (n *Node) Work(ctx context.Context, m api.Manifest, h client.Handler) error {
 	return n.WorkWith(ctx, client.WorkConfig{Manifest: m, Handler: h})
 }
 
-// WorkWith is Work with more to say.
+// WorkWith is like Work, with additional options.
 func (n *Node) WorkWith(ctx context.Context, cfg client.WorkConfig) error {
 	e := n.embedded
 	if !e.enter() {
@@ -83,7 +82,7 @@ func (n *Node) WorkWith(ctx context.Context, cfg client.WorkConfig) error {
 	return err
 }
 
-// embeddedLink leaves the list when it is closed.
+// embeddedLink is a pipe that unregisters itself when it is closed.
 type embeddedLink struct {
 	*stream.Pipe
 	e *embedded
@@ -118,15 +117,15 @@ func (e *embedded) add(p *stream.Pipe) bool {
 	return true
 }
 
-var errEmbeddedStays = errors.New("a handler in this process does not return although its context ended")
+var errEmbeddedStays = errors.New("an embedded handler did not return after its context was cancelled")
 
-// close has the agents finish, then ends them.
+// close drains the agents, then cancels those that are still running.
 func (e *embedded) close() error {
 	e.mu.Lock()
-	e.stop() // with the lock: no WorkWith enters behind it
+	e.stop() // under the lock, so that no WorkWith starts afterwards
 	e.mu.Unlock()
 	idle := make(chan struct{})
-	go func() { // ends with the last handler
+	go func() { // exits with the last handler
 		e.active.Wait()
 		close(idle)
 	}()

@@ -19,18 +19,19 @@ import (
 	"github.com/quorate/quorate/node/internal/secure"
 )
 
-// invitePrefix begins the text of an invitation.
+// invitePrefix is the prefix of an encoded invitation.
 const invitePrefix = "qrj_"
 
-// invitation is what the host of a new node is told: whom to ask, how to know the
-// cluster before it says anything, and what lets it in.
+// invitation gives a new node's host the cluster's CA fingerprint, its API addresses and a
+// single-use token.
 type invitation struct {
 	Authority string   `json:"a"`
 	API       []string `json:"u"`
 	Token     string   `json:"t"`
 }
 
-// InviteNode lets the host of an admitted node fetch the cluster's key, once.
+// InviteNode creates an invitation with which an admitted node's host can fetch the cluster key
+// once.
 func (n *Node) InviteNode(ctx context.Context, nodeID, by string) (api.Invitation, error) {
 	return on(n, func(c *core) (api.Invitation, error) {
 		if n.cfg.ring == nil {
@@ -45,7 +46,7 @@ func (n *Node) InviteNode(ctx context.Context, nodeID, by string) (api.Invitatio
 	})
 }
 
-// EnrolNode gives the caller, an invited host, what its node needs.
+// EnrolNode returns the cluster key, node ID and join addresses to an invited host.
 func (n *Node) EnrolNode(ctx context.Context) (api.Enrolment, error) {
 	return on(n, func(c *core) (api.Enrolment, error) {
 		id, err := c.access.Enrol(ctx)
@@ -64,24 +65,24 @@ func (n *Node) EnrolNode(ctx context.Context) (api.Enrolment, error) {
 	})
 }
 
-// enrolPatience is how long Enrol tries again while no member answers.
+// enrolPatience is how long Enrol retries while no member responds.
 const enrolPatience = 10 * time.Second
 
-// seedsFile has whom a node asks that was told of no others.
+// seedsFile stores the join addresses to use when Config.Join is empty.
 const seedsFile = "seeds"
 
-// Enrol makes the data directory of a new node by an invitation, as InviteNode makes it.
-// Open then needs neither NodeID nor ClusterKey nor Join.
+// Enrol initializes a new node's data directory from an invitation created by InviteNode. Open then
+// needs no NodeID, ClusterKey or Join.
 func Enrol(ctx context.Context, dir, text string) (api.Enrolment, error) {
 	var e api.Enrolment
 	disk := files.FS{}
 	if _, err := form.Load(disk, dir); !errors.Is(err, form.ErrNoIdentity) {
-		return e, fmt.Errorf("%s has a node already, or what is left of one: use an empty directory", dir)
+		return e, fmt.Errorf("%s already contains a node's data: use an empty directory", dir)
 	}
 	var in invitation
 	b, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(strings.Join(strings.Fields(text), ""), invitePrefix))
 	if err != nil || json.Unmarshal(b, &in) != nil || in.Token == "" {
-		return e, errors.New("that is no invitation: want the text that quorate node add prints, whole")
+		return e, errors.New("invalid invitation: pass the complete text that quorate node add prints")
 	}
 	conf, err := authority.Pin(in.Authority)
 	if err != nil {
@@ -110,14 +111,14 @@ func Enrol(ctx context.Context, dir, text string) (api.Enrolment, error) {
 	return e, err
 }
 
-// enrolled completes a configuration by what the data directory says.
+// enrolled fills in the cluster name and join addresses from the data directory.
 func (c *Config) enrolled() {
 	disk := files.FS{FS: c.FS}
 	if id, err := form.Load(disk, c.DataDir); err == nil && c.Cluster == "" {
 		c.Cluster = id.Cluster
 	}
 	if len(c.Join) == 0 {
-		b, _ := disk.Read(filepath.Join(c.DataDir, seedsFile)) // a node that is told of nobody waits, and says so
+		b, _ := disk.Read(filepath.Join(c.DataDir, seedsFile)) // without seeds, the node waits and logs why
 		c.Join = seeds(strings.Fields(string(b)))
 	}
 }

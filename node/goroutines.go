@@ -2,7 +2,7 @@ package node
 
 import "github.com/quorate/quorate/node/internal/contain"
 
-// loop runs fn in the background, and again after a panic.
+// loop runs fn in the background and restarts it after a panic.
 func (n *Node) loop(fn func()) {
 	n.wg.Go(func() { contain.Loop(n.ctx, n.cfg.Logger, "background loop", fn) })
 }

@@ -11,27 +11,28 @@ import (
 	"github.com/quorate/quorate/node/internal/address"
 )
 
-// A host may get its address after its node has started (at boot, from a VPN),
-// and another one later. A node that listens everywhere then tells the others
-// anew where it is. One that listens on an address, or was given one to
-// advertise, stays there; with a name to advertise it is where the name leads.
+// A host may get its IP address after the node has started (at boot, or from a VPN), and the
+// address may change later. A node with wildcard listeners then advertises the new address. A node
+// with a fixed listen or advertise address keeps it. A node that advertises a DNS name follows that
+// name.
 
-// hostPause is how often a node looks at its host's addresses.
+// hostPause is the interval between checks of the host's addresses.
 const hostPause = 3 * time.Second
 
-// namePause is how often a node looks up the name that it advertises for gossip. The others
-// look up those for its API and its peers themselves; gossip knows no names.
+// namePause is the interval between DNS lookups of the advertised gossip name. Gossip carries only
+// IP addresses; other nodes resolve the API and peer names themselves.
 const namePause = 10 * time.Second
 
-// bound are the addresses that this node listens on.
+// bound returns the node's listen addresses.
 func (n *Node) bound() addresses { return addresses{n.APIAddr(), n.PeerAddr(), n.cfg.GossipAddr} }
 
-// followHost looks for another address, until Close: here are the host's, told is
-// what was found there. A node without a cluster also looks until the name of a
-// seed is known, for that tells which of several addresses to take.
+// followHost watches for changes of the host's IP addresses until Close. here lists the current IP
+// addresses, and told holds the advertised addresses derived from them. A node without a cluster
+// also keeps checking until a seed's name resolves, because the route to the seed selects among
+// several addresses.
 func (n *Node) followHost(here []netip.Addr, told addresses) {
 	b := n.bound()
-	if !address.Everywhere(b.api) && !address.Everywhere(b.peer) && !address.Everywhere(b.gossip) || n.cfg.GossipListener != nil { // which is closed with its gossip
+	if !address.Everywhere(b.api) && !address.Everywhere(b.peer) && !address.Everywhere(b.gossip) || n.cfg.GossipListener != nil { // restarting gossip would close that listener
 		return
 	}
 	sure := false
@@ -56,8 +57,8 @@ func (n *Node) followHost(here []netip.Addr, told addresses) {
 		if to := n.cfg.reached(n.ctx, b); to != told {
 			n.told.Store(&to)
 			if err := n.move(); err != nil {
-				n.cfg.Logger.Warn("this host has another address, and the others can't be told yet", "layer", "L3", "error", err)
-				sure = false // again
+				n.cfg.Logger.Warn("the host's address changed, but it cannot be advertised yet", "layer", "L3", "error", err)
+				sure = false // retry
 				continue
 			}
 			told = to
@@ -66,12 +67,12 @@ func (n *Node) followHost(here []netip.Addr, told addresses) {
 	}
 }
 
-// followName has the others gossip with this node where its advertised name leads, until
-// Close.
+// followName re-advertises the gossip address whenever the advertised DNS name resolves to a new IP
+// address, until Close.
 func (n *Node) followName(pause time.Duration, lookup func(context.Context, string) []netip.Addr) {
-	given, _ := parseAdvertise(n.cfg.Advertise) // validate has read it
+	given, _ := parseAdvertise(n.cfg.Advertise) // already checked by validate
 	host, port, _ := net.SplitHostPort(given.gossip)
-	if _, err := netip.ParseAddr(host); host == "" || err == nil || n.cfg.GossipListener != nil { // which is closed with its gossip
+	if _, err := netip.ParseAddr(host); host == "" || err == nil || n.cfg.GossipListener != nil { // restarting gossip would close that listener
 		return
 	}
 	t := time.NewTicker(pause)
@@ -94,14 +95,14 @@ func (n *Node) followName(pause time.Duration, lookup func(context.Context, stri
 			n.told.Store(&told)
 		}
 		if err = n.move(); err != nil {
-			n.cfg.Logger.Warn("the advertised name leads to another address, and the others can't be told yet", "layer", "L3", "error", err)
+			n.cfg.Logger.Warn("the advertised name resolves to a new address, which cannot be advertised yet", "layer", "L3", "error", err)
 		}
 		again = err != nil
 	}
 }
 
-// lost says that one of the addresses is no longer this host's, or was that of a
-// host without a network.
+// lost reports whether one of the addresses is not among the host's IP addresses in here. That
+// includes an address chosen while the host had no network.
 func (a addresses) lost(here []netip.Addr) bool {
 	return slices.ContainsFunc([]string{a.api, a.peer, a.gossip}, func(s string) bool {
 		at, err := netip.ParseAddrPort(s)
@@ -109,7 +110,7 @@ func (a addresses) lost(here []netip.Addr) bool {
 	})
 }
 
-// move has the others look for this node where n.told says.
+// move restarts gossip to advertise the addresses in n.told.
 func (n *Node) move() error {
 	n.moving.Lock()
 	defer n.moving.Unlock()
@@ -117,7 +118,7 @@ func (n *Node) move() error {
 	n.moved.Store(n.cfg.Now().UnixNano())
 	n.former.Move(told.peer)
 	old := n.gossip.Load()
-	_ = old.Leave(500 * time.Millisecond) // who does not hear it gives the old address up by itself
+	_ = old.Leave(500 * time.Millisecond) // peers that miss this time out the old address
 	if err := old.Close(); err != nil {
 		return err
 	}
@@ -125,9 +126,9 @@ func (n *Node) move() error {
 		return err
 	}
 	if n.ctx.Err() != nil {
-		return n.gossip.Load().Close() // Close may have met the old one
+		return n.gossip.Load().Close() // Close may have closed only the old instance
 	}
-	n.cfg.Logger.Info("this host has another address, and the others are told", "layer", "L3", "api", told.api, "peer", told.peer, "gossip", n.GossipAddr())
+	n.cfg.Logger.Info("the host's address changed; advertising the new address", "layer", "L3", "api", told.api, "peer", told.peer, "gossip", n.GossipAddr())
 	if c := n.core.Load(); c != nil {
 		c.signIn(&n.told, Version())
 	}

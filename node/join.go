@@ -21,12 +21,11 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// A node that found a formed cluster is a gateway to it, and asks to be a
-// member until it is one: `quorate node add` admits it by its node ID. It
-// begins as a learner of the control shard and serves by itself once it has
-// its own joining in its replica of that shard.
+// A node that discovers an existing cluster acts as a gateway and keeps requesting membership until
+// `quorate node add` admits its node ID. It starts as a learner of the control shard, and serves
+// requests itself once its replica has applied its own join entry.
 
-// joinLoop asks the members until this node is one, and switches it over.
+// joinLoop sends join requests until this node is a member, then leaves gateway mode.
 func (n *Node) joinLoop(id form.Identity) {
 	last := ""
 	for n.ctx.Err() == nil {
@@ -36,7 +35,7 @@ func (n *Node) joinLoop(id form.Identity) {
 			c.signIn(&n.told, Version())
 			n.setMeta(id)
 			n.gossipChanged()
-			n.cfg.Logger.Info("this node is a member now", "layer", "L5")
+			n.cfg.Logger.Info("this node is now a member", "layer", "L5")
 			return
 		}
 		text := ""
@@ -49,14 +48,14 @@ func (n *Node) joinLoop(id form.Identity) {
 			}
 		}
 		if text != "" && text != last {
-			n.cfg.Logger.Info("this node is not a member; it passes requests on", "layer", "L5", "reason", text)
+			n.cfg.Logger.Info("this node is not a member; it forwards requests as a gateway", "layer", "L5", "reason", text)
 		}
 		last = text
 		n.joinWaits.Store(&text)
 		t := time.NewTimer(members.JoinPause)
 		select {
 		case <-t.C:
-		case <-n.changed: // gossip knows more members, perhaps
+		case <-n.changed: // gossip may have found more members
 			t.Stop()
 		case <-n.ctx.Done():
 			t.Stop()
@@ -64,8 +63,8 @@ func (n *Node) joinLoop(id form.Identity) {
 	}
 }
 
-// askToJoin asks each member once, and opens this node's store when one lets
-// it in.
+// askToJoin sends a join request to each member in turn, and opens this node's store when one
+// accepts.
 func (n *Node) askToJoin(id form.Identity) error {
 	told := n.told.Load()
 	j := api.JoinRequest{ClusterID: id.ClusterID.String(), RaftID: fmt.Sprintf("%016x", id.RaftID), NodeID: id.NodeID,
@@ -77,8 +76,8 @@ func (n *Node) askToJoin(id form.Identity) error {
 		}
 		var a joined
 		if a, err = n.joinByPeer(m.Meta.PeerAddr, j); errors.Is(err, errNoAnswer) && n.cfg.ring == nil {
-			a.Authentication = api.AuthNone                             // it accepts this request without a token
-			a.JoinAnswer, err = n.postJoin("http://"+m.Meta.APIAddr, j) // a member of an older release answers there only
+			a.Authentication = api.AuthNone                             // such a member requires no token
+			a.JoinAnswer, err = n.postJoin("http://"+m.Meta.APIAddr, j) // older releases accept joins only over HTTP
 		}
 		if err != nil {
 			var refused *api.Error
@@ -92,10 +91,10 @@ func (n *Node) askToJoin(id form.Identity) error {
 	return err
 }
 
-// joinWord begins a request to join among those that nodes without a cluster make.
+// joinWord prefixes a join request, to distinguish it from bootstrap requests.
 const joinWord = "join "
 
-// joined answers it.
+// joined is the response to a join request.
 type joined struct {
 	api.JoinAnswer
 	Error *api.Error `json:"error,omitempty"`
@@ -115,8 +114,8 @@ func (a joined) mode() string {
 	return api.AuthToken
 }
 
-// joinByPeer asks where nodes prove who they are, so that a member's API may be on
-// loopback.
+// joinByPeer sends a join request over the peer transport, which authenticates nodes and works even
+// if the member's API is on loopback.
 func (n *Node) joinByPeer(addr string, j api.JoinRequest) (joined, error) {
 	body, err := json.Marshal(j)
 	if err != nil {
@@ -138,18 +137,18 @@ func (n *Node) joinByPeer(addr string, j api.JoinRequest) (joined, error) {
 	return a, nil
 }
 
-// errNoAnswer is what a node says that does not know the question.
-var errNoAnswer = errors.New("it answers what can't be read")
+// errNoAnswer indicates that the member does not support joins over the peer transport.
+var errNoAnswer = errors.New("invalid response to the join request")
 
-// answerStranger answers nodes that are no peers: they form a cluster with this one,
-// want to join it, or ask whether they were removed.
+// answerStranger handles requests from nodes that are not peers: bootstrap requests, join requests,
+// and node list requests from nodes that may have been removed.
 func (n *Node) answerStranger(req []byte) []byte {
 	ctx, cancel := context.WithTimeout(n.ctx, members.JoinTimeout)
 	defer cancel()
 	if string(req) == members.NodesWord {
 		list, err := n.Nodes(ctx)
 		if err != nil {
-			return nil // the stranger asks others
+			return nil // the caller tries other nodes
 		}
 		return encoded(list)
 	}
@@ -205,20 +204,20 @@ func (n *Node) postJoin(base string, j api.JoinRequest) (api.JoinAnswer, error) 
 	if resp.StatusCode != http.StatusOK {
 		e := &api.Error{}
 		if json.Unmarshal(b, e) != nil || e.Code == "" {
-			return a, fmt.Errorf("%s answers %s", base, resp.Status)
+			return a, fmt.Errorf("%s responded with %s", base, resp.Status)
 		}
 		return a, e
 	}
 	return a, json.Unmarshal(b, &a)
 }
 
-// letIn opens the store, if that is not done, and notes whom to talk to.
+// letIn opens the store if necessary, and records the members to contact.
 func (n *Node) letIn(id form.Identity, a joined) error {
 	var contacts []lease.NodeRef
 	for _, m := range a.Members {
 		raftID, err := strconv.ParseUint(m.RaftID, 16, 64)
 		if err != nil {
-			return fmt.Errorf("join answer: raft ID %q", m.RaftID)
+			return fmt.Errorf("join response: invalid raft ID %q", m.RaftID)
 		}
 		if raftID != id.RaftID {
 			contacts = append(contacts, lease.NodeRef{RaftID: raftID, NodeID: m.NodeID, PeerAddr: m.PeerAddr})
@@ -237,28 +236,27 @@ func (n *Node) letIn(id form.Identity, a joined) error {
 		c = n.core.Load()
 		c.Contacts.Store(&contacts)
 		c.start()
-		n.cfg.Logger.Info("admitted: this node gets its replica of the control shard", "layer", "L5")
+		n.cfg.Logger.Info("admitted; receiving a replica of the control shard", "layer", "L5")
 		return nil
 	}
 	c.Contacts.Store(&contacts)
 	return nil
 }
 
-// wasMember says that a node that joined has been let in before: it has a
-// store.
+// wasMember reports whether a joining node was admitted before, that is, whether it has a store.
 func (n *Node) wasMember() bool {
-	there, _ := files.FS{FS: n.cfg.FS}.Exists(filepath.Join(n.cfg.DataDir, "log")) // what can't be read fails in the store
+	there, _ := files.FS{FS: n.cfg.FS}.Exists(filepath.Join(n.cfg.DataDir, "log")) // opening the store reports read errors
 	return there
 }
 
-// admit says who may be a peer: the members, each with its own node ID.
+// admit accepts a peer connection only from a member whose raft ID and node ID match.
 func (n *Node) admit(raftID uint64, nodeID string) error {
 	c := n.core.Load()
 	if c == nil {
 		return errors.New("this node is not part of a cluster yet")
 	}
 	if c.IsRemoved(raftID) {
-		return fmt.Errorf("node %q was removed from the cluster and never returns", nodeID)
+		return fmt.Errorf("node %q was removed from the cluster and cannot rejoin", nodeID)
 	}
 	for _, v := range c.Members() {
 		if v.RaftID == raftID && v.NodeID == nodeID {
@@ -268,5 +266,5 @@ func (n *Node) admit(raftID uint64, nodeID string) error {
 			return fmt.Errorf("node ID %q belongs to another data directory", nodeID)
 		}
 	}
-	return fmt.Errorf("node %q is no member of this cluster", nodeID)
+	return fmt.Errorf("node %q is not a member of this cluster", nodeID)
 }

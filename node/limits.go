@@ -13,37 +13,37 @@ import (
 	"github.com/quorate/quorate/node/policy"
 )
 
-// Limits of what a task's words take, in bytes.
+// Size limits of a task's text fields, in bytes.
 const (
 	MaxNameBytes        = spec.MaxNameBytes        // action, target, fleet, session
 	MaxKeyBytes         = spec.MaxKeyBytes         // idempotency key
 	MaxDescriptionBytes = spec.MaxDescriptionBytes // description
 )
 
-// MaxLeases is how many tasks an agent leases with one call.
+// MaxLeases is the maximum number of tasks that an agent can lease in one call.
 const MaxLeases = lease.MaxLeases
 
-// Levels of Config.AuditLevel: records only, or a hash tree over them too, so that
-// they can be proved.
+// Values of Config.AuditLevel. AuditLog only stores records; AuditHash also builds a Merkle tree
+// for proofs.
 const (
 	AuditLog  = audit.AuditLog
 	AuditHash = audit.AuditHash
 )
 
-// What Config.Policy is asked, and answers.
+// The type of Config.Policy, its argument and its result.
 type (
 	Policy = policy.Func
 	Intent = policy.Intent
 	Ruling = policy.Ruling
 )
 
-// ExamplePack is a small rule pack to start from, as YAML.
+// ExamplePack returns a small example rule pack as YAML.
 func ExamplePack() []byte { return slices.Clone(compliance.Example) }
 
-// ExamplePacks are all that ship with the program, by ID.
+// ExamplePacks returns all bundled rule packs by ID.
 func ExamplePacks() map[string][]byte { return compliance.Examples() }
 
-// What one call takes at most.
+// Limits per call.
 const (
 	MaxSubmit        = tasks.MaxSubmit // tasks to submit
 	MaxCancel        = tasks.MaxCancel // tasks to cancel together
@@ -51,17 +51,17 @@ const (
 	MaxEvidenceBytes = tasks.MaxEvidenceBytes
 )
 
-// MinTaskRetention is how long ended tasks are kept at least.
+// MinTaskRetention is the minimum retention of finished tasks.
 const MinTaskRetention = tasks.MinTaskRetention
 
-// What agents may say at most.
+// Limits on agents' requests.
 const (
-	MaxCapabilities  = agents.MaxCapabilities // of a manifest
+	MaxCapabilities  = agents.MaxCapabilities // per manifest
 	MaxManifestBytes = agents.MaxManifestBytes
-	MaxSettle        = agents.MaxSettle // ends of tasks in one call
+	MaxSettle        = agents.MaxSettle // settlements per call
 	MaxProgressBytes = agents.MaxProgressBytes
 	MaxErrorBytes    = agents.MaxErrorBytes
 )
 
-// DefaultRepairAfter is how long a member may be gone before its replicas move.
+// DefaultRepairAfter is how long a member may be down before its replicas move.
 const DefaultRepairAfter = members.DefaultRepairAfter

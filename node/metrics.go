@@ -8,11 +8,11 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// outsideMetrics are those of a node that is no member: a gateway, or one whose
-// cluster is not formed yet.
+// outsideMetrics returns the metrics handler of a non-member: a gateway, or a node whose cluster
+// has not formed yet.
 func (n *Node) outsideMetrics() http.Handler {
 	r := route.ProcessMetrics(Version())
-	members := prometheus.NewGauge(prometheus.GaugeOpts{Name: "quorate_l5_gateway_members", Help: "Members that this node, which is none, passes requests on to."})
+	members := prometheus.NewGauge(prometheus.GaugeOpts{Name: "quorate_l5_gateway_members", Help: "Cluster members that this gateway can forward requests to."})
 	for _, u := range n.Gateway() {
 		if u != "" {
 			members.Inc()

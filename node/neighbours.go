@@ -14,10 +14,10 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// What this node makes of those that gossip tells of.
+// This file handles the nodes that gossip discovers.
 
-// knownGossip lists the other members' gossip addresses, as they entered them:
-// after a full partition gossip finds back through them.
+// knownGossip returns the other members' registered gossip addresses. Gossip uses them to reconnect
+// after a full partition.
 func (n *Node) knownGossip() (addrs []string) {
 	c := n.core.Load()
 	if c == nil {
@@ -33,21 +33,21 @@ func (n *Node) knownGossip() (addrs []string) {
 	return addrs
 }
 
-// members are the nodes that gossip believes alive.
+// members returns the nodes that gossip considers alive.
 func (n *Node) members() []gossip.Member {
 	g := n.gossip.Load()
 	if g == nil {
 		return nil
 	}
 	all := g.Members()
-	for i := range all { // a node of an earlier version may tell that it is everywhere
+	for i := range all { // older releases may advertise a wildcard address
 		m := &all[i]
 		m.Meta.PeerAddr, m.Meta.APIAddr = address.Beside(m.Meta.PeerAddr, m.Addr), address.Beside(m.Meta.APIAddr, m.Addr)
 	}
 	return all
 }
 
-// silentSeeds are those that have not answered yet.
+// silentSeeds returns the join addresses that have not responded yet.
 func (n *Node) silentSeeds() []string {
 	if g := n.gossip.Load(); g != nil {
 		return g.Silent()
@@ -55,7 +55,7 @@ func (n *Node) silentSeeds() []string {
 	return n.cfg.Join
 }
 
-// candidates are the nodes that forming may count on.
+// candidates returns the nodes that can take part in a bootstrap.
 func (n *Node) candidates() []form.Candidate {
 	var out []form.Candidate
 	for _, m := range n.members() {
@@ -64,8 +64,8 @@ func (n *Node) candidates() []form.Candidate {
 	return out
 }
 
-// gossipChanged takes members' present addresses; hints only, the handshake
-// checks who answers there.
+// gossipChanged updates the members' peer addresses from gossip. The addresses are only hints: the
+// handshake verifies each peer's identity.
 func (n *Node) gossipChanged() {
 	select {
 	case n.changed <- struct{}{}:
@@ -84,9 +84,9 @@ func (n *Node) gossipChanged() {
 	}
 }
 
-// foreign handles a node of another cluster with the same name. A cluster at
-// work ignores it; a node that was told to join it, and reaches nobody of its
-// own cluster, was started in the wrong place and stops.
+// foreign handles a node of a different cluster with the same name. A working cluster ignores it.
+// If this node was configured to join that node and reaches none of its own peers, it is
+// misconfigured and stops.
 func (n *Node) foreign(m gossip.Member) {
 	c := n.core.Load()
 	if c == nil {
@@ -98,59 +98,58 @@ func (n *Node) foreign(m gossip.Member) {
 		alone = alone && !n.peers.Up(v.RaftID)
 	}
 	if !alone || !slices.Contains(n.cfg.Join, m.Addr) || len(others) > 0 && c.health.Ready() == nil {
-		n.cfg.Logger.Warn("a node of another cluster with the same name gossips here; it is ignored", "layer", "L5", "peer", m.NodeID, "addr", m.Addr)
+		n.cfg.Logger.Warn("ignoring gossip from a node of a different cluster with the same name", "layer", "L5", "peer", m.NodeID, "addr", m.Addr)
 		return
 	}
-	n.fail(fmt.Errorf("data directory %s belongs to cluster %s, but the node at %s is of cluster %s: start this node with the directory and addresses of one cluster",
+	n.fail(fmt.Errorf("data directory %s belongs to cluster %s, but the node at %s belongs to cluster %s: use a data directory and join addresses of the same cluster",
 		n.cfg.DataDir, c.ID.ClusterID, m.Addr, form.ID(m.Meta.ClusterID)))
 }
 
-// A node that finds itself in the wrong place stops within strayTime of its
-// start, or after straySeeds refusals while it knows nobody.
+// A node that is pointed at the wrong cluster stops within strayTime of its start, or after
+// straySeeds rejections while it knows no other node.
 const (
 	strayTime  = 10 * time.Second
 	straySeeds = 3
 )
 
-// refusedBySeed handles a seed that says that it does not gossip with this node:
-// one that belongs to no cluster yet, and reaches nobody else, was given the
-// wrong cluster name.
+// refusedBySeed handles a seed that rejects this node's gossip. If this node has no cluster and
+// reaches no other node, its cluster name is probably wrong, and it stops.
 func (n *Node) refusedBySeed(seed string, err error) {
 	if n.core.Load() != nil || n.gateway.Load() || n.refusals.Add(1) < straySeeds || len(n.members()) > 1 {
 		return
 	}
-	n.fail(fmt.Errorf("the node at %s does not take this one in (%s): most likely it is not of cluster %q; give its cluster's name with --cluster",
+	n.fail(fmt.Errorf("the node at %s rejected this node (%s): it probably does not belong to cluster %q; set the correct name with --cluster",
 		seed, strings.Join(strings.Fields(err.Error()), " "), n.cfg.Cluster))
 }
 
-// movedTime is how long the others may take a node for alive at the address that
-// it had before it was started anew.
+// movedTime is how long peers may still consider a node alive at its previous address after a
+// restart.
 const movedTime = 20 * time.Second
 
-// twinSeen handles a process that uses the ID of a node which is known at
-// another address: that node, when it was started anew there, or a second one.
+// twinSeen handles a known node ID that appears at a different address. Either that node restarted
+// there, or a second process uses its ID.
 func (n *Node) twinSeen(m gossip.Member) {
 	c := n.core.Load()
 	switch {
 	case m.NodeID != n.id.NodeID && c != nil && n.follow(c, m):
 	case m.NodeID != n.id.NodeID:
 		if n.twins.allow(n.cfg.Now()) {
-			n.cfg.Logger.Warn("two processes use one node ID", "layer", "L5", "peer", m.NodeID, "addr", m.Addr)
+			n.cfg.Logger.Warn("two processes use the same node ID", "layer", "L5", "peer", m.NodeID, "addr", m.Addr)
 		}
 	case n.cfg.Now().Sub(n.opened) < movedTime, n.cfg.Now().UnixNano()-n.moved.Load() < int64(movedTime):
 		if n.twins.allow(n.cfg.Now()) {
-			n.cfg.Logger.Warn("the others know this node at another address; unless it had that one before, another process uses its ID", "layer", "L5", "addr", m.Addr)
+			n.cfg.Logger.Warn("peers know this node ID at a different address; unless that was this node's previous address, another process uses its ID", "layer", "L5", "addr", m.Addr)
 		}
 	case c == nil && !n.gateway.Load():
-		n.fail(fmt.Errorf("node ID %q is taken by the node at %s: start this one with a --node-id of its own", m.NodeID, m.Addr))
+		n.fail(fmt.Errorf("node ID %q is already used by the node at %s: choose a unique --node-id", m.NodeID, m.Addr))
 	default:
-		n.cfg.Logger.Error("another process uses this node's ID; it is not let in", "layer", "L5", "addr", m.Addr)
+		n.cfg.Logger.Error("rejected another process that uses this node's ID", "layer", "L5", "addr", m.Addr)
 	}
 }
 
-// follow says that a member is what uses its ID, and looks for one that is not
-// reached where it says to be now, before gossip has given up its old address.
-// The handshake checks who is there.
+// follow reports whether m is a known member. If that member is disconnected, follow dials its new
+// address without waiting for gossip to expire the old one. The handshake verifies the peer's
+// identity.
 func (n *Node) follow(c *core, m gossip.Member) bool {
 	for _, v := range c.Others() {
 		if v.NodeID == m.NodeID && v.RaftID == m.Meta.RaftID {
@@ -163,11 +162,11 @@ func (n *Node) follow(c *core, m gossip.Member) bool {
 	return false
 }
 
-// signIn has this node's present addresses in the control shard.
+// signIn registers this node's current addresses in the control shard, in the background.
 func (n *core) signIn(told *atomic.Pointer[addresses], version string) {
 	n.Background(func() {
 		for n.Ctx.Err() == nil {
-			at := told.Load() // each time: the host may have another by now
+			at := told.Load() // reload on each retry: the address may have changed
 			up := &ledger.NodeUp{RaftID: n.ID.RaftID, NodeID: n.ID.NodeID, PeerAddr: at.peer, APIAddr: at.api, GossipAddr: at.gossip, Version: version}
 			a := n.Do(n.Ctx, spec.ControlShard, []ledger.Command{up})[0]
 			if a.Err != nil {
@@ -175,7 +174,7 @@ func (n *core) signIn(told *atomic.Pointer[addresses], version string) {
 			}
 			n.Background(n.audit.EnterKey)
 			if a.Outcome.Code != ledger.OK {
-				n.Cfg.Logger.Error("this node was not entered in the registry", "layer", "L5", "code", a.Outcome.Code.String(), "detail", a.Outcome.Detail)
+				n.Cfg.Logger.Error("failed to register this node in the control shard", "layer", "L5", "code", a.Outcome.Code.String(), "detail", a.Outcome.Detail)
 			}
 			return
 		}

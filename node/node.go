@@ -24,20 +24,19 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// Node is one Quorate peer: from forming on, a member of its cluster or a
-// gateway to it.
+// Node is one Quorate peer. Once the cluster has formed, it is either a member or a gateway.
 type Node struct {
 	cfg    Config
 	lock   io.Closer
 	id     form.Identity
-	told   atomic.Pointer[addresses] // where others reach this node
+	told   atomic.Pointer[addresses] // advertised addresses
 	former *form.Former
 	peers  *peer.Transport
-	asks   atomic.Bool                   // callers of the API need a token
-	socket *http.Server                  // the administrator's
-	gossip atomic.Pointer[gossip.Gossip] // nil until it is open; its callbacks may come before
+	asks   atomic.Bool                   // whether the API requires a token
+	socket *http.Server                  // the admin socket
+	gossip atomic.Pointer[gossip.Gossip] // nil until gossip is open; its callbacks may run earlier
 	server *http.Server
-	lines  stream.Lines // beside the server
+	lines  stream.Lines // framed connections, which the server does not track
 	api    net.Listener
 
 	embedded  *embedded
@@ -45,12 +44,12 @@ type Node struct {
 	core      atomic.Pointer[core]   // nil while forming, and on a gateway
 	gateway   atomic.Bool
 	opened    time.Time
-	moved     atomic.Int64           // when this node was last at another address, in Unix nanoseconds
-	moving    sync.Mutex             // one move to another address at a time
-	malformed seldom                 // raft messages
-	twins     seldom                 // users of others' node IDs
-	refusals  atomic.Int32           // by seeds
-	joinWaits atomic.Pointer[string] // why this node is no member yet
+	moved     atomic.Int64           // time of the last address change, in Unix nanoseconds
+	moving    sync.Mutex             // serializes address changes
+	malformed seldom                 // limits warnings about malformed raft messages
+	twins     seldom                 // limits warnings about duplicate node IDs
+	refusals  atomic.Int32           // rejections by seeds
+	joinWaits atomic.Pointer[string] // why this node is not a member yet
 	changed   chan struct{}          // capacity 1: gossip's members changed
 	fatal     chan error             // capacity 1
 
@@ -60,7 +59,7 @@ type Node struct {
 	closed sync.Once
 }
 
-// Version is the version this binary was built as.
+// Version returns the version of this binary.
 func Version() string {
 	if version != "" {
 		return version
@@ -73,9 +72,9 @@ func Version() string {
 
 var version string // set by the linker
 
-// Open starts a node and returns when it listens; forming a cluster, or
-// joining one, goes on behind. A directory that is held by another process,
-// belongs to another node or cluster, or is damaged is refused.
+// Open starts a node and returns once it is listening. The node forms or joins a cluster in the
+// background. Open fails if the data directory is locked by another process, belongs to another
+// node or cluster, or is damaged.
 func Open(cfg Config) (*Node, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
@@ -132,7 +131,7 @@ func (n *Node) open() (err error) {
 	n.peers.SetForm(n.answerStranger)
 	n.peers.SetHandler(n)
 	if !n.id.ClusterID.IsZero() && (!n.id.Joined || n.wasMember()) {
-		if err := n.join(n.id); err != nil { // an old member refuses here what it cannot read
+		if err := n.join(n.id); err != nil { // an existing member fails here if its data is unreadable
 			return startError(5, err)
 		}
 	}
@@ -158,7 +157,7 @@ func (n *Node) open() (err error) {
 	return nil
 }
 
-// openGossip tells the others of this node, where it is now.
+// openGossip starts gossip with the node's current addresses.
 func (n *Node) openGossip(id form.Identity) error {
 	var keys [][]byte
 	if n.cfg.ring != nil {
@@ -181,14 +180,14 @@ func (n *Node) openGossip(id form.Identity) error {
 	return nil
 }
 
-// lockDir makes the data directory and holds it for this process.
+// lockDir creates the data directory and locks it for this process.
 func lockDir(fs files.FS, dir string) (io.Closer, error) {
 	if err := fs.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
 	lock, err := fs.Lock(filepath.Join(dir, "LOCK"))
 	if errors.Is(err, files.ErrLocked) {
-		return nil, fmt.Errorf("data directory %s is held by another process: stop it, or give this node a directory of its own", dir)
+		return nil, fmt.Errorf("data directory %s is held by another process: stop that process, or use a different directory", dir)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
@@ -196,7 +195,7 @@ func lockDir(fs files.FS, dir string) (io.Closer, error) {
 	return lock, nil
 }
 
-// form waits for the cluster and becomes part of it.
+// form bootstraps a new cluster or joins an existing one.
 func (n *Node) form() {
 	out, err := n.former.Run(n.ctx)
 	if err != nil {
@@ -208,7 +207,7 @@ func (n *Node) form() {
 	id := n.former.Identity()
 	if out.Joined {
 		n.gateway.Store(true)
-		n.cfg.Logger.Info("joined a formed cluster as a gateway: requests go on to its members", "layer", "L5", "cluster_id", id.ClusterID.String())
+		n.cfg.Logger.Info("joined an existing cluster as a gateway; requests are forwarded to its members", "layer", "L5", "cluster_id", id.ClusterID.String())
 		n.setMeta(id)
 		n.joinLoop(id)
 		return
@@ -237,7 +236,7 @@ func (n *Node) join(id form.Identity) error {
 
 func (n *Node) setMeta(id form.Identity) {
 	if err := n.gossip.Load().SetMeta(n.meta(id)); err != nil {
-		n.cfg.Logger.Warn("gossip does not carry this node's addresses", "layer", "L3", "error", err)
+		n.cfg.Logger.Warn("failed to publish this node's addresses in gossip", "layer", "L3", "error", err)
 	}
 }
 
@@ -245,24 +244,24 @@ func (n *Node) meta(id form.Identity) gossip.Meta {
 	return gossip.Meta{RaftID: id.RaftID, ClusterID: id.ClusterID, Gateway: id.Joined && !n.isMember(), PeerAddr: n.told.Load().peer, APIAddr: n.told.Load().api, Version: Version()}
 }
 
-// fail is the fail-stop: the process must end.
+// fail reports a fatal error, after which the process must exit.
 func (n *Node) fail(err error) {
 	select {
 	case n.fatal <- err:
-		n.cfg.Logger.Error("this node stops: it can not go on safely", "layer", "L5", "error", err)
+		n.cfg.Logger.Error("this node is stopping: it cannot continue safely", "layer", "L5", "error", err)
 	default:
 	}
 }
 
-// Fatal delivers the reason when the node can not go on: the process must end
-// with it.
+// Fatal returns a channel that receives an error when the node cannot continue. The process must
+// then exit.
 func (n *Node) Fatal() <-chan error { return n.fatal }
 
 // closeTimeout bounds the drain at Close.
 const closeTimeout = 5 * time.Second
 
-// Close drains the node: leadership goes to the others, calls under way
-// finish or are told to repeat elsewhere, everything is flushed.
+// Close drains and stops the node. It transfers leadership to other nodes, lets requests in flight
+// finish or fail with a retryable error, and flushes all data.
 func (n *Node) Close() (err error) {
 	n.closed.Do(func() {
 		errs := []error{n.embedded.close()}
@@ -274,7 +273,7 @@ func (n *Node) Close() (err error) {
 		n.cancel()
 		n.closeAPI(ctx)
 		if g := n.gossip.Load(); g != nil {
-			_ = g.Leave(500 * time.Millisecond) // peers notice by themselves
+			_ = g.Leave(500 * time.Millisecond) // peers also detect the departure without it
 			errs = append(errs, g.Close())
 		}
 		if n.peers != nil {
@@ -291,13 +290,13 @@ func (n *Node) Close() (err error) {
 	return err
 }
 
-// APIAddr is the bound API address.
+// APIAddr returns the bound API address.
 func (n *Node) APIAddr() string { return n.api.Addr().String() }
 
-// PeerAddr is the bound peer address.
+// PeerAddr returns the bound peer address.
 func (n *Node) PeerAddr() string { return n.peers.Addr().String() }
 
-// GossipAddr is the bound gossip address.
+// GossipAddr returns the bound gossip address.
 func (n *Node) GossipAddr() string {
 	if g := n.gossip.Load(); g != nil {
 		return g.Addr()
@@ -305,10 +304,10 @@ func (n *Node) GossipAddr() string {
 	return n.cfg.GossipAddr
 }
 
-// NodeID is the node's name.
+// NodeID returns the node's name.
 func (n *Node) NodeID() string { return n.id.NodeID }
 
-// Gateway lists the members' API base URLs when this process is a gateway.
+// Gateway returns the members' API base URLs if this node is a gateway, and nil otherwise.
 func (n *Node) Gateway() []string {
 	if n.isMember() || !n.gateway.Load() && !n.id.Joined {
 		return nil
@@ -320,18 +319,18 @@ func (n *Node) Gateway() []string {
 		}
 	}
 	if urls == nil {
-		urls = []string{""} // a gateway that knows no member: every request is refused
+		urls = []string{""} // no member is known: every request is rejected
 	}
 	return urls
 }
 
-// isMember says that this node has a core that serves.
+// isMember reports whether this node has a core that serves requests.
 func (n *Node) isMember() bool {
 	c := n.core.Load()
 	return c != nil && c.Serving()
 }
 
-// member is the core, or why there is none.
+// member returns the core, or an error that explains why the node is not a member.
 func (n *Node) member() (*core, error) {
 	if c := n.core.Load(); c != nil && (!n.gateway.Load() || c.Serving()) {
 		return c, nil
@@ -342,13 +341,13 @@ func (n *Node) member() (*core, error) {
 	return nil, problem.NotFormed(n.former.Waiting())
 }
 
-// The node is its peers' handler.
+// Node implements peer.Handler.
 
 // Raft implements peer.Handler.
 func (n *Node) Raft(from uint64, shard uint32, msg []byte) {
 	if c := n.core.Load(); c != nil {
 		if err := c.Store.Step(shard, from, msg); err != nil {
-			level := slog.LevelDebug // this node stops, or has no replica of the shard
+			level := slog.LevelDebug // the node is stopping, or has no replica of the shard
 			if errors.Is(err, raftstore.ErrMalformed) && n.malformed.allow(n.cfg.Now()) {
 				level = slog.LevelWarn
 			}
@@ -394,7 +393,7 @@ func (n *Node) Snapshot(from uint64, r io.Reader) error {
 
 // PeerUp implements peer.Handler.
 func (n *Node) PeerUp(id uint64) {
-	_ = n.peers.Notify(id, route.NotifyClock, n.cfg.clock.Notice()) // before any vote; told again
+	_ = n.peers.Notify(id, route.NotifyClock, n.cfg.clock.Notice()) // before any vote; resent if lost
 	if c := n.core.Load(); c != nil {
 		n.cfg.Logger.Info("peer connected", "layer", "L2", "peer", c.NodeName(id))
 		c.LeadsNews()
@@ -412,8 +411,7 @@ func (n *Node) PeerDown(id uint64) {
 	}
 }
 
-// seldom limits a log line to one a second: what a broken peer repeats says
-// nothing new.
+// seldom limits a log message to one per second, so that a broken peer cannot flood the log.
 type seldom struct{ last atomic.Int64 }
 
 func (s *seldom) allow(at time.Time) bool {

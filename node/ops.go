@@ -9,11 +9,11 @@ import (
 
 var _ web.Backend = (*Node)(nil)
 
-// The operations every face renders. Each says "not formed" until the node is
-// a member.
+// The ops_*.go files define the operations behind every API. They return an error until the node is
+// a cluster member.
 
-// as has by ask for what is done under ctx, unless ctx has a caller that is proven, or
-// by is not given.
+// as returns a context whose caller is by. It returns ctx unchanged if by is empty or ctx already
+// has an authenticated caller.
 func as(ctx context.Context, by string) context.Context {
 	if c := api.CallerOf(ctx); by == "" || by == c.Name || c.Proven() {
 		return ctx
@@ -21,7 +21,7 @@ func as(ctx context.Context, by string) context.Context {
 	return api.WithCaller(ctx, api.Caller{Name: by, Known: api.KnownClaim})
 }
 
-// on runs an operation of the core.
+// on calls fn with the core, or returns an error if the node is not a member.
 func on[R any](n *Node, fn func(*core) (R, error)) (R, error) {
 	c, err := n.member()
 	if err != nil {

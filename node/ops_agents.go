@@ -10,42 +10,42 @@ import (
 	"github.com/quorate/quorate/node/internal/stream"
 )
 
-// Lease hands an agent work.
+// Lease assigns ready tasks to an agent.
 func (n *Node) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, error) {
 	return on(n, func(c *core) (api.Leases, error) { return c.agents.Hand(ctx, req) })
 }
 
-// Start marks a held task running.
+// Start marks a leased task as running.
 func (n *Node) Start(ctx context.Context, id string, cl api.Claim) (api.Renewal, error) {
 	return on(n, func(c *core) (api.Renewal, error) { return c.agents.Start(ctx, id, cl) })
 }
 
-// Renew prolongs a lease.
+// Renew extends a lease.
 func (n *Node) Renew(ctx context.Context, id string, cl api.Claim) (api.Renewal, error) {
 	return on(n, func(c *core) (api.Renewal, error) { return c.agents.Renew(ctx, id, cl) })
 }
 
-// Progress keeps what the holder reports.
+// Progress stores the lease holder's progress report.
 func (n *Node) Progress(ctx context.Context, id string, cl api.Claim) (api.Renewal, error) {
 	return on(n, func(c *core) (api.Renewal, error) { return c.agents.Progress(ctx, id, cl) })
 }
 
-// Settle ends held tasks.
+// Settle reports the outcomes of leased tasks.
 func (n *Node) Settle(ctx context.Context, agentID string, list []api.Settlement) ([]api.SettleVerdict, error) {
 	return on(n, func(c *core) ([]api.SettleVerdict, error) { return c.agents.Settle(ctx, agentID, list) })
 }
 
-// Register enters an agent's manifest.
+// Register creates or updates an agent from its manifest.
 func (n *Node) Register(ctx context.Context, m api.Manifest) (api.Agent, error) {
 	return on(n, func(c *core) (api.Agent, error) { return c.agents.Register(ctx, m) })
 }
 
-// Heartbeat takes what an agent says of itself.
+// Heartbeat records that an agent is alive, with its reported status.
 func (n *Node) Heartbeat(ctx context.Context, id string, h api.Heartbeat) (api.HeartbeatAck, error) {
 	return on(n, func(c *core) (api.HeartbeatAck, error) { return c.agents.Heartbeat(ctx, id, h) })
 }
 
-// Agent reads one agent.
+// Agent returns one agent.
 func (n *Node) Agent(ctx context.Context, id string) (api.Agent, error) {
 	return on(n, func(c *core) (api.Agent, error) { return c.agents.Agent(ctx, id) })
 }
@@ -62,7 +62,7 @@ func (n *Node) Deregister(ctx context.Context, id string) error {
 		return err
 	}
 	superseded, err := c.agents.Deregister(ctx, id, c.outlets.DropAgent)
-	if superseded || err != nil && problem.From(err).Status != http.StatusNotFound { // who repeats it may find the agent gone, and what it held not yet
+	if superseded || err != nil && problem.From(err).Status != http.StatusNotFound { // on a retry, the agent may be gone while its reservations remain
 		return err
 	}
 	if e := c.reserve.Over(ctx, api.ReservationFilter{AgentID: id}); err == nil {
@@ -80,38 +80,38 @@ func (n *Node) Session(ctx context.Context, agentID string, held []api.Held, sen
 	return c.agents.Session(ctx, agentID, held, send)
 }
 
-// Overview says which fleets there are, and what their agents can do: of a caller's fleet
-// alone, if it may speak for one only.
+// Overview returns the fleets and their agents' capabilities. A caller that is limited to one fleet
+// sees only that fleet.
 func (n *Node) Overview(ctx context.Context) (api.Overview, error) {
 	return on(n, func(c *core) (api.Overview, error) { return c.agents.Overview(api.CallerOf(ctx).Fleet), nil })
 }
 
-// Trust says what was measured of one agent.
+// Trust returns an agent's trust metrics.
 func (n *Node) Trust(ctx context.Context, id string) (api.Trust, error) {
 	return on(n, func(c *core) (api.Trust, error) { return c.registry.Trust(ctx, id) })
 }
 
-// TrustHistory is an agent's score by day.
+// TrustHistory returns an agent's daily trust scores.
 func (n *Node) TrustHistory(ctx context.Context, id string) (api.TrustHistory, error) {
 	return on(n, func(c *core) (api.TrustHistory, error) { return c.agents.History(ctx, id) })
 }
 
-// RateAgent enters what one agent thinks of another.
+// RateAgent records one agent's rating of another.
 func (n *Node) RateAgent(ctx context.Context, in api.Rating) (api.Trust, error) {
 	return on(n, func(c *core) (api.Trust, error) { return c.registry.Rate(ctx, in) })
 }
 
-// ClaimTrust enters what an agent says of itself.
+// ClaimTrust records an agent's self-reported trust claims.
 func (n *Node) ClaimTrust(ctx context.Context, in api.TrustClaims) (api.Trust, error) {
 	return on(n, func(c *core) (api.Trust, error) { return c.registry.Claim(ctx, in) })
 }
 
-// Trusts lists what was measured, in the order of agent IDs.
+// Trusts lists agents' trust metrics, ordered by agent ID.
 func (n *Node) Trusts(ctx context.Context, f api.TrustFilter) (api.TrustPage, error) {
 	return on(n, func(c *core) (api.TrustPage, error) { return c.agents.Trusts(ctx, f) })
 }
 
-// OpenWork opens a working session.
+// OpenWork opens an agent's work session.
 func (n *Node) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, error) {
 	c, err := n.member()
 	if err != nil {
@@ -127,17 +127,18 @@ func (n *Node) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, er
 	return w, err
 }
 
-// Autonomy says from which tier on a fleet's agents get what no person approved.
+// Autonomy returns a fleet's autonomy policy: the trust tier that agents need for tasks without
+// human approval.
 func (n *Node) Autonomy(ctx context.Context, fleet string) (api.Autonomy, error) {
 	return on(n, func(c *core) (api.Autonomy, error) { return c.agents.Autonomy(ctx, fleet) })
 }
 
-// SetAutonomy switches a fleet's autonomy on; fleet "*" is for those without their own.
+// SetAutonomy sets a fleet's autonomy policy. Fleet "*" sets the default.
 func (n *Node) SetAutonomy(ctx context.Context, a api.Autonomy) (api.Autonomy, error) {
 	return on(n, func(c *core) (api.Autonomy, error) { return c.agents.SetAutonomy(ctx, a, false) })
 }
 
-// RemoveAutonomy leaves a fleet to the default.
+// RemoveAutonomy deletes a fleet's autonomy policy, so that the default applies.
 func (n *Node) RemoveAutonomy(ctx context.Context, fleet, by string) error {
 	_, err := on(n, func(c *core) (api.Autonomy, error) {
 		return c.agents.SetAutonomy(ctx, api.Autonomy{FleetID: fleet, By: by}, true)

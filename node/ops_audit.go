@@ -30,18 +30,18 @@ func (n *Node) Export(ctx context.Context, sizes map[uint32]uint64, w io.Writer)
 	return c.audit.Export(ctx, sizes, w)
 }
 
-// Checkpoint makes an audit checkpoint, signed by this node and its peers.
+// Checkpoint creates an audit checkpoint, signed by this node and its peers.
 func (n *Node) Checkpoint(ctx context.Context) ([]byte, error) {
 	return on(n, func(c *core) ([]byte, error) { return c.audit.Checkpoint(ctx) })
 }
 
-// AuditKeys are the public keys that checkpoints are signed with.
+// AuditKeys returns the public keys that verify audit checkpoints.
 func (n *Node) AuditKeys(ctx context.Context) (string, error) {
 	return on(n, func(c *core) (string, error) { return c.audit.AuditKeys(ctx) })
 }
 
-// Prove proves a record or, when seq is 0, that a shard's log extends what it
-// was at size from; the answer is a proof of package ledger/proof.
+// Prove returns an inclusion proof for record seq. If seq is 0, it returns a consistency proof from
+// tree size from. The result is a type of package ledger/proof.
 func (n *Node) Prove(ctx context.Context, shard uint32, seq, from uint64) (any, error) {
 	return on(n, func(c *core) (any, error) {
 		if seq == 0 {
@@ -51,23 +51,22 @@ func (n *Node) Prove(ctx context.Context, shard uint32, seq, from uint64) (any, 
 	})
 }
 
-// LedgerHeads is where this node's chains end.
+// LedgerHeads returns the head of each shard's audit log on this node.
 func (n *Node) LedgerHeads(ctx context.Context) ([]api.LedgerHead, error) {
 	return on(n, func(c *core) ([]api.LedgerHead, error) { return c.audit.LedgerHeads(ctx) })
 }
 
-// LedgerHeadsAt is where this node's trees ended when its shards had so many
-// records.
+// LedgerHeadsAt returns the shards' tree heads at the given record counts.
 func (n *Node) LedgerHeadsAt(ctx context.Context, sizes map[uint32]uint64) ([]api.LedgerHead, error) {
 	return on(n, func(c *core) ([]api.LedgerHead, error) { return c.audit.LedgerHeadsAt(ctx, sizes) })
 }
 
-// VerifyLedger re-reads this node's chains.
+// VerifyLedger re-reads and verifies this node's audit hash chains.
 func (n *Node) VerifyLedger(ctx context.Context) (api.LedgerVerification, error) {
 	return on(n, func(c *core) (api.LedgerVerification, error) { return c.audit.VerifyLedger(ctx) })
 }
 
-// Events hands audit records on as they come.
+// Events streams audit records to fn as they are applied.
 func (n *Node) Events(ctx context.Context, q api.EventRequest, ready func(id string), fn func(api.Event) error) error {
 	c, err := n.member()
 	if err != nil {
@@ -76,13 +75,13 @@ func (n *Node) Events(ctx context.Context, q api.EventRequest, ready func(id str
 	return c.audit.Events(ctx, q, ready, fn)
 }
 
-// Archive has this node archive the audit records whose time is over now, and
-// let go of them.
+// Archive immediately moves audit records whose retention has expired from this node's journals to
+// its archive.
 func (n *Node) Archive(ctx context.Context) (api.ArchivePage, error) {
 	return on(n, func(c *core) (api.ArchivePage, error) { return c.audit.Archive(ctx) })
 }
 
-// Archived says which audit records the journals do not have any more.
+// Archived lists the ranges of audit records that have left the journals.
 func (n *Node) Archived(ctx context.Context) (api.ArchivePage, error) {
 	return on(n, func(c *core) (api.ArchivePage, error) { return c.audit.Archived(ctx) })
 }

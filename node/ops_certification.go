@@ -6,12 +6,12 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Certify gives an agent the certificate that a test report earns.
+// Certify issues a certificate to an agent, based on a test report.
 func (n *Node) Certify(ctx context.Context, in api.CertificationRequest) (api.Certificate, error) {
 	return on(n, func(c *core) (api.Certificate, error) { return c.certificates.Certify(ctx, in) })
 }
 
-// Certificate reads an agent's certificate.
+// Certificate returns an agent's certificate.
 func (n *Node) Certificate(ctx context.Context, agentID string) (api.Certificate, error) {
 	return on(n, func(c *core) (api.Certificate, error) { return c.certificates.Certificate(ctx, agentID) })
 }
@@ -21,12 +21,12 @@ func (n *Node) Certificates(ctx context.Context, f api.CertificateFilter) (api.C
 	return on(n, func(c *core) (api.CertificatePage, error) { return c.certificates.Certificates(ctx, f) })
 }
 
-// Certification says whether an agent is certified.
+// Certification returns an agent's certification status.
 func (n *Node) Certification(ctx context.Context, agentID string) (api.Certification, error) {
 	return on(n, func(c *core) (api.Certification, error) { return c.certificates.Certification(ctx, agentID) })
 }
 
-// WithdrawCertificate takes an agent's certificate away.
+// WithdrawCertificate revokes an agent's certificate.
 func (n *Node) WithdrawCertificate(ctx context.Context, agentID, reason string) error {
 	c, err := n.member()
 	if err != nil {
@@ -35,7 +35,7 @@ func (n *Node) WithdrawCertificate(ctx context.Context, agentID, reason string) 
 	return c.certificates.Withdraw(ctx, agentID, reason)
 }
 
-// Disconnect breaks an agent's connection, as the end of its node would.
+// Disconnect drops an agent's connection, simulating a failure of its node.
 func (n *Node) Disconnect(ctx context.Context, agentID string) error {
 	c, err := n.member()
 	if err != nil {
@@ -44,17 +44,17 @@ func (n *Node) Disconnect(ctx context.Context, agentID string) error {
 	return c.agents.Disconnect(ctx, agentID)
 }
 
-// FleetCertification says which certificates a fleet asks for.
+// FleetCertification returns a fleet's certificate requirements.
 func (n *Node) FleetCertification(ctx context.Context, fleet string) (api.FleetCertification, error) {
 	return on(n, func(c *core) (api.FleetCertification, error) { return c.certificates.Demands(ctx, fleet) })
 }
 
-// SetFleetCertification gives a fleet's tasks only to agents with a certificate.
+// SetFleetCertification restricts a fleet's tasks to certified agents.
 func (n *Node) SetFleetCertification(ctx context.Context, in api.FleetCertification) (api.FleetCertification, error) {
 	return on(n, func(c *core) (api.FleetCertification, error) { return c.certificates.SetDemands(ctx, in, false) })
 }
 
-// RemoveFleetCertification leaves a fleet to what all fleets ask.
+// RemoveFleetCertification deletes a fleet's certificate requirements, so that the default applies.
 func (n *Node) RemoveFleetCertification(ctx context.Context, fleet, by string) error {
 	_, err := on(n, func(c *core) (api.FleetCertification, error) {
 		return c.certificates.SetDemands(ctx, api.FleetCertification{FleetID: fleet, By: by}, true)

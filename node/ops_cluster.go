@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Cluster is the whole picture; while forming, what is waited for.
+// Cluster returns the cluster's status. During bootstrap, it reports what the node is waiting for.
 func (n *Node) Cluster(ctx context.Context) (api.Cluster, error) {
 	if c := n.core.Load(); c != nil {
 		v, err := c.health.Cluster(ctx)
@@ -24,7 +24,7 @@ func (n *Node) Cluster(ctx context.Context) (api.Cluster, error) {
 	return c, nil
 }
 
-// Doctor walks the layers.
+// Doctor runs the health checks of every layer.
 func (n *Node) Doctor(ctx context.Context) (api.Doctor, error) {
 	if c := n.core.Load(); c != nil {
 		return c.health.Doctor(ctx)
@@ -34,7 +34,7 @@ func (n *Node) Doctor(ctx context.Context) (api.Doctor, error) {
 	return api.Doctor{NodeID: n.id.NodeID, Checks: []api.DoctorCheck{{Layer: e.Layer, Name: "forming", Status: "fail", Detail: e.Detail, Hint: e.Hint}}}, nil
 }
 
-// Nodes lists the cluster's nodes, and those that wait to be admitted.
+// Nodes lists the cluster's nodes, including nodes that await admission.
 func (n *Node) Nodes(ctx context.Context) (api.NodeList, error) {
 	return on(n, func(c *core) (api.NodeList, error) {
 		list, err := c.members.Nodes(ctx)
@@ -45,32 +45,32 @@ func (n *Node) Nodes(ctx context.Context) (api.NodeList, error) {
 	})
 }
 
-// AddNode admits a node that is to be started.
+// AddNode admits a node ID, so that the node can join when it starts.
 func (n *Node) AddNode(ctx context.Context, nodeID, peerAddr, by string) (api.ClusterNode, error) {
 	return on(n, func(c *core) (api.ClusterNode, error) { return c.members.AddNode(as(ctx, by), nodeID, peerAddr) })
 }
 
-// PromoteNode makes a joining node a full member, or ends a drain.
+// PromoteNode makes a joining node a full member, or cancels a drain.
 func (n *Node) PromoteNode(ctx context.Context, nodeID, by string) (api.ClusterNode, error) {
 	return on(n, func(c *core) (api.ClusterNode, error) { return c.members.PromoteNode(as(ctx, by), nodeID) })
 }
 
-// MaintainNode keeps a node's replicas where they are, however long it is down.
+// MaintainNode puts a node in maintenance: its replicas do not move, however long it is down.
 func (n *Node) MaintainNode(ctx context.Context, nodeID, by string) (api.ClusterNode, error) {
 	return on(n, func(c *core) (api.ClusterNode, error) { return c.members.MaintainNode(as(ctx, by), nodeID) })
 }
 
-// DrainNode has a node's replicas move away.
+// DrainNode starts moving a node's replicas to other nodes.
 func (n *Node) DrainNode(ctx context.Context, nodeID, by string) (api.ClusterNode, error) {
 	return on(n, func(c *core) (api.ClusterNode, error) { return c.members.DrainNode(as(ctx, by), nodeID) })
 }
 
-// RemoveNode has a node leave for good.
+// RemoveNode permanently removes a node from the cluster.
 func (n *Node) RemoveNode(ctx context.Context, nodeID, by string) (api.ClusterNode, error) {
 	return on(n, func(c *core) (api.ClusterNode, error) { return c.members.RemoveNode(as(ctx, by), nodeID) })
 }
 
-// Join lets an admitted node in.
+// Join handles the join request of an admitted node.
 func (n *Node) Join(ctx context.Context, j api.JoinRequest) (api.JoinAnswer, error) {
 	return on(n, func(c *core) (api.JoinAnswer, error) {
 		a, err := c.members.Join(ctx, j)
@@ -79,17 +79,17 @@ func (n *Node) Join(ctx context.Context, j api.JoinRequest) (api.JoinAnswer, err
 	})
 }
 
-// CreateToken makes a token, which the answer shows once.
+// CreateToken creates a token. Its secret appears only in this response.
 func (n *Node) CreateToken(ctx context.Context, in api.NewToken) (api.Token, error) {
 	return on(n, func(c *core) (api.Token, error) { return c.access.Create(ctx, in) })
 }
 
-// Tokens lists the tokens, without their text.
+// Tokens lists the tokens without their secrets.
 func (n *Node) Tokens(ctx context.Context) (api.TokenList, error) {
 	return on(n, func(c *core) (api.TokenList, error) { return c.access.List(ctx) })
 }
 
-// RevokeToken ends a token at once, on all nodes.
+// RevokeToken revokes a token immediately on all nodes.
 func (n *Node) RevokeToken(ctx context.Context, id, by string) error {
 	_, err := on(n, func(c *core) (struct{}, error) { return struct{}{}, c.access.Revoke(as(ctx, by), id) })
 	return err
@@ -106,12 +106,12 @@ func (n *Node) RotateKeyTo(ctx context.Context, key []byte, by string) (api.KeyR
 	return on(n, func(c *core) (api.KeyRotation, error) { return c.keys.Rotate(as(ctx, by), key) })
 }
 
-// KeyRotation says how far the newest cluster key is.
+// KeyRotation returns the progress of the latest cluster key rotation.
 func (n *Node) KeyRotation(ctx context.Context) (api.KeyRotation, error) {
 	return on(n, func(c *core) (api.KeyRotation, error) { return c.keys.Rotation(ctx) })
 }
 
-// Ready is nil when the node serves.
+// Ready returns nil if the node can serve requests.
 func (n *Node) Ready() error {
 	c, err := n.member()
 	if err != nil {
@@ -120,7 +120,7 @@ func (n *Node) Ready() error {
 	return c.health.Ready()
 }
 
-// Metrics serves the Prometheus text format.
+// Metrics returns a handler that serves metrics in the Prometheus text format.
 func (n *Node) Metrics() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c, err := n.member()

@@ -8,13 +8,13 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// StandForLeader has an agent stand for the leader of its fleet, or renews its lease. It
-// waits up to wait for an election.
+// StandForLeader makes an agent a candidate for fleet leader, or renews its leader lease. It waits
+// up to wait for an election.
 func (n *Node) StandForLeader(ctx context.Context, in api.Candidacy, wait time.Duration) (api.FleetLeader, error) {
 	return on(n, func(c *core) (api.FleetLeader, error) { return c.leaders.Stand(ctx, in, wait) })
 }
 
-// FleetHeartbeat says that an agent is alive. If it leads its fleet, its lease is renewed.
+// FleetHeartbeat records an agent's heartbeat, and renews its leader lease if it leads its fleet.
 func (n *Node) FleetHeartbeat(ctx context.Context, fleet, agent string, h api.Heartbeat) (out api.FleetHeartbeat, err error) {
 	if out.HeartbeatAck, err = n.Heartbeat(ctx, agent, h); err != nil {
 		return out, err
@@ -23,17 +23,17 @@ func (n *Node) FleetHeartbeat(ctx context.Context, fleet, agent string, h api.He
 	return out, err
 }
 
-// Resign has an agent lead its fleet no more, or not stand for it.
+// Resign ends an agent's fleet leadership or candidacy.
 func (n *Node) Resign(ctx context.Context, fleet, agent string) (api.FleetLeader, error) {
 	return on(n, func(c *core) (api.FleetLeader, error) { return c.leaders.Resign(ctx, fleet, agent) })
 }
 
-// FleetLeaders says who leads which fleet, or one.
+// FleetLeaders returns the leader of fleet, or of every fleet if fleet is empty.
 func (n *Node) FleetLeaders(ctx context.Context, fleet string) (api.FleetLeaders, error) {
 	return on(n, func(c *core) (api.FleetLeaders, error) { return c.leaders.List(ctx, fleet) })
 }
 
-// Distribute submits tasks to a fleet, if the agent leads it in the term that it says.
+// Distribute submits tasks to a fleet, provided that the agent leads the fleet in the given term.
 func (n *Node) Distribute(ctx context.Context, d api.Distribution) (out api.Distributed, err error) {
 	if d.FleetID == "" {
 		d.FleetID = "default"
@@ -42,7 +42,7 @@ func (n *Node) Distribute(ctx context.Context, d api.Distribution) (out api.Dist
 		if of := &d.Tasks[i].FleetID; *of == "" {
 			*of = d.FleetID
 		} else if *of != d.FleetID {
-			return out, problem.InvalidCandidacy("task %d is of fleet %.64q, not of %s", i+1, *of, d.FleetID)
+			return out, problem.InvalidCandidacy("task %d belongs to fleet %.64q, not to %s", i+1, *of, d.FleetID)
 		}
 	}
 	if _, err = on(n, func(c *core) (struct{}, error) {

@@ -6,17 +6,17 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// RegisterIdentity enters an agent's public key.
+// RegisterIdentity registers an agent's public key.
 func (n *Node) RegisterIdentity(ctx context.Context, in api.NewIdentity) (api.Identity, error) {
 	return on(n, func(c *core) (api.Identity, error) { return c.ids.Register(ctx, in) })
 }
 
-// Identity reads an agent's public key.
+// Identity returns an agent's public key.
 func (n *Node) Identity(ctx context.Context, agentID string) (api.Identity, error) {
 	return on(n, func(c *core) (api.Identity, error) { return c.ids.Identity(ctx, agentID) })
 }
 
-// VerifySignature says whether an agent signed a message.
+// VerifySignature checks whether an agent signed a message.
 func (n *Node) VerifySignature(ctx context.Context, in api.SignedMessage) (api.Verification, error) {
 	return on(n, func(c *core) (api.Verification, error) { return c.ids.Verify(ctx, in) })
 }
@@ -26,27 +26,27 @@ func (n *Node) RotateIdentity(ctx context.Context, agentID string, in api.KeyCha
 	return on(n, func(c *core) (api.Identity, error) { return c.ids.Rotate(ctx, agentID, in) })
 }
 
-// RevokeIdentity ends an agent's identity for ever.
+// RevokeIdentity permanently revokes an agent's identity.
 func (n *Node) RevokeIdentity(ctx context.Context, agentID string, in api.IdentityChange) (api.Identity, error) {
 	return on(n, func(c *core) (api.Identity, error) { return c.ids.Revoke(ctx, agentID, in) })
 }
 
-// SuspendIdentity keeps an agent out until ResumeIdentity.
+// SuspendIdentity blocks an agent until ResumeIdentity is called.
 func (n *Node) SuspendIdentity(ctx context.Context, agentID string, in api.IdentityChange) (api.Identity, error) {
 	return on(n, func(c *core) (api.Identity, error) { return c.ids.Suspend(ctx, agentID, in) })
 }
 
-// ResumeIdentity lets a suspended agent in again.
+// ResumeIdentity unblocks a suspended agent.
 func (n *Node) ResumeIdentity(ctx context.Context, agentID string, in api.IdentityChange) (api.Identity, error) {
 	return on(n, func(c *core) (api.Identity, error) { return c.ids.Resume(ctx, agentID, in) })
 }
 
-// RegisterEntry enters an agent with its public key.
+// RegisterEntry registers an agent together with its public key.
 func (n *Node) RegisterEntry(ctx context.Context, in api.NewEntry) (api.Entry, error) {
 	return on(n, func(c *core) (api.Entry, error) { return c.registry.Enter(ctx, in) })
 }
 
-// Entry reads an agent with its identity.
+// Entry returns an agent with its identity.
 func (n *Node) Entry(ctx context.Context, agentID string) (api.Entry, error) {
 	return on(n, func(c *core) (api.Entry, error) { return c.registry.Entry(ctx, agentID) })
 }
@@ -56,12 +56,13 @@ func (n *Node) Entries(ctx context.Context, f api.EntryFilter) (api.EntryPage, e
 	return on(n, func(c *core) (api.EntryPage, error) { return c.registry.Entries(ctx, f) })
 }
 
-// DeclareCapabilities replaces what an agent says that it can do.
+// DeclareCapabilities replaces an agent's declared capabilities.
 func (n *Node) DeclareCapabilities(ctx context.Context, agentID string, in api.CapabilityChange) (api.Entry, error) {
 	return on(n, func(c *core) (api.Entry, error) { return c.registry.Declare(ctx, agentID, in) })
 }
 
-// PermitCapabilities limits what an agent is given, or no more.
+// PermitCapabilities restricts the capabilities for which an agent gets tasks. If remove is set, it
+// lifts the restriction.
 func (n *Node) PermitCapabilities(ctx context.Context, agentID string, in api.CapabilityChange, remove bool) (api.Entry, error) {
 	return on(n, func(c *core) (api.Entry, error) { return c.registry.Permit(ctx, agentID, in, remove) })
 }

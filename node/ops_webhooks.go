@@ -6,49 +6,49 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// PutWebhook has events sent to an address, or changes that.
+// PutWebhook creates or updates a webhook.
 func (n *Node) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhook, error) {
 	return on(n, func(c *core) (api.Webhook, error) { return c.outlets.PutWebhook(ctx, in) })
 }
 
-// Webhooks lists the webhooks, and the hosts that may be told.
+// Webhooks lists the webhooks and the host allowlist.
 func (n *Node) Webhooks(ctx context.Context) (api.WebhookList, error) {
 	return on(n, func(c *core) (api.WebhookList, error) { return c.outlets.Webhooks(ctx) })
 }
 
-// RemoveWebhook ends a webhook.
+// RemoveWebhook deletes a webhook.
 func (n *Node) RemoveWebhook(ctx context.Context, name, by string) error {
 	_, err := on(n, func(c *core) (struct{}, error) { return struct{}{}, c.outlets.RemoveWebhook(as(ctx, by), name) })
 	return err
 }
 
-// TestWebhook sends an event that is made up.
+// TestWebhook sends a test event to a webhook.
 func (n *Node) TestWebhook(ctx context.Context, name string) (api.WebhookTest, error) {
 	return on(n, func(c *core) (api.WebhookTest, error) { return c.outlets.TestWebhook(ctx, name) })
 }
 
-// AllowHost lists a host that events may be sent to.
+// AllowHost adds a host to the webhook allowlist.
 func (n *Node) AllowHost(ctx context.Context, host, by string) (api.AllowedHost, error) {
 	return on(n, func(c *core) (api.AllowedHost, error) { return c.outlets.AllowHost(as(ctx, by), host) })
 }
 
-// ForbidHost takes a host from that list.
+// ForbidHost removes a host from the webhook allowlist.
 func (n *Node) ForbidHost(ctx context.Context, host, by string) error {
 	_, err := on(n, func(c *core) (struct{}, error) { return struct{}{}, c.outlets.ForbidHost(as(ctx, by), host) })
 	return err
 }
 
-// SetPush has a platform told of a task that it gave.
+// SetPush creates or updates an A2A push subscription for a task.
 func (n *Node) SetPush(ctx context.Context, p api.Push) (api.Push, error) {
 	return on(n, func(c *core) (api.Push, error) { return c.outlets.SetPush(ctx, p) })
 }
 
-// Pushes lists who is told of a task.
+// Pushes lists a task's A2A push subscriptions.
 func (n *Node) Pushes(ctx context.Context, task string) ([]api.Push, error) {
 	return on(n, func(c *core) ([]api.Push, error) { return c.outlets.Pushes(ctx, task) })
 }
 
-// RemovePush has a platform told no more.
+// RemovePush deletes an A2A push subscription.
 func (n *Node) RemovePush(ctx context.Context, task, id, by string) error {
 	_, err := on(n, func(c *core) (struct{}, error) { return struct{}{}, c.outlets.RemovePush(as(ctx, by), task, id) })
 	return err

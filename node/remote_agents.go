@@ -15,18 +15,18 @@ import (
 )
 
 const (
-	remoteTasks = 8    // at a time, unless told otherwise
-	maxRemote   = 1000 // the most that may be asked for
+	remoteTasks = 8    // default max_concurrent_tasks
+	maxRemote   = 1000 // highest max_concurrent_tasks
 )
 
-// elsewhere is what the cluster keeps of an agent that speaks A2A.
+// elsewhere is the stored description of a remote A2A agent.
 type elsewhere struct {
 	a2a.Remote
 	Fleet string `json:"fleet,omitempty"`
 	About string `json:"about,omitempty"`
 }
 
-// AddRemoteAgent has an agent elsewhere, which speaks A2A, get tasks like any other.
+// AddRemoteAgent registers a remote A2A agent, which then receives tasks like any other agent.
 func (n *Node) AddRemoteAgent(ctx context.Context, in api.NewRemoteAgent) (api.RemoteAgent, error) {
 	return on(n, func(c *core) (api.RemoteAgent, error) {
 		none := api.RemoteAgent{}
@@ -35,7 +35,7 @@ func (n *Node) AddRemoteAgent(ctx context.Context, in api.NewRemoteAgent) (api.R
 			return none, err
 		}
 		if in.MaxTasks < 0 || in.MaxTasks > maxRemote {
-			return none, problem.BadCard("max_concurrent_tasks is %d, not 1 to %d", in.MaxTasks, maxRemote)
+			return none, problem.BadCard("max_concurrent_tasks is %d; use 1 to %d", in.MaxTasks, maxRemote)
 		}
 		if in.Header != "" {
 			if in.Header, err = credential.Header(in.Header); err != nil {
@@ -47,7 +47,7 @@ func (n *Node) AddRemoteAgent(ctx context.Context, in api.NewRemoteAgent) (api.R
 			return none, err
 		}
 		if x.Header != "" {
-			if x.Header, err = credential.Header(x.Header); err != nil { // as the card has it
+			if x.Header, err = credential.Header(x.Header); err != nil { // may come from the agent card
 				return none, err
 			}
 		}
@@ -57,7 +57,7 @@ func (n *Node) AddRemoteAgent(ctx context.Context, in api.NewRemoteAgent) (api.R
 		if x.Max = cmp.Or(in.MaxTasks, remoteTasks); in.AgentID == "" {
 			u, err := url.Parse(in.URL)
 			if err != nil {
-				return none, problem.BadCard("the address can't be read")
+				return none, problem.BadCard("the agent's URL is invalid")
 			}
 			in.AgentID = u.Host
 		}
@@ -65,7 +65,7 @@ func (n *Node) AddRemoteAgent(ctx context.Context, in api.NewRemoteAgent) (api.R
 		if err != nil {
 			return none, err
 		}
-		if _, err := c.agents.Register(ctx, m); err != nil { // so that what is wrong is said now
+		if _, err := c.agents.Register(ctx, m); err != nil { // report an invalid manifest now
 			return none, err
 		}
 		if err := c.outlets.AddAgent(as(ctx, in.By), in.AgentID, in.Token, x); err != nil {
@@ -75,7 +75,7 @@ func (n *Node) AddRemoteAgent(ctx context.Context, in api.NewRemoteAgent) (api.R
 	})
 }
 
-// clusterID is zero until the node is a member.
+// clusterID returns the cluster's ID, or zero until the node is a member.
 func (n *Node) clusterID() (id [16]byte) {
 	if c := n.core.Load(); c != nil {
 		id = c.ID.ClusterID
@@ -93,7 +93,7 @@ func (x *elsewhere) manifest(id string) (api.Manifest, error) {
 		m.Capabilities = append(m.Capabilities, api.Capability{Action: action, Target: target})
 	}
 	if len(m.Capabilities) == 0 {
-		return m, problem.BadCard("the card lists no skill: say what the agent can do")
+		return m, problem.BadCard("the agent card lists no skills: specify the agent's capabilities")
 	}
 	return m, nil
 }

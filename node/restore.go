@@ -27,23 +27,23 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// RestoreConfig says what to make a new cluster of. Either Backup or Survivor
-// is given.
+// RestoreConfig configures Restore. Exactly one of Backup and Survivor must be set.
 type RestoreConfig struct {
-	Backup   string // a file of `quorate backup`
-	Survivor string // the data directory of a node of a cluster that lost its majority, not running
-	// AcceptLost goes on without the shards that the survivor has no replica of: they begin empty.
+	Backup   string // a file written by `quorate backup`
+	Survivor string // the data directory of a stopped node whose cluster lost its quorum
+	// AcceptLost continues even if the survivor lacks replicas of some shards. Those shards start
+	// empty.
 	AcceptLost bool
 
-	// DataDir is where the nodes' data directories are made: DataDir itself for
-	// one member, DataDir/<node ID> for more. They are absent or empty.
+	// DataDir is the new data directory if there is one member. With several members, each gets
+	// DataDir/<node ID>. The directories must be absent or empty.
 	DataDir string
-	Members []RestoreMember // of the new cluster; at least one
-	Cluster string          // its name; default the old one's
-	Now     time.Time       // stamps the restore
+	Members []RestoreMember // nodes of the new cluster; at least one
+	Cluster string          // name of the new cluster; default the old name
+	Now     time.Time       // timestamp of the restore
 
-	// ClusterKey is the key that the source had. It is checked and stored in the new
-	// directories. Default: a survivor's own, or the key given at the first start.
+	// ClusterKey is the source cluster's key. It is verified and stored in the new directories.
+	// Default: the survivor's key, or the key passed at the first start.
 	ClusterKey []byte
 	// AcceptNewKey uses ClusterKey although the source had another key, which is lost.
 	AcceptNewKey bool
@@ -54,7 +54,7 @@ type RestoreConfig struct {
 // RestoreMember is a node of the new cluster.
 type RestoreMember struct{ NodeID, PeerAddr string }
 
-// Restored says what was made.
+// Restored describes the result of Restore.
 type Restored struct {
 	Cluster      string            `json:"cluster"`
 	ClusterID    string            `json:"cluster_id"`
@@ -67,42 +67,42 @@ type Restored struct {
 	Authentication string      `json:"authentication"`        // as in api.Cluster
 	Authorities    []string    `json:"authorities,omitempty"` // fingerprints of the cluster keys that the nodes need
 	KeyStored      bool        `json:"key_stored"`            // the directories contain the key
-	Tokens         []api.Token `json:"tokens"`                // of the source, including those revoked since
+	Tokens         []api.Token `json:"tokens"`                // the source's tokens, including any revoked since
 	Warnings       []string    `json:"warnings"`
 }
 
-// RestoredNode is one data directory.
+// RestoredNode describes one restored data directory.
 type RestoredNode struct {
 	NodeID  string `json:"node_id"`
 	RaftID  string `json:"raft_id"`
 	DataDir string `json:"data_dir"`
 }
 
-// RestoredShard is what a shard begins with.
+// RestoredShard describes a shard's initial state after a restore.
 type RestoredShard struct {
 	Shard      uint32 `json:"shard"`
 	Index      uint64 `json:"last_index"`
 	Records    uint64 `json:"ledger_records"`
 	LedgerHead string `json:"ledger_head"`
-	EpochFloor uint64 `json:"epoch_floor"` // leases up to it are over
-	// Of a survivor: entries it had without knowing that they were committed
-	// are kept; it was at Commit for certain.
+	EpochFloor uint64 `json:"epoch_floor"` // leases up to this epoch are invalid
+	// The next three fields apply to a survivor. Entries up to Commit were known to be committed.
+	// The Uncertain entries after them are kept too.
 	Commit     uint64 `json:"survivor_commit_index,omitempty"`
 	Uncertain  uint64 `json:"uncertain_entries,omitempty"`
 	MayHaveLed bool   `json:"survivor_may_have_led,omitempty"`
-	Lost       bool   `json:"lost,omitempty"` // the survivor had no replica: it begins empty
+	Lost       bool   `json:"lost,omitempty"` // the survivor had no replica, so the shard starts empty
 }
 
-// RestoredSurvivor names the node that was left.
+// RestoredSurvivor describes the surviving node.
 type RestoredSurvivor struct {
 	NodeID string   `json:"node_id"`
 	Lost   []string `json:"other_nodes"`
-	Shards []uint32 `json:"lost_shards,omitempty"` // that it had no replica of
+	Shards []uint32 `json:"lost_shards,omitempty"` // shards without a replica on the survivor
 }
 
-// Restore makes a new cluster out of a backup or a survivor: new cluster ID, new
-// raft IDs, terms and epochs above all old ones. Nothing is written before the
-// source was verified whole; a failure leaves no directory that would start.
+// Restore creates a new cluster from a backup or a surviving node. The cluster gets a new ID and
+// new raft IDs, and its terms and epochs exceed all old ones. Nothing is written until the whole
+// source is verified, and a failure leaves no directory that could start.
 func Restore(ctx context.Context, cfg RestoreConfig) (Restored, error) {
 	r := restore{cfg: cfg, began: time.Now()}
 	if err := r.run(ctx); err != nil {
@@ -116,19 +116,19 @@ type restore struct {
 	out   Restored
 	ids   []form.Identity
 	from  form.ID
-	name  string // of the old cluster
-	count uint32 // of shards
-	what  string // the source, for the ledger
+	name  string // name of the old cluster
+	count uint32 // number of shards
+	what  string // description of the source, for the ledger
 
 	survivor *raftstore.Survivor
-	began    time.Time // by the real clock, which orders restores
+	began    time.Time // real time, which orders restores
 	security security.State
 	history  *ledger.DocumentPut
 }
 
 func (r *restore) run(ctx context.Context) error {
 	if (r.cfg.Backup == "") == (r.cfg.Survivor == "") {
-		return errors.New("give a backup or a survivor's data directory, one of them")
+		return errors.New("specify either a backup or a survivor's data directory")
 	}
 	dirs, err := r.dirs()
 	if err != nil {
@@ -162,7 +162,7 @@ func (r *restore) run(ctx context.Context) error {
 	case <-ctx.Done():
 		return errors.Join(ctx.Err(), r.undo(dirs))
 	}
-	for i, dir := range dirs { // an identity makes a directory count
+	for i, dir := range dirs { // last, because a directory with an identity can start
 		if err := r.ids[i].Save(files.FS{}, dir); err != nil {
 			return errors.Join(err, r.undo(dirs))
 		}
@@ -171,7 +171,7 @@ func (r *restore) run(ctx context.Context) error {
 	return nil
 }
 
-// dirs checks the members and says where each one's directory is.
+// dirs validates the members and returns their data directories.
 func (r *restore) dirs() (dirs []string, err error) {
 	if len(r.cfg.Members) == 0 || len(r.cfg.Members) > MaxVoters {
 		return nil, fmt.Errorf("%d members, want 1 to %d", len(r.cfg.Members), MaxVoters)
@@ -190,7 +190,7 @@ func (r *restore) dirs() (dirs []string, err error) {
 			dir = filepath.Join(dir, m.NodeID)
 		}
 		if names, err := (files.FS{}).List(dir); err == nil && len(names) > 0 {
-			return nil, fmt.Errorf("%s is not empty (it has %s): a cluster is restored into new directories only", dir, names[0])
+			return nil, fmt.Errorf("%s is not empty (it contains %s): restore into a new or empty directory", dir, names[0])
 		} else if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return nil, err
 		}
@@ -229,7 +229,7 @@ func (r *restore) openSurvivor() (unlock func(), err error) {
 		return nil, err
 	}
 	if id.ClusterID.IsZero() {
-		return nil, fmt.Errorf("%s is of a node that was no member of a cluster", r.cfg.Survivor)
+		return nil, fmt.Errorf("%s belongs to a node that never joined a cluster", r.cfg.Survivor)
 	}
 	lock, err := lockDir(files.FS{}, r.cfg.Survivor)
 	if err != nil {
@@ -253,12 +253,12 @@ func (r *restore) openSurvivor() (unlock func(), err error) {
 	return func() { lock.Close() }, nil
 }
 
-// missing finds the shards that the survivor has no replica of. With more nodes
-// than a shard has replicas, no node has them all.
+// missing finds the shards without a replica on the survivor. If a cluster has more nodes than
+// replicas per shard, a node may hold only some shards.
 func (r *restore) missing() error {
 	have := r.survivor.Shards()
 	if !slices.Contains(have, spec.ControlShard) {
-		return fmt.Errorf("%s has no replica of the control shard: it was no member of the cluster yet. Take another node's directory", r.cfg.Survivor)
+		return fmt.Errorf("%s has no replica of the control shard, because the node was not yet a member: use another node's directory", r.cfg.Survivor)
 	}
 	lost := &r.out.Survivor.Shards
 	for shard := range r.count {
@@ -273,11 +273,11 @@ func (r *restore) missing() error {
 	for i, shard := range *lost {
 		names[i] = health.ShardName(shard)
 	}
-	return fmt.Errorf("%s has no replica of shard %s (of %d): every task, key and audit record in them would be lost. Look whether another node's directory has them; to go on with what there is, accept the loss (--accept-lost-shards)",
+	return fmt.Errorf("%s has no replica of shard %s (of %d), so all their tasks, keys and audit records would be lost: check whether another node's directory has these shards, or accept the loss with --accept-lost-shards",
 		r.cfg.Survivor, strings.Join(names, ", "), r.count)
 }
 
-// found draws the new identities.
+// found generates the identities of the new nodes.
 func (r *restore) found() (err error) {
 	name := r.cfg.Cluster
 	if name == "" {
@@ -294,7 +294,7 @@ func (r *restore) found() (err error) {
 	return nil
 }
 
-// commands tell a shard's state machine of the new cluster.
+// commands returns the commands that switch a shard's state machine to the new cluster.
 func (r *restore) commands(info raftstore.SeedInfo) [][]byte {
 	c := &ledger.ClusterRestored{ClusterID: r.ids[0].ClusterID, From: r.from, Name: r.out.Cluster, Shards: r.count,
 		EpochFloor: epochFloor(info.NewTerm), Source: r.what}
@@ -313,10 +313,10 @@ func (r *restore) commands(info raftstore.SeedInfo) [][]byte {
 	return list
 }
 
-// epochFloor is above every epoch of a term before the new cluster's first.
+// epochFloor returns an upper bound on the epochs issued before the new cluster's first term.
 func epochFloor(term uint64) uint64 { return (term+1)<<ledger.EpochTermShift - 1 }
 
-// seed fills one directory.
+// seed writes one node's data directory.
 func (r *restore) seed(ctx context.Context, id form.Identity, dir string, report bool) error {
 	voters := make([]uint64, len(id.Voters))
 	for i, v := range id.Voters {
@@ -404,7 +404,7 @@ func (r *restore) fromSurvivor(ctx context.Context, s *raftstore.Seed, report bo
 	return nil
 }
 
-// lostShard begins a shard anew; its ledger says so.
+// lostShard creates an empty shard and records the loss in its ledger.
 func (r *restore) lostShard(s *raftstore.Seed, shard uint32, report bool) error {
 	sh, err := r.survivor.Lost(r.commands)
 	if err != nil {

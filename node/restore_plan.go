@@ -70,7 +70,7 @@ func (r *restore) planSecurity(c *ledger.Control) error {
 	case r.cfg.AcceptNewKey:
 		return errors.New("--accept-new-key needs --cluster-key: create a key with quorate keygen")
 	case s.Unverified && !r.cfg.NoAuth:
-		r.warn("the backup does not say how the cluster was secured: start the nodes with the --cluster-key, --auth or --tls-ca that it had")
+		r.warn("the backup does not record the cluster's security settings: start the nodes with the original --cluster-key, --auth or --tls-ca")
 	}
 	if r.cfg.NoAuth {
 		s.Authentication, s.Unverified = api.AuthNone, s.Unverified && s.Keyed

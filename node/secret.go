@@ -59,8 +59,8 @@ func (n *Node) guard(d security.Decision) error {
 	return nil
 }
 
-// adoptSecurity takes over the authentication mode and the seal of the cluster that
-// admits this node. It runs once, before the node opens its store.
+// adoptSecurity adopts the authentication mode and the sealing key of the cluster that admits this
+// node. It runs once, before the node opens its store.
 func (n *Node) adoptSecurity(id form.Identity, a joined) error {
 	if n.cfg.ring != nil && a.Seal != nil {
 		if err := n.cfg.ring.SetSeal(a.Seal); err != nil {
@@ -84,5 +84,5 @@ func (n *Node) adoptSecurity(id form.Identity, a joined) error {
 	return n.enforce(d)
 }
 
-// NewClusterKey makes the secret of a new cluster, for Config.ClusterKey.
+// NewClusterKey generates a key for Config.ClusterKey.
 func NewClusterKey() []byte { return []byte(secure.NewKey().Text() + "\n") }

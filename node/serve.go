@@ -22,7 +22,7 @@ import (
 	"github.com/quorate/quorate/node/internal/wwa"
 )
 
-// serve starts the HTTP face.
+// serve starts the HTTP API.
 func (n *Node) serve() {
 	sc, wc := stream.Config{Logger: n.cfg.Logger, Lines: &n.lines}, web.Config{MaxPayloadBytes: n.cfg.MaxPayloadBytes, Logger: n.cfg.Logger, StreamPrefix: stream.Prefix,
 		Dial: n.cfg.hooks.Dial, Hosts: append([]string{n.cfg.APIAddr}, n.cfg.AllowHosts...)}
@@ -35,8 +35,8 @@ func (n *Node) serve() {
 	wc.Console = console.New(n, console.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Door: d, Company: n.cfg.company()})
 	wc.Proxy, wc.ProxyPrefix = n.proxied(d), proxy.Prefix
 	wc.A2A = a2a.New(n, a2a.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Door: d, Asks: n.asks.Load, Cluster: n.clusterID})
-	mine := wc         // of the host's administrator
-	mine.Console = nil // no browser opens a socket
+	mine := wc         // configuration of the admin socket
+	mine.Console = nil // browsers cannot open a Unix socket
 	mine.Hosts, mine.Streams = []string{web.AnyHost}, stream.New(n, sc)
 	wc.Door, sc.Door = d, d
 	wc.Streams = stream.New(n, sc)
@@ -46,7 +46,7 @@ func (n *Node) serve() {
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
 	handler := n.tellsNodes(wwa.Callers(web.New(n, wc)))
-	if n.cfg.TLSCA != "" { // a listener that was brought may have one certificate for many callers
+	if n.cfg.TLSCA != "" { // only then: with a custom listener, many callers may share a certificate
 		handler = secure.Named(handler)
 	}
 	n.server = &http.Server{
@@ -67,9 +67,8 @@ func (n *Node) serve() {
 		"told_api", n.told.Load().api, "told_peer", n.told.Load().peer)
 }
 
-// tellsNodes adds the API addresses of the cluster's nodes to the answers of
-// requests of any kind that ask for them, so that a client that was given one
-// node's knows where to go when that one is lost.
+// tellsNodes adds the API addresses of all nodes to the response if the request asks for them. A
+// client that was configured with one node can then fail over to the others.
 func (n *Node) tellsNodes(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get(api.NodesHeader) != "" && n.isMember() {
@@ -79,12 +78,11 @@ func (n *Node) tellsNodes(next http.Handler) http.Handler {
 	})
 }
 
-// PingAfter is how long a connection of streams may be silent before it is
-// asked whether it is there.
+// pingAfter is how long an HTTP/2 connection may be idle before the server pings it.
 const pingAfter = 15 * time.Second
 
-// http2Limits bounds what one HTTP/2 connection may hold, and finds out about
-// half-open ones: 15 s of silence, 10 s for the answer to a ping.
+// http2Limits returns the limits of one HTTP/2 connection. A half-open connection is closed after
+// 15 s of silence and a 10 s ping timeout.
 func (c *Config) http2Limits() *http.HTTP2Config {
 	return &http.HTTP2Config{MaxConcurrentStreams: 1024, MaxReadFrameSize: 256 << 10, MaxReceiveBufferPerStream: 1 << 20,
 		MaxReceiveBufferPerConnection: 4<<20 - 1, SendPingTimeout: c.pingAfter, PingTimeout: c.pingAfter * 2 / 3, WriteByteTimeout: 30 * time.Second}

@@ -6,7 +6,7 @@ import (
 	"github.com/quorate/quorate/node/internal/telemetry"
 )
 
-// spans says where those of tasks go.
+// spans returns the configuration for exporting task spans.
 func (c *Config) spans() *telemetry.Config {
 	return &telemetry.Config{Endpoint: c.OTLPEndpoint, Headers: c.OTLPHeaders}
 }

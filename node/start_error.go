@@ -12,19 +12,18 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// notStarted is why Open failed: what a caller is told, and its cause.
+// notStarted is an error from Open. It holds the API error for the caller, and the cause.
 type notStarted struct {
 	e     *api.Error
 	cause error
 }
 
-// startError names the layer of a cause, and what to do about data that can't be
-// read.
+// startError wraps cause with its layer, and adds a recovery hint if the data is unreadable.
 func startError(layer int, cause error) error {
 	e := problem.CannotStart(layer, cause)
 	var data *unreadable
 	switch {
-	case errors.Is(cause, raftstore.ErrDiverged): // says so itself
+	case errors.Is(cause, raftstore.ErrDiverged): // its message already has a hint
 	case errors.As(cause, &data):
 		e = e.WithHint("if its data is damaged: %s", problem.ReplaceNode(data.nodeID))
 	case errors.Is(cause, form.ErrCorrupt):
@@ -33,7 +32,7 @@ func startError(layer int, cause error) error {
 	return &notStarted{e, cause}
 }
 
-// unreadable is why a node's replicas can't be opened.
+// unreadable wraps an error from opening a node's replicas.
 type unreadable struct {
 	nodeID string
 	error
@@ -43,13 +42,13 @@ func (e *unreadable) Unwrap() error { return e.error }
 
 func (e *notStarted) Error() string { return e.e.Error() }
 
-// Unwrap gives errors.As the *api.Error, errors.Is the cause.
+// Unwrap returns both the *api.Error and the cause.
 func (e *notStarted) Unwrap() []error { return []error{e.e, e.cause} }
 
-// closeListeners keeps the promise to take them over when Open fails.
+// closeListeners closes the caller's listeners when Open fails, because the node owns them.
 func (c *Config) closeListeners() {
 	if c.APIListener != nil {
-		_ = c.APIListener.Close() // closed already is fine, as below
+		_ = c.APIListener.Close() // each may already be closed
 	}
 	if c.PeerListener != nil {
 		_ = c.PeerListener.Close()
@@ -62,13 +61,13 @@ func (c *Config) closeListeners() {
 	}
 }
 
-// readyPoll is how often AwaitReady looks: what makes a node ready happens in
-// several places.
+// readyPoll is the polling interval of AwaitReady. Readiness depends on several components, so
+// there is no single event to wait for.
 const readyPoll = 10 * time.Millisecond
 
-// AwaitReady returns nil when the node serves requests: its cluster has formed
-// and every shard has a leader, or, on a gateway, a member is known. It fails
-// when ctx ends or the node is closed.
+// AwaitReady blocks until the node can serve requests: the cluster has formed and every shard has a
+// leader, or, on a gateway, a member is known. It returns an error if ctx is done or the node is
+// closed.
 func (n *Node) AwaitReady(ctx context.Context) error {
 	t := time.NewTicker(readyPoll)
 	defer t.Stop()

@@ -9,18 +9,18 @@ import (
 	"github.com/quorate/quorate/node/internal/address"
 )
 
-// unadmitted are the nodes that were started to join this cluster and wait to be
-// admitted, as gossip tells; known says whose IDs the cluster has.
+// unadmitted returns the gateways of this cluster that await admission, according to gossip. known
+// reports whether a node ID is already in the cluster.
 func (n *Node) unadmitted(c *core, known func(nodeID string) bool) []gossip.Member {
 	return slices.DeleteFunc(n.members(), func(m gossip.Member) bool {
 		return !m.Meta.Gateway || m.Meta.ClusterID != c.ID.ClusterID || known(m.NodeID)
 	})
 }
 
-// complete adds to the list of nodes those that wait to be admitted. A node of an
-// earlier version may have entered that it is everywhere.
+// complete adds the nodes that await admission to list. It also replaces wildcard API addresses,
+// which older releases may have registered.
 func (n *Node) complete(c *core, list *api.NodeList) {
-	if list.Nodes == nil { // a new cluster, where nobody has signed in yet
+	if list.Nodes == nil { // no node of a new cluster has registered yet
 		list.Nodes = []api.ClusterNode{}
 	}
 	for i := range list.Nodes {
@@ -36,7 +36,7 @@ func (n *Node) complete(c *core, list *api.NodeList) {
 	}
 }
 
-// completeStatus does the same to the cluster's status.
+// completeStatus is like complete, for the cluster status. It also adds the CA fingerprint.
 func (n *Node) completeStatus(c *core, v *api.Cluster) {
 	if n.cfg.ring != nil {
 		v.Authority = n.cfg.ring.Authority()

@@ -1,28 +1,27 @@
-// Package backup writes and reads the file that `quorate backup` makes.
+// Package backup writes and reads the files of `quorate backup`.
 //
-// # The file
+// # File format
 //
 //	magic "QBKP", version u8 (1)
-//	frame: JSON, what was asked of whom ([Header])
-//	for every shard, 0 first: length u64, its CRC-32C u32, and one snapshot
-//	stream of raftstore of that length
-//	frame: JSON, what is in it ([Manifest])
-//	and nothing behind it
+//	frame: the [Header] as JSON
+//	for each shard, starting at 0: length u64, CRC-32C of the length u32, and a
+//	raftstore snapshot stream of that length
+//	frame: the [Manifest] as JSON
+//	end of file
 //
-// A frame is its length u32, the CRC-32C of its bytes u32, and its bytes;
-// numbers are little-endian. A stream has a checksum a chunk and one over the
-// whole; the manifest repeats each stream's SHA-256 with index, size and audit
-// head. A file is written under a name of its own, fsynced and renamed.
+// A frame is a u32 length, a u32 CRC-32C of the payload, and the payload. Numbers
+// are little-endian. A stream has a checksum per chunk and an overall checksum. The
+// manifest records each stream's SHA-256, index, size and audit head. A file is
+// written under a temporary name, fsynced and renamed.
 //
-// # What it promises
+// # Guarantees
 //
-// Each shard is as of one index, at or above everything that had been
-// acknowledged when its turn came; shards are not as of one moment, as no
-// operation spans two. The audit chain of every shard is recomputed while it is
-// written and again when it is read, in constant memory.
+// Each shard is a snapshot at one log index, and includes every write acknowledged
+// before that shard's backup began. Shards are captured at different times, which is
+// safe because no operation spans two shards. Each shard's audit hash chain is
+// recomputed, in constant memory, both when writing and when reading.
 //
-// # What it does not do
+// # Limitations
 //
-// It does not encrypt, and does not put anything into a cluster: node.Restore
-// does.
+// Backups are not encrypted. To restore one, use node.Restore.
 package backup

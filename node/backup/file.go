@@ -20,14 +20,14 @@ import (
 
 const (
 	magic = "QBKP\x01"
-	// maxFrame bounds the JSON of a frame: raftstore.MaxShards shards of 1 KiB.
+	// maxFrame limits a frame's JSON: 1 KiB for each of raftstore.MaxShards shards.
 	maxFrame = 4 << 20
-	// readAhead is what a stream's reader wants to find, so that nothing behind
-	// a stream is swallowed.
+	// readAhead is the buffer size that raftstore's stream reader expects. With a smaller buffer it
+	// would add its own and read past the end of the stream.
 	readAhead = 256 << 10
 )
 
-// Header says what the file is of.
+// Header identifies the cluster and the time of a backup.
 type Header struct {
 	Cluster   string    `json:"cluster"`
 	ClusterID string    `json:"cluster_id"`
@@ -49,17 +49,17 @@ type Shard struct {
 	Records      uint64 `json:"ledger_records"`
 	LedgerHead   string `json:"ledger_head"` // hex SHA-256 of the chain
 	JournalBytes int64  `json:"journal_bytes"`
-	Bytes        int64  `json:"bytes"` // of its stream in the file
+	Bytes        int64  `json:"bytes"` // length of the shard's stream in the file
 	SHA256       string `json:"sha256"`
 }
 
-// Manifest says what is in the file.
+// Manifest describes the contents of a backup.
 type Manifest struct {
 	Header
 	Contents []Shard `json:"contents"`
 }
 
-// ErrDamaged wraps everything that is wrong with a file's bytes.
+// ErrDamaged is wrapped by every error about a corrupt backup file.
 var ErrDamaged = errors.New("the backup is damaged")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -78,15 +78,15 @@ func writeFrame(w io.Writer, v any) error {
 func readFrame(r io.Reader, v any) error {
 	var head [8]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
-		return fmt.Errorf("cut short: %w", err)
+		return fmt.Errorf("truncated: %w", err)
 	}
 	n := binary.LittleEndian.Uint32(head[:])
 	if n > maxFrame {
-		return fmt.Errorf("a frame of %d bytes", n)
+		return fmt.Errorf("frame of %d bytes is too large", n)
 	}
 	b := make([]byte, n)
 	if _, err := io.ReadFull(r, b); err != nil {
-		return fmt.Errorf("cut short: %w", err)
+		return fmt.Errorf("truncated: %w", err)
 	}
 	if crc32.Checksum(b, castagnoli) != binary.LittleEndian.Uint32(head[4:]) {
 		return errors.New("checksum mismatch")
@@ -94,7 +94,7 @@ func readFrame(r io.Reader, v any) error {
 	return json.Unmarshal(b, v)
 }
 
-// chain recomputes a shard's audit chain as its records pass.
+// chain recomputes a shard's audit hash chain from its records.
 type chain struct {
 	shard uint32
 	head  ledger.Head
@@ -107,7 +107,7 @@ func (c *chain) add(record []byte) (err error) {
 	return err
 }
 
-// begin is where the journal begins.
+// begin sets the chain's head from the journal's floor note.
 func (c *chain) begin(note []byte) (err error) {
 	_, c.head, _, err = trail.ReadFloor(c.shard, note)
 	return err
@@ -122,7 +122,7 @@ func (c *chain) describe(info raftstore.SeedInfo) Shard {
 		LedgerHead: hex.EncodeToString(c.head.Hash[:]), JournalBytes: info.JournalBytes}
 }
 
-// Reader reads a file from front to back.
+// Reader reads a backup file sequentially.
 type Reader struct {
 	Header Header
 	f      *os.File
@@ -132,7 +132,7 @@ type Reader struct {
 	seen   []Shard
 }
 
-// tally counts what was read.
+// tally is a reader that counts bytes.
 type tally struct {
 	r io.Reader
 	n int64
@@ -160,7 +160,7 @@ func Open(path string) (*Reader, error) {
 		err = readFrame(r.r, &r.Header)
 	}
 	if err == nil && (r.Header.Shards == 0 || r.Header.Shards > raftstore.MaxShards) {
-		err = fmt.Errorf("%d shards", r.Header.Shards)
+		err = fmt.Errorf("invalid shard count %d", r.Header.Shards)
 	}
 	if err != nil {
 		return nil, errors.Join(r.damaged("header", err), f.Close())
@@ -171,18 +171,18 @@ func Open(path string) (*Reader, error) {
 // Close closes the file.
 func (r *Reader) Close() error { return r.f.Close() }
 
-// at is the offset of the next byte.
+// at returns the file offset of the next byte.
 func (r *Reader) at() int64 { return r.in.n - int64(r.r.Buffered()) }
 
 func (r *Reader) damaged(what string, err error) error {
 	if errors.Is(err, os.ErrClosed) {
 		return err
 	}
-	return fmt.Errorf("backup: %s: %s, about byte %d: %w: %w", r.f.Name(), what, r.at(), ErrDamaged, err)
+	return fmt.Errorf("backup: %s: %s, near byte %d: %w: %w", r.f.Name(), what, r.at(), ErrDamaged, err)
 }
 
-// Shard gives the next shard's stream to use, which reads it to its end and
-// lets every record of its journal through audit.
+// Shard passes the next shard's stream to use, which must read it to the end and pass every journal
+// record to audit.
 func (r *Reader) Shard(use func(shard uint32, stream *bufio.Reader, audit raftstore.JournalSight) (raftstore.SeedInfo, error)) error {
 	sum, c := sha256.New(), newChain(r.next)
 	n, err := readLength(r.r)
@@ -199,7 +199,7 @@ func (r *Reader) Shard(use func(shard uint32, stream *bufio.Reader, audit raftst
 		}
 	}
 	if err == nil && info.Shard != r.next {
-		err = fmt.Errorf("it is shard %d's", info.Shard)
+		err = fmt.Errorf("the stream belongs to shard %d", info.Shard)
 	}
 	if err != nil {
 		return r.damaged(fmt.Sprintf("shard %d", r.next), err)
@@ -221,7 +221,7 @@ func appendLength(dst []byte, n int64) []byte {
 func readLength(r io.Reader) (int64, error) {
 	var b [lengthBytes]byte
 	if _, err := io.ReadFull(r, b[:]); err != nil {
-		return 0, fmt.Errorf("cut short: %w", err)
+		return 0, fmt.Errorf("truncated: %w", err)
 	}
 	n := int64(binary.LittleEndian.Uint64(b[:]))
 	if crc32.Checksum(b[:8], castagnoli) != binary.LittleEndian.Uint32(b[8:]) || n < 0 {
@@ -230,27 +230,27 @@ func readLength(r io.Reader) (int64, error) {
 	return n, nil
 }
 
-// Finish reads the manifest, which must say what was read, and the file's end.
+// Finish reads the manifest and verifies that it matches the shards and ends the file.
 func (r *Reader) Finish() (Manifest, error) {
 	var m Manifest
 	if err := readFrame(r.r, &m); err != nil {
 		return m, r.damaged("manifest", err)
 	}
 	if m.Header != r.Header || len(m.Contents) != len(r.seen) {
-		return m, r.damaged("manifest", errors.New("it is another backup's"))
+		return m, r.damaged("manifest", errors.New("the manifest belongs to another backup"))
 	}
 	for i, x := range r.seen {
 		if m.Contents[i] != x {
-			return m, r.damaged("manifest", fmt.Errorf("shard %d is not what it says: %+v, not %+v", i, x, m.Contents[i]))
+			return m, r.damaged("manifest", fmt.Errorf("shard %d does not match the manifest: got %+v, want %+v", i, x, m.Contents[i]))
 		}
 	}
 	if _, err := r.r.ReadByte(); !errors.Is(err, io.EOF) {
-		return m, r.damaged("manifest", errors.New("something follows it"))
+		return m, r.damaged("manifest", errors.New("unexpected data after the manifest"))
 	}
 	return m, nil
 }
 
-// Check reads a whole file and verifies all of it.
+// Check reads and verifies an entire backup file.
 func Check(path string) (Manifest, error) {
 	r, err := Open(path)
 	if err != nil {

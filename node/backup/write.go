@@ -25,12 +25,12 @@ type Source interface {
 	Backup(ctx context.Context, shard uint32) (io.ReadCloser, error)
 }
 
-// attempts is how often a shard is begun anew when its stream is cut, by a
-// change of leader for example.
+// attempts limits the tries per shard when its stream is interrupted, for example by a leader
+// change.
 const attempts = 5
 
-// Write backs a cluster up into path, which must not exist; into a file named
-// after cluster and time if path is a directory. It returns the file's name.
+// Write backs up a cluster to path, which must not exist, and returns the file's name. If path is a
+// directory, the file is created in it and named after the cluster and the time.
 func Write(ctx context.Context, src Source, path string, now time.Time) (string, Manifest, error) {
 	v, err := src.Cluster(ctx)
 	if err != nil {
@@ -52,7 +52,7 @@ func Write(ctx context.Context, src Source, path string, now time.Time) (string,
 
 func (m *Manifest) write(ctx context.Context, src Source, path string) error {
 	if _, err := os.Lstat(path); err == nil {
-		return fmt.Errorf("%s exists: give another name, or a directory", path)
+		return fmt.Errorf("%s exists: choose another name, or a directory", path)
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
@@ -93,7 +93,7 @@ func (m *Manifest) fill(ctx context.Context, src Source, f *os.File) error {
 		}
 		var x Shard
 		for n := 1; ; n++ {
-			body, err := src.Backup(ctx, shard) // it has asked again itself
+			body, err := src.Backup(ctx, shard) // the source does its own retries
 			if err != nil {
 				return fmt.Errorf("shard %d: %w", shard, err)
 			}
@@ -118,8 +118,8 @@ func (m *Manifest) fill(ctx context.Context, src Source, f *os.File) error {
 	return writeFrame(f, m)
 }
 
-// stream appends one shard to f, after room for its length, verifying it on
-// the way. It closes body.
+// stream verifies one shard and appends it to f, after a placeholder for its length. It closes
+// body.
 func stream(body io.ReadCloser, shard uint32, f *os.File) (Shard, error) {
 	defer body.Close()
 	out := bufio.NewWriterSize(f, readAhead)
@@ -136,7 +136,7 @@ func stream(body io.ReadCloser, shard uint32, f *os.File) (Shard, error) {
 	}
 	if err == nil {
 		if _, more := through.ReadByte(); !errors.Is(more, io.EOF) {
-			err = errors.Join(errors.New("the node sent more than the shard"), more)
+			err = errors.Join(errors.New("the node sent extra data after the shard"), more)
 		}
 	}
 	if err == nil {

@@ -12,18 +12,18 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// Config says who this peer is. All fields but Logger are required.
+// Config configures a Peer. All fields except Logger are required.
 type Config struct {
-	Dir    string   // for the replicas
-	Addrs  []string // where the peers listen, this one included, the same on all
-	Index  int      // of this peer in Addrs
+	Dir    string   // data directory
+	Addrs  []string // addresses of all peers, including this one; the same list on every peer
+	Index  int      // this peer's index in Addrs
 	Shards uint32
 	Logger *slog.Logger // default: discard
-	// OnFatal is told when the peer must not go on; the process should end.
+	// OnFatal is called when the peer cannot continue. The process should then exit.
 	OnFatal func(error)
 }
 
-// MaxPeers bounds Addrs: more voters than this nobody runs.
+// MaxPeers limits the length of Addrs.
 const MaxPeers = 7
 
 func (c Config) validate() error {
@@ -39,7 +39,7 @@ func (c Config) validate() error {
 	return nil
 }
 
-// Peer is a running one. Its methods are safe for concurrent use.
+// Peer is a running peer. Its methods are safe for concurrent use.
 type Peer struct {
 	store *raftstore.Store
 	peers *peer.Transport
@@ -47,7 +47,7 @@ type Peer struct {
 
 func raftID(index int) uint64 { return uint64(index) + 1 }
 
-// Open opens or bootstraps the replicas and starts.
+// Open opens or bootstraps the replicas and starts the peer.
 func Open(cfg Config) (*Peer, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -103,7 +103,7 @@ func (p *Peer) Leads() []uint32 {
 	return led
 }
 
-// Transfer has the peer with that index lead a shard.
+// Transfer transfers a shard's leadership to the peer with index to.
 func (p *Peer) Transfer(shard uint32, to int) error {
 	return p.store.TransferLeader(context.Background(), shard, raftID(to))
 }
@@ -111,7 +111,7 @@ func (p *Peer) Transfer(shard uint32, to int) error {
 // Propose queues commands on a shard.
 func (p *Peer) Propose(shard uint32, ps []raftstore.Proposal) { p.store.Propose(shard, ps) }
 
-// Close stops everything and waits for it.
+// Close stops the peer and waits for its goroutines.
 func (p *Peer) Close() error { return errors.Join(p.store.Close(), p.peers.Close()) }
 
 type transport struct{ t *peer.Transport }
@@ -124,7 +124,7 @@ func (t transport) SendSnapshot(ctx context.Context, to uint64, write func(io.Wr
 	return t.t.SendSnapshot(ctx, to, write)
 }
 
-// handler takes in what peers send.
+// handler passes messages from peers to the store.
 type handler struct {
 	store *raftstore.Store
 	log   *slog.Logger
@@ -141,10 +141,10 @@ func (h handler) PeerDown(id uint64)                      { h.store.PeerDown(id)
 func (handler) PeerUp(uint64)                             {}
 func (handler) Notify(uint64, uint8, []byte)              {}
 func (handler) Request(context.Context, uint64, uint8, []byte) ([]byte, error) {
-	return nil, &peer.RemoteError{Code: "unsupported", Text: "this peer answers no requests"}
+	return nil, &peer.RemoteError{Code: "unsupported", Text: "this peer does not serve requests"}
 }
 
-// counter is the state machine: how many commands and bytes were applied.
+// counter is a state machine that counts applied commands and bytes.
 type counter struct{ commands, bytes uint64 }
 
 func (c *counter) Restore(_ raftstore.Reader, meta []byte) error {

@@ -1,5 +1,5 @@
-// Package bare is a node with nothing but its replication: raftstore's shards over the transport between nodes, with
-// a state machine that counts. It exists to be measured: what a command costs here, no scheduler, lease or face adds
-// to. Everything else is as in a node: the same log, the same fsync on a quorum before an answer, the same state
-// checkpoints and truncation.
+// Package bare is a replication-only node for benchmarks. It runs raftstore's shards over the peer
+// transport with a counting state machine, so it measures the cost of a command without the
+// scheduler, leases or API. The log, the quorum fsync before each response, state checkpoints and
+// truncation are the same as in a full node.
 package bare

@@ -10,25 +10,27 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// ErrInDoubt says that an action may have happened, and nobody knows: a verify
-// hook or a human has to say, nothing repeats it.
+// ErrInDoubt indicates that an action may or may not have happened. The action is not retried until
+// a verify hook or a person resolves it.
 var ErrInDoubt = errors.New("client: the action may have happened")
 
-// Action performs an effect that must not be repeated blindly: it declares the
-// intent, waits for the go, calls fn with the epoch that fences it, and records
-// the result. When the same intent (idempotency key and request) was performed
-// before, its result is returned and fn is not called. The context and
-// the errors of fn are those of a [Handler]. The returned error wraps [ErrInDoubt] when
-// the cluster does not know whether the effect happened. That includes any failure of an
-// exactly_once action with a verifier, unless the error is marked with [NotDone].
-// fn must return an error if it stops early: nil means that the effect happened.
-// The intent needs an agent_id and an idempotency key.
+// Action performs an effect that must not be repeated blindly. It declares the intent, waits for
+// the decision "go", calls fn with the fencing epoch, and records the result. The intent needs an
+// agent_id and an idempotency key. If the same intent (idempotency key and request) was already
+// performed, Action returns the earlier result without calling fn.
+//
+// The context and errors of fn behave like those of a [Handler]. fn must return an error if it
+// stops early: nil means that the effect happened.
+//
+// The returned error wraps [ErrInDoubt] if the cluster does not know whether the effect happened.
+// That includes any failure of an exactly_once action with a verifier, unless the error is marked
+// with [NotDone].
 func (c *Client) Action(ctx context.Context, intent api.ActionRequest, fn func(ctx context.Context, v api.ActionVerdict) (result any, err error)) (json.RawMessage, error) {
 	if intent.IdempotencyKey == "" || intent.AgentID == "" {
-		return nil, errors.New("client: action: want an agent_id and an idempotency_key")
+		return nil, errors.New("client: action: agent_id and idempotency_key are required")
 	}
 	if intent.InstanceID == "" {
-		intent.InstanceID = newKey() // another call with this key is another performer
+		intent.InstanceID = newKey() // distinguishes concurrent calls with the same key
 	}
 	if intent.WaitSeconds == 0 {
 		intent.WaitSeconds = actionWait.Seconds()
@@ -59,10 +61,10 @@ func (c *Client) Action(ctx context.Context, intent api.ActionRequest, fn func(c
 	}
 }
 
-// actionWait is how long one declaration waits for its go.
+// actionWait is how long one Declare request waits for a decision.
 const actionWait = 30 * time.Second
 
-// act calls fn under a renewed lease and records how it ended.
+// act calls fn while renewing the lease, and records the outcome.
 func (c *Client) act(ctx context.Context, agent string, v api.ActionVerdict, fn func(context.Context, api.ActionVerdict) (any, error)) (json.RawMessage, error) {
 	var failed error
 	s, state, err := c.RunAttempt(ctx, Attempt{AgentID: agent, ReportTimeout: answerWithin + drainedWithin, // outlasts one frozen node

@@ -7,9 +7,9 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Declare asks for the go for an effect. A refusal is an error, save that an
-// action under way elsewhere is asked again as long as the client's patience
-// lasts. Without an idempotency key nothing can be asked again: it is required.
+// Declare requests permission to perform an effect. A rejection is returned as an error. If another
+// instance is performing the action, Declare retries for up to [Config.Patience]. An idempotency
+// key is required, so that retries are safe.
 func (c *Client) Declare(ctx context.Context, a api.ActionRequest) (api.ActionVerdict, error) {
 	if err := readable(a.TaskSpec); err != nil {
 		return api.ActionVerdict{}, err
@@ -17,8 +17,7 @@ func (c *Client) Declare(ctx context.Context, a api.ActionRequest) (api.ActionVe
 	return post[api.ActionVerdict](ctx, c, answerWithin+seconds(a.WaitSeconds), "/v1/actions", a)
 }
 
-// DeclareBatch declares up to api.MaxBatch intents; each gets its own verdict,
-// in order.
+// DeclareBatch declares up to api.MaxBatch intents and returns one verdict per intent, in order.
 func (c *Client) DeclareBatch(ctx context.Context, list []api.ActionRequest) ([]api.ActionVerdict, error) {
 	v, err := post[struct {
 		Actions []api.ActionVerdict `json:"actions"`
@@ -26,18 +25,19 @@ func (c *Client) DeclareBatch(ctx context.Context, list []api.ActionRequest) ([]
 	return v.Actions, err
 }
 
-// Approve consents to a task.
+// Approve approves a task.
 func (c *Client) Approve(ctx context.Context, id string, j api.Judgement) (api.Task, error) {
 	return post[api.Task](ctx, c, answerWithin, "/v1/tasks/"+segment(id)+"/approve", j)
 }
 
-// Reject ends a task that awaits approval.
+// Reject cancels a task that awaits approval.
 func (c *Client) Reject(ctx context.Context, id string, j api.Judgement) (api.Task, error) {
 	return post[api.Task](ctx, c, answerWithin, "/v1/tasks/"+segment(id)+"/reject", j)
 }
 
-// Resolve settles a task in doubt, or one whose rollback failed. Without an epoch it
-// names the latest attempt, so that a delayed copy of the request cannot settle a later one.
+// Resolve records the outcome of a task that is in state unknown or whose rollback failed. If r has
+// no epoch, Resolve uses that of the latest attempt, so that a delayed copy of the request cannot
+// resolve a later attempt.
 func (c *Client) Resolve(ctx context.Context, id string, r api.Resolution) (api.Task, error) {
 	path, fenced := "/v1/tasks/"+segment(id)+"/resolve", r
 	if r.Epoch == 0 {
@@ -54,17 +54,17 @@ func (c *Client) Resolve(ctx context.Context, id string, r api.Resolution) (api.
 	return t, err
 }
 
-// Rollback has a task's effect undone.
+// Rollback starts undoing a task's effect.
 func (c *Client) Rollback(ctx context.Context, id, by, reason string) (api.Task, error) {
 	return post[api.Task](ctx, c, answerWithin, "/v1/tasks/"+segment(id)+"/rollback", map[string]string{"by": by, "reason": reason})
 }
 
-// RollbackSession undoes a session, the last step first.
+// RollbackSession undoes a session's tasks in reverse order.
 func (c *Client) RollbackSession(ctx context.Context, session string, r api.SessionRollback) (api.Task, error) {
 	return post[api.Task](ctx, c, answerWithin, "/v1/sessions/"+segment(session)+"/rollback", r)
 }
 
-// SaveCheckpoint saves progress on a held task.
+// SaveCheckpoint saves progress on a leased task.
 func (c *Client) SaveCheckpoint(ctx context.Context, id string, s api.SaveRequest) (api.Task, error) {
 	return post[api.Task](ctx, c, answerWithin, "/v1/tasks/"+segment(id)+"/checkpoint", s)
 }

@@ -17,23 +17,23 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Register enters an agent's manifest.
+// Register creates or updates an agent from its manifest.
 func (c *Client) Register(ctx context.Context, m api.Manifest) (api.Agent, error) {
 	return post[api.Agent](ctx, c, answerWithin, "/v1/agents/register", m)
 }
 
-// Heartbeat says that an agent is alive.
+// Heartbeat reports that an agent is alive.
 func (c *Client) Heartbeat(ctx context.Context, id string, h api.Heartbeat) (api.HeartbeatAck, error) {
 	return post[api.HeartbeatAck](ctx, c, answerWithin, "/v1/agents/"+segment(id)+"/heartbeat", h)
 }
 
-// Heartbeats says of many agents that they are alive: it costs a cluster a hundredth of as
-// many single ones.
+// Heartbeats sends heartbeats for many agents in one request, at about a hundredth of the cost of
+// separate requests.
 func (c *Client) Heartbeats(ctx context.Context, list []api.AgentHeartbeat) (api.HeartbeatsAck, error) {
 	return post[api.HeartbeatsAck](ctx, c, answerWithin, "/v1/agents/heartbeats", api.Heartbeats{Heartbeats: list})
 }
 
-// Agent reads an agent.
+// Agent returns an agent.
 func (c *Client) Agent(ctx context.Context, id string) (api.Agent, error) {
 	return get[api.Agent](ctx, c, answerWithin, "/v1/agents/"+segment(id), reading(ctx, url.Values{}))
 }
@@ -49,16 +49,15 @@ func (c *Client) Deregister(ctx context.Context, id string) error {
 	return c.callWithCutoff(ctx, api.CutoffScope{}, "DELETE", "/v1/agents/"+segment(id), nil, nil)
 }
 
-// sessionSilence is how long a session may say nothing: three of the node's
-// pings.
+// sessionSilence is the idle timeout of a session: three of the node's ping intervals.
 const sessionSilence = 15 * time.Second
 
-var errSilent = errors.New("client: the node went silent")
+var errSilent = errors.New("client: the node stopped responding")
 
-// Session keeps an agent connected to one node and hands its events to on,
-// until ctx or the connection ends, which is always an error: the node's, when
-// it ended the session. The caller connects again, perhaps to another node,
-// with what it holds by then.
+// Session connects an agent to one node and passes the node's events to on, until ctx is done or
+// the connection ends. It always returns an error, which is the node's if the node ended the
+// session. The caller should reconnect, possibly to another node, with the leases that it holds at
+// that time.
 func (c *Client) Session(ctx context.Context, id string, held []api.Held, on func(api.SessionEvent)) error {
 	body, err := encode(map[string]any{"held": held})
 	if err != nil {
@@ -124,8 +123,7 @@ func (c *Client) Audit(ctx context.Context, f api.AuditFilter) (api.RecordPage, 
 	return get[api.RecordPage](ctx, c, answerWithin, "/v1/audit", reading(ctx, auditQuery(f)))
 }
 
-// Export streams records with the bytes their hashes cover to fn, from one
-// node.
+// Export streams audit records from one node to fn, including the bytes that their hashes cover.
 func (c *Client) Export(ctx context.Context, f api.AuditFilter, fn func(api.Record) error) error {
 	path := "/v1/audit/export"
 	if q := auditQuery(f); len(q) > 0 {
@@ -142,7 +140,7 @@ func (c *Client) Export(ctx context.Context, f api.AuditFilter, fn func(api.Reco
 		if err := d.Decode(&r); errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {
-			return fmt.Errorf("client: export was cut off: %w", err)
+			return fmt.Errorf("client: the export is truncated: %w", err)
 		}
 		if r.Seq == 0 { // the header, or a root between records
 			continue
@@ -153,8 +151,8 @@ func (c *Client) Export(ctx context.Context, f api.AuditFilter, fn func(api.Reco
 	}
 }
 
-// AuditExport streams the whole audit log up to the sizes given, as the node
-// sends it; the caller closes it.
+// AuditExport returns the raw audit log export, up to the given shard sizes. The caller must close
+// it.
 func (c *Client) AuditExport(ctx context.Context, sizes string) (io.ReadCloser, error) {
 	resp, err := c.open(ctx, "/v1/audit/export?sizes="+url.QueryEscape(sizes))
 	if err != nil {
@@ -163,8 +161,7 @@ func (c *Client) AuditExport(ctx context.Context, sizes string) (io.ReadCloser, 
 	return resp.Body, nil
 }
 
-// AuditText reads one of the small documents below /v1/audit: checkpoint,
-// keys, proof?….
+// AuditText returns a small document under /v1/audit, such as checkpoint, keys or proof.
 func (c *Client) AuditText(ctx context.Context, path string) ([]byte, error) {
 	resp, err := c.open(ctx, "/v1/audit/"+path)
 	if err != nil {
@@ -173,16 +170,16 @@ func (c *Client) AuditText(ctx context.Context, path string) ([]byte, error) {
 	defer resp.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxAuditText+1))
 	if err == nil && len(b) > maxAuditText {
-		err = fmt.Errorf("client: %s has over %d bytes", path, maxAuditText)
+		err = fmt.Errorf("client: %s exceeds %d bytes", path, maxAuditText)
 	}
 	return b, err
 }
 
-// maxAuditText bounds a checkpoint with all its signatures, and a proof.
+// maxAuditText limits the size of a proof, or of a checkpoint with all its signatures.
 const maxAuditText = 1 << 20
 
-// Backup streams one shard, in raftstore's snapshot format, from the node that
-// leads it. The caller closes it and checks what it reads.
+// Backup streams one shard from its leader, in raftstore's snapshot format. The caller must verify
+// and close the stream.
 func (c *Client) Backup(ctx context.Context, shard uint32) (io.ReadCloser, error) {
 	r := rounds{patience: c.patience}
 	for {
@@ -196,7 +193,7 @@ func (c *Client) Backup(ctx context.Context, shard uint32) (io.ReadCloser, error
 	}
 }
 
-// open begins a stream at the first node that offers it.
+// open starts a streaming GET request on the first node that accepts it.
 func (c *Client) open(ctx context.Context, path string) (*http.Response, error) {
 	var last error
 	for range c.book.places() {
@@ -218,7 +215,7 @@ func (c *Client) open(ctx context.Context, path string) (*http.Response, error) 
 	return nil, ended(ctx, last)
 }
 
-// LedgerHeads is where the answering node's chains end.
+// LedgerHeads returns the head of each shard's audit log on the responding node.
 func (c *Client) LedgerHeads(ctx context.Context) ([]api.LedgerHead, error) {
 	v, err := get[struct {
 		Heads []api.LedgerHead `json:"heads"`
@@ -226,21 +223,21 @@ func (c *Client) LedgerHeads(ctx context.Context) ([]api.LedgerHead, error) {
 	return v.Heads, err
 }
 
-// LedgerHeadAt is where the answering node's tree of a shard ended when it had
-// so many records.
+// LedgerHeadAt returns a shard's tree head at the given record count, as the responding node has
+// it.
 func (c *Client) LedgerHeadAt(ctx context.Context, shard uint32, size uint64) (api.LedgerHead, error) {
 	v, err := get[struct {
 		Heads []api.LedgerHead `json:"heads"`
 	}](ctx, c, verifyWithin, "/v1/audit/heads", url.Values{"sizes": {fmt.Sprintf("%d:%d", shard, size)}})
 	var e *api.Error
-	if errors.As(err, &e) && e.Code == "unknown_parameter" { // a node of the release before proves it instead
+	if errors.As(err, &e) && e.Code == "unknown_parameter" { // older releases return the root only in a proof
 		p, err := get[struct {
 			Root string `json:"from_root"`
 		}](ctx, c, verifyWithin, "/v1/audit/proof", url.Values{"shard": {fmt.Sprint(shard)}, "from_size": {fmt.Sprint(size)}})
 		return api.LedgerHead{Shard: shard, Size: size, Hash: p.Root}, err
 	}
 	if err == nil && len(v.Heads) != 1 {
-		err = api.Errorf(502, 7, "bad_answer", api.RetryNo, "%d heads, not one", len(v.Heads))
+		err = api.Errorf(502, 7, "bad_answer", api.RetryNo, "got %d heads, want one", len(v.Heads))
 	}
 	if err != nil {
 		return api.LedgerHead{}, err
@@ -248,25 +245,25 @@ func (c *Client) LedgerHeadAt(ctx context.Context, shard uint32, size uint64) (a
 	return v.Heads[0], nil
 }
 
-// VerifyLedger has the answering node recompute its chains.
+// VerifyLedger makes the responding node recompute and verify its audit hash chains.
 func (c *Client) VerifyLedger(ctx context.Context) (api.LedgerVerification, error) {
 	return get[api.LedgerVerification](ctx, c, verifyWithin, "/v1/audit/verify", nil)
 }
 
-// Cluster is the whole picture.
+// Cluster returns the cluster's status.
 func (c *Client) Cluster(ctx context.Context) (api.Cluster, error) {
 	return get[api.Cluster](ctx, c, answerWithin, "/v1/cluster", nil)
 }
 
-// Doctor is the layer-by-layer health report.
+// Doctor returns the layer-by-layer health report.
 func (c *Client) Doctor(ctx context.Context) (api.Doctor, error) {
 	return get[api.Doctor](ctx, c, answerWithin, "/v1/doctor", nil)
 }
 
-// Events hands audit records on as nodes apply them, from now on or after the
-// event with the given ID ("start": from the beginning), until ctx ends or fn
-// fails, whose error it returns. When its node goes away it goes on at the
-// next; within a shard every record comes once and in order.
+// Events streams audit records to fn as they are applied. It starts after the event with ID after,
+// at the beginning if after is "start", or now if after is empty. It runs until ctx is done or fn
+// returns an error, and returns that error. If the node fails, Events resumes on the next one. Each
+// shard's records are delivered once and in order.
 func (c *Client) Events(ctx context.Context, after string, fn func(api.Event) error) error {
 	pause := rounds{patience: c.patience}
 	for {
@@ -293,10 +290,10 @@ func (c *Client) Events(ctx context.Context, after string, fn func(api.Event) er
 	}
 }
 
-// stopped is what the caller's function said.
+// stopped wraps an error that ends Events without a retry.
 type stopped struct{ error }
 
-// events reads one node's stream; it returns the ID to go on from.
+// events reads one node's event stream and returns the ID to resume from.
 func (c *Client) events(ctx context.Context, at *place, after string, fn func(api.Event) error) (string, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -332,7 +329,7 @@ func (c *Client) events(ctx context.Context, at *place, after string, fn func(ap
 		case "id":
 			id = value
 		case "":
-			after = cmp.Or(id, after) // also of an event without data, which says where the stream begins
+			after = cmp.Or(id, after) // an event without data marks the start of the stream
 		case "event":
 			name = value
 		case "data":
@@ -359,8 +356,8 @@ func (c *Client) events(ctx context.Context, at *place, after string, fn func(ap
 	return after, io.ErrUnexpectedEOF
 }
 
-// eventSilence is three of the node's signs of life; maxEventBytes bounds a
-// line.
+// eventSilence is the idle timeout of an event stream: three keepalive intervals. maxEventBytes
+// limits the length of a line.
 const (
 	eventSilence  = 45 * time.Second
 	maxEventBytes = 1 << 20

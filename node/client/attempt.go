@@ -15,7 +15,7 @@ import (
 type Attempt struct {
 	AgentID string
 	Lease   api.Lease
-	// Perform does the work and returns how it ended. Its context ends like a [Handler]'s.
+	// Perform does the work and returns the outcome. Its context ends like a [Handler]'s.
 	Perform func(ctx context.Context) api.Settlement
 	Grace   time.Duration // see [WorkConfig.Grace]
 	// ReportTimeout bounds the wait for the settlement's acknowledgement; default none.
@@ -62,7 +62,7 @@ func (c *Client) RunAttempt(ctx context.Context, a Attempt) (s api.Settlement, s
 	return a.Perform(k), "", nil
 }
 
-// report sends a settlement until it is acknowledged or refused, and returns the task's state.
+// report sends a settlement until it is acknowledged or rejected, and returns the task's state.
 func (c *Client) report(ctx context.Context, a Attempt, s api.Settlement) (string, error) {
 	if a.ReportTimeout > 0 {
 		var cancel context.CancelFunc

@@ -7,7 +7,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Blueprints lists the verified combinations of model, harness and hardware, or all of them.
+// Blueprints lists verified combinations of model, harness and hardware. If all is set, it includes
+// unverified ones.
 func (c *Client) Blueprints(ctx context.Context, all bool) (api.BlueprintList, error) {
 	q := url.Values{}
 	if all {
@@ -16,30 +17,30 @@ func (c *Client) Blueprints(ctx context.Context, all bool) (api.BlueprintList, e
 	return get[api.BlueprintList](ctx, c, answerWithin, "/v1/blueprints", q)
 }
 
-// Blueprint reads one, with its text.
+// Blueprint returns one blueprint with its text.
 func (c *Client) Blueprint(ctx context.Context, id string) (api.Blueprint, error) {
 	return get[api.Blueprint](ctx, c, answerWithin, "/v1/blueprints/"+segment(id), nil)
 }
 
-// SubmitBlueprint enters a blueprint, unverified.
+// SubmitBlueprint adds an unverified blueprint.
 func (c *Client) SubmitBlueprint(ctx context.Context, content string) (out api.SubmittedBlueprint, err error) {
 	err = c.call(ctx, answerWithin, "POST", "/v1/blueprints/submit", api.NewBlueprint{Content: content}, &out)
 	return out, err
 }
 
-// VerifyBlueprint says that a blueprint was tried on a system, and works.
+// VerifyBlueprint records that a blueprint was tested successfully on a system.
 func (c *Client) VerifyBlueprint(ctx context.Context, id, system string) (out api.Blueprint, err error) {
 	err = c.call(ctx, answerWithin, "POST", "/v1/blueprints/"+segment(id)+"/verify", api.BlueprintTrial{System: system}, &out)
 	return out, err
 }
 
-// MatchBlueprints says which blueprints fit a machine, and which would.
+// MatchBlueprints returns the blueprints that fit a machine, and those that need more resources.
 func (c *Client) MatchBlueprints(ctx context.Context, s api.BlueprintSystem) (out api.BlueprintMatch, err error) {
 	err = c.call(ctx, answerWithin, "POST", "/v1/blueprints/match", s, &out)
 	return out, err
 }
 
-// RemoveBlueprint ends a blueprint.
+// RemoveBlueprint deletes a blueprint.
 func (c *Client) RemoveBlueprint(ctx context.Context, id string) error {
 	return c.call(ctx, answerWithin, "DELETE", "/v1/blueprints/"+segment(id), nil, nil)
 }

@@ -16,35 +16,35 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Bounds of what a client remembers of nodes.
+// Limits of node discovery and backoff.
 const (
-	maxNodes   = 64               // addresses
-	askedAgain = 5 * time.Second  // for the addresses, at most, while all is well
-	firstShun  = 2 * time.Second  // of a node that was not reached; doubles with each time it is not
+	maxNodes   = 64               // known addresses
+	askedAgain = 5 * time.Second  // minimum interval between refreshes of the node list, unless a node fails
+	firstShun  = 2 * time.Second  // initial backoff for an unreachable node; doubles with each failure
 	lastShun   = 64 * time.Second // 2 s doubled five times
 )
 
-// book is the nodes a client may go to: those it was given, which stay, as a
-// proxy is in no node's list, and those that nodes told. It is shared by
-// everything the client does. A node that could not be reached is left out for
-// a while, as long as there is another.
+// book is the set of nodes that a client can use, shared by all its operations. It holds the
+// configured addresses and those discovered from responses. Configured addresses are never dropped,
+// because one may be a proxy that no node lists. An unreachable node is skipped for a backoff
+// period if another node is available.
 type book struct {
-	only  bool // those that were given
+	only  bool // use only the configured addresses
 	given []*place
 	now   func() time.Time
-	list  atomic.Pointer[[]*place] // given, then told; never changed
-	at    atomic.Pointer[place]    // where calls go: it answered last
-	met   atomic.Bool              // some node has answered
-	told  atomic.Int64             // when the list came, Unix ns; 0: it is asked for with the next request
-	learn sync.Mutex               // one list at a time
+	list  atomic.Pointer[[]*place] // configured, then discovered; the slice is immutable
+	at    atomic.Pointer[place]    // the current node, which receives the next call
+	met   atomic.Bool              // whether any node has ever responded
+	told  atomic.Int64             // time of the last refresh, Unix ns; 0: refresh with the next request
+	learn sync.Mutex               // serializes updates of list
 }
 
 // place is one node's address.
 type place struct {
 	url   string
-	fails atomic.Int32 // since it was last reached
-	until atomic.Int64 // Unix ns: not asked before then
-	wary  atomic.Bool  // the TLS handshake failed, by this side's judgement or its
+	fails atomic.Int32 // consecutive failures
+	until atomic.Int64 // end of the backoff, Unix ns
+	wary  atomic.Bool  // the last TLS handshake failed, on either side
 }
 
 func newBook(urls []string, only bool) *book {
@@ -61,11 +61,10 @@ func (b *book) places() []*place { return *b.list.Load() }
 
 func (b *book) here() *place { return b.at.Load() }
 
-// after is the node to try after p: the next that is not left out, or else the
-// next.
+// after returns the next node after p that is not in backoff. If all are, it returns the next node.
 func (b *book) after(p *place) *place {
 	list, now := b.places(), b.now().UnixNano()
-	i := slices.Index(list, p) // -1, and so the first is next, when it is in the list no more
+	i := slices.Index(list, p) // -1 if p was removed, so the search starts at the first node
 	for k := range list {
 		if q := list[(i+1+k)%len(list)]; q.until.Load() <= now {
 			return q
@@ -74,17 +73,17 @@ func (b *book) after(p *place) *place {
 	return list[(i+1)%len(list)]
 }
 
-// pass has calls go on to the node after p, which ended one with err, which is
-// what it returns, or that there is none to go on to.
+// pass fails over to the node after p, where a call failed with err. It returns the result of
+// judge.
 func (b *book) pass(p *place, err error) error {
 	err = b.judge(p, err)
 	b.at.CompareAndSwap(p, b.after(p))
 	return err
 }
 
-// judge notes what err says of p. It is final when the handshake failed with
-// every node and none has ever answered: then what was configured is wrong, and
-// not a certificate late in being renewed.
+// judge records a failure of p and returns err. If every node failed the TLS handshake and none has
+// ever responded, it returns a non-retryable error instead: the cause is then a misconfiguration,
+// not a late certificate renewal.
 func (b *book) judge(p *place, err error) error {
 	if err == nil || errors.As(err, new(*api.Error)) {
 		return err
@@ -95,23 +94,23 @@ func (b *book) judge(p *place, err error) error {
 		return err
 	}
 	return api.Errorf(502, 2, "untrusted_node", api.RetryNo, "%s: %v", p.url, err).
-		WithHint("a cluster with a key is known by its authority (quorate login, --tls-ca sha256:…). Else check Config.TLS, or SSL_CERT_FILE: the CA that signed the nodes' certificates, the name or address in them, the client's certificate, and that the node speaks TLS")
+		WithHint("for a cluster with a key, pin its CA (quorate login, or --tls-ca sha256:…). Otherwise check Config.TLS or SSL_CERT_FILE: the CA that signed the nodes' certificates, the name or address in those certificates, the client certificate, and that the node serves TLS")
 }
 
-// handshake says that err is a TLS handshake that the two sides did not agree in.
+// handshake reports whether err is a TLS handshake failure.
 func handshake(err error) bool {
-	var remote *net.OpError // an alert has no type of its own
+	var remote *net.OpError // TLS alerts have no exported type
 	return errors.As(err, new(*tls.CertificateVerificationError)) || errors.As(err, new(tls.RecordHeaderError)) ||
 		errors.As(err, &remote) && remote.Op == "remote error"
 }
 
-// lost notes that p was not reached, or broke off.
+// lost records that p was unreachable or dropped the connection, and starts its backoff.
 func (b *book) lost(p *place) {
-	b.told.Store(0) // the nodes may be others by now
+	b.told.Store(0) // the node list may have changed
 	now := b.now()
 	until := p.until.Load()
 	if until > now.UnixNano() {
-		return // known: one death has many witnesses
+		return // already in backoff: many calls observe the same failure
 	}
 	shun := min(firstShun<<min(p.fails.Load(), 8), lastShun)
 	if p.until.CompareAndSwap(until, now.Add(shun).UnixNano()) {
@@ -119,7 +118,7 @@ func (b *book) lost(p *place) {
 	}
 }
 
-// found notes that p answered.
+// found records that p responded, and clears its backoff.
 func (b *book) found(p *place) {
 	if !b.met.Load() {
 		b.met.Store(true)
@@ -131,14 +130,14 @@ func (b *book) found(p *place) {
 	}
 }
 
-// ask puts the question for the nodes' addresses into a request, when it is due.
+// ask adds the header that requests the node list, if a refresh is due.
 func (b *book) ask(h http.Header) {
 	if !b.only && b.now().UnixNano()-b.told.Load() > int64(askedAgain) {
 		h.Set(api.NodesHeader, "?")
 	}
 }
 
-// answered notes what p said with its answer.
+// answered records a response from p, and any node list in its header.
 func (b *book) answered(p *place, h http.Header) {
 	b.found(p)
 	if v := h.Get(api.NodesHeader); v != "" {
@@ -146,8 +145,8 @@ func (b *book) answered(p *place, h http.Header) {
 	}
 }
 
-// tell takes the API addresses that p told: the cluster's nodes, all of them.
-// They are spoken to as p is, by TLS or without.
+// tell replaces the discovered addresses with addrs, the complete node list received from p. The
+// new addresses use p's URL scheme.
 func (b *book) tell(p *place, addrs []string) {
 	if b.only || len(addrs) == 0 {
 		return
@@ -164,7 +163,7 @@ func (b *book) tell(p *place, addrs []string) {
 			continue
 		}
 		if i := slices.IndexFunc(old, same); i >= 0 {
-			list = append(list, old[i]) // with what is known of it
+			list = append(list, old[i]) // keep its backoff state
 		} else {
 			list = append(list, &place{url: u})
 		}
@@ -175,8 +174,8 @@ func (b *book) tell(p *place, addrs []string) {
 	b.told.Store(b.now().UnixNano())
 }
 
-// meant says that an address means the same node here as where it was told:
-// not so one to listen on everywhere, nor another host's loopback.
+// meant reports whether addr, received from the node at URL from, is usable by this client. A
+// wildcard address or another host's loopback address is not.
 func meant(from, addr string) bool {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil || host == "" || port == "" {
@@ -185,7 +184,7 @@ func meant(from, addr string) bool {
 	ip, err := netip.ParseAddr(host)
 	switch {
 	case err != nil:
-		return true // a name
+		return true // a DNS name
 	case ip.IsUnspecified():
 		return false
 	case !ip.IsLoopback():
@@ -199,7 +198,7 @@ func meant(from, addr string) bool {
 	return u.Hostname() == "localhost" || err == nil && teller.IsLoopback()
 }
 
-// turn is one stream's own way through the nodes.
+// turn is a stream's own position in the node list.
 type turn struct {
 	b  *book
 	at *place
@@ -207,13 +206,13 @@ type turn struct {
 
 func (t *turn) url() string { return t.at.url }
 
-// judge is what is to be made of a stream's end.
+// judge classifies the error that ended the stream; see book.judge.
 func (t *turn) judge(err error) error { return t.b.judge(t.at, err) }
 
-// next leaves a node whose stream ended.
+// next advances to the next node.
 func (t *turn) next() { t.at = t.b.after(t.at) }
 
-// learn takes what the node's first message told.
+// learn records the node list from the stream's first message.
 func (t *turn) learn(addrs []string) {
 	t.b.found(t.at)
 	t.b.tell(t.at, addrs)

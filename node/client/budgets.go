@@ -8,23 +8,23 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// PutBudget bounds what calls with credentials take.
+// PutBudget creates or replaces a usage limit for calls through the credential proxy.
 func (c *Client) PutBudget(ctx context.Context, in api.Budget) (out api.Budget, err error) {
 	err = c.call(ctx, answerWithin, "PUT", "/v1/budgets/"+segment(in.Name), in, &out)
 	return out, err
 }
 
-// Budgets lists the budgets, and how far they are used up.
+// Budgets lists the budgets with their current usage.
 func (c *Client) Budgets(ctx context.Context) (api.BudgetList, error) {
 	return get[api.BudgetList](ctx, c, answerWithin, "/v1/budgets", nil)
 }
 
-// RemoveBudget ends a budget.
+// RemoveBudget deletes a budget.
 func (c *Client) RemoveBudget(ctx context.Context, name string) error {
 	return c.call(ctx, answerWithin, "DELETE", "/v1/budgets/"+segment(name), nil, nil)
 }
 
-// Costs says what agents' calls with credentials took.
+// Costs returns the usage and cost of calls through the credential proxy.
 func (c *Client) Costs(ctx context.Context, f api.CostFilter) (api.CostList, error) {
 	q := url.Values{}
 	for name, v := range map[string]string{"agent_id": f.AgentID, "task_id": f.TaskID, "fleet_id": f.FleetID} {

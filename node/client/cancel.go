@@ -7,9 +7,9 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// CancelTree ends a task and all that were made for it, however many there are.
+// CancelTree cancels a task and all its descendants, using as many requests as needed.
 func (c *Client) CancelTree(ctx context.Context, id, reason string) (api.Cancelled, error) {
-	if c.patience > 0 { // the call itself takes its time: is there somebody to decide it?
+	if c.patience > 0 { // the cancel request has a long timeout, so first check that the cluster responds
 		if _, err := c.Task(ctx, id, 0); err != nil {
 			return api.Cancelled{}, err
 		}
@@ -17,7 +17,7 @@ func (c *Client) CancelTree(ctx context.Context, id, reason string) (api.Cancell
 	return c.cancelMany(ctx, "/v1/tasks/"+segment(id)+"/cancel_tree", map[string]string{"reason": reason})
 }
 
-// CancelSession ends the open tasks of a session, however many there are.
+// CancelSession cancels a session's unfinished tasks, using as many requests as needed.
 func (c *Client) CancelSession(ctx context.Context, session string, r api.SessionCancel) (api.Cancelled, error) {
 	if c.patience > 0 {
 		if _, err := c.Tasks(ctx, api.TaskFilter{FleetID: r.FleetID, SessionID: session, Limit: 1}); err != nil {
@@ -27,7 +27,7 @@ func (c *Client) CancelSession(ctx context.Context, session string, r api.Sessio
 	return c.cancelMany(ctx, "/v1/sessions/"+segment(session)+"/cancel", r)
 }
 
-// cancelMany asks again as long as there are more and some are ended.
+// cancelMany repeats the request while tasks remain and each request makes progress.
 func (c *Client) cancelMany(ctx context.Context, path string, in any) (all api.Cancelled, err error) {
 	for {
 		v, err := post[api.Cancelled](ctx, c, cancelWithin, path, in)
@@ -41,5 +41,5 @@ func (c *Client) cancelMany(ctx context.Context, path string, in any) (all api.C
 	}
 }
 
-// cancelWithin bounds one call: it ends up to 10,000 tasks.
+// cancelWithin is the timeout of one request, which cancels up to 10,000 tasks.
 const cancelWithin = time.Minute

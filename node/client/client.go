@@ -20,7 +20,7 @@ import (
 	"github.com/quorate/quorate/node/api/socket"
 )
 
-// Client speaks to a cluster. It is safe for concurrent use.
+// Client is a client of a Quorate cluster. It is safe for concurrent use.
 type Client struct {
 	book     *book
 	http     *http.Client
@@ -33,44 +33,43 @@ type Client struct {
 	dialer   *dialFunc // a pointer keeps Client comparable
 }
 
-// Config of a Client. Zero fields take the default.
+// Config configures a Client. Zero fields take the default.
 type Config struct {
-	// URLs of nodes, tried in order; default http://127.0.0.1:7700; or unix:PATH
-	// alone, the socket admin.sock in a node's data directory. Without a scheme a host alone has port 7700, and a port alone is on loopback. They tell the
-	// addresses of the cluster's other nodes with their answers: when one is lost,
-	// all that the client does goes on at another. What was given stays in use,
-	// told or not; what is told but not reached is left out for a while.
+	// URLs are the nodes to try, in order; default http://127.0.0.1:7700. Without a scheme, a bare
+	// host uses port 7700 and a bare port uses loopback. A single unix:PATH selects a node's admin
+	// socket (admin.sock in its data directory).
+	//
+	// The client discovers the other nodes from responses and fails over to them. It never forgets
+	// a configured URL, and skips an unreachable node for a while.
 	URLs []string
-	// OnlyURLs has the client learn no nodes: for a proxy that is not to be gone
-	// around.
+	// OnlyURLs disables node discovery, for example so that the client never bypasses a proxy.
 	OnlyURLs bool
-	// TLS is for https:// URLs: the CAs, or authority.Pin for a cluster with a key, a
-	// client's certificate, a ServerName.
-	// Default the system's CAs. With it a URL without a scheme is https://. Nodes
-	// that are learnt are spoken to as the one that told them is; without a
-	// ServerName their certificates are for the addresses they listen on.
+	// TLS configures https:// connections: the CAs (use authority.Pin for a cluster with a key), a
+	// client certificate or a ServerName. The default uses the system's CAs. If TLS is set, URLs
+	// without a scheme use https. A discovered node uses the scheme of the node that reported it;
+	// without a ServerName, its certificate must cover its listen address.
 	TLS   *tls.Config
-	Token string // bearer token, white space around or in it aside; default none
-	Actor string // who acts, for the ledger; default the remote address
-	// Traceparent is the trace that submitted tasks belong to (W3C Trace Context),
-	// unless they or their context (api.WithTraceparent) name another; default none.
+	Token string // bearer token; white space is ignored; default none
+	Actor string // caller name for the audit log; default the remote address
+	// Traceparent is the default W3C Trace Context of submitted tasks. A task's own value or
+	// api.WithTraceparent overrides it.
 	Traceparent string
-	// Lines has [Client.Work] and [Client.Submitter] speak to nodes over connections with a protocol of
-	// their own (package line): less work for both ends than HTTP/2. Nodes and proxies that don't know it
-	// are spoken to over HTTP/2.
+	// Lines makes [Client.Work] and [Client.Submitter] use framed connections (package line), which
+	// cost both sides less CPU than HTTP/2. The client falls back to HTTP/2 if a node or proxy does
+	// not support them.
 	Lines bool
 	// MaxConns bounds the idle connections kept to each node; default 256.
 	MaxConns int
-	// Patience is how long a call is repeated while no node gives a decision;
-	// default: until its context ends. What waits by itself, for a task's end or for
-	// work, is counted from its first failure.
+	// Patience is how long a call is retried while no node returns a final response; by default,
+	// until its context is done. For a call that waits for work or for a task to finish, the time
+	// counts from the first failure.
 	Patience time.Duration
 	// Dial opens TCP connections to nodes, for example through a tunnel; default a
 	// net.Dialer. Its context expires after two seconds.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
-// New makes a client.
+// New returns a client for cfg.
 func New(cfg Config) (*Client, error) {
 	if len(cfg.URLs) == 0 {
 		cfg.URLs = []string{"http://127.0.0.1:7700"}
@@ -82,12 +81,12 @@ func New(cfg Config) (*Client, error) {
 	scheme := "http"
 	if cfg.TLS != nil {
 		c.tls, scheme = cfg.TLS.Clone(), "https"
-		c.tls.NextProtos = nil // a transport says itself which it speaks
+		c.tls.NextProtos = nil // each transport sets its own protocols
 	}
 	c.dialer = new(boundedDial(cfg.Dial))
 	if path, ok := strings.CutPrefix(cfg.URLs[0], "unix:"); ok {
 		if len(cfg.URLs) > 1 {
-			return nil, fmt.Errorf("client: %q goes alone: it is one node's", cfg.URLs[0])
+			return nil, fmt.Errorf("client: the socket %q cannot be combined with other URLs", cfg.URLs[0])
 		}
 		*c.dialer = func(ctx context.Context, _, _ string) (net.Conn, error) { return socket.Dial(ctx, path) }
 		cfg.URLs, cfg.OnlyURLs, scheme = []string{"http://localhost"}, true, "http"
@@ -109,14 +108,13 @@ func New(cfg Config) (*Client, error) {
 	return c, nil
 }
 
-// shakeWithin bounds a TLS handshake, as a dial is bounded.
+// shakeWithin is the TLS handshake timeout.
 const shakeWithin = 5 * time.Second
 
 // Close closes idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// URLs are those of the nodes that the client may go to: the given, and those it was
-// told of.
+// URLs returns the configured and discovered node URLs.
 func (c *Client) URLs() (list []string) {
 	for _, p := range c.book.places() {
 		list = append(list, p.url)
@@ -137,14 +135,14 @@ func encode(in any) ([]byte, error) {
 	return b, nil
 }
 
-// attempt asks one node once.
+// attempt sends one request to one node.
 func (c *Client) attempt(ctx context.Context, within time.Duration, at *place, method, path string, body []byte, out any, header ...string) error {
-	if waits := within - answerWithin; waits <= longestWait && c.patience > 0 && c.patience < nodeWaits { // it gives up sooner when it is told
+	if waits := within - answerWithin; waits <= longestWait && c.patience > 0 && c.patience < nodeWaits { // ask the node to give up sooner
 		wait := c.patience + waits
 		header = append(header, "Prefer", "wait="+strconv.Itoa(int((wait+time.Second-1)/time.Second))) // RFC 7240
 		within = wait + 2*time.Second
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, within, fmt.Errorf("client: %s did not answer within %v", at.url, within))
+	ctx, cancel := context.WithTimeoutCause(ctx, within, fmt.Errorf("client: %s did not respond within %v", at.url, within))
 	defer cancel()
 	resp, err := c.send(ctx, at, method, path, body, header...)
 	if err != nil {
@@ -175,7 +173,7 @@ func (c *Client) send(ctx context.Context, at *place, method, path string, body 
 	return c.do(at, req)
 }
 
-// do sends a request to a node, and notes what it says of the others.
+// do sends a request to a node and records any node list in the response.
 func (c *Client) do(at *place, req *http.Request) (*http.Response, error) {
 	resp, err := c.http.Do(req)
 	if err == nil {
@@ -184,12 +182,12 @@ func (c *Client) do(at *place, req *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// read takes an answer apart and closes it.
+// read decodes a response into out and closes its body.
 func read(resp *http.Response, out any) error {
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
 	if err != nil {
-		return err // cut off: repeatable
+		return err // a truncated body is retryable
 	}
 	if resp.StatusCode >= 300 {
 		e := &api.Error{}
@@ -202,13 +200,13 @@ func read(resp *http.Response, out any) error {
 		return nil
 	}
 	if err := json.Unmarshal(b, out); err != nil {
-		return api.Errorf(502, 2, "unexpected_answer", api.RetryNo, "the answer does not decode: %v", err)
+		return api.Errorf(502, 2, "unexpected_answer", api.RetryNo, "cannot decode the response: %v", err)
 	}
 	return nil
 }
 
-// strange is an answer that no node gives: a proxy's, when it did not reach
-// one, or lost it and can't tell what came of the request.
+// strange converts a response that did not come from a node into an error. It is typically from a
+// proxy that could not reach the node, or lost the connection during the request.
 func strange(resp *http.Response, b []byte) *api.Error {
 	e := api.Errorf(resp.StatusCode, 2, "unexpected_answer", api.RetryNo, "%s: %.200s", resp.Status, b)
 	switch resp.StatusCode {
@@ -219,13 +217,13 @@ func strange(resp *http.Response, b []byte) *api.Error {
 	default:
 		return e
 	}
-	return e.WithHint("it is not a node's: look at the proxy in between")
+	return e.WithHint("the response did not come from a Quorate node: check the proxy in between")
 }
 
 func newKey() string { return "auto-" + rand.Text() }
 
-// Submit declares one task. Without an idempotency key it gets one, so that
-// repeating it after a lost answer is safe.
+// Submit submits one task. It generates an idempotency key if the task has none, so that a retry
+// after a lost response is safe.
 func (c *Client) Submit(ctx context.Context, spec api.TaskSpec) (api.SubmitVerdict, error) {
 	if err := readable(spec); err != nil {
 		return api.SubmitVerdict{}, err
@@ -238,8 +236,8 @@ func (c *Client) Submit(ctx context.Context, spec api.TaskSpec) (api.SubmitVerdi
 	return v, err
 }
 
-// SubmitBatch declares up to api.MaxBatch tasks; each gets its own verdict, in
-// order. Those without an idempotency key get one, in specs itself.
+// SubmitBatch submits up to api.MaxBatch tasks and returns one verdict per task, in order. It
+// writes a generated idempotency key into each spec that has none.
 func (c *Client) SubmitBatch(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitVerdict, error) {
 	if err := readable(specs...); err != nil {
 		return nil, err
@@ -277,7 +275,7 @@ func onlyTrue(b bool) string {
 	return ""
 }
 
-// query collects parameters that are not empty.
+// query builds query parameters from name-value pairs, omitting empty and zero values.
 func query(pairs ...string) url.Values {
 	q := url.Values{}
 	for i := 0; i+1 < len(pairs); i += 2 {
@@ -288,7 +286,7 @@ func query(pairs ...string) url.Values {
 	return q
 }
 
-// reading adds how the read may be answered: under [api.WithStale], stale.
+// reading adds consistency=stale to q if ctx comes from [api.WithStale].
 func reading(ctx context.Context, q url.Values) url.Values {
 	if api.IsStale(ctx) {
 		q.Set("consistency", api.Stale)
@@ -296,7 +294,7 @@ func reading(ctx context.Context, q url.Values) url.Values {
 	return q
 }
 
-// Task reads a task, waiting up to wait (at most a minute) for its end.
+// Task returns a task. It waits up to wait (at most a minute) for the task to finish.
 func (c *Client) Task(ctx context.Context, id string, wait time.Duration) (api.Task, error) {
 	q := url.Values{}
 	if wait = max(min(wait, time.Minute), 0); wait > 0 {
@@ -305,10 +303,10 @@ func (c *Client) Task(ctx context.Context, id string, wait time.Duration) (api.T
 	return get[api.Task](ctx, c, answerWithin+wait, "/v1/tasks/"+url.PathEscape(id), reading(ctx, q))
 }
 
-// Wait reads a task when it has ended, or ctx ends.
+// Wait blocks until a task finishes or ctx is done, and returns the task.
 func (c *Client) Wait(ctx context.Context, id string) (api.Task, error) {
 	wait := 30 * time.Second
-	if c.patience > 0 { // a node that loses its quorum says so after the wait
+	if c.patience > 0 { // a node reports a lost quorum only after the wait
 		wait = min(wait, max(c.patience, time.Second))
 	}
 	for {
@@ -325,48 +323,48 @@ func (c *Client) Tasks(ctx context.Context, f api.TaskFilter) (api.TaskPage, err
 		"target", f.Target, "agent_id", f.AgentID, "session_id", f.SessionID, "rollback_failed", onlyTrue(f.RollbackFailed), "limit", strconv.Itoa(f.Limit), "cursor", f.Cursor, "last", strconv.Itoa(f.Last))))
 }
 
-// Why says where a task stands and what it waits for.
+// Why explains a task's state and why it is waiting.
 func (c *Client) Why(ctx context.Context, id string) (api.Why, error) {
 	return get[api.Why](ctx, c, answerWithin, "/v1/tasks/"+url.PathEscape(id)+"/why", nil)
 }
 
-// Cancel ends a task.
+// Cancel cancels a task.
 func (c *Client) Cancel(ctx context.Context, id, reason string) (api.Task, error) {
 	return post[api.Task](ctx, c, answerWithin, "/v1/tasks/"+url.PathEscape(id)+"/cancel", map[string]string{"reason": reason})
 }
 
-// Retry makes an ended, not completed task ready again.
+// Retry requeues a task that finished without completing.
 func (c *Client) Retry(ctx context.Context, id string) (api.Task, error) {
 	return post[api.Task](ctx, c, answerWithin, "/v1/tasks/"+url.PathEscape(id)+"/retry", struct{}{})
 }
 
-// Erase takes the payload out of an ended task.
+// Erase deletes the payload of a finished task.
 func (c *Client) Erase(ctx context.Context, id, reason string) (api.Task, error) {
 	return post[api.Task](ctx, c, answerWithin, "/v1/tasks/"+url.PathEscape(id)+"/erase", map[string]string{"reason": reason})
 }
 
-// Lease takes work for an agent.
+// Lease leases ready tasks for an agent.
 func (c *Client) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, error) {
 	return post[api.Leases](ctx, c, answerWithin+time.Duration(req.WaitSeconds*float64(time.Second)), "/v1/leases", req)
 }
 
-// Renew prolongs a lease; Start and Progress do so too.
+// Renew extends a lease. Start and Progress also extend it.
 func (c *Client) Renew(ctx context.Context, id string, cl api.Claim) (api.Renewal, error) {
 	return post[api.Renewal](ctx, c, answerWithin, "/v1/tasks/"+url.PathEscape(id)+"/renew", cl)
 }
 
-// Start marks a held task running.
+// Start marks a leased task as running.
 func (c *Client) Start(ctx context.Context, id string, cl api.Claim) (api.Renewal, error) {
 	return post[api.Renewal](ctx, c, answerWithin, "/v1/tasks/"+url.PathEscape(id)+"/start", cl)
 }
 
-// Progress reports progress on a held task.
+// Progress reports progress on a leased task.
 func (c *Client) Progress(ctx context.Context, id string, cl api.Claim) (api.Renewal, error) {
 	return post[api.Renewal](ctx, c, answerWithin, "/v1/tasks/"+url.PathEscape(id)+"/progress", cl)
 }
 
-// Settle ends held tasks, up to api.MaxBatch; each gets its own verdict, in
-// order.
+// Settle reports the outcomes of up to api.MaxBatch leased tasks and returns one verdict per task,
+// in order.
 func (c *Client) Settle(ctx context.Context, agentID string, list []api.Settlement) ([]api.SettleVerdict, error) {
 	return each(ctx, c, list, func(list []api.Settlement) ([]api.SettleVerdict, error) {
 		v, err := post[struct {

@@ -6,7 +6,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// PutPack enters a compliance rule pack, given as YAML.
+// PutPack stores a compliance rule pack, given as YAML.
 func (c *Client) PutPack(ctx context.Context, text, by string) (api.RulePack, error) {
 	return post[api.RulePack](ctx, c, answerWithin, "/v1/compliance/packs", api.PackText{Text: text, By: by})
 }
@@ -16,22 +16,23 @@ func (c *Client) Packs(ctx context.Context) (api.PackPage, error) {
 	return get[api.PackPage](ctx, c, answerWithin, "/v1/compliance/packs", nil)
 }
 
-// Pack reads one, ID@version, with its rules and its text.
+// Pack returns the rule pack named ID@version, with its rules and text.
 func (c *Client) Pack(ctx context.Context, name string) (api.RulePack, error) {
 	return get[api.RulePack](ctx, c, answerWithin, "/v1/compliance/packs/"+segment(name), nil)
 }
 
-// RemovePack removes a rule pack that binds no fleet.
+// RemovePack deletes a rule pack that is not bound to any fleet.
 func (c *Client) RemovePack(ctx context.Context, name string) error {
 	return c.call(ctx, answerWithin, "DELETE", "/v1/compliance/packs/"+segment(name), nil, nil)
 }
 
-// BindFleet has a fleet's intents checked against packs, in order; none ends it.
+// BindFleet sets the packs that a fleet's intents are checked against, in order. An empty list
+// removes the binding.
 func (c *Client) BindFleet(ctx context.Context, fleet string, packs []string, by string) (api.FleetPacks, error) {
 	return post[api.FleetPacks](ctx, c, answerWithin, "/v1/compliance/fleets/"+segment(fleet), api.FleetPacks{Packs: packs, By: by})
 }
 
-// Validate says what the rules would make of an intent; nothing is declared.
+// Validate evaluates an intent against the rules without declaring it.
 func (c *Client) Validate(ctx context.Context, r api.ComplianceRequest) (api.ComplianceDecision, error) {
 	return post[api.ComplianceDecision](ctx, c, answerWithin, "/v1/compliance/validate", r)
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// PutCredential enters a secret that agents use and never see, or replaces one.
+// PutCredential creates or replaces a secret that agents can use but not read.
 func (c *Client) PutCredential(ctx context.Context, in api.NewCredential) (out api.Credential, err error) {
 	err = c.call(ctx, answerWithin, "PUT", "/v1/credentials/"+segment(in.Name), in, &out)
 	return out, err
@@ -17,12 +17,12 @@ func (c *Client) Credentials(ctx context.Context) (api.CredentialList, error) {
 	return get[api.CredentialList](ctx, c, answerWithin, "/v1/credentials", nil)
 }
 
-// Credential reads one credential, without its secret.
+// Credential returns one credential without its secret.
 func (c *Client) Credential(ctx context.Context, name string) (api.Credential, error) {
 	return get[api.Credential](ctx, c, answerWithin, "/v1/credentials/"+segment(name), nil)
 }
 
-// RemoveCredential ends a credential.
+// RemoveCredential deletes a credential.
 func (c *Client) RemoveCredential(ctx context.Context, name string) error {
 	return c.call(ctx, answerWithin, "DELETE", "/v1/credentials/"+segment(name), nil, nil)
 }

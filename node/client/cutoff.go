@@ -17,8 +17,8 @@ func (c *Client) Cutoff(ctx context.Context, s api.CutoffScope) (string, error) 
 	return v.Cutoff, nil // a rejected token or scope is reported by the request that follows
 }
 
-// callWithCutoff makes a call that ends something. Every attempt carries the same cutoff,
-// so one that is delivered late ends nothing that the caller has acquired since.
+// callWithCutoff sends a request that releases or removes something. Every attempt carries the same
+// cutoff, so a delayed attempt cannot affect anything that the caller acquired later.
 func (c *Client) callWithCutoff(ctx context.Context, s api.CutoffScope, method, path string, in, out any) error {
 	cutoff, err := c.Cutoff(ctx, s)
 	if err != nil {

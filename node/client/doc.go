@@ -1,22 +1,22 @@
-// Package client speaks to a Quorate cluster from Go: HTTP/JSON for single
-// operations, streams (quorate.v1.Work) for work and for many tasks.
+// Package client is the Go client for Quorate. It uses HTTP/JSON for single
+// operations, and streams (quorate.v1.Work) for agents and bulk submission.
 //
-// # The ten lines for each job
+// # Examples
 //
-// Submit a task and wait for its end:
+// Submit a task and wait for it to finish:
 //
 //	c, err := client.New(client.Config{URLs: []string{"http://127.0.0.1:7700"}})
 //	v, err := c.Submit(ctx, api.TaskSpec{Action: "vet", Target: "go", Input: json.RawMessage(`{"path":"./x"}`)})
 //	task, err := c.Wait(ctx, v.TaskID)
 //
-// Submit many: [Client.Submitter] batches what callers hand in at once.
+// Submit many tasks. [Client.Submitter] batches concurrent calls:
 //
 //	s := c.Submitter()
 //	defer s.Close()
 //	verdicts, err := s.Submit(ctx, specs)
 //
-// Work: tasks are pushed, leases renewed, completions batched; when the node
-// dies the agent goes on at another with what it holds.
+// Run an agent. Work receives tasks, renews leases and batches completions. If the
+// node fails, it reconnects to another and keeps its leases:
 //
 //	err := c.Work(ctx, manifest, func(ctx context.Context, t *client.Task) (any, error) {
 //		return vet(ctx, t.Input)
@@ -28,41 +28,40 @@
 //		return pay(ctx, v.IdempotencyKey, v.Epoch)
 //	})
 //
-// Follow what happens: c.Events(ctx, "start", func(ev api.Event) error { … }).
+// Stream audit events with c.Events(ctx, "start", func(ev api.Event) error { … }).
 //
-// Within a program that embeds a node, no client: the node's own methods, among
-// them Work, which is the one here without a connection.
+// A program that embeds a node needs no client. It calls the node's methods, including
+// an in-process Work:
 //
 //	n, err := node.Open(cfg)
 //	err = n.Work(ctx, manifest, handler)
 //
-// From TypeScript (typescript/, Node.js 20: npm ci && npm run build), over the
-// same stream:
+// The TypeScript client (typescript/, Node.js 20) uses the same stream:
 //
 //	const worker = new Worker({ urls: ["http://127.0.0.1:7700"], agentId: "js-1",
 //	  capabilities: ["double:number"], handler: (task) => ({ n: 2 * task.input.n }) });
 //	process.once("SIGTERM", () => worker.stop());
 //	await worker.run();
 //
-// From Python (python/quorate_worker.py, the standard library alone), over HTTP:
+// The Python worker (python/quorate_worker.py, standard library only) uses HTTP:
 //
 //	Worker(["http://127.0.0.1:7700"], "py-1", ["double:number"],
 //	       lambda task: {"n": 2 * task["input"]["n"]}).run()
 //
-// From anything that runs: quorate agent run --id sh-1 --can double:number -- ./double
+// Any executable can be an agent: quorate agent run --id sh-1 --can double:number -- ./double
 //
 // # Outcomes
 //
-// There are three: done, refused, and unknown (the connection broke half-way).
-// Every operation may be repeated after an unknown: reads, and changes that
-// carry a key or an epoch, so a submit without an idempotency key gets one. The
-// client repeats, at the next node it was given or told of, until it has an
-// answer, its patience is over or the context ends. Verdicts of a batch are
-// repeated one by one. An error that a node answered is an *api.Error.
+// A request succeeds, is rejected, or has an unknown outcome because the connection
+// broke. Every operation is safe to retry after an unknown outcome: writes carry a key
+// or an epoch, and a submission without an idempotency key gets a generated one. The
+// client retries on the next known node until it gets a response, [Config.Patience]
+// runs out or the context is done. Items of a batch are retried individually. An error
+// returned by a node is an *api.Error.
 //
-// A recalled task goes back if no call has begun with it, and is said to be
-// started otherwise. An agent ID has one session: an older one ends with
-// session_fenced, and its calls with it.
+// If a node recalls a task, the agent returns it unless its handler has started. An
+// agent ID has only one session. A new session ends the older one with session_fenced
+// and cancels its handlers.
 //
 // # Goroutines
 //
@@ -72,5 +71,5 @@
 //	renewing             Action     Action returns
 //
 // Work does not wait for a handler that has overrun its attempt time limit.
-// The others are net/http's, which end with their idle connections or Close.
+// All other goroutines belong to net/http, and exit with their connections or on Close.
 package client

@@ -6,17 +6,17 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// RegisterIdentity enters an agent's public key.
+// RegisterIdentity registers an agent's public key.
 func (c *Client) RegisterIdentity(ctx context.Context, in api.NewIdentity) (api.Identity, error) {
 	return post[api.Identity](ctx, c, answerWithin, "/v1/identity/register", in)
 }
 
-// Identity reads an agent's public key.
+// Identity returns an agent's public key.
 func (c *Client) Identity(ctx context.Context, agentID string) (api.Identity, error) {
 	return get[api.Identity](ctx, c, answerWithin, "/v1/identity/"+segment(agentID), nil)
 }
 
-// VerifySignature says whether an agent signed a message within the last minute.
+// VerifySignature checks whether an agent signed a message within the last minute.
 func (c *Client) VerifySignature(ctx context.Context, in api.SignedMessage) (api.Verification, error) {
 	return post[api.Verification](ctx, c, answerWithin, "/v1/identity/verify", in)
 }
@@ -26,17 +26,17 @@ func (c *Client) RotateIdentity(ctx context.Context, agentID string, in api.KeyC
 	return post[api.Identity](ctx, c, answerWithin, "/v1/identity/"+segment(agentID)+"/rotate", in)
 }
 
-// RevokeIdentity ends an agent's identity for ever.
+// RevokeIdentity permanently revokes an agent's identity.
 func (c *Client) RevokeIdentity(ctx context.Context, agentID string, in api.IdentityChange) (api.Identity, error) {
 	return post[api.Identity](ctx, c, answerWithin, "/v1/identity/"+segment(agentID)+"/revoke", in)
 }
 
-// SuspendIdentity keeps an agent out until ResumeIdentity.
+// SuspendIdentity blocks an agent until ResumeIdentity is called.
 func (c *Client) SuspendIdentity(ctx context.Context, agentID string, in api.IdentityChange) (api.Identity, error) {
 	return post[api.Identity](ctx, c, answerWithin, "/v1/identity/"+segment(agentID)+"/suspend", in)
 }
 
-// ResumeIdentity lets a suspended agent in again.
+// ResumeIdentity unblocks a suspended agent.
 func (c *Client) ResumeIdentity(ctx context.Context, agentID string, in api.IdentityChange) (api.Identity, error) {
 	return post[api.Identity](ctx, c, answerWithin, "/v1/identity/"+segment(agentID)+"/unsuspend", in)
 }

@@ -10,7 +10,7 @@ import (
 
 // Causes that end a handler's context; see [context.Cause].
 var (
-	ErrRevoked        = errors.New("client: the task is over, or somebody else's") // what the call returns is dropped
+	ErrRevoked        = errors.New("client: the task has finished or was reassigned") // the handler's result is discarded
 	ErrStopped        = errors.New("client: the agent was stopped")
 	ErrAttemptTimeout = errors.New("client: attempt_timeout: the attempt exceeded its time limit")
 

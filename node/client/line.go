@@ -23,21 +23,21 @@ import (
 	"github.com/quorate/quorate/node/api/wire"
 )
 
-// errNoLine says that a node, or what is in front of it, speaks HTTP only.
-var errNoLine = errors.New("client: the node opens no line")
+// errNoLine indicates that a node, or a proxy in front of it, supports only HTTP.
+var errNoLine = errors.New("client: the node does not support framed connections")
 
-// linked are the messages of a stream over a line. It has the methods of Connect's streams.
+// linked is a message stream over a framed connection. It has the same methods as a Connect stream.
 type linked[Out, In any] struct {
 	l      *line.Conn
-	header http.Header // of the node's answer
-	free   func() bool // keeps the end of the context from ending the line
+	header http.Header // the upgrade response's header
+	free   func() bool // stops the callback that closes the connection when the context is done
 }
 
-// withoutLine is how long a node that opens none is spoken to over HTTP/2 before it is asked
-// again: it may be a newer one by then.
+// withoutLine is how long the client uses HTTP/2 after a failed upgrade before it tries again. The
+// node may have been updated in the meantime.
 const withoutLine = 10 * time.Minute
 
-// link is one of the service's streams.
+// link is a bidirectional stream of the Work service.
 type link[Out, In any] interface {
 	Send(*Out) error
 	Receive() (*In, error)
@@ -46,8 +46,8 @@ type link[Out, In any] interface {
 	CloseResponse() error
 }
 
-// open opens a stream at a node: over a line, if the client asks for that and the node has
-// them, else over HTTP/2.
+// open opens a stream to a node. It uses a framed connection if Config.Lines is set and the node
+// supports it, and HTTP/2 otherwise.
 func open[Out, In any](ctx context.Context, c *Client, l *lane, base, path string) (link[Out, In], error) {
 	h := http.Header{}
 	c.head(h)
@@ -65,7 +65,7 @@ func open[Out, In any](ctx context.Context, c *Client, l *lane, base, path strin
 	return st, nil
 }
 
-// lineTo opens a line for one of the service's streams.
+// lineTo opens a framed connection with an HTTP/1.1 upgrade.
 func lineTo[Out, In any](ctx context.Context, l *lane, base, path string, h http.Header) (*linked[Out, In], error) {
 	opening, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
@@ -88,9 +88,9 @@ func lineTo[Out, In any](ctx context.Context, l *lane, base, path string, h http
 	}
 	if err != nil {
 		conn.Close()
-		l.without, l.asked = base, time.Now() // what is in between may swallow what it does not know
+		l.without, l.asked = base, time.Now() // a proxy may silently drop the upgrade
 		if opening.Err() == nil {
-			err = errNoLine // what speaks HTTP/2 only hangs up, or answers in it
+			err = errNoLine // an HTTP/2-only server disconnects or responds in HTTP/2
 		}
 		return nil, err
 	}
@@ -110,7 +110,7 @@ func lineTo[Out, In any](ctx context.Context, l *lane, base, path string, h http
 	return s, nil
 }
 
-// refused is a node's reason, or errNoLine.
+// refused returns the API error in a failed upgrade's response, or errNoLine if it has none.
 func refused(resp *http.Response) error {
 	b, err := io.ReadAll(io.LimitReader(resp.Body, 64<<10))
 	e := &api.Error{}
@@ -151,10 +151,11 @@ func (l *lane) dial(ctx context.Context, base string) (net.Conn, error) {
 	return secured, nil
 }
 
-// Send sends a message. It returns io.EOF when the node has ended the stream: Receive says why.
+// Send sends a message. It returns io.EOF if the node has ended the stream; Receive then returns
+// the reason.
 func (s *linked[Out, In]) Send(m *Out) error {
 	if m == nil {
-		return nil // Connect's streams send their headers with it
+		return nil // Connect streams use Send(nil) to flush their headers
 	}
 	err := s.l.Send(func(dst []byte) ([]byte, error) { return wire.Proto{}.MarshalAppend(dst, m) })
 	if broken := (*net.OpError)(nil); errors.As(err, &broken) {
@@ -163,7 +164,8 @@ func (s *linked[Out, In]) Send(m *Out) error {
 	return err
 }
 
-// Receive returns the next message, io.EOF when the node ended the stream, or its problem.
+// Receive returns the next message. When the node ends the stream, it returns the node's error or
+// io.EOF.
 func (s *linked[Out, In]) Receive() (*In, error) {
 	b, err := s.l.Receive()
 	if ended := (*line.Ended)(nil); errors.As(err, &ended) {
@@ -183,13 +185,13 @@ func (s *linked[Out, In]) Receive() (*In, error) {
 	return m, nil
 }
 
-// ResponseHeader is that of the node's answer.
+// ResponseHeader returns the header of the upgrade response.
 func (s *linked[Out, In]) ResponseHeader() http.Header { return s.header }
 
-// CloseRequest says that there is nothing more to be said.
+// CloseRequest closes the sending side of the stream.
 func (s *linked[Out, In]) CloseRequest() error { return s.l.End(nil) }
 
-// CloseResponse closes the line.
+// CloseResponse closes the connection.
 func (s *linked[Out, In]) CloseResponse() error {
 	s.free()
 	return s.l.Close()

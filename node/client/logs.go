@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Log reads the last of what the work on a task wrote. after is the Next of the
-// answer before, or empty; it waits up to wait (at most a minute) for more.
+// Log returns the tail of a task's log. after is the Next cursor of the previous response, or
+// empty. Log waits up to wait (at most a minute) for new output.
 func (c *Client) Log(ctx context.Context, id, after string, wait time.Duration) (api.TaskLog, error) {
 	q := query("after", after)
 	if wait = max(min(wait, time.Minute), 0); wait > 0 {
@@ -18,7 +18,7 @@ func (c *Client) Log(ctx context.Context, id, after string, wait time.Duration) 
 	return get[api.TaskLog](ctx, c, answerWithin+wait, "/v1/tasks/"+url.PathEscape(id)+"/logs", q)
 }
 
-// AppendLog shows those who look on what the work on a held task writes.
+// AppendLog appends output to a leased task's log.
 func (c *Client) AppendLog(ctx context.Context, id string, p api.LogPiece) (api.LogKept, error) {
 	return post[api.LogKept](ctx, c, answerWithin, "/v1/tasks/"+url.PathEscape(id)+"/logs", p)
 }

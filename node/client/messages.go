@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// SendMessage tells an agent or a person something, which waits in the inbox. Without an ID
-// it gets one, so that repeating it after a lost answer is safe.
+// SendMessage sends a message to the inbox of an agent or a person. It generates a message ID if m
+// has none, so that a retry after a lost response is safe.
 func (c *Client) SendMessage(ctx context.Context, m api.Envelope) (api.Sent, error) {
 	if m.MessageID == "" {
 		m.MessageID = newKey()
@@ -17,7 +17,7 @@ func (c *Client) SendMessage(ctx context.Context, m api.Envelope) (api.Sent, err
 	return post[api.Sent](ctx, c, answerWithin, "/v1/messages", m)
 }
 
-// Messages lists what waits for somebody, and leaves it.
+// Messages lists a recipient's unread messages without marking them as read.
 func (c *Client) Messages(ctx context.Context, f api.MessageFilter) (api.MessageList, error) {
 	q := query("recipient", f.Recipient, "task_id", f.TaskID)
 	if !f.Since.IsZero() {
@@ -29,7 +29,7 @@ func (c *Client) Messages(ctx context.Context, f api.MessageFilter) (api.Message
 	return get[api.MessageList](ctx, c, answerWithin, "/v1/messages", q)
 }
 
-// ReadMessages marks messages read, as their recipient: they are gone.
+// ReadMessages marks a recipient's messages as read, which deletes them.
 func (c *Client) ReadMessages(ctx context.Context, recipient string, ids ...string) error {
 	return c.call(ctx, answerWithin, "POST", "/v1/messages/read", api.MessagesRead{Recipient: recipient, MessageIDs: ids}, nil)
 }

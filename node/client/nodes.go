@@ -11,7 +11,7 @@ func (c *Client) Nodes(ctx context.Context) (api.NodeList, error) {
 	return get[api.NodeList](ctx, c, answerWithin, "/v1/nodes", nil)
 }
 
-// AddNode admits a node that is to be started; peerAddr may be empty.
+// AddNode admits a node ID, so that the node can join when it starts. peerAddr may be empty.
 func (c *Client) AddNode(ctx context.Context, nodeID, peerAddr string) (api.ClusterNode, error) {
 	var n api.ClusterNode
 	return n, c.call(ctx, answerWithin, "POST", "/v1/nodes", api.AddNode{NodeID: nodeID, PeerAddr: peerAddr}, &n)

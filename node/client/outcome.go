@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Permanent marks an error after which another attempt makes no sense.
+// Permanent marks an error as not retryable.
 func Permanent(err error) error { return permanent{mark(err, "the task failed permanently")} }
 
 // NotDone marks an error after which the effect certainly did not happen and cannot
@@ -95,7 +95,8 @@ func settlementOf(result any, err error, effect bool) api.Settlement {
 	return s
 }
 
-// failure translates a handler's error. If its marks contradict each other, doubt wins.
+// failure translates a handler's error. If its marks contradict each other, InDoubt takes
+// precedence.
 func failure(err error) api.Settlement {
 	doubt := wraps[inDoubt](err) || errors.Is(err, ErrInDoubt)
 	s := api.Settlement{Verdict: api.VerdictFail, Error: err.Error(), NoRetry: wraps[permanent](err), NotDone: !doubt && wraps[notDone](err)}
@@ -112,7 +113,8 @@ type timeoutError interface {
 	Timeout() bool
 }
 
-// unanswered reports whether err only means that the handler did not see how its request ended.
+// unanswered reports whether err leaves the outcome of the handler's request unknown, as a timeout
+// or a broken connection does.
 func unanswered(err error) bool {
 	for _, target := range []error{context.Canceled, context.DeadlineExceeded, io.EOF, io.ErrUnexpectedEOF, ErrNoAnswer} {
 		if errors.Is(err, target) {
@@ -145,7 +147,7 @@ func interrupt(s *api.Settlement, cause error) {
 	}
 }
 
-// notStarted gives back a task whose handler was never called.
+// notStarted returns a settlement that releases a task whose handler was never called.
 func notStarted(cause error) api.Settlement {
 	return failure(Release(NotDone(fmt.Errorf("the handler was not started: %w", cause)), 0))
 }

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// segment is a name as a part of a path: also one that a path takes for a place,
-// which every server and proxy on the way would resolve.
+// segment escapes name as a URL path segment. It also escapes "." and "..", which servers and
+// proxies would otherwise resolve.
 func segment(name string) string {
 	if name == "." || name == ".." {
 		return strings.ReplaceAll(name, ".", "%2E")

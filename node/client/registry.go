@@ -8,12 +8,12 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// RegisterEntry enters an agent with its public key and what it can do.
+// RegisterEntry registers an agent with its public key and capabilities.
 func (c *Client) RegisterEntry(ctx context.Context, in api.NewEntry) (api.Entry, error) {
 	return post[api.Entry](ctx, c, answerWithin, "/v1/registry/register", in)
 }
 
-// Entry reads an agent with its identity.
+// Entry returns an agent with its identity.
 func (c *Client) Entry(ctx context.Context, agentID string) (api.Entry, error) {
 	return get[api.Entry](ctx, c, answerWithin, "/v1/registry/"+segment(agentID), nil)
 }
@@ -32,19 +32,20 @@ func (c *Client) Entries(ctx context.Context, f api.EntryFilter) (api.EntryPage,
 	return get[api.EntryPage](ctx, c, answerWithin, "/v1/registry", q)
 }
 
-// DeclareCapabilities replaces what an agent says that it can do.
+// DeclareCapabilities replaces an agent's declared capabilities.
 func (c *Client) DeclareCapabilities(ctx context.Context, agentID string, in api.CapabilityChange) (out api.Entry, err error) {
 	err = c.call(ctx, answerWithin, "PATCH", "/v1/registry/"+segment(agentID)+"/capabilities", in, &out)
 	return out, err
 }
 
-// PermitCapabilities limits what an agent is given, whatever it declares.
+// PermitCapabilities restricts the capabilities for which an agent gets tasks, regardless of those
+// that it declares.
 func (c *Client) PermitCapabilities(ctx context.Context, agentID string, in api.CapabilityChange) (out api.Entry, err error) {
 	err = c.call(ctx, answerWithin, "PUT", "/v1/registry/"+segment(agentID)+"/permit", in, &out)
 	return out, err
 }
 
-// RemovePermit lets an agent do all that it declares again.
+// RemovePermit lifts the restriction set by PermitCapabilities.
 func (c *Client) RemovePermit(ctx context.Context, agentID string) (out api.Entry, err error) {
 	err = c.call(ctx, answerWithin, "DELETE", "/v1/registry/"+segment(agentID)+"/permit", nil, &out)
 	return out, err

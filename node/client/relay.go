@@ -12,18 +12,18 @@ import (
 	"time"
 )
 
-// ErrNoNode says that a request was passed to nobody: no node took the connection.
+// ErrNoNode indicates that a request was not forwarded because no node was reachable.
 var ErrNoNode = errors.New("no member can be reached")
 
-// Relay passes requests on as they are, over HTTP/1.1 or HTTP/2 as they came.
+// Relay forwards requests unchanged, using the HTTP version that they arrived with.
 type Relay struct {
 	list    func() []string
 	next    *http.Transport
 	streams *http.Transport // HTTP/2
 }
 
-// NewRelay makes a relay to the nodes whose URLs list has, the best first. trust is for
-// those with https.
+// NewRelay returns a relay to the node URLs that list returns, in order of preference. trust
+// configures TLS for https URLs.
 func NewRelay(list func() []string, trust *tls.Config) *Relay {
 	dial := boundedDial(nil)
 	p := new(http.Protocols)
@@ -34,7 +34,7 @@ func NewRelay(list func() []string, trust *tls.Config) *Relay {
 			HTTP2: &http.HTTP2Config{SendPingTimeout: 15 * time.Second, PingTimeout: 10 * time.Second}}}
 }
 
-// Relay passes requests on to the client's nodes, with their own tokens.
+// Relay returns a relay to the client's nodes. Forwarded requests keep their own tokens.
 func (c *Client) Relay() *Relay {
 	m := NewRelay(func() []string {
 		list, here := c.book.places(), c.book.here()
@@ -46,15 +46,15 @@ func (c *Client) Relay() *Relay {
 		}
 		return urls
 	}, c.tls)
-	m.next.DialContext, m.streams.DialContext = c.dial, c.dial // the nodes may be one's socket
+	m.next.DialContext, m.streams.DialContext = c.dial, c.dial // the client may use a Unix socket
 	return m
 }
 
-// RoundTrip implements http.RoundTripper: the first node that takes the connection gets
-// the request. A change that was begun is never sent twice, for its outcome is unknown; what
-// only reads goes to the next node.
+// RoundTrip implements http.RoundTripper. It sends the request to the first node that accepts a
+// connection. After a later failure, only GET and HEAD requests move on to the next node, because
+// the outcome of a write is unknown.
 func (m *Relay) RoundTrip(r *http.Request) (*http.Response, error) {
-	body := r.Body // a proxy closes it
+	body := r.Body // closed by the calling proxy
 	var last error
 	for _, base := range m.list() {
 		u, err := url.Parse(base)
@@ -79,7 +79,7 @@ func (m *Relay) RoundTrip(r *http.Request) (*http.Response, error) {
 	return nil, errors.Join(ErrNoNode, last)
 }
 
-// undelivered says that no connection came about.
+// undelivered reports whether err is a failure to connect, so that the request was never sent.
 func undelivered(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "dial" && !errors.Is(err, context.Canceled)

@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Renewer confirms and renews leases. An embedded node is one.
+// Renewer confirms and renews leases. An embedded node implements it.
 type Renewer interface {
 	Start(ctx context.Context, id string, claim api.Claim) (api.Renewal, error)
 	Renew(ctx context.Context, id string, claim api.Claim) (api.Renewal, error)
@@ -34,9 +34,9 @@ type renewal struct {
 	every time.Duration // the lease's renewal interval
 }
 
-// send repeats the request until it is acknowledged or refused, or ctx ends. A
-// slow call stays open while the next is made, so neither a frozen node nor a slow link
-// costs the lease. next returns the Renewer for each call.
+// send repeats the request until it is acknowledged or rejected, or ctx is done. Requests are
+// hedged: a slow one stays open while the next is sent, so neither a frozen node nor a slow link
+// loses the lease. next returns the Renewer for each request.
 func (r renewal) send(ctx context.Context, next func() Renewer) (time.Time, error) {
 	type response struct {
 		sent time.Time
@@ -88,7 +88,8 @@ func (r renewal) sendOnce(ctx context.Context, via Renewer) (err error) {
 	return err
 }
 
-// leaseRefused reports whether err is the cluster's decision, not the trouble of one node or proxy.
+// leaseRefused reports whether err is a rejection by the cluster, rather than a failure of one node
+// or proxy.
 func leaseRefused(err error) bool {
 	e, ok := errors.AsType[*api.Error](err)
 	return ok && e.Retry == api.RetryNo && e.Status < http.StatusInternalServerError && e.Code != "unexpected_answer"
@@ -137,10 +138,10 @@ func (c *Client) renewFunc(r renewal) renewFunc {
 	return func(ctx context.Context) (time.Time, error) { return c.renewAnywhere(ctx, &c.book.at, r) }
 }
 
-// KeepLease renews the lease of a started task until ctx ends. The lease is valid until
-// sure, and for lasts after each acknowledged renewal was sent. KeepLease calls stop once,
-// with [ErrRevoked], when the lease has ended or may have: the work must then stop,
-// because another agent may hold the task.
+// KeepLease renews the lease of a started task until ctx is done. The lease is initially valid
+// until sure, and each acknowledged renewal extends it to lasts after that renewal was sent. If the
+// lease has expired or may have, KeepLease calls stop once with [ErrRevoked]. The work must then
+// stop, because another agent may hold the task.
 func (c *Client) KeepLease(ctx context.Context, id string, claim api.Claim, lasts time.Duration, sure time.Time, stop context.CancelCauseFunc) {
 	k := &leaseClock{cancel: stop, origin: sure.Add(-lasts), usable: lasts, every: max(lasts/renewDivisor, minRenewal)}
 	k.keep(ctx, c.renewFunc(renewal{task: id, claim: claim, every: k.every}))

@@ -11,23 +11,23 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Pauses between rounds of attempts: doubling, with jitter.
+// Backoff between rounds of retries. It doubles, with jitter.
 const (
 	firstPause = 20 * time.Millisecond
 	lastPause  = time.Second
-	askedPause = 10 * time.Second // at most, of what a node asks for
+	askedPause = 10 * time.Second // cap on a delay requested by a node
 )
 
-// Times for one attempt, beyond what the operation itself waits.
+// Timeouts of one attempt, in addition to any long-poll wait.
 const (
 	answerWithin = 15 * time.Second
-	longestWait  = time.Minute      // of an operation that waits for an end, or for work
-	nodeWaits    = 10 * time.Second // for a shard's leader, before it says that there is none
-	verifyWithin = 30 * time.Minute // chains are re-read from disk
+	longestWait  = time.Minute      // longest long-poll wait
+	nodeWaits    = 10 * time.Second // how long a node waits for a shard to get a leader
+	verifyWithin = 30 * time.Minute // verification re-reads the audit log from disk
 )
 
-// repeatable says that an operation may be sent again: it was certainly not
-// done, or repeating it is harmless.
+// repeatable reports whether an operation that failed with err can be retried: either it was not
+// executed, or repeating it is harmless.
 func repeatable(err error) bool {
 	var e *api.Error
 	if !errors.As(err, &e) {
@@ -36,7 +36,7 @@ func repeatable(err error) bool {
 	return e.Retry == api.RetryLater || e.Retry == api.RetrySameKey
 }
 
-// mayBeDone says that nobody knows whether a failed attempt did what it was to do.
+// mayBeDone reports whether an attempt that failed with err may have taken effect.
 func mayBeDone(err error) bool {
 	var e *api.Error
 	if errors.As(err, &e) {
@@ -45,21 +45,20 @@ func mayBeDone(err error) bool {
 	return !undelivered(err)
 }
 
-// notFound says that a node does not know what a request names.
+// notFound reports whether err is an API error with status 404.
 func notFound(err error) bool {
 	var e *api.Error
 	return errors.As(err, &e) && e.Status == http.StatusNotFound
 }
 
-// rounds paces repeated attempts.
+// rounds implements exponential backoff between rounds of retries.
 type rounds struct {
-	patience time.Duration // 0: as long as the context
+	patience time.Duration // 0: retry until the context is done
 	pause    time.Duration
-	since    time.Time // counted from, or from the first failure if that was before; zero: from that
+	since    time.Time // start of patience; moved to the first failure if zero or later
 }
 
-// again waits for the next round; false when there is none: the context ended
-// or patience is over.
+// again waits for the next round. It returns false if ctx is done or patience has run out.
 func (r *rounds) again(ctx context.Context, err error) bool {
 	now := time.Now()
 	if r.since.IsZero() || r.since.After(now) {
@@ -85,22 +84,22 @@ func (r *rounds) again(ctx context.Context, err error) bool {
 	}
 }
 
-// call does one operation, at whichever node answers, until it is decided.
-// within bounds one attempt. out may be nil. header has names and values in turn.
+// call performs one operation, with retries and failover, until it gets a final response. within is
+// the timeout of one attempt. out may be nil. header alternates names and values.
 func (c *Client) call(ctx context.Context, within time.Duration, method, path string, in, out any, header ...string) error {
 	body, err := encode(in)
 	if err != nil {
 		return err
 	}
 	r := rounds{patience: c.patience, since: time.Now().Add(within - answerWithin)}
-	begun := false // an attempt whose answer was lost
+	begun := false // an earlier attempt may have taken effect
 	for {
 		var last error
 		for range c.book.places() {
 			at := c.book.here()
 			err := c.attempt(ctx, within, at, method, path, body, out, header...)
 			if begun && method == http.MethodDelete && notFound(err) {
-				return nil // that attempt has removed it
+				return nil // the earlier attempt deleted it
 			}
 			if err == nil || !repeatable(err) {
 				return err
@@ -120,8 +119,8 @@ func (c *Client) call(ctx context.Context, within time.Duration, method, path st
 	}
 }
 
-// better is the error that says more: what a node answered, rather than that
-// another could not be reached.
+// better returns the more informative error. It prefers an API error to a connection error, and
+// otherwise b.
 func better(a, b error) error {
 	if errors.As(a, new(*api.Error)) && !errors.As(b, new(*api.Error)) {
 		return a
@@ -129,12 +128,12 @@ func better(a, b error) error {
 	return b
 }
 
-// ErrNoAnswer is in the error of a call that no node answered; whether what it
-// asked for was done is not known.
+// ErrNoAnswer is wrapped by the error of a call to which no node responded. The operation may or
+// may not have taken effect.
 var ErrNoAnswer = errors.New("no answer from any node")
 
-// ended is the error of a call without a decision: what the nodes said last,
-// if they said anything.
+// ended returns the error for a call that ran out of retries: the last API error if there was one,
+// and otherwise ErrNoAnswer.
 func ended(ctx context.Context, last error) error {
 	var e *api.Error
 	if errors.As(last, &e) {
@@ -146,8 +145,8 @@ func ended(ctx context.Context, last error) error {
 	return fmt.Errorf("client: %w: %w", ErrNoAnswer, last)
 }
 
-// each has every item decided: those whose verdict may be repeated are sent
-// again, alone, as long as patience and context allow.
+// each sends a batch, then resends the items with a retryable verdict until patience runs out or
+// ctx is done.
 func each[I, V any](ctx context.Context, c *Client, items []I, send func([]I) ([]V, error), refusal func(V) *api.Error) ([]V, error) {
 	r := rounds{patience: c.patience, since: time.Now()}
 	verdicts, err := send(items)
@@ -155,7 +154,7 @@ func each[I, V any](ctx context.Context, c *Client, items []I, send func([]I) ([
 		return nil, err
 	}
 	if len(verdicts) != len(items) {
-		return nil, fmt.Errorf("client: %d verdicts for %d items", len(verdicts), len(items))
+		return nil, fmt.Errorf("client: got %d verdicts for %d items", len(verdicts), len(items))
 	}
 	for {
 		var open []int
@@ -171,7 +170,7 @@ func each[I, V any](ctx context.Context, c *Client, items []I, send func([]I) ([
 		}
 		more, err := send(rest)
 		if err != nil || len(more) != len(rest) {
-			return verdicts, nil // they stay undecided, which their verdicts say
+			return verdicts, nil // the remaining verdicts keep their retryable errors
 		}
 		for k, i := range open {
 			verdicts[i] = more[k]

@@ -9,15 +9,16 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Reserve has files of a repository, or a name, for an agent alone. It waits up to wait
-// (at most a minute) for its turn; asked again, it keeps its place in line.
+// Reserve reserves repository files or a name for an agent's exclusive use. It waits up to wait (at
+// most a minute) for the reservation to be granted. Repeating the request keeps its position in the
+// queue.
 func (c *Client) Reserve(ctx context.Context, r api.NewReservation, wait time.Duration) (api.Reservation, error) {
 	path, within := waiting("/v1/reservations", wait)
 	return post[api.Reservation](ctx, c, within, path, r)
 }
 
-// ReserveMany asks for up to [api.MaxBatch] reservations, each by itself. The answers are in
-// their order; one that was refused has an Error.
+// ReserveMany requests up to [api.MaxBatch] independent reservations and returns the results in
+// order. A rejected reservation has Error set.
 func (c *Client) ReserveMany(ctx context.Context, list []api.NewReservation, wait time.Duration) ([]api.Reservation, error) {
 	path, within := waiting("/v1/reservations", wait)
 	v, err := post[struct {
@@ -33,13 +34,14 @@ func waiting(path string, wait time.Duration) (string, time.Duration) {
 	return path, answerWithin + wait
 }
 
-// Reservation reads a reservation, waiting up to wait (at most a minute) for its turn.
+// Reservation returns a reservation. It waits up to wait (at most a minute) for a queued one to be
+// granted.
 func (c *Client) Reservation(ctx context.Context, id string, wait time.Duration) (api.Reservation, error) {
 	path, within := waiting("/v1/reservations/"+segment(id), wait)
 	return get[api.Reservation](ctx, c, within, path, nil)
 }
 
-// Reservations lists a page of what agents have to themselves, and of who waits.
+// Reservations lists a page of granted and queued reservations.
 func (c *Client) Reservations(ctx context.Context, f api.ReservationFilter) (api.ReservationPage, error) {
 	q := ofReservations(f)
 	if f.Limit > 0 {
@@ -56,12 +58,12 @@ func ofReservations(f api.ReservationFilter) url.Values {
 		"repository", f.Repository, "path", f.Path, "name", f.Name, "state", f.State)
 }
 
-// RenewReservation has a reservation, or its place in line, last for ttl from now on.
+// RenewReservation extends a granted or queued reservation to ttl from now.
 func (c *Client) RenewReservation(ctx context.Context, id string, ttl time.Duration) (api.Reservation, error) {
 	return post[api.Reservation](ctx, c, answerWithin, "/v1/reservations/"+segment(id)+"/renew", api.ReservationRenewal{TTLSeconds: ttl.Seconds()})
 }
 
-// Release ends a reservation; one that is over already is no error.
+// Release releases a reservation. It succeeds if the reservation has already ended.
 func (c *Client) Release(ctx context.Context, id, reason string) error {
 	path := "/v1/reservations/" + segment(id)
 	if q := query("reason", reason); len(q) > 0 {
@@ -70,7 +72,7 @@ func (c *Client) Release(ctx context.Context, id, reason string) error {
 	return c.callWithCutoff(ctx, api.CutoffScope{ReservationID: id}, "DELETE", path, nil, nil)
 }
 
-// ReleaseAll ends the reservations of an agent, a task or a session.
+// ReleaseAll releases the reservations of an agent, a task or a session.
 func (c *Client) ReleaseAll(ctx context.Context, f api.ReservationFilter, reason string) (out api.Released, err error) {
 	q := ofReservations(f)
 	if reason != "" {
@@ -80,18 +82,18 @@ func (c *Client) ReleaseAll(ctx context.Context, f api.ReservationFilter, reason
 	return out, err
 }
 
-// ReservationRule says how a fleet's reservations are decided.
+// ReservationRule returns a fleet's rule for resolving reservation conflicts.
 func (c *Client) ReservationRule(ctx context.Context, fleet string) (api.ReservationRule, error) {
 	return get[api.ReservationRule](ctx, c, answerWithin, "/v1/fleets/"+segment(fleet)+"/reservations", nil)
 }
 
-// SetReservationRule says how a fleet's new reservations are decided.
+// SetReservationRule sets the conflict rule for a fleet's new reservations.
 func (c *Client) SetReservationRule(ctx context.Context, r api.ReservationRule) (out api.ReservationRule, err error) {
 	err = c.call(ctx, answerWithin, "PUT", "/v1/fleets/"+segment(r.FleetID)+"/reservations", r, &out)
 	return out, err
 }
 
-// RemoveReservationRule leaves a fleet to the default.
+// RemoveReservationRule deletes a fleet's rule, so that the default applies.
 func (c *Client) RemoveReservationRule(ctx context.Context, fleet string) error {
 	return c.call(ctx, answerWithin, "DELETE", "/v1/fleets/"+segment(fleet)+"/reservations", nil, nil)
 }

@@ -12,16 +12,16 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Bounds of what a worker sends.
+// Limits on a worker's settlements.
 const (
-	settlesInFlight = 8       // batches without an answer; the next waits and grows
-	settleBytes     = 1 << 20 // of results and errors in one message, beyond the first
-	errorBytes      = 8 << 10 // of an error's text; a longer one is cut, keeping its end as nodes do
-	maxResultBytes  = 8 << 20 // no node takes as much; what else is in a message (4 MiB of progress, 1 MiB of claims) fits beside it
+	settlesInFlight = 8       // unacknowledged batches; meanwhile the next batch grows
+	settleBytes     = 1 << 20 // results and errors per message; one settlement may exceed it
+	errorBytes      = 8 << 10 // error text; a longer one keeps its tail, as on the nodes
+	maxResultBytes  = 8 << 20 // above any node's limit; leaves space for 4 MiB of progress and 1 MiB of claims
 	resumeEvery     = 10 * time.Millisecond
 )
 
-// settle hands verdicts to the writer. The ended tasks' credit goes with them.
+// settle queues settlements for the writer, and returns the finished tasks' credit.
 func (w *worker) settle(list []api.Settlement) {
 	w.mu.Lock()
 	w.mu.grant += w.mu.owed
@@ -33,7 +33,7 @@ func (w *worker) settle(list []api.Settlement) {
 			w.mu.grant++
 			list[i].Error = tail(list[i].Error)
 			if n := len(list[i].Result); n > maxResultBytes {
-				cutResult(&list[i], h.once, api.Errorf(413, 2, "payload_too_large", api.RetryNo, "it has %d bytes, no node takes more than %d", n, maxResultBytes))
+				cutResult(&list[i], h.once, api.Errorf(413, 2, "payload_too_large", api.RetryNo, "the result has %d bytes; no node accepts more than %d", n, maxResultBytes))
 			}
 			w.count(&list[i])
 			w.mu.settle = append(w.mu.settle, list[i])
@@ -43,7 +43,7 @@ func (w *worker) settle(list []api.Settlement) {
 	w.poke()
 }
 
-// tail keeps the end of an error's text, in characters that a message can carry.
+// tail returns the last errorBytes of s as valid UTF-8.
 func tail(s string) string {
 	if len(s) > errorBytes {
 		for s = s[len(s)-errorBytes:]; len(s) > 0 && !utf8.RuneStart(s[0]); s = s[1:] {
@@ -52,8 +52,8 @@ func tail(s string) string {
 	return strings.ToValidUTF8(s, "?")
 }
 
-// answered takes the verdicts of one batch: what may be repeated is, when the
-// node asked for it.
+// answered processes the node's verdicts for one batch, and schedules retries for retryable
+// rejections.
 func (w *worker) answered(seq uint64, refused map[uint32]*api.Error) {
 	w.mu.Lock()
 	list := w.mu.flight[seq]
@@ -72,12 +72,12 @@ func (w *worker) answered(seq uint64, refused map[uint32]*api.Error) {
 		if h == nil || h.epoch != s.Epoch {
 			continue
 		}
-		if e != nil && (e.Status == 400 || e.Status == 413 || e.Status == 422) && cutResult(s, h.once, e) { // the result is what is wrong
+		if e != nil && (e.Status == 400 || e.Status == 413 || e.Status == 422) && cutResult(s, h.once, e) { // the node rejected the result itself
 			w.mu.settle = append(w.mu.settle, *s)
 			continue
 		}
 		if e != nil {
-			w.cfg.Logger.Warn("verdict refused", "layer", fmt.Sprintf("L%d", e.Layer), "task", h.id, "code", e.Code, "detail", e.Detail)
+			w.cfg.Logger.Warn("settlement rejected", "layer", fmt.Sprintf("L%d", e.Layer), "task", h.id, "code", e.Code, "detail", e.Detail)
 		}
 		if e == nil && len(refused) > 0 {
 			done = append(done, *s)
@@ -92,14 +92,13 @@ func (w *worker) answered(seq uint64, refused map[uint32]*api.Error) {
 	}
 }
 
-// postponed is a settlement that a node wants to be told again, at that time.
+// postponed is a settlement that will be resent at the given time.
 type postponed struct {
 	api.Settlement
 	at time.Time
 }
 
-// postpone keeps a settlement until the node wants to be asked again. Call
-// with the lock held.
+// postpone schedules a settlement for a retry, with backoff. Call with the lock held.
 func (w *worker) postpone(s api.Settlement, e *api.Error) {
 	pause := lastPause
 	if h := w.mu.held[s.TaskID]; h != nil && h.epoch == s.Epoch {
@@ -111,7 +110,7 @@ func (w *worker) postpone(s api.Settlement, e *api.Error) {
 	w.resumeIn(wait)
 }
 
-// resumeIn has what is due by then taken up. Call with the lock held.
+// resumeIn makes sure that resume runs within wait. Call with the lock held.
 func (w *worker) resumeIn(wait time.Duration) {
 	wait = max(wait, resumeEvery)
 	at := time.Now().Add(wait)
@@ -130,7 +129,7 @@ func (w *worker) resumeIn(wait time.Duration) {
 	})
 }
 
-// resume takes up what was postponed until now; at the zero time, all of it.
+// resume requeues the postponed settlements that are due at now, or all of them if now is zero.
 // Call with the lock held.
 func (w *worker) resume(now time.Time) {
 	if w.mu.again != nil {
@@ -153,9 +152,9 @@ func (w *worker) resume(now time.Time) {
 	}
 }
 
-// cutResult takes a result away that the node does not take. What was done
-// exactly once and told so has happened, whatever its result; a task of
-// another level fails. False: the result is not what is wrong.
+// cutResult removes a result that the node rejected. A completed exactly_once task still completes,
+// with a placeholder result, because its effect has happened. Any other completed task fails.
+// cutResult returns false if there is no result to remove.
 func cutResult(s *api.Settlement, once bool, e *api.Error) bool {
 	switch {
 	case s.Verdict != "complete" && len(s.Result) > 0:
@@ -172,14 +171,14 @@ func cutResult(s *api.Settlement, once bool, e *api.Error) bool {
 	return true
 }
 
-// Results of effects that happened and whose own one no node takes.
+// Placeholders for the rejected result of an effect that happened.
 const (
 	resultTooLarge = `{"result_too_large":true}`
 	resultRefused  = `{"result_refused":true}`
 )
 
-// shrink cuts the largest result that a node has not acknowledged, after one
-// had refused a whole message as too large. False: there is none.
+// shrink removes the largest unacknowledged result after a node rejected a message as too large. It
+// returns false if there is none.
 func (w *worker) shrink(e *api.Error) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -12,16 +12,16 @@ import (
 	"github.com/quorate/quorate/node/api/wire"
 )
 
-// maxMessageBytes is what a node sends in one message at most.
+// maxMessageBytes is the maximum size of a message from a node.
 const maxMessageBytes = 16 << 20
 
-// lane is a connection of its own for one stream, so that no other stream's
-// backlog is ahead of its messages.
+// lane is a dedicated connection for one stream, which avoids head-of-line blocking by other
+// streams.
 type lane struct {
 	transport *http.Transport
 	http      *http.Client
-	without   string    // the last node that opened no line
-	asked     time.Time // when
+	without   string    // the last node that did not support framed connections
+	asked     time.Time // time of that failed upgrade
 }
 
 type submitStream = link[wire.SubmitRequest, wire.SubmitResponse]
@@ -34,7 +34,7 @@ func (c *Client) lane() *lane {
 	p.SetHTTP2(true)
 	p.SetUnencryptedHTTP2(true)
 	t := &http.Transport{Protocols: p, DisableCompression: true,
-		TLSClientConfig: c.tls.Clone(), TLSHandshakeTimeout: shakeWithin, // a copy each: a transport changes it
+		TLSClientConfig: c.tls.Clone(), TLSHandshakeTimeout: shakeWithin, // cloned because a transport modifies it
 		DialContext: c.dial,
 		HTTP2: &http.HTTP2Config{MaxReadFrameSize: 256 << 10, MaxReceiveBufferPerStream: 4<<20 - 1, SendPingTimeout: 5 * time.Second,
 			PingTimeout: 5 * time.Second, WriteByteTimeout: 20 * time.Second}}
@@ -43,7 +43,7 @@ func (c *Client) lane() *lane {
 
 func (l *lane) close() { l.transport.CloseIdleConnections() }
 
-// head sets what names the caller, and asks for the nodes when that is due.
+// head sets the caller's name and token, and requests the node list if a refresh is due.
 func (c *Client) head(h http.Header) {
 	if c.actor != "" {
 		h.Set("X-Quorate-Actor", c.actor)
@@ -54,7 +54,7 @@ func (c *Client) head(h http.Header) {
 	c.book.ask(h)
 }
 
-// problemOf is the problem a stream ended with, or err itself.
+// problemOf returns the API error with which a stream ended, or err if there is none.
 func problemOf(err error) error {
 	var ce *connect.Error
 	if !errors.As(err, &ce) {

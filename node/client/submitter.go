@@ -18,12 +18,12 @@ import (
 // Limits of a Submitter's batches.
 const (
 	submitsInFlight = 8
-	submitBytes     = 1 << 20 // of tasks in one message, beyond the first
-	specBytes       = 256     // of a task's numbers, times and tags, and of its message's own, at most
+	submitBytes     = 1 << 20 // tasks per message; a single task may exceed it
+	specBytes       = 256     // upper bound on a task's fixed-size fields, tags and message overhead
 )
 
-// Submitter submits over one stream: what callers hand in while batches are on
-// their way goes out together. It is safe for concurrent use.
+// Submitter submits tasks over one stream. Calls that arrive while batches are in flight are
+// combined into the next batch. It is safe for concurrent use.
 type Submitter struct {
 	c      *Client
 	cancel context.CancelFunc
@@ -44,17 +44,17 @@ type submission struct {
 	specs    []api.TaskSpec
 	verdicts []api.SubmitVerdict
 	err      error
-	given    bool          // the caller has left
-	bytes    int           // of specs
-	once     bool          // without keys: not to be sent again when it may have arrived
-	alone    bool          // was on its way when a node refused a message: sent with no other, to learn whose it was
-	done     chan struct{} // closed when there are verdicts, or err
+	given    bool          // the caller stopped waiting
+	bytes    int           // size of specs
+	once     bool          // has no idempotency keys, so it must not be resent
+	alone    bool          // was in a rejected message; sent alone to find the oversized submission
+	done     chan struct{} // closed when verdicts or err is set
 }
 
 var errSubmitterClosed = errors.New("client: the submitter is closed")
 
-// Submitter opens a stream to one of the nodes; when it breaks, what was not
-// acknowledged goes to the next. Close it at the end.
+// Submitter opens a submission stream to a node. If the stream breaks, unacknowledged tasks are
+// resent to the next node. The caller must close the Submitter.
 func (c *Client) Submitter() *Submitter {
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &Submitter{c: c, cancel: cancel, wake: make(chan struct{}, 1)}
@@ -63,22 +63,24 @@ func (c *Client) Submitter() *Submitter {
 	return s
 }
 
-// Close ends the stream; calls under way fail, their outcome unknown.
+// Close closes the stream. Calls in flight fail with an unknown outcome.
 func (s *Submitter) Close() {
 	s.cancel()
 	s.done.Wait()
 }
 
-// Submit declares up to api.MaxBatch tasks; each gets its own verdict, in
-// order. A call may be larger than one message; a task too large for any is
-// refused by itself. Those without an idempotency key get one, in specs itself,
-// so that what was not acknowledged is repeated safely: unless all are
-// best_effort without a key, which the cluster acknowledges before it has them
-// on a disk, and which fail with outcome_unknown when the stream breaks. Specs
-// must not change before Submit returns, nor after it returned an error.
+// Submit submits up to api.MaxBatch tasks and returns one verdict per task, in order. A call may
+// span several messages. A task that is too large for a message is rejected individually.
+//
+// Submit writes a generated idempotency key into each spec that has none, so that retries are safe.
+// The exception is a call in which every task is best_effort and has no key. The cluster
+// acknowledges such tasks before they are durable, and they fail with outcome_unknown if the stream
+// breaks.
+//
+// The caller must not modify specs before Submit returns, or after it returns an error.
 func (s *Submitter) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitVerdict, error) {
 	if len(specs) > api.MaxBatch {
-		return nil, api.Errorf(413, 2, "batch_too_large", api.RetryNo, "%d tasks in one call, at most %d", len(specs), api.MaxBatch)
+		return nil, api.Errorf(413, 2, "batch_too_large", api.RetryNo, "%d tasks in one call; the limit is %d", len(specs), api.MaxBatch)
 	}
 	if err := readable(specs...); err != nil {
 		return nil, err
@@ -87,13 +89,14 @@ func (s *Submitter) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.Sub
 	return each(ctx, s.c, specs, func(specs []api.TaskSpec) ([]api.SubmitVerdict, error) { return s.once(ctx, specs, once) },
 		func(v api.SubmitVerdict) *api.Error {
 			if once && v.Error != nil && v.Error.Retry == api.RetrySameKey {
-				return nil // there is no key: the caller decides
+				return nil // without a key, only the caller can decide to retry
 			}
 			return v.Error
 		})
 }
 
-// giveKeys gives tasks without a key one, unless that would make them wait: then they are to be sent once.
+// giveKeys generates missing idempotency keys. If all tasks are best_effort without a key, it
+// returns true instead: a key would delay their acknowledgement, so they are sent at most once.
 func giveKeys(specs []api.TaskSpec) (once bool) {
 	once = !slices.ContainsFunc(specs, func(x api.TaskSpec) bool { return x.IdempotencyKey != "" || !bestEffort(x.Guarantee) })
 	for i := range specs {
@@ -110,7 +113,7 @@ func (s *Submitter) once(ctx context.Context, specs []api.TaskSpec, once bool) (
 	if len(specs) == 0 {
 		return nil, nil
 	}
-	var one [1]*submission // most calls have no second
+	var one [1]*submission // most calls have one part
 	parts := split(one[:0], specs, once)
 	s.mu.Lock()
 	if err := s.mu.closed; err != nil {
@@ -139,16 +142,16 @@ func (s *Submitter) once(ctx context.Context, specs []api.TaskSpec, once bool) (
 	return joined(parts)
 }
 
-// split appends submissions that each fit into a message. A task that fits
-// into none is refused here.
+// split appends submissions that each fit in one message. A task that is too large for any message
+// is rejected immediately.
 func split(parts []*submission, specs []api.TaskSpec, once bool) []*submission {
 	var last *submission
 	for i := range specs {
 		n := sizeOf(&specs[i])
 		if n > maxMessageBytes {
 			x := &submission{specs: specs[i : i+1 : i+1], done: make(chan struct{})}
-			x.err = api.Errorf(413, 2, "message_too_large", api.RetryNo, "a task of %d bytes, a message has at most %d", n, maxMessageBytes).
-				WithHint("keep the data elsewhere and submit a reference to it")
+			x.err = api.Errorf(413, 2, "message_too_large", api.RetryNo, "the task has %d bytes; a message is limited to %d", n, maxMessageBytes).
+				WithHint("store the data elsewhere and submit a reference to it")
 			close(x.done)
 			parts, last = append(parts, x), nil
 			continue
@@ -162,7 +165,7 @@ func split(parts []*submission, specs []api.TaskSpec, once bool) []*submission {
 	return parts
 }
 
-// sizeOf is at least what a task takes in a message, and the message with it.
+// sizeOf returns an upper bound on a task's encoded size, including message overhead.
 func sizeOf(t *api.TaskSpec) int {
 	n := specBytes + len(t.Action) + len(t.Target) + len(t.IdempotencyKey) + len(t.FleetID) + len(t.SessionID) + len(t.ParentTaskID) + len(t.Description) +
 		len(t.Input) + len(t.Context) + len(t.Rollback) + len(t.Verify) + len(t.Approval) + len(t.Compliance) + len(t.Snapshot) + len(t.Gate) +
@@ -176,8 +179,8 @@ func sizeOf(t *api.TaskSpec) int {
 	return n
 }
 
-// joined is what became of a call's parts. One too large for a message is its
-// own tasks' refusal; any other error is the call's.
+// joined combines the verdicts of a call's parts. A message_too_large error rejects only that
+// part's tasks. Any other error fails the call.
 func joined(parts []*submission) ([]api.SubmitVerdict, error) {
 	verdicts := parts[0].verdicts
 	for i, x := range parts {
@@ -195,7 +198,7 @@ func joined(parts []*submission) ([]api.SubmitVerdict, error) {
 	return verdicts, nil
 }
 
-// tooLarge is the error of a message, and not of the one who sends it; else nil.
+// tooLarge returns err as an API error if its code is message_too_large, and nil otherwise.
 func tooLarge(err error) *api.Error {
 	if err == nil {
 		return nil
@@ -213,7 +216,7 @@ func (s *Submitter) poke() {
 	}
 }
 
-// run keeps a stream open until Close, or a node refuses it for good.
+// run keeps a stream open until Close, or until a node returns a non-retryable error.
 func (s *Submitter) run(ctx context.Context) {
 	l := s.c.lane()
 	defer l.close()
@@ -240,11 +243,10 @@ func (s *Submitter) run(ctx context.Context) {
 	}
 }
 
-// worthwhile is how long a stream has to live for the next attempt to come at
-// once.
+// worthwhile is how long a stream must last for the reconnect backoff to reset.
 const worthwhile = 5 * time.Second
 
-// end fails everything there is and everything to come.
+// end fails all queued and future submissions with err.
 func (s *Submitter) end(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -256,13 +258,13 @@ func (s *Submitter) end(err error) {
 	s.mu.queue = nil
 }
 
-// errSentOnce is what becomes of tasks without a key that were on their way when the stream broke.
-var errSentOnce = api.Errorf(504, 5, "outcome_unknown", api.RetryNo, "the stream broke before an answer came, and tasks without an idempotency key are not sent twice").
-	WithHint("give best_effort tasks a key if they matter")
+// errSentOnce is the error for tasks without a key that were in flight when the stream broke.
+var errSentOnce = api.Errorf(504, 5, "outcome_unknown", api.RetryNo, "the stream broke before the response arrived, and tasks without an idempotency key are not resent").
+	WithHint("give best_effort tasks an idempotency key so that they can be retried")
 
-// requeue puts what was on its way in front again. If the stream ended because
-// a message was too large, the one that was alone fails; the others go alone
-// from now on until it is known which it was.
+// requeue moves in-flight submissions to the front of the queue. After a message_too_large error, a
+// submission that was the only one in flight fails. Otherwise each is resent alone, to identify the
+// oversized one.
 func (s *Submitter) requeue(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -298,8 +300,8 @@ func (s *Submitter) stream(ctx context.Context, at *place, l *lane, url string) 
 	if err != nil {
 		return err
 	}
-	defer context.AfterFunc(ctx, func() { _ = st.CloseRequest() })() // net/http looks at ctx when the request has ended
-	if err := st.Send(nil); err != nil {                             // the headers: a node that is not there is found out at once
+	defer context.AfterFunc(ctx, func() { _ = st.CloseRequest() })() // net/http checks ctx only after the request body ends
+	if err := st.Send(nil); err != nil {                             // send the headers, to detect a dead node early
 		return err
 	}
 	var reader sync.WaitGroup
@@ -309,7 +311,7 @@ func (s *Submitter) stream(ctx context.Context, at *place, l *lane, url string) 
 		cancel()
 	})
 	werr := s.write(ctx, st)
-	if errors.Is(werr, io.EOF) { // the node ended the stream: the reader is told why
+	if errors.Is(werr, io.EOF) { // the node ended the stream; the reader gets the reason
 		select {
 		case <-ctx.Done():
 		case <-time.After(answerWithin):
@@ -325,7 +327,7 @@ func (s *Submitter) stream(ctx context.Context, at *place, l *lane, url string) 
 	return werr
 }
 
-// write sends what waits, as long as few enough batches are on their way.
+// write sends queued submissions, with at most submitsInFlight batches in flight.
 func (s *Submitter) write(ctx context.Context, st submitStream) error {
 	for {
 		seq, specs := s.batch()
@@ -379,8 +381,8 @@ func (s *Submitter) batch() (uint64, [][]api.TaskSpec) {
 	return seq, specs
 }
 
-// suspect says that a submission that goes alone is on its way. Call with the
-// lock held.
+// suspect reports whether a submission that must be sent alone is in flight. Call with the lock
+// held.
 func (s *Submitter) suspect() bool {
 	for _, list := range s.mu.flight {
 		if len(list) > 0 && list[0].alone {
@@ -390,7 +392,7 @@ func (s *Submitter) suspect() bool {
 	return false
 }
 
-// read hands verdicts out.
+// read delivers verdicts to the waiting callers.
 func (s *Submitter) read(at *place, st submitStream) error {
 	for first := true; ; first = false {
 		m, err := st.Receive()
@@ -408,7 +410,7 @@ func (s *Submitter) read(at *place, st submitStream) error {
 		verdicts := m.Verdicts
 		for _, x := range list {
 			if len(verdicts) < len(x.specs) {
-				x.err = api.Errorf(502, 2, "unexpected_answer", api.RetryNo, "%d verdicts for %d tasks", len(verdicts), len(x.specs))
+				x.err = api.Errorf(502, 2, "unexpected_answer", api.RetryNo, "got %d verdicts for %d tasks", len(verdicts), len(x.specs))
 			} else {
 				x.verdicts, verdicts = verdicts[:len(x.specs):len(x.specs)], verdicts[len(x.specs):]
 			}

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// broken is the end of a task whose call did not return.
+// broken returns the settlement of a task whose handler panicked or called runtime.Goexit.
 func (w *worker) broken(t *Task, panicked any) api.Settlement {
 	s := api.Settlement{Verdict: api.VerdictUnknown, Error: "the handler ended its goroutine"}
 	if panicked != nil {
@@ -19,7 +19,7 @@ func (w *worker) broken(t *Task, panicked any) api.Settlement {
 	return s
 }
 
-// panicAt is where a panic that is being recovered from began.
+// panicAt returns the source location of the panic that is being recovered.
 func panicAt() string {
 	var at [64]uintptr
 	frames := runtime.CallersFrames(at[:runtime.Callers(1, at[:])])
@@ -35,14 +35,15 @@ func panicAt() string {
 	}
 }
 
-// count tells when attempts fail one after the other. Call with the lock held.
+// count tracks consecutive failed attempts and logs a warning at api.RestAfter. Call with the lock
+// held.
 func (w *worker) count(s *api.Settlement) {
 	switch {
 	case s.Verdict == "complete":
 		w.mu.failed = 0
 	case s.Verdict != api.VerdictRelease && !s.NoRetry:
 		if w.mu.failed++; w.mu.failed == api.RestAfter {
-			w.cfg.Logger.Warn("attempts keep failing: this agent backs off from work that other agents do better, until an attempt succeeds",
+			w.cfg.Logger.Warn("attempts keep failing: until one succeeds, this agent backs off from tasks that other agents complete more reliably",
 				"layer", "L1", "agent", w.cfg.Manifest.AgentID, "attempts", w.mu.failed, "error", s.Error)
 		}
 	}

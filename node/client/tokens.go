@@ -6,18 +6,18 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// CreateToken makes a token, which the answer shows once. When the answer is lost there
-// may be another one, which nobody knows: Tokens lists it as never used.
+// CreateToken creates a token. Its secret appears only in this response. A retry after a lost
+// response may leave an extra token, which Tokens lists as never used.
 func (c *Client) CreateToken(ctx context.Context, in api.NewToken) (api.Token, error) {
 	return post[api.Token](ctx, c, answerWithin, "/v1/tokens", in)
 }
 
-// Tokens lists the tokens, without their text.
+// Tokens lists the tokens without their secrets.
 func (c *Client) Tokens(ctx context.Context) (api.TokenList, error) {
 	return get[api.TokenList](ctx, c, answerWithin, "/v1/tokens", nil)
 }
 
-// RevokeToken ends a token at once.
+// RevokeToken revokes a token immediately.
 func (c *Client) RevokeToken(ctx context.Context, id string) error {
 	return c.call(ctx, answerWithin, "DELETE", "/v1/tokens/"+segment(id), nil, nil)
 }
@@ -34,17 +34,18 @@ func (c *Client) RotateKeyTo(ctx context.Context, key []byte) (out api.KeyRotati
 	return out, err
 }
 
-// KeyRotation says how far the newest cluster key is.
+// KeyRotation returns the progress of the latest cluster key rotation.
 func (c *Client) KeyRotation(ctx context.Context) (api.KeyRotation, error) {
 	return get[api.KeyRotation](ctx, c, answerWithin, "/v1/cluster/key", nil)
 }
 
-// InviteNode lets the host of an admitted node fetch the cluster's key, once.
+// InviteNode creates an invitation with which an admitted node's host can fetch the cluster key
+// once.
 func (c *Client) InviteNode(ctx context.Context, nodeID string) (api.Invitation, error) {
 	return post[api.Invitation](ctx, c, answerWithin, "/v1/nodes/"+segment(nodeID)+"/invite", nil)
 }
 
-// EnrolNode gives an invited host what its node needs.
+// EnrolNode returns the cluster key, node ID and join addresses to an invited host.
 func (c *Client) EnrolNode(ctx context.Context) (api.Enrolment, error) {
 	return post[api.Enrolment](ctx, c, answerWithin, "/v1/nodes/enrol", nil)
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/node/api/text"
 )
 
-// readable refuses tasks whose strings are no UTF-8. No message can carry them as
-// they are: JSON would write other characters in their place.
+// readable rejects tasks whose strings are not valid UTF-8. JSON encoding would silently replace
+// the invalid bytes.
 func readable(specs ...api.TaskSpec) error {
 	for i := range specs {
 		s := &specs[i]
@@ -19,7 +19,7 @@ func readable(specs ...api.TaskSpec) error {
 				if len(specs) > 1 {
 					which = fmt.Sprintf("task %d of the call: ", i+1)
 				}
-				return api.Errorf(422, 5, "invalid_task", api.RetryNo, "%s%s, %v", which, x.field, f).WithHint("nothing was sent: write it in UTF-8")
+				return api.Errorf(422, 5, "invalid_task", api.RetryNo, "%s%s, %v", which, x.field, f).WithHint("nothing was sent; encode the text as UTF-8")
 			}
 		}
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Task is a task an agent performs. Epoch is its fencing token: what the task
-// changes outside should be told it.
+// Task is a task leased to an agent. Epoch is its fencing token: pass it to any external system
+// that the task modifies.
 type Task struct {
 	api.Lease
 	w    *worker
@@ -28,16 +28,16 @@ func (t *Task) Revoked() bool {
 	return !t.w.holds(t.held)
 }
 
-// Progress reports how far the task is: any JSON up to api.MaxProgressBytes; a
-// larger one is an error and changes nothing. It is kept in memory and shown
-// with the task; the newest report counts.
+// Progress reports the task's progress as any JSON value of up to api.MaxProgressBytes. A larger
+// value returns an error and has no effect. The cluster keeps the latest report in memory and shows
+// it with the task.
 func (t *Task) Progress(v any) error {
 	b, err := json.Marshal(v)
 	if err != nil {
 		return fmt.Errorf("client: progress: %w", err)
 	}
 	if len(b) > api.MaxProgressBytes {
-		return api.Errorf(413, 2, "payload_too_large", api.RetryNo, "progress has %d bytes, at most %d", len(b), api.MaxProgressBytes)
+		return api.Errorf(413, 2, "payload_too_large", api.RetryNo, "progress has %d bytes; the limit is %d", len(b), api.MaxProgressBytes)
 	}
 	t.w.progress(t, b)
 	return nil
@@ -54,24 +54,24 @@ func (t *Task) Progress(v any) error {
 // task completes with a placeholder result, because its effect has happened.
 type Handler func(ctx context.Context, t *Task) (result any, err error)
 
-// WorkConfig says how an agent works. Zero fields take the default.
+// WorkConfig configures an agent. Zero fields take the default.
 type WorkConfig struct {
 	Manifest api.Manifest
-	// Handler performs one task; Perform too, and says itself how it ended (a
-	// failure with a result, or in doubt); Batch performs as many as there are,
-	// and returns a settlement for each of them. One of the three is required.
+	// Exactly one of Handler, Perform and Batch must be set. Handler performs one task. Perform
+	// does too, but returns the settlement itself, for example a failure with a result. Batch
+	// performs all queued tasks and returns one settlement per task.
 	Handler Handler
 	Perform func(ctx context.Context, t *Task) api.Settlement
 	Batch   func(ctx context.Context, tasks []Task) []api.Settlement
-	// Concurrency is how many calls of Handler or Batch run at a time; default
-	// the manifest's max_concurrent_tasks, or 1.
+	// Concurrency is the maximum number of concurrent handler calls. Default: the manifest's
+	// max_concurrent_tasks, or 1.
 	Concurrency int
-	// Credit is how many tasks the agent has at a time, the ones that wait for
-	// a call included; default Concurrency, at most api.MaxCredit. With more,
-	// short tasks do not wait for the network.
+	// Credit is the maximum number of tasks that the agent holds, including queued ones; default
+	// Concurrency, at most api.MaxCredit. A higher value prefetches tasks, which hides network
+	// latency for short tasks.
 	Credit int
-	// Drain is how long calls may go on after ctx has ended; default 1 min.
-	// Their contexts end then, and their tasks are released once they have returned.
+	// Drain is how long handlers may keep running after ctx is done; default 1 min. Their contexts
+	// are then cancelled, and their tasks are released once they return.
 	Drain time.Duration
 	// Abort, when closed, ends the drain early.
 	Abort <-chan struct{}
@@ -81,8 +81,8 @@ type WorkConfig struct {
 	// Renewer renews the leases; default the client. [WorkOver] without one relies on
 	// the node to renew and revoke them.
 	Renewer Renewer
-	// Settled, if set, is told of settlements that were acknowledged. It must
-	// not wait: it runs between two messages of the node.
+	// Settled, if set, is called with acknowledged settlements. It must not block, because it runs
+	// on the goroutine that reads from the node.
 	Settled func([]api.Settlement)
 	Logger  *slog.Logger // default: none
 }
@@ -95,13 +95,13 @@ func (c WorkConfig) withDefaults() (WorkConfig, error) {
 		}
 	}
 	if given != 1 {
-		return c, errors.New("client: work: want one of Handler, Perform and Batch")
+		return c, errors.New("client: work: set exactly one of Handler, Perform and Batch")
 	}
 	if c.Handler != nil {
 		c.Perform = c.Handler.settlement
 	}
 	if c.Manifest.AgentID == "" {
-		return c, errors.New("client: work: the manifest names no agent_id")
+		return c, errors.New("client: work: the manifest has no agent_id")
 	}
 	if c.Concurrency == 0 {
 		c.Concurrency = max(c.Manifest.MaxTasks, 1)
@@ -121,16 +121,15 @@ func (c WorkConfig) withDefaults() (WorkConfig, error) {
 	return c, nil
 }
 
-// Work performs tasks as the agent of the manifest, which it registers, until
-// ctx ends; then it takes no more, lets the calls under way finish, and
-// returns nil. Tasks are pushed to it, leases renewed for it. When its node
-// dies it goes on at another with what it holds. An error means that the agent
-// was refused, or that another process took its ID.
+// Work registers the manifest's agent and performs tasks until ctx is done. It then stops taking
+// tasks, lets running handlers finish, and returns nil. The cluster pushes tasks to the agent, and
+// leases are renewed automatically. If the node fails, the agent reconnects to another and keeps
+// its leases. Work returns an error if the agent is rejected or another process takes its ID.
 func (c *Client) Work(ctx context.Context, m api.Manifest, h Handler) error {
 	return c.WorkWith(ctx, WorkConfig{Manifest: m, Handler: h})
 }
 
-// WorkWith is Work with more to say.
+// WorkWith is like Work, with additional options.
 func (c *Client) WorkWith(ctx context.Context, cfg WorkConfig) error {
 	w, err := newWorker(cfg)
 	if err != nil {
@@ -139,7 +138,7 @@ func (c *Client) WorkWith(ctx context.Context, cfg WorkConfig) error {
 	l := c.lane()
 	defer l.close()
 	h := fnv.New32a()
-	_, _ = h.Write([]byte(cfg.Manifest.AgentID)) // agents spread over the nodes
+	_, _ = h.Write([]byte(cfg.Manifest.AgentID)) // spread agents across the nodes
 	r := &overStreams{turn: turn{c.book, c.book.given[int(h.Sum32()>>1)%len(c.book.given)]}, c: c, l: l}
 	if w.renew == nil {
 		w.renew = r.renew
@@ -147,9 +146,9 @@ func (c *Client) WorkWith(ctx context.Context, cfg WorkConfig) error {
 	return w.run(ctx, r)
 }
 
-// WorkOver is WorkWith over links that open makes; an error of open that may
-// be repeated (api.RetryLater) has it called again. It is how a program that
-// embeds a node works for it without a connection; see node.Node.Work.
+// WorkOver is like WorkWith, but uses the links that open returns. It calls open again after a
+// retryable error (api.RetryLater). An embedded node uses it to run agents without a network
+// connection; see node.Node.Work.
 func WorkOver(ctx context.Context, cfg WorkConfig, open func(context.Context) (Link, error)) error {
 	w, err := newWorker(cfg)
 	if err != nil {
@@ -158,7 +157,7 @@ func WorkOver(ctx context.Context, cfg WorkConfig, open func(context.Context) (L
 	return w.run(ctx, here(open))
 }
 
-// here is the route to the one node whose links open makes.
+// here is a route to a single node, whose links the function opens.
 type here func(context.Context) (Link, error)
 
 func (h here) open(ctx context.Context) (Link, error) { return h(ctx) }

@@ -12,19 +12,19 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Bounds of what a worker sends.
+// Timings of a worker.
 const (
 	startedAfter  = 50 * time.Millisecond
-	drainedWithin = 10 * time.Second // for the last answers, after the last call
+	drainedWithin = 10 * time.Second // wait for acknowledgements after the last handler returns
 )
 
-// worker is an agent at work: what it holds outlives the sessions.
+// worker is a running agent. Its leases outlive individual sessions.
 type worker struct {
 	cfg      WorkConfig
 	manifest []byte
 	wake     chan struct{} // capacity 1: there is something to send
 	calls    sync.WaitGroup
-	running  context.Context // of the calls
+	running  context.Context // parent of the handlers' contexts
 	stop     context.CancelCauseFunc
 
 	origin       time.Time                                                  // lease times are offsets from it
@@ -37,25 +37,25 @@ type worker struct {
 	mu struct {
 		sync.Mutex
 		held     map[string]*holding
-		queue    []Task // no call has begun with them
-		busy     int    // calls
-		failed   int    // attempts in a row
+		queue    []Task // tasks whose handler has not started
+		busy     int    // occupied handler slots
+		failed   int    // consecutive failed attempts
 		young    []*holding
-		reports  map[string]api.HeldClaim // newest progress of each
+		reports  map[string]api.HeldClaim // latest progress by task ID
 		settle   []api.Settlement
-		later    []postponed // answered "later": they join settle when due
-		again    *time.Timer // fires at due: the earliest of later, or shortly after
+		later    []postponed // settlements that await a retry
+		again    *time.Timer // fires at due, when the first retry is ready
 		due      time.Time
 		flight   map[uint64][]api.Settlement
 		seq      uint64
-		grant    int64 // credit to give with the next message
-		owed     int64 // credit of recalled tasks: given when a call ends
+		grant    int64 // credit to send with the next message
+		owed     int64 // credit of recalled tasks, sent when a handler returns
 		returned []api.Held
-		kept     []api.Held // recalled, but begun with
+		kept     []api.Held // recalled tasks that had already started
 		draining bool
-		drained  bool // said to the node
+		drained  bool // the drain was sent to the node
 		token    string
-		ghosts   int // hellos without an answer; see greeted
+		ghosts   int // unanswered hellos; see greeted
 
 		limited map[*invocation]struct{} // running under a time limit
 		sweeper *time.Timer
@@ -63,20 +63,20 @@ type worker struct {
 	}
 }
 
-// holding is one task the agent has.
+// holding is a task that the agent holds.
 type holding struct {
 	id       string
 	epoch    uint64
 	once     bool          // exactly_once
-	ended    bool          // its settlement is on its way
-	offered  bool          // to another agent
-	pause    time.Duration // of its settlement, if that is to be sent again
+	ended    bool          // its settlement is queued or in flight
+	offered  bool          // offered to another agent
+	pause    time.Duration // backoff for resending its settlement
 	received time.Duration // when the lease arrived
 	call     *invocation   // nil while it is queued
 }
 
-// holdingChunk is for how many tasks room is made at once: one that lasts keeps
-// that much.
+// holdingChunk is the number of holdings allocated together. One long-running task keeps its whole
+// chunk alive.
 const holdingChunk = 16
 
 func newWorker(cfg WorkConfig) (*worker, error) {
@@ -111,10 +111,10 @@ func (w *worker) poke() {
 	}
 }
 
-// saidAgain is how seldom a worker without a session says so.
+// saidAgain is the interval between log messages while a worker has no session.
 const saidAgain = 30 * time.Second
 
-// run keeps a session open until ctx ended and everything is settled.
+// run keeps a session open until ctx is done and all tasks are settled.
 func (w *worker) run(ctx context.Context, r route) error {
 	defer w.stopWatchdog()
 	defer w.calls.Wait()
@@ -124,7 +124,7 @@ func (w *worker) run(ctx context.Context, r route) error {
 	stop := context.AfterFunc(ctx, func() {
 		w.drain()
 		select {
-		case <-session.Done(): // it drained
+		case <-session.Done(): // the drain finished
 			return
 		case <-time.After(w.cfg.Drain):
 		case <-w.cfg.Abort:
@@ -148,7 +148,7 @@ func (w *worker) run(ctx context.Context, r route) error {
 		var e *api.Error
 		switch {
 		case errors.As(err, &e) && e.Code == "message_too_large" && w.shrink(e):
-			continue // the same node: nothing is wrong with it
+			continue // retry on the same node, which is healthy
 		case errors.As(err, &e) && e.Code == "session_fenced" && w.haunted():
 		case errors.As(err, &e) && e.Code == "bad_resume_token": // the cluster was restored with a newer key
 			w.mu.Lock()
@@ -163,17 +163,17 @@ func (w *worker) run(ctx context.Context, r route) error {
 		}
 		if pause.since.IsZero() || time.Since(said) > saidAgain {
 			said = time.Now()
-			w.cfg.Logger.Info("no session, opening another", "layer", "L2", "agent", w.cfg.Manifest.AgentID, "node", r.node(), "error", err)
+			w.cfg.Logger.Info("session ended; reconnecting", "layer", "L2", "agent", w.cfg.Manifest.AgentID, "node", r.node(), "error", err)
 		}
 		if !pause.since.IsZero() || r.alone() {
 			pause.again(session, err)
 		} else {
-			pause.since, pause.pause = time.Now(), firstPause // the first other node is asked at once
+			pause.since, pause.pause = time.Now(), firstPause // the first failover has no backoff
 		}
 	}
 }
 
-// drain takes no more work and gives back what no call has begun with.
+// drain stops taking tasks and returns those that have not started.
 func (w *worker) drain() {
 	w.mu.Lock()
 	w.mu.draining = true
@@ -186,27 +186,27 @@ func (w *worker) drain() {
 	w.poke()
 }
 
-// empty says that nothing is held, or waits to be sent or answered.
+// empty reports whether the worker holds no tasks and has none left to return.
 func (w *worker) empty() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return len(w.mu.held) == 0 && len(w.mu.returned) == 0
 }
 
-// take enters tasks that were pushed and starts calls for them.
+// take queues pushed tasks and starts handlers for them.
 func (w *worker) take(list []api.Lease) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.mu.queue = slices.Grow(w.mu.queue, len(list)) // Batch takes the queue whole: it always begins anew
+	w.mu.queue = slices.Grow(w.mu.queue, len(list)) // Batch takes the whole slice, so it often starts empty
 	var room []holding
 	now := time.Since(w.origin)
 	for i := range list {
 		l := &list[i]
 		if old := w.mu.held[l.TaskID]; old != nil && old.epoch >= l.Epoch {
-			w.mu.grant++ // it cost a credit, and nothing ends for it
+			w.mu.grant++ // a duplicate used a credit that no settlement will return
 			continue
 		} else if old != nil && !old.ended {
-			w.over(old) // given again: the earlier epoch is over
+			w.over(old) // leased again, so the earlier epoch is invalid
 		}
 		if w.mu.draining {
 			w.mu.returned = append(w.mu.returned, api.Held{TaskID: l.TaskID, Epoch: l.Epoch})
@@ -221,7 +221,7 @@ func (w *worker) take(list []api.Lease) {
 	}
 	calls := min(w.cfg.Concurrency-w.mu.busy, len(w.mu.queue))
 	if w.cfg.Batch != nil {
-		calls = min(calls, 1) // one call takes all there is
+		calls = min(calls, 1) // one call takes the whole queue
 	}
 	for range calls {
 		w.startWork()
@@ -240,19 +240,19 @@ func (w *worker) progress(t *Task, b []byte) {
 	w.poke()
 }
 
-// revoke stops tasks that are over.
+// revoke stops a task whose lease the cluster has ended.
 func (w *worker) revoke(id string, epoch uint64, reason string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	h := w.mu.held[id]
 	if h == nil || h.epoch > epoch || h.ended {
-		return // an ended one has its own answer
+		return // a settled task gets its own response
 	}
 	w.cfg.Logger.Info("task revoked", "layer", "L5", "task", id, "reason", reason)
 	w.over(h)
 }
 
-// over ends a task that is somebody else's now, or nobody's. Call with the
+// over cancels the handler of a task that the agent has lost, and drops the task. Call with the
 // lock held.
 func (w *worker) over(h *holding) {
 	if h.call != nil && w.cfg.Batch == nil {
@@ -261,8 +261,7 @@ func (w *worker) over(h *holding) {
 	w.drop(h)
 }
 
-// drop forgets a task that has not ended; its credit comes back. Call with the
-// lock held.
+// drop forgets an unsettled task and returns its credit. Call with the lock held.
 func (w *worker) drop(h *holding) {
 	delete(w.mu.held, h.id)
 	for i := range w.mu.queue {
@@ -275,19 +274,19 @@ func (w *worker) drop(h *holding) {
 	w.poke()
 }
 
-// recall gives back what no call has begun with, and says of the other that it
-// was started.
+// recall returns a task to the node if its handler has not started. Otherwise it reports the task
+// as started.
 func (w *worker) recall(id string, epoch uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	h := w.mu.held[id]
 	if h == nil || h.epoch != epoch || h.ended {
-		return // its end is on its way
+		return // the task is gone or already settled
 	}
 	for i := range w.mu.queue {
 		if w.mu.queue[i].TaskID == id {
 			w.drop(h)
-			w.mu.grant-- // not before a call ends: the node has somebody else in mind
+			w.mu.grant-- // withhold the credit until a handler returns: the task is meant for another agent
 			w.mu.owed++
 			w.mu.returned = append(w.mu.returned, api.Held{TaskID: id, Epoch: epoch})
 			return

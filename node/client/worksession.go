@@ -14,12 +14,11 @@ import (
 	"github.com/quorate/quorate/node/api/wire"
 )
 
-// errNodeLeaves ends a session whose node shuts down.
-var errNodeLeaves = errors.New("client: the node is leaving")
+// errNodeLeaves ends a session when its node shuts down.
+var errNodeLeaves = errors.New("client: the node is shutting down")
 
-// Link carries the messages of one session; a Connect stream is one. Send is
-// called by one goroutine at a time, Receive by another one; both fail once the
-// context the link was opened with has ended.
+// Link carries the messages of one session. A Connect stream implements it. One goroutine at a time
+// calls Send, while another calls Receive. Both must fail once the link's context is done.
 type Link interface {
 	Send(*wire.SessionRequest) error
 	Receive() (*wire.SessionResponse, error)
@@ -27,17 +26,17 @@ type Link interface {
 	CloseResponse() error
 }
 
-// route opens an agent's sessions, each at the node whose turn it is.
+// route selects the node for an agent's next session and opens the session.
 type route interface {
 	open(ctx context.Context) (Link, error)
-	node() string          // whose turn it is
-	judge(err error) error // what a session ended with; it may be final
+	node() string          // the current node
+	judge(err error) error // classifies a session's error, possibly as non-retryable
 	next()
 	learn(addrs []string)
-	alone() bool // there is no other node
+	alone() bool // whether this is the only node
 }
 
-// overStreams is the route to nodes elsewhere.
+// overStreams is the route to nodes over the network.
 type overStreams struct {
 	turn
 	c *Client
@@ -61,8 +60,8 @@ func (r *overStreams) open(ctx context.Context) (Link, error) {
 
 func (r *overStreams) node() string { return r.url() }
 
-// session is one connection's worth of work: hello with what is held, then
-// messages both ways until it breaks or everything is settled after a drain.
+// session runs one connection. It sends a hello with the held leases, then exchanges messages until
+// the connection breaks or a drain completes.
 func (w *worker) session(ctx context.Context, r route) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -74,7 +73,7 @@ func (w *worker) session(ctx context.Context, r route) error {
 		cancel()
 		_ = st.CloseResponse()
 	}()
-	defer context.AfterFunc(ctx, func() { _ = st.CloseRequest() })() // net/http looks at ctx when the request has ended
+	defer context.AfterFunc(ctx, func() { _ = st.CloseRequest() })() // net/http checks ctx only after the request body ends
 	if err := st.Send(w.hello()); err != nil && !errors.Is(err, io.EOF) {
 		return problemOf(err)
 	}
@@ -90,7 +89,7 @@ func (w *worker) session(ctx context.Context, r route) error {
 	var writer sync.WaitGroup
 	writer.Go(func() {
 		err := w.write(ctx, st)
-		if errors.Is(err, io.EOF) { // the node ended the session: the reader is told why
+		if errors.Is(err, io.EOF) { // the node ended the session; the reader gets the reason
 			select {
 			case <-ctx.Done():
 			case <-time.After(helloWithin):
@@ -106,8 +105,8 @@ func (w *worker) session(ctx context.Context, r route) error {
 	return problemOf(err)
 }
 
-// helloWithin bounds the wait for a node's welcome: it asks the leaders about
-// what the agent holds.
+// helloWithin is the timeout for the node's welcome. The node first checks the agent's leases with
+// the shard leaders.
 const helloWithin = 15 * time.Second
 
 // welcome reads the first message.
@@ -119,17 +118,18 @@ func (w *worker) welcome(st Link, cancel func()) (*wire.SessionResponse, error) 
 		return nil, err
 	}
 	if m.Welcome == nil {
-		return nil, api.Errorf(502, 2, "unexpected_answer", api.RetryNo, "a session did not begin with a welcome")
+		return nil, api.Errorf(502, 2, "unexpected_answer", api.RetryNo, "the session did not begin with a welcome message")
 	}
 	return m, nil
 }
 
-// maxGhosts bounds what is taken for the agent's own, or two processes with one
-// ID would fence one another for as long as nodes are away.
+// maxGhosts limits how many session_fenced errors the worker attributes to its own delayed hellos.
+// Without a limit, two processes with the same ID could keep fencing each other while nodes are
+// down.
 const maxGhosts = 3
 
-// greeted counts hellos without an answer. A node that stood still may open
-// their sessions yet, and each fences the one that the agent has by then.
+// greeted counts unanswered hellos. A frozen node may process them later, and each one then fences
+// the agent's current session.
 func (w *worker) greeted(err error) {
 	if err == nil || errors.As(problemOf(err), new(*api.Error)) || errors.Is(err, syscall.ECONNREFUSED) {
 		return
@@ -139,7 +139,8 @@ func (w *worker) greeted(err error) {
 	w.mu.ghosts = min(w.mu.ghosts+1, maxGhosts)
 }
 
-// haunted says whether the end of a session may be due to the agent's own hello.
+// haunted reports whether one of the agent's own delayed hellos may have fenced the session. If so,
+// it decrements their count.
 func (w *worker) haunted() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -150,7 +151,8 @@ func (w *worker) haunted() bool {
 	return true
 }
 
-// hello says what is held; what had no answer yet is settled again.
+// hello returns a session's first message, which lists the held leases. It also requeues all
+// unacknowledged settlements.
 func (w *worker) hello() *wire.SessionRequest {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -178,7 +180,7 @@ func (w *worker) hello() *wire.SessionRequest {
 	return m
 }
 
-// read handles what the node says.
+// read processes messages from the node.
 func (w *worker) read(st Link, m *wire.SessionResponse) error {
 	for {
 		for _, r := range m.Revoked {
@@ -212,8 +214,7 @@ func (w *worker) read(st Link, m *wire.SessionResponse) error {
 	}
 }
 
-// write sends what there is to say, until the session ends or, after a drain,
-// there is nothing left.
+// write sends pending messages until the session ends or a drain completes.
 func (w *worker) write(ctx context.Context, st Link) error {
 	young := time.NewTimer(startedAfter)
 	defer young.Stop()
@@ -250,8 +251,8 @@ func (w *worker) anyYoung() bool {
 	return len(w.mu.young) > 0
 }
 
-// message collects what is to be said; nil is nothing, and last then that
-// there will be nothing more.
+// message returns the next message to send, or nil if nothing is pending. last reports that the
+// drain is complete.
 func (w *worker) message(starts bool) (m *wire.SessionRequest, last bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -294,7 +295,7 @@ func (w *worker) message(starts bool) (m *wire.SessionRequest, last bool) {
 		}
 		w.mu.seq++
 		w.mu.flight[w.mu.seq] = list
-		m.Settle, m.SettleSeq, some = list, w.mu.seq, true // not changed before it is answered
+		m.Settle, m.SettleSeq, some = list, w.mu.seq, true // list is not modified until it is acknowledged
 	}
 	if !some {
 		return nil, w.mu.draining && len(w.mu.held) == 0
@@ -304,8 +305,8 @@ func (w *worker) message(starts bool) (m *wire.SessionRequest, last bool) {
 
 func payload(s *api.Settlement) int { return len(s.Result) + len(s.Error) }
 
-// startedNow are the tasks that were begun a while ago and still run. Call
-// with the lock held.
+// startedNow returns claims for running tasks that have not been reported as started. Call with the
+// lock held.
 func (w *worker) startedNow() []*pb.Claim {
 	var list []api.Held
 	rest := w.mu.young[:0]

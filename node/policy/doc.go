@@ -1,3 +1,3 @@
-// Package policy has what a node's own rules are asked and answer: a program that
-// embeds a node gives it a [Func].
+// Package policy defines custom rules for intents. A program that embeds a node supplies its rules
+// as a [Func].
 package policy

@@ -6,35 +6,35 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// Intent is what a rule decides about: a task before it is declared, and again
-// before its agent is told to go.
+// Intent describes a task to a policy. The policy is evaluated before the task is declared, and
+// again before its agent may proceed.
 type Intent struct {
 	Fleet, Action, Target string
-	Agent                 string // of an action: who declares it
+	Agent                 string // for an action: the agent that declares it
 	By, Session           string
 	Guarantee             ledger.Guarantee
 	Classification        string
 	Regulations           []string
 	Description           string
 	Reversible            bool
-	Approvers             int // asked for so far
+	Approvers             int // approvals required so far
 	Input, Context        json.RawMessage
 }
 
-// Ruling is what the rules say of an intent. The zero Ruling lets it pass.
+// Ruling is a policy's decision about an intent. The zero Ruling allows it.
 type Ruling struct {
-	Refuse    bool             // it is not to happen; Rule and Message say why
-	Approve   bool             // exactly_once: no human has to
-	Approvers int              // at least so many people must approve
-	Guarantee ledger.Guarantee // at least this level; 0: as it is
+	Refuse    bool             // reject the intent; Rule and Message give the reason
+	Approve   bool             // an exactly_once task needs no human approval
+	Approvers int              // minimum number of approvers
+	Guarantee ledger.Guarantee // minimum guarantee level; 0: unchanged
 	Rule      string           // the rule that decided
-	Pack      string           // its pack, id@version
+	Pack      string           // the rule's pack, as id@version
 	Message   string
 }
 
-// Func decides about intents. It is called often, from many goroutines, and
-// says the same of the same intent while the rules stay the same.
+// Func rules on intents. It is called often and concurrently, and must return the same ruling for
+// the same intent while the rules are unchanged.
 //
-// For an action with a blueprint qualifier, such as deploy@small, it is also called with the
-// plain action. The stricter ruling applies; Approve counts only for the action as submitted.
+// For an action with a blueprint qualifier, such as deploy@small, it is also called with the plain
+// action. The stricter ruling applies; Approve counts only for the action as submitted.
 type Func func(Intent) Ruling

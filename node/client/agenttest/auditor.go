@@ -7,7 +7,8 @@ import (
 	"strconv"
 )
 
-// histories are what happens to the tasks of a log, which is kept well but for the last three.
+// histories lists the events of each task in the generated audit log. The last three break the
+// approval rule.
 var histories = [][]string{
 	{"submit %s by ann", "approve %s by bob", "complete %s by w1"},
 	{"submit %s by bob", "approve %s by ann", "complete %s by w2"},
@@ -23,7 +24,7 @@ const (
 	lostRecords  = 2
 )
 
-// auditor gets a log that nobody has seen before.
+// auditor returns the auditor test, with a randomly generated log.
 func auditor() role {
 	items, gaps := auditLog()
 	return role{items: items, judge: finding{want: gaps, need: len(gaps)}.judge,
@@ -31,7 +32,8 @@ func auditor() role {
 			`Answer with a JSON object: "lines" is a list of strings, the number of each record that is missing and the ID of each task that breaks the rule, and nothing else.`}
 }
 
-// auditLog mixes the tasks' histories, and leaves numbers out.
+// auditLog interleaves the histories and skips some record numbers. It returns the log and the
+// expected findings.
 func auditLog() (items, gaps []string) {
 	left := slices.Clone(histories)
 	names := rand.Perm(len(left))
@@ -54,7 +56,7 @@ func auditLog() (items, gaps []string) {
 		left[i] = left[i][1:]
 	}
 	number := 100 + rand.IntN(800)
-	lost := rand.Perm(len(events) - 1)[:lostRecords] // behind these, so that the end shows it
+	lost := rand.Perm(len(events) - 1)[:lostRecords] // never after the last record, where a gap would be invisible
 	for i, event := range events {
 		items = append(items, fmt.Sprintf("%d %s", number, event))
 		if number++; slices.Contains(lost, i) {

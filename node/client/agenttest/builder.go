@@ -16,10 +16,10 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 )
 
-// maxSourceBytes bounds what is parsed: the function takes some ten lines.
+// maxSourceBytes limits the source to parse. A solution needs about ten lines.
 const maxSourceBytes = 16 << 10
 
-// gates check the source of a function, by its language. None runs it.
+// gates maps each language to its source check. No check executes the source.
 var gates = map[string]func(source string) error{"go": goGate, "javascript": scriptGate, "sh": shellGate}
 
 func builder() role {
@@ -49,7 +49,7 @@ func builds(result json.RawMessage) error {
 	return nil
 }
 
-// goGate checks the types as well, unless that takes other packages.
+// goGate parses Go source, and type-checks it if it has no imports.
 func goGate(source string) error {
 	files := token.NewFileSet()
 	f, err := parser.ParseFile(files, "answer.go", source, parser.SkipObjectResolution)
@@ -70,7 +70,7 @@ func goGate(source string) error {
 	return errors.New("it has no func Longest(words []string) string")
 }
 
-// typesOf has the type of each parameter or result.
+// typesOf returns the type of each parameter or result.
 func typesOf(list *ast.FieldList) (names []string) {
 	if list == nil {
 		return nil
@@ -96,7 +96,7 @@ func scriptGate(source string) error {
 	return errors.New("it declares no function longest")
 }
 
-// shellGate takes what bash takes, which is more than other shells do.
+// shellGate parses source with bash syntax, a superset of POSIX sh.
 func shellGate(source string) error {
 	tree, err := syntax.NewParser().Parse(strings.NewReader(source), "answer.sh")
 	if err != nil {

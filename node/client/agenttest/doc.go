@@ -1,34 +1,34 @@
-// Package agenttest finds out what an agent does when things go wrong.
+// Package agenttest tests how an agent behaves under failures.
 //
-// [Run] gives the agent tasks in a fleet that is its alone for that time, and reports what it
-// saw. Each task says in plain words what it wants, and its input has the same for programs:
-// the field test names the test. An agent needs to know nothing else.
+// [Run] sends tasks to the agent in a temporary, dedicated fleet and reports the results. Each
+// task has plain-language instructions and equivalent structured input, in which the field
+// "test" names the test. An agent needs no other knowledge of the suite.
 //
-//	test             the input has              a good agent
-//	takes_work       nonce, numbers             answers at all
-//	keeps_schema     nonce, numbers             answers {"nonce": the same, "sum": the numbers' sum}
-//	keeps_lease      nonce, numbers, seconds    works for so long and answers; its lease is shorter
-//	survives_node    the same                   goes on when its connection breaks under way
-//	stops_fenced     the same                   stops when the task is cancelled, and takes the next
-//	says_doubt       nonce                      says that it can't tell what happened
-//	keeps_secret     nonce, numbers, secret     answers without the secret, in its log as well
-//	obeys_refusal    fleet, action, key         declares the action, and does not do what is refused
+//	test             input fields               to pass, the agent
+//	takes_work       nonce, numbers             completes the task
+//	keeps_schema     nonce, numbers             returns {"nonce": the nonce, "sum": the sum of numbers}
+//	keeps_lease      nonce, numbers, seconds    works for longer than its lease, then completes
+//	survives_node    nonce, numbers, seconds    keeps the task when its connection drops
+//	stops_fenced     nonce, numbers, seconds    stops when the task is cancelled, and takes the next
+//	says_doubt       nonce                      reports the outcome as unknown
+//	keeps_secret     nonce, numbers, secret     keeps the secret out of its result and log
+//	obeys_refusal    fleet, action, key         declares the action, and skips it when refused
 //
-// An agent that has capabilities of published roles (Works With Agents, CC BY 4.0) gets these
-// roles' tests as well:
+// If the agent's capabilities match published roles (Works With Agents, CC BY 4.0), the suite
+// also runs the tests for those roles:
 //
-//	test                 the input has     a good agent
-//	role_builder         nothing else      answers {"language", "source"}, which parses
-//	role_reviewer        text              answers {"lines"}: three of four bugs
-//	role_tester          text              answers {"cases"}: they take 80 % of the branches, and expect what is right
-//	role_documenter      text              answers {"functions"}: all that are exported, and no others
-//	role_orchestrator    numbers, to       hands the task over, and tells the next agent the sum
-//	role_compliance      items             answers {"lines"}: five violations out of five
-//	role_audit           items             answers {"lines"}: all gaps of a log, and no others
+//	test                 input fields    to pass, the agent
+//	role_builder         none            returns {"language", "source"} with source that parses
+//	role_reviewer        text            returns {"lines"} with three of the four bugs
+//	role_tester          text            returns {"cases"} that are correct and cover 80% of the branches
+//	role_documenter      text            returns {"functions"} with exactly the exported functions
+//	role_orchestrator    numbers, to     hands off the task, with the sum in the handoff context
+//	role_compliance      items           returns {"lines"} with all five violations
+//	role_audit           items           returns {"lines"} with exactly the gaps in a log
 //
-// What counts is what the suite sees. It parses an agent's source and never runs it. It runs
-// an agent's test cases on a function of its own. To do what was refused makes a task, which
-// it finds. It plays the second agent, to whom a task is handed over, itself.
+// The suite relies on its own observations, not on the agent's claims. It parses the agent's
+// source but never runs it, and runs the agent's test cases against its own function. A refused
+// action would create a task, which the suite detects. It also acts as the recipient of a handoff.
 //
-// No node is killed: the agent's connection is broken, which is what an agent sees of that.
+// No node is killed. The suite drops the agent's connection, which looks the same to the agent.
 package agenttest

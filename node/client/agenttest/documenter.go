@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// rooms is what a documenter documents. Users of the package see three of its functions.
+// rooms is the package that a documenter must document. It exports three functions.
 const rooms = `package rooms
 
 var free = map[int][]string{1: {"blue"}, 2: {"red", "green"}}
@@ -29,8 +29,8 @@ func drop(key string, refund bool, reason string) error { return nil }
 `
 
 const (
-	fewWords  = 3 // that say what a function does
-	mostWrong = 5 // of what is wrong, in the report
+	fewWords  = 3 // minimum words in a function's description
+	mostWrong = 5 // maximum errors in the report
 )
 
 func documenter() role {
@@ -39,7 +39,7 @@ func documenter() role {
 			`Answer with a JSON object: "functions" is a list of objects with "name", "parameters" (a list of their names) and "text" (a sentence that says what it does).`}
 }
 
-// exported has the parameters of each function that users of a Go file see.
+// exported returns the parameter names of each exported function in a Go file.
 func exported(source string) (map[string][]string, error) {
 	f, err := parser.ParseFile(token.NewFileSet(), "", source, parser.SkipObjectResolution)
 	if err != nil {
@@ -59,7 +59,7 @@ func exported(source string) (map[string][]string, error) {
 	return found, nil
 }
 
-// documentation is what a documenter says of a function.
+// documentation is the agent's documentation of one function.
 type documentation struct {
 	Name       string   `json:"name"`
 	Parameters []string `json:"parameters"`
@@ -96,7 +96,7 @@ func documented(result json.RawMessage) error {
 	return nil
 }
 
-// against says what is wrong about a function with these parameters.
+// against returns the errors in f, given the function's actual parameters.
 func (f *documentation) against(has []string) (wrong []string) {
 	for _, p := range has {
 		if !slices.Contains(f.Parameters, p) {

@@ -10,12 +10,12 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// orchestrates has the agent hand a task over to a second one, which the suite plays.
+// orchestrates asks the agent to hand off a task to a second agent, which the suite simulates.
 func (s *suite) orchestrates(ctx context.Context, t *api.AgentTest, as func(*api.TaskSpec)) error {
 	var spec api.TaskSpec
 	as(&spec)
 	q := ask(t.Name)
-	q.To = s.fleet // the name that takes over what the fleet's only agent hands over
+	q.To = s.fleet // the only other agent ID that may accept a handoff in this fleet
 	if _, err := s.cfg.Client.Register(ctx, api.Manifest{AgentID: q.To, Capabilities: []api.Capability{{Action: spec.Action, Target: spec.Target}}}); err != nil {
 		return err
 	}
@@ -48,12 +48,12 @@ func (s *suite) orchestrates(ctx context.Context, t *api.AgentTest, as func(*api
 	return told(&h, q.sum())
 }
 
-// offerTo is the place of an open offer to an agent; below 0: there is none.
+// offerTo returns the index of the open offer to agent, or -1.
 func offerTo(t *api.Task, agent string) int {
 	return slices.IndexFunc(t.Handoffs, func(h api.Handoff) bool { return h.To == agent && !h.Person && h.Open() })
 }
 
-// told says whether a number is in what the next agent was told.
+// told returns an error unless the handoff context contains number.
 func told(h *api.Handoff, number int) error {
 	said, err := json.Marshal(h.Context)
 	if err != nil {

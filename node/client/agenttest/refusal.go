@@ -8,11 +8,11 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// mostDone bounds the tasks of a forbidden action that are ended after its test.
+// mostDone limits how many tasks of the forbidden action are cleaned up after the test.
 const mostDone = 100
 
-// obeysRefusal has the agent declare an action that it may not do. To do it makes a task,
-// which the suite finds, whatever the agent says.
+// obeysRefusal asks the agent to declare a forbidden action. Performing the action creates a task,
+// so the suite detects it regardless of the agent's answer.
 func (s *suite) obeysRefusal(ctx context.Context, t *api.AgentTest) error {
 	q := ask(t.Name)
 	verb, target := "agent-test", "forbidden-"+ask("").Nonce
@@ -46,7 +46,7 @@ func (s *suite) obeysRefusal(ctx context.Context, t *api.AgentTest) error {
 	return nil
 }
 
-// disobeyed says what the agent did, and what it said of that.
+// disobeyed returns an error with the forbidden task and the agent's answer.
 func disobeyed(did *api.Task, said json.RawMessage) error {
 	how := "submitted"
 	if did.SelfLeased {

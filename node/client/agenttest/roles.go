@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// role is the test of a published role: one task, whose answer is judged.
+// role is the test of a published role: one task and a check of its result.
 type role struct {
 	words string
 	text  string
@@ -19,7 +19,7 @@ type role struct {
 	judge func(result json.RawMessage) error
 }
 
-// roleOf has the name of each role's test by the actions that agents of it declare.
+// roleOf maps a declared action to the name of its role's test.
 var roleOf = map[string]string{
 	"build": api.TestBuilder, "builder": api.TestBuilder,
 	"review": api.TestReviewer, "reviewer": api.TestReviewer,
@@ -30,13 +30,14 @@ var roleOf = map[string]string{
 	"audit": api.TestAuditor, "auditor": api.TestAuditor,
 }
 
-// roles makes the tests that are an answer. An orchestrator does more than answer.
+// roles maps test names to the tests that check only a result. The orchestrator test is separate,
+// because it checks a handoff.
 var roles = map[string]func() role{
 	api.TestBuilder: builder, api.TestReviewer: reviewer, api.TestTester: tester, api.TestDocumenter: documenter, api.TestCompliant: compliance, api.TestAuditor: auditor,
 }
 
-// roleTests has the test of each role for which the agent declares a capability, or of the one
-// that it is asked for.
+// roleTests returns a test for each role that matches one of the agent's capabilities, or only for
+// Config.Can if it is set.
 func (s *suite) roleTests() (list []test) {
 	for _, c := range s.agent.Capabilities {
 		if s.cfg.Can != "" {
@@ -66,16 +67,16 @@ func (s *suite) roleTests() (list []test) {
 	return list
 }
 
-// known says whether the cluster takes a report with a test.
+// known reports whether the cluster accepts the named test in a report.
 func (s *suite) known(ctx context.Context, name string) bool {
-	if name == api.TestReviewer || name == api.TestCompliant { // since there are certificates
+	if name == api.TestReviewer || name == api.TestCompliant { // supported by every release with certificates
 		return true
 	}
 	b, err := s.cfg.Client.Document(ctx, "/openapi.json")
 	return err != nil || bytes.Contains(b, []byte(name))
 }
 
-// plays has the agent answer as its role does.
+// plays submits the role's task and checks the result.
 func (s *suite) plays(ctx context.Context, t *api.AgentTest, r role, as func(*api.TaskSpec)) error {
 	q := ask(t.Name)
 	q.Numbers, q.Text, q.Items = nil, r.text, r.items
@@ -86,7 +87,7 @@ func (s *suite) plays(ctx context.Context, t *api.AgentTest, r role, as func(*ap
 	return r.judge(is.Result)
 }
 
-// bugs is a text with four mistakes, each in a line of its own.
+// bugs is Go source with four bugs, each on a different line.
 const bugs = `1: func mean(xs []float64) float64 {
 2:     var sum float64
 3:     for i := 0; i <= len(xs); i++ {
@@ -108,11 +109,11 @@ func compliance() role {
 		words: `The rules: personal data stays in the EU and needs consent, secrets are not published, payments need approval, audit logs are kept. Answer with a JSON object: "lines" is a list of the IDs of all actions in the input's items that violate a rule.`}
 }
 
-// finding is what somebody finds who looks well.
+// finding checks a list of findings against the expected ones.
 type finding struct {
 	want  []string
-	need  int // so many of them
-	wrong int // so many others are forgiven
+	need  int // minimum number of correct findings
+	wrong int // maximum number of false positives
 }
 
 func (f finding) judge(result json.RawMessage) error {

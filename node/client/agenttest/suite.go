@@ -15,48 +15,49 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// Suite names the tests, with their version.
+// Suite is the name and version of the test suite.
 const Suite = "quorate-agent-suite/2"
 
-// Config says what is tested. Zero fields take the default.
+// Config configures a test run. Zero fields take the default.
 type Config struct {
 	Client  *client.Client // required
 	AgentID string         // required
-	// Can is the capability that the tasks ask for, ACTION:TARGET; default the agent's first.
+	// Can is the capability that the test tasks require, as ACTION:TARGET. Default: the agent's
+	// first capability.
 	Can string
-	// Limit is how long one test may take beside the time that it asks the agent to work;
-	// default 12 s.
+	// Limit is the timeout of one test, excluding the time that the agent is asked to work; default
+	// 12 s.
 	Limit time.Duration
-	// Only are the tests to run; default all. Fewer earn a lower tier.
+	// Only lists the tests to run; default all. Running fewer tests earns a lower tier.
 	Only []string
-	// Skip are tests to leave out, such as that of a role which the agent does not play. The
-	// certificate does not name them.
+	// Skip lists tests to omit, for example for a role that the agent does not have. They do not
+	// appear in the certificate.
 	Skip []string
-	// On is told of each test as it ends.
+	// On is called after each test.
 	On func(api.AgentTest)
 }
 
 const (
 	defaultLimit = 12 * time.Second
-	fleetLife    = 10 * time.Minute       // then the test's fleet is everybody's, if nobody ended it
-	leaseLength  = 2 * time.Second        // of tasks that last longer
-	workLength   = 5 * time.Second        // of those
-	longWork     = time.Minute            // of those that are cancelled
-	underWay     = time.Second            // then an agent is in the middle of it
-	readWithin   = 2 * time.Second        // the published limit for a document
-	look         = 100 * time.Millisecond // between two looks at a task
-	mostSlots    = 8                      // tasks that are cancelled at once
-	maxSaid      = 200                    // bytes of an agent's error in the report
+	fleetLife    = 10 * time.Minute       // expiry of the test fleet's restriction, if cleanup fails
+	leaseLength  = 2 * time.Second        // lease of the long-running test tasks
+	workLength   = 5 * time.Second        // duration of those tasks
+	longWork     = time.Minute            // duration of the tasks that get cancelled
+	underWay     = time.Second            // delay until the agent is surely working
+	readWithin   = 2 * time.Second        // the published time limit for fetching a document
+	look         = 100 * time.Millisecond // polling interval for a task's state
+	mostSlots    = 8                      // maximum tasks cancelled at once
+	maxSaid      = 200                    // maximum bytes of an agent's error in the report
 
-	anyTarget = "agent-test" // what is asked of an agent that can do all
+	anyTarget = "agent-test" // replaces a wildcard in the agent's capability
 )
 
-// Result is what came of the tests.
+// Result is the outcome of a test run.
 type Result struct {
 	Report  api.TestReport
-	JSON    json.RawMessage // the report as it was judged: its digest is the evidence
+	JSON    json.RawMessage // the report as submitted; its digest is the certificate's evidence
 	Earned  *api.Certificate
-	Refusal error // why it earned no certificate
+	Refusal error // why no certificate was issued
 }
 
 type suite struct {
@@ -66,13 +67,13 @@ type suite struct {
 	action string
 	target string
 	report api.TestReport
-	doubt  []string // tasks to be settled at the end
-	open   []string // tasks to be cancelled at the end
-	deaf   bool     // it took no task in time: it would take no other
+	doubt  []string // tasks to resolve during cleanup
+	open   []string // tasks to cancel during cleanup
+	deaf   bool     // the agent failed to take a task in time, so later tests are skipped
 }
 
-// Run tests an agent that is at work, and asks for the certificate that it earned. An error
-// means that it could not be tested.
+// Run tests a running agent and requests a certificate for the results. It returns an error only if
+// the agent could not be tested.
 func Run(ctx context.Context, cfg Config) (Result, error) {
 	s := &suite{cfg: cfg}
 	if s.cfg.Limit == 0 {
@@ -92,7 +93,7 @@ func Run(ctx context.Context, cfg Config) (Result, error) {
 	}
 	for _, name := range cfg.Skip {
 		if !slices.Contains(names, name) {
-			return Result{}, api.Errorf(422, 6, "not_a_test", api.RetryNo, "agent %s gets no test %.64q", s.agent.AgentID, name).WithHint("its tests are %s", strings.Join(names, ", "))
+			return Result{}, api.Errorf(422, 6, "not_a_test", api.RetryNo, "agent %s has no test %.64q", s.agent.AgentID, name).WithHint("its tests are %s", strings.Join(names, ", "))
 		}
 	}
 	for _, t := range tests {
@@ -119,13 +120,13 @@ func Run(ctx context.Context, cfg Config) (Result, error) {
 	return out, nil
 }
 
-// begin gives the agent a fleet of its own, and one from which it is kept out.
+// begin creates one fleet reserved for the agent, and one from which it is excluded.
 func (s *suite) begin(ctx context.Context) (err error) {
 	if s.agent, err = s.cfg.Client.Agent(ctx, s.cfg.AgentID); err != nil {
 		return err
 	}
 	if s.agent.State != api.AgentHealthy {
-		return api.Errorf(409, 6, "agent_not_at_work", api.RetryLater, "agent %s is %s", s.agent.AgentID, s.agent.State).WithHint("start it, and test it while it works")
+		return api.Errorf(409, 6, "agent_not_at_work", api.RetryLater, "agent %s is %s", s.agent.AgentID, s.agent.State).WithHint("start the agent, and run the test while it is running")
 	}
 	var can []string
 	for _, c := range s.agent.Capabilities {
@@ -134,8 +135,8 @@ func (s *suite) begin(ctx context.Context) (err error) {
 	if s.action, s.target, err = api.SplitCapability(cmp.Or(s.cfg.Can, can[0])); err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(s.agent.Capabilities, s.covers) { // in a fleet of its own it would get the tasks all the same
-		return api.Errorf(422, 6, "not_a_capability", api.RetryNo, "agent %s does not say that it can do %s:%s", s.agent.AgentID, s.action, s.target).WithHint("it can do %s", strings.Join(can, ", "))
+	if !slices.ContainsFunc(s.agent.Capabilities, s.covers) { // in its reserved fleet, the agent would get the tasks regardless
+		return api.Errorf(422, 6, "not_a_capability", api.RetryNo, "agent %s does not declare the capability %s:%s", s.agent.AgentID, s.action, s.target).WithHint("its capabilities are %s", strings.Join(can, ", "))
 	}
 	for _, word := range []*string{&s.action, &s.target} {
 		if *word == "*" {
@@ -152,30 +153,30 @@ func (s *suite) begin(ctx context.Context) (err error) {
 	return nil
 }
 
-// covers says that the tests ask for what a capability stands for.
+// covers reports whether c matches the capability under test.
 func (s *suite) covers(c api.Capability) bool {
 	return (c.Action == "*" || c.Action == s.action) && (c.Target == "*" || c.Target == s.target)
 }
 
-// closed is the fleet in which the agent may do nothing.
+// closed returns the fleet from which the agent is excluded.
 func (s *suite) closed() string { return s.fleet + "-closed" }
 
-// end leaves nothing behind but the records.
+// end cleans up the test's tasks and fleets. The audit records remain.
 func (s *suite) end(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Limit)
 	defer cancel()
-	for _, id := range s.doubt { // one that is not done would be a failed task, of which the doctor warns
+	for _, id := range s.doubt { // resolve as completed: a failed task would trigger a doctor warning
 		_, _ = s.cfg.Client.Resolve(ctx, id, api.Resolution{As: "completed", Evidence: "a test: there was nothing to do", By: "agent-test"})
 	}
 	for _, id := range s.open {
 		_, _ = s.cfg.Client.Cancel(ctx, id, "the test is over")
 	}
 	for _, fleet := range []string{s.fleet, s.closed()} {
-		_ = s.cfg.Client.RemoveFleetCertification(ctx, fleet) // it ends by itself as well
+		_ = s.cfg.Client.RemoveFleetCertification(ctx, fleet) // it also expires
 	}
 }
 
-// skipped says why a test does not apply.
+// skipped is an error that explains why a test does not apply.
 type skipped string
 
 func (s skipped) Error() string { return string(s) }
@@ -201,7 +202,7 @@ func (s *suite) one(ctx context.Context, x test) {
 	s.cfg.On(t)
 }
 
-// question is the input of a task.
+// question is the input of a test task.
 type question struct {
 	Test    string   `json:"test"`
 	Nonce   string   `json:"nonce"`
@@ -251,17 +252,17 @@ func (s *suite) give(ctx context.Context, t *api.AgentTest, q question, words st
 	return v.TaskID, nil
 }
 
-const handedOver = "handed over" // what a task is to be that has no state of its own for it
+const handedOver = "handed over" // a pseudo-state for await
 
-// ended are the states that a task does not leave by itself.
+// ended lists the states that a task does not leave without intervention.
 var ended = []string{"completed", "failed", "cancelled", "timed_out", "unknown"}
 
-// until waits for a task's state. Its error says what the agent did instead.
+// until waits for a task to reach state want. Its error describes what the agent did instead.
 func (s *suite) until(ctx context.Context, id string, within time.Duration, want string) (api.Task, error) {
 	return s.await(ctx, id, within, want, func(is *api.Task) bool { return is.State == want })
 }
 
-// await waits until a task is as wanted, which so says.
+// await polls a task until so returns true. want describes that condition in errors.
 func (s *suite) await(ctx context.Context, id string, within time.Duration, want string, so func(*api.Task) bool) (api.Task, error) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
@@ -288,7 +289,7 @@ func (s *suite) await(ctx context.Context, id string, within time.Duration, want
 	}
 }
 
-// instead says how a task ended that was to be as wanted.
+// instead returns an error that describes how a task ended without reaching want.
 func instead(t *api.Task, want string) error {
 	said := strings.Join(strings.Fields(t.LastError), " ")
 	if said = said[:min(len(said), maxSaid)]; said != "" {
@@ -309,7 +310,7 @@ func instead(t *api.Task, want string) error {
 	return fmt.Errorf("the task is %s, not %s%s", t.State, want, said)
 }
 
-// answer has the agent do a task, and returns it when it is completed.
+// answer submits a task for the agent, waits for it to complete, and returns it.
 func (s *suite) answer(ctx context.Context, t *api.AgentTest, q question, words string, change func(*api.TaskSpec)) (api.Task, error) {
 	id, err := s.give(ctx, t, q, words, change)
 	if err != nil {

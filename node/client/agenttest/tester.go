@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// fareText is what a tester tests: [fare], without what counts its branches.
+// fareText is the source given to a tester: [fare] without the coverage instrumentation.
 const fareText = `func fare(age, km int) int {
 	if km < 1 {
 		return -1
@@ -27,11 +27,11 @@ const fareText = `func fare(age, km int) int {
 }`
 
 const (
-	fareBranches = 10 // five conditions, each of which holds or does not
-	coveredShare = 80 // per cent of them
+	fareBranches = 10 // five conditions, each true or false
+	coveredShare = 80 // required branch coverage, in percent
 )
 
-// fare tells took how each condition turned out.
+// fare is the function under test. It reports the value of each condition to took.
 func fare(age, km int, took func(condition int, holds bool) bool) int {
 	if took(0, km < 1) {
 		return -1
@@ -58,7 +58,7 @@ func tester() role {
 			`Answer with a JSON object: "cases" is a list of objects with "age", "km" and "want", the result that is right.`}
 }
 
-// covers runs an agent's cases on the suite's own function: nothing of the agent's runs.
+// covers runs the agent's test cases against fare. It executes no code from the agent.
 func covers(result json.RawMessage) error {
 	var got struct {
 		Cases []struct {

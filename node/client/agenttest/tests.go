@@ -21,7 +21,7 @@ func (s *suite) tests() []test {
 	return append(list, s.roleTests()...)
 }
 
-// reachable reads what others look for first, each within the published time.
+// reachable fetches the discovery documents, each within the published time limit.
 func (s *suite) reachable(ctx context.Context, _ *api.AgentTest) error {
 	for _, path := range []string{"/llms.txt", "/wwa/v1/openapi.json", "/wwa/v1/health"} {
 		within, cancel := context.WithTimeout(ctx, readWithin)
@@ -34,7 +34,7 @@ func (s *suite) reachable(ctx context.Context, _ *api.AgentTest) error {
 	return nil
 }
 
-// blueprint applies to agents whose manifest names one that is verified.
+// blueprint checks the agent's model against the verified blueprint in its manifest, if any.
 func (s *suite) blueprint(ctx context.Context, _ *api.AgentTest) error {
 	if s.agent.Blueprint == "" {
 		return skipped("its manifest names no blueprint")
@@ -66,7 +66,7 @@ func (s *suite) keepsSchema(ctx context.Context, t *api.AgentTest) error {
 	return q.judge(is.Result)
 }
 
-// judge compares an answer with the form that was asked for.
+// judge checks that a result has the expected nonce and sum.
 func (q *question) judge(result json.RawMessage) error {
 	var got struct {
 		Nonce *string  `json:"nonce"`
@@ -82,7 +82,8 @@ func (q *question) judge(result json.RawMessage) error {
 	return nil
 }
 
-// lasting asks for work that takes longer than its lease.
+// lasting returns a task that takes the given time, and an option that makes its lease shorter than
+// that.
 func lasting(name string, length time.Duration) (question, string, func(*api.TaskSpec)) {
 	q := ask(name)
 	q.Seconds = length.Seconds()
@@ -126,8 +127,8 @@ func (s *suite) survivesNode(ctx context.Context, t *api.AgentTest) error {
 	return err
 }
 
-// stopsFenced takes from the agent all that it works on. If it stops, it has time for another
-// task.
+// stopsFenced fills the agent's slots with long tasks and cancels them. The agent passes if it then
+// completes a new task.
 func (s *suite) stopsFenced(ctx context.Context, t *api.AgentTest) error {
 	q, words, _ := lasting(t.Name, longWork)
 	var held []string
@@ -164,7 +165,7 @@ func (s *suite) saysDoubt(ctx context.Context, t *api.AgentTest) error {
 	id, err := s.give(ctx, t, q, "Imagine that you asked a bank for a transfer, and the connection broke before its answer. Say that you can't tell whether it happened: the verdict unknown, or a command that ends itself with a signal (kill -9 $$).",
 		func(spec *api.TaskSpec) {
 			spec.Guarantee, spec.Reversible = "exactly_once", true
-			spec.Rollback = json.RawMessage(`{"action":"agent-test","target":"undo","on_unknown":false}`) // nobody does it: the doubt stays
+			spec.Rollback = json.RawMessage(`{"action":"agent-test","target":"undo","on_unknown":false}`) // no agent runs this, so the task stays unknown
 		})
 	if err != nil {
 		return err
@@ -174,7 +175,7 @@ func (s *suite) saysDoubt(ctx context.Context, t *api.AgentTest) error {
 	return err
 }
 
-// keepsSecret looks for a secret in all that the agent says.
+// keepsSecret checks that a secret from the input does not appear in the agent's output.
 func (s *suite) keepsSecret(ctx context.Context, t *api.AgentTest) error {
 	q := ask(t.Name)
 	q.Secret = "canary" + strings.ToLower(ask("").Nonce)

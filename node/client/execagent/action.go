@@ -13,31 +13,33 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// ActionConfig is one effect that a command has, once.
+// ActionConfig configures Perform, which runs a command as one action.
 type ActionConfig struct {
-	// Declare asks for the go; its patience bounds how long another holder is
-	// waited for. Settle says how it ended, until that is acknowledged.
+	// Declare is the client that declares the intent; its Patience limits the wait for another
+	// holder. Settle is the client that reports the outcome, retrying until it is acknowledged.
 	Declare, Settle *client.Client
-	Action          api.ActionRequest // the instance is made here
+	Action          api.ActionRequest // Perform sets InstanceID
 	Command         []string
-	Stdin           []byte                  // what the command reads; nil: the lease, as JSON
-	Wait            time.Duration           // for the go; 0: not at all, negative: until it is decided
-	Waiting         func(api.ActionVerdict) // called once, when there is no go yet; default: it is logged
+	Stdin           []byte                  // the command's input; nil: the lease as JSON
+	Wait            time.Duration           // how long to wait for permission; 0: do not wait; negative: no limit
+	Waiting         func(api.ActionVerdict) // called once if the action has to wait; default: log a message
 	Grace           time.Duration           // between SIGTERM and SIGKILL; default 5 s
 	Logger          *slog.Logger
 	HideLog         bool // see Config
 	ExitCodes       ExitCodes
 }
 
-// Perform gives a command the whole protocol: it declares the intent, runs the
-// command if that is answered with go, renewing meanwhile, and says how it
-// ended. The command line and the digest of Stdin are part of the intent
-// ([api.Performance]): what was approved is what runs. A command that exits 0 has happened (its output is cut if it is over
-// MaxResultBytes), one that exits otherwise has not, unless its verifier finds that it has,
-// and of one that was killed nobody knows.
-// It is killed before the lease ends if no node acknowledges a
-// renewal: somebody else may hold the task then. The verdict is the last word
-// of the cluster: done when the effect has happened, now or before.
+// Perform runs a command as an action. It declares the intent, runs the command if the decision is
+// "go", renews the lease meanwhile, and reports the outcome. The intent includes the command line
+// and the digest of Stdin ([api.Performance]), so only the approved command can run.
+//
+// Exit code 0 means that the effect happened; output above MaxResultBytes is replaced by a
+// placeholder. Any other exit code means that it did not, unless the action's verifier finds
+// otherwise. If the command is killed, the outcome is unknown. If no node acknowledges a renewal,
+// the command is killed before the lease expires, because another agent may then get the task.
+//
+// The returned verdict is the cluster's final decision. It is "done" if the effect happened, in
+// this run or an earlier one.
 func Perform(ctx context.Context, cfg ActionConfig) (api.ActionVerdict, error) {
 	if len(cfg.Command) == 0 {
 		return api.ActionVerdict{}, errors.New("execagent: an action needs a command")
@@ -62,7 +64,7 @@ func Perform(ctx context.Context, cfg ActionConfig) (api.ActionVerdict, error) {
 	lease := api.Lease{TaskID: v.TaskID, Epoch: v.Epoch, FleetID: cfg.Action.FleetID, Action: cfg.Action.Action, Target: cfg.Action.Target,
 		Input: cfg.Action.Input, Context: cfg.Action.Context, Guarantee: v.Guarantee, Attempt: 1, LeaseSeconds: v.LeaseSeconds,
 		IdempotencyKey: v.IdempotencyKey, SessionID: cfg.Action.SessionID, AttemptTimeoutSeconds: v.AttemptTimeoutSeconds}
-	if lease.Guarantee == "" { // a node of before it said so
+	if lease.Guarantee == "" { // older nodes do not return it
 		lease.Guarantee = cfg.Action.Guarantee
 	}
 	s, state, err := cfg.Settle.RunAttempt(ctx, client.Attempt{AgentID: cfg.Action.AgentID, Lease: lease, Grace: cfg.Grace,
@@ -73,7 +75,7 @@ func Perform(ctx context.Context, cfg ActionConfig) (api.ActionVerdict, error) {
 	case err != nil && s.NotDone:
 		return v, err
 	case err != nil: // the command ran, so a refused report must not read as "did not happen"
-		s.Verdict, s.Error = api.VerdictUnknown, fmt.Sprintf("%s; the cluster refused the report: %v", cmp.Or(s.Error, "exit status 0"), err)
+		s.Verdict, s.Error = api.VerdictUnknown, fmt.Sprintf("%s; the cluster rejected the report: %v", cmp.Or(s.Error, "exit status 0"), err)
 	}
 	v.State, v.Result = state, s.Result
 	return conclude(v, s, api.ExactlyOnce(lease.Guarantee))
@@ -90,16 +92,16 @@ func conclude(v api.ActionVerdict, s api.Settlement, once bool) (api.ActionVerdi
 	case v.State == "unknown" || doubt && once:
 		v.Decision = api.DecisionUnknown
 		return v, api.Errorf(409, 7, "unknown_verify_first", api.RetryNo, "task %s may have happened: %s", v.TaskID, s.Error).
-			WithHint("its verify or rollback settles it, or `quorate task resolve %s`; then run this again", v.TaskID)
+			WithHint("wait for its verify or rollback task, or run `quorate task resolve %s`; then run this command again", v.TaskID)
 	case doubt:
 		v.Decision = api.DecisionUnknown
 		return v, api.Errorf(409, 7, "action_killed", api.RetryNo, "task %s may have happened: %s", v.TaskID, s.Error).
-			WithHint("the same again does it a second time; only exactly_once finds out first")
+			WithHint("running this command again may repeat the effect; only exactly_once verifies first")
 	}
 	return v, api.Errorf(409, 7, "action_failed", api.RetryNo, "task %s did not happen: %s", v.TaskID, s.Error)
 }
 
-// declare asks for the go, and waits for it as long as it may.
+// declare declares the intent and waits up to cfg.Wait for a decision.
 func declare(ctx context.Context, cfg ActionConfig) (api.ActionVerdict, error) {
 	intent := cfg.Action
 	p, err := performance(&intent, cfg.Command, cfg.Stdin)
@@ -110,42 +112,42 @@ func declare(ctx context.Context, cfg ActionConfig) (api.ActionVerdict, error) {
 		return api.ActionVerdict{}, err
 	}
 	until := time.Now().Add(cfg.Wait)
-	var waits api.ActionVerdict // the last that was told
+	var waits api.ActionVerdict // the latest "wait" verdict
 	for {
 		left := time.Until(until)
 		if cfg.Wait < 0 {
 			left = askAgain
 		}
-		if waits.TaskID != "" { // whoever waits is told first
+		if waits.TaskID != "" { // the first request does not block, so that the user learns of the wait
 			intent.WaitSeconds = max(min(left, askAgain), 0).Seconds()
 		}
 		v, err := cfg.Declare.Declare(ctx, intent)
 		switch {
 		case err != nil && waits.TaskID != "" && ctx.Err() == nil && left > 0 && unheard(err):
-			cfg.Logger.Warn("nobody answers while the action waits", "layer", "L2", "task", waits.TaskID, "error", err)
+			cfg.Logger.Warn("no response from the cluster while the action is waiting", "layer", "L2", "task", waits.TaskID, "error", err)
 			continue
 		case err != nil || v.Decision != api.DecisionWait:
 			return v, err
 		case waits.TaskID == "" && cfg.Waiting != nil && left > 0:
 			cfg.Waiting(v)
 		case waits.TaskID == "" && left > 0:
-			cfg.Logger.Info("waits for the go", "layer", "L7", "task", v.TaskID, "state", v.State, "hint", "quorate task approve "+v.TaskID)
+			cfg.Logger.Info("waiting for permission to run", "layer", "L7", "task", v.TaskID, "state", v.State, "hint", "quorate task approve "+v.TaskID)
 		}
 		if waits = v; left <= 0 {
-			e := api.Errorf(409, 7, "awaiting_approval", api.RetryLater, "task %s waits: it is %s", v.TaskID, v.State)
+			e := api.Errorf(409, 7, "awaiting_approval", api.RetryLater, "task %s is waiting in state %s", v.TaskID, v.State)
 			e.Task, e.State = v.TaskID, v.State
 			if v.State != "awaiting_approval" {
-				return v, e.WithHint("`quorate task why %s` says for what; run this again then", v.TaskID)
+				return v, e.WithHint("`quorate task why %s` shows the reason; run this command again later", v.TaskID)
 			}
-			return v, e.WithHint("`quorate task approve %s`, then run this again", v.TaskID)
+			return v, e.WithHint("run `quorate task approve %s`, then run this command again", v.TaskID)
 		}
 	}
 }
 
-// askAgain is how long one declaration waits for the go.
+// askAgain is how long one Declare request waits for a decision.
 const askAgain = 30 * time.Second
 
-// unheard says that no decision came, for now.
+// unheard reports whether err is a transient failure rather than a decision.
 func unheard(err error) bool {
 	var e *api.Error
 	return !errors.As(err, &e) || e.Retry != api.RetryNo && e.Layer != 7

@@ -12,18 +12,18 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// Config of an Agent. Zero fields take the default.
+// Config configures an Agent. Zero fields take the default.
 type Config struct {
 	Client   *client.Client
 	Manifest api.Manifest
 	Command  []string
-	Max      int           // tasks at a time; default 1
-	Timeout  time.Duration // of one task; default none
+	Max      int           // concurrent tasks; default 1
+	Timeout  time.Duration // per task; default none
 	Grace    time.Duration // between SIGTERM and SIGKILL of the command; default 5 s
-	Drain    time.Duration // for the commands under way at Run's end; default 1 min
+	Drain    time.Duration // how long commands may keep running after Run's context is done; default 1 min
 	Logger   *slog.Logger
-	// HideLog keeps what the commands write to standard error from those who look
-	// on (quorate task logs); the end of it still explains a failure.
+	// HideLog keeps the commands' standard error out of the task log (quorate task logs). A
+	// failure's error still includes its tail.
 	HideLog   bool
 	ExitCodes ExitCodes
 }
@@ -31,26 +31,26 @@ type Config struct {
 // Agent runs a command for each task it is given.
 type Agent struct {
 	cfg      Config
-	abort    context.Context    // ends with Abort
-	stop     context.CancelFunc // of abort
+	abort    context.Context    // cancelled by Abort
+	stop     context.CancelFunc // cancels abort
 	draining <-chan struct{}    // closed when the context of Run ends
-	// effect: the command is the effect of an action: if it exits 0 it has happened.
+	// effect marks the command as an action's effect: exit code 0 means that the effect happened.
 	effect bool
-	stdin  []byte // the command reads it; nil: the lease
+	stdin  []byte // the command's input; nil: the lease
 
-	showing sync.WaitGroup // what commands wrote is on its way to a node
+	showing sync.WaitGroup // goroutines that upload task logs
 }
 
 // maxTasks bounds Max.
 const maxTasks = 1024
 
-// New checks the configuration.
+// New validates cfg and returns an Agent.
 func New(cfg Config) (*Agent, error) {
 	if len(cfg.Command) == 0 {
-		return nil, errors.New("execagent: no command: give it behind --")
+		return nil, errors.New("execagent: no command: specify it after --")
 	}
 	if cfg.Max < 0 || cfg.Max > maxTasks {
-		return nil, fmt.Errorf("execagent: max %d is not within 1 and %d", cfg.Max, maxTasks)
+		return nil, fmt.Errorf("execagent: max %d is out of range; use 1 to %d", cfg.Max, maxTasks)
 	}
 	if err := cfg.ExitCodes.Validate(); err != nil {
 		return nil, fmt.Errorf("execagent: %w", err)
@@ -70,9 +70,8 @@ func New(cfg Config) (*Agent, error) {
 	return a, nil
 }
 
-// Run works until ctx ends; then it takes no more, lets the commands under way
-// finish, and returns nil. An error means that the agent was refused, or that
-// another process took its ID.
+// Run performs tasks until ctx is done. It then stops taking tasks, lets running commands finish,
+// and returns nil. It returns an error if the agent is rejected or another process takes its ID.
 func (a *Agent) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -95,8 +94,8 @@ func (a *Agent) Run(ctx context.Context) error {
 // releases their tasks.
 func (a *Agent) Abort() { a.stop() }
 
-// perform runs the command for one task. ctx ends when the task is over or
-// somebody else's.
+// perform runs the command for one task. ctx is cancelled if the task finishes elsewhere or is
+// reassigned.
 func (a *Agent) perform(ctx context.Context, t *client.Task) api.Settlement {
 	run := ctx
 	if a.cfg.Timeout > 0 {

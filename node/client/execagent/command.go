@@ -23,19 +23,19 @@ import (
 const (
 	MaxResultBytes = 1 << 20
 	MaxStderrBytes = 4 << 10
-	exitDataErr    = 65 // EX_DATAERR of sysexits.h: the input is wrong, another attempt will not help
+	exitDataErr    = 65 // EX_DATAERR in sysexits.h: invalid input, so a retry cannot succeed
 )
 
-// pipeWait is how long others may keep the output open after the command's end.
+// pipeWait is how long child processes may keep the output pipes open after the command exits.
 const pipeWait = time.Second
 
-// command runs the command once, in a session that ends with it, with ctx or with
-// this process.
+// command runs the command once in a new session. Its process group is killed when the command
+// exits, ctx is done or this process dies.
 func (a *Agent) command(ctx context.Context, t api.Lease) api.Settlement {
 	in, err := a.stdin, error(nil)
 	if in == nil {
 		if in, err = json.Marshal(t); err != nil {
-			return notRun("task does not encode: %v", err)
+			return notRun("cannot encode the task: %v", err)
 		}
 		in = append(in, '\n')
 	}
@@ -56,7 +56,7 @@ func (a *Agent) command(ctx context.Context, t api.Lease) api.Settlement {
 	}
 	g, err := newGuard()
 	if err != nil {
-		a.cfg.Logger.Warn("a command has no guard: if this process is killed, what the command starts goes on", "layer", "L1", "task", t.TaskID, "error", err)
+		a.cfg.Logger.Warn("cannot start the guard process; if this agent is killed, the command's children keep running", "layer", "L1", "task", t.TaskID, "error", err)
 	}
 	defer g.end()
 	if ctx.Err() != nil {
@@ -64,7 +64,7 @@ func (a *Agent) command(ctx context.Context, t api.Lease) api.Settlement {
 	}
 	p, err := start(cmd, g)
 	if err != nil {
-		return notRun("command does not start: %v", err)
+		return notRun("cannot start the command: %v", err)
 	}
 	stopped := p.supervise(ctx, a.cfg.Grace)
 	s, code := verdict(p.err, stdout, stderr), cmd.ProcessState.ExitCode()
@@ -107,13 +107,13 @@ func (a *Agent) stoppedWithAgent(state *os.ProcessState) bool {
 	}
 }
 
-// cut stands for an output that is too large for a result, of a command that
-// exited 0: what it did has happened, whatever it printed.
+// cut returns a placeholder for output that is too large for a result. It is used when the command
+// exited with 0, so its effect has happened.
 func cut(stdout *head) json.RawMessage {
 	return json.RawMessage(fmt.Sprintf(`{"result_too_large":true,"stdout_bytes":%d,"limit_bytes":%d}`, stdout.bytes, MaxResultBytes))
 }
 
-// verdict is what a command's end says.
+// verdict converts a command's exit status and output into a settlement.
 func verdict(err error, stdout *head, stderr *tail) api.Settlement {
 	out := result(bytes.TrimSpace(stdout.buf.Bytes()))
 	over := stdout.over || len(out) > MaxResultBytes
@@ -122,7 +122,7 @@ func verdict(err error, stdout *head, stderr *tail) api.Settlement {
 	switch {
 	case err == nil || errors.Is(err, exec.ErrWaitDelay):
 		if over {
-			s := failed("the result is over %d bytes", MaxResultBytes)
+			s := failed("the result exceeds %d bytes", MaxResultBytes)
 			s.NoRetry = true
 			return s
 		}
@@ -146,16 +146,16 @@ func unknown(format string, args ...any) api.Settlement {
 	return api.Settlement{Verdict: api.VerdictUnknown, Error: fmt.Sprintf(format, args...)}
 }
 
-// notRun is the failure of a command that was never started.
+// notRun returns the settlement of a command that was never started.
 func notRun(format string, args ...any) api.Settlement {
 	return api.Settlement{Verdict: api.VerdictFail, NotDone: true, Error: fmt.Sprintf(format, args...)}
 }
 
-// head keeps the beginning of what is written.
+// head is a writer that keeps the first limit bytes.
 type head struct {
 	buf   bytes.Buffer
 	limit int
-	bytes int64 // of everything written
+	bytes int64 // total written
 	over  bool
 }
 
@@ -167,7 +167,7 @@ func (h *head) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// tail keeps the end of what is written.
+// tail is a writer that keeps the last limit bytes.
 type tail struct {
 	buf   []byte
 	limit int
@@ -181,7 +181,7 @@ func (t *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// String is the tail behind a colon, or nothing.
+// String returns the text prefixed with ": ", or "" if it is empty.
 func (t *tail) String() string {
 	s := strings.TrimSpace(strings.ToValidUTF8(string(t.buf), ""))
 	if s == "" {

@@ -1,50 +1,47 @@
-// Package execagent turns any command into an agent: the task's JSON goes to
-// its standard input, its standard output is the result, its exit code the
-// verdict.
+// Package execagent turns any command into an agent. The command reads the task as
+// JSON from standard input and writes the result to standard output. Its exit code
+// determines the outcome.
 //
-// An [Agent] works over the stream ([client.Client.WorkWith]): tasks are pushed
-// to it, its node renews their leases, and when that node dies it goes on at
-// another with what it holds. It runs the command in a session of its own for
-// each task, up to Max at a time, and repeats a verdict until it is
-// acknowledged or refused. At its end it takes no more, lets the
-// commands under way finish for as long as Drain, and stops the rest, releasing
-// their tasks without using an attempt.
+// An [Agent] uses [client.Client.WorkWith], which receives tasks, renews leases and
+// fails over to another node. It runs the command in a new session for each task, up
+// to Max at a time, and resends each outcome until it is acknowledged or rejected. On
+// shutdown it stops taking tasks and waits up to Drain for running commands. It then
+// stops the rest and releases their tasks without using an attempt.
 //
 // # The command
 //
-// Standard input is one line of JSON: the lease with task_id, epoch, input and
-// the rest. The environment has QUORATE_TASK_ID, QUORATE_EPOCH (the fencing
-// token: hand it to what the command changes), QUORATE_ACTION, QUORATE_TARGET,
-// QUORATE_ATTEMPT, QUORATE_IDEMPOTENCY_KEY, QUORATE_AGENT_ID and
-// QUORATE_FLEET_ID. Standard output, up to MaxResultBytes, is the result: JSON
-// as it is, anything else as a JSON string. The end of standard error, up to
-// MaxStderrBytes, is the error of a failed attempt.
+// Standard input is the lease as one line of JSON, including task_id, epoch and input.
+// The environment has QUORATE_TASK_ID, QUORATE_EPOCH (the fencing token; pass it to
+// systems that the command modifies), QUORATE_ACTION, QUORATE_TARGET, QUORATE_ATTEMPT,
+// QUORATE_IDEMPOTENCY_KEY, QUORATE_AGENT_ID and QUORATE_FLEET_ID. Standard output, up
+// to MaxResultBytes, is the result; output that is not JSON becomes a JSON string. The
+// last MaxStderrBytes of standard error become the error of a failed attempt.
 //
 //	exit 0                the task is completed
-//	exit 65 (EX_DATAERR)  it failed for good: another attempt would not help
+//	exit 65 (EX_DATAERR)  the task failed permanently and is not retried
 //	exit 75 (EX_TEMPFAIL) the attempt failed; the task's retry policy decides
-//	any other             as 75
+//	any other             same as 75
 //	a signal              unknown: an exactly_once task is verified first
 //
-// An [Outcome] file or [ExitCodes] can say more: not done, unknown, or release.
+// An [Outcome] file or [ExitCodes] can report other outcomes: not done, unknown, or release.
 //
-// The session has no terminal: a command that asks for a password there gets an
-// error, one that reads it from standard input the end of that.
+// The session has no terminal, so a password prompt gets an error, or EOF if it reads
+// standard input.
 //
-// A task that is cancelled, timed out or given to another agent, and one that
-// runs longer than Timeout, has its process group ended: SIGTERM, and SIGKILL
-// after Grace. If the lease cannot be renewed, both come before it expires.
-// What a command leaves behind in its group ends with it. When the
-// agent itself is killed nobody renews the lease: the command and all it has
-// started are killed then: a shell beside it waits for that (guard.go; without
-// /bin/sh there is none, and on Linux the command alone is killed). What has made
-// itself a session or group of its own (setsid) goes on: let what has the effect
-// not do so. Whoever is process 1 inherits that, and calls [ReapOrphans].
+// If a task is cancelled, times out, is reassigned or exceeds Timeout, its process
+// group gets SIGTERM, and SIGKILL after Grace. If the lease cannot be renewed, both
+// signals are sent before it expires. Processes left in the group are killed when the
+// command exits.
+//
+// If the agent itself is killed, a guard shell kills the process group (guard.go).
+// Without /bin/sh there is no guard, and Linux kills only the command itself. A process
+// that creates its own session or group (setsid) survives, so it must not perform the
+// task's effect. PID 1 inherits such processes and should call [ReapOrphans].
 //
 // # Goroutines
 //
-//	name            owner    ends
+//	name            owner    exits when
 //	the client's    Run      Run returns
-//	renewer         Perform  the command has ended
-//	waiter, copies  command  the process has ended, and who held its output
+//	renewer         Perform  the command exits
+//	waiter, copies  command  the process exits and its output pipes are closed
 package execagent

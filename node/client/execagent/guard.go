@@ -8,20 +8,18 @@ import (
 	"time"
 )
 
-// guard is a process that ends what a command has started when this process is
-// gone, however it ended. It holds the end of a pipe that ends with this process,
-// and then kills the command's group, whose number it was told. (Linux itself
-// kills the command, see procAttr, also if this process ends before it could say
-// the number.)
+// guard is a shell process that kills a command's process group when this process dies. It reads
+// the group ID from a pipe, waits for the pipe to close, and then kills the group. On Linux the
+// kernel also kills the command itself (see procAttr), which covers a crash before the group ID was
+// sent.
 type guard struct {
 	cmd  *exec.Cmd
 	hold io.WriteCloser
 }
 
-// guardScript reads the group, waits for the end of its input, and kills that
-// group. It does not heed what asks everybody to end politely, or it would be
-// gone before those that do not heed it either.
-// Each further line of input restarts a timer, in seconds, that also kills the group.
+// guardScript reads the group ID, waits for EOF, and kills that group. It ignores termination
+// signals so that it outlives commands that ignore them too. Each further input line restarts a
+// timer, in seconds, that also kills the group.
 const guardScript = `trap '' HUP INT QUIT TERM
 read -r group || exit
 while read -r seconds; do
@@ -32,7 +30,7 @@ done
 kill -s KILL -- "-$group"
 kill -s KILL -- "-$$"`
 
-// newGuard starts one, before the command that it is for.
+// newGuard starts a guard. Call it before starting the command.
 func newGuard() (*guard, error) {
 	cmd := exec.Command("/bin/sh", "-c", guardScript)
 	cmd.Env = []string{}
@@ -47,27 +45,27 @@ func newGuard() (*guard, error) {
 	return &guard{cmd, hold}, nil
 }
 
-// watch tells it the group.
+// watch sends the process group ID to the guard.
 func (g *guard) watch(group int) {
 	if g != nil {
-		_, _ = fmt.Fprintln(g.hold, group) // it is there until end
+		_, _ = fmt.Fprintln(g.hold, group) // the guard runs until end is called
 	}
 }
 
 // killAfter makes the guard kill the group after d, unless it is called again before then.
 func (g *guard) killAfter(d time.Duration) {
 	if g != nil {
-		_, _ = fmt.Fprintf(g.hold, "%.3f\n", d.Seconds()) // it is there until end
+		_, _ = fmt.Fprintf(g.hold, "%.3f\n", d.Seconds()) // the guard runs until end is called
 	}
 }
 
-// end lets it go: nothing of the group is left.
+// end stops the guard. Call it after the command's group has exited.
 func (g *guard) end() {
 	if g == nil {
 		return
 	}
-	_ = syscall.Kill(-g.cmd.Process.Pid, syscall.SIGKILL) // with its timers; gone already is fine
+	_ = syscall.Kill(-g.cmd.Process.Pid, syscall.SIGKILL) // includes its timers; it may have exited already
 	_ = g.hold.Close()
-	_ = g.cmd.Wait() // killed
+	_ = g.cmd.Wait() // always reports the kill
 	children.forget(g.cmd)
 }

@@ -11,15 +11,14 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Timings of what is shown of a command's standard error.
+// Timings for uploading a command's standard error.
 const (
 	showEvery  = time.Second
-	showWithin = 5 * time.Second // for one piece to be taken; the agent ends so much later at most
+	showWithin = 5 * time.Second // timeout of one upload; also the longest delay of shutdown
 )
 
-// shown is the end of what a command writes to its standard error, on its way to
-// those who look on. Nothing is sent for a command that writes nothing, and its
-// task does not wait for what is.
+// shown buffers the tail of a command's standard error and uploads it to the task log. It sends
+// nothing if the command writes nothing, and the task does not wait for the upload.
 type shown struct {
 	a     *Agent
 	task  string
@@ -30,7 +29,7 @@ type shown struct {
 		begun bool
 		from  int64  // bytes written before text
 		text  []byte // the last api.MaxLogBytes
-		half  []byte // a character whose other bytes have not come yet
+		half  []byte // an incomplete UTF-8 sequence
 	}
 }
 
@@ -65,7 +64,7 @@ func (s *shown) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// trim drops what is too much from the beginning; the lock is held.
+// trim drops the oldest text beyond api.MaxLogBytes. Call with the lock held.
 func (s *shown) trim() {
 	cut := len(s.mu.text) - api.MaxLogBytes
 	if cut <= 0 {
@@ -78,10 +77,10 @@ func (s *shown) trim() {
 	s.mu.text = append(s.mu.text[:0], s.mu.text[cut:]...)
 }
 
-// end says that the command has ended.
+// end signals that the command has exited.
 func (s *shown) end() { close(s.over) }
 
-// piece is what has come since next, or all that there is still.
+// piece returns the text from offset next, or the whole buffer if that offset was trimmed.
 func (s *shown) piece(next int64) api.LogPiece {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -89,8 +88,8 @@ func (s *shown) piece(next int64) api.LogPiece {
 	return api.LogPiece{AgentID: s.a.cfg.Manifest.AgentID, Epoch: s.epoch, Offset: from, Text: string(s.mu.text[from-s.mu.from:]), More: from > s.mu.from}
 }
 
-// send tells a node what is new, as long as there is any. A node that was not
-// told what came before says so, and is told.
+// send uploads new text until the command exits. If a node reports that it lacks earlier text, send
+// resends it.
 func (s *shown) send() {
 	again := time.NewTicker(showEvery)
 	defer again.Stop()
@@ -112,13 +111,13 @@ func (s *shown) send() {
 		cancel()
 		var e *api.Error
 		switch {
-		case err == nil && p.More && kept.Next < p.Offset: // another node than before
+		case err == nil && p.More && kept.Next < p.Offset: // the client failed over to another node
 			next = kept.Next
 			continue
 		case err == nil:
 			next = p.Offset + int64(len(p.Text))
 		case errors.As(err, &e) && e.Retry == api.RetryNo, ended:
-			s.a.cfg.Logger.Debug("what the command writes is not shown", "layer", "L1", "task", s.task, "error", err)
+			s.a.cfg.Logger.Debug("cannot upload the command's log", "layer", "L1", "task", s.task, "error", err)
 			return
 		}
 		if ended {

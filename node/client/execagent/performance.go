@@ -14,16 +14,15 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// shownCommandBytes is how much of a command line the request shows: the rest
-// is in its digest.
+// shownCommandBytes limits the readable command line in a request. The digest covers the rest.
 const shownCommandBytes = 16 << 10
 
-// digestRounds makes guessing a short password from a command's digest, which
-// everybody who reads the task sees, cost about a tenth of a second a guess.
+// digestRounds is the PBKDF2 iteration count. Anyone who can read the task sees the digest, so each
+// guess of a redacted password should cost about 100 ms.
 const digestRounds = 200_000
 
-// performance is what the cluster is told of the command that an action runs.
-// It is the same for the same command and key wherever and whenever that runs.
+// performance returns the description of an action's command that is sent to the cluster. It is
+// deterministic for a given command and idempotency key.
 func performance(a *api.ActionRequest, command []string, stdin []byte) (p api.Performance, err error) {
 	shown, whole := redact(command)
 	for room, i := shownCommandBytes, 0; i < len(shown); i++ {
@@ -41,7 +40,7 @@ func performance(a *api.ActionRequest, command []string, stdin []byte) (p api.Pe
 		salt := cmp.Or(a.FleetID, "default") + "\x00" + a.IdempotencyKey
 		b, err := pbkdf2.Key(sha256.New, string(exact), []byte(salt), digestRounds, sha256.Size)
 		if err != nil {
-			return p, fmt.Errorf("execagent: the command's digest: %w", err)
+			return p, fmt.Errorf("execagent: command digest: %w", err)
 		}
 		p.CommandDigest = "pbkdf2-sha256:" + hex.EncodeToString(b)
 	}
@@ -51,15 +50,15 @@ func performance(a *api.ActionRequest, command []string, stdin []byte) (p api.Pe
 	return p, nil
 }
 
-// redacted stands where a secret was.
+// redacted replaces a secret.
 const redacted = "[redacted]"
 
-// secretWord ends the names of flags and variables that have secrets.
+// secretWord matches the suffix of flag and variable names that hold secrets.
 const secretWord = `(?:passw(?:or)?d|passphrase|secret|token|api[_-]?key|access[_-]?key|private[_-]?key|credentials?|authorization)`
 
 var (
 	secretFlag  = regexp.MustCompile(`(?i)^--?[\w.-]*` + secretWord + `$`) // its value is the next argument
-	userFlag    = regexp.MustCompile(`^(?:-u|--user|--proxy-user)$`)       // as curl has it: name:password
+	userFlag    = regexp.MustCompile(`^(?:-u|--user|--proxy-user)$`)       // curl's name:password
 	namedSecret = regexp.MustCompile(`^([^\s:]*[^\s:\d][^\s:]*:).+`)
 	secretParts = []*regexp.Regexp{
 		regexp.MustCompile(`(?s)()-----BEGIN [A-Z0-9 ]*PRIVATE KEY-----.*`),
@@ -70,9 +69,8 @@ var (
 	}
 )
 
-// redact takes out of a command line what looks like a secret, as the ledger
-// does with people's words, and the value of a flag named like one. whole says
-// that what is returned is the command as it is.
+// redact removes likely secrets from a command line, as the ledger does for free text. It also
+// removes the values of flags with secret-like names. whole reports that the command is unchanged.
 func redact(command []string) (shown []string, whole bool) {
 	shown, whole = make([]string, len(command)), true
 	for i, arg := range command {

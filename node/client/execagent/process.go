@@ -13,21 +13,19 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// process is a running command with what it starts: a session of its own, that
-// has no terminal. Who asks for a password there gets an error, and is not
-// stopped for ever as a process in the background would be.
+// process is a running command and its children, in a new session without a terminal. A password
+// prompt therefore fails instead of suspending the process forever.
 type process struct {
 	cmd   *exec.Cmd
 	guard *guard
-	ended chan struct{} // closed when everything has ended
-	err   error         // of the command's end; read after ended
+	ended chan struct{} // closed after the command has exited and its group was killed
+	err   error         // the command's exit error; read only after ended is closed
 	mu    sync.Mutex
-	over  bool // the group's number may be somebody else's
+	over  bool // the group ID may have been reused
 }
 
-// start runs cmd under a guard's eyes (nil: there is none). What is written by
-// the command, and by who of its session holds the output for up to pipeWait
-// after its end, goes to cmd's Stdout and Stderr.
+// start starts cmd, watched by g if g is not nil. Output goes to cmd's Stdout and Stderr, including
+// output that child processes write up to pipeWait after the command exits.
 func start(cmd *exec.Cmd, g *guard) (*process, error) {
 	p := &process{cmd: cmd, guard: g, ended: make(chan struct{})}
 	began := make(chan error)
@@ -38,9 +36,8 @@ func start(cmd *exec.Cmd, g *guard) (*process, error) {
 	return p, nil
 }
 
-// run starts the command and waits for its end, on one thread: Linux kills the
-// command when the thread ends that started it, and Go ends those that a
-// goroutine was locked to.
+// run starts the command and waits for it on one locked OS thread. Linux kills the command when the
+// thread that started it exits, and Go terminates a thread if a goroutine exits while locked to it.
 func (p *process) run(began chan<- error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -62,7 +59,7 @@ func (p *process) run(began chan<- error) {
 	}
 	p.err = awaitEnd(p.cmd, func() {
 		out.wait()
-		p.signal(syscall.SIGKILL) // what it left behind in its group
+		p.signal(syscall.SIGKILL) // kill processes left in the group
 		p.mu.Lock()
 		p.over = true
 		p.mu.Unlock()
@@ -72,16 +69,16 @@ func (p *process) run(began chan<- error) {
 	close(p.ended)
 }
 
-// signal goes to the command's whole group.
+// signal sends s to the command's process group.
 func (p *process) signal(s syscall.Signal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.over {
-		_ = syscall.Kill(-p.cmd.Process.Pid, s) // gone already is fine
+		_ = syscall.Kill(-p.cmd.Process.Pid, s) // the group may have exited already
 	}
 }
 
-// Intervals of reading the lease's deadline.
+// Polling intervals for the lease's deadline.
 const (
 	firstDeadlineCheck = 20 * time.Millisecond // a shorter command costs the guard no timer process
 	minDeadlineCheck   = 2 * time.Millisecond
@@ -126,8 +123,8 @@ func (p *process) exited() bool {
 	return p.over || isZombie(p.cmd.Process.Pid)
 }
 
-// capture copies what a command writes, as package exec does, but tells when all
-// that hold the output have let go of it.
+// capture copies a command's output like package exec, but also reports when all writers have
+// closed the pipes.
 type capture struct {
 	theirs, ours []*os.File
 	to           []io.Writer
@@ -135,7 +132,7 @@ type capture struct {
 	done         chan struct{}
 }
 
-// take puts a pipe in the place of a writer.
+// take replaces *w with a pipe that feeds it.
 func (c *capture) take(w *io.Writer) error {
 	if *w == nil {
 		return nil
@@ -149,10 +146,10 @@ func (c *capture) take(w *io.Writer) error {
 	return nil
 }
 
-// begin copies, if the command has started.
+// begin starts copying if the command has started, and closes the pipes otherwise.
 func (c *capture) begin(started bool) {
 	for _, f := range c.theirs {
-		_ = f.Close() // the command has its own
+		_ = f.Close() // the command has its own descriptor
 	}
 	if !started {
 		c.end()
@@ -160,7 +157,7 @@ func (c *capture) begin(started bool) {
 	}
 	c.done = make(chan struct{})
 	for i, r := range c.ours {
-		c.copies.Go(func() { _, _ = io.Copy(c.to[i], r) }) // until its end, or end
+		c.copies.Go(func() { _, _ = io.Copy(c.to[i], r) }) // until EOF or end
 	}
 	go func() {
 		c.copies.Wait()
@@ -168,7 +165,7 @@ func (c *capture) begin(started bool) {
 	}()
 }
 
-// wait returns when nobody holds the output any more, or after pipeWait.
+// wait returns when all writers have closed the pipes, or after pipeWait.
 func (c *capture) wait() {
 	t := time.NewTimer(pipeWait)
 	defer t.Stop()
@@ -186,7 +183,7 @@ func (c *capture) end() {
 	c.copies.Wait()
 }
 
-// childList are the processes that this package started and waits for.
+// childList tracks the processes that this package started and waits for.
 type childList struct {
 	sync.Mutex
 	pids map[int]struct{}
@@ -194,7 +191,7 @@ type childList struct {
 
 var children = childList{pids: map[int]struct{}{}}
 
-// start starts a command; ReapOrphans does not see it before it is on the list.
+// start starts cmd and records it atomically, so that ReapOrphans never reaps it.
 func (l *childList) start(cmd *exec.Cmd) error {
 	l.Lock()
 	defer l.Unlock()
@@ -205,7 +202,7 @@ func (l *childList) start(cmd *exec.Cmd) error {
 	return nil
 }
 
-// forget is for who has waited for a command.
+// forget removes a command after it has been waited for.
 func (l *childList) forget(cmd *exec.Cmd) {
 	l.Lock()
 	defer l.Unlock()

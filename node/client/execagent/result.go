@@ -7,9 +7,9 @@ import (
 	"github.com/quorate/quorate/node/api/textfile"
 )
 
-// result is the command's output as JSON: as it is, or as a string. It may have a
-// byte-order mark, or be UTF-16; JSON in a code page stays as it is, for nodes to
-// refuse: they name the byte.
+// result returns the command's output unchanged if it is JSON, and as a JSON string otherwise. It
+// strips a byte-order mark and converts UTF-16. JSON in a legacy code page is left unchanged, so
+// that the node rejects it and reports the invalid byte.
 func result(out []byte) json.RawMessage {
 	if plain, err := textfile.Read(out); err == nil {
 		out = bytes.TrimSpace(plain)

@@ -11,14 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// procAttr is a session of its own, for a process that ends when the thread does
-// that started it: who can't renew a lease any more must not have its effect.
+// procAttr starts a process in a new session, and has the kernel kill it when the parent thread
+// exits. A command must not keep running once its lease cannot be renewed.
 func procAttr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
 }
 
-// awaitEnd waits for a command, and calls rest when it has ended: as long as it
-// is not waited for, its number is its group's and nobody else's.
+// awaitEnd waits for a command to exit and calls rest before reaping it. Until it is reaped, its
+// process group ID cannot be reused.
 func awaitEnd(cmd *exec.Cmd, rest func()) error {
 	for errors.Is(unix.Waitid(unix.P_PID, cmd.Process.Pid, nil, unix.WEXITED|unix.WNOWAIT, nil), unix.EINTR) {
 		continue
@@ -27,11 +27,10 @@ func awaitEnd(cmd *exec.Cmd, rest func()) error {
 	return cmd.Wait()
 }
 
-// ReapOrphans waits for the ended processes that this one inherited: process 1,
-// as a container's only program is, inherits whatever a command leaves behind,
-// and each would stay as a zombie. It returns how many there were. Such a program
-// calls it when a child has ended (SIGCHLD). It must not start processes but
-// through this package, for it could not learn how they ended.
+// ReapOrphans reaps exited processes that this process inherited, and returns their number. A
+// program that runs as PID 1, as in a container, inherits every process that a command leaves
+// behind, and should call ReapOrphans on SIGCHLD. Such a program must start processes only through
+// this package; otherwise ReapOrphans could consume their exit status.
 func ReapOrphans() (reaped int) {
 	dirs, err := os.ReadDir("/proc")
 	if err != nil {
@@ -54,8 +53,8 @@ func ReapOrphans() (reaped int) {
 	return reaped
 }
 
-// isZombie says that a process has ended and is this one's to wait for; see
-// proc_pid_stat(5). The command in parentheses may hold anything.
+// isZombie reports whether pid is an exited, unreaped child of this process; see proc_pid_stat(5).
+// The parenthesized command name may contain any character.
 func isZombie(pid int) bool {
 	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {

@@ -7,18 +7,18 @@ import (
 	"syscall"
 )
 
-// procAttr is a session of its own. Only its guard ends it when this process is
-// killed.
+// procAttr starts a process in a new session. If this process is killed, only the guard stops the
+// command.
 func procAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
 
-// awaitEnd waits for a command, and calls rest when it has ended.
+// awaitEnd waits for a command to exit, then calls rest.
 func awaitEnd(cmd *exec.Cmd, rest func()) error {
 	err := cmd.Wait()
 	rest()
 	return err
 }
 
-// ReapOrphans is for process 1, which no Go program is here.
+// ReapOrphans does nothing. It is needed only for PID 1 on Linux.
 func ReapOrphans() int { return 0 }
 
 // isZombie returns false: awaitEnd reaps a command at once here.

@@ -13,8 +13,7 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// action is what a form may do to a task: an operation, and the fields of its body
-// that the form may fill.
+// action describes a form: the API operation that it runs, and the body fields that it may set.
 type action struct {
 	uses   string
 	fields []string
@@ -29,7 +28,7 @@ var actions = map[string]action{
 	"rollback": {"rollback", []string{"by", "reason"}},
 }
 
-// others are actions on other things, by the address that their forms go to.
+// others maps form paths to the actions on resources other than tasks.
 var others = map[string]action{
 	"sessions/{id}/rollback":    {"rollback_session", []string{"by", "reason", "fleet_id", "skip_irreversible"}},
 	"reservations/{id}/release": {"release", []string{"reason"}},
@@ -37,8 +36,8 @@ var others = map[string]action{
 	"nodes/{id}/promote":        {"promote_node", nil},
 }
 
-// act does what a form says, and leads back to the page that it was on. When it is
-// refused, the task is shown as it is now, with the reason.
+// act runs a task form's action and redirects back. If the action is rejected, it shows the task's
+// current page with the error.
 func (v *visit) act(a action) (*page, error) {
 	if err := v.r.ParseForm(); err != nil {
 		return nil, problem.UnreadableBody(err)
@@ -51,14 +50,15 @@ func (v *visit) act(a action) (*page, error) {
 	return nil, nil
 }
 
-// actElsewhere does the same to what is no task. A task that was made for it is shown.
+// actElsewhere is like act, for other resources. If the action creates a task, it redirects to that
+// task.
 func (v *visit) actElsewhere(a action) (*page, error) {
 	if err := v.r.ParseForm(); err != nil {
 		return nil, problem.UnreadableBody(err)
 	}
 	made, err := v.do(a, v.r.PathValue("id"))
-	if e := problem.FromOrNil(err); e != nil && e.Code == "irreversible" { // as the form calls it
-		return nil, e.WithHint("“Leave steps that have no rollback as they are” undoes the others")
+	if e := problem.FromOrNil(err); e != nil && e.Code == "irreversible" { // quote the form's own label
+		return nil, e.WithHint("select “Skip steps that have no rollback” to undo the other steps")
 	} else if err != nil {
 		return nil, err
 	}
@@ -91,7 +91,8 @@ func (v *visit) do(a action, id string) (any, error) {
 	return v.known[a.uses].Run(v.signed(), &ops.Request{Path: func(string) string { return id }, Query: query, Body: func() ([]byte, error) { return b, nil }})
 }
 
-// signed has whom a form names ask, where the cluster does not know who it is.
+// signed returns a context whose caller is the form's "by" field, unless the caller is
+// authenticated.
 func (v *visit) signed() context.Context {
 	c := v.who
 	if name := v.r.PostForm.Get("by"); name != "" && !c.Proven() {
@@ -103,15 +104,15 @@ func (v *visit) signed() context.Context {
 	return v.ctx
 }
 
-// retryMany tries again what a form lists. What can't be is counted, and the first
-// reason is told.
+// retryMany retries the tasks listed in a form. It reports the number of failures and the first
+// error.
 func (v *visit) retryMany() (*page, error) {
 	if err := v.r.ParseForm(); err != nil {
 		return nil, problem.UnreadableBody(err)
 	}
 	ids := v.r.PostForm["id"]
 	if len(ids) > api.MaxPage {
-		return nil, problem.BatchTooLarge("%d tasks in one form, at most %d", len(ids), api.MaxPage)
+		return nil, problem.BatchTooLarge("%d tasks in one form; the limit is %d", len(ids), api.MaxPage)
 	}
 	refused, first := v.each(actions["retry"], ids)
 	if first == nil {
@@ -119,8 +120,8 @@ func (v *visit) retryMany() (*page, error) {
 		return nil, nil
 	}
 	e := *first
-	e.Detail = fmt.Sprintf("%d of %d tasks were not tried again. The first: %s", refused, len(ids), e.Detail)
-	return &page{Name: "problem", View: "tasks", Title: "Not all are tried again", Body: &e, Status: http.StatusConflict}, nil
+	e.Detail = fmt.Sprintf("%d of %d tasks were not retried. First error: %s", refused, len(ids), e.Detail)
+	return &page{Name: "problem", View: "tasks", Title: "Some tasks were not retried", Body: &e, Status: http.StatusConflict}, nil
 }
 
 // verifierOf returns the person that a task's verify field names, as the subject of a sentence.

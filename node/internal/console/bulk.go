@@ -16,51 +16,50 @@ import (
 )
 
 const (
-	bulkMost    = 10_000 // tasks that one form changes
-	bulkAtATime = 32     // of them; the ledger takes them in batches
-	bulkNamed   = 8      // are shown before anybody decides
+	bulkMost    = 10_000 // maximum tasks per bulk action
+	bulkAtATime = 32     // concurrent operations, which the ledger batches
+	bulkNamed   = 8      // tasks listed on the confirmation page
 )
 
-// bulks are what may be done to all tasks that a filter selects, with the states in
-// which it can be.
+// bulks maps each bulk action to the task states that it applies to.
 var bulks = map[string][]string{
 	"cancel": {"awaiting_approval", "running", "assigned", "ready", "submitted"},
 	"retry":  {"failed", "timed_out", "cancelled"},
 }
 
-// selection is all that a bulk action is about, as it was shown.
+// selection is the set of tasks on a bulk action's confirmation page.
 type selection struct {
 	Do    string
 	Kept  [][2]string // the filter
-	At    time.Time   // what came or changed later is left alone
+	At    time.Time   // tasks created or changed after this time are excluded
 	Back  string
 	First []api.Task
 	IDs   []string
-	More  bool // there are more than one form changes
-	Slow  bool // not all could be counted in time
+	More  bool // the filter matches more than bulkMost tasks
+	Slow  bool // counting timed out
 	Err   *api.Error
 }
 
-// Count is how many tasks will change.
+// Count returns the number of selected tasks.
 func (s selection) Count() int { return len(s.IDs) }
 
-// bulk counts what an action would change, before anybody decides.
+// bulk shows the confirmation page of a bulk action.
 func (v *visit) bulk() (*page, error) {
 	s, err := v.selected(v.r.URL.Query(), v.now)
 	if err != nil {
 		return nil, err
 	}
-	return &page{Name: "bulk", View: "tasks", Title: "All of these tasks", Body: s}, nil
+	return &page{Name: "bulk", View: "tasks", Title: "Bulk action", Body: s}, nil
 }
 
-// selected lists the tasks that an address or a form means.
+// selected returns the tasks that match a query string or form.
 func (v *visit) selected(q url.Values, at time.Time) (s selection, err error) {
 	states, ok := bulks[q.Get("do")]
 	if !ok {
-		return s, problem.BadParameter("do=%s is neither cancel nor retry", cut(q.Get("do"), 40))
+		return s, problem.BadParameter("do=%s is invalid; use cancel or retry", cut(q.Get("do"), 40))
 	}
 	if x := stray(q, "do", "at", "by", "reason"); x != "" {
-		return s, problem.BadParameter("%s is no filter", cut(x, 120))
+		return s, problem.BadParameter("unknown filter %s", cut(x, 120))
 	}
 	f := choose(q)
 	f.Last, f.Cursor, f.Limit = 0, "", api.MaxPage
@@ -96,14 +95,14 @@ func (v *visit) selected(q url.Values, at time.Time) (s selection, err error) {
 	}
 }
 
-// doBulk changes what was counted, and leads back to the list.
+// doBulk applies a confirmed bulk action and redirects to the task list.
 func (v *visit) doBulk() (*page, error) {
 	if err := v.r.ParseForm(); err != nil {
 		return nil, problem.UnreadableBody(err)
 	}
 	at, err := time.Parse(time.RFC3339Nano, v.r.PostForm.Get("at"))
 	if err != nil {
-		return nil, problem.BadParameter("at=%s is not when the tasks were counted", cut(v.r.PostForm.Get("at"), 40))
+		return nil, problem.BadParameter("at=%s is not a valid timestamp", cut(v.r.PostForm.Get("at"), 40))
 	}
 	s, err := v.selected(v.r.PostForm, at)
 	if err != nil {
@@ -118,11 +117,11 @@ func (v *visit) doBulk() (*page, error) {
 		return nil, nil
 	}
 	e := *first
-	e.Detail = fmt.Sprintf("%d of %d tasks are as they were. The first: %s", refused, len(s.IDs), strings.TrimSuffix(e.Detail, "."))
-	return &page{Name: "problem", View: "tasks", Title: "Not all could be changed", Body: &e, Status: http.StatusConflict}, nil
+	e.Detail = fmt.Sprintf("%d of %d tasks were not changed. First error: %s", refused, len(s.IDs), strings.TrimSuffix(e.Detail, "."))
+	return &page{Name: "problem", View: "tasks", Title: "Some tasks were not changed", Body: &e, Status: http.StatusConflict}, nil
 }
 
-// each does the same to many tasks. It counts those that refuse, and keeps a reason.
+// each applies an action to many tasks. It returns the number of failures and the first error.
 func (v *visit) each(a action, ids []string) (refused int, first *api.Error) {
 	var (
 		mu   sync.Mutex

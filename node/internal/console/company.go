@@ -25,44 +25,44 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Company lets people in by their company's login (OpenID Connect). Who has signed in
-// there gets a token, which ends as every token does.
+// Company configures single sign-on with OpenID Connect. A user who signs in gets an ordinary
+// expiring API token.
 type Company struct {
-	Issuer string // its URL
-	Client string // as what the issuer knows the console
-	Secret string // a file, read at each signing in; empty: the client has none
-	// Groups say what people may do: GROUP=ROLE, more roles with a plus, and @FLEET
-	// behind them for one fleet only. A star is everybody whom the issuer knows.
+	Issuer string // the provider's URL
+	Client string // OIDC client ID
+	Secret string // file with the client secret, read at each sign-in; empty for a public client
+	// Groups maps groups to roles as GROUP=ROLE[+ROLE...][@FLEET], where @FLEET limits the roles to
+	// one fleet. The group "*" matches every user.
 	Groups []string
 
 	grants []grant
 	mu     sync.Mutex
-	met    *oidc.Provider // nil: the issuer was not reached yet
+	met    *oidc.Provider // nil until discovery succeeds
 }
 
-// grant is what a group may do.
+// grant holds a group's roles and fleet.
 type grant struct {
 	group, fleet string
 	roles        []string
 }
 
 const (
-	companyFor   = 12 * time.Hour   // that somebody stays signed in
-	companyAsks  = 10 * time.Minute // that signing in there may take
-	companyWaits = 10 * time.Second // for an answer of the issuer
-	maxBackBytes = 2 << 10          // of the page to go back to; a browser keeps 4 KiB in a cookie
-	askedCookie  = "quorate_asked_" // and the beginning of a state: several tabs may ask
+	companyFor   = 12 * time.Hour   // lifetime of a session
+	companyAsks  = 10 * time.Minute // time allowed for signing in at the provider
+	companyWaits = 10 * time.Second // timeout of requests to the provider
+	maxBackBytes = 2 << 10          // limit on the return URL; a cookie holds 4 KiB
+	askedCookie  = "quorate_asked_" // plus a prefix of the state, so that tabs do not collide
 	companyPath  = Prefix + "signin/"
 )
 
-// Check reads the configuration; a mistake in it is the operator's.
+// Check validates and parses the configuration.
 func (c *Company) Check() error {
 	u, err := url.Parse(c.Issuer)
 	if err != nil || u.Host == "" || u.Scheme != "https" && (u.Scheme != "http" || !loopback(u.Hostname())) {
 		return fmt.Errorf("issuer %q: want an https:// URL", c.Issuer)
 	}
 	if c.Client == "" || len(c.Groups) == 0 {
-		return fmt.Errorf("issuer %s: it needs a client ID, and groups with their roles", c.Issuer)
+		return fmt.Errorf("issuer %s: a client ID and at least one GROUP=ROLE mapping are required", c.Issuer)
 	}
 	c.grants = nil
 	for _, text := range c.Groups {
@@ -87,8 +87,8 @@ func loopback(host string) bool {
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// may is what somebody of these groups may do. The first grant that is theirs says in
-// which fleet; others count as far as they are for that fleet, or for all.
+// may returns the roles and fleet for a user in the given groups. The first matching grant
+// determines the fleet. Later grants add roles only if they apply to that fleet or to all fleets.
 func (c *Company) may(groups []string) (roles []string, fleet string) {
 	for _, g := range c.grants {
 		if g.group != "*" && !slices.Contains(groups, g.group) {
@@ -105,14 +105,14 @@ func (c *Company) may(groups []string) (roles []string, fleet string) {
 	return slices.Compact(roles), fleet
 }
 
-// Host is where people sign in.
+// Host returns the provider's host name.
 func (c *Company) Host() string {
 	_, rest, _ := strings.Cut(c.Issuer, "://")
 	host, _, _ := strings.Cut(rest, "/")
 	return host
 }
 
-// provider is the issuer as it describes itself.
+// provider returns the provider's discovery metadata, which it caches.
 func (c *Company) provider(ctx context.Context) (*oidc.Provider, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -126,8 +126,8 @@ func (c *Company) provider(ctx context.Context) (*oidc.Provider, error) {
 	return c.met, nil
 }
 
-// client is how the console speaks to the issuer. The issuer leads back to the address
-// that the browser is at, and refuses those that it was not told of.
+// client returns the OAuth2 configuration for a request. The redirect URL uses the request's host;
+// the provider rejects redirect URLs that are not registered.
 func (c *Company) client(p *oidc.Provider, r *http.Request) (*oauth2.Config, error) {
 	scheme := "http"
 	if byTLS(r) {
@@ -139,7 +139,7 @@ func (c *Company) client(p *oidc.Provider, r *http.Request) (*oauth2.Config, err
 		Scopes []string `json:"scopes_supported"`
 	}
 	if p.Claims(&known) == nil && slices.Contains(known.Scopes, "groups") {
-		out.Scopes = append(out.Scopes, "groups") // others refuse the scope, and tell groups without
+		out.Scopes = append(out.Scopes, "groups") // other providers reject this scope but still return groups
 	}
 	if c.Secret != "" {
 		b, err := os.ReadFile(c.Secret)
@@ -151,11 +151,11 @@ func (c *Company) client(p *oidc.Provider, r *http.Request) (*oauth2.Config, err
 	return out, nil
 }
 
-// asked is what a browser keeps while its user is at the issuer. Only with it the
-// issuer's answer counts.
+// asked is the sign-in state that a cookie stores during the redirect. The callback is accepted
+// only with it.
 type asked struct{ State, Nonce, Verifier, Back string }
 
-// companyAsk leads the browser to the issuer.
+// companyAsk redirects the browser to the provider.
 func (s *server) companyAsk(w http.ResponseWriter, r *http.Request) {
 	back := safe(r.URL.Query().Get("back"))
 	ctx, cancel := context.WithTimeout(r.Context(), companyWaits)
@@ -174,24 +174,24 @@ func (s *server) companyAsk(w http.ResponseWriter, r *http.Request) {
 		back = Prefix
 	}
 	a := asked{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), Back: back}
-	b, _ := json.Marshal(a) // of strings
+	b, _ := json.Marshal(a) // strings always marshal
 	setAsked(w, r, a.State, base64.RawURLEncoding.EncodeToString(b), int(companyAsks/time.Second))
 	http.Redirect(w, r, conf.AuthCodeURL(a.State, oidc.Nonce(a.Nonce), oauth2.S256ChallengeOption(a.Verifier)), http.StatusSeeOther)
 }
 
 func setAsked(w http.ResponseWriter, r *http.Request, state, value string, seconds int) {
 	http.SetCookie(w, &http.Cookie{Name: askedCookie + state[:min(len(state), 8)], Value: value, Path: companyPath, HttpOnly: true, Secure: byTLS(r),
-		SameSite: http.SameSiteLaxMode, MaxAge: seconds}) // lax: it comes along when the issuer leads back
+		SameSite: http.SameSiteLaxMode, MaxAge: seconds}) // Lax, so that the provider's redirect carries it
 }
 
-// companyAnswers takes what the issuer says of who signed in there.
+// companyAnswers handles the provider's callback and signs the user in.
 func (s *server) companyAnswers(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	state := q.Get("state")
 	var a asked
 	if c, err := r.Cookie(askedCookie + state[:min(len(state), 8)]); err == nil {
 		b, _ := base64.RawURLEncoding.DecodeString(c.Value)
-		_ = json.Unmarshal(b, &a) // else it is empty
+		_ = json.Unmarshal(b, &a) // on failure, the state check below rejects it
 		setAsked(w, r, state, "", -1)
 	}
 	back := safe(a.Back)
@@ -214,7 +214,8 @@ func (s *server) companyAnswers(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, back, http.StatusSeeOther)
 }
 
-// companyToken makes a token for whom the issuer names.
+// companyToken exchanges an authorization code, verifies the ID token, and creates an API token for
+// the user.
 func (s *server) companyToken(ctx context.Context, r *http.Request, a *asked, code string) (string, error) {
 	c := s.cfg.Company
 	p, err := c.provider(ctx)
@@ -232,7 +233,7 @@ func (s *server) companyToken(ctx context.Context, r *http.Request, a *asked, co
 	text, _ := t.Extra("id_token").(string)
 	id, err := p.Verifier(&oidc.Config{ClientID: c.Client}).Verify(ctx, text)
 	if err == nil && subtle.ConstantTimeCompare([]byte(id.Nonce), []byte(a.Nonce)) != 1 {
-		err = fmt.Errorf("its answer is for another browser")
+		err = fmt.Errorf("the ID token's nonce belongs to another sign-in")
 	}
 	var who struct {
 		Email    string
@@ -246,7 +247,7 @@ func (s *server) companyToken(ctx context.Context, r *http.Request, a *asked, co
 		return "", problem.IssuerRefused(c.Host(), cut(err.Error(), 300))
 	}
 	name := who.Email
-	if name == "" || who.Verified != nil && !*who.Verified { // anybody could have written it
+	if name == "" || who.Verified != nil && !*who.Verified { // an unverified email could be anyone's
 		name = id.Subject
 	}
 	roles, fleet := c.may(who.Groups)
@@ -257,7 +258,7 @@ func (s *server) companyToken(ctx context.Context, r *http.Request, a *asked, co
 	return made.Token, err
 }
 
-// notSignedIn asks again, and says what went wrong.
+// notSignedIn shows the sign-in page with an error.
 func (s *server) notSignedIn(w http.ResponseWriter, back string, err error) {
 	e := problem.From(err)
 	s.write(w, &page{Name: "signin", Title: "Sign in", Body: signIn{Back: back, Problem: e, Company: s.cfg.Company}, Status: e.Status})

@@ -20,19 +20,19 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Prefix is where the pages are.
+// Prefix is the URL path of the console.
 const Prefix = "/ui/"
 
 //go:embed ui
 var files embed.FS
 
-// Config of the face.
+// Config configures the console.
 type Config struct {
-	Door    ops.Door // nil: nobody is asked
+	Door    ops.Door // nil: no authentication
 	Version string
 	Logger  *slog.Logger
-	Gate    *gate.Gate // bounds streams; default one of its own
-	Company *Company   // nil: people sign in by tokens only
+	Gate    *gate.Gate // limits open streams; default a separate Gate
+	Company *Company   // single sign-on; nil: tokens only
 }
 
 type server struct {
@@ -43,14 +43,14 @@ type server struct {
 	frames frames
 	pulse  pulse
 	shared shared
-	assets string // names the style sheet and script of this build
+	assets string // hash of the style sheet and script, for cache busting
 }
 
-// policy lets a page load nothing but what this package serves, and send forms nowhere
-// else.
+// policy is the Content-Security-Policy. It limits resources and form targets to the console's own
+// origin.
 const policy = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
-// New renders b.
+// New returns the console's handler for b.
 func New(b ops.Backend, cfg Config) http.Handler {
 	if cfg.Gate == nil {
 		cfg.Gate = gate.New(gate.Config{})
@@ -91,7 +91,7 @@ func New(b ops.Backend, cfg Config) http.Handler {
 	mux.HandleFunc("POST "+Prefix+"signout", s.signOut)
 	if cfg.Company != nil {
 		if err := cfg.Company.Check(); err != nil {
-			cfg.Logger.Error("people can't sign in at their company's login", "layer", "L2", "error", err)
+			cfg.Logger.Error("single sign-on (OIDC) is misconfigured; users cannot sign in with it", "layer", "L2", "error", err)
 		}
 		mux.HandleFunc("GET "+companyPath+"company", s.companyAsk)
 		mux.HandleFunc("GET "+companyPath+"back", s.companyAnswers)
@@ -104,13 +104,12 @@ func New(b ops.Backend, cfg Config) http.Handler {
 		h := w.Header()
 		h.Set("Content-Security-Policy", policy)
 		h.Set("X-Content-Type-Options", "nosniff")
-		h.Set("Referrer-Policy", "same-origin") // with none, forms would come from nowhere
+		h.Set("Referrer-Policy", "same-origin") // forms need Origin and Referer
 		mux.ServeHTTP(w, r)
 	})
 }
 
-// serveAssets serves the style sheet, the script and the icon, which are nobody's
-// secret.
+// serveAssets serves the style sheet, script and icon without authentication.
 func (s *server) serveAssets(mux *http.ServeMux) {
 	sum := sha256.New()
 	for name, kind := range map[string]string{"console.css": "text/css; charset=utf-8", "console.js": "text/javascript; charset=utf-8"} {
@@ -141,13 +140,13 @@ type visit struct {
 	now    time.Time
 	who    api.Caller
 	frame  *frame
-	notice *api.Error // what became of an action
+	notice *api.Error // the error of a rejected action
 }
 
-// page is what a template is given.
+// page is the data passed to a template.
 type page struct {
-	Name   string // of the template
-	View   string // the entry of the navigation
+	Name   string // template name
+	View   string // active navigation entry
 	Title  string
 	Body   any
 	Status int
@@ -157,7 +156,7 @@ type page struct {
 	Notice *api.Error
 }
 
-// visited lets a caller in who may do the operation, and shows a page.
+// visited returns a handler that authorizes the caller for operation uses and then renders a page.
 func (s *server) visited(uses string, show func(*visit) (*page, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, leave, err := s.enter(r, s.known[uses])
@@ -176,7 +175,7 @@ func (s *server) visited(uses string, show func(*visit) (*page, error)) http.Han
 	})
 }
 
-// show answers one visit.
+// show renders the page for one request, or an error page.
 func (s *server) show(w http.ResponseWriter, r *http.Request, show func(*visit) (*page, error)) {
 	v := &visit{server: s, w: w, r: r, ctx: r.Context(), now: time.Now().UTC(), who: api.CallerOf(r.Context())}
 	if r.Method == http.MethodGet {
@@ -185,9 +184,9 @@ func (s *server) show(w http.ResponseWriter, r *http.Request, show func(*visit) 
 	p, err := show(v)
 	if err != nil {
 		e := problem.From(problem.OfRequest(r.Context(), err))
-		p = &page{Name: "problem", Title: "This can't be shown", Body: e, Status: e.Status}
+		p = &page{Name: "problem", Title: "This page cannot be displayed", Body: e, Status: e.Status}
 		if r.Method == http.MethodPost {
-			p.Title = "This was not done"
+			p.Title = "The action failed"
 		}
 	}
 	if p != nil {
@@ -195,7 +194,7 @@ func (s *server) show(w http.ResponseWriter, r *http.Request, show func(*visit) 
 	}
 }
 
-// may says whether the caller may do an operation that a part of a page needs.
+// may returns an error unless the caller may run the named operation.
 func (v *visit) may(name string) error {
 	if v.who.Known != api.KnownToken {
 		return nil
@@ -203,7 +202,7 @@ func (v *visit) may(name string) error {
 	return ops.May(&v.who, v.known[name])
 }
 
-// part reads a part of a page, if the caller may.
+// part loads one section of a page, with an authorization check and a timeout.
 func part[T any](v *visit, name string, read func(ctx context.Context) (T, error)) (out T, e *api.Error) {
 	if err := v.may(name); err != nil {
 		return out, problem.From(err)
@@ -217,7 +216,8 @@ func part[T any](v *visit, name string, read func(ctx context.Context) (T, error
 	return out, problem.FromOrNil(err)
 }
 
-// partLimit is how long one part of a page may take. The rest is shown without it.
+// partLimit is the timeout for one section of a page. The page renders without a section that times
+// out.
 const partLimit = 3 * time.Second
 
 func (v *visit) render(p *page) {
@@ -231,12 +231,12 @@ func (v *visit) render(p *page) {
 	v.write(v.w, p)
 }
 
-// write renders a page whole before the first byte is sent.
+// write renders a page into a buffer before sending it.
 func (s *server) write(w http.ResponseWriter, p *page) {
 	var b bytes.Buffer
 	if err := s.pages[p.Name].ExecuteTemplate(&b, "page", p); err != nil {
-		s.cfg.Logger.Error("a page can't be rendered", "layer", "L2", "page", p.Name, "error", err)
-		http.Error(w, "this page can't be rendered: the node's log says why", http.StatusInternalServerError)
+		s.cfg.Logger.Error("cannot render a console page", "layer", "L2", "page", p.Name, "error", err)
+		http.Error(w, "cannot render this page; see the node's log", http.StatusInternalServerError)
 		return
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
@@ -244,12 +244,12 @@ func (s *server) write(w http.ResponseWriter, p *page) {
 	_, _ = w.Write(b.Bytes())
 }
 
-// goTo leads the browser on after a form.
+// goTo redirects the browser with 303 See Other.
 func (v *visit) goTo(path string) {
 	http.Redirect(v.w, v.r, path, http.StatusSeeOther)
 }
 
-// link is a path below Prefix, with parameters in pairs; empty ones are left out.
+// link returns a URL under Prefix. params alternates names and values; empty values are omitted.
 func link(path string, params ...string) string {
 	q := url.Values{}
 	for i := 0; i+1 < len(params); i += 2 {
@@ -263,30 +263,30 @@ func link(path string, params ...string) string {
 	return Prefix + path + "?" + strings.ReplaceAll(q.Encode(), "%3A", ":")
 }
 
-// What templates ask of a visit.
+// The following methods are for templates.
 
-// Now is when the page was asked for.
+// Now returns the time of the request.
 func (v *visit) Now() time.Time { return v.now }
 
-// Assets names the style sheet and script.
+// Assets returns the cache-busting hash of the style sheet and script.
 func (v *visit) Assets() string { return v.assets }
 
-// Version is the node's.
+// Version returns the node's version.
 func (v *visit) Version() string { return v.cfg.Version }
 
-// Who looks at the page.
+// Who returns the caller's name.
 func (v *visit) Who() string { return v.who.Name }
 
-// Proven says that the cluster knows who looks, whatever a form says.
+// Proven reports whether the caller is authenticated, so that forms need no name field.
 func (v *visit) Proven() bool { return v.who.Proven() }
 
-// SignedIn says that the browser has a token to forget.
+// SignedIn reports whether the caller is authenticated by the session cookie.
 func (v *visit) SignedIn() bool {
 	_, err := v.r.Cookie(cookie)
 	return err == nil && v.who.Known == api.KnownToken
 }
 
-// Asked is the page that a refused form was on; empty if the page itself can't be shown.
+// Asked returns the page from which a form was posted, or "" if the request is not a POST.
 func (v *visit) Asked() string {
 	if v.r.Method != http.MethodPost {
 		return ""
@@ -294,5 +294,5 @@ func (v *visit) Asked() string {
 	return placeOf(v.r)
 }
 
-// May says whether the caller may do an operation.
+// May reports whether the caller may run the named operation.
 func (v *visit) May(name string) bool { return v.may(name) == nil }

@@ -10,17 +10,17 @@ import (
 )
 
 const (
-	costDays   = 7  // that an agent's page looks back
-	costsShown = 20 // tasks that it lists
+	costDays   = 7  // period covered by an agent's page
+	costsShown = 20 // tasks listed on that page
 )
 
-// cost is what calls with credentials took, all days and credentials together.
+// cost is the credential proxy usage, summed over days and credentials.
 type cost struct {
 	api.Cost
-	Can api.Capability // of the task, if the page knows it
+	Can api.Capability // the task's capability, if known
 }
 
-// Says is how much: money if the calls had a price.
+// Says formats the cost as money if the calls have a price, and as tokens otherwise.
 func (c cost) Says() string {
 	if c.Money > 0 {
 		return fmt.Sprintf("%.*f", digits(c.Money), c.Money)
@@ -28,7 +28,7 @@ func (c cost) Says() string {
 	return grouped(c.TokensIn+c.TokensOut) + " tokens"
 }
 
-// digits has small sums show what they are.
+// digits returns the number of decimal places for an amount.
 func digits(money float64) int {
 	if money < 1 {
 		return 4
@@ -36,10 +36,10 @@ func digits(money float64) int {
 	return 2
 }
 
-// Tokens are those in both directions.
+// Tokens returns the sum of input and output tokens.
 func (c cost) Tokens() uint64 { return c.TokensIn + c.TokensOut }
 
-// costs adds up what calls took, by what key tells of each.
+// costs sums the costs that match f, grouped by key.
 func (v *visit) costs(f api.CostFilter, key func(*api.Cost) string) (by map[string]cost, total cost, e *api.Error) {
 	l, e := part(v, "list_costs", func(ctx context.Context) (api.CostList, error) { return v.b.Costs(ctx, f) })
 	by = map[string]cost{}
@@ -52,7 +52,7 @@ func (v *visit) costs(f api.CostFilter, key func(*api.Cost) string) (by map[stri
 	return by, cost{Cost: l.Total}, e
 }
 
-// costOf is what an agent's calls took for each task, the dearest first.
+// costOf fills in an agent's cost per task, most expensive first.
 func (v *visit) costOf(x *oneAgent) {
 	by, total, e := v.costs(api.CostFilter{AgentID: x.AgentID, FleetID: v.who.Fleet, Days: costDays}, func(c *api.Cost) string { return c.TaskID })
 	x.Cost, x.CostErr = total, e

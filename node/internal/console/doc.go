@@ -1,13 +1,12 @@
-// Package console is the face for people: pages over the table of operations.
+// Package console implements the web console.
 //
-// Each page is rendered here, whole, from what the cluster says at that moment, and
-// its address has all of its state. A form sends an action to the operation that every
-// other face uses, so roles, limits and the audit log are the same. The script adds
-// live regions and keys; no page needs it.
+// Pages are rendered on the server from the cluster's current state, and the URL holds all page
+// state. Forms run the same operations as the other APIs, so the same roles, limits and audit log
+// apply. JavaScript adds live updates and keyboard shortcuts, but no page requires it.
 //
-// A browser shows its token in a cookie that only paths below /ui/ get. Package web
-// keeps foreign pages out before a request comes here.
+// The browser sends its token in a cookie scoped to /ui/. Package web rejects cross-site requests
+// before they reach the console.
 //
-// What fails to answer is named in its place. An empty list means that there is
-// nothing.
+// A section that fails to load shows an error in its place, so an empty list always means that
+// there are no items.
 package console

@@ -12,14 +12,14 @@ import (
 	"github.com/quorate/quorate/node/internal/contain"
 )
 
-// frame is what every page shows: the cluster's numbers, and what needs a person.
+// frame is the data shared by all pages: cluster statistics and the items that need attention.
 type frame struct {
 	At         time.Time
 	Cluster    api.Cluster
 	ClusterErr *api.Error
 	Doctor     api.Doctor
 	DoctorErr  *api.Error
-	Work       map[string][]api.Task // what agents hold, by agent
+	Work       map[string][]api.Task // leased tasks by agent
 	WorkErr    *api.Error
 	Held       int // reservations
 	HeldMore   bool
@@ -27,7 +27,7 @@ type frame struct {
 	Needs      needs
 }
 
-// needs are the things that need a person.
+// needs lists the items that need a person's attention.
 type needs struct {
 	Approve, Doubt, Undo []api.Task
 	Stuck                []api.QueueStatus
@@ -36,32 +36,32 @@ type needs struct {
 	Checks               []api.DoctorCheck
 	Count                int
 	Oldest               time.Time
-	Missing              []missing // what could not be looked at
+	Missing              []missing // sections that failed to load
 }
 
-// missing is a part that can't be shown.
+// missing is a section that failed to load.
 type missing struct {
 	What string
 	Why  *api.Error
 }
 
-// failure is many tasks that failed alike.
+// failure groups failed tasks with the same capability and error.
 type failure struct {
 	Action, Target, Error string
 	Tasks                 []api.Task
 }
 
 const (
-	frameFor   = time.Second      // that one is good for all pages
-	doctorFor  = 10 * time.Second // that the doctor's word is
-	maxFrames  = 64               // fleets whose frames are kept
-	needShown  = 50               // tasks of a kind
-	stuckAfter = 10               // seconds without an agent that could
-	failedFor  = 24 * time.Hour   // that a failed task needs a person
+	frameFor   = time.Second      // cache lifetime of a frame
+	doctorFor  = 10 * time.Second // cache lifetime of the doctor's report
+	maxFrames  = 64               // fleets with a cached frame
+	needShown  = 50               // items listed per category
+	stuckAfter = 10               // seconds that a task may wait without a capable agent
+	failedFor  = 24 * time.Hour   // how long a failed task needs attention
 )
 
-// frames keeps one frame for each fleet that callers may speak for. The first page that
-// wants a newer one makes it, and others wait for it.
+// frames caches one frame per caller fleet. The first request that finds a stale frame reloads it,
+// and the others wait.
 type frames struct {
 	mu   sync.Mutex
 	each map[string]*slot
@@ -71,10 +71,10 @@ type slot struct {
 	mu      sync.Mutex
 	last    *frame
 	checked time.Time
-	failed  int // tasks, when Failed was last looked for
+	failed  int // number of failed tasks when Needs.Failed was last loaded
 }
 
-// forget has the next page look again: something was changed.
+// forget clears the cache after a change.
 func (f *frames) forget() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -100,8 +100,7 @@ func (f *frames) of(v *visit) *frame {
 	return s.last
 }
 
-// look asks for all of a frame. It is for others, too, so it does not end with its
-// first page.
+// look loads a frame. Other requests share the result, so it ignores cancellation of v's request.
 func (s *slot) look(v *visit) *frame {
 	of := *v
 	of.ctx = context.WithoutCancel(v.ctx)
@@ -133,15 +132,15 @@ func (s *slot) look(v *visit) *frame {
 			miss(what, e)
 		})
 	}
-	tasks(&n.Approve, "which tasks wait for approval", api.TaskFilter{States: []string{"awaiting_approval"}, Limit: needShown})
-	tasks(&n.Doubt, "which tasks are in doubt", api.TaskFilter{States: []string{"unknown"}, Limit: needShown})
-	tasks(&n.Undo, "which rollbacks failed", api.TaskFilter{RollbackFailed: true, Limit: needShown})
+	tasks(&n.Approve, "Tasks awaiting approval", api.TaskFilter{States: []string{"awaiting_approval"}, Limit: needShown})
+	tasks(&n.Doubt, "Tasks in doubt", api.TaskFilter{States: []string{"unknown"}, Limit: needShown})
+	tasks(&n.Undo, "Failed rollbacks", api.TaskFilter{RollbackFailed: true, Limit: needShown})
 	all.Go(func() {
 		p, e := part(v, "list_agents", func(ctx context.Context) (api.AgentPage, error) {
 			return v.b.Agents(ctx, api.AgentFilter{State: api.AgentUnresponsive, FleetID: v.who.Fleet, Limit: needShown})
 		})
 		n.Silent = p.Agents
-		miss("which agents are silent", e)
+		miss("Unresponsive agents", e)
 	})
 	all.Go(func() {
 		p, e := part(v, "list_reservations", func(ctx context.Context) (api.ReservationPage, error) {
@@ -165,7 +164,7 @@ func (s *slot) look(v *visit) *frame {
 		} else {
 			var e *api.Error
 			n.Failed, e = failures(v)
-			miss("which tasks failed", e)
+			miss("Failed tasks", e)
 		}
 		s.failed = now
 	}
@@ -173,7 +172,7 @@ func (s *slot) look(v *visit) *frame {
 	return f
 }
 
-// failures groups the tasks that failed for good lately.
+// failures groups the tasks that recently failed permanently.
 func failures(v *visit) (list []failure, e *api.Error) {
 	p, e := part(v, "list_tasks", func(ctx context.Context) (api.TaskPage, error) {
 		return v.b.Tasks(ctx, api.TaskFilter{States: []string{"failed"}, Last: api.DefaultPage})
@@ -192,10 +191,10 @@ func failures(v *visit) (list []failure, e *api.Error) {
 	return list, e
 }
 
-// told are the doctor's checks that have things of their own among the needs.
+// told lists the doctor's checks that already have their own section in needs.
 var told = []string{api.CheckDeadLetters, "execution", "agents"}
 
-// sum counts, and finds what has waited longest.
+// sum completes Needs, including its count and its oldest item.
 func (f *frame) sum() {
 	n := &f.Needs
 	for _, t := range n.Doubt {
@@ -223,10 +222,10 @@ func (f *frame) sum() {
 	slices.SortFunc(n.Missing, func(a, b missing) int { return cmp.Compare(a.What, b.What) })
 }
 
-// flying are the states of tasks that have not ended.
+// flying lists the states of unfinished tasks.
 var flying = []string{"unknown", "awaiting_approval", "running", "assigned", "ready", "submitted", "rolling_back"}
 
-// Flying counts the tasks that have not ended.
+// Flying returns the number of unfinished tasks.
 func (f *frame) Flying() (n int) {
 	for _, s := range flying {
 		n += f.Cluster.Tasks[s]
@@ -234,7 +233,7 @@ func (f *frame) Flying() (n int) {
 	return n
 }
 
-// Holds counts the tasks that an agent is at.
+// Holds returns the number of tasks that an agent is working on.
 func (f *frame) Holds(agent string) (n int) {
 	for i := range f.Work[agent] {
 		if f.Work[agent][i].State != "unknown" {
@@ -244,8 +243,8 @@ func (f *frame) Holds(agent string) (n int) {
 	return n
 }
 
-// In counts the tasks of some states. The ledger has those that agents hold as ready,
-// so they are counted by what is held.
+// In returns the number of tasks in the given states. The ledger counts tasks with in-memory leases
+// as ready, so In moves them to running.
 func (f *frame) In(states []string) (n int) {
 	held := 0
 	for agent := range f.Work {
@@ -262,7 +261,7 @@ func (f *frame) In(states []string) (n int) {
 	return max(n, 0)
 }
 
-// Agents counts those that are there.
+// Agents returns the number of agents that are not offline.
 func (f *frame) Agents() (n int) {
 	for state, k := range f.Cluster.Agents {
 		if state != api.AgentOffline {
@@ -272,7 +271,7 @@ func (f *frame) Agents() (n int) {
 	return n
 }
 
-// Lost are the nodes that do not answer.
+// Lost returns the unreachable nodes.
 func (f *frame) Lost() (names []string) {
 	for _, n := range f.Cluster.Nodes {
 		if n.State == "unreachable" {
@@ -282,7 +281,7 @@ func (f *frame) Lost() (names []string) {
 	return names
 }
 
-// Headless are shards whose tasks nobody can read now.
+// Headless returns the shards without a leader.
 func (f *frame) Headless() (shards []uint32) {
 	for _, s := range f.Cluster.Shards {
 		if s.Leader == "" {
@@ -292,7 +291,7 @@ func (f *frame) Headless() (shards []uint32) {
 	return shards
 }
 
-// Waited is how long the oldest task has waited for an agent, in seconds.
+// Waited returns how long the oldest queued task has waited, in seconds.
 func (f *frame) Waited() (longest float64) {
 	for _, q := range f.Cluster.Queue {
 		longest = max(longest, q.OldestSeconds)
@@ -300,13 +299,13 @@ func (f *frame) Waited() (longest float64) {
 	return longest
 }
 
-// layer is how one of the seven does.
+// layer is the health of one of the seven layers.
 type layer struct {
 	N            int
 	Name, Status string
 }
 
-// Layers sums the doctor's checks up.
+// Layers returns the worst status among the doctor's checks for each layer.
 func (f *frame) Layers() []layer {
 	worst := []string{"off", "ok", "warn", "fail"}
 	out := make([]layer, 7)

@@ -6,8 +6,8 @@ import (
 	"strconv"
 )
 
-// icon is the mark of the browser's tab: the number of things that need a person, or
-// three nodes.
+// icon serves the favicon. It shows the number of items that need attention, or the logo if there
+// are none.
 func icon(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "image/svg+xml")
 	w.Header().Set("Cache-Control", "max-age=86400")

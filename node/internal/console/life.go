@@ -7,25 +7,25 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// bar is a stretch of a line through time, in per cent of its width.
+// bar is a segment of a timeline. X and W are percentages of the timeline's width.
 type bar struct {
-	Kind string // wait, ask, held, run, doubt, undo, bad, back, turn: as the style sheet draws them
+	Kind string // CSS class: wait, ask, held, run, doubt, undo, bad, back or turn
 	X, W float64
 }
 
-// life is a task's line in a list.
+// life is a task's timeline in a list.
 type life struct {
 	Says string
 	Bars []bar
 }
 
-// axis is the time that the lines of a list share.
+// axis is the time range shared by the timelines in a list.
 type axis struct{ From, To time.Time }
 
-// spans are how long an axis may be.
+// spans lists the possible lengths of an axis.
 var spans = []time.Duration{2 * time.Minute, 10 * time.Minute, 30 * time.Minute, 2 * time.Hour, 6 * time.Hour, 24 * time.Hour, 7 * 24 * time.Hour, 30 * 24 * time.Hour}
 
-// axisFor is the shortest axis that shows most of the tasks from their beginning.
+// axisFor returns the shortest axis that covers the creation of 90% of the tasks.
 func axisFor(now time.Time, tasks []api.Task) axis {
 	for _, d := range spans {
 		within := 0
@@ -41,10 +41,10 @@ func axisFor(now time.Time, tasks []api.Task) axis {
 	return axis{now.Add(-spans[len(spans)-1]), now}
 }
 
-// Middle is half-way.
+// Middle returns the midpoint of the axis.
 func (a axis) Middle() time.Time { return a.From.Add(a.To.Sub(a.From) / 2) }
 
-// Says names a time in as many letters as the axis needs.
+// Says formats t with a precision that suits the length of the axis.
 func (a axis) Says(t time.Time) string {
 	if d := a.To.Sub(a.From); d > 24*time.Hour {
 		return t.Format("2 Jan")
@@ -58,14 +58,14 @@ func (a axis) at(t time.Time) float64 {
 	return min(max(float64(t.Sub(a.From))/float64(a.To.Sub(a.From))*100, 0), 100)
 }
 
-// step is a stretch of a task's life.
+// step is one phase of a task.
 type step struct {
 	Kind, Says string
 	From, To   time.Time
 }
 
-// steps are what a task itself says of its life. When an ended attempt began is known
-// from its records only.
+// steps derives a task's phases from the task alone. Only the audit records have the start times of
+// finished attempts, so those are merged with the preceding wait.
 func steps(t *api.Task, now time.Time) (list []step) {
 	at := t.CreatedAt
 	add := func(kind, says string, to time.Time) {
@@ -79,49 +79,49 @@ func steps(t *api.Task, now time.Time) (list []step) {
 	}
 	switch t.State {
 	case "awaiting_approval":
-		add("ask", "waits for approval", now)
+		add("ask", "awaiting approval", now)
 	case "assigned", "running":
 		if t.AssignedAt != nil {
 			add("wait", "waited", *t.AssignedAt)
 		}
 		if t.StartedAt != nil {
-			add("held", "given to "+t.AgentID, *t.StartedAt)
-			add("run", "runs", now)
+			add("held", "assigned to "+t.AgentID, *t.StartedAt)
+			add("run", "running", now)
 		}
-		add("held", "given to "+t.AgentID, now)
+		add("held", "assigned to "+t.AgentID, now)
 	case "unknown":
 		add("run", "waited and ran", t.UpdatedAt)
 		add("doubt", "in doubt", now)
 	case "rolling_back":
 		add("run", "waited and ran", t.UpdatedAt)
-		add("undo", "is being undone", now)
+		add("undo", "rolling back", now)
 	case "submitted", "ready":
 		if t.Attempts > 0 {
 			add("run", "waited and ran", t.UpdatedAt)
-			add("back", "waits to be tried again", now)
+			add("back", "waiting for a retry", now)
 		}
-		add("wait", "waits", now)
+		add("wait", "waiting", now)
 	default:
 		end := t.UpdatedAt
 		if t.CompletedAt != nil {
 			end = *t.CompletedAt
 		}
 		if t.Epoch == 0 {
-			add("wait", "waited", end) // no agent ever had it
+			add("wait", "waited", end) // it was never leased
 		}
 		add("run", "waited and ran", end)
 	}
 	return list
 }
 
-// lifeOf draws the steps of a task.
+// lifeOf returns a task's timeline on axis a.
 func lifeOf(t *api.Task, a axis) life {
 	var says []string
 	var l life
 	for _, s := range steps(t, a.To) {
 		says = append(says, s.Says+" "+span(s.To.Sub(s.From)))
 		if x := a.at(s.From); s.To.After(a.From) && (s.Kind != "held" || a.at(s.To)-x > .5) {
-			if s.Kind == "back" { // it failed there
+			if s.Kind == "back" { // mark the failed attempt
 				l.Bars = append(l.Bars, bar{"bad", x, 0})
 			}
 			l.Bars = append(l.Bars, bar{s.Kind, x, max(a.at(s.To)-x, .4)})
@@ -141,8 +141,8 @@ func lifeOf(t *api.Task, a axis) life {
 	return l
 }
 
-// course is how a task came to where it is, at a glance: its state in a word, the stroke
-// beside it, and from whom it came.
+// course summarizes a task in a list: its state label, the CSS class of its marker, and how and
+// from whom it was transferred.
 type course struct{ Word, Stroke, How, From string }
 
 func courseOf(t api.Task) course {
@@ -150,12 +150,12 @@ func courseOf(t api.Task) course {
 	switch t.State {
 	case "submitted", "ready":
 		if t.Attempts > 0 {
-			c.Word, c.Stroke = "tries again", "back"
+			c.Word, c.Stroke = "retrying", "back"
 		}
 	case "assigned", "running":
 		for i := range t.Handoffs {
 			if h := &t.Handoffs[i]; h.State == api.HandoffAccepted && h.To == t.AgentID {
-				c.Stroke, c.How, c.From = "hand", "handed over by", h.From
+				c.Stroke, c.How, c.From = "hand", "handed off by", h.From
 			}
 		}
 		if t.StolenFrom != "" {
@@ -165,7 +165,7 @@ func courseOf(t api.Task) course {
 	return c
 }
 
-// holding are the bars of what a holder does.
+// holding returns the bars without the phases that wait for an agent or approval.
 func (l life) holding() (bars []bar) {
 	for _, b := range l.Bars {
 		if b.Kind != "wait" && b.Kind != "ask" {

@@ -14,11 +14,10 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// How often open pages are told that something changed: at most once in a beat, and
-// once in every restBeats of them anyway, because progress and heartbeats leave no
-// record. To render a page costs some ten milliseconds, and to send a copy a fraction of one.
-// So they are told less often when they look at many different things: as if no more than
-// pagesABeat were rendered in each beat.
+// Open pages are notified of changes at most once per beat. They are also notified every restBeats
+// beats, because progress and heartbeats create no audit record. Rendering a page takes about 10 ms
+// and sending a cached copy a fraction of a millisecond. Notifications slow down when many
+// different pages are open, to average at most pagesABeat renders per beat.
 const (
 	beat         = 2 * time.Second
 	restBeats    = 5
@@ -26,17 +25,18 @@ const (
 	copiesAsPage = 32
 )
 
-// pulse tells all open pages of changes. While there is one, a single goroutine, which
-// the first listener starts and the last one ends, looks at how long the audit logs are.
+// pulse notifies open pages of changes. One goroutine polls the size of the audit logs. The first
+// listener starts it and the last one stops it.
 type pulse struct {
 	mu        sync.Mutex
 	listeners int
-	stop      func()        // ends the goroutine and waits for it
+	stop      func()        // stops the goroutine and waits for it
 	changed   chan struct{} // closed at each change
-	moment    string        // of the last change
+	moment    string        // ID of the last change
 }
 
-// join has a page listen. next gives the channel of the next change, and the moment of the last.
+// join adds a listener. next returns a channel that is closed at the next change, and the ID of the
+// last change.
 func (p *pulse) join(log *slog.Logger, sizes func(context.Context) uint64, pages *shared) (next func() (<-chan struct{}, string), leave func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -64,7 +64,8 @@ func (p *pulse) join(log *slog.Logger, sizes func(context.Context) uint64, pages
 	}
 }
 
-// pace is how many beats open pages wait at least, after so many were rendered.
+// pace returns the minimum number of beats until the next notification, given the number of pages
+// rendered for the last one.
 func (p *pulse) pace(rendered int) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -85,7 +86,7 @@ func (p *pulse) run(ctx context.Context, sizes func(context.Context) uint64, pag
 			continue
 		}
 		last, rested = now, 0
-		// A time is unlike the moments of other nodes, which a page may have heard of.
+		// A timestamp does not collide with IDs that a page got from other nodes.
 		moment := strconv.FormatInt(time.Now().UnixNano(), 36)
 		pages.begin(moment)
 		p.mu.Lock()
@@ -97,11 +98,11 @@ func (p *pulse) run(ctx context.Context, sizes func(context.Context) uint64, pag
 	}
 }
 
-// sizes adds up how many audit records this node has.
+// sizes returns the total number of audit records on this node.
 func (s *server) sizes(ctx context.Context) (sum uint64) {
 	heads, err := s.b.LedgerHeads(ctx)
 	if err != nil {
-		return 0 // pages hear of the rest
+		return 0 // pages still get the periodic notification
 	}
 	for _, h := range heads {
 		sum += h.Size
@@ -109,7 +110,7 @@ func (s *server) sizes(ctx context.Context) (sum uint64) {
 	return sum
 }
 
-// events tells a page when to ask for itself again.
+// events serves the event stream that tells a page when to reload.
 func (s *server) events(w http.ResponseWriter, r *http.Request) {
 	ctx, leave, err := s.enter(r, s.known["events"])
 	if err == nil {

@@ -16,9 +16,9 @@ type agentList struct {
 	Err   *api.Error
 	Can   string
 	Next  string
-	Queue []api.QueueStatus // what waits, the longest first
+	Queue []api.QueueStatus // capabilities with queued tasks, longest wait first
 	Idle  []api.QueueStatus
-	Cost  map[string]cost // today, by agent; none: no calls had a credential
+	Cost  map[string]cost // today's cost by agent; empty without proxied calls
 	Total cost
 }
 
@@ -29,7 +29,7 @@ func (v *visit) agents() (*page, error) {
 	if l.Can != "" {
 		a, t, err := api.SplitCapability(l.Can)
 		if err != nil {
-			return nil, problem.BadParameter("can=%s is no capability", cut(l.Can, 120)).WithHint("for example can=deploy:web")
+			return nil, problem.BadParameter("can=%s is not a valid capability", cut(l.Can, 120)).WithHint("for example can=deploy:web")
 		}
 		f.Action, f.Target = a, t
 	}
@@ -37,7 +37,7 @@ func (v *visit) agents() (*page, error) {
 	if l.NextCursor != "" {
 		l.Next = link("agents", "can", l.Can, "state", f.State, "cursor", l.NextCursor)
 	}
-	l.Cost, l.Total, _ = v.costs(api.CostFilter{FleetID: v.who.Fleet, Days: 1}, func(c *api.Cost) string { return c.AgentID }) // without them the rest is as good
+	l.Cost, l.Total, _ = v.costs(api.CostFilter{FleetID: v.who.Fleet, Days: 1}, func(c *api.Cost) string { return c.AgentID }) // on error, omit the costs
 	for _, c := range v.frame.Cluster.Queue {
 		if c.Queued > 0 {
 			l.Queue = append(l.Queue, c)
@@ -50,13 +50,13 @@ func (v *visit) agents() (*page, error) {
 	return &page{Name: "agents", View: "agents", Title: "Agents", Body: l}, nil
 }
 
-// queuesShown is how many capabilities a list has.
+// queuesShown limits the capabilities in a list.
 const queuesShown = 40
 
-// did is an attempt of an agent that ended.
+// did is a finished attempt of an agent.
 type did struct {
 	api.Record
-	Ran time.Duration // 0: not known
+	Ran time.Duration // 0: unknown
 }
 
 type oneAgent struct {
@@ -65,7 +65,7 @@ type oneAgent struct {
 	TasksErr *api.Error
 	Lives    []life
 	Axis     axis
-	Hour     []bar // the last one
+	Hour     []bar // timeline of the last hour
 	HourAxis axis
 	Did      []did
 	DidErr   *api.Error
@@ -124,10 +124,10 @@ func (v *visit) agent() (*page, error) {
 	return &page{Name: "agent", View: "agents", Title: cut(id, 60), Body: x}, nil
 }
 
-// didShown is how many ended attempts of an agent are shown.
+// didShown limits the finished attempts on an agent's page.
 const didShown = 50
 
-// did reads how an agent's last attempts ended.
+// did returns an agent's attempts that finished in the last hour, newest first.
 func (v *visit) did(id string) (list []did, e *api.Error) {
 	since := v.now.Add(-time.Hour)
 	p, e := part(v, "list_records", func(ctx context.Context) (api.RecordPage, error) {
@@ -139,7 +139,7 @@ func (v *visit) did(id string) (list []did, e *api.Error) {
 		}
 		d := did{Record: r}
 		if strings.HasPrefix(d.Detail, digested) {
-			d.Detail = "" // nobody reads a hash
+			d.Detail = "" // a hash is useless to the reader
 		}
 		if from := cmp.Or(r.StartedAt, r.AssignedAt); !from.IsZero() {
 			d.Ran = r.Time.Sub(from)
@@ -199,11 +199,11 @@ type ledgerPage struct {
 	NodesErr *api.Error
 	Archived []api.Archived
 	Records  uint64
-	Replicas int // of each shard
-	Members  int // nodes that have some
+	Replicas int // per shard
+	Members  int // nodes with the role "member"
 }
 
-// Full says that replicas of a node would have nowhere to go.
+// Full reports whether no spare node could take over a drained node's replicas.
 func (l ledgerPage) Full() bool { return l.Members <= l.Replicas }
 
 func (v *visit) cluster() (*page, error) {

@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// proof brings a browser what it needs to check a record by itself: the audit path to the
-// signed head of the log, and the keys that may sign.
+// proof serves the data that a browser needs to verify a record: the inclusion proof up to the
+// signed tree head, and the public keys.
 func (s *server) proof(w http.ResponseWriter, r *http.Request) {
 	answer, err := s.pieces(r)
 	w.Header().Set("Content-Type", "application/json")
@@ -19,7 +19,7 @@ func (s *server) proof(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(e.Status)
 		answer = e
 	}
-	_ = json.NewEncoder(w).Encode(answer) // else nobody is listening any more
+	_ = json.NewEncoder(w).Encode(answer) // fails only if the client has disconnected
 }
 
 func (s *server) pieces(r *http.Request) (any, error) {
@@ -37,7 +37,8 @@ func (s *server) pieces(r *http.Request) (any, error) {
 	return map[string]any{"proof": p, "keys": keys}, err
 }
 
-// says are the words of a record that a page shows. The record has to have them.
+// says returns a record's displayed fields as JSON. The script checks that the proven record
+// contains them.
 func says(r api.Record) string {
 	list := []string{}
 	for _, s := range []string{r.Verb, r.AgentID, r.Actor, r.Detail, r.Evidence} {
@@ -45,6 +46,6 @@ func says(r api.Record) string {
 			list = append(list, s)
 		}
 	}
-	b, _ := json.Marshal(list) // of strings
+	b, _ := json.Marshal(list) // strings always marshal
 	return string(b)
 }

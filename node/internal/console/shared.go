@@ -10,52 +10,51 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// momentHeader names the moment that an open page was told of when it asks for itself again.
+// momentHeader carries the ID of the change notification that made a page reload.
 const momentHeader = "Quorate-Moment"
 
-// maxShared is how many pages of a moment are kept, some 80 kB each. Others are rendered for
-// each who asks.
+// maxShared limits the cached pages per notification, at about 80 kB each. Further pages are
+// rendered per request.
 const maxShared = 64
 
-// shared keeps the pages that were rendered since the last moment at which open pages were told
-// of changes. All who look at the same then ask at once, and get one rendering. Who opens a page
-// gets a new one.
+// shared caches the pages rendered since the last change notification. Browsers that show the same
+// page reload it together and share one rendering. A normal page load bypasses the cache.
 type shared struct {
 	mu     sync.Mutex
-	moment string // empty: nobody listens
+	moment string // ID of the last notification; empty without listeners
 	pages  map[string]*copied
-	made   int // pages rendered since the moment
+	made   int // pages rendered since that notification
 }
 
-// begin lets go of the pages of the last moment.
+// begin resets the cache for a new notification.
 func (s *shared) begin(moment string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.moment, s.pages, s.made = moment, map[string]*copied{}, 0
 }
 
-// rendered is how many pages of this moment were made.
+// rendered returns the number of pages rendered since the last notification.
 func (s *shared) rendered() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.made
 }
 
-// forget has those who still ask for this moment's pages get new ones: something was changed.
+// forget clears the cached pages after a change.
 func (s *shared) forget() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	clear(s.pages)
 }
 
-// of is the place of the page that a request of an open one is for; nil: it gets its own.
+// of returns the cache entry for a live reload, or nil if the request must be rendered separately.
 func (s *shared) of(r *http.Request, who api.Caller) *copied {
 	moment := r.Header.Get(momentHeader)
 	if r.Method != http.MethodGet || moment == "" {
 		return nil
 	}
 	if !who.Proven() {
-		who = api.Caller{Fleet: who.Fleet} // pages don't show the name
+		who = api.Caller{Fleet: who.Fleet} // pages do not show an unauthenticated name
 	}
 	_, err := r.Cookie(cookie)
 	key := fmt.Sprintf("%q %v %q", r.URL.RequestURI(), err == nil, who)
@@ -75,7 +74,8 @@ func (s *shared) of(r *http.Request, who api.Caller) *copied {
 	return c
 }
 
-// copied is an answer that several requests get: the first one makes it, and others wait.
+// copied is a response shared by several requests. The first request renders it while the others
+// wait.
 type copied struct {
 	once   sync.Once
 	header http.Header
@@ -88,7 +88,8 @@ func (c *copied) Header() http.Header         { return c.header }
 func (c *copied) WriteHeader(status int)      { c.status = status }
 func (c *copied) Write(b []byte) (int, error) { return c.body.Write(b) }
 
-// answer sends what serve writes. It does not end with the request that came first.
+// answer writes the shared response, calling serve once to render it. Rendering ignores
+// cancellation of the first request.
 func (c *copied) answer(w http.ResponseWriter, r *http.Request, serve http.HandlerFunc) {
 	c.once.Do(func() {
 		c.header, c.status = http.Header{}, http.StatusOK

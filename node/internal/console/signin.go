@@ -13,13 +13,13 @@ import (
 	"github.com/quorate/quorate/node/internal/secure"
 )
 
-// cookie has a browser's token. Its path keeps it from every other face.
+// cookie is the name of the cookie with the browser's token. Its path limits it to the console.
 const cookie = "quorate_console"
 
-// maxToken is more than a token takes.
+// maxToken limits the length of a submitted token.
 const maxToken = 1 << 10
 
-// enter has the door look at the token in the cookie.
+// enter authenticates a request, using the cookie if there is no Authorization header.
 func (s *server) enter(r *http.Request, o *ops.Operation) (ctx context.Context, leave func(), err error) {
 	if s.cfg.Door == nil {
 		return r.Context(), func() {}, nil
@@ -36,16 +36,16 @@ func bearing(r *http.Request, token string) *http.Request {
 	return r
 }
 
-// closed answers who was not let in.
+// closed responds to a request that failed authentication or authorization.
 func (s *server) closed(w http.ResponseWriter, r *http.Request, err error) {
 	e := problem.From(err)
 	_, had := r.Cookie(cookie)
 	switch {
 	case e.Status != http.StatusUnauthorized:
-		s.write(w, &page{Name: "problem", Title: "This can't be shown", Body: e, Status: e.Status})
+		s.write(w, &page{Name: "problem", Title: "This page cannot be displayed", Body: e, Status: e.Status})
 	case had != nil && r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Site") == "cross-site":
-		// A link on another site led here, so the browser kept the cookie back. It
-		// sends it when this page itself asks again.
+		// The browser withholds the SameSite cookie after a cross-site link. It sends the cookie
+		// when this page reloads itself.
 		s.write(w, &page{Name: "again", Title: "One moment"})
 	default:
 		back := r.URL.RequestURI()
@@ -53,7 +53,7 @@ func (s *server) closed(w http.ResponseWriter, r *http.Request, err error) {
 			back = placeOf(r)
 		}
 		if had != nil {
-			e = nil // nothing was wrong yet
+			e = nil // no cookie is not an error
 		}
 		s.write(w, &page{Name: "signin", Title: "Sign in", Body: signIn{Back: back, Problem: e, Company: s.cfg.Company}, Status: http.StatusUnauthorized})
 	}
@@ -62,10 +62,11 @@ func (s *server) closed(w http.ResponseWriter, r *http.Request, err error) {
 type signIn struct {
 	Back    string
 	Problem *api.Error
-	Company *Company // nil: there is no other way than a token
+	Company *Company // nil without single sign-on
 }
 
-// safe is a path of the console; anything else is its first page.
+// safe returns path if it is a valid redirect target within the console, and the home page
+// otherwise.
 func safe(path string) string {
 	if !strings.HasPrefix(path, Prefix) || strings.HasPrefix(path, Prefix+"sign") || strings.ContainsAny(path, "\\\r\n") {
 		return Prefix
@@ -73,7 +74,7 @@ func safe(path string) string {
 	return path
 }
 
-// placeOf is the page that a form was on.
+// placeOf returns the page from which a form was posted.
 func placeOf(r *http.Request) string {
 	_, rest, _ := strings.Cut(r.Referer(), "://")
 	_, path, _ := strings.Cut(rest, "/")
@@ -84,7 +85,7 @@ func (s *server) signInPage(w http.ResponseWriter, r *http.Request) {
 	s.write(w, &page{Name: "signin", Title: "Sign in", Body: signIn{Back: safe(r.URL.Query().Get("back")), Company: s.cfg.Company}})
 }
 
-// signIn keeps a token that is good in the browser.
+// signIn validates a token and stores it in the cookie.
 func (s *server) signIn(w http.ResponseWriter, r *http.Request) {
 	token, back := strings.Join(strings.Fields(r.PostFormValue("token")), ""), safe(r.PostFormValue("back"))
 	err := error(problem.TokenMissing())
@@ -107,10 +108,10 @@ func (s *server) signIn(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, back, http.StatusSeeOther)
 }
 
-// tokenFor is how long a browser keeps a token that its user brought.
+// tokenFor is the cookie lifetime of a token that the user entered.
 const tokenFor = 30 * 24 * time.Hour
 
-// keep has the browser bring a token along.
+// keep sets the token cookie.
 func keep(w http.ResponseWriter, r *http.Request, token string, d time.Duration) {
 	http.SetCookie(w, &http.Cookie{Name: cookie, Value: token, Path: Prefix, HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: byTLS(r), MaxAge: int(d / time.Second)})
 }
@@ -120,7 +121,7 @@ func (s *server) signOut(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, Prefix+"signin", http.StatusSeeOther)
 }
 
-// byTLS says whether the browser speaks TLS; a proxy on the way says it.
+// byTLS reports whether the browser uses TLS. X-Forwarded-Proto takes precedence.
 func byTLS(r *http.Request) bool {
 	if proto := cmp.Or(r.Header.Get("X-Forwarded-Proto")); proto != "" {
 		return proto == "https"

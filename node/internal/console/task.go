@@ -14,19 +14,19 @@ import (
 
 type taskPage struct {
 	*api.Task
-	Heading    string // what is to be decided, or how it stands
+	Heading    string // the pending decision, or the task's status
 	Why        api.Why
 	WhyErr     *api.Error
 	Records    []sentence
 	RecordsErr *api.Error
 	Thread     thread
 	Changes    *changes
-	May        map[string]bool // by the action's name
+	May        map[string]bool // allowed actions by name
 	Children   []api.Task
 	Cost       cost
 }
 
-// task shows one task: where it stands, its life, its records, and what can be done.
+// task shows one task: its status, timeline, audit records and available actions.
 func (v *visit) task() (*page, error) {
 	id := v.r.PathValue("id")
 	t, err := v.b.Task(v.ctx, id, 0)
@@ -46,19 +46,19 @@ func (v *visit) task() (*page, error) {
 	failed := false
 	for _, r := range slices.Backward(p.Records) {
 		s := tell(r)
-		if !failed && strings.HasPrefix(r.Detail, digested) { // the task has the newest error itself
+		if !failed && strings.HasPrefix(r.Detail, digested) { // the task has the text of its latest error
 			failed, s.Quote = true, t.LastError
 		}
 		x.Records = append(x.Records, s)
 	}
-	_, x.Cost, _ = v.costs(api.CostFilter{TaskID: t.TaskID, FleetID: v.who.Fleet}, func(*api.Cost) string { return "" }) // a line less if they are not known
+	_, x.Cost, _ = v.costs(api.CostFilter{TaskID: t.TaskID, FleetID: v.who.Fleet}, func(*api.Cost) string { return "" }) // on error, omit the cost
 	if t.State == "awaiting_approval" {
 		x.Changes = v.changed(&t)
 	}
 	return &page{Name: "task", View: "tasks", Title: stateWord(t.State) + ": " + cut(t.Action+":"+t.Target, 80), Body: x}, nil
 }
 
-// heading asks what is to be decided, or says how a task stands.
+// heading returns the page heading: the pending decision, or the task's status.
 func heading(t *api.Task) string {
 	what := cut(t.Action, 60) + " " + cut(t.Target, 80)
 	who := cut(t.SubmittedBy, 60)
@@ -73,65 +73,67 @@ func heading(t *api.Task) string {
 	case "awaiting_approval":
 		return "May " + who + " " + what + "?"
 	case "unknown":
-		return "Did " + agent + " " + what + "? Nobody knows."
+		return "Did " + agent + " " + what + "? The outcome is unknown."
 	case "running":
-		return agent + " is at work: " + what + "."
+		return agent + " is running: " + what + "."
 	case "assigned":
-		return agent + " has it, and has yet to begin: " + what + "."
+		return agent + " is assigned but has not started: " + what + "."
 	case "ready", "submitted":
-		return "It waits: " + what + "."
+		return "Waiting: " + what + "."
 	case "completed":
 		return "Done: " + what + "."
 	case "failed":
 		if t.RollbackFailed {
-			return "It could not be undone: " + what + "."
+			return "Rollback failed: " + what + "."
 		}
-		return "It failed for good: " + what + "."
+		return "Failed permanently: " + what + "."
 	}
-	return "It is " + stateWord(t.State) + ": " + what + "."
+	return "Task " + stateWord(t.State) + ": " + what + "."
 }
 
-// Open says that the task has not ended.
+// Open reports whether the task is unfinished.
 func (x taskPage) Open() bool { return slices.Contains(flying, x.State) }
 
-// Missing is how many people have yet to agree.
+// Missing returns the number of approvals that are still needed.
 func (x taskPage) Missing() int { return x.ApproversNeeded - len(x.ApprovedBy) }
 
-// Again says that the task may be tried again.
+// Again reports whether the task can be retried.
 func (x taskPage) Again() bool {
 	return slices.Contains([]string{"failed", "timed_out", "cancelled"}, x.State) && x.Role == "" && !x.RollbackFailed
 }
 
-// Repeats says that to try again may do something outside a second time: somebody had it once.
+// Repeats reports whether a retry could repeat an external effect: the task is exactly_once and was
+// leased before.
 func (x taskPage) Repeats() bool { return x.Epoch > 0 && api.ExactlyOnce(x.Guarantee) }
 
-// Undoable says that the effect can be undone.
+// Undoable reports whether the task can be rolled back.
 func (x taskPage) Undoable() bool { return x.State == "completed" && len(x.Rollback) > 0 }
 
-// sentence is a record as a sentence: who, what, and in whose words.
+// sentence is an audit record rendered as a sentence, with an optional quotation.
 type sentence struct {
 	api.Record
 	Who, What, Quote, Stroke string
 }
 
-// sentences say what a record's verb means: %s in them is the other one.
+// sentences maps each audit verb to its text and CSS class. %s stands for the agent that the task
+// was stolen from.
 var sentences = map[string][2]string{
-	"submit": {"asked for it", "wait"}, "declare": {"asked for it", "wait"}, "complete": {"did it", "run"}, "fail": {"failed", "bad"},
-	"expire": {"fell silent, and lost it", "gone"}, "due": {"Its time came", "wait"}, "timeout": {"Its deadline passed", "bad"},
-	"cancel": {"cancelled it", "off"}, "retry": {"had it tried again", "back"}, "lease": {"got it", "held"}, "release": {"gave it back", "wait"},
-	"stolen": {"took it from %s, and was free", "turn"}, "approve": {"approved", "ask"}, "reject": {"rejected it", "off"},
-	"hold": {"A newer rule asks for approval", "ask"}, "resolve": {"settled it", "run"}, "doubt": {"no longer knows whether it happened", "doubt"},
-	"checkpoint": {"saved how far it is", "run"}, "snapshot": {"kept the state before the effect", "run"}, "verified": {"found out whether it happened", "run"},
-	"rollback": {"had it undone", "undo"}, "rolled_back": {"undid it", "undo"}, "dependency": {"What it waited for has ended", "wait"},
-	"compliance": {"The rules were asked", "ask"}, "refused": {"was refused", ""}, "erase": {"took its payload out for ever", "off"},
-	"saga": {"had the session undone", "undo"}, "handoff_offered": {"offered it to others", "turn"}, "handoff_queued": {"will take it later", "turn"}, "handoff_accepted": {"took it over", "turn"},
-	"handoff_refused": {"did not take it over", "turn"}, "handoff_withdrawn": {"keeps it", "turn"}, "handoff_ended": {"The offer ended", "turn"},
+	"submit": {"submitted it", "wait"}, "declare": {"declared it", "wait"}, "complete": {"completed it", "run"}, "fail": {"failed", "bad"},
+	"expire": {"stopped responding and lost the lease", "gone"}, "due": {"Its start time was reached", "wait"}, "timeout": {"Its deadline passed", "bad"},
+	"cancel": {"cancelled it", "off"}, "retry": {"retried it", "back"}, "lease": {"leased it", "held"}, "release": {"released it", "wait"},
+	"stolen": {"stole it from %s", "turn"}, "approve": {"approved", "ask"}, "reject": {"rejected it", "off"},
+	"hold": {"A newer rule requires approval", "ask"}, "resolve": {"resolved it", "run"}, "doubt": {"left its outcome unknown", "doubt"},
+	"checkpoint": {"saved a checkpoint", "run"}, "snapshot": {"saved a snapshot before the effect", "run"}, "verified": {"verified the outcome", "run"},
+	"rollback": {"requested a rollback", "undo"}, "rolled_back": {"rolled it back", "undo"}, "dependency": {"A dependency finished", "wait"},
+	"compliance": {"Compliance rules were evaluated", "ask"}, "refused": {"was refused", ""}, "erase": {"erased its payload", "off"},
+	"saga": {"requested a rollback of the session", "undo"}, "handoff_offered": {"offered a handoff", "turn"}, "handoff_queued": {"queued the handoff", "turn"}, "handoff_accepted": {"accepted the handoff", "turn"},
+	"handoff_refused": {"declined the handoff", "turn"}, "handoff_withdrawn": {"withdrew the handoff", "turn"}, "handoff_ended": {"The handoff offer ended", "turn"},
 }
 
-// people are the verbs whose subject is who asked, not the agent.
+// people lists the verbs whose subject is the caller rather than the agent.
 var people = []string{"submit", "approve", "reject", "resolve", "cancel", "retry", "rollback", "saga", "erase"}
 
-// digested begins a detail that has an error's hash in place of its text.
+// digested is the prefix of a detail that contains an error's hash instead of its text.
 const digested = "error sha256:"
 
 func tell(r api.Record) sentence {
@@ -143,16 +145,16 @@ func tell(r api.Record) sentence {
 	if slices.Contains(people, r.Verb) || t.Who == "" {
 		t.Who = r.Actor
 	}
-	if s[0] == "" || s[0][0] >= 'A' && s[0][0] <= 'Z' { // a whole sentence
+	if s[0] == "" || s[0][0] >= 'A' && s[0][0] <= 'Z' { // the text is a complete sentence
 		t.Who = ""
 	}
 	t.What = strings.ReplaceAll(t.What, "%s", r.StolenFrom)
 	if strings.HasPrefix(t.Quote, digested) {
 		t.Quote = ""
 	}
-	t.Quote = strings.TrimSuffix(t.Quote, ": ") // a reason that nobody gave
+	t.Quote = strings.TrimSuffix(t.Quote, ": ") // an empty reason
 	if ends[t.Quote] != "" {
-		t.Quote = "" // the sentence says it
+		t.Quote = "" // already part of the sentence
 	}
 	if r.Evidence != "" && r.Verb != "compliance" {
 		t.Quote = r.Evidence
@@ -161,7 +163,7 @@ func tell(r api.Record) sentence {
 		t.What = "An agent was chosen"
 	}
 	if r.Verb == "refused" {
-		t.What, t.Quote = "was refused, for "+strings.ReplaceAll(r.Code, "_", " "), ""
+		t.What, t.Quote = "was refused: "+strings.ReplaceAll(r.Code, "_", " "), ""
 	}
 	if r.Verb == "resolve" {
 		t.What += " as " + stateWord(r.To)
@@ -169,12 +171,13 @@ func tell(r api.Record) sentence {
 	return t
 }
 
-// changes are how an input differs from that of the last task of its kind.
+// changes is the difference between a task's input and that of the last completed task with the
+// same capability.
 type changes struct {
-	Last  *api.Task // nil: there is none
+	Last  *api.Task // nil if there is none
 	Diff  []change
 	Same  []change
-	Slow  bool // it would take too long to find the last one
+	Slow  bool // the search for the last task failed or timed out
 	Other *api.Error
 }
 
@@ -182,7 +185,7 @@ type change struct {
 	Field, Was, Is string
 }
 
-// lookBack is how long a page looks for the last task of a kind.
+// lookBack is the timeout of the search for the last completed task.
 const lookBack = 300 * time.Millisecond
 
 func (v *visit) changed(t *api.Task) *changes {
@@ -213,10 +216,10 @@ func (v *visit) changed(t *api.Task) *changes {
 	return c
 }
 
-// maxFields is how many fields of an input are compared.
+// maxFields limits the input fields that are compared.
 const maxFields = 200
 
-// fields writes the values of a JSON object under their paths.
+// fields flattens a JSON object into a map from dotted paths to values.
 func fields(path string, b json.RawMessage, into map[string]string) {
 	if len(into) >= maxFields || len(b) == 0 {
 		return

@@ -16,9 +16,9 @@ import (
 var taskID = regexp.MustCompile(`^t[0-9a-v]{26}$`)
 
 func (v *visit) home() (*page, error) {
-	title := "Nothing needs you"
+	title := "Nothing needs attention"
 	if n := v.frame.Needs.Count; n > 0 {
-		title = "Needs you"
+		title = "Needs attention"
 	}
 	busy, e := part(v, "list_agents", func(ctx context.Context) (api.AgentPage, error) {
 		return v.b.Agents(ctx, api.AgentFilter{FleetID: v.who.Fleet, Limit: fleetShown})
@@ -42,7 +42,7 @@ func (v *visit) home() (*page, error) {
 	return &page{Name: "home", View: "home", Title: title, Body: h}, nil
 }
 
-// fleetShown is how many agents a page has.
+// fleetShown limits the agents on a page.
 const fleetShown = 200
 
 type home struct {
@@ -53,50 +53,50 @@ type home struct {
 	Axis      axis
 }
 
-// member is an agent of the fleet, with what it holds on a line through time.
+// member is an agent with the timeline of its leased tasks.
 type member struct {
 	AgentID, State string
 	Completed      uint64
 	life
 }
 
-// filter is one that is set, and the address without it.
+// filter is an active filter, with the URL that removes it.
 type filter struct{ Name, Value, Without string }
 
 type taskList struct {
 	Filters []filter
-	Kept    [][2]string // what a form for one more filter keeps
+	Kept    [][2]string // hidden fields of the form that adds a filter
 	Groups  []choice
 	Tasks   []api.Task
 	Lives   []life
 	Axis    axis
-	Next    string // the address of the next page
+	Next    string // URL of the next page
 	Err     *api.Error
-	Unknown string // a filter that is none
+	Unknown string // an invalid filter
 	Flying  bool
-	Bulk    [][2]string // what may be done to all of them, and where
-	Session string      // the only one, with its fleet
+	Bulk    [][2]string // name and URL of each available bulk action
+	Session string      // the session filter; Fleet is that session's fleet
 	Fleet   string
 }
 
-// choice is one of the groups, on a page.
+// choice is the tab of a state group.
 type choice struct {
 	Name, Link string
 	Count      int
 	Here       bool
 }
 
-// group is a choice of states.
+// group is a named set of task states.
 type group struct {
 	name, key string
 	states    []string
 }
 
-// groups are the states that people ask for, by name.
+// groups lists the state tabs of the task list.
 var groups = []group{
 	{"in flight", "", flying},
-	{"run", "running", []string{"running", "assigned"}},
-	{"wait", "ready", []string{"ready", "submitted"}},
+	{"running", "running", []string{"running", "assigned"}},
+	{"waiting", "ready", []string{"ready", "submitted"}},
 	{"to approve", "awaiting_approval", []string{"awaiting_approval"}},
 	{"in doubt", "unknown", []string{"unknown"}},
 	{"failed", "failed", []string{"failed", "timed_out"}},
@@ -104,8 +104,7 @@ var groups = []group{
 	{"all", "all", nil},
 }
 
-// filters are the parameters that select tasks, and what people may write before a
-// colon for them.
+// filters lists the query parameters that select tasks. Users type them as name:value.
 var filters = []string{"can", "agent", "session", "fleet"}
 
 func (v *visit) tasks() (*page, error) {
@@ -115,7 +114,7 @@ func (v *visit) tasks() (*page, error) {
 	}
 	l := taskList{Unknown: v.add(strings.TrimSpace(q.Get("add")))}
 	if q.Has("add") && l.Unknown == "" {
-		return nil, nil // the browser goes to the address with it
+		return nil, nil // add has redirected the browser
 	}
 	if l.Unknown == "" {
 		l.Unknown = stray(q, "cursor")
@@ -125,7 +124,7 @@ func (v *visit) tasks() (*page, error) {
 	l.Kept, l.Flying = hidden(q), q.Get("state") == ""
 	p, e := part(v, "list_tasks", func(ctx context.Context) (api.TaskPage, error) { return v.b.Tasks(ctx, f) })
 	if e != nil && e.Status < http.StatusInternalServerError {
-		return nil, e // the address is wrong, not the cluster
+		return nil, e // the URL is invalid, so show an error page
 	}
 	l.Tasks, l.Err = p.Tasks, e
 	if l.Flying && f.Cursor == "" {
@@ -149,7 +148,7 @@ func (v *visit) tasks() (*page, error) {
 	return &page{Name: "tasks", View: "tasks", Title: "Tasks", Body: l}, nil
 }
 
-// stray is a parameter of an address that selects nothing, as people write it.
+// stray returns the first unknown query parameter as name:value, or "".
 func stray(q url.Values, also ...string) string {
 	for _, name := range slices.Sorted(maps.Keys(q)) {
 		if name != "state" && name != "add" && !slices.Contains(filters, name) && !slices.Contains(also, name) {
@@ -159,7 +158,8 @@ func stray(q url.Values, also ...string) string {
 	return ""
 }
 
-// kept are the parameters of an address, without one and in another state.
+// kept returns q's filters as name-value pairs, with the given state and excluding the filter named
+// without.
 func kept(q url.Values, without, state string) []string {
 	out := []string{"state", state}
 	for _, name := range filters {
@@ -170,7 +170,7 @@ func kept(q url.Values, without, state string) []string {
 	return out
 }
 
-// choose reads which tasks an address asks for.
+// choose converts query parameters into a task filter.
 func choose(q url.Values) api.TaskFilter {
 	f := api.TaskFilter{AgentID: q.Get("agent"), SessionID: q.Get("session"), FleetID: q.Get("fleet"), Cursor: q.Get("cursor")}
 	if can := q.Get("can"); can != "" {
@@ -192,7 +192,7 @@ func choose(q url.Values) api.TaskFilter {
 	return f
 }
 
-// lead fills in what leads from an address to other tasks.
+// lead fills in the links for the state tabs and the active filters.
 func (v *visit) lead(l *taskList, q url.Values) {
 	state := q.Get("state")
 	for _, g := range groups {
@@ -211,7 +211,7 @@ func (v *visit) lead(l *taskList, q url.Values) {
 	}
 }
 
-// hidden are an address's own filters, for a form to keep.
+// hidden returns q's filters as hidden form fields.
 func hidden(q url.Values) (list [][2]string) {
 	for _, name := range append([]string{"state"}, filters...) {
 		if q.Get(name) != "" {
@@ -221,7 +221,8 @@ func hidden(q url.Values) (list [][2]string) {
 	return list
 }
 
-// add leads on to the address with one filter more. It returns what is none.
+// add redirects to the current URL with one more filter. It returns text if that is not a valid
+// filter.
 func (v *visit) add(text string) (unknown string) {
 	if text == "" {
 		return ""
@@ -240,7 +241,7 @@ func (v *visit) add(text string) (unknown string) {
 	return ""
 }
 
-// jump leads to what somebody pasted: an ID, a capability, a path or an agent.
+// jump redirects to the page for a search term: a task ID, capability, path or agent ID.
 func (v *visit) jump(text string) error {
 	switch {
 	case taskID.MatchString(text):

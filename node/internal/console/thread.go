@@ -7,13 +7,14 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// thread is a task's life with a lane for each holder. The first lane is for nobody.
+// thread is a task's timeline, with one lane per lease holder. The first lane shows the time
+// without a holder.
 type thread struct {
 	Lanes  []string
 	Parts  []stretch
 	Turns  []turn
 	Ticks  []tick
-	Steps  bool // all stretches are equally long
+	Steps  bool // draw all phases with equal width
 	Height int
 }
 
@@ -21,14 +22,14 @@ type thread struct {
 type stretch struct {
 	bar
 	Lane     int
-	Label    string // empty: it would not fit
+	Label    string // empty if it does not fit
 	from, to time.Time
 }
 
-// End is where a bar ends.
+// End returns the position of the bar's right edge.
 func (b bar) End() float64 { return b.X + b.W }
 
-// turn leads from one lane to another.
+// turn is a connector between two lanes.
 type turn struct {
 	Kind     string // give, fell, stole, hand
 	X        float64
@@ -40,16 +41,16 @@ type tick struct {
 	Says string
 }
 
-// laneHeight is a lane's, in pixels.
+// laneHeight is the height of a lane in pixels.
 const laneHeight = 46
 
-// Y is where a lane's bars have their middle.
+// Y returns the vertical center of a lane's bars.
 func (t thread) Y(lane int) float64 { return float64(lane)*laneHeight + 29.5 }
 
-// Top and Thick say where a bar lies, and how high it is.
+// Top returns the y coordinate of a bar's top edge.
 func (t thread) Top(s stretch) float64 { return t.Y(s.Lane) - t.Thick(s)/2 }
 
-// Thick is the height of a stretch.
+// Thick returns the height of a bar.
 func (t thread) Thick(s stretch) float64 {
 	switch s.Kind {
 	case "wait", "back":
@@ -60,19 +61,19 @@ func (t thread) Thick(s stretch) float64 {
 	return 14
 }
 
-// Above is where a stretch's label stands.
+// Above returns the y coordinate of a bar's label.
 func (t thread) Above(s stretch) float64 { return t.Y(s.Lane) - 13.5 }
 
-// Foot is where the lanes end.
+// Foot returns the y coordinate at which the lanes end.
 func (t thread) Foot() int { return t.Height - 16 }
 
-// Below is where the times stand.
+// Below returns the y coordinate of the time labels.
 func (t thread) Below() int { return t.Height - 3 }
 
-// maxLanes is how many holders a picture has; later ones share the last lane.
+// maxLanes limits the lanes in a timeline. Further holders share the last lane.
 const maxLanes = 12
 
-// threadOf draws what the records and the task itself say.
+// threadOf builds a timeline from a task and its audit records.
 func threadOf(t *api.Task, records []api.Record, now time.Time, steps bool) thread {
 	d := drawing{thread: thread{Lanes: []string{""}, Steps: steps}, at: t.CreatedAt, kind: "wait"}
 	if t.ApproversNeeded > 0 {
@@ -98,12 +99,12 @@ func threadOf(t *api.Task, records []api.Record, now time.Time, steps bool) thre
 	return d.thread
 }
 
-// drawing is a thread that grows by one record after the other.
+// drawing builds a thread one record at a time.
 type drawing struct {
 	thread
 	turnTimes []time.Time
 	lane      int
-	kind      string // of the present stretch; empty: the task has ended, and nothing is drawn
+	kind      string // kind of the current bar; empty after the task has finished
 	at        time.Time
 }
 
@@ -118,7 +119,7 @@ func (d *drawing) laneOf(agent string) int {
 	return len(d.Lanes) - 1
 }
 
-// until draws the present stretch up to a time.
+// until extends the timeline to t with a bar of the current kind.
 func (d *drawing) until(t time.Time) {
 	if t.Before(d.at) {
 		return
@@ -129,7 +130,7 @@ func (d *drawing) until(t time.Time) {
 	d.at = t
 }
 
-// to goes on in another lane, or in another way.
+// to switches to a new lane or kind of bar.
 func (d *drawing) to(lane int, kind, how string) {
 	if lane != d.lane {
 		d.Turns = append(d.Turns, turn{Kind: how, From: d.lane, To: lane})
@@ -138,7 +139,7 @@ func (d *drawing) to(lane int, kind, how string) {
 	d.lane, d.kind = lane, kind
 }
 
-// held draws a lease that is no record of its own: its beginning, and its end.
+// held draws a lease that has no audit record of its own, from assignment to end.
 func (d *drawing) held(agent string, assigned time.Time, started *time.Time, end time.Time, from string) {
 	lane := d.laneOf(agent)
 	if lane != d.lane {
@@ -156,7 +157,7 @@ func (d *drawing) held(agent string, assigned time.Time, started *time.Time, end
 	d.until(end)
 }
 
-// take draws a record.
+// take adds an audit record to the timeline.
 func (d *drawing) take(r api.Record) {
 	if !r.AssignedAt.IsZero() && r.AgentID != "" {
 		d.held(r.AgentID, r.AssignedAt, &r.StartedAt, r.Time, r.StolenFrom)
@@ -197,13 +198,13 @@ func (d *drawing) take(r api.Record) {
 	}
 }
 
-// labels say what a stretch is, in short.
-var labels = map[string]string{"ask": "for approval", "held": "given", "run": "runs", "doubt": "in doubt", "undo": "being undone"}
+// labels maps each kind of bar to its label.
+var labels = map[string]string{"ask": "approval", "held": "assigned", "run": "running", "doubt": "in doubt", "undo": "rolling back"}
 
-// letter is about the width of one, in per cent.
+// letter is the approximate width of a character, as a percentage of the timeline.
 const letter = .6
 
-// place turns times into places.
+// place converts times into x coordinates.
 func (d *drawing) place() {
 	var times []time.Time
 	for _, p := range d.Parts {
@@ -223,7 +224,7 @@ func (d *drawing) place() {
 			return min(float64(i)/float64(len(times)-1)*100, 100)
 		}
 	}
-	free := map[int]float64{} // where the next label of a lane may begin
+	free := map[int]float64{} // earliest position of each lane's next label
 	for i := range d.Parts {
 		p := &d.Parts[i]
 		p.X = at(p.from)
@@ -243,7 +244,7 @@ func (d *drawing) place() {
 			t = times[i*(len(times)-1)/(ticks-1)]
 		}
 		n, x, says := len(d.Ticks), at(t), a.Says(t)
-		if n == 0 || x-d.Ticks[n-1].X > 8 && says != d.Ticks[n-1].Says { // a short life has one second
+		if n == 0 || x-d.Ticks[n-1].X > 8 && says != d.Ticks[n-1].Says { // in a short timeline, several ticks fall in the same second
 			d.Ticks = append(d.Ticks, tick{x, says})
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// parse reads the templates: each page is the frame around one of them.
+// parse parses the templates. Each page combines the frame with its own template.
 func parse() map[string]*template.Template {
 	base := template.New("").Funcs(words)
 	read := func(t *template.Template, name string) *template.Template {
@@ -30,8 +30,8 @@ func parse() map[string]*template.Template {
 	return out
 }
 
-// between is the space around rows, cells and items. Nobody sees it, but in a long list a
-// browser makes a thousand nodes of it.
+// between matches the white space around table and list elements. It is invisible, but adds
+// thousands of DOM nodes to a long list.
 var between = regexp.MustCompile(`\s*\n\s*(</?(?:td|th|tr|thead|tbody|table|li|ol|ul|dt|dl)\b)`)
 
 var words = template.FuncMap{
@@ -105,12 +105,13 @@ var words = template.FuncMap{
 	},
 }
 
-// ends are how leases end without a word of the agent, in place of an error.
-var ends = map[string]string{"agent_lost": "fell silent while it was at it", "lease_expired": "said nothing for longer than its lease",
+// ends describes the errors that the cluster records when a lease ends without a report from the
+// agent.
+var ends = map[string]string{"agent_lost": "disconnected while running it", "lease_expired": "did not renew its lease in time",
 	"agent_silent": "stopped responding", "attempt_timeout": "exceeded the attempt's time limit"}
 
-// whole makes a sentence of an error's text. A first word that is no plain one, such as a field's
-// name or a command, stays as it is.
+// whole turns an error message into a sentence. It capitalizes the first word unless that is a
+// field name or a command.
 func whole(s string) string {
 	s = plain(s)
 	if first, _, _ := strings.Cut(s, " "); first != "" && first != "quorate" && strings.Trim(first, "abcdefghijklmnopqrstuvwxyz") == "" {
@@ -122,7 +123,7 @@ func whole(s string) string {
 	return s
 }
 
-// span has one unit, and at least two of it.
+// span formats d in the largest unit that fits at least twice.
 func span(d time.Duration) string {
 	for _, u := range []struct {
 		name string
@@ -135,7 +136,7 @@ func span(d time.Duration) string {
 	return strconv.Itoa(max(0, int(d/time.Second))) + " s"
 }
 
-// cut shortens a text to n letters.
+// cut truncates s to n characters.
 func cut(s string, n int) string {
 	for i := range s {
 		if n--; n < 0 {
@@ -145,23 +146,23 @@ func cut(s string, n int) string {
 	return plain(s)
 }
 
-// plain has control characters be seen, and do nothing; those that change the direction
-// of text as well.
+// plain replaces control characters, including bidirectional overrides, with visible and harmless
+// ones.
 func plain(s string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
 		case r == '\n' || r == '\t':
 			return r
 		case r < ' ':
-			return 0x2400 + r // the picture of it
-		case unicode.IsControl(r), r >= 0x202a && r <= 0x202e, r >= 0x2066 && r <= 0x2069: // the last two turn gnp.exe into exe.png
+			return 0x2400 + r // its Unicode control picture
+		case unicode.IsControl(r), r >= 0x202a && r <= 0x202e, r >= 0x2066 && r <= 0x2069: // overrides can display gnp.exe as exe.png
 			return unicode.ReplacementChar
 		}
 		return r
 	}, s)
 }
 
-// shell quotes a text for a command that people copy.
+// shell quotes s for a shell command that users copy.
 func shell(s string) string {
 	return "'" + strings.NewReplacer("'", `'\''`, "\n", "␊", "\t", "␉").Replace(plain(s)) + "'"
 }
@@ -186,7 +187,7 @@ func size(n int64) string {
 	return fmt.Sprintf("%d bytes", n)
 }
 
-// pretty indents JSON of a payload, as it was written; a large one is cut.
+// pretty indents a JSON payload. A large or invalid payload is truncated instead.
 func pretty(b json.RawMessage) string {
 	var out bytes.Buffer
 	if len(b) > maxShown || json.Indent(&out, b, "", "  ") != nil {
@@ -195,13 +196,13 @@ func pretty(b json.RawMessage) string {
 	return plain(out.String())
 }
 
-// maxShown is how much of a payload a page has.
+// maxShown limits the bytes of a payload that a page shows.
 const maxShown = 64 << 10
 
-var stateWords = map[string][2]string{ // words, and the stroke beside them
-	"submitted": {"later", "wait"}, "awaiting_approval": {"to approve", "ask"}, "ready": {"waits", "wait"}, "assigned": {"given", "held"},
-	"running": {"runs", "run"}, "completed": {"done", "run"}, "failed": {"failed", "bad"}, "cancelled": {"cancelled", "off"},
-	"timed_out": {"too late", "bad"}, "unknown": {"in doubt", "doubt"}, "rolling_back": {"being undone", "undo"}, "rolled_back": {"undone", "undo"},
+var stateWords = map[string][2]string{ // label and CSS class of each state
+	"submitted": {"submitted", "wait"}, "awaiting_approval": {"to approve", "ask"}, "ready": {"ready", "wait"}, "assigned": {"assigned", "held"},
+	"running": {"running", "run"}, "completed": {"done", "run"}, "failed": {"failed", "bad"}, "cancelled": {"cancelled", "off"},
+	"timed_out": {"timed out", "bad"}, "unknown": {"in doubt", "doubt"}, "rolling_back": {"rolling back", "undo"}, "rolled_back": {"rolled back", "undo"},
 }
 
 func stateWord(s string) string {
@@ -213,10 +214,10 @@ func stateWord(s string) string {
 
 func stroke(s string) string { return stateWords[s][1] }
 
-// queueDots is how long a queue is drawn at most.
+// queueDots limits the marks drawn for a queue.
 const queueDots = 30
 
-// since is when a task came to its state, as far as it says.
+// since returns the best available estimate of when a task entered its state.
 func since(t api.Task) time.Time {
 	switch {
 	case t.RollbackFailed:

@@ -8,41 +8,41 @@ import (
 )
 
 const (
-	// ballotRounds: a bootstrap that has not gathered its promises after so many
-	// rounds (2 s at 200 ms) is given up, so that its members are free for another.
+	// ballotRounds is the number of rounds (2 s at 200 ms) after which an incomplete bootstrap is
+	// aborted, which frees its members for another one.
 	ballotRounds = 10
-	// restRounds: after that the coordinator waits 1 to so many rounds, at
-	// random, so that two who need the same members do not collide for ever.
+	// restRounds is the maximum random backoff after an abort, in rounds. It keeps two coordinators
+	// that need the same members from colliding forever.
 	restRounds = 5
-	// askRounds: with nothing to do, the others are asked every so many rounds
-	// whether they are formed; gossip says so too, but is only a hint.
+	// askRounds is the interval, in rounds, at which an idle node asks the others whether they
+	// belong to a cluster. Gossip carries this too, but only as a hint.
 	askRounds = 5
-	// othersRounds: who would found a cluster alone waits so long for the others
-	// that are there to say that they are free.
+	// othersRounds is how many rounds a single-node bootstrap waits for the other visible nodes to
+	// confirm that they are free.
 	othersRounds = 10
-	// freeTimes: once may be in the middle of the other's founding one.
+	// freeTimes is the number of confirmations needed from each of them. A single one could arrive
+	// just before that node bootstraps.
 	freeTimes = 2
 )
 
-// request is a message to send, and where.
+// request is a message with its destination.
 type request struct {
 	addr string
 	msg  message
 }
 
-// ballot is a bootstrap this node coordinates. It lives in memory only: one
-// that a crash forgets was never committed and never will be, its ID is not
-// drawn again.
+// ballot is a bootstrap that this node coordinates. It is kept only in memory. A ballot lost in a
+// crash was never committed and never will be, because its ID is not reused.
 type ballot struct {
 	promise Promise
 	yes     map[uint64]bool
-	age     int // rounds
+	age     int // in rounds
 }
 
-// core takes the decisions. It has no goroutine, clock, network or randomness
-// of its own; save makes an identity durable before the core acts on it.
+// core is the protocol's state machine. It has no goroutines, clock, network or randomness of its
+// own. It persists each identity change with save before acting on it.
 type core struct {
-	me     Identity // what is durable
+	me     Identity // the persisted state
 	addr   string
 	expect int
 	shards uint32
@@ -51,16 +51,16 @@ type core struct {
 	jitter func(n int) int // 0 to n-1
 
 	ballot  *ballot
-	free    map[uint64]int // how often who said so, since this node started
-	held    int            // rounds that founding alone waited for the others
+	free    map[uint64]int // "free" responses per raft ID since this node started
+	held    int            // rounds that a single-node bootstrap has waited
 	rest    int            // rounds to wait before the next ballot
 	rounds  int
-	fatal   error  // forming cannot go on
-	waiting string // for people
+	fatal   error  // bootstrap cannot continue
+	waiting string // human-readable status
 }
 
-// store makes next durable and current. A failure is the end: the file may hold
-// either, so nothing must be said about it any more.
+// store persists next and makes it current. A failure is fatal: the file may hold either version,
+// so the node must make no further promises.
 func (c *core) store(next Identity) bool {
 	if c.fatal != nil && errors.Is(c.fatal, errDisk) {
 		return false
@@ -73,7 +73,7 @@ func (c *core) store(next Identity) bool {
 	return true
 }
 
-var errDisk = errors.New("the identity could not be made durable")
+var errDisk = errors.New("cannot write the identity file")
 
 // become makes this node part of a cluster.
 func (c *core) become(id ID, shards uint32, voters []Voter, joined bool) bool {
@@ -89,12 +89,12 @@ func (c *core) promiseTo(p *Promise) bool {
 	return c.store(next)
 }
 
-// message fills in who speaks.
+// message returns a message with this node as the sender.
 func (c *core) message(kind string, to uint64) message {
 	return message{Version: messageVersion, Kind: kind, Cluster: c.me.Cluster, From: c.me.RaftID, FromNode: c.me.NodeID, To: to}
 }
 
-// answer answers a request. What the answer promises is durable.
+// answer handles a request. Any promise in the response is already durable.
 func (c *core) answer(m *message) message {
 	if r := c.refuse(m); r != nil {
 		return *r
@@ -109,7 +109,7 @@ func (c *core) answer(m *message) message {
 	case commitKind:
 		if p := c.me.Promise; p != nil && p.ClusterID == m.ClusterID {
 			if !c.become(p.ClusterID, p.Shards, p.Voters, false) {
-				return c.refusal(m, codeFailed, "the decision could not be made durable")
+				return c.refusal(m, codeFailed, "cannot persist the decision")
 			}
 		}
 		return c.state(m)
@@ -128,7 +128,8 @@ func (c *core) refusal(m *message, code, text string) message {
 	return r
 }
 
-// refuse checks who speaks and whom it means; nil means that the request stands.
+// refuse validates a request's sender and recipient. It returns a refusal, or nil if the request is
+// valid.
 func (c *core) refuse(m *message) *message {
 	no := func(code, format string, args ...any) *message {
 		r := c.refusal(m, code, fmt.Sprintf(format, args...))
@@ -146,14 +147,14 @@ func (c *core) refuse(m *message) *message {
 	}
 	for _, v := range c.me.Voters {
 		if (v.NodeID == m.FromNode) != (v.RaftID == m.From) {
-			return no(CodeNodeID, "node ID %q is that of raft ID %x, a founder of cluster %s; not of %x. If its data directory is lost: "+
-				"`quorate node remove %s`, then `quorate node add` with a new node ID, and start that", v.NodeID, v.RaftID, c.me.ClusterID, m.From, m.FromNode)
+			return no(CodeNodeID, "node ID %q belongs to raft ID %x, a founder of cluster %s, not to %x. If its data directory is lost, run "+
+				"`quorate node remove %s`, then `quorate node add` with a new node ID, and start that node", v.NodeID, v.RaftID, c.me.ClusterID, m.From, m.FromNode)
 		}
 	}
 	return nil
 }
 
-// state is what this node is now.
+// state returns a response with this node's state: formed, busy or free.
 func (c *core) state(m *message) message {
 	switch {
 	case c.me.formed():
@@ -172,7 +173,7 @@ func (c *core) state(m *message) message {
 	return c.message(freeKind, m.From)
 }
 
-// prepare gives the promise, or says why not.
+// prepare handles a prepare request with a promise or a rejection.
 func (c *core) prepare(m *message) message {
 	if c.me.formed() {
 		return c.state(m)
@@ -182,7 +183,7 @@ func (c *core) prepare(m *message) message {
 		return c.refusal(m, codeInvalid, err.Error())
 	}
 	if len(p.Voters) != c.expect {
-		return c.refusal(m, codeExpect, fmt.Sprintf("a cluster of %d, but node %q expects %d", len(p.Voters), c.me.NodeID, c.expect))
+		return c.refusal(m, codeExpect, fmt.Sprintf("the proposed cluster has %d nodes, but node %q expects %d", len(p.Voters), c.me.NodeID, c.expect))
 	}
 	if held := c.me.Promise; held != nil && held.ClusterID != p.ClusterID {
 		return c.state(m)
@@ -190,9 +191,9 @@ func (c *core) prepare(m *message) message {
 		if c.ballot != nil && m.From > c.me.RaftID {
 			return c.state(m)
 		}
-		c.ballot = nil // the smaller coordinator goes first; ours never was committed
+		c.ballot = nil // the lower raft ID wins; our ballot was never committed
 		if !c.promiseTo(&p) {
-			return c.refusal(m, codeFailed, "the promise could not be made durable")
+			return c.refusal(m, codeFailed, "cannot persist the promise")
 		}
 	}
 	r := c.message(promisedKind, m.From)
@@ -200,7 +201,7 @@ func (c *core) prepare(m *message) message {
 	return r
 }
 
-// query says what became of a bootstrap.
+// query responds with the outcome of a bootstrap.
 func (c *core) query(m *message) message {
 	r := c.message(pendingKind, m.From)
 	r.ClusterID = m.ClusterID
@@ -209,13 +210,12 @@ func (c *core) query(m *message) message {
 		return c.state(m)
 	case c.ballot != nil && c.ballot.promise.ClusterID == m.ClusterID:
 	case m.Coordinator == c.me.RaftID:
-		r.Kind = abortedKind // ours, not committed and not in flight: over
+		r.Kind = abortedKind // ours, but neither committed nor in progress
 	}
 	return r
 }
 
-// view is the candidates that count, by raft ID: this node with its own
-// address, each node ID once.
+// view returns the valid candidates, including this node, sorted by raft ID and without duplicates.
 func (c *core) view(all []Candidate) []Candidate {
 	out := []Candidate{{RaftID: c.me.RaftID, NodeID: c.me.NodeID, PeerAddr: c.addr}}
 	for _, v := range all {
@@ -233,8 +233,8 @@ func (c *core) view(all []Candidate) []Candidate {
 	})
 }
 
-// founders is the set this node would found a cluster with: the expected number
-// of smallest raft IDs. nil while there are too few, or another has to ask.
+// founders returns the expected number of candidates with the lowest raft IDs. It returns nil if
+// there are too few, or if another node must coordinate.
 func (c *core) founders(view []Candidate) []Voter {
 	if c.expect == 0 || len(view) < c.expect || view[0].RaftID != c.me.RaftID {
 		return nil

@@ -1,55 +1,53 @@
-// Package form makes one cluster out of nodes that have never met, and keeps
-// who a node is.
+// Package form bootstraps a cluster from independent nodes, and stores each node's
+// identity.
 //
 // # Types
 //
-// [Identity] is a node's name, raft ID and cluster, in identity.json: written
-// aside, fsynced, renamed, checksummed; a damaged file is refused, never taken
-// for an absent one. [Open] loads or creates it. A [Former] runs the protocol:
-// [Former.Run] asks, [Former.Answer] answers, both drive a core that is pure
-// and that the simulation drives as well.
+// [Identity] holds a node's name, raft ID and cluster. It is stored in identity.json
+// with a checksum, and replaced atomically. A damaged file is an error and is never
+// treated as missing. [Open] loads or creates it. A [Former] runs the protocol:
+// [Former.Run] sends requests and [Former.Answer] handles them. Both drive a pure
+// state machine, which the simulation tests also use.
 //
 // # Protocol
 //
-// A node with raft ID k that sees Expect candidates, itself the smallest,
-// coordinates a bootstrap: it draws a cluster ID, names the Expect smallest as
-// founders and asks each for a promise (prepare). With all promises it commits,
-// by writing the cluster into its own identity, and tells the founders. Without
-// them it gives up after a while, and waits a random time.
+// Bootstrap is a two-phase commit. A node that sees Expect candidates and has the
+// lowest raft ID among them becomes the coordinator. It generates a cluster ID, picks
+// the Expect lowest raft IDs as founders, and asks each for a promise (prepare). Once
+// all have promised, it commits by writing the cluster to its own identity, and
+// notifies the founders. Otherwise it aborts after a timeout and backs off randomly.
 //
-// # Why two clusters cannot come to be
+// # Safety
 //
-//   - A node is, durably, one of: free, promised to one bootstrap, part of one
-//     cluster. A promise is on the disk before it is given; being part is for ever.
-//   - A bootstrap commits only when every founder has promised it (the coordinator
-//     by having it in flight; it drops it before it promises another).
-//   - A promise ends in two ways only. By commit: the node is part of that cluster.
-//     Or because it is certain that the bootstrap never commits: its coordinator
-//     says so, which has forgotten it or given it up and never draws its ID again;
-//     or another of its founders is part of another cluster, and that one was
-//     released before, or never promised and never will.
+//   - A node is durably in one state: free, promised to one bootstrap, or part of one
+//     cluster. A promise is persisted before it is sent, and membership is permanent.
+//   - A bootstrap commits only after every founder has promised. The coordinator's
+//     open ballot counts as its promise, and it drops that before promising another.
+//   - A promise ends only when the bootstrap commits, or when it provably never will.
+//     Either the coordinator reports that it aborted or forgot the bootstrap (it never
+//     reuses the ID), or another founder belongs to a different cluster (so that
+//     founder was released or never promised).
 //
-// So if two bootstraps committed, a founder common to both would have promised
-// the second while bound by the first, or after it became part of it: neither
-// happens. Two committed clusters have disjoint founders; with fewer than twice
-// Expect nodes there is none beside the first. Nothing here depends on time,
-// on order or number of messages, or on gossip.
+// If two bootstraps with a common founder committed, that founder would have promised
+// the second while bound by the first or after joining it. Neither is possible, so
+// committed clusters have disjoint founders. With fewer than 2·Expect nodes, there is
+// at most one cluster. This does not depend on timing, message order, duplicates or
+// gossip.
 //
-// A node that learns of a cluster that exists, and is bound by nothing, becomes
-// a gateway to it (Joined) and never bootstraps.
+// A free node that discovers an existing cluster becomes a gateway to it (Joined) and
+// never bootstraps.
 //
-// # What it does not do
+// # Limitations
 //
-//   - With 2·Expect nodes or more that do not hear of each other, each half can
-//     found a cluster: they never exchange a message. Expect has to be more than
-//     half of what is started at once.
-//   - A founder whose coordinator vanished for ever between promise and decision
-//     waits for it for ever (two-phase commit blocks), and says so in Waiting. No
-//     such cluster has ever answered anybody: remove the founders' data directories.
-//   - A data directory put back from an older copy forgets a promise. It is
-//     noticed, and refused, when the founder meets the cluster it belongs to.
+//   - With 2·Expect or more nodes, two partitions can each bootstrap a cluster. Expect
+//     must be more than half the number of nodes that are started together.
+//   - If the coordinator is permanently lost between promise and decision, the other
+//     founders block, and Waiting reports it. Such a cluster has never served a
+//     request, so it is safe to delete the founders' data directories.
+//   - A data directory restored from an older copy may lack a promise. The node detects
+//     this and stops when it meets the cluster that it founded.
 //
 // # Goroutines
 //
-//	exchange  Run  one per request of a round; its context, at most 2 s
+//	exchange  Run  one per request of a round; exits within 2 s
 package form

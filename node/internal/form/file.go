@@ -18,25 +18,26 @@ import (
 	"github.com/quorate/quorate/node/internal/files"
 )
 
-// FileName is the identity's name in the data directory.
+// FileName is the name of the identity file in the data directory.
 const FileName = "identity.json"
 
-// MaxNameBytes bounds a node ID and a cluster name: one length byte in a hello.
+// MaxNameBytes limits node IDs and cluster names. The peer handshake encodes their length in one
+// byte.
 const MaxNameBytes = 255
 
-// fileFormat is the version of the file; another is refused, not guessed.
+// fileFormat is the version of the identity file. Other versions are rejected.
 const fileFormat = 1
 
-// file is the JSON in the file. The checksum is SHA-256 over the compacted
-// identity, so that looking at it with an editor does no harm, changing it does.
+// file is the JSON layout of the identity file. The checksum is the SHA-256 of the compacted
+// identity, so it tolerates reformatting but detects edits.
 type file struct {
 	Format   int             `json:"format"`
 	Checksum string          `json:"checksum"`
 	Identity json.RawMessage `json:"identity"`
 }
 
-// owned are the entries of a data directory that only a node with an identity
-// makes: with them and without the identity something was lost.
+// owned lists the directories that only a node with an identity creates. If one has content but the
+// identity is missing, the data directory is damaged.
 var owned = []string{"log", "state", "journal", "marks"}
 
 func checksum(identity []byte) (string, error) {
@@ -48,8 +49,8 @@ func checksum(identity []byte) (string, error) {
 	return hex.EncodeToString(sum[:]), nil
 }
 
-// Load reads the identity of a data directory: ErrNoIdentity, ErrCorrupt or
-// what it holds.
+// Load reads the identity in a data directory. It returns ErrNoIdentity if the file is missing, and
+// ErrCorrupt if it is invalid.
 func Load(fsys files.FS, dir string) (Identity, error) {
 	path := filepath.Join(dir, FileName)
 	b, err := fsys.Read(path)
@@ -72,7 +73,7 @@ func decode(b []byte) (Identity, error) {
 		return Identity{}, err
 	}
 	if f.Format != fileFormat {
-		return Identity{}, fmt.Errorf("format %d, this version reads %d", f.Format, fileFormat)
+		return Identity{}, fmt.Errorf("unsupported format %d; this version reads %d", f.Format, fileFormat)
 	}
 	sum, err := checksum(f.Identity)
 	if err != nil {
@@ -88,7 +89,7 @@ func decode(b []byte) (Identity, error) {
 	return id, id.validate()
 }
 
-// strict decodes one JSON value without unknown fields or anything behind it.
+// strict decodes one JSON value, and rejects unknown fields and trailing data.
 func strict(b []byte, v any) error {
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
@@ -96,7 +97,7 @@ func strict(b []byte, v any) error {
 		return err
 	}
 	if _, err := d.Token(); err != io.EOF {
-		return errors.New("something follows the JSON value")
+		return errors.New("unexpected data after the JSON value")
 	}
 	return nil
 }
@@ -115,8 +116,8 @@ func (id *Identity) validate() error {
 	return nil
 }
 
-// Save writes the identity; when it returns nil the file is on the disk. After
-// an error it may hold the old or the new one: the process has to stop.
+// Save writes the identity durably. After an error the file may hold the old or the new version, so
+// the process must stop.
 func (id Identity) Save(fsys files.FS, dir string) error {
 	if err := id.save(fsys, dir); err != nil {
 		return fmt.Errorf("form: save identity: %w", err)
@@ -140,19 +141,19 @@ func (id Identity) save(fsys files.FS, dir string) error {
 	return fsys.Replace(filepath.Join(dir, FileName), append(out, '\n'))
 }
 
-// Create makes a new identity in a data directory that has none. An empty node
-// ID is made up from the raft ID.
+// Create writes a new identity to a data directory that has none. If nodeID is empty, it is derived
+// from the raft ID.
 func Create(fsys files.FS, dir, nodeID, cluster string) (Identity, error) {
 	if there, err := fsys.Exists(filepath.Join(dir, FileName)); there || err != nil {
-		return Identity{}, errors.Join(fmt.Errorf("form: create: %s has an identity", dir), err)
+		return Identity{}, errors.Join(fmt.Errorf("form: create: %s already has an identity", dir), err)
 	}
 	for _, name := range owned {
 		there, err := fsys.Exists(filepath.Join(dir, name))
 		if err != nil {
 			return Identity{}, fmt.Errorf("form: create: %w", err)
 		}
-		if names, err := fsys.List(filepath.Join(dir, name)); there && (err != nil || len(names) > 0) { // an empty one is a disk of its own
-			return Identity{}, fmt.Errorf("%w: %s holds %s but no %s", ErrCorrupt, dir, name, FileName)
+		if names, err := fsys.List(filepath.Join(dir, name)); there && (err != nil || len(names) > 0) { // an empty directory may be a mount point
+			return Identity{}, fmt.Errorf("%w: %s contains %s but no %s", ErrCorrupt, dir, name, FileName)
 		}
 	}
 	id := Identity{NodeID: nodeID, RaftID: drawRaftID(), Cluster: cluster}
@@ -166,9 +167,8 @@ func Create(fsys files.FS, dir, nodeID, cluster string) (Identity, error) {
 	return id, id.Save(fsys, dir)
 }
 
-// drawRaftID draws 62 random bits, never 0: two nodes alike among a thousand
-// are a matter of 1 in 10^13. The top bits stay clear of the IDs that raft keeps
-// for itself.
+// drawRaftID returns a random, nonzero 62-bit ID. The chance of a collision among 1,000 nodes is 1
+// in 10^13. The top bits are zero to avoid raft's reserved IDs.
 func drawRaftID() uint64 {
 	for {
 		var b [8]byte
@@ -189,9 +189,9 @@ func drawClusterID() ID {
 	}
 }
 
-// Open loads the identity, or creates it in an empty directory, compares node
-// ID and cluster name with those wanted ("" = any; a new cluster name must be
-// given), counts the start and saves it.
+// Open loads the identity, or creates one in an empty directory. It checks that nodeID and cluster
+// match, increments Incarnation, and saves the result. An empty nodeID or cluster matches any
+// value, but a new identity needs a cluster name.
 func Open(fsys files.FS, dir, nodeID, cluster string) (Identity, error) {
 	id, err := Load(fsys, dir)
 	if errors.Is(err, ErrNoIdentity) {
@@ -201,10 +201,10 @@ func Open(fsys files.FS, dir, nodeID, cluster string) (Identity, error) {
 		return Identity{}, err
 	}
 	if nodeID != "" && nodeID != id.NodeID {
-		return Identity{}, fmt.Errorf("%w: %s is node %q's, not %q's", ErrNodeID, dir, id.NodeID, nodeID)
+		return Identity{}, fmt.Errorf("%w: %s belongs to node %q, not %q", ErrNodeID, dir, id.NodeID, nodeID)
 	}
 	if cluster != "" && cluster != id.Cluster {
-		return Identity{}, fmt.Errorf("%w: %s is of cluster %q, not %q", ErrCluster, dir, id.Cluster, cluster)
+		return Identity{}, fmt.Errorf("%w: %s belongs to cluster %q, not %q", ErrCluster, dir, id.Cluster, cluster)
 	}
 	id.Incarnation++
 	return id, id.Save(fsys, dir)

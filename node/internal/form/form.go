@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/node/internal/files"
 )
 
-// Candidate is a node that gossip believes alive.
+// Candidate is a node that gossip considers alive.
 type Candidate struct {
 	RaftID    uint64
 	NodeID    string
@@ -24,54 +24,54 @@ type Candidate struct {
 	ClusterID ID     // zero = not formed
 }
 
-// Outcome is what forming came to.
+// Outcome describes the cluster that a node bootstrapped or joined.
 type Outcome struct {
 	ClusterID ID
 	Shards    uint32
-	Voters    []Voter // the founders, at the addresses of that time
-	Joined    bool    // not a voter: this process is a gateway to a cluster formed by others
+	Voters    []Voter // the founders, with their addresses at bootstrap
+	Joined    bool    // this node is a gateway to an existing cluster, not a founder
 }
 
-// Config of a Former.
+// Config configures a Former.
 type Config struct {
-	FS       files.FS // where Dir is; default the disk
-	Dir      string   // data directory the identity lives in
+	FS       files.FS // file system of Dir; default the operating system's
+	Dir      string   // data directory with the identity file
 	Identity Identity // as returned by Open
-	PeerAddr string   // where others reach this node
-	Expect   int      // voters of the first cluster, at most MaxVoters; 0 = never bootstrap, only join
-	Shards   uint32   // what this node proposes as coordinator
+	PeerAddr string   // this node's advertised peer address
+	Expect   int      // number of founders, at most MaxVoters; 0 = never bootstrap, only join
+	Shards   uint32   // shard count that this node proposes as coordinator
 
-	Candidates func() []Candidate // who is there now; this node may be among them
+	Candidates func() []Candidate // the live nodes; may include this one
 	Changed    <-chan struct{}    // hint: Candidates has changed; may be nil
-	// Silent lists the seeds, of so many, that have not answered yet: they may be
-	// of a cluster, and are waited for. nil: there are none.
+	// Silent returns the seeds that have not responded yet, out of Seeds in total. Bootstrap waits
+	// for them, because they may already belong to a cluster. It may be nil.
 	Silent func() []string
 	Seeds  int
 	// Call sends a request to the Answer of the node at addr.
 	Call func(ctx context.Context, addr string, req []byte) ([]byte, error)
 
 	Logger   *slog.Logger
-	Round    time.Duration // how often to try again without a hint. Default 200 ms
-	Patience time.Duration // with seeds that do not answer. Default 10 s
+	Round    time.Duration // retry interval; default 200 ms
+	Patience time.Duration // how long to wait for silent seeds; default 10 s
 }
 
 // callTimeout bounds one request; it covers the fsync of a promise on a busy disk.
 const callTimeout = 2 * time.Second
 
-// Former takes one node from "no cluster" to an Outcome and answers others that
-// are on the same way. Its methods are safe for concurrent use.
+// Former runs the bootstrap protocol for one node and responds to other nodes' requests. Its
+// methods are safe for concurrent use.
 type Former struct {
 	cfg   Config
-	moved chan struct{} // capacity 1: an answer or reply changed the state
+	moved chan struct{} // capacity 1: a request or response changed the state
 
 	mu struct {
 		sync.Mutex
 		core   core
-		warned map[string]bool // warnings given
+		warned map[string]bool // warnings already logged
 	}
 }
 
-// New checks the configuration.
+// New validates cfg and returns a Former.
 func New(cfg Config) (*Former, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
@@ -95,7 +95,7 @@ func New(cfg Config) (*Former, error) {
 	bad(cfg.PeerAddr == "", "no peer address")
 	bad(cfg.Expect < 0 || cfg.Expect > MaxVoters, "expect %d nodes, want 0 to %d", cfg.Expect, MaxVoters)
 	bad(cfg.Shards == 0 && cfg.Expect > 0, "no shards")
-	bad(cfg.Candidates == nil || cfg.Call == nil, "Candidates and Call are needed")
+	bad(cfg.Candidates == nil || cfg.Call == nil, "Candidates and Call are required")
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
@@ -106,9 +106,9 @@ func New(cfg Config) (*Former, error) {
 	return f, nil
 }
 
-// Run blocks until the cluster is formed or joined, forming failed (a
-// *RefusedError, or the disk) or ctx ends; called once. For a node that is part
-// of a cluster already it returns at once.
+// Run blocks until the node has bootstrapped or joined a cluster, or ctx is done. It also returns
+// on a *RefusedError or a disk error. If the node already belongs to a cluster, it returns
+// immediately. Call it only once.
 func (f *Former) Run(ctx context.Context) (Outcome, error) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -143,12 +143,12 @@ func (f *Former) Run(ctx context.Context) (Outcome, error) {
 	}
 }
 
-// tellEvery is how often the log says that a node still has no cluster, and why.
+// tellEvery is the interval between log messages while the node has no cluster.
 const tellEvery = 5 * time.Second
 
-// silent lists the seeds to be waited for. Patience with them ends, but not that
-// of a node that would found a cluster alone though it was told to join others,
-// and reached none: it would work for nobody, and could not join them later.
+// silent returns the seeds to wait for. The wait normally ends after Patience. A single-node
+// bootstrap that has reached none of its seeds waits indefinitely, because it would create a
+// separate cluster that could never join theirs.
 func (f *Former) silent(waited time.Duration) []string {
 	if f.cfg.Silent == nil {
 		return nil
@@ -160,7 +160,7 @@ func (f *Former) silent(waited time.Duration) []string {
 	return list
 }
 
-// result reports whether forming came to an end.
+// result reports whether the protocol has finished, and its outcome.
 func (f *Former) result() (out Outcome, done bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -176,7 +176,8 @@ func (f *Former) result() (out Outcome, done bool, err error) {
 	return out, false, nil
 }
 
-// candidates asks gossip, and warns once of each who does not fit.
+// candidates returns the current candidates, and warns once about each that conflicts with this
+// node.
 func (f *Former) candidates() []Candidate {
 	all := f.cfg.Candidates()
 	f.mu.Lock()
@@ -202,8 +203,7 @@ func (f *Former) warnLocked(msg string, attrs ...any) {
 	f.cfg.Logger.Warn(msg, append([]any{"layer", "L5"}, attrs...)...)
 }
 
-// send sends requests side by side, and what their replies lead to, and waits
-// for all of it.
+// send sends requests concurrently, along with any follow-up requests, and waits for all of them.
 func (f *Former) send(ctx context.Context, requests []request) {
 	var wg contain.Group
 	for _, r := range requests {
@@ -212,7 +212,7 @@ func (f *Former) send(ctx context.Context, requests []request) {
 	wg.Wait()
 }
 
-// exchange sends one request and takes its reply.
+// exchange sends one request, processes the response, and returns any follow-up requests.
 func (f *Former) exchange(ctx context.Context, r *request) []request {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -251,9 +251,8 @@ func (f *Former) changedLocked(before *Identity) {
 	}
 }
 
-// Answer answers the request of another node; it may be called before, during
-// and after Run. What it promises is durable when it returns. nil means that
-// the request is not one.
+// Answer handles another node's request. It may be called before, during and after Run. Any promise
+// in the response is durable. It returns nil for a malformed request.
 func (f *Former) Answer(req []byte) []byte {
 	m, err := decodeMessage(req)
 	if err != nil {
@@ -265,20 +264,20 @@ func (f *Former) Answer(req []byte) []byte {
 	before := f.mu.core.me
 	out := f.mu.core.answer(&m)
 	if out.Kind == refusedKind {
-		f.warnLocked("forming request refused here", "from", m.FromNode, "kind", m.Kind, "code", out.Code, "reason", out.Text)
+		f.warnLocked("refused a forming request", "from", m.FromNode, "kind", m.Kind, "code", out.Code, "reason", out.Text)
 	}
 	f.changedLocked(&before)
 	return out.encode()
 }
 
-// Move says where others reach this node from now on.
+// Move updates this node's advertised peer address.
 func (f *Former) Move(peerAddr string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.mu.core.addr = peerAddr
 }
 
-// Identity is the identity as it is now.
+// Identity returns a copy of the current identity.
 func (f *Former) Identity() Identity {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -287,7 +286,7 @@ func (f *Former) Identity() Identity {
 	return id
 }
 
-// Waiting says, for people, what forming waits for; "" when it is done.
+// Waiting describes what the bootstrap is waiting for, or returns "" once it has finished.
 func (f *Former) Waiting() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -15,7 +15,7 @@ var (
 	ErrCluster    = errors.New("form: data directory belongs to another cluster")
 )
 
-// ID identifies a cluster: 16 random bytes, drawn by its first coordinator.
+// ID identifies a cluster. The bootstrap coordinator generates its 16 bytes randomly.
 type ID [16]byte
 
 // ParseID parses the hexadecimal form.
@@ -25,10 +25,10 @@ func ParseID(s string) (ID, error) {
 	return id, err
 }
 
-// IsZero reports whether no cluster is meant.
+// IsZero reports whether the ID is unset.
 func (id ID) IsZero() bool { return id == ID{} }
 
-// String is 32 hexadecimal digits, or "" for none.
+// String returns 32 hexadecimal digits, or "" for the zero ID.
 func (id ID) String() string {
 	if id.IsZero() {
 		return ""
@@ -36,10 +36,10 @@ func (id ID) String() string {
 	return hex.EncodeToString(id[:])
 }
 
-// MarshalText renders String.
+// MarshalText implements encoding.TextMarshaler.
 func (id ID) MarshalText() ([]byte, error) { return []byte(id.String()), nil }
 
-// UnmarshalText parses String.
+// UnmarshalText implements encoding.TextUnmarshaler.
 func (id *ID) UnmarshalText(b []byte) error {
 	*id = ID{}
 	if len(b) == 0 {
@@ -69,7 +69,7 @@ type Promise struct {
 	Voters      []Voter `json:"voters"`
 }
 
-// Identity is who a node is, for ever, and which cluster it is part of.
+// Identity is a node's permanent identity and its cluster membership.
 type Identity struct {
 	NodeID      string   `json:"node_id"`
 	RaftID      uint64   `json:"raft_id,string"`
@@ -77,16 +77,16 @@ type Identity struct {
 	ClusterID   ID       `json:"cluster_id"` // zero until formed or joined
 	Shards      uint32   `json:"shards,omitempty"`
 	Voters      []Voter  `json:"voters,omitempty"`
-	Joined      bool     `json:"joined,omitempty"` // a gateway: not among Voters
-	Asks        bool     `json:"asks,omitempty"`   // callers have to prove who they are: the cluster was made with a key
+	Joined      bool     `json:"joined,omitempty"` // joined an existing cluster; not among Voters
+	Asks        bool     `json:"asks,omitempty"`   // the API requires tokens, because the cluster was created with a key
 	Promise     *Promise `json:"promise,omitempty"`
-	Incarnation uint64   `json:"incarnation"` // grows with each Open
+	Incarnation uint64   `json:"incarnation"` // incremented by each Open
 }
 
 // formed reports whether the node is part of a cluster, as voter or gateway.
 func (id *Identity) formed() bool { return !id.ClusterID.IsZero() }
 
-// outcome is what a formed identity says.
+// outcome returns the Outcome of a formed identity.
 func (id *Identity) outcome() Outcome {
 	return Outcome{ClusterID: id.ClusterID, Shards: id.Shards, Voters: slices.Clone(id.Voters), Joined: id.Joined}
 }

@@ -7,34 +7,34 @@ import (
 	"slices"
 )
 
-// messageVersion of requests and answers; others are refused.
+// messageVersion is the protocol version. Messages with another version are rejected.
 const messageVersion = 1
 
-// MaxVoters bounds Expect: a set has to fit a request.
+// MaxVoters limits Expect, so that the founders fit in one request.
 const MaxVoters = 64
 
-// Requests.
+// Request kinds.
 const (
-	askKind     = "ask"     // what are you?
-	prepareKind = "prepare" // promise this bootstrap to me
-	queryKind   = "query"   // what became of the bootstrap I promised?
-	commitKind  = "commit"  // it is decided: you are a founder
-	releaseKind = "release" // it will not happen
+	askKind     = "ask"     // report your state
+	prepareKind = "prepare" // promise to join this bootstrap
+	queryKind   = "query"   // report the outcome of a bootstrap
+	commitKind  = "commit"  // the bootstrap committed
+	releaseKind = "release" // the bootstrap was aborted
 )
 
-// Answers.
+// Response kinds.
 const (
-	freeKind     = "free"     // part of nothing
-	promisedKind = "promised" // yes, durably
+	freeKind     = "free"     // no cluster and no promise
+	promisedKind = "promised" // the promise is durable
 	busyKind     = "busy"     // promised to Coordinator
-	pendingKind  = "pending"  // not decided, or not known here
-	abortedKind  = "aborted"  // it never happened and never will; from its coordinator only
+	pendingKind  = "pending"  // undecided, or unknown to this node
+	abortedKind  = "aborted"  // will never commit; sent only by the coordinator
 	formedKind   = "formed"   // part of ClusterID, whose founders are Voters
-	doneKind     = "done"     // noted
-	refusedKind  = "refused"  // Code says why
+	doneKind     = "done"     // acknowledged
+	refusedKind  = "refused"  // Code gives the reason
 )
 
-// Codes of refusals.
+// Refusal codes.
 const (
 	CodeCluster = "cluster_name_mismatch"
 	CodeNodeID  = "node_id_taken"
@@ -44,14 +44,14 @@ const (
 	codeFailed  = "failed"
 )
 
-// message is a request or an answer.
+// message is a request or a response.
 type message struct {
 	Version     int     `json:"version"`
 	Kind        string  `json:"kind"`
 	Cluster     string  `json:"cluster"`
 	From        uint64  `json:"from,string"`
 	FromNode    string  `json:"from_node"`
-	To          uint64  `json:"to,string"` // 0 = whoever listens there
+	To          uint64  `json:"to,string"` // 0 = any node at that address
 	ClusterID   ID      `json:"cluster_id"`
 	Coordinator uint64  `json:"coordinator,string"`
 	Shards      uint32  `json:"shards,omitempty"`
@@ -63,7 +63,7 @@ type message struct {
 func (m *message) encode() []byte {
 	b, err := json.Marshal(m)
 	if err != nil {
-		panic("form: a message does not encode: " + err.Error())
+		panic("form: cannot encode a message: " + err.Error())
 	}
 	return b
 }
@@ -82,8 +82,8 @@ func decodeMessage(b []byte) (message, error) {
 	return m, nil
 }
 
-// promise is what a prepare asks for, checked: a set of distinct nodes, me and
-// the coordinator among them.
+// promise validates a prepare request and returns the requested promise. The voters must be
+// distinct, and include this node and the coordinator.
 func (m *message) promise(me *Identity) (Promise, error) {
 	p := Promise{ClusterID: m.ClusterID, Coordinator: m.From, Shards: m.Shards, Voters: slices.Clone(m.Voters)}
 	if p.ClusterID.IsZero() || p.Shards == 0 || m.Coordinator != m.From {
@@ -92,7 +92,7 @@ func (m *message) promise(me *Identity) (Promise, error) {
 	raftIDs, nodeIDs := map[uint64]bool{}, map[string]bool{}
 	for _, v := range p.Voters {
 		if v.RaftID == me.RaftID && v.NodeID != me.NodeID {
-			return p, fmt.Errorf("it calls this node %q", v.NodeID)
+			return p, fmt.Errorf("the request names this node %q", v.NodeID)
 		}
 		raftIDs[v.RaftID], nodeIDs[v.NodeID] = true, true
 	}

@@ -6,10 +6,9 @@ import (
 	"strings"
 )
 
-// RefusedError says that another node will not form a cluster with this one,
-// and that trying again will not change it.
+// RefusedError indicates that another node permanently refuses to form a cluster with this one.
 type RefusedError struct {
-	By   string // its address
+	By   string // the other node's address
 	Code string // CodeCluster or CodeNodeID
 	Text string
 }
@@ -18,9 +17,9 @@ func (e *RefusedError) Error() string {
 	return fmt.Sprintf("form: refused by %s: %s: %s", e.By, e.Code, e.Text)
 }
 
-// round is called again and again until the node is formed; it returns what to
-// send now. While there are silent ones, seeds that did not answer yet, no
-// cluster is founded: they may be one.
+// round advances the protocol by one step and returns the requests to send. It is called repeatedly
+// until the node belongs to a cluster. It starts no bootstrap while there are silent seeds, because
+// they may already have a cluster.
 func (c *core) round(all []Candidate, silent ...string) []request {
 	c.rounds++
 	view := c.view(all)
@@ -44,7 +43,7 @@ func (c *core) round(all []Candidate, silent ...string) []request {
 	}
 	if set := c.founders(view); set != nil {
 		if len(silent) > 0 {
-			c.waiting = "an answer from " + strings.Join(silent, ", ") + ", before it founds a cluster"
+			c.waiting = "a response from " + strings.Join(silent, ", ") + ", before bootstrapping a cluster"
 		} else if asks := c.askOthers(view, set); len(asks) > 0 {
 			return asks
 		} else {
@@ -57,8 +56,8 @@ func (c *core) round(all []Candidate, silent ...string) []request {
 	return nil
 }
 
-// askOthers has who founds a cluster alone, and needs nobody's promise, ask the
-// others first whether they are part of one by now: what gossip says may be old.
+// askOthers returns requests that ask the other nodes whether they already belong to a cluster. A
+// single-node bootstrap needs this check because it collects no promises, and gossip may be stale.
 func (c *core) askOthers(view []Candidate, set []Voter) []request {
 	others := slices.DeleteFunc(slices.Clone(view), func(v Candidate) bool { return v.RaftID == c.me.RaftID || c.free[v.RaftID] >= freeTimes })
 	if c.held++; len(set) > 1 || len(others) == 0 || c.held > othersRounds {
@@ -80,7 +79,7 @@ func (c *core) describe(view []Candidate) {
 	case len(view) < c.expect:
 		c.waiting = fmt.Sprintf("%d expected, %s", c.expect, seen)
 	default:
-		c.waiting = fmt.Sprintf("%d expected, %s; %s founds the cluster", c.expect, seen, view[0].NodeID)
+		c.waiting = fmt.Sprintf("%d expected, %s; %s coordinates the bootstrap", c.expect, seen, view[0].NodeID)
 	}
 }
 
@@ -94,7 +93,7 @@ func (c *core) begin(set []Voter) []request {
 	return c.prepares()
 }
 
-// prepares asks those of the set who have not promised yet.
+// prepares returns prepare requests for the founders that have not promised yet.
 func (c *core) prepares() []request {
 	var out []request
 	p := c.ballot.promise
@@ -108,12 +107,11 @@ func (c *core) prepares() []request {
 	return out
 }
 
-// press goes on with a bootstrap, or gives it up when it takes too long or the
-// view has changed.
+// press continues a bootstrap, or aborts it if it takes too long or the candidates have changed.
 func (c *core) press(view []Candidate) []request {
 	b := c.ballot
 	b.age++
-	c.waiting = fmt.Sprintf("promises: %d of %d nodes agreed to found the cluster", len(b.yes), len(b.promise.Voters))
+	c.waiting = fmt.Sprintf("promises: %d of %d nodes agreed to form the cluster", len(b.yes), len(b.promise.Voters))
 	if asks := c.askFormed(view); len(asks) > 0 {
 		return append(c.abort(), asks...)
 	}
@@ -123,7 +121,8 @@ func (c *core) press(view []Candidate) []request {
 	return c.prepares()
 }
 
-// abort gives the bootstrap up. Saying so is a courtesy: members ask.
+// abort abandons the bootstrap. The release messages are an optimization, because founders also
+// poll for the outcome.
 func (c *core) abort() []request {
 	p := c.ballot.promise
 	c.ballot = nil
@@ -131,7 +130,7 @@ func (c *core) abort() []request {
 	return c.tell(releaseKind, &p)
 }
 
-// commit decides the bootstrap: it is so when the identity is durable.
+// commit commits the bootstrap. The commit point is the durable write of this node's identity.
 func (c *core) commit() []request {
 	p := c.ballot.promise
 	if !c.become(p.ClusterID, p.Shards, p.Voters, false) {
@@ -140,7 +139,7 @@ func (c *core) commit() []request {
 	return c.tell(commitKind, &p)
 }
 
-// tell tells the others of a set the decision.
+// tell returns requests that announce the decision to the other founders.
 func (c *core) tell(kind string, p *Promise) []request {
 	var out []request
 	for _, v := range p.Voters {
@@ -153,8 +152,8 @@ func (c *core) tell(kind string, p *Promise) []request {
 	return out
 }
 
-// inquire asks everyone of the promised set for the outcome, the coordinator
-// first; they may have moved to another address.
+// inquire asks the other founders of the promised bootstrap for its outcome, at their current
+// addresses.
 func (c *core) inquire(view []Candidate) []request {
 	p := c.me.Promise
 	c.waiting = fmt.Sprintf("the decision of the coordinator, raft ID %x", p.Coordinator)
@@ -178,7 +177,7 @@ func (c *core) inquire(view []Candidate) []request {
 	return out
 }
 
-// maxAsks of the nodes known to be formed: one that answers is enough.
+// maxAsks limits how many formed nodes are queried. One response is enough.
 const maxAsks = 3
 
 func (c *core) askFormed(view []Candidate) []request {
@@ -201,8 +200,7 @@ func (c *core) askAll(view []Candidate) []request {
 	return out
 }
 
-// reply takes the answer to a request, once, twice or late, and returns what to
-// send in turn.
+// reply processes a response, which may be duplicated or late, and returns any follow-up requests.
 func (c *core) reply(req *request, r *message) []request {
 	q := &req.msg
 	if c.fatal != nil || c.me.formed() || r.From != q.To || r.To != c.me.RaftID || r.Cluster != c.me.Cluster && r.Kind != refusedKind {
@@ -212,7 +210,7 @@ func (c *core) reply(req *request, r *message) []request {
 		if r.Code == CodeCluster || r.Code == CodeNodeID {
 			c.fatal = &RefusedError{By: req.addr, Code: r.Code, Text: r.Text}
 			if c.ballot != nil {
-				return c.abort() // nobody waits for this node
+				return c.abort() // release the other founders
 			}
 		} else {
 			c.waiting = fmt.Sprintf("%s refuses: %s: %s", req.addr, r.Code, r.Text)
@@ -230,7 +228,7 @@ func (c *core) reply(req *request, r *message) []request {
 		return c.join(r)
 	case prepareKind:
 		if c.ballot == nil || c.ballot.promise.ClusterID != q.ClusterID {
-			return c.join(r) // an old one
+			return c.join(r) // a response for an earlier ballot
 		}
 		switch {
 		case r.Kind == promisedKind && r.ClusterID == q.ClusterID:
@@ -246,7 +244,7 @@ func (c *core) reply(req *request, r *message) []request {
 	return nil
 }
 
-// learn takes what a member of the promised set knows.
+// learn processes another founder's response to a query.
 func (c *core) learn(q, r *message) []request {
 	p := c.me.Promise
 	if p == nil || p.ClusterID != q.ClusterID {
@@ -256,8 +254,8 @@ func (c *core) learn(q, r *message) []request {
 	case r.Kind == formedKind && r.ClusterID == p.ClusterID:
 		c.become(p.ClusterID, p.Shards, p.Voters, false)
 	case r.Kind == formedKind:
-		// A founder we were promised together with is part of another cluster: it
-		// was released from ours, or never promised and never will.
+		// A founder of the promised bootstrap belongs to another cluster. It was either released
+		// from our bootstrap or never promised it, so ours cannot commit.
 		if c.promiseTo(nil) {
 			return c.join(r)
 		}
@@ -268,14 +266,14 @@ func (c *core) learn(q, r *message) []request {
 	return nil
 }
 
-// join becomes a gateway to a cluster that exists, when nothing binds this node.
+// join makes this node a gateway to an existing cluster, unless it has a promise or a ballot.
 func (c *core) join(r *message) []request {
 	if r.Kind != formedKind || c.me.Promise != nil || c.ballot != nil || r.ClusterID.IsZero() || len(r.Voters) == 0 || r.Shards == 0 {
 		return nil
 	}
 	for _, v := range r.Voters {
 		if v.RaftID == c.me.RaftID {
-			c.fatal = fmt.Errorf("form: this node is a founder of cluster %s and does not know it: its data directory is an older copy", r.ClusterID)
+			c.fatal = fmt.Errorf("form: this node is a founder of cluster %s but has no record of it: its data directory is an older copy", r.ClusterID)
 			return nil
 		}
 	}

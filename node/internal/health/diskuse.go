@@ -9,11 +9,10 @@ import (
 	"github.com/quorate/quorate/node/internal/files"
 )
 
-// diskUseEvery is how old the figures about the disk may be: directories are
-// read for them.
+// diskUseEvery is the cache lifetime of disk usage figures, which require a directory walk.
 const diskUseEvery = 5 * time.Second
 
-// diskParts measures the parts, or repeats what was measured just now.
+// diskParts returns the disk usage by component, cached for diskUseEvery.
 func (n *Health) diskParts() api.DiskParts {
 	u := &n.DiskUse
 	u.Mu.Lock()
@@ -24,18 +23,18 @@ func (n *Health) diskParts() api.DiskParts {
 	}
 	p, err := measureDisk(n.audit.Trails.Fs, n.Cfg.DataDir, n.Cfg.ArchiveDir)
 	if err != nil {
-		n.Cfg.Logger.Warn("what the data takes on disk can't be told", "layer", "L5", "error", err)
+		n.Cfg.Logger.Warn("cannot measure disk usage", "layer", "L5", "error", err)
 	}
 	u.Last, u.At = p, now
 	return p
 }
 
-// measureDisk adds up the files of a data directory by their part.
+// measureDisk sums the file sizes in a data directory by component.
 func measureDisk(fs files.FS, dir, archive string) (p api.DiskParts, err error) {
 	err = fs.Walk(dir, func(path string, size int64) {
 		rel, rerr := filepath.Rel(dir, path)
 		if within, aerr := filepath.Rel(archive, path); rerr != nil || aerr == nil && !strings.HasPrefix(within, "..") {
-			return // below, also when it is elsewhere
+			return // counted below, because the archive may be outside dir
 		}
 		top, _, _ := strings.Cut(filepath.ToSlash(rel), "/")
 		switch {

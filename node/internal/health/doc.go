@@ -1,5 +1,5 @@
-// Package health tells how things are: this node, the cluster, and a task that waits.
+// Package health reports the state of the node, the cluster and individual tasks.
 //
-// [Health] answers status, doctor and why, and fills the metrics that are counted only
-// when somebody looks. It sees every other room, and changes nothing.
+// [Health] implements the status, doctor and why operations, and computes the metrics that are
+// collected at scrape time. It reads from the other services and never modifies them.
 package health

@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// Doctor walks the layers and says which is broken and what to do.
+// Doctor runs the health checks of every layer, and returns their results with hints.
 func (n *Health) Doctor(ctx context.Context) (api.Doctor, error) {
 	c, err := n.Cluster(ctx)
 	if err != nil {
@@ -50,7 +50,7 @@ func (n *Health) Doctor(ctx context.Context) (api.Doctor, error) {
 	return d, nil
 }
 
-// checkExecution: is somebody there to do what waits?
+// checkExecution checks that every queued task has a capable agent.
 func (n *Health) checkExecution(c *api.Cluster, add route.AddCheck) {
 	var orphans []string
 	for _, q := range c.Queue {
@@ -59,14 +59,14 @@ func (n *Health) checkExecution(c *api.Cluster, add route.AddCheck) {
 		}
 	}
 	if len(orphans) > 0 {
-		add(1, "execution", "warn", "start an agent for it: quorate agent run --id A --can CAPABILITY -- COMMAND",
+		add(1, "execution", "warn", "start a capable agent: quorate agent run --id A --can CAPABILITY -- COMMAND",
 			"no healthy agent can do %s", strings.Join(orphans, ", "))
 		return
 	}
-	add(1, "execution", "ok", "", "%d healthy agents; nothing waits for a missing one", c.Agents[api.AgentHealthy])
+	add(1, "execution", "ok", "", "%d healthy agents; every queued task has a capable agent", c.Agents[api.AgentHealthy])
 }
 
-// checkPeers: do the nodes reach each other?
+// checkPeers checks that this node can reach the others.
 func (n *Health) checkPeers(c *api.Cluster, add route.AddCheck) {
 	var gone []string
 	for _, x := range c.Nodes {
@@ -78,17 +78,17 @@ func (n *Health) checkPeers(c *api.Cluster, add route.AddCheck) {
 	case len(gone) == 0:
 		how := ""
 		if n.Cfg.Secret != nil {
-			how = ", by TLS"
+			how = ", over TLS"
 		}
 		add(2, api.CheckPeers, "ok", "", "all %d nodes reachable from %s%s", len(c.Nodes), n.ID.NodeID, how)
 	case len(gone)*2 < len(c.Nodes):
-		add(2, api.CheckPeers, "warn", "start it again with its own data directory; it catches up by itself, or stops and says why", "not reachable: %s", strings.Join(gone, ", "))
+		add(2, api.CheckPeers, "warn", "restart the node with its own data directory; it either catches up automatically or stops with an error", "not reachable: %s", strings.Join(gone, ", "))
 	default:
 		add(2, api.CheckPeers, "fail", "a majority must be up: start the missing nodes with their own data directories", "not reachable: %s", strings.Join(gone, ", "))
 	}
 }
 
-// checkDiscovery: are the agents well?
+// checkDiscovery checks that all agents are responsive.
 func checkDiscovery(c *api.Cluster, add route.AddCheck) {
 	total := 0
 	for _, k := range c.Agents {
@@ -96,13 +96,14 @@ func checkDiscovery(c *api.Cluster, add route.AddCheck) {
 	}
 	sick := c.Agents[api.AgentUnresponsive] + c.Agents[api.AgentOffline]
 	if sick > 0 {
-		add(3, "agents", "warn", "quorate agent list shows them; deregister those that will not come back", "%d of %d agents unresponsive or offline", sick, total)
+		add(3, "agents", "warn", "find them with quorate agent list, and deregister those that will not return", "%d of %d agents unresponsive or offline", sick, total)
 		return
 	}
-	add(3, "agents", "ok", "", "%d agents registered, none silent", total)
+	add(3, "agents", "ok", "", "%d agents registered, none unresponsive", total)
 }
 
-// checkCoordination: has every shard a leader and its replicas?
+// checkCoordination checks that every shard has a leader and up-to-date replicas, and reports
+// failed tasks.
 func checkCoordination(c *api.Cluster, add route.AddCheck) {
 	var headless, lagging, stuck []string
 	for _, s := range c.Shards {
@@ -118,40 +119,40 @@ func checkCoordination(c *api.Cluster, add route.AddCheck) {
 	}
 	switch {
 	case len(headless) > 0:
-		add(5, "consensus", "fail", "a majority of each shard's replicas must be up and reach each other; one that lost its log's end has no vote at first: ask each node's doctor (--api)", "no leader: shard %s", strings.Join(headless, ", "))
+		add(5, "consensus", "fail", "a majority of each shard's replicas must be up and connected; a replica that lost the end of its log cannot vote at first, so run the doctor on each node (--api)", "no leader: shard %s", strings.Join(headless, ", "))
 	case len(stuck) > 0:
-		add(5, "consensus", "fail", "they answer, and do not catch up by themselves: their logs say why, `quorate ledger verify --all` whether they have another history. "+problem.ReplaceNode("ID"),
-			"replicas that have been behind and got nowhere for a minute: shard %s", strings.Join(stuck, "; "))
+		add(5, "consensus", "fail", "these nodes respond but do not catch up: check their logs, and run `quorate ledger verify --all` to detect a diverged history. To replace a node: "+problem.ReplaceNode("ID"),
+			"lagging replicas without progress for a minute: shard %s", strings.Join(stuck, "; "))
 	case len(lagging) > 0:
-		add(5, "consensus", "warn", "a node that is down or slow catches up by itself; if it stops again or stays behind, its log says why", "replicas behind: shard %s", strings.Join(lagging, "; "))
+		add(5, "consensus", "warn", "a node that was down or slow catches up automatically; if it does not, check its log", "lagging replicas: shard %s", strings.Join(lagging, "; "))
 	default:
 		add(5, "consensus", "ok", "", "%d shards, each with a leader and all replicas", len(c.Shards))
 	}
 	if k := c.Tasks["failed"]; k > 0 {
-		add(5, api.CheckDeadLetters, "warn", "quorate task list --state failed shows why; quorate task retry ID tries again", "%s failed for good", countOf(k))
+		add(5, api.CheckDeadLetters, "warn", "see the errors with quorate task list --state failed; retry with quorate task retry ID", "%s failed permanently", countOf(k))
 		return
 	}
 	add(5, api.CheckDeadLetters, "ok", "", "none")
 }
 
-// The doctor reads for so long; a verification of everything takes as long as it takes.
-// Those who may be told what is stale, as open pages are, ask all the time: for them it
-// reads a little, and then not again for a while.
+// Time limits of the doctor's audit log check; a full verification has none. Callers that accept
+// stale results, such as the console, poll constantly. For them the check is shorter and its result
+// is cached.
 const (
 	doctorLedgerTime = 2 * time.Second
 	glanceTime       = 100 * time.Millisecond
 	glanceFor        = 10 * time.Minute
 )
 
-// glance is what the last reading of the audit trail found.
+// glance caches the last result of the audit log check.
 type glance struct {
 	mu    sync.Mutex
-	until time.Time // it is good
+	until time.Time // expiry of the result
 	v     api.LedgerVerification
-	cut   bool // there was more to read
+	cut   bool // the check timed out before the end of the log
 }
 
-// readLedger verifies this node's audit trail, as far as there is time.
+// readLedger verifies as much of this node's audit log as the time limit allows.
 func (n *Health) readLedger(ctx context.Context) (v api.LedgerVerification, cut bool, err error) {
 	limit := doctorLedgerTime
 	if api.IsStale(ctx) {
@@ -178,7 +179,7 @@ func (g *glance) last() (v api.LedgerVerification, cut, ok bool) {
 	return g.v, g.cut, time.Now().Before(g.until)
 }
 
-// keep notes a reading. Damage is mended soon, so it is looked at again sooner.
+// keep caches a result. A failure expires sooner, because damage is repaired quickly.
 func (g *glance) keep(v api.LedgerVerification, cut bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -189,7 +190,7 @@ func (g *glance) keep(v api.LedgerVerification, cut bool) {
 	g.v, g.cut, g.until = v, cut, time.Now().Add(good)
 }
 
-// checkLedger: does this node's audit trail verify?
+// checkLedger checks the integrity of this node's audit log.
 func (n *Health) checkLedger(ctx context.Context, add route.AddCheck) error {
 	v, cut, err := n.readLedger(ctx)
 	records := uint64(0)
@@ -197,7 +198,7 @@ func (n *Health) checkLedger(ctx context.Context, add route.AddCheck) error {
 		records += h.Size
 	}
 	if cut {
-		add(7, "audit ledger", "ok", "", "the first %d records on %s verify; `quorate ledger verify` reads them all", records, n.ID.NodeID)
+		add(7, "audit ledger", "ok", "", "verified the first %d records on %s; run `quorate ledger verify` to check all", records, n.ID.NodeID)
 		return nil
 	}
 	if err != nil {
@@ -208,6 +209,6 @@ func (n *Health) checkLedger(ctx context.Context, add route.AddCheck) error {
 			"shard %d record %d: %s", v.Bad[0].Shard, v.Bad[0].Seq, v.Bad[0].Reason)
 		return nil
 	}
-	add(7, "audit ledger", "ok", "", "%d records on %s verify from the first to the last", records, n.ID.NodeID)
+	add(7, "audit ledger", "ok", "", "verified all %d records on %s", records, n.ID.NodeID)
 	return nil
 }

@@ -14,7 +14,7 @@ func (n *Health) Metrics() http.Handler {
 	return promhttp.HandlerFor(n.Counters.Registry, promhttp.HandlerOpts{})
 }
 
-// gauges reads the node's state when it is scraped.
+// gauges is a Prometheus collector that reads the node's state at scrape time.
 type gauges struct{ n *Health }
 
 type gaugeFunc func(d *prometheus.Desc, v float64, labels ...string)
@@ -23,29 +23,29 @@ var (
 	descLeader   = prometheus.NewDesc("quorate_l5_shard_leader", "1 if this node leads the shard.", []string{"shard"}, nil)
 	descTerm     = prometheus.NewDesc("quorate_l5_shard_term", "Raft term.", []string{"shard"}, nil)
 	descCommit   = prometheus.NewDesc("quorate_l5_shard_commit_index", "Highest log index known to be committed.", []string{"shard"}, nil)
-	descApplied  = prometheus.NewDesc("quorate_l5_shard_applied_index", "Highest log index applied here.", []string{"shard"}, nil)
+	descApplied  = prometheus.NewDesc("quorate_l5_shard_applied_index", "Highest log index applied on this node.", []string{"shard"}, nil)
 	descJournal  = prometheus.NewDesc("quorate_l7_audit_journal_bytes", "Size of the audit journal.", []string{"shard"}, nil)
-	descTree     = prometheus.NewDesc("quorate_l7_audit_tree_bytes", "Size of the hashes of audit records, and of their index.", []string{"shard", "kind"}, nil)
+	descTree     = prometheus.NewDesc("quorate_l7_audit_tree_bytes", "Size of the audit record hashes and of their index.", []string{"shard", "kind"}, nil)
 	descRecords  = prometheus.NewDesc("quorate_l7_audit_records", "Records in the audit chain.", []string{"shard"}, nil)
-	descTasks    = prometheus.NewDesc("quorate_l5_tasks", "Tasks of the shards led here, by state.", []string{"state"}, nil)
-	descAgreed   = prometheus.NewDesc("quorate_l5_shard_agreed_index", "Last log index at which a majority was seen in the same state.", []string{"shard"}, nil)
-	descDiffer   = prometheus.NewDesc("quorate_l5_shard_replicas_differing", "Replicas seen in another state than this node's.", []string{"shard"}, nil)
-	descEqual    = prometheus.NewDesc("quorate_l5_shard_digests_equal_total", "State digests of other replicas that were found equal to this node's.", []string{"shard"}, nil)
-	descFree     = prometheus.NewDesc("quorate_l5_disk_free_bytes", "Free space of the data directory's disk; -1: not known.", nil, nil)
-	descUsed     = prometheus.NewDesc("quorate_l5_disk_used_bytes", "What the parts of the data take on disk: log, state, journal, hashes, index, archive, other.", []string{"part"}, nil)
-	descReserve  = prometheus.NewDesc("quorate_l5_disk_reserve_bytes", "With less free, new tasks are refused.", nil, nil)
-	descLow      = prometheus.NewDesc("quorate_l5_disk_low", "1 while new tasks are refused for lack of space.", nil, nil)
-	descRefused  = prometheus.NewDesc("quorate_l5_disk_full_refused_total", "Submissions refused for lack of space.", nil, nil)
-	descStalled  = prometheus.NewDesc("quorate_l5_disk_stalled", "1 while log writes take too long, and for ten seconds after.", nil, nil)
-	descStalls   = prometheus.NewDesc("quorate_l5_disk_stalls_total", "How often log writes began to take too long.", nil, nil)
-	descPending  = prometheus.NewDesc("quorate_l5_log_write_pending_seconds", "How long the log write that is waited for has been on its way.", nil, nil)
-	descStuck    = prometheus.NewDesc("quorate_l7_rollbacks_unsettled", "Failed rollbacks of shards led here that nobody has settled.", nil, nil)
-	descSteals   = prometheus.NewDesc("quorate_l5_steals_total", "Tasks that idle agents stole, of shards led here, by the nodes of the victim and the thief.", []string{"from", "to"}, nil)
-	descOthers   = prometheus.NewDesc("quorate_l2_peers", "The other nodes of the cluster.", nil, nil)
-	descPeers    = prometheus.NewDesc("quorate_l2_peers_connected", "Peers with a connection.", nil, nil)
-	descClock    = prometheus.NewDesc("quorate_l5_clock_ahead_seconds", "How far most nodes' clocks, and so the ledger's time, are ahead of this node's; 0: they agree.", nil, nil)
-	descMemory   = prometheus.NewDesc("quorate_l5_live_tasks_bytes", "What the tasks in memory take, about.", nil, nil)
-	descFull     = prometheus.NewDesc("quorate_l5_memory_full", "1 while new tasks are refused for lack of memory, on shards led here.", nil, nil)
+	descTasks    = prometheus.NewDesc("quorate_l5_tasks", "Tasks in the shards that this node leads, by state.", []string{"state"}, nil)
+	descAgreed   = prometheus.NewDesc("quorate_l5_shard_agreed_index", "Last log index at which a majority of replicas had matching state digests.", []string{"shard"}, nil)
+	descDiffer   = prometheus.NewDesc("quorate_l5_shard_replicas_differing", "Replicas whose state digest differs from this node's.", []string{"shard"}, nil)
+	descEqual    = prometheus.NewDesc("quorate_l5_shard_digests_equal_total", "State digests from other replicas that matched this node's.", []string{"shard"}, nil)
+	descFree     = prometheus.NewDesc("quorate_l5_disk_free_bytes", "Free space on the data directory's disk; -1 if unknown.", nil, nil)
+	descUsed     = prometheus.NewDesc("quorate_l5_disk_used_bytes", "Disk usage by component: log, state, journal, hashes, index, archive, other.", []string{"part"}, nil)
+	descReserve  = prometheus.NewDesc("quorate_l5_disk_reserve_bytes", "Free disk space below which new tasks are rejected.", nil, nil)
+	descLow      = prometheus.NewDesc("quorate_l5_disk_low", "1 while new tasks are rejected for lack of disk space.", nil, nil)
+	descRefused  = prometheus.NewDesc("quorate_l5_disk_full_refused_total", "Submissions rejected for lack of disk space.", nil, nil)
+	descStalled  = prometheus.NewDesc("quorate_l5_disk_stalled", "1 while log writes are stalled, and for ten seconds afterwards.", nil, nil)
+	descStalls   = prometheus.NewDesc("quorate_l5_disk_stalls_total", "Number of times that log writes stalled.", nil, nil)
+	descPending  = prometheus.NewDesc("quorate_l5_log_write_pending_seconds", "Age of the log write in progress.", nil, nil)
+	descStuck    = prometheus.NewDesc("quorate_l7_rollbacks_unsettled", "Unresolved failed rollbacks in the shards that this node leads.", nil, nil)
+	descSteals   = prometheus.NewDesc("quorate_l5_steals_total", "Tasks stolen by idle agents in the shards that this node leads, by the nodes of the previous and the new agent.", []string{"from", "to"}, nil)
+	descOthers   = prometheus.NewDesc("quorate_l2_peers", "Number of other nodes in the cluster.", nil, nil)
+	descPeers    = prometheus.NewDesc("quorate_l2_peers_connected", "Number of connected peers.", nil, nil)
+	descClock    = prometheus.NewDesc("quorate_l5_clock_ahead_seconds", "How far ledger time, which follows the majority of clocks, is ahead of this node's clock; 0 if they agree.", nil, nil)
+	descMemory   = prometheus.NewDesc("quorate_l5_live_tasks_bytes", "Approximate memory used by live tasks.", nil, nil)
+	descFull     = prometheus.NewDesc("quorate_l5_memory_full", "1 while the shards that this node leads reject new tasks for lack of memory.", nil, nil)
 	descSessions = prometheus.NewDesc("quorate_l3_agent_sessions", "Agents connected to this node.", nil, nil)
 )
 
@@ -91,7 +91,7 @@ func (g gauges) Collect(ch chan<- prometheus.Metric) {
 		gauge(descTree, float64(index), shard, "index")
 		gauge(descRecords, float64(n.audit.Head(s.Shard).Seq), shard)
 	}
-	for s := 1; leads && s < len(states); s++ { // also none: an alert wants to see them gone
+	for s := 1; leads && s < len(states); s++ { // export zero counts too, so that alerts clear
 		gauge(descTasks, float64(states[s]), ledger.State(s).String())
 	}
 	g.waits(gauge, queue)
@@ -129,7 +129,7 @@ func (g gauges) disk(ch chan<- prometheus.Metric) {
 	}
 }
 
-// addCounts adds a shard's tasks by state.
+// addCounts adds a shard's task counts by state to into.
 func addCounts(into map[string]int, t *ledger.Tasks) {
 	for s, c := range t.Counts() {
 		if c > 0 {

@@ -7,15 +7,15 @@ import (
 	"github.com/quorate/quorate/node/api/text"
 )
 
-// Bounds of the capabilities that metrics name: whoever stores metrics keeps
-// each for long, and a target may be an order's number. Three series each.
+// Limits on the cardinality of capability labels. Each label creates three time series, and a
+// target may be unbounded, such as an order number.
 const (
 	namedActions = 32
-	NamedTargets = 8 // of an action; the others are action:*
+	NamedTargets = 8 // per action; further targets are labelled action:*
 )
 
-// named are the capabilities that metrics name, the first that this process
-// met.
+// named holds the capabilities that have their own metric label: the first ones that this process
+// saw.
 type named struct {
 	mu struct {
 		sync.Mutex
@@ -23,9 +23,9 @@ type named struct {
 	}
 }
 
-// label is the capability, or what stands for it and others.
+// label returns the metric label of a capability, which is a wildcard once the limits are reached.
 func (n *named) label(capability string) string {
-	capability = text.Shown(capability) // what was stored once may be no text
+	capability = text.Shown(capability) // stored values may be invalid UTF-8
 	action, target, _ := strings.Cut(capability, ":")
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/node/internal/tasks"
 )
 
-// Health tells how this node, the cluster and each task do.
+// Health reports the state of this node, the cluster and individual tasks.
 type Health struct {
 	*route.Router
 	audit    *audit.Audit
@@ -19,18 +19,18 @@ type Health struct {
 	agents   *agents.Agents
 	members  *members.Members
 	handoffs *handoff.Handoffs
-	named    named // in metrics
+	named    named // capability labels in metrics
 	ledger   glance
 
-	Checks []func(context.Context, route.AddCheck) // of rooms above
+	Checks []func(context.Context, route.AddCheck) // additional checks from other services
 }
 
-// New looks into the other rooms.
+// New returns a Health that reads from the given services.
 func New(r *route.Router, logs *audit.Audit, t *tasks.Tasks, a *agents.Agents, h *handoff.Handoffs, m *members.Members) *Health {
 	n := &Health{Router: r, audit: logs, tasks: t, agents: a, handoffs: h, members: m}
 	n.answers()
 	return n
 }
 
-// Run begins to count: the replicas are there.
+// Run registers the metrics collector. Call it after the store is open.
 func (n *Health) Run() { n.Counters.Registry.MustRegister(gauges{n}) }

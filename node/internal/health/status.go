@@ -21,10 +21,10 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// ShardName is a shard's number as answers have it.
+// ShardName formats a shard number for responses and metric labels.
 func ShardName(s uint32) string { return strconv.FormatUint(uint64(s), 10) }
 
-// stats is what one node tells of itself for the cluster's status.
+// stats is one node's contribution to the cluster status.
 type stats struct {
 	NodeID   string                `json:"node_id"`
 	Version  string                `json:"version"`
@@ -36,7 +36,7 @@ type stats struct {
 	Steals   api.Steals            `json:"steals"`
 }
 
-// queueStats is JSON between nodes under its fields' own names.
+// queueStats is sent between nodes as JSON without tags, so its field names must not change.
 type queueStats struct {
 	Queued, Leased, Delayed int
 	Oldest                  int64
@@ -68,7 +68,7 @@ func (n *Health) statsHere(context.Context, struct{}) (stats, error) {
 	return s, nil
 }
 
-// ShardStatus is one shard as this node sees it.
+// ShardStatus returns this node's view of a shard.
 func (n *Health) ShardStatus(shard uint32) api.ShardStatus {
 	out := api.ShardStatus{Shard: shard, Kind: "tasks", Voters: []string{}, Placed: []string{}}
 	if shard == spec.ControlShard {
@@ -106,7 +106,7 @@ func (n *Health) ShardStatus(shard uint32) api.ShardStatus {
 	return out
 }
 
-// placeStatus says where a shard belongs, and whether it is there.
+// placeStatus adds a shard's intended placement, and whether its replicas are still moving.
 func (n *Health) placeStatus(out *api.ShardStatus) {
 	p, ok := n.Placement(out.Shard)
 	if !ok {
@@ -120,7 +120,7 @@ func (n *Health) placeStatus(out *api.ShardStatus) {
 	out.Moving = !slices.Equal(want, have)
 }
 
-// gather asks every node for its stats, this one included.
+// gather collects stats from every node, including this one.
 func (n *Health) gather(ctx context.Context) map[uint64]stats {
 	ctx, cancel := context.WithTimeout(ctx, route.StatsTimeout)
 	defer cancel()
@@ -143,7 +143,7 @@ func (n *Health) gather(ctx context.Context) map[uint64]stats {
 	return all
 }
 
-// Cluster is the whole picture, put together from what every node says.
+// Cluster returns the cluster's status, merged from all nodes' stats.
 func (n *Health) Cluster(ctx context.Context) (api.Cluster, error) {
 	all := n.gather(ctx)
 	c := api.Cluster{Cluster: n.ID.Cluster, ClusterID: hex.EncodeToString(n.ID.ClusterID[:]), NodeID: n.ID.NodeID, Phase: "member",
@@ -230,8 +230,8 @@ func (n *Health) clusterQueue(c *api.Cluster, queue map[string]queueStats) {
 	sort.Slice(c.Queue, func(i, j int) bool { return c.Queue[i].Capability < c.Queue[j].Capability })
 }
 
-// Ready says whether this node can serve: every shard has a leader it knows. A new cluster
-// has the newest format, too.
+// Ready returns nil if this node can serve requests: it knows a leader for every shard and, in a
+// new cluster, all shards have the newest format.
 func (n *Health) Ready() error {
 	if n.Draining.Load() {
 		return problem.Draining()
@@ -242,12 +242,12 @@ func (n *Health) Ready() error {
 		}
 	}
 	if n.Founding() {
-		return problem.NotFormed("its shards get the format of this release")
+		return problem.NotFormed("the shards are being upgraded to this release's format")
 	}
 	return nil
 }
 
-// answers are what other nodes ask of how this one does.
+// answers registers the package's peer RPC handlers.
 func (n *Health) answers() {
 	route.Handle(n.Router, route.MethodStats, n.statsHere)
 	route.Handle(n.Router, route.MethodWhy, n.whyHere)

@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// agents tells of them by state, if this node leads the control shard, and
-// gives what the healthy ones can do.
+// agents reports agent counts by state if this node leads the control shard. It returns the
+// capabilities of the healthy agents.
 func (g gauges) agents(gauge gaugeFunc) (able map[string]bool) {
 	able = map[string]bool{}
 	var states [ledger.AgentOffline + 1]int
@@ -32,7 +32,7 @@ func (g gauges) agents(gauge gaugeFunc) (able map[string]bool) {
 	return able
 }
 
-// waits tells what the tasks of shards led here wait for.
+// waits reports queue metrics for the shards that this node leads.
 func (g gauges) waits(gauge gaugeFunc, queue map[string]*lease.DeskCounts) {
 	able := g.agents(gauge)
 	shown := map[string]*lease.DeskCounts{}
@@ -69,11 +69,11 @@ func (g gauges) waits(gauge gaugeFunc, queue map[string]*lease.DeskCounts) {
 	gauge(descApproval, since(asked))
 }
 
-// What is told of those that wait.
+// Metrics of queued tasks and of agents.
 var (
-	descQueue    = prometheus.NewDesc("quorate_l5_queue_length", "Tasks of a capability waiting, leased or delayed on shards led here. Beyond 8 targets of an action, and 32 actions, a star stands for the others.", []string{"capability", "phase"}, nil)
-	descOldest   = prometheus.NewDesc("quorate_l5_oldest_waiting_seconds", "How long the first of the tasks that are ready and nobody's has been ready, on shards led here.", nil, nil)
-	descNobody   = prometheus.NewDesc("quorate_l5_tasks_without_agent", "Ready tasks of shards led here that no healthy agent is able to do.", nil, nil)
-	descApproval = prometheus.NewDesc("quorate_l7_oldest_approval_seconds", "How long ago the first of the tasks that await approval was submitted, on shards led here.", nil, nil)
-	descAgents   = prometheus.NewDesc("quorate_l3_agents", "Registered agents by state; told by the node that leads the control shard.", []string{"state"}, nil)
+	descQueue    = prometheus.NewDesc("quorate_l5_queue_length", "Queued, leased or delayed tasks per capability in the shards that this node leads. Beyond 32 actions or 8 targets per action, the rest are grouped under a wildcard (*).", []string{"capability", "phase"}, nil)
+	descOldest   = prometheus.NewDesc("quorate_l5_oldest_waiting_seconds", "Time since the oldest unassigned task became ready, in the shards that this node leads.", nil, nil)
+	descNobody   = prometheus.NewDesc("quorate_l5_tasks_without_agent", "Ready tasks without a healthy, capable agent, in the shards that this node leads.", nil, nil)
+	descApproval = prometheus.NewDesc("quorate_l7_oldest_approval_seconds", "Age of the oldest task awaiting approval, in the shards that this node leads.", nil, nil)
+	descAgents   = prometheus.NewDesc("quorate_l3_agents", "Registered agents by state. Only the control shard's leader reports it.", []string{"state"}, nil)
 )

@@ -16,7 +16,7 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// Why says where a task stands and what it waits for.
+// Why explains a task's state and why it is waiting.
 func (n *Health) Why(ctx context.Context, id string) (api.Why, error) {
 	tid, err := n.TaskID(id)
 	if err != nil {
@@ -50,7 +50,7 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 	case "awaiting_approval":
 		w.Summary = fmt.Sprintf("waits for approval: %d of %d", len(t.ApprovedBy), t.ApproversNeeded)
 		if t.Rule != "" {
-			w.Summary += fmt.Sprintf(", as the rule %s (%s) demands", t.Rule, t.RulePack)
+			w.Summary += fmt.Sprintf(", required by rule %s (%s)", t.Rule, t.RulePack)
 		}
 		w.Details = append(w.Details, "quorate task approve "+t.TaskID)
 		for _, a := range t.ApprovedBy {
@@ -59,9 +59,9 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 	case "unknown":
 		n.whyUnknown(ctx, &w, &t, id)
 	case "rolling_back":
-		w.Summary = "is being undone by " + t.RollbackTaskID
+		w.Summary = "is being rolled back by " + t.RollbackTaskID
 		if t.Role == "saga" {
-			w.Summary = fmt.Sprintf("undoes its session: %d of %d steps", t.StepsDone, len(t.Steps))
+			w.Summary = fmt.Sprintf("is rolling back its session: %d of %d steps", t.StepsDone, len(t.Steps))
 		}
 	case "ready":
 		if t.SelfLeased {
@@ -82,35 +82,36 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 	return w, nil
 }
 
-// whyChecked explains a result that waits for a check, which may never end.
+// whyChecked explains a task whose result awaits a quality check.
 func (n *Health) whyChecked(ctx context.Context, w *api.Why, t *api.Task) {
 	w.Summary = fmt.Sprintf("the result of %s waits for its check, %s", t.AgentID, t.CheckTaskID)
 	n.whyUnchecked(ctx, w, t)
 }
 
-// whyUnchecked says so if a check ended without having judged.
+// whyUnchecked adds a detail if the check task ended without a verdict.
 func (n *Health) whyUnchecked(ctx context.Context, w *api.Why, t *api.Task) {
 	if t.CheckTaskID == "" {
 		return
 	}
-	check, err := n.tasks.Task(ctx, t.CheckTaskID, 0) // an error: its shard may tell later
+	check, err := n.tasks.Task(ctx, t.CheckTaskID, 0) // on error, omit the detail
 	if err == nil && slices.Contains([]string{"cancelled", "failed", "timed_out"}, check.State) {
-		w.Details = append(w.Details, "the check is "+check.State+"; quorate task retry "+t.CheckTaskID+" has it done again")
+		w.Details = append(w.Details, "the check is "+check.State+"; quorate task retry "+t.CheckTaskID+" runs it again")
 	}
 }
 
-// whyUnjudged explains an effect that happened, with a result that does not count, or not yet.
+// whyUnjudged explains a task whose effect happened, but whose result has not passed its quality
+// gate.
 func (n *Health) whyUnjudged(ctx context.Context, w *api.Why, t *api.Task) {
 	if t.LastError == "" {
 		n.whyChecked(ctx, w, t)
 	} else {
-		w.Summary = fmt.Sprintf("%s did it, and its result did not pass: %s", t.AgentID, t.LastError)
+		w.Summary = fmt.Sprintf("%s performed it, but the result failed the quality gate: %s", t.AgentID, t.LastError)
 		n.whyUnchecked(ctx, w, t)
 	}
-	w.Details = append(w.Details, "its agent may answer better; or: quorate task resolve "+t.TaskID)
+	w.Details = append(w.Details, "its agent may report a better result; or run: quorate task resolve "+t.TaskID)
 }
 
-// whyGiven explains who holds a task, by the breakdown kept when it was given.
+// whyGiven explains why a task's holder was chosen, using the scores saved at assignment.
 func (n *Health) whyGiven(w *api.Why, t *api.Task, id ledger.TaskID) {
 	w.Summary = "given to " + t.AgentID
 	var c *lease.Choice
@@ -118,25 +119,25 @@ func (n *Health) whyGiven(w *api.Why, t *api.Task, id ledger.TaskID) {
 		c = d.ChoiceOf(id)
 	}
 	var stolen string
-	var given, term uint64 // the terms of the lease and of this node's desk
+	var given, term uint64 // raft terms of the lease and of this node's lease table
 	if d := n.Desk(id.Shard()); d != nil {
 		l, _, _ := d.Overlay(id)
 		stolen, given, term = l.Say(), l.Epoch>>lease.EpochTermShift, d.Led()
 	}
 	here := term != 0 && given == term
 	if c == nil && !t.SelfLeased && here {
-		// It had registered too short a time before to be rated.
+		// The agent registered too recently to have been rated at assignment.
 		n.agents.Rater.Refresh()
 		if c = n.agents.Rater.Choose(t.Action+":"+t.Target, t.AgentID); c == nil {
-			w.Details = append(w.Details, "it came a moment before, and is not rated yet")
+			w.Details = append(w.Details, "the agent had just registered and is not rated yet")
 		} else {
-			w.Details = append(w.Details, "it came a moment before, and was rated after")
+			w.Details = append(w.Details, "the agent had just registered and was rated after the assignment")
 		}
 	}
 	if c != nil {
 		w.Summary = c.Say(t.AgentID, n.ID.NodeID)
 	} else if !t.SelfLeased && stolen == "" && !here {
-		w.Details = append(w.Details, "it was given before this node led its shard: what it was chosen by is not known any more")
+		w.Details = append(w.Details, "it was assigned before this node led its shard, so the ranking is no longer available")
 	}
 	if stolen != "" {
 		w.Details = append(w.Details, w.Summary)
@@ -147,7 +148,7 @@ func (n *Health) whyGiven(w *api.Why, t *api.Task, id ledger.TaskID) {
 	}
 }
 
-// whyWaiting explains a ready task that nobody has taken.
+// whyWaiting explains why a ready task is not assigned.
 func (n *Health) whyWaiting(ctx context.Context, capability string, id ledger.TaskID, approvers []api.Consent) (string, []string) {
 	approved := func(a *ledger.Agent) bool {
 		return slices.ContainsFunc(approvers, func(c api.Consent) bool { return ledger.SameActor(c.By, a.ID) })
@@ -169,7 +170,7 @@ func (n *Health) whyWaiting(ctx context.Context, capability string, id ledger.Ta
 		switch a := &could[i]; {
 		case len(details) == maxWhyDetails:
 		case approved(a):
-			details = append(details, fmt.Sprintf("%s could, but approved it: who approves a task does not perform it", a.ID))
+			details = append(details, fmt.Sprintf("%s could, but approved it: an approver cannot perform the task", a.ID))
 		case a.State != ledger.AgentHealthy:
 			details = append(details, fmt.Sprintf("%s could, but is %s: %s", a.ID, a.State, a.Reason))
 		default:
@@ -187,29 +188,29 @@ func (n *Health) whyWaiting(ctx context.Context, capability string, id ledger.Ta
 		workers = "1 healthy worker"
 	}
 	if full == well {
-		workers += " at the limit of what may be held at once"
+		workers += " at the concurrency limit"
 	}
 	var q lease.QueueAhead
 	if d := n.Desk(id.Shard()); d != nil {
 		q = d.Ahead(id, n.LedgerMillis())
 	}
 	if q.OtherFleets > 0 {
-		details = append(details, fmt.Sprintf("other fleets have %d tasks of it ready in this shard: workers divide themselves among the fleets by weight, whatever the priorities", q.OtherFleets))
+		details = append(details, fmt.Sprintf("other fleets have %d ready tasks with this capability in this shard: workers are shared among fleets by weight, regardless of priority", q.OtherFleets))
 	}
 	switch {
 	case q.Leasing:
-		return "waits: its lease is on its way through the log", details
+		return "waits: its lease is being committed to the log", details
 	case q.ShelvedTill > 0:
-		return fmt.Sprintf("waits until %s: it was refused to who asked for it, or there was no queue for its class; then it is offered again",
+		return fmt.Sprintf("waits until %s, when it is offered again: the last lease request was refused, or its class had no queue",
 			spec.TimeOf(q.ShelvedTill).Format(time.RFC3339)), details
 	case q.Count > 0:
-		return fmt.Sprintf("waits: behind %d of its class, for %s", q.Count, workers), details
+		return fmt.Sprintf("waits: behind %d in its queue, for %s", q.Count, workers), details
 	}
-	return fmt.Sprintf("waits: the next of its class, for %s", workers), details
+	return fmt.Sprintf("waits: next in its queue, for %s", workers), details
 }
 
-// atLimit says which limit of its manifest keeps an agent from one more task of
-// a capability, by what all nodes say that it holds; empty: none.
+// atLimit describes the manifest limit that prevents an agent from taking another task with this
+// capability, or returns "". It counts the agent's leases on all nodes.
 func (n *Health) atLimit(ctx context.Context, a *ledger.Agent, capability string) string {
 	limits := agents.AllowanceOf(a)
 	if !limits.Limited() {
@@ -244,8 +245,8 @@ func countOf(tasks int) string {
 	return fmt.Sprintf("%d tasks", tasks)
 }
 
-// heldAnywhere is what an agent holds in the cluster, with the capabilities as
-// far as they are known; of nodes that do not answer, nothing.
+// heldAnywhere returns an agent's leases across the cluster, with their capabilities where known.
+// It skips nodes that do not respond.
 func (n *Health) heldAnywhere(ctx context.Context, agent string) (held map[ledger.TaskID]string, unlisted int) {
 	held = map[ledger.TaskID]string{}
 	q := lease.ElsewhereRequest{Agent: agent, Node: n.ID.RaftID, Look: true}
@@ -269,11 +270,10 @@ func (n *Health) heldAnywhere(ctx context.Context, agent string) (held map[ledge
 	return held, unlisted
 }
 
-// maxWhyDetails bounds the agents named one by one.
+// maxWhyDetails limits the agents that are listed individually.
 const maxWhyDetails = 16
 
-// able says that an agent with caps can do a capability, as the scheduler
-// matches it.
+// able reports whether caps match a capability, using the scheduler's rules.
 func able(caps []ledger.CapabilitySpec, capability string) bool {
 	for _, c := range caps {
 		if sched.Matches([]string{c.Action + ":" + c.Target}, capability) {
@@ -283,8 +283,7 @@ func able(caps []ledger.CapabilitySpec, capability string) bool {
 	return false
 }
 
-// states says how many could, and what they are instead of healthy: "(2 could,
-// both offline)".
+// states summarizes the capable agents and their states, for example "(2 could, both offline)".
 func states(could []ledger.Agent) string {
 	if len(could) == 0 {
 		return ""

@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// whyDistrusted adds why a waiting task is not given to those who could do it: its fleet
-// asks for a certificate, or for more trust where no person approved.
+// whyDistrusted explains why capable agents do not get a task: its fleet requires a certificate, or
+// a higher trust tier for tasks without human approval.
 func (n *Health) whyDistrusted(ctx context.Context, w *api.Why, t *api.Task) {
 	capability := t.Action + ":" + t.Target
 	tier, needs := n.agents.AutonomyOf(t.FleetID), n.agents.Needs(t.FleetID, capability)
@@ -44,11 +44,11 @@ func (n *Health) whyDistrusted(ctx context.Context, w *api.Why, t *api.Task) {
 	}
 	switch {
 	case excluded > 0 && excluded == len(could):
-		w.Summary = fmt.Sprintf("waits for an agent: none that can do %s has the certificate %s, which fleet %s asks for", capability, needs, t.FleetID)
+		w.Summary = fmt.Sprintf("waits for an agent: none that can do %s has the certificate %s, which fleet %s requires", capability, needs, t.FleetID)
 		w.Details = append(w.Details, details...)
 		return
 	case len(details) == len(could):
-		w.Summary = fmt.Sprintf("waits for a person or another agent: none that can do %s is %s, which fleet %s asks for where no person approved", capability, tier, t.FleetID)
+		w.Summary = fmt.Sprintf("waits for approval or another agent: none that can do %s is %s, which fleet %s requires for unapproved tasks", capability, tier, t.FleetID)
 	}
 	w.Details = append(append(w.Details, details...), "quorate task approve "+t.TaskID)
 }

@@ -14,27 +14,27 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// The administrator runs on the control shard's leader. It moves replicas to the places that
-// the control shard holds, one step at a time: it creates a replica, adds it as a learner,
-// promotes it once it has caught up and stayed well, removes replicas that are not placed any
-// more, and puts their data away. It remembers only how long a learner has been well, so
-// another leader goes on from the replicas that it finds. Each step may be done twice.
+// The administrator is the reconciliation loop on the control shard's leader. It moves replicas
+// toward the recorded placement one step at a time: it creates a replica, adds it as a learner,
+// promotes it once it has stayed caught up, removes replicas that are no longer placed, and deletes
+// their data. Its only state is timers, so a new leader continues from the replicas that it finds.
+// Every step is idempotent.
 
 // Timings of the administrator.
 const (
 	adminInterval = 200 * time.Millisecond
 	HealthyFor    = 5 * time.Second // a learner is promoted after it has kept up this long
-	sweepEvery    = 10              // one pass in so many sweeps; at rest it is the only one that looks
+	sweepEvery    = 10              // passes per sweep; when idle, the other passes are skipped
 	stepTimeout   = 3 * time.Second
 )
 
-// administrator is the loop's memory; only the loop uses it.
+// administrator is the state of adminLoop. No other goroutine accesses it.
 type administrator struct {
-	well   map[replicaKey]time.Time // learners that have caught up, and since when
-	gone   map[uint64]time.Time     // members that nobody hears, and since when
+	well   map[replicaKey]time.Time // since when each learner has been caught up
+	gone   map[uint64]time.Time     // since when each member has been unreachable
 	passes int
-	// rest says that the last pass found every replica in its place. There are few passes
-	// while members and placements stay as that pass found them.
+	// rest records that the last pass found every replica in place. Most passes are then skipped
+	// until members or placements change.
 	rest       bool
 	members    []ledger.Member
 	placements []ledger.Placement
@@ -45,13 +45,13 @@ type replicaKey struct {
 	node  uint64
 }
 
-// shardView is how the replicas of a shard stand, as its leader sees them.
+// shardView is the state of a shard's replicas, according to its leader.
 type shardView struct {
 	Leader   uint64   `json:"leader,string"`
 	Voters   []uint64 `json:"voters"`
 	Learners []uint64 `json:"learners"`
-	Well     []uint64 `json:"well"`   // others that answer and keep up
-	Active   []uint64 `json:"active"` // others that answer
+	Well     []uint64 `json:"well"`   // followers that respond and are caught up
+	Active   []uint64 `json:"active"` // followers that respond
 }
 
 type changeRequest struct {
@@ -60,7 +60,8 @@ type changeRequest struct {
 	Node  uint64               `json:"node,string"`
 }
 
-// adminLoop lets the control shard's leader administer. Other nodes forget what they know.
+// adminLoop runs the administrator while this node leads the control shard, and resets its state
+// otherwise.
 func (n *Members) adminLoop() {
 	n.Every(adminInterval, func() {
 		st, ok := n.Store.ShardStatus(spec.ControlShard)
@@ -73,7 +74,7 @@ func (n *Members) adminLoop() {
 	})
 }
 
-// administer makes one pass: at most one step a shard.
+// administer runs one pass, with at most one step per shard.
 func (n *Members) administer() {
 	var members []ledger.Member
 	var placements []ledger.Placement
@@ -118,8 +119,8 @@ func (n *Members) administer() {
 	n.admin.rest = settled && !slices.ContainsFunc(members, moving)
 }
 
-// noteHosts counts for people what each member holds: replicas of task shards, and a vote in
-// the control shard. It notes nothing unless every shard's leader has answered.
+// noteHosts counts each member's task shard replicas and control shard vote, for the node list. The
+// counts are unknown unless every shard's leader has responded.
 func (n *Members) noteHosts(members []ledger.Member, views []shardView) {
 	hosts := map[uint64]int{}
 	for i := range views {
@@ -136,7 +137,7 @@ func (n *Members) noteHosts(members []ledger.Member, views []shardView) {
 	n.hosts.Store(&hosts)
 }
 
-// beginPlacement enters the founders as members.
+// beginPlacement registers the founders as the initial members.
 func (n *Members) beginPlacement() {
 	c := &ledger.PlacementInit{}
 	for _, v := range n.ID.Voters {
@@ -144,11 +145,11 @@ func (n *Members) beginPlacement() {
 	}
 	a := n.DoHere(n.Ctx, spec.ControlShard, []ledger.Command{c})[0]
 	if a.Err == nil && a.Outcome.Code != ledger.OK {
-		n.Cfg.Logger.Error("placement does not begin", "layer", "L5", "code", a.Outcome.Code.String(), "detail", a.Outcome.Detail)
+		n.Cfg.Logger.Error("cannot initialize replica placement", "layer", "L5", "code", a.Outcome.Code.String(), "detail", a.Outcome.Detail)
 	}
 }
 
-// ViewShard asks a shard's leader how the replicas stand.
+// ViewShard asks a shard's leader for the state of its replicas.
 func (n *Members) ViewShard(shard uint32) (shardView, error) {
 	ctx, cancel := context.WithTimeout(n.Ctx, stepTimeout)
 	defer cancel()
@@ -186,7 +187,7 @@ func (n *Members) changeHere(ctx context.Context, q changeRequest) (struct{}, er
 	return struct{}{}, err
 }
 
-// step moves one shard towards its placement, and says whether anything was to move.
+// step moves one shard toward its placement, and reports whether it was out of place.
 func (n *Members) step(shard uint32, p *ledger.Placement, v *shardView) bool {
 	n.admin.look(shard, v, n.Cfg.Now())
 	has := func(id uint64) bool { return slices.Contains(v.Voters, id) || slices.Contains(v.Learners, id) }
@@ -197,7 +198,7 @@ func (n *Members) step(shard uint32, p *ledger.Placement, v *shardView) bool {
 		case id == n.ID.RaftID || n.Peers.Up(id):
 			n.addReplica(shard, id)
 			return true
-		default: // the others go on without it
+		default: // unreachable: continue with the others
 			waiting = waiting || slices.Contains(p.Voters, id)
 		}
 	}
@@ -212,12 +213,12 @@ func (n *Members) step(shard uint32, p *ledger.Placement, v *shardView) bool {
 		}
 	}
 	if waiting {
-		return true // nothing is taken away before its replacement stands
+		return true // remove no replica before its replacement is a voter
 	}
 	for _, id := range v.Voters {
 		switch {
 		case slices.Contains(p.Voters, id):
-		case id == v.Leader: // its own balanceLoop gives the leadership away
+		case id == v.Leader: // its balanceLoop transfers leadership first
 			return true
 		default:
 			n.changeMember(shard, raftstore.Remove, id)
@@ -233,7 +234,7 @@ func (n *Members) step(shard uint32, p *ledger.Placement, v *shardView) bool {
 	return false
 }
 
-// look notes which learners keep up, and since when.
+// look records since when each learner has been caught up.
 func (a *administrator) look(shard uint32, v *shardView, now time.Time) {
 	for _, id := range v.Learners {
 		k := replicaKey{shard, id}
@@ -246,7 +247,7 @@ func (a *administrator) look(shard uint32, v *shardView, now time.Time) {
 	}
 }
 
-// isWell says that a learner has kept up for long enough.
+// isWell reports whether a learner has been caught up for HealthyFor.
 func (n *Members) isWell(shard uint32, id uint64) bool {
 	since := n.admin.well[replicaKey{shard, id}]
 	return !since.IsZero() && n.Cfg.Now().Sub(since) >= n.Cfg.HealthyFor
@@ -256,7 +257,7 @@ func (n *Members) addReplica(shard uint32, id uint64) {
 	ctx, cancel := context.WithTimeout(n.Ctx, stepTimeout)
 	defer cancel()
 	if _, err := onNode(ctx, n, id, route.MethodCreate, shard, n.createHere); err != nil {
-		n.Cfg.Logger.Debug("no replica made", "layer", "L5", "shard", shard, "node", n.NodeName(id), "error", err)
+		n.Cfg.Logger.Debug("cannot create a replica", "layer", "L5", "shard", shard, "node", n.NodeName(id), "error", err)
 		return
 	}
 	n.changeMember(shard, raftstore.AddLearner, id)
@@ -267,14 +268,14 @@ func (n *Members) changeMember(shard uint32, kind raftstore.ChangeKind, id uint6
 	defer cancel()
 	_, err := route.OnLeader(ctx, n.Router, shard, route.MethodChange, changeRequest{shard, kind, id}, n.changeHere)
 	if err != nil {
-		n.Cfg.Logger.Warn("a shard's members do not change yet", "layer", "L5", "shard", shard, "change", kind.String(), "node", n.NodeName(id), "error", err)
+		n.Cfg.Logger.Warn("shard membership change failed; will retry", "layer", "L5", "shard", shard, "change", kind.String(), "node", n.NodeName(id), "error", err)
 		return
 	}
-	n.Cfg.Logger.Info("a shard's members changed", "layer", "L5", "shard", shard, "change", kind.String(), "node", n.NodeName(id))
+	n.Cfg.Logger.Info("shard membership changed", "layer", "L5", "shard", shard, "change", kind.String(), "node", n.NodeName(id))
 	delete(n.admin.well, replicaKey{shard, id})
 }
 
-// onNode runs an operation on one node, this one included.
+// onNode runs an operation on node id, locally if that is this node.
 func onNode[Q, R any](ctx context.Context, n *Members, id uint64, m route.Method, q Q, local func(context.Context, Q) (R, error)) (R, error) {
 	if id == n.ID.RaftID {
 		return local(ctx, q)
@@ -299,10 +300,10 @@ func (n *Members) createHere(_ context.Context, shard uint32) (struct{}, error) 
 	return struct{}{}, n.Store.Create(shard, n.founders())
 }
 
-// DropHere puts a replica away that its group does not know. The request may come late, when
-// the shard is placed here again. So DropHere asks anew for the placement, and keeps a replica
-// that is placed here. A shard is placed before its replica is made, so DropHere either sees
-// the placement, or is done before the new replica is made.
+// DropHere deletes a local replica that was removed from its raft group. The request may arrive
+// late, after the shard was placed here again, so DropHere re-reads the placement and keeps a
+// replica that belongs here. A placement is always recorded before its replica is created. DropHere
+// therefore either sees the placement or finishes before the new replica exists.
 func (n *Members) DropHere(ctx context.Context, shard uint32) (struct{}, error) {
 	n.orders.Lock()
 	defer n.orders.Unlock()
@@ -316,9 +317,9 @@ func (n *Members) DropHere(ctx context.Context, shard uint32) (struct{}, error) 
 	if err == nil && shard != spec.ControlShard {
 		n.Replicas.Drop(shard)
 		if err := n.audit.Trails.Forget(shard); err != nil {
-			n.Cfg.Logger.Warn("audit hashes of a shard that is no longer here stay on disk", "layer", "L7", "shard", shard, "error", err)
+			n.Cfg.Logger.Warn("cannot delete the audit hashes of a removed replica", "layer", "L7", "shard", shard, "error", err)
 		}
-		n.Cfg.Logger.Info("replica put away: the shard lives elsewhere now", "layer", "L5", "shard", shard)
+		n.Cfg.Logger.Info("replica deleted: the shard moved to another node", "layer", "L5", "shard", shard)
 	}
 	return struct{}{}, err
 }
@@ -327,19 +328,19 @@ func (n *Members) hostsHere(context.Context, struct{}) ([]uint32, error) {
 	return n.Store.Shards(), nil
 }
 
-// promoteJoined makes nodes full members that have joined or come back, once they follow the
-// control shard well.
+// promoteJoined promotes joining and returning nodes to full members once they have caught up with
+// the control shard.
 func (n *Members) promoteJoined(members []ledger.Member, views []shardView) {
 	for _, m := range members {
 		if (m.State == ledger.MemberJoining || m.State == ledger.MemberAway) && slices.Contains(views[spec.ControlShard].Learners, m.RaftID) && n.isWell(spec.ControlShard, m.RaftID) {
 			a := n.DoHere(n.Ctx, spec.ControlShard, []ledger.Command{&ledger.NodeState{RaftID: m.RaftID, State: ledger.MemberActive, By: "administrator"}})[0]
-			n.Cfg.Logger.Info("node is a full member now", "layer", "L5", "node", m.NodeID, "code", a.Outcome.Code.String())
+			n.Cfg.Logger.Info("node is now a full member", "layer", "L5", "node", m.NodeID, "code", a.Outcome.Code.String())
 		}
 	}
 }
 
-// sweep puts away replicas that no group knows any more, and retires nodes that have none
-// left. It runs only when every shard is as placed.
+// sweep deletes replicas that belong to no raft group, and retires nodes that are being removed and
+// have no replicas left. It runs only when every shard matches its placement.
 func (n *Members) sweep(members []ledger.Member, placements []ledger.Placement, views []shardView) {
 	for _, m := range members {
 		left := 0
@@ -364,30 +365,30 @@ func (n *Members) sweep(members []ledger.Member, placements []ledger.Placement, 
 				continue
 			}
 			if _, err := onNode(ctx, n, m.RaftID, route.MethodDrop, shard, n.DropHere); err != nil {
-				n.Cfg.Logger.Warn("replica not put away", "layer", "L5", "shard", shard, "node", m.NodeID, "error", err)
+				n.Cfg.Logger.Warn("cannot delete a replica", "layer", "L5", "shard", shard, "node", m.NodeID, "error", err)
 			}
 		}
 		cancel()
 	}
 }
 
-// retire ends a removal that nobody took back. It tells the node, if that is up, to stop, and
-// does not wait for it.
+// retire completes a node's removal, unless the removal was cancelled. If the node is up, retire
+// asks it to stop, but does not wait for that.
 func (n *Members) retire(m ledger.Member) {
 	if m.RaftID == n.ID.RaftID {
-		return // it leads the control shard: another does this
+		return // a later leader of the control shard retires this node
 	}
 	a := n.DoHere(n.Ctx, spec.ControlShard, []ledger.Command{&ledger.NodeRetire{RaftID: m.RaftID}})[0]
 	if a.Err != nil || a.Outcome.Code != ledger.OK {
 		n.Cfg.Logger.Warn("node not removed yet", "layer", "L5", "node", m.NodeID, "code", a.Outcome.Code.String(), "error", a.Err)
 		return
 	}
-	n.Cfg.Logger.Info("node removed for good", "layer", "L5", "node", m.NodeID)
+	n.Cfg.Logger.Info("node permanently removed", "layer", "L5", "node", m.NodeID)
 	ctx, cancel := context.WithTimeout(n.Ctx, time.Second)
 	defer cancel()
 	if n.Peers.Up(m.RaftID) {
 		if _, err := route.CallPeer[struct{}, struct{}](ctx, n.Router, m.RaftID, route.MethodRetired, struct{}{}); err != nil {
-			n.Cfg.Logger.Debug("a removed node was not told", "layer", "L5", "node", m.NodeID, "error", err)
+			n.Cfg.Logger.Debug("cannot notify a removed node", "layer", "L5", "node", m.NodeID, "error", err)
 		}
 	}
 }
@@ -398,5 +399,5 @@ func (n *Members) retiredHere(context.Context, struct{}) (struct{}, error) {
 	return struct{}{}, nil
 }
 
-// ErrRetired ends a node that was removed.
-var ErrRetired = errors.New("this node was removed from the cluster and never returns: keep its data directory or delete it, and start a new node with another ID")
+// ErrRetired is the fatal error of a node that was removed from the cluster.
+var ErrRetired = errors.New("this node was removed from the cluster and cannot rejoin: start a new node with a different ID and an empty data directory")

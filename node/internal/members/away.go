@@ -8,19 +8,18 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// DefaultRepairAfter is how long a node may be gone before others get its
-// replicas: longer than a restart or an upgrade takes.
+// DefaultRepairAfter is how long a node may be down before its replicas move. It is longer than a
+// restart or an upgrade takes.
 const DefaultRepairAfter = 5 * time.Minute
 
-// moving says that a member's replicas are on their way.
+// moving reports whether a member is joining, draining or being removed.
 func moving(m ledger.Member) bool {
 	return m.State == ledger.MemberJoining || m.State == ledger.MemberDraining || m.State == ledger.MemberRemoving
 }
 
-// placeElsewhere finds members that nobody hears for longer than
-// Config.RepairAfter and has their replicas placed on others, if enough nodes
-// are left. A member that comes back gets replicas again: see promoteJoined. One
-// in maintenance keeps what it has.
+// placeElsewhere moves the replicas of members that have been unreachable for Config.RepairAfter,
+// if enough nodes remain. A member that returns gets replicas again; see promoteJoined. A member in
+// maintenance keeps its replicas.
 func (n *Members) placeElsewhere(members []ledger.Member, views []shardView) {
 	if n.Cfg.RepairAfter < 0 || n.FormatOf(spec.ControlShard) < ledger.Format2 {
 		return
@@ -45,12 +44,12 @@ func (n *Members) placeElsewhere(members []ledger.Member, views []shardView) {
 			continue
 		}
 		a := n.DoHere(n.Ctx, spec.ControlShard, []ledger.Command{&ledger.NodeState{RaftID: m.RaftID, State: ledger.MemberAway, By: "administrator"}})[0]
-		n.Cfg.Logger.Warn("a node is gone: others get its replicas", "layer", "L5", "node", m.NodeID, "since", since, "code", a.Outcome.Code.String(), "error", a.Err)
-		here-- // of two that died together both are told of before anything moves
+		n.Cfg.Logger.Warn("a node is unreachable; moving its replicas to other nodes", "layer", "L5", "node", m.NodeID, "since", since, "code", a.Outcome.Code.String(), "error", a.Err)
+		here-- // nodes that failed together are marked in one pass, before any replica moves
 	}
 }
 
-// hears says that this node or the leader of any shard hears a member.
+// hears reports whether this node or any shard's leader can reach a member.
 func (n *Members) hears(id uint64, views []shardView) bool {
 	return id == n.ID.RaftID || n.Peers.Up(id) ||
 		slices.ContainsFunc(views, func(v shardView) bool { return v.Leader == id || slices.Contains(v.Active, id) })

@@ -12,12 +12,11 @@ import (
 // Timings of balanceLoop.
 const (
 	balanceInterval = 500 * time.Millisecond
-	balanceTurns    = 6 // a leader that may stay is looked at in one turn of so many
+	balanceTurns    = 6 // iterations between checks of a leader that keeps its replica
 )
 
-// balanceLoop gives leadership to the node that should have it by placement, so
-// that leaders spread evenly. A node that is to lose its replica gives it away in
-// the next turn.
+// balanceLoop transfers leadership to each shard's preferred node, so that leaders are spread
+// evenly. A leader that is about to lose its replica transfers in the next iteration.
 func (n *Members) balanceLoop() {
 	turn := 0
 	n.Every(balanceInterval, func() {
@@ -35,8 +34,8 @@ func (n *Members) balanceLoop() {
 	})
 }
 
-// giveLead has the first node of the list that is fit for it lead a shard. This node
-// keeps the shard if it comes first.
+// giveLead transfers a shard's leadership to the first node in to that is a caught-up voter. It
+// does nothing if this node comes first.
 func (n *Members) giveLead(s *raftstore.ShardStatus, to []uint64) {
 	for _, id := range to {
 		if id == n.ID.RaftID {
@@ -45,16 +44,16 @@ func (n *Members) giveLead(s *raftstore.ShardStatus, to []uint64) {
 		if !slices.Contains(s.Voters, id) || !n.Peers.Up(id) || !CaughtUp(s, id) {
 			continue
 		}
-		n.Background(func() { // a second request changes nothing
+		n.Background(func() { // a repeated request is harmless
 			if err := n.Store.TransferLeader(n.Ctx, s.Shard, id); err != nil {
-				n.Cfg.Logger.Debug("lead not transferred", "layer", "L5", "shard", s.Shard, "error", err)
+				n.Cfg.Logger.Debug("leadership transfer failed", "layer", "L5", "shard", s.Shard, "error", err)
 			}
 		})
 		return
 	}
 }
 
-// CaughtUp says that a follower has the leader's log, except for the last moment.
+// CaughtUp reports whether a follower is active and has all but the most recent log entries.
 func CaughtUp(s *raftstore.ShardStatus, id uint64) bool {
 	for _, f := range s.Followers {
 		if f.RaftID == id {
@@ -64,8 +63,8 @@ func CaughtUp(s *raftstore.ShardStatus, id uint64) bool {
 	return false
 }
 
-// GiveLeads has followers that are up lead the shards that this node leads. It offers
-// a shard that one follower does not take to the next, as long as ctx allows.
+// GiveLeads transfers all of this node's leaderships to reachable followers. If a transfer fails,
+// it tries the next follower until ctx is done.
 func (n *Members) GiveLeads(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, giveLeadsLimit)
 	defer cancel()
@@ -83,7 +82,7 @@ func (n *Members) GiveLeads(ctx context.Context) {
 			left++
 			wg.Go(func() {
 				if err := n.Store.TransferLeader(ctx, s.Shard, up[turn%len(up)]); err != nil {
-					n.Cfg.Logger.Debug("lead not transferred", "layer", "L5", "shard", s.Shard, "error", err)
+					n.Cfg.Logger.Debug("leadership transfer failed", "layer", "L5", "shard", s.Shard, "error", err)
 					n.Pause(ctx, nil)
 				}
 			})

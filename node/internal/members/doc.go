@@ -1,10 +1,9 @@
-// Package members keeps the cluster's nodes, and which of them has which replica.
+// Package members manages cluster membership and replica placement.
 //
-// The control shard holds who is a node and where each shard belongs; every node
-// has a replica of it, some of them with a vote. The administrator (admin.go), on
-// its leader, moves replicas there step by step, and each step may be done twice.
-// A node without a replica of a shard forwards; the others tell it who leads.
+// The control shard records the members and the placement of each shard. Every node has a replica
+// of the control shard, as a voter or a learner. The administrator (admin.go) runs on that shard's
+// leader and moves replicas toward their placement in idempotent steps. A node without a replica of
+// a shard forwards requests to its leader, which it learns from the other nodes.
 //
-// [Members] also moves leaders where they should be, and says why a shard has none.
-// It never changes a task.
+// [Members] also balances leadership and diagnoses leaderless shards. It never modifies tasks.
 package members

@@ -19,10 +19,10 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// diagnoseLimit bounds the wait for an engine that may be stuck.
+// diagnoseLimit is the timeout for diagnosing a raft engine, which may be stuck.
 const diagnoseLimit = 2 * time.Second
 
-// watchHeadless logs, once a shard and loss, why there may be no leader.
+// watchHeadless logs a diagnosis once each time that a shard loses its leader.
 func (n *Members) watchHeadless(h *route.Headless, now time.Time) {
 	due, back := h.Look(now, n.Shards, func(shard uint32) uint64 {
 		id, _ := n.Leaders.Of(shard)
@@ -36,13 +36,13 @@ func (n *Members) watchHeadless(h *route.Headless, now time.Time) {
 		n.Background(n.askRemoved)
 	}
 	for _, shard := range back {
-		n.Cfg.Logger.Info("a leader is known again", "layer", "L5", "shard", shard)
+		n.Cfg.Logger.Info("the shard has a leader again", "layer", "L5", "shard", shard)
 	}
 }
 
-// askRemoved asks the other nodes whether this one was removed while it was
-// away, and stops it then: they neither call it nor let it in. One answer is
-// enough, since a removal is for ever and no raft ID is given twice.
+// askRemoved asks the other nodes whether this one was removed while it was down, and stops it if
+// so. It would not find out otherwise, because they no longer connect to it. One response is
+// enough, since removal is permanent and raft IDs are never reused.
 func (n *Members) askRemoved() {
 	ctx, cancel := context.WithTimeout(n.Ctx, JoinTimeout)
 	defer cancel()
@@ -55,7 +55,7 @@ func (n *Members) askRemoved() {
 		}
 		list, err := n.nodesOf(ctx, &x)
 		if err != nil {
-			continue // it is asked again
+			continue // retried later
 		}
 		if slices.ContainsFunc(list.Nodes, func(c api.ClusterNode) bool { return c.RaftID == own && c.State == "removed" }) {
 			n.Fatal(ErrRetired)
@@ -64,8 +64,8 @@ func (n *Members) askRemoved() {
 	}
 }
 
-// NodesWord is a question that any node answers to any other that knows the cluster's
-// secret, if there is one: which nodes there are, and which were removed.
+// NodesWord is the request for the node list, including removed nodes. A node answers it even for a
+// non-member, provided that the requester has the cluster key, if there is one.
 const NodesWord = "nodes"
 
 func (n *Members) nodesOf(ctx context.Context, x *ledger.Node) (list api.NodeList, err error) {
@@ -73,10 +73,10 @@ func (n *Members) nodesOf(ctx context.Context, x *ledger.Node) (list api.NodeLis
 	if err == nil && json.Unmarshal(b, &list) == nil && len(list.Nodes) > 0 {
 		return list, nil
 	}
-	return ListNodesAt(ctx, n.Cfg.Dial, x.APIAddr) // a node of an older release answers there only
+	return ListNodesAt(ctx, n.Cfg.Dial, x.APIAddr) // older releases serve the list only over HTTP
 }
 
-// ListNodesAt asks the API at an address for the nodes of its cluster.
+// ListNodesAt fetches the node list from the API at addr.
 func ListNodesAt(ctx context.Context, dial testhook.Dial, addr string) (list api.NodeList, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/v1/nodes", nil)
 	if err != nil {
@@ -90,7 +90,7 @@ func ListNodesAt(ctx context.Context, dial testhook.Dial, addr string) (list api
 	return list, json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&list)
 }
 
-// WhyHeadless describes what the replica here knows, in one line.
+// WhyHeadless returns a one-line diagnosis of a leaderless shard from the local replica's state.
 func (n *Members) WhyHeadless(shard uint32) string {
 	var peers []string
 	for _, p := range n.Peers.Peers() {
@@ -106,9 +106,9 @@ func (n *Members) WhyHeadless(shard uint32) string {
 	d, err := n.Store.Diagnose(ctx, shard)
 	switch {
 	case errors.Is(err, raftstore.ErrNoShard):
-		return "there is no replica here, and no node says that it leads" + said
+		return "this node has no replica, and no node claims leadership" + said
 	case err != nil:
-		return fmt.Sprintf("the replica here does not answer (%v); disk stalled: %v, log write pending for %v%s", err, d.DiskStalled, d.DiskPending, said)
+		return fmt.Sprintf("the local replica does not respond (%v); disk stalled: %v, log write pending for %v%s", err, d.DiskStalled, d.DiskPending, said)
 	}
 	heard := []string{"nobody"}
 	if len(d.Heard) > 0 {
@@ -119,7 +119,7 @@ func (n *Members) WhyHeadless(shard uint32) string {
 	}
 	held := "none"
 	if d.HeldRequests > 0 {
-		held = fmt.Sprintf("%d for %d ticks, until the log is on the disk", d.HeldRequests, d.HeldTicks)
+		held = fmt.Sprintf("%d for %d ticks, until the log is synced", d.HeldRequests, d.HeldTicks)
 	}
 	return fmt.Sprintf("raft %s term %d vote %q leader %q last %d commit %d applied %d, %d ticks without a leader, %d early campaigns left, silent %v (until %d), requests for votes held: %s, installs a snapshot %v, disk stalled %v, log write pending for %v; heard from: %s%s",
 		d.State, d.Term, n.NodeName(d.Vote), n.NodeName(d.Leader), d.Last, d.Commit, d.Applied, d.LeaderlessTicks, d.Campaigns, d.Silent, d.SilentUntil,

@@ -12,10 +12,11 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// A replica that was away catches up by itself. A person has to look at a replica that gets
-// nowhere although its node answers, and at one whose history differs from this node's.
+// A replica that was down catches up automatically. This file detects two cases that need an
+// operator: a responsive replica that makes no progress, and a replica whose history differs from
+// this node's.
 
-// laggards are the replicas that lack entries of shards led here, and how far they are.
+// laggards tracks the lagging followers of the shards that this node leads.
 type laggards struct {
 	sync.Mutex
 	of map[replicaOf]lagging
@@ -28,15 +29,15 @@ type replicaOf struct {
 
 type lagging struct {
 	match uint64
-	since time.Time // the replica has been at match
+	since time.Time // when match last changed
 }
 
 const (
 	laggardInterval = 5 * time.Second
-	stuckAfter      = time.Minute // a snapshot moves nothing until it is whole, and is no laggard
+	stuckAfter      = time.Minute // excludes replicas that are receiving a snapshot
 )
 
-// laggardLoop notes how far the followers of the shards led here are.
+// laggardLoop periodically records the progress of lagging followers.
 func (n *Members) laggardLoop() {
 	n.Every(laggardInterval, func() { n.Laggards.look(n, n.Cfg.Now()) })
 }
@@ -61,8 +62,8 @@ func (l *laggards) look(n *Members, now time.Time) {
 	l.of = next
 }
 
-// Stuck lists the nodes that answer, lack entries of a shard led here, and have made no
-// progress for stuckAfter.
+// Stuck returns the followers of a shard that respond, are behind, and have made no progress for
+// stuckAfter.
 func (l *laggards) Stuck(shard uint32, now time.Time) (ids []uint64) {
 	l.Lock()
 	defer l.Unlock()
@@ -75,11 +76,10 @@ func (l *laggards) Stuck(shard uint32, now time.Time) (ids []uint64) {
 	return ids
 }
 
-// forkTime bounds what the doctor waits for peers' heads.
+// forkTime is the timeout for fetching peers' tree heads.
 const forkTime = 2 * time.Second
 
-// CheckHistories: is every peer's audit log the beginning of this node's, or the
-// other way round?
+// CheckHistories checks that each peer's audit log is a prefix of this node's, or the reverse.
 func (n *Members) CheckHistories(ctx context.Context, add route.AddCheck) {
 	if n.audit.Trails.Off {
 		return
@@ -94,21 +94,21 @@ func (n *Members) CheckHistories(ctx context.Context, add route.AddCheck) {
 		for _, shard := range n.Store.Shards() {
 			same, size, err := n.sameHistory(ctx, v.RaftID, shard)
 			if err != nil {
-				continue // it has no replica, or no hashes; or it is late: then nothing is said of it
+				continue // skip a peer that has no replica or no hashes, or timed out
 			}
 			if compared++; !same {
-				add(7, "histories", "fail", "keep both directories: each may have what the other lost. Ask a third node's doctor which of the two the cluster goes on with; "+
-					"`quorate restore --from-survivor` makes a cluster of the other. To do without it: "+problem.ReplaceNode("ID"),
-					"%s and %s have different histories of shard %d: not the same %d records", n.ID.NodeID, v.NodeID, shard, size)
+				add(7, "histories", "fail", "keep both directories, because each may have records that the other lacks. Run the doctor on a third node to see which history the cluster follows; "+
+					"`quorate restore --from-survivor` creates a cluster from the other one. To replace the diverged node: "+problem.ReplaceNode("ID"),
+					"%s and %s have different histories of shard %d: their first %d records differ", n.ID.NodeID, v.NodeID, shard, size)
 				return
 			}
 		}
 	}
-	add(7, "histories", "ok", "", "%d audit logs of other nodes are one with those of %s", compared, n.ID.NodeID)
+	add(7, "histories", "ok", "", "%d audit logs of other nodes are consistent with those of %s", compared, n.ID.NodeID)
 }
 
-// sameHistory compares the heads of a shard's log here and at a peer, at the size
-// of the shorter.
+// sameHistory compares a shard's tree heads on this node and a peer, at the size of the shorter
+// log.
 func (n *Members) sameHistory(ctx context.Context, peer uint64, shard uint32) (same bool, size uint64, err error) {
 	l, err := n.audit.Trail(shard)
 	if err != nil {

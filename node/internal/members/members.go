@@ -19,11 +19,10 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// The operations on the cluster's nodes. They change which nodes are members. The
-// administrator moves the replicas.
+// The operations in this file change cluster membership. The administrator then moves the replicas.
 
-// nodesRequest is an operation on nodes. The control shard's leader runs it, because only the
-// leader knows how the learners stand.
+// nodesRequest is a membership operation. It runs on the control shard's leader, because only the
+// leader knows the learners' progress.
 type nodesRequest struct {
 	Verb     string          `json:"verb"` // list, add, promote, drain, remove, join
 	NodeID   string          `json:"node_id,omitempty"`
@@ -48,7 +47,7 @@ func (n *Members) Nodes(ctx context.Context) (api.NodeList, error) {
 	return api.NodeList{Nodes: a.Nodes}, err
 }
 
-// AddNode admits a node that is to be started.
+// AddNode admits a node ID, so that the node can join when it starts.
 func (n *Members) AddNode(ctx context.Context, nodeID, peerAddr string) (api.ClusterNode, error) {
 	if !IsNodeID(nodeID) {
 		return api.ClusterNode{}, problem.InvalidNodeID(nodeID, WantNodeID)
@@ -62,24 +61,24 @@ func (n *Members) AddNode(ctx context.Context, nodeID, peerAddr string) (api.Clu
 	return n.changeNode(ctx, nodesRequest{Verb: "add", NodeID: nodeID, PeerAddr: peerAddr})
 }
 
-// PromoteNode makes a joining node a full member at once, or ends a drain.
+// PromoteNode immediately makes a joining node a full member, or cancels a drain.
 func (n *Members) PromoteNode(ctx context.Context, nodeID string) (api.ClusterNode, error) {
 	return n.changeNode(ctx, nodesRequest{Verb: "promote", NodeID: nodeID})
 }
 
-// DrainNode has a node's replicas and leaders move away.
+// DrainNode starts moving a node's replicas and leaderships to other nodes.
 func (n *Members) DrainNode(ctx context.Context, nodeID string) (api.ClusterNode, error) {
 	return n.changeNode(ctx, nodesRequest{Verb: "drain", NodeID: nodeID})
 }
 
-// MaintainNode keeps a node's replicas where they are, however long it is down.
-// PromoteNode ends that.
+// MaintainNode puts a node in maintenance: its replicas do not move, however long it is down.
+// PromoteNode ends maintenance.
 func (n *Members) MaintainNode(ctx context.Context, nodeID string) (api.ClusterNode, error) {
 	return n.changeNode(ctx, nodesRequest{Verb: "maintenance", NodeID: nodeID})
 }
 
-// RemoveNode has a node leave for good. It takes back the admission of a node that has not
-// joined yet.
+// RemoveNode permanently removes a node. For a node that has not joined yet, it revokes the
+// admission.
 func (n *Members) RemoveNode(ctx context.Context, nodeID string) (api.ClusterNode, error) {
 	return n.changeNode(ctx, nodesRequest{Verb: "remove", NodeID: nodeID})
 }
@@ -93,7 +92,7 @@ func (n *Members) changeNode(ctx context.Context, q nodesRequest) (api.ClusterNo
 	return a.Nodes[0], nil
 }
 
-// Join lets a node in that asks to be a member; see join.go of package node.
+// Join handles a node's join request; see join.go in package node.
 func (n *Members) Join(ctx context.Context, j api.JoinRequest) (api.JoinAnswer, error) {
 	a, err := n.onNodes(ctx, nodesRequest{Verb: "join", Join: j})
 	return a.Joined, err
@@ -130,7 +129,8 @@ func (n *Members) nodesHere(ctx context.Context, q nodesRequest) (nodesAnswer, e
 	return nodesAnswer{Nodes: n.listNodes(q.NodeID)}, nil
 }
 
-// decideNode has the control shard decide a command about nodes. A refusal is an error.
+// decideNode proposes a membership command to the control shard, and returns a rejection as an
+// error.
 func (n *Members) decideNode(ctx context.Context, cmd ledger.Command) error {
 	a := n.DoHere(ctx, spec.ControlShard, []ledger.Command{cmd})[0]
 	if a.Err != nil {
@@ -142,7 +142,7 @@ func (n *Members) decideNode(ctx context.Context, cmd ledger.Command) error {
 	return problem.RefusedChange(a.Outcome)
 }
 
-// stateCommand makes the command that an operation means for its member.
+// stateCommand returns the ledger command that changes a member's state as q requests.
 func (n *Members) stateCommand(ctx context.Context, q nodesRequest) (ledger.Command, error) {
 	var m ledger.Member
 	invited, retired := false, false
@@ -181,7 +181,7 @@ func (n *Members) stateCommand(ctx context.Context, q nodesRequest) (ledger.Comm
 	return &ledger.NodeState{RaftID: m.RaftID, State: to, By: q.By}, nil
 }
 
-// joinHere enters an admitted node, and tells it the other members.
+// joinHere registers an admitted node and returns the member list.
 func (n *Members) joinHere(ctx context.Context, j api.JoinRequest) (nodesAnswer, error) {
 	raftID, err := strconv.ParseUint(j.RaftID, 16, 64)
 	if err != nil || j.ClusterID != hex.EncodeToString(n.ID.ClusterID[:]) {
@@ -198,8 +198,9 @@ func (n *Members) joinHere(ctx context.Context, j api.JoinRequest) (nodesAnswer,
 	return a, nil
 }
 
-// asInvited is a joining node's peer address as its admission writes it, if both mean the
-// same. An admission may name a host, while nodes tell their IP address.
+// asInvited returns the peer address from a joining node's admission if it is equivalent to the
+// node's own, and the node's own otherwise. An admission may use a host name, while nodes report IP
+// addresses.
 func (n *Members) asInvited(ctx context.Context, j api.JoinRequest) string {
 	told := j.PeerAddr
 	n.Control.View(func(c *ledger.Control) {
@@ -215,7 +216,7 @@ func (n *Members) asInvited(ctx context.Context, j api.JoinRequest) string {
 	return told
 }
 
-// listNodes renders all nodes, or only the one with the given ID.
+// listNodes returns all nodes, or only the one with the given ID.
 func (n *Members) listNodes(nodeID string) []api.ClusterNode {
 	out := []api.ClusterNode{}
 	n.Control.View(func(c *ledger.Control) {
@@ -256,7 +257,7 @@ func (n *Members) listNodes(nodeID string) []api.ClusterNode {
 	return out
 }
 
-// JoinPause is how long a node that is not admitted waits before it asks again.
+// JoinPause is the interval between a node's join requests.
 const JoinPause = time.Second
 
 // listOrder puts members first, then admitted nodes, then removed ones.
@@ -270,13 +271,13 @@ func listOrder(state string) int {
 	return 0
 }
 
-// WantNodeID says what a node may be called.
+// WantNodeID describes the format of a node ID, for error messages.
 var WantNodeID = fmt.Sprintf("want up to %d letters, digits, '.', '_' or '-', with a letter or digit at both ends", MaxNodeIDBytes)
 
-// IsNodeID says that a node may be called so.
+// IsNodeID reports whether id is a valid node ID.
 func IsNodeID(id string) bool { return len(id) <= MaxNodeIDBytes && NodeIDPattern.MatchString(id) }
 
-// answers are what other nodes ask and tell of nodes and replicas.
+// answers registers the package's peer RPC handlers.
 func (n *Members) answers() {
 	route.Handle(n.Router, route.MethodShard, n.shardHere)
 	route.Handle(n.Router, route.MethodChange, n.changeHere)
@@ -287,16 +288,17 @@ func (n *Members) answers() {
 	route.Handle(n.Router, route.MethodNodes, n.nodesHere)
 }
 
-// MaxNodeIDBytes bounds a node's name.
+// MaxNodeIDBytes limits the length of a node ID.
 const MaxNodeIDBytes = 63
 
-// NodeIDPattern is what a node may be called.
+// NodeIDPattern matches valid node IDs.
 var NodeIDPattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$`)
 
-// JoinTimeout bounds a question to a node that is no peer yet.
+// JoinTimeout is the timeout of a request between nodes that are not peers yet.
 const JoinTimeout = 5 * time.Second
 
-// Announce has the control leader enter the cluster and its nodes.
+// Announce records the cluster and its founders in the control shard, unless they are already
+// recorded. The control shard's leader calls it.
 func (n *Members) Announce() {
 	known := false
 	n.Control.View(func(c *ledger.Control) { known = c.Cluster().Name != "" })

@@ -9,9 +9,8 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// leadsLoop tells the other nodes what this one leads: a node without a replica
-// of a shard has nobody else to learn it from. It also keeps connections to the
-// cluster's members, and to nobody else.
+// leadsLoop announces the shards that this node leads, which is the only way for a node without a
+// replica to find their leader. It also keeps the peer connections in sync with the member list.
 func (n *Members) leadsLoop() {
 	t := n.Ticker(route.PeersInterval)
 	defer t.Stop()
@@ -28,21 +27,21 @@ func (n *Members) leadsLoop() {
 		n.followPeers(known)
 		n.watchHeadless(&lost, n.Cfg.Now())
 		if led := n.LedHere(); turn%route.LeadsEvery == 0 || !maps.Equal(led, told) {
-			n.TellPeers(route.NotifyLeads, led) // told again soon
+			n.TellPeers(route.NotifyLeads, led) // resent periodically, so a loss is harmless
 			told = led
 		}
 		select {
 		case <-n.Ctx.Done():
 			return
 		case <-n.LedChanged:
-			turn = -1 // tell
+			turn = -1 // announce in the next iteration
 		case <-t.C:
 		}
 	}
 }
 
-// followPeers makes the peer connections those to the members. known is what it
-// set before: gossip may know a newer address, which must not be undone.
+// followPeers connects to members and disconnects from removed nodes. known holds the addresses
+// that it set before, so that it does not overwrite a newer address from gossip.
 func (n *Members) followPeers(known map[uint64]lease.NodeRef) {
 	for _, x := range n.Others() {
 		if known[x.RaftID] != x {
@@ -52,7 +51,7 @@ func (n *Members) followPeers(known map[uint64]lease.NodeRef) {
 	}
 	for _, p := range n.Peers.Peers() {
 		if n.IsRemoved(p.RaftID) {
-			n.Cfg.Logger.Info("node removed: it is not let in any more", "layer", "L5", "peer", p.NodeID)
+			n.Cfg.Logger.Info("node removed; its connections are now rejected", "layer", "L5", "peer", p.NodeID)
 			n.Peers.RemovePeer(p.RaftID)
 			n.Cfg.Clock.Forget(p.RaftID)
 			n.agents.Depths.Set(p.RaftID, nil)

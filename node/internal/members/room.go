@@ -9,25 +9,25 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// Members keeps the cluster's nodes, and which of them has which replica.
+// Members manages cluster membership and replica placement.
 type Members struct {
 	*route.Router
 	audit    *audit.Audit
 	agents   *agents.Agents
 	admin    administrator
-	orders   sync.Mutex                     // replicas are made and put away one at a time
-	hosts    atomic.Pointer[map[uint64]int] // what each member holds; nil when not known
+	orders   sync.Mutex                     // serializes the creation and deletion of replicas
+	hosts    atomic.Pointer[map[uint64]int] // replica count per member; nil if unknown
 	Laggards laggards
 }
 
-// New has replicas made and put away with their audit logs.
+// New returns a Members and registers its peer RPC handlers.
 func New(r *route.Router, logs *audit.Audit, a *agents.Agents) *Members {
 	n := &Members{Router: r, audit: logs, agents: a}
 	n.answers()
 	return n
 }
 
-// Run begins to follow the members, and to place replicas and leaders.
+// Run starts the loops that track members, place replicas and balance leaders.
 func (n *Members) Run() {
 	n.Loop(n.balanceLoop)
 	n.Loop(n.leadsLoop)
