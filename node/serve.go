@@ -24,7 +24,7 @@ import (
 	"github.com/quorate/quorate/node/internal/wwa"
 )
 
-// serve starts the HTTP face.
+// serve starts the HTTP API.
 func (n *Node) serve() {
 	sc, wc := stream.Config{Logger: n.cfg.Logger, Lines: &n.lines}, web.Config{MaxPayloadBytes: n.cfg.MaxPayloadBytes, Logger: n.cfg.Logger, StreamPrefix: stream.Prefix,
 		Dial: n.cfg.hooks.Dial, Hosts: append([]string{n.cfg.APIAddr}, n.cfg.AllowHosts...)}
@@ -37,8 +37,8 @@ func (n *Node) serve() {
 	wc.Console = console.New(n, console.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Door: d, Company: n.cfg.company()})
 	wc.Proxy, wc.ProxyPrefix = n.proxied(d), proxy.Prefix
 	wc.A2A = a2a.New(n, a2a.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Door: d, Asks: n.asks.Load, Cluster: n.clusterID})
-	mine := wc         // of the host's administrator
-	mine.Console = nil // no browser opens a socket
+	mine := wc         // configuration of the admin socket
+	mine.Console = nil // browsers cannot open a Unix socket
 	mine.Hosts, mine.Streams = []string{web.AnyHost}, stream.New(n, sc)
 	wc.Door, sc.Door = d, d
 	wc.Streams = stream.New(n, sc)
@@ -48,7 +48,7 @@ func (n *Node) serve() {
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
 	handler := n.tellsNodes(wwa.Callers(web.New(n, wc)))
-	if n.cfg.TLSCA != "" { // a listener that was brought may have one certificate for many callers
+	if n.cfg.TLSCA != "" { // only then: with a custom listener, many callers may share a certificate
 		handler = secure.Named(handler)
 	}
 	n.server = &http.Server{
@@ -69,9 +69,8 @@ func (n *Node) serve() {
 		"told_api", n.told.Load().api, "told_peer", n.told.Load().peer)
 }
 
-// tellsNodes adds the API addresses of the cluster's nodes to the answers of
-// requests of any kind that ask for them, so that a client that was given one
-// node's knows where to go when that one is lost.
+// tellsNodes adds the API addresses of all nodes to the response if the request asks for them. A
+// client that was configured with one node can then fail over to the others.
 func (n *Node) tellsNodes(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if asked := r.Header.Get(api.NodesHeader); asked != "" && asked != api.NoNodes && n.isMember() {
