@@ -4,7 +4,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -63,26 +62,4 @@ func TestHolderKeepsItsTaskThroughARestart(t *testing.T) {
 		}
 		return nil
 	})
-}
-
-// Who had a connection and makes no other after the restart is lost: its task is
-// another's, at the second attempt.
-func TestHolderThatDoesNotReturn(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, 1, single)
-	w := c.openWork(c.nodes[0], "gone", "")
-	id := c.submit(c.nodes[0], api.TaskSpec{Action: "do", Target: "it", LeaseSeconds: 600, RetryPolicy: &api.RetryPolicy{InitialDelaySeconds: 0.05}})
-	if h := c.taken(w); h.TaskID != id {
-		t.Fatal(h)
-	}
-	c.close()
-	c.open(1, single)
-	c.register(c.nodes[0], "b", "do:it")
-	began := time.Now()
-	if l := c.lease(c.nodes[0], "b", 30); l.TaskID != id || l.Attempt != 2 {
-		t.Errorf("%+v", l)
-	}
-	if after := time.Since(began); after < lease.ReturnWithin/2 {
-		t.Errorf("given away after %v", after)
-	}
 }

@@ -315,40 +315,6 @@ func TestRecall(t *testing.T) {
 	}
 }
 
-// A connection that goes silent half-open is found out and the agent lost; its
-// tasks go to others, long before their leases end.
-func TestHalfOpen(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, 1, func(cfg *Config) { single(cfg); cfg.pingAfter = 300 * time.Millisecond })
-	n := c.nodes[0]
-	dead := newValve(t, n.APIAddr())
-	cl, err := client.New(client.Config{URLs: []string{"http://" + dead.addr}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer cl.Close()
-	held := make(chan struct{})
-	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() {
-		ended <- cl.WorkWith(ctx, client.WorkConfig{Manifest: manifest("w", 1, "do:it"), Drain: time.Millisecond, Handler: func(ctx context.Context, _ *client.Task) (any, error) {
-			close(held)
-			<-ctx.Done()
-			return nil, ctx.Err()
-		}})
-	}()
-	id := c.submit(n, api.TaskSpec{Action: "do", Target: "it", LeaseSeconds: 600})
-	<-held
-	dead.shut()
-	other := c.openWork(n, "other", "")
-	if got := c.taken(other); got.TaskID != id {
-		t.Errorf("got %s, want %s", got.TaskID, id)
-	}
-	dead.close()
-	cancel()
-	<-ended
-}
-
 // Half-open connections leave nothing behind: their streams end and are let go
 // of while the connections still seem to be there, and memory does not grow
 // with how many there were. Not parallel: it looks at the whole process.

@@ -47,22 +47,19 @@ const (
 	unpackable = 8
 )
 
-// codec is shared by all streams. The encoder and decoder have large tables and are safe for
-// concurrent use.
-var codec = sync.OnceValue(func() (c struct {
-	enc *zstd.Encoder
-	dec *zstd.Decoder
-}) {
-	var err, derr error
-	c.enc, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(maxSenders),
-		zstd.WithWindowSize(chunkBytes), zstd.WithLowerEncoderMem(true))
-	c.dec, derr = zstd.NewReader(nil, zstd.WithDecoderConcurrency(maxSenders), zstd.WithDecoderLowmem(true),
-		zstd.WithDecoderMaxMemory(maxChunkBytes))
-	if err != nil || derr != nil {
-		panic(fmt.Sprint(err, derr)) // the options are constant
-	}
-	return c
-})
+// Encoders and decoders have large tables, so streams share them. The options are constant,
+// so the constructors cannot fail.
+var (
+	encoders = sync.Pool{New: func() any {
+		enc, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
+			zstd.WithWindowSize(chunkBytes), zstd.WithLowerEncoderMem(true))
+		return enc
+	}}
+	decoders = sync.Pool{New: func() any {
+		dec, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxMemory(maxChunkBytes))
+		return dec
+	}}
+)
 
 // journalBase identifies a journal prefix by its length and CRC32C.
 type journalBase struct {
@@ -155,7 +152,9 @@ func (s *snapshotWriter) flush() error {
 	const head = chunkHeadBytes
 	s.out = append(s.out[:0], make([]byte, head)...)
 	if s.skip == 0 {
-		s.out = codec().enc.EncodeAll(s.raw, s.out)
+		enc := encoders.Get().(*zstd.Encoder)
+		s.out = enc.EncodeAll(s.raw, s.out)
+		encoders.Put(enc)
 	}
 	s.out[0] = s.kind
 	if s.skip > 0 || len(s.out)-head > len(s.raw)/8*7 {
@@ -241,7 +240,9 @@ func (s *snapshotReader) chunk() (end bool, err error) {
 		kind &^= chunkStored
 		s.raw = append(s.raw[:0], s.packed.Bytes()...)
 	} else {
-		s.raw, err = codec().dec.DecodeAll(s.packed.Bytes(), s.raw[:0])
+		dec := decoders.Get().(*zstd.Decoder)
+		s.raw, err = dec.DecodeAll(s.packed.Bytes(), s.raw[:0])
+		decoders.Put(dec)
 	}
 	if err != nil || len(s.raw) != int(rawLen) {
 		return false, fmt.Errorf("cannot decompress chunk: %v: %w", err, ErrCorrupt)

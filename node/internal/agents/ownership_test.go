@@ -317,3 +317,19 @@ func TestAttemptTimeLimitIgnoresRenewals(t *testing.T) {
 		})
 	}
 }
+
+func TestLeaseOutlastsARestartThatItsHolderDoesNotSee(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		o := observe(c)
+		host := o.worker("a", c.Nodes[0], true)
+		id := c.Submit(build(time.Hour))
+		<-o.started
+		host.Unplug()
+		c.Nodes[0].Restart()
+		o.worker("b", c.Nodes[0], true)
+		c.Advance(time.Minute)
+		host.Plug()
+		c.Advance(20 * time.Second)
+		o.completesOnce(t, id, "a")
+	})
+}
