@@ -10,21 +10,21 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Rules a history may violate, as a [Violation] names them.
+// Rules that a history can violate, as used in [Violation].
 const (
-	RuleLost       = "lost"        // an acknowledged task is missing or has not ended
+	RuleLost       = "lost"        // an acknowledged task is missing or unfinished
 	RuleTerminal   = "terminal"    // a task has two terminal states, or nodes disagree
-	RuleCompletion = "completion"  // an acknowledged completion is not what remained
-	RuleEpoch      = "epoch"       // epochs repeat or go back
+	RuleCompletion = "completion"  // the final state differs from an acknowledged completion
+	RuleEpoch      = "epoch"       // epochs repeat or decrease
 	RuleStale      = "stale"       // a stale epoch was accepted
-	RuleAfterEnd   = "after_end"   // a task was handed out after it had ended
-	RuleKey        = "key"         // one key, several tasks
+	RuleAfterEnd   = "after_end"   // a task was leased after it finished
+	RuleKey        = "key"         // idempotency keys and tasks are not one-to-one
 	RuleLedger     = "ledger"      // a ledger does not verify, or two differ
-	RuleUnrecorded = "unrecorded"  // something acknowledged is not in the ledger
-	RuleOnce       = "once"        // an exactly_once task was run again though nobody knew that it had not happened
-	RuleEffect     = "effect"      // an exactly_once effect happened twice, or not at all though it is completed
-	RuleSteps      = "ledger_step" // the ledger tells an impossible life of a task
-	RuleReserved   = "reserved"    // two agents had one name to themselves at once
+	RuleUnrecorded = "unrecorded"  // an acknowledged operation is not in the ledger
+	RuleOnce       = "once"        // an exactly_once task was retried while its outcome was unknown
+	RuleEffect     = "effect"      // an exactly_once effect happened twice, or contradicts the task's state
+	RuleSteps      = "ledger_step" // the ledger has an impossible state transition
+	RuleReserved   = "reserved"    // two agents held the same exclusive reservation at once
 )
 
 // Violation is one broken rule.
@@ -43,7 +43,7 @@ func (v Violation) String() string {
 	return v.Rule + ": task " + v.Task + ": " + v.Detail
 }
 
-// terminal says whether a task in that state has ended for good.
+// terminal reports whether state is a terminal task state.
 func terminal(state string) bool {
 	switch state {
 	case "completed", "failed", "cancelled", "timed_out", "rolled_back":
@@ -52,13 +52,13 @@ func terminal(state string) bool {
 	return false
 }
 
-// life is what a history says of one task.
+// life is the history of one task.
 type life struct {
-	submissions []Submission // the acknowledged ones
+	submissions []Submission // acknowledged only
 	grants      []Grant
 	settlings   []Settling
 	sights      []Sight
-	records     []api.Record // of the longest ledger of its shard
+	records     []api.Record // from the longest ledger of the task's shard
 }
 
 // checker collects violations while it walks a history.
@@ -69,8 +69,8 @@ type checker struct {
 	found  []Violation
 }
 
-// Check returns every violation in h, ordered by task and rule; nil when all
-// rules hold. It expects that clients have stopped and the cluster is at rest.
+// Check returns every violation in h, ordered by task and rule, or nil. Clients must have stopped
+// and the cluster must be idle.
 func Check(h *History) []Violation {
 	c := &checker{h: h, lives: map[string]*life{}}
 	c.collect()
@@ -125,7 +125,7 @@ func (c *checker) collect() {
 	}
 }
 
-// keys: a key names one task, a task has one key.
+// keys checks that idempotency keys and tasks are one-to-one.
 func (c *checker) keys() {
 	tasks, keys := map[string]string{}, map[string]string{}
 	for _, s := range c.h.Submissions {
@@ -133,29 +133,29 @@ func (c *checker) keys() {
 			continue
 		}
 		if first, ok := tasks[s.Key]; ok && first != s.TaskID {
-			c.bad(RuleKey, s.TaskID, "key %s was answered with task %s before", s.Key, first)
+			c.bad(RuleKey, s.TaskID, "key %s previously returned task %s", s.Key, first)
 		}
 		if first, ok := keys[s.TaskID]; ok && first != s.Key {
-			c.bad(RuleKey, s.TaskID, "answers key %s and key %s", first, s.Key)
+			c.bad(RuleKey, s.TaskID, "returned for both key %s and key %s", first, s.Key)
 		}
 		tasks[s.Key], keys[s.TaskID] = s.TaskID, s.Key
 	}
 }
 
-// end: an acknowledged task is there, has ended, and in one way only.
+// end checks that an acknowledged task exists and has exactly one terminal state.
 func (c *checker) end(id string, l *life) {
 	if len(l.submissions) > 0 && len(l.sights) == 0 {
-		c.bad(RuleLost, id, "no node shows it")
+		c.bad(RuleLost, id, "not found on any node")
 	}
 	states := map[string]bool{}
 	for _, s := range l.sights {
 		if terminal(s.State) {
 			states[s.State] = true
 		} else if len(l.submissions) > 0 {
-			c.bad(RuleLost, id, "%s shows it as %q, not ended", s.NodeID, s.State)
+			c.bad(RuleLost, id, "%s reports the non-terminal state %q", s.NodeID, s.State)
 		}
 	}
-	for _, s := range l.submissions { // a replayed one may name how the task ended
+	for _, s := range l.submissions { // a replayed submission may report a terminal state
 		if terminal(s.State) {
 			states[s.State] = true
 		}
@@ -166,11 +166,12 @@ func (c *checker) end(id string, l *life) {
 		}
 	}
 	if len(states) > 1 {
-		c.bad(RuleTerminal, id, "ended in several ways: %v", slices.Sorted(maps.Keys(states)))
+		c.bad(RuleTerminal, id, "has several terminal states: %v", slices.Sorted(maps.Keys(states)))
 	}
 }
 
-// completion: one completion at most is acknowledged, and it is what remains.
+// completion checks that at most one completion is acknowledged, and that it matches the final
+// state.
 func (c *checker) completion(id string, l *life) {
 	var done *Settling
 	for i, s := range l.settlings {
@@ -187,36 +188,35 @@ func (c *checker) completion(id string, l *life) {
 	}
 	for _, s := range l.sights {
 		if s.State != "completed" || s.AgentID != done.AgentID || s.Epoch != done.Epoch || s.Result != done.Result {
-			c.bad(RuleCompletion, id, "%s shows %s by %s at epoch %d with %q; acknowledged was completion by %s at epoch %d with %q",
+			c.bad(RuleCompletion, id, "%s reports %s by %s at epoch %d with %q, but completion by %s at epoch %d with %q was acknowledged",
 				s.NodeID, s.State, s.AgentID, s.Epoch, s.Result, done.AgentID, done.Epoch, done.Result)
 		}
 	}
 }
 
-// epochs: every grant has its own epoch, later grants have higher ones, and
-// none follows the end.
+// epochs checks that grants have unique, increasing epochs and that none follows a terminal state.
 func (c *checker) epochs(id string, l *life) {
 	grants := slices.Clone(l.grants)
 	slices.SortStableFunc(grants, func(a, b Grant) int { return cmp.Compare(a.Epoch, b.Epoch) })
 	for i, g := range grants {
 		if i > 0 && grants[i-1].Epoch == g.Epoch {
-			c.bad(RuleEpoch, id, "epoch %d was given to %s and to %s", g.Epoch, grants[i-1].AgentID, g.AgentID)
+			c.bad(RuleEpoch, id, "epoch %d was granted to both %s and %s", g.Epoch, grants[i-1].AgentID, g.AgentID)
 		}
-		// Grants with lower epochs must not have begun after this one was over.
+		// No grant with a lower epoch may start after this one returned.
 		for _, low := range grants[:i] {
 			if low.Epoch < g.Epoch && g.before(low.Span) {
-				c.bad(RuleEpoch, id, "epoch %d (%s) was handed out after epoch %d (%s)", low.Epoch, low.AgentID, g.Epoch, g.AgentID)
+				c.bad(RuleEpoch, id, "epoch %d (%s) was granted after epoch %d (%s)", low.Epoch, low.AgentID, g.Epoch, g.AgentID)
 			}
 		}
 		for _, s := range l.settlings {
 			if s.Answer == Acked && terminal(s.State) && s.before(g.Span) {
-				c.bad(RuleAfterEnd, id, "handed to %s at epoch %d after it was %s", g.AgentID, g.Epoch, s.State)
+				c.bad(RuleAfterEnd, id, "leased to %s at epoch %d after it was %s", g.AgentID, g.Epoch, s.State)
 			}
 		}
 	}
 }
 
-// laterLeaders are, by shard, the latest terms of which a grant tells.
+// laterLeaders returns the highest Raft term seen in any grant, by shard.
 func (c *checker) laterLeaders() map[uint32]uint64 {
 	latest := map[uint32]uint64{}
 	for _, g := range c.h.Grants {
@@ -227,13 +227,11 @@ func (c *checker) laterLeaders() map[uint32]uint64 {
 	return latest
 }
 
-// stale: who was overtaken by a newer grant before asking is refused, unless
-// the answer only repeats one already given. Leases of these tasks are not in
-// the log: what an overtaking leader gave, and nobody told the next one, that
-// one can't know. So where there was a next one, the older holder may be
-// believed: its attempt is as good as the other. Within one leader's reign, and
-// its successor's, it is not. Who handed its task over never is: that lease is in
-// the log.
+// stale checks that a settlement sent after a newer grant is rejected, unless it is a replay.
+//
+// There is one exception. These leases are not in the Raft log, so if the leader that made the
+// newer grant is replaced too, the next leader may not know of that grant and may accept the older
+// holder's result. The exception never applies to handoffs, whose leases are logged.
 func (c *checker) stale(id string, l *life) {
 	for _, s := range l.settlings {
 		if s.Answer != Acked || s.Replayed {
@@ -241,14 +239,14 @@ func (c *checker) stale(id string, l *life) {
 		}
 		for _, g := range l.grants {
 			if g.Epoch > s.Epoch && g.before(s.Span) && (g.Handed || !c.forgotten(id, s.Epoch, g.Epoch)) {
-				c.bad(RuleStale, id, "%s of %s at epoch %d was accepted although %s held epoch %d", s.Verdict, s.AgentID, s.Epoch, g.AgentID, g.Epoch)
+				c.bad(RuleStale, id, "%s by %s at epoch %d was accepted although %s held epoch %d", s.Verdict, s.AgentID, s.Epoch, g.AgentID, g.Epoch)
 			}
 		}
 	}
 }
 
-// forgotten says that the leader that gave the task again, after a change, may
-// have been followed by one that was not told.
+// forgotten reports whether a grant may have been lost: epoch again is from a later term than epoch
+// old, and a still later term followed.
 func (c *checker) forgotten(task string, old, again uint64) bool {
 	id, err := ledger.ParseTaskID(task)
 	return err == nil && old>>ledger.EpochTermShift < again>>ledger.EpochTermShift && c.latest[id.Shard()] > again>>ledger.EpochTermShift

@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// ledgers: each verifies, is dense from 1, and any two are prefixes of one
-// another. The longest of each shard is the one tasks are checked against.
+// ledgers checks that each ledger verifies and has no gaps, and that of any two, one is a prefix of
+// the other. Tasks are checked against each shard's longest ledger.
 func (c *checker) ledgers() {
 	longest := map[uint32]chain{}
 	for _, b := range c.h.Books {
@@ -19,7 +19,7 @@ func (c *checker) ledgers() {
 		shards := map[uint32][]api.Record{}
 		for _, r := range b.Records {
 			if want := uint64(len(shards[r.Shard])) + 1; r.Seq != want {
-				c.bad(RuleLedger, "", "%s: shard %d has record %d where %d belongs", b.NodeID, r.Shard, r.Seq, want)
+				c.bad(RuleLedger, "", "%s: shard %d has record %d, want %d", b.NodeID, r.Shard, r.Seq, want)
 				return
 			}
 			shards[r.Shard] = append(shards[r.Shard], r)
@@ -51,15 +51,14 @@ type chain struct {
 func (c *checker) prefix(shard uint32, a, b chain) {
 	for i := range min(len(a.records), len(b.records)) {
 		if a.records[i].Hash != b.records[i].Hash {
-			c.bad(RuleLedger, "", "shard %d: %s and %s differ from record %d on", shard, a.nodeID, b.nodeID, i+1)
+			c.bad(RuleLedger, "", "shard %d: %s and %s diverge at record %d", shard, a.nodeID, b.nodeID, i+1)
 			return
 		}
 	}
 }
 
-// moved says whether a record is a step of a task's life; a refusal is not, nor what
-// becomes of an offer that nobody accepted, nor what rule packs or a ranking decided.
-// A failed attempt that is ready again at once is one, from ready to ready.
+// moved reports whether r is a task state transition. Rejections, unaccepted handoffs and
+// compliance decisions are not. An immediate retry, from ready to ready, is.
 func moved(r api.Record) bool {
 	switch r.Verb {
 	case "refused", "handoff_queued", "handoff_refused", "handoff_withdrawn", "handoff_ended", ledger.VerbCompliance:
@@ -68,13 +67,13 @@ func moved(r api.Record) bool {
 	return true
 }
 
-// recorded: what was acknowledged stands in the ledger.
+// recorded checks that every acknowledged operation is in the ledger.
 func (c *checker) recorded(id string, l *life) {
 	if len(c.h.Books) == 0 {
 		return
 	}
 	if len(l.submissions) > 0 && (len(l.records) == 0 || l.records[0].From != "") {
-		c.bad(RuleUnrecorded, id, "its submission was acknowledged and is not in the ledger")
+		c.bad(RuleUnrecorded, id, "submission was acknowledged but is not in the ledger")
 	}
 	for _, s := range l.settlings {
 		if s.Answer != Acked {
@@ -83,27 +82,27 @@ func (c *checker) recorded(id string, l *life) {
 		if !slices.ContainsFunc(l.records, func(r api.Record) bool {
 			return moved(r) && r.Verb != "stolen" && r.AgentID == s.AgentID && r.Epoch == s.Epoch
 		}) {
-			c.bad(RuleUnrecorded, id, "%s by %s at epoch %d was acknowledged and is not in the ledger", s.Verdict, s.AgentID, s.Epoch)
+			c.bad(RuleUnrecorded, id, "%s by %s at epoch %d was acknowledged but is not in the ledger", s.Verdict, s.AgentID, s.Epoch)
 		}
 	}
 }
 
-// steps: a task's records are one life, each starting where the last ended,
-// one end, epochs of its attempts strictly increasing.
+// steps checks that each of a task's records starts from the previous record's state, that the task
+// finishes once, and that attempt epochs strictly increase.
 func (c *checker) steps(id string, l *life) {
 	state, epoch, ended := "", uint64(0), false
-	stolen := uint64(0) // an epoch that was told when it was given
+	stolen := uint64(0) // epoch of the preceding steal, which may appear again
 	for _, r := range l.records {
 		if !moved(r) {
 			continue
 		}
 		switch {
 		case ended && !undoes(r):
-			c.bad(RuleTerminal, id, "ledger record %d/%d (%s → %s) follows its end", r.Shard, r.Seq, r.From, r.To)
+			c.bad(RuleTerminal, id, "ledger record %d/%d (%s → %s) follows a terminal state", r.Shard, r.Seq, r.From, r.To)
 		case r.From != state:
-			c.bad(RuleSteps, id, "ledger record %d/%d goes from %q, the one before went to %q", r.Shard, r.Seq, r.From, state)
+			c.bad(RuleSteps, id, "ledger record %d/%d starts from %q, but the previous state is %q", r.Shard, r.Seq, r.From, state)
 		case again(r):
-			c.bad(RuleOnce, id, "ledger record %d/%d takes it from %s to %s by %s", r.Shard, r.Seq, r.From, r.To, r.Verb)
+			c.bad(RuleOnce, id, "ledger record %d/%d moves the task from %s to %s by %s", r.Shard, r.Seq, r.From, r.To, r.Verb)
 		case r.Epoch != 0 && (r.Epoch < epoch || r.Epoch == epoch && !logged(r) && (r.Epoch != stolen || r.Verb == "stolen")):
 			c.bad(RuleEpoch, id, "ledger record %d/%d has epoch %d after %d", r.Shard, r.Seq, r.Epoch, epoch)
 		}
@@ -115,25 +114,25 @@ func (c *checker) steps(id string, l *life) {
 	}
 	for _, s := range l.sights {
 		if len(l.records) > 0 && s.State != state {
-			c.bad(RuleSteps, id, "%s shows %q, the ledger ends with %q", s.NodeID, s.State, state)
+			c.bad(RuleSteps, id, "%s reports %q, but the last state in the ledger is %q", s.NodeID, s.State, state)
 		}
 	}
 }
 
-// logged says that a record is of a lease that is in the ledger itself: its
-// epoch is told when it is given, and again by what ends it, or undoes it.
+// logged reports whether r belongs to a lease stored in the ledger. Such a lease's epoch appears at
+// the grant, and again when the attempt finishes or is rolled back.
 func logged(r api.Record) bool {
 	return r.From == "running" || r.From == "unknown" || r.To == "rolling_back" || r.From == "rolling_back" || r.Verb == "resolve"
 }
 
-// undoes says that a record leaves an end rightly: an effect is rolled back,
-// or somebody settles a rollback that failed.
+// undoes reports whether r may leave a terminal state: it starts a rollback or resolves a failed
+// one.
 func undoes(r api.Record) bool {
 	return r.To == "rolling_back" || r.From == "failed" && (r.To == "rolled_back" || r.Verb == "resolve")
 }
 
-// again says that an exactly_once task became ready to be run again without
-// anybody's word that it had not happened.
+// again reports whether r retries an exactly_once task without confirmation that its effect did not
+// happen.
 func again(r api.Record) bool {
 	if r.Guarantee != "exactly_once" || r.From != "running" && r.From != "unknown" || r.To != "ready" && r.To != "submitted" {
 		return false

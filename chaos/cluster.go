@@ -36,7 +36,7 @@ type Cluster interface {
 	Cut(from, to string) (heal func())
 	// Freeze suspends a node until thaw is called.
 	Freeze(node string) (thaw func())
-	// Kill ends a node abruptly, and Stop gracefully.
+	// Kill stops a node abruptly, and Stop gracefully.
 	Kill(node string)
 	Stop(ctx context.Context, node string) error
 	// Start starts a node without waiting for it. An unknown ID creates a new
@@ -54,9 +54,9 @@ type Cluster interface {
 // node is replaced, its address leads to its successor.
 type endpoints struct {
 	cluster Cluster
-	token   string   // empty for the open cluster of an upgrade
-	addrs   []string // of the first members
-	ids     []string // of the current members; used by the run's goroutine only
+	token   string   // empty in upgrade runs, which have no authentication
+	addrs   []string // addresses of the initial members
+	ids     []string // current members; used by the run's goroutine only
 
 	mu          sync.Mutex // guards the fields below
 	successors  map[string]string

@@ -16,37 +16,37 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// DemoConfig says what [Demo] does. Zero fields take the default given.
+// DemoConfig configures [Demo]. Zero fields use defaults.
 type DemoConfig struct {
-	// Binary is the quorate executable the nodes and agents run; default: this one.
+	// Binary is the quorate executable for nodes and agents. The default is the current executable.
 	Binary string
-	// Limit is how many packages are worked through, spread evenly over the
-	// standard library; default 72, about a minute on two cores.
+	// Limit is how many standard library packages to check, sampled evenly. The default is 72,
+	// about a minute on two cores.
 	Limit int
 	// Keep leaves the cluster and its agents running at the end.
 	Keep bool
 	// JSON prints the report as one JSON object and no progress.
 	JSON bool
-	// Out takes progress and report; default: nothing is printed.
+	// Out receives progress and the report. Nil discards them.
 	Out io.Writer
 }
 
 const (
 	defaultDemoLimit = 72
-	submitBatch      = 16 // tasks a request
-	submitBelow      = 12 // tasks under way: then the next batch
+	submitBatch      = 16 // tasks per request
+	submitBelow      = 12 // submit more when fewer tasks are unfinished
 	demoPoll         = 200 * time.Millisecond
-	demoPatience     = 3 * time.Minute  // without any completion
-	demoDown         = 5 * time.Second  // between the kill and the restart, at least
-	demoAgentLease   = 20               // seconds; agents renew by themselves
-	demoVerify       = 30 * time.Second // for the ledgers to be equal
-	demoCalls        = 10 * time.Second // for one request, over all nodes
+	demoPatience     = 3 * time.Minute  // timeout without any completion
+	demoDown         = 5 * time.Second  // minimum time between kill and restart
+	demoAgentLease   = 20               // seconds; agents renew automatically
+	demoVerify       = 30 * time.Second // timeout for the ledgers to converge
+	demoCalls        = 10 * time.Second // timeout per request, including retries
 	agentStart       = 20 * time.Second
 	leaderWait       = 20 * time.Second
 	leaderPoll       = 10 * time.Millisecond
 )
 
-// demoAgents are the agents: what each can do and the node it asks first.
+// demoAgents lists each agent's capabilities and preferred node.
 var demoAgents = []struct {
 	id   string
 	can  []string
@@ -58,7 +58,7 @@ var demoAgents = []struct {
 	{"both-1", []string{"vet:go", "lint:gofmt"}, 2},
 }
 
-// DemoReport is what a demonstration found out.
+// DemoReport is the result of [Demo].
 type DemoReport struct {
 	Packages     int            `json:"packages"`
 	Submitted    int            `json:"submitted"`
@@ -86,8 +86,8 @@ type DemoReport struct {
 	Dir          string         `json:"dir,omitempty"`  // with Keep
 }
 
-// Demo runs the demonstration. An error means that something was lost, that
-// the ledgers differ, or that the demonstration itself could not be carried out.
+// Demo runs the failover demo. It returns an error if a task was lost, the ledgers differ or the
+// demo could not run.
 func Demo(ctx context.Context, cfg DemoConfig) (DemoReport, error) {
 	if cfg.Limit == 0 {
 		cfg.Limit = defaultDemoLimit
@@ -122,17 +122,17 @@ type demo struct {
 	rep     DemoReport
 	cluster *proc.Cluster
 	nodes   []wire.Client
-	specs   []api.TaskSpec // all that is to be done
-	ids     []string       // of those submitted, in the same order
-	counted bool           // every task has ended and the report says how
+	specs   []api.TaskSpec // all planned tasks
+	ids     []string       // IDs of submitted tasks, in the order of specs
+	counted bool           // all tasks have finished and the report is filled in
 	kill    kill
 }
 
-// kill is the fault in the middle: when, whom, what it led.
+// kill records the injected fault: the node, the time and the shards it led.
 type kill struct {
 	node   *proc.Node
 	at     time.Time
-	back   bool // started again
+	back   bool // restarted
 	shards []uint32
 }
 
@@ -147,7 +147,7 @@ func (d *demo) run(ctx context.Context) (err error) {
 	}
 	chosen := spread(all, d.cfg.Limit)
 	d.rep.Packages = len(chosen)
-	d.view.say("%d of the %d packages of the standard library in %s", len(chosen), len(all), root)
+	d.view.say("checking %d of %d standard library packages in %s", len(chosen), len(all), root)
 	if d.cluster, err = proc.Start(ctx, proc.Config{Binary: d.cfg.Binary, Keep: d.cfg.Keep, Detach: d.cfg.Keep, Args: []string{"--auto-approve", "deploy:prod"}}); err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func (d *demo) run(ctx context.Context) (err error) {
 	defer pool.CloseIdleConnections()
 	for _, n := range d.cluster.Nodes() {
 		d.nodes = append(d.nodes, wire.Client{Base: n.URL(), HTTP: pool})
-		d.view.say("node %s answers at %s (process %d)", n.ID, n.URL(), n.Process().PID())
+		d.view.say("node %s listens on %s (pid %d)", n.ID, n.URL(), n.Process().PID())
 	}
 	if err := d.startAgents(ctx); err != nil {
 		return err
@@ -188,12 +188,12 @@ func (d *demo) startAgents(ctx context.Context) error {
 		for _, c := range a.can {
 			args = append(args, "--can", c)
 		}
-		// What an agent is to do, its environment says: one command serves both.
+		// One command serves both actions; QUORATE_ACTION selects which.
 		args = append(args, "--", "sh", "-c", `exec "$0" chaos work "$QUORATE_ACTION"`, d.cluster.Binary())
 		if _, err := d.cluster.Spawn(a.id, args...); err != nil {
 			return err
 		}
-		d.view.say("agent %s can %s, asks %s first", a.id, strings.Join(a.can, " and "), d.cluster.Nodes()[a.node].ID)
+		d.view.say("agent %s: capabilities %s, prefers node %s", a.id, strings.Join(a.can, " and "), d.cluster.Nodes()[a.node].ID)
 	}
 	ctx, cancel := context.WithTimeout(ctx, agentStart)
 	defer cancel()
@@ -212,7 +212,7 @@ func (d *demo) startAgents(ctx context.Context) error {
 	}
 }
 
-// ask tries one node after the other until one answers.
+// ask tries each running node until call succeeds, fails permanently or times out.
 func (d *demo) ask(ctx context.Context, call func(context.Context, wire.Client) error) error {
 	ctx, cancel := context.WithTimeout(ctx, demoCalls)
 	defer cancel()
@@ -232,8 +232,8 @@ func (d *demo) ask(ctx context.Context, call func(context.Context, wire.Client) 
 	}
 }
 
-// plan makes one vet and one lint task for every package. The keys make it
-// safe to send a batch again when its answer was lost.
+// plan creates one vet and one lint task per package. Idempotency keys make it safe to resend a
+// batch after a lost response.
 func (d *demo) plan(root string, chosen []string) error {
 	for _, pkg := range chosen {
 		input, err := json.Marshal(workInput{Root: root, Package: pkg})
@@ -251,7 +251,7 @@ func (d *demo) plan(root string, chosen []string) error {
 	return nil
 }
 
-// submit sends the next batch when little is left to do.
+// submit sends the next batch when few tasks are unfinished.
 func (d *demo) submit(ctx context.Context, prog *progress) error {
 	if len(d.ids) == len(d.specs) || len(d.ids)-prog.ended >= submitBelow {
 		return nil
@@ -261,7 +261,7 @@ func (d *demo) submit(ctx context.Context, prog *progress) error {
 	err := d.ask(ctx, func(ctx context.Context, c wire.Client) (err error) {
 		verdicts, err = c.Submit(ctx, batch)
 		for _, v := range verdicts {
-			err = errors.Join(err, refusal(v.Error)) // asked again as a whole: the keys see to that
+			err = errors.Join(err, refusal(v.Error)) // idempotency keys make a full retry safe
 		}
 		return err
 	})
@@ -276,7 +276,7 @@ func (d *demo) submit(ctx context.Context, prog *progress) error {
 	return nil
 }
 
-// watch follows the tasks to their end, strikes half-way, and returns them.
+// watch polls until all tasks finish and returns them. It kills a node halfway through.
 func (d *demo) watch(ctx context.Context) ([]api.Task, error) {
 	prog := newProgress(len(d.specs))
 	lastMove := time.Now()
@@ -301,7 +301,7 @@ func (d *demo) watch(ctx context.Context) ([]api.Task, error) {
 		}
 		d.view.show(prog, d.nodeStates())
 		if prog.ended == len(d.specs) {
-			if d.kill.node == nil { // all ended between two looks: what is done must outlive the kill as well
+			if d.kill.node == nil { // all tasks finished between polls: results must still survive a kill
 				if err := d.killBusyLeader(ctx, prog); err != nil {
 					return nil, err
 				}
@@ -310,7 +310,7 @@ func (d *demo) watch(ctx context.Context) ([]api.Task, error) {
 			return tasks, d.restart(ctx)
 		}
 		if time.Since(lastMove) > demoPatience {
-			return nil, fmt.Errorf("chaos: nothing was completed for %v, %d of %d tasks have ended (last: %v)", demoPatience, prog.ended, len(d.specs), err)
+			return nil, fmt.Errorf("chaos: no task completed for %v; %d of %d tasks finished (last error: %v)", demoPatience, prog.ended, len(d.specs), err)
 		}
 		if err := d.strike(ctx, prog); err != nil {
 			return nil, err
@@ -321,8 +321,8 @@ func (d *demo) watch(ctx context.Context) ([]api.Task, error) {
 	}
 }
 
-// strike kills when half is done, and restarts when three quarters are, but
-// not before the others have had some time alone.
+// strike kills a leader once half of the tasks are done. It restarts the node at three quarters,
+// after at least demoDown.
 func (d *demo) strike(ctx context.Context, prog *progress) error {
 	switch {
 	case d.kill.node == nil && prog.ended*2 >= len(d.specs):
@@ -347,7 +347,7 @@ func (d *demo) killBusyLeader(ctx context.Context, prog *progress) error {
 	}
 	victim := d.cluster.Node(leaders[busy])
 	if victim == nil {
-		return fmt.Errorf("chaos: shard %d is led by %q, which is none of the nodes", busy, leaders[busy])
+		return fmt.Errorf("chaos: shard %d has unknown leader %q", busy, leaders[busy])
 	}
 	for shard, id := range leaders {
 		if id == victim.ID {
@@ -362,8 +362,8 @@ func (d *demo) killBusyLeader(ctx context.Context, prog *progress) error {
 	return d.awaitLeaders(ctx)
 }
 
-// awaitLeaders waits until every shard of the killed node is led by another,
-// and notes how long that took.
+// awaitLeaders waits until the killed node's shards have new leaders, and records the failover
+// time.
 func (d *demo) awaitLeaders(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
@@ -375,7 +375,7 @@ func (d *demo) awaitLeaders(ctx context.Context) error {
 		if led {
 			took := time.Since(d.kill.at)
 			d.rep.LedAgain = took.Seconds()
-			d.view.say("its shards are led again after %v", took.Round(time.Millisecond))
+			d.view.say("failover completed in %v", took.Round(time.Millisecond))
 			return nil
 		}
 		if !pause(ctx, leaderPoll) {
@@ -384,7 +384,7 @@ func (d *demo) awaitLeaders(ctx context.Context) error {
 	}
 }
 
-// restart brings the killed node back, once.
+// restart restarts the killed node, at most once.
 func (d *demo) restart(ctx context.Context) error {
 	if d.kill.node == nil || d.kill.back {
 		return nil
@@ -394,11 +394,11 @@ func (d *demo) restart(ctx context.Context) error {
 	if err := d.kill.node.Restart(ctx); err != nil {
 		return err
 	}
-	d.view.say("%s is back and ready after %v", d.kill.node.ID, time.Since(t).Round(time.Millisecond))
+	d.view.say("%s restarted and became ready in %v", d.kill.node.ID, time.Since(t).Round(time.Millisecond))
 	return nil
 }
 
-// nodeStates says which nodes run.
+// nodeStates reports whether each node is running.
 func (d *demo) nodeStates() map[string]bool {
 	up := map[string]bool{}
 	for _, n := range d.cluster.Nodes() {
@@ -407,7 +407,7 @@ func (d *demo) nodeStates() map[string]bool {
 	return up
 }
 
-// shardOf reads the shard out of a task ID.
+// shardOf returns the shard of a task ID.
 func shardOf(id string) uint32 {
 	t, err := ledger.ParseTaskID(id)
 	if err != nil {

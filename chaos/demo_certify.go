@@ -12,15 +12,15 @@ import (
 	"github.com/quorate/quorate/node/client/agenttest"
 )
 
-// The last act: a fleet asks for a certificate, and an agent earns one.
+// In the demo's last step, a fleet requires a certificate and an agent earns one.
 const (
 	certifyWait  = 30 * time.Second
 	releaser     = "releaser"
-	releaseFleet = "releases" // the fleet
+	releaseFleet = "releases" // fleet ID
 )
 
-// certify plays the act, and fails unless the agent is refused before its test and told to go
-// after it.
+// certify runs the certification step. It fails unless the agent is rejected before its test and
+// approved after it.
 func (d *demo) certify(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, certifyWait)
 	defer cancel()
@@ -41,30 +41,30 @@ func (d *demo) certify(ctx context.Context) error {
 	if d.rep.Refused, err = d.release(ctx, cl, "not_certified"); err != nil {
 		return err
 	}
-	d.view.say("%s may not release: %s", releaser, d.rep.Refused)
+	d.view.say("%s was denied a release: %s", releaser, d.rep.Refused)
 	var r agenttest.Result
-	for { // until it is at work
+	for { // retry until the agent has connected
 		r, err = agenttest.Run(ctx, agenttest.Config{Client: cl, AgentID: releaser, Only: []string{api.TestReachable, api.TestWork}})
 		if err == nil || !pause(ctx, demoPoll) {
 			break
 		}
 	}
 	if err = errors.Join(err, r.Refusal); err != nil {
-		return fmt.Errorf("chaos: the test of %s: %w", releaser, err)
+		return fmt.Errorf("chaos: test agent %s: %w", releaser, err)
 	}
 	d.rep.Certificate = r.Earned.Tier
 	if d.rep.Accepted, err = d.release(ctx, cl, api.DecisionGo); err != nil {
 		return err
 	}
-	d.view.say("%s was tested and has the certificate %s: %s", releaser, r.Earned.Tier, d.rep.Accepted)
+	d.view.say("%s passed its test and earned certificate %s; decision: %s", releaser, r.Earned.Tier, d.rep.Accepted)
 	return nil
 }
 
-// release has the agent release something until the cluster answers as wanted: what a fleet
-// asks, and what an agent has, reaches every node a moment later.
+// release requests releases until the cluster returns want. Requirements and certificates take a
+// moment to reach every node.
 func (d *demo) release(ctx context.Context, cl *client.Client, want string) (string, error) {
 	for turn := 0; ; turn++ {
-		key := fmt.Sprintf("demo/release/%s/%d", want, turn) // each is another release
+		key := fmt.Sprintf("demo/release/%s/%d", want, turn) // a new release each time
 		_, err := cl.Action(ctx, api.ActionRequest{AgentID: releaser, TaskSpec: api.TaskSpec{FleetID: releaseFleet, Action: "release", Target: "prod", IdempotencyKey: key}},
 			func(context.Context, api.ActionVerdict) (any, error) { return "released", nil })
 		answer := api.DecisionGo
@@ -76,7 +76,7 @@ func (d *demo) release(ctx context.Context, cl *client.Client, want string) (str
 			return answer, nil
 		}
 		if !pause(ctx, demoPoll) {
-			return "", fmt.Errorf("chaos: a release is answered with %q, not %q (%w)", answer, want, errors.Join(err, ctx.Err()))
+			return "", fmt.Errorf("chaos: release returned %q, want %q (%w)", answer, want, errors.Join(err, ctx.Err()))
 		}
 	}
 }

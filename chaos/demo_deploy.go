@@ -14,26 +14,26 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// The act of the deploy: an effect outside the cluster, on a target that
-// honours no key, whose agent is killed between effect and confirmation.
+// In the deploy step, an agent changes an external target that ignores idempotency keys, and is
+// killed before it can confirm the effect.
 const (
 	deployKey   = "release-42"
 	deployLease = time.Second
 	deployWait  = 30 * time.Second
 )
 
-// Deploy is what came of the act.
+// Deploy is the result of the demo's deploy step.
 type Deploy struct {
-	Deploys   int     `json:"deploys"`      // that the target saw
-	InDoubt   float64 `json:"in_doubt_ms"`  // after the crash
-	Settled   float64 `json:"settled_ms"`   // after the crash
-	State     string  `json:"state"`        // of the action in the end
-	SettledBy string  `json:"verify_task"`  // what settled it
-	Again     string  `json:"second_asked"` // what a second deploy of the same release is told
+	Deploys   int     `json:"deploys"`      // deploys that reached the target
+	InDoubt   float64 `json:"in_doubt_ms"`  // milliseconds after the crash
+	Settled   float64 `json:"settled_ms"`   // milliseconds after the crash
+	State     string  `json:"state"`        // final state of the action
+	SettledBy string  `json:"verify_task"`  // ID of the verify task
+	Again     string  `json:"second_asked"` // outcome of repeating the deploy
 }
 
-// deploy plays the act, and fails unless the target saw one deploy and the
-// ledger says that it is done.
+// deploy runs the deploy step. It fails unless the target received exactly one deploy and the
+// action is completed.
 func (d *demo) deploy(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, deployWait)
 	defer cancel()
@@ -46,7 +46,7 @@ func (d *demo) deploy(ctx context.Context) error {
 	defer checker.Kill()
 	args := []string{"action", "run", "--verb", "deploy:prod", "--key", deployKey, "--agent", "deployer", "--verify", "check", "--lease", deployLease.String(),
 		"--api", strings.Join(d.running(), ","), "--", "sh", "-c",
-		// It has its effect, and then kills the agent that would confirm it.
+		// Perform the effect, then kill the agent before it confirms.
 		fmt.Sprintf(`echo "epoch $QUORATE_EPOCH" >> %q; kill -9 $PPID`, target)}
 	first, err := d.cluster.Spawn("deployer", args...)
 	if err != nil {
@@ -64,7 +64,7 @@ func (d *demo) deploy(ctx context.Context) error {
 		return err
 	}
 	d.rep.Deploy.State, d.rep.Deploy.SettledBy = task.State, task.VerifyTaskID
-	d.view.say("deploy of %s: in doubt after %.0f ms, settled as %s by its verify task after %.0f ms", deployKey, d.rep.Deploy.InDoubt, task.State, d.rep.Deploy.Settled)
+	d.view.say("deploy of %s: in doubt after %.0f ms, resolved as %s by its verify task after %.0f ms", deployKey, d.rep.Deploy.InDoubt, task.State, d.rep.Deploy.Settled)
 	again, err := d.cluster.Spawn("deployer-again", args...)
 	if err != nil {
 		return err
@@ -72,22 +72,22 @@ func (d *demo) deploy(ctx context.Context) error {
 	select {
 	case <-again.Done():
 	case <-ctx.Done():
-		return errors.New("chaos: the second deployer got no answer")
+		return errors.New("chaos: the second deployer timed out")
 	}
 	if d.rep.Deploy.Again = "done before"; again.ExitCode() != 0 {
 		d.rep.Deploy.Again = fmt.Sprintf("exit %d", again.ExitCode())
 	}
 	b, err := os.ReadFile(target)
 	if err != nil {
-		return fmt.Errorf("chaos: the target: %w", err)
+		return fmt.Errorf("chaos: read deploy target: %w", err)
 	}
 	if d.rep.Deploy.Deploys = bytes.Count(b, []byte("\n")); d.rep.Deploy.Deploys != 1 || task.State != "completed" || again.ExitCode() != 0 {
-		return fmt.Errorf("chaos: the target saw %d deploys, the action is %s, the second was told %s", d.rep.Deploy.Deploys, task.State, d.rep.Deploy.Again)
+		return fmt.Errorf("chaos: the target received %d deploys, the action is %s, the repeated deploy returned %s", d.rep.Deploy.Deploys, task.State, d.rep.Deploy.Again)
 	}
 	return nil
 }
 
-// running are the addresses of the nodes that run.
+// running returns the URLs of the running nodes.
 func (d *demo) running() (urls []string) {
 	for _, n := range d.cluster.Nodes() {
 		if n.Running() {
@@ -97,7 +97,7 @@ func (d *demo) running() (urls []string) {
 	return urls
 }
 
-// deployed follows the action from the crash to its end.
+// deployed polls the action until it finishes.
 func (d *demo) deployed(ctx context.Context, crashed time.Time) (task api.Task, err error) {
 	since := func() float64 { return float64(time.Since(crashed).Milliseconds()) }
 	for {

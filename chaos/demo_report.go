@@ -14,8 +14,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// settle counts what became of the submitted tasks, and the longest gap
-// between two completions around the kill.
+// settle counts task outcomes and computes the longest gap between completions around the kill.
 func (d *demo) settle(tasks []api.Task) {
 	byID := map[string]api.Task{}
 	for _, t := range tasks {
@@ -47,11 +46,11 @@ func (d *demo) settle(tasks []api.Task) {
 	}
 }
 
-// gapWindow is how far from the kill a gap still counts as around it.
+// gapWindow is how long after the kill gaps are measured.
 const gapWindow = 10 * time.Second
 
-// gapAround is the longest time without an end that overlaps the window
-// around the kill.
+// gapAround returns the longest interval between completions that overlaps the gapWindow after
+// kill.
 func gapAround(ends []time.Time, kill time.Time) (longest time.Duration) {
 	slices.SortFunc(ends, time.Time.Compare)
 	for i := 1; i < len(ends); i++ {
@@ -63,7 +62,8 @@ func gapAround(ends []time.Time, kill time.Time) (longest time.Duration) {
 	return longest
 }
 
-// verify has every node re-read its ledger, and decides whether all is well.
+// verify verifies every node's ledger. It returns an error if a task was lost or a ledger is
+// invalid or different.
 func (d *demo) verify(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, demoVerify)
 	defer cancel()
@@ -83,7 +83,7 @@ func (d *demo) verify(ctx context.Context) error {
 		errs = append(errs, fmt.Errorf("chaos: %d tasks are missing and %d failed", d.rep.Missing, d.rep.Failed))
 	}
 	if !d.rep.Verified {
-		errs = append(errs, errors.New("chaos: a ledger does not verify"))
+		errs = append(errs, errors.New("chaos: ledger verification failed"))
 	}
 	if !d.rep.EqualHeads {
 		errs = append(errs, errors.New("chaos: the ledgers differ"))
@@ -91,7 +91,7 @@ func (d *demo) verify(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// leave ends the cluster, or says how to talk to it.
+// leave shuts the cluster down or, with Keep, adds its addresses to the report.
 func (d *demo) leave(ctx context.Context) {
 	if !d.cfg.Keep || ctx.Err() != nil || !d.counted {
 		d.cluster.Close()
@@ -115,19 +115,19 @@ func printDemo(out io.Writer, r DemoReport, well bool) {
 	if r.Failed+r.Missing > 0 {
 		line("LOST", "%d failed, %d missing", r.Failed, r.Missing)
 	}
-	line("findings of go vet and gofmt", "%d", r.Findings)
-	line("attempts beyond the first", "%d", r.Extra)
+	line("go vet and gofmt findings", "%d", r.Findings)
+	line("retries", "%d", r.Extra)
 	line("completed by agent", "%s", counts(r.ByAgent))
 	line("completed through node", "%s", counts(r.ByNode))
 	if r.Killed != "" {
 		line("killed and restarted", "%s, leader of shards %v", r.Killed, r.KilledShards)
-		line("its shards were led again after", "%.2f s", r.LedAgain)
+		line("failover time", "%.2f s", r.LedAgain)
 		line("longest gap around the kill", "%.2f s without a completion", r.GapSeconds)
 	}
-	line("deploy, its agent killed", "%d on the target; in doubt after %.0f ms, settled as %s after %.0f ms", r.Deploy.Deploys, r.Deploy.InDoubt, r.Deploy.State, r.Deploy.Settled)
-	line("the same deploy, asked again", "%s", r.Deploy.Again)
-	line("a release without a certificate", "%s", r.Refused)
-	line("the same agent, tested", "%s: %s", r.Certificate, r.Accepted)
+	line("deploy with agent crash", "%d on the target; in doubt after %.0f ms, resolved as %s after %.0f ms", r.Deploy.Deploys, r.Deploy.InDoubt, r.Deploy.State, r.Deploy.Settled)
+	line("same deploy, repeated", "%s", r.Deploy.Again)
+	line("release without a certificate", "%s", r.Refused)
+	line("release after certification", "%s: %s", r.Certificate, r.Accepted)
 	line("ledger", "%d records, verified on all nodes: %s, heads equal: %s", r.Records, yes(r.Verified), yes(r.EqualHeads))
 	if well {
 		fmt.Fprintln(out, "nothing was lost")
@@ -135,10 +135,10 @@ func printDemo(out io.Writer, r DemoReport, well bool) {
 	if len(r.PIDs) == 0 {
 		return
 	}
-	fmt.Fprintf(out, "\nThe cluster goes on. Talk to it:\n  export QUORATE_API=%s\n", strings.Join(r.APIs, ","))
+	fmt.Fprintf(out, "\nThe cluster is still running. To use it:\n  export QUORATE_API=%s\n", strings.Join(r.APIs, ","))
 	fmt.Fprint(out, "  bin/quorate status\n  bin/quorate task list --limit 5\n  bin/quorate ledger verify\n")
 	pids := strings.Trim(fmt.Sprint(r.PIDs), "[]")
-	fmt.Fprintf(out, "End it:\n  kill %s\n  rm -rf %s\n", pids, r.Dir)
+	fmt.Fprintf(out, "To stop it:\n  kill %s\n  rm -rf %s\n", pids, r.Dir)
 }
 
 func yes(b bool) string {

@@ -14,16 +14,16 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// progress is what is known of the demonstration's tasks at one moment.
+// progress is a snapshot of the demo's task counts.
 type progress struct {
 	total       int
-	mine        map[string]bool // submitted
-	counted     map[string]bool // seen ended
+	mine        map[string]bool // submitted task IDs
+	counted     map[string]bool // finished task IDs
 	ended       int
 	running     int
 	retries     int // attempts beyond the first
 	byAgent     map[string]int
-	byNode      map[string]int // by the node its agent was connected to when it was seen
+	byNode      map[string]int // by the agent's node at the time of the poll
 	liveByShard map[uint32]int
 }
 
@@ -31,7 +31,7 @@ func newProgress(total int) *progress {
 	return &progress{total: total, mine: map[string]bool{}, counted: map[string]bool{}, byAgent: map[string]int{}, byNode: map[string]int{}}
 }
 
-// update takes in a look at the tasks, and says whether more have ended.
+// update applies a poll result and reports whether more tasks have finished.
 func (p *progress) update(tasks []api.Task, agents []api.Agent) bool {
 	at := map[string]string{}
 	for _, a := range agents {
@@ -64,19 +64,19 @@ func (p *progress) update(tasks []api.Task, agents []api.Agent) bool {
 	return p.ended > before
 }
 
-// Widths and intervals of the view.
+// Progress display settings.
 const (
 	barCells     = 40
-	lineInterval = 3 * time.Second // between lines when the output is no terminal
+	lineInterval = 3 * time.Second // between lines when the output is not a terminal
 )
 
-// view shows progress: redrawn in place on a terminal, a line every few
-// seconds elsewhere, nothing at all for JSON.
+// view displays progress. It redraws in place on a terminal, prints periodic lines otherwise, and
+// is silent in JSON mode.
 type view struct {
 	out      io.Writer
 	silent   bool
 	terminal bool
-	drawn    int // lines of the last drawing, to be drawn over
+	drawn    int // lines to erase before the next redraw
 	began    time.Time
 	lastLine time.Time
 }
@@ -89,7 +89,7 @@ func newView(out io.Writer, silent bool) *view {
 	return v
 }
 
-// say prints a line that stays.
+// say prints a permanent line.
 func (v *view) say(format string, args ...any) {
 	if v.silent {
 		return
@@ -98,7 +98,7 @@ func (v *view) say(format string, args ...any) {
 	fmt.Fprintf(v.out, "%6.1fs  %s\n", time.Since(v.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// clear removes the last drawing.
+// clear erases the progress display.
 func (v *view) clear() {
 	if v.drawn > 0 {
 		fmt.Fprintf(v.out, "\x1b[%dA\x1b[J", v.drawn)
@@ -106,7 +106,7 @@ func (v *view) clear() {
 	}
 }
 
-// show draws the state of affairs.
+// show draws the current progress.
 func (v *view) show(p *progress, up map[string]bool) {
 	if v.silent {
 		return
@@ -130,7 +130,7 @@ func (v *view) show(p *progress, up map[string]bool) {
 	_, _ = io.WriteString(v.out, b.String())
 }
 
-// end leaves the last drawing standing.
+// end leaves the last progress display on screen.
 func (v *view) end() { v.drawn = 0 }
 
 func nodeCounts(p *progress, up map[string]bool) string {

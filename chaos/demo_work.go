@@ -16,17 +16,17 @@ import (
 	"strings"
 )
 
-// goroot asks the Go installation where it is.
+// goroot returns the GOROOT of the installed go command.
 func goroot(ctx context.Context) (string, error) {
 	out, err := exec.CommandContext(ctx, "go", "env", "GOROOT").Output()
 	if err != nil {
-		return "", fmt.Errorf("chaos: the demonstration needs the go command: %w", err)
+		return "", fmt.Errorf("chaos: the demo requires the go command: %w", err)
 	}
 	return strings.TrimSpace(string(out)), nil
 }
 
-// packages lists the directories under root/src that hold Go files, in order,
-// but those of testdata, vendored code and the tools under cmd.
+// packages returns the sorted package directories under root/src, excluding testdata, vendor and
+// cmd.
 func packages(root string) ([]string, error) {
 	src := filepath.Join(root, "src")
 	found := map[string]bool{}
@@ -63,7 +63,7 @@ func packages(root string) ([]string, error) {
 	return dirs, nil
 }
 
-// spread takes n of list, evenly.
+// spread returns n evenly spaced elements of list.
 func spread(list []string, n int) []string {
 	if n >= len(list) {
 		return list
@@ -75,13 +75,13 @@ func spread(list []string, n int) []string {
 	return out
 }
 
-// workInput is what a demonstration task's input says.
+// workInput is the input of a demo task.
 type workInput struct {
 	Root    string `json:"goroot"`
-	Package string `json:"package"` // below goroot/src
+	Package string `json:"package"` // relative to goroot/src
 }
 
-// workResult is what a demonstration agent answers.
+// workResult is the result of a demo task.
 type workResult struct {
 	Package  string   `json:"package"`
 	Findings int      `json:"findings"`
@@ -89,14 +89,13 @@ type workResult struct {
 	Skipped  string   `json:"skipped,omitempty"`
 }
 
-// maxFindings is how many findings a result quotes; it counts them all.
+// maxFindings limits the findings quoted in a result. All findings are counted.
 const maxFindings = 5
 
-// Work is the command of the demonstration's agents: it reads a task from in,
-// runs `go vet` (kind "vet") or `gofmt -l` (kind "lint") on the package that
-// the task's input names, and writes {"findings":n,…} to out. A finding is a
-// result; an error means that the check could not be made. The command line
-// offers it as the hidden `quorate chaos work KIND`.
+// Work implements the hidden command `quorate chaos work KIND`, which the demo's agents run. It
+// reads a task from in, runs `go vet` (kind "vet") or `gofmt -l` (kind "lint") on the task's
+// package, and writes {"findings":n,…} to out. It returns an error only if the check could not
+// run.
 func Work(ctx context.Context, kind string, in io.Reader, out io.Writer) error {
 	var task struct {
 		Input workInput `json:"input"`
@@ -128,7 +127,7 @@ func Work(ctx context.Context, kind string, in io.Reader, out io.Writer) error {
 	return nil
 }
 
-// finding is a line of go vet that places something: "./x.go:12:3: …".
+// finding matches a go vet diagnostic: "./x.go:12:3: …".
 var finding = regexp.MustCompile(`^(vet: )?[^#\s][^:]*\.go:\d+(:\d+)?: `)
 
 // vet runs go vet in dir.
@@ -144,17 +143,17 @@ func vet(ctx context.Context, dir string) (workResult, error) {
 	case err == nil || res.Findings > 0:
 		return res, nil
 	case strings.Contains(output, "build constraints exclude all Go files"):
-		res.Skipped = "no file of it is built here"
+		res.Skipped = "excluded by build constraints"
 		return res, nil
 	}
 	return res, fmt.Errorf("chaos: go vet in %s: %w: %.500s", dir, err, output)
 }
 
-// lint runs gofmt -l on the files of dir; not on dir, which would descend.
+// lint runs gofmt -l on files. Passing dir would include subdirectories.
 func lint(ctx context.Context, root, dir string, files []string) (workResult, error) {
 	gofmt := filepath.Join(root, "bin", "gofmt")
 	if _, err := os.Stat(gofmt); err != nil {
-		gofmt = "gofmt" // installations that keep it elsewhere have it in the path
+		gofmt = "gofmt" // fall back to PATH
 	}
 	output, err := runIn(ctx, dir, gofmt, append([]string{"-l"}, files...)...)
 	if err != nil {
@@ -174,7 +173,7 @@ func (r *workResult) add(line string) {
 	}
 }
 
-// runIn runs a command in dir and returns all it wrote.
+// runIn runs a command in dir and returns its combined output.
 func runIn(ctx context.Context, dir, name string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Dir = dir

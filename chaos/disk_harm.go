@@ -16,15 +16,15 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// copyAge is how old a copy is when it is put back: the others have noted by then
-// that the node had more.
+// copyAge is the age of a restored copy. By then, peers have recorded that the node had later
+// entries.
 const copyAge = 3 * time.Second
 
-// goBack copies a node's directory, lets the node work for a while, kills it
-// again, and puts the copy back.
+// goBack copies a node's data directory, runs the node for a while, kills it and restores the stale
+// copy.
 func (n *nemesis) goBack(ctx context.Context, v *proc.Node) error {
 	old := v.Data + ".copy"
-	_ = os.Remove(filepath.Join(v.Data, "admin.sock")) // of the killed process: sockets can't be copied
+	_ = os.Remove(filepath.Join(v.Data, "admin.sock")) // sockets cannot be copied
 	if err := os.CopyFS(old, os.DirFS(v.Data)); err != nil {
 		return fmt.Errorf("chaos: %w", err)
 	}
@@ -45,8 +45,7 @@ func (n *nemesis) goBack(ctx context.Context, v *proc.Node) error {
 	return nil
 }
 
-// flipLastBit changes a bit of what was written last to the newest file of a log,
-// before the mark at its end.
+// flipLastBit flips a bit in the last write to the newest WAL file, before the end marker.
 func flipLastBit(dir string) error {
 	names, err := filepath.Glob(filepath.Join(dir, "*.wal"))
 	if err != nil || len(names) == 0 {
@@ -57,10 +56,10 @@ func flipLastBit(dir string) error {
 	if err != nil {
 		return fmt.Errorf("chaos: %w", err)
 	}
-	const mark = 64 // bytes that the mark takes, at least
+	const mark = 64 // minimum size of the end marker, in bytes
 	end := len(bytes.TrimRight(b, "\x00"))
 	if end <= mark {
-		return nil // the file was just begun
+		return nil // the file is still empty
 	}
 	b[end-mark] ^= 1
 	if err := os.WriteFile(name, b, 0o644); err != nil {
@@ -69,8 +68,8 @@ func flipLastBit(dir string) error {
 	return nil
 }
 
-// awaitSure waits until a node knows that others have all that it had
-// acknowledged: what is durable may be lost on one node at a time.
+// awaitSure waits until a node has recovered every entry that it had acknowledged. The cluster
+// tolerates data loss on only one node at a time.
 func awaitSure(ctx context.Context, c wire.Client) error {
 	return workload.Await(ctx, recoveryWait, func(ctx context.Context) error {
 		d, err := c.Doctor(ctx)

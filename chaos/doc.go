@@ -1,44 +1,37 @@
-// Package chaos breaks real clusters and checks what is left of them.
+// Package chaos injects faults into real clusters and checks their guarantees.
 //
-// [Demo] gives a three-node cluster real work, the packages of the Go
-// installation's standard library to vet and to format-check, kills the leader
-// of a busy shard half-way and proves at the end that nothing was lost. [Run]
-// is the same idea without the show: seeded SIGKILLs and restarts under
-// concurrent submitters and workers, with a [History] of everything any client
-// was told, and a checker that knows what must hold of it:
-//
-//   - a task whose submission was acknowledged exists, and ends;
-//   - it ends in one terminal state, and every answer that named a terminal
-//     state named that one;
-//   - the epochs of its leases, in the order they were handed out, strictly
-//     increase, and a stale one is refused;
-//   - one idempotency key is one task;
-//   - an exactly_once task is not run again without anybody's word that it had
-//     not happened, and its effect, on a counter outside that honours no key,
-//     is there once if it is completed, and never twice;
-//   - two agents never hold one reserved name at once, and epochs of a name rise;
+// [Demo] has a three-node cluster run go vet and gofmt on the standard library, kills the leader of
+// a busy shard halfway through, and verifies that nothing was lost. [Run] injects seeded faults
+// under concurrent submitters and workers, records every client response in a [History], and checks
+// that:
+//   - every acknowledged task exists and finishes;
+//   - a task has one terminal state, and all responses agree on it;
+//   - lease epochs strictly increase in grant order, and stale epochs are rejected;
+//   - each idempotency key maps to one task;
+//   - an exactly_once task is retried only after confirmation that its effect did not happen;
+//   - that effect, on an external counter without deduplication, never happens twice, and happens
+//     once if the task completes;
+//   - two agents never hold the same reservation at once, and its epochs increase;
 //   - the ledgers of all nodes verify and are prefixes of one another.
 //
-// The cluster is secure, and also serves the application workload of package
-// workload, which package oracle judges; docs/chaos.md lists their rules and all
-// faults. [RunOn] runs the same on any [Cluster].
+// The cluster uses TLS and authentication. It also serves the application workload of package
+// workload, which package oracle checks; docs/chaos.md lists their rules and all faults. [RunOn]
+// runs the same test on any [Cluster].
 //
-// Nodes are separate processes started and killed by package proc. The checker
-// is tested by planted violations: a checker that finds nothing proves nothing
-// until it is known to find something.
+// Nodes are separate processes managed by package proc. The checker itself is tested with planted
+// violations.
 //
-// What it does not do: simulate. Seeds decide who is killed when, not how the
-// operating system schedules what follows, so a replay repeats the schedule of
-// faults and not the interleaving.
+// This is not a deterministic simulation. A seed fixes the fault schedule but not OS scheduling, so
+// a replay may interleave differently.
 //
 // # Goroutines
 //
-//	name       owner    state                      stop
-//	submitter  Run      its keys and the History   its count or the context
-//	worker     Run      its agent ID, the History  the context, after the last task ended
-//	actor      Run      one action and its lives   the action's end, or the context
-//	holder     Run      a name at a time           the last fault
-//	hook       Run      verify and rollback tasks  the context, after the last task ended
-//	nemesis    Run      the fault schedule         the context
-//	watcher    Demo     counts per agent and node  the context, after the last task ended
+//	name       owner  state                      stops on
+//	submitter  Run    its keys and the History   its count or the context
+//	worker     Run    its agent ID, the History  the context, after the last task
+//	actor      Run    one action, its restarts   the action finishing, or the context
+//	holder     Run    one reservation at a time  the last fault
+//	hook       Run    verify and rollback tasks  the context, after the last task
+//	nemesis    Run    the fault schedule         the context
+//	watcher    Demo   counts per agent and node  the context, after the last task
 package chaos

@@ -14,34 +14,33 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Actors perform exactly_once actions on a counter outside the cluster that
-// honours neither key nor epoch, and die at every point of the protocol, while
-// nodes die beside them.
+// Actors perform exactly_once actions on an external counter that ignores keys and epochs. They
+// crash at every step of the protocol while nodes also fail.
 const (
 	actors        = 3
 	actorInterval = 100 * time.Millisecond
-	actorActions  = 8 // of one actor at once: a slow machine gets no more of them than it ends
+	actorActions  = 8 // concurrent actions per actor; limits load on slow machines
 	actionLease   = 2 * time.Second
-	// sureOfLease is for how long an actor trusts a go, from when it asked: one
-	// that was long on its way may be over.
+	// sureOfLease is how long after its request an actor trusts a go decision. A delayed decision
+	// may already have expired.
 	sureOfLease = actionLease / 2
 	actionVerb  = "pay"
 	actionOn    = "counter"
 	seedActor   = seedWorker + workers
 )
 
-// How what is in doubt is settled, by what its key begins with: a verify task
-// that looks at the counter, one that can't tell (then a human does), a rollback.
+// doubts lists the key prefixes that select how an in-doubt action is resolved: by a verify task,
+// by a human after an inconclusive verify task, or by a rollback.
 var doubts = []string{"verify", "human", "undo"}
 
-// Effect is something that happened outside the cluster.
+// Effect is a side effect outside the cluster.
 type Effect struct {
 	Key   string `json:"key"`
 	Epoch uint64 `json:"epoch,omitempty"`
 	Undo  bool   `json:"undo,omitempty"`
 }
 
-// happenedTo reads the counter.
+// happenedTo reports whether the effect for key has happened.
 func (h *History) happenedTo(key string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -54,8 +53,7 @@ func (h *History) happened(e Effect) {
 	h.Effects = append(h.Effects, e)
 }
 
-// actor performs one action: a process with an agent's name, and after each
-// death another one.
+// actor performs one action. It simulates an agent process that restarts after each crash.
 type actor struct {
 	*load
 	id       string
@@ -64,8 +62,8 @@ type actor struct {
 	instance int
 }
 
-// act begins actions until begin ends, and ends them within drain. One in four
-// is another actor's, who may be at it.
+// act starts actions until begin is done, and runs them until drain is done. One in four uses a
+// random actor's key, so that actors race.
 func (l *load) act(begin, drain context.Context, n int) {
 	rng := rand.New(rand.NewPCG(l.seed, seedActor+uint64(n)))
 	var under sync.WaitGroup
@@ -90,7 +88,7 @@ func (l *load) act(begin, drain context.Context, n int) {
 	}
 }
 
-// doubt is how the action's doubts are settled.
+// doubt returns the resolution method encoded in key.
 func doubt(key string) string {
 	how, _, _ := strings.Cut(key, "/")
 	return how
@@ -108,7 +106,7 @@ func (a *actor) request() api.ActionRequest {
 	return r
 }
 
-// perform asks for the go until the action has ended, as a supervisor would.
+// perform retries the action until it finishes, as a supervisor would.
 func (a *actor) perform(ctx context.Context) {
 	for ctx.Err() == nil {
 		asked := time.Now()
@@ -144,14 +142,14 @@ func (a *actor) declare(ctx context.Context) (v api.ActionVerdict, err error) {
 	return v, err
 }
 
-// Of a hundred times an actor dies that often before its effect, after it, and
-// while it confirms.
+// Percentage of attempts in which an actor crashes before its effect, after it, or while confirming
+// it.
 const (
 	dieBefore, dieAfter, dieConfirming = 10, 10, 10
-	confirmingFor                      = 4 * time.Millisecond // at most, then it is dead
+	confirmingFor                      = 4 * time.Millisecond // maximum time until the crash
 )
 
-// effect has the effect and confirms it, or dies on the way.
+// effect performs and confirms the effect, or simulates a crash partway.
 func (a *actor) effect(ctx context.Context, v api.ActionVerdict) {
 	draw := a.rng.IntN(100)
 	if a.calm.Load() {
@@ -180,7 +178,7 @@ func (a *actor) effect(ctx context.Context, v api.ActionVerdict) {
 
 func (a *actor) die() { a.instance++; a.deaths.Add(1) }
 
-// human looks at the counter and settles what is in doubt.
+// human resolves an in-doubt action by inspecting the counter.
 func (a *actor) human(ctx context.Context, task string) {
 	r := api.Resolution{As: "not-done", By: "human", Evidence: "the counter"}
 	if a.h.happenedTo(a.key) {
@@ -188,10 +186,10 @@ func (a *actor) human(ctx context.Context, task string) {
 	}
 	rctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	_ = a.any(a.rng).Resolve(rctx, task, r) // asked again while it is in doubt; the verify task may be faster
+	_ = a.any(a.rng).Resolve(rctx, task, r) // retried while in doubt; the verify task may resolve it first
 }
 
-// hook performs verify and rollback tasks until ctx ends.
+// hook runs verify and rollback tasks until ctx is done.
 func (l *load) hook(ctx context.Context, action string) {
 	rng := rand.New(rand.NewPCG(l.seed, seedActor+actors+uint64(len(action))))
 	w := &worker{load: l, id: "hook-" + action, rng: rng, node: l.any(rng)}
@@ -212,7 +210,7 @@ func (l *load) hook(ctx context.Context, action string) {
 			var about struct {
 				Key string `json:"idempotency_key"`
 			}
-			_ = json.Unmarshal(t.Context, &about) // an empty key finds no effect, and the checker the rest
+			_ = json.Unmarshal(t.Context, &about) // an empty key matches no effect; the checker reports the result
 			s := api.Settlement{TaskID: t.TaskID, Epoch: t.Epoch, Verdict: "complete", Result: json.RawMessage("null")}
 			if action == "undo" {
 				l.h.happened(Effect{Key: about.Key, Undo: true})
@@ -225,9 +223,8 @@ func (l *load) hook(ctx context.Context, action string) {
 	}
 }
 
-// once: the counter is at most 1 for every key, 1 for what is completed, and
-// what is rolled back was undone. Anything else an action ended as must not
-// have happened.
+// once checks that no effect happened twice. A completed action must have its effect, a rolled-back
+// action must have been undone, and any other finished action must have no effect.
 func (c *checker) once() {
 	done, undone := map[string]int{}, map[string]int{}
 	for _, e := range c.h.Effects {
@@ -237,11 +234,11 @@ func (c *checker) once() {
 			done[e.Key]++
 		}
 	}
-	shown := map[string]bool{} // keys whose task a node shows
+	shown := map[string]bool{} // keys whose task exists on a node
 	for _, id := range slices.Sorted(maps.Keys(c.lives)) {
 		l := c.lives[id]
 		if len(l.submissions) == 0 || len(l.sights) == 0 || !slices.Contains(doubts, doubt(l.submissions[0].Key)) {
-			continue // lost, as another rule says, or no action
+			continue // not an action, or reported by RuleLost
 		}
 		key, state := l.submissions[0].Key, l.sights[0].State
 		shown[key] = true
@@ -249,16 +246,16 @@ func (c *checker) once() {
 		case n > 1:
 			c.bad(RuleEffect, id, "the effect of %s happened %d times", key, n)
 		case state == "completed" && n == 0:
-			c.bad(RuleEffect, id, "%s is completed, and nothing happened", key)
+			c.bad(RuleEffect, id, "%s is completed, but its effect never happened", key)
 		case state == "rolled_back" && undone[key] == 0:
-			c.bad(RuleEffect, id, "%s is rolled back, and nobody undid it", key)
+			c.bad(RuleEffect, id, "%s is rolled back, but its effect was not undone", key)
 		case terminal(state) && state != "completed" && state != "rolled_back" && n > 0:
-			c.bad(RuleEffect, id, "%s is %s, and it happened", key, state)
+			c.bad(RuleEffect, id, "%s is %s, but its effect happened", key, state)
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(done)) {
 		if !shown[key] {
-			c.bad(RuleEffect, "", "%s happened, and no node shows its task", key)
+			c.bad(RuleEffect, "", "the effect of %s happened, but no node has its task", key)
 		}
 	}
 }

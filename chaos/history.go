@@ -7,27 +7,27 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Answer is what a client knows after a request: three outcomes, not two.
+// Answer is the outcome of a request as seen by the client.
 type Answer string
 
-// The three answers.
+// Request outcomes.
 const (
-	Acked   Answer = "acked"   // done, and said so
-	Refused Answer = "refused" // certainly not done
-	Unknown Answer = "unknown" // no answer, or one that says nothing
+	Acked   Answer = "acked"   // applied and acknowledged
+	Refused Answer = "refused" // definitely not applied
+	Unknown Answer = "unknown" // no response, or an inconclusive one
 )
 
-// Span places an operation in real time: it happened somewhere between the two
-// ticks. Of two operations whose spans do not overlap, one came first.
+// Span holds the logical clock ticks at which an operation started and returned. Operations whose
+// spans do not overlap are ordered in real time.
 type Span struct {
 	Began int64 `json:"began"`
 	Ended int64 `json:"ended"`
 }
 
-// before says whether s was over when t began.
+// before reports whether s ended before t began.
 func (s Span) before(t Span) bool { return s.Ended < t.Began }
 
-// Submission is one task submitted once; a retry is another.
+// Submission is one attempt to submit a task. Each retry is recorded separately.
 type Submission struct {
 	Span
 	Key      string `json:"key"`
@@ -37,16 +37,16 @@ type Submission struct {
 	Answer   Answer `json:"answer"`
 }
 
-// Grant is one lease handed to a worker.
+// Grant is one lease granted to a worker.
 type Grant struct {
 	Span
 	TaskID  string `json:"task_id"`
 	AgentID string `json:"agent_id"`
 	Epoch   uint64 `json:"epoch"`
-	Handed  bool   `json:"handed,omitempty"` // by another agent, in the ledger
+	Handed  bool   `json:"handed,omitempty"` // granted by a handoff, which the ledger records
 }
 
-// Settling is one attempt to end a held task.
+// Settling is one attempt to complete or fail a leased task.
 type Settling struct {
 	Span
 	TaskID   string `json:"task_id"`
@@ -54,13 +54,13 @@ type Settling struct {
 	Epoch    uint64 `json:"epoch"`
 	Verdict  string `json:"verdict"` // complete or fail
 	Result   string `json:"result,omitempty"`
-	State    string `json:"state,omitempty"` // as answered
+	State    string `json:"state,omitempty"` // from the response
 	Replayed bool   `json:"replayed,omitempty"`
-	Code     string `json:"code,omitempty"` // of a refusal
+	Code     string `json:"code,omitempty"` // error code, if rejected
 	Answer   Answer `json:"answer"`
 }
 
-// Sight is a task as one node showed it after everything had come to rest.
+// Sight is one node's view of a task at the end of a run.
 type Sight struct {
 	NodeID  string `json:"node_id"`
 	TaskID  string `json:"task_id"`
@@ -70,16 +70,15 @@ type Sight struct {
 	Result  string `json:"result,omitempty"`
 }
 
-// Book is the whole audit ledger of one node, read from its own disk after
-// everything had come to rest.
+// Book is one node's full audit ledger, read from its disk at the end of a run.
 type Book struct {
 	NodeID  string          `json:"node_id"`
 	Bad     []api.BadRecord `json:"bad,omitempty"`
 	Records []api.Record    `json:"records"`
 }
 
-// History is everything clients asked and were told. Its methods may be called
-// from any goroutine; the slices are read when all of them have ended.
+// History records all client requests and responses. Its methods are safe for concurrent use. Read
+// the slices only after all clients have stopped.
 type History struct {
 	Submissions []Submission `json:"submissions"`
 	Grants      []Grant      `json:"grants"`
@@ -93,7 +92,7 @@ type History struct {
 	clock atomic.Int64
 }
 
-// tick is the next moment of the history's clock.
+// tick advances the logical clock and returns its value.
 func (h *History) tick() int64 { return h.clock.Add(1) }
 
 func (h *History) submitted(s ...Submission) {

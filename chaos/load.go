@@ -14,8 +14,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// The load of a run: enough to keep every shard busy, little enough that two
-// cores carry it beside the faults.
+// The load keeps every shard busy, but is light enough to run on two cores.
 const (
 	submitters     = 3
 	workers        = 4
@@ -23,12 +22,12 @@ const (
 	maxSubmitBatch = 12
 	maxLeaseBatch  = 24
 	leaseWait      = 500 * time.Millisecond
-	requestTimeout = 5 * time.Second // then the outcome is unknown
+	requestTimeout = 5 * time.Second // after a timeout, the outcome is unknown
 	retryPause     = 100 * time.Millisecond
-	taskLease      = 2.0 // seconds; an abandoned task is back after that
+	taskLease      = 2.0 // seconds until an abandoned task is requeued
 )
 
-// Streams of the random sources drawn from a run's seed.
+// Stream IDs of the random sources derived from a run's seed.
 const (
 	seedNemesis uint64 = iota
 	seedSubmitter
@@ -37,20 +36,20 @@ const (
 
 var capabilities = []string{"count:up", "count:down"}
 
-// load drives submitters and workers over a cluster and records all of it.
+// load runs submitters and workers against a cluster and records their history.
 type load struct {
 	h      *History
 	nodes  []wire.Client
 	seed   uint64
-	calm   atomic.Bool  // the faults are over: workers complete all they get, and nobody dies
-	deaths atomic.Int64 // of actors
-	lie    bool         // tests: who verifies says that nothing happened
+	calm   atomic.Bool  // faults are over: workers complete every task and actors stop crashing
+	deaths atomic.Int64 // actor crashes
+	lie    bool         // for tests: verify tasks always report no effect
 }
 
 func (l *load) any(rng *rand.Rand) wire.Client { return l.nodes[rng.IntN(len(l.nodes))] }
 
-// submit submits until ctx ends, every key until it is acknowledged or drain
-// ends. A key in six is submitted again later.
+// submit submits tasks until ctx is done. It retries each key until it is acknowledged or drain is
+// done. One submission in six reuses an earlier key.
 func (l *load) submit(ctx, drain context.Context, n int) {
 	rng := rand.New(rand.NewPCG(l.seed, seedSubmitter+uint64(n)))
 	var old []api.TaskSpec
@@ -69,7 +68,7 @@ func (l *load) submit(ctx, drain context.Context, n int) {
 	}
 }
 
-// unique drops a key drawn twice for one request.
+// unique removes specs with duplicate keys.
 func unique(specs []api.TaskSpec) []api.TaskSpec {
 	seen := map[string]bool{}
 	return slices.DeleteFunc(specs, func(s api.TaskSpec) bool {
@@ -81,7 +80,7 @@ func unique(specs []api.TaskSpec) []api.TaskSpec {
 
 func spec(key string, i int) api.TaskSpec {
 	action, target, _ := api.SplitCapability(capabilities[i%len(capabilities)])
-	retries := 1000 // an abandoned attempt counts; none may be the last
+	retries := 1000 // abandoned attempts count, and retries must not run out
 	return api.TaskSpec{
 		Action: action, Target: target, IdempotencyKey: key, LeaseSeconds: taskLease,
 		Input:       json.RawMessage(fmt.Sprintf(`{"n":%d}`, i)),
@@ -90,8 +89,7 @@ func spec(key string, i int) api.TaskSpec {
 	}
 }
 
-// submitUntilAcked asks node after node, keeping the keys, as a client that
-// does not know what became of its request.
+// submitUntilAcked retries on random nodes, with the same keys, until every task is acknowledged.
 func (l *load) submitUntilAcked(ctx context.Context, rng *rand.Rand, specs []api.TaskSpec) {
 	for len(specs) > 0 && ctx.Err() == nil {
 		began := l.h.tick()
@@ -118,7 +116,7 @@ func (l *load) submitUntilAcked(ctx context.Context, rng *rand.Rand, specs []api
 	}
 }
 
-// refusal keeps a nil *api.Error a nil error.
+// refusal converts e to an error, avoiding a typed nil.
 func refusal(e *api.Error) error {
 	if e == nil {
 		return nil
@@ -136,8 +134,8 @@ func answerOf(err error) Answer {
 	return Unknown
 }
 
-// worker leases and settles until ctx ends. Most tasks it completes; some it
-// fails, some it forgets, some it settles long after its lease is over.
+// worker leases and settles tasks until ctx is done. It completes most tasks, but fails some,
+// abandons some and settles some after their lease expires.
 func (l *load) worker(ctx context.Context, n int) {
 	w := &worker{
 		load: l, id: fmt.Sprintf("w%d", n), rng: rand.New(rand.NewPCG(l.seed, seedWorker+uint64(n))),
@@ -146,7 +144,7 @@ func (l *load) worker(ctx context.Context, n int) {
 	defer w.late.Wait()
 	can := capabilities
 	if n == workers-1 {
-		can = can[:1] // one half of the work only
+		can = can[:1] // only half of the capabilities
 	}
 	for !w.register(ctx, can...) {
 		if !pause(ctx, retryPause) {
@@ -167,12 +165,12 @@ func (l *load) worker(ctx context.Context, n int) {
 type worker struct {
 	*load
 	id   string
-	rng  *rand.Rand // of the worker's goroutine
+	rng  *rand.Rand // worker goroutine only
 	node wire.Client
-	late sync.WaitGroup // settlements that come too late on purpose
+	late sync.WaitGroup // deliberately late settlements
 }
 
-// register enters the agent.
+// register registers the agent and reports whether it succeeded.
 func (w *worker) register(ctx context.Context, can ...string) bool {
 	rctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -198,7 +196,7 @@ func (w *worker) lease(ctx context.Context) ([]api.Lease, bool) {
 	return tasks, true
 }
 
-// Of a hundred tasks a worker fails, forgets, delays and hands over that many.
+// Percentage of tasks that a worker fails, abandons, delays or hands off.
 const (
 	failShare, forgetShare, lateShare = 5, 3, 4
 	handShare                         = 4
@@ -213,7 +211,7 @@ func (w *worker) work(ctx context.Context, tasks []api.Lease) {
 		case w.calm.Load():
 			now = append(now, s)
 		case draw < failShare:
-			s.Verdict, s.Result, s.Error = "fail", nil, "drawn to fail"
+			s.Verdict, s.Result, s.Error = "fail", nil, "injected failure"
 			now = append(now, s)
 		case draw < failShare+forgetShare:
 		case draw < failShare+forgetShare+lateShare:
@@ -235,8 +233,7 @@ func (w *worker) work(ctx context.Context, tasks []api.Lease) {
 	}
 }
 
-// settle asks until every verdict is known: an unknown outcome is asked again,
-// with the same epoch, from another node.
+// settle retries until every outcome is known, with the same epoch, on random nodes.
 func (w *worker) settle(ctx context.Context, rng *rand.Rand, agent string, list []api.Settlement) {
 	for first := true; len(list) > 0 && ctx.Err() == nil; first = false {
 		node := w.any(rng)

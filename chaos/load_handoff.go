@@ -8,9 +8,9 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// handOver gives a held task to another worker, which completes it, and then has the
-// sender complete it as well: that must be refused. Whatever is not certain, or refused,
-// leaves the task to its lease, or to the sender.
+// handOver hands a task off to another worker, which completes it. The sender then tries to
+// complete it too, which must be rejected. If the handoff fails or its outcome is unknown, the
+// sender completes the task or the lease expires.
 func (w *worker) handOver(ctx context.Context, t api.Lease, mine api.Settlement) {
 	to := fmt.Sprintf("w%d", w.rng.IntN(workers))
 	rctx, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -23,7 +23,8 @@ func (w *worker) handOver(ctx context.Context, t api.Lease, mine api.Settlement)
 	w.settle(ctx, w.rng, w.id, []api.Settlement{mine})
 }
 
-// accept asks, at one node and another, until it is known whether to has the task.
+// accept retries a handoff on random nodes until its outcome is known, and completes the task if it
+// was accepted.
 func (w *worker) accept(ctx context.Context, task, handoff, to string) {
 	for ctx.Err() == nil {
 		began := w.h.tick()

@@ -19,7 +19,7 @@ import (
 const (
 	// recoveryWait bounds each wait for the cluster to recover or to change.
 	recoveryWait = 2 * time.Minute
-	silencePause = 15 * time.Second // between two silences of workers' links
+	silencePause = 15 * time.Second // between cuts of worker connections
 )
 
 // nemesis injects faults. It repairs each node fault before the next one.
@@ -27,7 +27,7 @@ type nemesis struct {
 	*run
 	admin *client.Client
 	done  map[string]int // faults by kind
-	added int            // nodes
+	added int            // number of nodes added
 }
 
 // inject runs the first atLeast faults, and further ones until the deadline. It
@@ -144,17 +144,17 @@ func (n *nemesis) unplug(host string) (heal func()) {
 	}
 }
 
-// silenceWorkers cuts workers' links now and then, independently of node faults.
+// silenceWorkers periodically cuts workers' connections, independently of node faults.
 func (n *nemesis) silenceWorkers(ctx context.Context) {
 	for more := n.workload != nil; more; more = pause(ctx, silencePause) {
 		n.workload.Silence(ctx, func(host string) func() {
-			n.say("silence the link of worker %s", host)
+			n.say("cut the connection of worker %s", host)
 			return n.unplug(host)
 		})
 	}
 }
 
-// restart ends nodes, waits, and starts them again even after an error.
+// restart stops nodes, waits, and starts them again even after an error.
 func (n *nemesis) restart(ctx context.Context, f fault, victims []string) (err error) {
 	for _, id := range victims {
 		if f.kind == stopLeader || f.kind == renewNode {
@@ -199,5 +199,5 @@ func (n *nemesis) awaitReady(ctx context.Context) error {
 	})
 }
 
-// pause waits for d and returns false if ctx ended first.
+// pause waits for d and returns false if ctx is done first.
 func pause(ctx context.Context, d time.Duration) bool { return workload.Sleep(ctx, d) }

@@ -65,8 +65,8 @@ func (n *nemesis) awaitMembership(ctx context.Context, id, state string) error {
 	})
 }
 
-// restore loses the cluster and restores a backup that misses the last effects.
-// Then it adds a node, and checks that all nodes require a token.
+// restore kills the cluster and restores a backup that lacks the latest effects. It then adds a
+// node and checks that all nodes require a token.
 func (n *nemesis) restore(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, restWait+2*n.cfg.Drain)
 	defer cancel()

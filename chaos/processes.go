@@ -19,8 +19,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// processes is a [Cluster] of child processes. Each node of a secure one
-// advertises the addresses of proxies, so that all its traffic can be cut.
+// processes is a [Cluster] of child processes. In a secure cluster, each node advertises proxy
+// addresses so that all its traffic can be cut.
 type processes struct {
 	*faultnet.Network
 	cluster     *proc.Cluster
@@ -32,7 +32,7 @@ type processes struct {
 	watchers    sync.WaitGroup
 
 	mu      sync.Mutex               // guards running and crashes, and is held while a process starts
-	running map[string]*proc.Process // by host: those that should be alive
+	running map[string]*proc.Process // processes that should be alive, by host
 	crashes int
 }
 
@@ -55,7 +55,7 @@ func newProcesses(cfg RunConfig, log *oracle.Log) (*processes, error) {
 	return p, nil
 }
 
-// form starts the first nodes and waits until they are a cluster.
+// form starts the initial nodes and waits until they form a cluster.
 func (p *processes) form(ctx context.Context) error {
 	for _, n := range p.cluster.Nodes() {
 		if err := p.proxy(n); err != nil {

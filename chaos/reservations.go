@@ -11,20 +11,20 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Holders reserve a few names, one after the other, while nodes die. Whatever a cluster
-// does, two of them are never at one name.
+// Holders compete for a few reservation names while nodes fail. Two holders must never hold the
+// same name at once.
 const (
 	holders    = 4
 	holdNames  = 3
 	holdFor    = 2 * time.Second
 	holdWait   = 500 * time.Millisecond
-	holdStay   = 300 * time.Millisecond // at most
+	holdStay   = 300 * time.Millisecond // maximum hold time
 	seedHolder = seedActor + actors
-	// sureOfHold is for how long a holder trusts an answer, from when it asked.
+	// sureOfHold is how long after its request a holder trusts a reservation.
 	sureOfHold = holdFor / 2
 )
 
-// Stay is a while for which an agent was sure that it has a name to itself.
+// Stay is an interval during which an agent was certain to hold an exclusive reservation.
 type Stay struct {
 	Span
 	Name    string `json:"name"`
@@ -38,7 +38,8 @@ func (h *History) stayed(s Stay) {
 	h.Stays = append(h.Stays, s)
 }
 
-// hold reserves names until ctx ends. One in four it does not release.
+// hold reserves names until ctx is done. It lets one reservation in four expire instead of
+// releasing it.
 func (l *load) hold(ctx context.Context, n int) {
 	rng := rand.New(rand.NewPCG(l.seed, seedHolder+uint64(n)))
 	r := api.NewReservation{AgentID: fmt.Sprint("holder", n), TTLSeconds: holdFor.Seconds()}
@@ -58,14 +59,14 @@ func (l *load) hold(ctx context.Context, n int) {
 		}
 		if rng.IntN(4) > 0 {
 			rctx, cancel := context.WithTimeout(ctx, requestTimeout)
-			_ = l.any(rng).Release(rctx, got.ReservationID) // or its time ends it
+			_ = l.any(rng).Release(rctx, got.ReservationID) // on failure, the reservation expires
 			cancel()
 		}
 	}
 }
 
-// reservations: no two agents are at a name at once, and who comes later has the higher
-// epoch.
+// reservations checks that no two agents hold a name at once, and that later holders have higher
+// epochs.
 func (c *checker) reservations() {
 	byName := map[string][]Stay{}
 	for _, s := range c.h.Stays {
@@ -78,9 +79,9 @@ func (c *checker) reservations() {
 			switch last := stays[i]; {
 			case last.AgentID == s.AgentID && last.Epoch <= s.Epoch:
 			case !last.before(s.Span):
-				c.bad(RuleReserved, "", "%s and %s both had %s, with epochs %d and %d", last.AgentID, s.AgentID, name, last.Epoch, s.Epoch)
+				c.bad(RuleReserved, "", "%s and %s both held %s, with epochs %d and %d", last.AgentID, s.AgentID, name, last.Epoch, s.Epoch)
 			case last.Epoch >= s.Epoch:
-				c.bad(RuleEpoch, "", "%s had %s with epoch %d after %s with epoch %d", s.AgentID, name, s.Epoch, last.AgentID, last.Epoch)
+				c.bad(RuleEpoch, "", "%s held %s with epoch %d after %s with epoch %d", s.AgentID, name, s.Epoch, last.AgentID, last.Epoch)
 			}
 		}
 	}

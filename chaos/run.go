@@ -22,35 +22,35 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// RunConfig says what [Run] does. Zero fields take the default given.
+// RunConfig configures [Run]. Zero fields use defaults.
 type RunConfig struct {
-	// Binary is the quorate executable the nodes run; default: this one.
+	// Binary is the quorate executable for the nodes. The default is the current executable.
 	Binary string
-	// From is the executable of another release. The nodes begin with it, and
-	// the faults are the steps of an upgrade to Binary, one node at a time, with
-	// a leader killed between them; Duration does not count.
+	// From is the executable of another release. If set, nodes start on it and are upgraded to
+	// Binary one at a time, with a leader killed after each. Duration is ignored.
 	From string
-	// Seed decides the schedule of faults; 0 picks one.
+	// Seed determines the fault schedule. Zero picks a random seed.
 	Seed uint64
-	// Duration is how long faults are injected; default one minute, at most a day.
-	// A run of a minute or more goes on until it has injected every kind of fault.
-	// Then it waits for all tasks, and restores a backup.
+	// Duration is how long faults are injected: one minute by default, at most a day. A run of a
+	// minute or more continues until it has injected every kind of fault. The run then waits for
+	// all tasks and restores a backup.
 	Duration time.Duration
-	// Drain is how long the run waits for the next task to end after the last fault; default 60 s.
+	// Drain is how long to wait for the next task to finish after the last fault. The default is 60
+	// s.
 	Drain time.Duration
 	// Keep leaves the data directories, the logs and the history for inspection.
 	Keep bool
 	// JSON prints the report as one JSON object and no progress.
 	JSON bool
-	// Out takes progress and report; default: nothing is printed.
+	// Out receives progress and the report. Nil discards them.
 	Out io.Writer
 
-	pollingOnly bool // an open cluster with polling workers, as the first release supports
+	pollingOnly bool // no authentication and only polling workers, as in the first release
 	// For tests. Pointers keep RunConfig comparable.
 	lie      bool     // see load
 	also     *[]fault // injected after the schedule
 	external *externalWorkers
-	later    release // tests: all nodes but one begin with it instead of From
+	later    release // all nodes but one start on this release instead of From
 }
 
 // externalWorkers returns further workers for [workload.Config.External].
@@ -63,11 +63,11 @@ const (
 	defaultRunDuration = time.Minute
 	defaultDrain       = 60 * time.Second
 	restPoll           = 250 * time.Millisecond
-	restWait           = 5 * time.Minute // for every node's ledger to be verified and read
+	restWait           = 5 * time.Minute // timeout to verify and read all ledgers
 	maxPrintedPerRule  = 5               // violations; the JSON report has all
 )
 
-// RunReport is what a run did and found.
+// RunReport is the result of a run.
 type RunReport struct {
 	Seed       uint64         `json:"seed"`
 	Seconds    float64        `json:"duration_seconds"`
@@ -76,16 +76,16 @@ type RunReport struct {
 	Unknown    int            `json:"submissions_unknown"`
 	Tasks      int            `json:"tasks"`
 	Grants     int            `json:"leases"`
-	Handoffs   int            `json:"handoffs"` // tasks that one worker gave to another
+	Handoffs   int            `json:"handoffs"` // tasks handed off between workers
 	Completed  int            `json:"completions_acknowledged"`
 	Stale      int            `json:"stale_refused"`
 	Records    int            `json:"ledger_records"`
-	Effects    int            `json:"effects"` // of exactly_once actions, on a counter outside
+	Effects    int            `json:"effects"` // external effects of exactly_once actions
 	Undone     int            `json:"effects_undone"`
 	Deaths     int            `json:"agents_died_acting"`
-	Doubts     int            `json:"actions_in_doubt"`         // that were at some time
-	Stays      int            `json:"reservations_held"`        // for which nobody else may have been there
-	Raised     int            `json:"formats_raised,omitempty"` // shards that decide by a newer format since the upgrade
+	Doubts     int            `json:"actions_in_doubt"`         // actions that were ever in doubt
+	Stays      int            `json:"reservations_held"`        // exclusive holds that were checked
+	Raised     int            `json:"formats_raised,omitempty"` // shards that moved to a newer ledger format
 	Violations []Violation    `json:"violations,omitempty"`
 	Dir        string         `json:"dir,omitempty"` // with Keep
 	Replay     string         `json:"replay"`
@@ -101,7 +101,7 @@ func (c RunConfig) withDefaults() (RunConfig, error) {
 		c.Duration = defaultRunDuration
 	}
 	if c.Duration < 0 || c.Duration > MaxRunDuration {
-		return c, fmt.Errorf("chaos: duration %v: want up to %v", c.Duration, MaxRunDuration)
+		return c, fmt.Errorf("chaos: duration %v: must be between 0 and %v", c.Duration, MaxRunDuration)
 	}
 	if c.Drain == 0 {
 		c.Drain = defaultDrain
@@ -113,9 +113,9 @@ func (c RunConfig) withDefaults() (RunConfig, error) {
 	return c, nil
 }
 
-// Run breaks a cluster of three processes for a while and checks it. An error
-// means that a rule was violated or that the run could not be carried out; it
-// ends with the line that repeats the schedule of faults.
+// Run injects faults into a three-process cluster and checks the history. It returns an error if a
+// rule was violated or the run failed. The error ends with the command that replays the fault
+// schedule.
 func Run(ctx context.Context, cfg RunConfig) (RunReport, error) {
 	return execute(cfg, func(r *run, rep *RunReport) error { return r.onProcesses(ctx, rep) })
 }
@@ -163,8 +163,8 @@ type run struct {
 	began    time.Time
 	target   Cluster
 	nodes    []wire.Client
-	h        *History           // of the polling load
-	level    bool               // at rest all ledgers ended in the same place
+	h        *History           // history of the polling load
+	level    bool               // all ledgers had equal heads at the end
 	workload *workload.Workload // nil with cfg.pollingOnly
 	log      *oracle.Log
 	printing sync.Mutex // guards cfg.Out
@@ -239,7 +239,7 @@ func (r *run) on(ctx context.Context, c Cluster, rep *RunReport) (err error) {
 	}
 	rep.Violations = Check(r.h)
 	if !r.level {
-		rep.Violations = append(rep.Violations, Violation{Rule: RuleLedger, Detail: fmt.Sprintf("the nodes' ledgers are not equally long %v after the last fault", headsWait)})
+		rep.Violations = append(rep.Violations, Violation{Rule: RuleLedger, Detail: fmt.Sprintf("the nodes' ledgers still differ in length %v after the last fault", headsWait)})
 	}
 	if r.workload == nil {
 		return nil
@@ -275,7 +275,7 @@ func (n *nemesis) injectAll(ctx context.Context) error {
 		return err
 	}
 	shards, deadline := uint32(len(v.Shards)), time.Now().Add(n.cfg.Duration)
-	n.say("formed: %d shards", shards)
+	n.say("cluster formed with %d shards", shards)
 	faults, atLeast := schedule(n.cfg.Seed, shards, n.cfg.Duration), 1
 	if n.cfg.From != "" {
 		faults = upgrade(n.cfg.Seed, shards, n.upgradeOrder, n.cfg.later.format)
@@ -289,8 +289,8 @@ func (n *nemesis) injectAll(ctx context.Context) error {
 	return n.inject(ctx, *n.cfg.also, len(*n.cfg.also), deadline)
 }
 
-// underFaults runs load and nemesis together: submitters stop with the last
-// fault, workers go on until every task has ended or the drain is over.
+// underFaults runs the load while injecting faults. Submitters stop after the last fault. Workers
+// continue until all tasks finish or the drain times out.
 func (r *run) underFaults(ctx context.Context, nem *nemesis, rep *RunReport) error {
 	work, stopWork := context.WithCancel(ctx)
 	defer stopWork()
@@ -320,7 +320,7 @@ func (r *run) underFaults(ctx context.Context, nem *nemesis, rep *RunReport) err
 	stopSubmit()
 	if err == nil {
 		subs.Wait() // every key is acknowledged
-		r.say("faults are over; waiting until every task has ended")
+		r.say("faults are over; waiting for all tasks to finish")
 		if r.workload != nil {
 			r.workload.Drain()
 		}
@@ -332,8 +332,8 @@ func (r *run) underFaults(ctx context.Context, nem *nemesis, rep *RunReport) err
 	return err
 }
 
-// awaitEnd waits until no task is live, for as long as some end. Time running out is no
-// error here: the checker names the tasks.
+// awaitEnd waits until all tasks finish or progress stops. A timeout is not an error, because the
+// checker reports unfinished tasks.
 func (r *run) awaitEnd(ctx context.Context) error {
 	least, last := math.MaxInt, time.Now()
 	for i := 0; ; i++ {
@@ -353,13 +353,13 @@ func (r *run) awaitEnd(ctx context.Context) error {
 			least, last = live, time.Now()
 		}
 		if time.Since(last) > r.cfg.Drain || !pause(ctx, restPoll) {
-			r.say("%d tasks have not ended, and none did for %v (%v)", live, r.cfg.Drain, err)
+			r.say("%d tasks are unfinished, with no progress for %v (%v)", live, r.cfg.Drain, err)
 			return nil
 		}
 	}
 }
 
-// atRest reads every node's tasks and ledger once all ledgers are equally long.
+// atRest waits for the ledgers to converge, then reads every node's tasks and ledger.
 func (r *run) atRest(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, restWait)
 	defer cancel()
@@ -386,9 +386,8 @@ func (r *run) atRest(ctx context.Context) error {
 	return nil
 }
 
-// awaitEqualHeads has every node verify its ledgers until all end in the same
-// place, and returns what each found. Ledgers that stay different are returned
-// as they are: the checker says where they part.
+// awaitEqualHeads verifies every node's ledger until all heads match, and returns the results. On
+// timeout it returns the differing results, so that the checker can report where they diverge.
 func awaitEqualHeads(ctx context.Context, nodes []wire.Client) ([]api.LedgerVerification, error) {
 	ctx, cancel := context.WithTimeout(ctx, headsWait)
 	defer cancel()

@@ -26,8 +26,7 @@ func (c RunConfig) replay() string {
 	return s
 }
 
-// judge adds the oracle's findings. An aborted run says nothing about coverage
-// or about tasks that were still open.
+// judge adds the oracle's findings. For an aborted run, it ignores coverage and unfinished tasks.
 func (r *run) judge(rep *RunReport, finished bool) {
 	var required []string
 	if finished && r.cfg.fullLength() {
@@ -61,7 +60,7 @@ func guarantee(rule string) string {
 	return oracle.Guarantee(rule)
 }
 
-// tally counts what the history holds.
+// tally fills in the report's counts from the history.
 func (r *run) tally(rep *RunReport) {
 	tasks := map[string]bool{}
 	for _, s := range r.h.Submissions {
@@ -110,7 +109,7 @@ func (r *run) tally(rep *RunReport) {
 	}
 }
 
-// save keeps the history beside the logs when asked to.
+// save writes the history next to the logs if Keep is set.
 func (r *run) save() error {
 	if !r.cfg.Keep || r.cluster == nil {
 		return nil
@@ -131,10 +130,10 @@ func (r *run) save() error {
 func (r *run) print(rep RunReport, passed bool) {
 	out := r.cfg.Out
 	fmt.Fprintf(out, "\nseed %d, %.0f s, faults: %v\n", rep.Seed, rep.Seconds, rep.Faults)
-	fmt.Fprintf(out, "%d tasks, %d submissions acknowledged (%d unknown and asked again), %d leases, %d tasks handed over, %d completions, %d stale epochs refused\n",
+	fmt.Fprintf(out, "%d tasks, %d submissions acknowledged (%d retried after an unknown outcome), %d leases, %d handoffs, %d completions, %d stale epochs rejected\n",
 		rep.Tasks, rep.Submitted, rep.Unknown, rep.Grants, rep.Handoffs, rep.Completed, rep.Stale)
-	fmt.Fprintf(out, "effects outside: %d, %d undone; agents died %d times acting, %d actions were in doubt\n", rep.Effects, rep.Undone, rep.Deaths, rep.Doubts)
-	fmt.Fprintf(out, "reservations: %d times a holder was sure of a name\n", rep.Stays)
+	fmt.Fprintf(out, "external effects: %d, %d undone; %d agent crashes during actions, %d actions in doubt\n", rep.Effects, rep.Undone, rep.Deaths, rep.Doubts)
+	fmt.Fprintf(out, "reservations: %d exclusive holds checked\n", rep.Stays)
 	fmt.Fprintf(out, "ledger: %d records on each of %d nodes\n", rep.Records, len(r.h.Books))
 	printExercised(out, rep.Exercised)
 	printViolations(out, rep.Violations)

@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// fault is one step of a schedule of faults.
+// fault is one step of a fault schedule.
 type fault struct {
-	wait    time.Duration // after the step before, with all nodes up
+	wait    time.Duration // delay after the previous step, with all nodes up
 	kind    faultKind
 	shard   uint32 // the fault hits the leader of this shard
 	down    time.Duration
-	node    int   // whom an upgrade hits
-	format  uint8 // that a rise waits for
+	node    int   // index of the node to upgrade
+	format  uint8 // ledger format that awaitRise waits for
 	inbound bool  // a one-way partition cuts traffic to the node, not from it
 }
 
@@ -21,16 +21,16 @@ type faultKind string
 const (
 	killLeader faultKind = "kill"    // SIGKILL, then start again
 	stopLeader faultKind = "stop"    // SIGTERM, then start again
-	hangLeader faultKind = "pause"   // SIGSTOP, then SIGCONT: it comes back believing that it leads
+	hangLeader faultKind = "pause"   // SIGSTOP, then SIGCONT: resumes as a stale leader
 	killTwo    faultKind = "kill2"   // two of three: no quorum until they return
-	killAll    faultKind = "kill3"   // the power fails
+	killAll    faultKind = "kill3"   // simulates a power failure
 	renewNode  faultKind = "upgrade" // SIGTERM, then start the other release
-	awaitRise  faultKind = "format"  // no fault: all shards get a ledger format in the middle of an upgrade
-	putBack    faultKind = "copy"    // an older copy of its data directory is put back
-	damageLog  faultKind = "damage"  // SIGKILL, and a bit of its log's end is another one
+	awaitRise  faultKind = "format"  // not a fault: wait mid-upgrade until all shards use a format
+	putBack    faultKind = "copy"    // restore a stale copy of the data directory
+	damageLog  faultKind = "damage"  // SIGKILL, then flip a bit near the end of the log
 
 	partition   faultKind = "partition" // cut off from its peers; clients still reach it
-	oneWay      faultKind = "oneway"    // the same in one direction
+	oneWay      faultKind = "oneway"    // a partition in one direction
 	unplugNode  faultKind = "unplug"    // cut off from peers and clients
 	rotateKey   faultKind = "rotate"    // the cluster key is replaced
 	replaceNode faultKind = "replace"   // a new node joins, and this one is removed
@@ -47,7 +47,7 @@ func (k faultKind) silent() bool {
 	return k == hangLeader || k == partition || k == oneWay || k == unplugNode
 }
 
-// Bounds of a schedule's waits.
+// Bounds of the delays in a schedule.
 const (
 	minFaultWait, maxFaultWait = 500 * time.Millisecond, 3 * time.Second
 	minFaultDown, maxFaultDown = 200 * time.Millisecond, 4 * time.Second

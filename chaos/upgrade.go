@@ -10,16 +10,15 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// release is an earlier build, and the newest ledger format that it reads.
+// release is an earlier build and the newest ledger format that it reads.
 type release struct {
 	binary string
 	format uint8
 }
 
-// renewals draws the order in which an upgrade renews the nodes. With two
-// releases the second in that order begins with the earlier one, all others with
-// the later one: first nodes of three builds run side by side, then the later
-// release and the newest build do, by the later release's format.
+// renewals returns a seeded node upgrade order. With two earlier releases, the second node starts
+// on the older one and the others on the later one. Three builds then run side by side, followed by
+// the later release and the current build on the later release's format.
 func (r *run) renewals() []int {
 	nodes := r.cluster.Nodes()
 	order := rand.New(rand.NewPCG(r.cfg.Seed, seedNemesis)).Perm(len(nodes))
@@ -33,9 +32,8 @@ func (r *run) renewals() []int {
 	return order
 }
 
-// upgrade renews each node once, in that order, and kills a leader after each: of
-// an old release, of the new one, or whichever leads. With a format, all shards
-// have it before the last node is renewed.
+// upgrade returns a schedule that upgrades each node in order and kills a leader, on any release,
+// after each. If format is set, all shards must reach it before the last node is upgraded.
 func upgrade(seed uint64, shards uint32, order []int, format uint8) []fault {
 	rng := rand.New(rand.NewPCG(seed, seedNemesis))
 	var out []fault
@@ -49,8 +47,8 @@ func upgrade(seed uint64, shards uint32, order []int, format uint8) []fault {
 	return out
 }
 
-// awaitRaised waits until every shard decides by a ledger format: whoever leads
-// one finds out by itself that all nodes read it.
+// awaitRaised waits until every shard uses the given ledger format. Leaders raise the format
+// automatically once all nodes support it.
 func (r *run) awaitRaised(ctx context.Context, format uint8) error {
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.Drain)
 	defer cancel()

@@ -7,13 +7,13 @@ import (
 	"testing"
 )
 
-// catalogue makes the errors that callers see. Who can't import it makes its own,
-// and its tests look for their codes in the catalogue.
+// catalogue lists the packages that may construct API errors: the error catalogue and the packages
+// that cannot import it. Their tests check their codes against the catalogue.
 var catalogue = []string{"node/internal/problem", "node/api", "node/client", "cmd/quorate"}
 
 func TestErrorsComeFromTheCatalogue(t *testing.T) { report(t, coded(load(t, root))) }
 
-// coded: no code escapes the catalogue, which docs/errors.md is made of.
+// coded finds API errors constructed outside the catalogue, from which docs/errors.md is generated.
 func coded(tr *tree) (found []finding) {
 	for _, f := range tr.files {
 		if f.test() || slices.ContainsFunc(catalogue, func(c string) bool { return within(f.dir(), c) }) {

@@ -1,15 +1,16 @@
-// Package tidy keeps the shape of the source as tests; it holds nothing else.
+// Package tidy contains only tests, which lint every Go file of the main module. They check that:
+//   - imports follow the designed dependency graph;
+//   - package ledger is deterministic (no clock, randomness, I/O, lock, goroutine, channel or
+//     float) and keeps its control and task states separate;
+//   - libraries do not exit the process or handle signals;
+//   - logs use consistent layer and error attributes, and CLI output is escaped;
+//   - API errors come from the error catalogue;
+//   - files, functions and doc.go files stay within size limits;
+//   - there are no debt markers, machine paths, unexplained skips or vague names.
 //
-// What is checked, over every Go file of the main module: which package may
-// import which; that package ledger is pure (no clock, randomness, I/O, lock,
-// goroutine, channel or float, so that every replica decides alike), and keeps its
-// two states apart; that no library ends its process or takes its signals; that logs
-// name layers and errors one way, and the command line escapes what it prints; that
-// the errors callers see come from their catalogue; that files, functions and doc.go
-// stay short; that no debt marker, machine path, silent skip or vague name gets in.
-// Sizes have a ratchet, testdata/ratchet.txt: what was too long when the rule came
-// may shrink, never grow, and leaves the list once it fits.
+// testdata/ratchet.txt lists exceptions to the size limits. An exception may only shrink, and must
+// be removed once it fits.
 //
-// The tests run each rule over testdata/planted as well, a small tree that
-// breaks all of them, because a rule that finds nothing may be looking nowhere.
+// To prove that the rules detect violations, the tests also run them on testdata/planted, a small
+// tree that breaks all of them.
 package tidy

@@ -10,11 +10,11 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// tryIt is a command that runs a test.
+// tryIt matches a go test command in the docs.
 var tryIt = regexp.MustCompile("`go test \\./([a-z/]+) -run (Test[A-Za-z]+)`")
 
-// TestLayersHavePagesAndTests: docs/layers.md names each layer, with a page and a test that
-// are there.
+// TestLayersHavePagesAndTests checks that docs/layers.md lists an existing page and test for each
+// layer.
 func TestLayersHavePagesAndTests(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(root, "docs", "layers.md"))
 	if err != nil {
@@ -30,7 +30,7 @@ func TestLayersHavePagesAndTests(t *testing.T) {
 		}
 		found := tryIt.FindStringSubmatch(row)
 		if found == nil || !strings.Contains(row, ".md") {
-			t.Errorf("docs/layers.md has no page and test of layer %d %s: %q", l.Layer, l.Name, row)
+			t.Errorf("docs/layers.md lists no page and test for layer %d %s: %q", l.Layer, l.Name, row)
 			continue
 		}
 		files, err := filepath.Glob(filepath.Join(root, filepath.FromSlash(found[1]), "*_test.go"))
@@ -43,7 +43,7 @@ func TestLayersHavePagesAndTests(t *testing.T) {
 			there = there || err == nil && strings.Contains(string(b), "\nfunc "+found[2]+"(")
 		}
 		if !there {
-			t.Errorf("layer %d: there is no %s in %s", l.Layer, found[2], found[1])
+			t.Errorf("layer %d: test %s not found in %s", l.Layer, found[2], found[1])
 		}
 	}
 }

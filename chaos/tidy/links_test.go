@@ -22,8 +22,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	report(t, namedPages(load(t, root)))
 }
 
-// links finds relative links of Markdown pages to files and headings that are
-// not there.
+// links finds relative Markdown links to missing files or headings.
 func links(t *testing.T, root string) (found []finding) {
 	t.Helper()
 	err := filepath.WalkDir(root, func(p string, d fs.DirEntry, err error) error {
@@ -53,7 +52,7 @@ func links(t *testing.T, root string) (found []finding) {
 				to = filepath.Join(filepath.Dir(p), file)
 			}
 			if _, err := os.Stat(to); err != nil || anchor != "" && !hasHeading(to, anchor) {
-				found = append(found, finding{text: p + ": nothing is at " + m[1]})
+				found = append(found, finding{text: p + ": broken link to " + m[1]})
 			}
 		}
 		return nil
@@ -64,7 +63,7 @@ func links(t *testing.T, root string) (found []finding) {
 	return found
 }
 
-// hasHeading says whether a page has the heading that a forge gives the anchor.
+// hasHeading reports whether page has a heading with the given GitHub-style anchor.
 func hasHeading(page, anchor string) bool {
 	b, _ := os.ReadFile(page)
 	for _, m := range pageHeading.FindAllStringSubmatch(string(b), -1) {
@@ -75,8 +74,8 @@ func hasHeading(page, anchor string) bool {
 	return false
 }
 
-// namedPages finds comments that name a page which is neither beside them nor
-// where the name leads from the root.
+// namedPages finds comments that mention a missing Markdown file. Paths are relative to the package
+// or the repository root.
 func namedPages(tr *tree) (found []finding) {
 	for _, f := range tr.files {
 		for _, g := range f.ast.Comments {
@@ -84,7 +83,7 @@ func namedPages(tr *tree) (found []finding) {
 				_, here := os.Stat(filepath.Join(tr.root, f.dir(), name))
 				_, there := os.Stat(filepath.Join(tr.root, name))
 				if here != nil && there != nil {
-					found = append(found, finding{text: f.name + ": a comment names " + name + ", which is not there"})
+					found = append(found, finding{text: f.name + ": a comment names " + name + ", which does not exist"})
 				}
 			}
 		}
@@ -107,7 +106,7 @@ func TestLinksFindsWhatIsPlanted(t *testing.T) {
 	for _, f := range append(links(t, dir), namedPages(load(t, dir))...) {
 		all += f.text + "\n"
 	}
-	if strings.Count(all, "\n") != 3 || !strings.Contains(all, "at c.md") || !strings.Contains(all, "at b.md#nowhere") || !strings.Contains(all, "names d/gone.md") {
+	if strings.Count(all, "\n") != 3 || !strings.Contains(all, "to c.md") || !strings.Contains(all, "to b.md#nowhere") || !strings.Contains(all, "names d/gone.md") {
 		t.Errorf("found:\n%s", all)
 	}
 }

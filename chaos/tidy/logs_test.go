@@ -10,21 +10,21 @@ import (
 	"strings"
 )
 
-// records are the methods of slog that write one.
+// records lists the slog methods that write a log record.
 var records = []string{"Debug", "Info", "Warn", "Error", "Log", "LogAttrs", "DebugContext", "InfoContext", "WarnContext", "ErrorContext"}
 
-// errorNames are what else an error is called when nobody looks.
+// errorNames lists attribute keys that must not be used in place of "error".
 var errorNames = []string{"err", "cause", "reason", "failure", "problem", "detail", "why"}
 
 var (
 	logger = regexp.MustCompile(`(?i)^(s?log|logger)$`)
-	// L%d is for a layer that an error brings.
+	// L%d allows a layer taken from an error.
 	layerName = regexp.MustCompile(`^L([1-7]|%d)$`)
 	errorName = regexp.MustCompile(`^(e|err|[a-z]+Err)$`)
 )
 
-// logged: whoever searches the logs finds a layer as layer=L5, and an error as error.
-// Every record has a layer.
+// logged checks that every log record has a layer, such as layer=L5, and that errors use the key
+// "error", so that logs are searchable.
 func logged(tr *tree) (found []finding) {
 	for _, f := range tr.files {
 		if f.test() || within(f.dir(), "chaos") || within(f.dir(), "bench") {
@@ -35,19 +35,19 @@ func logged(tr *tree) (found []finding) {
 		}
 		ast.Inspect(f.ast, func(n ast.Node) bool {
 			switch n := n.(type) {
-			case *ast.CompositeLit: // attributes for a record that is written elsewhere
+			case *ast.CompositeLit: // attributes for a record that is logged elsewhere
 				attributes(n.Elts, bad)
 			case *ast.ValueSpec:
 				for i, name := range n.Names {
 					if name.Name == "layer" && i < len(n.Values) && !layerName.MatchString(literal(n.Values[i])) {
-						bad(n, "a layer in the logs is L1 to L7")
+						bad(n, "log layer must be L1 to L7")
 					}
 				}
 			case *ast.CallExpr:
 				layer := attributes(n.Args, bad)
 				s, ok := n.Fun.(*ast.SelectorExpr)
 				if ok && !layer && n.Ellipsis == token.NoPos && slices.Contains(records, s.Sel.Name) && logger.MatchString(last(s.X)) {
-					bad(n, "a record in the logs without a layer")
+					bad(n, "log record has no layer attribute")
 				}
 			}
 			return true
@@ -56,7 +56,7 @@ func logged(tr *tree) (found []finding) {
 	return found
 }
 
-// escaped: the command line prints through say, which lets no name move the cursor.
+// escaped checks that the CLI prints through say, which escapes terminal control characters.
 func escaped(tr *tree) (found []finding) {
 	for _, f := range tr.files {
 		if f.test() || !within(f.dir(), "cmd") || strings.HasSuffix(f.name, "/print.go") {
@@ -64,7 +64,7 @@ func escaped(tr *tree) (found []finding) {
 		}
 		ast.Inspect(f.ast, func(n ast.Node) bool {
 			if s, ok := n.(*ast.SelectorExpr); ok && last(s.X) == "fmt" && (strings.HasPrefix(s.Sel.Name, "Fprint") || strings.HasPrefix(s.Sel.Name, "Print")) {
-				found = append(found, finding{text: fmt.Sprintf("%s:%d: fmt.%s prints what others wrote as it is: say does not", f.name, f.line(n.Pos()), s.Sel.Name)})
+				found = append(found, finding{text: fmt.Sprintf("%s:%d: fmt.%s does not escape control characters; use say", f.name, f.line(n.Pos()), s.Sel.Name)})
 			}
 			return true
 		})
@@ -72,8 +72,7 @@ func escaped(tr *tree) (found []finding) {
 	return found
 }
 
-// attributes looks at names and the values behind them, and says whether a layer is
-// among them.
+// attributes checks log key-value pairs and reports whether they include a layer.
 func attributes(list []ast.Expr, bad func(ast.Node, string)) (layer bool) {
 	for i, e := range list {
 		if call, ok := e.(*ast.CallExpr); ok && len(call.Args) == 2 && literal(call.Args[0]) == "layer" { // slog.String
@@ -87,16 +86,16 @@ func attributes(list []ast.Expr, bad func(ast.Node, string)) (layer bool) {
 		case name == "layer":
 			layer = true
 			if !layerName.MatchString(literal(value)) && last(value) != "layer" {
-				bad(value, "a layer in the logs is L1 to L7")
+				bad(value, "log layer must be L1 to L7")
 			}
 		case slices.Contains(errorNames, name) && errorName.MatchString(last(value)):
-			bad(value, fmt.Sprintf("an error in the logs is called error, not %s", name))
+			bad(value, fmt.Sprintf("log errors under the key error, not %s", name))
 		}
 	}
 	return layer
 }
 
-// literal is a string in quotes, or the format of one; empty: it is neither.
+// literal returns the value of a string literal or the format of a Sprintf call, and otherwise "".
 func literal(e ast.Expr) string {
 	if call, ok := e.(*ast.CallExpr); ok && last(call.Fun) == "Sprintf" {
 		e = call.Args[0]
@@ -108,7 +107,7 @@ func literal(e ast.Expr) string {
 	return ""
 }
 
-// last is the last name of a.b.c, of x also where x.Error() is called.
+// last returns the final identifier of e: c for both a.b.c and a.b.c.Error().
 func last(e ast.Expr) string {
 	switch e := e.(type) {
 	case *ast.Ident:

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// rooms are the parts of package node, each above the ones before it: a room
-// imports no later one, and none imports the faces or node itself.
+// rooms lists the node's service packages in dependency order. A service must not import a later
+// one, an API package or package node.
 var rooms = []string{
 	"address", "clock", "problem", "spec", "lease", "route",
 	"keyring",
@@ -35,11 +35,11 @@ var rooms = []string{
 	"access",
 }
 
-// faces show what the rooms do.
+// faces lists the API packages, which expose the services.
 var faces = []string{"web", "stream", "mcp", "a2a", "console", "wwa"}
 
-// wiring is how many methods a member has beside its rooms': what they do belongs
-// to a room.
+// wiring is the maximum number of methods on node's core type. Logic belongs in the service
+// packages.
 const wiring = 8
 
 func TestRoomsAreInOrder(t *testing.T) { report(t, roomOrder(load(t, root))) }
@@ -66,16 +66,16 @@ func roomOrder(tr *tree) (found []finding) {
 			continue
 		}
 		for _, spec := range f.ast.Imports {
-			// Sessions of agents are rendered by package stream, which says what it needs.
+			// Services may import package stream, which defines the interfaces for agent sessions.
 			if to, is := ours(spec); is && to != "node/internal/stream" {
 				if at, room := place[to]; room && at > own {
-					found = append(found, finding{text: fmt.Sprintf("%s:%d: %s is below %s", f.name, f.line(spec.Pos()), f.dir(), to)})
+					found = append(found, finding{text: fmt.Sprintf("%s:%d: %s may not import the higher-level package %s", f.name, f.line(spec.Pos()), f.dir(), to)})
 				}
 			}
 		}
 	}
 	if methods > wiring {
-		found = append(found, finding{text: fmt.Sprintf("node: core has %d methods, at most %d: a room does the work", methods, wiring)})
+		found = append(found, finding{text: fmt.Sprintf("node: core has %d methods, the limit is %d; move logic to a service package", methods, wiring)})
 	}
 	return found
 }

@@ -10,15 +10,15 @@ import (
 	"strings"
 )
 
-// finding is one broken rule; key is what the ratchet knows it by.
+// finding is one rule violation. key identifies it in the ratchet file.
 type finding struct {
 	key  string
-	size int // of what is too long, 0 for other rules
+	size int // in lines; 0 for rules other than size
 	text string
 }
 
-// mayImport says, for each package of the top level, which others of ours it
-// and its subpackages may import. Longer paths go first.
+// mayImport lists the module packages that each package and its subpackages may import. Longer
+// paths come first.
 var mayImport = []struct {
 	from string
 	to   []string
@@ -38,7 +38,7 @@ var mayImport = []struct {
 
 func within(dir, top string) bool { return dir == top || strings.HasPrefix(dir, top+"/") }
 
-// imports: the import graph is the one that was designed.
+// imports finds imports that mayImport does not allow.
 func imports(tr *tree) (found []finding) {
 	for _, f := range tr.files {
 		rule := slices.IndexFunc(mayImport, func(r struct {
@@ -48,7 +48,7 @@ func imports(tr *tree) (found []finding) {
 			return within(f.dir(), r.from)
 		})
 		if rule < 0 {
-			found = append(found, finding{text: f.name + ": no package may be outside the fixed top level"})
+			found = append(found, finding{text: f.name + ": package is outside the allowed top-level directories"})
 			continue
 		}
 		r := mayImport[rule]
@@ -68,18 +68,17 @@ func imports(tr *tree) (found []finding) {
 	return found
 }
 
-// impure are the imports that would let a replica decide differently from
-// another. An entry covers its subpackages.
+// impure lists imports that could make replicas diverge. An entry includes its subpackages.
 var impure = []string{"time", "math/rand", "crypto/rand", "os", "io/fs", "io/ioutil", "sync", "net", "runtime", "context", "log", "syscall", "unsafe", "plugin"}
 
-// pure: package ledger has no way to learn anything but its input.
+// pure finds sources of nondeterminism in package ledger.
 func pure(tr *tree) (found []finding) {
 	for _, f := range tr.files {
 		if !within(f.dir(), "ledger") || f.test() {
 			continue
 		}
 		bad := func(n ast.Node, what string) {
-			found = append(found, finding{text: fmt.Sprintf("%s:%d: ledger is pure: no %s", f.name, f.line(n.Pos()), what)})
+			found = append(found, finding{text: fmt.Sprintf("%s:%d: ledger must be deterministic: no %s", f.name, f.line(n.Pos()), what)})
 		}
 		for _, spec := range f.ast.Imports {
 			p := strings.Trim(spec.Path.Value, `"`)
@@ -110,27 +109,26 @@ func pure(tr *tree) (found []finding) {
 	return found
 }
 
-// libraries are embedded in processes of others: when those end, and what their
-// signals do, is not theirs to say. An entry covers its subpackages.
+// libraries lists packages that other programs embed. An entry includes its subpackages.
 var libraries = []string{"ledger", "raftstore", "sched", "gossip", "node"}
 
-// exits are the functions that end a process, by the import path.
+// exits lists the functions that exit the process, by import path.
 var exits = map[string][]string{
 	"os":      {"Exit"},
 	"log":     {"Fatal", "Fatalf", "Fatalln"},
 	"syscall": {"Exit"},
 }
 
-// embeddable: no library ends its process or takes its signals.
+// embeddable finds libraries that exit the process or handle signals.
 func embeddable(tr *tree) (found []finding) {
 	for _, f := range tr.files {
 		if f.test() || !slices.ContainsFunc(libraries, func(l string) bool { return within(f.dir(), l) }) {
 			continue
 		}
 		bad := func(n ast.Node, what string) {
-			found = append(found, finding{text: fmt.Sprintf("%s:%d: %s: a library returns an error, its process decides", f.name, f.line(n.Pos()), what)})
+			found = append(found, finding{text: fmt.Sprintf("%s:%d: %s: a library must not exit or handle signals; return an error", f.name, f.line(n.Pos()), what)})
 		}
-		imported := map[string]string{} // path by the name in this file
+		imported := map[string]string{} // local name to import path
 		for _, spec := range f.ast.Imports {
 			p := strings.Trim(spec.Path.Value, `"`)
 			name := path.Base(p)
@@ -153,14 +151,14 @@ func embeddable(tr *tree) (found []finding) {
 	return found
 }
 
-// Limits of size, in lines.
+// Size limits, in lines.
 const (
 	maxFileLines     = 500
 	maxFunctionLines = 70
 	maxDocLines      = 80
 )
 
-// sizes: files, functions and package documents stay short.
+// sizes finds files, functions and doc.go files that are too long.
 func sizes(tr *tree) (found []finding) {
 	for _, f := range tr.files {
 		if f.generated() {
@@ -187,7 +185,7 @@ func sizes(tr *tree) (found []finding) {
 	return found
 }
 
-// functionName is Name or Receiver.Name.
+// functionName returns Name or Receiver.Name.
 func functionName(fn *ast.FuncDecl) string {
 	if fn.Recv == nil || len(fn.Recv.List) == 0 {
 		return fn.Name.Name
@@ -202,7 +200,7 @@ func functionName(fn *ast.FuncDecl) string {
 	return name
 }
 
-// documents: every package has a doc.go.
+// documents finds packages without a doc.go.
 func documents(tr *tree) (found []finding) {
 	has := map[string]bool{}
 	var dirs []string
@@ -223,32 +221,32 @@ func documents(tr *tree) (found []finding) {
 	return found
 }
 
-// words that mark a debt, a place only one machine has, or a text that speaks
-// of something else than the project.
+// words lists forbidden text: debt markers, stubs, machine-specific paths and references to
+// requests or issues.
 var words = []struct {
 	pattern *regexp.Regexp
 	why     string
 }{
-	{regexp.MustCompile(`\b(TODO|FIXME|XXX|HACK)\b`), "do it now, or say in words why it is not done"},
+	{regexp.MustCompile(`\b(TODO|FIXME|XXX|HACK)\b`), "finish the work, or explain the limitation"},
 	{regexp.MustCompile(`not implemented|not built yet|unimplemented`), "a stub"},
-	{regexp.MustCompile(`(^|[^\w.])(/work/|/root/|/home/[a-z])`), "a path of one machine"},
-	{regexp.MustCompile(`(?i)\bas requested\b|\bissue #?[0-9]+ (says|asks|wants)`), "the source speaks of the project alone"},
+	{regexp.MustCompile(`(^|[^\w.])(/work/|/root/|/home/[a-z])`), "a machine-specific path"},
+	{regexp.MustCompile(`(?i)\bas requested\b|\bissue #?[0-9]+ (says|asks|wants)`), "describe the code, not the request for it"},
 }
 
-// skips are for programs of others that are not installed, which a comment on
-// their line or the one above says.
+// skips matches test skips. They are only for missing external programs, which a comment on the
+// same or the previous line must name.
 var skips = regexp.MustCompile(`\bt\.Skip(Now|f)?\(`)
 
-// sleeps in tests need a reason on their line or the one above.
+// sleeps matches sleeps. In tests, they need a comment on the same or the previous line.
 var sleeps = regexp.MustCompile(`\btime\.Sleep\(`)
 
-// vague are endings of declared names that say nothing.
+// vague matches uninformative prefixes and suffixes of declared names.
 var vague = regexp.MustCompile(`(Manager|Helper|Helpers|Util|Utils)$|^Get[A-Z]`)
 
-// foreign are vague names that an interface of somebody else asks for.
+// foreign lists vague names that third-party interfaces require.
 var foreign = map[string]bool{"GetBroadcasts": true, "GetDiskUsage": true} // memberlist.Delegate, vfs.FS
 
-// wording: none of the above.
+// wording finds forbidden text, unexplained skips and sleeps, and vague names.
 func wording(tr *tree) (found []finding) {
 	for _, f := range tr.files {
 		if f.generated() || within(f.dir(), "chaos/tidy") {
@@ -263,10 +261,10 @@ func wording(tr *tree) (found []finding) {
 			}
 			above := i > 0 && strings.HasPrefix(strings.TrimSpace(lines[i-1]), "//")
 			if skips.MatchString(line) && !strings.Contains(line, "//") && !above {
-				found = append(found, finding{text: fmt.Sprintf("%s:%d: a hidden skip; length is a flag, and what program is missing is said in a comment", f.name, i+1)})
+				found = append(found, finding{text: fmt.Sprintf("%s:%d: unexplained skip; name the missing program in a comment, or use a flag for long tests", f.name, i+1)})
 			}
 			if f.test() && sleeps.MatchString(line) && !strings.Contains(line, "//") && !above {
-				found = append(found, finding{text: fmt.Sprintf("%s:%d: a test sleeps: await an event, or say why none can be awaited", f.name, i+1)})
+				found = append(found, finding{text: fmt.Sprintf("%s:%d: a test sleeps; wait for an event, or explain the sleep in a comment", f.name, i+1)})
 			}
 		}
 		found = append(found, vagueNames(f)...)
@@ -277,7 +275,7 @@ func wording(tr *tree) (found []finding) {
 func vagueNames(f *file) (found []finding) {
 	check := func(id *ast.Ident) {
 		if vague.MatchString(id.Name) && !foreign[id.Name] {
-			found = append(found, finding{text: fmt.Sprintf("%s:%d: the name %s says nothing", f.name, f.line(id.Pos()), id.Name)})
+			found = append(found, finding{text: fmt.Sprintf("%s:%d: the name %s is too vague", f.name, f.line(id.Pos()), id.Name)})
 		}
 	}
 	for _, decl := range f.ast.Decls {

@@ -8,16 +8,14 @@ import (
 	"testing"
 )
 
-// bothStates are the files of package ledger that the control state and the task
-// state share. A file of the control state begins with control; every other file
-// is the task state's.
+// bothStates lists the ledger files shared by the control state and the task state. Files named
+// control* belong to the control state, and all others to the task state.
 var bothStates = []string{"as_of.go", "chain.go", "command.go", "command_audit.go", "command_restored.go", "commands.go", "format.go", "hash.go",
 	"id.go", "outcome.go", "record.go", "redact.go", "shard.go", "wire.go", "words.go"}
 
 func TestLedgerKeepsItsStatesApart(t *testing.T) { report(t, statesApart(load(t, root))) }
 
-// statesApart: no file of the control state uses a declaration of the task
-// state's files, nor the other way round.
+// statesApart finds references between control state files and task state files.
 func statesApart(tr *tree) (found []finding) {
 	control := func(f *file) bool { return strings.HasPrefix(path.Base(f.name), "control") }
 	var states []*file
@@ -32,9 +30,9 @@ func statesApart(tr *tree) (found []finding) {
 		}
 	}
 	for _, f := range states {
-		for _, id := range f.ast.Unresolved { // what the file uses and does not declare
+		for _, id := range f.ast.Unresolved { // identifiers declared in other files
 			if of := declared[id.Name]; of != nil && control(of) != control(f) {
-				found = append(found, finding{text: fmt.Sprintf("%s:%d: %s is of the other state, in %s", f.name, f.line(id.Pos()), id.Name, of.name)})
+				found = append(found, finding{text: fmt.Sprintf("%s:%d: %s belongs to the other ledger state, in %s", f.name, f.line(id.Pos()), id.Name, of.name)})
 			}
 		}
 	}

@@ -10,11 +10,11 @@ import (
 	"testing"
 )
 
-// root is the repository, seen from this package's directory.
+// root is the repository root, relative to this package.
 var root = filepath.Join("..", "..")
 
-// ratchetSlack is how far below its entry something may shrink before the
-// entry has to follow: entries should not change with every edit.
+// ratchetSlack is how far code may shrink below its ratchet entry before the entry must be lowered.
+// It avoids an update on every edit.
 const ratchetSlack = 20 // lines
 
 func TestImportsFollowTheDesign(t *testing.T) { report(t, imports(load(t, root))) }
@@ -66,8 +66,7 @@ func readRatchet(t *testing.T, name string) map[string]int {
 	return known
 }
 
-// ratchet drops findings that are known and have not grown, and adds one for
-// each entry that is no longer true.
+// ratchet drops known findings that have not grown, and adds a finding for each outdated entry.
 func ratchet(found []finding, known map[string]int) (left []finding) {
 	seen := map[string]bool{}
 	for _, f := range found {
@@ -85,7 +84,7 @@ func ratchet(found []finding, known map[string]int) (left []finding) {
 	}
 	for key := range known {
 		if !seen[key] {
-			left = append(left, finding{text: "ratchet: " + key + " fits now, or is gone: remove its entry"})
+			left = append(left, finding{text: "ratchet: " + key + " fits now or no longer exists: remove its entry"})
 		}
 	}
 	return left
@@ -103,27 +102,27 @@ func TestRulesFindWhatIsPlanted(t *testing.T) {
 			"ledger may not import sched",
 			"node/api may not import node",
 			"raftstore may not import node",
-			"extra/extra.go: no package may be outside",
+			"extra/extra.go: package is outside",
 		}},
-		{"rooms", roomOrder, []string{"node/internal/lease is below node/internal/tasks"}},
+		{"rooms", roomOrder, []string{"node/internal/lease may not import the higher-level package node/internal/tasks"}},
 		{"pure", pure, []string{
 			"import of time", "import of math/rand/v2", "import of os", "import of sync/atomic", "import of net/http",
 			"no go statement", "no select statement", "no channel", "no float64", "no float 0.5",
 		}},
-		{"states", statesApart, []string{"control.go:5: slot is of the other state", "slot.go:5: node is of the other state"}},
+		{"states", statesApart, []string{"control.go:5: slot belongs to the other ledger state", "slot.go:5: node belongs to the other ledger state"}},
 		{"embeddable", embeddable, []string{
 			"import of os/signal", "exit.go:13: os.Exit", "exit.go:15: log.Fatalf", "exit.go:17: syscall.Exit", "exit.go:19: os.Exit",
 		}},
 		{"sizes", sizes, []string{"raftstore/long.go has 501 lines", "raftstore/long.go:Store.Long has 71 lines", "raftstore/doc.go has 81 lines"}},
 		{"documents", documents, []string{"ledger has no doc.go"}},
 		{"logs", logged, []string{
-			"records.go:6: a layer", "records.go:7: a record in the logs without", "records.go:8: an error in the logs is called error, not cause", "records.go:9: a layer",
+			"records.go:6: log layer", "records.go:7: log record has no layer", "records.go:8: log errors under the key error, not cause", "records.go:9: log layer",
 		}},
 		{"codes", coded, []string{"codes.go:7: an error outside the catalogue", "codes.go:8: an error outside the catalogue"}},
 		{"escaped", escaped, []string{"show.go:8: fmt.Fprintln"}},
 		{"words", wording, []string{
-			"do it now", "a stub", "a path of one machine", "a hidden skip", "a test sleeps", "speaks of the project alone",
-			"NodeManager says nothing", "GetNode says nothing",
+			"finish the work", "a stub", "a machine-specific path", "unexplained skip", "a test sleeps", "describe the code",
+			"NodeManager is too vague", "GetNode is too vague",
 		}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -134,7 +133,7 @@ func TestRulesFindWhatIsPlanted(t *testing.T) {
 			all := strings.Join(text, "\n")
 			for _, w := range tc.want {
 				if !strings.Contains(all, w) {
-					t.Errorf("nothing found that says %q; found:\n%s", w, all)
+					t.Errorf("no finding contains %q; found:\n%s", w, all)
 				}
 			}
 		})
@@ -151,7 +150,7 @@ func TestRatchetOnlyShrinks(t *testing.T) {
 	all := strings.Join(text, "\n")
 	for _, w := range []string{"grown; it is an exception", "shrunk has shrunk to 550", "gone fits now", "new"} {
 		if !strings.Contains(all, w) {
-			t.Errorf("nothing says %q in:\n%s", w, all)
+			t.Errorf("no finding contains %q:\n%s", w, all)
 		}
 	}
 	if len(left) != 4 {

@@ -24,7 +24,7 @@ type file struct {
 	ast    *ast.File
 }
 
-// dir is the package directory, "" for the root.
+// dir returns the package directory, or "" for the root.
 func (f *file) dir() string {
 	if d := path.Dir(f.name); d != "." {
 		return d
@@ -34,7 +34,7 @@ func (f *file) dir() string {
 
 func (f *file) test() bool { return strings.HasSuffix(f.name, "_test.go") }
 
-// generated files answer to their generator.
+// generated reports whether the file is generated code.
 func (f *file) generated() bool { return ast.IsGenerated(f.ast) }
 
 func (f *file) line(p token.Pos) int { return f.fset.Position(p).Line }
@@ -45,8 +45,7 @@ type tree struct {
 	files []*file
 }
 
-// load parses every Go file under root but those of other modules, of testdata
-// and of hidden directories.
+// load parses every Go file under root, skipping other modules, testdata and hidden directories.
 func load(t *testing.T, root string) *tree {
 	t.Helper()
 	tr := &tree{root: root}
@@ -97,7 +96,7 @@ func enter(root, p, name string) error {
 	return nil
 }
 
-// ours gives the path inside the module of an import, and whether it is one.
+// ours returns an import's module-relative path and reports whether it is in this module.
 func ours(spec *ast.ImportSpec) (string, bool) {
 	p := strings.Trim(spec.Path.Value, `"`)
 	if p == module {

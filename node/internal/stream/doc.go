@@ -1,36 +1,35 @@
-// Package stream is the streaming face of a node: the service quorate.v1.Work
-// for Connect, gRPC and gRPC-Web, rendered from the same operations as HTTP.
+// Package stream implements a node's streaming API: the quorate.v1.Work service for Connect, gRPC
+// and gRPC-Web. It uses the same operations as the HTTP API.
 //
-// # A session
+// # Sessions
 //
-// The handler's goroutine reads messages; a second one takes tasks from
-// [Worker] as long as the agent's credit lasts and sends them; each batch of
-// settlements is answered by a goroutine of its own, at most maxSettling of
-// them. Sends take turns. Nothing queues for an agent that does not read: the
-// taker waits in its send, the reader stops when maxSettling answers wait, and
-// after sendTimeout the session is cut.
+// The handler goroutine reads messages. A second goroutine takes tasks from [Worker] and sends them
+// while the agent has credit. Each batch of settlements runs in its own goroutine, up to
+// maxSettling at a time. Sends are serialized. An agent that stops reading causes backpressure, not
+// queueing: the sender blocks, the reader stops once maxSettling responses are pending, and the
+// session is aborted after sendTimeout.
 //
 // # Limits
 //
-//	message                      MaxMessageBytes, or Config.MaxMessageBytes
-//	bytes on their way, in all   gate.MaxArriving, or Config.Bytes: too_many_bytes
-//	rest of a large message      wholeWithin: message_timeout
-//	tasks in one message         maxPushBytes, but one task always
+//	message size                 MaxMessageBytes, or Config.MaxMessageBytes
+//	total bytes in flight        gate.MaxArriving, or Config.Bytes: too_many_bytes
+//	time to read a large message wholeWithin: message_timeout
+//	task bytes per message       maxPushBytes, but at least one task
 //	credit                       api.MaxCredit
-//	settlements, claims, tasks   api.MaxBatch a message
-//	streams in all, of a host,   package gate
-//	  of an identity
-//	revocations to be read       api.MaxCredit: slow_reader ends the session
-//	silence before hello         helloTimeout
+//	settlements, claims, tasks   api.MaxBatch per message
+//	open streams                 package gate: in total, per host, per identity
+//	unread revocations           api.MaxCredit: slow_reader closes the session
+//	time until hello             helloTimeout
 //
-// What breaks a rule ends its own stream with a problem that names layer, code
-// and what to do; other streams do not notice.
+// A violation closes only the offending stream, with an error that gives the layer, the code and a
+// fix.
 //
 // # Goroutines
 //
-//	taker     session   the handler ends
-//	settling  session   the answer is sent; at most maxSettling
-//	submitting submit   likewise, at most maxSubmitting
+//	name       owner    exits when
+//	push       session  the handler returns
+//	settling   session  the response is sent; at most maxSettling
+//	submitting submit   the response is sent; at most maxSubmitting
 //
 // The handler waits for all of them.
 package stream

@@ -20,10 +20,10 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// lingering is how long a client has to read what a line ended with.
+// lingering is how long a client has to read a connection's final frame.
 const lingering = 2 * time.Second
 
-// Lines are the streams over connections of their own, which an http.Server does not know of.
+// Lines tracks streams on hijacked connections, which http.Server does not track.
 type Lines struct {
 	open sync.WaitGroup
 	mu   struct {
@@ -41,7 +41,8 @@ func (l *Lines) enter() bool {
 	return !l.mu.closed
 }
 
-// Wait refuses new lines and waits for the others. They end with the context of their server.
+// Wait rejects new connections and waits for open ones, which close when the server's context is
+// cancelled.
 func (l *Lines) Wait() {
 	l.mu.Lock()
 	l.mu.closed = true
@@ -49,34 +50,34 @@ func (l *Lines) Wait() {
 	l.open.Wait()
 }
 
-// asksForLine says that a request wants a connection of its own.
+// asksForLine reports whether r requests an upgrade to a framed connection.
 func asksForLine(r *http.Request) bool {
 	return r.ProtoMajor == 1 && strings.EqualFold(r.Header.Get("Upgrade"), line.Protocol)
 }
 
-// refuseLine answers as the other HTTP operations do.
+// refuseLine writes err in the HTTP API's error format.
 func refuseLine(w http.ResponseWriter, err error) {
 	e := problem.From(err)
-	b, _ := json.Marshal(e) // plain fields
+	b, _ := json.Marshal(e) // cannot fail: plain fields only
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(e.Status)
 	_, _ = w.Write(b)
 }
 
-// line takes the connection over and serves one of the service's streams on it.
+// line hijacks the connection and serves a session or submit stream on it.
 func (s *server) line(w http.ResponseWriter, r *http.Request, c *call) {
 	if s.cfg.Lines == nil || !s.cfg.Lines.enter() {
-		http.Error(w, "no lines here", http.StatusNotImplemented) // the client takes HTTP/2
+		http.Error(w, "framed connections are not supported; use HTTP/2", http.StatusNotImplemented) // the client falls back to HTTP/2
 		return
 	}
 	defer s.cfg.Lines.open.Done()
-	defer func() { s.cfg.Bytes.Give(c.meter.Done()) }() // of what came last, and not whole
+	defer func() { s.cfg.Bytes.Give(c.meter.Done()) }() // release a partially read message
 	conn, buffered, err := http.NewResponseController(w).Hijack()
 	if err != nil {
-		http.Error(w, "no lines here", http.StatusNotImplemented)
+		http.Error(w, "framed connections are not supported; use HTTP/2", http.StatusNotImplemented)
 		return
 	}
-	_ = conn.SetDeadline(time.Time{}) // of the request's headers
+	_ = conn.SetDeadline(time.Time{}) // clear the header read deadline
 	head := http.Response{StatusCode: http.StatusSwitchingProtocols, ProtoMajor: 1, ProtoMinor: 1, Header: w.Header()}
 	head.Header.Set("Connection", "Upgrade")
 	head.Header.Set("Upgrade", line.Protocol)
@@ -100,7 +101,7 @@ func (s *server) line(w http.ResponseWriter, r *http.Request, c *call) {
 		err = s.session(ctx, &messages[wire.SessionRequest, wire.SessionResponse]{l, cancel, link}, c)
 	}
 	if r.Context().Err() != nil {
-		err = nil // the node goes: the client tries the next
+		err = nil // shutting down: the client tries the next node
 	}
 	_ = l.SetWriteDeadline(time.Now().Add(lingering))
 	if l.End(why(err)) == nil {
@@ -109,10 +110,10 @@ func (s *server) line(w http.ResponseWriter, r *http.Request, c *call) {
 	l.Close()
 }
 
-// defaultBeat is the keepalive interval of clients that state none.
+// defaultBeat is the keepalive interval of clients that do not specify one.
 const defaultBeat = 10 * time.Second
 
-// beatInterval returns the keepalive interval that a client stated.
+// beatInterval returns the client's keepalive interval.
 func beatInterval(h http.Header) time.Duration {
 	if d, err := time.ParseDuration(h.Get(line.BeatHeader)); err == nil && d > 0 {
 		return min(d, line.NodeTimes.Silence)
@@ -120,7 +121,7 @@ func beatInterval(h http.Header) time.Duration {
 	return defaultBeat
 }
 
-// why is the problem that a stream ended with, as bytes.
+// why encodes the error that closed a stream. It returns nil for a nil error.
 func why(err error) []byte {
 	if err == nil {
 		return nil
@@ -138,10 +139,10 @@ func why(err error) []byte {
 	return b
 }
 
-// messages is a line as a stream of the service.
+// messages adapts a framed connection to a typed message stream.
 type messages[In, Out any] struct {
 	l    *line.Conn
-	lost context.CancelFunc // of what the stream asked for
+	lost context.CancelFunc // cancels the stream's pending requests
 	link *liveness.Conn
 }
 

@@ -10,35 +10,35 @@ import (
 	"github.com/quorate/quorate/node/api/wire"
 )
 
-// pipeDepth is how many messages may wait in a pipe, each way, before its
-// sender does: a reader that works finds the next one there.
+// pipeDepth is how many messages a pipe buffers in each direction, so that a busy reader finds the
+// next one ready.
 const pipeDepth = 4
 
-// Pipe is a session's connection within the process: messages are passed on
-// as they are, nothing is encoded. Its methods are the agent's end.
+// Pipe is an in-process session connection that passes messages without encoding them. Its methods
+// are the agent's side.
 type Pipe struct {
 	up   chan *wire.SessionRequest
 	down chan *wire.SessionResponse
 
-	gone   context.Context // ended: nothing passes any more
+	gone   context.Context // cancelled when the pipe is closed
 	end    context.CancelFunc
-	mute   chan struct{} // closed: the agent says nothing more
+	mute   chan struct{} // closed when the agent stops sending
 	muting sync.Once
-	mum    chan struct{} // closed: the node reads nothing more
+	mum    chan struct{} // closed when the node stops reading
 	deaf   sync.Once
-	done   chan struct{} // closed when the session has ended, for the reason err
+	done   chan struct{} // closed when the session has finished and err is set
 	err    error
 }
 
-// Local opens sessions of agents in this process. They keep every rule of the
-// others, and are not counted among the streams.
+// Local returns a function that opens sessions for in-process agents. They follow the same rules as
+// network sessions but do not count towards stream limits.
 func Local(b Backend, cfg Config) func(ctx context.Context) *Pipe {
 	s := newServer(b, cfg)
 	return func(ctx context.Context) *Pipe {
 		p := &Pipe{up: make(chan *wire.SessionRequest, pipeDepth), down: make(chan *wire.SessionResponse, pipeDepth),
 			mute: make(chan struct{}), mum: make(chan struct{}), done: make(chan struct{})}
 		p.gone, p.end = context.WithCancel(ctx)
-		go func() { // the agent's end waits for it in CloseResponse
+		go func() { // CloseResponse waits for this goroutine
 			p.err = s.session(p.gone, nodeEnd{p}, nodeEnd{p})
 			close(p.done)
 		}()
@@ -46,16 +46,16 @@ func Local(b Backend, cfg Config) func(ctx context.Context) *Pipe {
 	}
 }
 
-var errPipeClosed = errors.New("stream: the session is over")
+var errPipeClosed = errors.New("stream: session is closed")
 
-// Send implements client.Link. The node writes into settlements: it gets its own.
+// Send implements client.Link. It copies the settlements, which the node modifies.
 func (p *Pipe) Send(m *wire.SessionRequest) error {
 	m.Settle = slices.Clone(m.Settle)
 	select {
 	case p.up <- m:
 		return nil
 	case <-p.done:
-		return io.EOF // Receive says why
+		return io.EOF // Receive returns the cause
 	case <-p.gone.Done():
 		return errPipeClosed
 	}
@@ -71,7 +71,7 @@ func (p *Pipe) Receive() (*wire.SessionResponse, error) {
 		return nil, context.Canceled
 	}
 	select {
-	case m := <-p.down: // said before the end
+	case m := <-p.down: // sent before the close
 		return m, nil
 	default:
 	}
@@ -87,18 +87,17 @@ func (p *Pipe) CloseRequest() error {
 	return nil
 }
 
-// CloseResponse implements client.Link: it ends what is left and waits for the
-// session.
+// CloseResponse implements client.Link. It closes the pipe and waits for the session to finish.
 func (p *Pipe) CloseResponse() error {
 	p.end()
 	<-p.done
 	return nil
 }
 
-// Cut ends the session whatever it is doing.
+// Cut aborts the session.
 func (p *Pipe) Cut() { p.end() }
 
-// nodeEnd is the session's end of a pipe.
+// nodeEnd is the node's side of a pipe.
 type nodeEnd struct{ p *Pipe }
 
 func (e nodeEnd) Receive() (*wire.SessionRequest, error) {
@@ -120,15 +119,15 @@ func (e nodeEnd) Receive() (*wire.SessionRequest, error) {
 		return nil, context.Canceled
 	}
 	select {
-	case m := <-p.up: // said before the end
+	case m := <-p.up: // sent before the close
 		return m, nil
 	default:
 		return nil, io.EOF
 	}
 }
 
-// Send passes a message on. What the tasks carry is the replica's own memory:
-// the agent gets copies, which it may change.
+// Send delivers a message. Task payloads alias the replica's memory, so the agent gets copies that
+// it may modify.
 func (e nodeEnd) Send(m *wire.SessionResponse) error {
 	for i := range m.Tasks {
 		t := &m.Tasks[i]
@@ -145,5 +144,5 @@ func (e nodeEnd) Send(m *wire.SessionResponse) error {
 func (e nodeEnd) deaf() { e.p.deaf.Do(func() { close(e.p.mum) }) }
 func (e nodeEnd) cut()  { e.p.end() }
 
-// arrived: what is in memory already takes none.
+// arrived is a no-op: in-process messages do not count towards the byte limit.
 func (e nodeEnd) arrived() func() { return func() {} }

@@ -18,45 +18,45 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// session is one agent at work.
+// session is the state of one agent's work stream.
 type session struct {
 	w        Worker
 	out      *sender[wire.SessionResponse]
-	ctx      context.Context // ends with the session
+	ctx      context.Context // cancelled when the session closes
 	cancel   context.CancelCauseFunc
-	settle   chan struct{} // a slot for each batch on its way
+	settle   chan struct{} // one slot per batch in flight
 	log      *slog.Logger
 	jobs     contain.Group
-	draining bool // by the agent; the reader's
+	draining bool // requested by the agent; reader goroutine only
 
 	mu struct {
 		sync.Mutex
 		credit int64
-		more   chan struct{} // capacity 1: credit came
+		more   chan struct{} // capacity 1; signals new credit
 	}
 }
 
-// duplex is what a session is held over: a Connect stream, or a Pipe.
+// duplex is a session's transport: a Connect stream, a framed connection or a Pipe.
 type duplex interface {
 	Receive() (*wire.SessionRequest, error)
 	Send(*wire.SessionResponse) error
 }
 
-// ender ends a duplex: deaf its reading, cut all of it.
+// ender interrupts a duplex: deaf stops reads, and cut stops reads and writes.
 type ender interface {
 	deaf()
 	cut()
-	// arrived is called when a message is there, and what it returns when it is
-	// answered.
+	// arrived is called when a message has been read. Call the returned function once the message
+	// has been handled.
 	arrived() (answered func())
 }
 
-// Session is the RPC of that name.
+// Session implements the Session RPC.
 func (s *server) Session(ctx context.Context, st *connect.BidiStream[wire.SessionRequest, wire.SessionResponse]) error {
 	return s.session(ctx, st, callOf(ctx))
 }
 
-// contained ends a stream with an error if serve panics.
+// contained runs serve and converts a panic into a stream error.
 func (s *server) contained(serve func() error) (err error) {
 	if p := contain.Run(s.cfg.Logger, "stream", func() { err = serve() }); p != nil {
 		return fail(p)
@@ -64,7 +64,7 @@ func (s *server) contained(serve func() error) (err error) {
 	return err
 }
 
-// spawn runs one of the session's goroutines. A panic in it ends the session.
+// spawn runs fn in a session goroutine. A panic in fn cancels the session.
 func (x *session) spawn(fn func()) {
 	x.jobs.Go(func() {
 		if err := contain.Run(x.log, "stream", fn); err != nil {
@@ -86,7 +86,7 @@ func (s *server) serveSession(ctx context.Context, st duplex, c ender) error {
 	if err != nil {
 		return failEnd(err)
 	}
-	c.arrived()() // a hello waits for nobody
+	c.arrived()() // release the hello's bytes immediately
 	if first.Hello == nil {
 		return fail(problem.HelloNotFirst())
 	}
@@ -111,12 +111,12 @@ func (s *server) serveSession(ctx context.Context, st duplex, c ender) error {
 	x.jobs.Go(func() {
 		if err := contain.Run(x.log, "stream", func() { x.watch(c) }); err != nil {
 			x.cancel(err)
-			c.deaf() // in place of watch
+			c.deaf() // watch can no longer unblock the reader
 		}
 	})
 	err = x.read(st, first, c)
 	if cause := context.Cause(x.ctx); cause != nil && (ctx.Err() == nil || errors.As(cause, new(*api.Error))) {
-		err = cause // why the reader was cut
+		err = cause // the reason the reader was interrupted
 	}
 	if errors.Is(err, errLeaving) {
 		return nil
@@ -124,8 +124,7 @@ func (s *server) serveSession(ctx context.Context, st duplex, c ender) error {
 	return failEnd(err)
 }
 
-// failEnd is fail for what a reader got: the end, or a lost connection, is no
-// failure.
+// failEnd is like fail, but returns nil for EOF and for a lost connection.
 func failEnd(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, context.Canceled) || connect.CodeOf(err) == connect.CodeCanceled {
 		return nil
@@ -147,7 +146,7 @@ func (x *session) greet() error {
 	return x.out.send(m)
 }
 
-// read handles messages until the agent ends the session or breaks a rule.
+// read handles messages until the agent closes the session or violates the protocol.
 func (x *session) read(st duplex, m *wire.SessionRequest, c ender) error {
 	m.Hello = nil
 	answered := func() {}
@@ -163,8 +162,8 @@ func (x *session) read(st duplex, m *wire.SessionRequest, c ender) error {
 	}
 }
 
-// message handles one message's fields in their order. answered is called when
-// nothing of it is on its way any more.
+// message handles a message's fields in order. It calls answered once all of them have been
+// processed.
 func (x *session) message(m *wire.SessionRequest, answered func()) error {
 	settling := false
 	defer func() {
@@ -178,9 +177,9 @@ func (x *session) message(m *wire.SessionRequest, answered func()) error {
 	case m.Credit < 0:
 		return problem.NegativeCredit(m.Credit)
 	case len(m.Settle) > api.MaxBatch || len(m.Returned) > api.MaxCredit:
-		return problem.BatchTooLarge("%d settlements and %d returned tasks in one message, at most %d and %d", len(m.Settle), len(m.Returned), api.MaxBatch, api.MaxCredit).WithHint("send several messages")
+		return problem.BatchTooLarge("message has %d settlements and %d returned tasks; the limits are %d and %d", len(m.Settle), len(m.Returned), api.MaxBatch, api.MaxCredit).WithHint("split the batch into several messages")
 	case len(m.Started)+len(m.Progress) > api.MaxBatch:
-		return problem.BatchTooLarge("%d started and %d with progress in one message, at most %d together", len(m.Started), len(m.Progress), api.MaxBatch).WithHint("send several messages")
+		return problem.BatchTooLarge("message has %d started tasks and %d progress reports; the combined limit is %d", len(m.Started), len(m.Progress), api.MaxBatch).WithHint("split the batch into several messages")
 	}
 	if m.Credit > 0 && !x.draining {
 		if err := x.grant(m.Credit); err != nil {
@@ -231,7 +230,7 @@ func (x *session) grant(n int64) error {
 	return nil
 }
 
-// spend takes what was pushed off the credit, which a drain may have ended.
+// spend deducts n sent tasks from the credit, which a drain may already have zeroed.
 func (x *session) spend(n int) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -244,8 +243,8 @@ func (x *session) credit() int64 {
 	return x.mu.credit
 }
 
-// claim passes start and progress on. The reader waits for it: an agent that
-// reports faster than its shards' leaders answer is slowed down.
+// claim forwards start and progress reports. It blocks the reader, which slows down an agent that
+// reports faster than the shard leaders respond.
 func (x *session) claim(m *wire.SessionRequest) error {
 	list := make([]api.HeldClaim, 0, len(m.Started)+len(m.Progress))
 	for _, c := range m.Started {
@@ -267,8 +266,8 @@ func (x *session) claim(m *wire.SessionRequest) error {
 	return x.out.send(answer)
 }
 
-// settled has one batch settled and answers it. A session that ends meanwhile
-// does not take the batch back.
+// settled settles one batch and sends the response. If the session closes first, the batch still
+// has lastWord to finish.
 func (x *session) settled(m *wire.SessionRequest) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(x.ctx))
 	defer cancel()
@@ -293,8 +292,7 @@ func (x *session) settled(m *wire.SessionRequest) {
 	}
 }
 
-// push takes tasks while there is credit and sends them. What can't be sent
-// goes back.
+// push takes and sends tasks while there is credit. It gives back tasks that it cannot send.
 func (x *session) push() {
 	for {
 		credit := x.credit()
@@ -337,7 +335,7 @@ func (x *session) push() {
 	}
 }
 
-// fitting is how many of the tasks go into one message.
+// fitting returns how many of the tasks fit in one message.
 func fitting(list []api.Lease) int {
 	size := 0
 	for i := range list {
@@ -366,17 +364,16 @@ func (x *session) giveBack(list []api.Lease) {
 	x.w.Return(back)
 }
 
-var errLeaving = errors.New("the node is leaving")
+var errLeaving = errors.New("the node is shutting down")
 
-// watch tells the agent what happens to its tasks, and ends the session when
-// the node says so.
+// watch sends task events to the agent, and closes the session when the node requires it.
 func (x *session) watch(c ender) {
 	leaving := x.w.Leaving()
 	var over <-chan time.Time
 	for {
 		select {
 		case <-x.ctx.Done():
-			c.deaf() // the reader may wait for an agent that says nothing
+			c.deaf() // the reader may be blocked on an idle agent
 			return
 		case <-x.w.Over():
 			x.cancel(x.w.Why())
@@ -400,7 +397,7 @@ func (x *session) watch(c ender) {
 	}
 }
 
-// told is a message of events.
+// told converts events to a response message.
 func told(list []api.SessionEvent) *wire.SessionResponse {
 	m := &wire.SessionResponse{}
 	for _, ev := range list {
@@ -413,6 +410,6 @@ func told(list []api.SessionEvent) *wire.SessionResponse {
 	return m
 }
 
-// leaveGrace is how long an agent may go on at a node that leaves: it should
-// open a session elsewhere within it, which fences this one.
+// leaveGrace is how long a session stays open after the node starts to shut down. In that time the
+// agent should open a session on another node, which fences this one.
 const leaveGrace = time.Second

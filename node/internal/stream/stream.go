@@ -24,73 +24,74 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Prefix is what the paths of the service begin with.
+// Prefix is the URL path prefix of the service.
 const Prefix = "/" + pb.WorkName + "/"
 
-// Limits of a stream.
+// Stream limits.
 const (
-	// MaxMessageBytes bounds one message, unless the config says less: a task
-	// with the largest input and context, 4 MiB each, fits.
+	// MaxMessageBytes is the default message size limit. It fits a task with the largest input and
+	// context, 4 MiB each.
 	MaxMessageBytes = 16 << 20
-	maxPushBytes    = 256 << 10 // of tasks in one message, beyond the first
-	maxSettling     = 16        // batches of one session on their way through the log
-	maxSubmitting   = 16        // likewise of one submit stream
-	maxActorBytes   = 256       // of who submits, as a header says
+	maxPushBytes    = 256 << 10 // task bytes per message; the first task always fits
+	maxSettling     = 16        // settlement batches in flight per session
+	maxSubmitting   = 16        // batches in flight per submit stream
+	maxActorBytes   = 256       // length of the X-Quorate-Actor header
 )
 
-// Times of a stream.
+// Stream timeouts.
 const (
 	helloTimeout = 10 * time.Second
-	sendTimeout  = 30 * time.Second // an agent that reads nothing for so long is cut off
-	lastWord     = 5 * time.Second  // for what is settling when a session ends
-	wholeWithin  = 30 * time.Second // a message larger than gate.FreeArriving, once that much of it came
+	sendTimeout  = 30 * time.Second // disconnects an agent that stops reading
+	lastWord     = 5 * time.Second  // for settlements in flight when a session closes
+	wholeWithin  = 30 * time.Second // to read the rest of a message after gate.FreeArriving bytes
 )
 
-// Backend is what a node offers the streams. Errors are, or wrap, *api.Error.
+// Backend is the node functionality that streams need. Its errors are, or wrap, *api.Error.
 type Backend interface {
 	OpenWork(ctx context.Context, h api.WorkHello) (Worker, error)
 	Submit(ctx context.Context, specs []api.TaskSpec, by string) ([]api.SubmitVerdict, error)
 }
 
-// Worker is an agent's session at its node. Take is called by one goroutine at
-// a time, the others by any.
+// Worker is the node's side of an agent's session. Take must not be called concurrently; the other
+// methods are safe for concurrent use.
 type Worker interface {
-	// Welcome is what the session begins with, and what of hello's tasks the
-	// agent holds no more.
+	// Welcome returns the session's first message, and an event for each task in the hello that the
+	// agent no longer holds.
 	Welcome() (api.WorkWelcome, []api.SessionEvent)
-	// Take waits for up to limit tasks; none when ctx ends.
+	// Take waits for up to limit tasks. It returns none if ctx is done.
 	Take(ctx context.Context, limit int) ([]api.Lease, error)
 	Settle(ctx context.Context, list []api.Settlement) ([]api.SettleVerdict, error)
-	// Claim marks tasks started or takes progress; it returns those that are over.
+	// Claim records starts and progress. It returns an event for each task that the agent no longer
+	// holds.
 	Claim(ctx context.Context, list []api.HeldClaim) ([]api.SessionEvent, error)
 	// Return gives unstarted tasks back.
 	Return(list []api.Held)
-	// Events is what the node tells of held tasks, limit at most; Told rings
-	// when there may be some. An error ends the session.
+	// Events returns up to limit events about held tasks. An error closes the session. Told signals
+	// that events may be available.
 	Events(limit int) ([]api.SessionEvent, error)
 	Told() <-chan struct{}
-	Over() <-chan struct{} // closed: end for the reason Why gives
+	Over() <-chan struct{} // closed when the session must stop; Why returns the cause
 	Why() error
-	Leaving() <-chan struct{} // closed: the node goes
+	Leaving() <-chan struct{} // closed when the node is shutting down
 	Close()
 }
 
-// Config of the face. Zero fields take the default.
+// Config configures the streaming API. Zero fields use defaults.
 type Config struct {
 	Logger *slog.Logger
-	// Gate bounds open streams; default: one of its own.
+	// Gate limits open streams. The default is a new gate.
 	Gate *gate.Gate
-	// Bytes bounds what the messages of all streams take; default: one of its own.
+	// Bytes limits the memory used by messages of all streams. The default is a new limiter.
 	Bytes *gate.Bytes
-	// Lines has the streams that get connections of their own; nil: none does.
+	// Lines tracks framed connections. Nil disables them.
 	Lines *Lines
-	// Door lets callers in by what they may do; nil: nobody is asked.
+	// Door authenticates and authorizes callers. Nil allows all callers.
 	Door ops.Door
-	// MaxMessageBytes bounds one message; default the constant.
+	// MaxMessageBytes limits one message. The default is [MaxMessageBytes].
 	MaxMessageBytes int
-	// HelloTimeout is how long a session may be open without a hello;
-	// SendTimeout how long a message may wait for its reader, WholeWithin how
-	// long the rest of a large one may take to come. Default 10 s, 30 s, 30 s.
+	// HelloTimeout limits the wait for a session's hello, SendTimeout a blocked send, and
+	// WholeWithin the time to read the rest of a large message. The defaults are 10 s, 30 s and 30
+	// s.
 	HelloTimeout, SendTimeout, WholeWithin time.Duration
 }
 
@@ -99,7 +100,7 @@ type server struct {
 	cfg Config
 }
 
-// New renders b; the handler serves the paths under [Prefix].
+// New returns a handler that serves b on the paths under [Prefix].
 func New(b Backend, cfg Config) http.Handler { return newServer(b, cfg).handler() }
 
 func newServer(b Backend, cfg Config) *server {
@@ -157,43 +158,43 @@ func (s *server) handler() http.Handler {
 		}
 		r = r.WithContext(context.WithValue(r.Context(), callKey{}, c))
 		r.Body = c
-		defer func() { s.cfg.Bytes.Give(c.meter.Done()) }() // of what came last, and not whole
+		defer func() { s.cfg.Bytes.Give(c.meter.Done()) }() // release a partially read message
 		h.ServeHTTP(w, r)
 	})
 }
 
-// doing is what callers of a stream do, by its path; nobody may do what is not here.
+// doing maps a stream's path to its operation name and required scope. Unlisted paths are denied.
 var doing = map[string]struct {
 	name  string
 	scope ops.Scope
 }{pb.WorkSessionProcedure: {"work", ops.Work}, pb.WorkSubmitProcedure: {"submit", ops.Submit}}
 
-// refuse answers in the words of the caller's protocol.
+// refuse writes err in the caller's protocol.
 func refuse(w http.ResponseWriter, r *http.Request, err error) {
-	w.Header().Del(api.NodesHeader) // strangers learn of no node
+	w.Header().Del(api.NodesHeader) // hide node addresses from rejected callers
 	if asksForLine(r) {
 		refuseLine(w, err)
 		return
 	}
-	_ = connect.NewErrorWriter().Write(w, r, fail(err)) // a caller that left is its own business
+	_ = connect.NewErrorWriter().Write(w, r, fail(err)) // fails only if the caller disconnected
 }
 
-// deadlines are those of a stream's connection.
+// deadlines sets the deadlines of a stream's connection.
 type deadlines interface {
 	SetReadDeadline(t time.Time) error
 	SetWriteDeadline(t time.Time) error
 }
 
-// call is what a stream knows of its HTTP request, whose body it counts.
+// call wraps a stream's HTTP request and meters its body.
 type call struct {
 	to     deadlines
 	remote string
 	bytes  *gate.Bytes
 	whole  time.Duration
 
-	body  io.ReadCloser // these three are the reader's
+	body  io.ReadCloser // body, meter and armed: reader goroutine only
 	meter *gate.Meter
-	armed bool // there is a deadline for the rest of a message
+	armed bool // a read deadline is set for the current message
 
 	mu struct {
 		sync.Mutex
@@ -201,9 +202,8 @@ type call struct {
 	}
 }
 
-// Read implements io.Reader. It fails when too much is on its way through the
-// node; a large message has to come in time, a small one takes no memory to
-// speak of.
+// Read implements io.Reader. It fails when the node has too many bytes in flight. Only large
+// messages have a read deadline, because small ones use negligible memory.
 func (c *call) Read(p []byte) (int, error) {
 	n, err := c.body.Read(p)
 	if over := c.take(n); over != nil {
@@ -212,7 +212,7 @@ func (c *call) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// take counts what has come of a message.
+// take accounts for n more bytes of the current message.
 func (c *call) take(n int) error {
 	if over := c.meter.Add(n); over != nil {
 		return over
@@ -227,8 +227,8 @@ func (c *call) take(n int) error {
 // Close implements io.Closer.
 func (c *call) Close() error { return c.body.Close() }
 
-// arrived is called when a message is there, and what it returns when it is
-// answered.
+// arrived is called when a message has been read. The returned function releases the message's
+// bytes.
 func (c *call) arrived() (answered func()) {
 	if c.armed {
 		c.armed = false
@@ -245,7 +245,7 @@ func (c *call) deadline(t time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.mu.deaf {
-		_ = c.to.SetReadDeadline(t) // fails only when the stream is over
+		_ = c.to.SetReadDeadline(t) // fails only if the stream is closed
 	}
 }
 
@@ -256,15 +256,15 @@ type noNodesKey struct{}
 
 func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 
-// deaf ends the reading of a stream; what is sent still gets out.
+// deaf stops reads on the stream. Writes still succeed.
 func (c *call) deaf() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.mu.deaf = true // in one with the deadline: another one would have it hear again
+	c.mu.deaf = true // prevents a later deadline from re-enabling reads
 	_ = c.to.SetReadDeadline(time.Unix(1, 0))
 }
 
-// cut ends the stream whatever it is doing.
+// cut aborts the stream's reads and writes.
 func (c *call) cut() {
 	c.deaf()
 	_ = c.to.SetWriteDeadline(time.Unix(1, 0))
@@ -278,8 +278,7 @@ func hostOf(addr string) string {
 	return host
 }
 
-// fail is err as the end of a stream: a Connect code, with the problem as its
-// detail.
+// fail converts err to a Connect error with the API error as its detail.
 func fail(err error) error {
 	if err == nil {
 		return nil
@@ -288,7 +287,7 @@ func fail(err error) error {
 	var ce *connect.Error
 	errors.As(err, &ce)
 	switch {
-	case ce != nil && ce.Code() == connect.CodeResourceExhausted: // the reader's limit
+	case ce != nil && ce.Code() == connect.CodeResourceExhausted: // the message size limit
 		e = problem.MessageTooLarge(ce.Message())
 	case errors.As(err, &e):
 	case errors.Is(err, os.ErrDeadlineExceeded):
@@ -305,7 +304,7 @@ func fail(err error) error {
 	return ce
 }
 
-// codeOf is the Connect code for an HTTP status.
+// codeOf returns the Connect code for an HTTP status.
 func codeOf(status int) connect.Code {
 	switch status {
 	case 400, 413, 422:
@@ -330,8 +329,7 @@ func codeOf(status int) connect.Code {
 	return connect.CodeInternal
 }
 
-// sender sends messages of one stream, one at a time, and cuts the stream when
-// one does not get through in time.
+// sender serializes a stream's sends, and aborts the stream when a send times out.
 type sender[T any] struct {
 	to    func(*T) error
 	late  *time.Timer
@@ -353,13 +351,13 @@ func (s *sender[T]) send(m *T) error {
 	return s.to(m)
 }
 
-// batches is what tasks are submitted over.
+// batches is the transport of a submit stream.
 type batches interface {
 	Receive() (*wire.SubmitRequest, error)
 	Send(*wire.SubmitResponse) error
 }
 
-// Submit takes batches of tasks; several are on their way at once.
+// Submit implements the Submit RPC. It processes batches concurrently.
 func (s *server) Submit(ctx context.Context, st *connect.BidiStream[wire.SubmitRequest, wire.SubmitResponse]) error {
 	return s.submits(ctx, st, callOf(ctx), st.RequestHeader())
 }
@@ -385,7 +383,7 @@ func (s *server) serveSubmits(ctx context.Context, st batches, c *call, h http.H
 		answered := c.arrived()
 		if len(m.Received()) > api.MaxBatch {
 			answered()
-			return fail(problem.BatchTooLarge("more than %d tasks in one message", api.MaxBatch).WithHint("send several messages"))
+			return fail(problem.BatchTooLarge("message has more than %d tasks", api.MaxBatch).WithHint("split the batch into several messages"))
 		}
 		select {
 		case slots <- struct{}{}:
@@ -400,7 +398,7 @@ func (s *server) serveSubmits(ctx context.Context, st batches, c *call, h http.H
 			if m.By != "" {
 				who = m.By
 			}
-			// The reader learns of a lost stream too.
+			// Ignore send errors: the reader also detects a broken stream.
 			if contain.Run(s.cfg.Logger, "stream", func() { _ = out.send(s.submit(ctx, m, who)) }) != nil {
 				c.cut()
 			}
@@ -408,7 +406,7 @@ func (s *server) serveSubmits(ctx context.Context, st batches, c *call, h http.H
 	}
 }
 
-// submit declares one batch.
+// submit submits one batch and returns its response.
 func (s *server) submit(ctx context.Context, m *wire.SubmitRequest, by string) *wire.SubmitResponse {
 	specs := m.Received()
 	var verdicts []api.SubmitVerdict
