@@ -54,7 +54,7 @@ func TestAddress(t *testing.T) {
 	}
 }
 
-// What comes out is host:port, and reads as itself.
+// FuzzAddress checks that a parsed address is host:port and parses to itself.
 func FuzzAddress(f *testing.F) {
 	for _, s := range []string{"7700", "n1", "[::1]:1", "::ffff:1.2.3.4", "a:http", ":0", "[]:1", "%:1", "fe80::%a b"} {
 		f.Add(s)

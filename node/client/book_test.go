@@ -23,9 +23,8 @@ func (b *book) urls() (list []string) {
 	return list
 }
 
-// What is told replaces what was told before, beside what was given, and is
-// spoken to as the one who told is; addresses that mean nothing here are not
-// taken.
+// Advertised addresses replace earlier advertised ones and supplement the configured ones. They use
+// the advertising node's scheme. Unusable addresses are ignored.
 func TestBookTell(t *testing.T) {
 	b := newBook([]string{"https://lb.example/x", "http://10.0.0.1:7700"}, false)
 	b.tell(b.given[0], []string{"10.0.0.2:7700", "[2001:db8::1]:7700", "0.0.0.0:7700", "[::]:7700", ":7700", "127.0.0.1:7700", "[::1]:7700", "10.0.0.2", "n3.example:7700"})
@@ -66,14 +65,13 @@ func TestBookTell(t *testing.T) {
 	}
 }
 
-// told says that an address p tells is in the list then.
+// told advertises addr from p and reports whether the book then contains it.
 func (p *place) told(b *book, addr string) bool {
 	b.tell(p, []string{addr})
 	return len(b.places()) == 2
 }
 
-// A node that is not reached is left out, longer each time, until it is found
-// again or there is no other.
+// An unreachable node is skipped with growing backoff until it recovers or no other node is left.
 func TestBookShuns(t *testing.T) {
 	b := newBook([]string{"http://a:1", "http://b:1", "http://c:1"}, false)
 	now := time.Unix(1000, 0)
@@ -83,8 +81,8 @@ func TestBookShuns(t *testing.T) {
 	if b.here() != bb {
 		t.Fatalf("at %s", b.here().url)
 	}
-	b.pass(bb, api.Errorf(503, 5, "no_leader", api.RetryLater, "x")) // it answers: it is not left out
-	b.pass(a, io.EOF)                                                // a late witness moves nothing
+	b.pass(bb, api.Errorf(503, 5, "no_leader", api.RetryLater, "x")) // it responded, so it is not skipped
+	b.pass(a, io.EOF)                                                // a late failure report does not change the current node
 	b.pass(c, io.EOF)
 	if b.here() != bb || a.fails.Load() != 1 {
 		t.Fatalf("at %s; a failed %d times", b.here().url, a.fails.Load())
@@ -92,7 +90,7 @@ func TestBookShuns(t *testing.T) {
 	if b.after(bb) != bb {
 		t.Errorf("after b comes %s", b.after(bb).url)
 	}
-	b.lost(bb) // all are: in turn
+	b.lost(bb) // all are down: round-robin
 	if b.after(bb) != c || b.after(c) != a {
 		t.Errorf("after b comes %s", b.after(bb).url)
 	}
@@ -116,8 +114,7 @@ func TestBookShuns(t *testing.T) {
 	}
 }
 
-// A failed handshake is final only when there is no other node, and none ever
-// answered.
+// A failed handshake is final only if there is no other node and no node has ever responded.
 func TestBookJudges(t *testing.T) {
 	b := newBook([]string{"https://a:1", "https://b:1"}, false)
 	bad := fmt.Errorf("x: %w", &tls.CertificateVerificationError{Err: errors.New("expired")})
@@ -141,9 +138,8 @@ func TestBookJudges(t *testing.T) {
 	}
 }
 
-// The nodes are asked for with the first request, then every few seconds, and
-// after one was lost. One that is told but dead costs one attempt; a proxy's
-// address, which nobody tells, stays.
+// The node list is fetched on the first request, every few seconds and after a node is lost. A dead
+// advertised node costs one attempt. A proxy address is kept although no node advertises it.
 func TestBookAsks(t *testing.T) {
 	var asked, dead atomic.Int32
 	var down atomic.Bool

@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 	}))
 }
 
-// node is a server that answers with fn, given how many requests came before.
+// node starts a server that responds with fn, passing it the number of earlier requests.
 func node(t *testing.T, fn func(n int, w http.ResponseWriter, r *http.Request)) (string, *atomic.Int32) {
 	t.Helper()
 	var n atomic.Int32
@@ -78,8 +78,7 @@ func TestNextNode(t *testing.T) {
 	}
 }
 
-// A submit whose answer is lost is repeated with the key it was first sent
-// with.
+// A submit whose response is lost is retried with the same idempotency key.
 func TestSubmitUnknown(t *testing.T) {
 	keys := make(chan string, 8)
 	url, _ := node(t, func(n int, w http.ResponseWriter, r *http.Request) {
@@ -109,8 +108,8 @@ func TestSubmitUnknown(t *testing.T) {
 	}
 }
 
-// What was to be removed, and is gone when the client asks again after a lost answer, is removed.
-// Without a lost answer it was never there.
+// A delete succeeds if its retry after a lost response returns 404. A 404 on the first attempt is
+// an error.
 func TestRemovalAfterLostAnswer(t *testing.T) {
 	gone := api.Errorf(404, 3, "agent_not_found", api.RetryNo, "there is no agent a1")
 	url, n := node(t, func(n int, w http.ResponseWriter, _ *http.Request) {
@@ -148,8 +147,8 @@ func TestNotAProblem(t *testing.T) {
 	}
 }
 
-// TestProxy: a proxy that lost its node answers with a page of its own; what it
-// was asked is asked again, with the same key.
+// When a proxy loses its node and returns its own error page, the request is retried with the same
+// key.
 func TestProxy(t *testing.T) {
 	keys := make(chan string, 8)
 	url, _ := node(t, func(n int, w http.ResponseWriter, r *http.Request) {
@@ -180,7 +179,8 @@ func TestProxy(t *testing.T) {
 	}
 }
 
-// Patience ends with what a node said, not with what another did not say.
+// On timeout, the client returns a node's error response rather than another node's connection
+// error.
 func TestPatience(t *testing.T) {
 	url, n := node(t, func(_ int, w http.ResponseWriter, _ *http.Request) {
 		problem(w, api.Errorf(503, 5, "not_formed", api.RetryLater, "waiting"))
@@ -200,7 +200,7 @@ func TestPatience(t *testing.T) {
 	}
 }
 
-// A node that takes a request and says nothing is given up, another is asked.
+// If a node accepts a request and never responds, the client fails over to another.
 func TestSilentNode(t *testing.T) {
 	silent, _ := node(t, func(_ int, _ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	url, _ := node(t, func(_ int, w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"cluster":"c"}`) })
@@ -210,8 +210,7 @@ func TestSilentNode(t *testing.T) {
 	}
 }
 
-// Of a batch, only what is undecided is sent again; each verdict stays at its
-// place.
+// Only the undecided tasks of a batch are resent. Each verdict keeps its index.
 func TestBatchVerdicts(t *testing.T) {
 	url, n := node(t, func(n int, w http.ResponseWriter, r *http.Request) {
 		var specs []api.TaskSpec
@@ -310,7 +309,7 @@ func TestExport(t *testing.T) {
 	}
 }
 
-// Each method asks for the right thing.
+// Each method sends the expected HTTP request.
 func TestRequests(t *testing.T) {
 	var got string
 	url, _ := node(t, func(_ int, w http.ResponseWriter, r *http.Request) {

@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// An agent that counts the bytes of what it is given, until ctx ends.
+// Run an agent that counts the bytes of each input until ctx is done.
 func ExampleClient_Work() {
 	ctx := context.Background()
 	c, err := client.New(client.Config{URLs: []string{"http://127.0.0.1:7700", "http://127.0.0.1:7710"}})
@@ -26,7 +26,7 @@ func ExampleClient_Work() {
 	fmt.Println(err)
 }
 
-// A task, and its end.
+// Submit a task and wait for it to finish.
 func ExampleClient_Submit() {
 	ctx := context.Background()
 	c, err := client.New(client.Config{URLs: []string{"http://127.0.0.1:7700", "http://127.0.0.1:7710"}})
@@ -36,13 +36,13 @@ func ExampleClient_Submit() {
 	defer c.Close()
 	v, err := c.Submit(ctx, api.TaskSpec{Action: "count", Target: "bytes", Input: json.RawMessage(`"four"`)})
 	if err != nil {
-		log.Fatal(err) // refused; what was lost on the way was asked again
+		log.Fatal(err) // rejected; lost requests were already retried
 	}
 	task, err := c.Wait(ctx, v.TaskID)
 	fmt.Println(task.State, string(task.Result), err)
 }
 
-// The end of a task that was submitted before, by its ID.
+// Wait for a previously submitted task by ID.
 func ExampleClient_Wait() {
 	c, err := client.New(client.Config{})
 	if err != nil {
@@ -60,7 +60,7 @@ func ExampleClient_Wait() {
 	}
 }
 
-// Some tasks in one request, a verdict for each.
+// Submit several tasks in one request and get a verdict for each.
 func ExampleClient_SubmitBatch() {
 	c, err := client.New(client.Config{})
 	if err != nil {
@@ -79,7 +79,7 @@ func ExampleClient_SubmitBatch() {
 	}
 }
 
-// What happens from now on, across the deaths of nodes; kept is where to go on.
+// Follow new events across node failures. The variable kept holds the resume position.
 func ExampleClient_Events() {
 	c, err := client.New(client.Config{})
 	if err != nil {
@@ -95,7 +95,7 @@ func ExampleClient_Events() {
 	fmt.Println(err)
 }
 
-// Many tasks over one stream, a verdict for each.
+// Submit many tasks over one stream and get a verdict for each.
 func ExampleClient_Submitter() {
 	c, err := client.New(client.Config{})
 	if err != nil {
@@ -114,7 +114,7 @@ func ExampleClient_Submitter() {
 	fmt.Println(err)
 }
 
-// A payment that is made once, however often this is called.
+// Make a payment once, however often this code runs.
 func ExampleClient_Action() {
 	c, err := client.New(client.Config{})
 	if err != nil {

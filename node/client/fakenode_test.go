@@ -28,26 +28,26 @@ import (
 
 const eventually = 30 * time.Second
 
-// fakeNode is a node whose part the test plays.
+// fakeNode is a node scripted by the test.
 type fakeNode struct {
 	pb.WorkHandler
 	t        *testing.T
 	url      string
-	nodes    []string // that it tells of
-	vanish   func()   // it is not there any more
+	nodes    []string // advertised addresses
+	vanish   func()   // makes the node unreachable
 	sessions chan *fakeSession
-	limit    atomic.Int64 // of a Submit message; 0: what is read at most
-	broken   atomic.Int64 // Submit streams, by a message over it
+	limit    atomic.Int64 // Submit message size limit; 0 means the maximum read size
+	broken   atomic.Int64 // number of Submit streams ended by an oversized message
 }
 
-// fakeSession is one session at it.
+// fakeSession is an agent session on a fakeNode.
 type fakeSession struct {
 	t      *testing.T
-	said   chan *pb.SessionRequest // closed when the agent says no more
+	said   chan *pb.SessionRequest // closed when the agent stops sending
 	to     chan *pb.SessionResponse
 	ends   chan error
-	credit int64 // granted in what was read
-	broke  error // why said was closed: io.EOF is the agent's own end
+	credit int64 // total granted by the messages read so far
+	broke  error // why said was closed; io.EOF if the agent closed the stream
 }
 
 func newFakeNode(t *testing.T) *fakeNode { return newFake(t, (*httptest.Server).Start) }
@@ -80,7 +80,7 @@ func (f *fakeNode) Session(ctx context.Context, st *connect.BidiStream[pb.Sessio
 		return fmt.Errorf("no hello: %w", err)
 	}
 	s := &fakeSession{t: f.t, said: make(chan *pb.SessionRequest, 1<<10), to: make(chan *pb.SessionResponse), ends: make(chan error, 2)}
-	s.said <- first // hello carries credit, and what is to be settled
+	s.said <- first // hello carries credit and pending settlements
 	var reader sync.WaitGroup
 	defer func() {
 		_ = ctx.Value(controller{}).(*http.ResponseController).SetReadDeadline(time.Unix(1, 0)) // fails when the stream is over
@@ -110,7 +110,7 @@ func (f *fakeNode) Session(ctx context.Context, st *connect.BidiStream[pb.Sessio
 			}
 		case err := <-s.ends:
 			if ce := (*connect.Error)(nil); errors.As(err, &ce) && len(ce.Details()) > 0 {
-				return err // the test's
+				return err // supplied by the test
 			}
 			if connect.CodeOf(err) == connect.CodeResourceExhausted {
 				return refusal(api.Errorf(413, 2, "message_too_large", api.RetryNo, "%v", err))
@@ -122,7 +122,7 @@ func (f *fakeNode) Session(ctx context.Context, st *connect.BidiStream[pb.Sessio
 	}
 }
 
-// Submit accepts tasks, each under the ID of its action.
+// Submit accepts tasks and uses each task's action as its ID.
 func (f *fakeNode) Submit(ctx context.Context, st *connect.BidiStream[pb.SubmitRequest, pb.SubmitResponse]) error {
 	for {
 		m, err := st.Receive()
@@ -143,7 +143,7 @@ func (f *fakeNode) Submit(ctx context.Context, st *connect.BidiStream[pb.SubmitR
 	}
 }
 
-// refusal is a stream's end as a node words it.
+// refusal converts e to a stream error as a node would.
 func refusal(e *api.Error) error {
 	ce := connect.NewError(connect.CodeInvalidArgument, e)
 	if d, err := connect.NewErrorDetail(wire.ProblemOf(e)); err == nil {
@@ -152,7 +152,7 @@ func refusal(e *api.Error) error {
 	return ce
 }
 
-// session is the next one that is opened.
+// session waits for the next session to open.
 func (f *fakeNode) session() *fakeSession {
 	f.t.Helper()
 	select {
@@ -178,7 +178,7 @@ func (s *fakeSession) push(tasks ...*pb.Task) {
 	s.tell(&pb.SessionResponse{Tasks: tasks})
 }
 
-// next is what the agent says next; nil when it says no more.
+// next returns the agent's next message, or nil at the end of the stream.
 func (s *fakeSession) next() *pb.SessionRequest {
 	s.t.Helper()
 	select {
@@ -193,7 +193,7 @@ func (s *fakeSession) next() *pb.SessionRequest {
 	}
 }
 
-// until reads on to what is looked for.
+// until returns the first message that satisfies is.
 func (s *fakeSession) until(what string, is func(*pb.SessionRequest) bool) *pb.SessionRequest {
 	s.t.Helper()
 	for {
@@ -207,7 +207,7 @@ func (s *fakeSession) until(what string, is func(*pb.SessionRequest) bool) *pb.S
 	}
 }
 
-// settled reads on until n tasks were settled, in answered batches.
+// settled reads and acknowledges batches until n tasks are settled.
 func (s *fakeSession) settled(n int) (list []*pb.Settlement) {
 	s.t.Helper()
 	for len(list) < n {
@@ -223,7 +223,7 @@ func (s *fakeSession) settled(n int) (list []*pb.Settlement) {
 	return list
 }
 
-// told is a task as a node pushes it.
+// told returns a task as a node would push it.
 func told(id string, epoch uint64, action string, input any) *pb.Task {
 	b, err := json.Marshal(input)
 	if err != nil {
@@ -232,8 +232,8 @@ func told(id string, epoch uint64, action string, input any) *pb.Task {
 	return &pb.Task{TaskId: id, Epoch: epoch, Action: action, Target: "it", Input: b, Attempt: 1, Guarantee: "at_least_once"}
 }
 
-// performer is an agent under test: it does (and counts), holds until it is
-// told to stop, and answers or fails with as many bytes as it is asked for.
+// performer is an agent under test. Depending on the action, it completes and counts the task,
+// blocks until cancelled, or returns a result or error of the requested size.
 type performer struct {
 	name  string
 	start func(t *testing.T, url string, concurrency, credit int) (stop func())
@@ -241,7 +241,7 @@ type performer struct {
 
 var performers = []performer{{"go", startGo}, {"typescript", startTypeScript}}
 
-// eachPerformer plays the same scene with every kind of agent.
+// eachPerformer runs scene against every agent implementation.
 func eachPerformer(t *testing.T, concurrency, credit int, scene func(t *testing.T, f *fakeNode, stop func())) {
 	for _, p := range performers {
 		t.Run(p.name, func(t *testing.T) {
@@ -332,7 +332,7 @@ func startTypeScript(t *testing.T, url string, concurrency, credit int) (stop fu
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
 	stop = sync.OnceFunc(func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM) // one that ended is found out below
+		_ = cmd.Process.Signal(syscall.SIGTERM) // an early exit is detected below
 		select {
 		case err := <-ended:
 			if err != nil {
@@ -354,7 +354,7 @@ var typescript struct {
 	err error
 }
 
-// missing is what the TypeScript worker would need to run.
+// missing returns an error if the TypeScript worker lacks a prerequisite.
 func missing() error {
 	_, err := exec.LookPath("node")
 	if err == nil {
@@ -363,15 +363,15 @@ func missing() error {
 	return err
 }
 
-// compiled is the TypeScript worker as JavaScript.
+// compiled compiles the TypeScript worker to JavaScript.
 func compiled(t *testing.T) (program, module string) {
 	if err := missing(); err != nil {
-		// Node.js and what npm fetches are not Go's to bring.
+		// Node.js and npm packages are not part of the Go toolchain.
 		t.Skipf("the TypeScript worker was not run: %v; it needs node, and npm ci in node/client/typescript", err)
 	}
 	typescript.Do(func() {
-		// Beside node_modules, where its imports are found, and not in dist,
-		// where another package's test may build at the same time.
+		// Build under node_modules so that imports resolve. Avoid dist, where another package's
+		// test may build concurrently.
 		if typescript.dir, typescript.err = os.MkdirTemp(filepath.Join("typescript", "node_modules"), ".test-"); typescript.err != nil {
 			return
 		}

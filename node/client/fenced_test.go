@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/node/api/wire"
 )
 
-// brief is a session that may be welcomed, and ends at once.
+// brief is a session that ends immediately, optionally after a welcome.
 type brief struct {
 	welcomed bool
 	end      error
@@ -31,9 +31,8 @@ func (b *brief) Receive() (*wire.SessionResponse, error) {
 	return m, nil
 }
 
-// A hello that a node answers when nobody waits any more opens a session that
-// fences the agent's next one: the agent goes on. Fenced once more, it is
-// another process that has its ID.
+// A hello that a node handles after the agent gave up can fence the agent's next session, so the
+// agent reconnects. A second fencing means that another process uses its ID.
 func TestFencedByItself(t *testing.T) {
 	lost, fenced := errors.New("connection lost"), api.Errorf(409, 2, "session_fenced", api.RetryNo, "connected again")
 	for name, sessions := range map[string][]brief{

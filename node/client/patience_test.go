@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// A node without a quorum looks for a leader as long as its caller waits; the
-// caller gives up then, and does not ask again.
+// A node without a quorum waits for a leader until the caller's timeout. The caller then gives up
+// without retrying.
 func TestPatienceIsKept(t *testing.T) {
 	t.Parallel()
 	var asked atomic.Int32

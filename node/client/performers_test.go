@@ -15,8 +15,8 @@ import (
 	"github.com/quorate/quorate/node/api/wire"
 )
 
-// A task that is given again before its revocation came is performed once, at
-// its newest epoch, and every credit comes back.
+// A task that is reassigned before its revocation arrives runs once, at its newest epoch. All
+// credit is returned.
 func TestPerformersGivenAgain(t *testing.T) {
 	t.Parallel()
 	const credit = 6
@@ -24,8 +24,8 @@ func TestPerformersGivenAgain(t *testing.T) {
 		s := f.session()
 		s.push(told("a", 1, "hold", 0), told("q", 1, "do", 0)) // q waits for a
 		s.push(told("q", 2, "do", 0))
-		s.push(told("q", 1, "do", 0), told("q", 2, "do", 0)) // late, and twice
-		s.push(told("a", 2, "do", 0))                        // a's call ends
+		s.push(told("q", 1, "do", 0), told("q", 2, "do", 0)) // stale and duplicate
+		s.push(told("a", 2, "do", 0))                        // cancels a's handler
 		s.tell(&pb.SessionResponse{Revoked: []*pb.Revoked{{TaskId: "q", Epoch: 1, Reason: "stale_lease"}, {TaskId: "a", Epoch: 1, Reason: "stale_lease"}}})
 		list := s.settled(2)
 		s.push(told("z", 1, "do", 0))
@@ -47,8 +47,8 @@ func TestPerformersGivenAgain(t *testing.T) {
 	})
 }
 
-// One that is given again to an agent that stops goes back, and the agent ends
-// as soon as the earlier call has.
+// A task reassigned to a stopping agent is returned. The agent exits as soon as the earlier handler
+// returns.
 func TestPerformersGivenAgainStopping(t *testing.T) {
 	t.Parallel()
 	eachPerformer(t, 1, 2, func(t *testing.T, f *fakeNode, stop func()) {
@@ -75,8 +75,8 @@ func TestPerformersGivenAgainStopping(t *testing.T) {
 	})
 }
 
-// What a node wants to be told later is told when it asked for that, each
-// settlement by itself, and without a word about when ever more slowly.
+// Each deferred settlement is retried after the delay that the node requested for it, or with
+// exponential backoff if there is none.
 func TestPerformersLater(t *testing.T) {
 	t.Parallel()
 	eachPerformer(t, 2, 2, func(t *testing.T, f *fakeNode, stop func()) {
@@ -84,7 +84,7 @@ func TestPerformersLater(t *testing.T) {
 		s.push(told("soon", 1, "do", 0), told("later", 1, "do", 0))
 		const asked = 700 * time.Millisecond
 		sent := map[string]int{}
-		var first, last time.Time // of "later"
+		var first, last time.Time // send times of "later"
 		for sent["later"] < 3 || sent["soon"] < 7 {
 			m := s.next()
 			if m == nil {
@@ -112,7 +112,7 @@ func TestPerformersLater(t *testing.T) {
 			}
 			s.tell(&pb.SessionResponse{Settled: a})
 		}
-		// Six pauses from 20 ms on, doubling, less half of each for jitter.
+		// Six backoffs, doubling from 20 ms, each halved to allow for jitter.
 		if n := time.Since(first); n < (20+40+80+160+320+640)*time.Millisecond/2 {
 			t.Errorf("%d times in %v", sent["soon"], n)
 		}
@@ -121,8 +121,8 @@ func TestPerformersLater(t *testing.T) {
 	})
 }
 
-// What is too large is its own task's failure, or, done exactly once, no
-// failure; the session goes on.
+// An oversized result fails only its own task, and does not fail an exactly_once task. The session
+// continues.
 func TestPerformersTooLarge(t *testing.T) {
 	t.Parallel()
 	const tasks = 300
@@ -166,13 +166,13 @@ func TestPerformersTooLarge(t *testing.T) {
 	})
 }
 
-// A result that a node does not take is what fails, not what happened.
+// A rejected result fails the task, unless an exactly-once effect has already happened.
 func TestPerformersRefusedResult(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		status    int
 		guarantee string
-		want      string // the second settlement's result; else it is a failure
+		want      string // result of the second settlement; empty if it is a failure
 	}{{413, "exactly_once", resultTooLarge}, {422, "atp-3", resultRefused}, {413, "at_least_once", ""}, {422, "at_least_once", ""}} {
 		t.Run(fmt.Sprint(tc.status, tc.guarantee), func(t *testing.T) {
 			eachPerformer(t, 1, 1, func(t *testing.T, f *fakeNode, stop func()) {
@@ -189,7 +189,7 @@ func TestPerformersRefusedResult(t *testing.T) {
 					t.Errorf("then: %v", y)
 				}
 				s.tell(&pb.SessionResponse{Settled: &pb.Settled{Seq: m.SettleSeq, Verdicts: []*pb.SettleVerdict{{Problem: refuse}}}})
-				s.push(told("z", 1, "do", 0)) // refused twice is over: not sent a third time
+				s.push(told("z", 1, "do", 0)) // a settlement rejected twice is not sent again
 				if list := s.settled(1); list[0].TaskId != "z" {
 					t.Errorf("then: %v", list)
 				}
@@ -199,8 +199,8 @@ func TestPerformersRefusedResult(t *testing.T) {
 	}
 }
 
-// A node with a smaller limit ends the session over a message: the result is
-// cut, the agent goes on.
+// If a node with a smaller message limit ends the session, the agent truncates the result and
+// continues.
 func TestPerformersSmallerLimit(t *testing.T) {
 	t.Parallel()
 	eachPerformer(t, 2, 2, func(t *testing.T, f *fakeNode, stop func()) {
@@ -224,8 +224,7 @@ func TestPerformersSmallerLimit(t *testing.T) {
 	})
 }
 
-// However many tasks were started, one message says so of no more than a node
-// takes.
+// No message reports more started tasks than a node accepts.
 func TestPerformersManyStarted(t *testing.T) {
 	t.Parallel()
 	const tasks = api.MaxBatch + 500
@@ -240,7 +239,7 @@ func TestPerformersManyStarted(t *testing.T) {
 		s.push(list...)
 		said := map[string]bool{}
 		for recalled := false; len(said) < tasks || !recalled; {
-			if len(said) == tasks { // each as it began; now all at once
+			if len(said) == tasks { // each was reported on start; now recall them all
 				clear(said)
 				recalled = true
 				s.tell(&pb.SessionResponse{Recall: recall})
@@ -265,8 +264,7 @@ func TestPerformersManyStarted(t *testing.T) {
 	})
 }
 
-// A task that was called back costs no credit for ever, also when the call that it waited for
-// ends with a revocation.
+// A recalled task's credit is returned even if the handler that it waited for is revoked.
 func TestPerformersRecalledThenRevoked(t *testing.T) {
 	t.Parallel()
 	eachPerformer(t, 1, 2, func(t *testing.T, f *fakeNode, stop func()) {
@@ -285,10 +283,10 @@ func TestPerformersRecalledThenRevoked(t *testing.T) {
 	})
 }
 
-// An agent that is told to stop ends, though no node answers it any more.
+// A stopping agent exits even if no node responds.
 func TestPerformersNobodyThere(t *testing.T) {
 	t.Parallel()
-	var stops sync.WaitGroup // at once: it takes their drain and ten seconds
+	var stops sync.WaitGroup // concurrently, because each takes its drain time plus ten seconds
 	for _, p := range performers {
 		if p.name == "typescript" && missing() != nil {
 			t.Logf("the TypeScript worker was not run: %v", missing())
@@ -305,7 +303,7 @@ func TestPerformersNobodyThere(t *testing.T) {
 	stops.Wait()
 }
 
-// No text breaks the stream.
+// No error text can break the stream.
 func TestPerformersOddError(t *testing.T) {
 	t.Parallel()
 	eachPerformer(t, 1, 2, func(t *testing.T, f *fakeNode, stop func()) {

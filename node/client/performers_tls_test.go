@@ -9,7 +9,7 @@ import (
 	pb "github.com/quorate/quorate/node/api/quoratev1"
 )
 
-// fakesCertificate is what fake nodes with TLS serve, and its own authority.
+// fakesCertificate returns the self-signed certificate that fake TLS nodes serve.
 func fakesCertificate() *x509.Certificate {
 	s := httptest.NewUnstartedServer(nil)
 	s.StartTLS()
@@ -17,7 +17,7 @@ func fakesCertificate() *x509.Certificate {
 	return s.Certificate()
 }
 
-// A node that was told of by TLS is gone to by TLS.
+// An address learned over TLS is dialled with TLS.
 func TestPerformersFollowByTLS(t *testing.T) {
 	for _, p := range performers {
 		t.Run(p.name, func(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// What only reads goes to the next node when one is lost. A change does not: it may be done.
+// Reads fail over when a node is lost. Writes do not, because they may have been applied.
 func TestRelayOfALostNode(t *testing.T) {
 	lost, _ := node(t, func(int, http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 	well, n := node(t, func(_ int, w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "here") })

@@ -15,8 +15,8 @@ import (
 	"github.com/quorate/quorate/node/api/wire"
 )
 
-// TestSentOnce: when a stream breaks, tasks with keys wait for the next one, in front; tasks without fail, their outcome
-// unknown; a caller who has left is not served.
+// When a stream breaks, tasks with idempotency keys are requeued first. Tasks without keys fail
+// with an unknown outcome. Cancelled calls are dropped.
 func TestSentOnce(t *testing.T) {
 	s := &Submitter{}
 	keyed := &submission{done: make(chan struct{})}
@@ -36,7 +36,7 @@ func TestSentOnce(t *testing.T) {
 	}
 }
 
-// TestKeys: all tasks get a key, but those of a batch that is best_effort as a whole and has none.
+// Every task gets an idempotency key, unless its whole batch is best_effort and has no keys.
 func TestKeys(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
@@ -59,8 +59,8 @@ func TestKeys(t *testing.T) {
 	}
 }
 
-// TestAlone: of what was on its way when a node refused a message as too large, each goes alone until it is known which it
-// was; then that one fails, and what waited behind goes on together.
+// After a node rejects a message as too large, the in-flight calls are resent one at a time. The
+// oversized call fails and batching resumes.
 func TestAlone(t *testing.T) {
 	s := &Submitter{wake: make(chan struct{}, 1)}
 	s.mu.flight = map[uint64][]*submission{}
@@ -109,7 +109,7 @@ func TestAlone(t *testing.T) {
 	if got := names(); len(got) != 2 {
 		t.Errorf("at last %v", got)
 	}
-	s.mu.flight[99] = nil // of callers who left
+	s.mu.flight[99] = nil // a message whose callers have cancelled
 	if s.suspect() {
 		t.Error("nobody is suspected")
 	}
@@ -171,8 +171,7 @@ func TestSizeOf(t *testing.T) {
 	}
 }
 
-// One call, or one task, that is too large is its own matter: what shares the
-// stream with it gets through, and so does all that comes later.
+// An oversized call or task does not affect concurrent or later calls on the stream.
 func TestSubmitTooLarge(t *testing.T) {
 	f := newFakeNode(t)
 	s := dial(t, 0, f.url).Submitter()
@@ -221,7 +220,7 @@ func TestSubmitTooLarge(t *testing.T) {
 	if n := f.broken.Load(); n != 0 {
 		t.Errorf("the node refused %d messages", n)
 	}
-	f.limit.Store(1 << 18) // another node's
+	f.limit.Store(1 << 18) // simulate a node with a smaller limit
 	var calls sync.WaitGroup
 	for i := range 40 {
 		calls.Go(func() {

@@ -17,7 +17,7 @@ func TestURLs(t *testing.T) {
 		"127.0.0.1":          "http://127.0.0.1:7700",
 		" n1 ":               "http://n1:7700",
 		"::1":                "http://[::1]:7700",
-		"web.lan/quorate/":   "http://web.lan/quorate", // a proxy's
+		"web.lan/quorate/":   "http://web.lan/quorate", // a proxy URL
 		"http://:7700":       "http://:7700",
 		"https://u:p@h:1/q/": "https://u:p@h:1/q",
 	} {

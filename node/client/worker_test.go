@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/node/api/wire"
 )
 
-// idle is a worker whose calls wait until the test ends them.
+// idle returns a worker whose handlers block until the test releases them.
 func idle(t *testing.T, c WorkConfig) *worker {
 	t.Helper()
 	c.Manifest = api.Manifest{AgentID: "a", Capabilities: []api.Capability{{Action: "x", Target: "y"}}}
@@ -37,7 +37,7 @@ func idle(t *testing.T, c WorkConfig) *worker {
 
 func lease(id string, epoch uint64) api.Lease { return api.Lease{TaskID: id, Epoch: epoch} }
 
-// said takes what the worker has to say.
+// said drains the worker's outgoing messages.
 func said(w *worker) (list []*wire.SessionRequest) {
 	for {
 		m, _ := w.message(false)
@@ -55,8 +55,8 @@ func credit(list []*wire.SessionRequest) (n int64) {
 	return n
 }
 
-// A task that is given again before its revocation came runs once, at the new
-// epoch, and every task that was pushed gives one credit back.
+// A task that is reassigned before its revocation arrives runs once, at the new epoch. Every pushed
+// task returns one credit.
 func TestGivenAgain(t *testing.T) {
 	var mu sync.Mutex
 	ran := map[string][]uint64{}
@@ -72,9 +72,9 @@ func TestGivenAgain(t *testing.T) {
 		return api.Settlement{Verdict: "complete"}
 	}})
 	w.hello()
-	w.take([]api.Lease{lease("p", 1), lease("q", 1)}) // p is begun, q waits
+	w.take([]api.Lease{lease("p", 1), lease("q", 1)}) // p starts, q waits
 	w.take([]api.Lease{lease("q", 2)})
-	w.take([]api.Lease{lease("q", 2), lease("q", 1)}) // pushed twice, and late
+	w.take([]api.Lease{lease("q", 2), lease("q", 1)}) // duplicate and stale
 	w.take([]api.Lease{lease("p", 2)})
 	close(release)
 	w.calls.Wait()
@@ -89,8 +89,7 @@ func TestGivenAgain(t *testing.T) {
 	}
 }
 
-// What is to be settled later is sent when the node asked for it, and not
-// before.
+// A deferred settlement is not resent before the delay that the node requested.
 func TestSettledLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := idle(t, WorkConfig{Perform: func(context.Context, *Task) api.Settlement { return api.Settlement{Verdict: "complete"} }})
@@ -116,7 +115,7 @@ func TestSettledLater(t *testing.T) {
 			last = at
 			w.answered(list[0].SettleSeq, later)
 		}
-		// Another session does not wait: the node there may take it.
+		// A new session resends immediately, because its node may accept the settlement.
 		w.hello()
 		if list := said(w); len(list) != 1 || len(list[0].Settle) != 1 {
 			t.Errorf("after hello: %v", list)
@@ -124,7 +123,7 @@ func TestSettledLater(t *testing.T) {
 	})
 }
 
-// A result or an error that is too large is its own task's matter.
+// An oversized result or error affects only its own task.
 func TestTooLarge(t *testing.T) {
 	w := idle(t, WorkConfig{Concurrency: 4, Perform: func(_ context.Context, t *Task) api.Settlement {
 		switch t.TaskID {
@@ -174,7 +173,7 @@ func TestTooLarge(t *testing.T) {
 	if s := got["error"]; s == nil || len(s.Error) != errorBytes || !strings.HasSuffix(s.Error, "ä") {
 		t.Errorf("error: %.100v", s)
 	}
-	// Many errors are no message over the limit either.
+	// A batch of errors also stays within the message limit.
 	list := make([]api.Settlement, api.MaxBatch)
 	for i := range list {
 		list[i] = api.Settlement{TaskID: "t", Verdict: "fail", Error: strings.Repeat("x", errorBytes)}

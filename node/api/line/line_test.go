@@ -12,10 +12,10 @@ import (
 	"time"
 )
 
-// often are times for tests that wait for silence.
+// often sends frequent heartbeats, for tests of the idle timeout.
 var often = Times{Beat: 20 * time.Millisecond, Silence: time.Minute}
 
-// ends are two ends of a connection over loopback.
+// ends returns both ends of a loopback connection.
 func ends(t *testing.T, limit int, a, b Times) (x, y *Conn) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -46,7 +46,7 @@ func send(t *testing.T, l *Conn, text string) {
 func TestMessagesArriveInOrderAndEnd(t *testing.T) {
 	x, y := ends(t, 1<<20, often, often)
 	sent := []string{"one", "", strings.Repeat("large ", 100_000), "last"}
-	go func() { // ends with the last message
+	go func() { // exits after the last message
 		for _, s := range sent {
 			_ = x.Send(func(dst []byte) ([]byte, error) { return append(dst, s...), nil })
 		}
@@ -64,7 +64,7 @@ func TestMessagesArriveInOrderAndEnd(t *testing.T) {
 	if err := x.Send(func(dst []byte) ([]byte, error) { return dst, nil }); !errors.Is(err, io.EOF) {
 		t.Errorf("a message after the end: %v", err)
 	}
-	send(t, y, "answer") // the other way is open
+	send(t, y, "answer") // the other direction is still open
 	if got, err := x.Receive(); err != nil || string(got) != "answer" {
 		t.Fatalf("%q, %v", got, err)
 	}
@@ -76,7 +76,7 @@ func TestMessagesArriveInOrderAndEnd(t *testing.T) {
 	}
 }
 
-// TestSilenceIsNoticed: who says nothing is heard of by its beats; who sends none is lost.
+// Heartbeats keep an idle connection alive. Without them it times out.
 func TestSilenceIsNoticed(t *testing.T) {
 	x, y := ends(t, 10, Times{Beat: time.Hour, Silence: time.Minute}, Times{Beat: 20 * time.Millisecond, Silence: 300 * time.Millisecond})
 	if _, err := y.Receive(); !errors.Is(err, ErrSilent) {
@@ -127,7 +127,7 @@ func TestLimitsOfFrames(t *testing.T) {
 	}
 }
 
-// still is a connection that has said all there is.
+// still is a connection that serves fixed input.
 type still struct {
 	net.Conn
 	said io.Reader
@@ -138,7 +138,7 @@ func (s still) Write(p []byte) (int, error)     { return len(p), nil }
 func (s still) SetReadDeadline(time.Time) error { return nil }
 func (s still) Close() error                    { return nil }
 
-// FuzzReceive: whatever comes, each message fits the limit, and the reader ends.
+// FuzzReceive checks that every message fits the limit and that the reader terminates.
 func FuzzReceive(f *testing.F) {
 	f.Add([]byte{message, 0, 0, 0, 2, 'h', 'i', beat, 0, 0, 0, 0, end, 0, 0, 0, 0})
 	f.Add([]byte{end, 0, 0, 0, 1, 'p'})

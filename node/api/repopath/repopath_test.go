@@ -80,7 +80,7 @@ func TestPaths(t *testing.T) {
 	}
 }
 
-// FuzzNormal: what was normalised once stays as it is, and never leads out of the tree.
+// FuzzNormal checks that normalisation is idempotent and never escapes the tree.
 func FuzzNormal(f *testing.F) {
 	for _, s := range []string{"git@h:a/b.git", "https://u:p@h:1/a.git.git", "./a/../b//c/", "{a,b}/**/x", `a\..\b`, "İ/ß", "h:.git/.git", "a:b:c@d"} {
 		f.Add(s)

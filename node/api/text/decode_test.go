@@ -11,14 +11,14 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// settlements are what an agent ends tasks with.
+// settlements is the request body with which an agent settles tasks.
 type settlements struct {
 	AgentID  string           `json:"agent_id"`
 	Outcomes []api.Settlement `json:"outcomes"`
 }
 
-// FuzzDecode: what is taken is well-formed, known and stays the same when
-// written and read again; what is refused is a 400 that names a code.
+// FuzzDecode checks that accepted input is well-formed, has only known fields and survives a round
+// trip. Rejected input must yield a 400 with an error code.
 func FuzzDecode(f *testing.F) {
 	for _, s := range []string{`{"action":"vet","target":"go"}`, `[{"action":"a","target":"b","retry_policy":{"max_retries":2}}]`, `{"ACTION":"a"}`,
 		`{"deadline":"2026-01-02T03:04:05Z","after":["x"]}`, `{"input":{"a":[1,2,{"b":null}]}}`, `{"action":1}`, `null`, `[null]`, `{} x`, "{} \v", `{"x":1}`,
@@ -55,8 +55,7 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// What another program made may have more than is asked for; what is asked for has
-// its type.
+// JSON from other programs may have unknown fields. Known fields must have the right type.
 func TestTake(t *testing.T) {
 	var s api.TaskSpec
 	if e := Take([]byte(`{"state":"ready","action":"vet","retry_policy":{"x":1}}`), &s); e != nil || s.Action != "vet" {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Half a character is U+FFFD in an answer; what is whole, or no escape, stays.
+// A lone surrogate becomes U+FFFD in a response. Surrogate pairs and unescaped text are unchanged.
 func TestHalves(t *testing.T) {
 	for in, want := range map[string]string{
 		`"cut \ud83d"`:                `"cut \ufffd"`,
@@ -27,7 +27,8 @@ func TestHalves(t *testing.T) {
 	}
 }
 
-// FuzzHalves: every reader gets from an answer what encoding/json reads in the value.
+// FuzzHalves checks that any parser reads the same value from a response as encoding/json reads
+// from the original.
 func FuzzHalves(f *testing.F) {
 	for _, s := range []string{`"\ud83d"`, `"\\ud83d\ude00"`, `["\ud83d\ude00","\ud83d\`, `"\`} {
 		f.Add([]byte(s))

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// FuzzJSON: the answer is encoding/json's, for what is UTF-8.
+// FuzzJSON checks that validation agrees with encoding/json on UTF-8 input.
 func FuzzJSON(f *testing.F) {
 	for _, s := range []string{"", " ", "null", "nul", "true", "falsey", "0", "-0", "01", "-", "1.", "1.5e+7", "1e", "1E-", "-.1", `""`, `"`, `"\`, `"\"`, `"\u00e`, `"\u00eF"`,
 		`"\x"`, "\"\x1f\"", "\"\x7f\xff\"", `"0123456\n89"`, `"01234567"`, `"0123456"`, "\"012345\n7\"", "\"0123456789abcde\x00\"", "[]", "[ ]", "[1,]", "[1 ,2]", "[1 2]", "{}", `{"a":1}`, `{"a" : [ {} , null ] }`,
@@ -34,14 +34,14 @@ func TestDepth(t *testing.T) {
 			}
 		}
 	}
-	// What stands around a value has room: a page of tasks within another answer.
+	// The depth limit leaves room for envelopes, such as a page of tasks in a response.
 	deep := `{"tasks":[{"context":{"task":{"input":` + strings.Repeat("[", MaxDepth) + strings.Repeat("]", MaxDepth) + `}}}]}`
 	if !json.Valid([]byte(deep)) {
 		t.Error("a list with the deepest value does not parse")
 	}
 }
 
-// What is wrong is named with its byte, from 1.
+// Errors give the 1-based offset of the invalid byte.
 func TestFaults(t *testing.T) {
 	for in, want := range map[string]string{
 		"{\"file\":\"Gr\xf6\xdfe\"}": "byte 12: 0xf6 is not UTF-8",

@@ -40,8 +40,8 @@ func TestHeader(t *testing.T) {
 	}
 }
 
-// FuzzShown: what is shown is one line of UTF-8 that moves no cursor, and what was
-// a name before looks as it did.
+// FuzzShown checks that the output is one line of UTF-8 without cursor controls, and that valid
+// names are unchanged.
 func FuzzShown(f *testing.F) {
 	for _, s := range []string{"go", "a b", "Größe", "\xff", "\uFFFD", "a\x1b[31mb", "a\r\nb", "\u009b2J", "x\u2028y", "\xe2\x80"} {
 		f.Add(s)

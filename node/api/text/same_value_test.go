@@ -27,7 +27,7 @@ func TestSame(t *testing.T) {
 		{`9007199254740993`, `9007199254740992`, false},
 		{`0.1`, `0.10000000000000001`, false},
 		{`1e999999999999999999999`, `1e999999999999999999998`, false},
-		{`10e2147483648`, `1e2147483649`, false}, // beyond reason: by their text
+		{`10e2147483648`, `1e2147483649`, false}, // huge exponents are compared as text
 		{`{"a":1,"a":2}`, `{"a":2}`, false},
 		{`{"a":null,"a":2}`, `{"a":2}`, false},
 		{`{"a":1,"a":2}`, `{"a":1,"a":2}`, true},
@@ -42,7 +42,7 @@ func TestSame(t *testing.T) {
 	}
 }
 
-// scrambled writes a value with the members of its objects in another order.
+// scrambled encodes a value with its object members shuffled.
 func scrambled(r *rand.Rand, v any) string {
 	text := func(v any) string { b, _ := json.Marshal(v); return string(b) }
 	var parts []string
@@ -62,8 +62,7 @@ func scrambled(r *rand.Rand, v any) string {
 	return text(v)
 }
 
-// FuzzSame: a value is the same as itself in any order, and not the same as
-// one with something beside it.
+// FuzzSame checks that equality ignores member order and detects added content.
 func FuzzSame(f *testing.F) {
 	for _, s := range []string{`{"a":1,"b":{"c":[1,2.5,"x"],"d":null}}`, `[]`, `[{"x":1e3},{"x":"\u2028<"}]`, `-1.0e-2`, `{"":{}}`} {
 		f.Add([]byte(s), uint64(1))

@@ -18,7 +18,7 @@ func wide(s string, order binary.AppendByteOrder) (b []byte) {
 	return b
 }
 
-// A text comes out as it went in, whatever program saved it, and however it arrives.
+// Text is read intact regardless of its encoding and of how the reads are split.
 func TestRead(t *testing.T) {
 	for _, s := range []string{"", "{", "{}", "{\"a\": \"Größe €😀\"}\r\n", "# Regeln\npack: x\n", "é"} {
 		forms := map[string]string{"UTF-8": s, "with a mark": "\uFEFF" + s, "UTF-16": string(wide("\uFEFF"+s, binary.LittleEndian)), "UTF-16, big": string(wide("\uFEFF"+s, binary.BigEndian))}
@@ -41,7 +41,8 @@ func TestRead(t *testing.T) {
 	}
 }
 
-// FuzzRead: what is read is UTF-8 and reads the same again; what is refused was not.
+// FuzzRead checks that the output is UTF-8 and survives a second read, and that only invalid UTF-8
+// is rejected.
 func FuzzRead(f *testing.F) {
 	for _, s := range []string{"", "\xff", "\xff\xfe", "\xff\xfe{", "\xef\xbb", "\xef\xbb\xbf", "a\x00b\x00", "\x00a", "{}\n", "Gr\xf6\xdfe"} {
 		f.Add([]byte(s))

@@ -8,8 +8,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// BenchmarkWire is a task's way over the wire, encoded and decoded: submitted,
-// acknowledged, pushed to its agent, settled.
+// BenchmarkWire encodes and decodes a task's messages: submit, acknowledge, push and settle.
 func BenchmarkWire(b *testing.B) {
 	const batch = 256
 	input := []byte(`{"seq":123,"due":456,"pad":"` + strings.Repeat("x", 99) + `"}`)

@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// What a lease warns of arrives over the stream.
+// A lease's pitfalls survive the stream encoding.
 func TestPitfallsOfALease(t *testing.T) {
 	l := api.Lease{TaskID: "t1", Epoch: 2, Action: "push", Target: "repo", Pitfalls: []api.Pitfall{{PitfallID: "p1", Tool: "git", Error: "rejected", WrittenBy: "a", Fix: "pull", FixBy: "b", Reports: 3}}}
 	b, err := (&SessionResponse{Tasks: []api.Lease{l, {TaskID: "t2"}}}).append(nil)

@@ -16,9 +16,8 @@ import (
 	pb "github.com/quorate/quorate/node/api/quoratev1"
 )
 
-// fill gives every field of a message a value of its own, two to a list; size is
-// the length of texts. Without nested messages it leaves those out that most
-// messages lack.
+// fill sets every field of m to a distinct value, with two elements per list and strings of length
+// size. Unless nested is set, it omits the rarely used nested messages.
 func fill(m protoreflect.Message, n *int, size int, nested bool) {
 	one := func(f protoreflect.FieldDescriptor, list func() protoreflect.Message) protoreflect.Value {
 		*n++
@@ -63,7 +62,7 @@ func fill(m protoreflect.Message, n *int, size int, nested bool) {
 	}
 }
 
-// spoken are the messages of sessions, and how the library sees them.
+// spoken is a session message that exposes its protobuf library form.
 type spoken interface{ message() proto.Message }
 
 type request struct{ *SessionRequest }
@@ -74,8 +73,7 @@ type response struct{ *SessionResponse }
 
 func (m response) message() proto.Message { return m.SessionResponse.message() }
 
-// TestSameAsTheLibrary: what Proto writes of a message with every field the
-// library reads as the same message, and the other way round.
+// Proto and the protobuf library decode each other's fully populated messages identically.
 func TestSameAsTheLibrary(t *testing.T) {
 	for _, size := range []int{0, 30, 200, 20_000} { // lengths of one, two and three bytes
 		for _, nested := range []bool{false, true} {
@@ -108,7 +106,7 @@ func across(t *testing.T, want proto.Message, ours any, seen spoken, size int, n
 	if err := (Proto{}).Unmarshal(theirs, ours); err != nil {
 		t.Fatal(err)
 	}
-	clear(theirs) // Connect uses it again
+	clear(theirs) // Connect reuses the buffer
 	if got := seen.message(); !proto.Equal(got, want) {
 		t.Errorf("size %d, nested %t: read as %.2000v", size, nested, got)
 	}
@@ -123,7 +121,7 @@ func across(t *testing.T, want proto.Message, ours any, seen spoken, size int, n
 	}
 }
 
-// asLists is a request as a client has it, in two lists.
+// asLists converts a request to the client's form, split into two lists.
 func asLists(x *pb.SubmitRequest) *SubmitRequest {
 	m := &SubmitRequest{}
 	m.from(x)
@@ -180,8 +178,7 @@ func answers(t *testing.T, size int, nested bool) {
 	}
 }
 
-// TestStoredText: a task that an older node took with text that protobuf forbids
-// reaches its agent.
+// A task that an older node stored with invalid UTF-8 still reaches its agent.
 func TestStoredText(t *testing.T) {
 	bad := "Gr\xf6\xdfe"
 	now := time.Now()
@@ -198,7 +195,7 @@ func TestStoredText(t *testing.T) {
 	}
 }
 
-// TestBadText: text that protobuf forbids is refused at both ends.
+// Both sender and receiver reject invalid UTF-8.
 func TestBadText(t *testing.T) {
 	for _, m := range []any{&SubmitRequest{Tasks: [][]api.TaskSpec{{{Action: "\xff"}}}}, &SubmitRequest{Tasks: [][]api.TaskSpec{{{After: []string{"\xff"}}}}},
 		&SubmitResponse{Verdicts: []api.SubmitVerdict{{TaskID: "\xff"}}}, &SessionRequest{Settle: []api.Settlement{{Error: "\xff"}}}} {
@@ -213,8 +210,7 @@ func TestBadText(t *testing.T) {
 	}
 }
 
-// TestTooMany: of more tasks than a node takes one more is read, whatever a
-// message says that it holds.
+// Decoding stops one task past the batch limit, however many tasks the message holds.
 func TestTooMany(t *testing.T) {
 	b := bytes.Repeat([]byte{2<<3 | 2, 0}, 1<<20)
 	var m SubmitRequest
@@ -239,7 +235,8 @@ func TestJSON(t *testing.T) {
 	}
 }
 
-// FuzzRead: whatever the library reads is read, as the same; the rest is refused.
+// FuzzRead checks that the decoder accepts the same input as the protobuf library, with the same
+// result.
 func FuzzRead(f *testing.F) {
 	for _, m := range []proto.Message{&pb.SubmitRequest{}, &pb.SessionRequest{}, &pb.SessionResponse{}, &pb.SubmitResponse{}} {
 		n := 0
@@ -290,7 +287,7 @@ func fuzzed(t *testing.T, b []byte, want proto.Message, ours any, seen spoken) {
 	}
 }
 
-// known is a message without what newer versions have: that is not kept.
+// known returns m without unknown fields, which the decoder discards.
 func known(t *testing.T, m proto.Message) proto.Message {
 	b, err := proto.Marshal(m)
 	if err != nil {

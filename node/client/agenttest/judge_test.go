@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-// TestAnswers: what an answer lacks stands in the reason, in words.
+// The failure reason describes the defect in the agent's answer.
 func TestAnswers(t *testing.T) {
 	t.Parallel()
 	const cases = `{"cases":[{"age":30,"km":0,"want":-1},{"age":3,"km":200,"want":0},{"age":10,"km":20,"want":3},{"age":30,"km":5,"want":2},{"age":30,"km":101,"want":26}]}`
@@ -30,7 +30,7 @@ func TestAnswers(t *testing.T) {
 	for _, x := range []struct {
 		name         string
 		role         func() role
-		answer, want string // part of the reason; empty: it passes
+		answer, want string // substring of the reason; empty if the answer passes
 	}{
 		{"cases", tester, cases, ""},
 		{"a wrong expectation", tester, strings.Replace(cases, `"want":3`, `"want":6`, 1), "fare(10, 20) is 3, and case 3 wants 6"},
@@ -68,7 +68,7 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// TestFareIsItsText: what a tester reads is what its cases run on.
+// The source shown to a tester matches the function that its cases run against.
 func TestFareIsItsText(t *testing.T) {
 	t.Parallel()
 	files := token.NewFileSet()
@@ -90,7 +90,7 @@ func TestFareIsItsText(t *testing.T) {
 	}
 }
 
-// TestAuditLogs: each log has gaps of its own. All of them have to be found, and no others.
+// Each log has different gaps. The agent must report exactly those gaps.
 func TestAuditLogs(t *testing.T) {
 	t.Parallel()
 	for range 200 {

@@ -15,12 +15,12 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// actionNode is as much of a node as an action meets.
+// actionNode is a fake node that serves the action API.
 type actionNode struct {
 	mu       sync.Mutex
 	verdict  api.ActionVerdict
 	start    *api.Error
-	cut      bool // renewals are not answered
+	cut      bool // renewals get no response
 	gone     chan struct{}
 	outcomes []api.Settlement
 }
@@ -63,15 +63,16 @@ func (n *actionNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// TestPerform: what the wrapper says of a command's end. It never says of an effect that may have happened that it did
-// not: not if the command printed too much, not if a rule raised the level, not if its lease may be over.
+// TestPerform checks the outcome that the wrapper reports for a command. A possible side effect is
+// never reported as not done, even if the output is too large, a rule raised the guarantee or the
+// lease may have expired.
 func TestPerform(t *testing.T) {
 	marker := filepath.Join(t.TempDir(), "ran")
 	for _, c := range []struct {
 		name, script, asked, granted string
 		cut                          bool
 		start                        *api.Error
-		verdict                      string // settled; empty: nothing is
+		verdict                      string // expected settlement; empty for none
 		decision                     string
 	}{
 		{"done", "true", "exactly_once", "exactly_once", false, nil, "complete", api.DecisionDone},

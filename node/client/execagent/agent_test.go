@@ -97,8 +97,8 @@ func TestNoSuchCommand(t *testing.T) {
 	}
 }
 
-// family is a script whose grandchild lives long and holds a pipe. The script
-// tells through it that it is up; the pipe's end is the end of them all.
+// family returns a script whose long-lived grandchild holds a pipe open. The script signals startup
+// through the pipe. EOF means that all its processes have exited.
 func family(t *testing.T, script string) (sh string, up, gone <-chan struct{}) {
 	fifo := filepath.Join(t.TempDir(), "fifo")
 	if err := syscall.Mkfifo(fifo, 0o600); err != nil {
@@ -122,14 +122,14 @@ func family(t *testing.T, script string) (sh string, up, gone <-chan struct{}) {
 	return fmt.Sprintf("exec 3>%s; (trap '' TERM; echo up >&3; exec sleep 1000) & %s", fifo, script), began, ended
 }
 
-// Each way to stop a command ends its whole process group, with one that
-// ignores SIGTERM in it.
+// Every way of stopping a command kills its whole process group, including processes that ignore
+// SIGTERM.
 func TestStops(t *testing.T) {
 	for _, c := range []struct {
 		name, script string
 		cfg          func(*Config)
 		stop         func(c *cluster, a *agent, l api.Lease)
-		settled      string // part of the error settled; empty: nothing is
+		settled      string // substring of the settled error; empty for no settlement
 	}{
 		{"cancelled", "wait", nil, func(c *cluster, _ *agent, l api.Lease) {
 			c.events <- revoked(l, "cancelled")
@@ -176,7 +176,7 @@ func TestStops(t *testing.T) {
 	}
 }
 
-// What a command that ended well leaves behind ends with it.
+// Processes left by a successful command are killed when it exits.
 func TestLeftBehind(t *testing.T) {
 	c := newCluster(t)
 	script, up, gone := family(t, "exec >/dev/null; exit 0")
@@ -187,8 +187,7 @@ func TestLeftBehind(t *testing.T) {
 	next(t, gone, "end of the process group")
 }
 
-// What is begun is said to be, and what is recalled then is kept and said to be
-// started; what no command has begun with goes back.
+// Started tasks are reported as started and survive a recall. Unstarted tasks are returned.
 func TestStarted(t *testing.T) {
 	c := newCluster(t)
 	fifo := filepath.Join(t.TempDir(), "go")
@@ -211,7 +210,7 @@ func TestStarted(t *testing.T) {
 	}
 }
 
-// Of an exactly_once effect nobody can tell, when its command was killed.
+// If an exactly_once command is killed, its outcome is unknown.
 func TestInDoubt(t *testing.T) {
 	c := newCluster(t)
 	c.give(func(l *api.Lease) { l.Guarantee = "exactly_once" })
@@ -221,7 +220,7 @@ func TestInDoubt(t *testing.T) {
 	}
 }
 
-// An exactly_once effect whose command exited 0 has happened, whatever it printed.
+// An exactly_once command that exits 0 counts as done, regardless of its output.
 func TestTooLargeAndHappened(t *testing.T) {
 	c := newCluster(t)
 	c.give(func(l *api.Lease) { l.Guarantee = "exactly_once" })
@@ -231,7 +230,7 @@ func TestTooLargeAndHappened(t *testing.T) {
 	}
 }
 
-// A verdict is repeated until it is acknowledged, or refused for good.
+// A settlement is retried until it is acknowledged or permanently rejected.
 func TestSettleRepeats(t *testing.T) {
 	c := newCluster(t)
 	c.mu.settle = func(n int, _ api.Settlement) *pb.Problem {
@@ -255,7 +254,7 @@ func TestSettleRepeats(t *testing.T) {
 	c.mu.Unlock()
 	c.give()
 	next(t, refused, "refused verdict")
-	c.give() // its verdict is the next thing heard
+	c.give() // its settlement must be the next one received
 	next(t, c.settled, "verdict")
 	a.stop()
 	next(t, a.ended, "end of Run")
@@ -264,7 +263,7 @@ func TestSettleRepeats(t *testing.T) {
 	}
 }
 
-// A result that the node does not take fails the task, with its reason.
+// A result that the node rejects fails the task with the node's reason.
 func TestResultRefused(t *testing.T) {
 	c := newCluster(t)
 	c.mu.settle = func(_ int, s api.Settlement) *pb.Problem {
@@ -305,8 +304,8 @@ func TestDrainFinishes(t *testing.T) {
 	}
 }
 
-// A session that ends is opened again, with the manifest and what is held; a
-// node that leaves ends it too.
+// When a session ends or its node shuts down, the agent reconnects with its manifest and held
+// leases.
 func TestComesBack(t *testing.T) {
 	c := newCluster(t)
 	a := c.run("exec sleep 1000")
@@ -362,7 +361,7 @@ func TestAtMostMax(t *testing.T) {
 	for range 6 {
 		c.give()
 	}
-	// Each command notes how many others run beside it.
+	// Each command prints the number of concurrently running commands.
 	c.run(fmt.Sprintf(`cd %s; touch $$; ls | wc -l; sleep 0.05; rm $$`, dir), func(cfg *Config) { cfg.Max = 2 })
 	for range 6 {
 		if s := next(t, c.settled, "verdict"); string(s.Result) != "1" && string(s.Result) != "2" {

@@ -19,7 +19,7 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// cluster is as much of a node as an agent meets: one session.
+// cluster is a fake node that serves one agent session.
 type cluster struct {
 	t       *testing.T
 	url     string
@@ -27,8 +27,8 @@ type cluster struct {
 	settled chan api.Settlement
 	started chan string              // task IDs
 	events  chan *pb.SessionResponse // to the connected session
-	end     chan error               // ends it
-	held    chan []*pb.Claim         // told at each connection
+	end     chan error               // ends the session
+	held    chan []*pb.Claim         // leases claimed on each connection
 	mu      struct {
 		sync.Mutex
 		manifests int
@@ -63,7 +63,7 @@ func (c *cluster) Submit(context.Context, *connect.BidiStream[pb.SubmitRequest, 
 	return errors.New("an agent does not submit")
 }
 
-// problem ends a session as a node does.
+// problem returns an error like those with which a node ends a session.
 func problem(code connect.Code, status int32, name, retry string) error {
 	e := connect.NewError(code, errors.New(name))
 	if d, err := connect.NewErrorDetail(&pb.Problem{Status: status, Layer: 2, Code: name, Retry: retry, Detail: name}); err == nil {
@@ -94,7 +94,7 @@ func (c *cluster) Session(ctx context.Context, st *connect.BidiStream[pb.Session
 			m, err = st.Receive()
 		}
 	}()
-	defer func() { // the reader ends with the stream
+	defer func() { // the reader exits when the stream closes
 		go func() {
 			for range said {
 			}
@@ -130,7 +130,7 @@ func (c *cluster) Session(ctx context.Context, st *connect.BidiStream[pb.Session
 	}
 }
 
-// said handles what the agent says but hello and credit.
+// said handles all agent messages except hello and credit.
 func (c *cluster) said(m *pb.SessionRequest) *pb.SessionResponse {
 	for _, x := range m.Started {
 		c.started <- x.TaskId
@@ -201,7 +201,7 @@ func (c *cluster) run(script string, change ...func(*Config)) *agent {
 
 var tasks int
 
-// lease hands out one task.
+// give pushes one task to the agent.
 func (c *cluster) give(change ...func(*api.Lease)) api.Lease {
 	tasks++
 	l := api.Lease{TaskID: fmt.Sprintf("t%d", tasks), Epoch: 1<<20 + uint64(tasks), FleetID: "f", Action: "vet", Target: "go", Attempt: 2,
@@ -213,13 +213,13 @@ func (c *cluster) give(change ...func(*api.Lease)) api.Lease {
 	return l
 }
 
-// next waits for an event of the cluster's.
+// next waits for a value from ch.
 func next[T any](t *testing.T, ch <-chan T, what string) T {
 	t.Helper()
 	select {
 	case v := <-ch:
 		return v
-	case <-time.After(60 * time.Second): // a deadline for a broken test
+	case <-time.After(60 * time.Second): // only reached if the test is broken
 		t.Fatalf("no %s", what)
 		panic("unreachable")
 	}

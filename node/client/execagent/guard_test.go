@@ -13,8 +13,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// wrapperScript, in the environment, makes this program one that runs a command
-// for a task, as an agent does, and that the test kills.
+// wrapperScript is the environment variable that makes the test binary run a task's command like an
+// agent, so that a test can kill it.
 const wrapperScript = "EXECAGENT_TEST_SCRIPT"
 
 func TestMain(m *testing.M) {
@@ -26,12 +26,12 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// What a command has started ends with an agent that is killed, and with the
-// command: whoever holds the task then is not to meet it.
+// Killing an agent also kills the command and its children, so they cannot overlap with the task's
+// next holder.
 func TestWrapperKilled(t *testing.T) {
 	script, up, gone := family(t, "wait")
 	wrapper := exec.Command(os.Args[0])
-	// More than a pipe holds: it is read when the guard knows the command's group.
+	// Overfill the pipe, so that the script blocks until the guard knows its process group.
 	wrapper.Env = append(os.Environ(), wrapperScript+"=dd if=/dev/zero bs=1024 count=200 2>/dev/null; "+script)
 	if err := wrapper.Start(); err != nil {
 		t.Fatal(err)

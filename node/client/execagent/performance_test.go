@@ -14,8 +14,8 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// TestPerformanceBindsTheCommand: another command, or another standard input, is
-// another request; the same is the same, also where a secret is left out.
+// A different command or standard input makes a different request. Identical ones match, even when
+// a secret is redacted.
 func TestPerformanceBindsTheCommand(t *testing.T) {
 	a := &api.ActionRequest{TaskSpec: api.TaskSpec{IdempotencyKey: "k"}}
 	long := slices.Repeat([]string{strings.Repeat("x", 1000)}, 20)
@@ -81,8 +81,8 @@ func TestRedact(t *testing.T) {
 	}
 }
 
-// TestPerformWaits: an action waits for its go, says so once, and goes on
-// through a time without a node; what was asked is what is declared each time.
+// An action waits for permission to run, reports the wait once and survives a node outage. Every
+// retry declares the same intent.
 func TestPerformWaits(t *testing.T) {
 	var intents []string
 	states := []string{"", "", "lost", "", "go"}

@@ -18,8 +18,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// A command outlives the threads of the program that runs it: a goroutine that
-// ends locked to its thread takes the thread along.
+// A command survives the exit of its parent's OS threads. A goroutine that exits while locked to a
+// thread terminates that thread.
 func TestThreadsEnd(t *testing.T) {
 	c := newCluster(t)
 	fifo := filepath.Join(t.TempDir(), "go")
@@ -37,7 +37,7 @@ func TestThreadsEnd(t *testing.T) {
 	for range 8 {
 		var ready, ended sync.WaitGroup
 		ready.Add(commands)
-		for range commands { // at a time, so that no idle thread is left out
+		for range commands { // concurrently, to cover every idle thread
 			ended.Go(func() {
 				runtime.LockOSThread()
 				ready.Done()
@@ -55,7 +55,7 @@ func TestThreadsEnd(t *testing.T) {
 			if ended++; s.Verdict != "complete" {
 				t.Fatalf("settled %+v", s)
 			}
-		case <-again.C: // those that read by now see the end of it
+		case <-again.C: // give current readers EOF
 			f, err := os.OpenFile(fifo, os.O_RDWR, 0)
 			if err != nil {
 				t.Fatal(err)
@@ -67,7 +67,7 @@ func TestThreadsEnd(t *testing.T) {
 	}
 }
 
-// terminal opens a new one and the file that a process has it as.
+// terminal opens a new pseudo-terminal and returns the end that a process uses.
 func terminal(t *testing.T) *os.File {
 	t.Helper()
 	ours, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
@@ -89,8 +89,7 @@ func terminal(t *testing.T) *os.File {
 	return theirs
 }
 
-// A command that asks the terminal for a password is told that there is none,
-// and ends: the agent's own terminal is not the command's.
+// A command does not inherit the agent's terminal, so a password prompt fails instead of hanging.
 func TestNoTerminal(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "out")
 	wrapper := exec.Command(os.Args[0])
@@ -102,7 +101,7 @@ func TestNoTerminal(t *testing.T) {
 		t.Fatal(err)
 	}
 	tty.Close()
-	late := time.AfterFunc(60*time.Second, func() { _ = wrapper.Process.Kill() }) // for a broken test
+	late := time.AfterFunc(60*time.Second, func() { _ = wrapper.Process.Kill() }) // only fires if the test is broken
 	defer late.Stop()
 	if err := wrapper.Wait(); err != nil {
 		t.Errorf("the agent: %v", err)
@@ -112,10 +111,10 @@ func TestNoTerminal(t *testing.T) {
 	}
 }
 
-// What a command leaves behind in sessions of its own is waited for when it ends
-// by who inherits it, and nothing else is: how commands ended is learnt.
+// Orphans in their own sessions are reaped when they exit. The reaper does not consume the exit
+// status of commands.
 func TestReapOrphans(t *testing.T) {
-	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil { // inherits as process 1 does
+	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil { // adopt orphans like PID 1
 		t.Fatal(err)
 	}
 	defer unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 0, 0, 0, 0)
@@ -132,7 +131,7 @@ func TestReapOrphans(t *testing.T) {
 	if s := command("cd " + dir + "; setsid sh -c 'echo >up; read -r x <go' >/dev/null 2>&1 & read -r x <" + dir + "/up; exit 3"); !strings.Contains(s.Error, "exit status 3") {
 		t.Errorf("%+v", s)
 	}
-	for ReapOrphans() > 0 { // what was killed with the group
+	for ReapOrphans() > 0 { // processes killed with the group
 		continue
 	}
 	if err := os.WriteFile(filepath.Join(dir, "go"), []byte("\n"), 0o600); err != nil {
@@ -140,7 +139,7 @@ func TestReapOrphans(t *testing.T) {
 	}
 	var s api.Settlement
 	ended := make(chan struct{})
-	go func() { // beside the reaper
+	go func() { // concurrently with the reaper
 		defer close(ended)
 		for range 20 {
 			if s = command("exit 3"); !strings.Contains(s.Error, "exit status 3") {

@@ -2,7 +2,7 @@ package execagent
 
 import "testing"
 
-// A command's output is read as its system writes it.
+// Command output is decoded from the encoding that its platform uses.
 func TestResultEncodings(t *testing.T) {
 	for in, want := range map[string]string{
 		"":                                "",
@@ -11,7 +11,7 @@ func TestResultEncodings(t *testing.T) {
 		"\xff\xfe{\x00}\x00\r\x00\n\x00":  `{}`,
 		"\uFEFFdone\n":                    `"done"`,
 		"\uFEFF":                          "",
-		"{\"file\": \"Gr\xf6\xdfe.txt\"}": "{\"file\": \"Gr\xf6\xdfe.txt\"}", // a node refuses it, with the byte's place
+		"{\"file\": \"Gr\xf6\xdfe.txt\"}": "{\"file\": \"Gr\xf6\xdfe.txt\"}", // a node rejects it and gives the byte offset
 		"Gr\xf6\xdfe":                     `"Gr\ufffd\ufffde"`,
 	} {
 		if got := string(result([]byte(in))); got != want {

@@ -50,7 +50,7 @@ func TestVersions(t *testing.T) {
 	}
 }
 
-// What an agent gets of a message, and the message that is shown of the task again.
+// A message converts to a task input and back.
 func TestMessagesAreInputs(t *testing.T) {
 	for parts, want := range map[string]string{
 		`[{"text":"a","mediaType":"text/plain"}]`:                                           `{"text":"a"}`,
@@ -88,7 +88,8 @@ func (many) Overview(context.Context) (api.Overview, error) {
 	return o, nil
 }
 
-// A card stays small, however much the fleets can do, and leads back to where it was read.
+// An agent card stays small regardless of the number of capabilities, and points to the host that
+// served it.
 func TestCardStaysSmall(t *testing.T) {
 	r := httptest.NewRequest("GET", "http://local:7799"+CardPath, nil)
 	r.Header.Set("X-Forwarded-Proto", "https")

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 )
 
-// archive has more tasks than one list of the cluster shows: three a millisecond.
+// archive holds more tasks than one cluster listing returns, three per millisecond.
 type archive struct {
 	ops.Backend
 	size int
@@ -29,7 +29,7 @@ func (a archive) Tasks(_ context.Context, f api.TaskFilter) (api.TaskPage, error
 	return page, nil
 }
 
-// TestEveryTaskIsListed: page by page, each once, however many there are.
+// Pagination returns every task exactly once.
 func TestEveryTaskIsListed(t *testing.T) {
 	for _, size := range []int{0, 1, 70, 1000, 2500} {
 		s, seen, token := server{b: archive{size: size}}, map[string]int{}, ""

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-const testStart = 1_700_000_000_000 // ms, somewhere in time
+const testStart = 1_700_000_000_000 // arbitrary Unix time in ms
 
 func TestPauseGrowsWhileSubstitutesSucceed(t *testing.T) {
 	now := int64(1000)

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/node/internal/lease"
 )
 
-// TestContestKeepsWinners: what a record leaves out wins by no weights, and a record is short.
+// A contest record is short, and omits only candidates that cannot win under any weights.
 func TestContestKeepsWinners(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	whole := 0
@@ -46,7 +46,7 @@ func TestContestKeepsWinners(t *testing.T) {
 	}
 }
 
-// TestSampler: one lease in so many is due, and never more than ten a second.
+// The sampler picks one lease in N, and at most ten per second.
 func TestSampler(t *testing.T) {
 	var s sampler
 	count := func(leases, run, every int, at int64) (due int) {
@@ -71,7 +71,7 @@ func TestSampler(t *testing.T) {
 	}
 }
 
-// TestReplaySaysWhatIsNotKnown: a record that is cut, or is not what this release writes.
+// Replay reports truncated records and records in an unknown format.
 func TestReplaySaysWhatIsNotKnown(t *testing.T) {
 	if _, err := NewReplay(-1, 0, 0); err == nil || !strings.Contains(err.Error(), "weight -1 is not within") {
 		t.Errorf("a negative weight: %v", err)

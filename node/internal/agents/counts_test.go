@@ -6,8 +6,8 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// Entries that are applied again after a restart are not counted again, those that
-// came before the file was read are.
+// Entries replayed after a restart are not counted twice. Entries applied before the file was
+// loaded are still counted.
 func TestCountsResume(t *testing.T) {
 	entry := func(index uint64, agents ...string) (list []ledger.Event) {
 		for _, a := range agents {

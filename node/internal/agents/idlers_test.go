@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// What peers say of who waits, and what they send, is taken or left as a whole.
+// Peer messages about idle agents and remote assignments are accepted or ignored as a whole.
 func TestBetterAgentNoticesAreBounded(t *testing.T) {
 	x := newIdlers()
 	x.heard(1, []byte(`["a","b"]`))
@@ -21,5 +21,5 @@ func TestBetterAgentNoticesAreBounded(t *testing.T) {
 	if at := x.take("b"); at != 2 || x.some.Load() || x.take("a") != 0 {
 		t.Errorf("b waits at %d; %q", at, x.List())
 	}
-	(&Agents{Idlers: x}).giftHeard(1, gift{Agent: "a"}) // without a task: it would need a seat, or a desk
+	(&Agents{Idlers: x}).giftHeard(1, gift{Agent: "a"}) // no task, because that would need an agent slot or a lease table
 }

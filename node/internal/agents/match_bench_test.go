@@ -10,10 +10,9 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// BenchmarkMatchLease is what it costs to match, rank and lease a task: 8,192
-// are queued in 100 classes of four fleets, and 10,000 agents, each with some
-// of the capabilities, take one or eight at a time in an order that no cache
-// foresees; whoever finds nothing counts as well.
+// BenchmarkMatchLease measures matching, ranking and leasing a task. It queues 8,192 tasks in 100
+// classes across four fleets. 10,000 agents, each with a subset of the capabilities, lease one or
+// eight at a time in cache-unfriendly order. Empty lease calls are included.
 func BenchmarkMatchLease(b *testing.B) {
 	for _, atOnce := range []int{1, 8} {
 		b.Run(fmt.Sprint(atOnce), func(b *testing.B) { benchMatchLease(b, atOnce) })
@@ -53,7 +52,7 @@ func benchMatchLease(b *testing.B, atOnce int) {
 	for i := range fleetNames {
 		fleetNames[i] = fmt.Sprint("fleet", i)
 	}
-	for _, c := range capabilities { // it ranks for a second
+	for _, c := range capabilities { // the ranking is cached for a second
 		r.Choose(c, names[0])
 	}
 	const run = 8192
@@ -78,7 +77,7 @@ func benchMatchLease(b *testing.B, atOnce int) {
 			left -= n
 		}
 		spent += time.Since(began)
-		for i := range events { // what was not taken goes as well: its handle is stale
+		for i := range events { // also complete unleased tasks, making their handles stale
 			events[i].State = ledger.StateCompleted
 		}
 		d.Applied(events)
@@ -91,8 +90,8 @@ func benchMatchLease(b *testing.B, atOnce int) {
 	b.ReportMetric(float64(spent.Nanoseconds())/float64((b.N/run+1)*run/2), "ns/task")
 }
 
-// BenchmarkRanking is what a capability's ranking of 10,000 agents costs; it is
-// made once a second, if a task of it is leased.
+// BenchmarkRanking measures ranking 10,000 agents for one capability. This happens once per second
+// while the capability's tasks are being leased.
 func BenchmarkRanking(b *testing.B) {
 	rated := make([]ratedAgent, 10_000)
 	for i := range rated {

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/node/internal/lease"
 )
 
-// TestAgentPage: behind the end there is nothing, and none has a tier yet.
+// A page past the end is empty, and no agent has a tier yet.
 func TestAgentPage(t *testing.T) {
 	var all []api.Agent
 	for i := range 5 {
@@ -26,7 +26,7 @@ func TestAgentPage(t *testing.T) {
 	}
 }
 
-// TestBestOfMany: a few of the best are those that come first when all are sorted.
+// Selecting the best few agents matches the prefix of a full sort.
 func TestBestOfMany(t *testing.T) {
 	all := make([]outline, 500)
 	for i := range all {
@@ -40,8 +40,7 @@ func TestBestOfMany(t *testing.T) {
 	}
 }
 
-// BenchmarkBestAgent is what it costs to find the best of 10,000 agents that can do
-// something, in the memory of the node that knows them.
+// BenchmarkBestAgent measures an in-memory search for the best of 10,000 agents with a capability.
 func BenchmarkBestAgent(b *testing.B) {
 	r := newRoster(func() int64 { return testStart })
 	stored := make([]ledger.Agent, 10_000)

@@ -41,7 +41,7 @@ func TestPickVictim(t *testing.T) {
 		}
 		picked[pickVictim(crowd(exactVictims+1))]++
 	}
-	// The better of two different ones: never the least, mostly the upper half.
+	// Picking the better of two distinct victims never yields the worst and favours the upper half.
 	if picked[0] > 0 || picked[exactVictims+1] > 0 || len(picked) < exactVictims/2 {
 		t.Errorf("of %d were picked: %v", exactVictims+1, picked)
 	}

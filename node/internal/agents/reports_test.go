@@ -12,16 +12,16 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// A new leader waits for the report of a connected node, however often that
-// refuses at first, not for one whose connection is gone, and not for ever.
+// A new leader waits a bounded time for a connected node's report, retrying after errors. It does
+// not wait for a disconnected node.
 func TestAwaitReport(t *testing.T) {
 	refused := errors.New("not yet")
 	held := []heldReport{{ID: ledger.NewTaskID(1, 1, 1), Agent: "a", Epoch: 1}}
 	for _, c := range []struct {
 		name            string
-		answers, leaves time.Duration // after the first question; 0: never
-		slow            bool          // silent until it answers, instead of refusing
-		alive           bool          // its connection carries something else meanwhile
+		answers, leaves time.Duration // time after the first request; 0 means never
+		slow            bool          // blocks until it responds instead of returning errors
+		alive           bool          // the connection carries other traffic meanwhile
 		reports         int
 		failed          bool
 		took            time.Duration
@@ -71,8 +71,8 @@ func TestAwaitReport(t *testing.T) {
 	}
 }
 
-// An idle node asks the longer of two, unless the other's work has waited for
-// an aging bound more; and never one without work that it can do.
+// An idle node steals from the longer of two queues, unless the other's tasks are older by the
+// aging bound. It never picks a node without matching tasks.
 func TestLongerOfTwo(t *testing.T) {
 	const now = 1_000_000
 	draw := func(of map[uint64][]lease.Depth) map[uint64]int {
@@ -101,7 +101,7 @@ func TestLongerOfTwo(t *testing.T) {
 			t.Errorf("%d ms past the aging bound: %v, want %d", past, got, want)
 		}
 	}
-	// Of three the shortest is never asked, the longest two times in three.
+	// Of three queues, the shortest is never picked and the longest two times in three.
 	got := draw(map[uint64][]lease.Depth{2: one("vet:go", 1, now), 3: one("vet:go", 2, now), 4: one("vet:go", 3, now)})
 	if got[2] != 0 || got[3] < 800 || got[3] > 1200 || got[3]+got[4] != 3000 {
 		t.Errorf("of three: %v, want about 1000 and 2000", got)

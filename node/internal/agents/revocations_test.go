@@ -9,8 +9,7 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// What waits for a slow reader is bounded: beyond it the session ends, and says
-// why.
+// Revocations queued for a slow reader are bounded. On overflow the session ends with an error.
 func TestSlowReaderOfRevocations(t *testing.T) {
 	s := newSessions(time.Now)
 	x := s.openWork("w", 1)
@@ -19,7 +18,7 @@ func TestSlowReaderOfRevocations(t *testing.T) {
 	}
 	next := 0
 	for range 3 {
-		<-x.bell // rings as long as there is more
+		<-x.bell // signalled while more are queued
 		list, err := x.told(100)
 		if err != nil || len(list) != 100 || list[0].TaskID != fmt.Sprint(next) {
 			t.Fatalf("%d events from %v, %v", len(list), list[0], err)

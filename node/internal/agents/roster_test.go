@@ -2,17 +2,17 @@ package agents
 
 import "testing"
 
-// TestRosterEnds: the end of a connection is a loss unless the agent was heard
-// of since. What the node that tells of the end saw before is no sign of life,
-// however long it was on its way; what another node saw is compared by age.
+// A closed connection marks an agent lost unless the agent was seen since. Earlier sightings from
+// the reporting node do not count, however late they arrive. Sightings from other nodes are
+// compared by age.
 func TestRosterEnds(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		seen  []sighting // taken in at 1,000, in this order
+		seen  []sighting // recorded at time 1,000, in this order
 		end   goneRequest
 		lost  bool
-		after []sighting // taken in after the end
-		news  int        // of after
+		after []sighting // recorded after the connection closed
+		news  int        // how many of after count as new
 	}{
 		{"seen before, and told late", []sighting{{Agent: "a", Node: "n1", At: 500, Age: 0}}, goneRequest{Agent: "a", Node: "n1", At: 510, Age: 300}, true, nil, 0},
 		{"seen again on the same node", []sighting{{Agent: "a", Node: "n1", At: 900, Age: 10}}, goneRequest{Agent: "a", Node: "n1", At: 510, Age: 300}, false, nil, 0},

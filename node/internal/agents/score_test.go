@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// What can't be measured is divided out: a newcomer starts at the seed, and who does well
-// is trusted without a rating or a pitfall.
+// Unmeasured components are excluded from the score. A new agent starts at the seed, and a
+// successful agent earns trust without ratings or pitfalls.
 func TestScore(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -35,7 +35,7 @@ func TestScore(t *testing.T) {
 	}
 }
 
-// A day of 40 is forgotten after 30.
+// After 40 days of scores, only the last 30 are kept.
 func TestDaysAreBounded(t *testing.T) {
 	var days []dayScores
 	for i := range int64(40) {

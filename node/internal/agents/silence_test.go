@@ -8,18 +8,17 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// Who is lost for its silence: who promised to break it, and who has nothing to
-// be silent about.
+// A silent agent is declared lost if it promised heartbeats or holds no lease.
 func TestSilence(t *testing.T) {
 	const interval = 30_000
 	load := 0.5
 	for _, c := range []struct {
 		name     string
 		manifest string
-		heard    []sighting // at first
-		peer     bool       // heard by the leader before this one, and told to all
-		holds    bool       // the whole time
-		lost     int64      // after so much silence, ms; 0: never
+		heard    []sighting // initial sightings
+		peer     bool       // seen by the previous leader and broadcast
+		holds    bool       // holds a lease throughout
+		lost     int64      // ms of silence until lost; 0 means never
 		reason   string
 	}{
 		{name: "holds nothing", lost: 3 * interval, reason: "holds nothing"},

@@ -6,13 +6,13 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Tiers at their bounds.
+// TestTrustTiers checks the tier boundaries.
 func TestTrustTiers(t *testing.T) {
 	for _, x := range []struct {
 		completed, failed, lost uint64
 		want                    string
 	}{
-		{0, 0, 0, "unproven"}, {19, 0, 0, "unproven"}, {20, 0, 0, "high"}, {0, 20, 0, "high"}, // a failure that is told is no breach
+		{0, 0, 0, "unproven"}, {19, 0, 0, "unproven"}, {20, 0, 0, "high"}, {0, 20, 0, "high"}, // reported failures do not reduce trust
 		{75, 0, 3, "high"}, {74, 0, 4, "fair"}, {15, 0, 3, "unproven"}, {19, 0, 4, "fair"}, {18, 1, 5, "low"}, {0, 0, 20, "low"},
 	} {
 		n := tally{x.completed, x.failed, x.lost}

@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/node/internal/lease"
 )
 
-// The declared rate is a prior: attempts outweigh it; losing leases costs
-// trust. A loser is told what it lost by.
+// The declared success rate is a prior that attempts outweigh. Lost leases reduce trust. A losing
+// agent's explanation names the deciding factor.
 func TestRatings(t *testing.T) {
 	if got := (tally{}).success(.9); got != .9 {
 		t.Errorf("nothing measured: %g", got)

@@ -30,7 +30,7 @@ func TestRead(t *testing.T) {
 	}
 }
 
-// The published rules, one by one.
+// TestMatch checks each published matching rule.
 func TestMatch(t *testing.T) {
 	b, err := read(text)
 	if err != nil {

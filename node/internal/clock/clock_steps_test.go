@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// machineClock is a machine with a clock that is set, in a made-up time.
+// machineClock simulates a machine whose wall clock can be stepped.
 type machineClock struct {
 	wall, steady time.Time
 	clock        *Clock
@@ -22,7 +22,7 @@ func (m *machineClock) awake(d time.Duration)  { m.wall, m.steady = m.wall.Add(d
 func (m *machineClock) asleep(d time.Duration) { m.wall = m.wall.Add(d) }
 func (m *machineClock) set(by time.Duration)   { m.wall = m.wall.Add(by) }
 
-// looks has it look at its clock every half second for so long.
+// looks reads the clock every half second for d.
 func (m *machineClock) looks(d time.Duration) (moved bool) {
 	for ; d > 0; d -= 500 * time.Millisecond {
 		m.awake(500 * time.Millisecond)
@@ -31,7 +31,7 @@ func (m *machineClock) looks(d time.Duration) (moved bool) {
 	return moved
 }
 
-// TestClockOfLoneNode: nobody else can be asked what time it is.
+// A single node has no peers to check its clock against.
 func TestClockOfLoneNode(t *testing.T) {
 	const day = 24 * time.Hour
 	start := time.Unix(1_790_000_000, 0)
@@ -78,8 +78,8 @@ func TestClockOfLoneNode(t *testing.T) {
 	}
 }
 
-// TestClocksThatAreSet has clocks set and machines sleep, one at a time, and no
-// node ever stamp what has not come yet.
+// TestClocksThatAreSet steps clocks and suspends machines, one at a time. No node may ever issue a
+// future timestamp.
 func TestClocksThatAreSet(t *testing.T) {
 	for seed := range uint64(50) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -104,7 +104,7 @@ func TestClocksThatAreSet(t *testing.T) {
 		for i := range nodes { // as they connect
 			tell(i)
 		}
-		asleep := 0 // machines that slept and heard nobody since
+		asleep := 0 // nonzero while a resumed machine may not have heard from a peer
 		for step := range 2000 {
 			now = now.Add(500 * time.Millisecond)
 			for i, m := range nodes {
@@ -122,11 +122,11 @@ func TestClocksThatAreSet(t *testing.T) {
 			switch m := nodes[wrong]; r.IntN(150) {
 			case 0:
 				m.set(off())
-			case 1: // right
+			case 1: // correct the clock
 				m.set(now.Sub(m.wall))
 			case 2:
 				d := time.Duration(r.Int64N(int64(10 * time.Hour)))
-				m.awake(-d) // while the others go on
+				m.awake(-d) // the others keep running
 				m.asleep(d)
 				asleep = 40
 			}

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestMiddleClock: who is believed.
+// The cluster time is the median of the nodes' clocks.
 func TestMiddleClock(t *testing.T) {
 	own := time.Unix(1_790_000_000, 0)
 	for _, x := range []struct {
@@ -15,13 +15,13 @@ func TestMiddleClock(t *testing.T) {
 	}{
 		{nil, 0},
 		{[]int64{1}, 0},
-		{[]int64{3600}, 0},             // of two, the earlier
+		{[]int64{3600}, 0},             // the earlier of two
 		{[]int64{-3600}, -3600},        //
-		{[]int64{3600, 0}, 0},          // the other is off
+		{[]int64{3600, 0}, 0},          // one peer is wrong
 		{[]int64{-3600, 1}, 0},         //
-		{[]int64{3600, 3601}, 3600},    // this one is
+		{[]int64{3600, 3601}, 3600},    // the local clock is wrong
 		{[]int64{-3600, -3601}, -3600}, //
-		{[]int64{-1, -1, -1, -1}, 0},   // not by much
+		{[]int64{-1, -1, -1, -1}, 0},   // within tolerance
 	} {
 		c := New(func() time.Time { return own })
 		for i, s := range x.peers {

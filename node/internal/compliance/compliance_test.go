@@ -23,7 +23,7 @@ func personal(action, input string) Intent {
 	return Intent{Fleet: "f", Action: action, Target: "crm", Guarantee: "at_least_once", Classification: "personal", Input: json.RawMessage(input)}
 }
 
-// TestDecisive: of two rules that ask people, that is named which asks more.
+// If two rules require approval, the decision names the stricter one.
 func TestDecisive(t *testing.T) {
 	in := personal("export", `{"legal_basis":"consent","destination_region":"US","record_count":10}`)
 	in.Classification = "special_category"
@@ -33,8 +33,7 @@ func TestDecisive(t *testing.T) {
 	}
 }
 
-// TestExample walks the shipped pack: which intents it lets through, and what
-// it asks of the others.
+// TestExample checks which intents the bundled pack allows and what it requires of the others.
 func TestExample(t *testing.T) {
 	p := example(t)
 	with := func(in Intent, change func(*Intent)) Intent { change(&in); return in }
@@ -101,7 +100,7 @@ rules:
     message: m
 `
 
-// TestOperators: each operator on values of each kind, and on none.
+// TestOperators applies each operator to every value type and to a missing value.
 func TestOperators(t *testing.T) {
 	for _, c := range []struct {
 		validation, input string
@@ -145,7 +144,7 @@ func TestOperators(t *testing.T) {
 	}
 }
 
-// TestMistakes: a pack with a mistake is refused, and all mistakes are named.
+// An invalid pack is rejected with all its errors listed.
 func TestMistakes(t *testing.T) {
 	rule := func(fields string) string {
 		return "pack: p\nversion: 1\nrules:\n  - " + strings.ReplaceAll(fields, "\n", "\n    ")
@@ -205,8 +204,7 @@ func costly(depth int) string {
 	return expr
 }
 
-// TestCostAtRunTime: what the estimate can't know is stopped, and counts as
-// violated.
+// An expression that exceeds the cost limit at run time is aborted and counts as a violation.
 func TestCostAtRunTime(t *testing.T) {
 	p, err := Parse(fmt.Appendf(nil, oneRule, `{cel: 'task.input.l.all(a, task.input.l.all(b, a + b >= 0.0))'}`))
 	if err != nil {
@@ -226,7 +224,7 @@ func TestCostAtRunTime(t *testing.T) {
 	}
 }
 
-// TestNothingPersonalIsShown: why a rule is violated goes into records.
+// Violation reasons go into audit records, so they must not contain personal data.
 func TestNothingPersonalIsShown(t *testing.T) {
 	p, err := Parse(fmt.Appendf(nil, oneRule, `{field: input.name, in: [x]}`))
 	if err != nil {
@@ -252,8 +250,8 @@ func fields(p *Pack) string {
 	return string(b)
 }
 
-// A version stays as it is written, and so does what a file from another system has
-// around it; numbers that YAML turns into others are named.
+// Versions are kept verbatim, and files saved on other platforms parse. Numbers that YAML would
+// alter are reported.
 func TestAsWritten(t *testing.T) {
 	pack := func(version, rest string) string {
 		return "pack: p\nversion: " + version + "\nrules:\n  - id: r\n    trigger: {verbs: [\"a:b\"]}\n    message: m\n    validations: [{field: input.a, " + rest + "}]\n"
@@ -311,7 +309,7 @@ func BenchmarkEvaluate(b *testing.B) {
 	}
 }
 
-// TestExamples: each pack that ships parses, and each rule names where it comes from.
+// Every bundled pack parses, and every rule cites its source.
 func TestExamples(t *testing.T) {
 	all := Examples()
 	if len(all) < 4 {

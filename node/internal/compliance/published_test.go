@@ -41,7 +41,7 @@ const clinicFleet = `{"compliance_manifest": {"manifest_id": "cm_1", "version": 
    "auto_approve": [{"action": "deploy", "data_classification": ["public"]}, {"action": "spend", "max_cost_usd": 5.00}]},
  "regulations": [{"id": "cr-v2.1", "mandatory": true}]}}`
 
-// TestPublished: packs and manifests as others write them decide as their text says.
+// Third-party packs and manifests are evaluated as written.
 func TestPublished(t *testing.T) {
 	for _, c := range []struct {
 		pack string
@@ -79,7 +79,7 @@ func TestPublished(t *testing.T) {
 	}
 }
 
-// TestPublishedMistakes: what nobody knows is named.
+// Errors name the unknown field or value.
 func TestPublishedMistakes(t *testing.T) {
 	for _, c := range []struct{ pack, old, with, want string }{
 		{clinic, `operator: "in"`, `operator: "matches"`, `rule CR-2: field "action.parameters.region": operator "matches" is not known`},
@@ -98,7 +98,7 @@ func TestPublishedMistakes(t *testing.T) {
 	}
 }
 
-// TestCovers: regulations have several names.
+// A regulation matches under each of its names.
 func TestCovers(t *testing.T) {
 	for asked, want := range map[string]bool{"dtac": true, "DTAC": true, "nhs-dtac-v2.1": true, "NHS DTAC": true, "dtac-v2.1": true, "": true, "dtac-v3": false, "gdpr": false} {
 		if Covers("nhs-dtac@2.1", asked) != want {

@@ -20,7 +20,7 @@ rules:
   - {id: named, trigger: {verbs: ["export:*"]}, validations: [{cel: 'task.target != "crm" || has(task.input.why)'}], message: m}
 `
 
-// TestReplay: what records have decides, and what they lack is said.
+// Replay decides from recorded data and reports missing data.
 func TestReplay(t *testing.T) {
 	asked, err := Parse([]byte(strings.Replace(newer, "pack: newer", "pack: asked", 1)))
 	if err != nil {

@@ -21,13 +21,12 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// issuer is a company's login of the test's own. Whoever is sent there is the person in
-// claims, and has signed in.
+// issuer is a mock OIDC provider that signs in every visitor as the user in claims.
 type issuer struct {
 	*httptest.Server
 	key    ed25519.PrivateKey
 	claims map[string]any
-	codes  map[string]url.Values // what was asked for, by the code that it got
+	codes  map[string]url.Values // authorization requests by code
 }
 
 var b64 = base64.RawURLEncoding.EncodeToString
@@ -82,7 +81,7 @@ func (f *fake) CreateToken(_ context.Context, in api.NewToken) (api.Token, error
 	return api.Token{Token: "right"}, nil
 }
 
-// company opens the console to people of an issuer.
+// company returns a console that uses the given OIDC issuer.
 func company(t *testing.T, f *fake, at string) http.Handler {
 	secret := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte("s3cret\n"), 0o600); err != nil {
@@ -92,8 +91,8 @@ func company(t *testing.T, f *fake, at string) http.Handler {
 		Company: &Company{Issuer: at, Client: "console", Secret: secret, Groups: []string{"pay=approver@payments", "ops=admin", "*=viewer"}}})
 }
 
-// A person signs in at the company's login and is where the session ended. What another
-// browser brings, or nobody asked for, lets nobody in.
+// After single sign-on, the user returns to the original page. Unsolicited callbacks and callbacks
+// from another browser are rejected.
 func TestCompanyLogin(t *testing.T) {
 	s, f := newIssuer(t), &fake{state: "ready"}
 	h := company(t, f, s.URL)
@@ -102,7 +101,7 @@ func TestCompanyLogin(t *testing.T) {
 	if w.Code != 401 || !strings.Contains(w.Body.String(), `href="`+link+`"`) {
 		t.Fatalf("%d %s", w.Code, w.Body)
 	}
-	// begin gives the address that the issuer leads back to, and the cookie for it.
+	// begin returns the callback URL and its cookie.
 	begin := func() (back, mine string) {
 		t.Helper()
 		w := ask(h, "GET", link, nil, "X-Forwarded-Proto", "https")
@@ -163,7 +162,7 @@ func TestCompanyLogin(t *testing.T) {
 	refused("no issuer", "issuer_silent", ask(company(t, f, s.URL), "GET", "/ui/signin/company", nil))
 }
 
-// Mistakes of the configuration are named before anybody signs in.
+// Configuration errors are reported before the first sign-in.
 func TestCompanyCheck(t *testing.T) {
 	good := Company{Issuer: "https://login.example.com/realm", Client: "c", Groups: []string{"CN=a=admin", "b=viewer+approver@prod"}}
 	if err := good.Check(); err != nil || good.grants[0].group != "CN=a" || good.grants[1].fleet != "prod" || good.Host() != "login.example.com" {

@@ -21,10 +21,10 @@ import (
 
 const id = "t000g38l5a55j6erppt3te011k4"
 
-// evil is what a user may write into any field.
+// evil is hostile input that a user could put in any field.
 const evil = `</title><script>alert(1)</script><img src=x onerror=alert(2)>"'` + "`javascript:alert(3)\x1b[2J\u202egnp.exe"
 
-// fake is a small cluster in which everything is called by an evil name.
+// fake is a small cluster in which every name contains evil.
 type fake struct {
 	ops.Backend // nil: an operation that no page needs panics
 	state       string
@@ -136,7 +136,7 @@ func (f *fake) RollbackSession(_ context.Context, id string, r api.SessionRollba
 	return f.one(), nil
 }
 
-// door asks for the token in it, which has a role.
+// door is an authenticator that accepts one token with one role.
 type door struct{ token, role string }
 
 func (d door) Enter(r *http.Request, o *ops.Operation) (context.Context, func(), error) {
@@ -178,8 +178,7 @@ var (
 	tags      = regexp.MustCompile(`<[a-zA-Z/][^>]*>`)
 )
 
-// What users wrote stays text on every page, in every state, and nothing comes from
-// elsewhere.
+// User input is escaped on every page and in every state. No page loads external resources.
 func TestTextStaysText(t *testing.T) {
 	for _, state := range []string{"awaiting_approval", "unknown", "running", "failed", "completed", "ready", "rolling_back"} {
 		h := open(&fake{state: state}, nil)
@@ -207,7 +206,7 @@ func TestTextStaysText(t *testing.T) {
 	}
 }
 
-// A part that can't be read is named. Nothing says that there is nothing.
+// A section that fails to load is shown as unavailable, not as empty.
 func TestNotKnownIsNotNone(t *testing.T) {
 	h := open(&fake{state: "ready", down: true}, nil)
 	for path, want := range map[string]string{"": "which tasks wait for approval can’t be read", "tasks": "The list of tasks can’t be read", "agents": "The list of agents can’t be read",
@@ -222,7 +221,7 @@ func TestNotKnownIsNotNone(t *testing.T) {
 	}
 }
 
-// What calls cost is said by agent and by task, and not where nobody knows it.
+// Call costs are shown per agent and per task, and omitted when unknown.
 func TestCosts(t *testing.T) {
 	for path, want := range map[string]string{"agents": "took <b>0.2500</b> and 1,234 tokens", "agents/a": `2 calls, 1,234 tokens</td><td class="num">0.2500</td>`, "tasks/" + id: "<dd title=\"Of 2 calls with credentials\">0.2500, 1,234 tokens</dd>"} {
 		if page := ask(open(&fake{state: "running"}, nil), "GET", Prefix+path, nil).Body.String(); !strings.Contains(page, want) {
@@ -234,7 +233,7 @@ func TestCosts(t *testing.T) {
 	}
 }
 
-// Only a form changes anything, and it leads back to where it was.
+// Only form submissions change state, and they redirect back to the page.
 func TestActing(t *testing.T) {
 	f := &fake{state: "awaiting_approval"}
 	h := open(f, nil)
@@ -256,7 +255,7 @@ func TestActing(t *testing.T) {
 	}
 }
 
-// What is no task is changed in place as well, under the name that the form has.
+// Forms also change objects other than tasks, identified by the name in the form.
 func TestActingElsewhere(t *testing.T) {
 	f := &fake{state: "running"}
 	h := open(f, nil)
@@ -281,8 +280,8 @@ func TestActingElsewhere(t *testing.T) {
 	}
 }
 
-// All tasks of a filter are counted first. What came later is left alone, and a filter
-// that is none changes nothing.
+// A bulk action first counts the matching tasks and ignores tasks submitted later. An invalid
+// filter changes nothing.
 func TestBulk(t *testing.T) {
 	f := &fake{state: "running"}
 	h := open(f, nil)
@@ -313,8 +312,8 @@ func TestBulk(t *testing.T) {
 	}
 }
 
-// Who has no token signs in and is back; the cookie is for these pages only. Roles say
-// what is offered, and what is done.
+// A visitor without a token signs in and is redirected back. The cookie is scoped to the console.
+// Roles determine which actions are shown and allowed.
 func TestSigningIn(t *testing.T) {
 	f := &fake{state: "awaiting_approval"}
 	h := open(f, door{"right", api.RoleViewer})
@@ -351,14 +350,14 @@ func TestSigningIn(t *testing.T) {
 	}
 }
 
-// What is copied into a shell stays one word there.
+// A value in a copyable command is quoted as one shell word.
 func TestCopiedCommands(t *testing.T) {
 	if got, want := shell("a:b'; rm -r ~ #\n\x1b"), `'a:b'\''; rm -r ~ #␊␛'`; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
 }
 
-// Errors are whole sentences on a page, and fields keep their names.
+// Errors are shown as full sentences without altering field names.
 func TestWholeSentences(t *testing.T) {
 	for text, want := range map[string]string{"": "", "no shard leads": "No shard leads.", "last=5 is too much": "last=5 is too much.", "skip_it does": "skip_it does.", "quorate status tells": "quorate status tells.", "Why?": "Why?", "t000 is gone…": "t000 is gone…"} {
 		if got := whole(text); got != want {
@@ -367,7 +366,7 @@ func TestWholeSentences(t *testing.T) {
 	}
 }
 
-// A node whose replicas have nowhere to go is not drained, and the page says why.
+// A node cannot be drained if no other node can take its replicas, and the page says why.
 func TestNothingToDrainTo(t *testing.T) {
 	for _, c := range []struct {
 		members int
@@ -379,7 +378,7 @@ func TestNothingToDrainTo(t *testing.T) {
 	}
 }
 
-// Script and style stay small.
+// The script and stylesheet stay small.
 func TestAssets(t *testing.T) {
 	h, size := open(&fake{}, door{}), 0
 	for _, name := range []string{"console.css", "console.js"} {

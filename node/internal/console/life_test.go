@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// What runs, is tried again, was stolen or handed over has a stroke of its own.
+// Running, retried, stolen and handed-off attempts each get their own timeline segment.
 func TestCourses(t *testing.T) {
 	now := time.Now()
 	over := api.TaskTxn{Handoffs: []api.Handoff{{State: api.HandoffAccepted, From: "ann", To: "bob"}, {State: "refused", From: "bob", To: "cy"}}}
@@ -30,7 +30,7 @@ func TestCourses(t *testing.T) {
 	}
 }
 
-// Between its end and the next try a task does nothing, and what no agent had never ran.
+// The timeline shows no activity between attempts, or for a task that was never leased.
 func TestNothingIsDrawnOfAnEnd(t *testing.T) {
 	at := func(s int) time.Time { return time.Unix(1000+int64(s), 0) }
 	failed := func(s int) api.Record {
@@ -48,7 +48,7 @@ func TestNothingIsDrawnOfAnEnd(t *testing.T) {
 	}
 }
 
-// Pages that look at many different things are told less often.
+// Updates slow down as the number of distinct open pages grows.
 func TestPace(t *testing.T) {
 	for _, c := range []struct{ pages, rendered, beats int }{{1, 1, 1}, {50, 4, 1}, {8, 8, 1}, {9, 9, 2}, {50, 50, 7}, {1000, 4, 5}} {
 		if p := (&pulse{listeners: c.pages}); p.pace(c.rendered) != c.beats {

@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Open pages that heard of the same moment get one rendering, if they look at the same and may see
-// the same. Who opens a page gets a new one.
+// Open pages share a rendering if they have the same update, view and permissions. A newly opened
+// page gets a fresh one.
 func TestSharedPages(t *testing.T) {
 	var s shared
 	var made atomic.Int32

@@ -17,7 +17,7 @@ import (
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
 
-// fixture has agent a, which holds the name n and leads its fleet.
+// fixture is a cluster in which agent a holds reservation n and leads its fleet.
 type fixture struct {
 	*nodetest.Cluster
 	t           *testing.T
@@ -51,7 +51,7 @@ func (f *fixture) acquire() {
 	f.check(err)
 }
 
-// expect checks whether agent a still has both the name and the lead.
+// expect checks whether agent a still holds both the reservation and the leadership.
 func (f *fixture) expect(intact bool, when string) {
 	f.t.Helper()
 	page, err := f.Admin.Reservations(f.t.Context(), api.ReservationFilter{AgentID: "a"})

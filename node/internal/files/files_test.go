@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// both runs fn on the disk and on a file system that was brought.
+// both runs fn on the disk and on a caller-supplied file system.
 func both(t *testing.T, fn func(t *testing.T, f FS, dir string)) {
 	t.Run("disk", func(t *testing.T) { fn(t, FS{}, t.TempDir()) })
 	t.Run("brought", func(t *testing.T) { fn(t, FS{vfs.NewMem()}, "/") })
@@ -77,7 +77,7 @@ func TestFiles(t *testing.T) {
 	})
 }
 
-// What Replace and MkdirAll did is there after a loss of power.
+// The effects of Replace and MkdirAll survive a power loss.
 func TestDurable(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	f := FS{fs}
@@ -90,7 +90,7 @@ func TestDurable(t *testing.T) {
 	}
 }
 
-// Of a directory that is there nothing is asked of the one above it.
+// The parent of an existing directory is never accessed.
 func TestParentIsNotTouched(t *testing.T) {
 	fs := &parentless{FS: vfs.NewMem()}
 	if err := (FS{fs}).MkdirAll("/private/data"); err != nil {
@@ -105,7 +105,7 @@ func TestParentIsNotTouched(t *testing.T) {
 	}
 }
 
-// parentless can't open /private, by default because it may not.
+// parentless fails to open /private, by default with a permission error.
 type parentless struct {
 	vfs.FS
 	err error
@@ -120,7 +120,7 @@ func (p *parentless) OpenDir(name string) (vfs.File, error) {
 	return p.FS.OpenDir(name)
 }
 
-// What a file system keeps where it is mounted is none of the node's files.
+// A mount point's lost+found directory does not count as node data.
 func TestLostAndFound(t *testing.T) {
 	both(t, func(t *testing.T, f FS, dir string) {
 		found := filepath.Join(dir, "lost+found")

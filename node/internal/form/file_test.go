@@ -62,14 +62,14 @@ func TestCreate(t *testing.T) {
 			t.Errorf("%.5q accepted", bad)
 		}
 	}
-	// A directory with a log and no identity has lost something.
+	// A directory with a log but no identity has lost data.
 	dir := t.TempDir()
 	if err := errors.Join(os.Mkdir(filepath.Join(dir, "log"), 0o700), os.WriteFile(filepath.Join(dir, "log", "0.wal"), nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	_, err = Open(files.FS{}, dir, "n1", "c")
 	wantErr(t, err, ErrCorrupt)
-	// Disks of their own, mounted where the node will write, have not.
+	// Empty volumes mounted in the data directory do not indicate data loss.
 	dir = t.TempDir()
 	if err := errors.Join(os.MkdirAll(filepath.Join(dir, "log", "lost+found"), 0o700), os.Mkdir(filepath.Join(dir, "state"), 0o700)); err != nil {
 		t.Fatal(err)
@@ -116,7 +116,7 @@ func TestDamagedIdentityIsRefused(t *testing.T) {
 	put(bytes.Replace(good, []byte(`"format": 1`), []byte(`"format": 2`), 1))
 	_, err = Load(files.FS{}, dir)
 	wantErr(t, err, ErrCorrupt)
-	put(bytes.ReplaceAll(good, []byte("  "), []byte("\t"))) // an editor's doing
+	put(bytes.ReplaceAll(good, []byte("  "), []byte("\t"))) // whitespace changed by an editor
 	if got, err := Load(files.FS{}, dir); err != nil || !reflect.DeepEqual(got, id) {
 		t.Fatal(got, err)
 	}

@@ -22,8 +22,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// town is nodes in one process that talk over loopback TCP and see each other
-// as soon as they are there.
+// town is a set of in-process nodes that use loopback TCP and discover each other immediately.
 type town struct {
 	t  *testing.T
 	mu struct {
@@ -56,7 +55,7 @@ func (tw *town) candidates() []Candidate {
 	return out
 }
 
-// start opens the identity in dir and makes the node known.
+// start opens the identity in dir and registers the node.
 func (tw *town) start(dir, nodeID string, expect int) *resident {
 	tw.t.Helper()
 	id, err := Open(files.FS{}, dir, nodeID, "town")
@@ -89,7 +88,7 @@ type result struct {
 	err error
 }
 
-// run runs them all at once and returns what came of it.
+// run runs the nodes concurrently and returns their results.
 func (tw *town) run(rs ...*resident) []result {
 	ctx, cancel := context.WithTimeout(tw.t.Context(), 60*time.Second)
 	defer cancel()
@@ -128,7 +127,7 @@ func TestFourNodesFormOneClusterOfThree(t *testing.T) {
 	if joined != 1 {
 		t.Fatalf("%d joined, want 1", joined)
 	}
-	// One that comes later joins, one that restarts is what it was.
+	// A late node joins, and a restarted node keeps its identity.
 	late := tw.run(tw.start(t.TempDir(), "late", 3), tw.start(t.TempDir(), "join-only", 0))
 	for _, r := range late {
 		if r.err != nil || !r.Joined || r.ClusterID != res[0].ClusterID {
@@ -150,7 +149,7 @@ func TestOneFormsAlone(t *testing.T) {
 	}
 }
 
-// A founder that crashed after its promise asks when it is back.
+// A founder that crashed after its promise queries the outcome on restart.
 func TestPromisedFounderRecovers(t *testing.T) {
 	for _, how := range []string{"committed", "aborted"} {
 		t.Run(how, func(t *testing.T) {
@@ -161,7 +160,7 @@ func TestPromisedFounderRecovers(t *testing.T) {
 			if b.Identity().RaftID < a.Identity().RaftID {
 				coord, member = b, a
 			}
-			// The coordinator's bootstrap by hand, up to the promise.
+			// Run the coordinator's bootstrap manually, up to the promise.
 			cid, mid := coord.Identity(), member.Identity()
 			p := Promise{ClusterID: ID{9}, Coordinator: cid.RaftID, Shards: 5, Voters: []Voter{{cid.RaftID, cid.NodeID, coord.tr.Addr().String()}, {mid.RaftID, mid.NodeID, member.tr.Addr().String()}}}
 			m := coord.mu.core.message(prepareKind, mid.RaftID)
@@ -209,7 +208,7 @@ func TestWaitingSaysForWhat(t *testing.T) {
 	}
 }
 
-// A disk that fails ends forming, and everything said afterwards.
+// A disk failure aborts the bootstrap and fails all later requests.
 func TestDiskFailureEndsForming(t *testing.T) {
 	tw := newTown(t)
 	r := tw.start(t.TempDir(), "n1", 1)
@@ -232,7 +231,7 @@ func TestConfigNamesEveryMistake(t *testing.T) {
 	}
 }
 
-// answering is a core to put requests to, and what it must look like before and after.
+// answering returns a core for request-handling tests.
 func answering() *core {
 	return &core{me: Identity{NodeID: "n5", RaftID: 5, Cluster: "c"}, expect: 2, shards: 5, save: func(Identity) error { return nil },
 		draw: drawClusterID, jitter: func(int) int { return 0 }}
@@ -270,7 +269,7 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 	if r := k.answer(&good); r.Kind != promisedKind {
 		t.Fatalf("%+v", r)
 	}
-	if r := k.answer(&good); r.Kind != promisedKind { // again
+	if r := k.answer(&good); r.Kind != promisedKind { // duplicate request
 		t.Fatalf("%+v", r)
 	}
 	other := good
@@ -288,7 +287,7 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 	}
 }
 
-// FuzzAnswer: a request that is none changes nothing and does not panic.
+// FuzzAnswer checks that an invalid request changes nothing and does not panic.
 func FuzzAnswer(f *testing.F) {
 	m := message{Version: messageVersion, Kind: prepareKind, Cluster: "c", From: 3, FromNode: "n3", ClusterID: ID{1}, Coordinator: 3, Shards: 5,
 		Voters: []Voter{{3, "n3", "a"}, {5, "n5", "b"}}}

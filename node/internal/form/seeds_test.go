@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// alone is a node that would found a cluster by itself.
+// alone returns a node that would bootstrap a single-node cluster.
 func alone() *core {
 	k := answering()
 	k.expect = 1
 	return k
 }
 
-// A seed that is silent may be a cluster: nothing is founded before it answered.
+// A silent seed may belong to a cluster, so bootstrap waits for its response.
 func TestSeedsComeBeforeFounding(t *testing.T) {
 	k := alone()
 	for range 3 * othersRounds {
@@ -29,8 +29,7 @@ func TestSeedsComeBeforeFounding(t *testing.T) {
 	}
 }
 
-// What gossip tells of a cluster may be from before it was founded: who is there
-// is asked.
+// Gossip may predate a cluster's bootstrap, so the node queries its peers directly.
 func TestOldNewsOfACluster(t *testing.T) {
 	first := Candidate{RaftID: 7, NodeID: "first", PeerAddr: "first:7701"}
 	k := alone()
@@ -55,7 +54,7 @@ func TestOldNewsOfACluster(t *testing.T) {
 		t.Errorf("the others are free, and it founds nothing: %+v", k.me)
 	}
 
-	k = alone() // who is gone, and still gossiped of, does not hold it up for ever
+	k = alone() // a departed node still in gossip does not block bootstrap forever
 	rounds := 0
 	for ; !k.me.formed() && rounds < 100; rounds++ {
 		k.round([]Candidate{first})
@@ -65,12 +64,12 @@ func TestOldNewsOfACluster(t *testing.T) {
 	}
 }
 
-// Patience with silent seeds ends where somebody answered, or must promise; who
-// was told to join others, and reached none, founds nothing.
+// The wait for silent seeds times out if some seed responded or other founders must promise. A node
+// that reached none of its seeds never bootstraps alone.
 func TestPatienceWithSeeds(t *testing.T) {
 	for _, x := range []struct {
 		expect, silent, seeds int
-		want                  int // still waited for when patience is over
+		want                  int // seeds still awaited after the timeout
 	}{{3, 2, 3, 0}, {3, 3, 3, 0}, {1, 2, 3, 0}, {1, 3, 3, 3}, {1, 0, 3, 0}} {
 		f := Former{cfg: Config{Expect: x.expect, Seeds: x.seeds, Patience: time.Second, Silent: func() []string { return make([]string, x.silent) }}}
 		if got := len(f.silent(time.Millisecond)); got != x.silent {

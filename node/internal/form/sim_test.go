@@ -14,9 +14,9 @@ var (
 	seedsFlag = flag.Uint64("seeds", 4000, "how many simulation seeds to run")
 )
 
-// sim is nodes that start at once on a network that loses, repeats and reorders
-// messages and shows each node some of the others; nodes crash at any point and
-// come back with what was durable.
+// sim simulates nodes that start together on a network that drops, duplicates and reorders
+// messages. Each node sees only some peers. Nodes crash at any point and restart from their durable
+// state.
 type sim struct {
 	rng      *rand.Rand
 	nodes    []*simNode
@@ -30,12 +30,12 @@ type sim struct {
 }
 
 type simNode struct {
-	disk Identity // what a crash leaves
+	disk Identity // state that survives a crash
 	core *core
 	down bool // crashed in the middle of a step
 }
 
-// packet is a message under way: a request, or the reply to one.
+// packet is a request or reply in flight.
 type packet struct {
 	to    int
 	req   request
@@ -70,7 +70,7 @@ func (s *sim) boot(i int) {
 		save: func(id Identity) error { return s.write(nd, id) }}
 }
 
-// write makes an identity durable, or crashes before or after it did.
+// write persists an identity, or crashes just before or after doing so.
 func (s *sim) write(nd *simNode, id Identity) error {
 	crash := !s.healed && s.rng.IntN(20) == 0
 	if crash && s.rng.IntN(2) == 0 {
@@ -93,7 +93,7 @@ func (s *sim) write(nd *simNode, id Identity) error {
 	return nil
 }
 
-// settle takes what a step of node i wants to send; a crash sends nothing.
+// settle queues the packets from a step of node i, unless the node crashes.
 func (s *sim) settle(i int, out []packet) {
 	if s.nodes[i].down || !s.healed && s.rng.IntN(60) == 0 {
 		s.crashes++
@@ -115,13 +115,13 @@ func (s *sim) requests(rs []request) []packet {
 	return out
 }
 
-// tick gives node i a round with what it sees of the others.
+// tick runs one round on node i with its view of the peers.
 func (s *sim) tick(i int) {
 	var view []Candidate
 	for j, nd := range s.nodes {
 		if s.healed || i == j || s.rng.IntN(4) > 0 {
 			v := Candidate{RaftID: nd.disk.RaftID, NodeID: nd.disk.NodeID, PeerAddr: addrOf(j)}
-			if s.healed || s.rng.IntN(2) == 0 { // gossip of it may be old
+			if s.healed || s.rng.IntN(2) == 0 { // otherwise the gossip is stale
 				v.ClusterID = nd.disk.ClusterID
 			}
 			view = append(view, v)
@@ -130,7 +130,7 @@ func (s *sim) tick(i int) {
 	s.settle(i, s.requests(s.nodes[i].core.round(view)))
 }
 
-// deliver brings one packet.
+// deliver delivers one packet.
 func (s *sim) deliver(p packet) {
 	c := s.nodes[p.to].core
 	if p.reply != nil {
@@ -145,7 +145,7 @@ func (s *sim) deliver(p packet) {
 	}
 }
 
-// run is one history: chaos, then a network that works. It returns what is wrong.
+// run simulates faults followed by a healthy network, and returns any invariant violation.
 func (s *sim) run() error {
 	for range 50 + s.rng.IntN(400) {
 		switch k := s.rng.IntN(10); {
@@ -154,7 +154,7 @@ func (s *sim) run() error {
 		default:
 			at := s.rng.IntN(len(s.net))
 			p := s.net[at]
-			if s.rng.IntN(8) > 0 { // else it will come again
+			if s.rng.IntN(8) > 0 { // otherwise it is duplicated
 				s.net[at] = s.net[len(s.net)-1]
 				s.net = s.net[:len(s.net)-1]
 			}
@@ -212,7 +212,7 @@ func (s *sim) done() bool {
 	return true
 }
 
-// final: three founders agree on who they are, the others are gateways.
+// final checks that three founders agree on the membership and that the other nodes are gateways.
 func (s *sim) final() error {
 	founders := map[uint64]bool{}
 	for _, v := range s.nodes[0].disk.Voters {
@@ -248,7 +248,7 @@ func TestNeverTwoClusters(t *testing.T) {
 	}
 }
 
-// A promise that is not durable is found out: the simulation looks where it matters.
+// The simulation detects a planted bug: a promise that is not durable.
 func TestSimulationFindsForgottenPromises(t *testing.T) {
 	for seed := uint64(1); seed <= *seedsFlag; seed++ {
 		s := newSim(seed, true)

@@ -18,8 +18,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// Each limit lets in what is at it and refuses one more, which others do not
-// notice; what leaves makes room.
+// Each limit admits callers up to its value and rejects the next without affecting others. Leaving
+// frees a slot.
 func TestGate(t *testing.T) {
 	g := New(Config{InAll: 6, PerHost: 4, PerIdentity: 2})
 	enter := func(host, name, code string, status int) func() {
@@ -34,13 +34,13 @@ func TestGate(t *testing.T) {
 	const code = "too_many_streams"
 	first := enter("h1", "ann", "", 0)
 	enter("h2", "ann", "", 0)
-	enter("h3", "ann", code, 429) // one identity, wherever it is
+	enter("h3", "ann", code, 429) // per-identity limit, across hosts
 	enter("h1", "", "", 0)
 	enter("h1", "", "", 0)
 	enter("h1", "bob", "", 0)
-	enter("h1", "eve", code, 429) // one host, whoever it is
+	enter("h1", "eve", code, 429) // per-host limit, across identities
 	enter("h2", "eve", "", 0)
-	enter("h4", "joe", code, 503) // in all
+	enter("h4", "joe", code, 503) // total limit
 	first()
 	enter("h1", "ann", "", 0)
 	if g.Open() != 6 {
@@ -54,14 +54,14 @@ func TestGate(t *testing.T) {
 	}
 }
 
-// What is over a limit of connections is told so by an HTTP answer, whether it
-// has asked anything yet or not, and one that ends makes room.
+// A connection over the limit gets an HTTP error, even before it sends a request. Closing a
+// connection frees a slot.
 func TestListener(t *testing.T) {
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := Listen(inner, 4) // three of one host
+	l := Listen(inner, 4) // three per host
 	accepted := make(chan net.Conn, 8)
 	done := make(chan struct{})
 	go func() {
@@ -117,8 +117,7 @@ func TestListener(t *testing.T) {
 	<-done
 }
 
-// Clients that are turned away and neither read nor say anything hold up
-// neither those that may stay nor Close.
+// Rejected clients that neither read nor write do not block admitted clients or Close.
 func TestTurnedAwayAreNotWaitedFor(t *testing.T) {
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -143,7 +142,7 @@ func TestTurnedAwayAreNotWaitedFor(t *testing.T) {
 		}
 		conns = append(conns, c)
 	}
-	last := conns[len(conns)-1] // beyond those that are told
+	last := conns[len(conns)-1] // past the limit of connections that get an error response
 	if b, _ := io.ReadAll(last); len(b) > 0 {
 		t.Errorf("the last was told %q", b)
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// No handoff gives an agent what it declares and may not do.
+// A handoff never gives an agent a task that it declares but is not permitted to run.
 func TestFitKeepsToPermits(t *testing.T) {
 	a := api.Agent{State: api.AgentHealthy, Available: []string{"deploy:staging", "vet:*"}}
 	a.Capabilities = []api.Capability{{Action: "deploy", Target: "*"}, {Action: "vet", Target: "*"}}

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/node/internal/files"
 )
 
-// TestDiskParts: every file counts once, in its part, wherever the archive is.
+// Every file is counted once, in the right category, wherever the archive is.
 func TestDiskParts(t *testing.T) {
 	fs := files.FS{FS: vfs.NewMem()}
 	for path, size := range map[string]int{

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// What is signed is what Python's json.dumps(…, sort_keys=True) writes, with and without
-// separators=(",", ":"); numbers stay as they came.
+// The signed form matches Python's json.dumps(…, sort_keys=True), with and without
+// separators=(",", ":"). Numbers are kept verbatim.
 func TestCanonical(t *testing.T) {
 	const raw = `{"b": [1, 2.50, true, null, {}], "agent_id":"w1", "a": {"ä\"\\\n\u007f😀": "z\u0001/"}}`
 	for spaced, want := range map[bool]string{

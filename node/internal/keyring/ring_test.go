@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/node/internal/secure"
 )
 
-// A node takes a new key stage by stage, and lets go of old ones only: what it is about to
-// begin is its own.
+// A node adopts a new key in stages. It drops only old keys, and keeps the key of a rotation that
+// it is about to start.
 func TestFollowing(t *testing.T) {
 	a, b, c := secure.NewKey(), secure.NewKey(), secure.NewKey()
 	at := func(stage ledger.RekeyStage) []ledger.Rekey {
@@ -28,7 +28,7 @@ func TestFollowing(t *testing.T) {
 			}
 		}
 	}
-	r = r.With(c, false) // Rotate has it before the control shard knows
+	r = r.With(c, false) // Rotate adds it before the control shard knows of it
 	if r = following(r, b, at(ledger.RekeyDone)); len(r.Keys) != 2 || !r.Keys[0].Equal(b) || !r.Keys[1].Equal(c) {
 		t.Errorf("%d keys: the next one is lost", len(r.Keys))
 	}

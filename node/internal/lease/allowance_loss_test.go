@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// A desk's lists of what its agents hold are what its leases say.
+// checkHands verifies that the per-agent lease lists match the leases.
 func (d *Desk) checkHands() error {
 	d.mu.Lock()
 	want, of := map[string]int{}, map[ledger.TaskID]string{}
@@ -42,7 +42,7 @@ func (d *Desk) checkHands() error {
 	return nil
 }
 
-// More agents than a desk remembers, and more leases of one than it lists.
+// TestDeskHands exceeds the limits on tracked agents and on listed leases per agent.
 func TestDeskHands(t *testing.T) {
 	var queued []sched.Handle
 	d := NewDesk(1, func(list []Ready) {
@@ -70,7 +70,7 @@ func TestDeskHands(t *testing.T) {
 	if list, more, _ := d.HeldBy("many"); len(list) != 0 || more != 0 {
 		t.Errorf("%d listed and %d more of tasks that ended", len(list), more)
 	}
-	for i := range holdersKept + 1 { // each takes the last task, and gives it back
+	for i := range holdersKept + 1 { // each agent leases the last task and returns it
 		h := queued[len(queued)-1]
 		g := d.LeaseTo([]sched.Handle{h}, fmt.Sprint("agent-", i), 1, 1, nil)
 		if err := d.checkHands(); len(g) != 1 || err != nil {

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Limits of capabilities: what is open, for how many at once, and what fits.
+// TestCapabilityLimits checks which capabilities have free slots, and how many, under concurrency
+// limits.
 func TestCapabilityLimits(t *testing.T) {
 	h := NewHoldings(time.Now)
 	woken := 0
@@ -19,7 +20,7 @@ func TestCapabilityLimits(t *testing.T) {
 		open       string
 		room       int
 	}{
-		{"deploy:prod", true, "[vet:* deploy:*]", 2}, // one prod: full; of deploy two are left
+		{"deploy:prod", true, "[vet:* deploy:*]", 2}, // prod is full at one; deploy has two slots left
 		{"deploy:prod", false, "[vet:* deploy:*]", 2},
 		{"deploy:test", true, "[vet:* deploy:*]", 1},
 		{"vet:go", true, "[vet:* deploy:*]", 1},
@@ -38,12 +39,12 @@ func TestCapabilityLimits(t *testing.T) {
 	if open, room := h.Open("a", caps, 8); len(open) != 3 || room != 1 || woken == 0 {
 		t.Errorf("after one was let go: %v for %d, woken %d times", open, room, woken)
 	}
-	// One whose capability is not known may be of any.
+	// A lease with an unknown capability counts against every limit.
 	h.Add(id(9).ID, "a", "", 1, 0, 0)
 	if open, _ := h.Open("a", caps, 8); fmt.Sprint(open) != "[vet:*]" {
 		t.Errorf("with an unknown one: %v", open)
 	}
-	// Registered anew, it is counted anew.
+	// Registering again recounts the leases.
 	h.Limit("a", Allowance{Caps: []CapLimit{{"vet:*", 3}}}, func() {})
 	if open, room := h.Open("a", []string{"vet:*"}, 8); len(open) != 0 {
 		t.Errorf("vet:* is open for %d with two held and one unknown", room)

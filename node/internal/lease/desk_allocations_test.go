@@ -11,11 +11,11 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// deskObjects is what the desk may allocate for a task from ready to completed,
-// in batches of 256: measured 0.04, the maps' growth and what a batch needs once.
+// deskObjects is the allocation limit per task from ready to completed, in batches of 256. The
+// measured 0.04 comes from map growth and per-batch overhead.
 const deskObjects = 0.1
 
-// BenchmarkDesk is the desk alone: tasks become ready, are leased, and end.
+// BenchmarkDesk measures the lease table alone: tasks become ready, are leased and finish.
 func BenchmarkDesk(b *testing.B) {
 	x := newDeskRound()
 	b.ReportAllocs()
@@ -26,7 +26,7 @@ func BenchmarkDesk(b *testing.B) {
 
 func TestDeskAllocations(t *testing.T) {
 	x := newDeskRound()
-	for range 64 { // until slots and maps have their size
+	for range 64 { // warm up the slots and maps
 		x.round(t)
 	}
 	if n := testing.AllocsPerRun(100, func() { x.round(t) }) / deskRound; n > deskObjects {
@@ -38,7 +38,7 @@ func TestDeskAllocations(t *testing.T) {
 
 const deskRound = 256
 
-// deskRounds takes tasks through the desk, 256 at a time.
+// deskRounds runs tasks through the lease table, 256 at a time.
 type deskRounds struct {
 	d       *Desk
 	events  []ledger.Event

@@ -9,9 +9,8 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// A handle stands for one task in one turn: whatever the scheduler brings back
-// late (from a lane that was robbed, from before a leader change, for a slot
-// that another task has by now) gives no lease.
+// A handle is valid for one task and one generation. A stale handle yields no lease, whether it
+// predates a steal, a leader change or the reuse of its slot.
 
 func TestHandlesOfOneTurn(t *testing.T) {
 	seed := rand.Uint64()
@@ -20,7 +19,7 @@ func TestHandlesOfOneTurn(t *testing.T) {
 	}
 }
 
-// TestLostGeneration shows that the account would notice.
+// TestLostGeneration checks that accountForHandles detects planted bugs.
 func TestLostGeneration(t *testing.T) {
 	for what, plant := range map[string]func(*slot){
 		"generations are not counted": func(s *slot) { s.gen = 0 },
@@ -36,9 +35,8 @@ func TestLostGeneration(t *testing.T) {
 	}
 }
 
-// accountForHandles has tasks come, be leased, fail and end at random, and
-// brings back every handle that was ever handed out. plant is called after
-// each step.
+// accountForHandles randomly submits, leases, fails and finishes tasks, and replays every handle
+// ever issued. It calls plant after each step.
 func accountForHandles(seed uint64, plant func(*Desk)) error {
 	type ticket struct {
 		handle sched.Handle
@@ -77,7 +75,7 @@ func accountForHandles(seed uint64, plant func(*Desk)) error {
 			id := ledger.NewTaskID(1, scriptStart, uint64(n))
 			open = append(open, id)
 			d.Applied([]ledger.Event{{Brief: brief(id, ledger.StateReady, 0)}})
-		case k < 45 && len(open) > 0: // ends
+		case k < 45 && len(open) > 0: // finishes
 			i := rng.IntN(len(open))
 			id := open[i]
 			open[i] = open[len(open)-1]

@@ -9,12 +9,11 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// BenchmarkUnderWay is a leader's part of a lifecycle beside the ledger, with as
-// many tasks under way as a busy node has: the desk hears of tasks, leases them,
-// admits their ends and hears of these; the node of their agent enters what is
-// held and lets it go.
+// BenchmarkUnderWay measures a leader's work outside the ledger with a busy node's number of tasks
+// in flight. The lease table receives, leases and settles tasks, and the agent's node records and
+// releases the leases.
 func BenchmarkUnderWay(b *testing.B) {
-	const batch, batches = 128, 64 // 8192 tasks under way
+	const batch, batches = 128, 64 // 8192 tasks in flight
 	var handles []sched.Handle
 	d := NewDesk(1, func(list []Ready) {
 		for _, r := range list {

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// The desk, scripted: testdata/desk holds what it is told and what it does.
+// TestDeskScript runs the golden scripts in testdata/desk against the lease table.
 func TestDeskScript(t *testing.T) {
 	datadriven.Walk(t, "testdata/desk", func(t *testing.T, path string) {
 		s := &deskScript{handles: map[ledger.TaskID]sched.Handle{}}

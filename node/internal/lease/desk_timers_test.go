@@ -1,6 +1,6 @@
 //go:build !race
 
-// Six hours of one goroutine take the race detector minutes, and it has nothing to find.
+// This single-goroutine test of six virtual hours would take minutes under the race detector.
 
 package lease
 
@@ -14,9 +14,8 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// Every kind of timer of a desk fires when it is due, at most a turn of the
-// loop and a tick late, by the clock of a bubble; and a hundred thousand that
-// are pending have no goroutine.
+// In virtual time, every kind of timer fires at most one loop interval and one tick late. 100,000
+// pending timers need no goroutines.
 func TestDeskTimers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		begin := time.Now()
@@ -41,7 +40,7 @@ func TestDeskTimers(t *testing.T) {
 		d.Now = now
 		d.Lead(1, func(func(ledger.Brief) bool) {})
 		d.Open(1, nil, now())
-		// Slots are numbered as they come: the handle says whose it is.
+		// Slots are numbered sequentially, so a handle identifies its task.
 		slot := uint64(0)
 		task := func(name string, change func(*ledger.Brief)) ledger.TaskID {
 			b := ledger.Brief{ID: ledger.NewTaskID(1, 0, slot), Fleet: "f", Capability: "do:it", State: ledger.StateReady, Priority: ledger.PriorityNormal,
@@ -85,8 +84,8 @@ func TestDeskTimers(t *testing.T) {
 	})
 }
 
-// turnDesk does what deskLoop does while more says so, and tells which tasks
-// commands are proposed for.
+// turnDesk mimics deskLoop while more returns true, and calls proposed for each task that gets a
+// command.
 func turnDesk(d *Desk, more func() bool, proposed func(ledger.TaskID)) {
 	turn := time.NewTicker(DeskInterval)
 	defer turn.Stop()

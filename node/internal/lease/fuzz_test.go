@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// FuzzGrants: leases that cross between nodes come as they were sent, or not at all.
+// FuzzGrants checks that leases sent between nodes either round-trip or are rejected.
 func FuzzGrants(f *testing.F) {
 	id := ledger.NewTaskID(1, 1, 1)
 	sent := []Stolen{{ID: id, Epoch: 1<<63 | 7, LeaseMillis: 30_000, Attempt: 3}, {ID: id, Epoch: 1, Attempt: 1<<32 - 1, Logged: true}, {}}

@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// TestOffering: from the moment that an offer is admitted until the log has the
-// sender's lease, nothing at the desk ends or moves that lease; accepting fences it.
+// From the admission of an offer until the log records the sender's lease, the lease table neither
+// ends nor moves that lease. Accepting the offer fences it.
 func TestOffering(t *testing.T) {
 	handles := map[ledger.TaskID]sched.Handle{}
 	var d *Desk

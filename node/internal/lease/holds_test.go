@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// What a node said it does not hold it does not take afterwards, however late
-// the lease arrives: somebody else may have it.
+// After a node reports that it does not hold a lease, it rejects a late delivery of that lease,
+// because the task may have been reassigned.
 func TestAdmitKeepsWord(t *testing.T) {
 	h := NewHoldings(time.Now)
 	id, other := ledger.NewTaskID(3, 1000, 1), ledger.NewTaskID(4, 1000, 2)
@@ -38,7 +38,7 @@ func TestAdmitKeepsWord(t *testing.T) {
 			t.Errorf("%s: admitted=%v", c.name, got)
 		}
 	}
-	h.Told(3, 6, 9) // a report for an older term takes nothing back
+	h.Told(3, 6, 9) // a report for an older term has no effect
 	if h.Admit(lease(id, 6, 99, false), "a", "", 0) {
 		t.Error("a lease of term 6 after a report for term 7")
 	}

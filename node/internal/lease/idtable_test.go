@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// The table has what a map has, whatever is done in whatever order.
+// The table behaves like a map under random operations.
 func TestIDTable(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	var x idTable[uint32]
@@ -19,7 +19,7 @@ func TestIDTable(t *testing.T) {
 		}
 	}
 	for round := range 200_000 {
-		// Few IDs, of which some differ in one half only.
+		// Use few IDs, some of which differ in only one half.
 		id := ledger.NewTaskID(1+r.Uint32N(2), int64(r.Uint32N(50)), r.Uint64N(50))
 		if v := x.find(&id); (v != nil) != (want[id] != 0) || v != nil && *v != want[id] {
 			t.Fatalf("round %d: found %v, want %d", round, v, want[id])

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Lease calls of one agent that run at once never fill a place twice.
+// Concurrent lease calls by one agent never exceed its concurrency limit.
 func TestSetAsideRace(t *testing.T) {
 	const limit, callers, turns = 5, 8, 2000
 	h := NewHoldings(time.Now)

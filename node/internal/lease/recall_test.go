@@ -20,8 +20,8 @@ func TestShareOfVictim(t *testing.T) {
 	}
 }
 
-// The oldest come first, and only what has been there for a while, was not
-// begun with, and the thief can do.
+// A recall takes the oldest leases first. It takes only unstarted leases that have waited long
+// enough and that the stealing agent can run.
 func TestRecallOrder(t *testing.T) {
 	h := NewHoldings(time.Now)
 	id := func(n uint64) ledger.TaskID { return ledger.NewTaskID(1, 1000, n) }
@@ -33,7 +33,7 @@ func TestRecallOrder(t *testing.T) {
 		h.Admit(g, "a", "", int64(100-n)*10)
 	}
 	h.Begin(id(5), 7)
-	h.Begin(id(4), 6) // an older epoch: nothing
+	h.Begin(id(4), 6) // stale epoch: ignored
 	h.Add(id(9), "a", "", 7, 1000, 0)
 	if w := h.Waiting(); len(w) != 1 || w[0].Waiting != 6 || w[0].Held != 7 {
 		t.Fatalf("%+v", w)
@@ -67,8 +67,8 @@ func TestRecallOrder(t *testing.T) {
 	}
 }
 
-// A lease moves only while it is the holder's, unstarted, and of what the
-// thief can do; then the old epoch is over.
+// A lease moves only if the victim still holds it, has not started it, and the stealing agent can
+// run it. The move fences the old epoch.
 func TestDeskMove(t *testing.T) {
 	var pushed []sched.Handle
 	d := NewDesk(1, func(list []Ready) {
@@ -98,8 +98,8 @@ func TestDeskMove(t *testing.T) {
 		got[g.ID] = g.Epoch
 		q.Tasks = append(q.Tasks, Stolen{ID: g.ID, Epoch: g.Epoch})
 	}
-	d.Renew(&RenewRequest{ID: ids["b"], Agent: "v", Node: 6, Epoch: got[ids["b"]], Start: true}, scriptStart) // begun
-	d.Settling(ids["c"], "v", got[ids["c"]], scriptStart)                                                     // ending
+	d.Renew(&RenewRequest{ID: ids["b"], Agent: "v", Node: 6, Epoch: got[ids["b"]], Start: true}, scriptStart) // started
+	d.Settling(ids["c"], "v", got[ids["c"]], scriptStart)                                                     // settling
 	moved, cmds, ok := d.Move(&q, "n2", scriptStart+500)
 	if !ok || len(moved) != 1 || moved[0].ID != ids["a"] || moved[0].Epoch <= got[ids["a"]] || len(cmds) != 1 {
 		t.Fatalf("moved %+v, %v", moved, ok)

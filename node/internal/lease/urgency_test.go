@@ -7,9 +7,9 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// Under a flood of high tasks that are older by hours, a low task is given
-// before its deadline, though aging alone would not bring it there; its old
-// handles are passed over. Without a deadline it waits for its age.
+// Under a flood of much older high-priority tasks, a low-priority task is leased before its
+// deadline, which aging alone would not achieve. Its stale handles are ignored. Without a deadline
+// it relies on aging.
 func TestDeadlinePromotes(t *testing.T) {
 	const aging, deadline = 3_600_000, 20_000
 	for _, with := range []bool{true, false} {
@@ -41,7 +41,7 @@ func TestDeadlinePromotes(t *testing.T) {
 		}
 		low, begin := task(ledger.PriorityLow, x), now
 		buf, given := make([]sched.Handle, 1), int64(0)
-		for given == 0 && now < begin+deadline { // 50 are done a second: the flood lasts 40
+		for given == 0 && now < begin+deadline { // at 50 tasks per second, the flood lasts 40 s
 			now += 20
 			task(ledger.PriorityHigh, 0)
 			d.Due(now)
@@ -60,7 +60,8 @@ func TestDeadlinePromotes(t *testing.T) {
 			}
 			continue
 		}
-		// A half of its time makes it normal, a quarter high, an eighth critical.
+		// The priority rises to normal with half the time left, high with a quarter and critical
+		// with an eighth.
 		if waited := given - begin; given == 0 || waited > deadline*7/8+3*wheelTickMillis {
 			t.Errorf("given after %d ms of %d", waited, deadline)
 		}

@@ -6,9 +6,8 @@ import (
 	"unsafe"
 )
 
-// The wheel against a plain list: every armed slot fires once, never before
-// its time and at most one tick and one advance late, over turns of both rings
-// and after a pause.
+// TestWheelAgainstModel compares the wheel with a plain list, across rotations of both rings and
+// pauses. Every armed slot fires once, never early and at most one tick and one advance late.
 func TestWheelAgainstModel(t *testing.T) {
 	for seed := range uint64(6) {
 		wheelAgainstModel(t, seed)
@@ -21,17 +20,17 @@ func wheelAgainstModel(t *testing.T, seed uint64) {
 	var w wheel
 	due := map[uint32]int64{}
 	now := int64(1_700_000_000_000)
-	if seed%2 == 0 { // else it is armed before it has seen a clock
+	if seed%2 == 0 { // otherwise timers are armed before the first advance
 		w.advance(now, func(uint32) { t.Fatal("fired before anything was armed") })
 	}
-	spans := []int{200_000, 20_000_000, 300_000_000} // of near, of a day, of more than far
+	spans := []int{200_000, 20_000_000, 300_000_000} // near ring, within a day, beyond the far ring
 	for step := range 20_000 {
 		s := uint32(rng.IntN(slots))
 		switch rng.IntN(3) {
 		case 0:
 			d := now + int64(rng.IntN(spans[rng.IntN(3)])) - 1000
 			w.arm(s, d)
-			due[s] = max(d, now) // what is past is due at the next tick
+			due[s] = max(d, now) // a past deadline fires at the next tick
 		case 1:
 			w.disarm(s)
 			delete(due, s)
@@ -63,8 +62,7 @@ func wheelAgainstModel(t *testing.T, seed uint64) {
 	}
 }
 
-// TestWheelLooks counts how often a timer that is hours away is looked at: not
-// once a minute.
+// A timer that is hours away is not revisited every minute.
 func TestWheelLooks(t *testing.T) {
 	var w wheel
 	const slots, hours = 1000, 10
@@ -87,14 +85,13 @@ func TestWheelLooks(t *testing.T) {
 		}
 	}
 	w.advance(now+1000, func(uint32) {})
-	if w.pending != 0 || moved != 2 { // to near, and out
+	if w.pending != 0 || moved != 2 { // once to the near ring, once to fire
 		t.Errorf("%d pending, moved %d times", w.pending, moved)
 	}
 }
 
-// BenchmarkWheel is a million timers, spread over ten minutes: arming one more
-// while they are pending, arming it again, taking it back, and letting all run
-// out; and what each weighs.
+// BenchmarkWheel measures arming, rearming, disarming, expiry and memory per timer, with a million
+// timers spread over ten minutes.
 func BenchmarkWheel(b *testing.B) {
 	const slots = 1 << 20
 	const start = 1_700_000_000_000

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// behind n of its class: the place among the shard's tasks nobody holds.
+// TestAhead checks a task's queue position among the shard's unleased tasks of its class.
 func TestAhead(t *testing.T) {
 	d := NewDesk(1, func([]Ready) {})
 	d.Lead(1, func(func(ledger.Brief) bool) {})
@@ -25,8 +25,7 @@ func TestAhead(t *testing.T) {
 	}
 }
 
-// A low task whose deadline is near is before the normal ones that came earlier,
-// and they are behind it.
+// A low-priority task near its deadline moves ahead of earlier normal-priority tasks.
 func TestAheadRaised(t *testing.T) {
 	now := int64(1_000_000)
 	d := NewDesk(1, func([]Ready) {})
@@ -43,7 +42,7 @@ func TestAheadRaised(t *testing.T) {
 	}
 	for _, x := range []struct {
 		after        int64
-		raised, last int // behind so many: the low one, the last normal one
+		raised, last int // queue positions of the low task and the last normal task
 	}{{0, 5, 4}, {4000 + wheelTickMillis, 5, 4}, {6000 + wheelTickMillis, 0, 5}, {7000 + wheelTickMillis, 0, 5}} {
 		now = 1_000_000 + x.after
 		d.Due(now)
@@ -53,8 +52,7 @@ func TestAheadRaised(t *testing.T) {
 	}
 }
 
-// What why counts is what the scheduler does: of tasks of all priorities, some
-// long ready, each is taken after as many as it was said to be behind.
+// The reported queue position matches the scheduler's order, across priorities and ages.
 func TestAheadAsTaken(t *testing.T) {
 	for seed := range uint64(30) {
 		rnd := rand.New(rand.NewPCG(seed, 1))

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// TestStuck: who has not moved for a minute is stuck, who has is not.
+// A replica is stuck if it has made no progress for a minute.
 func TestStuck(t *testing.T) {
 	now := time.Unix(1_790_000_000, 0)
 	l := laggards{of: map[replicaOf]lagging{

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// handing answers whatever passes the guard.
+// handing is a backend that accepts every request that passes the guard.
 type handing struct{ Backend }
 
 func (handing) Offer(context.Context, api.Offer) (api.Handoff, error) { return api.Handoff{}, nil }
@@ -26,7 +26,7 @@ func (handing) Handoff(context.Context, string, time.Duration) (api.Handoff, err
 	return api.Handoff{FleetID: "theirs"}, nil
 }
 
-// TestHandoffsOfOthers: who is known answers for its agents and itself, and sees its fleet.
+// An authenticated caller acts only for itself and its agents, and sees only its fleet.
 func TestHandoffsOfOthers(t *testing.T) {
 	g := Guard(handing{})
 	ann := api.WithCaller(t.Context(), api.Caller{Name: "ann", Known: api.KnownToken, Agents: []string{"a-*"}, Fleet: "mine"})
@@ -42,7 +42,7 @@ func TestHandoffsOfOthers(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		ask  func(context.Context) error
-		code string // of the refusal for ann; others ask as they like
+		code string // error code for ann; other callers are unrestricted
 	}{
 		"offers her agent's task":        {offer("a-1"), ""},
 		"offers another's task":          {offer("b-1"), "agent_not_yours"},

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// A published manifest says the same in YAML and in JSON, and nothing of it is lost.
+// A published manifest decodes identically and completely from YAML and JSON.
 func TestPublishedManifest(t *testing.T) {
 	const asYAML = `manifest_version: "1.0.0-draft"
 agent_id: "hermes-spfx-builder"

@@ -35,7 +35,7 @@ func TestListedHosts(t *testing.T) {
 	}
 }
 
-// Addresses are only read here: nothing is sent.
+// This test only parses addresses and sends nothing.
 func TestAddresses(t *testing.T) {
 	n := &Outlets{}
 	n.all.Store(&known{hosts: hosts{"in.example.org": true, "*.example.com": true}})
@@ -55,7 +55,7 @@ func TestAddresses(t *testing.T) {
 	}
 }
 
-// The address counts, not the name: who resolves to a private one is not reached.
+// A host name that resolves to a private address is blocked.
 func TestPrivateAddressIsNotReached(t *testing.T) {
 	heard := 0
 	own := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { heard++ }))
@@ -76,7 +76,7 @@ func TestPrivateAddressIsNotReached(t *testing.T) {
 	a.Body.Close()
 }
 
-// The example of Standard Webhooks: any of its libraries checks what the cluster sends.
+// The signature matches the Standard Webhooks example, so its libraries can verify deliveries.
 func TestSignature(t *testing.T) {
 	got := sign("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw", "msg_p5jXN8AQM9LWM0D4loKWxJek", 1614265330, []byte(`{"test": 2432232314}`))
 	if got != "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=" {

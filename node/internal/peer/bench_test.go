@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// counting counts raft messages and answers at once.
+// counting counts raft messages and responds immediately.
 type counting struct {
 	*recorder
 	n    atomic.Int64
@@ -42,8 +42,7 @@ func benchPair(b *testing.B) (*testNode, *testNode, *counting) {
 	return x, y, c
 }
 
-// BenchmarkSend is raft messages per second through one connection, until the
-// last has arrived.
+// BenchmarkSend measures raft messages delivered per second over one connection.
 func BenchmarkSend(b *testing.B) {
 	for _, size := range []int{100, 4 << 10, 64 << 10} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
@@ -53,7 +52,7 @@ func BenchmarkSend(b *testing.B) {
 			b.SetBytes(int64(size))
 			b.ReportAllocs()
 			for range b.N {
-				for { // the queue is full: come again, as raft would
+				for { // retry while the queue is full, as raft would
 					before := r.dropped.Load()
 					x.Send(2, 1, msg)
 					if r.dropped.Load() == before {
@@ -66,7 +65,7 @@ func BenchmarkSend(b *testing.B) {
 	}
 }
 
-// BenchmarkCall is the latency of one call after the other, and of 64 at a time.
+// BenchmarkCall measures call latency, sequentially and with 64 concurrent calls.
 func BenchmarkCall(b *testing.B) {
 	for _, par := range []int{1, 64} {
 		b.Run(fmt.Sprint("parallel", par), func(b *testing.B) {

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/node/internal/secure"
 )
 
-// keyed gives a node the secret k; it proves to be the node id, whatever it says.
+// keyed gives a node the key k and a certificate for id, regardless of the ID that it claims.
 func keyed(t testing.TB, k secure.Key, id string) func(*Config) {
 	r := secure.NewRing(k)
 	g, err := secure.NewNode(&r, "test", id, time.Now)
@@ -20,9 +20,9 @@ func keyed(t testing.TB, k secure.Key, id string) func(*Config) {
 	return func(c *Config) { c.Guard = g }
 }
 
-// Nodes with one secret speak as others do, snapshots and forming included; one
-// without it, with another one, or under another's name hears why not, and so does
-// the log of who refused it.
+// Nodes that share a key communicate normally, including snapshots and bootstrap. A node with no
+// key, the wrong key or another node's name is rejected with a reason, which the rejecting node
+// logs.
 func TestGuard(t *testing.T) {
 	k := secure.NewKey()
 	a, b := startNode(t, 1, keyed(t, k, "n1")), startNode(t, 2, keyed(t, k, "n2"))
@@ -51,7 +51,8 @@ func TestGuard(t *testing.T) {
 				_, err := from.CallForm(t.Context(), to, []byte("form"))
 				var r *RefusedError
 				if !errors.As(err, &r) || r.Code != RefusedIdentity || !strings.Contains(r.Text, c.want) {
-					// A node without the key can't tell what it is sent: it hears why, or says that it is no hello.
+					// A node without the key cannot parse TLS. It gets the rejection reason or
+					// reports an invalid hello.
 					if c.opts == nil && from == b && strings.Contains(fmt.Sprint(err), "speaks no TLS") {
 						continue
 					}

@@ -24,7 +24,7 @@ type event struct {
 	body string
 }
 
-// recorder is a Handler that puts what happens into a channel.
+// recorder is a Handler that sends each call to a channel.
 type recorder struct {
 	events   chan event
 	request  func(ctx context.Context, from uint64, method uint8, body []byte) ([]byte, error)
@@ -110,7 +110,7 @@ func startNode(t testing.TB, id uint64, opts ...func(*Config)) *testNode {
 	return n
 }
 
-// introduce makes every node know every other.
+// introduce registers all nodes as each other's peers.
 func introduce(nodes ...*testNode) {
 	for _, a := range nodes {
 		for _, b := range nodes {

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// syncBuffer is a log that goroutines write.
+// syncBuffer is a log buffer that is safe for concurrent use.
 type syncBuffer struct {
 	sync.Mutex
 	bytes.Buffer
@@ -36,7 +36,7 @@ func (b *syncBuffer) lines(substr string) (n int) {
 	return n
 }
 
-// Every code, as the dialer is told it; the log names layer and address, once.
+// The dialer receives every rejection code. Each is logged once, with layer and address.
 func TestRefusals(t *testing.T) {
 	var log syncBuffer
 	b := startNode(t, 5, func(c *Config) {
@@ -67,7 +67,7 @@ func TestRefusals(t *testing.T) {
 		{RefusedNodeID, b, func(h *hello) { h.nodeID = "n4" }},                // and the reverse
 		{RefusedNodeID, b, func(h *hello) { h.nodeID, h.raftID = "n5", 4 }},   // b's own node ID
 		{RefusedNodeID, b, func(h *hello) { h.raftID = 5 }},                   // b's own raft ID
-		{RefusedDirection, b, func(h *hello) { h.raftID, h.nodeID = 9, "x" }}, // larger dials
+		{RefusedDirection, b, func(h *hello) { h.raftID, h.nodeID = 9, "x" }}, // the larger ID dials
 		{RefusedAdmission, b, func(h *hello) { h.raftID, h.nodeID = 1, "removed" }},
 	}
 	for _, c := range cases {
@@ -106,7 +106,7 @@ func TestRefusals(t *testing.T) {
 	b.none(t)
 }
 
-// The dialer judges too, and its status shows it.
+// The dialer also validates its peer and shows the rejection in its status.
 func TestDialerRefuses(t *testing.T) {
 	a := startNode(t, 1)
 	other := startNode(t, 2, func(c *Config) { c.Self.ClusterID = [16]byte{9} })
@@ -116,7 +116,7 @@ func TestDialerRefuses(t *testing.T) {
 	for i, want := range []string{"cluster_id_mismatch", "wrong_node"} {
 		eventually(t, want, func() bool { return strings.Contains(a.Peers()[i].LastRefusal, want) })
 	}
-	// The right one comes up at another address, and is dialled at once.
+	// The correct node starts at another address and is dialled immediately.
 	n3 := startNode(t, 3)
 	a.SetPeer(3, "n3", n3.addr())
 	a.want(t, event{what: "up", from: 3})
@@ -125,7 +125,7 @@ func TestDialerRefuses(t *testing.T) {
 	}
 }
 
-// raw does a good handshake as n1 and then sends bytes.
+// raw completes a handshake as n1 and then sends raw bytes.
 func raw(t *testing.T, n *testNode, send []byte) (net.Conn, error) {
 	t.Helper()
 	nc, err := net.Dial("tcp", n.addr())
@@ -176,7 +176,7 @@ func TestBadFramesEndTheConnection(t *testing.T) {
 	n.want(t, event{what: "down", from: 1})
 }
 
-// errTimeout returns err if it is a timeout, else something it is not.
+// errTimeout returns err if it is a timeout, and an unrelated error otherwise.
 func errTimeout(err error) error {
 	var ne net.Error
 	if errors.As(err, &ne) && ne.Timeout() {
@@ -185,7 +185,7 @@ func errTimeout(err error) error {
 	return io.ErrNoProgress
 }
 
-// appendRaw builds a frame whose checksum is right, whatever is in it.
+// appendRaw builds a frame with a valid checksum around any payload.
 func appendRaw(typ, flags uint8, payload []byte) []byte {
 	b := make([]byte, frameHeaderBytes, frameHeaderBytes+len(payload))
 	binary.LittleEndian.PutUint32(b, uint32(2+len(payload)))

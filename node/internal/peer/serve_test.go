@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// servant answers requests of method 1 from a goroutine that is not theirs.
+// servant responds to method 1 from a separate goroutine.
 type servant struct {
 	*recorder
 	work chan func()
@@ -20,8 +20,8 @@ func (s *servant) Serve(from uint64, method uint8, body []byte, answer func([]by
 	return true
 }
 
-// A handler may answer later, without a goroutine for the request; when the
-// queue is full an answer waits without holding up who brings it.
+// A handler may respond asynchronously, without a goroutine per request. If the queue is full, the
+// response waits without blocking the handler.
 func TestServe(t *testing.T) {
 	small := func(c *Config) { c.MaxFrameBytes, c.MaxQueueBytes = 1<<20, 2<<20 }
 	a, b := startNode(t, 1, small), startNode(t, 2, small)
@@ -32,7 +32,7 @@ func TestServe(t *testing.T) {
 	introduce(a, b)
 	a.want(t, event{what: "up", from: 2})
 	body := bytes.Repeat([]byte("quite a lot "), 1<<16)
-	const calls = 10 // answers of 7.5 MiB together
+	const calls = 10 // responses total 7.5 MiB
 	got := make(chan error, calls)
 	for range calls {
 		go func() {
@@ -50,7 +50,7 @@ func TestServe(t *testing.T) {
 			answer()
 		case err := <-got:
 			if answered++; err != nil {
-				wantErr(t, err, ErrOverloaded) // of the caller's own queue
+				wantErr(t, err, ErrOverloaded) // the caller's own queue is full
 				refused++
 			}
 		}

@@ -152,7 +152,7 @@ func TestFormRequests(t *testing.T) {
 	if _, err := a.CallForm(t.Context(), foreign.addr(), []byte("hi")); !errors.As(err, &r) || r.Code != RefusedCluster {
 		t.Fatal(err)
 	}
-	if _, err := b.CallForm(t.Context(), a.addr(), []byte("hi")); err == nil { // nobody answers there
+	if _, err := b.CallForm(t.Context(), a.addr(), []byte("hi")); err == nil { // that node has no handler
 		t.Fatal("no error")
 	}
 	if _, err := a.CallForm(t.Context(), b.addr(), make([]byte, MaxFormBytes+1)); !errors.Is(err, ErrTooLarge) {

@@ -100,7 +100,7 @@ func TestCallDeadlineAndCancelReachTheHandler(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()
 	_, err := a.Call(ctx, 2, 1, nil)
-	wantErr(t, err, ErrCallLost) // whichever side's clock was first
+	wantErr(t, err, ErrCallLost) // whichever side times out first
 	if !<-began {
 		t.Fatal("the deadline was not passed on")
 	}
@@ -116,7 +116,7 @@ func TestCallDeadlineAndCancelReachTheHandler(t *testing.T) {
 	wantErr(t, err, context.Canceled)
 	wantErr(t, <-ended, context.Canceled)
 
-	_, err = a.Call(ctx, 2, 1, nil) // ended before it began
+	_, err = a.Call(ctx, 2, 1, nil) // cancelled before the call
 	wantErr(t, err, context.Canceled)
 	if errors.Is(err, ErrCallLost) {
 		t.Fatal("a call never sent is not lost")
@@ -124,7 +124,7 @@ func TestCallDeadlineAndCancelReachTheHandler(t *testing.T) {
 }
 
 func TestPeerDownIsPromptAndCallsAreLost(t *testing.T) {
-	a, b := pair(t, func(c *Config) { c.PingInterval, c.DeadAfter = time.Hour, 2*time.Hour }) // silence does not tell
+	a, b := pair(t, func(c *Config) { c.PingInterval, c.DeadAfter = time.Hour, 2*time.Hour }) // disable the idle timeout
 	began := make(chan struct{})
 	b.request = func(ctx context.Context, _ uint64, _ uint8, _ []byte) ([]byte, error) {
 		close(began)
@@ -168,7 +168,7 @@ func TestRestartedPeerComesBack(t *testing.T) {
 	}
 }
 
-// A dialer that restarted while its old connection looks alive replaces it.
+// A restarted dialer replaces its old connection, even if that still looks alive.
 func TestStaleConnectionIsReplaced(t *testing.T) {
 	b := startNode(t, 2)
 	life := func(incarnation uint64) *testNode {
@@ -184,7 +184,7 @@ func TestStaleConnectionIsReplaced(t *testing.T) {
 	b.want(t, event{what: "up", from: 1})
 	now.want(t, event{what: "up", from: 2})
 	old.want(t, event{what: "down", from: 2})
-	// The old life is refused from now on: its data directory was copied.
+	// The old incarnation is now rejected as a copy of the data directory.
 	eventually(t, "the copy is told", func() bool { return strings.Contains(old.Peers()[0].LastRefusal, "rolled_back") })
 	now.Send(2, 1, []byte("still here"))
 	b.want(t, event{"raft", 1, 1, "still here"})
@@ -213,12 +213,12 @@ func TestSilentPeerIsDown(t *testing.T) {
 
 	block := make(chan struct{})
 	defer close(block)
-	c := startNode(t, 3, mute) // never pings; its reader hangs, so it does not answer either
+	c := startNode(t, 3, mute) // never pings, and its blocked reader never responds
 	c.Transport.SetHandler(&hanging{recorder: c.recorder, block: block})
 	a.SetPeer(3, "n3", c.addr())
 	a.want(t, event{what: "up", from: 3})
 	a.want(t, event{what: "down", from: 3})
-	// The reason stands until the next connection, which is silent as well.
+	// The error remains until the next connection, which is also silent.
 	eventually(t, "the reason is silence", func() bool { return strings.Contains(a.Peers()[1].LastError, "silent") })
 }
 
@@ -244,7 +244,7 @@ func TestSlowPeerDoesNotBlockOthers(t *testing.T) {
 
 	msg := bytes.Repeat([]byte("s"), 200<<10)
 	var overloaded bool
-	eventually(t, "the queue is full", func() bool { // 1 MiB, once the socket's buffers are
+	eventually(t, "the queue is full", func() bool { // 1 MiB, after the socket buffers fill
 		for range 10 {
 			a.Send(3, 0, msg)
 		}

@@ -30,7 +30,7 @@ func TestEveryFrameTypeSurvivesTheWire(t *testing.T) {
 	}
 }
 
-// The layout is what other versions will have to read.
+// The frame layout must stay compatible with other versions.
 func TestFrameLayout(t *testing.T) {
 	got := appendFrame(nil, &frame{typ: typeRaft, shard: 0x01020304, body: []byte("hi")})
 	want := []byte{8, 0, 0, 0, 0, 0, 0, 0, typeRaft, 0, 4, 3, 2, 1, 'h', 'i'}
@@ -74,8 +74,8 @@ func TestRemoteErrorCodec(t *testing.T) {
 	}
 }
 
-// FuzzFrames: whatever arrives is either an error or a frame that, encoded
-// again, reads back the same; memory stays within the limit.
+// FuzzFrames checks that any input yields an error or a frame that round-trips, within the memory
+// limit.
 func FuzzFrames(f *testing.F) {
 	f.Add(appendFrame(nil, &frame{typ: typeRequest, id: 1, kind: 2, millis: 3, body: []byte("body")}))
 	f.Add(appendRaw(typeRaft, flagS2, []byte("\x00\x00\x00\x00\x05\x10hello")))
@@ -97,7 +97,7 @@ func FuzzFrames(f *testing.F) {
 	})
 }
 
-// FuzzPayload goes behind the checksum, where plain fuzzing does not get.
+// FuzzPayload uses valid checksums to reach code that plain fuzzing cannot.
 func FuzzPayload(f *testing.F) {
 	f.Add(uint8(typeRaft), uint8(flagS2), []byte("\x00\x00\x00\x00\x05\x10hello"))
 	f.Add(uint8(typeEnd), uint8(0), make([]byte, 12))

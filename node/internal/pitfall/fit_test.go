@@ -59,7 +59,7 @@ func TestFitTakesThree(t *testing.T) {
 	}
 }
 
-// What a lease costs in a cluster that has as many pitfalls as it may.
+// BenchmarkWarn measures the cost per lease with the maximum number of pitfalls.
 func BenchmarkWarn(b *testing.B) {
 	var list []*ledger.Pitfall
 	for i := range uint64(ledger.MaxPitfalls) {

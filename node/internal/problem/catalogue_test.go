@@ -41,8 +41,8 @@ func TestEntriesAreWhole(t *testing.T) {
 	}
 }
 
-// TestErrorsHaveHints: says is the one door to api.Errorf here, and gives the
-// entry's hint. Where hints vary, each constructor gives its own.
+// The says method is this package's only caller of api.Errorf and attaches the entry's hint. Where
+// hints vary, each constructor supplies its own.
 func TestErrorsHaveHints(t *testing.T) {
 	if e := noLeader.says("x"); e.Hint != noLeader.hint || e.Hint == "" {
 		t.Errorf("the hint is %q", e.Hint)
@@ -83,7 +83,7 @@ func TestErrorsHaveHints(t *testing.T) {
 	}
 }
 
-// TestLedgerCodesAreThere: whatever the ledger refuses has an entry under its name.
+// Every ledger rejection code has a catalogue entry.
 func TestLedgerCodesAreThere(t *testing.T) {
 	for c := ledger.OK + 1; c.String() != ""; c++ {
 		if x := refusals[c]; x == nil || x.code != c.String() {
@@ -99,13 +99,12 @@ func TestLedgerCodesAreThere(t *testing.T) {
 	}
 }
 
-// makers are what makes errors in the packages that can't import this one: the
-// places of status, layer, code and retry among the arguments, -1 for those that
-// the function adds.
+// makers lists the error constructors of packages that cannot import this one. The values are the
+// argument indexes of status, layer, code and retry, or -1 if the function supplies the value.
 var makers = map[string][4]int{"Errorf": {0, 1, 2, 3}, "errBad": {-1, -1, 0, -1}, "wrapped": {-1, 1, 2, -1}}
 
-// TestCodesMadeElsewhereAreThere: with the status, layer and retry that they
-// have where they are made.
+// Error codes created in other packages are in the catalogue, with matching status, layer and
+// retry.
 func TestCodesMadeElsewhereAreThere(t *testing.T) {
 	entries := map[string]*entry{}
 	for _, x := range catalogue {
@@ -129,7 +128,7 @@ func TestCodesMadeElsewhereAreThere(t *testing.T) {
 			return name(call.Args[at[i]])
 		}
 		code, _ := strconv.Unquote(arg(2))
-		if code == "" { // made of a variable: its literals are among the makers' or below
+		if code == "" { // a variable; its values are checked at the constructor calls or below
 			return
 		}
 		found[code] = true
@@ -144,7 +143,7 @@ func TestCodesMadeElsewhereAreThere(t *testing.T) {
 		if l, err := strconv.Atoi(arg(1)); err == nil && l != x.layer && x.layer != 0 {
 			t.Errorf("%s: layer %d there, %d in the catalogue", code, l, x.layer)
 		}
-		if r, ok := retries[arg(3)]; ok && r != x.retry && code != "outcome_unknown" { // a client without a key can't repeat
+		if r, ok := retries[arg(3)]; ok && r != x.retry && code != "outcome_unknown" { // a client without a key cannot retry
 			t.Errorf("%s: retry %s there, %s in the catalogue", code, r, x.retry)
 		}
 	})
@@ -155,7 +154,7 @@ func TestCodesMadeElsewhereAreThere(t *testing.T) {
 	}
 }
 
-// parse reads the Go files, tests aside, of directories and what is in them.
+// parse recursively parses the non-test Go files in dirs.
 func parse(t *testing.T, dirs ...string) (files []*ast.File) {
 	t.Helper()
 	for _, dir := range dirs {
@@ -180,7 +179,7 @@ func inspect(files []*ast.File, see func(ast.Node)) {
 	}
 }
 
-// name is the last name of an expression, or the literal that it is.
+// name returns an expression's last identifier or its literal value.
 func name(e ast.Expr) string {
 	switch e := e.(type) {
 	case *ast.Ident:

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// Nodes that draw shares spend a budget whole and no more, though one of them dies.
+// Nodes that draw shares spend the whole budget and no more, even if one crashes.
 func TestSharesOfABudget(t *testing.T) {
 	control := ledger.NewControl(nil, func([]byte) {})
 	const now = 1_790_000_000_000
@@ -33,7 +33,7 @@ func TestSharesOfABudget(t *testing.T) {
 			return apply(c).Epoch, nil
 		}
 	}
-	idle := share(b) // of a node that makes one call, and no other
+	idle := share(b) // a node that makes only one call
 	if ok, err := idle.take(t.Context(), 10, func() int64 { return at }, ask(3)); !ok || err != nil {
 		t.Fatal(ok, err)
 	}
@@ -59,7 +59,7 @@ func TestSharesOfABudget(t *testing.T) {
 			if !ok {
 				break
 			}
-			p.settle(10, 12, now) // it took more than was thought
+			p.settle(10, 12, now) // actual usage exceeds the estimate
 		}
 		return calls
 	}
@@ -74,7 +74,7 @@ func share(b *ledger.Budget) *purse {
 	return p.of(b, "", ledger.MeterTokens)
 }
 
-// Who waits goes on by urgency once the pause is over, one after the other.
+// After the pause, queued calls resume one at a time in priority order.
 func TestLine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l line
@@ -103,6 +103,6 @@ func TestLine(t *testing.T) {
 		if took := time.Since(began); took < 5*time.Second || took > 7*time.Second || !l.open(now()) {
 			t.Errorf("after %s", took)
 		}
-		time.Sleep(time.Second) // who let them go on ends
+		time.Sleep(time.Second) // let the releasing goroutine exit
 	})
 }

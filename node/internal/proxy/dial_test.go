@@ -8,11 +8,11 @@ import (
 	"testing"
 )
 
-// TestNamesLeadOutside: a name that leads into the node's own network is not called, and one
-// that leads to both is called at its public address only. Nothing is dialled here.
+// A name that resolves only to private addresses is blocked. If it also has a public address, only
+// that one is allowed. This test dials nothing.
 func TestNamesLeadOutside(t *testing.T) {
 	for _, c := range []struct {
-		leads, open string // addresses, and the one that may be called
+		leads, open string // resolved addresses, and the allowed one
 	}{
 		{leads: "127.0.0.1"},
 		{leads: "::1"},

@@ -14,8 +14,7 @@ import (
 	"github.com/quorate/quorate/node/internal/credential"
 )
 
-// An origin whose authority no system knows is called, by HTTP/2, if the credential names
-// the authority, and not otherwise.
+// An origin with a private CA is reachable, over HTTP/2, only if the credential includes that CA.
 func TestOriginsOfOwnAuthorities(t *testing.T) {
 	up := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Proto) }))
 	up.EnableHTTP2, up.Config.ErrorLog = true, log.New(io.Discard, "", 0)

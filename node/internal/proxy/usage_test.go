@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// The usage of every service is read, however the answer is cut into pieces; what only
-// looks like one is not.
+// Each provider's usage is parsed however the response is chunked. Text that only resembles usage
+// is ignored.
 func TestUsage(t *testing.T) {
 	for what, x := range map[string]struct {
 		stream bool

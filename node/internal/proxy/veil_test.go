@@ -7,7 +7,7 @@ import (
 	"testing/iotest"
 )
 
-// A secret is hidden however it is cut into pieces, and nothing else changes.
+// A secret is redacted however it is split across chunks. Other bytes are unchanged.
 func TestVeil(t *testing.T) {
 	const secret = "abcabcd-secret"
 	for _, s := range []string{"", "abc", "abcabcabcd-secre", secret, "x" + secret + secret + "y", "abcabc" + secret, strings.Repeat("abcabcd-", 50) + secret} {

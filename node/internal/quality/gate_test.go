@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// orderSchema is of the size that people write.
+// orderSchema is a schema of realistic size.
 const orderSchema = `{"type":"object","required":["url","tests","files"],"additionalProperties":false,"properties":{
 	"url":{"type":"string","pattern":"^https://"},"tests":{"type":"integer","minimum":1},"summary":{"type":"string","maxLength":2000},
 	"files":{"type":"array","minItems":1,"items":{"type":"object","required":["path"],"properties":{"path":{"type":"string"},"lines":{"type":"integer"}}}}}}`
@@ -49,7 +49,7 @@ func TestWhatIsWrong(t *testing.T) {
 	}
 }
 
-// A schema that refers elsewhere is refused, and nobody is asked for what it names.
+// A schema with an external reference is rejected without fetching it.
 func TestNothingIsFetched(t *testing.T) {
 	for _, ref := range []string{"http://127.0.0.1:1/x", "file:///etc/hostname", "other.json", "https://json-schema.org/draft/none"} {
 		if _, err := compile(&api.Gate{Schema: json.RawMessage(`{"$ref":"` + ref + `"}`)}); err == nil || !strings.Contains(err.Error(), "never fetched") {
@@ -61,7 +61,7 @@ func TestNothingIsFetched(t *testing.T) {
 	}
 }
 
-// Schemas that multiply end at the limit: here each level doubles what is below it.
+// Exponential schemas stop at the limit. Here each level doubles the work.
 func TestSchemaThatMultiplies(t *testing.T) {
 	twice := `{"allOf":[{"properties":{"a":{"$ref":"#"}}},{"properties":{"a":{"$ref":"#"}}}]}`
 	deep := strings.Repeat(`{"a":`, 60) + "1" + strings.Repeat("}", 60)
@@ -79,7 +79,7 @@ func BenchmarkExpression(b *testing.B) {
 	judgeAll(b, api.Gate{Expression: `result.tests > input.tests && result.files.all(f, f.path != "")`})
 }
 
-// judgeAll tells CPU time, too: on a busy machine the other one says little.
+// judgeAll also reports CPU time, because wall time is unreliable on a busy machine.
 func judgeAll(b *testing.B, g api.Gate) {
 	j := gate(b, g)
 	var before, after syscall.Rusage

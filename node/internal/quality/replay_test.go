@@ -13,8 +13,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// TestReplay: results are judged as their tasks have them, and what a task has no more is not
-// guessed.
+// Replay evaluates stored results and reports missing ones as unknown.
 func TestReplay(t *testing.T) {
 	digest := func(s string) string { sum := sha256.Sum256([]byte(s)); return hex.EncodeToString(sum[:]) }
 	const gate = `{"capability":"write:*","schema":{"type":"object"},"expression":"result.n > input.n"}`
@@ -22,7 +21,7 @@ func TestReplay(t *testing.T) {
 		gate   string
 		record api.Record
 		task   *api.Task
-		want   string // then, would be, by what, not known
+		want   string // original outcome, replayed outcome, deciding check, missing data
 	}{
 		{gate, api.Record{Verb: "complete", To: "completed"}, &api.Task{Result: json.RawMessage(`{"n":2}`)}, "completed completed  "},
 		{gate, api.Record{Verb: "complete", To: "completed"}, &api.Task{Result: json.RawMessage(`{"n":1}`)}, "completed refused expression "},
@@ -62,7 +61,7 @@ func TestReplay(t *testing.T) {
 	}
 }
 
-// TestReplayOfMany: no more tasks are read than the limit says, and a node that is gone ends it.
+// Replay reads at most the limit of tasks, and stops if the node is unavailable.
 func TestReplayOfMany(t *testing.T) {
 	r, err := NewReplay([]byte(`{"expression":"result"}`))
 	if err != nil {

@@ -8,8 +8,7 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// FuzzForwarded: commands and answers that go from node to node are taken as
-// they were sent, or refused.
+// FuzzForwarded checks that forwarded commands and responses either round-trip or are rejected.
 func FuzzForwarded(f *testing.F) {
 	id := ledger.NewTaskID(1, 1, 1)
 	one := (&ledger.Cancel{ID: id, By: "me"}).Append(nil)

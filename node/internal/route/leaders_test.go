@@ -2,8 +2,7 @@ package route
 
 import "testing"
 
-// TestLeadersKeepWhatRaftSays: what peers say never hides what the replica here
-// says, in whatever order the two arrive.
+// Leader hints from peers never override the local replica's view, in any arrival order.
 func TestLeadersKeepWhatRaftSays(t *testing.T) {
 	const shard, x, y = 1, 7, 8
 	for _, c := range []struct {

@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// TestReadersLetCheckpointsIn: readers that overlap all the time do not keep a
-// checkpoint's steps out.
+// Continuously overlapping readers do not starve a checkpoint.
 func TestReadersLetCheckpointsIn(t *testing.T) {
 	var m TaskMachine
 	var readers, begun sync.WaitGroup
@@ -25,14 +24,14 @@ func TestReadersLetCheckpointsIn(t *testing.T) {
 				if n == 0 {
 					begun.Done()
 				}
-				time.Sleep(time.Millisecond + time.Duration(i)*170*time.Microsecond) // how long it reads: each another time, so that they never all end at once
+				time.Sleep(time.Millisecond + time.Duration(i)*170*time.Microsecond) // staggered read times, so that the readers always overlap
 				m.Mu.RUnlock()
 			}
 		})
 	}
 	begun.Wait()
 	in := make(chan struct{})
-	go func() { // ends with the readers at the latest
+	go func() { // exits no later than the readers
 		for range 20 {
 			m.lockBeside()
 			m.Mu.Unlock()

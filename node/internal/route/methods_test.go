@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// What stands on the wire between versions: two equal keys do not compile.
+// These wire numbers must be stable across versions. Duplicate keys fail to compile.
 var (
 	methodNumbers = map[Method]uint8{
 		MethodDo:        1,

@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// A removal is done when its first answer was lost and the second finds nothing. Without a
-// first attempt there was nothing to remove.
+// A delete succeeds if its response was lost and the retry finds nothing. Not found on the first
+// attempt is an error.
 func TestRemovalsAreRepeated(t *testing.T) {
 	gone := Answer{Outcome: ledger.Outcome{Code: ledger.NotFound}}
 	for _, x := range []struct {

@@ -7,8 +7,7 @@ import (
 	"github.com/quorate/quorate/node/policy"
 )
 
-// TestAutoApprove: a star stands for all, also alone; what matches nothing is a
-// mistake.
+// A wildcard matches everything, even on its own. A pattern that cannot match is an error.
 func TestAutoApprove(t *testing.T) {
 	for pattern, want := range map[string]string{"*": "deploy:web pay:bill", "*:*": "deploy:web pay:bill", "deploy:*": "deploy:web", "*:bill": "pay:bill", "pay:bill": "pay:bill",
 		"deploy": "not ACTION:TARGET", "dep*:web": "matches nothing", "deploy:web ": "matches nothing", "": "not ACTION:TARGET"} {

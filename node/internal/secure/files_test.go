@@ -16,8 +16,8 @@ import (
 	"time"
 )
 
-// A certificate that is put in the place of another is shown to whoever connects next;
-// one that can't be read changes nothing, and an end that is near is said.
+// A replaced certificate is served on the next connection. An unreadable one is ignored, and an
+// approaching expiry is reported.
 func TestFilesAreReadAgain(t *testing.T) {
 	dir, now := t.TempDir(), time.Now()
 	var log strings.Builder
@@ -38,7 +38,7 @@ func TestFilesAreReadAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		for name, b := range map[string]*pem.Block{files.Cert: {Type: "CERTIFICATE", Bytes: der}, files.Key: {Type: "PRIVATE KEY", Bytes: k}} {
-			if err := os.WriteFile(name, append([]byte("\ufeff"), pem.EncodeToMemory(b)...), 0o600); err != nil { // as an editor saves it
+			if err := os.WriteFile(name, append([]byte("\ufeff"), pem.EncodeToMemory(b)...), 0o600); err != nil { // with a byte order mark
 				t.Fatal(err)
 			}
 		}
@@ -55,7 +55,7 @@ func TestFilesAreReadAgain(t *testing.T) {
 		}
 	}
 	put(2, now.Add(3*24*time.Hour))
-	shown(1) // it was looked at just now
+	shown(1) // the files were checked too recently
 	now = now.Add(lookAgain)
 	shown(2)
 	if !strings.Contains(log.String(), "certificate ends") {

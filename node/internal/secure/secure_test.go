@@ -13,8 +13,8 @@ import (
 	"github.com/quorate/quorate/node/api/authority"
 )
 
-// A key is read however people save it, and what is no key, or not all of one, is
-// refused by its cause and never shown.
+// A key is read in any common file format. An invalid or truncated key is rejected with an error
+// that gives the cause but not the key.
 func TestReadKey(t *testing.T) {
 	k := NewKey()
 	text := k.Text()
@@ -49,7 +49,7 @@ func ringOf(keys ...Key) *Ring {
 	return &r
 }
 
-// A ring is read as it was written; its seal outlives the first key.
+// A key ring round-trips, and its encryption key outlives the first cluster key.
 func TestRing(t *testing.T) {
 	a, b := NewKey(), NewKey()
 	r := NewRing(a)
@@ -69,7 +69,7 @@ func TestRing(t *testing.T) {
 	}
 }
 
-// A client that knows an old authority takes a server of the newest, and is told of it.
+// A client that trusts an old CA accepts a server with the newest CA and learns that CA.
 func TestClientsFindToTheNewAuthority(t *testing.T) {
 	keys := []Key{NewKey(), NewKey(), NewKey()}
 	var links [][]byte
@@ -110,7 +110,7 @@ func TestClientsFindToTheNewAuthority(t *testing.T) {
 	}
 }
 
-// shake has two nodes speak, and says whom the server met.
+// shake runs a handshake between two nodes and returns the client identity that the server saw.
 func shake(t *testing.T, server, client *Node) (met string, err error) {
 	t.Helper()
 	a, b := net.Pipe()
@@ -164,7 +164,7 @@ func TestNodesKnowOneAnother(t *testing.T) {
 	}
 }
 
-// A certificate is renewed before it ends, and when the clock went back.
+// A certificate is renewed before it expires and after the clock steps back.
 func TestRenewal(t *testing.T) {
 	now := time.Now()
 	n, err := NewNode(ringOf(NewKey()), "c", "n", func() time.Time { return now })
@@ -206,7 +206,7 @@ func FuzzReadKey(f *testing.F) {
 	})
 }
 
-// What is sealed opens with the same key for the same purpose, and is no text meanwhile.
+// A secret decrypts only with the same key and purpose, and the ciphertext does not reveal it.
 func TestSealedSecrets(t *testing.T) {
 	k := NewKey()
 	sealed := k.Seal([]byte("s3cret"), "github")

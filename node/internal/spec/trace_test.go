@@ -7,7 +7,7 @@ import (
 
 const trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 
-// A context comes out as it went in.
+// A task's context round-trips unchanged.
 func TestTraceInContext(t *testing.T) {
 	for _, own := range []string{"", "{}", `{ "a": 1}`, `{"traceparent":"mine"}`, `{"performs":{"command":["x"]},"b":"}"}`} {
 		with := Traced(json.RawMessage(own), trace)

@@ -15,17 +15,16 @@ import (
 	pb "github.com/quorate/quorate/node/api/quoratev1"
 )
 
-// What a task may allocate on its way through a session (pushed, received,
-// settled, acknowledged) and a submit stream (declared, acknowledged), in
-// batches, both ends of the connection together: measured 7.4 and 3.2, nearly all at the
-// client, which has the generated types.
+// Allocation limits per task, in batches and for both ends together, for a session (push, receive,
+// settle, acknowledge) and a submit stream (submit, acknowledge). The measured values are 7.4 and
+// 3.2, mostly from the client's generated types.
 const (
 	sessionObjects = 9
 	submitObjects  = 4
 )
 
-// stocked is a fake whose tasks and verdicts are there already: what is counted
-// is the stream's.
+// stocked is a fake with preallocated tasks and verdicts, so that only the stream's allocations
+// count.
 type stocked struct {
 	*fake
 	leases   []api.Lease
@@ -69,13 +68,13 @@ func (w *stockedWorker) Settle(_ context.Context, list []api.Settlement) ([]api.
 	return w.s.settled[:len(list)], nil
 }
 
-// objects counts what do allocates a task, the least of three attempts.
+// objects checks do's allocations per task, using the best of three runs.
 func objects(t *testing.T, what string, most float64, do func(tasks int)) {
 	t.Helper()
-	do(2048) // what is made once
+	do(2048) // warm up
 	const count = 20_480
 	var each float64
-	for range 3 { // a hiccup of the machine makes short batches
+	for range 3 { // scheduling delays can shorten batches
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		do(count)

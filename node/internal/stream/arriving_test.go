@@ -15,8 +15,8 @@ import (
 	"github.com/quorate/quorate/node/internal/gate"
 )
 
-// unfinished opens a stream of submits and sends size bytes of a message that
-// is said to have more. The answer's body says how it ends.
+// unfinished opens a submit stream and sends the first size bytes of a longer message. The channel
+// delivers the response body.
 func unfinished(t *testing.T, url string, size int) (answer <-chan string) {
 	t.Helper()
 	tr := &http.Transport{Protocols: new(http.Protocols)}
@@ -46,7 +46,7 @@ func unfinished(t *testing.T, url string, size int) (answer <-chan string) {
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
-		_, _ = io.Copy(w, io.MultiReader(bytes.NewReader(head), bytes.NewReader(make([]byte, size-len(head))))) // it may be refused meanwhile
+		_, _ = io.Copy(w, io.MultiReader(bytes.NewReader(head), bytes.NewReader(make([]byte, size-len(head))))) // may be rejected midway
 	}()
 	t.Cleanup(func() {
 		cancel()
@@ -59,14 +59,14 @@ func unfinished(t *testing.T, url string, size int) (answer <-chan string) {
 
 func used(t *testing.T, b *gate.Bytes, want int64) {
 	t.Helper()
-	for deadline := time.Now().Add(60 * time.Second); b.Used() != want; time.Sleep(time.Millisecond) { // nothing tells of it
+	for deadline := time.Now().Add(60 * time.Second); b.Used() != want; time.Sleep(time.Millisecond) { // there is no event to wait for
 		if time.Now().After(deadline) {
 			t.Fatalf("%d bytes are counted, want %d", b.Used(), want)
 		}
 	}
 }
 
-// What has arrived of messages, finished or not, is bounded over all streams.
+// Buffered message bytes, complete or partial, are bounded across all streams.
 func TestArrivingBytes(t *testing.T) {
 	const limit = 1 << 20
 	b := gate.NewBytes(limit)
@@ -76,7 +76,7 @@ func TestArrivingBytes(t *testing.T) {
 	unfinished(t, url, limit/2+gate.FreeArriving) // at the limit
 	used(t, b, limit)
 	for range 10 {
-		unfinished(t, url, gate.FreeArriving) // which cost nothing
+		unfinished(t, url, gate.FreeArriving) // within the free allowance
 	}
 	over := <-unfinished(t, url, 2*gate.FreeArriving)
 	if !strings.Contains(over, "too_many_bytes") || !strings.Contains(over, "unavailable") {
@@ -92,7 +92,7 @@ func TestArrivingBytes(t *testing.T) {
 	}
 }
 
-// The rest of a large message has to come, and what came is forgotten then.
+// An incomplete large message times out, and its bytes are released.
 func TestUnfinishedMessage(t *testing.T) {
 	b := gate.NewBytes(0)
 	url := serve(t, newFake(), Config{Bytes: b, WholeWithin: 200 * time.Millisecond})
@@ -108,7 +108,7 @@ func TestUnfinishedMessage(t *testing.T) {
 	}
 }
 
-// blocking is a node whose submits wait.
+// blocking is a node whose submits block.
 type blocking struct {
 	*fake
 	got  chan struct{}
@@ -121,7 +121,8 @@ func (f *blocking) Submit(ctx context.Context, specs []api.TaskSpec, by string) 
 	return f.fake.Submit(ctx, specs, by)
 }
 
-// A message counts until it is answered; the deadline ends when it is there.
+// A message's bytes count until the response is sent. The read deadline stops once the message has
+// arrived.
 func TestBytesUntilAnswered(t *testing.T) {
 	b := gate.NewBytes(0)
 	f := &blocking{fake: newFake(), got: make(chan struct{}, 1), done: make(chan struct{})}
@@ -140,7 +141,7 @@ func TestBytesUntilAnswered(t *testing.T) {
 	if n := b.Used(); n < 1<<20-gate.FreeArriving || n > 1<<20 {
 		t.Errorf("%d bytes are counted for 1 MiB on its way", n)
 	}
-	<-unfinished(t, url, 1<<20) // whose time is over, and that of the first one would be
+	<-unfinished(t, url, 1<<20) // once this times out, the first message's deadline has passed too
 	close(f.done)
 	if _, err := st.Receive(); err != nil {
 		t.Fatal(err)

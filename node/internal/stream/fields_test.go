@@ -12,8 +12,7 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// fill gives every field below v a value of its own, so that a field that is
-// lost or mistaken for another shows.
+// fill sets every field in v to a distinct value, to expose dropped or swapped fields.
 func fill(t *testing.T, v reflect.Value, n *int) {
 	t.Helper()
 	*n++
@@ -53,7 +52,7 @@ func fill(t *testing.T, v reflect.Value, n *int) {
 	}
 }
 
-// whole keeps what is submitted, and gives its leases once.
+// whole records submitted tasks and returns its leases once.
 type whole struct {
 	*fake
 	specs  chan []api.TaskSpec
@@ -88,8 +87,8 @@ func (w wholeWorker) Take(ctx context.Context, _ int) ([]api.Lease, error) {
 	return nil, nil
 }
 
-// TestEveryFieldCrosses: a task means over the stream what it means over HTTP.
-// What the interface's types have and the protocol's have not is lost here.
+// The stream carries every field that HTTP does. The test fails if an API type has a field that the
+// protocol lacks.
 func TestEveryFieldCrosses(t *testing.T) {
 	f := &whole{fake: newFake(), specs: make(chan []api.TaskSpec, 1), leases: make(chan []api.Lease, 1)}
 	c, err := client.New(client.Config{URLs: []string{serve(t, f, Config{})}})
@@ -113,7 +112,7 @@ func TestEveryFieldCrosses(t *testing.T) {
 	}
 	same(t, (<-f.specs)[0], spec)
 
-	for i := range lease.Pitfalls { // a lease brings them in short
+	for i := range lease.Pitfalls { // a lease carries only a summary of each
 		p := &lease.Pitfalls[i]
 		*p = api.Pitfall{PitfallID: p.PitfallID, Tool: p.Tool, Error: p.Error, WrittenBy: p.WrittenBy, Fix: p.Fix, FixBy: p.FixBy, Reports: p.Reports}
 	}

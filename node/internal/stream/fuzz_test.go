@@ -15,10 +15,9 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// FuzzSession: whatever messages an agent sends in whatever order, its session
-// ends with a problem that names layer and code, or well; credit stays within
-// its limit, and nothing but its own session ends. Messages are length-prefixed
-// in the input, a byte each.
+// FuzzSession checks that any message sequence ends the session cleanly or with an error that has a
+// layer and code. Credit stays within its limit and other sessions are unaffected. Each input
+// message has a one-byte length prefix.
 func FuzzSession(f *testing.F) {
 	add := func(list ...*pb.SessionRequest) {
 		var b []byte
@@ -63,7 +62,7 @@ func FuzzSession(f *testing.F) {
 	})
 }
 
-// scripted is an agent that says what a script has.
+// scripted is an agent that sends messages from a script.
 type scripted struct {
 	ctx    context.Context
 	script []byte

@@ -16,7 +16,7 @@ import (
 	"github.com/quorate/quorate/node/internal/gate"
 )
 
-// brokenRule is what an agent does wrong, and what it is told.
+// brokenRule is a protocol violation and its expected error.
 type brokenRule struct {
 	name     string
 	messages []*pb.SessionRequest
@@ -54,7 +54,7 @@ func brokenRules() []brokenRule {
 	}
 }
 
-// What is at the limits is taken.
+// Messages exactly at the limits are accepted.
 func TestAtTheLimits(t *testing.T) {
 	url := serve(t, newFake(), Config{})
 	st := open(t, dial(t, url), hello("b", 0))
@@ -70,7 +70,7 @@ func TestAtTheLimits(t *testing.T) {
 	}
 	for settled, claimed := 0, false; settled < 2 || !claimed; {
 		switch m := receive(t, st); {
-		case len(m.Revoked) > 0: // what the backend answers claims with
+		case len(m.Revoked) > 0: // the backend's response to claims
 			claimed = true
 		case m.Settled == nil || len(m.Settled.Verdicts) != 0:
 			t.Fatalf("%v", m)
@@ -80,8 +80,8 @@ func TestAtTheLimits(t *testing.T) {
 	}
 }
 
-// An agent that grants credit and never reads is cut off; what waits for it
-// meanwhile is bounded by what the connection holds, and goes back.
+// An agent that grants credit but never reads is disconnected. Its pending tasks are bounded by the
+// connection's buffers and are requeued.
 func TestNeverReads(t *testing.T) {
 	f := newFake()
 	f.size = 32 << 10
@@ -107,8 +107,8 @@ func TestNeverReads(t *testing.T) {
 	_ = st.CloseResponse()
 }
 
-// A thousand clients that connect and do nothing do not stop the next one, and
-// those over a limit are told which.
+// A thousand idle clients do not block the next one. A client over a limit gets an error that names
+// the limit.
 func TestManyIdle(t *testing.T) {
 	f := newFake()
 	g := gate.New(gate.Config{PerHost: 1002})
@@ -125,9 +125,9 @@ func TestManyIdle(t *testing.T) {
 		}
 	}
 	for g.Open() < 1000 {
-		time.Sleep(time.Millisecond) // a stream that says nothing arrives without a sign
+		time.Sleep(time.Millisecond) // there is no event for an idle stream's arrival
 	}
-	var raw []net.Conn // and as many that say nothing at all
+	var raw []net.Conn // plus as many raw connections that send nothing
 	defer func() {
 		for _, c := range raw {
 			c.Close()
@@ -160,8 +160,8 @@ func TestStreamsInAll(t *testing.T) {
 	}
 }
 
-// One identity's streams are counted wherever they come from; others, and
-// those without a name, go on.
+// An identity's streams are counted across hosts. Other identities and anonymous callers are
+// unaffected.
 func TestStreamsPerIdentity(t *testing.T) {
 	url := serve(t, newFake(), Config{Gate: gate.New(gate.Config{PerIdentity: 1})})
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), 60*time.Second)

@@ -24,7 +24,7 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 )
 
-// served is a node's face for b with lines, and a client of it.
+// served starts a server for b, optionally with framed connections, and returns a client for it.
 func served(t testing.TB, b Backend, cfg Config, lines bool) (*Lines, *client.Client) {
 	t.Helper()
 	cfg.Lines = &Lines{}
@@ -45,7 +45,7 @@ func served(t testing.TB, b Backend, cfg Config, lines bool) (*Lines, *client.Cl
 	return cfg.Lines, c
 }
 
-// TestLineWorks: an agent works and submits over lines, and what it is told ends its session.
+// An agent runs and submits tasks over framed connections, and the node can end its session.
 func TestLineWorks(t *testing.T) {
 	f := newFake()
 	f.stock, f.size = 500, 1000
@@ -79,8 +79,8 @@ func TestLineWorks(t *testing.T) {
 	}
 }
 
-// TestLineTakesNodesAsTheyAre: a refusal comes with its reason, and a node without lines is spoken
-// to over HTTP/2.
+// A rejection includes its reason. The client falls back to HTTP/2 if the node lacks framed
+// connections.
 func TestLineTakesNodesAsTheyAre(t *testing.T) {
 	specs := []api.TaskSpec{{Action: "do", IdempotencyKey: "k"}}
 	_, c := served(t, newFake(), Config{Door: closed{}}, true)
@@ -91,7 +91,7 @@ func TestLineTakesNodesAsTheyAre(t *testing.T) {
 		t.Errorf("a closed door: %v", err)
 	}
 	lines, c := served(t, newFake(), Config{}, true)
-	lines.Wait() // takes no more
+	lines.Wait() // stops accepting framed connections
 	s2 := c.Submitter()
 	defer s2.Close()
 	if v, err := s2.Submit(t.Context(), specs); err != nil || v[0].TaskID != "t-k" {
@@ -99,7 +99,7 @@ func TestLineTakesNodesAsTheyAre(t *testing.T) {
 	}
 }
 
-// dialLine opens a line by hand.
+// dialLine opens a framed connection manually.
 func dialLine(t *testing.T, b Backend, cfg Config) (net.Conn, *bufio.Reader) {
 	t.Helper()
 	srv := httptest.NewServer(New(b, cfg))
@@ -118,11 +118,11 @@ func dialLine(t *testing.T, b Backend, cfg Config) (net.Conn, *bufio.Reader) {
 	return conn, in
 }
 
-// TestLineGivesBack: what came of a message that is never whole counts no more when its line is gone.
+// The bytes of an incomplete message are released when its connection closes.
 func TestLineGivesBack(t *testing.T) {
 	room, lines := gate.NewBytes(1<<20), &Lines{}
 	conn, _ := dialLine(t, newFake(), Config{Lines: lines, Bytes: room})
-	if _, err := conn.Write(append([]byte{0, 0, 0x20, 0, 0}, make([]byte, 1<<20)...)); err != nil { // half of what it announces
+	if _, err := conn.Write(append([]byte{0, 0, 0x20, 0, 0}, make([]byte, 1<<20)...)); err != nil { // half the announced length
 		t.Fatal(err)
 	}
 	conn.Close()
@@ -132,7 +132,7 @@ func TestLineGivesBack(t *testing.T) {
 	}
 }
 
-// TestLineSaysWhatIsWrong: what is no frame, or no message, ends the line with a reason.
+// An invalid frame or message closes the connection with a reason.
 func TestLineSaysWhatIsWrong(t *testing.T) {
 	for _, sent := range []string{"\x07\x00\x00\x00\x00", "\x00\x00\x00\x00\x01\xff"} {
 		lines := &Lines{}
@@ -152,14 +152,14 @@ func TestLineSaysWhatIsWrong(t *testing.T) {
 	}
 }
 
-// closed lets nobody in.
+// closed is an authenticator that rejects every request.
 type closed struct{}
 
 func (closed) Enter(*http.Request, *ops.Operation) (context.Context, func(), error) {
 	return nil, nil, api.Errorf(403, 7, "role_missing", api.RetryNo, "not you")
 }
 
-// BenchmarkCall: one task at a time is submitted over a stream, both ends in this process.
+// BenchmarkCall submits one task at a time over a stream, with both ends in this process.
 func BenchmarkCall(b *testing.B) {
 	for name, lines := range map[string]bool{"line": true, "http2": false} {
 		b.Run(name, func(b *testing.B) {
@@ -178,7 +178,7 @@ func BenchmarkCall(b *testing.B) {
 	}
 }
 
-// spent is the CPU time of this process.
+// spent returns the CPU time used by this process.
 func spent() time.Duration {
 	var u syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u)

@@ -32,8 +32,8 @@ type fake struct {
 		sessions     map[string]*fakeWorker
 		closed       int
 	}
-	size    int // of an input
-	stock   int // tasks to give; -1: endless
+	size    int // input size
+	stock   int // tasks to hand out; -1 means unlimited
 	leaving chan struct{}
 	settle  func(list []api.Settlement)
 }
@@ -158,7 +158,7 @@ func serveHandler(t *testing.T, h http.Handler) string {
 	return s.URL
 }
 
-// dial is a client on a connection of its own.
+// dial returns a client with its own connection.
 func dial(t *testing.T, url string, opts ...connect.ClientOption) pb.WorkClient {
 	t.Helper()
 	tr := &http.Transport{Protocols: new(http.Protocols)}
@@ -194,8 +194,7 @@ func receive(t *testing.T, st *clientStream) *pb.SessionResponse {
 	return m
 }
 
-// ending reads until the stream's end and returns its problem; nil is a clean
-// end.
+// ending reads to the end of the stream and returns its error, or nil on a clean close.
 func ending(t *testing.T, st *clientStream) *pb.Problem {
 	t.Helper()
 	for {
@@ -217,7 +216,7 @@ func ending(t *testing.T, st *clientStream) *pb.Problem {
 	}
 }
 
-// A session over each protocol: push within credit, settle, report, end.
+// TestSession runs a session over each protocol: push within credit, settle, report, close.
 func TestSession(t *testing.T) {
 	for name, opt := range map[string]connect.ClientOption{"connect": connect.WithClientOptions(), "grpc": connect.WithGRPC(), "grpc-web": connect.WithGRPCWeb()} {
 		t.Run(name, func(t *testing.T) {
@@ -248,7 +247,7 @@ func TestSession(t *testing.T) {
 				t.Fatalf("revoked %v", r)
 			}
 			send(&pb.SessionRequest{Returned: []*pb.Claim{{TaskId: "t3", Epoch: 1}}, Drain: true})
-			send(&pb.SessionRequest{Credit: 5}) // after a drain: nothing comes
+			send(&pb.SessionRequest{Credit: 5}) // no tasks are pushed after a drain
 			if err := st.CloseRequest(); err != nil {
 				t.Fatal(err)
 			}
@@ -264,8 +263,7 @@ func TestSession(t *testing.T) {
 	}
 }
 
-// What breaks a rule ends its own session with a problem of layer 2 or 3;
-// another session does not notice.
+// A protocol violation ends only the offending session, with a layer 2 or 3 error.
 func TestBrokenRules(t *testing.T) {
 	f := newFake()
 	url := serve(t, f, Config{HelloTimeout: 200 * time.Millisecond})
@@ -304,7 +302,7 @@ func TestBrokenRules(t *testing.T) {
 	}
 }
 
-// The older of two sessions of one agent ends, and is told why.
+// If an agent opens a second session, the older one ends with an error.
 func TestImpostor(t *testing.T) {
 	url := serve(t, newFake(), Config{})
 	first := open(t, dial(t, url), hello("a", 0))
@@ -319,7 +317,7 @@ func TestImpostor(t *testing.T) {
 	}
 }
 
-// A node that leaves says so, and ends the session cleanly.
+// A node that shuts down notifies the agent and closes the session cleanly.
 func TestLeaving(t *testing.T) {
 	f := newFake()
 	f.stock = 0
@@ -368,8 +366,8 @@ func TestSubmit(t *testing.T) {
 	}
 }
 
-// Whatever bytes a message decodes from, its session answers or ends; nothing
-// panics.
+// FuzzSessionMessages checks that any decodable message gets a response or ends the session,
+// without a panic.
 func FuzzSessionMessages(f *testing.F) {
 	for _, m := range []*pb.SessionRequest{hello("a", 3), {Credit: -1}, {Settle: []*pb.Settlement{{TaskId: "t", Epoch: 1, Result: []byte("{}")}}, SettleSeq: 1},
 		{Started: []*pb.Claim{{}}, Progress: []*pb.Claim{{TaskId: "t"}}}, {Returned: []*pb.Claim{{TaskId: "t"}}, Drain: true}} {

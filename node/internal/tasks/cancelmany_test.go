@@ -7,13 +7,13 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// TestWaves: whoever waits is cancelled before those it waits for.
+// A task is cancelled before its dependencies.
 func TestWaves(t *testing.T) {
 	id := func(i uint64) ledger.TaskID { return ledger.NewTaskID(1, 1000, i) }
 	list := make([]ledger.Kin, 100)
 	for i := range list {
 		list[i].ID = id(uint64(i))
-		for _, on := range []int{i / 2, i - 1, i - 1, i + 1000} { // twice, and one that is none of them
+		for _, on := range []int{i / 2, i - 1, i - 1, i + 1000} { // includes a duplicate and a task outside the set
 			if on >= 0 && on != i {
 				list[i].After = append(list[i].After, id(uint64(on)))
 			}

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// text is what is kept of a task, attempt by attempt.
+// text returns a task's stored output, per attempt.
 func (o *outputs) text(id ledger.TaskID) (all []string) {
 	for _, a := range o.after(id, 0, 0) {
 		all = append(all, a.Text)
@@ -26,13 +26,13 @@ func TestOutputs(t *testing.T) {
 		next int64
 		kept string
 	}{
-		{api.LogPiece{Epoch: 1, Offset: 5, Text: "six", More: true}, 0, ""}, // what came before is asked for
+		{api.LogPiece{Epoch: 1, Offset: 5, Text: "six", More: true}, 0, ""}, // the earlier output is requested
 		{api.LogPiece{Epoch: 1, Text: "first"}, 5, "first"},
 		{api.LogPiece{Epoch: 1, Offset: 5, Text: "six"}, 8, "firstsix"},
-		{api.LogPiece{Epoch: 1, Offset: 5, Text: "six"}, 8, "firstsix"}, // told twice
+		{api.LogPiece{Epoch: 1, Offset: 5, Text: "six"}, 8, "firstsix"}, // duplicate
 		{api.LogPiece{Epoch: 1, Offset: 6, Text: "ix7"}, 9, "firstsix7"},
 		{api.LogPiece{Epoch: 1, Offset: 20, Text: "far", More: true}, 9, "firstsix7"},
-		{api.LogPiece{Epoch: 1, Offset: 20, Text: "far"}, 23, "far"}, // what is between is gone
+		{api.LogPiece{Epoch: 1, Offset: 20, Text: "far"}, 23, "far"}, // the output in the gap is lost
 		{api.LogPiece{Epoch: 3, Text: "again"}, 5, "far|again"},
 		{api.LogPiece{Epoch: 2, Text: "late"}, 4, "far|late|again"},
 		{api.LogPiece{Epoch: 4, Text: strings.Repeat("ä", api.MaxLogBytes/2-1)}, api.MaxLogBytes - 2, "||in|" + strings.Repeat("ä", api.MaxLogBytes/2-1)},

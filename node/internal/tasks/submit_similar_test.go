@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Whatever field a task has that another lacks, input and key excepted, they
-// are not alike: nor when somebody adds a field.
+// Tasks that differ in any field other than input and key are not alike. This also covers fields
+// added later.
 func TestAlike(t *testing.T) {
 	base := api.TaskSpec{Action: "a", Target: "b"}
 	typ := reflect.TypeFor[api.TaskSpec]()

@@ -18,7 +18,7 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// alone is what a node does with tasks before the log has them.
+// alone returns a Tasks that can validate submissions but has no log.
 func alone() *Tasks {
 	r := route.New(&route.Settings{Now: time.Now, Clock: clock.New(time.Now)}, form.Identity{Shards: 5}, 100, nil, nil)
 	n := New(r, nil, quality.New(r))
@@ -28,8 +28,8 @@ func alone() *Tasks {
 	return n
 }
 
-// A task that is like the one before becomes the command that the long way
-// makes of it, and what is wrong with it is left to the long way.
+// The fast path for a task similar to the previous one builds the same command as the slow path.
+// Invalid tasks fall back to the slow path.
 func TestCopyOf(t *testing.T) {
 	n := alone()
 	specs := []api.TaskSpec{{Action: "a", Target: "b", Guarantee: "best_effort", SessionID: "s", Input: json.RawMessage(`1`)},
@@ -64,8 +64,7 @@ func TestCopyOf(t *testing.T) {
 	}
 }
 
-// BenchmarkSubmitCommands is what a node does with 256 submitted tasks before
-// the log has them: it checks them and makes them commands.
+// BenchmarkSubmitCommands measures validating 256 tasks and converting them to commands.
 func BenchmarkSubmitCommands(b *testing.B) {
 	c := alone()
 	c.MaxPayloadBytes = 1 << 20

@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// TestUndoOrder: what waited for another step is undone before it, though a
-// clock that is behind says that it ended before; others by time, then ID.
+// A step is undone before its dependencies, even if clock skew makes it appear to have finished
+// first. Other steps are ordered by time, then ID.
 func TestUndoOrder(t *testing.T) {
 	at := func(ms int64) *time.Time { x := time.UnixMilli(ms); return &x }
 	for _, x := range []struct {
@@ -32,8 +32,8 @@ func TestUndoOrder(t *testing.T) {
 	}
 }
 
-// TestNewestSteps: a session that is longer than a saga is undone from its end,
-// and the saga says that this is not all.
+// If a session has more steps than a saga allows, the newest are undone and the saga is marked as
+// partial.
 func TestNewestSteps(t *testing.T) {
 	steps := make([]ledger.TaskID, ledger.MaxSteps+1)
 	for i := range steps {

@@ -13,8 +13,8 @@ import (
 	"github.com/quorate/quorate/ledger/proof"
 )
 
-// TestLogFloor: a tree goes on when the beginning of its journal is given up, and begins behind it where it has
-// nothing else.
+// A Merkle tree continues after its journal is trimmed. Without stored hashes, it starts at the
+// journal's floor.
 func TestLogFloor(t *testing.T) {
 	j := &memJournal{}
 	dir := t.TempDir()
@@ -28,7 +28,7 @@ func TestLogFloor(t *testing.T) {
 		t.Fatal(err)
 	}
 	check(t, open(t, dir, j), j)
-	if err := os.Truncate(dir+"/0003.hashes", 0); err != nil { // what can be made again is
+	if err := os.Truncate(dir+"/0003.hashes", 0); err != nil { // recoverable hashes are rebuilt
 		t.Fatal(err)
 	}
 	begun := func(l *Log) {
@@ -62,13 +62,13 @@ func TestLogFloor(t *testing.T) {
 	if err := l.Save(); err != nil {
 		t.Fatal(err)
 	}
-	// A snapshot replaced the journal by one that begins further on than this tree reaches.
+	// A snapshot replaced the journal with one that starts beyond the end of this tree.
 	far := &memJournal{}
 	far.grow(300)
 	far.trim(250)
 	j.records, j.floor, j.note = far.records, far.floor, far.note
 	begun(l)
-	// A beginning that does not fit what was hashed is not taken.
+	// A floor that contradicts the stored hashes is rejected.
 	j.trim(270)
 	j.note = []byte(strings.Replace(string(j.note), `"peaks":["`, `"peaks":["00`, 1))
 	if _, err := l.Advance(); !errors.Is(err, errFloor) {
@@ -105,7 +105,8 @@ func TestReadFloor(t *testing.T) {
 	}
 }
 
-// TestIndexFloor: blocks in front of a journal's beginning go, and the rest finds what it found.
+// Index blocks before the journal's floor are dropped. Queries on the remaining blocks are
+// unchanged.
 func TestIndexFloor(t *testing.T) {
 	j := &madeJournal{n: 5*BlockRecords + 100}
 	dir := t.TempDir()
@@ -130,7 +131,7 @@ func TestIndexFloor(t *testing.T) {
 			}
 		}
 	}
-	trim(x, BlockRecords+5) // one block: not worth it
+	trim(x, BlockRecords+5) // one block is too little to compact
 	if now, _ := x.Bytes(); now != before {
 		t.Errorf("%d of %d bytes", now, before)
 	}

@@ -19,12 +19,12 @@ import (
 
 var indexRecords = flag.Int("records", 100_000, "records of BenchmarkIndex; the bar is at 10,000,000")
 
-// madeJournal makes its records when they are read: record i+1 is at offset
-// i × width, so that ten million need no disk.
+// madeJournal generates records on read, so that ten million need no disk. Record i+1 is at offset
+// i × width.
 type madeJournal struct {
 	n     int
 	buf   []byte
-	floor int // records that are gone
+	floor int // number of trimmed records
 }
 
 func (j *madeJournal) Floor() (int64, []byte) {
@@ -94,7 +94,7 @@ func find(t testing.TB, x *Index, from uint64, limit int, oldest, newest int64, 
 	return seqs
 }
 
-// termsOf is what a record is to be found by.
+// termsOf returns the terms under which a record must be indexed.
 func termsOf(t *testing.T, r *ledger.Record) map[Term]bool {
 	t.Helper()
 	var l ledger.Lookup
@@ -114,7 +114,7 @@ func TestIndexFindsQualifiedActionsByPlainName(t *testing.T) {
 	}
 }
 
-// TestIndexGoesOn: who is stopped within a block goes on there, not at the block's start.
+// Indexing that is interrupted within a block resumes there, not at the block's start.
 func TestIndexGoesOn(t *testing.T) {
 	x := buildIndex(t, t.TempDir(), &madeJournal{n: 2 * BlockRecords})
 	for _, from := range []uint64{1, 1000, BlockRecords + 1, BlockRecords + 1000} {
@@ -125,7 +125,7 @@ func TestIndexGoesOn(t *testing.T) {
 	}
 }
 
-// TestIndex compares what is found with what is there.
+// TestIndex compares query results with the journal's contents.
 func TestIndex(t *testing.T) {
 	j := &madeJournal{n: 3*BlockRecords + 100}
 	dir := t.TempDir()
@@ -172,7 +172,7 @@ func TestIndex(t *testing.T) {
 	if got := find(t, x, 0, 1<<30, 1_790_000_000_000+BlockRecords, 1_790_000_000_000+BlockRecords+5, TermOf(ledger.FieldVerb, []byte("submit"))); len(got) != BlockRecords/2 {
 		t.Errorf("of one block's time: %d", len(got))
 	}
-	// Reopened; cut by a crash; damaged.
+	// Check again after reopening, truncation by a crash and corruption.
 	x.Close()
 	compare(buildIndex(t, dir, j))
 	path := dir + "/0003.index"
@@ -190,9 +190,8 @@ func TestIndex(t *testing.T) {
 	}
 }
 
-// TestIndexFed: an index that a log hands its records, starting late and
-// interrupted, is to the byte the one that reads them itself. A file of
-// another version is made anew.
+// An index fed by the log, despite a late start and interruptions, is byte-identical to one built
+// from the journal. A file of another version is rebuilt.
 func TestIndexFed(t *testing.T) {
 	j := &madeJournal{n: 3*BlockRecords + 100}
 	alone, fed := t.TempDir(), t.TempDir()
@@ -238,8 +237,8 @@ func TestIndexFed(t *testing.T) {
 	same("rebuilt from an older version")
 }
 
-// BenchmarkIndex builds an index and reads pages of 100: of common and rare
-// terms, at the beginning and at the end, and of two terms that never meet.
+// BenchmarkIndex builds an index and reads pages of 100 records: for common and rare terms, at the
+// start and end, and for two disjoint terms.
 func BenchmarkIndex(b *testing.B) {
 	j := &madeJournal{n: *indexRecords}
 	began := time.Now()

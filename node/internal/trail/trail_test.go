@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/node/internal/files"
 )
 
-// memJournal has a record an offset.
+// memJournal is an in-memory journal with one record per offset.
 type memJournal struct {
 	records [][]byte
 	floor   int64
@@ -24,7 +24,7 @@ type memJournal struct {
 
 func (j *memJournal) Floor() (int64, []byte) { return j.floor, j.note }
 
-// trim has the journal begin behind n records.
+// trim drops the records before offset n.
 func (j *memJournal) trim(n int) {
 	var t proof.Tree
 	for _, b := range j.records[:n] {
@@ -110,8 +110,7 @@ func check(t *testing.T, l *Log, j *memJournal) {
 	}
 }
 
-// TestLogRecovers: whatever a crash leaves of the hashes, they are the
-// journal's afterwards.
+// After any crash damage, the hashes are rebuilt to match the journal.
 func TestLogRecovers(t *testing.T) {
 	j := &memJournal{}
 	dir := t.TempDir()
@@ -142,7 +141,7 @@ func TestLogRecovers(t *testing.T) {
 			t.Error("hashed from the beginning")
 		}
 	}
-	// The state a crash leaves the journal in: shorter, until it is replayed.
+	// After a crash, the journal is shorter until it is replayed.
 	short := &memJournal{records: j.records[:20]}
 	again := open(t, dir, short)
 	advance(t, again)
@@ -162,8 +161,7 @@ func zero(path string, at int64, n int) error {
 	return err
 }
 
-// TestLogAltered: a journal that was rewritten does not pass, with the hashes
-// there or without.
+// A rewritten journal fails verification, with or without stored hashes.
 func TestLogAltered(t *testing.T) {
 	j := &memJournal{}
 	dir := t.TempDir()
@@ -238,12 +236,12 @@ func TestSigner(t *testing.T) {
 	if _, err := note.Open([]byte(at(10)+"\n"+line), note.VerifierList(v)); err != nil {
 		t.Fatal(err)
 	}
-	// Another start: same key, and it remembers.
+	// After a restart, the signer has the same key and its last checkpoint.
 	s2, err := OpenSigner(files.FS{}, dir, "n1", 7, cluster)
 	if err != nil || s2.Key() != s.Key() || len(s2.Last()) != 1 || s2.Last()[0].Size != 10 {
 		t.Fatalf("%+v, %v", s2, err)
 	}
-	for _, n := range []int{10, 30, 20} { // further back is the same log
+	for _, n := range []int{10, 30, 20} { // a prefix of the same log is not a fork
 		if _, err := s2.Sign(at(n), own); err != nil {
 			t.Errorf("%d: %v", n, err)
 		}
@@ -269,7 +267,7 @@ func TestSigner(t *testing.T) {
 	}
 }
 
-// refusesForks: s2 has signed 30 records of one log, and signs no other.
+// refusesForks checks that s2, having signed 30 records of one log, signs no diverging log.
 func refusesForks(t *testing.T, s2 *Signer, cluster [16]byte, own Agrees) {
 	t.Helper()
 	other := &memJournal{}

@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/node/internal/gate"
 )
 
-// The bodies of all requests together are bounded, and counted until they are
-// answered; beyond it a request is refused, to come again.
+// Request bodies count against a shared limit until the response is sent. Requests over the limit
+// get a retryable error.
 func TestArrivingBodies(t *testing.T) {
 	b := gate.NewBytes(100_000)
 	h := New(&fake{}, Config{MaxPayloadBytes: 1 << 20, Bytes: b})
@@ -29,8 +29,8 @@ func TestArrivingBodies(t *testing.T) {
 	}
 }
 
-// A stream of lines counts what it has read of a chunk until that is answered,
-// so that one of any length passes; a line that is too much ends it.
+// An NDJSON stream counts only its current chunk, so its total length is unlimited. A line that
+// exceeds the limit ends the stream.
 func TestArrivingLines(t *testing.T) {
 	b := gate.NewBytes(2 * chunkBytes)
 	most := int64(0)

@@ -42,7 +42,7 @@ func TestConsistency(t *testing.T) {
 			t.Errorf("%q: %s", c.query, w.Body)
 		}
 	}
-	// What changes something has no such parameter.
+	// Writes do not accept the parameter.
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequest("POST", "/v1/tasks?consistency=stale", strings.NewReader(`{"action":"a","target":"b"}`)))
 	if w.Code != 400 || !strings.Contains(w.Body.String(), "unknown_parameter") {
@@ -76,7 +76,7 @@ func TestConsistencyIsDescribed(t *testing.T) {
 	}
 }
 
-// No cache between node and client may answer a read.
+// Responses to reads must not be cached.
 func TestReadsAreNotStored(t *testing.T) {
 	member := serve(t, &fake{}, Config{})
 	gateway := serve(t, &fake{members: []string{member.URL}}, Config{})

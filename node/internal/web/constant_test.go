@@ -13,14 +13,14 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// What 100,000 lines may add to the heap, in and out.
+// Heap growth limit for submitting or exporting 100,000 lines.
 const (
 	manyLines    = 100_000
 	heapMayGrow  = 24 << 20
 	payloadBytes = 512
 )
 
-// heap is what is reachable now.
+// heap returns the size of the live heap.
 func heap() int64 {
 	runtime.GC()
 	var m runtime.MemStats
@@ -28,8 +28,7 @@ func heap() int64 {
 	return int64(m.HeapAlloc)
 }
 
-// A bulk submit of 100,000 lines (57 MB), and an export as long, need no more
-// memory in the middle than at the beginning.
+// A bulk submit of 100,000 lines (57 MB) and an export of the same length use constant memory.
 func TestConstantMemory(t *testing.T) {
 	f := &fake{}
 	most, calls := int64(0), 0
@@ -109,7 +108,7 @@ func countLines(t *testing.T, body io.ReadCloser) (n int) {
 	}
 }
 
-// Long lines make short chunks.
+// Chunks hold fewer lines when the lines are long.
 func TestChunkBytes(t *testing.T) {
 	one := `{"action":"vet","target":"go","input":"` + strings.Repeat("x", 1<<20) + `"}` + "\n"
 	in := bufio.NewScanner(strings.NewReader(strings.Repeat(one, 9)))

@@ -32,7 +32,7 @@ func overHTTP2(t *testing.T, f Backend, cfg Config) (url string, c *http.Client)
 	return s.URL, &http.Client{Transport: tr}
 }
 
-// seldomEvents has an event only after each pause.
+// seldomEvents emits one event after each pause.
 type seldomEvents struct {
 	fake
 	pause time.Duration
@@ -44,7 +44,7 @@ func (f *seldomEvents) Events(ctx context.Context, _ api.EventRequest, ready fun
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(f.pause): // what is awaited is that nothing happens
+		case <-time.After(f.pause): // the pause itself is under test
 		}
 		if err := fn(api.Event{ID: fmt.Sprint(i + 1), Record: api.Record{Verb: "submit"}}); err != nil {
 			return err
@@ -53,19 +53,18 @@ func (f *seldomEvents) Events(ctx context.Context, _ api.EventRequest, ready fun
 	return nil
 }
 
-// Over HTTP/2 an answer may pause for longer than a client may take nothing:
-// followed events, an export that finds little, verdicts on lines that come
-// slowly.
+// An HTTP/2 response may pause for longer than the write timeout. This covers event streams, sparse
+// exports and slow bulk submits.
 func TestPausesOverHTTP2(t *testing.T) {
 	const timeout = 100 * time.Millisecond
 	f := &seldomEvents{pause: 3 * timeout}
 	f.export = func(fn func(api.Record) error) error {
-		for i := range 40 { // 16 KiB a record: more than is buffered
+		for i := range 40 { // 16 KiB per record overflows the buffer
 			if err := fn(api.Record{Seq: uint64(i), Detail: strings.Repeat("x", 16<<10)}); err != nil {
 				return err
 			}
 			if i == 20 {
-				time.Sleep(f.pause) // as above
+				time.Sleep(f.pause) // the pause itself is under test
 			}
 		}
 		return nil
@@ -87,7 +86,7 @@ func TestPausesOverHTTP2(t *testing.T) {
 	go func() {
 		for i := range 2*ndjsonChunk + 1 {
 			if i%ndjsonChunk == 0 {
-				time.Sleep(f.pause) // as above
+				time.Sleep(f.pause) // the pause itself is under test
 			}
 			_, _ = io.WriteString(out, line(i))
 		}
@@ -102,7 +101,7 @@ func TestPausesOverHTTP2(t *testing.T) {
 	}
 }
 
-// A client that takes nothing of an answer over HTTP/2 is given up all the same.
+// An HTTP/2 client that never reads the response still times out.
 func TestNeverReadOverHTTP2(t *testing.T) {
 	f := &torrent{over: make(chan error, 1)}
 	url, c := overHTTP2(t, f, Config{WriteTimeout: 300 * time.Millisecond})
@@ -124,8 +123,8 @@ func TestNeverReadOverHTTP2(t *testing.T) {
 	}
 }
 
-// Who says how long it waits is answered by then; a long poll and a stream are not
-// cut unless they say so.
+// A request with "Prefer: wait" gets a response within that time. Long polls and streams have no
+// deadline unless they set one.
 func TestPreferWait(t *testing.T) {
 	f := &fake{task: func(ctx context.Context, id string) (api.Task, error) {
 		if id == "slow" {

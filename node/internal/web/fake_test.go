@@ -16,10 +16,10 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// fake is a backend that notes what reaches it. What a test does not set is
-// answered with the simplest answer there is.
+// fake is a backend that records calls. Operations that a test does not override return a minimal
+// response.
 type fake struct {
-	Backend // nil: an operation no test calls panics, and is then a problem
+	Backend // nil: an unexpected call panics, which yields an error response
 	mu      struct {
 		sync.Mutex
 		specs   []api.TaskSpec
@@ -171,7 +171,7 @@ func do(h http.Handler, method, target, body string, header ...string) *httptest
 	return w
 }
 
-// problem reads an error answer and checks what every one has.
+// problemOf decodes an error response and checks its required fields.
 func problemOf(t *testing.T, w *httptest.ResponseRecorder) api.Error {
 	t.Helper()
 	var e api.Error

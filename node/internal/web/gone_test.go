@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// A client that stops sending looks as if it had gone. What was given up for that reason is
-// cut, not answered with 200, at a node and behind one that passes requests on.
+// A half-closed client looks disconnected. Its cancelled request must be aborted rather than get a
+// 200, both directly and through a gateway.
 func TestGivenUpIsNoSuccess(t *testing.T) {
 	node := httptest.NewServer(New(&fake{}, Config{}))
 	defer node.Close()

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// asking sends a request for a host to a server and gives status and body's code.
+// asking sends a request with the given Host header and returns the status code.
 func asking(t *testing.T, s *httptest.Server, host string) int {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), "GET", s.URL+"/v1/tasks/t1", nil)
@@ -25,7 +25,7 @@ func asking(t *testing.T, s *httptest.Server, host string) int {
 	return resp.StatusCode
 }
 
-// hostServer serves on loopback, with the context that a node gives.
+// hostServer serves on loopback with the same context as a real node.
 func hostServer(t *testing.T, cfg Config, start func(*httptest.Server)) *httptest.Server {
 	s := httptest.NewUnstartedServer(New(&fake{}, cfg))
 	s.Config.ConnContext = ConnContext
@@ -34,8 +34,7 @@ func hostServer(t *testing.T, cfg Config, start func(*httptest.Server)) *httptes
 	return s
 }
 
-// On loopback a node is used under the machine's names and those that its
-// operator allows; a name that points there, but is neither, gets nothing.
+// On loopback, a node accepts only the machine's names and allowlisted names in the Host header.
 func TestHosts(t *testing.T) {
 	own, err := os.Hostname()
 	if err != nil {

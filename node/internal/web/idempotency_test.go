@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestIdempotencyHeader: the header names a request whose body does not.
+// The header supplies the idempotency key if the body has none.
 func TestIdempotencyHeader(t *testing.T) {
 	const one, named = `{"action":"a","target":"b"}`, `{"action":"a","target":"b","idempotency_key":"k"}`
 	for _, c := range []struct {
@@ -41,7 +41,7 @@ func TestIdempotencyHeader(t *testing.T) {
 			t.Errorf("%s: %q, want %q", c.name, keys, c.keys)
 		}
 	}
-	// Of lines, those that are no task count: each has the same key when sent again.
+	// Invalid NDJSON lines are numbered too, so each line gets the same key on a retry.
 	f := &fake{}
 	body := strings.Repeat(one+"\n", ndjsonChunk) + "\n{\n" + one + "\n"
 	do(New(f, Config{}), "POST", "/v1/tasks", body, "Idempotency-Key", "b", "Content-Type", "application/x-ndjson")

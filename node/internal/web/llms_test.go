@@ -10,15 +10,15 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 )
 
-// closed is a door that lets nobody in.
+// closed is an authenticator that rejects every request.
 type closed struct{}
 
 func (closed) Enter(*http.Request, *ops.Operation) (context.Context, func(), error) {
 	return nil, nil, errors.New("no")
 }
 
-// Both pages fit into a context window; fleets are shown to those who may know them, and
-// no name of theirs is more than a name.
+// Both pages fit in a context window. Fleets are shown only to authorized callers, and their names
+// cannot inject content.
 func TestPagesForModels(t *testing.T) {
 	h := New(&fake{}, Config{})
 	short, full := do(h, "GET", "/llms.txt", "").Body.String(), do(h, "GET", "/llms-full.txt", "").Body.String()

@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// keeping is a backend that takes note of retentions.
+// keeping is a backend that records retention settings.
 type keeping struct {
 	*fake
 	set     api.Retention

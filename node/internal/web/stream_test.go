@@ -30,7 +30,7 @@ func line(i int) string {
 	return fmt.Sprintf(`{"action":"vet","target":"go","idempotency_key":"%d"}`+"\n", i)
 }
 
-// A bulk submit answers each chunk before it reads the next.
+// A bulk submit responds to each chunk before reading the next.
 func TestSubmitLines(t *testing.T) {
 	for _, gateway := range []bool{false, true} {
 		t.Run(fmt.Sprintf("gateway=%v", gateway), func(t *testing.T) {
@@ -111,7 +111,7 @@ func TestSubmitLinesLimits(t *testing.T) {
 	for _, c := range []struct{ body, want string }{
 		{of(limit) + "\n" + of(limit) + "\r\n" + of(limit), "[ok ok ok]"},
 		{of(limit+1) + "\n" + of(100), "[payload_too_large ok]"},
-		{of(100) + "\n" + of(limit+4) + "\n" + of(100), "[ok payload_too_large]"}, // past the buffer: the end
+		{of(100) + "\n" + of(limit+4) + "\n" + of(100), "[ok payload_too_large]"}, // overflowing the buffer ends the stream
 		{"", "[]"},
 	} {
 		if got := fmt.Sprint(verdicts(c.body)); got != c.want {
@@ -120,8 +120,7 @@ func TestSubmitLinesLimits(t *testing.T) {
 	}
 }
 
-// A chunk that the cluster refuses ends the answer with its verdict on each of
-// its lines.
+// If the cluster rejects a chunk, the response ends with that error for each of the chunk's lines.
 func TestSubmitLinesRefused(t *testing.T) {
 	f := &fake{submit: func([]api.TaskSpec) ([]api.SubmitVerdict, error) {
 		return nil, api.Errorf(503, 5, "overloaded", api.RetryLater, "full")
@@ -146,7 +145,7 @@ func TestSessionStream(t *testing.T) {
 						return err
 					}
 				}
-				<-ctx.Done() // the client's end is seen at once
+				<-ctx.Done() // the disconnect is detected immediately
 				close(gone)
 				return nil
 			}}
@@ -222,7 +221,7 @@ func TestExport(t *testing.T) {
 	}
 }
 
-// A long poll ends with its client.
+// A long poll ends when its client disconnects.
 func TestLongPollDisconnect(t *testing.T) {
 	began, gone := make(chan struct{}), make(chan struct{})
 	f := &fake{task: func(ctx context.Context, id string) (api.Task, error) {
@@ -241,15 +240,14 @@ func TestLongPollDisconnect(t *testing.T) {
 	<-gone
 }
 
-// A body that does not arrive is given up; a long poll behind a whole body is
-// not cut by the same deadline.
+// An incomplete body times out. That deadline does not apply to a long poll after a complete body.
 func TestBodyTimeout(t *testing.T) {
 	const timeout = 50 * time.Millisecond
 	f := &fake{session: func(ctx context.Context, _ []api.Held, send func(api.SessionEvent) error) error {
 		select {
 		case <-ctx.Done():
 			return send(api.SessionEvent{Type: "revoked"})
-		case <-time.After(4 * timeout): // what is awaited is that nothing happens
+		case <-time.After(4 * timeout): // verify that the deadline does not fire
 			return send(api.SessionEvent{Type: "hello"})
 		}
 	}}
@@ -303,14 +301,14 @@ func TestGatewayErrors(t *testing.T) {
 	}
 }
 
-// TestBackupStream: a backup that breaks off is never taken for a whole one.
+// An interrupted backup is never mistaken for a complete one.
 func TestBackupStream(t *testing.T) {
 	var end error
 	f := &fake{backup: func(shard uint32, w io.Writer) error {
 		if shard != 3 {
 			return api.Errorf(503, 5, "not_leader", api.RetryLater, "elsewhere")
 		}
-		_, _ = w.Write(make([]byte, 1<<20)) // beyond every buffer
+		_, _ = w.Write(make([]byte, 1<<20)) // larger than any buffer
 		return end
 	}}
 	s := serve(t, f, Config{})
@@ -334,8 +332,8 @@ func TestBackupStream(t *testing.T) {
 	}
 }
 
-// Requests that last are counted by who makes them and from where; those that
-// do not, and other callers, go on.
+// Long-lived requests are limited per identity and host. Short requests and other callers are
+// unaffected.
 func TestLastingRequests(t *testing.T) {
 	f := &fake{task: func(ctx context.Context, id string) (api.Task, error) {
 		if id == "waits" {
@@ -363,7 +361,7 @@ func TestLastingRequests(t *testing.T) {
 		ask(ctx, "/v1/tasks/waits?wait=60s", "ann")
 	}()
 	for g.Open() < 1 {
-		time.Sleep(time.Millisecond) // a long poll arrives without a sign
+		time.Sleep(time.Millisecond) // there is no event for a long poll's arrival
 	}
 	for _, path := range []string{"/v1/tasks/t?wait=1s", "/v1/events"} {
 		if status, body := ask(t.Context(), path, "ann"); status != 429 || !strings.Contains(body, "too_many_streams") || !strings.Contains(body, `"layer":2`) {
@@ -378,14 +376,14 @@ func TestLastingRequests(t *testing.T) {
 	cancel()
 	<-ended
 	for g.Open() > 0 {
-		time.Sleep(time.Millisecond) // nor does it leave with one
+		time.Sleep(time.Millisecond) // there is no event for a long poll's end
 	}
 	if status, _ := ask(t.Context(), "/v1/tasks/t?wait=1s", "ann"); status != 200 {
 		t.Errorf("after the first has gone: %d", status)
 	}
 }
 
-// torrent has events without an end, and says when it was told to stop.
+// torrent emits events endlessly and reports when it is stopped.
 type torrent struct {
 	fake
 	sent atomic.Int64 // bytes
@@ -404,8 +402,8 @@ func (f *torrent) Events(_ context.Context, _ api.EventRequest, ready func(strin
 	}
 }
 
-// A client that follows events and never reads is given up; until then nothing
-// is held for it but what its connection takes. Others are not held up.
+// An event subscriber that never reads is disconnected. Only its connection buffers events, and
+// other clients are not blocked.
 func TestEventsNeverRead(t *testing.T) {
 	f := &torrent{over: make(chan error, 1)}
 	s := serve(t, f, Config{WriteTimeout: 300 * time.Millisecond})

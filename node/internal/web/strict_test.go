@@ -15,8 +15,8 @@ import (
 
 var openAPIFile = flag.String("openapi", "", "write the OpenAPI document to this file, for a linter")
 
-// Every operation is in the document, with an answer that is no error, and every reference in it leads
-// somewhere.
+// The OpenAPI document lists every operation with a success response, and all its references
+// resolve.
 func TestOpenAPI(t *testing.T) {
 	s := &server{b: &fake{}, cfg: Config{MaxPayloadBytes: 1000, MaxBatchBytes: 1000}}
 	ops := s.operations()
@@ -83,7 +83,7 @@ func TestOpenAPI(t *testing.T) {
 	}
 }
 
-// BenchmarkSubmit256 is the path of bulk work: an array in, verdicts out.
+// BenchmarkSubmit256 measures a batch submit, from the JSON array to the verdicts.
 func BenchmarkSubmit256(b *testing.B) {
 	one := `{"action":"bench","target":"go","idempotency_key":"0123456789abcdef","input":{"pad":"` + strings.Repeat("x", 100) + `"}}`
 	body := "[" + strings.Repeat(one+",", 255) + one + "]"

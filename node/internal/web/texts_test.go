@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// What editors and spreadsheets put around a task is passed over; another encoding
-// is refused with the byte's place, and nothing of it is submitted.
+// Bytes that editors and spreadsheets add around a task are ignored. Other encodings are rejected
+// with the byte offset, and nothing is submitted.
 func TestBodiesAsPeopleSaveThem(t *testing.T) {
 	f := &fake{}
 	h := New(f, Config{})
@@ -45,7 +45,7 @@ func TestBodiesAsPeopleSaveThem(t *testing.T) {
 	}
 }
 
-// What an older node stored is shown, and the answer is JSON.
+// Invalid UTF-8 stored by an older node still yields a valid JSON response.
 func TestAnswersAreUTF8(t *testing.T) {
 	h := New(&fake{task: func(_ context.Context, id string) (api.Task, error) {
 		return api.Task{TaskID: id, TaskSpec: api.TaskSpec{Target: "Gr\xf6\xdfe", Input: json.RawMessage("{\"file\":\"Gr\xf6\xdfe\"}")}}, nil
@@ -59,7 +59,7 @@ func TestAnswersAreUTF8(t *testing.T) {
 	}
 }
 
-// A manifest is taken in the shape that is published, too.
+// A manifest is also accepted in the published format.
 func TestPublishedManifest(t *testing.T) {
 	h := New(&fake{}, Config{})
 	w := do(h, "POST", "/v1/agents/register", `{"manifest_version":"1.0.0","agent_id":"reviewer","agent_type":"x","status":{"state":"healthy","max_tasks":3},

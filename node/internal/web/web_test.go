@@ -83,7 +83,7 @@ func TestBadInput(t *testing.T) {
 	}
 }
 
-// A number with a byte too many is refused, the largest allowed is not.
+// A size at the limit is accepted, and one byte more is rejected.
 func TestLimits(t *testing.T) {
 	f := &fake{}
 	h := New(f, Config{MaxPayloadBytes: 1000, MaxBatchBytes: 200_000})

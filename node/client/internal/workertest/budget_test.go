@@ -14,7 +14,8 @@ import (
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
 
-// The handler calls the proxy at another node than its session's, and fails without saying why.
+// The handler calls the proxy on a node other than its session's, and fails without giving a
+// reason.
 func TestRefusedCallDefersItsTask(t *testing.T) {
 	for _, limit := range []string{"budget", "origin"} {
 		nodetest.Run(t, nodetest.Options{Secure: true, Shards: 1, Latency: time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) {

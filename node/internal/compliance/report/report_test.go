@@ -30,7 +30,7 @@ var (
 	keep  = flag.String("page", "", "keep the test's page in this file")
 )
 
-// month is when the test's actions are.
+// month is the month of the test's actions.
 var month = time.Date(2026, 11, 1, 0, 0, 0, 0, time.UTC)
 
 // log is the audit log of one shard, written as an export.
@@ -54,7 +54,7 @@ func newLog(w io.Writer) *log {
 			panic(err)
 		}
 		l.buf = l.lines.Append(l.buf[:0], j, r)
-		_, _ = l.out.Write(l.buf) // Flush has the error
+		_, _ = l.out.Write(l.buf) // Flush returns the error
 	})
 	if err := l.shard.Restore(nil); err != nil {
 		panic(err)
@@ -68,7 +68,7 @@ func (l *log) apply(c ledger.Command) {
 	l.shard.Apply(ledger.At{Index: l.index, Term: 1, TimeMillis: l.millis}, c.Append(nil), nil)
 }
 
-// task is one that rules may have been asked about.
+// task adds a task with an optional compliance ruling.
 func (l *log) task(i int, ruled *ledger.Ruled, approvers uint32, done bool) ledger.TaskID {
 	id := ledger.NewTaskID(1, l.millis, uint64(i))
 	if ruled != nil {
@@ -90,7 +90,7 @@ func (l *log) task(i int, ruled *ledger.Ruled, approvers uint32, done bool) ledg
 	return id
 }
 
-// signed ends the log.
+// signed flushes the log and returns a signed checkpoint and its key.
 func (l *log) signed(t testing.TB) (checkpoint []byte, key string) {
 	if err := l.out.Flush(); err != nil {
 		t.Fatal(err)
@@ -125,19 +125,19 @@ func allowed() *ledger.Ruled {
 	return &ledger.Ruled{By: "bob", Packs: "gdpr@1.0", Detail: "allowed by 2 rules"}
 }
 
-// TestPage: all that is in scope is in the page, says what its records say, and a
-// stranger can check it. What is altered is found.
+// The report covers every action in scope, matches the records and can be verified independently.
+// Tampering is detected.
 func TestPage(t *testing.T) {
 	var b bytes.Buffer
 	l := newLog(&b)
 	for _, id := range []ledger.TaskID{l.task(1, nil, 0, true) /* rules were not asked */, l.task(2, allowed(), 0, true)} {
-		l.apply(&ledger.Ruled{ID: id, By: "n1", Packs: compliance.Ranking, Detail: "given to w9"}) // nor is that a rule
+		l.apply(&ledger.Ruled{ID: id, By: "n1", Packs: compliance.Ranking, Detail: "given to w9"}) // a ranking is not a compliance ruling either
 	}
 	l.task(3, &ledger.Ruled{By: "bob", Packs: "gdpr@1.0", Code: ledger.ComplianceRefused, Detail: "refuse: rule r of gdpr@1.0: <script>alert(1)</script>"}, 0, false)
 	l.task(4, &ledger.Ruled{By: "bob", Packs: "soc2@1", Detail: "allowed by 1 rules"}, 0, true)
 	waits := l.task(5, &ledger.Ruled{By: "bob", Packs: "soc2@1,gdpr@1.0", Detail: "require_approval: rule a of gdpr@1.0: ask"}, 1, false)
 	signs := l.task(6, allowed(), 1, false)
-	l.millis = month.AddDate(0, 1, 0).UnixMilli() // what comes later counts for what was begun
+	l.millis = month.AddDate(0, 1, 0).UnixMilli() // later records count for actions that began within the month
 	l.apply(&ledger.Decide{ID: signs, By: "ann", Reason: "looked at it"})
 	l.task(7, allowed(), 0, true)
 	signed, key := l.signed(t)
@@ -202,7 +202,7 @@ func BenchmarkReport(b *testing.B) {
 	}
 	signed, key := l.signed(b)
 	l.shard = nil
-	debug.FreeOSMemory() // what made the log
+	debug.FreeOSMemory() // release the memory used to build the log
 	peak, stop := watchHeap()
 	used := processor()
 	b.ResetTimer()
@@ -221,7 +221,7 @@ func BenchmarkReport(b *testing.B) {
 	b.ReportMetric(float64(*peak)/(1<<20), "MiB-heap")
 }
 
-// watchHeap notes the largest heap until stop returns.
+// watchHeap records the peak heap size until stop returns.
 func watchHeap() (peak *uint64, stop func()) {
 	peak = new(uint64)
 	done := make(chan struct{})
