@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// benchLog is a prepared log of lifecycles: submit, complete.
+// benchLog returns a log with a submit and a complete command for each lifecycle.
 func benchLog(lifecycles int, keyed bool) [][]byte {
 	cmds := make([][]byte, 0, 2*lifecycles)
-	window := 512 // open at a time
+	window := 512 // tasks open at a time
 	var pending []TaskID
 	done := func(id TaskID) {
 		c := Complete{ID: id, Agent: "agent-" + fmt.Sprint(id[15]%8), Epoch: 1 << 20, Result: []byte(`{"ok":true,"findings":0}`),
@@ -39,8 +39,8 @@ func benchLog(lifecycles int, keyed bool) [][]byte {
 	return cmds
 }
 
-// BenchmarkLifecycle is one submit and one complete applied, audit records and
-// chain included; with freeze, what a checkpoint every 16384 of them adds.
+// BenchmarkLifecycle applies one submit and one complete, including audit records and hash chain.
+// The freeze variant adds a checkpoint every 16384 lifecycles.
 func BenchmarkLifecycle(b *testing.B) {
 	const lifecycles = 1 << 16
 	for _, run := range []struct {
@@ -81,8 +81,8 @@ func BenchmarkLifecycle(b *testing.B) {
 	}
 }
 
-// BenchmarkFreeze is what a checkpoint that covers 32768 lifecycles costs, and
-// the longest pause in it when it is taken in parts of 512 tasks.
+// BenchmarkFreeze measures a checkpoint of 32768 lifecycles, and the longest pause when it is taken
+// in parts of 512 tasks.
 func BenchmarkFreeze(b *testing.B) {
 	log := benchLog(1<<15, true)
 	for _, what := range []string{"freeze", "thaw", "parts"} {
@@ -115,7 +115,7 @@ func BenchmarkFreeze(b *testing.B) {
 	}
 }
 
-// inParts takes a checkpoint in parts of n tasks and says what the longest took.
+// inParts takes a checkpoint in parts of n tasks and returns the duration of the slowest part.
 func inParts(s *Tasks, n int) (longest time.Duration) {
 	start := time.Now()
 	lap := func(more bool) bool {
@@ -134,7 +134,7 @@ func inParts(s *Tasks, n int) (longest time.Duration) {
 	return longest
 }
 
-// BenchmarkSubmitBeside is a submit with a million tasks open already.
+// BenchmarkSubmitBeside measures a submit with a million tasks already open.
 func BenchmarkSubmitBeside(b *testing.B) {
 	s := NewTasks(1, newMemCold(), func([]byte) {})
 	spec := testSpec()
@@ -156,8 +156,7 @@ func BenchmarkSubmitBeside(b *testing.B) {
 	}
 }
 
-// BenchmarkReservation is a reservation asked for and released, beside 100 others of its
-// repository.
+// BenchmarkReservation acquires and releases a reservation in a repository that has 100 others.
 func BenchmarkReservation(b *testing.B) {
 	s, _ := newTestTasks(b, 1, newMemCold())
 	s.journal.sink = func([]byte) {}

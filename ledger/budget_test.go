@@ -2,9 +2,9 @@ package ledger
 
 import "testing"
 
-// What Apply may allocate for a submit and its completion together, slabs and
-// tables that grow included: the kept spec and result, and shares of blocks.
-// Without an allocation per record: those are built in one buffer.
+// TestApplyAllocations limits the allocations of a submit plus its completion: the stored spec and
+// result, and the amortized growth of slabs and tables. Records share one buffer and must not
+// allocate.
 const lifecycleBudget = 3
 
 func TestApplyAllocations(t *testing.T) {
@@ -14,7 +14,7 @@ func TestApplyAllocations(t *testing.T) {
 	s.Apply(At{}, (&AuditFormat{Version: recordVersion2}).Append(nil), nil)
 	events := make([]Event, 0, 16)
 	next := 0
-	got := testing.AllocsPerRun(lifecycles-1, func() { // and once to warm up
+	got := testing.AllocsPerRun(lifecycles-1, func() { // plus one warm-up run
 		for range 2 {
 			var o Outcome
 			if o, events = s.Apply(At{Index: uint64(next), Term: 1, TimeMillis: 1_790_000_000_000}, log[next], events[:0]); o.Code != OK {

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// chainOf makes a journal of n records about a shard.
+// chainOf builds a journal of n records for a shard.
 func chainOf(t *testing.T, shard uint32, n int) ([][]byte, Head) {
 	s, j := newTestTasks(t, shard, newMemCold())
 	for i := range n {
@@ -23,8 +23,7 @@ func chainOf(t *testing.T, shard uint32, n int) ([][]byte, Head) {
 	return j.records, s.Head()
 }
 
-// firstBad verifies a journal against its head and names the first record
-// that does not stand.
+// firstBad verifies a journal against its head and returns the first invalid record.
 func firstBad(records [][]byte, head Head) (uint64, error) {
 	h := NewChain(1)
 	for _, b := range records {
@@ -40,8 +39,8 @@ func firstBad(records [][]byte, head Head) (uint64, error) {
 	return 0, nil
 }
 
-// TestChainNamesEveryFault: whatever is done to a journal, the first record
-// that is not as it was written is named.
+// TestChainNamesEveryFault checks that verification identifies the first altered record for each
+// kind of tampering.
 func TestChainNamesEveryFault(t *testing.T) {
 	const n = 9
 	records, head := chainOf(t, 1, n)
@@ -82,8 +81,8 @@ func TestChainNamesEveryFault(t *testing.T) {
 	}
 }
 
-// TestChainForeign: another shard's records, and another journal with the same
-// beginning, are told apart.
+// TestChainForeign checks that verification detects records from another shard, and another journal
+// with the same prefix.
 func TestChainForeign(t *testing.T) {
 	records, head := chainOf(t, 1, 3)
 	other, _ := chainOf(t, 2, 3)
@@ -100,7 +99,7 @@ func TestChainForeign(t *testing.T) {
 	if seq, err := firstBad(records, Head{Seq: 3, Hash: [32]byte{1}}); seq != 3 || !strings.Contains(err.Error(), "another chain") {
 		t.Errorf("record %d: %v", seq, err)
 	}
-	// Rewritten with hashes that fit: only a head kept elsewhere can tell.
+	// A rewrite with consistent hashes is detectable only with a head stored elsewhere.
 	var forged [][]byte
 	j := newJournal(1, func(b []byte) { forged = append(forged, bytes.Clone(b)) })
 	for range 3 {

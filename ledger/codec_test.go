@@ -15,8 +15,7 @@ import (
 
 var golden = flag.Bool("golden", false, "add what is missing to testdata/*_v1.txt; what is there is never rewritten")
 
-// fullCommands has one of each command with every field set, and one with
-// none.
+// fullCommands returns two of each command: one with every field set and one empty.
 func fullCommands() []Command {
 	id, parent := NewTaskID(3, 1_790_000_000_000, 0x0123456789abcdef), NewTaskID(4, 1_790_000_000_001, 7)
 	spec := Spec{Fleet: "fleet", Action: "vet", Target: "go:net/http", Description: "über", Input: []byte(`{"a":1}`), Context: []byte(`[]`),
@@ -89,7 +88,7 @@ func fullCommands() []Command {
 }
 
 func emptyCommand(k kind) Command {
-	if k == kindDeclareGated { // without a gate it is another kind
+	if k == kindDeclareGated { // without a gate it encodes as another kind
 		return &Declare{Terms: Terms{Gate: []byte{'0'}}}
 	}
 	return newCommand(k)
@@ -107,7 +106,7 @@ func TestCommandsRoundTrip(t *testing.T) {
 		if !reflect.DeepEqual(got, c) {
 			t.Errorf("%T: got  %+v\nwant %+v", c, got, c)
 		}
-		for i := range b { // every shorter one is refused
+		for i := range b { // every truncation is rejected
 			if _, err := DecodeCommand(b[:i]); !errors.Is(err, ErrMalformed) {
 				t.Errorf("%T cut to %d of %d bytes: %v", c, i, len(b), err)
 			}
@@ -164,7 +163,7 @@ func TestDecodeCommandRefuses(t *testing.T) {
 	}
 }
 
-// lines reads a golden file: "name hex" each.
+// lines reads a golden file of "name hex" lines.
 func lines(t *testing.T, path string) (names []string, encoded map[string][]byte) {
 	t.Helper()
 	encoded = map[string][]byte{}
@@ -188,7 +187,7 @@ func lines(t *testing.T, path string) (names []string, encoded map[string][]byte
 	return names, encoded
 }
 
-// checkGolden compares what is encoded today with what was encoded once.
+// checkGolden compares the current encodings with the golden file.
 func checkGolden(t *testing.T, path string, now map[string][]byte, order []string, decode func(name string, b []byte) ([]byte, error)) {
 	t.Helper()
 	names, old := lines(t, path)
@@ -235,7 +234,7 @@ func commandName(c Command) string {
 	return fmt.Sprintf("%T", c)[len("*ledger."):]
 }
 
-// TestCommandsV1 holds that commands of version 1 decode for ever.
+// TestCommandsV1 checks that version 1 commands still decode.
 func TestCommandsV1(t *testing.T) {
 	now, order := map[string][]byte{}, []string{}
 	for i, c := range fullCommands() {
@@ -277,7 +276,8 @@ func TestOutcomesRoundTrip(t *testing.T) {
 	}
 }
 
-// TestRequestHash: what is asked counts, who asks and under which key does not.
+// TestRequestHash checks that the hash covers the request but not the caller or the idempotency
+// key.
 func TestRequestHash(t *testing.T) {
 	base := fullCommands()[0].(*Submit).Spec
 	h := RequestHash(&base)
@@ -312,7 +312,7 @@ func FuzzDecodeCommand(f *testing.F) {
 		if again := c.Append(nil); !bytes.Equal(again, b) {
 			t.Fatalf("%T has two encodings\n%x\n%x", c, b, again)
 		}
-		// Whatever decodes can be applied to either machine.
+		// Any command that decodes can be applied to either state machine.
 		s := NewTasks(3, newMemCold(), func([]byte) {})
 		ctl := NewControl(newMemCold(), func([]byte) {})
 		for i := range 2 {

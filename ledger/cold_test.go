@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestColdHooks: erasing a task and trying a hook again look for another task each; both may have left memory.
+// TestColdHooks covers erasing a task and retrying a hook. Each looks up a second task, and both
+// tasks may exist only in the checkpoint.
 func TestColdHooks(t *testing.T) {
 	cold := newMemCold()
 	s, _ := newTestTasks(t, 1, cold)
@@ -56,7 +57,8 @@ func TestColdHooks(t *testing.T) {
 	checkInvariants(t, s)
 }
 
-// TestPacked: a task that is open at a checkpoint keeps nobody else's memory, and says the same as before.
+// TestPacked checks that a task open at a checkpoint keeps its contents and no longer references
+// shared memory.
 func TestPacked(t *testing.T) {
 	s, _ := newTestTasks(t, 1, newMemCold())
 	var want []Task
@@ -79,7 +81,8 @@ func TestPacked(t *testing.T) {
 	}
 }
 
-// TestKeepCommands: what is long stays in the command's memory until the next checkpoint, and is not cut or changed there.
+// TestKeepCommands checks that long values alias the command's buffer, unmodified, until the next
+// checkpoint.
 func TestKeepCommands(t *testing.T) {
 	s, _ := newTestTasks(t, 1, newMemCold())
 	s.KeepCommands()

@@ -6,13 +6,13 @@ import (
 	"testing"
 )
 
-// TestMain has eras of 16 records, so that every test goes through many.
+// TestMain shortens eras to 16 records so that every test spans many eras.
 func TestMain(m *testing.M) {
 	eraRecordsBits = 4
 	os.Exit(m.Run())
 }
 
-// withoutEra makes the rows of an ended task what they were before there were eras.
+// withoutEra rewrites a finished task's rows in the legacy format, which has no era.
 func withoutEra(t *testing.T, cold *memCold, id TaskID) {
 	t.Helper()
 	var w row
@@ -27,8 +27,8 @@ func withoutEra(t *testing.T, cold *memCold, id TaskID) {
 	cold.write([]KV{{appendKeyKey(nil, 0, &e.key), id[:]}}, [][]byte{appendKeyKey(nil, era, &e.key)})
 }
 
-// TestKeysOfAllEras: a key is found in whatever era its row is, also one that was written before there were eras, and its
-// row goes when its task is evicted.
+// TestKeysOfAllEras checks that a key is found in any era, including legacy rows, and that evicting
+// its task deletes the row.
 func TestKeysOfAllEras(t *testing.T) {
 	cold := newMemCold()
 	s, _ := newTestTasks(t, 1, cold)
@@ -79,7 +79,7 @@ func TestKeysOfAllEras(t *testing.T) {
 	}
 	for i := range n {
 		apply(&Evict{BeforeMillis: 2000, IDs: []TaskID{id(i)}})
-		if i%3 == 0 { // used again at once, in a later era or the same
+		if i%3 == 0 { // reused immediately, in the same or a later era
 			if o := apply(submitOf(NewTaskID(1, 6000, uint64(i)), key(i))); o.Replayed {
 				t.Fatalf("key %d is still known: %+v", i, o)
 			}

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// panics returns what fn panicked with.
+// panics returns fn's panic value.
 func panics(fn func()) (what string) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -20,7 +20,7 @@ func panics(fn func()) (what string) {
 	return ""
 }
 
-// TestApplyRefusesToGuess: a log that can't be decoded stops the replica.
+// TestApplyRefusesToGuess checks that an undecodable log entry stops the replica.
 func TestApplyRefusesToGuess(t *testing.T) {
 	good := (&Due{ID: NewTaskID(1, 1, 1)}).Append(nil)
 	for name, b := range map[string][]byte{"nothing": {}, "version": append([]byte{2}, good[1:]...), "kind": append([]byte{1, 99}, good[2:]...),
@@ -40,7 +40,7 @@ func TestApplyRefusesToGuess(t *testing.T) {
 	}
 }
 
-// checkpointed is a shard with a task of each kind in its checkpoint.
+// checkpointed returns a shard whose checkpoint holds one task of each kind.
 func checkpointed(t *testing.T) (*Tasks, *memCold, []byte, []TaskID) {
 	cold := newMemCold()
 	s, _ := newTestTasks(t, 1, cold)
@@ -59,8 +59,8 @@ func checkpointed(t *testing.T) (*Tasks, *memCold, []byte, []TaskID) {
 	return s, cold, meta, ids
 }
 
-// TestRestoreNoticesDamage: whichever byte of the checkpoint is wrong in form,
-// Restore or the reader says so, and never panics or drops a task silently.
+// TestRestoreNoticesDamage checks that Restore or the reader reports any malformed checkpoint byte,
+// and never panics or silently drops a task.
 func TestRestoreNoticesDamage(t *testing.T) {
 	s, cold, meta, ids := checkpointed(t)
 	if err := s.Restore(meta); err != nil {
@@ -124,7 +124,8 @@ func TestRestoreNoticesDamage(t *testing.T) {
 	}
 }
 
-// TestColdDamage: readers get an error, Apply stops the replica.
+// TestColdDamage checks that corrupt rows make readers return an error and make Apply stop the
+// replica.
 func TestColdDamage(t *testing.T) {
 	s, cold, _, ids := checkpointed(t)
 	ended := string(endedKey(ids[0]))
@@ -173,7 +174,7 @@ func TestColdDamage(t *testing.T) {
 	}
 }
 
-// TestControlRestoreNoticesDamage does the same to the control shard.
+// TestControlRestoreNoticesDamage is TestRestoreNoticesDamage for the control shard.
 func TestControlRestoreNoticesDamage(t *testing.T) {
 	cold := newMemCold()
 	c := NewControl(cold, func([]byte) {})
@@ -213,8 +214,8 @@ func TestControlRestoreNoticesDamage(t *testing.T) {
 	}
 }
 
-// TestReadersAreConcurrent runs every reading method beside each other, and
-// beside Apply under the callers' lock. It is for the race detector.
+// TestReadersAreConcurrent runs all read methods concurrently with each other, and with Apply under
+// the caller's lock. It relies on the race detector.
 func TestReadersAreConcurrent(t *testing.T) {
 	s, _, _, ids := checkpointed(t)
 	var mu sync.RWMutex
@@ -248,8 +249,8 @@ func TestReadersAreConcurrent(t *testing.T) {
 	wg.Wait()
 }
 
-// TestScanIsBounded: one step looks at a bounded number of tasks, wherever
-// they are, and steps together show everything once.
+// TestScanIsBounded checks that each scan step visits a bounded number of tasks, and that a full
+// scan returns every task once.
 func TestScanIsBounded(t *testing.T) {
 	cold := newMemCold()
 	s, _ := newTestTasks(t, 1, cold)
@@ -302,7 +303,7 @@ func TestScanIsBounded(t *testing.T) {
 	}
 }
 
-// TestFreezeTwice: a Freeze whose Thaw never came loses nothing.
+// TestFreezeTwice checks that a Freeze without a Thaw loses no data.
 func TestFreezeTwice(t *testing.T) {
 	cold := newMemCold()
 	s, _ := newTestTasks(t, 1, cold)
@@ -323,7 +324,7 @@ func TestFreezeTwice(t *testing.T) {
 	}
 }
 
-// TestAllocations holds what a lifecycle allocates: its share of a pack, and of what grows.
+// TestAllocations limits the amortized allocations of a task lifecycle.
 func TestAllocations(t *testing.T) {
 	log := benchLog(2000, true)
 	s, _ := newTestTasks(t, 1, newMemCold())

@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// TestFormatSurvives: a shard keeps its format through checkpoints, is never
-// put back, and writes what build 5c1d095 reads for as long as it has format 1,
-// and what build 2074e12 reads with format 2.
+// TestFormatSurvives checks that a shard keeps its format across checkpoints and is never
+// downgraded. Its output must be readable by build 5c1d095 in format 1 and by build 2074e12 in
+// format 2.
 func TestFormatSurvives(t *testing.T) {
 	for _, shard := range []struct {
 		name  string

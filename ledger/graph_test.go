@@ -7,8 +7,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// graph is the simple reference of tasks that wait for one another, over
-// shards: what becomes of them, and whose a key is.
+// graph is the reference model of cross-shard task dependencies. It tracks task states and key
+// ownership.
 type graph struct {
 	shards map[uint32]*Tasks
 	cold   map[uint32]*memCold
@@ -17,11 +17,11 @@ type graph struct {
 	tasks  []*vertex
 }
 
-// vertex is a task of the reference.
+// vertex is a task in the model.
 type vertex struct {
 	id    TaskID
 	key   string
-	work  string // two declarations of one key are the same request if this and the rest are
+	work  string // compared, with the other fields, when a key is declared twice
 	waits []*vertex
 	skip  bool
 	state State
@@ -34,7 +34,7 @@ func (g *graph) apply(shard uint32, c Command) Outcome {
 	return o
 }
 
-// deliver carries letters until there are none. Some arrive twice.
+// deliver delivers cross-shard messages until none remain, duplicating some.
 func (g *graph) deliver(t *rapid.T) {
 	for moved := true; moved; {
 		moved = false
@@ -67,7 +67,7 @@ func (g *graph) restart(t *rapid.T, shard uint32) {
 	g.shards[shard] = again
 }
 
-// settle is what the end of tasks means for those that wait.
+// settle propagates finished tasks to their dependents.
 func (g *graph) settle() {
 	for changed := true; changed; {
 		changed = false
@@ -89,8 +89,7 @@ func (g *graph) settle() {
 	}
 }
 
-// declare declares a task that waits for some of those before it; its key may
-// be another's.
+// declare declares a task that depends on some earlier tasks. Its key may already be in use.
 func (g *graph) declare(t *rapid.T) {
 	v := &vertex{key: rapid.SampledFrom([]string{"", "a", "b", "c"}).Draw(t, "key"), work: rapid.SampledFrom([]string{"1", "2"}).Draw(t, "work"), state: StateSubmitted}
 	shard := uint32(1)
@@ -134,7 +133,7 @@ func (g *graph) declare(t *rapid.T) {
 	}
 }
 
-// end ends a task, or tries to.
+// end tries to finish a task.
 func (g *graph) end(t *rapid.T) {
 	v := rapid.SampledFrom(g.tasks).Draw(t, "task")
 	want, to := OK, StateCompleted
@@ -152,7 +151,7 @@ func (g *graph) end(t *rapid.T) {
 	case cancel && v.state == StateSubmitted, v.state == StateReady:
 		defer func() { v.state = to }()
 	default:
-		want = ^OK // refused, or repeated: its state says
+		want = ^OK // rejected or replayed, depending on the task's state
 	}
 	before := v.state
 	o := g.apply(v.id.Shard(), c)
@@ -167,8 +166,8 @@ func (g *graph) evict(t *rapid.T) {
 	v.gone = v.gone || v.state.Terminal()
 }
 
-// TestGraphModel runs random commands over two shards that lose letters to
-// nobody but may get them twice, and are restarted, beside the reference.
+// TestGraphModel compares two shards with the model under random commands and restarts. Cross-shard
+// messages may be duplicated but are never lost.
 func TestGraphModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g := &graph{shards: map[uint32]*Tasks{}, cold: map[uint32]*memCold{}, now: 1000}

@@ -10,30 +10,30 @@ import (
 	"pgregory.net/rapid"
 )
 
-// model is the simple reference of one task whose leases are in the log: what
-// the table of states promises, without shards, rows, records or indexes.
+// model is the reference model of one task whose leases are logged. It implements the state
+// transition table without shards, rows, records or indexes.
 type model struct {
-	second                      bool // the rules of format 2; otherwise those of format 1
+	second                      bool // use format 2 rules instead of format 1
 	once                        bool // exactly_once; otherwise at_least_once
 	verify, rollback, onUnknown bool
 	need, retries               int
-	deadline                    bool // there is one
+	deadline                    bool // the task has a deadline
 
 	state            State
 	epoch            uint64
 	agent            string
 	by               []string
 	attempts         int
-	asked, child     bool // verify was asked in this doubt; it is open
+	asked, child     bool // a verify task was created for this unknown outcome; it is still open
 	undoing          bool // a rollback task is open
 	cancelled, stuck bool
-	wanted           bool // undone: its session is rolled back
-	late             bool // the deadline's time has come
+	wanted           bool // a session rollback requires undoing the task
+	late             bool // the deadline has passed
 	erased           bool
 	sagas            int
 
 	offered    int    // handoffs so far
-	receiver   string // of the last; it is open while its sender has the task
+	receiver   string // of the last handoff, which is open while its sender holds the task
 	offerEpoch uint64
 }
 
@@ -41,7 +41,7 @@ func (m *model) isOffered() bool {
 	return m.receiver != "" && m.state == StateRunning && m.epoch == m.offerEpoch
 }
 
-// handoff offers the task to another agent, or has somebody accept or refuse the offer.
+// handoff offers the task to another agent, or accepts or declines the offer.
 func (m *model) handoff(t *rapid.T, id TaskID, agent string, epoch uint64) (c Command, ok bool) {
 	to := rapid.SampledFrom([]string{"w1", "w2", "ann", "ann@h"}).Draw(t, "receiver")
 	if !m.isOffered() || rapid.IntRange(0, 4).Draw(t, "offer again") == 0 {
@@ -62,12 +62,12 @@ func (m *model) handoff(t *rapid.T, id TaskID, agent string, epoch uint64) (c Co
 	return &HandoffAccept{ID: id, Number: uint32(m.offered), Agent: to}, ok
 }
 
-// Before and after the deadline, where there is one.
+// Times before, at and after the optional deadline.
 const modelEarly, modelDeadline, modelLate = 1000, 5000, 6000
 
 func (m *model) over() bool { return m.deadline && m.late }
 
-// is says that two names are one actor's: here nobody has two hosts.
+// is reports whether two names identify the same actor. In this model each actor has one host.
 func (m *model) is(a, b string) bool {
 	if m.second {
 		a, _, _ = strings.Cut(a, "@")
@@ -84,7 +84,7 @@ func (m *model) ended() bool {
 	return slices.Contains([]State{StateCompleted, StateFailed, StateCancelled, StateTimedOut, StateRolledBack}, m.state)
 }
 
-// perhaps: an attempt that did not complete may have done something.
+// perhaps reports whether an incomplete attempt may have had an effect.
 func (m *model) perhaps() bool { return !m.once && m.epoch > 0 && m.rollback && !m.erased }
 
 func (m *model) broken() bool {
@@ -145,8 +145,8 @@ func (m *model) inquire() {
 	}
 }
 
-// step is one command: what is sent, and what the model makes of it; ok says
-// that it is not refused.
+// step generates one command and applies it to the model. ok reports whether the ledger should
+// accept it.
 func (m *model) step(t *rapid.T, s *Tasks, id TaskID) (c Command, ok bool) {
 	agent := rapid.SampledFrom([]string{"w1", "w2", "ann", "ann@h"}).Draw(t, "agent")
 	epoch := m.epoch
@@ -212,7 +212,7 @@ func (m *model) step(t *rapid.T, s *Tasks, id TaskID) (c Command, ok bool) {
 	return m.person(t, id, by)
 }
 
-// rare is what happens to few tasks.
+// rare generates an uncommon command.
 func (m *model) rare(t *rapid.T, id TaskID, by string, k int) (c Command, ok bool) {
 	switch k {
 	case 0:
@@ -252,7 +252,7 @@ func (m *model) rare(t *rapid.T, id TaskID, by string, k int) (c Command, ok boo
 	return &Saga{ID: NewTaskID(1, modelEarly, 1000+uint64(m.sagas)), Fleet: "default", Session: "s", Steps: []TaskID{id}, By: by}, true
 }
 
-// session is rolled back, of which the task is a step.
+// session rolls back the session that contains the task.
 func (m *model) session() {
 	switch {
 	case m.stuck || m.state == StateRollingBack:
@@ -270,7 +270,7 @@ func (m *model) session() {
 	}
 }
 
-// hooks ends the open verify or rollback task; nil when there is none.
+// hooks returns a command that finishes the open verify or rollback task, or nil if none is open.
 func (m *model) hooks(t *rapid.T, s *Tasks, id TaskID, verify bool) (c Command, ok bool) {
 	now, _, _ := s.Task(id)
 	if !verify {
@@ -308,7 +308,7 @@ func (m *model) hooks(t *rapid.T, s *Tasks, id TaskID, verify bool) (c Command, 
 	return &Complete{ID: now.Txn.Verify, Agent: "v", Epoch: 1, Result: []byte(says)}, true
 }
 
-// person is what people ask for.
+// person generates an operator command.
 func (m *model) person(t *rapid.T, id TaskID, by string) (c Command, ok bool) {
 	switch rapid.IntRange(0, 3).Draw(t, "person") {
 	case 0:
@@ -344,7 +344,7 @@ func (m *model) person(t *rapid.T, id TaskID, by string) (c Command, ok bool) {
 				m.state = StateCancelled
 			}
 		}
-		if m.second && rapid.Bool().Draw(t, "interrupt") { // the log knows who holds it
+		if m.second && rapid.Bool().Draw(t, "interrupt") { // the log records the holder
 			return &Interrupt{ID: id, By: by, Agent: "w9", Epoch: 1 << 50}, ok
 		}
 		return &Cancel{ID: id, By: by}, ok
@@ -367,11 +367,10 @@ func (m *model) person(t *rapid.T, id TaskID, by string) (c Command, ok bool) {
 	return &Rollback{ID: id, By: by}, ok
 }
 
-// TestModel runs random commands against the ledger and the reference. A
-// failure is shrunk, and names its seed. Planted faults that need five right
-// commands in a row were found within 60,000 checks (-rapid.checks=60000).
+// TestModel runs random commands against the ledger and the model. A failure is shrunk and reports
+// its seed. Use -rapid.checks=60000 to find bugs that need a specific sequence of five commands.
 func TestModel(t *testing.T) {
-	if f := flag.Lookup("rapid.checks"); f.Value.String() == f.DefValue { // a tenth of a millisecond each
+	if f := flag.Lookup("rapid.checks"); f.Value.String() == f.DefValue { // about 0.1 ms per check
 		if err := f.Value.Set("10000"); err != nil {
 			t.Fatal(err)
 		}

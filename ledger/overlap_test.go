@@ -14,7 +14,7 @@ func TestOverlap(t *testing.T) {
 		{"a", "b", false},
 		{"a", "ab", false},
 		{"src", "src/a.go", true},
-		{"src/a.go", "src/a.go/b", true}, // one of them is no file
+		{"src/a.go", "src/a.go/b", true}, // one of them must be a directory
 		{"src", "src2/a.go", false},
 		{"src", "src/*.go", true},
 		{"src/*", "src/a.go", true},
@@ -56,7 +56,7 @@ func TestOverlap(t *testing.T) {
 	}
 }
 
-// TestOverlapIsExact compares with what trying out all short paths says.
+// TestOverlapIsExact compares the result with a brute-force search of all short paths.
 func TestOverlapIsExact(t *testing.T) {
 	var paths, patterns []string
 	var words func(letters []string, n int, prefix string, to *[]string)
@@ -93,7 +93,7 @@ func TestOverlapIsExact(t *testing.T) {
 	for i, a := range patterns {
 		for k, b := range patterns[:i+1] {
 			if strings.Contains(a, "/") != strings.Contains(b, "/") && (plain(a) || plain(b)) {
-				continue // what is below a plain path: TestOverlap
+				continue // TestOverlap covers descendants of a literal path
 			}
 			want := false
 			for x := range fits[i] {
@@ -124,7 +124,7 @@ func slicesOf(list []string, keep func(string) bool) (out []string) {
 	return out
 }
 
-// matches is the plain definition.
+// matches is the naive reference implementation.
 func matches(pattern, path []string) bool {
 	switch {
 	case len(pattern) == 0:

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestPlainRecords: what is written without a Record is what one would give.
+// TestPlainRecords checks that directly encoded records match those encoded from a Record.
 func TestPlainRecords(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	var got []byte

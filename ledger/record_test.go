@@ -15,7 +15,7 @@ func fullRecord() *Record {
 		Verb: VerbFail, Fleet: "fleet", Capability: "vet:go", Agent: "w1", Actor: "n1", StolenFrom: "n2", RequestDigest: [32]byte{1}, ResultDigest: [32]byte{31: 2}, Detail: "exit status 1"}
 }
 
-// fullRecord2 has every field of version 2 set.
+// fullRecord2 returns a record with every version 2 field set.
 func fullRecord2() *Record {
 	r := fullRecord()
 	r.Approver, r.Session, r.FromLoad, r.ToLoad, r.ParamsDigest = "carol", "s1", 900, 100, [32]byte{7}
@@ -24,14 +24,13 @@ func fullRecord2() *Record {
 	return r
 }
 
-// TestRecordsV1 holds that records of version 1 decode for ever: their bytes
-// are documented to the byte.
+// TestRecordsV1 checks that version 1 records still decode. Their encoding is a documented format.
 func TestRecordsV1(t *testing.T) {
 	now := map[string][]byte{"full": fullRecord().appendV1(nil), "empty": (&Record{}).appendV1(nil)}
 	testRecords(t, "testdata/records_v1.txt", now, fullRecord())
 }
 
-// TestRecordsV2 likewise.
+// TestRecordsV2 checks that version 2 records still decode.
 func TestRecordsV2(t *testing.T) {
 	now := map[string][]byte{"full": fullRecord2().Append(nil), "empty": (&Record{}).Append(nil)}
 	testRecords(t, "testdata/records_v2.txt", now, fullRecord2())
@@ -63,8 +62,8 @@ func testRecords(t *testing.T, path string, now map[string][]byte, full *Record)
 	}
 }
 
-// TestRecordBounds: what is too long is cut when written, refused when read;
-// the largest record is as large as the constant says.
+// TestRecordBounds checks that oversized fields are truncated on write and rejected on read, and
+// that the maximum size constant is exact.
 func TestRecordBounds(t *testing.T) {
 	long := strings.Repeat("ä", 1<<14)
 	r := fullRecord2()
@@ -114,8 +113,7 @@ func TestRecordBounds(t *testing.T) {
 	refused("regulations one over", false)
 }
 
-// TestRecordOneEncoding: a field that is there and empty, and a mask bit that
-// nobody knows, are refused.
+// TestRecordOneEncoding checks that present but empty fields and unknown mask bits are rejected.
 func TestRecordOneEncoding(t *testing.T) {
 	head := (&Record{}).Append(nil)[:recordFixedSize]
 	with := func(b ...byte) []byte { return append(append(bytes.Clone(head), 0), b...) }
@@ -184,7 +182,7 @@ func FuzzDecodeRecord(f *testing.F) {
 	})
 }
 
-// TestTerms: a record is looked up by what decoding it shows.
+// TestTerms checks that a record's index terms match its decoded fields.
 func TestTerms(t *testing.T) {
 	var terms Lookup
 	for _, body := range [][]byte{fullRecord().appendV1(nil), fullRecord2().Append(nil), (&Record{Verb: VerbNodeUp}).Append(nil)} {
@@ -209,7 +207,8 @@ func TestTerms(t *testing.T) {
 			t.Errorf("got  %v\nwant %v", got, want)
 		}
 	}
-	// What is told from the record before is what reading it alone gives.
+	// Terms derived with the help of the previous record must match those read from the record
+	// alone.
 	rng := rand.New(rand.NewPCG(1, 2))
 	same := 0
 	for i := range uint64(20000) {

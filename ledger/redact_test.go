@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestSecretNames: what is refused as a name, and what only looks a bit like it.
+// TestSecretNames checks that names that look like secrets are rejected and near misses are
+// accepted.
 func TestSecretNames(t *testing.T) {
 	long := strings.Repeat("aB3", 10)
 	for _, s := range []string{"https://bob:hunter2@host/x", "db?password=hunter2", "token=sk-123456", "API_KEY='abcdef'", "Bearer abcdefgh12", "sk-" + long,
@@ -26,8 +27,8 @@ func TestSecretNames(t *testing.T) {
 	}
 }
 
-// FuzzSecretName: the hints leave out nothing that an expression would find,
-// and what is refused as a name would be taken out of a text too.
+// FuzzSecretName checks that the prefilter hints miss no regexp match, and that a secret rejected
+// as a name is also redacted from text.
 func FuzzSecretName(f *testing.F) {
 	f.Add("https://bob:hunter2@host/x")
 	f.Add("my token = abcdef")
@@ -46,7 +47,7 @@ func FuzzSecretName(f *testing.F) {
 	})
 }
 
-// FuzzRedact: what passes for harmless is left alone by every expression.
+// FuzzRedact checks that no regexp changes text that the prefilter considers harmless.
 func FuzzRedact(f *testing.F) {
 	for _, s := range []string{"github: 200 for POST /repos/a", "my token' : abcdef", "API_Key=x1234567", "x BASIC abcdefgh", "a://b:c@d", "-----BEGIN PRIVATE KEY-----", "to\u212aen: abcdefgh"} {
 		f.Add(s)

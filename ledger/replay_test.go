@@ -16,9 +16,8 @@ var (
 	opsFlag  = flag.Int("ops", 4000, "commands a replay test applies")
 )
 
-// randomLog makes commands about a few dozen tasks, most of them sensible:
-// some meet ended, some meet unknown tasks, some are malformed.
-// Half of its records are of version 1, and a quarter of its commands is decided
+// randomLog generates commands for a few dozen tasks. Most are valid; some are malformed or target
+// finished or unknown tasks. Half of the records use version 1, and a quarter of the commands run
 // in the newest format.
 func randomLog(r *rand.Rand, n int) (log [][]byte, at []At) {
 	var ids []TaskID
@@ -91,7 +90,7 @@ func randomLog(r *rand.Rand, n int) (log [][]byte, at []At) {
 	return log, at
 }
 
-// replica is one run of a log, with what a store keeps beside it.
+// replica is a state machine and the storage state for one run of a log.
 type replica struct {
 	s       *Tasks
 	cold    *memCold
@@ -100,12 +99,12 @@ type replica struct {
 	meta    []byte
 	applied int
 	records int
-	pending func() // makes the last Freeze durable; nil: none is open
+	pending func() // makes the last Freeze durable; nil if none is in progress
 	take    func(n int)
-	more    bool // the last Freeze is not taken whole
+	more    bool // the last Freeze has parts left to take
 	thawing bool
-	lent    []*Room // with the rows of the last Freeze
-	free    []*Room // of those that are written
+	lent    []*Room // hold the rows of the last Freeze
+	free    []*Room // reusable, their rows are written
 }
 
 func newReplica(t *testing.T) *replica {
@@ -114,8 +113,8 @@ func newReplica(t *testing.T) *replica {
 	return p
 }
 
-// disturb does at random what a store does between two commands. It returns
-// where to go on in the log: a crash goes back to the last checkpoint.
+// disturb simulates random store activity between two commands. It returns the log position to
+// continue from; a crash rewinds to the last checkpoint.
 func (p *replica) disturb(t *testing.T, r *rand.Rand, applied int) int {
 	switch r.IntN(12) {
 	case 0:
@@ -145,12 +144,12 @@ func (p *replica) disturb(t *testing.T, r *rand.Rand, applied int) int {
 		}
 	case 1, 2:
 		switch {
-		case p.more: // commands come between two parts, and between the last one and the write
+		case p.more: // commands may run between parts, and before the write
 			p.take(1 + r.IntN(20))
 		case p.thawing:
 			p.thawing = p.s.ThawSome(1 + r.IntN(20))
 			checkInvariants(t, p.s)
-		case p.pending != nil: // durable, and visible before Thaw hears of it
+		case p.pending != nil: // durable and visible before Thaw is called
 			p.pending()
 			p.free, p.lent = p.lent, nil
 			checkEras(t, p)
@@ -163,7 +162,7 @@ func (p *replica) disturb(t *testing.T, r *rand.Rand, applied int) int {
 		if r.IntN(8) > 0 {
 			break
 		}
-		if p.pending != nil && !p.more && r.IntN(2) == 0 { // the crash may come behind the write
+		if p.pending != nil && !p.more && r.IntN(2) == 0 { // the crash may come after the write
 			p.pending()
 		}
 		p.pending, p.more, p.thawing = nil, false, false
@@ -180,7 +179,7 @@ func (p *replica) disturb(t *testing.T, r *rand.Rand, applied int) int {
 	return applied
 }
 
-// checkEras holds that the rows of keys are counted.
+// checkEras verifies the counts of key rows.
 func checkEras(t *testing.T, p *replica) {
 	t.Helper()
 	var have eras
@@ -194,7 +193,7 @@ func checkEras(t *testing.T, p *replica) {
 	}
 }
 
-// checkList holds that List shows what Scan steps show, and Task agrees, and so do steps from the end on.
+// checkList verifies that List, Task, and forward and reverse Scan agree.
 func checkList(t *testing.T, s *Tasks, q Query) []Task {
 	t.Helper()
 	all, err := s.List(q)
@@ -228,9 +227,8 @@ func checkList(t *testing.T, s *Tasks, q Query) []Task {
 	return all
 }
 
-// TestReplay applies one log twice: straight through, and through checkpoints,
-// crashes and replays at random points. Outcomes, events, journal bytes,
-// digests and every task are the same.
+// TestReplay applies one log twice: uninterrupted, and with checkpoints, crashes and replays at
+// random points. Outcomes, events, journal bytes, digests and tasks must match.
 func TestReplay(t *testing.T) {
 	seeds := []uint64{1, 2, 3, 4, 5, 6, 7, 8}
 	if *seedFlag != 0 {
@@ -287,7 +285,7 @@ func testReplay(t *testing.T, r *rand.Rand, ops int) {
 	checkChain(t, 1, rough.journal.records, rough.s.Head())
 }
 
-// checkEndedSum adds the digests of ended tasks up anew.
+// checkEndedSum recomputes the sum of the finished tasks' digests.
 func checkEndedSum(t *testing.T, s *Tasks) {
 	t.Helper()
 	var sum uint64
@@ -302,8 +300,8 @@ func checkEndedSum(t *testing.T, s *Tasks) {
 	}
 }
 
-// TestChanged plants a fault that no record tells of: the digest of the next
-// command that changes the task has it.
+// TestChanged corrupts a task in a way that no record shows. The digest of the next command that
+// changes the task must reveal it.
 func TestChanged(t *testing.T) {
 	for what, plant := range map[string]func(*entry){
 		"none":     func(*entry) {},
@@ -340,7 +338,7 @@ func TestChanged(t *testing.T) {
 	}
 }
 
-// same holds that two replicas show the same.
+// same asserts that two replicas have the same visible state.
 func same(t *testing.T, a, b *replica) {
 	t.Helper()
 	if a.s.Digest() != b.s.Digest() || a.s.Head() != b.s.Head() || a.s.Counts() != b.s.Counts() || a.s.NowMillis() != b.s.NowMillis() {
@@ -362,13 +360,13 @@ func same(t *testing.T, a, b *replica) {
 	}
 }
 
-// life is what the events told of one task so far.
+// life is one task's history, as derived from events.
 type life struct {
 	state State
 	epoch uint64
 }
 
-// follow holds the invariants of a task's life, from its events alone.
+// follow checks a task's lifecycle invariants using only its events.
 func follow(t *testing.T, lives map[TaskID]*life, e Event) {
 	t.Helper()
 	l := lives[e.ID]
@@ -376,7 +374,7 @@ func follow(t *testing.T, lives map[TaskID]*life, e Event) {
 		l = &life{}
 		lives[e.ID] = l
 	}
-	if e.From == 0 && l.state.Terminal() { // evicted, and its ID comes again
+	if e.From == 0 && l.state.Terminal() { // the ID was reused after eviction
 		*l = life{}
 	}
 	switch {
@@ -390,10 +388,10 @@ func follow(t *testing.T, lives map[TaskID]*life, e Event) {
 	l.state, l.epoch = e.State, e.Epoch
 }
 
-// follows says whether a task may leave a terminal state that way: by a retry,
-// or because it is rolled back, or its failed rollback is settled.
+// follows reports whether e is a valid exit from a terminal state: a retry, a rollback, or the
+// resolution of a failed rollback.
 func follows(from State, e *Event) bool {
-	if e.State == StateSubmitted { // it waits again for others
+	if e.State == StateSubmitted { // it waits for its dependencies again
 		return e.Epoch == 0 && from != StateCompleted
 	}
 	switch from {
@@ -407,7 +405,7 @@ func follows(from State, e *Event) bool {
 	return false
 }
 
-// randomTxn makes a command of transactions.
+// randomTxn returns a random transaction command.
 func randomTxn(r *rand.Rand, pick func() TaskID, agent string, now int64) Command {
 	by := fmt.Sprintf("p%d", r.IntN(4))
 	epoch := uint64(1<<EpochTermShift + 1 + r.IntN(4))

@@ -8,8 +8,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// checkReservations: no two are held that can't be, who waits has a reason, and the lists
-// agree.
+// checkReservations verifies that held reservations do not conflict, that every queued one is
+// blocked, and that the lists are consistent.
 func checkReservations(t interface {
 	Helper()
 	Fatalf(string, ...any)
@@ -46,9 +46,9 @@ func checkReservations(t interface {
 	}
 }
 
-// TestReservationsModel asks for, prolongs and ends reservations in any order. The
-// invariants hold after each command, epochs rise for each thing, and a state that was
-// restored is the one that was frozen.
+// TestReservationsModel acquires, renews and releases reservations in random order. Invariants must
+// hold after each command, epochs must increase per resource, and restored state must equal the
+// frozen state.
 func TestReservationsModel(tt *testing.T) {
 	rapid.Check(tt, func(t *rapid.T) {
 		cold := newMemCold()
@@ -92,7 +92,7 @@ func TestReservationsModel(tt *testing.T) {
 				if other.Digest() != s.Digest() || !reflect.DeepEqual(listed(other), listed(s)) {
 					t.Fatalf("restored: %v\nwas: %v", listed(other), listed(s))
 				}
-				s.Changed() // its count begins anew with a restart
+				s.Changed() // a restart resets this digest
 				s = other
 			default:
 				id := NewTaskID(1, now, index)
@@ -125,7 +125,7 @@ func listed(s *Tasks) []Reservation {
 	return list
 }
 
-// TestReservationsFull: a shard takes so many, and those who have one keep it.
+// TestReservationsFull checks the per-shard limit, and that existing holders are unaffected by it.
 func TestReservationsFull(t *testing.T) {
 	s, _ := newTestTasks(t, 1, newMemCold())
 	ask := func(n int) Outcome {

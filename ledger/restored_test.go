@@ -2,7 +2,8 @@ package ledger
 
 import "testing"
 
-// TestRestoredTasks: whatever the old cluster gave out is over, nothing else is.
+// TestRestoredTasks checks that a restore revokes everything the old cluster granted and preserves
+// the rest.
 func TestRestoredTasks(t *testing.T) {
 	cold := newMemCold()
 	s, j := newTestTasks(t, 1, cold)
@@ -74,8 +75,8 @@ func TestRestoredTasks(t *testing.T) {
 	checkChain(t, 1, j.records, s.Head())
 }
 
-// TestRestoredControl: the old nodes never return, the new ones are all there
-// is, agents stay.
+// TestRestoredControl checks that a restore permanently replaces the old nodes and keeps the
+// agents.
 func TestRestoredControl(t *testing.T) {
 	c := NewControl(newMemCold(), func([]byte) {})
 	if err := c.Restore(nil); err != nil {

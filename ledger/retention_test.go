@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestRetentionFleetsLimit: as many fleets as may have a retention, and one more.
+// TestRetentionFleetsLimit checks the limit on fleets with a retention policy.
 func TestRetentionFleetsLimit(t *testing.T) {
 	c := NewControl(newMemCold(), func([]byte) {})
 	set := func(fleet string) Outcome {

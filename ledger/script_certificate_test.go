@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// fullCertificateCommands has one of each command of certificates, with every field set.
+// fullCertificateCommands returns each certificate command with every field set.
 func fullCertificateCommands() []Command {
 	return []Command{
 		&Certify{Agent: "w1", Incarnation: 7, Tier: TierCertified, Model: "m-1", Key: [32]byte{1, 31: 2}, Evidence: [32]byte{3, 31: 4}, Passed: "takes work", LifeMillis: 1000, By: "ann"},

@@ -70,7 +70,7 @@ func (s *script) controlCommand(t *testing.T, name string) Command {
 		return &FleetAutonomy{Fleet: s.text("fleet", ""), Remove: s.args["remove"] != "", Score: uint32(s.num("score", 0)), By: s.text("by", "")}
 	case "records":
 		return &FleetRecords{Fleet: s.text("fleet", ""), Remove: s.args["remove"] != "", Millis: s.num("live", 0), Drop: s.args["drop"] != "", By: s.text("by", "")}
-	case "submit": // not of this shard
+	case "submit": // not a control shard command
 		return &Due{}
 	}
 	return s.certificateCommand(name, agent)
@@ -128,7 +128,7 @@ func (s *script) runControl(t *testing.T, cmd string) string {
 	return b.String()
 }
 
-// showControl prints a part of the state; false: there is none of that name.
+// showControl prints the state section named cmd. It returns false if there is no such section.
 func (s *script) showControl(b *strings.Builder, cmd string) bool {
 	switch cmd {
 	case "cluster":
@@ -181,7 +181,7 @@ func (s *script) tokens(b *strings.Builder) {
 	}
 }
 
-// retentions shows those of tasks and of records.
+// retentions prints the task and record retention policies.
 func (s *script) retentions(b *strings.Builder) {
 	for _, p := range s.control.Retentions() {
 		fmt.Fprintf(b, "%s tasks=%d keys=%d by %s at %d\n", p.Fleet, p.TaskMillis, p.KeyMillis, p.By, p.SetMillis)

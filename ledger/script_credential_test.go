@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// fullCredentialCommands has one of each command about credentials, with every field set.
+// fullCredentialCommands returns each credential command with every field set.
 func fullCredentialCommands() []Command {
 	return []Command{
 		&CredentialPut{Credential{Name: "github", Origin: "https://api.example", Header: "Authorization: Bearer @-", Allow: []string{"GET /repos/**"}, Fleet: "fleet", Agents: []string{"w-*"},

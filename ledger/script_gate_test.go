@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// fullGateCommands has one of each command about gates and documents, with every field set.
+// fullGateCommands returns each gate and document command with every field set.
 func fullGateCommands(id TaskID, spec Spec) []Command {
 	terms := Terms{Gate: []byte(`{"expression":"result.ok"}`)}
 	return []Command{

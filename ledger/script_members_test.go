@@ -44,9 +44,8 @@ func (s *script) printMembers(b *strings.Builder) {
 	}
 }
 
-// TestPlacementSpread lets clusters grow, drain and shrink, and looks at every
-// plan: voters are members that may have them, replicas and leaders are even
-// to one, and little moves.
+// TestPlacementSpread grows, drains and shrinks clusters. In every plan, voters must be eligible
+// members, replica and leader counts must differ by at most one, and few replicas may move.
 func TestPlacementSpread(t *testing.T) {
 	for _, shards := range []uint32{2, 5, 17, 65} {
 		c := NewControl(newMemCold(), func([]byte) {})
@@ -115,7 +114,7 @@ func checkPlacement(t *testing.T, c *Control) {
 	}
 }
 
-// TestMaxInvites admits as many nodes as may wait, and one more.
+// TestMaxInvites checks the limit on admitted nodes that have not joined yet.
 func TestMaxInvites(t *testing.T) {
 	c := NewControl(newMemCold(), func([]byte) {})
 	apply := func(i int, x Command) Outcome {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// fullOutletCommands has one of each command about outlets, with every field set.
+// fullOutletCommands returns each webhook command with every field set.
 func fullOutletCommands() []Command {
 	sent := Sent{Shard: 3, Seq: 41, Offset: 1 << 33, Hash: [32]byte{1, 31: 2}, Mark: "completed 7", Tries: 2, Millis: 1_790_000_000_000, Lost: 5, Why: "503"}
 	return []Command{

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// fullReservationCommands has one of each command of reservations, with every field set.
+// fullReservationCommands returns each reservation command with every field set.
 func fullReservationCommands(id, task TaskID) []Command {
 	return []Command{
 		&Reserve{Now: true, Reservation: Reservation{ID: id, Fleet: "fleet", Repository: "github.com/acme/shop", Things: []Thing{{"src/App.tsx", "src/app.tsx"}, {"docs/**", "docs/**"}},
@@ -48,7 +48,7 @@ func (s *script) reservationCommand(name string, id TaskID, agent string) Comman
 	return nil
 }
 
-// reservations lists what is held and in line, and who is around.
+// reservations lists held and queued reservations and the agents present.
 func (s *script) reservations() string {
 	var b strings.Builder
 	list, _ := s.tasks.Reservations(TaskID{}, 100, func(*Reservation) bool { return true })

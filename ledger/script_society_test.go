@@ -5,8 +5,7 @@ import (
 	"strings"
 )
 
-// fullSocietyCommands has one of each command about what agents tell one another, with
-// every field set.
+// fullSocietyCommands returns each agent communication command with every field set.
 func fullSocietyCommands() []Command {
 	return []Command{
 		&PitfallReport{ID: 1 << 63, Fleet: "fleet", Tool: "git", Error: "rejected: fetch first", Fix: "git pull --rebase", Capability: "push:repo", Agent: "w1", Session: "s1"},

@@ -23,10 +23,10 @@ func TestControlScripts(t *testing.T) {
 	})
 }
 
-// TestTasksScripts runs the golden scripts of the task shard. Each directive
-// is a command (label=value arguments; task IDs are one-letter names) or one
-// of: checkpoint, freeze, thaw, restart, task, list, live, counts. The answer
-// is the outcome, the records written and the events told.
+// TestTasksScripts runs the golden scripts of the task shard. Each directive is a command
+// (label=value arguments; task IDs are one-letter names) or one of: checkpoint, freeze, thaw,
+// restart, task, list, live, counts. The output shows the outcome, the records written and the
+// events emitted.
 func TestTasksScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/tasks", func(t *testing.T, path string) {
 		s := newScript(t)
@@ -96,8 +96,8 @@ func (s *script) text(name, otherwise string) string {
 	return otherwise
 }
 
-// id makes a label's task ID: a is 1, b is 2, …; a longer one was given by
-// the script when the ledger made the task.
+// id returns a label's task ID: a is 1, b is 2, and so on. Longer labels name tasks that the ledger
+// created.
 func (s *script) id() TaskID {
 	for id, l := range s.labels {
 		if l == s.args["id"] {
@@ -121,7 +121,7 @@ func (s *script) label(id TaskID) string {
 	if l, ok := s.labels[id]; ok {
 		return l
 	}
-	if t, ok, _ := s.tasks.Task(id); ok && t.Txn != nil && t.Txn.Role != RoleNone { // made by the ledger
+	if t, ok, _ := s.tasks.Task(id); ok && t.Txn != nil && t.Txn.Role != RoleNone { // created by the ledger
 		l := fmt.Sprintf("%s-of-%s", t.Txn.Role, s.label(t.Txn.Of))
 		for _, known := range s.labels {
 			if known == l {
@@ -349,7 +349,7 @@ func (s *script) list() string {
 	return b.String()
 }
 
-// answer shows an outcome, and what was recorded and told.
+// answer formats an outcome with its records and events.
 func (s *script) answer(o Outcome, events []Event) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s", o.Code)
@@ -388,7 +388,7 @@ func orNone(s string) string {
 	return s
 }
 
-// records shows what was recorded since the last time.
+// records formats the records written since the last call.
 func (s *script) records() string {
 	var b strings.Builder
 	for _, j := range s.journal.records[s.shown:] {

@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// fullTxnCommands has one of each command of transactions, with every field
-// set.
+// fullTxnCommands returns each transaction command with every field set.
 func fullTxnCommands(id, parent TaskID, spec Spec) []Command {
 	terms := Terms{Self: true, Approvers: 2, Allowed: []string{"ann", "ben"}, Rule: "r1", Pack: "p@3", SkipDependents: true,
 		Verify:    Hook{Action: "check", Target: "t", Input: []byte(`{"v":1}`), MaxRetries: 3, LeaseMillis: 1000},
@@ -145,7 +144,7 @@ func (s *script) txnCommand(name string, id TaskID, agent string, epoch uint64) 
 	return s.secondCommand(name, id, agent, epoch)
 }
 
-// secondCommand is one that came with format 2 or later.
+// secondCommand builds a command that requires format 2 or later.
 func (s *script) secondCommand(name string, id TaskID, agent string, epoch uint64) Command {
 	switch name {
 	case "interrupt":
@@ -264,7 +263,7 @@ func (s *script) txn(x *Txn) string {
 	return b.String()
 }
 
-// TestTxnRoundTrip: the rows of transactions keep every field.
+// TestTxnRoundTrip checks that transaction rows preserve every field.
 func TestTxnRoundTrip(t *testing.T) {
 	id, other := NewTaskID(3, 5, 7), NewTaskID(4, 6, 8)
 	d := fullTxnCommands(id, other, testSpec())[0].(*Declare)

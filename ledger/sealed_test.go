@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestDecoder: it takes and refuses what DecodeCommand does, and what it made
-// before stays as it is.
+// TestDecoder checks that Decoder accepts the same input as DecodeCommand and does not modify
+// earlier results.
 func TestDecoder(t *testing.T) {
 	var d Decoder
 	type made struct {
@@ -67,7 +67,7 @@ func TestSealed(t *testing.T) {
 	}
 }
 
-// TestOffer: an agent is told what Task says.
+// TestOffer checks that the offer sent to an agent matches the result of Task.
 func TestOffer(t *testing.T) {
 	tasks, _ := newTestTasks(t, 3, newMemCold())
 	spec := testSpec()
@@ -93,7 +93,7 @@ func TestOffer(t *testing.T) {
 	}
 }
 
-// TestIDText: IDs are written as base32hex, whatever their bits.
+// TestIDText checks that every ID is formatted as base32hex.
 func TestIDText(t *testing.T) {
 	text := base32.NewEncoding(idDigits).WithPadding(base32.NoPadding)
 	for i := range 128 {

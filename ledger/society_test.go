@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A fleet that floods the cluster with pitfalls loses its own, the least worthy first.
+// A fleet that floods the cluster with pitfalls evicts its own, least valuable first.
 func TestPitfallsAreBounded(t *testing.T) {
 	c := NewControl(newMemCold(), func([]byte) {})
 	if err := c.Restore(nil); err != nil {
@@ -45,7 +45,7 @@ func TestPitfallsAreBounded(t *testing.T) {
 	}
 }
 
-// A mailbox takes so many messages, and so many of one sender, and then says so.
+// A mailbox rejects messages beyond its total and per-sender limits.
 func TestMailboxIsBounded(t *testing.T) {
 	s := NewTasks(1, newMemCold(), func([]byte) {})
 	if err := s.Restore(nil); err != nil {
@@ -74,7 +74,7 @@ func TestMailboxIsBounded(t *testing.T) {
 	if took["loud"] != MaxFromOne || took["all"] != MaxMailbox {
 		t.Errorf("%v", took)
 	}
-	at.TimeMillis += 1000 // what is over makes room, also before somebody sweeps
+	at.TimeMillis += 1000 // expired messages free capacity even before a sweep
 	if o := do(&MessageSend{ID: "late", To: "ann", From: "loud", Envelope: []byte("1"), Millis: 1000}); o.Code != OK {
 		t.Errorf("%+v", o)
 	}
@@ -83,7 +83,7 @@ func TestMailboxIsBounded(t *testing.T) {
 	}
 }
 
-// Terms rise though fleets are forgotten, and though the cluster is restored.
+// Election terms keep increasing after a fleet's state is dropped or the cluster is restored.
 func TestTermsRise(t *testing.T) {
 	c := NewControl(newMemCold(), func([]byte) {})
 	if err := c.Restore(nil); err != nil {

@@ -10,13 +10,13 @@ import (
 	"testing"
 )
 
-// shownTurn is a transition in the answer of a golden script.
+// shownTurn matches a state transition in a golden script's output.
 var shownTurn = regexp.MustCompile(`(?m)^(?:record|event) .*?([a-z_]+) -> ([a-z_]+) `)
 
-// TestTransitionsTable compares the transitions that the golden scripts show
-// with the table in docs/concepts.md, both ways.
+// TestTransitionsTable checks that the golden scripts and the table in docs/concepts.md contain the
+// same transitions.
 func TestTransitionsTable(t *testing.T) {
-	shown := map[string]string{} // by transition: a script that shows it
+	shown := map[string]string{} // transition -> a script that shows it
 	scripts, err := filepath.Glob("testdata/tasks/*")
 	if err != nil {
 		t.Fatal(err)
@@ -41,8 +41,8 @@ func TestTransitionsTable(t *testing.T) {
 	}
 }
 
-// transitionsTold reads the table below "| From | To | When |": each row
-// stands for every pair of its first two cells.
+// transitionsTold parses the "| From | To | When |" table. Each row expands to every pair of states
+// from its first two cells.
 func transitionsTold(t *testing.T, page string) map[string]bool {
 	_, rows, ok := strings.Cut(page, "| From | To | When |\n|---|---|---|\n")
 	if !ok {

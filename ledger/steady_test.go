@@ -7,15 +7,14 @@ import (
 	"time"
 )
 
-// steady is a few shards in the middle of a long run: tasks are submitted and
-// completed in entries of the log, and those that ended wait in memory for
-// their checkpoint.
+// steady simulates a few shards in steady state. Log entries submit and complete tasks, and
+// finished tasks stay in memory until their checkpoint.
 type steady struct {
 	shards    []*Tasks
-	submits   [][]byte // commands of an entry, in memory of their own
+	submits   [][]byte // one entry's commands, separately allocated
 	completes [][]byte
-	keyAt     int // of the number in a submit's key
-	waiting   int // lifecycles of a shard between two checkpoints
+	keyAt     int // offset of the number in a submit's key
+	waiting   int // lifecycles per shard between checkpoints
 	entry     [][]byte
 	entries   int
 	events    []Event
@@ -23,8 +22,8 @@ type steady struct {
 
 const (
 	steadyShards = 4
-	steadyBatch  = 16   // lifecycles an entry
-	steadyOpen   = 1024 // of a shard
+	steadyBatch  = 16   // lifecycles per entry
+	steadyOpen   = 1024 // open tasks per shard
 	steadyMillis = 1_790_000_000_000
 )
 
@@ -52,8 +51,8 @@ func newSteady(waiting int) *steady {
 	return w
 }
 
-// step applies one entry to one shard, and takes its checkpoint if that is due.
-// The one before it is let go then, so that between one and two are in memory.
+// step applies one entry to one shard and takes a checkpoint if one is due. That releases the
+// previous checkpoint, so memory holds one to two checkpoints' worth of tasks.
 func (w *steady) step() {
 	shard, first := w.entries%steadyShards, w.entries/steadyShards*steadyBatch
 	s := w.shards[shard]
@@ -92,9 +91,9 @@ func (w *steady) step() {
 	}
 }
 
-// BenchmarkSteady is a lifecycle, its share of checkpoints included, while 150,000
-// tasks wait for theirs: they are in no cache. The best part says most where
-// others use the machine, too.
+// BenchmarkSteady measures a lifecycle, including amortized checkpoint cost, while 150,000 tasks
+// await a checkpoint and overflow the CPU caches. On a shared machine the fastest interval is the
+// most reliable figure.
 func BenchmarkSteady(b *testing.B) {
 	const waiting = 24_576
 	defer func(bits int) { eraRecordsBits = bits }(eraRecordsBits)
@@ -104,7 +103,7 @@ func BenchmarkSteady(b *testing.B) {
 	best, began := time.Hour, time.Now()
 	for i := 1; i <= b.N/steadyBatch; i++ {
 		w.step()
-		if i%(waiting/steadyBatch) == 0 { // with the checkpoint of one shard
+		if i%(waiting/steadyBatch) == 0 { // each interval includes one shard's checkpoint
 			now := time.Now()
 			best, began = min(best, now.Sub(began)), now
 		}

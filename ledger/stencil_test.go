@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A stencil makes what the long way does, byte for byte.
+// A stencil must produce the same bytes as the regular encoder.
 func TestStencil(t *testing.T) {
 	for _, guarantee := range []Guarantee{BestEffort, AtLeastOnce} {
 		spec := testSpec()

@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// TestTableAndOrder drives the hash tables and the order against plain maps
-// and slices.
+// TestTableAndOrder compares the hash tables and the ordered index with plain maps and slices.
 func TestTableAndOrder(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	var s slab
@@ -46,7 +45,7 @@ func TestTableAndOrder(t *testing.T) {
 		o.sweep()
 		gone := ids[:drop]
 		ids = ids[drop:]
-		for len(gone) > 0 && r.IntN(3) > 0 { // back, perhaps at the place where it was
+		for len(gone) > 0 && r.IntN(3) > 0 { // reinsert, possibly at the old position
 			ids = slices.Clone(ids)
 			enter(gone[len(gone)-1])
 			gone = gone[:len(gone)-1]
@@ -80,7 +79,7 @@ func TestTableAndOrder(t *testing.T) {
 	}
 }
 
-// TestBloom: nothing that was entered is denied; of the rest few are not.
+// TestBloom checks for no false negatives and few false positives.
 func TestBloom(t *testing.T) {
 	t.Run("keys", func(t *testing.T) { testBloom(t, bloom{}) })
 	t.Run("ids", func(t *testing.T) { testBloom(t, bloom{ids: true}) })
@@ -115,7 +114,7 @@ func testBloom(t *testing.T, f bloom) {
 	if len(f.layers) != 2 {
 		t.Errorf("%d layers", len(f.layers))
 	}
-	// The name that begins a layer of megabytes takes no more memory than others.
+	// The first insert into a multi-megabyte layer allocates no more than other inserts.
 	grown := bloom{layers: []bloomLayer{{mask: 1<<19 - 1}}}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -152,7 +151,7 @@ func TestTaskIDs(t *testing.T) {
 	}
 }
 
-// TestWords: every word parses back, and none is empty.
+// TestWords checks that every enum name is non-empty and parses back.
 func TestWords(t *testing.T) {
 	l5 := "SUBMITTED SUBMITTED SUBMITTED ASSIGNED IN_PROGRESS COMPLETED FAILED CANCELLED TIMED_OUT IN_PROGRESS FAILED FAILED "
 	l7 := "INTENDED INTENDED APPROVED APPROVED EXECUTING COMPLETED FAILED FAILED FAILED EXECUTING ROLLING_BACK ROLLED_BACK "
@@ -205,7 +204,7 @@ func TestWords(t *testing.T) {
 	}
 }
 
-// TestDelays: the whole range, without overflow.
+// TestDelays checks the full range of delays for overflow.
 func TestDelays(t *testing.T) {
 	for _, c := range []struct {
 		p    RetryPolicy

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// memCold is a checkpoint in memory. It counts reads, and fails when told to.
+// memCold is an in-memory checkpoint. It counts reads and can inject failures.
 type memCold struct {
 	keys []string // sorted
 	rows map[string][]byte
@@ -31,7 +31,7 @@ func (c *memCold) Scan(from, to []byte, fn func(key, value []byte) bool) error {
 		return c.fail
 	}
 	for i := sort.SearchStrings(c.keys, string(from)); i < len(c.keys) && (to == nil || c.keys[i] < string(to)); i++ {
-		v := bytes.Clone(c.rows[c.keys[i]]) // a copy that is scribbled over, as a store may do
+		v := bytes.Clone(c.rows[c.keys[i]]) // overwritten after use, as a store may do
 		ok := fn([]byte(c.keys[i]), v)
 		for k := range v {
 			v[k] = 0xee
@@ -43,7 +43,7 @@ func (c *memCold) Scan(from, to []byte, fn func(key, value []byte) bool) error {
 	return nil
 }
 
-// write is what the store does between Freeze and Thaw.
+// write simulates the store's write between Freeze and Thaw.
 func (c *memCold) write(puts []KV, deletes [][]byte) {
 	for _, kv := range puts {
 		c.rows[string(kv.Key)] = bytes.Clone(kv.Value)
@@ -102,7 +102,7 @@ func checkChain(t testing.TB, shard uint32, records [][]byte, head Head) []*Reco
 	return out
 }
 
-// appendAs encodes a record in a version.
+// appendAs encodes a record in the given version.
 func appendAs(version byte, r *Record) []byte {
 	if version == recordVersion1 {
 		return r.appendV1(nil)
@@ -129,7 +129,7 @@ func submitOf(id TaskID, s Spec) *Submit {
 	return &Submit{ID: id, RequestHash: RequestHash(&s), Spec: s}
 }
 
-// checkInvariants walks the whole of a Tasks' memory.
+// checkInvariants validates all in-memory state of s.
 func checkInvariants(t testing.TB, s *Tasks) {
 	t.Helper()
 	checkReservations(t, &s.booked, s.now)

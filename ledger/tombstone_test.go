@@ -13,7 +13,8 @@ func effectWithSecret(key string, id TaskID) *Declare {
 		Terms: Terms{Verify: Hook{Action: "check", Target: "bank", Input: secret}}}
 }
 
-// Keys answer the same wherever checkpoints and restarts fall between eviction, expiry and reuse.
+// Key lookups must not depend on when checkpoints and restarts occur relative to eviction, expiry
+// and reuse.
 func TestTombstonesAcrossCheckpoints(t *testing.T) {
 	rng, cold := rand.New(rand.NewPCG(1, 2)), newMemCold()
 	s, at := NewTasks(1, cold, func([]byte) {}), At{Term: 1, TimeMillis: 1000}

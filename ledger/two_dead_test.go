@@ -5,10 +5,9 @@ import (
 	"testing"
 )
 
-// TestTwoDeadNodesLeave: 1 is removed, 4 dies when half of what 1 held has gone
-// to it, and 1 dies too. No shard lost its majority, so both must be able to
-// leave, whichever is removed first. What the shards really have goes by the
-// administrator's rule: a voter goes when all that are placed stand.
+// TestTwoDeadNodesLeave removes node 1, kills node 4 after half of node 1's replicas have moved to
+// it, and then kills node 1. No shard lost its majority, so both nodes must be removable in either
+// order. As in a real cluster, a voter is dropped only after all planned replicas are in place.
 func TestTwoDeadNodesLeave(t *testing.T) {
 	for _, order := range [][]uint64{{1, 4}, {4, 1}} {
 		c, index := NewControl(newMemCold(), func([]byte) {}), uint64(0)
@@ -39,7 +38,7 @@ func TestTwoDeadNodesLeave(t *testing.T) {
 				}
 			}
 		}
-		do(&NodeState{RaftID: 1, State: MemberActive}) // so that either may be first
+		do(&NodeState{RaftID: 1, State: MemberActive}) // so that either can be removed first
 		settle()
 		for _, id := range order {
 			do(&NodeState{RaftID: id, State: MemberRemoving})

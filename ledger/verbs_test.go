@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Who waits for a verb is told when there is none of that name: the list has all.
+// The verb list must be complete, because it is used to reject subscriptions to unknown verbs.
 func TestVerbs(t *testing.T) {
 	source, err := os.ReadFile("record.go")
 	if err != nil {

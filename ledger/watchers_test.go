@@ -5,9 +5,8 @@ import (
 	"testing"
 )
 
-// TestWatcherLimit: as many tasks as may be wait for one. The next is refused
-// by name: at once by the task's own shard, and when its letter comes if it is
-// in another one.
+// TestWatcherLimit checks the limit on one task's dependents. An extra dependent gets a specific
+// error: immediately on the same shard, or after a cross-shard message otherwise.
 func TestWatcherLimit(t *testing.T) {
 	shards := map[uint32]*Tasks{}
 	for shard := range uint32(2) {
@@ -40,7 +39,7 @@ func TestWatcherLimit(t *testing.T) {
 		t.Errorf("one over: %+v", o)
 	}
 	declare(away, on)
-	for _, from := range []uint32{2, 1} { // its letter, and the answer
+	for _, from := range []uint32{2, 1} { // the cross-shard request and its response
 		for _, l := range shards[from].Outbox(10) {
 			c, err := DecodeCommand(l.Command)
 			if err != nil {
@@ -57,7 +56,7 @@ func TestWatcherLimit(t *testing.T) {
 	}
 }
 
-// TestStepLimit: a saga of as many steps as may be ends; one more is refused.
+// TestStepLimit checks that a saga at the step limit finishes and a larger one is rejected.
 func TestStepLimit(t *testing.T) {
 	tasks, _ := newTestTasks(t, 1, newMemCold())
 	saga := &Saga{ID: NewTaskID(1, 1000, 1), Fleet: "default", Session: "s", By: "ann", Steps: make([]TaskID, MaxSteps+1)}

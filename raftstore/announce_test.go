@@ -6,7 +6,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// An append without entries is held until one with entries, or a later one without, takes its place. Nothing else is.
+// An empty append is held until a later append replaces it. No other message is held.
 func TestAnnouncementsWait(t *testing.T) {
 	a := announcements{}
 	empty := func(to, commit uint64) *pb.Message {

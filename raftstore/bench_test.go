@@ -14,7 +14,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// countingMachine applies for nothing: what is measured is replication.
+// countingMachine does almost no work in Apply, so that benchmarks measure replication.
 type countingMachine struct {
 	applied uint64
 	outcome []byte
@@ -109,10 +109,10 @@ func BenchmarkPropose(b *testing.B) {
 	}
 }
 
-// BenchmarkIdle measures what three nodes with five shards each cost when nothing happens.
+// BenchmarkIdle measures the idle cost of three nodes with five shards each.
 func BenchmarkIdle(b *testing.B) {
 	w := benchCluster(b, 5)
-	<-time.After(3 * time.Second) // the last checkpoints
+	<-time.After(3 * time.Second) // let the last checkpoints finish
 	const span = 5 * time.Second
 	cpu := func() time.Duration {
 		var u syscall.Rusage

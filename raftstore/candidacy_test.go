@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// slowLog is a memLog whose syncs come through when the test says so.
+// slowLog is a memLog whose syncs complete under the test's control.
 type slowLog struct {
 	memLog
 	then []func()
@@ -18,8 +18,8 @@ func (l *slowLog) Sync(then func()) error {
 	return nil
 }
 
-// TestCandidacyIsDurable: no vote is asked for before the candidate's own term and vote are on its disk. Otherwise it
-// could win with the votes of the others, crash, and win the same term again.
+// TestCandidacyIsDurable checks that a candidate persists its term and vote before it requests
+// votes. Otherwise it could win, crash, and win the same term again.
 func TestCandidacyIsDurable(t *testing.T) {
 	l := &slowLog{memLog: memLog{raft.NewMemoryStorage()}}
 	voters := []uint64{1, 2, 3}

@@ -12,9 +12,9 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// ledgerRows makes the changes that a task shard's checkpoints have: of each task its row under an ID that begins with
-// its time, shared by a batch, and a row under a digest; of one in ten the deletion of a row. They come 64 tasks at a
-// time, in the order in which the tasks ended: which of some hundred that were open ends next is chance.
+// ledgerRows generates typical task shard checkpoint changes. Each task has one row keyed by an ID
+// with a per-batch time prefix and one keyed by a digest. One task in ten also deletes a row. Tasks
+// arrive 64 at a time in completion order, which is random among a few hundred open tasks.
 type ledgerRows struct {
 	rng   *rand.Rand
 	clock uint64
@@ -76,8 +76,8 @@ func processorTime() (ns int64) {
 	return u.Utime.Nano() + u.Stime.Nano()
 }
 
-// BenchmarkCheckpoint writes checkpoints of 60,000 tasks each, as a busy shard has them, and merges them. The CPU of
-// "rows" is what making them takes.
+// BenchmarkCheckpoint writes and compacts checkpoints of 60,000 tasks each, as on a busy shard. The
+// "rows" case measures the CPU cost of generating the rows.
 func BenchmarkCheckpoint(b *testing.B) {
 	const tasks, shards = 60_000, 1
 	rows := func(shard int) *ledgerRows {

@@ -18,7 +18,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// toyMachine is a map. A command is "key=value"; the outcome is the index it was applied at and the value before.
+// toyMachine is a map. A command is "key=value"; its outcome is the applied index and the previous
+// value.
 type toyMachine struct {
 	shard   uint32
 	reader  Reader
@@ -34,7 +35,7 @@ type toyMachine struct {
 		frozen  map[string]bool
 		applied uint64
 		changed uint64 // digest of commands since the last Changed or Restore
-		garble  bool   // a planted fault: Changed is wrong, and nothing else
+		garble  bool   // injected fault: only Changed returns a wrong value
 	}
 }
 
@@ -135,11 +136,11 @@ type network struct {
 		closed bool
 	}
 	wg sync.WaitGroup
-	// corrupt, if set, may damage a snapshot on its way.
+	// corrupt, if set, may corrupt a snapshot in transit.
 	corrupt func(from, to uint64, w io.Writer) io.Writer
 	stream  func(write func(io.Writer) error, receive func(io.Reader) error) error // instead of a pipe
-	mute    bool                                                                   // nobody says how much of a journal it has
-	far     [MaxReplicas + 1]atomic.Int64                                          // how long messages take to a node, by ID
+	mute    bool                                                                   // nodes do not report their journal size
+	far     [MaxReplicas + 1]atomic.Int64                                          // message latency to each node, by ID
 }
 
 type packet struct {
@@ -198,7 +199,7 @@ func (n *testNode) SendSnapshot(ctx context.Context, to uint64, write func(io.Wr
 	return err
 }
 
-// running is a node's store, nil when there is none; for the network's own goroutines.
+// running returns a node's store, or nil if it has none. The network's goroutines use it.
 func (w *network) running(id uint64) *Store {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
@@ -208,7 +209,7 @@ func (w *network) running(id uint64) *Store {
 	return nil
 }
 
-// AskJournal makes a testNode a JournalAsker.
+// AskJournal implements JournalAsker.
 func (n *testNode) AskJournal(_ context.Context, to uint64, shard uint32) (int64, uint32, error) {
 	target := n.net.nodes[to].store.Load()
 	if target == nil || n.net.mute {
@@ -243,7 +244,7 @@ func (w *network) pipe(from, to uint64) chan packet {
 	w.mu.pipes[key] = p
 	w.wg.Go(func() {
 		for pkt := range p {
-			time.Sleep(time.Until(pkt.due)) // on its way
+			time.Sleep(time.Until(pkt.due)) // simulated latency
 			if s := w.running(to); s != nil && !w.isCut(from, to) {
 				if err := s.Step(pkt.shard, from, pkt.msg); err != nil && !errors.Is(err, ErrStopped) && !errors.Is(err, ErrNoShard) {
 					w.tb.Errorf("step on %d: %v", to, err)
@@ -289,7 +290,7 @@ func testLogger(tb testing.TB) *slog.Logger {
 	return slog.New(slog.NewTextHandler(tb.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
-// newCluster makes nodes 1..n, bootstrapped and started. change may adjust each config.
+// newCluster bootstraps and starts nodes 1..n. change may adjust each config.
 func newCluster(tb testing.TB, n int, shards uint32, change func(*Config)) *network {
 	tb.Helper()
 	w := &network{tb: tb, nodes: map[uint64]*testNode{}}
@@ -314,7 +315,7 @@ func newCluster(tb testing.TB, n int, shards uint32, change func(*Config)) *netw
 	return w
 }
 
-// add makes a node that is not opened yet.
+// add creates a node without opening it.
 func (w *network) add(id uint64, change func(*Config)) *testNode {
 	t := &testNode{id: id, net: w, fatal: make(chan error, 1)}
 	t.cfg = Config{
@@ -340,7 +341,7 @@ func (w *network) add(id uint64, change func(*Config)) *testNode {
 	return t
 }
 
-// open starts a node again on what is in its directory.
+// open restarts a node from its directory.
 func (n *testNode) open(tb testing.TB) {
 	tb.Helper()
 	s, err := Open(n.cfg)
@@ -351,10 +352,10 @@ func (n *testNode) open(tb testing.TB) {
 	n.store.Store(s)
 }
 
-// crash stops a node as a power cut would: only what was synced stays.
+// crash simulates a power failure: only synced data survives.
 func (n *testNode) crash(tb testing.TB) {
 	tb.Helper()
-	n.net.setCut(n.id, true) // what it says after that moment nobody may hear
+	n.net.setCut(n.id, true) // messages sent after the crash must not be delivered
 	fs := n.clone()
 	s := n.store.Swap(nil)
 	if err := s.stop(true); err != nil {
@@ -369,7 +370,7 @@ func (n *testNode) crash(tb testing.TB) {
 	}
 }
 
-// clone is the disk as a power cut would leave it now.
+// clone returns the disk as it would be after a power failure now.
 func (n *testNode) clone() *vfs.MemFS { return n.cfg.FS.(*vfs.MemFS).CrashClone(vfs.CrashCloneCfg{}) }
 
 func (n *testNode) toy(shard uint32) *toyMachine {
@@ -380,11 +381,12 @@ func (n *testNode) toy(shard uint32) *toyMachine {
 
 const testTimeout = 60 * time.Second
 
-// patience is an election timeout of half a second: a busy machine keeps a leader from speaking for a tenth of one.
-// Broken connections and starts call elections at once.
+// patience sets a 500 ms election timeout, because a busy machine can stall a leader for 100 ms.
+// Broken connections and node starts still trigger immediate elections.
 const patience = 50
 
-// eventually polls: leadership and replication are asynchronous, and raft gives no event for all of it.
+// eventually polls ok, because raft does not emit an event for every leadership or replication
+// change.
 func eventually(tb testing.TB, what string, ok func() bool) {
 	tb.Helper()
 	deadline := time.NewTimer(testTimeout)
@@ -429,7 +431,7 @@ func (n *testNode) propose(shard uint32, command string) Result {
 	return <-ch
 }
 
-// must proposes on whoever leads until it is done.
+// must retries a proposal on the current leader until it succeeds.
 func (w *network) must(shard uint32, command string) Result {
 	w.tb.Helper()
 	var res Result

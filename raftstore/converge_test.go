@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// converge waits until all running replicas applied the same and have the same journal.
+// converge waits until all running replicas have the same applied state and journal.
 func (w *network) converge(shards uint32) {
 	w.tb.Helper()
 	for shard := range shards {
-		// Status may not tell yet that the last command answered is committed.
+		// Status may not show the last acknowledged command as committed yet.
 		var target uint64
 		eventually(w.tb, "an index to read at", func() (ok bool) {
 			ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
@@ -38,11 +38,11 @@ func (w *network) converge(shards uint32) {
 				first = n
 				continue
 			}
-			// What nobody waits for any more may still be applied, here sooner than there.
+			// Abandoned proposals may still be applied, at different times on different replicas.
 			var differ string
 			deadline := time.Now().Add(testTimeout)
 			for differ = first.differs(n, shard); differ != "" && time.Now().Before(deadline); differ = first.differs(n, shard) {
-				time.Sleep(2 * time.Millisecond) // applying has no event
+				time.Sleep(2 * time.Millisecond) // poll: applying emits no event
 			}
 			if differ != "" {
 				w.tb.Fatalf("shard %d, nodes %d and %d after %v: %s", shard, first.id, n.id, testTimeout, differ)
@@ -51,7 +51,7 @@ func (w *network) converge(shards uint32) {
 	}
 }
 
-// differs says what is not the same on two nodes: state, or the journal as far as both have it.
+// differs describes any difference between two nodes' state or the shared range of their journals.
 func (n *testNode) differs(o *testNode, shard uint32) string {
 	if a, b := n.toy(shard).Digest(), o.toy(shard).Digest(); a != b {
 		return fmt.Sprintf("digests %x and %x", a, b)

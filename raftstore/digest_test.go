@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Summary makes the toy's state part of its digests.
+// Summary includes the machine's state in its digests.
 func (m *toyMachine) Summary() uint64 { return m.Digest() }
 
 func (m *toyMachine) Changed() uint64 {
@@ -61,13 +61,13 @@ func TestDigestJudge(t *testing.T) {
 	say(9, 4, 1) // not a voter
 	say(1, 4, 2)
 	check("who does not vote", 4, false)
-	// What is far behind is forgotten, and what is older never replaces what is newer.
+	// Very old digests are dropped, and an older digest never replaces a newer one.
 	say(1, 5+digestsKept, 1)
 	say(1, 5, 2)
 	if _, ok := d.at(1, 5*digestEvery); ok {
 		t.Error("an old digest replaced a new one")
 	}
-	// A learner is judged by the voters too.
+	// A learner's digest is also checked against the voters'.
 	learner := newDigests(4, 0)
 	for id, digest := range map[uint64]uint64{2: 1, 3: 1, 4: 2} {
 		learner.note(id, digestPoint{digestEvery, digest})
@@ -93,8 +93,8 @@ func TestDigestNotes(t *testing.T) {
 	}
 }
 
-// TestDivergence plants a wrong bit in one replica's state, and in what its commands change: that one stops, for good
-// and with evidence, and the others go on and know.
+// TestDivergence flips a bit in one replica's state or change digest. That replica must stop
+// permanently and save evidence. The others must detect the divergence and continue.
 func TestDivergence(t *testing.T) {
 	t.Parallel()
 	t.Run("state", func(t *testing.T) { testDivergence(t, func(m *toyMachine) { m.mu.state["a"] = "2" }) })
@@ -104,7 +104,7 @@ func TestDivergence(t *testing.T) {
 func testDivergence(t *testing.T, plant func(*toyMachine)) {
 	w := newCluster(t, 3, 1, nil)
 	w.must(0, "a=1")
-	bad := w.leader(0) // whoever leads is not right for that
+	bad := w.leader(0) // being the leader does not make a replica correct
 	m := bad.toy(0)
 	m.mu.Lock()
 	plant(m)
@@ -150,7 +150,7 @@ func testDivergence(t *testing.T, plant func(*toyMachine)) {
 			t.Errorf("evidence: %s", b)
 		}
 	}
-	// It does not come back with what it has, nor when the evidence was touched.
+	// The replica refuses to restart on its diverged state, even if the evidence file was modified.
 	for _, change := range []func(vfs.FS){
 		func(vfs.FS) {},
 		func(fs vfs.FS) { rewrite(t, fs, "/data/"+evidenceFile, []byte("{")) },

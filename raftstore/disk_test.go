@@ -18,7 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// lone is a cluster of one, and what it acknowledged.
+// lone is a single-node cluster and the writes it acknowledged.
 type lone struct {
 	*testNode
 	acked map[string]string
@@ -38,7 +38,8 @@ func (l *lone) put(t *testing.T, n, size int) {
 	}
 }
 
-// reopen opens a disk and says whether everything acknowledged is there. An error means that the store refused.
+// reopen opens a store on fs and checks that all acknowledged writes are present. It returns an
+// error if the store refuses to open.
 func (l *lone) reopen(t *testing.T, fs *vfs.MemFS) error {
 	t.Helper()
 	cfg := l.cfg
@@ -68,14 +69,14 @@ func (l *lone) reopen(t *testing.T, fs *vfs.MemFS) error {
 	return nil
 }
 
-// files lists those under dir whose names end so.
+// files lists the files under dir with the given suffix.
 func files(t *testing.T, fs vfs.FS, dir, suffix string) []string {
 	t.Helper()
 	names, err := fs.List(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	slices.Sort(names) // MemFS lists in no order
+	slices.Sort(names) // MemFS listings are unordered
 	var out []string
 	for _, n := range names {
 		if strings.HasSuffix(n, suffix) {
@@ -130,8 +131,8 @@ func never(c *Config) { c.CheckpointInterval = time.Hour }
 // copyFS makes an independent copy of a crash clone.
 func copyFS(fs *vfs.MemFS) *vfs.MemFS { return fs.CrashClone(vfs.CrashCloneCfg{}) }
 
-// TestDamagedLog flips bits in, and cuts, the write-ahead log of a store that never checkpointed: it must refuse to
-// open or have lost nothing.
+// TestDamagedLog corrupts and truncates the write-ahead log of a store without checkpoints. The
+// store must either refuse to open or lose nothing.
 func TestDamagedLog(t *testing.T) {
 	l := newLone(t, never)
 	l.put(t, 300, 400) // four blocks of 32 KiB
@@ -147,7 +148,7 @@ func TestDamagedLog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	size := int64(len(bytes.TrimRight(content, "\x00"))) // what is behind was never written
+	size := int64(len(bytes.TrimRight(content, "\x00"))) // the trailing zeros were never written
 	if size < 100<<10 {
 		t.Fatalf("%s has %d bytes", wal, size)
 	}
@@ -175,14 +176,15 @@ func TestDamagedLog(t *testing.T) {
 	}
 }
 
-// TestFirstLog: damage in what Bootstrap wrote is noticed as well.
+// TestFirstLog checks that corruption in the log written by Bootstrap is detected.
 func TestFirstLog(t *testing.T) {
 	l := newLone(t, never)
 	l.put(t, 150, 400)
 	disk := l.clone()
 	wals := files(t, disk, "/data/log", ".wal")
 	for _, wal := range wals {
-		// Anything but the last block: its damage looks like a torn write, which the marks are for.
+		// Skip the last block: corruption there looks like a torn write, and the marks file covers
+		// that case.
 		size := fileSize(t, disk, wal) - 33<<10
 		for at := int64(20); at < size; at += size/20 + 1 {
 			fs := copyFS(disk)
@@ -301,7 +303,8 @@ func TestDamagedJournal(t *testing.T) {
 	}
 }
 
-// TestFsyncFailure: after a failed fsync nothing is acknowledged, and the store stops with a reason.
+// TestFsyncFailure checks that after a failed fsync the store acknowledges nothing and stops with
+// an error.
 func TestFsyncFailure(t *testing.T) {
 	t.Parallel()
 	for _, where := range []string{"/data/log", "/data/state", "/data/staging", "/data/journal", "/data/marks"} {
@@ -349,8 +352,8 @@ func testFsyncFailure(t *testing.T, where string) {
 	})
 }
 
-// TestDirectoryFsyncFailure: a directory can't be synced when there is a new log in it, or a new table, which Pebble
-// would write anew.
+// TestDirectoryFsyncFailure fails the directory sync for a new log file, and for a new table, which
+// Pebble would otherwise rewrite.
 func TestDirectoryFsyncFailure(t *testing.T) {
 	for _, where := range []string{"/data/log", "/data/state"} {
 		t.Run(where[6:], func(t *testing.T) {
@@ -369,7 +372,7 @@ func TestDirectoryFsyncFailure(t *testing.T) {
 			broken.Store(true)
 			s := l.store.Load()
 			stop := make(chan struct{})
-			go func() { // the last one may wait for good
+			go func() { // the last proposal may block forever
 				for {
 					select {
 					case <-stop:
@@ -393,7 +396,7 @@ func TestDirectoryFsyncFailure(t *testing.T) {
 	}
 }
 
-// anywhere proposes on one node after the other until one acknowledges.
+// anywhere proposes on each node in turn until one acknowledges.
 func (w *network) anywhere(command string) bool {
 	for id := range uint64(len(w.nodes)) {
 		if w.nodes[id+1].propose(0, command).Err == nil {
@@ -438,12 +441,13 @@ func TestPowerCuts(t *testing.T) {
 		count := func() int { mu.Lock(); defer mu.Unlock(); return len(acked) }
 		target := count() + 50 + rng.IntN(300)
 		eventually(t, "progress", func() bool { return count() > target })
-		// All at once: nothing acknowledged after its node's clone counts, so take what is acknowledged before.
+		// Cloning is not atomic across nodes, so count only writes acknowledged before the first
+		// clone.
 		mu.Lock()
 		before := maps.Clone(acked)
 		mu.Unlock()
 		for id := range w.nodes {
-			w.setCut(id, true) // what a node says after its clone nobody may hear
+			w.setCut(id, true) // messages sent after the clone must not be delivered
 		}
 		clones := map[uint64]*vfs.MemFS{}
 		percent := rng.IntN(101)
@@ -457,7 +461,7 @@ func TestPowerCuts(t *testing.T) {
 			}
 		}
 		wg.Wait()
-		acked = before // the writers are gone
+		acked = before // the writers have exited
 		for id := range w.nodes {
 			w.setCut(id, false)
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// sizedFS is a file system that says how much is free.
+// sizedFS is a file system with configurable free space.
 type sizedFS struct {
 	vfs.FS
 	free atomic.Uint64
@@ -32,7 +32,8 @@ func (n *testNode) proposeNew(command string) error {
 	return (<-ch).Err
 }
 
-// sizedCluster has exactly the reserve free everywhere. look has every node look at its disk now.
+// sizedCluster returns a cluster whose disks have exactly the reserve free. look makes every node
+// check its disk immediately.
 func sizedCluster(t *testing.T) (w *network, disks map[uint64]*sizedFS, look func()) {
 	disks = map[uint64]*sizedFS{}
 	w = newCluster(t, 3, 1, func(c *Config) {
@@ -50,7 +51,7 @@ func sizedCluster(t *testing.T) (w *network, disks map[uint64]*sizedFS, look fun
 	}
 }
 
-// TestDiskReserve: below the reserve new work is refused, and only that, until there is room again.
+// TestDiskReserve checks that only new work is rejected while free space is below the reserve.
 func TestDiskReserve(t *testing.T) {
 	w, disks, look := sizedCluster(t)
 	leader := w.leader(0)
@@ -67,7 +68,7 @@ func TestDiskReserve(t *testing.T) {
 	if h := s.DiskHealth(); !h.Low || h.FreeBytes != testReserve-1 || h.ReserveBytes != testReserve || h.Refused != 1 {
 		t.Errorf("health: %+v", h)
 	}
-	// What ends work goes through, also in one call with new work.
+	// Commands that finish work are accepted, even in the same call as new work.
 	results := make(chan Result, 2)
 	s.Propose(0, []Proposal{
 		{New: true, Command: []byte("mixed=new"), Done: func(r Result) { results <- r }},
@@ -79,7 +80,7 @@ func TestDiskReserve(t *testing.T) {
 	if got := leader.toy(0).get("mixed"); got != "old" {
 		t.Errorf("mixed = %q", got)
 	}
-	// A follower that is asked says who leads, not that its disk is full.
+	// A follower returns a leader redirect rather than a disk-full error.
 	for _, n := range w.nodes {
 		var nl *NotLeaderError
 		if n != leader {
@@ -88,7 +89,7 @@ func TestDiskReserve(t *testing.T) {
 			}
 		}
 	}
-	// A little more does not count as room again: it would come and go.
+	// Hysteresis: slightly more free space does not clear the condition.
 	disks[leader.id].free.Store(testReserve + testReserve/8 - 1)
 	look()
 	if err := leader.proposeNew("hardly=room"); !errors.Is(err, ErrDiskFull) {
@@ -101,7 +102,8 @@ func TestDiskReserve(t *testing.T) {
 	}
 }
 
-// TestDiskReserveOfOthers: one follower short of space is its own trouble; two leave no majority with room.
+// TestDiskReserveOfOthers checks that new work is accepted with one follower low on space, but not
+// with a majority low.
 func TestDiskReserveOfOthers(t *testing.T) {
 	w, disks, look := sizedCluster(t)
 	leader := w.leader(0)
@@ -126,7 +128,7 @@ func TestDiskReserveOfOthers(t *testing.T) {
 	eventually(t, "room everywhere", func() bool { look(); return leader.proposeNew("all=well") == nil })
 }
 
-// TestDiskOfUnknownSize: a file system that does not say is not taken for a full one.
+// TestDiskOfUnknownSize checks that a file system with unknown free space is not treated as full.
 func TestDiskOfUnknownSize(t *testing.T) {
 	l := newLone(t, nil)
 	l.put(t, 1, 1)
@@ -163,7 +165,7 @@ func TestDiskNotes(t *testing.T) {
 	}
 }
 
-// stall keeps log syncs waiting while it is on.
+// stall blocks log syncs while enabled.
 type stall struct {
 	on      atomic.Bool
 	once    sync.Once
@@ -184,7 +186,7 @@ func (s *stall) wrap(fs vfs.FS) vfs.FS {
 	}))
 }
 
-// TestStalledDisk: a leader whose log writes do not return is replaced, and nothing is lost on the way.
+// TestStalledDisk checks that a leader whose log writes hang is replaced without data loss.
 func TestStalledDisk(t *testing.T) {
 	stalls := map[uint64]*stall{}
 	w := newCluster(t, 3, 2, func(c *Config) {
@@ -253,22 +255,22 @@ func TestStalledDisk(t *testing.T) {
 	}
 }
 
-// TestDiskBudget: with more than seven eighths of the budget in the directory new work is refused, and only that, until
-// there is less.
+// TestDiskBudget checks that only new work is rejected while the directory exceeds 7/8 of its
+// budget.
 func TestDiskBudget(t *testing.T) {
-	const budget, slack = 64 << 20, 256 << 10 // slack: the store itself writes meanwhile
+	const budget, slack = 64 << 20, 256 << 10 // slack allows for the store's own writes
 	w := newCluster(t, 1, 1, func(c *Config) { c.DiskReserveBytes, c.DiskBudgetBytes = -1, budget })
 	w.must(0, "a=1")
 	leader := w.leader(0)
 	s := leader.store.Load()
 	path := s.fs.PathJoin(s.cfg.Dir, "ballast")
-	ballast := func(size int64) { // so much more than the store has itself
+	ballast := func(size int64) { // adds size bytes to the store's own usage
 		t.Helper()
 		f, err := s.fs.Create(path+".new", vfs.WriteCategoryUnspecified)
 		if err == nil {
 			_, err = f.Write(make([]byte, size))
 		}
-		// Renamed, because the store looks by itself as well: it must not see less for a moment.
+		// Rename atomically, so that the store's background check never sees a partial file.
 		if err = errors.Join(err, f.Close(), s.fs.Rename(path+".new", path)); err != nil {
 			t.Fatal(err)
 		}
@@ -281,10 +283,10 @@ func TestDiskBudget(t *testing.T) {
 		size int64
 		want error
 	}{{budget - budget/8 - own - slack, nil}, {budget - budget/8 - own + slack, ErrDiskFull},
-		{budget - budget/8 - own - slack, ErrDiskFull}, // it does not come and go
+		{budget - budget/8 - own - slack, ErrDiskFull}, // hysteresis
 		{budget - budget/8 - budget/64 - own - slack, nil}} {
 		ballast(x.size)
-		eventually(t, fmt.Sprintf("%d bytes: %v", x.size, x.want), func() bool { // a look that began earlier saw two files
+		eventually(t, fmt.Sprintf("%d bytes: %v", x.size, x.want), func() bool { // an earlier check may have counted both files
 			s.lookAtSpace()
 			return errors.Is(leader.proposeNew("b=1"), x.want)
 		})

@@ -10,14 +10,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestForkStops: two of three nodes come back with older disks and go on. The third, which alone has what was
-// acknowledged since, stops instead of waiting for ever or being overwritten, and keeps it.
+// TestForkStops restarts two of three nodes from older disks. The third holds the only copy of
+// later acknowledged writes. It must stop and keep them rather than hang or be overwritten.
 func TestForkStops(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name          string
-		lost, after   int           // commands that the two lack, and that they take without them
-		before, later time.Duration // between state checkpoints, until all stop and afterwards
+		lost, after   int           // commands the two nodes lose, and commands they commit afterwards
+		before, later time.Duration // checkpoint intervals before and after the restart
 	}{
 		{"shorter log", 40, 0, time.Hour, time.Hour},
 		{"longer log", 5, 60, time.Hour, time.Hour},
@@ -79,12 +79,13 @@ func TestForkStops(t *testing.T) {
 	}
 }
 
-// TestForkInOneTerm: older disks lead again in the term that the cluster had when it went on from them. For raft the two
-// histories are one. The replicas are compared all the same, however little they do, and the one that is alone stops.
+// TestForkInOneTerm lets nodes with older disks reuse a term, so raft cannot distinguish the two
+// histories. Replicas must still be compared, even under little load, and the minority replica must
+// stop.
 func TestForkInOneTerm(t *testing.T) {
 	for _, c := range []struct {
 		name        string
-		lost, after int // commands that the two lack, and that they take without them
+		lost, after int // commands the two nodes lose, and commands they commit afterwards
 	}{{"longer log", 20, 5}, {"shorter log", 5, 20}} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -104,7 +105,7 @@ func TestForkInOneTerm(t *testing.T) {
 					w.moveLead(0)
 				}
 			}
-			lead(term() + 3) // more than the others come to by themselves
+			lead(term() + 3) // higher than the others reach on their own
 			put(c.lost, "lost")
 			w.converge(1)
 			same := term()
@@ -141,12 +142,12 @@ func TestForkInOneTerm(t *testing.T) {
 	}
 }
 
-// moveLead has another node lead.
+// moveLead transfers leadership to another node.
 func (w *network) moveLead(shard uint32) {
 	from := w.leader(shard)
 	for _, to := range w.nodes {
 		if to != from && to.store.Load() != nil {
-			_ = from.store.Load().TransferLeader(w.tb.Context(), shard, to.id) // who leads afterwards is looked at
+			_ = from.store.Load().TransferLeader(w.tb.Context(), shard, to.id) // the resulting leader is checked instead
 			return
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// TestFullDisk: with no space left nothing more is acknowledged, the store stops and says why; with space again
-// everything that was acknowledged is there.
+// TestFullDisk checks that a store with a full disk stops with an error, and has all acknowledged
+// writes once space is available.
 func TestFullDisk(t *testing.T) {
 	var full atomic.Bool
 	mem := vfs.NewCrashableMem()

@@ -125,7 +125,7 @@ func TestSnapshotStream(t *testing.T) {
 			got.h.term != 7 || got.h.shard != 3 || string(got.h.checkpoint.machine) != "meta" {
 			t.Fatalf("%d pairs: read %d, header %+v", pairs, len(got.keys), got.h)
 		}
-		// Every cut and every flipped bit is noticed.
+		// Every truncation and bit flip is detected.
 		step := max(1, len(b)/100)
 		for i := 0; i < len(b); i += step {
 			if err := readSnapshot(bytes.NewReader(b[:i]), &memorySink{}); err == nil {
@@ -150,7 +150,8 @@ func TestSnapshotStream(t *testing.T) {
 	}
 }
 
-// TestOldSnapshotStream: streams of version 1 are read for ever, backups are made of them.
+// TestOldSnapshotStream checks that version 1 streams remain readable, because backups contain
+// them.
 func TestOldSnapshotStream(t *testing.T) {
 	b, err := os.ReadFile("testdata/snapshot_v1.bin")
 	if err != nil {
@@ -167,7 +168,7 @@ func TestOldSnapshotStream(t *testing.T) {
 	}
 }
 
-// TestStoredChunks: what does not pack is sent as it is, and what does is packed.
+// TestStoredChunks checks that only compressible chunks are sent compressed.
 func TestStoredChunks(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for _, packs := range []bool{true, false} {
@@ -190,7 +191,8 @@ func TestStoredChunks(t *testing.T) {
 	}
 }
 
-// TestJournalBase: a stream may leave out what the receiver has; the sum of the whole still counts.
+// TestJournalBase checks that a stream may omit the journal prefix that the receiver has. The
+// checksum still covers the whole journal.
 func TestJournalBase(t *testing.T) {
 	m := sampleSnapshot(5)
 	all := m.journals
@@ -263,7 +265,7 @@ func FuzzNote(f *testing.F) {
 	})
 }
 
-// FuzzMarks: a marks file is read as it was written, or refused; never half.
+// FuzzMarks checks that a marks file is either read exactly or rejected.
 func FuzzMarks(f *testing.F) {
 	fs := vfs.NewMem()
 	m := newMarks(fs, "", 7)
@@ -279,7 +281,7 @@ func FuzzMarks(f *testing.F) {
 	f.Add(good[:len(good)-4], true)
 	f.Add(good, false)
 	f.Fuzz(func(t *testing.T, b []byte, sealed bool) {
-		if sealed { // behind the checksum, where plain fuzzing does not get
+		if sealed { // add a valid checksum so that fuzzing reaches the parser
 			b = binary.LittleEndian.AppendUint32(bytes.Clone(b), crcOf(b))
 		}
 		fs := vfs.NewMem()
@@ -300,7 +302,8 @@ func FuzzMarks(f *testing.F) {
 	})
 }
 
-// FuzzJournal: every record that comes out of a journal went in; what else is in the file is an error.
+// FuzzJournal checks that a journal returns only records that were written, and an error for any
+// other content.
 func FuzzJournal(f *testing.F) {
 	f.Add([]byte("first"), []byte("second"), 3, byte(1))
 	f.Add([]byte("x"), bytes.Repeat([]byte("y"), 300), 12, byte(0x80))

@@ -10,8 +10,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// TestMendJournal: a record that is damaged, in whatever way, is as it was after it was written again, and so are its
-// neighbours; what was there is handed back.
+// TestMendJournal checks that repairing a corrupt record restores it, leaves its neighbors intact,
+// and returns the corrupt bytes.
 func TestMendJournal(t *testing.T) {
 	fs := vfs.NewMem()
 	if err := fs.MkdirAll("j", 0o755); err != nil {
@@ -73,7 +73,7 @@ func TestMendJournal(t *testing.T) {
 	}
 }
 
-// writtenJournal has 300 records in several files.
+// writtenJournal returns a journal of 300 records in several files.
 func writtenJournal(t *testing.T) (*vfs.MemFS, checkpoint) {
 	t.Helper()
 	fs := vfs.NewMem()
@@ -94,7 +94,8 @@ func writtenJournal(t *testing.T) (*vfs.MemFS, checkpoint) {
 	return fs, checkpoint{index: 9, term: 1, journalBytes: size, journalSum: sum}
 }
 
-// TestJournalPatched: a journal whose files are cut or gone is opened where others have it, and lacks those records only.
+// TestJournalPatched checks that a journal with truncated or missing files opens if peers have a
+// copy, and lacks only the affected records.
 func TestJournalPatched(t *testing.T) {
 	voters := &pb.ConfState{Voters: []uint64{1, 2, 3}}
 	fs, _ := writtenJournal(t)

@@ -10,20 +10,22 @@ import (
 	"time"
 )
 
-// busy has a follower far away and an entry for every command, so that thousands of entries a second are made and
-// nobody there ever has the last ones.
+// busy configures one entry per command. At thousands of entries per second, a high-latency
+// follower always lags.
 func busy(c *Config) {
 	c.TickInterval, c.ElectionTicks, c.CheckpointInterval = 40*time.Millisecond, 10, 100*time.Millisecond
 	c.MaxBatchCommands, c.MaxInflightEntries = 1, 256
 }
 
-// transferring is busy, and has commands wait for a new leader for a second, five ticks: a busy machine needs that.
+// transferring extends busy so that commands wait one second (five ticks) for a new leader, as a
+// loaded machine requires.
 func transferring(c *Config) {
 	busy(c)
 	c.TickInterval = 200 * time.Millisecond
 }
 
-// press proposes to whoever leads, until stop. Nothing may be refused but by a name of another leader.
+// press proposes to the current leader until stop is closed. The only rejection allowed is a leader
+// redirect.
 func (w *network) press(stop <-chan struct{}) (wait func() (longest time.Duration)) {
 	var longest atomic.Int64
 	var all sync.WaitGroup
@@ -64,13 +66,13 @@ func (w *network) lag(id uint64) uint64 {
 	return 0
 }
 
-// TestPromoteUnderLoad makes a voter, and then the leader, of a replica that always lacks some hundred entries, because
-// so many are made while a message is on its way to it. One that is seconds behind is not promoted.
+// TestPromoteUnderLoad promotes a replica to voter and then to leader while latency keeps it a few
+// hundred entries behind. A replica that is seconds behind is not promoted.
 func TestPromoteUnderLoad(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, 3, 1, transferring)
 	w.far[4].Store(int64(40 * time.Millisecond))
-	w.far[5].Store(int64(3 * time.Second)) // longer than a busy machine stands still
+	w.far[5].Store(int64(3 * time.Second)) // longer than any stall of a busy machine
 	w.must(0, "a=1")
 	for _, id := range []uint64{4, 5} {
 		n := w.add(id, transferring)
@@ -94,7 +96,7 @@ func TestPromoteUnderLoad(t *testing.T) {
 			t.Errorf("promoted seconds behind: %v", err)
 			break
 		}
-		time.Sleep(10 * time.Millisecond) // it falls back and catches up meanwhile
+		time.Sleep(10 * time.Millisecond) // let it fall behind and catch up
 	}
 	eventually(t, "it leads", func() bool {
 		l := w.leader(0)
@@ -110,7 +112,8 @@ func TestPromoteUnderLoad(t *testing.T) {
 	t.Logf("longest wait of a command %v", wait())
 }
 
-// TestSnapshotThenLog: a snapshot that takes longer than the log is kept for is followed by the log, not by another.
+// TestSnapshotThenLog checks that a snapshot that outlasts log retention is followed by log
+// replication, not by another snapshot.
 func TestSnapshotThenLog(t *testing.T) {
 	t.Parallel()
 	change := func(c *Config) { busy(c); shortLog(c) }
@@ -118,13 +121,13 @@ func TestSnapshotThenLog(t *testing.T) {
 	var sent atomic.Int64
 	w.corrupt = func(_, _ uint64, to io.Writer) io.Writer {
 		sent.Add(1)
-		time.Sleep(300 * time.Millisecond) // the network is slow
+		time.Sleep(300 * time.Millisecond) // simulate a slow network
 		return to
 	}
 	w.must(0, "a=1")
 	stop := make(chan struct{})
 	wait := w.press(stop)
-	w.far[4].Store(int64(80 * time.Millisecond)) // there and back it is longer than between two truncations
+	w.far[4].Store(int64(80 * time.Millisecond)) // the round trip exceeds the truncation interval
 	eventually(t, "truncation", func() bool {
 		st, _ := w.leader(0).store.Load().ShardStatus(0)
 		return st.FirstIndex > 1000
@@ -132,7 +135,7 @@ func TestSnapshotThenLog(t *testing.T) {
 	w.admit(4, 0, change)
 	close(stop)
 	wait()
-	if n := sent.Load(); n > 5 { // one may do; a busy machine makes more in a moment than the log is kept for
+	if n := sent.Load(); n > 5 { // ideally one, but bursts on a busy machine can outrun log retention
 		t.Errorf("%d snapshots", n)
 	}
 	w.converge(1)

@@ -70,7 +70,7 @@ func TestOverload(t *testing.T) {
 			p := func(c string) Proposal { return Proposal{Command: []byte(c), Done: func(r Result) { done <- r }} }
 			s := l.store.Load()
 			s.Propose(0, []Proposal{p("X")})
-			<-entered // the shard's goroutine is busy, the mailbox fills
+			<-entered // the shard's goroutine is blocked, so the mailbox fills
 			var ps []Proposal
 			for range 12 {
 				ps = append(ps, p("y"))
@@ -254,7 +254,7 @@ func TestMalformedMessages(t *testing.T) {
 	if err := s.Step(7, 2, nil); !errors.Is(err, ErrNoShard) {
 		t.Errorf("no shard: %v", err)
 	}
-	// Well-formed, but from nobody in the group: it changes nothing.
+	// A well-formed message from a non-member changes nothing.
 	b, _ := proto.Marshal(&pb.Message{Type: pb.MsgAppResp.Enum(), From: u(2), To: u(1), Term: u(before.Term), Index: u(99)})
 	if err := s.Step(0, 2, b); err != nil {
 		t.Error(err)
@@ -267,7 +267,7 @@ func TestMalformedMessages(t *testing.T) {
 	}
 }
 
-// TestIdleWritesNothing: once everything is checkpointed, no file grows or appears.
+// TestIdleWritesNothing checks that no file grows or appears once everything is checkpointed.
 func TestIdleWritesNothing(t *testing.T) {
 	l := newLone(t, func(c *Config) { c.CheckpointInterval = 30 * time.Millisecond })
 	l.put(t, 10, 10)
@@ -292,7 +292,8 @@ func TestIdleWritesNothing(t *testing.T) {
 		return b.String()
 	}
 	ticks := func() uint64 { return s.shard(0).status.Load().statusTick }
-	// Pebble may still tidy up after the last checkpoint; after that nothing may move for many intervals.
+	// Pebble may clean up after the last checkpoint. After that, no file may change for many
+	// intervals.
 	eventually(t, "silence", func() bool {
 		before, from := listing(), ticks()
 		eventually(t, "ticks", func() bool { return ticks() >= from+30 })
@@ -300,7 +301,8 @@ func TestIdleWritesNothing(t *testing.T) {
 	})
 }
 
-// TestQueueUnderLoadDoesNotGrow: a queue that is never empty keeps its memory and its order.
+// TestQueueUnderLoadDoesNotGrow checks that a queue that never drains reuses its memory and
+// preserves order.
 func TestQueueUnderLoadDoesNotGrow(t *testing.T) {
 	q := proposalQueue{maxCommands: 64, maxBytes: 1 << 20}
 	const window = 1000

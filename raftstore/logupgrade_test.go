@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/raftstore/internal/wal"
 )
 
-// TestUpgradeLog turns a log into the Pebble database that it was formerly, and opens that: everything acknowledged is
-// there, also when the upgrade is cut short after any of its steps.
+// TestUpgradeLog converts a log to the legacy Pebble format and opens it. All acknowledged writes
+// must survive, even if the upgrade is interrupted after any step.
 func TestUpgradeLog(t *testing.T) {
 	l := newLone(t, never)
 	l.put(t, 60, 100)
@@ -47,7 +47,7 @@ func TestUpgradeLog(t *testing.T) {
 	}
 }
 
-// formerLog replaces the log by a database.
+// formerLog replaces the log with a legacy Pebble database.
 func formerLog(t *testing.T, fs vfs.FS) {
 	t.Helper()
 	l, err := wal.Open(wal.Config{FS: fs, Dir: "/data/log", ReadOnly: true})
@@ -78,7 +78,7 @@ func formerLog(t *testing.T, fs vfs.FS) {
 	if err != nil || last-first < 59 {
 		t.Fatalf("entries %d to %d: %v", first, last, err)
 	}
-	for _, err := range []error{l.Close(), db.Close(), fs.RemoveAll("/data/log"), fs.Rename("/data/former", "/data/log"), syncDir(fs, "/data")} { // or a copy still has the other
+	for _, err := range []error{l.Close(), db.Close(), fs.RemoveAll("/data/log"), fs.Rename("/data/former", "/data/log"), syncDir(fs, "/data")} { // without the sync, a clone would still have the old directory
 		if err != nil {
 			t.Fatal(err)
 		}

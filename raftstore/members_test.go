@@ -11,7 +11,7 @@ import (
 
 var founders = []uint64{1, 2, 3}
 
-// change asks whoever leads for a change until the answer is final.
+// change retries a membership change on the current leader until the result is final.
 func (w *network) change(shard uint32, c Change) error {
 	w.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
@@ -31,7 +31,7 @@ func (w *network) change(shard uint32, c Change) error {
 	return err
 }
 
-// admit makes a node, creates its replica and makes it a voter.
+// admit creates a node and its replica, and promotes the replica to voter.
 func (w *network) admit(id uint64, shard uint32, change func(*Config)) *testNode {
 	w.tb.Helper()
 	n := w.nodes[id]
@@ -61,7 +61,7 @@ func (w *network) promote(id uint64, shard uint32) {
 	})
 }
 
-// expel removes a voter, after taking the leadership from it, and drops its replica.
+// expel transfers leadership away from a voter, removes it, and drops its replica.
 func (w *network) expel(id uint64, shard uint32) {
 	w.tb.Helper()
 	eventually(w.tb, "another leader", func() bool {
@@ -77,7 +77,7 @@ func (w *network) expel(id uint64, shard uint32) {
 		return false
 	})
 	var err error
-	eventually(w.tb, "heard of the other voters", func() bool { // a new leader has not, at first
+	eventually(w.tb, "heard of the other voters", func() bool { // a new leader has not heard from them yet
 		err = w.change(shard, Change{Remove, id})
 		return err == nil || !strings.Contains(err.Error(), "voters are reachable")
 	})
@@ -91,7 +91,7 @@ func (w *network) expel(id uint64, shard uint32) {
 	}
 }
 
-// TestThreeToFiveToThree grows and shrinks a group under load, so that none of the founders is left.
+// TestThreeToFiveToThree grows and shrinks a group under load until no original member is left.
 func TestThreeToFiveToThree(t *testing.T) {
 	for name, change := range map[string]func(*Config){
 		"log":      nil,
@@ -130,7 +130,7 @@ func TestThreeToFiveToThree(t *testing.T) {
 					}
 				}
 			}
-			// The founders restart with nothing, and stay out.
+			// The original members restart without replicas and do not rejoin.
 			for _, id := range founders {
 				if got := w.nodes[id].store.Load().Shards(); len(got) != 0 {
 					t.Fatalf("node %d still has shards %v", id, got)
@@ -149,7 +149,8 @@ func TestThreeToFiveToThree(t *testing.T) {
 	}
 }
 
-// TestChangeRefused asks for what must not be done. Nothing changes, and the next good change works.
+// TestChangeRefused checks that invalid changes have no effect and do not block a later valid
+// change.
 func TestChangeRefused(t *testing.T) {
 	w := newCluster(t, 3, 1, nil)
 	w.must(0, "a=1")
@@ -172,7 +173,7 @@ func TestChangeRefused(t *testing.T) {
 			t.Errorf("%v: %v, want %q", c.change, err, c.want)
 		}
 	}
-	eventually(t, "the leader is not removed", func() bool { // another may lead by the time that it is asked
+	eventually(t, "the leader is not removed", func() bool { // leadership may move before the request arrives
 		l := w.leader(0)
 		_, err := l.store.Load().Change(t.Context(), 0, Change{Remove, l.id})
 		if err == nil {
@@ -180,7 +181,7 @@ func TestChangeRefused(t *testing.T) {
 		}
 		return strings.Contains(err.Error(), "leads the shard")
 	})
-	if err := w.change(0, Change{AddLearner, 9}); err != nil { // nobody is there: it never catches up
+	if err := w.change(0, Change{AddLearner, 9}); err != nil { // the node does not exist, so it never catches up
 		t.Fatal(err)
 	}
 	if err := w.change(0, Change{AddLearner, 9}); err == nil || !strings.Contains(err.Error(), "learner already") {
@@ -196,7 +197,7 @@ func TestChangeRefused(t *testing.T) {
 	w.converge(1)
 }
 
-// TestLastVoters: with one of three dead, the other two can't be reduced, and not with two.
+// TestLastVoters checks that a removal is rejected if too few live voters would remain.
 func TestLastVoters(t *testing.T) {
 	w := newCluster(t, 3, 1, nil)
 	w.must(0, "a=1")
@@ -230,7 +231,7 @@ func TestLastVoters(t *testing.T) {
 	w.must(0, "b=2")
 }
 
-// TestMaxReplicas fills a group with learners up to the limit, and one over.
+// TestMaxReplicas checks the replica limit by adding learners.
 func TestMaxReplicas(t *testing.T) {
 	w := newCluster(t, 3, 1, nil)
 	for id := uint64(4); id <= MaxReplicas; id++ {
@@ -243,7 +244,8 @@ func TestMaxReplicas(t *testing.T) {
 	}
 }
 
-// TestOneChangeAtATime: of two changes at once, one is refused; both replicas' fates are told.
+// TestOneChangeAtATime checks that one of two concurrent changes is rejected and that both get a
+// result.
 func TestOneChangeAtATime(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, 3, 1, nil)
@@ -274,8 +276,8 @@ func TestOneChangeAtATime(t *testing.T) {
 	w.converge(1)
 }
 
-// TestComesBackSilent: a replica that was put away and is created again has no vote to give before it has what it once
-// acknowledged.
+// TestComesBackSilent checks that a dropped and recreated replica does not vote until it recovers
+// the entries it once acknowledged.
 func TestComesBackSilent(t *testing.T) {
 	w := newCluster(t, 3, 1, nil)
 	w.admit(4, 0, nil)
@@ -308,12 +310,13 @@ func TestComesBackSilent(t *testing.T) {
 	w.converge(1)
 }
 
-// TestCreateAndDropRefused: what would forget a promise is refused.
+// TestCreateAndDropRefused checks that Create and Drop reject calls that would discard votes or
+// acknowledged entries.
 func TestCreateAndDropRefused(t *testing.T) {
 	w := newCluster(t, 3, 1, nil)
 	w.must(0, "a=1")
 	s := w.nodes[1].store.Load()
-	if err := s.Create(0, founders); err != nil { // it is there
+	if err := s.Create(0, founders); err != nil { // already exists
 		t.Fatal(err)
 	}
 	if err := s.Drop(0, false); err == nil || !strings.Contains(err.Error(), "still a member") {
@@ -331,7 +334,7 @@ func TestCreateAndDropRefused(t *testing.T) {
 	if err := s.Drop(MaxShards-1, false); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Drop(MaxShards-1, false); err != nil { // gone already
+	if err := s.Drop(MaxShards-1, false); err != nil { // already dropped
 		t.Fatal(err)
 	}
 	w.must(0, "b=2")

@@ -7,7 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// aboveFS has a directory above the store's that nobody may look into.
+// aboveFS denies access to the parent of the store's directory.
 type aboveFS struct{ vfs.FS }
 
 var errAbove = errors.New("the directory above was touched")
@@ -19,8 +19,8 @@ func (fs aboveFS) OpenDir(name string) (vfs.File, error) {
 	return fs.FS.OpenDir(name)
 }
 
-// A store in a directory that is there asks nothing of the one above, which may be another's. One that is made is made
-// durable.
+// A store in an existing directory must not access the parent, which another user may own. A newly
+// created directory must be synced.
 func TestDirectoryAboveIsAnothers(t *testing.T) {
 	mem := vfs.NewMem()
 	open := func(fs vfs.FS) error {
@@ -35,7 +35,7 @@ func TestDirectoryAboveIsAnothers(t *testing.T) {
 	}
 }
 
-// What a file system makes where it is mounted does not fill a directory.
+// Entries that a file system creates at its mount point do not make a directory non-empty.
 func TestSeedOnAMount(t *testing.T) {
 	fs := vfs.NewMem()
 	if err := fs.MkdirAll("/data/lost+found", 0o700); err != nil {

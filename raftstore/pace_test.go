@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestPacer: work is spread over four times its time, but no more than half of the time goes to rests in the long run,
-// and nothing to them once there is a hurry.
+// TestPacer checks that work is spread over four times its duration, that pauses take at most half
+// of the time in the long run, and that urgent work never pauses.
 func TestPacer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPacer(time.Second)
@@ -15,7 +15,7 @@ func TestPacer(t *testing.T) {
 			began := time.Now()
 			p.begin()
 			for range pieces {
-				time.Sleep(piece) // this bubble's clock: the work
+				time.Sleep(piece) // simulate work in virtual time
 				p.rest()
 			}
 			return time.Since(began) - time.Duration(pieces)*piece
@@ -34,7 +34,7 @@ func TestPacer(t *testing.T) {
 			t.Errorf("under load: %v of rest in %v", rested, all)
 		}
 		p.hurry.Store(true)
-		time.Sleep(time.Minute) // of this bubble's clock: it would fill up
+		time.Sleep(time.Minute) // virtual time, long enough to refill the pause budget
 		if got := work(100, 2*time.Millisecond); got != 0 {
 			t.Errorf("%v of rest in a hurry", got)
 		}

@@ -7,8 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestOlderCopy: an older copy of one node's directory is put back while all are stopped. It starts with one that was away
-// since, and the third, which has everything, starts last.
+// TestOlderCopy restores an older copy of one node's directory while the cluster is stopped. That
+// node starts with a peer that has been down since the copy. The up-to-date third node starts last.
 func TestOlderCopy(t *testing.T) {
 	w := newCluster(t, 3, 1, nil)
 	put := func(value string) {
@@ -46,7 +46,8 @@ func TestOlderCopy(t *testing.T) {
 	w.waitsFor(last, away, old)
 }
 
-// TestCopyOfJustNow: the node that is away was stopped in good order, right after the copy was made. It asked the others.
+// TestCopyOfJustNow stops the absent peer cleanly right after the copy is made, so it has queried
+// the other nodes' progress.
 func TestCopyOfJustNow(t *testing.T) {
 	w := newCluster(t, 3, 1, nil)
 	put := func(value string) {
@@ -87,7 +88,7 @@ func TestCopyOfJustNow(t *testing.T) {
 	w.waitsFor(last, away, old)
 }
 
-// TestTold: what peers say of themselves is checked, and kept.
+// TestTold checks that progress reported by peers is validated and stored.
 func TestTold(t *testing.T) {
 	w := newCluster(t, 1, 1, nil)
 	s := w.nodes[1].store.Load()

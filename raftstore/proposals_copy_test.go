@@ -7,8 +7,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// TestRaftCopiesProposals: an entry is packed into memory that is written over by the next one (proposalQueue.pack). The
-// version of raft that is used copies what is proposed, and its authors would like to do without.
+// TestRaftCopiesProposals checks that raft copies proposed entries. proposalQueue.pack reuses its
+// buffer and depends on that copy, which a future raft version may remove.
 func TestRaftCopiesProposals(t *testing.T) {
 	storage := raft.NewMemoryStorage()
 	err := storage.ApplySnapshot(&pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(uint64(1)), Term: new(uint64(1)), ConfState: &pb.ConfState{Voters: []uint64{1}}}})

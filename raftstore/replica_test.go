@@ -13,7 +13,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// memLog is a Log in memory.
+// memLog is an in-memory Log.
 type memLog struct{ *raft.MemoryStorage }
 
 func (l memLog) Append(hs *pb.HardState, entries []*pb.Entry) error {
@@ -65,7 +65,7 @@ type scriptGroup struct {
 	t     *testing.T
 	nodes []*scriptNode // by ID - 1
 	queue []*pb.Message
-	cut   map[string]bool // "1": all of node 1's links, "1>2": that one
+	cut   map[string]bool // "1" cuts all of node 1's links; "1>2" cuts one direction
 	now   int64
 	b     strings.Builder
 }
@@ -117,7 +117,7 @@ func (g *scriptGroup) process() {
 	}
 }
 
-// deliver passes messages on until none is left.
+// deliver delivers messages until the queue is empty.
 func (g *scriptGroup) deliver(verbose bool) {
 	g.process()
 	for len(g.queue) > 0 {
@@ -163,7 +163,7 @@ func (g *scriptGroup) propose(r *Replica, commands []string, async bool) {
 	r.Propose(ps)
 }
 
-// step passes in a message that no correct peer sends.
+// step injects a message that no correct peer would send.
 func (g *scriptGroup) step(r *Replica, d *datadriven.TestData) {
 	var from, term, index, commit uint64
 	var typ string

@@ -9,7 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// randomRows have keys of all lengths around 16 bytes, with long runs of equal bytes.
+// randomRows returns rows with key lengths around 16 bytes and long runs of equal bytes.
 func randomRows(r *rand.Rand, n int) []KV {
 	rows := make([]KV, n)
 	for i := range rows {
@@ -22,7 +22,8 @@ func randomRows(r *rand.Rand, n int) []KV {
 	return rows
 }
 
-// TestRowSet: all rows come out, by kind and key, whether they go with the small ones or not, and deletions as such.
+// TestRowSet checks that all rows, small and large, are returned by kind and key, and that
+// deletions are preserved.
 func TestRowSet(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for _, n := range []int{0, 1, 2, 100, 5000, 40_000} {
@@ -68,7 +69,7 @@ func TestRowSet(t *testing.T) {
 	}
 }
 
-// TestRowTwice: a key that is put and deleted is a mistake of the machine's, and no checkpoint.
+// TestRowTwice checks that a checkpoint fails if the state machine both puts and deletes a key.
 func TestRowTwice(t *testing.T) {
 	d := stateFiles(t)
 	w := &stateWrite{shard: 9, c: checkpoint{index: 1, term: 1, conf: &pb.ConfState{}}}

@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/raftstore/internal/wal"
 )
 
-// A log that lost its end may show an entry again that another had replaced. It does not count as what the state checkpoint
-// was made of.
+// A log that lost its tail may expose an entry that had been overwritten. That entry must not be
+// treated as part of the state checkpoint.
 func TestReplacedEntryIsNoticed(t *testing.T) {
 	log, err := wal.Open(wal.Config{FS: vfs.NewMem(), Dir: "/log"})
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// damagedEnd is a disk whose log lost some of its last bytes, of which its marks know.
+// damagedEnd returns a disk whose log lacks trailing bytes that its marks file records as written.
 func damagedEnd(t *testing.T, n *testNode, lose int) *vfs.MemFS {
 	t.Helper()
 	if err := n.store.Load().marks.flush(); err != nil {
@@ -35,8 +35,9 @@ func (n *testNode) doubtful(t *testing.T) bool {
 	return d.Doubtful
 }
 
-// waitsFor: of three nodes the first alone has what was acknowledged last, the second was away, and the third is in doubt.
-// Nothing goes on before the first is there; then nothing is lost, and the third votes again.
+// waitsFor checks recovery when only the first node has the last acknowledged writes, the second
+// was down, and the third may have lost data. The cluster must wait for the first node. Then no
+// write is lost and the third node votes again.
 func (w *network) waitsFor(has, away, doubtful *testNode) {
 	t := w.tb.(*testing.T)
 	t.Helper()
@@ -57,8 +58,8 @@ func (w *network) waitsFor(has, away, doubtful *testNode) {
 	w.must(0, "without=the third")
 }
 
-// TestLostEnd: one node was away, the second loses the end of its log, and the third, which alone has what was
-// acknowledged last, starts last. The first two wait for it.
+// TestLostEnd starts a node that was down and a node that lost its log tail. Both must wait for the
+// third, which holds the only copy of the last acknowledged writes.
 func TestLostEnd(t *testing.T) {
 	w := newCluster(t, 3, 1, never)
 	put := func(value string) {
@@ -99,7 +100,8 @@ func TestLostEnd(t *testing.T) {
 	}
 }
 
-// TestAllLostTheirEnds: when everybody was heard there is nothing to wait for. Who has most leads.
+// TestAllLostTheirEnds checks that once all nodes have reported, the one with the most complete log
+// becomes leader.
 func TestAllLostTheirEnds(t *testing.T) {
 	t.Parallel()
 	for _, nodes := range []int{2, 3} {
@@ -131,7 +133,7 @@ func TestAllLostTheirEnds(t *testing.T) {
 	}
 }
 
-// TestLostEndAlone: who has nobody to ask does not open, unless it is told to.
+// TestLostEndAlone checks that a single node that lost its log tail opens only when forced.
 func TestLostEndAlone(t *testing.T) {
 	l := newLone(t, never)
 	l.put(t, 40, 10)

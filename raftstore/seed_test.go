@@ -15,7 +15,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// successors makes nodes 11, 12, … that do not run yet; begin starts them.
+// successors creates nodes 11, 12, … without starting them; begin starts them.
 func successors(t *testing.T, n int, fill func(c *Config, voters []uint64)) *network {
 	t.Helper()
 	w := &network{tb: t, nodes: map[uint64]*testNode{}}
@@ -91,8 +91,8 @@ func seedFrom(t *testing.T, cfg *Config, voters []uint64, streams [][]byte) []Se
 	return infos
 }
 
-// TestBackupAndSeed takes a backup under load and makes another cluster of it: everything acknowledged before is
-// there, the terms begin above the old ones, and the new cluster works on.
+// TestBackupAndSeed seeds a new cluster from a backup taken under load. The new cluster must have
+// all earlier acknowledged writes, start at higher terms, and accept new writes.
 func TestBackupAndSeed(t *testing.T) {
 	w := newCluster(t, 3, 2, nil)
 	for i := range 300 {
@@ -110,7 +110,7 @@ func TestBackupAndSeed(t *testing.T) {
 			}
 		}
 	}()
-	var oldTerms []uint64 // at least; they may rise until a shard's stream begins
+	var oldTerms []uint64 // lower bounds: terms may rise until a shard's stream begins
 	for _, st := range w.leader(0).store.Load().Status() {
 		oldTerms = append(oldTerms, st.Term)
 	}
@@ -142,7 +142,7 @@ func TestBackupAndSeed(t *testing.T) {
 	}
 }
 
-// TestSeedRefusals: nothing but a whole, undamaged source and an empty directory will do.
+// TestSeedRefusals checks that seeding requires a complete, intact source and an empty directory.
 func TestSeedRefusals(t *testing.T) {
 	w := newCluster(t, 1, 2, nil)
 	for i := range 50 {
@@ -190,8 +190,9 @@ func TestSeedRefusals(t *testing.T) {
 	}
 }
 
-// TestSurvivor loses two of three disks, the leader's among them: what the survivor's log has is in the new cluster,
-// whether it knew that it was committed or not, and its own directory is as it was.
+// TestSurvivor loses two of three disks, including the leader's. The new cluster must contain the
+// survivor's whole log, whether known to be committed or not. The survivor's directory must be
+// unchanged.
 func TestSurvivor(t *testing.T) {
 	w := newCluster(t, 3, 1, func(c *Config) { c.CheckpointInterval = time.Hour })
 	for i := range 100 {
@@ -243,7 +244,7 @@ func TestSurvivor(t *testing.T) {
 		if err != nil || info.Last != st.Last || info.NewTerm < st.Term+termRaise {
 			t.Fatalf("%+v, %v", info, err)
 		}
-		lost, err := sv.Lost(told("origin=nothing")) // a shard that it has no replica of
+		lost, err := sv.Lost(told("origin=nothing")) // the survivor has no replica of this shard
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -260,7 +261,7 @@ func TestSurvivor(t *testing.T) {
 	survived(t, next)
 }
 
-// survived looks for what the survivor of TestSurvivor had, and for the shard that it had not.
+// survived checks the data of TestSurvivor's survivor, and the shard that it lacked.
 func survived(t *testing.T, next *network) {
 	t.Helper()
 	for id, n := range next.nodes {
@@ -278,7 +279,8 @@ func survived(t *testing.T, next *network) {
 	}
 }
 
-// TestUnaskedBase: a stream that lacks what nobody said to have is refused, by a replica and by a seed.
+// TestUnaskedBase checks that replicas and seeding reject a stream that omits a journal prefix the
+// receiver never claimed to have.
 func TestUnaskedBase(t *testing.T) {
 	w := newCluster(t, 1, 4, nil)
 	m := sampleSnapshot(5)
@@ -293,7 +295,8 @@ func TestUnaskedBase(t *testing.T) {
 	}
 }
 
-// TestGroupedCheckpoints: checkpoints of several shards, large and small, with and without changes, go into one ingest.
+// TestGroupedCheckpoints checks that large, small and empty checkpoints of several shards share one
+// ingest.
 func TestGroupedCheckpoints(t *testing.T) {
 	d, err := openDisk(Config{Dir: "/data", FS: vfs.NewMem(), RaftID: 1}.withDefaults(), func(err error) { t.Error(err) })
 	if err != nil {

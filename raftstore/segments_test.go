@@ -15,14 +15,14 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// journalModel drives a journal as a shard does, with crashes, and knows what must be there.
+// journalModel drives a journal as a shard does, with crashes, and tracks the expected contents.
 type journalModel struct {
 	t    *testing.T
 	rnd  *rand.Rand
 	fs   *vfs.MemFS
 	j    *journal
-	recs []string // all that ever were
-	at   []int64  // where each starts
+	recs []string // every record ever appended
+	at   []int64  // offset of each record
 	cp   checkpoint
 	n    int // records as of cp
 }
@@ -44,12 +44,13 @@ func (m *journalModel) append() {
 	m.j.Append([]byte(r))
 }
 
-// checkpoint does what a shard does: fixed, synced, written (or not, when the crash comes before), dropped.
+// checkpoint runs a shard's checkpoint steps: capture the position, sync, write, and drop old
+// segments. The flags simulate a crash before the last two steps.
 func (m *journalModel) checkpoint(written, dropped bool) {
 	c := checkpoint{index: 1, term: 1, journalBytes: m.j.Size(), journalSum: sumOf(m.j), floor: m.j.wantedFloor()}
 	n := len(m.recs)
 	for range m.rnd.IntN(4) {
-		m.append() // applying goes on
+		m.append() // commands are applied meanwhile
 	}
 	if err := m.j.sync(); err != nil {
 		m.t.Fatal(err)
@@ -78,7 +79,7 @@ func (m *journalModel) crash() {
 	m.open()
 }
 
-// check reads all that must be there, from anywhere.
+// check verifies the expected records, reading from arbitrary offsets.
 func (m *journalModel) check() {
 	floor := m.j.beginning()
 	if string(floor.note) != "" && string(floor.note) != fmt.Sprint(floor.bytes) || floor.bytes > 0 && floor.note == nil {
@@ -166,7 +167,7 @@ func TestJournalSegments(t *testing.T) {
 	}
 }
 
-// TestJournalOneFile: a journal of one file, as there was before there were segments, goes on.
+// TestJournalOneFile checks that a legacy single-file journal remains usable.
 func TestJournalOneFile(t *testing.T) {
 	fs := vfs.NewMem()
 	open := func(c checkpoint, segment int64) *journal {
@@ -214,7 +215,7 @@ func TestJournalOneFile(t *testing.T) {
 	if _, err := fs.Stat("0003.qj"); err == nil {
 		t.Error("the first file was not deleted")
 	}
-	// A file that is missing in the middle is damage, not an end.
+	// A missing middle segment is corruption, not the end of the journal.
 	c = checkpoint{journalBytes: j.Size(), journalSum: sumOf(j), floor: j.wantedFloor()}
 	names := j.starts()
 	_ = j.close()
@@ -233,7 +234,7 @@ func TestJournalOneFile(t *testing.T) {
 	}
 }
 
-// TestCheckpointFloor: the two versions, and every damaged byte.
+// TestCheckpointFloor checks both encoding versions and the corruption of every byte.
 func TestCheckpointFloor(t *testing.T) {
 	conf := &pb.ConfState{Voters: []uint64{1}}
 	for _, c := range []checkpoint{
@@ -271,7 +272,7 @@ func TestCheckpointFloor(t *testing.T) {
 
 func smallFiles(c *Config) { shortLog(c); c.JournalSegmentBytes = 2048 }
 
-// trimTo gives up a node's journal up to its last file but some.
+// trimTo trims a node's journal, keeping only its last few segments.
 func (n *testNode) trimTo(tb testing.TB, but int) int64 {
 	tb.Helper()
 	s := n.store.Load()
@@ -291,14 +292,15 @@ func (n *testNode) trimTo(tb testing.TB, but int) int64 {
 	if err := s.TrimJournal(0, at, []byte("gone")); err != nil {
 		tb.Fatal(err)
 	}
-	eventually(tb, "trimmed", func() bool { // also while nothing is written
+	eventually(tb, "trimmed", func() bool { // trimming also runs when idle
 		start, note := s.JournalFloor(0)
 		return start >= at && string(note) == "gone" && s.JournalFiles(0)[0] == start
 	})
 	return at
 }
 
-// TestTrimmedSnapshot: a node that was away gets what is left of the journal from one that has trimmed it.
+// TestTrimmedSnapshot checks that a lagging node receives the remaining journal from a peer that
+// has trimmed it.
 func TestTrimmedSnapshot(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, 3, 1, smallFiles)
@@ -326,7 +328,8 @@ func TestTrimmedSnapshot(t *testing.T) {
 	away.open(t)
 	w.must(0, "again=1")
 	w.converge(1)
-	// It lacks the end only, and trims itself while others do: what it has goes on.
+	// The node lacks only the tail and trims along with its peers, so its existing journal is
+	// extended.
 	for range 2 {
 		away.crash(t)
 		w.fillPast()
@@ -346,7 +349,8 @@ func TestTrimmedSnapshot(t *testing.T) {
 	w.converge(1)
 }
 
-// TestTrimmedInstallCrash crashes a receiver after every step of an installation, with files of its own about.
+// TestTrimmedInstallCrash crashes a receiver that has its own segments after each step of a
+// snapshot install.
 func TestTrimmedInstallCrash(t *testing.T) {
 	for _, step := range []string{"noted", "journal", "replaced", "state"} {
 		for _, how := range []string{"end", "whole", "trimmed"} {

@@ -17,14 +17,15 @@ var (
 	snapshotLoad = flag.Int("snapshot-load", 20_000, "proposals a second offered meanwhile; 0 for as many as go, -1 for none")
 )
 
-// bulky is a state machine whose commands make much of little: a record of the journal and a row, both half random.
+// bulky is a state machine that expands each command into a large journal record and row, both half
+// random.
 type bulky struct {
 	journal Journal
 	puts    []KV
 	rows    uint64
 }
 
-const bulkyBytes = 32 << 10 // of a row, and of a record
+const bulkyBytes = 32 << 10 // size of each row and record
 
 func (m *bulky) Restore(Reader, []byte) error { return nil }
 func (m *bulky) Apply(e Entry) [][]byte {
@@ -54,7 +55,7 @@ func (m *bulky) Lead(uint64)    {}
 func (m *bulky) Follow(uint64)  {}
 func (m *bulky) Digest() uint64 { return m.rows }
 
-// overTCP gives a snapshot a loopback connection, as the transport between nodes does.
+// overTCP streams snapshots over a loopback connection, like the real transport.
 func overTCP(w *network, streamed *atomic.Int64) func(write func(io.Writer) error, receive func(io.Reader) error) error {
 	return func(write func(io.Writer) error, receive func(io.Reader) error) error {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -97,7 +98,8 @@ type loader struct {
 	done atomic.Int64
 }
 
-// propose keeps window of n commands in flight (n < 0: until stop) and returns when all are answered.
+// propose sends n commands with window of them in flight, and waits for all results. If n < 0, it
+// runs until stop is closed.
 func (l *loader) propose(n, window int, command []byte, stop <-chan struct{}) {
 	var wg sync.WaitGroup
 	tokens := make(chan struct{}, window)
@@ -121,7 +123,7 @@ func (l *loader) propose(n, window int, command []byte, stop <-chan struct{}) {
 	wg.Wait()
 }
 
-// run offers perSecond, or with 0 as many as go, until stop.
+// run proposes perSecond commands per second (0 means unlimited) until stop is closed.
 func (l *loader) run(perSecond int, stop <-chan struct{}) {
 	if perSecond <= 0 {
 		l.propose(-1, 1024, make([]byte, 128), stop)
@@ -139,15 +141,15 @@ func (l *loader) run(perSecond int, stop <-chan struct{}) {
 	}
 }
 
-// rate is answers a second while until runs.
+// rate returns the results per second while until runs.
 func (l *loader) rate(until func()) float64 {
 	from, start := l.done.Load(), time.Now()
 	until()
 	return float64(l.done.Load()-from) / time.Since(start).Seconds()
 }
 
-// BenchmarkSnapshot brings a new replica up by a snapshot while the others are loaded: MiB of state a second, and what
-// is left of the throughput meanwhile.
+// BenchmarkSnapshot sends a snapshot to a new replica while the others are under load. It reports the transfer rate in
+// MiB/s and the command throughput during the transfer.
 //
 //	go test ./raftstore -run xxx -bench Snapshot -benchtime 1x -snapshot-mib 1024
 func BenchmarkSnapshot(b *testing.B) {

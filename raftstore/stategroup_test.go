@@ -10,7 +10,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// gather puts n checkpoints while the first is being written, and returns the groups that were written.
+// gather queues n checkpoints while the first is being written, and returns the groups that were
+// written.
 func gather(t *testing.T, n int, prepare func(*stateWrite) error) (groups [][]uint32, errs []error) {
 	t.Helper()
 	began, goOn := make(chan struct{}), make(chan struct{})
@@ -44,7 +45,8 @@ func gather(t *testing.T, n int, prepare func(*stateWrite) error) (groups [][]ui
 	return groups, errs
 }
 
-// TestCheckpointsAreWrittenTogether: those that wait go as one, in order; each goes once.
+// TestCheckpointsAreWrittenTogether checks that queued checkpoints are written as one group, in
+// order, once each.
 func TestCheckpointsAreWrittenTogether(t *testing.T) {
 	groups, errs := gather(t, 20, func(*stateWrite) error { return nil })
 	if err := errors.Join(errs...); err != nil {
@@ -55,7 +57,8 @@ func TestCheckpointsAreWrittenTogether(t *testing.T) {
 	}
 }
 
-// TestGroupLimit: a group ends with the checkpoint that reaches the limit; the rest goes next.
+// TestGroupLimit checks that a group ends with the checkpoint that reaches the limit, and the rest
+// form the next group.
 func TestGroupLimit(t *testing.T) {
 	for _, c := range []struct{ rows, want int }{{maxGroupRows/2 - 1, 3}, {maxGroupRows / 2, 3}, {maxGroupRows / 4, 2}, {maxGroupRows, 5}} {
 		groups, errs := gather(t, 5, func(w *stateWrite) error {
@@ -68,7 +71,8 @@ func TestGroupLimit(t *testing.T) {
 	}
 }
 
-// TestFailedGroup: what can't be made ready is not written, and says so.
+// TestFailedGroup checks that a checkpoint whose preparation fails is not written and returns the
+// error.
 func TestFailedGroup(t *testing.T) {
 	broken := errors.New("broken")
 	groups, errs := gather(t, 3, func(*stateWrite) error { return broken })
@@ -77,8 +81,8 @@ func TestFailedGroup(t *testing.T) {
 	}
 }
 
-// TestGroupOfChanges: shards with and without changes are ingested together, several times over the same keys, and every
-// checkpoint and row is there.
+// TestGroupOfChanges repeatedly ingests changed and unchanged shards together over the same keys.
+// No checkpoint or row may be lost.
 func TestGroupOfChanges(t *testing.T) {
 	w := newCluster(t, 1, 1, nil)
 	d := w.nodes[1].store.Load().state

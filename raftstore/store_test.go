@@ -41,7 +41,8 @@ func TestCommitAndRestart(t *testing.T) {
 	}
 }
 
-// TestLeaderCrash kills the leader under load. Everything acknowledged must be there, on it too when it is back.
+// TestLeaderCrash kills the leader under load. All acknowledged writes must survive, including on
+// the restarted node.
 func TestLeaderCrash(t *testing.T) {
 	w := newCluster(t, 3, 1, nil)
 	acked := map[string]string{}
@@ -74,7 +75,8 @@ func TestLeaderCrash(t *testing.T) {
 	}
 }
 
-// TestUnknownAndLost cuts the leader off: what it can't know is unknown after a while, what was overtaken is lost.
+// TestUnknownAndLost partitions the leader. Undecided proposals eventually report an unknown
+// outcome, and overwritten ones report lost.
 func TestUnknownAndLost(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, 3, 1, nil)
@@ -106,7 +108,7 @@ func TestUnknownAndLost(t *testing.T) {
 		t.Fatalf("lost = %q", got)
 	}
 
-	// All others gone for good: nobody can know.
+	// With all peers permanently down, the outcome is unknown.
 	lone := w.leader(0)
 	w.setCut(lone.id, true)
 	if r := lone.propose(0, "c=3"); !errors.Is(r.Err, ErrUnknown) {
@@ -149,7 +151,7 @@ func TestReads(t *testing.T) {
 			t.Fatalf("read on a follower: %v", err)
 		}
 	}
-	// A leader that is cut off never answers with what may be stale.
+	// A partitioned leader never serves a possibly stale read.
 	w.setCut(leader.id, true)
 	if _, err := leader.store.Load().ReadIndex(ctx, 0); err == nil {
 		t.Fatal("a leader without a quorum answered a read")
@@ -161,7 +163,7 @@ func TestReads(t *testing.T) {
 	}
 }
 
-// TestTransferLeader transfers leadership while commands keep coming; none may be refused without a name.
+// TestTransferLeader transfers leadership under load. Every rejection must name a leader.
 func TestTransferLeader(t *testing.T) {
 	t.Parallel()
 	w := newCluster(t, 3, 1, transferring)
@@ -199,8 +201,8 @@ func TestTransferLeader(t *testing.T) {
 
 func shortLog(c *Config) { c.LogRetainEntries, c.LogRetainMax = 8, 16 }
 
-// fillPast writes until all logs are truncated beyond what a node that is away has: all that is before the first
-// write. (What Status says of a leader's log may be a tick old.)
+// fillPast writes until all logs are truncated past its first write, so that an absent node needs a
+// snapshot. Status of the leader's log may be one tick stale.
 func (w *network) fillPast() {
 	w.tb.Helper()
 	index := w.must(0, "fill=").Index
@@ -234,7 +236,8 @@ func TestSnapshotCatchUp(t *testing.T) {
 	}
 	away.crash(t)
 	w.fillPast()
-	// The first streams are damaged in different ways: refused, nothing changed, tried again.
+	// The first streams are corrupted in different ways. Each is rejected without effect and
+	// retried.
 	var damage sync.Mutex
 	tries := 0
 	w.corrupt = func(_, _ uint64, out io.Writer) io.Writer {
@@ -260,14 +263,14 @@ func TestSnapshotCatchUp(t *testing.T) {
 	if first < 20 {
 		t.Fatalf("the log begins at %d: it was not replaced", first)
 	}
-	// What was installed survives a crash, and the node is a full member again.
+	// The installed snapshot survives a crash, and the node is a full member again.
 	away.crash(t)
 	away.open(t)
 	w.must(0, "again=1")
 	w.converge(1)
 }
 
-// damager flips or cuts a stream at an offset.
+// damager corrupts or truncates a stream at an offset.
 type damager struct {
 	w         io.Writer
 	flip, cut int
@@ -286,13 +289,13 @@ func (d *damager) Write(p []byte) (int, error) {
 	return d.w.Write(p)
 }
 
-// TestInstallCrash crashes a receiver after every step of an installation.
+// TestInstallCrash crashes a receiver after each step of a snapshot install.
 func TestInstallCrash(t *testing.T) {
 	steps := []string{"noted", "journal", "state", "noted/whole", "journal/whole", "state/whole"}
 	for _, step := range steps {
 		t.Run(step, func(t *testing.T) {
 			w := newCluster(t, 3, 1, shortLog)
-			step, w.mute = strings.CutSuffix(step, "/whole") // with the whole journal, or with its end only
+			step, w.mute = strings.CutSuffix(step, "/whole") // send the whole journal or only its tail
 			w.must(0, "a=1")
 			var away *testNode
 			for _, n := range w.nodes {

@@ -10,7 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// stateFiles opens a store of its own and returns its state database.
+// stateFiles opens a new store and returns its state database.
 func stateFiles(t *testing.T) *stateDB {
 	w := newCluster(t, 1, 1, nil)
 	for _, n := range w.nodes {
@@ -19,8 +19,9 @@ func stateFiles(t *testing.T) *stateDB {
 	return nil
 }
 
-// TestRowsInTimeOrderAreNotMerged: rows whose keys grow go to the lowest level at once and stay there, whatever comes in
-// the same checkpoints: rows of another kind in no order, a few late ones, deletions of old ones.
+// TestRowsInTimeOrderAreNotMerged checks that rows with increasing keys go directly to the lowest
+// level and are not compacted. The same checkpoints also contain unordered rows of another kind, a
+// few late rows, and deletions.
 func TestRowsInTimeOrderAreNotMerged(t *testing.T) {
 	const shard, rounds, perRound, lateOnes = 7, 8, 2000, 20
 	d := stateFiles(t)
@@ -52,8 +53,8 @@ func TestRowsInTimeOrderAreNotMerged(t *testing.T) {
 		}
 	}
 	lowest := d.db.Metrics().Levels[6]
-	// Of each checkpoint but the first two seven eighths, if nothing else; the rest of the rows are in random order or
-	// among late ones.
+	// Expect at least 7/8 of each checkpoint after the first two. The other rows are unordered or
+	// overlap late rows.
 	if least := uint64(rounds-2) * perRound * 200 * (lateShare - 1) / lateShare; lowest.TableBytesIngested < least {
 		t.Errorf("%d B went to the lowest level, want %d at least", lowest.TableBytesIngested, least)
 	}
@@ -82,18 +83,18 @@ func TestRowsInTimeOrderAreNotMerged(t *testing.T) {
 	}
 }
 
-// TestTops: where tables begin.
+// TestTops checks where table boundaries are placed.
 func TestTops(t *testing.T) {
 	m := tops{}
 	for _, c := range []struct {
 		from, n, size int
 		want          string
 	}{
-		{0, 1000, 10, "[]"}, // too little
+		{0, 1000, 10, "[]"}, // too little data
 		{0, 800, 1000, "[0]"},
 		{800, 800, 1000, "[0 0 700]"},
 		{1580, 820, 1000, "[0 20 720]"},
-		{100, 800, 1000, "[0]"}, // all late: they may go on from here
+		{100, 800, 1000, "[0]"}, // all rows are late and may start a new sequence
 		{900, 800, 1000, "[0 0 700]"},
 	} {
 		key := func(i int) []byte { return binary.BigEndian.AppendUint32([]byte{'b'}, uint32(c.from+i)) }
@@ -103,8 +104,8 @@ func TestTops(t *testing.T) {
 	}
 }
 
-// TestRowsInNoOrderAreNotMergedSoon: nor with deletions, however many those are: a table that is full of them is merged
-// with all that it overlaps.
+// TestRowsInNoOrderAreNotMergedSoon checks that unordered rows and deletions trigger no early
+// compaction. A table full of deletions would be compacted with every table it overlaps.
 func TestRowsInNoOrderAreNotMergedSoon(t *testing.T) {
 	const rounds, perRound, deletions = stateTables - 2, 2000, 400
 	d := stateFiles(t)

@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// countedFile counts writes, and fails those from a given one on.
+// countedFile counts writes and fails them from a given count onward.
 type countedFile struct {
 	vfs.File
 	writes, failFrom int
@@ -34,7 +34,8 @@ func gathered(t *testing.T, fs vfs.FS, failFrom int) (*countedFile, vfs.File) {
 	return c, gatherInto(c)
 }
 
-// TestGathered: a table's file holds what was written, in few writes, around the limit; a synced one also after a crash.
+// TestGathered checks that table writes of sizes around the buffer limit are coalesced correctly,
+// and that synced data survives a crash.
 func TestGathered(t *testing.T) {
 	for _, size := range []int{0, 1, gatherBytes - 1, gatherBytes, gatherBytes + 1, 5*gatherBytes + 7} {
 		fs := vfs.NewCrashableMem()
@@ -79,7 +80,7 @@ func TestGathered(t *testing.T) {
 	}
 }
 
-// TestGatheredWriteFails: after a failed write neither a sync nor a close of the file succeeds.
+// TestGatheredWriteFails checks that Sync and Close fail after a failed write.
 func TestGatheredWriteFails(t *testing.T) {
 	for _, w := range []struct{ failFrom, bytes int }{{1, 1}, {1, gatherBytes + 1}, {2, gatherBytes + 1}, {2, 2*gatherBytes + 1}} {
 		c, f := gathered(t, vfs.NewMem(), w.failFrom)
@@ -101,7 +102,7 @@ func TestGatheredWriteFails(t *testing.T) {
 	}
 }
 
-// TestTablesAreGathered: those of both databases and the state's own, and nothing else.
+// TestTablesAreGathered checks that writes are buffered for all table files and for no other files.
 func TestTablesAreGathered(t *testing.T) {
 	fs := &gatherFS{FS: vfs.NewMem()}
 	for name, want := range map[string]bool{"000012.sst": true, "000012.log": false, "MANIFEST-000001": false, "marks": false} {

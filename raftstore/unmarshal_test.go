@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// What the generated code reads, unmarshal does.
+// FuzzUnmarshal compares unmarshal with the generated protobuf decoder.
 func FuzzUnmarshal(f *testing.F) {
 	for _, m := range append(goodMessages(), &pb.Message{}, &pb.Message{Entries: []*pb.Entry{{}, {Data: []byte("some"), Index: new(uint64(3))}}}) {
 		b, err := proto.Marshal(m)
@@ -17,15 +17,15 @@ func FuzzUnmarshal(f *testing.F) {
 		}
 		f.Add(b)
 	}
-	f.Add([]byte{0x3a, 0})                // an entry of nothing
-	f.Add([]byte{0x3a, 2, 0x7a, 0})       // one with an unknown field
-	f.Add([]byte{0x3a, 2, 0x25, 0, 0})    // data of another type
-	f.Add([]byte{0x38, 1, 0x3a, 1, 0xff}) // entries that are a number, and half a tag
+	f.Add([]byte{0x3a, 0})                // an empty entry
+	f.Add([]byte{0x3a, 2, 0x7a, 0})       // an entry with an unknown field
+	f.Add([]byte{0x3a, 2, 0x25, 0, 0})    // data with the wrong wire type
+	f.Add([]byte{0x38, 1, 0x3a, 1, 0xff}) // entries encoded as a varint, and a truncated tag
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var want, got pb.Message
 		err := (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(b, &want)
 		if unmarshal(b, &got) != nil {
-			return // the other may pass over what no peer writes
+			return // the generated decoder may skip fields that no peer writes
 		}
 		if err != nil || !proto.Equal(&want, &got) {
 			t.Fatalf("%x: %v (%v), want %v", b, &got, err, &want)
@@ -33,7 +33,7 @@ func FuzzUnmarshal(f *testing.F) {
 	})
 }
 
-// A good message is read by both.
+// Both decoders accept valid messages.
 func TestUnmarshalGood(t *testing.T) {
 	for _, m := range goodMessages() {
 		b, err := proto.Marshal(m)
@@ -47,7 +47,7 @@ func TestUnmarshalGood(t *testing.T) {
 	}
 }
 
-// BenchmarkMessage is an append of one entry of 32 KiB on its way: marshalled, then read.
+// BenchmarkMessage marshals and unmarshals an append with one 32 KiB entry.
 func BenchmarkMessage(b *testing.B) {
 	commands := make([]Proposal, 128)
 	for i := range commands {

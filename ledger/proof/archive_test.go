@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// archived writes records first to last of a book as an archive.
+// archived returns an archive of b's records from first to last.
 func archived(t testing.TB, c *Checkpoint, b *book, first, last int) []byte {
 	t.Helper()
 	before, err := EdgeOf(uint64(first-1), b)
@@ -84,7 +84,7 @@ func TestVerifyArchive(t *testing.T) {
 	if _, err := VerifyArchive(bytes.NewReader(whole), &other); err == nil || !strings.Contains(err.Error(), "take the one that belongs to it") {
 		t.Errorf("a checkpoint of another size: %v", err)
 	}
-	for i := 0; i < len(whole); i += 1 + 4*len(whole) / *mutations { // any byte that is altered is noticed
+	for i := 0; i < len(whole); i += 1 + 4*len(whole) / *mutations { // altering any byte is detected
 		bad := bytes.Clone(whole)
 		bad[i] ^= 1 << (i % 7)
 		if _, err := VerifyArchive(bytes.NewReader(bad), c); err == nil {

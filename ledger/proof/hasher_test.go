@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestHasher: whichever way it takes, a Hasher gives the tree that everybody
-// else gets, with records of every length up to a few more than its buffer has.
+// TestHasher checks that every Hasher code path produces the standard Merkle tree, for record
+// lengths up to slightly more than its buffer size.
 func TestHasher(t *testing.T) {
 	fast, plain := NewHasher(), NewHasher()
 	if fast.digest == nil {
@@ -30,7 +30,7 @@ func TestHasher(t *testing.T) {
 	}
 }
 
-// BenchmarkRecords has records as submissions and completions leave them.
+// BenchmarkRecords uses typical submit and complete records.
 func BenchmarkRecords(b *testing.B) {
 	record := make([]byte, 139)
 	each := func(add func(body []byte)) func(b *testing.B) {

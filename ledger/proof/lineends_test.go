@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestLineEnds: a program that ends lines with CR LF has altered no record; one that does so here and there is not one.
+// TestLineEnds checks that an export converted to CRLF verifies, and that one with mixed line
+// endings does not.
 func TestLineEnds(t *testing.T) {
 	c, books := twoBooks(t)
 	good := export(c, books...)

@@ -28,7 +28,7 @@ var (
 
 var cluster = [16]byte{0xc1, 15: 0x01}
 
-// book is the log of one shard, with everything a node keeps of it.
+// book is one shard's audit log and the data that a node stores with it.
 type book struct {
 	shard  uint32
 	bodies [][]byte
@@ -54,8 +54,7 @@ func (b *book) head(t testing.TB, size int) Head {
 	return Head{Shard: b.shard, Size: uint64(size), Root: h}
 }
 
-// newBook runs n tasks through a shard, the first of them with records of
-// version 1.
+// newBook runs n tasks through a shard. The earliest records use version 1.
 func newBook(t testing.TB, shard uint32, n int) *book {
 	b := &book{shard: shard}
 	add := func(j []byte) {
@@ -191,7 +190,7 @@ func TestVerify(t *testing.T) {
 	is("foreign", with(func(l [][]byte) [][]byte { l[first] = appendRecord(other.bodies[0]); return l }), Foreign, 1, 1)
 	is("behind", append(bytes.Clone(good), appendRecord(other.bodies[0])...), Altered, 0, 0)
 	is("empty", nil, Truncated, 0, 0)
-	// A record that another one stands for, with bytes, hash and words that fit.
+	// Replace a record with a forgery whose bytes, hash and text are consistent.
 	forged := *books[1]
 	forged.bodies = append([][]byte(nil), forged.bodies...)
 	r, _ := ledger.DecodeRecord(forged.bodies[20])
@@ -221,7 +220,7 @@ func appendRecord(body []byte) []byte {
 	return AppendLine(nil, body, r)
 }
 
-// TestVerifySection: what was archived stays out, the rest verifies.
+// TestVerifySection checks that an export verifies without its archived records.
 func TestVerifySection(t *testing.T) {
 	c, books := twoBooks(t)
 	for _, gone := range []uint64{1, 100, 255, 256, 300} {
@@ -253,7 +252,7 @@ func TestVerifySection(t *testing.T) {
 	}
 }
 
-// TestMutations: no byte of an export can be altered unseen.
+// TestMutations checks that altering any byte of an export is detected.
 func TestMutations(t *testing.T) {
 	c, books := twoBooks(t)
 	good := export(c, books...)
@@ -304,7 +303,7 @@ func TestCheckpoint(t *testing.T) {
 	if _, err := Open(sign(t, c, stranger), []string{a.key, b.key}, 0); err == nil {
 		t.Error("a stranger's signature passes")
 	}
-	// Nodes that have left sign for nobody's majority.
+	// Signatures of removed nodes do not count toward a majority.
 	kept, current := ReadKeys("# keys\n" + Removed + a.key + "\n" + Removed + b.key + "\n" + stranger.key + "\n")
 	if len(kept) != 3 || current != 1 {
 		t.Fatalf("%d keys, %d current", len(kept), current)
@@ -382,8 +381,8 @@ func proveRecord(t testing.TB, b *book, n int, c *Checkpoint, signed []byte) []b
 	return append(out, '\n')
 }
 
-// TestVectors holds that the vectors in testdata are what this package makes,
-// and that an independent verifier agrees with it about them.
+// TestVectors checks that this package reproduces the vectors in testdata, and that an independent
+// verifier agrees.
 func TestVectors(t *testing.T) {
 	c, books := twoBooks(t)
 	a, b := newSigner(t, "n1", 1), newSigner(t, "n2", 2)
@@ -411,7 +410,7 @@ func TestVectors(t *testing.T) {
 	}
 	python, err := exec.LookPath("python3")
 	if err != nil {
-		t.Skip("no python3: the independent verifier was not run") // no part of Go
+		t.Skip("no python3: the independent verifier was not run") // Python is not part of the Go toolchain
 	}
 	run := func(args ...string) ([]byte, error) {
 		return exec.Command(python, append([]string{"verify.py"}, args...)...).CombinedOutput()
@@ -423,7 +422,7 @@ func TestVectors(t *testing.T) {
 		t.Errorf("verify.py: an archive: %v\n%s", err, out)
 	}
 	keys, err := os.ReadFile("testdata/keys")
-	left := t.TempDir() + "/keys" // with the key of a node that has left
+	left := t.TempDir() + "/keys" // includes a removed node's key
 	if err = errors.Join(err, os.WriteFile(left, append(keys, Removed+newSigner(t, "n3", 3).key+"\n"...), 0o600)); err != nil {
 		t.Fatal(err)
 	}
@@ -431,7 +430,7 @@ func TestVectors(t *testing.T) {
 		t.Errorf("verify.py: version 2: %v\n%s", err, out)
 	}
 	good := export(c, books...)
-	for i, from := range []int{0, len(good) / 3, len(good) / 2, 0} { // it has to be able to fail
+	for i, from := range []int{0, len(good) / 3, len(good) / 2, 0} { // the verifier must also reject bad input
 		x := bytes.Clone(good)
 		if i == 3 {
 			x = archived(t, c, books[1], 6, 260)
@@ -448,7 +447,7 @@ func TestVectors(t *testing.T) {
 	}
 }
 
-// TestTime holds appendTime against package time.
+// TestTime compares appendTime with package time.
 func TestTime(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for i := range 20000 {
@@ -462,7 +461,7 @@ func TestTime(t *testing.T) {
 	}
 }
 
-// BenchmarkVerify: records an export has, and verifies, a second.
+// BenchmarkVerify measures export and verification throughput in records per second.
 func BenchmarkVerify(b *testing.B) {
 	book := newBook(b, 1, 20000)
 	c := &Checkpoint{Cluster: cluster, Shards: []Head{book.head(b, len(book.bodies))}}

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// BenchmarkSaturated is a log as a busy store writes it: entries of 60 KiB, of which the last thousand are needed, and
-// a shard that is seldom written to. An operation is an entry and its share of an fsync of four.
+// BenchmarkSaturated simulates a busy store: 60 KiB entries, of which the last thousand are
+// retained, plus one rarely written shard. An operation is one entry; four entries share an fsync.
 func BenchmarkSaturated(b *testing.B) {
 	l, err := Open(Config{Dir: b.TempDir()})
 	if err != nil {

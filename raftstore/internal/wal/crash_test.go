@@ -18,7 +18,7 @@ import (
 
 var seed = flag.Uint64("seed", 0, "of TestCrashes; 0: some")
 
-// model is what a log must hold after a number of batches.
+// model is the expected content of a log after a number of batches.
 type model struct {
 	values  map[string]string
 	entries map[uint32]map[uint64]string
@@ -63,7 +63,8 @@ func (m *model) check(l *Log) error {
 	return nil
 }
 
-// step makes a batch of a few random changes, in log and model. Shard 0 is written to seldom and keeps what it has.
+// step adds a few random changes to b and to the model. Shard 0 is rarely written and never
+// trimmed.
 func (m *model) step(rng *rand.Rand, n int, b *Batch) {
 	b.Set([]byte("n"), binary.BigEndian.AppendUint32(nil, uint32(n)))
 	m.values["n"] = string(binary.BigEndian.AppendUint32(nil, uint32(n)))
@@ -118,8 +119,8 @@ func bounds(e map[uint64]string) (first, last uint64) {
 	return first, last
 }
 
-// TestCrashes cuts the power again and again, with part of the unsynced data surviving: what is there afterwards is what
-// was there after some batch, and none that Wait had returned for is missing.
+// TestCrashes simulates repeated power failures in which some unsynced data survives. The log must
+// recover to a batch boundary and include every batch for which Wait returned.
 func TestCrashes(t *testing.T) {
 	s := *seed
 	if s == 0 {
@@ -161,7 +162,7 @@ func TestCrashes(t *testing.T) {
 			}
 			most = max(most, len(l.mu.segments))
 		}
-		if err := history[len(history)-1].check(l); err != nil { // read while some of it is not written
+		if err := history[len(history)-1].check(l); err != nil { // read while some data is still unwritten
 			t.Fatal(err)
 		}
 		if rng.IntN(4) > 0 {
@@ -179,8 +180,8 @@ func TestCrashes(t *testing.T) {
 	}
 }
 
-// TestDamage flips a bit in every seventh byte of a log: it is noticed, or does no harm. Only damage to the last record may look like
-// a write that was cut off, and only when the system was started anew.
+// TestDamage flips a bit in every seventh byte of a log. Each flip must be detected or harmless.
+// Only corruption of the last record may pass as a torn write, and only after a reboot.
 func TestDamage(t *testing.T) {
 	t.Run("process killed", func(t *testing.T) { testDamage(t, 7) })
 	t.Run("power loss", func(t *testing.T) { testDamage(t, 8) })
@@ -215,7 +216,7 @@ func testDamage(t *testing.T, boot uint64) {
 		name = "log/" + name
 		content := contents(t, fs, name)
 		written := len(bytes.TrimRight(content, "\x00"))
-		content = content[:min(len(content), written+alignment)] // not all the zeros ahead
+		content = content[:min(len(content), written+alignment)] // drop most of the preallocated zeros
 		for at := 0; at < written; at += 7 {
 			content[at] ^= 1 << (at % 8)
 			write(t, fs, name, content)
@@ -226,7 +227,7 @@ func testDamage(t *testing.T, boot uint64) {
 			case err != nil:
 				t.Fatalf("%s byte %d: %v", name, at, err)
 			case before.check(l) == nil:
-				lastGone++ // it looks like a write that was cut off
+				lastGone++ // looks like a torn write
 			default:
 				if err := m.check(l); err != nil {
 					t.Fatalf("%s byte %d: opened with %v", name, at, err)
@@ -263,7 +264,7 @@ func write(t testing.TB, fs vfs.FS, name string, b []byte) {
 	t.Helper()
 	f, err := fs.Create(name, vfs.WriteCategoryUnspecified)
 	if err == nil {
-		_, err = f.Write(bytes.Clone(b)) // which a file in memory may change afterwards
+		_, err = f.Write(bytes.Clone(b)) // an in-memory file may modify the buffer
 		err = errors.Join(err, f.Close())
 	}
 	if err != nil {
@@ -271,7 +272,7 @@ func write(t testing.TB, fs vfs.FS, name string, b []byte) {
 	}
 }
 
-// TestBootIsKnown: on a disk, a log tells by itself whether the system was started anew.
+// TestBootIsKnown checks that a log on a real disk can detect a reboot.
 func TestBootIsKnown(t *testing.T) {
 	known := systemStart(vfs.Default) != 0
 	if !known && runtime.GOOS == "linux" {

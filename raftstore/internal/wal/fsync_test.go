@@ -9,11 +9,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// forgetful is a file system whose failed fsyncs drop what they covered: the pages are clean afterwards, can be read, and
-// never reach the disk unless they are written again.
+// forgetful is a file system in which a failed fsync marks dirty pages clean. The pages remain
+// readable but never reach the disk unless they are rewritten.
 type forgetful struct {
-	vfs.FS            // what is read: the page cache
-	disk   *vfs.MemFS // what is there after a power loss
+	vfs.FS            // the page cache, which serves reads
+	disk   *vfs.MemFS // the data that survives a power failure
 	dirty  map[string][]span
 	broken bool // the next fsync of a file fails
 }
@@ -75,8 +75,8 @@ func (f *forgetfulFile) SyncData() error {
 	return errors.Join(err, onDisk.Close())
 }
 
-// TestFailedFsyncThenRestart: what a failed fsync covered can still be read after a restart. Who relies on it then finds
-// it again when the power was gone.
+// TestFailedFsyncThenRestart checks that data from a failed fsync that is still readable after a
+// restart also survives a later power failure.
 func TestFailedFsyncThenRestart(t *testing.T) {
 	fs := newForgetful()
 	open := func(from vfs.FS) *Log {
@@ -105,14 +105,14 @@ func TestFailedFsyncThenRestart(t *testing.T) {
 	if err := put(l, 4, 6); !errors.Is(err, errFsync) {
 		t.Fatalf("the fsync failed, and Wait returned %v", err)
 	}
-	_ = l.Close() // it says the same again
+	_ = l.Close() // returns the same error
 
 	l = open(fs)
 	_, seen := l.Bounds(1)
 	if seen != 6 {
 		t.Fatalf("entries up to %d can be read, the test wants them all", seen)
 	}
-	if err := l.Wait(l.mu.end); err != nil { // as before an acknowledgement: nothing is written, for all is there
+	if err := l.Wait(l.mu.end); err != nil { // as before an acknowledgement; there is nothing new to write
 		t.Fatal(err)
 	}
 	cut := open(fs.disk)

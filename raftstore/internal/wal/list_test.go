@@ -6,7 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// A log may have a disk of its own.
+// The log directory may be a mount point.
 func TestLogOnAMount(t *testing.T) {
 	fs := vfs.NewMem()
 	if err := fs.MkdirAll("/log/lost+found", 0o700); err != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// TestTogether has several shards append, wait, read and trim at once: everybody reads what it wrote, while files come
-// and go.
+// TestTogether appends, waits, reads and trims on several shards concurrently. Each shard must read
+// its own writes while segments are created and removed.
 func TestTogether(t *testing.T) {
 	l, err := Open(Config{Dir: filepath.Join(t.TempDir(), "log"), SegmentBytes: 32 << 10})
 	if err != nil {
@@ -27,7 +27,7 @@ func TestTogether(t *testing.T) {
 			for i := uint64(1); i <= 400; i++ {
 				var b Batch
 				b.Put(shard, i, nil, []byte(value(i)))
-				if i > 20 && shard > 0 { // shard 0 keeps all it has
+				if i > 20 && shard > 0 { // shard 0 is never trimmed
 					b.Trim(shard, i-20)
 				}
 				upTo, err := l.Append(&b)
@@ -66,7 +66,8 @@ func TestTogether(t *testing.T) {
 	}
 }
 
-// TestAheadOfWhat: zeros come before the write that needs them, for small writes, and never over what is there.
+// TestAheadOfWhat checks that zeros are preallocated ahead of small writes and never overwrite
+// data.
 func TestAheadOfWhat(t *testing.T) {
 	dir := t.TempDir()
 	l, err := Open(Config{Dir: dir})
@@ -114,7 +115,7 @@ func TestAheadOfWhat(t *testing.T) {
 	}
 }
 
-// TestUnevenEnd: a file may end with its last record, whose length is no multiple of 8.
+// TestUnevenEnd checks that a file may end with a record whose length is not a multiple of 8.
 func TestUnevenEnd(t *testing.T) {
 	dir := t.TempDir()
 	for n := range 9 {
@@ -141,7 +142,8 @@ func TestUnevenEnd(t *testing.T) {
 	}
 }
 
-// TestFailedWrite: after a write or fsync that failed nothing becomes durable, and everybody hears why.
+// TestFailedWrite checks that after a failed write or fsync nothing becomes durable and all callers
+// get the error.
 func TestFailedWrite(t *testing.T) {
 	for _, kind := range []errorfs.OpKind{errorfs.OpFileWriteAt, errorfs.OpFileSyncData} {
 		broken := false
@@ -175,7 +177,7 @@ func TestFailedWrite(t *testing.T) {
 	}
 }
 
-// FuzzChanges: a body that is no list of changes is refused, and one that is comes out as it went in.
+// FuzzChanges checks that malformed change lists are rejected and valid ones round-trip.
 func FuzzChanges(f *testing.F) {
 	var b Batch
 	b.Set([]byte("key"), []byte("value"))
@@ -206,7 +208,7 @@ func FuzzChanges(f *testing.F) {
 	})
 }
 
-// FuzzRecord: bytes that are no record are none, wherever they stand.
+// FuzzRecord checks that invalid bytes never parse as a record at any offset.
 func FuzzRecord(f *testing.F) {
 	f.Add([]byte{}, int64(0))
 	f.Add(binary.LittleEndian.AppendUint32(make([]byte, 12), 1<<31), int64(8))
@@ -217,7 +219,7 @@ func FuzzRecord(f *testing.F) {
 	})
 }
 
-// madeFS counts the files that are made.
+// madeFS counts file creations.
 type madeFS struct {
 	vfs.FS
 	made int
@@ -228,8 +230,8 @@ func (fs *madeFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	return fs.FS.Create(name, c)
 }
 
-// TestWrittenOver: a shard that is seldom written to holds many files up, which go at once. They are written over, and
-// deleted once the log takes fewer.
+// TestWrittenOver checks segment recycling. A rarely written shard pins many files and then frees
+// them at once. They are reused, and deleted when the log needs fewer.
 func TestWrittenOver(t *testing.T) {
 	fs := &madeFS{FS: vfs.NewMem()}
 	l, err := Open(Config{FS: fs, Dir: "log", SegmentBytes: 64 << 10})
