@@ -19,7 +19,7 @@ var (
 	buildOnce = sync.OnceValues(func() (string, error) { return proc.Build(context.Background(), builtIn) })
 )
 
-// executable is the quorate of this source tree, built once.
+// executable builds quorate from this source tree once and returns its path.
 func executable(t *testing.T) string {
 	t.Helper()
 	path, err := buildOnce()
@@ -40,9 +40,9 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// TestLifecycleForReal measures three real nodes for a moment, once as fast as
-// it goes and once at a rate with a kill. It asserts that nothing is lost and
-// that the figures are there, not what they are: that is the machine's matter.
+// TestLifecycleForReal briefly benchmarks three real nodes, at full speed and then at a fixed rate
+// with a kill. It checks that nothing is lost and that metrics are reported. Their values depend on
+// the machine and are not checked.
 func TestLifecycleForReal(t *testing.T) {
 	t.Parallel()
 	binary := executable(t)
@@ -69,7 +69,7 @@ func TestLifecycleForReal(t *testing.T) {
 	}
 }
 
-// TestIdleForReal: the figures are there.
+// TestIdleForReal checks that idle metrics are reported.
 func TestIdleForReal(t *testing.T) {
 	t.Parallel()
 	binary := executable(t)
@@ -82,7 +82,8 @@ func TestIdleForReal(t *testing.T) {
 	}
 }
 
-// TestEdgePresetIsSmall: idle nodes on the preset for small devices stay below its 32 MiB, beside the program's file.
+// TestEdgePresetIsSmall checks that idle nodes with the edge preset use less than 32 MiB, excluding
+// the executable.
 func TestEdgePresetIsSmall(t *testing.T) {
 	t.Parallel()
 	r, err := Idle(t.Context(), IdleConfig{Binary: executable(t), Preset: "edge", Settle: time.Second, Duration: time.Second})
@@ -96,7 +97,7 @@ func TestEdgePresetIsSmall(t *testing.T) {
 	}
 }
 
-// TestIdleAgents: they are all connected before anything counts.
+// TestIdleAgents checks that all agents connect before measurement starts.
 func TestIdleAgents(t *testing.T) {
 	t.Parallel()
 	binary := executable(t)
@@ -110,7 +111,8 @@ func TestIdleAgents(t *testing.T) {
 	}
 }
 
-// TestSubmits: nothing is refused, and the figures are there, both ways and in batches.
+// TestSubmits checks that no submission is rejected and that metrics are reported, for both
+// transports and for batches.
 func TestSubmits(t *testing.T) {
 	t.Parallel()
 	binary := executable(t)
@@ -133,7 +135,7 @@ func TestSubmits(t *testing.T) {
 	}
 }
 
-// TestActions: every action that was answered with go is confirmed.
+// TestActions checks that every approved action is confirmed.
 func TestActions(t *testing.T) {
 	t.Parallel()
 	bin := executable(t)
@@ -143,7 +145,7 @@ func TestActions(t *testing.T) {
 	}
 }
 
-// TestCalls: every call is answered and recorded, and the figures are there.
+// TestCalls checks that every call succeeds and is recorded, and that metrics are reported.
 func TestCalls(t *testing.T) {
 	r, err := Calls(t.Context(), CallsConfig{Binary: executable(t), Duration: 100 * time.Millisecond, Connections: 4, Streams: 8})
 	if err != nil || r.PerSecond <= 0 || r.ThroughMillis <= 0 || r.Recorded < 100 {

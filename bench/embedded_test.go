@@ -16,8 +16,8 @@ func TestEmbeddedLimits(t *testing.T) {
 	}
 }
 
-// TestEmbeddedForReal loads a node in this process that leads two others. It
-// asserts that lifecycles come through and that their CPU is known.
+// TestEmbeddedForReal benchmarks an in-process leader with two followers. It checks that tasks
+// complete and that CPU usage is reported.
 func TestEmbeddedForReal(t *testing.T) {
 	r, err := Embedded(t.Context(), EmbeddedConfig{Binary: executable(t), Duration: time.Second, WarmUp: 200 * time.Millisecond, Window: 512})
 	if err != nil {

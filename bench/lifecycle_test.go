@@ -48,8 +48,8 @@ func TestInputHasTheSizeAskedFor(t *testing.T) {
 	}
 }
 
-// TestScheduleKeepsTheRate: whoever takes late takes more, and each task keeps
-// the moment it was due.
+// TestScheduleKeepsTheRate checks that a delayed generator catches up and that each task keeps its
+// scheduled time.
 func TestScheduleKeepsTheRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
@@ -69,7 +69,7 @@ func TestScheduleKeepsTheRate(t *testing.T) {
 		if d := now(); d < 98*time.Millisecond || d > 102*time.Millisecond {
 			t.Errorf("1000 tasks at 10000/s took %v", d)
 		}
-		time.Sleep(50 * time.Millisecond) // the generator is held up: 500 tasks fall due
+		time.Sleep(50 * time.Millisecond) // stall the generator until 500 tasks are due
 		first, n, _ := s.take(t.Context(), now, 1024)
 		if n < 480 || now()-s.due(first) < 45*time.Millisecond {
 			t.Errorf("after a stall of 50 ms: %d tasks, the first %v late", n, now()-s.due(first))
@@ -121,7 +121,7 @@ func TestKillWatch(t *testing.T) {
 		t.Error("a report without a kill")
 	}
 	k.begin("n1", []uint32{1, 2}, 10*time.Second)
-	k.completed(id(1), 9*time.Second, 11*time.Second)  // asked for before the kill
+	k.completed(id(1), 9*time.Second, 11*time.Second)  // requested before the kill
 	k.completed(id(3), 11*time.Second, 11*time.Second) // another leader's shard
 	k.completed("nonsense", 11*time.Second, 11*time.Second)
 	k.completed(id(1), 10*time.Second, 10500*time.Millisecond)

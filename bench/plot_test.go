@@ -23,7 +23,8 @@ func TestNiceTop(t *testing.T) {
 	}
 }
 
-// TestPlotIsXML: whatever the names are, and points stay within the frame.
+// TestPlotIsXML checks that a plot is valid XML for any names, and that points stay within the
+// frame.
 func TestPlotIsXML(t *testing.T) {
 	var out strings.Builder
 	p := plot{title: `a < b & "c"`, series: []plotSeries{{name: "<s>", points: [][2]float64{{0, 0}, {10, 3}}}, {name: "none"}}, marks: []plotMark{{"kill", 5}}}
@@ -48,7 +49,8 @@ func TestPlotIsXML(t *testing.T) {
 	}
 }
 
-// TestPNG: a plot has its lines where the SVG has them, text, and is refused in other formats before anything is drawn.
+// TestPNG checks that a PNG has text and the same lines as the SVG, and that other formats are
+// rejected before drawing.
 func TestPNG(t *testing.T) {
 	p := plot{title: "title", x: "x", y: "upright", series: []plotSeries{{name: "s", points: [][2]float64{{0, 0}, {5, 4}, {10, 0}}}}, marks: []plotMark{{"kill", 2}}}
 	path := filepath.Join(t.TempDir(), "p")
@@ -93,7 +95,8 @@ func TestPNG(t *testing.T) {
 	}
 }
 
-// TestTimeline: steps without a completion are there, as zero; the kill stands where it was.
+// TestTimeline checks that intervals without completions appear as zero, and that the kill is
+// marked at the right time.
 func TestTimeline(t *testing.T) {
 	m := &measurement{Meter: NewMeter(MeterConfig{Rate: 1})}
 	for _, at := range []time.Duration{900, 1000, 1050, 1350} {

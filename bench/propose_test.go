@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// echo leads one shard and answers at once, or with an error.
+// echo is a fake leader of one shard that completes every proposal immediately with err.
 type echo struct{ err error }
 
 func (echo) Leads() []uint32            { return []uint32{0} }
@@ -40,7 +40,7 @@ func TestLoadSpecLimits(t *testing.T) {
 	}
 }
 
-// TestOrders: a process obeys line by line, ends with its input, and reports what failed.
+// TestOrders checks that a proposer runs one command per line, exits at EOF and reports errors.
 func TestOrders(t *testing.T) {
 	for _, broken := range []error{nil, errors.New("broken")} {
 		in, orders := io.Pipe()
@@ -76,7 +76,8 @@ func TestOrders(t *testing.T) {
 	}
 }
 
-// TestRaftstoreForReal measures three real processes for a moment, and asserts that the figures are there.
+// TestRaftstoreForReal briefly benchmarks three real processes and checks that metrics are
+// reported.
 func TestRaftstoreForReal(t *testing.T) {
 	binary := executable(t)
 	rows, err := Raftstore(t.Context(), RaftstoreConfig{Command: []string{binary, "bench", "raftstore-node"}, Shards: []int{1, 4}, InFlight: 96,
@@ -91,7 +92,7 @@ func TestRaftstoreForReal(t *testing.T) {
 	}
 }
 
-// TestFollowUps: each pair of proposals counts once, and nothing stays under way.
+// TestFollowUps checks that each pair of proposals counts once and none remains in flight.
 func TestFollowUps(t *testing.T) {
 	spec := &LoadSpec{Clients: 2, Depth: 8, Burst: 4, PayloadBytes: 8, FollowUpBytes: 4, Duration: 30 * time.Millisecond}
 	var c counting
@@ -104,7 +105,7 @@ func TestFollowUps(t *testing.T) {
 	}
 }
 
-// counting answers at once and counts proposals by size.
+// counting completes proposals immediately and counts them by size.
 type counting struct{ sizes [9]atomic.Int64 }
 
 func (*counting) Leads() []uint32            { return []uint32{0, 1} }

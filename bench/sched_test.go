@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Every metric has a figure of the scheduler's, and what is printed parses.
+// Every metric has a value for the scheduler, and the output parses.
 func TestSched(t *testing.T) {
 	var out bytes.Buffer
 	rows, err := Sched(t.Context(), SchedConfig{Operations: 3200, Rounds: 1, Out: &out})

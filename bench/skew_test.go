@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// Keys chosen for some shards are theirs, and differ.
+// Keys generated for a set of shards are distinct and map to those shards.
 func TestKeysOfShards(t *testing.T) {
 	m := &measurement{keys: "x-", led: []bool{false, false, true, false, true}}
 	seen := map[string]bool{}

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// TestSuiteForReal measures two small workloads in two rounds, and compares the
-// result with itself and with a slower one.
+// TestSuiteForReal runs two small workloads for two rounds, and compares the result with itself and
+// with a slower result.
 func TestSuiteForReal(t *testing.T) {
 	binary := executable(t)
 	dir := t.TempDir()
@@ -23,7 +23,7 @@ func TestSuiteForReal(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, l := range lines {
-		// A machine that stands still for a run's second is no defect of the suite.
+		// Allow a zero result: the machine may stall for a whole one-second run.
 		if len(l.Runs) != 2 || l.Min < 0 || l.Max == 0 || l.Median < l.Min || l.Max < l.Median {
 			t.Errorf("line %+v", l)
 		}

@@ -21,16 +21,16 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// The points of the protocol at which an agent is killed.
+// crashPoints lists the protocol steps at which an agent is killed.
 var crashPoints = []string{"before-intent", "after-intent", "after-effect", "in-confirm"}
 
-// How what is in doubt is settled: a verify task that sees the counter, one
-// that can't tell (then a human resolves it), or a rollback.
+// crashModes lists how an in-doubt action is resolved: by a verify task, by a human after an
+// inconclusive verify task, or by a rollback.
 var crashModes = []string{"verify", "human", "undo"}
 
 const crashLease = 1.0 // seconds
 
-// crashAtOnce bounds the trials under way: each is a process.
+// crashAtOnce limits concurrent trials, each of which is a process.
 const crashAtOnce = 4
 
 var roundsFlag = flag.Int("rounds", 1, "trials of each point and mode of TestEffectsHappenOnce")
@@ -47,13 +47,13 @@ func crashAction(key string) api.ActionRequest {
 	return a
 }
 
-// crashAgent is the agent's process: it declares, has an effect on a counter
-// that honours no key, confirms, and kills itself on the way.
+// crashAgent is the agent process. It declares an action, increments a counter that ignores
+// idempotency keys, and confirms. It kills itself at point.
 func crashAgent(point, key string) int {
 	dieAt := func(p string) {
 		if p == point {
 			_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
-			select {} // not one instruction further
+			select {} // block until the kill takes effect
 		}
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -66,7 +66,7 @@ func crashAgent(point, key string) int {
 	v, err := c.Declare(ctx, crashAction(key))
 	switch {
 	case err != nil:
-		return 3 // in doubt, or ended otherwise
+		return 3 // in doubt, or another terminal state
 	case v.Decision != api.DecisionGo:
 		return 0
 	}
@@ -80,7 +80,7 @@ func crashAgent(point, key string) int {
 		close(sent)
 		_, err = c.Settle(ctx, "agent-"+key, []api.Settlement{{TaskID: v.TaskID, Epoch: v.Epoch, Verdict: "complete", Result: []byte(`"counted"`)}})
 		if point == "in-confirm" {
-			return // to be killed, also when the answer was quicker
+			return // get killed even if the response came first
 		}
 		if err != nil {
 			os.Exit(3)
@@ -89,7 +89,7 @@ func crashAgent(point, key string) int {
 	}()
 	<-sent
 	if point == "in-confirm" {
-		time.Sleep(time.Millisecond) // somewhere on its way: nothing tells where
+		time.Sleep(time.Millisecond) // crash at an arbitrary point of the request
 	}
 	dieAt("in-confirm")
 	select {}
@@ -122,9 +122,8 @@ type once struct {
 	counter string
 }
 
-// TestEffectsHappenOnce kills agents at every point of the protocol, and a
-// node beside them: the counter is at most 1 for every key, and never 0 for
-// one that is completed.
+// TestEffectsHappenOnce kills agents at every protocol step, and kills a node too. Each key's
+// counter must be at most 1, and exactly 1 if its action completed.
 func TestEffectsHappenOnce(t *testing.T) {
 	t.Parallel()
 	cl, err := proc.Start(t.Context(), proc.Config{Binary: binary(t), Args: []string{"--auto-approve", "count:*"}})
@@ -168,7 +167,7 @@ func TestEffectsHappenOnce(t *testing.T) {
 	hooks.Wait()
 }
 
-// killNode takes a node away while agents die, and brings it back.
+// killNode kills and restarts a node while agents crash.
 func (o *once) killNode(ctx context.Context) {
 	n := o.cluster.Nodes()[1]
 	n.Kill()
@@ -177,16 +176,16 @@ func (o *once) killNode(ctx context.Context) {
 	}
 }
 
-// run is one life of the agent.
+// run runs the agent process once.
 func (o *once) run(ctx context.Context, point, key string) int {
 	cmd := exec.CommandContext(ctx, os.Args[0], "-test.run=^$")
 	cmd.Env = append(os.Environ(), "CRASH_POINT="+point, "CRASH_KEY="+key, "CRASH_API="+strings.Join(o.cluster.URLs(), ","), "CRASH_COUNTER="+o.counter)
-	_ = cmd.Run() // its exit code is what matters
+	_ = cmd.Run() // only the exit code matters
 	return cmd.ProcessState.ExitCode()
 }
 
-// trial kills the agent once at a point and starts it again until its task has
-// ended, as a supervisor would.
+// trial kills the agent once at point, then restarts it until its task finishes, as a supervisor
+// would.
 func (o *once) trial(ctx context.Context, point, key string) {
 	if code := o.run(ctx, point, key); code != -1 {
 		o.t.Errorf("%s: the agent ended with %d, it should have been killed", key, code)
@@ -194,7 +193,7 @@ func (o *once) trial(ctx context.Context, point, key string) {
 	o.end(ctx, point, key, func() { o.run(ctx, "none", key) })
 }
 
-// end starts an agent until its task has ended, and judges it.
+// end restarts an agent until its task finishes, and checks the result.
 func (o *once) end(ctx context.Context, point, key string, run func()) {
 	var task api.Task
 	for deadline := time.Now().Add(60 * time.Second); ; {
@@ -226,7 +225,7 @@ func (o *once) end(ctx context.Context, point, key string, run func()) {
 	o.judge(point, key, task)
 }
 
-// find is the task of a key, which is its session too.
+// find returns the task for key, which is also its session ID.
 func (o *once) find(ctx context.Context, key string) (api.Task, error) {
 	p, err := o.client.Tasks(ctx, api.TaskFilter{SessionID: key})
 	for _, t := range p.Tasks {
@@ -237,7 +236,7 @@ func (o *once) find(ctx context.Context, key string) (api.Task, error) {
 	return api.Task{}, errors.Join(err, errors.New("the agent left no task"))
 }
 
-// human looks at the counter, when the verify task has said that it can't.
+// human resolves an action from the counter after an inconclusive verify task.
 func (o *once) human(ctx context.Context, key string, task api.Task) {
 	v, err := o.client.Task(ctx, task.VerifyTaskID, time.Second)
 	if err != nil || v.CompletedAt == nil {
@@ -248,11 +247,11 @@ func (o *once) human(ctx context.Context, key string, task api.Task) {
 		as = "completed"
 	}
 	if _, err := o.client.Resolve(ctx, task.TaskID, api.Resolution{As: as, By: "human", Evidence: "the counter"}); err != nil {
-		o.t.Logf("%s: resolve: %v", key, err) // settled meanwhile, perhaps; the end decides
+		o.t.Logf("%s: resolve: %v", key, err) // it may be resolved already; the final check decides
 	}
 }
 
-// judge holds what the protocol promises.
+// judge checks the protocol's guarantees.
 func (o *once) judge(point, key string, task api.Task) {
 	n, undone := counted(o.t, o.counter, key), counted(o.t, o.counter, key+" undone")
 	doubt := point == "after-intent" || point == "after-effect"
@@ -298,7 +297,7 @@ func (o *once) hook(ctx context.Context, action string) {
 			case strings.HasPrefix(about.Key, "verify/"):
 				result = fmt.Sprintf(`{"happened":%v}`, counted(o.t, o.counter, about.Key) > 0)
 			}
-			_, _ = o.client.Settle(ctx, id, []api.Settlement{{TaskID: l.TaskID, Epoch: l.Epoch, Verdict: "complete", Result: json.RawMessage(result)}}) // leased again if it was lost
+			_, _ = o.client.Settle(ctx, id, []api.Settlement{{TaskID: l.TaskID, Epoch: l.Epoch, Verdict: "complete", Result: json.RawMessage(result)}}) // the task is leased again if this is lost
 		}
 	}
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// budgeted is a cluster whose agents ask a model, up to a budget of so many tokens a day.
-// Nodes draw a sixteenth of it at a time.
+// budgeted is a cluster whose agents call a model under a daily token budget. Nodes reserve a
+// sixteenth of the budget at a time.
 type budgeted struct {
 	t       *testing.T
 	cluster *proc.Cluster
@@ -29,12 +29,12 @@ type budgeted struct {
 const (
 	budgetTokens = 16_000
 	budgetShare  = budgetTokens / 16
-	budgetCall   = 100 // tokens of each call
+	budgetCall   = 100 // tokens per call
 )
 
-// TestBudgetOutlivesANode kills the node that leads the control shard while it has a share
-// of a budget: the share counts as spent, and the others spend the rest and no more, but for
-// what calls are taken to need until they end. The node is back without a share.
+// TestBudgetOutlivesANode kills the control shard's leader while it holds a share of a budget. The
+// share counts as spent. The other nodes spend the remainder, within the estimate for calls in
+// flight. The restarted node has no share.
 func TestBudgetOutlivesANode(t *testing.T) {
 	t.Parallel()
 	day := time.Now().UTC().YearDay()
@@ -48,7 +48,7 @@ func TestBudgetOutlivesANode(t *testing.T) {
 		t.Fatal("the first call is over the budget")
 	}
 	victim.Kill()
-	for left := 2; left > 0; { // in turn, until neither gets any more
+	for left := 2; left > 0; { // alternate until both nodes are denied
 		left = 2
 		for _, n := range b.cluster.Nodes() {
 			if n != victim && !b.call(n) {
@@ -105,11 +105,11 @@ func newBudgeted(t *testing.T) *budgeted {
 	return b
 }
 
-// call asks the model by a node, again while that finds no leader; false: the budget is
-// spent.
+// call calls the model through n, retrying while there is no leader. It returns false if the budget
+// is exhausted.
 func (b *budgeted) call(n *proc.Node) bool {
 	b.t.Helper()
-	for end := time.Now().Add(memberWait); ; time.Sleep(50 * time.Millisecond) { // it answers "no leader" until there is one, and has no event that says when
+	for end := time.Now().Add(memberWait); ; time.Sleep(50 * time.Millisecond) { // poll: no event signals a new leader
 		r, err := http.NewRequestWithContext(b.t.Context(), http.MethodPost, n.URL()+"/v1/proxy/models/v1/messages", strings.NewReader("{}"))
 		if err != nil {
 			b.t.Fatal(err)

@@ -9,9 +9,9 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// sound is a history in which every rule holds: task t1 is submitted twice with
-// one key, its first holder dies, the second completes it and hears so twice;
-// t2 is completed at once; a third submission was never answered.
+// sound returns a valid history. Task t1 is submitted twice with one key, its first holder crashes,
+// and the second's completion is acknowledged twice. Task t2 completes immediately. A third
+// submission gets no response.
 func sound() *History {
 	h := &History{
 		Submissions: []Submission{
@@ -50,8 +50,8 @@ func sound() *History {
 	return h
 }
 
-// onceLife is an exactly_once task whose holder disappears, by what it leaves
-// running for, and where to.
+// onceLife returns the records of an exactly_once task whose holder disappears. The task moves from
+// running to state to by verb.
 func onceLife(verb, to string) []api.Record {
 	var list []api.Record
 	for i, r := range []api.Record{{Verb: "declare", To: "ready"}, {Verb: "lease", From: "ready", To: "running", Epoch: 11}, {Verb: verb, From: "running", To: to, Epoch: 11},
@@ -64,8 +64,7 @@ func onceLife(verb, to string) []api.Record {
 	return list
 }
 
-// stolenLife is a task that was stolen with one epoch, and completed with
-// another or the same.
+// stolenLife returns the records of a task that was stolen and completed at the given epochs.
 func stolenLife(stolen, completed uint64) []api.Record {
 	return []api.Record{{Shard: 4, Seq: 1, TaskID: "t4", To: "ready", Hash: "s1"},
 		{Shard: 4, Seq: 2, TaskID: "t4", Verb: "stolen", From: "ready", To: "ready", AgentID: "w2", StolenFrom: "w1", Epoch: 12, Hash: "s2"},
@@ -77,7 +76,7 @@ func TestCheckAcceptsASoundHistory(t *testing.T) {
 	h := sound()
 	h.Books[0].Records = append(h.Books[0].Records, stolenLife(13, 13)...)
 	h.Books[0].Records = append(h.Books[0].Records, onceLife("expire", "unknown")...)
-	h.Books[0].Records = append(h.Books[0].Records, api.Record{Shard: 4, Seq: 5, TaskID: "t4", Verb: "compliance", Hash: "s5"}) // among whom its agent was chosen
+	h.Books[0].Records = append(h.Books[0].Records, api.Record{Shard: 4, Seq: 5, TaskID: "t4", Verb: "compliance", Hash: "s5"}) // records how its agent was chosen
 	for _, v := range Check(h) {
 		t.Error(v)
 	}
@@ -89,8 +88,8 @@ func TestCheckAcceptsASoundHistory(t *testing.T) {
 	}
 }
 
-// TestCheckFindsPlantedViolations breaks one thing at a time: the checker must
-// name the rule, and the task where there is one.
+// TestCheckFindsPlantedViolations injects one violation at a time. The checker must report the rule
+// and, if there is one, the task.
 func TestCheckFindsPlantedViolations(t *testing.T) {
 	for _, tc := range []struct {
 		name, rule, task string
@@ -159,8 +158,8 @@ func TestCheckFindsPlantedViolations(t *testing.T) {
 	}
 }
 
-// TestHandedOver: a leader may forget a lease that was given again in memory, but not
-// one that was handed over, which is in the log.
+// TestHandedOver checks that a new leader may forget an in-memory lease, but not a handoff's lease,
+// which is logged.
 func TestHandedOver(t *testing.T) {
 	id := ledger.NewTaskID(1, 1, 1).String()
 	epoch := func(term uint64) uint64 { return term<<ledger.EpochTermShift | 1 }

@@ -15,8 +15,8 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// clientBurst is how many tasks each way of submitting declares at a time; the
-// node is killed between clientKillAt of them and the end.
+// clientBurst is how many tasks each submission method sends at a time. The node is killed after
+// clientKillAt of them.
 const (
 	clientBurst  = 20
 	clientBursts = 12
@@ -24,22 +24,21 @@ const (
 	clientWait   = 60 * time.Second
 )
 
-// clientUse is what one program does with the client while its node dies.
+// clientUse is a program that uses the client while its node is killed.
 type clientUse struct {
 	t      *testing.T
 	c      *client.Client
-	lined  *client.Client // over lines
+	lined  *client.Client // uses framed connections
 	mu     sync.Mutex
-	ids    []string       // acknowledged, whatever way they were submitted
-	calls  map[string]int // of the handler, by task
+	ids    []string       // acknowledged tasks, from all submission methods
+	calls  map[string]int // handler calls, by task
 	events map[string]int // completions seen, by task
-	first  chan struct{}  // closed when the events have begun
+	first  chan struct{}  // closed when the event stream has started
 }
 
-// TestClientsNodeIsKilled kills the node that a program's client is connected
-// to in the middle of Submit, SubmitBatch, a Submitter, Work and Events, each of
-// which goes on by itself: every task that was acknowledged ends once, its end is
-// told once, and nothing of the client is left.
+// TestClientsNodeIsKilled kills a client's node during Submit, SubmitBatch, a Submitter, Work and
+// Events. Each must fail over. Every acknowledged task finishes once and produces one event, and
+// the client leaks nothing.
 func TestClientsNodeIsKilled(t *testing.T) {
 	before := goleak.IgnoreCurrent()
 	cluster := formedThree(t)
@@ -58,7 +57,7 @@ func TestClientsNodeIsKilled(t *testing.T) {
 	following.Go(func() { u.follow(follow) })
 	<-u.first
 	work, rest := context.WithCancel(ctx)
-	for i := range 6 { // spread over the nodes by their names
+	for i := range 6 { // names distribute them across the nodes
 		working.Go(func() { u.work(work, []*client.Client{u.c, u.lined}[i%2], fmt.Sprint("w", i)) })
 	}
 
@@ -69,7 +68,7 @@ func TestClientsNodeIsKilled(t *testing.T) {
 	s := u.lined.Submitter()
 	submitting.Go(func() { u.submit(ctx, "stream", nil, s.Submit) })
 	<-kill
-	cluster.Nodes()[0].Kill() // what the client asks, until it is gone
+	cluster.Nodes()[0].Kill() // the node that the client is using
 	submitting.Wait()
 	s.Close()
 
@@ -84,7 +83,7 @@ func TestClientsNodeIsKilled(t *testing.T) {
 	goleak.VerifyNone(t, before)
 }
 
-// one submits tasks one after the other.
+// one submits tasks one at a time.
 func (u *clientUse) one(ctx context.Context, specs []api.TaskSpec) (out []api.SubmitVerdict, err error) {
 	for _, s := range specs {
 		v, err := u.c.Submit(ctx, s)
@@ -96,7 +95,7 @@ func (u *clientUse) one(ctx context.Context, specs []api.TaskSpec) (out []api.Su
 	return out, nil
 }
 
-// submit declares bursts of tasks; the killer is told in the middle.
+// submit submits bursts of tasks and signals kill partway through.
 func (u *clientUse) submit(ctx context.Context, name string, kill chan<- struct{}, by func(context.Context, []api.TaskSpec) ([]api.SubmitVerdict, error)) {
 	for burst := range clientBursts {
 		if kill != nil && burst == clientKillAt {
@@ -135,7 +134,7 @@ func (u *clientUse) work(ctx context.Context, c *client.Client, agent string) {
 	}
 }
 
-// follow counts the ends of tasks, from now on.
+// follow counts task completion events from now on.
 func (u *clientUse) follow(ctx context.Context) {
 	if _, err := u.c.Submit(ctx, api.TaskSpec{Action: "nobody", Target: "can"}); err != nil {
 		u.t.Error(err)
@@ -163,8 +162,7 @@ func (u *clientUse) follow(ctx context.Context) {
 	}
 }
 
-// account waits until everything acknowledged has ended and its end was told,
-// and looks for what is there twice.
+// account waits for every acknowledged task's completion event and checks for duplicates.
 func (u *clientUse) account(ctx context.Context) {
 	u.mu.Lock()
 	ids := slices.Clone(u.ids)
@@ -197,7 +195,7 @@ func (u *clientUse) account(ctx context.Context) {
 		if time.Now().After(deadline) {
 			u.t.Fatalf("%d of %d ends were told", told, len(ids))
 		}
-		time.Sleep(10 * time.Millisecond) // records come when they come
+		time.Sleep(10 * time.Millisecond) // poll: records arrive asynchronously
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()

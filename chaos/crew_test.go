@@ -6,8 +6,8 @@ import (
 	"github.com/quorate/quorate/chaos/crew"
 )
 
-// TestCodingAgents: with Quorate all their work is there and the deploy happened once,
-// which is an error otherwise. The same script without it loses work.
+// TestCodingAgents checks that with Quorate no work is lost and the deploy happens once. Without
+// Quorate, the same script loses work.
 func TestCodingAgents(t *testing.T) {
 	t.Parallel()
 	r, err := crew.Run(t.Context(), crew.Config{Binary: binary(t), Out: t.Output()})

@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// tree writes files below a temporary directory.
+// writeTree writes files under a temporary directory.
 func writeTree(t *testing.T, files map[string]string) string {
 	t.Helper()
 	root := t.TempDir()
@@ -123,7 +123,7 @@ func TestProgressCountsEachTaskOnce(t *testing.T) {
 	}
 }
 
-// TestViewOffTerminal prints lines, not control sequences.
+// TestViewOffTerminal checks that non-terminal output has no control sequences.
 func TestViewOffTerminal(t *testing.T) {
 	var out bytes.Buffer
 	v := newView(&out, false)

@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	smallDisk   = 256 << 20 // of one node
+	smallDisk   = 256 << 20 // per node
 	diskReserve = 32 << 20
-	diskWait    = 60 * time.Second // for a state of the disk to have its effect
+	diskWait    = 60 * time.Second // timeout for a node to react to its disk state
 )
 
-// smallFS mounts a file system of a known size, and returns where; "" if this process may not.
+// smallFS mounts a small file system and returns its path, or "" if mounting is not permitted.
 func smallFS(t *testing.T) string {
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%d", smallDisk)); errors.Is(err, syscall.EPERM) {
@@ -34,7 +34,7 @@ func smallFS(t *testing.T) string {
 	return dir
 }
 
-// fill leaves so many bytes of a file system free; 0: not one.
+// fill fills a file system until leave bytes are free.
 func fill(t *testing.T, file string, leave int64) {
 	f, err := os.OpenFile(file, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
@@ -58,9 +58,9 @@ func fill(t *testing.T, file string, leave int64) {
 	}
 }
 
-// TestDiskFull takes the space of one node's disk away under load, first down to the reserve, then all of it. With little
-// left new tasks are refused and what ends tasks goes on; with nothing left the node stops and the others go on; with
-// space again it comes back, and nothing that was acknowledged is lost.
+// TestDiskFull fills one node's disk under load, first to the reserve and then completely. At the
+// reserve, new tasks are rejected but existing ones can finish. When the disk is full, the node
+// stops and the others continue. Once space is freed, it recovers without losing acknowledged data.
 func TestDiskFull(t *testing.T) {
 	t.Parallel()
 	disk := smallFS(t)
@@ -96,7 +96,7 @@ func TestDiskFull(t *testing.T) {
 	gone, cancel := context.WithTimeout(t.Context(), diskWait)
 	defer cancel()
 	for small.Running() {
-		fill(t, ballast, 0) // what the node gave back meanwhile
+		fill(t, ballast, 0) // also fill the space that the node has freed
 		if !pause(gone, restPoll) {
 			t.Fatal("a node with a full disk goes on")
 		}
@@ -113,12 +113,12 @@ func TestDiskFull(t *testing.T) {
 	u.end(t, &members{t: t}, c.Nodes())
 }
 
-// prober submits tasks that only it does, and does them when it is told to.
+// prober submits tasks that only it can run, and completes them on request.
 type prober struct {
 	t    *testing.T
 	c    wire.Client
 	open map[string]bool // acknowledged, by task ID
-	keys int             // used
+	keys int             // keys used so far
 }
 
 func newProber(t *testing.T, c wire.Client) *prober {
@@ -128,8 +128,8 @@ func newProber(t *testing.T, c wire.Client) *prober {
 	return &prober{t: t, c: c, open: map[string]bool{}}
 }
 
-// submit submits, over all shards, until the answer is as wanted: that code for some, or if it is empty an acknowledgement
-// for all.
+// submit submits to all shards until some task is rejected with code or, if code is empty, until
+// all are acknowledged.
 func (p *prober) submit(code string) {
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(p.t.Context(), diskWait)
@@ -151,7 +151,7 @@ func (p *prober) submit(code string) {
 			}
 		}
 		if err == nil && (code != "" || as == len(specs)) {
-			p.keys += len(specs) // keys that are known are answered whatever the disk does
+			p.keys += len(specs) // use new keys: known ones are replayed even on a full disk
 		}
 		if err == nil && (as == len(specs) || code != "" && as > 0) {
 			return
@@ -162,7 +162,7 @@ func (p *prober) submit(code string) {
 	}
 }
 
-// complete does all that is open.
+// complete completes all open tasks.
 func (p *prober) complete() {
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(p.t.Context(), diskWait)

@@ -7,10 +7,9 @@ import (
 	"time"
 )
 
-// TestNothingIsLostUnderFaults is the end-to-end test: three processes,
-// concurrent submitters and workers, SIGKILLs, hangs and restarts, a damaged log
-// and an older copy of a directory, and the checker over everything anybody was
-// told. Longer and repeated:
+// TestNothingIsLostUnderFaults is the end-to-end test. It runs three processes under concurrent
+// load, injects kills, pauses, restarts, log corruption and a stale data directory, and checks the
+// full history. For a longer, repeatable run:
 //
 //	go test ./chaos -run NothingIsLost -seed 42 -duration 5m
 //	quorate chaos run --seed 42 --duration 5m
@@ -69,7 +68,7 @@ func TestRunDurationLimit(t *testing.T) {
 	}
 }
 
-// TestDemonstration runs the real thing on a few packages, kill included.
+// TestDemonstration runs the full demo, including the kill, on a few packages.
 func TestDemonstration(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer

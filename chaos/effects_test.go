@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// acted is a history of one action that ended in a state.
+// acted returns the history of one action that finished in state.
 func acted(key, state string, effects ...Effect) *History {
 	return &History{
 		Submissions: []Submission{{Span: Span{1, 2}, Key: key, TaskID: "t1", Answer: Acked}},
@@ -19,12 +19,12 @@ func acted(key, state string, effects ...Effect) *History {
 	}
 }
 
-// TestEffectsAreJudged: what the counter may say, by how an action ended.
+// TestEffectsAreJudged checks the allowed counter values for each final state.
 func TestEffectsAreJudged(t *testing.T) {
 	one, undo := Effect{Key: "undo/1-1"}, Effect{Key: "undo/1-1", Undo: true}
 	for name, c := range map[string]struct {
 		h    *History
-		want string // of the violation; empty: none
+		want string // expected violation; empty for none
 	}{
 		"completed":                    {acted(one.Key, "completed", one), ""},
 		"rolled back":                  {acted(one.Key, "rolled_back", one, undo), ""},
@@ -47,8 +47,8 @@ func TestEffectsAreJudged(t *testing.T) {
 	}
 }
 
-// TestLyingVerifierIsCaught plants the mistake the whole protocol is against:
-// what is in doubt is repeated although it happened.
+// TestLyingVerifierIsCaught checks that the run detects a duplicate effect when a verifier wrongly
+// reports that it did not happen.
 func TestLyingVerifierIsCaught(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
@@ -58,8 +58,8 @@ func TestLyingVerifierIsCaught(t *testing.T) {
 	}
 }
 
-// TestForgottenLease: a leader can't know what its predecessor gave without
-// telling the log; the one that gave it does.
+// TestForgottenLease checks that a leader may forget its predecessor's unlogged lease, but not its
+// own.
 func TestForgottenLease(t *testing.T) {
 	id := ledger.NewTaskID(1, 1, 1).String()
 	epoch := func(term, n uint64) uint64 { return term<<ledger.EpochTermShift | n }

@@ -28,8 +28,8 @@ func startNode(t *testing.T, n *proc.Node) {
 	}
 }
 
-// TestFourNodesFormOneCluster starts one node more than the bootstrap expects,
-// in several orders: whoever comes too late joins what the others formed.
+// TestFourNodesFormOneCluster starts one more node than bootstrap expects, in several orders. The
+// late node must join the existing cluster.
 func TestFourNodesFormOneCluster(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
@@ -63,8 +63,7 @@ func TestFourNodesFormOneCluster(t *testing.T) {
 	}
 }
 
-// refused waits until a node's process has ended by itself and checks that it
-// said why.
+// refused waits for a node's process to exit and checks that it logged the reasons.
 func refused(t *testing.T, n *proc.Node, reasons ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
@@ -84,7 +83,7 @@ func refused(t *testing.T, n *proc.Node, reasons ...string) {
 	}
 }
 
-// formedThree is a cluster of three running nodes.
+// formedThree returns a cluster of three running nodes.
 func formedThree(t *testing.T) *proc.Cluster {
 	t.Helper()
 	c := newCluster(t, 3, 3)
@@ -97,8 +96,8 @@ func formedThree(t *testing.T) *proc.Cluster {
 	return c
 }
 
-// TestRefusals starts nodes beside a formed cluster in ways that must not
-// work; after each the cluster is what it was.
+// TestRefusals starts misconfigured nodes next to a formed cluster. Each must be rejected and leave
+// the cluster unchanged.
 func TestRefusals(t *testing.T) {
 	t.Parallel()
 	c := formedThree(t)
@@ -150,7 +149,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// foreignDirectory sends a node that has been a cluster of its own to join.
+// foreignDirectory tries to join a node whose data belongs to another cluster.
 func foreignDirectory(t *testing.T, join []string) {
 	foreign := newCluster(t, 1, 1)
 	f := foreign.Nodes()[0]
@@ -167,8 +166,8 @@ func foreignDirectory(t *testing.T, join []string) {
 	refused(t, f, "cluster")
 }
 
-// stranger sends a new node that names another cluster: it says why it is not taken
-// in, and stops when it has been told so by all it knows.
+// stranger tries to join a new node with another cluster name. The node logs the reason and exits
+// once all its seeds have rejected it.
 func stranger(t *testing.T, join []string) {
 	n := newCluster(t, 1, 3).Nodes()[0]
 	n.ID, n.Cluster, n.Join = "n9", "elsewhere", join
@@ -176,7 +175,7 @@ func stranger(t *testing.T, join []string) {
 	refused(t, n, "same cluster", "elsewhere", "--cluster")
 }
 
-// backAgain starts a node as it was and waits until it is ready.
+// backAgain restarts a node unchanged and waits until it is ready.
 func backAgain(t *testing.T, n *proc.Node) {
 	t.Helper()
 	if err := n.Restart(t.Context()); err != nil {
@@ -184,7 +183,7 @@ func backAgain(t *testing.T, n *proc.Node) {
 	}
 }
 
-// TestDamagedIdentityIsRefused: what cannot be read is not absent.
+// TestDamagedIdentityIsRefused checks that an unreadable identity is not treated as a missing one.
 func TestDamagedIdentityIsRefused(t *testing.T) {
 	c := newCluster(t, 1, 1)
 	n := c.Nodes()[0]

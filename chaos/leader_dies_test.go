@@ -12,9 +12,8 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// TestBegunOnceWhenALeaderDies kills a node, and with it the leaders of its
-// shards, while agents at the others hold and perform tasks: they keep them, and
-// everything is begun with once.
+// TestBegunOnceWhenALeaderDies kills a shard leader while agents on other nodes run tasks. The
+// agents keep their tasks, and each task starts exactly once.
 func TestBegunOnceWhenALeaderDies(t *testing.T) {
 	t.Parallel()
 	const tasks = 400
@@ -27,14 +26,14 @@ func TestBegunOnceWhenALeaderDies(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	var mu sync.Mutex
 	begun := map[string]int{}
-	reached := make(chan struct{}) // a quarter is begun with
+	reached := make(chan struct{}) // closed when a quarter of the tasks have started
 	handler := func(_ context.Context, task *client.Task) (any, error) {
 		mu.Lock()
 		if begun[task.TaskID]++; len(begun) == tasks/4 && begun[task.TaskID] == 1 {
 			close(reached)
 		}
 		mu.Unlock()
-		time.Sleep(20 * time.Millisecond) // the work
+		time.Sleep(20 * time.Millisecond) // simulate work
 		return "done", nil
 	}
 	var work sync.WaitGroup
@@ -50,7 +49,7 @@ func TestBegunOnceWhenALeaderDies(t *testing.T) {
 		agent := api.Manifest{AgentID: fmt.Sprint("w", i), Capabilities: []api.Capability{{Action: "do", Target: "it"}}}
 		work.Go(func() {
 			defer cl.Close()
-			_ = cl.WorkWith(ctx, client.WorkConfig{Manifest: agent, Handler: handler, Concurrency: 4, Credit: 24}) // ends with ctx
+			_ = cl.WorkWith(ctx, client.WorkConfig{Manifest: agent, Handler: handler, Concurrency: 4, Credit: 24}) // returns when ctx is done
 		})
 	}
 	specs := make([]api.TaskSpec, tasks)
@@ -78,9 +77,8 @@ func TestBegunOnceWhenALeaderDies(t *testing.T) {
 	}
 }
 
-// TestWorkersKeepWhatTheyHoldWhenTheirNodeDies kills the node that an agent is
-// connected to: the agent goes on at another one with what it performs, which is
-// neither given again nor lost.
+// TestWorkersKeepWhatTheyHoldWhenTheirNodeDies kills an agent's node. The agent resumes on another
+// node, and its running tasks are neither reassigned nor lost.
 func TestWorkersKeepWhatTheyHoldWhenTheirNodeDies(t *testing.T) {
 	t.Parallel()
 	const tasks, lease = 20, 20 * time.Second
@@ -92,8 +90,8 @@ func TestWorkersKeepWhatTheyHoldWhenTheirNodeDies(t *testing.T) {
 	defer stop()
 	begun, released := make(chan string, 10*tasks), make(chan struct{})
 	release := sync.OnceFunc(func() { close(released) })
-	defer release()            // or the agent waits for its handlers
-	agent := dialTo(t, victim) // it learns of the others from this one
+	defer release()            // otherwise the agent blocks on its handlers
+	agent := dialTo(t, victim) // it discovers the other nodes through this one
 	work.Go(func() {
 		defer agent.Close()
 		_ = agent.WorkWith(ctx, client.WorkConfig{Manifest: api.Manifest{AgentID: "w", Capabilities: []api.Capability{{Action: "do", Target: "it"}}},
@@ -105,7 +103,7 @@ func TestWorkersKeepWhatTheyHoldWhenTheirNodeDies(t *testing.T) {
 				case <-ctx.Done():
 					return nil, context.Cause(ctx)
 				}
-			}}) // ends with ctx
+			}}) // returns when ctx is done
 	})
 	cl := dialTo(t, other)
 	defer cl.Close()
@@ -129,12 +127,12 @@ func TestWorkersKeepWhatTheyHoldWhenTheirNodeDies(t *testing.T) {
 	wait, cancel := context.WithTimeout(ctx, memberWait)
 	defer cancel()
 	for _, v := range vs {
-		for { // until it was renewed through another node
+		for { // until the lease is renewed through another node
 			x, err := cl.Task(wait, v.TaskID, 0)
 			if err == nil && x.LeaseExpires != nil && x.LeaseExpires.After(killed.Add(lease)) {
 				break
 			}
-			if err != nil { // it may be shown as ready until the agent has told its new leader that it has it
+			if err != nil { // the task may appear ready until the agent reclaims it from the new leader
 				t.Fatalf("%s is %s and not renewed: %v", v.TaskID, x.State, err)
 			}
 		}

@@ -8,8 +8,9 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// TestLostDisk takes a node's disk away under load. Its name never returns with an empty directory; a node with a new name
-// takes its place on the same addresses, gets all there is as snapshots, and nothing that was acknowledged is lost.
+// TestLostDisk wipes a node's disk under load. The node cannot rejoin under its old ID. A new node
+// replaces it at the same addresses and catches up from snapshots, and no acknowledged data is
+// lost.
 func TestLostDisk(t *testing.T) {
 	t.Parallel()
 	c := formedThree(t)
@@ -27,7 +28,7 @@ func TestLostDisk(t *testing.T) {
 	u.end(t, m, c.Nodes())
 }
 
-// replaceLost kills n, takes its disk, and puts a new node in its place.
+// replaceLost kills n, wipes its disk and replaces it with a new node.
 func (m *members) replaceLost(n *proc.Node) {
 	t := m.t
 	lost := n.ID
@@ -35,7 +36,7 @@ func (m *members) replaceLost(n *proc.Node) {
 	if err := os.RemoveAll(n.Data); err != nil {
 		t.Fatal(err)
 	}
-	startNode(t, n) // as somebody would who does not know
+	startNode(t, n) // as an operator unaware of the loss would
 	refused(t, n, lost, "quorate node remove "+lost, "quorate node add")
 	if _, err := m.cl.ChangeNode(t.Context(), lost, "remove"); err != nil {
 		t.Fatal(err)

@@ -15,11 +15,11 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// memberWait bounds one membership step: the five seconds a learner has to be
-// well, catching up, and a loaded machine.
+// memberWait bounds one membership change. It allows for a learner's five healthy seconds, catch-up
+// and a loaded machine.
 const memberWait = 60 * time.Second
 
-// members changes a cluster of processes.
+// members changes the membership of a process cluster.
 type members struct {
 	t  *testing.T
 	cl *client.Client
@@ -53,7 +53,7 @@ func (m *members) awaitState(id, state string) {
 	})
 }
 
-// awaitSettled waits until every member holds what it is to hold.
+// awaitSettled waits until every member has its assigned replicas.
 func (m *members) awaitSettled() {
 	m.t.Helper()
 	m.await("replicas are where they belong", func(nodes []api.ClusterNode) bool {
@@ -66,7 +66,7 @@ func (m *members) awaitSettled() {
 	})
 }
 
-// underLoad is a cluster of processes with submitters and workers at it.
+// underLoad is a process cluster with submitters and workers.
 type underLoad struct {
 	*run
 	load       *load
@@ -76,7 +76,7 @@ type underLoad struct {
 	subs, wrks sync.WaitGroup
 }
 
-// newUnderLoad knows every node of c; nothing runs yet.
+// newUnderLoad prepares a load for all nodes of c without starting it.
 func newUnderLoad(t *testing.T, c *proc.Cluster) *underLoad {
 	r := &run{cfg: RunConfig{Drain: defaultDrain, Out: io.Discard}, began: time.Now(), h: &History{}, cluster: c}
 	u := &underLoad{run: r, pool: wire.Pool(submitters + workers + 1)}
@@ -87,7 +87,7 @@ func newUnderLoad(t *testing.T, c *proc.Cluster) *underLoad {
 	return u
 }
 
-// begin puts load on some of the nodes until end, or the test's.
+// begin runs the load on nodes until end is called or the test finishes.
 func (u *underLoad) begin(t *testing.T, nodes []wire.Client) {
 	u.load = &load{h: u.h, nodes: nodes, seed: *seedFlag}
 	work, stopWork := context.WithCancel(t.Context())
@@ -109,7 +109,7 @@ func (u *underLoad) stop() {
 	u.wrks.Wait()
 }
 
-// end lets every task end on the nodes that are left, and goes over the history.
+// end waits for all tasks to finish on the remaining nodes and checks the history.
 func (u *underLoad) end(t *testing.T, m *members, left []*proc.Node) {
 	u.load.calm.Store(true)
 	u.stopSubmit()
@@ -122,10 +122,8 @@ func (u *underLoad) end(t *testing.T, m *members, left []*proc.Node) {
 	m.check(u.run, left)
 }
 
-// TestMembersChangeUnderLoad takes a cluster of processes from three nodes to
-// five and back to three, two founders gone, with submitters and workers at
-// work and the control shard's leader killed on the way. The checker goes over
-// everything anybody was told.
+// TestMembersChangeUnderLoad grows a cluster from three nodes to five under load, then removes two
+// original nodes. It kills the control shard's leader along the way, and checks the full history.
 func TestMembersChangeUnderLoad(t *testing.T) {
 	t.Parallel()
 	c, err := proc.New(proc.Config{Binary: binary(t), Nodes: 5, Expect: 3})
@@ -157,7 +155,7 @@ func TestMembersChangeUnderLoad(t *testing.T) {
 	u.end(t, m, c.Nodes()[2:])
 }
 
-// drain takes replicas and leaderships from a node, which stays a member.
+// drain moves replicas and leadership off a node, which remains a member.
 func (m *members) drain(id string) {
 	m.t.Helper()
 	began := time.Now()
@@ -186,7 +184,7 @@ func (m *members) growAndShrink(c *proc.Cluster) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	victim := c.Node(leaders[0]) // the administrator is there
+	victim := c.Node(leaders[0]) // the control shard's leader runs membership changes
 	victim.Kill()
 	if !pause(t.Context(), time.Second) {
 		t.FailNow()
@@ -213,7 +211,7 @@ func (m *members) growAndShrink(c *proc.Cluster) {
 	m.awaitSettled()
 }
 
-// check reads the three nodes that are left, and goes over the history.
+// check reads the three remaining nodes and checks the history.
 func (m *members) check(r *run, left []*proc.Node) {
 	t := m.t
 	ctx, cancel := context.WithTimeout(t.Context(), restWait)

@@ -20,15 +20,15 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// past is a cluster with a history: tasks that were completed, that are held
-// and that wait, and what everybody was told of them.
+// past is a cluster with completed, leased and queued tasks, and the responses that clients
+// received.
 type past struct {
 	*proc.Cluster
 	t     *testing.T
 	cl    *client.Client
-	specs map[string]api.TaskSpec // by task ID: acknowledged
+	specs map[string]api.TaskSpec // acknowledged tasks, by ID
 	done  map[string]bool         // completed
-	held  []api.Lease             // by agent w, at the end
+	held  []api.Lease             // still leased by agent w at the end
 }
 
 func connect(t *testing.T, c *proc.Cluster) *client.Client {
@@ -107,7 +107,7 @@ func (p *past) settle(cl *client.Client, out []api.Settlement) []api.SettleVerdi
 	return v
 }
 
-// run runs a command of the binary: output, and whether it exited with 0.
+// run runs a quorate command and returns its output and whether it succeeded.
 func (p *past) run(args ...string) (stdout, stderr string, ok bool) {
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(p.t.Context(), time.Minute)
@@ -155,8 +155,8 @@ func (p *past) restored(args ...string) (*proc.Cluster, node.Restored) {
 	return next, r
 }
 
-// check holds that the new cluster has the past, that nothing the old one gave
-// out is good any more, and that it works on.
+// check verifies that the restored cluster has the old history, rejects the old cluster's leases
+// and accepts new work.
 func (p *past) check(next *proc.Cluster, r node.Restored) {
 	p.t.Helper()
 	t, ctx, cl := p.t, p.t.Context(), connect(p.t, next)
@@ -199,7 +199,7 @@ func (p *past) check(next *proc.Cluster, r node.Restored) {
 		t.Errorf("ledger verify: %s %s", out, errs)
 	}
 	var records []api.Record
-	for f := (api.AuditFilter{Verb: "cluster_restored", Shard: -1}); ; { // a page is short where there was much to look at
+	for f := (api.AuditFilter{Verb: "cluster_restored", Shard: -1}); ; { // a page may be short after a long scan
 		page, err := cl.Audit(ctx, f)
 		if err != nil {
 			t.Fatal(err)
@@ -223,8 +223,8 @@ func (p *past) check(next *proc.Cluster, r node.Restored) {
 	}
 }
 
-// TestBackupUnderLoad backs a busy cluster up and restores it into three new
-// nodes. Damaged files are refused, and say where.
+// TestBackupUnderLoad backs up a busy cluster and restores it to three new nodes. Corrupt backups
+// are rejected with the location of the damage.
 func TestBackupUnderLoad(t *testing.T) {
 	t.Parallel()
 	p := newPast(t)
@@ -326,7 +326,7 @@ func TestLostQuorum(t *testing.T) {
 	p.check(next, r)
 }
 
-// await polls: what is waited for happens in other processes.
+// await polls ok, because the awaited event happens in other processes.
 func await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.After(60 * time.Second)

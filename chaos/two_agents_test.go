@@ -22,17 +22,16 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// shellCode are the scripts on a page of the docs.
+// shellCode matches the shell scripts in a docs page.
 var shellCode = regexp.MustCompile("(?s)```sh\n(#!/bin/sh\n.*?)```")
 
-// TestTwoAgentsInShell runs the scripts that docs/agents.md begins with, as they stand
-// there. Before each of their requests a node that leads a shard is killed, and started
-// again: nothing of what the agents are told changes.
+// TestTwoAgentsInShell runs the first scripts of docs/agents.md unmodified. It kills and restarts a
+// shard leader before each request, which must not change any response.
 func TestTwoAgentsInShell(t *testing.T) {
 	t.Parallel()
 	curl, err := exec.LookPath("curl")
 	if _, e := exec.LookPath("jq"); err != nil || e != nil {
-		t.Skip("the scripts need curl and jq") // programs of others
+		t.Skip("the scripts need curl and jq") // external programs
 	}
 	page, err := os.ReadFile("../docs/agents.md")
 	if err != nil {
@@ -42,7 +41,7 @@ func TestTwoAgentsInShell(t *testing.T) {
 	if len(scripts) != 2 {
 		t.Fatalf("docs/agents.md has %d scripts", len(scripts))
 	}
-	c, err := proc.Start(t.Context(), proc.Config{Binary: binary(t), Dir: t.TempDir(), Shards: 1}) // each shard more makes ten restarts dearer
+	c, err := proc.Start(t.Context(), proc.Config{Binary: binary(t), Dir: t.TempDir(), Shards: 1}) // more shards would slow down the ten restarts
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +69,7 @@ func TestTwoAgentsInShell(t *testing.T) {
 				t.Errorf("script %d: %v", i+1, err)
 			}
 		})
-		<-said // Bob is registered: nothing is handed to a stranger. Ada has the task.
+		<-said // Bob is registered, as a handoff requires, and Ada has the task
 	}
 	others.Go(func() {
 		defer stop()
@@ -90,7 +89,7 @@ func TestTwoAgentsInShell(t *testing.T) {
 	t.Logf("%d nodes were killed", k.kills)
 }
 
-// envy asks for the work that Ada and Bob have, until ctx ends: nobody gives it away.
+// envy tries to claim Ada's and Bob's work until ctx is done. Every attempt must fail.
 func envy(t *testing.T, ctx context.Context, c *proc.Cluster) {
 	cl, err := client.New(client.Config{URLs: c.URLs(), Patience: memberWait})
 	if err != nil {
@@ -111,14 +110,14 @@ func envy(t *testing.T, ctx context.Context, c *proc.Cluster) {
 	}
 }
 
-// transcript is what a script prints.
+// transcript captures a script's output.
 type transcript struct {
 	text   bytes.Buffer
-	awaits string // what to tell of
+	awaits string // output to wait for
 	heard  chan struct{}
 }
 
-// said is closed when the script has printed what is awaited, or ended.
+// said returns a channel that is closed when the script prints the awaited output or exits.
 func (x *transcript) said() <-chan struct{} {
 	x.heard = make(chan struct{})
 	return x.heard
@@ -139,7 +138,7 @@ func (x *transcript) end() {
 	}
 }
 
-// states are those of the answers.
+// states returns the state in each response.
 func states(told *transcript) (out []string) {
 	for line := range strings.Lines(told.text.String()) {
 		var x struct{ State string }
@@ -150,7 +149,7 @@ func states(told *transcript) (out []string) {
 	return out
 }
 
-// killer ends a leader with each request, of another shard each time, and starts it again.
+// killer kills and restarts a shard leader on each request, cycling through the shards.
 type killer struct {
 	t     *testing.T
 	c     *proc.Cluster

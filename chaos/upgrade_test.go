@@ -16,10 +16,9 @@ const (
 	laterRelease   = "2074e12" // reads ledger.Format2
 )
 
-// TestRollingUpgrade: nodes of released builds are renewed one after the other
-// under load, with leaders killed in between, and the checker finds nothing lost
-// or repeated. For a while nodes of three builds run side by side. Afterwards
-// every shard decides by the newest format.
+// TestRollingUpgrade upgrades nodes from released builds one at a time under load, killing leaders
+// in between. Three builds briefly run side by side. Nothing may be lost or repeated, and every
+// shard must end on the newest format.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer

@@ -13,14 +13,14 @@ import (
 	"go.uber.org/goleak"
 )
 
-// A probe under way when memberlist is shut down waits for its answer first.
+// A probe in flight when memberlist shuts down still waits for its response.
 func TestMain(m *testing.M) {
 	const probe = "github.com/hashicorp/memberlist.(*Memberlist).probeNode"
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction(probe), goleak.IgnoreAnyFunction(probe+".func1"),
 		goleak.IgnoreAnyFunction(probe+".func2"), goleak.IgnoreAnyFunction(probe+".func3"))
 }
 
-// voice is a running instance and the signal that its view changed.
+// voice is a running instance and its view change signal.
 type voice struct {
 	*Gossip
 	changed chan struct{}
@@ -45,7 +45,7 @@ func start(t *testing.T, name string, edit func(*Config)) *voice {
 
 func seeds(addrs ...string) func(*Config) { return func(c *Config) { c.Seeds = addrs } }
 
-// sees waits until v believes exactly these alive.
+// sees waits until v considers exactly the named nodes alive.
 func (v *voice) sees(t *testing.T, names ...string) {
 	t.Helper()
 	v.until(t, fmt.Sprint("sees ", names), func(ms []Member) bool {
@@ -95,13 +95,12 @@ func TestNodesFindEachOtherAndTheirMeta(t *testing.T) {
 	for _, v := range []*voice{a, b, d} {
 		v.sees(t, "a", "b", "d")
 	}
-	if err := c.Leave(time.Second); err != nil { // after Close: nothing
+	if err := c.Leave(time.Second); err != nil { // a no-op after Close
 		t.Fatal(err)
 	}
 }
 
-// A seed that starts later is found, and one that died and came back at another
-// address under its old name.
+// A node finds a seed that starts late, and one that restarts at a new address under the same name.
 func TestSeedsAreTriedAgain(t *testing.T) {
 	spare := start(t, "spare", nil)
 	addr := spare.Addr()
@@ -114,7 +113,7 @@ func TestSeedsAreTriedAgain(t *testing.T) {
 	})
 	a := start(t, "a", func(c *Config) { c.BindAddr = addr })
 	b.sees(t, "a", "b")
-	_ = a.Close() // without a word
+	_ = a.Close() // without announcing a leave
 	b.sees(t, "b")
 	a = start(t, "a", nil)
 	mu.Lock()
@@ -145,7 +144,7 @@ func TestNodeIDClaimedTwice(t *testing.T) {
 	a := start(t, "a", note)
 	b := start(t, "b", seeds(a.Addr()))
 	b.sees(t, "a", "b")
-	a.sees(t, "a", "b") // or the imposter may be the first b that a hears of
+	a.sees(t, "a", "b") // otherwise a might learn of the impostor first
 	imposter := start(t, "b", seeds(a.Addr()))
 	select {
 	case c := <-conflicts:
@@ -163,7 +162,7 @@ func TestNodeIDClaimedTwice(t *testing.T) {
 	}
 }
 
-// Another label, or another key, is told apart on both sides.
+// Both sides detect a different label or key.
 func TestClustersDoNotMix(t *testing.T) {
 	key := bytes.Repeat([]byte("k"), 32)
 	var log strings.Builder
@@ -210,8 +209,8 @@ func TestClustersDoNotMix(t *testing.T) {
 	}
 }
 
-// Clusters of one name with IDs of their own stay apart, whichever way they
-// hear of each other; each is told of the other's nodes.
+// Clusters with the same name but different IDs stay separate however they meet, and each reports
+// the other's nodes.
 func TestClustersOfOneNameDoNotMix(t *testing.T) {
 	foreign := make(chan Member, 100)
 	of := func(id byte, seed ...string) func(*Config) {
@@ -229,8 +228,8 @@ func TestClustersOfOneNameDoNotMix(t *testing.T) {
 	b := start(t, "b", of(1, a.Addr()))
 	a.sees(t, "a", "b")
 	b.sees(t, "a", "b")
-	other := start(t, "a", of(2))                        // of the same node ID, too
-	twin := start(t, "b", of(2, other.Addr(), a.Addr())) // as after an address changed hands
+	other := start(t, "a", of(2))                        // same node ID too
+	twin := start(t, "b", of(2, other.Addr(), a.Addr())) // as if an address had been reassigned
 	other.sees(t, "a", "b")
 	for range 4 {
 		select {
@@ -242,7 +241,7 @@ func TestClustersOfOneNameDoNotMix(t *testing.T) {
 			t.Fatal("nobody noticed")
 		}
 	}
-	joins := start(t, "c", seeds(b.Addr(), twin.Addr())) // belongs to neither yet: it may hear of both
+	joins := start(t, "c", seeds(b.Addr(), twin.Addr())) // in neither cluster yet, so it may see both
 	joins.until(t, "hears of a cluster", func(ms []Member) bool { return len(ms) == 3 })
 	for _, v := range []*voice{a, b, other, twin} {
 		for _, m := range v.Members() {
@@ -279,7 +278,7 @@ func TestConfigNamesEveryMistake(t *testing.T) {
 
 func TestMetaCodec(t *testing.T) {
 	full := Meta{RaftID: 1 << 60, ClusterID: [16]byte{1, 2}, Gateway: true, PeerAddr: strings.Repeat("p", 255), APIAddr: strings.Repeat("a", 200), Version: "v"}
-	full.Version = strings.Repeat("v", MaxMetaBytes-metaFixedBytes-3-255-200) // to the byte
+	full.Version = strings.Repeat("v", MaxMetaBytes-metaFixedBytes-3-255-200) // exactly at the limit
 	for _, m := range []Meta{{}, full} {
 		b, err := m.encode()
 		if err != nil {

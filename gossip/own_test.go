@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// Seeds on loopback are on this host, and so is everybody. A name may mean
-// loopback here only.
+// A loopback seed address implies that all nodes are on this host. A host name does not, because it
+// may resolve to loopback only here.
 func TestOwnIPTowardsSeeds(t *testing.T) {
 	alone, _ := OwnIP(t.Context(), nil)
 	for seed, want := range map[string]netip.Addr{

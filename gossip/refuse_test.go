@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// A seed that takes the connection and hangs up is a proxy whose node is not up
-// yet: it refuses nobody, has not answered, and is tried until the node is there.
+// A seed that accepts and then closes the connection is a proxy whose node is not up yet. This is
+// not a rejection, and the seed is retried.
 func TestHangingUpIsNoRefusal(t *testing.T) {
 	l, p := brought(t)
 	addr := l.Addr().String()
@@ -46,7 +46,7 @@ func TestHangingUpIsNoRefusal(t *testing.T) {
 	}
 }
 
-// What is said of one address is one line in the logs.
+// An address's error is logged on a single line.
 func TestOneLine(t *testing.T) {
 	list, err := memberlist.Create(memberlist.DefaultLocalConfig())
 	if err != nil {
@@ -59,8 +59,8 @@ func TestOneLine(t *testing.T) {
 	}
 }
 
-// A node of another cluster says which, and who asks learns it however much it
-// had to say.
+// A node of another cluster names its cluster in the rejection, which reaches the caller regardless
+// of the request's size.
 func TestRefusalSaysWhy(t *testing.T) {
 	a := start(t, "a", nil)
 	for _, more := range []int{0, 100 << 10} {
@@ -95,7 +95,7 @@ func TestRefusalSaysWhy(t *testing.T) {
 	}
 }
 
-// Who listens everywhere tells the others one place.
+// A node that listens on all interfaces advertises one specific address.
 func TestListeningEverywhere(t *testing.T) {
 	l, p := broughtOn(t, "0.0.0.0")
 	_, port, _ := net.SplitHostPort(l.Addr().String())
@@ -113,7 +113,7 @@ func TestListeningEverywhere(t *testing.T) {
 	}
 }
 
-// A node's own address is its own, whoever came before it was asked for.
+// A node reports its own address even if other nodes joined first.
 func TestOwnAddressAmongOthers(t *testing.T) {
 	table := newTable(func(string, error) {})
 	meta, err := Meta{}.encode()

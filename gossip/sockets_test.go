@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// brought are a listener and a packet connection on one address.
+// brought returns a listener and a packet connection on the same address.
 func brought(t *testing.T) (net.Listener, net.PacketConn) { return broughtOn(t, "127.0.0.1") }
 
 func broughtOn(t *testing.T, host string) (net.Listener, net.PacketConn) {
@@ -23,14 +23,14 @@ func broughtOn(t *testing.T, host string) (net.Listener, net.PacketConn) {
 		if err == nil {
 			return l, p
 		}
-		_ = l.Close() // its port is taken for datagrams
+		_ = l.Close() // the UDP port is taken
 	}
 	t.Fatal("no port is free for both")
 	return nil, nil
 }
 
-// Nodes on sockets that were brought and on their own find each other; the
-// brought ones are closed with the node.
+// Nodes with caller-provided sockets and nodes with their own discover each other. Closing a node
+// closes the provided sockets.
 func TestBroughtSockets(t *testing.T) {
 	l, p := brought(t)
 	a := start(t, "a", func(c *Config) { c.Listener, c.PacketConn, c.BindAddr = l, p, "" })
@@ -75,12 +75,11 @@ func TestBroughtSocketsRefused(t *testing.T) {
 		}
 	}
 	for _, c := range []interface{ Close() error }{l, p, l2, p2} {
-		_ = c.Close() // some are
+		_ = c.Close() // may already be closed
 	}
 }
 
-// Datagrams that nobody takes are dropped; receiving goes on and Shutdown is
-// not held up.
+// Unread datagrams are dropped without blocking the receiver or Shutdown.
 func TestSocketsDrop(t *testing.T) {
 	l, p := brought(t)
 	s := newSockets(l, p, "test", nil)

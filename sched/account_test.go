@@ -14,7 +14,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// account counts how often each handle came out.
+// account counts how often each handle was taken.
 type account struct {
 	seen []atomic.Int32
 	left atomic.Int64
@@ -35,7 +35,7 @@ func (a *account) got(hs []Handle) {
 	}
 }
 
-// check names the first handles that did not come out exactly once.
+// check reports the first handles that were not taken exactly once.
 func (a *account) check() error {
 	for h := range a.seen {
 		if n := a.seen[h].Load(); n != 1 {
@@ -47,11 +47,11 @@ func (a *account) check() error {
 
 var testCaps = []string{"vet:go", "lint:go", "build:go", "vet:c"}
 
-// capSets are what the workers of the stress tests can do; together all.
+// capSets are the capabilities of the stress tests' workers. Together they cover every class.
 var capSets = [][]string{{"vet:*"}, {"*:go"}, {"lint:go", "vet:c"}, {"*:*"}, {"build:go"}}
 
-// TestExactlyOnce lets pushers, parked and polling workers, workers that push
-// to their own lanes, peers, wakers and closers at it, and counts.
+// TestExactlyOnce checks that each handle is taken once under concurrent pushes, parking, polling,
+// local pushes, peer takes, wakes and closes.
 func TestExactlyOnce(t *testing.T) {
 	const pushers, perPusher, workers = 4, 6000, 10
 	for _, procs := range []int{2, 4} {
@@ -119,8 +119,8 @@ func pushSome(s *Scheduler, from, n int) {
 	}
 }
 
-// workerLife is one goroutine's succession of workers: each takes and now and
-// then puts what it took into its own lanes, until somebody closes it.
+// workerLife runs a series of workers on one goroutine. Each takes handles, and sometimes pushes
+// them to its own lanes, until it is closed.
 func workerLife(ctx context.Context, s *Scheduler, i int, acc *account) {
 	buf := make([]Handle, 1+i*7)
 	for ctx.Err() == nil {
@@ -168,7 +168,7 @@ func workerLife(ctx context.Context, s *Scheduler, i int, acc *account) {
 		}
 		w.Close()
 		w.Close()
-		w.Flush() // what it left unpublished when ctx ended
+		w.Flush() // publish handles left over when ctx was cancelled
 		closer.Wait()
 	}
 }

@@ -19,7 +19,7 @@ func (s *Scheduler) benchWorker() *Worker {
 	return s.AddWorker(WorkerConfig{Capabilities: []string{"vet:go"}})
 }
 
-// BenchmarkOwner is one worker that pushes to its lane and takes from it.
+// BenchmarkOwner measures one worker pushing to and taking from its lane.
 func BenchmarkOwner(b *testing.B) {
 	for _, k := range []int{1, 32, 256} {
 		b.Run(fmt.Sprintf("batch=%d", k), func(b *testing.B) {
@@ -42,7 +42,7 @@ func BenchmarkOwner(b *testing.B) {
 	}
 }
 
-// BenchmarkOwnerRun is BenchmarkOwner with handles of one ready time.
+// BenchmarkOwnerRun is BenchmarkOwner with the same ready time for all handles.
 func BenchmarkOwnerRun(b *testing.B) {
 	s, c := benchScheduler()
 	w := s.benchWorker()
@@ -54,8 +54,8 @@ func BenchmarkOwnerRun(b *testing.B) {
 	}
 }
 
-// BenchmarkLane is the bare lane: what the worker's path adds is the
-// difference to BenchmarkOwner.
+// BenchmarkLane measures the lane alone. The difference from BenchmarkOwner is the worker's
+// overhead.
 func BenchmarkLane(b *testing.B) {
 	for _, k := range []int{1, 32} {
 		b.Run(fmt.Sprintf("batch=%d", k), func(b *testing.B) {
@@ -70,8 +70,8 @@ func BenchmarkLane(b *testing.B) {
 	}
 }
 
-// BenchmarkPass is one worker that pushes single handles to its lane, and
-// another that steals up to so many at a time.
+// BenchmarkPass measures one worker pushing single handles to its lane while another steals them in
+// batches.
 func BenchmarkPass(b *testing.B) {
 	for _, k := range []int{1, 32} {
 		b.Run(fmt.Sprintf("steal=%d", k), func(b *testing.B) {
@@ -96,8 +96,7 @@ func BenchmarkPass(b *testing.B) {
 	}
 }
 
-// BenchmarkOwnerUnderThieves is what a push and take costs an owner that
-// thieves are after.
+// BenchmarkOwnerUnderThieves measures the owner's push and take during concurrent steals.
 func BenchmarkOwnerUnderThieves(b *testing.B) {
 	for _, thieves := range []int{1, 3} {
 		b.Run(fmt.Sprint(thieves), func(b *testing.B) {
@@ -128,7 +127,7 @@ func BenchmarkOwnerUnderThieves(b *testing.B) {
 	}
 }
 
-// BenchmarkSteal is a push of 32 and a steal of 32 from a lane of 64, per pair.
+// BenchmarkSteal measures a push of 32 plus a steal of 32 from a lane of 64.
 func BenchmarkSteal(b *testing.B) {
 	l := newLane()
 	xs, out := make([]item, 32), make([]item, 32)
@@ -142,8 +141,7 @@ func BenchmarkSteal(b *testing.B) {
 	}
 }
 
-// BenchmarkStealAlone is a steal of 32 of 64 and nothing else: lanes are filled
-// while no clock runs.
+// BenchmarkStealAlone measures stealing 32 of 64 handles. Filling the lanes is not timed.
 func BenchmarkStealAlone(b *testing.B) {
 	const lanes = 64
 	var ls [lanes]*lane
@@ -173,7 +171,7 @@ func BenchmarkStealAlone(b *testing.B) {
 	b.ReportMetric(float64(spent.Nanoseconds())/float64(calls), "ns/steal")
 }
 
-// BenchmarkSubmit is a push from outside, while one worker takes what comes.
+// BenchmarkSubmit measures an external push while one worker takes.
 func BenchmarkSubmit(b *testing.B) {
 	for _, k := range []int{1, 32} {
 		for _, taking := range []bool{false, true} {
@@ -210,8 +208,8 @@ func BenchmarkSubmit(b *testing.B) {
 	}
 }
 
-// BenchmarkTake256 fills the class's queue and takes it, 256 handles a call;
-// per handle, both ends.
+// BenchmarkTake256 measures the per-handle cost of filling and draining a class queue, 256 handles
+// per call.
 func BenchmarkTake256(b *testing.B) {
 	s, c := benchScheduler()
 	w := s.benchWorker()
@@ -228,8 +226,8 @@ func BenchmarkTake256(b *testing.B) {
 	}
 }
 
-// BenchmarkMillion is 1 M tasks from outside in batches of 32 to two workers
-// that park when there is nothing; per task.
+// BenchmarkMillion measures the per-task cost of pushing 1 M tasks in batches of 32 to two workers
+// that park when idle.
 func BenchmarkMillion(b *testing.B) {
 	const tasks = 1 << 20
 	for range b.N {
@@ -270,9 +268,8 @@ func million(b *testing.B, tasks int) {
 	wg.Wait()
 }
 
-// BenchmarkMatch is a push to the best of parked workers and its return to
-// waiting, with so many workers and 100 classes. The workers are taken and
-// registered as Take does it; nothing is woken.
+// BenchmarkMatch measures matching a push to the best parked worker and parking it again, with 100
+// classes and varying worker counts. Workers register as in Take, but no goroutine is woken.
 func BenchmarkMatch(b *testing.B) {
 	for _, workers := range []int{10, 1000, 10_000} {
 		b.Run(fmt.Sprintf("workers=%d", workers), func(b *testing.B) {
@@ -301,8 +298,7 @@ func BenchmarkMatch(b *testing.B) {
 	}
 }
 
-// BenchmarkParked is a task's whole way: push, wake a parked worker, and hear
-// from it.
+// BenchmarkParked measures a round trip: push, wake a parked worker and receive its reply.
 func BenchmarkParked(b *testing.B) {
 	s, c := benchScheduler()
 	w := s.benchWorker()

@@ -11,8 +11,8 @@ func TestConfig(t *testing.T) {
 	}
 }
 
-// TestSteadyStateAllocates holds the queues to no allocation a task; there is a
-// node for every blockSlots.
+// TestSteadyStateAllocates checks that queues do not allocate per task. They allocate one node per
+// blockSlots handles.
 func TestSteadyStateAllocates(t *testing.T) {
 	s := New(Config{})
 	c := s.Class("a:x")

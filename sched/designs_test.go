@@ -9,14 +9,14 @@ import (
 	"time"
 )
 
-// The designs a lane was chosen from, behind the same seam ([queue]):
+// Alternative lane designs, all implementing [queue]:
 //
-//	ring     lane, every push published
-//	later    lane, published by runs of publishRun or before a body
-//	ahead16  lane, whose owner wins 16 by one compare-and-swap and keeps them
-//	blocks   a block queue after BWoS (Wang et al., OSDI '23)
+//	ring     lane, publishing every push
+//	later    lane, publishing every publishRun pushes or before a task runs
+//	ahead16  lane whose owner claims 16 handles with one compare-and-swap
+//	blocks   a block queue based on BWoS (Wang et al., OSDI '23)
 //
-// doc.go has the figures of BenchmarkDesigns that decided.
+// BenchmarkDesigns compares them.
 
 const (
 	blockRun   = 32
@@ -24,24 +24,22 @@ const (
 	ownerAhead = 16
 )
 
-// blockLane is a FIFO of blocks. The owner fills a block alone and publishes
-// it whole; head is won by block, so that thieves of two blocks do not
-// wait for each other, and the owner, once it has won a block, takes from
-// it without an atomic. A block is filled again when done shows that its
-// winner has read it.
+// blockLane is a FIFO of blocks. The owner fills a block privately and publishes it whole. Blocks
+// are claimed whole, so thieves of different blocks do not contend and the owner reads a claimed
+// block without atomics. A block is refilled once done shows that it was read.
 type blockLane struct {
-	head   atomic.Uint64 // next block to win; CAS by owner and thieves
+	head   atomic.Uint64 // next block to claim; CAS by owner and thieves
 	_      [cacheLine - 8]byte
-	tail   atomic.Uint64 // blocks published; the owner's store, partner: loads in steal
-	fill   int           // the owner's: handles in the block at tail
-	from   int           // of those, taken by the owner itself
-	mine   *laneBlock    // the owner's: a block it won, and from where
+	tail   atomic.Uint64 // blocks published; stored by the owner, loaded in steal
+	fill   int           // owner only: handles in the block at tail
+	from   int           // how many of those the owner has taken
+	mine   *laneBlock    // owner only: its claimed block and read offset
 	at     int
 	blocks [laneBlocks]laneBlock
 }
 
 type laneBlock struct {
-	done  atomic.Uint64 // how often it was read; partner: the load in push
+	done  atomic.Uint64 // times the block was read; loaded in push
 	n     int           // published by tail
 	slots [blockRun]item
 }
@@ -62,7 +60,7 @@ func (l *blockLane) push(xs []item) (n int) {
 	return n
 }
 
-// flush publishes the block being filled as it is.
+// flush publishes the partially filled block.
 func (l *blockLane) flush() {
 	if l.fill == l.from {
 		return
@@ -121,7 +119,7 @@ func (l *blockLane) steal(out []item, _ uint32) (int, bool) {
 	return n, l.tail.Load() != h+1
 }
 
-// ahead16 is a lane whose owner wins ahead.
+// ahead16 is a lane whose owner claims handles in advance.
 type ahead16 struct {
 	*lane
 	got   [ownerAhead]Handle
@@ -137,7 +135,7 @@ func (l *ahead16) take(buf []Handle) int {
 	return k
 }
 
-// later is a lane that publishes by runs.
+// later is a lane that publishes in batches.
 type later struct{ *lane }
 
 func (l later) push(xs []item) int {
@@ -193,7 +191,7 @@ func BenchmarkDesigns(b *testing.B) {
 	}
 }
 
-// designOwner is push and take of k handles by the owner, per handle.
+// designOwner measures the per-handle cost of the owner pushing and taking k handles.
 func designOwner(b *testing.B, q queue, k, thieves int) {
 	var stop atomic.Bool
 	var wg sync.WaitGroup
@@ -221,7 +219,7 @@ func designOwner(b *testing.B, q queue, k, thieves int) {
 	wg.Wait()
 }
 
-// designPass is single pushes by the owner, all of which one thief takes.
+// designPass measures single pushes that one thief takes.
 func designPass(b *testing.B, q queue) {
 	var wg sync.WaitGroup
 	b.ResetTimer()
@@ -251,8 +249,8 @@ func designPass(b *testing.B, q queue) {
 	wg.Wait()
 }
 
-// designSteal is what a steal of 32 costs, per call, from a lane that is
-// filled between rounds by its owner while nobody is at it.
+// designSteal measures a steal of 32. The owner refills the lane between rounds, without
+// contention.
 func designSteal(b *testing.B, q queue, thieves int) {
 	xs, full := make([]item, laneSlots), make([]Handle, laneSlots)
 	var calls int
@@ -288,9 +286,8 @@ func designSteal(b *testing.B, q queue, thieves int) {
 	b.ReportMetric(float64(spent.Nanoseconds())/float64(calls), "ns/steal")
 }
 
-// designShare has an owner push 40 bodies of some 10 µs, and take one at a
-// time; so does a thief. It reports the larger share of the two against half:
-// 1 is ideal.
+// designShare has an owner push 40 tasks of about 10 µs, which it and a thief take one at a time.
+// It reports the larger share divided by half; 1 is ideal.
 func designShare(b *testing.B, q queue) {
 	const tasks, turns = 40, 30_000
 	more := 0

@@ -7,10 +7,9 @@ import (
 	"testing"
 )
 
-// The model of hints: front's steps 1 to 4, with pushers of two handles each
-// and takers that take as often. A queue is how many it holds. One more looks at
-// the hint once, and goes by what it saw as long as nothing was counted. A hint
-// that is unsure is one here.
+// Model of hints, steps 1 to 4 of front. Each pusher has two handles, and each taker takes twice. A
+// queue is modelled by its length. An observer reads the hint once and trusts it until the change
+// counter moves. An unsure hint counts as set.
 const (
 	hintPushers = 2
 	hintTakers  = 2
@@ -18,13 +17,13 @@ const (
 )
 
 type hintBug struct {
-	raiseFirst bool // a pusher looks at the hint before it publishes
-	noAgain    bool // a taker that lowered the hint does not look at the queue again
-	countSeen  bool // a taker counts by the hint that it had read, not by the one it replaced
-	lookFirst  bool // who goes by the hint reads the count after it
-	quiet      bool // a taker that makes an unsure hint of none does not count it
+	raiseFirst bool // a pusher reads the hint before it publishes
+	noAgain    bool // a taker that lowered the hint does not recheck the queue
+	countSeen  bool // a taker counts based on the hint it read, not the one it replaced
+	lookFirst  bool // the observer reads the counter after the hint
+	quiet      bool // a taker that changes an empty hint to unsure does not count it
 
-	unsure bool // no mistake: a taker's first take leaves the hint unsure
+	unsure bool // not a bug: a taker's first take leaves the hint unsure
 }
 
 type hintState struct {
@@ -39,7 +38,7 @@ type hintState struct {
 
 type hintProc struct {
 	pc, done uint8
-	seen     bool // what it loaded last
+	seen     bool // last value loaded
 }
 
 func (x *hintProc) end() { x.pc, x.done = 0, x.done+1 }
@@ -66,8 +65,7 @@ func (b hintBug) step(s hintState, p int) []hintState {
 	return []hintState{s.ordered()}
 }
 
-// ordered is the same state with its pushers in order, and its takers: which of
-// them stands where makes no difference, and is a quarter of the states.
+// ordered sorts the interchangeable pushers and takers, which cuts the state space to a quarter.
 func (s hintState) ordered() hintState {
 	for _, alike := range [][]hintProc{s.proc[:hintPushers], s.proc[hintPushers:]} {
 		slices.SortFunc(alike, func(a, b hintProc) int { return cmp.Compare(a.rank(), b.rank()) })
@@ -109,7 +107,7 @@ func (b hintBug) push(s *hintState, x *hintProc) {
 
 func (b hintBug) take(s *hintState, x *hintProc) {
 	switch x.pc {
-	case 0: // take: by a hint that may be late
+	case 0: // take, using a possibly stale hint
 		if s.queued > 0 {
 			s.queued--
 		}
@@ -118,7 +116,7 @@ func (b hintBug) take(s *hintState, x *hintProc) {
 		}
 	case 1: // note
 		x.seen, x.pc = s.hint, 2
-	case 2: // looks at the queue
+	case 2: // check the queue
 		if x.pc = 4; s.queued > 0 {
 			x.pc = 3
 		}
@@ -145,8 +143,8 @@ func (b hintBug) take(s *hintState, x *hintProc) {
 	}
 }
 
-// TestHintExhaustive: when nobody is at it, what is queued has a hint, and who
-// saw none can tell that there was one since.
+// TestHintExhaustive checks that a non-empty queue has a hint once all processes finish, and that
+// an observer that saw no hint can detect the change.
 func TestHintExhaustive(t *testing.T) {
 	judge := func(s hintState) error {
 		switch {
@@ -172,8 +170,8 @@ func TestHintExhaustive(t *testing.T) {
 	}
 }
 
-// The model of ready bits and who goes by one that was clear: pushers to a class
-// whose hints say that there may be something, takers that clear the bit.
+// readyState models ready bits: pushers to a class whose hints are set, takers that clear the bit,
+// and an observer that saw it clear.
 type readyState struct {
 	queued, changes uint8
 	ready           bool
@@ -185,8 +183,8 @@ type readyState struct {
 	}
 }
 
-// readyStep is one step of processes 0 and 1, which push, 2 and 3, which take and
-// clear, and 4, which believes; uncounted is a mistake.
+// readyStep returns the step function. Processes 0 and 1 push, 2 and 3 take and clear, and 4
+// observes. uncounted injects a bug.
 func readyStep(uncounted bool) func(s readyState, p int) []readyState {
 	return func(s readyState, p int) []readyState {
 		if p == 4 {
@@ -238,7 +236,7 @@ func readyStep(uncounted bool) func(s readyState, p int) []readyState {
 	}
 }
 
-// TestReadyExhaustive: who saw a class that was not ready can tell that it became so.
+// TestReadyExhaustive checks that an observer can detect that a class became ready.
 func TestReadyExhaustive(t *testing.T) {
 	judge := func(s readyState) error {
 		switch {
@@ -259,8 +257,8 @@ func TestReadyExhaustive(t *testing.T) {
 	}
 }
 
-// TestHints: what pick goes by follows pushes and takes, a hint that lies is
-// corrected by who believed it, and a lost one by who finds none.
+// TestHints checks that hints track pushes and takes, and that takers repair stale and missing
+// hints.
 func TestHints(t *testing.T) {
 	s := New(Config{NowMillis: func() int64 { return 100 }})
 	id := s.Class("a:x")
@@ -285,17 +283,17 @@ func TestHints(t *testing.T) {
 	says(0, 1, 0, unsure)
 	w.TryTake(buf)
 	says(0, 15, 0, 0)
-	s.show(&c.front.oldest[3], 1) // late: that queue was emptied
+	s.show(&c.front.oldest[3], 1) // stale: that queue was emptied
 	if n := w.TryTake(buf); n != 1 || buf[0] != 2 {
 		t.Errorf("took %d: %d", n, buf[0])
 	}
 	says(0, unsure, 0, 0)
 	s.Push(4, id, 2, 5)
-	c.front.oldest[2].Store(0) // its pusher is still at it
+	c.front.oldest[2].Store(0) // the push is still in progress
 	if n := w.TryTake(buf); n != 1 || buf[0] != 4 {
 		t.Errorf("took %d: %d", n, buf[0])
 	}
-	for range maxMisses + 1 { // it looks at the last one a few times more
+	for range maxMisses + 1 { // the worker retries its last queue a few times
 		if n := w.TryTake(buf); n != 0 {
 			t.Errorf("took %d", n)
 		}
@@ -305,8 +303,8 @@ func TestHints(t *testing.T) {
 	}
 }
 
-// TestSoleQueue: who found one queue with work for it takes from that, until
-// another gets some or it can do something else.
+// TestSoleQueue checks that a worker sticks to its only non-empty queue until another gets work or
+// its capabilities change.
 func TestSoleQueue(t *testing.T) {
 	s := New(Config{NowMillis: func() int64 { return 100 }})
 	a, b := s.Class("a:x"), s.Class("b:x")
@@ -340,7 +338,7 @@ func TestSoleQueue(t *testing.T) {
 	take()
 }
 
-// TestMaskBeyond: classes beyond those that stand in the worker itself.
+// TestMaskBeyond covers classes beyond the worker's inline mask.
 func TestMaskBeyond(t *testing.T) {
 	s := New(Config{})
 	var ids []Class

@@ -5,28 +5,28 @@ import (
 	"testing"
 )
 
-// The model of an injector's block: two pushers of a run each, two takers that
-// take one handle and two at a time.
+// Model of an injector block: two pushers with one run each, and two takers that take one and two
+// handles at a time.
 const (
 	injSlots   = 8
 	injPushers = 2
 	injTakers  = 2
 	injRun     = 2
-	injTakes   = 3 // that each taker tries
+	injTakes   = 3 // attempts per taker
 	injVoided  = 255
 )
 
-// injBug is a mistake planted in the model.
+// injBug selects bugs to inject into the model.
 type injBug struct {
-	stampFirst bool // a pusher stamps its run before it has written it
-	stampsOver bool // by a store: it does not notice that the run was given up
-	noRun      bool // takers keep the next slot only, and not the run that it is of
-	stores     bool // a taker wins by a store instead of a compare-and-swap
+	stampFirst bool // a pusher stamps its run before writing it
+	stampsOver bool // a pusher stamps with a store and misses that the run was voided
+	noRun      bool // takers track only the next slot, not its run
+	stores     bool // a taker claims with a store instead of a compare-and-swap
 }
 
 type injState struct {
 	enq, run, at uint8
-	stamps       [injSlots]uint8 // 0: empty, injVoided, or how many handles the run has
+	stamps       [injSlots]uint8 // 0 (empty), injVoided, or the length of the run
 	handles      [injSlots]uint8
 	came         [injPushers*injRun + 1]uint8
 	pushers      [injPushers]struct{ pc, at uint8 }
@@ -38,7 +38,7 @@ type injTaker struct {
 	run, at   uint8 // as loaded
 	toRun, to uint8
 	n         uint8
-	slots     [injRun]uint8 // that it wins
+	slots     [injRun]uint8 // slots being claimed
 }
 
 const (
@@ -74,7 +74,7 @@ func (b injBug) push(s injState, p int) []injState {
 		}
 	case 2:
 		if s.stamps[x.at] != 0 && !b.stampsOver {
-			x.pc = 0 // given up: again
+			x.pc = 0 // voided: retry
 			return []injState{s}
 		}
 		s.stamps[x.at] = injRun
@@ -121,7 +121,7 @@ func (b injBug) take(s injState, i int) []injState {
 	return []injState{s}
 }
 
-// scan looks at one stamp, on the way to a stretch of limit handles.
+// scan examines one stamp while collecting up to limit handles.
 func (b injBug) scan(s *injState, t *injTaker, limit uint8) {
 	if t.to == injSlots {
 		if t.pc = injWin; t.n == 0 {
@@ -158,8 +158,7 @@ func (b injBug) scan(s *injState, t *injTaker, limit uint8) {
 	}
 }
 
-// check takes what is left, as one who comes when nobody is at it, and says
-// whether every handle came out once.
+// check drains the queue without contention and verifies that every handle was taken once.
 func (s injState) check() error {
 	run, at := s.run, s.at
 	for at < injSlots {
@@ -180,8 +179,7 @@ func (s injState) check() error {
 	return nil
 }
 
-// TestInjectorExhaustive tries every interleaving, as it is and with each bug
-// planted.
+// TestInjectorExhaustive explores every interleaving, without bugs and with each injected bug.
 func TestInjectorExhaustive(t *testing.T) {
 	states, err := explore(injState{}, injPushers+injTakers, injBug{}.step, injState.check)
 	if err != nil {

@@ -7,24 +7,24 @@ import (
 	"testing"
 )
 
-// The model of blocks that are used again: nodes of two slots, two pushers of
-// single handles, two takers of one at a time. Runs are the business of injState.
+// Model of block reuse: two-slot nodes, two pushers and two takers, all with single handles.
+// injState models runs.
 const (
 	reuseSlots  = 2
 	reuseNodes  = 5
 	reuseTakers = 2
-	reuseTakes  = 2 // that each taker tries
+	reuseTakes  = 2 // attempts per taker
 )
 
 // reuseEach is how many handles each pusher has.
 var reuseEach = [...]uint8{1, 4}
 
-// reuseBug is a mistake planted in the model.
+// reuseBug selects bugs to inject into the model.
 type reuseBug struct {
-	ageless   bool // a stamp of an earlier life counts
-	early     bool // who wins the last handle gives the block back, and not who reads the last
-	forgiving bool // slots that were given up count as read
-	rash      bool // a slow taker gives up slots whose block is another node's by now
+	ageless   bool // a stamp from an earlier generation is accepted
+	early     bool // a block is freed when its last handle is claimed, not read
+	forgiving bool // voided slots count as read
+	rash      bool // a slow taker voids slots of a block that another node now uses
 }
 
 type reuseStamp struct{ life, full uint8 }
@@ -60,7 +60,7 @@ func (t *reuseTaker) rank() (r int) {
 	return r
 }
 
-// grow links a node, with a block that is free if there is one.
+// grow appends a node, reusing a free block if possible.
 func (s *reuseState) grow() {
 	i := 0
 	for i < int(s.made) && !s.blocks[i].free {
@@ -84,7 +84,7 @@ func (b reuseBug) step(s reuseState, p int) []reuseState {
 	} else {
 		b.take(&s, p)
 	}
-	slices.SortFunc(s.takers[:], func(a, b reuseTaker) int { return cmp.Compare(a.rank(), b.rank()) }) // they are alike
+	slices.SortFunc(s.takers[:], func(a, b reuseTaker) int { return cmp.Compare(a.rank(), b.rank()) }) // takers are interchangeable
 	return []reuseState{s}
 }
 
@@ -104,7 +104,7 @@ func (b reuseBug) push(s *reuseState, p int) {
 		block.handles[x.at], x.pc = uint8(p)+1+uint8(p)*x.pushed, 3
 	case 3:
 		if x.seen, x.pc = block.stamps[x.at], 4; x.seen.life == n.life {
-			x.pc = 0 // given up: again
+			x.pc = 0 // voided: retry
 		}
 	case 4:
 		if x.pc = 0; block.stamps[x.at] == x.seen {
@@ -145,7 +145,7 @@ func (b reuseBug) take(s *reuseState, i int) {
 		}
 	case 2:
 		b.look(s, i)
-	case 3: // wins
+	case 3: // claim
 		if t.pc = 1; n.at == t.at {
 			if n.at, t.pc = n.at+1, 4; b.early && n.at == reuseSlots {
 				block.free = true
@@ -158,7 +158,7 @@ func (b reuseBug) take(s *reuseState, i int) {
 		t.pc = 7
 		n.read++
 		block.free = block.free || !b.early && n.read == reuseSlots
-	case 6: // gives a slot up
+	case 6: // void a slot
 		if t.pc = 1; block.stamps[t.at] == t.seen {
 			block.stamps[t.at] = reuseStamp{life: n.life}
 		}
@@ -168,7 +168,7 @@ func (b reuseBug) take(s *reuseState, i int) {
 	}
 }
 
-// look is what a taker makes of the stamp it stands at.
+// look advances a taker according to its current stamp.
 func (b reuseBug) look(s *reuseState, i int) {
 	t := &s.takers[i]
 	n := &s.nodes[t.node]
@@ -206,7 +206,7 @@ func (s *reuseState) publishedAfter(node, at uint8) bool {
 	return false
 }
 
-// check takes what is left, and says whether every handle came out once.
+// check drains the queue and verifies that every handle was taken once.
 func (s reuseState) check() error {
 	for _, n := range s.nodes[:s.made] {
 		for at := n.at; at < reuseSlots; at++ {
@@ -223,8 +223,7 @@ func (s reuseState) check() error {
 	return nil
 }
 
-// TestReuseExhaustive tries every interleaving, as it is and with each bug
-// planted.
+// TestReuseExhaustive explores every interleaving, without bugs and with each injected bug.
 func TestReuseExhaustive(t *testing.T) {
 	var start reuseState
 	start.grow()

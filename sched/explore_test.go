@@ -5,10 +5,9 @@ import (
 	"testing"
 )
 
-// explore visits every state that any interleaving of the processes' atomic
-// steps can reach. next gives the states process p can step to (none: it waits
-// or has ended); final judges states in which nobody can step. It returns how
-// many states there are, and the first judgement that is not nil.
+// explore visits every state reachable by interleaving the processes' atomic steps. next returns
+// the successor states for process p, or none if p is blocked or finished. final checks states in
+// which no process can step. explore returns the number of states and the first error.
 func explore[S comparable](start S, processes int, next func(s S, p int) []S, final func(S) error) (int, error) {
 	seen := map[S]struct{}{start: {}}
 	stack := []S{start}
@@ -34,27 +33,26 @@ func explore[S comparable](start S, processes int, next func(s S, p int) []S, fi
 	return len(seen), nil
 }
 
-// Sizes of the model of a lane: everything the code's loops do with 256 slots
-// and 32 bits of position, they do with these.
+// Sizes of the lane model. They exercise the same paths as the real 256 slots and 32-bit positions.
 const (
 	modelSlots   = 2
 	modelHandles = 5
 	modelThieves = 2
-	modelSteals  = 2 // that each thief tries
+	modelSteals  = 2 // attempts per thief
 )
 
-// laneBug is a mistake planted in the model.
+// laneBug selects bugs to inject into the model.
 type laneBug struct {
-	frees      bool // a thief that wins frees the slots before it has read them
-	unchecked  bool // a thief reads, then wins by a store instead of a compare-and-swap
-	earlyTail  bool // the owner publishes before it has written
-	noLaps     bool // positions are slot numbers: they come again
-	lateUnpin  bool // the owner's take does not move steal along: never free again
-	seenBeyond bool // the owner takes real, not steal, for what may be written over
+	frees      bool // a thief frees claimed slots before reading them
+	unchecked  bool // a thief reads, then claims with a store instead of a compare-and-swap
+	earlyTail  bool // the owner publishes before writing
+	noLaps     bool // positions are slot numbers, so they repeat (ABA)
+	lateUnpin  bool // the owner's take does not advance steal, so slots are never freed
+	seenBeyond bool // the owner uses real instead of steal to find free slots
 }
 
-// laneState is lane's atomics, its slots, and where each process stands. A
-// position is counted on for ever (mod 256), as in the code; noLaps cuts it.
+// laneState holds a lane's atomics and slots and each process's program counter. Positions wrap at
+// 256, or at the slot count with noLaps.
 type laneState struct {
 	steal, real, tail uint8
 	slots             [modelSlots]uint8
@@ -104,7 +102,7 @@ func (b laneBug) pos(p uint8) uint8 {
 	return p
 }
 
-// size is how many positions are between two.
+// size returns the distance between two positions.
 func (b laneBug) size(from, to uint8) uint8 {
 	if b.noLaps {
 		return (to + modelSlots + 1 - from) % (modelSlots + 1)
@@ -123,8 +121,8 @@ func (b laneBug) step(s laneState, p int) []laneState {
 	return nil
 }
 
-// ownerStep is push (of one or two), take of one, in any order, until every
-// handle was pushed and the owner finds the lane empty.
+// ownerStep pushes one or two handles or takes one, in any order, until all are pushed and the lane
+// is empty.
 func (b laneBug) ownerStep(s laneState) (out []laneState) {
 	o := &s.owner
 	switch o.pc {
@@ -196,7 +194,7 @@ func (b laneBug) thiefStep(s *laneState, t *thiefState) bool {
 		}
 	case thiefTail:
 		size := b.size(t.loadReal, s.tail)
-		// Half of it, at least one; all, so that a copy has two steps.
+		// Steal everything instead of half, so that a copy takes two steps.
 		if t.count = size; size == 0 || size > modelSlots {
 			t.pc = thiefIdle
 			return true
@@ -247,7 +245,7 @@ func (t *thiefState) keep(s *laneState) {
 	t.got = [modelSlots]uint8{}
 }
 
-// check says whether every handle came out once, or is still there.
+// check verifies that every handle was taken once or is still queued.
 func (s laneState) check() error {
 	if s.came[0] > 0 {
 		return fmt.Errorf("a slot never written was taken: %+v", s)
@@ -260,9 +258,8 @@ func (s laneState) check() error {
 	return nil
 }
 
-// TestLaneExhaustive tries every interleaving of an owner that pushes five
-// handles through two slots and two thieves, for lane as it is and with each
-// bug planted.
+// TestLaneExhaustive explores every interleaving of two thieves and an owner that pushes five
+// handles through two slots, without bugs and with each injected bug.
 func TestLaneExhaustive(t *testing.T) {
 	run := func(b laneBug) (int, error) {
 		return explore(laneState{}, 1+modelThieves, b.step, laneState.check)

@@ -5,19 +5,19 @@ import (
 	"testing"
 )
 
-// The model of parking: doc.go's steps 1 to 5, with as many pushers of one
-// handle each as workers, each of which takes handles until it parks for good.
+// Model of parking, steps 1 to 5 in doc.go. There are as many pushers as workers, each with one
+// handle. A worker takes handles until it parks permanently.
 const (
 	wakePushers = 2
 	wakeWorkers = 2
 )
 
 type wakeBug struct {
-	lookFirst   bool // a worker looks at the queue before it registers
+	lookFirst   bool // a worker checks the queue before it registers
 	searchFirst bool // a pusher searches for a waiting worker before it publishes
-	clearOnly   bool // a taker clears a ready bit and does not look again
-	noDuty      bool // a roused worker does not take another look before it parks
-	plain       bool // a worker that withdraws and finds its bit cleared leaves the token
+	clearOnly   bool // a taker clears a ready bit and does not recheck
+	noDuty      bool // a woken worker does not recheck before it parks
+	plain       bool // a withdrawing worker whose bit was cleared does not consume the token
 }
 
 type wakeState struct {
@@ -26,25 +26,25 @@ type wakeState struct {
 	waiting [wakeWorkers]bool
 	token   [wakeWorkers]bool
 	taken   uint8
-	doubled bool // a token was sent on top of another
+	doubled bool // a token was sent while another was pending
 	pusher  [wakePushers]uint8
 	worker  [wakeWorkers]wakeWorker
-	found   [wakePushers]uint8 // worker found waiting + 1
+	found   [wakePushers]uint8 // index + 1 of the waiting worker found
 }
 
 type wakeWorker struct {
 	pc       uint8
-	resettle uint8 // where it was when it cleared the ready bit
+	resettle uint8 // step at which it cleared the ready bit
 }
 
 const (
 	wTake = iota
 	wRegister
 	wLook
-	wClear  // ready bit: it saw the queue empty
-	wAgain  // having cleared it, looks again
-	wMark   // it was wrong: sets the bit
-	wRouse  // and rouses
+	wClear  // clear the ready bit of an empty queue
+	wAgain  // recheck the queue
+	wMark   // not empty after all: set the bit
+	wRouse  // wake another worker
 	wParked //
 	wWithdraw
 	wToken
@@ -57,7 +57,7 @@ func (b wakeBug) step(s wakeState, p int) []wakeState {
 	return b.work(s, p-wakePushers)
 }
 
-// push is publish, set the ready bit, search, wake.
+// push publishes, sets the ready bit, searches for a worker and wakes it.
 func (b wakeBug) push(s wakeState, p int) []wakeState {
 	pc := &s.pusher[p]
 	if *pc == 4 {
@@ -86,7 +86,7 @@ func (b wakeBug) push(s wakeState, p int) []wakeState {
 	return []wakeState{s}
 }
 
-// wake takes worker w-1 and sends its token; 0 is nobody.
+// wake claims worker w-1 and sends its token. Zero means no worker.
 func (s wakeState) wake(w uint8) []wakeState {
 	if w > 0 && s.waiting[w-1] {
 		s.doubled = s.doubled || s.token[w-1]
@@ -98,7 +98,7 @@ func (s wakeState) wake(w uint8) []wakeState {
 func (b wakeBug) work(s wakeState, i int) []wakeState {
 	w := &s.worker[i]
 	switch w.pc {
-	case wTake: // taking is one step: that of the injector has its own tests
+	case wTake: // modelled as one step; the injector has its own tests
 		switch {
 		case s.ready && s.queued > 0:
 			s.queued--
@@ -135,7 +135,7 @@ func (b wakeBug) work(s wakeState, i int) []wakeState {
 			return nil
 		}
 		if s.token[i], w.pc = false, wTake; b.noDuty {
-			s.waiting[i], w.pc = true, wParked // again, without a look
+			s.waiting[i], w.pc = true, wParked // park again without rechecking
 		}
 	case wWithdraw:
 		switch {
@@ -155,7 +155,7 @@ func (b wakeBug) work(s wakeState, i int) []wakeState {
 	return []wakeState{s}
 }
 
-// register sets the waiting bit and looks at the queue, or the other way.
+// register sets the waiting bit and checks the queue, in reverse order with lookFirst.
 func (b wakeBug) register(s *wakeState, i int) {
 	w := &s.worker[i]
 	if w.pc == wRegister {
@@ -179,8 +179,8 @@ func (b wakeBug) register(s *wakeState, i int) {
 	}
 }
 
-// check judges a state in which nobody can step: everything was taken, and
-// every worker is parked with no token unread.
+// check verifies a final state: every handle was taken, and every worker is parked with no pending
+// token.
 func (s wakeState) check() error {
 	if s.queued > 0 || s.taken != wakePushers {
 		return errors.New("everybody is parked, and something is queued")
@@ -193,8 +193,8 @@ func (s wakeState) check() error {
 	return nil
 }
 
-// TestWakeExhaustive tries every interleaving of two pushers and two workers
-// that park, as it is and with each bug planted.
+// TestWakeExhaustive explores every interleaving of two pushers and two parking workers, without
+// bugs and with each injected bug.
 func TestWakeExhaustive(t *testing.T) {
 	run := func(b wakeBug) (int, error) {
 		return explore(wakeState{}, wakePushers+wakeWorkers, b.step, wakeState.check)

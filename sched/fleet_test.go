@@ -19,7 +19,7 @@ func mustClass(t testing.TB, s *Scheduler, fleet, capability string) Class {
 	return c
 }
 
-// flood queues n handles of a class from first on, all ready at millis.
+// flood queues n handles of a class, numbered from first and ready at millis.
 func flood(s *Scheduler, c Class, b Band, first, n int, millis int64) {
 	list := make([]Item, n)
 	for i := range list {
@@ -28,10 +28,9 @@ func flood(s *Scheduler, c Class, b Band, first, n int, millis int64) {
 	s.PushBatch(list)
 }
 
-// TestFairShare has one fleet flood 100 k tasks before another comes with
-// 2,000, and says what share of the service the second has while it has work,
-// and how many tasks are served before its first. Takers take one or many at a
-// time, one worker or sixteen in turn.
+// TestFairShare has one fleet queue 100 k tasks before another queues 2,000. It measures the second
+// fleet's share of service and how many tasks precede its first. It covers single and batch takes,
+// with one and sixteen workers.
 func TestFairShare(t *testing.T) {
 	const many, few = 100_000, 2_000
 	for _, x := range []struct {
@@ -46,7 +45,7 @@ func TestFairShare(t *testing.T) {
 				ws[i] = s.AddWorker(WorkerConfig{Capabilities: []string{"vet:*"}})
 			}
 			buf := make([]Handle, x.room)
-			for i := range 1000 { // the flooder alone: that saves nothing up, and owes nothing
+			for i := range 1000 { // running alone earns the flooder neither credit nor debt
 				ws[i%len(ws)].TryTake(buf[:1])
 			}
 			flood(s, mustClass(t, s, "other", "vet:go"), 1, 0, few, 2)
@@ -77,8 +76,7 @@ func TestFairShare(t *testing.T) {
 	}
 }
 
-// TestFairToMany: takers that take once each, as a thousand agents do or the
-// peers for theirs, share themselves out by weight as well.
+// TestFairToMany checks weighted shares when many workers take only once each.
 func TestFairToMany(t *testing.T) {
 	for _, peers := range []bool{false, true} {
 		s := New(Config{FleetWeights: map[string]int{"a": 3}})
@@ -96,16 +94,16 @@ func TestFairToMany(t *testing.T) {
 			}
 			of[buf[0]/10_000]++
 		}
-		// ±5 standard deviations of a drawing with replacement.
+		// ±5 standard deviations of sampling with replacement.
 		if dev := math.Abs(float64(of[0]) - 0.75*takers); dev > 5*math.Sqrt(takers*0.75*0.25) {
 			t.Errorf("peers %t: %v of %d, due 3:1", peers, of, takers)
 		}
 	}
 }
 
-// TestNobodyStarves: 40 fleets keep flooding with critical tasks; the one low
-// task of another fleet is served within a round of the fleets, on every kind
-// of worker; and inside one fleet within the aging bound.
+// TestNobodyStarves has 40 fleets flood critical tasks. Another fleet's low-priority task must be
+// served within one round, by every kind of worker. Within a fleet, it must be served within the
+// aging bound.
 func TestNobodyStarves(t *testing.T) {
 	const fleets = 40
 	now := int64(1_000_000)
@@ -129,14 +127,14 @@ func TestNobodyStarves(t *testing.T) {
 		s.Push(1, quiet, 0, now)
 		takes := 1
 		for !slices.Contains(buf[:w.TryTake(buf)], 1) {
-			// Each fleet is served once before any twice; fleets met for the first
-			// time begin at random places.
+			// Each fleet is served once before any is served twice. New fleets start at random
+			// positions.
 			if takes++; takes > 4*fleets {
 				t.Fatalf("round %d: not served by the %dth take", round, takes)
 			}
 		}
 	}
-	// Low tasks of a flooding fleet: as TestAging, beside the others.
+	// Low-priority tasks of a flooding fleet age as in TestAging.
 	s.Push(1, classes[0], 0, now)
 	start := now
 	for !slices.Contains(buf[:w.TryTake(buf)], 1) {
@@ -149,8 +147,8 @@ func TestNobodyStarves(t *testing.T) {
 	}
 }
 
-// TestFairConcurrently counts both fleets' service under four takers at once,
-// each with a run of its own.
+// TestFairConcurrently counts both fleets' shares with four concurrent takers, each with its own
+// run.
 func TestFairConcurrently(t *testing.T) {
 	const each = 60_000
 	s := New(Config{})
@@ -179,7 +177,7 @@ func TestFairConcurrently(t *testing.T) {
 	}
 }
 
-// TestDepthsOfFleets: a capability is listed once, whoever asks for it.
+// TestDepthsOfFleets checks that a capability is listed once, however many fleets use it.
 func TestDepthsOfFleets(t *testing.T) {
 	s := New(Config{})
 	s.Push(1, mustClass(t, s, "a", "x:y"), 1, 50)
@@ -211,7 +209,7 @@ func TestClassLimit(t *testing.T) {
 	s.Class("a:new")
 }
 
-// TestFleetLimit: fleets beyond MaxFleets have one share together.
+// TestFleetLimit checks that fleets beyond MaxFleets split a single share.
 func TestFleetLimit(t *testing.T) {
 	s := New(Config{FleetWeights: map[string]int{"big": MaxFleetWeight}})
 	index := func(i int) uint32 { return s.class(mustClass(t, s, fmt.Sprint(i), "a:b")).front.fleet }

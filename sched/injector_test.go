@@ -51,9 +51,8 @@ func TestInjectorModel(t *testing.T) {
 	})
 }
 
-// TestInjectorVoids stops a pusher between its slots and its stamp: the last
-// slot is waited for, one with a successor is given up, and the pusher then
-// pushes again.
+// TestInjectorVoids stalls a pusher between reserving and stamping its slots. Takers wait for the
+// last slot but void one that has a successor, and the pusher then retries.
 func TestInjectorVoids(t *testing.T) {
 	var q injector
 	q.push([]item{{Handle: 1}})
@@ -78,8 +77,7 @@ func TestInjectorVoids(t *testing.T) {
 	}
 }
 
-// TestInjectorVoidsAcrossBlocks is the same with the slow slot the last of its
-// block.
+// TestInjectorVoidsAcrossBlocks is TestInjectorVoids with the stalled slot at the end of its block.
 func TestInjectorVoidsAcrossBlocks(t *testing.T) {
 	var q injector
 	xs := make([]item, blockSlots-1)
@@ -96,8 +94,7 @@ func TestInjectorVoidsAcrossBlocks(t *testing.T) {
 	}
 }
 
-// TestInjectorVoidedPush is the other end: what a pusher finds voided it pushes
-// again.
+// TestInjectorVoidedPush checks that a pusher retries handles whose slots were voided.
 func TestInjectorVoidedPush(t *testing.T) {
 	var q injector
 	q.push([]item{{Handle: 1}})
@@ -110,7 +107,7 @@ func TestInjectorVoidedPush(t *testing.T) {
 	}
 	buf := make([]Handle, 8)
 	n := 0
-	for k := 1; k > 0; n += k { // what is left of a run given up ends a take
+	for k := 1; k > 0; n += k { // the remainder of a voided run stops a take
 		k, _ = q.take(buf[n:])
 	}
 	slices.Sort(buf[:n])
@@ -119,9 +116,8 @@ func TestInjectorVoidedPush(t *testing.T) {
 	}
 }
 
-// TestInjectorStress counts what takers got from pushers of single handles and
-// of runs, on more threads than cores: a thread taken off between slots and
-// stamp has its slots given up.
+// TestInjectorStress counts the handles taken from concurrent single and batch pushes. It uses more
+// threads than cores, so that pushers are preempted before stamping and their slots are voided.
 func TestInjectorStress(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
 	const pushers, each = 4, 20_000
@@ -159,8 +155,8 @@ func TestInjectorStress(t *testing.T) {
 	}
 }
 
-// TestBlocksAreUsedAgain goes through more nodes than a block has lives, with a
-// backlog of two of them.
+// TestBlocksAreUsedAgain cycles through more nodes than a block has generations, with a backlog of
+// two nodes.
 func TestBlocksAreUsedAgain(t *testing.T) {
 	const backlog = 2 * blockSlots
 	var q injector
@@ -179,7 +175,7 @@ func TestBlocksAreUsedAgain(t *testing.T) {
 			t.Fatalf("took %d: %d, want %d", n, buf[0], h-backlog)
 		}
 	}
-	if t.Logf("up to %d lives", most); most < 3 { // the race detector's pool forgets some
+	if t.Logf("up to %d lives", most); most < 3 { // sync.Pool drops items under the race detector
 		t.Errorf("no block had more than %d lives", most)
 	}
 }
@@ -199,7 +195,7 @@ func TestSizes(t *testing.T) {
 	}
 }
 
-// TestMillionQueuedBytes is the limit on what a backlog costs.
+// TestMillionQueuedBytes bounds the memory used by a backlog.
 func TestMillionQueuedBytes(t *testing.T) {
 	const tasks, limit = 1 << 20, 64
 	s := New(Config{})

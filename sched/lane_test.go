@@ -12,12 +12,12 @@ import (
 	"pgregory.net/rapid"
 )
 
-// laneModel is a lane beside the slice it should be like.
+// laneModel pairs a lane with a reference slice.
 type laneModel struct {
 	l      *lane
 	model  []item
 	next   Handle
-	hidden int // of the model's end, not published
+	hidden int // unpublished items at the end of the slice
 	millis int64
 }
 
@@ -39,7 +39,7 @@ func (m *laneModel) expect(t *rapid.T, got []Handle) {
 	m.model = m.model[len(got):]
 }
 
-// Later changes the ready time of what comes next. Laps of one are written once.
+// Later advances the ready time of subsequent pushes. A lane does not rewrite an unchanged time.
 func (m *laneModel) Later(t *rapid.T) { m.millis += rapid.Int64Range(0, 1).Draw(t, "millis") }
 
 func (m *laneModel) PushRun(t *rapid.T) {
@@ -148,7 +148,7 @@ func (m *laneModel) Check(t *rapid.T) {
 	}
 }
 
-// drawStart has some lanes begin just before their positions wrap at 2³².
+// drawStart starts some lanes just before their positions wrap at 2³².
 func drawStart(t *rapid.T, l *lane) {
 	if start := uint32(0) - uint32(rapid.IntRange(0, 600).Draw(t, "before wrap")); rapid.Bool().Draw(t, "wrap") {
 		l.tail.Store(start)
@@ -157,16 +157,15 @@ func drawStart(t *rapid.T, l *lane) {
 	}
 }
 
-// queue is what the accounting checker drives: the lane, and lanes with
-// planted bugs.
+// queue is implemented by lane and by lanes with injected bugs.
 type queue interface {
 	push(xs []item) int
 	take(buf []Handle) int
 	steal(out []item, halves uint32) (int, bool)
 }
 
-// runLane has an owner push and take while thieves steal; what a push does not
-// take goes where keepRest says. It returns what the account says.
+// runLane has an owner push and take while thieves steal. keepRest decides where handles go that do
+// not fit. It returns an error unless each handle was taken once.
 func runLane(q queue, handles, thieves int, keepRest bool) error {
 	acc := newAccount(handles)
 	var rest injector
@@ -224,15 +223,14 @@ func TestLaneExactlyOnce(t *testing.T) {
 	}
 }
 
-// earlyReader is a ring whose takers read before they win, which is right
-// as long as who wins notices that the position moved. Its slots are atomic,
-// so that of the bugs that can be planted the race detector says nothing and
-// the account has to.
+// earlyReader is a ring whose takers read slots before claiming them, which is correct if the claim
+// detects a moved position. Its slots are atomic, so injected bugs must be caught by the
+// accounting, not by the race detector.
 type earlyReader struct {
 	head, tail atomic.Uint32
 	slots      [8]atomic.Uint64
-	unchecked  bool // who wins does not look whether the position moved
-	late       bool // who wins frees the slots before they are read
+	unchecked  bool // a claim does not check whether the position moved
+	late       bool // a claim frees the slots before they are read
 }
 
 func (l *earlyReader) push(xs []item) int {
@@ -268,7 +266,7 @@ func (l *earlyReader) steal(out []item, _ uint32) (int, bool) {
 			return 0, true
 		}
 		for try := 0; try < 1000 && l.tail.Load()-h <= 8; try++ {
-			runtime.Gosched() // until the owner has pushed over it
+			runtime.Gosched() // let the owner overwrite the slot
 		}
 		out[0].Handle = Handle(l.slots[h%8].Load())
 		return 1, false
@@ -285,15 +283,15 @@ func (l *earlyReader) steal(out []item, _ uint32) (int, bool) {
 	return 1, false
 }
 
-// TestPlantedBugs shows that the account would notice.
+// TestPlantedBugs checks that the accounting detects injected bugs.
 func TestPlantedBugs(t *testing.T) {
 	if err := runLane(&earlyReader{}, 20_000, 3, true); err != nil {
 		t.Errorf("the queue without a planted bug: %v", err)
 	}
 	caught := func(name string, run func() error) {
 		t.Run(name, func(t *testing.T) {
-			// On an idle machine the first run shows it; on a busy one, where
-			// owner and thieves seldom run at once, it may take some.
+			// On a busy machine the owner and thieves rarely overlap, so detection may take several
+			// runs.
 			for end := time.Now().Add(60 * time.Second); time.Now().Before(end); {
 				if err := run(); err != nil {
 					t.Log("caught: ", err)
@@ -308,8 +306,8 @@ func TestPlantedBugs(t *testing.T) {
 	caught("won unchecked", func() error { return runLane(&earlyReader{unchecked: true}, 20_000, 3, true) })
 }
 
-// TestLanePinned stops a thief in the middle of its copy: the owner goes on,
-// other thieves find nothing, and the space is not reused.
+// TestLanePinned stalls a thief mid-copy. The owner continues, other thieves find nothing, and the
+// slots are not reused.
 func TestLanePinned(t *testing.T) {
 	l := newLane()
 	xs := make([]item, laneSlots)
@@ -317,7 +315,7 @@ func TestLanePinned(t *testing.T) {
 		xs[i].Handle = Handle(i)
 	}
 	l.push(xs)
-	l.head.Store(pack(0, 100)) // a thief won 100 and copies
+	l.head.Store(pack(0, 100)) // a thief has claimed 100 slots and is copying
 	if n, left := l.steal(make([]item, 10), 1); n != 0 || left {
 		t.Errorf("a second thief took %d, left %t", n, left)
 	}
@@ -332,14 +330,14 @@ func TestLanePinned(t *testing.T) {
 		t.Errorf("%d pushed over what the thief reads", n)
 	}
 	_, real := unpack(l.head.Load())
-	l.head.Store(pack(real, real)) // it is done
+	l.head.Store(pack(real, real)) // the copy is done
 	if n := l.push(xs[:200]); n != 101 {
 		t.Errorf("%d pushed, want 101", n)
 	}
 }
 
-// TestLaneTimes: a lane whose slots all have one time does not write it again; each
-// handle keeps its own all the same.
+// TestLaneTimes checks that each handle keeps its ready time, although a lane skips writing times
+// when all slots share one.
 func TestLaneTimes(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	l := newLane()
@@ -367,7 +365,7 @@ func TestLaneTimes(t *testing.T) {
 				next++
 			}
 		}
-		if r.IntN(3) > 0 { // what is published, or else what is not
+		if r.IntN(3) > 0 { // published or unpublished push
 			want = want[l.take(buf):]
 			continue
 		}

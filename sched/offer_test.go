@@ -5,13 +5,13 @@ import (
 	"testing"
 )
 
-// TestOffer gives a task to the best who may have it, and else to nobody.
+// TestOffer checks that a task goes to the best eligible worker, or to none.
 func TestOffer(t *testing.T) {
 	s := New(Config{})
 	c := s.Class("vet:go")
 	out := make(chan taken)
 	var ws []*Worker
-	for i := range 2*rankChoices + 3 { // the barred ones alone are more than are compared for a push
+	for i := range 2*rankChoices + 3 { // more excluded workers than a push compares
 		x := WorkerConfig{Name: "barred", Capabilities: []string{"vet:go"}, Success: 1}
 		if i%rankChoices == 1 {
 			x.Name, x.Success = fmt.Sprint(i), float64(i)/100

@@ -4,8 +4,8 @@ import (
 	"testing"
 )
 
-// TestPushLater: what is unpublished is the owner's alone until it takes
-// something, adds publishRun, flushes or is closed, or somebody waits.
+// TestPushLater checks that deferred handles stay private until the owner takes, adds publishRun
+// handles, flushes or closes, or another worker waits.
 func TestPushLater(t *testing.T) {
 	s := New(Config{})
 	c, caps := s.Class("a:x"), []string{"a:x"}
@@ -52,9 +52,8 @@ func TestPushLater(t *testing.T) {
 	steals(2, "closed")
 }
 
-// TestNoStarvation floods a class with critical tasks, as fast as its workers
-// take them, and follows low ones: each is taken when AgingMillis times the
-// bands between them have passed, give or take what is taken at once.
+// TestNoStarvation floods a class with critical tasks as fast as workers take them. Each
+// low-priority task must be taken after AgingMillis per band of difference, within one batch.
 func TestNoStarvation(t *testing.T) {
 	now := int64(1 << 40)
 	s := New(Config{AgingMillis: 100, NowMillis: func() int64 { return now }})
@@ -62,7 +61,7 @@ func TestNoStarvation(t *testing.T) {
 	w := s.AddWorker(WorkerConfig{Capabilities: []string{"a:x"}})
 	defer w.Close()
 	const low = Handle(1) << 32
-	const perMilli = 20 // critical tasks, and handles taken
+	const perMilli = 20 // critical tasks pushed, and handles taken
 	pushed := map[Handle]int64{}
 	var longest, shortest int64 = 0, 1 << 40
 	buf := make([]Handle, perMilli)
@@ -85,9 +84,9 @@ func TestNoStarvation(t *testing.T) {
 		now++
 	}
 	t.Logf("low tasks waited %d to %d ms", shortest, longest)
-	// Each low task takes the place of a critical one, so that a backlog of
-	// those grows by 0.1 a millisecond: 300 in all, 15 ms more to wait.
-	// Younger ones go along with the oldest, takeRun in a row.
+	// Each low task displaces a critical one, so the critical backlog grows by 0.1 per millisecond:
+	// 300 in total, or 15 ms of extra wait. Newer low tasks are taken along with the oldest, up to
+	// takeRun in a row.
 	if longest > 3*100+20 || shortest < 100 {
 		t.Errorf("low tasks waited %d to %d ms, want at most about 300", shortest, longest)
 	}

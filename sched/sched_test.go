@@ -11,14 +11,14 @@ import (
 	"time"
 )
 
-// taken is what a Take that ran on a goroutine of its own returned.
+// taken is the result of an asynchronous Take.
 type taken struct {
 	who string
 	hs  []Handle
 	err error
 }
 
-// parked starts a Take and returns when it waits.
+// parked starts a Take and returns once it blocks.
 func parked(t *testing.T, ctx context.Context, w *Worker, room int, out chan<- taken) {
 	t.Helper()
 	go func() {
@@ -31,7 +31,7 @@ func parked(t *testing.T, ctx context.Context, w *Worker, room int, out chan<- t
 		if time.Now().After(deadline) {
 			t.Fatal("the worker does not wait")
 		}
-		time.Sleep(50 * time.Microsecond) // there is no event: parking is the absence of one
+		time.Sleep(50 * time.Microsecond) // poll: parking emits no event
 	}
 }
 
@@ -61,7 +61,7 @@ func TestMatches(t *testing.T) {
 	}
 }
 
-// TestRanking gives each task to the best worker that waits.
+// TestRanking checks that each task goes to the best waiting worker.
 func TestRanking(t *testing.T) {
 	s := New(Config{WeightSuccess: 1, WeightLoad: 0.5, WeightTrust: 0.5})
 	c := s.Class("vet:go")
@@ -96,9 +96,9 @@ func TestRanking(t *testing.T) {
 	}
 }
 
-// TestTiesSpread gives equals equal shares.
+// TestTiesSpread checks that equally ranked workers get equal shares.
 func TestTiesSpread(t *testing.T) {
-	const workers, rounds = 70, 5 // more than a word, more than rankChoices
+	const workers, rounds = 70, 5 // more than one bitmap word and more than rankChoices
 	s := New(Config{})
 	c := s.Class("vet:go")
 	out := make(chan taken)
@@ -129,8 +129,8 @@ func TestTiesSpread(t *testing.T) {
 	}
 }
 
-// TestBatchDivided spreads a batch over the waiting, each to its credit, and
-// queues the rest.
+// TestBatchDivided checks that a batch is split among waiting workers up to their credit, and that
+// the rest is queued.
 func TestBatchDivided(t *testing.T) {
 	s := New(Config{})
 	c := s.Class("vet:go")
@@ -155,7 +155,7 @@ func TestBatchDivided(t *testing.T) {
 	}
 	last := s.AddWorker(WorkerConfig{Name: "last", Capabilities: []string{"vet:*"}})
 	defer last.Close()
-	rest := make([]Handle, 30) // who woke before the rest was queued did not see it
+	rest := make([]Handle, 30) // workers that woke early did not see the remainder
 	all = append(all, rest[:last.TryTake(rest)]...)
 	slices.Sort(all)
 	if len(slices.Compact(all)) != 30 {
@@ -163,8 +163,7 @@ func TestBatchDivided(t *testing.T) {
 	}
 }
 
-// TestWildcards has classes interned before and after the worker came, and
-// while it waits.
+// TestWildcards covers classes interned before a worker is added, after it, and while it waits.
 func TestWildcards(t *testing.T) {
 	s := New(Config{})
 	before := s.Class("vet:before")
@@ -188,7 +187,7 @@ func TestWildcards(t *testing.T) {
 		t.Errorf("took %+v", x)
 	}
 	parked(t, t.Context(), w, 4, out)
-	w.UpdateCapabilities([]string{"lint:*", "no:4999"}) // finds what is queued
+	w.UpdateCapabilities([]string{"lint:*", "no:4999"}) // matches already queued tasks
 	if x := <-out; len(x.hs) != 1 || x.hs[0] != 3 {
 		t.Errorf("took %+v", x)
 	}
@@ -202,7 +201,7 @@ func TestWildcards(t *testing.T) {
 	}
 }
 
-// TestPriority: bands first, in a band the oldest, over classes.
+// TestPriority checks ordering by band and then by age, across classes.
 func TestPriority(t *testing.T) {
 	now := int64(1000)
 	s := New(Config{NowMillis: func() int64 { return now }})
@@ -213,7 +212,7 @@ func TestPriority(t *testing.T) {
 	s.Push(2, a, 1, 300)
 	s.Push(3, b, 1, 200)
 	s.Push(4, b, 3, 900)
-	s.Push(5, a, 9, 901) // beyond critical is critical
+	s.Push(5, a, 9, 901) // bands above critical are clamped
 	w.Push(6, b, 2, 950)
 	var got []Handle
 	buf := make([]Handle, 1)
@@ -225,9 +224,8 @@ func TestPriority(t *testing.T) {
 	}
 }
 
-// TestAging floods one band and waits for the task below it: taken as soon as
-// it is AgingMillis older than what comes, at the very millisecond, and a task
-// two bands below after twice that.
+// TestAging floods one band. A task one band lower must be taken exactly when it is AgingMillis
+// older than new tasks, and one two bands lower at twice that age.
 func TestAging(t *testing.T) {
 	for below := 1; below <= 3; below++ {
 		now := int64(50_000)
@@ -255,7 +253,7 @@ func TestAging(t *testing.T) {
 	}
 }
 
-// TestFutureIsNow: a ready time of a clock that is ahead does not push a task
+// TestFutureIsNow checks that a ready time in the future, from clock skew, does not put a task
 // behind all others.
 func TestFutureIsNow(t *testing.T) {
 	s := New(Config{NowMillis: func() int64 { return 1000 }})
@@ -295,7 +293,7 @@ func TestStealing(t *testing.T) {
 	if d := s.Depths()[0]; d.Queued != 4 || d.OldestMillis > 6 {
 		t.Errorf("depth %+v", d)
 	}
-	a.Close() // what is left goes to the injector, and a closed worker's pushes too
+	a.Close() // remaining handles and later pushes go to the injector
 	a.Push(10, c, 1, 10)
 	if n := b.TryTake(buf); n != 5 || buf[0] != 6 || buf[4] != 10 {
 		t.Errorf("after close: took %v", buf[:n])
@@ -375,13 +373,14 @@ func TestTakeEnds(t *testing.T) {
 	if ws := s.Workers(); len(ws) != 0 {
 		t.Errorf("workers: %+v", ws)
 	}
-	s.Push(2, c, 0, 0) // nobody's
+	s.Push(2, c, 0, 0) // no worker matches
 	if d := s.Depths()[0]; d.Queued != 1 {
 		t.Errorf("depth %+v", d)
 	}
 }
 
-// TestBacklogHint: once for much, again after Depths, not for what was taken.
+// TestBacklogHint checks that the hint fires once per backlog, again after Depths, and not for
+// tasks that were taken.
 func TestBacklogHint(t *testing.T) {
 	var hints atomic.Int32
 	var s *Scheduler
@@ -416,8 +415,7 @@ func TestBacklogHint(t *testing.T) {
 	expect("lanes given up", 3)
 }
 
-// TestPeersLeaveWanted: TakeFor keeps its hands off what a local worker waits
-// for.
+// TestPeersLeaveWanted checks that TakeFor leaves tasks that a local worker is waiting for.
 func TestPeersLeaveWanted(t *testing.T) {
 	s := New(Config{})
 	a, b := s.Class("a:x"), s.Class("b:x")
@@ -425,7 +423,7 @@ func TestPeersLeaveWanted(t *testing.T) {
 	s.Push(1, b, 1, 0)
 	out := make(chan taken, 1)
 	parked(t, t.Context(), w, 1, out)
-	s.class(a).bands[1].push([]item{{Handle: 2}}) // as between publication and search
+	s.class(a).bands[1].push([]item{{Handle: 2}}) // published, before the search for a worker
 	s.ready.set(uint32(a))
 	buf := make([]Handle, 4)
 	if n := s.TakeFor([]string{"*:x"}, buf); n != 1 || buf[0] != 1 {
@@ -438,8 +436,8 @@ func TestPeersLeaveWanted(t *testing.T) {
 	w.Close()
 }
 
-// TestIndexReuse closes and adds workers with other capabilities while tasks
-// come: an index that changed hands never gets what its new worker can't do.
+// TestIndexReuse replaces workers while tasks arrive. A reused index must never get a task that its
+// new worker cannot run.
 func TestIndexReuse(t *testing.T) {
 	s := New(Config{})
 	a, b := s.Class("a:x"), s.Class("b:x")
@@ -469,7 +467,7 @@ func TestIndexReuse(t *testing.T) {
 			}
 		})
 	}
-	wg.Go(func() { // nobody may wait for one class for ever while the other is due
+	wg.Go(func() { // keep workers from blocking forever on one class
 		for ctx.Err() == nil {
 			s.mu.Lock()
 			for w := range s.mu.all {

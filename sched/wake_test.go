@@ -10,8 +10,7 @@ import (
 	"time"
 )
 
-// TestNoLostWakeup plays ping-pong with parking: a push after which nothing
-// else happens must bring a parked worker back, whatever it raced with.
+// TestNoLostWakeup checks that a single push always wakes a parked worker, whatever it races with.
 func TestNoLostWakeup(t *testing.T) {
 	for _, procs := range []int{2, 4} {
 		t.Run(fmt.Sprintf("procs=%d", procs), func(t *testing.T) {
@@ -57,13 +56,12 @@ func TestNoLostWakeup(t *testing.T) {
 	}
 }
 
-// TestWakeupSweep lets a push fall on every point of a worker's way from a
-// Take to the next one's park: the pusher, which is running and not waiting
-// for anything, waits a little longer each time.
+// TestWakeupSweep times a push to hit every point between a worker's Take and its next park. The
+// pusher spins slightly longer each round.
 func TestWakeupSweep(t *testing.T) {
 	const rounds, longest = 30_000, 1000
 	s := New(Config{NowMillis: func() int64 { return 1 }})
-	s.maxSpinners = 0 // the shortest way
+	s.maxSpinners = 0 // park without spinning
 	c := s.Class("a:x")
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -101,8 +99,8 @@ func TestWakeupSweep(t *testing.T) {
 	_ = sink
 }
 
-// TestDuty: a worker roused for one class that takes more urgent work of
-// another rouses the next for what it left.
+// TestDuty checks that a worker woken for one class wakes another worker if it takes more urgent
+// work instead.
 func TestDuty(t *testing.T) {
 	s := New(Config{})
 	a, b := s.class(s.Class("a:x")), s.class(s.Class("b:x"))
@@ -113,7 +111,7 @@ func TestDuty(t *testing.T) {
 	out := make(chan taken)
 	parked(t, t.Context(), both, 1, out)
 	parked(t, t.Context(), one, 1, out)
-	a.bands[0].push([]item{{Handle: 1}}) // published, and nobody looked for takers yet
+	a.bands[0].push([]item{{Handle: 1}}) // published, but no worker was woken yet
 	b.bands[3].push([]item{{Handle: 2}})
 	s.ready.set(uint32(a.id))
 	s.ready.set(uint32(b.id))
@@ -127,7 +125,8 @@ func TestDuty(t *testing.T) {
 	}
 }
 
-// TestSettleRouses: who clears a class's bit wrongly does what a pusher does.
+// TestSettleRouses checks that a taker that wrongly clears a ready bit restores it and wakes a
+// worker.
 func TestSettleRouses(t *testing.T) {
 	s := New(Config{})
 	a := s.class(s.Class("a:x"))
@@ -136,15 +135,15 @@ func TestSettleRouses(t *testing.T) {
 	out := make(chan taken)
 	parked(t, t.Context(), w, 1, out)
 	s.ready.set(uint32(a.id))
-	a.bands[1].push([]item{{Handle: 1}}) // its pusher saw the bit set, and nobody waiting
+	a.bands[1].push([]item{{Handle: 1}}) // the pusher saw the bit set and no waiting worker
 	s.unready(a)
 	if x := <-out; len(x.hs) != 1 || !s.ready.has(uint32(a.id)) {
 		t.Errorf("%+v", x)
 	}
 }
 
-// TestThiefRouses: a thief that leaves something looks for another, who may
-// have parked because the lane was pinned.
+// TestThiefRouses checks that a thief that leaves handles behind wakes another, which may have
+// parked while the lane was pinned.
 func TestThiefRouses(t *testing.T) {
 	s := New(Config{})
 	id := s.Class("a:x")
@@ -168,8 +167,8 @@ func TestThiefRouses(t *testing.T) {
 	}
 }
 
-// TestTakeOfChangedIndex: a worker that is taken for a class it can't do
-// (its index belonged to another a moment ago) is not given it, and waits on.
+// TestTakeOfChangedIndex checks that a worker with a reused index does not get a task it cannot
+// run, and keeps waiting.
 func TestTakeOfChangedIndex(t *testing.T) {
 	s := New(Config{})
 	a, b := s.class(s.Class("a:x")), s.Class("b:x")

@@ -2,8 +2,8 @@ package sched
 
 import "testing"
 
-// TestFullLane: the oldest of a full lane go to the class's queue, or what comes
-// does, if a thief is at the lane; what PushLater had left is then seen as well.
+// TestFullLane checks that a full lane spills its oldest handles to the class queue, or the new
+// handles during a steal. Handles deferred by PushLater are published too.
 func TestFullLane(t *testing.T) {
 	s := New(Config{})
 	c := s.Class("a:x")
@@ -42,7 +42,7 @@ func TestFullLane(t *testing.T) {
 			seen[h] = true
 		}
 	}
-	if len(seen) != int(next)+1 { // without the thief's
+	if len(seen) != int(next)+1 { // excluding the stolen handle
 		t.Errorf("%d of %d came out", len(seen), next+1)
 	}
 }

@@ -22,7 +22,8 @@ func writeLines(t *testing.T, quorate, peer []float64) string {
 	return path
 }
 
-// TestCompareTellsNoiseFromChange: a machine twice as fast for both is no change, twice the ratio is one.
+// TestCompareTellsNoiseFromChange checks that doubling both contenders' speed is not a change, but
+// doubling their ratio is.
 func TestCompareTellsNoiseFromChange(t *testing.T) {
 	base := writeLines(t, []float64{100, 105, 95, 102, 98}, []float64{50, 52, 48, 51, 49})
 	for _, c := range []struct {

@@ -14,7 +14,7 @@ func TestParseTBB(t *testing.T) {
 	}
 }
 
-// Where oneTBB is installed, its program compiles and prints what is asked for.
+// If oneTBB is installed, its benchmark compiles and prints the requested metrics.
 func TestTBBRuns(t *testing.T) {
 	if err := tbbMissing(); err != nil {
 		t.Skip(err)

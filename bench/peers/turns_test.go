@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// fake gives its values one after the other and notes whose turn it was.
+// fake returns a contender that yields values in order and records its turns.
 func fake(name string, turns *[]string, values ...float64) Contender {
 	return Contender{Name: name, Run: func(context.Context, Options) ([]Value, error) {
 		*turns = append(*turns, name)

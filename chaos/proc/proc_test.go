@@ -18,8 +18,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// fakeEnv turns this test binary into a stand-in for quorate; its value says
-// how it behaves.
+// fakeEnv makes this test binary act as a fake quorate. Its value selects the behaviour.
 const fakeEnv = "PROC_TEST_FAKE"
 
 func TestMain(m *testing.M) {
@@ -33,7 +32,7 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// fakeNode answers the two probes as a node of a formed cluster led by n1.
+// fakeNode serves the two probes as a node of a formed cluster led by n1.
 func fakeNode(mode string) {
 	fs := flag.NewFlagSet("start", flag.ExitOnError)
 	for _, name := range []string{"data-dir", "peer", "gossip", "join", "bootstrap-expect", "cluster", "shards"} {
@@ -171,12 +170,12 @@ func TestStartRefusesTwoClusters(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c.cfg.ReadyWait = 300 * time.Millisecond // they are all there, and will not agree
+	c.cfg.ReadyWait = 300 * time.Millisecond // all nodes are up but never agree
 	err = c.AwaitFormed(t.Context())
 	if err == nil || !strings.Contains(err.Error(), "two clusters") {
 		t.Fatalf("got %v", err)
 	}
-	// Who did not get where it should is asked why, and its log is quoted.
+	// The error includes the stuck node's doctor output and log.
 	for _, want := range []string{"n1's doctor: coordination fail: no leader of shard 7", "n3's doctor: coordination", "listening on"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is missing in: %v", want, err)

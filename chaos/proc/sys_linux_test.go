@@ -23,8 +23,8 @@ func TestParseStat(t *testing.T) {
 	}
 }
 
-// TestChildrenDieWithTheParent kills a process that runs a cluster and waits
-// for the cluster's node to be gone.
+// TestChildrenDieWithTheParent kills a process that runs a cluster and waits for the cluster's node
+// to exit.
 func TestChildrenDieWithTheParent(t *testing.T) {
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), fakeEnv+"=parent")
@@ -60,7 +60,7 @@ func TestChildrenDieWithTheParent(t *testing.T) {
 	}
 }
 
-// gone says whether a process has ended; a zombie nobody has waited for counts.
+// gone reports whether a process has exited. A zombie counts as exited.
 func gone(pid int) bool {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {

@@ -15,12 +15,12 @@ var golden = flag.Bool("golden", false, "add what is new to the lists")
 
 const module = releases.Module
 
-// TestReleasedDeclarations: what a program may import and name is there, with
-// the same type.
+// TestReleasedDeclarations checks that every released exported name still exists with the same
+// type.
 func TestReleasedDeclarations(t *testing.T) {
 	ours, imp := releases.Compiled(t, "../..")
 	var lines []string
-	moved := map[string]string{} // a type that an alias names, by where it is declared
+	moved := map[string]string{} // aliased types, by declaration site
 	for _, path := range ours {
 		p, err := imp.Import(path)
 		if err != nil {
@@ -48,7 +48,7 @@ func short(t types.Type) string {
 	return types.TypeString(t, func(p *types.Package) string { return strings.TrimPrefix(p.Path(), module+"/") })
 }
 
-// declared lists an object: a line, and one for each field or method.
+// declared returns one line for o and one for each of its fields and methods.
 func declared(o types.Object) (lines []string) {
 	name := strings.TrimPrefix(o.Pkg().Path(), module+"/") + "." + o.Name()
 	switch o := o.(type) {
@@ -73,7 +73,7 @@ func declared(o types.Object) (lines []string) {
 				lines = append(lines, "field "+name+"."+f.Name()+" "+short(f.Type()))
 			}
 		}
-	case *types.Interface: // who implements it needs all of its methods, and no other
+	case *types.Interface: // adding or removing a method breaks compatibility
 		lines = append(lines, "type "+name+params+" "+short(u))
 		return lines
 	default:
@@ -88,7 +88,7 @@ func declared(o types.Object) (lines []string) {
 	return lines
 }
 
-// signature is a function's type without the names of its parameters.
+// signature formats a function type without parameter names.
 func signature(s *types.Signature) string {
 	list := func(t *types.Tuple) *types.Tuple {
 		var out []*types.Var

@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
-// TestReleasedRoutes: each operation of the HTTP interface is there, takes the
-// parameters and fields that it took, and gives the fields that it gave.
+// TestReleasedRoutes checks that every released HTTP operation still exists with its parameters,
+// request fields and response fields.
 func TestReleasedRoutes(t *testing.T) {
 	n, err := node.Open(node.Config{DataDir: t.TempDir(), APIAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0",
 		BootstrapExpect: 1, Logger: slog.New(slog.DiscardHandler)})
@@ -60,7 +60,7 @@ func TestReleasedRoutes(t *testing.T) {
 	Check(t, "testdata/routes.txt", *golden, lines)
 }
 
-// document is what is read of an OpenAPI description.
+// document is the subset of an OpenAPI document that the test reads.
 type document struct {
 	Paths map[string]map[string]struct {
 		Parameters  []struct{ Name, In string }
@@ -83,8 +83,8 @@ type schema struct {
 	OneOf, AnyOf, AllOf  []*schema
 }
 
-// fields lists what a schema describes, a path each. How a list or a choice is
-// written does not matter; a schema within itself ends there.
+// fields returns the path of each field in a schema. It ignores how lists and unions are expressed,
+// and stops at recursive references.
 func (d *document) fields(at string, s *schema, within []string) (lines []string) {
 	if s == nil {
 		return nil

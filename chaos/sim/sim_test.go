@@ -14,7 +14,7 @@ var (
 	first = flag.Uint64("seed", 1, "the first of them")
 )
 
-// TestSim runs many seeds; one that fails names its replay.
+// TestSim runs many seeds and prints the replay command of any that fails.
 func TestSim(t *testing.T) {
 	var total Stats
 	for i := range *seeds {
@@ -45,9 +45,10 @@ func TestSim(t *testing.T) {
 	}
 }
 
-// TestShortRuns: the last fault comes early, and nothing that happens later makes up for it. The first three seeds showed
-// a replica that came back to the leader it had once acknowledged entries to and never got them again (twice), and a
-// leader that came back and called commands lost that it then applied.
+// TestShortRuns stops faults early, so that later activity cannot mask a bug. The first three seeds
+// are regressions: two for a replica that never received previously acknowledged entries again from
+// the same leader, and one for a returning leader that reported commands as lost and then applied
+// them.
 func TestShortRuns(t *testing.T) {
 	run := []uint64{137, 3121, 4276}
 	for i := range *seeds / 2 {
@@ -60,15 +61,14 @@ func TestShortRuns(t *testing.T) {
 	}
 }
 
-// plantSeeds bounds the search for a planted mistake.
+// plantSeeds bounds the search for an injected bug.
 const plantSeeds = 1000
 
-// foundWith are seeds that are tried first, for mistakes that few find. When the
-// simulation has changed, others do: the test logs them.
+// foundWith lists the seeds to try first for bugs that few seeds find. If the simulation changes,
+// the test logs new ones.
 var foundWith = map[Plant]uint64{PlantStaleContext: 835, PlantDamageIgnored: 89}
 
-// TestPlants: a simulation that finds nothing proves nothing until it is known
-// to find what is there.
+// TestPlants checks that the simulation finds each injected bug.
 func TestPlants(t *testing.T) {
 	for _, plant := range Plants {
 		t.Run(string(plant), func(t *testing.T) {
@@ -89,14 +89,15 @@ func TestPlants(t *testing.T) {
 	}
 }
 
-// TestReplacedEntry: a log that is damaged shows an entry again that another had replaced, where the state checkpoint ends.
+// TestReplacedEntry covers a corrupt log that re-exposes an overwritten entry at the end of the
+// state checkpoint.
 func TestReplacedEntry(t *testing.T) {
 	if _, err := Run(Config{Seed: 100993}); err != nil {
 		t.Error(err)
 	}
 }
 
-// TestRepeats: a seed decides everything.
+// TestRepeats checks that a run is deterministic for a seed.
 func TestRepeats(t *testing.T) {
 	for seed := uint64(1); seed <= 5; seed++ {
 		var a, b bytes.Buffer
@@ -108,7 +109,7 @@ func TestRepeats(t *testing.T) {
 	}
 }
 
-// TestSearch: what the command prints leads back to the failure.
+// TestSearch checks that the command's output reproduces the failure.
 func TestSearch(t *testing.T) {
 	var out bytes.Buffer
 	err := Search(t.Context(), SearchConfig{Seed: 4, Seeds: 2, Plant: PlantApplyDiffers, Out: &out})

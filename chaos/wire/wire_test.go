@@ -26,8 +26,8 @@ func problem(e *api.Error) string {
 	return string(b)
 }
 
-// TestThreeOutcomes: an error is certain only when the node said so, or was
-// never reached.
+// TestThreeOutcomes checks that a failure is definite only if the node reported it or was never
+// reached.
 func TestThreeOutcomes(t *testing.T) {
 	down := httptest.NewServer(nil)
 	down.Close()
