@@ -1,5 +1,5 @@
-# Alert rules for Prometheus. docs/alerts.md says what each means and what to do.
-# prometheus.yml: rule_files: [alerts.yaml]; scrape /metrics of every node's API address.
+# Prometheus alert rules. docs/alerts.md explains each alert and how to respond.
+# Add this file to rule_files in prometheus.yml, and scrape /metrics on every node's API address.
 groups:
   - name: quorate
     rules:
@@ -7,50 +7,50 @@ groups:
         expr: max by (shard) (quorate_l5_shard_leader) == 0 or absent(quorate_l5_shard_leader)
         for: 1m
         labels: {severity: page}
-        annotations: {summary: "Shard {{ $labels.shard }} has no leader: its tasks stand still."}
+        annotations: {summary: "Shard {{ $labels.shard }} has no leader, so its tasks are blocked."}
       - alert: QuorateReplicasDiffer
         expr: max by (shard) (quorate_l5_shard_replicas_differing) > 0
         labels: {severity: page}
-        annotations: {summary: "A replica of shard {{ $labels.shard }} is in another state than the others."}
+        annotations: {summary: "A replica of shard {{ $labels.shard }} has diverged from the others."}
       - alert: QuorateDiskLow
         expr: quorate_l5_disk_low > 0
         for: 1m
         labels: {severity: page}
-        annotations: {summary: "{{ $labels.instance }} refuses new tasks: its disk is almost full."}
+        annotations: {summary: "{{ $labels.instance }} rejects new tasks because its disk is almost full."}
       - alert: QuorateMemoryFull
         expr: quorate_l5_memory_full > 0
         for: 5m
         labels: {severity: page}
-        annotations: {summary: "{{ $labels.instance }} refuses new tasks: live tasks take all of its memory budget."}
+        annotations: {summary: "{{ $labels.instance }} rejects new tasks because its memory budget is exhausted."}
       - alert: QuorateRollbackFailed
         expr: sum(quorate_l7_rollbacks_unsettled) > 0
         labels: {severity: page}
-        annotations: {summary: "{{ $value }} effects stand that were to be undone."}
+        annotations: {summary: "{{ $value }} failed rollbacks are unresolved."}
       - alert: QuorateInDoubt
         expr: sum(quorate_l5_tasks{state="unknown"}) > 0
         for: 15m
         labels: {severity: page}
-        annotations: {summary: "Of {{ $value }} tasks nobody knows whether their effect happened."}
+        annotations: {summary: "{{ $value }} tasks have an unknown outcome."}
       - alert: QuorateNodeDown
         expr: quorate_l2_peers_connected < quorate_l2_peers
         for: 5m
         labels: {severity: ticket}
-        annotations: {summary: "{{ $labels.instance }} reaches {{ $value }} of the other nodes only."}
+        annotations: {summary: "{{ $labels.instance }} can reach only {{ $value }} of its peers."}
       - alert: QuorateDiskStalled
         expr: max_over_time(quorate_l5_disk_stalled[5m]) > 0
         for: 10m
         labels: {severity: ticket}
-        annotations: {summary: "Log writes on {{ $labels.instance }} take too long."}
+        annotations: {summary: "Log writes on {{ $labels.instance }} are stalled."}
       - alert: QuorateClockOff
         expr: abs(quorate_l5_clock_ahead_seconds) > 5
         for: 10m
         labels: {severity: ticket}
-        annotations: {summary: "The clock of {{ $labels.instance }} is {{ $value }} s off."}
+        annotations: {summary: "The clock of {{ $labels.instance }} is off by {{ $value }} s."}
       - alert: QuorateNoAgent
         expr: sum(quorate_l5_tasks_without_agent) > 0
         for: 10m
         labels: {severity: ticket}
-        annotations: {summary: "No healthy agent can do {{ $value }} of the tasks that wait."}
+        annotations: {summary: "{{ $value }} waiting tasks have no healthy, capable agent."}
       - alert: QuorateTasksWait
         expr: max(quorate_l5_oldest_waiting_seconds) > 1800
         labels: {severity: ticket}
@@ -63,7 +63,7 @@ groups:
         expr: sum(quorate_l5_tasks{state="failed"}) > 0
         for: 5m
         labels: {severity: ticket}
-        annotations: {summary: "{{ $value }} tasks have failed for good."}
+        annotations: {summary: "{{ $value }} tasks have failed permanently."}
       - alert: QuorateAgentsSilent
         expr: sum by (state) (quorate_l3_agents{state=~"unresponsive|offline"}) > 0
         for: 15m
@@ -73,4 +73,4 @@ groups:
         expr: count(count by (version) (quorate_build_info)) > 1
         for: 1d
         labels: {severity: ticket}
-        annotations: {summary: "Nodes of {{ $value }} versions have run side by side for a day."}
+        annotations: {summary: "Nodes have run {{ $value }} different versions for a day."}
