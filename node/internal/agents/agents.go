@@ -28,7 +28,7 @@ const (
 	maxHeartbeat     = 24 * time.Hour
 )
 
-// Register enters an agent's manifest, or replaces the one it had.
+// Register creates or replaces an agent's manifest.
 func (n *Agents) Register(ctx context.Context, m api.Manifest) (api.Agent, error) {
 	caps, err := parseManifest(&m)
 	if err != nil {
@@ -38,11 +38,11 @@ func (n *Agents) Register(ctx context.Context, m api.Manifest) (api.Agent, error
 	if jerr != nil {
 		return api.Agent{}, problem.Manifest(jerr.Error())
 	}
-	if f := text.JSON(b); f != nil { // limits and metadata are as they were sent
+	if f := text.JSON(b); f != nil { // limits and metadata are raw client JSON
 		return api.Agent{}, problem.Manifest(f.Error())
 	}
 	if len(b) > MaxManifestBytes {
-		return api.Agent{}, problem.Manifest(fmt.Sprintf("%d bytes, at most %d", len(b), MaxManifestBytes))
+		return api.Agent{}, problem.Manifest(fmt.Sprintf("manifest has %d bytes; the limit is %d", len(b), MaxManifestBytes))
 	}
 	a := n.Do(ctx, spec.ControlShard, n.registration(&ledger.AgentRegister{ID: m.AgentID, Manifest: b, Capabilities: caps, MaxTasks: uint32(m.MaxTasks)}, &m))[0]
 	if a.Err != nil {
@@ -57,7 +57,7 @@ func (n *Agents) Register(ctx context.Context, m api.Manifest) (api.Agent, error
 	return n.Agent(ctx, m.AgentID)
 }
 
-// Check says what Register would refuse of a manifest.
+// Check validates a manifest's fields as [Agents.Register] does.
 func Check(m *api.Manifest) error {
 	_, err := parseManifest(m)
 	return err
@@ -65,10 +65,10 @@ func Check(m *api.Manifest) error {
 
 func parseManifest(m *api.Manifest) ([]ledger.CapabilitySpec, error) {
 	if m.AgentID == "" || len(m.AgentID) > spec.MaxNameBytes || strings.ContainsAny(m.AgentID, "/ \t\n") {
-		return nil, problem.Manifest(fmt.Sprintf("agent_id %q: want 1 to %d bytes without slash or space", m.AgentID, spec.MaxNameBytes))
+		return nil, problem.Manifest(fmt.Sprintf("agent_id %q must be 1 to %d bytes without slashes or whitespace", m.AgentID, spec.MaxNameBytes))
 	}
 	if m.AgentID == "." || m.AgentID == ".." {
-		return nil, problem.Manifest(fmt.Sprintf("agent_id %q means a place in a path: no address would name the agent", m.AgentID))
+		return nil, problem.Manifest(fmt.Sprintf("agent_id %q is a reserved URL path segment; choose another ID", m.AgentID))
 	}
 	if e := spec.CheckNames("agent_id", m.AgentID); e != nil {
 		return nil, e
@@ -79,13 +79,13 @@ func parseManifest(m *api.Manifest) ([]ledger.CapabilitySpec, error) {
 		}
 	}
 	if len(m.Capabilities) == 0 || len(m.Capabilities) > MaxCapabilities {
-		return nil, problem.Manifest(fmt.Sprintf("%d capabilities, want 1 to %d", len(m.Capabilities), MaxCapabilities))
+		return nil, problem.Manifest(fmt.Sprintf("manifest has %d capabilities; it must have 1 to %d", len(m.Capabilities), MaxCapabilities))
 	}
 	if m.MaxTasks < 0 || m.MaxTasks > 1<<20 {
-		return nil, problem.Manifest(fmt.Sprintf("max_concurrent_tasks %d is not within 0 and %d", m.MaxTasks, 1<<20))
+		return nil, problem.Manifest(fmt.Sprintf("max_concurrent_tasks %d must be between 0 and %d", m.MaxTasks, 1<<20))
 	}
 	if m.Heartbeat != 0 && !(m.Heartbeat >= minHeartbeat.Seconds() && m.Heartbeat <= maxHeartbeat.Seconds()) {
-		return nil, problem.Manifest(fmt.Sprintf("heartbeat_seconds %g is not within %g and %g", m.Heartbeat, minHeartbeat.Seconds(), maxHeartbeat.Seconds()))
+		return nil, problem.Manifest(fmt.Sprintf("heartbeat_seconds %g must be between %g and %g", m.Heartbeat, minHeartbeat.Seconds(), maxHeartbeat.Seconds()))
 	}
 	var caps []ledger.CapabilitySpec
 	for _, c := range m.Capabilities {
@@ -98,26 +98,26 @@ func parseManifest(m *api.Manifest) ([]ledger.CapabilitySpec, error) {
 		x := ledger.CapabilitySpec{Action: c.Action, Target: c.Target, MaxConcurrent: uint32(max(c.MaxConcurrent, 0)), ConfidenceMillis: 500}
 		if c.Confidence != nil {
 			if *c.Confidence < 0 || *c.Confidence > 1 {
-				return nil, problem.Manifest(fmt.Sprintf("confidence %g of %s:%s is not within 0 and 1", *c.Confidence, c.Action, c.Target))
+				return nil, problem.Manifest(fmt.Sprintf("confidence %g of %s:%s must be between 0 and 1", *c.Confidence, c.Action, c.Target))
 			}
 			x.ConfidenceMillis = uint32(*c.Confidence * 1000)
 		}
 		caps = append(caps, x)
 	}
 	if m.Blueprint != "" && !blueprint.IsID(m.Blueprint) {
-		return nil, problem.Manifest(fmt.Sprintf("blueprint %.80q is no blueprint's ID", m.Blueprint))
+		return nil, problem.Manifest(fmt.Sprintf("blueprint %.80q is not a valid blueprint ID", m.Blueprint))
 	}
 	return underBlueprint(caps, m.Blueprint), nil
 }
 
-// agentsRequest reads agents at the control shard's leader, which alone knows
-// when each was last heard of.
+// agentsRequest reads agents from the control leader, the only node that knows when each was last
+// seen.
 type agentsRequest struct {
 	ID     string          `json:"id,omitempty"`
 	Filter api.AgentFilter `json:"filter"`
 }
 
-// Agent reads one agent.
+// Agent returns one agent.
 func (n *Agents) Agent(ctx context.Context, id string) (api.Agent, error) {
 	as, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodAgents, agentsRequest{ID: id}, n.agentsHere)
 	if err != nil {
@@ -129,7 +129,7 @@ func (n *Agents) Agent(ctx context.Context, id string) (api.Agent, error) {
 	return as[0], nil
 }
 
-// Agents lists agents: in ID order, or best first when an action is asked for.
+// Agents lists agents in ID order, or by rank if the filter names an action.
 func (n *Agents) Agents(ctx context.Context, f api.AgentFilter) (api.AgentPage, error) {
 	page := api.AgentPage{Agents: []api.Agent{}}
 	limit, err := problem.PageLimit(f.Limit)
@@ -191,7 +191,7 @@ func (n *Agents) agentsHere(ctx context.Context, q agentsRequest) ([]api.Agent, 
 	return out, nil
 }
 
-// CanDo says that one of caps covers action and target; empty matches all.
+// CanDo reports whether one of caps covers action and target. An empty argument matches everything.
 func CanDo(caps []ledger.CapabilitySpec, action, target string) bool {
 	for _, c := range caps {
 		if (action == "" || c.Action == action || c.Action == "*") && (target == "" || c.Target == target || c.Target == "*") {
@@ -216,8 +216,7 @@ func (n *Agents) renderAgent(a *ledger.Agent) (api.Agent, error) {
 	return x, nil
 }
 
-// said are the states that agents say of themselves: what the cluster makes of each,
-// and the word that is shown beside it.
+// said maps an agent's self-reported state to its cluster state and display label.
 var said = map[string]struct{ as, word string }{
 	"":                {},
 	api.AgentHealthy:  {api.AgentHealthy, ""},
@@ -228,7 +227,7 @@ var said = map[string]struct{ as, word string }{
 	api.AgentDraining: {api.AgentDraining, api.AgentDraining},
 }
 
-// Heartbeat takes what an agent says of itself.
+// Heartbeat records an agent's reported state and load.
 func (n *Agents) Heartbeat(ctx context.Context, id string, h api.Heartbeat) (api.HeartbeatAck, error) {
 	if !(h.Load >= 0 && h.Load <= 1) || h.CurrentTasks < 0 {
 		return api.HeartbeatAck{}, problem.BadHeartbeat(h.Load, h.CurrentTasks)
@@ -245,7 +244,7 @@ func (n *Agents) Heartbeat(ctx context.Context, id string, h api.Heartbeat) (api
 	if err != nil {
 		return api.HeartbeatAck{}, err
 	}
-	away := a.State == ledger.AgentUnresponsive || a.State == ledger.AgentOffline // it is back
+	away := a.State == ledger.AgentUnresponsive || a.State == ledger.AgentOffline // the agent has returned
 	if n.Roster.beats(id, beat{load: h.Load, current: h.CurrentTasks, as: says.as, says: says.word}) || away {
 		n.TellPeers(route.NotifyLoads, []sighting{{Agent: id, Load: &h.Load}})
 		_, err := route.OnLeader(ctx, n.Router, spec.ControlShard, route.MethodSeen, []sighting{{Agent: id, Load: &h.Load, Current: h.CurrentTasks, State: says.as, Says: says.word, Node: n.ID.NodeID, At: n.NowMillis()}}, n.seenHere)
@@ -259,8 +258,8 @@ func (n *Agents) Heartbeat(ctx context.Context, id string, h api.Heartbeat) (api
 	return api.HeartbeatAck{AgentID: id, State: state, IntervalSeconds: n.Cfg.AgentInterval.Seconds()}, nil
 }
 
-// agentLocal reads an agent from this node's replica, or from the leader when
-// it is not here yet.
+// agentLocal reads an agent from the local replica. If only the leader has the agent, it waits for
+// replication.
 func (n *Agents) agentLocal(ctx context.Context, id string) (ledger.Agent, error) {
 	ctx, cancel := route.Bounded(ctx)
 	defer cancel()
@@ -273,7 +272,7 @@ func (n *Agents) agentLocal(ctx context.Context, id string) (ledger.Agent, error
 	if _, err := n.Agent(ctx, id); err != nil {
 		return a, err
 	}
-	for ctx.Err() == nil { // registered, and on its way here
+	for ctx.Err() == nil { // registered but not yet replicated
 		n.Control.View(func(c *ledger.Control) { a, ok = c.Agent(id) })
 		if ok {
 			return a, nil
@@ -285,7 +284,7 @@ func (n *Agents) agentLocal(ctx context.Context, id string) (ledger.Agent, error
 	return a, problem.NoAgent(id)
 }
 
-// seatOf is the agent's place on this node, made at its first call.
+// seatOf returns the agent's slot on this node, creating it on first use.
 func (n *Agents) seatOf(ctx context.Context, id string) (*seat, error) {
 	n.Seats.Lock()
 	s := n.Seats.Of[id]
@@ -318,7 +317,7 @@ func (n *Agents) seatOf(ctx context.Context, id string) (*seat, error) {
 	return s, nil
 }
 
-// unseat removes an agent's place; its parked calls return.
+// unseat removes an agent's slot and wakes its parked calls.
 func (n *Agents) unseat(id string) {
 	n.Seats.Lock()
 	s := n.Seats.Of[id]
@@ -329,8 +328,8 @@ func (n *Agents) unseat(id string) {
 	}
 }
 
-// Registered follows the control shard on every node: an agent that is gone
-// loses its leases where their shards are led.
+// Registered handles agent events from the control shard on every node. Each shard leader expires
+// the leases of lost or removed agents.
 func (n *Agents) Registered(events []ledger.AgentEvent) {
 	n.Applied.Ring()
 	for _, e := range events {
@@ -339,7 +338,7 @@ func (n *Agents) Registered(events []ledger.AgentEvent) {
 		}
 		switch e.State {
 		case ledger.AgentUnresponsive, ledger.AgentOffline, ledger.AgentGone:
-			if e.State == ledger.AgentUnresponsive && e.Reason != missed { // what it holds is its own until its leases end
+			if e.State == ledger.AgentUnresponsive && e.Reason != missed { // it keeps its leases until they expire
 				continue
 			}
 			n.unseat(e.ID)
@@ -354,25 +353,23 @@ func (n *Agents) Registered(events []ledger.AgentEvent) {
 	}
 }
 
-// registeredAgain is the reason of the event when an agent has another manifest.
+// registeredAgain is the event reason for a replaced manifest.
 const registeredAgain = "registered"
 
-// expireAgent proposes the end of every lease an agent holds on shards led
-// here.
+// expireAgent proposes the expiry of an agent's leases in the shards that this node leads.
 func (n *Agents) expireAgent(id string) {
 	for shard, r := range *n.Replicas.Of.Load() {
 		d := r.Desk
 		if cmds := d.Lost(id); len(cmds) > 0 {
-			n.Cfg.Logger.Info("agent lost: its tasks go elsewhere", "layer", "L5", "agent", id, "shard", shard, "tasks", len(cmds))
+			n.Cfg.Logger.Info("agent lost; expiring its leases", "layer", "L5", "agent", id, "shard", shard, "tasks", len(cmds))
 			n.DoHere(n.Ctx, shard, cmds)
 		}
 	}
 }
 
-// Session keeps an agent connected: it is seen as long as the session lasts,
-// told when a task it holds is over, and lost at once when the connection
-// breaks. held is what the agent holds from before: leases that still stand
-// are kept, the others revoked.
+// Session keeps an agent connected and notifies it of revoked leases. The agent counts as alive
+// while the session lasts, and as lost when the connection breaks. holding lists its existing
+// leases: valid ones are renewed and the others revoked.
 func (n *Agents) Session(ctx context.Context, id string, holding []api.Held, send func(api.SessionEvent) error) error {
 	if _, err := n.agentLocal(ctx, id); err != nil {
 		return err
@@ -421,17 +418,17 @@ func (n *Agents) Session(ctx context.Context, id string, holding []api.Held, sen
 	}
 }
 
-// Timings of agents' liveness.
+// Agent liveness timings.
 const (
 	sessionPing  = 5 * time.Second
-	sessionGrace = time.Second // an agent that reconnects within it was never lost
+	sessionGrace = time.Second // time to reconnect before the agent counts as lost
 	missedBeats  = 3
 )
 
 // sessionEnded reports a lost connection to the control leader, unless the agent
 // reconnects within sessionGrace. A silent agent keeps its leases until they expire.
 func (n *Agents) sessionEnded(id string, s *session, silent bool) {
-	if !n.Sessions.close(id, s) || n.Closing() { // fenced: it lives on in another session
+	if !n.Sessions.close(id, s) || n.Closing() { // fenced by a newer session
 		return
 	}
 	ended := n.NowMillis()
@@ -451,12 +448,12 @@ func (n *Agents) sessionEnded(id string, s *session, silent bool) {
 		}
 		_, err := route.OnLeader(n.Ctx, n.Router, spec.ControlShard, route.MethodGone, goneRequest{Agent: id, Age: n.NowMillis() - ended, Node: n.ID.NodeID, At: ended, Silent: silent}, n.goneHere)
 		if err != nil {
-			n.Cfg.Logger.Warn("lost agent not reported; its leases run out instead", "layer", "L3", "agent", id, "error", err)
+			n.Cfg.Logger.Warn("failed to report lost agent; its leases will expire normally", "layer", "L3", "agent", id, "error", err)
 		}
 	})
 }
 
-// answers are what other nodes ask and tell of agents and their leases.
+// answers registers the peer RPC and notification handlers.
 func (n *Agents) answers() {
 	route.Handle(n.Router, route.MethodRenew, n.renewHere)
 	route.Handle(n.Router, route.MethodRenewMany, n.renewManyHere)

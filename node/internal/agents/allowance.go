@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// AllowanceOf is what an agent may hold at once, by its manifest.
+// AllowanceOf returns the concurrency limits in an agent's manifest.
 func AllowanceOf(a *ledger.Agent) (x lease.Allowance) {
 	x.All = int(a.MaxTasks)
 	for _, c := range a.Capabilities {
@@ -26,19 +26,18 @@ func AllowanceOf(a *ledger.Agent) (x lease.Allowance) {
 }
 
 const (
-	// elsewhereAgain is the scale of the times between asking an agent's other
-	// nodes again.
+	// elsewhereAgain is the base interval of the backoff between usage queries.
 	elsewhereAgain = 50 * time.Millisecond
-	elsewhereTurns = 6           // after so many it is every 400 ms
-	ElsewhereWait  = time.Second // for an answer
+	elsewhereTurns = 6           // maximum doublings; caps the backoff at about 400 ms
+	ElsewhereWait  = time.Second // timeout of one query
 )
 
-// AskElsewhere learns what the peers and the desks have of an agent that has
-// limits, unless that was done and all promised; it is called with room set aside. alone
-// says that none has anything.
+// AskElsewhere queries the peers and lease tables for an agent's usage, unless all their promises
+// are still valid. Reserve capacity before calling it. alone reports whether the agent has no usage
+// elsewhere.
 func (n *Agents) AskElsewhere(ctx context.Context, agent string, u *lease.Use) (alone bool) {
 	h, peers := n.Holds, n.Others()
-	all := append(slices.Clone(peers), lease.NodeRef{RaftID: n.ID.RaftID}) // with the desks here
+	all := append(slices.Clone(peers), lease.NodeRef{RaftID: n.ID.RaftID}) // includes the local lease tables
 	q := h.Inquire(u, all)
 	if !q.Trusted {
 		q.Answers, q.Silent = n.askPeers(ctx, lease.ElsewhereRequest{Agent: agent, Node: n.ID.RaftID}, peers)
@@ -58,9 +57,9 @@ func (n *Agents) AskElsewhere(ctx context.Context, agent string, u *lease.Use) (
 
 var errNotReached = errors.New("node: not connected")
 
-// setRoomAside sets room aside for up to want tasks of an agent, and says which
-// capabilities they may be of; room 0: none now. Unless the agent is alone
-// here, the caller must not wait with the room.
+// setRoomAside reserves capacity for up to want tasks, and returns the amount and the capabilities
+// that it applies to. Unless alone is true, the caller must not block while it holds the
+// reservation.
 func (n *Agents) setRoomAside(ctx context.Context, s *seat, want int) (room int, caps []string, alone bool) {
 	if !s.limits.Limited() {
 		return want, s.caps, true
@@ -71,9 +70,9 @@ func (n *Agents) setRoomAside(ctx context.Context, s *seat, want int) (room int,
 	}
 	u := n.Holds.UseOf(s.agent)
 	if u == nil {
-		return 0, nil, true // it is being registered anew
+		return 0, nil, true // the agent is registering again
 	}
-	u.Asking.Lock() // one at a time: a later answer replaces an earlier one
+	u.Asking.Lock() // serializes queries, because each result replaces the last
 	defer u.Asking.Unlock()
 	if room = n.Holds.SetAside(s.agent, want, limit); room == 0 {
 		return 0, nil, u.Others == 0
@@ -90,10 +89,9 @@ func (n *Agents) setRoomAside(ctx context.Context, s *seat, want int) (room int,
 	return left, caps, alone
 }
 
-// roomFor waits until an agent at its limits may have room; false when ctx
-// ended first. One that is alone here has room when a task of its own is let
-// go; else the peers are asked again, ever more rarely, and at random: those
-// that wanted room at the same time have let go of it too.
+// roomFor waits until an agent at its limit may have capacity again. It returns false if ctx ends
+// first. An agent that uses only this node waits for freed. Otherwise the wait is an exponential
+// backoff with jitter, because competing nodes have released their reservations too.
 func (n *Agents) roomFor(ctx context.Context, alone bool, freed <-chan struct{}, turn int) bool {
 	again := make(<-chan time.Time)
 	if !alone {
@@ -113,8 +111,8 @@ func (n *Agents) roomFor(ctx context.Context, alone bool, freed <-chan struct{},
 	return true
 }
 
-// capabilityFor is the capability of a task that an agent holds, if that
-// matters and this node knows it.
+// capabilityFor returns a task's capability, or "" if it is unknown or the agent has no
+// per-capability limits.
 func (n *Agents) capabilityFor(agent string, id ledger.TaskID) string {
 	m := n.TaskShard(id.Shard())
 	if m == nil || !n.Holds.PerCapability(agent) {
@@ -126,7 +124,7 @@ func (n *Agents) capabilityFor(agent string, id ledger.TaskID) string {
 	return ""
 }
 
-// addDesks adds to an answer what the desks here have of an agent.
+// addDesks adds the agent's leases from the local lease tables to x.
 func (n *Agents) addDesks(x *lease.Elsewhere, agent string) {
 	for shard, r := range *n.Replicas.Of.Load() {
 		if r.Desk == nil {
@@ -142,7 +140,7 @@ func (n *Agents) addDesks(x *lease.Elsewhere, agent string) {
 	}
 }
 
-// allLed says that the desk of every shard has answered.
+// allLed reports whether led includes every task shard.
 func (n *Agents) allLed(led map[uint32]bool) bool {
 	for shard := range n.Shards {
 		if shard != spec.ControlShard && !led[shard] {
@@ -152,9 +150,8 @@ func (n *Agents) allLed(led map[uint32]bool) bool {
 	return true
 }
 
-// ElsewhereHere answers a peer that wants to lease to an agent: from now on it
-// is asked before anything is leased to the agent here. A question for another
-// is passed on, once.
+// ElsewhereHere serves a peer's usage query. Afterwards, this node queries that peer before it
+// leases to the agent. A request for another node is forwarded once.
 func (n *Agents) ElsewhereHere(ctx context.Context, q lease.ElsewhereRequest) (lease.Elsewhere, error) {
 	if at := q.At; at != 0 && at != n.ID.RaftID {
 		if q.At = 0; !n.Peers.Up(at) {
@@ -165,12 +162,12 @@ func (n *Agents) ElsewhereHere(ctx context.Context, q lease.ElsewhereRequest) (l
 		return route.CallPeer[lease.ElsewhereRequest, lease.Elsewhere](ctx, n.Router, at, route.MethodElsewhere, q)
 	}
 	x := n.Holds.Has(&q)
-	n.addDesks(&x, q.Agent) // after the promise: a lease that it does not forbid is at the desk, or has room set aside
+	n.addDesks(&x, q.Agent) // must follow the promise, so that every earlier lease is in a table or reserved
 	return x, nil
 }
 
-// askPeers asks the peers for what they have; who does not answer is asked
-// through those who do. silent are those that nobody reaches.
+// askPeers queries the peers for an agent's usage. It retries failed queries through the peers that
+// responded. silent lists the peers that remain unreachable.
 func (n *Agents) askPeers(ctx context.Context, q lease.ElsewhereRequest, peers []lease.NodeRef) (answers []lease.Elsewhere, silent []uint64) {
 	ctx = context.WithoutCancel(ctx)
 	got, errs := make([]lease.Elsewhere, len(peers)), make([]error, len(peers))

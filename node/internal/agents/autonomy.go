@@ -16,18 +16,17 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// A fleet with autonomy gives tasks that nobody approved to agents of a tier of trust, or a
-// better one. Such a task is queued in a class of its own, whose guard is the tier
-// ([sched.Guarded]), and agents of the tier have their capabilities under that guard as
-// well. So the scheduler, thieves and peers need to know nothing of it, and while no fleet
-// has autonomy, a lease costs one load of an atomic more.
+// autonomy restricts a fleet's unapproved tasks to agents with a minimum trust tier. Such a task is
+// queued in a class guarded by the tier ([sched.Guarded]), and qualifying agents also get their
+// capabilities under that guard. The scheduler, work stealing and peers thus need no special
+// handling. If no fleet uses autonomy, the cost is one atomic load per lease.
 type autonomy struct {
-	of     atomic.Pointer[asked] // nil: no fleet asks for anything
-	counts atomic.Pointer[asked] // the same, once all that is queued here goes by it
-	queues sync.Mutex            // held while what is queued gets other classes
+	of     atomic.Pointer[asked] // nil: no fleet has requirements
+	counts atomic.Pointer[asked] // equals of once the local queues are reclassified
+	queues sync.Mutex            // held while reclassifying queued tasks
 	mu     struct {
 		sync.Mutex
-		scores map[string]scored // of agents that ask for work here
+		scores map[string]scored // cached trust scores of local agents
 	}
 }
 
@@ -36,18 +35,18 @@ type scored struct {
 	until time.Time
 }
 
-// guards are the tiers that a fleet can ask for; a guard is the place here, from 1 on.
+// guards lists the trust tiers that a fleet can require. A guard is a 1-based index into it.
 var guards = []struct {
 	level string
 	score float64
 }{{api.LevelLearning, api.LearningScore}, {api.LevelReliable, api.ReliableScore}, {api.LevelTrusted, api.TrustedScore}}
 
 const (
-	scoreFresh = 5 * time.Second // an agent's tier is not asked for again before
+	scoreFresh = 5 * time.Second // cache lifetime of an agent's score
 	thousand   = 1000            // scores in the ledger are in thousandths
 )
 
-// AutonomyChanged follows the control shard.
+// AutonomyChanged reloads the fleet requirements from the control shard.
 func (n *Agents) AutonomyChanged() {
 	of := n.askedNow()
 	if n.autonomy.of.Swap(of) == nil && of == nil {
@@ -61,8 +60,7 @@ func (n *Agents) askedNow() (of *asked) {
 	return of
 }
 
-// demandsEnd leaves out what fleets asked for a time that is over. A change that comes
-// meanwhile wins.
+// demandsEnd drops expired fleet requirements. A concurrent update takes precedence.
 func (n *Agents) demandsEnd() {
 	was := n.autonomy.of.Load()
 	if was == nil || was.until == 0 || n.LedgerMillis() < was.until {
@@ -73,9 +71,9 @@ func (n *Agents) demandsEnd() {
 	}
 }
 
-// askAnew has what is queued here go by what fleets ask now.
+// askAnew reclassifies the queued tasks under the current fleet requirements.
 func (n *Agents) askAnew(of *asked) {
-	if n.Store == nil { // it is being opened: nothing is led, and nobody waits
+	if n.Store == nil { // still starting: there are no queues or waiting agents
 		n.autonomy.counts.Store(of)
 		return
 	}
@@ -91,13 +89,13 @@ func (n *Agents) askAnew(of *asked) {
 		}
 		n.Seats.Lock()
 		defer n.Seats.Unlock()
-		for _, s := range n.Seats.Of { // who waits may have more now, or less
+		for _, s := range n.Seats.Of { // their eligibility may have changed
 			s.wake(lease.MaxSeats)
 		}
 	})
 }
 
-// classFor is the capability that the scheduler goes by for a task.
+// classFor returns a task's scheduling class.
 func (n *Agents) classFor(b *ledger.Brief) string {
 	of := n.autonomy.of.Load()
 	if of == nil {
@@ -116,7 +114,7 @@ func (n *Agents) classFor(b *ledger.Brief) string {
 	return sched.Guarded(g, b.Capability)
 }
 
-// trusted adds to an agent's capabilities those under the guards of its tiers.
+// trusted returns caps plus the guarded capabilities that the agent qualifies for.
 func (n *Agents) trusted(ctx context.Context, agent string, caps []string) []string {
 	of := n.autonomy.of.Load()
 	if of == nil {
@@ -142,8 +140,7 @@ func (n *Agents) trusted(ctx context.Context, agent string, caps []string) []str
 	return out
 }
 
-// scoreOf is an agent's trust as the control shard's leader measured it; 0 while nobody
-// says.
+// scoreOf returns an agent's cached trust score from the control leader, or 0 if none is available.
 func (n *Agents) scoreOf(ctx context.Context, agent string) float64 {
 	a := &n.autonomy
 	a.mu.Lock()
@@ -159,23 +156,22 @@ func (n *Agents) scoreOf(ctx context.Context, agent string) float64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.mu.scores == nil || len(a.mu.scores) >= lease.MaxSeats {
-		a.mu.scores = map[string]scored{} // most of them are gone
+		a.mu.scores = map[string]scored{} // most entries are for departed agents
 	}
 	a.mu.scores[agent] = x
 	return x.score
 }
 
-// Distrusts says why an agent may not have a task of a fleet that nobody approved; "": it
-// may.
+// Distrusts returns why an agent may not take a fleet's unapproved task, or "" if it may.
 func (n *Agents) Distrusts(ctx context.Context, fleet, capability, agent string) string {
 	g := n.autonomy.counts.Load().trustOf(fleet)
 	if g == 0 || n.rules.Approves(capability) || n.scoreOf(ctx, agent) >= guards[g-1].score {
 		return ""
 	}
-	return "is not " + guards[g-1].level + ": fleet " + fleet + " gives it only what a person approved"
+	return "is not " + guards[g-1].level + ": fleet " + fleet + " assigns it only tasks that a person approved"
 }
 
-// AutonomyOf is the tier that a fleet asks for; "": any agent gets any task.
+// AutonomyOf returns the trust tier that a fleet requires, or "" if it requires none.
 func (n *Agents) AutonomyOf(fleet string) string {
 	if g := n.autonomy.of.Load().trustOf(fleet); g != 0 {
 		return guards[g-1].level
@@ -187,7 +183,7 @@ type autonomyQuestion struct {
 	Fleet string `json:"fleet"`
 }
 
-// Autonomy says from which tier on a fleet's agents get what nobody approved.
+// Autonomy returns the minimum trust tier for a fleet's unapproved tasks.
 func (n *Agents) Autonomy(ctx context.Context, fleet string) (api.Autonomy, error) {
 	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodAutonomy, autonomyQuestion{fleet}, n.autonomyHere)
 }
@@ -215,7 +211,7 @@ func (n *Agents) autonomyHere(ctx context.Context, q autonomyQuestion) (api.Auto
 	return out, nil
 }
 
-// SetAutonomy switches a fleet's autonomy on, or leaves the fleet to the default.
+// SetAutonomy sets a fleet's required trust tier, or restores the default if remove is true.
 func (n *Agents) SetAutonomy(ctx context.Context, a api.Autonomy, remove bool) (api.Autonomy, error) {
 	a.SetAt = nil
 	if e := spec.CheckBy(a.By); e != nil {

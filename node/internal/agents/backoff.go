@@ -20,8 +20,8 @@ import (
 const (
 	firstPause      = 5 * time.Second
 	longestPause    = 5 * time.Minute
-	backoffReview   = 250 * time.Millisecond // how long a list of substitutes is trusted
-	maxBackoffError = 256                    // bytes of the last error that are shown
+	backoffReview   = 250 * time.Millisecond // cache lifetime of the substitute list
+	maxBackoffError = 256                    // displayed bytes of the last error
 )
 
 // backoff is an agent's current run of failures. Times are in milliseconds.
@@ -35,9 +35,9 @@ type backoff struct {
 	trial    int64 // when it got its trial task; 0: none since the last failure
 }
 
-// ends notes that an agent was heard of and what it reports. It runs before the ledger
-// decides, because the agent asks for more work in the meantime. A permanent failure says
-// something about the task, and a release is no failure: neither counts.
+// ends marks an agent as seen and updates its backoff from its settlements. It runs before they
+// commit, because the agent requests more work in the meantime. Permanent failures are attributed
+// to the task, so neither they nor releases count.
 func (r *roster) ends(agent string, list []api.Settlement) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -75,7 +75,8 @@ func (r *roster) failed(agent, why string) {
 	b.until, b.trial = b.trial+b.pause, 0
 }
 
-// calls notes that an agent asks for work, and returns its state if it keeps failing.
+// calls marks an agent as seen when it requests work, and returns its backoff state if it keeps
+// failing.
 func (r *roster) calls(agent string) (b backoff, failing bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -86,7 +87,8 @@ func (r *roster) calls(agent string) (b backoff, failing bool) {
 	return b, false
 }
 
-// review stores a failing agent's substitutes. The first ones start its backoff.
+// review stores a failing agent's substitutes. The backoff starts when the first substitute is
+// found.
 func (r *roster) review(agent string, s substitutes) (b backoff, started bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -110,7 +112,7 @@ func (r *roster) backoffOf(agent string) *backoff {
 	return nil
 }
 
-// explain describes a backoff for people.
+// explain returns a human-readable description of a backoff.
 func (r *roster) explain(b *backoff) string {
 	until := "its next task succeeds"
 	if b.until > r.now() {
@@ -130,7 +132,7 @@ func (r *roster) works(agent string) (backsOff bool, last int64) {
 	return r.backoffOf(agent) != nil, last
 }
 
-// tries notes that an agent got its trial task.
+// tries records that an agent received its trial task.
 func (r *roster) tries(agent string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -139,15 +141,15 @@ func (r *roster) tries(agent string) {
 	}
 }
 
-// anew forgets an agent's failures: it is another process now, or has another manifest.
+// anew clears an agent's failures after it restarts or registers again.
 func (r *roster) anew(agent string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.mu.backoffs, agent)
 }
 
-// leaseWithBackoff leases up to limit tasks, except those that the agent backs off from.
-// It returns none when ctx ends or the seat is closed.
+// leaseWithBackoff leases up to limit tasks, excluding capabilities under backoff. It returns none
+// when ctx ends or the agent's slot is closed.
 func (n *Agents) leaseWithBackoff(ctx context.Context, s *seat, limit int) []api.Lease {
 	for {
 		b, failing := n.Roster.calls(s.agent)

@@ -7,24 +7,23 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// Most heartbeats say nearly what the one before said. Only those that do not are told to
-// the other nodes at once: the rest waits for the next report of who was seen (flushSeen),
-// a second at most. With a message to each node for each heartbeat, 10,000 agents took a
-// fifth of a core.
+// Most heartbeats barely differ from the previous one. Only significant changes are broadcast
+// immediately; the rest wait up to a second for flushSeen. Broadcasting every heartbeat of 10,000
+// agents would cost a fifth of a core.
 
-// loadNews is how far a load has to move to be told at once.
+// loadNews is the change in load that triggers an immediate broadcast.
 const loadNews = 0.25
 
-// beat is what an agent said of itself last.
+// beat is an agent's latest heartbeat.
 type beat struct {
 	load    float64
 	current int
-	as      string // the state that the cluster makes of it
+	as      string // resulting cluster state
 	says    string
-	fresh   bool // since the last report
+	fresh   bool // received since the last flush
 }
 
-// beats notes a heartbeat. news: it says something that the leader was not told.
+// beats records a heartbeat and reports whether the leader must be notified immediately.
 func (r *roster) beats(id string, b beat) (news bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -41,8 +40,7 @@ func (r *roster) beats(id string, b beat) (news bool) {
 	return !known || old.as != b.as || old.says != b.says || math.Abs(old.load-b.load) >= loadNews
 }
 
-// tells adds to a sighting what the agent said of itself since the last report. Call with
-// the lock held.
+// tells copies the agent's unreported heartbeat, if any, into s. Call with the lock held.
 func (r *roster) tells(s *sighting) {
 	b, ok := r.mu.beats[s.Agent]
 	if !ok || !b.fresh {
@@ -53,7 +51,7 @@ func (r *roster) tells(s *sighting) {
 	s.Load, s.Current, s.State, s.Says, s.Whole = &b.load, b.current, b.as, b.says, true
 }
 
-// heardLoads takes loads that agents told a peer.
+// heardLoads records agent loads received from a peer.
 func (n *Agents) heardLoads(_ uint64, list []sighting) {
 	for _, s := range list {
 		if s.Load != nil {
@@ -62,7 +60,7 @@ func (n *Agents) heardLoads(_ uint64, list []sighting) {
 	}
 }
 
-// tellLoads passes on the loads among sightings.
+// tellLoads broadcasts the loads in seen.
 func (n *Agents) tellLoads(seen []sighting) {
 	var list []sighting
 	for i := range seen {

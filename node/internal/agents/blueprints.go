@@ -6,8 +6,8 @@ import (
 	"github.com/quorate/quorate/node/internal/blueprint"
 )
 
-// underBlueprint adds each capability under the agent's blueprint, as action@ID:target: a task
-// demands a blueprint by its action, and only who names the blueprint is able to do it.
+// underBlueprint adds a copy of each capability as action@ID:target. A task requires a blueprint
+// through its action, so only agents that declare the blueprint match.
 func underBlueprint(caps []ledger.CapabilitySpec, id string) []ledger.CapabilitySpec {
 	if id == "" {
 		return caps
@@ -19,7 +19,7 @@ func underBlueprint(caps []ledger.CapabilitySpec, id string) []ledger.Capability
 	return caps
 }
 
-// ByBlueprint is what agents came to, by the blueprint that they name.
+// ByBlueprint returns the agents' attempt statistics, grouped by blueprint.
 func (n *Agents) ByBlueprint() map[string]*api.BlueprintMeasure {
 	out := map[string]*api.BlueprintMeasure{}
 	n.Control.View(func(c *ledger.Control) {

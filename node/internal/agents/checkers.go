@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// judged is what an agent said of others' results.
+// judged counts an agent's verdicts on other agents' results.
 type judged struct{ Passed, Refused uint64 }
 
 func (j *judged) count(s ledger.Said) {
@@ -20,8 +20,8 @@ func (j *judged) count(s ledger.Said) {
 	}
 }
 
-// Checkers are the agents that judge others' results, those first that let most pass, and of
-// them who judged most.
+// Checkers returns the agents that check results, ordered by pass rate and then by passes, highest
+// first.
 func (n *Agents) Checkers() []api.Checker {
 	var list []api.Checker
 	n.Roster.mu.Lock()

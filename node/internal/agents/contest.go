@@ -13,33 +13,35 @@ import (
 	"github.com/quorate/quorate/node/internal/rules"
 )
 
-// Who got a task is in the audit log, and not among whom: leases are a microsecond's work,
-// and most never see the log. So one lease in many leaves a record with the agents that it was
-// decided among, and what they were ranked by. Other weights can be held against it (replay.go).
+// The audit log shows which agent got a task, but not the other candidates, because most leases
+// never reach the log. A sample of leases is therefore recorded with the candidates and their
+// ranking inputs, for replay with other weights (replay.go).
 //
-// An agent that another one equals or beats in each part wins by no weights: it is left out.
+// A candidate that another equals or beats on every input cannot win under any weights, and is
+// omitted.
 const (
-	// DefaultSampleLeases is one lease in how many leaves a record.
+	// DefaultSampleLeases is the default number of leases per sampled record.
 	DefaultSampleLeases = 100
-	// samplesASecond bounds the records of one node, whatever it leases.
+	// samplesASecond limits the records per node and second.
 	samplesASecond = 10
-	// maxContestBytes bounds what a record has of the agents; some of 60 bytes and a name.
+	// maxContestBytes limits a record's candidate list. Each candidate takes about 60 bytes plus
+	// its name.
 	maxContestBytes = 1 << 10
-	// mostRivals bounds who is looked at: the scheduler compares as many.
+	// mostRivals limits the local candidates to the number that the scheduler compares.
 	mostRivals = 32
 )
 
-// among says whom a lease was decided among, beside the agent that got it.
+// among describes which other agents were candidates for a lease.
 type among struct {
-	here, away bool   // who waited at this node, and at others
-	past       string // who waited here, and was passed over for one elsewhere
+	here, away bool   // agents waiting on this node; on other nodes
+	past       string // local agent skipped in favour of a remote one
 }
 
-// contest is what a record has of a lease.
+// contest is the evidence in a sampled lease record.
 type contest struct {
 	Weights weights `json:"weights"`
-	Agents  []rival `json:"agents"`             // who got it first
-	Left    int     `json:"left_out,omitempty"` // for whom there was no room
+	Agents  []rival `json:"agents"`             // the winner is first
+	Left    int     `json:"left_out,omitempty"` // candidates omitted for size
 }
 
 type weights struct {
@@ -53,7 +55,7 @@ type rival struct {
 	Success float64 `json:"success"`
 	Load    float64 `json:"load"`
 	Trust   float64 `json:"trust"`
-	Away    bool    `json:"away,omitempty"` // it waited at another node than the task's leader
+	Away    bool    `json:"away,omitempty"` // it was not waiting on the shard leader
 }
 
 func rivalOf(agent string, s lease.Standing, away bool) rival {
@@ -61,15 +63,15 @@ func rivalOf(agent string, s lease.Standing, away bool) rival {
 	return rival{agent, short(s.Success), short(s.Load), short(s.Trust), away}
 }
 
-// beats says that whatever the weights, r is given the task before x.
+// beats reports whether r ranks at least as high as x under all weights.
 func (r *rival) beats(x *rival) bool {
 	return r.Away == x.Away && r.Success >= x.Success && r.Load <= x.Load && r.Trust >= x.Trust
 }
 
-// sampler counts leases.
+// sampler selects the leases to record.
 type sampler struct{ leases, second, taken atomic.Int64 }
 
-// due says whether one of n more leases is recorded.
+// due counts n leases and reports whether one of them should be recorded.
 func (s *sampler) due(n, every int, nowMillis int64) bool {
 	if every <= 0 || n == 0 {
 		return false
@@ -83,7 +85,7 @@ func (s *sampler) due(n, every int, nowMillis int64) bool {
 	return s.taken.Add(1) <= samplesASecond
 }
 
-// sample makes the record of the first of some leases, if one is due; nil: none is.
+// sample returns an audit record for the first lease in got, or nil if no sample is due.
 func (n *Agents) sample(got []lease.Grant, agent string, node uint64, of among) *ledger.Ruled {
 	if !n.samples.due(len(got), n.Cfg.SampleLeases, n.NowMillis()) {
 		return nil
@@ -104,7 +106,7 @@ func (n *Agents) sample(got []lease.Grant, agent string, node uint64, of among) 
 	} else if x := n.Rater.Choose(b.Capability, agent); x != nil {
 		c.Agents = []rival{rivalOf(agent, x.Standing, away)}
 	} else {
-		return nil // it registered a moment ago, elsewhere
+		return nil // it has just registered on another node
 	}
 	n.rivals(&c, &b, of)
 	says := "given to " + agent + ", and no other waited"
@@ -114,13 +116,13 @@ func (n *Agents) sample(got []lease.Grant, agent string, node uint64, of among) 
 	return &ledger.Ruled{ID: id, Fleet: b.Fleet, Capability: b.Capability, Guarantee: b.Guarantee, By: n.ID.NodeID, Packs: compliance.Ranking, Detail: says, Evidence: c.text()}
 }
 
-// rivals enters who else waited for a task and might have got it.
+// rivals adds the other eligible waiting agents to c.
 func (n *Agents) rivals(c *contest, b *ledger.Brief, of among) {
 	if of == (among{}) {
 		return
 	}
 	without := []string{c.Agents[0].Agent}
-	if b.Logged { // others have no approvers
+	if b.Logged { // only logged tasks have approvers
 		without = append(without, n.rules.ApproversOf(b.ID)...)
 	}
 	enter := func(agent string, away bool, s lease.Standing, able bool) {
@@ -146,7 +148,7 @@ func (n *Agents) rivals(c *contest, b *ledger.Brief, of among) {
 	}
 }
 
-// seated is the standing of an agent that works here.
+// seated returns the ranking inputs of a local agent.
 func (n *Agents) seated(agent string) (s lease.Standing, known bool) {
 	n.Seats.Lock()
 	seat := n.Seats.Of[agent]
@@ -157,7 +159,7 @@ func (n *Agents) seated(agent string) (s lease.Standing, known bool) {
 	return n.standing(seat), true
 }
 
-// text is the contest as a record has it, with those that other weights may prefer.
+// text encodes c as JSON, keeping only the candidates that could win under other weights.
 func (c *contest) text() string {
 	all := c.Agents
 	c.Agents = all[:1:1]
@@ -171,7 +173,7 @@ func (c *contest) text() string {
 	for {
 		b, err := json.Marshal(c)
 		if err != nil {
-			return "" // a weight that is no number: refused when the node started
+			return "" // unreachable: NaN weights are rejected at startup
 		}
 		if len(b) <= maxContestBytes || len(c.Agents) == 1 {
 			return string(b)

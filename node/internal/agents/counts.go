@@ -13,27 +13,25 @@ import (
 	"github.com/quorate/quorate/node/internal/lease"
 )
 
-// What agents' attempts came to is counted by each node for itself, from the
-// events of the shards that it has; ranking goes by that, and agent get shows the
-// control leader's. The counts are kept in a file, with how far in each shard's log
-// they go: what is applied again after a restart is not counted twice, and another
-// leader has counted the same.
+// Each node counts attempt outcomes per agent from the events of its own shards. Ranking uses the
+// local counts, and "agent get" shows the control leader's. The counts are saved to a file with
+// each shard's log index, so entries replayed after a restart are not counted twice and nodes
+// arrive at the same totals.
 //
-// Rejected: tallies in the replicated state, for each completion would change a
-// row more; and reading the journals again at each start, which takes a minute a
-// gigabyte.
+// Replicating the counts would cost another row write per completion. Rebuilding them from the
+// journals at startup would take a minute per gigabyte.
 const (
 	countsFile  = "agents.json"
-	countsTurns = 6 // of noteLoop: after a crash, what was counted for half a minute may be missing
+	countsTurns = 6 // noteLoop ticks between saves; a crash can lose 30 s of counts
 )
 
-// counts is how far a roster has counted.
+// counts tracks the progress of attempt counting.
 type counts struct {
-	since          int64             // when it began
+	since          int64             // when counting began
 	upto           map[uint32]uint64 // log index, by shard
-	counted, saved uint64            // attempts: in all, and when the file was written
+	counted, saved uint64            // attempts counted in total, and at the last save
 	resumed        bool              // the file was read
-	early          [][]ledger.Event  // applied before
+	early          [][]ledger.Event  // events applied before the file was read
 }
 
 type keptCounts struct {
@@ -54,17 +52,17 @@ type keptTally struct {
 	Refused uint64 `json:"r,omitempty"`
 }
 
-// record is what an agent's attempts came to.
+// record holds an agent's statistics.
 type record struct {
 	tally
 	watch
 	judged
-	last int64 // ms: when it completed one, as counted by this process; 0: not yet
+	last int64 // last completion seen by this process, in ms; 0: none
 
 	streak *streak // failures since then; nil: none
 }
 
-// kept is what the file gets, nil if it would be the same as before.
+// kept returns a snapshot to save, or nil if nothing has changed.
 func (r *roster) kept() *keptCounts {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -79,8 +77,7 @@ func (r *roster) kept() *keptCounts {
 	return k
 }
 
-// resume goes on from what a former process counted, if there is any, and counts
-// what was applied meanwhile.
+// resume loads the saved counts, if any, and then counts the events buffered during startup.
 func (r *roster) resume(k *keptCounts) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -98,7 +95,7 @@ func (r *roster) resume(k *keptCounts) {
 	r.mu.early = nil
 }
 
-// applied counts what the events of one log entry say of agents' attempts.
+// applied counts the attempt outcomes in the events of one log entry.
 func (r *roster) applied(events []ledger.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -109,7 +106,7 @@ func (r *roster) applied(events []ledger.Event) {
 	r.count(events)
 }
 
-// count is applied with the lock held.
+// count updates the statistics from events. Call with the lock held.
 func (r *roster) count(events []ledger.Event) {
 	shard, index := events[0].ID.Shard(), events[0].Index
 	if index <= r.mu.upto[shard] {
@@ -147,8 +144,8 @@ func (r *roster) count(events []ledger.Event) {
 	}
 }
 
-// recordOf is an agent's record, a new one if it has none; nil: there are too many. Call
-// with the lock held.
+// recordOf returns an agent's statistics, creating them if necessary. It returns nil if the agent
+// limit is reached. Call with the lock held.
 func (r *roster) recordOf(agent string) *record {
 	t := r.mu.score[agent]
 	if t == nil && len(r.mu.score) < lease.MaxSeats {
@@ -158,29 +155,29 @@ func (r *roster) recordOf(agent string) *record {
 	return t
 }
 
-// keepCounts writes the file, if anything was counted since.
+// keepCounts saves the counts if they have changed.
 func (n *Agents) keepCounts() {
 	k := n.Roster.kept()
 	if k == nil {
 		return
 	}
 	if err := n.writeNote(countsFile, k); err != nil {
-		n.Cfg.Logger.Warn("agents' counts are not kept: after a restart they begin anew", "layer", "L3", "error", err)
+		n.Cfg.Logger.Warn("failed to save agent statistics; a restart may reset them", "layer", "L3", "error", err)
 	}
 }
 
-// readCounts goes on from the file.
+// readCounts loads the saved counts and daily scores.
 func (n *Agents) readCounts() {
 	var k *keptCounts
 	if err := n.readNote(countsFile, &k); err != nil {
 		k = nil
-		n.Cfg.Logger.Warn("agents' counts can't be read: they begin anew", "layer", "L3", "error", err)
+		n.Cfg.Logger.Warn("failed to read agent statistics; starting from zero", "layer", "L3", "error", err)
 	}
 	n.Roster.resume(k)
 	n.readDays()
 }
 
-// readNote reads JSON from a file of the data directory into v, if there is one.
+// readNote decodes a JSON file in the data directory into v. A missing file is not an error.
 func (n *Agents) readNote(name string, v any) error {
 	fs, path := files.FS{FS: n.Cfg.FS}, filepath.Join(n.Cfg.DataDir, name)
 	there, err := fs.Exists(path)
@@ -197,7 +194,7 @@ func (n *Agents) readNote(name string, v any) error {
 	return nil
 }
 
-// writeNote replaces such a file.
+// writeNote replaces a JSON file in the data directory.
 func (n *Agents) writeNote(name string, v any) error {
 	b, err := json.Marshal(v)
 	if err == nil {

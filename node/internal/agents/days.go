@@ -12,15 +12,14 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Each node watches agents' states as the control shard has them, and writes down every
-// agent's score at the end of a day. A day of 10,000 agents takes 60 KB of memory, and of
-// a file that is written once a day.
+// Each node samples agent states from the control shard and saves every agent's score at the end of
+// each day. For 10,000 agents, a day takes 60 KB in memory and on disk.
 const (
 	daysFile = "agent_scores.json"
 	maxDays  = 30
 )
 
-// dayScores are all agents' scores at the end of a day, in thousandths.
+// dayScores holds all agents' scores at the end of a day, in thousandths.
 type dayScores struct {
 	Day    int64             `json:"day"` // since 1970, UTC
 	Scores map[string]uint16 `json:"scores"`
@@ -28,16 +27,15 @@ type dayScores struct {
 
 const dayMillis = int64(24 * time.Hour / time.Millisecond)
 
-// watched is when agents' states were looked at last, and the scores of past days, the
-// oldest first.
+// watched holds the time of the last state sample and the daily scores, oldest first.
 type watched struct {
 	at   int64 // ms; 0: not yet
 	day  int64
 	days []dayScores
 }
 
-// watchStates adds the time since it was called last to each agent's, and ends the day if
-// it is over. The caller repeats it.
+// watchStates adds the time since the last call to each agent's uptime counters, and saves the
+// scores when a day ends. It is called periodically.
 func (n *Agents) watchStates() {
 	now := n.NowMillis()
 	day := n.LedgerMillis() / dayMillis
@@ -80,7 +78,7 @@ func (n *Agents) watchStates() {
 	}
 }
 
-// withDay adds a day, and forgets the oldest if there are too many.
+// withDay appends a day, keeping the latest maxDays.
 func withDay(days []dayScores, d dayScores) []dayScores {
 	return append(slices.Clone(days[max(0, len(days)-maxDays+1):]), d)
 }
@@ -92,14 +90,14 @@ func (n *Agents) endDay(d dayScores) {
 	w.days = days
 	n.Roster.mu.Unlock()
 	if err := n.writeNote(daysFile, days); err != nil {
-		n.Cfg.Logger.Warn("agents' scores by day are not kept: after a restart they begin anew", "layer", "L3", "error", err)
+		n.Cfg.Logger.Warn("failed to save daily agent scores; a restart may reset them", "layer", "L3", "error", err)
 	}
 }
 
 func (n *Agents) readDays() {
 	var days []dayScores
 	if err := n.readNote(daysFile, &days); err != nil {
-		n.Cfg.Logger.Warn("agents' scores by day can't be read: they begin anew", "layer", "L3", "error", err)
+		n.Cfg.Logger.Warn("failed to read daily agent scores; starting a new history", "layer", "L3", "error", err)
 		return
 	}
 	n.Roster.mu.Lock()
@@ -107,7 +105,7 @@ func (n *Agents) readDays() {
 	n.Roster.mu.watched.days = days[max(0, len(days)-maxDays):]
 }
 
-// historyHere answers with what this node, which leads the control shard, has of an agent.
+// historyHere serves an agent's score history on the control leader.
 func (n *Agents) historyHere(ctx context.Context, q agentsRequest) (api.TrustHistory, error) {
 	as, err := n.agentsHere(ctx, q)
 	h := api.TrustHistory{AgentID: q.ID, Days: []api.TrustDay{}}
@@ -129,7 +127,7 @@ func (n *Agents) historyHere(ctx context.Context, q agentsRequest) (api.TrustHis
 	return h, nil
 }
 
-// History is an agent's score by day.
+// History returns an agent's daily trust scores.
 func (n *Agents) History(ctx context.Context, id string) (api.TrustHistory, error) {
 	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodTrustDays, agentsRequest{ID: id}, n.historyHere)
 }

@@ -10,27 +10,28 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// asked is what fleets ask of agents. Its methods take nil, which asks for nothing.
+// asked holds the requirements that fleets place on agents. A nil value is valid and has no
+// requirements.
 //
-// The guard of a task's class has the tier of trust in its lowest two bits, and the tier of
-// the certificate above. A fleet whose tasks are one agent's has them in a class of that
-// agent's own.
+// A class guard holds the trust tier in its lowest two bits and the certificate tier above them.
+// The tasks of a fleet restricted to one agent use a class specific to that agent.
 type asked struct {
-	trust  map[string]uint8 // the place in guards, from 1 on, by fleet
+	trust  map[string]uint8 // 1-based index into guards, by fleet
 	fleets map[string]*ledger.Demands
-	alone  map[string]bool // agents with fleets of their own
-	guards []uint8         // that tasks may have, without 0
-	until  int64           // the first end of a demand, in the ledger's time; 0: none ends
+	alone  map[string]bool // agents that a fleet is restricted to
+	guards []uint8         // nonzero guards that tasks can have
+	until  int64           // earliest expiry of a requirement, in ledger time; 0: none
 }
 
-// DemandsAt are the demands that count at a time.
+// DemandsAt returns the requirements in effect at now.
 func DemandsAt(c *ledger.Control, now int64) []ledger.Demands {
 	return slices.DeleteFunc(c.Demands(), func(x ledger.Demands) bool { return x.EndMillis != 0 && x.EndMillis <= now })
 }
 
-const onlyGuard = 1 << 4 // above all others
+const onlyGuard = 1 << 4 // above all other guards
 
-// onlyClass is the class of tasks that are for one agent. No agent's ID begins so.
+// onlyClass returns the class of tasks restricted to one agent. The slash cannot occur in an agent
+// ID.
 func onlyClass(agent string) string { return sched.Guarded(onlyGuard, "only:/"+agent) }
 
 func guardOf(trust uint8, tier ledger.Tier) uint8 { return trust | uint8(tier)<<2 }
@@ -39,7 +40,7 @@ func guardParts(guard uint8) (trust uint8, tier ledger.Tier) {
 	return guard & 3, ledger.Tier(guard >> 2)
 }
 
-// askedOf is nil when no fleet asks for anything at that time.
+// askedOf returns the fleet requirements in effect at now, or nil if there are none.
 func askedOf(c *ledger.Control, now int64) *asked {
 	autonomies, demands := c.Autonomies(), DemandsAt(c, now)
 	if len(autonomies)+len(demands) == 0 {
@@ -81,7 +82,7 @@ func askedOf(c *ledger.Control, now int64) *asked {
 	return of
 }
 
-// trustOf is the place in guards that a fleet's tasks have which nobody approved; 0: none.
+// trustOf returns the trust guard of a fleet's unapproved tasks, or 0.
 func (a *asked) trustOf(fleet string) uint8 {
 	if a == nil {
 		return 0
@@ -92,7 +93,7 @@ func (a *asked) trustOf(fleet string) uint8 {
 	return a.trust[ledger.EveryFleet]
 }
 
-// onlyOf is the agent that a fleet's tasks are for; "": all.
+// onlyOf returns the agent that a fleet is restricted to, or "".
 func (a *asked) onlyOf(fleet string) string {
 	if a == nil || a.fleets[fleet] == nil {
 		return ""
@@ -100,8 +101,7 @@ func (a *asked) onlyOf(fleet string) string {
 	return a.fleets[fleet].Only
 }
 
-// tierOf is the certificate that an agent needs for what a fleet has done. The most that
-// one of its demands asks for counts.
+// tierOf returns the highest certificate tier that a fleet requires for a capability.
 func (a *asked) tierOf(fleet, capability string) (tier ledger.Tier) {
 	if a == nil || len(a.fleets) == 0 {
 		return ledger.TierNone
@@ -121,18 +121,19 @@ func (a *asked) tierOf(fleet, capability string) (tier ledger.Tier) {
 	return tier
 }
 
-// certifiedAs is what an agent's certificate is worth now.
+// certifiedAs returns an agent's current certificate tier.
 func (n *Agents) certifiedAs(agent string) (tier ledger.Tier) {
 	n.Control.View(func(c *ledger.Control) { tier = c.TierOf(agent, n.LedgerMillis()) })
 	return tier
 }
 
-// Needs is the certificate that a fleet asks for; TierNone: none.
+// Needs returns the certificate tier that a fleet requires for a capability, or TierNone.
 func (n *Agents) Needs(fleet, capability string) ledger.Tier {
 	return n.autonomy.of.Load().tierOf(fleet, capability)
 }
 
-// Lacks is what Needs says if an agent has no such certificate, and else TierNone.
+// Lacks returns the required certificate tier if the agent does not meet it, and TierNone
+// otherwise.
 func (n *Agents) Lacks(fleet, capability, agent string) ledger.Tier {
 	if tier := n.Needs(fleet, capability); tier > n.certifiedAs(agent) {
 		return tier
@@ -140,22 +141,23 @@ func (n *Agents) Lacks(fleet, capability, agent string) ledger.Tier {
 	return ledger.TierNone
 }
 
-// Excludes says why an agent may not have a task, whoever approved it; "": it may. A fleet's
-// only agent may hand a task over to the one that has the fleet's name.
+// Excludes returns why an agent may not take a task even if it is approved, or "" if it may. In a
+// restricted fleet, an agent named after the fleet may also receive handoffs.
 func (n *Agents) Excludes(fleet, capability, agent string) string {
 	if only := n.autonomy.of.Load().onlyOf(fleet); only != "" && only != agent && agent != fleet {
 		return "fleet " + fleet + " is for agent " + only + " alone"
 	}
 	if tier := n.Lacks(fleet, capability, agent); tier != ledger.TierNone {
-		return fmt.Sprintf("has no certificate %s, which fleet %s asks for: quorate agent test %s", tier, fleet, agent)
+		return fmt.Sprintf("lacks the %s certificate that fleet %s requires; run quorate agent test %s", tier, fleet, agent)
 	}
 	return ""
 }
 
-// Asks says whether any fleet asks anything of agents.
+// Asks reports whether any fleet has requirements.
 func (n *Agents) Asks() bool { return n.autonomy.of.Load() != nil }
 
-// wakeAble is wake for those that wait with the guard of a capability.
+// wakeAble wakes up to n parked calls that match a guarded capability, and returns the number
+// woken.
 func (s *seat) wakeAble(capability string, n int) (woken int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

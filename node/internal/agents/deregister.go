@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Deregister removes an agent; its tasks go to others. It calls disconnect first. If the
-// agent has registered again since the request's cutoff, it stays and superseded is true.
+// Deregister calls disconnect and then removes an agent, whose tasks are reassigned. If the agent
+// has registered again since the request's cutoff, it is kept and superseded is true.
 func (n *Agents) Deregister(ctx context.Context, id string, disconnect func(ctx context.Context, id string) error) (superseded bool, err error) {
 	asOf, err := n.Cutoff(ctx, "deregister "+id, spec.ControlShard)
 	if err != nil {

@@ -8,13 +8,13 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// seats are the agents that take work through this node.
+// seats holds the slots of the agents that lease through this node.
 type seats struct {
 	sync.Mutex
 	Of map[string]*seat
 }
 
-// CloseSeats wakes every call that waits for work: it gets none.
+// CloseSeats closes all agent slots. Waiting lease calls return no tasks.
 func (n *Agents) CloseSeats() {
 	n.Seats.Lock()
 	defer n.Seats.Unlock()
@@ -23,7 +23,7 @@ func (n *Agents) CloseSeats() {
 	}
 }
 
-// Changed hears what entries of the log did to leases.
+// Changed updates statistics and local leases from task events, and notifies agents of revocations.
 func (n *Agents) Changed(events []ledger.Event) {
 	n.Roster.applied(events)
 	if gone := n.Holds.Applied(events); len(gone) > 0 {
@@ -31,7 +31,7 @@ func (n *Agents) Changed(events []ledger.Event) {
 	}
 }
 
-// ControlLed begins to judge who is silent: this node leads the control shard.
+// ControlLed resets liveness tracking when this node becomes the control leader.
 func (n *Agents) ControlLed() {
 	var ids []string
 	n.Control.View(func(c *ledger.Control) {
@@ -42,15 +42,15 @@ func (n *Agents) ControlLed() {
 	n.Roster.restart(ids)
 }
 
-// NewDesk is for the replica of a shard.
+// NewDesk returns the lease table for a shard replica.
 func (n *Agents) NewDesk(shard uint32) *lease.Desk {
 	d := lease.NewDesk(shard, n.pushReady)
 	d.Now, d.Why, d.Offset, d.Class = n.NowMillis, n.Rater.Choose, n.Cfg.Clock.Ahead.Load, n.classFor
 	return d
 }
 
-// StartDesk gives leases on a shard that this node leads since term, once its
-// tasks' holders were heard.
+// StartDesk enables leasing after this node becomes a shard's leader. Tasks from earlier terms wait
+// until existing leases are recovered.
 func (n *Agents) StartDesk(shard uint32, term uint64) {
 	if d := n.Desk(shard); d != nil {
 		d.Begin(term)
@@ -59,7 +59,7 @@ func (n *Agents) StartDesk(shard uint32, term uint64) {
 	n.openDesk(shard, term)
 }
 
-// pushReady hands ready tasks to the scheduler.
+// pushReady queues ready tasks in the scheduler.
 func (n *Agents) pushReady(list []lease.Ready) {
 	for i := range list {
 		r := &list[i]
@@ -72,7 +72,8 @@ func (n *Agents) pushReady(list []lease.Ready) {
 	}
 }
 
-// classOf is a task's class, or that of its capability for all fleets.
+// classOf returns a task's scheduler class, falling back to the class that all fleets share for its
+// capability.
 func (n *Agents) classOf(r *lease.Ready) (sched.Class, error) {
 	class, err := n.Sched.ClassOf(r.Fleet, r.Capability)
 	if err != nil {
@@ -81,16 +82,14 @@ func (n *Agents) classOf(r *lease.Ready) (sched.Class, error) {
 	return class, err
 }
 
-// overflow leaves a task that the scheduler has no class for on its desk, which
-// offers it again.
+// overflow defers a task for which the scheduler cannot allocate a class.
 func (n *Agents) overflow(r lease.Ready, err error) {
-	n.Cfg.Logger.Error("a ready task waits: this node has seen too many capabilities; start it again", "layer", "L5",
+	n.Cfg.Logger.Error("cannot queue task: too many distinct capabilities on this node; restart the node", "layer", "L5",
 		"fleet", r.Fleet, "capability", r.Capability, "error", err)
 	if d := n.Desk(lease.HandleShard(r.Handle)); d != nil {
 		d.Shelve(r.Handle, n.NowMillis()+overflowMillis)
 	}
 }
 
-// overflowMillis is how long a task waits on its desk that the scheduler had
-// no class for.
+// overflowMillis is the delay before a task without a scheduler class is requeued.
 const overflowMillis = 30_000

@@ -18,22 +18,20 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// remoteEvery is how many leases are served from here before one asks first
-// where older work waits; it keeps a task whose shard is led elsewhere from
-// waiting behind an endless local queue.
+// remoteEvery is the interval, in lease calls, at which peers are tried first. This keeps a busy
+// local queue from starving the shards led by other nodes.
 const remoteEvery = 8
 
-// seat is the place of one agent on this node: its workers in the scheduler
-// (one a concurrent lease call), and its session, if it is connected.
+// seat is an agent's slot on this node. It holds one scheduler worker per concurrent lease call.
 type seat struct {
 	agent  string
 	caps   []string
 	max    int // max_concurrent_tasks; 0 = no limit
 	limits lease.Allowance
-	// declared is its prior, see priorOf.
+	// declared is the agent's prior success rate; see priorOf.
 	declared float64
-	handoffs bool         // offers to it are accepted with its calls for work
-	offers   atomic.Int32 // how many there are
+	handoffs bool         // lease calls accept handoff offers automatically
+	offers   atomic.Int32 // number of pending offers
 	mu       struct {
 		sync.Mutex
 		offers  []Offered
@@ -45,14 +43,14 @@ type seat struct {
 	}
 }
 
-// parking is a lease call that waits for up to room tasks that caps can do.
+// parking is a lease call that waits for up to room tasks matching caps.
 type parking struct {
 	room  int
 	caps  []string
 	since int64 // ms
 }
 
-// worker takes a scheduler worker for one lease call.
+// worker acquires a scheduler worker for one lease call.
 func (s *seat) worker(sc *sched.Scheduler, at lease.Standing) *sched.Worker {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -66,7 +64,7 @@ func (s *seat) worker(sc *sched.Scheduler, at lease.Standing) *sched.Worker {
 	return sc.AddWorker(sched.WorkerConfig{Name: s.agent, Capabilities: s.caps, Success: at.Success, Load: at.Load, Trust: at.Trust})
 }
 
-// done puts a worker back, or away if the seat was closed meanwhile.
+// done releases a worker for reuse, or closes it if the slot is closed.
 func (s *seat) done(w *sched.Worker) {
 	s.mu.Lock()
 	closed := s.mu.closed
@@ -83,7 +81,7 @@ func (s *seat) wait(w *sched.Worker, p parking) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.waiting[w] = p
-	if len(s.mu.parcels) > 0 { // partner: deliver leaves it, then looks who waits
+	if len(s.mu.parcels) > 0 { // deliver may have run before this call was registered
 		w.Wake()
 	}
 }
@@ -94,7 +92,7 @@ func (s *seat) unwait(w *sched.Worker) {
 	delete(s.mu.waiting, w)
 }
 
-// wake rouses up to n parked workers to look at the peers; it returns how many.
+// wake wakes up to n parked workers and returns the number woken.
 func (s *seat) wake(n int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -110,7 +108,7 @@ func (s *seat) wake(n int) int {
 	return woken
 }
 
-// gone says that the seat was closed.
+// gone reports whether the slot is closed.
 func (s *seat) gone() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -130,14 +128,13 @@ func (s *seat) close() {
 	}
 }
 
-// Lease hands an agent up to Max tasks it is able to do, waiting up to
-// WaitSeconds for the first. Tasks of shards led here come first; when there
-// are none, the node asks the peer whose queue is known to be oldest.
+// Lease leases up to Max matching tasks to an agent, waiting up to WaitSeconds for the first. It
+// prefers the shards led by this node, and otherwise requests tasks from a peer with a backlog.
 func (n *Agents) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, error) {
 	none := api.Leases{Tasks: []api.Lease{}}
 	switch {
 	case req.AgentID == "":
-		return none, problem.AgentIDMissing("a lease names the agent_id it is for")
+		return none, problem.AgentIDMissing("a lease request requires agent_id")
 	case req.Max < 0 || req.Max > lease.MaxLeases:
 		return none, problem.BadMax(req.Max, lease.MaxLeases)
 	case !spec.Between(req.WaitSeconds, 0, lease.MaxWait):
@@ -152,14 +149,14 @@ func (n *Agents) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, e
 	if leases := n.leaseWithBackoff(ctx, seat, max(req.Max, 1)); len(leases) > 0 {
 		return api.Leases{Tasks: leases}, nil
 	}
-	if ctx.Err() == nil && !n.Closing() && seat.gone() { // the agent was lost, or has other capabilities now
+	if ctx.Err() == nil && !n.Closing() && seat.gone() { // the agent was lost or its capabilities changed
 		return n.Lease(ctx, req)
 	}
 	return none, nil
 }
 
-// leaseExcept leases up to limit tasks of the seat's capabilities other than withheld. It
-// waits for the first until ctx ends or the seat is closed.
+// leaseExcept leases up to limit tasks, excluding the withheld capabilities. It waits for the first
+// until ctx ends or the agent's slot is closed.
 func (n *Agents) leaseExcept(ctx context.Context, seat *seat, limit int, withheld []string) []api.Lease {
 	w := seat.worker(n.Sched, n.standing(seat))
 	defer seat.done(w)
@@ -181,13 +178,13 @@ func (n *Agents) leaseExcept(ctx context.Context, seat *seat, limit int, withhel
 		switch {
 		case len(leases) > 0 || ctx.Err() != nil || n.Closing() || seat.gone():
 			return leases
-		case (room == 0 || !alone) && !n.roomFor(ctx, alone, freed, turn): // at its limits: a settled task makes room
+		case (room == 0 || !alone) && !n.roomFor(ctx, alone, freed, turn): // at its limit: wait for capacity
 			return nil
 		}
 	}
 }
 
-// leaseOnce takes up to room tasks, or waits for the first if told to.
+// leaseOnce leases up to room tasks. If wait is true, it blocks for the first.
 func (n *Agents) leaseOnce(ctx context.Context, s *seat, w *sched.Worker, caps []string, room int, wait bool) []api.Lease {
 	if stolen := s.unpack(room); stolen != nil {
 		return stolen
@@ -205,17 +202,17 @@ func (n *Agents) leaseOnce(ctx context.Context, s *seat, w *sched.Worker, caps [
 		got = n.park(ctx, s, w, caps, room)
 	}
 	if len(got) == 0 {
-		return s.unpack(room) // what roused it, while the room that it fills is set aside for it
+		return s.unpack(room) // collect a delivery while its capacity is still reserved
 	}
 	return n.bodies(ctx, s.agent, got)
 }
 
-// handleLists are what lease calls take handles into.
+// handleLists pools the handle buffers of lease calls.
 var handleLists = sync.Pool{New: func() any { return new([lease.MaxLeases]sched.Handle) }}
 
-const fewHandles = 128 // are not worth a list of that size while an agent waits
+const fewHandles = 128 // waiting calls up to this size do not use a pooled buffer
 
-// take leases without waiting: from here, or from the peer with older work.
+// take leases tasks from the local queue or a peer, without waiting for new ones.
 func (n *Agents) take(ctx context.Context, s *seat, w *sched.Worker, caps []string, room int) []lease.Grant {
 	s.mu.Lock()
 	remoteFirst := s.mu.turn%remoteEvery == 0
@@ -247,13 +244,12 @@ func (n *Agents) take(ctx context.Context, s *seat, w *sched.Worker, caps []stri
 	return n.steal(ctx, s, caps, room)
 }
 
-// park waits until the scheduler has work for w, a peer says it has, or ctx
-// ends.
+// park waits until the scheduler has work for w, a peer announces work, or ctx ends.
 func (n *Agents) park(ctx context.Context, s *seat, w *sched.Worker, caps []string, room int) []lease.Grant {
 	s.wait(w, parking{room: room, since: n.NowMillis(), caps: caps})
 	defer s.unwait(w)
 	n.Thieves.parked()
-	if n.Depths.best(caps) != 0 { // a hint that came before the wait was announced
+	if n.Depths.best(caps) != 0 { // a peer announced work before this call was registered
 		if got := n.steal(ctx, s, caps, room); len(got) > 0 {
 			return got
 		}
@@ -263,14 +259,14 @@ func (n *Agents) park(ctx context.Context, s *seat, w *sched.Worker, caps []stri
 		list := handleLists.Get().(*[lease.MaxLeases]sched.Handle)
 		defer handleLists.Put(list)
 		buf = list[:room]
-	} else { // thousands may wait
+	} else { // thousands of calls may be waiting
 		buf = make([]sched.Handle, room)
 	}
 	k, err := w.Take(ctx, buf)
 	if err != nil || k == 0 {
 		return nil
 	}
-	if k == 1 { // nothing is queued behind it
+	if k == 1 { // no backlog, so a remote agent may be preferred
 		first := buf[0]
 		if better, node := n.betterElsewhere(first, s.agent); node != 0 {
 			n.Background(func() { n.giftTask(first, better, node, s.agent) })
@@ -280,7 +276,7 @@ func (n *Agents) park(ctx context.Context, s *seat, w *sched.Worker, caps []stri
 	return n.leaseHandles(buf[:k], s.agent, n.ID.RaftID, among{here: true, away: k == 1})
 }
 
-// leaseHandles turns scheduler handles into leases at their desks.
+// leaseHandles converts scheduler handles into leases.
 func (n *Agents) leaseHandles(hs []sched.Handle, agent string, node uint64, of among) []lease.Grant {
 	n.Rater.Refresh()
 	now := n.NowMillis()
@@ -295,14 +291,14 @@ func (n *Agents) leaseHandles(hs []sched.Handle, agent string, node uint64, of a
 		}
 		hs = hs[k:]
 	}
-	record := n.sample(out, agent, node, of) // as it is now; the log may take a while
+	record := n.sample(out, agent, node, of) // sample first, because the commit may be slow
 	if out = n.commitLeases(out, agent, node); record != nil && len(out) > 0 && out[0].ID == record.ID {
 		n.Propose(record.ID.Shard(), []ledger.Command{record})
 	}
 	return out
 }
 
-// stealRequest asks a peer for leases on what it has queued.
+// stealRequest asks a peer for leases on its queued tasks.
 type stealRequest struct {
 	Agent string   `json:"agent"`
 	Node  uint64   `json:"node"`
@@ -310,7 +306,7 @@ type stealRequest struct {
 	Max   int      `json:"max"`
 }
 
-// steal asks the longer of two peers for a batch of leases; no payload moves.
+// steal requests a batch of leases from a peer with a backlog. Payloads are not transferred.
 func (n *Agents) steal(ctx context.Context, s *seat, caps []string, room int) []lease.Grant {
 	id := n.Depths.best(caps)
 	if id == 0 {
@@ -325,17 +321,17 @@ func (n *Agents) steal(ctx context.Context, s *seat, caps []string, room int) []
 		got, err = lease.ReadGrants(body)
 	}
 	if err != nil || len(got) == 0 {
-		n.Depths.spent(id, caps) // until it says again that it has work
+		n.Depths.spent(id, caps) // skip the peer until it announces work again
 		return nil
 	}
 	return grantsOf(got)
 }
 
-// serveSteal gives a peer's agent leases on what is queued here.
+// serveSteal leases locally queued tasks to a peer's agent.
 func (n *Agents) serveSteal(body []byte) []byte {
 	var q stealRequest
 	if err := json.Unmarshal(body, &q); err != nil || q.Max < 1 || q.Max > lease.MaxLeases {
-		return route.AnswerOf(nil, problem.Malformed("a request for leases: max %d, %v", q.Max, err))
+		return route.AnswerOf(nil, problem.Malformed("invalid lease request: max %d, %v", q.Max, err))
 	}
 	buf := make([]sched.Handle, q.Max)
 	var out []lease.Stolen
@@ -353,12 +349,11 @@ func (n *Agents) serveSteal(body []byte) []byte {
 	return lease.AppendGrants([]byte{route.AnswerOK}, out)
 }
 
-// bodies fetches what the grants are about from this node's own replica,
-// and notes them as held. If the caller has gone meanwhile, everything is given
-// back.
+// bodies loads the tasks of the grants and records the leases as held. If the caller has cancelled,
+// it returns all leases to their shards.
 func (n *Agents) bodies(ctx context.Context, agent string, got []lease.Grant) []api.Lease {
 	fetched := n.fetchBodies(ctx, got)
-	out, kept := fetched[:0], got[:0] // both fall behind what is looked at
+	out, kept := fetched[:0], got[:0] // filter in place
 	var refused []lease.Grant
 	now := n.NowMillis()
 	perCapability := n.Holds.PerCapability(agent)
@@ -393,7 +388,7 @@ func (n *Agents) bodies(ctx context.Context, agent string, got []lease.Grant) []
 	return out
 }
 
-// depths is what the peers say waits in their queues.
+// depths holds the queue depths that peers have announced.
 type depths struct {
 	mu struct {
 		sync.Mutex
@@ -407,7 +402,7 @@ func newDepths() *depths {
 	return d
 }
 
-// Set notes what waits at a node; nothing when it is gone.
+// Set replaces a node's queue depths. An empty list removes the node.
 func (d *depths) Set(id uint64, list []lease.Depth) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -418,11 +413,9 @@ func (d *depths) Set(id uint64, list []lease.Depth) {
 	d.mu.of[id] = list
 }
 
-// best is whom an idle agent asks: of two peers with work that caps can do,
-// drawn at random, the one with the longer queue, so that neither everybody
-// asks the longest of all nor anybody the shortest. But who has waited longer
-// by what a band is worth comes first, or short queues would starve beside
-// long ones. 0 when no peer is known to have work.
+// best returns the peer to request work from, or 0 if none has tasks matching caps. It samples two
+// peers and picks the longer queue, which spreads requests. To prevent starvation, a queue that is
+// older by more than one band's aging time wins regardless of length.
 func (d *depths) best(caps []string) uint64 {
 	type candidate struct {
 		id     uint64
@@ -479,7 +472,7 @@ func (d *depths) best(caps []string) uint64 {
 	return b.id
 }
 
-// spent forgets a peer's work for caps after it gave none.
+// spent removes a peer's depths for caps after it returned no tasks.
 func (d *depths) spent(id uint64, caps []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

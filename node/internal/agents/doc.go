@@ -1,11 +1,9 @@
-// Package agents knows the cluster's agents and gives them work.
+// Package agents manages the cluster's agents and dispatches tasks to them.
 //
-// [Agents] registers them, judges who is silent, ranks who does best, serves the
-// calls and sessions that take work through this node, renews and ends leases, and
-// moves tasks to agents that wait at another node.
+// [Agents] registers and ranks agents, tracks their liveness, serves lease calls and sessions,
+// renews and ends leases, and moves tasks to idle agents on other nodes.
 //
-// Package lease says who holds what; agents acts on it. It changes a task only by
-// commands to the log. The lease of an exactly_once task, and of an action that its
-// agent declares for itself, is in the log before anybody hears of it (leaselog.go);
-// the rules are asked again before.
+// Package lease holds the lease state. This package changes tasks only through commands in the log.
+// Leases of exactly_once tasks and self-declared actions are checked against the rules again and
+// committed before any agent receives them (leaselog.go).
 package agents

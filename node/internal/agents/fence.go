@@ -17,17 +17,16 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// An agent has one session in the cluster. A node where it opens one tells the
-// others, and theirs are fenced; nobody is asked, so that a session is opened
-// without a quorum. Two that open at the same moment hear of each other, and
-// both must come to the same end however late the news: sessions of an agent
-// have turns, each one more than any the node has heard of or the resume token
-// tells, the higher turn stays, and of two with the same turn the one at the
-// node with the higher raft ID. The node whose session stays says so to the
-// other, which may have missed it. Between sessions further apart than
-// sessionCross the newer stays: turns are not remembered for ever.
+// An agent has at most one session in the cluster. The node that opens a session notifies the
+// others, which fence theirs. It does not wait for them, so opening a session needs no quorum.
+//
+// Nodes must agree on the winner of concurrent sessions, however late the notifications arrive.
+// Each session therefore has a turn, a sequence number above any that the node has seen and at
+// least that of the resume token. The higher turn wins, and the higher raft ID breaks ties. The
+// winning node announces its session again, in case the other missed it. Turns are not kept
+// forever, so the newer session wins if the two are more than sessionCross apart.
 
-// A resume token is turn u32, random, MAC.
+// A resume token consists of the turn (uint32), random bytes and a MAC.
 const resumeNonceBytes = 12
 
 func (n *Agents) resumeMAC(agent string, nonce []byte) []byte {
@@ -53,7 +52,7 @@ func (n *Agents) resumes(agent, token string) (turn uint32, ok bool) {
 	return binary.BigEndian.Uint32(b), true
 }
 
-// announceSession tells the other nodes that an agent connected here.
+// announceSession notifies the peers that an agent connected to this node.
 func (n *Agents) announceSession(agent string, turn uint32) {
 	for _, v := range n.Others() {
 		n.announceTo(v.RaftID, agent, turn)
@@ -64,12 +63,11 @@ func (n *Agents) announceTo(id uint64, agent string, turn uint32) {
 	n.Peers.Notify(id, route.NotifySession, []byte(agent+"\x00"+strconv.FormatUint(uint64(turn), 10)))
 }
 
-// sessionCross is within what time turns decide between two sessions of an
-// agent; an order in time is beyond doubt only if no news is so late.
+// sessionCross is the window in which turns decide between two sessions. It must exceed the delay
+// of any notification.
 const sessionCross = 5 * time.Second
 
-// turns remembers the sessions that were heard of, for sessionCross at least
-// and twice that at most.
+// turns keeps each agent's latest session turn for at least sessionCross.
 type turns struct {
 	clock func() time.Time
 	mu    struct {
@@ -79,14 +77,14 @@ type turns struct {
 	}
 }
 
-// Last is the last turn that was heard of.
+// Last returns an agent's highest known turn.
 func (t *turns) Last(agent string) uint32 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return max(t.mu.now[agent], t.mu.before[agent])
 }
 
-// hear notes a session's turn.
+// hear records a session's turn.
 func (t *turns) hear(agent string, turn uint32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -94,7 +92,7 @@ func (t *turns) hear(agent string, turn uint32) {
 	t.mu.now[agent] = max(t.mu.now[agent], t.mu.before[agent], turn)
 }
 
-// next is the turn of a session that opens here; least is what its token tells.
+// next allocates the turn of a new local session. least is the turn in its resume token.
 func (t *turns) next(agent string, least uint32) uint32 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -104,17 +102,17 @@ func (t *turns) next(agent string, least uint32) uint32 {
 	return turn
 }
 
-// rotate forgets. Call with the lock held.
+// rotate discards old turns. Call with the lock held.
 func (t *turns) rotate() {
 	if now := t.clock(); t.mu.now == nil || now.Sub(t.mu.since) > sessionCross {
 		t.mu.before, t.mu.now, t.mu.since = t.mu.now, map[string]uint32{}, now
 	}
 }
 
-// sessionElsewhere is announceSession's other end.
+// sessionElsewhere handles a peer's session announcement.
 func (n *Agents) sessionElsewhere(from uint64, body string) {
 	agent, number, _ := strings.Cut(body, "\x00")
-	turn, _ := strconv.ParseUint(number, 10, 32) // an old version tells none
+	turn, _ := strconv.ParseUint(number, 10, 32) // older releases send no turn
 	n.Turns.hear(agent, uint32(turn))
 	stays, mine := false, uint32(0)
 	fenced := n.Sessions.moved(agent, n.NowMillis(), func(x *session) bool {
@@ -124,14 +122,14 @@ func (n *Agents) sessionElsewhere(from uint64, body string) {
 		return older
 	})
 	if fenced {
-		n.Cfg.Logger.Warn("agent connected again at another node: its session here is fenced", "layer", "L2", "agent", agent, "node", n.NodeName(from))
+		n.Cfg.Logger.Warn("agent reconnected to another node; fenced its local session", "layer", "L2", "agent", agent, "node", n.NodeName(from))
 	}
 	if stays {
 		n.announceTo(from, agent, mine)
 	}
 }
 
-// over is why a session ended that its agent did not end.
+// over returns the reason why the node ended the session.
 func (x *session) over(agent string) error {
 	if x.why != nil {
 		return x.why
@@ -139,11 +137,11 @@ func (x *session) over(agent string) error {
 	return problem.Fenced(agent)
 }
 
-// dismiss ends the session of an agent that was taken out of the registry. One that has
-// all the tasks it wants asks for nothing, and would not hear of it.
+// dismiss ends the session of a deregistered agent. An agent at full capacity sends no requests, so
+// it would not notice otherwise.
 func (n *Agents) dismiss(agent string) {
 	for x := n.Sessions.of(agent); x != nil && n.Sessions.of(agent) == x; {
-		_, err := n.Agent(n.Ctx, agent) // it may be registered again
+		_, err := n.Agent(n.Ctx, agent) // it may have registered again
 		if err == nil || problem.From(err).Code == problem.NoAgent(agent).Code {
 			n.Sessions.dismiss(agent, x, err)
 			return
@@ -154,8 +152,8 @@ func (n *Agents) dismiss(agent string) {
 	}
 }
 
-// Disconnect breaks an agent's connection, wherever it is, as the end of its node would. What
-// the agent holds stays its own if it comes back in time.
+// Disconnect closes an agent's connection on any node, as a node failure would. The agent keeps its
+// leases if it reconnects in time.
 func (n *Agents) Disconnect(ctx context.Context, agent string) error {
 	if _, err := n.agentLocal(ctx, agent); err != nil {
 		return err
@@ -165,7 +163,7 @@ func (n *Agents) Disconnect(ctx context.Context, agent string) error {
 	return nil
 }
 
-// cutHeard is Disconnect's other end.
+// cutHeard handles a peer's disconnect notification.
 func (n *Agents) cutHeard(_ uint64, body []byte) {
 	var agent string
 	if json.Unmarshal(body, &agent) == nil {

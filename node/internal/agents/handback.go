@@ -10,22 +10,19 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// A lease that a node got for its agent, and what becomes of it when a message
-// is lost, the node dies or the shard's leader changes:
+// These rules keep leases consistent across lost messages, node failures and failovers:
 //
-//   - It counts as held when the agent's node has entered it, before the agent
-//     hears of it. What was told to a new leader as not held is not entered any
-//     more ([holds.admit]): the leader may have given it to others.
-//   - The desk asks the node after confirmMillis whether it arrived, if the task
-//     has not ended by then ([Agents.askHeld]); only a node's word that it does not
-//     hold the lease ends it early, and the node keeps that word. A node that
-//     cannot be asked has until the lease ends.
-//   - What goes back is brought to whoever leads the shard until it is there
-//     ([Agents.handBack]); no attempt is counted.
+//   - The agent's node records a lease before the agent receives it. [lease.Holdings.Admit] rejects
+//     a lease that was missing from a report to a new leader, because the task may have been
+//     reassigned.
+//   - After confirmMillis, the leader asks the node whether an open lease arrived
+//     ([Agents.askHeld]). Only a negative response ends the lease early, and the node then rejects
+//     that lease. If the node is unreachable, the lease lasts until it expires.
+//   - Returning a lease is retried against the current shard leader ([Agents.handBack]). It does
+//     not count as an attempt.
 
-// grantsConfirmed takes word of leases that arrived, as nodes of earlier versions
-// send it. It was a fiftieth of all nodes' CPU at saturation, and most of those
-// tasks had ended before anybody would have asked.
+// grantsConfirmed handles lease confirmations, which only older releases send. Most tasks finish
+// before a confirmation is needed.
 func (n *Agents) grantsConfirmed(body []byte) {
 	list, err := lease.ReadGrants(body)
 	if err != nil {
@@ -38,8 +35,8 @@ func (n *Agents) grantsConfirmed(body []byte) {
 	}
 }
 
-// handBack ends leases whose tasks nobody began with. Leases that are not in
-// the log and of shards led here are back when it returns.
+// handBack returns unstarted leases to their shards. It is synchronous only for in-memory leases of
+// shards that this node leads.
 func (n *Agents) handBack(gs []lease.Grant) {
 	byShard := map[uint32][]lease.Stolen{}
 	for _, g := range gs {
@@ -54,7 +51,7 @@ func (n *Agents) handBack(gs []lease.Grant) {
 	for shard, list := range byShard {
 		n.Background(func() {
 			if _, err := route.OnLeader(n.Ctx, n.Router, shard, route.MethodGiveBack, list, n.giveBackHere); err != nil && !n.Closing() {
-				n.Cfg.Logger.Warn("leases not given back; they run out instead", "layer", "L5", "shard", shard, "count", len(list), "error", err)
+				n.Cfg.Logger.Warn("failed to return leases; they will expire normally", "layer", "L5", "shard", shard, "count", len(list), "error", err)
 			}
 		})
 	}
@@ -88,8 +85,7 @@ func (n *Agents) giveBackHere(ctx context.Context, list []lease.Stolen) (struct{
 	return struct{}{}, nil
 }
 
-// askHeld asks the nodes of leases that were not confirmed whether they hold
-// them.
+// askHeld asks the agents' nodes whether unconfirmed leases arrived.
 func (n *Agents) askHeld(list []lease.Unconfirmed) {
 	byNode := map[uint64][]heldReport{}
 	for _, u := range list {
@@ -105,7 +101,7 @@ func (n *Agents) askHeld(list []lease.Unconfirmed) {
 				holds, err = route.CallPeer[[]heldReport, []bool](n.Ctx, n.Router, id, route.MethodHolding, asked)
 			}
 			if err != nil || len(holds) != len(asked) {
-				return // asked again
+				return // the timer retries the query
 			}
 			for i, x := range asked {
 				if d := n.Desk(x.ID.Shard()); d != nil && holds[i] {
@@ -118,8 +114,8 @@ func (n *Agents) askHeld(list []lease.Unconfirmed) {
 	}
 }
 
-// holdingHere says which leases an agent of this node holds. Those that none
-// does are not taken any more.
+// holdingHere reports which of the leases this node holds. Unless the query is early, missing
+// leases are rejected if they arrive later.
 func (n *Agents) holdingHere(_ context.Context, list []heldReport) ([]bool, error) {
 	out := make([]bool, len(list))
 	now := n.NowMillis()

@@ -11,9 +11,9 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// Receive gives an agent a task that another one hands to it: move has the log give it
-// the lease, while room for it is set aside. busy says that the agent is at its limits,
-// and nothing was moved.
+// Receive delivers a handed-off task to an agent. It reserves capacity and calls move, which
+// commits the lease transfer. If the agent is at its concurrency limit, busy is true and move is
+// not called.
 func (n *Agents) Receive(ctx context.Context, agent, capability string, move func() (lease.Grant, error)) (l api.Lease, busy bool, err error) {
 	s, err := n.seatOf(ctx, agent)
 	if err != nil {
@@ -32,10 +32,10 @@ func (n *Agents) Receive(ctx context.Context, agent, capability string, move fun
 		return l, false, err
 	}
 	got := n.bodies(context.WithoutCancel(ctx), agent, []lease.Grant{g})
-	if len(got) == 0 { // it ended, or went on, in that moment
+	if len(got) == 0 { // the task has just finished or been reassigned
 		return l, false, nil
 	}
-	n.Holds.Begin(g.ID, g.Epoch) // it runs: nobody steals it
+	n.Holds.Begin(g.ID, g.Epoch) // marks it as started, so that it cannot be stolen
 	return got[0], false, nil
 }
 
@@ -44,10 +44,10 @@ func (n *Agents) Show(ctx context.Context, g lease.Grant) api.Lease {
 	return n.fetchBodies(ctx, []lease.Grant{g})[0]
 }
 
-// Offered is an open offer to an agent, of a task that needs Capability.
+// Offered is a pending handoff offer for a task that needs Capability.
 type Offered struct{ Handoff, Capability string }
 
-// takesHandoffs is what an agent's manifest says.
+// takesHandoffs reports whether the agent's manifest sets takes_handoffs.
 func takesHandoffs(a *ledger.Agent) bool {
 	var m struct {
 		Handoffs bool `json:"takes_handoffs"`
@@ -55,8 +55,8 @@ func takesHandoffs(a *ledger.Agent) bool {
 	return json.Unmarshal(a.Manifest, &m) == nil && m.Handoffs
 }
 
-// Offer leaves an offer for the next call for work of an agent that takes handoffs and
-// works through this node, and rouses one that waits.
+// Offer queues a handoff offer for an agent's next lease call and wakes a waiting call. It does
+// nothing unless the agent is local and accepts handoffs.
 func (n *Agents) Offer(agent string, x Offered) {
 	n.Seats.Lock()
 	s := n.Seats.Of[agent]
@@ -73,8 +73,8 @@ func (n *Agents) Offer(agent string, x Offered) {
 	s.wake(1)
 }
 
-// acceptOffer accepts an offer that the agent has room for. One that was answered
-// meanwhile is over.
+// acceptOffer accepts a pending offer for which the agent has capacity. An offer that was already
+// resolved is dropped.
 func (n *Agents) acceptOffer(ctx context.Context, s *seat, caps []string) []api.Lease {
 	s.mu.Lock()
 	at := slices.IndexFunc(s.mu.offers, func(x Offered) bool { return sched.Matches(caps, x.Capability) || !sched.Matches(s.caps, x.Capability) })

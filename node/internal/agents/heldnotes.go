@@ -8,14 +8,13 @@ import (
 	"github.com/quorate/quorate/node/internal/lease"
 )
 
-// noteLoop keeps the notes, and agents' counts (counts.go), the last ones when the
-// node stops.
+// noteLoop saves the local leases and agent statistics periodically and on shutdown.
 func (n *Agents) noteLoop() {
 	n.readCounts()
 	n.recollect()
 	t := n.Ticker(lease.NoteEvery)
 	defer t.Stop()
-	noted, turn := uint64(1), 0 // the file is a former process's
+	noted, turn := uint64(1), 0 // forces a rewrite of the previous process's file
 	for {
 		select {
 		case <-t.C:
@@ -39,18 +38,18 @@ func (n *Agents) noteLoop() {
 
 func (n *Agents) note(x lease.HeldNote) {
 	if err := n.writeNote(lease.HeldNotes, x); err != nil {
-		n.Cfg.Logger.Warn("what agents hold is not noted: after a restart it may be given to others", "layer", "L5", "error", err)
+		n.Cfg.Logger.Warn("failed to save leases; their tasks may be reassigned after a restart", "layer", "L5", "error", err)
 	}
 }
 
-// recollect reads the notes, once: before a leader is told what is held here, or an
-// agent says what it holds.
+// recollect loads the saved leases once. Call it before reporting leases to a leader or comparing
+// them with an agent's list.
 func (n *Agents) recollect() { n.Holds.Noted.Do(n.readHeldNotes) }
 
 func (n *Agents) readHeldNotes() {
 	var x lease.HeldNote
 	if err := n.readNote(lease.HeldNotes, &x); err != nil {
-		n.Cfg.Logger.Warn("notes of what agents held can't be read: it may be given to others", "layer", "L5", "error", err)
+		n.Cfg.Logger.Warn("failed to read saved leases; their tasks may be reassigned", "layer", "L5", "error", err)
 		return
 	}
 	now := n.NowMillis()
@@ -64,7 +63,7 @@ func (n *Agents) readHeldNotes() {
 	}
 }
 
-// compareNotes forgets what has ended since, or is somebody else's.
+// compareNotes validates saved leases with the shard leader and drops the stale ones.
 func (n *Agents) compareNotes(shard uint32, list []lease.RenewRequest) {
 	for part := range slices.Chunk(list, lease.MaxRenewals) {
 		for n.Ctx.Err() == nil {

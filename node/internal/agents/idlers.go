@@ -14,34 +14,30 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// A ready task that finds agents waiting at its shard's leader goes to the best
-// of them. One that waits at another node may rank higher by far, so nodes tell
-// one another who has waited for idleMillis (NotifyWaits): of each node and
-// capability the two best, for one of them may have approved the task, and who
-// approved it is not given it. If one of them leads the best of here by
-// giftMargin, the task is leased to it and sent to its node (NotifyGift),
-// which is the way of a stolen task (theft.go) without the holder: the agent's
-// node enters the lease and confirms it, or hands it back at once, for its agent
-// has found something else to do; then an agent here gets it. If a message is
-// lost, the node is asked about the lease like about any other (handback.go).
-// When none waits here the best of those that wait elsewhere gets it in the same
-// way, and only what is left is told to the peers as queued.
+// A ready task normally goes to the best agent waiting on its shard leader, but a remote agent may
+// rank much higher. Each node therefore announces its agents that have been idle for idleMillis
+// (NotifyWaits). It lists the best two per capability, because an agent cannot run a task that it
+// approved.
 //
-// An agent gets one task so until its node says again that it waits, and where
-// work is queued none waits for long: then it costs one load of an atomic for
-// each lease that was waited for.
-const giftMargin = 0.1 // of the sum of the weights
+// If a remote agent leads the best local one by giftMargin, or no local agent is waiting, the
+// leader leases the task to it and notifies its node (NotifyGift). That node records the lease, or
+// returns it at once if the agent is no longer idle. Lost messages are handled as for any lease
+// (handback.go). Only the remaining tasks are announced to peers as queued.
+//
+// An agent receives one such task per announcement. Under a backlog no agent stays idle, and the
+// cost is one atomic load per lease call that waited.
+const giftMargin = 0.1 // fraction of the sum of the weights
 
-// idlers are the agents that peers said wait, and whom this node told of.
+// idlers tracks the idle agents announced by peers and by this node.
 type idlers struct {
-	some atomic.Bool // there are any
+	some atomic.Bool // at is not empty
 	mu   struct {
 		sync.Mutex
-		at map[string]uint64 // by agent: the peer it waits at
+		at map[string]uint64 // node of each idle agent
 	}
-	retries lease.RetryList // that wait for another than who failed them
-	told    []string        // stealLoop's own
-	Again   atomic.Bool     // one that was told of may be struck off at a peer
+	retries lease.RetryList // retries that wait for a different agent
+	told    []string        // last announcement; owned by stealLoop
+	Again   atomic.Bool     // a peer may have dropped an agent, so announce again
 }
 
 func newIdlers() *idlers {
@@ -50,7 +46,7 @@ func newIdlers() *idlers {
 	return x
 }
 
-// heard takes a peer's list in place of its former one.
+// heard handles a peer's announcement of idle agents.
 func (x *idlers) heard(from uint64, body []byte) {
 	var agents []string
 	if json.Unmarshal(body, &agents) != nil || len(agents) > maxIdleCaps {
@@ -59,7 +55,7 @@ func (x *idlers) heard(from uint64, body []byte) {
 	x.Set(from, agents)
 }
 
-// Set notes which agents wait at a node.
+// Set replaces a node's idle agents.
 func (x *idlers) Set(from uint64, agents []string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -70,7 +66,7 @@ func (x *idlers) Set(from uint64, agents []string) {
 	x.some.Store(len(x.mu.at) > 0)
 }
 
-// take strikes an agent off and returns where it waits; 0: nowhere known.
+// take removes an agent and returns its node, or 0 if unknown.
 func (x *idlers) take(agent string) uint64 {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -80,7 +76,7 @@ func (x *idlers) take(agent string) uint64 {
 	return at
 }
 
-// put enters an agent again that take struck off.
+// put restores an agent that take removed.
 func (x *idlers) put(agent string, at uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -88,15 +84,14 @@ func (x *idlers) put(agent string, at uint64) {
 	x.some.Store(true)
 }
 
-// List is who waits at the peers, in any order.
+// List returns the idle remote agents in no particular order.
 func (x *idlers) List() []string {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return slices.Collect(maps.Keys(x.mu.at))
 }
 
-// tellIdlers tells the peers which agents wait here, if that is not what they
-// were told.
+// tellIdlers announces the idle local agents to the peers if the list has changed.
 func (n *Agents) tellIdlers(idle []idleSeat) {
 	x := n.Idlers
 	if x.Again.Swap(false) {
@@ -130,15 +125,15 @@ func (n *Agents) tellIdlers(idle []idleSeat) {
 	slices.Sort(agents)
 	agents = slices.Compact(agents)
 	agents = agents[:min(len(agents), maxIdleCaps)]
-	if len(agents) == 0 || slices.Equal(agents, x.told) { // who has gone since is struck off when it is tried
+	if len(agents) == 0 || slices.Equal(agents, x.told) { // stale entries are removed on first use
 		return
 	}
-	n.TellPeers(route.NotifyWaits, agents) // one that is away is told when it comes up
+	n.TellPeers(route.NotifyWaits, agents) // repeated when a peer reconnects
 	x.told = agents
 }
 
-// betterElsewhere finds an agent that waits at a peer and leads agent by
-// giftMargin for a task; node is 0 if there is none.
+// betterElsewhere returns an idle remote agent that outranks agent by giftMargin for a task. node
+// is 0 if there is none.
 func (n *Agents) betterElsewhere(h sched.Handle, agent string) (better string, node uint64) {
 	if !n.Idlers.some.Load() {
 		return "", 0
@@ -148,11 +143,11 @@ func (n *Agents) betterElsewhere(h sched.Handle, agent string) (better string, n
 		return "", 0
 	}
 	b, last := d.WaitingBehind(h)
-	if b.Capability == "" || n.classFor(&b) != b.Capability { // not everybody may have it: who may comes for it
+	if b.Capability == "" || n.classFor(&b) != b.Capability { // restricted tasks are only pulled by eligible agents
 		return "", 0
 	}
 	without := []string{agent, last}
-	if b.Logged { // others have no approvers
+	if b.Logged { // only logged tasks have approvers
 		without = append(without, n.rules.ApproversOf(b.ID)...)
 	}
 	w := &n.Rater.weights
@@ -162,8 +157,8 @@ func (n *Agents) betterElsewhere(h sched.Handle, agent string) (better string, n
 	})
 }
 
-// giftQueued begins with what is queued here, for nobody here waits: those
-// known to wait at peers are given a task each, the best first.
+// giftQueued assigns one queued task to each idle remote agent, best agent first. It reports
+// whether it assigned any.
 func (n *Agents) giftQueued(list []lease.Depth) (some bool) {
 	if !n.Idlers.some.Load() {
 		return false
@@ -186,8 +181,8 @@ func (n *Agents) giftQueued(list []lease.Depth) (some bool) {
 	return some
 }
 
-// bestIdler strikes off the best of the agents that wait at peers, without some,
-// whose score for a capability is above a bound; node is 0 if there is none.
+// bestIdler removes and returns the best idle remote agent that scores above bound and is not in
+// without. node is 0 if there is none.
 func (n *Agents) bestIdler(capability string, without []string, bound func(score func(agent string) (float64, bool)) float64) (best string, node uint64) {
 	n.Rater.Refresh()
 	c := n.Rater.Current.Load()
@@ -215,14 +210,14 @@ func (n *Agents) bestIdler(capability string, without []string, bound func(score
 	return best, node
 }
 
-// gift is tasks leased to an agent that waits at the node it is sent to.
+// gift is the message that delivers leases to an idle remote agent's node.
 type gift struct {
 	Agent      string         `json:"agent"`
 	Capability string         `json:"c"`
 	Tasks      []lease.Stolen `json:"tasks"`
 }
 
-// giftTask leases a task to an agent that waits at a peer; past waited here, if somebody did.
+// giftTask leases a task to an idle remote agent. past is the local agent that was skipped, if any.
 func (n *Agents) giftTask(h sched.Handle, agent string, node uint64, past string) {
 	capability := ""
 	if d := n.Desk(lease.HandleShard(h)); d != nil {
@@ -236,15 +231,15 @@ func (n *Agents) giftTask(h sched.Handle, agent string, node uint64, past string
 	n.announceShards(got)
 	b, err := json.Marshal(gift{Agent: agent, Capability: capability, Tasks: got})
 	if err != nil {
-		panic("node: gift: " + err.Error()) // plain fields always marshal
+		panic("agents: encode remote assignment: " + err.Error()) // plain fields always marshal
 	}
 	if n.Peers.Notify(node, route.NotifyGift, b) != nil { // it was not sent
 		n.handBack(grantsOf(got))
 	}
 }
 
-// giftHeard passes tasks on to the agent here that they are for, if it still
-// waits.
+// giftHeard delivers a remote assignment to a local agent, or returns the leases if the agent is no
+// longer waiting.
 func (n *Agents) giftHeard(_ uint64, g gift) {
 	if len(g.Tasks) == 0 || len(g.Tasks) > lease.MaxLeases {
 		return
@@ -265,7 +260,7 @@ func (n *Agents) giftHeard(_ uint64, g gift) {
 	})
 }
 
-// leaseAway leases what handles stand for to an agent of a peer.
+// leaseAway leases the tasks of hs to a remote agent.
 func (n *Agents) leaseAway(hs []sched.Handle, agent string, node uint64, of among) (out []lease.Stolen) {
 	for _, g := range n.leaseHandles(hs, agent, node, of) {
 		if d := n.Desk(g.ID.Shard()); d != nil && g.Logged {
@@ -276,8 +271,8 @@ func (n *Agents) leaseAway(hs []sched.Handle, agent string, node uint64, of amon
 	return out
 }
 
-// announceShards has the replicas told what is committed in the shards of leases that
-// go to a peer: the taker reads the tasks from its own, which may not know yet.
+// announceShards sends the commit index of the leases' shards to their replicas. The receiving node
+// reads the tasks from its own replica, which may lag.
 func (n *Agents) announceShards(list []lease.Stolen) {
 	told := map[uint32]bool{}
 	for _, g := range list {
@@ -288,10 +283,9 @@ func (n *Agents) announceShards(list []lease.Stolen) {
 	}
 }
 
-// passOn finds another for a task that was about to be leased to one of its
-// approvers, however many calls of theirs wait: the best who waits here, or of
-// those known to wait at peers. When nobody else waits it is offered to all
-// again, after a while.
+// passOn reassigns a task that was about to be leased to one of its approvers. It tries the best
+// waiting local agent that is not an approver, then an idle remote agent. If there is none, the
+// task is requeued after a delay.
 func (n *Agents) passOn(id ledger.TaskID) {
 	d := n.Desk(id.Shard())
 	if d == nil {

@@ -10,15 +10,14 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// commitWait bounds how long a lease may take through the log.
+// commitWait is the timeout for committing a lease.
 const commitWait = 3 * time.Second
 
-// commitLeases has the leases among got that belong in the log decided there,
-// before any agent hears of them. What is refused is dropped from got; a lease
-// that comes through after everybody stopped waiting is released again.
+// commitLeases commits the leases in got that belong in the log, before any agent receives them.
+// Rejected leases are omitted from the result. A lease that commits after the timeout is released.
 func (n *Agents) commitLeases(got []lease.Grant, agent string, node uint64) []lease.Grant {
 	var open sync.WaitGroup
-	var mu sync.Mutex // of got and abandoned
+	var mu sync.Mutex // guards got and abandoned
 	abandoned := false
 	count := 0
 	for i := range got {
@@ -64,7 +63,7 @@ func (n *Agents) commitLeases(got []lease.Grant, agent string, node uint64) []le
 		return got
 	}
 	all := make(chan struct{})
-	go func() { // ends when the store has answered every proposal, which it always does
+	go func() { // exits because the store completes every proposal
 		open.Wait()
 		close(all)
 	}()
@@ -78,7 +77,7 @@ func (n *Agents) commitLeases(got []lease.Grant, agent string, node uint64) []le
 	mu.Lock()
 	defer mu.Unlock()
 	abandoned = true
-	kept := make([]lease.Grant, 0, len(got)) // late answers still write to got
+	kept := make([]lease.Grant, 0, len(got)) // late callbacks still reference got
 	for _, g := range got {
 		if g.Epoch != 0 {
 			kept = append(kept, g)

@@ -11,44 +11,44 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// Lifelines: an idle node asks nobody in a loop. When an agent here has waited
-// for idleMillis, the node tells its peers what its idle agents can do
-// (NotifyIdle), and keeps still. A peer whose agents hold ripe work that fits
-// says so (NotifySpare), once: that cuts the lifeline, and the node hangs it
-// again when it is idle after what followed. Queued work needs no lifeline, for
-// depthLoop tells of it. An agent is idle if a lease call of it waits and it has
-// begun with all it holds.
+// Work stealing uses lifelines instead of polling. When a local agent has been idle for idleMillis,
+// the node sends its peers a lifeline: a one-shot subscription to its idle agents' capabilities
+// (NotifyIdle). A peer whose agents hold matching stealable tasks responds once (NotifySpare). The
+// node subscribes again when it is next idle. Queued tasks need no lifeline, because depthLoop
+// announces them.
+//
+// An agent is idle if it has a waiting lease call and has started all its tasks.
 const (
-	idleMillis   = 50              // that an agent has waited before it steals
-	idleLook     = 60              // ms until the loop looks whether an agent is idle
-	idleLookMax  = 500             // likewise, when none was for a while
-	spareLook    = 50              // ms between two looks at what agents hold
-	spareShare   = 50              // of the loop's time, one part goes into looking
-	robberyPause = time.Second     // before an agent that got nothing tries again
-	robsAtOnce   = 8               // thefts of this node's agents
-	maxIdleCaps  = 256             // capabilities of one lifeline; beyond it is of all
-	hangAgain    = 5 * time.Minute // a lifeline whose message was lost is hung again
+	idleMillis   = 50              // idle time before an agent steals
+	idleLook     = 60              // initial interval between idle checks, in ms
+	idleLookMax  = 500             // maximum interval between idle checks, in ms
+	spareLook    = 50              // minimum interval between scans for stealable tasks, in ms
+	spareShare   = 50              // limits scanning to 1/50 of the time
+	robberyPause = time.Second     // delay after an unsuccessful steal
+	robsAtOnce   = 8               // concurrent steals per node
+	maxIdleCaps  = 256             // a lifeline with more capabilities uses a wildcard
+	hangAgain    = 5 * time.Minute // resend interval, in case a lifeline was lost
 )
 
 // thieves is the state of stealLoop.
 type thieves struct {
 	wake  chan struct{} // capacity 1
-	armed atomic.Bool   // an agent waits, and the loop will look at it
-	lines atomic.Bool   // somebody, here or at a peer, waits for spare work
-	// forgotten: a peer may not know what it was told.
+	armed atomic.Bool   // an idle check is scheduled
+	lines atomic.Bool   // a local or remote agent is waiting to steal
+	// forgotten is set when a peer may have lost this node's lifeline.
 	forgotten atomic.Bool
 
 	mu struct {
 		sync.Mutex
-		lines map[uint64][]string // by peer: what its idle agents can do
+		lines map[uint64][]string // by peer: capabilities of its idle agents
 		told  map[uint64]float64  // by peer: the load of its most loaded agent
-		robs  map[*seat]struct{}  // thefts under way, and pauses after vain ones
+		robs  map[*seat]struct{}  // agents that are stealing, or pausing after a failed steal
 	}
-	// The loop's own.
-	hung     []string // what the peers were told that agents here can do; nil: nothing
+	// Owned by stealLoop.
+	hung     []string // capabilities last sent to the peers; nil: none
 	hungAt   time.Time
-	look     time.Duration // until agents are looked at
-	nextScan time.Time     // what agents hold is not looked at before
+	look     time.Duration // delay before the next idle check
+	nextScan time.Time     // earliest time of the next scan
 }
 
 func newThieves() *thieves {
@@ -64,21 +64,21 @@ func (t *thieves) poke() {
 	}
 }
 
-// parked is called when an agent begins to wait, or has begun with all it has.
+// parked is called when an agent starts waiting or has started all its tasks.
 func (t *thieves) parked() {
 	if !t.armed.Load() && !t.armed.Swap(true) {
 		t.poke()
 	}
 }
 
-// handed is called when agents here were given tasks.
+// handed is called when local agents receive tasks.
 func (t *thieves) handed() {
 	if t.lines.Load() {
 		t.poke()
 	}
 }
 
-// idleHeard takes a peer's lifeline; no capabilities take it down.
+// idleHeard stores a peer's lifeline. An empty capability list removes it.
 func (t *thieves) idleHeard(from uint64, body []byte) {
 	var caps []string
 	if json.Unmarshal(body, &caps) != nil || len(caps) > maxIdleCaps {
@@ -94,7 +94,7 @@ func (t *thieves) idleHeard(from uint64, body []byte) {
 	t.poke()
 }
 
-// spareHeard takes a peer's word that its agents hold work for those here.
+// spareHeard records that a peer's agents hold stealable tasks.
 func (t *thieves) spareHeard(from uint64, body []byte) {
 	var load float64
 	if json.Unmarshal(body, &load) != nil {
@@ -106,7 +106,7 @@ func (t *thieves) spareHeard(from uint64, body []byte) {
 	t.poke()
 }
 
-// PeerUp forgets what a peer was told: it may be another process.
+// PeerUp resets the lifeline state of a peer, which may have restarted.
 func (t *thieves) PeerUp(id uint64) {
 	t.mu.Lock()
 	delete(t.mu.lines, id)
@@ -116,8 +116,8 @@ func (t *thieves) PeerUp(id uint64) {
 	t.poke()
 }
 
-// stealLoop has idle agents steal what others hold and have not begun with. It
-// sleeps for as long as nobody waits, and when who waits has been announced.
+// stealLoop steals unstarted tasks for idle agents. It sleeps while no agent is waiting or all idle
+// agents have been announced.
 func (n *Agents) stealLoop() {
 	var timer <-chan time.Time
 	for {
@@ -134,8 +134,8 @@ func (n *Agents) stealLoop() {
 	}
 }
 
-// stealRound does what is to be done now and says when to look again; 0: when
-// woken.
+// stealRound runs one iteration of stealLoop. It returns the delay before the next, or 0 to sleep
+// until woken.
 func (n *Agents) stealRound() time.Duration {
 	t := n.Thieves
 	t.armed.Store(false)
@@ -165,14 +165,14 @@ func (n *Agents) stealRound() time.Duration {
 	return wait
 }
 
-// idleSeat is an agent that waits, and its lease call.
+// idleSeat is an idle agent and its waiting lease call.
 type idleSeat struct {
 	*seat
 	call parking
 }
 
-// idleSeats are the agents here that have waited for long enough and are not
-// stealing, and whether others wait.
+// idleSeats returns the local agents that have been idle for idleMillis and are not stealing. young
+// reports whether others have waited for less.
 func (n *Agents) idleSeats() (idle []idleSeat, young bool) {
 	now := n.NowMillis()
 	t := n.Thieves
@@ -184,7 +184,7 @@ func (n *Agents) idleSeats() (idle []idleSeat, young bool) {
 		call, ok := s.Parked()
 		switch {
 		case !ok:
-		case n.Holds.Busy(s.agent): // it asks for more than it can do at once
+		case n.Holds.Busy(s.agent): // it is prefetching, not idle
 		case now-call.since < idleMillis:
 			young = true
 		default:
@@ -208,9 +208,8 @@ func capsOf(idle []idleSeat) []string {
 	return caps
 }
 
-// offer looks at what the agents here hold and have not begun with: idle agents
-// here steal it, or else peers with a lifeline are told. It says when to look
-// again.
+// offer scans the local agents for stealable tasks. It starts steals for idle local agents and
+// notifies peers with a matching lifeline. It returns the delay before the next scan.
 func (n *Agents) offer(idle []idleSeat, caps []string) time.Duration {
 	t := n.Thieves
 	t.mu.Lock()
@@ -248,20 +247,19 @@ func (n *Agents) offer(idle []idleSeat, caps []string) time.Duration {
 	for _, v := range n.spares("") {
 		most = max(most, v.Load)
 	}
-	b, _ := json.Marshal(most) // a number
+	b, _ := json.Marshal(most) // a finite number always marshals
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id, can := range t.mu.lines {
 		if slices.ContainsFunc(ripe, func(c string) bool { return sched.Matches(can, c) }) {
-			delete(t.mu.lines, id) // cut
+			delete(t.mu.lines, id) // lifelines fire once
 			_ = n.Peers.Notify(id, route.NotifySpare, b)
 		}
 	}
 	return wait
 }
 
-// robTold has idle agents steal at the peers that said they have work, the most
-// loaded first.
+// robTold starts steals from the most loaded peer that announced stealable tasks.
 func (n *Agents) robTold(idle []idleSeat) {
 	t := n.Thieves
 	t.mu.Lock()
@@ -272,7 +270,7 @@ func (n *Agents) robTold(idle []idleSeat) {
 	told := t.mu.told
 	t.mu.told = map[uint64]float64{}
 	t.mu.Unlock()
-	t.hung = nil // cut
+	t.hung = nil // the lifeline has fired
 	best, most := uint64(0), -1.0
 	for id, load := range told {
 		if load > most {
@@ -284,7 +282,7 @@ func (n *Agents) robTold(idle []idleSeat) {
 	}
 }
 
-// startRob lets an idle agent steal, beside the loop.
+// startRob starts a background steal for an idle agent.
 func (n *Agents) startRob(s idleSeat, victims uint64) {
 	t := n.Thieves
 	t.mu.Lock()
@@ -312,17 +310,17 @@ func (n *Agents) startRob(s idleSeat, victims uint64) {
 	})
 }
 
-// hang tells the peers what idle agents here can do, if they do not know.
+// hang sends the peers a lifeline for caps, unless they already have it.
 func (n *Agents) hang(caps []string) {
 	t := n.Thieves
 	if len(caps) == 0 || slices.Equal(caps, t.hung) && n.Cfg.Now().Sub(t.hungAt) < hangAgain {
 		return
 	}
-	n.TellPeers(route.NotifyIdle, caps) // one that is away is told when it comes up
+	n.TellPeers(route.NotifyIdle, caps) // repeated when a peer reconnects
 	t.hung, t.hungAt = caps, n.Cfg.Now()
 }
 
-// Parked is the agent's longest waiting call; false: none waits.
+// Parked returns the agent's longest-waiting lease call, if any.
 func (s *seat) Parked() (call parking, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

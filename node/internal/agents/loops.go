@@ -14,15 +14,12 @@ import (
 // Intervals of the node's loops.
 const (
 	depthInterval = 100 * time.Millisecond
-	// backlogGrace is how long queued work waits for the agents connected here before
-	// the peers hear of it. Peers that heard at once asked for most tasks just after an
-	// agent here had taken them: at 2,000 tasks a second 1,280 requests for 313 leases, a
-	// third of all frames between the nodes.
+	// backlogGrace is how long local agents get to take queued tasks before peers are notified.
+	// Without it, most peer requests arrive just after a local agent has taken the task.
 	backlogGrace = 2 * time.Millisecond
 )
 
-// deskLoop turns the desks' wheels, and proposes the commands that are due on the shards
-// led here.
+// deskLoop fires the lease table timers and proposes the resulting commands.
 func (n *Agents) deskLoop() {
 	n.Every(lease.DeskInterval, func() {
 		now := n.NowMillis()
@@ -49,8 +46,8 @@ func (n *Agents) deskLoop() {
 	})
 }
 
-// agentLoop reports the agents that this node has heard of, and ends what fleets ask for a time. On the control leader it also
-// looks for silent agents.
+// agentLoop reports recently seen agents and expires fleet requirements. On the control leader it
+// also detects unresponsive agents.
 func (n *Agents) agentLoop() {
 	n.Every(min(n.Cfg.AgentInterval/3, time.Second), func() {
 		n.flushSeen()
@@ -61,9 +58,9 @@ func (n *Agents) agentLoop() {
 	})
 }
 
-// depthLoop tells the peers which work waits here. They hear of a new backlog at once if no
-// agent here can do it, and after backlogGrace if one can. Then they hear of it every
-// depthInterval while any waits.
+// depthLoop announces the local queue depths to the peers. It announces a new backlog after
+// backlogGrace if local agents can serve it, and immediately otherwise. It repeats every
+// depthInterval until the backlog is gone.
 func (n *Agents) depthLoop() {
 	var told []lease.Depth
 	var again, grace <-chan time.Time
@@ -76,7 +73,7 @@ func (n *Agents) depthLoop() {
 			if grace != nil {
 				continue
 			}
-			if list = n.queued(); len(told) == 0 && n.servedHere(list) { // by agents that may be between two tasks
+			if list = n.queued(); len(told) == 0 && n.servedHere(list) { // local agents may be between tasks
 				grace = time.After(backlogGrace)
 				continue
 			}
@@ -90,7 +87,7 @@ func (n *Agents) depthLoop() {
 			list = n.queued()
 		}
 		if len(list) > 0 || len(told) > 0 {
-			n.TellPeers(route.NotifyDepths, list) // again soon, as long as there is any
+			n.TellPeers(route.NotifyDepths, list) // repeated while the backlog lasts
 		}
 		told, again = list, nil
 		if len(list) > 0 {
@@ -99,7 +96,7 @@ func (n *Agents) depthLoop() {
 	}
 }
 
-// queued lists the capabilities of which tasks wait here.
+// queued returns the local queue depths by capability.
 func (n *Agents) queued() (list []lease.Depth) {
 	for _, d := range n.Sched.Depths() {
 		if d.Queued > 0 {
@@ -112,7 +109,7 @@ func (n *Agents) queued() (list []lease.Depth) {
 	return list
 }
 
-// servedHere says that agents connected here can do all the waiting work.
+// servedHere reports whether local agents cover every capability in list.
 func (n *Agents) servedHere(list []lease.Depth) bool {
 	n.Seats.Lock()
 	defer n.Seats.Unlock()
@@ -130,7 +127,7 @@ func (n *Agents) servedHere(list []lease.Depth) bool {
 	return true
 }
 
-// heard takes a peer's depths, and wakes agents here that can do the peer's work.
+// heard stores a peer's queue depths and wakes the local agents that match them.
 func (n *Agents) heard(from uint64, list []lease.Depth) {
 	n.Depths.Set(from, list)
 	if len(list) == 0 {
@@ -144,7 +141,7 @@ func (n *Agents) heard(from uint64, list []lease.Depth) {
 			if left <= 0 {
 				break
 			}
-			if sched.Unguarded(d.Capability) != d.Capability { // not all that can do it may have it
+			if sched.Unguarded(d.Capability) != d.Capability { // restricted to eligible agents
 				left -= s.wakeAble(d.Capability, left)
 			} else if sched.Matches(s.caps, d.Capability) {
 				left -= s.wake(left)

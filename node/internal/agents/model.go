@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// registration is what a manifest does to the control shard. An agent that was certified with
-// another model loses its certificate with it.
+// registration returns the control shard commands that register a manifest. They revoke the agent's
+// certificate if it was issued for a different model.
 func (n *Agents) registration(c *ledger.AgentRegister, m *api.Manifest) []ledger.Command {
 	cmds := []ledger.Command{c}
 	n.Control.View(func(x *ledger.Control) {

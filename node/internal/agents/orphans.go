@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// endOrphans has their leases ended by the shards' leaders.
+// endOrphans sends the expiries of orphaned leases to their shard leaders.
 func (n *Agents) endOrphans(agent string, cmds []ledger.Command) {
 	byShard := map[uint32][]ledger.Command{}
 	for _, c := range cmds {
@@ -21,11 +21,11 @@ func (n *Agents) endOrphans(agent string, cmds []ledger.Command) {
 		}
 	}
 	for shard, list := range byShard {
-		n.Cfg.Logger.Info("agent opened a session without tasks it held: they go elsewhere", "layer", "L5", "agent", agent, "shard", shard, "tasks", len(list))
+		n.Cfg.Logger.Info("agent reconnected without some of its leases; expiring them", "layer", "L5", "agent", agent, "shard", shard, "tasks", len(list))
 		n.Background(func() {
 			ctx, cancel := context.WithTimeout(n.Ctx, route.CallTimeout)
 			defer cancel()
-			n.Do(ctx, shard, list) // what is not decided in time runs out by itself
+			n.Do(ctx, shard, list) // on failure, the leases expire normally
 		})
 	}
 }
@@ -95,9 +95,8 @@ func (n *Agents) leasesOfHere(_ context.Context, q leasesOfRequest) ([]lease.Sto
 	return nil, problem.ErrNotLeader
 }
 
-// Recall asks an agent's session for tasks it may not have started; it says
-// whether the session was told. The agent gives them back (Return), or says
-// that they are started (Claim).
+// Recall asks an agent to return unstarted tasks, and reports whether it has a work session. The
+// agent responds with Return, or with Claim for tasks that it has started.
 func (s *sessions) Recall(agent string, list []api.Held) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

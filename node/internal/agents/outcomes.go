@@ -21,7 +21,7 @@ func (n *Agents) endAttemptCommand(id ledger.TaskID, s *api.Settlement) (ledger.
 	observed, ok := observations[s.Verdict]
 	switch {
 	case s.Verdict == api.VerdictComplete:
-		return nil, problem.ConflictingOutcome("complete takes neither not_done nor retry_after_seconds")
+		return nil, problem.ConflictingOutcome("complete cannot be combined with not_done or retry_after_seconds")
 	case !ok:
 		return nil, problem.UnknownVerdict(s.Verdict)
 	case s.NotDone && observed == ledger.ObservedUnknown:

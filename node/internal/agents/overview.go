@@ -10,23 +10,23 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Limits of an overview, so that it fits into a model's context.
+// Limits that keep an overview small enough for a model's context.
 const (
 	overviewFleets       = 20
-	overviewCapabilities = 20   // of a fleet
-	overviewFresh        = 5000 // ms: to read 10,000 manifests takes some 50 ms
+	overviewCapabilities = 20   // per fleet
+	overviewFresh        = 5000 // cache lifetime in ms; reading 10,000 manifests takes about 50 ms
 	defaultFleet         = "default"
 )
 
-// overview is the last one that was made.
+// overview caches the latest overview.
 type overview struct {
 	sync.Mutex
 	at   int64 // ms; 0: none
 	made api.Overview
 }
 
-// Overview is which fleets there are and what their agents can do, as this node knows it.
-// With a fleet it is about that one alone.
+// Overview returns the fleets and their agents' capabilities from the local replica. A non-empty
+// fleet restricts the result to that fleet.
 func (n *Agents) Overview(fleet string) api.Overview {
 	n.overview.Lock()
 	defer n.overview.Unlock()

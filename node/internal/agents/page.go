@@ -19,27 +19,26 @@ import (
 	"github.com/quorate/quorate/node/internal/tasks"
 )
 
-// agentPageRequest asks the control shard's leader for a part of the list of agents.
-// The whole list of a large fleet does not fit into an answer between nodes.
+// agentPageRequest asks the control leader for one page of agents. The full list of a large fleet
+// would exceed the peer response limit.
 type agentPageRequest struct {
 	Filter api.AgentFilter `json:"filter"` // without cursor and limit
 	Tier   string          `json:"tier,omitempty"`
-	From   int             `json:"from,omitempty"` // agents to leave out
+	From   int             `json:"from,omitempty"` // number of agents to skip
 	Limit  int             `json:"limit"`
 }
 
 type agentPageAnswer struct {
 	Agents      []api.Agent `json:"agents"`
-	Count       int         `json:"count"` // of all pages
+	Count       int         `json:"count"` // total across all pages
 	Recommended string      `json:"recommended,omitempty"`
 }
 
-// agentPage is a part of the agents: in ID order, or best first when an action is
-// asked for.
+// agentPage returns a page of agents in ID order, or by rank if the filter names an action.
 func (n *Agents) agentPage(ctx context.Context, q agentPageRequest) (agentPageAnswer, error) {
 	q.Filter.Cursor, q.Filter.Limit = "", 0
 	a, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodAgentPage, q, n.agentPageHere)
-	var refused *peer.RemoteError // by an older release, which has one answer for all
+	var refused *peer.RemoteError // older releases can only return the full list
 	if !errors.As(err, &refused) {
 		return a, err
 	}
@@ -47,10 +46,10 @@ func (n *Agents) agentPage(ctx context.Context, q agentPageRequest) (agentPageAn
 	return q.cut(all, &n.Rater.weights), err
 }
 
-// outline is an agent on its way into a page: to read the manifests of 13,000 agents
-// takes most of a second.
+// outline holds enough of an agent to sort and page it. Decoding 13,000 manifests would take most
+// of a second.
 type outline struct {
-	at    int // among those stored
+	at    int // index among the stored agents
 	well  bool
 	score float64
 }
@@ -62,7 +61,7 @@ func (n *Agents) agentPageHere(ctx context.Context, q agentPageRequest) (agentPa
 	p := agentPageAnswer{Agents: []api.Agent{}}
 	ranked := q.Filter.Action != ""
 	var page []ledger.Agent
-	n.Control.View(func(c *ledger.Control) { // ten thousand are not copied for the best of them
+	n.Control.View(func(c *ledger.Control) { // ranks in place to avoid copying every agent
 		said := &voices{}
 		if slices.Contains(levels, q.Tier) {
 			said = voicesOf(c, c.Agents())
@@ -97,14 +96,14 @@ func (n *Agents) agentPageHere(ctx context.Context, q agentPageRequest) (agentPa
 	return p, nil
 }
 
-// best orders outlines, the best first, as far as the first n are wanted.
+// best returns at least the top n outlines, best first.
 func best(all []outline, n int) []outline {
 	order := func(a, b outline) int { return cmp.Or(cmp.Compare(b.score, a.score), cmp.Compare(a.at, b.at)) }
 	if n > bestAtOnce || n >= len(all) {
 		slices.SortFunc(all, order)
 		return all
 	}
-	top := make([]outline, 0, n+1) // of 10,000 agents few get in
+	top := make([]outline, 0, n+1) // stays small, so insertion is cheap
 	for _, o := range all {
 		if len(top) == n && order(top[n-1], o) <= 0 {
 			continue
@@ -117,21 +116,21 @@ func best(all []outline, n int) []outline {
 	return top
 }
 
-// bestAtOnce is up to how many of the best are looked for without sorting all.
+// bestAtOnce is the largest n for which best avoids a full sort.
 const bestAtOnce = 128
 
-// cut is the part of a list that was asked for.
+// cut returns up to limit elements starting at from.
 func cut[T any](all []T, from, limit int) []T {
 	all = all[min(max(from, 0), len(all)):]
 	return all[:min(max(limit, 0), len(all))]
 }
 
-// outlines are the agents that q selects, without their manifests.
+// outlines returns the agents that match q, without their manifests.
 func (r *roster) outlines(each func(func(i int, a *ledger.Agent)), said *voices, q *agentPageRequest, w *lease.RankWeights) (all []outline) {
 	f := &q.Filter
 	var fleet []byte
 	if f.FleetID != "" {
-		fleet, _ = json.Marshal(f.FleetID) // a string
+		fleet, _ = json.Marshal(f.FleetID) // a string always marshals
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -148,8 +147,8 @@ func (r *roster) outlines(each func(func(i int, a *ledger.Agent)), said *voices,
 	return all
 }
 
-// ofFleet says whether a manifest is of a fleet. Few are read for it: name is the
-// fleet's in JSON, as manifests are stored.
+// ofFleet reports whether a manifest belongs to a fleet. name is the JSON-encoded fleet ID;
+// searching for it first avoids decoding most manifests.
 func ofFleet(manifest, name []byte, fleet string) bool {
 	var m struct {
 		FleetID string `json:"fleet_id"`
@@ -157,15 +156,14 @@ func ofFleet(manifest, name []byte, fleet string) bool {
 	return bytes.Contains(manifest, name) && json.Unmarshal(manifest, &m) == nil && m.FleetID == fleet
 }
 
-// What counts against an agent beside its standing, so that who is able and well
-// comes first.
+// Score penalties that rank healthy, available agents first.
 const (
 	notWell      = 10
 	saysBusy     = 1
 	saysDegraded = 0.5
 )
 
-// look is what the roster knows of an agent, at a glance.
+// look is a snapshot of an agent's statistics, load and state.
 type look struct {
 	standing
 	load        float64
@@ -173,7 +171,7 @@ type look struct {
 	state, says string
 }
 
-// glance looks at an agent whose replicated state is given. Call with the lock held.
+// glance returns a snapshot of an agent with the given replicated state. Call with the lock held.
 func (r *roster) glance(id, state string) look {
 	l := look{state: state}
 	if v := r.mu.view[id]; v != nil {
@@ -192,7 +190,7 @@ func lookAt(a *api.Agent) look {
 	return look{standing: standingOf(a), load: a.Load, current: a.CurrentTasks, state: a.State, says: a.Says}
 }
 
-// of says whether an agent is of a tier, by what was measured or as published.
+// of reports whether an agent is in a tier, which may be a measured tier or a published level.
 func (l *look) of(tier string, said *voices, agent string) bool {
 	if !slices.Contains(levels, tier) {
 		return tierOf(l.tally) == tier
@@ -209,7 +207,7 @@ func (l *look) rated(prior float64, maxTasks int) lease.Standing {
 	return s
 }
 
-// score ranks agents for a capability, by the weights that leases go by.
+// score returns the agent's ranking score under the scheduler's weights, minus state penalties.
 func (l *look) score(s lease.Standing, w *lease.RankWeights) float64 {
 	score := w.Score(s)
 	switch {
@@ -228,7 +226,7 @@ func scoreOf(a *api.Agent, w *lease.RankWeights) float64 {
 	return l.score(l.rated(declared(a.Capabilities), a.MaxTasks), w)
 }
 
-// explain says why an agent ranks where it does.
+// explain returns an agent's rank with the reasons for it.
 func explain(a *api.Agent, w *lease.RankWeights) *api.Rank {
 	l := lookAt(a)
 	s := l.rated(declared(a.Capabilities), a.MaxTasks)
@@ -236,17 +234,17 @@ func explain(a *api.Agent, w *lease.RankWeights) *api.Rank {
 	r.Why = fmt.Sprintf("%g × success %.2f + %g × trust %.2f - %g × load %.2f", w.Success, s.Success, w.Trust, s.Trust, w.Load, s.Load)
 	switch {
 	case a.State != api.AgentHealthy:
-		r.Why += "; behind all that are well, for it is " + a.State
+		r.Why += "; ranked below all healthy agents because it is " + a.State
 	case a.Says != "":
-		r.Why += "; behind others, for it says that it is " + a.Says
+		r.Why += "; ranked lower because it reports being " + a.Says
 	}
 	if a.Completed+a.Failed+a.Lost == 0 {
-		r.Why += "; nothing measured yet, its manifest's word counts"
+		r.Why += "; no attempts yet, so the success rate comes from its manifest"
 	}
 	return r
 }
 
-// cut makes the page that was asked for of all agents, as an older release lists them.
+// cut builds the requested page from the full list that an older release returns.
 func (q *agentPageRequest) cut(all []api.Agent, w *lease.RankWeights) agentPageAnswer {
 	if q.Tier != "" {
 		all = slices.DeleteFunc(all, func(a api.Agent) bool { l := lookAt(&a); return !l.of(q.Tier, &voices{}, a.AgentID) })

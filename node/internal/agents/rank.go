@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	// priorAttempts is how many attempts the declared success rate counts for:
-	// after so many measured ones, it is half of the estimate.
+	// priorAttempts is the weight of the declared success rate, in attempts. After that many real
+	// attempts it makes up half of the estimate.
 	priorAttempts = 4
-	// rankFreshMs is for how long agents once rated are not rated again.
+	// rankFreshMs is the cache lifetime of the ratings.
 	rankFreshMs = 1000
 )
 
-// rater rates agents, at most once in rankFreshMs.
+// rater recomputes agent ratings at most once per rankFreshMs.
 type rater struct {
 	weights lease.RankWeights
 	view    func() []ratedAgent
@@ -30,46 +30,46 @@ type rater struct {
 	making  sync.Mutex
 }
 
-// ratedAgent is an agent as the rater sees it.
+// ratedAgent is the rater's input for one agent.
 type ratedAgent struct {
 	id     string
 	caps   []ledger.CapabilitySpec
 	well   bool
 	load   float64
 	t      tally
-	worked int64 // ms: when it completed a task last, as far as this process knows
+	worked int64 // last completion seen by this process, in ms
 }
 
-// ratings are every agent's at one time. Rankings made of them are found in
-// of, and do not keep them alive.
+// ratings is a snapshot of all agents' ranking inputs. The rankings derived from it do not keep it
+// alive.
 //
-// A lease looks one agent of thousands up, which no cache holds: it reads one
-// line each of the table, of cards and of caps (and the agent's name).
+// Looking up one of thousands of agents usually misses the CPU cache. The layout limits a lookup to
+// one cache line each of table, cards and caps, plus the agent's name.
 type ratings struct {
 	at    int64
 	seed  maphash.Seed
-	table []uint32 // by hash of the name: place in cards + 1; open addressing, at most half full
+	table []uint32 // index into cards + 1, by name hash; open addressing, at most half full
 	cards []card   // by ID
 	caps  []cardCap
-	words map[string]uint32 // actions and targets that agents name, numbered from 1; "*" is 0
+	words map[string]uint32 // interned actions and targets, numbered from 1; "*" is 0
 	of    sync.Map          // capability → *ranking
 }
 
-// card is an agent in ratings.
+// card is an agent's entry in the ratings.
 type card struct {
 	agent               string
 	load, trust         float64
 	completed, attempts float64
 	prior               float64
-	first, count        uint32 // of caps
+	first, count        uint32 // range in caps
 	well, Works         bool
 }
 
 type cardCap struct {
-	action, target uint32 // words
+	action, target uint32 // interned IDs
 }
 
-// wordUnknown is the number of what no agent names.
+// wordUnknown is the ID of an action or target that no agent declares.
 const wordUnknown = math.MaxUint32
 
 func rate(at int64, agents []ratedAgent) *ratings {
@@ -101,12 +101,12 @@ func rate(at int64, agents []ratedAgent) *ratings {
 	return c
 }
 
-// place is where the search for an agent begins in the table.
+// place returns an agent's first probe position in the table.
 func (c *ratings) place(agent string) int {
 	return int(maphash.String(c.seed, agent) & uint64(len(c.table)-1))
 }
 
-// Card finds an agent's; nil: it is not registered.
+// Card returns an agent's entry, or nil if it is not registered.
 func (c *ratings) Card(agent string) *card {
 	for at := c.place(agent); c.table[at] != 0; at = (at + 1) & (len(c.table) - 1) {
 		if x := &c.cards[c.table[at]-1]; x.agent == agent {
@@ -116,7 +116,7 @@ func (c *ratings) Card(agent string) *card {
 	return nil
 }
 
-// word is the number of an action or target.
+// word returns the interned ID of an action or target.
 func (c *ratings) word(s string) uint32 {
 	if x, ok := c.words[s]; ok {
 		return x
@@ -124,7 +124,7 @@ func (c *ratings) word(s string) uint32 {
 	return wordUnknown
 }
 
-// standing is an agent's for a capability, and whether it has it.
+// standing returns an agent's ranking inputs and whether it has the capability.
 func (c *ratings) standing(a *card, action, target uint32) (lease.Standing, bool) {
 	able := false
 	for _, x := range c.caps[a.first : a.first+a.count] { // as sched.Matches does
@@ -136,7 +136,8 @@ func (c *ratings) standing(a *card, action, target uint32) (lease.Standing, bool
 	return lease.Standing{Success: estimate(a.completed, a.attempts, a.prior), Load: a.load, Trust: a.trust}, able
 }
 
-// able is the standing of an agent that is well and has a ranking's capability.
+// able returns an agent's ranking inputs. ok is true if it is healthy and has the ranking's
+// capability.
 func (c *ratings) able(of *lease.Ranking, agent string) (s lease.Standing, ok bool) {
 	a := c.Card(agent)
 	if a == nil || !a.well {
@@ -145,21 +146,21 @@ func (c *ratings) able(of *lease.Ranking, agent string) (s lease.Standing, ok bo
 	return c.standing(a, of.Action, of.Target)
 }
 
-// Refresh rates the agents again if it is time. Call it with no lock held.
+// Refresh recomputes the ratings if they are stale. Call it with no lock held.
 func (r *rater) Refresh() {
 	now := r.now()
 	if c := r.Current.Load(); c != nil && now-c.at < rankFreshMs {
 		return
 	}
 	if !r.making.TryLock() {
-		return // somebody is at it
+		return // a refresh is in progress
 	}
 	defer r.making.Unlock()
 	r.Current.Store(rate(now, r.view()))
 }
 
-// Choose explains why agent gets tasks of capability; nil before the first
-// refresh, and for one that is not registered.
+// Choose returns the data that explains an assignment to agent. It returns nil before the first
+// refresh and for unregistered agents.
 func (r *rater) Choose(capability, agent string) *lease.Choice {
 	c := r.Current.Load()
 	if c == nil {
@@ -180,7 +181,7 @@ func (c *ratings) ranking(capability string, w lease.RankWeights) *lease.Ranking
 	}
 	action, target, _ := strings.Cut(capability, ":")
 	x := &lease.Ranking{Capability: capability, Action: c.word(action), Target: c.word(target), Weights: w, Best: make([]lease.Rated, 0, lease.RankShown+1)}
-	for i := range c.cards { // ten thousand, for each capability: no allocation
+	for i := range c.cards { // hot loop: must not allocate
 		a := &c.cards[i]
 		if !a.well {
 			continue
@@ -195,7 +196,7 @@ func (c *ratings) ranking(capability string, w lease.RankWeights) *lease.Ranking
 	return x
 }
 
-// tally counts an agent's attempts, as the log tells of them.
+// tally counts an agent's attempts by outcome.
 type tally struct{ Completed, Failed, Lost uint64 }
 
 // success is the posterior mean of a Beta distribution whose prior is the
@@ -208,20 +209,20 @@ func estimate(completed, attempts, prior float64) float64 {
 	return (completed + priorAttempts*prior) / (attempts + priorAttempts)
 }
 
-// trust is Laplace's estimate that a lease is ended by its holder.
+// trust returns the Laplace estimate of the probability that the agent finishes a lease rather than
+// losing it.
 func (t tally) trust() float64 {
 	ended := float64(t.Completed + t.Failed)
 	return (ended + 1) / (ended + float64(t.Lost) + 2)
 }
 
-// priorOf is the success expected of an agent before anything is measured: the
-// mean of the rates that its manifest declares, since what is measured is of all
-// its capabilities together too.
+// priorOf returns an agent's prior success rate: the mean of the rates in its manifest. It uses the
+// mean because measurements also span all capabilities.
 func priorOf(caps []ledger.CapabilitySpec) float64 {
 	return meanRate(len(caps), func(i int) float64 { return float64(caps[i].ConfidenceMillis) / 1000 })
 }
 
-// undeclared is the rate of who declares none.
+// undeclared is the default success rate.
 const undeclared = 0.5
 
 func meanRate(n int, rate func(int) float64) float64 {
@@ -235,7 +236,7 @@ func meanRate(n int, rate func(int) float64) float64 {
 	return sum / float64(n)
 }
 
-// declared is priorOf for a manifest that is shown.
+// declared is priorOf for API capabilities.
 func declared(caps []api.Capability) float64 {
 	return meanRate(len(caps), func(i int) float64 {
 		if caps[i].Confidence == nil {
@@ -245,7 +246,7 @@ func declared(caps []api.Capability) float64 {
 	})
 }
 
-// viewAgents is every agent as this node's replica and roster know it.
+// viewAgents returns the rater's input for all agents, from local state.
 func (n *Agents) viewAgents() []ratedAgent {
 	var out []ratedAgent
 	n.Control.View(func(c *ledger.Control) {
@@ -267,7 +268,7 @@ func (n *Agents) viewAgents() []ratedAgent {
 	return out
 }
 
-// standing is what an agent connected here is ranked by; declared is its prior.
+// standing returns the ranking inputs of a local agent.
 func (n *Agents) standing(s *seat) lease.Standing {
 	t, load := n.Roster.Of(s.agent)
 	if s.max > 0 {

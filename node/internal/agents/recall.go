@@ -12,14 +12,15 @@ import (
 	"github.com/quorate/quorate/node/internal/lease"
 )
 
-// Thresholds of stealing from agents, so that work does not bounce.
+// Thresholds for choosing the agent to steal from.
 const (
-	heavyLoad    = 0.8 // agents with more are stolen from first
-	exactVictims = 16  // among more victims, the better of two
+	heavyLoad    = 0.8 // agents above this load are stolen from first
+	exactVictims = 16  // with more candidates, two are sampled at random
 )
 
-// pickVictim chooses whom to steal from: the most loaded, those over heavyLoad
-// first. Beyond exactVictims candidates it is the better of two.
+// pickVictim returns the index of the agent to steal from. It picks the most loaded, considering
+// only agents above heavyLoad if there are any. With more than exactVictims candidates, it compares
+// a random two.
 func pickVictim(list []lease.Spare) int {
 	var heavy []int
 	for i := range list {
@@ -52,24 +53,24 @@ func moreLoaded(a, b *lease.Spare) bool {
 	return cmp.Or(cmp.Compare(a.Load, b.Load), cmp.Compare(a.Waiting, b.Waiting), strings.Compare(b.Agent, a.Agent)) > 0
 }
 
-// recalls are the tasks that agents were asked to return.
+// recalls tracks the tasks that agents were asked to return.
 type recalls struct {
-	open atomic.Int32 // entries of of, so that most answers take no lock
+	open atomic.Int32 // size of the map; lets most responses skip the lock
 	mu   struct {
 		sync.Mutex
 		of map[ledger.TaskID]*recallOrder
 	}
 }
 
-// recallOrder is one request of an agent.
+// recallOrder is one recall request to an agent.
 type recallOrder struct {
 	tasks    []lease.Grant
 	left     int
 	returned []lease.Grant
-	done     chan struct{} // closed when every task was answered for
+	done     chan struct{} // closed when the agent has responded for every task
 }
 
-// place enters an order, before the agent hears of it.
+// place registers a recall. Call it before notifying the agent.
 func (r *recalls) place(tasks []lease.Grant) *recallOrder {
 	o := &recallOrder{tasks: tasks, left: len(tasks), done: make(chan struct{})}
 	r.mu.Lock()
@@ -84,8 +85,8 @@ func (r *recalls) place(tasks []lease.Grant) *recallOrder {
 	return o
 }
 
-// answered takes the agent's word on a task: it returns it, or has begun with
-// it. It says whether a thief waits for it.
+// answered records that an agent returned or kept a task, and reports whether a recall was pending
+// for it.
 func (r *recalls) answered(id ledger.TaskID, epoch uint64, returned bool) bool {
 	if r.open.Load() == 0 {
 		return false
@@ -112,7 +113,7 @@ func (r *recalls) answered(id ledger.TaskID, epoch uint64, returned bool) bool {
 	return false
 }
 
-// end closes an order: what is returned from now on goes back to the queue.
+// end closes a recall and returns the tasks received so far. Tasks returned later are requeued.
 func (r *recalls) end(o *recallOrder) []lease.Grant {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -125,7 +126,7 @@ func (r *recalls) end(o *recallOrder) []lease.Grant {
 	return o.returned
 }
 
-// ended notes that an agent ends a task: it does not return it.
+// ended resolves any pending recall of a task that the agent is settling.
 func (n *Agents) ended(agent string, s *api.Settlement) {
 	if n.recalls.open.Load() == 0 {
 		return
@@ -135,7 +136,7 @@ func (n *Agents) ended(agent string, s *api.Settlement) {
 	}
 }
 
-// workOf is the working session of an agent here, if it has one.
+// workOf returns an agent's local work session, or nil.
 func (s *sessions) workOf(agent string) *session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -145,8 +146,8 @@ func (s *sessions) workOf(agent string) *session {
 	return nil
 }
 
-// loadOf is an agent's load: what it says, or what it holds of its limit, or
-// of what it holds and asks for.
+// loadOf returns the larger of an agent's reported load and the used share of its capacity. Without
+// a limit, its capacity is the tasks held plus the tasks requested.
 func (n *Agents) loadOf(agent string, held int) float64 {
 	_, load := n.Roster.Of(agent)
 	limit := 0

@@ -13,17 +13,17 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Bounds of renewing for agents.
+// Limits of automatic lease renewal.
 const (
-	maxRenewMillis  = 1_000 // how long the loop sleeps at most: sessions come and go
-	renewalsAtOnce  = 8     // calls
+	maxRenewMillis  = 1_000 // maximum sleep, so that new sessions are noticed
+	renewalsAtOnce  = 8     // concurrent requests
 	renewalsTimeout = 5 * time.Second
 	recheckAfter    = 2 * heldLimit // outlasts a new leader's wait for reports
 )
 
-// renewLoop renews, for every agent with a working session, what it holds: a
-// batch a shard, not a call a task. After a failover it renews everything at once and
-// again after recheckAfter, so that a holder learns promptly if it lost its lease.
+// renewLoop renews the leases of all agents with a work session, in batches per shard. After a
+// failover it renews everything immediately and again after recheckAfter, so that a holder learns
+// promptly if it lost its lease.
 func (n *Agents) renewLoop() {
 	t := time.NewTimer(maxRenewMillis * time.Millisecond)
 	defer t.Stop()
@@ -76,15 +76,15 @@ func (n *Agents) renewAll(slots chan struct{}, shard uint32, list []lease.RenewR
 	}
 }
 
-// claimAnswer says what became of one of many claims; Code "" is that it holds.
+// claimAnswer is the result of one claim in a batch. An empty Code means that the lease is valid.
 type claimAnswer struct {
 	Code        string `json:"c,omitempty"`
 	LeaseMillis int64  `json:"l,omitempty"`
 }
 
-// claims renews leases of one shard (and marks them started, or takes their
-// progress) at its leader. Those that are over are dropped, and their agents
-// told. A shard without a leader answers nothing: the next round asks again.
+// claims sends a batch of renewals, starts and progress reports to a shard leader. It drops the
+// leases that have ended and notifies their agents. It returns nil if the request fails; the next
+// round retries.
 func (n *Agents) claims(ctx context.Context, shard uint32, list []lease.RenewRequest) []claimAnswer {
 	for i := range list {
 		list[i].Node = n.ID.RaftID
@@ -92,7 +92,7 @@ func (n *Agents) claims(ctx context.Context, shard uint32, list []lease.RenewReq
 	answers, err := route.OnLeader(ctx, n.Router, shard, route.MethodRenewMany, list, n.renewManyHere)
 	if err != nil || len(answers) != len(list) {
 		if !n.Closing() {
-			n.Cfg.Logger.Debug("leases not renewed yet", "layer", "L5", "shard", shard, "count", len(list), "error", err)
+			n.Cfg.Logger.Debug("lease renewal failed; will retry", "layer", "L5", "shard", shard, "count", len(list), "error", err)
 		}
 		return nil
 	}
@@ -137,8 +137,8 @@ func (n *Agents) renewManyHere(_ context.Context, list []lease.RenewRequest) ([]
 	return out, nil
 }
 
-// lapsed says why a claim does not hold, and has it recorded when there is
-// such a task.
+// lapsed returns the reason code for an invalid claim. It records the rejection if the task is
+// still open.
 func (n *Agents) lapsed(q *lease.RenewRequest) string {
 	m := n.TaskShard(q.ID.Shard())
 	if m == nil {
@@ -155,9 +155,8 @@ func (n *Agents) lapsed(q *lease.RenewRequest) string {
 	return "stale_lease"
 }
 
-// claimMany claims what an agent says it holds, started or not, and returns
-// what it holds no more. What could not be asked is taken to hold: the renewal
-// loop asks again.
+// claimMany renews the leases that an agent reports, and returns revocations for those that have
+// ended. A lease that cannot be checked is assumed valid until the renewal loop retries it.
 func (n *Agents) claimMany(ctx context.Context, agent string, list []api.HeldClaim) []api.SessionEvent {
 	byShard := map[uint32][]lease.RenewRequest{}
 	var bad []api.SessionEvent

@@ -11,13 +11,14 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// Replay holds the leases that the audit log has a record of against other weights.
+// Replay re-evaluates the sampled leases in the audit log with different ranking weights.
 type Replay struct {
 	weights lease.RankWeights
 	found   compliance.Tally
 }
 
-// NewReplay has leases decided by the weights that a node would be started with.
+// NewReplay returns a Replay for the given weights, which are validated and defaulted as at node
+// startup.
 func NewReplay(success, load, trust float64) (*Replay, error) {
 	c := sched.Config{WeightSuccess: success, WeightLoad: load, WeightTrust: trust}
 	if err := c.Validate(); err != nil {
@@ -27,14 +28,14 @@ func NewReplay(success, load, trust float64) (*Replay, error) {
 	return &Replay{weights: lease.RankWeights{Success: c.WeightSuccess, Load: c.WeightLoad, Trust: c.WeightTrust}}, nil
 }
 
-// Add takes a record.
+// Add evaluates an audit record. It ignores records that are not lease samples.
 func (r *Replay) Add(x *api.Record) {
 	if x.RulePack != compliance.Ranking {
 		return
 	}
 	var c contest
 	if json.Unmarshal([]byte(x.Evidence), &c) != nil || len(c.Agents) == 0 {
-		r.found.Count(compliance.Difference{Now: "unknown", Unknown: "the agents that waited"}, x.Action+":"+x.Target, x.TaskID)
+		r.found.Count(compliance.Difference{Now: "unknown", Unknown: "the waiting agents"}, x.Action+":"+x.Target, x.TaskID)
 		return
 	}
 	got := &c.Agents[0]
@@ -43,26 +44,26 @@ func (r *Replay) Add(x *api.Record) {
 	switch {
 	case c.Left > 0:
 		d.Now, d.Unknown = "unknown", "more agents than a record holds"
-	case is != was: // else it is not the weights: its rival came or went at that moment
+	case is != was: // count only differences that the weights cause, not timing
 		d.Now, d.Rule = is.Agent, r.weights.Decisive(is.standing(), got.standing())
 		if got.Away && !is.Away && r.weights.Score(got.standing()) >= r.weights.Score(is.standing()) {
-			d.Rule = "where it waited"
+			d.Rule = "node locality"
 		}
 	}
 	r.found.Count(d, x.Action+":"+x.Target, x.TaskID)
 }
 
-// Differences are what was found.
+// Differences returns the results of the replay.
 func (r *Replay) Differences() []compliance.Difference { return r.found.List() }
 
 func (r *rival) standing() lease.Standing {
 	return lease.Standing{Success: r.Success, Load: r.Load, Trust: r.Trust}
 }
 
-// winner is who gets the task by weights: the best that waits at the task's leader, unless one
-// elsewhere leads by giftMargin. Of equals it is who got it, or stands first.
+// winner returns the agent that w selects: the best one on the shard leader, unless a remote agent
+// leads by giftMargin. Ties go to the earlier entry, and the actual winner is first.
 func (c *contest) winner(w lease.RankWeights) *rival {
-	var best [2]*rival // here, away
+	var best [2]*rival // local, remote
 	for i := range c.Agents {
 		x := &c.Agents[i]
 		at := &best[0]

@@ -12,21 +12,21 @@ import (
 )
 
 const (
-	// heldLimit bounds a leader change's wait for the reports of connected nodes.
-	// A node that died is not waited for: its connection breaks. Longer, and a shard
-	// would stand still for more than 1.5 s after its leader has hung up or lost its
-	// power. One that is only slow may hold tasks that agents have begun with: given
-	// again, they would be begun twice. So a question is left to it for as long as a
-	// call may take, if its connection carries anything: see patient.
+	// heldLimit is how long a new leader waits for lease reports from connected nodes. It does not
+	// wait for a node whose connection has broken. A longer limit would stall a shard for more than
+	// 1.5 s after its leader hangs or loses power.
+	//
+	// A node that is merely slow may hold started tasks, and reassigning them would run them twice.
+	// If its connection still carries traffic, the request therefore gets the full call timeout.
 	heldLimit = time.Second
-	// heldLate is for how long a node is asked that was silent for heldLimit: what
-	// nobody was given meanwhile its agents keep.
+	// heldLate is how long the leader keeps querying a node that missed heldLimit. The node's
+	// agents keep any tasks that have not been reassigned.
 	heldLate = 10 * time.Second
-	// heldAgain is the pause before a node that refused to report is asked again.
+	// heldAgain is the delay before a failed report request is retried.
 	heldAgain = 20 * time.Millisecond
 )
 
-// heldRequest asks what is held of a shard, for the leader of a term.
+// heldRequest asks a node for its leases in a shard, on behalf of the leader of Term.
 type heldRequest struct {
 	Shard uint32 `json:"shard"`
 	Term  uint64 `json:"term"`
@@ -41,9 +41,8 @@ type heldReport struct {
 	Early bool          `json:"early,omitempty"` // see lease.Unconfirmed
 }
 
-// returnGrace is how long a new leader gives the agents of a node that is down
-// to connect elsewhere and say what they hold, before it gives away what nobody
-// reports. What came in its own term does not wait for it.
+// returnGrace is how long a new leader lets the agents of a failed node reconnect and report their
+// leases before it reassigns their tasks. Tasks created in the new term are not delayed.
 const returnGrace = 250 * time.Millisecond
 
 func (n *Agents) awaitReturns() {
@@ -60,8 +59,7 @@ func (n *Agents) awaitReturns() {
 	}
 }
 
-// openDesk asks every connected node which tasks of the shard its agents hold,
-// then lets the desk give leases.
+// openDesk collects a shard's leases from all connected nodes, and then opens its lease table.
 func (n *Agents) openDesk(shard uint32, term uint64) {
 	n.recollect()
 	reports := append(n.Holds.WitnessedOf(shard), n.Holds.Told(shard, term, n.ID.RaftID)...)
@@ -74,9 +72,9 @@ func (n *Agents) openDesk(shard uint32, term uint64) {
 			list, err := n.reportOf(ctx, v.RaftID, shard, term)
 			if err != nil {
 				if n.Ctx.Err() != nil {
-					return // the node stops
+					return // the node is stopping
 				}
-				n.Cfg.Logger.Warn("no report of held tasks: they are given again", "layer", "L5", "shard", shard, "node", v.NodeID, "error", err)
+				n.Cfg.Logger.Warn("node did not report its leases; its tasks may be reassigned", "layer", "L5", "shard", shard, "node", v.NodeID, "error", err)
 				n.Background(func() { n.lateReport(v.RaftID, shard, term) })
 				return
 			}
@@ -88,13 +86,12 @@ func (n *Agents) openDesk(shard uint32, term uint64) {
 	wg.Wait()
 	d := n.Desk(shard)
 	if d == nil {
-		return // dropped meanwhile
+		return // the replica was removed
 	}
 	d.Open(term, reports, n.NowMillis())
 }
 
-// reportOf asks a node for what its agents hold of a shard, as long as it is
-// connected.
+// reportOf requests a node's leases in a shard, retrying while the node is connected.
 func (n *Agents) reportOf(ctx context.Context, node uint64, shard uint32, term uint64) (out []lease.Report, err error) {
 	before := n.Peers.Received(node)
 	list, err := awaitReport(ctx, func() bool { return n.Peers.Up(node) }, func() ([]heldReport, error) {
@@ -108,8 +105,8 @@ func (n *Agents) reportOf(ctx context.Context, node uint64, shard uint32, term u
 	return out, err
 }
 
-// patient is for one question to a node. It ends with ctx when nothing was heard of the node
-// meanwhile, and with all otherwise.
+// patient returns the context for one request to a node. When ctx ends, the request is cancelled
+// only if heard returns false. Otherwise it lasts until all ends.
 func patient(ctx, all context.Context, heard func() bool) (context.Context, context.CancelFunc) {
 	call, cancel := context.WithCancel(all)
 	stop := context.AfterFunc(ctx, func() {
@@ -123,7 +120,7 @@ func patient(ctx, all context.Context, heard func() bool) (context.Context, cont
 	}
 }
 
-// lateReport goes on asking a node that the desk did not wait for any longer.
+// lateReport keeps querying a node that missed the recovery timeout.
 func (n *Agents) lateReport(node uint64, shard uint32, term uint64) {
 	ctx, cancel := context.WithTimeout(n.Ctx, heldLate)
 	defer cancel()
@@ -134,8 +131,8 @@ func (n *Agents) lateReport(node uint64, shard uint32, term uint64) {
 	}
 }
 
-// awaitReport asks a node until it answers, its connection is gone (no report,
-// no error) or ctx is over.
+// awaitReport retries ask until it succeeds, ctx ends or the node disconnects. A disconnect returns
+// no report and no error.
 func awaitReport(ctx context.Context, up func() bool, ask func() ([]heldReport, error)) ([]heldReport, error) {
 	for up() {
 		list, err := ask()

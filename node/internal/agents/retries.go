@@ -7,7 +7,8 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// notPast is what of handles agent may be given; others are looked for the rest.
+// notPast returns the handles that agent may lease, and looks for other agents to take the retries
+// that it failed.
 func (n *Agents) notPast(d *lease.Desk, handles []sched.Handle, agent string, nowMillis int64) []sched.Handle {
 	if d.Retried.Load() == 0 {
 		return handles
@@ -16,8 +17,8 @@ func (n *Agents) notPast(d *lease.Desk, handles []sched.Handle, agent string, no
 	return n.findOthers(past, handles)
 }
 
-// findOthers looks who else takes tasks that went past an agent, and adds those to
-// mine that are the agent's after all.
+// findOthers offers withheld retries to other agents. A retry that finds no agent and cannot wait
+// is appended to mine.
 func (n *Agents) findOthers(list []lease.Passed, mine []sched.Handle) []sched.Handle {
 	for _, p := range list {
 		may := func(agent string) bool { return !slices.Contains(p.Without, agent) }
@@ -34,7 +35,7 @@ func (n *Agents) findOthers(list []lease.Passed, mine []sched.Handle) []sched.Ha
 		}
 		n.Idlers.retries.Add(p)
 		select {
-		case n.Backlog <- struct{}{}: // the peers are told
+		case n.Backlog <- struct{}{}: // notifies the peers
 		default:
 		}
 	}

@@ -12,22 +12,21 @@ import (
 	"github.com/quorate/quorate/node/internal/tasks"
 )
 
-// Agents knows the cluster's agents, and gives those of this node their work.
+// Agents manages the cluster's agents and dispatches tasks to those on this node.
 type Agents struct {
 	*route.Router
 	rules *rules.Rules
 	tasks *tasks.Tasks
 
 	Holds  *lease.Holdings
-	Roster *roster // who was heard of
-	Rater  *rater  // who does best
+	Roster *roster // liveness and statistics
+	Rater  *rater  // ranking
 	Seats  seats
 
-	Sessions *sessions // connections that agents keep open
-	Turns    turns     // which instance of an agent may go on
+	Sessions *sessions // open agent connections
+	Turns    turns     // orders an agent's sessions for fencing
 
-	// Work that moves between nodes: to agents that wait elsewhere, away from those
-	// that have too much, and back.
+	// Load balancing between nodes: work stealing, remote assignment and recalls.
 	Thieves *thieves
 	Idlers  *idlers
 	Depths  *depths
@@ -39,17 +38,17 @@ type Agents struct {
 	autonomy  autonomy
 	overview  overview
 
-	// Warn adds to leases what went wrong on tasks like theirs.
+	// Warn attaches known pitfalls from similar tasks to leases.
 	Warn func([]api.Lease)
-	// What the handoffs' room does for this one: it looks for offers to an agent that
-	// begins to work here, and accepts one for it. ok: the agent has the task.
+	// Handoffs holds callbacks into the handoff service. Look finds pending offers for an agent
+	// that is new on this node. Accept accepts an offer and reports whether the agent got the task.
 	Handoffs struct {
 		Look   func(agent string)
 		Accept func(ctx context.Context, agent, handoff string) (g lease.Grant, ok bool)
 	}
 }
 
-// New gives agents the tasks that suit them best by weights.
+// New returns an Agents that ranks agents with the given weights.
 func New(r *route.Router, decide *rules.Rules, t *tasks.Tasks, weights lease.RankWeights) *Agents {
 	n := &Agents{Warn: func([]api.Lease) {}, Router: r, rules: decide, tasks: t, Holds: lease.NewHoldings(r.Cfg.Now), Roster: newRoster(r.NowMillis),
 		Sessions: newSessions(r.Cfg.Now), Thieves: newThieves(), Idlers: newIdlers(), Depths: newDepths()}
@@ -75,9 +74,9 @@ func New(r *route.Router, decide *rules.Rules, t *tasks.Tasks, weights lease.Ran
 	return n
 }
 
-// Run begins to give work, to renew leases and to watch who is silent.
+// Run starts the background loops for dispatch, lease renewal and liveness.
 func (n *Agents) Run() {
-	n.Loop(n.noteLoop) // first: it reads the notes that the others need
+	n.Loop(n.noteLoop) // first, because it loads state that the others need
 	n.Loop(n.deskLoop)
 	n.Loop(n.agentLoop)
 	n.Loop(n.depthLoop)

@@ -11,20 +11,19 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// roster is what a node heard of agents. On every node it collects who was
-// seen, for the control shard's leader; on that leader it is the cluster's
-// view of who is alive, which the replicated state follows. All of it is
-// volatile.
+// roster tracks agent liveness, load and statistics in memory. Every node collects the agents that
+// it has seen and reports them to the control leader. The leader's view determines the replicated
+// agent states.
 type roster struct {
 	now   func() int64
-	ahead func() int64 // that the ledger's time is, which people are told
+	ahead func() int64 // offset of ledger time, used for displayed times
 	mu    struct {
 		sync.Mutex
-		fresh    map[string]int64      // seen here since the last flush: when
+		fresh    map[string]int64      // last contact, for agents seen since the last flush
 		view     map[string]*agentView // the leader's view
-		beats    map[string]beat       // what agents said here of themselves
-		loads    map[string]float64    // as agents reported, here or at a peer
-		score    map[string]*record    // attempts
+		beats    map[string]beat       // latest heartbeats received by this node
+		loads    map[string]float64    // loads reported to this node or a peer
+		score    map[string]*record    // attempt statistics
 		backoffs map[string]*backoff   // of agents whose last attempt here failed
 		counts
 		watched watched
@@ -33,36 +32,36 @@ type roster struct {
 
 type agentView struct {
 	lastMillis int64
-	holds      int64 // when a node said last that it holds a lease
+	holds      int64 // when a node last reported that the agent holds a lease
 	rests      string
 	promise
 	load      float64
 	current   int
-	says      string // of itself, if that is not healthy
-	node      string // that saw it last
-	at, ended int64  // when that was, and when a connection to it ended, by that node's clock; 0 not known
+	says      string // self-reported state, unless healthy
+	node      string // node that last saw the agent
+	at, ended int64  // last contact and disconnect, by that node's clock; 0: unknown
 }
 
-// sighting is news of one agent.
+// sighting is a liveness report about one agent.
 type sighting struct {
 	Agent   string   `json:"agent"`
 	Load    *float64 `json:"load,omitempty"`
 	Current int      `json:"current,omitempty"`
 	State   string   `json:"state,omitempty"`
-	Says    string   `json:"says,omitempty"` // the word for it, if that is another
+	Says    string   `json:"says,omitempty"` // self-reported state, for display
 	Node    string   `json:"node"`
-	Age     int64    `json:"age_ms,omitempty"` // how long ago; clocks of two nodes are not compared
-	At      int64    `json:"at_ms,omitempty"`  // when, by Node's clock; 0 not said
-	Rests   string   `json:"rests,omitempty"`  // why, if it does
-	Whole   bool     `json:"whole,omitempty"`  // with Load: Rests counts as well
-	Holds   bool     `json:"holds,omitempty"`  // no word of it, but its lease lasts (silence.go)
+	Age     int64    `json:"age_ms,omitempty"` // relative, because node clocks are not comparable
+	At      int64    `json:"at_ms,omitempty"`  // by Node's clock; 0: unset
+	Rests   string   `json:"rests,omitempty"`  // reason for a backoff, if any
+	Whole   bool     `json:"whole,omitempty"`  // Rests is valid even though Load is set
+	Holds   bool     `json:"holds,omitempty"`  // the agent is silent but holds a valid lease (silence.go)
 }
 
 type goneRequest struct {
 	Agent  string `json:"agent"`
 	Age    int64  `json:"age_ms"` // how long ago the connection ended
 	Node   string `json:"node,omitempty"`
-	At     int64  `json:"at_ms,omitempty"`  // when, by Node's clock; 0 not said
+	At     int64  `json:"at_ms,omitempty"`  // by Node's clock; 0: unset
 	Silent bool   `json:"silent,omitempty"` // the connection timed out; the agent did not close it
 }
 
@@ -79,14 +78,14 @@ func newRoster(now func() int64) *roster {
 	return r
 }
 
-// seen notes that an agent called this node.
+// seen records that an agent contacted this node.
 func (r *roster) seen(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.fresh[id] = r.now()
 }
 
-// says notes the load an agent reports.
+// says records an agent's reported load.
 func (r *roster) says(id string, load float64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -95,7 +94,7 @@ func (r *roster) says(id string, load float64) {
 	}
 }
 
-// Of is an agent's attempts and the load it reported.
+// Of returns an agent's attempt counts and reported load.
 func (r *roster) Of(id string) (t tally, load float64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -105,7 +104,7 @@ func (r *roster) Of(id string) (t tally, load float64) {
 	return t, r.mu.loads[id]
 }
 
-// forget drops what is known of an agent that is gone.
+// forget removes the state of a deregistered agent.
 func (r *roster) forget(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -132,8 +131,8 @@ func (r *roster) takeFresh(nodeID string) []sighting {
 	return out
 }
 
-// merge takes sightings into the leader's view, and returns those that say
-// something: others are from before an end that is known, and were slow.
+// merge applies liveness reports to the leader's view and returns those that it accepted. It
+// ignores delayed reports that predate a known disconnect.
 func (r *roster) merge(list []sighting) (news []sighting) {
 	now := r.now()
 	r.mu.Lock()
@@ -156,7 +155,7 @@ func (r *roster) merge(list []sighting) (news []sighting) {
 		}
 		v.lastMillis, v.node, v.at = max(v.lastMillis, now-s.Age), s.Node, max(v.at, s.At)
 		news = append(news, s)
-		if s.Load == nil || s.Whole { // a heartbeat alone does not say
+		if s.Load == nil || s.Whole { // a forwarded heartbeat has no backoff state
 			v.rests = s.Rests
 		}
 		if s.Load != nil {
@@ -166,7 +165,7 @@ func (r *roster) merge(list []sighting) (news []sighting) {
 	return news
 }
 
-// restart gives every agent a fresh start under a new leader.
+// restart resets every agent's liveness timer on a new leader.
 func (r *roster) restart(ids []string) {
 	now := r.now()
 	r.mu.Lock()
@@ -177,14 +176,14 @@ func (r *roster) restart(ids []string) {
 	}
 }
 
-// last is when the leader heard of an agent; one it never heard of starts now.
+// last returns when the leader last saw an agent. An unknown agent counts as seen now.
 func (r *roster) last(id string) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.viewOf(id).lastMillis
 }
 
-// viewOf is the leader's view of an agent. Call with the lock held.
+// viewOf returns the leader's view of an agent, creating it if necessary. Call with the lock held.
 func (r *roster) viewOf(id string) *agentView {
 	v := r.mu.view[id]
 	if v == nil {
@@ -194,14 +193,14 @@ func (r *roster) viewOf(id string) *agentView {
 	return v
 }
 
-// describe lays the leader's view over an agent's replicated state.
+// describe adds the leader's view and statistics to an agent's replicated state.
 func (r *roster) describe(a *api.Agent, declared float64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.overlay(a, declared)
 }
 
-// overlay is describe with the lock held.
+// overlay implements describe. Call with the lock held.
 func (r *roster) overlay(a *api.Agent, declared float64) {
 	if v := r.mu.view[a.AgentID]; v != nil {
 		a.LastHeartbeat, a.Load, a.CurrentTasks, a.NodeID, a.Says = spec.TimePtr(v.lastMillis+r.ahead()), v.load, v.current, v.node, v.says
@@ -218,8 +217,8 @@ func (r *roster) overlay(a *api.Agent, declared float64) {
 	a.Lost, a.Trust, a.MeasuredFrom = t.Lost, t.trust(), spec.TimeOf(r.mu.since+r.ahead())
 }
 
-// flushSeen sends what was seen here to the control leader. Lost news is
-// repeated by the agent's next call.
+// flushSeen sends liveness reports to the control leader. If a report is lost, the agent's next
+// call produces another.
 func (n *Agents) flushSeen() {
 	for _, id := range n.Sessions.All() {
 		n.Roster.seen(id)
@@ -233,13 +232,13 @@ func (n *Agents) flushSeen() {
 	n.Background(func() {
 		_, err := route.OnLeader(n.Ctx, n.Router, spec.ControlShard, route.MethodSeen, list, n.seenHere)
 		if err != nil && !n.Closing() {
-			n.Cfg.Logger.Debug("sightings not delivered", "layer", "L3", "error", err)
+			n.Cfg.Logger.Debug("failed to send agent liveness reports", "layer", "L3", "error", err)
 		}
 	})
 }
 
-// seenHere merges sightings on the control leader and corrects the replicated
-// state of agents that came back or changed it.
+// seenHere merges liveness reports on the control leader. It updates the replicated state of agents
+// that returned or reported a new state.
 func (n *Agents) seenHere(ctx context.Context, list []sighting) (struct{}, error) {
 	list = n.Roster.merge(list)
 	var cmds []ledger.Command
@@ -271,13 +270,13 @@ func (n *Agents) seenHere(ctx context.Context, list []sighting) (struct{}, error
 	return struct{}{}, nil
 }
 
-// sightingSlackMs is what a sighting may be off: it was noted shortly before
-// it was sent, and so was the end of the connection.
+// sightingSlackMs is the tolerance for comparing a liveness report with a disconnect. Both are
+// timestamped shortly before they are sent.
 const sightingSlackMs = 20
 
-// ended notes the end of an agent's connection. It is no loss if the agent was
-// heard of since. A sighting by the node that tells of the end is compared by
-// that node's clock: it may have been longer on its way than the slack.
+// ended records a disconnect and reports whether the agent is lost, meaning not seen since. Reports
+// from the same node are compared by that node's clock, because network delay can exceed the
+// tolerance.
 func (r *roster) ended(q *goneRequest) (lost bool) {
 	last := r.last(q.Agent)
 	r.mu.Lock()
@@ -293,8 +292,8 @@ func (r *roster) ended(q *goneRequest) (lost bool) {
 	return true
 }
 
-// goneHere takes the end of an agent's connection on the control leader,
-// unless the agent was heard of since.
+// goneHere handles an agent's disconnect on the control leader. It does nothing if the agent has
+// been seen since.
 func (n *Agents) goneHere(ctx context.Context, q goneRequest) (struct{}, error) {
 	if !n.Roster.ended(&q) {
 		return struct{}{}, nil

@@ -8,13 +8,12 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// The trust score is the one that Works With Agents publishes (trust score, CC BY 4.0),
-// over what this cluster measured. Its weights are those of all parts; a part that nothing
-// here measures, or not yet, is left out, and the rest is divided by the weights that
-// remain. Else nobody would get above 0.60.
+// The trust score applies the formula published by Works With Agents (trust score, CC BY 4.0) to
+// this cluster's measurements. Unmeasured components are omitted and the remaining weights are
+// normalised; otherwise no agent could exceed 0.60.
 //
-// Rejected: to take agents' own words for what is not measured, as the published server's
-// clients report them. They are shown as claims.
+// Unlike the published server, the score does not use self-reported values. They are only displayed
+// as claims.
 const (
 	weightSuccess  = 0.30
 	weightPitfalls = 0.20
@@ -25,23 +24,23 @@ const (
 	enoughPitfalls = 10
 )
 
-// A newcomer starts at seedScore, as the published onboarding has it; after as much as
-// this, what was measured weighs as much as that.
+// A new agent starts at seedScore, as in the published onboarding. Measurements reach equal weight
+// with the seed after seedAttempts attempts and seedWatched seconds.
 const (
 	seedScore    = 0.60
 	seedAttempts = 4
 	seedWatched  = 3600 // seconds
 )
 
-// standing is what makes an agent's score.
+// standing holds the inputs of an agent's trust score.
 type standing struct {
 	tally
 	watch
-	ratings, raters float64 // the sum, 1 to 5 each
-	pitfalls        int     // that it was the first to report
+	ratings, raters float64 // sum and count of peer ratings, each 1 to 5
+	pitfalls        int     // pitfalls that it reported first
 }
 
-// watch is for how long an agent's state was looked at, and how much of that it was well.
+// watch holds an agent's uptime and total observed time.
 type watch struct{ Up, Watched float64 } // seconds
 
 func (s *standing) parts() []api.TrustPart {
@@ -56,14 +55,15 @@ func (s *standing) parts() []api.TrustPart {
 	if s.raters > 0 {
 		parts[3].Measured, parts[3].Value = true, s.ratings/s.raters/bestRating
 	}
-	// Who meets no pitfalls has none to report: the part counts once it helps.
+	// An agent may have no pitfalls to report, so this component counts only if it raises the
+	// score.
 	if parts[1].Value = min(float64(s.pitfalls)/enoughPitfalls, 1); parts[1].Value > score(parts) {
 		parts[1].Measured = true
 	}
 	return parts
 }
 
-// score is the sum of the parts that are measured, by their weights.
+// score returns the weighted mean of the measured components.
 func score(parts []api.TrustPart) float64 {
 	sum, weights := 0.0, 0.0
 	for _, p := range parts {
@@ -75,7 +75,7 @@ func score(parts []api.TrustPart) float64 {
 	return math.Round(1000*sum/weights) / 1000
 }
 
-// levelOf is the published tier of a score.
+// levelOf returns the published tier of a score.
 func levelOf(score float64) string {
 	switch {
 	case score >= api.TrustedScore:
@@ -95,14 +95,13 @@ func standingOf(a *api.Agent) standing {
 	return standing{tally: tally{a.Completed, a.Failed, a.Lost}, watch: watch{a.Up, a.Watched}}
 }
 
-// voices are what agents say: others' ratings, claims of their own, and the pitfalls that
-// they reported.
+// voices holds agents' peer ratings, self-reported claims and pitfall counts.
 type voices struct {
 	of       map[string][]ledger.Opinion
 	pitfalls map[string]int
 }
 
-// voicesOf collects them, of all agents that have any.
+// voicesOf collects the ratings, claims and pitfall counts of agents.
 func voicesOf(c *ledger.Control, agents []ledger.Agent) *voices {
 	v := &voices{of: map[string][]ledger.Opinion{}, pitfalls: map[string]int{}}
 	for i := range agents {
@@ -116,7 +115,8 @@ func voicesOf(c *ledger.Control, agents []ledger.Agent) *voices {
 	return v
 }
 
-// hear adds what is said of an agent. Its own claims count nothing.
+// hear adds an agent's peer ratings and pitfall count to s. It returns the agent's own claims,
+// which do not affect the score.
 func (s *standing) hear(v *voices, agent string) (claims json.RawMessage) {
 	s.pitfalls = v.pitfalls[agent]
 	for _, o := range v.of[agent] {
@@ -130,14 +130,14 @@ func (s *standing) hear(v *voices, agent string) (claims json.RawMessage) {
 	return claims
 }
 
-// rate enters agents' scores.
+// rate sets the trust score of each agent in list.
 func (n *Agents) rate(list []api.Agent) {
 	for i, t := range n.Judge(list) {
 		list[i].Score = t.Score
 	}
 }
 
-// Judge makes agents' trust of what was measured of them, and what others say.
+// Judge computes agents' trust from their measurements and peer ratings.
 func (n *Agents) Judge(list []api.Agent) []api.Trust {
 	ids, out := make([]ledger.Agent, len(list)), make([]api.Trust, len(list))
 	for i := range list {

@@ -10,36 +10,35 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// sessions are the agents connected to this node.
+// sessions holds the agent sessions on this node.
 type sessions struct {
 	clock func() time.Time
 	mu    struct {
 		sync.Mutex
 		of    map[string]*session
-		works int              // those among them that renew what they hold
-		away  map[string]int64 // agents whose session ended a moment ago: when they came to another node, 0 not yet
+		works int              // number of work sessions
+		away  map[string]int64 // recently disconnected agents: when they reconnected to a peer, or 0
 	}
 }
 
 type session struct {
-	bell   chan struct{} // capacity 1: there are events
-	fenced chan struct{} // closed when the agent connected again, or is not registered any more
-	why    error         // the latter, set before
+	bell   chan struct{} // capacity 1; signals pending events
+	fenced chan struct{} // closed when the session is replaced or terminated
+	why    error         // reason for termination; set before fenced is closed
 	opened time.Time
-	work   bool // its node renews what the agent holds
+	work   bool // a work session: the node renews its leases
 	turn   uint32
-	room   atomic.Int64 // tasks it asks for beside those it has, as last heard
+	room   atomic.Int64 // additional tasks that the agent last requested
 
 	mu struct {
 		sync.Mutex
-		events []api.SessionEvent // what it has to be told
-		lost   bool               // more than that
+		events []api.SessionEvent // events to send
+		lost   bool               // the event queue overflowed
 	}
 }
 
-// sessionQueue bounds what waits to be told to a slow reader: all it may hold
-// can be over at once. A session that is further behind ends, and the next one's
-// hello says what the agent still has.
+// sessionQueue limits the events queued for a slow reader. It is large enough to revoke all of an
+// agent's leases at once. On overflow the session ends, and the next hello reconciles the leases.
 const sessionQueue = api.MaxCredit
 
 func newSessions(clock func() time.Time) *sessions {
@@ -51,7 +50,7 @@ func newSessions(clock func() time.Time) *sessions {
 
 func (s *sessions) open(id string, turn uint32) *session { return s.enter(id, false, turn) }
 
-// openWork opens a session whose node renews.
+// openWork opens a work session, whose leases the node renews automatically.
 func (s *sessions) openWork(id string, turn uint32) *session { return s.enter(id, true, turn) }
 
 func (s *sessions) enter(id string, work bool, turn uint32) *session {
@@ -68,7 +67,7 @@ func (s *sessions) enter(id string, work bool, turn uint32) *session {
 	return x
 }
 
-// fence ends a session that another took the place of. Call with the lock held.
+// fence ends a replaced or terminated session. Call with the lock held.
 func (s *sessions) fence(x *session) {
 	close(x.fenced)
 	if x.work {
@@ -76,7 +75,7 @@ func (s *sessions) fence(x *session) {
 	}
 }
 
-// working are the agents whose node renews for them.
+// working returns the agents that have a work session.
 func (s *sessions) working() map[string]struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -92,9 +91,8 @@ func (s *sessions) working() map[string]struct{} {
 	return ids
 }
 
-// moved takes the news that an agent connected to another node: its session
-// here is fenced if older says so, and one that ended just now is no loss. It
-// says whether a session was fenced.
+// moved records that an agent connected to another node, so a recent disconnect does not count as a
+// loss. It fences the local session if older returns true, and reports whether it did.
 func (s *sessions) moved(id string, nowMillis int64, older func(*session) bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -110,7 +108,7 @@ func (s *sessions) moved(id string, nowMillis int64, older func(*session) bool) 
 	return true
 }
 
-// back forgets an agent's absence and says whether it went on elsewhere.
+// back clears an agent's disconnect record and reports whether it reconnected to another node.
 func (s *sessions) back(id string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -119,7 +117,7 @@ func (s *sessions) back(id string) bool {
 	return at > 0
 }
 
-// close ends a session; false when a newer one had taken its place.
+// close removes a session. It returns false if the session was already fenced.
 func (s *sessions) close(id string, x *session) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -134,14 +132,14 @@ func (s *sessions) close(id string, x *session) bool {
 	return true
 }
 
-// Connected says that an agent has a session at this node.
+// Connected reports whether an agent has a session on this node.
 func (s *sessions) Connected(id string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.of[id] != nil
 }
 
-// All are the agents with a session at this node.
+// All returns the agents that have a session on this node.
 func (s *sessions) All() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -152,7 +150,7 @@ func (s *sessions) All() []string {
 	return ids
 }
 
-// tell passes revocations to the connected holders.
+// tell sends revocations to the connected holders.
 func (s *sessions) tell(gone []lease.Revoked) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -175,8 +173,7 @@ func (x *session) revoke(e api.SessionEvent) {
 	}
 }
 
-// told takes what is to be told, limit at most; the bell rings again when there
-// is more.
+// told dequeues up to limit events, and signals again if more remain.
 func (x *session) told(limit int) ([]api.SessionEvent, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -16,14 +16,14 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Limits of what an agent reports.
+// Limits on agent reports.
 const (
 	MaxSettle        = 1024
 	MaxProgressBytes = api.MaxProgressBytes
-	MaxErrorBytes    = 4 << 10 // a longer error is cut, keeping its end
+	MaxErrorBytes    = 4 << 10 // longer errors are truncated from the front
 )
 
-// maxHold is how long an agent may be silent that says so itself.
+// maxHold is the longest lease duration that an agent may request.
 const maxHold = time.Hour
 
 // Start marks a held task running and renews its lease.
@@ -31,12 +31,12 @@ func (n *Agents) Start(ctx context.Context, id string, c api.Claim) (api.Renewal
 	return n.renewAs(ctx, "start", id, c)
 }
 
-// Renew prolongs a lease.
+// Renew extends a lease.
 func (n *Agents) Renew(ctx context.Context, id string, c api.Claim) (api.Renewal, error) {
 	return n.renewAs(ctx, "renew", id, c)
 }
 
-// Progress keeps what the holder reports and renews its lease.
+// Progress stores the holder's progress report and renews its lease.
 func (n *Agents) Progress(ctx context.Context, id string, c api.Claim) (api.Renewal, error) {
 	if e := spec.CheckValue("progress", c.Progress, MaxProgressBytes); e != nil {
 		return api.Renewal{}, e
@@ -53,7 +53,7 @@ func (n *Agents) renewAs(ctx context.Context, verb, id string, c api.Claim) (api
 		return api.Renewal{}, err
 	}
 	if c.LeaseSeconds < 0 || c.LeaseSeconds > maxHold.Seconds() {
-		return api.Renewal{}, problem.Invalid(fmt.Sprintf("lease_seconds %g is not within 0 and %g", c.LeaseSeconds, maxHold.Seconds()))
+		return api.Renewal{}, problem.Invalid(fmt.Sprintf("lease_seconds %g must be between 0 and %g", c.LeaseSeconds, maxHold.Seconds()))
 	}
 	n.Roster.seen(c.AgentID)
 	q := lease.RenewRequest{Hold: int64(c.LeaseSeconds * 1000), ID: tid, Agent: c.AgentID, Node: n.ID.RaftID, Epoch: c.Epoch, Start: verb == "start", Progress: c.Progress, Verb: verb}
@@ -90,7 +90,7 @@ func (n *Agents) renewHere(ctx context.Context, q lease.RenewRequest) (api.Renew
 	case lease.ClaimNoDesk:
 		return r, problem.ErrNotLeader
 	}
-	t, err := n.tasks.TaskHere(ctx, q.ID) // no such task, or what it has become
+	t, err := n.tasks.TaskHere(ctx, q.ID) // the error depends on the task's current state
 	if err != nil {
 		return r, err
 	}
@@ -119,18 +119,18 @@ func (n *Agents) commitRenewal(ctx context.Context, d *lease.Desk, q *lease.Rene
 	return err
 }
 
-// Settle ends held tasks. Each settlement gets its own verdict, in order;
-// completion is fsynced on a quorum before it is answered. A verdict that is
-// repeated after its answer was lost is answered again.
+// Settle reports the outcomes of held tasks and returns one verdict per settlement, in order. A
+// completion is fsynced on a quorum before Settle returns. Repeating a settlement returns the same
+// verdict.
 func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settlement) ([]api.SettleVerdict, error) {
 	if len(list) > MaxSettle {
-		return nil, problem.BatchTooLarge("%d settlements in one call, at most %d", len(list), MaxSettle)
+		return nil, problem.BatchTooLarge("request has %d settlements; the limit is %d", len(list), MaxSettle)
 	}
 	n.deferThrottled(ctx, list)
 	n.Roster.ends(agentID, list)
 	verdicts := make([]api.SettleVerdict, len(list))
 	cmds := make([]ledger.Command, len(list))
-	ends := make([]ledger.Complete, len(list)) // what most are
+	ends := make([]ledger.Complete, len(list)) // preallocated, because most settlements are completions
 	ids := make([]ledger.TaskID, len(list))
 	for i := range list {
 		s := &list[i]
@@ -161,8 +161,8 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 	return verdicts, nil
 }
 
-// gated are the settlements of a call whose results have to pass a gate. Shards answer at the
-// same time.
+// gated collects the settlements whose results must pass a quality gate. Shards add to it
+// concurrently.
 type gated struct {
 	mu   sync.Mutex
 	list []int
@@ -174,8 +174,8 @@ func (g *gated) add(i int) {
 	g.list = append(g.list, i)
 }
 
-// judge asks the gates of some settlements, and leaves the commands to decide instead. No other
-// command is left.
+// judge runs the quality gates for the settlements indexed by some. It replaces their entries in
+// cmds with the resulting commands and clears all other entries.
 func (n *Agents) judge(ctx context.Context, some []int, cmds []ledger.Command, verdicts []api.SettleVerdict) {
 	asked := make([]ledger.Command, len(cmds))
 	for _, i := range some {
@@ -189,7 +189,7 @@ func (n *Agents) judge(ctx context.Context, some []int, cmds []ledger.Command, v
 	copy(cmds, asked)
 }
 
-// settleCommand makes a settlement a command, c if it is a completion.
+// settleCommand converts a settlement to a ledger command. A completion is stored in c.
 func (n *Agents) settleCommand(c *ledger.Complete, s *api.Settlement) (ledger.TaskID, ledger.Command, error) {
 	id, err := n.tasks.Claimed(s.TaskID, s.AgentID, s.Epoch)
 	if err != nil {
@@ -206,7 +206,7 @@ func (n *Agents) settleCommand(c *ledger.Complete, s *api.Settlement) (ledger.Ta
 	return id, end, err
 }
 
-// tail keeps the end of s, at most limit bytes of whole characters.
+// tail returns at most the last limit bytes of s, without splitting a character.
 func tail(s string, limit int) string {
 	if len(s) <= limit {
 		return s

@@ -11,25 +11,23 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// An agent that says nothing may be at work: a build takes as long as it takes.
-// Who holds a lease is judged by the lease: it is well until that ends, for the
-// nodes that know of the lease speak for it. Only one that promised heartbeats,
-// in its manifest or by sending them, is lost when missedBeats did not come. (Who
-// has a session says nothing either; it is lost with its connection.)
+// A silent agent may be busy, for example with a long build. An agent therefore counts as healthy
+// while it holds a valid lease, which its node reports on its behalf. The exception is an agent
+// that declares or sends heartbeats: it is lost after missedBeats intervals. An agent with a
+// session is lost when its connection ends.
 
-// promise is what an agent said of its heartbeats.
+// promise records whether and how often an agent sends heartbeats.
 type promise struct {
-	beats bool   // it sent one
-	every int64  // ms; 0: nothing promised in the manifest
-	of    uint64 // the registration that every was read from
+	beats bool   // it has sent a heartbeat
+	every int64  // interval in the manifest, in ms; 0: none
+	of    uint64 // incarnation that the interval was read from
 }
 
-// missed is the reason of an agent's state when it broke its promise: it loses
-// what it holds. Nodes of before knew no other silence.
+// missed is the state reason of an agent that stopped sending heartbeats and thus loses its leases.
+// Nodes compare this text, and older releases use it for every unresponsive agent.
 const missed = "silent for three heartbeats"
 
-// silentHolders are the agents that hold leases here and are not among those
-// heard of.
+// silentHolders returns liveness reports for the local lease holders that are not in heard.
 func (n *Agents) silentHolders(heard []sighting) (list []sighting) {
 	known := make(map[string]struct{}, len(heard))
 	for i := range heard {
@@ -43,8 +41,8 @@ func (n *Agents) silentHolders(heard []sighting) (list []sighting) {
 	return list
 }
 
-// watchAgents is the control leader's look at who has been silent for too long;
-// the caller repeats it.
+// watchAgents marks agents as unresponsive if they have been silent for too long. The control
+// leader calls it periodically.
 func (n *Agents) watchAgents() {
 	interval := n.Cfg.AgentInterval.Milliseconds()
 	var cmds []ledger.Command
@@ -63,7 +61,7 @@ func (n *Agents) watchAgents() {
 	}
 }
 
-// silent is why an agent counts as unresponsive; "": it does not.
+// silent returns why an agent is unresponsive, or "" if it is not.
 func (r *roster) silent(a *ledger.Agent, interval int64) string {
 	now := r.now()
 	r.mu.Lock()
@@ -72,8 +70,8 @@ func (r *roster) silent(a *ledger.Agent, interval int64) string {
 	if v.of != a.Incarnation {
 		v.of, v.every = a.Incarnation, promisedMillis(a.Manifest)
 	}
-	// Every node hears of the loads that agents tell: who leads since a moment ago
-	// knows by them who sends heartbeats.
+	// Loads are broadcast to all nodes, so a new leader can tell from them which agents send
+	// heartbeats.
 	_, told := r.mu.loads[a.ID]
 	limit := missedBeats * interval
 	if v.every > 0 {
@@ -90,10 +88,9 @@ func (r *roster) silent(a *ledger.Agent, interval int64) string {
 	return fmt.Sprintf("silent for %v, and holds nothing", time.Duration(limit)*time.Millisecond)
 }
 
-// promisedMillis is how often an agent said in its manifest that it sends a
-// heartbeat; 0: it did not.
+// promisedMillis returns the heartbeat interval in a manifest, or 0.
 func promisedMillis(manifest []byte) int64 {
-	if !bytes.Contains(manifest, []byte(`"heartbeat_seconds"`)) { // thousands may be looked at
+	if !bytes.Contains(manifest, []byte(`"heartbeat_seconds"`)) { // avoids decoding thousands of manifests
 		return 0
 	}
 	var m api.Manifest

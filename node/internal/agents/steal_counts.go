@@ -9,8 +9,7 @@ import (
 	"github.com/quorate/quorate/node/internal/lease"
 )
 
-// stealCounts counts the thefts that shards led here recorded, since this node
-// started.
+// stealCounts counts the steals that this node has committed as a shard leader since it started.
 type stealCounts struct {
 	mu struct {
 		sync.Mutex
@@ -20,11 +19,11 @@ type stealCounts struct {
 }
 
 const (
-	maxStealAgents   = 10_000 // counted; later ones are not
+	maxStealAgents   = 10_000 // further agents are not counted
 	stealAgentsShown = 20
 )
 
-// stole counts one task.
+// stole counts one stolen task.
 func (c *stealCounts) stole(q *lease.MoveRequest, name func(uint64) string) {
 	nodes := [2]string{name(q.FromNode), name(q.Node)}
 	c.mu.Lock()
@@ -50,7 +49,7 @@ func (c *stealCounts) agent(id string) *api.AgentSteals {
 	return a
 }
 
-// List is what was counted: by pairs of nodes, and the agents with most.
+// List returns the counts by node pair and for the agents with the most steals.
 func (c *stealCounts) List() api.Steals {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -64,7 +63,7 @@ func (c *stealCounts) List() api.Steals {
 	return sortSteals(s)
 }
 
-// AddSteals adds up what two nodes counted.
+// AddSteals returns the sum of two nodes' steal counts.
 func AddSteals(a, b api.Steals) api.Steals {
 	var s api.Steals
 	nodes, agents := map[[2]string]uint64{}, map[string]api.AgentSteals{}

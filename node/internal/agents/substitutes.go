@@ -13,12 +13,12 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// A substitute for a failing agent is a healthy agent with the same capability that is
-// seen to do better: it completed a task recently and does not keep failing, or it is
-// working on one and its last attempt did not fail. Being registered is not enough, so a
-// queue never waits for an agent that takes no work, and agents that all fail all continue.
+// A substitute for a failing agent is a healthy agent that has the same capability and demonstrably
+// does better. Either it completed a task recently and does not keep failing, or it holds a task
+// and its last attempt did not fail. Registration alone is not enough, so a queue never waits for
+// an agent that takes no work. If all agents fail, none backs off.
 
-// substitutes says which of a failing agent's work others can take over.
+// substitutes lists the capabilities of a failing agent that other agents can take over.
 type substitutes struct {
 	covered   []string // capabilities of its manifest
 	example   string   // one of the substitutes
@@ -56,8 +56,7 @@ func (r *roster) progress(agent string) (s streak, completed int64) {
 	return s, x.last
 }
 
-// alternatives returns the other healthy agents that fully cover a capability in which
-// the seat's agent fails, with those capabilities.
+// alternatives maps other healthy agents to the failing capabilities of s that they fully cover.
 func (n *Agents) alternatives(s *seat) map[string][]string {
 	own, _ := n.Roster.progress(s.agent)
 	failing := slices.DeleteFunc(slices.Clone(s.caps), func(pattern string) bool {
@@ -104,17 +103,17 @@ func (n *Agents) substitutesFor(s *seat) (out substitutes) {
 	return out
 }
 
-// Activity is what one node knows about an agent that leases tasks through it.
+// Activity is a node's view of an agent that leases tasks through it.
 type Activity struct {
 	Agent    string   `json:"agent"`
 	Working  bool     `json:"working,omitempty"`  // it holds a task
 	Failing  bool     `json:"failing,omitempty"`  // its last attempt failed
 	Withheld []string `json:"withheld,omitempty"` // capabilities that it backs off from
-	Backoff  string   `json:"backoff,omitempty"`  // until when and why
+	Backoff  string   `json:"backoff,omitempty"`  // end time and reason of the backoff
 }
 
-// Activities asks all nodes about some agents. It omits idle agents, and nodes that do not
-// respond in time or run an older release.
+// Activities queries all nodes about the given agents. It omits idle agents, and nodes that time
+// out or run an older release.
 func (n *Agents) Activities(ctx context.Context, agents []string) []Activity {
 	if len(agents) == 0 {
 		return nil

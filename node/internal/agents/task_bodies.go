@@ -14,20 +14,19 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// What a node reads of shards: from its own replica, or, where it has none or
-// a replica that has just begun, from the shard's leader.
+// Leased tasks are read from the local replica, or from the shard leader if the replica is missing
+// or lagging.
 
-// replicaWait is how long a task that another node's leader was quicker with
-// may take to arrive in the replica here.
+// replicaWait is how long to wait for a leased task to reach the local replica.
 const replicaWait = 100 * time.Millisecond
 
-// fetchBodies renders leases for grants, each at its grant's place; one whose
-// task is not ready any more, or can't be had, has no task ID.
+// fetchBodies returns one lease per grant, in order. The task ID is empty if the task is no longer
+// ready or cannot be read.
 func (n *Agents) fetchBodies(ctx context.Context, got []lease.Grant) []api.Lease {
 	out := make([]api.Lease, len(got))
 	n.offered(got, out)
 	far := map[uint32][]lease.Stolen{}
-	places := map[uint32][]int{} // of far's, in out
+	places := map[uint32][]int{} // indexes in out of the entries in far
 	for i, g := range got {
 		if out[i].TaskID != "" {
 			continue
@@ -54,11 +53,11 @@ func (n *Agents) fetchBodies(ctx context.Context, got []lease.Grant) []api.Lease
 	return out
 }
 
-// offersAtOnce is how many tasks are read while a shard's entries wait to be
-// applied: some 20 µs.
+// offersAtOnce limits the tasks read per shard lock acquisition, which blocks applying for about 20
+// µs.
 const offersAtOnce = 64
 
-// offered renders the leases whose tasks are in memory here, as nearly all are.
+// offered is the fast path that renders the leases whose tasks are in local memory.
 func (n *Agents) offered(got []lease.Grant, out []api.Lease) {
 	var t ledger.Task
 	for len(got) > 0 {
@@ -98,20 +97,20 @@ func (n *Agents) bodiesHere(_ context.Context, list []lease.Stolen) ([]api.Lease
 	return out, nil
 }
 
-// leasable says that a task is in the state its grant was given in.
+// leasable reports whether a task is still in the state in which it was granted.
 func leasable(t *ledger.Task, g lease.Grant) bool {
 	return t.State == ledger.StateReady || g.Logged && t.State == ledger.StateRunning
 }
 
-// unlease takes a lease back that did not come about.
+// unlease cancels a pending lease that was not committed.
 func (n *Agents) unlease(shard uint32, id ledger.TaskID) {
 	if d := n.Desk(shard); d != nil {
 		d.Unlease(id, n.NowMillis())
 	}
 }
 
-// replicaTask reads a task from this node's replica, waiting shortly for it to
-// arrive there. It is not found when there is no replica.
+// replicaTask reads a task from the local replica, waiting up to replicaWait for it. It returns
+// false on timeout or if there is no replica.
 func (n *Agents) replicaTask(g lease.Grant) (ledger.Task, bool, error) {
 	id := g.ID
 	m := n.TaskShard(id.Shard())

@@ -12,23 +12,21 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// A theft moves tasks from an agent that has not begun with them to an idle
-// one. Only what the holder returns is moved: a task it has begun with it
-// keeps, and one that does not answer too. Tasks leased by HTTP are never
-// taken: start is optional, so nobody knows what their holder has begun with.
+// A steal moves unstarted tasks from one agent (the victim) to an idle agent. Only tasks that the
+// victim returns are moved, so it keeps them if it has started them or does not respond. Tasks
+// leased over HTTP are never stolen, because reporting a start is optional there.
 //
-//	thief's node    asks the victim's node (rob, MethodRob)
-//	victim's node   picks victim and tasks, recalls them, takes what is returned
-//	                to the leaders of their shards (serveRob, MethodMove)
-//	leader          moves the lease at its desk, so that the old epoch is over,
-//	                and has the theft recorded (moveHere)
-//	thief's node    enters the leases, hands them to the agent
+//   - The idle agent's node sends a request to the victim's node (MethodRob).
+//   - That node picks a victim, recalls tasks, and sends the returned ones to their shard leaders
+//     (MethodMove).
+//   - Each leader moves the leases to a new epoch and commits a record of the steal.
+//   - The idle agent's node records the leases and delivers them.
 //
-// If an answer is lost on the way, the lease is the thief's and unconfirmed:
-// its node is asked, and it goes back to the queue (handback.go).
-const recallWait = 500 * time.Millisecond // for the holder's answer
+// If a response is lost, the new lease stays unconfirmed. The leader then queries the node and
+// requeues the task (handback.go).
+const recallWait = 500 * time.Millisecond // timeout for the victim's response
 
-// robRequest asks for tasks that agents of a node hold and have not begun with.
+// robRequest asks a node for its agents' unstarted tasks.
 type robRequest struct {
 	Agent string   `json:"agent"`
 	Node  uint64   `json:"node"`
@@ -37,7 +35,7 @@ type robRequest struct {
 	Load  float64  `json:"load"`
 }
 
-// spares are the agents here that tasks can be recalled from, without except.
+// spares returns the local agents, other than except, that tasks can be recalled from.
 func (n *Agents) spares(except string) []lease.Spare {
 	list := slices.DeleteFunc(n.Holds.Waiting(), func(v lease.Spare) bool { return v.Agent == except || n.Sessions.workOf(v.Agent) == nil })
 	for i := range list {
@@ -46,8 +44,8 @@ func (n *Agents) spares(except string) []lease.Spare {
 	return list
 }
 
-// serveRob recalls tasks from the most loaded agent here that has some for the
-// thief, and has what it returns moved.
+// serveRob recalls matching tasks from the most loaded local agent, and moves the returned ones to
+// the requesting agent.
 func (n *Agents) serveRob(ctx context.Context, q robRequest) ([]lease.Stolen, error) {
 	if q.Max < 1 || q.Max > lease.MaxLeases || q.Agent == "" || !(q.Load >= 0 && q.Load <= 1) {
 		return nil, problem.ErrShort
@@ -83,7 +81,7 @@ func (n *Agents) serveRob(ctx context.Context, q robRequest) ([]lease.Stolen, er
 	return nil, nil
 }
 
-// move has returned tasks moved to the thief by their shards' leaders.
+// move asks the shard leaders to transfer returned tasks to the requesting agent.
 func (n *Agents) move(q *robRequest, v *lease.Spare, returned []lease.Grant) (out []lease.Stolen) {
 	byShard := map[uint32][]lease.Stolen{}
 	for _, g := range returned {
@@ -95,11 +93,11 @@ func (n *Agents) move(q *robRequest, v *lease.Spare, returned []lease.Grant) (ou
 		got, err := route.OnLeader(ctx, n.Router, shard, route.MethodMove, lease.MoveRequest{From: v.Agent, FromNode: n.ID.RaftID, FromLoad: v.Load,
 			To: q.Agent, Node: q.Node, ToLoad: q.Load, Caps: q.Caps, Tasks: tasks}, n.moveHere)
 		if err != nil {
-			n.Cfg.Logger.Debug("returned tasks not moved", "layer", "L5", "shard", shard, "count", len(tasks), "error", err)
+			n.Cfg.Logger.Debug("failed to move recalled tasks", "layer", "L5", "shard", shard, "count", len(tasks), "error", err)
 			got = nil
 		}
 		out = append(out, got...)
-		for _, g := range tasks { // what was moved has another epoch by now: nothing happens to it
+		for _, g := range tasks { // harmless for a task that did move, because its epoch changed
 			if !slices.ContainsFunc(got, func(x lease.Stolen) bool { return x.ID == g.ID }) {
 				n.handBack([]lease.Grant{{ID: g.ID, Epoch: g.Epoch}})
 			}
@@ -108,8 +106,7 @@ func (n *Agents) move(q *robRequest, v *lease.Spare, returned []lease.Grant) (ou
 	return out
 }
 
-// moveHere is the leader's side of move: nobody hears of a theft that
-// is not in the log.
+// moveHere is the leader's side of move. It responds only after the steal is committed.
 func (n *Agents) moveHere(ctx context.Context, q lease.MoveRequest) ([]lease.Stolen, error) {
 	if len(q.Tasks) == 0 || len(q.Tasks) > lease.MaxLeases || q.From == "" || q.To == "" || q.From == q.To {
 		return nil, problem.ErrShort
@@ -146,9 +143,8 @@ func (n *Agents) moveHere(ctx context.Context, q lease.MoveRequest) ([]lease.Sto
 	return out, nil
 }
 
-// rob has an idle agent steal from a node's agents, for which the lease call
-// that it waits in has room. What it gets waits for that call, or the next; if
-// they went on with other work, it goes back.
+// rob steals tasks from a node's agents for an idle agent, up to the capacity of its waiting lease
+// call. It reports whether it got any.
 func (n *Agents) rob(s *seat, victims uint64, call *parking) (some bool) {
 	held := n.Holds.Count(s.agent)
 	q := robRequest{Agent: s.agent, Node: n.ID.RaftID, Caps: call.caps, Max: min(call.room, lease.StealBatch), Load: n.loadOf(s.agent, held)}
@@ -166,8 +162,8 @@ func (n *Agents) rob(s *seat, victims uint64, call *parking) (some bool) {
 	return true
 }
 
-// pass enters leases of a waiting agent and hands them to it. What nobody takes
-// goes back.
+// pass records leases and delivers them to a waiting agent. Leases not collected within deliverWait
+// are returned.
 func (n *Agents) pass(s *seat, got []lease.Grant) {
 	leases := n.bodies(n.Ctx, s.agent, got)
 	if len(leases) == 0 {
@@ -184,10 +180,10 @@ func (n *Agents) pass(s *seat, got []lease.Grant) {
 	n.returnLeases(s.agent, s.withdraw(taken))
 }
 
-// deliverWait is how long stolen tasks wait for an agent that was idle.
+// deliverWait is how long delivered leases wait for the agent to collect them.
 const deliverWait = time.Second
 
-// returnLeases gives back what never reached the agent it was meant for.
+// returnLeases returns undelivered leases to their shards.
 func (n *Agents) returnLeases(agent string, list []api.Lease) {
 	var back []lease.Grant
 	for i := range list {
@@ -214,14 +210,14 @@ func grantsOf(list []lease.Stolen) []lease.Grant {
 	return out
 }
 
-// parcel is stolen tasks on their way to an agent.
+// parcel is a batch of leases awaiting collection by an agent.
 type parcel struct {
 	leases []api.Lease
 	taken  chan struct{}
 }
 
-// deliver leaves tasks for the next lease call of the seat's agent, and rouses
-// one that waits. The channel is closed when they are taken.
+// deliver queues leases for the agent's next lease call and wakes a waiting call. The returned
+// channel is closed when they are collected.
 func (s *seat) deliver(list []api.Lease) <-chan struct{} {
 	p := parcel{leases: list, taken: make(chan struct{})}
 	s.mu.Lock()
@@ -231,7 +227,7 @@ func (s *seat) deliver(list []api.Lease) <-chan struct{} {
 	return p.taken
 }
 
-// unpack takes what was left for the agent, if there is room for all of it.
+// unpack dequeues the oldest delivery if it has at most room leases.
 func (s *seat) unpack(room int) []api.Lease {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -244,7 +240,7 @@ func (s *seat) unpack(room int) []api.Lease {
 	return p.leases
 }
 
-// withdraw takes a parcel back that nobody took.
+// withdraw removes and returns a delivery that was not collected.
 func (s *seat) withdraw(taken <-chan struct{}) []api.Lease {
 	s.mu.Lock()
 	defer s.mu.Unlock()

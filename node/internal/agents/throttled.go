@@ -19,7 +19,7 @@ func (n *Agents) deferThrottled(ctx context.Context, list []api.Settlement) {
 		if s.Verdict != api.VerdictFail && s.Verdict != api.VerdictUnknown || s.NoRetry || s.RetryAfterSeconds != 0 || s.Verdict == api.VerdictUnknown && s.NotDone {
 			continue
 		}
-		id, _ := ledger.ParseTaskID(s.TaskID) // nobody holds an invalid ID
+		id, _ := ledger.ParseTaskID(s.TaskID) // an invalid ID matches no lease
 		throttle := n.Holds.ThrottleOf(id, s.Epoch)
 		if throttle == nil || n.LedgerMillis() > throttle.UntilMillis+throttleSlackMillis {
 			continue

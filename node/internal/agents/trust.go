@@ -8,11 +8,10 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// What is told of agents' trust is what the scheduler ranks by: the share of
-// their leases that they ended themselves. The control shard's leader has counted
-// the log's events (counts.go); what another node counted is not asked.
+// The reported trust is the value that the scheduler ranks by: the share of leases that an agent
+// finished itself. It comes from the control leader's counts only (counts.go).
 
-// TrustOf is what was measured of an agent, with the tier that it makes.
+// TrustOf returns an agent's measurements and the resulting tier.
 func TrustOf(a *api.Agent) api.Trust {
 	return api.Trust{AgentID: a.AgentID, FleetID: a.FleetID, Tier: tierOf(tally{a.Completed, a.Failed, a.Lost}), Trust: a.Trust, Success: a.Success,
 		Completed: a.Completed, Failed: a.Failed, Lost: a.Lost, MeasuredBy: a.MeasuredBy, MeasuredFrom: a.MeasuredFrom}
@@ -30,7 +29,7 @@ func tierOf(t tally) string {
 	return api.TrustHigh
 }
 
-// Trusts lists what was measured, in the order of agent IDs.
+// Trusts lists agents' trust in ID order.
 func (n *Agents) Trusts(ctx context.Context, f api.TrustFilter) (api.TrustPage, error) {
 	page := api.TrustPage{Trust: []api.Trust{}}
 	if tiers := append([]string{"", api.TrustUnproven, api.TrustLow, api.TrustFair, api.TrustHigh}, levels...); !slices.Contains(tiers, f.Tier) {
@@ -55,7 +54,7 @@ func (n *Agents) Trusts(ctx context.Context, f api.TrustFilter) (api.TrustPage, 
 	return page, nil
 }
 
-// Trusted is how far this node's own measure trusts an agent, 0 to 1.
+// Trusted returns an agent's trust from local counts, from 0 to 1.
 func (n *Agents) Trusted(agent string) float64 {
 	t, _ := n.Roster.Of(agent)
 	return t.trust()

@@ -10,18 +10,18 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// witnessAfter is how old a lease is when the peers hear of it: most tasks of quick agents
-// have ended by then, and cost nothing.
+// witnessAfter is the delay before a lease is copied to the peers. Most short tasks finish sooner
+// and need no copy.
 const witnessAfter = 20 * time.Millisecond
 
-// witnesses are leases that the peers have not heard of yet; see [lease.Witness].
+// witnesses holds the leases not yet copied to the peers; see [lease.Witness].
 type witnesses struct {
 	sync.Mutex
 	fresh []lease.Witness
 	wake  chan struct{} // capacity 1
 }
 
-// Hand gives work as [Agents.Lease] does, to an agent that asks without a session.
+// Hand is [Agents.Lease] for agents without a session. It also copies their leases to the peers.
 func (n *Agents) Hand(ctx context.Context, req api.LeaseRequest) (api.Leases, error) {
 	got, err := n.Lease(ctx, req)
 	if len(got.Tasks) == 0 || n.Sessions.Connected(req.AgentID) {
@@ -43,7 +43,7 @@ func (n *Agents) Hand(ctx context.Context, req api.LeaseRequest) (api.Leases, er
 	return got, err
 }
 
-// witnessLoop tells the peers of leases that last.
+// witnessLoop sends the peers the leases that are still held after witnessAfter.
 func (n *Agents) witnessLoop() {
 	w := &n.witnesses
 	for {
@@ -70,7 +70,7 @@ func (n *Agents) witnessLoop() {
 	}
 }
 
-// PeerUp tells a peer that may be another process what it knew, or missed.
+// PeerUp resends state to a peer that has reconnected and may have restarted.
 func (n *Agents) PeerUp(id uint64) {
 	n.Idlers.Again.Store(true)
 	n.Thieves.PeerUp(id)

@@ -18,28 +18,27 @@ import (
 	"github.com/quorate/quorate/node/internal/stream"
 )
 
-// work is one agent's working session at this node: the stream's face drives
-// it, and so may a program that embeds the node.
+// work is an agent's work session on this node. The stream server or an embedding program drives
+// it.
 type work struct {
 	n       *Agents
 	agent   string
 	session *session
 	conn    *liveness.Conn
 	welcome api.WorkWelcome
-	lost    []api.SessionEvent // of what the agent said it holds
+	lost    []api.SessionEvent // revocations of leases listed in the hello
 }
 
 var _ stream.Worker = (*work)(nil)
 
-// OpenWork opens a working session: the agent is registered if need be, an
-// older session of the same agent is fenced wherever it is, and what the agent
-// holds from before is claimed for it.
+// OpenWork opens a work session. It registers the agent if necessary, fences its older session on
+// any node, and renews the leases listed in the hello.
 func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, error) {
 	if h.AgentID == "" {
-		return nil, problem.AgentIDMissing("hello names no agent_id")
+		return nil, problem.AgentIDMissing("hello requires agent_id")
 	}
 	if len(h.Held) > api.MaxHeld {
-		return nil, problem.BatchTooLarge("%d held tasks in hello, at most %d", len(h.Held), api.MaxHeld)
+		return nil, problem.BatchTooLarge("hello lists %d held tasks; the limit is %d", len(h.Held), api.MaxHeld)
 	}
 	digest, err := n.manifestOf(ctx, h)
 	if err != nil {
@@ -52,14 +51,14 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 		}
 	}
 	if !resumed && n.Sessions.Connected(h.AgentID) {
-		n.Cfg.Logger.Warn("agent connected again without its resume token: its older session is fenced", "layer", "L2", "agent", h.AgentID)
+		n.Cfg.Logger.Warn("agent reconnected without its resume token; fencing its older session", "layer", "L2", "agent", h.AgentID)
 	}
 	if !resumed {
 		n.Roster.anew(h.AgentID)
 	}
 	turn = n.Turns.next(h.AgentID, turn)
 	w := &work{n: n, agent: h.AgentID, session: n.Sessions.openWork(h.AgentID, turn), conn: liveness.From(ctx)}
-	if resumed { // who had a session held what it says: a shard's next leader must not give it away meanwhile
+	if resumed { // record its leases first, so that a new leader does not reassign them
 		now := n.NowMillis()
 		for _, x := range h.Held {
 			if id, err := n.tasks.Claimed(x.TaskID, h.AgentID, x.Epoch); err == nil {
@@ -84,8 +83,8 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 	return w, nil
 }
 
-// manifestOf registers the manifest of a hello, if it brings a new one, and
-// returns the digest of what is registered then.
+// manifestOf registers the hello's manifest if it has changed, and returns the digest of the
+// registered manifest.
 func (n *Agents) manifestOf(ctx context.Context, h api.WorkHello) (string, error) {
 	var digest string
 	known := func() bool {
@@ -103,7 +102,7 @@ func (n *Agents) manifestOf(ctx context.Context, h api.WorkHello) (string, error
 			return "", problem.Manifest(e.Detail)
 		}
 		if m.AgentID != h.AgentID {
-			return "", problem.Manifest("agent_id is " + m.AgentID + ", hello says " + h.AgentID)
+			return "", problem.Manifest("the manifest has agent_id " + m.AgentID + ", but hello has " + h.AgentID)
 		}
 		b, err := json.Marshal(m)
 		if err != nil {
@@ -133,11 +132,11 @@ func digestOf(manifest []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// APIAddrs are the members' API addresses, as others reach them.
+// APIAddrs returns the externally reachable API addresses of the cluster's nodes.
 func (n *Agents) APIAddrs() (addrs []string) {
 	n.Control.View(func(c *ledger.Control) {
 		for _, x := range c.Nodes() {
-			if addr := address.Beside(x.APIAddr, x.PeerAddr, x.GossipAddr); addr != "" { // an earlier version entered [::]
+			if addr := address.Beside(x.APIAddr, x.PeerAddr, x.GossipAddr); addr != "" { // older releases stored [::]
 				addrs = append(addrs, addr)
 			}
 		}
@@ -145,8 +144,8 @@ func (n *Agents) APIAddrs() (addrs []string) {
 	return addrs
 }
 
-// Welcome is what the session begins with, and Lost what of hello's tasks the
-// agent holds no more.
+// Welcome returns the session's first message, and revocations for the hello's leases that have
+// ended.
 func (w *work) Welcome() (api.WorkWelcome, []api.SessionEvent) { return w.welcome, w.lost }
 
 // stalledPause is how often a session with a stalled connection checks it again.
@@ -191,20 +190,20 @@ func (w *work) returnUnsent(leases []api.Lease) {
 	w.Return(back)
 }
 
-// Settle ends held tasks.
+// Settle reports the outcomes of held tasks.
 func (w *work) Settle(ctx context.Context, list []api.Settlement) ([]api.SettleVerdict, error) {
 	for i := range list {
-		list[i].AgentID = w.agent // a session speaks for nobody else
+		list[i].AgentID = w.agent // a session cannot act as another agent
 		w.n.ended(w.agent, &list[i])
 	}
 	return w.n.Settle(ctx, w.agent, list)
 }
 
-// Claim marks tasks started, or takes their progress; it returns those that
-// are over.
+// Claim marks tasks as started or stores their progress. It returns revocations for the leases that
+// have ended.
 func (w *work) Claim(ctx context.Context, list []api.HeldClaim) ([]api.SessionEvent, error) {
 	if len(list) > api.MaxBatch {
-		return nil, problem.BatchTooLarge("%d claims in one message, at most %d", len(list), api.MaxBatch)
+		return nil, problem.BatchTooLarge("message has %d claims; the limit is %d", len(list), api.MaxBatch)
 	}
 	for i := range list {
 		if len(list[i].Progress) > MaxProgressBytes {
@@ -219,7 +218,7 @@ func (w *work) Claim(ctx context.Context, list []api.HeldClaim) ([]api.SessionEv
 	return w.n.claimMany(ctx, w.agent, list), nil
 }
 
-// Return gives tasks back that were not started; no attempt is counted.
+// Return releases unstarted tasks without counting an attempt.
 func (w *work) Return(list []api.Held) {
 	var back []lease.Grant
 	for _, h := range list {
@@ -232,21 +231,21 @@ func (w *work) Return(list []api.Held) {
 	w.n.handBack(back)
 }
 
-// Told rings when there may be Events.
+// Told returns a channel that signals when Events may have results.
 func (w *work) Told() <-chan struct{} { return w.session.bell }
 
-// Events are what the node tells of held tasks.
+// Events returns up to limit pending events about held tasks.
 func (w *work) Events(limit int) ([]api.SessionEvent, error) { return w.session.told(limit) }
 
-// Over is closed when the session must end, for the reason Why gives.
+// Over returns a channel that is closed when the session must end. Why returns the reason.
 func (w *work) Over() <-chan struct{} { return w.session.fenced }
 
-// Leaving is closed when the node goes: the agent should go to another.
+// Leaving returns a channel that is closed when the node is shutting down and the agent should
+// connect to another.
 func (w *work) Leaving() <-chan struct{} { return w.n.Leaving }
 
-// Why says what Over means.
+// Why returns the reason that the session ended.
 func (w *work) Why() error { return w.session.over(w.agent) }
 
-// Close ends the session. The agent is lost unless it comes back, here or
-// elsewhere, within the grace.
+// Close ends the session. The agent is lost unless it reconnects to any node within sessionGrace.
 func (w *work) Close() { w.n.sessionEnded(w.agent, w.session, w.conn.Silent()) }

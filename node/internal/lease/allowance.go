@@ -9,72 +9,65 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// What an agent may hold at once, by its manifest: max_concurrent_tasks in all,
-// and max_concurrent of each capability, of which a task counts against every
-// one that covers it.
+// Allowance is the set of concurrency limits in an agent's manifest: max_concurrent_tasks overall,
+// and max_concurrent per capability. A task counts against every limit that covers it.
 //
-// The node that an agent leases through keeps to it: a lease call sets room
-// aside before it takes anything (SetAside), and a lease that would be one too
-// many goes back before the agent hears of it (admit). Of an agent that leases
-// through several nodes, each sets room aside first and then asks the others
-// what they hold or have set aside: of two that ask at once, at least one sees
-// the other. A node that has nothing of the agent promises not to lease to it
-// without asking, so that an agent of one node costs a question in trustFor and
-// not one a call.
+// The node that serves the agent enforces the limits. A lease call reserves capacity first
+// ([Holdings.SetAside]), and a lease over the limit is returned before the agent sees it
+// ([Holdings.Admit]). If an agent uses several nodes, each node reserves capacity and then queries
+// the others for their leases and reservations. Of two concurrent queries, at least one therefore
+// sees the other. A node with no reserved capacity promises not to lease to the agent without
+// querying first. An agent that uses one node thus costs one query per trustFor, not one per call.
 //
-// What was leased through a node that died, or was started anew, nobody there
-// can tell; the desks can (allowance_desks.go). So every answer has what the
-// desks there know of the agent, and a shard of which no desk answers, as
-// between two leaders, means that there is no room. A lease counts until it is
-// ended, given back, given to another or expired, so a dead node keeps its
-// agents from work for as long as they might hold any, and no longer.
+// Only the lease tables know the leases granted through a node that has crashed or restarted, so
+// every response includes their entries. If a shard's table does not respond, as during a failover,
+// the agent has no capacity. A lease counts until it is finished, returned, moved or expired. A
+// dead node therefore blocks its agents only while they may still hold leases.
 //
-// A node that cannot be reached is asked through the others. If they can't
-// reach it either, it may still rely on a promise made to it, and there is no
-// room until that is over. After that it can't lease without this node's
-// hearing of it: it has to ask the leader of every shard, and they, whom this
-// node asks as well, ask on its behalf.
+// An unreachable node is queried through the other nodes. If they cannot reach it either, it may
+// still rely on a promise, and the agent has no capacity until the promise expires. After that, the
+// node cannot lease unnoticed: it must query every shard leader, and the leaders, which this node
+// also queries, forward its request.
 type Allowance struct {
 	All  int // 0: no limit
 	Caps []CapLimit
 }
 
-// CapLimit is how many tasks of the capabilities that match Pattern an agent holds at most.
+// CapLimit limits an agent's concurrent tasks for the capabilities that match Pattern.
 type CapLimit struct {
 	Pattern string
 	Most    int
 }
 
-// Limited says that there is any limit.
+// Limited reports whether any limit is set.
 func (a *Allowance) Limited() bool { return a.All > 0 || len(a.Caps) > 0 }
 
-// Covers says that a task of capability counts against the limit; one whose
-// capability is not known counts against all.
+// Covers reports whether a task with the given capability counts against the limit. An unknown
+// capability counts against every limit.
 func (c *CapLimit) Covers(capability string) bool {
 	return capability == "" || sched.Matches([]string{c.Pattern}, capability)
 }
 
 const (
-	// trustFor is how long a peer's promise lasts.
+	// trustFor is the lifetime of a peer's promise.
 	trustFor = 5 * time.Second
-	// trustSlack is added by who gave it, for a question on its way.
+	// trustSlack extends a promise on the node that made it, to cover requests in flight.
 	trustSlack = time.Second
 )
 
-// Use is what an agent with limits has of them. Guarded by the holds' lock.
+// Use tracks an agent's usage of its concurrency limits. The Holdings lock guards it.
 type Use struct {
 	Allowance
-	Asking sync.Mutex // before the holds' lock
-	wake   func()     // rouses its parked lease calls: a capability has room again
-	asked  uint64     // by peers, so often
+	Asking sync.Mutex // acquired before the Holdings lock
+	wake   func()     // wakes parked lease calls when a capability has capacity again
+	asked  uint64     // number of queries from peers
 	trust  map[uint64]time.Time
-	// others are tasks held, or room set aside, at the peers, when they were
-	// asked last.
+	// Others is the number of tasks held or reserved on peers, as of the last query.
 	Others     int
 	othersCaps []int
 }
 
-// Limit sets what an agent may hold; wake is called with the lock held.
+// Limit sets an agent's concurrency limits. wake is called with the lock held.
 func (h *Holdings) Limit(agent string, a Allowance, wake func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -85,7 +78,7 @@ func (h *Holdings) Limit(agent string, a Allowance, wake func()) {
 	}
 	u := &Use{Allowance: a, wake: wake, trust: map[uint64]time.Time{}, othersCaps: make([]int, len(a.Caps))}
 	if old := h.mu.uses[agent]; old != nil {
-		u.asked = old.asked + 1 // answers under way are about the old one
+		u.asked = old.asked + 1 // invalidates responses in flight
 	}
 	h.mu.uses[agent] = u
 	delete(h.mu.byCap, agent)
@@ -101,8 +94,8 @@ func (h *Holdings) Limit(agent string, a Allowance, wake func()) {
 	h.mu.byCap[agent] = of
 }
 
-// LetGoOf is letGo for an agent with limits; it is got before room is looked
-// for.
+// LetGoOf returns a channel that is closed when the agent next frees capacity, or nil if it has no
+// limits. Call it before checking for capacity.
 func (h *Holdings) LetGoOf(agent string, limits *Allowance) <-chan struct{} {
 	if !limits.Limited() {
 		return nil
@@ -110,8 +103,7 @@ func (h *Holdings) LetGoOf(agent string, limits *Allowance) <-chan struct{} {
 	return h.letGo(agent)
 }
 
-// PerCapability says that an agent has limits that a task's capability matters
-// for.
+// PerCapability reports whether an agent has per-capability limits.
 func (h *Holdings) PerCapability(agent string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -119,8 +111,7 @@ func (h *Holdings) PerCapability(agent string) bool {
 	return u != nil && len(u.Caps) > 0
 }
 
-// taken counts what an agent holds here against its i-th limit. Call with the
-// lock held.
+// taken counts the agent's tasks on this node that count against c. Call with the lock held.
 func (h *Holdings) taken(agent string, c *CapLimit) (n int) {
 	for capability, k := range h.mu.byCap[agent] {
 		if c.Covers(capability) {
@@ -130,8 +121,7 @@ func (h *Holdings) taken(agent string, c *CapLimit) (n int) {
 	return n
 }
 
-// fits says that one more task stays within the limits of its capability. Call
-// with the lock held.
+// fits reports whether one more task stays within the capability's limits. Call with the lock held.
 func (h *Holdings) fits(agent, capability string) bool {
 	u := h.mu.uses[agent]
 	if u == nil {
@@ -145,8 +135,8 @@ func (h *Holdings) fits(agent, capability string) bool {
 	return true
 }
 
-// Open is which of caps an agent has room for, and how many tasks it may take
-// at once so that none is too many.
+// Open returns the capabilities in caps for which the agent has capacity, and the largest batch
+// that exceeds none of their limits.
 func (h *Holdings) Open(agent string, caps []string, room int) ([]string, int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -170,8 +160,8 @@ func (h *Holdings) Open(agent string, caps []string, room int) ([]string, int) {
 	return out, room
 }
 
-// promise notes that a peer may lease to an agent for a while without asking.
-// Call with the lock held.
+// promise records that a peer may temporarily lease to an agent without querying this node. Call
+// with the lock held.
 func (h *Holdings) promise(agent string, peer uint64) {
 	now := h.clock()
 	if len(h.mu.promised) >= MaxSeats {
@@ -189,24 +179,25 @@ type promiseTo struct {
 	peer  uint64
 }
 
-// inquiry is what others were asked of an agent that has limits.
+// inquiry is one round of queries to peers about an agent's usage.
 type inquiry struct {
 	of      []NodeRef
-	Trusted bool   // all had promised: nobody was asked
-	asked   uint64 // so often the agent's node had been asked itself
+	Trusted bool   // all promises are valid, so no query was sent
+	asked   uint64 // value of Use.asked at the start
 	at      time.Time
 
 	Answers []Elsewhere
-	Silent  []uint64 // who did not answer
-	AllLed  bool     // there is a desk of every shard among the answers
+	Silent  []uint64 // peers that did not respond
+	AllLed  bool     // the responses cover every shard's lease table
 }
 
-// Learn notes what was answered, and is true if nobody has anything of the agent.
+// Learn records the responses in q and reports whether the agent has no leases or reserved capacity
+// on other nodes.
 func (h *Holdings) Learn(agent string, u *Use, q *inquiry) (alone bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.mu.uses[agent] != u {
-		return false // it registered anew: the next call asks for that
+		return false // the agent registered again; the next call repeats the query
 	}
 	alone, u.Others = true, 0
 	clear(u.othersCaps)
@@ -231,9 +222,8 @@ func (h *Holdings) Learn(agent string, u *Use, q *inquiry) (alone bool) {
 	return alone
 }
 
-// mayRely says that one of silent may have a promise of this node: one that is
-// remembered, or was made before the node was started anew. Call with the lock
-// held.
+// mayRely reports whether an unreachable peer may hold a valid promise from this node, including
+// one made before a restart. Call with the lock held.
 func (h *Holdings) mayRely(agent string, silent []uint64, now time.Time) bool {
 	for _, id := range silent {
 		if now.Before(h.mu.promised[promiseTo{agent, id}]) || now.Before(h.began.Add(trustFor+trustSlack)) {
@@ -243,15 +233,14 @@ func (h *Holdings) mayRely(agent string, silent []uint64, now time.Time) bool {
 	return false
 }
 
-// UseOf is what an agent with limits has of them; nil: it has none.
+// UseOf returns an agent's usage, or nil if it has no limits.
 func (h *Holdings) UseOf(agent string) *Use {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.mu.uses[agent]
 }
 
-// ForgetPromises drops what peers promised and what was promised to them, as
-// time does.
+// ForgetPromises expires all promises to and from peers.
 func (h *Holdings) ForgetPromises() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -262,7 +251,8 @@ func (h *Holdings) ForgetPromises() {
 	}
 }
 
-// Inquire says whether every peer promised; else all are asked.
+// Inquire starts a round of queries. The caller must query all peers unless every peer's promise is
+// still valid.
 func (h *Holdings) Inquire(u *Use, peers []NodeRef) inquiry {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -273,11 +263,11 @@ func (h *Holdings) Inquire(u *Use, peers []NodeRef) inquiry {
 	return q
 }
 
-// NoRoom is more than any limit.
+// NoRoom is a task count that exceeds every limit.
 const NoRoom = 1 << 30
 
-// countOthers adds what an answer has that is neither known here nor in seen,
-// and says whether it has any. Call with the lock held.
+// countOthers adds the tasks in x that are neither held locally nor in seen to u, and reports
+// whether there were any. Call with the lock held.
 func (h *Holdings) countOthers(u *Use, agent string, x *Elsewhere, seen map[ledger.TaskID]bool) (any bool) {
 	more, known := x.More, 0
 	for _, t := range x.Held {
@@ -296,7 +286,7 @@ func (h *Holdings) countOthers(u *Use, agent string, x *Elsewhere, seen map[ledg
 			}
 		}
 	}
-	if more > 0 { // of those that were not listed, these are known here
+	if more > 0 { // subtract the unlisted tasks that are held locally
 		more = max(0, more-h.heldIn(agent, x.Led)+known)
 	}
 	more += x.Aside
@@ -307,7 +297,7 @@ func (h *Holdings) countOthers(u *Use, agent string, x *Elsewhere, seen map[ledg
 	return any || more > 0
 }
 
-// heldIn counts what an agent holds here of some shards. Call with the lock held.
+// heldIn counts an agent's local leases in the given shards. Call with the lock held.
 func (h *Holdings) heldIn(agent string, shards []uint32) (n int) {
 	for id, t := range h.mu.byTask.all() {
 		if t.agent == agent && slices.Contains(shards, id.Shard()) {
@@ -317,7 +307,7 @@ func (h *Holdings) heldIn(agent string, shards []uint32) (n int) {
 	return n
 }
 
-// Within is what the peers leave of room set aside.
+// Within reduces the reserved capacity by the agent's usage on peers, and returns the remainder.
 func (h *Holdings) Within(agent string, room, limit int) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -1,27 +1,24 @@
 package lease
 
-// The desks know of every lease, through whichever node it was given: they say
-// what an agent holds when its node can't.
+// Lease tables index leases by agent, so an agent's usage is known even when its node is down.
 
-// hands are the leases of one agent at a desk: a list through its slots.
+// hands is an intrusive list of the slots that one agent holds.
 type hands struct {
 	first uint32 // slot + 1; 0: none
 	count int
 }
 
-// inHands is a slot's place in the list of its holder.
+// inHands links a slot into its holder's list.
 type inHands struct {
-	by         *hands // nil: in nobody's hands
+	by         *hands // nil: no holder
 	prev, next uint32 // slot + 1; 0: none
 }
 
-// holdersKept is how many agents a desk remembers at least before it forgets
-// those that hold nothing.
+// holdersKept is the minimum number of indexed agents before those without leases are pruned.
 const holdersKept = 1024
 
-// hand enters that agent holds slot i, or will once its lease is in the log.
-// What an agent declares and performs for itself is nobody's to limit. Call
-// with the lock held.
+// hand records that agent holds slot i, or will once its lease commits. Self-declared actions are
+// not indexed, because limits do not apply to them. Call with the lock held.
 func (d *Desk) hand(i uint32, agent string) {
 	s := d.mu.slots[i]
 	d.unhand(i)
@@ -48,8 +45,7 @@ func (d *Desk) hand(i uint32, agent string) {
 	h.count++
 }
 
-// unhand takes slot i out of its holder's list, if it is in one. Call with the
-// lock held.
+// unhand removes slot i from its holder's list, if any. Call with the lock held.
 func (d *Desk) unhand(i uint32) {
 	x := &d.mu.slots[i].inHands
 	if x.by == nil {
@@ -67,8 +63,8 @@ func (d *Desk) unhand(i uint32) {
 	*x = inHands{}
 }
 
-// HeldBy lists what an agent holds of the shard, at most MaxLeases, and counts
-// the rest; false while the desk does not know every lease.
+// HeldBy lists up to MaxLeases of an agent's leases in the shard and counts the rest. knows is
+// false until the table has recovered all leases.
 func (d *Desk) HeldBy(agent string) (list []heldElsewhere, more int, knows bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -2,13 +2,12 @@ package lease
 
 import "github.com/quorate/quorate/ledger"
 
-// Elsewhere is what one node tells another of an agent: its tasks, and the room set
-// aside for it.
+// Elsewhere is a node's response about an agent's leases and reserved capacity.
 type Elsewhere struct {
-	Held  []heldElsewhere `json:"held,omitempty"` // at most MaxLeases of its own agents' and so many of a desk's
+	Held  []heldElsewhere `json:"held,omitempty"` // up to MaxLeases held locally, and as many per lease table
 	Aside int             `json:"reserved,omitempty"`
-	More  int             `json:"more,omitempty"` // at desks, and not listed
-	Led   []uint32        `json:"led,omitempty"`  // shards whose desk is there and knows every lease
+	More  int             `json:"more,omitempty"` // leases in lease tables that are not listed
+	Led   []uint32        `json:"led,omitempty"`  // shards that the node leads and has fully recovered
 }
 
 type heldElsewhere struct {
@@ -16,23 +15,23 @@ type heldElsewhere struct {
 	Capability string        `json:"c,omitempty"`
 }
 
-// ElsewhereRequest asks a peer what an agent holds there.
+// ElsewhereRequest queries a peer for an agent's usage.
 type ElsewhereRequest struct {
 	Agent string `json:"agent"`
 	Node  uint64 `json:"node"`
-	Look  bool   `json:"look,omitempty"` // the asking node leases nothing, so it needs no promise
-	At    uint64 `json:"at,omitempty"`   // the node that is to answer; 0: the one that gets the request
+	Look  bool   `json:"look,omitempty"` // read-only query; no promise is needed
+	At    uint64 `json:"at,omitempty"`   // target node; 0: the recipient
 }
 
-// Has answers what the agent has here. If no room is set aside for it, this node also
-// promises the asking node to ask it before it leases to the agent.
+// Has returns the agent's usage on this node. If no capacity is reserved, this node also promises
+// to query the caller before it leases to the agent.
 func (h *Holdings) Has(q *ElsewhereRequest) Elsewhere {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if u := h.mu.uses[q.Agent]; u != nil && !q.Look {
 		u.asked++
 		delete(u.trust, q.Node)
-		u.wake() // a call that waits with room set aside gives the room up
+		u.wake() // makes waiting calls release their reserved capacity
 	}
 	x := Elsewhere{Aside: h.mu.aside[q.Agent]}
 	if h.held(q.Agent) > 0 {
@@ -41,7 +40,7 @@ func (h *Holdings) Has(q *ElsewhereRequest) Elsewhere {
 				x.Held = append(x.Held, heldElsewhere{ID: id, Capability: t.capability})
 			}
 			if len(x.Held) == MaxLeases {
-				break // the desks count the rest
+				break // the lease tables count the rest
 			}
 		}
 	}

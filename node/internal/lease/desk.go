@@ -9,61 +9,59 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// Desk is the volatile side of one task shard, alive while this node leads it:
-// which tasks are open, who holds a lease on which, and when something is due.
-// The ledger never learns of an assignment before the task ends, so a desk is
-// lost with its leader; the next one rebuilds it from the replicated state and
-// from what the nodes say their agents hold ([desk.open]).
+// Desk is the in-memory lease table of one task shard, active while this node leads the shard. It
+// tracks open tasks, their leases and their timers. Assignments are not written to the log, so the
+// table is lost on failover. The next leader rebuilds it from the replicated state and from the
+// leases that nodes report ([Desk.Open]).
 //
-// Leases of exactly_once and self-leased tasks are in the log: the desk learns
-// of them from events, and only watches when they end.
+// Leases of exactly_once and self-leased tasks are in the log. The table learns of them from events
+// and only tracks their expiry.
 //
-// Epochs: raft term << EpochTermShift | a counter per task within the term. A
-// later term's epochs are above every earlier one's, and within the term the
-// desk is alone, so they increase strictly per task.
+// An epoch is the raft term << EpochTermShift | a per-task counter within the term. Later terms
+// have higher epochs and each term has one leader, so a task's epochs increase strictly.
 type Desk struct {
 	shard uint32
-	push  func([]Ready) // hands ready tasks to the scheduler, keeps nothing of the list; called without the lock
-	out   []Ready       // applied's, used again
-	Now   func() int64  // for leases that are in the log
-	// offset is how far the ledger's time is ahead of now. Leases are by now, what
-	// the ledger says of a task (delay, deadline) by its own.
+	push  func([]Ready) // queues ready tasks; must not retain the slice; called without the lock
+	out   []Ready       // buffer reused by Applied
+	Now   func() int64  // clock for leases that are in the log
+	// Offset returns how far ledger time is ahead of local time. Leases use local time; task delays
+	// and deadlines use ledger time.
 	Offset  func() int64
 	Why     func(capability, agent string) *Choice // called with the lock held
-	Class   func(*ledger.Brief) string             // the capability that the scheduler goes by; called with the lock held
+	Class   func(*ledger.Brief) string             // returns a task's scheduling class; called with the lock held
 	CanPin  atomic.Bool                            // the shard has ledger format 3
-	Retried atomic.Int32                           // slots with failed attempts, so that leasing others costs nothing more (retries.go)
+	Retried atomic.Int32                           // number of slots with failed attempts; 0 enables a fast path (retries.go)
 	counted counted
 
 	mu struct {
 		sync.Mutex
 		term     uint64  // 0: this node does not lead the shard
-		fresh    bool    // leases may be given on what came in this term: nobody can hold it
-		opened   bool    // and on the rest: the nodes have reported what they hold
-		slots    []*slot // pieces of chunks: growing copies pointers, not tasks
-		chunk    []slot  // of slots: the rest of the last chunk
+		fresh    bool    // tasks created in this term may be leased
+		opened   bool    // recovery is complete, so all tasks may be leased
+		slots    []*slot // point into chunks, so growth copies only pointers
+		chunk    []slot  // unused part of the last chunk
 		free     []uint32
 		byID     idTable[uint32] // slot + 1
 		wheel    wheel
 		leased   int
-		queued   uint64 // counts what the scheduler was told of
+		queued   uint64 // sequence number of the last task queued
 		holders  map[string]*hands
-		prune    int                      // of holders: at so many, those with nothing are forgotten
-		lastSeen map[ledger.TaskID]uint64 // epochs of leases cut off by cancel or time-out, should the task be retried
+		prune    int                      // size at which holders is pruned
+		lastSeen map[ledger.TaskID]uint64 // last epochs of cancelled or timed-out tasks, kept for retries
 	}
 }
 
-// EpochTermShift is where an epoch's term begins.
+// EpochTermShift is the bit offset of the raft term in an epoch.
 const EpochTermShift = ledger.EpochTermShift
 
-// handleBits of a scheduler handle: shard, generation, slot.
+// Field widths of a scheduler handle: shard, generation, slot.
 const (
 	handleSlotBits  = 32
 	handleGenBits   = 20
 	handleShardBits = 12
 )
 
-// Ready is one task for the scheduler.
+// Ready is a task to queue in the scheduler.
 type Ready struct {
 	Handle     sched.Handle
 	Fleet      string
@@ -76,22 +74,22 @@ type Ready struct {
 type slot struct {
 	gen     uint32
 	brief   ledger.Brief
-	epoch   uint64  // the newest lease's
-	last    string  // the agent it was given to
-	old     bool    // open since before the term: an earlier leader may have leased it
-	lease   lease   // agent == "" when nobody holds it
-	ending  bool    // a completion is on its way through the log: hands off
-	nextTry int64   // do not propose what is due again before
-	leasing bool    // a lease is on its way through the log
-	why     *Choice // of the newest lease's agent; nil: not known
-	raised  uint8   // by so many bands, since its deadline is near
-	shelved bool    // refused to who asked: offered again at nextTry
-	queued  uint64  // its turn among what the scheduler was told of
+	epoch   uint64  // epoch of the latest lease
+	last    string  // holder of the latest lease
+	old     bool    // predates this term, so an earlier leader may have leased it
+	lease   lease   // Agent is "" if the task is not leased
+	ending  bool    // a completion is being committed; the lease must not change
+	nextTry int64   // earliest time to repeat a proposal
+	leasing bool    // a lease is being committed
+	why     *Choice // why the latest holder was chosen; nil: unknown
+	raised  uint8   // priority bands added as the deadline nears
+	shelved bool    // out of the queue until nextTry
+	queued  uint64  // sequence number in the scheduler's queue
 	tried   *tried  // nil: no attempt failed in this term
-	inHands         // who holds it, or is about to
+	inHands         // current or pending holder
 }
 
-// lease is who works on a task and until when.
+// lease records a task's holder and expiry.
 type lease struct {
 	Agent     string
 	node      uint64 // the raft ID of the node the agent is connected to
@@ -99,9 +97,9 @@ type lease struct {
 	Expires   int64 // ms
 	Assigned  int64
 	Started   int64  // 0: assigned, not yet started
-	confirmed bool   // its node said that it arrived
-	confirmBy int64  // or is asked
-	theft     *Theft // nil: it was not stolen
+	confirmed bool   // the agent's node confirmed receipt
+	confirmBy int64  // when to query the node if it has not
+	theft     *Theft // nil: not stolen
 	Progress  []byte
 
 	hold    int64 // longest duration that the holder requested, if longer than the task's
@@ -110,14 +108,14 @@ type lease struct {
 	pinSent bool  // the log may have a pin
 }
 
-// Timings of the desk, in milliseconds.
+// Lease table timings, in milliseconds.
 const (
-	confirmMillis  = 5_000 // a node is asked about a lease it did not confirm
-	ProposeAgainMs = 2_000 // what is due and was proposed is not proposed again before
-	leaseSlackMs   = 200   // an expiry is proposed this much late, so that a renewal in flight wins
+	confirmMillis  = 5_000 // delay before a node is queried about an unconfirmed lease
+	ProposeAgainMs = 2_000 // minimum interval between repeated proposals
+	leaseSlackMs   = 200   // delays an expiry so that a renewal in flight wins
 )
 
-// NewDesk is the desk of a shard; push takes what becomes ready.
+// NewDesk returns the lease table for a shard. push receives tasks as they become ready.
 func NewDesk(shard uint32, push func([]Ready)) *Desk {
 	d := &Desk{shard: shard, push: push, Now: func() int64 { return 0 }, Why: func(string, string) *Choice { return nil }, Offset: func() int64 { return 0 },
 		Class: func(b *ledger.Brief) string { return b.Capability }}
@@ -131,12 +129,11 @@ func (d *Desk) handle(i, gen uint32) sched.Handle {
 		uint64(gen&(1<<handleGenBits-1))<<handleSlotBits | uint64(i))
 }
 
-// HandleShard is the shard a handle belongs to.
+// HandleShard returns the shard of a handle.
 func HandleShard(h sched.Handle) uint32 { return uint32(h >> (handleSlotBits + handleGenBits)) }
 
-// Lead takes the desk up for a term, closed: tasks are known but no lease is
-// given until open. It runs on the shard's goroutine, after everything
-// committed before the term was applied.
+// Lead loads the open tasks at the start of a term. No leases are granted until [Desk.Begin] or
+// [Desk.Open]. It runs on the shard's goroutine, after all entries of earlier terms are applied.
 func (d *Desk) Lead(term uint64, live func(func(ledger.Brief) bool)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -152,7 +149,7 @@ func (d *Desk) Lead(term uint64, live func(func(ledger.Brief) bool)) {
 	})
 }
 
-// Follow puts the desk down.
+// Follow clears the table when this node loses leadership.
 func (d *Desk) Follow() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -165,7 +162,7 @@ func (d *Desk) clear() {
 	m.wheel.reset()
 	m.free = m.free[:0]
 	for i := range m.slots {
-		*m.slots[i] = slot{gen: m.slots[i].gen + 1} // handles still queued are stale now
+		*m.slots[i] = slot{gen: m.slots[i].gen + 1} // invalidates queued handles
 		m.free = append(m.free, uint32(i))
 	}
 	m.byID.clear()
@@ -174,18 +171,17 @@ func (d *Desk) clear() {
 	clear(m.holders)
 }
 
-// Report is a lease that a node says one of its agents holds.
+// Report describes a lease that a node's agent holds. New leaders use it for recovery.
 type Report struct {
 	ID    ledger.TaskID
 	Agent string
 	Node  uint64
 	Epoch uint64
 	Theft *Theft
-	Hold  int64 // for how long the agent was told that it has the task; 0: as long as the task says
+	Hold  int64 // lease duration promised to the agent, in ms; 0: the task's default
 }
 
-// Begin lets the desk give leases on tasks that came in its own term; those
-// from before wait for open.
+// Begin enables leases on tasks created in this term. Older tasks wait for [Desk.Open].
 func (d *Desk) Begin(term uint64) {
 	d.mu.Lock()
 	if d.mu.term != term || d.mu.opened || d.mu.fresh {
@@ -198,9 +194,9 @@ func (d *Desk) Begin(term uint64) {
 	d.push(out)
 }
 
-// Open ends a leader change: leases reported by the nodes stand again, every
-// other ready task goes to the scheduler. A report of an epoch this term could
-// have given is made up. Nothing happens if term is over.
+// Open completes a failover. It restores the reported leases and queues all other ready tasks.
+// Reports with an epoch of this term or later are invalid and ignored. Open does nothing if the
+// term has ended.
 func (d *Desk) Open(term uint64, reports []Report, nowMillis int64) {
 	d.mu.Lock()
 	if d.mu.term != term || d.mu.opened {
@@ -218,8 +214,8 @@ func (d *Desk) Open(term uint64, reports []Report, nowMillis int64) {
 	d.push(out)
 }
 
-// Late restores leases that were reported after open, of tasks that nobody was
-// given since.
+// Late restores leases reported after [Desk.Open], unless their tasks were leased again in the
+// meantime.
 func (d *Desk) Late(term uint64, reports []Report, nowMillis int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -230,15 +226,14 @@ func (d *Desk) Late(term uint64, reports []Report, nowMillis int64) {
 		if i, ok := d.find(r.ID); ok && r.Epoch>>EpochTermShift < term {
 			if s := d.mu.slots[i]; s.old && s.lease.Agent == "" && !s.leasing && r.Epoch >= s.epoch {
 				if d.restore(r, nowMillis); s.lease.Agent != "" {
-					s.gen++ // its queued handle is stale
+					s.gen++ // invalidates its queued handle
 				}
 			}
 		}
 	}
 }
 
-// unleased lists the ready tasks that nobody holds, if which says so. Call with
-// the lock held.
+// unleased returns the ready, unleased tasks that match which. Call with the lock held.
 func (d *Desk) unleased(which func(*slot) bool) (out []Ready) {
 	for i := range d.mu.slots {
 		s := d.mu.slots[i]
@@ -249,7 +244,7 @@ func (d *Desk) unleased(which func(*slot) bool) (out []Ready) {
 	return out
 }
 
-// restore puts a reported lease back, unless the task moved on.
+// restore reinstates a reported lease, unless the task has a newer epoch or is no longer ready.
 func (d *Desk) restore(r Report, nowMillis int64) {
 	i, ok := d.find(r.ID)
 	if !ok {
@@ -293,8 +288,8 @@ func (d *Desk) ready(i uint32) Ready {
 	return Ready{Handle: d.handle(i, s.gen), Fleet: b.Fleet, Capability: d.Class(b), Band: s.band(), Millis: b.ReadyMillis}
 }
 
-// put makes or refreshes the slot of an open task. What is due is the caller's to
-// set (rearm), when the slot says all it should.
+// put creates or updates the slot of an open task. The caller must rearm the slot's timer after its
+// own changes.
 func (d *Desk) put(b *ledger.Brief) uint32 {
 	m := &d.mu
 	at := m.byID.put(&b.ID)
@@ -319,7 +314,7 @@ func (d *Desk) put(b *ledger.Brief) uint32 {
 
 const slotChunk = 256
 
-// slot is a fresh one.
+// slot allocates an empty slot.
 func (d *Desk) slot() *slot {
 	if len(d.mu.chunk) == 0 {
 		d.mu.chunk = make([]slot, slotChunk)
@@ -329,7 +324,7 @@ func (d *Desk) slot() *slot {
 	return s
 }
 
-// drop forgets an ended task.
+// drop removes a finished task.
 func (d *Desk) drop(i uint32) {
 	m := &d.mu
 	s := m.slots[i]
@@ -346,8 +341,7 @@ func (d *Desk) drop(i uint32) {
 	m.free = append(m.free, i)
 }
 
-// Applied follows the ledger: events come in log order from the shard's
-// goroutine.
+// Applied updates the table from ledger events. The shard's goroutine calls it in log order.
 func (d *Desk) Applied(events []ledger.Event) {
 	d.mu.Lock()
 	if d.mu.term == 0 {
@@ -368,14 +362,14 @@ func (d *Desk) Applied(events []ledger.Event) {
 		}
 		i := d.put(&e.Brief)
 		s := d.mu.slots[i]
-		if e.Consent && !s.waits() { // who has it keeps it
+		if e.Consent && !s.waits() { // the holder keeps its lease
 			continue
 		}
 		var was lease
 		if e.Handoff != nil {
 			was = s.lease
 		}
-		if s.lease.Agent != "" { // the attempt it stood for has ended
+		if s.lease.Agent != "" { // the lease's attempt has ended
 			d.mu.leased--
 			s.lease = lease{}
 		}
@@ -383,12 +377,12 @@ func (d *Desk) Applied(events []ledger.Event) {
 		if e.Agent != "" && e.Attempts > 0 && (e.Handoff == nil || e.State != ledger.StateRunning) {
 			d.failedBy(s, e.Agent)
 		}
-		s.gen++ // a handle from an earlier turn is stale
+		s.gen++ // invalidates earlier handles
 		s.ending, s.nextTry, s.leasing, s.shelved, s.raised = false, 0, false, false, 0
 		if !d.watch(i) {
 			d.rearm(i)
 		} else if e.Handoff != nil && was.Epoch == s.lease.Epoch && was.Agent == s.lease.Agent {
-			s.lease = was // an offer, or an answer to one, changes nothing about the sender's
+			s.lease = was // handoff offers and replies leave the sender's lease unchanged
 			d.rearm(i)
 		}
 		if e.State == ledger.StateReady && (d.mu.opened || d.mu.fresh) && !e.Self {
@@ -401,7 +395,7 @@ func (d *Desk) Applied(events []ledger.Event) {
 	}
 }
 
-// watch enters the lease that the log has on a task; false: it has none.
+// watch tracks a task's lease from the log, and reports whether there is one.
 func (d *Desk) watch(i uint32) bool {
 	s := d.mu.slots[i]
 	b := &s.brief
@@ -417,8 +411,8 @@ func (d *Desk) watch(i uint32) bool {
 	return true
 }
 
-// Unlease takes a task back whose lease the log refused: it is offered again,
-// after a while, since the same agent may be the next to ask.
+// Unlease cancels a pending lease that the ledger rejected. The task is requeued after a delay,
+// because the same agent may be the next to request work.
 func (d *Desk) Unlease(id ledger.TaskID, nowMillis int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -431,8 +425,8 @@ func (d *Desk) Unlease(id ledger.TaskID, nowMillis int64) {
 	}
 }
 
-// Refused takes a task back that was about to be leased to one who may not have
-// it; the caller finds another for it, or shelves it. False: it moved on.
+// Refused cancels a pending lease to an ineligible agent. The caller must reassign or defer the
+// task. ok is false if no lease is pending.
 func (d *Desk) Refused(id ledger.TaskID) (r Ready, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -446,7 +440,7 @@ func (d *Desk) Refused(id ledger.TaskID) (r Ready, ok bool) {
 	return d.ready(i), true
 }
 
-// Shelve offers a ready task again at a time, instead of now.
+// Shelve defers a ready task and requeues it at atMillis.
 func (d *Desk) Shelve(h sched.Handle, atMillis int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -458,7 +452,7 @@ func (d *Desk) Shelve(h sched.Handle, atMillis int64) {
 	}
 }
 
-// find is the slot of an open task. Call with the lock held.
+// find returns the slot index of an open task. Call with the lock held.
 func (d *Desk) find(id ledger.TaskID) (uint32, bool) {
 	if i := d.mu.byID.find(&id); i != nil {
 		return *i - 1, true
@@ -466,7 +460,7 @@ func (d *Desk) find(id ledger.TaskID) (uint32, bool) {
 	return 0, false
 }
 
-// slotOf finds what a handle stands for, if it still does.
+// slotOf returns the slot index of a handle, or false if the handle is stale.
 func (d *Desk) slotOf(h sched.Handle) (uint32, bool) {
 	i, gen := uint32(h), uint32(h>>handleSlotBits)&(1<<handleGenBits-1)
 	if int(i) >= len(d.mu.slots) || d.mu.slots[i].gen&(1<<handleGenBits-1) != gen {

@@ -7,17 +7,17 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// DeskCounts are a desk's figures by capability.
+// DeskCounts holds a lease table's task counts for one capability.
 type DeskCounts struct {
 	Queued, Leased, Delayed int
-	Offered                 int   // of the queued: not those that wait for who declared them
-	Oldest                  int64 // since when the first of the offered is ready, ms; 0: none is
-	Asked                   int64 // since when the first that awaits approval does
+	Offered                 int   // queued tasks, excluding self-declared actions
+	Oldest                  int64 // earliest ready time among Offered, in ms; 0: none
+	Asked                   int64 // creation time of the oldest task awaiting approval
 }
 
-// Counting a million tasks takes tens of milliseconds, and every page, scrape and status
-// asks for it: where there are so many, the counts are good for a while, so that counting
-// takes a hundredth of the time.
+// Counting a million tasks takes tens of milliseconds, and every console page, metrics scrape and
+// status request needs the counts. Large tables cache them, to limit counting to about 1% of the
+// time.
 const (
 	countedMany  = 100_000
 	countedFor   = time.Second
@@ -25,15 +25,15 @@ const (
 	countedShare = 100
 )
 
-// counted are the last counts of a desk.
+// counted caches a table's task counts.
 type counted struct {
-	sync.Mutex           // held while somebody counts
-	until      time.Time // they are good
+	sync.Mutex           // held while counting
+	until      time.Time // cache expiry
 	list       map[string]*DeskCounts
 }
 
-// Counts adds the desk's open tasks up by capability, some at a time, so that
-// tasks go on meanwhile.
+// Counts adds the open tasks to into, by capability. It scans in batches so that it does not block
+// leasing.
 func (d *Desk) Counts(into map[string]*DeskCounts) {
 	d.counted.Lock()
 	defer d.counted.Unlock()
@@ -68,7 +68,7 @@ func (d *Desk) countRun(from int, into map[string]*DeskCounts) (more bool) {
 		if s.brief.ID.IsZero() {
 			continue
 		}
-		if c == nil || s.brief.Capability != last { // many in a row have the same
+		if c == nil || s.brief.Capability != last { // adjacent slots often share a capability
 			last = s.brief.Capability
 			if c = into[last]; c == nil {
 				c = &DeskCounts{}
@@ -93,7 +93,7 @@ func (d *Desk) countRun(from int, into map[string]*DeskCounts) (more bool) {
 	return from+aheadRun < len(d.mu.slots)
 }
 
-// Earlier is the earlier of two times, 0 being none.
+// Earlier returns the earlier of two times, treating 0 as unset.
 func Earlier(a, b int64) int64 {
 	if a == 0 || b != 0 && b < a {
 		return b

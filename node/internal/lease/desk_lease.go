@@ -8,21 +8,20 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// Grant is one lease as its holder's node learns of it.
+// Grant is a lease as delivered to the holder's node.
 type Grant struct {
 	ID          ledger.TaskID
 	Epoch       uint64
 	LeaseMillis int64
 	Attempt     uint32
 	Theft       *Theft
-	// Known when the task was read.
+	// Set once the task has been read.
 	Action, Target string
-	Logged         bool // its lease is in the log, or has to go there first (epoch 0)
+	Logged         bool // the lease is in the log, or must be committed first (epoch 0)
 }
 
-// LeaseTo gives agent, connected to node, the tasks behind handles. Handles
-// that have become stale or are taken are passed over: the scheduler holds
-// hints, the desk decides.
+// LeaseTo leases the tasks of handles to an agent connected to node. It skips stale handles and
+// leased tasks: the scheduler's queue is only a hint, and the table is authoritative.
 func (d *Desk) LeaseTo(handles []sched.Handle, agent string, node uint64, nowMillis int64, out []Grant) []Grant {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -60,17 +59,17 @@ func (d *Desk) LeaseTo(handles []sched.Handle, agent string, node uint64, nowMil
 	return out
 }
 
-// claimVerdict says whether a holder's claim stands.
+// claimVerdict is the result of validating a claim to a lease.
 type claimVerdict uint8
 
 const (
 	ClaimHolds   claimVerdict = iota
-	ClaimStale                // someone else, or nobody any more, holds it: the epoch is over
-	claimUnknown              // the desk knows no lease: the ledger decides
-	ClaimNoDesk               // not the leader (any more)
+	ClaimStale                // the epoch has ended or been superseded
+	claimUnknown              // the table has no such lease; the ledger decides
+	ClaimNoDesk               // this node is not the leader
 )
 
-// claim looks a claim up. Call with the lock held.
+// claim validates a claim to a lease. Call with the lock held.
 func (d *Desk) claim(id ledger.TaskID, agent string, epoch uint64) (uint32, claimVerdict) {
 	if d.mu.term == 0 {
 		return 0, ClaimNoDesk
@@ -84,26 +83,25 @@ func (d *Desk) claim(id ledger.TaskID, agent string, epoch uint64) (uint32, clai
 	case s.lease.Agent == agent && s.lease.Epoch == epoch:
 		return i, ClaimHolds
 	case s.brief.State == ledger.StateUnknown && s.brief.Holder == agent && s.brief.Epoch == epoch:
-		return i, claimUnknown // it came back: the ledger decides
+		return i, claimUnknown // the lost holder returned; the ledger decides
 	case s.lease.Agent != "" || epoch <= s.brief.Epoch || epoch < s.epoch:
 		return i, ClaimStale
-	case epoch == s.epoch && agent == s.last: // given back, or never confirmed
+	case epoch == s.epoch && agent == s.last: // returned, or never confirmed
 	case !s.old || epoch>>EpochTermShift == 0 || epoch>>EpochTermShift >= d.mu.term:
-		return i, ClaimStale // the desk knows every epoch of this term: that one is another task's, or made up
+		return i, ClaimStale // this task never had that epoch
 	}
 	return i, claimUnknown
 }
 
-// held is what renewing tells of a lease.
+// held is the result of a renewal.
 type held struct {
 	Expires     int64
 	LeaseMillis int64
 	Started     bool
 }
 
-// Renew prolongs a lease; start marks it running, progress (nil: none) is
-// kept. A holder whose lease the desk lost in a leader change gets it back
-// when nobody else was given the task meanwhile.
+// Renew extends a lease. It also marks the task as started and stores progress, if q requests it. A
+// lease that was lost in a failover is restored unless the task has been leased again.
 func (d *Desk) Renew(q *RenewRequest, nowMillis int64) (held, claimVerdict) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -111,14 +109,14 @@ func (d *Desk) Renew(q *RenewRequest, nowMillis int64) (held, claimVerdict) {
 	if v == claimUnknown {
 		d.restore(Report{ID: q.ID, Agent: q.Agent, Node: q.Node, Epoch: q.Epoch}, nowMillis)
 		if i, v = d.claim(q.ID, q.Agent, q.Epoch); v == ClaimHolds {
-			d.mu.slots[i].gen++ // its queued handle, if any, is stale
+			d.mu.slots[i].gen++ // invalidates any queued handle
 		}
 	}
 	if v != ClaimHolds {
 		return held{}, v
 	}
 	s := d.mu.slots[i]
-	lasts := max(s.brief.LeaseMillis, q.Hold, s.lease.Expires-nowMillis) // never less than the agent was told
+	lasts := max(s.brief.LeaseMillis, q.Hold, s.lease.Expires-nowMillis) // never shortens a lease
 	s.lease.Expires, s.lease.confirmed, s.lease.node = nowMillis+lasts, true, q.Node
 	if (q.Start || q.Progress != nil) && s.lease.Started == 0 {
 		s.lease.Started = nowMillis
@@ -136,7 +134,7 @@ func (d *Desk) Renew(q *RenewRequest, nowMillis int64) (held, claimVerdict) {
 	return held{Expires: s.lease.Expires + d.Offset(), LeaseMillis: lasts, Started: s.lease.Started != 0}, v
 }
 
-// Confirm notes that leases arrived at their agent's node.
+// Confirm records that a lease reached the agent's node.
 func (d *Desk) Confirm(id ledger.TaskID, epoch uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -147,7 +145,7 @@ func (d *Desk) Confirm(id ledger.TaskID, epoch uint64) {
 	}
 }
 
-// Unconfirm notes that a lease in the log is on its way to a node.
+// Unconfirm records that a committed lease is in transit to a node.
 func (d *Desk) Unconfirm(id ledger.TaskID, epoch, node uint64, nowMillis int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -158,9 +156,9 @@ func (d *Desk) Unconfirm(id ledger.TaskID, epoch, node uint64, nowMillis int64) 
 	}
 }
 
-// GiveBack ends a lease that nobody began with; no attempt is counted. One
-// that is in the log needs the command returned. It is not done if the desk is
-// not (yet) the one that knows the leases.
+// GiveBack returns an unstarted lease without counting an attempt. If the lease is in the log, the
+// caller must propose c. done is false if this node is not the leader or has not yet recovered the
+// lease.
 func (d *Desk) GiveBack(id ledger.TaskID, epoch uint64) (c ledger.Command, done bool) {
 	d.mu.Lock()
 	if d.mu.term == 0 || !d.mu.opened && epoch>>EpochTermShift < d.mu.term {
@@ -195,9 +193,9 @@ func (d *Desk) takeBack(i uint32) Ready {
 	return d.ready(i)
 }
 
-// Settling admits a completion or failure to the log: a claim that holds is
-// marked ending (so that no expiry overtakes it) and gets the times the desk
-// knows; a stale one is refused here.
+// Settling validates a completion or failure before it is proposed. For a valid claim, it returns
+// the attempt's timestamps and marks the lease as ending, so that an expiry cannot overtake the
+// result.
 func (d *Desk) Settling(id ledger.TaskID, agent string, epoch uint64, nowMillis int64) (assigned, started int64, from string, v claimVerdict) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -214,7 +212,7 @@ func (d *Desk) Settling(id ledger.TaskID, agent string, epoch uint64, nowMillis 
 	return s.lease.Assigned + d.Offset(), started + d.Offset(), s.lease.From(), v
 }
 
-// Overlay is what the desk adds to a task's replicated state, for people.
+// Overlay returns a task's in-memory lease, for display with its replicated state.
 func (d *Desk) Overlay(id ledger.TaskID) (l lease, epoch uint64, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -227,7 +225,7 @@ func (d *Desk) Overlay(id ledger.TaskID) (l lease, epoch uint64, ok bool) {
 	return l, d.mu.slots[i].epoch, l.Agent != ""
 }
 
-// Lost collects the expiries of everything an agent held.
+// Lost returns commands that expire all of an agent's leases.
 func (d *Desk) Lost(agent string) []ledger.Command {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -243,11 +241,11 @@ func (d *Desk) Lost(agent string) []ledger.Command {
 	return cmds
 }
 
-// AnyScore bounds bestIdler's choice by nothing.
+// AnyScore is a score threshold that accepts every agent.
 func AnyScore(func(agent string) (float64, bool)) float64 { return math.Inf(-1) }
 
-// WaitingBehind is a handle's task and who was given it last; zero: it stands
-// for none that waits.
+// WaitingBehind returns a handle's task and its last holder, or zero values if the task is not
+// queued.
 func (d *Desk) WaitingBehind(h sched.Handle) (b ledger.Brief, last string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -1,11 +1,9 @@
-// Package lease knows who holds which task.
+// Package lease tracks which agent holds which task.
 //
-// A [Desk] is the volatile side of one task shard on the node that leads it: it
-// says which tasks are open, gives leases and ends them when they are due.
-// [Holdings] are what the agents of one node hold, whichever node leads the
-// shard, and what an agent may still take by its limits.
+// A [Desk] is the in-memory lease table of one task shard on its leader. It tracks open tasks,
+// grants leases and expires them. [Holdings] tracks the leases of the agents on one node, across
+// all shards, and enforces their concurrency limits.
 //
-// The package does no I/O, starts no goroutine and asks no other node. Package
-// node calls it: desks learn of the log's entries from the shard's state machine,
-// holdings learn of leases from whoever hands them out.
+// The package does no I/O, starts no goroutines and sends no requests. Its callers feed it ledger
+// events and granted leases.
 package lease

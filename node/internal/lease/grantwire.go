@@ -8,17 +8,19 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Leases cross between nodes in binary, because at saturation most of them do: as JSON they were a fifteenth of all
-// nodes' CPU. A list is, a lease: ID (16 bytes), epoch uvarint, attempt<<1 | logged uvarint, milliseconds uvarint. It has
-// no theft: those go by MethodMove.
+// Nodes exchange leases in binary, because at saturation most leases cross nodes and JSON would
+// cost about 7% of the CPU. Each lease is encoded as its ID (16 bytes) and three uvarints: epoch,
+// attempt<<1 | logged, and duration in milliseconds. Steal details are omitted; MethodMove carries
+// them.
 
-// maxGrantBytes bounds a list of MaxLeases.
+// maxGrantBytes is the maximum encoded size of MaxLeases leases.
 const maxGrantBytes = MaxLeases * (len(ledger.TaskID{}) + 3*binary.MaxVarintLen64)
 
-// usualGrantBytes is what a lease takes as a rule: epochs have six bytes, lease times three.
+// usualGrantBytes is the typical encoded size of a lease, with a six-byte epoch and a three-byte
+// duration.
 const usualGrantBytes = len(ledger.TaskID{}) + 12
 
-// AppendGrants encodes leases on their way between nodes.
+// AppendGrants appends the wire encoding of list to dst.
 func AppendGrants(dst []byte, list []Stolen) []byte {
 	dst = slices.Grow(dst, len(list)*usualGrantBytes)
 	for i := range list {
@@ -33,7 +35,8 @@ func AppendGrants(dst []byte, list []Stolen) []byte {
 	return dst
 }
 
-// ReadGrants reads what AppendGrants wrote, at most MaxLeases; anything else is refused as a whole.
+// ReadGrants decodes the output of [AppendGrants]. It rejects malformed input and lists longer than
+// MaxLeases.
 func ReadGrants(b []byte) ([]Stolen, error) {
 	if len(b) > maxGrantBytes {
 		return nil, problem.ErrShort

@@ -2,10 +2,10 @@ package lease
 
 import "github.com/quorate/quorate/ledger"
 
-// Offering admits an offer of a held task to the log, which has its lease from then
-// on. Until the log has it, nothing else ends or moves the lease: two agents would
-// hold the task. A desk that does not know all leases yet admits none from before its
-// term, for the newest may be another's.
+// Offering validates a handoff offer before it is proposed. The offer moves the lease into the log.
+// Until it commits, nothing else may end or move the lease, or two agents could hold the task.
+// During recovery, leases from earlier terms are rejected, because another agent may hold a newer
+// one.
 func (d *Desk) Offering(id ledger.TaskID, agent string, epoch uint64, nowMillis int64) (assigned, started int64, v claimVerdict) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -16,7 +16,7 @@ func (d *Desk) Offering(id ledger.TaskID, agent string, epoch uint64, nowMillis 
 	if v == claimUnknown {
 		d.restore(Report{ID: id, Agent: agent, Epoch: epoch}, nowMillis)
 		if i, v = d.claim(id, agent, epoch); v == ClaimHolds {
-			d.mu.slots[i].gen++ // its queued handle, if any, is stale
+			d.mu.slots[i].gen++ // invalidates any queued handle
 		}
 	}
 	if v != ClaimHolds {
@@ -24,7 +24,7 @@ func (d *Desk) Offering(id ledger.TaskID, agent string, epoch uint64, nowMillis 
 	}
 	s := d.mu.slots[i]
 	if s.lease.confirmed = true; s.lease.Started == 0 {
-		s.lease.Started = nowMillis // who offers a task has begun with it
+		s.lease.Started = nowMillis // an offer implies that the task has started
 	}
 	if !s.brief.Logged {
 		s.ending, s.nextTry = true, nowMillis+ProposeAgainMs

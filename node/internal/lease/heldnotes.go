@@ -6,20 +6,18 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// A node that starts again asks itself, too, what its agents hold: it notes that
-// in a file, all of it when it stops in good order, and meanwhile what is held
-// for longer. So the holder of a long task keeps it through the restart of the
-// only node that knew, and nobody begins with it a second time. Notes are hints:
-// the leaders take a lease for what it is worth to them, like any node's report.
+// A node saves its agents' leases to a file: long-running leases periodically, and all leases on a
+// clean shutdown. A long task thus survives a restart of the only node that knew its lease, and is
+// not started twice. The file is only a hint: leaders validate its entries like any other report.
 const (
 	HeldNotes = "held.json"
-	NoteEvery = 5 * time.Second // and tasks held for less are noted at the stop alone
-	// MaxNoted bounds the notes between stops: with more on one node, what it
-	// crashed with is given again.
+	NoteEvery = 5 * time.Second // younger leases are saved only on shutdown
+	// MaxNoted limits periodic saves. A node with more leases saves none, so its tasks are
+	// reassigned after a crash.
 	MaxNoted = 10_000
 )
 
-// HeldNote is what the file says.
+// HeldNote is the content of the lease file.
 type HeldNote struct {
 	Tasks []heldTask `json:"tasks"`
 }
@@ -31,8 +29,8 @@ type heldTask struct {
 	LeaseMillis int64         `json:"lease_ms"`
 }
 
-// HeldSince lists what has been held from before a time, none if that is more than
-// limit; sum tells two lists apart.
+// HeldSince returns the leases held since millis or earlier, and a checksum to detect changes. It
+// returns nothing if the node holds more than limit leases.
 func (h *Holdings) HeldSince(millis int64, limit int) (list []heldTask, sum uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

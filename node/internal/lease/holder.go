@@ -2,8 +2,8 @@ package lease
 
 import "github.com/quorate/quorate/ledger"
 
-// Holder is the agent that has a task's lease, if any; knows says that the desk has been
-// told of all leases.
+// Holder returns the agent that holds a task, if any. knows reports whether the table has recovered
+// all leases.
 func (d *Desk) Holder(id ledger.TaskID) (agent string, knows bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -28,9 +28,8 @@ func (d *Desk) LeasesOf(agent string) (list []Stolen, ok bool) {
 	return list, d.mu.term != 0 && d.mu.opened
 }
 
-// Held names the tasks that agents hold, or are about to; not those that somebody
-// declared and performs. ok is false while the desk does not know every lease, or where
-// there are more than most.
+// Held returns the tasks with a current or pending lease, excluding self-declared actions. ok is
+// false during recovery, or if there are more than most.
 func (d *Desk) Held(most int) (ids []ledger.TaskID, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -7,28 +7,27 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// Holdings remembers which tasks the agents connected to this node hold. A new
-// shard leader asks for it before it dispatches anything; an agent whose task
-// ended without it is told.
+// Holdings tracks the leases of the agents connected to this node. A new shard leader collects them
+// before it reassigns tasks. They also identify the agent to notify when a lease is revoked.
 type Holdings struct {
 	clock  func() time.Time
-	began  time.Time // promises made before are forgotten
-	Rested func()    // called with the lock held when an agent has begun with all it holds
-	Noted  sync.Once // what a former process noted has been read
+	began  time.Time // promises made before this time are unknown
+	Rested func()    // called with the lock held when an agent has started all its tasks
+	Noted  sync.Once // loads the lease file of the previous process
 	mu     struct {
 		sync.Mutex
 		byTask idTable[*hold]
-		free   []*hold // forgotten, for the next
+		free   []*hold // free list
 		agents map[string]*holder
-		last   *holder // of agents: whose task was entered last
-		// aside is room that lease calls under way may fill.
+		last   *holder // caches the last lookup in agents
+		// aside is the capacity reserved by lease calls in progress.
 		aside    map[string]int
-		freed    map[string]chan struct{}  // by agent: closed when a task was let go
-		uses     map[string]*Use           // of agents that have limits
-		byCap    map[string]map[string]int // of those with limits by capability, what is held; "": not known
-		promised map[promiseTo]time.Time   // when what was promised to peers is over
+		freed    map[string]chan struct{}  // by agent; closed when capacity is freed
+		uses     map[string]*Use           // only agents with limits
+		byCap    map[string]map[string]int // lease counts by agent and capability; "": unknown capability
+		promised map[promiseTo]time.Time   // expiry of the promises made to peers
 		word     word
-		// witnessed are leases that a new leader might else not hear of (witness.go).
+		// witnessed holds copies of leases that a new leader might otherwise miss (witness.go).
 		witnessed map[ledger.TaskID]Witness
 	}
 }
@@ -37,28 +36,28 @@ type Holdings struct {
 type holder struct {
 	agent string
 	held  int
-	begun int   // of them, those the agent said it began with
-	until int64 // ms: when the last of its leases ends, as far as it is known here
+	begun int   // tasks that the agent reported as started
+	until int64 // latest known lease expiry, in ms
 }
 
 type hold struct {
 	agent       string
 	by          *holder
 	epoch       uint64
-	leaseMillis int64  // 0: not known here
-	renewAt     int64  // ms; for agents whose session renews
-	capability  string // "": not known, or of no matter
+	leaseMillis int64  // 0: unknown
+	renewAt     int64  // next automatic renewal, in ms
+	capability  string // "": unknown or not needed
 
-	action, target string // empty: not known here
+	action, target string // empty: unknown
 	since          int64  // held since, ms
-	asked          int64  // to return it, ms; 0: never
-	theft          *Theft // nil: it was not stolen
-	begun          bool   // its agent said that it began with it
+	asked          int64  // time of the last recall, in ms; 0: never
+	theft          *Theft // nil: not stolen
+	begun          bool   // the agent reported a start
 
 	throttle *Throttle // nil: no proxied call was refused
 }
 
-// NewHoldings has nothing; clock is this node's steady one.
+// NewHoldings returns an empty Holdings. clock must be monotonic.
 func NewHoldings(clock func() time.Time) *Holdings {
 	h := &Holdings{clock: clock, began: clock()}
 	h.mu.agents = map[string]*holder{}
@@ -70,17 +69,15 @@ func NewHoldings(clock func() time.Time) *Holdings {
 	return h
 }
 
-// Add notes that agent holds a task for LeaseMillis from now on (0: as long as
-// was known before); an older epoch never replaces a newer. capability may be
-// "", see hold.
+// Add records that agent holds a task for leaseMillis from now; 0 keeps the previous duration. An
+// older epoch never replaces a newer one. capability may be empty if unknown.
 func (h *Holdings) Add(id ledger.TaskID, agent, capability string, epoch uint64, leaseMillis, nowMillis int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.enter(id, agent, capability, epoch, leaseMillis, nowMillis)
 }
 
-// enter is add with the lock held; it returns the lease as entered, nil when a
-// newer one stands.
+// enter implements Add with the lock held. It returns the entry, or nil if a newer lease exists.
 func (h *Holdings) enter(id ledger.TaskID, agent, capability string, epoch uint64, leaseMillis, nowMillis int64) *hold {
 	at := h.mu.byTask.put(&id)
 	x := *at
@@ -115,7 +112,7 @@ func (h *Holdings) enter(id ledger.TaskID, agent, capability string, epoch uint6
 	return x
 }
 
-// holder is who an agent is, that holds a task or is about to. Call with the lock held.
+// holder returns an agent's entry, creating it if necessary. Call with the lock held.
 func (h *Holdings) holder(agent string) *holder {
 	if by := h.mu.last; by != nil && by.agent == agent {
 		return by
@@ -129,7 +126,7 @@ func (h *Holdings) holder(agent string) *holder {
 	return by
 }
 
-// held is how many tasks an agent holds. Call with the lock held.
+// held returns the number of tasks that an agent holds. Call with the lock held.
 func (h *Holdings) held(agent string) int {
 	if by := h.mu.agents[agent]; by != nil {
 		return by.held
@@ -137,7 +134,7 @@ func (h *Holdings) held(agent string) int {
 	return 0
 }
 
-// of is what is held of a task here, nil if nothing is. Call with the lock held.
+// of returns a task's local lease, or nil. Call with the lock held.
 func (h *Holdings) of(id ledger.TaskID) *hold {
 	if x := h.mu.byTask.find(&id); x != nil {
 		return *x
@@ -145,10 +142,10 @@ func (h *Holdings) of(id ledger.TaskID) *hold {
 	return nil
 }
 
-// holdChunk is for how many tasks room is made at once.
+// holdChunk is the number of entries allocated at once.
 const holdChunk = 64
 
-// fresh is room for one more. Call with the lock held.
+// fresh allocates an empty entry. Call with the lock held.
 func (h *Holdings) fresh() *hold {
 	if len(h.mu.free) == 0 {
 		for chunk := make([]hold, holdChunk); len(chunk) > 0; chunk = chunk[1:] {
@@ -161,20 +158,18 @@ func (h *Holdings) fresh() *hold {
 	return x
 }
 
-// forget lets a task go: x is good until the lock is released. Call with the lock
-// held.
+// forget removes a lease. x stays valid until the lock is released. Call with the lock held.
 func (h *Holdings) forget(id ledger.TaskID, x *hold) {
 	h.less(x)
 	h.mu.byTask.remove(&id)
 	h.mu.free = append(h.mu.free, x)
 }
 
-// renewParts is how often a lease is renewed before it would end.
+// renewParts is the number of renewals per lease period.
 const renewParts = 3
 
-// ToRenew lists, by shard, the leases of agents in connected that want to be
-// renewed by now; each is listed again only after another part of its lease.
-// next is when the earliest of the others wants it, 0 for none.
+// ToRenew returns, by shard, the leases of connected agents that are due for renewal, and schedules
+// their next renewal. next is the earliest upcoming renewal time, or 0.
 func (h *Holdings) ToRenew(connected map[string]struct{}, nowMillis int64) (due map[uint32][]RenewRequest, next int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -196,10 +191,9 @@ func (h *Holdings) ToRenew(connected map[string]struct{}, nowMillis int64) (due 
 	return due, next
 }
 
-// SetAside keeps room for up to want tasks of an agent that may hold limit
-// at once, and returns for how many: lease calls that run at the same time do
-// not fill the same place twice. release gives it back, when what was leased
-// has been added.
+// SetAside reserves capacity for up to want tasks within an agent's limit, and returns the amount
+// reserved. This keeps concurrent lease calls from exceeding the limit together. Call
+// [Holdings.Release] after adding the granted leases.
 func (h *Holdings) SetAside(agent string, want, limit int) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -210,7 +204,7 @@ func (h *Holdings) SetAside(agent string, want, limit int) int {
 	return room
 }
 
-// Release gives back room that SetAside kept.
+// Release frees capacity reserved by [Holdings.SetAside].
 func (h *Holdings) Release(agent string, room int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -223,7 +217,7 @@ func (h *Holdings) Release(agent string, room int) {
 	h.signal(agent)
 }
 
-// signal rouses who waits for room of an agent's. Call with the lock held.
+// signal wakes the calls that wait for an agent's capacity. Call with the lock held.
 func (h *Holdings) signal(agent string) {
 	if ch := h.mu.freed[agent]; ch != nil {
 		close(ch)
@@ -231,7 +225,7 @@ func (h *Holdings) signal(agent string) {
 	}
 }
 
-// letGo is closed when the agent's next held task, or room set aside, is let go.
+// letGo returns a channel that is closed when the agent next frees a lease or reserved capacity.
 func (h *Holdings) letGo(agent string) <-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -243,7 +237,7 @@ func (h *Holdings) letGo(agent string) <-chan struct{} {
 	return ch
 }
 
-// less counts one task less for its agent. Call with the lock held.
+// less subtracts x from its agent's counts. Call with the lock held.
 func (h *Holdings) less(x *hold) {
 	h.signal(x.agent)
 	if of := h.mu.byCap[x.agent]; of != nil {
@@ -263,7 +257,7 @@ func (h *Holdings) less(x *hold) {
 	h.rest(by)
 }
 
-// Drop forgets a task held at epoch or before.
+// Drop removes a task's lease if its epoch is at most epoch.
 func (h *Holdings) Drop(id ledger.TaskID, epoch uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -272,7 +266,7 @@ func (h *Holdings) Drop(id ledger.TaskID, epoch uint64) {
 	}
 }
 
-// DropAgent forgets everything an agent held.
+// DropAgent removes all of an agent's leases.
 func (h *Holdings) DropAgent(agent string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -287,14 +281,14 @@ func (h *Holdings) DropAgent(agent string) {
 	}
 }
 
-// Count is how many tasks an agent holds through this node.
+// Count returns the number of tasks that an agent holds through this node.
 func (h *Holdings) Count(agent string) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.held(agent)
 }
 
-// Revoked is a held task that ended, or went on, without its holder.
+// Revoked is a lease that was ended by someone other than its holder.
 type Revoked struct {
 	ID     ledger.TaskID
 	Agent  string
@@ -302,8 +296,7 @@ type Revoked struct {
 	Reason string
 }
 
-// Applied drops what events say is over and returns what was taken from its
-// holder.
+// Applied removes the leases that events have ended, and returns those that were revoked.
 func (h *Holdings) Applied(events []ledger.Event) (gone []Revoked) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -315,7 +308,7 @@ func (h *Holdings) Applied(events []ledger.Event) (gone []Revoked) {
 		if len(h.mu.witnessed) > 0 {
 			h.outlived(e)
 		}
-		if e.From == 0 { // it was created: nobody holds it yet
+		if e.From == 0 { // a new task has no holder
 			continue
 		}
 		x := h.of(e.ID)

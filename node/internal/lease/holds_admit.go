@@ -2,14 +2,15 @@ package lease
 
 import "github.com/quorate/quorate/ledger"
 
-// word is what this node told of leases it does not hold.
+// word records the leases that this node reported as not held. It must reject them if they arrive
+// later.
 type word struct {
-	// terms has, by shard, the newest term whose leader was told what is held:
-	// older leases that were not among it are over.
+	// terms holds, by shard, the latest term whose leader received a lease report. Older leases
+	// missing from that report are invalid.
 	terms map[uint32]uint64
-	// denied has the newest epoch of a task that was said not to be held.
+	// denied holds, by task, the latest epoch reported as not held.
 	denied map[ledger.TaskID]denial
-	pruned int64 // when denied was last gone through
+	pruned int64 // when denied was last pruned
 }
 
 type denial struct {
@@ -17,12 +18,12 @@ type denial struct {
 	millis int64
 }
 
-// deniedMillis is for how long a denial is kept: longer than a lease can be on
-// its way here.
+// deniedMillis is the lifetime of a denial. It exceeds the time that a lease can be in transit.
 const deniedMillis = 60_000
 
-// Admit enters a new lease; false: its task may be somebody else's by now (leases
-// in the log are the ledger's to end), or one too many of its capability.
+// Admit records a new lease. It returns false if the task may have been reassigned, or if the lease
+// exceeds a capability limit. Leases in the log survive a term change, because only the ledger ends
+// them.
 func (h *Holdings) Admit(g *Grant, agent, capability string, nowMillis int64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -41,8 +42,8 @@ func (h *Holdings) Admit(g *Grant, agent, capability string, nowMillis int64) bo
 	return true
 }
 
-// Told lists the leases held on a shard for the leader of term: it will not be
-// told of others with older epochs.
+// Told returns the local leases in a shard for the leader of term. Afterwards, [Holdings.Admit]
+// rejects in-memory leases from earlier terms.
 func (h *Holdings) Told(shard uint32, term, node uint64) (out []Report) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -63,7 +64,8 @@ func (h *Holdings) HasLease(id ledger.TaskID, epoch uint64) bool {
 	return x != nil && x.epoch == epoch
 }
 
-// Holding says whether a lease is held here; if not, it will not be.
+// Holding reports whether a lease is held through this node. If not, [Holdings.Admit] rejects the
+// lease from now on.
 func (h *Holdings) Holding(id ledger.TaskID, epoch uint64, nowMillis int64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

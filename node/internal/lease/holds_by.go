@@ -9,7 +9,7 @@ type AtWork struct {
 	Since int64 // ms
 }
 
-// HeldBy lists up to limit tasks of the agents that mine takes.
+// HeldBy returns up to limit tasks held by the agents that match mine.
 func (h *Holdings) HeldBy(mine func(agent string) bool, limit int) (list []AtWork) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -4,13 +4,13 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// Bounds of renewing for agents.
+// Limits of automatic lease renewal.
 const (
-	MinRenewMillis = 20   // a tiny lease is not renewed in a loop
-	MaxRenewals    = 4096 // in one call
+	MinRenewMillis = 20   // prevents a busy loop on very short leases
+	MaxRenewals    = 4096 // per request
 )
 
-// Renewed notes a renewal, if the task is still held.
+// Renewed records a renewal, if the task is still held.
 func (h *Holdings) Renewed(id ledger.TaskID, agent string, epoch uint64, leaseMillis, nowMillis int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -28,7 +28,7 @@ func (h *Holdings) RenewNow() {
 	}
 }
 
-// Yield forgets a task if agent holds it at epoch, and says whether it did.
+// Yield removes a lease if agent holds it at epoch, and reports whether it did.
 func (h *Holdings) Yield(id ledger.TaskID, agent string, epoch uint64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -40,7 +40,7 @@ func (h *Holdings) Yield(id ledger.TaskID, agent string, epoch uint64) bool {
 	return true
 }
 
-// Leased are the agents with a lease that has not ended, as far as is known here.
+// Leased returns the agents that have an unexpired lease, according to local state.
 func (h *Holdings) Leased(nowMillis int64) (agents []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

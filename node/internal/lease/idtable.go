@@ -7,25 +7,23 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// idTable finds what a node has of a task by the task's ID: an open-addressing
-// hash table with linear probing, where removal moves what follows back, so that
-// no tombstones gather. It is cut into parts that grow each on its own, or who
-// has a million tasks would wait for it.
+// idTable is an open-addressing hash table keyed by task ID. It uses linear probing and
+// backward-shift deletion, so it needs no tombstones. Its partitions grow independently, which
+// avoids a long pause at a million tasks.
 //
-// A Go map does the same, but reads two lines of memory a look-up, its groups'
-// control words and their keys, where this one mostly reads one; and a task is
-// looked up ten times between submit and completion. IDs end in random bits:
-// hashing them is a multiplication.
+// A Go map reads two cache lines per lookup, and this table usually reads one. That matters because
+// a task is looked up ten times between submission and completion. IDs end in random bits, so a
+// multiplication suffices as the hash.
 //
-// Rejected: places in a row for IDs in a row, as those of one submit are. Runs get
-// in one another's way: 0.55 to 0.6 µs a task in BenchmarkUnderWay instead of 0.5.
+// Consecutive IDs deliberately do not map to consecutive slots: such runs collide and are 10-20%
+// slower in BenchmarkUnderWay.
 type idTable[V any] struct {
 	parts [idParts]idPart[V]
 	count int
 }
 
 type idPart[V any] struct {
-	slots []idSlot[V] // a power of two of them, or none
+	slots []idSlot[V] // length is zero or a power of two
 	count int
 }
 
@@ -44,12 +42,12 @@ func hashID(id *ledger.TaskID) uint64 {
 	return (binary.LittleEndian.Uint64(id[8:]) ^ binary.BigEndian.Uint64(id[:8])*0xff51afd7ed558ccd) * 0x9e3779b97f4a7c15
 }
 
-// at is the part for a hash, and where in it to begin.
+// at returns the partition and first probe position for a hash.
 func (t *idTable[V]) at(hash uint64) (p *idPart[V], i uint32) {
 	return &t.parts[hash>>(64-idPartBits)], uint32(hash >> (32 - idPartBits))
 }
 
-// find returns what id has, good until the table is changed; nil: it has none.
+// find returns a pointer to id's value, or nil. The pointer is valid until the table changes.
 func (t *idTable[V]) find(id *ledger.TaskID) *V {
 	p, i := t.at(hashID(id))
 	if p.count == 0 {
@@ -66,8 +64,7 @@ func (t *idTable[V]) find(id *ledger.TaskID) *V {
 	}
 }
 
-// put returns the place for what id has, which is zero if it had none. The zero
-// ID can't be put.
+// put returns a pointer to id's value, inserting a zero value if needed. id must not be zero.
 func (t *idTable[V]) put(id *ledger.TaskID) *V {
 	p, i := t.at(hashID(id))
 	if p.count*4 >= len(p.slots)*3 {
@@ -103,7 +100,7 @@ func (t *idTable[V]) grow(p *idPart[V]) {
 	}
 }
 
-// remove forgets id.
+// remove deletes id.
 func (t *idTable[V]) remove(id *ledger.TaskID) {
 	p, i := t.at(hashID(id))
 	if p.count == 0 {
@@ -117,7 +114,7 @@ func (t *idTable[V]) remove(id *ledger.TaskID) {
 	}
 	p.count--
 	t.count--
-	for j := i; ; { // move back what would not be found past the hole
+	for j := i; ; { // shift back the entries that the gap would make unreachable
 		j = (j + 1) & mask
 		s := &p.slots[j]
 		if s.id.IsZero() {
@@ -131,7 +128,7 @@ func (t *idTable[V]) remove(id *ledger.TaskID) {
 	p.slots[i] = idSlot[V]{}
 }
 
-// clear forgets everything.
+// clear deletes all entries.
 func (t *idTable[V]) clear() {
 	for i := range t.parts {
 		if p := &t.parts[i]; p.count > 0 {
@@ -142,7 +139,7 @@ func (t *idTable[V]) clear() {
 	t.count = 0
 }
 
-// all goes through the table, which must not be changed meanwhile.
+// all iterates over the table, which must not change during iteration.
 func (t *idTable[V]) all() iter.Seq2[ledger.TaskID, V] {
 	return func(yield func(ledger.TaskID, V) bool) {
 		for i := range t.parts {

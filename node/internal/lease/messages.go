@@ -6,23 +6,23 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// MaxSeats bounds the agents served by one node.
+// MaxSeats is the maximum number of agents that one node serves.
 const MaxSeats = 100_000
 
-// MaxWait is how long a call may wait for a task, or for its end.
+// MaxWait is the longest that a call may wait for a task to arrive or finish.
 const MaxWait = 60 * time.Second
 
-// DeskInterval is how often the node looks which tasks of its desks are due.
+// DeskInterval is the polling interval for lease table timers.
 const DeskInterval = 100 * time.Millisecond
 
-// NodeRef is a node as others have to know it.
+// NodeRef identifies a node and its peer address.
 type NodeRef struct {
 	RaftID   uint64 `json:"raft_id,string"`
 	NodeID   string `json:"node_id"`
 	PeerAddr string `json:"peer_addr"`
 }
 
-// Unconfirmed is a lease that its node did not say arrived.
+// Unconfirmed is a lease whose receipt the agent's node has not confirmed.
 type Unconfirmed struct {
 	ID    ledger.TaskID
 	Node  uint64
@@ -30,7 +30,7 @@ type Unconfirmed struct {
 	Early bool // the lease may still be in transit, so "not held" does not end it
 }
 
-// RenewRequest is start, renew or progress on its way to the desk.
+// RenewRequest carries a start, renewal or progress report to the shard leader.
 type RenewRequest struct {
 	ID       ledger.TaskID `json:"id"`
 	Agent    string        `json:"agent"`
@@ -39,7 +39,7 @@ type RenewRequest struct {
 	Start    bool          `json:"start,omitempty"`
 	Progress []byte        `json:"progress,omitempty"`
 	Verb     string        `json:"verb"`
-	Hold     int64         `json:"hold_ms,omitempty"` // for so long, if the task says less
+	Hold     int64         `json:"hold_ms,omitempty"` // requested duration, used if longer than the task's
 }
 
 // Limits of a lease request.
@@ -47,7 +47,7 @@ const (
 	MaxLeases = 1024
 )
 
-// Stolen is a lease on its way to the node of an idle agent.
+// Stolen is the wire form of a lease that is sent between nodes.
 type Stolen struct {
 	ID          ledger.TaskID `json:"id"`
 	Epoch       uint64        `json:"epoch"`
@@ -57,7 +57,7 @@ type Stolen struct {
 	Theft       *Theft        `json:"theft,omitempty"`
 }
 
-// Depth is how much of a capability waits on a node.
+// Depth is a node's queue depth for one capability.
 type Depth struct {
 	Capability string `json:"c"`
 	Queued     int    `json:"n"`

@@ -6,13 +6,11 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// A session that opens says what its agent still holds. What this node thinks
-// the agent holds beyond that, nobody performs: it was pushed into a connection
-// that broke, or its process was started anew. Left alone it would be renewed
-// with the rest for as long as the session lasts. So its lease ends as if the
-// agent were lost.
+// An agent lists its leases when it opens a session. Any other lease recorded for it is an orphan:
+// the connection broke during delivery, or the agent restarted. The session would renew an orphan
+// indefinitely, so it is expired as if the agent were lost.
 
-// Orphans drops, and returns, what agent is noted to hold beyond list.
+// Orphans removes the agent's leases that are not in list, and returns commands that expire them.
 func (h *Holdings) Orphans(agent string, list []api.Held) []ledger.Command {
 	said := make(map[string]uint64, len(list))
 	for _, x := range list {
@@ -37,8 +35,8 @@ func (h *Holdings) Orphans(agent string, list []api.Held) []ledger.Command {
 	return cmds
 }
 
-// AdmitExpire takes the end of a lost agent's lease only if the desk knows that
-// very lease: who proposed it may have learnt late.
+// AdmitExpire rejects the expiry of a lost agent's lease unless that exact lease is current. The
+// proposer's information may be stale.
 func (d *Desk) AdmitExpire(c *ledger.Expire) error {
 	if c.Reason != ledger.ReasonAgentLost {
 		return nil

@@ -7,62 +7,58 @@ import (
 )
 
 const (
-	// RankShown is how many of a capability's best agents are kept with an
-	// assignment, to say why they were not taken.
+	// RankShown is the number of top-ranked agents kept to explain an assignment.
 	RankShown = 4
 )
 
-// Standing is what an agent is ranked by; each from 0 to 1.
+// Standing holds an agent's ranking inputs, each from 0 to 1.
 type Standing struct {
-	Success float64 // measured, with the mean of the declared rates as prior
-	Load    float64 // the larger of what it says and what it holds of its limit
-	Trust   float64 // smoothed share of leases it ended itself, and did not lose
+	Success float64 // measured rate, with the mean declared rate as its prior
+	Load    float64 // the larger of reported load and used share of its limit
+	Trust   float64 // smoothed share of leases that it finished rather than lost
 }
 
-// Score is what agents are ranked by: the higher, the better.
+// Score returns the weighted ranking score. Higher is better.
 func (w *RankWeights) Score(s Standing) float64 {
 	return w.Success*s.Success + w.Trust*s.Trust - w.Load*s.Load
 }
 
-// RankWeights say how much each part of a standing counts.
+// RankWeights holds the weight of each ranking input.
 type RankWeights struct{ Success, Load, Trust float64 }
 
 // Rated is an agent in a ranking.
 type Rated struct {
 	Agent string
 	Standing
-	Works bool // it completed a task a moment ago
+	Works bool // it completed a task recently
 }
 
-// Ranking is who could do a capability when it was made; never changed after.
+// Ranking is an immutable snapshot of the best agents for a capability.
 type Ranking struct {
 	Capability string
-	// Its two words, as the ratings number them.
+	// Interned IDs of the capability's action and target.
 	Action, Target uint32
 	Weights        RankWeights
 	Best           []Rated // best first, at most RankShown
-	Unable         string  // an agent that is well and can't
+	Unable         string  // a healthy agent that lacks the capability
 }
 
-// Choice is why an agent was given tasks of one capability; shared by those it
-// was given at once.
+// Choice records why an agent was assigned tasks of one capability. Tasks leased in one batch share
+// it.
 //
-// The node that leads a task's shard gives it: to the best of the agents that
-// wait there, at once, or to one that is said to wait at another node and leads
-// by giftMargin, or when none waits there (idlers.go). Otherwise it is queued,
-// and agents of other nodes fetch it in the order in which they come. So one that
-// is a little better, or came less than idleLookMax ago, is passed over. That is
-// for the price: the lease of who waits here costs about a microsecond and no
-// message, a gift is a message to its node and one back before the task can be
-// begun with.
+// The shard leader assigns a task immediately to the best agent waiting locally. It picks an idle
+// remote agent only if that agent leads by giftMargin or no local agent is waiting. Otherwise the
+// task is queued, and remote agents fetch it in arrival order. A slightly better remote agent, or
+// one idle for less than idleLookMax, can therefore be skipped. The reason is cost: a local lease
+// takes about a microsecond, and a remote assignment takes a network round trip.
 type Choice struct {
 	Standing
 	Of *Ranking
 }
 
-// Say explains the choice of agent by node at, which led the task's shard. Who
-// ranked higher did not wait there: it would have been given the task. (If it
-// waited elsewhere, it led by too little, or was gone when the task was sent.)
+// Say explains why the shard leader, named by at, chose agent. A higher-ranked agent was not
+// waiting on the leader, or it would have won. If it was waiting on another node, its lead was too
+// small or it was no longer idle.
 func (c *Choice) Say(agent, at string) string {
 	out := fmt.Sprintf("given to %s: success %s, load %s, trust %s", agent, share(c.Success), share(c.Load), share(c.Trust))
 	mine := c.Of.Weights.Score(c.Standing)
@@ -71,9 +67,9 @@ func (c *Choice) Say(agent, at string) string {
 			continue
 		}
 		if c.Of.Weights.Score(r.Standing) > mine {
-			out += fmt.Sprintf("; %s ranked higher and did not wait at %s, which gave it", r.Agent, at)
+			out += fmt.Sprintf("; %s ranked higher but was not waiting on the assigning node %s", r.Agent, at)
 		} else {
-			out += fmt.Sprintf("; %s lost on %s", r.Agent, c.Of.Weights.Decisive(c.Standing, r.Standing))
+			out += fmt.Sprintf("; %s ranked lower on %s", r.Agent, c.Of.Weights.Decisive(c.Standing, r.Standing))
 		}
 	}
 	if c.Of.Unable != "" {
@@ -82,9 +78,9 @@ func (c *Choice) Say(agent, at string) string {
 	return out
 }
 
-// Decisive names what the loser lost most by.
+// Decisive returns the ranking input that contributed most to the winner's lead.
 func (w *RankWeights) Decisive(won, lost Standing) string {
-	by, most := "its turn", 1e-9
+	by, most := "queue order", 1e-9
 	for _, x := range []struct {
 		name string
 		by   float64
@@ -96,12 +92,12 @@ func (w *RankWeights) Decisive(won, lost Standing) string {
 	return by
 }
 
-// share prints 0.94 as .94.
+// share formats 0.94 as .94.
 func share(x float64) string {
 	return strings.TrimPrefix(fmt.Sprintf("%.2f", x), "0")
 }
 
-// Enter puts an agent in its place among the best; of equals, who came first.
+// Enter inserts an agent into the ranking. Ties keep insertion order.
 func (x *Ranking) Enter(r Rated) {
 	i := len(x.Best)
 	for score := x.Weights.Score(r.Standing); i > 0 && score > x.Weights.Score(x.Best[i-1].Standing); i-- {

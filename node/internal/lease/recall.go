@@ -9,15 +9,14 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// Thresholds of stealing from agents, so that work does not bounce.
+// Work-stealing thresholds, which keep tasks from bouncing between agents.
 const (
-	stealResidence = 100   // ms that a task stays with an agent at least
-	recallAgain    = 5_000 // ms before a task that was not returned is recalled again
-	StealBatch     = 32    // tasks in one theft
+	stealResidence = 100   // minimum time that a task stays with an agent, in ms
+	recallAgain    = 5_000 // minimum interval between recalls of a task, in ms
+	StealBatch     = 32    // maximum tasks per steal
 )
 
-// Spare is an agent of this node and how much it holds that it has not begun
-// with, as far as is known here.
+// Spare is a local agent with unstarted tasks, and thus a candidate to steal from.
 type Spare struct {
 	Agent   string
 	Held    int
@@ -25,7 +24,7 @@ type Spare struct {
 	Load    float64
 }
 
-// Waiting lists the agents with tasks that they have not begun with.
+// Waiting returns the agents that hold unstarted tasks.
 func (h *Holdings) Waiting() (out []Spare) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -37,8 +36,8 @@ func (h *Holdings) Waiting() (out []Spare) {
 	return out
 }
 
-// Ripe are capabilities of waiting tasks that may be recalled from the agents
-// in connected, and next is when the first of the others may be; 0: none.
+// Ripe returns the capabilities of the unstarted tasks that can be recalled from connected agents.
+// next is the earliest time at which another task becomes eligible, or 0.
 func (h *Holdings) Ripe(connected map[string]struct{}, nowMillis int64) (capabilities []string, next int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -59,7 +58,7 @@ func (h *Holdings) Ripe(connected map[string]struct{}, nowMillis int64) (capabil
 	return capabilities, next
 }
 
-// recallable is from when on a waiting task may be recalled.
+// recallable returns the earliest time at which the task may be recalled.
 func (x *hold) recallable() int64 {
 	if x.asked > 0 {
 		return x.asked + recallAgain
@@ -67,8 +66,7 @@ func (x *hold) recallable() int64 {
 	return x.since + stealResidence
 }
 
-// Recall picks the oldest tasks of agent that caps can do and that it did not
-// begin with, up to limit of them.
+// Recall selects up to limit of the agent's oldest unstarted tasks that match caps.
 func (h *Holdings) Recall(agent string, caps []string, limit int, nowMillis int64) []Grant {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -93,7 +91,7 @@ func (h *Holdings) Recall(agent string, caps []string, limit int, nowMillis int6
 	return out
 }
 
-// Begin notes that an agent has begun with a task.
+// Begin records that an agent has started a task.
 func (h *Holdings) Begin(id ledger.TaskID, epoch uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -104,14 +102,14 @@ func (h *Holdings) Begin(id ledger.TaskID, epoch uint64) {
 	}
 }
 
-// rest tells that an agent has begun with all it holds. Call with the lock held.
+// rest runs the callback if the agent has started all its tasks. Call with the lock held.
 func (h *Holdings) rest(by *holder) {
 	if by.held == by.begun && h.Rested != nil {
 		h.Rested()
 	}
 }
 
-// Busy says that an agent holds tasks it has not begun with.
+// Busy reports whether an agent holds unstarted tasks.
 func (h *Holdings) Busy(agent string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -119,6 +117,6 @@ func (h *Holdings) Busy(agent string) bool {
 	return x != nil && x.held > x.begun
 }
 
-// Share is how many of a victim's waiting tasks a thief takes, who has none:
-// half of them.
+// Share returns the number of tasks to steal: half of the unstarted tasks, capped by limit and
+// StealBatch.
 func (v *Spare) Share(limit int) int { return min((v.Waiting+1)/2, limit, StealBatch) }

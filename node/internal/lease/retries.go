@@ -8,33 +8,34 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// An agent that fails its tasks is always free, and would get their retries as
-// well. So a task that an agent failed, or was lost with, goes past it for a while
-// if another is able and well: to the best of those that wait, here or at a peer,
-// or else, if another completes tasks these days, to the next that asks for work.
-// How long depends on the agent: one that nearly always succeeds gets it again
-// almost at once, one that never did after RetryPatience. (By then it has probably
-// backed off: see agents/backoff.go.)
+// An agent that fails its tasks is always idle, so it would also receive their retries. A retry
+// therefore avoids the agents that failed or lost the task, if another healthy agent has the
+// capability. It goes to the best waiting agent, local or remote. If none is waiting but another
+// agent completed a task recently, it goes to the next one that requests work.
+//
+// The delay depends on the failed agent's success rate. A reliable agent is eligible again almost
+// at once, and one that never succeeds only after RetryPatience. By then it has probably backed
+// off; see agents/backoff.go.
 const (
-	RetryPatience = 10_000 // ms; who completed nothing for so long is not waited for
-	retryLook     = 1_000  // ms until it is tried again whether another waits
-	maxTried      = 8      // agents that a task remembers, the last ones
+	RetryPatience = 10_000 // ms; also the window in which a completion counts as recent
+	retryLook     = 1_000  // ms between checks for another waiting agent
+	maxTried      = 8      // most recent failed agents kept per task
 )
 
-// tried is what a task remembers of its failed attempts, in the term.
+// tried records a task's failed attempts in the current term.
 type tried struct {
 	agents []string
-	until  int64 // ms: it is any agent's from then on; 0: nobody was passed over since the last attempt
+	until  int64 // when any agent becomes eligible, in ms; 0: not set since the last attempt
 }
 
-// Passed is a task that went past an agent.
+// Passed is a retry that was withheld from an agent.
 type Passed struct {
 	Ready
 	Without []string
-	Later   bool // it waits for one that is at work, too
+	Later   bool // the task may also wait for a busy agent
 }
 
-// failedBy remembers whose attempt ended without success. Call with the lock held.
+// failedBy records that agent's attempt failed. Call with the lock held.
 func (d *Desk) failedBy(s *slot, agent string) {
 	list := []string{agent}
 	if s.tried == nil {
@@ -45,8 +46,8 @@ func (d *Desk) failedBy(s *slot, agent string) {
 	s.tried = &tried{agents: list[max(len(list)-maxTried, 0):]}
 }
 
-// PassOver takes out of handles, which agent is about to be given, the tasks that
-// go past it. They are on the shelf until others are looked for again.
+// PassOver splits handles into the tasks that agent may lease and the retries that should go to
+// another agent. A retry that waits for a busy agent is deferred until the next check.
 func (d *Desk) PassOver(handles []sched.Handle, agent string, nowMillis int64) (rest []sched.Handle, past []Passed) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -62,7 +63,7 @@ func (d *Desk) PassOver(handles []sched.Handle, agent string, nowMillis int64) (
 			continue
 		}
 		able, until := d.others(s, agent, nowMillis)
-		if able && until <= nowMillis { // if one waits
+		if able && until <= nowMillis { // prefer another agent only if one is waiting
 			past = append(past, Passed{Ready: d.ready(i), Without: s.tried.agents})
 			continue
 		}
@@ -79,8 +80,8 @@ func (d *Desk) PassOver(handles []sched.Handle, agent string, nowMillis int64) (
 	return rest, past
 }
 
-// others says that slot s may go past agent, and until when it waits for one that is
-// at work. Call with the lock held.
+// others reports whether another agent could take slot s instead of agent, and until when the task
+// waits for a busy one. Call with the lock held.
 func (d *Desk) others(s *slot, agent string, nowMillis int64) (able bool, until int64) {
 	x := s.tried
 	if !slices.Contains(x.agents, agent) {
@@ -102,18 +103,18 @@ func (d *Desk) others(s *slot, agent string, nowMillis int64) (able bool, until 
 	return able, x.until
 }
 
-// RetryList has the tasks that went past an agent and wait for another. What else
-// becomes of them makes their handles stale.
+// RetryList holds the retries that wait for a different agent. Any other change to such a task
+// makes its handle stale.
 type RetryList struct {
 	Some atomic.Bool
 	mu   sync.Mutex
 	of   map[sched.Handle]Passed // by shard and slot
 }
 
-// maxRetryList bounds what waits so; more is on its desk's shelf alone.
+// maxRetryList limits a RetryList. Further retries are only deferred in their lease table.
 const maxRetryList = 4096
 
-// Add enters a task that went past an agent.
+// Add adds a retry to the list, unless it is full.
 func (x *RetryList) Add(p Passed) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -126,7 +127,7 @@ func (x *RetryList) Add(p Passed) {
 	}
 }
 
-// Take gives up to room of them to an agent that can do them and did not fail.
+// Take removes and returns up to room tasks that match caps and that agent has not failed.
 func (x *RetryList) Take(agent string, caps []string, room int) (out []sched.Handle) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -140,7 +141,7 @@ func (x *RetryList) Take(agent string, caps []string, room int) (out []sched.Han
 	return out
 }
 
-// Depths is what waits so, by capability.
+// Depths returns the number of waiting retries by capability.
 func (x *RetryList) Depths() (list []Depth) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// MoveRequest has a shard's leader move leases.
+// MoveRequest asks a shard leader to move leases to another agent.
 type MoveRequest struct {
 	From     string   `json:"from"`
 	FromNode uint64   `json:"from_node"`
@@ -21,15 +21,15 @@ type MoveRequest struct {
 	Tasks    []Stolen `json:"tasks"`
 }
 
-// Theft says how an agent came by a lease.
+// Theft records the agent that a lease was stolen from, and both agents' loads.
 type Theft struct {
 	From     string  `json:"from"`
 	FromLoad float64 `json:"from_load"`
 	ToLoad   float64 `json:"to_load"`
 }
 
-// Move moves leases from one agent to another, and returns the commands
-// that record it. A lease in the log is moved by its command.
+// Move transfers leases between agents and returns the commands that record the transfer. A lease
+// in the log moves only when its command is applied.
 func (d *Desk) Move(q *MoveRequest, node string, nowMillis int64) (moved []Stolen, cmds []ledger.Command, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -64,8 +64,8 @@ func (d *Desk) Move(q *MoveRequest, node string, nowMillis int64) (moved []Stole
 	return moved, cmds, true
 }
 
-// Marked notes of a lease that was moved in the log where it came from, and
-// that it is on its way to a node.
+// Marked records the origin of a lease that was moved in the log, and marks the lease as in
+// transit.
 func (d *Desk) Marked(id ledger.TaskID, epoch uint64, q *MoveRequest, nowMillis int64) {
 	d.Unconfirm(id, epoch, q.Node, nowMillis)
 	d.mu.Lock()
@@ -76,7 +76,7 @@ func (d *Desk) Marked(id ledger.TaskID, epoch uint64, q *MoveRequest, nowMillis 
 	}
 }
 
-// Say tells of the theft by which an agent got a task; empty if there was none.
+// Say describes how the lease was stolen, or returns "" if it was not.
 func (l *lease) Say() string {
 	if l.theft == nil {
 		return ""
@@ -85,7 +85,7 @@ func (l *lease) Say() string {
 		spec.TimeOf(l.Assigned).Format(time.RFC3339))
 }
 
-// From is whom a lease was stolen from; empty: nobody.
+// From returns the agent that the lease was stolen from, or "".
 func (l *lease) From() string {
 	if l.theft == nil {
 		return ""

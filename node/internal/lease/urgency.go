@@ -5,11 +5,11 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// A ready task is raised a band whenever the time left to its deadline has
-// halved since it could have been done: at a half of it, a quarter, an eighth.
-// So whatever its priority, it is critical for its last eighth.
+// A ready task gains one priority band each time the time left to its deadline halves: at a half, a
+// quarter and an eighth of the original window. Every task is thus critical during the last eighth.
 
-// raiseAt is when a task that was raised so often is raised again; 0: never.
+// raiseAt returns the time of the next priority boost after the given number of boosts, or 0 if
+// there is none.
 func raiseAt(b *ledger.Brief, raised uint8) int64 {
 	if b.DeadlineMillis == 0 || raised >= uint8(ledger.PriorityCritical-b.Priority) {
 		return 0
@@ -18,7 +18,7 @@ func raiseAt(b *ledger.Brief, raised uint8) int64 {
 	return b.DeadlineMillis - patience>>(raised+1)
 }
 
-// raises is by how many bands a task comes before its priority at nowMillis.
+// raises returns the number of bands that a task has gained by nowMillis.
 func raises(b *ledger.Brief, nowMillis int64) (n uint8) {
 	for at := raiseAt(b, 0); at > 0 && at <= nowMillis; at = raiseAt(b, n) {
 		n++
@@ -26,16 +26,16 @@ func raises(b *ledger.Brief, nowMillis int64) (n uint8) {
 	return n
 }
 
-// band is where the scheduler queues slot s.
+// band returns the slot's effective priority band.
 func (s *slot) band() sched.Band { return sched.Band(uint8(s.brief.Priority) + s.raised) }
 
-// waits says that slot s is in the scheduler's hands, or on the shelf.
+// waits reports whether the task is queued or deferred.
 func (s *slot) waits() bool {
 	return s.brief.State == ledger.StateReady && s.lease.Agent == "" && !s.leasing && !s.brief.Self
 }
 
-// raise raises slot i, if it is time; it returns what the scheduler must be
-// told: the handle it has is void. Call with the lock held.
+// raise boosts slot i if a boost is due. It invalidates the old handle and returns the entry to
+// requeue. Call with the lock held.
 func (d *Desk) raise(i uint32, nowMillis int64) (Ready, bool) {
 	s := d.mu.slots[i]
 	n := raises(&s.brief, nowMillis)
@@ -44,13 +44,13 @@ func (d *Desk) raise(i uint32, nowMillis int64) (Ready, bool) {
 	}
 	s.raised = n
 	if s.shelved {
-		return Ready{}, false // it is offered later
+		return Ready{}, false // requeued when the deferral ends
 	}
 	s.gen++
 	return d.ready(i), true
 }
 
-// RearmAll is for when offset has changed.
+// RearmAll reschedules all timers. Call it when the clock offset changes.
 func (d *Desk) RearmAll() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -61,14 +61,14 @@ func (d *Desk) RearmAll() {
 	}
 }
 
-// Again tells the scheduler anew of what waits: tasks are of other classes now.
+// Again requeues all waiting tasks after their scheduling classes have changed.
 func (d *Desk) Again() {
 	d.mu.Lock()
 	var out []Ready
 	if d.mu.opened {
 		for i, s := range d.mu.slots {
 			if s.waits() && !s.brief.ID.IsZero() && !s.shelved {
-				s.gen++ // its queued handle is stale
+				s.gen++ // invalidates its queued handle
 				out = append(out, d.ready(uint32(i)))
 			}
 		}

@@ -1,34 +1,32 @@
 package lease
 
-// wheel keeps one due time per slot in two rings of buckets, intrusive lists:
-// arming, re-arming and disarming are O(1) and allocate nothing, and a slot is
-// looked at once more for each turn of the far ring (18 hours) and once when
-// its turn of the near one begins, however many there are (Varghese, Lauck,
-// SOSP '87). The zero wheel is ready. Not safe for concurrent use: its desk's
-// lock covers it.
+// wheel is a two-level timing wheel with one timer per slot (Varghese and Lauck, SOSP '87). Buckets
+// are intrusive lists, so arming and disarming are O(1) and do not allocate. A timer is revisited
+// once per rotation of the far ring (18 hours), and once when it moves to the near ring. The zero
+// value is ready to use. The lease table's lock guards it.
 type wheel struct {
-	near    [wheelBuckets]uint32 // slot number + 1; 0 = empty. One bucket a tick
-	far     [wheelBuckets]uint32 // one a turn of near
+	near    [wheelBuckets]uint32 // one bucket per tick; slot number + 1, or 0 if empty
+	far     [wheelBuckets]uint32 // one bucket per rotation of near
 	links   []wheelLink          // by slot
-	fired   []uint32             // advance's own
-	at      int64                // the last tick looked at
+	fired   []uint32             // buffer reused by advance
+	at      int64                // last tick processed
 	pending int
 }
 
 type wheelLink struct {
 	next, prev uint32 // slot number + 1; prev of a first element is 0
-	due        int64  // milliseconds, a whole tick, plus isFar; 0 = not armed
+	due        int64  // ms, rounded to a tick, plus isFar; 0: not armed
 }
 
 const (
 	wheelTickMillis = 64
 	wheelBuckets    = 1024
-	isFar           = 1 // in due, which is a multiple of the tick: where the slot is
+	isFar           = 1 // flag in due: the timer is in the far ring
 )
 
 func (l *wheelLink) tick() int64 { return l.due / wheelTickMillis }
 
-// head is the bucket that an armed slot is in.
+// head returns the bucket of an armed slot.
 func (w *wheel) head(l *wheelLink) *uint32 {
 	if l.due&isFar != 0 {
 		return &w.far[l.tick()/wheelBuckets%wheelBuckets]
@@ -36,13 +34,13 @@ func (w *wheel) head(l *wheelLink) *uint32 {
 	return &w.near[l.tick()%wheelBuckets]
 }
 
-// arm sets slot's due time, replacing the one it had.
+// arm sets or replaces a slot's timer.
 func (w *wheel) arm(slot uint32, dueMillis int64) {
 	w.disarm(slot)
 	for int(slot) >= len(w.links) {
 		w.links = append(w.links, wheelLink{})
 	}
-	// A due time in a tick already passed is put into the next one looked at.
+	// A timer in the past fires on the next tick.
 	w.insert(slot, max((dueMillis+wheelTickMillis-1)/wheelTickMillis, w.at+1))
 	w.pending++
 }
@@ -61,7 +59,7 @@ func (w *wheel) insert(slot uint32, tick int64) {
 	*head = slot + 1
 }
 
-// disarm forgets slot's due time, if it has one.
+// disarm cancels a slot's timer, if any.
 func (w *wheel) disarm(slot uint32) {
 	if int(slot) >= len(w.links) || w.links[slot].due == 0 {
 		return
@@ -94,7 +92,7 @@ func (w *wheel) advance(nowMillis int64, due func(slot uint32)) {
 		if w.at++; w.at%wheelBuckets == 0 {
 			w.nearer()
 		}
-		// Within a turn of near every slot of a bucket is due in the same tick.
+		// All timers in a near bucket are due in the same tick.
 		for s := w.near[w.at%wheelBuckets]; s != 0; s = w.links[s-1].next {
 			fired = append(fired, s-1)
 		}
@@ -108,7 +106,7 @@ func (w *wheel) advance(nowMillis int64, due func(slot uint32)) {
 	w.fired = fired[:0]
 }
 
-// nearer moves what is due in the turn that begins to near.
+// nearer moves the timers of the new rotation to the near ring.
 func (w *wheel) nearer() {
 	turn := w.at / wheelBuckets
 	head := &w.far[turn%wheelBuckets]
@@ -121,7 +119,7 @@ func (w *wheel) nearer() {
 	}
 }
 
-// rewind sets every armed slot anew, as seen from a tick.
+// rewind reinserts all timers relative to the given tick.
 func (w *wheel) rewind(at int64) {
 	clear(w.near[:])
 	clear(w.far[:])
@@ -133,7 +131,7 @@ func (w *wheel) rewind(at int64) {
 	}
 }
 
-// reset forgets every due time.
+// reset cancels all timers.
 func (w *wheel) reset() {
 	clear(w.near[:])
 	clear(w.far[:])

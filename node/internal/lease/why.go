@@ -5,33 +5,29 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// aheadRun is how many slots are looked at under one hold of the desk's lock.
+// aheadRun is the number of slots scanned per lock acquisition.
 const aheadRun = 16_384
 
-// QueueAhead is what stands between a ready task and a worker, in its shard.
+// QueueAhead describes a ready task's position in its shard's queue.
 type QueueAhead struct {
-	Count       int   // of its class and fleet, before it
-	OtherFleets int   // of its class, in any order
-	Leasing     bool  // its lease is on its way through the log
-	ShelvedTill int64 // it is offered again then; 0: it is queued
+	Count       int   // tasks of the same class and fleet that are ahead
+	OtherFleets int   // tasks of the same class in other fleets, at any position
+	Leasing     bool  // its lease is being committed
+	ShelvedTill int64 // when a deferred task is requeued; 0: not deferred
 }
 
-// key is what the scheduler compares the heads of its queues by: a band is worth
-// so much waiting, and a deadline that is near raises a task by bands.
+// key returns the value by which the scheduler compares queue heads. Each priority band, including
+// deadline boosts, counts as a fixed waiting time.
 func (s *slot) key(nowMillis int64) int64 {
 	return min(s.brief.ReadyMillis, nowMillis) - int64(s.band())*sched.DefaultAgingMillis
 }
 
-// Ahead counts the ready tasks of the shard that nobody holds: of id's class and
-// fleet those that the scheduler takes before it at nowMillis, and those of its
-// class and other fleets.
+// Ahead returns the queue position of task id at nowMillis.
 //
-// There is a queue for each band, in the order in which tasks came into it, and
-// the queue whose head has the smallest key is taken from. So id is reached when
-// the heads of all others have a larger key than anything from the head of its
-// own queue to itself: what stands before the first such one in its queue comes
-// before id. (The void handles of raised tasks are not known here. While they
-// stand in a queue they hold it up like tasks, so the count is a little off.)
+// Each band is a FIFO queue, and the scheduler takes the head with the smallest key. Let k be the
+// largest key from the head of id's queue up to id. In every other queue, the tasks before the
+// first key above k are ahead of id. The count is approximate: stale handles of boosted tasks also
+// delay a queue, but are not visible here.
 func (d *Desk) Ahead(id ledger.TaskID, nowMillis int64) (q QueueAhead) {
 	d.mu.Lock()
 	i, ok := d.find(id)
@@ -53,7 +49,7 @@ func (d *Desk) Ahead(id ledger.TaskID, nowMillis int64) (q QueueAhead) {
 			largest = max(largest, s.key(nowMillis))
 		}
 	})
-	var stops [4]uint64 // by band: the place of the first that does not come before id; 0: none
+	var stops [4]uint64 // by band: first position not ahead of id; 0: none
 	stops[mine.band()] = mine.queued
 	d.rivals(&mine, func(s *slot) {
 		b, key := s.band(), s.key(nowMillis)
@@ -87,14 +83,14 @@ func (d *Desk) rivals(of *slot, fn func(*slot)) {
 	}
 }
 
-// Led is the term that this node leads the shard in; 0: it does not.
+// Led returns the term in which this node leads the shard, or 0.
 func (d *Desk) Led() uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.mu.term
 }
 
-// BriefOf is an open task as the desk knows it.
+// BriefOf returns the summary of an open task.
 func (d *Desk) BriefOf(id ledger.TaskID) (b ledger.Brief, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -105,7 +101,7 @@ func (d *Desk) BriefOf(id ledger.TaskID) (b ledger.Brief, ok bool) {
 	return b, ok
 }
 
-// ChoiceOf is why the holder of a task was chosen; nil when it is not known.
+// ChoiceOf returns why a task's holder was chosen, or nil if unknown.
 func (d *Desk) ChoiceOf(id ledger.TaskID) *Choice {
 	d.mu.Lock()
 	defer d.mu.Unlock()

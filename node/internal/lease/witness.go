@@ -2,10 +2,10 @@ package lease
 
 import "github.com/quorate/quorate/ledger"
 
-// Witness is a lease of an agent without a session. Such an agent says nothing of what it
-// holds until it renews or ends it, so its node and the shard's leader are the only ones
-// that know: often one process, and a moment later none, if leaders die one after another.
-// So the peers remember it for the next leader, until the log says that it is over.
+// Witness is a copy of a lease held by an agent without a session. Such an agent reports a lease
+// only when it renews or finishes it. Until then only its node and the shard leader know the lease,
+// and one crash can lose both. Peers therefore keep a copy for the next leader until the log shows
+// that the lease has ended.
 type Witness struct {
 	ID          ledger.TaskID `json:"id"`
 	Agent       string        `json:"agent"`
@@ -14,7 +14,7 @@ type Witness struct {
 	LeaseMillis int64         `json:"lease_ms"`
 }
 
-// Witness remembers leases, up to [MaxNoted].
+// Witness stores lease copies, up to [MaxNoted].
 func (h *Holdings) Witness(list []Witness) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -25,7 +25,7 @@ func (h *Holdings) Witness(list []Witness) {
 	}
 }
 
-// StillHeld are those of a list that agents of this node hold.
+// StillHeld filters list in place to the leases that local agents still hold.
 func (h *Holdings) StillHeld(list []Witness) []Witness {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -38,7 +38,7 @@ func (h *Holdings) StillHeld(list []Witness) []Witness {
 	return out
 }
 
-// Witnessed are all that is remembered.
+// Witnessed returns all stored lease copies.
 func (h *Holdings) Witnessed() (list []Witness) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -48,7 +48,7 @@ func (h *Holdings) Witnessed() (list []Witness) {
 	return list
 }
 
-// WitnessedOf reports what is remembered of a shard, to its new leader.
+// WitnessedOf returns a shard's lease copies as reports for its new leader.
 func (h *Holdings) WitnessedOf(shard uint32) (out []Report) {
 	for _, x := range h.Witnessed() {
 		if x.ID.Shard() == shard {
@@ -58,7 +58,7 @@ func (h *Holdings) WitnessedOf(shard uint32) (out []Report) {
 	return out
 }
 
-// outlived forgets a lease that an event ended. Call with the lock held.
+// outlived removes the copy of a lease that e has ended. Call with the lock held.
 func (h *Holdings) outlived(e *ledger.Event) {
 	if x, ok := h.mu.witnessed[e.ID]; ok && (e.State.Terminal() || e.Epoch >= x.Epoch) {
 		delete(h.mu.witnessed, e.ID)
