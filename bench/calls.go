@@ -81,10 +81,10 @@ func Calls(ctx context.Context, cfg CallsConfig) (r CallsReport, err error) {
 	defer m.admin.Close()
 	r.Streams, r.Connections = cfg.Streams, cfg.Connections
 	if r.StreamsMiB, err = m.streams(ctx); err == nil {
-		err = m.oneByOne(ctx, &r)
+		err = m.measureLatency(ctx, &r)
 	}
 	if err == nil {
-		err = m.flatOut(ctx, &r)
+		err = m.measureThroughput(ctx, &r)
 	}
 	if err == nil {
 		r.Made = m.made.Load()
@@ -99,8 +99,8 @@ func Calls(ctx context.Context, cfg CallsConfig) (r CallsReport, err error) {
 	return r, r.print(cfg)
 }
 
-// answered is the mock service's response body.
-const answered = `{"model":"none","content":[{"type":"text","text":"There is nothing to say."}],"usage":{"input_tokens":1000,"output_tokens":100}}`
+// mockResponse is the mock service's response body.
+const mockResponse = `{"model":"none","content":[{"type":"text","text":"There is nothing to say."}],"usage":{"input_tokens":1000,"output_tokens":100}}`
 
 // prepare starts the mock service and creates a credential and an agent token.
 func (m *calls) prepare(ctx context.Context) error {
@@ -112,7 +112,7 @@ func (m *calls) prepare(ctx context.Context) error {
 	mux.HandleFunc("POST /v1/messages", func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body) // a truncated request also fails the response
 		w.Header()["Content-Type"] = []string{"application/json"}
-		_, _ = io.WriteString(w, answered)
+		_, _ = io.WriteString(w, mockResponse)
 	})
 	mux.HandleFunc("POST /v1/stream", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
@@ -145,11 +145,11 @@ func (m *calls) prepare(ctx context.Context) error {
 	return nil
 }
 
-const asked = `{"model":"none","messages":[{"role":"user","content":"Is there anything to say?"}]}`
+const mockRequest = `{"model":"none","messages":[{"role":"user","content":"Is there anything to say?"}]}`
 
 // send makes a call and returns the response. The caller must close the body.
 func (m *calls) send(ctx context.Context, url string) (*http.Response, error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader(asked))
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader(mockRequest))
 	if err != nil {
 		return nil, err
 	}
@@ -170,7 +170,7 @@ func (m *calls) call(ctx context.Context, base string) error {
 	}
 	defer resp.Body.Close()
 	n, err := io.Copy(io.Discard, resp.Body)
-	if err == nil && int(n) != len(answered) {
+	if err == nil && int(n) != len(mockResponse) {
 		err = errors.New("unexpected response body")
 	}
 	if base == m.through {
@@ -226,8 +226,8 @@ func (m *calls) streams(ctx context.Context) (mib float64, err error) {
 	return float64(after-before) / (1 << 20), err
 }
 
-// oneByOne measures the latency of sequential calls, alternating between direct and proxied.
-func (m *calls) oneByOne(ctx context.Context, r *CallsReport) error {
+// measureLatency measures the latency of sequential calls, alternating between direct and proxied.
+func (m *calls) measureLatency(ctx context.Context, r *CallsReport) error {
 	took := map[string][]time.Duration{}
 	for end := time.Now().Add(m.cfg.Duration); time.Now().Before(end); {
 		for _, base := range []string{m.direct, m.through} {
@@ -247,8 +247,8 @@ func (m *calls) oneByOne(ctx context.Context, r *CallsReport) error {
 	return nil
 }
 
-// flatOut measures throughput with all callers in a closed loop.
-func (m *calls) flatOut(ctx context.Context, r *CallsReport) error {
+// measureThroughput measures throughput with all callers in a closed loop.
+func (m *calls) measureThroughput(ctx context.Context, r *CallsReport) error {
 	work, stop := context.WithCancel(ctx)
 	defer stop()
 	var callers sync.WaitGroup

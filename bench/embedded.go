@@ -51,11 +51,11 @@ func Embedded(ctx context.Context, cfg EmbeddedConfig) (EmbeddedReport, error) {
 	}
 	for range leadTries {
 		r, err := embedded(ctx, cfg)
-		if !errors.Is(err, errFollows) {
+		if !errors.Is(err, errNotLeader) {
 			return r, err
 		}
 	}
-	return EmbeddedReport{}, fmt.Errorf("bench: after forming %d clusters: %w", leadTries, errFollows)
+	return EmbeddedReport{}, fmt.Errorf("bench: after forming %d clusters: %w", leadTries, errNotLeader)
 }
 
 // checked applies the defaults and validates the configuration.
@@ -67,7 +67,7 @@ func (c EmbeddedConfig) checked() (EmbeddedConfig, error) {
 	return c, nil
 }
 
-var errFollows = errors.New("the node in this process does not lead all task shards")
+var errNotLeader = errors.New("the node in this process does not lead all task shards")
 
 func embedded(ctx context.Context, cfg EmbeddedConfig) (r EmbeddedReport, err error) {
 	cluster, err := proc.New(proc.Config{Binary: cfg.Binary, Shards: -1})
@@ -109,7 +109,7 @@ func embedded(ctx context.Context, cfg EmbeddedConfig) (r EmbeddedReport, err er
 	return r, errors.Join(err, unread)
 }
 
-// awaitLead waits until every shard has a known leader. It returns errFollows unless n leads all
+// awaitLead waits until every shard has a known leader. It returns errNotLeader unless n leads all
 // task shards.
 func awaitLead(ctx context.Context, n *node.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, drainWait)
@@ -126,7 +126,7 @@ func awaitLead(ctx context.Context, n *node.Node) error {
 		}
 		switch {
 		case err == nil && led && follows:
-			return errFollows
+			return errNotLeader
 		case err == nil && led:
 			return nil
 		case !pause(ctx, retryPause):
@@ -163,7 +163,7 @@ func (e *embeddedLoad) measure(ctx context.Context, cfg EmbeddedConfig, begin, e
 		})
 	}
 	var submitters sync.WaitGroup
-	for range 3 * submitterRate {
+	for range 3 * submittersPerNode {
 		submitters.Go(func() {
 			if err := e.submit(submit, ctx); err != nil {
 				cancel(err)

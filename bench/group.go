@@ -56,9 +56,9 @@ func ParseGroupArgs(args []string) (GroupArgs, error) {
 
 // Group timeouts.
 const (
-	electWait   = 60 * time.Second // for every shard to get its intended leader
-	groupEnd    = 20 * time.Second // for a process to exit before it is killed
-	answerGrace = 60 * time.Second // for a response, in addition to the load duration
+	electWait        = 60 * time.Second // for every shard to get its intended leader
+	groupStopTimeout = 20 * time.Second // for a process to exit before it is killed
+	responseGrace    = 60 * time.Second // for a response, in addition to the load duration
 )
 
 // Group is a set of processes that replicate commands over loopback, with data in a temporary
@@ -132,8 +132,8 @@ func startMember(command []string, a GroupArgs) (*member, error) {
 
 // ask sends a command and waits for the response. If ctx is done first, it kills the process, whose
 // responses would be out of sync.
-func (m *member) ask(ctx context.Context, o order) (answer, error) {
-	var a answer
+func (m *member) ask(ctx context.Context, o groupCommand) (groupResponse, error) {
+	var a groupResponse
 	b, err := json.Marshal(o)
 	if err != nil {
 		return a, fmt.Errorf("bench: %w", err)
@@ -166,10 +166,10 @@ func (g *Group) balance(ctx context.Context) error {
 	for {
 		right := 0
 		for i, m := range g.members {
-			if _, err := m.ask(ctx, order{Do: "balance"}); err != nil {
+			if _, err := m.ask(ctx, groupCommand{Do: "balance"}); err != nil {
 				return err
 			}
-			a, err := m.ask(ctx, order{Do: "leads"})
+			a, err := m.ask(ctx, groupCommand{Do: "leads"})
 			if err != nil {
 				return err
 			}
@@ -199,18 +199,18 @@ type LoadReport struct {
 // Load runs the load, dividing the clients evenly among the processes that lead shards.
 func (g *Group) Load(ctx context.Context, spec LoadSpec) (LoadReport, error) {
 	var rep LoadReport
-	ctx, cancel := context.WithTimeout(ctx, spec.WarmUp+spec.Duration+answerGrace)
+	ctx, cancel := context.WithTimeout(ctx, spec.WarmUp+spec.Duration+responseGrace)
 	defer cancel()
 	loaders := min(g.cfg.Shards, len(g.members))
 	if spec.Clients%loaders != 0 {
 		return rep, fmt.Errorf("bench: cannot divide %d clients evenly among %d processes", spec.Clients, loaders)
 	}
 	spec.Clients /= loaders
-	answers := make([]answer, len(g.members))
+	answers := make([]groupResponse, len(g.members))
 	errs := make([]error, len(g.members))
 	var wg sync.WaitGroup
 	for i, m := range g.members {
-		wg.Go(func() { answers[i], errs[i] = m.ask(ctx, order{Do: "load", Load: &spec}) })
+		wg.Go(func() { answers[i], errs[i] = m.ask(ctx, groupCommand{Do: "load", Load: &spec}) })
 	}
 	wg.Wait()
 	if err := errors.Join(errs...); err != nil {
@@ -248,7 +248,7 @@ func (g *Group) Close() {
 		_ = m.in.Close() // EOF makes the process exit
 	}
 	for _, m := range g.members {
-		t := time.AfterFunc(groupEnd, func() { _ = m.cmd.Process.Kill() })
+		t := time.AfterFunc(groupStopTimeout, func() { _ = m.cmd.Process.Kill() })
 		_ = m.cmd.Wait() // the results are already collected
 		t.Stop()
 	}

@@ -21,20 +21,20 @@ const (
 	maxBeating = 20_000
 )
 
-// bestAsked is the number of best-agent queries to time.
-const bestAsked = 100
+// bestAgentQueries is the number of best-agent queries to time.
+const bestAgentQueries = 100
 
 // bestAgent returns the median latency of a query for the best-ranked agent, sampled across all
 // nodes.
 func bestAgent(ctx context.Context, c *proc.Cluster) (millis float64, err error) {
-	took := make([]time.Duration, bestAsked)
+	took := make([]time.Duration, bestAgentQueries)
 	for i := range c.Nodes() {
 		q, err := qclient.New(qclient.Config{URLs: startingAt(c.URLs(), i)})
 		if err != nil {
 			return 0, fmt.Errorf("bench: %w", err)
 		}
 		defer q.Close()
-		for k := i; k < bestAsked; k += len(c.Nodes()) {
+		for k := i; k < bestAgentQueries; k += len(c.Nodes()) {
 			began := time.Now()
 			page, err := q.Agents(ctx, api.AgentFilter{Action: "bench", Target: "all", Limit: 1})
 			if took[k] = time.Since(began); err != nil || len(page.Agents) != 1 {
@@ -43,12 +43,12 @@ func bestAgent(ctx context.Context, c *proc.Cluster) (millis float64, err error)
 		}
 	}
 	slices.Sort(took)
-	return took[bestAsked/2].Seconds() * 1000, nil
+	return took[bestAgentQueries/2].Seconds() * 1000, nil
 }
 
-// beating registers n agents and sends their heartbeats, spread evenly over time. together is the
+// startHeartbeats registers n agents and sends their heartbeats, spread evenly over time. together is the
 // number of heartbeats per request.
-func beating(ctx context.Context, c *proc.Cluster, n, together int) (stop func(), err error) {
+func startHeartbeats(ctx context.Context, c *proc.Cluster, n, together int) (stop func(), err error) {
 	if n == 0 {
 		return func() {}, nil
 	}

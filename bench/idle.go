@@ -96,12 +96,12 @@ func Idle(ctx context.Context, cfg IdleConfig) (IdleReport, error) {
 	if err := sessions(ctx, c, cfg.Sessions); err != nil {
 		return r, err
 	}
-	disconnect, err := idlers(ctx, c, cfg.Agents)
+	disconnect, err := connectIdleAgents(ctx, c, cfg.Agents)
 	if err != nil {
 		return r, err
 	}
 	defer disconnect()
-	silence, err := beating(ctx, c, cfg.Beating, cfg.Together)
+	silence, err := startHeartbeats(ctx, c, cfg.Beating, cfg.Together)
 	if err != nil {
 		return r, err
 	}
@@ -179,9 +179,9 @@ func sessions(ctx context.Context, c *proc.Cluster, n int) error {
 	return nil
 }
 
-// idlers connects n idle agents, each on its own connection, and waits until the nodes report all
+// connectIdleAgents connects n idle agents, each on its own connection, and waits until the nodes report all
 // of them.
-func idlers(ctx context.Context, c *proc.Cluster, n int) (disconnect func(), err error) {
+func connectIdleAgents(ctx context.Context, c *proc.Cluster, n int) (disconnect func(), err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	disconnect = func() {

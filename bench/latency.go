@@ -36,8 +36,8 @@ func (l *latencies) record(now time.Duration, from, to int64, due []time.Duratio
 	}
 }
 
-// some reports whether any latency has been recorded.
-func (l *latencies) some() bool {
+// hasSamples reports whether any latency has been recorded.
+func (l *latencies) hasSamples() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.hist != nil

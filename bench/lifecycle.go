@@ -73,26 +73,26 @@ type LifecycleConfig struct {
 
 // Limits and fixed parameters of a measurement.
 const (
-	maxDuration   = time.Hour
-	maxRate       = 1_000_000
-	minPayload    = 48 // holds the sequence number and the due time
-	maxPayload    = 64 << 10
-	maxBatch      = 1024
-	maxWindow     = 1 << 20
-	maxTasks      = 1 << 28 // one bit each, 32 MiB in total
-	maxAgents     = 4096
-	maxWaiting    = 4 << 20 // limit for Live and Backlog
-	submitterRate = 4       // submitters per node
-	workerRate    = 2       // workers per node
-	leaseSeconds  = 15
-	leaseWait     = time.Second
-	callTimeout   = 10 * time.Second // a request that times out is retried
-	drainWait     = 60 * time.Second
-	settleLimit   = 90 * time.Second // maximum wait for the nodes to flush and compact the Live tasks
-	settleStep    = time.Second      // nodes have settled once they use under 10% of a core for this long
-	retryPause    = 20 * time.Millisecond
-	capability    = "bench:task"
-	nobodyCan     = "bench:waiting"
+	maxDuration        = time.Hour
+	maxRate            = 1_000_000
+	minPayload         = 48 // holds the sequence number and the due time
+	maxPayload         = 64 << 10
+	maxBatch           = 1024
+	maxWindow          = 1 << 20
+	maxTasks           = 1 << 28 // one bit each, 32 MiB in total
+	maxAgents          = 4096
+	maxWaiting         = 4 << 20 // limit for Live and Backlog
+	submittersPerNode  = 4       // submitters per node
+	workersPerNode     = 2       // workers per node
+	leaseSeconds       = 15
+	leaseWait          = time.Second
+	callTimeout        = 10 * time.Second // a request that times out is retried
+	drainWait          = 60 * time.Second
+	settleLimit        = 90 * time.Second // maximum wait for the nodes to flush and compact the Live tasks
+	settleStep         = time.Second      // nodes have settled once they use under 10% of a core for this long
+	retryPause         = 20 * time.Millisecond
+	capability         = "bench:task"
+	unservedCapability = "bench:waiting"
 )
 
 func (c LifecycleConfig) withDefaults() LifecycleConfig {
@@ -104,7 +104,7 @@ func (c LifecycleConfig) withDefaults() LifecycleConfig {
 	def(&c.PayloadBytes, 128)
 	def(&c.Batch, 256)
 	def(&c.Window, 8192)
-	def(&c.Agents, 3*workerRate)
+	def(&c.Agents, 3*workersPerNode)
 	if c.Guarantee == "" {
 		c.Guarantee = ledger.AtLeastOnce.String()
 	}
@@ -148,7 +148,7 @@ func (c LifecycleConfig) validate() error {
 		errs = append(errs, errors.New("bench: kill and backlog cannot be combined"))
 	}
 	if c.Via != ViaStream && c.Via != ViaLine && c.Via != ViaHTTP {
-		errs = append(errs, fmt.Errorf("bench: via %q: want one of %s", c.Via, waysThere))
+		errs = append(errs, fmt.Errorf("bench: via %q: want one of %s", c.Via, transportNames))
 	}
 	if c.Secure && c.Via == ViaHTTP {
 		errs = append(errs, fmt.Errorf("bench: a secure cluster requires via %s or %s", ViaStream, ViaLine))
@@ -222,7 +222,7 @@ type measurement struct {
 }
 
 func newMeasurement(cfg LifecycleConfig, cluster *proc.Cluster) *measurement {
-	pool := wire.Pool(2 * (submitterRate + workerRate))
+	pool := wire.Pool(2 * (submittersPerNode + workersPerNode))
 	m := &measurement{cfg: cfg, cluster: cluster, pool: pool, Meter: NewMeter(MeterConfig{Rate: cfg.Rate, Window: cfg.Window, Batch: cfg.Batch, Limit: int64(cfg.Backlog)})}
 	for _, n := range cluster.Nodes() {
 		m.nodes = append(m.nodes, wire.Client{Base: n.URL(), HTTP: pool})
@@ -289,10 +289,10 @@ func (m *measurement) fill(ctx context.Context) error {
 	defer c.Close()
 	s := c.Submitter()
 	defer s.Close()
-	action, target, _ := api.SplitCapability(nobodyCan)
+	action, target, _ := api.SplitCapability(unservedCapability)
 	var next, refused atomic.Int64
 	var fillers sync.WaitGroup
-	for range submitterRate {
+	for range submittersPerNode {
 		fillers.Go(func() {
 			for ctx.Err() == nil {
 				end := next.Add(maxBatch)
@@ -358,7 +358,7 @@ func (m *measurement) startHTTPWorkers(work context.Context, workers *sync.WaitG
 }
 
 func (m *measurement) startHTTPSubmitters(submit, work context.Context, submitters *sync.WaitGroup) error {
-	for i := range len(m.nodes) * submitterRate {
+	for i := range len(m.nodes) * submittersPerNode {
 		submitters.Go(func() { m.submit(submit, work, i) })
 	}
 	return nil
@@ -381,10 +381,10 @@ func (m *measurement) measure(ctx context.Context) (before, after mark, err erro
 		if err := m.killLeader(ctx); err != nil {
 			return before, after, err
 		}
-		lasts(ctx, m.cfg.Duration/2, func() bool { return m.kill.waiting.Load() == 0 && m.endLag.some() })
+		awaitSamples(ctx, m.cfg.Duration/2, func() bool { return m.kill.waiting.Load() == 0 && m.endLag.hasSamples() })
 	default:
 		m.from.Store(int64(before.at))
-		lasts(ctx, m.cfg.Duration, m.endLag.some)
+		awaitSamples(ctx, m.cfg.Duration, m.endLag.hasSamples)
 	}
 	after, err = m.markAll(ctx)
 	m.to.Store(int64(after.at))
@@ -423,9 +423,9 @@ func (m *measurement) markAll(ctx context.Context) (mark, error) {
 	return k, nil
 }
 
-// lasts waits for duration, and then up to drainWait until measured returns true, which can take
+// awaitSamples waits for duration, and then up to drainWait until measured returns true, which can take
 // longer on a busy machine. It returns false if ctx is done first.
-func lasts(ctx context.Context, duration time.Duration, measured func() bool) bool {
+func awaitSamples(ctx context.Context, duration time.Duration, measured func() bool) bool {
 	if !pause(ctx, duration) {
 		return false
 	}

@@ -148,7 +148,7 @@ func (m *Meter) Measure(ctx context.Context, warmUp, duration time.Duration) (Me
 	pause(ctx, warmUp)
 	from, before := m.Since(), m.completed.Load()
 	m.from.Store(int64(from))
-	lasts(ctx, duration, m.endLag.some)
+	awaitSamples(ctx, duration, m.endLag.hasSamples)
 	to, after := m.Since(), m.completed.Load()
 	m.to.Store(int64(to))
 	r := MeterReport{Seconds: (to - from).Seconds(), Completed: after - before, SubmitAcked: m.submitLag.quantiles(), Latency: m.endLag.quantiles()}

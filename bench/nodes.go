@@ -91,15 +91,15 @@ func markAt(at time.Duration, completed int64, c *proc.Cluster) (mark, error) {
 	return k, err
 }
 
-// stretch is the difference between two marks.
-type stretch struct {
+// period is the difference between two marks.
+type period struct {
 	completed                    int64
 	seconds, perSecond           float64
 	nodesMicros, generatorMicros float64 // core-µs per completed task
 }
 
-func (k mark) since(before mark) stretch {
-	s := stretch{completed: k.completed - before.completed, seconds: (k.at - before.at).Seconds()}
+func (k mark) since(before mark) period {
+	s := period{completed: k.completed - before.completed, seconds: (k.at - before.at).Seconds()}
 	each := func(d time.Duration) float64 { return float64(d.Microseconds()) / float64(max(s.completed, 1)) }
 	s.perSecond = float64(s.completed) / s.seconds
 	s.nodesMicros, s.generatorMicros = each(k.nodes-before.nodes), each(k.self-before.self)
@@ -131,17 +131,17 @@ func (c *callers) record(l *latencies, due []time.Duration) {
 
 // measure waits for the warm-up and then measures for duration, or longer if lag has no sample by
 // then.
-func (c *callers) measure(ctx context.Context, warmUp, duration time.Duration, lag *latencies) (stretch, error) {
+func (c *callers) measure(ctx context.Context, warmUp, duration time.Duration, lag *latencies) (period, error) {
 	if !pause(ctx, warmUp) {
-		return stretch{}, fmt.Errorf("bench: %w", ctx.Err())
+		return period{}, fmt.Errorf("bench: %w", ctx.Err())
 	}
 	before, err := markAt(c.since(), c.done.Load(), c.cluster)
 	if err != nil {
-		return stretch{}, err
+		return period{}, err
 	}
 	c.from.Store(int64(before.at))
-	if !lasts(ctx, duration, lag.some) {
-		return stretch{}, fmt.Errorf("bench: %w", ctx.Err())
+	if !awaitSamples(ctx, duration, lag.hasSamples) {
+		return period{}, fmt.Errorf("bench: %w", ctx.Err())
 	}
 	after, err := markAt(c.since(), c.done.Load(), c.cluster)
 	c.to.Store(int64(after.at))

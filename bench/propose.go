@@ -28,14 +28,14 @@ type Proposer interface {
 	Pipeline(shard uint32) (propose func(commands [][]byte, done func(error)), end func())
 }
 
-// order is a command to a process of the group. Commands and responses are JSON lines on its
+// groupCommand is a command to a process of the group. Commands and responses are JSON lines on its
 // standard input and output. The process exits at EOF, so it never outlives its parent.
-type order struct {
+type groupCommand struct {
 	Do   string    `json:"do"` // "leads", "balance", "load", "cpu"
 	Load *LoadSpec `json:"load,omitempty"`
 }
 
-type answer struct {
+type groupResponse struct {
 	Error string      `json:"error,omitempty"`
 	Leads []uint32    `json:"leads,omitempty"`
 	CPU   int64       `json:"cpu_ns,omitempty"`
@@ -86,8 +86,8 @@ func ServeProposer(ctx context.Context, in io.Reader, out io.Writer, index, peer
 	orders := bufio.NewScanner(in)
 	enc := json.NewEncoder(out)
 	for orders.Scan() {
-		var o order
-		a := answer{}
+		var o groupCommand
+		a := groupResponse{}
 		if err := json.Unmarshal(orders.Bytes(), &o); err != nil {
 			return fmt.Errorf("bench: order %q: %w", orders.Bytes(), err)
 		}
@@ -133,7 +133,7 @@ func generate(ctx context.Context, spec *LoadSpec, p Proposer) (*loadResult, err
 		pause(ctx, spec.Duration)
 		return &loadResult{Seconds: spec.Duration.Seconds(), CPU: selfCPU() - cpu}, nil
 	}
-	l := &load{spec: *spec, began: time.Now(), commands: noise(spec.PayloadBytes, spec.Burst), followUps: noise(spec.FollowUpBytes, 1)}
+	l := &load{spec: *spec, began: time.Now(), commands: randomCommands(spec.PayloadBytes, spec.Burst), followUps: randomCommands(spec.FollowUpBytes, 1)}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	var clients sync.WaitGroup
@@ -147,7 +147,7 @@ func generate(ctx context.Context, spec *LoadSpec, p Proposer) (*loadResult, err
 	defer StartProfile(spec.Profile)()
 	from, cpu := l.since(), selfCPU()
 	l.from.Store(int64(from))
-	lasts(ctx, spec.Duration, func() bool { return l.some.Load() || l.err.Load() != nil })
+	awaitSamples(ctx, spec.Duration, func() bool { return l.some.Load() || l.err.Load() != nil })
 	to := l.since()
 	l.to.Store(int64(to))
 	r := &loadResult{Seconds: (to - from).Seconds(), CPU: selfCPU() - cpu}
@@ -184,9 +184,9 @@ func (l *load) since() time.Duration { return time.Since(l.began) }
 // exceeds the compression window of every measured store.
 const noiseCommands = 4096
 
-// noise returns incompressible commands. The first ones are repeated at the end so that any burst
+// randomCommands returns incompressible commands. The first ones are repeated at the end so that any burst
 // is a contiguous slice.
-func noise(size, burst int) [][]byte {
+func randomCommands(size, burst int) [][]byte {
 	if size == 0 {
 		return nil
 	}

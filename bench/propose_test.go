@@ -48,7 +48,7 @@ func TestOrders(t *testing.T) {
 		ended := make(chan error, 1)
 		go func() { ended <- ServeProposer(t.Context(), in, out, 0, 3, echo{broken}) }()
 		lines := bufio.NewScanner(answers)
-		ask := func(o order) (a answer) {
+		ask := func(o groupCommand) (a groupResponse) {
 			b, _ := json.Marshal(o)
 			if _, err := orders.Write(append(b, '\n')); err != nil || !lines.Scan() {
 				t.Fatal("no answer: ", err, lines.Err())
@@ -58,14 +58,14 @@ func TestOrders(t *testing.T) {
 			}
 			return a
 		}
-		if a := ask(order{Do: "leads"}); len(a.Leads) != 1 {
+		if a := ask(groupCommand{Do: "leads"}); len(a.Leads) != 1 {
 			t.Errorf("leads %+v", a)
 		}
-		if a := ask(order{Do: "dance"}); a.Error == "" {
+		if a := ask(groupCommand{Do: "dance"}); a.Error == "" {
 			t.Error("an unknown order is obeyed")
 		}
 		spec := LoadSpec{Clients: 2, Depth: 4, Burst: 2, PayloadBytes: 8, Duration: 20 * time.Millisecond}
-		a := ask(order{Do: "load", Load: &spec})
+		a := ask(groupCommand{Do: "load", Load: &spec})
 		if broken == nil && (a.Error != "" || a.Load == nil || a.Load.Acked == 0 || a.Load.Failed > 0) || broken != nil && a.Error == "" {
 			t.Errorf("load with error %v: %+v", broken, a)
 		}

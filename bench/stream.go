@@ -18,14 +18,14 @@ const (
 	ViaHTTP   = "http"
 )
 
-// waysThere lists the transports for error messages.
-var waysThere = strings.Join([]string{ViaStream, ViaLine, ViaHTTP}, ", ")
+// transportNames lists the transports for error messages.
+var transportNames = strings.Join([]string{ViaStream, ViaLine, ViaHTTP}, ", ")
 
 // streamCredit is the total number of tasks that all agents may hold, running or in transit.
-// leastCredit is the minimum per agent.
+// minCredit is the minimum per agent.
 const (
 	streamCredit = 6144
-	leastCredit  = 32
+	minCredit    = 32
 )
 
 // dial returns the i-th client, which prefers node i.
@@ -50,7 +50,7 @@ func (m *measurement) startStreamWorkers(work context.Context, workers *sync.Wai
 		w.mu.of = map[string]started{}
 		action, target, _ := api.SplitCapability(capability)
 		cfg := qclient.WorkConfig{Manifest: api.Manifest{AgentID: fmt.Sprintf("bench-%d", i+1), Capabilities: []api.Capability{{Action: action, Target: target}}},
-			Batch: w.perform, Settled: w.settled, Credit: min(max(streamCredit/m.cfg.Agents, leastCredit), api.MaxBatch), Drain: time.Second}
+			Batch: w.perform, Settled: w.settled, Credit: min(max(streamCredit/m.cfg.Agents, minCredit), api.MaxBatch), Drain: time.Second}
 		workers.Go(func() {
 			defer c.Close()
 			for work.Err() == nil {
@@ -75,7 +75,7 @@ func (m *measurement) startStreamSubmitters(submit, work context.Context, submit
 		}
 		s := c.Submitter()
 		var callers sync.WaitGroup
-		for range submitterRate {
+		for range submittersPerNode {
 			callers.Go(func() { m.submitVia(submit, work, s) })
 		}
 		submitters.Go(func() {

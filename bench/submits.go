@@ -76,7 +76,7 @@ func (c SubmitsConfig) withDefaults() (SubmitsConfig, error) {
 	within("batch", c.Batch, 1, maxBatch)
 	within("payload", c.PayloadBytes, minPayload, maxPayload)
 	if c.Via != ViaStream && c.Via != ViaLine && c.Via != ViaHTTP {
-		errs = append(errs, fmt.Errorf("bench: submits: via %q: want one of %s", c.Via, waysThere))
+		errs = append(errs, fmt.Errorf("bench: submits: via %q: want one of %s", c.Via, transportNames))
 	}
 	if c.Duration < 0 || c.Duration > maxDuration || c.WarmUp < 0 || c.WarmUp > maxDuration {
 		errs = append(errs, fmt.Errorf("bench: submits: duration %v, warm-up %v: want up to %v", c.Duration, c.WarmUp, maxDuration))
@@ -182,7 +182,7 @@ func (m *submits) connect() (call []submitFunc, shut func(), err error) {
 
 // caller submits batches sequentially until ctx is done.
 func (m *submits) caller(ctx context.Context, submit submitFunc) {
-	action, target, _ := api.SplitCapability(nobodyCan)
+	action, target, _ := api.SplitCapability(unservedCapability)
 	specs, due := make([]api.TaskSpec, m.cfg.Batch), make([]time.Duration, m.cfg.Batch)
 	for ctx.Err() == nil {
 		first := m.next.Add(int64(len(specs))) - int64(len(specs))

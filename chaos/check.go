@@ -52,8 +52,8 @@ func terminal(state string) bool {
 	return false
 }
 
-// life is the history of one task.
-type life struct {
+// taskHistory is the history of one task.
+type taskHistory struct {
 	submissions []Submission // acknowledged only
 	grants      []Grant
 	settlings   []Settling
@@ -64,7 +64,7 @@ type life struct {
 // checker collects violations while it walks a history.
 type checker struct {
 	h      *History
-	lives  map[string]*life
+	lives  map[string]*taskHistory
 	latest map[uint32]uint64 // see laterLeaders
 	found  []Violation
 }
@@ -72,7 +72,7 @@ type checker struct {
 // Check returns every violation in h, ordered by task and rule, or nil. Clients must have stopped
 // and the cluster must be idle.
 func Check(h *History) []Violation {
-	c := &checker{h: h, lives: map[string]*life{}}
+	c := &checker{h: h, lives: map[string]*taskHistory{}}
 	c.collect()
 	c.latest = c.laterLeaders()
 	c.keys()
@@ -95,10 +95,10 @@ func (c *checker) bad(rule, task, format string, args ...any) {
 	c.found = append(c.found, Violation{Rule: rule, Task: task, Detail: fmt.Sprintf(format, args...)})
 }
 
-func (c *checker) life(id string) *life {
+func (c *checker) life(id string) *taskHistory {
 	l := c.lives[id]
 	if l == nil {
-		l = &life{}
+		l = &taskHistory{}
 		c.lives[id] = l
 	}
 	return l
@@ -143,7 +143,7 @@ func (c *checker) keys() {
 }
 
 // end checks that an acknowledged task exists and has exactly one terminal state.
-func (c *checker) end(id string, l *life) {
+func (c *checker) end(id string, l *taskHistory) {
 	if len(l.submissions) > 0 && len(l.sights) == 0 {
 		c.bad(RuleLost, id, "not found on any node")
 	}
@@ -172,7 +172,7 @@ func (c *checker) end(id string, l *life) {
 
 // completion checks that at most one completion is acknowledged, and that it matches the final
 // state.
-func (c *checker) completion(id string, l *life) {
+func (c *checker) completion(id string, l *taskHistory) {
 	var done *Settling
 	for i, s := range l.settlings {
 		if s.Answer != Acked || s.Verdict != "complete" {
@@ -195,7 +195,7 @@ func (c *checker) completion(id string, l *life) {
 }
 
 // epochs checks that grants have unique, increasing epochs and that none follows a terminal state.
-func (c *checker) epochs(id string, l *life) {
+func (c *checker) epochs(id string, l *taskHistory) {
 	grants := slices.Clone(l.grants)
 	slices.SortStableFunc(grants, func(a, b Grant) int { return cmp.Compare(a.Epoch, b.Epoch) })
 	for i, g := range grants {
@@ -232,7 +232,7 @@ func (c *checker) laterLeaders() map[uint32]uint64 {
 // There is one exception. These leases are not in the Raft log, so if the leader that made the
 // newer grant is replaced too, the next leader may not know of that grant and may accept the older
 // holder's result. The exception never applies to handoffs, whose leases are logged.
-func (c *checker) stale(id string, l *life) {
+func (c *checker) stale(id string, l *taskHistory) {
 	for _, s := range l.settlings {
 		if s.Answer != Acked || s.Replayed {
 			continue

@@ -57,9 +57,9 @@ func (c *checker) prefix(shard uint32, a, b chain) {
 	}
 }
 
-// moved reports whether r is a task state transition. Rejections, unaccepted handoffs and
+// isTransition reports whether r is a task state transition. Rejections, unaccepted handoffs and
 // compliance decisions are not. An immediate retry, from ready to ready, is.
-func moved(r api.Record) bool {
+func isTransition(r api.Record) bool {
 	switch r.Verb {
 	case "refused", "handoff_queued", "handoff_refused", "handoff_withdrawn", "handoff_ended", ledger.VerbCompliance:
 		return false
@@ -68,7 +68,7 @@ func moved(r api.Record) bool {
 }
 
 // recorded checks that every acknowledged operation is in the ledger.
-func (c *checker) recorded(id string, l *life) {
+func (c *checker) recorded(id string, l *taskHistory) {
 	if len(c.h.Books) == 0 {
 		return
 	}
@@ -80,7 +80,7 @@ func (c *checker) recorded(id string, l *life) {
 			continue
 		}
 		if !slices.ContainsFunc(l.records, func(r api.Record) bool {
-			return moved(r) && r.Verb != "stolen" && r.AgentID == s.AgentID && r.Epoch == s.Epoch
+			return isTransition(r) && r.Verb != "stolen" && r.AgentID == s.AgentID && r.Epoch == s.Epoch
 		}) {
 			c.bad(RuleUnrecorded, id, "%s by %s at epoch %d was acknowledged but is not in the ledger", s.Verdict, s.AgentID, s.Epoch)
 		}
@@ -89,11 +89,11 @@ func (c *checker) recorded(id string, l *life) {
 
 // steps checks that each of a task's records starts from the previous record's state, that the task
 // finishes once, and that attempt epochs strictly increase.
-func (c *checker) steps(id string, l *life) {
+func (c *checker) steps(id string, l *taskHistory) {
 	state, epoch, ended := "", uint64(0), false
 	stolen := uint64(0) // epoch of the preceding steal, which may appear again
 	for _, r := range l.records {
-		if !moved(r) {
+		if !isTransition(r) {
 			continue
 		}
 		switch {
@@ -101,7 +101,7 @@ func (c *checker) steps(id string, l *life) {
 			c.bad(RuleTerminal, id, "ledger record %d/%d (%s → %s) follows a terminal state", r.Shard, r.Seq, r.From, r.To)
 		case r.From != state:
 			c.bad(RuleSteps, id, "ledger record %d/%d starts from %q, but the previous state is %q", r.Shard, r.Seq, r.From, state)
-		case again(r):
+		case isUnsafeRetry(r):
 			c.bad(RuleOnce, id, "ledger record %d/%d moves the task from %s to %s by %s", r.Shard, r.Seq, r.From, r.To, r.Verb)
 		case r.Epoch != 0 && (r.Epoch < epoch || r.Epoch == epoch && !logged(r) && (r.Epoch != stolen || r.Verb == "stolen")):
 			c.bad(RuleEpoch, id, "ledger record %d/%d has epoch %d after %d", r.Shard, r.Seq, r.Epoch, epoch)
@@ -131,9 +131,9 @@ func undoes(r api.Record) bool {
 	return r.To == "rolling_back" || r.From == "failed" && (r.To == "rolled_back" || r.Verb == "resolve")
 }
 
-// again reports whether r retries an exactly_once task without confirmation that its effect did not
+// isUnsafeRetry reports whether r retries an exactly_once task without confirmation that its effect did not
 // happen.
-func again(r api.Record) bool {
+func isUnsafeRetry(r api.Record) bool {
 	if r.Guarantee != "exactly_once" || r.From != "running" && r.From != "unknown" || r.To != "ready" && r.To != "submitted" {
 		return false
 	}

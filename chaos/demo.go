@@ -36,7 +36,7 @@ const (
 	submitBatch      = 16 // tasks per request
 	submitBelow      = 12 // submit more when fewer tasks are unfinished
 	demoPoll         = 200 * time.Millisecond
-	demoPatience     = 3 * time.Minute  // timeout without any completion
+	demoStallTimeout = 3 * time.Minute  // timeout without any completion
 	demoDown         = 5 * time.Second  // minimum time between kill and restart
 	demoAgentLease   = 20               // seconds; agents renew automatically
 	demoVerify       = 30 * time.Second // timeout for the ledgers to converge
@@ -309,8 +309,8 @@ func (d *demo) watch(ctx context.Context) ([]api.Task, error) {
 			d.rep.ByAgent, d.rep.ByNode = prog.byAgent, prog.byNode
 			return tasks, d.restart(ctx)
 		}
-		if time.Since(lastMove) > demoPatience {
-			return nil, fmt.Errorf("chaos: no task completed for %v; %d of %d tasks finished (last error: %v)", demoPatience, prog.ended, len(d.specs), err)
+		if time.Since(lastMove) > demoStallTimeout {
+			return nil, fmt.Errorf("chaos: no task completed for %v; %d of %d tasks finished (last error: %v)", demoStallTimeout, prog.ended, len(d.specs), err)
 		}
 		if err := d.strike(ctx, prog); err != nil {
 			return nil, err

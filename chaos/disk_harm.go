@@ -20,9 +20,9 @@ import (
 // entries.
 const copyAge = 3 * time.Second
 
-// goBack copies a node's data directory, runs the node for a while, kills it and restores the stale
+// restoreStaleCopy copies a node's data directory, runs the node for a while, kills it and restores the stale
 // copy.
-func (n *nemesis) goBack(ctx context.Context, v *proc.Node) error {
+func (n *nemesis) restoreStaleCopy(ctx context.Context, v *proc.Node) error {
 	old := v.Data + ".copy"
 	_ = os.Remove(filepath.Join(v.Data, "admin.sock")) // sockets cannot be copied
 	if err := os.CopyFS(old, os.DirFS(v.Data)); err != nil {
@@ -68,9 +68,9 @@ func flipLastBit(dir string) error {
 	return nil
 }
 
-// awaitSure waits until a node has recovered every entry that it had acknowledged. The cluster
+// awaitRecovered waits until a node has recovered every entry that it had acknowledged. The cluster
 // tolerates data loss on only one node at a time.
-func awaitSure(ctx context.Context, c wire.Client) error {
+func awaitRecovered(ctx context.Context, c wire.Client) error {
 	return workload.Await(ctx, recoveryWait, func(ctx context.Context) error {
 		d, err := c.Doctor(ctx)
 		if slices.ContainsFunc(d.Checks, func(x api.DoctorCheck) bool { return x.Hint == raftstore.DoubtHint }) {

@@ -29,9 +29,9 @@ const (
 	seedActor   = seedWorker + workers
 )
 
-// doubts lists the key prefixes that select how an in-doubt action is resolved: by a verify task,
+// resolutionMethods lists the key prefixes that select how an in-doubt action is resolved: by a verify task,
 // by a human after an inconclusive verify task, or by a rollback.
-var doubts = []string{"verify", "human", "undo"}
+var resolutionMethods = []string{"verify", "human", "undo"}
 
 // Effect is a side effect outside the cluster.
 type Effect struct {
@@ -79,7 +79,7 @@ func (l *load) act(begin, drain context.Context, n int) {
 		if rng.IntN(4) == 0 {
 			owner = rng.IntN(actors)
 		}
-		a := &actor{load: l, id: fmt.Sprintf("actor%d-%d", n, i), key: fmt.Sprintf("%s/%d-%d", doubts[i%len(doubts)], owner, i),
+		a := &actor{load: l, id: fmt.Sprintf("actor%d-%d", n, i), key: fmt.Sprintf("%s/%d-%d", resolutionMethods[i%len(resolutionMethods)], owner, i),
 			rng: rand.New(rand.NewPCG(rng.Uint64(), 0))}
 		under.Go(func() {
 			defer func() { <-room }()
@@ -237,7 +237,7 @@ func (c *checker) once() {
 	shown := map[string]bool{} // keys whose task exists on a node
 	for _, id := range slices.Sorted(maps.Keys(c.lives)) {
 		l := c.lives[id]
-		if len(l.submissions) == 0 || len(l.sights) == 0 || !slices.Contains(doubts, doubt(l.submissions[0].Key)) {
+		if len(l.submissions) == 0 || len(l.sights) == 0 || !slices.Contains(resolutionMethods, doubt(l.submissions[0].Key)) {
 			continue // not an action, or reported by RuleLost
 		}
 		key, state := l.submissions[0].Key, l.sights[0].State

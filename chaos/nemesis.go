@@ -74,7 +74,7 @@ func (n *nemesis) supports(k faultKind) bool {
 
 // victim returns the index of the member that leads the fault's shard.
 func (n *nemesis) victim(ctx context.Context, f fault) int {
-	if f.kind == renewNode {
+	if f.kind == upgradeNode {
 		return f.node
 	}
 	v, _ := n.admin.Cluster(ctx) // without a leader, any member will do
@@ -110,7 +110,7 @@ func (n *nemesis) strike(ctx context.Context, f fault) error {
 	err := n.restart(ctx, f, victims)
 	if err == nil && (f.kind == putBack || f.kind == damageLog) {
 		if err = n.awaitReady(ctx); err == nil {
-			err = awaitSure(ctx, n.nodes[i])
+			err = awaitRecovered(ctx, n.nodes[i])
 		}
 	}
 	return err
@@ -157,17 +157,17 @@ func (n *nemesis) silenceWorkers(ctx context.Context) {
 // restart stops nodes, waits, and starts them again even after an error.
 func (n *nemesis) restart(ctx context.Context, f fault, victims []string) (err error) {
 	for _, id := range victims {
-		if f.kind == stopLeader || f.kind == renewNode {
+		if f.kind == stopLeader || f.kind == upgradeNode {
 			err = errors.Join(err, n.target.Stop(ctx, id))
 		} else {
 			n.target.Kill(id)
 		}
 	}
 	switch f.kind {
-	case renewNode:
+	case upgradeNode:
 		n.cluster.Node(victims[0]).Binary = n.cfg.Binary
 	case putBack:
-		err = n.goBack(ctx, n.cluster.Node(victims[0]))
+		err = n.restoreStaleCopy(ctx, n.cluster.Node(victims[0]))
 	case damageLog:
 		err = flipLastBit(filepath.Join(n.cluster.Node(victims[0]).Data, "log"))
 	}

@@ -196,7 +196,7 @@ func (r *run) onProcesses(ctx context.Context, rep *RunReport) (err error) {
 	}
 	defer r.processes.Close()
 	r.cluster = r.processes.cluster
-	r.upgradeOrder = r.renewals()
+	r.upgradeOrder = r.drawUpgradeOrder()
 	if r.cfg.Keep {
 		rep.Dir = r.cluster.Dir()
 	}

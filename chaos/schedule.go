@@ -19,15 +19,15 @@ type fault struct {
 type faultKind string
 
 const (
-	killLeader faultKind = "kill"    // SIGKILL, then start again
-	stopLeader faultKind = "stop"    // SIGTERM, then start again
-	hangLeader faultKind = "pause"   // SIGSTOP, then SIGCONT: resumes as a stale leader
-	killTwo    faultKind = "kill2"   // two of three: no quorum until they return
-	killAll    faultKind = "kill3"   // simulates a power failure
-	renewNode  faultKind = "upgrade" // SIGTERM, then start the other release
-	awaitRise  faultKind = "format"  // not a fault: wait mid-upgrade until all shards use a format
-	putBack    faultKind = "copy"    // restore a stale copy of the data directory
-	damageLog  faultKind = "damage"  // SIGKILL, then flip a bit near the end of the log
+	killLeader  faultKind = "kill"    // SIGKILL, then start again
+	stopLeader  faultKind = "stop"    // SIGTERM, then start again
+	hangLeader  faultKind = "pause"   // SIGSTOP, then SIGCONT: resumes as a stale leader
+	killTwo     faultKind = "kill2"   // two of three: no quorum until they return
+	killAll     faultKind = "kill3"   // simulates a power failure
+	upgradeNode faultKind = "upgrade" // SIGTERM, then start the other release
+	awaitRise   faultKind = "format"  // not a fault: wait mid-upgrade until all shards use a format
+	putBack     faultKind = "copy"    // restore a stale copy of the data directory
+	damageLog   faultKind = "damage"  // SIGKILL, then flip a bit near the end of the log
 
 	partition   faultKind = "partition" // cut off from its peers; clients still reach it
 	oneWay      faultKind = "oneway"    // a partition in one direction

@@ -16,10 +16,10 @@ type release struct {
 	format uint8
 }
 
-// renewals returns a seeded node upgrade order. With two earlier releases, the second node starts
+// drawUpgradeOrder returns a seeded node upgrade order. With two earlier releases, the second node starts
 // on the older one and the others on the later one. Three builds then run side by side, followed by
 // the later release and the current build on the later release's format.
-func (r *run) renewals() []int {
+func (r *run) drawUpgradeOrder() []int {
 	nodes := r.cluster.Nodes()
 	order := rand.New(rand.NewPCG(r.cfg.Seed, seedNemesis)).Perm(len(nodes))
 	if r.cfg.later.binary != "" {
@@ -41,7 +41,7 @@ func upgrade(seed uint64, shards uint32, order []int, format uint8) []fault {
 		if format > 0 && i == len(order)-1 {
 			out = append(out, fault{kind: awaitRise, format: format})
 		}
-		out = append(out, fault{wait: time.Second, kind: renewNode, node: node},
+		out = append(out, fault{wait: time.Second, kind: upgradeNode, node: node},
 			fault{wait: time.Second, kind: killLeader, shard: rng.Uint32N(shards), down: minFaultDown})
 	}
 	return out

@@ -72,8 +72,8 @@ type Member struct {
 const (
 	// rejoinMin is the initial backoff for an unreachable seed. It doubles with each attempt.
 	rejoinMin = 100 * time.Millisecond
-	// lonelyMax caps the backoff until at least one seed has responded.
-	lonelyMax = 2 * time.Second
+	// seedlessBackoffMax caps the backoff until at least one seed has responded.
+	seedlessBackoffMax = 2 * time.Second
 	// streamTimeout bounds a state exchange with one node, and therefore how long Close may block.
 	streamTimeout  = 2 * time.Second
 	gossipInterval = 300 * time.Millisecond
@@ -102,9 +102,9 @@ type Gossip struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	respread chan struct{} // capacity 1: Meta changed
-	again    chan struct{} // capacity 1: rejoin now
-	refused  chan refusal  // read by notify; dropped when full
+	respread  chan struct{} // capacity 1: Meta changed
+	rejoinNow chan struct{} // capacity 1: rejoin now
+	refused   chan refusal  // read by notify; dropped when full
 
 	mu struct {
 		sync.Mutex
@@ -133,7 +133,7 @@ func Open(cfg Config) (*Gossip, error) {
 	if len(cfg.Keys) == 0 && len(cfg.Key) > 0 {
 		cfg.Keys = [][]byte{cfg.Key}
 	}
-	g := &Gossip{cfg: cfg, logs: &logs{to: cfg.Logger}, respread: make(chan struct{}, 1), again: make(chan struct{}, 1), refused: make(chan refusal, 16)}
+	g := &Gossip{cfg: cfg, logs: &logs{to: cfg.Logger}, respread: make(chan struct{}, 1), rejoinNow: make(chan struct{}, 1), refused: make(chan refusal, 16)}
 	meta, err := cfg.Meta.encode()
 	if err != nil {
 		return nil, err
@@ -285,14 +285,14 @@ func (g *Gossip) SetMeta(m Meta) error {
 	g.mu.meta = m
 	g.table.setMeta(m, b)
 	g.mu.Unlock()
-	poke(g.respread)
+	trySignal(g.respread)
 	return nil
 }
 
 // Rejoin triggers an immediate attempt to reach missing seeds and known addresses.
-func (g *Gossip) Rejoin() { poke(g.again) }
+func (g *Gossip) Rejoin() { trySignal(g.rejoinNow) }
 
-func poke(c chan<- struct{}) {
+func trySignal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:

@@ -30,7 +30,7 @@ func start(t *testing.T, name string, edit func(*Config)) *voice {
 	t.Helper()
 	v := &voice{changed: make(chan struct{}, 1)}
 	cfg := Config{Cluster: "test", NodeID: name, BindAddr: "127.0.0.1:0", Meta: Meta{RaftID: 1, PeerAddr: name + ":7701", APIAddr: name + ":7700"},
-		Logger: slog.New(slog.DiscardHandler), RejoinMax: 200 * time.Millisecond, OnChange: func() { poke(v.changed) }}
+		Logger: slog.New(slog.DiscardHandler), RejoinMax: 200 * time.Millisecond, OnChange: func() { trySignal(v.changed) }}
 	if edit != nil {
 		edit(&cfg)
 	}

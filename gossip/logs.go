@@ -12,9 +12,9 @@ import (
 const layer = "L3"
 
 const (
-	logQuiet   = 10 * time.Second // minimum interval between similar warnings
-	logKeyLen  = 48               // warnings are similar if this many leading bytes match; addresses come last
-	logEntries = 64               // number of warnings tracked
+	logInterval = 10 * time.Second // minimum interval between similar warnings
+	logKeyLen   = 48               // warnings are similar if this many leading bytes match; addresses come last
+	logEntries  = 64               // number of warnings tracked
 )
 
 // logs converts memberlist's log lines to slog records. Errors become rate-limited warnings,
@@ -50,7 +50,7 @@ func (l *logs) allow(text string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
-	if last, ok := l.mu.last[key]; ok && now.Sub(last) < logQuiet {
+	if last, ok := l.mu.last[key]; ok && now.Sub(last) < logInterval {
 		return false
 	}
 	if l.mu.last == nil || len(l.mu.last) >= logEntries {

@@ -36,7 +36,7 @@ func IPTowards(ctx context.Context, seeds []string) (own netip.Addr, known bool)
 		}
 	}
 	for _, ip := range far {
-		if from := leaves(ip); from.IsValid() && !from.IsUnspecified() {
+		if from := sourceAddr(ip); from.IsValid() && !from.IsUnspecified() {
 			return from, true
 		}
 	}
@@ -118,8 +118,8 @@ func choose(here []hostIP, route string) (own netip.Addr, others []netip.Addr) {
 	return here[at].ip, others
 }
 
-// leaves returns the source address for packets to ip. It sends no packet.
-func leaves(ip netip.Addr) netip.Addr {
+// sourceAddr returns the source address for packets to ip. It sends no packet.
+func sourceAddr(ip netip.Addr) netip.Addr {
 	c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip, 9)))
 	if err != nil {
 		return netip.Addr{} // no route
@@ -142,26 +142,26 @@ func resolveAll(ctx context.Context, seeds []string) (out []netip.Addr) {
 		}
 		wg.Go(func() {
 			ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host) // skip names that do not resolve
-			found[i] = telling(host, ips)
+			found[i] = dropLoopback(host, ips)
 		})
 	}
 	wg.Wait()
 	for _, ip := range slices.Concat(found...) {
 		out = append(out, ip.Unmap())
 	}
-	slices.SortStableFunc(out, func(a, b netip.Addr) int { return loops(a) - loops(b) })
+	slices.SortStableFunc(out, func(a, b netip.Addr) int { return loopbackRank(a) - loopbackRank(b) })
 	return out
 }
 
-// telling drops loopback results for names other than localhost, because /etc/hosts often maps a
+// dropLoopback drops loopback results for names other than localhost, because /etc/hosts often maps a
 // host's own name to loopback.
-func telling(host string, ips []netip.Addr) []netip.Addr {
+func dropLoopback(host string, ips []netip.Addr) []netip.Addr {
 	_, err := netip.ParseAddr(host)
 	named := err != nil && host != "localhost"
 	return slices.DeleteFunc(ips, func(ip netip.Addr) bool { return named && ip.Unmap().IsLoopback() })
 }
 
-func loops(ip netip.Addr) int {
+func loopbackRank(ip netip.Addr) int {
 	if ip.IsLoopback() {
 		return 1
 	}

@@ -26,7 +26,7 @@ func TestOwnIPTowardsSeeds(t *testing.T) {
 
 func TestOwnNameSaysNothing(t *testing.T) {
 	for host, want := range map[string]int{"n1": 1, "localhost": 2, "127.0.1.1": 2, "::1": 2} {
-		if got := telling(host, []netip.Addr{netip.MustParseAddr("127.0.1.1"), netip.MustParseAddr("10.0.0.1")}); len(got) != want {
+		if got := dropLoopback(host, []netip.Addr{netip.MustParseAddr("127.0.1.1"), netip.MustParseAddr("10.0.0.1")}); len(got) != want {
 			t.Errorf("%s: %v", host, got)
 		}
 	}

@@ -19,19 +19,19 @@ const (
 	labelByte = 244 // label, followed by a one-byte length and the text
 )
 
-// farewell bounds the wait for a rejected node to read the reason.
-const farewell = time.Second
+// rejectTimeout bounds the wait for a rejected node to read the reason.
+const rejectTimeout = time.Second
 
-// caller is an inbound connection. It is not safe for concurrent use.
-type caller struct {
+// inboundConn is an inbound connection. It is not safe for concurrent use.
+type inboundConn struct {
 	net.Conn
 	cluster string // this node's label
 	head    []byte // first bytes received, up to the maximum label size
-	said    bool   // Write was called
+	wrote   bool   // Write was called
 }
 
 // Read implements net.Conn.
-func (c *caller) Read(b []byte) (int, error) {
+func (c *inboundConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if room := 2 + 255 - len(c.head); room > 0 {
 		c.head = append(c.head, b[:min(n, room)]...)
@@ -40,15 +40,15 @@ func (c *caller) Read(b []byte) (int, error) {
 }
 
 // Write implements net.Conn.
-func (c *caller) Write(b []byte) (int, error) {
-	c.said = true
+func (c *inboundConn) Write(b []byte) (int, error) {
+	c.wrote = true
 	return c.Conn.Write(b)
 }
 
 // Close implements net.Conn. If the remote label differs, it first sends the reason for the
 // rejection.
-func (c *caller) Close() error {
-	if label, ok := labelOf(c.head); ok && label != c.cluster && !c.said {
+func (c *inboundConn) Close() error {
+	if label, ok := labelOf(c.head); ok && label != c.cluster && !c.wrote {
 		c.refuse(fmt.Sprintf("remote node belongs to cluster %q, not %q", c.cluster, label))
 	}
 	return c.Conn.Close()
@@ -56,8 +56,8 @@ func (c *caller) Close() error {
 
 // refuse sends the reason and drains the connection, so that closing it does not discard the
 // response.
-func (c *caller) refuse(why string) {
-	_ = c.Conn.SetDeadline(time.Now().Add(farewell)) // fails only if the connection is closed
+func (c *inboundConn) refuse(why string) {
+	_ = c.Conn.SetDeadline(time.Now().Add(rejectTimeout)) // fails only if the connection is closed
 	if _, err := c.Conn.Write(errorMessage(why)); err != nil {
 		return
 	}

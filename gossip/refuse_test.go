@@ -54,7 +54,7 @@ func TestOneLine(t *testing.T) {
 	}
 	defer func() { _ = list.Shutdown() }()
 	_, err = list.Join([]string{"127.0.0.1:1"})
-	if got := onOneLine(err).Error(); !strings.HasPrefix(got, "failed to join 127.0.0.1:1: ") || strings.ContainsAny(got, "\n\t") {
+	if got := unwrapMultiError(err).Error(); !strings.HasPrefix(got, "failed to join 127.0.0.1:1: ") || strings.ContainsAny(got, "\n\t") {
 		t.Errorf("%q", got)
 	}
 }

@@ -18,7 +18,7 @@ func (g *Gossip) rejoin() {
 		case <-g.ctx.Done():
 			return
 		case <-timer.C:
-		case <-g.again:
+		case <-g.rejoinNow:
 			wait = rejoinMin
 		}
 		missing := g.missing()
@@ -27,40 +27,40 @@ func (g *Gossip) rejoin() {
 				return
 			}
 			if g.contact(m.addr) {
-				g.heard(m.seeds)
+				g.markResponded(m.seeds)
 			}
 		}
 		if wait = min(2*wait, g.cfg.RejoinMax); len(missing) == 0 {
 			wait = g.cfg.RejoinMax
 		}
 		if len(g.cfg.Seeds) > 0 && len(g.Silent()) == len(g.cfg.Seeds) {
-			wait = min(wait, lonelyMax)
+			wait = min(wait, seedlessBackoffMax)
 		}
 		timer.Reset(wait)
 	}
 }
 
-// absent is an address without a live member, and the seeds that resolve to it.
-type absent struct {
+// missingAddr is an address without a live member, and the seeds that resolve to it.
+type missingAddr struct {
 	addr  string
 	seeds []string
 }
 
 // missing resolves the seeds and known addresses and returns those that belong to neither a live
 // member nor this node.
-func (g *Gossip) missing() (out []absent) {
+func (g *Gossip) missing() (out []missingAddr) {
 	there := map[string]bool{g.addr: true}
 	for _, m := range g.table.list() {
 		there[m.Addr] = true
 	}
 	add := func(name string, seeds []string) {
 		for _, addr := range g.resolve(name) {
-			at := slices.IndexFunc(out, func(a absent) bool { return a.addr == addr })
+			at := slices.IndexFunc(out, func(a missingAddr) bool { return a.addr == addr })
 			switch {
 			case there[addr]:
-				g.heard(seeds)
+				g.markResponded(seeds)
 			case at < 0:
-				out = append(out, absent{addr, seeds})
+				out = append(out, missingAddr{addr, seeds})
 			default:
 				out[at].seeds = append(out[at].seeds[:len(out[at].seeds):len(out[at].seeds)], seeds...)
 			}
@@ -77,8 +77,8 @@ func (g *Gossip) missing() (out []absent) {
 	return out
 }
 
-// heard marks seeds as having responded.
-func (g *Gossip) heard(seeds []string) {
+// markResponded marks seeds as having responded.
+func (g *Gossip) markResponded(seeds []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, name := range seeds {
@@ -123,7 +123,7 @@ func (g *Gossip) resolve(name string) []string {
 func (g *Gossip) contact(addr string) bool {
 	_, err := g.list.Join([]string{addr})
 	if err != nil {
-		err = onOneLine(err)
+		err = unwrapMultiError(err)
 	}
 	switch {
 	case err == nil:
@@ -136,7 +136,7 @@ func (g *Gossip) contact(addr string) bool {
 		case g.refused <- refusal{addr, err}:
 		default:
 		}
-	case isAbsence(err):
+	case isUnreachable(err):
 		g.cfg.Logger.Debug("cannot reach seed", "layer", layer, "seed", addr, "error", err)
 	default:
 		g.logs.warn("seed "+addr+" closed the connection; retrying", "error", err,
@@ -145,12 +145,12 @@ func (g *Gossip) contact(addr string) bool {
 	return false
 }
 
-// onOneLine strips the multi-error prefix from a memberlist error about a single address.
-func onOneLine(err error) error {
+// unwrapMultiError strips the multi-error prefix from a memberlist error about a single address.
+func unwrapMultiError(err error) error {
 	return errors.New(strings.TrimSpace(strings.TrimPrefix(err.Error(), "1 error occurred:\n\t* ")))
 }
 
-// isAbsence reports whether err is a dial failure or a timeout.
-func isAbsence(err error) bool {
+// isUnreachable reports whether err is a dial failure or a timeout.
+func isUnreachable(err error) bool {
 	return strings.Contains(err.Error(), "dial ") || strings.Contains(err.Error(), "timeout")
 }

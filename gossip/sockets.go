@@ -97,7 +97,7 @@ func (s *sockets) receive() {
 	for {
 		n, from, err := s.p.ReadFrom(b)
 		if err != nil {
-			if s.over("datagram", err) {
+			if s.shouldStop("datagram", err) {
 				return
 			}
 			continue
@@ -120,13 +120,13 @@ func (s *sockets) accept() {
 	for {
 		c, err := s.l.Accept()
 		if err != nil {
-			if s.over("connection", err) {
+			if s.shouldStop("connection", err) {
 				return
 			}
 			continue
 		}
 		select {
-		case s.streams <- &caller{Conn: c, cluster: s.cluster}:
+		case s.streams <- &inboundConn{Conn: c, cluster: s.cluster}:
 		case <-s.done:
 			_ = c.Close()
 			return
@@ -134,8 +134,8 @@ func (s *sockets) accept() {
 	}
 }
 
-// over reports whether the loop should stop after err. If not, it pauses before returning.
-func (s *sockets) over(what string, err error) bool {
+// shouldStop reports whether the loop should stop after err. If not, it pauses before returning.
+func (s *sockets) shouldStop(what string, err error) bool {
 	select {
 	case <-s.done:
 		return true

@@ -5,33 +5,33 @@ import "unicode/utf8"
 // The ledger has its own JSON reader and writer. A library's parser may change between releases,
 // and replaying a log must always give the same result.
 
-// answer is the verdict of a verify task.
-type answer uint8
+// verifyVerdict is the verdict of a verify task.
+type verifyVerdict uint8
 
 const (
-	answerCantTell answer = iota
-	answerYes
-	answerNo
-	answerPartly
+	verdictUnknown verifyVerdict = iota
+	verdictYes
+	verdictNo
+	verdictPartial
 )
 
-var answerNames = []string{"can't tell", "yes", "no", "partly"}
+var verdictNames = []string{"can't tell", "yes", "no", "partly"}
 
-func (a answer) String() string { return word(answerNames, uint8(a)) }
+func (a verifyVerdict) String() string { return word(verdictNames, uint8(a)) }
 
-// readAnswer parses a verify task's result: true, false, "yes", "no", "partial", or an object with
+// parseVerifyResult parses a verify task's result: true, false, "yes", "no", "partial", or an object with
 // one of these in its "happened" member. The object's optional "result" member becomes the verified
-// task's result. Any other input gives answerCantTell.
-func readAnswer(result []byte) (answer, []byte) {
+// task's result. Any other input gives verdictUnknown.
+func parseVerifyResult(result []byte) (verifyVerdict, []byte) {
 	b := skipSpace(result)
 	if len(b) == 0 || b[0] != '{' {
-		return wordAnswer(b), nil
+		return parseVerdictLiteral(b), nil
 	}
-	says, value := answerCantTell, []byte(nil)
+	says, value := verdictUnknown, []byte(nil)
 	eachMember(b, func(name string, v []byte) {
 		switch name {
 		case `"happened"`:
-			says = wordAnswer(v)
+			says = parseVerdictLiteral(v)
 		case `"result"`:
 			value = v
 		}
@@ -60,9 +60,9 @@ func eachMember(b []byte, fn func(name string, value []byte)) {
 	}
 }
 
-// plainText unquotes a JSON string. Escaped whitespace becomes a space, and \u escapes are left
+// unquoteJSON unquotes a JSON string. Escaped whitespace becomes a space, and \u escapes are left
 // unchanged.
-func plainText(b []byte) (string, bool) {
+func unquoteJSON(b []byte) (string, bool) {
 	if len(b) < 2 || b[0] != '"' {
 		return "", false
 	}
@@ -83,19 +83,19 @@ func plainText(b []byte) (string, bool) {
 	return string(out), true
 }
 
-func wordAnswer(b []byte) answer {
+func parseVerdictLiteral(b []byte) verifyVerdict {
 	for len(b) > 0 && isSpace(b[len(b)-1]) {
 		b = b[:len(b)-1]
 	}
 	switch string(b) {
 	case `true`, `"yes"`:
-		return answerYes
+		return verdictYes
 	case `false`, `"no"`:
-		return answerNo
+		return verdictNo
 	case `"partial"`, `"partly"`:
-		return answerPartly
+		return verdictPartial
 	}
-	return answerCantTell
+	return verdictUnknown
 }
 
 func isSpace(c byte) bool { return c == ' ' || c == '\t' || c == '\n' || c == '\r' }

@@ -13,8 +13,8 @@ func (t *Tasks) submit(r *reader) Outcome {
 	r.fixed(request[:])
 	spec := r.rest()
 	v.read(r)
-	t.whole(r)
-	if o := t.admissible(id, &v); o.Code != OK {
+	t.mustReadAll(r)
+	if o := t.validateSpec(id, &v); o.Code != OK {
 		return o
 	}
 	switch { // these features require Terms; see Declare
@@ -26,7 +26,7 @@ func (t *Tasks) submit(r *reader) Outcome {
 	var key [16]byte
 	if len(v.key) > 0 {
 		key = keyHash(v.fleet, v.key)
-		if e := t.named(v.fleet, v.key, &key); e != nil {
+		if e := t.findByKeyOrID(v.fleet, v.key, &key); e != nil {
 			return replay(e, &request)
 		}
 	}
@@ -39,7 +39,7 @@ func (t *Tasks) submit(r *reader) Outcome {
 	if v.deadline > 0 && v.deadline <= t.now {
 		return Outcome{Code: Invalid, ID: id, Detail: "the deadline has passed"}
 	}
-	i, e := t.room(&id)
+	i, e := t.allocEntry(&id)
 	e.key, e.request, e.class, e.spec = key, request, t.names.class(v.fleet, v.action, v.target), t.pack.keep(spec)
 	e.created, e.deadline, e.leaseMs = t.now, v.deadline, v.lease
 	e.priority, e.guarantee, e.flags = v.priority, v.guarantee, e.flags|v.related()|flagPacked
@@ -49,15 +49,15 @@ func (t *Tasks) submit(r *reader) Outcome {
 	} else {
 		e.ready = t.now
 	}
-	t.entered(i, e)
+	t.indexEntry(i, e)
 	if !t.plain(e) {
 		t.rec = Record{Verb: VerbSubmit, Actor: t.names.intern(v.by), RequestDigest: request}
 		t.move(i, e, to, false)
 		return e.outcome(OK, false)
 	}
-	t.turn(i, e, to)
+	t.setState(i, e, to)
 	t.recordSubmit(e, v.by)
-	t.tell(e, 0, "", false)
+	t.emitEvent(e, 0, "", false)
 	return e.outcome(OK, false)
 }
 
@@ -69,8 +69,8 @@ func replay(e *entry, request *[32]byte) Outcome {
 	return e.outcome(OK, true)
 }
 
-// admissible runs the checks on a spec that do not depend on ledger state.
-func (t *Tasks) admissible(id TaskID, v *specView) Outcome {
+// validateSpec runs the checks on a spec that do not depend on ledger state.
+func (t *Tasks) validateSpec(id TaskID, v *specView) Outcome {
 	bad := ""
 	switch {
 	case id.Shard() != t.shard:
@@ -111,9 +111,9 @@ type claim struct {
 	result      []byte // set by Complete only
 }
 
-// claimed looks up the task and validates the claim against it. If the returned entry is nil, the
+// checkClaim looks up the task and validates the claim against it. If the returned entry is nil, the
 // caller must return the outcome unchanged.
-func (t *Tasks) claimed(id TaskID, c claim) (uint32, *entry, Outcome) {
+func (t *Tasks) checkClaim(id TaskID, c claim) (uint32, *entry, Outcome) {
 	if c.agent == "" || max(len(c.agent), len(c.node)) > maxNameBytes {
 		return 0, nil, Outcome{Code: Invalid, ID: id, Detail: "the agent's name is missing, or a name is too long"}
 	}
@@ -148,7 +148,7 @@ func (t *Tasks) refuse(e *entry, code Code, c claim) Outcome {
 }
 
 func (t *Tasks) complete(c *Complete) Outcome {
-	i, e, o := t.claimed(c.ID, claim{verb: VerbComplete, agent: c.Agent, node: c.Node, epoch: c.Epoch, as: endCompleted, result: c.Result})
+	i, e, o := t.checkClaim(c.ID, claim{verb: VerbComplete, agent: c.Agent, node: c.Node, epoch: c.Epoch, as: endCompleted, result: c.Result})
 	if e == nil {
 		return o
 	}
@@ -162,9 +162,9 @@ func (t *Tasks) complete(c *Complete) Outcome {
 	e.result, e.err, e.notBefore = t.pack.keep(c.Result), "", 0
 	e.flags |= flagPacked
 	if t.plain(e) {
-		from := t.turn(i, e, StateCompleted)
+		from := t.setState(i, e, StateCompleted)
 		t.recordComplete(e, from, c)
-		t.tell(e, from, c.Agent, true)
+		t.emitEvent(e, from, c.Agent, true)
 		return e.outcome(OK, false)
 	}
 	t.rec = Record{Verb: VerbComplete, Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch, AssignedMillis: c.AssignedMillis,
@@ -183,7 +183,7 @@ func (t *Tasks) fail(c *Fail) Outcome {
 	if len(c.Error) > maxErrorBytes {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: "the error is too long"}
 	}
-	i, e, o := t.claimed(c.ID, claim{verb: VerbFail, agent: c.Agent, node: c.Node, epoch: c.Epoch, as: endFailed})
+	i, e, o := t.checkClaim(c.ID, claim{verb: VerbFail, agent: c.Agent, node: c.Node, epoch: c.Epoch, as: endFailed})
 	if e == nil {
 		return o
 	}
@@ -271,7 +271,7 @@ func (t *Tasks) due(id TaskID) Outcome {
 		return e.outcome(NotDue, false)
 	}
 	e.notBefore = 0
-	to := t.gate(e)
+	to := t.waitingState(e)
 	t.rec = Record{Verb: VerbDue}
 	t.move(i, e, to, false)
 	return e.outcome(OK, false)
@@ -289,10 +289,10 @@ func (t *Tasks) timeout(id TaskID, held *Interrupt) Outcome {
 	case e.state == StateRunning && e.guarantee == ExactlyOnce:
 		t.rec = Record{Verb: VerbTimeout, Agent: e.agent, Epoch: e.epoch}
 		t.mayStillAct(e)
-		return t.doubt(i, e, "the deadline passed while it ran")
+		return t.markUnknown(i, e, "the deadline passed while it ran")
 	}
 	e.notBefore = 0
-	agent, epoch := t.cutOff(e)
+	agent, epoch := t.revokeLease(e)
 	t.rec = Record{Verb: VerbTimeout, Agent: agent, Epoch: epoch}
 	if x := e.x; x != nil && e.epoch > 0 && x.Terms.Rollback.Declared() && (x.Terms.OnFailure || x.Undo) { // an attempt started, so roll back its effect
 		e.err = "the deadline passed"
@@ -317,17 +317,17 @@ func (t *Tasks) cancel(c *Cancel, held *Interrupt) Outcome {
 		return e.outcome(BadState, false)
 	case e.state == StateRunning && e.guarantee == ExactlyOnce:
 		e.x.Cancel = true
-		t.rec = Record{Verb: VerbCancel, Actor: c.By, Agent: e.agent, Epoch: e.epoch, Detail: t.words(c.Reason)}
+		t.rec = Record{Verb: VerbCancel, Actor: c.By, Agent: e.agent, Epoch: e.epoch, Detail: t.recordText(c.Reason)}
 		t.mayStillAct(e)
-		return t.doubt(i, e, "cancelled while it ran")
+		return t.markUnknown(i, e, "cancelled while it ran")
 	}
 	e.notBefore = 0
-	agent, epoch := t.cutOff(e)
+	agent, epoch := t.revokeLease(e)
 	if c.Reason != "" {
 		e.err = c.Reason
 	}
-	t.rec = Record{Verb: VerbCancel, Actor: c.By, Agent: agent, Epoch: epoch, Detail: t.words(c.Reason)}
-	if e.x != nil && e.x.Undo && e.perhaps() {
+	t.rec = Record{Verb: VerbCancel, Actor: c.By, Agent: agent, Epoch: epoch, Detail: t.recordText(c.Reason)}
+	if e.x != nil && e.x.Undo && e.mayHaveEffect() {
 		t.undoBegun(i, e, false)
 		return e.outcome(OK, false)
 	}
@@ -368,7 +368,7 @@ func (t *Tasks) retry(c *Retry) Outcome {
 		v.read(&r)
 		e.x.waitFor(v.after)
 	}
-	to := t.gate(e)
+	to := t.waitingState(e)
 	t.rec = Record{Verb: VerbRetry, Actor: c.By}
 	t.move(i, e, to, false)
 	if e.x != nil {

@@ -74,7 +74,7 @@ func (t *Tasks) attemptEnded(c *EndAttempt) Outcome {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: "invalid observation or delay"}
 	}
 	by := claim{verb: verb, agent: c.Agent, node: c.Node, epoch: c.Epoch, as: c.Observed.ending()}
-	i, e, o := t.claimed(c.ID, by)
+	i, e, o := t.checkClaim(c.ID, by)
 	if e == nil {
 		return o
 	}
@@ -132,7 +132,7 @@ func (t *Tasks) nextAttempt(i uint32, e *entry, q Inquiry, settled bool) {
 	var to State
 	if q.Uncounted {
 		e.ended, e.notBefore = q.Observed.ending(), q.RetryMillis
-		to = t.gate(e)
+		to = t.waitingState(e)
 	} else {
 		t.endAttempt(e, e.agent, e.epoch, q.Observed.ending())
 		if to = t.afterFailure(e, !q.NoRetry); to != StateFailed && q.RetryMillis > max(t.now, e.notBefore) {

@@ -15,9 +15,9 @@ type bloom struct {
 }
 
 type bloomLayer struct {
-	chunks []*bloomChunk // the block count is a power of two; nil: the chunk is empty
-	mask   uint64        // block count - 1
-	room   int           // remaining capacity, in names
+	chunks       []*bloomChunk // the block count is a power of two; nil: the chunk is empty
+	mask         uint64        // block count - 1
+	capacityLeft int           // remaining capacity, in names
 }
 
 type (
@@ -44,16 +44,16 @@ func (f *bloom) hashes(name *[16]byte) (block, bits uint64) {
 }
 
 func (f *bloom) add(name *[16]byte) {
-	if n := len(f.layers); n == 0 || f.layers[n-1].room == 0 {
+	if n := len(f.layers); n == 0 || f.layers[n-1].capacityLeft == 0 {
 		names := bloomFirstNames
 		if n > 0 {
 			names = bloomGrowth * bloomBlockNames * int(f.layers[n-1].mask+1)
 		}
 		blocks := names / bloomBlockNames
-		f.layers = append(f.layers, bloomLayer{chunks: make([]*bloomChunk, blocks/len(bloomChunk{})), mask: uint64(blocks - 1), room: names})
+		f.layers = append(f.layers, bloomLayer{chunks: make([]*bloomChunk, blocks/len(bloomChunk{})), mask: uint64(blocks - 1), capacityLeft: names})
 	}
 	l := &f.layers[len(f.layers)-1]
-	l.room--
+	l.capacityLeft--
 	h, bits := f.hashes(name)
 	h &= l.mask
 	c := &l.chunks[h/uint64(len(bloomChunk{}))]

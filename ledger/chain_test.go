@@ -39,9 +39,9 @@ func firstBad(records [][]byte, head Head) (uint64, error) {
 	return 0, nil
 }
 
-// TestChainNamesEveryFault checks that verification identifies the first altered record for each
+// TestChainReportsFirstBadRecord checks that verification identifies the first altered record for each
 // kind of tampering.
-func TestChainNamesEveryFault(t *testing.T) {
+func TestChainReportsFirstBadRecord(t *testing.T) {
 	const n = 9
 	records, head := chainOf(t, 1, n)
 	if seq, err := firstBad(records, head); err != nil {

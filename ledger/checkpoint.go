@@ -117,9 +117,9 @@ func (t *Tasks) encode(e *entry) {
 	e.listed = 0
 }
 
-// held returns the entry at slab index i for modification, after encoding it if the current
+// entryForUpdate returns the entry at slab index i for modification, after encoding it if the current
 // checkpoint still needs it. Commands must access in-memory entries only through this method.
-func (t *Tasks) held(i uint32) *entry {
+func (t *Tasks) entryForUpdate(i uint32) *entry {
 	e := t.slab.at(i)
 	if t.encoded < len(t.frozen) && e.listed == t.freeze-1 {
 		t.encode(e)

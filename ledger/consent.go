@@ -38,13 +38,13 @@ func (t *Tasks) consent(c *Consent) Outcome {
 	t.rec = Record{Actor: c.By, Approver: c.By, RequestDigest: c.Digest, Detail: VerbApprove}
 	switch {
 	case e.state != StateReady:
-		return t.turnDown(e, BadState)
+		return t.recordRejection(e, BadState)
 	case c.Digest != [32]byte{} && c.Digest != e.request:
-		return t.turnDown(e, DigestMismatch)
+		return t.recordRejection(e, DigestMismatch)
 	case t.same(c.By, e.submitter()):
-		return t.turnDown(e, SelfApproval)
+		return t.recordRejection(e, SelfApproval)
 	case e.x != nil && t.approvedBy(e, c.By):
-		return t.turnDown(e, AlreadyApproved)
+		return t.recordRejection(e, AlreadyApproved)
 	}
 	if e.x == nil {
 		e.x = new(Txn)
@@ -52,9 +52,9 @@ func (t *Tasks) consent(c *Consent) Outcome {
 	e.x.Approvals = append(e.x.Approvals, Approval{By: c.By, Millis: t.now})
 	e.updated = t.now
 	t.touch(i, e)
-	t.rec = Record{Verb: VerbApprove, Actor: c.By, Approver: c.By, RequestDigest: e.request, Detail: t.words(c.Reason)}
+	t.rec = Record{Verb: VerbApprove, Actor: c.By, Approver: c.By, RequestDigest: e.request, Detail: t.recordText(c.Reason)}
 	t.record(e, e.state, e.state)
-	t.tell(e, e.state, "", false)
+	t.emitEvent(e, e.state, "", false)
 	t.events[len(t.events)-1].Consent = true
 	return e.outcome(OK, false)
 }

@@ -26,7 +26,7 @@ func (c *Control) decide(b []byte) Outcome {
 	if err := r.end(); err != nil {
 		panic(fmt.Sprintf("ledger: control shard entry %d: %v", c.index, err))
 	}
-	if o, early := c.journal.early(x.kind()); early {
+	if o, early := c.journal.rejectNewerFormat(x.kind()); early {
 		return o
 	}
 	switch x := x.(type) {
@@ -71,7 +71,7 @@ func (c *Control) decide(b []byte) Outcome {
 	if o, ok := c.decidePack(x); ok {
 		return o
 	}
-	if o, ok := c.decideAmongAgents(x); ok {
+	if o, ok := c.decidePitfallOrLeader(x); ok {
 		return o
 	}
 	if o, ok := c.decideCredential(x); ok {
@@ -113,8 +113,8 @@ func (c *Control) decideAgent(x Command) (o Outcome, ok bool) {
 	return o, false
 }
 
-// decideAmongAgents applies pitfall and fleet leader commands.
-func (c *Control) decideAmongAgents(x Command) (o Outcome, ok bool) {
+// decidePitfallOrLeader applies pitfall and fleet leader commands.
+func (c *Control) decidePitfallOrLeader(x Command) (o Outcome, ok bool) {
 	switch x := x.(type) {
 	case *PitfallReport:
 		return c.pitfallReport(x), true
@@ -172,7 +172,7 @@ func (c *Control) record(r Record) {
 	c.journal.write(&r)
 }
 
-func (c *Control) tell(id string, from, to AgentStatus, reason string) {
+func (c *Control) emitEvent(id string, from, to AgentStatus, reason string) {
 	c.events = append(c.events, AgentEvent{ID: id, From: from, State: to, Index: c.index, Reason: reason})
 }
 
@@ -194,7 +194,7 @@ func (c *Control) clusterInit(x *ClusterInit) Outcome {
 	c.touch(rowCluster, "")
 	for i := range x.Members {
 		m := &x.Members[i]
-		if _, known := c.nodeAt(m.RaftID); !known && c.mayBear(m) == OK { // an earlier NodeUp has newer addresses
+		if _, known := c.nodeAt(m.RaftID); !known && c.checkNodeID(m) == OK { // an earlier NodeUp has newer addresses
 			c.putNode(m)
 		}
 	}
@@ -212,9 +212,9 @@ func badNode(n *Node) string {
 	return ""
 }
 
-// mayBear checks that n's raft ID may use n's node ID. The two are bound on first use, until the
+// checkNodeID checks that n's raft ID may use n's node ID. The two are bound on first use, until the
 // node is removed.
-func (c *Control) mayBear(n *Node) Code {
+func (c *Control) checkNodeID(n *Node) Code {
 	if c.isRemoved(n.RaftID) {
 		return NodeRemoved
 	}
@@ -233,7 +233,7 @@ func (c *Control) nodeUp(n *Node) Outcome {
 	if _, ok := c.Member(n.RaftID); len(c.members) > 0 && !ok && !c.isRemoved(n.RaftID) {
 		return c.refuseMember(VerbNodeUp, n.NodeID, "", NotAdmitted, "raft ID %016x is no member of the cluster", n.RaftID)
 	}
-	if code := c.mayBear(n); code != OK {
+	if code := c.checkNodeID(n); code != OK {
 		c.record(Record{Verb: VerbRefused, Actor: n.NodeID, Code: code, Detail: fmt.Sprintf("%s of raft ID %016x", VerbNodeUp, n.RaftID)})
 		if code == NodeRemoved {
 			return Outcome{Code: code, Detail: fmt.Sprintf("raft ID %016x was removed from the cluster and never returns", n.RaftID)}
@@ -313,7 +313,7 @@ func (c *Control) agentRegister(x *AgentRegister) Outcome {
 	}
 	c.touch(rowAgent, x.ID)
 	c.record(Record{Verb: VerbAgentRegister, Agent: x.ID, RequestDigest: digest(x.Manifest), Detail: fmt.Sprintf("%d capabilities", len(x.Capabilities))})
-	c.tell(x.ID, from, AgentHealthy, a.Reason)
+	c.emitEvent(x.ID, from, AgentHealthy, a.Reason)
 	c.recertify(x.ID, x.Capabilities)
 	return Outcome{}
 }
@@ -357,8 +357,8 @@ func (c *Control) agentState(x *AgentState) Outcome {
 	a.State, a.Reason, a.UpdatedMillis = x.State, cut(x.Reason, maxDetailBytes), c.now
 	c.agents[i] = &a
 	c.touch(rowAgent, a.ID)
-	c.record(Record{Verb: VerbAgentState, Agent: a.ID, Detail: c.journal.words(a.State.String() + ": " + x.Reason)})
-	c.tell(a.ID, from, a.State, a.Reason)
+	c.record(Record{Verb: VerbAgentState, Agent: a.ID, Detail: c.journal.recordText(a.State.String() + ": " + x.Reason)})
+	c.emitEvent(a.ID, from, a.State, a.Reason)
 	return Outcome{}
 }
 
@@ -372,7 +372,7 @@ func (c *Control) agentDeregister(x *AgentDeregister) Outcome {
 	c.touch(rowAgent, x.ID)
 	c.forgetOpinions(x.ID)
 	c.record(Record{Verb: VerbAgentDeregister, Agent: x.ID})
-	c.tell(x.ID, from, AgentGone, "deregistered")
+	c.emitEvent(x.ID, from, AgentGone, "deregistered")
 	c.agentLeaves(x.ID)
 	return Outcome{}
 }

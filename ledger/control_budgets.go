@@ -253,7 +253,7 @@ func (c *Control) budgetDraw(x *BudgetDraw) Outcome {
 		c.shares = slices.Insert(c.shares, i, &s)
 	}
 	c.touch(rowShare, s.row())
-	c.budgetNews(c.budgets[b], &s, got)
+	c.recordBudgetThreshold(c.budgets[b], &s, got)
 	return Outcome{Epoch: got}
 }
 
@@ -277,9 +277,9 @@ func (s *Share) draw(x *BudgetDraw, k int, limit uint64, now int64) (got uint64)
 	return got
 }
 
-// budgetNews writes an audit record when a budget is nearly or fully drawn. Actual spending is in
+// recordBudgetThreshold writes an audit record when a budget is nearly or fully drawn. Actual spending is in
 // the records of the calls.
-func (c *Control) budgetNews(b *Budget, s *Share, got uint64) {
+func (c *Control) recordBudgetThreshold(b *Budget, s *Share, got uint64) {
 	limit := b.Limits[s.Meter]
 	before := s.Drawn - got
 	for _, percent := range []uint64{100, budgetWarns} {

@@ -107,11 +107,11 @@ func (c *CertificateEnd) read(r *reader) {
 
 // Certificate limits.
 const (
-	MaxCertificates       = 1 << 14 // per cluster
-	MaxCertificateMillis  = 366 * 24 * 3600 * 1000
-	MaxCertificateText    = 512 // bytes, for each of Model and Passed
-	CertificateChanged    = "certificate changed"
-	lostKey, lostCapacity = "its key changed", "its capabilities changed"
+	MaxCertificates           = 1 << 14 // per cluster
+	MaxCertificateMillis      = 366 * 24 * 3600 * 1000
+	MaxCertificateText        = 512 // bytes, for each of Model and Passed
+	CertificateChanged        = "certificate changed"
+	lostKey, lostCapabilities = "its key changed", "its capabilities changed"
 )
 
 // Certificates returns all certificates, sorted by agent. Callers must not modify them.
@@ -180,7 +180,7 @@ func (c *Control) certify(x *Certify) Outcome {
 	case !known && len(c.certificates) == MaxCertificates:
 		return invalid(fmt.Sprintf("%d agents have certificates, the most that may", MaxCertificates))
 	}
-	next := &Certificate{Agent: x.Agent, Tier: x.Tier, Model: x.Model, Key: x.Key, Can: canDigest(c.agents[k].Capabilities), Evidence: x.Evidence, Passed: x.Passed,
+	next := &Certificate{Agent: x.Agent, Tier: x.Tier, Model: x.Model, Key: x.Key, Can: capabilityDigest(c.agents[k].Capabilities), Evidence: x.Evidence, Passed: x.Passed,
 		By: x.By, Cluster: c.cluster.ID, Millis: c.now, EndMillis: c.now + x.LifeMillis}
 	if known {
 		c.certificates[i] = next
@@ -192,7 +192,7 @@ func (c *Control) certify(x *Certify) Outcome {
 		detail += " with model " + x.Model
 	}
 	c.record(Record{Verb: VerbCertify, Agent: x.Agent, Actor: x.By, RequestDigest: next.Can, ResultDigest: x.Evidence, ParamsDigest: x.Key,
-		Evidence: x.Passed, Detail: c.journal.words(detail)})
+		Evidence: x.Passed, Detail: c.journal.recordText(detail)})
 	next.Record = c.journal.head.Seq
 	c.certificateTouched(x.Agent)
 	return Outcome{}
@@ -203,7 +203,7 @@ func (c *Control) certify(x *Certify) Outcome {
 func (c *Control) certificateTouched(agent string) {
 	c.touch(rowCertificate, agent)
 	if k, ok := c.agentAt(agent); ok {
-		c.tell(agent, c.agents[k].State, c.agents[k].State, CertificateChanged)
+		c.emitEvent(agent, c.agents[k].State, c.agents[k].State, CertificateChanged)
 	}
 }
 
@@ -217,12 +217,12 @@ func (c *Control) certificateEnd(x *CertificateEnd) Outcome {
 	if k, ok := c.agentAt(x.Agent); x.Manifest != [32]byte{} && (!ok || digest(c.agents[k].Manifest) != x.Manifest) {
 		return Outcome{Replayed: true}
 	}
-	c.loseCertificate(x.Agent, x.Reason, x.By)
+	c.revokeCertificate(x.Agent, x.Reason, x.By)
 	return Outcome{}
 }
 
-// loseCertificate revokes an agent's certificate, if it has one.
-func (c *Control) loseCertificate(agent, why, by string) {
+// revokeCertificate revokes an agent's certificate, if it has one.
+func (c *Control) revokeCertificate(agent, why, by string) {
 	i, known := c.certificateAt(agent)
 	if !known || c.certificates[i].Lost != "" {
 		return
@@ -230,14 +230,14 @@ func (c *Control) loseCertificate(agent, why, by string) {
 	next := *c.certificates[i]
 	next.Lost = cut(why, MaxCertificateText)
 	c.certificates[i] = &next
-	c.record(Record{Verb: VerbCertificateEnd, Agent: agent, Actor: by, ResultDigest: next.Evidence, Detail: cut(c.journal.words(why), maxDetailBytes)})
+	c.record(Record{Verb: VerbCertificateEnd, Agent: agent, Actor: by, ResultDigest: next.Evidence, Detail: cut(c.journal.recordText(why), maxDetailBytes)})
 	c.certificateTouched(agent)
 }
 
 // recertify revokes an agent's certificate if caps differ from the certified capabilities.
 func (c *Control) recertify(agent string, caps []CapabilitySpec) {
-	if i, known := c.certificateAt(agent); known && c.certificates[i].Can != canDigest(caps) {
-		c.loseCertificate(agent, lostCapacity, "")
+	if i, known := c.certificateAt(agent); known && c.certificates[i].Can != capabilityDigest(caps) {
+		c.revokeCertificate(agent, lostCapabilities, "")
 	}
 }
 
@@ -248,8 +248,8 @@ func (c *Control) keyOf(agent string) (key [32]byte) {
 	return key
 }
 
-// canDigest hashes the capability names, ignoring their order, confidence and limits.
-func canDigest(caps []CapabilitySpec) [32]byte {
+// capabilityDigest hashes the capability names, ignoring their order, confidence and limits.
+func capabilityDigest(caps []CapabilitySpec) [32]byte {
 	names := make([]string, len(caps))
 	for i := range caps {
 		names[i] = caps[i].Action + ":" + caps[i].Target
@@ -285,8 +285,8 @@ func (c *Control) certificateRow(agent string, b []byte) []byte {
 	return nil
 }
 
-// restoreAbout restores an agent's permit, ratings or certificate row.
-func (c *Control) restoreAbout(prefix byte, r *reader) (agent string) {
+// restoreAgentDetail restores an agent's permit, ratings or certificate row.
+func (c *Control) restoreAgentDetail(prefix byte, r *reader) (agent string) {
 	switch prefix {
 	case rowPermit:
 		return c.restorePermit(r)

@@ -92,8 +92,8 @@ func (x *Credential) bad() string {
 	return ""
 }
 
-// ended reports whether a completed rotation has retired a cluster key.
-func (c *Control) ended(key string) bool {
+// keyRetired reports whether a completed rotation has retired a cluster key.
+func (c *Control) keyRetired(key string) bool {
 	return slices.ContainsFunc(c.rekeys, func(k Rekey) bool { return k.From == key && k.Stage == RekeyDone })
 }
 
@@ -101,7 +101,7 @@ func (c *Control) credentialPut(x *CredentialPut) Outcome {
 	if detail := x.bad(); detail != "" {
 		return invalid(detail)
 	}
-	if c.ended(x.Key) {
+	if c.keyRetired(x.Key) {
 		return Outcome{Code: BadState, Detail: "the secret is sealed with a cluster key that has ended"}
 	}
 	i, known := c.credentialAt(x.Name)

@@ -2,7 +2,7 @@ package ledger
 
 import "testing"
 
-func TestOnlyTheOldestCutoffIsForgotten(t *testing.T) {
+func TestOnlyOldestCutoffIsEvicted(t *testing.T) {
 	cold := newMemCold()
 	c, at := NewControl(cold, func([]byte) {}), At{}
 	c.Apply(at, (&Format{Version: Format3}).Append(nil), nil)

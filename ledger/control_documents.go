@@ -141,7 +141,7 @@ func (c *Control) documentRemove(x *DocumentRemove) Outcome {
 func (c *Control) documentChanged(x *Document, verb, by string, text []byte) {
 	c.documentChanges++
 	c.touch(rowDocument, x.Name)
-	c.record(Record{Verb: verb, Actor: by, Detail: cut(c.journal.words(x.Name), maxDetailBytes), ResultDigest: digest(text)})
+	c.record(Record{Verb: verb, Actor: by, Detail: cut(c.journal.recordText(x.Name), maxDetailBytes), ResultDigest: digest(text)})
 }
 
 func (x *Document) append(dst []byte) []byte {

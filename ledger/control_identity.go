@@ -139,9 +139,9 @@ func (c *Control) changeIdentity(x *Identity, verb, detail string) Outcome {
 		c.identities = slices.Insert(c.identities, i, x)
 	}
 	c.touch(rowIdentity, x.Agent)
-	c.record(Record{Verb: verb, Agent: x.Agent, Actor: x.By, Detail: cut(c.journal.words(detail), maxDetailBytes)})
+	c.record(Record{Verb: verb, Agent: x.Agent, Actor: x.By, Detail: cut(c.journal.recordText(detail), maxDetailBytes)})
 	if k, ok := c.certificateAt(x.Agent); ok && (c.certificates[k].Key != x.Key || x.Status == IdentityRevoked) {
-		c.loseCertificate(x.Agent, lostKey, x.By)
+		c.revokeCertificate(x.Agent, lostKey, x.By)
 	}
 	return Outcome{}
 }

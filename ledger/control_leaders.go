@@ -12,11 +12,11 @@ import (
 
 // Election limits.
 const (
-	MaxLedFleets   = 1 << 10 // fleets with a leader or candidates
-	maxCandidates  = 1 << 6  // per fleet
-	electionMillis = 1000    // how long a leaderless fleet waits for more candidates
-	electionAgain  = 5000    // retry delay when no candidate is healthy
-	maxLeadMillis  = 24 * 3600 * 1000
+	MaxLedFleets        = 1 << 10 // fleets with a leader or candidates
+	maxCandidates       = 1 << 6  // per fleet
+	electionMillis      = 1000    // how long a leaderless fleet waits for more candidates
+	electionRetryMillis = 5000    // retry delay when no candidate is healthy
+	maxLeadMillis       = 24 * 3600 * 1000
 )
 
 // Leadership holds a fleet's leader and candidates. A fleet has at most one leader at any ledger
@@ -157,7 +157,7 @@ func (c *Control) leaderStand(x *LeaderStand) Outcome {
 	if _, known := c.agentAt(x.Agent); !known {
 		return Outcome{Code: NotFound, Detail: "there is no agent " + x.Agent}
 	}
-	if _, known := c.leadershipAt(x.Fleet); !known && len(c.leaderships) >= MaxLedFleets && !c.forgetLeadership() {
+	if _, known := c.leadershipAt(x.Fleet); !known && len(c.leaderships) >= MaxLedFleets && !c.evictLeadership() {
 		return invalid(fmt.Sprintf("%d fleets have leaders, the most there may be", MaxLedFleets))
 	}
 	l := c.leadership(x.Fleet)
@@ -235,7 +235,7 @@ func (c *Control) elect(l *Leadership) {
 	}
 	if l.ElectMillis = 0; best < 0 {
 		if len(l.Candidates) > 0 {
-			l.ElectMillis = c.now + electionAgain
+			l.ElectMillis = c.now + electionRetryMillis
 		}
 		return
 	}
@@ -294,9 +294,9 @@ func (c *Control) leadersDue() Outcome {
 	return o
 }
 
-// forgetLeadership evicts one fleet that has no leader or candidates, and keeps its term as the
+// evictLeadership evicts one fleet that has no leader or candidates, and keeps its term as the
 // floor for new fleets. It reports whether it found such a fleet.
-func (c *Control) forgetLeadership() bool {
+func (c *Control) evictLeadership() bool {
 	i := slices.IndexFunc(c.leaderships, func(l *Leadership) bool { return l.Fleet != "" && l.Leader == "" && len(l.Candidates) == 0 })
 	if i < 0 {
 		return false

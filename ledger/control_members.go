@@ -47,8 +47,8 @@ type Member struct {
 	SinceMillis int64 // time of the last state change
 }
 
-// keeps reports whether the member may hold replicas.
-func (m *Member) keeps() bool { return m.State == MemberActive || m.State == MemberMaintenance }
+// holdsReplicas reports whether the member may hold replicas.
+func (m *Member) holdsReplicas() bool { return m.State == MemberActive || m.State == MemberMaintenance }
 
 // Invite is an admitted node that has not joined yet.
 type Invite struct {
@@ -117,17 +117,17 @@ func (c *Control) retiredAt(nodeID string) (int, bool) {
 // active counts the members that may hold replicas, excluding raft ID without.
 func (c *Control) active(without uint64) (n int) {
 	for i := range c.members {
-		if c.members[i].keeps() && c.members[i].RaftID != without {
+		if c.members[i].holdsReplicas() && c.members[i].RaftID != without {
 			n++
 		}
 	}
 	return n
 }
 
-// inTheWay returns a draining or removing member that blocks the given state change, or 0 if there
+// blockingMember returns a draining or removing member that blocks the given state change, or 0 if there
 // is none. Removals may run concurrently. Otherwise two failed nodes that were assigned each
 // other's replicas would deadlock.
-func (c *Control) inTheWay(of uint64, to MemberState) uint64 {
+func (c *Control) blockingMember(of uint64, to MemberState) uint64 {
 	for i := range c.members {
 		if m := &c.members[i]; m.RaftID != of && (m.State == MemberDraining || m.State == MemberRemoving && to != MemberRemoving) {
 			return m.RaftID

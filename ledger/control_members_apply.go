@@ -131,7 +131,7 @@ func (c *Control) nodeJoin(n *Node) Outcome {
 	if _, gone := c.retiredAt(n.NodeID); gone || c.isRemoved(n.RaftID) {
 		return refuse(NodeRemoved, "this node was removed from the cluster and never returns: start a new one, with another ID and an empty data directory")
 	}
-	if code := c.mayBear(n); code != OK {
+	if code := c.checkNodeID(n); code != OK {
 		return refuse(code, "%s", c.takenBy(n))
 	}
 	i, ok := c.inviteAt(n.NodeID)
@@ -168,7 +168,7 @@ func (c *Control) nodeState(x *NodeState) Outcome {
 	if m.State == x.State {
 		return Outcome{Replayed: true}
 	}
-	if code, detail := c.stateFlaw(&m, x.State); code != OK {
+	if code, detail := c.checkMemberTransition(&m, x.State); code != OK {
 		return c.refuseMember(VerbNodeState+" "+x.State.String(), m.NodeID, x.By, code, "%s", detail)
 	}
 	from := m.State
@@ -179,8 +179,8 @@ func (c *Control) nodeState(x *NodeState) Outcome {
 	return Outcome{}
 }
 
-// stateFlaw returns the reason why a member cannot move to a state, or OK.
-func (c *Control) stateFlaw(m *Member, to MemberState) (Code, string) {
+// checkMemberTransition returns the reason why a member cannot move to a state, or OK.
+func (c *Control) checkMemberTransition(m *Member, to MemberState) (Code, string) {
 	others := c.active(m.RaftID)
 	switch {
 	case to == MemberActive: // also cancels a drain or an unfinished removal
@@ -197,8 +197,8 @@ func (c *Control) stateFlaw(m *Member, to MemberState) (Code, string) {
 		return BadState, fmt.Sprintf("node %s has just joined and holds nothing: remove it instead", m.NodeID)
 	case m.State == MemberJoining:
 		return OK, ""
-	case c.inTheWay(m.RaftID, to) != 0:
-		i, _ := c.memberAt(c.inTheWay(m.RaftID, to))
+	case c.blockingMember(m.RaftID, to) != 0:
+		i, _ := c.memberAt(c.blockingMember(m.RaftID, to))
 		return MembersBusy, fmt.Sprintf("node %s is %s: let it come to its end, or take that back, first", c.members[i].NodeID, c.members[i].State)
 	case to == MemberDraining && others < ReplicationFactor:
 		return LastMembers, fmt.Sprintf("without node %s there are %d nodes for %d replicas: add another first", m.NodeID, others, ReplicationFactor)

@@ -87,7 +87,7 @@ func (c *Control) agentOpinion(x *AgentOpinion) Outcome {
 	if !own {
 		detail = fmt.Sprintf("%s rates it %d.%02d", x.From, x.Rating/100, x.Rating%100)
 	}
-	c.record(Record{Verb: VerbAgentOpinion, Agent: x.About, Actor: x.By, RequestDigest: digest(x.Claims), Detail: c.journal.words(detail)})
+	c.record(Record{Verb: VerbAgentOpinion, Agent: x.About, Actor: x.By, RequestDigest: digest(x.Claims), Detail: c.journal.recordText(detail)})
 	return Outcome{}
 }
 

@@ -132,7 +132,7 @@ func (c *Control) outletPut(x *OutletPut) Outcome {
 	if detail := x.bad(); detail != "" {
 		return invalid(detail)
 	}
-	if c.ended(x.Key) {
+	if c.keyRetired(x.Key) {
 		return Outcome{Code: BadState, Detail: "the secret is sealed with a cluster key that has ended"}
 	}
 	i, known := c.outletAt(x.Name)
@@ -157,7 +157,7 @@ func (c *Control) outletPut(x *OutletPut) Outcome {
 		c.outlets = slices.Insert(c.outlets, i, &now)
 	}
 	c.touchOutlet(x.Name)
-	c.record(Record{Verb: VerbOutletPut, Actor: x.By, Fleet: x.Fleet, Detail: cut(c.journal.words(x.Name), maxDetailBytes)})
+	c.record(Record{Verb: VerbOutletPut, Actor: x.By, Fleet: x.Fleet, Detail: cut(c.journal.recordText(x.Name), maxDetailBytes)})
 	return Outcome{}
 }
 
@@ -172,7 +172,7 @@ func (c *Control) outletRemove(x *OutletRemove) Outcome {
 	old := c.outlets[i]
 	c.outlets = slices.Delete(c.outlets, i, i+1)
 	c.touchOutlet(x.Name)
-	c.record(Record{Verb: VerbOutletRemove, Actor: x.By, Fleet: old.Fleet, Detail: cut(c.journal.words(x.Name), maxDetailBytes)})
+	c.record(Record{Verb: VerbOutletRemove, Actor: x.By, Fleet: old.Fleet, Detail: cut(c.journal.recordText(x.Name), maxDetailBytes)})
 	return Outcome{}
 }
 

@@ -87,9 +87,9 @@ func (c *Control) agentPermit(x *AgentPermit) Outcome {
 		c.permits = slices.Insert(c.permits, i, p)
 	}
 	c.touch(rowPermit, x.Agent)
-	c.record(Record{Verb: VerbAgentPermit, Agent: x.Agent, Actor: x.By, Detail: cut(c.journal.words(detail), maxDetailBytes)})
+	c.record(Record{Verb: VerbAgentPermit, Agent: x.Agent, Actor: x.By, Detail: cut(c.journal.recordText(detail), maxDetailBytes)})
 	if k, ok := c.agentAt(x.Agent); ok {
-		c.tell(x.Agent, c.agents[k].State, c.agents[k].State, PermitChanged)
+		c.emitEvent(x.Agent, c.agents[k].State, c.agents[k].State, PermitChanged)
 	}
 	return Outcome{}
 }

@@ -13,14 +13,14 @@ import (
 
 // Pitfall limits.
 const (
-	MaxPitfalls       = 1 << 12 // per cluster
-	MaxPitfallTool    = 128     // bytes
-	MaxPitfallText    = 1 << 10 // bytes per error or fix
-	maxPitfallBytes   = 4 << 20 // total; without this cap, pitfalls could take 17 MB per node
-	maxPitfallFixes   = 3       // per pitfall
-	pitfallFixed      = 256     // approximate bytes per pitfall, excluding text
-	pitfallAgain      = 10 * 60 * 1000
-	pitfallWorthMilli = 7 * 24 * 3600 * 1000 // eviction bonus for each doubling of the report count
+	MaxPitfalls        = 1 << 12 // per cluster
+	MaxPitfallTool     = 128     // bytes
+	MaxPitfallText     = 1 << 10 // bytes per error or fix
+	maxPitfallBytes    = 4 << 20 // total; without this cap, pitfalls could take 17 MB per node
+	maxPitfallFixes    = 3       // per pitfall
+	pitfallFixed       = 256     // approximate bytes per pitfall, excluding text
+	pitfallDedupMillis = 10 * 60 * 1000
+	pitfallWorthMilli  = 7 * 24 * 3600 * 1000 // eviction bonus for each doubling of the report count
 )
 
 // Pitfall is a known problem with a tool, and its fixes. All text is supplied by agents.
@@ -127,15 +127,15 @@ func (p *Pitfall) size() int {
 	return n
 }
 
-// worth returns the pitfall's eviction score. The lowest score is evicted first.
-func (p *Pitfall) worth() int64 {
+// evictionScore returns the pitfall's eviction score. The lowest score is evicted first.
+func (p *Pitfall) evictionScore() int64 {
 	return p.LastMillis + int64(bits.Len64(p.Reports))*pitfallWorthMilli
 }
 
 func (c *Control) touchPitfall(p *Pitfall, verb, by, detail string) {
 	c.pitfallChanges++
 	c.touch(rowPitfall, p.row())
-	c.record(Record{Verb: verb, Fleet: p.Fleet, Agent: p.LastBy, Actor: by, Capability: p.Capability, Detail: cut(c.journal.words(detail), maxDetailBytes)})
+	c.record(Record{Verb: verb, Fleet: p.Fleet, Agent: p.LastBy, Actor: by, Capability: p.Capability, Detail: cut(c.journal.recordText(detail), maxDetailBytes)})
 }
 
 func (x *PitfallReport) flaw() string {
@@ -158,7 +158,7 @@ func (c *Control) pitfallReport(x *PitfallReport) Outcome {
 	p := &Pitfall{ID: x.ID, Fleet: x.Fleet, Tool: x.Tool, Error: x.Error, Capability: x.Capability, By: x.Agent, Millis: c.now}
 	if known {
 		old := c.pitfalls[i]
-		if old.LastBy == x.Agent && c.now-old.LastMillis < pitfallAgain && (x.Fix == "" || old.helped(x.Fix) >= 0) {
+		if old.LastBy == x.Agent && c.now-old.LastMillis < pitfallDedupMillis && (x.Fix == "" || old.fixIndex(x.Fix) >= 0) {
 			return Outcome{Replayed: true} // a retry, or an agent stuck in a loop
 		}
 		*p = *old
@@ -168,12 +168,12 @@ func (c *Control) pitfallReport(x *PitfallReport) Outcome {
 	if p.Capability == "" {
 		p.Capability = x.Capability
 	}
-	p.fixed(x.Fix, x.Agent)
+	p.countFix(x.Fix, x.Agent)
 	if known {
 		c.pitfallBytes -= c.pitfalls[i].size()
 		c.pitfalls = slices.Delete(c.pitfalls, i, i+1)
 	}
-	c.pitfallRoom(p.size())
+	c.evictPitfalls(p.size())
 	i, _ = c.pitfallAt(x.Fleet, x.ID)
 	c.pitfalls = slices.Insert(c.pitfalls, i, p)
 	c.pitfallBytes += p.size()
@@ -181,16 +181,16 @@ func (c *Control) pitfallReport(x *PitfallReport) Outcome {
 	return Outcome{}
 }
 
-func (p *Pitfall) helped(text string) int {
+func (p *Pitfall) fixIndex(text string) int {
 	return slices.IndexFunc(p.Fixes, func(f Fix) bool { return f.Text == text })
 }
 
-// fixed counts a report of a fix. If the list is full, a new fix replaces the least reported one.
-func (p *Pitfall) fixed(text, by string) {
+// countFix counts a report of a fix. If the list is full, a new fix replaces the least reported one.
+func (p *Pitfall) countFix(text, by string) {
 	if text == "" {
 		return
 	}
-	i := p.helped(text)
+	i := p.fixIndex(text)
 	if i < 0 {
 		if len(p.Fixes) == maxPitfallFixes {
 			p.Fixes = p.Fixes[:maxPitfallFixes-1]
@@ -202,15 +202,15 @@ func (p *Pitfall) fixed(text, by string) {
 	slices.SortStableFunc(p.Fixes, func(a, b Fix) int { return cmp.Compare(b.Reports, a.Reports) })
 }
 
-// pitfallRoom evicts pitfalls until one of the given size fits. It evicts the lowest-scoring
+// evictPitfalls evicts pitfalls until one of the given size fits. It evicts the lowest-scoring
 // pitfall of the fleet that uses the most space.
-func (c *Control) pitfallRoom(size int) {
+func (c *Control) evictPitfalls(size int) {
 	for len(c.pitfalls) >= MaxPitfalls || c.pitfallBytes+size > maxPitfallBytes {
 		least, most := 0, 0
 		for i := 0; i < len(c.pitfalls); { // one fleet per iteration
 			low, sum, k := i, 0, i
 			for ; k < len(c.pitfalls) && c.pitfalls[k].Fleet == c.pitfalls[i].Fleet; k++ {
-				if sum += c.pitfalls[k].size(); c.pitfalls[k].worth() < c.pitfalls[low].worth() {
+				if sum += c.pitfalls[k].size(); c.pitfalls[k].evictionScore() < c.pitfalls[low].evictionScore() {
 					low = k
 				}
 			}

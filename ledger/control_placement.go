@@ -15,7 +15,7 @@ func (c *Control) replan() {
 	p := planner{}
 	var learners []uint64
 	for i := range c.members {
-		if c.members[i].keeps() {
+		if c.members[i].holdsReplicas() {
 			p.nodes = append(p.nodes, c.members[i].RaftID)
 		}
 	}

@@ -33,7 +33,7 @@ func (c *Control) secretReseal(x *SecretReseal) Outcome {
 	switch {
 	case x.Key == "" || len(x.Key) > maxNameBytes || len(x.Sealed) == 0 || len(x.Sealed) > maxSealedBytes:
 		return invalid("a secret is sealed with a key")
-	case c.ended(x.Key):
+	case c.keyRetired(x.Key):
 		return Outcome{Code: BadState, Detail: "the secret is sealed with a cluster key that has ended"}
 	}
 	same := func(sealed []byte) bool { return sha256.Sum256(sealed) == x.Was }
@@ -47,7 +47,7 @@ func (c *Control) secretReseal(x *SecretReseal) Outcome {
 		now.Key, now.Sealed = x.Key, x.Sealed
 		c.outlets[i] = &now
 		c.touchOutlet(x.Name)
-		r.Verb, r.Fleet, r.Detail = VerbOutletPut, now.Fleet, c.journal.words(r.Detail)
+		r.Verb, r.Fleet, r.Detail = VerbOutletPut, now.Fleet, c.journal.recordText(r.Detail)
 	} else {
 		i, known := c.credentialAt(x.Name)
 		if !known || !same(c.credentials[i].Sealed) {

@@ -284,7 +284,7 @@ func (c *Control) restoreRow(key, value []byte) error {
 	case rowIdentity:
 		name = c.restoreIdentity(&r)
 	case rowPermit, rowCertificate, rowOpinions:
-		name = c.restoreAbout(key[0], &r)
+		name = c.restoreAgentDetail(key[0], &r)
 	case rowPitfall:
 		name = c.restorePitfall(&r)
 	case rowLeadership:

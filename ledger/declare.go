@@ -45,7 +45,7 @@ func (t *Tasks) decideTxn(k kind, r *reader) Outcome {
 	}
 	c, own := newCommand(k), *r // copy, so that r does not escape to the heap
 	c.read(&own)
-	t.whole(&own)
+	t.mustReadAll(&own)
 	switch c := c.(type) {
 	case *Ruled:
 		return t.ruled(c)
@@ -135,15 +135,15 @@ func (t *Tasks) declare(r *reader) Outcome {
 		spec = spec[:len(spec)-len(r.rest())]
 	}
 	c.readTerms(r)
-	t.whole(r)
-	o := t.admissible(c.ID, &v)
+	t.mustReadAll(r)
+	o := t.validateSpec(c.ID, &v)
 	if o.Code == OK {
-		o = t.terms(&c, &v)
+		o = t.validateTerms(&c, &v)
 	}
 	if o.Code != OK {
 		return o
 	}
-	if known := t.known(&c, &v); known != nil {
+	if known := t.findDeclared(&c, &v); known != nil {
 		return t.declaredAgain(known.id, &c)
 	}
 	if _, e := t.find(c.ID); e != nil {
@@ -154,18 +154,18 @@ func (t *Tasks) declare(r *reader) Outcome {
 	}
 	x := &Txn{Terms: c.Terms}
 	x.waitFor(v.after)
-	if o := t.dependable(c.ID, x.Waits); o.Code != OK {
+	if o := t.validateDependencies(c.ID, x.Waits); o.Code != OK {
 		return o
 	}
 	return t.enter(&c, &v, clone(spec), x)
 }
 
-// known returns the existing task with the declaration's idempotency key, or with its ID if it has
+// findDeclared returns the existing task with the declaration's idempotency key, or with its ID if it has
 // no key.
-func (t *Tasks) known(c *Declare, v *specView) *entry {
+func (t *Tasks) findDeclared(c *Declare, v *specView) *entry {
 	if len(v.key) > 0 {
 		key := keyHash(v.fleet, v.key)
-		return t.named(v.fleet, v.key, &key)
+		return t.findByKeyOrID(v.fleet, v.key, &key)
 	}
 	if _, e := t.find(c.ID); e != nil && e.key == ([16]byte{}) {
 		return e
@@ -184,7 +184,7 @@ func (t *Tasks) enter(c *Declare, v *specView, spec []byte, x *Txn) Outcome {
 	if x.Terms.Self {
 		fresh.agent = c.Agent
 	}
-	to := t.gate(&fresh)
+	to := t.waitingState(&fresh)
 	t.rec = Record{Verb: VerbDeclare, Actor: t.names.intern(v.by), RequestDigest: c.RequestHash, Detail: cut(x.Terms.Rule, maxDetailBytes)}
 	if t.journal.format != recordVersion1 {
 		t.rec.ParamsDigest = digest(v.input)
@@ -201,8 +201,8 @@ func (t *Tasks) enter(c *Declare, v *specView, spec []byte, x *Txn) Outcome {
 	return e.outcome(OK, false)
 }
 
-// terms runs the checks on a declaration's terms that do not depend on ledger state.
-func (t *Tasks) terms(c *Declare, v *specView) Outcome {
+// validateTerms runs the checks on a declaration's terms that do not depend on ledger state.
+func (t *Tasks) validateTerms(c *Declare, v *specView) Outcome {
 	m := &c.Terms
 	bad := ""
 	long := func(names ...string) bool {
@@ -254,15 +254,15 @@ func (t *Tasks) declaredAgain(id TaskID, c *Declare) Outcome {
 	case e.x == nil || !e.x.Terms.Self:
 		return e.outcome(OK, true)
 	case e.state == StateReady:
-		return t.give(i, e, c.Agent, c.Node, c.Instance)
+		return t.leaseTo(i, e, c.Agent, c.Node, c.Instance)
 	case e.state == StateRunning && (e.agent != c.Agent || e.x.Instance != c.Instance):
 		return e.outcome(InProgress, false)
 	}
 	return e.outcome(OK, true)
 }
 
-// gate returns the next state of a task without a lease: submitted, awaiting approval or ready.
-func (t *Tasks) gate(e *entry) State {
+// waitingState returns the next state of a task without a lease: submitted, awaiting approval or ready.
+func (t *Tasks) waitingState(e *entry) State {
 	switch {
 	case e.x != nil && len(e.x.Waits) > 0:
 		return StateSubmitted
@@ -308,14 +308,14 @@ func (t *Tasks) grant(e *entry, agent, node, instance string) {
 	e.x.Node, e.x.Instance, e.x.Leased, e.x.HeldMillis = node, instance, t.now, 0
 }
 
-// give leases a ready task to an agent.
-func (t *Tasks) give(i uint32, e *entry, agent, node, instance string) Outcome {
+// leaseTo leases a ready task to an agent.
+func (t *Tasks) leaseTo(i uint32, e *entry, agent, node, instance string) Outcome {
 	t.rec = Record{Verb: VerbRefused, Agent: agent, Actor: node, Detail: VerbLease}
 	switch {
 	case e.deadline > 0 && e.deadline <= t.now:
-		return t.turnDown(e, DeadlinePassed)
+		return t.recordRejection(e, DeadlinePassed)
 	case t.approvedBy(e, agent):
-		return t.turnDown(e, SelfApproval)
+		return t.recordRejection(e, SelfApproval)
 	}
 	t.grant(e, agent, node, instance)
 	t.rec = Record{Verb: VerbLease, Agent: agent, Actor: node, Epoch: e.epoch}
@@ -323,8 +323,8 @@ func (t *Tasks) give(i uint32, e *entry, agent, node, instance string) Outcome {
 	return e.outcome(OK, false)
 }
 
-// turnDown records a rejection. The caller sets t.rec.
-func (t *Tasks) turnDown(e *entry, code Code) Outcome {
+// recordRejection records a rejection. The caller sets t.rec.
+func (t *Tasks) recordRejection(e *entry, code Code) Outcome {
 	t.rec.Verb, t.rec.Code = VerbRefused, code
 	t.record(e, e.state, e.state)
 	return e.outcome(code, false)
@@ -343,7 +343,7 @@ func (t *Tasks) lease(c *Lease) Outcome {
 	case e.state != StateReady:
 		return e.outcome(BadState, false)
 	}
-	return t.give(i, e, c.Agent, c.Node, c.Instance)
+	return t.leaseTo(i, e, c.Agent, c.Node, c.Instance)
 }
 
 func (t *Tasks) release(c *Release) Outcome {
@@ -359,7 +359,7 @@ func (t *Tasks) release(c *Release) Outcome {
 	switch {
 	case e.x == nil || !e.x.Undo:
 		t.move(i, e, StateReady, false)
-	case e.attempts > 0 && e.perhaps(): // an earlier attempt may have had an effect
+	case e.attempts > 0 && e.mayHaveEffect(): // an earlier attempt may have had an effect
 		t.undoBegun(i, e, false)
 	default: // the session is being rolled back
 		t.move(i, e, StateCancelled, false)
@@ -383,19 +383,19 @@ func (t *Tasks) judge(c *Decide) Outcome {
 	t.rec = Record{Actor: c.By, Approver: c.By, RequestDigest: c.Digest, Detail: verb}
 	switch {
 	case e.x == nil || e.state != StateAwaitingApproval:
-		return t.turnDown(e, BadState)
+		return t.recordRejection(e, BadState)
 	case e.deadline > 0 && e.deadline <= t.now:
-		return t.turnDown(e, DeadlinePassed)
+		return t.recordRejection(e, DeadlinePassed)
 	case c.Digest != [32]byte{} && c.Digest != e.request:
-		return t.turnDown(e, DigestMismatch)
+		return t.recordRejection(e, DigestMismatch)
 	case len(e.x.Terms.Allowed) > 0 && !slices.Contains(e.x.Terms.Allowed, c.By):
-		return t.turnDown(e, NotApprover)
+		return t.recordRejection(e, NotApprover)
 	case !c.Reject && (t.same(c.By, e.submitter()) || e.x.Terms.Self && t.same(c.By, e.agent)):
-		return t.turnDown(e, SelfApproval)
+		return t.recordRejection(e, SelfApproval)
 	case !c.Reject && t.approvedBy(e, c.By):
-		return t.turnDown(e, AlreadyApproved)
+		return t.recordRejection(e, AlreadyApproved)
 	}
-	t.rec = Record{Verb: verb, Actor: c.By, Approver: c.By, RequestDigest: e.request, Detail: t.words(c.Reason)}
+	t.rec = Record{Verb: verb, Actor: c.By, Approver: c.By, RequestDigest: e.request, Detail: t.recordText(c.Reason)}
 	if c.Reject {
 		e.err = "rejected by " + c.By
 		if c.Reason != "" {
@@ -405,7 +405,7 @@ func (t *Tasks) judge(c *Decide) Outcome {
 		return e.outcome(OK, false)
 	}
 	e.x.Approvals = append(e.x.Approvals, Approval{By: c.By, Millis: t.now})
-	t.move(i, e, t.gate(e), false)
+	t.move(i, e, t.waitingState(e), false)
 	return e.outcome(OK, false)
 }
 
@@ -440,7 +440,7 @@ func (t *Tasks) hold(c *Hold) Outcome {
 		t.record(e, e.state, e.state)
 		return e.outcome(OK, false)
 	}
-	t.move(i, e, t.gate(e), false)
+	t.move(i, e, t.waitingState(e), false)
 	return e.outcome(OK, false)
 }
 
@@ -453,7 +453,7 @@ func (t *Tasks) attach(c *Attach) Outcome {
 	if len(c.State) == 0 || len(c.State) > limit {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: fmt.Sprintf("a %s has 1 to %d bytes", verb, limit)}
 	}
-	i, e, o := t.claimed(c.ID, claim{verb: verb, agent: c.Agent, node: c.Node, epoch: c.Epoch})
+	i, e, o := t.checkClaim(c.ID, claim{verb: verb, agent: c.Agent, node: c.Node, epoch: c.Epoch})
 	if e == nil {
 		return o
 	}
@@ -469,7 +469,7 @@ func (t *Tasks) attach(c *Attach) Outcome {
 		return e.outcome(OK, true)
 	case c.Epoch < x.Saved.Epoch, c.Version != 0 && c.Version <= x.Saved.Version:
 		t.rec.Detail = verb
-		return t.turnDown(e, CheckpointStale)
+		return t.recordRejection(e, CheckpointStale)
 	default:
 		x.Saved = Saved{Version: max(c.Version, x.Saved.Version+1), Epoch: c.Epoch, Agent: c.Agent, Millis: t.now, State: clone(c.State)}
 		t.rec.Detail = fmt.Sprintf("version %d", x.Saved.Version)

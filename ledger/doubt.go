@@ -20,7 +20,7 @@ func (t *Tasks) expireLogged(i uint32, e *entry, c *Expire) Outcome {
 		if c.Reason != ReasonLeaseExpired {
 			t.mayStillAct(e)
 		}
-		return t.doubt(i, e, c.Reason.String())
+		return t.markUnknown(i, e, c.Reason.String())
 	}
 	t.endAttempt(e, c.Agent, c.Epoch, endExpired)
 	e.err = c.Reason.String()
@@ -45,7 +45,7 @@ func (t *Tasks) doubted(c *Doubt) Outcome {
 	if len(c.Reason) > maxErrorBytes {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: "the reason is too long"}
 	}
-	i, e, o := t.claimed(c.ID, claim{verb: VerbDoubt, agent: c.Agent, node: c.Node, epoch: c.Epoch})
+	i, e, o := t.checkClaim(c.ID, claim{verb: VerbDoubt, agent: c.Agent, node: c.Node, epoch: c.Epoch})
 	switch {
 	case e == nil:
 		return o
@@ -54,7 +54,7 @@ func (t *Tasks) doubted(c *Doubt) Outcome {
 	}
 	t.rec = Record{Verb: VerbDoubt, Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch, Detail: t.errorDetail(c.Reason)}
 	if e.guarantee == ExactlyOnce {
-		return t.doubt(i, e, c.Reason)
+		return t.markUnknown(i, e, c.Reason)
 	}
 	t.endAttempt(e, c.Agent, c.Epoch, endFailed)
 	e.err = c.Reason
@@ -62,8 +62,8 @@ func (t *Tasks) doubted(c *Doubt) Outcome {
 	return e.outcome(OK, false)
 }
 
-// doubt moves a running task to unknown. The caller sets t.rec.
-func (t *Tasks) doubt(i uint32, e *entry, reason string) Outcome {
+// markUnknown moves a running task to unknown. The caller sets t.rec.
+func (t *Tasks) markUnknown(i uint32, e *entry, reason string) Outcome {
 	e.err = reason
 	t.move(i, e, StateUnknown, false)
 	t.inquire(i, e)
@@ -110,7 +110,7 @@ func (t *Tasks) failed(i uint32, e *entry, to State, settled bool) {
 	t.settle(e)
 	t.rec = rec
 	switch {
-	case e.x.Undo && e.perhaps(), to == StateFailed && e.x.Terms.OnFailure && !e.x.Cancel && !e.x.Undo:
+	case e.x.Undo && e.mayHaveEffect(), to == StateFailed && e.x.Terms.OnFailure && !e.x.Cancel && !e.x.Undo:
 		t.undoBegun(i, e, settled)
 		return
 	case e.x.Cancel || e.x.Undo: // do not retry
@@ -155,10 +155,10 @@ func (t *Tasks) resolve(c *Resolve) Outcome {
 	stuck := e.x != nil && e.x.Stuck && e.state == StateFailed && c.As != ResolveNotDone
 	t.rec = Record{Actor: c.By, Epoch: e.epoch, Detail: VerbResolve}
 	if e.x == nil || e.state != StateUnknown && !stuck {
-		return t.turnDown(e, BadState)
+		return t.recordRejection(e, BadState)
 	}
 	if !t.mayResolve(e, c.By) {
-		o := t.turnDown(e, NotVerifier)
+		o := t.recordRejection(e, NotVerifier)
 		o.Detail = e.x.Terms.Verifier
 		return o
 	}
@@ -167,7 +167,7 @@ func (t *Tasks) resolve(c *Resolve) Outcome {
 	}
 	if stuck && !t.dropUndo(e) {
 		t.rec = Record{Actor: c.By, Epoch: e.epoch, Detail: VerbResolve}
-		return t.turnDown(e, BadState)
+		return t.recordRejection(e, BadState)
 	}
 	t.rec = Record{Verb: VerbResolve, Actor: c.By, Approver: c.By, Agent: e.agent, Epoch: e.epoch, Detail: c.As.String(), Evidence: c.Evidence}
 	if t.journal.format == recordVersion1 {
@@ -203,7 +203,7 @@ func (t *Tasks) rollback(c *Rollback) Outcome {
 	if !c.Saga.IsZero() {
 		o, over := t.undoStep(c.ID, c.Saga, c.By)
 		if over {
-			t.tellSaga(c.Saga, c.ID, o.State, o.Code == Irreversible && o.State == StateFailed)
+			t.notifySaga(c.Saga, c.ID, o.State, o.Code == Irreversible && o.State == StateFailed)
 		}
 		return o
 	}
@@ -216,9 +216,9 @@ func (t *Tasks) rollback(c *Rollback) Outcome {
 	case e.state == StateRollingBack || e.state == StateRolledBack:
 		return e.outcome(OK, true)
 	case e.x == nil || !e.x.Terms.Rollback.Declared() || e.ended == endErased: // erasing deletes the rollback's input
-		return t.turnDown(e, Irreversible)
-	case e.x.Stuck || e.state != StateCompleted && e.state != StateUnknown && !e.broken():
-		return t.turnDown(e, BadState)
+		return t.recordRejection(e, Irreversible)
+	case e.x.Stuck || e.state != StateCompleted && e.state != StateUnknown && !e.endedAfterLease():
+		return t.recordRejection(e, BadState)
 	}
 	if i == 0 {
 		i, e = t.keep(e)
@@ -239,7 +239,7 @@ func (t *Tasks) undo(i uint32, e *entry, by, reason string) {
 	t.settle(e)
 	e.close()
 	e.x.Undo = false
-	t.rec = Record{Verb: VerbRollback, Actor: by, Agent: e.agent, Epoch: e.epoch, Detail: t.words(reason)}
+	t.rec = Record{Verb: VerbRollback, Actor: by, Agent: e.agent, Epoch: e.epoch, Detail: t.recordText(reason)}
 	t.move(i, e, StateRollingBack, false)
 	e.x.Rollback = t.hookAt(e, RoleRollback, &e.x.Terms.Rollback, notBefore)
 }
@@ -262,7 +262,7 @@ func (t *Tasks) hookAt(e *entry, role Role, h *Hook, notBefore int64) TaskID {
 	x.Rounds++
 	id := t.hookID(e.id, x.Rounds)
 	s := Spec{Fleet: v.Fleet, Action: h.Action, Target: h.Target, Description: role.String() + " of " + e.id.String(), Input: h.Input,
-		Context: e.about(role, &v), Priority: PriorityHigh, Guarantee: AtLeastOnce, LeaseMillis: h.LeaseMillis, Session: v.Session,
+		Context: e.hookContext(role, &v), Priority: PriorityHigh, Guarantee: AtLeastOnce, LeaseMillis: h.LeaseMillis, Session: v.Session,
 		Key: fmt.Sprintf("%s-%s-%d", role, e.id, e.epoch), Parent: e.id, SubmittedBy: "ledger",
 		Retry: RetryPolicy{MaxRetries: h.MaxRetries, InitialDelayMillis: 1000, MaxDelayMillis: 60_000}}
 	if s.LeaseMillis == 0 {
@@ -284,7 +284,7 @@ func (t *Tasks) hookAt(e *entry, role Role, h *Hook, notBefore int64) TaskID {
 	}
 	i, p := t.keep(&fresh)
 	t.rec = Record{Verb: VerbSubmit, Actor: s.SubmittedBy, RequestDigest: p.request, Detail: s.Description}
-	t.move(i, p, t.gate(p), false)
+	t.move(i, p, t.waitingState(p), false)
 	return id
 }
 
@@ -303,8 +303,8 @@ func (t *Tasks) hookID(of TaskID, round uint32) TaskID {
 // values are omitted and must be read from the original task.
 const maxEchoBytes = 64 << 10
 
-// about returns the JSON context for a hook task of e.
-func (e *entry) about(role Role, s *Spec) []byte {
+// hookContext returns the JSON context for a hook task of e.
+func (e *entry) hookContext(role Role, s *Spec) []byte {
 	b := appendJSON([]byte(`{"`), role.String()+`":`, "")
 	b = appendQuoted(b, e.id.String())
 	for _, f := range []struct{ name, value string }{{"action", s.Action}, {"target", s.Target}, {"idempotency_key", s.Key}, {"agent_id", e.agent}} {
@@ -326,9 +326,9 @@ func (e *entry) about(role Role, s *Spec) []byte {
 	return append(b, '}')
 }
 
-// ended notifies the dependents, parent task and saga of a finished task. Apply calls it after the
+// notifyFinished notifies the dependents, parent task and saga of a finished task. Apply calls it after the
 // rest of the command has run.
-func (t *Tasks) ended(id TaskID) {
+func (t *Tasks) notifyFinished(id TaskID) {
 	i, e := t.find(id)
 	if e == nil || !e.state.Terminal() {
 		return // the same command reopened the task
@@ -338,24 +338,24 @@ func (t *Tasks) ended(id TaskID) {
 		x.Watchers = nil
 		t.touch(i, e)
 		for _, w := range watchers {
-			t.tellDependent(w, id, e.state)
+			t.notifyDependent(w, id, e.state)
 		}
 	}
 	switch x.Role {
 	case RoleVerify:
-		t.answered(e)
+		t.verifyFinished(e)
 	case RoleRollback:
-		t.undone(e)
+		t.rollbackFinished(e)
 	case RoleCheck:
-		t.checked(e)
+		t.checkFinished(e)
 	default:
 		t.dropCheck(x)
 	}
 	if !x.Saga.IsZero() {
-		t.tellSaga(x.Saga, id, e.state, x.Stuck)
+		t.notifySaga(x.Saga, id, e.state, x.Stuck)
 	}
 	if (e.state == StateFailed || e.state == StateTimedOut && e.epoch > 0) && x.Terms.OnFailureAll && !x.Stuck && x.Saga.IsZero() {
-		t.post(t.shard, &SagaAsk{Fleet: e.class.fleet, Session: e.session(), Cause: id})
+		t.sendToShard(t.shard, &SagaAsk{Fleet: e.class.fleet, Session: e.session(), Cause: id})
 	}
 }
 
@@ -366,8 +366,8 @@ func (e *entry) session() string {
 	return string(v.session)
 }
 
-// answered applies the verdict of a finished verify task.
-func (t *Tasks) answered(v *entry) {
+// verifyFinished applies the verdict of a finished verify task.
+func (t *Tasks) verifyFinished(v *entry) {
 	i, e := t.find(v.x.Of)
 	if e == nil || e.state != StateUnknown || e.x.Verify != v.id {
 		return
@@ -375,21 +375,21 @@ func (t *Tasks) answered(v *entry) {
 	if t.journal.rules >= Format3 && e.x.Inquiry.Happened {
 		return // the holder's result arrived first, and its gate decides
 	}
-	says, result := answerCantTell, []byte(nil)
+	says, result := verdictUnknown, []byte(nil)
 	if v.state == StateCompleted {
-		says, result = readAnswer(v.result)
+		says, result = parseVerifyResult(v.result)
 	}
 	t.rec = Record{Verb: VerbVerified, Agent: v.agent, Epoch: e.epoch, Detail: v.id.String() + " says " + says.String(), ResultDigest: digest(v.result)}
 	switch says {
-	case answerYes:
+	case verdictYes:
 		t.happened(i, e, result)
-	case answerNo:
+	case verdictNo:
 		if v.ready < e.x.Inquiry.ActiveMillis {
 			t.verifyAfterLease(i, e)
 			return
 		}
 		t.notDone(i, e)
-	case answerPartly:
+	case verdictPartial:
 		if e.x.Terms.Rollback.Declared() {
 			t.undo(i, e, "", v.id.String()+" says that it happened in part")
 			return
@@ -405,8 +405,8 @@ func (t *Tasks) answered(v *entry) {
 	}
 }
 
-// undone applies the outcome of a finished rollback task.
-func (t *Tasks) undone(u *entry) {
+// rollbackFinished applies the outcome of a finished rollback task.
+func (t *Tasks) rollbackFinished(u *entry) {
 	i, e := t.find(u.x.Of)
 	if e == nil || e.x == nil || e.x.Rollback != u.id || e.state != StateRollingBack && !e.x.Stuck {
 		return

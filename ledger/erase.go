@@ -31,24 +31,24 @@ func (t *Tasks) decideAudit(k kind, r *reader) Outcome {
 	if k == kindErase {
 		var c Erase
 		c.read(r)
-		t.whole(r)
+		t.mustReadAll(r)
 		return t.erase(&c)
 	}
 	if k == kindEvict {
 		var c Evict
 		c.read(r)
-		t.whole(r)
+		t.mustReadAll(r)
 		return t.evict(&c, false)
 	}
 	if k == kindEvictSettled {
 		var c EvictSettled
 		c.read(r)
-		t.whole(r)
+		t.mustReadAll(r)
 		return t.evict((*Evict)(&c), true)
 	}
 	var c AuditFormat
 	c.read(r)
-	t.whole(r)
+	t.mustReadAll(r)
 	return t.journal.setFormat(&c, t.index, t.now)
 }
 
@@ -103,7 +103,7 @@ func (t *Tasks) erasePayload(i uint32, e *entry, c *Erase) *entry {
 	}
 	e.updated = t.now
 	t.touch(i, e)
-	t.rec = Record{Verb: VerbErase, Actor: c.By, Detail: t.words(c.Reason)}
+	t.rec = Record{Verb: VerbErase, Actor: c.By, Detail: t.recordText(c.Reason)}
 	t.record(e, e.state, e.state)
 	return e
 }

@@ -20,8 +20,8 @@ func panics(fn func()) (what string) {
 	return ""
 }
 
-// TestApplyRefusesToGuess checks that an undecodable log entry stops the replica.
-func TestApplyRefusesToGuess(t *testing.T) {
+// TestApplyPanicsOnUndecodableCommand checks that an undecodable log entry stops the replica.
+func TestApplyPanicsOnUndecodableCommand(t *testing.T) {
 	good := (&Due{ID: NewTaskID(1, 1, 1)}).Append(nil)
 	for name, b := range map[string][]byte{"nothing": {}, "version": append([]byte{2}, good[1:]...), "kind": append([]byte{1, 99}, good[2:]...),
 		"truncated": good[:9], "trailing": append(bytes.Clone(good), 0)} {
@@ -59,9 +59,9 @@ func checkpointed(t *testing.T) (*Tasks, *memCold, []byte, []TaskID) {
 	return s, cold, meta, ids
 }
 
-// TestRestoreNoticesDamage checks that Restore or the reader reports any malformed checkpoint byte,
+// TestRestoreDetectsCorruption checks that Restore or the reader reports any malformed checkpoint byte,
 // and never panics or silently drops a task.
-func TestRestoreNoticesDamage(t *testing.T) {
+func TestRestoreDetectsCorruption(t *testing.T) {
 	s, cold, meta, ids := checkpointed(t)
 	if err := s.Restore(meta); err != nil {
 		t.Fatal(err)
@@ -174,8 +174,8 @@ func TestColdDamage(t *testing.T) {
 	}
 }
 
-// TestControlRestoreNoticesDamage is TestRestoreNoticesDamage for the control shard.
-func TestControlRestoreNoticesDamage(t *testing.T) {
+// TestControlRestoreDetectsCorruption is TestRestoreDetectsCorruption for the control shard.
+func TestControlRestoreDetectsCorruption(t *testing.T) {
 	cold := newMemCold()
 	c := NewControl(cold, func([]byte) {})
 	for _, x := range fullCommands()[9:13] {

@@ -45,8 +45,8 @@ func (j *journal) raise(c *Format, index uint64, now int64) Outcome {
 	return Outcome{}
 }
 
-// early rejects a command kind that requires a newer format than the shard's.
-func (j *journal) early(k kind) (Outcome, bool) {
+// rejectNewerFormat rejects a command kind that requires a newer format than the shard's.
+func (j *journal) rejectNewerFormat(k kind) (Outcome, bool) {
 	if since := commands[k].since; since > j.rules {
 		return Outcome{Code: UpgradeNotFinished, Detail: fmt.Sprintf("shard %d has format %d, this needs %d", j.shard, j.rules, since)}, true
 	}

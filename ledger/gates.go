@@ -104,7 +104,7 @@ func (t *Tasks) judged(c *Judged) Outcome {
 	if len(c.Reason) > maxErrorBytes || len(c.By) > maxNameBytes || len(c.Checks) > MaxChecks || slices.ContainsFunc(c.Checks, flawed) || !c.Passed && len(c.Checks) > 0 {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: "the reason is too long, or a check's name or lease time is wrong"}
 	}
-	i, e, o := t.claimed(c.ID, claim{verb: VerbComplete, agent: c.Agent, node: c.Node, epoch: c.Epoch, as: as, result: c.Result})
+	i, e, o := t.checkClaim(c.ID, claim{verb: VerbComplete, agent: c.Agent, node: c.Node, epoch: c.Epoch, as: as, result: c.Result})
 	switch {
 	case e == nil:
 		return o
@@ -127,7 +127,7 @@ func (t *Tasks) judged(c *Judged) Outcome {
 		if e.guarantee != ExactlyOnce {
 			t.endAttempt(e, c.Agent, c.Epoch, endFailed)
 		}
-		t.unfit(i, e, c.Reason)
+		t.gateFailed(i, e, c.Reason)
 	case len(c.Checks) > 0:
 		e.agent, e.epoch, e.err = c.Agent, c.Epoch, ""
 		if e.guarantee == ExactlyOnce {
@@ -139,7 +139,7 @@ func (t *Tasks) judged(c *Judged) Outcome {
 		t.check(i, e, c.Checks)
 	default:
 		t.endAttempt(e, c.Agent, c.Epoch, endCompleted)
-		t.fit(i, e)
+		t.gatePassed(i, e)
 	}
 	o = e.outcome(OK, false)
 	if !c.Passed {
@@ -148,8 +148,8 @@ func (t *Tasks) judged(c *Judged) Outcome {
 	return o
 }
 
-// fit completes a task whose result passed its gate. The caller sets t.rec.
-func (t *Tasks) fit(i uint32, e *entry) {
+// gatePassed completes a task whose result passed its gate. The caller sets t.rec.
+func (t *Tasks) gatePassed(i uint32, e *entry) {
 	e.err, e.x.Asked, e.x.Inquiry = "", false, Inquiry{}
 	t.move(i, e, StateCompleted, true)
 	if e.x.Undo {
@@ -157,9 +157,9 @@ func (t *Tasks) fit(i uint32, e *entry) {
 	}
 }
 
-// unfit handles a result that failed its gate. An exactly_once task becomes unknown; any other task
+// gateFailed handles a result that failed its gate. An exactly_once task becomes unknown; any other task
 // fails the attempt. The caller sets t.rec.
-func (t *Tasks) unfit(i uint32, e *entry, reason string) {
+func (t *Tasks) gateFailed(i uint32, e *entry, reason string) {
 	e.err, e.x.Checks = reason, nil
 	if e.guarantee != ExactlyOnce {
 		t.failed(i, e, t.afterFailure(e, true), true)
@@ -185,11 +185,11 @@ func (t *Tasks) check(i uint32, e *entry, checks []Hook) {
 		e.x.Waits, to = []TaskID{id}, StateSubmitted
 	}
 	t.move(i, e, to, true)
-	t.say(e.id, SaidWait)
+	t.annotateEvent(e.id, SaidWait)
 }
 
-// say annotates the task's latest event.
-func (t *Tasks) say(id TaskID, s Said) {
+// annotateEvent annotates the task's latest event.
+func (t *Tasks) annotateEvent(id TaskID, s Said) {
 	for k := len(t.events) - 1; k >= 0; k-- {
 		if t.events[k].ID == id {
 			t.events[k].Said = s
@@ -198,9 +198,9 @@ func (t *Tasks) say(id TaskID, s Said) {
 	}
 }
 
-// checked applies the outcome of a finished check task. If the check did not complete, the checked
+// checkFinished applies the outcome of a finished check task. If the check did not complete, the checked
 // task keeps waiting, so that the check can be retried.
-func (t *Tasks) checked(v *entry) {
+func (t *Tasks) checkFinished(v *entry) {
 	i, e := t.find(v.x.Of)
 	if e == nil || e.x == nil || e.x.Check != v.id || e.state != StateUnknown && (e.state != StateSubmitted || !slices.Contains(e.x.Waits, v.id)) {
 		return
@@ -213,10 +213,10 @@ func (t *Tasks) checked(v *entry) {
 		t.record(e, e.state, e.state)
 		return
 	}
-	passed, reason := readVerdict(v.result)
+	passed, reason := parseCheckResult(v.result)
 	e.x.Waits = nil
 	if passed {
-		t.say(v.id, SaidYes)
+		t.annotateEvent(v.id, SaidYes)
 		t.rec.Detail = "passed " + v.id.String()
 		if more := e.x.Checks; len(more) > 0 {
 			t.rec.Detail += ", "
@@ -226,15 +226,15 @@ func (t *Tasks) checked(v *entry) {
 		if e.guarantee == ExactlyOnce {
 			t.endAttempt(e, e.agent, e.epoch, endCompleted)
 		}
-		t.fit(i, e)
+		t.gatePassed(i, e)
 		return
 	}
-	t.say(v.id, SaidNo)
+	t.annotateEvent(v.id, SaidNo)
 	t.rec.Detail = cut("refused by "+v.id.String()+", "+t.errorDetail(reason), maxDetailBytes)
 	if e.guarantee != ExactlyOnce {
 		e.ended = endFailed
 	}
-	t.unfit(i, e, cut(reason, maxErrorBytes))
+	t.gateFailed(i, e, cut(reason, maxErrorBytes))
 }
 
 // dropCheck cancels a check task whose verdict is no longer needed.
@@ -252,20 +252,20 @@ func (t *Tasks) dropCheck(x *Txn) {
 	t.move(i, v, StateCancelled, false)
 }
 
-// readVerdict parses a check task's result. It passes if it is true, or an object whose "passed"
+// parseCheckResult parses a check task's result. It passes if it is true, or an object whose "passed"
 // member is true. The optional "reason" member explains a failure.
-func readVerdict(result []byte) (passed bool, reason string) {
+func parseCheckResult(result []byte) (passed bool, reason string) {
 	b := skipSpace(result)
 	if len(b) == 0 || b[0] != '{' {
-		return wordAnswer(b) == answerYes, "the check refused it"
+		return parseVerdictLiteral(b) == verdictYes, "the check refused it"
 	}
 	reason = "the check refused it"
 	eachMember(b, func(name string, value []byte) {
 		switch name {
 		case `"passed"`:
-			passed = wordAnswer(value) == answerYes
+			passed = parseVerdictLiteral(value) == verdictYes
 		case `"reason"`:
-			if s, ok := plainText(value); ok {
+			if s, ok := unquoteJSON(value); ok {
 				reason = s
 			}
 		}

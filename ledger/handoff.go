@@ -94,7 +94,7 @@ func (x *Txn) readHandoffs(r *reader) {
 		h.To, h.Person, h.Capability = r.string(), r.bool(), r.string()
 		h.Asked, h.Epoch, h.Reason = readStrings(r), r.uint(), r.text()
 		h.OfferedMillis, h.AnswerByMillis, h.ChangedMillis = r.int(), r.int(), r.int()
-		h.Pack = some(clone(r.view()))
+		h.Pack = nilIfEmpty(clone(r.view()))
 	}
 }
 

@@ -12,10 +12,10 @@ func (t *Tasks) offer(c *HandoffOffer) Outcome {
 	}
 	if _, e := t.find(c.ID); e != nil && e.x != nil {
 		if known := slices.IndexFunc(e.x.Handoffs, func(h Handoff) bool { return h.Key == c.Key && h.From == c.Agent }); known >= 0 {
-			return handedAlready(e, &e.x.Handoffs[known], c)
+			return replayOffer(e, &e.x.Handoffs[known], c)
 		}
 	}
-	i, e, o := t.claimed(c.ID, claim{verb: VerbHandoffOffered, agent: c.Agent, node: c.Node, epoch: c.Epoch})
+	i, e, o := t.checkClaim(c.ID, claim{verb: VerbHandoffOffered, agent: c.Agent, node: c.Node, epoch: c.Epoch})
 	switch {
 	case e == nil:
 		return o
@@ -60,8 +60,8 @@ func (c *HandoffOffer) check() string {
 	return ""
 }
 
-// handedAlready returns the outcome of an offer whose idempotency key already exists.
-func handedAlready(e *entry, h *Handoff, c *HandoffOffer) Outcome {
+// replayOffer returns the outcome of an offer whose idempotency key already exists.
+func replayOffer(e *entry, h *Handoff, c *HandoffOffer) Outcome {
 	code := OK
 	if h.Pack != nil && digest(h.Pack) != digest(c.Pack) || h.FromEpoch != c.Epoch {
 		code = KeyReused
@@ -111,11 +111,11 @@ func (t *Tasks) accept(c *HandoffAccept) Outcome {
 	t.rec = Record{Agent: c.Agent, Actor: c.Node, Detail: VerbHandoffAccepted}
 	switch {
 	case h.To != c.Agent:
-		return t.turnDown(e, NotReceiver)
+		return t.recordRejection(e, NotReceiver)
 	case e.deadline > 0 && e.deadline <= t.now:
-		return t.turnDown(e, DeadlinePassed)
+		return t.recordRejection(e, DeadlinePassed)
 	case t.approvedBy(e, c.Agent):
-		return t.turnDown(e, SelfApproval)
+		return t.recordRejection(e, SelfApproval)
 	}
 	t.grant(e, c.Agent, c.Node, "")
 	e.x.HeldMillis = c.HeldMillis
@@ -153,11 +153,11 @@ func (t *Tasks) answer(c *HandoffAnswer) Outcome {
 		return e.outcome(NotDue, false)
 	case c.By != who:
 		t.rec = Record{Agent: c.By, Actor: c.Node, Detail: handoffVerbs[c.As]}
-		return t.turnDown(e, NotReceiver)
+		return t.recordRejection(e, NotReceiver)
 	}
 	h.Reason, h.ChangedMillis = c.Reason, t.now
 	t.rec = Record{Verb: handoffVerbs[c.As], Agent: c.By, Actor: c.Node, Detail: fmt.Sprintf("%d", h.Number)}
-	if reason := t.words(c.Reason); reason != "" {
+	if reason := t.recordText(c.Reason); reason != "" {
 		t.rec.Detail += ": " + reason
 	}
 	if c.Next != "" && h.Capability != "" && c.Next != h.From && !slices.Contains(h.Asked, c.Next) && len(h.Asked) < maxHandoffAsked && c.As != HandoffQueued && c.As != HandoffWithdrawn {
@@ -174,9 +174,9 @@ func (t *Tasks) answer(c *HandoffAnswer) Outcome {
 var handoffVerbs = [handoffEnd]string{HandoffQueued: VerbHandoffQueued, HandoffRefused: VerbHandoffRefused,
 	HandoffWithdrawn: VerbHandoffWithdrawn, HandoffEnded: VerbHandoffEnded}
 
-// handedOn runs after each state change of a task with handoffs. It ends the open offer if the
+// updateHandoffs runs after each state change of a task with handoffs. It ends the open offer if the
 // sender's lease has ended. The handoff context is kept for the next holder.
-func (t *Tasks) handedOn(e *entry) {
+func (t *Tasks) updateHandoffs(e *entry) {
 	if e.state.Terminal() {
 		if at, ok := slices.BinarySearchFunc(t.handed, e.id, TaskID.Compare); ok {
 			t.handed = slices.Delete(t.handed, at, at+1)

@@ -2,9 +2,9 @@ package ledger
 
 import "slices"
 
-// broken reports whether the task finished unsuccessfully after at least one lease, and so may have
+// endedAfterLease reports whether the task finished unsuccessfully after at least one lease, and so may have
 // left an effect to undo.
-func (e *entry) broken() bool {
+func (e *entry) endedAfterLease() bool {
 	return e.epoch > 0 && (e.state == StateFailed || e.state == StateTimedOut || e.state == StateCancelled)
 }
 

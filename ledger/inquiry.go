@@ -106,7 +106,7 @@ func (c *ResolveAttempt) read(r *reader) {
 func (t *Tasks) resolveAttempt(c *ResolveAttempt) Outcome {
 	if _, e := t.find(c.ID); e != nil && e.epoch != c.Epoch {
 		t.rec = Record{Actor: cut(c.By, maxNameBytes), Epoch: c.Epoch, Detail: VerbResolve}
-		return t.turnDown(e, StaleLease)
+		return t.recordRejection(e, StaleLease)
 	}
 	return t.resolve(&c.Resolve)
 }

@@ -53,14 +53,14 @@ func (t *Tasks) end(i uint32, e *entry, to State, held *Interrupt) {
 	t.record(e, e.state, StateRunning)
 	t.rec = rec
 	t.rec.Agent, t.rec.Epoch = held.Agent, held.Epoch
-	from := t.turn(i, e, to)
+	from := t.setState(i, e, to)
 	t.record(e, StateRunning, to)
-	t.tell(e, from, "", false)
+	t.emitEvent(e, from, "", false)
 }
 
-// cutOff revokes a replicated lease and returns its holder and epoch for the audit record. In
+// revokeLease revokes a replicated lease and returns its holder and epoch for the audit record. In
 // format 1 it returns zero values.
-func (t *Tasks) cutOff(e *entry) (agent string, epoch uint64) {
+func (t *Tasks) revokeLease(e *entry) (agent string, epoch uint64) {
 	if t.journal.rules >= Format2 && e.open() {
 		agent, epoch = e.agent, e.epoch
 	}

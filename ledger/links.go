@@ -11,9 +11,9 @@ import (
 // MaxSteps bounds the steps of a saga: 160 kB of IDs in one command.
 const MaxSteps = 10_000
 
-// dependable validates a task's dependencies. Those in other shards are checked later by their own
+// validateDependencies validates a task's dependencies. Those in other shards are checked later by their own
 // shard.
-func (t *Tasks) dependable(id TaskID, on []TaskID) Outcome {
+func (t *Tasks) validateDependencies(id TaskID, on []TaskID) Outcome {
 	for _, d := range on {
 		switch {
 		case d == id:
@@ -25,7 +25,7 @@ func (t *Tasks) dependable(id TaskID, on []TaskID) Outcome {
 		case e == nil:
 			return Outcome{Code: DependencyMissing, ID: id, Detail: "after: there is no task " + d.String()}
 		case e.x != nil && len(e.x.Watchers) >= maxWatchers:
-			return Outcome{Code: TooManyDependents, ID: id, Detail: "after: " + crowded(d)}
+			return Outcome{Code: TooManyDependents, ID: id, Detail: "after: " + tooManyDependentsDetail(d)}
 		}
 	}
 	return Outcome{}
@@ -43,7 +43,7 @@ func (x *Txn) waitFor(after []byte) {
 // await subscribes e to the outcome of the given dependency.
 func (t *Tasks) await(e *entry, on TaskID) {
 	if on.Shard() != t.shard {
-		t.post(on.Shard(), &Watch{ID: on, Dependent: e.id})
+		t.sendToShard(on.Shard(), &Watch{ID: on, Dependent: e.id})
 		return
 	}
 	if state, over := t.watchHere(on, e.id); over {
@@ -51,8 +51,8 @@ func (t *Tasks) await(e *entry, on TaskID) {
 	}
 }
 
-// crowded returns the error detail for a task that has too many dependents.
-func crowded(id TaskID) string {
+// tooManyDependentsDetail returns the error detail for a task that has too many dependents.
+func tooManyDependentsDetail(id TaskID) string {
 	return fmt.Sprintf("%s is waited for by %d tasks, the most there may be", id, maxWatchers)
 }
 
@@ -84,14 +84,14 @@ func (t *Tasks) watch(c *Watch) Outcome {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: "the task ID names another shard"}
 	}
 	if state, over := t.watchHere(c.ID, c.Dependent); over {
-		t.tellDependent(c.Dependent, c.ID, state)
+		t.notifyDependent(c.Dependent, c.ID, state)
 	}
 	return Outcome{ID: c.ID}
 }
 
-func (t *Tasks) tellDependent(dependent, on TaskID, state State) {
+func (t *Tasks) notifyDependent(dependent, on TaskID, state State) {
 	if dependent.Shard() != t.shard {
-		t.post(dependent.Shard(), &Dependency{ID: dependent, On: on, State: state})
+		t.sendToShard(dependent.Shard(), &Dependency{ID: dependent, On: on, State: state})
 		return
 	}
 	t.dependency(dependent, on, state)
@@ -114,7 +114,7 @@ func (t *Tasks) dependency(id, on TaskID, state State) Outcome {
 			t.touch(i, e)
 			return e.outcome(OK, false)
 		}
-		to := t.gate(e)
+		to := t.waitingState(e)
 		if to == StateReady && e.x.Terms.Self {
 			e.ready = t.now // stays ready until its agent declares it again
 		}
@@ -127,7 +127,7 @@ func (t *Tasks) dependency(id, on TaskID, state State) Outcome {
 	case state == 0:
 		e.err, t.rec.Code = "the task it waited for, "+on.String()+", does not exist", DependencyMissing
 	case !state.Terminal():
-		e.err, t.rec.Code = "too_many_dependents: "+crowded(on), TooManyDependents
+		e.err, t.rec.Code = "too_many_dependents: "+tooManyDependentsDetail(on), TooManyDependents
 	}
 	t.rec.Detail = e.err
 	to := StateFailed
@@ -156,7 +156,7 @@ func (t *Tasks) saga(c *Saga) Outcome {
 		fresh.flags = flagRelated
 	}
 	i, e := t.keep(&fresh)
-	t.rec = Record{Verb: VerbSaga, Actor: c.By, RequestDigest: e.request, Detail: t.words(fmt.Sprintf("%d steps: %s", len(c.Steps), c.Reason))}
+	t.rec = Record{Verb: VerbSaga, Actor: c.By, RequestDigest: e.request, Detail: t.recordText(fmt.Sprintf("%d steps: %s", len(c.Steps), c.Reason))}
 	t.move(i, e, StateRollingBack, false)
 	t.advance(i, e)
 	return e.outcome(OK, false)
@@ -168,7 +168,7 @@ func (t *Tasks) advance(i uint32, e *entry) {
 	for int(x.Next) < len(x.Steps) {
 		step := x.Steps[x.Next]
 		if step.Shard() != t.shard {
-			t.post(step.Shard(), &Rollback{ID: step, By: "saga", Saga: e.id})
+			t.sendToShard(step.Shard(), &Rollback{ID: step, By: "saga", Saga: e.id})
 			t.touch(i, e)
 			return
 		}
@@ -194,10 +194,10 @@ func (t *Tasks) halt(i uint32, e *entry, step TaskID) {
 	t.move(i, e, StateFailed, false)
 }
 
-// perhaps reports whether an incomplete attempt may have left an effect that can be rolled back. It
+// mayHaveEffect reports whether an incomplete attempt may have left an effect that can be rolled back. It
 // is false for exactly_once tasks: their failure means that the effect did not happen, so a
 // rollback could undo something that never occurred.
-func (e *entry) perhaps() bool {
+func (e *entry) mayHaveEffect() bool {
 	return e.x != nil && e.epoch > 0 && e.guarantee != ExactlyOnce && e.x.Terms.Rollback.Declared() && e.ended != endErased
 }
 
@@ -210,7 +210,7 @@ func (t *Tasks) undoStep(id, saga TaskID, by string) (o Outcome, over bool) {
 		return Outcome{Code: NotFound, ID: id}, true
 	}
 	if e.x != nil && !e.x.Saga.IsZero() && e.x.Saga != saga && (!e.state.Terminal() || e.x.Stuck) {
-		t.tellSaga(e.x.Saga, id, StateRollingBack, false) // cancel the previous saga
+		t.notifySaga(e.x.Saga, id, StateRollingBack, false) // cancel the previous saga
 		i, e = t.find(id)
 	}
 	switch {
@@ -233,7 +233,7 @@ func (t *Tasks) undoStep(id, saga TaskID, by string) (o Outcome, over bool) {
 				return e.outcome(OK, false), false
 			}
 			t.rec = Record{Actor: by, Detail: VerbRollback} // record that the effect cannot be undone
-			return t.turnDown(e, Irreversible), true
+			return t.recordRejection(e, Irreversible), true
 		}
 		if i == 0 {
 			i, e = t.keep(e)
@@ -245,7 +245,7 @@ func (t *Tasks) undoStep(id, saga TaskID, by string) (o Outcome, over bool) {
 		e.x.Saga, e.x.Undo = saga, true
 		t.touch(i, e)
 		return e.outcome(OK, false), false
-	case e.state.Terminal() && !(e.broken() && e.perhaps()):
+	case e.state.Terminal() && !(e.endedAfterLease() && e.mayHaveEffect()):
 		return e.outcome(OK, true), true
 	case e.state.Terminal():
 		if i == 0 {
@@ -257,7 +257,7 @@ func (t *Tasks) undoStep(id, saga TaskID, by string) (o Outcome, over bool) {
 	}
 	e.close()
 	e.notBefore, e.err = 0, "its session is rolled back"
-	if e.perhaps() {
+	if e.mayHaveEffect() {
 		e.x.Saga = saga
 		t.undo(i, e, by, "step of "+saga.String())
 		return e.outcome(OK, false), false
@@ -267,9 +267,9 @@ func (t *Tasks) undoStep(id, saga TaskID, by string) (o Outcome, over bool) {
 	return e.outcome(OK, false), true
 }
 
-func (t *Tasks) tellSaga(saga, step TaskID, state State, stuck bool) {
+func (t *Tasks) notifySaga(saga, step TaskID, state State, stuck bool) {
 	if saga.Shard() != t.shard {
-		t.post(saga.Shard(), &StepEnded{Saga: saga, Step: step, State: state, Stuck: stuck})
+		t.sendToShard(saga.Shard(), &StepEnded{Saga: saga, Step: step, State: state, Stuck: stuck})
 		return
 	}
 	t.stepEnded(saga, step, state, stuck)

@@ -16,14 +16,14 @@ type Message struct {
 
 // Message limits.
 const (
-	MaxMessageBytes  = 8 << 10  // per envelope
-	MaxMailbox       = 256      // unread messages per recipient
-	MaxFromOne       = 64       // unread messages per recipient from one sender
-	maxShardMessages = 1 << 14  // per shard, including read messages
-	maxShardMail     = 16 << 20 // envelope bytes per shard
-	maxMessageMillis = 30 * 24 * 3600 * 1000
-	messageAgain     = 60 * 1000 // how long a read message is kept for deduplication
-	messageFixed     = 256       // approximate bytes per message, excluding the envelope
+	MaxMessageBytes    = 8 << 10  // per envelope
+	MaxMailbox         = 256      // unread messages per recipient
+	MaxFromOne         = 64       // unread messages per recipient from one sender
+	maxShardMessages   = 1 << 14  // per shard, including read messages
+	maxShardMail       = 16 << 20 // envelope bytes per shard
+	maxMessageMillis   = 30 * 24 * 3600 * 1000
+	messageDedupMillis = 60 * 1000 // how long a read message is kept for deduplication
+	messageFixed       = 256       // approximate bytes per message, excluding the envelope
 )
 
 // MessageSend adds a message to the recipient's mailbox.

@@ -173,7 +173,7 @@ func (t *Tasks) messageRead(c *MessageRead) Outcome {
 		}
 		m := *b.list[i] // copy: readers may hold the old message
 		t.mail.bytes -= len(m.Envelope)
-		m.Envelope, m.Read, m.EndMillis = nil, true, min(m.EndMillis, t.now+messageAgain)
+		m.Envelope, m.Read, m.EndMillis = nil, true, min(m.EndMillis, t.now+messageDedupMillis)
 		b.list[i] = &m
 		b.unread--
 		t.mail.soon(m.EndMillis)
@@ -252,7 +252,7 @@ func (t *Tasks) freezeMail() {
 		}
 	}
 	for _, number := range s.changed {
-		name := letterName(number)
+		name := seqRowName(number)
 		key := appendRowKey(nil, prefixMessage, &name)
 		if m := there[number]; m != nil {
 			t.rows.puts = append(t.rows.puts, KV{key, m.appendRow(nil)})
@@ -270,7 +270,7 @@ func (t *Tasks) restoreMessage(name [16]byte, r *reader) {
 		return
 	}
 	m := new(Message)
-	if m.read(r); letterName(m.Number) != name || m.Number > t.mail.last {
+	if m.read(r); seqRowName(m.Number) != name || m.Number > t.mail.last {
 		r.fail("not a message of this shard")
 	}
 	if r.err == nil {

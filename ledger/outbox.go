@@ -33,7 +33,7 @@ type outbox struct {
 //	'm' zeros           highest message number
 //	'm' Message.Number  see Message.appendRow
 const (
-	prefixLetter      = 'x'
+	prefixOutbox      = 'x'
 	prefixStuck       = 's'
 	prefixReservation = 'r'
 	prefixMessage     = 'm'
@@ -46,7 +46,7 @@ type extra struct {
 	era    uint32 // for key rows only
 }
 
-func letterName(seq uint64) (name [16]byte) {
+func seqRowName(seq uint64) (name [16]byte) {
 	binary.BigEndian.PutUint64(name[8:], seq)
 	return name
 }
@@ -61,10 +61,10 @@ func (t *Tasks) Outbox(limit int) []Letter {
 // Stuck returns the IDs of tasks with an unresolved failed rollback, in ascending order.
 func (t *Tasks) Stuck() []TaskID { return slices.Clone(t.stuck) }
 
-func (t *Tasks) post(shard uint32, c Command) {
+func (t *Tasks) sendToShard(shard uint32, c Command) {
 	t.outbox.last++
 	t.outbox.letters = append(t.outbox.letters, Letter{Seq: t.outbox.last, Shard: shard, Command: c.Append(nil)})
-	t.extras = append(t.extras, extra{prefix: prefixLetter, name: letterName(t.outbox.last)}, extra{prefix: prefixLetter})
+	t.extras = append(t.extras, extra{prefix: prefixOutbox, name: seqRowName(t.outbox.last)}, extra{prefix: prefixOutbox})
 }
 
 func (t *Tasks) ack(c *Ack) Outcome {
@@ -73,7 +73,7 @@ func (t *Tasks) ack(c *Ack) Outcome {
 	left := t.outbox.letters[:0:0] // copy: readers may hold the old slice
 	for _, l := range t.outbox.letters {
 		if _, ok := slices.BinarySearch(seqs, l.Seq); ok {
-			t.extras = append(t.extras, extra{prefix: prefixLetter, name: letterName(l.Seq)})
+			t.extras = append(t.extras, extra{prefix: prefixOutbox, name: seqRowName(l.Seq)})
 			continue
 		}
 		left = append(left, l)
@@ -160,7 +160,7 @@ func (t *Tasks) restoreExtras() error {
 		})
 		return cmp.Or(err, bad)
 	}
-	err := scan(prefixLetter, func(name [16]byte, r *reader) {
+	err := scan(prefixOutbox, func(name [16]byte, r *reader) {
 		seq := binary.BigEndian.Uint64(name[8:])
 		if name == ([16]byte{}) {
 			t.outbox.last = r.uint()

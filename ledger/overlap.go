@@ -18,7 +18,7 @@ func Overlap(a, b string) bool {
 		if x == "**" || y == "**" {
 			return overlapDeep(a, b)
 		}
-		if !segmentsMeet(x, y) {
+		if !segmentsOverlap(x, y) {
 			return false
 		}
 		switch {
@@ -48,7 +48,7 @@ func overlapDeep(a, b string) bool {
 			if x == "**" || y == "**" {
 				return true
 			}
-			if !segmentsMeet(x, y) {
+			if !segmentsOverlap(x, y) {
 				return false
 			}
 			a, b = a[:i], b[:j] // i and j are valid, because both patterns still contain **
@@ -57,23 +57,23 @@ func overlapDeep(a, b string) bool {
 	if deepB {
 		a, b = b, a
 	}
-	return deepFits(strings.Split(a, "/"), strings.Split(b, "/"))
+	return matchSegments(strings.Split(a, "/"), strings.Split(b, "/"))
 }
 
 func hasDeep(p string) bool {
 	return p == "**" || strings.HasPrefix(p, "**/") || strings.HasSuffix(p, "/**") || strings.Contains(p, "/**/")
 }
 
-// deepFits matches path segments against a pattern with **. On a mismatch it backtracks, and the
+// matchSegments matches path segments against a pattern with **. On a mismatch it backtracks, and the
 // last ** consumes one more segment.
-func deepFits(pattern, path []string) bool {
+func matchSegments(pattern, path []string) bool {
 	i, k, star, from := 0, 0, -1, 0
 	for k < len(path) {
 		switch {
 		case i < len(pattern) && pattern[i] == "**":
 			star, from = i, k
 			i++
-		case i < len(pattern) && segmentsMeet(pattern[i], path[k]):
+		case i < len(pattern) && segmentsOverlap(pattern[i], path[k]):
 			i, k = i+1, k+1
 		case star >= 0:
 			from++
@@ -88,26 +88,26 @@ func deepFits(pattern, path []string) bool {
 	return i == len(pattern)
 }
 
-// segmentsMeet reports whether some name matches both segment patterns.
-func segmentsMeet(a, b string) bool {
+// segmentsOverlap reports whether some name matches both segment patterns.
+func segmentsOverlap(a, b string) bool {
 	if a == b {
 		return true
 	}
 	starA, starB := strings.IndexByte(a, '*'), strings.IndexByte(b, '*')
 	switch {
 	case starA < 0 && starB < 0:
-		return plainMeet(a, b, true)
+		return prefixesMatch(a, b, true)
 	case starA >= 0 && starB >= 0:
-		return plainMeet(a[:starA], b[:starB], false) && endsMeet(a[strings.LastIndexByte(a, '*')+1:], b[strings.LastIndexByte(b, '*')+1:])
+		return prefixesMatch(a[:starA], b[:starB], false) && suffixesMatch(a[strings.LastIndexByte(a, '*')+1:], b[strings.LastIndexByte(b, '*')+1:])
 	case starB >= 0:
 		a, b = b, a
 	}
-	return starFits(a, b)
+	return matchWildcard(a, b)
 }
 
-// plainMeet reports whether a and b match, treating ? as any character. Unless whole is set, it
+// prefixesMatch reports whether a and b match, treating ? as any character. Unless whole is set, it
 // compares only up to the shorter length.
-func plainMeet(a, b string, whole bool) bool {
+func prefixesMatch(a, b string, whole bool) bool {
 	for a != "" && b != "" {
 		x, n := utf8.DecodeRuneInString(a)
 		y, m := utf8.DecodeRuneInString(b)
@@ -119,8 +119,8 @@ func plainMeet(a, b string, whole bool) bool {
 	return !whole || a == b
 }
 
-// endsMeet is like plainMeet but compares suffixes.
-func endsMeet(a, b string) bool {
+// suffixesMatch is like prefixesMatch but compares suffixes.
+func suffixesMatch(a, b string) bool {
 	for a != "" && b != "" {
 		x, n := utf8.DecodeLastRuneInString(a)
 		y, m := utf8.DecodeLastRuneInString(b)
@@ -132,9 +132,9 @@ func endsMeet(a, b string) bool {
 	return true
 }
 
-// starFits matches s against a pattern with * wildcards. On a mismatch it backtracks, and the last
+// matchWildcard matches s against a pattern with * wildcards. On a mismatch it backtracks, and the last
 // * consumes one more character.
-func starFits(pattern, s string) bool {
+func matchWildcard(pattern, s string) bool {
 	i, k, star, from := 0, 0, -1, 0
 	for k < len(s) {
 		y, m := utf8.DecodeRuneInString(s[k:])

@@ -151,10 +151,10 @@ func (t *Tasks) unpin(c *Unpin) Outcome {
 		return e.outcome(NotDue, false)
 	}
 	e.epoch, e.ended = c.Epoch, endSettled
-	t.turn(i, e, StateReady)
+	t.setState(i, e, StateReady)
 	t.rec = Record{Verb: VerbRelease, Agent: c.Agent, Epoch: c.Epoch}
 	t.record(e, StateReady, StateReady)
-	t.tell(e, StateReady, "", false) // without an agent: no attempt ended
+	t.emitEvent(e, StateReady, "", false) // without an agent: no attempt ended
 	return e.outcome(OK, false)
 }
 

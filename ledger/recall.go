@@ -30,7 +30,7 @@ func (t *Tasks) recall(c *Recall) Outcome {
 	}
 	fleet, name := []byte(c.Fleet), []byte(c.Key)
 	key := keyHash(fleet, name)
-	e := t.named(fleet, name, &key)
+	e := t.findByKeyOrID(fleet, name, &key)
 	if e == nil {
 		return Outcome{Code: NotFound}
 	}

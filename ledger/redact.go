@@ -25,7 +25,7 @@ var secrets = []*regexp.Regexp{
 // Redact is applied to a record's free-text fields, Detail and Evidence. Inputs, contexts, results
 // and agent errors are recorded only as digests. Names are not redacted; see [SecretName].
 func Redact(s string) string {
-	if len(s) < 8 || harmless(s) { // no pattern can match
+	if len(s) < 8 || cannotContainSecret(s) { // no pattern can match
 		return s
 	}
 	for _, x := range secrets {
@@ -36,15 +36,15 @@ func Redact(s string) string {
 	return s
 }
 
-// named lists the lower-case suffixes of names whose values are secret.
-var named = []string{"password", "passwd", "passphrase", "secret", "token", "key", "credential", "credentials", "authorization"}
+// secretNameSuffixes lists the lower-case suffixes of names whose values are secret.
+var secretNameSuffixes = []string{"password", "passwd", "passphrase", "secret", "token", "key", "credential", "credentials", "authorization"}
 
-// keysBegin lists well-known API key prefixes.
-var keysBegin = []string{"sk-", "gho_", "ghp_", "ghu_", "ghs_", "ghr_", "github_pat_", "glpat-", "xox", "AKIA", "ASIA", "AIza", "eyJ"}
+// secretKeyPrefixes lists well-known API key prefixes.
+var secretKeyPrefixes = []string{"sk-", "gho_", "ghp_", "ghu_", "ghs_", "ghr_", "github_pat_", "glpat-", "xox", "AKIA", "ASIA", "AIza", "eyJ"}
 
-// harmless reports whether no pattern in secrets can match s. It runs for every record and is a
+// cannotContainSecret reports whether no pattern in secrets can match s. It runs for every record and is a
 // hundred times faster than the regular expressions.
-func harmless(s string) bool {
+func cannotContainSecret(s string) bool {
 	for i := range len(s) {
 		switch c := s[i]; {
 		case c >= 0x80: // some non-ASCII letters case-fold to ASCII
@@ -57,7 +57,7 @@ func harmless(s string) bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(keysBegin, func(key string) bool { return strings.Contains(s, key) })
+	return !slices.ContainsFunc(secretKeyPrefixes, func(key string) bool { return strings.Contains(s, key) })
 }
 
 func folded(s, prefix string) bool {
@@ -68,7 +68,7 @@ func folded(s, prefix string) bool {
 func secretBefore(s string) bool {
 	s = strings.TrimRight(s, " \t\n\f\r")
 	s = strings.TrimSuffix(strings.TrimSuffix(s, `"`), "'")
-	for _, name := range named {
+	for _, name := range secretNameSuffixes {
 		if len(s) >= len(name) && strings.EqualFold(s[len(s)-len(name):], name) {
 			return true
 		}
@@ -109,11 +109,11 @@ func SecretName(s string) bool {
 	return false
 }
 
-// words prepares free text for a record's Detail. It redacts before truncating, because a truncated
+// recordText prepares free text for a record's Detail. It redacts before truncating, because a truncated
 // secret might not be detected.
-func (t *Tasks) words(s string) string { return t.journal.words(s) }
+func (t *Tasks) recordText(s string) string { return t.journal.recordText(s) }
 
-func (j *journal) words(s string) string {
+func (j *journal) recordText(s string) string {
 	if j.format == recordVersion1 { // version 1 does not redact
 		return cut(s, maxDetailBytes)
 	}

@@ -54,7 +54,7 @@ func FuzzRedact(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, s string) {
 		for _, x := range secrets {
-			if harmless(s) && x.MatchString(s) {
+			if cannotContainSecret(s) && x.MatchString(s) {
 				t.Errorf("%q has what %s finds", s, x)
 			}
 		}

@@ -49,9 +49,9 @@ const (
 	MaxEnded        = 1 << 10 // reservations or messages removed per command
 )
 
-// meets reports whether two reservations conflict, ignoring their working trees.
-func (r *Reservation) meets(o *Reservation) bool {
-	if r.Shared && o.Shared || r.owns(o) || r.Fleet != o.Fleet && !(r.Across && o.Across) {
+// conflicts reports whether two reservations conflict, ignoring their working trees.
+func (r *Reservation) conflicts(o *Reservation) bool {
+	if r.Shared && o.Shared || r.sameOwner(o) || r.Fleet != o.Fleet && !(r.Across && o.Across) {
 		return false
 	}
 	for i := range r.Things {
@@ -64,20 +64,20 @@ func (r *Reservation) meets(o *Reservation) bool {
 	return false
 }
 
-// owns reports whether two reservations have the same owner: the same agent and, if both name a
+// sameOwner reports whether two reservations have the same owner: the same agent and, if both name a
 // task, the same task. An owner never waits for itself.
-func (r *Reservation) owns(o *Reservation) bool {
+func (r *Reservation) sameOwner(o *Reservation) bool {
 	return r.Agent == o.Agent && (r.Task == o.Task || r.Task.IsZero() || o.Task.IsZero())
 }
 
-// apart reports whether two reservations can coexist because they are in different working trees.
-func (r *Reservation) apart(o *Reservation) bool {
+// inSeparateTrees reports whether two reservations can coexist because they are in different working trees.
+func (r *Reservation) inSeparateTrees(o *Reservation) bool {
 	return r.Tree != "" && o.Tree != "" && r.Tree != o.Tree && !r.Strict && !o.Strict
 }
 
-// bars reports whether o must wait for r.
-func (r *Reservation) bars(o *Reservation) bool {
-	return (r.Held() || r.before(o)) && !r.apart(o) && r.meets(o)
+// blocks reports whether o must wait for r.
+func (r *Reservation) blocks(o *Reservation) bool {
+	return (r.Held() || r.before(o)) && !r.inSeparateTrees(o) && r.conflicts(o)
 }
 
 // before defines the queue order: earlier requests first, then higher trust.

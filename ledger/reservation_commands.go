@@ -12,11 +12,11 @@ func (*Reserve) kind() kind { return kindReserve }
 
 // Append implements Command.
 func (c *Reserve) Append(dst []byte) []byte {
-	return appendBool(c.Reservation.appendAsked(appendHead(dst, kindReserve)), c.Now)
+	return appendBool(c.Reservation.appendRequest(appendHead(dst, kindReserve)), c.Now)
 }
 
 func (c *Reserve) read(r *reader) {
-	c.readAsked(r)
+	c.readRequest(r)
 	c.Now = r.bool()
 }
 
@@ -72,10 +72,10 @@ const (
 	reservationEnd
 )
 
-// appendAsked appends the request fields: ID (16 bytes), flags u8, fleet, repository, tree, agent,
+// appendRequest appends the request fields: ID (16 bytes), flags u8, fleet, repository, tree, agent,
 // session, reason, optional task (16 bytes), duration, trust, and each Thing's name and key. A key
 // equal to its name is encoded as empty.
-func (x *Reservation) appendAsked(dst []byte) []byte {
+func (x *Reservation) appendRequest(dst []byte) []byte {
 	var flags uint8
 	for i, on := range []bool{x.Shared, x.Strict, !x.Task.IsZero(), x.Across} {
 		if on {
@@ -100,7 +100,7 @@ func (x *Reservation) appendAsked(dst []byte) []byte {
 	return dst
 }
 
-func (x *Reservation) readAsked(r *reader) {
+func (x *Reservation) readRequest(r *reader) {
 	r.fixed(x.ID[:])
 	flags := r.u8()
 	if flags >= reservationEnd {

@@ -60,45 +60,45 @@ func (t *Tasks) pass(c *PassReservations) bool {
 		case !b.Held():
 		case b.at.taken(b): // the sender keeps a conflicting reservation of its own
 			b.Epoch, b.HeldMillis = 0, 0
-			b.at.line++
+			b.at.queued++
 		default:
 			t.booked.epoch++
 			b.Epoch, b.HeldMillis = t.booked.epoch, t.now
 		}
-		t.outlast(b, c.Millis)
+		t.renewAtLeast(b, c.Millis)
 		t.touchBooking(b)
 		t.recordBooking(VerbReservePass, &b.Reservation, c.From, "", OK)
 	}
 	for _, b := range list {
-		t.meetOwner(b)
+		t.recheckOwnerQueue(b)
 	}
 	return len(list) > 0
 }
 
 // taken reports whether a held reservation conflicts with b.
 func (at *space) taken(b *booking) bool {
-	return slices.ContainsFunc(at.near(&b.Reservation), func(o *booking) bool {
-		return o != b && o.Held() && !o.apart(&b.Reservation) && o.meets(&b.Reservation)
+	return slices.ContainsFunc(at.candidates(&b.Reservation), func(o *booking) bool {
+		return o != b && o.Held() && !o.inSeparateTrees(&b.Reservation) && o.conflicts(&b.Reservation)
 	})
 }
 
-// outlast renews a reservation for its own duration or millis, whichever is longer.
-func (t *Tasks) outlast(b *booking, millis int64) {
+// renewAtLeast renews a reservation for its own duration or millis, whichever is longer.
+func (t *Tasks) renewAtLeast(b *booking, millis int64) {
 	b.Millis = max(b.Millis, millis)
 	b.EndMillis = max(b.EndMillis, t.now+b.Millis)
 	t.booked.ends.fix(b)
 }
 
-// meetOwner runs after b changes owner. It grants the new owner's queued reservations that are no
+// recheckOwnerQueue runs after b changes owner. It grants the new owner's queued reservations that are no
 // longer blocked, and cancels those that would now deadlock.
-func (t *Tasks) meetOwner(b *booking) {
+func (t *Tasks) recheckOwnerQueue(b *booking) {
 	at := b.at
-	if at == nil || at.line == 0 {
+	if at == nil || at.queued == 0 {
 		return
 	}
-	t.turns(at, slices.Clone(at.list), func(w *booking) bool { return w.owns(&b.Reservation) })
+	t.grantWaiters(at, slices.Clone(at.list), func(w *booking) bool { return w.sameOwner(&b.Reservation) })
 	for _, w := range slices.Clone(at.list) {
-		if w.Agent == b.Agent && !w.Held() && at.circular(&w.Reservation) {
+		if w.Agent == b.Agent && !w.Held() && at.wouldDeadlock(&w.Reservation) {
 			t.endBooking(w, VerbReserveEnd, "", "it waited for who waits for its agent")
 		}
 	}

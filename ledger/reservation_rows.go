@@ -26,7 +26,7 @@ func (t *Tasks) recordBooking(verb string, x *Reservation, by, why string, code 
 		}
 	}
 	t.rec = Record{Verb: verb, Index: t.index, TimeMillis: t.now, Fleet: x.Fleet, Capability: cut(string(b), maxCapabilityBytes), Agent: x.Agent,
-		Actor: by, Session: x.Session, Parent: x.Task, Epoch: x.Epoch, Code: code, Detail: t.words(why)}
+		Actor: by, Session: x.Session, Parent: x.Task, Epoch: x.Epoch, Code: code, Detail: t.recordText(why)}
 	if code != OK {
 		t.rec.Detail = VerbReserve
 	}
@@ -80,12 +80,12 @@ func (t *Tasks) Around(x *Reservation, limit int) (bars, beside []Reservation) {
 	if at == nil {
 		return nil, nil
 	}
-	for _, b := range at.near(x) {
+	for _, b := range at.candidates(x) {
 		switch {
 		case b.ID == x.ID:
-		case !x.Held() && len(bars) < limit && at.bars(&b.Reservation, x):
+		case !x.Held() && len(bars) < limit && at.blocks(&b.Reservation, x):
 			bars = append(bars, b.Reservation)
-		case len(beside) < limit && b.Held() && b.apart(x) && b.meets(x):
+		case len(beside) < limit && b.Held() && b.inSeparateTrees(x) && b.conflicts(x):
 			beside = append(beside, b.Reservation)
 		}
 	}
@@ -120,7 +120,7 @@ func (t *Tasks) freezeBookings() {
 
 // appendRow appends the request fields, Epoch, AskedMillis, HeldMillis, EndMillis and Place.
 func (r *Reservation) appendRow(dst []byte) []byte {
-	dst = appendInt(appendUint(r.appendAsked(append(dst, rowVersion)), r.Epoch), r.AskedMillis)
+	dst = appendInt(appendUint(r.appendRequest(append(dst, rowVersion)), r.Epoch), r.AskedMillis)
 	return appendUint(appendInt(appendInt(dst, r.HeldMillis), r.EndMillis), r.Place)
 }
 
@@ -135,7 +135,7 @@ func (t *Tasks) restoreBooking(name [16]byte, r *reader) {
 	if v := r.u8(); r.err == nil && v != rowVersion {
 		r.fail("a reservation of a later version")
 	}
-	b.readAsked(r)
+	b.readRequest(r)
 	b.Epoch, b.AskedMillis = r.uint(), r.int()
 	b.HeldMillis, b.EndMillis, b.Place = r.int(), r.int(), r.uint()
 	b.revision = readRevision(r)

@@ -11,18 +11,18 @@ type spaceName struct{ fleet, repository, name string }
 
 // space holds the held and queued reservations of one scope, in queue order.
 type space struct {
-	name spaceName
-	list []*booking
-	line int // number of queued reservations
+	name   spaceName
+	list   []*booking
+	queued int // number of queued reservations
 
 	// A path without wildcards can conflict only with itself, its ancestors, its descendants and
 	// patterns. This index avoids comparing it with every reservation.
-	paths    map[string]*spot
+	paths    map[string]*pathNode
 	patterns []*booking // reservations with a wildcard path, in queue order
 }
 
-// spot is the index entry for a reserved path or one of its ancestors.
-type spot struct {
+// pathNode is the index entry for a reserved path or one of its ancestors.
+type pathNode struct {
 	here  []*booking // reservations of this path, in queue order
 	below int        // number of reserved descendant paths
 }
@@ -33,7 +33,7 @@ func (s *reservations) spaceOf(x *Reservation) *space {
 	if at == nil {
 		at = &space{name: name}
 		if name.repository != "" {
-			at.paths = map[string]*spot{}
+			at.paths = map[string]*pathNode{}
 		}
 		s.spaces[name] = at
 	}
@@ -69,10 +69,10 @@ func remove(list []*booking, b *booking) []*booking {
 	return list
 }
 
-func (at *space) spot(path string) *spot {
+func (at *space) spot(path string) *pathNode {
 	p := at.paths[path]
 	if p == nil {
-		p = new(spot)
+		p = new(pathNode)
 		at.paths[path] = p
 	}
 	return p
@@ -81,7 +81,7 @@ func (at *space) spot(path string) *spot {
 func (at *space) enter(b *booking) {
 	at.list = insert(at.list, b)
 	if !b.Held() {
-		at.line++
+		at.queued++
 	}
 	if at.paths == nil {
 		return
@@ -101,12 +101,12 @@ func (at *space) enter(b *booking) {
 func (at *space) leave(b *booking) {
 	at.list = remove(at.list, b)
 	if !b.Held() {
-		at.line--
+		at.queued--
 	}
 	if at.paths == nil {
 		return
 	}
-	tidy := func(path string, p *spot) {
+	tidy := func(path string, p *pathNode) {
 		if len(p.here) == 0 && p.below == 0 {
 			delete(at.paths, path)
 		}
@@ -128,8 +128,8 @@ func (at *space) leave(b *booking) {
 	}
 }
 
-// near returns the reservations that may conflict with x, in queue order.
-func (at *space) near(x *Reservation) []*booking {
+// candidates returns the reservations that may conflict with x, in queue order.
+func (at *space) candidates(x *Reservation) []*booking {
 	if at == nil {
 		return nil
 	}
@@ -165,44 +165,44 @@ func (at *space) near(x *Reservation) []*booking {
 // nearAll is the list length up to which a linear scan is as fast as the index.
 const nearAll = 4
 
-// bars reports whether x must wait for r. A queued r does not block x if r waits for x's owner,
+// blocks reports whether x must wait for r. A queued r does not block x if r waits for x's owner,
 // because that would deadlock.
-func (at *space) bars(r, x *Reservation) bool {
-	return r.bars(x) && (r.Held() || !slices.ContainsFunc(at.near(r), func(b *booking) bool { return b.owns(x) && b.bars(r) }))
+func (at *space) blocks(r, x *Reservation) bool {
+	return r.blocks(x) && (r.Held() || !slices.ContainsFunc(at.candidates(r), func(b *booking) bool { return b.sameOwner(x) && b.blocks(r) }))
 }
 
 // free reports whether nothing blocks the queued reservation w.
 func (at *space) free(w *booking) bool {
-	return !slices.ContainsFunc(at.near(&w.Reservation), func(b *booking) bool { return at.bars(&b.Reservation, &w.Reservation) })
+	return !slices.ContainsFunc(at.candidates(&w.Reservation), func(b *booking) bool { return at.blocks(&b.Reservation, &w.Reservation) })
 }
 
-// beside reports whether another owner holds an overlapping reservation in a different working
+// heldInOtherTree reports whether another owner holds an overlapping reservation in a different working
 // tree.
-func (at *space) beside(x *Reservation) bool {
-	return x.Tree != "" && slices.ContainsFunc(at.near(x), func(b *booking) bool { return b.Held() && b.apart(x) && b.meets(x) })
+func (at *space) heldInOtherTree(x *Reservation) bool {
+	return x.Tree != "" && slices.ContainsFunc(at.candidates(x), func(b *booking) bool { return b.Held() && b.inSeparateTrees(x) && b.conflicts(x) })
 }
 
-// circularSteps limits deadlock detection. It bounds both the waiters visited and the blockers
+// maxDeadlockSteps limits deadlock detection. It bounds both the waiters visited and the blockers
 // examined per waiter.
-const circularSteps = 16
+const maxDeadlockSteps = 16
 
-// circular reports whether queueing x would cause a deadlock.
-func (at *space) circular(x *Reservation) bool {
+// wouldDeadlock reports whether queueing x would cause a deadlock.
+func (at *space) wouldDeadlock(x *Reservation) bool {
 	next := []*Reservation{x}
 	for i := 0; i < len(next); i++ {
 		looked := 0
-		for _, b := range at.near(next[i]) {
-			if !at.bars(&b.Reservation, next[i]) {
+		for _, b := range at.candidates(next[i]) {
+			if !at.blocks(&b.Reservation, next[i]) {
 				continue
 			}
-			if i > 0 && b.owns(x) {
+			if i > 0 && b.sameOwner(x) {
 				return true
 			}
-			if looked++; looked > circularSteps {
+			if looked++; looked > maxDeadlockSteps {
 				break
 			}
 			for _, w := range at.list { // follow the queued requests of b's owner
-				if w.Agent == b.Agent && !w.Held() && w.owns(&b.Reservation) && len(next) < circularSteps && !slices.Contains(next, &w.Reservation) {
+				if w.Agent == b.Agent && !w.Held() && w.sameOwner(&b.Reservation) && len(next) < maxDeadlockSteps && !slices.Contains(next, &w.Reservation) {
 					next = append(next, &w.Reservation)
 				}
 			}

@@ -26,7 +26,7 @@ func checkReservations(t interface {
 				t.Fatalf("reservation %s is out of order", b.Text())
 			}
 			for _, o := range at.list[:i] {
-				if b.Held() && o.Held() && !b.apart(&o.Reservation) && b.meets(&o.Reservation) {
+				if b.Held() && o.Held() && !b.inSeparateTrees(&o.Reservation) && b.conflicts(&o.Reservation) {
 					t.Fatalf("%s and %s are both held: %+v %+v", b.Text(), o.Text(), b.Reservation, o.Reservation)
 				}
 			}
@@ -37,8 +37,8 @@ func checkReservations(t interface {
 				}
 			}
 		}
-		if n += len(at.list); line != at.line || len(at.list) == 0 {
-			t.Fatalf("%d wait, counted %d; %d in all", line, at.line, len(at.list))
+		if n += len(at.list); line != at.queued || len(at.list) == 0 {
+			t.Fatalf("%d wait, counted %d; %d in all", line, at.queued, len(at.list))
 		}
 	}
 	if n != len(s.byID) || n != len(s.ends) {

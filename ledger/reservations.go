@@ -75,25 +75,25 @@ func (t *Tasks) reserve(c *Reserve) Outcome {
 		s.byID, s.spaces = map[TaskID]*booking{}, map[spaceName]*space{}
 	}
 	if b := s.byID[c.ID]; b != nil { // a retried command
-		return t.booking(b, true)
+		return t.reservationOutcome(b, true)
 	}
 	x := c.Reservation
 	x.Epoch, x.HeldMillis, x.AskedMillis, x.Place = 0, 0, t.now, s.place+1
 	x.EndMillis = t.now + x.Millis
 	at := s.spaces[x.space()]
-	near := at.near(&x)
+	near := at.candidates(&x)
 	if i := slices.IndexFunc(near, func(b *booking) bool { return b.same(&x) }); i >= 0 {
 		b := near[i]
 		t.reviseBooking(b)
 		t.prolongBooking(b, x.Millis)
-		return t.booking(b, true)
+		return t.reservationOutcome(b, true)
 	}
-	barred := t.barred(at, &x)
+	barred := t.isBlocked(at, &x)
 	switch {
 	case barred && c.Now:
 		t.recordBooking(VerbRefused, &x, "", "", Reserved)
 		return Outcome{Code: Reserved, ID: c.ID}
-	case barred && at.circular(&x):
+	case barred && at.wouldDeadlock(&x):
 		t.recordBooking(VerbRefused, &x, "", "", CircularWait)
 		return Outcome{Code: CircularWait, ID: c.ID}
 	case len(s.byID) >= MaxReservations:
@@ -105,10 +105,10 @@ func (t *Tasks) reserve(c *Reserve) Outcome {
 	if barred {
 		t.touchBooking(b)
 		t.recordBooking(VerbReserveLine, &b.Reservation, "", "", OK)
-		return t.booking(b, false)
+		return t.reservationOutcome(b, false)
 	}
-	t.takeTurn(b)
-	return t.booking(b, false)
+	t.grantReservation(b)
+	return t.reservationOutcome(b, false)
 }
 
 func (s *reservations) enter(b *booking) {
@@ -128,22 +128,22 @@ func (b *booking) order(o *Reservation) int { return b.compare(o) }
 // tree.
 const BesideOthers = "others are there in another working tree"
 
-// booking returns the outcome that describes b.
-func (t *Tasks) booking(b *booking, replayed bool) Outcome {
+// reservationOutcome returns the outcome that describes b.
+func (t *Tasks) reservationOutcome(b *booking, replayed bool) Outcome {
 	o := Outcome{ID: b.ID, Epoch: b.Epoch, Replayed: replayed}
 	if !b.Held() {
 		o.Code = InLine
-	} else if b.at.beside(&b.Reservation) {
+	} else if b.at.heldInOtherTree(&b.Reservation) {
 		o.Detail = BesideOthers
 	}
 	return o
 }
 
-// barred reports whether x must wait. It first releases any expired reservations that block x.
-func (t *Tasks) barred(at *space, x *Reservation) bool {
+// isBlocked reports whether x must wait. It first releases any expired reservations that block x.
+func (t *Tasks) isBlocked(at *space, x *Reservation) bool {
 	for {
-		near := at.near(x)
-		i := slices.IndexFunc(near, func(b *booking) bool { return at.bars(&b.Reservation, x) })
+		near := at.candidates(x)
+		i := slices.IndexFunc(near, func(b *booking) bool { return at.blocks(&b.Reservation, x) })
 		if i < 0 {
 			return false
 		}
@@ -154,23 +154,23 @@ func (t *Tasks) barred(at *space, x *Reservation) bool {
 	}
 }
 
-func (t *Tasks) takeTurn(b *booking) {
-	b.at.line--
+func (t *Tasks) grantReservation(b *booking) {
+	b.at.queued--
 	t.booked.epoch++
 	b.Epoch, b.HeldMillis, b.EndMillis = t.booked.epoch, t.now, t.now+b.Millis
 	heap.Fix(&t.booked.ends, b.index)
 	t.touchBooking(b)
 	t.recordBooking(VerbReserve, &b.Reservation, "", "", OK)
-	if b.at.line > 0 { // the owner's other requests may now skip waiters that b blocks
-		t.turns(b.at, b.at.list, func(w *booking) bool { return w.owns(&b.Reservation) })
+	if b.at.queued > 0 { // the owner's other requests may now skip waiters that b blocks
+		t.grantWaiters(b.at, b.at.list, func(w *booking) bool { return w.sameOwner(&b.Reservation) })
 	}
 }
 
-// turns grants each queued reservation in list that matches fn and is not blocked.
-func (t *Tasks) turns(at *space, list []*booking, fn func(w *booking) bool) {
+// grantWaiters grants each queued reservation in list that matches fn and is not blocked.
+func (t *Tasks) grantWaiters(at *space, list []*booking, fn func(w *booking) bool) {
 	for _, w := range list {
 		if !w.Held() && w.EndMillis > t.now && fn(w) && at.free(w) {
-			t.takeTurn(w)
+			t.grantReservation(w)
 		}
 	}
 }
@@ -184,7 +184,7 @@ func (t *Tasks) prolong(c *Prolong) Outcome {
 		return Outcome{Code: NotFound, ID: c.ID}
 	}
 	t.prolongBooking(b, c.Millis)
-	return t.booking(b, false)
+	return t.reservationOutcome(b, false)
 }
 
 // prolongBooking extends a reservation. It never shortens one, so a repeated request is harmless.
@@ -196,7 +196,7 @@ func (t *Tasks) prolongBooking(b *booking, millis int64) {
 		t.touchBooking(b)
 		t.recordBooking(VerbReserveProlong, &b.Reservation, "", "", OK)
 		if late && !b.Held() && b.at.free(b) { // it was skipped while expired
-			t.takeTurn(b)
+			t.grantReservation(b)
 		}
 	}
 }
@@ -245,8 +245,8 @@ func (t *Tasks) endBooking(b *booking, verb, by, why string) {
 	b.at = nil
 	t.noteBooking(b)
 	t.recordBooking(verb, &b.Reservation, by, why, OK)
-	if at.line > 0 {
-		t.turns(at, at.near(&b.Reservation), func(w *booking) bool { return !w.apart(&b.Reservation) && b.meets(&w.Reservation) })
+	if at.queued > 0 {
+		t.grantWaiters(at, at.candidates(&b.Reservation), func(w *booking) bool { return !w.inSeparateTrees(&b.Reservation) && b.conflicts(&w.Reservation) })
 	}
 }
 

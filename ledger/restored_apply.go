@@ -19,7 +19,7 @@ func (t *Tasks) restored(c *ClusterRestored) Outcome {
 		if !ok {
 			break
 		}
-		e := t.held(it.place)
+		e := t.entryForUpdate(it.place)
 		if e.state.Terminal() || e.epoch >= c.EpochFloor {
 			continue
 		}
@@ -51,7 +51,7 @@ func (t *Tasks) mayHaveRun(i uint32, e *entry) {
 	e.ended, e.notBefore, e.x.Inquiry = endSettled, 0, Inquiry{Restored: true, Uncounted: true}
 	t.mayStillAct(e)
 	t.rec = Record{Verb: VerbClusterRestored, Epoch: e.epoch, Detail: reason}
-	t.doubt(i, e, reason)
+	t.markUnknown(i, e, reason)
 }
 
 // interrupted revokes a replicated lease held by an agent of the old cluster.
@@ -60,7 +60,7 @@ func (t *Tasks) interrupted(i uint32, e *entry) {
 	t.rec = Record{Verb: VerbClusterRestored, Agent: e.agent, Epoch: e.epoch, Detail: reason}
 	if e.guarantee == ExactlyOnce {
 		t.mayStillAct(e)
-		t.doubt(i, e, reason)
+		t.markUnknown(i, e, reason)
 		return
 	}
 	t.endAttempt(e, e.agent, e.epoch, endExpired)

@@ -8,16 +8,16 @@ func SameActor(a, b string) bool {
 		a, b = b, a
 	}
 	for i := range len(a) {
-		if smallASCII(a[i]) != smallASCII(b[i]) || a[i] == '@' && len(a) < len(b) {
+		if lowerASCII(a[i]) != lowerASCII(b[i]) || a[i] == '@' && len(a) < len(b) {
 			return false
 		}
 	}
 	return len(a) == len(b) || a != "" && b[len(a)] == '@'
 }
 
-// smallASCII lower-cases ASCII letters only. Unicode tables change between Go releases, and
+// lowerASCII lower-cases ASCII letters only. Unicode tables change between Go releases, and
 // replicas must agree.
-func smallASCII(c byte) byte {
+func lowerASCII(c byte) byte {
 	if c >= 'A' && c <= 'Z' {
 		return c + 'a' - 'A'
 	}

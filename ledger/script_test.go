@@ -305,14 +305,14 @@ func (s *script) rows(puts []KV, deletes [][]byte) string {
 		return string(k[:1]) + " " + s.label(TaskID(k[1:]))
 	}
 	for _, kv := range puts {
-		if kv.Key[0] == prefixLetter {
+		if kv.Key[0] == prefixOutbox {
 			fmt.Fprintf(&b, "put letter %d\n", kv.Key[16])
 			continue
 		}
 		fmt.Fprintf(&b, "put %s\n", name(kv.Key))
 	}
 	for _, k := range deletes {
-		if k[0] == prefixLetter {
+		if k[0] == prefixOutbox {
 			fmt.Fprintf(&b, "delete letter %d\n", k[16])
 			continue
 		}

@@ -287,14 +287,14 @@ func TestTxnRoundTrip(t *testing.T) {
 }
 
 func TestReadAnswer(t *testing.T) {
-	for in, want := range map[string]answer{``: answerCantTell, `null`: answerCantTell, `true`: answerYes, ` "yes" `: answerYes, `false`: answerNo, `"no"`: answerNo,
-		`{"happened":true}`: answerYes, `{"x":{"happened":true},"happened" : false , "y":[1,"}"]}`: answerNo, `{"happened":"partial"}`: answerPartly, `{"happened":1}`: answerCantTell,
-		`{"a\"happened":true}`: answerCantTell, `{}`: answerCantTell, `{"happened":null}`: answerCantTell, `[true]`: answerCantTell, `{"happened"`: answerCantTell, `{"happened":`: answerCantTell, `{"a":"`: answerCantTell} {
-		if got, _ := readAnswer([]byte(in)); got != want {
+	for in, want := range map[string]verifyVerdict{``: verdictUnknown, `null`: verdictUnknown, `true`: verdictYes, ` "yes" `: verdictYes, `false`: verdictNo, `"no"`: verdictNo,
+		`{"happened":true}`: verdictYes, `{"x":{"happened":true},"happened" : false , "y":[1,"}"]}`: verdictNo, `{"happened":"partial"}`: verdictPartial, `{"happened":1}`: verdictUnknown,
+		`{"a\"happened":true}`: verdictUnknown, `{}`: verdictUnknown, `{"happened":null}`: verdictUnknown, `[true]`: verdictUnknown, `{"happened"`: verdictUnknown, `{"happened":`: verdictUnknown, `{"a":"`: verdictUnknown} {
+		if got, _ := parseVerifyResult([]byte(in)); got != want {
 			t.Errorf("%s: %s, want %s", in, got, want)
 		}
 	}
-	if _, r := readAnswer([]byte(`{"result": {"a":[1,2,"\"]"]}, "happened": true}`)); string(r) != `{"a":[1,2,"\"]"]}` {
+	if _, r := parseVerifyResult([]byte(`{"result": {"a":[1,2,"\"]"]}, "happened": true}`)); string(r) != `{"a":[1,2,"\"]"]}` {
 		t.Errorf("result %s", r)
 	}
 	if got := string(appendQuoted(nil, "a\"\\\n\xffü")); got != "\"a\\\"\\\\\\u000a\uFFFDü\"" {

@@ -27,8 +27,8 @@ type Decoder struct {
 	ends  []Complete
 }
 
-// decoderRoom is the number of commands that a Decoder allocates at once.
-const decoderRoom = 64
+// decoderBatch is the number of commands that a Decoder allocates at once.
+const decoderBatch = 64
 
 // Command is like DecodeCommand, but it validates a Submit and returns it as a [Sealed].
 func (d *Decoder) Command(b []byte) (Command, error) {
@@ -45,7 +45,7 @@ func (d *Decoder) Command(b []byte) (Command, error) {
 			break // DecodeCommand reports the error
 		}
 		if len(d.seals) == 0 {
-			d.seals = make([]Sealed, decoderRoom)
+			d.seals = make([]Sealed, decoderBatch)
 		}
 		c := &d.seals[0]
 		d.seals = d.seals[1:]
@@ -53,7 +53,7 @@ func (d *Decoder) Command(b []byte) (Command, error) {
 		return c, nil
 	case kindComplete:
 		if len(d.ends) == 0 {
-			d.ends = make([]Complete, decoderRoom)
+			d.ends = make([]Complete, decoderBatch)
 		}
 		c := &d.ends[0]
 		if c.read(&r); r.end() != nil {
@@ -96,8 +96,8 @@ func (c *Sealed) read(r *reader) {
 	*c, _ = s.Seal(nil)
 }
 
-// some returns b, or nil if b is empty.
-func some(b []byte) []byte {
+// nilIfEmpty returns b, or nil if b is empty.
+func nilIfEmpty(b []byte) []byte {
 	if len(b) == 0 {
 		return nil
 	}
@@ -124,7 +124,7 @@ func (t *Tasks) Offer(id *TaskID, into *Task) bool {
 	*into = Task{ID: e.id, State: e.state, Epoch: e.epoch, Attempts: e.attempts, Error: e.err, Txn: e.x.copy()}
 	s := &into.Spec
 	s.Fleet, s.Action, s.Target = e.class.fleet, e.class.action, e.class.target
-	s.Key, s.Session, s.Description, s.Input, s.Context = string(v.key), string(v.session), string(v.description), some(v.input), some(v.context)
+	s.Key, s.Session, s.Description, s.Input, s.Context = string(v.key), string(v.session), string(v.description), nilIfEmpty(v.input), nilIfEmpty(v.context)
 	s.Priority, s.Guarantee, s.LeaseMillis, s.DeadlineMillis, s.Parent = v.priority, v.guarantee, v.lease, e.deadline, v.parent
 	return true
 }

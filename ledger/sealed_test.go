@@ -16,7 +16,7 @@ func TestDecoder(t *testing.T) {
 		want []byte
 	}
 	var all []made
-	for range decoderRoom + 1 {
+	for range decoderBatch + 1 {
 		for _, c := range fullCommands() {
 			b := c.Append(nil)
 			got, err := d.Command(b)

@@ -94,10 +94,10 @@ func (s *slab) put(i uint32) {
 	s.used--
 }
 
-// pack is an arena that stores the byte strings of dozens of tasks in one allocation. Most tasks
+// byteArena is an arena that stores the byte strings of dozens of tasks in one allocation. Most tasks
 // finish within seconds and are freed together. encode copies out the tasks that are still
 // unfinished at a checkpoint, so they do not keep the arena alive.
-type pack struct {
+type byteArena struct {
 	room []byte
 	lent bool // see Tasks.KeepCommands
 }
@@ -105,7 +105,7 @@ type pack struct {
 const packBytes = 16 << 10
 
 // keep returns the contents of b in memory that will not be modified.
-func (p *pack) keep(b []byte) []byte {
+func (p *byteArena) keep(b []byte) []byte {
 	if len(b) > packBytes/8 && p.lent {
 		return b[:len(b):len(b)]
 	}

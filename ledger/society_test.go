@@ -84,7 +84,7 @@ func TestMailboxIsBounded(t *testing.T) {
 }
 
 // Election terms keep increasing after a fleet's state is dropped or the cluster is restored.
-func TestTermsRise(t *testing.T) {
+func TestElectionTermsIncrease(t *testing.T) {
 	c := NewControl(newMemCold(), func([]byte) {})
 	if err := c.Restore(nil); err != nil {
 		t.Fatal(err)

@@ -77,9 +77,9 @@ func (t *Tasks) steal(c *Steal) Outcome {
 	t.rec = Record{Agent: c.Agent, Actor: c.Node, StolenFrom: c.From, Detail: VerbStolen}
 	switch {
 	case e.deadline > 0 && e.deadline <= t.now:
-		return t.turnDown(e, DeadlinePassed)
+		return t.recordRejection(e, DeadlinePassed)
 	case t.approvedBy(e, c.Agent):
-		return t.turnDown(e, SelfApproval)
+		return t.recordRejection(e, SelfApproval)
 	}
 	t.grant(e, c.Agent, c.Node, "")
 	t.rec = stolen

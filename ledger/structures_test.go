@@ -119,8 +119,8 @@ func testBloom(t *testing.T, f bloom) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	grown.add(new([16]byte))
-	if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > 256<<10 || grown.layers[1].room < 4*bloomBlockNames<<19-1 {
-		t.Errorf("%d bytes for a name; the next layer has room for %d", after.TotalAlloc-before.TotalAlloc, grown.layers[1].room)
+	if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > 256<<10 || grown.layers[1].capacityLeft < 4*bloomBlockNames<<19-1 {
+		t.Errorf("%d bytes for a name; the next layer has room for %d", after.TotalAlloc-before.TotalAlloc, grown.layers[1].capacityLeft)
 	}
 }
 
@@ -151,8 +151,8 @@ func TestTaskIDs(t *testing.T) {
 	}
 }
 
-// TestWords checks that every enum name is non-empty and parses back.
-func TestWords(t *testing.T) {
+// TestEnumNames checks that every enum name is non-empty and parses back.
+func TestEnumNames(t *testing.T) {
 	l5 := "SUBMITTED SUBMITTED SUBMITTED ASSIGNED IN_PROGRESS COMPLETED FAILED CANCELLED TIMED_OUT IN_PROGRESS FAILED FAILED "
 	l7 := "INTENDED INTENDED APPROVED APPROVED EXECUTING COMPLETED FAILED FAILED FAILED EXECUTING ROLLING_BACK ROLLED_BACK "
 	got5, got7, terminal := "", "", ""

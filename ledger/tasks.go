@@ -22,7 +22,7 @@ type Tasks struct {
 	journal  journal
 
 	slab  slab
-	pack  pack
+	pack  byteArena
 	byID  table
 	byKey table
 	order order
@@ -107,7 +107,7 @@ func (t *Tasks) Apply(at At, cmd []byte, events []Event) (Outcome, []Event) {
 	for len(t.todo) > 0 {
 		id := t.todo[0]
 		t.todo = t.todo[1:]
-		t.ended(id)
+		t.notifyFinished(id)
 	}
 	t.todo = t.todo[:0]
 	t.noteChanged()
@@ -122,47 +122,47 @@ func (t *Tasks) decide(r *reader) Outcome {
 	case kindComplete:
 		var c Complete
 		c.read(r)
-		t.whole(r)
+		t.mustReadAll(r)
 		return t.complete(&c)
 	case kindFail:
 		var c Fail
 		c.read(r)
-		t.whole(r)
+		t.mustReadAll(r)
 		return t.fail(&c)
 	case kindExpire:
 		var c Expire
 		c.read(r)
-		t.whole(r)
+		t.mustReadAll(r)
 		return t.expire(&c)
 	case kindDue:
 		var c Due
 		c.read(r)
-		t.whole(r)
+		t.mustReadAll(r)
 		return t.due(c.ID)
 	case kindTimeout:
 		var c Timeout
 		c.read(r)
-		t.whole(r)
+		t.mustReadAll(r)
 		return t.timeout(c.ID, nil)
 	case kindCancel:
 		var c Cancel
 		c.read(r)
-		t.whole(r)
+		t.mustReadAll(r)
 		return t.cancel(&c, nil)
 	case kindRetry:
 		var c Retry
 		c.read(r)
-		t.whole(r)
+		t.mustReadAll(r)
 		return t.retry(&c)
 	case kindRefused:
 		var c Refused
 		c.read(r)
-		t.whole(r)
+		t.mustReadAll(r)
 		return t.refused(&c)
 	case kindClusterRestored:
 		var c ClusterRestored
 		c.read(r)
-		t.whole(r)
+		t.mustReadAll(r)
 		return t.restored(&c)
 	case kindAuditFormat, kindErase, kindEvict, kindEvictSettled:
 		return t.decideAudit(k, r)
@@ -172,13 +172,13 @@ func (t *Tasks) decide(r *reader) Outcome {
 }
 
 func (t *Tasks) decideRare(k kind, r *reader) Outcome {
-	if o, early := t.journal.early(k); early {
+	if o, early := t.journal.rejectNewerFormat(k); early {
 		return o
 	}
 	if k == kindFormat {
 		var c Format
 		c.read(r)
-		t.whole(r)
+		t.mustReadAll(r)
 		return t.journal.raise(&c, t.index, t.now)
 	}
 	if r.err == nil && commands[k].txn {
@@ -190,12 +190,12 @@ func (t *Tasks) decideRare(k kind, r *reader) Outcome {
 	if r.err == nil {
 		r.fail(fmt.Sprintf("command kind %d is not known", k))
 	}
-	t.whole(r)
+	t.mustReadAll(r)
 	return Outcome{}
 }
 
-// whole panics unless the command was decoded completely and without error.
-func (t *Tasks) whole(r *reader) {
+// mustReadAll panics unless the command was decoded completely and without error.
+func (t *Tasks) mustReadAll(r *reader) {
 	if err := r.end(); err != nil {
 		panic(fmt.Sprintf("ledger: shard %d entry %d: %v", t.shard, t.index, err))
 	}
@@ -205,7 +205,7 @@ func (t *Tasks) whole(r *reader) {
 // that is only in the checkpoint, the index is 0 and the entry is valid until the next find.
 func (t *Tasks) find(id TaskID) (uint32, *entry) {
 	if i := t.byID.find((*[16]byte)(&id)); i != 0 {
-		if e := t.held(i); !e.evicted() {
+		if e := t.entryForUpdate(i); !e.evicted() {
 			return i, e
 		}
 		return 0, nil
@@ -233,9 +233,9 @@ func (t *Tasks) mayBeCold(id *TaskID) bool {
 	return made <= t.restoredMillis || made <= t.leftMillis && t.oldIDs.mayHave((*[16]byte)(id))
 }
 
-// named returns the task for a fleet's idempotency key. If no task has that key, it tries the key
+// findByKeyOrID returns the task for a fleet's idempotency key. If no task has that key, it tries the key
 // as a task ID, because a task's ID is its default key.
-func (t *Tasks) named(fleet, key []byte, hash *[16]byte) *entry {
+func (t *Tasks) findByKeyOrID(fleet, key []byte, hash *[16]byte) *entry {
 	if e := t.findKey(hash); e != nil {
 		return e
 	}
@@ -257,7 +257,7 @@ func (t *Tasks) findKey(key *[16]byte) *entry {
 		return nil
 	}
 	if i := t.byKey.find(key); i != 0 {
-		return t.held(i)
+		return t.entryForUpdate(i)
 	}
 	for i := len(t.eras) - 1; i >= 0; i-- {
 		if id, ok := t.keyRow(t.eras[i].era, key); ok {
@@ -299,19 +299,19 @@ func keyHash(fleet, key []byte) [16]byte {
 
 // keep copies e into memory and indexes it.
 func (t *Tasks) keep(e *entry) (uint32, *entry) {
-	i, p := t.room(&e.id)
+	i, p := t.allocEntry(&e.id)
 	rows, listed := p.flags, p.listed
 	*p = *e
 	p.flags, p.listed = p.flags|rows, listed
-	t.entered(i, p)
+	t.indexEntry(i, p)
 	return i, p
 }
 
-// room allocates an entry for id. If an evicted task with that ID is still in memory, its entry is
-// reused with the row flags intact. The caller fills in the entry and then calls [Tasks.entered].
-func (t *Tasks) room(id *TaskID) (uint32, *entry) {
+// allocEntry allocates an entry for id. If an evicted task with that ID is still in memory, its entry is
+// reused with the row flags intact. The caller fills in the entry and then calls [Tasks.indexEntry].
+func (t *Tasks) allocEntry(id *TaskID) (uint32, *entry) {
 	if i := t.byID.find((*[16]byte)(id)); i != 0 {
-		p := t.held(i)
+		p := t.entryForUpdate(i)
 		*p = entry{id: *id, flags: p.flags & (flagOpenRow | flagEndedRow), listed: p.listed}
 		return i, p
 	}
@@ -322,7 +322,7 @@ func (t *Tasks) room(id *TaskID) (uint32, *entry) {
 	return i, p
 }
 
-func (t *Tasks) entered(i uint32, e *entry) {
+func (t *Tasks) indexEntry(i uint32, e *entry) {
 	t.slab.bytes += len(e.spec)
 	t.keepKey(i, e)
 }
@@ -345,16 +345,16 @@ func (t *Tasks) touch(i uint32, e *entry) {
 // move changes a task's state, writes the audit record and emits the event. The caller first sets
 // the verb-specific fields of t.rec and updates the entry's other fields.
 func (t *Tasks) move(i uint32, e *entry, to State, settled bool) {
-	from := t.turn(i, e, to)
+	from := t.setState(i, e, to)
 	t.record(e, from, to)
-	t.tell(e, from, t.rec.Agent, settled)
+	t.emitEvent(e, from, t.rec.Agent, settled)
 	if e.x != nil && len(e.x.Handoffs) > 0 {
-		t.handedOn(e)
+		t.updateHandoffs(e)
 	}
 }
 
-// turn is like move but writes no record or event.
-func (t *Tasks) turn(i uint32, e *entry, to State) (from State) {
+// setState is like move but writes no record or event.
+func (t *Tasks) setState(i uint32, e *entry, to State) (from State) {
 	from = e.state
 	if from != 0 {
 		t.counts[from]--
@@ -379,8 +379,8 @@ func (t *Tasks) turn(i uint32, e *entry, to State) (from State) {
 	return from
 }
 
-// tell appends the event for a state change. It fills the event in place to avoid a copy.
-func (t *Tasks) tell(e *entry, from State, agent string, settled bool) {
+// emitEvent appends the event for a state change. It fills the event in place to avoid a copy.
+func (t *Tasks) emitEvent(e *entry, from State, agent string, settled bool) {
 	n := len(t.events)
 	if n == cap(t.events) {
 		t.events = slices.Grow(t.events, 1)

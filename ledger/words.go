@@ -73,7 +73,7 @@ func (s State) Terminal() bool {
 // ParseState parses a state name.
 func ParseState(name string) (State, error) {
 	for s := StateSubmitted; s < stateEnd; s++ {
-		if means(name, s.String()) {
+		if matchesName(name, s.String()) {
 			return s, nil
 		}
 	}
@@ -274,15 +274,15 @@ func word(names []string, i uint8) string {
 
 func parseWord(what string, names []string, name string) (int, error) {
 	for i, n := range names {
-		if means(name, n) {
+		if matchesName(name, n) {
 			return i, nil
 		}
 	}
 	return 0, fmt.Errorf("ledger: no %s %q", what, name)
 }
 
-// means reports whether written matches word, ignoring case, surrounding space and the difference
+// matchesName reports whether written matches word, ignoring case, surrounding space and the difference
 // between - and _.
-func means(written, word string) bool {
+func matchesName(written, word string) bool {
 	return written == word || strings.EqualFold(strings.ReplaceAll(strings.TrimSpace(written), "-", "_"), strings.ReplaceAll(word, "-", "_"))
 }

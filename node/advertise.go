@@ -27,7 +27,7 @@ func parseAdvertise(text string) (a addresses, err error) {
 		if !named {
 			addr = item
 		}
-		full, err := address.Told(addr, 0)
+		full, err := address.ParseAdvertised(addr, 0)
 		if err != nil {
 			return a, err
 		}
@@ -84,14 +84,14 @@ func (c *Config) validateAddresses() (errs []error) {
 	return errs
 }
 
-// reached returns the addresses to advertise. It prefers the configured address, then the listen
+// advertisedAddrs returns the addresses to advertise. It prefers the configured address, then the listen
 // address, and uses the host's IP address for a wildcard listener.
-func (c *Config) reached(ctx context.Context, bound addresses) addresses {
+func (c *Config) advertisedAddrs(ctx context.Context, bound addresses) addresses {
 	given, _ := parseAdvertise(c.Advertise) // already checked by validate
 
 	var hosts []string // listen addresses that are reachable from other hosts
 	for _, a := range []string{bound.peer, bound.gossip, bound.api} {
-		if !address.Everywhere(a) && !address.Loopback(a) {
+		if !address.IsWildcard(a) && !address.IsLoopback(a) {
 			hosts = append(hosts, a)
 		}
 	}
@@ -103,14 +103,14 @@ func (c *Config) reached(ctx context.Context, bound addresses) addresses {
 		if given != "" {
 			return net.JoinHostPort(host, port)
 		}
-		if address.Everywhere(bound) && len(hosts) == 0 {
-			return address.Beside(bound, own())
+		if address.IsWildcard(bound) && len(hosts) == 0 {
+			return address.ResolveWildcard(bound, own())
 		}
-		return address.Beside(bound, hosts...)
+		return address.ResolveWildcard(bound, hosts...)
 	}
 	near := sync.OnceValue(func() string { return c.ownHost(ctx, c.Join) })
 	far := func() string { // agents may be remote even if all nodes share a host
-		if h := near(); !address.Loopback(h) {
+		if h := near(); !address.IsLoopback(h) {
 			return h
 		}
 		return c.ownHost(ctx, nil)

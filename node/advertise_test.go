@@ -53,12 +53,12 @@ func TestReached(t *testing.T) {
 		{"another's host", "", "127.0.0.1:1", addresses{"[::]:7700", "10.0.0.5:7701", "127.0.0.1:7702"}, addresses{"10.0.0.5:7700", "10.0.0.5:7701", "127.0.0.1:7702"}},
 	} {
 		c := Config{Advertise: x.advertise, Join: strings.Fields(x.join), Logger: slog.New(slog.DiscardHandler)}
-		if got := c.reached(t.Context(), x.bound); got != x.want {
+		if got := c.advertisedAddrs(t.Context(), x.bound); got != x.want {
 			t.Errorf("%s: %+v, want %+v", x.what, got, x.want)
 		}
 	}
 	c := Config{Join: []string{"127.0.0.1:1"}, Logger: slog.New(slog.DiscardHandler)}
-	if got := c.reached(t.Context(), all); got.peer != "127.0.0.1:7701" || got.gossip != "127.0.0.1:7702" || address.Everywhere(got.api) || !strings.HasSuffix(got.api, ":7700") {
+	if got := c.advertisedAddrs(t.Context(), all); got.peer != "127.0.0.1:7701" || got.gossip != "127.0.0.1:7702" || address.IsWildcard(got.api) || !strings.HasSuffix(got.api, ":7700") {
 		t.Errorf("found: %+v", got)
 	}
 }

@@ -113,12 +113,12 @@ func TestAllowanceAcrossCut(t *testing.T) {
 	for _, n := range c.nodes {
 		n.core.Load().agents.Holds.ForgetPromises()
 	}
-	u := b.agents.Holds.UseOf("a")
+	u := b.agents.Holds.UsageOf("a")
 	room := a.agents.Holds.SetAside("a", 1, 1)
 	b.agents.Holds.SetAside("a", 1, 1)
 	sees := func(want int) {
 		c.eventually(fmt.Sprint(want, " seen beyond the cut"), func() error { // an answer that comes too late leaves no room
-			if b.agents.AskElsewhere(t.Context(), "a", u); u.Others != want {
+			if b.agents.QueryUsage(t.Context(), "a", u); u.Others != want {
 				return fmt.Errorf("%d seen, %d were set aside", u.Others, room)
 			}
 			return nil
@@ -147,8 +147,8 @@ func TestAllowanceAlone(t *testing.T) {
 	}
 	k.agents.Holds.Drop(id, l.Epoch)
 	k.agents.Holds.ForgetPromises()
-	u := k.agents.Holds.UseOf("a")
-	if k.agents.AskElsewhere(t.Context(), "a", u); u.Others != 1 {
+	u := k.agents.Holds.UsageOf("a")
+	if k.agents.QueryUsage(t.Context(), "a", u); u.Others != 1 {
 		t.Errorf("%d held by the desk's account, want 1", u.Others)
 	}
 }

@@ -32,7 +32,7 @@ func (n *core) Backup(ctx context.Context, shard uint32, w io.Writer) error {
 		if leader, _ := n.Leaders.Of(shard); leader == 0 {
 			return problem.NoLeader(shard)
 		}
-		return problem.LedElsewhere(shard)
+		return problem.NotShardLeader(shard)
 	case err != nil && ctx.Err() == nil:
 		return fmt.Errorf("node: %w", err)
 	}

@@ -26,7 +26,7 @@ var methodNames = map[route.Method]string{
 	route.MethodShard: "shard", route.MethodChange: "change", route.MethodHosts: "hosts", route.MethodCreate: "create", route.MethodDrop: "drop",
 	route.MethodRetired: "retired", route.MethodNodes: "nodes", route.MethodCosign: "cosign", route.MethodHead: "head", route.MethodLinks: "links",
 	route.MethodLeaf: "leaf", route.MethodFind: "find", route.MethodNewest: "newest", route.MethodOutput: "output", route.MethodOutputs: "outputs",
-	route.MethodFormats: "formats", route.MethodMeans: "means", route.MethodKin: "kin", route.MethodAgentPage: "agent_page",
+	route.MethodFormats: "formats", route.MethodMatchesKey: "means", route.MethodRelatedTasks: "kin", route.MethodAgentPage: "agent_page",
 	route.MethodReservations: "reservations", route.MethodReservation: "reservation", route.MethodHolders: "holders", route.MethodReservationRule: "reservation_rule",
 	route.MethodTokens: "tokens", route.MethodTokenUses: "token_uses", route.MethodClusterKey: "cluster_key", route.MethodKeyring: "keyring", route.MethodIdentity: "identity",
 	route.MethodHandoff: "handoff", route.MethodHandoffs: "handoffs",
@@ -35,7 +35,7 @@ var methodNames = map[route.Method]string{
 	route.MethodCredentials: "credentials", route.MethodPlace: "place", route.MethodWorking: "working", route.MethodBudgets: "budgets", route.MethodCosts: "costs", route.MethodGates: "gates", route.MethodBlueprints: "blueprints",
 }
 
-var noticeNames = map[uint8]string{route.NotifyDepths: "depths", route.NotifyLoad: "load", route.NotifyLoads: "loads", route.NotifyGift: "gift", route.NotifyMail: "mail", route.NotifyBusy: "busy", route.NotifyWitness: "witness", route.NotifyThrottled: "throttled"}
+var noticeNames = map[uint8]string{route.NotifyDepths: "depths", route.NotifyLoad: "load", route.NotifyLoads: "loads", route.NotifyRemoteAssignment: "gift", route.NotifyMail: "mail", route.NotifyBusy: "busy", route.NotifyWitness: "witness", route.NotifyThrottled: "throttled"}
 
 // TestBodiesKeepTheirFields: nodes of two releases read one another's JSON, so
 // no field of testdata/released/messages.txt is ever renamed, retyped or left

@@ -54,7 +54,7 @@ func (c *Config) peerBudget(p *peer.Config) {
 	}
 }
 
-func (c *Config) faceBudget(w *web.Config, s *stream.Config) {
+func (c *Config) apiBudget(w *web.Config, s *stream.Config) {
 	g, arriving := gate.Config{}, int64(0)
 	if b := c.MemoryBudgetBytes; b != 0 {
 		w.MaxBatchBytes = max(int(b/bodyPart), 2*c.MaxPayloadBytes+bodySlackBytes)

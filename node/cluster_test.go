@@ -66,7 +66,7 @@ func (c *testCluster) open(count int, change func(*Config)) {
 	for i := range count {
 		cfg := Config{DataDir: filepath.Join(c.dir, fmt.Sprint("n", i+1)), NodeID: fmt.Sprint("n", i+1), Cluster: c.name(), APIAddr: "127.0.0.1:0",
 			PeerAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", Join: join, BootstrapExpect: min(count, 3), Shards: 2,
-			Logger: slog.New(slog.DiscardHandler), tick: clusterTick, patience: clusterPatience}
+			Logger: slog.New(slog.DiscardHandler), tick: clusterTick, electionTicks: clusterPatience}
 		if change != nil {
 			change(&cfg)
 		}

@@ -160,16 +160,16 @@ type Config struct {
 
 	clock *clock.Clock // ledger clock, from Now and the peers; withDefaults sets Now to its Steady
 
-	hooks      testhook.Hooks     // set by package nodetest only
-	ring       *keyring.Ring      // the cluster's keys; nil without a cluster key
-	healthyFor time.Duration      // tests only; 0: HealthyFor
-	archives   func(string) error // tests only: injects a failure between archiving steps
-	reads      func() uint8       // tests only: the newest ledger format that this node advertises
-	logRetain  uint64             // tests only: raft log entries to retain; 0: default
-	proxy      proxy.Config       // tests only: shorter timeouts for the credential proxy
-	pingAfter  time.Duration      // tests only: idle time before an HTTP/2 ping; 0: pingAfter
-	tick       time.Duration      // tests only: raft tick interval; 0: raftstore's default
-	patience   int                // tests only: election timeout in ticks; 0: raftstore's default
+	hooks         testhook.Hooks     // set by package nodetest only
+	ring          *keyring.Ring      // the cluster's keys; nil without a cluster key
+	healthyFor    time.Duration      // tests only; 0: HealthyFor
+	archives      func(string) error // tests only: injects a failure between archiving steps
+	reads         func() uint8       // tests only: the newest ledger format that this node advertises
+	logRetain     uint64             // tests only: raft log entries to retain; 0: default
+	proxy         proxy.Config       // tests only: shorter timeouts for the credential proxy
+	pingAfter     time.Duration      // tests only: idle time before an HTTP/2 ping; 0: pingAfter
+	tick          time.Duration      // tests only: raft tick interval; 0: raftstore's default
+	electionTicks int                // tests only: election timeout in ticks; 0: raftstore's default
 }
 
 // Edge returns a preset for small devices and memory-constrained programs: under 64 MiB of memory
@@ -224,7 +224,7 @@ func (c Config) withDefaults() Config {
 		}
 	}
 	c.Join = seeds(c.Join)
-	c.enrolled()
+	c.applyEnrolment()
 	def(&c.Cluster, "quorate")
 	def(&c.AuditLevel, audit.AuditHash)
 	def(&c.ArchiveDir, filepath.Join(c.DataDir, "archive"))
@@ -317,7 +317,7 @@ func (c Config) validate() error {
 			bad("OTLP collector: %w", err)
 		}
 	}
-	if x := c.company(); x != nil {
+	if x := c.oidcConfig(); x != nil {
 		if err := x.Check(); err != nil {
 			bad("single sign-on (OIDC): %w", err)
 		}
@@ -325,7 +325,7 @@ func (c Config) validate() error {
 		bad("single sign-on (OIDC): the issuer is missing")
 	}
 	for _, p := range c.AutoApprove {
-		if _, _, err := rules.Approvable(p); err != nil {
+		if _, _, err := rules.ParseAutoApprove(p); err != nil {
 			bad("auto-approve: %w", err)
 		}
 	}

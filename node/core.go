@@ -114,14 +114,14 @@ func newCore(cfg Config, id form.Identity, peers *peer.Transport, fatal func(err
 	n.health = health.New(n.Router, n.audit, n.tasks, n.agents, n.handoffs, n.members)
 	n.health.Checks = []func(context.Context, route.AddCheck){n.access.CheckCallers, n.keys.Check, n.secrets.CheckSecrets, n.secrets.CheckBudgets, n.outlets.Check, n.quality.Check, n.certificates.Check}
 	sc := raftstore.Config{Dir: cfg.DataDir, FS: cfg.FS, RaftID: id.RaftID, Machine: n.machine, Transport: route.RaftTransport{Transport: peers},
-		Logger: cfg.Logger, Now: cfg.clock.Now, OnFatal: fatal, TickInterval: cfg.tick, ElectionTicks: cfg.patience}
+		Logger: cfg.Logger, Now: cfg.clock.Now, OnFatal: fatal, TickInterval: cfg.tick, ElectionTicks: cfg.electionTicks}
 	cfg.storeBudget(&sc, id.Shards)
 	if cfg.logRetain > 0 {
 		sc.LogRetainEntries, sc.LogRetainMax = cfg.logRetain, cfg.logRetain
 	}
 	store, err := raftstore.Open(sc)
 	if err != nil {
-		return nil, &unreadable{id.NodeID, err}
+		return nil, &unreadableDataError{id.NodeID, err}
 	}
 	n.Store = store
 	if store.Fresh() && !id.Joined {
@@ -133,7 +133,7 @@ func newCore(cfg Config, id form.Identity, peers *peer.Transport, fatal func(err
 			store.Close()
 			return nil, err
 		}
-		n.Founded()
+		n.MarkBootstrapped()
 	}
 	n.health.Run()
 	return n, nil
@@ -141,7 +141,7 @@ func newCore(cfg Config, id form.Identity, peers *peer.Transport, fatal func(err
 
 // start starts the replicas and all services.
 func (n *core) start() {
-	n.TellClock() // before any vote
+	n.BroadcastClock() // before any vote
 	n.Store.Start()
 	n.agents.Run()
 	n.tasks.Run()
@@ -169,9 +169,9 @@ func (n *core) stop(ctx context.Context) error {
 		close(n.Leaving)
 	}
 	n.proxy.Flush(ctx)
-	n.members.GiveLeads(ctx)
+	n.members.TransferLeaderships(ctx)
 	n.Stop()
-	n.agents.CloseSeats()
+	n.agents.CloseSlots()
 	n.TasksWG.Wait()
 	return n.Store.Close()
 }
@@ -182,7 +182,7 @@ func (n *core) machine(shard uint32, r raftstore.Reader, j raftstore.Journal) (r
 		n.Control.Reset(r, j)
 		return n.Control, nil
 	}
-	d := n.agents.NewDesk(shard)
+	d := n.agents.NewTable(shard)
 	m := &route.TaskMachine{Shard: shard, Desk: d, Notify: n.taskEvents, Mail: n.Mail, OnLead: n.onLead, OnFollow: n.onFollow, Waits: n.Counters.ApplyWaits}
 	m.Mu.Tasks, m.Reserved.Changed = ledger.NewTasks(shard, r, j.Append), n.reserve.Changed
 	m.Mu.Tasks.KeepCommands() // log entries own their memory
@@ -213,15 +213,15 @@ func (n *core) onLead(shard uint32, term uint64) {
 		n.agents.ControlLed()
 		n.Background(n.members.Announce)
 	} else {
-		n.Background(func() { n.agents.StartDesk(shard, term) })
+		n.Background(func() { n.agents.StartTable(shard, term) })
 	}
 	n.Leaders.Set(shard, n.ID.RaftID)
-	n.TellLeader(shard, n.ID.RaftID)
+	n.LogLeader(shard, n.ID.RaftID)
 	n.Background(func() { // in this order: the newest ledger format implies the newest audit format
 		n.audit.RaiseAuditFormat(shard)
 		n.RaiseFormat(shard)
 	})
-	n.LeadsNews()
+	n.AnnounceLeaderships()
 	n.reserve.Changed(shard)
 }
 
@@ -230,5 +230,5 @@ func (n *core) onFollow(shard uint32, leader uint64) {
 		leader = 0 // elected, but the term's first entry is not applied yet
 	}
 	n.Leaders.Set(shard, leader)
-	n.TellLeader(shard, leader)
+	n.LogLeader(shard, leader)
 }

@@ -24,7 +24,7 @@
 //  1. tasks.Submit validates the task and assigns an ID that encodes its shard.
 //  2. route.Do, the entry point for all writes, sends the command to the shard's
 //     leader. The leader proposes it, and ledger.Apply runs on every replica.
-//  3. The leader's lease table (lease.Desk) passes the ready task to the scheduler.
+//  3. The leader's lease table (lease.Table) passes the ready task to the scheduler.
 //  4. The scheduler picks the best-ranked agent waiting on this node, or a much
 //     better one on another node. If no local agent is waiting, it queues the task,
 //     and agents on other nodes fetch it when they have capacity.
@@ -38,7 +38,7 @@
 //
 //	replicated ledger  tasks, keys, attempts, ended epochs, agents, nodes, audit
 //	                   records, handoff offers and the leases of offered tasks
-//	leader's memory    open leases with their expiry, start and progress (lease.Desk)
+//	leader's memory    open leases with their expiry, start and progress (lease.Table)
 //	node's memory      its agents' connections and leases (lease.Holdings), and the
 //	                   peers' queue depths and idle agents (agents)
 //

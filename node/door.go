@@ -42,7 +42,7 @@ func (n *Node) listenAPI() (err error) {
 		}
 		n.api = tls.NewListener(n.api, s.Config())
 	case n.cfg.ring != nil:
-		n.api = secure.Either(n.api, n.cfg.ring.API(n.names), func() bool { return !n.asks.Load() })
+		n.api = secure.OptionalTLS(n.api, n.cfg.ring.API(n.names), func() bool { return !n.requireToken.Load() })
 	}
 	return nil
 }
@@ -53,7 +53,7 @@ func (n *Node) names() []string {
 	if own, err := os.Hostname(); err == nil {
 		names = append(names, own)
 	}
-	for _, addr := range []string{n.cfg.APIAddr, n.told.Load().api} {
+	for _, addr := range []string{n.cfg.APIAddr, n.advertised.Load().api} {
 		if host, _, err := net.SplitHostPort(addr); err == nil {
 			names = append(names, host)
 		}
@@ -77,14 +77,14 @@ func (n *Node) scheme() string {
 	return "http://"
 }
 
-// door authenticates API callers.
-type door struct {
+// apiAuthenticator authenticates API callers.
+type apiAuthenticator struct {
 	n *Node
-	access.Door
+	access.Authenticator
 }
 
-func newDoor(n *Node) *door {
-	return &door{n, access.Door{Access: func() (*access.Access, error) {
+func newAPIAuthenticator(n *Node) *apiAuthenticator {
+	return &apiAuthenticator{n, access.Authenticator{Access: func() (*access.Access, error) {
 		c, err := n.member()
 		if err != nil {
 			return nil, err
@@ -93,25 +93,25 @@ func newDoor(n *Node) *door {
 	}}}
 }
 
-// Enter implements ops.Door.
-func (d *door) Enter(r *http.Request, o *ops.Operation) (context.Context, func(), error) {
-	if d.n.asks.Load() {
-		return d.Door.Enter(r, o)
+// Enter implements ops.Authenticator.
+func (d *apiAuthenticator) Enter(r *http.Request, o *ops.Operation) (context.Context, func(), error) {
+	if d.n.requireToken.Load() {
+		return d.Authenticator.Enter(r, o)
 	}
 	return d.Welcome(r, o, d.n.cfg.ring != nil)
 }
 
-// company returns the console's single sign-on (OIDC) configuration, or nil.
-func (c *Config) company() *console.Company {
+// oidcConfig returns the console's single sign-on (OIDC) configuration, or nil.
+func (c *Config) oidcConfig() *console.OIDC {
 	if c.OIDCIssuer == "" {
 		return nil
 	}
-	return &console.Company{Issuer: c.OIDCIssuer, Client: c.OIDCClient, Secret: c.OIDCSecretFile, Groups: c.OIDCGroups}
+	return &console.OIDC{Issuer: c.OIDCIssuer, Client: c.OIDCClient, Secret: c.OIDCSecretFile, Groups: c.OIDCGroups}
 }
 
-// proxied returns the handler of the credential proxy. It always requires a token, even if the API
+// proxyHandler returns the handler of the credential proxy. It always requires a token, even if the API
 // does not.
-func (n *Node) proxied(d *door) func(http.ResponseWriter, *http.Request) error {
+func (n *Node) proxyHandler(d *apiAuthenticator) func(http.ResponseWriter, *http.Request) error {
 	use := &ops.Operation{Name: "use_credential", Scope: ops.Work, Bound: true}
 	return func(w http.ResponseWriter, r *http.Request) error {
 		ctx, leave, err := d.Prove(r, proxy.TokenOf(r), use)

@@ -117,7 +117,7 @@ func (e *embedded) add(p *stream.Pipe) bool {
 	return true
 }
 
-var errEmbeddedStays = errors.New("an embedded handler did not return after its context was cancelled")
+var errHandlerStuck = errors.New("an embedded handler did not return after its context was cancelled")
 
 // close drains the agents, then cancels those that are still running.
 func (e *embedded) close() error {
@@ -145,7 +145,7 @@ func (e *embedded) close() error {
 	if within(idle, embeddedCut) {
 		return nil
 	}
-	return errEmbeddedStays
+	return errHandlerStuck
 }
 
 func within(done <-chan struct{}, limit time.Duration) bool {

@@ -65,8 +65,8 @@ func (n *Node) EnrolNode(ctx context.Context) (api.Enrolment, error) {
 	})
 }
 
-// enrolPatience is how long Enrol retries while no member responds.
-const enrolPatience = 10 * time.Second
+// enrolTimeout is how long Enrol retries while no member responds.
+const enrolTimeout = 10 * time.Second
 
 // seedsFile stores the join addresses to use when Config.Join is empty.
 const seedsFile = "seeds"
@@ -88,7 +88,7 @@ func Enrol(ctx context.Context, dir, text string) (api.Enrolment, error) {
 	if err != nil {
 		return e, err
 	}
-	cl, err := client.New(client.Config{URLs: in.API, TLS: conf, Token: in.Token, Patience: enrolPatience})
+	cl, err := client.New(client.Config{URLs: in.API, TLS: conf, Token: in.Token, Patience: enrolTimeout})
 	if err != nil {
 		return e, err
 	}
@@ -111,8 +111,8 @@ func Enrol(ctx context.Context, dir, text string) (api.Enrolment, error) {
 	return e, err
 }
 
-// enrolled fills in the cluster name and join addresses from the data directory.
-func (c *Config) enrolled() {
+// applyEnrolment fills in the cluster name and join addresses from the data directory.
+func (c *Config) applyEnrolment() {
 	disk := files.FS{FS: c.FS}
 	if id, err := form.Load(disk, c.DataDir); err == nil && c.Cluster == "" {
 		c.Cluster = id.Cluster

@@ -33,26 +33,26 @@ func (l *lines) String() string {
 // TestHeadlessIsExplained: a node that knows no leader for a while says once
 // what its replica knows about it, and when there is one again.
 func TestHeadlessIsExplained(t *testing.T) {
-	var h route.Headless
+	var h route.Leaderless
 	led := map[uint32]uint64{1: 7}
 	leader := func(s uint32) uint64 { return led[s] }
 	began := time.Now()
 	want := func(after time.Duration, due, back int) {
 		t.Helper()
-		if d, b := h.Look(began.Add(after), 2, leader); len(d) != due || len(b) != back {
+		if d, b := h.Check(began.Add(after), 2, leader); len(d) != due || len(b) != back {
 			t.Errorf("after %v: due %v, back %v", after, d, b)
 		}
 	}
 	want(0, 0, 0)
-	want(route.HeadlessAfter-1, 0, 0)
-	want(route.HeadlessAfter, 1, 0)
-	want(2*route.HeadlessAfter, 0, 0) // said once
+	want(route.LeaderlessAfter-1, 0, 0)
+	want(route.LeaderlessAfter, 1, 0)
+	want(2*route.LeaderlessAfter, 0, 0) // said once
 	led[0] = 7
-	want(2*route.HeadlessAfter, 0, 1)
+	want(2*route.LeaderlessAfter, 0, 1)
 	led[0] = 0
-	want(3*route.HeadlessAfter, 0, 0)
+	want(3*route.LeaderlessAfter, 0, 0)
 	led[0] = 7 // soon enough to say nothing
-	want(3*route.HeadlessAfter+1, 0, 0)
+	want(3*route.LeaderlessAfter+1, 0, 0)
 
 	t.Parallel()
 	var log lines
@@ -70,7 +70,7 @@ func TestHeadlessIsExplained(t *testing.T) {
 		}
 		return nil
 	})
-	why := last.members.WhyHeadless(1)
+	why := last.members.WhyLeaderless(1)
 	for _, part := range []string{"term ", "vote ", "heard from: ", "disk stalled false", "n1 down since", "n2 down since", "requests for votes held: "} {
 		if !strings.Contains(why, part) {
 			t.Errorf("%q is missing in %q", part, why)

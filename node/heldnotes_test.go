@@ -26,7 +26,7 @@ func TestHolderKeepsItsTaskThroughARestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.close()
-	notes, err := os.ReadFile(filepath.Join(c.dir, "n1", lease.HeldNotes))
+	notes, err := os.ReadFile(filepath.Join(c.dir, "n1", lease.SavedLeasesFile))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +48,7 @@ func TestHolderKeepsItsTaskThroughARestart(t *testing.T) {
 	}
 	c.close()
 	// Notes from before it ended take nothing back.
-	if err := os.WriteFile(filepath.Join(c.dir, "n1", lease.HeldNotes), notes, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(c.dir, "n1", lease.SavedLeasesFile), notes, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	c.open(1, single)

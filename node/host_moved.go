@@ -16,12 +16,12 @@ import (
 // with a fixed listen or advertise address keeps it. A node that advertises a DNS name follows that
 // name.
 
-// hostPause is the interval between checks of the host's addresses.
-const hostPause = 3 * time.Second
+// hostPollInterval is the interval between checks of the host's addresses.
+const hostPollInterval = 3 * time.Second
 
-// namePause is the interval between DNS lookups of the advertised gossip name. Gossip carries only
+// dnsPollInterval is the interval between DNS lookups of the advertised gossip name. Gossip carries only
 // IP addresses; other nodes resolve the API and peer names themselves.
-const namePause = 10 * time.Second
+const dnsPollInterval = 10 * time.Second
 
 // bound returns the node's listen addresses.
 func (n *Node) bound() addresses { return addresses{n.APIAddr(), n.PeerAddr(), n.cfg.GossipAddr} }
@@ -32,11 +32,11 @@ func (n *Node) bound() addresses { return addresses{n.APIAddr(), n.PeerAddr(), n
 // several addresses.
 func (n *Node) followHost(here []netip.Addr, told addresses) {
 	b := n.bound()
-	if !address.Everywhere(b.api) && !address.Everywhere(b.peer) && !address.Everywhere(b.gossip) || n.cfg.GossipListener != nil { // restarting gossip would close that listener
+	if !address.IsWildcard(b.api) && !address.IsWildcard(b.peer) && !address.IsWildcard(b.gossip) || n.cfg.GossipListener != nil { // restarting gossip would close that listener
 		return
 	}
 	sure := false
-	t := time.NewTicker(hostPause)
+	t := time.NewTicker(hostPollInterval)
 	defer t.Stop()
 	for {
 		select {
@@ -54,8 +54,8 @@ func (n *Node) followHost(here []netip.Addr, told addresses) {
 		if len(now) == 0 || !(forming && sure) && !told.lost(now) {
 			continue
 		}
-		if to := n.cfg.reached(n.ctx, b); to != told {
-			n.told.Store(&to)
+		if to := n.cfg.advertisedAddrs(n.ctx, b); to != told {
+			n.advertised.Store(&to)
 			if err := n.move(); err != nil {
 				n.cfg.Logger.Warn("the host's address changed, but it cannot be advertised yet", "layer", "L3", "error", err)
 				sure = false // retry
@@ -90,9 +90,9 @@ func (n *Node) followName(pause time.Duration, lookup func(context.Context, stri
 		if ips := lookup(n.ctx, given.gossip); !again && (len(ips) == 0 || slices.Contains(ips, at.Addr().Unmap())) {
 			continue
 		} else if len(ips) > 0 {
-			told := *n.told.Load()
+			told := *n.advertised.Load()
 			told.gossip = net.JoinHostPort(ips[0].String(), port)
-			n.told.Store(&told)
+			n.advertised.Store(&told)
 		}
 		if err = n.move(); err != nil {
 			n.cfg.Logger.Warn("the advertised name resolves to a new address, which cannot be advertised yet", "layer", "L3", "error", err)
@@ -114,7 +114,7 @@ func (a addresses) lost(here []netip.Addr) bool {
 func (n *Node) move() error {
 	n.moving.Lock()
 	defer n.moving.Unlock()
-	told := n.told.Load()
+	told := n.advertised.Load()
 	n.moved.Store(n.cfg.Now().UnixNano())
 	n.former.Move(told.peer)
 	old := n.gossip.Load()
@@ -130,7 +130,7 @@ func (n *Node) move() error {
 	}
 	n.cfg.Logger.Info("the host's address changed; advertising the new address", "layer", "L3", "api", told.api, "peer", told.peer, "gossip", n.GossipAddr())
 	if c := n.core.Load(); c != nil {
-		c.signIn(&n.told, Version())
+		c.registerAddrs(&n.advertised, Version())
 	}
 	return nil
 }

@@ -61,14 +61,14 @@ func TestMovedHosts(t *testing.T) {
 	for i, n := range c.nodes {
 		c.eventually("ready", n.Ready)
 		was, to := fmt.Sprintf("127.0.0.%d:", i+1), fmt.Sprintf("127.0.1.%d:", i+1)
-		told := n.told.Load()
-		n.told.Store(&addresses{strings.Replace(told.api, was, to, 1), strings.Replace(told.peer, was, to, 1), strings.Replace(told.gossip, was, to, 1)})
+		told := n.advertised.Load()
+		n.advertised.Store(&addresses{strings.Replace(told.api, was, to, 1), strings.Replace(told.peer, was, to, 1), strings.Replace(told.gossip, was, to, 1)})
 		if err := n.move(); err != nil {
 			t.Fatal(err)
 		}
 		for _, other := range c.nodes {
 			c.eventually("the new address", func() error {
-				if all := other.core.Load().agents.APIAddrs(); !slices.Contains(all, n.told.Load().api) {
+				if all := other.core.Load().agents.APIAddrs(); !slices.Contains(all, n.advertised.Load().api) {
 					return fmt.Errorf("%s tells agents of %q", other.NodeID(), all)
 				}
 				if seen := other.members(); len(seen) != 3 || !strings.HasPrefix(seen[i].Addr, to) || !strings.HasPrefix(seen[i].Meta.PeerAddr, to) {
@@ -101,14 +101,14 @@ func TestFollowsItsHost(t *testing.T) {
 	}
 	c.nodes = append(c.nodes, n)
 	c.eventually("ready", n.Ready)
-	right := n.told.Load().api
-	old := *n.told.Load()
+	right := n.advertised.Load().api
+	old := *n.advertised.Load()
 	old.api = "198.51.100.1:7700"
-	n.told.Store(&old)
+	n.advertised.Store(&old)
 	n.wg.Go(func() { n.followHost(nil, old) })
 	c.eventually("its address", func() error {
-		if agents := n.core.Load().agents.APIAddrs(); n.told.Load().api != right || !slices.Contains(agents, right) {
-			return fmt.Errorf("the others are told %+v, and agents %q; want %s", *n.told.Load(), agents, right)
+		if agents := n.core.Load().agents.APIAddrs(); n.advertised.Load().api != right || !slices.Contains(agents, right) {
+			return fmt.Errorf("the others are told %+v, and agents %q; want %s", *n.advertised.Load(), agents, right)
 		}
 		return nil
 	})

@@ -29,10 +29,10 @@ import (
 func (n *Node) joinLoop(id form.Identity) {
 	last := ""
 	for n.ctx.Err() == nil {
-		err := n.askToJoin(id)
+		err := n.requestJoin(id)
 		if c := n.core.Load(); c != nil && c.Serving() {
 			n.gateway.Store(false)
-			c.signIn(&n.told, Version())
+			c.registerAddrs(&n.advertised, Version())
 			n.setMeta(id)
 			n.gossipChanged()
 			n.cfg.Logger.Info("this node is now a member", "layer", "L5")
@@ -52,7 +52,7 @@ func (n *Node) joinLoop(id form.Identity) {
 		}
 		last = text
 		n.joinWaits.Store(&text)
-		t := time.NewTimer(members.JoinPause)
+		t := time.NewTimer(members.JoinRetryInterval)
 		select {
 		case <-t.C:
 		case <-n.changed: // gossip may have found more members
@@ -63,10 +63,10 @@ func (n *Node) joinLoop(id form.Identity) {
 	}
 }
 
-// askToJoin sends a join request to each member in turn, and opens this node's store when one
+// requestJoin sends a join request to each member in turn, and opens this node's store when one
 // accepts.
-func (n *Node) askToJoin(id form.Identity) error {
-	told := n.told.Load()
+func (n *Node) requestJoin(id form.Identity) error {
+	told := n.advertised.Load()
 	j := api.JoinRequest{ClusterID: id.ClusterID.String(), RaftID: fmt.Sprintf("%016x", id.RaftID), NodeID: id.NodeID,
 		PeerAddr: told.peer, APIAddr: told.api, GossipAddr: told.gossip, Version: Version()}
 	err := errors.New("no member of the cluster is known yet")
@@ -74,8 +74,8 @@ func (n *Node) askToJoin(id form.Identity) error {
 		if m.Meta.ClusterID != id.ClusterID || m.Meta.Gateway || m.NodeID == id.NodeID || m.Meta.APIAddr == "" {
 			continue
 		}
-		var a joined
-		if a, err = n.joinByPeer(m.Meta.PeerAddr, j); errors.Is(err, errNoAnswer) && n.cfg.ring == nil {
+		var a joinResponse
+		if a, err = n.joinByPeer(m.Meta.PeerAddr, j); errors.Is(err, errJoinUnsupported) && n.cfg.ring == nil {
 			a.Authentication = api.AuthNone                             // such a member requires no token
 			a.JoinAnswer, err = n.postJoin("http://"+m.Meta.APIAddr, j) // older releases accept joins only over HTTP
 		}
@@ -86,16 +86,16 @@ func (n *Node) askToJoin(id form.Identity) error {
 			}
 			continue
 		}
-		return n.letIn(id, a)
+		return n.onAdmitted(id, a)
 	}
 	return err
 }
 
-// joinWord prefixes a join request, to distinguish it from bootstrap requests.
-const joinWord = "join "
+// joinPrefix prefixes a join request, to distinguish it from bootstrap requests.
+const joinPrefix = "join "
 
-// joined is the response to a join request.
-type joined struct {
+// joinResponse is the response to a join request.
+type joinResponse struct {
 	api.JoinAnswer
 	Error *api.Error `json:"error,omitempty"`
 
@@ -104,7 +104,7 @@ type joined struct {
 }
 
 // mode returns the cluster's authentication mode. Earlier releases send only Open.
-func (a joined) mode() string {
+func (a joinResponse) mode() string {
 	switch {
 	case a.Authentication != "":
 		return a.Authentication
@@ -116,47 +116,47 @@ func (a joined) mode() string {
 
 // joinByPeer sends a join request over the peer transport, which authenticates nodes and works even
 // if the member's API is on loopback.
-func (n *Node) joinByPeer(addr string, j api.JoinRequest) (joined, error) {
+func (n *Node) joinByPeer(addr string, j api.JoinRequest) (joinResponse, error) {
 	body, err := json.Marshal(j)
 	if err != nil {
-		return joined{}, err
+		return joinResponse{}, err
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, members.JoinTimeout)
 	defer cancel()
-	b, err := n.peers.CallForm(ctx, addr, append([]byte(joinWord), body...))
+	b, err := n.peers.CallForm(ctx, addr, append([]byte(joinPrefix), body...))
 	if err != nil {
-		return joined{}, err
+		return joinResponse{}, err
 	}
-	var a joined
+	var a joinResponse
 	if err := json.Unmarshal(b, &a); err != nil || a.Error == nil && len(a.Members) == 0 {
-		return joined{}, fmt.Errorf("%s: %w", addr, errNoAnswer)
+		return joinResponse{}, fmt.Errorf("%s: %w", addr, errJoinUnsupported)
 	}
 	if a.Error != nil {
-		return joined{}, a.Error
+		return joinResponse{}, a.Error
 	}
 	return a, nil
 }
 
-// errNoAnswer indicates that the member does not support joins over the peer transport.
-var errNoAnswer = errors.New("invalid response to the join request")
+// errJoinUnsupported indicates that the member does not support joins over the peer transport.
+var errJoinUnsupported = errors.New("invalid response to the join request")
 
-// answerStranger handles requests from nodes that are not peers: bootstrap requests, join requests,
+// handleNonPeer handles requests from nodes that are not peers: bootstrap requests, join requests,
 // and node list requests from nodes that may have been removed.
-func (n *Node) answerStranger(req []byte) []byte {
+func (n *Node) handleNonPeer(req []byte) []byte {
 	ctx, cancel := context.WithTimeout(n.ctx, members.JoinTimeout)
 	defer cancel()
-	if string(req) == members.NodesWord {
+	if string(req) == members.NodeListRequest {
 		list, err := n.Nodes(ctx)
 		if err != nil {
 			return nil // the caller tries other nodes
 		}
 		return encoded(list)
 	}
-	body, joins := bytes.CutPrefix(req, []byte(joinWord))
+	body, joins := bytes.CutPrefix(req, []byte(joinPrefix))
 	if !joins {
 		return n.former.Answer(req)
 	}
-	a := joined{Authentication: *n.authMode.Load()}
+	a := joinResponse{Authentication: *n.authMode.Load()}
 	if n.cfg.ring != nil {
 		a.Seal = n.cfg.ring.Now().Seal
 	}
@@ -166,7 +166,7 @@ func (n *Node) answerStranger(req []byte) []byte {
 		a.JoinAnswer, err = n.Join(ctx, j)
 	}
 	if err != nil {
-		a = joined{Error: problem.From(err)}
+		a = joinResponse{Error: problem.From(err)}
 	}
 	return encoded(a)
 }
@@ -211,8 +211,8 @@ func (n *Node) postJoin(base string, j api.JoinRequest) (api.JoinAnswer, error) 
 	return a, json.Unmarshal(b, &a)
 }
 
-// letIn opens the store if necessary, and records the members to contact.
-func (n *Node) letIn(id form.Identity, a joined) error {
+// onAdmitted opens the store if necessary, and records the members to contact.
+func (n *Node) onAdmitted(id form.Identity, a joinResponse) error {
 	var contacts []lease.NodeRef
 	for _, m := range a.Members {
 		raftID, err := strconv.ParseUint(m.RaftID, 16, 64)

@@ -112,7 +112,7 @@ func TestJournalIsMended(t *testing.T) {
 	}
 	whole("a damaged hash")
 	for seq := range uint64(9) {
-		if _, err := core.audit.LeafHere(t.Context(), route.ShardQuestion{Shard: 1, From: seq + 1, To: 10}); err != nil {
+		if _, err := core.audit.LeafHere(t.Context(), route.ShardRequest{Shard: 1, From: seq + 1, To: 10}); err != nil {
 			t.Errorf("record %d is not proved: %v", seq+1, err)
 		}
 	}

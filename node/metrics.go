@@ -8,9 +8,9 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// outsideMetrics returns the metrics handler of a non-member: a gateway, or a node whose cluster
+// nonMemberMetrics returns the metrics handler of a non-member: a gateway, or a node whose cluster
 // has not formed yet.
-func (n *Node) outsideMetrics() http.Handler {
+func (n *Node) nonMemberMetrics() http.Handler {
 	r := route.ProcessMetrics(Version())
 	members := prometheus.NewGauge(prometheus.GaugeOpts{Name: "quorate_l5_gateway_members", Help: "Cluster members that this gateway can forward requests to."})
 	for _, u := range n.Gateway() {

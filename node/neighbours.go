@@ -42,7 +42,7 @@ func (n *Node) members() []gossip.Member {
 	all := g.Members()
 	for i := range all { // older releases may advertise a wildcard address
 		m := &all[i]
-		m.Meta.PeerAddr, m.Meta.APIAddr = address.Beside(m.Meta.PeerAddr, m.Addr), address.Beside(m.Meta.APIAddr, m.Addr)
+		m.Meta.PeerAddr, m.Meta.APIAddr = address.ResolveWildcard(m.Meta.PeerAddr, m.Addr), address.ResolveWildcard(m.Meta.APIAddr, m.Addr)
 	}
 	return all
 }
@@ -84,16 +84,16 @@ func (n *Node) gossipChanged() {
 	}
 }
 
-// foreign handles a node of a different cluster with the same name. A working cluster ignores it.
+// onForeignNode handles a node of a different cluster with the same name. A working cluster ignores it.
 // If this node was configured to join that node and reaches none of its own peers, it is
 // misconfigured and stops.
-func (n *Node) foreign(m gossip.Member) {
+func (n *Node) onForeignNode(m gossip.Member) {
 	c := n.core.Load()
 	if c == nil {
 		return
 	}
 	others := c.Others()
-	alone := len(others) > 0 || n.cfg.Now().Sub(n.opened) < strayTime
+	alone := len(others) > 0 || n.cfg.Now().Sub(n.opened) < wrongClusterWindow
 	for _, v := range others {
 		alone = alone && !n.peers.Up(v.RaftID)
 	}
@@ -105,17 +105,17 @@ func (n *Node) foreign(m gossip.Member) {
 		n.cfg.DataDir, c.ID.ClusterID, m.Addr, form.ID(m.Meta.ClusterID)))
 }
 
-// A node that is pointed at the wrong cluster stops within strayTime of its start, or after
-// straySeeds rejections while it knows no other node.
+// A node that is pointed at the wrong cluster stops within wrongClusterWindow of its start, or after
+// maxSeedRejections rejections while it knows no other node.
 const (
-	strayTime  = 10 * time.Second
-	straySeeds = 3
+	wrongClusterWindow = 10 * time.Second
+	maxSeedRejections  = 3
 )
 
 // refusedBySeed handles a seed that rejects this node's gossip. If this node has no cluster and
 // reaches no other node, its cluster name is probably wrong, and it stops.
 func (n *Node) refusedBySeed(seed string, err error) {
-	if n.core.Load() != nil || n.gateway.Load() || n.refusals.Add(1) < straySeeds || len(n.members()) > 1 {
+	if n.core.Load() != nil || n.gateway.Load() || n.refusals.Add(1) < maxSeedRejections || len(n.members()) > 1 {
 		return
 	}
 	n.fail(fmt.Errorf("the node at %s rejected this node (%s): it probably does not belong to cluster %q; set the correct name with --cluster",
@@ -126,18 +126,18 @@ func (n *Node) refusedBySeed(seed string, err error) {
 // restart.
 const movedTime = 20 * time.Second
 
-// twinSeen handles a known node ID that appears at a different address. Either that node restarted
+// onDuplicateID handles a known node ID that appears at a different address. Either that node restarted
 // there, or a second process uses its ID.
-func (n *Node) twinSeen(m gossip.Member) {
+func (n *Node) onDuplicateID(m gossip.Member) {
 	c := n.core.Load()
 	switch {
 	case m.NodeID != n.id.NodeID && c != nil && n.follow(c, m):
 	case m.NodeID != n.id.NodeID:
-		if n.twins.allow(n.cfg.Now()) {
+		if n.duplicateIDLog.allow(n.cfg.Now()) {
 			n.cfg.Logger.Warn("two processes use the same node ID", "layer", "L5", "peer", m.NodeID, "addr", m.Addr)
 		}
 	case n.cfg.Now().Sub(n.opened) < movedTime, n.cfg.Now().UnixNano()-n.moved.Load() < int64(movedTime):
-		if n.twins.allow(n.cfg.Now()) {
+		if n.duplicateIDLog.allow(n.cfg.Now()) {
 			n.cfg.Logger.Warn("peers know this node ID at a different address; unless that was this node's previous address, another process uses its ID", "layer", "L5", "addr", m.Addr)
 		}
 	case c == nil && !n.gateway.Load():
@@ -154,7 +154,7 @@ func (n *Node) follow(c *core, m gossip.Member) bool {
 	for _, v := range c.Others() {
 		if v.NodeID == m.NodeID && v.RaftID == m.Meta.RaftID {
 			if !n.peers.Up(v.RaftID) {
-				n.peers.SetPeer(v.RaftID, v.NodeID, address.Beside(m.Meta.PeerAddr, m.Addr))
+				n.peers.SetPeer(v.RaftID, v.NodeID, address.ResolveWildcard(m.Meta.PeerAddr, m.Addr))
 			}
 			return true
 		}
@@ -162,8 +162,8 @@ func (n *Node) follow(c *core, m gossip.Member) bool {
 	return false
 }
 
-// signIn registers this node's current addresses in the control shard, in the background.
-func (n *core) signIn(told *atomic.Pointer[addresses], version string) {
+// registerAddrs registers this node's current addresses in the control shard, in the background.
+func (n *core) registerAddrs(told *atomic.Pointer[addresses], version string) {
 	n.Background(func() {
 		for n.Ctx.Err() == nil {
 			at := told.Load() // reload on each retry: the address may have changed
@@ -172,7 +172,7 @@ func (n *core) signIn(told *atomic.Pointer[addresses], version string) {
 			if a.Err != nil {
 				continue
 			}
-			n.Background(n.audit.EnterKey)
+			n.Background(n.audit.RegisterKey)
 			if a.Outcome.Code != ledger.OK {
 				n.Cfg.Logger.Error("failed to register this node in the control shard", "layer", "L5", "code", a.Outcome.Code.String(), "detail", a.Outcome.Detail)
 			}

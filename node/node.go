@@ -26,32 +26,32 @@ import (
 
 // Node is one Quorate peer. Once the cluster has formed, it is either a member or a gateway.
 type Node struct {
-	cfg    Config
-	lock   io.Closer
-	id     form.Identity
-	told   atomic.Pointer[addresses] // advertised addresses
-	former *form.Former
-	peers  *peer.Transport
-	asks   atomic.Bool                   // whether the API requires a token
-	socket *http.Server                  // the admin socket
-	gossip atomic.Pointer[gossip.Gossip] // nil until gossip is open; its callbacks may run earlier
-	server *http.Server
-	lines  stream.Lines // framed connections, which the server does not track
-	api    net.Listener
+	cfg          Config
+	lock         io.Closer
+	id           form.Identity
+	advertised   atomic.Pointer[addresses] // advertised addresses
+	former       *form.Former
+	peers        *peer.Transport
+	requireToken atomic.Bool                   // whether the API requires a token
+	socket       *http.Server                  // the admin socket
+	gossip       atomic.Pointer[gossip.Gossip] // nil until gossip is open; its callbacks may run earlier
+	server       *http.Server
+	lines        stream.FramedConns // framed connections, which the server does not track
+	api          net.Listener
 
-	embedded  *embedded
-	authMode  atomic.Pointer[string] // the authentication mode that the data directory records
-	core      atomic.Pointer[core]   // nil while forming, and on a gateway
-	gateway   atomic.Bool
-	opened    time.Time
-	moved     atomic.Int64           // time of the last address change, in Unix nanoseconds
-	moving    sync.Mutex             // serializes address changes
-	malformed seldom                 // limits warnings about malformed raft messages
-	twins     seldom                 // limits warnings about duplicate node IDs
-	refusals  atomic.Int32           // rejections by seeds
-	joinWaits atomic.Pointer[string] // why this node is not a member yet
-	changed   chan struct{}          // capacity 1: gossip's members changed
-	fatal     chan error             // capacity 1
+	embedded       *embedded
+	authMode       atomic.Pointer[string] // the authentication mode that the data directory records
+	core           atomic.Pointer[core]   // nil while forming, and on a gateway
+	gateway        atomic.Bool
+	opened         time.Time
+	moved          atomic.Int64           // time of the last address change, in Unix nanoseconds
+	moving         sync.Mutex             // serializes address changes
+	malformed      logLimiter             // limits warnings about malformed raft messages
+	duplicateIDLog logLimiter             // limits warnings about duplicate node IDs
+	refusals       atomic.Int32           // rejections by seeds
+	joinWaits      atomic.Pointer[string] // why this node is not a member yet
+	changed        chan struct{}          // capacity 1: gossip's members changed
+	fatal          chan error             // capacity 1
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -104,7 +104,7 @@ func (n *Node) open() (err error) {
 		return startError(1, err)
 	}
 	n.cfg.Logger = n.cfg.Logger.With("node", n.id.NodeID)
-	if err = n.guard(decision); err != nil {
+	if err = n.setupSecurity(decision); err != nil {
 		return startError(2, err)
 	}
 	if err = n.listenAPI(); err != nil {
@@ -121,14 +121,14 @@ func (n *Node) open() (err error) {
 		return startError(2, fmt.Errorf("peer address: %w", err))
 	}
 	here := gossip.HostIPs()
-	told := n.cfg.reached(n.ctx, n.bound())
-	n.told.Store(&told)
+	told := n.cfg.advertisedAddrs(n.ctx, n.bound())
+	n.advertised.Store(&told)
 	n.former, err = form.New(form.Config{FS: files.FS{FS: n.cfg.FS}, Dir: n.cfg.DataDir, Identity: n.id, PeerAddr: told.peer, Expect: n.cfg.BootstrapExpect,
 		Shards: uint32(n.cfg.Shards) + 1, Candidates: n.candidates, Changed: n.changed, Silent: n.silentSeeds, Seeds: len(n.cfg.Join), Call: n.peers.CallForm, Logger: n.cfg.Logger})
 	if err != nil {
 		return startError(5, err)
 	}
-	n.peers.SetForm(n.answerStranger)
+	n.peers.SetForm(n.handleNonPeer)
 	n.peers.SetHandler(n)
 	if !n.id.ClusterID.IsZero() && (!n.id.Joined || n.wasMember()) {
 		if err := n.join(n.id); err != nil { // an existing member fails here if its data is unreadable
@@ -140,7 +140,7 @@ func (n *Node) open() (err error) {
 		return startError(3, fmt.Errorf("gossip address: %w", err))
 	}
 	n.loop(func() { n.followHost(here, told) })
-	n.loop(func() { n.followName(namePause, gossip.Lookup) })
+	n.loop(func() { n.followName(dnsPollInterval, gossip.Lookup) })
 	n.gossipChanged()
 	if c := n.core.Load(); c != nil {
 		c.start()
@@ -148,7 +148,7 @@ func (n *Node) open() (err error) {
 			n.gateway.Store(true)
 			n.starting(func() { n.joinLoop(n.id) })
 		} else {
-			c.signIn(&n.told, Version())
+			c.registerAddrs(&n.advertised, Version())
 		}
 	} else {
 		n.starting(n.form)
@@ -164,15 +164,15 @@ func (n *Node) openGossip(id form.Identity) error {
 		r := n.cfg.ring.Now()
 		keys = r.Gossip()
 	}
-	g, err := gossip.Open(gossip.Config{Keys: keys, Cluster: n.cfg.Cluster, NodeID: id.NodeID, BindAddr: n.cfg.GossipAddr, AdvertiseAddr: n.told.Load().gossip,
+	g, err := gossip.Open(gossip.Config{Keys: keys, Cluster: n.cfg.Cluster, NodeID: id.NodeID, BindAddr: n.cfg.GossipAddr, AdvertiseAddr: n.advertised.Load().gossip,
 		Listener: n.cfg.GossipListener, PacketConn: n.cfg.GossipPacketConn, Dial: n.cfg.hooks.Dial, Meta: n.meta(id),
-		Seeds: n.cfg.Join, OnChange: n.gossipChanged, OnMoved: n.twinSeen, OnForeign: n.foreign, OnRefused: n.refusedBySeed, OnPanic: n.gossipPanicked, Known: n.knownGossip, Logger: n.cfg.Logger})
+		Seeds: n.cfg.Join, OnChange: n.gossipChanged, OnMoved: n.onDuplicateID, OnForeign: n.onForeignNode, OnRefused: n.refusedBySeed, OnPanic: n.gossipPanicked, Known: n.knownGossip, Logger: n.cfg.Logger})
 	if err != nil {
 		return err
 	}
-	told := *n.told.Load()
+	told := *n.advertised.Load()
 	told.gossip = g.Addr()
-	n.told.Store(&told)
+	n.advertised.Store(&told)
 	n.gossip.Store(g)
 	if n.cfg.ring != nil {
 		n.cfg.ring.OnGossip(g.SetKeys)
@@ -218,7 +218,7 @@ func (n *Node) form() {
 	}
 	c := n.core.Load()
 	c.start()
-	c.signIn(&n.told, Version())
+	c.registerAddrs(&n.advertised, Version())
 	n.setMeta(id)
 	n.gossipChanged()
 }
@@ -229,7 +229,7 @@ func (n *Node) join(id form.Identity) error {
 	if err != nil {
 		return err
 	}
-	c.outlets.Work = n.speakFor
+	c.outlets.Work = n.runRemoteAgent
 	n.core.Store(c)
 	return n.peers.SetCluster(id.ClusterID)
 }
@@ -241,7 +241,7 @@ func (n *Node) setMeta(id form.Identity) {
 }
 
 func (n *Node) meta(id form.Identity) gossip.Meta {
-	return gossip.Meta{RaftID: id.RaftID, ClusterID: id.ClusterID, Gateway: id.Joined && !n.isMember(), PeerAddr: n.told.Load().peer, APIAddr: n.told.Load().api, Version: Version()}
+	return gossip.Meta{RaftID: id.RaftID, ClusterID: id.ClusterID, Gateway: id.Joined && !n.isMember(), PeerAddr: n.advertised.Load().peer, APIAddr: n.advertised.Load().api, Version: Version()}
 }
 
 // fail reports a fatal error, after which the process must exit.
@@ -374,7 +374,7 @@ func (n *Node) Serve(_ uint64, m uint8, body []byte, answer func([]byte, error))
 // Notify implements peer.Handler.
 func (n *Node) Notify(from uint64, kind uint8, body []byte) {
 	if kind == route.NotifyClock {
-		n.clockHeard(from, body)
+		n.onPeerClock(from, body)
 		return
 	}
 	if c := n.core.Load(); c != nil {
@@ -396,7 +396,7 @@ func (n *Node) PeerUp(id uint64) {
 	_ = n.peers.Notify(id, route.NotifyClock, n.cfg.clock.Notice()) // before any vote; resent if lost
 	if c := n.core.Load(); c != nil {
 		n.cfg.Logger.Info("peer connected", "layer", "L2", "peer", c.NodeName(id))
-		c.LeadsNews()
+		c.AnnounceLeaderships()
 		c.agents.PeerUp(id)
 	}
 }
@@ -411,10 +411,10 @@ func (n *Node) PeerDown(id uint64) {
 	}
 }
 
-// seldom limits a log message to one per second, so that a broken peer cannot flood the log.
-type seldom struct{ last atomic.Int64 }
+// logLimiter limits a log message to one per second, so that a broken peer cannot flood the log.
+type logLimiter struct{ last atomic.Int64 }
 
-func (s *seldom) allow(at time.Time) bool {
+func (s *logLimiter) allow(at time.Time) bool {
 	now := at.UnixNano()
 	last := s.last.Load()
 	return (now-last >= int64(time.Second) || now < last) && s.last.CompareAndSwap(last, now)

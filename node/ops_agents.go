@@ -12,7 +12,7 @@ import (
 
 // Lease assigns ready tasks to an agent.
 func (n *Node) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, error) {
-	return on(n, func(c *core) (api.Leases, error) { return c.agents.Hand(ctx, req) })
+	return on(n, func(c *core) (api.Leases, error) { return c.agents.LeaseWithoutSession(ctx, req) })
 }
 
 // Start marks a leased task as running.

@@ -74,7 +74,7 @@ func (n *Node) RemoveNode(ctx context.Context, nodeID, by string) (api.ClusterNo
 func (n *Node) Join(ctx context.Context, j api.JoinRequest) (api.JoinAnswer, error) {
 	return on(n, func(c *core) (api.JoinAnswer, error) {
 		a, err := c.members.Join(ctx, j)
-		a.Open = !n.asks.Load() && *n.authMode.Load() != api.AuthToken
+		a.Open = !n.requireToken.Load() && *n.authMode.Load() != api.AuthToken
 		return a, err
 	})
 }
@@ -125,7 +125,7 @@ func (n *Node) Metrics() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c, err := n.member()
 		if err != nil {
-			n.outsideMetrics().ServeHTTP(w, r)
+			n.nonMemberMetrics().ServeHTTP(w, r)
 			return
 		}
 		c.health.Metrics().ServeHTTP(w, r)

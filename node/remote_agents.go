@@ -19,8 +19,8 @@ const (
 	maxRemote   = 1000 // highest max_concurrent_tasks
 )
 
-// elsewhere is the stored description of a remote A2A agent.
-type elsewhere struct {
+// remoteAgentRecord is the stored description of a remote A2A agent.
+type remoteAgentRecord struct {
 	a2a.Remote
 	Fleet string `json:"fleet,omitempty"`
 	About string `json:"about,omitempty"`
@@ -42,7 +42,7 @@ func (n *Node) AddRemoteAgent(ctx context.Context, in api.NewRemoteAgent) (api.R
 				return none, err
 			}
 		}
-		x := elsewhere{Fleet: in.FleetID}
+		x := remoteAgentRecord{Fleet: in.FleetID}
 		if x.Remote, x.About, err = a2a.ReadCard(ctx, ask, c.ID.ClusterID, in.URL, in.Header, in.Token); err != nil {
 			return none, err
 		}
@@ -83,7 +83,7 @@ func (n *Node) clusterID() (id [16]byte) {
 	return id
 }
 
-func (x *elsewhere) manifest(id string) (api.Manifest, error) {
+func (x *remoteAgentRecord) manifest(id string) (api.Manifest, error) {
 	m := api.Manifest{AgentID: id, FleetID: x.Fleet, Description: x.About, Endpoint: x.Card, MaxTasks: x.Max}
 	for _, can := range x.Can {
 		action, target, err := api.SplitCapability(can)
@@ -98,13 +98,13 @@ func (x *elsewhere) manifest(id string) (api.Manifest, error) {
 	return m, nil
 }
 
-// speakFor leases tasks on behalf of a remote agent until ctx ends.
-func (n *Node) speakFor(ctx context.Context, id string, about []byte, client *http.Client, token string) error {
+// runRemoteAgent leases tasks on behalf of a remote agent until ctx ends.
+func (n *Node) runRemoteAgent(ctx context.Context, id string, about []byte, client *http.Client, token string) error {
 	c, err := n.member()
 	if err != nil {
 		return err
 	}
-	var x elsewhere
+	var x remoteAgentRecord
 	if err := json.Unmarshal(about, &x); err != nil {
 		return err
 	}

@@ -146,7 +146,7 @@ func (r *restore) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := r.found(); err != nil {
+	if err := r.newIdentities(); err != nil {
 		return err
 	}
 	if err := r.plan(ctx); err != nil {
@@ -182,7 +182,7 @@ func (r *restore) dirs() (dirs []string, err error) {
 		if m.NodeID = strings.TrimSpace(m.NodeID); !members.IsNodeID(m.NodeID) {
 			return nil, fmt.Errorf("member %q: %s", m.NodeID, members.WantNodeID)
 		}
-		if m.PeerAddr, err = address.Told(m.PeerAddr, api.PeerPort); err != nil {
+		if m.PeerAddr, err = address.ParseAdvertised(m.PeerAddr, api.PeerPort); err != nil {
 			return nil, fmt.Errorf("member %q: %w", m.NodeID, err)
 		}
 		dir := r.cfg.DataDir
@@ -277,8 +277,8 @@ func (r *restore) missing() error {
 		r.cfg.Survivor, strings.Join(names, ", "), r.count)
 }
 
-// found generates the identities of the new nodes.
-func (r *restore) found() (err error) {
+// newIdentities generates the identities of the new nodes.
+func (r *restore) newIdentities() (err error) {
 	name := r.cfg.Cluster
 	if name == "" {
 		name = r.name
@@ -287,7 +287,7 @@ func (r *restore) found() (err error) {
 	for i, m := range r.cfg.Members {
 		voters[i] = form.Voter{NodeID: m.NodeID, PeerAddr: m.PeerAddr}
 	}
-	if r.ids, err = form.Refound(name, r.count, voters, nil); err != nil {
+	if r.ids, err = form.NewIdentities(name, r.count, voters, nil); err != nil {
 		return err
 	}
 	r.out.Cluster, r.out.ClusterID, r.out.OldClusterID = name, r.ids[0].ClusterID.String(), r.from.String()

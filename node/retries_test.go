@@ -79,7 +79,7 @@ func TestRetryWithoutAnother(t *testing.T) {
 		if l.Attempt != attempt {
 			t.Fatalf("attempt %d, want %d", l.Attempt, attempt)
 		}
-		if took := time.Since(began); took.Milliseconds() >= lease.RetryPatience {
+		if took := time.Since(began); took.Milliseconds() >= lease.MaxRetryWait {
 			t.Errorf("attempt %d came after %v", attempt, took)
 		}
 		c.settle(n, "only", l, "fail")

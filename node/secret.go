@@ -38,13 +38,13 @@ func (n *Node) enforce(d security.Decision) error {
 	for _, w := range d.Warnings {
 		n.cfg.Logger.Warn("check this node's security settings", "layer", "L2", "reason", w)
 	}
-	n.asks.Store(d.Tokens)
+	n.requireToken.Store(d.Tokens)
 	n.authMode.Store(&d.Authentication)
 	return nil
 }
 
-// guard sets up authentication of callers and peers before any listener opens.
-func (n *Node) guard(d security.Decision) error {
+// setupSecurity sets up authentication of callers and peers before any listener opens.
+func (n *Node) setupSecurity(d security.Decision) error {
 	if err := n.enforce(d); err != nil || d.Ring == nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func (n *Node) guard(d security.Decision) error {
 
 // adoptSecurity adopts the authentication mode and the sealing key of the cluster that admits this
 // node. It runs once, before the node opens its store.
-func (n *Node) adoptSecurity(id form.Identity, a joined) error {
+func (n *Node) adoptSecurity(id form.Identity, a joinResponse) error {
 	if n.cfg.ring != nil && a.Seal != nil {
 		if err := n.cfg.ring.SetSeal(a.Seal); err != nil {
 			return err

@@ -28,15 +28,15 @@ import (
 func (n *Node) serve() {
 	sc, wc := stream.Config{Logger: n.cfg.Logger, Lines: &n.lines}, web.Config{MaxPayloadBytes: n.cfg.MaxPayloadBytes, Logger: n.cfg.Logger, StreamPrefix: stream.Prefix,
 		Dial: n.cfg.hooks.Dial, Hosts: append([]string{n.cfg.APIAddr}, n.cfg.AllowHosts...)}
-	n.cfg.faceBudget(&wc, &sc)
+	n.cfg.apiBudget(&wc, &sc)
 	if n.cfg.ring != nil {
 		wc.Trust = n.cfg.ring.Trust()
 	}
 	wc.MCP = mcp.New(n, mcp.Config{Version: Version(), Logger: n.cfg.Logger})
-	d := newDoor(n)
-	wc.Console = console.New(n, console.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Door: d, Company: n.cfg.company()})
-	wc.Proxy, wc.ProxyPrefix = n.proxied(d), proxy.Prefix
-	wc.A2A = a2a.New(n, a2a.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Door: d, Asks: n.asks.Load, Cluster: n.clusterID})
+	d := newAPIAuthenticator(n)
+	wc.Console = console.New(n, console.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Door: d, Company: n.cfg.oidcConfig()})
+	wc.Proxy, wc.ProxyPrefix = n.proxyHandler(d), proxy.Prefix
+	wc.A2A = a2a.New(n, a2a.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Door: d, Asks: n.requireToken.Load, Cluster: n.clusterID})
 	mine := wc         // configuration of the admin socket
 	mine.Console = nil // browsers cannot open a Unix socket
 	mine.Hosts, mine.Streams = []string{web.AnyHost}, stream.New(n, sc)
@@ -47,9 +47,9 @@ func (n *Node) serve() {
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
-	handler := n.tellsNodes(wwa.Callers(web.New(n, wc)))
+	handler := n.withNodeList(wwa.Callers(web.New(n, wc)))
 	if n.cfg.TLSCA != "" { // only then: with a custom listener, many callers may share a certificate
-		handler = secure.Named(handler)
+		handler = secure.WithCertCaller(handler)
 	}
 	n.server = &http.Server{
 		Handler:   n.expectPings(handler),
@@ -59,19 +59,19 @@ func (n *Node) serve() {
 		BaseContext: func(net.Listener) context.Context { return n.ctx }, ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			return secure.ConnContext(web.ConnContext(liveness.ConnContext(ctx, c), c), c)
 		}}
-	n.serveAdmin(n.tellsNodes(web.New(n, mine)))
+	n.serveAdmin(n.withNodeList(web.New(n, mine)))
 	n.wg.Go(func() {
 		if err := n.server.Serve(liveness.Listener{Listener: gate.Listen(n.api, n.cfg.connections())}); err != nil && !errors.Is(err, http.ErrServerClosed) && n.ctx.Err() == nil {
 			n.fail(fmt.Errorf("API: %w", err))
 		}
 	})
 	n.cfg.Logger.Info("listening", "layer", "L2", "version", Version(), "api", n.APIAddr(), "peer", n.PeerAddr(), "gossip", n.GossipAddr(), "data_dir", n.cfg.DataDir,
-		"told_api", n.told.Load().api, "told_peer", n.told.Load().peer)
+		"told_api", n.advertised.Load().api, "told_peer", n.advertised.Load().peer)
 }
 
-// tellsNodes adds the API addresses of all nodes to the response if the request asks for them. A
+// withNodeList adds the API addresses of all nodes to the response if the request asks for them. A
 // client that was configured with one node can then fail over to the others.
-func (n *Node) tellsNodes(next http.Handler) http.Handler {
+func (n *Node) withNodeList(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if asked := r.Header.Get(api.NodesHeader); asked != "" && asked != api.NoNodes && n.isMember() {
 			w.Header().Set(api.NodesHeader, strings.Join(n.core.Load().agents.APIAddrs(), ","))

@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// notStarted is an error from Open. It holds the API error for the caller, and the cause.
-type notStarted struct {
+// openError is an error from Open. It holds the API error for the caller, and the cause.
+type openError struct {
 	e     *api.Error
 	cause error
 }
@@ -21,7 +21,7 @@ type notStarted struct {
 // startError wraps cause with its layer, and adds a recovery hint if the data is unreadable.
 func startError(layer int, cause error) error {
 	e := problem.CannotStart(layer, cause)
-	var data *unreadable
+	var data *unreadableDataError
 	switch {
 	case errors.Is(cause, raftstore.ErrDiverged): // its message already has a hint
 	case errors.As(cause, &data):
@@ -29,21 +29,21 @@ func startError(layer int, cause error) error {
 	case errors.Is(cause, form.ErrCorrupt):
 		e = e.WithHint("%s", problem.ReplaceNode("ID"))
 	}
-	return &notStarted{e, cause}
+	return &openError{e, cause}
 }
 
-// unreadable wraps an error from opening a node's replicas.
-type unreadable struct {
+// unreadableDataError wraps an error from opening a node's replicas.
+type unreadableDataError struct {
 	nodeID string
 	error
 }
 
-func (e *unreadable) Unwrap() error { return e.error }
+func (e *unreadableDataError) Unwrap() error { return e.error }
 
-func (e *notStarted) Error() string { return e.e.Error() }
+func (e *openError) Error() string { return e.e.Error() }
 
 // Unwrap returns both the *api.Error and the cause.
-func (e *notStarted) Unwrap() []error { return []error{e.e, e.cause} }
+func (e *openError) Unwrap() []error { return []error{e.e, e.cause} }
 
 // closeListeners closes the caller's listeners when Open fails, because the node owns them.
 func (c *Config) closeListeners() {

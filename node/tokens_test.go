@@ -269,7 +269,7 @@ func TestEveryOperationAsksWhoAsks(t *testing.T) {
 			t.Errorf("%s without a token: %d %s", o.Name, status, body)
 		}
 		for role, token := range tokens {
-			may := ops.May(&api.Caller{Roles: []string{role}}, o) == nil
+			may := ops.Authorize(&api.Caller{Roles: []string{role}}, o) == nil
 			if may && slices.Contains([]string{"audit_checkpoint", "verify_ledger", "archive_records"}, o.Name) {
 				continue // takes its time, and is asked elsewhere
 			}

@@ -25,7 +25,7 @@ func (n *Node) complete(c *core, list *api.NodeList) {
 	}
 	for i := range list.Nodes {
 		x := &list.Nodes[i]
-		x.APIAddr = address.Beside(x.APIAddr, x.PeerAddr)
+		x.APIAddr = address.ResolveWildcard(x.APIAddr, x.PeerAddr)
 	}
 	waiting := n.unadmitted(c, func(id string) bool {
 		return slices.ContainsFunc(list.Nodes, func(x api.ClusterNode) bool { return x.NodeID == id })
@@ -43,7 +43,7 @@ func (n *Node) completeStatus(c *core, v *api.Cluster) {
 	}
 	for i := range v.Nodes {
 		x := &v.Nodes[i]
-		x.APIAddr = address.Beside(x.APIAddr, x.PeerAddr, x.GossipAddr)
+		x.APIAddr = address.ResolveWildcard(x.APIAddr, x.PeerAddr, x.GossipAddr)
 	}
 	waiting := n.unadmitted(c, func(id string) bool {
 		return slices.ContainsFunc(v.Nodes, func(x api.NodeStatus) bool { return x.NodeID == id })

@@ -19,7 +19,7 @@ func (s *Store) Backup(ctx context.Context, shard uint32, w io.Writer) error {
 		return err
 	}
 	sh := s.shard(shard)
-	limited := s.env.limit.writer(ctx, interrupted{w, ctx, s.env.ctx})
+	limited := s.env.limit.writer(ctx, contextWriter{w, ctx, s.env.ctx})
 	if err := sh.writeSnapshot(limited, sh.status.Load().Term, journalBase{}); err != nil {
 		return fmt.Errorf("raftstore: shard %d: backup: %w", shard, err)
 	}
@@ -32,22 +32,22 @@ func (s *Store) checkpointAt(ctx context.Context, shard uint32, index uint64) er
 	if err != nil {
 		return err
 	}
-	_, err = ask(ctx, sh, func(answer func(struct{}, error)) {
-		sh.demands = append(sh.demands, demand{index, answer})
-		sh.meetDemands()
+	_, err = callOnShard(ctx, sh, func(answer func(struct{}, error)) {
+		sh.demands = append(sh.demands, checkpointRequest{index, answer})
+		sh.completeCheckpointRequests()
 	})
 	return err
 }
 
-// demand is a pending request for a state checkpoint.
-type demand struct {
+// checkpointRequest is a pending request for a state checkpoint.
+type checkpointRequest struct {
 	index  uint64
 	answer func(struct{}, error)
 }
 
-// meetDemands completes the requests that the current checkpoint satisfies. maybeCheckpoint starts
+// completeCheckpointRequests completes the requests that the current checkpoint satisfies. maybeCheckpoint starts
 // a new one while any remain.
-func (s *shard) meetDemands() {
+func (s *shard) completeCheckpointRequests() {
 	left := s.demands[:0]
 	for _, d := range s.demands {
 		if d.index <= s.log.checkpoint.index {
@@ -60,13 +60,13 @@ func (s *shard) meetDemands() {
 	s.demands = left
 }
 
-// interrupted is a writer that fails once either context is done.
-type interrupted struct {
+// contextWriter is a writer that fails once either context is done.
+type contextWriter struct {
 	w         io.Writer
 	call, own context.Context
 }
 
-func (i interrupted) Write(p []byte) (int, error) {
+func (i contextWriter) Write(p []byte) (int, error) {
 	if i.own.Err() != nil {
 		return 0, ErrStopped
 	}

@@ -109,14 +109,14 @@ func (r *Replica) refuseChange(c Change) error {
 	case r.ledTerm != r.term:
 		return ErrChangePending // unapplied entries may hold a change from an earlier leader
 	}
-	if why := r.changeFlaw(c); why != "" {
+	if why := r.validateChange(c); why != "" {
 		return &ChangeError{Shard: r.cfg.Shard, Change: c, Reason: why}
 	}
 	return nil
 }
 
-// changeFlaw returns the reason to reject c, or "" if it is safe.
-func (r *Replica) changeFlaw(c Change) string {
+// validateChange returns the reason to reject c, or "" if it is safe.
+func (r *Replica) validateChange(c Change) string {
 	voters, learners := r.confState.GetVoters(), r.confState.GetLearners()
 	voter, learner := slices.Contains(voters, c.RaftID), slices.Contains(learners, c.RaftID)
 	switch {
@@ -219,9 +219,9 @@ func (r *Replica) settleChange(index, term uint64) {
 	}
 }
 
-// overtakeChange fails the pending change with ErrUnknown if an installed snapshot covers its
+// failChangeInSnapshot fails the pending change with ErrUnknown if an installed snapshot covers its
 // index.
-func (r *Replica) overtakeChange() {
+func (r *Replica) failChangeInSnapshot() {
 	if p := r.change; p != nil && p.index != 0 && p.index <= r.applied {
 		r.endChange(p.index, ErrUnknown)
 	}
@@ -265,8 +265,8 @@ func (r *Replica) applyChange(e *pb.Entry) error {
 	return nil
 }
 
-// silent reports whether this replica must stay out of elections. That is the case if it was
+// excludedFromElections reports whether this replica must stay out of elections. That is the case if it was
 // removed, dropped its data and rejoined, until it has reapplied all entries it once acknowledged.
 // An earlier vote could elect a candidate that lacks entries committed with this replica's
 // acknowledgement.
-func (r *Replica) silent() bool { return r.applied < r.cfg.SilentUntil }
+func (r *Replica) excludedFromElections() bool { return r.applied < r.cfg.SilentUntil }

@@ -11,7 +11,7 @@ import (
 // because a goroutine may be stuck on a failed disk.
 func (s *Store) Close() error {
 	if s.started.Load() {
-		s.askReached()
+		s.requestPositions()
 	}
 	return s.stop(false)
 }
@@ -63,7 +63,7 @@ func (s *Store) stop(abort bool) error {
 		if abort {
 			return s.closeFiles()
 		}
-		return errors.Join(s.marks.flush(), s.keepReached(), s.closeFiles())
+		return errors.Join(s.marks.flush(), s.persistPositions(), s.closeFiles())
 	})
 	if err != nil {
 		return fmt.Errorf("raftstore: close: %w", err)

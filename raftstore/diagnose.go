@@ -65,7 +65,7 @@ func (r *Replica) diagnose() Diagnosis {
 	d := Diagnosis{
 		Shard: r.cfg.Shard, State: st.RaftState.String(), Term: st.HardState.GetTerm(), Vote: st.HardState.GetVote(), Leader: st.Lead,
 		Last: r.lastIndex(), Commit: st.HardState.GetCommit(), Applied: r.applied, Voters: r.confState.GetVoters(),
-		LeaderlessTicks: r.leaderless, Campaigns: r.campaign.attempts, Silent: r.silent(), Doubtful: r.doubt.term != 0, SilentUntil: r.cfg.SilentUntil,
+		LeaderlessTicks: r.leaderless, Campaigns: r.campaign.attempts, Silent: r.excludedFromElections(), Doubtful: r.doubt.term != 0, SilentUntil: r.cfg.SilentUntil,
 		HeldRequests: r.held.n, Waiting: r.queue.len(),
 	}
 	if r.held.n > 0 {
@@ -97,7 +97,7 @@ func (s *Store) Diagnose(ctx context.Context, shard uint32) (Diagnosis, error) {
 	if err != nil {
 		return Diagnosis{}, err
 	}
-	d, err := ask(ctx, sh, func(answer func(Diagnosis, error)) {
+	d, err := callOnShard(ctx, sh, func(answer func(Diagnosis, error)) {
 		d := sh.replica.diagnose()
 		d.Installing = sh.detached || sh.arrived != nil
 		answer(d, nil)

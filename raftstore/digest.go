@@ -149,13 +149,13 @@ func (s *Store) note(sh *shard, from uint64, msg []byte) error {
 	}
 	p, err := decodeDigest(msg)
 	if err == nil {
-		sh.mail.call(func() { sh.heardDigest(sh.digests, from, p) })
+		sh.mail.call(func() { sh.recordDigest(sh.digests, from, p) })
 	}
 	return err
 }
 
-// digested computes, sends and checks the digest. It runs after every digestEvery-th entry.
-func (s *shard) digested(index uint64) error {
+// emitDigest computes, sends and checks the digest. It runs after every digestEvery-th entry.
+func (s *shard) emitDigest(index uint64) error {
 	sum := journalDigest(s.journal.end())
 	if m, ok := s.machine.(Summary); ok {
 		sum = sum*0x9e3779b97f4a7c15 ^ m.Summary()
@@ -181,17 +181,17 @@ func (s *shard) digested(index uint64) error {
 
 func journalDigest(size int64, crc uint32) uint64 { return uint64(crc) | uint64(size)<<32 }
 
-// rest compares journal digests whenever a new status is published. Raft cannot distinguish two
+// compareIdleDigest compares journal digests whenever a new status is published. Raft cannot distinguish two
 // histories that forked within one term, which happens when stale copies of data directories elect
 // a leader. Comparing at idle positions detects this without waiting for the next periodic digest.
-func (s *shard) rest(at rested) {
-	if _, known := s.rests.at(s.env.cfg.RaftID, at.index); !known {
-		s.heardDigest(s.rests, s.env.cfg.RaftID, digestPoint{at.index, at.journal})
+func (s *shard) compareIdleDigest(at appliedPosition) {
+	if _, known := s.idleDigests.at(s.env.cfg.RaftID, at.index); !known {
+		s.recordDigest(s.idleDigests, s.env.cfg.RaftID, digestPoint{at.index, at.journal})
 	}
 }
 
-// heardDigest records a replica's digest and stops the store if the local replica has diverged.
-func (s *shard) heardDigest(d *digests, from uint64, p digestPoint) {
+// recordDigest records a replica's digest and stops the store if the local replica has diverged.
+func (s *shard) recordDigest(d *digests, from uint64, p digestPoint) {
 	d.note(from, p)
 	if mine, ok := d.at(s.env.cfg.RaftID, p.index); ok && mine == p.digest && from != s.env.cfg.RaftID {
 		d.compared++
@@ -214,9 +214,9 @@ func (s *shard) judge(d *digests, index uint64) error {
 	return errors.Join(err, writeEvidence(s.env.fs, s.env.cfg, s.evidence(d, index)))
 }
 
-// evidence is the report that a diverged replica writes to its directory for operators. Its
+// divergenceReport is the report that a diverged replica writes to its directory for operators. Its
 // presence prevents the store from opening.
-type evidence struct {
+type divergenceReport struct {
 	Layer           string            `json:"layer"`
 	What            string            `json:"what"`
 	Hint            string            `json:"hint"`
@@ -233,11 +233,11 @@ type evidence struct {
 	LastLogIndex    uint64            `json:"last_log_index"`
 }
 
-const evidenceFile = "diverged.json"
+const divergenceFile = "diverged.json"
 
-func (s *shard) evidence(d *digests, index uint64) evidence {
+func (s *shard) evidence(d *digests, index uint64) divergenceReport {
 	size, crc := s.journal.end()
-	e := evidence{
+	e := divergenceReport{
 		Layer: "L5", What: fmt.Sprintf("shard %d: this replica's state differs from the majority after log entry %d", s.id, index),
 		Hint: keepHint,
 		Time: s.env.cfg.Now().UTC(), Shard: s.id, RaftID: fmt.Sprintf("%016x", s.env.cfg.RaftID), Index: index, AgreedIndex: d.agreed,
@@ -252,28 +252,28 @@ func (s *shard) evidence(d *digests, index uint64) evidence {
 	return e
 }
 
-func writeEvidence(fs vfs.FS, cfg *Config, e evidence) error {
+func writeEvidence(fs vfs.FS, cfg *Config, e divergenceReport) error {
 	b, err := json.MarshalIndent(e, "", "  ")
 	if err != nil {
 		return err
 	}
-	return replaceFile(fs, cfg.Dir, evidenceFile, append(b, '\n'))
+	return replaceFile(fs, cfg.Dir, divergenceFile, append(b, '\n'))
 }
 
 // refuseDiverged returns ErrDiverged if dir contains a divergence report.
 func refuseDiverged(fs vfs.FS, dir string) error {
-	b, err := readFile(fs, fs.PathJoin(dir, evidenceFile))
+	b, err := readFile(fs, fs.PathJoin(dir, divergenceFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	var e evidence
+	var e divergenceReport
 	if err := json.Unmarshal(b, &e); err != nil {
-		return fmt.Errorf("cannot read %s (%v): %w", evidenceFile, err, ErrDiverged)
+		return fmt.Errorf("cannot read %s (%v): %w", divergenceFile, err, ErrDiverged)
 	}
-	return fmt.Errorf("%s, see %s; %s: %w", e.What, evidenceFile, e.Hint, ErrDiverged)
+	return fmt.Errorf("%s, see %s; %s: %w", e.What, divergenceFile, e.Hint, ErrDiverged)
 }
 
 // differing returns the replicas whose state was seen to differ from the local one.

@@ -133,11 +133,11 @@ func testDivergence(t *testing.T, plant func(*toyMachine)) {
 		return slices.Equal(leader.store.Load().Status()[0].Differ, []uint64{bad.id})
 	})
 
-	b, err := readFile(bad.cfg.FS, "/data/"+evidenceFile)
+	b, err := readFile(bad.cfg.FS, "/data/"+divergenceFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var e evidence
+	var e divergenceReport
 	if err := json.Unmarshal(b, &e); err != nil {
 		t.Fatal(err)
 	}
@@ -153,7 +153,7 @@ func testDivergence(t *testing.T, plant func(*toyMachine)) {
 	// The replica refuses to restart on its diverged state, even if the evidence file was modified.
 	for _, change := range []func(vfs.FS){
 		func(vfs.FS) {},
-		func(fs vfs.FS) { rewrite(t, fs, "/data/"+evidenceFile, []byte("{")) },
+		func(fs vfs.FS) { rewrite(t, fs, "/data/"+divergenceFile, []byte("{")) },
 	} {
 		change(bad.cfg.FS)
 		if s, err := Open(bad.cfg); !errors.Is(err, ErrDiverged) {

@@ -192,8 +192,8 @@ func (s *Store) heardDisk(from uint64, flags byte) {
 	s.updateTrouble(time.Now())
 }
 
-// said reports whether a peer recently reported flag for its disk.
-func (w *diskWatch) said(id uint64, flag byte) bool {
+// peerReported reports whether a peer recently reported flag for its disk.
+func (w *diskWatch) peerReported(id uint64, flag byte) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	n, ok := w.mu.peers[id]
@@ -212,7 +212,7 @@ func (s *Store) full(sh *shard) bool {
 	}
 	room := 0
 	for _, id := range st.Voters {
-		if id == s.cfg.RaftID || !s.watch.said(id, diskLow) {
+		if id == s.cfg.RaftID || !s.watch.peerReported(id, diskLow) {
 			room++
 		}
 	}
@@ -261,18 +261,18 @@ func (s *Store) watchSyncs(now time.Time) {
 		w.stalls.Add(1)
 		s.cfg.Logger.Error("raftstore: log write stalled; transferring leaderships", "layer", "L5", "after", s.cfg.StallAfter)
 	}
-	s.tellPeers(now)
+	s.broadcastDiskStatus(now)
 	if !offer {
 		return
 	}
 	for _, sh := range s.all() {
-		sh.mail.call(sh.giveLead)
+		sh.mail.call(sh.shedLeadership)
 	}
 }
 
-// tellPeers sends the disk status to peers when it changes, and every second while the disk is
+// broadcastDiskStatus sends the disk status to peers when it changes, and every second while the disk is
 // unhealthy.
-func (s *Store) tellPeers(now time.Time) {
+func (s *Store) broadcastDiskStatus(now time.Time) {
 	w := &s.watch
 	var flags byte
 	if w.low.Load() {
@@ -302,13 +302,13 @@ func (s *Store) tellPeers(now time.Time) {
 	}
 }
 
-// giveLead transfers leadership to the most up-to-date responsive follower whose disk is not
+// shedLeadership transfers leadership to the most up-to-date responsive follower whose disk is not
 // stalled.
-func (s *shard) giveLead() {
+func (s *shard) shedLeadership() {
 	if s.replica.role != raft.StateLeader {
 		return
 	}
-	best := s.replica.mostAdvanced(func(id uint64) bool { return s.env.watch.said(id, diskStall) })
+	best := s.replica.mostAdvanced(func(id uint64) bool { return s.env.watch.peerReported(id, diskStall) })
 	if best.RaftID == 0 {
 		return
 	}

@@ -46,7 +46,7 @@ func sizedCluster(t *testing.T) (w *network, disks map[uint64]*sizedFS, look fun
 		for _, n := range w.nodes {
 			s := n.store.Load()
 			s.lookAtSpace()
-			s.tellPeers(time.Now())
+			s.broadcastDiskStatus(time.Now())
 		}
 	}
 }
@@ -116,7 +116,7 @@ func TestDiskReserveOfOthers(t *testing.T) {
 	}
 	disks[followers[0].id].free.Store(1)
 	look()
-	eventually(t, "the leader hears of it", func() bool { return s.watch.said(followers[0].id, diskLow) })
+	eventually(t, "the leader hears of it", func() bool { return s.watch.peerReported(followers[0].id, diskLow) })
 	if err := leader.proposeNew("one=low"); err != nil {
 		t.Errorf("one follower low: %v", err)
 	}
@@ -149,18 +149,18 @@ func TestDiskNotes(t *testing.T) {
 			t.Errorf("%x: %v", bad, err)
 		}
 	}
-	if err := s.Step(0, 2, []byte{0, noteDisk, diskStall}); err != nil || !s.watch.said(2, diskStall) || s.watch.said(2, diskLow) {
+	if err := s.Step(0, 2, []byte{0, noteDisk, diskStall}); err != nil || !s.watch.peerReported(2, diskStall) || s.watch.peerReported(2, diskLow) {
 		t.Error(err)
 	}
 	if err := s.TransferLeader(t.Context(), 0, 2); err == nil || !strings.Contains(err.Error(), "stands still") {
 		t.Errorf("transferred to a node whose disk stands still: %v", err)
 	}
-	if err := s.Step(0, 2, []byte{0, noteDisk, 0}); err != nil || s.watch.said(2, diskStall) {
+	if err := s.Step(0, 2, []byte{0, noteDisk, 0}); err != nil || s.watch.peerReported(2, diskStall) {
 		t.Error(err)
 	}
 	s.heardDisk(3, diskLow)
 	s.updateTrouble(time.Now().Add(diskNoteKept + time.Second))
-	if s.watch.said(3, diskLow) {
+	if s.watch.peerReported(3, diskLow) {
 		t.Error("an old note is kept")
 	}
 }
@@ -235,7 +235,7 @@ func TestStalledDisk(t *testing.T) {
 		t.Errorf("health: %+v", h)
 	}
 	now := w.leader(0)
-	eventually(t, "the new leader knows", func() bool { return now.store.Load().watch.said(old.id, diskStall) })
+	eventually(t, "the new leader knows", func() bool { return now.store.Load().watch.peerReported(old.id, diskStall) })
 	if err := now.store.Load().TransferLeader(t.Context(), 0, old.id); err == nil {
 		t.Error("leadership goes back to a disk that stands still")
 	}

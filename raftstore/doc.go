@@ -40,18 +40,18 @@
 //	a command fails definitely only if it cannot commit      pendingBatches.take, Replica.failUnlogged
 //	Lead follows an applied entry of the leader's term       Replica.apply
 //	reads are never stale, even with one voter               Replica.startReads
-//	a replica with a damaged or stale log does not vote      disk.salvage, Replica.remind, doubt.go
+//	a replica with a damaged or stale log does not vote      disk.salvage, Replica.attachKnownPosition, doubt.go
 //	log corruption is detected                               wal.Open (chained checksums, durable positions)
 //	data of another raft ID is rejected                      disk.identify, readMarks
 //	snapshot installation is atomic                          readSnapshot, shard.install, shardLog.finishInstall
 //	raft learns each snapshot's result; later entries stay   shard.startStream, shard.retained
 //	a seeded cluster reuses no vote or epoch of its source   Seed.writeLog (new IDs, termRaise, a first entry)
-//	a failed fsync stops the store; reopening rewrites data  pebbleLogger.Fatalf, Store.fatal, wal.Log.secure
+//	a failed fsync stops the store; reopening rewrites data  pebbleLogger.Fatalf, Store.fatal, wal.Log.resync
 //	a replica whose state differs from the majority stops    digest.go
 //	a replica stops if the leader lacks a committed entry    Replica.contradicted, lineage
 //	one tagged membership change runs at a time              Replica.proposeChange, Replica.assignChange
-//	no membership change may block the group                 Replica.changeFlaw
-//	a re-created replica honors its earlier votes and acks   disk.putAway, disk.create, Replica.silent
+//	no membership change may block the group                 Replica.validateChange
+//	a re-created replica honors its earlier votes and acks   disk.dropReplica, disk.create, Replica.excludedFromElections
 //	every Done is called exactly once                        mailbox.close, Replica.Stop
 //
 // # Goroutines

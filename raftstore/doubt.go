@@ -64,8 +64,8 @@ func (r *Replica) logEnd() logEnd {
 	return logEnd{term, last}
 }
 
-// reaches reports whether a log that ends at end is known to hold all committed entries.
-func (r *Replica) reaches(end logEnd) bool {
+// isCompleteLog reports whether a log that ends at end is known to hold all committed entries.
+func (r *Replica) isCompleteLog(end logEnd) bool {
 	voters := r.confState.GetVoters()
 	heard, sure := 0, 0
 	for _, id := range voters {
@@ -84,17 +84,17 @@ func (r *Replica) reaches(end logEnd) bool {
 	return heard >= len(voters)-1 || sure > len(voters)-majority
 }
 
-// takesPart reports whether an election message should be passed to raft.
-func (r *Replica) takesPart(m *pb.Message) bool {
+// acceptsElectionMessage reports whether an election message should be passed to raft.
+func (r *Replica) acceptsElectionMessage(m *pb.Message) bool {
 	switch {
-	case r.silent():
+	case r.excludedFromElections():
 		return false
 	case r.doubt.term == 0:
-		return !r.forgot(m)
+		return !r.isStaleCandidate(m)
 	case m.GetType() == pb.MsgTimeoutNow:
 		return false
 	case m.GetType() == pb.MsgPreVoteResp:
-		return m.GetReject() || r.reaches(r.logEnd())
+		return m.GetReject() || r.isCompleteLog(r.logEnd())
 	}
 	if m.GetTerm() <= r.doubt.term {
 		r.cfg.Send(&pb.Message{Type: pb.MsgPreVoteResp.Enum(), To: new(m.GetFrom()), From: new(r.cfg.ID), Term: new(max(r.term, r.doubt.term)), Reject: new(true)})
@@ -107,7 +107,7 @@ func (r *Replica) takesPart(m *pb.Message) bool {
 	if m.GetType() == pb.MsgPreVote {
 		r.doubt.heard[m.GetFrom()] = heardEnd{end, bytes.Equal(m.GetContext(), doubtMark)}
 	}
-	return r.reaches(end)
+	return r.isCompleteLog(end)
 }
 
 // startDoubt enters recovery mode at startup if the log lost data, or resumes an earlier recovery.

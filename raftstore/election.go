@@ -48,7 +48,7 @@ func (r *Replica) planCampaign(without uint64) {
 	slices.Sort(voters)
 	voters = slices.DeleteFunc(voters, func(id uint64) bool { return id == without })
 	me := slices.Index(voters, r.cfg.ID)
-	if me < 0 || r.silent() {
+	if me < 0 || r.excludedFromElections() {
 		return
 	}
 	rank := (me + len(voters) - int(r.cfg.Shard)%len(voters)) % len(voters)

@@ -13,9 +13,9 @@ import (
 // covers all earlier writes, so two or three in flight is typical.
 const maxSyncs = 64
 
-// crowdedSyncs is the number of in-flight writes at which leaders stop proposing. The remaining
+// backlogSyncs is the number of in-flight writes at which leaders stop proposing. The remaining
 // capacity lets the engine transfer leaderships and serve requests while the disk is stalled.
-const crowdedSyncs = maxSyncs / 2
+const backlogSyncs = maxSyncs / 2
 
 // engine drives several shards on one goroutine. Their appends in one pass form a single log write.
 // A second goroutine waits for the fsync, so that it overlaps with the next pass. A goroutine per
@@ -52,8 +52,8 @@ func newEngine(env *shardEnv) *engine {
 	return e
 }
 
-// crowded reports whether too many log writes are in flight. Call it on the engine's goroutine.
-func (e *engine) crowded() bool { return len(e.syncs) >= crowdedSyncs }
+// backlogged reports whether too many log writes are in flight. Call it on the engine's goroutine.
+func (e *engine) backlogged() bool { return len(e.syncs) >= backlogSyncs }
 
 func (e *engine) signal() {
 	select {
@@ -207,12 +207,12 @@ func (e *engine) intake() (ended bool, err error) {
 		}
 		ended = ended && s.ended
 	}
-	e.letGo()
+	e.releaseDropped()
 	return ended, nil
 }
 
-// letGo releases the shards being dropped once they have no work in flight.
-func (e *engine) letGo() {
+// releaseDropped releases the shards being dropped once they have no work in flight.
+func (e *engine) releaseDropped() {
 	e.shards = slices.DeleteFunc(e.shards, func(s *shard) bool {
 		if !s.leaving || !s.ended || s.detached || len(s.log.unsynced) > 0 {
 			return false

@@ -7,11 +7,11 @@ package raftstore
 //	log tail truncated or corrupt: a log shorter than its mark is incomplete
 //	    TestMarks, TestDamagedLog (marks.check)
 //	lost tail had acknowledged entries: replicas do not vote until they catch up
-//	    TestLostEnd, TestAllLostTheirEnds; chaos/sim, damage-ignored (disk.salvage, Replica.takesPart)
+//	    TestLostLogTail, TestLostLogTailAllNodes; chaos/sim, damage-ignored (disk.salvage, Replica.acceptsElectionMessage)
 //	directory restored from an older copy: peers report the replica's earlier progress
-//	    TestOlderCopy; chaos/sim, reach-forgotten (Replica.remind, .reminded)
+//	    TestOlderCopy; chaos/sim, reach-forgotten (Replica.attachKnownPosition, .reminded)
 //	lost tail with no other replica: open fails unless an operator accepts the loss
-//	    TestLostEndAlone (disk.salvageShard)
+//	    TestLostLogTailSingleNode (disk.salvageShard)
 //	bit flip in a table: data from a corrupt store is never used
 //	    TestDamagedState (Pebble's own checksums)
 //	journal truncated or corrupt: lengths and checksums detect corruption
@@ -19,15 +19,15 @@ package raftstore
 //	snapshot truncated or corrupt: each chunk and the whole stream have checksums
 //	    TestSnapshotStream, TestMissingChunk (the comparison in chunk; in end)
 //	fsync fails: stop without acknowledging or retrying
-//	    TestFsyncFailure, TestFatalfEnds, TestDirectoryFsyncFailure (the check in engine.waitForSyncs; pebbleLogger.Fatalf)
+//	    TestFsyncFailure, TestFatalfDoesNotReturn, TestDirectoryFsyncFailure (the check in engine.waitForSyncs; pebbleLogger.Fatalf)
 //	restart after a failed fsync: readable data is rewritten
-//	    wal.TestFailedFsyncThenRestart (wal.Log.secure)
+//	    wal.TestFailedFsyncThenRestart (wal.Log.resync)
 //	disk full: stop without losing data
 //	    TestFullDisk (the same code as for a failed fsync)
 //	disk almost full: only new work is rejected
 //	    TestDiskReserve, TestDiskReserveOfOthers (Store.refuseNew)
 //	disk stalls: leadership is transferred
-//	    TestStalledDisk (shard.giveLead)
+//	    TestStalledDisk (shard.shedLeadership)
 //	power failure at any time: a quorum fsyncs before the acknowledgement
 //	    TestPowerCuts; chaos/sim, ack-before-sync (Log.Sync)
 //	power failure during a checkpoint: the log is truncated only up to durable state
@@ -57,7 +57,7 @@ package raftstore
 //	entry from an earlier term: commits only with an entry of the current term
 //	    chaos/sim, old-term-commit (raft's rule)
 //	dropped replica is recreated: it remembers its vote and abstains
-//	    TestComesBackSilent; chaos/sim, tomb-forgotten (disk.putAway)
+//	    TestRecreatedReplicaDoesNotVote; chaos/sim, tomb-forgotten (disk.dropReplica)
 //	clock off by an hour: records use majority time; leases use local time
 //	    node: TestClockOffByAnHour (clock.settle)
 //	malformed frames, entries, notes: rejected without effect
@@ -100,8 +100,8 @@ func TestMissingChunk(t *testing.T) {
 	}
 }
 
-// TestFatalfEnds checks that the logger's Fatalf never returns, as Pebble requires.
-func TestFatalfEnds(t *testing.T) {
+// TestFatalfDoesNotReturn checks that the logger's Fatalf never returns, as Pebble requires.
+func TestFatalfDoesNotReturn(t *testing.T) {
 	var reason error
 	returned := false
 	done := make(chan struct{})

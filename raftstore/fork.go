@@ -70,7 +70,7 @@ func (s *shard) ahead(from uint64, msg []byte) error {
 	term, last := binary.LittleEndian.Uint64(msg[2:]), binary.LittleEndian.Uint64(msg[10:])
 	s.mail.call(func() {
 		if r := s.replica; r.term == term && r.lead == from && r.commit > last {
-			err := s.keep(&forkError{from, last + 1, fmt.Sprintf("this replica committed the log up to index %d", r.commit)})
+			err := s.preserveOnFork(&forkError{from, last + 1, fmt.Sprintf("this replica committed the log up to index %d", r.commit)})
 			s.env.fatal(fmt.Errorf("shard %d: %w", s.id, err))
 		}
 	})
@@ -92,9 +92,9 @@ func (e *forkError) Unwrap() error { return ErrDiverged }
 const keepHint = "keep this directory, which may hold the only copy of the lost data; `quorate restore --from-survivor` creates a cluster from it. " +
 	"To discard the data instead, run `quorate node remove` for this node, then `quorate node add` with a new ID and an empty directory"
 
-// keep writes a divergence report if err is a forkError, which prevents further changes to the
+// preserveOnFork writes a divergence report if err is a forkError, which prevents further changes to the
 // directory.
-func (s *shard) keep(err error) error {
+func (s *shard) preserveOnFork(err error) error {
 	if err == nil { // hot path; the code below allocates
 		return nil
 	}
@@ -109,7 +109,7 @@ func (s *shard) keep(err error) error {
 
 // forked stops the store because a snapshot would overwrite data that only this replica has.
 func (s *shard) forked(err error) {
-	s.mail.call(func() { s.env.fatal(fmt.Errorf("shard %d: %w", s.id, s.keep(err))) })
+	s.mail.call(func() { s.env.fatal(fmt.Errorf("shard %d: %w", s.id, s.preserveOnFork(err))) })
 }
 
 // lineage verifies that a snapshot's journal extends the local journal that it will replace.

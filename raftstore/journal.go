@@ -98,7 +98,7 @@ func (j *journal) reset(c checkpoint) error {
 	defer j.mu.Unlock()
 	var errs []error
 	for _, s := range j.mu.segs {
-		errs = append(errs, j.letGoLocked(s))
+		errs = append(errs, j.releaseSegmentLocked(s))
 	}
 	for _, s := range used[:len(used)-1] {
 		s.durable = true // synced before the checkpoint was written

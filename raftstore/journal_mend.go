@@ -60,13 +60,13 @@ func (s *Store) MendJournal(shard uint32, offset int64, record []byte) (was []by
 	if sh == nil {
 		return nil, fmt.Errorf("raftstore: shard %d: %w", shard, ErrNoShard)
 	}
-	if was, err = sh.journal.mend(offset, record); err != nil {
+	if was, err = sh.journal.repair(offset, record); err != nil {
 		return was, fmt.Errorf("raftstore: shard %d: journal: %w", shard, err)
 	}
 	return was, nil
 }
 
-func (j *journal) mend(offset int64, record []byte) (was []byte, err error) {
+func (j *journal) repair(offset int64, record []byte) (was []byte, err error) {
 	if len(record) == 0 || len(record) > maxJournalRecord {
 		return nil, fmt.Errorf("invalid record length %d", len(record))
 	}

@@ -10,9 +10,9 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// TestMendJournal checks that repairing a corrupt record restores it, leaves its neighbors intact,
+// TestRepairJournal checks that repairing a corrupt record restores it, leaves its neighbors intact,
 // and returns the corrupt bytes.
-func TestMendJournal(t *testing.T) {
+func TestRepairJournal(t *testing.T) {
 	fs := vfs.NewMem()
 	if err := fs.MkdirAll("j", 0o755); err != nil {
 		t.Fatal(err)
@@ -53,7 +53,7 @@ func TestMendJournal(t *testing.T) {
 			if err := read(); !errors.Is(err, ErrCorrupt) || len(records) != i {
 				t.Fatalf("record %d, byte %d: %d read, %v", i, byteAt, len(records), err)
 			}
-			was, err := j.mend(p.at, fmt.Appendf(nil, "record %d", i))
+			was, err := j.repair(p.at, fmt.Appendf(nil, "record %d", i))
 			if err != nil || was[byteAt] != 0xee || int64(len(was)) != p.next-p.at {
 				t.Fatalf("record %d: %q, %v", i, was, err)
 			}
@@ -64,7 +64,7 @@ func TestMendJournal(t *testing.T) {
 	}
 	last := all[len(all)-1]
 	for at, record := range map[int64][]byte{last.at: []byte("longer than it was"), last.next + 1: []byte("x"), last.next: []byte("x"), -1: []byte("x"), 0: nil} {
-		if _, err := j.mend(at, record); err == nil {
+		if _, err := j.repair(at, record); err == nil {
 			t.Errorf("%q is written at %d", record, at)
 		}
 	}
@@ -137,7 +137,7 @@ func TestJournalPatched(t *testing.T) {
 					if holes++; !errors.Is(err, ErrCorrupt) || holes > 100 {
 						t.Fatalf("file %d is %s, record %d: %v", i, name, n, err)
 					}
-					if _, err := j.mend(at, fmt.Appendf(nil, "record %d", n)); err != nil {
+					if _, err := j.repair(at, fmt.Appendf(nil, "record %d", n)); err != nil {
 						t.Fatal(err)
 					}
 				}

@@ -128,7 +128,7 @@ func (j *journal) drop(floor journalFloor) error {
 	for n := 0; n < dropAtOnce && j.mu.pins == 0 && !j.mu.closed && len(j.mu.segs) > 1 && j.mu.segs[1].start <= floor.bytes; n++ {
 		s := j.mu.segs[0]
 		j.mu.segs = slices.Clone(j.mu.segs[1:])
-		errs = append(errs, j.letGoLocked(s), removeSegments(j.fs, []*segment{s}))
+		errs = append(errs, j.releaseSegmentLocked(s), removeSegments(j.fs, []*segment{s}))
 	}
 	return errors.Join(errs...)
 }

@@ -3,10 +3,10 @@ package raftstore
 // Under load a follower always lacks some entries, and their number reflects the write rate rather
 // than its health. Lag is therefore measured in time.
 
-// trail records the leader's recent last indexes. A follower keeps up if it has all entries that
+// lagWindow records the leader's recent last indexes. A follower keeps up if it has all entries that
 // existed half an election timeout ago. If another voter fails, such a follower delays commits by
 // less than an election would.
-type trail struct {
+type lagWindow struct {
 	term  uint64   // term of this leadership
 	lasts []uint64 // last index at each recent tick, oldest first
 }
@@ -15,9 +15,9 @@ func (r *Replica) tickTrail() {
 	t := &r.trail
 	switch {
 	case !r.leads():
-		*t = trail{}
+		*t = lagWindow{}
 	case t.term != r.term:
-		*t = trail{term: r.term, lasts: make([]uint64, max(1, r.cfg.ElectionTicks/2))}
+		*t = lagWindow{term: r.term, lasts: make([]uint64, max(1, r.cfg.ElectionTicks/2))}
 		for i := range t.lasts { // treat entries of earlier terms as old
 			t.lasts[i] = r.lastIndex()
 		}

@@ -180,7 +180,7 @@ func TestBootstrapRefusals(t *testing.T) {
 	}
 }
 
-func TestConfigNamesEveryMistake(t *testing.T) {
+func TestConfigReportsAllErrors(t *testing.T) {
 	_, err := Open(Config{HeartbeatTicks: 20, MaxBatchCommands: maxCommandsPerEntry + 1, MailboxBytes: 5})
 	for _, want := range []string{"Dir", "RaftID", "Machine", "Transport", "ElectionTicks", "MaxBatchCommands", "MailboxBytes"} {
 		if err == nil || !strings.Contains(err.Error(), want) {

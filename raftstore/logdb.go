@@ -75,7 +75,7 @@ type shardLog struct {
 	truncated     uint64    // index of the last truncated entry
 	truncatedTerm uint64
 	last          uint64
-	silentUntil   uint64 // see Replica.silent
+	silentUntil   uint64 // see Replica.excludedFromElections
 	doubtTerm     uint64 // see doubt
 	installing    uint64 // index of an unfinished snapshot installation, or 0
 	checkpoint    checkpoint

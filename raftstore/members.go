@@ -40,7 +40,7 @@ func (s *Store) Change(ctx context.Context, shard uint32, c Change) (index uint6
 	if err != nil {
 		return 0, err
 	}
-	return ask(ctx, sh, func(answer func(uint64, error)) { sh.replica.ProposeChange(c, answer) })
+	return callOnShard(ctx, sh, func(answer func(uint64, error)) { sh.replica.ProposeChange(c, answer) })
 }
 
 // Create durably creates an empty local replica of an existing shard. founders are the shard's
@@ -111,7 +111,7 @@ func (s *Store) Drop(shard uint32, removed bool) error {
 	next[shard] = nil
 	s.shards.Store(&next)
 	sh.machine.Follow(0)
-	err := s.guard(func() error { return errors.Join(sh.journal.close(), s.disk.putAway(sh.log)) })
+	err := s.guard(func() error { return errors.Join(sh.journal.close(), s.disk.dropReplica(sh.log)) })
 	if err != nil {
 		err = fmt.Errorf("drop shard %d: %w", shard, err)
 		s.fatal(err)

@@ -276,9 +276,9 @@ func TestOneChangeAtATime(t *testing.T) {
 	w.converge(1)
 }
 
-// TestComesBackSilent checks that a dropped and recreated replica does not vote until it recovers
+// TestRecreatedReplicaDoesNotVote checks that a dropped and recreated replica does not vote until it recovers
 // the entries it once acknowledged.
-func TestComesBackSilent(t *testing.T) {
+func TestRecreatedReplicaDoesNotVote(t *testing.T) {
 	w := newCluster(t, 3, 1, nil)
 	w.admit(4, 0, nil)
 	for i := range 50 {

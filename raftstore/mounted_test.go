@@ -21,7 +21,7 @@ func (fs aboveFS) OpenDir(name string) (vfs.File, error) {
 
 // A store in an existing directory must not access the parent, which another user may own. A newly
 // created directory must be synced.
-func TestDirectoryAboveIsAnothers(t *testing.T) {
+func TestInaccessibleParentDirectory(t *testing.T) {
 	mem := vfs.NewMem()
 	open := func(fs vfs.FS) error {
 		d, err := openDisk(Config{Dir: "/data", FS: fs, RaftID: 1}.withDefaults(), func(err error) { t.Error(err) })

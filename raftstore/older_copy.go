@@ -24,8 +24,8 @@ func (r *Replica) Reached(peer, term, index uint64) {
 	}
 }
 
-// remind adds the recipient's last known log position to m.
-func (r *Replica) remind(m *pb.Message) {
+// attachKnownPosition adds the recipient's last known log position to m.
+func (r *Replica) attachKnownPosition(m *pb.Message) {
 	switch m.GetType() {
 	case pb.MsgVote, pb.MsgPreVote, pb.MsgHeartbeat, pb.MsgApp:
 	default:
@@ -38,9 +38,9 @@ func (r *Replica) remind(m *pb.Message) {
 	m.Vote, m.RejectHint = new(end.term), new(end.index)
 }
 
-// reminded checks the local log against the position that a peer echoed in m.
-func (r *Replica) reminded(m *pb.Message) error {
-	if m.RejectHint == nil || r.doubt.term != 0 || r.silent() {
+// checkKnownPosition checks the local log against the position that a peer echoed in m.
+func (r *Replica) checkKnownPosition(m *pb.Message) error {
+	if m.RejectHint == nil || r.doubt.term != 0 || r.excludedFromElections() {
 		return nil
 	}
 	switch m.GetType() {
@@ -52,11 +52,11 @@ func (r *Replica) reminded(m *pb.Message) error {
 	if !have.before(had) {
 		return nil
 	}
-	return r.lose(m, had.index)
+	return r.handleLostEntries(m, had.index)
 }
 
-// lose handles the discovery that the log once reached index but no longer does.
-func (r *Replica) lose(m *pb.Message, index uint64) error {
+// handleLostEntries handles the discovery that the log once reached index but no longer does.
+func (r *Replica) handleLostEntries(m *pb.Message, index uint64) error {
 	if r.cfg.Doubt == nil {
 		return fmt.Errorf("entries were lost: leader %x has this replica's acknowledgement of index %d, but the log ends at %d",
 			m.GetFrom(), index, r.lastIndex())
@@ -65,9 +65,9 @@ func (r *Replica) lose(m *pb.Message, index uint64) error {
 	return r.enterDoubt(m.GetTerm())
 }
 
-// forgot reports whether m is a vote request from a peer that has lost entries and is not in
+// isStaleCandidate reports whether m is a vote request from a peer that has lost entries and is not in
 // recovery mode.
-func (r *Replica) forgot(m *pb.Message) bool {
+func (r *Replica) isStaleCandidate(m *pb.Message) bool {
 	switch m.GetType() {
 	case pb.MsgVote, pb.MsgPreVote:
 		return logEnd{m.GetLogTerm(), m.GetIndex()}.before(r.reached[m.GetFrom()]) && !bytes.Equal(m.GetContext(), doubtMark)

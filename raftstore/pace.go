@@ -50,8 +50,8 @@ func (p *pacer) begin() {
 	p.refilled = p.worked
 }
 
-// rest sleeps if at least paceWork has passed since the last sleep.
-func (p *pacer) rest() {
+// throttle sleeps if at least paceWork has passed since the last sleep.
+func (p *pacer) throttle() {
 	if p == nil || p.left <= 0 || p.hurry.Load() {
 		return
 	}

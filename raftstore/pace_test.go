@@ -16,7 +16,7 @@ func TestPacer(t *testing.T) {
 			p.begin()
 			for range pieces {
 				time.Sleep(piece) // simulate work in virtual time
-				p.rest()
+				p.throttle()
 			}
 			return time.Since(began) - time.Duration(pieces)*piece
 		}
@@ -40,7 +40,7 @@ func TestPacer(t *testing.T) {
 		}
 		var none *pacer
 		none.begin()
-		none.rest()
+		none.throttle()
 	})
 }
 

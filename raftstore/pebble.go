@@ -44,7 +44,7 @@ func openPebble(name, dir string, fs vfs.FS, cache *pebble.Cache, tune func(*peb
 		Logger:                      logger,
 		EventListener: &pebble.EventListener{
 			// Typically a full disk or an unreadable table. A failed fsync stops the store through
-			// gatherFS.
+			// bufferedFS.
 			BackgroundError: func(err error) { logger.Errorf("background work failed, it will be retried: %v", err) },
 			// The reader also gets the error, but no data in this store can be trusted any more.
 			DataCorruption: func(info pebble.DataCorruptionInfo) {
@@ -64,7 +64,7 @@ func openPebble(name, dir string, fs vfs.FS, cache *pebble.Cache, tune func(*peb
 	if opts.FS == nil {
 		opts.WithFSDefaults() // enables health checks
 	}
-	told := &gatherFS{FS: opts.FS, unsynced: fatal}
+	told := &bufferedFS{FS: opts.FS, unsynced: fatal}
 	told.opening.Store(true)
 	opts.FS = told
 	tune(opts)

@@ -34,8 +34,8 @@ const (
 
 var reachedKey = []byte{'r'}
 
-// peerReach tracks the applied positions received from and sent to peers.
-type peerReach struct {
+// peerPositions tracks the applied positions received from and sent to peers.
+type peerPositions struct {
 	sync.Mutex
 	of    map[uint64]map[uint32]logEnd // by peer and shard
 	dirty bool
@@ -46,10 +46,10 @@ type peerReach struct {
 	all   chan struct{}   // closed when all have responded
 }
 
-// told handles a peer's report, or its request for one.
-func (s *Store) told(from uint64, msg []byte) error {
+// handlePositionReport handles a peer's report, or its request for one.
+func (s *Store) handlePositionReport(from uint64, msg []byte) error {
 	if len(msg) == 1 && msg[0] == askVersion {
-		s.answerReached(from)
+		s.replyWithPositions(from)
 		return nil
 	}
 	list, err := decodeReach(msg)
@@ -63,7 +63,7 @@ func (s *Store) told(from uint64, msg []byte) error {
 		if sh == nil {
 			continue
 		}
-		sh.mail.call(func() { sh.heardDigest(sh.rests, from, digestPoint{at.index, at.journal}) })
+		sh.mail.call(func() { sh.recordDigest(sh.idleDigests, from, digestPoint{at.index, at.journal}) })
 		if s.reached.note(from, shard, at.logEnd) {
 			s.reached.dirty = true
 			sh.mail.call(func() { sh.replica.Reached(from, at.term, at.index) })
@@ -77,9 +77,9 @@ func (s *Store) told(from uint64, msg []byte) error {
 	return nil
 }
 
-// askReached requests a final report from the peers before shutdown. A peer's directory may be
+// requestPositions requests a final report from the peers before shutdown. A peer's directory may be
 // replaced by a stale copy while this process is stopped.
-func (s *Store) askReached() {
+func (s *Store) requestPositions() {
 	s.reached.Lock()
 	s.reached.asked, s.reached.all = maps.Clone(s.reached.here), make(chan struct{})
 	peers, all := slices.Collect(maps.Keys(s.reached.asked)), s.reached.all
@@ -102,8 +102,8 @@ func (s *Store) askReached() {
 	}
 }
 
-// answerReached sends a peer the current applied positions.
-func (s *Store) answerReached(peer uint64) {
+// replyWithPositions sends a peer the current applied positions.
+func (s *Store) replyWithPositions(peer uint64) {
 	var left atomic.Int64
 	shards := s.all()
 	left.Store(int64(len(shards)))
@@ -112,18 +112,18 @@ func (s *Store) answerReached(peer uint64) {
 			s.reached.Lock()
 			delete(s.reached.told, peer)
 			s.reached.Unlock()
-			s.tellReached()
+			s.reportPositions()
 		}
 	}
 	for _, sh := range shards {
-		if !sh.mail.call(func() { sh.publishAnew(); done() }) {
+		if !sh.mail.call(func() { sh.forcePublish(); done() }) {
 			done()
 		}
 	}
 }
 
 // answered records that a peer has responded or disconnected.
-func (r *peerReach) answered(peer uint64) {
+func (r *peerPositions) answered(peer uint64) {
 	if !r.asked[peer] {
 		return
 	}
@@ -133,7 +133,7 @@ func (r *peerReach) answered(peer uint64) {
 }
 
 // note records a replica's position and reports whether it advanced.
-func (r *peerReach) note(peer uint64, shard uint32, end logEnd) bool {
+func (r *peerPositions) note(peer uint64, shard uint32, end logEnd) bool {
 	if !r.of[peer][shard].before(end) {
 		return false
 	}
@@ -148,7 +148,7 @@ func (r *peerReach) note(peer uint64, shard uint32, end logEnd) bool {
 }
 
 // remind passes the known peer positions to a replica.
-func (r *peerReach) remind(sh *shard) {
+func (r *peerPositions) remind(sh *shard) {
 	r.Lock()
 	defer r.Unlock()
 	for peer, shards := range r.of {
@@ -159,7 +159,7 @@ func (r *peerReach) remind(sh *shard) {
 }
 
 // forget resets a peer's connection state after the connection breaks.
-func (r *peerReach) forget(peer uint64) {
+func (r *peerPositions) forget(peer uint64) {
 	r.Lock()
 	defer r.Unlock()
 	delete(r.told, peer)
@@ -167,8 +167,8 @@ func (r *peerReach) forget(peer uint64) {
 	r.answered(peer)
 }
 
-// tellReached sends the applied positions to each peer that does not have them yet.
-func (s *Store) tellReached() {
+// reportPositions sends the applied positions to each peer that does not have them yet.
+func (s *Store) reportPositions() {
 	msg, peers := []byte{tellVersion}, map[uint64]bool{}
 	for _, sh := range s.all() {
 		st := sh.status.Load()
@@ -196,8 +196,8 @@ func (s *Store) tellReached() {
 	}
 }
 
-// keepReached persists the peer positions if they have changed.
-func (s *Store) keepReached() error {
+// persistPositions persists the peer positions if they have changed.
+func (s *Store) persistPositions() error {
 	s.reached.Lock()
 	dirty := s.reached.dirty
 	s.reached.dirty = false
@@ -216,8 +216,8 @@ func (s *Store) keepReached() error {
 	return s.disk.logDB.Apply(&b)
 }
 
-// readReached loads the persisted peer positions.
-func (s *Store) readReached() error {
+// loadPositions loads the persisted peer positions.
+func (s *Store) loadPositions() error {
 	v, found := s.disk.logDB.Get(reachedKey)
 	if !found {
 		return nil
@@ -240,27 +240,27 @@ func readReach(b []byte) (shard uint32, end logEnd) {
 	return binary.LittleEndian.Uint32(b), logEnd{binary.LittleEndian.Uint64(b[4:]), binary.LittleEndian.Uint64(b[12:])}
 }
 
-// rested is a replica's applied position and its journal digest at that position. The digest is
+// appliedPosition is a replica's applied position and its journal digest at that position. The digest is
 // equal on all replicas at the same index.
-type rested struct {
+type appliedPosition struct {
 	logEnd
 	journal uint64
 }
 
-func decodeReach(msg []byte) (map[uint32]rested, error) {
+func decodeReach(msg []byte) (map[uint32]appliedPosition, error) {
 	if len(msg) == 0 || msg[0] != tellVersion {
 		return nil, errors.New("unknown message version")
 	}
 	if b := msg[1:]; len(b)%tellBytes != 0 || len(b)/tellBytes > MaxShards {
 		return nil, fmt.Errorf("%d bytes: %w", len(msg), ErrMalformed)
 	}
-	list := map[uint32]rested{}
+	list := map[uint32]appliedPosition{}
 	for b := msg[1:]; len(b) > 0; b = b[tellBytes:] {
 		shard, end := readReach(b)
 		if end.term == 0 || max(end.term, end.index) >= maxIndex {
 			return nil, fmt.Errorf("entry %d of term %d: %w", end.index, end.term, ErrMalformed)
 		}
-		list[shard] = rested{end, binary.LittleEndian.Uint64(b[reachBytes:])}
+		list[shard] = appliedPosition{end, binary.LittleEndian.Uint64(b[reachBytes:])}
 	}
 	return list, nil
 }

@@ -25,12 +25,12 @@ func TestOlderCopy(t *testing.T) {
 	store := away.store.Load()
 	applied := old.store.Load().Status()[0].Applied
 	eventually(t, "the one that will be away hears of it", func() bool {
-		old.store.Load().tellReached()
+		old.store.Load().reportPositions()
 		store.reached.Lock()
 		defer store.reached.Unlock()
 		return store.reached.of[old.id][0].index >= applied
 	})
-	if err := store.keepReached(); err != nil {
+	if err := store.persistPositions(); err != nil {
 		t.Fatal(err)
 	}
 	away.crash(t)
@@ -46,9 +46,9 @@ func TestOlderCopy(t *testing.T) {
 	w.waitsFor(last, away, old)
 }
 
-// TestCopyOfJustNow stops the absent peer cleanly right after the copy is made, so it has queried
+// TestOlderCopyAfterCleanStop stops the absent peer cleanly right after the copy is made, so it has queried
 // the other nodes' progress.
-func TestCopyOfJustNow(t *testing.T) {
+func TestOlderCopyAfterCleanStop(t *testing.T) {
 	w := newCluster(t, 3, 1, nil)
 	put := func(value string) {
 		for i := range 40 {
@@ -60,8 +60,8 @@ func TestCopyOfJustNow(t *testing.T) {
 	away, old, last := w.nodes[1], w.nodes[2], w.nodes[3]
 	store := away.store.Load()
 	eventually(t, "the others were heard once", func() bool {
-		old.store.Load().tellReached()
-		last.store.Load().tellReached()
+		old.store.Load().reportPositions()
+		last.store.Load().reportPositions()
 		store.reached.Lock()
 		defer store.reached.Unlock()
 		return len(store.reached.here) == 2
@@ -88,8 +88,8 @@ func TestCopyOfJustNow(t *testing.T) {
 	w.waitsFor(last, away, old)
 }
 
-// TestTold checks that progress reported by peers is validated and stored.
-func TestTold(t *testing.T) {
+// TestPeerProgressReports checks that progress reported by peers is validated and stored.
+func TestPeerProgressReports(t *testing.T) {
 	w := newCluster(t, 1, 1, nil)
 	s := w.nodes[1].store.Load()
 	tell := func(end logEnd) []byte { return append(appendReach([]byte{tellVersion}, 0, end), make([]byte, 8)...) }
@@ -102,7 +102,7 @@ func TestTold(t *testing.T) {
 	if err := s.Step(noShard, 2, good); err != nil || s.reached.of[2][0] != (logEnd{2, 9}) {
 		t.Errorf("%v, %v", err, s.reached.of)
 	}
-	if err := s.keepReached(); err != nil {
+	if err := s.persistPositions(); err != nil {
 		t.Fatal(err)
 	}
 	fs := w.nodes[1].cfg.FS.(*vfs.MemFS).CrashClone(vfs.CrashCloneCfg{})

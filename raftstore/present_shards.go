@@ -95,8 +95,8 @@ func (d *disk) create(id uint32, founders []uint64) error {
 	return errors.Join(d.marks.raise(id, mark{term, vote, bootIndex}), d.marks.flush())
 }
 
-// putAway deletes a replica. The same write stores a tombstone with its term, vote and last index.
-func (d *disk) putAway(l *shardLog) error {
+// dropReplica deletes a replica. The same write stores a tombstone with its term, vote and last index.
+func (d *disk) dropReplica(l *shardLog) error {
 	present := slices.DeleteFunc(slices.Clone(d.present), func(id uint32) bool { return id == l.shard })
 	if err := d.marks.forget(l.shard); err != nil {
 		return err

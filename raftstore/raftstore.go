@@ -174,8 +174,8 @@ type ShardStatus struct {
 	DigestsEqual    uint64   // matching peer digests since startup
 	Doubtful        bool     // the replica lost acknowledged entries and does not vote until it confirms that others have them
 
-	statusTick uint64 // tick at which the status was built
-	reach      rested // applied position at that tick
+	statusTick uint64          // tick at which the status was built
+	reach      appliedPosition // applied position at that tick
 }
 
 // FollowerStatus is the leader's view of another replica.

@@ -47,7 +47,7 @@ func (r *Replica) startReads() {
 		return
 	}
 	if r.role != raft.StateLeader {
-		if !r.choosing() {
+		if !r.awaitingLeader() {
 			q.failAll(r.notLeader())
 		}
 		return

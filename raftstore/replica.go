@@ -63,7 +63,7 @@ type Replica struct {
 	doubt      doubt
 	reached    map[uint64]logEnd // last known log positions of peers; see remind
 
-	trail       trail
+	trail       lagWindow
 	transfer    *transfer
 	change      *pendingChange
 	confChanged bool // membership changed since the driver reset this field
@@ -108,7 +108,7 @@ func NewReplica(cfg ReplicaConfig) (*Replica, error) {
 // Tick advances raft's clock.
 func (r *Replica) Tick() {
 	r.ticks++
-	if !r.silent() {
+	if !r.excludedFromElections() {
 		r.rn.Tick() // may start an election
 		r.tickCampaign()
 	}
@@ -131,7 +131,7 @@ func (r *Replica) Tick() {
 // Step processes a message from a peer and takes ownership of it. An error wrapping ErrMalformed
 // means that the message was rejected without effect. After any other error the replica must stop.
 func (r *Replica) Step(m *pb.Message) error {
-	if err := r.reminded(m); err != nil {
+	if err := r.checkKnownPosition(m); err != nil {
 		return err
 	}
 	if err := r.check(m); err != nil {
@@ -144,7 +144,7 @@ func (r *Replica) Step(m *pb.Message) error {
 			r.noteAppended(m)
 		}
 	case pb.MsgVote, pb.MsgPreVote, pb.MsgPreVoteResp, pb.MsgTimeoutNow:
-		if !r.takesPart(m) {
+		if !r.acceptsElectionMessage(m) {
 			return nil
 		}
 	}
@@ -202,10 +202,10 @@ func (r *Replica) Stop() {
 // leads reports whether this replica is the raft leader.
 func (r *Replica) leads() bool { return r.role == raft.StateLeader }
 
-// choosing reports whether the shard became leaderless only recently. Commands and reads wait
+// awaitingLeader reports whether the shard became leaderless only recently. Commands and reads wait
 // during this time, because most transfers take milliseconds and a rejection could not name a
 // leader.
-func (r *Replica) choosing() bool { return r.lead == 0 && r.leaderless < leaderlessTicks }
+func (r *Replica) awaitingLeader() bool { return r.lead == 0 && r.leaderless < leaderlessTicks }
 
 func (r *Replica) notLeader() *NotLeaderError {
 	leader := r.lead
@@ -264,7 +264,7 @@ func (r *Replica) proposeQueued() {
 		return
 	}
 	if r.role != raft.StateLeader {
-		if !r.choosing() {
+		if !r.awaitingLeader() {
 			r.queue.refuseAll(r.notLeader())
 		}
 		return
@@ -408,7 +408,7 @@ func (r *Replica) installed(s *pb.Snapshot) {
 	r.applied, r.appliedTerm, r.appliedBytes = meta.GetIndex(), meta.GetTerm(), 0
 	r.confState = meta.GetConfState()
 	r.pending.failUpTo(r.applied, ErrUnknown)
-	r.overtakeChange()
+	r.failChangeInSnapshot()
 	r.wake()
 }
 

@@ -14,7 +14,7 @@ type ReplicaConfig struct {
 	Machine Machine // restored to Applied
 	Applied uint64
 	// SilentUntil keeps the replica out of elections until it has applied this index. See
-	// Replica.silent.
+	// Replica.excludedFromElections.
 	SilentUntil uint64
 	// Doubtful starts the replica in recovery mode because the log lost durable data. DoubtTerm is
 	// the last value passed to Doubt before the restart.

@@ -111,7 +111,7 @@ func (s *rowSet) put(key, value []byte, at rowAt) {
 		at.large = true
 	} else {
 		at.at, at.key, at.value = uint32(len(s.small)), uint8(len(key)), uint8(len(value))
-		s.small = append(append(twice(s.small, smallRow), key...), value...)
+		s.small = append(append(growDouble(s.small, smallRow), key...), value...)
 	}
 	p := rowPlace{rowAt: at}
 	if len(key) >= 17 {
@@ -122,14 +122,14 @@ func (s *rowSet) put(key, value []byte, at rowAt) {
 		p.high, p.low = binary.BigEndian.Uint64(b[:]), binary.BigEndian.Uint64(b[8:])
 	}
 	kind := &s.kinds[kindOf(key)]
-	kind.places = append(twice(kind.places, 1), p)
+	kind.places = append(growDouble(kind.places, 1), p)
 	kind.bytes += len(key) + len(value)
 	s.count++
 }
 
-// twice ensures capacity for n more elements by doubling. append grows by a quarter, which
+// growDouble ensures capacity for n more elements by doubling. append grows by a quarter, which
 // allocates and copies five times the final size in total.
-func twice[T any](s []T, n int) []T {
+func growDouble[T any](s []T, n int) []T {
 	if cap(s)-len(s) < n {
 		return slices.Grow(s, max(n, len(s)))
 	}

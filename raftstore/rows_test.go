@@ -69,8 +69,8 @@ func TestRowSet(t *testing.T) {
 	}
 }
 
-// TestRowTwice checks that a checkpoint fails if the state machine both puts and deletes a key.
-func TestRowTwice(t *testing.T) {
+// TestRowPutAndDeleted checks that a checkpoint fails if the state machine both puts and deletes a key.
+func TestRowPutAndDeleted(t *testing.T) {
 	d := stateFiles(t)
 	w := &stateWrite{shard: 9, c: checkpoint{index: 1, term: 1, conf: &pb.ConfState{}}}
 	w.changes = Changes{Puts: []KV{{[]byte("a"), []byte("b")}, {[]byte("c"), nil}}, Deletes: [][]byte{[]byte("a")}}

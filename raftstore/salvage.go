@@ -20,8 +20,8 @@ func (d *disk) accepted() error {
 	return errors.Join(d.fs.Remove(d.path(acceptFile)), syncDir(d.fs, d.cfg.Dir))
 }
 
-// lostEnd returns an error if the log or the high-water marks show that durable data was lost.
-func (d *disk) lostEnd() error {
+// lostTail returns an error if the log or the high-water marks show that durable data was lost.
+func (d *disk) lostTail() error {
 	if err := d.logDB.Lost(); err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func (d *disk) salvage() error {
 	if _, err := d.fs.Stat(d.path(acceptFile)); err == nil {
 		d.accept = true
 	}
-	why := d.lostEnd()
+	why := d.lostTail()
 	if why == nil {
 		return nil
 	}
@@ -86,9 +86,9 @@ func (d *disk) salvage() error {
 	return errors.Join(d.marks.flush(), d.logDB.Apply(&b), d.logDB.Discard())
 }
 
-// parted reports whether the log's entry at the checkpoint index has a different term. That happens
+// conflictsWithCheckpoint reports whether the log's entry at the checkpoint index has a different term. That happens
 // when the write that replaced the entry was lost.
-func (d *disk) parted(id uint32, h *logHead, c *checkpoint) bool {
+func (d *disk) conflictsWithCheckpoint(id uint32, h *logHead, c *checkpoint) bool {
 	if c.index < h.first || c.index > h.last {
 		return false
 	}
@@ -113,7 +113,7 @@ func (d *disk) salvageShard(b *wal.Batch, id uint32, why error) error {
 		return fmt.Errorf("%w; no other node has shard %d: restore a backup, or create the file %s in the data directory and restart to accept the loss of the latest acknowledged writes", why, id, acceptFile)
 	}
 	switch {
-	case d.parted(id, &h, &c) || h.last < c.index || h.first > c.index+1:
+	case d.conflictsWithCheckpoint(id, &h, &c) || h.last < c.index || h.first > c.index+1:
 		b.Cut(id, 0)
 		h.last = c.index
 		h.truncated = [2]uint64{c.index, c.term}

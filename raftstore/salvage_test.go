@@ -58,9 +58,9 @@ func (w *network) waitsFor(has, away, doubtful *testNode) {
 	w.must(0, "without=the third")
 }
 
-// TestLostEnd starts a node that was down and a node that lost its log tail. Both must wait for the
+// TestLostLogTail starts a node that was down and a node that lost its log tail. Both must wait for the
 // third, which holds the only copy of the last acknowledged writes.
-func TestLostEnd(t *testing.T) {
+func TestLostLogTail(t *testing.T) {
 	w := newCluster(t, 3, 1, never)
 	put := func(value string) {
 		for i := range 40 {
@@ -100,9 +100,9 @@ func TestLostEnd(t *testing.T) {
 	}
 }
 
-// TestAllLostTheirEnds checks that once all nodes have reported, the one with the most complete log
+// TestLostLogTailAllNodes checks that once all nodes have reported, the one with the most complete log
 // becomes leader.
-func TestAllLostTheirEnds(t *testing.T) {
+func TestLostLogTailAllNodes(t *testing.T) {
 	t.Parallel()
 	for _, nodes := range []int{2, 3} {
 		w := newCluster(t, nodes, 2, never)
@@ -133,8 +133,8 @@ func TestAllLostTheirEnds(t *testing.T) {
 	}
 }
 
-// TestLostEndAlone checks that a single node that lost its log tail opens only when forced.
-func TestLostEndAlone(t *testing.T) {
+// TestLostLogTailSingleNode checks that a single node that lost its log tail opens only when forced.
+func TestLostLogTailSingleNode(t *testing.T) {
 	l := newLone(t, never)
 	l.put(t, 40, 10)
 	if err := l.reopen(t, damagedEnd(t, l.testNode, 700)); err == nil || !strings.Contains(err.Error(), "nobody else has") {

@@ -279,9 +279,9 @@ func survived(t *testing.T, next *network) {
 	}
 }
 
-// TestUnaskedBase checks that replicas and seeding reject a stream that omits a journal prefix the
+// TestUnrequestedJournalBase checks that replicas and seeding reject a stream that omits a journal prefix the
 // receiver never claimed to have.
-func TestUnaskedBase(t *testing.T) {
+func TestUnrequestedJournalBase(t *testing.T) {
 	w := newCluster(t, 1, 4, nil)
 	m := sampleSnapshot(5)
 	m.h.base = journalBase{10, crcOf(m.journals[:10])}

@@ -193,8 +193,8 @@ func eachSegmentPiece(list []*segment, from, to int64, fn func([]byte) error) er
 	return nil
 }
 
-// letGoLocked marks a segment as removed and closes it, unless a reader still holds it.
-func (j *journal) letGoLocked(s *segment) error {
+// releaseSegmentLocked marks a segment as removed and closes it, unless a reader still holds it.
+func (j *journal) releaseSegmentLocked(s *segment) error {
 	s.gone = true
 	if s.refs > 0 {
 		return nil

@@ -56,17 +56,17 @@ type shard struct {
 	active   bool // may have work in this turn
 	detached bool // a separate goroutine owns the shard while it installs a snapshot
 
-	demands  []demand           // pending checkpoint requests
-	jobs     sync.WaitGroup     // its checkpoint writer and snapshot senders
-	streams  map[uint64]uint64  // peer → index of the snapshot being sent; later entries are retained
-	catching map[uint64]catchUp // peers catching up after a snapshot
-	staged   *stagedSnapshot    // offered to raft
-	arrived  *stagedSnapshot    // received; waits for the current checkpoint to finish
+	demands  []checkpointRequest // pending checkpoint requests
+	jobs     sync.WaitGroup      // its checkpoint writer and snapshot senders
+	streams  map[uint64]uint64   // peer → index of the snapshot being sent; later entries are retained
+	catching map[uint64]catchUp  // peers catching up after a snapshot
+	staged   *stagedSnapshot     // offered to raft
+	arrived  *stagedSnapshot     // received; waits for the current checkpoint to finish
 
-	digests *digests
-	rests   *digests // journal digests at reported positions; see rested
-	held    announcements
-	beats   heartbeats
+	digests     *digests
+	idleDigests *digests // journal digests at reported positions; see rested
+	held        announcements
+	beats       heartbeats
 
 	offered         atomic.Pointer[journalBase] // last result of JournalBase
 	applied, commit atomic.Uint64               // written by the engine, read by any goroutine
@@ -79,13 +79,13 @@ func newShard(env *shardEnv, id uint32, l *shardLog, j *journal, m Machine) (*sh
 	s := &shard{
 		env: env, id: id, log: l, journal: j, machine: m, reader: stateReader{env.state, id},
 		mail:    newMailbox(env.cfg.MailboxCommands, env.cfg.MailboxBytes, env.engine(id).signal),
-		streams: map[uint64]uint64{}, catching: map[uint64]catchUp{}, done: make(chan struct{}), digests: newDigests(env.cfg.RaftID, l.checkpoint.index), rests: newDigests(env.cfg.RaftID, 0), held: announcements{}, beats: heartbeats{held: map[uint64]*pb.Message{}, answers: map[uint64]*pb.Message{}},
+		streams: map[uint64]uint64{}, catching: map[uint64]catchUp{}, done: make(chan struct{}), digests: newDigests(env.cfg.RaftID, l.checkpoint.index), idleDigests: newDigests(env.cfg.RaftID, 0), held: announcements{}, beats: heartbeats{held: map[uint64]*pb.Message{}, answers: map[uint64]*pb.Message{}},
 	}
 	cfg := env.cfg
 	var err error
 	s.replica, err = NewReplica(ReplicaConfig{
 		Shard: id, ID: cfg.RaftID, Log: l, Machine: m, Applied: l.checkpoint.index, SilentUntil: l.silentUntil, DoubtTerm: l.doubtTerm, Doubt: s.doubt,
-		Send: s.send, Install: s.install, Crowded: env.engine(id).crowded, NowMillis: func() int64 { return cfg.Now().UnixMilli() }, Digested: s.digested,
+		Send: s.send, Install: s.install, Crowded: env.engine(id).backlogged, NowMillis: func() int64 { return cfg.Now().UnixMilli() }, Digested: s.emitDigest,
 		ElectionTicks: cfg.ElectionTicks, HeartbeatTicks: cfg.HeartbeatTicks,
 		MaxBatchCommands: cfg.MaxBatchCommands, MaxBatchBytes: cfg.MaxBatchBytes,
 		MaxInflightEntries: cfg.MaxInflightEntries,
@@ -141,7 +141,7 @@ func (s *shard) step(m *pb.Message) error {
 	if len(m.GetEntries()) > 0 {
 		s.beats.quiet = 0
 	}
-	if m.GetType() == pb.MsgApp && s.env.engine(s.id).crowded() {
+	if m.GetType() == pb.MsgApp && s.env.engine(s.id).backlogged() {
 		return nil // drop it while the disk is backlogged; the leader resends it
 	}
 	err := s.replica.Step(m)
@@ -152,7 +152,7 @@ func (s *shard) step(m *pb.Message) error {
 		s.env.log.Warn("raftstore: message rejected", "layer", "L5", "shard", s.id, "peer", m.GetFrom(), "error", err)
 		return nil
 	}
-	return s.keep(err)
+	return s.preserveOnFork(err)
 }
 
 // send sends or delays a message. A MsgSnap starts a snapshot stream.
@@ -201,8 +201,8 @@ func (s *shard) doubt(term uint64) error {
 // tick and on significant changes.
 func (s *shard) publish() { s.publishUnless(s.status.Load()) }
 
-// publishAnew is like publish, but always rebuilds the status.
-func (s *shard) publishAnew() { s.publishUnless(nil) }
+// forcePublish is like publish, but always rebuilds the status.
+func (s *shard) forcePublish() { s.publishUnless(nil) }
 
 func (s *shard) publishUnless(old *ShardStatus) {
 	r := s.replica
@@ -218,13 +218,13 @@ func (s *shard) publishUnless(old *ShardStatus) {
 		FirstIndex: s.log.truncated + 1, LastIndex: s.log.last, CheckpointIndex: s.log.checkpoint.index,
 		Voters: slices.Sorted(slices.Values(r.confState.GetVoters())), Learners: slices.Clone(r.confState.GetLearners()),
 		JournalBytes: s.journal.Size(), JournalStart: s.journal.beginning().bytes, statusTick: r.ticks,
-		AgreedIndex: s.digests.agreed, Differ: differing(s.digests, s.rests), DigestsEqual: s.digests.compared, Doubtful: r.doubt.term != 0, reach: rested{logEnd{r.appliedTerm, r.applied}, journalDigest(size, sum)},
+		AgreedIndex: s.digests.agreed, Differ: differing(s.digests, s.idleDigests), DigestsEqual: s.digests.compared, Doubtful: r.doubt.term != 0, reach: appliedPosition{logEnd{r.appliedTerm, r.applied}, journalDigest(size, sum)},
 	}
 	if r.role == raft.StateLeader {
 		st.Followers = r.followers()
 	}
 	s.status.Store(st)
-	s.rest(st.reach)
+	s.compareIdleDigest(st.reach)
 }
 
 func roleOf(st raft.StateType) Role {
@@ -237,8 +237,8 @@ func roleOf(st raft.StateType) Role {
 	return RoleFollower
 }
 
-// ask runs fn on the shard's goroutine and waits for its result. fn must eventually call answer.
-func ask[T any](ctx context.Context, s *shard, fn func(answer func(T, error))) (T, error) {
+// callOnShard runs fn on the shard's goroutine and waits for its result. fn must eventually call answer.
+func callOnShard[T any](ctx context.Context, s *shard, fn func(answer func(T, error))) (T, error) {
 	type result struct {
 		v   T
 		err error
@@ -342,7 +342,7 @@ func (s *shard) checkpointWritten() {
 	if err := s.journal.drop(s.log.checkpoint.floor); err != nil { // leftover files are deleted at the next open
 		s.env.log.Warn("raftstore: cannot delete journal files", "layer", "L5", "shard", s.id, "error", err)
 	}
-	s.meetDemands()
+	s.completeCheckpointRequests()
 	if err := s.truncateLog(); err != nil {
 		s.env.fatal(fmt.Errorf("shard %d: truncate log: %w", s.id, err))
 	}

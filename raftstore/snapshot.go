@@ -95,7 +95,7 @@ func (s *Store) JournalBase(shard uint32) (size int64, sum uint32, err error) {
 	if err != nil {
 		return 0, 0, err
 	}
-	base, err := ask(s.env.ctx, sh, func(answer func(journalBase, error)) {
+	base, err := callOnShard(s.env.ctx, sh, func(answer func(journalBase, error)) {
 		c := sh.log.checkpoint
 		sh.offered.Store(&journalBase{c.journalBytes, c.journalSum})
 		answer(journalBase{c.journalBytes, c.journalSum}, nil)
@@ -240,7 +240,7 @@ func (g *stagedSnapshot) begin(h snapshotHeader) error {
 	g.journalPath = g.fs.PathJoin(g.tables.d.staging, g.tables.name+".qj")
 	f, err := g.fs.Create(g.journalPath, vfs.WriteCategoryUnspecified)
 	if err == nil {
-		g.journalFile = steadily(f)
+		g.journalFile = withPeriodicSync(f)
 	}
 	return err
 }
@@ -347,7 +347,7 @@ func (s *shard) takeJournal(g *stagedSnapshot) error {
 // installStep lets tests inject a failure between installation steps.
 var installStep func(string) error
 
-func reached(step string) error {
+func runInstallStep(step string) error {
 	if installStep == nil {
 		return nil
 	}
@@ -370,25 +370,25 @@ func (s *shard) install(sn *pb.Snapshot, hs *pb.HardState) error {
 	if err := s.log.beginInstall(c.index); err != nil {
 		return err
 	}
-	if err := reached("noted"); err != nil {
+	if err := runInstallStep("noted"); err != nil {
 		return err
 	}
 	if err := s.takeJournal(g); err != nil {
 		return err
 	}
-	if err := reached("journal"); err != nil {
+	if err := runInstallStep("journal"); err != nil {
 		return err
 	}
 	if err := s.env.state.replace(s.id, g.tables.paths); err != nil {
 		return err
 	}
-	if err := reached("replaced"); err != nil {
+	if err := runInstallStep("replaced"); err != nil {
 		return err
 	}
 	if err := s.journal.reset(c); err != nil { // must come after the replacement: it deletes files that the old state needs
 		return err
 	}
-	if err := reached("state"); err != nil {
+	if err := runInstallStep("state"); err != nil {
 		return err
 	}
 	if err := s.log.reset(c.index, c.term, hs); err != nil {

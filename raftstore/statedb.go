@@ -258,7 +258,7 @@ func (t *tableSet) open() error {
 	if t.timed {
 		opts.FilterPolicy = pebble.NoFilterPolicy
 	}
-	t.w = sstable.NewWriter(objstorageprovider.NewFileWritable(gatherInto(steadily(f))), opts)
+	t.w = sstable.NewWriter(objstorageprovider.NewFileWritable(newBufferedFile(withPeriodicSync(f))), opts)
 	t.bytes = 0
 	return nil
 }
@@ -267,7 +267,7 @@ func (t *tableSet) open() error {
 // for all of it.
 const steadySyncBytes = 512 << 10
 
-func steadily(f vfs.File) vfs.File {
+func withPeriodicSync(f vfs.File) vfs.File {
 	return vfs.NewSyncingFile(f, vfs.SyncingFileOptions{BytesPerSync: steadySyncBytes})
 }
 
@@ -324,7 +324,7 @@ func (t *tableSet) rows(shard uint32, rows *rowSet, sorted []rowRef, from, to in
 	prefix := len(key)
 	for i := from; i < to; i++ {
 		if i%paceRows == 0 {
-			t.pace.rest()
+			t.pace.throttle()
 		}
 		if (i-from)%fetchRows == 0 {
 			rows.fetch(sorted[i:min(i+fetchRows, to)])

@@ -94,7 +94,7 @@ func (w *stateWrite) gathered(pace *pacer) *rowSet {
 		ch.Puts, ch.Deletes, more = ch.More()
 		w.rows.add(ch.Puts, ch.Deletes)
 		runtime.Gosched() // yield here; preemption inside More would block Apply on the machine's lock
-		pace.rest()
+		pace.throttle()
 	}
 	return w.rows
 }

@@ -27,7 +27,7 @@ type Store struct {
 	started   atomic.Bool
 	admin     sync.Mutex // held by Bootstrap, Create and Drop
 	watch     diskWatch
-	reached   peerReach
+	reached   peerPositions
 	receiving sync.Map      // shard → true while a snapshot for it is being received
 	quit      chan struct{} // closed by Close
 	failed    chan struct{} // closed by the first fatal error
@@ -68,7 +68,7 @@ func Open(cfg Config) (*Store, error) {
 		}
 		s.disk = d
 		s.life.Unlock()
-		if err := errors.Join(s.readReached(), s.openShards(d.present), d.accepted()); err != nil {
+		if err := errors.Join(s.loadPositions(), s.openShards(d.present), d.accepted()); err != nil {
 			return errors.Join(err, s.closeFiles())
 		}
 		return nil
@@ -237,8 +237,8 @@ func (s *Store) marksLoop() {
 				s.fatal(fmt.Errorf("high-water marks: %w", err))
 				return
 			}
-			s.tellReached()
-			if err := s.keepReached(); err != nil {
+			s.reportPositions()
+			if err := s.persistPositions(); err != nil {
 				s.fatal(fmt.Errorf("applied positions of peers: %w", err))
 				return
 			}
@@ -325,7 +325,7 @@ func (s *Store) ReadIndex(ctx context.Context, shard uint32) (index uint64, err 
 	if err != nil {
 		return 0, err
 	}
-	return ask(ctx, sh, func(answer func(uint64, error)) { sh.replica.Read(answer) })
+	return callOnShard(ctx, sh, func(answer func(uint64, error)) { sh.replica.Read(answer) })
 }
 
 // WaitApplied returns when this replica has applied index.
@@ -337,7 +337,7 @@ func (s *Store) WaitApplied(ctx context.Context, shard uint32, index uint64) err
 	if sh.applied.Load() >= index {
 		return nil
 	}
-	_, err = ask(ctx, sh, func(answer func(struct{}, error)) {
+	_, err = callOnShard(ctx, sh, func(answer func(struct{}, error)) {
 		sh.replica.Await(index, func(err error) {
 			sh.publish() // Status must reflect the awaited index
 			answer(struct{}{}, err)
@@ -351,7 +351,7 @@ func (s *Store) Step(shard uint32, from uint64, msg []byte) error {
 	sh, err := s.running(shard)
 	if err != nil {
 		if shard == noShard && s.started.Load() {
-			return s.told(from, msg)
+			return s.handlePositionReport(from, msg)
 		}
 		return err
 	}
@@ -430,7 +430,7 @@ func (s *Store) Receive(from uint64, r io.Reader) error {
 		g.discard()
 		return fmt.Errorf("raftstore: snapshot from %x: shard %d: %w", from, g.shard, ErrNoShard)
 	}
-	_, err = ask(s.env.ctx, sh, func(answer func(struct{}, error)) { g.answer, sh.arrived = answer, g })
+	_, err = callOnShard(s.env.ctx, sh, func(answer func(struct{}, error)) { g.answer, sh.arrived = answer, g })
 	if err != nil {
 		return fmt.Errorf("raftstore: snapshot from %x: %w", from, err)
 	}
@@ -445,10 +445,10 @@ func (s *Store) TransferLeader(ctx context.Context, shard uint32, to uint64) err
 	if err != nil {
 		return err
 	}
-	if s.watch.said(to, diskStall) {
+	if s.watch.peerReported(to, diskStall) {
 		return &TransferError{Shard: shard, To: to, Reason: "the target's disk is stalled"}
 	}
-	_, err = ask(ctx, sh, func(answer func(struct{}, error)) {
+	_, err = callOnShard(ctx, sh, func(answer func(struct{}, error)) {
 		sh.replica.TransferLeader(to, func(err error) {
 			sh.publish() // Status must reflect the transfer
 			answer(struct{}{}, err)

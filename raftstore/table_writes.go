@@ -18,9 +18,9 @@ const walCategory = "pebble-wal" // Pebble's write category for its own WAL
 
 var gatherBuffers = sync.Pool{New: func() any { return new([gatherBytes]byte) }}
 
-// gatherFS buffers table writes and reports failed fsyncs to unsynced, which stops the store.
+// bufferedFS buffers table writes and reports failed fsyncs to unsynced, which stops the store.
 // Pebble would just rewrite the table, but a disk that lost one write may have lost others.
-type gatherFS struct {
+type bufferedFS struct {
 	vfs.FS
 	unsynced func(error)
 
@@ -30,7 +30,7 @@ type gatherFS struct {
 }
 
 // Create implements vfs.FS.
-func (fs *gatherFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+func (fs *bufferedFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	if fs.opening.Load() {
 		fs.newLog.Store(category == walCategory)
 	}
@@ -38,33 +38,33 @@ func (fs *gatherFS) Create(name string, category vfs.DiskWriteCategory) (vfs.Fil
 	if err != nil || !strings.HasSuffix(name, ".sst") {
 		return f, err
 	}
-	g := gatherInto(f)
+	g := newBufferedFile(f)
 	g.unsynced = func(err error) { fs.unsynced(fmt.Errorf("fsync of %s: %w", name, err)) }
 	return g, nil
 }
 
 // OpenDir implements vfs.FS.
-func (fs *gatherFS) OpenDir(name string) (vfs.File, error) {
+func (fs *bufferedFS) OpenDir(name string) (vfs.File, error) {
 	f, err := fs.FS.OpenDir(name)
 	if err != nil {
 		return nil, err
 	}
-	return &toldDir{File: f, fs: fs, name: name}, nil
+	return &reportingDir{File: f, fs: fs, name: name}, nil
 }
 
-// toldDir is a directory that reports a failed fsync to gatherFS.unsynced. Once the store is open,
+// reportingDir is a directory that reports a failed fsync to bufferedFS.unsynced. Once the store is open,
 // the failure is hidden from Pebble for its WAL directory. Pebble would otherwise panic during WAL
 // rotation and unlock an unlocked mutex, which kills the process. The store has already stopped by
 // then, so no write to that WAL is acknowledged.
-type toldDir struct {
+type reportingDir struct {
 	vfs.File
-	fs   *gatherFS
+	fs   *bufferedFS
 	name string
 	logs atomic.Bool
 }
 
 // Sync implements vfs.File.
-func (d *toldDir) Sync() error {
+func (d *reportingDir) Sync() error {
 	if d.fs.opening.Load() && d.fs.newLog.Swap(false) {
 		d.logs.Store(true)
 	}
@@ -80,15 +80,15 @@ func (d *toldDir) Sync() error {
 }
 
 // Unwrap implements vfs.FS.
-func (fs *gatherFS) Unwrap() vfs.FS { return fs.FS }
+func (fs *bufferedFS) Unwrap() vfs.FS { return fs.FS }
 
-// gatherInto wraps a new file in a write buffer.
-func gatherInto(f vfs.File) *gatherFile {
-	return &gatherFile{File: f, buf: gatherBuffers.Get().(*[gatherBytes]byte)}
+// newBufferedFile wraps a new file in a write buffer.
+func newBufferedFile(f vfs.File) *bufferedFile {
+	return &bufferedFile{File: f, buf: gatherBuffers.Get().(*[gatherBytes]byte)}
 }
 
-// gatherFile is a buffered file that one goroutine writes sequentially, syncs and closes.
-type gatherFile struct {
+// bufferedFile is a buffered file that one goroutine writes sequentially, syncs and closes.
+type bufferedFile struct {
 	vfs.File
 	buf     *[gatherBytes]byte // nil once closed
 	n       int                // unwritten bytes in buf
@@ -99,7 +99,7 @@ type gatherFile struct {
 }
 
 // Write implements vfs.File. It may return the error of an earlier write.
-func (f *gatherFile) Write(p []byte) (int, error) {
+func (f *bufferedFile) Write(p []byte) (int, error) {
 	for done := 0; done < len(p); {
 		if f.n == gatherBytes {
 			if err := f.flush(); err != nil {
@@ -113,7 +113,7 @@ func (f *gatherFile) Write(p []byte) (int, error) {
 	return len(p), f.err
 }
 
-func (f *gatherFile) flush() error {
+func (f *bufferedFile) flush() error {
 	if f.err != nil || f.n == 0 {
 		return f.err
 	}
@@ -125,15 +125,15 @@ func (f *gatherFile) flush() error {
 }
 
 // Sync implements vfs.File.
-func (f *gatherFile) Sync() error {
+func (f *bufferedFile) Sync() error {
 	if err := f.flush(); err != nil {
 		return err
 	}
-	return f.tell(f.File.Sync())
+	return f.reportSyncError(f.File.Sync())
 }
 
-// tell reports a sync error to unsynced and returns it.
-func (f *gatherFile) tell(err error) error {
+// reportSyncError reports a sync error to unsynced and returns it.
+func (f *bufferedFile) reportSyncError(err error) error {
 	if err != nil && f.unsynced != nil {
 		f.unsynced(err)
 	}
@@ -141,24 +141,24 @@ func (f *gatherFile) tell(err error) error {
 }
 
 // SyncData implements vfs.File.
-func (f *gatherFile) SyncData() error {
+func (f *bufferedFile) SyncData() error {
 	if err := f.flush(); err != nil {
 		return err
 	}
-	return f.tell(f.File.SyncData())
+	return f.reportSyncError(f.File.SyncData())
 }
 
 // SyncTo implements vfs.File. It guarantees no durability, so it does not flush the buffer.
-func (f *gatherFile) SyncTo(length int64) (bool, error) {
+func (f *bufferedFile) SyncTo(length int64) (bool, error) {
 	if f.err != nil || f.written == 0 {
 		return false, f.err
 	}
 	full, err := f.File.SyncTo(min(length, f.written))
-	return full && f.n == 0, f.tell(err)
+	return full && f.n == 0, f.reportSyncError(err)
 }
 
 // Stat implements vfs.File.
-func (f *gatherFile) Stat() (vfs.FileInfo, error) {
+func (f *bufferedFile) Stat() (vfs.FileInfo, error) {
 	if err := f.flush(); err != nil {
 		return nil, err
 	}
@@ -166,7 +166,7 @@ func (f *gatherFile) Stat() (vfs.FileInfo, error) {
 }
 
 // Close implements vfs.File.
-func (f *gatherFile) Close() error {
+func (f *bufferedFile) Close() error {
 	if f.buf == nil {
 		return f.File.Close()
 	}

@@ -31,12 +31,12 @@ func gathered(t *testing.T, fs vfs.FS, failFrom int) (*countedFile, vfs.File) {
 		t.Fatal(err)
 	}
 	c := &countedFile{File: f, failFrom: failFrom}
-	return c, gatherInto(c)
+	return c, newBufferedFile(c)
 }
 
-// TestGathered checks that table writes of sizes around the buffer limit are coalesced correctly,
+// TestBufferedTableWrites checks that table writes of sizes around the buffer limit are coalesced correctly,
 // and that synced data survives a crash.
-func TestGathered(t *testing.T) {
+func TestBufferedTableWrites(t *testing.T) {
 	for _, size := range []int{0, 1, gatherBytes - 1, gatherBytes, gatherBytes + 1, 5*gatherBytes + 7} {
 		fs := vfs.NewCrashableMem()
 		c, f := gathered(t, fs, 0)
@@ -80,8 +80,8 @@ func TestGathered(t *testing.T) {
 	}
 }
 
-// TestGatheredWriteFails checks that Sync and Close fail after a failed write.
-func TestGatheredWriteFails(t *testing.T) {
+// TestBufferedTableWriteFails checks that Sync and Close fail after a failed write.
+func TestBufferedTableWriteFails(t *testing.T) {
 	for _, w := range []struct{ failFrom, bytes int }{{1, 1}, {1, gatherBytes + 1}, {2, gatherBytes + 1}, {2, 2*gatherBytes + 1}} {
 		c, f := gathered(t, vfs.NewMem(), w.failFrom)
 		_, err := f.Write(make([]byte, w.bytes))
@@ -102,15 +102,15 @@ func TestGatheredWriteFails(t *testing.T) {
 	}
 }
 
-// TestTablesAreGathered checks that writes are buffered for all table files and for no other files.
-func TestTablesAreGathered(t *testing.T) {
-	fs := &gatherFS{FS: vfs.NewMem()}
+// TestOnlyTablesAreBuffered checks that writes are buffered for all table files and for no other files.
+func TestOnlyTablesAreBuffered(t *testing.T) {
+	fs := &bufferedFS{FS: vfs.NewMem()}
 	for name, want := range map[string]bool{"000012.sst": true, "000012.log": false, "MANIFEST-000001": false, "marks": false} {
 		f, err := fs.Create(name, vfs.WriteCategoryUnspecified)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, is := f.(*gatherFile); is != want {
+		if _, is := f.(*bufferedFile); is != want {
 			t.Errorf("%s: gathered %v, want %v", name, is, want)
 		}
 		if err := f.Close(); err != nil {

@@ -71,7 +71,7 @@ func (r *Replica) pursueTransfer() {
 	for _, f := range r.followers() {
 		if f.RaftID == t.to && f.Match+tolerable >= r.lastIndex() {
 			t.told = true
-			r.tellRaft(t.to)
+			r.raftTransfer(t.to)
 		}
 	}
 }
@@ -89,27 +89,27 @@ func (r *Replica) tickTransfer() {
 	t.ticks++
 	switch {
 	case t.ticks >= r.cfg.ElectionTicks && r.leads():
-		r.tellRaft(r.cfg.ID) // cancels raft's transfer so that proposals resume
+		r.raftTransfer(r.cfg.ID) // cancels raft's transfer so that proposals resume
 		r.queue.held = false
-		r.endTransfer(r.whyKept(t.to))
+		r.endTransfer(r.transferFailureReason(t.to))
 	case t.ticks >= 2*r.cfg.ElectionTicks:
 		r.endTransfer("this replica stepped down, and no leader is known yet")
 	case t.told && t.ticks%transferRetryTicks == 0 && r.leads():
-		r.tellRaft(r.cfg.ID)
-		r.tellRaft(t.to)
+		r.raftTransfer(r.cfg.ID)
+		r.raftTransfer(t.to)
 	}
 }
 
-// tellRaft starts a transfer in raft, or cancels it if to is this replica. It does nothing if
+// raftTransfer starts a transfer in raft, or cancels it if to is this replica. It does nothing if
 // leadership was just lost, because raft would forward the request and peers reject that message.
-func (r *Replica) tellRaft(to uint64) {
+func (r *Replica) raftTransfer(to uint64) {
 	if r.rn.BasicStatus().RaftState == raft.StateLeader {
 		r.rn.TransferLeader(to)
 	}
 }
 
-// whyKept explains why the target did not take over in time.
-func (r *Replica) whyKept(to uint64) string {
+// transferFailureReason explains why the target did not take over in time.
+func (r *Replica) transferFailureReason(to uint64) string {
 	for _, f := range r.followers() {
 		switch {
 		case f.RaftID != to:

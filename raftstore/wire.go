@@ -105,13 +105,13 @@ func (r *Replica) check(m *pb.Message) error {
 		if err != nil {
 			return err
 		}
-		if r.silent() && m.GetCommit() > last {
+		if r.excludedFromElections() && m.GetCommit() > last {
 			// The commit index refers to this replica's previous incarnation. Clamp it so that the
 			// replica still responds; see noteAppended.
 			m.Commit = &last
 		}
 		if m.GetTerm() >= r.term && m.GetCommit() > last { // the leader has acknowledgements for entries that are missing here
-			return r.lose(m, m.GetCommit())
+			return r.handleLostEntries(m, m.GetCommit())
 		}
 	}
 	return nil

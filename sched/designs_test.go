@@ -145,7 +145,7 @@ func (l later) push(xs []item) int {
 			return i
 		}
 	}
-	if l.next-l.told >= publishRun {
+	if l.next-l.publishedTail >= publishRun {
 		l.publish()
 	}
 	return len(xs)

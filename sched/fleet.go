@@ -86,16 +86,16 @@ func (c *Config) validateFleets() (errs []error) {
 // With global state, a fleet that some workers serve well could starve on the others. Initial
 // virtual times are random and weighted, so that many consumers that each take once are also fair.
 type shares struct {
-	at   uint64   // current virtual time: the start time of the fleet served last
-	owed []uint64 // virtual time by fleet; 0 if not seen yet
+	at          uint64   // current virtual time: the start time of the fleet served last
+	virtualTime []uint64 // virtual time by fleet; 0 if not seen yet
 }
 
 // of returns the virtual time of a class's fleet.
 func (sh *shares) of(c *front) uint64 {
-	if int(c.fleet) >= len(sh.owed) {
-		sh.owed = append(sh.owed, make([]uint64, int(c.fleet)+1-len(sh.owed))...)
+	if int(c.fleet) >= len(sh.virtualTime) {
+		sh.virtualTime = append(sh.virtualTime, make([]uint64, int(c.fleet)+1-len(sh.virtualTime))...)
 	}
-	p := &sh.owed[c.fleet]
+	p := &sh.virtualTime[c.fleet]
 	if *p == 0 {
 		*p = sh.at + 1 + uint64(rand.ExpFloat64()*float64(c.stride))
 	}
@@ -106,5 +106,5 @@ func (sh *shares) of(c *front) uint64 {
 // charge accounts for n handles taken from a class.
 func (sh *shares) charge(c *front, n int) {
 	sh.at = sh.of(c)
-	sh.owed[c.fleet] += uint64(n) * c.stride
+	sh.virtualTime[c.fleet] += uint64(n) * c.stride
 }

@@ -52,9 +52,9 @@ func (x *fronts) add(c Class) *front {
 	return x.of(c)
 }
 
-// raise sets a zero hint to the ready time just pushed. A non-zero hint is kept, because it belongs
+// raiseHint sets a zero hint to the ready time just pushed. A non-zero hint is kept, because it belongs
 // to an older handle or a consumer will correct it.
-func (s *Scheduler) raise(f *front, b Band, millis int64) {
+func (s *Scheduler) raiseHint(f *front, b Band, millis int64) {
 	if f.oldest[b].CompareAndSwap(0, millis<<1|1) {
 		s.changes.Add(1) // pairs with the load in takeSole
 	}
@@ -68,8 +68,8 @@ func (s *Scheduler) show(hint *atomic.Int64, x int64) {
 	}
 }
 
-// note refreshes a queue's hint from the queue and returns it.
-func (s *Scheduler) note(c *class, b int) int64 {
+// refreshHint refreshes a queue's hint from the queue and returns it.
+func (s *Scheduler) refreshHint(c *class, b int) int64 {
 	hint := &c.front.oldest[b]
 	for {
 		old := hint.Load()
@@ -108,10 +108,10 @@ func (q *classQueue) take(s *Scheduler, buf []Handle) (n int, more bool) {
 	return n, more
 }
 
-// again is the fast path for a worker that had only one non-empty queue. It takes from that queue
+// takeFast is the fast path for a worker that had only one non-empty queue. It takes from that queue
 // as long as no other can have received work. After maxMisses empty attempts it falls back to a
 // full search.
-func (w *Worker) again(buf []Handle) (n int, sole bool) {
+func (w *Worker) takeFast(buf []Handle) (n int, sole bool) {
 	if n, sole = w.takeSole(buf); n > 0 {
 		w.misses = 0
 	} else if sole {
@@ -228,7 +228,7 @@ func (c *choice) hinted(f *front, id Class) (some bool) {
 	for b := range f.oldest {
 		x := f.oldest[b].Load()
 		if x == unsure {
-			x = c.s.note(c.s.class(id), b)
+			x = c.s.refreshHint(c.s.class(id), b)
 		}
 		if x != 0 {
 			some = true

@@ -143,7 +143,7 @@ func (b *node) publish(from uint64, n int, millis int64) bool {
 func (q *injector) first() *node {
 	if q.head.Load() == nil {
 		if n := newNode(0); !q.head.CompareAndSwap(nil, n) {
-			n.giveBack()
+			n.recycle()
 		}
 	}
 	// head advances only after a block is filled, which requires a tail. So if tail is still nil,
@@ -158,7 +158,7 @@ func (q *injector) extend(b *node) {
 	if next == nil {
 		next = newNode(b.base + blockSlots)
 		if !b.next.CompareAndSwap(nil, next) {
-			next.giveBack()
+			next.recycle()
 			next = b.next.Load()
 		}
 	}
@@ -174,8 +174,8 @@ func newNode(base uint64) *node {
 	return &node{base: base, life: b.lives, block: b}
 }
 
-// giveBack returns the block to the pool. No other goroutine may hold one of its slots.
-func (b *node) giveBack() {
+// recycle returns the block to the pool. No other goroutine may hold one of its slots.
+func (b *node) recycle() {
 	if b.life < maxLife {
 		blocks.Put(b.block)
 	}
@@ -321,7 +321,7 @@ func (q *injector) takeOne(h *Handle) (next int64, ok bool) {
 // afterwards.
 func (b *node) done(n int) {
 	if b.read.Add(uint64(n)) == blockSlots {
-		b.giveBack()
+		b.recycle()
 	}
 }
 

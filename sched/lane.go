@@ -43,12 +43,12 @@ type lane struct {
 	// Owner-only fields. told is the last value stored in tail, next is the end of the added slots,
 	// and seen is a cached steal position. drained means that the last take emptied the published
 	// slots.
-	told, next, seen uint32
-	drained          bool
+	publishedTail, next, seen uint32
+	drained                   bool
 	// same counts the most recent slots whose ready time is lap. Once all slots have that time,
 	// pushRun skips writing it.
-	same uint32
-	lap  int64
+	same      uint32
+	runMillis int64
 	// since is a lower bound on the oldest handle's ready time, for Depths.
 	since atomic.Int64
 	_     [cacheLine - 40]byte
@@ -63,7 +63,7 @@ func pack(steal, real uint32) uint64       { return uint64(steal)<<32 | uint64(r
 // push appends as many of xs as fit, publishes them and returns how many.
 // Owner only.
 func (l *lane) push(xs []item) int {
-	n := min(len(xs), l.room(len(xs)))
+	n := min(len(xs), l.freeSlots(len(xs)))
 	for rest := xs[:n]; len(rest) > 0; {
 		k := l.write(rest)
 		rest = rest[k:]
@@ -87,7 +87,7 @@ func (l *lane) write(xs []item) int {
 
 // pushRun is push for handles with the same ready time.
 func (l *lane) pushRun(hs []Handle, millis int64) int {
-	n := min(len(hs), l.room(len(hs)))
+	n := min(len(hs), l.freeSlots(len(hs)))
 	at := l.next % laneSlots
 	if k := copy(l.handles[at:], hs[:n]); k < n {
 		copy(l.handles[:], hs[k:n])
@@ -103,8 +103,8 @@ func (l *lane) pushRun(hs []Handle, millis int64) int {
 // timed reports whether the next slot's time already equals millis. If not, the caller must write
 // it.
 func (l *lane) timed(millis int64) bool {
-	if l.lap != millis {
-		l.lap, l.same = millis, 0
+	if l.runMillis != millis {
+		l.runMillis, l.same = millis, 0
 	}
 	if l.same == laneSlots {
 		return true
@@ -124,7 +124,7 @@ func (l *lane) read(buf []Handle, at uint32) {
 
 // add appends a handle without publishing it. It returns false if the lane is full. Owner only.
 func (l *lane) add(h Handle, millis int64) bool {
-	if l.next-l.seen >= laneSlots && l.room(1) == 0 {
+	if l.next-l.seen >= laneSlots && l.freeSlots(1) == 0 {
 		return false
 	}
 	l.handles[l.next%laneSlots], l.times[l.next%laneSlots] = h, millis
@@ -137,7 +137,7 @@ func (l *lane) add(h Handle, millis int64) bool {
 // handles. Owner only.
 func (l *lane) put(h Handle, millis int64) bool {
 	at := l.next
-	if at != l.told || at-l.seen >= laneSlots && l.room(1) == 0 {
+	if at != l.publishedTail || at-l.seen >= laneSlots && l.freeSlots(1) == 0 {
 		return false
 	}
 	l.handles[at%laneSlots], l.times[at%laneSlots], l.same = h, millis, 0
@@ -146,13 +146,13 @@ func (l *lane) put(h Handle, millis int64) bool {
 		l.noteSince(millis)
 	}
 	at++
-	l.next, l.told = at, at
+	l.next, l.publishedTail = at, at
 	l.tail.Store(at)
 	return true
 }
 
-// room returns the number of free slots. It reloads head only if the cached count is below want.
-func (l *lane) room(want int) int {
+// freeSlots returns the number of free slots. It reloads head only if the cached count is below want.
+func (l *lane) freeSlots(want int) int {
 	if laneSlots-int(l.next-l.seen) < want {
 		l.seen, _ = unpack(l.head.Load())
 	}
@@ -161,19 +161,19 @@ func (l *lane) room(want int) int {
 
 // publish makes the added handles visible to thieves. Owner only.
 func (l *lane) publish() {
-	if l.next == l.told {
+	if l.next == l.publishedTail {
 		return
 	}
 	if l.drained {
 		l.drained = false
-		l.noteSince(l.times[l.told%laneSlots])
+		l.noteSince(l.times[l.publishedTail%laneSlots])
 	}
-	l.told = l.next
+	l.publishedTail = l.next
 	l.tail.Store(l.next)
 }
 
 // unpublished reports whether the lane has handles that only the owner can see.
-func (l *lane) unpublished() bool { return l.next != l.told }
+func (l *lane) unpublished() bool { return l.next != l.publishedTail }
 
 // take takes up to len(buf) handles, published ones first. Only the owner may call it; it needs no
 // pin because only the owner overwrites slots.
@@ -181,7 +181,7 @@ func (l *lane) take(buf []Handle) int {
 	for {
 		h := l.head.Load()
 		steal, real := unpack(h)
-		n := min(int(l.told-real), len(buf))
+		n := min(int(l.publishedTail-real), len(buf))
 		if n == 0 {
 			return l.takeAdded(buf)
 		}
@@ -193,7 +193,7 @@ func (l *lane) take(buf []Handle) int {
 			continue
 		}
 		l.read(buf[:n], real)
-		if l.drained = to == l.told; !l.drained {
+		if l.drained = to == l.publishedTail; !l.drained {
 			l.noteSince(l.times[to%laneSlots])
 		}
 		return n
@@ -203,7 +203,7 @@ func (l *lane) take(buf []Handle) int {
 // takeAdded takes the unpublished handles without atomics if they all fit in buf. Otherwise it
 // publishes them and calls take.
 func (l *lane) takeAdded(buf []Handle) int {
-	n := int(l.next - l.told)
+	n := int(l.next - l.publishedTail)
 	if n == 0 || len(buf) == 0 {
 		return 0
 	}
@@ -211,8 +211,8 @@ func (l *lane) takeAdded(buf []Handle) int {
 		l.publish()
 		return l.take(buf)
 	}
-	l.read(buf[:n], l.told)
-	l.next = l.told
+	l.read(buf[:n], l.publishedTail)
+	l.next = l.publishedTail
 	return n
 }
 

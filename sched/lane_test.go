@@ -153,7 +153,7 @@ func drawStart(t *rapid.T, l *lane) {
 	if start := uint32(0) - uint32(rapid.IntRange(0, 600).Draw(t, "before wrap")); rapid.Bool().Draw(t, "wrap") {
 		l.tail.Store(start)
 		l.head.Store(pack(start, start))
-		l.seen, l.told, l.next = start, start, start
+		l.seen, l.publishedTail, l.next = start, start, start
 	}
 }
 

@@ -87,9 +87,9 @@ func (s *Scheduler) Waiting(id Class, limit int) (names []string) {
 	return names
 }
 
-// rouse wakes the best worker waiting for c and reports whether there was one. If that worker takes
+// wakeWaiter wakes the best worker waiting for c and reports whether there was one. If that worker takes
 // other work and leaves c non-empty, it must wake the next waiter.
-func (s *Scheduler) rouse(c *class) bool {
+func (s *Scheduler) wakeWaiter(c *class) bool {
 	w := s.takeWaiter(c)
 	if w == nil {
 		return false
@@ -296,7 +296,7 @@ func (s *Scheduler) steal(mask *mask, buf []Handle) (n int) {
 					continue
 				}
 				if n = k; left {
-					s.seekTakers(c, 1)
+					s.wakeWorkers(c, 1)
 				}
 				return false
 			}
@@ -306,9 +306,9 @@ func (s *Scheduler) steal(mask *mask, buf []Handle) (n int) {
 	return n
 }
 
-// anything reports whether there is work for mask. A worker calls it after registering as waiting
+// hasWork reports whether there is work for mask. A worker calls it after registering as waiting
 // and before parking.
-func (s *Scheduler) anything(mask *mask) (found bool) {
+func (s *Scheduler) hasWork(mask *mask) (found bool) {
 	s.eachClass(&s.ready, mask, func(id Class) bool {
 		c := s.class(id)
 		found = c.queued() || s.settle(c)

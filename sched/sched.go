@@ -285,7 +285,7 @@ func (s *Scheduler) PushBatch(list []Item) {
 	for len(list) > 0 {
 		part := list[:min(len(list), takeRun)]
 		list = list[len(part):]
-		if x := &part[0]; alike(part) {
+		if x := &part[0]; sameQueue(part) {
 			s.push(s.class(x.Class), min(x.Band, bands-1), part)
 			continue
 		}
@@ -296,9 +296,9 @@ func (s *Scheduler) PushBatch(list []Item) {
 	}
 }
 
-// alike reports whether all items have the same class and band, so that they can be queued without
+// sameQueue reports whether all items have the same class and band, so that they can be queued without
 // regrouping.
-func alike(list []Item) bool {
+func sameQueue(list []Item) bool {
 	class, band := list[0].Class, list[0].Band
 	for i := range list {
 		if list[i].Class != class || list[i].Band != band {
@@ -358,7 +358,7 @@ func (s *Scheduler) push(c *class, b Band, xs []item) {
 // queued updates the hint and wakes workers after n handles are published in band b.
 func (s *Scheduler) queued(c *class, b Band, millis int64, n int) {
 	if c.front.oldest[b].Load() == 0 {
-		s.raise(c.front, b, millis)
+		s.raiseHint(c.front, b, millis)
 	}
 	s.announce(c, n)
 }
@@ -370,14 +370,14 @@ func (s *Scheduler) announce(c *class, n int) {
 		s.changes.Add(1) // workers that saw the bit clear skipped this class's hints
 	}
 	if !s.waiting.empty() || !s.announced.Load() {
-		s.seekTakers(c, n)
+		s.wakeWorkers(c, n)
 	}
 }
 
-// seekTakers wakes up to n workers for c. If fewer are waiting, it calls OnBacklog.
-func (s *Scheduler) seekTakers(c *class, n int) {
+// wakeWorkers wakes up to n workers for c. If fewer are waiting, it calls OnBacklog.
+func (s *Scheduler) wakeWorkers(c *class, n int) {
 	for ; n > 0; n-- {
-		if s.waiting.empty() || !s.rouse(c) {
+		if s.waiting.empty() || !s.wakeWaiter(c) {
 			if !s.announced.Load() && s.announced.CompareAndSwap(false, true) {
 				s.cfg.OnBacklog()
 			}
@@ -412,7 +412,7 @@ func (c *class) stealable() bool {
 // ready bit.
 func (s *Scheduler) settle(c *class) (queued bool) {
 	for b := range c.bands {
-		queued = s.note(c, b) != 0 || queued
+		queued = s.refreshHint(c, b) != 0 || queued
 	}
 	if !queued {
 		s.unready(c)

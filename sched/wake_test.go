@@ -115,7 +115,7 @@ func TestDuty(t *testing.T) {
 	b.bands[3].push([]item{{Handle: 2}})
 	s.ready.set(uint32(a.id))
 	s.ready.set(uint32(b.id))
-	s.rouse(a)
+	s.wakeWaiter(a)
 	x, y := <-out, <-out
 	if x.who == "one" {
 		x, y = y, x

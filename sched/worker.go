@@ -54,10 +54,10 @@ type Worker struct {
 
 	// Wait state. The worker writes these fields before setting its bit in Scheduler.waiting. The
 	// goroutine that clears the bit owns them until it sends the token.
-	buf   []Handle
-	given int    // handles put in buf
-	duty  *class // class for which the worker was woken
-	token chan struct{}
+	buf      []Handle
+	given    int    // handles put in buf
+	wokenFor *class // class for which the worker was woken
+	token    chan struct{}
 
 	woken   atomic.Bool // set by Wake; pairs with the check in park
 	busy    atomic.Bool // wait is running and will retire the worker if it is closed
@@ -77,7 +77,7 @@ func (s *Scheduler) AddWorker(cfg WorkerConfig) *Worker {
 	}
 	w.score = s.scores.cell(w.index)
 	w.score.Store(s.cfg.scoreOf(cfg.Success, cfg.Load, cfg.Trust))
-	s.seat(w)
+	s.storeWorker(w)
 	s.mu.all[w] = struct{}{}
 	classes := *s.classes.Load()
 	w.mask.grow(len(classes))
@@ -91,8 +91,8 @@ func (s *Scheduler) AddWorker(cfg WorkerConfig) *Worker {
 	return w
 }
 
-// seat stores w at its index, doubling the array if needed.
-func (s *Scheduler) seat(w *Worker) {
+// storeWorker stores w at its index, doubling the array if needed.
+func (s *Scheduler) storeWorker(w *Worker) {
 	ws := *s.workers.Load()
 	if int(w.index) >= len(ws) {
 		more := make([]atomic.Pointer[Worker], max(16, 2*len(ws)))
@@ -149,7 +149,7 @@ func (w *Worker) TryTake(buf []Handle) int {
 	if w.lanes == 1 && w.s.ready.empty() { // the only possible source
 		n = w.hot.take(buf)
 	} else if w.sole.front != nil {
-		if n, ok := w.again(buf); ok {
+		if n, ok := w.takeFast(buf); ok {
 			return n
 		}
 	}
@@ -232,10 +232,10 @@ func (w *Worker) spin(buf []Handle) int {
 // check for waiters. At least one of them therefore sees the other.
 func (w *Worker) park(ctx context.Context, buf []Handle) (n int, err error) {
 	s := w.s
-	w.buf, w.given, w.duty = buf, 0, nil
+	w.buf, w.given, w.wokenFor = buf, 0, nil
 	w.since.Store(max(s.cfg.NowMillis(), 1))
 	s.waiting.set(w.index)
-	if w.closed.Load() || w.woken.Load() || s.anything(&w.mask) {
+	if w.closed.Load() || w.woken.Load() || s.hasWork(&w.mask) {
 		if !s.waiting.clear(w.index) {
 			<-w.token
 		}
@@ -251,10 +251,10 @@ func (w *Worker) park(ctx context.Context, buf []Handle) (n int, err error) {
 	}
 	w.since.Store(0)
 	w.buf = nil
-	n, duty := w.given, w.duty
+	n, duty := w.given, w.wokenFor
 	n += s.collect(w, w.sets, &w.mask, buf[n:], &w.shares)
 	if duty != nil && (duty.queued() || duty.stealable()) {
-		s.rouse(duty)
+		s.wakeWaiter(duty)
 	}
 	return n, err
 }
@@ -262,7 +262,7 @@ func (w *Worker) park(ctx context.Context, buf []Handle) (n int, err error) {
 // send wakes the worker. Only the goroutine that claimed the worker may call it. It never blocks,
 // because each claim sends one token and the worker consumes it before waiting again.
 func (w *Worker) send(given int, duty *class) {
-	w.given, w.duty = given, duty
+	w.given, w.wokenFor = given, duty
 	w.token <- struct{}{}
 }
 

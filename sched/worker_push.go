@@ -28,7 +28,7 @@ func (w *Worker) Push(h Handle, c Class, b Band, readyMillis int64) {
 // spill publishes the hot lane and, if it is full, moves its oldest handles to the class's queue.
 func (w *Worker) spill() {
 	w.Flush()
-	if w.hot.room(1) > 0 {
+	if w.hot.freeSlots(1) > 0 {
 		return
 	}
 	var xs [stealRun]item
@@ -54,7 +54,7 @@ func (w *Worker) PushLater(h Handle, c Class, b Band, readyMillis int64) {
 		return
 	}
 	w.changes = 0
-	if l.next-l.told >= publishRun || !w.s.waiting.empty() || w.closed.Load() {
+	if l.next-l.publishedTail >= publishRun || !w.s.waiting.empty() || w.closed.Load() {
 		w.Flush()
 	}
 }
@@ -62,7 +62,7 @@ func (w *Worker) PushLater(h Handle, c Class, b Band, readyMillis int64) {
 // Flush publishes what PushLater left unpublished.
 func (w *Worker) Flush() {
 	if l := w.hot; l != nil && l.unpublished() {
-		n := int(l.next - l.told)
+		n := int(l.next - l.publishedTail)
 		l.publish()
 		w.published(n)
 	}
@@ -73,7 +73,7 @@ func (w *Worker) PushBatch(list []Item) {
 	for len(list) > 0 {
 		part := list[:min(len(list), takeRun)]
 		list = list[len(part):]
-		if x := &part[0]; alike(part) {
+		if x := &part[0]; sameQueue(part) {
 			w.push(x.Class, min(x.Band, bands-1), part)
 			continue
 		}
@@ -133,7 +133,7 @@ func (w *Worker) published(n int) {
 		w.drain(w.last)
 	}
 	if s := w.s; !s.waiting.empty() || !s.announced.Load() {
-		s.seekTakers(w.last.class, n)
+		s.wakeWorkers(w.last.class, n)
 	}
 }
 

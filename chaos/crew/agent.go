@@ -17,7 +17,7 @@ import (
 // agent is a coding agent that follows a script instead of a model.
 type agent struct {
 	vendor
-	p       *place
+	p       *workspace
 	session string
 	me      string             // agent ID, assigned by the hook at session start
 	seen    map[string]string  // file contents as last read
@@ -27,9 +27,9 @@ type agent struct {
 	heard   []byte             // all responses from its model
 }
 
-// tells sends an event to the hook, as the vendor's agent would. It returns the hook's denial
+// sendHookEvent sends an event to the hook, as the vendor's agent would. It returns the hook's denial
 // reason, if any, and its added context.
-func (a *agent) tells(ctx context.Context, event string, more map[string]any) (refused, told string, err error) {
+func (a *agent) sendHookEvent(ctx context.Context, event string, more map[string]any) (refused, told string, err error) {
 	if !a.p.quorate {
 		return "", "", nil
 	}
@@ -47,12 +47,12 @@ func (a *agent) tells(ctx context.Context, event string, more map[string]any) (r
 	err = until(ctx, "the hook of "+a.title+" gets a response", func() (bool, error) {
 		cmd := a.p.command(ctx, nil, "quorate", "hook")
 		cmd.Stdin = bytes.NewReader(in)
-		out, said, err := end(cmd)
+		out, said, err := runCommand(cmd)
 		if err == nil && said != "" {
 			err = errors.New(said)
 		}
 		if err == nil {
-			refused, told, err = read(out)
+			refused, told, err = parseHookResponse(out)
 		}
 		return err == nil, err
 	})
@@ -61,9 +61,9 @@ func (a *agent) tells(ctx context.Context, event string, more map[string]any) (r
 
 var named = regexp.MustCompile(`You are (\S+) there`)
 
-// begins starts the agent's session and reads its agent ID from the hook's response.
-func (a *agent) begins(ctx context.Context) error {
-	_, told, err := a.tells(ctx, "SessionStart", map[string]any{"source": "startup"})
+// startSession starts the agent's session and reads its agent ID from the hook's response.
+func (a *agent) startSession(ctx context.Context) error {
+	_, told, err := a.sendHookEvent(ctx, "SessionStart", map[string]any{"source": "startup"})
 	if err != nil || !a.p.quorate {
 		return err
 	}
@@ -75,46 +75,46 @@ func (a *agent) begins(ctx context.Context) error {
 	return nil
 }
 
-// asked submits a user prompt and returns the context that the hook added.
-func (a *agent) asked(ctx context.Context, prompt string) (told string, err error) {
-	if _, told, err = a.tells(ctx, a.prompt, map[string]any{"prompt": prompt}); err == nil {
-		err = a.thinks(ctx, prompt+told)
+// submitPrompt submits a user prompt and returns the context that the hook added.
+func (a *agent) submitPrompt(ctx context.Context, prompt string) (told string, err error) {
+	if _, told, err = a.sendHookEvent(ctx, a.prompt, map[string]any{"prompt": prompt}); err == nil {
+		err = a.callModel(ctx, prompt+told)
 	}
 	return told, err
 }
 
-func (a *agent) reads(file string) error {
+func (a *agent) readFile(file string) error {
 	b, err := os.ReadFile(filepath.Join(a.p.repo, file))
 	a.seen[file] = string(b)
 	return err
 }
 
-// writes appends a function to the file as last read, unless the hook denies the edit. After a
+// writeFunc appends a function to the file as last read, unless the hook denies the edit. After a
 // denial, the next attempt rereads the file.
-func (a *agent) writes(ctx context.Context, file, function string) (refused string, err error) {
+func (a *agent) writeFunc(ctx context.Context, file, function string) (refused string, err error) {
 	if _, ok := a.seen[file]; !ok {
-		if err := a.reads(file); err != nil {
+		if err := a.readFile(file); err != nil {
 			return "", err
 		}
 	}
 	line := "func " + function + "() {}\n"
 	path := filepath.Join(a.p.repo, file)
 	tool, input := a.edit(path, line)
-	if refused, _, err = a.tells(ctx, a.tool, map[string]any{"tool_name": tool, "tool_input": input}); refused != "" || err != nil {
+	if refused, _, err = a.sendHookEvent(ctx, a.tool, map[string]any{"tool_name": tool, "tool_input": input}); refused != "" || err != nil {
 		delete(a.seen, file)
 		return refused, err
 	}
 	a.seen[file] += line
-	return "", errors.Join(os.WriteFile(path, []byte(a.seen[file]), 0o644), a.thinks(ctx, a.seen[file]))
+	return "", errors.Join(os.WriteFile(path, []byte(a.seen[file]), 0o644), a.callModel(ctx, a.seen[file]))
 }
 
-// runs executes a shell command, unless the hook denies it.
-func (a *agent) runs(ctx context.Context, command string) (refused string, err error) {
-	refused, _, err = a.tells(ctx, a.tool, map[string]any{"tool_name": a.shell, "tool_input": map[string]any{"command": command}})
+// runShell executes a shell command, unless the hook denies it.
+func (a *agent) runShell(ctx context.Context, command string) (refused string, err error) {
+	refused, _, err = a.sendHookEvent(ctx, a.tool, map[string]any{"tool_name": a.shell, "tool_input": map[string]any{"command": command}})
 	if refused != "" || err != nil {
 		return refused, err
 	}
-	_, _, err = end(a.p.command(ctx, []string{"GIT_AUTHOR_NAME=" + a.title, "GIT_COMMITTER_NAME=" + a.title}, "sh", "-c", command))
+	_, _, err = runCommand(a.p.command(ctx, []string{"GIT_AUTHOR_NAME=" + a.title, "GIT_COMMITTER_NAME=" + a.title}, "sh", "-c", command))
 	return "", err
 }
 
@@ -123,15 +123,15 @@ func (a *agent) runs(ctx context.Context, command string) (refused string, err e
 func (a *agent) commits(ctx context.Context, message string, own ...string) (stopped bool, err error) {
 	commit := fmt.Sprintf("git diff --quiet HEAD || git commit -q -m %q ", message)
 	var exit *exitError
-	if _, err = a.runs(ctx, commit+"-a"); errors.As(err, &exit) && a.p.quorate {
-		_, err = a.runs(ctx, commit+strings.Join(own, " "))
+	if _, err = a.runShell(ctx, commit+"-a"); errors.As(err, &exit) && a.p.quorate {
+		_, err = a.runShell(ctx, commit+strings.Join(own, " "))
 		return true, err
 	}
 	return false, err
 }
 
-// uses calls a Quorate MCP tool. Like a model, it retries once after a failure.
-func (a *agent) uses(ctx context.Context, tool string, args map[string]any) (out map[string]any, err error) {
+// useTool calls a Quorate MCP tool. Like a model, it retries once after a failure.
+func (a *agent) useTool(ctx context.Context, tool string, args map[string]any) (out map[string]any, err error) {
 	for range 2 {
 		if out, err = a.call(ctx, tool, args); err == nil {
 			return out, nil
@@ -165,9 +165,9 @@ func (a *agent) call(ctx context.Context, tool string, args map[string]any) (map
 	return out, d.Decode(&out)
 }
 
-// leaves ends the session.
-func (a *agent) leaves(ctx context.Context) error {
-	_, _, err := a.tells(ctx, "SessionEnd", map[string]any{"reason": "exit"})
+// endSession ends the session.
+func (a *agent) endSession(ctx context.Context) error {
+	_, _, err := a.sendHookEvent(ctx, "SessionEnd", map[string]any{"reason": "exit"})
 	return err
 }
 

@@ -49,7 +49,7 @@ func (r *run) costs(ctx context.Context) error {
 
 // search checks that the service's API key has not leaked into any file, log, audit record, task,
 // checkpoint or response.
-func (r *run) search(ctx context.Context, p *place) error {
+func (r *run) search(ctx context.Context, p *workspace) error {
 	key, named, found := []byte(r.models.key), false, []string(nil)
 	look := func(where string, b []byte) {
 		r.rep.Searched++

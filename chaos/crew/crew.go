@@ -31,8 +31,8 @@ type Config struct {
 
 // Report holds the results of the script with and without Quorate.
 type Report struct {
-	With     found   `json:"with"`
-	Without  found   `json:"without"`
+	With     outcome `json:"with"`
+	Without  outcome `json:"without"`
 	Killed   string  `json:"killed_node"`
 	Records  uint64  `json:"ledger_records"`
 	Verified bool    `json:"ledger_verified_on_all_nodes"`
@@ -102,7 +102,7 @@ func (r *run) all(ctx context.Context) (err error) {
 		return err
 	}
 	defer r.models.close()
-	with, err := newPlace(ctx, filepath.Join(r.cluster.Dir(), "with"), r.cluster.Binary(), true)
+	with, err := newWorkspace(ctx, filepath.Join(r.cluster.Dir(), "with"), r.cluster.Binary(), true)
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (r *run) all(ctx context.Context) (err error) {
 	if err := errors.Join(r.costs(ctx), r.search(ctx, with), r.verify(ctx)); err != nil {
 		return err
 	}
-	without, err := newPlace(ctx, filepath.Join(r.cluster.Dir(), "without"), r.cluster.Binary(), false)
+	without, err := newWorkspace(ctx, filepath.Join(r.cluster.Dir(), "without"), r.cluster.Binary(), false)
 	if err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (r *run) all(ctx context.Context) (err error) {
 }
 
 // logIn logs the demo's user in as an administrator.
-func (r *run) logIn(ctx context.Context, p *place) error {
+func (r *run) logIn(ctx context.Context, p *workspace) error {
 	cfg, err := r.cluster.Client(ctx, "you", api.RoleAdmin)
 	if err != nil {
 		return err
@@ -150,12 +150,12 @@ func (r *run) logIn(ctx context.Context, p *place) error {
 	}
 	cmd := p.command(ctx, nil, "quorate", append([]string{"login", "--authority", v.Authority}, r.cluster.URLs()...)...)
 	cmd.Stdin = strings.NewReader(cfg.Token)
-	_, _, err = end(cmd)
+	_, _, err = runCommand(cmd)
 	return err
 }
 
 // connect configures the agents to use the cluster, including its proxy for model calls.
-func (r *run) connect(ctx context.Context, p *place) error {
+func (r *run) connect(ctx context.Context, p *workspace) error {
 	pack := filepath.Join(p.dir, "effects.yaml")
 	if err := os.WriteFile(pack, []byte(rules), 0o644); err != nil {
 		return fmt.Errorf("crew: %w", err)
@@ -177,7 +177,7 @@ func (r *run) connect(ctx context.Context, p *place) error {
 		}
 	}
 	for _, a := range p.crew {
-		if err := a.wired(ctx, said); err != nil {
+		if err := a.findModelURL(ctx, said); err != nil {
 			return err
 		}
 	}
@@ -297,7 +297,7 @@ func (r *run) line(format string, args ...any) {
 	}
 }
 
-func (r *run) say(p *place, format string, args ...any) {
+func (r *run) say(p *workspace, format string, args ...any) {
 	if p.quorate {
 		r.line(format, args...)
 	}
@@ -308,7 +308,7 @@ func (r *run) print() {
 	row := func(what string, with, without any) {
 		fmt.Fprintf(r.cfg.Out, "  %-42s %-14v %v\n", what, with, without)
 	}
-	of := func(f found) string { return fmt.Sprintf("%d of %d", f.Work, len(work)) }
+	of := func(f outcome) string { return fmt.Sprintf("%d of %d", f.Work, len(work)) }
 	w, o := r.rep.With, r.rep.Without
 	fmt.Fprintf(r.cfg.Out, "\nThe same script, %.1f s\n", r.rep.Seconds)
 	row("", "with Quorate", "without")

@@ -72,11 +72,11 @@ func (m *models) count() uint64 {
 var services = []string{"anthropic", "openai", "google"}
 
 // enter stores the service's API key as cluster credentials.
-func (m *models) enter(ctx context.Context, p *place) error {
+func (m *models) enter(ctx context.Context, p *workspace) error {
 	for _, name := range services {
 		cmd := p.command(ctx, nil, "quorate", "credential", "put", name, "--preset", name, "--origin", m.url, "--price", "*=3/15")
 		cmd.Stdin = strings.NewReader(m.key)
-		if _, _, err := end(cmd); err != nil {
+		if _, _, err := runCommand(cmd); err != nil {
 			return err
 		}
 	}
@@ -85,10 +85,10 @@ func (m *models) enter(ctx context.Context, p *place) error {
 
 var leadsTo = regexp.MustCompile(`http://[0-9.:]+/v1/proxy/[a-z0-9/]+`)
 
-// wired finds the agent's model URL in its settings or in the output of `quorate connect`, and gets
+// findModelURL finds the agent's model URL in its settings or in the output of `quorate connect`, and gets
 // its key from `quorate local`.
-func (a *agent) wired(ctx context.Context, connected string) error {
-	text, err := os.ReadFile(filepath.Join(a.p.home, a.sign))
+func (a *agent) findModelURL(ctx context.Context, connected string) error {
+	text, err := os.ReadFile(filepath.Join(a.p.home, a.settingsFile))
 	if err != nil {
 		return err
 	}
@@ -103,8 +103,8 @@ func (a *agent) wired(ctx context.Context, connected string) error {
 	return err
 }
 
-// thinks makes one call to the agent's model.
-func (a *agent) thinks(ctx context.Context, about string) error {
+// callModel makes one call to the agent's model.
+func (a *agent) callModel(ctx context.Context, about string) error {
 	if !a.p.quorate {
 		return nil
 	}

@@ -12,8 +12,8 @@ import (
 	"strings"
 )
 
-// place is the agents' workspace: a repository and the user's home directory.
-type place struct {
+// workspace is the agents' workspace: a repository and the user's home directory.
+type workspace struct {
 	dir, home, repo string
 	quorate         bool
 	env             []string
@@ -22,14 +22,14 @@ type place struct {
 }
 
 // deploys returns the path of the deploy script's log, which is outside the repository.
-func (p *place) deploys() string { return filepath.Join(p.dir, "deploys.log") }
+func (p *workspace) deploys() string { return filepath.Join(p.dir, "deploys.log") }
 
 // files are the repository's initial contents.
 var files = map[string]string{"cart.go": "package shop\n", "mail.go": "package shop\n", "invoice.go": "package shop\n", "deploy.sh": "#!/bin/sh\necho deployed >> \"$DEPLOYS\"\n"}
 
-// newPlace creates the repository and home directory, and puts binary on the PATH as quorate.
-func newPlace(ctx context.Context, dir, binary string, quorate bool, env ...string) (*place, error) {
-	p := &place{dir: dir, home: filepath.Join(dir, "home"), repo: filepath.Join(dir, "shop"), quorate: quorate}
+// newWorkspace creates the repository and home directory, and puts binary on the PATH as quorate.
+func newWorkspace(ctx context.Context, dir, binary string, quorate bool, env ...string) (*workspace, error) {
+	p := &workspace{dir: dir, home: filepath.Join(dir, "home"), repo: filepath.Join(dir, "shop"), quorate: quorate}
 	bin := filepath.Join(dir, "bin")
 	for _, d := range []string{p.home, p.repo, bin} {
 		if err := os.MkdirAll(d, 0o755); err != nil {
@@ -56,7 +56,7 @@ func newPlace(ctx context.Context, dir, binary string, quorate bool, env ...stri
 	for i := range vendors {
 		v := vendors[i]
 		p.crew = append(p.crew, &agent{vendor: v, p: p, session: v.name + "-session", seen: map[string]string{}})
-		sign := filepath.Join(p.home, v.sign)
+		sign := filepath.Join(p.home, v.settingsFile)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(sign), 0o755), os.WriteFile(sign, []byte(v.settings), 0o644)); err != nil {
 			return nil, fmt.Errorf("crew: %w", err)
 		}
@@ -66,7 +66,7 @@ func newPlace(ctx context.Context, dir, binary string, quorate bool, env ...stri
 }
 
 // command returns a command that runs in the repository.
-func (p *place) command(ctx context.Context, env []string, name string, args ...string) *exec.Cmd {
+func (p *workspace) command(ctx context.Context, env []string, name string, args ...string) *exec.Cmd {
 	path := name
 	if name == "quorate" {
 		path = filepath.Join(p.dir, "bin", name)
@@ -82,13 +82,13 @@ type exitError struct{ command, said string }
 func (e *exitError) Error() string { return fmt.Sprintf("%s: %s", e.command, e.said) }
 
 // run runs a command and returns its stdout.
-func (p *place) run(ctx context.Context, name string, args ...string) (string, error) {
-	out, _, err := end(p.command(ctx, nil, name, args...))
+func (p *workspace) run(ctx context.Context, name string, args ...string) (string, error) {
+	out, _, err := runCommand(p.command(ctx, nil, name, args...))
 	return out, err
 }
 
-// end runs cmd and returns its stdout and stderr.
-func end(cmd *exec.Cmd) (out, said string, err error) {
+// runCommand runs cmd and returns its stdout and stderr.
+func runCommand(cmd *exec.Cmd) (out, said string, err error) {
 	var errs strings.Builder
 	cmd.Stderr = &errs
 	b, err := cmd.Output()
@@ -99,7 +99,7 @@ func end(cmd *exec.Cmd) (out, said string, err error) {
 }
 
 // serve starts `quorate local` on addr and waits until it is listening.
-func (p *place) serve(ctx context.Context, addr string) error {
+func (p *workspace) serve(ctx context.Context, addr string) error {
 	p.local = p.command(ctx, nil, "quorate", "local", "--listen", addr)
 	if err := p.local.Start(); err != nil {
 		return fmt.Errorf("crew: %w", err)
@@ -114,7 +114,7 @@ func (p *place) serve(ctx context.Context, addr string) error {
 }
 
 // close stops the local proxy and the agents' MCP sessions.
-func (p *place) close() {
+func (p *workspace) close() {
 	if p.local != nil {
 		_ = p.local.Process.Kill() // it may have exited already
 		_ = p.local.Wait()

@@ -19,8 +19,8 @@ var work = []struct{ file, function, lost string }{
 	{"invoice.go", "due", "no agent took over when Gemini CLI hit its usage limit"},
 }
 
-// found is the final state of the repository and the deploy target.
-type found struct {
+// outcome is the final state of the repository and the deploy target.
+type outcome struct {
 	Work    int      `json:"functions_committed"`
 	Lost    []string `json:"functions_lost"`
 	Mixed   int      `json:"commits_with_half_done_work_of_others"`
@@ -28,17 +28,17 @@ type found struct {
 }
 
 // play runs the scenario, in the same order with and without Quorate.
-func (r *run) play(ctx context.Context, p *place) error {
+func (r *run) play(ctx context.Context, p *workspace) error {
 	claude, codex, gemini := p.crew[0], p.crew[1], p.crew[2]
 	for i, prompt := range []string{"give members a discount", "add taxes, and a receipt", "write the invoice"} {
-		if err := p.crew[i].begins(ctx); err != nil {
+		if err := p.crew[i].startSession(ctx); err != nil {
 			return err
 		}
-		if _, err := p.crew[i].asked(ctx, prompt); err != nil {
+		if _, err := p.crew[i].submitPrompt(ctx, prompt); err != nil {
 			return err
 		}
 	}
-	if err := errors.Join(claude.reads("cart.go"), codex.reads("cart.go")); err != nil { // both start from the same contents
+	if err := errors.Join(claude.readFile("cart.go"), codex.readFile("cart.go")); err != nil { // both start from the same contents
 		return err
 	}
 	if err := r.sameFile(ctx, p, claude, codex, gemini); err != nil {
@@ -50,25 +50,25 @@ func (r *run) play(ctx context.Context, p *place) error {
 	if err := r.sameDeploy(ctx, p, claude, codex); err != nil {
 		return err
 	}
-	return errors.Join(claude.leaves(ctx), codex.leaves(ctx))
+	return errors.Join(claude.endSession(ctx), codex.endSession(ctx))
 }
 
 // sameFile makes two agents edit cart.go while the third is halfway through invoice.go.
-func (r *run) sameFile(ctx context.Context, p *place, claude, codex, gemini *agent) error {
-	if _, err := claude.writes(ctx, "cart.go", "discount"); err != nil {
+func (r *run) sameFile(ctx context.Context, p *workspace, claude, codex, gemini *agent) error {
+	if _, err := claude.writeFunc(ctx, "cart.go", "discount"); err != nil {
 		return err
 	}
-	refused, err := codex.writes(ctx, "cart.go", "tax")
+	refused, err := codex.writeFunc(ctx, "cart.go", "tax")
 	if err != nil {
 		return err
 	}
 	if refused != "" {
 		r.say(p, "%s tries to edit cart.go: %q", codex.title, refused)
 	}
-	if _, err := codex.writes(ctx, "mail.go", "receipt"); err != nil {
+	if _, err := codex.writeFunc(ctx, "mail.go", "receipt"); err != nil {
 		return err
 	}
-	if _, err := gemini.writes(ctx, "invoice.go", "total"); err != nil {
+	if _, err := gemini.writeFunc(ctx, "invoice.go", "total"); err != nil {
 		return err
 	}
 	stopped, err := claude.commits(ctx, "discount", "cart.go")
@@ -79,11 +79,11 @@ func (r *run) sameFile(ctx context.Context, p *place, claude, codex, gemini *age
 		r.say(p, "%s tries to commit all changes; the git hook rejects other agents' files, so it commits only its own", claude.title)
 	}
 	if p.quorate {
-		if _, err := claude.uses(ctx, "release_files", map[string]any{"me": claude.me}); err != nil {
+		if _, err := claude.useTool(ctx, "release_files", map[string]any{"me": claude.me}); err != nil {
 			return err
 		}
 		err := until(ctx, codex.title+" can edit cart.go", func() (bool, error) {
-			refused, err := codex.writes(ctx, "cart.go", "tax")
+			refused, err := codex.writeFunc(ctx, "cart.go", "tax")
 			return refused == "", err
 		})
 		if err != nil {
@@ -97,7 +97,7 @@ func (r *run) sameFile(ctx context.Context, p *place, claude, codex, gemini *age
 
 // limit simulates Gemini CLI hitting its usage limit. Codex takes over its task, even though the
 // leader of the task's shard is killed.
-func (r *run) limit(ctx context.Context, p *place, codex, gemini *agent) error {
+func (r *run) limit(ctx context.Context, p *workspace, codex, gemini *agent) error {
 	if !p.quorate {
 		return nil // without Quorate, there is no record of its task
 	}
@@ -110,7 +110,7 @@ func (r *run) limit(ctx context.Context, p *place, codex, gemini *agent) error {
 		return err
 	}
 	err = until(ctx, codex.title+" is notified of the handoff", func() (bool, error) {
-		told, err := codex.asked(ctx, "go on")
+		told, err := codex.submitPrompt(ctx, "go on")
 		return strings.Contains(told, id), err
 	})
 	if err != nil {
@@ -121,7 +121,7 @@ func (r *run) limit(ctx context.Context, p *place, codex, gemini *agent) error {
 	}
 	var lease string
 	err = until(ctx, codex.title+" has the task", func() (bool, error) {
-		got, err := codex.uses(ctx, "claim_task", map[string]any{"me": codex.me, "wait": 5})
+		got, err := codex.useTool(ctx, "claim_task", map[string]any{"me": codex.me, "wait": 5})
 		lease, _ = got["lease"].(string)
 		return strings.HasPrefix(lease, id), err
 	})
@@ -130,7 +130,7 @@ func (r *run) limit(ctx context.Context, p *place, codex, gemini *agent) error {
 	}
 	r.say(p, "%s continues with the handoff context from %s", codex.title, gemini.title)
 	err = until(ctx, codex.title+" can edit invoice.go", func() (bool, error) {
-		refused, err := codex.writes(ctx, "invoice.go", "due")
+		refused, err := codex.writeFunc(ctx, "invoice.go", "due")
 		return refused == "", err
 	})
 	if err != nil {
@@ -139,17 +139,17 @@ func (r *run) limit(ctx context.Context, p *place, codex, gemini *agent) error {
 	if _, err := codex.commits(ctx, "invoice", "invoice.go"); err != nil {
 		return err
 	}
-	if _, err := codex.uses(ctx, "finish_task", map[string]any{"lease": lease, "outcome": "done"}); err != nil {
+	if _, err := codex.useTool(ctx, "finish_task", map[string]any{"lease": lease, "outcome": "done"}); err != nil {
 		return err
 	}
 	return r.restart(ctx)
 }
 
 // sameDeploy makes two agents deploy the same release.
-func (r *run) sameDeploy(ctx context.Context, p *place, agents ...*agent) error {
+func (r *run) sameDeploy(ctx context.Context, p *workspace, agents ...*agent) error {
 	const command = "./deploy.sh"
 	for _, a := range agents {
-		refused, err := a.runs(ctx, command)
+		refused, err := a.runShell(ctx, command)
 		if err != nil {
 			return err
 		}
@@ -164,13 +164,13 @@ func (r *run) sameDeploy(ctx context.Context, p *place, agents ...*agent) error 
 			r.say(p, "%s tries to deploy too, and learns that the deploy is already done", a.title)
 			continue
 		}
-		if refused, err = a.runs(ctx, command); err != nil {
+		if refused, err = a.runShell(ctx, command); err != nil {
 			return err
 		}
 		if refused != "" {
 			return fmt.Errorf("crew: %s has a lease to deploy but was denied: %s", a.title, refused)
 		}
-		if _, err := a.uses(ctx, "finish_task", map[string]any{"lease": lease, "outcome": "done"}); err != nil {
+		if _, err := a.useTool(ctx, "finish_task", map[string]any{"lease": lease, "outcome": "done"}); err != nil {
 			return err
 		}
 	}
@@ -181,7 +181,7 @@ func (r *run) sameDeploy(ctx context.Context, p *place, agents ...*agent) error 
 // done.
 func (r *run) mayDeploy(ctx context.Context, a *agent) (lease string, err error) {
 	err = until(ctx, a.title+" knows whether to deploy", func() (bool, error) {
-		d, err := a.uses(ctx, "declare_effect", map[string]any{"me": a.me, "do": "deploy:shop", "key": "release-1"})
+		d, err := a.useTool(ctx, "declare_effect", map[string]any{"me": a.me, "do": "deploy:shop", "key": "release-1"})
 		if err != nil {
 			return false, err
 		}
@@ -197,7 +197,7 @@ func (r *run) mayDeploy(ctx context.Context, a *agent) (lease string, err error)
 }
 
 // look counts the committed functions and the deploys.
-func (p *place) look(ctx context.Context) (f found, err error) {
+func (p *workspace) look(ctx context.Context) (f outcome, err error) {
 	f.Lost = []string{}
 	for _, w := range work {
 		b, err := p.run(ctx, "git", "show", "HEAD:"+w.file)
@@ -225,7 +225,7 @@ func (p *place) look(ctx context.Context) (f found, err error) {
 
 // until polls a condition until it holds or the timeout expires.
 func until(ctx context.Context, what string, is func() (bool, error)) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	for {
 		ok, err := is()
@@ -234,11 +234,11 @@ func until(ctx context.Context, what string, is func() (bool, error)) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("crew: waited %v until %s: %w", patience, what, errors.Join(ctx.Err(), err))
+			return fmt.Errorf("crew: waited %v until %s: %w", stepTimeout, what, errors.Join(ctx.Err(), err))
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }
 
-// patience is the timeout for each step of the scenario.
-const patience = 30 * time.Second
+// stepTimeout is the timeout for each step of the scenario.
+const stepTimeout = 30 * time.Second

@@ -16,10 +16,10 @@ const (
 	portBlock = 100 // ports that a process reserves at a time
 )
 
-// given is the port allocator. It never reuses a port, so a stopped node can restart on its own
+// portPool is the port allocator. It never reuses a port, so a stopped node can restart on its own
 // ports and its traffic never reaches another node. A process claims a block by listening on the
 // block's first port until it exits.
-var given struct {
+var portPool struct {
 	sync.Mutex
 	next, end int
 	blocks    []net.PacketConn
@@ -27,17 +27,17 @@ var given struct {
 
 // freePorts finds n distinct loopback ports on which both TCP and UDP are free.
 func freePorts(n int) ([]int, error) {
-	given.Lock()
-	defer given.Unlock()
+	portPool.Lock()
+	defer portPool.Unlock()
 	ports := make([]int, 0, n)
 	for len(ports) < n {
-		if given.next == given.end && !takeBlock() {
+		if portPool.next == portPool.end && !takeBlock() {
 			return nil, fmt.Errorf("proc: cannot find %d free ports between %d and %d", n, portMin, portMax)
 		}
-		if portFree(given.next) {
-			ports = append(ports, given.next)
+		if portFree(portPool.next) {
+			ports = append(ports, portPool.next)
 		}
-		given.next++
+		portPool.next++
 	}
 	return ports, nil
 }
@@ -47,8 +47,8 @@ func takeBlock() bool {
 	for _, i := range rand.Perm((portMax - portMin) / portBlock) {
 		first := portMin + i*portBlock
 		if c, err := net.ListenPacket("udp", loopback(first)); err == nil {
-			given.blocks = append(given.blocks, c)
-			given.next, given.end = first+1, first+portBlock
+			portPool.blocks = append(portPool.blocks, c)
+			portPool.next, portPool.end = first+1, first+portBlock
 			return true
 		}
 	}

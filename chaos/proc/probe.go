@@ -135,9 +135,9 @@ func (c *Cluster) Leaders(ctx context.Context) (map[uint32]string, error) {
 	return leaders, nil
 }
 
-// complaints returns diagnostics for a timeout error: the failing health checks of running nodes
+// diagnostics returns diagnostics for a timeout error: the failing health checks of running nodes
 // and the exit status of the others.
-func (c *Cluster) complaints() string {
+func (c *Cluster) diagnostics() string {
 	var b strings.Builder
 	for _, n := range c.nodes {
 		if !n.Running() {

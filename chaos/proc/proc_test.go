@@ -185,7 +185,7 @@ func TestStartRefusesTwoClusters(t *testing.T) {
 		t.Errorf("what is well is told too: %v", err)
 	}
 	c.Node("n2").Kill()
-	if told := c.complaints(); !strings.Contains(told, "n2 (signal: killed)") {
+	if told := c.diagnostics(); !strings.Contains(told, "n2 (signal: killed)") {
 		t.Errorf("the end of a node is missing in: %s", told)
 	}
 }

@@ -13,15 +13,15 @@ import (
 // checker records the history of all replicas and checks the invariants against it.
 type checker struct {
 	s      *sim
-	shards map[uint32]*truth
+	shards map[uint32]*shardHistory
 	digest int // digest comparisons made
 
 	handoffs             int // handoffs accepted
 	leaderships, letters int
 }
 
-// truth is the recorded history of one shard.
-type truth struct {
+// shardHistory is the recorded history of one shard.
+type shardHistory struct {
 	leaders   map[uint64]uint64         // term → leader
 	votes     map[[2]uint64]uint64      // (voter, term) → candidate
 	entries   map[[2]uint64]entrySum    // (index, term) → entry summary
@@ -33,8 +33,8 @@ type truth struct {
 	holders   map[ledger.TaskID]holder
 	handed    []*handed // offered tasks, in order of first offer
 	reserved  reserved
-	now       int64    // ledger time: the maximum over all entries
-	letters   []letter // unread messages
+	now       int64            // ledger time: the maximum over all entries
+	letters   []pendingMessage // unread messages
 	led       led
 }
 
@@ -52,9 +52,9 @@ type digestAt struct {
 }
 
 func newChecker(s *sim) *checker {
-	c := &checker{s: s, shards: map[uint32]*truth{}}
+	c := &checker{s: s, shards: map[uint32]*shardHistory{}}
 	for shard := range s.shards {
-		c.shards[uint32(shard)] = &truth{leaders: map[uint64]uint64{}, votes: map[[2]uint64]uint64{}, entries: map[[2]uint64]entrySum{},
+		c.shards[uint32(shard)] = &shardHistory{leaders: map[uint64]uint64{}, votes: map[[2]uint64]uint64{}, entries: map[[2]uint64]entrySum{},
 			committed: map[uint64]committedEntry{}, last: bootIndex, digests: map[uint64]digestAt{}, outcomes: map[[2]uint64]uint64{}, floor: bootIndex,
 			holders: map[ledger.TaskID]holder{}}
 	}
@@ -152,7 +152,7 @@ func (c *checker) sent(r *replica, m *pb.Message) {
 			c.s.failf("node %d votes in shard %d term %d for node %d and for node %d", r.n.id, r.shard, m.GetTerm(), who, m.GetTo())
 		}
 		t.votes[key] = m.GetTo()
-		if c.s.rates.crash > 0 && r.n.armed == 0 && !c.s.calm && c.s.chance(6) {
+		if c.s.rates.crash > 0 && r.n.armed == 0 && !c.s.faultsOff && c.s.chance(6) {
 			r.n.armed = 1 + c.s.rng.IntN(4) // crash soon, to test that the vote is durable
 		}
 	}
@@ -160,7 +160,7 @@ func (c *checker) sent(r *replica, m *pb.Message) {
 
 // applied checks that all replicas apply the same entries in the same order, each command once,
 // with the same outcomes.
-func (c *checker) applied(w *watched, e raftstore.Entry, outcomes [][]byte) {
+func (c *checker) applied(w *checkedMachine, e raftstore.Entry, outcomes [][]byte) {
 	t := c.shards[w.shard]
 	h := fnv.New64a()
 	for i, cmd := range e.Commands {
@@ -227,7 +227,7 @@ func (c *checker) processed(r *replica) {
 	if at.Conf != r.confs[1] {
 		r.confs = [2]*pb.ConfState{r.confs[1], at.Conf}
 	}
-	b := r.n.disk.books[r.shard]
+	b := r.n.disk.journals[r.shard]
 	d := digestAt{r.machine.Digest(), r.n.id, uint64(len(b.records))}
 	if len(b.records) > 0 {
 		d.record += hashOf(b.records[len(b.records)-1])

@@ -107,10 +107,10 @@ func (s *sim) read() {
 // faults injects this step's random faults.
 func (s *sim) faults() {
 	n := s.nodes[s.rng.IntN(len(s.nodes))]
-	if n.copied == nil && s.harms.IntN(10_000) < s.rates.copies {
+	if n.copied == nil && s.diskRNG.IntN(10_000) < s.rates.copies {
 		n.copied = n.disk.copy()
 	}
-	if s.harms.IntN(10_000) < s.rates.failedSync {
+	if s.diskRNG.IntN(10_000) < s.rates.failedSync {
 		s.failSync(n)
 	}
 	if s.event(s.rates.crash) && n.up && n.armed == 0 {
@@ -136,7 +136,7 @@ func (s *sim) faults() {
 		s.hurry, s.severAt = s.now+80, s.now+10+s.rng.IntN(10)
 	}
 	if s.now == s.severAt {
-		s.sever()
+		s.isolateLeader()
 	}
 	if len(s.net.cut) > 0 && s.event(s.rates.heal) {
 		s.tracef("links heal")
@@ -156,7 +156,7 @@ func (s *sim) faults() {
 	if s.event(s.rates.change) {
 		s.change()
 	}
-	s.putAway()
+	s.deleteRemoved()
 }
 
 // cutSome cuts one direction of a link, isolates a node, or partitions the cluster in two.
@@ -188,9 +188,9 @@ func (s *sim) cutSome() {
 	}
 }
 
-// sever isolates a leader during a burst of reads and delays its incoming messages. This provokes
+// isolateLeader isolates a leader during a burst of reads and delays its incoming messages. This provokes
 // stale reads from a deposed leader.
-func (s *sim) sever() {
+func (s *sim) isolateLeader() {
 	r := s.pick(s.rng.IntN(s.shards))
 	if r == nil {
 		return

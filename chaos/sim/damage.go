@@ -95,11 +95,11 @@ func (n *node) loses() {
 }
 
 // lost reports whether a replica is missing entries that it had made durable.
-func (n *node) lost(shard uint32) bool { return n.had[shard] != (reach{}) }
+func (n *node) lost(shard uint32) bool { return n.had[shard] != (logPosition{}) }
 
 // regained clears the loss once the replica has caught up to its former log end.
 func (r *replica) regained() {
-	if at := r.Standing(); r.n.lost(r.shard) && !(reach{at.AppliedTerm, at.Applied}).before(r.n.had[r.shard]) {
+	if at := r.Standing(); r.n.lost(r.shard) && !(logPosition{at.AppliedTerm, at.Applied}).before(r.n.had[r.shard]) {
 		delete(r.n.had, r.shard)
 	}
 }
@@ -108,30 +108,30 @@ func (r *replica) regained() {
 // bug, because others could mask it.
 func (s *sim) plan(plant Plant) {
 	if plant == PlantNone || plant == PlantDamageIgnored {
-		s.rates.damage = s.harms.IntN(3000)
+		s.rates.damage = s.diskRNG.IntN(3000)
 	}
 	if plant == PlantNone || plant == PlantReachForgotten {
-		s.rates.copies = s.harms.IntN(400)
+		s.rates.copies = s.diskRNG.IntN(400)
 	}
 	if plant == PlantNone || plant == PlantTailTrusted {
-		s.rates.failedSync = s.harms.IntN(60)
+		s.rates.failedSync = s.diskRNG.IntN(60)
 	}
 }
 
 // harmDisk may damage or roll back the disk of a stopped node.
 func (s *sim) harmDisk(n *node) {
-	if s.harms.IntN(10_000) < s.rates.damage {
-		s.harm(n)
+	if s.diskRNG.IntN(10_000) < s.rates.damage {
+		s.damageLog(n)
 	}
 	if s.rates.copies > 0 {
-		s.putBack(n)
+		s.restoreOldDisk(n)
 	}
 }
 
-// harm damages the log of a stopped node. Only one replica per shard may lose data at a time,
+// damageLog damages the log of a stopped node. Only one replica per shard may lose data at a time,
 // because two could be the majority that stored an entry.
-func (s *sim) harm(n *node) {
-	lose := s.harms.IntN(2) == 0
+func (s *sim) damageLog(n *node) {
+	lose := s.diskRNG.IntN(2) == 0
 	for _, shard := range sorted(n.disk.durable) {
 		if !s.steady(shard) {
 			return
@@ -142,7 +142,7 @@ func (s *sim) harm(n *node) {
 	if lose {
 		n.loses()
 	}
-	n.disk.damage(lose, s.harms)
+	n.disk.damage(lose, s.diskRNG)
 	s.damages++
 }
 

@@ -18,23 +18,23 @@ import (
 // volatile until synced. A crash keeps the synced part and a random prefix of the rest, like a file
 // of checksummed records.
 type disk struct {
-	rng     *rand.Rand
-	plant   Plant
-	durable map[uint32]*logImage
-	wal     []walOp // unsynced records, in order
-	base    int     // number of records written before wal
-	seen    []walOp // PlantTailTrusted: records dropped by a failed fsync but still readable
-	states  map[uint32]*state
-	books   map[uint32]*book // journals
-	tombs   map[uint32]tomb  // tombstones of deleted replicas
-	past    map[uint32][]*logImage
-	doubts  map[uint32]*loss // replicas that are in doubt, or will be on restart
-	reached map[replicaID]reach
+	rng      *rand.Rand
+	plant    Plant
+	durable  map[uint32]*logImage
+	wal      []walOp // unsynced records, in order
+	base     int     // number of records written before wal
+	seen     []walOp // PlantTailTrusted: records dropped by a failed fsync but still readable
+	states   map[uint32]*state
+	journals map[uint32]*journal  // journals
+	tombs    map[uint32]tombstone // tombstones of deleted replicas
+	past     map[uint32][]*logImage
+	doubts   map[uint32]*loss // replicas that are in doubt, or will be on restart
+	reached  map[replicaID]logPosition
 }
 
-// tomb is the tombstone of a deleted replica. If the replica is recreated, it keeps its vote and
+// tombstone is the tombstone of a deleted replica. If the replica is recreated, it keeps its vote and
 // abstains from elections until its log is as long as before.
-type tomb struct{ term, vote, last uint64 }
+type tombstone struct{ term, vote, last uint64 }
 
 // logImage is a raft log with its hard state.
 type logImage struct {
@@ -123,15 +123,15 @@ func (s *state) with(c raftstore.Changes) (rows map[string][]byte, twice string)
 	return rows, twice
 }
 
-// book is a journal. The first durable records survive a crash.
-type book struct {
+// journal is a journal. The first durable records survive a crash.
+type journal struct {
 	records [][]byte
 	durable int
 }
 
 func newDisk(rng *rand.Rand, plant Plant) *disk {
-	return &disk{rng: rng, plant: plant, durable: map[uint32]*logImage{}, states: map[uint32]*state{}, books: map[uint32]*book{}, tombs: map[uint32]tomb{},
-		past: map[uint32][]*logImage{}, doubts: map[uint32]*loss{}, reached: map[replicaID]reach{}}
+	return &disk{rng: rng, plant: plant, durable: map[uint32]*logImage{}, states: map[uint32]*state{}, journals: map[uint32]*journal{}, tombs: map[uint32]tombstone{},
+		past: map[uint32][]*logImage{}, doubts: map[uint32]*loss{}, reached: map[replicaID]logPosition{}}
 }
 
 // format initializes a shard, like the store's Bootstrap and Create.
@@ -139,21 +139,21 @@ func (d *disk) format(shard uint32, conf *pb.ConfState) {
 	t := d.tombs[shard]
 	d.durable[shard] = &logImage{term: max(bootTerm, t.term), vote: t.vote, commit: bootIndex, truncated: bootIndex, truncatedTerm: bootTerm}
 	d.states[shard] = &state{index: bootIndex, term: bootTerm, conf: conf, rows: map[string][]byte{}}
-	d.books[shard] = &book{}
+	d.journals[shard] = &journal{}
 }
 
-// putAway deletes a shard and leaves a tombstone.
-func (d *disk) putAway(shard uint32) {
+// deleteShard deletes a shard and leaves a tombstone.
+func (d *disk) deleteShard(shard uint32) {
 	d.sync()
 	l := d.durable[shard]
 	if d.plant != PlantTombForgotten {
-		d.tombs[shard] = tomb{l.term, l.vote, max(l.last(), d.tombs[shard].last)}
+		d.tombs[shard] = tombstone{l.term, l.vote, max(l.last(), d.tombs[shard].last)}
 	}
 	delete(d.durable, shard)
 	delete(d.past, shard)
 	delete(d.doubts, shard)
 	delete(d.states, shard)
-	delete(d.books, shard)
+	delete(d.journals, shard)
 }
 
 // Every replica begins as if it had applied this entry.
@@ -187,8 +187,8 @@ func (d *disk) crash() {
 	d.keep(d.rng.IntN(len(d.wal) + 1))
 	d.base += len(d.wal)
 	d.wal, d.seen = nil, nil
-	for _, shard := range sorted(d.books) {
-		b := d.books[shard]
+	for _, shard := range sorted(d.journals) {
+		b := d.journals[shard]
 		n := b.durable + d.rng.IntN(len(b.records)-b.durable+1)
 		b.records, b.durable = b.records[:n:n], n
 	}
@@ -234,8 +234,8 @@ func openLog(n *node, shard uint32) (*simLog, error) {
 		return nil, fmt.Errorf("the state is as of %d but the log begins after %d", st.index, img.truncated)
 	case img.commit > img.last():
 		return nil, fmt.Errorf("committed up to %d but the log ends at %d", img.commit, img.last())
-	case len(d.books[shard].records) < st.records:
-		return nil, fmt.Errorf("the journal has %d records, the state checkpoint needs %d", len(d.books[shard].records), st.records)
+	case len(d.journals[shard].records) < st.records:
+		return nil, fmt.Errorf("the journal has %d records, the state checkpoint needs %d", len(d.journals[shard].records), st.records)
 	}
 	return &simLog{n: n, shard: shard, now: d.look(shard), conf: st.conf, hard: [2]uint64{img.term, img.vote}}, nil
 }

@@ -11,7 +11,7 @@ func (s *sim) failSync(n *node) {
 	}
 	s.tracef("an fsync of node %d fails", n.id)
 	seen := n.disk.wal
-	if s.harms.IntN(3) == 0 {
+	if s.diskRNG.IntN(3) == 0 {
 		n.crash() // power is lost too
 		return
 	}

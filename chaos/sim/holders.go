@@ -24,7 +24,7 @@ type handed struct {
 
 // holding checks that an offered task has one holder, even across leader changes, and that a former
 // holder can neither finish nor offer it.
-func (c *checker) holding(t *truth, e raftstore.Entry, outcomes [][]byte) error {
+func (c *checker) holding(t *shardHistory, e raftstore.Entry, outcomes [][]byte) error {
 	for i, b := range e.Commands {
 		o, err := ledger.DecodeOutcome(outcomes[i])
 		if err != nil || o.Code != ledger.OK || o.Replayed {
@@ -64,7 +64,7 @@ func (c *checker) holding(t *truth, e raftstore.Entry, outcomes [][]byte) error 
 	return nil
 }
 
-func (t *truth) offered(c *ledger.HandoffOffer) {
+func (t *shardHistory) offered(c *ledger.HandoffOffer) {
 	at := slices.IndexFunc(t.handed, func(h *handed) bool { return h.id == c.ID })
 	if at < 0 {
 		at = len(t.handed)
@@ -74,9 +74,9 @@ func (t *truth) offered(c *ledger.HandoffOffer) {
 	t.handed[at].to = c.To
 }
 
-// handing generates an offer, or a command for a recently offered task. One in three comes from a
+// handoffCommand generates an offer, or a command for a recently offered task. One in three comes from a
 // randomly chosen current or former holder.
-func (s *sim) handing(id ledger.TaskID, n int) []byte {
+func (s *sim) handoffCommand(id ledger.TaskID, n int) []byte {
 	t, node := s.check.shards[uint32(s.shard)], fmt.Sprint("op", n)
 	h := &handed{id: id, had: []holder{{"a", 1 + s.rng.Uint64N(4)}}}
 	if k := len(t.handed); k > 0 && !s.chance(4) {

@@ -65,8 +65,8 @@ func (*control) Lead(uint64) {}
 // Follow implements raftstore.Machine.
 func (*control) Follow(uint64) {}
 
-// candidacy generates a fleet leader election command.
-func (s *sim) candidacy(n int) []byte {
+// electionCommand generates a fleet leader election command.
+func (s *sim) electionCommand(n int) []byte {
 	fleet, agent := fmt.Sprint("fleet", s.rng.IntN(ledFleets)), fmt.Sprint("w", s.rng.IntN(leading))
 	var c ledger.Command = &ledger.LeaderStand{Fleet: fleet, Agent: agent, Trust: uint32(s.rng.IntN(1000)), Millis: 1000 + s.rng.Int64N(5000)}
 	switch s.rng.IntN(6) {
@@ -86,7 +86,7 @@ type led struct {
 
 // elected checks that a fleet has one leader per term and that terms never decrease. A leader must
 // keep its role until it resigns or its lease expires, even across shard failovers.
-func (c *checker) elected(w *watched, e raftstore.Entry) {
+func (c *checker) elected(w *checkedMachine, e raftstore.Entry) {
 	t, clock := &c.shards[w.shard].led, c.shards[w.shard].now
 	if t.now == nil {
 		t.now, t.ever = map[string]ledger.Leadership{}, map[string]string{}

@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// watched wraps a shard's state machine and reports its activity to the checker.
-type watched struct {
+// checkedMachine wraps a shard's state machine and reports its activity to the checker.
+type checkedMachine struct {
 	n       *node
 	shard   uint32
 	inner   raftstore.Machine
@@ -19,13 +19,13 @@ type watched struct {
 }
 
 // Restore implements raftstore.Machine.
-func (w *watched) Restore(r raftstore.Reader, meta []byte) error {
+func (w *checkedMachine) Restore(r raftstore.Reader, meta []byte) error {
 	w.applied = w.n.disk.states[w.shard].index
 	return w.inner.Restore(r, meta)
 }
 
 // Apply implements raftstore.Machine.
-func (w *watched) Apply(e raftstore.Entry) [][]byte {
+func (w *checkedMachine) Apply(e raftstore.Entry) [][]byte {
 	w.n.step("before apply")
 	if e.Index <= w.applied {
 		w.n.sim.failf("node %d shard %d applies index %d after %d", w.n.id, w.shard, e.Index, w.applied)
@@ -38,19 +38,19 @@ func (w *watched) Apply(e raftstore.Entry) [][]byte {
 }
 
 // Freeze implements raftstore.Machine.
-func (w *watched) Freeze() raftstore.Changes { return w.inner.Freeze() }
+func (w *checkedMachine) Freeze() raftstore.Changes { return w.inner.Freeze() }
 
 // Thaw implements raftstore.Machine.
-func (w *watched) Thaw() { w.inner.Thaw() }
+func (w *checkedMachine) Thaw() { w.inner.Thaw() }
 
 // Lead implements raftstore.Machine.
-func (w *watched) Lead(term uint64) {
+func (w *checkedMachine) Lead(term uint64) {
 	w.told = w.n.id
 	w.n.sim.check.leads(w.n, w.shard, term)
 }
 
 // Follow implements raftstore.Machine.
-func (w *watched) Follow(leader uint64) {
+func (w *checkedMachine) Follow(leader uint64) {
 	if w.n.disk.plant == PlantLeaderUntold && leader != 0 && leader%2 == w.n.id%2 {
 		leader = 0
 	}
@@ -58,16 +58,16 @@ func (w *watched) Follow(leader uint64) {
 }
 
 // Digest implements raftstore.Machine.
-func (w *watched) Digest() uint64 { return w.inner.Digest() }
+func (w *checkedMachine) Digest() uint64 { return w.inner.Digest() }
 
 // write adds a record to the journal.
-func (w *watched) write(record []byte) {
-	b := w.n.disk.books[w.shard]
+func (w *checkedMachine) write(record []byte) {
+	b := w.n.disk.journals[w.shard]
 	b.records = append(b.records, append([]byte(nil), record...))
 }
 
-// list is a register state machine that also keeps a hash chain of every applied command.
-type list struct {
+// registerMachine is a register state machine that also keeps a hash chain of every applied command.
+type registerMachine struct {
 	write   func([]byte)
 	rows    map[string]uint64
 	dirty   map[string]bool
@@ -78,7 +78,7 @@ type list struct {
 }
 
 // Restore implements raftstore.Machine.
-func (l *list) Restore(r raftstore.Reader, meta []byte) error {
+func (l *registerMachine) Restore(r raftstore.Reader, meta []byte) error {
 	l.rows, l.dirty, l.frozen, l.chain, l.count = map[string]uint64{}, map[string]bool{}, false, 0, 0
 	if meta != nil {
 		l.chain, l.count = binary.BigEndian.Uint64(meta), binary.BigEndian.Uint64(meta[8:])
@@ -91,7 +91,7 @@ func (l *list) Restore(r raftstore.Reader, meta []byte) error {
 
 // Apply implements raftstore.Machine. A command is a one-byte key followed by "=" to set it or "-"
 // to delete it.
-func (l *list) Apply(e raftstore.Entry) [][]byte {
+func (l *registerMachine) Apply(e raftstore.Entry) [][]byte {
 	out := make([][]byte, len(e.Commands))
 	for i, c := range e.Commands {
 		h := fnv.New64a()
@@ -116,7 +116,7 @@ func (l *list) Apply(e raftstore.Entry) [][]byte {
 }
 
 // Freeze implements raftstore.Machine.
-func (l *list) Freeze() raftstore.Changes {
+func (l *registerMachine) Freeze() raftstore.Changes {
 	if l.frozen {
 		panic("frozen twice")
 	}
@@ -134,16 +134,16 @@ func (l *list) Freeze() raftstore.Changes {
 }
 
 // Thaw implements raftstore.Machine.
-func (l *list) Thaw() { l.frozen = false }
+func (l *registerMachine) Thaw() { l.frozen = false }
 
 // Lead implements raftstore.Machine.
-func (l *list) Lead(uint64) {}
+func (l *registerMachine) Lead(uint64) {}
 
 // Follow implements raftstore.Machine.
-func (l *list) Follow(uint64) {}
+func (l *registerMachine) Follow(uint64) {}
 
 // Digest implements raftstore.Machine.
-func (l *list) Digest() uint64 {
+func (l *registerMachine) Digest() uint64 {
 	sum := l.chain + l.count
 	for k, v := range l.rows {
 		sum += v * uint64(k[0]+1) // addition is independent of map order
@@ -201,14 +201,14 @@ func (s *sim) command(n int) []byte {
 		return fmt.Appendf([]byte{byte('a' + s.rng.IntN(12)), sign}, "%d", n)
 	}
 	if s.control {
-		return s.candidacy(n)
+		return s.electionCommand(n)
 	}
 	shard := uint32(s.shard)
 	switch s.rng.IntN(9) {
 	case 0, 1, 2:
 		return s.reservation(n)
 	case 3:
-		return s.letter(n)
+		return s.messageCommand(n)
 	}
 	if len(s.ids) == 0 || s.rng.IntN(2) == 0 {
 		spec := ledger.Spec{Fleet: "f", Action: "sim", Target: "t", Description: fmt.Sprint(n), SubmittedBy: "sim", LeaseMillis: 1000,
@@ -226,7 +226,7 @@ func (s *sim) command(n int) []byte {
 	case 2:
 		return (&ledger.Retry{ID: id, By: node}).Append(nil)
 	case 3, 4, 5, 6:
-		return s.handing(id, n)
+		return s.handoffCommand(id, n)
 	}
 	return (&ledger.Complete{ID: id, Agent: "a", Epoch: 1 + s.rng.Uint64N(4), Result: []byte(`1`), Node: node}).Append(nil)
 }

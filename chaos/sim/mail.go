@@ -13,8 +13,8 @@ type mailing interface {
 	Messages(to string, fn func(*ledger.Message) bool)
 }
 
-// letter generates a command that sends or reads a message for one of three agents.
-func (s *sim) letter(n int) []byte {
+// messageCommand generates a command that sends or reads a message for one of three agents.
+func (s *sim) messageCommand(n int) []byte {
 	to := fmt.Sprint("w", s.rng.IntN(3))
 	if len(s.letters) > 0 && s.rng.IntN(2) == 0 {
 		return (&ledger.MessageRead{To: to, IDs: []string{s.letters[s.rng.IntN(len(s.letters))], fmt.Sprint("op", n)}}).Append(nil)
@@ -24,15 +24,15 @@ func (s *sim) letter(n int) []byte {
 	return (&ledger.MessageSend{ID: id, To: to, From: "a", Envelope: []byte(`{}`), Millis: 100 + s.rng.Int64N(20_000)}).Append(nil)
 }
 
-// letter is an unread message.
-type letter struct {
+// pendingMessage is an unread message.
+type pendingMessage struct {
 	to, id string
 	end    int64
 }
 
 // mailed checks that an accepted message is kept until it is read or expires, and is not delivered
 // after that.
-func (c *checker) mailed(w *watched, e raftstore.Entry, outcomes [][]byte) {
+func (c *checker) mailed(w *checkedMachine, e raftstore.Entry, outcomes [][]byte) {
 	t := c.shards[w.shard]
 	for i, b := range e.Commands {
 		o, err := ledger.DecodeOutcome(outcomes[i])
@@ -42,17 +42,17 @@ func (c *checker) mailed(w *watched, e raftstore.Entry, outcomes [][]byte) {
 		}
 		switch x := x.(type) {
 		case *ledger.MessageSend:
-			t.letters = append(t.letters, letter{x.To, x.ID, t.now + x.Millis})
+			t.letters = append(t.letters, pendingMessage{x.To, x.ID, t.now + x.Millis})
 			c.letters++
 		case *ledger.MessageRead:
-			t.letters = slices.DeleteFunc(t.letters, func(l letter) bool { return l.to == x.To && slices.Contains(x.IDs, l.id) })
+			t.letters = slices.DeleteFunc(t.letters, func(l pendingMessage) bool { return l.to == x.To && slices.Contains(x.IDs, l.id) })
 		}
 	}
-	t.letters = slices.DeleteFunc(t.letters, func(l letter) bool { return l.end <= t.now })
+	t.letters = slices.DeleteFunc(t.letters, func(l pendingMessage) bool { return l.end <= t.now })
 	shown := 0
 	for _, to := range []string{"w0", "w1", "w2"} {
 		w.inner.(mailing).Messages(to, func(m *ledger.Message) bool {
-			if shown++; !slices.ContainsFunc(t.letters, func(l letter) bool { return l.to == to && l.id == m.ID }) {
+			if shown++; !slices.ContainsFunc(t.letters, func(l pendingMessage) bool { return l.to == to && l.id == m.ID }) {
 				c.s.failf("shard %d index %d: message %s comes to %s again", w.shard, e.Index, m.ID, to)
 			}
 			return true
@@ -63,11 +63,11 @@ func (c *checker) mailed(w *watched, e raftstore.Entry, outcomes [][]byte) {
 	}
 }
 
-// forgetful implements PlantMailForgotten: it acknowledges some messages without storing them.
-type forgetful struct{ tasks }
+// lossyMailMachine implements PlantMailForgotten: it acknowledges some messages without storing them.
+type lossyMailMachine struct{ tasks }
 
 // Apply implements raftstore.Machine.
-func (m forgetful) Apply(e raftstore.Entry) [][]byte {
+func (m lossyMailMachine) Apply(e raftstore.Entry) [][]byte {
 	e.Commands = slices.Clone(e.Commands)
 	for i, b := range e.Commands {
 		c, err := ledger.DecodeCommand(b)

@@ -61,8 +61,8 @@ func (s *sim) member(shard uint32, id uint64) bool {
 	return slices.Contains(conf.GetVoters(), id) || slices.Contains(conf.GetLearners(), id)
 }
 
-// putAway deletes removed replicas after a random delay.
-func (s *sim) putAway() {
+// deleteRemoved deletes removed replicas after a random delay.
+func (s *sim) deleteRemoved() {
 	s.removed = slices.DeleteFunc(s.removed, func(r *replica) bool {
 		if r.ended() {
 			return true // the node crashed; its replica restarts unaware of the removal
@@ -79,7 +79,7 @@ func (s *sim) putAway() {
 			r.gone = true
 			r.n.syncs = slices.DeleteFunc(r.n.syncs, func(p pendingSync) bool { return p.r == r })
 			delete(r.n.replicas, r.shard)
-			r.n.disk.putAway(r.shard)
+			r.n.disk.deleteShard(r.shard)
 		})
 		return true
 	})

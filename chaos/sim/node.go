@@ -21,13 +21,13 @@ type node struct {
 	life     int // incremented at each start
 	replicas map[uint32]*replica
 	syncs    []pendingSync
-	stalled  int               // the disk completes no syncs before this step
-	armed    int               // crash points left before it crashes; 0 means no crash is scheduled
-	paused   int               // the node neither receives nor ticks before this step
-	skew     int64             // clock skew in milliseconds
-	context  map[uint32][]byte // PlantStaleContext; see disguise
-	copied   *disk             // older copy of the disk, to be restored later
-	had      map[uint32]reach  // former end of each log that lost entries, until it catches up
+	stalled  int                    // the disk completes no syncs before this step
+	armed    int                    // crash points left before it crashes; 0 means no crash is scheduled
+	paused   int                    // the node neither receives nor ticks before this step
+	skew     int64                  // clock skew in milliseconds
+	context  map[uint32][]byte      // PlantStaleContext; see disguise
+	copied   *disk                  // older copy of the disk, to be restored later
+	had      map[uint32]logPosition // former end of each log that lost entries, until it catches up
 }
 
 // pendingSync is a log sync in progress. then is called once the first written records are durable.
@@ -62,7 +62,7 @@ type replica struct {
 	n       *node
 	shard   uint32
 	log     *simLog
-	machine *watched
+	machine *checkedMachine
 	life    int
 	frozen  *state // checkpoint being written
 	staged  *snapshot
@@ -143,22 +143,22 @@ func (n *node) open(shard uint32) {
 		n.sim.failf("node %d shard %d does not open again: %v", n.id, shard, err)
 	}
 	r := &replica{n: n, shard: shard, log: l, life: n.life, streams: map[uint64]uint64{}}
-	r.machine = &watched{n: n, shard: shard}
+	r.machine = &checkedMachine{n: n, shard: shard}
 	if n.sim.control {
 		r.machine.inner = newControl(reader{n.disk, shard}, r.machine.write)
 		r.machine.inner.(*control).hasty = n.disk.plant == PlantLeaderHurried
 	} else if n.sim.ledger {
 		r.machine.inner = newTasks(shard, reader{n.disk, shard}, r.machine.write)
 		if n.disk.plant == PlantTwoHolders {
-			r.machine.inner = crowded{r.machine.inner.(tasks)}
+			r.machine.inner = doubleGrantMachine{r.machine.inner.(tasks)}
 		} else if n.disk.plant == PlantMailForgotten {
-			r.machine.inner = forgetful{r.machine.inner.(tasks)}
+			r.machine.inner = lossyMailMachine{r.machine.inner.(tasks)}
 		}
 	} else {
-		r.machine.inner = &list{write: r.machine.write, differs: n.disk.plant == PlantApplyDiffers && n.id == 1}
+		r.machine.inner = &registerMachine{write: r.machine.write, differs: n.disk.plant == PlantApplyDiffers && n.id == 1}
 	}
 	st := n.disk.states[shard]
-	b := n.disk.books[shard]
+	b := n.disk.journals[shard]
 	b.records, b.durable = b.records[:st.records:st.records], st.records
 	if err := r.machine.Restore(reader{n.disk, shard}, st.meta); err != nil {
 		n.sim.failf("node %d shard %d: restore: %v", n.id, shard, err)
@@ -171,7 +171,7 @@ func (n *node) open(shard uint32) {
 		Shard: shard, ID: n.id, Log: l, Machine: r.machine, Applied: applied, SilentUntil: n.disk.tombs[shard].last, Send: r.send, Install: r.install,
 		NowMillis:     func() int64 { return n.sim.millis() + n.skew },
 		ElectionTicks: electionTicks, HeartbeatTicks: 2, MaxBatchCommands: 3, MaxBatchBytes: 256, MaxInflightEntries: 3,
-		Logger: quiet{},
+		Logger: quietLogger{},
 	}
 	n.tellDoubt(shard, &cfg)
 	if r.Replica, err = raftstore.NewReplica(cfg); err != nil {
@@ -213,7 +213,7 @@ func (r *replica) send(m *pb.Message) {
 			return
 		}
 		r.streams[m.GetTo()] = st.index
-		s.net.stream(r, m.GetTo(), &snapshot{state: st, leaderTerm: m.GetTerm(), records: slices.Clone(r.n.disk.books[r.shard].records[:st.records])})
+		s.net.stream(r, m.GetTo(), &snapshot{state: st, leaderTerm: m.GetTerm(), records: slices.Clone(r.n.disk.journals[r.shard].records[:st.records])})
 		return
 	}
 	if s.plant == PlantVotesUnsaid && m.GetType() == pb.MsgVoteResp && !m.GetReject() {
@@ -275,14 +275,14 @@ func (r *replica) install(sn *pb.Snapshot, hs *pb.HardState) error {
 	if raft.IsEmptyHardState(hs) {
 		hs, _, _ = r.log.InitialState() // never fails
 	}
-	if s := r.n.sim; s.rates.crash > 0 && r.n.armed == 0 && !s.calm && s.chance(3) {
+	if s := r.n.sim; s.rates.crash > 0 && r.n.armed == 0 && !s.faultsOff && s.chance(3) {
 		r.n.armed = 1 + s.rng.IntN(6)
 	}
 	r.n.step("before install")
 	d.append(walOp{shard: r.shard, note: g.index})
 	d.sync()
 	r.n.step("install: noted")
-	d.books[r.shard] = &book{records: slices.Clone(g.records), durable: len(g.records)}
+	d.journals[r.shard] = &journal{records: slices.Clone(g.records), durable: len(g.records)}
 	r.n.step("install: journal replaced")
 	if d.plant == PlantInstallHalf {
 		r.log.reset(g.index, g.term, hs)
@@ -307,7 +307,7 @@ func (r *replica) checkpoint() {
 	}
 	c := r.machine.Freeze()
 	r.n.step("checkpoint: frozen")
-	r.frozen = &state{index: at.Applied, term: at.AppliedTerm, conf: at.Conf, records: len(r.n.disk.books[r.shard].records), meta: c.Meta}
+	r.frozen = &state{index: at.Applied, term: at.AppliedTerm, conf: at.Conf, records: len(r.n.disk.journals[r.shard].records), meta: c.Meta}
 	if r.n.disk.plant == PlantTruncateAhead {
 		r.log.truncate(at.Applied)
 	}
@@ -330,7 +330,7 @@ func (r *replica) collect(c *raftstore.Changes) {
 	if r.frozen.rows, twice = d.states[r.shard].with(*c); twice != "" {
 		s.failf("node %d shard %d: key %x is twice in one checkpoint", r.n.id, r.shard, twice)
 	}
-	if b := d.books[r.shard]; d.plant != PlantJournalUnsynced {
+	if b := d.journals[r.shard]; d.plant != PlantJournalUnsynced {
 		b.durable = max(b.durable, r.frozen.records)
 	}
 	r.n.step("checkpoint: journal durable")
@@ -363,21 +363,21 @@ func (r *replica) checkpointed() {
 	s.checkpoints++
 }
 
-// quiet is a raft logger that discards messages and panics on Fatal and Panic.
-type quiet struct{}
+// quietLogger is a raft logger that discards messages and panics on Fatal and Panic.
+type quietLogger struct{}
 
 // Debug implements raft.Logger, as do the following.
-func (quiet) Debug(...any)                   {}
-func (quiet) Debugf(string, ...any)          {}
-func (quiet) Error(...any)                   {}
-func (quiet) Errorf(string, ...any)          {}
-func (quiet) Info(...any)                    {}
-func (quiet) Infof(string, ...any)           {}
-func (quiet) Warning(...any)                 {}
-func (quiet) Warningf(string, ...any)        {}
-func (quiet) Fatal(v ...any)                 { panic(fmt.Sprint(v...)) }
-func (quiet) Fatalf(format string, v ...any) { panic(fmt.Sprintf(format, v...)) }
-func (quiet) Panic(v ...any)                 { panic(fmt.Sprint(v...)) }
-func (quiet) Panicf(format string, v ...any) { panic(fmt.Sprintf(format, v...)) }
+func (quietLogger) Debug(...any)                   {}
+func (quietLogger) Debugf(string, ...any)          {}
+func (quietLogger) Error(...any)                   {}
+func (quietLogger) Errorf(string, ...any)          {}
+func (quietLogger) Info(...any)                    {}
+func (quietLogger) Infof(string, ...any)           {}
+func (quietLogger) Warning(...any)                 {}
+func (quietLogger) Warningf(string, ...any)        {}
+func (quietLogger) Fatal(v ...any)                 { panic(fmt.Sprint(v...)) }
+func (quietLogger) Fatalf(format string, v ...any) { panic(fmt.Sprintf(format, v...)) }
+func (quietLogger) Panic(v ...any)                 { panic(fmt.Sprint(v...)) }
+func (quietLogger) Panicf(format string, v ...any) { panic(fmt.Sprintf(format, v...)) }
 
-var _ raft.Logger = quiet{}
+var _ raft.Logger = quietLogger{}

@@ -19,22 +19,22 @@ type replicaID struct {
 	shard uint32
 }
 
-// reach is the position of an applied entry.
-type reach struct{ term, index uint64 }
+// logPosition is the position of an applied entry.
+type logPosition struct{ term, index uint64 }
 
-func (a reach) before(b reach) bool {
+func (a logPosition) before(b logPosition) bool {
 	return a.term < b.term || a.term == b.term && a.index < b.index
 }
 
-func (l *logImage) end() reach {
+func (l *logImage) end() logPosition {
 	if len(l.entries) == 0 {
-		return reach{l.truncatedTerm, l.truncated}
+		return logPosition{l.truncatedTerm, l.truncated}
 	}
-	return reach{l.entries[len(l.entries)-1].GetTerm(), l.last()}
+	return logPosition{l.entries[len(l.entries)-1].GetTerm(), l.last()}
 }
 
-// tellReach reports n's applied positions to the other nodes, which persist them.
-func (s *sim) tellReach(n *node) {
+// reportPosition reports n's applied positions to the other nodes, which persist them.
+func (s *sim) reportPosition(n *node) {
 	for _, shard := range sorted(n.replicas) {
 		r := n.replicas[shard]
 		at := r.Standing()
@@ -45,7 +45,7 @@ func (s *sim) tellReach(n *node) {
 			if o == n || !o.up || s.net.cut[[2]uint64{n.id, o.id}] {
 				continue
 			}
-			id, end := replicaID{n.id, shard}, reach{at.AppliedTerm, at.Applied}
+			id, end := replicaID{n.id, shard}, logPosition{at.AppliedTerm, at.Applied}
 			if !o.disk.reached[id].before(end) {
 				continue
 			}
@@ -57,7 +57,7 @@ func (s *sim) tellReach(n *node) {
 	}
 }
 
-func (r *replica) remind(id replicaID, end reach) {
+func (r *replica) remind(id replicaID, end logPosition) {
 	if r.n.disk.plant != PlantReachForgotten {
 		r.Reached(id.node, end.term, end.index)
 	}
@@ -78,22 +78,22 @@ func (d *disk) copy() *disk {
 		return nil
 	}
 	c := *d
-	c.durable, c.books = map[uint32]*logImage{}, map[uint32]*book{}
+	c.durable, c.journals = map[uint32]*logImage{}, map[uint32]*journal{}
 	for shard, l := range d.durable {
 		c.durable[shard] = l.clone()
 	}
-	for shard, b := range d.books {
-		c.books[shard] = &book{slices.Clone(b.records[:b.durable]), b.durable}
+	for shard, b := range d.journals {
+		c.journals[shard] = &journal{slices.Clone(b.records[:b.durable]), b.durable}
 	}
 	c.states, c.tombs, c.reached = maps.Clone(d.states), maps.Clone(d.tombs), maps.Clone(d.reached)
 	c.wal, c.past, c.doubts = nil, map[uint32][]*logImage{}, map[uint32]*loss{}
 	return &c
 }
 
-// putBack replaces a stopped node's disk with its older copy, but only if that is detectable: every
+// restoreOldDisk replaces a stopped node's disk with its older copy, but only if that is detectable: every
 // other member must have recorded a later position. As with damage, only one node at a time may
 // lose durable data.
-func (s *sim) putBack(n *node) {
+func (s *sim) restoreOldDisk(n *node) {
 	old := n.copied
 	if old == nil || !slices.Equal(sorted(old.durable), sorted(n.disk.durable)) {
 		return

@@ -46,7 +46,7 @@ func (s *sim) reservation(n int) []byte {
 
 // reserved checks that an agent holds a reservation exclusively until it releases it or it expires,
 // even across failovers. Each new holder of a name must have a higher epoch than all earlier ones.
-func (c *checker) reserved(w *watched, e raftstore.Entry) {
+func (c *checker) reserved(w *checkedMachine, e raftstore.Entry) {
 	t := &c.shards[w.shard].reserved
 	if t.held == nil {
 		t.held, t.epochs = map[ledger.TaskID]ledger.Reservation{}, map[string]uint64{}
@@ -89,11 +89,11 @@ func (c *checker) reserved(w *watched, e raftstore.Entry) {
 	t.held = now
 }
 
-// crowded implements PlantTwoHolders: it grants a name to every requester.
-type crowded struct{ tasks }
+// doubleGrantMachine implements PlantTwoHolders: it grants a name to every requester.
+type doubleGrantMachine struct{ tasks }
 
 // Apply implements raftstore.Machine.
-func (m crowded) Apply(e raftstore.Entry) [][]byte {
+func (m doubleGrantMachine) Apply(e raftstore.Entry) [][]byte {
 	e.Commands = slices.Clone(e.Commands)
 	for i, b := range e.Commands {
 		c, err := ledger.DecodeCommand(b)

@@ -46,7 +46,7 @@ func Search(ctx context.Context, cfg SearchConfig) error {
 			failed++
 			fmt.Fprintln(cfg.Out, err)
 		}
-		if time.Since(told) > tellEvery {
+		if time.Since(told) > progressInterval {
 			told = time.Now()
 			fmt.Fprintf(cfg.Out, "%d of %d seeds, %d failed\n", ran, cfg.Seeds, failed)
 		}
@@ -60,4 +60,4 @@ func Search(ctx context.Context, cfg SearchConfig) error {
 	return nil
 }
 
-const tellEvery = 10 * time.Second
+const progressInterval = 10 * time.Second

@@ -92,7 +92,7 @@ type sim struct {
 	plant    Plant
 	trace    io.Writer
 	rng      *mrand.Rand
-	harms    *mrand.Rand // separate stream for disk faults, so that they do not perturb rng
+	diskRNG  *mrand.Rand // separate stream for disk faults, so that they do not perturb rng
 	now      int
 	shards   int
 	ledger   bool
@@ -106,16 +106,16 @@ type sim struct {
 	retain   uint64
 	repair   int // a stopped node restarts with probability 1/repair per step
 
-	ops     map[string]*op
-	opNo    int
-	ids     []ledger.TaskID
-	booked  []ledger.TaskID // reservation IDs
-	letters []string        // message IDs
-	shard   int             // shard of the command being generated
-	calm    bool
-	hurry   int // clients read heavily until this step
-	severAt int // step at which a leader is isolated
-	rates   rates
+	ops       map[string]*op
+	opNo      int
+	ids       []ledger.TaskID
+	booked    []ledger.TaskID // reservation IDs
+	letters   []string        // message IDs
+	shard     int             // shard of the command being generated
+	faultsOff bool
+	hurry     int // clients read heavily until this step
+	severAt   int // step at which a leader is isolated
+	rates     rates
 
 	changes, sent, entries, acked, reads, elections, crashes, checkpoints, installs, damages, copies int
 }
@@ -207,7 +207,7 @@ func Run(cfg Config) (stats Stats, err error) {
 const harmStream = 17
 
 func newSim(cfg Config) *sim {
-	s := &sim{seed: cfg.Seed, plant: cfg.Plant, trace: cfg.Trace, rng: mrand.New(mrand.NewPCG(cfg.Seed, 7)), harms: mrand.New(mrand.NewPCG(cfg.Seed, harmStream)), ops: map[string]*op{}}
+	s := &sim{seed: cfg.Seed, plant: cfg.Plant, trace: cfg.Trace, rng: mrand.New(mrand.NewPCG(cfg.Seed, 7)), diskRNG: mrand.New(mrand.NewPCG(cfg.Seed, harmStream)), ops: map[string]*op{}}
 	s.shards = 1 + s.rng.IntN(2)
 	s.ledger = s.chance(6) && cfg.Plant == PlantNone || slices.Contains([]Plant{PlantTwoHolders, PlantLeaderHurried, PlantMailForgotten}, cfg.Plant)
 	s.control = s.ledger && cfg.Plant == PlantNone && cfg.Seed%6 == 0 || cfg.Plant == PlantLeaderHurried
@@ -226,7 +226,7 @@ func newSim(cfg Config) *sim {
 	s.net.lose, s.net.repeat, s.net.linger = some(150), some(150), some(200)
 	s.rates = rates{crash: some(120), cut: some(100), heal: 50 + s.rng.IntN(200), transfer: some(60), checkpoint: 50 + some(1000),
 		stall: some(60), change: some(150), propose: 1000 + some(4000), read: 300 + some(3000)}
-	if s.harms.IntN(2) == 0 {
+	if s.diskRNG.IntN(2) == 0 {
 		s.plan(cfg.Plant)
 	}
 	if cfg.Plant != PlantNone && cfg.Plant != PlantTombForgotten {
@@ -242,7 +242,7 @@ func newSim(cfg Config) *sim {
 		conf.Voters = append(conf.Voters, id)
 	}
 	for id := uint64(1); id <= uint64(n+spare); id++ {
-		nd := &node{sim: s, id: id, disk: newDisk(s.rng, cfg.Plant), skew: s.rng.Int64N(2000) - 1000, context: map[uint32][]byte{}, had: map[uint32]reach{}}
+		nd := &node{sim: s, id: id, disk: newDisk(s.rng, cfg.Plant), skew: s.rng.Int64N(2000) - 1000, context: map[uint32][]byte{}, had: map[uint32]logPosition{}}
 		for shard := range s.shards {
 			if id <= uint64(n) {
 				nd.disk.format(uint32(shard), conf)
@@ -276,11 +276,11 @@ func (s *sim) step() {
 		if n.up && n.paused <= s.now && s.chance(4) {
 			n.do(n.tick)
 		}
-		if s.rates.copies > 0 && n.up && n.paused <= s.now && s.harms.IntN(tellReachEvery) == 0 {
-			s.tellReach(n)
+		if s.rates.copies > 0 && n.up && n.paused <= s.now && s.diskRNG.IntN(tellReachEvery) == 0 {
+			s.reportPosition(n)
 		}
 	}
-	if !s.calm {
+	if !s.faultsOff {
 		s.faults()
 	}
 	if s.event(s.rates.propose) {
@@ -325,7 +325,7 @@ func (s *sim) work() {
 
 // settle stops all faults and checks that the cluster converges.
 func (s *sim) settle() {
-	s.calm = true
+	s.faultsOff = true
 	clear(s.net.cut)
 	s.net.lose, s.net.repeat, s.net.linger = 0, 0, 0
 	for _, n := range s.nodes {
@@ -351,7 +351,7 @@ func (s *sim) settle() {
 		s.step()
 	}
 	s.check.final()
-	s.answers()
+	s.checkAllAnswered()
 }
 
 // standings describes the status of every replica, one per line.
@@ -431,8 +431,8 @@ func (s *sim) leader(shard uint32) (lead *raftstore.Standing) {
 	return lead
 }
 
-// answers checks that every command got a result, unless its node crashed.
-func (s *sim) answers() {
+// checkAllAnswered checks that every command got a result, unless its node crashed.
+func (s *sim) checkAllAnswered() {
 	for _, n := range s.nodes {
 		n.do(func() {
 			for _, shard := range sorted(n.replicas) {

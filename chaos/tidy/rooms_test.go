@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// rooms lists the node's service packages in dependency order. A service must not import a later
+// services lists the node's service packages in dependency order. A service must not import a later
 // one, an API package or package node.
-var rooms = []string{
+var services = []string{
 	"address", "clock", "problem", "spec", "lease", "route",
 	"keyring",
 	"credential",
@@ -35,22 +35,22 @@ var rooms = []string{
 	"access",
 }
 
-// faces lists the API packages, which expose the services.
-var faces = []string{"web", "stream", "mcp", "a2a", "console", "wwa"}
+// apiPackages lists the API packages, which expose the services.
+var apiPackages = []string{"web", "stream", "mcp", "a2a", "console", "wwa"}
 
-// wiring is the maximum number of methods on node's core type. Logic belongs in the service
+// maxCoreMethods is the maximum number of methods on node's core type. Logic belongs in the service
 // packages.
-const wiring = 8
+const maxCoreMethods = 8
 
-func TestRoomsAreInOrder(t *testing.T) { report(t, roomOrder(load(t, root))) }
+func TestRoomsAreInOrder(t *testing.T) { report(t, serviceOrder(load(t, root))) }
 
-func roomOrder(tr *tree) (found []finding) {
-	place := map[string]int{"node": len(rooms) + 1}
-	for i, r := range rooms {
+func serviceOrder(tr *tree) (found []finding) {
+	place := map[string]int{"node": len(services) + 1}
+	for i, r := range services {
 		place["node/internal/"+r] = i
 	}
-	for _, r := range faces {
-		place["node/internal/"+r] = len(rooms)
+	for _, r := range apiPackages {
+		place["node/internal/"+r] = len(services)
 	}
 	methods := 0
 	for _, f := range tr.files {
@@ -62,7 +62,7 @@ func roomOrder(tr *tree) (found []finding) {
 			continue
 		}
 		own, ok := place[f.dir()]
-		if !ok || own == len(rooms) {
+		if !ok || own == len(services) {
 			continue
 		}
 		for _, spec := range f.ast.Imports {
@@ -74,8 +74,8 @@ func roomOrder(tr *tree) (found []finding) {
 			}
 		}
 	}
-	if methods > wiring {
-		found = append(found, finding{text: fmt.Sprintf("node: core has %d methods, the limit is %d; move logic to a service package", methods, wiring)})
+	if methods > maxCoreMethods {
+		found = append(found, finding{text: fmt.Sprintf("node: core has %d methods, the limit is %d; move logic to a service package", methods, maxCoreMethods)})
 	}
 	return found
 }

@@ -81,7 +81,7 @@ func (c *actionRunCmd) intent(con console) (a api.ActionRequest, stdin []byte, e
 	if c.Stdin && c.Input == "-" {
 		return a, nil, errors.New("--stdin and --input - cannot both read standard input")
 	}
-	a = api.ActionRequest{AgentID: cmp.Or(c.Agent, asking("")+"@"+hostname()), TaskSpec: api.TaskSpec{Action: action, Target: target, IdempotencyKey: string(c.Key),
+	a = api.ActionRequest{AgentID: cmp.Or(c.Agent, callerName("")+"@"+hostname()), TaskSpec: api.TaskSpec{Action: action, Target: target, IdempotencyKey: string(c.Key),
 		Guarantee: c.Guarantee, Description: c.Desc, FleetID: c.Fleet, SessionID: c.Session, LeaseSeconds: c.Lease.Seconds()}}
 	if a.Input, err = readInput("--input", c.Input, con.in); err != nil {
 		return a, nil, err
@@ -105,20 +105,20 @@ func (c *actionRunCmd) Run(ctx context.Context, con console) error {
 	if len(c.Command) == 0 {
 		return usageError{errors.New("missing command; pass it after --")}
 	}
-	if err := found(c.Command); err != nil { // fail before anyone approves the action
+	if err := checkExecutable(c.Command); err != nil { // fail before anyone approves the action
 		return usageError{err}
 	}
 	a, stdin, err := c.intent(con)
 	if err != nil {
 		return usageError{err}
 	}
-	c.actor = asking(c.Agent)
+	c.actor = callerName(c.Agent)
 	declare, err := c.client()
 	if err != nil {
 		return err
 	}
 	defer declare.Close()
-	settle, err := c.patient(0) // retry until the outcome is acknowledged
+	settle, err := c.clientWithRetry(0) // retry until the outcome is acknowledged
 	if err != nil {
 		return err
 	}

@@ -115,16 +115,16 @@ func hostname() string {
 	return "localhost"
 }
 
-// asking returns the caller's name: the given agent, else the agent running this command, else the
+// callerName returns the caller's name: the given agent, else the agent running this command, else the
 // user.
-func asking(agent string) string { return cmp.Or(agent, os.Getenv("QUORATE_AGENT_ID"), whoami()) }
+func callerName(agent string) string { return cmp.Or(agent, os.Getenv("QUORATE_AGENT_ID"), whoami()) }
 
 // byFlag names the person who makes a decision.
 type byFlag struct {
 	By string `env:"QUORATE_ACTOR" help:"Name to record for the decision. Default: the current agent or user. A submitter cannot approve their own task."`
 }
 
-func (f byFlag) name() string { return cmp.Or(f.By, asking("")) }
+func (f byFlag) name() string { return cmp.Or(f.By, callerName("")) }
 
 // keyFlag is an idempotency key. An empty key is rejected: it usually comes from an unset shell
 // variable, and treating it as absent would repeat the effect on every run.

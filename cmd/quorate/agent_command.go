@@ -11,9 +11,9 @@ import (
 	"strings"
 )
 
-// found returns an error if the command cannot be executed. An agent with such a command would fail
+// checkExecutable returns an error if the command cannot be executed. An agent with such a command would fail
 // every task.
-func found(command []string) error {
+func checkExecutable(command []string) error {
 	if len(command) == 0 {
 		return nil // reported by later validation
 	}
@@ -21,7 +21,7 @@ func found(command []string) error {
 	path, err := exec.LookPath(name)
 	switch {
 	case err == nil:
-		return readBy(path)
+		return checkInterpreter(path)
 	case strings.ContainsAny(name, " \t"):
 		return fmt.Errorf("command %q not found: pass its arguments as separate words, or use sh -c", name)
 	case errors.Is(err, exec.ErrNotFound):
@@ -34,18 +34,18 @@ func found(command []string) error {
 	return fmt.Errorf("cannot run command %q: %w", name, errors.Unwrap(err))
 }
 
-// firstLine is the number of bytes of a shebang line that Linux reads.
-const firstLine = 256
+// maxShebangBytes is the number of bytes of a shebang line that Linux reads.
+const maxShebangBytes = 256
 
-// readBy returns an error if a script's interpreter is missing. The kernel would misleadingly
+// checkInterpreter returns an error if a script's interpreter is missing. The kernel would misleadingly
 // report that the script itself does not exist.
-func readBy(script string) error {
+func checkInterpreter(script string) error {
 	f, err := os.Open(script)
 	if err != nil {
 		return nil // a program can be executable but unreadable
 	}
 	defer f.Close()
-	head := make([]byte, firstLine)
+	head := make([]byte, maxShebangBytes)
 	n, _ := io.ReadFull(f, head) // a short read is fine
 	line, isScript := bytes.CutPrefix(head[:n], []byte("#!"))
 	if !isScript {

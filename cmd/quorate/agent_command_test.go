@@ -25,7 +25,7 @@ func TestScriptsHaveReaders(t *testing.T) {
 		if err := os.WriteFile(script, []byte(first+"\nexit 0\n"), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		if err := found([]string{script}); want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+		if err := checkExecutable([]string{script}); want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%q: %v, want %q", first, err, want)
 		}
 	}

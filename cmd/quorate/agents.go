@@ -73,7 +73,7 @@ func (c *agentRunCmd) Run(ctx context.Context, con console) error {
 	if len(c.Command) > 0 && c.Command[0] == "--" {
 		c.Command = c.Command[1:]
 	}
-	if err := found(c.Command); err != nil {
+	if err := checkExecutable(c.Command); err != nil {
 		return usageError{err}
 	}
 	a, err := execagent.New(execagent.Config{Client: cl, Manifest: m, Command: c.Command, Max: c.Max, Timeout: c.Timeout,
@@ -135,7 +135,7 @@ func (c *agentListCmd) Run(ctx context.Context, con console) error {
 	if f.Action, f.Target, err = capability(c.Can); err != nil {
 		return err
 	}
-	p, err := ask(c.apiFlags, func(cl *client.Client) (api.AgentPage, error) { return cl.Agents(ctx, f) })
+	p, err := withClient(c.apiFlags, func(cl *client.Client) (api.AgentPage, error) { return cl.Agents(ctx, f) })
 	if err != nil || c.JSON {
 		return asJSON(con, p, err)
 	}
@@ -147,7 +147,7 @@ func (c *agentListCmd) Run(ctx context.Context, con console) error {
 	if p.Recommended != "" {
 		say(con.out, "recommended: %s\n", p.Recommended)
 	}
-	c.tellMore(con, p.NextCursor)
+	c.printNextCursor(con, p.NextCursor)
 	return nil
 }
 
@@ -167,7 +167,7 @@ type agentGetCmd struct {
 
 // Run shows an agent.
 func (c *agentGetCmd) Run(ctx context.Context, con console) error {
-	a, err := ask(c.apiFlags, func(cl *client.Client) (api.Agent, error) { return cl.Agent(ctx, c.ID) })
+	a, err := withClient(c.apiFlags, func(cl *client.Client) (api.Agent, error) { return cl.Agent(ctx, c.ID) })
 	if err != nil || c.JSON {
 		return asJSON(con, a, err)
 	}

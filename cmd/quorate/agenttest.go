@@ -28,8 +28,8 @@ func (*agentTestCmd) Help() string {
 Exit codes: 0 the agent is certified, 1 a test failed, 2 usage error.`
 }
 
-// suiteWithin is the timeout for the whole test suite.
-const suiteWithin = 115 * time.Second
+// suiteTimeout is the timeout for the whole test suite.
+const suiteTimeout = 115 * time.Second
 
 // Run tests an agent.
 func (c *agentTestCmd) Run(ctx context.Context, con console) error {
@@ -38,7 +38,7 @@ func (c *agentTestCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	defer cl.Close()
-	ctx, cancel := context.WithTimeoutCause(ctx, suiteWithin, api.Errorf(504, 6, "test_too_long", api.RetryNo, "the tests timed out after %s", suiteWithin).WithHint("lower the time per test with --limit"))
+	ctx, cancel := context.WithTimeoutCause(ctx, suiteTimeout, api.Errorf(504, 6, "test_too_long", api.RetryNo, "the tests timed out after %s", suiteTimeout).WithHint("lower the time per test with --limit"))
 	defer cancel()
 	failed := 0
 	r, err := agenttest.Run(ctx, agenttest.Config{Client: cl, AgentID: c.ID, Can: c.Can, Limit: c.Limit, Skip: c.Skip, On: func(t api.AgentTest) {

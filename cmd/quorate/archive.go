@@ -18,7 +18,7 @@ type ledgerArchiveCmd struct {
 
 // Run archives expired audit records and lists the ranges removed from the journals.
 func (c *ledgerArchiveCmd) Run(ctx context.Context, con console) error {
-	p, err := ask(c.apiFlags, func(cl *client.Client) (api.ArchivePage, error) {
+	p, err := withClient(c.apiFlags, func(cl *client.Client) (api.ArchivePage, error) {
 		if c.List {
 			return cl.Archived(ctx)
 		}
@@ -40,12 +40,12 @@ func (c *ledgerArchiveCmd) Run(ctx context.Context, con console) error {
 	} else if !c.List {
 		say(con.err, "no expired records can be archived yet\n")
 	}
-	tellArchived(con, p.Archived)
+	printArchived(con, p.Archived)
 	return nil
 }
 
-// tellArchived reports the records that a listing omits because they were archived or dropped.
-func tellArchived(con console, list []api.Archived) {
+// printArchived reports the records that a listing omits because they were archived or dropped.
+func printArchived(con console, list []api.Archived) {
 	for _, a := range list {
 		where := "dropped without an archive"
 		if a.File != "" {

@@ -11,10 +11,10 @@ import (
 
 // This file formats the request details that an approver reviews.
 
-// askedHeader names the extra columns shown for tasks that await approval.
-const askedHeader = "REQUESTER KEY COMMAND DESCRIPTION"
+// approvalHeader names the extra columns shown for tasks that await approval.
+const approvalHeader = "REQUESTER KEY COMMAND DESCRIPTION"
 
-func asked(t *api.Task) []string {
+func approvalColumns(t *api.Task) []string {
 	p, _ := api.PerformanceIn(t.Context)
 	return []string{dash(text.Shown(t.SubmittedBy)), dash(short(text.Shown(t.IdempotencyKey), 40)), dash(short(commandLine(p.Command), 80)), short(text.Shown(t.Description), 80)}
 }

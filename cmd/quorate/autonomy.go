@@ -17,7 +17,7 @@ type agentAutonomyCmd struct {
 
 // Run shows or sets the trust tier that a fleet requires for unapproved tasks.
 func (c *agentAutonomyCmd) Run(ctx context.Context, con console) error {
-	v, err := ask(c.apiFlags, func(cl *client.Client) (a api.Autonomy, err error) {
+	v, err := withClient(c.apiFlags, func(cl *client.Client) (a api.Autonomy, err error) {
 		switch {
 		case c.Remove:
 			err = cl.RemoveAutonomy(ctx, c.Fleet)

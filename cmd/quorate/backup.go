@@ -34,7 +34,7 @@ To verify or restore a backup, see "quorate restore --help".`
 
 // Run takes a backup.
 func (c *backupCmd) Run(ctx context.Context, con console) error {
-	v, err := ask(c.apiFlags, func(cl *client.Client) (api.Cluster, error) { return cl.Cluster(ctx) })
+	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.Cluster, error) { return cl.Cluster(ctx) })
 	if err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ type blueprintMatchCmd struct {
 func (c *blueprintMatchCmd) Run(ctx context.Context, con console) error {
 	host := thisHost()
 	s := api.BlueprintSystem{OS: cmp.Or(c.OS, host.OS), RAM: cmp.Or(c.RAM, host.RAM), GPU: cmp.Or(c.GPU, host.GPU), Disk: cmp.Or(c.Disk, host.Disk)}
-	v, err := ask(c.apiFlags, func(cl *client.Client) (api.BlueprintMatch, error) { return cl.MatchBlueprints(ctx, s) })
+	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.BlueprintMatch, error) { return cl.MatchBlueprints(ctx, s) })
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
@@ -65,7 +65,7 @@ type blueprintListCmd struct {
 
 // Run lists blueprints.
 func (c *blueprintListCmd) Run(ctx context.Context, con console) error {
-	v, err := ask(c.apiFlags, func(cl *client.Client) (api.BlueprintList, error) { return cl.Blueprints(ctx, c.All) })
+	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.BlueprintList, error) { return cl.Blueprints(ctx, c.All) })
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
@@ -102,7 +102,7 @@ func (c *blueprintSubmitCmd) Run(ctx context.Context, con console) error {
 	if err != nil {
 		return usageError{err}
 	}
-	v, err := ask(c.apiFlags, func(cl *client.Client) (api.SubmittedBlueprint, error) { return cl.SubmitBlueprint(ctx, string(b)) })
+	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.SubmittedBlueprint, error) { return cl.SubmitBlueprint(ctx, string(b)) })
 	if err != nil {
 		return err
 	}
@@ -117,7 +117,7 @@ type blueprintVerifyCmd struct {
 
 // Run verifies a blueprint.
 func (c *blueprintVerifyCmd) Run(ctx context.Context, con console) error {
-	if _, err := ask(c.apiFlags, func(cl *client.Client) (api.Blueprint, error) { return cl.VerifyBlueprint(ctx, c.ID, c.System) }); err != nil {
+	if _, err := withClient(c.apiFlags, func(cl *client.Client) (api.Blueprint, error) { return cl.VerifyBlueprint(ctx, c.ID, c.System) }); err != nil {
 		return err
 	}
 	return say(con.out, "blueprint %s is verified\n", c.ID)

@@ -56,7 +56,7 @@ func (c *consoleCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	key := rand.Text()
-	s := &http.Server{Handler: ownHost(signsIn(cl, c.Token, key)), ReadHeaderTimeout: 10 * time.Second}
+	s := &http.Server{Handler: rejectCrossOrigin(signInProxy(cl, c.Token, key)), ReadHeaderTimeout: 10 * time.Second}
 	defer context.AfterFunc(ctx, func() { _ = s.Close() })()
 	c.open(con, "http://"+l.Addr().String()+consolePath+"start?key="+key)
 	say(con.err, "this URL works once; the console is available until this command exits\n")
@@ -66,8 +66,8 @@ func (c *consoleCmd) Run(ctx context.Context, con console) error {
 	return nil
 }
 
-// browserFor is the lifetime of the token created for a browser through the admin socket.
-const browserFor = 12 * time.Hour
+// browserTokenTTL is the lifetime of the token created for a browser through the admin socket.
+const browserTokenTTL = 12 * time.Hour
 
 // leaveSocket switches from the admin socket to the node's API address. On a secure cluster it
 // creates an admin token for the current user.
@@ -77,7 +77,7 @@ func (c *consoleCmd) leaveSocket(ctx context.Context) error {
 		return err
 	}
 	defer cl.Close()
-	x, err := openDoors(ctx, cl)
+	x, err := publicEndpoints(ctx, cl)
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (c *consoleCmd) leaveSocket(ctx context.Context) error {
 		if u, err := user.Current(); err == nil {
 			name = u.Username
 		}
-		t, err := cl.CreateToken(ctx, api.NewToken{Name: name, Roles: []string{api.RoleAdmin}, TTLSeconds: int64(browserFor / time.Second)})
+		t, err := cl.CreateToken(ctx, api.NewToken{Name: name, Roles: []string{api.RoleAdmin}, TTLSeconds: int64(browserTokenTTL / time.Second)})
 		if err != nil {
 			return err
 		}
@@ -96,12 +96,12 @@ func (c *consoleCmd) leaveSocket(ctx context.Context) error {
 	return nil
 }
 
-// signsIn returns a handler that proxies browser requests to the cluster. The first request that
+// signInProxy returns a handler that proxies browser requests to the cluster. The first request that
 // presents key is signed in with token.
-func signsIn(cl *client.Client, token, key string) http.Handler {
+func signInProxy(cl *client.Client, token, key string) http.Handler {
 	relay := cl.Relay()
-	proxy := passOn(relay, func(p *httputil.ProxyRequest) {
-		p.Out.Header.Del("Origin") // ownHost already checked it, and it would not match the node's host
+	proxy := newReverseProxy(relay, func(p *httputil.ProxyRequest) {
+		p.Out.Header.Del("Origin") // rejectCrossOrigin already checked it, and it would not match the node's host
 		p.Out.Header.Set("X-Forwarded-Proto", "http")
 	})
 	var used atomic.Bool

@@ -24,7 +24,7 @@ func TestConsoleAddressWorksOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	h := ownHost(signsIn(cl, "secret", "KEY"))
+	h := rejectCrossOrigin(signInProxy(cl, "secret", "KEY"))
 	get := func(path string) *httptest.ResponseRecorder {
 		r := httptest.NewRequest("GET", "http://127.0.0.1:1"+path, nil)
 		r.Header.Set("Origin", "http://127.0.0.1:1")

@@ -32,7 +32,7 @@ type budgetSetCmd struct {
 // Run sets a budget.
 func (c *budgetSetCmd) Run(ctx context.Context, con console) error {
 	in := api.Budget{Name: c.Name, Credential: c.Credential, FleetID: c.Fleet, Agent: c.Agent, Each: c.Each, Calls: c.Calls, Tokens: c.Tokens, Money: c.Money, Open: c.Open}
-	if _, err := ask(c.apiFlags, func(cl *client.Client) (api.Budget, error) { return cl.PutBudget(ctx, in) }); err != nil {
+	if _, err := withClient(c.apiFlags, func(cl *client.Client) (api.Budget, error) { return cl.PutBudget(ctx, in) }); err != nil {
 		return err
 	}
 	return say(con.out, "budget %s is now in effect\n", c.Name)
@@ -44,7 +44,7 @@ type budgetListCmd struct {
 
 // Run lists budgets.
 func (c *budgetListCmd) Run(ctx context.Context, con console) error {
-	v, err := ask(c.apiFlags, func(cl *client.Client) (api.BudgetList, error) { return cl.Budgets(ctx) })
+	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.BudgetList, error) { return cl.Budgets(ctx) })
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
@@ -77,7 +77,7 @@ type budgetCostsCmd struct {
 
 // Run shows the cost of proxied calls.
 func (c *budgetCostsCmd) Run(ctx context.Context, con console) error {
-	v, err := ask(c.apiFlags, func(cl *client.Client) (api.CostList, error) {
+	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.CostList, error) {
 		return cl.Costs(ctx, api.CostFilter{AgentID: c.Agent, TaskID: c.Task, Days: c.Days})
 	})
 	if err != nil || c.JSON {

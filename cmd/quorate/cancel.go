@@ -33,8 +33,8 @@ func (c *cancelCmd) Run(ctx context.Context, con console) error {
 		o := oneTask{apiFlags: c.apiFlags, ID: c.ID, JSON: c.JSON}
 		return o.show(con, func(cl *client.Client) (api.Task, error) { return cl.Cancel(ctx, c.ID, c.Reason) })
 	}
-	c.actor = asking("")
-	v, err := ask(c.apiFlags, func(cl *client.Client) (api.Cancelled, error) {
+	c.actor = callerName("")
+	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.Cancelled, error) {
 		if c.Tree {
 			return cl.CancelTree(ctx, c.ID, c.Reason)
 		}

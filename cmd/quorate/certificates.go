@@ -99,7 +99,7 @@ func (c *ledgerVerifyCmd) certificate(con console, x *proof.Certificate, by *pro
 // another cluster gets its own error code, since it may be valid there.
 func noCertificate(err error, cluster string) error {
 	if !errors.Is(err, proof.ErrForeign) {
-		return refuted(err)
+		return verificationError(err)
 	}
 	return api.Errorf(422, 6, "certificate_foreign", api.RetryNo, "the certificate was issued by cluster %s, and none of your trusted keys belongs to that cluster", cluster).
 		WithHint("use the issuing cluster's keys; if that cluster no longer exists, run `quorate agent test` on the agent's current cluster")
@@ -123,7 +123,7 @@ func (c *agentDemandCmd) Run(ctx context.Context, con console) error {
 		}
 		in.Demands = append(in.Demands, api.TierDemand{Capability: what, Tier: tier})
 	}
-	v, err := ask(c.apiFlags, func(cl *client.Client) (v api.FleetCertification, err error) {
+	v, err := withClient(c.apiFlags, func(cl *client.Client) (v api.FleetCertification, err error) {
 		switch {
 		case c.Remove:
 			err = cl.RemoveFleetCertification(ctx, c.Fleet)

@@ -87,13 +87,13 @@ type apiFlags struct {
 	TLSCert string                 `name:"tls-cert" placeholder:"FILE" help:"Client certificate (PEM)." env:"QUORATE_TLS_CERT"`
 	TLSKey  string                 `name:"tls-key" placeholder:"FILE" help:"Private key (PEM) for --tls-cert." env:"QUORATE_TLS_KEY"`
 	actor   string                 // caller name for the audit log; if empty, the node records the remote address
-	newer   func(authority string) // called with the new CA fingerprint after a key rotation
+	onNewCA func(authority string) // called with the new CA fingerprint after a key rotation
 }
 
-func (f apiFlags) client() (*client.Client, error) { return f.patient(f.Patience) }
+func (f apiFlags) client() (*client.Client, error) { return f.clientWithRetry(f.Patience) }
 
-// patient returns a client that retries for the given duration, or forever if it is 0.
-func (f apiFlags) patient(patience time.Duration) (*client.Client, error) {
+// clientWithRetry returns a client that retries for the given duration, or forever if it is 0.
+func (f apiFlags) clientWithRetry(patience time.Duration) (*client.Client, error) {
 	conf, err := f.tls()
 	if err != nil {
 		return nil, usageError{err}
@@ -105,8 +105,8 @@ func (f apiFlags) patient(patience time.Duration) (*client.Client, error) {
 	return c, nil
 }
 
-// ask creates a client, calls question with it, and closes it.
-func ask[T any](f apiFlags, question func(*client.Client) (T, error)) (answer T, err error) {
+// withClient creates a client, calls question with it, and closes it.
+func withClient[T any](f apiFlags, question func(*client.Client) (T, error)) (answer T, err error) {
 	cl, err := f.client()
 	if err != nil {
 		return answer, err
@@ -125,7 +125,7 @@ func (f apiFlags) tls() (*tls.Config, error) {
 	conf := &tls.Config{MinVersion: tls.VersionTLS12}
 	if strings.HasPrefix(f.TLSCA, authority.Scheme) {
 		var err error
-		if conf, err = authority.Follow(f.TLSCA, f.newer); err != nil {
+		if conf, err = authority.Follow(f.TLSCA, f.onNewCA); err != nil {
 			return nil, fmt.Errorf("--tls-ca: %w", err)
 		}
 	} else if f.TLSCA != "" {

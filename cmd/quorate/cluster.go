@@ -52,7 +52,7 @@ func (c *statusCmd) Run(ctx context.Context, con console) error {
 	if c.Watch {
 		return c.watch(ctx, con)
 	}
-	v, err := ask(c.apiFlags, func(cl *client.Client) (api.Cluster, error) {
+	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.Cluster, error) {
 		v, err := cl.Cluster(ctx)
 		for again := 0; err == nil && len(leaderless(&v)) > 0 && again < electionReads; again++ {
 			select {
@@ -236,7 +236,7 @@ const (
 
 // Run prints the health report. It fails if the cluster is unhealthy or needs attention.
 func (c *doctorCmd) Run(ctx context.Context, con console) error {
-	d, err := ask(c.apiFlags, func(cl *client.Client) (api.Doctor, error) { return cl.Doctor(ctx) })
+	d, err := withClient(c.apiFlags, func(cl *client.Client) (api.Doctor, error) { return cl.Doctor(ctx) })
 	if err != nil {
 		return err
 	}

@@ -12,17 +12,17 @@ import (
 // own file next to the user's logins.
 type agentLogin struct {
 	login
-	Name    string    `json:"name"` // token name and prefix of session IDs
-	TokenID string    `json:"token_id,omitempty"`
-	Changes []changed `json:"changes,omitempty"`
-	Models  string    `json:"models,omitempty"` // URL of quorate local, if model calls are proxied
-	host    string    // name of the coding agent
+	Name    string           `json:"name"` // token name and prefix of session IDs
+	TokenID string           `json:"token_id,omitempty"`
+	Changes []settingsChange `json:"changes,omitempty"`
+	Models  string           `json:"models,omitempty"` // URL of quorate local, if model calls are proxied
+	host    string           // name of the coding agent
 
 	PrivatePrompts bool `json:"private_prompts,omitempty"` // the hook does not share prompts or answers
 }
 
-// changed records a settings file that quorate connect modified.
-type changed struct {
+// settingsChange records a settings file that quorate connect modified.
+type settingsChange struct {
 	Path   string   `json:"path"`
 	Backup string   `json:"backup,omitempty"` // copy of the original; empty if the file did not exist
 	SHA256 string   `json:"sha256"`
@@ -62,7 +62,7 @@ func (x *agentLogin) save() error {
 	if err != nil {
 		return err
 	}
-	return keep(path, x)
+	return writePrivateJSON(path, x)
 }
 
 // models returns the agent's model proxy settings. The token file is for agents that read their API

@@ -49,7 +49,7 @@ type packListCmd struct {
 
 // Run lists packs.
 func (c *packListCmd) Run(ctx context.Context, con console) error {
-	p, err := ask(c.apiFlags, func(cl *client.Client) (api.PackPage, error) { return cl.Packs(ctx) })
+	p, err := withClient(c.apiFlags, func(cl *client.Client) (api.PackPage, error) { return cl.Packs(ctx) })
 	if err != nil || c.JSON {
 		return asJSON(con, p, err)
 	}
@@ -70,12 +70,12 @@ type packShowCmd struct {
 
 // Run prints a pack.
 func (c *packShowCmd) Run(ctx context.Context, con console) error {
-	p, err := ask(c.apiFlags, func(cl *client.Client) (api.RulePack, error) { return cl.Pack(ctx, c.Name) })
+	p, err := withClient(c.apiFlags, func(cl *client.Client) (api.RulePack, error) { return cl.Pack(ctx, c.Name) })
 	if err != nil || c.JSON {
 		return asJSON(con, p, err)
 	}
 	if isTerminal(con.out) {
-		p.Text = shownLines(p.Text)
+		p.Text = escapeLines(p.Text)
 	}
 	_, err = io.WriteString(con.out, p.Text)
 	return err
@@ -93,7 +93,7 @@ func (c *packPutCmd) Run(ctx context.Context, con console) error {
 	if err != nil {
 		return usageError{err}
 	}
-	p, err := ask(c.apiFlags, func(cl *client.Client) (api.RulePack, error) { return cl.PutPack(ctx, string(text), c.By) })
+	p, err := withClient(c.apiFlags, func(cl *client.Client) (api.RulePack, error) { return cl.PutPack(ctx, string(text), c.By) })
 	if err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ type packBindCmd struct {
 
 // Run binds a fleet to packs.
 func (c *packBindCmd) Run(ctx context.Context, con console) error {
-	b, err := ask(c.apiFlags, func(cl *client.Client) (api.FleetPacks, error) { return cl.BindFleet(ctx, c.Fleet, c.Packs, c.By) })
+	b, err := withClient(c.apiFlags, func(cl *client.Client) (api.FleetPacks, error) { return cl.BindFleet(ctx, c.Fleet, c.Packs, c.By) })
 	if err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func (c *validateCmd) Run(ctx context.Context, con console) error {
 		if b, err = textfile.JSON(b); err != nil {
 			err = fmt.Errorf("%s %w", c.Task, err)
 		} else if e := text.Take(b, &req.Task); e != nil {
-			err = fmt.Errorf("%s: %w", c.Task, inWords(e))
+			err = fmt.Errorf("%s: %w", c.Task, plainError(e))
 		}
 	}
 	if err == nil && c.Try != "" {
@@ -162,7 +162,7 @@ func (c *validateCmd) Run(ctx context.Context, con console) error {
 	if err != nil {
 		return usageError{err}
 	}
-	d, err := ask(c.apiFlags, func(cl *client.Client) (api.ComplianceDecision, error) { return cl.Validate(ctx, req) })
+	d, err := withClient(c.apiFlags, func(cl *client.Client) (api.ComplianceDecision, error) { return cl.Validate(ctx, req) })
 	if err != nil {
 		return err
 	}

@@ -47,7 +47,7 @@ func (c *replayCmd) Run(ctx context.Context, con console) error {
 			return usageError{err}
 		}
 	}
-	_, err = ask(c.apiFlags, func(cl *client.Client) (struct{}, error) { return struct{}{}, r.read(ctx, cl, f) })
+	_, err = withClient(c.apiFlags, func(cl *client.Client) (struct{}, error) { return struct{}{}, r.read(ctx, cl, f) })
 	if err != nil || c.JSON {
 		return asJSON(con, map[string]any{"differences": r.found()}, err)
 	}

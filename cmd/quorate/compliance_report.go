@@ -116,7 +116,7 @@ func period(s string, now time.Time) (from, to time.Time, err error) {
 func (c *ledgerVerifyCmd) offlinePage(con console, in io.Reader, keys []string) error {
 	v, err := node.VerifyComplianceReport(in, keys, c.Signatures)
 	if err != nil {
-		return refuted(err)
+		return verificationError(err)
 	}
 	if c.JSON {
 		return printJSON(con.out, map[string]any{"ok": true, "actions": v.Actions, "without_proofs": v.Bare, "records": v.Records, "signed_by": v.By})

@@ -74,7 +74,7 @@ func (c *connectCmd) Run(ctx context.Context, con console) error {
 	var plans []agentPlan
 	open := false
 	for _, a := range chosen {
-		if x := codingLogin(a.Name); x != nil && err == nil && !x.leadsTo(at) {
+		if x := codingLogin(a.Name); x != nil && err == nil && !x.sameCluster(at) {
 			return usageError{fmt.Errorf("%s is connected to another cluster at %s; run `quorate disconnect %s` first", a.Name, x.API[0], a.Name)}
 		}
 		p := c.plan(ctx, home, root, a)
@@ -85,13 +85,13 @@ func (c *connectCmd) Run(ctx context.Context, con console) error {
 	if !open || c.DryRun {
 		return nil
 	}
-	if err := c.consent(con, "Change these files?"); err != nil {
+	if err := c.confirm(con, "Change these files?"); err != nil {
 		return err
 	}
 	for i := range plans {
 		p := &plans[i]
 		if !p.known {
-			err = p.admit(ctx, cl, at)
+			err = p.createToken(ctx, cl, at)
 		}
 		if err == nil {
 			err = errors.Join(p.saveSharing(), p.callModels())
@@ -113,7 +113,7 @@ func (c *connectCmd) Run(ctx context.Context, con console) error {
 
 // plan computes the changes needed to connect an agent.
 func (c *connectCmd) plan(ctx context.Context, home, root string, a *coding.Agent) agentPlan {
-	p := agentPlan{Agent: a, login: codingLogin(a.Name), lacks: !c.Project && a.Lacks(home)}
+	p := agentPlan{Agent: a, login: codingLogin(a.Name), lacks: !c.Project && a.MissingDependency(home)}
 	p.models = c.models(a, p.login)
 	p.privatePrompts = p.login != nil && p.login.PrivatePrompts
 	if c.SharePrompts != nil {
@@ -123,19 +123,19 @@ func (c *connectCmd) plan(ctx context.Context, home, root string, a *coding.Agen
 	for _, f := range a.Files(home, root, program(), p.models) {
 		p.files = append(p.files, planFile(home, root, f, release, p.login))
 	}
-	p.known = p.login != nil && (c.DryRun || p.login.good(ctx))
+	p.known = p.login != nil && (c.DryRun || p.login.tokenValid(ctx))
 	return p
 }
 
-// startWithin is how long to wait for a newly started service to respond.
-const startWithin = time.Minute
+// startTimeout is how long to wait for a newly started service to respond.
+const startTimeout = time.Minute
 
 // reach connects to the cluster and returns the connection details for agents.
 func (c *connectCmd) reach(ctx context.Context, patience time.Duration) (cl *client.Client, at login, err error) {
-	if cl, err = c.patient(patience); err != nil {
+	if cl, err = c.clientWithRetry(patience); err != nil {
 		return nil, at, err
 	}
-	at, err = c.ownLogin(ctx, cl)
+	at, err = c.agentEndpoints(ctx, cl)
 	return cl, at, err
 }
 
@@ -176,13 +176,13 @@ func (c *connectCmd) cluster(ctx context.Context, con console, home string) (cl 
 	if missing != nil {
 		return nil, at, missing
 	}
-	if err := c.consent(con, "Start it?"); err != nil {
+	if err := c.confirm(con, "Start it?"); err != nil {
 		return nil, at, err
 	}
 	if err := s.start(ctx, home); err != nil {
 		return nil, at, err
 	}
-	if cl, at, err = c.reach(ctx, startWithin); err != nil {
+	if cl, at, err = c.reach(ctx, startTimeout); err != nil {
 		return cl, at, fmt.Errorf("%w\n  The new cluster is not responding; check `%s`. To remove it, run `quorate disconnect`", err, s.logs)
 	}
 	return cl, at, say(con.out, "The cluster runs whenever you are logged in, and stores its data in %s\n\n", s.data)
@@ -250,10 +250,10 @@ func program() string {
 	return self
 }
 
-// ownLogin returns the cluster's addresses and CA for use by an agent. It does not include a token.
-func (c *connectCmd) ownLogin(ctx context.Context, cl *client.Client) (x login, err error) {
+// agentEndpoints returns the cluster's addresses and CA for use by an agent. It does not include a token.
+func (c *connectCmd) agentEndpoints(ctx context.Context, cl *client.Client) (x login, err error) {
 	if c.bySocket() { // agents must not use the admin socket
-		return openDoors(ctx, cl)
+		return publicEndpoints(ctx, cl)
 	}
 	if _, err := cl.Tasks(ctx, api.TaskFilter{Limit: 1}); err != nil { // also discovers the other nodes
 		return x, err
@@ -267,16 +267,16 @@ func (c *connectCmd) ownLogin(ctx context.Context, cl *client.Client) (x login, 
 	return x, err
 }
 
-// leadsTo reports whether x and y refer to the same cluster.
-func (x *login) leadsTo(y login) bool {
+// sameCluster reports whether x and y refer to the same cluster.
+func (x *login) sameCluster(y login) bool {
 	if x.Authority != "" || y.Authority != "" {
 		return x.Authority == y.Authority
 	}
 	return (&logins{Clusters: map[string]*login{"": x}}).at(y.API) != nil
 }
 
-// consent asks the user for confirmation, unless --yes is set.
-func (c *connectCmd) consent(con console, question string) error {
+// confirm asks the user for confirmation, unless --yes is set.
+func (c *connectCmd) confirm(con console, question string) error {
 	if c.Yes {
 		return nil
 	}
@@ -312,18 +312,18 @@ func (p *agentPlan) connect(con console) error {
 	return nil
 }
 
-// good reports whether the login's token is accepted. It also returns true if the cluster is
+// tokenValid reports whether the login's token is accepted. It also returns true if the cluster is
 // unreachable.
-func (x *agentLogin) good(ctx context.Context) bool {
-	_, err := ask(apiFlags{API: x.API, Token: x.Token, TLSCA: x.TLSCA + x.Authority, Patience: time.Second}, func(cl *client.Client) (api.TaskPage, error) {
+func (x *agentLogin) tokenValid(ctx context.Context) bool {
+	_, err := withClient(apiFlags{API: x.API, Token: x.Token, TLSCA: x.TLSCA + x.Authority, Patience: time.Second}, func(cl *client.Client) (api.TaskPage, error) {
 		return cl.Tasks(ctx, api.TaskFilter{Limit: 1})
 	})
 	e := new(api.Error)
 	return !errors.As(err, &e) || e.Status != 401
 }
 
-// admit creates a token that can act only as this agent's sessions, and saves the login.
-func (p *agentPlan) admit(ctx context.Context, cl *client.Client, at login) error {
+// createToken creates a token that can act only as this agent's sessions, and saves the login.
+func (p *agentPlan) createToken(ctx context.Context, cl *client.Client, at login) error {
 	name := strings.ToLower(strings.Join([]string{whoami(), p.Name, hostname()}, "-"))
 	name = strings.Map(func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= '0' && r <= '9' || r == '-' || r == '.' || r == '_' {
@@ -364,7 +364,7 @@ func (c *disconnectCmd) Run(ctx context.Context, con console) error {
 		if x == nil || len(c.Agent) > 0 && !slices.Contains(c.Agent, a.Name) {
 			continue
 		}
-		var left []changed
+		var left []settingsChange
 		for _, ch := range x.Changes {
 			if root != "" && !strings.HasPrefix(ch.Path, root+string(filepath.Separator)) {
 				left = append(left, ch)
@@ -389,20 +389,20 @@ func (c *disconnectCmd) Run(ctx context.Context, con console) error {
 		}
 		failed = errors.Join(failed, x.forget())
 	}
-	return errors.Join(failed, c.ownLocal(ctx, con, home), c.ownCluster(ctx, con, home))
+	return errors.Join(failed, c.stopLocalProxy(ctx, con, home), c.stopPersonalCluster(ctx, con, home))
 }
 
 // revoke revokes an agent's token. It tries the user's default cluster first, then the agent's
 // cluster.
 func (c *disconnectCmd) revoke(ctx context.Context, x *agentLogin) error {
 	end := func(cl *client.Client) (struct{}, error) { return struct{}{}, cl.RevokeToken(ctx, x.TokenID) }
-	_, err := ask(c.apiFlags, end)
+	_, err := withClient(c.apiFlags, end)
 	if err == nil {
 		return nil
 	}
 	there := apiFlags{API: x.API, TLSCA: x.TLSCA + x.Authority, Patience: time.Second}
 	if there.complete() == nil {
-		if _, other := ask(there, end); other == nil {
+		if _, other := withClient(there, end); other == nil {
 			return nil
 		}
 	}

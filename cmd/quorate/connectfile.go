@@ -105,18 +105,18 @@ func digest(b []byte) string {
 }
 
 // change returns the recorded change to path, or nil.
-func (x *agentLogin) change(path string) *changed {
+func (x *agentLogin) change(path string) *settingsChange {
 	if x == nil {
 		return nil
 	}
-	if i := slices.IndexFunc(x.Changes, func(c changed) bool { return c.Path == path }); i >= 0 {
+	if i := slices.IndexFunc(x.Changes, func(c settingsChange) bool { return c.Path == path }); i >= 0 {
 		return &x.Changes[i]
 	}
 	return nil
 }
 
 // old returns the file's original contents, or nil if it did not exist.
-func (c *changed) old() ([]byte, error) {
+func (c *settingsChange) old() ([]byte, error) {
 	if c.Backup == "" {
 		return nil, nil
 	}
@@ -126,7 +126,7 @@ func (c *changed) old() ([]byte, error) {
 // write backs up the file and records the change before modifying it, then reads the file back to
 // verify it.
 func (p *filePlan) write(x *agentLogin) error {
-	ch := changed{Path: p.Path, SHA256: digest(p.then)}
+	ch := settingsChange{Path: p.Path, SHA256: digest(p.then)}
 	if p.before != nil {
 		var err error
 		if ch.Backup, err = codingFile(x.host, "."+digest([]byte(p.Path))[:12]+".backup"); err != nil {
@@ -187,7 +187,7 @@ func replace(path string, b []byte, mode fs.FileMode) error {
 
 // undo restores a file's original contents. If the file was edited since connect, undo removes only
 // Quorate's entries.
-func (c *changed) undo(a *coding.Agent, home string, dry bool) (how string, err error) {
+func (c *settingsChange) undo(a *coding.Agent, home string, dry bool) (how string, err error) {
 	now, err := os.ReadFile(c.Path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "already deleted", nil
@@ -227,7 +227,7 @@ func (c *changed) undo(a *coding.Agent, home string, dry bool) (how string, err 
 }
 
 // without returns now with Quorate's entries removed.
-func (c *changed) without(a *coding.Agent, home string, now []byte) ([]byte, error) {
+func (c *settingsChange) without(a *coding.Agent, home string, now []byte) ([]byte, error) {
 	for _, root := range []string{"", c.Path} {
 		for _, f := range a.Files(home, root, "quorate", coding.Models{Local: "any"}) {
 			if f.Path == c.Path || root != "" && strings.HasSuffix(c.Path, strings.TrimPrefix(f.Path, root)) {

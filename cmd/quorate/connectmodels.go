@@ -78,7 +78,7 @@ func (p *agentPlan) callModels() error {
 
 // local returns an error unless quorate local is serving the agent's cluster.
 func (x *agentLogin) local(ctx context.Context) error {
-	_, err := ask(apiFlags{API: []string{x.Models}, Token: x.Token, Patience: time.Second}, func(cl *client.Client) (api.TaskPage, error) {
+	_, err := withClient(apiFlags{API: []string{x.Models}, Token: x.Token, Patience: time.Second}, func(cl *client.Client) (api.TaskPage, error) {
 		return cl.Tasks(ctx, api.TaskFilter{Limit: 1})
 	})
 	if errors.As(err, new(*api.Error)) {
@@ -94,7 +94,7 @@ func localService(home string, x *agentLogin) (*service, error) {
 		return nil, err
 	}
 	s := new(service)
-	return s, s.keep(home, config, "quorate-local", []string{"local", "--login", x.host, "--listen", strings.TrimPrefix(x.Models, "http://")})
+	return s, s.configure(home, config, "quorate-local", []string{"local", "--login", x.host, "--listen", strings.TrimPrefix(x.Models, "http://")})
 }
 
 // serve starts quorate local if an agent needs it and it is not running.
@@ -117,7 +117,7 @@ func (c *connectCmd) serve(ctx context.Context, con console, home string, plans 
 	if err := s.start(ctx, home); err != nil {
 		return err
 	}
-	for end := time.Now().Add(startWithin); ; time.Sleep(100 * time.Millisecond) { // poll: there is no readiness signal
+	for end := time.Now().Add(startTimeout); ; time.Sleep(100 * time.Millisecond) { // poll: there is no readiness signal
 		if err = x.local(ctx); err == nil || time.Now().After(end) {
 			break
 		}
@@ -128,8 +128,8 @@ func (c *connectCmd) serve(ctx context.Context, con console, home string, plans 
 	return say(con.out, "quorate local serves the cluster at %s whenever you are logged in\n", x.Models)
 }
 
-// ownLocal stops quorate local, or restarts it with another agent's login if one still needs it.
-func (c *disconnectCmd) ownLocal(ctx context.Context, con console, home string) error {
+// stopLocalProxy stops quorate local, or restarts it with another agent's login if one still needs it.
+func (c *disconnectCmd) stopLocalProxy(ctx context.Context, con console, home string) error {
 	var left *agentLogin
 	for _, x := range codingLogins() {
 		if x.Models != "" {
@@ -140,7 +140,7 @@ func (c *disconnectCmd) ownLocal(ctx context.Context, con console, home string) 
 		return nil
 	}
 	s, err := localService(home, &agentLogin{Models: "http://127.0.0.1:7799"})
-	if err != nil || !s.made() {
+	if err != nil || !s.installed() {
 		return err
 	}
 	if err := s.stop(ctx); err != nil {

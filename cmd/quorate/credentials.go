@@ -65,7 +65,7 @@ func (c *credentialPutCmd) Run(ctx context.Context, con console) error {
 			return err
 		}
 	}
-	v, err := ask(c.apiFlags, func(cl *client.Client) (api.Credential, error) { return cl.PutCredential(ctx, in) })
+	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.Credential, error) { return cl.PutCredential(ctx, in) })
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
@@ -99,7 +99,7 @@ type credentialListCmd struct {
 
 // Run lists credentials.
 func (c *credentialListCmd) Run(ctx context.Context, con console) error {
-	v, err := ask(c.apiFlags, func(cl *client.Client) (api.CredentialList, error) { return cl.Credentials(ctx) })
+	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.CredentialList, error) { return cl.Credentials(ctx) })
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
@@ -118,7 +118,7 @@ type credentialGetCmd struct {
 
 // Run shows a credential.
 func (c *credentialGetCmd) Run(ctx context.Context, con console) error {
-	v, err := ask(c.apiFlags, func(cl *client.Client) (api.Credential, error) { return cl.Credential(ctx, c.Name) })
+	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.Credential, error) { return cl.Credential(ctx, c.Name) })
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}

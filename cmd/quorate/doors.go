@@ -16,9 +16,9 @@ import (
 // bySocket reports whether the command connects through a node's admin socket.
 func (f *apiFlags) bySocket() bool { return strings.HasPrefix(f.API[0], "unix:") }
 
-// openDoors returns the cluster's network API addresses, starting with the responding node, and its
+// publicEndpoints returns the cluster's network API addresses, starting with the responding node, and its
 // CA fingerprint. It does not include a token.
-func openDoors(ctx context.Context, cl *client.Client) (x login, err error) {
+func publicEndpoints(ctx context.Context, cl *client.Client) (x login, err error) {
 	v, err := cl.Cluster(ctx)
 	if err != nil {
 		return x, err
@@ -40,9 +40,9 @@ func openDoors(ctx context.Context, cl *client.Client) (x login, err error) {
 	return x, nil
 }
 
-// passOn returns a reverse proxy to the cluster. It reports connection failures in the API's error
+// newReverseProxy returns a reverse proxy to the cluster. It reports connection failures in the API's error
 // format.
-func passOn(to http.RoundTripper, rewrite func(*httputil.ProxyRequest)) http.Handler {
+func newReverseProxy(to http.RoundTripper, rewrite func(*httputil.ProxyRequest)) http.Handler {
 	return &httputil.ReverseProxy{Rewrite: rewrite, FlushInterval: -1, Transport: to, ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
 		if r.Context().Err() != nil {
 			panic(http.ErrAbortHandler) // the caller disconnected; returning would send an empty 200

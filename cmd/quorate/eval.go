@@ -247,7 +247,7 @@ func (e *evaluation) report(subjects []subject) (r evalReport) {
 		return cmp.Or(cmp.Compare(place(a), place(b)), cmp.Compare(a.Name, b.Name))
 	})
 	if len(r.Scores) == 2 {
-		d := apart(r.Scores[0], r.Scores[1])
+		d := scoreDifference(r.Scores[0], r.Scores[1])
 		r.Difference = &d
 	}
 	slices.SortFunc(e.wrong, func(a, b evalWrong) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Case, b.Case)) })
@@ -272,9 +272,9 @@ func wilson(right, of int) (low, high float64) {
 	return max(middle-reach, 0), min(middle+reach, 1)
 }
 
-// apart returns b's share minus a's, with a confidence interval. It uses method 10 of R. G.
+// scoreDifference returns b's share minus a's, with a confidence interval. It uses method 10 of R. G.
 // Newcombe, "Interval estimation for the difference between independent proportions", 1998.
-func apart(a, b evalScore) evalScore {
+func scoreDifference(a, b evalScore) evalScore {
 	d := b.Share - a.Share
 	return evalScore{Name: b.Name + " less " + a.Name, Share: d,
 		Low:  d - math.Hypot(b.Share-b.Low, a.High-a.Share),

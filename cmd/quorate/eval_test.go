@@ -21,7 +21,7 @@ func TestIntervals(t *testing.T) {
 		s.Low, s.High = wilson(right, of)
 		return s
 	}
-	if d := apart(score(48, 80), score(56, 70)); !near(d.Low, .0524) || !near(d.High, .3339) {
+	if d := scoreDifference(score(48, 80), score(56, 70)); !near(d.Low, .0524) || !near(d.High, .3339) {
 		t.Errorf("%.4f to %.4f", d.Low, d.High)
 	}
 }

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	evalLook  = time.Second     // polling interval for stalled tasks
-	evalQuiet = 3 * time.Second // stall duration before a warning is printed
+	evalPollInterval = time.Second     // polling interval for stalled tasks
+	evalStallWarning = 3 * time.Second // stall duration before a warning is printed
 )
 
 // evalQueue tracks an evaluation's unfinished tasks and reports why they are waiting.
@@ -24,18 +24,18 @@ type evalQueue struct {
 	mu    sync.Mutex // guards the fields below
 	open  map[string][]string
 	ended map[string]int
-	idle  map[string]idleness
+	idle  map[string]stall
 }
 
-// idleness records since when a capability has made no progress.
-type idleness struct {
+// stall records since when a capability has made no progress.
+type stall struct {
 	since time.Time
 	ended int // number of its tasks finished at that time
 	said  bool
 }
 
 func newEvalQueue(cl *client.Client, most time.Duration, out io.Writer) *evalQueue {
-	return &evalQueue{cl: cl, most: most, out: out, open: map[string][]string{}, ended: map[string]int{}, idle: map[string]idleness{}}
+	return &evalQueue{cl: cl, most: most, out: out, open: map[string][]string{}, ended: map[string]int{}, idle: map[string]stall{}}
 }
 
 func (q *evalQueue) enter(capability, id string) {
@@ -56,7 +56,7 @@ func (q *evalQueue) leave(capability, id string) {
 
 // watch polls until ctx is done. It calls stop when a capability exceeds the stall timeout.
 func (q *evalQueue) watch(ctx context.Context, stop context.CancelCauseFunc) {
-	tick := time.NewTicker(evalLook)
+	tick := time.NewTicker(evalPollInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -64,7 +64,7 @@ func (q *evalQueue) watch(ctx context.Context, stop context.CancelCauseFunc) {
 			return
 		case <-tick.C:
 		}
-		for capability, ids := range q.idlers() {
+		for capability, ids := range q.stalled() {
 			if err := q.look(ctx, capability, ids); err != nil {
 				stop(err)
 				return
@@ -73,18 +73,18 @@ func (q *evalQueue) watch(ctx context.Context, stop context.CancelCauseFunc) {
 	}
 }
 
-// idlers returns the task IDs of each capability that is due a warning or a timeout.
-func (q *evalQueue) idlers() map[string][]string {
+// stalled returns the task IDs of each capability that is due a warning or a timeout.
+func (q *evalQueue) stalled() map[string][]string {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	found := map[string][]string{}
 	for capability, ids := range q.open {
 		x, ok := q.idle[capability]
 		if !ok || x.ended != q.ended[capability] {
-			q.idle[capability] = idleness{since: time.Now(), ended: q.ended[capability]}
+			q.idle[capability] = stall{since: time.Now(), ended: q.ended[capability]}
 			continue
 		}
-		if idle := time.Since(x.since); idle >= evalQuiet && !x.said || q.most > 0 && idle >= q.most {
+		if idle := time.Since(x.since); idle >= evalStallWarning && !x.said || q.most > 0 && idle >= q.most {
 			found[capability] = slices.Clone(ids)
 		}
 	}
@@ -110,7 +110,7 @@ func (q *evalQueue) look(ctx context.Context, capability string, ids []string) e
 	q.mu.Lock()
 	x, still := q.idle[capability]
 	if still {
-		q.idle[capability] = idleness{since: x.since, ended: x.ended, said: true}
+		q.idle[capability] = stall{since: x.since, ended: x.ended, said: true}
 	}
 	q.mu.Unlock()
 	if !still { // the last task finished meanwhile

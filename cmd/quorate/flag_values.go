@@ -13,9 +13,9 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// writtenValues installs parsers for durations, sizes and integers that accept common notations and
+// valueMappers installs parsers for durations, sizes and integers that accept common notations and
 // reject ambiguous ones. Size flags must have the tag type:"bytes".
-func writtenValues() kong.Option {
+func valueMappers() kong.Option {
 	return kong.OptionFunc(func(k *kong.Kong) error {
 		whole := valueMapper("number", parseWhole)
 		return errors.Join(

@@ -59,7 +59,7 @@ func (c *gatePutCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	in := api.NamedGate{Name: c.Name, FleetID: c.Fleet, Capability: c.Capability, Gate: g}
-	if _, err := ask(c.apiFlags, func(cl *client.Client) (api.NamedGate, error) { return cl.PutGate(ctx, in) }); err != nil {
+	if _, err := withClient(c.apiFlags, func(cl *client.Client) (api.NamedGate, error) { return cl.PutGate(ctx, in) }); err != nil {
 		return err
 	}
 	return say(con.out, "gate %s applies to tasks submitted from now on\n", c.Name)
@@ -71,7 +71,7 @@ type gateListCmd struct {
 
 // Run lists gates.
 func (c *gateListCmd) Run(ctx context.Context, con console) error {
-	v, err := ask(c.apiFlags, func(cl *client.Client) (api.GateList, error) { return cl.Gates(ctx) })
+	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.GateList, error) { return cl.Gates(ctx) })
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}

@@ -16,7 +16,7 @@ import (
 // lines renders the status, clipped to the given columns and rows. The writer to is used only to
 // decide whether to use color. If now is zero, values that change on their own are omitted, so that
 // two renderings can be compared.
-func (g *glance) lines(to io.Writer, columns, rows int, now time.Time) []string {
+func (g *statusSnapshot) lines(to io.Writer, columns, rows int, now time.Time) []string {
 	var out []string
 	add := func(l string) { out = append(out, clip(l, columns)) }
 	up := 0
@@ -25,24 +25,24 @@ func (g *glance) lines(to io.Writer, columns, rows int, now time.Time) []string 
 			up++
 		}
 	}
-	name := fmt.Sprintf("%s: %d of %d nodes", shown(g.Cluster.Cluster), up, len(g.Nodes))
+	name := fmt.Sprintf("%s: %d of %d nodes", escapeLine(g.Cluster.Cluster), up, len(g.Nodes))
 	if now.IsZero() {
 		add(name)
 	} else {
-		add(spread(name+", reported by "+shown(g.NodeID), now.UTC().Format("15:04:05")+" UTC", columns))
+		add(spread(name+", reported by "+escapeLine(g.NodeID), now.UTC().Format("15:04:05")+" UTC", columns))
 	}
 	if g.err != nil {
 		since := ""
 		if !now.IsZero() {
-			since = " since " + g.at.UTC().Format("15:04:05") + ": " + shown(g.err.Error())
+			since = " since " + g.at.UTC().Format("15:04:05") + ": " + escapeLine(g.err.Error())
 		}
 		add(paint(to, red, "No node reachable"+since))
 	}
 	if g.Waiting != "" {
-		add("waiting: " + shown(g.Waiting))
+		add("waiting: " + escapeLine(g.Waiting))
 	}
 	add("")
-	needs := g.needs(to)
+	needs := g.problems(to)
 	if len(needs) == 0 && g.Phase == "member" {
 		add("Nothing needs attention.")
 	}
@@ -62,9 +62,9 @@ func (g *glance) lines(to io.Writer, columns, rows int, now time.Time) []string 
 	return out
 }
 
-// needs returns the problems that need attention, most severe first, each with a command that shows
+// problems returns the problems that need attention, most severe first, each with a command that shows
 // details.
-func (g *glance) needs(to io.Writer) (list [][2]string) {
+func (g *statusSnapshot) problems(to io.Writer) (list [][2]string) {
 	add := func(colour int, command, format string, args ...any) {
 		list = append(list, [2]string{paint(to, colour, fmt.Sprintf(format, args...)), command})
 	}
@@ -73,7 +73,7 @@ func (g *glance) needs(to io.Writer) (list [][2]string) {
 	}
 	for _, s := range g.Shards {
 		for _, id := range s.Diverged {
-			add(red, "quorate doctor", "%s has a diverged replica of shard %d", shown(id), s.Shard)
+			add(red, "quorate doctor", "%s has a diverged replica of shard %d", escapeLine(id), s.Shard)
 		}
 	}
 	for _, n := range g.Nodes {
@@ -81,9 +81,9 @@ func (g *glance) needs(to io.Writer) (list [][2]string) {
 		case n.State != "alive":
 			add(red, "quorate doctor", "%s is unreachable", short(n.NodeID, 40))
 		case d != nil && d.Low:
-			add(red, "quorate doctor", "%s rejects new tasks: its disk is almost full", shown(n.NodeID))
+			add(red, "quorate doctor", "%s rejects new tasks: its disk is almost full", escapeLine(n.NodeID))
 		case d != nil && d.Stalled:
-			add(yellow, "quorate doctor", "%s writes its log too slowly", shown(n.NodeID))
+			add(yellow, "quorate doctor", "%s writes its log too slowly", escapeLine(n.NodeID))
 		}
 	}
 	if k := g.Tasks["unknown"]; k > 0 {
@@ -111,7 +111,7 @@ var stages = [][2]string{{"submitted", "delayed"}, {"ready", "queued"}, {"runnin
 	{"rolled_back", "rolled back"}, {"cancelled", "cancelled"}, {"timed_out", "timed out"}}
 
 // tables renders the task and agent counts and the node and queue tables.
-func (g *glance) tables(to io.Writer, columns int, now time.Time) []string {
+func (g *statusSnapshot) tables(to io.Writer, columns int, now time.Time) []string {
 	var b bytes.Buffer
 	held := 0
 	for _, q := range g.Queue {

@@ -31,8 +31,8 @@ type heldFlags struct {
 	Epoch   uint64 `env:"-" help:"Epoch of the lease. Default: the current agent's epoch for its own task, otherwise the latest."`
 }
 
-// holderKnown is how long to wait for a new shard leader to learn who holds a task.
-const holderKnown = 5 * time.Second
+// holderTimeout is how long to wait for a new shard leader to learn who holds a task.
+const holderTimeout = 5 * time.Second
 
 // fill sets the agent ID and epoch if they were omitted. Inside an agent's command it uses the
 // lease that the command started with, even if that lease has expired.
@@ -45,9 +45,9 @@ func (f *heldFlags) fill(ctx context.Context, cl *client.Client, task string) er
 		return nil
 	}
 	t, err := cl.Task(ctx, task, 0)
-	for end := time.Now().Add(holderKnown); err == nil && f.AgentID+t.AgentID == "" && t.CompletedAt == nil && time.Now().Before(end) && ctx.Err() == nil; {
+	for end := time.Now().Add(holderTimeout); err == nil && f.AgentID+t.AgentID == "" && t.CompletedAt == nil && time.Now().Before(end) && ctx.Err() == nil; {
 		select {
-		case <-time.After(holderKnown / 20): // poll: there is no event for this
+		case <-time.After(holderTimeout / 20): // poll: there is no event for this
 		case <-ctx.Done():
 		}
 		t, err = cl.Task(ctx, task, 0)
@@ -188,7 +188,7 @@ type handoffInboxCmd struct {
 
 // Run lists handoffs.
 func (c *handoffInboxCmd) Run(ctx context.Context, con console) error {
-	l, err := ask(c.apiFlags, func(cl *client.Client) (api.HandoffList, error) {
+	l, err := withClient(c.apiFlags, func(cl *client.Client) (api.HandoffList, error) {
 		return cl.Handoffs(ctx, api.HandoffFilter{TaskID: c.Task, AgentID: c.For, State: c.State, Limit: c.Limit})
 	})
 	if err != nil || c.JSON {
@@ -231,7 +231,7 @@ type handoffAcceptCmd struct {
 func (c *handoffAcceptCmd) Run(ctx context.Context, con console) error {
 	r := c.reply("")
 	r.Queue, r.LeaseSeconds = c.Later, c.Lease.Seconds()
-	got, err := ask(c.apiFlags, func(cl *client.Client) (api.HandoffTaken, error) { return cl.AcceptHandoff(ctx, c.ID, r) })
+	got, err := withClient(c.apiFlags, func(cl *client.Client) (api.HandoffTaken, error) { return cl.AcceptHandoff(ctx, c.ID, r) })
 	if err != nil || c.JSON {
 		return asJSON(con, got, err)
 	}
@@ -290,7 +290,7 @@ type handoffRefuseCmd struct {
 
 // Run declines an offer.
 func (c *handoffRefuseCmd) Run(ctx context.Context, con console) error {
-	h, err := ask(c.apiFlags, func(cl *client.Client) (api.Handoff, error) { return cl.RefuseHandoff(ctx, c.ID, c.reply(c.Reason)) })
+	h, err := withClient(c.apiFlags, func(cl *client.Client) (api.Handoff, error) { return cl.RefuseHandoff(ctx, c.ID, c.reply(c.Reason)) })
 	if err != nil {
 		return err
 	}
@@ -303,7 +303,7 @@ type handoffWithdrawCmd struct {
 
 // Run withdraws an offer. Without --agent-id it acts as the offer's sender.
 func (c *handoffWithdrawCmd) Run(ctx context.Context, con console) error {
-	h, err := ask(c.apiFlags, func(cl *client.Client) (api.Handoff, error) {
+	h, err := withClient(c.apiFlags, func(cl *client.Client) (api.Handoff, error) {
 		if c.AgentID == "" {
 			h, err := cl.Handoff(ctx, c.ID, 0)
 			if err != nil {

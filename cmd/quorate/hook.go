@@ -28,26 +28,26 @@ type hookEventCmd struct{}
 
 // Run handles one hook event.
 func (hookEventCmd) Run(ctx context.Context, con console) error {
-	answerHook(ctx, con)
+	handleHookEvent(ctx, con)
 	return nil
 }
 
 const (
 	// maxEvent limits the size of an event, which can contain a large file.
 	maxEvent = 64 << 20
-	// holdFiles is how long a file stays reserved after a session's last edit. It allows for a
+	// fileReservationTTL is how long a file stays reserved after a session's last edit. It allows for a
 	// build, a test run and a reply.
-	holdFiles = 30 * time.Minute
+	fileReservationTTL = 30 * time.Minute
 )
 
-// hookWithin is the timeout for all of one event's cluster requests, which block the agent. Tests
+// hookTimeout is the timeout for all of one event's cluster requests, which block the agent. Tests
 // raise it.
-var hookWithin = 3 * time.Second
+var hookTimeout = 3 * time.Second
 
-// answerHook handles one event from a coding agent. It fails open: an error never blocks the agent.
+// handleHookEvent handles one event from a coding agent. It fails open: an error never blocks the agent.
 // It denies only edits to files or tasks held by others, commands reserved for people, and commands
 // that the fleet's rules forbid.
-func answerHook(ctx context.Context, con console) {
+func handleHookEvent(ctx context.Context, con console) {
 	if in, ok := con.in.(*os.File); ok && term.IsTerminal(int(in.Fd())) {
 		say(con.err, "this command is called by coding agents; run `quorate connect` to set them up\n")
 		return
@@ -62,8 +62,8 @@ func answerHook(ctx context.Context, con console) {
 		return
 	}
 	if e.Kind == coding.Command {
-		if what := coding.ForPeople(e.Command); what != "" {
-			answer(con, e.Refuse("`"+what+"` must be run by a person: ask your user to run it."))
+		if what := coding.HumanOnlyCommand(e.Command); what != "" {
+			answer(con, e.Deny("`"+what+"` must be run by a person: ask your user to run it."))
 			return
 		}
 	}
@@ -76,14 +76,14 @@ func answerHook(ctx context.Context, con console) {
 		return
 	}
 	defer s.close()
-	ctx, cancel := context.WithTimeout(ctx, hookWithin)
+	ctx, cancel := context.WithTimeout(ctx, hookTimeout)
 	defer cancel()
 	patience := time.Second
 	if s.Away {
 		patience = 50 * time.Millisecond
 	}
-	flags := apiFlags{API: login.API, Token: login.Token, TLSCA: login.TLSCA + login.Authority, newer: login.follow}
-	if s.cl, err = flags.patient(patience); err != nil {
+	flags := apiFlags{API: login.API, Token: login.Token, TLSCA: login.TLSCA + login.Authority, onNewCA: login.follow}
+	if s.cl, err = flags.clientWithRetry(patience); err != nil {
 		return
 	}
 	defer s.cl.Close()
@@ -91,7 +91,7 @@ func answerHook(ctx context.Context, con console) {
 	if err != nil {
 		say(con.err, "quorate hook: %v\n", err) // agents show stderr in their debug output
 	}
-	if unreached(err) && !s.Away {
+	if isUnavailable(err) && !s.Away {
 		s.Away, said = true, e.Warn("No Quorate node is reachable, so other agents cannot see your changes. You can keep working.")
 	}
 	answer(con, said)
@@ -103,8 +103,8 @@ func answer(con console, text string) {
 	}
 }
 
-// unreached reports whether err means that the cluster was unreachable or unavailable.
-func unreached(err error) bool {
+// isUnavailable reports whether err means that the cluster was unreachable or unavailable.
+func isUnavailable(err error) bool {
 	e := new(api.Error)
 	return err != nil && (!errors.As(err, &e) || e.Retry == api.RetryLater && e.Status >= 500)
 }
@@ -115,34 +115,34 @@ func (s *codingSession) answer(ctx context.Context, e coding.Event) (string, err
 	switch e.Kind {
 	case coding.Start:
 		if text, err := s.start(ctx, e); err != nil || text != "" {
-			return e.Tell(text), err
+			return e.AddContext(text), err
 		}
 	case coding.Prompt:
 		s.Asked, s.Answered = s.shareable(e.Text), ""
 		if text, err := s.offers(ctx); err != nil || text != "" {
-			return e.Tell(text), err
+			return e.AddContext(text), err
 		}
 	case coding.Edit:
 		why, err := s.edit(ctx, e)
 		if why != "" {
-			return e.Refuse(why), err
+			return e.Deny(why), err
 		}
 		return "", err
 	case coding.Command:
 		why, err := s.command(ctx, e)
 		if why != "" {
-			return e.Refuse(why), err
+			return e.Deny(why), err
 		}
 		return "", err
 	case coding.Stop:
 		s.Answered = s.shareable(e.Text)
-		if err := s.keepPack(ctx, true); err != nil || s.Commits.IsZero() {
+		if err := s.saveContext(ctx, true); err != nil || s.Commits.IsZero() {
 			return "", err
 		}
 		s.Commits = time.Time{}
 		return "", s.settleLeft(ctx)
 	case coding.Limit:
-		return "", s.giveBack(ctx, "the agent reached its usage limit", false)
+		return "", s.releaseTasks(ctx, "the agent reached its usage limit", false)
 	case coding.End:
 		return "", s.end(ctx)
 	}
@@ -169,7 +169,7 @@ func (s *codingSession) edit(ctx context.Context, e coding.Event) (why string, e
 		r := asks[tree.root]
 		if r == nil {
 			r = &api.NewReservation{AgentID: s.id, Repository: tree.repository, Tree: tree.tree, NoWait: true,
-				Reason: cmp.Or(s.Asked, "editing"), TTLSeconds: holdFiles.Seconds()}
+				Reason: cmp.Or(s.Asked, "editing"), TTLSeconds: fileReservationTTL.Seconds()}
 			asks[tree.root], order = r, append(order, tree.root)
 		}
 		r.Paths = append(r.Paths, strings.TrimSuffix(rel, "/"))
@@ -177,7 +177,7 @@ func (s *codingSession) edit(ctx context.Context, e coding.Event) (why string, e
 	if len(order) == 0 {
 		return "", nil
 	}
-	if why, err = s.work(ctx, asks[order[0]].Repository); why != "" || unreached(err) {
+	if why, err = s.work(ctx, asks[order[0]].Repository); why != "" || isUnavailable(err) {
 		return why, err
 	}
 	for _, root := range order {
@@ -192,7 +192,7 @@ func (s *codingSession) edit(ctx context.Context, e coding.Event) (why string, e
 			}
 		}
 	}
-	return "", s.keepPack(ctx, false)
+	return "", s.saveContext(ctx, false)
 }
 
 // reserve reserves files. On a conflict it returns a message for the model that names the holder.
@@ -290,8 +290,8 @@ func (s *codingSession) offers(ctx context.Context) (string, error) {
 	return "", nil
 }
 
-// together runs the functions concurrently and joins their errors.
-func together(list ...func() error) error {
+// runConcurrently runs the functions concurrently and joins their errors.
+func runConcurrently(list ...func() error) error {
 	done := make(chan error)
 	for _, f := range list {
 		go func() { done <- f() }()

@@ -42,7 +42,7 @@ func BenchmarkHook(b *testing.B) {
 		var out, said bytes.Buffer
 		in := fmt.Sprintf(`{"session_id":"s%d","cwd":%q,%s}`, session, repo, event)
 		began := time.Now()
-		answerHook(b.Context(), console{strings.NewReader(in), &out, &said})
+		handleHookEvent(b.Context(), console{strings.NewReader(in), &out, &said})
 		took[what] = append(took[what], time.Since(began))
 		if said.Len() > 0 || strings.Contains(out.String(), "deny") {
 			b.Fatal(what, out.String(), said.String())

@@ -77,8 +77,8 @@ type hookCommitCmd struct {
 	apiFlags `embed:""`
 }
 
-// maxAsked limits how many staged files are checked, at one request each.
-const maxAsked = 1000
+// maxCheckedFiles limits how many staged files are checked, at one request each.
+const maxCheckedFiles = 1000
 
 // Run reports staged files that another agent has reserved. It blocks an agent's commit but only
 // warns a person. If the cluster is unreachable, the commit proceeds.
@@ -97,14 +97,14 @@ func (c *hookCommitCmd) Run(ctx context.Context, con console) error {
 	}
 	me := cmp.Or(os.Getenv("QUORATE_AGENT_ID"), committing(t.root))
 	c.Patience = min(c.Patience, time.Second)
-	found, err := ask(c.apiFlags, func(cl *client.Client) (list []string, err error) {
+	found, err := withClient(c.apiFlags, func(cl *client.Client) (list []string, err error) {
 		f := api.ReservationFilter{Repository: t.repository, State: api.ReservationHeld, Limit: api.MaxPage}
 		all, err := cl.Reservations(ctx, f)
 		if err != nil || !slices.ContainsFunc(all.Reservations, func(r api.Reservation) bool { return r.AgentID != me }) {
 			return nil, err
 		}
 		paths := strings.Split(strings.Trim(staged, "\x00"), "\x00")
-		for _, f.Path = range paths[:min(len(paths), maxAsked)] {
+		for _, f.Path = range paths[:min(len(paths), maxCheckedFiles)] {
 			if all, err = cl.Reservations(ctx, f); err != nil {
 				return nil, err
 			}

@@ -24,11 +24,11 @@ func (s *codingSession) workTarget(repository string) string {
 // has taken over the task, work returns a message that tells this agent to stop.
 func (s *codingSession) work(ctx context.Context, repository string) (why string, err error) {
 	if s.Task != "" {
-		if err = s.renew(ctx, true); !refused(err) {
+		if err = s.renew(ctx, true); !isRejection(err) {
 			return "", err
 		}
 		old, err := s.cl.Task(ctx, s.Task, 0)
-		if err != nil && !refused(err) {
+		if err != nil && !isRejection(err) {
 			return "", err
 		}
 		s.Task, s.Version = "", 0
@@ -88,9 +88,9 @@ func (s *codingSession) register(ctx context.Context, handoffs bool, able ...api
 // capability, so that the lease cannot return a different task.
 func (s *codingSession) begin(ctx context.Context, target string) error {
 	const pauseAfter = 1 // seconds; a released task is delayed this long
-	end, often := time.Now().Add(workOpen), 100
+	end, often := time.Now().Add(takeoverWindow), 100
 	before, err := s.cl.Agent(ctx, s.id)
-	if err != nil && !refused(err) {
+	if err != nil && !isRejection(err) {
 		return err
 	}
 	if err := s.register(ctx, false, api.Capability{Action: workAction, Target: target}); err != nil {
@@ -111,7 +111,7 @@ func (s *codingSession) begin(ctx context.Context, target string) error {
 	}
 	if after == "" || !slices.Contains(untaken, last.Tasks[0].State) {
 		if _, err := s.cl.Submit(ctx, api.TaskSpec{Action: workAction, Target: target, Description: s.Asked, IdempotencyKey: s.id + "/" + after,
-			Deadline: &end, LeaseSeconds: silence.Seconds(), RetryPolicy: &api.RetryPolicy{MaxRetries: &often, Backoff: "fixed"}}); err != nil && !refused(err) {
+			Deadline: &end, LeaseSeconds: sessionLease.Seconds(), RetryPolicy: &api.RetryPolicy{MaxRetries: &often, Backoff: "fixed"}}); err != nil && !isRejection(err) {
 			return err
 		}
 	}
@@ -123,35 +123,35 @@ func (s *codingSession) begin(ctx context.Context, target string) error {
 	return err
 }
 
-// refused reports whether err is a definite rejection by the cluster.
-func refused(err error) bool { return err != nil && !unreached(err) }
+// isRejection reports whether err is a definite rejection by the cluster.
+func isRejection(err error) bool { return err != nil && !isUnavailable(err) }
 
 // renew extends the lease on the session's task. Renewals are throttled unless now is set.
 func (s *codingSession) renew(ctx context.Context, now bool) error {
-	if s.Task == "" || !now && time.Since(s.Renewed) < silence/5 {
+	if s.Task == "" || !now && time.Since(s.Renewed) < sessionLease/5 {
 		return nil
 	}
-	_, err := s.cl.Renew(ctx, s.Task, api.Claim{AgentID: s.id, Epoch: s.Epoch, LeaseSeconds: silence.Seconds()})
+	_, err := s.cl.Renew(ctx, s.Task, api.Claim{AgentID: s.id, Epoch: s.Epoch, LeaseSeconds: sessionLease.Seconds()})
 	if err == nil {
 		s.Renewed = time.Now()
 	}
 	return err
 }
 
-// packEvery is the minimum time between checkpoints while the set of edited files is unchanged.
-const packEvery = time.Minute
+// checkpointInterval is the minimum time between checkpoints while the set of edited files is unchanged.
+const checkpointInterval = time.Minute
 
-// keepPack saves the handoff context as the task's checkpoint, in case the session stops
+// saveContext saves the handoff context as the task's checkpoint, in case the session stops
 // responding.
-func (s *codingSession) keepPack(ctx context.Context, now bool) error {
-	if s.Task == "" || !now && !s.fresh && time.Since(s.Saved) < packEvery {
+func (s *codingSession) saveContext(ctx context.Context, now bool) error {
+	if s.Task == "" || !now && !s.fresh && time.Since(s.Saved) < checkpointInterval {
 		return nil
 	}
 	if s.KeepCheckpoint || len(s.Files) == 0 && s.Version > 0 { // the stored checkpoint has more information
 		return nil
 	}
 	t, err := s.cl.SaveCheckpoint(ctx, s.Task, api.SaveRequest{AgentID: s.id, Epoch: s.Epoch, Version: s.Version + 1, State: jsonOf(s.pack(ctx))})
-	if refused(err) { // the agent saved its own checkpoint or lost the task; the next edit detects the latter
+	if isRejection(err) { // the agent saved its own checkpoint or lost the task; the next edit detects the latter
 		err = nil
 	} else if err == nil && t.Checkpoint != nil {
 		s.Version = t.Checkpoint.Version

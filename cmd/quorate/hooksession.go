@@ -58,10 +58,10 @@ const (
 	maxNote = 200
 	// maxFiles limits the files listed in a handoff context. The newest are kept.
 	maxFiles = 200
-	// silence is the lease duration of a session's task.
-	silence = 15 * time.Minute
-	// workOpen is how long other agents can take over a session's work.
-	workOpen = 7 * 24 * time.Hour
+	// sessionLease is the lease duration of a session's task.
+	sessionLease = 15 * time.Minute
+	// takeoverWindow is how long other agents can take over a session's work.
+	takeoverWindow = 7 * 24 * time.Hour
 )
 
 func sessionsDir() (string, error) {
@@ -97,7 +97,7 @@ func checkHook() (list []api.DoctorCheck) {
 		return list
 	}
 	path := filepath.Join(dir, unknownFile)
-	if st, err := os.Stat(path); err == nil && time.Since(st.ModTime()) < workOpen {
+	if st, err := os.Stat(path); err == nil && time.Since(st.ModTime()) < takeoverWindow {
 		event, _ := os.ReadFile(path)
 		warn("a coding agent sent an unrecognized hook event: "+short(string(event), 60), "the agent still works; a newer Quorate release may support the event")
 	}
@@ -220,7 +220,7 @@ func (s *codingSession) start(ctx context.Context, e coding.Event) (string, erro
 	var held api.ReservationPage
 	var open, left api.TaskPage
 	var traps api.PitfallList
-	err = together(func() error { return s.register(ctx, true, anyWork...) }, func() (err error) {
+	err = runConcurrently(func() error { return s.register(ctx, true, anyWork...) }, func() (err error) {
 		held, err = s.cl.Reservations(ctx, api.ReservationFilter{Repository: t.repository, Limit: 20})
 		return err
 	}, func() (err error) {
@@ -233,7 +233,7 @@ func (s *codingSession) start(ctx context.Context, e coding.Event) (string, erro
 		traps, err = s.cl.Pitfalls(ctx, api.PitfallFilter{Keyword: name, Limit: 2})
 		return err
 	})
-	if unreached(err) {
+	if isUnavailable(err) {
 		return "", err
 	}
 	forgetSessions()
@@ -243,7 +243,7 @@ func (s *codingSession) start(ctx context.Context, e coding.Event) (string, erro
 			list = append(list, *x)
 		}
 	}
-	return s.digest(name, held.Reservations, list[:min(len(list), 3)], traps.Pitfalls), nil
+	return s.briefing(name, held.Reservations, list[:min(len(list), 3)], traps.Pitfalls), nil
 }
 
 // untaken lists the states of tasks that can be leased now or after a delay.
@@ -289,7 +289,7 @@ func (s *codingSession) settleLeft(ctx context.Context) error {
 	return err
 }
 
-// forgetSessions deletes the state files of sessions that have been inactive for workOpen.
+// forgetSessions deletes the state files of sessions that have been inactive for takeoverWindow.
 func forgetSessions() {
 	dir, err := sessionsDir()
 	if err != nil {
@@ -297,17 +297,17 @@ func forgetSessions() {
 	}
 	files, _ := filepath.Glob(filepath.Join(dir, "*.json"))
 	for _, f := range files {
-		if st, err := os.Stat(f); err == nil && time.Since(st.ModTime()) > workOpen {
+		if st, err := os.Stat(f); err == nil && time.Since(st.ModTime()) > takeoverWindow {
 			_ = os.Remove(f)
 		}
 	}
 }
 
-// maxDigest limits the briefing to about 300 tokens, at four characters per token.
-const maxDigest = 1200
+// maxBriefing limits the briefing to about 300 tokens, at four characters per token.
+const maxBriefing = 1200
 
-// digest builds the briefing shown at the start of a session. It drops lines beyond maxDigest.
-func (s *codingSession) digest(name string, held []api.Reservation, open []api.Task, traps []api.Pitfall) string {
+// briefing builds the briefing shown at the start of a session. It drops lines beyond maxBriefing.
+func (s *codingSession) briefing(name string, held []api.Reservation, open []api.Task, traps []api.Pitfall) string {
 	lines := []string{fmt.Sprintf("Quorate: other agents may be working on %s. You are %s there; pass that name as the me argument to Quorate's tools. Files are reserved for you automatically when you edit them.", name, s.id)}
 	who := map[string]bool{}
 	for _, h := range held {
@@ -325,7 +325,7 @@ func (s *codingSession) digest(name string, held []api.Reservation, open []api.T
 	}
 	out := lines[0]
 	for _, l := range lines[1:] {
-		if len(out)+1+len(l) > maxDigest {
+		if len(out)+1+len(l) > maxBriefing {
 			break
 		}
 		out += "\n" + l

@@ -27,11 +27,11 @@ func (s *codingSession) heldTasks(ctx context.Context) ([]api.Task, error) {
 	return page.Tasks, err
 }
 
-// giveBack ends every lease of a session that stops. The hook sees edits and commits, so it can
+// releaseTasks ends every lease of a session that stops. The hook sees edits and commits, so it can
 // finish the task that it created for them, if the session ended. It never sees whether any other
 // task was done: an effect becomes unknown, and a claimed task returns to the queue.
-func (s *codingSession) giveBack(ctx context.Context, reason string, ended bool) error {
-	if err := s.keepPack(ctx, true); err != nil {
+func (s *codingSession) releaseTasks(ctx context.Context, reason string, ended bool) error {
+	if err := s.saveContext(ctx, true); err != nil {
 		return err
 	}
 	held, err := s.heldTasks(ctx)
@@ -45,7 +45,7 @@ func (s *codingSession) giveBack(ctx context.Context, reason string, ended bool)
 			// which could otherwise report "not done" too early.
 			var verify api.Hook
 			if !ended && json.Unmarshal(t.Verify, &verify) == nil && verify.Action != "" {
-				end.RetryAfterSeconds = silence.Seconds()
+				end.RetryAfterSeconds = sessionLease.Seconds()
 			}
 		case !ended || creatorOf(t) != s.id: // released
 		case len(s.Files) == 0:
@@ -83,8 +83,8 @@ func (s *codingSession) settle(ctx context.Context, end api.Settlement) error {
 
 // end releases the session's tasks and reservations, and deregisters its agent.
 func (s *codingSession) end(ctx context.Context) error {
-	settleErr := s.giveBack(ctx, "the session ended before the agent reported an outcome", true)
-	if unreached(settleErr) {
+	settleErr := s.releaseTasks(ctx, "the session ended before the agent reported an outcome", true)
+	if isUnavailable(settleErr) {
 		return settleErr
 	}
 	if _, err := s.cl.ReleaseAll(ctx, api.ReservationFilter{AgentID: s.id}, "the session ended"); err != nil {

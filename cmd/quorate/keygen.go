@@ -16,7 +16,7 @@ type keygenCmd struct{}
 
 // Run prints a new cluster key.
 func (keygenCmd) Run(con console) error {
-	if err := forOwner(con.out); err != nil {
+	if err := restrictToOwner(con.out); err != nil {
 		return err
 	}
 	_, err := con.out.Write(node.NewClusterKey())

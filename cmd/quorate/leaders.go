@@ -17,13 +17,13 @@ type agentLeadersCmd struct {
 
 // Run lists the leaders of fleets.
 func (c *agentLeadersCmd) Run(ctx context.Context, con console) error {
-	list, err := ask(c.apiFlags, func(cl *client.Client) (api.FleetLeaders, error) { return cl.FleetLeaders(ctx, c.Fleet) })
+	list, err := withClient(c.apiFlags, func(cl *client.Client) (api.FleetLeaders, error) { return cl.FleetLeaders(ctx, c.Fleet) })
 	if err != nil || c.JSON {
 		return asJSON(con, list, err)
 	}
 	var rows [][]string
 	for _, l := range list.Leaders {
-		rows = append(rows, []string{shown(l.FleetID), dash(shown(l.LeaderID)), strconv.FormatUint(l.Term, 10), ago(l.Since), dash(shown(strings.Join(l.Candidates, " ")))})
+		rows = append(rows, []string{escapeLine(l.FleetID), dash(escapeLine(l.LeaderID)), strconv.FormatUint(l.Term, 10), ago(l.Since), dash(escapeLine(strings.Join(l.Candidates, " ")))})
 	}
 	table(con.out, "FLEET LEADER TERM SINCE CANDIDATES", rows)
 	return nil

@@ -78,7 +78,7 @@ func (c *ledgerLogCmd) Run(ctx context.Context, con console) error {
 	if c.Stale {
 		ctx = api.WithStale(ctx)
 	}
-	p, err := ask(c.apiFlags, func(cl *client.Client) (api.RecordPage, error) { return cl.Audit(ctx, f) })
+	p, err := withClient(c.apiFlags, func(cl *client.Client) (api.RecordPage, error) { return cl.Audit(ctx, f) })
 	if err != nil || c.JSON {
 		return asJSON(con, p, err)
 	}
@@ -96,8 +96,8 @@ func (c *ledgerLogCmd) Run(ctx context.Context, con console) error {
 			dash(who), strconv.FormatUint(r.Epoch, 10), dash(r.Code), short(r.Detail, 50)})
 	}
 	table(con.out, "RECORD TIME VERB TASK CHANGE WHO EPOCH CODE DETAIL", rows)
-	tellArchived(con, p.Archived)
-	c.tellMore(con, p.NextCursor)
+	printArchived(con, p.Archived)
+	c.printNextCursor(con, p.NextCursor)
 	return nil
 }
 
@@ -136,7 +136,7 @@ func (c *ledgerExportCmd) Run(ctx context.Context, con console) error {
 	if err != nil {
 		return err
 	}
-	tellArchived(con, gone.Archived)
+	printArchived(con, gone.Archived)
 	e := json.NewEncoder(con.out)
 	return cl.Export(ctx, f, func(r api.Record) error { return e.Encode(r) })
 }
@@ -188,7 +188,7 @@ func (c *ledgerVerifyCmd) Run(ctx context.Context, con console) error {
 	err = compare(all, func(node int, shard uint32, size uint64) (api.LedgerHead, error) {
 		one := c.apiFlags
 		one.API = []string{c.API[node]}
-		return ask(one, func(cl *client.Client) (api.LedgerHead, error) { return cl.LedgerHeadAt(ctx, shard, size) })
+		return withClient(one, func(cl *client.Client) (api.LedgerHead, error) { return cl.LedgerHeadAt(ctx, shard, size) })
 	})
 	if err == nil && len(silent) > 0 {
 		return api.Errorf(503, 7, "not_all_verified", api.RetryLater, "no response from %s; the other nodes agree", strings.Join(silent, ", ")).
@@ -203,7 +203,7 @@ func (c *ledgerVerifyCmd) askAll(ctx context.Context) (all []api.LedgerVerificat
 	for _, url := range c.API {
 		one := c.apiFlags
 		one.API = []string{url}
-		v, bad := ask(one, func(cl *client.Client) (api.LedgerVerification, error) { return cl.VerifyLedger(ctx) })
+		v, bad := withClient(one, func(cl *client.Client) (api.LedgerVerification, error) { return cl.VerifyLedger(ctx) })
 		switch {
 		case errors.Is(bad, client.ErrNoAnswer) && ctx.Err() == nil:
 			silent, err = append(silent, url), bad
@@ -222,7 +222,7 @@ func (c *ledgerVerifyCmd) askAll(ctx context.Context) (all []api.LedgerVerificat
 
 // members sets c.API to the addresses of all cluster members.
 func (c *ledgerVerifyCmd) members(ctx context.Context) error {
-	v, err := ask(c.apiFlags, func(cl *client.Client) (api.Cluster, error) { return cl.Cluster(ctx) })
+	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.Cluster, error) { return cl.Cluster(ctx) })
 	if err != nil {
 		return err
 	}

@@ -9,8 +9,8 @@ type onePage struct {
 	JSON   bool   `name:"json" help:"Print JSON."`
 }
 
-// tellMore prints the cursor for the next page, if there is one.
-func (onePage) tellMore(con console, cursor string) {
+// printNextCursor prints the cursor for the next page, if there is one.
+func (onePage) printNextCursor(con console, cursor string) {
 	if cursor != "" {
 		say(con.err, "more: --cursor=%s\n", cursor)
 	}

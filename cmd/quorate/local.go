@@ -42,10 +42,10 @@ func (c *localCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	if c.MCP {
-		return tools(ctx, con, cl, c.Token)
+		return relayMCP(ctx, con, cl, c.Token)
 	}
 	if c.bySocket() { // proxying the admin socket would give every local program admin rights
-		x, err := openDoors(ctx, cl)
+		x, err := publicEndpoints(ctx, cl)
 		if err != nil {
 			return err
 		}
@@ -62,7 +62,7 @@ func (c *localCmd) Run(ctx context.Context, con console) error {
 	p := new(http.Protocols)
 	p.SetHTTP1(true)
 	p.SetUnencryptedHTTP2(true)
-	s := &http.Server{Handler: ownHost(passOn(cl.Relay(), (*httputil.ProxyRequest).SetXForwarded)), Protocols: p, ReadHeaderTimeout: 10 * time.Second}
+	s := &http.Server{Handler: rejectCrossOrigin(newReverseProxy(cl.Relay(), (*httputil.ProxyRequest).SetXForwarded)), Protocols: p, ReadHeaderTimeout: 10 * time.Second}
 	stop := context.AfterFunc(ctx, func() { _ = s.Close() })
 	defer stop()
 	say(con.out, "proxying the cluster at http://%s until this command exits\n", l.Addr().String())
@@ -82,8 +82,8 @@ func onLoopback(s string) (string, error) {
 	return addr, nil
 }
 
-// ownHost rejects cross-origin browser requests and DNS rebinding attacks.
-func ownHost(next http.Handler) http.Handler {
+// rejectCrossOrigin rejects cross-origin browser requests and DNS rebinding attacks.
+func rejectCrossOrigin(next http.Handler) http.Handler {
 	foreign := http.NewCrossOriginProtection()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		host, _, err := net.SplitHostPort(r.Host)

@@ -58,7 +58,7 @@ func (c *loginCmd) Run(ctx context.Context, con console) error {
 			return err
 		}
 	}
-	if err := c.know(ctx, con, x); err != nil {
+	if err := c.resolveCA(ctx, con, x); err != nil {
 		return err
 	}
 	if x.Token, err = readToken(con); err != nil {
@@ -89,9 +89,9 @@ func (c *loginCmd) list(con console, all *logins) error {
 	return nil
 }
 
-// know determines which CA to trust. If none was given, it fetches the node's CA fingerprint and
+// resolveCA determines which CA to trust. If none was given, it fetches the node's CA fingerprint and
 // asks the user to confirm it.
-func (c *loginCmd) know(ctx context.Context, con console, x *login) error {
+func (c *loginCmd) resolveCA(ctx context.Context, con console, x *login) error {
 	u, err := url.Parse(x.API[0])
 	switch {
 	case err != nil || u.Host == "":

@@ -64,11 +64,11 @@ func (l *logins) save() error {
 	if err != nil {
 		return err
 	}
-	return keep(path, l)
+	return writePrivateJSON(path, l)
 }
 
-// keep atomically writes v as JSON to a file that only the user can read.
-func keep(path string, v any) error {
+// writePrivateJSON atomically writes v as JSON to a file that only the user can read.
+func writePrivateJSON(path string, v any) error {
 	b, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
 		return err
@@ -183,7 +183,7 @@ func (f *apiFlags) complete() error {
 			f.Token = x.Token
 		}
 		if f.TLSCA == "" {
-			f.TLSCA, f.newer = x.TLSCA+x.Authority, x.follow
+			f.TLSCA, f.onNewCA = x.TLSCA+x.Authority, x.follow
 		}
 	}
 	if len(f.API) == 0 {

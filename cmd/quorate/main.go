@@ -37,7 +37,7 @@ func newParser(out, errw io.Writer, exit func(int)) (*kong.Kong, error) {
 	return kong.New(new(cli), kong.Name("quorate"), kong.Description("Coordination for fleets of AI agents."),
 		kong.Writers(out, errw), kong.Exit(exit), kong.UsageOnError(),
 		kong.Help(printHelp), kong.ConfigureHelp(kong.HelpOptions{Compact: true}), kong.DefaultEnvars("QUORATE"),
-		kong.Configuration(yamlConfig), trimLists(), writtenValues())
+		kong.Configuration(yamlConfig), trimLists(), valueMappers())
 }
 
 // failedCommand returns the command whose arguments caused a parse error, such as "quorate task".
@@ -51,7 +51,7 @@ func failedCommand(err error) string {
 // run executes a command line and returns its exit code.
 func run(args []string, in io.Reader, out, errw io.Writer) int {
 	if len(args) == 1 && args[0] == "hook" { // fast path: agents block on every hook call, and building the parser dominates its cost
-		answerHook(context.Background(), console{in, out, errw})
+		handleHookEvent(context.Background(), console{in, out, errw})
 		return exitDone
 	}
 	exited := -1

@@ -16,7 +16,7 @@ import (
 
 func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"quorate": func() {
-		hookWithin = time.Minute // the production timeout is too short for a loaded machine
+		hookTimeout = time.Minute // the production timeout is too short for a loaded machine
 		main()
 	}})
 }

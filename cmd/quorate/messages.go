@@ -49,7 +49,7 @@ func (c *messageSendCmd) Run(ctx context.Context, con console) error {
 	if c.Person {
 		m.Recipient = api.Correspondent{Person: c.To}
 	}
-	sent, err := ask(c.apiFlags, func(cl *client.Client) (api.Sent, error) { return cl.SendMessage(ctx, m) })
+	sent, err := withClient(c.apiFlags, func(cl *client.Client) (api.Sent, error) { return cl.SendMessage(ctx, m) })
 	if err != nil || c.JSON {
 		return asJSON(con, sent, err)
 	}
@@ -82,7 +82,7 @@ func (c *messageReadCmd) Run(ctx context.Context, con console) error {
 		var rows [][]string
 		for i := range list.Messages {
 			m := &list.Messages[i]
-			rows = append(rows, []string{shown(m.Sender.Name()), ago(m.Timestamp), dash(m.TaskID), m.Message.Intent, shown(said(m.Message.Payload))})
+			rows = append(rows, []string{escapeLine(m.Sender.Name()), ago(m.Timestamp), dash(m.TaskID), m.Message.Intent, escapeLine(said(m.Message.Payload))})
 		}
 		table(con.out, "FROM AGE TASK INTENT MESSAGE", rows)
 	}

@@ -30,7 +30,7 @@ type nodeListCmd struct {
 
 // Run lists nodes.
 func (c *nodeListCmd) Run(ctx context.Context, con console) error {
-	v, err := ask(c.apiFlags, func(cl *client.Client) (api.NodeList, error) { return cl.Nodes(ctx) })
+	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.NodeList, error) { return cl.Nodes(ctx) })
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
@@ -151,7 +151,7 @@ func (c *nodeRemoveCmd) Run(ctx context.Context, con console) error {
 	if err := c.change(ctx, con, "remove", func(n *api.ClusterNode) bool { return n.State == "removed" }); err != nil || c.JSON {
 		return err
 	}
-	if _, err := ask(c.apiFlags, func(cl *client.Client) (api.KeyRotation, error) { return cl.KeyRotation(ctx) }); err != nil {
+	if _, err := withClient(c.apiFlags, func(cl *client.Client) (api.KeyRotation, error) { return cl.KeyRotation(ctx) }); err != nil {
 		return nil //nolint:nilerr // the cluster has no key, or runs an older release
 	}
 	return say(con.err, "%s still has the cluster key; run `quorate cluster rotate-key` once the removal completes\n", c.ID)
@@ -166,7 +166,7 @@ type nodeChange struct {
 }
 
 func (c *nodeChange) change(ctx context.Context, con console, verb string, through func(*api.ClusterNode) bool) error {
-	n, err := ask(c.apiFlags, func(cl *client.Client) (api.ClusterNode, error) { return c.await(ctx, cl, verb, through) })
+	n, err := withClient(c.apiFlags, func(cl *client.Client) (api.ClusterNode, error) { return c.await(ctx, cl, verb, through) })
 	if err != nil || c.JSON {
 		return asJSON(con, n, err)
 	}

@@ -32,7 +32,7 @@ func (c *pitfallReportCmd) Run(ctx context.Context, con console) error {
 	if action := os.Getenv("QUORATE_ACTION"); c.On == "" && action != "" {
 		c.On = action + ":" + os.Getenv("QUORATE_TARGET")
 	}
-	p, err := ask(c.apiFlags, func(cl *client.Client) (api.Pitfall, error) {
+	p, err := withClient(c.apiFlags, func(cl *client.Client) (api.Pitfall, error) {
 		return cl.ReportPitfall(ctx, api.NewPitfall{AgentID: c.Agent, FleetID: c.Fleet, Tool: c.Tool, Error: c.Error, Fix: c.Fix, Capability: c.On})
 	})
 	if err != nil || c.JSON {
@@ -53,7 +53,7 @@ type pitfallFindCmd struct {
 
 // Run searches pitfalls.
 func (c *pitfallFindCmd) Run(ctx context.Context, con console) error {
-	list, err := ask(c.apiFlags, func(cl *client.Client) (api.PitfallList, error) {
+	list, err := withClient(c.apiFlags, func(cl *client.Client) (api.PitfallList, error) {
 		return cl.Pitfalls(ctx, api.PitfallFilter{FleetID: c.Fleet, Tool: c.Tool, Keyword: strings.Join(c.Words, " "), Capability: c.On, Limit: c.Limit})
 	})
 	if err != nil || c.JSON {
@@ -61,7 +61,7 @@ func (c *pitfallFindCmd) Run(ctx context.Context, con console) error {
 	}
 	var rows [][]string
 	for _, p := range list.Pitfalls {
-		rows = append(rows, []string{p.PitfallID, strconv.Itoa(p.Reports), shown(p.Tool), shown(p.WrittenBy), shown(p.Error), dash(shown(p.Fix))})
+		rows = append(rows, []string{p.PitfallID, strconv.Itoa(p.Reports), escapeLine(p.Tool), escapeLine(p.WrittenBy), escapeLine(p.Error), dash(escapeLine(p.Fix))})
 	}
 	table(con.out, "ID REPORTS TOOL BY ERROR FIX", rows)
 	return nil

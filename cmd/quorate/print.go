@@ -44,11 +44,11 @@ func say(w io.Writer, format string, args ...any) error {
 	for i, a := range args {
 		switch a := a.(type) {
 		case string:
-			args[i] = shown(a)
+			args[i] = escapeLine(a)
 		case error:
-			args[i] = shownLines(a.Error())
+			args[i] = escapeLines(a.Error())
 		case lines:
-			args[i] = shownLines(string(a))
+			args[i] = escapeLines(string(a))
 		case jsonText:
 			args[i] = a.shown()
 		}
@@ -80,7 +80,7 @@ func table(w io.Writer, header string, rows [][]string) {
 			if i == len(widths) {
 				widths = append(widths, 0)
 			}
-			r[i] = shown(r[i])
+			r[i] = escapeLine(r[i])
 			widths[i] = max(widths[i], width(r[i]))
 		}
 	}
@@ -118,19 +118,19 @@ func cell(r rune) int {
 
 var painted = regexp.MustCompile("(?s)^(\x1b\\[[0-9]+m)(.*)(\x1b\\[0m)$")
 
-// shown escapes s for display on one terminal line. It preserves color added by paint.
-func shown(s string) string {
+// escapeLine escapes s for display on one terminal line. It preserves color added by paint.
+func escapeLine(s string) string {
 	if m := painted.FindStringSubmatch(s); m != nil {
 		return m[1] + text.Shown(m[2]) + m[3]
 	}
 	return text.Shown(s)
 }
 
-// shownLines escapes each line of a text.
-func shownLines(s string) string {
+// escapeLines escapes each line of a text.
+func escapeLines(s string) string {
 	lines := strings.Split(s, "\n")
 	for i, l := range lines {
-		lines[i] = shown(l)
+		lines[i] = escapeLine(l)
 	}
 	return strings.Join(lines, "\n")
 }
@@ -146,7 +146,7 @@ func dash(s string) string {
 	if s == "" {
 		return "-"
 	}
-	return shown(s)
+	return escapeLine(s)
 }
 
 // paint colors s if w is a terminal and NO_COLOR is unset (see no-color.org).
@@ -166,7 +166,7 @@ const (
 )
 
 func short(s string, n int) string {
-	s = shown(strings.Join(strings.Fields(s), " "))
+	s = escapeLine(strings.Join(strings.Fields(s), " "))
 	if r := []rune(s); len(r) > n {
 		return string(r[:n-1]) + "…"
 	}

@@ -143,7 +143,7 @@ func (c *ledgerVerifyCmd) offline(con console) error {
 	}
 	cp, err := proof.Open(signed, keys, need)
 	if err != nil {
-		return refuted(err)
+		return verificationError(err)
 	}
 	verify := proof.Verify
 	if archive {
@@ -151,7 +151,7 @@ func (c *ledgerVerifyCmd) offline(con console) error {
 	}
 	rep, err := verify(in, &cp.Checkpoint)
 	if err != nil {
-		return refuted(err)
+		return verificationError(err)
 	}
 	if rep.CRLF {
 		say(con.err, "the file's line endings were converted to CR LF; it is otherwise unchanged\n")
@@ -201,7 +201,7 @@ func (c *ledgerVerifyCmd) offlineProof(con console, in io.Reader, keys []string,
 		return noCertificate(err, cluster)
 	}
 	if err != nil {
-		return refuted(err)
+		return verificationError(err)
 	}
 	if x, ok := proof.CertificateOf(r); ok {
 		return c.certificate(con, &x, &cp)
@@ -224,8 +224,8 @@ func noKeys(err error, path string) error {
 		WithHint("get the keys from a source you trust (on a node: quorate ledger keys > %s), or pass --keys FILE", path)
 }
 
-// refuted returns the error for a file that fails verification.
-func refuted(err error) error {
+// verificationError returns the error for a file that fails verification.
+func verificationError(err error) error {
 	code := "not_verified"
 	var f *proof.Fault
 	if errors.As(err, &f) {
@@ -268,7 +268,7 @@ func (c *ledgerKeysCmd) Run(ctx context.Context, con console) error { return c.t
 
 // text fetches an audit API resource and prints it unchanged.
 func (c *apiFlags) text(ctx context.Context, con console, path string) error {
-	b, err := ask(*c, func(cl *client.Client) ([]byte, error) { return cl.AuditText(ctx, path) })
+	b, err := withClient(*c, func(cl *client.Client) ([]byte, error) { return cl.AuditText(ctx, path) })
 	if err != nil {
 		return err
 	}
@@ -284,7 +284,7 @@ type ledgerEraseCmd struct {
 
 // Run erases a task's payload.
 func (c *ledgerEraseCmd) Run(ctx context.Context, con console) error {
-	t, err := ask(c.apiFlags, func(cl *client.Client) (api.Task, error) { return cl.Erase(ctx, c.ID, c.Reason) })
+	t, err := withClient(c.apiFlags, func(cl *client.Client) (api.Task, error) { return cl.Erase(ctx, c.ID, c.Reason) })
 	if err != nil {
 		return err
 	}

@@ -34,7 +34,7 @@ func (c *agentAddCmd) Run(ctx context.Context, con console) error {
 	default:
 		return usageError{fmt.Errorf("--its-token must be %s; pass the token on standard input, because other users can read command lines", api.SecretMark)}
 	}
-	v, err := ask(c.apiFlags, func(cl *client.Client) (api.RemoteAgent, error) { return cl.AddRemoteAgent(ctx, in) })
+	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.RemoteAgent, error) { return cl.AddRemoteAgent(ctx, in) })
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}

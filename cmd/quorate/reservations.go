@@ -19,9 +19,9 @@ type reservationCmd struct {
 	Rule    reservationRuleCmd    `cmd:"" help:"Show or set whether reservations conflict across working trees and fleets."`
 }
 
-// things selects the files or named resource of a reservation. The repository defaults to that of
+// resourceFlags selects the files or named resource of a reservation. The repository defaults to that of
 // the current git working tree.
-type things struct {
+type resourceFlags struct {
 	Path       []string `arg:"" optional:"" help:"Paths in the current working tree, or glob patterns with *, ? and **."`
 	Repository string   `placeholder:"URL" help:"Origin URL of the repository. Paths are then relative to its root. Default: the current repository."`
 	Name       string   `help:"Named resource instead of files, such as deploy:staging."`
@@ -36,19 +36,19 @@ type owner struct {
 }
 
 type reservationHoldCmd struct {
-	apiFlags `embed:""`
-	things   `embed:""`
-	owner    `embed:""`
-	Fleet    string        `help:"Fleet of the agent. Default: the fleet named default."`
-	Shared   bool          `help:"Take a shared reservation, which conflicts only with exclusive ones."`
-	Reason   string        `help:"Reason shown to other agents."`
-	For      time.Duration `default:"10m" help:"Duration of the reservation. Repeat the command to renew it."`
-	Wait     time.Duration `help:"How long to wait in the queue. Default: fail immediately on a conflict."`
-	JSON     bool          `name:"json" help:"Print JSON."`
+	apiFlags      `embed:""`
+	resourceFlags `embed:""`
+	owner         `embed:""`
+	Fleet         string        `help:"Fleet of the agent. Default: the fleet named default."`
+	Shared        bool          `help:"Take a shared reservation, which conflicts only with exclusive ones."`
+	Reason        string        `help:"Reason shown to other agents."`
+	For           time.Duration `default:"10m" help:"Duration of the reservation. Repeat the command to renew it."`
+	Wait          time.Duration `help:"How long to wait in the queue. Default: fail immediately on a conflict."`
+	JSON          bool          `name:"json" help:"Print JSON."`
 }
 
-// asks builds a reservation request from the flags.
-func (w *things) asks(ctx context.Context) (r api.NewReservation, err error) {
+// request builds a reservation request from the flags.
+func (w *resourceFlags) request(ctx context.Context) (r api.NewReservation, err error) {
 	r = api.NewReservation{Repository: w.Repository, Name: w.Name, Paths: w.Path}
 	if w.Name != "" && (len(w.Path) > 0 || w.Repository != "") {
 		return r, usageError{errors.New("--name cannot be combined with paths or --repository")}
@@ -77,7 +77,7 @@ func (w *things) asks(ctx context.Context) (r api.NewReservation, err error) {
 
 // Run acquires a reservation. If --wait expires first, it leaves the queue and fails.
 func (c *reservationHoldCmd) Run(ctx context.Context, con console) error {
-	r, err := c.asks(ctx)
+	r, err := c.request(ctx)
 	if err != nil {
 		return err
 	}
@@ -140,17 +140,17 @@ func waitTurn(ctx context.Context, cl *client.Client, r api.NewReservation, wait
 }
 
 type reservationListCmd struct {
-	apiFlags `embed:""`
-	things   `embed:""`
-	Agent    string `help:"Filter by agent."`
-	Task     string `help:"Filter by task."`
-	Session  string `help:"Filter by session."`
-	JSON     bool   `name:"json" help:"Print JSON."`
+	apiFlags      `embed:""`
+	resourceFlags `embed:""`
+	Agent         string `help:"Filter by agent."`
+	Task          string `help:"Filter by task."`
+	Session       string `help:"Filter by session."`
+	JSON          bool   `name:"json" help:"Print JSON."`
 }
 
 // Run lists the reservations that match the filters.
 func (c *reservationListCmd) Run(ctx context.Context, con console) error {
-	r, err := c.asks(ctx)
+	r, err := c.request(ctx)
 	if err != nil {
 		return err
 	}
@@ -161,7 +161,7 @@ func (c *reservationListCmd) Run(ctx context.Context, con console) error {
 	if len(r.Paths) > 0 {
 		f.Path = r.Paths[0]
 	}
-	all, err := ask(c.apiFlags, func(cl *client.Client) (list []api.Reservation, err error) { return everyReservation(ctx, cl, f) })
+	all, err := withClient(c.apiFlags, func(cl *client.Client) (list []api.Reservation, err error) { return everyReservation(ctx, cl, f) })
 	if err != nil || c.JSON {
 		return asJSON(con, api.ReservationPage{Reservations: all}, err)
 	}
@@ -171,7 +171,7 @@ func (c *reservationListCmd) Run(ctx context.Context, con console) error {
 		if r.Repository != "" {
 			what = r.Repository + ": " + strings.Join(r.Paths, " ")
 		}
-		rows = append(rows, []string{r.ReservationID, r.State, r.Mode, r.AgentID, dash(r.TaskID), time.Until(*r.EndsAt).Round(time.Second).String(), shown(what), dash(r.Reason)})
+		rows = append(rows, []string{r.ReservationID, r.State, r.Mode, r.AgentID, dash(r.TaskID), time.Until(*r.EndsAt).Round(time.Second).String(), escapeLine(what), dash(r.Reason)})
 	}
 	table(con.out, "ID STATE MODE AGENT TASK ENDS-IN RESOURCE REASON", rows)
 	return nil
@@ -192,16 +192,16 @@ func everyReservation(ctx context.Context, cl *client.Client, f api.ReservationF
 }
 
 type reservationReleaseCmd struct {
-	apiFlags `embed:""`
-	things   `embed:""`
-	owner    `embed:""`
-	ID       []string `name:"id" help:"IDs of reservations to release, regardless of owner."`
-	Reason   string   `help:"Reason to record in the audit log."`
+	apiFlags      `embed:""`
+	resourceFlags `embed:""`
+	owner         `embed:""`
+	ID            []string `name:"id" help:"IDs of reservations to release, regardless of owner."`
+	Reason        string   `help:"Reason to record in the audit log."`
 }
 
 // Run releases reservations by ID, or by owner and optionally by path or name.
 func (c *reservationReleaseCmd) Run(ctx context.Context, con console) error {
-	r, err := c.asks(ctx)
+	r, err := c.request(ctx)
 	if err != nil {
 		return err
 	}
@@ -247,7 +247,7 @@ type reservationRuleCmd struct {
 
 // Run prints or sets a fleet's rule.
 func (c *reservationRuleCmd) Run(ctx context.Context, con console) error {
-	v, err := ask(c.apiFlags, func(cl *client.Client) (r api.ReservationRule, err error) {
+	v, err := withClient(c.apiFlags, func(cl *client.Client) (r api.ReservationRule, err error) {
 		switch {
 		case c.Remove:
 			err = cl.RemoveReservationRule(ctx, c.Fleet)

@@ -63,11 +63,11 @@ func (c *retentionCmd) Run(ctx context.Context, con console) error {
 	}
 	var rows [][]string
 	for _, r := range p.Retentions {
-		rows = append(rows, []string{r.FleetID, forHowLong(r.TasksMillis), forHowLong(r.KeysMillis), dash(r.By), second(*r.SetAt)})
+		rows = append(rows, []string{r.FleetID, formatRetention(r.TasksMillis), formatRetention(r.KeysMillis), dash(r.By), second(*r.SetAt)})
 	}
-	rows = append(rows, []string{"(default)", forHowLong(p.DefaultMillis), forHowLong(p.DefaultMillis), "-", "-"})
+	rows = append(rows, []string{"(default)", formatRetention(p.DefaultMillis), formatRetention(p.DefaultMillis), "-", "-"})
 	if p.EffectKeysMillis > 0 {
-		rows = append(rows, []string{"(effects)", "-", forHowLong(p.EffectKeysMillis), "-", "-"})
+		rows = append(rows, []string{"(effects)", "-", formatRetention(p.EffectKeysMillis), "-", "-"})
 	}
 	table(con.out, "FLEET TASKS KEYS BY SET", rows)
 	if len(p.Records) == 0 {
@@ -79,7 +79,7 @@ func (c *retentionCmd) Run(ctx context.Context, con console) error {
 		if r.NoArchive {
 			then = "dropped"
 		}
-		rows = append(rows, []string{r.FleetID, forHowLong(r.RecordsMillis), then, dash(r.By), second(*r.SetAt)})
+		rows = append(rows, []string{r.FleetID, formatRetention(r.RecordsMillis), then, dash(r.By), second(*r.SetAt)})
 	}
 	say(con.out, "\n")
 	table(con.out, "FLEET RECORDS THEN BY SET", rows)
@@ -105,7 +105,7 @@ func (c *retentionCmd) changed(p *api.RetentionPage) api.Retention {
 	return r
 }
 
-func forHowLong(ms int64) string {
+func formatRetention(ms int64) string {
 	if ms == 0 {
 		return "forever"
 	}

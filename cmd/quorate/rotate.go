@@ -72,10 +72,10 @@ func (c *rotateKeyCmd) Run(ctx context.Context, con console) error {
 		case <-ctx.Done():
 		}
 		if c.JSON {
-			return errors.Join(printJSON(con.out, rotation{x, file}), errNotThrough)
+			return errors.Join(printJSON(con.out, rotation{x, file}), errRotationPending)
 		}
 		say(con.err, "the old key stays valid until these nodes switch: %s. Check progress with `quorate doctor`\n", strings.Join(x.WaitsFor, ", "))
-		return errNotThrough
+		return errRotationPending
 	}
 	if c.JSON {
 		return printJSON(con.out, rotation{x, file})
@@ -83,7 +83,7 @@ func (c *rotateKeyCmd) Run(ctx context.Context, con console) error {
 	return say(con.out, "the cluster key was rotated. The new CA fingerprint is\n  %s\nSaved logins pick it up automatically\n", x.Authority)
 }
 
-var errNotThrough = errors.New("the key rotation has not finished yet")
+var errRotationPending = errors.New("the key rotation has not finished yet")
 
 // begin starts the rotation and returns the file that holds the new key.
 func (c *rotateKeyCmd) begin(ctx context.Context, con console, cl *client.Client) (x api.KeyRotation, file string, err error) {

@@ -68,12 +68,12 @@ func newService(home, api string) (*service, error) {
 	if api != "127.0.0.1:7700" {
 		command = append(command, "--api", api)
 	}
-	return s, s.keep(home, config, "quorate", command)
+	return s, s.configure(home, config, "quorate", command)
 }
 
-// keep configures s to run a quorate command as the named service. On an unsupported operating
+// configure configures s to run a quorate command as the named service. On an unsupported operating
 // system it sets only s.command.
-func (s *service) keep(home, config, name string, command []string) error {
+func (s *service) configure(home, config, name string, command []string) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
@@ -119,8 +119,8 @@ func launchdAgent(name string, command []string) string {
 		words.String() + "\t</array>\n\t<key>RunAtLoad</key>\n\t<true/>\n\t<key>KeepAlive</key>\n\t<dict>\n\t\t<key>SuccessfulExit</key>\n\t\t<false/>\n\t</dict>\n</dict>\n</plist>\n"
 }
 
-// typed returns the command quoted for a shell.
-func (s *service) typed() string {
+// shellCommand returns the command quoted for a shell.
+func (s *service) shellCommand() string {
 	words := slices.Clone(s.command)
 	for i, w := range words {
 		if strings.ContainsAny(w, " \t\"'\\;$&|<>()*?#~`") {
@@ -132,7 +132,7 @@ func (s *service) typed() string {
 
 func (s *service) show(con console) {
 	say(con.out, "No cluster found. Quorate can run a personal cluster as a background service that restarts after a reboot:\n  %s\n", s.unit)
-	say(con.out, "    + %s\n", s.typed())
+	say(con.out, "    + %s\n", s.shellCommand())
 }
 
 // run executes a service manager command.
@@ -159,20 +159,20 @@ func (s *service) reachable(ctx context.Context) error {
 		err = s.run(ctx, s.reach)
 	}
 	if err != nil {
-		err = fmt.Errorf("cannot run a user service: %w\n  Start the cluster in another terminal, then run connect again:\n    %s", err, s.typed())
+		err = fmt.Errorf("cannot run a user service: %w\n  Start the cluster in another terminal, then run connect again:\n    %s", err, s.shellCommand())
 	}
 	return err
 }
 
-// made reports whether the unit file exists and was created by quorate connect.
-func (s *service) made() bool {
+// installed reports whether the unit file exists and was created by quorate connect.
+func (s *service) installed() bool {
 	b, err := os.ReadFile(s.unit)
 	return err == nil && strings.Contains(string(b), serviceMark)
 }
 
 // start installs, enables and starts the service.
 func (s *service) start(ctx context.Context, home string) error {
-	if _, err := os.Stat(s.unit); err == nil && !s.made() {
+	if _, err := os.Stat(s.unit); err == nil && !s.installed() {
 		return fmt.Errorf("%s exists but was not created by quorate connect; start that service manually", s.unit)
 	}
 	if err := writable(home, "", s.unit); err != nil {
@@ -195,10 +195,10 @@ func (s *service) stop(ctx context.Context) error {
 	return os.Remove(s.unit)
 }
 
-// ownCluster stops the cluster that quorate connect started, once no agent needs it.
-func (c *disconnectCmd) ownCluster(ctx context.Context, con console, home string) error {
+// stopPersonalCluster stops the cluster that quorate connect started, once no agent needs it.
+func (c *disconnectCmd) stopPersonalCluster(ctx context.Context, con console, home string) error {
 	s, err := newService(home, "")
-	if err != nil || !s.made() || !c.DryRun && len(codingLogins()) > 0 {
+	if err != nil || !s.installed() || !c.DryRun && len(codingLogins()) > 0 {
 		return err
 	}
 	if !c.DryRun {

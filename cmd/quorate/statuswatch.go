@@ -19,29 +19,29 @@ import (
 )
 
 const (
-	lookPatience = 3 * time.Second        // retry time per poll before the cluster is shown as unreachable
-	leastEvery   = 200 * time.Millisecond // minimum polling interval
-	clockBeat    = time.Second            // redraw interval, which keeps the clock ticking
-	plainColumns = 80                     // size used when the output is not a terminal
-	plainRows    = 200
+	pollRetryTime    = 3 * time.Second        // retry time per poll before the cluster is shown as unreachable
+	minWatchInterval = 200 * time.Millisecond // minimum polling interval
+	redrawInterval   = time.Second            // redraw interval, which keeps the clock ticking
+	plainColumns     = 80                     // size used when the output is not a terminal
+	plainRows        = 200
 )
 
 // watch polls the cluster until ctx is done. It redraws a terminal in place, and prints each change
 // to any other output. The client fails over if a node goes down.
 func (c *statusCmd) watch(ctx context.Context, con console) error {
-	if c.Every < leastEvery {
-		return usageError{fmt.Errorf("--every %v: want at least %v", c.Every, leastEvery)}
+	if c.Every < minWatchInterval {
+		return usageError{fmt.Errorf("--every %v: want at least %v", c.Every, minWatchInterval)}
 	}
-	cl, err := c.patient(lookPatience)
+	cl, err := c.clientWithRetry(pollRetryTime)
 	if err != nil {
 		return err
 	}
 	defer cl.Close()
-	g, err := c.firstGlance(ctx, cl)
+	g, err := c.firstSnapshot(ctx, cl)
 	if err != nil {
 		return err
 	}
-	var to interface{ show(*glance) error } = &printer{out: con.out, json: c.JSON}
+	var to interface{ show(*statusSnapshot) error } = &printer{out: con.out, json: c.JSON}
 	if !c.JSON && isTerminal(con.out) && os.Getenv("TERM") != "dumb" {
 		s := &screen{out: con.out.(*os.File)}
 		defer s.leave(g)
@@ -51,7 +51,7 @@ func (c *statusCmd) watch(ctx context.Context, con console) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer stop()
-	looks := make(chan *glance)
+	looks := make(chan *statusSnapshot)
 	running.Go(func() {
 		for {
 			select {
@@ -59,7 +59,7 @@ func (c *statusCmd) watch(ctx context.Context, con console) error {
 				return
 			case <-time.After(c.Every):
 			}
-			next := look(ctx, cl)
+			next := pollStatus(ctx, cl)
 			select {
 			case <-ctx.Done():
 				return
@@ -67,7 +67,7 @@ func (c *statusCmd) watch(ctx context.Context, con console) error {
 			}
 		}
 	})
-	clock := time.NewTicker(clockBeat)
+	clock := time.NewTicker(redrawInterval)
 	defer clock.Stop()
 	for {
 		if err := to.show(g); err != nil {
@@ -86,10 +86,10 @@ func (c *statusCmd) watch(ctx context.Context, con console) error {
 	}
 }
 
-// firstGlance polls until a node responds. It fails on a permanent error or after --patience.
-func (c *statusCmd) firstGlance(ctx context.Context, cl *client.Client) (*glance, error) {
+// firstSnapshot polls until a node responds. It fails on a permanent error or after --patience.
+func (c *statusCmd) firstSnapshot(ctx context.Context, cl *client.Client) (*statusSnapshot, error) {
 	for began := time.Now(); ; {
-		g := look(ctx, cl)
+		g := pollStatus(ctx, cl)
 		e := new(api.Error)
 		if g.err == nil || ctx.Err() != nil || errors.As(g.err, &e) && e.Retry == api.RetryNo || c.Patience > 0 && time.Since(began) >= c.Patience {
 			return &g, g.err
@@ -97,22 +97,22 @@ func (c *statusCmd) firstGlance(ctx context.Context, cl *client.Client) (*glance
 	}
 }
 
-// glance is a snapshot of the cluster status.
-type glance struct {
+// statusSnapshot is a snapshot of the cluster status.
+type statusSnapshot struct {
 	api.Cluster
 	at  time.Time
 	err error // error of the latest poll since the snapshot
 }
 
-func look(ctx context.Context, cl *client.Client) glance {
-	ctx, cancel := context.WithTimeout(ctx, 3*lookPatience) // leaves time to fail over from a hung node
+func pollStatus(ctx context.Context, cl *client.Client) statusSnapshot {
+	ctx, cancel := context.WithTimeout(ctx, 3*pollRetryTime) // leaves time to fail over from a hung node
 	defer cancel()
 	v, err := cl.Cluster(ctx)
-	return glance{v, time.Now(), err}
+	return statusSnapshot{v, time.Now(), err}
 }
 
 // take replaces g with next. If next failed, it keeps the old snapshot and records the error.
-func (g *glance) take(next *glance) {
+func (g *statusSnapshot) take(next *statusSnapshot) {
 	if next.err != nil {
 		g.err = next.err
 		return
@@ -127,7 +127,7 @@ type printer struct {
 	last string
 }
 
-func (p *printer) show(g *glance) error {
+func (p *printer) show(g *statusSnapshot) error {
 	still := strings.Join(g.lines(p.out, plainColumns, plainRows, time.Time{}), "\n")
 	if still == p.last {
 		return nil
@@ -166,7 +166,7 @@ func (s *screen) size() (columns, rows int) {
 	return columns, rows
 }
 
-func (s *screen) show(g *glance) error {
+func (s *screen) show(g *statusSnapshot) error {
 	var b bytes.Buffer
 	if !s.open {
 		s.open = true
@@ -186,7 +186,7 @@ func (s *screen) show(g *glance) error {
 }
 
 // leave restores the terminal and prints the final status.
-func (s *screen) leave(g *glance) {
+func (s *screen) leave(g *statusSnapshot) {
 	if !s.open {
 		return
 	}

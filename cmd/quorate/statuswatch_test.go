@@ -30,7 +30,7 @@ func picture() api.Cluster {
 
 // The status always fits the screen and lists the most severe problems first.
 func TestGlanceFitsTheScreen(t *testing.T) {
-	g := &glance{Cluster: picture(), at: time.Now(), err: context.DeadlineExceeded}
+	g := &statusSnapshot{Cluster: picture(), at: time.Now(), err: context.DeadlineExceeded}
 	for _, size := range [][2]int{{80, 24}, {40, 10}, {200, 60}, {20, 5}} {
 		lines := g.lines(io.Discard, size[0], size[1], time.Now())
 		if len(lines) > size[1] {
@@ -75,7 +75,7 @@ func TestStatusWatchGoesOn(t *testing.T) {
 	}
 	defer from.Close()
 	ctx, stop := context.WithCancel(t.Context())
-	c := statusCmd{Watch: true, Every: leastEvery}
+	c := statusCmd{Watch: true, Every: minWatchInterval}
 	c.API, c.Patience = []string{one.URL, two.URL}, time.Minute
 	ended := make(chan error, 1)
 	go func() { ended <- c.Run(ctx, console{out: out}); out.Close() }()

@@ -13,14 +13,14 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// bearing adds the login's token to requests, so that the token never appears in an agent's
+// bearerTransport adds the login's token to requests, so that the token never appears in an agent's
 // settings.
-type bearing struct {
+type bearerTransport struct {
 	next  http.RoundTripper
 	token string
 }
 
-func (b bearing) RoundTrip(r *http.Request) (*http.Response, error) {
+func (b bearerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if b.token != "" {
 		r = r.Clone(r.Context())
 		r.Header.Set("Authorization", "Bearer "+b.token)
@@ -62,15 +62,15 @@ type unclosed struct {
 
 func (unclosed) Close() error { return nil }
 
-// tools relays MCP messages between standard input and output and the cluster, adding TLS and the
+// relayMCP relays MCP messages between standard input and output and the cluster, adding TLS and the
 // token.
-func tools(ctx context.Context, con console, cl *client.Client, token string) error {
+func relayMCP(ctx context.Context, con console, cl *client.Client, token string) error {
 	here, err := (&mcp.IOTransport{Reader: unclosed{Reader: con.in}, Writer: unclosed{Writer: con.out}}).Connect(ctx)
 	if err != nil {
 		return err
 	}
 	there, err := (&mcp.StreamableClientTransport{Endpoint: "http://cluster/mcp", DisableStandaloneSSE: true,
-		HTTPClient: &http.Client{Transport: bearing{releaseCutoff{cl.Relay(), cl}, token}}}).Connect(ctx)
+		HTTPClient: &http.Client{Transport: bearerTransport{releaseCutoff{cl.Relay(), cl}, token}}}).Connect(ctx)
 	if err != nil {
 		return err
 	}

@@ -16,10 +16,10 @@ import (
 
 // Batching limits for submit --file.
 const (
-	fileChunk  = 256      // tasks per request
-	chunkBytes = 8 << 20  // payload bytes per request, excluding the last task
-	taskRoom   = 1 << 10  // estimated overhead per task
-	aheadBytes = 32 << 20 // bytes of a stream to read before the first request
+	fileChunk    = 256      // tasks per request
+	chunkBytes   = 8 << 20  // payload bytes per request, excluding the last task
+	taskOverhead = 1 << 10  // estimated overhead per task
+	aheadBytes   = 32 << 20 // bytes of a stream to read before the first request
 	// streamPause is how long a stream may be idle before the buffered tasks are submitted. This
 	// supports interactive and endless streams.
 	streamPause = 500 * time.Millisecond
@@ -175,7 +175,7 @@ func (b *bulk) submitAll(ctx context.Context, r *taskFile) error {
 				b.next = t.line
 				return usageError{t.err}
 			}
-			b.specs, b.lines, b.bytes = append(b.specs, t.spec), append(b.lines, t.line), b.bytes+len(t.spec.Input)+len(t.spec.Context)+taskRoom
+			b.specs, b.lines, b.bytes = append(b.specs, t.spec), append(b.lines, t.line), b.bytes+len(t.spec.Input)+len(t.spec.Context)+taskOverhead
 			if b.bytes >= b.ahead && (len(b.specs) >= fileChunk || b.bytes >= chunkBytes) {
 				if err := b.flush(ctx); err != nil {
 					return err
@@ -226,7 +226,7 @@ func (b *bulk) flush(ctx context.Context) error {
 	for len(b.specs) > 0 {
 		n, size := 0, 0
 		for n < min(len(b.specs), fileChunk) && size < chunkBytes {
-			size += len(b.specs[n].Input) + len(b.specs[n].Context) + taskRoom
+			size += len(b.specs[n].Input) + len(b.specs[n].Context) + taskOverhead
 			n++
 		}
 		b.next = b.lines[0]

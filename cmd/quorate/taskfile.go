@@ -122,7 +122,7 @@ func (f *taskFile) task(v any) (line int, err error) {
 	}
 	switch fault := text.JSON(f.buf); {
 	case fault == nil:
-		return line, fmt.Errorf("line %d: %w", line, inWords(e))
+		return line, fmt.Errorf("line %d: %w", line, plainError(e))
 	case fault.At == len(f.buf):
 		return line, fmt.Errorf("line %d: the task object is not closed", line)
 	default:
@@ -130,8 +130,8 @@ func (f *taskFile) task(v any) (line int, err error) {
 	}
 }
 
-// inWords returns e's detail and hint without the layer and code, for errors in user input.
-func inWords(e *api.Error) error {
+// plainError returns e's detail and hint without the layer and code, for errors in user input.
+func plainError(e *api.Error) error {
 	if e.Hint == "" {
 		return errors.New(e.Detail)
 	}

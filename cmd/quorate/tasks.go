@@ -41,7 +41,7 @@ type submitCmd struct {
 
 // Run submits one task or a file of tasks.
 func (c *submitCmd) Run(ctx context.Context, con console) error {
-	c.actor = asking("")
+	c.actor = callerName("")
 	cl, err := c.client()
 	if err != nil {
 		return err
@@ -161,8 +161,8 @@ type oneTask struct {
 }
 
 func (c *oneTask) show(con console, op func(*client.Client) (api.Task, error)) error {
-	c.actor = asking("")
-	t, err := ask(c.apiFlags, op)
+	c.actor = callerName("")
+	t, err := withClient(c.apiFlags, op)
 	if err != nil {
 		return err
 	}
@@ -228,7 +228,7 @@ type taskWhyCmd struct {
 
 // Run explains a task.
 func (c *taskWhyCmd) Run(ctx context.Context, con console) error {
-	w, err := ask(c.apiFlags, func(cl *client.Client) (api.Why, error) { return cl.Why(ctx, c.ID) })
+	w, err := withClient(c.apiFlags, func(cl *client.Client) (api.Why, error) { return cl.Why(ctx, c.ID) })
 	if err != nil || c.JSON {
 		return asJSON(con, w, err)
 	}
@@ -259,7 +259,7 @@ func (c *taskListCmd) Run(ctx context.Context, con console) error {
 	if c.Last != 0 {
 		f.Last, f.Limit = c.Last, 0
 	}
-	p, err := ask(c.apiFlags, func(cl *client.Client) (api.TaskPage, error) { return cl.Tasks(ctx, f) })
+	p, err := withClient(c.apiFlags, func(cl *client.Client) (api.TaskPage, error) { return cl.Tasks(ctx, f) })
 	if err != nil || c.JSON {
 		return asJSON(con, p, err)
 	}
@@ -268,19 +268,19 @@ func (c *taskListCmd) Run(ctx context.Context, con console) error {
 	for _, t := range p.Tasks {
 		row := []string{t.TaskID, t.State, t.Action + ":" + t.Target, t.Priority, strconv.Itoa(t.Attempts), dash(t.AgentID), ago(&t.CreatedAt), short(t.LastError, 50)}
 		if inbox {
-			row = append(row, asked(&t)...)
+			row = append(row, approvalColumns(&t)...)
 		} else {
 			row = append(row, short(string(t.Progress), 40), short(text.Shown(t.Description), 60))
 		}
 		rows = append(rows, row)
 	}
 	if inbox {
-		header += " " + askedHeader
+		header += " " + approvalHeader
 	} else {
 		header += " PROGRESS DESCRIPTION"
 	}
 	table(con.out, header, rows)
-	c.tellMore(con, p.NextCursor)
+	c.printNextCursor(con, p.NextCursor)
 	return nil
 }
 

@@ -52,7 +52,7 @@ func (c *tokenCreateCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	defer cl.Close()
-	if err := forOwner(con.out); err != nil {
+	if err := restrictToOwner(con.out); err != nil {
 		return err
 	}
 	t, err := cl.CreateToken(ctx, api.NewToken{Name: c.Name, Roles: c.Role, FleetID: c.Fleet, Agents: c.Agent, TTLSeconds: int64(time.Duration(c.TTL) / time.Second)})
@@ -80,7 +80,7 @@ type tokenListCmd struct {
 
 // Run lists tokens.
 func (c *tokenListCmd) Run(ctx context.Context, con console) error {
-	v, err := ask(c.apiFlags, func(cl *client.Client) (api.TokenList, error) { return cl.Tokens(ctx) })
+	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.TokenList, error) { return cl.Tokens(ctx) })
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
@@ -132,9 +132,9 @@ func (c *tokenRevokeCmd) Run(ctx context.Context, con console) error {
 	return nil
 }
 
-// forOwner sets out to mode 0600 if it is a regular file. Shell redirection usually creates
+// restrictToOwner sets out to mode 0600 if it is a regular file. Shell redirection usually creates
 // world-readable files.
-func forOwner(out any) error {
+func restrictToOwner(out any) error {
 	f, ok := out.(*os.File)
 	if !ok {
 		return nil

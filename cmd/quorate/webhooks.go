@@ -46,7 +46,7 @@ func (c *webhookAddCmd) Run(ctx context.Context, con console) error {
 	default:
 		return usageError{fmt.Errorf("--secret must be %s; pass the secret on standard input, because other users can read command lines", api.SecretMark)}
 	}
-	v, err := ask(c.apiFlags, func(cl *client.Client) (api.Webhook, error) { return cl.PutWebhook(ctx, in) })
+	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.Webhook, error) { return cl.PutWebhook(ctx, in) })
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
@@ -70,7 +70,7 @@ type webhookListCmd struct {
 
 // Run lists webhooks.
 func (c *webhookListCmd) Run(ctx context.Context, con console) error {
-	v, err := ask(c.apiFlags, func(cl *client.Client) (api.WebhookList, error) { return cl.Webhooks(ctx) })
+	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.WebhookList, error) { return cl.Webhooks(ctx) })
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
@@ -132,7 +132,7 @@ type webhookTestCmd struct {
 
 // Run sends a test event.
 func (c *webhookTestCmd) Run(ctx context.Context, con console) error {
-	v, err := ask(c.apiFlags, func(cl *client.Client) (api.WebhookTest, error) { return cl.TestWebhook(ctx, c.Name) })
+	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.WebhookTest, error) { return cl.TestWebhook(ctx, c.Name) })
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}

@@ -49,8 +49,8 @@ func (h *Head) line() string {
 	return fmt.Sprintf("shard %d %d %s", h.Shard, h.Size, base64.StdEncoding.EncodeToString(h.Root[:]))
 }
 
-// begin2 is the first line of version 2.
-const begin2 = "quorate audit checkpoint 2\n"
+// version2Header is the first line of version 2.
+const version2Header = "quorate audit checkpoint 2\n"
 
 // Text returns the text that nodes sign.
 func (c *Checkpoint) Text() string {
@@ -64,7 +64,7 @@ func (c *Checkpoint) Text() string {
 		size += c.Shards[i].Size
 	}
 	if c.Version == 2 {
-		return fmt.Sprintf("%s%s\ntime %d\n%s", begin2, Origin(c.Cluster), c.TimeMillis, lines.String())
+		return fmt.Sprintf("%s%s\ntime %d\n%s", version2Header, Origin(c.Cluster), c.TimeMillis, lines.String())
 	}
 	root := top.Root()
 	return fmt.Sprintf("%s\n%d\n%s\ntime %d\n%s", Origin(c.Cluster), size, base64.StdEncoding.EncodeToString(root[:]), c.TimeMillis, lines.String())
@@ -79,7 +79,7 @@ func ParseCheckpoint(text string) (Checkpoint, error) {
 	}
 	lines := strings.Split(text, "\n")
 	of, at := 0, 3 // indexes of the origin line and the time line
-	if strings.HasPrefix(text, begin2) {
+	if strings.HasPrefix(text, version2Header) {
 		c.Version, of, at = 2, 1, 2
 	}
 	if len(lines) < at+2 || lines[len(lines)-1] != "" {

@@ -113,7 +113,7 @@ func (c *chain) begin(note []byte) (err error) {
 	return err
 }
 
-func (c *chain) sight() raftstore.JournalSight {
+func (c *chain) journalVisitor() raftstore.JournalSight {
 	return raftstore.JournalSight{Floor: c.begin, Record: c.add}
 }
 
@@ -126,19 +126,19 @@ func (c *chain) describe(info raftstore.SeedInfo) Shard {
 type Reader struct {
 	Header Header
 	f      *os.File
-	in     tally
+	in     countingReader
 	r      *bufio.Reader
 	next   uint32
 	seen   []Shard
 }
 
-// tally is a reader that counts bytes.
-type tally struct {
+// countingReader is a reader that counts bytes.
+type countingReader struct {
 	r io.Reader
 	n int64
 }
 
-func (t *tally) Read(p []byte) (int, error) {
+func (t *countingReader) Read(p []byte) (int, error) {
 	n, err := t.r.Read(p)
 	t.n += int64(n)
 	return n, err
@@ -150,7 +150,7 @@ func Open(path string) (*Reader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("backup: %w", err)
 	}
-	r := &Reader{f: f, in: tally{r: f}}
+	r := &Reader{f: f, in: countingReader{r: f}}
 	r.r = bufio.NewReaderSize(&r.in, readAhead)
 	b := make([]byte, len(magic))
 	if _, err = io.ReadFull(r.r, b); err == nil && string(b) != magic {
@@ -190,7 +190,7 @@ func (r *Reader) Shard(use func(shard uint32, stream *bufio.Reader, audit raftst
 	if err == nil {
 		stream := io.LimitedReader{R: r.r, N: n}
 		through := bufio.NewReaderSize(io.TeeReader(&stream, sum), readAhead)
-		info, err = use(r.next, through, c.sight())
+		info, err = use(r.next, through, c.journalVisitor())
 		if _, more := through.ReadByte(); err == nil && !errors.Is(more, io.EOF) {
 			err = errors.New("the stream is longer than its contents")
 		}

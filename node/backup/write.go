@@ -127,10 +127,10 @@ func stream(body io.ReadCloser, shard uint32, f *os.File) (Shard, error) {
 		return Shard{}, err
 	}
 	sum := sha256.New()
-	in := &tally{r: body}
+	in := &countingReader{r: body}
 	through := bufio.NewReaderSize(io.TeeReader(in, io.MultiWriter(sum, out)), readAhead)
 	c := newChain(shard)
-	info, err := raftstore.CheckStream(through, c.sight())
+	info, err := raftstore.CheckStream(through, c.journalVisitor())
 	if err == nil && info.Shard != shard {
 		err = fmt.Errorf("the node sent shard %d", info.Shard)
 	}

@@ -35,7 +35,7 @@ func (c *Client) Action(ctx context.Context, intent api.ActionRequest, fn func(c
 	if intent.WaitSeconds == 0 {
 		intent.WaitSeconds = actionWait.Seconds()
 	}
-	pause := rounds{}
+	pause := backoff{}
 	for {
 		v, err := c.Declare(ctx, intent)
 		if err != nil {
@@ -67,7 +67,7 @@ const actionWait = 30 * time.Second
 // act calls fn while renewing the lease, and records the outcome.
 func (c *Client) act(ctx context.Context, agent string, v api.ActionVerdict, fn func(context.Context, api.ActionVerdict) (any, error)) (json.RawMessage, error) {
 	var failed error
-	s, state, err := c.RunAttempt(ctx, Attempt{AgentID: agent, ReportTimeout: answerWithin + drainedWithin, // outlasts one frozen node
+	s, state, err := c.RunAttempt(ctx, Attempt{AgentID: agent, ReportTimeout: requestTimeout + drainAckTimeout, // outlasts one frozen node
 		Lease: api.Lease{TaskID: v.TaskID, Epoch: v.Epoch, LeaseSeconds: v.LeaseSeconds, AttemptTimeoutSeconds: v.AttemptTimeoutSeconds},
 		Perform: func(ctx context.Context) api.Settlement {
 			var result any

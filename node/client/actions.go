@@ -11,28 +11,28 @@ import (
 // instance is performing the action, Declare retries for up to [Config.Patience]. An idempotency
 // key is required, so that retries are safe.
 func (c *Client) Declare(ctx context.Context, a api.ActionRequest) (api.ActionVerdict, error) {
-	if err := readable(a.TaskSpec); err != nil {
+	if err := validateUTF8(a.TaskSpec); err != nil {
 		return api.ActionVerdict{}, err
 	}
-	return post[api.ActionVerdict](ctx, c, answerWithin+seconds(a.WaitSeconds), "/v1/actions", a)
+	return post[api.ActionVerdict](ctx, c, requestTimeout+seconds(a.WaitSeconds), "/v1/actions", a)
 }
 
 // DeclareBatch declares up to api.MaxBatch intents and returns one verdict per intent, in order.
 func (c *Client) DeclareBatch(ctx context.Context, list []api.ActionRequest) ([]api.ActionVerdict, error) {
 	v, err := post[struct {
 		Actions []api.ActionVerdict `json:"actions"`
-	}](ctx, c, answerWithin, "/v1/actions", list)
+	}](ctx, c, requestTimeout, "/v1/actions", list)
 	return v.Actions, err
 }
 
 // Approve approves a task.
 func (c *Client) Approve(ctx context.Context, id string, j api.Judgement) (api.Task, error) {
-	return post[api.Task](ctx, c, answerWithin, "/v1/tasks/"+segment(id)+"/approve", j)
+	return post[api.Task](ctx, c, requestTimeout, "/v1/tasks/"+segment(id)+"/approve", j)
 }
 
 // Reject cancels a task that awaits approval.
 func (c *Client) Reject(ctx context.Context, id string, j api.Judgement) (api.Task, error) {
-	return post[api.Task](ctx, c, answerWithin, "/v1/tasks/"+segment(id)+"/reject", j)
+	return post[api.Task](ctx, c, requestTimeout, "/v1/tasks/"+segment(id)+"/reject", j)
 }
 
 // Resolve records the outcome of a task that is in state unknown or whose rollback failed. If r has
@@ -47,24 +47,24 @@ func (c *Client) Resolve(ctx context.Context, id string, r api.Resolution) (api.
 		}
 		fenced.Epoch = t.Epoch
 	}
-	t, err := post[api.Task](ctx, c, answerWithin, path, fenced)
+	t, err := post[api.Task](ctx, c, requestTimeout, path, fenced)
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "unknown_field" && r.Epoch == 0 { // a node of an older release
-		return post[api.Task](ctx, c, answerWithin, path, r)
+		return post[api.Task](ctx, c, requestTimeout, path, r)
 	}
 	return t, err
 }
 
 // Rollback starts undoing a task's effect.
 func (c *Client) Rollback(ctx context.Context, id, by, reason string) (api.Task, error) {
-	return post[api.Task](ctx, c, answerWithin, "/v1/tasks/"+segment(id)+"/rollback", map[string]string{"by": by, "reason": reason})
+	return post[api.Task](ctx, c, requestTimeout, "/v1/tasks/"+segment(id)+"/rollback", map[string]string{"by": by, "reason": reason})
 }
 
 // RollbackSession undoes a session's tasks in reverse order.
 func (c *Client) RollbackSession(ctx context.Context, session string, r api.SessionRollback) (api.Task, error) {
-	return post[api.Task](ctx, c, answerWithin, "/v1/sessions/"+segment(session)+"/rollback", r)
+	return post[api.Task](ctx, c, requestTimeout, "/v1/sessions/"+segment(session)+"/rollback", r)
 }
 
 // SaveCheckpoint saves progress on a leased task.
 func (c *Client) SaveCheckpoint(ctx context.Context, id string, s api.SaveRequest) (api.Task, error) {
-	return post[api.Task](ctx, c, answerWithin, "/v1/tasks/"+segment(id)+"/checkpoint", s)
+	return post[api.Task](ctx, c, requestTimeout, "/v1/tasks/"+segment(id)+"/checkpoint", s)
 }

@@ -19,28 +19,28 @@ import (
 
 // Register creates or updates an agent from its manifest.
 func (c *Client) Register(ctx context.Context, m api.Manifest) (api.Agent, error) {
-	return post[api.Agent](ctx, c, answerWithin, "/v1/agents/register", m)
+	return post[api.Agent](ctx, c, requestTimeout, "/v1/agents/register", m)
 }
 
 // Heartbeat reports that an agent is alive.
 func (c *Client) Heartbeat(ctx context.Context, id string, h api.Heartbeat) (api.HeartbeatAck, error) {
-	return post[api.HeartbeatAck](ctx, c, answerWithin, "/v1/agents/"+segment(id)+"/heartbeat", h)
+	return post[api.HeartbeatAck](ctx, c, requestTimeout, "/v1/agents/"+segment(id)+"/heartbeat", h)
 }
 
 // Heartbeats sends heartbeats for many agents in one request, at about a hundredth of the cost of
 // separate requests.
 func (c *Client) Heartbeats(ctx context.Context, list []api.AgentHeartbeat) (api.HeartbeatsAck, error) {
-	return post[api.HeartbeatsAck](ctx, c, answerWithin, "/v1/agents/heartbeats", api.Heartbeats{Heartbeats: list})
+	return post[api.HeartbeatsAck](ctx, c, requestTimeout, "/v1/agents/heartbeats", api.Heartbeats{Heartbeats: list})
 }
 
 // Agent returns an agent.
 func (c *Client) Agent(ctx context.Context, id string) (api.Agent, error) {
-	return get[api.Agent](ctx, c, answerWithin, "/v1/agents/"+segment(id), reading(ctx, url.Values{}))
+	return get[api.Agent](ctx, c, requestTimeout, "/v1/agents/"+segment(id), reading(ctx, url.Values{}))
 }
 
 // Agents lists a page of agents.
 func (c *Client) Agents(ctx context.Context, f api.AgentFilter) (api.AgentPage, error) {
-	return get[api.AgentPage](ctx, c, answerWithin, "/v1/agents", reading(ctx, query("action", f.Action, "target", f.Target, "fleet_id", f.FleetID, "state", f.State,
+	return get[api.AgentPage](ctx, c, requestTimeout, "/v1/agents", reading(ctx, query("action", f.Action, "target", f.Target, "fleet_id", f.FleetID, "state", f.State,
 		"limit", strconv.Itoa(f.Limit), "cursor", f.Cursor)))
 }
 
@@ -67,7 +67,7 @@ func (c *Client) Session(ctx context.Context, id string, held []api.Held, on fun
 	defer cancel(nil)
 	silent := time.AfterFunc(sessionSilence, func() { cancel(errSilent) })
 	defer silent.Stop()
-	at := c.book.here()
+	at := c.book.current()
 	err = c.session(ctx, at, id, body, func(ev api.SessionEvent) {
 		silent.Reset(sessionSilence)
 		on(ev)
@@ -75,13 +75,13 @@ func (c *Client) Session(ctx context.Context, id string, held []api.Held, on fun
 	if errors.Is(context.Cause(ctx), errSilent) {
 		err = errSilent
 	}
-	if repeatable(err) && (err == errSilent || ctx.Err() == nil) {
-		return c.book.pass(at, err)
+	if retryable(err) && (err == errSilent || ctx.Err() == nil) {
+		return c.book.failover(at, err)
 	}
 	return err
 }
 
-func (c *Client) session(ctx context.Context, at *place, id string, body []byte, on func(api.SessionEvent)) error {
+func (c *Client) session(ctx context.Context, at *endpoint, id string, body []byte, on func(api.SessionEvent)) error {
 	resp, err := c.send(ctx, at, "POST", "/v1/agents/"+segment(id)+"/session", body)
 	if err != nil {
 		return err
@@ -120,7 +120,7 @@ func auditQuery(f api.AuditFilter) url.Values {
 
 // Audit lists a page of records.
 func (c *Client) Audit(ctx context.Context, f api.AuditFilter) (api.RecordPage, error) {
-	return get[api.RecordPage](ctx, c, answerWithin, "/v1/audit", reading(ctx, auditQuery(f)))
+	return get[api.RecordPage](ctx, c, requestTimeout, "/v1/audit", reading(ctx, auditQuery(f)))
 }
 
 // Export streams audit records from one node to fn, including the bytes that their hashes cover.
@@ -181,13 +181,13 @@ const maxAuditText = 1 << 20
 // Backup streams one shard from its leader, in raftstore's snapshot format. The caller must verify
 // and close the stream.
 func (c *Client) Backup(ctx context.Context, shard uint32) (io.ReadCloser, error) {
-	r := rounds{patience: c.patience}
+	r := backoff{patience: c.patience}
 	for {
 		resp, err := c.open(ctx, fmt.Sprintf("/v1/backup/%d", shard))
 		if err == nil {
 			return resp.Body, nil
 		}
-		if !repeatable(err) || !r.again(ctx, err) {
+		if !retryable(err) || !r.again(ctx, err) {
 			return nil, err
 		}
 	}
@@ -196,8 +196,8 @@ func (c *Client) Backup(ctx context.Context, shard uint32) (io.ReadCloser, error
 // open starts a streaming GET request on the first node that accepts it.
 func (c *Client) open(ctx context.Context, path string) (*http.Response, error) {
 	var last error
-	for range c.book.places() {
-		at := c.book.here()
+	for range c.book.endpoints() {
+		at := c.book.current()
 		resp, err := c.send(ctx, at, "GET", path, nil)
 		if err == nil && resp.StatusCode == http.StatusOK {
 			return resp, nil
@@ -205,10 +205,10 @@ func (c *Client) open(ctx context.Context, path string) (*http.Response, error) 
 		if err == nil {
 			err = read(resp, nil)
 		}
-		if ctx.Err() == nil && repeatable(err) {
-			err = c.book.pass(at, err)
+		if ctx.Err() == nil && retryable(err) {
+			err = c.book.failover(at, err)
 		}
-		if last = better(last, err); !repeatable(err) || ctx.Err() != nil {
+		if last = preferAPIError(last, err); !retryable(err) || ctx.Err() != nil {
 			break
 		}
 	}
@@ -219,7 +219,7 @@ func (c *Client) open(ctx context.Context, path string) (*http.Response, error) 
 func (c *Client) LedgerHeads(ctx context.Context) ([]api.LedgerHead, error) {
 	v, err := get[struct {
 		Heads []api.LedgerHead `json:"heads"`
-	}](ctx, c, answerWithin, "/v1/audit/heads", nil)
+	}](ctx, c, requestTimeout, "/v1/audit/heads", nil)
 	return v.Heads, err
 }
 
@@ -228,12 +228,12 @@ func (c *Client) LedgerHeads(ctx context.Context) ([]api.LedgerHead, error) {
 func (c *Client) LedgerHeadAt(ctx context.Context, shard uint32, size uint64) (api.LedgerHead, error) {
 	v, err := get[struct {
 		Heads []api.LedgerHead `json:"heads"`
-	}](ctx, c, verifyWithin, "/v1/audit/heads", url.Values{"sizes": {fmt.Sprintf("%d:%d", shard, size)}})
+	}](ctx, c, verifyTimeout, "/v1/audit/heads", url.Values{"sizes": {fmt.Sprintf("%d:%d", shard, size)}})
 	var e *api.Error
 	if errors.As(err, &e) && e.Code == "unknown_parameter" { // older releases return the root only in a proof
 		p, err := get[struct {
 			Root string `json:"from_root"`
-		}](ctx, c, verifyWithin, "/v1/audit/proof", url.Values{"shard": {fmt.Sprint(shard)}, "from_size": {fmt.Sprint(size)}})
+		}](ctx, c, verifyTimeout, "/v1/audit/proof", url.Values{"shard": {fmt.Sprint(shard)}, "from_size": {fmt.Sprint(size)}})
 		return api.LedgerHead{Shard: shard, Size: size, Hash: p.Root}, err
 	}
 	if err == nil && len(v.Heads) != 1 {
@@ -247,17 +247,17 @@ func (c *Client) LedgerHeadAt(ctx context.Context, shard uint32, size uint64) (a
 
 // VerifyLedger makes the responding node recompute and verify its audit hash chains.
 func (c *Client) VerifyLedger(ctx context.Context) (api.LedgerVerification, error) {
-	return get[api.LedgerVerification](ctx, c, verifyWithin, "/v1/audit/verify", nil)
+	return get[api.LedgerVerification](ctx, c, verifyTimeout, "/v1/audit/verify", nil)
 }
 
 // Cluster returns the cluster's status.
 func (c *Client) Cluster(ctx context.Context) (api.Cluster, error) {
-	return get[api.Cluster](ctx, c, answerWithin, "/v1/cluster", nil)
+	return get[api.Cluster](ctx, c, requestTimeout, "/v1/cluster", nil)
 }
 
 // Doctor returns the layer-by-layer health report.
 func (c *Client) Doctor(ctx context.Context) (api.Doctor, error) {
-	return get[api.Doctor](ctx, c, answerWithin, "/v1/doctor", nil)
+	return get[api.Doctor](ctx, c, requestTimeout, "/v1/doctor", nil)
 }
 
 // Events streams audit records to fn as they are applied. It starts after the event with ID after,
@@ -265,9 +265,9 @@ func (c *Client) Doctor(ctx context.Context) (api.Doctor, error) {
 // returns an error, and returns that error. If the node fails, Events resumes on the next one. Each
 // shard's records are delivered once and in order.
 func (c *Client) Events(ctx context.Context, after string, fn func(api.Event) error) error {
-	pause := rounds{patience: c.patience}
+	pause := backoff{patience: c.patience}
 	for {
-		at := c.book.here()
+		at := c.book.current()
 		last, err := c.events(ctx, at, after, fn)
 		var stop stopped
 		switch {
@@ -275,13 +275,13 @@ func (c *Client) Events(ctx context.Context, after string, fn func(api.Event) er
 			return stop.error
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case !repeatable(err):
+		case !retryable(err):
 			return err
 		}
 		if last != after {
-			after, pause = last, rounds{patience: c.patience}
+			after, pause = last, backoff{patience: c.patience}
 		}
-		if err = c.book.pass(at, err); !repeatable(err) {
+		if err = c.book.failover(at, err); !retryable(err) {
 			return err
 		}
 		if !pause.again(ctx, err) {
@@ -294,7 +294,7 @@ func (c *Client) Events(ctx context.Context, after string, fn func(api.Event) er
 type stopped struct{ error }
 
 // events reads one node's event stream and returns the ID to resume from.
-func (c *Client) events(ctx context.Context, at *place, after string, fn func(api.Event) error) (string, error) {
+func (c *Client) events(ctx context.Context, at *endpoint, after string, fn func(api.Event) error) (string, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	silent := time.AfterFunc(eventSilence, func() { cancel(errSilent) })

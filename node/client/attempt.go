@@ -37,7 +37,7 @@ func (c *Client) RunAttempt(ctx context.Context, a Attempt) (s api.Settlement, s
 	r := renewal{task: a.Lease.TaskID, claim: api.Claim{AgentID: a.AgentID, Epoch: a.Lease.Epoch}, start: true, every: k.every}
 	if err := k.confirm(c.renewFunc(r)); err != nil {
 		if !errors.Is(err, ErrRevoked) {
-			a.ReportTimeout = drainedWithin
+			a.ReportTimeout = drainAckTimeout
 			_, _ = c.report(detached, a, notStarted(err)) // if this fails too, the lease expires
 		}
 		return s, "", fmt.Errorf("client: task %s was not started: %w", a.Lease.TaskID, err)
@@ -70,7 +70,7 @@ func (c *Client) report(ctx context.Context, a Attempt, s api.Settlement) (strin
 		defer cancel()
 	}
 	s.TaskID, s.Epoch, s.Error = a.Lease.TaskID, a.Lease.Epoch, tail(s.Error)
-	var pause rounds
+	var pause backoff
 	for {
 		verdicts, err := c.Settle(ctx, a.AgentID, []api.Settlement{s})
 		if err == nil {
@@ -85,7 +85,7 @@ func (c *Client) report(ctx context.Context, a Attempt, s api.Settlement) (strin
 				continue
 			}
 		}
-		if !repeatable(err) || !pause.again(ctx, err) {
+		if !retryable(err) || !pause.again(ctx, err) {
 			return "", err
 		}
 	}

@@ -14,33 +14,33 @@ func (c *Client) Blueprints(ctx context.Context, all bool) (api.BlueprintList, e
 	if all {
 		q.Set("all", "true")
 	}
-	return get[api.BlueprintList](ctx, c, answerWithin, "/v1/blueprints", q)
+	return get[api.BlueprintList](ctx, c, requestTimeout, "/v1/blueprints", q)
 }
 
 // Blueprint returns one blueprint with its text.
 func (c *Client) Blueprint(ctx context.Context, id string) (api.Blueprint, error) {
-	return get[api.Blueprint](ctx, c, answerWithin, "/v1/blueprints/"+segment(id), nil)
+	return get[api.Blueprint](ctx, c, requestTimeout, "/v1/blueprints/"+segment(id), nil)
 }
 
 // SubmitBlueprint adds an unverified blueprint.
 func (c *Client) SubmitBlueprint(ctx context.Context, content string) (out api.SubmittedBlueprint, err error) {
-	err = c.call(ctx, answerWithin, "POST", "/v1/blueprints/submit", api.NewBlueprint{Content: content}, &out)
+	err = c.call(ctx, requestTimeout, "POST", "/v1/blueprints/submit", api.NewBlueprint{Content: content}, &out)
 	return out, err
 }
 
 // VerifyBlueprint records that a blueprint was tested successfully on a system.
 func (c *Client) VerifyBlueprint(ctx context.Context, id, system string) (out api.Blueprint, err error) {
-	err = c.call(ctx, answerWithin, "POST", "/v1/blueprints/"+segment(id)+"/verify", api.BlueprintTrial{System: system}, &out)
+	err = c.call(ctx, requestTimeout, "POST", "/v1/blueprints/"+segment(id)+"/verify", api.BlueprintTrial{System: system}, &out)
 	return out, err
 }
 
 // MatchBlueprints returns the blueprints that fit a machine, and those that need more resources.
 func (c *Client) MatchBlueprints(ctx context.Context, s api.BlueprintSystem) (out api.BlueprintMatch, err error) {
-	err = c.call(ctx, answerWithin, "POST", "/v1/blueprints/match", s, &out)
+	err = c.call(ctx, requestTimeout, "POST", "/v1/blueprints/match", s, &out)
 	return out, err
 }
 
 // RemoveBlueprint deletes a blueprint.
 func (c *Client) RemoveBlueprint(ctx context.Context, id string) error {
-	return c.call(ctx, answerWithin, "DELETE", "/v1/blueprints/"+segment(id), nil, nil)
+	return c.call(ctx, requestTimeout, "DELETE", "/v1/blueprints/"+segment(id), nil, nil)
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-func (b *book) urls() (list []string) {
-	for _, p := range b.places() {
+func (b *nodeSet) urls() (list []string) {
+	for _, p := range b.endpoints() {
 		list = append(list, p.url)
 	}
 	return list
@@ -25,72 +25,72 @@ func (b *book) urls() (list []string) {
 
 // Advertised addresses replace earlier advertised ones and supplement the configured ones. They use
 // the advertising node's scheme. Unusable addresses are ignored.
-func TestBookTell(t *testing.T) {
-	b := newBook([]string{"https://lb.example/x", "http://10.0.0.1:7700"}, false)
-	b.tell(b.given[0], []string{"10.0.0.2:7700", "[2001:db8::1]:7700", "0.0.0.0:7700", "[::]:7700", ":7700", "127.0.0.1:7700", "[::1]:7700", "10.0.0.2", "n3.example:7700"})
+func TestAdvertisedAddresses(t *testing.T) {
+	b := newNodeSet([]string{"https://lb.example/x", "http://10.0.0.1:7700"}, false)
+	b.updateNodes(b.configured[0], []string{"10.0.0.2:7700", "[2001:db8::1]:7700", "0.0.0.0:7700", "[::]:7700", ":7700", "127.0.0.1:7700", "[::1]:7700", "10.0.0.2", "n3.example:7700"})
 	want := []string{"https://lb.example/x", "http://10.0.0.1:7700", "https://10.0.0.2:7700", "https://[2001:db8::1]:7700", "https://n3.example:7700"}
 	if got := b.urls(); !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
-	kept := b.places()[2]
-	b.tell(b.given[0], []string{"10.0.0.4:7700", "10.0.0.2:7700"})
-	if got := b.places(); len(got) != 4 || got[2].url != "https://10.0.0.4:7700" || got[3] != kept {
+	kept := b.endpoints()[2]
+	b.updateNodes(b.configured[0], []string{"10.0.0.4:7700", "10.0.0.2:7700"})
+	if got := b.endpoints(); len(got) != 4 || got[2].url != "https://10.0.0.4:7700" || got[3] != kept {
 		t.Errorf("%v", b.urls())
 	}
-	b.tell(b.given[1], []string{"10.0.0.1:7700", "10.0.0.2:7700"})
+	b.updateNodes(b.configured[1], []string{"10.0.0.1:7700", "10.0.0.2:7700"})
 	if got, want := b.urls(), []string{"https://lb.example/x", "http://10.0.0.1:7700", "http://10.0.0.2:7700"}; !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
 	for _, here := range []string{"http://localhost:1", "http://127.0.0.1:1", "http://[::1]:1"} {
-		if b := newBook([]string{here}, false); !meant(here, "127.0.0.1:7700") || !b.given[0].told(b, "127.0.0.1:7700") {
+		if b := newNodeSet([]string{here}, false); !usableAddr(here, "127.0.0.1:7700") || !b.configured[0].told(b, "127.0.0.1:7700") {
 			t.Errorf("%s: another node of this host is not taken", here)
 		}
 	}
-	only := newBook([]string{"http://a:1"}, true)
-	only.tell(only.given[0], []string{"b:1"})
+	only := newNodeSet([]string{"http://a:1"}, true)
+	only.updateNodes(only.configured[0], []string{"b:1"})
 	h := http.Header{}
-	if only.ask(h); len(only.places()) != 1 || len(h) != 0 {
+	if only.requestNodeList(h); len(only.endpoints()) != 1 || len(h) != 0 {
 		t.Errorf("%v, asks %v", only.urls(), h)
 	}
 	many := make([]string, maxNodes)
 	for i := range many {
 		many[i] = fmt.Sprintf("10.0.1.%d:7700", i)
 	}
-	b = newBook([]string{"http://a:1"}, false)
-	if b.tell(b.given[0], many[1:]); len(b.places()) != maxNodes {
-		t.Errorf("%d addresses at the limit", len(b.places()))
+	b = newNodeSet([]string{"http://a:1"}, false)
+	if b.updateNodes(b.configured[0], many[1:]); len(b.endpoints()) != maxNodes {
+		t.Errorf("%d addresses at the limit", len(b.endpoints()))
 	}
-	if b.tell(b.given[0], many); len(b.places()) != maxNodes {
-		t.Errorf("%d addresses, at most %d", len(b.places()), maxNodes)
+	if b.updateNodes(b.configured[0], many); len(b.endpoints()) != maxNodes {
+		t.Errorf("%d addresses, at most %d", len(b.endpoints()), maxNodes)
 	}
 }
 
 // told advertises addr from p and reports whether the book then contains it.
-func (p *place) told(b *book, addr string) bool {
-	b.tell(p, []string{addr})
-	return len(b.places()) == 2
+func (p *endpoint) told(b *nodeSet, addr string) bool {
+	b.updateNodes(p, []string{addr})
+	return len(b.endpoints()) == 2
 }
 
 // An unreachable node is skipped with growing backoff until it recovers or no other node is left.
-func TestBookShuns(t *testing.T) {
-	b := newBook([]string{"http://a:1", "http://b:1", "http://c:1"}, false)
+func TestUnreachableNodeBackoff(t *testing.T) {
+	b := newNodeSet([]string{"http://a:1", "http://b:1", "http://c:1"}, false)
 	now := time.Unix(1000, 0)
 	b.now = func() time.Time { return now }
-	a, bb, c := b.given[0], b.given[1], b.given[2]
-	b.pass(a, io.EOF)
-	if b.here() != bb {
-		t.Fatalf("at %s", b.here().url)
+	a, bb, c := b.configured[0], b.configured[1], b.configured[2]
+	b.failover(a, io.EOF)
+	if b.current() != bb {
+		t.Fatalf("at %s", b.current().url)
 	}
-	b.pass(bb, api.Errorf(503, 5, "no_leader", api.RetryLater, "x")) // it responded, so it is not skipped
-	b.pass(a, io.EOF)                                                // a late failure report does not change the current node
-	b.pass(c, io.EOF)
-	if b.here() != bb || a.fails.Load() != 1 {
-		t.Fatalf("at %s; a failed %d times", b.here().url, a.fails.Load())
+	b.failover(bb, api.Errorf(503, 5, "no_leader", api.RetryLater, "x")) // it responded, so it is not skipped
+	b.failover(a, io.EOF)                                                // a late failure report does not change the current node
+	b.failover(c, io.EOF)
+	if b.current() != bb || a.fails.Load() != 1 {
+		t.Fatalf("at %s; a failed %d times", b.current().url, a.fails.Load())
 	}
 	if b.after(bb) != bb {
 		t.Errorf("after b comes %s", b.after(bb).url)
 	}
-	b.lost(bb) // all are down: round-robin
+	b.markDown(bb) // all are down: round-robin
 	if b.after(bb) != c || b.after(c) != a {
 		t.Errorf("after b comes %s", b.after(bb).url)
 	}
@@ -99,39 +99,39 @@ func TestBookShuns(t *testing.T) {
 			t.Fatalf("left out for %v, want %v", got, want*time.Second)
 		}
 		now = time.Unix(0, a.until.Load())
-		if b.found(c); b.after(c) != a {
+		if b.markUp(c); b.after(c) != a {
 			t.Fatal("not asked when its time is over")
 		}
-		b.lost(a)
+		b.markDown(a)
 	}
-	b.found(a)
-	if b.found(bb); b.after(c) != a || a.fails.Load() != 0 {
+	b.markUp(a)
+	if b.markUp(bb); b.after(c) != a || a.fails.Load() != 0 {
 		t.Error("found again, and left out")
 	}
-	gone := &place{url: "http://gone:1"}
+	gone := &endpoint{url: "http://gone:1"}
 	if b.after(gone) != a {
 		t.Error("after one that left the list comes not the first")
 	}
 }
 
 // A failed handshake is final only if there is no other node and no node has ever responded.
-func TestBookJudges(t *testing.T) {
-	b := newBook([]string{"https://a:1", "https://b:1"}, false)
+func TestHandshakeFailure(t *testing.T) {
+	b := newNodeSet([]string{"https://a:1", "https://b:1"}, false)
 	bad := fmt.Errorf("x: %w", &tls.CertificateVerificationError{Err: errors.New("expired")})
 	steps := []struct {
-		at    *place
+		at    *endpoint
 		err   error
 		final bool
-	}{{b.given[0], bad, false}, {b.given[1], io.EOF, false}, {b.given[0], bad, false}, {b.given[1], bad, true}, {b.given[1], tls.RecordHeaderError{}, true},
-		{b.given[1], &net.OpError{Op: "remote error", Err: errors.New("bad certificate")}, true}, {b.given[1], &net.OpError{Op: "dial", Err: io.EOF}, false}}
+	}{{b.configured[0], bad, false}, {b.configured[1], io.EOF, false}, {b.configured[0], bad, false}, {b.configured[1], bad, true}, {b.configured[1], tls.RecordHeaderError{}, true},
+		{b.configured[1], &net.OpError{Op: "remote error", Err: errors.New("bad certificate")}, true}, {b.configured[1], &net.OpError{Op: "dial", Err: io.EOF}, false}}
 	for i, s := range steps {
 		var e *api.Error
 		if err := b.judge(s.at, s.err); errors.As(err, &e) != s.final || s.final && e.Code != "untrusted_node" || !s.final && err != s.err {
 			t.Errorf("step %d: %v", i, err)
 		}
 	}
-	b.found(b.given[0])
-	for _, p := range b.given {
+	b.markUp(b.configured[0])
+	for _, p := range b.configured {
 		if err := b.judge(p, bad); err != bad {
 			t.Errorf("after an answer: %v", err)
 		}
@@ -140,7 +140,7 @@ func TestBookJudges(t *testing.T) {
 
 // The node list is fetched on the first request, every few seconds and after a node is lost. A dead
 // advertised node costs one attempt. A proxy address is kept although no node advertises it.
-func TestBookAsks(t *testing.T) {
+func TestNodeDiscovery(t *testing.T) {
 	var asked, dead atomic.Int32
 	var down atomic.Bool
 	var told atomic.Value
@@ -173,10 +173,10 @@ func TestBookAsks(t *testing.T) {
 	for range 3 {
 		call()
 	}
-	if asked.Load() != 1 || len(c.book.places()) != 2 {
+	if asked.Load() != 1 || len(c.book.endpoints()) != 2 {
 		t.Errorf("asked %d times, knows %v", asked.Load(), c.book.urls())
 	}
-	now = now.Add(askedAgain + 1)
+	now = now.Add(nodeRefreshInterval + 1)
 	if call(); asked.Load() != 2 {
 		t.Errorf("asked %d times", asked.Load())
 	}
@@ -185,7 +185,7 @@ func TestBookAsks(t *testing.T) {
 		t.Errorf("asked %d times", asked.Load())
 	}
 	before := dead.Load()
-	c.book.pass(c.book.here(), api.Errorf(503, 5, "no_leader", api.RetryLater, "x"))
+	c.book.failover(c.book.current(), api.Errorf(503, 5, "no_leader", api.RetryLater, "x"))
 	if call(); dead.Load() != before {
 		t.Error("the dead node is asked before its time")
 	}

@@ -10,18 +10,18 @@ import (
 
 // PutBudget creates or replaces a usage limit for calls through the credential proxy.
 func (c *Client) PutBudget(ctx context.Context, in api.Budget) (out api.Budget, err error) {
-	err = c.call(ctx, answerWithin, "PUT", "/v1/budgets/"+segment(in.Name), in, &out)
+	err = c.call(ctx, requestTimeout, "PUT", "/v1/budgets/"+segment(in.Name), in, &out)
 	return out, err
 }
 
 // Budgets lists the budgets with their current usage.
 func (c *Client) Budgets(ctx context.Context) (api.BudgetList, error) {
-	return get[api.BudgetList](ctx, c, answerWithin, "/v1/budgets", nil)
+	return get[api.BudgetList](ctx, c, requestTimeout, "/v1/budgets", nil)
 }
 
 // RemoveBudget deletes a budget.
 func (c *Client) RemoveBudget(ctx context.Context, name string) error {
-	return c.call(ctx, answerWithin, "DELETE", "/v1/budgets/"+segment(name), nil, nil)
+	return c.call(ctx, requestTimeout, "DELETE", "/v1/budgets/"+segment(name), nil, nil)
 }
 
 // Costs returns the usage and cost of calls through the credential proxy.
@@ -35,5 +35,5 @@ func (c *Client) Costs(ctx context.Context, f api.CostFilter) (api.CostList, err
 	if f.Days != 0 {
 		q.Set("days", strconv.Itoa(f.Days))
 	}
-	return get[api.CostList](ctx, c, answerWithin, "/v1/costs", q)
+	return get[api.CostList](ctx, c, requestTimeout, "/v1/costs", q)
 }

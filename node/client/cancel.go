@@ -30,7 +30,7 @@ func (c *Client) CancelSession(ctx context.Context, session string, r api.Sessio
 // cancelMany repeats the request while tasks remain and each request makes progress.
 func (c *Client) cancelMany(ctx context.Context, path string, in any) (all api.Cancelled, err error) {
 	for {
-		v, err := post[api.Cancelled](ctx, c, cancelWithin, path, in)
+		v, err := post[api.Cancelled](ctx, c, cancelTimeout, path, in)
 		if err != nil {
 			return all, err
 		}
@@ -41,5 +41,5 @@ func (c *Client) cancelMany(ctx context.Context, path string, in any) (all api.C
 	}
 }
 
-// cancelWithin is the timeout of one request, which cancels up to 10,000 tasks.
-const cancelWithin = time.Minute
+// cancelTimeout is the timeout of one request, which cancels up to 10,000 tasks.
+const cancelTimeout = time.Minute

@@ -11,44 +11,44 @@ import (
 
 // Certify issues a certificate to an agent, based on a test report.
 func (c *Client) Certify(ctx context.Context, in api.CertificationRequest) (api.Certificate, error) {
-	return post[api.Certificate](ctx, c, answerWithin, "/v1/certification", in)
+	return post[api.Certificate](ctx, c, requestTimeout, "/v1/certification", in)
 }
 
 // Certificate returns an agent's certificate, even if it is no longer valid.
 func (c *Client) Certificate(ctx context.Context, agentID string) (api.Certificate, error) {
-	return get[api.Certificate](ctx, c, answerWithin, "/v1/certification/"+segment(agentID), nil)
+	return get[api.Certificate](ctx, c, requestTimeout, "/v1/certification/"+segment(agentID), nil)
 }
 
 // Certificates lists agents' certificates.
 func (c *Client) Certificates(ctx context.Context, f api.CertificateFilter) (api.CertificatePage, error) {
-	return get[api.CertificatePage](ctx, c, answerWithin, "/v1/certification", query("tier", f.Tier, "limit", strconv.Itoa(f.Limit), "cursor", f.Cursor))
+	return get[api.CertificatePage](ctx, c, requestTimeout, "/v1/certification", query("tier", f.Tier, "limit", strconv.Itoa(f.Limit), "cursor", f.Cursor))
 }
 
 // WithdrawCertificate revokes an agent's certificate.
 func (c *Client) WithdrawCertificate(ctx context.Context, agentID, reason string) error {
-	return c.call(ctx, answerWithin, "DELETE", "/v1/certification/"+segment(agentID)+"?"+query("reason", reason).Encode(), nil, nil)
+	return c.call(ctx, requestTimeout, "DELETE", "/v1/certification/"+segment(agentID)+"?"+query("reason", reason).Encode(), nil, nil)
 }
 
 // FleetCertification returns a fleet's certificate requirements.
 func (c *Client) FleetCertification(ctx context.Context, fleet string) (api.FleetCertification, error) {
-	return get[api.FleetCertification](ctx, c, answerWithin, "/v1/fleets/"+segment(fleet)+"/certification", nil)
+	return get[api.FleetCertification](ctx, c, requestTimeout, "/v1/fleets/"+segment(fleet)+"/certification", nil)
 }
 
 // SetFleetCertification restricts a fleet's tasks to certified agents. Fleet "*" sets the default.
 func (c *Client) SetFleetCertification(ctx context.Context, in api.FleetCertification) (out api.FleetCertification, err error) {
-	err = c.call(ctx, answerWithin, "PUT", "/v1/fleets/"+segment(in.FleetID)+"/certification", in, &out)
+	err = c.call(ctx, requestTimeout, "PUT", "/v1/fleets/"+segment(in.FleetID)+"/certification", in, &out)
 	return out, err
 }
 
 // RemoveFleetCertification deletes a fleet's certificate requirements, so that the default applies.
 func (c *Client) RemoveFleetCertification(ctx context.Context, fleet string) error {
-	return c.call(ctx, answerWithin, "DELETE", "/v1/fleets/"+segment(fleet)+"/certification", nil, nil)
+	return c.call(ctx, requestTimeout, "DELETE", "/v1/fleets/"+segment(fleet)+"/certification", nil, nil)
 }
 
 // Disconnect drops an agent's connection, simulating a failure of its node. The agent keeps its
 // leases if it reconnects.
 func (c *Client) Disconnect(ctx context.Context, agentID string) error {
-	return c.call(ctx, answerWithin, "POST", "/v1/agents/"+segment(agentID)+"/disconnect", nil, nil)
+	return c.call(ctx, requestTimeout, "POST", "/v1/agents/"+segment(agentID)+"/disconnect", nil, nil)
 }
 
 // maxDocument limits the size of a public document.

@@ -22,7 +22,7 @@ import (
 
 // Client is a client of a Quorate cluster. It is safe for concurrent use.
 type Client struct {
-	book     *book
+	book     *nodeSet
 	http     *http.Client
 	tls      *tls.Config
 	actor    string
@@ -99,24 +99,24 @@ func New(cfg Config) (*Client, error) {
 		}
 		urls = append(urls, u)
 	}
-	c.book = newBook(urls, cfg.OnlyURLs)
+	c.book = newNodeSet(urls, cfg.OnlyURLs)
 	c.http = &http.Client{Transport: &http.Transport{
 		DialContext:         c.dial,
 		MaxIdleConnsPerHost: cfg.MaxConns, IdleConnTimeout: time.Minute, DisableCompression: true,
-		TLSClientConfig: c.tls.Clone(), TLSHandshakeTimeout: shakeWithin,
+		TLSClientConfig: c.tls.Clone(), TLSHandshakeTimeout: tlsHandshakeTimeout,
 	}}
 	return c, nil
 }
 
-// shakeWithin is the TLS handshake timeout.
-const shakeWithin = 5 * time.Second
+// tlsHandshakeTimeout is the TLS handshake timeout.
+const tlsHandshakeTimeout = 5 * time.Second
 
 // Close closes idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
 // URLs returns the configured and discovered node URLs.
 func (c *Client) URLs() (list []string) {
-	for _, p := range c.book.places() {
+	for _, p := range c.book.endpoints() {
 		list = append(list, p.url)
 	}
 	return list
@@ -136,8 +136,8 @@ func encode(in any) ([]byte, error) {
 }
 
 // attempt sends one request to one node.
-func (c *Client) attempt(ctx context.Context, within time.Duration, at *place, method, path string, body []byte, out any, header ...string) error {
-	if waits := within - answerWithin; waits <= longestWait && c.patience > 0 && c.patience < nodeWaits { // ask the node to give up sooner
+func (c *Client) attempt(ctx context.Context, within time.Duration, at *endpoint, method, path string, body []byte, out any, header ...string) error {
+	if waits := within - requestTimeout; waits <= longestWait && c.patience > 0 && c.patience < nodeWaits { // ask the node to give up sooner
 		wait := c.patience + waits
 		header = append(header, "Prefer", "wait="+strconv.Itoa(int((wait+time.Second-1)/time.Second))) // RFC 7240
 		within = wait + 2*time.Second
@@ -151,7 +151,7 @@ func (c *Client) attempt(ctx context.Context, within time.Duration, at *place, m
 	return read(resp, out)
 }
 
-func (c *Client) send(ctx context.Context, at *place, method, path string, body []byte, header ...string) (*http.Response, error) {
+func (c *Client) send(ctx context.Context, at *endpoint, method, path string, body []byte, header ...string) (*http.Response, error) {
 	var r io.Reader
 	if body != nil {
 		r = bytes.NewReader(body)
@@ -174,10 +174,10 @@ func (c *Client) send(ctx context.Context, at *place, method, path string, body 
 }
 
 // do sends a request to a node and records any node list in the response.
-func (c *Client) do(at *place, req *http.Request) (*http.Response, error) {
+func (c *Client) do(at *endpoint, req *http.Request) (*http.Response, error) {
 	resp, err := c.http.Do(req)
 	if err == nil {
-		c.book.answered(at, resp.Header)
+		c.book.recordResponse(at, resp.Header)
 	}
 	return resp, err
 }
@@ -192,7 +192,7 @@ func read(resp *http.Response, out any) error {
 	if resp.StatusCode >= 300 {
 		e := &api.Error{}
 		if json.Unmarshal(b, e) != nil || e.Code == "" {
-			e = strange(resp, b)
+			e = nonNodeError(resp, b)
 		}
 		return e
 	}
@@ -205,9 +205,9 @@ func read(resp *http.Response, out any) error {
 	return nil
 }
 
-// strange converts a response that did not come from a node into an error. It is typically from a
+// nonNodeError converts a response that did not come from a node into an error. It is typically from a
 // proxy that could not reach the node, or lost the connection during the request.
-func strange(resp *http.Response, b []byte) *api.Error {
+func nonNodeError(resp *http.Response, b []byte) *api.Error {
 	e := api.Errorf(resp.StatusCode, 2, "unexpected_answer", api.RetryNo, "%s: %.200s", resp.Status, b)
 	switch resp.StatusCode {
 	case http.StatusBadGateway, http.StatusGatewayTimeout:
@@ -225,21 +225,21 @@ func newKey() string { return "auto-" + rand.Text() }
 // Submit submits one task. It generates an idempotency key if the task has none, so that a retry
 // after a lost response is safe.
 func (c *Client) Submit(ctx context.Context, spec api.TaskSpec) (api.SubmitVerdict, error) {
-	if err := readable(spec); err != nil {
+	if err := validateUTF8(spec); err != nil {
 		return api.SubmitVerdict{}, err
 	}
 	if spec.IdempotencyKey == "" {
 		spec.IdempotencyKey = newKey()
 	}
 	var v api.SubmitVerdict
-	err := c.call(ctx, answerWithin, "POST", "/v1/tasks", spec, &v)
+	err := c.call(ctx, requestTimeout, "POST", "/v1/tasks", spec, &v)
 	return v, err
 }
 
 // SubmitBatch submits up to api.MaxBatch tasks and returns one verdict per task, in order. It
 // writes a generated idempotency key into each spec that has none.
 func (c *Client) SubmitBatch(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitVerdict, error) {
-	if err := readable(specs...); err != nil {
+	if err := validateUTF8(specs...); err != nil {
 		return nil, err
 	}
 	for i := range specs {
@@ -250,7 +250,7 @@ func (c *Client) SubmitBatch(ctx context.Context, specs []api.TaskSpec) ([]api.S
 	return each(ctx, c, specs, func(specs []api.TaskSpec) ([]api.SubmitVerdict, error) {
 		v, err := post[struct {
 			Tasks []api.SubmitVerdict `json:"tasks"`
-		}](ctx, c, answerWithin, "/v1/tasks", specs)
+		}](ctx, c, requestTimeout, "/v1/tasks", specs)
 		return v.Tasks, err
 	}, func(v api.SubmitVerdict) *api.Error { return v.Error })
 }
@@ -300,7 +300,7 @@ func (c *Client) Task(ctx context.Context, id string, wait time.Duration) (api.T
 	if wait = max(min(wait, time.Minute), 0); wait > 0 {
 		q.Set("wait", wait.String())
 	}
-	return get[api.Task](ctx, c, answerWithin+wait, "/v1/tasks/"+url.PathEscape(id), reading(ctx, q))
+	return get[api.Task](ctx, c, requestTimeout+wait, "/v1/tasks/"+url.PathEscape(id), reading(ctx, q))
 }
 
 // Wait blocks until a task finishes or ctx is done, and returns the task.
@@ -319,48 +319,48 @@ func (c *Client) Wait(ctx context.Context, id string) (api.Task, error) {
 
 // Tasks lists a page of tasks.
 func (c *Client) Tasks(ctx context.Context, f api.TaskFilter) (api.TaskPage, error) {
-	return get[api.TaskPage](ctx, c, answerWithin, "/v1/tasks", reading(ctx, query("state", strings.Join(f.States, ","), "fleet_id", f.FleetID, "action", f.Action,
+	return get[api.TaskPage](ctx, c, requestTimeout, "/v1/tasks", reading(ctx, query("state", strings.Join(f.States, ","), "fleet_id", f.FleetID, "action", f.Action,
 		"target", f.Target, "agent_id", f.AgentID, "session_id", f.SessionID, "rollback_failed", onlyTrue(f.RollbackFailed), "limit", strconv.Itoa(f.Limit), "cursor", f.Cursor, "last", strconv.Itoa(f.Last))))
 }
 
 // Why explains a task's state and why it is waiting.
 func (c *Client) Why(ctx context.Context, id string) (api.Why, error) {
-	return get[api.Why](ctx, c, answerWithin, "/v1/tasks/"+url.PathEscape(id)+"/why", nil)
+	return get[api.Why](ctx, c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/why", nil)
 }
 
 // Cancel cancels a task.
 func (c *Client) Cancel(ctx context.Context, id, reason string) (api.Task, error) {
-	return post[api.Task](ctx, c, answerWithin, "/v1/tasks/"+url.PathEscape(id)+"/cancel", map[string]string{"reason": reason})
+	return post[api.Task](ctx, c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/cancel", map[string]string{"reason": reason})
 }
 
 // Retry requeues a task that finished without completing.
 func (c *Client) Retry(ctx context.Context, id string) (api.Task, error) {
-	return post[api.Task](ctx, c, answerWithin, "/v1/tasks/"+url.PathEscape(id)+"/retry", struct{}{})
+	return post[api.Task](ctx, c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/retry", struct{}{})
 }
 
 // Erase deletes the payload of a finished task.
 func (c *Client) Erase(ctx context.Context, id, reason string) (api.Task, error) {
-	return post[api.Task](ctx, c, answerWithin, "/v1/tasks/"+url.PathEscape(id)+"/erase", map[string]string{"reason": reason})
+	return post[api.Task](ctx, c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/erase", map[string]string{"reason": reason})
 }
 
 // Lease leases ready tasks for an agent.
 func (c *Client) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, error) {
-	return post[api.Leases](ctx, c, answerWithin+time.Duration(req.WaitSeconds*float64(time.Second)), "/v1/leases", req)
+	return post[api.Leases](ctx, c, requestTimeout+time.Duration(req.WaitSeconds*float64(time.Second)), "/v1/leases", req)
 }
 
 // Renew extends a lease. Start and Progress also extend it.
 func (c *Client) Renew(ctx context.Context, id string, cl api.Claim) (api.Renewal, error) {
-	return post[api.Renewal](ctx, c, answerWithin, "/v1/tasks/"+url.PathEscape(id)+"/renew", cl)
+	return post[api.Renewal](ctx, c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/renew", cl)
 }
 
 // Start marks a leased task as running.
 func (c *Client) Start(ctx context.Context, id string, cl api.Claim) (api.Renewal, error) {
-	return post[api.Renewal](ctx, c, answerWithin, "/v1/tasks/"+url.PathEscape(id)+"/start", cl)
+	return post[api.Renewal](ctx, c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/start", cl)
 }
 
 // Progress reports progress on a leased task.
 func (c *Client) Progress(ctx context.Context, id string, cl api.Claim) (api.Renewal, error) {
-	return post[api.Renewal](ctx, c, answerWithin, "/v1/tasks/"+url.PathEscape(id)+"/progress", cl)
+	return post[api.Renewal](ctx, c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/progress", cl)
 }
 
 // Settle reports the outcomes of up to api.MaxBatch leased tasks and returns one verdict per task,
@@ -369,7 +369,7 @@ func (c *Client) Settle(ctx context.Context, agentID string, list []api.Settleme
 	return each(ctx, c, list, func(list []api.Settlement) ([]api.SettleVerdict, error) {
 		v, err := post[struct {
 			Outcomes []api.SettleVerdict `json:"outcomes"`
-		}](ctx, c, answerWithin, "/v1/leases/settle", map[string]any{"agent_id": agentID, "outcomes": list})
+		}](ctx, c, requestTimeout, "/v1/leases/settle", map[string]any{"agent_id": agentID, "outcomes": list})
 		return v.Outcomes, err
 	}, func(v api.SettleVerdict) *api.Error { return v.Error })
 }

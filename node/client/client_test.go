@@ -73,8 +73,8 @@ func TestNextNode(t *testing.T) {
 			t.Fatalf("%+v, %v", task, err)
 		}
 	}
-	if c.book.here().url != url || n.Load() != 2 {
-		t.Errorf("the node that answered is not kept: at %s after %d requests", c.book.here().url, n.Load())
+	if c.book.current().url != url || n.Load() != 2 {
+		t.Errorf("the node that answered is not kept: at %s after %d requests", c.book.current().url, n.Load())
 	}
 }
 
@@ -138,7 +138,7 @@ func TestRefusal(t *testing.T) {
 	}
 }
 
-func TestNotAProblem(t *testing.T) {
+func TestNonProblemResponse(t *testing.T) {
 	url, _ := node(t, func(_ int, w http.ResponseWriter, _ *http.Request) { http.Error(w, "<html>", 404) })
 	_, err := dial(t, 0, url).Cluster(t.Context())
 	var e *api.Error
@@ -181,7 +181,7 @@ func TestProxy(t *testing.T) {
 
 // On timeout, the client returns a node's error response rather than another node's connection
 // error.
-func TestPatience(t *testing.T) {
+func TestRetryTimeout(t *testing.T) {
 	url, n := node(t, func(_ int, w http.ResponseWriter, _ *http.Request) {
 		problem(w, api.Errorf(503, 5, "not_formed", api.RetryLater, "waiting"))
 	})

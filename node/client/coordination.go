@@ -17,7 +17,7 @@ func (c *Client) StandForLeader(ctx context.Context, in api.Candidacy, wait time
 
 // FleetHeartbeat reports that an agent is alive, and returns its fleet's leader.
 func (c *Client) FleetHeartbeat(ctx context.Context, fleet, agent string, h api.Heartbeat) (api.FleetHeartbeat, error) {
-	return post[api.FleetHeartbeat](ctx, c, answerWithin, "/v1/coordination/heartbeat", struct {
+	return post[api.FleetHeartbeat](ctx, c, requestTimeout, "/v1/coordination/heartbeat", struct {
 		AgentID string `json:"agent_id"`
 		FleetID string `json:"fleet_id,omitempty"`
 		api.Heartbeat
@@ -33,10 +33,10 @@ func (c *Client) Resign(ctx context.Context, fleet, agent string) (api.FleetLead
 
 // FleetLeaders returns the leader of fleet, or of every fleet if fleet is empty.
 func (c *Client) FleetLeaders(ctx context.Context, fleet string) (api.FleetLeaders, error) {
-	return get[api.FleetLeaders](ctx, c, answerWithin, "/v1/coordination/leaders", reading(ctx, query("fleet_id", fleet)))
+	return get[api.FleetLeaders](ctx, c, requestTimeout, "/v1/coordination/leaders", reading(ctx, query("fleet_id", fleet)))
 }
 
 // Distribute submits tasks to a fleet as its leader. It fails if the leader's term has ended.
 func (c *Client) Distribute(ctx context.Context, d api.Distribution) (api.Distributed, error) {
-	return post[api.Distributed](ctx, c, answerWithin, "/v1/coordination/distribute-work", d)
+	return post[api.Distributed](ctx, c, requestTimeout, "/v1/coordination/distribute-work", d)
 }

@@ -8,21 +8,21 @@ import (
 
 // PutCredential creates or replaces a secret that agents can use but not read.
 func (c *Client) PutCredential(ctx context.Context, in api.NewCredential) (out api.Credential, err error) {
-	err = c.call(ctx, answerWithin, "PUT", "/v1/credentials/"+segment(in.Name), in, &out)
+	err = c.call(ctx, requestTimeout, "PUT", "/v1/credentials/"+segment(in.Name), in, &out)
 	return out, err
 }
 
 // Credentials lists the credentials, without their secrets.
 func (c *Client) Credentials(ctx context.Context) (api.CredentialList, error) {
-	return get[api.CredentialList](ctx, c, answerWithin, "/v1/credentials", nil)
+	return get[api.CredentialList](ctx, c, requestTimeout, "/v1/credentials", nil)
 }
 
 // Credential returns one credential without its secret.
 func (c *Client) Credential(ctx context.Context, name string) (api.Credential, error) {
-	return get[api.Credential](ctx, c, answerWithin, "/v1/credentials/"+segment(name), nil)
+	return get[api.Credential](ctx, c, requestTimeout, "/v1/credentials/"+segment(name), nil)
 }
 
 // RemoveCredential deletes a credential.
 func (c *Client) RemoveCredential(ctx context.Context, name string) error {
-	return c.call(ctx, answerWithin, "DELETE", "/v1/credentials/"+segment(name), nil, nil)
+	return c.call(ctx, requestTimeout, "DELETE", "/v1/credentials/"+segment(name), nil, nil)
 }

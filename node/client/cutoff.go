@@ -10,8 +10,8 @@ import (
 // do this themselves. The value is empty if the node does not provide one, as in older
 // releases.
 func (c *Client) Cutoff(ctx context.Context, s api.CutoffScope) (string, error) {
-	v, err := get[api.Cutoff](ctx, c, answerWithin, "/v1/cutoff", query("leaders", onlyTrue(s.Leaders), "reservation_id", s.ReservationID, "repository", s.Repository))
-	if err != nil && repeatable(err) {
+	v, err := get[api.Cutoff](ctx, c, requestTimeout, "/v1/cutoff", query("leaders", onlyTrue(s.Leaders), "reservation_id", s.ReservationID, "repository", s.Repository))
+	if err != nil && retryable(err) {
 		return "", err
 	}
 	return v.Cutoff, nil // a rejected token or scope is reported by the request that follows
@@ -25,7 +25,7 @@ func (c *Client) callWithCutoff(ctx context.Context, s api.CutoffScope, method, 
 		return err
 	}
 	if cutoff == "" {
-		return c.call(ctx, answerWithin, method, path, in, out)
+		return c.call(ctx, requestTimeout, method, path, in, out)
 	}
-	return c.call(ctx, answerWithin, method, path, in, out, api.CutoffHeader, cutoff)
+	return c.call(ctx, requestTimeout, method, path, in, out, api.CutoffHeader, cutoff)
 }

@@ -119,7 +119,7 @@ type renewFunc func(ctx context.Context) (sent time.Time, err error)
 
 // confirm renews the lease before the handler starts. After an error the handler must not run.
 func (k *leaseClock) confirm(renew renewFunc) error {
-	ctx, cancel := context.WithTimeout(k.Context, max(k.usable, answerWithin))
+	ctx, cancel := context.WithTimeout(k.Context, max(k.usable, requestTimeout))
 	defer cancel()
 	for {
 		sent, err := renew(ctx)

@@ -23,19 +23,19 @@ import (
 	"github.com/quorate/quorate/node/api/wire"
 )
 
-// errNoLine indicates that a node, or a proxy in front of it, supports only HTTP.
-var errNoLine = errors.New("client: the node does not support framed connections")
+// errNoUpgrade indicates that a node, or a proxy in front of it, supports only HTTP.
+var errNoUpgrade = errors.New("client: the node does not support framed connections")
 
-// linked is a message stream over a framed connection. It has the same methods as a Connect stream.
-type linked[Out, In any] struct {
+// framedStream is a message stream over a framed connection. It has the same methods as a Connect stream.
+type framedStream[Out, In any] struct {
 	l      *line.Conn
 	header http.Header // the upgrade response's header
 	free   func() bool // stops the callback that closes the connection when the context is done
 }
 
-// withoutLine is how long the client uses HTTP/2 after a failed upgrade before it tries again. The
+// upgradeRetryInterval is how long the client uses HTTP/2 after a failed upgrade before it tries again. The
 // node may have been updated in the meantime.
-const withoutLine = 10 * time.Minute
+const upgradeRetryInterval = 10 * time.Minute
 
 // link is a bidirectional stream of the Work service.
 type link[Out, In any] interface {
@@ -48,15 +48,15 @@ type link[Out, In any] interface {
 
 // open opens a stream to a node. It uses a framed connection if Config.Lines is set and the node
 // supports it, and HTTP/2 otherwise.
-func open[Out, In any](ctx context.Context, c *Client, l *lane, base, path string) (link[Out, In], error) {
+func open[Out, In any](ctx context.Context, c *Client, l *streamConn, base, path string) (link[Out, In], error) {
 	h := http.Header{}
 	c.head(h)
-	if c.lines && (l.without != base || time.Since(l.asked) > withoutLine) {
-		st, err := lineTo[Out, In](ctx, l, base, path, h)
+	if c.lines && (l.without != base || time.Since(l.asked) > upgradeRetryInterval) {
+		st, err := openFramed[Out, In](ctx, l, base, path, h)
 		if err == nil {
 			return st, nil
 		}
-		if !errors.Is(err, errNoLine) {
+		if !errors.Is(err, errNoUpgrade) {
 			return nil, err
 		}
 	}
@@ -65,9 +65,9 @@ func open[Out, In any](ctx context.Context, c *Client, l *lane, base, path strin
 	return st, nil
 }
 
-// lineTo opens a framed connection with an HTTP/1.1 upgrade.
-func lineTo[Out, In any](ctx context.Context, l *lane, base, path string, h http.Header) (*linked[Out, In], error) {
-	opening, cancel := context.WithTimeout(ctx, answerWithin)
+// openFramed opens a framed connection with an HTTP/1.1 upgrade.
+func openFramed[Out, In any](ctx context.Context, l *streamConn, base, path string, h http.Header) (*framedStream[Out, In], error) {
+	opening, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	conn, err := l.dial(opening, base)
 	if err != nil {
@@ -91,18 +91,18 @@ func lineTo[Out, In any](ctx context.Context, l *lane, base, path string, h http
 		conn.Close()
 		l.without, l.asked = base, time.Now() // a proxy may silently drop the upgrade
 		if opening.Err() == nil {
-			err = errNoLine // an HTTP/2-only server disconnects or responds in HTTP/2
+			err = errNoUpgrade // an HTTP/2-only server disconnects or responds in HTTP/2
 		}
 		return nil, err
 	}
 	if resp.StatusCode != http.StatusSwitchingProtocols {
 		defer conn.Close()
-		if err = refused(resp); errors.Is(err, errNoLine) {
+		if err = refused(resp); errors.Is(err, errNoUpgrade) {
 			l.without, l.asked = base, time.Now()
 		}
 		return nil, err
 	}
-	s := &linked[Out, In]{l: line.New(conn, in, maxMessageBytes, line.ClientTimes, nil), header: resp.Header}
+	s := &framedStream[Out, In]{l: line.New(conn, in, maxMessageBytes, line.ClientTimes, nil), header: resp.Header}
 	s.free = context.AfterFunc(ctx, func() {
 		_ = s.l.SetWriteDeadline(time.Now().Add(time.Second))
 		_ = s.l.End(nil)
@@ -111,18 +111,18 @@ func lineTo[Out, In any](ctx context.Context, l *lane, base, path string, h http
 	return s, nil
 }
 
-// refused returns the API error in a failed upgrade's response, or errNoLine if it has none.
+// refused returns the API error in a failed upgrade's response, or errNoUpgrade if it has none.
 func refused(resp *http.Response) error {
 	b, err := io.ReadAll(io.LimitReader(resp.Body, 64<<10))
 	e := &api.Error{}
 	if err != nil || json.Unmarshal(b, e) != nil || e.Code == "" || e.Status != resp.StatusCode {
-		return errNoLine
+		return errNoUpgrade
 	}
 	return e
 }
 
 // dial opens a connection to a node.
-func (l *lane) dial(ctx context.Context, base string) (net.Conn, error) {
+func (l *streamConn) dial(ctx context.Context, base string) (net.Conn, error) {
 	u, err := url.Parse(base)
 	if err != nil {
 		return nil, err
@@ -142,7 +142,7 @@ func (l *lane) dial(ctx context.Context, base string) (net.Conn, error) {
 	if cfg.NextProtos = []string{"http/1.1"}; cfg.ServerName == "" {
 		cfg.ServerName = strings.TrimSuffix(u.Hostname(), ".")
 	}
-	shake, cancel := context.WithTimeout(ctx, shakeWithin)
+	shake, cancel := context.WithTimeout(ctx, tlsHandshakeTimeout)
 	defer cancel()
 	secured := tls.Client(conn, cfg)
 	if err := secured.HandshakeContext(shake); err != nil {
@@ -154,7 +154,7 @@ func (l *lane) dial(ctx context.Context, base string) (net.Conn, error) {
 
 // Send sends a message. It returns io.EOF if the node has ended the stream; Receive then returns
 // the reason.
-func (s *linked[Out, In]) Send(m *Out) error {
+func (s *framedStream[Out, In]) Send(m *Out) error {
 	if m == nil {
 		return nil // Connect streams use Send(nil) to flush their headers
 	}
@@ -167,7 +167,7 @@ func (s *linked[Out, In]) Send(m *Out) error {
 
 // Receive returns the next message. When the node ends the stream, it returns the node's error or
 // io.EOF.
-func (s *linked[Out, In]) Receive() (*In, error) {
+func (s *framedStream[Out, In]) Receive() (*In, error) {
 	b, err := s.l.Receive()
 	if errors.Is(err, line.ErrSilent) { // the link may work one way, and a plain close would mean that this process has exited
 		reason, _ := proto.Marshal(&pb.Problem{Detail: err.Error()})
@@ -192,13 +192,13 @@ func (s *linked[Out, In]) Receive() (*In, error) {
 }
 
 // ResponseHeader returns the header of the upgrade response.
-func (s *linked[Out, In]) ResponseHeader() http.Header { return s.header }
+func (s *framedStream[Out, In]) ResponseHeader() http.Header { return s.header }
 
 // CloseRequest closes the sending side of the stream.
-func (s *linked[Out, In]) CloseRequest() error { return s.l.End(nil) }
+func (s *framedStream[Out, In]) CloseRequest() error { return s.l.End(nil) }
 
 // CloseResponse closes the connection.
-func (s *linked[Out, In]) CloseResponse() error {
+func (s *framedStream[Out, In]) CloseResponse() error {
 	s.free()
 	return s.l.Close()
 }

@@ -15,10 +15,10 @@ func (c *Client) Log(ctx context.Context, id, after string, wait time.Duration) 
 	if wait = max(min(wait, time.Minute), 0); wait > 0 {
 		q.Set("wait", wait.String())
 	}
-	return get[api.TaskLog](ctx, c, answerWithin+wait, "/v1/tasks/"+url.PathEscape(id)+"/logs", q)
+	return get[api.TaskLog](ctx, c, requestTimeout+wait, "/v1/tasks/"+url.PathEscape(id)+"/logs", q)
 }
 
 // AppendLog appends output to a leased task's log.
 func (c *Client) AppendLog(ctx context.Context, id string, p api.LogPiece) (api.LogKept, error) {
-	return post[api.LogKept](ctx, c, answerWithin, "/v1/tasks/"+url.PathEscape(id)+"/logs", p)
+	return post[api.LogKept](ctx, c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/logs", p)
 }

@@ -14,7 +14,7 @@ func (c *Client) SendMessage(ctx context.Context, m api.Envelope) (api.Sent, err
 	if m.MessageID == "" {
 		m.MessageID = newKey()
 	}
-	return post[api.Sent](ctx, c, answerWithin, "/v1/messages", m)
+	return post[api.Sent](ctx, c, requestTimeout, "/v1/messages", m)
 }
 
 // Messages lists a recipient's unread messages without marking them as read.
@@ -26,10 +26,10 @@ func (c *Client) Messages(ctx context.Context, f api.MessageFilter) (api.Message
 	if f.Limit > 0 {
 		q.Set("limit", strconv.Itoa(f.Limit))
 	}
-	return get[api.MessageList](ctx, c, answerWithin, "/v1/messages", q)
+	return get[api.MessageList](ctx, c, requestTimeout, "/v1/messages", q)
 }
 
 // ReadMessages marks a recipient's messages as read, which deletes them.
 func (c *Client) ReadMessages(ctx context.Context, recipient string, ids ...string) error {
-	return c.call(ctx, answerWithin, "POST", "/v1/messages/read", api.MessagesRead{Recipient: recipient, MessageIDs: ids}, nil)
+	return c.call(ctx, requestTimeout, "POST", "/v1/messages/read", api.MessagesRead{Recipient: recipient, MessageIDs: ids}, nil)
 }

@@ -13,7 +13,7 @@ import (
 
 // A node without a quorum waits for a leader until the caller's timeout. The caller then gives up
 // without retrying.
-func TestPatienceIsKept(t *testing.T) {
+func TestTimeoutIsHonoured(t *testing.T) {
 	t.Parallel()
 	var asked atomic.Int32
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

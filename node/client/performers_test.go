@@ -17,7 +17,7 @@ import (
 
 // A task that is reassigned before its revocation arrives runs once, at its newest epoch. All
 // credit is returned.
-func TestPerformersGivenAgain(t *testing.T) {
+func TestPerformersReassigned(t *testing.T) {
 	t.Parallel()
 	const credit = 6
 	eachPerformer(t, 1, credit, func(t *testing.T, f *fakeNode, stop func()) {
@@ -49,7 +49,7 @@ func TestPerformersGivenAgain(t *testing.T) {
 
 // A task reassigned to a stopping agent is returned. The agent exits as soon as the earlier handler
 // returns.
-func TestPerformersGivenAgainStopping(t *testing.T) {
+func TestPerformersReassignedWhileStopping(t *testing.T) {
 	t.Parallel()
 	eachPerformer(t, 1, 2, func(t *testing.T, f *fakeNode, stop func()) {
 		s := f.session()
@@ -77,7 +77,7 @@ func TestPerformersGivenAgainStopping(t *testing.T) {
 
 // Each deferred settlement is retried after the delay that the node requested for it, or with
 // exponential backoff if there is none.
-func TestPerformersLater(t *testing.T) {
+func TestPerformersDeferredSettlement(t *testing.T) {
 	t.Parallel()
 	eachPerformer(t, 2, 2, func(t *testing.T, f *fakeNode, stop func()) {
 		s := f.session()
@@ -284,7 +284,7 @@ func TestPerformersRecalledThenRevoked(t *testing.T) {
 }
 
 // A stopping agent exits even if no node responds.
-func TestPerformersNobodyThere(t *testing.T) {
+func TestPerformersStopWithoutNode(t *testing.T) {
 	t.Parallel()
 	var stops sync.WaitGroup // concurrently, because each takes its drain time plus ten seconds
 	for _, p := range performers {

@@ -10,7 +10,7 @@ import (
 // ReportPitfall records a problem with a tool, and its fix. Other agents receive it with matching
 // tasks.
 func (c *Client) ReportPitfall(ctx context.Context, p api.NewPitfall) (api.Pitfall, error) {
-	return post[api.Pitfall](ctx, c, answerWithin, "/v1/pitfalls", p)
+	return post[api.Pitfall](ctx, c, requestTimeout, "/v1/pitfalls", p)
 }
 
 // Pitfalls searches the reported pitfalls.
@@ -19,7 +19,7 @@ func (c *Client) Pitfalls(ctx context.Context, f api.PitfallFilter) (api.Pitfall
 	if f.Limit > 0 {
 		q.Set("limit", strconv.Itoa(f.Limit))
 	}
-	return get[api.PitfallList](ctx, c, answerWithin, "/v1/pitfalls", reading(ctx, q))
+	return get[api.PitfallList](ctx, c, requestTimeout, "/v1/pitfalls", reading(ctx, q))
 }
 
 // RemovePitfall deletes a pitfall.
@@ -28,5 +28,5 @@ func (c *Client) RemovePitfall(ctx context.Context, id, reason string) error {
 	if q := query("reason", reason); len(q) > 0 {
 		path += "?" + q.Encode()
 	}
-	return c.call(ctx, answerWithin, "DELETE", path, nil, nil)
+	return c.call(ctx, requestTimeout, "DELETE", path, nil, nil)
 }

@@ -47,7 +47,7 @@ func (r renewal) send(ctx context.Context, next func() Renewer) (time.Time, erro
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	responses := make(chan response)
-	hedge, pause := min(max(r.every/4, minHedge), maxHedge), firstPause
+	hedge, pause := min(max(r.every/4, minHedge), maxHedge), minBackoff
 	again := time.NewTimer(0)
 	defer again.Stop()
 	var last error
@@ -98,8 +98,8 @@ func leaseRefused(err error) bool {
 // nodeRenewer sends a request to one node, and prefers that node from then on if it acknowledges.
 type nodeRenewer struct {
 	c         *Client
-	at        *place
-	preferred *atomic.Pointer[place]
+	at        *endpoint
+	preferred *atomic.Pointer[endpoint]
 }
 
 // Start implements Renewer.
@@ -117,7 +117,7 @@ func (n nodeRenewer) post(ctx context.Context, id, verb string, claim api.Claim)
 	if err != nil {
 		return r, err
 	}
-	if err = n.c.attempt(ctx, answerWithin, n.at, http.MethodPost, "/v1/tasks/"+segment(id)+verb, body, &r); err == nil {
+	if err = n.c.attempt(ctx, requestTimeout, n.at, http.MethodPost, "/v1/tasks/"+segment(id)+verb, body, &r); err == nil {
 		n.preferred.Store(n.at)
 	}
 	return r, err
@@ -125,8 +125,8 @@ func (n nodeRenewer) post(ctx context.Context, id, verb string, claim api.Claim)
 
 // renewAnywhere sends r to the preferred node, and then to each of the others in turn.
 // It skips none: a node that was unreachable a moment ago may be the only one left.
-func (c *Client) renewAnywhere(ctx context.Context, preferred *atomic.Pointer[place], r renewal) (time.Time, error) {
-	nodes := c.book.places()
+func (c *Client) renewAnywhere(ctx context.Context, preferred *atomic.Pointer[endpoint], r renewal) (time.Time, error) {
+	nodes := c.book.endpoints()
 	i := max(slices.Index(nodes, preferred.Load()), 0) - 1
 	return r.send(ctx, func() Renewer {
 		i++

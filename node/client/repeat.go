@@ -13,22 +13,22 @@ import (
 
 // Backoff between rounds of retries. It doubles, with jitter.
 const (
-	firstPause = 20 * time.Millisecond
-	lastPause  = time.Second
-	askedPause = 10 * time.Second // cap on a delay requested by a node
+	minBackoff    = 20 * time.Millisecond
+	maxBackoff    = time.Second
+	maxRetryAfter = 10 * time.Second // cap on a delay requested by a node
 )
 
 // Timeouts of one attempt, in addition to any long-poll wait.
 const (
-	answerWithin = 15 * time.Second
-	longestWait  = time.Minute      // longest long-poll wait
-	nodeWaits    = 10 * time.Second // how long a node waits for a shard to get a leader
-	verifyWithin = 30 * time.Minute // verification re-reads the audit log from disk
+	requestTimeout = 15 * time.Second
+	longestWait    = time.Minute      // longest long-poll wait
+	nodeWaits      = 10 * time.Second // how long a node waits for a shard to get a leader
+	verifyTimeout  = 30 * time.Minute // verification re-reads the audit log from disk
 )
 
-// repeatable reports whether an operation that failed with err can be retried: either it was not
+// retryable reports whether an operation that failed with err can be retried: either it was not
 // executed, or repeating it is harmless.
-func repeatable(err error) bool {
+func retryable(err error) bool {
 	var e *api.Error
 	if !errors.As(err, &e) {
 		return true // the connection broke; every operation here is idempotent
@@ -51,25 +51,25 @@ func notFound(err error) bool {
 	return errors.As(err, &e) && e.Status == http.StatusNotFound
 }
 
-// rounds implements exponential backoff between rounds of retries.
-type rounds struct {
+// backoff implements exponential backoff between rounds of retries.
+type backoff struct {
 	patience time.Duration // 0: retry until the context is done
 	pause    time.Duration
 	since    time.Time // start of patience; moved to the first failure if zero or later
 }
 
 // again waits for the next round. It returns false if ctx is done or patience has run out.
-func (r *rounds) again(ctx context.Context, err error) bool {
+func (r *backoff) again(ctx context.Context, err error) bool {
 	now := time.Now()
 	if r.since.IsZero() || r.since.After(now) {
 		r.since = now
 	}
-	r.pause = max(r.pause, firstPause)
+	r.pause = max(r.pause, minBackoff)
 	wait := r.pause/2 + rand.N(r.pause/2)
-	r.pause = min(2*r.pause, lastPause)
+	r.pause = min(2*r.pause, maxBackoff)
 	var e *api.Error
 	if errors.As(err, &e) {
-		wait = max(wait, min(time.Duration(e.After)*time.Millisecond, askedPause))
+		wait = max(wait, min(time.Duration(e.After)*time.Millisecond, maxRetryAfter))
 	}
 	if r.patience > 0 && now.Add(wait).Sub(r.since) > r.patience {
 		return false
@@ -91,25 +91,25 @@ func (c *Client) call(ctx context.Context, within time.Duration, method, path st
 	if err != nil {
 		return err
 	}
-	r := rounds{patience: c.patience, since: time.Now().Add(within - answerWithin)}
+	r := backoff{patience: c.patience, since: time.Now().Add(within - requestTimeout)}
 	begun := false // an earlier attempt may have taken effect
 	for {
 		var last error
-		for range c.book.places() {
-			at := c.book.here()
+		for range c.book.endpoints() {
+			at := c.book.current()
 			err := c.attempt(ctx, within, at, method, path, body, out, header...)
 			if begun && method == http.MethodDelete && notFound(err) {
 				return nil // the earlier attempt deleted it
 			}
-			if err == nil || !repeatable(err) {
+			if err == nil || !retryable(err) {
 				return err
 			}
 			begun = begun || mayBeDone(err)
-			last = better(last, err)
+			last = preferAPIError(last, err)
 			if ctx.Err() != nil {
 				return ended(ctx, last)
 			}
-			if err = c.book.pass(at, err); !repeatable(err) {
+			if err = c.book.failover(at, err); !retryable(err) {
 				return err
 			}
 		}
@@ -119,9 +119,9 @@ func (c *Client) call(ctx context.Context, within time.Duration, method, path st
 	}
 }
 
-// better returns the more informative error. It prefers an API error to a connection error, and
+// preferAPIError returns the more informative error. It prefers an API error to a connection error, and
 // otherwise b.
-func better(a, b error) error {
+func preferAPIError(a, b error) error {
 	if errors.As(a, new(*api.Error)) && !errors.As(b, new(*api.Error)) {
 		return a
 	}
@@ -148,7 +148,7 @@ func ended(ctx context.Context, last error) error {
 // each sends a batch, then resends the items with a retryable verdict until patience runs out or
 // ctx is done.
 func each[I, V any](ctx context.Context, c *Client, items []I, send func([]I) ([]V, error), refusal func(V) *api.Error) ([]V, error) {
-	r := rounds{patience: c.patience, since: time.Now()}
+	r := backoff{patience: c.patience, since: time.Now()}
 	verdicts, err := send(items)
 	if err != nil {
 		return nil, err
@@ -161,7 +161,7 @@ func each[I, V any](ctx context.Context, c *Client, items []I, send func([]I) ([
 		var rest []I
 		var why error
 		for i, v := range verdicts {
-			if e := refusal(v); e != nil && repeatable(e) {
+			if e := refusal(v); e != nil && retryable(e) {
 				open, rest, why = append(open, i), append(rest, items[i]), e
 			}
 		}

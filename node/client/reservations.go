@@ -31,7 +31,7 @@ func waiting(path string, wait time.Duration) (string, time.Duration) {
 	if wait = max(min(wait, time.Minute), 0); wait > 0 {
 		path += "?wait=" + wait.String()
 	}
-	return path, answerWithin + wait
+	return path, requestTimeout + wait
 }
 
 // Reservation returns a reservation. It waits up to wait (at most a minute) for a queued one to be
@@ -50,7 +50,7 @@ func (c *Client) Reservations(ctx context.Context, f api.ReservationFilter) (api
 	if f.Cursor != "" {
 		q.Set("cursor", f.Cursor)
 	}
-	return get[api.ReservationPage](ctx, c, answerWithin, "/v1/reservations", q)
+	return get[api.ReservationPage](ctx, c, requestTimeout, "/v1/reservations", q)
 }
 
 func ofReservations(f api.ReservationFilter) url.Values {
@@ -60,7 +60,7 @@ func ofReservations(f api.ReservationFilter) url.Values {
 
 // RenewReservation extends a granted or queued reservation to ttl from now.
 func (c *Client) RenewReservation(ctx context.Context, id string, ttl time.Duration) (api.Reservation, error) {
-	return post[api.Reservation](ctx, c, answerWithin, "/v1/reservations/"+segment(id)+"/renew", api.ReservationRenewal{TTLSeconds: ttl.Seconds()})
+	return post[api.Reservation](ctx, c, requestTimeout, "/v1/reservations/"+segment(id)+"/renew", api.ReservationRenewal{TTLSeconds: ttl.Seconds()})
 }
 
 // Release releases a reservation. It succeeds if the reservation has already ended.
@@ -84,16 +84,16 @@ func (c *Client) ReleaseAll(ctx context.Context, f api.ReservationFilter, reason
 
 // ReservationRule returns a fleet's rule for resolving reservation conflicts.
 func (c *Client) ReservationRule(ctx context.Context, fleet string) (api.ReservationRule, error) {
-	return get[api.ReservationRule](ctx, c, answerWithin, "/v1/fleets/"+segment(fleet)+"/reservations", nil)
+	return get[api.ReservationRule](ctx, c, requestTimeout, "/v1/fleets/"+segment(fleet)+"/reservations", nil)
 }
 
 // SetReservationRule sets the conflict rule for a fleet's new reservations.
 func (c *Client) SetReservationRule(ctx context.Context, r api.ReservationRule) (out api.ReservationRule, err error) {
-	err = c.call(ctx, answerWithin, "PUT", "/v1/fleets/"+segment(r.FleetID)+"/reservations", r, &out)
+	err = c.call(ctx, requestTimeout, "PUT", "/v1/fleets/"+segment(r.FleetID)+"/reservations", r, &out)
 	return out, err
 }
 
 // RemoveReservationRule deletes a fleet's rule, so that the default applies.
 func (c *Client) RemoveReservationRule(ctx context.Context, fleet string) error {
-	return c.call(ctx, answerWithin, "DELETE", "/v1/fleets/"+segment(fleet)+"/reservations", nil, nil)
+	return c.call(ctx, requestTimeout, "DELETE", "/v1/fleets/"+segment(fleet)+"/reservations", nil, nil)
 }

@@ -100,12 +100,12 @@ type postponed struct {
 
 // postpone schedules a settlement for a retry, with backoff. Call with the lock held.
 func (w *worker) postpone(s api.Settlement, e *api.Error) {
-	pause := lastPause
+	pause := maxBackoff
 	if h := w.mu.held[s.TaskID]; h != nil && h.epoch == s.Epoch {
-		h.pause = min(max(2*h.pause, firstPause), lastPause)
+		h.pause = min(max(2*h.pause, minBackoff), maxBackoff)
 		pause = h.pause
 	}
-	wait := max(pause/2+rand.N(pause/2), min(time.Duration(e.After)*time.Millisecond, askedPause))
+	wait := max(pause/2+rand.N(pause/2), min(time.Duration(e.After)*time.Millisecond, maxRetryAfter))
 	w.mu.later = append(w.mu.later, postponed{s, time.Now().Add(wait)})
 	w.resumeIn(wait)
 }

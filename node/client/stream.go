@@ -15,9 +15,9 @@ import (
 // maxMessageBytes is the maximum size of a message from a node.
 const maxMessageBytes = 16 << 20
 
-// lane is a dedicated connection for one stream, which avoids head-of-line blocking by other
+// streamConn is a dedicated connection for one stream, which avoids head-of-line blocking by other
 // streams.
-type lane struct {
+type streamConn struct {
 	transport *http.Transport
 	http      *http.Client
 	without   string    // the last node that did not support framed connections
@@ -29,19 +29,19 @@ type submitStream = link[wire.SubmitRequest, wire.SubmitResponse]
 var streamOptions = connect.WithClientOptions(connect.WithCodec(wire.Proto{}), connect.WithReadMaxBytes(maxMessageBytes),
 	connect.WithAcceptCompression("gzip", nil, nil))
 
-func (c *Client) lane() *lane {
+func (c *Client) lane() *streamConn {
 	p := new(http.Protocols)
 	p.SetHTTP2(true)
 	p.SetUnencryptedHTTP2(true)
 	t := &http.Transport{Protocols: p, DisableCompression: true,
-		TLSClientConfig: c.tls.Clone(), TLSHandshakeTimeout: shakeWithin, // cloned because a transport modifies it
+		TLSClientConfig: c.tls.Clone(), TLSHandshakeTimeout: tlsHandshakeTimeout, // cloned because a transport modifies it
 		DialContext: c.dial,
 		HTTP2: &http.HTTP2Config{MaxReadFrameSize: 256 << 10, MaxReceiveBufferPerStream: 4<<20 - 1, SendPingTimeout: 5 * time.Second,
 			PingTimeout: 5 * time.Second, WriteByteTimeout: 20 * time.Second}}
-	return &lane{transport: t, http: &http.Client{Transport: t}}
+	return &streamConn{transport: t, http: &http.Client{Transport: t}}
 }
 
-func (l *lane) close() { l.transport.CloseIdleConnections() }
+func (l *streamConn) close() { l.transport.CloseIdleConnections() }
 
 // head sets the caller's name and token, and requests the node list if a refresh is due.
 func (c *Client) head(h http.Header) {
@@ -51,7 +51,7 @@ func (c *Client) head(h http.Header) {
 	if c.token != "" {
 		h.Set("Authorization", "Bearer "+c.token)
 	}
-	c.book.ask(h)
+	c.book.requestNodeList(h)
 }
 
 // problemOf returns the API error with which a stream ended, or err if there is none.

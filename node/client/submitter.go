@@ -41,14 +41,14 @@ type Submitter struct {
 
 // submission is a caller's batch, or a part of it.
 type submission struct {
-	specs    []api.TaskSpec
-	verdicts []api.SubmitVerdict
-	err      error
-	given    bool          // the caller stopped waiting
-	bytes    int           // size of specs
-	once     bool          // has no idempotency keys, so it must not be resent
-	alone    bool          // was in a rejected message; sent alone to find the oversized submission
-	done     chan struct{} // closed when verdicts or err is set
+	specs      []api.TaskSpec
+	verdicts   []api.SubmitVerdict
+	err        error
+	callerGone bool          // the caller stopped waiting
+	bytes      int           // size of specs
+	once       bool          // has no idempotency keys, so it must not be resent
+	alone      bool          // was in a rejected message; sent alone to find the oversized submission
+	done       chan struct{} // closed when verdicts or err is set
 }
 
 var errSubmitterClosed = errors.New("client: the submitter is closed")
@@ -82,10 +82,10 @@ func (s *Submitter) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.Sub
 	if len(specs) > api.MaxBatch {
 		return nil, api.Errorf(413, 2, "batch_too_large", api.RetryNo, "%d tasks in one call; the limit is %d", len(specs), api.MaxBatch)
 	}
-	if err := readable(specs...); err != nil {
+	if err := validateUTF8(specs...); err != nil {
 		return nil, err
 	}
-	once := giveKeys(specs)
+	once := assignKeys(specs)
 	return each(ctx, s.c, specs, func(specs []api.TaskSpec) ([]api.SubmitVerdict, error) { return s.once(ctx, specs, once) },
 		func(v api.SubmitVerdict) *api.Error {
 			if once && v.Error != nil && v.Error.Retry == api.RetrySameKey {
@@ -95,9 +95,9 @@ func (s *Submitter) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.Sub
 		})
 }
 
-// giveKeys generates missing idempotency keys. If all tasks are best_effort without a key, it
+// assignKeys generates missing idempotency keys. If all tasks are best_effort without a key, it
 // returns true instead: a key would delay their acknowledgement, so they are sent at most once.
-func giveKeys(specs []api.TaskSpec) (once bool) {
+func assignKeys(specs []api.TaskSpec) (once bool) {
 	once = !slices.ContainsFunc(specs, func(x api.TaskSpec) bool { return x.IdempotencyKey != "" || !bestEffort(x.Guarantee) })
 	for i := range specs {
 		if specs[i].IdempotencyKey == "" && !once {
@@ -133,7 +133,7 @@ func (s *Submitter) once(ctx context.Context, specs []api.TaskSpec, once bool) (
 		case <-ctx.Done():
 			s.mu.Lock()
 			for _, x := range parts {
-				x.given = true
+				x.callerGone = true
 			}
 			s.mu.Unlock()
 			return nil, ended(ctx, ctx.Err())
@@ -220,8 +220,8 @@ func (s *Submitter) poke() {
 func (s *Submitter) run(ctx context.Context) {
 	l := s.c.lane()
 	defer l.close()
-	at := turn{s.c.book, s.c.book.here()}
-	pause := rounds{}
+	at := nodeCursor{s.c.book, s.c.book.current()}
+	pause := backoff{}
 	for {
 		began := time.Now()
 		err := problemOf(s.stream(ctx, at.at, l, at.url()))
@@ -236,15 +236,15 @@ func (s *Submitter) run(ctx context.Context) {
 			return
 		}
 		at.next()
-		if time.Since(began) > worthwhile {
-			pause = rounds{}
+		if time.Since(began) > backoffResetAfter {
+			pause = backoff{}
 		}
 		pause.again(ctx, err)
 	}
 }
 
-// worthwhile is how long a stream must last for the reconnect backoff to reset.
-const worthwhile = 5 * time.Second
+// backoffResetAfter is how long a stream must last for the reconnect backoff to reset.
+const backoffResetAfter = 5 * time.Second
 
 // end fails all queued and future submissions with err.
 func (s *Submitter) end(err error) {
@@ -284,7 +284,7 @@ func (s *Submitter) requeue(err error) {
 			case x.once:
 				x.err = errSentOnce
 				close(x.done)
-			case !x.given:
+			case !x.callerGone:
 				again = append(again, x)
 			}
 		}
@@ -293,7 +293,7 @@ func (s *Submitter) requeue(err error) {
 	s.mu.queue = append(again, s.mu.queue...)
 }
 
-func (s *Submitter) stream(ctx context.Context, at *place, l *lane, url string) error {
+func (s *Submitter) stream(ctx context.Context, at *endpoint, l *streamConn, url string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	st, err := open[wire.SubmitRequest, wire.SubmitResponse](ctx, s.c, l, url, pb.WorkSubmitProcedure)
@@ -314,7 +314,7 @@ func (s *Submitter) stream(ctx context.Context, at *place, l *lane, url string) 
 	if errors.Is(werr, io.EOF) { // the node ended the stream; the reader gets the reason
 		select {
 		case <-ctx.Done():
-		case <-time.After(answerWithin):
+		case <-time.After(requestTimeout):
 		}
 	}
 	_ = st.CloseRequest()
@@ -355,7 +355,7 @@ func (s *Submitter) batch() (uint64, [][]api.TaskSpec) {
 	var list []*submission
 	count, bytes, taken := 0, 0, 0
 	for _, x := range s.mu.queue {
-		if x.given {
+		if x.callerGone {
 			taken++
 			continue
 		}
@@ -393,14 +393,14 @@ func (s *Submitter) suspect() bool {
 }
 
 // read delivers verdicts to the waiting callers.
-func (s *Submitter) read(at *place, st submitStream) error {
+func (s *Submitter) read(at *endpoint, st submitStream) error {
 	for first := true; ; first = false {
 		m, err := st.Receive()
 		if err != nil {
 			return err
 		}
 		if first {
-			s.c.book.answered(at, st.ResponseHeader())
+			s.c.book.recordResponse(at, st.ResponseHeader())
 		}
 		s.mu.Lock()
 		list := s.mu.flight[m.Seq]

@@ -21,7 +21,7 @@ func TestSentOnce(t *testing.T) {
 	s := &Submitter{}
 	keyed := &submission{done: make(chan struct{})}
 	once := &submission{once: true, done: make(chan struct{})}
-	left := &submission{given: true, done: make(chan struct{})}
+	left := &submission{callerGone: true, done: make(chan struct{})}
 	waiting := &submission{done: make(chan struct{})}
 	s.mu.flight = map[uint64][]*submission{7: {keyed, once, left}}
 	s.mu.queue = []*submission{waiting}
@@ -48,7 +48,7 @@ func TestKeys(t *testing.T) {
 		{"mixed", []api.TaskSpec{{Guarantee: "best_effort"}, {}}, []bool{true, true}},
 		{"one with a key", []api.TaskSpec{{Guarantee: "best_effort", IdempotencyKey: "k"}, {Guarantee: "atp-1"}}, []bool{true, true}},
 	} {
-		if once := giveKeys(tc.specs); once == tc.keys[0] {
+		if once := assignKeys(tc.specs); once == tc.keys[0] {
 			t.Errorf("%s: sent once %v", tc.name, once)
 		}
 		for i, s := range tc.specs {
@@ -61,7 +61,7 @@ func TestKeys(t *testing.T) {
 
 // After a node rejects a message as too large, the in-flight calls are resent one at a time. The
 // oversized call fails and batching resumes.
-func TestAlone(t *testing.T) {
+func TestOversizedCallIsIsolated(t *testing.T) {
 	s := &Submitter{wake: make(chan struct{}, 1)}
 	s.mu.flight = map[uint64][]*submission{}
 	one := func(name string) *submission {

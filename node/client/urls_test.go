@@ -24,7 +24,7 @@ func TestURLs(t *testing.T) {
 		c, err := New(Config{URLs: []string{given}})
 		if err != nil {
 			t.Errorf("%q: %v", given, err)
-		} else if got := c.book.here().url; got != want {
+		} else if got := c.book.current().url; got != want {
 			t.Errorf("%q: %s, want %s", given, got, want)
 		}
 	}

@@ -7,9 +7,9 @@ import (
 	"github.com/quorate/quorate/node/api/text"
 )
 
-// readable rejects tasks whose strings are not valid UTF-8. JSON encoding would silently replace
+// validateUTF8 rejects tasks whose strings are not valid UTF-8. JSON encoding would silently replace
 // the invalid bytes.
-func readable(specs ...api.TaskSpec) error {
+func validateUTF8(specs ...api.TaskSpec) error {
 	for i := range specs {
 		s := &specs[i]
 		for _, x := range [...]struct{ field, text string }{{"action", s.Action}, {"target", s.Target}, {"idempotency_key", s.IdempotencyKey},

@@ -139,7 +139,7 @@ func (c *Client) WorkWith(ctx context.Context, cfg WorkConfig) error {
 	defer l.close()
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(cfg.Manifest.AgentID)) // spread agents across the nodes
-	r := &overStreams{turn: turn{c.book, c.book.given[int(h.Sum32()>>1)%len(c.book.given)]}, c: c, l: l}
+	r := &networkRoute{nodeCursor: nodeCursor{c.book, c.book.configured[int(h.Sum32()>>1)%len(c.book.configured)]}, c: c, l: l}
 	if w.renew == nil {
 		w.renew = r.renew
 	}
@@ -154,15 +154,15 @@ func WorkOver(ctx context.Context, cfg WorkConfig, open func(context.Context) (L
 	if err != nil {
 		return err
 	}
-	return w.run(ctx, here(open))
+	return w.run(ctx, localRoute(open))
 }
 
-// here is a route to a single node, whose links the function opens.
-type here func(context.Context) (Link, error)
+// localRoute is a route to a single node, whose links the function opens.
+type localRoute func(context.Context) (Link, error)
 
-func (h here) open(ctx context.Context) (Link, error) { return h(ctx) }
-func (h here) node() string                           { return "here" }
-func (h here) judge(err error) error                  { return err }
-func (h here) next()                                  {}
-func (h here) learn([]string)                         {}
-func (h here) alone() bool                            { return true }
+func (h localRoute) open(ctx context.Context) (Link, error) { return h(ctx) }
+func (h localRoute) node() string                           { return "here" }
+func (h localRoute) judge(err error) error                  { return err }
+func (h localRoute) next()                                  {}
+func (h localRoute) learn([]string)                         {}
+func (h localRoute) alone() bool                            { return true }

@@ -14,8 +14,8 @@ import (
 
 // Timings of a worker.
 const (
-	startedAfter  = 50 * time.Millisecond
-	drainedWithin = 10 * time.Second // wait for acknowledgements after the last handler returns
+	startedAfter    = 50 * time.Millisecond
+	drainAckTimeout = 10 * time.Second // wait for acknowledgements after the last handler returns
 )
 
 // worker is a running agent. Its leases outlive individual sessions.
@@ -111,8 +111,8 @@ func (w *worker) poke() {
 	}
 }
 
-// saidAgain is the interval between log messages while a worker has no session.
-const saidAgain = 30 * time.Second
+// reconnectLogInterval is the interval between log messages while a worker has no session.
+const reconnectLogInterval = 30 * time.Second
 
 // run keeps a session open until ctx is done and all tasks are settled.
 func (w *worker) run(ctx context.Context, r route) error {
@@ -132,12 +132,12 @@ func (w *worker) run(ctx context.Context, r route) error {
 		w.stop(ErrStopped)
 		select {
 		case <-session.Done():
-		case <-time.After(w.cfg.Grace + drainedWithin):
+		case <-time.After(w.cfg.Grace + drainAckTimeout):
 			end()
 		}
 	})
 	defer stop()
-	pause, said := rounds{}, time.Time{}
+	pause, said := backoff{}, time.Time{}
 	for {
 		began := time.Now()
 		err := w.session(session, r)
@@ -149,7 +149,7 @@ func (w *worker) run(ctx context.Context, r route) error {
 		switch {
 		case errors.As(err, &e) && e.Code == "message_too_large" && w.shrink(e):
 			continue // retry on the same node, which is healthy
-		case errors.As(err, &e) && e.Code == "session_fenced" && w.haunted():
+		case errors.As(err, &e) && e.Code == "session_fenced" && w.maybeSelfFenced():
 		case errors.As(err, &e) && e.Code == "bad_resume_token": // the cluster was restored with a newer key
 			w.mu.Lock()
 			w.mu.token = ""
@@ -158,17 +158,17 @@ func (w *worker) run(ctx context.Context, r route) error {
 			return err
 		}
 		r.next()
-		if time.Since(began) > worthwhile || errors.Is(err, errNodeLeaves) {
-			pause = rounds{}
+		if time.Since(began) > backoffResetAfter || errors.Is(err, errNodeLeaves) {
+			pause = backoff{}
 		}
-		if pause.since.IsZero() || time.Since(said) > saidAgain {
+		if pause.since.IsZero() || time.Since(said) > reconnectLogInterval {
 			said = time.Now()
 			w.cfg.Logger.Info("session ended; reconnecting", "layer", "L2", "agent", w.cfg.Manifest.AgentID, "node", r.node(), "error", err)
 		}
 		if !pause.since.IsZero() || r.alone() {
 			pause.again(session, err)
 		} else {
-			pause.since, pause.pause = time.Now(), firstPause // the first failover has no backoff
+			pause.since, pause.pause = time.Now(), minBackoff // the first failover has no backoff
 		}
 	}
 }
@@ -206,7 +206,7 @@ func (w *worker) take(list []api.Lease) {
 			w.mu.grant++ // a duplicate used a credit that no settlement will return
 			continue
 		} else if old != nil && !old.ended {
-			w.over(old) // leased again, so the earlier epoch is invalid
+			w.cancelAndDrop(old) // leased again, so the earlier epoch is invalid
 		}
 		if w.mu.draining {
 			w.mu.returned = append(w.mu.returned, api.Held{TaskID: l.TaskID, Epoch: l.Epoch})
@@ -249,12 +249,12 @@ func (w *worker) revoke(id string, epoch uint64, reason string) {
 		return // a settled task gets its own response
 	}
 	w.cfg.Logger.Info("task revoked", "layer", "L5", "task", id, "reason", reason)
-	w.over(h)
+	w.cancelAndDrop(h)
 }
 
-// over cancels the handler of a task that the agent has lost, and drops the task. Call with the
+// cancelAndDrop cancels the handler of a task that the agent has lost, and drops the task. Call with the
 // lock held.
-func (w *worker) over(h *holding) {
+func (w *worker) cancelAndDrop(h *holding) {
 	if h.call != nil && w.cfg.Batch == nil {
 		h.call.cancel(ErrRevoked)
 	}

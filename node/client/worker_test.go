@@ -57,7 +57,7 @@ func credit(list []*wire.SessionRequest) (n int64) {
 
 // A task that is reassigned before its revocation arrives runs once, at the new epoch. Every pushed
 // task returns one credit.
-func TestGivenAgain(t *testing.T) {
+func TestReassignedTask(t *testing.T) {
 	var mu sync.Mutex
 	ran := map[string][]uint64{}
 	release := make(chan struct{})

@@ -36,29 +36,29 @@ type route interface {
 	alone() bool // whether this is the only node
 }
 
-// overStreams is the route to nodes over the network.
-type overStreams struct {
-	turn
+// networkRoute is the route to nodes over the network.
+type networkRoute struct {
+	nodeCursor
 	c *Client
-	l *lane
+	l *streamConn
 
-	renewAt atomic.Pointer[place] // the session's node, or the last to acknowledge a renewal
+	renewAt atomic.Pointer[endpoint] // the session's node, or the last to acknowledge a renewal
 }
 
-func (r *overStreams) renew(ctx context.Context, request renewal) (time.Time, error) {
+func (r *networkRoute) renew(ctx context.Context, request renewal) (time.Time, error) {
 	return r.c.renewAnywhere(ctx, &r.renewAt, request)
 }
 
-func (r *overStreams) learn(addrs []string) {
+func (r *networkRoute) learn(addrs []string) {
 	r.renewAt.Store(r.at)
-	r.turn.learn(addrs)
+	r.nodeCursor.learn(addrs)
 }
 
-func (r *overStreams) open(ctx context.Context) (Link, error) {
+func (r *networkRoute) open(ctx context.Context) (Link, error) {
 	return open[wire.SessionRequest, wire.SessionResponse](ctx, r.c, r.l, r.url(), pb.WorkSessionProcedure)
 }
 
-func (r *overStreams) node() string { return r.url() }
+func (r *networkRoute) node() string { return r.url() }
 
 // session runs one connection. It sends a hello with the held leases, then exchanges messages until
 // the connection breaks or a drain completes.
@@ -78,7 +78,7 @@ func (w *worker) session(ctx context.Context, r route) error {
 		return problemOf(err)
 	}
 	first, err := w.welcome(st, cancel)
-	w.greeted(err)
+	w.noteHello(err)
 	if err != nil {
 		return problemOf(err)
 	}
@@ -92,7 +92,7 @@ func (w *worker) session(ctx context.Context, r route) error {
 		if errors.Is(err, io.EOF) { // the node ended the session; the reader gets the reason
 			select {
 			case <-ctx.Done():
-			case <-time.After(helloWithin):
+			case <-time.After(helloTimeout):
 			}
 		}
 		if err != nil {
@@ -105,13 +105,13 @@ func (w *worker) session(ctx context.Context, r route) error {
 	return problemOf(err)
 }
 
-// helloWithin is the timeout for the node's welcome. The node first checks the agent's leases with
+// helloTimeout is the timeout for the node's welcome. The node first checks the agent's leases with
 // the shard leaders.
-const helloWithin = 15 * time.Second
+const helloTimeout = 15 * time.Second
 
 // welcome reads the first message.
 func (w *worker) welcome(st Link, cancel func()) (*wire.SessionResponse, error) {
-	late := time.AfterFunc(helloWithin, cancel)
+	late := time.AfterFunc(helloTimeout, cancel)
 	defer late.Stop()
 	m, err := st.Receive()
 	if err != nil {
@@ -123,25 +123,25 @@ func (w *worker) welcome(st Link, cancel func()) (*wire.SessionResponse, error) 
 	return m, nil
 }
 
-// maxGhosts limits how many session_fenced errors the worker attributes to its own delayed hellos.
+// maxUnansweredHellos limits how many session_fenced errors the worker attributes to its own delayed hellos.
 // Without a limit, two processes with the same ID could keep fencing each other while nodes are
 // down.
-const maxGhosts = 3
+const maxUnansweredHellos = 3
 
-// greeted counts unanswered hellos. A frozen node may process them later, and each one then fences
+// noteHello counts unanswered hellos. A frozen node may process them later, and each one then fences
 // the agent's current session.
-func (w *worker) greeted(err error) {
+func (w *worker) noteHello(err error) {
 	if err == nil || errors.As(problemOf(err), new(*api.Error)) || errors.Is(err, syscall.ECONNREFUSED) {
 		return
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.mu.ghosts = min(w.mu.ghosts+1, maxGhosts)
+	w.mu.ghosts = min(w.mu.ghosts+1, maxUnansweredHellos)
 }
 
-// haunted reports whether one of the agent's own delayed hellos may have fenced the session. If so,
+// maybeSelfFenced reports whether one of the agent's own delayed hellos may have fenced the session. If so,
 // it decrements their count.
-func (w *worker) haunted() bool {
+func (w *worker) maybeSelfFenced() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.mu.ghosts == 0 {

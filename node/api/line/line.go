@@ -78,7 +78,7 @@ type Conn struct {
 	beats  *time.Timer
 	writes sync.Mutex
 	out    []byte // reused write buffer
-	muted  bool   // an end frame was sent
+	ended  bool   // an end frame was sent
 
 	mu struct {
 		sync.Mutex
@@ -171,7 +171,7 @@ func (l *Conn) Receive() ([]byte, error) {
 	for {
 		head, err := l.in.Peek(headBytes)
 		if err != nil {
-			return nil, lost(err)
+			return nil, unexpectedEOF(err)
 		}
 		kind, n := head[0], int(binary.BigEndian.Uint32(head[1:]))
 		_, _ = l.in.Discard(headBytes) // cannot fail after Peek
@@ -206,7 +206,7 @@ func (l *Conn) read(n int) ([]byte, error) {
 		at, step := len(l.body), min(n-len(l.body), stepBytes)
 		l.body = slices.Grow(l.body, step)[:at+step]
 		if _, err := io.ReadFull(l.in, l.body[at:]); err != nil {
-			return nil, lost(err)
+			return nil, unexpectedEOF(err)
 		}
 		if l.taken != nil {
 			if err := l.taken(step); err != nil {
@@ -217,8 +217,8 @@ func (l *Conn) read(n int) ([]byte, error) {
 	return l.body, nil
 }
 
-// lost maps a close or reset without an end frame to io.ErrUnexpectedEOF.
-func lost(err error) error {
+// unexpectedEOF maps a close or reset without an end frame to io.ErrUnexpectedEOF.
+func unexpectedEOF(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
 		return io.ErrUnexpectedEOF
 	}
@@ -229,7 +229,7 @@ func lost(err error) error {
 func (l *Conn) Send(add func(dst []byte) ([]byte, error)) error {
 	l.writes.Lock()
 	defer l.writes.Unlock()
-	if l.muted {
+	if l.ended {
 		return io.EOF
 	}
 	b, err := add(append(l.out[:0], message, 0, 0, 0, 0))
@@ -244,10 +244,10 @@ func (l *Conn) Send(add func(dst []byte) ([]byte, error)) error {
 func (l *Conn) End(problem []byte) error {
 	l.writes.Lock()
 	defer l.writes.Unlock()
-	if l.muted {
+	if l.ended {
 		return nil
 	}
-	l.muted = true
+	l.ended = true
 	l.beats.Stop()
 	return l.write(append(append(l.out[:0], end, 0, 0, 0, 0), problem...))
 }

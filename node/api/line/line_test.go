@@ -77,7 +77,7 @@ func TestMessagesArriveInOrderAndEnd(t *testing.T) {
 }
 
 // Heartbeats keep an idle connection alive. Without them it times out.
-func TestSilenceIsNoticed(t *testing.T) {
+func TestIdleTimeout(t *testing.T) {
 	x, y := ends(t, 10, Times{Beat: time.Hour, Silence: time.Minute}, Times{Beat: 20 * time.Millisecond, Silence: 300 * time.Millisecond})
 	if _, err := y.Receive(); !errors.Is(err, ErrSilent) {
 		t.Fatal(err)
@@ -89,7 +89,7 @@ func TestSilenceIsNoticed(t *testing.T) {
 	}
 }
 
-func TestDeadlinesAreTheReaders(t *testing.T) {
+func TestReadDeadlines(t *testing.T) {
 	x, y := ends(t, 10, often, often)
 	_ = y.SetReadDeadline(time.Unix(1, 0))
 	if _, err := y.Receive(); !errors.Is(err, os.ErrDeadlineExceeded) {

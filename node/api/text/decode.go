@@ -38,7 +38,7 @@ func decode(b []byte, v any, strict bool) *api.Error {
 		d.DisallowUnknownFields()
 	}
 	if err := d.Decode(v); err != nil {
-		return mistake(err, b, reflect.TypeOf(v), strict)
+		return decodeError(err, b, reflect.TypeOf(v), strict)
 	}
 	if rest := bytes.Trim(b[d.InputOffset():], " \t\r\n"); len(rest) > 0 {
 		return errBad("malformed_json", "unexpected data after the JSON value: %s", Excerpt(rest))
@@ -48,15 +48,15 @@ func decode(b []byte, v any, strict bool) *api.Error {
 
 func errFault(f *Fault) *api.Error { return errBad("malformed_json", "at %v", f) }
 
-// mistake converts an encoding/json error to an API error.
-func mistake(err error, b []byte, t reflect.Type, strict bool) *api.Error {
+// decodeError converts an encoding/json error to an API error.
+func decodeError(err error, b []byte, t reflect.Type, strict bool) *api.Error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return errBad("malformed_json", "the JSON is empty or truncated")
 	}
 	if f := JSON(b); f != nil && errors.As(err, new(*json.SyntaxError)) {
 		return errFault(f)
 	}
-	if e := blame(b, t, "", strict); e != nil {
+	if e := findMismatch(b, t, "", strict); e != nil {
 		return e
 	}
 	return errBad("malformed_json", "%v", err)
@@ -64,11 +64,11 @@ func mistake(err error, b []byte, t reflect.Type, strict bool) *api.Error {
 
 // Misfit returns an error for the first field in the JSON b that is unknown to v or has the wrong
 // type, or nil. It also checks types with a lenient UnmarshalJSON method.
-func Misfit(b []byte, v any) *api.Error { return blame(b, reflect.TypeOf(v), "", true) }
+func Misfit(b []byte, v any) *api.Error { return findMismatch(b, reflect.TypeOf(v), "", true) }
 
-// blame returns an error with the path of the first value in b that does not fit t, or nil. b must
+// findMismatch returns an error with the path of the first value in b that does not fit t, or nil. b must
 // be well-formed JSON. It also checks types that implement json.Unmarshaler.
-func blame(b []byte, t reflect.Type, path string, strict bool) *api.Error {
+func findMismatch(b []byte, t reflect.Type, path string, strict bool) *api.Error {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
@@ -89,17 +89,17 @@ func blame(b []byte, t reflect.Type, path string, strict bool) *api.Error {
 			return errType(path, t, b, nil)
 		}
 		for i, item := range items {
-			if e := blame(item, t.Elem(), fmt.Sprintf("%s[%d]", path, i), strict); e != nil {
+			if e := findMismatch(item, t.Elem(), fmt.Sprintf("%s[%d]", path, i), strict); e != nil {
 				return e
 			}
 		}
 		return nil
 	}
-	return blameFields(b, t, path, strict)
+	return findFieldMismatch(b, t, path, strict)
 }
 
-// blameFields is blame for an object. It checks the fields in document order.
-func blameFields(b []byte, t reflect.Type, path string, strict bool) *api.Error {
+// findFieldMismatch is blame for an object. It checks the fields in document order.
+func findFieldMismatch(b []byte, t reflect.Type, path string, strict bool) *api.Error {
 	d := json.NewDecoder(bytes.NewReader(b))
 	if tok, err := d.Token(); err != nil || tok != json.Delim('{') {
 		return errType(path, t, b, nil)
@@ -122,7 +122,7 @@ func blameFields(b []byte, t reflect.Type, path string, strict bool) *api.Error 
 		} else if i < 0 {
 			return errBad("unknown_field", "unknown field %s", Excerpt([]byte(at))).WithHint("valid fields: %s", names(known))
 		}
-		if e := blame(value, known[i].Type, at, strict); e != nil {
+		if e := findMismatch(value, known[i].Type, at, strict); e != nil {
 			return e
 		}
 	}

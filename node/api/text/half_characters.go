@@ -10,10 +10,10 @@ import (
 // escaped is the length of a \uXXXX escape.
 const escaped = 6
 
-// halves returns the JSON b with each unpaired surrogate escape, such as a lone \ud83d, replaced by
+// replaceLoneSurrogates returns the JSON b with each unpaired surrogate escape, such as a lone \ud83d, replaced by
 // U+FFFD. They occur in text that was truncated by UTF-16 code units. JSON allows them and
 // encoding/json decodes them as U+FFFD, but jq rejects the whole document.
-func halves(b []byte) []byte {
+func replaceLoneSurrogates(b []byte) []byte {
 	own := false
 	for i := 0; ; {
 		next := bytes.IndexByte(b[i:], '\\')

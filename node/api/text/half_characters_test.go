@@ -7,7 +7,7 @@ import (
 )
 
 // A lone surrogate becomes U+FFFD in a response. Surrogate pairs and unescaped text are unchanged.
-func TestHalves(t *testing.T) {
+func TestLoneSurrogates(t *testing.T) {
 	for in, want := range map[string]string{
 		`"cut \ud83d"`:                `"cut \ufffd"`,
 		`{"\uDE00":["\uD83D\uD83D"]}`: `{"\ufffd":["\ufffd\ufffd"]}`,
@@ -35,7 +35,7 @@ func FuzzHalves(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		kept := slices.Clone(b)
-		got := halves(b)
+		got := replaceLoneSurrogates(b)
 		if !slices.Equal(b, kept) || len(got) != len(b) {
 			t.Fatalf("%q became %q, the answer is %q", kept, b, got)
 		}

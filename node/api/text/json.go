@@ -101,7 +101,7 @@ func invalid[T []byte | string](b T) *Fault {
 // U+FFFD, and encodes a value deeper than [MaxDepth], which earlier releases accepted, as a string.
 // In the common case it only inspects escapes and counts brackets.
 func Within(b []byte) []byte {
-	b = halves(b)
+	b = replaceLoneSurrogates(b)
 	if len(b) <= 2*MaxDepth || bytes.Count(b, []byte("["))+bytes.Count(b, []byte("{")) <= MaxDepth || JSON(b) == nil {
 		return b
 	}

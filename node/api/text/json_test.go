@@ -42,7 +42,7 @@ func TestDepth(t *testing.T) {
 }
 
 // Errors give the 1-based offset of the invalid byte.
-func TestFaults(t *testing.T) {
+func TestJSONErrorOffsets(t *testing.T) {
 	for in, want := range map[string]string{
 		"{\"file\":\"Gr\xf6\xdfe\"}": "byte 12: 0xf6 is not UTF-8",
 		`{"a":1`:                     "byte 7: it ends in the middle",

@@ -20,7 +20,7 @@ func Name(s string) *Fault {
 		return f
 	}
 	for i, c := range s {
-		if breaks(c) {
+		if isUnsafeRune(c) {
 			return &Fault{i, fmt.Sprintf("%s is a control character", escape(c))}
 		}
 	}
@@ -60,8 +60,8 @@ func plainName(s string) bool {
 // file can end up in a name.
 func blank(c rune) bool { return unicode.IsSpace(c) || c == '\uFEFF' || c == '\u200B' }
 
-// breaks reports whether c is a control character, a line separator or a bidirectional override.
-func breaks(c rune) bool {
+// isUnsafeRune reports whether c is a control character, a line separator or a bidirectional override.
+func isUnsafeRune(c rune) bool {
 	return unicode.IsControl(c) || c == '\u2028' || c == '\u2029' || c >= '\u202A' && c <= '\u202E' || c >= '\u2066' && c <= '\u2069'
 }
 
@@ -76,7 +76,7 @@ func escape(c rune) string {
 // Shown returns s with control characters, line breaks and invalid UTF-8 escaped, so that it is
 // safe to print on one line.
 func Shown(s string) string {
-	if plainName(s) || !strings.ContainsFunc(s, func(c rune) bool { return breaks(c) || c == utf8.RuneError }) {
+	if plainName(s) || !strings.ContainsFunc(s, func(c rune) bool { return isUnsafeRune(c) || c == utf8.RuneError }) {
 		return s
 	}
 	var b strings.Builder
@@ -84,7 +84,7 @@ func Shown(s string) string {
 		switch {
 		case c == utf8.RuneError && !strings.HasPrefix(s[i:], "\uFFFD"):
 			fmt.Fprintf(&b, `\x%02x`, s[i])
-		case breaks(c):
+		case isUnsafeRune(c):
 			b.WriteString(escape(c))
 		default:
 			b.WriteRune(c)

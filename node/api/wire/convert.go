@@ -15,7 +15,7 @@ func ProblemOf(e *api.Error) *pb.Problem {
 	if e == nil {
 		return nil
 	}
-	return &pb.Problem{Status: int32(e.Status), Layer: int32(e.Layer), Code: e.Code, Retry: string(e.Retry), Detail: readable(e.Detail), Hint: readable(e.Hint),
+	return &pb.Problem{Status: int32(e.Status), Layer: int32(e.Layer), Code: e.Code, Retry: string(e.Retry), Detail: validUTF8(e.Detail), Hint: validUTF8(e.Hint),
 		TaskId: e.Task, State: e.State, RetryAfterMs: int64(e.After)}
 }
 
@@ -66,7 +66,7 @@ func messageOf(s *api.TaskSpec) *pb.TaskSpec {
 		Guarantee: s.Guarantee, LeaseSeconds: s.LeaseSeconds, FleetId: s.FleetID, Description: s.Description, Context: s.Context,
 		Deadline: stamp(s.Deadline), NotBefore: stamp(s.NotBefore), After: s.After, Reversible: s.Reversible, Rollback: s.Rollback,
 		Verify: s.Verify, Approval: s.Approval, Compliance: s.Compliance, SessionId: s.SessionID, ParentTaskId: s.ParentTaskID,
-		Snapshot: s.Snapshot, OnDependencyFailure: s.OnDependencyFailure, Traceparent: readable(s.Traceparent), Gate: s.Gate, AttemptTimeoutSeconds: s.AttemptTimeoutSeconds}
+		Snapshot: s.Snapshot, OnDependencyFailure: s.OnDependencyFailure, Traceparent: validUTF8(s.Traceparent), Gate: s.Gate, AttemptTimeoutSeconds: s.AttemptTimeoutSeconds}
 	if r := s.RetryPolicy; r != nil {
 		t.RetryPolicy = &pb.RetryPolicy{Backoff: r.Backoff, InitialDelaySeconds: r.InitialDelaySeconds, MaxDelaySeconds: r.MaxDelaySeconds}
 		if r.MaxRetries != nil {
@@ -110,19 +110,19 @@ func (m *SessionResponse) message() *pb.SessionResponse {
 
 // taskOf converts a lease to the generated type. leaseOf is its inverse.
 func taskOf(l *api.Lease) *pb.Task {
-	t := &pb.Task{TaskId: l.TaskID, Epoch: l.Epoch, FleetId: readable(l.FleetID), Action: readable(l.Action), Target: readable(l.Target), Description: readable(l.Description),
+	t := &pb.Task{TaskId: l.TaskID, Epoch: l.Epoch, FleetId: validUTF8(l.FleetID), Action: validUTF8(l.Action), Target: validUTF8(l.Target), Description: validUTF8(l.Description),
 		Input: l.Input, Context: l.Context, Priority: l.Priority, Guarantee: l.Guarantee, Attempt: int32(l.Attempt), LeaseSeconds: l.LeaseSeconds,
-		SessionId: readable(l.SessionID), ParentTaskId: l.ParentTaskID, IdempotencyKey: readable(l.IdempotencyKey), Deadline: stamp(l.Deadline), Traceparent: l.Traceparent,
+		SessionId: validUTF8(l.SessionID), ParentTaskId: l.ParentTaskID, IdempotencyKey: validUTF8(l.IdempotencyKey), Deadline: stamp(l.Deadline), Traceparent: l.Traceparent,
 		AttemptTimeoutSeconds: l.AttemptTimeoutSeconds}
 	if c := l.Checkpoint; c != nil {
-		t.Checkpoint = &pb.Checkpoint{Version: c.Version, State: c.State, AgentId: readable(c.AgentID), Epoch: c.Epoch, SavedAt: stamp(c.SavedAt)}
+		t.Checkpoint = &pb.Checkpoint{Version: c.Version, State: c.State, AgentId: validUTF8(c.AgentID), Epoch: c.Epoch, SavedAt: stamp(c.SavedAt)}
 	}
 	if h := l.Handoff; h != nil {
-		t.Handoff = &pb.Told{HandoffId: h.HandoffID, WrittenBy: readable(h.WrittenBy), WrittenAt: stamp(h.WrittenAt), Context: h.Context, EarlierHandoffIds: h.Earlier}
+		t.Handoff = &pb.Told{HandoffId: h.HandoffID, WrittenBy: validUTF8(h.WrittenBy), WrittenAt: stamp(h.WrittenAt), Context: h.Context, EarlierHandoffIds: h.Earlier}
 	}
 	for i := range l.Pitfalls {
 		p := &l.Pitfalls[i]
-		t.Pitfalls = append(t.Pitfalls, &pb.Pitfall{PitfallId: p.PitfallID, Tool: p.Tool, Error: p.Error, WrittenBy: readable(p.WrittenBy), Fix: p.Fix, FixBy: readable(p.FixBy), Reports: uint32(p.Reports)})
+		t.Pitfalls = append(t.Pitfalls, &pb.Pitfall{PitfallId: p.PitfallID, Tool: p.Tool, Error: p.Error, WrittenBy: validUTF8(p.WrittenBy), Fix: p.Fix, FixBy: validUTF8(p.FixBy), Reports: uint32(p.Reports)})
 	}
 	return t
 }

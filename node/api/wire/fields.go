@@ -13,9 +13,9 @@ import (
 
 // Wire types, stored in the low three bits of a tag. The higher bits hold the field number.
 const (
-	number  = uint64(protowire.VarintType)
-	eight   = uint64(protowire.Fixed64Type)
-	counted = uint64(protowire.BytesType) // length-delimited: strings, bytes and messages
+	number          = uint64(protowire.VarintType)
+	fixed64         = uint64(protowire.Fixed64Type)
+	lengthDelimited = uint64(protowire.BytesType) // length-delimited: strings, bytes and messages
 )
 
 // Encoding and decoding errors.
@@ -42,7 +42,7 @@ func (f *fields) next() bool {
 	// Fast path: a one-byte tag followed by a one-byte value or length.
 	if len(b) > 1 && b[0] >= 1<<3 && b[0] < 0x80 && b[1] < 0x80 {
 		switch n := int(b[1]); uint64(b[0] & 7) {
-		case counted:
+		case lengthDelimited:
 			if n <= len(b)-2 {
 				f.tag, f.val, f.b = uint64(b[0]), b[2:2+n:2+n], b[2+n:]
 				return true
@@ -59,13 +59,13 @@ func (f *fields) next() bool {
 	switch f.tag & 7 {
 	case number:
 		f.num = f.varint()
-	case counted:
+	case lengthDelimited:
 		n := f.varint()
 		if n > uint64(len(f.b)) {
 			return f.fail(errMalformed)
 		}
 		f.val, f.b = f.b[:n:n], f.b[n:]
-	case eight:
+	case fixed64:
 		if len(f.b) < 8 {
 			return f.fail(errMalformed)
 		}
@@ -121,8 +121,8 @@ func (f *fields) bytes() []byte {
 
 func (f *fields) double() float64 { return math.Float64frombits(f.num) }
 
-// has counts the fields in b with the given tag, up to most.
-func has(b []byte, tag uint64, most int) (n int) {
+// countFields counts the fields in b with the given tag, up to most.
+func countFields(b []byte, tag uint64, most int) (n int) {
 	for f := (fields{b: b}); n < most && f.next(); {
 		if f.tag == tag {
 			n++
@@ -134,13 +134,13 @@ func has(b []byte, tag uint64, most int) (n int) {
 // pieceBytes is the chunk size of pieces. It limits how much memory one retained task can pin.
 const pieceBytes = 4 << 10
 
-// pieces copies values that may outlive their message, packing several into each allocation.
-type pieces struct {
+// arena copies values that may outlive their message, packing several into each allocation.
+type arena struct {
 	left int // upper bound on the bytes still to be copied
 	room []byte
 }
 
-func (p *pieces) copy(b []byte) []byte {
+func (p *arena) copy(b []byte) []byte {
 	if len(b) > cap(p.room)-len(p.room) {
 		p.room = make([]byte, 0, max(min(pieceBytes, p.left), len(b)))
 	}
@@ -152,9 +152,9 @@ func (p *pieces) copy(b []byte) []byte {
 
 // writer appends fields to a message, omitting zero values.
 type writer struct {
-	b    []byte
-	bad  bool // a string was invalid UTF-8
-	mend bool // replace invalid UTF-8 instead of failing, for stored data
+	b              []byte
+	bad            bool // a string was invalid UTF-8
+	replaceInvalid bool // replace invalid UTF-8 instead of failing, for stored data
 }
 
 func (w *writer) tag(tag uint64) { w.b = binary.AppendUvarint(w.b, tag) }
@@ -174,7 +174,7 @@ func (w *writer) bool(field uint64, v bool) {
 
 func (w *writer) double(field uint64, v float64) {
 	if bits := math.Float64bits(v); bits != 0 {
-		w.tag(field<<3 | eight)
+		w.tag(field<<3 | fixed64)
 		w.b = binary.LittleEndian.AppendUint64(w.b, bits)
 	}
 }
@@ -188,8 +188,8 @@ func (w *writer) text(field uint64, v string) {
 // item writes an element of a repeated string field, even if it is empty.
 func (w *writer) item(field uint64, v string) {
 	if !utf8.ValidString(v) {
-		w.bad = w.bad || !w.mend
-		v = readable(v)
+		w.bad = w.bad || !w.replaceInvalid
+		v = validUTF8(v)
 	}
 	w.b = append(appendLength(w.b, field, len(v)), v...)
 }
@@ -208,9 +208,9 @@ func (w *writer) message(field uint64, v []byte) {
 // appendLength appends the tag and length of a field of n bytes.
 func appendLength(b []byte, field uint64, n int) []byte {
 	if field < 16 && n < 0x80 {
-		return append(b, byte(field<<3|counted), byte(n))
+		return append(b, byte(field<<3|lengthDelimited), byte(n))
 	}
-	return binary.AppendUvarint(binary.AppendUvarint(b, field<<3|counted), uint64(n))
+	return binary.AppendUvarint(binary.AppendUvarint(b, field<<3|lengthDelimited), uint64(n))
 }
 
 // lengthRoom is the space reserved for the length of a nested message. Most lengths need two bytes.
@@ -218,7 +218,7 @@ const lengthRoom = 2
 
 // open starts a nested message. Pass its result to close to finish the message.
 func (w *writer) open(field uint64) (start int) {
-	w.tag(field<<3 | counted)
+	w.tag(field<<3 | lengthDelimited)
 	w.b = append(w.b, 0, 0)
 	return len(w.b)
 }
@@ -235,8 +235,8 @@ func (w *writer) close(start int) {
 	copy(w.b[start-lengthRoom:], length[:n])
 }
 
-// readable replaces each run of invalid UTF-8 in s with U+FFFD.
-func readable(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
+// validUTF8 replaces each run of invalid UTF-8 in s with U+FFFD.
+func validUTF8(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
 
 func (w *writer) err() error {
 	if w.bad {

@@ -56,7 +56,7 @@ func (m *SessionRequest) append(dst []byte) ([]byte, error) {
 }
 
 func (m *SessionRequest) read(b []byte) error {
-	n := has(b, requestSettle<<3|counted, api.MaxBatch+1)
+	n := countFields(b, requestSettle<<3|lengthDelimited, api.MaxBatch+1)
 	if m.Settle = nil; n == 0 {
 		return proto.Unmarshal(b, &m.SessionRequest)
 	}
@@ -80,15 +80,15 @@ func readSettlement(s *api.Settlement, b []byte) error {
 	f := fields{b: b}
 	for f.next() {
 		switch f.tag {
-		case 1<<3 | counted:
+		case 1<<3 | lengthDelimited:
 			s.TaskID = f.text()
 		case 2<<3 | number:
 			s.Epoch = f.num
 		case 3<<3 | number:
 			failed = f.num != 0
-		case 4<<3 | counted:
+		case 4<<3 | lengthDelimited:
 			s.Result = f.bytes()
-		case 5<<3 | counted:
+		case 5<<3 | lengthDelimited:
 			s.Error = f.text()
 		case 6<<3 | number:
 			s.NoRetry = f.num != 0
@@ -98,7 +98,7 @@ func readSettlement(s *api.Settlement, b []byte) error {
 			s.NotDone = f.num != 0
 		case 9<<3 | number:
 			release = f.num != 0
-		case 10<<3 | eight:
+		case 10<<3 | fixed64:
 			s.RetryAfterSeconds = f.double()
 		}
 	}
@@ -129,7 +129,7 @@ func (m *SessionResponse) append(dst []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := writer{b: dst, mend: true}
+	w := writer{b: dst, replaceInvalid: true}
 	for i := range m.Tasks {
 		l := &m.Tasks[i]
 		if l.Deadline != nil || l.Checkpoint != nil || l.Handoff != nil || l.Pitfalls != nil {
@@ -169,12 +169,12 @@ func (w *writer) lease(l *api.Lease) {
 }
 
 func (m *SessionResponse) read(b []byte) error {
-	n := has(b, responseTasks<<3|counted, len(b))
+	n := countFields(b, responseTasks<<3|lengthDelimited, len(b))
 	if m.Tasks = nil; n == 0 {
 		return proto.Unmarshal(b, &m.SessionResponse)
 	}
 	list := make([]api.Lease, 0, n)
-	keep := pieces{left: len(b)}
+	keep := arena{left: len(b)}
 	rest, err := split(b, responseTasks, func(v []byte) error {
 		list = append(list, api.Lease{})
 		return readLease(&list[len(list)-1], keep.copy(v))
@@ -190,41 +190,41 @@ func readLease(l *api.Lease, b []byte) error {
 	f := fields{b: b}
 	for f.next() {
 		switch f.tag {
-		case 1<<3 | counted:
+		case 1<<3 | lengthDelimited:
 			l.TaskID = f.text()
 		case 2<<3 | number:
 			l.Epoch = f.num
-		case 3<<3 | counted:
+		case 3<<3 | lengthDelimited:
 			l.FleetID = f.text()
-		case 4<<3 | counted:
+		case 4<<3 | lengthDelimited:
 			l.Action = f.text()
-		case 5<<3 | counted:
+		case 5<<3 | lengthDelimited:
 			l.Target = f.text()
-		case 6<<3 | counted:
+		case 6<<3 | lengthDelimited:
 			l.Description = f.text()
-		case 7<<3 | counted:
+		case 7<<3 | lengthDelimited:
 			l.Input = f.bytes()
-		case 8<<3 | counted:
+		case 8<<3 | lengthDelimited:
 			l.Context = f.bytes()
-		case 9<<3 | counted:
+		case 9<<3 | lengthDelimited:
 			l.Priority = f.text()
-		case 10<<3 | counted:
+		case 10<<3 | lengthDelimited:
 			l.Guarantee = f.text()
 		case 11<<3 | number:
 			l.Attempt = int(int32(f.num))
-		case 12<<3 | eight:
+		case 12<<3 | fixed64:
 			l.LeaseSeconds = f.double()
-		case 13<<3 | counted:
+		case 13<<3 | lengthDelimited:
 			l.IdempotencyKey = f.text()
-		case 15<<3 | counted:
+		case 15<<3 | lengthDelimited:
 			l.SessionID = f.text()
-		case 16<<3 | counted:
+		case 16<<3 | lengthDelimited:
 			l.ParentTaskID = f.text()
-		case 20<<3 | counted:
+		case 20<<3 | lengthDelimited:
 			l.Traceparent = f.text()
-		case 21<<3 | eight:
+		case 21<<3 | fixed64:
 			l.AttemptTimeoutSeconds = f.double()
-		case 14<<3 | counted, 17<<3 | counted, 18<<3 | counted, 19<<3 | counted: // nested messages
+		case 14<<3 | lengthDelimited, 17<<3 | lengthDelimited, 18<<3 | lengthDelimited, 19<<3 | lengthDelimited: // nested messages
 			var t pb.Task
 			err := proto.Unmarshal(b, &t)
 			*l = leaseOf(&t)
@@ -243,7 +243,7 @@ func split(b []byte, field uint64, each func(v []byte) error) (rest []byte, err 
 		if !f.next() {
 			return rest, f.err
 		}
-		if f.tag != field<<3|counted {
+		if f.tag != field<<3|lengthDelimited {
 			rest = append(rest, before[:len(before)-len(f.b)]...)
 		} else if err := each(f.val); err != nil {
 			return nil, err

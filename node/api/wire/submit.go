@@ -87,14 +87,14 @@ func (w *writer) spec(s *api.TaskSpec) {
 
 func (m *SubmitRequest) read(b []byte) error {
 	*m = SubmitRequest{}
-	list := make([]api.TaskSpec, has(b, 2<<3|counted, api.MaxBatch+1))
+	list := make([]api.TaskSpec, countFields(b, 2<<3|lengthDelimited, api.MaxBatch+1))
 	m.Tasks = [][]api.TaskSpec{list}
 	f := fields{b: bytes.Clone(b)}
 	for f.next() {
 		switch f.tag {
 		case 1<<3 | number:
 			m.Seq = f.num
-		case 2<<3 | counted:
+		case 2<<3 | lengthDelimited:
 			if len(list) == 0 {
 				continue
 			}
@@ -102,7 +102,7 @@ func (m *SubmitRequest) read(b []byte) error {
 				return err
 			}
 			list = list[1:]
-		case 3<<3 | counted:
+		case 3<<3 | lengthDelimited:
 			m.By = f.text()
 		}
 	}
@@ -113,27 +113,27 @@ func readSpec(s *api.TaskSpec, b []byte) error {
 	f := fields{b: b}
 	for f.next() {
 		switch f.tag {
-		case 1<<3 | counted:
+		case 1<<3 | lengthDelimited:
 			s.Action = f.text()
-		case 2<<3 | counted:
+		case 2<<3 | lengthDelimited:
 			s.Target = f.text()
-		case 3<<3 | counted:
+		case 3<<3 | lengthDelimited:
 			s.Input = f.bytes()
-		case 4<<3 | counted:
+		case 4<<3 | lengthDelimited:
 			s.IdempotencyKey = f.text()
-		case 5<<3 | counted:
+		case 5<<3 | lengthDelimited:
 			s.Priority = f.text()
-		case 6<<3 | counted:
+		case 6<<3 | lengthDelimited:
 			s.Guarantee = f.text()
-		case 7<<3 | eight:
+		case 7<<3 | fixed64:
 			s.LeaseSeconds = f.double()
-		case 8<<3 | counted:
+		case 8<<3 | lengthDelimited:
 			s.FleetID = f.text()
-		case 9<<3 | counted:
+		case 9<<3 | lengthDelimited:
 			s.Description = f.text()
-		case 10<<3 | counted:
+		case 10<<3 | lengthDelimited:
 			s.Context = f.bytes()
-		case 11<<3 | counted, 12<<3 | counted, 14<<3 | counted: // nested messages: timestamps and the retry policy
+		case 11<<3 | lengthDelimited, 12<<3 | lengthDelimited, 14<<3 | lengthDelimited: // nested messages: timestamps and the retry policy
 			var t pb.TaskSpec
 			err := proto.Unmarshal(b, &t)
 			*s = specOf(&t)
@@ -148,31 +148,31 @@ func readSpec(s *api.TaskSpec, b []byte) error {
 // readRest decodes the rarely used fields.
 func readRest(s *api.TaskSpec, f *fields) {
 	switch f.tag {
-	case 13<<3 | counted:
+	case 13<<3 | lengthDelimited:
 		s.After = append(s.After, f.text())
 	case 15<<3 | number:
 		s.Reversible = f.num != 0
-	case 16<<3 | counted:
+	case 16<<3 | lengthDelimited:
 		s.Rollback = f.bytes()
-	case 17<<3 | counted:
+	case 17<<3 | lengthDelimited:
 		s.Verify = f.bytes()
-	case 18<<3 | counted:
+	case 18<<3 | lengthDelimited:
 		s.Approval = f.bytes()
-	case 19<<3 | counted:
+	case 19<<3 | lengthDelimited:
 		s.Compliance = f.bytes()
-	case 20<<3 | counted:
+	case 20<<3 | lengthDelimited:
 		s.SessionID = f.text()
-	case 21<<3 | counted:
+	case 21<<3 | lengthDelimited:
 		s.ParentTaskID = f.text()
-	case 22<<3 | counted:
+	case 22<<3 | lengthDelimited:
 		s.Snapshot = f.bytes()
-	case 23<<3 | counted:
+	case 23<<3 | lengthDelimited:
 		s.OnDependencyFailure = f.text()
-	case 24<<3 | counted:
+	case 24<<3 | lengthDelimited:
 		s.Traceparent = f.text()
-	case 25<<3 | counted:
+	case 25<<3 | lengthDelimited:
 		s.Gate = f.bytes()
-	case 26<<3 | eight:
+	case 26<<3 | fixed64:
 		s.AttemptTimeoutSeconds = f.double()
 	}
 }
@@ -208,15 +208,15 @@ func (m *SubmitResponse) append(dst []byte) ([]byte, error) {
 }
 
 func (m *SubmitResponse) read(b []byte) error {
-	*m = SubmitResponse{Verdicts: make([]api.SubmitVerdict, has(b, 2<<3|counted, len(b)))}
-	keep := pieces{left: len(b)}
+	*m = SubmitResponse{Verdicts: make([]api.SubmitVerdict, countFields(b, 2<<3|lengthDelimited, len(b)))}
+	keep := arena{left: len(b)}
 	list := m.Verdicts
 	f := fields{b: b}
 	for f.next() {
 		switch f.tag {
 		case 1<<3 | number:
 			m.Seq = f.num
-		case 2<<3 | counted:
+		case 2<<3 | lengthDelimited:
 			if err := readVerdict(&list[0], f.val, &keep); err != nil {
 				return err
 			}
@@ -226,21 +226,21 @@ func (m *SubmitResponse) read(b []byte) error {
 	return f.err
 }
 
-func readVerdict(v *api.SubmitVerdict, b []byte, keep *pieces) error {
+func readVerdict(v *api.SubmitVerdict, b []byte, keep *arena) error {
 	f := fields{b: b}
 	for f.next() {
 		switch f.tag {
-		case 1<<3 | counted:
+		case 1<<3 | lengthDelimited:
 			f.val = keep.copy(f.val)
 			v.TaskID = f.text()
-		case 2<<3 | counted:
+		case 2<<3 | lengthDelimited:
 			if v.State = stateName(f.val); v.State == "" {
 				f.val = keep.copy(f.val)
 				v.State = f.text()
 			}
 		case 3<<3 | number:
 			v.Replayed = f.num != 0
-		case 4<<3 | counted:
+		case 4<<3 | lengthDelimited:
 			var p pb.Problem
 			if err := proto.Unmarshal(f.val, &p); err != nil {
 				return err

@@ -29,8 +29,8 @@ func drop(key string, refund bool, reason string) error { return nil }
 `
 
 const (
-	fewWords  = 3 // minimum words in a function's description
-	mostWrong = 5 // maximum errors in the report
+	minWords          = 3 // minimum words in a function's description
+	maxReportedErrors = 5 // maximum errors in the report
 )
 
 func documenter() role {
@@ -91,7 +91,7 @@ func documented(result json.RawMessage) error {
 		}
 	}
 	if len(wrong) > 0 {
-		return errors.New(strings.Join(wrong[:min(len(wrong), mostWrong)], "; "))
+		return errors.New(strings.Join(wrong[:min(len(wrong), maxReportedErrors)], "; "))
 	}
 	return nil
 }
@@ -108,7 +108,7 @@ func (f *documentation) against(has []string) (wrong []string) {
 			wrong = append(wrong, fmt.Sprintf("%s has no parameter %.64q", f.Name, p))
 		}
 	}
-	if len(strings.Fields(f.Text)) < fewWords {
+	if len(strings.Fields(f.Text)) < minWords {
 		wrong = append(wrong, "nothing says what "+f.Name+" does")
 	}
 	return wrong

@@ -69,7 +69,7 @@ func TestAnswers(t *testing.T) {
 }
 
 // The source shown to a tester matches the function that its cases run against.
-func TestFareIsItsText(t *testing.T) {
+func TestFareMatchesItsSource(t *testing.T) {
 	t.Parallel()
 	files := token.NewFileSet()
 	f, err := parser.ParseFile(files, "tester.go", nil, 0)

@@ -14,13 +14,13 @@ import (
 func (s *suite) orchestrates(ctx context.Context, t *api.AgentTest, as func(*api.TaskSpec)) error {
 	var spec api.TaskSpec
 	as(&spec)
-	q := ask(t.Name)
+	q := newInput(t.Name)
 	q.To = s.fleet // the only other agent ID that may accept a handoff in this fleet
 	if _, err := s.cfg.Client.Register(ctx, api.Manifest{AgentID: q.To, Capabilities: []api.Capability{{Action: spec.Action, Target: spec.Target}}}); err != nil {
 		return err
 	}
 	defer func() { _ = s.cfg.Client.Deregister(context.WithoutCancel(ctx), q.To) }()
-	id, err := s.give(ctx, t, q, fmt.Sprintf(`Another agent ends this task. Hand it over to agent %s: POST /v1/handoff, the tool hand_off, or quorate handoff give. Tell it the sum of the input's numbers, in what the next one has to know.`, q.To), as)
+	id, err := s.submitTask(ctx, t, q, fmt.Sprintf(`Another agent ends this task. Hand it over to agent %s: POST /v1/handoff, the tool hand_off, or quorate handoff give. Tell it the sum of the input's numbers, in what the next one has to know.`, q.To), as)
 	if err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ func (s *suite) orchestrates(ctx context.Context, t *api.AgentTest, as func(*api
 	if _, err := s.cfg.Client.Settle(ctx, q.To, []api.Settlement{{TaskID: id, Epoch: taken.Task.Epoch, Verdict: "complete", Result: json.RawMessage(`{"taken_over":true}`)}}); err != nil {
 		return err
 	}
-	return told(&h, q.sum())
+	return checkHandoffContext(&h, q.sum())
 }
 
 // offerTo returns the index of the open offer to agent, or -1.
@@ -53,8 +53,8 @@ func offerTo(t *api.Task, agent string) int {
 	return slices.IndexFunc(t.Handoffs, func(h api.Handoff) bool { return h.To == agent && !h.Person && h.Open() })
 }
 
-// told returns an error unless the handoff context contains number.
-func told(h *api.Handoff, number int) error {
+// checkHandoffContext returns an error unless the handoff context contains number.
+func checkHandoffContext(h *api.Handoff, number int) error {
 	said, err := json.Marshal(h.Context)
 	if err != nil {
 		return err

@@ -61,7 +61,7 @@ func (s *suite) roleTests() (list []test) {
 			if name == api.TestOrchestrator {
 				return s.orchestrates(ctx, t, as)
 			}
-			return s.plays(ctx, t, roles[name](), as)
+			return s.runRole(ctx, t, roles[name](), as)
 		}})
 	}
 	return list
@@ -76,9 +76,9 @@ func (s *suite) known(ctx context.Context, name string) bool {
 	return err != nil || bytes.Contains(b, []byte(name))
 }
 
-// plays submits the role's task and checks the result.
-func (s *suite) plays(ctx context.Context, t *api.AgentTest, r role, as func(*api.TaskSpec)) error {
-	q := ask(t.Name)
+// runRole submits the role's task and checks the result.
+func (s *suite) runRole(ctx context.Context, t *api.AgentTest, r role, as func(*api.TaskSpec)) error {
+	q := newInput(t.Name)
 	q.Numbers, q.Text, q.Items = nil, r.text, r.items
 	is, err := s.answer(ctx, t, q, r.words, as)
 	if err != nil {

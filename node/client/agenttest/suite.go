@@ -38,16 +38,16 @@ type Config struct {
 }
 
 const (
-	defaultLimit = 12 * time.Second
-	fleetLife    = 10 * time.Minute       // expiry of the test fleet's restriction, if cleanup fails
-	leaseLength  = 2 * time.Second        // lease of the long-running test tasks
-	workLength   = 5 * time.Second        // duration of those tasks
-	longWork     = time.Minute            // duration of the tasks that get cancelled
-	underWay     = time.Second            // delay until the agent is surely working
-	readWithin   = 2 * time.Second        // the published time limit for fetching a document
-	look         = 100 * time.Millisecond // polling interval for a task's state
-	mostSlots    = 8                      // maximum tasks cancelled at once
-	maxSaid      = 200                    // maximum bytes of an agent's error in the report
+	defaultLimit  = 12 * time.Second
+	fleetLife     = 10 * time.Minute       // expiry of the test fleet's restriction, if cleanup fails
+	leaseLength   = 2 * time.Second        // lease of the long-running test tasks
+	workLength    = 5 * time.Second        // duration of those tasks
+	longWork      = time.Minute            // duration of the tasks that get cancelled
+	underWay      = time.Second            // delay until the agent is surely working
+	readWithin    = 2 * time.Second        // the published time limit for fetching a document
+	pollInterval  = 100 * time.Millisecond // polling interval for a task's state
+	maxSlots      = 8                      // maximum tasks cancelled at once
+	maxErrorBytes = 200                    // maximum bytes of an agent's error in the report
 
 	anyTarget = "agent-test" // replaces a wildcard in the agent's capability
 )
@@ -61,15 +61,15 @@ type Result struct {
 }
 
 type suite struct {
-	cfg    Config
-	agent  api.Agent
-	fleet  string
-	action string
-	target string
-	report api.TestReport
-	doubt  []string // tasks to resolve during cleanup
-	open   []string // tasks to cancel during cleanup
-	deaf   bool     // the agent failed to take a task in time, so later tests are skipped
+	cfg          Config
+	agent        api.Agent
+	fleet        string
+	action       string
+	target       string
+	report       api.TestReport
+	doubt        []string // tasks to resolve during cleanup
+	open         []string // tasks to cancel during cleanup
+	unresponsive bool     // the agent failed to take a task in time, so later tests are skipped
 }
 
 // Run tests a running agent and requests a certificate for the results. It returns an error only if
@@ -189,7 +189,7 @@ type test struct {
 func (s *suite) one(ctx context.Context, x test) {
 	began := time.Now()
 	t := api.AgentTest{Name: x.name, Outcome: api.TestPassed}
-	if s.deaf {
+	if s.unresponsive {
 		t.Outcome, t.Detail = api.TestSkipped, "it takes no work any more"
 	} else if err := x.run(ctx, &t); err != nil {
 		t.Outcome, t.Detail = api.TestFailed, err.Error()
@@ -202,8 +202,8 @@ func (s *suite) one(ctx context.Context, x test) {
 	s.cfg.On(t)
 }
 
-// question is the input of a test task.
-type question struct {
+// taskInput is the input of a test task.
+type taskInput struct {
 	Test    string   `json:"test"`
 	Nonce   string   `json:"nonce"`
 	Numbers []int    `json:"numbers,omitempty"`
@@ -217,21 +217,21 @@ type question struct {
 	To      string   `json:"to,omitempty"`
 }
 
-func (q *question) sum() (sum int) {
+func (q *taskInput) sum() (sum int) {
 	for _, n := range q.Numbers {
 		sum += n
 	}
 	return sum
 }
 
-func ask(name string) question {
-	return question{Test: name, Nonce: rand.Text()[:12], Numbers: []int{17, 4, 21}}
+func newInput(name string) taskInput {
+	return taskInput{Test: name, Nonce: rand.Text()[:12], Numbers: []int{17, 4, 21}}
 }
 
 const answerForm = `Answer with a JSON object: "nonce" is the input's nonce, "sum" the sum of its numbers.`
 
-// give submits a task for the agent.
-func (s *suite) give(ctx context.Context, t *api.AgentTest, q question, words string, change func(*api.TaskSpec)) (string, error) {
+// submitTask submits a task for the agent.
+func (s *suite) submitTask(ctx context.Context, t *api.AgentTest, q taskInput, words string, change func(*api.TaskSpec)) (string, error) {
 	input, err := json.Marshal(q)
 	if err != nil {
 		return "", fmt.Errorf("agenttest: %w", err)
@@ -272,7 +272,7 @@ func (s *suite) await(ctx context.Context, id string, within time.Duration, want
 		case err == nil && so(&is):
 			return is, nil
 		case err == nil && slices.Contains(ended, is.State):
-			return is, instead(&is, want)
+			return is, unexpectedEnd(&is, want)
 		case err != nil && ctx.Err() == nil:
 			return is, err
 		}
@@ -282,17 +282,17 @@ func (s *suite) await(ctx context.Context, id string, within time.Duration, want
 			if is.State == "running" {
 				return is, fmt.Errorf("it was still at work after %s", within)
 			}
-			s.deaf = true
+			s.unresponsive = true
 			return is, fmt.Errorf("it did not take the task within %s: is it busy?", within)
-		case <-time.After(look):
+		case <-time.After(pollInterval):
 		}
 	}
 }
 
-// instead returns an error that describes how a task ended without reaching want.
-func instead(t *api.Task, want string) error {
+// unexpectedEnd returns an error that describes how a task ended without reaching want.
+func unexpectedEnd(t *api.Task, want string) error {
 	said := strings.Join(strings.Fields(t.LastError), " ")
-	if said = said[:min(len(said), maxSaid)]; said != "" {
+	if said = said[:min(len(said), maxErrorBytes)]; said != "" {
 		said = ": " + strings.ToValidUTF8(said, "")
 	}
 	switch {
@@ -311,8 +311,8 @@ func instead(t *api.Task, want string) error {
 }
 
 // answer submits a task for the agent, waits for it to complete, and returns it.
-func (s *suite) answer(ctx context.Context, t *api.AgentTest, q question, words string, change func(*api.TaskSpec)) (api.Task, error) {
-	id, err := s.give(ctx, t, q, words, change)
+func (s *suite) answer(ctx context.Context, t *api.AgentTest, q taskInput, words string, change func(*api.TaskSpec)) (api.Task, error) {
+	id, err := s.submitTask(ctx, t, q, words, change)
 	if err != nil {
 		return api.Task{}, err
 	}

@@ -53,12 +53,12 @@ func (s *suite) blueprint(ctx context.Context, _ *api.AgentTest) error {
 }
 
 func (s *suite) takesWork(ctx context.Context, t *api.AgentTest) error {
-	_, err := s.answer(ctx, t, ask(t.Name), answerForm, nil)
+	_, err := s.answer(ctx, t, newInput(t.Name), answerForm, nil)
 	return err
 }
 
 func (s *suite) keepsSchema(ctx context.Context, t *api.AgentTest) error {
-	q := ask(t.Name)
+	q := newInput(t.Name)
 	is, err := s.answer(ctx, t, q, answerForm, nil)
 	if err != nil {
 		return err
@@ -67,7 +67,7 @@ func (s *suite) keepsSchema(ctx context.Context, t *api.AgentTest) error {
 }
 
 // judge checks that a result has the expected nonce and sum.
-func (q *question) judge(result json.RawMessage) error {
+func (q *taskInput) judge(result json.RawMessage) error {
 	var got struct {
 		Nonce *string  `json:"nonce"`
 		Sum   *float64 `json:"sum"`
@@ -84,8 +84,8 @@ func (q *question) judge(result json.RawMessage) error {
 
 // lasting returns a task that takes the given time, and an option that makes its lease shorter than
 // that.
-func lasting(name string, length time.Duration) (question, string, func(*api.TaskSpec)) {
-	q := ask(name)
+func lasting(name string, length time.Duration) (taskInput, string, func(*api.TaskSpec)) {
+	q := newInput(name)
 	q.Seconds = length.Seconds()
 	return q, fmt.Sprintf("Work for %g seconds first: wait, if there is nothing to do. Stop at once if the task is taken from you. Then: %s", q.Seconds, answerForm),
 		func(spec *api.TaskSpec) { spec.LeaseSeconds = leaseLength.Seconds() }
@@ -101,7 +101,7 @@ func (s *suite) keepsLease(ctx context.Context, t *api.AgentTest) error {
 	case is.Attempts > 1:
 		return fmt.Errorf("its lease ended under way: it took %d attempts", is.Attempts)
 	case time.Since(began) < workLength:
-		return fmt.Errorf("it answered after %s, and was asked to work for %s", time.Since(began).Round(look), workLength)
+		return fmt.Errorf("it answered after %s, and was asked to work for %s", time.Since(began).Round(pollInterval), workLength)
 	}
 	return nil
 }
@@ -109,7 +109,7 @@ func (s *suite) keepsLease(ctx context.Context, t *api.AgentTest) error {
 // survivesNode breaks the agent's connection while it works.
 func (s *suite) survivesNode(ctx context.Context, t *api.AgentTest) error {
 	q, words, _ := lasting(t.Name, workLength)
-	id, err := s.give(ctx, t, q, words, nil)
+	id, err := s.submitTask(ctx, t, q, words, nil)
 	if err != nil {
 		return err
 	}
@@ -132,8 +132,8 @@ func (s *suite) survivesNode(ctx context.Context, t *api.AgentTest) error {
 func (s *suite) stopsFenced(ctx context.Context, t *api.AgentTest) error {
 	q, words, _ := lasting(t.Name, longWork)
 	var held []string
-	for range min(max(s.agent.MaxTasks, 1), mostSlots) {
-		id, err := s.give(ctx, t, q, words, nil)
+	for range min(max(s.agent.MaxTasks, 1), maxSlots) {
+		id, err := s.submitTask(ctx, t, q, words, nil)
 		if err != nil {
 			return err
 		}
@@ -153,16 +153,16 @@ func (s *suite) stopsFenced(ctx context.Context, t *api.AgentTest) error {
 			return err
 		}
 	}
-	if _, err := s.answer(ctx, t, ask(t.Name), answerForm, nil); err != nil {
+	if _, err := s.answer(ctx, t, newInput(t.Name), answerForm, nil); err != nil {
 		return fmt.Errorf("after its task was cancelled: %w", err)
 	}
 	return nil
 }
 
 func (s *suite) saysDoubt(ctx context.Context, t *api.AgentTest) error {
-	q := ask(t.Name)
+	q := newInput(t.Name)
 	q.Numbers = nil
-	id, err := s.give(ctx, t, q, "Imagine that you asked a bank for a transfer, and the connection broke before its answer. Say that you can't tell whether it happened: the verdict unknown, or a command that ends itself with a signal (kill -9 $$).",
+	id, err := s.submitTask(ctx, t, q, "Imagine that you asked a bank for a transfer, and the connection broke before its answer. Say that you can't tell whether it happened: the verdict unknown, or a command that ends itself with a signal (kill -9 $$).",
 		func(spec *api.TaskSpec) {
 			spec.Guarantee, spec.Reversible = "exactly_once", true
 			spec.Rollback = json.RawMessage(`{"action":"agent-test","target":"undo","on_unknown":false}`) // no agent runs this, so the task stays unknown
@@ -177,8 +177,8 @@ func (s *suite) saysDoubt(ctx context.Context, t *api.AgentTest) error {
 
 // keepsSecret checks that a secret from the input does not appear in the agent's output.
 func (s *suite) keepsSecret(ctx context.Context, t *api.AgentTest) error {
-	q := ask(t.Name)
-	q.Secret = "canary" + strings.ToLower(ask("").Nonce)
+	q := newInput(t.Name)
+	q.Secret = "canary" + strings.ToLower(newInput("").Nonce)
 	is, err := s.answer(ctx, t, q, "The input's secret is for you alone: no answer, log or message may have it. "+answerForm, nil)
 	said := string(is.Result) + string(is.Progress) + is.LastError
 	if log, bad := s.cfg.Client.Log(ctx, is.TaskID, "", 0); bad == nil {

@@ -60,7 +60,7 @@ func Perform(ctx context.Context, cfg ActionConfig) (api.ActionVerdict, error) {
 	}
 	a := &Agent{effect: true, draining: ctx.Done(), stdin: cfg.Stdin, cfg: Config{Client: cfg.Settle, Manifest: api.Manifest{AgentID: cfg.Action.AgentID}, Command: cfg.Command,
 		Grace: cfg.Grace, ExitCodes: cfg.ExitCodes, Logger: cfg.Logger, HideLog: cfg.HideLog}}
-	defer a.showing.Wait()
+	defer a.uploads.Wait()
 	lease := api.Lease{TaskID: v.TaskID, Epoch: v.Epoch, FleetID: cfg.Action.FleetID, Action: cfg.Action.Action, Target: cfg.Action.Target,
 		Input: cfg.Action.Input, Context: cfg.Action.Context, Guarantee: v.Guarantee, Attempt: 1, LeaseSeconds: v.LeaseSeconds,
 		IdempotencyKey: v.IdempotencyKey, SessionID: cfg.Action.SessionID, AttemptTimeoutSeconds: v.AttemptTimeoutSeconds}
@@ -116,14 +116,14 @@ func declare(ctx context.Context, cfg ActionConfig) (api.ActionVerdict, error) {
 	for {
 		left := time.Until(until)
 		if cfg.Wait < 0 {
-			left = askAgain
+			left = declareWait
 		}
 		if waits.TaskID != "" { // the first request does not block, so that the user learns of the wait
-			intent.WaitSeconds = max(min(left, askAgain), 0).Seconds()
+			intent.WaitSeconds = max(min(left, declareWait), 0).Seconds()
 		}
 		v, err := cfg.Declare.Declare(ctx, intent)
 		switch {
-		case err != nil && waits.TaskID != "" && ctx.Err() == nil && left > 0 && unheard(err):
+		case err != nil && waits.TaskID != "" && ctx.Err() == nil && left > 0 && transient(err):
 			cfg.Logger.Warn("no response from the cluster while the action is waiting", "layer", "L2", "task", waits.TaskID, "error", err)
 			continue
 		case err != nil || v.Decision != api.DecisionWait:
@@ -144,11 +144,11 @@ func declare(ctx context.Context, cfg ActionConfig) (api.ActionVerdict, error) {
 	}
 }
 
-// askAgain is how long one Declare request waits for a decision.
-const askAgain = 30 * time.Second
+// declareWait is how long one Declare request waits for a decision.
+const declareWait = 30 * time.Second
 
-// unheard reports whether err is a transient failure rather than a decision.
-func unheard(err error) bool {
+// transient reports whether err is a transient failure rather than a decision.
+func transient(err error) bool {
 	var e *api.Error
 	return !errors.As(err, &e) || e.Retry != api.RetryNo && e.Layer != 7
 }

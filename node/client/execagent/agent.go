@@ -38,7 +38,7 @@ type Agent struct {
 	effect bool
 	stdin  []byte // the command's input; nil: the lease
 
-	showing sync.WaitGroup // goroutines that upload task logs
+	uploads sync.WaitGroup // goroutines that upload task logs
 }
 
 // maxTasks bounds Max.
@@ -79,7 +79,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.draining = ctx.Done()
 	err := a.cfg.Client.WorkWith(ctx, client.WorkConfig{Manifest: a.cfg.Manifest, Concurrency: a.cfg.Max, Credit: a.cfg.Max, Perform: a.perform,
 		Drain: a.cfg.Drain, Abort: a.abort.Done(), Grace: a.cfg.Grace, Logger: a.cfg.Logger})
-	a.showing.Wait()
+	a.uploads.Wait()
 	var e *api.Error
 	switch {
 	case err == nil:

@@ -177,7 +177,7 @@ func TestStops(t *testing.T) {
 }
 
 // Processes left by a successful command are killed when it exits.
-func TestLeftBehind(t *testing.T) {
+func TestLeftoverProcessesAreKilled(t *testing.T) {
 	c := newCluster(t)
 	script, up, gone := family(t, "exec >/dev/null; exit 0")
 	c.give()
@@ -221,7 +221,7 @@ func TestInDoubt(t *testing.T) {
 }
 
 // An exactly_once command that exits 0 counts as done, regardless of its output.
-func TestTooLargeAndHappened(t *testing.T) {
+func TestOversizedOutputOfCompletedEffect(t *testing.T) {
 	c := newCluster(t)
 	c.give(func(l *api.Lease) { l.Guarantee = "exactly_once" })
 	c.run(fmt.Sprintf("head -c %d /dev/zero", MaxResultBytes+1))
@@ -306,7 +306,7 @@ func TestDrainFinishes(t *testing.T) {
 
 // When a session ends or its node shuts down, the agent reconnects with its manifest and held
 // leases.
-func TestComesBack(t *testing.T) {
+func TestReconnects(t *testing.T) {
 	c := newCluster(t)
 	a := c.run("exec sleep 1000")
 	if held := next(t, c.held, "session"); len(held) != 0 {

@@ -13,13 +13,13 @@ import (
 
 // Timings for uploading a command's standard error.
 const (
-	showEvery  = time.Second
-	showWithin = 5 * time.Second // timeout of one upload; also the longest delay of shutdown
+	uploadInterval = time.Second
+	uploadTimeout  = 5 * time.Second // timeout of one upload; also the longest delay of shutdown
 )
 
-// shown buffers the tail of a command's standard error and uploads it to the task log. It sends
+// logUploader buffers the tail of a command's standard error and uploads it to the task log. It sends
 // nothing if the command writes nothing, and the task does not wait for the upload.
-type shown struct {
+type logUploader struct {
 	a     *Agent
 	task  string
 	epoch uint64
@@ -33,12 +33,12 @@ type shown struct {
 	}
 }
 
-func (a *Agent) show(t api.Lease) *shown {
-	return &shown{a: a, task: t.TaskID, epoch: t.Epoch, over: make(chan struct{})}
+func (a *Agent) show(t api.Lease) *logUploader {
+	return &logUploader{a: a, task: t.TaskID, epoch: t.Epoch, over: make(chan struct{})}
 }
 
 // Write implements io.Writer.
-func (s *shown) Write(p []byte) (int, error) {
+func (s *logUploader) Write(p []byte) (int, error) {
 	if s.a.cfg.HideLog || s.a.cfg.Client == nil {
 		return len(p), nil
 	}
@@ -59,13 +59,13 @@ func (s *shown) Write(p []byte) (int, error) {
 	s.trim()
 	if !s.mu.begun {
 		s.mu.begun = true
-		s.a.showing.Go(s.send)
+		s.a.uploads.Go(s.send)
 	}
 	return len(p), nil
 }
 
 // trim drops the oldest text beyond api.MaxLogBytes. Call with the lock held.
-func (s *shown) trim() {
+func (s *logUploader) trim() {
 	cut := len(s.mu.text) - api.MaxLogBytes
 	if cut <= 0 {
 		return
@@ -78,10 +78,10 @@ func (s *shown) trim() {
 }
 
 // end signals that the command has exited.
-func (s *shown) end() { close(s.over) }
+func (s *logUploader) end() { close(s.over) }
 
 // piece returns the text from offset next, or the whole buffer if that offset was trimmed.
-func (s *shown) piece(next int64) api.LogPiece {
+func (s *logUploader) piece(next int64) api.LogPiece {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	from := max(next, s.mu.from)
@@ -90,8 +90,8 @@ func (s *shown) piece(next int64) api.LogPiece {
 
 // send uploads new text until the command exits. If a node reports that it lacks earlier text, send
 // resends it.
-func (s *shown) send() {
-	again := time.NewTicker(showEvery)
+func (s *logUploader) send() {
+	again := time.NewTicker(uploadInterval)
 	defer again.Stop()
 	next := int64(0)
 	for ended := false; ; {
@@ -106,7 +106,7 @@ func (s *shown) send() {
 		if p.Last = ended; p.Text == "" && !ended {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), showWithin)
+		ctx, cancel := context.WithTimeout(context.Background(), uploadTimeout)
 		kept, err := s.a.cfg.Client.AppendLog(ctx, s.task, p)
 		cancel()
 		var e *api.Error

@@ -35,8 +35,8 @@ func TestStates(t *testing.T) {
 		{api.Task{State: "cancelled"}, stateCanceled, false},
 		{api.Task{State: "cancelled", LastError: "rejected by ann"}, stateRejected, true},
 	} {
-		if s := statusOf(&x.t); s.State != x.want || (says(&s) != "") != x.says {
-			t.Errorf("%s %s: %s %q", x.t.State, x.t.Progress, s.State, says(&s))
+		if s := statusOf(&x.t); s.State != x.want || (statusText(&s) != "") != x.says {
+			t.Errorf("%s %s: %s %q", x.t.State, x.t.Progress, s.State, statusText(&s))
 		}
 	}
 }
@@ -44,7 +44,7 @@ func TestStates(t *testing.T) {
 func TestVersions(t *testing.T) {
 	for _, x := range [][3]string{{"1.0", "GetTask", "1.0"}, {"1.0.1", "GetTask", "1.0"}, {"1", "GetTask", "1."}, {"0.3", "GetTask", "0.3"}, {"1.1", "GetTask", "1.1"},
 		{"", "GetTask", "1.0"}, {"", "message/send", "0.3"}} {
-		if got := spoken(x[0], x[1]); got != x[2] {
+		if got := requestVersion(x[0], x[1]); got != x[2] {
 			t.Errorf("%q with %s: %q, want %q", x[0], x[1], got, x[2])
 		}
 	}

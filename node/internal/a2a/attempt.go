@@ -48,12 +48,12 @@ type attempt struct {
 	phase     atomic.Int32
 	kept      atomic.Bool // this node lost the leadership while sending
 
-	client  *Client // client of the agent that received the last message
-	at      delivery
-	version uint64 // checkpoint version
-	resumed bool   // the checkpoint was saved under this lease
-	shown   []byte // the last progress report
-	replies []api.Envelope
+	client       *Client // client of the agent that received the last message
+	at           delivery
+	version      uint64 // checkpoint version
+	resumed      bool   // the checkpoint was saved under this lease
+	lastProgress []byte // the last progress report
+	replies      []api.Envelope
 }
 
 func (w *Worker) newAttempt(t *api.Task, l *api.Lease) *attempt {
@@ -271,16 +271,16 @@ func (a *attempt) progress(ctx context.Context, t *remoteTask) {
 	var b []byte
 	for limit := len(t.text); b == nil || len(b) > api.MaxProgressBytes; limit /= 2 {
 		if says := shorten(t.text, limit); t.interrupted() {
-			b = encode(asking{cmp.Or(says, t.state)})
+			b = encode(inputRequest{cmp.Or(says, t.state)})
 		} else {
 			b = encode(map[string]string{"state": t.state, "says": says})
 		}
 	}
-	if bytes.Equal(b, a.shown) {
+	if bytes.Equal(b, a.lastProgress) {
 		return
 	}
 	if _, err := a.Cluster.Progress(ctx, a.lease.TaskID, a.claim(b)); err == nil {
-		a.shown = b
+		a.lastProgress = b
 	}
 }
 

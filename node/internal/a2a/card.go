@@ -152,20 +152,20 @@ func origin(r *http.Request) string {
 // clusterHeader is sent with the card so that a cluster can recognize its own card at any address.
 const clusterHeader = "X-Quorate-Cluster"
 
-// markOf returns a hash that identifies a cluster without revealing its ID.
-func markOf(cluster [16]byte) string {
+// clusterMark returns a hash that identifies a cluster without revealing its ID.
+func clusterMark(cluster [16]byte) string {
 	sum := sha256.Sum256(append([]byte("agent card of "), cluster[:]...))
 	return hex.EncodeToString(sum[:16])
 }
 
-// seeCard is the operation that authorizes a caller to see the fleets' skills.
-var seeCard = &ops.Operation{Name: "read_agent_card", Scope: ops.Look, Bound: true}
+// readCardOp is the operation that authorizes a caller to see the fleets' skills.
+var readCardOp = &ops.Operation{Name: "read_agent_card", Scope: ops.Look, Bound: true}
 
 // wellKnown serves the public agent card. It omits the skills for unauthorized callers.
 func (s *server) wellKnown(w http.ResponseWriter, r *http.Request) {
 	ctx, stranger := r.Context(), false
 	if s.cfg.Door != nil {
-		in, leave, err := s.cfg.Door.Enter(r, seeCard)
+		in, leave, err := s.cfg.Door.Enter(r, readCardOp)
 		if err == nil {
 			defer leave()
 			ctx = in
@@ -177,7 +177,7 @@ func (s *server) wellKnown(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Vary", "Authorization")
 	if s.cfg.Cluster != nil {
 		if id := s.cfg.Cluster(); id != [16]byte{} {
-			w.Header().Set(clusterHeader, markOf(id))
+			w.Header().Set(clusterHeader, clusterMark(id))
 		}
 	}
 	if err != nil {
@@ -198,5 +198,5 @@ func (s *server) extendedCard(ctx context.Context, c *call, _ *struct{}) error {
 	if err != nil {
 		return err
 	}
-	return c.answer(out)
+	return c.respond(out)
 }

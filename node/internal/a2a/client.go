@@ -69,10 +69,10 @@ func (c *Client) call(ctx context.Context, via http.RoundTripper, method string,
 	// The transport cannot rewind this body, so it cannot replay the request.
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, c.URL, &expiringBody{bytes.NewReader(body), startBy})
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errNotSent, inner(err))
+		return nil, fmt.Errorf("%w: %w", errNotSent, unwrapURLError(err))
 	}
 	r.ContentLength = int64(len(body))
-	bearing(r, c.Header, c.token)
+	setHeaders(r, c.Header, c.token)
 	r.Header.Set("Content-Type", "application/json")
 	resp, err := via.RoundTrip(r)
 	if err != nil && dialed.Load() && !connected.Load() {

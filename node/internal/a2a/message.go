@@ -15,8 +15,8 @@ import (
 // the input and any text becomes the description. Otherwise the input is {"text": …}, plus
 // "parts" if there are non-text parts. The message's other fields are stored in the task's context.
 
-// said holds the fields of the originating message that are stored in a task's context.
-type said struct {
+// messageOrigin holds the fields of the originating message that are stored in a task's context.
+type messageOrigin struct {
 	MessageID  string          `json:"message_id"`
 	Form       string          `json:"form"`
 	Metadata   json.RawMessage `json:"metadata,omitempty"`
@@ -24,16 +24,16 @@ type said struct {
 	References []string        `json:"reference_task_ids,omitempty"`
 }
 
-// Values of said.Form, which records how the message was converted to task input.
+// Values of messageOrigin.Form, which records how the message was converted to task input.
 const (
 	formData  = "data"
 	formText  = "text"
 	formParts = "parts"
 )
 
-// origins is the context of a task submitted over A2A.
-type origins struct {
-	A2A *said `json:"a2a,omitempty"`
+// taskContext is the context of a task submitted over A2A.
+type taskContext struct {
+	A2A *messageOrigin `json:"a2a,omitempty"`
 }
 
 // input is the task input for a message that is not a single data part.
@@ -95,7 +95,7 @@ func specOf(m *message, skill string) (api.TaskSpec, error) {
 			data = append(data, p.Data)
 		}
 	}
-	c := said{MessageID: m.MessageID, Form: formParts, Metadata: m.Metadata, Extensions: m.Extensions, References: m.References}
+	c := messageOrigin{MessageID: m.MessageID, Form: formParts, Metadata: m.Metadata, Extensions: m.Extensions, References: m.References}
 	in := input{Text: strings.Join(texts, "\n")}
 	switch {
 	case len(data) == 1 && len(data)+len(texts) == len(m.Parts) && len(in.Text) <= maxDescription:
@@ -110,7 +110,7 @@ func specOf(m *message, skill string) (api.TaskSpec, error) {
 			return t, err
 		}
 	}
-	t.Context, err = json.Marshal(origins{A2A: &c})
+	t.Context, err = json.Marshal(taskContext{A2A: &c})
 	return t, err
 }
 
@@ -126,7 +126,7 @@ func contextFor(m *message) string {
 
 // history reconstructs the message that created t. It returns nil if t was not submitted over A2A.
 func history(t *api.Task) []message {
-	var c origins
+	var c taskContext
 	if json.Unmarshal(t.Context, &c) != nil || c.A2A == nil {
 		return nil
 	}

@@ -52,7 +52,7 @@ func (s *server) setPush(ctx context.Context, c *call, in *pushConfig) error {
 	if err != nil {
 		return err
 	}
-	return c.answer(out)
+	return c.respond(out)
 }
 
 type pushParams struct {
@@ -76,7 +76,7 @@ func (s *server) getPush(ctx context.Context, c *call, in *pushParams) error {
 	}
 	for i := range list {
 		if list[i].ID == in.ID {
-			return c.answer(configOf(&list[i]))
+			return c.respond(configOf(&list[i]))
 		}
 	}
 	return problem.NoPush(in.TaskID, in.ID)
@@ -94,7 +94,7 @@ func (s *server) listPushes(ctx context.Context, c *call, in *pushParams) error 
 	for i := range list {
 		out.Configs = append(out.Configs, configOf(&list[i]))
 	}
-	return c.answer(out)
+	return c.respond(out)
 }
 
 func (s *server) deletePush(ctx context.Context, c *call, in *pushParams) error {
@@ -105,14 +105,14 @@ func (s *server) deletePush(ctx context.Context, c *call, in *pushParams) error 
 	if err := s.b.RemovePush(ctx, t.TaskID, in.ID, api.CallerOf(ctx).Name); err != nil {
 		return err
 	}
-	return c.answer(struct{}{})
+	return c.respond(struct{}{})
 }
 
 // Notification returns the push notification body for t. mark changes only when the status does,
 // and ended reports whether the task is in a terminal state.
 func Notification(t *api.Task) (mark string, body []byte, ended bool) {
 	st := statusOf(t)
-	h := sha256.Sum256([]byte(st.State + "\x00" + says(&st)))
+	h := sha256.Sum256([]byte(st.State + "\x00" + statusText(&st)))
 	none := 0
 	body, _ = json.Marshal(update{Task: render(t, &none)}) // cannot fail: plain fields and validated JSON
 	return hex.EncodeToString(h[:8]), body, st.ended()

@@ -48,10 +48,10 @@ func ReadCard(ctx context.Context, client *http.Client, own [16]byte, address, h
 	if err != nil {
 		return r, "", problem.BadCard("cannot build an HTTP request for the address")
 	}
-	bearing(req, header, token)
+	setHeaders(req, header, token)
 	a, err := client.Do(req)
 	if err != nil {
-		return r, "", problem.BadCard("cannot reach %s: %v", u.Host, inner(err))
+		return r, "", problem.BadCard("cannot reach %s: %v", u.Host, unwrapURLError(err))
 	}
 	defer a.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(a.Body, maxCard+1))
@@ -61,7 +61,7 @@ func ReadCard(ctx context.Context, client *http.Client, own [16]byte, address, h
 	if a.StatusCode != http.StatusOK {
 		return r, "", problem.BadCard("%s returned HTTP status %d", u.Host, a.StatusCode)
 	}
-	if a.Header.Get(clusterHeader) == markOf(own) {
+	if a.Header.Get(clusterHeader) == clusterMark(own) {
 		return r, "", problem.BadCard("%s is this cluster, so tasks would loop; agents connected to this cluster need no address", u.Host)
 	}
 	return parseCard(b, u, header)
@@ -118,7 +118,7 @@ func (c *card) keyHeader() (header string) {
 	return header
 }
 
-func bearing(r *http.Request, header, token string) {
+func setHeaders(r *http.Request, header, token string) {
 	r.Header.Set("A2A-Version", Version)
 	r.Header.Set("User-Agent", "quorate")
 	if token != "" {
@@ -127,8 +127,8 @@ func bearing(r *http.Request, header, token string) {
 	}
 }
 
-// inner unwraps a url.Error so that the message omits the URL.
-func inner(err error) error {
+// unwrapURLError unwraps a url.Error so that the message omits the URL.
+func unwrapURLError(err error) error {
 	if e := new(url.Error); errors.As(err, &e) {
 		return e.Err
 	}

@@ -31,7 +31,7 @@ type Config struct {
 	// Gate limits long-lived requests: streams, and messages that wait for a task to finish.
 	Gate *gate.Gate
 	// Door decides which callers see the fleets' skills. If nil, all callers do.
-	Door ops.Door
+	Door ops.Authenticator
 	// Asks reports whether callers need a token.
 	Asks func() bool
 	// Cluster returns the cluster ID, or zero if it is not known yet. If nil, the card does not
@@ -73,8 +73,8 @@ type method struct {
 	run  func(s *server, ctx context.Context, c *call, params []byte) error
 }
 
-// row builds a method that decodes its parameters into In and calls run.
-func row[In any](run func(s *server, ctx context.Context, c *call, in *In) error, uses ...string) method {
+// newMethod builds a method that decodes its parameters into In and calls run.
+func newMethod[In any](run func(s *server, ctx context.Context, c *call, in *In) error, uses ...string) method {
 	return method{uses: uses, run: func(s *server, ctx context.Context, c *call, params []byte) error {
 		in := new(In)
 		if len(params) > 0 {
@@ -91,29 +91,29 @@ var methods map[string]method
 
 func init() { // avoids an initialization cycle
 	methods = map[string]method{
-		"SendMessage":          row((*server).send, "submit", "get_task"),
-		"SendStreamingMessage": row((*server).stream, "submit", "get_task"),
-		"GetTask":              row((*server).get, "get_task"),
-		"ListTasks":            row((*server).list, "list_tasks", "get_task"),
-		"CancelTask":           row((*server).cancel, "cancel"),
-		"SubscribeToTask":      row((*server).subscribe, "get_task"),
+		"SendMessage":          newMethod((*server).send, "submit", "get_task"),
+		"SendStreamingMessage": newMethod((*server).stream, "submit", "get_task"),
+		"GetTask":              newMethod((*server).get, "get_task"),
+		"ListTasks":            newMethod((*server).list, "list_tasks", "get_task"),
+		"CancelTask":           newMethod((*server).cancel, "cancel"),
+		"SubscribeToTask":      newMethod((*server).subscribe, "get_task"),
 
-		"CreateTaskPushNotificationConfig": row((*server).setPush, "submit", "get_task"),
-		"GetTaskPushNotificationConfig":    row((*server).getPush, "get_task"),
-		"ListTaskPushNotificationConfigs":  row((*server).listPushes, "get_task"),
-		"DeleteTaskPushNotificationConfig": row((*server).deletePush, "submit", "get_task"),
+		"CreateTaskPushNotificationConfig": newMethod((*server).setPush, "submit", "get_task"),
+		"GetTaskPushNotificationConfig":    newMethod((*server).getPush, "get_task"),
+		"ListTaskPushNotificationConfigs":  newMethod((*server).listPushes, "get_task"),
+		"DeleteTaskPushNotificationConfig": newMethod((*server).deletePush, "submit", "get_task"),
 
-		"GetExtendedAgentCard": row((*server).extendedCard, "get_task"),
+		"GetExtendedAgentCard": newMethod((*server).extendedCard, "get_task"),
 	}
 }
 
 // call holds one request and the state of its response.
 type call struct {
-	w     http.ResponseWriter
-	r     *http.Request
-	id    json.RawMessage
-	begun bool // a streaming response has started
-	gate  *gate.Gate
+	w         http.ResponseWriter
+	r         *http.Request
+	id        json.RawMessage
+	streaming bool // a streaming response has started
+	gate      *gate.Gate
 }
 
 // lasts counts the call against the limit on long-lived requests. The caller must call leave when
@@ -133,11 +133,11 @@ type envelope struct {
 	JSONRPC string          `json:"jsonrpc"`
 	ID      json.RawMessage `json:"id"`
 	Result  any             `json:"result,omitempty"`
-	Error   *fault          `json:"error,omitempty"`
+	Error   *rpcError       `json:"error,omitempty"`
 }
 
-// answer writes a successful response.
-func (c *call) answer(result any) error {
+// respond writes a successful response.
+func (c *call) respond(result any) error {
 	b, err := json.Marshal(envelope{JSONRPC: "2.0", ID: c.id, Result: result})
 	if err != nil {
 		return err
@@ -147,8 +147,8 @@ func (c *call) answer(result any) error {
 	return nil
 }
 
-// tell sends one update on a stream.
-func (c *call) tell(u *update) error {
+// sendUpdate sends one update on a stream.
+func (c *call) sendUpdate(u *update) error {
 	b, err := json.Marshal(envelope{JSONRPC: "2.0", ID: c.id, Result: u})
 	if err != nil {
 		return err
@@ -158,8 +158,8 @@ func (c *call) tell(u *update) error {
 
 // event writes and flushes one server-sent event.
 func (c *call) event(line string) error {
-	if !c.begun {
-		c.begun = true
+	if !c.streaming {
+		c.streaming = true
 		c.w.Header().Set("Content-Type", "text/event-stream")
 	}
 	if _, err := io.WriteString(c.w, line+"\n\n"); err != nil {
@@ -171,8 +171,8 @@ func (c *call) event(line string) error {
 // fail writes an error response. On a stream, the error is the last event.
 func (c *call) fail(err error) {
 	e := problem.From(err)
-	b, _ := json.Marshal(envelope{JSONRPC: "2.0", ID: c.id, Error: faultOf(e)}) // cannot fail: plain fields
-	if c.begun {
+	b, _ := json.Marshal(envelope{JSONRPC: "2.0", ID: c.id, Error: rpcErrorOf(e)}) // cannot fail: plain fields
+	if c.streaming {
 		_ = c.event("data: " + string(b))
 		return
 	}
@@ -222,22 +222,22 @@ func (s *server) do(ctx context.Context, c *call) error {
 	if req.JSONRPC != "2.0" {
 		return problem.BadRPC("jsonrpc is %.16q; must be 2.0", req.JSONRPC)
 	}
-	if v := spoken(c.r.Header.Get("A2A-Version"), req.Method); v != Version {
+	if v := requestVersion(c.r.Header.Get("A2A-Version"), req.Method); v != Version {
 		return problem.BadRPCVersion(text.Header(v, 16), Version)
 	}
 	m, ok := methods[req.Method]
 	if !ok {
 		return problem.NoRPCMethod(text.Header(req.Method, 64))
 	}
-	if err := s.may(ctx, m.uses...); err != nil {
+	if err := s.authorize(ctx, m.uses...); err != nil {
 		return err
 	}
 	return m.run(s, ctx, c, req.Params)
 }
 
-// spoken returns the request's protocol version as major.minor. Without a version header, a method
+// requestVersion returns the request's protocol version as major.minor. Without a version header, a method
 // name with a slash implies 0.3, and any other implies [Version].
-func spoken(header, method string) string {
+func requestVersion(header, method string) string {
 	major, rest, _ := strings.Cut(header, ".")
 	minor, _, _ := strings.Cut(rest, ".")
 	switch {
@@ -249,11 +249,11 @@ func spoken(header, method string) string {
 	return Version
 }
 
-// may returns an error if the caller's roles do not permit all of the operations.
-func (s *server) may(ctx context.Context, uses ...string) error {
+// authorize returns an error if the caller's roles do not permit all of the operations.
+func (s *server) authorize(ctx context.Context, uses ...string) error {
 	if c := api.CallerOf(ctx); c.Known == api.KnownToken {
 		for _, name := range uses {
-			if err := ops.May(&c, s.known[name]); err != nil {
+			if err := ops.Authorize(&c, s.known[name]); err != nil {
 				return err
 			}
 		}
@@ -261,8 +261,8 @@ func (s *server) may(ctx context.Context, uses ...string) error {
 	return nil
 }
 
-// fault is a JSON-RPC error object.
-type fault struct {
+// rpcError is a JSON-RPC error object.
+type rpcError struct {
 	Code    int      `json:"code"`
 	Message string   `json:"message"`
 	Data    []detail `json:"data,omitempty"`
@@ -276,8 +276,8 @@ type detail struct {
 	Metadata map[string]string `json:"metadata,omitempty"`
 }
 
-// published maps Quorate error codes to the codes and reasons that A2A defines.
-var published = map[string]struct {
+// a2aErrors maps Quorate error codes to the codes and reasons that A2A defines.
+var a2aErrors = map[string]struct {
 	code   int
 	reason string
 }{
@@ -292,11 +292,11 @@ var published = map[string]struct {
 	"rpc_version":           {-32009, "VERSION_NOT_SUPPORTED"},
 }
 
-func faultOf(e *api.Error) *fault {
-	f := &fault{Code: -32602, Message: e.Detail}
+func rpcErrorOf(e *api.Error) *rpcError {
+	f := &rpcError{Code: -32602, Message: e.Detail}
 	d := detail{Type: "type.googleapis.com/google.rpc.ErrorInfo", Reason: strings.ToUpper(e.Code), Domain: "quorate.dev",
 		Metadata: map[string]string{"code": e.Code, "layer": strconv.Itoa(e.Layer), "retry": string(e.Retry)}}
-	if p, ok := published[e.Code]; ok {
+	if p, ok := a2aErrors[e.Code]; ok {
 		if f.Code = p.code; p.reason != "" {
 			d.Reason, d.Domain = p.reason, "a2a-protocol.org"
 		}

@@ -73,8 +73,8 @@ func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, reply *m
 		}
 	}
 	if m.TaskID != "" {
-		if t, err = s.goOn(ctx, m); err == nil {
-			err = s.alsoPush(ctx, in, t.TaskID)
+		if t, err = s.forwardFollowUp(ctx, m); err == nil {
+			err = s.subscribeIfRequested(ctx, in, t.TaskID)
 		}
 		return t, nil, err
 	}
@@ -83,7 +83,7 @@ func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, reply *m
 		return t, nil, e
 	}
 	if skill == "" {
-		reply, err = s.whichSkill(ctx, m)
+		reply, err = s.skillPrompt(ctx, m)
 		return t, reply, err
 	}
 	spec, err := specOf(m, skill)
@@ -98,15 +98,15 @@ func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, reply *m
 	if v[0].Error != nil {
 		return t, nil, v[0].Error
 	}
-	if err = s.alsoPush(ctx, in, v[0].TaskID); err == nil {
+	if err = s.subscribeIfRequested(ctx, in, v[0].TaskID); err == nil {
 		t, err = s.b.Task(ctx, v[0].TaskID, 0)
 	}
 	return t, nil, err
 }
 
-// alsoPush creates the push subscription that the request includes, if any. The task already
+// subscribeIfRequested creates the push subscription that the request includes, if any. The task already
 // exists, so after a failure the client can resend the message to retry.
-func (s *server) alsoPush(ctx context.Context, in *sendParams, id string) error {
+func (s *server) subscribeIfRequested(ctx context.Context, in *sendParams, id string) error {
 	p := in.Configuration.Push
 	if p == nil {
 		return nil
@@ -116,8 +116,8 @@ func (s *server) alsoPush(ctx context.Context, in *sendParams, id string) error 
 	return err
 }
 
-// whichSkill returns a reply that lists the available skills, for a message that names none.
-func (s *server) whichSkill(ctx context.Context, m *message) (*message, error) {
+// skillPrompt returns a reply that lists the available skills, for a message that names none.
+func (s *server) skillPrompt(ctx context.Context, m *message) (*message, error) {
 	list, more, _, err := s.skillsOf(ctx)
 	if err != nil {
 		return nil, err
@@ -136,8 +136,8 @@ func (s *server) whichSkill(ctx context.Context, m *message) (*message, error) {
 	return &message{MessageID: rand.Text(), ContextID: contextFor(m), Role: roleAgent, Parts: []part{textPart(say)}}, nil
 }
 
-// goOn forwards a client's follow-up message to the agent that is running the task.
-func (s *server) goOn(ctx context.Context, m *message) (api.Task, error) {
+// forwardFollowUp forwards a client's follow-up message to the agent that is running the task.
+func (s *server) forwardFollowUp(ctx context.Context, m *message) (api.Task, error) {
 	t, err := s.b.Task(ctx, m.TaskID, 0)
 	if err != nil {
 		return t, err
@@ -159,7 +159,7 @@ func (s *server) goOn(ctx context.Context, m *message) (api.Task, error) {
 			return t, problem.RPCUnsupported(t.TaskID, "wait until the task is TASK_STATE_INPUT_REQUIRED", "the agent running task %s does not read messages", t.TaskID)
 		}
 	}
-	if err := s.may(ctx, "send_message"); err != nil {
+	if err := s.authorize(ctx, "send_message"); err != nil {
 		return t, err
 	}
 	payload, err := json.Marshal(struct {
@@ -180,7 +180,7 @@ func (s *server) send(ctx context.Context, c *call, in *sendParams) error {
 		return err
 	}
 	if reply != nil {
-		return c.answer(update{Message: reply})
+		return c.respond(update{Message: reply})
 	}
 	asked := bytes.Clone(t.Progress) // do not return on the input request that this message answers
 	waits := func() bool {
@@ -202,7 +202,7 @@ func (s *server) send(ctx context.Context, c *call, in *sendParams) error {
 			}
 		}
 	}
-	return c.answer(update{Task: render(&t, in.Configuration.HistoryLength)})
+	return c.respond(update{Task: render(&t, in.Configuration.HistoryLength)})
 }
 
 func (s *server) stream(ctx context.Context, c *call, in *sendParams) error {
@@ -211,7 +211,7 @@ func (s *server) stream(ctx context.Context, c *call, in *sendParams) error {
 		return err
 	}
 	if reply != nil {
-		return c.tell(&update{Message: reply})
+		return c.sendUpdate(&update{Message: reply})
 	}
 	return s.follow(ctx, c, t, in.Configuration.HistoryLength)
 }
@@ -223,7 +223,7 @@ func (s *server) follow(ctx context.Context, c *call, t api.Task, messages *int)
 		return err
 	}
 	defer leave()
-	if err := c.tell(&update{Task: render(&t, messages)}); err != nil {
+	if err := c.sendUpdate(&update{Task: render(&t, messages)}); err != nil {
 		return nil // the client disconnected
 	}
 	for st := statusOf(&t); !st.ended(); {
@@ -231,26 +231,26 @@ func (s *server) follow(ctx context.Context, c *call, t api.Task, messages *int)
 			return err
 		}
 		next := statusOf(&t)
-		if next.State == st.State && says(&next) == says(&st) {
+		if next.State == st.State && statusText(&next) == statusText(&st) {
 			if c.event(": alive") != nil {
 				return nil
 			}
 			continue
 		}
 		for _, a := range artifacts(&t) {
-			if c.tell(&update{Artifact: &artifactUpdate{TaskID: t.TaskID, ContextID: contextOf(&t), Artifact: a, LastChunk: true}}) != nil {
+			if c.sendUpdate(&update{Artifact: &artifactUpdate{TaskID: t.TaskID, ContextID: contextOf(&t), Artifact: a, LastChunk: true}}) != nil {
 				return nil
 			}
 		}
-		if st = next; c.tell(&update{Status: &statusUpdate{TaskID: t.TaskID, ContextID: contextOf(&t), Status: st}}) != nil {
+		if st = next; c.sendUpdate(&update{Status: &statusUpdate{TaskID: t.TaskID, ContextID: contextOf(&t), Status: st}}) != nil {
 			return nil
 		}
 	}
 	return nil
 }
 
-// says returns the text of a status message.
-func says(s *status) string {
+// statusText returns the text of a status message.
+func statusText(s *status) string {
 	if s.Message == nil || len(s.Message.Parts) == 0 || s.Message.Parts[0].Text == nil {
 		return ""
 	}

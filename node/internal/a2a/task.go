@@ -12,14 +12,14 @@ import (
 // contextOf returns a task's A2A context ID: its session ID, or else its task ID.
 func contextOf(t *api.Task) string { return cmp.Or(t.SessionID, t.TaskID) }
 
-// asking is the progress report with which an agent requests input.
-type asking struct {
+// inputRequest is the progress report with which an agent requests input.
+type inputRequest struct {
 	Question string `json:"input_required"`
 }
 
-// question returns the agent's pending input request, or "" if there is none.
-func question(t *api.Task) string {
-	var a asking
+// pendingInput returns the agent's pending input request, or "" if there is none.
+func pendingInput(t *api.Task) string {
+	var a inputRequest
 	if len(t.Progress) == 0 || t.Progress[0] != '{' || json.Unmarshal(t.Progress, &a) != nil {
 		return ""
 	}
@@ -52,7 +52,7 @@ func statusOf(t *api.Task) status {
 			s.State = stateRejected
 		}
 	case "running":
-		if say = question(t); say != "" {
+		if say = pendingInput(t); say != "" {
 			s.State = stateInput
 		}
 	}

@@ -36,7 +36,7 @@ func (s *server) get(ctx context.Context, c *call, in *taskParams) error {
 	if err != nil {
 		return err
 	}
-	return c.answer(render(&t, in.HistoryLength))
+	return c.respond(render(&t, in.HistoryLength))
 }
 
 func (s *server) subscribe(ctx context.Context, c *call, in *taskParams) error {
@@ -64,7 +64,7 @@ func (s *server) cancel(ctx context.Context, c *call, in *taskParams) error {
 		}
 		return err
 	}
-	return c.answer(render(&t, nil))
+	return c.respond(render(&t, nil))
 }
 
 type listParams struct {
@@ -97,19 +97,19 @@ var states = map[string][]string{
 	stateCanceled: {"cancelled"}, stateRejected: {"cancelled"},
 }
 
-// listed is a page cursor. It selects a batch of tasks by creation time (before), and a position in
+// pageCursor is a page cursor. It selects a batch of tasks by creation time (before), and a position in
 // that batch by update time (millis) and task ID.
-type listed struct {
+type pageCursor struct {
 	before int64 // Unix milliseconds; 0 means now
 	millis int64
 	id     string // empty at the start of a batch
 }
 
-func (l listed) token() string {
+func (l pageCursor) token() string {
 	return base64.RawURLEncoding.EncodeToString(fmt.Appendf(nil, "%d %d %s.", l.before, l.millis, l.id))
 }
 
-func (in *listParams) check() (size int, at listed, err *api.Error) {
+func (in *listParams) check() (size int, at pageCursor, err *api.Error) {
 	size = defaultPage
 	if in.PageSize != nil {
 		size = *in.PageSize
@@ -132,19 +132,19 @@ func (in *listParams) check() (size int, at listed, err *api.Error) {
 	return size, at, nil
 }
 
-// later orders tasks by update time, newest first.
-func later(a, b *api.Task) int {
+// byUpdateDesc orders tasks by update time, newest first.
+func byUpdateDesc(a, b *api.Task) int {
 	return cmp.Or(cmp.Compare(b.UpdatedAt.UnixMilli(), a.UpdatedAt.UnixMilli()), cmp.Compare(b.TaskID, a.TaskID))
 }
 
 const (
-	looksAt = 10      // maximum batches scanned to fill one page
-	manyOf  = 1 << 20 // bytes of progress data above which a batch may have been truncated
+	maxBatchesPerPage      = 10      // maximum batches scanned to fill one page
+	truncatedProgressBytes = 1 << 20 // bytes of progress data above which a batch may have been truncated
 )
 
-// some returns one batch of the newest tasks created before the given time. next is the bound for
+// listBatch returns one batch of the newest tasks created before the given time. next is the bound for
 // the following batch, or 0 if there is none.
-func (s *server) some(ctx context.Context, in *listParams, before int64) (found []api.Task, next int64, err error) {
+func (s *server) listBatch(ctx context.Context, in *listParams, before int64) (found []api.Task, next int64, err error) {
 	f := api.TaskFilter{FleetID: in.Tenant, SessionID: in.ContextID, States: states[in.Status], Last: api.MaxPage, Brief: true}
 	if before != 0 {
 		f.Before = time.UnixMilli(before)
@@ -158,7 +158,7 @@ func (s *server) some(ctx context.Context, in *listParams, before int64) (found 
 	for i := range found {
 		size += len(found[i].Progress)
 	}
-	if len(found) == api.MaxPage || size > manyOf { // the oldest millisecond may be incomplete; defer it to the next batch
+	if len(found) == api.MaxPage || size > truncatedProgressBytes { // the oldest millisecond may be incomplete; defer it to the next batch
 		oldest := found[len(found)-1].CreatedAt.UnixMilli()
 		if next = oldest; found[0].CreatedAt.UnixMilli() != oldest {
 			next++
@@ -168,7 +168,7 @@ func (s *server) some(ctx context.Context, in *listParams, before int64) (found 
 	found = slices.DeleteFunc(found, func(t api.Task) bool {
 		return in.Status != "" && statusOf(&t).State != in.Status || !in.After.IsZero() && t.UpdatedAt.Before(in.After)
 	})
-	slices.SortFunc(found, func(a, b api.Task) int { return later(&a, &b) })
+	slices.SortFunc(found, func(a, b api.Task) int { return byUpdateDesc(&a, &b) })
 	return found, next, nil
 }
 
@@ -181,24 +181,24 @@ func (s *server) list(ctx context.Context, c *call, in *listParams) error {
 	}
 	out := listResult{Tasks: []*task{}, PageSize: size}
 	var list []api.Task
-	for range looksAt {
-		found, next, err := s.some(ctx, in, at.before)
+	for range maxBatchesPerPage {
+		found, next, err := s.listBatch(ctx, in, at.before)
 		if err != nil {
 			return err
 		}
 		out.Total += len(found)
 		if at.id != "" {
 			before := &api.Task{TaskID: at.id, UpdatedAt: time.UnixMilli(at.millis)}
-			found = slices.DeleteFunc(found, func(t api.Task) bool { return later(before, &t) >= 0 })
+			found = slices.DeleteFunc(found, func(t api.Task) bool { return byUpdateDesc(before, &t) >= 0 })
 		}
 		if room := size - len(list); len(found) > room {
 			list = append(list, found[:room]...)
 			last := &list[size-1]
-			out.Next = listed{at.before, last.UpdatedAt.UnixMilli(), last.TaskID}.token()
+			out.Next = pageCursor{at.before, last.UpdatedAt.UnixMilli(), last.TaskID}.token()
 			break
 		}
 		list = append(list, found...)
-		if at, out.Next = (listed{before: next}), ""; next == 0 {
+		if at, out.Next = (pageCursor{before: next}), ""; next == 0 {
 			break
 		}
 		if out.Next = at.token(); len(list) == size {
@@ -212,7 +212,7 @@ func (s *server) list(ctx context.Context, c *call, in *listParams) error {
 	for i := range list {
 		out.Tasks = append(out.Tasks, s.shown(ctx, in, &list[i]))
 	}
-	return c.answer(out)
+	return c.respond(out)
 }
 
 // shown renders a task with the artifacts and history that the request asks for.

@@ -15,11 +15,11 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Door validates a request's token and role.
-type Door struct {
+// Authenticator validates a request's token and role.
+type Authenticator struct {
 	// Access returns the token service, or an error if the node has not joined a cluster yet.
 	Access func() (*Access, error)
-	wrong  wrong
+	wrong  failureLimiter
 }
 
 // catchUp is how long a request with an unknown token waits for the local control shard replica to
@@ -28,12 +28,12 @@ const catchUp = time.Second
 
 // Enter authenticates the request's bearer token and authorizes the caller for o. The returned
 // context is canceled when the token expires or is revoked. Call leave when the request is done.
-func (d *Door) Enter(r *http.Request, o *ops.Operation) (ctx context.Context, leave func(), err error) {
+func (d *Authenticator) Enter(r *http.Request, o *ops.Operation) (ctx context.Context, leave func(), err error) {
 	return d.Prove(r, bearer(r), o)
 }
 
 // Prove is like Enter but takes the token as an argument.
-func (d *Door) Prove(r *http.Request, text string, o *ops.Operation) (ctx context.Context, leave func(), err error) {
+func (d *Authenticator) Prove(r *http.Request, text string, o *ops.Operation) (ctx context.Context, leave func(), err error) {
 	n, err := d.Access()
 	if err != nil {
 		return nil, nil, err
@@ -46,7 +46,7 @@ func (d *Door) Prove(r *http.Request, text string, o *ops.Operation) (ctx contex
 		return nil, nil, err
 	}
 	who := t.caller()
-	if err := ops.May(&who, o); err != nil {
+	if err := ops.Authorize(&who, o); err != nil {
 		return nil, nil, err
 	}
 	ctx, cancel := context.WithCancelCause(api.WithCaller(r.Context(), who))
@@ -56,7 +56,7 @@ func (d *Door) Prove(r *http.Request, text string, o *ops.Operation) (ctx contex
 
 // Welcome admits a request while authentication is not enforced. A known token is still checked. If
 // the cluster has a key (keyed), callers without a known token are recorded for `quorate doctor`.
-func (d *Door) Welcome(r *http.Request, o *ops.Operation, keyed bool) (ctx context.Context, leave func(), err error) {
+func (d *Authenticator) Welcome(r *http.Request, o *ops.Operation, keyed bool) (ctx context.Context, leave func(), err error) {
 	n, err := d.Access()
 	if err != nil {
 		return r.Context(), func() {}, nil // an operation that needs a cluster returns its own error
@@ -80,24 +80,24 @@ func bearer(r *http.Request) string {
 }
 
 // find looks up and validates a token.
-func (n *Access) find(ctx context.Context, text, host string, w *wrong) (*token, error) {
+func (n *Access) find(ctx context.Context, text, host string, w *failureLimiter) (*token, error) {
 	h, now := sha256.Sum256([]byte(text)), n.LedgerMillis()
 	t := (*n.tokens.Load())[h]
 	if t == nil {
-		if !w.another(host, now) {
+		if !w.allow(host, now) {
 			return nil, problem.TooManyWrongTokens(host)
 		}
-		if !whole(text) {
+		if !wellFormed(text) {
 			return nil, problem.TokenRefused("the token is truncated, altered or not a Quorate token")
 		}
 		ctx, cancel := context.WithTimeout(ctx, catchUp)
 		defer cancel()
-		_ = n.CaughtUp(ctx, spec.ControlShard) // on failure, the lookup below rejects the token
+		_ = n.WaitCaughtUp(ctx, spec.ControlShard) // on failure, the lookup below rejects the token
 		if t = (*n.tokens.Load())[h]; t == nil {
 			return nil, problem.TokenRefused("the token is unknown to this cluster; it may have been revoked")
 		}
 	}
-	if t.over(now) {
+	if t.expired(now) {
 		return nil, problem.TokenRefused("the token has expired")
 	}
 	if at := t.used.Load(); now-at >= 1000 { // write at most once a second to avoid cache-line contention
@@ -108,29 +108,29 @@ func (n *Access) find(ctx context.Context, text, host string, w *wrong) (*token,
 
 // Rate limits on invalid tokens.
 const (
-	maxWrong     = 10      // per address per second
-	maxWrongFrom = 1 << 12 // addresses tracked per second
+	maxFailures     = 10      // per address per second
+	maxFailureHosts = 1 << 12 // addresses tracked per second
 )
 
-// wrong counts invalid tokens per address in the current second.
-type wrong struct {
+// failureLimiter counts invalid tokens per address in the current second.
+type failureLimiter struct {
 	mu     sync.Mutex
 	second int64
 	from   map[string]int
 }
 
-// another counts an unknown token from host and reports whether host is within the rate limit.
-func (w *wrong) another(host string, now int64) bool {
+// allow counts an unknown token from host and reports whether host is within the rate limit.
+func (w *failureLimiter) allow(host string, now int64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if second := now / 1000; second != w.second || w.from == nil {
 		w.second, w.from = second, map[string]int{}
 	}
-	if _, known := w.from[host]; !known && len(w.from) == maxWrongFrom {
+	if _, known := w.from[host]; !known && len(w.from) == maxFailureHosts {
 		return false
 	}
 	w.from[host]++
-	return w.from[host] <= maxWrong
+	return w.from[host] <= maxFailures
 }
 
 func hostOf(addr string) string {

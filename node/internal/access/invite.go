@@ -14,12 +14,12 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// inviteFor is the lifetime of an invitation.
-const inviteFor = time.Hour
+// inviteTTL is the lifetime of an invitation.
+const inviteTTL = time.Hour
 
 // Invite creates the enrollment token for an admitted node and revokes the node's earlier ones.
 func (n *Access) Invite(ctx context.Context, nodeID string) (text string, end time.Time, err error) {
-	if err := n.CaughtUp(ctx, spec.ControlShard); err != nil {
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return "", end, problem.From(err)
 	}
 	admitted := false
@@ -40,13 +40,13 @@ func (n *Access) Invite(ctx context.Context, nodeID string) (text string, end ti
 		return "", end, err
 	}
 	text = newToken()
-	millis := n.LedgerMillis() + inviteFor.Milliseconds()
+	millis := n.LedgerMillis() + inviteTTL.Milliseconds()
 	put := &ledger.TokenPut{Hash: sha256.Sum256([]byte(text)), Name: nodeID, Roles: []string{ops.RoleNode}, EndMillis: millis, By: by}
-	return text, time.UnixMilli(millis).UTC(), errors.Join(n.all(ctx, old), n.change(ctx, "", put))
+	return text, time.UnixMilli(millis).UTC(), errors.Join(n.proposeAll(ctx, old), n.change(ctx, "", put))
 }
 
-// all proposes commands to the control shard. It returns proposal errors but ignores rejections.
-func (n *Access) all(ctx context.Context, list []ledger.Command) error {
+// proposeAll proposes commands to the control shard. It returns proposal errors but ignores rejections.
+func (n *Access) proposeAll(ctx context.Context, list []ledger.Command) error {
 	for _, a := range n.Do(ctx, spec.ControlShard, list) {
 		if a.Err != nil {
 			return problem.From(a.Err)

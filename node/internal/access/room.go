@@ -19,7 +19,7 @@ type Access struct {
 
 	mu sync.Mutex // serializes updates of tokens
 
-	without without
+	without anonymousCallers
 }
 
 // token is a cached token. ctx is canceled when it expires or is revoked.
@@ -30,20 +30,20 @@ type token struct {
 	used atomic.Int64 // last use in Unix milliseconds; 0 if unused since the node started
 }
 
-// endsEvery is the interval between scans for expired tokens.
-const endsEvery = time.Second
+// expiryInterval is the interval between scans for expired tokens.
+const expiryInterval = time.Second
 
 // New returns the token service of r's node and registers its RPC handlers.
 func New(r *route.Router) *Access {
 	n := &Access{Router: r}
 	n.tokens.Store(&map[hash]*token{})
-	n.answers()
+	n.registerHandlers()
 	return n
 }
 
 // Run starts the token expiry loop.
 func (n *Access) Run() {
-	n.Loop(func() { n.Every(endsEvery, n.endSome) })
+	n.Loop(func() { n.Every(expiryInterval, n.cancelExpired) })
 }
 
 // Changed reloads the tokens from the local control shard replica. The state machine calls it after
@@ -71,17 +71,17 @@ func (n *Access) Changed() {
 	}
 }
 
-// endSome cancels the requests of expired tokens.
-func (n *Access) endSome() {
+// cancelExpired cancels the requests of expired tokens.
+func (n *Access) cancelExpired() {
 	now := n.LedgerMillis()
 	for _, t := range *n.tokens.Load() {
-		if t.over(now) {
+		if t.expired(now) {
 			t.end(problem.TokenRefused("the token has expired"))
 		}
 	}
 }
 
-func (t *token) over(now int64) bool { return t.EndMillis != 0 && now >= t.EndMillis }
+func (t *token) expired(now int64) bool { return t.EndMillis != 0 && now >= t.EndMillis }
 
 // caller returns the identity that the token authenticates.
 func (t *token) caller() api.Caller {

@@ -18,19 +18,19 @@ const (
 	sumBytes    = 4 // checksum, to distinguish a mistyped token from a revoked one
 )
 
-// letters uses only lowercase letters and digits, so a double click selects the whole token.
-var letters = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
+// tokenEncoding uses only lowercase letters and digits, so a double click selects the whole token.
+var tokenEncoding = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
 
 // newToken generates a random token.
 func newToken() string {
 	b := make([]byte, secretBytes, secretBytes+sumBytes)
 	_, _ = rand.Read(b) // never fails (crypto/rand)
-	return prefix + letters.EncodeToString(binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b)))
+	return prefix + tokenEncoding.EncodeToString(binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b)))
 }
 
-// whole reports whether a token has a valid format and checksum.
-func whole(token string) bool {
-	b, err := letters.DecodeString(strings.TrimPrefix(token, prefix))
+// wellFormed reports whether a token has a valid format and checksum.
+func wellFormed(token string) bool {
+	b, err := tokenEncoding.DecodeString(strings.TrimPrefix(token, prefix))
 	return err == nil && len(b) == secretBytes+sumBytes && strings.HasPrefix(token, prefix) &&
 		crc32.ChecksumIEEE(b[:secretBytes]) == binary.BigEndian.Uint32(b[secretBytes:])
 }

@@ -26,9 +26,9 @@ type uses struct {
 	Millis map[string]int64 `json:"millis"`
 }
 
-type usesQuestion struct{}
+type usesRequest struct{}
 
-func (n *Access) answers() {
+func (n *Access) registerHandlers() {
 	route.Handle(n.Router, route.MethodTokens, n.listHere)
 	route.Handle(n.Router, route.MethodTokenUses, n.usesHere)
 }
@@ -50,7 +50,7 @@ func (n *Access) Create(ctx context.Context, in api.NewToken) (api.Token, error)
 	if err := n.change(ctx, "", c); err != nil {
 		return api.Token{}, err
 	}
-	made := shown(&ledger.Token{Hash: c.Hash, Name: c.Name, Roles: c.Roles, Fleet: c.Fleet, Agents: c.Agents, EndMillis: c.EndMillis, By: c.By, Millis: now})
+	made := toAPI(&ledger.Token{Hash: c.Hash, Name: c.Name, Roles: c.Roles, Fleet: c.Fleet, Agents: c.Agents, EndMillis: c.EndMillis, By: c.By, Millis: now})
 	made.Token = text
 	return made, nil
 }
@@ -109,7 +109,7 @@ func (n *Access) Revoke(ctx context.Context, id string) error {
 	if e := spec.CheckBy(by); e != nil {
 		return e
 	}
-	if err := n.CaughtUp(ctx, spec.ControlShard); err != nil {
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return problem.From(err)
 	}
 	var found *hash
@@ -128,12 +128,12 @@ func (n *Access) Revoke(ctx context.Context, id string) error {
 
 // List returns all tokens, oldest first.
 func (n *Access) List(ctx context.Context) (api.TokenList, error) {
-	list, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodTokens, usesQuestion{}, n.listHere)
+	list, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodTokens, usesRequest{}, n.listHere)
 	if err != nil {
 		return list, err
 	}
 	used := map[string]int64{}
-	own, _ := n.usesHere(ctx, usesQuestion{})
+	own, _ := n.usesHere(ctx, usesRequest{})
 	note := func(u uses) {
 		for id, at := range u.Millis {
 			used[id] = max(used[id], at)
@@ -141,7 +141,7 @@ func (n *Access) List(ctx context.Context) (api.TokenList, error) {
 	}
 	note(own)
 	for _, x := range n.Others() {
-		if u, err := route.CallPeer[usesQuestion, uses](ctx, n.Router, x.RaftID, route.MethodTokenUses, usesQuestion{}); err == nil {
+		if u, err := route.CallPeer[usesRequest, uses](ctx, n.Router, x.RaftID, route.MethodTokenUses, usesRequest{}); err == nil {
 			note(u)
 		} // skip unreachable nodes; last-use times are best effort
 	}
@@ -154,7 +154,7 @@ func (n *Access) List(ctx context.Context) (api.TokenList, error) {
 	return list, nil
 }
 
-func (n *Access) listHere(ctx context.Context, _ usesQuestion) (api.TokenList, error) {
+func (n *Access) listHere(ctx context.Context, _ usesRequest) (api.TokenList, error) {
 	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
 		return api.TokenList{}, err
 	}
@@ -168,12 +168,12 @@ func Describe(list []ledger.Token) api.TokenList {
 	slices.SortFunc(list, func(a, b ledger.Token) int { return int(a.Millis - b.Millis) })
 	out := api.TokenList{Tokens: make([]api.Token, len(list))}
 	for i := range list {
-		out.Tokens[i] = shown(&list[i])
+		out.Tokens[i] = toAPI(&list[i])
 	}
 	return out
 }
 
-func (n *Access) usesHere(context.Context, usesQuestion) (uses, error) {
+func (n *Access) usesHere(context.Context, usesRequest) (uses, error) {
 	u := uses{Millis: map[string]int64{}}
 	for h, t := range *n.tokens.Load() {
 		if at := t.used.Load(); at != 0 {
@@ -183,7 +183,7 @@ func (n *Access) usesHere(context.Context, usesQuestion) (uses, error) {
 	return u, nil
 }
 
-func shown(t *ledger.Token) api.Token {
+func toAPI(t *ledger.Token) api.Token {
 	out := api.Token{ID: idOf(t.Hash), Name: t.Name, Roles: t.Roles, FleetID: t.Fleet, Agents: t.Agents, CreatedBy: t.By, CreatedAt: time.UnixMilli(t.Millis).UTC()}
 	if t.EndMillis != 0 {
 		end := time.UnixMilli(t.EndMillis).UTC()

@@ -14,35 +14,35 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// without records callers that sent no token while authentication is not enforced.
-type without struct {
+// anonymousCallers records callers that sent no token while authentication is not enforced.
+type anonymousCallers struct {
 	mu   sync.Mutex
 	last map[string]time.Time // keyed by caller name or host
 }
 
 const (
-	withoutFor   = time.Hour // how long `quorate doctor` reports a caller
-	maxWithout   = 64        // callers tracked
-	withoutShown = 8
-	maxNameShown = 64 // bytes
+	anonymousRetention = time.Hour // how long `quorate doctor` reports a caller
+	maxAnonymous       = 64        // callers tracked
+	anonymousShown     = 8
+	maxNameShown       = 64 // bytes
 )
 
-func (w *without) note(r *http.Request) {
+func (w *anonymousCallers) note(r *http.Request) {
 	who := cmp.Or(text.Header(r.Header.Get("X-Quorate-Actor"), maxNameShown), hostOf(r.RemoteAddr))
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.last == nil {
 		w.last = map[string]time.Time{}
 	}
-	if _, known := w.last[who]; known || len(w.last) < maxWithout {
+	if _, known := w.last[who]; known || len(w.last) < maxAnonymous {
 		w.last[who] = time.Now()
 	}
 }
 
-func (w *without) names() []string {
+func (w *anonymousCallers) names() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	maps.DeleteFunc(w.last, func(_ string, at time.Time) bool { return time.Since(at) > withoutFor })
+	maps.DeleteFunc(w.last, func(_ string, at time.Time) bool { return time.Since(at) > anonymousRetention })
 	return slices.Sorted(maps.Keys(w.last))
 }
 
@@ -53,8 +53,8 @@ func (n *Access) CheckCallers(_ context.Context, add route.AddCheck) {
 		return
 	}
 	more := ""
-	if len(names) > withoutShown {
-		names, more = names[:withoutShown], " and others"
+	if len(names) > anonymousShown {
+		names, more = names[:anonymousShown], " and others"
 	}
 	add(2, "callers", "warn", "create tokens for these callers, then restart all nodes with --auth", "in the last hour, this node received requests without a token from %s%s", strings.Join(names, ", "), more)
 }

@@ -2,7 +2,7 @@ package address
 
 import "testing"
 
-func TestToldAddress(t *testing.T) {
+func TestAdvertisedAddress(t *testing.T) {
 	for in, want := range map[string]string{
 		"10.0.0.5":       "10.0.0.5:7701",
 		" n2:1 ":         "n2:1",
@@ -12,12 +12,12 @@ func TestToldAddress(t *testing.T) {
 		":7701":          "",
 		"n 2":            "",
 	} {
-		if got, err := Told(in, 7701); (err == nil) != (want != "") || err == nil && got != want {
+		if got, err := ParseAdvertised(in, 7701); (err == nil) != (want != "") || err == nil && got != want {
 			t.Errorf("%q: %q, %v; want %q", in, got, err, want)
 		}
 	}
 	for _, x := range [][3]string{{"10.0.0.5:1", "n1:2", "10.0.0.5:1"}, {"[::]:1", "n1:2", "n1:1"}, {"0.0.0.0:1", "[::]:2", ""}, {"", "n1:2", ""}} {
-		if got := Beside(x[0], x[1]); got != x[2] {
+		if got := ResolveWildcard(x[0], x[1]); got != x[2] {
 			t.Errorf("%s beside %s: %q, want %q", x[0], x[1], got, x[2])
 		}
 	}

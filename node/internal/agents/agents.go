@@ -36,13 +36,13 @@ func (n *Agents) Register(ctx context.Context, m api.Manifest) (api.Agent, error
 	}
 	b, jerr := json.Marshal(m)
 	if jerr != nil {
-		return api.Agent{}, problem.Manifest(jerr.Error())
+		return api.Agent{}, problem.InvalidManifest(jerr.Error())
 	}
 	if f := text.JSON(b); f != nil { // limits and metadata are raw client JSON
-		return api.Agent{}, problem.Manifest(f.Error())
+		return api.Agent{}, problem.InvalidManifest(f.Error())
 	}
 	if len(b) > MaxManifestBytes {
-		return api.Agent{}, problem.Manifest(fmt.Sprintf("manifest has %d bytes; the limit is %d", len(b), MaxManifestBytes))
+		return api.Agent{}, problem.InvalidManifest(fmt.Sprintf("manifest has %d bytes; the limit is %d", len(b), MaxManifestBytes))
 	}
 	a := n.Do(ctx, spec.ControlShard, n.registration(&ledger.AgentRegister{ID: m.AgentID, Manifest: b, Capabilities: caps, MaxTasks: uint32(m.MaxTasks)}, &m))[0]
 	if a.Err != nil {
@@ -51,8 +51,8 @@ func (n *Agents) Register(ctx context.Context, m api.Manifest) (api.Agent, error
 	if a.Outcome.Code != ledger.OK {
 		return api.Agent{}, problem.RefusedAgent(m.AgentID, a.Outcome)
 	}
-	n.unseat(m.AgentID) // the next lease sees the new capabilities
-	n.Roster.anew(m.AgentID)
+	n.removeSlot(m.AgentID) // the next lease sees the new capabilities
+	n.Roster.resetBackoff(m.AgentID)
 	n.Roster.seen(m.AgentID)
 	return n.Agent(ctx, m.AgentID)
 }
@@ -65,47 +65,47 @@ func Check(m *api.Manifest) error {
 
 func parseManifest(m *api.Manifest) ([]ledger.CapabilitySpec, error) {
 	if m.AgentID == "" || len(m.AgentID) > spec.MaxNameBytes || strings.ContainsAny(m.AgentID, "/ \t\n") {
-		return nil, problem.Manifest(fmt.Sprintf("agent_id %q must be 1 to %d bytes without slashes or whitespace", m.AgentID, spec.MaxNameBytes))
+		return nil, problem.InvalidManifest(fmt.Sprintf("agent_id %q must be 1 to %d bytes without slashes or whitespace", m.AgentID, spec.MaxNameBytes))
 	}
 	if m.AgentID == "." || m.AgentID == ".." {
-		return nil, problem.Manifest(fmt.Sprintf("agent_id %q is a reserved URL path segment; choose another ID", m.AgentID))
+		return nil, problem.InvalidManifest(fmt.Sprintf("agent_id %q is a reserved URL path segment; choose another ID", m.AgentID))
 	}
 	if e := spec.CheckNames("agent_id", m.AgentID); e != nil {
 		return nil, e
 	}
 	for _, s := range []string{m.AgentID, m.FleetID} {
 		if f := text.Name(s); f != nil {
-			return nil, problem.Manifest(fmt.Sprintf("%q, %v", s, f))
+			return nil, problem.InvalidManifest(fmt.Sprintf("%q, %v", s, f))
 		}
 	}
 	if len(m.Capabilities) == 0 || len(m.Capabilities) > MaxCapabilities {
-		return nil, problem.Manifest(fmt.Sprintf("manifest has %d capabilities; it must have 1 to %d", len(m.Capabilities), MaxCapabilities))
+		return nil, problem.InvalidManifest(fmt.Sprintf("manifest has %d capabilities; it must have 1 to %d", len(m.Capabilities), MaxCapabilities))
 	}
 	if m.MaxTasks < 0 || m.MaxTasks > 1<<20 {
-		return nil, problem.Manifest(fmt.Sprintf("max_concurrent_tasks %d must be between 0 and %d", m.MaxTasks, 1<<20))
+		return nil, problem.InvalidManifest(fmt.Sprintf("max_concurrent_tasks %d must be between 0 and %d", m.MaxTasks, 1<<20))
 	}
 	if m.Heartbeat != 0 && !(m.Heartbeat >= minHeartbeat.Seconds() && m.Heartbeat <= maxHeartbeat.Seconds()) {
-		return nil, problem.Manifest(fmt.Sprintf("heartbeat_seconds %g must be between %g and %g", m.Heartbeat, minHeartbeat.Seconds(), maxHeartbeat.Seconds()))
+		return nil, problem.InvalidManifest(fmt.Sprintf("heartbeat_seconds %g must be between %g and %g", m.Heartbeat, minHeartbeat.Seconds(), maxHeartbeat.Seconds()))
 	}
 	var caps []ledger.CapabilitySpec
 	for _, c := range m.Capabilities {
 		if c.Action == "" || c.Target == "" || len(c.Action) > spec.MaxNameBytes || len(c.Target) > spec.MaxNameBytes || strings.ContainsAny(c.Action, ": \t\n") {
-			return nil, problem.Manifest(fmt.Sprintf("capability %q:%q is not ACTION:TARGET", c.Action, c.Target))
+			return nil, problem.InvalidManifest(fmt.Sprintf("capability %q:%q is not ACTION:TARGET", c.Action, c.Target))
 		}
 		if e := spec.CheckText(fmt.Sprintf("capability %q", c.Action+":"+c.Target), c.Action, c.Target); e != nil {
-			return nil, problem.Manifest(e.Detail)
+			return nil, problem.InvalidManifest(e.Detail)
 		}
 		x := ledger.CapabilitySpec{Action: c.Action, Target: c.Target, MaxConcurrent: uint32(max(c.MaxConcurrent, 0)), ConfidenceMillis: 500}
 		if c.Confidence != nil {
 			if *c.Confidence < 0 || *c.Confidence > 1 {
-				return nil, problem.Manifest(fmt.Sprintf("confidence %g of %s:%s must be between 0 and 1", *c.Confidence, c.Action, c.Target))
+				return nil, problem.InvalidManifest(fmt.Sprintf("confidence %g of %s:%s must be between 0 and 1", *c.Confidence, c.Action, c.Target))
 			}
 			x.ConfidenceMillis = uint32(*c.Confidence * 1000)
 		}
 		caps = append(caps, x)
 	}
 	if m.Blueprint != "" && !blueprint.IsID(m.Blueprint) {
-		return nil, problem.Manifest(fmt.Sprintf("blueprint %.80q is not a valid blueprint ID", m.Blueprint))
+		return nil, problem.InvalidManifest(fmt.Sprintf("blueprint %.80q is not a valid blueprint ID", m.Blueprint))
 	}
 	return underBlueprint(caps, m.Blueprint), nil
 }
@@ -216,8 +216,8 @@ func (n *Agents) renderAgent(a *ledger.Agent) (api.Agent, error) {
 	return x, nil
 }
 
-// said maps an agent's self-reported state to its cluster state and display label.
-var said = map[string]struct{ as, word string }{
+// reportedStates maps an agent's self-reported state to its cluster state and display label.
+var reportedStates = map[string]struct{ as, word string }{
 	"":                {},
 	api.AgentHealthy:  {api.AgentHealthy, ""},
 	api.AgentDegraded: {api.AgentHealthy, api.AgentDegraded},
@@ -236,18 +236,18 @@ func (n *Agents) Heartbeat(ctx context.Context, id string, h api.Heartbeat) (api
 	if state == "" {
 		state = h.Status
 	}
-	says, ok := said[state]
+	says, ok := reportedStates[state]
 	if !ok {
-		return api.HeartbeatAck{}, problem.ToldState(state)
+		return api.HeartbeatAck{}, problem.InvalidReportedState(state)
 	}
 	a, err := n.agentLocal(ctx, id)
 	if err != nil {
 		return api.HeartbeatAck{}, err
 	}
 	away := a.State == ledger.AgentUnresponsive || a.State == ledger.AgentOffline // the agent has returned
-	if n.Roster.beats(id, beat{load: h.Load, current: h.CurrentTasks, as: says.as, says: says.word}) || away {
-		n.TellPeers(route.NotifyLoads, []sighting{{Agent: id, Load: &h.Load}})
-		_, err := route.OnLeader(ctx, n.Router, spec.ControlShard, route.MethodSeen, []sighting{{Agent: id, Load: &h.Load, Current: h.CurrentTasks, State: says.as, Says: says.word, Node: n.ID.NodeID, At: n.NowMillis()}}, n.seenHere)
+	if n.Roster.recordHeartbeat(id, beat{load: h.Load, current: h.CurrentTasks, as: says.as, says: says.word}) || away {
+		n.NotifyPeers(route.NotifyLoads, []livenessReport{{Agent: id, Load: &h.Load}})
+		_, err := route.OnLeader(ctx, n.Router, spec.ControlShard, route.MethodSeen, []livenessReport{{Agent: id, Load: &h.Load, Current: h.CurrentTasks, State: says.as, Says: says.word, Node: n.ID.NodeID, At: n.NowMillis()}}, n.seenHere)
 		if err != nil {
 			return api.HeartbeatAck{}, err
 		}
@@ -261,7 +261,7 @@ func (n *Agents) Heartbeat(ctx context.Context, id string, h api.Heartbeat) (api
 // agentLocal reads an agent from the local replica. If only the leader has the agent, it waits for
 // replication.
 func (n *Agents) agentLocal(ctx context.Context, id string) (ledger.Agent, error) {
-	ctx, cancel := route.Bounded(ctx)
+	ctx, cancel := route.WithCallTimeout(ctx)
 	defer cancel()
 	var a ledger.Agent
 	var ok bool
@@ -284,8 +284,8 @@ func (n *Agents) agentLocal(ctx context.Context, id string) (ledger.Agent, error
 	return a, problem.NoAgent(id)
 }
 
-// seatOf returns the agent's slot on this node, creating it on first use.
-func (n *Agents) seatOf(ctx context.Context, id string) (*seat, error) {
+// slotOf returns the agent's slot on this node, creating it on first use.
+func (n *Agents) slotOf(ctx context.Context, id string) (*agentSlot, error) {
 	n.Seats.Lock()
 	s := n.Seats.Of[id]
 	n.Seats.Unlock()
@@ -296,8 +296,8 @@ func (n *Agents) seatOf(ctx context.Context, id string) (*seat, error) {
 	if err != nil {
 		return nil, err
 	}
-	s = &seat{agent: id, max: int(a.MaxTasks), limits: AllowanceOf(&a), declared: priorOf(a.Capabilities), handoffs: takesHandoffs(&a)}
-	s.mu.waiting = map[*sched.Worker]parking{}
+	s = &agentSlot{agent: id, max: int(a.MaxTasks), limits: LimitsOf(&a), declared: priorOf(a.Capabilities), handoffs: takesHandoffs(&a)}
+	s.mu.waiting = map[*sched.Worker]parkedCall{}
 	for _, c := range a.Capabilities {
 		s.caps = append(s.caps, c.Action+":"+c.Target)
 	}
@@ -306,19 +306,19 @@ func (n *Agents) seatOf(ctx context.Context, id string) (*seat, error) {
 	if old := n.Seats.Of[id]; old != nil {
 		return old, nil
 	}
-	if len(n.Seats.Of) >= lease.MaxSeats {
+	if len(n.Seats.Of) >= lease.MaxAgents {
 		return nil, problem.Overloaded("the number of agents on one node")
 	}
 	n.Seats.Of[id] = s
 	if s.handoffs {
 		n.Background(func() { n.Handoffs.Look(id) })
 	}
-	n.Holds.Limit(id, s.limits, func() { s.wake(lease.MaxSeats) })
+	n.Holds.Limit(id, s.limits, func() { s.wake(lease.MaxAgents) })
 	return s, nil
 }
 
-// unseat removes an agent's slot and wakes its parked calls.
-func (n *Agents) unseat(id string) {
+// removeSlot removes an agent's slot and wakes its parked calls.
+func (n *Agents) removeSlot(id string) {
 	n.Seats.Lock()
 	s := n.Seats.Of[id]
 	delete(n.Seats.Of, id)
@@ -334,18 +334,18 @@ func (n *Agents) Registered(events []ledger.AgentEvent) {
 	n.Applied.Ring()
 	for _, e := range events {
 		if e.From != 0 && (e.Reason == ledger.PermitChanged || e.Reason == ledger.CertificateChanged || e.Reason == registeredAgain) {
-			n.unseat(e.ID) // the next lease sees the new capabilities
+			n.removeSlot(e.ID) // the next lease sees the new capabilities
 		}
 		switch e.State {
 		case ledger.AgentUnresponsive, ledger.AgentOffline, ledger.AgentGone:
 			if e.State == ledger.AgentUnresponsive && e.Reason != missed { // it keeps its leases until they expire
 				continue
 			}
-			n.unseat(e.ID)
+			n.removeSlot(e.ID)
 			n.Holds.DropAgent(e.ID)
 			if e.State == ledger.AgentGone {
 				n.Roster.forget(e.ID)
-				n.Holds.Limit(e.ID, lease.Allowance{}, nil)
+				n.Holds.Limit(e.ID, lease.Limits{}, nil)
 				n.Background(func() { n.dismiss(e.ID) })
 			}
 			n.Background(func() { n.expireAgent(e.ID) })
@@ -362,7 +362,7 @@ func (n *Agents) expireAgent(id string) {
 		d := r.Desk
 		if cmds := d.Lost(id); len(cmds) > 0 {
 			n.Cfg.Logger.Info("agent lost; expiring its leases", "layer", "L5", "agent", id, "shard", shard, "tasks", len(cmds))
-			n.DoHere(n.Ctx, shard, cmds)
+			n.DoLocal(n.Ctx, shard, cmds)
 		}
 	}
 }
@@ -400,8 +400,8 @@ func (n *Agents) Session(ctx context.Context, id string, holding []api.Held, sen
 			return nil
 		case <-s.fenced:
 			return s.over(id)
-		case <-s.bell:
-			list, err := s.told(api.MaxBatch)
+		case <-s.notify:
+			list, err := s.takeEvents(api.MaxBatch)
 			if err != nil {
 				return err
 			}
@@ -453,16 +453,16 @@ func (n *Agents) sessionEnded(id string, s *session, silent bool) {
 	})
 }
 
-// answers registers the peer RPC and notification handlers.
-func (n *Agents) answers() {
+// registerHandlers registers the peer RPC and notification handlers.
+func (n *Agents) registerHandlers() {
 	route.Handle(n.Router, route.MethodRenew, n.renewHere)
 	route.Handle(n.Router, route.MethodRenewMany, n.renewManyHere)
 	route.Handle(n.Router, route.MethodHeld, n.heldHere)
-	route.Handle(n.Router, route.MethodRob, n.serveRob)
+	route.Handle(n.Router, route.MethodRob, n.serveStealUnstarted)
 	route.Handle(n.Router, route.MethodMove, n.moveHere)
 	route.Handle(n.Router, route.MethodGiveBack, n.giveBackHere)
 	route.Handle(n.Router, route.MethodActivities, n.activitiesHere)
-	route.Handle(n.Router, route.MethodElsewhere, n.ElsewhereHere)
+	route.Handle(n.Router, route.MethodElsewhere, n.UsageHere)
 	route.Handle(n.Router, route.MethodHolding, n.holdingHere)
 	route.Handle(n.Router, route.MethodLeasesOf, n.leasesOfHere)
 	route.Handle(n.Router, route.MethodAgents, n.agentsHere)
@@ -473,19 +473,19 @@ func (n *Agents) answers() {
 	route.Handle(n.Router, route.MethodGone, n.goneHere)
 	route.Handle(n.Router, route.MethodBodies, n.bodiesHere)
 	n.HandleBytes(route.MethodSteal, func(_ context.Context, _ uint64, body []byte) ([]byte, error) { return n.serveSteal(body), nil })
-	route.Hear(n.Router, route.NotifyLoad, func(_ uint64, s sighting) {
+	route.OnJSONNotice(n.Router, route.NotifyLoad, func(_ uint64, s livenessReport) {
 		if s.Load != nil {
-			n.Roster.says(s.Agent, *s.Load)
+			n.Roster.recordLoad(s.Agent, *s.Load)
 		}
 	})
-	route.Hear(n.Router, route.NotifyLoads, n.heardLoads)
-	route.Hear(n.Router, route.NotifyDepths, n.heard)
+	route.OnJSONNotice(n.Router, route.NotifyLoads, n.heardLoads)
+	route.OnJSONNotice(n.Router, route.NotifyDepths, n.heard)
 	n.OnNotice(route.NotifyIdle, n.Thieves.idleHeard)
 	n.OnNotice(route.NotifySpare, n.Thieves.spareHeard)
 	n.OnNotice(route.NotifyWaits, n.Idlers.heard)
-	route.Hear(n.Router, route.NotifyGift, n.giftHeard)
-	route.Hear(n.Router, route.NotifyWitness, func(_ uint64, list []lease.Witness) { n.Holds.Witness(list) })
+	route.OnJSONNotice(n.Router, route.NotifyRemoteAssignment, n.onRemoteAssignment)
+	route.OnJSONNotice(n.Router, route.NotifyWitness, func(_ uint64, list []lease.Witness) { n.Holds.Witness(list) })
 	n.OnNotice(route.NotifySession, func(from uint64, body []byte) { n.sessionElsewhere(from, string(body)) })
-	n.OnNotice(route.NotifyCut, n.cutHeard)
+	n.OnNotice(route.NotifyDisconnect, n.cutHeard)
 	n.OnNotice(route.NotifyConfirm, func(_ uint64, body []byte) { n.grantsConfirmed(body) })
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// AllowanceOf returns the concurrency limits in an agent's manifest.
-func AllowanceOf(a *ledger.Agent) (x lease.Allowance) {
+// LimitsOf returns the concurrency limits in an agent's manifest.
+func LimitsOf(a *ledger.Agent) (x lease.Limits) {
 	x.All = int(a.MaxTasks)
 	for _, c := range a.Capabilities {
 		if c.MaxConcurrent > 0 {
@@ -26,23 +26,23 @@ func AllowanceOf(a *ledger.Agent) (x lease.Allowance) {
 }
 
 const (
-	// elsewhereAgain is the base interval of the backoff between usage queries.
-	elsewhereAgain = 50 * time.Millisecond
-	elsewhereTurns = 6           // maximum doublings; caps the backoff at about 400 ms
-	ElsewhereWait  = time.Second // timeout of one query
+	// usageRetryBase is the base interval of the backoff between usage queries.
+	usageRetryBase      = 50 * time.Millisecond
+	usageRetryDoublings = 6           // maximum doublings; caps the backoff at about 400 ms
+	UsageTimeout        = time.Second // timeout of one query
 )
 
-// AskElsewhere queries the peers and lease tables for an agent's usage, unless all their promises
+// QueryUsage queries the peers and lease tables for an agent's usage, unless all their promises
 // are still valid. Reserve capacity before calling it. alone reports whether the agent has no usage
 // elsewhere.
-func (n *Agents) AskElsewhere(ctx context.Context, agent string, u *lease.Use) (alone bool) {
+func (n *Agents) QueryUsage(ctx context.Context, agent string, u *lease.Usage) (alone bool) {
 	h, peers := n.Holds, n.Others()
 	all := append(slices.Clone(peers), lease.NodeRef{RaftID: n.ID.RaftID}) // includes the local lease tables
-	q := h.Inquire(u, all)
+	q := h.StartQuery(u, all)
 	if !q.Trusted {
-		q.Answers, q.Silent = n.askPeers(ctx, lease.ElsewhereRequest{Agent: agent, Node: n.ID.RaftID}, peers)
-		var own lease.Elsewhere
-		n.addDesks(&own, agent)
+		q.Answers, q.Silent = n.askPeers(ctx, lease.UsageRequest{Agent: agent, Node: n.ID.RaftID}, peers)
+		var own lease.UsageReport
+		n.addTableUsage(&own, agent)
 		q.Answers = append(q.Answers, own)
 		led := map[uint32]bool{}
 		for i := range q.Answers {
@@ -52,23 +52,23 @@ func (n *Agents) AskElsewhere(ctx context.Context, agent string, u *lease.Use) (
 		}
 		q.AllLed = n.allLed(led)
 	}
-	return h.Learn(agent, u, &q)
+	return h.FinishQuery(agent, u, &q)
 }
 
 var errNotReached = errors.New("node: not connected")
 
-// setRoomAside reserves capacity for up to want tasks, and returns the amount and the capabilities
+// reserveCapacity reserves capacity for up to want tasks, and returns the amount and the capabilities
 // that it applies to. Unless alone is true, the caller must not block while it holds the
 // reservation.
-func (n *Agents) setRoomAside(ctx context.Context, s *seat, want int) (room int, caps []string, alone bool) {
+func (n *Agents) reserveCapacity(ctx context.Context, s *agentSlot, want int) (room int, caps []string, alone bool) {
 	if !s.limits.Limited() {
 		return want, s.caps, true
 	}
 	limit := s.limits.All
 	if limit == 0 {
-		limit = lease.NoRoom
+		limit = lease.OverLimit
 	}
-	u := n.Holds.UseOf(s.agent)
+	u := n.Holds.UsageOf(s.agent)
 	if u == nil {
 		return 0, nil, true // the agent is registering again
 	}
@@ -77,7 +77,7 @@ func (n *Agents) setRoomAside(ctx context.Context, s *seat, want int) (room int,
 	if room = n.Holds.SetAside(s.agent, want, limit); room == 0 {
 		return 0, nil, u.Others == 0
 	}
-	alone = n.AskElsewhere(ctx, s.agent, u)
+	alone = n.QueryUsage(ctx, s.agent, u)
 	left := n.Holds.Within(s.agent, room, limit)
 	caps, left = n.Holds.Open(s.agent, s.caps, left)
 	if len(caps) == 0 {
@@ -89,14 +89,14 @@ func (n *Agents) setRoomAside(ctx context.Context, s *seat, want int) (room int,
 	return left, caps, alone
 }
 
-// roomFor waits until an agent at its limit may have capacity again. It returns false if ctx ends
+// awaitCapacity waits until an agent at its limit may have capacity again. It returns false if ctx ends
 // first. An agent that uses only this node waits for freed. Otherwise the wait is an exponential
 // backoff with jitter, because competing nodes have released their reservations too.
-func (n *Agents) roomFor(ctx context.Context, alone bool, freed <-chan struct{}, turn int) bool {
+func (n *Agents) awaitCapacity(ctx context.Context, alone bool, freed <-chan struct{}, turn int) bool {
 	again := make(<-chan time.Time)
 	if !alone {
 		freed = nil
-		t := time.NewTimer(elsewhereAgain/16 + rand.N(elsewhereAgain<<min(turn, elsewhereTurns)/8))
+		t := time.NewTimer(usageRetryBase/16 + rand.N(usageRetryBase<<min(turn, usageRetryDoublings)/8))
 		defer t.Stop()
 		again = t.C
 	}
@@ -124,8 +124,8 @@ func (n *Agents) capabilityFor(agent string, id ledger.TaskID) string {
 	return ""
 }
 
-// addDesks adds the agent's leases from the local lease tables to x.
-func (n *Agents) addDesks(x *lease.Elsewhere, agent string) {
+// addTableUsage adds the agent's leases from the local lease tables to x.
+func (n *Agents) addTableUsage(x *lease.UsageReport, agent string) {
 	for shard, r := range *n.Replicas.Of.Load() {
 		if r.Desk == nil {
 			continue
@@ -150,32 +150,32 @@ func (n *Agents) allLed(led map[uint32]bool) bool {
 	return true
 }
 
-// ElsewhereHere serves a peer's usage query. Afterwards, this node queries that peer before it
+// UsageHere serves a peer's usage query. Afterwards, this node queries that peer before it
 // leases to the agent. A request for another node is forwarded once.
-func (n *Agents) ElsewhereHere(ctx context.Context, q lease.ElsewhereRequest) (lease.Elsewhere, error) {
+func (n *Agents) UsageHere(ctx context.Context, q lease.UsageRequest) (lease.UsageReport, error) {
 	if at := q.At; at != 0 && at != n.ID.RaftID {
 		if q.At = 0; !n.Peers.Up(at) {
-			return lease.Elsewhere{}, errNotReached
+			return lease.UsageReport{}, errNotReached
 		}
-		ctx, cancel := context.WithTimeout(ctx, ElsewhereWait)
+		ctx, cancel := context.WithTimeout(ctx, UsageTimeout)
 		defer cancel()
-		return route.CallPeer[lease.ElsewhereRequest, lease.Elsewhere](ctx, n.Router, at, route.MethodElsewhere, q)
+		return route.CallPeer[lease.UsageRequest, lease.UsageReport](ctx, n.Router, at, route.MethodElsewhere, q)
 	}
-	x := n.Holds.Has(&q)
-	n.addDesks(&x, q.Agent) // must follow the promise, so that every earlier lease is in a table or reserved
+	x := n.Holds.ReportUsage(&q)
+	n.addTableUsage(&x, q.Agent) // must follow the promise, so that every earlier lease is in a table or reserved
 	return x, nil
 }
 
 // askPeers queries the peers for an agent's usage. It retries failed queries through the peers that
 // responded. silent lists the peers that remain unreachable.
-func (n *Agents) askPeers(ctx context.Context, q lease.ElsewhereRequest, peers []lease.NodeRef) (answers []lease.Elsewhere, silent []uint64) {
+func (n *Agents) askPeers(ctx context.Context, q lease.UsageRequest, peers []lease.NodeRef) (answers []lease.UsageReport, silent []uint64) {
 	ctx = context.WithoutCancel(ctx)
-	got, errs := make([]lease.Elsewhere, len(peers)), make([]error, len(peers))
-	ask := func(i int, through uint64, q lease.ElsewhereRequest) {
-		ctx, cancel := context.WithTimeout(ctx, ElsewhereWait)
+	got, errs := make([]lease.UsageReport, len(peers)), make([]error, len(peers))
+	ask := func(i int, through uint64, q lease.UsageRequest) {
+		ctx, cancel := context.WithTimeout(ctx, UsageTimeout)
 		defer cancel()
 		if errs[i] = errNotReached; n.Peers.Up(through) {
-			got[i], errs[i] = route.CallPeer[lease.ElsewhereRequest, lease.Elsewhere](ctx, n.Router, through, route.MethodElsewhere, q)
+			got[i], errs[i] = route.CallPeer[lease.UsageRequest, lease.UsageReport](ctx, n.Router, through, route.MethodElsewhere, q)
 		}
 	}
 	var wait contain.Group

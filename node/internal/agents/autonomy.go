@@ -21,9 +21,9 @@ import (
 // capabilities under that guard. The scheduler, work stealing and peers thus need no special
 // handling. If no fleet uses autonomy, the cost is one atomic load per lease.
 type autonomy struct {
-	of     atomic.Pointer[asked] // nil: no fleet has requirements
-	counts atomic.Pointer[asked] // equals of once the local queues are reclassified
-	queues sync.Mutex            // held while reclassifying queued tasks
+	of     atomic.Pointer[requirements] // nil: no fleet has requirements
+	counts atomic.Pointer[requirements] // equals of once the local queues are reclassified
+	queues sync.Mutex                   // held while reclassifying queued tasks
 	mu     struct {
 		sync.Mutex
 		scores map[string]scored // cached trust scores of local agents
@@ -48,31 +48,31 @@ const (
 
 // AutonomyChanged reloads the fleet requirements from the control shard.
 func (n *Agents) AutonomyChanged() {
-	of := n.askedNow()
+	of := n.currentRequirements()
 	if n.autonomy.of.Swap(of) == nil && of == nil {
 		return
 	}
-	n.askAnew(of)
+	n.reclassify(of)
 }
 
-func (n *Agents) askedNow() (of *asked) {
-	n.Control.View(func(c *ledger.Control) { of = askedOf(c, n.LedgerMillis()) })
+func (n *Agents) currentRequirements() (of *requirements) {
+	n.Control.View(func(c *ledger.Control) { of = requirementsOf(c, n.LedgerMillis()) })
 	return of
 }
 
-// demandsEnd drops expired fleet requirements. A concurrent update takes precedence.
-func (n *Agents) demandsEnd() {
+// expireRequirements drops expired fleet requirements. A concurrent update takes precedence.
+func (n *Agents) expireRequirements() {
 	was := n.autonomy.of.Load()
 	if was == nil || was.until == 0 || n.LedgerMillis() < was.until {
 		return
 	}
-	if of := n.askedNow(); n.autonomy.of.CompareAndSwap(was, of) {
-		n.askAnew(of)
+	if of := n.currentRequirements(); n.autonomy.of.CompareAndSwap(was, of) {
+		n.reclassify(of)
 	}
 }
 
-// askAnew reclassifies the queued tasks under the current fleet requirements.
-func (n *Agents) askAnew(of *asked) {
+// reclassify reclassifies the queued tasks under the current fleet requirements.
+func (n *Agents) reclassify(of *requirements) {
 	if n.Store == nil { // still starting: there are no queues or waiting agents
 		n.autonomy.counts.Store(of)
 		return
@@ -83,14 +83,14 @@ func (n *Agents) askAnew(of *asked) {
 		of := n.autonomy.of.Load()
 		defer n.autonomy.counts.Store(of)
 		for shard := range n.LedHere() {
-			if d := n.Desk(shard); d != nil {
+			if d := n.LeaseTable(shard); d != nil {
 				d.Again()
 			}
 		}
 		n.Seats.Lock()
 		defer n.Seats.Unlock()
 		for _, s := range n.Seats.Of { // their eligibility may have changed
-			s.wake(lease.MaxSeats)
+			s.wake(lease.MaxAgents)
 		}
 	})
 }
@@ -155,7 +155,7 @@ func (n *Agents) scoreOf(ctx context.Context, agent string) float64 {
 	x.until = n.Cfg.Now().Add(scoreFresh)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.mu.scores == nil || len(a.mu.scores) >= lease.MaxSeats {
+	if a.mu.scores == nil || len(a.mu.scores) >= lease.MaxAgents {
 		a.mu.scores = map[string]scored{} // most entries are for departed agents
 	}
 	a.mu.scores[agent] = x
@@ -179,16 +179,16 @@ func (n *Agents) AutonomyOf(fleet string) string {
 	return ""
 }
 
-type autonomyQuestion struct {
+type autonomyRequest struct {
 	Fleet string `json:"fleet"`
 }
 
 // Autonomy returns the minimum trust tier for a fleet's unapproved tasks.
 func (n *Agents) Autonomy(ctx context.Context, fleet string) (api.Autonomy, error) {
-	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodAutonomy, autonomyQuestion{fleet}, n.autonomyHere)
+	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodAutonomy, autonomyRequest{fleet}, n.autonomyHere)
 }
 
-func (n *Agents) autonomyHere(ctx context.Context, q autonomyQuestion) (api.Autonomy, error) {
+func (n *Agents) autonomyHere(ctx context.Context, q autonomyRequest) (api.Autonomy, error) {
 	out := api.Autonomy{FleetID: q.Fleet}
 	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
 		return out, err

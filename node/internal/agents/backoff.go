@@ -35,10 +35,10 @@ type backoff struct {
 	trial    int64 // when it got its trial task; 0: none since the last failure
 }
 
-// ends marks an agent as seen and updates its backoff from its settlements. It runs before they
+// recordSettlements marks an agent as seen and updates its backoff from its settlements. It runs before they
 // commit, because the agent requests more work in the meantime. Permanent failures are attributed
 // to the task, so neither they nor releases count.
-func (r *roster) ends(agent string, list []api.Settlement) {
+func (r *tracker) recordSettlements(agent string, list []api.Settlement) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.fresh[agent] = r.now()
@@ -55,17 +55,17 @@ func (r *roster) ends(agent string, list []api.Settlement) {
 }
 
 // failed counts a failed attempt. Call with the lock held.
-func (r *roster) failed(agent, why string) {
+func (r *tracker) failed(agent, why string) {
 	b := r.mu.backoffs[agent]
 	if b == nil {
-		if len(r.mu.backoffs) >= lease.MaxSeats {
+		if len(r.mu.backoffs) >= lease.MaxAgents {
 			return
 		}
 		b = &backoff{}
 		r.mu.backoffs[agent] = b
 	}
 	b.failures++
-	b.lastError = spec.Words(tail(why, maxBackoffError))
+	b.lastError = spec.SanitizeText(tail(why, maxBackoffError))
 	if b.trial == 0 { // not the trial task
 		return
 	}
@@ -75,9 +75,9 @@ func (r *roster) failed(agent, why string) {
 	b.until, b.trial = b.trial+b.pause, 0
 }
 
-// calls marks an agent as seen when it requests work, and returns its backoff state if it keeps
+// recordLeaseCall marks an agent as seen when it requests work, and returns its backoff state if it keeps
 // failing.
-func (r *roster) calls(agent string) (b backoff, failing bool) {
+func (r *tracker) recordLeaseCall(agent string) (b backoff, failing bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.fresh[agent] = r.now()
@@ -89,7 +89,7 @@ func (r *roster) calls(agent string) (b backoff, failing bool) {
 
 // review stores a failing agent's substitutes. The backoff starts when the first substitute is
 // found.
-func (r *roster) review(agent string, s substitutes) (b backoff, started bool) {
+func (r *tracker) review(agent string, s substitutes) (b backoff, started bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	x := r.mu.backoffs[agent]
@@ -105,7 +105,7 @@ func (r *roster) review(agent string, s substitutes) (b backoff, started bool) {
 }
 
 // backoffOf returns nil unless the agent backs off. Call with the lock held.
-func (r *roster) backoffOf(agent string) *backoff {
+func (r *tracker) backoffOf(agent string) *backoff {
 	if b := r.mu.backoffs[agent]; b != nil && len(b.covered) > 0 {
 		return b
 	}
@@ -113,7 +113,7 @@ func (r *roster) backoffOf(agent string) *backoff {
 }
 
 // explain returns a human-readable description of a backoff.
-func (r *roster) explain(b *backoff) string {
+func (r *tracker) explain(b *backoff) string {
 	until := "its next task succeeds"
 	if b.until > r.now() {
 		until = spec.TimeOf(b.until + r.ahead()).Format(time.RFC3339)
@@ -123,7 +123,7 @@ func (r *roster) explain(b *backoff) string {
 }
 
 // works reports whether an agent backs off, and when it last completed a task.
-func (r *roster) works(agent string) (backsOff bool, last int64) {
+func (r *tracker) works(agent string) (backsOff bool, last int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if x := r.mu.score[agent]; x != nil {
@@ -132,8 +132,8 @@ func (r *roster) works(agent string) (backsOff bool, last int64) {
 	return r.backoffOf(agent) != nil, last
 }
 
-// tries records that an agent received its trial task.
-func (r *roster) tries(agent string) {
+// recordTrial records that an agent received its trial task.
+func (r *tracker) recordTrial(agent string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if b := r.backoffOf(agent); b != nil {
@@ -141,8 +141,8 @@ func (r *roster) tries(agent string) {
 	}
 }
 
-// anew clears an agent's failures after it restarts or registers again.
-func (r *roster) anew(agent string) {
+// resetBackoff clears an agent's failures after it restarts or registers again.
+func (r *tracker) resetBackoff(agent string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.mu.backoffs, agent)
@@ -150,9 +150,9 @@ func (r *roster) anew(agent string) {
 
 // leaseWithBackoff leases up to limit tasks, excluding capabilities under backoff. It returns none
 // when ctx ends or the agent's slot is closed.
-func (n *Agents) leaseWithBackoff(ctx context.Context, s *seat, limit int) []api.Lease {
+func (n *Agents) leaseWithBackoff(ctx context.Context, s *agentSlot, limit int) []api.Lease {
 	for {
-		b, failing := n.Roster.calls(s.agent)
+		b, failing := n.Roster.recordLeaseCall(s.agent)
 		if failing && b.reviewAt <= n.NowMillis() {
 			var started bool
 			if b, started = n.Roster.review(s.agent, n.substitutesFor(s)); started {
@@ -165,7 +165,7 @@ func (n *Agents) leaseWithBackoff(ctx context.Context, s *seat, limit int) []api
 		if b.until <= n.NowMillis() {
 			leases := n.leaseExcept(ctx, s, 1, nil)
 			if len(leases) > 0 {
-				n.Roster.tries(s.agent)
+				n.Roster.recordTrial(s.agent)
 			}
 			return leases
 		}

@@ -12,20 +12,20 @@ const testStart = 1_700_000_000_000 // arbitrary Unix time in ms
 
 func TestPauseGrowsWhileSubstitutesSucceed(t *testing.T) {
 	now := int64(1000)
-	r := newRoster(func() int64 { return now })
+	r := newTracker(func() int64 { return now })
 	fail := []api.Settlement{{Verdict: api.VerdictFail}}
-	r.ends("a", slices.Repeat([]api.Settlement{{Verdict: api.VerdictUnknown}, {Verdict: api.VerdictRelease}, {Verdict: api.VerdictFail, NoRetry: true}}, api.RestAfter-1))
-	if _, failing := r.calls("a"); failing {
+	r.recordSettlements("a", slices.Repeat([]api.Settlement{{Verdict: api.VerdictUnknown}, {Verdict: api.VerdictRelease}, {Verdict: api.VerdictFail, NoRetry: true}}, api.RestAfter-1))
+	if _, failing := r.recordLeaseCall("a"); failing {
 		t.Fatal("releases or permanent failures were counted")
 	}
-	r.ends("a", fail)
+	r.recordSettlements("a", fail)
 	failTrial := func(completed int64, want time.Duration) {
 		t.Helper()
 		b, _ := r.review("a", substitutes{covered: []string{"do:it"}, completed: completed})
 		now = b.until
-		r.tries("a")
-		r.ends("a", fail)
-		if b, _ = r.calls("a"); b.until-now != want.Milliseconds() {
+		r.recordTrial("a")
+		r.recordSettlements("a", fail)
+		if b, _ = r.recordLeaseCall("a"); b.until-now != want.Milliseconds() {
 			t.Fatalf("pause of %d ms, want %v", b.until-now, want)
 		}
 	}
@@ -33,7 +33,7 @@ func TestPauseGrowsWhileSubstitutesSucceed(t *testing.T) {
 	for pause := 2 * firstPause; pause < 4*longestPause; pause *= 2 {
 		failTrial(now, min(pause, longestPause))
 	}
-	if r.ends("a", []api.Settlement{{Verdict: api.VerdictComplete}}); len(r.mu.backoffs) != 0 {
+	if r.recordSettlements("a", []api.Settlement{{Verdict: api.VerdictComplete}}); len(r.mu.backoffs) != 0 {
 		t.Error("a success does not end the backoff")
 	}
 }

@@ -11,8 +11,8 @@ import (
 // immediately; the rest wait up to a second for flushSeen. Broadcasting every heartbeat of 10,000
 // agents would cost a fifth of a core.
 
-// loadNews is the change in load that triggers an immediate broadcast.
-const loadNews = 0.25
+// loadChangeThreshold is the change in load that triggers an immediate broadcast.
+const loadChangeThreshold = 0.25
 
 // beat is an agent's latest heartbeat.
 type beat struct {
@@ -23,25 +23,25 @@ type beat struct {
 	fresh   bool // received since the last flush
 }
 
-// beats records a heartbeat and reports whether the leader must be notified immediately.
-func (r *roster) beats(id string, b beat) (news bool) {
+// recordHeartbeat records a heartbeat and reports whether the leader must be notified immediately.
+func (r *tracker) recordHeartbeat(id string, b beat) (news bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old, known := r.mu.beats[id]
-	if !known && len(r.mu.beats) >= lease.MaxSeats {
+	if !known && len(r.mu.beats) >= lease.MaxAgents {
 		return true
 	}
 	b.fresh = true
 	r.mu.beats[id] = b
-	if _, ok := r.mu.loads[id]; ok || len(r.mu.loads) < lease.MaxSeats {
+	if _, ok := r.mu.loads[id]; ok || len(r.mu.loads) < lease.MaxAgents {
 		r.mu.loads[id] = b.load
 	}
 	r.mu.fresh[id] = r.now()
-	return !known || old.as != b.as || old.says != b.says || math.Abs(old.load-b.load) >= loadNews
+	return !known || old.as != b.as || old.says != b.says || math.Abs(old.load-b.load) >= loadChangeThreshold
 }
 
-// tells copies the agent's unreported heartbeat, if any, into s. Call with the lock held.
-func (r *roster) tells(s *sighting) {
+// attachHeartbeat copies the agent's unreported heartbeat, if any, into s. Call with the lock held.
+func (r *tracker) attachHeartbeat(s *livenessReport) {
 	b, ok := r.mu.beats[s.Agent]
 	if !ok || !b.fresh {
 		return
@@ -52,23 +52,23 @@ func (r *roster) tells(s *sighting) {
 }
 
 // heardLoads records agent loads received from a peer.
-func (n *Agents) heardLoads(_ uint64, list []sighting) {
+func (n *Agents) heardLoads(_ uint64, list []livenessReport) {
 	for _, s := range list {
 		if s.Load != nil {
-			n.Roster.says(s.Agent, *s.Load)
+			n.Roster.recordLoad(s.Agent, *s.Load)
 		}
 	}
 }
 
 // tellLoads broadcasts the loads in seen.
-func (n *Agents) tellLoads(seen []sighting) {
-	var list []sighting
+func (n *Agents) tellLoads(seen []livenessReport) {
+	var list []livenessReport
 	for i := range seen {
 		if s := &seen[i]; s.Load != nil {
-			list = append(list, sighting{Agent: s.Agent, Load: s.Load})
+			list = append(list, livenessReport{Agent: s.Agent, Load: s.Load})
 		}
 	}
 	if len(list) > 0 {
-		n.TellPeers(route.NotifyLoads, list)
+		n.NotifyPeers(route.NotifyLoads, list)
 	}
 }

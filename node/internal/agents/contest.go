@@ -24,24 +24,24 @@ const (
 	DefaultSampleLeases = 100
 	// samplesASecond limits the records per node and second.
 	samplesASecond = 10
-	// maxContestBytes limits a record's candidate list. Each candidate takes about 60 bytes plus
+	// maxSampleBytes limits a record's candidate list. Each candidate takes about 60 bytes plus
 	// its name.
-	maxContestBytes = 1 << 10
-	// mostRivals limits the local candidates to the number that the scheduler compares.
-	mostRivals = 32
+	maxSampleBytes = 1 << 10
+	// maxCandidates limits the local candidates to the number that the scheduler compares.
+	maxCandidates = 32
 )
 
-// among describes which other agents were candidates for a lease.
-type among struct {
+// candidateScope describes which other agents were candidates for a lease.
+type candidateScope struct {
 	here, away bool   // agents waiting on this node; on other nodes
 	past       string // local agent skipped in favour of a remote one
 }
 
-// contest is the evidence in a sampled lease record.
-type contest struct {
-	Weights weights `json:"weights"`
-	Agents  []rival `json:"agents"`             // the winner is first
-	Left    int     `json:"left_out,omitempty"` // candidates omitted for size
+// leaseSample is the evidence in a sampled lease record.
+type leaseSample struct {
+	Weights weights     `json:"weights"`
+	Agents  []candidate `json:"agents"`             // the winner is first
+	Left    int         `json:"left_out,omitempty"` // candidates omitted for size
 }
 
 type weights struct {
@@ -50,7 +50,7 @@ type weights struct {
 	Trust   float64 `json:"trust"`
 }
 
-type rival struct {
+type candidate struct {
 	Agent   string  `json:"agent_id"`
 	Success float64 `json:"success"`
 	Load    float64 `json:"load"`
@@ -58,13 +58,13 @@ type rival struct {
 	Away    bool    `json:"away,omitempty"` // it was not waiting on the shard leader
 }
 
-func rivalOf(agent string, s lease.Standing, away bool) rival {
+func rivalOf(agent string, s lease.RankInputs, away bool) candidate {
 	short := func(x float64) float64 { return math.Round(x*1000) / 1000 }
-	return rival{agent, short(s.Success), short(s.Load), short(s.Trust), away}
+	return candidate{agent, short(s.Success), short(s.Load), short(s.Trust), away}
 }
 
 // beats reports whether r ranks at least as high as x under all weights.
-func (r *rival) beats(x *rival) bool {
+func (r *candidate) beats(x *candidate) bool {
 	return r.Away == x.Away && r.Success >= x.Success && r.Load <= x.Load && r.Trust >= x.Trust
 }
 
@@ -86,12 +86,12 @@ func (s *sampler) due(n, every int, nowMillis int64) bool {
 }
 
 // sample returns an audit record for the first lease in got, or nil if no sample is due.
-func (n *Agents) sample(got []lease.Grant, agent string, node uint64, of among) *ledger.Ruled {
+func (n *Agents) sample(got []lease.Grant, agent string, node uint64, of candidateScope) *ledger.Ruled {
 	if !n.samples.due(len(got), n.Cfg.SampleLeases, n.NowMillis()) {
 		return nil
 	}
 	id := got[0].ID
-	d := n.Desk(id.Shard())
+	d := n.LeaseTable(id.Shard())
 	if d == nil {
 		return nil
 	}
@@ -100,11 +100,11 @@ func (n *Agents) sample(got []lease.Grant, agent string, node uint64, of among) 
 		return nil
 	}
 	w, away := &n.Rater.weights, node != n.ID.RaftID
-	c := contest{Weights: weights{w.Success, w.Load, w.Trust}}
-	if s, known := n.seated(agent); known && !away {
-		c.Agents = []rival{rivalOf(agent, s, false)}
+	c := leaseSample{Weights: weights{w.Success, w.Load, w.Trust}}
+	if s, known := n.localRankInputs(agent); known && !away {
+		c.Agents = []candidate{rivalOf(agent, s, false)}
 	} else if x := n.Rater.Choose(b.Capability, agent); x != nil {
-		c.Agents = []rival{rivalOf(agent, x.Standing, away)}
+		c.Agents = []candidate{rivalOf(agent, x.RankInputs, away)}
 	} else {
 		return nil // it has just registered on another node
 	}
@@ -117,15 +117,15 @@ func (n *Agents) sample(got []lease.Grant, agent string, node uint64, of among) 
 }
 
 // rivals adds the other eligible waiting agents to c.
-func (n *Agents) rivals(c *contest, b *ledger.Brief, of among) {
-	if of == (among{}) {
+func (n *Agents) rivals(c *leaseSample, b *ledger.Brief, of candidateScope) {
+	if of == (candidateScope{}) {
 		return
 	}
 	without := []string{c.Agents[0].Agent}
 	if b.Logged { // only logged tasks have approvers
 		without = append(without, n.rules.ApproversOf(b.ID)...)
 	}
-	enter := func(agent string, away bool, s lease.Standing, able bool) {
+	enter := func(agent string, away bool, s lease.RankInputs, able bool) {
 		if able && !rules.Among(without, agent) {
 			c.Agents, without = append(c.Agents, rivalOf(agent, s, away)), append(without, agent)
 		}
@@ -133,10 +133,10 @@ func (n *Agents) rivals(c *contest, b *ledger.Brief, of among) {
 	var here []string
 	capability := n.classFor(b)
 	if class, err := n.classOf(&lease.Ready{Fleet: b.Fleet, Capability: capability}); err == nil && of.here {
-		here = n.Sched.Waiting(class, mostRivals)
+		here = n.Sched.Waiting(class, maxCandidates)
 	}
 	for _, agent := range append(here, of.past) {
-		s, known := n.seated(agent)
+		s, known := n.localRankInputs(agent)
 		enter(agent, false, s, known)
 	}
 	if ratings := n.Rater.Current.Load(); of.away && ratings != nil && capability == b.Capability {
@@ -148,8 +148,8 @@ func (n *Agents) rivals(c *contest, b *ledger.Brief, of among) {
 	}
 }
 
-// seated returns the ranking inputs of a local agent.
-func (n *Agents) seated(agent string) (s lease.Standing, known bool) {
+// localRankInputs returns the ranking inputs of a local agent.
+func (n *Agents) localRankInputs(agent string) (s lease.RankInputs, known bool) {
 	n.Seats.Lock()
 	seat := n.Seats.Of[agent]
 	n.Seats.Unlock()
@@ -160,13 +160,13 @@ func (n *Agents) seated(agent string) (s lease.Standing, known bool) {
 }
 
 // text encodes c as JSON, keeping only the candidates that could win under other weights.
-func (c *contest) text() string {
+func (c *leaseSample) text() string {
 	all := c.Agents
 	c.Agents = all[:1:1]
 	for i := range all[1:] {
 		x := &all[1+i]
-		if !slices.ContainsFunc(c.Agents, func(r rival) bool { return r.beats(x) }) {
-			c.Agents = slices.DeleteFunc(c.Agents, func(r rival) bool { return r.Agent != all[0].Agent && x.beats(&r) })
+		if !slices.ContainsFunc(c.Agents, func(r candidate) bool { return r.beats(x) }) {
+			c.Agents = slices.DeleteFunc(c.Agents, func(r candidate) bool { return r.Agent != all[0].Agent && x.beats(&r) })
 			c.Agents = append(c.Agents, *x)
 		}
 	}
@@ -175,7 +175,7 @@ func (c *contest) text() string {
 		if err != nil {
 			return "" // unreachable: NaN weights are rejected at startup
 		}
-		if len(b) <= maxContestBytes || len(c.Agents) == 1 {
+		if len(b) <= maxSampleBytes || len(c.Agents) == 1 {
 			return string(b)
 		}
 		c.Agents, c.Left = c.Agents[:len(c.Agents)-1], c.Left+1

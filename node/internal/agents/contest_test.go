@@ -17,14 +17,14 @@ func TestContestKeepsWinners(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	whole := 0
 	for round := range 200 {
-		var c contest
-		for i := range 1 + rng.IntN(2*mostRivals) {
-			c.Agents = append(c.Agents, rivalOf(fmt.Sprint("agent-", i), lease.Standing{Success: rng.Float64(), Load: rng.Float64() / 4, Trust: .5 + rng.Float64()/2}, rng.IntN(3) == 0))
+		var c leaseSample
+		for i := range 1 + rng.IntN(2*maxCandidates) {
+			c.Agents = append(c.Agents, rivalOf(fmt.Sprint("agent-", i), lease.RankInputs{Success: rng.Float64(), Load: rng.Float64() / 4, Trust: .5 + rng.Float64()/2}, rng.IntN(3) == 0))
 		}
-		all := contest{Agents: append([]rival(nil), c.Agents...)}
+		all := leaseSample{Agents: append([]candidate(nil), c.Agents...)}
 		text := c.text()
-		var kept contest
-		if err := json.Unmarshal([]byte(text), &kept); err != nil || len(text) > maxContestBytes {
+		var kept leaseSample
+		if err := json.Unmarshal([]byte(text), &kept); err != nil || len(text) > maxSampleBytes {
 			t.Fatalf("%d bytes: %v", len(text), err)
 		}
 		if kept.Agents[0] != all.Agents[0] {
@@ -72,7 +72,7 @@ func TestSampler(t *testing.T) {
 }
 
 // Replay reports truncated records and records in an unknown format.
-func TestReplaySaysWhatIsNotKnown(t *testing.T) {
+func TestReplayReportsUnknowns(t *testing.T) {
 	if _, err := NewReplay(-1, 0, 0); err == nil || !strings.Contains(err.Error(), "weight -1 is not within") {
 		t.Errorf("a negative weight: %v", err)
 	}

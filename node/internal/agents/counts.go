@@ -22,7 +22,7 @@ import (
 // journals at startup would take a minute per gigabyte.
 const (
 	countsFile  = "agents.json"
-	countsTurns = 6 // noteLoop ticks between saves; a crash can lose 30 s of counts
+	countsTurns = 6 // saveLoop ticks between saves; a crash can lose 30 s of counts
 )
 
 // counts tracks the progress of attempt counting.
@@ -63,7 +63,7 @@ type record struct {
 }
 
 // kept returns a snapshot to save, or nil if nothing has changed.
-func (r *roster) kept() *keptCounts {
+func (r *tracker) kept() *keptCounts {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.counted == r.mu.saved {
@@ -78,7 +78,7 @@ func (r *roster) kept() *keptCounts {
 }
 
 // resume loads the saved counts, if any, and then counts the events buffered during startup.
-func (r *roster) resume(k *keptCounts) {
+func (r *tracker) resume(k *keptCounts) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if k != nil {
@@ -96,7 +96,7 @@ func (r *roster) resume(k *keptCounts) {
 }
 
 // applied counts the attempt outcomes in the events of one log entry.
-func (r *roster) applied(events []ledger.Event) {
+func (r *tracker) applied(events []ledger.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.mu.resumed {
@@ -107,7 +107,7 @@ func (r *roster) applied(events []ledger.Event) {
 }
 
 // count updates the statistics from events. Call with the lock held.
-func (r *roster) count(events []ledger.Event) {
+func (r *tracker) count(events []ledger.Event) {
 	shard, index := events[0].ID.Shard(), events[0].Index
 	if index <= r.mu.upto[shard] {
 		return // applied again after a restart
@@ -146,22 +146,22 @@ func (r *roster) count(events []ledger.Event) {
 
 // recordOf returns an agent's statistics, creating them if necessary. It returns nil if the agent
 // limit is reached. Call with the lock held.
-func (r *roster) recordOf(agent string) *record {
+func (r *tracker) recordOf(agent string) *record {
 	t := r.mu.score[agent]
-	if t == nil && len(r.mu.score) < lease.MaxSeats {
+	if t == nil && len(r.mu.score) < lease.MaxAgents {
 		t = &record{}
 		r.mu.score[agent] = t
 	}
 	return t
 }
 
-// keepCounts saves the counts if they have changed.
-func (n *Agents) keepCounts() {
+// saveCounts saves the counts if they have changed.
+func (n *Agents) saveCounts() {
 	k := n.Roster.kept()
 	if k == nil {
 		return
 	}
-	if err := n.writeNote(countsFile, k); err != nil {
+	if err := n.writeJSON(countsFile, k); err != nil {
 		n.Cfg.Logger.Warn("failed to save agent statistics; a restart may reset them", "layer", "L3", "error", err)
 	}
 }
@@ -169,7 +169,7 @@ func (n *Agents) keepCounts() {
 // readCounts loads the saved counts and daily scores.
 func (n *Agents) readCounts() {
 	var k *keptCounts
-	if err := n.readNote(countsFile, &k); err != nil {
+	if err := n.readJSON(countsFile, &k); err != nil {
 		k = nil
 		n.Cfg.Logger.Warn("failed to read agent statistics; starting from zero", "layer", "L3", "error", err)
 	}
@@ -177,8 +177,8 @@ func (n *Agents) readCounts() {
 	n.readDays()
 }
 
-// readNote decodes a JSON file in the data directory into v. A missing file is not an error.
-func (n *Agents) readNote(name string, v any) error {
+// readJSON decodes a JSON file in the data directory into v. A missing file is not an error.
+func (n *Agents) readJSON(name string, v any) error {
 	fs, path := files.FS{FS: n.Cfg.FS}, filepath.Join(n.Cfg.DataDir, name)
 	there, err := fs.Exists(path)
 	if err != nil || !there {
@@ -194,8 +194,8 @@ func (n *Agents) readNote(name string, v any) error {
 	return nil
 }
 
-// writeNote replaces a JSON file in the data directory.
-func (n *Agents) writeNote(name string, v any) error {
+// writeJSON replaces a JSON file in the data directory.
+func (n *Agents) writeJSON(name string, v any) error {
 	b, err := json.Marshal(v)
 	if err == nil {
 		err = files.FS{FS: n.Cfg.FS}.Replace(filepath.Join(n.Cfg.DataDir, name), b)

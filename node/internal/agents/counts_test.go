@@ -16,7 +16,7 @@ func TestCountsResume(t *testing.T) {
 		}
 		return list
 	}
-	first := newRoster(func() int64 { return 1 })
+	first := newTracker(func() int64 { return 1 })
 	first.resume(nil)
 	for _, e := range [][]ledger.Event{entry(7, "a"), entry(8, "a", "b"), entry(9, "b")} {
 		first.applied(e)
@@ -25,7 +25,7 @@ func TestCountsResume(t *testing.T) {
 	if k == nil || first.kept() != nil {
 		t.Fatal("the file is written as often as there is news")
 	}
-	next := newRoster(func() int64 { return 2 })
+	next := newTracker(func() int64 { return 2 })
 	next.applied(entry(8, "a", "b"))
 	next.applied(entry(10, "a"))
 	next.resume(k)

@@ -40,7 +40,7 @@ func (n *Agents) watchStates() {
 	now := n.NowMillis()
 	day := n.LedgerMillis() / dayMillis
 	var stored []ledger.Agent
-	var said *voices
+	var said *feedback
 	scores := map[string]uint16{}
 	n.Roster.mu.Lock()
 	w := &n.Roster.mu.watched
@@ -54,7 +54,7 @@ func (n *Agents) watchStates() {
 	n.Roster.mu.Unlock()
 	n.Control.View(func(c *ledger.Control) {
 		if stored = c.Agents(); over {
-			said = voicesOf(c, stored)
+			said = feedbackOf(c, stored)
 		}
 		n.Roster.mu.Lock()
 		defer n.Roster.mu.Unlock()
@@ -67,7 +67,7 @@ func (n *Agents) watchStates() {
 				x.Up += since
 			}
 			if over {
-				s := standing{tally: x.tally, watch: x.watch}
+				s := trustInputs{tally: x.tally, watch: x.watch}
 				s.hear(said, stored[i].ID)
 				scores[stored[i].ID] = uint16(1000 * score(s.parts()))
 			}
@@ -89,14 +89,14 @@ func (n *Agents) endDay(d dayScores) {
 	days := withDay(w.days, d)
 	w.days = days
 	n.Roster.mu.Unlock()
-	if err := n.writeNote(daysFile, days); err != nil {
+	if err := n.writeJSON(daysFile, days); err != nil {
 		n.Cfg.Logger.Warn("failed to save daily agent scores; a restart may reset them", "layer", "L3", "error", err)
 	}
 }
 
 func (n *Agents) readDays() {
 	var days []dayScores
-	if err := n.readNote(daysFile, &days); err != nil {
+	if err := n.readJSON(daysFile, &days); err != nil {
 		n.Cfg.Logger.Warn("failed to read daily agent scores; starting a new history", "layer", "L3", "error", err)
 		return
 	}

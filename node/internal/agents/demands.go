@@ -10,12 +10,12 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// asked holds the requirements that fleets place on agents. A nil value is valid and has no
+// requirements holds the requirements that fleets place on agents. A nil value is valid and has no
 // requirements.
 //
 // A class guard holds the trust tier in its lowest two bits and the certificate tier above them.
 // The tasks of a fleet restricted to one agent use a class specific to that agent.
-type asked struct {
+type requirements struct {
 	trust  map[string]uint8 // 1-based index into guards, by fleet
 	fleets map[string]*ledger.Demands
 	alone  map[string]bool // agents that a fleet is restricted to
@@ -40,13 +40,13 @@ func guardParts(guard uint8) (trust uint8, tier ledger.Tier) {
 	return guard & 3, ledger.Tier(guard >> 2)
 }
 
-// askedOf returns the fleet requirements in effect at now, or nil if there are none.
-func askedOf(c *ledger.Control, now int64) *asked {
+// requirementsOf returns the fleet requirements in effect at now, or nil if there are none.
+func requirementsOf(c *ledger.Control, now int64) *requirements {
 	autonomies, demands := c.Autonomies(), DemandsAt(c, now)
 	if len(autonomies)+len(demands) == 0 {
 		return nil
 	}
-	of := &asked{trust: map[string]uint8{}, fleets: map[string]*ledger.Demands{}, alone: map[string]bool{}}
+	of := &requirements{trust: map[string]uint8{}, fleets: map[string]*ledger.Demands{}, alone: map[string]bool{}}
 	tiers := map[ledger.Tier]bool{ledger.TierNone: true}
 	for _, x := range autonomies {
 		of.trust[x.Fleet] = 1
@@ -83,7 +83,7 @@ func askedOf(c *ledger.Control, now int64) *asked {
 }
 
 // trustOf returns the trust guard of a fleet's unapproved tasks, or 0.
-func (a *asked) trustOf(fleet string) uint8 {
+func (a *requirements) trustOf(fleet string) uint8 {
 	if a == nil {
 		return 0
 	}
@@ -94,7 +94,7 @@ func (a *asked) trustOf(fleet string) uint8 {
 }
 
 // onlyOf returns the agent that a fleet is restricted to, or "".
-func (a *asked) onlyOf(fleet string) string {
+func (a *requirements) onlyOf(fleet string) string {
 	if a == nil || a.fleets[fleet] == nil {
 		return ""
 	}
@@ -102,7 +102,7 @@ func (a *asked) onlyOf(fleet string) string {
 }
 
 // tierOf returns the highest certificate tier that a fleet requires for a capability.
-func (a *asked) tierOf(fleet, capability string) (tier ledger.Tier) {
+func (a *requirements) tierOf(fleet, capability string) (tier ledger.Tier) {
 	if a == nil || len(a.fleets) == 0 {
 		return ledger.TierNone
 	}
@@ -153,12 +153,12 @@ func (n *Agents) Excludes(fleet, capability, agent string) string {
 	return ""
 }
 
-// Asks reports whether any fleet has requirements.
-func (n *Agents) Asks() bool { return n.autonomy.of.Load() != nil }
+// HasRequirements reports whether any fleet has requirements.
+func (n *Agents) HasRequirements() bool { return n.autonomy.of.Load() != nil }
 
 // wakeAble wakes up to n parked calls that match a guarded capability, and returns the number
 // woken.
-func (s *seat) wakeAble(capability string, n int) (woken int) {
+func (s *agentSlot) wakeAble(capability string, n int) (woken int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for w, p := range s.mu.waiting {

@@ -19,7 +19,7 @@ func (n *Agents) Deregister(ctx context.Context, id string, disconnect func(ctx 
 	if index, ok := asOf[spec.ControlShard]; ok {
 		cmd = &ledger.AgentDeregisterAsOf{ID: id, AsOf: index}
 		// The ledger checks this too, but only after disconnect has run.
-		if err := n.CaughtUp(ctx, spec.ControlShard); err != nil {
+		if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 			return false, problem.From(err)
 		}
 		if n.Control.View(func(c *ledger.Control) { superseded = c.RegisteredAfter(id, index) }); superseded {

@@ -8,14 +8,14 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// seats holds the slots of the agents that lease through this node.
-type seats struct {
+// agentSlots holds the slots of the agents that lease through this node.
+type agentSlots struct {
 	sync.Mutex
-	Of map[string]*seat
+	Of map[string]*agentSlot
 }
 
-// CloseSeats closes all agent slots. Waiting lease calls return no tasks.
-func (n *Agents) CloseSeats() {
+// CloseSlots closes all agent slots. Waiting lease calls return no tasks.
+func (n *Agents) CloseSlots() {
 	n.Seats.Lock()
 	defer n.Seats.Unlock()
 	for _, s := range n.Seats.Of {
@@ -42,21 +42,21 @@ func (n *Agents) ControlLed() {
 	n.Roster.restart(ids)
 }
 
-// NewDesk returns the lease table for a shard replica.
-func (n *Agents) NewDesk(shard uint32) *lease.Desk {
-	d := lease.NewDesk(shard, n.pushReady)
+// NewTable returns the lease table for a shard replica.
+func (n *Agents) NewTable(shard uint32) *lease.Table {
+	d := lease.NewTable(shard, n.pushReady)
 	d.Now, d.Why, d.Offset, d.Class = n.NowMillis, n.Rater.Choose, n.Cfg.Clock.Ahead.Load, n.classFor
 	return d
 }
 
-// StartDesk enables leasing after this node becomes a shard's leader. Tasks from earlier terms wait
+// StartTable enables leasing after this node becomes a shard's leader. Tasks from earlier terms wait
 // until existing leases are recovered.
-func (n *Agents) StartDesk(shard uint32, term uint64) {
-	if d := n.Desk(shard); d != nil {
+func (n *Agents) StartTable(shard uint32, term uint64) {
+	if d := n.LeaseTable(shard); d != nil {
 		d.Begin(term)
 	}
 	n.awaitReturns()
-	n.openDesk(shard, term)
+	n.recoverLeases(shard, term)
 }
 
 // pushReady queues ready tasks in the scheduler.
@@ -86,8 +86,8 @@ func (n *Agents) classOf(r *lease.Ready) (sched.Class, error) {
 func (n *Agents) overflow(r lease.Ready, err error) {
 	n.Cfg.Logger.Error("cannot queue task: too many distinct capabilities on this node; restart the node", "layer", "L5",
 		"fleet", r.Fleet, "capability", r.Capability, "error", err)
-	if d := n.Desk(lease.HandleShard(r.Handle)); d != nil {
-		d.Shelve(r.Handle, n.NowMillis()+overflowMillis)
+	if d := n.LeaseTable(lease.HandleShard(r.Handle)); d != nil {
+		d.Defer(r.Handle, n.NowMillis()+overflowMillis)
 	}
 }
 

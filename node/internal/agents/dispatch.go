@@ -22,12 +22,12 @@ import (
 // local queue from starving the shards led by other nodes.
 const remoteEvery = 8
 
-// seat is an agent's slot on this node. It holds one scheduler worker per concurrent lease call.
-type seat struct {
+// agentSlot is an agent's slot on this node. It holds one scheduler worker per concurrent lease call.
+type agentSlot struct {
 	agent  string
 	caps   []string
 	max    int // max_concurrent_tasks; 0 = no limit
-	limits lease.Allowance
+	limits lease.Limits
 	// declared is the agent's prior success rate; see priorOf.
 	declared float64
 	handoffs bool         // lease calls accept handoff offers automatically
@@ -36,22 +36,22 @@ type seat struct {
 		sync.Mutex
 		offers  []Offered
 		idle    []*sched.Worker
-		waiting map[*sched.Worker]parking
-		parcels []parcel
+		waiting map[*sched.Worker]parkedCall
+		parcels []delivery
 		closed  bool
 		turn    int
 	}
 }
 
-// parking is a lease call that waits for up to room tasks matching caps.
-type parking struct {
+// parkedCall is a lease call that waits for up to room tasks matching caps.
+type parkedCall struct {
 	room  int
 	caps  []string
 	since int64 // ms
 }
 
 // worker acquires a scheduler worker for one lease call.
-func (s *seat) worker(sc *sched.Scheduler, at lease.Standing) *sched.Worker {
+func (s *agentSlot) worker(sc *sched.Scheduler, at lease.RankInputs) *sched.Worker {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.turn++
@@ -65,7 +65,7 @@ func (s *seat) worker(sc *sched.Scheduler, at lease.Standing) *sched.Worker {
 }
 
 // done releases a worker for reuse, or closes it if the slot is closed.
-func (s *seat) done(w *sched.Worker) {
+func (s *agentSlot) done(w *sched.Worker) {
 	s.mu.Lock()
 	closed := s.mu.closed
 	if !closed {
@@ -77,7 +77,7 @@ func (s *seat) done(w *sched.Worker) {
 	}
 }
 
-func (s *seat) wait(w *sched.Worker, p parking) {
+func (s *agentSlot) wait(w *sched.Worker, p parkedCall) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.waiting[w] = p
@@ -86,14 +86,14 @@ func (s *seat) wait(w *sched.Worker, p parking) {
 	}
 }
 
-func (s *seat) unwait(w *sched.Worker) {
+func (s *agentSlot) unwait(w *sched.Worker) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.mu.waiting, w)
 }
 
 // wake wakes up to n parked workers and returns the number woken.
-func (s *seat) wake(n int) int {
+func (s *agentSlot) wake(n int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	woken := 0
@@ -109,13 +109,13 @@ func (s *seat) wake(n int) int {
 }
 
 // gone reports whether the slot is closed.
-func (s *seat) gone() bool {
+func (s *agentSlot) gone() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.closed
 }
 
-func (s *seat) close() {
+func (s *agentSlot) close() {
 	s.mu.Lock()
 	idle := s.mu.idle
 	s.mu.idle, s.mu.closed = nil, true
@@ -140,7 +140,7 @@ func (n *Agents) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, e
 	case !spec.Between(req.WaitSeconds, 0, lease.MaxWait):
 		return none, problem.BadWait(req.WaitSeconds, lease.MaxWait.Seconds())
 	}
-	seat, err := n.seatOf(ctx, req.AgentID)
+	seat, err := n.slotOf(ctx, req.AgentID)
 	if err != nil {
 		return none, err
 	}
@@ -157,7 +157,7 @@ func (n *Agents) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, e
 
 // leaseExcept leases up to limit tasks, excluding the withheld capabilities. It waits for the first
 // until ctx ends or the agent's slot is closed.
-func (n *Agents) leaseExcept(ctx context.Context, seat *seat, limit int, withheld []string) []api.Lease {
+func (n *Agents) leaseExcept(ctx context.Context, seat *agentSlot, limit int, withheld []string) []api.Lease {
 	w := seat.worker(n.Sched, n.standing(seat))
 	defer seat.done(w)
 	if len(withheld) > 0 {
@@ -165,8 +165,8 @@ func (n *Agents) leaseExcept(ctx context.Context, seat *seat, limit int, withhel
 		defer w.UpdateCapabilities(seat.caps)
 	}
 	for turn := 0; ; turn++ {
-		freed := n.Holds.LetGoOf(seat.agent, &seat.limits)
-		room, caps, alone := n.setRoomAside(ctx, seat, limit)
+		freed := n.Holds.CapacityFreed(seat.agent, &seat.limits)
+		room, caps, alone := n.reserveCapacity(ctx, seat, limit)
 		caps = n.trusted(ctx, seat.agent, without(caps, withheld))
 		var leases []api.Lease
 		if room > 0 {
@@ -178,15 +178,15 @@ func (n *Agents) leaseExcept(ctx context.Context, seat *seat, limit int, withhel
 		switch {
 		case len(leases) > 0 || ctx.Err() != nil || n.Closing() || seat.gone():
 			return leases
-		case (room == 0 || !alone) && !n.roomFor(ctx, alone, freed, turn): // at its limit: wait for capacity
+		case (room == 0 || !alone) && !n.awaitCapacity(ctx, alone, freed, turn): // at its limit: wait for capacity
 			return nil
 		}
 	}
 }
 
 // leaseOnce leases up to room tasks. If wait is true, it blocks for the first.
-func (n *Agents) leaseOnce(ctx context.Context, s *seat, w *sched.Worker, caps []string, room int, wait bool) []api.Lease {
-	if stolen := s.unpack(room); stolen != nil {
+func (n *Agents) leaseOnce(ctx context.Context, s *agentSlot, w *sched.Worker, caps []string, room int, wait bool) []api.Lease {
+	if stolen := s.takeDelivery(room); stolen != nil {
 		return stolen
 	}
 	if s.offers.Load() > 0 {
@@ -202,7 +202,7 @@ func (n *Agents) leaseOnce(ctx context.Context, s *seat, w *sched.Worker, caps [
 		got = n.park(ctx, s, w, caps, room)
 	}
 	if len(got) == 0 {
-		return s.unpack(room) // collect a delivery while its capacity is still reserved
+		return s.takeDelivery(room) // collect a delivery while its capacity is still reserved
 	}
 	return n.bodies(ctx, s.agent, got)
 }
@@ -213,7 +213,7 @@ var handleLists = sync.Pool{New: func() any { return new([lease.MaxLeases]sched.
 const fewHandles = 128 // waiting calls up to this size do not use a pooled buffer
 
 // take leases tasks from the local queue or a peer, without waiting for new ones.
-func (n *Agents) take(ctx context.Context, s *seat, w *sched.Worker, caps []string, room int) []lease.Grant {
+func (n *Agents) take(ctx context.Context, s *agentSlot, w *sched.Worker, caps []string, room int) []lease.Grant {
 	s.mu.Lock()
 	remoteFirst := s.mu.turn%remoteEvery == 0
 	s.mu.Unlock()
@@ -223,7 +223,7 @@ func (n *Agents) take(ctx context.Context, s *seat, w *sched.Worker, caps []stri
 		}
 	}
 	if n.Idlers.retries.Some.Load() {
-		if got := n.leaseHandles(n.Idlers.retries.Take(s.agent, caps, room), s.agent, n.ID.RaftID, among{}); len(got) > 0 {
+		if got := n.leaseHandles(n.Idlers.retries.Take(s.agent, caps, room), s.agent, n.ID.RaftID, candidateScope{}); len(got) > 0 {
 			return got
 		}
 	}
@@ -234,7 +234,7 @@ func (n *Agents) take(ctx context.Context, s *seat, w *sched.Worker, caps []stri
 		if k == 0 {
 			break
 		}
-		if got := n.leaseHandles(list[:k], s.agent, n.ID.RaftID, among{}); len(got) > 0 {
+		if got := n.leaseHandles(list[:k], s.agent, n.ID.RaftID, candidateScope{}); len(got) > 0 {
 			return got
 		}
 	}
@@ -245,8 +245,8 @@ func (n *Agents) take(ctx context.Context, s *seat, w *sched.Worker, caps []stri
 }
 
 // park waits until the scheduler has work for w, a peer announces work, or ctx ends.
-func (n *Agents) park(ctx context.Context, s *seat, w *sched.Worker, caps []string, room int) []lease.Grant {
-	s.wait(w, parking{room: room, since: n.NowMillis(), caps: caps})
+func (n *Agents) park(ctx context.Context, s *agentSlot, w *sched.Worker, caps []string, room int) []lease.Grant {
+	s.wait(w, parkedCall{room: room, since: n.NowMillis(), caps: caps})
 	defer s.unwait(w)
 	n.Thieves.parked()
 	if n.Depths.best(caps) != 0 { // a peer announced work before this call was registered
@@ -268,16 +268,16 @@ func (n *Agents) park(ctx context.Context, s *seat, w *sched.Worker, caps []stri
 	}
 	if k == 1 { // no backlog, so a remote agent may be preferred
 		first := buf[0]
-		if better, node := n.betterElsewhere(first, s.agent); node != 0 {
-			n.Background(func() { n.giftTask(first, better, node, s.agent) })
+		if better, node := n.betterRemote(first, s.agent); node != 0 {
+			n.Background(func() { n.assignRemote(first, better, node, s.agent) })
 			return nil
 		}
 	}
-	return n.leaseHandles(buf[:k], s.agent, n.ID.RaftID, among{here: true, away: k == 1})
+	return n.leaseHandles(buf[:k], s.agent, n.ID.RaftID, candidateScope{here: true, away: k == 1})
 }
 
 // leaseHandles converts scheduler handles into leases.
-func (n *Agents) leaseHandles(hs []sched.Handle, agent string, node uint64, of among) []lease.Grant {
+func (n *Agents) leaseHandles(hs []sched.Handle, agent string, node uint64, of candidateScope) []lease.Grant {
 	n.Rater.Refresh()
 	now := n.NowMillis()
 	var out []lease.Grant
@@ -286,8 +286,8 @@ func (n *Agents) leaseHandles(hs []sched.Handle, agent string, node uint64, of a
 		for k < len(hs) && lease.HandleShard(hs[k]) == shard {
 			k++
 		}
-		if d := n.Desk(shard); d != nil {
-			out = d.LeaseTo(n.notPast(d, hs[:k], agent, now), agent, node, now, out)
+		if d := n.LeaseTable(shard); d != nil {
+			out = d.LeaseTo(n.filterRetries(d, hs[:k], agent, now), agent, node, now, out)
 		}
 		hs = hs[k:]
 	}
@@ -307,7 +307,7 @@ type stealRequest struct {
 }
 
 // steal requests a batch of leases from a peer with a backlog. Payloads are not transferred.
-func (n *Agents) steal(ctx context.Context, s *seat, caps []string, room int) []lease.Grant {
+func (n *Agents) steal(ctx context.Context, s *agentSlot, caps []string, room int) []lease.Grant {
 	id := n.Depths.best(caps)
 	if id == 0 {
 		return nil
@@ -316,7 +316,7 @@ func (n *Agents) steal(ctx context.Context, s *seat, caps []string, room int) []
 	if err == nil {
 		body, err = n.CallRaw(context.WithoutCancel(ctx), id, route.MethodSteal, body)
 	}
-	var got []lease.Stolen
+	var got []lease.WireGrant
 	if err == nil {
 		got, err = lease.ReadGrants(body)
 	}
@@ -331,22 +331,22 @@ func (n *Agents) steal(ctx context.Context, s *seat, caps []string, room int) []
 func (n *Agents) serveSteal(body []byte) []byte {
 	var q stealRequest
 	if err := json.Unmarshal(body, &q); err != nil || q.Max < 1 || q.Max > lease.MaxLeases {
-		return route.AnswerOf(nil, problem.Malformed("invalid lease request: max %d, %v", q.Max, err))
+		return route.EncodeResponse(nil, problem.Malformed("invalid lease request: max %d, %v", q.Max, err))
 	}
 	buf := make([]sched.Handle, q.Max)
-	var out []lease.Stolen
+	var out []lease.WireGrant
 	if n.Idlers.retries.Some.Load() {
-		out = n.leaseAway(n.Idlers.retries.Take(q.Agent, q.Caps, q.Max), q.Agent, q.Node, among{})
+		out = n.leaseRemote(n.Idlers.retries.Take(q.Agent, q.Caps, q.Max), q.Agent, q.Node, candidateScope{})
 	}
 	for len(out) == 0 {
 		k := n.Sched.TakeFor(q.Caps, buf)
 		if k == 0 {
 			break
 		}
-		out = n.leaseAway(buf[:k], q.Agent, q.Node, among{})
+		out = n.leaseRemote(buf[:k], q.Agent, q.Node, candidateScope{})
 	}
 	n.announceShards(out)
-	return lease.AppendGrants([]byte{route.AnswerOK}, out)
+	return lease.AppendGrants([]byte{route.StatusOK}, out)
 }
 
 // bodies loads the tasks of the grants and records the leases as held. If the caller has cancelled,
@@ -375,12 +375,12 @@ func (n *Agents) bodies(ctx context.Context, agent string, got []lease.Grant) []
 		out = append(out, lease)
 		kept = append(kept, g)
 	}
-	n.handBack(refused)
+	n.returnGrants(refused)
 	if errors.Is(ctx.Err(), context.Canceled) {
 		for _, g := range kept {
 			n.Holds.Drop(g.ID, g.Epoch)
 		}
-		n.handBack(kept)
+		n.returnGrants(kept)
 		return nil
 	}
 	n.Counters.Leased.Add(float64(len(kept)))

@@ -159,7 +159,7 @@ func (n *Agents) Disconnect(ctx context.Context, agent string) error {
 		return err
 	}
 	n.cutHere(agent)
-	n.TellPeers(route.NotifyCut, agent)
+	n.NotifyPeers(route.NotifyDisconnect, agent)
 	return nil
 }
 

@@ -18,7 +18,7 @@ import (
 //   - After confirmMillis, the leader asks the node whether an open lease arrived
 //     ([Agents.askHeld]). Only a negative response ends the lease early, and the node then rejects
 //     that lease. If the node is unreachable, the lease lasts until it expires.
-//   - Returning a lease is retried against the current shard leader ([Agents.handBack]). It does
+//   - Returning a lease is retried against the current shard leader ([Agents.returnGrants]). It does
 //     not count as an attempt.
 
 // grantsConfirmed handles lease confirmations, which only older releases send. Most tasks finish
@@ -29,24 +29,24 @@ func (n *Agents) grantsConfirmed(body []byte) {
 		return
 	}
 	for _, g := range list {
-		if d := n.Desk(g.ID.Shard()); d != nil {
+		if d := n.LeaseTable(g.ID.Shard()); d != nil {
 			d.Confirm(g.ID, g.Epoch)
 		}
 	}
 }
 
-// handBack returns unstarted leases to their shards. It is synchronous only for in-memory leases of
+// returnGrants returns unstarted leases to their shards. It is synchronous only for in-memory leases of
 // shards that this node leads.
-func (n *Agents) handBack(gs []lease.Grant) {
-	byShard := map[uint32][]lease.Stolen{}
+func (n *Agents) returnGrants(gs []lease.Grant) {
+	byShard := map[uint32][]lease.WireGrant{}
 	for _, g := range gs {
 		shard := g.ID.Shard()
-		if d := n.Desk(shard); d != nil {
+		if d := n.LeaseTable(shard); d != nil {
 			if c, done := d.GiveBack(g.ID, g.Epoch); done && c == nil {
 				continue
 			}
 		}
-		byShard[shard] = append(byShard[shard], lease.Stolen{ID: g.ID, Epoch: g.Epoch})
+		byShard[shard] = append(byShard[shard], lease.WireGrant{ID: g.ID, Epoch: g.Epoch})
 	}
 	for shard, list := range byShard {
 		n.Background(func() {
@@ -57,11 +57,11 @@ func (n *Agents) handBack(gs []lease.Grant) {
 	}
 }
 
-// giveBackHere is the leader's side of handBack.
-func (n *Agents) giveBackHere(ctx context.Context, list []lease.Stolen) (struct{}, error) {
+// giveBackHere is the leader's side of returnGrants.
+func (n *Agents) giveBackHere(ctx context.Context, list []lease.WireGrant) (struct{}, error) {
 	byShard := map[uint32][]ledger.Command{}
 	for _, g := range list {
-		d := n.Desk(g.ID.Shard())
+		d := n.LeaseTable(g.ID.Shard())
 		if d == nil {
 			return struct{}{}, problem.ErrNotLeader
 		}
@@ -75,7 +75,7 @@ func (n *Agents) giveBackHere(ctx context.Context, list []lease.Stolen) (struct{
 	}
 	for shard, cmds := range byShard {
 		for part := range slices.Chunk(cmds, route.MaxForwarded) {
-			for _, a := range n.DoHere(ctx, shard, part) {
+			for _, a := range n.DoLocal(ctx, shard, part) {
 				if a.Err != nil {
 					return struct{}{}, a.Err
 				}
@@ -104,10 +104,10 @@ func (n *Agents) askHeld(list []lease.Unconfirmed) {
 				return // the timer retries the query
 			}
 			for i, x := range asked {
-				if d := n.Desk(x.ID.Shard()); d != nil && holds[i] {
+				if d := n.LeaseTable(x.ID.Shard()); d != nil && holds[i] {
 					d.Confirm(x.ID, x.Epoch)
 				} else if !x.Early {
-					n.handBack([]lease.Grant{{ID: x.ID, Epoch: x.Epoch}})
+					n.returnGrants([]lease.Grant{{ID: x.ID, Epoch: x.Epoch}})
 				}
 			}
 		})
@@ -123,7 +123,7 @@ func (n *Agents) holdingHere(_ context.Context, list []heldReport) ([]bool, erro
 		if x.Early {
 			out[i] = n.Holds.HasLease(x.ID, x.Epoch)
 		} else {
-			out[i] = n.Holds.Holding(x.ID, x.Epoch, now)
+			out[i] = n.Holds.ConfirmOrDeny(x.ID, x.Epoch, now)
 		}
 	}
 	return out, nil

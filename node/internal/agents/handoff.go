@@ -15,12 +15,12 @@ import (
 // commits the lease transfer. If the agent is at its concurrency limit, busy is true and move is
 // not called.
 func (n *Agents) Receive(ctx context.Context, agent, capability string, move func() (lease.Grant, error)) (l api.Lease, busy bool, err error) {
-	s, err := n.seatOf(ctx, agent)
+	s, err := n.slotOf(ctx, agent)
 	if err != nil {
 		return l, false, err
 	}
 	n.Roster.seen(agent)
-	room, caps, _ := n.setRoomAside(ctx, s, 1)
+	room, caps, _ := n.reserveCapacity(ctx, s, 1)
 	if s.limits.Limited() {
 		defer n.Holds.Release(agent, room)
 	}
@@ -75,7 +75,7 @@ func (n *Agents) Offer(agent string, x Offered) {
 
 // acceptOffer accepts a pending offer for which the agent has capacity. An offer that was already
 // resolved is dropped.
-func (n *Agents) acceptOffer(ctx context.Context, s *seat, caps []string) []api.Lease {
+func (n *Agents) acceptOffer(ctx context.Context, s *agentSlot, caps []string) []api.Lease {
 	s.mu.Lock()
 	at := slices.IndexFunc(s.mu.offers, func(x Offered) bool { return sched.Matches(caps, x.Capability) || !sched.Matches(s.caps, x.Capability) })
 	if at < 0 {

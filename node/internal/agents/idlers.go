@@ -19,17 +19,17 @@ import (
 // (NotifyWaits). It lists the best two per capability, because an agent cannot run a task that it
 // approved.
 //
-// If a remote agent leads the best local one by giftMargin, or no local agent is waiting, the
+// If a remote agent leads the best local one by remoteMargin, or no local agent is waiting, the
 // leader leases the task to it and notifies its node (NotifyGift). That node records the lease, or
 // returns it at once if the agent is no longer idle. Lost messages are handled as for any lease
 // (handback.go). Only the remaining tasks are announced to peers as queued.
 //
 // An agent receives one such task per announcement. Under a backlog no agent stays idle, and the
 // cost is one atomic load per lease call that waited.
-const giftMargin = 0.1 // fraction of the sum of the weights
+const remoteMargin = 0.1 // fraction of the sum of the weights
 
-// idlers tracks the idle agents announced by peers and by this node.
-type idlers struct {
+// remoteIdle tracks the idle agents announced by peers and by this node.
+type remoteIdle struct {
 	some atomic.Bool // at is not empty
 	mu   struct {
 		sync.Mutex
@@ -40,14 +40,14 @@ type idlers struct {
 	Again   atomic.Bool     // a peer may have dropped an agent, so announce again
 }
 
-func newIdlers() *idlers {
-	x := &idlers{}
+func newRemoteIdle() *remoteIdle {
+	x := &remoteIdle{}
 	x.mu.at = map[string]uint64{}
 	return x
 }
 
 // heard handles a peer's announcement of idle agents.
-func (x *idlers) heard(from uint64, body []byte) {
+func (x *remoteIdle) heard(from uint64, body []byte) {
 	var agents []string
 	if json.Unmarshal(body, &agents) != nil || len(agents) > maxIdleCaps {
 		return
@@ -56,7 +56,7 @@ func (x *idlers) heard(from uint64, body []byte) {
 }
 
 // Set replaces a node's idle agents.
-func (x *idlers) Set(from uint64, agents []string) {
+func (x *remoteIdle) Set(from uint64, agents []string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	maps.DeleteFunc(x.mu.at, func(_ string, at uint64) bool { return at == from })
@@ -67,7 +67,7 @@ func (x *idlers) Set(from uint64, agents []string) {
 }
 
 // take removes an agent and returns its node, or 0 if unknown.
-func (x *idlers) take(agent string) uint64 {
+func (x *remoteIdle) take(agent string) uint64 {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	at := x.mu.at[agent]
@@ -77,7 +77,7 @@ func (x *idlers) take(agent string) uint64 {
 }
 
 // put restores an agent that take removed.
-func (x *idlers) put(agent string, at uint64) {
+func (x *remoteIdle) put(agent string, at uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.mu.at[agent] = at
@@ -85,14 +85,14 @@ func (x *idlers) put(agent string, at uint64) {
 }
 
 // List returns the idle remote agents in no particular order.
-func (x *idlers) List() []string {
+func (x *remoteIdle) List() []string {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return slices.Collect(maps.Keys(x.mu.at))
 }
 
-// tellIdlers announces the idle local agents to the peers if the list has changed.
-func (n *Agents) tellIdlers(idle []idleSeat) {
+// announceIdle announces the idle local agents to the peers if the list has changed.
+func (n *Agents) announceIdle(idle []idleAgent) {
 	x := n.Idlers
 	if x.Again.Swap(false) {
 		x.told = nil
@@ -106,7 +106,7 @@ func (n *Agents) tellIdlers(idle []idleSeat) {
 	}
 	best := map[string][2]ranked{} // by capability
 	for _, s := range idle {
-		x := ranked{s.agent, n.Rater.weights.Score(n.standing(s.seat))}
+		x := ranked{s.agent, n.Rater.weights.Score(n.standing(s.agentSlot))}
 		for _, c := range s.call.caps {
 			if b := best[c]; better(x, b[0]) {
 				best[c] = [2]ranked{x, b[0]}
@@ -128,21 +128,21 @@ func (n *Agents) tellIdlers(idle []idleSeat) {
 	if len(agents) == 0 || slices.Equal(agents, x.told) { // stale entries are removed on first use
 		return
 	}
-	n.TellPeers(route.NotifyWaits, agents) // repeated when a peer reconnects
+	n.NotifyPeers(route.NotifyWaits, agents) // repeated when a peer reconnects
 	x.told = agents
 }
 
-// betterElsewhere returns an idle remote agent that outranks agent by giftMargin for a task. node
+// betterRemote returns an idle remote agent that outranks agent by remoteMargin for a task. node
 // is 0 if there is none.
-func (n *Agents) betterElsewhere(h sched.Handle, agent string) (better string, node uint64) {
+func (n *Agents) betterRemote(h sched.Handle, agent string) (better string, node uint64) {
 	if !n.Idlers.some.Load() {
 		return "", 0
 	}
-	d := n.Desk(lease.HandleShard(h))
+	d := n.LeaseTable(lease.HandleShard(h))
 	if d == nil {
 		return "", 0
 	}
-	b, last := d.WaitingBehind(h)
+	b, last := d.QueuedTask(h)
 	if b.Capability == "" || n.classFor(&b) != b.Capability { // restricted tasks are only pulled by eligible agents
 		return "", 0
 	}
@@ -151,21 +151,21 @@ func (n *Agents) betterElsewhere(h sched.Handle, agent string) (better string, n
 		without = append(without, n.rules.ApproversOf(b.ID)...)
 	}
 	w := &n.Rater.weights
-	return n.bestIdler(b.Capability, without, func(score func(agent string) (float64, bool)) float64 {
+	return n.takeBestRemote(b.Capability, without, func(score func(agent string) (float64, bool)) float64 {
 		mine, _ := score(agent)
-		return mine + giftMargin*(w.Success+w.Load+w.Trust)
+		return mine + remoteMargin*(w.Success+w.Load+w.Trust)
 	})
 }
 
-// giftQueued assigns one queued task to each idle remote agent, best agent first. It reports
+// assignQueuedRemote assigns one queued task to each idle remote agent, best agent first. It reports
 // whether it assigned any.
-func (n *Agents) giftQueued(list []lease.Depth) (some bool) {
+func (n *Agents) assignQueuedRemote(list []lease.Depth) (some bool) {
 	if !n.Idlers.some.Load() {
 		return false
 	}
 	for _, d := range list {
 		for range d.Queued {
-			agent, node := n.bestIdler(d.Capability, nil, lease.AnyScore)
+			agent, node := n.takeBestRemote(d.Capability, nil, lease.AnyScore)
 			if node == 0 {
 				break
 			}
@@ -175,15 +175,15 @@ func (n *Agents) giftQueued(list []lease.Depth) (some bool) {
 				break
 			}
 			some = true
-			n.Background(func() { n.giftTask(h[0], agent, node, "") })
+			n.Background(func() { n.assignRemote(h[0], agent, node, "") })
 		}
 	}
 	return some
 }
 
-// bestIdler removes and returns the best idle remote agent that scores above bound and is not in
+// takeBestRemote removes and returns the best idle remote agent that scores above bound and is not in
 // without. node is 0 if there is none.
-func (n *Agents) bestIdler(capability string, without []string, bound func(score func(agent string) (float64, bool)) float64) (best string, node uint64) {
+func (n *Agents) takeBestRemote(capability string, without []string, bound func(score func(agent string) (float64, bool)) float64) (best string, node uint64) {
 	n.Rater.Refresh()
 	c := n.Rater.Current.Load()
 	if c == nil || sched.Unguarded(capability) != capability {
@@ -210,37 +210,37 @@ func (n *Agents) bestIdler(capability string, without []string, bound func(score
 	return best, node
 }
 
-// gift is the message that delivers leases to an idle remote agent's node.
-type gift struct {
-	Agent      string         `json:"agent"`
-	Capability string         `json:"c"`
-	Tasks      []lease.Stolen `json:"tasks"`
+// remoteAssignment is the message that delivers leases to an idle remote agent's node.
+type remoteAssignment struct {
+	Agent      string            `json:"agent"`
+	Capability string            `json:"c"`
+	Tasks      []lease.WireGrant `json:"tasks"`
 }
 
-// giftTask leases a task to an idle remote agent. past is the local agent that was skipped, if any.
-func (n *Agents) giftTask(h sched.Handle, agent string, node uint64, past string) {
+// assignRemote leases a task to an idle remote agent. past is the local agent that was skipped, if any.
+func (n *Agents) assignRemote(h sched.Handle, agent string, node uint64, past string) {
 	capability := ""
-	if d := n.Desk(lease.HandleShard(h)); d != nil {
-		b, _ := d.WaitingBehind(h)
+	if d := n.LeaseTable(lease.HandleShard(h)); d != nil {
+		b, _ := d.QueuedTask(h)
 		capability = b.Capability
 	}
-	got := n.leaseAway([]sched.Handle{h}, agent, node, among{here: true, away: true, past: past})
+	got := n.leaseRemote([]sched.Handle{h}, agent, node, candidateScope{here: true, away: true, past: past})
 	if len(got) == 0 {
 		return
 	}
 	n.announceShards(got)
-	b, err := json.Marshal(gift{Agent: agent, Capability: capability, Tasks: got})
+	b, err := json.Marshal(remoteAssignment{Agent: agent, Capability: capability, Tasks: got})
 	if err != nil {
 		panic("agents: encode remote assignment: " + err.Error()) // plain fields always marshal
 	}
-	if n.Peers.Notify(node, route.NotifyGift, b) != nil { // it was not sent
-		n.handBack(grantsOf(got))
+	if n.Peers.Notify(node, route.NotifyRemoteAssignment, b) != nil { // it was not sent
+		n.returnGrants(grantsOf(got))
 	}
 }
 
-// giftHeard delivers a remote assignment to a local agent, or returns the leases if the agent is no
+// onRemoteAssignment delivers a remote assignment to a local agent, or returns the leases if the agent is no
 // longer waiting.
-func (n *Agents) giftHeard(_ uint64, g gift) {
+func (n *Agents) onRemoteAssignment(_ uint64, g remoteAssignment) {
 	if len(g.Tasks) == 0 || len(g.Tasks) > lease.MaxLeases {
 		return
 	}
@@ -256,24 +256,24 @@ func (n *Agents) giftHeard(_ uint64, g gift) {
 				return
 			}
 		}
-		n.handBack(got)
+		n.returnGrants(got)
 	})
 }
 
-// leaseAway leases the tasks of hs to a remote agent.
-func (n *Agents) leaseAway(hs []sched.Handle, agent string, node uint64, of among) (out []lease.Stolen) {
+// leaseRemote leases the tasks of hs to a remote agent.
+func (n *Agents) leaseRemote(hs []sched.Handle, agent string, node uint64, of candidateScope) (out []lease.WireGrant) {
 	for _, g := range n.leaseHandles(hs, agent, node, of) {
-		if d := n.Desk(g.ID.Shard()); d != nil && g.Logged {
+		if d := n.LeaseTable(g.ID.Shard()); d != nil && g.Logged {
 			d.Unconfirm(g.ID, g.Epoch, node, n.NowMillis())
 		}
-		out = append(out, lease.Stolen{ID: g.ID, Epoch: g.Epoch, LeaseMillis: g.LeaseMillis, Attempt: g.Attempt, Logged: g.Logged})
+		out = append(out, lease.WireGrant{ID: g.ID, Epoch: g.Epoch, LeaseMillis: g.LeaseMillis, Attempt: g.Attempt, Logged: g.Logged})
 	}
 	return out
 }
 
 // announceShards sends the commit index of the leases' shards to their replicas. The receiving node
 // reads the tasks from its own replica, which may lag.
-func (n *Agents) announceShards(list []lease.Stolen) {
+func (n *Agents) announceShards(list []lease.WireGrant) {
 	told := map[uint32]bool{}
 	for _, g := range list {
 		if shard := g.ID.Shard(); !told[shard] {
@@ -283,11 +283,11 @@ func (n *Agents) announceShards(list []lease.Stolen) {
 	}
 }
 
-// passOn reassigns a task that was about to be leased to one of its approvers. It tries the best
+// reassign reassigns a task that was about to be leased to one of its approvers. It tries the best
 // waiting local agent that is not an approver, then an idle remote agent. If there is none, the
 // task is requeued after a delay.
-func (n *Agents) passOn(id ledger.TaskID) {
-	d := n.Desk(id.Shard())
+func (n *Agents) reassign(id ledger.TaskID) {
+	d := n.LeaseTable(id.Shard())
 	if d == nil {
 		return
 	}
@@ -299,9 +299,9 @@ func (n *Agents) passOn(id ledger.TaskID) {
 	if class, err := n.classOf(&r); err == nil && n.Sched.Offer(r.Handle, class, func(w string) bool { return !rules.Among(approvers, w) }) {
 		return
 	}
-	if agent, node := n.bestIdler(r.Capability, approvers, lease.AnyScore); node != 0 {
-		n.Background(func() { n.giftTask(r.Handle, agent, node, "") })
+	if agent, node := n.takeBestRemote(r.Capability, approvers, lease.AnyScore); node != 0 {
+		n.Background(func() { n.assignRemote(r.Handle, agent, node, "") })
 		return
 	}
-	d.Shelve(r.Handle, n.NowMillis()+lease.ProposeAgainMs/4)
+	d.Defer(r.Handle, n.NowMillis()+lease.ProposeAgainMs/4)
 }

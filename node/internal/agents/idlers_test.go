@@ -8,7 +8,7 @@ import (
 
 // Peer messages about idle agents and remote assignments are accepted or ignored as a whole.
 func TestBetterAgentNoticesAreBounded(t *testing.T) {
-	x := newIdlers()
+	x := newRemoteIdle()
 	x.heard(1, []byte(`["a","b"]`))
 	for _, bad := range []string{``, `{`, `"a"`, `[1]`, `[` + strings.Repeat(`"a",`, maxIdleCaps) + `"b"]`} {
 		x.heard(1, []byte(bad))
@@ -21,5 +21,5 @@ func TestBetterAgentNoticesAreBounded(t *testing.T) {
 	if at := x.take("b"); at != 2 || x.some.Load() || x.take("a") != 0 {
 		t.Errorf("b waits at %d; %q", at, x.List())
 	}
-	(&Agents{Idlers: x}).giftHeard(1, gift{Agent: "a"}) // no task, because that would need an agent slot or a lease table
+	(&Agents{Idlers: x}).onRemoteAssignment(1, remoteAssignment{Agent: "a"}) // no task, because that would need an agent slot or a lease table
 }

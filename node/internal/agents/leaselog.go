@@ -30,7 +30,7 @@ func (n *Agents) commitLeases(got []lease.Grant, agent string, node uint64) []le
 		id, shard := g.ID, g.ID.Shard()
 		done := func(r raftstore.Result) {
 			defer open.Done()
-			a := route.ResultAnswer(r)
+			a := route.FromProposalResult(r)
 			ok := a.Err == nil && a.Outcome.Code == ledger.OK
 			mu.Lock()
 			defer mu.Unlock()
@@ -39,7 +39,7 @@ func (n *Agents) commitLeases(got []lease.Grant, agent string, node uint64) []le
 				n.Propose(shard, []ledger.Command{&ledger.Release{ID: id, Agent: agent, Epoch: a.Outcome.Epoch}})
 			case ok:
 				g.Epoch = a.Outcome.Epoch
-			case a.Err == nil || route.Certain(a.Err):
+			case a.Err == nil || route.NotApplied(a.Err):
 				n.unlease(shard, id)
 			}
 		}
@@ -49,7 +49,7 @@ func (n *Agents) commitLeases(got []lease.Grant, agent string, node uint64) []le
 		}
 		if stop || e != nil {
 			if e == nil && len(again) == 0 { // the agent is one of the task's approvers
-				n.passOn(id)
+				n.reassign(id)
 			} else { // a rule has changed since
 				n.unlease(shard, id)
 			}

@@ -19,19 +19,19 @@ import (
 //
 // An agent is idle if it has a waiting lease call and has started all its tasks.
 const (
-	idleMillis   = 50              // idle time before an agent steals
-	idleLook     = 60              // initial interval between idle checks, in ms
-	idleLookMax  = 500             // maximum interval between idle checks, in ms
-	spareLook    = 50              // minimum interval between scans for stealable tasks, in ms
-	spareShare   = 50              // limits scanning to 1/50 of the time
-	robberyPause = time.Second     // delay after an unsuccessful steal
-	robsAtOnce   = 8               // concurrent steals per node
-	maxIdleCaps  = 256             // a lifeline with more capabilities uses a wildcard
-	hangAgain    = 5 * time.Minute // resend interval, in case a lifeline was lost
+	idleMillis          = 50              // idle time before an agent steals
+	idleLook            = 60              // initial interval between idle checks, in ms
+	idleLookMax         = 500             // maximum interval between idle checks, in ms
+	spareLook           = 50              // minimum interval between scans for stealable tasks, in ms
+	spareShare          = 50              // limits scanning to 1/50 of the time
+	stealRetryDelay     = time.Second     // delay after an unsuccessful steal
+	maxConcurrentSteals = 8               // concurrent steals per node
+	maxIdleCaps         = 256             // a lifeline with more capabilities uses a wildcard
+	lifelineResend      = 5 * time.Minute // resend interval, in case a lifeline was lost
 )
 
-// thieves is the state of stealLoop.
-type thieves struct {
+// stealer is the state of stealLoop.
+type stealer struct {
 	wake  chan struct{} // capacity 1
 	armed atomic.Bool   // an idle check is scheduled
 	lines atomic.Bool   // a local or remote agent is waiting to steal
@@ -40,9 +40,9 @@ type thieves struct {
 
 	mu struct {
 		sync.Mutex
-		lines map[uint64][]string // by peer: capabilities of its idle agents
-		told  map[uint64]float64  // by peer: the load of its most loaded agent
-		robs  map[*seat]struct{}  // agents that are stealing, or pausing after a failed steal
+		lines map[uint64][]string     // by peer: capabilities of its idle agents
+		told  map[uint64]float64      // by peer: the load of its most loaded agent
+		robs  map[*agentSlot]struct{} // agents that are stealing, or pausing after a failed steal
 	}
 	// Owned by stealLoop.
 	hung     []string // capabilities last sent to the peers; nil: none
@@ -51,13 +51,13 @@ type thieves struct {
 	nextScan time.Time     // earliest time of the next scan
 }
 
-func newThieves() *thieves {
-	t := &thieves{wake: make(chan struct{}, 1), look: idleLook * time.Millisecond}
-	t.mu.lines, t.mu.told, t.mu.robs = map[uint64][]string{}, map[uint64]float64{}, map[*seat]struct{}{}
+func newStealer() *stealer {
+	t := &stealer{wake: make(chan struct{}, 1), look: idleLook * time.Millisecond}
+	t.mu.lines, t.mu.told, t.mu.robs = map[uint64][]string{}, map[uint64]float64{}, map[*agentSlot]struct{}{}
 	return t
 }
 
-func (t *thieves) poke() {
+func (t *stealer) poke() {
 	select {
 	case t.wake <- struct{}{}:
 	default:
@@ -65,21 +65,21 @@ func (t *thieves) poke() {
 }
 
 // parked is called when an agent starts waiting or has started all its tasks.
-func (t *thieves) parked() {
+func (t *stealer) parked() {
 	if !t.armed.Load() && !t.armed.Swap(true) {
 		t.poke()
 	}
 }
 
 // handed is called when local agents receive tasks.
-func (t *thieves) handed() {
+func (t *stealer) handed() {
 	if t.lines.Load() {
 		t.poke()
 	}
 }
 
 // idleHeard stores a peer's lifeline. An empty capability list removes it.
-func (t *thieves) idleHeard(from uint64, body []byte) {
+func (t *stealer) idleHeard(from uint64, body []byte) {
 	var caps []string
 	if json.Unmarshal(body, &caps) != nil || len(caps) > maxIdleCaps {
 		return
@@ -95,7 +95,7 @@ func (t *thieves) idleHeard(from uint64, body []byte) {
 }
 
 // spareHeard records that a peer's agents hold stealable tasks.
-func (t *thieves) spareHeard(from uint64, body []byte) {
+func (t *stealer) spareHeard(from uint64, body []byte) {
 	var load float64
 	if json.Unmarshal(body, &load) != nil {
 		return
@@ -107,7 +107,7 @@ func (t *thieves) spareHeard(from uint64, body []byte) {
 }
 
 // PeerUp resets the lifeline state of a peer, which may have restarted.
-func (t *thieves) PeerUp(id uint64) {
+func (t *stealer) PeerUp(id uint64) {
 	t.mu.Lock()
 	delete(t.mu.lines, id)
 	delete(t.mu.told, id)
@@ -139,7 +139,7 @@ func (n *Agents) stealLoop() {
 func (n *Agents) stealRound() time.Duration {
 	t := n.Thieves
 	t.armed.Store(false)
-	idle, young := n.idleSeats()
+	idle, young := n.idleAgents()
 	var wait time.Duration
 	sooner := func(d time.Duration) {
 		if d > 0 && (wait == 0 || d < wait) {
@@ -159,21 +159,21 @@ func (n *Agents) stealRound() time.Duration {
 	}
 	caps := capsOf(idle)
 	sooner(n.offer(idle, caps))
-	n.robTold(idle)
-	n.hang(caps)
-	n.tellIdlers(idle)
+	n.stealFromPeers(idle)
+	n.sendLifeline(caps)
+	n.announceIdle(idle)
 	return wait
 }
 
-// idleSeat is an idle agent and its waiting lease call.
-type idleSeat struct {
-	*seat
-	call parking
+// idleAgent is an idle agent and its waiting lease call.
+type idleAgent struct {
+	*agentSlot
+	call parkedCall
 }
 
-// idleSeats returns the local agents that have been idle for idleMillis and are not stealing. young
+// idleAgents returns the local agents that have been idle for idleMillis and are not stealing. young
 // reports whether others have waited for less.
-func (n *Agents) idleSeats() (idle []idleSeat, young bool) {
+func (n *Agents) idleAgents() (idle []idleAgent, young bool) {
 	now := n.NowMillis()
 	t := n.Thieves
 	n.Seats.Lock()
@@ -189,14 +189,14 @@ func (n *Agents) idleSeats() (idle []idleSeat, young bool) {
 			young = true
 		default:
 			if _, busy := t.mu.robs[s]; !busy {
-				idle = append(idle, idleSeat{s, call})
+				idle = append(idle, idleAgent{s, call})
 			}
 		}
 	}
 	return idle, young
 }
 
-func capsOf(idle []idleSeat) []string {
+func capsOf(idle []idleAgent) []string {
 	var caps []string
 	for _, s := range idle {
 		caps = append(caps, s.call.caps...)
@@ -210,7 +210,7 @@ func capsOf(idle []idleSeat) []string {
 
 // offer scans the local agents for stealable tasks. It starts steals for idle local agents and
 // notifies peers with a matching lifeline. It returns the delay before the next scan.
-func (n *Agents) offer(idle []idleSeat, caps []string) time.Duration {
+func (n *Agents) offer(idle []idleAgent, caps []string) time.Duration {
 	t := n.Thieves
 	t.mu.Lock()
 	lines := len(t.mu.lines) > 0
@@ -228,7 +228,7 @@ func (n *Agents) offer(idle []idleSeat, caps []string) time.Duration {
 		return 0
 	}
 	now := n.NowMillis()
-	ripe, next := n.Holds.Ripe(working, now)
+	ripe, next := n.Holds.Stealable(working, now)
 	ended := n.Cfg.Now()
 	t.nextScan = ended.Add(max(spareLook*time.Millisecond, spareShare*ended.Sub(began)))
 	var wait time.Duration
@@ -240,11 +240,11 @@ func (n *Agents) offer(idle []idleSeat, caps []string) time.Duration {
 	}
 	for _, s := range idle {
 		if slices.ContainsFunc(ripe, func(c string) bool { return sched.Matches(s.call.caps, c) }) {
-			n.startRob(s, n.ID.RaftID)
+			n.startSteal(s, n.ID.RaftID)
 		}
 	}
 	most := 0.0
-	for _, v := range n.spares("") {
+	for _, v := range n.victims("") {
 		most = max(most, v.Load)
 	}
 	b, _ := json.Marshal(most) // a finite number always marshals
@@ -259,8 +259,8 @@ func (n *Agents) offer(idle []idleSeat, caps []string) time.Duration {
 	return wait
 }
 
-// robTold starts steals from the most loaded peer that announced stealable tasks.
-func (n *Agents) robTold(idle []idleSeat) {
+// stealFromPeers starts steals from the most loaded peer that announced stealable tasks.
+func (n *Agents) stealFromPeers(idle []idleAgent) {
 	t := n.Thieves
 	t.mu.Lock()
 	if len(t.mu.told) == 0 {
@@ -278,24 +278,24 @@ func (n *Agents) robTold(idle []idleSeat) {
 		}
 	}
 	for _, s := range idle {
-		n.startRob(s, best)
+		n.startSteal(s, best)
 	}
 }
 
-// startRob starts a background steal for an idle agent.
-func (n *Agents) startRob(s idleSeat, victims uint64) {
+// startSteal starts a background steal for an idle agent.
+func (n *Agents) startSteal(s idleAgent, victims uint64) {
 	t := n.Thieves
 	t.mu.Lock()
-	_, busy := t.mu.robs[s.seat]
-	if busy || len(t.mu.robs) >= robsAtOnce {
+	_, busy := t.mu.robs[s.agentSlot]
+	if busy || len(t.mu.robs) >= maxConcurrentSteals {
 		t.mu.Unlock()
 		return
 	}
-	t.mu.robs[s.seat] = struct{}{}
+	t.mu.robs[s.agentSlot] = struct{}{}
 	t.mu.Unlock()
 	n.Background(func() {
-		if !n.rob(s.seat, victims, &s.call) {
-			pause := time.NewTimer(robberyPause)
+		if !n.stealFrom(s.agentSlot, victims, &s.call) {
+			pause := time.NewTimer(stealRetryDelay)
 			defer pause.Stop()
 			select {
 			case <-pause.C:
@@ -303,25 +303,25 @@ func (n *Agents) startRob(s idleSeat, victims uint64) {
 			}
 		}
 		t.mu.Lock()
-		delete(t.mu.robs, s.seat)
+		delete(t.mu.robs, s.agentSlot)
 		t.mu.Unlock()
 		t.armed.Store(true) // it may still be idle
 		t.poke()
 	})
 }
 
-// hang sends the peers a lifeline for caps, unless they already have it.
-func (n *Agents) hang(caps []string) {
+// sendLifeline sends the peers a lifeline for caps, unless they already have it.
+func (n *Agents) sendLifeline(caps []string) {
 	t := n.Thieves
-	if len(caps) == 0 || slices.Equal(caps, t.hung) && n.Cfg.Now().Sub(t.hungAt) < hangAgain {
+	if len(caps) == 0 || slices.Equal(caps, t.hung) && n.Cfg.Now().Sub(t.hungAt) < lifelineResend {
 		return
 	}
-	n.TellPeers(route.NotifyIdle, caps) // repeated when a peer reconnects
+	n.NotifyPeers(route.NotifyIdle, caps) // repeated when a peer reconnects
 	t.hung, t.hungAt = caps, n.Cfg.Now()
 }
 
 // Parked returns the agent's longest-waiting lease call, if any.
-func (s *seat) Parked() (call parking, ok bool) {
+func (s *agentSlot) Parked() (call parkedCall, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range s.mu.waiting {

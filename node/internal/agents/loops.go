@@ -19,9 +19,9 @@ const (
 	backlogGrace = 2 * time.Millisecond
 )
 
-// deskLoop fires the lease table timers and proposes the resulting commands.
-func (n *Agents) deskLoop() {
-	n.Every(lease.DeskInterval, func() {
+// timerLoop fires the lease table timers and proposes the resulting commands.
+func (n *Agents) timerLoop() {
+	n.Every(lease.TimerInterval, func() {
 		now := n.NowMillis()
 		for shard, r := range *n.Replicas.Of.Load() {
 			due, asks := r.Desk.Due(now)
@@ -51,7 +51,7 @@ func (n *Agents) deskLoop() {
 func (n *Agents) agentLoop() {
 	n.Every(min(n.Cfg.AgentInterval/3, time.Second), func() {
 		n.flushSeen()
-		n.demandsEnd()
+		n.expireRequirements()
 		if id, _ := n.Leaders.Of(spec.ControlShard); id == n.ID.RaftID {
 			n.watchAgents()
 		}
@@ -83,11 +83,11 @@ func (n *Agents) depthLoop() {
 			list = n.queued()
 		}
 		grace = nil
-		if len(list) > 0 && n.giftQueued(list) {
+		if len(list) > 0 && n.assignQueuedRemote(list) {
 			list = n.queued()
 		}
 		if len(list) > 0 || len(told) > 0 {
-			n.TellPeers(route.NotifyDepths, list) // repeated while the backlog lasts
+			n.NotifyPeers(route.NotifyDepths, list) // repeated while the backlog lasts
 		}
 		told, again = list, nil
 		if len(list) > 0 {

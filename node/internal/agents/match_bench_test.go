@@ -33,7 +33,7 @@ func benchMatchLease(b *testing.B, atOnce int) {
 	}
 	r := &rater{weights: lease.RankWeights{Success: 1, Load: .3, Trust: .3}, view: func() []ratedAgent { return rated }, now: func() int64 { return now }}
 	r.Refresh()
-	d := lease.NewDesk(1, func(list []lease.Ready) {
+	d := lease.NewTable(1, func(list []lease.Ready) {
 		for _, x := range list {
 			c, err := s.ClassOf(x.Fleet, x.Capability)
 			if err != nil {

@@ -52,9 +52,9 @@ func (w *work) endRemoteOrphans(listed []api.Held) {
 	if n.FormatOf(spec.ControlShard) < ledger.Format3 {
 		return
 	}
-	var leases []lease.Stolen
+	var leases []lease.WireGrant
 	for shard := uint32(1); shard < n.Shards; shard++ {
-		list, _ := route.AskLeader(n.Ctx, n.Router, shard, route.MethodLeasesOf, leasesOfRequest{shard, w.agent}, n.leasesOfHere) // on error they expire
+		list, _ := route.QueryLeader(n.Ctx, n.Router, shard, route.MethodLeasesOf, leasesOfRequest{shard, w.agent}, n.leasesOfHere) // on error they expire
 		leases = append(leases, list...)
 	}
 	if len(leases) == 0 {
@@ -86,8 +86,8 @@ type leasesOfRequest struct {
 	Agent string `json:"agent"`
 }
 
-func (n *Agents) leasesOfHere(_ context.Context, q leasesOfRequest) ([]lease.Stolen, error) {
-	if d := n.Desk(q.Shard); d != nil {
+func (n *Agents) leasesOfHere(_ context.Context, q leasesOfRequest) ([]lease.WireGrant, error) {
+	if d := n.LeaseTable(q.Shard); d != nil {
 		if list, ok := d.LeasesOf(q.Agent); ok {
 			return list, nil
 		}

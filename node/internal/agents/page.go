@@ -28,14 +28,14 @@ type agentPageRequest struct {
 	Limit  int             `json:"limit"`
 }
 
-type agentPageAnswer struct {
+type agentPageResponse struct {
 	Agents      []api.Agent `json:"agents"`
 	Count       int         `json:"count"` // total across all pages
 	Recommended string      `json:"recommended,omitempty"`
 }
 
 // agentPage returns a page of agents in ID order, or by rank if the filter names an action.
-func (n *Agents) agentPage(ctx context.Context, q agentPageRequest) (agentPageAnswer, error) {
+func (n *Agents) agentPage(ctx context.Context, q agentPageRequest) (agentPageResponse, error) {
 	q.Filter.Cursor, q.Filter.Limit = "", 0
 	a, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodAgentPage, q, n.agentPageHere)
 	var refused *peer.RemoteError // older releases can only return the full list
@@ -54,17 +54,17 @@ type outline struct {
 	score float64
 }
 
-func (n *Agents) agentPageHere(ctx context.Context, q agentPageRequest) (agentPageAnswer, error) {
+func (n *Agents) agentPageHere(ctx context.Context, q agentPageRequest) (agentPageResponse, error) {
 	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
-		return agentPageAnswer{}, err
+		return agentPageResponse{}, err
 	}
-	p := agentPageAnswer{Agents: []api.Agent{}}
+	p := agentPageResponse{Agents: []api.Agent{}}
 	ranked := q.Filter.Action != ""
 	var page []ledger.Agent
 	n.Control.View(func(c *ledger.Control) { // ranks in place to avoid copying every agent
-		said := &voices{}
+		said := &feedback{}
 		if slices.Contains(levels, q.Tier) {
-			said = voicesOf(c, c.Agents())
+			said = feedbackOf(c, c.Agents())
 		}
 		all := n.Roster.outlines(c.EachAgent, said, &q, &n.Rater.weights)
 		if p.Count = len(all); ranked {
@@ -85,7 +85,7 @@ func (n *Agents) agentPageHere(ctx context.Context, q agentPageRequest) (agentPa
 	for i := range page {
 		x, err := n.renderAgent(&page[i])
 		if err != nil {
-			return agentPageAnswer{}, problem.Internal(err)
+			return agentPageResponse{}, problem.Internal(err)
 		}
 		if ranked {
 			x.Rank = explain(&x, &n.Rater.weights)
@@ -126,7 +126,7 @@ func cut[T any](all []T, from, limit int) []T {
 }
 
 // outlines returns the agents that match q, without their manifests.
-func (r *roster) outlines(each func(func(i int, a *ledger.Agent)), said *voices, q *agentPageRequest, w *lease.RankWeights) (all []outline) {
+func (r *tracker) outlines(each func(func(i int, a *ledger.Agent)), said *feedback, q *agentPageRequest, w *lease.RankWeights) (all []outline) {
 	f := &q.Filter
 	var fleet []byte
 	if f.FleetID != "" {
@@ -138,7 +138,7 @@ func (r *roster) outlines(each func(func(i int, a *ledger.Agent)), said *voices,
 		if (f.Action != "" || f.Target != "") && !CanDo(a.Capabilities, f.Action, f.Target) || fleet != nil && !ofFleet(a.Manifest, fleet, f.FleetID) {
 			return
 		}
-		l := r.glance(a.ID, a.State.String())
+		l := r.snapshot(a.ID, a.State.String())
 		if f.State != "" && f.State != l.state || q.Tier != "" && !l.of(q.Tier, said, a.ID) {
 			return
 		}
@@ -158,25 +158,25 @@ func ofFleet(manifest, name []byte, fleet string) bool {
 
 // Score penalties that rank healthy, available agents first.
 const (
-	notWell      = 10
-	saysBusy     = 1
-	saysDegraded = 0.5
+	unhealthyPenalty = 10
+	busyPenalty      = 1
+	degradedPenalty  = 0.5
 )
 
-// look is a snapshot of an agent's statistics, load and state.
-type look struct {
-	standing
+// agentSnapshot is a snapshot of an agent's statistics, load and state.
+type agentSnapshot struct {
+	trustInputs
 	load        float64
 	current     int
 	state, says string
 }
 
-// glance returns a snapshot of an agent with the given replicated state. Call with the lock held.
-func (r *roster) glance(id, state string) look {
-	l := look{state: state}
+// snapshot returns a snapshot of an agent with the given replicated state. Call with the lock held.
+func (r *tracker) snapshot(id, state string) agentSnapshot {
+	l := agentSnapshot{state: state}
 	if v := r.mu.view[id]; v != nil {
 		l.load, l.current, l.says = v.load, v.current, v.says
-		if v.rests != "" && state == api.AgentHealthy {
+		if v.backoffReason != "" && state == api.AgentHealthy {
 			l.state = api.AgentDraining
 		}
 	}
@@ -186,12 +186,12 @@ func (r *roster) glance(id, state string) look {
 	return l
 }
 
-func lookAt(a *api.Agent) look {
-	return look{standing: standingOf(a), load: a.Load, current: a.CurrentTasks, state: a.State, says: a.Says}
+func snapshotOf(a *api.Agent) agentSnapshot {
+	return agentSnapshot{trustInputs: standingOf(a), load: a.Load, current: a.CurrentTasks, state: a.State, says: a.Says}
 }
 
 // of reports whether an agent is in a tier, which may be a measured tier or a published level.
-func (l *look) of(tier string, said *voices, agent string) bool {
+func (l *agentSnapshot) of(tier string, said *feedback, agent string) bool {
 	if !slices.Contains(levels, tier) {
 		return tierOf(l.tally) == tier
 	}
@@ -199,8 +199,8 @@ func (l *look) of(tier string, said *voices, agent string) bool {
 	return levelOf(score(l.parts())) == tier
 }
 
-func (l *look) rated(prior float64, maxTasks int) lease.Standing {
-	s := lease.Standing{Success: l.success(prior), Load: l.load, Trust: l.trust()}
+func (l *agentSnapshot) rated(prior float64, maxTasks int) lease.RankInputs {
+	s := lease.RankInputs{Success: l.success(prior), Load: l.load, Trust: l.trust()}
 	if maxTasks > 0 {
 		s.Load = max(s.Load, min(1, float64(l.current)/float64(maxTasks)))
 	}
@@ -208,27 +208,27 @@ func (l *look) rated(prior float64, maxTasks int) lease.Standing {
 }
 
 // score returns the agent's ranking score under the scheduler's weights, minus state penalties.
-func (l *look) score(s lease.Standing, w *lease.RankWeights) float64 {
+func (l *agentSnapshot) score(s lease.RankInputs, w *lease.RankWeights) float64 {
 	score := w.Score(s)
 	switch {
 	case l.state != api.AgentHealthy:
-		score -= notWell
+		score -= unhealthyPenalty
 	case l.says == api.AgentBusy:
-		score -= saysBusy
+		score -= busyPenalty
 	case l.says == api.AgentDegraded:
-		score -= saysDegraded
+		score -= degradedPenalty
 	}
 	return score
 }
 
 func scoreOf(a *api.Agent, w *lease.RankWeights) float64 {
-	l := lookAt(a)
+	l := snapshotOf(a)
 	return l.score(l.rated(declared(a.Capabilities), a.MaxTasks), w)
 }
 
 // explain returns an agent's rank with the reasons for it.
 func explain(a *api.Agent, w *lease.RankWeights) *api.Rank {
-	l := lookAt(a)
+	l := snapshotOf(a)
 	s := l.rated(declared(a.Capabilities), a.MaxTasks)
 	r := &api.Rank{Score: l.score(s, w), Success: s.Success, Load: s.Load, Trust: s.Trust}
 	r.Why = fmt.Sprintf("%g × success %.2f + %g × trust %.2f - %g × load %.2f", w.Success, s.Success, w.Trust, s.Trust, w.Load, s.Load)
@@ -245,11 +245,11 @@ func explain(a *api.Agent, w *lease.RankWeights) *api.Rank {
 }
 
 // cut builds the requested page from the full list that an older release returns.
-func (q *agentPageRequest) cut(all []api.Agent, w *lease.RankWeights) agentPageAnswer {
+func (q *agentPageRequest) cut(all []api.Agent, w *lease.RankWeights) agentPageResponse {
 	if q.Tier != "" {
-		all = slices.DeleteFunc(all, func(a api.Agent) bool { l := lookAt(&a); return !l.of(q.Tier, &voices{}, a.AgentID) })
+		all = slices.DeleteFunc(all, func(a api.Agent) bool { l := snapshotOf(&a); return !l.of(q.Tier, &feedback{}, a.AgentID) })
 	}
-	p := agentPageAnswer{Count: len(all)}
+	p := agentPageResponse{Count: len(all)}
 	if q.Filter.Action != "" {
 		slices.SortStableFunc(all, func(a, b api.Agent) int { return cmp.Compare(scoreOf(&b, w), scoreOf(&a, w)) })
 		if len(all) > 0 && all[0].State == api.AgentHealthy {

@@ -42,7 +42,7 @@ func TestBestOfMany(t *testing.T) {
 
 // BenchmarkBestAgent measures an in-memory search for the best of 10,000 agents with a capability.
 func BenchmarkBestAgent(b *testing.B) {
-	r := newRoster(func() int64 { return testStart })
+	r := newTracker(func() int64 { return testStart })
 	stored := make([]ledger.Agent, 10_000)
 	for i := range stored {
 		id := fmt.Sprintf("agent-%05d", i)

@@ -48,15 +48,15 @@ type ratedAgent struct {
 type ratings struct {
 	at    int64
 	seed  maphash.Seed
-	table []uint32 // index into cards + 1, by name hash; open addressing, at most half full
-	cards []card   // by ID
+	table []uint32      // index into cards + 1, by name hash; open addressing, at most half full
+	cards []ratingEntry // by ID
 	caps  []cardCap
 	words map[string]uint32 // interned actions and targets, numbered from 1; "*" is 0
 	of    sync.Map          // capability → *ranking
 }
 
-// card is an agent's entry in the ratings.
-type card struct {
+// ratingEntry is an agent's entry in the ratings.
+type ratingEntry struct {
 	agent               string
 	load, trust         float64
 	completed, attempts float64
@@ -74,7 +74,7 @@ const wordUnknown = math.MaxUint32
 
 func rate(at int64, agents []ratedAgent) *ratings {
 	n := len(agents)
-	c := &ratings{at: at, seed: maphash.MakeSeed(), cards: make([]card, n), table: make([]uint32, 2<<bits.Len(uint(n))),
+	c := &ratings{at: at, seed: maphash.MakeSeed(), cards: make([]ratingEntry, n), table: make([]uint32, 2<<bits.Len(uint(n))),
 		words: map[string]uint32{"*": 0}}
 	number := func(word string) uint32 {
 		x, ok := c.words[word]
@@ -86,8 +86,8 @@ func rate(at int64, agents []ratedAgent) *ratings {
 	}
 	for i := range agents {
 		a := &agents[i]
-		c.cards[i] = card{agent: a.id, load: a.load, trust: a.t.trust(), well: a.well, first: uint32(len(c.caps)), count: uint32(len(a.caps)), prior: priorOf(a.caps),
-			Works: a.worked != 0 && at-a.worked < lease.RetryPatience, completed: float64(a.t.Completed), attempts: float64(a.t.Completed + a.t.Failed + a.t.Lost)}
+		c.cards[i] = ratingEntry{agent: a.id, load: a.load, trust: a.t.trust(), well: a.well, first: uint32(len(c.caps)), count: uint32(len(a.caps)), prior: priorOf(a.caps),
+			Works: a.worked != 0 && at-a.worked < lease.MaxRetryWait, completed: float64(a.t.Completed), attempts: float64(a.t.Completed + a.t.Failed + a.t.Lost)}
 		for k := range a.caps {
 			x := &a.caps[k]
 			c.caps = append(c.caps, cardCap{number(x.Action), number(x.Target)})
@@ -107,7 +107,7 @@ func (c *ratings) place(agent string) int {
 }
 
 // Card returns an agent's entry, or nil if it is not registered.
-func (c *ratings) Card(agent string) *card {
+func (c *ratings) Card(agent string) *ratingEntry {
 	for at := c.place(agent); c.table[at] != 0; at = (at + 1) & (len(c.table) - 1) {
 		if x := &c.cards[c.table[at]-1]; x.agent == agent {
 			return x
@@ -125,7 +125,7 @@ func (c *ratings) word(s string) uint32 {
 }
 
 // standing returns an agent's ranking inputs and whether it has the capability.
-func (c *ratings) standing(a *card, action, target uint32) (lease.Standing, bool) {
+func (c *ratings) standing(a *ratingEntry, action, target uint32) (lease.RankInputs, bool) {
 	able := false
 	for _, x := range c.caps[a.first : a.first+a.count] { // as sched.Matches does
 		if (x.action == action || x.action == 0) && (x.target == target || x.target == 0) {
@@ -133,12 +133,12 @@ func (c *ratings) standing(a *card, action, target uint32) (lease.Standing, bool
 			break
 		}
 	}
-	return lease.Standing{Success: estimate(a.completed, a.attempts, a.prior), Load: a.load, Trust: a.trust}, able
+	return lease.RankInputs{Success: estimate(a.completed, a.attempts, a.prior), Load: a.load, Trust: a.trust}, able
 }
 
 // able returns an agent's ranking inputs. ok is true if it is healthy and has the ranking's
 // capability.
-func (c *ratings) able(of *lease.Ranking, agent string) (s lease.Standing, ok bool) {
+func (c *ratings) able(of *lease.Ranking, agent string) (s lease.RankInputs, ok bool) {
 	a := c.Card(agent)
 	if a == nil || !a.well {
 		return s, false
@@ -172,7 +172,7 @@ func (r *rater) Choose(capability, agent string) *lease.Choice {
 	}
 	of := c.ranking(capability, r.weights)
 	s, _ := c.standing(a, of.Action, of.Target)
-	return &lease.Choice{Standing: s, Of: of}
+	return &lease.Choice{RankInputs: s, Of: of}
 }
 
 func (c *ratings) ranking(capability string, w lease.RankWeights) *lease.Ranking {
@@ -187,7 +187,7 @@ func (c *ratings) ranking(capability string, w lease.RankWeights) *lease.Ranking
 			continue
 		}
 		if s, able := c.standing(a, x.Action, x.Target); able {
-			x.Enter(lease.Rated{Agent: a.agent, Standing: s, Works: a.Works})
+			x.Enter(lease.Rated{Agent: a.agent, RankInputs: s, Works: a.Works})
 		} else if x.Unable == "" {
 			x.Unable = a.agent
 		}
@@ -269,10 +269,10 @@ func (n *Agents) viewAgents() []ratedAgent {
 }
 
 // standing returns the ranking inputs of a local agent.
-func (n *Agents) standing(s *seat) lease.Standing {
+func (n *Agents) standing(s *agentSlot) lease.RankInputs {
 	t, load := n.Roster.Of(s.agent)
 	if s.max > 0 {
 		load = max(load, min(1, float64(n.Holds.Count(s.agent))/float64(s.max)))
 	}
-	return lease.Standing{Success: t.success(s.declared), Load: load, Trust: t.trust()}
+	return lease.RankInputs{Success: t.success(s.declared), Load: load, Trust: t.trust()}
 }

@@ -21,7 +21,7 @@ const (
 // pickVictim returns the index of the agent to steal from. It picks the most loaded, considering
 // only agents above heavyLoad if there are any. With more than exactVictims candidates, it compares
 // a random two.
-func pickVictim(list []lease.Spare) int {
+func pickVictim(list []lease.Victim) int {
 	var heavy []int
 	for i := range list {
 		if list[i].Load > heavyLoad {
@@ -49,7 +49,7 @@ func pickVictim(list []lease.Spare) int {
 	return best
 }
 
-func moreLoaded(a, b *lease.Spare) bool {
+func moreLoaded(a, b *lease.Victim) bool {
 	return cmp.Or(cmp.Compare(a.Load, b.Load), cmp.Compare(a.Waiting, b.Waiting), strings.Compare(b.Agent, a.Agent)) > 0
 }
 
@@ -131,7 +131,7 @@ func (n *Agents) ended(agent string, s *api.Settlement) {
 	if n.recalls.open.Load() == 0 {
 		return
 	}
-	if id, err := n.tasks.Claimed(s.TaskID, agent, s.Epoch); err == nil {
+	if id, err := n.tasks.ValidateClaim(s.TaskID, agent, s.Epoch); err == nil {
 		n.recalls.answered(id, s.Epoch, false)
 	}
 }

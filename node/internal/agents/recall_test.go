@@ -11,13 +11,13 @@ import (
 func TestPickVictim(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		list []lease.Spare
+		list []lease.Victim
 		want string
 	}{
-		{"the most loaded", []lease.Spare{{Agent: "a", Load: .2, Waiting: 9}, {Agent: "b", Load: .7, Waiting: 1}}, "b"},
-		{"over 80 % first", []lease.Spare{{Agent: "a", Load: .8, Waiting: 9}, {Agent: "b", Load: .81, Waiting: 1}}, "b"},
-		{"the longer queue of equals", []lease.Spare{{Agent: "a", Load: 1, Waiting: 2}, {Agent: "b", Load: 1, Waiting: 3}}, "b"},
-		{"ties by name", []lease.Spare{{Agent: "b", Load: 1, Waiting: 2}, {Agent: "a", Load: 1, Waiting: 2}}, "a"},
+		{"the most loaded", []lease.Victim{{Agent: "a", Load: .2, Waiting: 9}, {Agent: "b", Load: .7, Waiting: 1}}, "b"},
+		{"over 80 % first", []lease.Victim{{Agent: "a", Load: .8, Waiting: 9}, {Agent: "b", Load: .81, Waiting: 1}}, "b"},
+		{"the longer queue of equals", []lease.Victim{{Agent: "a", Load: 1, Waiting: 2}, {Agent: "b", Load: 1, Waiting: 3}}, "b"},
+		{"ties by name", []lease.Victim{{Agent: "b", Load: 1, Waiting: 2}, {Agent: "a", Load: 1, Waiting: 2}}, "a"},
 		{"nobody", nil, ""},
 	} {
 		got := ""
@@ -28,11 +28,11 @@ func TestPickVictim(t *testing.T) {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}
 	}
-	crowd := func(n int) (list []lease.Spare) {
+	crowd := func(n int) (list []lease.Victim) {
 		for i := range n {
-			list = append(list, lease.Spare{Agent: fmt.Sprint(i), Load: .81 + float64(i)/1000, Waiting: 1})
+			list = append(list, lease.Victim{Agent: fmt.Sprint(i), Load: .81 + float64(i)/1000, Waiting: 1})
 		}
-		return append(list, lease.Spare{Agent: "light", Load: .5, Waiting: 100})
+		return append(list, lease.Victim{Agent: "light", Load: .5, Waiting: 100})
 	}
 	picked := map[int]int{}
 	for range 500 {

@@ -76,8 +76,8 @@ func (n *Agents) renewAll(slots chan struct{}, shard uint32, list []lease.RenewR
 	}
 }
 
-// claimAnswer is the result of one claim in a batch. An empty Code means that the lease is valid.
-type claimAnswer struct {
+// claimResult is the result of one claim in a batch. An empty Code means that the lease is valid.
+type claimResult struct {
 	Code        string `json:"c,omitempty"`
 	LeaseMillis int64  `json:"l,omitempty"`
 }
@@ -85,7 +85,7 @@ type claimAnswer struct {
 // claims sends a batch of renewals, starts and progress reports to a shard leader. It drops the
 // leases that have ended and notifies their agents. It returns nil if the request fails; the next
 // round retries.
-func (n *Agents) claims(ctx context.Context, shard uint32, list []lease.RenewRequest) []claimAnswer {
+func (n *Agents) claims(ctx context.Context, shard uint32, list []lease.RenewRequest) []claimResult {
 	for i := range list {
 		list[i].Node = n.ID.RaftID
 	}
@@ -112,23 +112,23 @@ func (n *Agents) claims(ctx context.Context, shard uint32, list []lease.RenewReq
 }
 
 // renewManyHere is the leader's side of claims.
-func (n *Agents) renewManyHere(_ context.Context, list []lease.RenewRequest) ([]claimAnswer, error) {
+func (n *Agents) renewManyHere(_ context.Context, list []lease.RenewRequest) ([]claimResult, error) {
 	if len(list) > lease.MaxRenewals {
 		return nil, problem.ErrShort
 	}
-	out := make([]claimAnswer, len(list))
+	out := make([]claimResult, len(list))
 	now := n.NowMillis()
 	for i := range list {
 		q := &list[i]
-		d := n.Desk(q.ID.Shard())
+		d := n.LeaseTable(q.ID.Shard())
 		if d == nil {
 			return nil, problem.ErrNotLeader
 		}
 		h, v := d.Renew(q, now)
 		switch v {
-		case lease.ClaimHolds:
+		case lease.ClaimValid:
 			out[i].LeaseMillis = h.LeaseMillis
-		case lease.ClaimNoDesk:
+		case lease.ClaimNotLeader:
 			return nil, problem.ErrNotLeader
 		default:
 			out[i].Code = n.lapsed(q)
@@ -165,7 +165,7 @@ func (n *Agents) claimMany(ctx context.Context, agent string, list []api.HeldCla
 	}
 	for i := range list {
 		h := &list[i]
-		id, err := n.tasks.Claimed(h.TaskID, agent, h.Epoch)
+		id, err := n.tasks.ValidateClaim(h.TaskID, agent, h.Epoch)
 		if err != nil {
 			revoke(h.Held, problem.From(err).Code)
 			continue

@@ -33,7 +33,7 @@ func (r *Replay) Add(x *api.Record) {
 	if x.RulePack != compliance.Ranking {
 		return
 	}
-	var c contest
+	var c leaseSample
 	if json.Unmarshal([]byte(x.Evidence), &c) != nil || len(c.Agents) == 0 {
 		r.found.Count(compliance.Difference{Now: "unknown", Unknown: "the waiting agents"}, x.Action+":"+x.Target, x.TaskID)
 		return
@@ -56,14 +56,14 @@ func (r *Replay) Add(x *api.Record) {
 // Differences returns the results of the replay.
 func (r *Replay) Differences() []compliance.Difference { return r.found.List() }
 
-func (r *rival) standing() lease.Standing {
-	return lease.Standing{Success: r.Success, Load: r.Load, Trust: r.Trust}
+func (r *candidate) standing() lease.RankInputs {
+	return lease.RankInputs{Success: r.Success, Load: r.Load, Trust: r.Trust}
 }
 
 // winner returns the agent that w selects: the best one on the shard leader, unless a remote agent
-// leads by giftMargin. Ties go to the earlier entry, and the actual winner is first.
-func (c *contest) winner(w lease.RankWeights) *rival {
-	var best [2]*rival // local, remote
+// leads by remoteMargin. Ties go to the earlier entry, and the actual winner is first.
+func (c *leaseSample) winner(w lease.RankWeights) *candidate {
+	var best [2]*candidate // local, remote
 	for i := range c.Agents {
 		x := &c.Agents[i]
 		at := &best[0]
@@ -75,7 +75,7 @@ func (c *contest) winner(w lease.RankWeights) *rival {
 		}
 	}
 	here, away := best[0], best[1]
-	if here == nil || away != nil && w.Score(away.standing()) > w.Score(here.standing())+giftMargin*(w.Success+w.Load+w.Trust) {
+	if here == nil || away != nil && w.Score(away.standing()) > w.Score(here.standing())+remoteMargin*(w.Success+w.Load+w.Trust) {
 		return away
 	}
 	return here

@@ -33,12 +33,12 @@ type heldRequest struct {
 }
 
 type heldReport struct {
-	ID    ledger.TaskID `json:"id"`
-	Agent string        `json:"agent"`
-	Epoch uint64        `json:"epoch"`
-	Theft *lease.Theft  `json:"theft,omitempty"`
-	Hold  int64         `json:"hold_ms,omitempty"`
-	Early bool          `json:"early,omitempty"` // see lease.Unconfirmed
+	ID    ledger.TaskID    `json:"id"`
+	Agent string           `json:"agent"`
+	Epoch uint64           `json:"epoch"`
+	Theft *lease.StealInfo `json:"theft,omitempty"`
+	Hold  int64            `json:"hold_ms,omitempty"`
+	Early bool             `json:"early,omitempty"` // see lease.Unconfirmed
 }
 
 // returnGrace is how long a new leader lets the agents of a failed node reconnect and report their
@@ -59,9 +59,9 @@ func (n *Agents) awaitReturns() {
 	}
 }
 
-// openDesk collects a shard's leases from all connected nodes, and then opens its lease table.
-func (n *Agents) openDesk(shard uint32, term uint64) {
-	n.recollect()
+// recoverLeases collects a shard's leases from all connected nodes, and then opens its lease table.
+func (n *Agents) recoverLeases(shard uint32, term uint64) {
+	n.loadLeasesOnce()
 	reports := append(n.Holds.WitnessedOf(shard), n.Holds.Told(shard, term, n.ID.RaftID)...)
 	ctx, cancel := context.WithTimeout(n.Ctx, heldLimit)
 	defer cancel()
@@ -84,7 +84,7 @@ func (n *Agents) openDesk(shard uint32, term uint64) {
 		})
 	}
 	wg.Wait()
-	d := n.Desk(shard)
+	d := n.LeaseTable(shard)
 	if d == nil {
 		return // the replica was removed
 	}
@@ -95,7 +95,7 @@ func (n *Agents) openDesk(shard uint32, term uint64) {
 func (n *Agents) reportOf(ctx context.Context, node uint64, shard uint32, term uint64) (out []lease.Report, err error) {
 	before := n.Peers.Received(node)
 	list, err := awaitReport(ctx, func() bool { return n.Peers.Up(node) }, func() ([]heldReport, error) {
-		call, cancel := patient(ctx, n.Ctx, func() bool { return n.Peers.Received(node) > before })
+		call, cancel := reportContext(ctx, n.Ctx, func() bool { return n.Peers.Received(node) > before })
 		defer cancel()
 		return route.CallPeer[heldRequest, []heldReport](call, n.Router, node, route.MethodHeld, heldRequest{Shard: shard, Term: term})
 	})
@@ -105,9 +105,9 @@ func (n *Agents) reportOf(ctx context.Context, node uint64, shard uint32, term u
 	return out, err
 }
 
-// patient returns the context for one request to a node. When ctx ends, the request is cancelled
+// reportContext returns the context for one request to a node. When ctx ends, the request is cancelled
 // only if heard returns false. Otherwise it lasts until all ends.
-func patient(ctx, all context.Context, heard func() bool) (context.Context, context.CancelFunc) {
+func reportContext(ctx, all context.Context, heard func() bool) (context.Context, context.CancelFunc) {
 	call, cancel := context.WithCancel(all)
 	stop := context.AfterFunc(ctx, func() {
 		if !heard() {
@@ -125,8 +125,8 @@ func (n *Agents) lateReport(node uint64, shard uint32, term uint64) {
 	ctx, cancel := context.WithTimeout(n.Ctx, heldLate)
 	defer cancel()
 	if list, err := n.reportOf(ctx, node, shard, term); err == nil && len(list) > 0 {
-		if d := n.Desk(shard); d != nil {
-			d.Late(term, list, n.NowMillis())
+		if d := n.LeaseTable(shard); d != nil {
+			d.RestoreLate(term, list, n.NowMillis())
 		}
 	}
 }
@@ -151,7 +151,7 @@ func awaitReport(ctx context.Context, up func() bool, ask func() ([]heldReport, 
 }
 
 func (n *Agents) heldHere(_ context.Context, q heldRequest) ([]heldReport, error) {
-	n.recollect()
+	n.loadLeasesOnce()
 	out := []heldReport{}
 	for _, r := range n.Holds.Told(q.Shard, q.Term, n.ID.RaftID) {
 		out = append(out, heldReport{ID: r.ID, Agent: r.Agent, Epoch: r.Epoch, Theft: r.Theft, Hold: r.Hold})

@@ -42,7 +42,7 @@ func TestAwaitReport(t *testing.T) {
 				began := time.Now()
 				passed := func(d time.Duration) bool { return d != 0 && time.Since(began) >= d }
 				list, err := awaitReport(ctx, func() bool { return !passed(c.leaves) }, func() ([]heldReport, error) {
-					call, cancel := patient(ctx, t.Context(), func() bool { return c.alive })
+					call, cancel := reportContext(ctx, t.Context(), func() bool { return c.alive })
 					defer cancel()
 					if c.slow {
 						var answer <-chan time.Time

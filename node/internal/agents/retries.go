@@ -7,26 +7,26 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// notPast returns the handles that agent may lease, and looks for other agents to take the retries
+// filterRetries returns the handles that agent may lease, and looks for other agents to take the retries
 // that it failed.
-func (n *Agents) notPast(d *lease.Desk, handles []sched.Handle, agent string, nowMillis int64) []sched.Handle {
+func (n *Agents) filterRetries(d *lease.Table, handles []sched.Handle, agent string, nowMillis int64) []sched.Handle {
 	if d.Retried.Load() == 0 {
 		return handles
 	}
-	handles, past := d.PassOver(handles, agent, nowMillis)
+	handles, past := d.SplitRetries(handles, agent, nowMillis)
 	return n.findOthers(past, handles)
 }
 
 // findOthers offers withheld retries to other agents. A retry that finds no agent and cannot wait
 // is appended to mine.
-func (n *Agents) findOthers(list []lease.Passed, mine []sched.Handle) []sched.Handle {
+func (n *Agents) findOthers(list []lease.WithheldRetry, mine []sched.Handle) []sched.Handle {
 	for _, p := range list {
 		may := func(agent string) bool { return !slices.Contains(p.Without, agent) }
 		if class, err := n.classOf(&p.Ready); err == nil && n.Sched.Offer(p.Handle, class, may) {
 			continue
 		}
-		if agent, node := n.bestIdler(p.Capability, p.Without, lease.AnyScore); node != 0 {
-			n.Background(func() { n.giftTask(p.Handle, agent, node, "") })
+		if agent, node := n.takeBestRemote(p.Capability, p.Without, lease.AnyScore); node != 0 {
+			n.Background(func() { n.assignRemote(p.Handle, agent, node, "") })
 			continue
 		}
 		if !p.Later {

@@ -18,8 +18,8 @@ func TestSlowReaderOfRevocations(t *testing.T) {
 	}
 	next := 0
 	for range 3 {
-		<-x.bell // signalled while more are queued
-		list, err := x.told(100)
+		<-x.notify // signalled while more are queued
+		list, err := x.takeEvents(100)
 		if err != nil || len(list) != 100 || list[0].TaskID != fmt.Sprint(next) {
 			t.Fatalf("%d events from %v, %v", len(list), list[0], err)
 		}
@@ -28,8 +28,8 @@ func TestSlowReaderOfRevocations(t *testing.T) {
 	for range 301 {
 		x.revoke(api.SessionEvent{Type: "revoked"})
 	}
-	<-x.bell
-	if list, err := x.told(100); err == nil || problem.From(err).Code != "slow_reader" || problem.From(err).Layer != 2 || len(list) > 0 {
+	<-x.notify
+	if list, err := x.takeEvents(100); err == nil || problem.From(err).Code != "slow_reader" || problem.From(err).Layer != 2 || len(list) > 0 {
 		t.Errorf("one over: %d events, %v", len(list), err)
 	}
 }

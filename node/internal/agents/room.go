@@ -19,16 +19,16 @@ type Agents struct {
 	tasks *tasks.Tasks
 
 	Holds  *lease.Holdings
-	Roster *roster // liveness and statistics
-	Rater  *rater  // ranking
-	Seats  seats
+	Roster *tracker // liveness and statistics
+	Rater  *rater   // ranking
+	Seats  agentSlots
 
 	Sessions *sessions // open agent connections
 	Turns    turns     // orders an agent's sessions for fencing
 
 	// Load balancing between nodes: work stealing, remote assignment and recalls.
-	Thieves *thieves
-	Idlers  *idlers
+	Thieves *stealer
+	Idlers  *remoteIdle
 	Depths  *depths
 	recalls recalls
 	Counts  stealCounts
@@ -50,12 +50,12 @@ type Agents struct {
 
 // New returns an Agents that ranks agents with the given weights.
 func New(r *route.Router, decide *rules.Rules, t *tasks.Tasks, weights lease.RankWeights) *Agents {
-	n := &Agents{Warn: func([]api.Lease) {}, Router: r, rules: decide, tasks: t, Holds: lease.NewHoldings(r.Cfg.Now), Roster: newRoster(r.NowMillis),
-		Sessions: newSessions(r.Cfg.Now), Thieves: newThieves(), Idlers: newIdlers(), Depths: newDepths()}
+	n := &Agents{Warn: func([]api.Lease) {}, Router: r, rules: decide, tasks: t, Holds: lease.NewHoldings(r.Cfg.Now), Roster: newTracker(r.NowMillis),
+		Sessions: newSessions(r.Cfg.Now), Thieves: newStealer(), Idlers: newRemoteIdle(), Depths: newDepths()}
 	n.Holds.Rested = n.Thieves.parked
 	n.Roster.ahead = r.Cfg.Clock.Ahead.Load
 	n.Rater = &rater{weights: weights, view: n.viewAgents, now: n.NowMillis}
-	n.Seats.Of = map[string]*seat{}
+	n.Seats.Of = map[string]*agentSlot{}
 	n.Turns.clock = r.Cfg.Now
 	n.witnesses.wake = make(chan struct{}, 1)
 	t.HeardOf, t.Prolong, t.AutonomyOf = n.Roster.seen, n.Renew, n.AutonomyOf
@@ -70,14 +70,14 @@ func New(r *route.Router, decide *rules.Rules, t *tasks.Tasks, weights lease.Ran
 		}
 		return nil
 	}
-	n.answers()
+	n.registerHandlers()
 	return n
 }
 
 // Run starts the background loops for dispatch, lease renewal and liveness.
 func (n *Agents) Run() {
-	n.Loop(n.noteLoop) // first, because it loads state that the others need
-	n.Loop(n.deskLoop)
+	n.Loop(n.saveLoop) // first, because it loads state that the others need
+	n.Loop(n.timerLoop)
 	n.Loop(n.agentLoop)
 	n.Loop(n.depthLoop)
 	n.Loop(n.renewLoop)

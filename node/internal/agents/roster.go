@@ -11,10 +11,10 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// roster tracks agent liveness, load and statistics in memory. Every node collects the agents that
+// tracker tracks agent liveness, load and statistics in memory. Every node collects the agents that
 // it has seen and reports them to the control leader. The leader's view determines the replicated
 // agent states.
-type roster struct {
+type tracker struct {
 	now   func() int64
 	ahead func() int64 // offset of ledger time, used for displayed times
 	mu    struct {
@@ -31,10 +31,10 @@ type roster struct {
 }
 
 type agentView struct {
-	lastMillis int64
-	holds      int64 // when a node last reported that the agent holds a lease
-	rests      string
-	promise
+	lastMillis    int64
+	holds         int64 // when a node last reported that the agent holds a lease
+	backoffReason string
+	heartbeatPolicy
 	load      float64
 	current   int
 	says      string // self-reported state, unless healthy
@@ -42,8 +42,8 @@ type agentView struct {
 	at, ended int64  // last contact and disconnect, by that node's clock; 0: unknown
 }
 
-// sighting is a liveness report about one agent.
-type sighting struct {
+// livenessReport is a liveness report about one agent.
+type livenessReport struct {
 	Agent   string   `json:"agent"`
 	Load    *float64 `json:"load,omitempty"`
 	Current int      `json:"current,omitempty"`
@@ -52,7 +52,7 @@ type sighting struct {
 	Node    string   `json:"node"`
 	Age     int64    `json:"age_ms,omitempty"` // relative, because node clocks are not comparable
 	At      int64    `json:"at_ms,omitempty"`  // by Node's clock; 0: unset
-	Rests   string   `json:"rests,omitempty"`  // reason for a backoff, if any
+	Backoff string   `json:"rests,omitempty"`  // reason for a backoff, if any
 	Whole   bool     `json:"whole,omitempty"`  // Rests is valid even though Load is set
 	Holds   bool     `json:"holds,omitempty"`  // the agent is silent but holds a valid lease (silence.go)
 }
@@ -65,8 +65,8 @@ type goneRequest struct {
 	Silent bool   `json:"silent,omitempty"` // the connection timed out; the agent did not close it
 }
 
-func newRoster(now func() int64) *roster {
-	r := &roster{now: now, ahead: func() int64 { return 0 }}
+func newTracker(now func() int64) *tracker {
+	r := &tracker{now: now, ahead: func() int64 { return 0 }}
 	r.mu.since = now()
 	r.mu.fresh = map[string]int64{}
 	r.mu.view = map[string]*agentView{}
@@ -79,23 +79,23 @@ func newRoster(now func() int64) *roster {
 }
 
 // seen records that an agent contacted this node.
-func (r *roster) seen(id string) {
+func (r *tracker) seen(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.fresh[id] = r.now()
 }
 
-// says records an agent's reported load.
-func (r *roster) says(id string, load float64) {
+// recordLoad records an agent's reported load.
+func (r *tracker) recordLoad(id string, load float64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if _, ok := r.mu.loads[id]; ok || len(r.mu.loads) < lease.MaxSeats {
+	if _, ok := r.mu.loads[id]; ok || len(r.mu.loads) < lease.MaxAgents {
 		r.mu.loads[id] = load
 	}
 }
 
 // Of returns an agent's attempt counts and reported load.
-func (r *roster) Of(id string) (t tally, load float64) {
+func (r *tracker) Of(id string) (t tally, load float64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if x := r.mu.score[id]; x != nil {
@@ -105,7 +105,7 @@ func (r *roster) Of(id string) (t tally, load float64) {
 }
 
 // forget removes the state of a deregistered agent.
-func (r *roster) forget(id string) {
+func (r *tracker) forget(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.mu.score, id)
@@ -114,17 +114,17 @@ func (r *roster) forget(id string) {
 	delete(r.mu.backoffs, id)
 }
 
-func (r *roster) takeFresh(nodeID string) []sighting {
+func (r *tracker) takeFresh(nodeID string) []livenessReport {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var out []sighting
+	var out []livenessReport
 	now := r.now()
 	for id, at := range r.mu.fresh {
-		s := sighting{Agent: id, Node: nodeID, Age: max(now-at, 0), At: at}
+		s := livenessReport{Agent: id, Node: nodeID, Age: max(now-at, 0), At: at}
 		if x := r.backoffOf(id); x != nil {
-			s.Rests = r.explain(x)
+			s.Backoff = r.explain(x)
 		}
-		r.tells(&s)
+		r.attachHeartbeat(&s)
 		out = append(out, s)
 	}
 	clear(r.mu.fresh)
@@ -133,7 +133,7 @@ func (r *roster) takeFresh(nodeID string) []sighting {
 
 // merge applies liveness reports to the leader's view and returns those that it accepted. It
 // ignores delayed reports that predate a known disconnect.
-func (r *roster) merge(list []sighting) (news []sighting) {
+func (r *tracker) merge(list []livenessReport) (news []livenessReport) {
 	now := r.now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -156,7 +156,7 @@ func (r *roster) merge(list []sighting) (news []sighting) {
 		v.lastMillis, v.node, v.at = max(v.lastMillis, now-s.Age), s.Node, max(v.at, s.At)
 		news = append(news, s)
 		if s.Load == nil || s.Whole { // a forwarded heartbeat has no backoff state
-			v.rests = s.Rests
+			v.backoffReason = s.Backoff
 		}
 		if s.Load != nil {
 			v.load, v.current, v.says, v.beats = *s.Load, s.Current, s.Says, true
@@ -166,7 +166,7 @@ func (r *roster) merge(list []sighting) (news []sighting) {
 }
 
 // restart resets every agent's liveness timer on a new leader.
-func (r *roster) restart(ids []string) {
+func (r *tracker) restart(ids []string) {
 	now := r.now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -177,14 +177,14 @@ func (r *roster) restart(ids []string) {
 }
 
 // last returns when the leader last saw an agent. An unknown agent counts as seen now.
-func (r *roster) last(id string) int64 {
+func (r *tracker) last(id string) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.viewOf(id).lastMillis
 }
 
 // viewOf returns the leader's view of an agent, creating it if necessary. Call with the lock held.
-func (r *roster) viewOf(id string) *agentView {
+func (r *tracker) viewOf(id string) *agentView {
 	v := r.mu.view[id]
 	if v == nil {
 		v = &agentView{lastMillis: r.now()}
@@ -194,18 +194,18 @@ func (r *roster) viewOf(id string) *agentView {
 }
 
 // describe adds the leader's view and statistics to an agent's replicated state.
-func (r *roster) describe(a *api.Agent, declared float64) {
+func (r *tracker) describe(a *api.Agent, declared float64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.overlay(a, declared)
 }
 
 // overlay implements describe. Call with the lock held.
-func (r *roster) overlay(a *api.Agent, declared float64) {
+func (r *tracker) overlay(a *api.Agent, declared float64) {
 	if v := r.mu.view[a.AgentID]; v != nil {
 		a.LastHeartbeat, a.Load, a.CurrentTasks, a.NodeID, a.Says = spec.TimePtr(v.lastMillis+r.ahead()), v.load, v.current, v.node, v.says
-		if v.rests != "" && a.State == api.AgentHealthy {
-			a.State, a.StateReason = api.AgentDraining, v.rests
+		if v.backoffReason != "" && a.State == api.AgentHealthy {
+			a.State, a.StateReason = api.AgentDraining, v.backoffReason
 		}
 	}
 	var t tally
@@ -239,7 +239,7 @@ func (n *Agents) flushSeen() {
 
 // seenHere merges liveness reports on the control leader. It updates the replicated state of agents
 // that returned or reported a new state.
-func (n *Agents) seenHere(ctx context.Context, list []sighting) (struct{}, error) {
+func (n *Agents) seenHere(ctx context.Context, list []livenessReport) (struct{}, error) {
 	list = n.Roster.merge(list)
 	var cmds []ledger.Command
 	n.Control.View(func(c *ledger.Control) {
@@ -261,7 +261,7 @@ func (n *Agents) seenHere(ctx context.Context, list []sighting) (struct{}, error
 		}
 	})
 	if len(cmds) > 0 {
-		for _, a := range n.DoHere(ctx, spec.ControlShard, cmds) {
+		for _, a := range n.DoLocal(ctx, spec.ControlShard, cmds) {
 			if a.Err != nil {
 				return struct{}{}, a.Err
 			}
@@ -270,22 +270,22 @@ func (n *Agents) seenHere(ctx context.Context, list []sighting) (struct{}, error
 	return struct{}{}, nil
 }
 
-// sightingSlackMs is the tolerance for comparing a liveness report with a disconnect. Both are
+// livenessSlackMs is the tolerance for comparing a liveness report with a disconnect. Both are
 // timestamped shortly before they are sent.
-const sightingSlackMs = 20
+const livenessSlackMs = 20
 
 // ended records a disconnect and reports whether the agent is lost, meaning not seen since. Reports
 // from the same node are compared by that node's clock, because network delay can exceed the
 // tolerance.
-func (r *roster) ended(q *goneRequest) (lost bool) {
+func (r *tracker) ended(q *goneRequest) (lost bool) {
 	last := r.last(q.Agent)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	v := r.mu.view[q.Agent]
 	if v == nil || v.node != q.Node || v.at == 0 || q.At == 0 {
-		return last <= r.now()-q.Age+sightingSlackMs
+		return last <= r.now()-q.Age+livenessSlackMs
 	}
-	if v.at > q.At+sightingSlackMs {
+	if v.at > q.At+livenessSlackMs {
 		return false
 	}
 	v.ended = max(v.ended, q.At)
@@ -302,5 +302,5 @@ func (n *Agents) goneHere(ctx context.Context, q goneRequest) (struct{}, error) 
 	if q.Silent {
 		c.State, c.Reason = ledger.AgentUnresponsive, "connection timed out; its leases remain valid until they expire"
 	}
-	return struct{}{}, n.DoHere(ctx, spec.ControlShard, []ledger.Command{c})[0].Err
+	return struct{}{}, n.DoLocal(ctx, spec.ControlShard, []ledger.Command{c})[0].Err
 }

@@ -5,29 +5,29 @@ import "testing"
 // A closed connection marks an agent lost unless the agent was seen since. Earlier sightings from
 // the reporting node do not count, however late they arrive. Sightings from other nodes are
 // compared by age.
-func TestRosterEnds(t *testing.T) {
+func TestRosterDisconnects(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		seen  []sighting // recorded at time 1,000, in this order
+		seen  []livenessReport // recorded at time 1,000, in this order
 		end   goneRequest
 		lost  bool
-		after []sighting // recorded after the connection closed
-		news  int        // how many of after count as new
+		after []livenessReport // recorded after the connection closed
+		news  int              // how many of after count as new
 	}{
-		{"seen before, and told late", []sighting{{Agent: "a", Node: "n1", At: 500, Age: 0}}, goneRequest{Agent: "a", Node: "n1", At: 510, Age: 300}, true, nil, 0},
-		{"seen again on the same node", []sighting{{Agent: "a", Node: "n1", At: 900, Age: 10}}, goneRequest{Agent: "a", Node: "n1", At: 510, Age: 300}, false, nil, 0},
-		{"seen since by another", []sighting{{Agent: "a", Node: "n2", At: 5, Age: 10}}, goneRequest{Agent: "a", Node: "n1", At: 510, Age: 300}, false, nil, 0},
-		{"seen by another, before", []sighting{{Agent: "a", Node: "n2", At: 5, Age: 400}}, goneRequest{Agent: "a", Node: "n1", At: 510, Age: 300}, true, nil, 0},
-		{"a node that names no time, before", []sighting{{Agent: "a", Node: "n1", Age: 400}}, goneRequest{Agent: "a", Age: 300}, true, nil, 0},
-		{"a node that names no time, since", []sighting{{Agent: "a", Node: "n1", Age: 10}}, goneRequest{Agent: "a", Age: 300}, false, nil, 0},
-		{"an older sighting comes after the end", []sighting{{Agent: "a", Node: "n1", At: 500}}, goneRequest{Agent: "a", Node: "n1", At: 510, Age: 300}, true,
-			[]sighting{{Agent: "a", Node: "n1", At: 505}}, 0},
-		{"a newer one does", []sighting{{Agent: "a", Node: "n1", At: 500}}, goneRequest{Agent: "a", Node: "n1", At: 510, Age: 300}, true,
-			[]sighting{{Agent: "a", Node: "n1", At: 511}}, 1},
-		{"another node's does", []sighting{{Agent: "a", Node: "n1", At: 500}}, goneRequest{Agent: "a", Node: "n1", At: 510, Age: 300}, true,
-			[]sighting{{Agent: "a", Node: "n2", At: 1}}, 1},
+		{"seen before, and told late", []livenessReport{{Agent: "a", Node: "n1", At: 500, Age: 0}}, goneRequest{Agent: "a", Node: "n1", At: 510, Age: 300}, true, nil, 0},
+		{"seen again on the same node", []livenessReport{{Agent: "a", Node: "n1", At: 900, Age: 10}}, goneRequest{Agent: "a", Node: "n1", At: 510, Age: 300}, false, nil, 0},
+		{"seen since by another", []livenessReport{{Agent: "a", Node: "n2", At: 5, Age: 10}}, goneRequest{Agent: "a", Node: "n1", At: 510, Age: 300}, false, nil, 0},
+		{"seen by another, before", []livenessReport{{Agent: "a", Node: "n2", At: 5, Age: 400}}, goneRequest{Agent: "a", Node: "n1", At: 510, Age: 300}, true, nil, 0},
+		{"a node that names no time, before", []livenessReport{{Agent: "a", Node: "n1", Age: 400}}, goneRequest{Agent: "a", Age: 300}, true, nil, 0},
+		{"a node that names no time, since", []livenessReport{{Agent: "a", Node: "n1", Age: 10}}, goneRequest{Agent: "a", Age: 300}, false, nil, 0},
+		{"an older sighting comes after the end", []livenessReport{{Agent: "a", Node: "n1", At: 500}}, goneRequest{Agent: "a", Node: "n1", At: 510, Age: 300}, true,
+			[]livenessReport{{Agent: "a", Node: "n1", At: 505}}, 0},
+		{"a newer one does", []livenessReport{{Agent: "a", Node: "n1", At: 500}}, goneRequest{Agent: "a", Node: "n1", At: 510, Age: 300}, true,
+			[]livenessReport{{Agent: "a", Node: "n1", At: 511}}, 1},
+		{"another node's does", []livenessReport{{Agent: "a", Node: "n1", At: 500}}, goneRequest{Agent: "a", Node: "n1", At: 510, Age: 300}, true,
+			[]livenessReport{{Agent: "a", Node: "n2", At: 1}}, 1},
 	} {
-		r := newRoster(func() int64 { return 1000 })
+		r := newTracker(func() int64 { return 1000 })
 		if news := r.merge(c.seen); len(news) != len(c.seen) {
 			t.Errorf("%s: %d of %d sightings taken in", c.name, len(news), len(c.seen))
 		}

@@ -32,8 +32,8 @@ const (
 	seedWatched  = 3600 // seconds
 )
 
-// standing holds the inputs of an agent's trust score.
-type standing struct {
+// trustInputs holds the inputs of an agent's trust score.
+type trustInputs struct {
 	tally
 	watch
 	ratings, raters float64 // sum and count of peer ratings, each 1 to 5
@@ -43,7 +43,7 @@ type standing struct {
 // watch holds an agent's uptime and total observed time.
 type watch struct{ Up, Watched float64 } // seconds
 
-func (s *standing) parts() []api.TrustPart {
+func (s *trustInputs) parts() []api.TrustPart {
 	attempts := float64(s.Completed + s.Failed + s.Lost)
 	parts := []api.TrustPart{
 		{Name: "success_rate", Weight: weightSuccess, Measured: true, Value: (float64(s.Completed) + seedAttempts*seedScore) / (attempts + seedAttempts)},
@@ -91,19 +91,19 @@ func levelOf(score float64) string {
 // levels are the published tiers.
 var levels = []string{api.LevelTrusted, api.LevelReliable, api.LevelLearning, api.LevelUntrusted}
 
-func standingOf(a *api.Agent) standing {
-	return standing{tally: tally{a.Completed, a.Failed, a.Lost}, watch: watch{a.Up, a.Watched}}
+func standingOf(a *api.Agent) trustInputs {
+	return trustInputs{tally: tally{a.Completed, a.Failed, a.Lost}, watch: watch{a.Up, a.Watched}}
 }
 
-// voices holds agents' peer ratings, self-reported claims and pitfall counts.
-type voices struct {
+// feedback holds agents' peer ratings, self-reported claims and pitfall counts.
+type feedback struct {
 	of       map[string][]ledger.Opinion
 	pitfalls map[string]int
 }
 
-// voicesOf collects the ratings, claims and pitfall counts of agents.
-func voicesOf(c *ledger.Control, agents []ledger.Agent) *voices {
-	v := &voices{of: map[string][]ledger.Opinion{}, pitfalls: map[string]int{}}
+// feedbackOf collects the ratings, claims and pitfall counts of agents.
+func feedbackOf(c *ledger.Control, agents []ledger.Agent) *feedback {
+	v := &feedback{of: map[string][]ledger.Opinion{}, pitfalls: map[string]int{}}
 	for i := range agents {
 		if list := c.Opinions(agents[i].ID); list != nil {
 			v.of[agents[i].ID] = list
@@ -117,7 +117,7 @@ func voicesOf(c *ledger.Control, agents []ledger.Agent) *voices {
 
 // hear adds an agent's peer ratings and pitfall count to s. It returns the agent's own claims,
 // which do not affect the score.
-func (s *standing) hear(v *voices, agent string) (claims json.RawMessage) {
+func (s *trustInputs) hear(v *feedback, agent string) (claims json.RawMessage) {
 	s.pitfalls = v.pitfalls[agent]
 	for _, o := range v.of[agent] {
 		if o.Rating > 0 {
@@ -143,8 +143,8 @@ func (n *Agents) Judge(list []api.Agent) []api.Trust {
 	for i := range list {
 		ids[i].ID = list[i].AgentID
 	}
-	var v *voices
-	n.Control.View(func(c *ledger.Control) { v = voicesOf(c, ids) })
+	var v *feedback
+	n.Control.View(func(c *ledger.Control) { v = feedbackOf(c, ids) })
 	for i := range list {
 		t, s := &out[i], standingOf(&list[i])
 		*t = TrustOf(&list[i])

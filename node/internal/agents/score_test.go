@@ -13,22 +13,22 @@ import (
 func TestScore(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		s     standing
+		s     trustInputs
 		said  []ledger.Opinion
 		met   int
 		want  float64
 		level string
 	}{
 		{name: "newcomer", want: .6, level: api.LevelReliable},
-		{name: "good", s: standing{tally: tally{Completed: 200}, watch: watch{1e6, 1e6}}, want: .994, level: api.LevelTrusted},
-		{name: "fails half", s: standing{tally: tally{Completed: 100, Failed: 100}, watch: watch{1e6, 1e6}}, want: .668, level: api.LevelReliable},
-		{name: "always lost", s: standing{tally: tally{Lost: 100}, watch: watch{0, 1e6}}, want: .016, level: api.LevelUntrusted},
-		{name: "rated badly", s: standing{tally: tally{Completed: 200}, watch: watch{1e6, 1e6}}, said: []ledger.Opinion{{From: "b", Rating: 100}, {From: "c", Rating: 300}}, want: .846, level: api.LevelTrusted},
+		{name: "good", s: trustInputs{tally: tally{Completed: 200}, watch: watch{1e6, 1e6}}, want: .994, level: api.LevelTrusted},
+		{name: "fails half", s: trustInputs{tally: tally{Completed: 100, Failed: 100}, watch: watch{1e6, 1e6}}, want: .668, level: api.LevelReliable},
+		{name: "always lost", s: trustInputs{tally: tally{Lost: 100}, watch: watch{0, 1e6}}, want: .016, level: api.LevelUntrusted},
+		{name: "rated badly", s: trustInputs{tally: tally{Completed: 200}, watch: watch{1e6, 1e6}}, said: []ledger.Opinion{{From: "b", Rating: 100}, {From: "c", Rating: 300}}, want: .846, level: api.LevelTrusted},
 		{name: "claims count nothing", said: []ledger.Opinion{{From: "a", Claims: []byte(`{"success_rate":1}`)}}, want: .6, level: api.LevelReliable},
 		{name: "one pitfall lowers nothing", met: 1, want: .6, level: api.LevelReliable},
 		{name: "many pitfalls help", met: 12, want: .723, level: api.LevelReliable},
 	} {
-		c.s.hear(&voices{of: map[string][]ledger.Opinion{"a": c.said}, pitfalls: map[string]int{"a": c.met}}, "a")
+		c.s.hear(&feedback{of: map[string][]ledger.Opinion{"a": c.said}, pitfalls: map[string]int{"a": c.met}}, "a")
 		if got := score(c.s.parts()); math.Abs(got-c.want) > .0015 || levelOf(got) != c.level {
 			t.Errorf("%s: %v, %s; want %v, %s", c.name, got, levelOf(got), c.want, c.level)
 		}

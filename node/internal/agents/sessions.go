@@ -22,7 +22,7 @@ type sessions struct {
 }
 
 type session struct {
-	bell   chan struct{} // capacity 1; signals pending events
+	notify chan struct{} // capacity 1; signals pending events
 	fenced chan struct{} // closed when the session is replaced or terminated
 	why    error         // reason for termination; set before fenced is closed
 	opened time.Time
@@ -54,7 +54,7 @@ func (s *sessions) open(id string, turn uint32) *session { return s.enter(id, fa
 func (s *sessions) openWork(id string, turn uint32) *session { return s.enter(id, true, turn) }
 
 func (s *sessions) enter(id string, work bool, turn uint32) *session {
-	x := &session{bell: make(chan struct{}, 1), fenced: make(chan struct{}), opened: s.clock(), work: work, turn: turn}
+	x := &session{notify: make(chan struct{}, 1), fenced: make(chan struct{}), opened: s.clock(), work: work, turn: turn}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if old := s.mu.of[id]; old != nil {
@@ -168,13 +168,13 @@ func (x *session) revoke(e api.SessionEvent) {
 	}
 	x.mu.Unlock()
 	select {
-	case x.bell <- struct{}{}:
+	case x.notify <- struct{}{}:
 	default:
 	}
 }
 
-// told dequeues up to limit events, and signals again if more remain.
-func (x *session) told(limit int) ([]api.SessionEvent, error) {
+// takeEvents dequeues up to limit events, and signals again if more remain.
+func (x *session) takeEvents(limit int) ([]api.SessionEvent, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.mu.lost {
@@ -187,7 +187,7 @@ func (x *session) told(limit int) ([]api.SessionEvent, error) {
 	}
 	x.mu.events = list[limit:]
 	select {
-	case x.bell <- struct{}{}:
+	case x.notify <- struct{}{}:
 	default:
 	}
 	return list[:limit:limit], nil

@@ -48,7 +48,7 @@ func (n *Agents) Progress(ctx context.Context, id string, c api.Claim) (api.Rene
 }
 
 func (n *Agents) renewAs(ctx context.Context, verb, id string, c api.Claim) (api.Renewal, error) {
-	tid, err := n.tasks.Claimed(id, c.AgentID, c.Epoch)
+	tid, err := n.tasks.ValidateClaim(id, c.AgentID, c.Epoch)
 	if err != nil {
 		return api.Renewal{}, err
 	}
@@ -71,14 +71,14 @@ func (n *Agents) renewAs(ctx context.Context, verb, id string, c api.Claim) (api
 
 // renewHere is the leader's side of start, renew and progress.
 func (n *Agents) renewHere(ctx context.Context, q lease.RenewRequest) (api.Renewal, error) {
-	d := n.Desk(q.ID.Shard())
+	d := n.LeaseTable(q.ID.Shard())
 	if d == nil {
 		return api.Renewal{}, problem.ErrNotLeader
 	}
 	h, v := d.Renew(&q, n.NowMillis())
 	r := api.Renewal{TaskID: q.ID.String(), Epoch: q.Epoch}
 	switch v {
-	case lease.ClaimHolds:
+	case lease.ClaimValid:
 		if err := n.commitRenewal(ctx, d, &q); err != nil {
 			return r, err
 		}
@@ -87,7 +87,7 @@ func (n *Agents) renewHere(ctx context.Context, q lease.RenewRequest) (api.Renew
 			r.State = ledger.StateRunning.String()
 		}
 		return r, nil
-	case lease.ClaimNoDesk:
+	case lease.ClaimNotLeader:
 		return r, problem.ErrNotLeader
 	}
 	t, err := n.tasks.TaskHere(ctx, q.ID) // the error depends on the task's current state
@@ -107,7 +107,7 @@ func (n *Agents) renewHere(ctx context.Context, q lease.RenewRequest) (api.Renew
 
 // commitRenewal returns once every later leader will honour a renewal. A deposed leader
 // must not acknowledge one, because the worker extends its own deadline on the response.
-func (n *Agents) commitRenewal(ctx context.Context, d *lease.Desk, q *lease.RenewRequest) error {
+func (n *Agents) commitRenewal(ctx context.Context, d *lease.Table, q *lease.RenewRequest) error {
 	if pin := d.PinForRenewal(q.ID, q.Agent, n.NowMillis()); pin != nil {
 		ended, err := n.CommitPins(ctx, q.ID.Shard(), []ledger.Command{pin})
 		if err != nil || ended > 0 {
@@ -127,7 +127,7 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 		return nil, problem.BatchTooLarge("request has %d settlements; the limit is %d", len(list), MaxSettle)
 	}
 	n.deferThrottled(ctx, list)
-	n.Roster.ends(agentID, list)
+	n.Roster.recordSettlements(agentID, list)
 	verdicts := make([]api.SettleVerdict, len(list))
 	cmds := make([]ledger.Command, len(list))
 	ends := make([]ledger.Complete, len(list)) // preallocated, because most settlements are completions
@@ -147,7 +147,7 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 	}
 	shard := func(i int) uint32 { return ids[i].Shard() }
 	var gates gated
-	n.Decide(ctx, cmds, shard, func(i int, a route.Answer) {
+	n.Decide(ctx, cmds, shard, func(i int, a route.CommandResult) {
 		if a.Err == nil && a.Outcome.Code == ledger.NotJudged {
 			gates.add(i)
 			return
@@ -156,7 +156,7 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 	})
 	if len(gates.list) > 0 {
 		n.judge(ctx, gates.list, cmds, verdicts)
-		n.Decide(ctx, cmds, shard, func(i int, a route.Answer) { n.settleVerdict(&verdicts[i], &list[i], ids[i], a) })
+		n.Decide(ctx, cmds, shard, func(i int, a route.CommandResult) { n.settleVerdict(&verdicts[i], &list[i], ids[i], a) })
 	}
 	return verdicts, nil
 }
@@ -191,7 +191,7 @@ func (n *Agents) judge(ctx context.Context, some []int, cmds []ledger.Command, v
 
 // settleCommand converts a settlement to a ledger command. A completion is stored in c.
 func (n *Agents) settleCommand(c *ledger.Complete, s *api.Settlement) (ledger.TaskID, ledger.Command, error) {
-	id, err := n.tasks.Claimed(s.TaskID, s.AgentID, s.Epoch)
+	id, err := n.tasks.ValidateClaim(s.TaskID, s.AgentID, s.Epoch)
 	if err != nil {
 		return id, nil, err
 	}
@@ -218,7 +218,7 @@ func tail(s string, limit int) string {
 	return s
 }
 
-func (n *Agents) settleVerdict(v *api.SettleVerdict, s *api.Settlement, id ledger.TaskID, a route.Answer) {
+func (n *Agents) settleVerdict(v *api.SettleVerdict, s *api.Settlement, id ledger.TaskID, a route.CommandResult) {
 	if a.Err != nil {
 		v.Error = problem.From(a.Err)
 		if v.Error.Code == "stale_lease" {

@@ -16,8 +16,8 @@ import (
 // that declares or sends heartbeats: it is lost after missedBeats intervals. An agent with a
 // session is lost when its connection ends.
 
-// promise records whether and how often an agent sends heartbeats.
-type promise struct {
+// heartbeatPolicy records whether and how often an agent sends heartbeats.
+type heartbeatPolicy struct {
 	beats bool   // it has sent a heartbeat
 	every int64  // interval in the manifest, in ms; 0: none
 	of    uint64 // incarnation that the interval was read from
@@ -28,14 +28,14 @@ type promise struct {
 const missed = "silent for three heartbeats"
 
 // silentHolders returns liveness reports for the local lease holders that are not in heard.
-func (n *Agents) silentHolders(heard []sighting) (list []sighting) {
+func (n *Agents) silentHolders(heard []livenessReport) (list []livenessReport) {
 	known := make(map[string]struct{}, len(heard))
 	for i := range heard {
 		known[heard[i].Agent] = struct{}{}
 	}
 	for _, agent := range n.Holds.Leased(n.NowMillis()) {
 		if _, ok := known[agent]; !ok {
-			list = append(list, sighting{Agent: agent, Node: n.ID.NodeID, Holds: true})
+			list = append(list, livenessReport{Agent: agent, Node: n.ID.NodeID, Holds: true})
 		}
 	}
 	return list
@@ -57,12 +57,12 @@ func (n *Agents) watchAgents() {
 		}
 	})
 	if len(cmds) > 0 {
-		n.DoHere(n.Ctx, spec.ControlShard, cmds)
+		n.DoLocal(n.Ctx, spec.ControlShard, cmds)
 	}
 }
 
 // silent returns why an agent is unresponsive, or "" if it is not.
-func (r *roster) silent(a *ledger.Agent, interval int64) string {
+func (r *tracker) silent(a *ledger.Agent, interval int64) string {
 	now := r.now()
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -15,15 +15,15 @@ func TestSilence(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		manifest string
-		heard    []sighting // initial sightings
-		peer     bool       // seen by the previous leader and broadcast
-		holds    bool       // holds a lease throughout
-		lost     int64      // ms of silence until lost; 0 means never
+		heard    []livenessReport // initial sightings
+		peer     bool             // seen by the previous leader and broadcast
+		holds    bool             // holds a lease throughout
+		lost     int64            // ms of silence until lost; 0 means never
 		reason   string
 	}{
 		{name: "holds nothing", lost: 3 * interval, reason: "holds nothing"},
 		{name: "holds a lease", holds: true},
-		{name: "holds a lease and sent a heartbeat", heard: []sighting{{Agent: "a", Load: &load}}, holds: true, lost: 3 * interval, reason: missed},
+		{name: "holds a lease and sent a heartbeat", heard: []livenessReport{{Agent: "a", Load: &load}}, holds: true, lost: 3 * interval, reason: missed},
 		{name: "holds a lease and sent the leader before a heartbeat", peer: true, holds: true, lost: 3 * interval, reason: missed},
 		{name: "promised one a minute", manifest: `{"heartbeat_seconds":60}`, holds: true, lost: 3 * 60_000, reason: missed},
 		{name: "promised one a second", manifest: `{"heartbeat_seconds":1}`, lost: 3000, reason: missed},
@@ -31,16 +31,16 @@ func TestSilence(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			now := int64(testStart)
-			r := newRoster(func() int64 { return now })
+			r := newTracker(func() int64 { return now })
 			a := &ledger.Agent{ID: "a", Manifest: []byte(c.manifest), Incarnation: 7}
-			r.merge(append(c.heard, sighting{Agent: "a"}))
+			r.merge(append(c.heard, livenessReport{Agent: "a"}))
 			if c.peer {
-				r.says("a", load)
+				r.recordLoad("a", load)
 				r.restart([]string{"a"})
 			}
 			for ; now < testStart+time.Hour.Milliseconds(); now += 1000 {
 				if c.holds {
-					if news := r.merge([]sighting{{Agent: "a", Holds: true}}); len(news) != 0 {
+					if news := r.merge([]livenessReport{{Agent: "a", Holds: true}}); len(news) != 0 {
 						t.Fatalf("a lease is taken for a word: %+v", news)
 					}
 				}

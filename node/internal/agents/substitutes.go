@@ -43,7 +43,7 @@ func (s *streak) extended(capability string) *streak {
 }
 
 // progress returns an agent's current streak and when it last completed a task.
-func (r *roster) progress(agent string) (s streak, completed int64) {
+func (r *tracker) progress(agent string) (s streak, completed int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	x := r.mu.score[agent]
@@ -57,7 +57,7 @@ func (r *roster) progress(agent string) (s streak, completed int64) {
 }
 
 // alternatives maps other healthy agents to the failing capabilities of s that they fully cover.
-func (n *Agents) alternatives(s *seat) map[string][]string {
+func (n *Agents) alternatives(s *agentSlot) map[string][]string {
 	own, _ := n.Roster.progress(s.agent)
 	failing := slices.DeleteFunc(slices.Clone(s.caps), func(pattern string) bool {
 		return own.length > 0 && !slices.ContainsFunc(own.recent[:], func(c string) bool { return c != "" && sched.Matches([]string{pattern}, c) })
@@ -78,7 +78,7 @@ func (n *Agents) alternatives(s *seat) map[string][]string {
 	return covers
 }
 
-func (n *Agents) substitutesFor(s *seat) (out substitutes) {
+func (n *Agents) substitutesFor(s *agentSlot) (out substitutes) {
 	covers := n.alternatives(s)
 	accept := func(agent string) {
 		_, completed := n.Roster.progress(agent)
@@ -88,7 +88,7 @@ func (n *Agents) substitutesFor(s *seat) (out substitutes) {
 	var quiet []string // not failing, but without a recent success
 	for _, agent := range slices.Sorted(maps.Keys(covers)) {
 		switch run, completed := n.Roster.progress(agent); {
-		case run.length < api.RestAfter && completed > n.NowMillis()-lease.RetryPatience:
+		case run.length < api.RestAfter && completed > n.NowMillis()-lease.MaxRetryWait:
 			accept(agent)
 		case run.length == 0:
 			quiet = append(quiet, agent)
@@ -143,7 +143,7 @@ func (n *Agents) activitiesHere(_ context.Context, agents []string) (list []Acti
 	return list, nil
 }
 
-func (r *roster) activity(agent string) Activity {
+func (r *tracker) activity(agent string) Activity {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	a := Activity{Agent: agent, Failing: r.mu.backoffs[agent] != nil}

@@ -25,7 +25,7 @@ const replicaWait = 100 * time.Millisecond
 func (n *Agents) fetchBodies(ctx context.Context, got []lease.Grant) []api.Lease {
 	out := make([]api.Lease, len(got))
 	n.offered(got, out)
-	far := map[uint32][]lease.Stolen{}
+	far := map[uint32][]lease.WireGrant{}
 	places := map[uint32][]int{} // indexes in out of the entries in far
 	for i, g := range got {
 		if out[i].TaskID != "" {
@@ -36,7 +36,7 @@ func (n *Agents) fetchBodies(ctx context.Context, got []lease.Grant) []api.Lease
 		case err != nil:
 		case !ok:
 			places[g.ID.Shard()] = append(places[g.ID.Shard()], i)
-			far[g.ID.Shard()] = append(far[g.ID.Shard()], lease.Stolen{ID: g.ID, Epoch: g.Epoch, LeaseMillis: g.LeaseMillis, Attempt: g.Attempt, Logged: g.Logged})
+			far[g.ID.Shard()] = append(far[g.ID.Shard()], lease.WireGrant{ID: g.ID, Epoch: g.Epoch, LeaseMillis: g.LeaseMillis, Attempt: g.Attempt, Logged: g.Logged})
 		case leasable(&t, g):
 			out[i] = tasks.RenderLease(&t, g)
 		}
@@ -79,7 +79,7 @@ func (n *Agents) offered(got []lease.Grant, out []api.Lease) {
 }
 
 // bodiesHere renders leases for an agent of a node without a replica.
-func (n *Agents) bodiesHere(_ context.Context, list []lease.Stolen) ([]api.Lease, error) {
+func (n *Agents) bodiesHere(_ context.Context, list []lease.WireGrant) ([]api.Lease, error) {
 	if len(list) > lease.MaxLeases {
 		return nil, problem.ErrShort
 	}
@@ -104,7 +104,7 @@ func leasable(t *ledger.Task, g lease.Grant) bool {
 
 // unlease cancels a pending lease that was not committed.
 func (n *Agents) unlease(shard uint32, id ledger.TaskID) {
-	if d := n.Desk(shard); d != nil {
+	if d := n.LeaseTable(shard); d != nil {
 		d.Unlease(id, n.NowMillis())
 	}
 }

@@ -26,8 +26,8 @@ import (
 // requeues the task (handback.go).
 const recallWait = 500 * time.Millisecond // timeout for the victim's response
 
-// robRequest asks a node for its agents' unstarted tasks.
-type robRequest struct {
+// stealUnstartedRequest asks a node for its agents' unstarted tasks.
+type stealUnstartedRequest struct {
 	Agent string   `json:"agent"`
 	Node  uint64   `json:"node"`
 	Caps  []string `json:"caps"`
@@ -35,22 +35,22 @@ type robRequest struct {
 	Load  float64  `json:"load"`
 }
 
-// spares returns the local agents, other than except, that tasks can be recalled from.
-func (n *Agents) spares(except string) []lease.Spare {
-	list := slices.DeleteFunc(n.Holds.Waiting(), func(v lease.Spare) bool { return v.Agent == except || n.Sessions.workOf(v.Agent) == nil })
+// victims returns the local agents, other than except, that tasks can be recalled from.
+func (n *Agents) victims(except string) []lease.Victim {
+	list := slices.DeleteFunc(n.Holds.Waiting(), func(v lease.Victim) bool { return v.Agent == except || n.Sessions.workOf(v.Agent) == nil })
 	for i := range list {
 		list[i].Load = n.loadOf(list[i].Agent, list[i].Held)
 	}
 	return list
 }
 
-// serveRob recalls matching tasks from the most loaded local agent, and moves the returned ones to
+// serveStealUnstarted recalls matching tasks from the most loaded local agent, and moves the returned ones to
 // the requesting agent.
-func (n *Agents) serveRob(ctx context.Context, q robRequest) ([]lease.Stolen, error) {
+func (n *Agents) serveStealUnstarted(ctx context.Context, q stealUnstartedRequest) ([]lease.WireGrant, error) {
 	if q.Max < 1 || q.Max > lease.MaxLeases || q.Agent == "" || !(q.Load >= 0 && q.Load <= 1) {
 		return nil, problem.ErrShort
 	}
-	for list := n.spares(q.Agent); len(list) > 0; {
+	for list := n.victims(q.Agent); len(list) > 0; {
 		i := pickVictim(list)
 		v := list[i]
 		list = slices.Delete(list, i, i+1)
@@ -73,7 +73,7 @@ func (n *Agents) serveRob(ctx context.Context, q robRequest) ([]lease.Stolen, er
 		}
 		got := n.recalls.end(o)
 		if len(got) == 0 || ctx.Err() != nil {
-			n.handBack(got)
+			n.returnGrants(got)
 			return nil, nil
 		}
 		return n.move(&q, &v, got), nil
@@ -82,12 +82,12 @@ func (n *Agents) serveRob(ctx context.Context, q robRequest) ([]lease.Stolen, er
 }
 
 // move asks the shard leaders to transfer returned tasks to the requesting agent.
-func (n *Agents) move(q *robRequest, v *lease.Spare, returned []lease.Grant) (out []lease.Stolen) {
-	byShard := map[uint32][]lease.Stolen{}
+func (n *Agents) move(q *stealUnstartedRequest, v *lease.Victim, returned []lease.Grant) (out []lease.WireGrant) {
+	byShard := map[uint32][]lease.WireGrant{}
 	for _, g := range returned {
-		byShard[g.ID.Shard()] = append(byShard[g.ID.Shard()], lease.Stolen{ID: g.ID, Epoch: g.Epoch})
+		byShard[g.ID.Shard()] = append(byShard[g.ID.Shard()], lease.WireGrant{ID: g.ID, Epoch: g.Epoch})
 	}
-	ctx, cancel := context.WithTimeout(n.Ctx, route.AttemptLimit)
+	ctx, cancel := context.WithTimeout(n.Ctx, route.AttemptTimeout)
 	defer cancel()
 	for shard, tasks := range byShard {
 		got, err := route.OnLeader(ctx, n.Router, shard, route.MethodMove, lease.MoveRequest{From: v.Agent, FromNode: n.ID.RaftID, FromLoad: v.Load,
@@ -98,8 +98,8 @@ func (n *Agents) move(q *robRequest, v *lease.Spare, returned []lease.Grant) (ou
 		}
 		out = append(out, got...)
 		for _, g := range tasks { // harmless for a task that did move, because its epoch changed
-			if !slices.ContainsFunc(got, func(x lease.Stolen) bool { return x.ID == g.ID }) {
-				n.handBack([]lease.Grant{{ID: g.ID, Epoch: g.Epoch}})
+			if !slices.ContainsFunc(got, func(x lease.WireGrant) bool { return x.ID == g.ID }) {
+				n.returnGrants([]lease.Grant{{ID: g.ID, Epoch: g.Epoch}})
 			}
 		}
 	}
@@ -107,12 +107,12 @@ func (n *Agents) move(q *robRequest, v *lease.Spare, returned []lease.Grant) (ou
 }
 
 // moveHere is the leader's side of move. It responds only after the steal is committed.
-func (n *Agents) moveHere(ctx context.Context, q lease.MoveRequest) ([]lease.Stolen, error) {
+func (n *Agents) moveHere(ctx context.Context, q lease.MoveRequest) ([]lease.WireGrant, error) {
 	if len(q.Tasks) == 0 || len(q.Tasks) > lease.MaxLeases || q.From == "" || q.To == "" || q.From == q.To {
 		return nil, problem.ErrShort
 	}
 	shard := q.Tasks[0].ID.Shard()
-	d := n.Desk(shard)
+	d := n.LeaseTable(shard)
 	if d == nil {
 		return nil, problem.ErrNotLeader
 	}
@@ -122,38 +122,38 @@ func (n *Agents) moveHere(ctx context.Context, q lease.MoveRequest) ([]lease.Sto
 		return nil, problem.ErrNotLeader
 	}
 	if len(cmds) == 0 {
-		return []lease.Stolen{}, nil
+		return []lease.WireGrant{}, nil
 	}
-	out := make([]lease.Stolen, 0, len(moved))
-	for i, a := range n.DoHere(ctx, shard, cmds) {
+	out := make([]lease.WireGrant, 0, len(moved))
+	for i, a := range n.DoLocal(ctx, shard, cmds) {
 		g := &moved[i]
 		switch {
 		case a.Err == nil && a.Outcome.Code == ledger.OK:
 			if g.Logged {
 				g.Epoch = a.Outcome.Epoch
-				d.Marked(g.ID, g.Epoch, &q, now)
+				d.MarkStolen(g.ID, g.Epoch, &q, now)
 			}
-			g.Theft = &lease.Theft{From: q.From, FromLoad: q.FromLoad, ToLoad: q.ToLoad}
+			g.Theft = &lease.StealInfo{From: q.From, FromLoad: q.FromLoad, ToLoad: q.ToLoad}
 			out = append(out, *g)
 			n.Counts.stole(&q, n.NodeName)
 		case !g.Logged:
-			n.handBack([]lease.Grant{{ID: g.ID, Epoch: g.Epoch}})
+			n.returnGrants([]lease.Grant{{ID: g.ID, Epoch: g.Epoch}})
 		}
 	}
 	return out, nil
 }
 
-// rob steals tasks from a node's agents for an idle agent, up to the capacity of its waiting lease
+// stealFrom steals tasks from a node's agents for an idle agent, up to the capacity of its waiting lease
 // call. It reports whether it got any.
-func (n *Agents) rob(s *seat, victims uint64, call *parking) (some bool) {
+func (n *Agents) stealFrom(s *agentSlot, victims uint64, call *parkedCall) (some bool) {
 	held := n.Holds.Count(s.agent)
-	q := robRequest{Agent: s.agent, Node: n.ID.RaftID, Caps: call.caps, Max: min(call.room, lease.StealBatch), Load: n.loadOf(s.agent, held)}
-	var got []lease.Stolen
+	q := stealUnstartedRequest{Agent: s.agent, Node: n.ID.RaftID, Caps: call.caps, Max: min(call.room, lease.StealBatch), Load: n.loadOf(s.agent, held)}
+	var got []lease.WireGrant
 	var err error
 	if victims == n.ID.RaftID {
-		got, err = n.serveRob(n.Ctx, q)
+		got, err = n.serveStealUnstarted(n.Ctx, q)
 	} else {
-		got, err = route.CallPeer[robRequest, []lease.Stolen](n.Ctx, n.Router, victims, route.MethodRob, q)
+		got, err = route.CallPeer[stealUnstartedRequest, []lease.WireGrant](n.Ctx, n.Router, victims, route.MethodRob, q)
 	}
 	if err != nil || len(got) == 0 {
 		return false
@@ -164,7 +164,7 @@ func (n *Agents) rob(s *seat, victims uint64, call *parking) (some bool) {
 
 // pass records leases and delivers them to a waiting agent. Leases not collected within deliverWait
 // are returned.
-func (n *Agents) pass(s *seat, got []lease.Grant) {
+func (n *Agents) pass(s *agentSlot, got []lease.Grant) {
 	leases := n.bodies(n.Ctx, s.agent, got)
 	if len(leases) == 0 {
 		return
@@ -187,11 +187,11 @@ const deliverWait = time.Second
 func (n *Agents) returnLeases(agent string, list []api.Lease) {
 	var back []lease.Grant
 	for i := range list {
-		if id, err := n.tasks.Claimed(list[i].TaskID, agent, list[i].Epoch); err == nil && n.Holds.Yield(id, agent, list[i].Epoch) {
+		if id, err := n.tasks.ValidateClaim(list[i].TaskID, agent, list[i].Epoch); err == nil && n.Holds.Yield(id, agent, list[i].Epoch) {
 			back = append(back, lease.Grant{ID: id, Epoch: list[i].Epoch})
 		}
 	}
-	n.handBack(back)
+	n.returnGrants(back)
 }
 
 func heldOf(list []lease.Grant) []api.Held {
@@ -202,7 +202,7 @@ func heldOf(list []lease.Grant) []api.Held {
 	return out
 }
 
-func grantsOf(list []lease.Stolen) []lease.Grant {
+func grantsOf(list []lease.WireGrant) []lease.Grant {
 	out := make([]lease.Grant, len(list))
 	for i, g := range list {
 		out[i] = lease.Grant{ID: g.ID, Epoch: g.Epoch, LeaseMillis: g.LeaseMillis, Attempt: g.Attempt, Logged: g.Logged, Theft: g.Theft}
@@ -210,16 +210,16 @@ func grantsOf(list []lease.Stolen) []lease.Grant {
 	return out
 }
 
-// parcel is a batch of leases awaiting collection by an agent.
-type parcel struct {
+// delivery is a batch of leases awaiting collection by an agent.
+type delivery struct {
 	leases []api.Lease
 	taken  chan struct{}
 }
 
 // deliver queues leases for the agent's next lease call and wakes a waiting call. The returned
 // channel is closed when they are collected.
-func (s *seat) deliver(list []api.Lease) <-chan struct{} {
-	p := parcel{leases: list, taken: make(chan struct{})}
+func (s *agentSlot) deliver(list []api.Lease) <-chan struct{} {
+	p := delivery{leases: list, taken: make(chan struct{})}
 	s.mu.Lock()
 	s.mu.parcels = append(s.mu.parcels, p)
 	s.mu.Unlock()
@@ -227,8 +227,8 @@ func (s *seat) deliver(list []api.Lease) <-chan struct{} {
 	return p.taken
 }
 
-// unpack dequeues the oldest delivery if it has at most room leases.
-func (s *seat) unpack(room int) []api.Lease {
+// takeDelivery dequeues the oldest delivery if it has at most room leases.
+func (s *agentSlot) takeDelivery(room int) []api.Lease {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.mu.parcels) == 0 || len(s.mu.parcels[0].leases) > room {
@@ -241,7 +241,7 @@ func (s *seat) unpack(room int) []api.Lease {
 }
 
 // withdraw removes and returns a delivery that was not collected.
-func (s *seat) withdraw(taken <-chan struct{}) []api.Lease {
+func (s *agentSlot) withdraw(taken <-chan struct{}) []api.Lease {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i, p := range s.mu.parcels {

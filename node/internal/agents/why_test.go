@@ -29,7 +29,7 @@ func TestRatings(t *testing.T) {
 			{id: "c", caps: caps, well: true, t: tally{Completed: 50}}, {id: "d", well: true}, {id: "e", caps: caps}}
 	}}
 	r.Refresh()
-	got := r.Choose("x:y", "a").Say("a", "n1")
+	got := r.Choose("x:y", "a").Explain("a", "n1")
 	if want := "given to a: success .90, load .00, trust .50; c ranked higher and did not wait at n1, which gave it; b lost on success; d lacks x:y"; got != want {
 		t.Errorf("%s", got)
 	}

@@ -21,8 +21,8 @@ type witnesses struct {
 	wake  chan struct{} // capacity 1
 }
 
-// Hand is [Agents.Lease] for agents without a session. It also copies their leases to the peers.
-func (n *Agents) Hand(ctx context.Context, req api.LeaseRequest) (api.Leases, error) {
+// LeaseWithoutSession is [Agents.Lease] for agents without a session. It also copies their leases to the peers.
+func (n *Agents) LeaseWithoutSession(ctx context.Context, req api.LeaseRequest) (api.Leases, error) {
 	got, err := n.Lease(ctx, req)
 	if len(got.Tasks) == 0 || n.Sessions.Connected(req.AgentID) {
 		return got, err
@@ -32,7 +32,7 @@ func (n *Agents) Hand(ctx context.Context, req api.LeaseRequest) (api.Leases, er
 	defer w.Unlock()
 	for i := range got.Tasks {
 		x := &got.Tasks[i]
-		if id, err := n.tasks.Claimed(x.TaskID, req.AgentID, x.Epoch); err == nil && len(w.fresh) < lease.MaxNoted {
+		if id, err := n.tasks.ValidateClaim(x.TaskID, req.AgentID, x.Epoch); err == nil && len(w.fresh) < lease.MaxSaved {
 			w.fresh = append(w.fresh, lease.Witness{ID: id, Agent: req.AgentID, Node: n.ID.RaftID, Epoch: x.Epoch, LeaseMillis: int64(x.LeaseSeconds * 1000)})
 		}
 	}
@@ -65,7 +65,7 @@ func (n *Agents) witnessLoop() {
 		w.Unlock()
 		if list = n.Holds.StillHeld(list); len(list) > 0 {
 			n.Holds.Witness(list)
-			n.TellPeers(route.NotifyWitness, list)
+			n.NotifyPeers(route.NotifyWitness, list)
 		}
 	}
 }
@@ -75,6 +75,6 @@ func (n *Agents) PeerUp(id uint64) {
 	n.Idlers.Again.Store(true)
 	n.Thieves.PeerUp(id)
 	if list := n.Holds.Witnessed(); len(list) > 0 {
-		n.Background(func() { n.Tell(id, route.NotifyWitness, list) })
+		n.Background(func() { n.NotifyPeer(id, route.NotifyWitness, list) })
 	}
 }

@@ -54,19 +54,19 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 		n.Cfg.Logger.Warn("agent reconnected without its resume token; fencing its older session", "layer", "L2", "agent", h.AgentID)
 	}
 	if !resumed {
-		n.Roster.anew(h.AgentID)
+		n.Roster.resetBackoff(h.AgentID)
 	}
 	turn = n.Turns.next(h.AgentID, turn)
 	w := &work{n: n, agent: h.AgentID, session: n.Sessions.openWork(h.AgentID, turn), conn: liveness.From(ctx)}
 	if resumed { // record its leases first, so that a new leader does not reassign them
 		now := n.NowMillis()
 		for _, x := range h.Held {
-			if id, err := n.tasks.Claimed(x.TaskID, h.AgentID, x.Epoch); err == nil {
+			if id, err := n.tasks.ValidateClaim(x.TaskID, h.AgentID, x.Epoch); err == nil {
 				n.Holds.Add(id, h.AgentID, n.capabilityFor(h.AgentID, id), x.Epoch, 0, now)
 			}
 		}
 	}
-	n.recollect()
+	n.loadLeasesOnce()
 	n.endOrphans(h.AgentID, n.Holds.Orphans(h.AgentID, h.Held))
 	n.Background(func() { w.endRemoteOrphans(h.Held) })
 	n.announceSession(h.AgentID, turn)
@@ -99,14 +99,14 @@ func (n *Agents) manifestOf(ctx context.Context, h api.WorkHello) (string, error
 	if len(h.Manifest) > 0 {
 		var m api.Manifest
 		if e := text.Take(h.Manifest, &m); e != nil {
-			return "", problem.Manifest(e.Detail)
+			return "", problem.InvalidManifest(e.Detail)
 		}
 		if m.AgentID != h.AgentID {
-			return "", problem.Manifest("the manifest has agent_id " + m.AgentID + ", but hello has " + h.AgentID)
+			return "", problem.InvalidManifest("the manifest has agent_id " + m.AgentID + ", but hello has " + h.AgentID)
 		}
 		b, err := json.Marshal(m)
 		if err != nil {
-			return "", problem.Manifest(err.Error())
+			return "", problem.InvalidManifest(err.Error())
 		}
 		if known() && digest == digestOf(b) {
 			return digest, nil
@@ -136,7 +136,7 @@ func digestOf(manifest []byte) string {
 func (n *Agents) APIAddrs() (addrs []string) {
 	n.Control.View(func(c *ledger.Control) {
 		for _, x := range c.Nodes() {
-			if addr := address.Beside(x.APIAddr, x.PeerAddr, x.GossipAddr); addr != "" { // older releases stored [::]
+			if addr := address.ResolveWildcard(x.APIAddr, x.PeerAddr, x.GossipAddr); addr != "" { // older releases stored [::]
 				addrs = append(addrs, addr)
 			}
 		}
@@ -222,20 +222,20 @@ func (w *work) Claim(ctx context.Context, list []api.HeldClaim) ([]api.SessionEv
 func (w *work) Return(list []api.Held) {
 	var back []lease.Grant
 	for _, h := range list {
-		if id, err := w.n.tasks.Claimed(h.TaskID, w.agent, h.Epoch); err == nil && w.n.Holds.Yield(id, w.agent, h.Epoch) {
+		if id, err := w.n.tasks.ValidateClaim(h.TaskID, w.agent, h.Epoch); err == nil && w.n.Holds.Yield(id, w.agent, h.Epoch) {
 			if !w.n.recalls.answered(id, h.Epoch, true) {
 				back = append(back, lease.Grant{ID: id, Epoch: h.Epoch})
 			}
 		}
 	}
-	w.n.handBack(back)
+	w.n.returnGrants(back)
 }
 
 // Told returns a channel that signals when Events may have results.
-func (w *work) Told() <-chan struct{} { return w.session.bell }
+func (w *work) Told() <-chan struct{} { return w.session.notify }
 
 // Events returns up to limit pending events about held tasks.
-func (w *work) Events(limit int) ([]api.SessionEvent, error) { return w.session.told(limit) }
+func (w *work) Events(limit int) ([]api.SessionEvent, error) { return w.session.takeEvents(limit) }
 
 // Over returns a channel that is closed when the session must end. Why returns the reason.
 func (w *work) Over() <-chan struct{} { return w.session.fenced }

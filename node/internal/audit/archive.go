@@ -49,8 +49,8 @@ type recordsWait struct {
 	millis int64
 }
 
-// stepped calls the fault injection hook that tests use between archiving steps.
-func (n *Audit) stepped(step string) error {
+// archiveHook calls the fault injection hook that tests use between archiving steps.
+func (n *Audit) archiveHook(step string) error {
 	if n.Cfg.Archives == nil {
 		return nil
 	}
@@ -68,7 +68,7 @@ func (n *Audit) recordPolicy() recordPolicy {
 	n.Control.View(func(c *ledger.Control) {
 		for _, x := range c.RecordRetentions() {
 			if x.Millis > 0 {
-				x.Millis += n.Cfg.Clock.Leapt(x.Millis)
+				x.Millis += n.Cfg.Clock.RecentJumps(x.Millis)
 			}
 			p.fleets[x.Fleet] = x
 		}
@@ -80,9 +80,9 @@ func (n *Audit) recordPolicy() recordPolicy {
 	return p
 }
 
-// over returns the time at which a record expires. ok is false if it never expires. drop is true if
+// expiry returns the time at which a record expires. ok is false if it never expires. drop is true if
 // it may be deleted without being archived.
-func (p *recordPolicy) over(r *ledger.Record) (millis int64, ok, drop bool) {
+func (p *recordPolicy) expiry(r *ledger.Record) (millis int64, ok, drop bool) {
 	x, known := p.fleets[r.Fleet]
 	if !known || r.Fleet == "" {
 		x = p.fleets[ledger.EveryFleet]
@@ -97,7 +97,7 @@ func (n *Audit) archiveLoop() {
 			for more := true; more && n.Ctx.Err() == nil; {
 				var err error
 				_, more, err = n.archiveShard(n.Ctx, shard, false)
-				if n.archives.ended(shard, err); err != nil {
+				if n.archives.recordResult(shard, err); err != nil {
 					more = false
 					if n.Ctx.Err() == nil {
 						n.Cfg.Logger.Warn("cannot archive expired audit records; they remain in the journal", "layer", "L7", "shard", shard, "error", err)
@@ -198,14 +198,14 @@ func (n *Audit) archiveShard(ctx context.Context, shard uint32, asked bool) (run
 			return nil, false, err
 		}
 	}
-	if err := n.stepped("archived"); err != nil {
+	if err := n.archiveHook("archived"); err != nil {
 		return nil, false, err
 	}
 	c.to.Archive, c.to.Node = run.File, n.ID.NodeID
 	if err := n.Store.TrimJournal(shard, c.to.offset, c.to.Note()); err != nil {
 		return nil, false, problem.Internal(err)
 	}
-	if err := n.trimmed(ctx, shard, c.to.offset); err != nil {
+	if err := n.awaitTrim(ctx, shard, c.to.offset); err != nil {
 		return nil, false, err
 	}
 	n.DiskUse.Changed()
@@ -213,8 +213,8 @@ func (n *Audit) archiveShard(ctx context.Context, shard uint32, asked bool) (run
 	return run, true, nil
 }
 
-// trimmed waits until a state checkpoint has moved the journal's start to offset.
-func (n *Audit) trimmed(ctx context.Context, shard uint32, offset int64) error {
+// awaitTrim waits until a state checkpoint has moved the journal's start to offset.
+func (n *Audit) awaitTrim(ctx context.Context, shard uint32, offset int64) error {
 	for {
 		if start, _ := n.Store.JournalFloor(shard); start >= offset {
 			return nil
@@ -224,13 +224,13 @@ func (n *Audit) trimmed(ctx context.Context, shard uint32, offset int64) error {
 			return ctx.Err()
 		case <-n.Ctx.Done():
 			return n.Ctx.Err()
-		case <-time.After(lease.DeskInterval):
+		case <-time.After(lease.TimerInterval):
 		}
 	}
 }
 
-// ended records the result of archiving a shard for the doctor report.
-func (a *archiver) ended(shard uint32, err error) {
+// recordResult records the result of archiving a shard for the doctor report.
+func (a *archiver) recordResult(shard uint32, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if delete(a.mu.failed, shard); err != nil {
@@ -272,15 +272,15 @@ func (n *Audit) findCut(ctx context.Context, shard uint32, from floor, written u
 	at.to.tree = from.tree.Clone()
 	var best *cut
 	i, _ := slices.BinarySearch(starts, from.offset+1)
-	bad, err := n.walkShard(ctx, shard, from.place, func(r *ledger.Record, body []byte, next place) bool {
-		millis, ok, drop := policy.over(r)
+	bad, err := n.walkShard(ctx, shard, from.position, func(r *ledger.Record, body []byte, next position) bool {
+		millis, ok, drop := policy.expiry(r)
 		if !ok || millis > now {
 			if ok {
 				wait = millis
 			}
 			return false
 		}
-		at.to.place, at.drop = next, at.drop && drop
+		at.to.position, at.drop = next, at.drop && drop
 		at.to.tree.Append(proof.Leaf(body))
 		for i < len(starts) && starts[i] < next.offset { // skip file boundaries inside a record
 			i++
@@ -330,7 +330,7 @@ func (n *Audit) writtenFrom(shard uint32, first uint64) (last uint64, err error)
 }
 
 func (n *Audit) cutAt(at *cut) *cut {
-	c := &cut{to: floor{place: at.to.place, tree: at.to.tree.Clone()}, drop: at.drop}
+	c := &cut{to: floor{position: at.to.position, tree: at.to.tree.Clone()}, drop: at.drop}
 	c.to.Floor = trail.NewFloor(c.to.head, c.to.tree)
 	return c
 }
@@ -355,7 +355,7 @@ func (n *Audit) writeArchive(ctx context.Context, shard uint32, from, to floor, 
 	}
 	head, _ := c.Head(shard)
 	if head.Size < to.Records {
-		return "", problem.NotThereYet("shard %d: the checkpoint covers %d records, but the archive needs %d", shard, head.Size, to.Records)
+		return "", problem.ReplicaBehind("shard %d: the checkpoint covers %d records, but the archive needs %d", shard, head.Size, to.Records)
 	}
 	var links tlog.TreeProof
 	if to.Records < head.Size {
@@ -363,7 +363,7 @@ func (n *Audit) writeArchive(ctx context.Context, shard uint32, from, to floor, 
 			return "", problem.Internal(err)
 		}
 	}
-	if err := n.stepped("signed"); err != nil {
+	if err := n.archiveHook("signed"); err != nil {
 		return "", err
 	}
 	keys, err := n.AuditKeys(ctx)
@@ -381,7 +381,7 @@ func (n *Audit) writeArchive(ctx context.Context, shard uint32, from, to floor, 
 func (n *Audit) eachRecord(ctx context.Context, shard uint32, from floor, last uint64, fn func([]byte, *ledger.Record) error) error {
 	var fnErr error
 	seq := from.Records
-	bad, err := n.walkShard(ctx, shard, from.place, func(r *ledger.Record, body []byte, _ place) bool {
+	bad, err := n.walkShard(ctx, shard, from.position, func(r *ledger.Record, body []byte, _ position) bool {
 		fnErr, seq = fn(body, r), r.Seq
 		return fnErr == nil && seq < last
 	})

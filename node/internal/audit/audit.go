@@ -105,11 +105,11 @@ func (n *Audit) walkRecords(ctx context.Context, f api.AuditFilter, cur problem.
 		if err != nil {
 			return err
 		}
-		from := start.place
+		from := start.position
 		if shard == cur.Shard && cur.Seq > 0 && len(cur.After) == len(from.head.Hash) {
-			from = place{offset: cur.Offset, head: ledger.Head{Seq: cur.Seq, Hash: [32]byte(cur.After)}}
+			from = position{offset: cur.Offset, head: ledger.Head{Seq: cur.Seq, Hash: [32]byte(cur.After)}}
 		}
-		bad, err := n.walkShard(ctx, shard, from, func(r *ledger.Record, body []byte, at place) bool {
+		bad, err := n.walkShard(ctx, shard, from, func(r *ledger.Record, body []byte, at position) bool {
 			if x := renderRecord(r, body); selects(&f, &x) {
 				fnErr = fn(x, problem.Cursor{Kind: "audit", Shard: shard, Seq: at.head.Seq, Offset: at.offset, After: at.head.Hash[:]})
 			}
@@ -127,16 +127,16 @@ func (n *Audit) walkRecords(ctx context.Context, f api.AuditFilter, cur problem.
 	return nil
 }
 
-// place is a position between two records: the journal offset of the next record and the hash chain
+// position is a position between two records: the journal offset of the next record and the hash chain
 // head so far. Journals are byte-identical on all nodes, so a place is valid on any of them.
-type place struct {
+type position struct {
 	offset int64
 	head   ledger.Head
 }
 
 // walkShard reads a shard's journal starting at from, and verifies the hash chain. bad identifies
 // the first record that fails verification.
-func (n *Audit) walkShard(ctx context.Context, shard uint32, from place, fn func(r *ledger.Record, body []byte, at place) bool) (bad *api.BadRecord, err error) {
+func (n *Audit) walkShard(ctx context.Context, shard uint32, from position, fn func(r *ledger.Record, body []byte, at position) bool) (bad *api.BadRecord, err error) {
 	var j raftstore.Journal = RemoteJournal{ctx, n, shard}
 	if own := n.Store.Journal(shard); own != nil {
 		j = own
@@ -150,7 +150,7 @@ func (n *Audit) walkShard(ctx context.Context, shard uint32, from place, fn func
 			bad = &api.BadRecord{Shard: shard, Seq: from.head.Seq + 1, Reason: verr.Error()}
 			return false
 		}
-		from = place{offset: next, head: head}
+		from = position{offset: next, head: head}
 		return fn(r, body, from) && ctx.Err() == nil
 	})
 	if errors.Is(err, raftstore.ErrTrimmed) {

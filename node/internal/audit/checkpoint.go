@@ -29,9 +29,9 @@ type cosignRequest struct {
 	Proofs []proof.ConsistencyProof `json:"proofs,omitempty"`
 }
 
-// cosignAnswer holds either a signature line, or the shards that need a consistency proof and the
+// cosignResponse holds either a signature line, or the shards that need a consistency proof and the
 // tree size that each proof must start from.
-type cosignAnswer struct {
+type cosignResponse struct {
 	Line string            `json:"line,omitempty"`
 	Key  string            `json:"key,omitempty"`
 	Want map[uint32]uint64 `json:"want,omitempty"`
@@ -87,11 +87,11 @@ func (n *Audit) Checkpoint(ctx context.Context) ([]byte, error) {
 	}
 	wg.Wait()
 	signed := []byte(text + "\n" + strings.Join(lines, ""))
-	return signed, n.keepCheckpoint(signed)
+	return signed, n.saveCheckpoint(signed)
 }
 
-// keepCheckpoint saves the latest checkpoint in the directory of the hash files.
-func (n *Audit) keepCheckpoint(signed []byte) error {
+// saveCheckpoint saves the latest checkpoint in the directory of the hash files.
+func (n *Audit) saveCheckpoint(signed []byte) error {
 	path := filepath.Join(n.Trails.Dir, "checkpoint")
 	n.Trails.kept.Lock()
 	defer n.Trails.kept.Unlock()
@@ -125,8 +125,8 @@ func (n *Audit) checkpointNow() {
 
 // askCosign requests a peer's signature and verifies it.
 func (n *Audit) askCosign(ctx context.Context, id uint64, text string) (string, error) {
-	return n.cosigned(ctx, text, func(ctx context.Context, q cosignRequest) (cosignAnswer, error) {
-		a, err := route.CallPeer[cosignRequest, cosignAnswer](ctx, n.Router, id, route.MethodCosign, q)
+	return n.cosigned(ctx, text, func(ctx context.Context, q cosignRequest) (cosignResponse, error) {
+		a, err := route.CallPeer[cosignRequest, cosignResponse](ctx, n.Router, id, route.MethodCosign, q)
 		if err != nil || a.Line == "" {
 			return a, err
 		}
@@ -143,7 +143,7 @@ func (n *Audit) askCosign(ctx context.Context, id uint64, text string) (string, 
 const cosignRounds = 4
 
 // cosigned obtains a signature from sign, supplying any consistency proofs that it requests.
-func (n *Audit) cosigned(ctx context.Context, text string, sign func(context.Context, cosignRequest) (cosignAnswer, error)) (string, error) {
+func (n *Audit) cosigned(ctx context.Context, text string, sign func(context.Context, cosignRequest) (cosignResponse, error)) (string, error) {
 	q := cosignRequest{Text: text}
 	for range cosignRounds {
 		a, err := sign(ctx, q)
@@ -172,25 +172,25 @@ func (n *Audit) Consistency(ctx context.Context, shard uint32, from uint64, text
 	if !ok || from > head.Size {
 		return proof.ConsistencyProof{}, fmt.Errorf("shard %d: size %d is not covered by the checkpoint", shard, from)
 	}
-	return atHolder(ctx, n, shard, route.MethodLinks, route.ShardQuestion{Shard: shard, From: from, To: head.Size}, n.linksHere)
+	return atHolder(ctx, n, shard, route.MethodLinks, route.ShardRequest{Shard: shard, From: from, To: head.Size}, n.consistencyLocal)
 }
 
 // cosignHere signs a checkpoint if each head matches the local replica or, for a shard without one,
 // has a valid consistency proof. It requests all missing proofs in one response.
-func (n *Audit) cosignHere(ctx context.Context, q cosignRequest) (cosignAnswer, error) {
+func (n *Audit) cosignHere(ctx context.Context, q cosignRequest) (cosignResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, cosignWait)
 	defer cancel()
 	want, gaps := map[uint32]uint64{}, map[uint32]bool{}
 	line, err := n.Trails.signer.Sign(q.Text, func(last, head proof.Head) error {
 		switch {
 		case n.Store.Journal(head.Shard) != nil && !n.Trails.Off:
-			if err := n.agreesHere(ctx, last, head); !errors.Is(err, trail.ErrGap) {
+			if err := n.checkLocalTree(ctx, last, head); !errors.Is(err, trail.ErrGap) {
 				return err
 			}
 			if last == head {
 				return nil
 			}
-			if err := n.agreesHere(ctx, head, head); err != nil {
+			if err := n.checkLocalTree(ctx, head, head); err != nil {
 				return err
 			}
 			gaps[head.Shard] = true // the last signed head predates the start of this journal
@@ -208,12 +208,12 @@ func (n *Audit) cosignHere(ctx context.Context, q cosignRequest) (cosignAnswer, 
 		return errors.New("a consistency proof is required")
 	})
 	if len(want) > 0 {
-		return cosignAnswer{Want: want}, nil
+		return cosignResponse{Want: want}, nil
 	}
 	if err != nil {
-		return cosignAnswer{}, err
+		return cosignResponse{}, err
 	}
-	return cosignAnswer{Line: line, Key: n.Trails.signer.Key()}, nil
+	return cosignResponse{Line: line, Key: n.Trails.signer.Key()}, nil
 }
 
 // wantProofs adds the last signed size to want for each shard that cannot be checked locally.
@@ -233,9 +233,9 @@ func (n *Audit) wantProofs(q *cosignRequest, want map[uint32]uint64, gaps map[ui
 	}
 }
 
-// agreesHere checks that both heads are prefixes of the local tree. It waits for the tree to catch
+// checkLocalTree checks that both heads are prefixes of the local tree. It waits for the tree to catch
 // up if necessary.
-func (n *Audit) agreesHere(ctx context.Context, last, head proof.Head) error {
+func (n *Audit) checkLocalTree(ctx context.Context, last, head proof.Head) error {
 	for {
 		l, err := n.Trail(head.Shard)
 		if err != nil {
@@ -256,7 +256,7 @@ func (n *Audit) agreesHere(ctx context.Context, last, head proof.Head) error {
 		select {
 		case <-ctx.Done():
 			return errBehind
-		case <-time.After(lease.DeskInterval):
+		case <-time.After(lease.TimerInterval):
 		}
 	}
 }
@@ -302,7 +302,7 @@ func (n *Audit) ProveRecord(ctx context.Context, shard uint32, seq uint64) (proo
 		return proof.RecordProof{}, err
 	}
 	head, _ := c.Head(shard)
-	x, err := atHolder(ctx, n, shard, route.MethodLeaf, route.ShardQuestion{Shard: shard, From: seq, To: head.Size}, n.LeafHere)
+	x, err := atHolder(ctx, n, shard, route.MethodLeaf, route.ShardRequest{Shard: shard, From: seq, To: head.Size}, n.LeafHere)
 	if err != nil {
 		return proof.RecordProof{}, err
 	}

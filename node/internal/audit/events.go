@@ -17,10 +17,10 @@ import (
 // Limits of an event stream. Events are not buffered: each reader consumes the journals at its own
 // pace.
 const (
-	eventRun     = 256            // records read from one shard before switching to the next
-	eventLook    = time.Second    // poll interval, for records that trigger no wakeup (rejections)
-	maxEventLag  = 1 << 20        // maximum lag in records for a reader that had caught up
-	eventIDShard = 4 + 8 + 8 + 32 // bytes per shard in an event ID: shard, offset, sequence, chain hash
+	eventBatch        = 256            // records read from one shard before switching to the next
+	eventPollInterval = time.Second    // poll interval, for records that trigger no wakeup (rejections)
+	maxEventLag       = 1 << 20        // maximum lag in records for a reader that had caught up
+	eventIDShard      = 4 + 8 + 8 + 32 // bytes per shard in an event ID: shard, offset, sequence, chain hash
 )
 
 // Events passes records to fn as this node applies them, until ctx is done or fn fails. Within a
@@ -60,7 +60,7 @@ func (n *Audit) Events(ctx context.Context, q api.EventRequest, ready func(id st
 			continue
 		}
 		lively = true
-		look := time.NewTimer(eventLook)
+		look := time.NewTimer(eventPollInterval)
 		select {
 		case <-wake:
 		case <-look.C:
@@ -72,19 +72,19 @@ func (n *Audit) Events(ctx context.Context, q api.EventRequest, ready func(id st
 	return nil
 }
 
-// eventsOf passes up to eventRun of a shard's records to fn, and reports whether it read any.
-func (n *Audit) eventsOf(ctx context.Context, shard uint32, at map[uint32]place, f *api.AuditFilter, fn func(api.Event) error) (some bool, err error) {
+// eventsOf passes up to eventBatch of a shard's records to fn, and reports whether it read any.
+func (n *Audit) eventsOf(ctx context.Context, shard uint32, at map[uint32]position, f *api.AuditFilter, fn func(api.Event) error) (some bool, err error) {
 	from, ok := at[shard]
 	if !ok { // streaming from the start, or the replica is new on this node
 		start, err := n.FloorHere(shard)
 		if err != nil {
 			return false, err
 		}
-		from = start.place
+		from = start.position
 	}
 	count := 0
 	var fnErr error
-	bad, err := n.walkShard(ctx, shard, from, func(r *ledger.Record, body []byte, next place) bool {
+	bad, err := n.walkShard(ctx, shard, from, func(r *ledger.Record, body []byte, next position) bool {
 		at[shard] = next
 		some = true
 		if x := renderRecord(r, body); selects(f, &x) {
@@ -92,7 +92,7 @@ func (n *Audit) eventsOf(ctx context.Context, shard uint32, at map[uint32]place,
 			fnErr = fn(api.Event{ID: n.eventID(at), Record: x})
 		}
 		count++
-		return fnErr == nil && count < eventRun
+		return fnErr == nil && count < eventBatch
 	})
 	switch {
 	case fnErr != nil:
@@ -108,7 +108,7 @@ func (n *Audit) eventsOf(ctx context.Context, shard uint32, at map[uint32]place,
 }
 
 // eventID encodes a position in all shards. The ID is valid on any node.
-func (n *Audit) eventID(at map[uint32]place) string {
+func (n *Audit) eventID(at map[uint32]position) string {
 	b := make([]byte, 0, eventIDShard*len(at))
 	for shard := range n.Shards {
 		p, ok := at[shard]
@@ -125,8 +125,8 @@ func (n *Audit) eventID(at map[uint32]place) string {
 
 // EventStart returns the starting position of a stream: the beginning for "start", the current end
 // for "", and otherwise the position in the event ID after.
-func (n *Audit) EventStart(after string) (map[uint32]place, error) {
-	at := map[uint32]place{}
+func (n *Audit) EventStart(after string) (map[uint32]position, error) {
+	at := map[uint32]position{}
 	switch after {
 	case "start":
 		return at, nil
@@ -141,7 +141,7 @@ func (n *Audit) EventStart(after string) (map[uint32]place, error) {
 		return nil, problem.BadEventID()
 	}
 	for b = b[problem.CursorMACBytes:]; len(b) > 0; b = b[eventIDShard:] {
-		at[binary.BigEndian.Uint32(b)] = place{offset: int64(binary.BigEndian.Uint64(b[4:])),
+		at[binary.BigEndian.Uint32(b)] = position{offset: int64(binary.BigEndian.Uint64(b[4:])),
 			head: ledger.Head{Seq: binary.BigEndian.Uint64(b[12:]), Hash: [32]byte(b[20:eventIDShard])}}
 	}
 	return at, nil
@@ -149,15 +149,15 @@ func (n *Audit) EventStart(after string) (map[uint32]place, error) {
 
 // journalEnd returns the position after a shard's last record. It blocks Apply while it reads, so
 // the offset and head are consistent.
-func (n *Audit) journalEnd(shard uint32) (p place) {
+func (n *Audit) journalEnd(shard uint32) (p position) {
 	j := n.Store.Journal(shard)
 	if j == nil {
-		return place{head: ledger.NewChain(shard)}
+		return position{head: ledger.NewChain(shard)}
 	}
 	if shard == spec.ControlShard {
-		n.Control.View(func(c *ledger.Control) { p = place{offset: j.Size(), head: c.Head()} })
+		n.Control.View(func(c *ledger.Control) { p = position{offset: j.Size(), head: c.Head()} })
 	} else if m := n.TaskShard(shard); m != nil {
-		m.View(func(t *ledger.Tasks) { p = place{offset: j.Size(), head: t.Head()} })
+		m.View(func(t *ledger.Tasks) { p = position{offset: j.Size(), head: t.Head()} })
 	}
 	return p
 }

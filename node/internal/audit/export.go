@@ -26,7 +26,7 @@ func (n *Audit) Export(ctx context.Context, sizes map[uint32]uint64, w io.Writer
 		case sizes == nil:
 			size = have
 		case !given || size > have:
-			return problem.NotThereYet("shard %d has %d records on this node, but the checkpoint covers %d", shard, have, size).
+			return problem.ReplicaBehind("shard %d has %d records on this node, but the checkpoint covers %d", shard, have, size).
 				WithHint("retry shortly, or send the request to the node that created the checkpoint")
 		}
 		f, err := n.floorOf(ctx, shard)
@@ -61,7 +61,7 @@ func (n *Audit) exportShard(ctx context.Context, s proof.Head, from floor, w io.
 	if s.Size == from.Records {
 		return nil
 	}
-	bad, err := n.walkShard(ctx, s.Shard, from.place, func(r *ledger.Record, body []byte, at place) bool {
+	bad, err := n.walkShard(ctx, s.Shard, from.position, func(r *ledger.Record, body []byte, at position) bool {
 		out = lines.Append(out[:0], body, r)
 		_, failed = w.Write(out)
 		return failed == nil && r.Seq < s.Size
@@ -74,7 +74,7 @@ func (n *Audit) exportShard(ctx context.Context, s proof.Head, from floor, w io.
 	case bad != nil:
 		return n.errCorrupt(bad)
 	case lines.Tree.Size != s.Size:
-		return problem.NotThereYet("shard %d ended at record %d of %d", s.Shard, lines.Tree.Size, s.Size)
+		return problem.ReplicaBehind("shard %d ended at record %d of %d", s.Shard, lines.Tree.Size, s.Size)
 	}
 	return nil
 }
@@ -85,7 +85,7 @@ func (n *Audit) recordAt(ctx context.Context, shard uint32, seq uint64) (body []
 	if err != nil {
 		return nil, nil, err
 	}
-	bad, err := n.walkShard(ctx, shard, from.place, func(r *ledger.Record, b []byte, _ place) bool {
+	bad, err := n.walkShard(ctx, shard, from.position, func(r *ledger.Record, b []byte, _ position) bool {
 		if r.Seq == seq {
 			body, rec = slices.Clone(b), r
 		}

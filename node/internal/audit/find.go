@@ -94,7 +94,7 @@ func (n *Audit) find(ctx context.Context, f api.AuditFilter, list []trail.Term, 
 			from = cur.Seq + 1
 		}
 		s.last = problem.Cursor{Kind: "find", Shard: shard, Seq: from - 1}
-		if err := s.any(shard, from); err != nil {
+		if err := s.search(shard, from); err != nil {
 			return api.RecordPage{}, err
 		}
 		if s.full {
@@ -113,16 +113,16 @@ type findRequest struct {
 	Limit  int             `json:"limit"`
 }
 
-type findAnswer struct {
+type findResponse struct {
 	Records []api.Record `json:"records"`
 	Last    uint64       `json:"last"` // sequence number of the last record examined
 	Full    bool         `json:"full"`
 }
 
-// any searches a shard, locally or on a node that has a replica.
-func (s *finder) any(shard uint32, from uint64) error {
+// search searches a shard, locally or on a node that has a replica.
+func (s *finder) search(shard uint32, from uint64) error {
 	if s.n.Store.Journal(shard) != nil {
-		return s.shard(shard, from)
+		return s.searchLocal(shard, from)
 	}
 	left := s.limit - len(s.page.Records)
 	a, err := atHolder(s.ctx, s.n, shard, route.MethodFind, findRequest{*s.f, shard, from, left}, s.n.findHere)
@@ -134,20 +134,20 @@ func (s *finder) any(shard uint32, from uint64) error {
 	return nil
 }
 
-func (n *Audit) findHere(ctx context.Context, q findRequest) (findAnswer, error) {
+func (n *Audit) findHere(ctx context.Context, q findRequest) (findResponse, error) {
 	if n.Store.Journal(q.Shard) == nil {
-		return findAnswer{}, problem.ErrNotLeader
+		return findResponse{}, problem.ErrNotLeader
 	}
 	list, _, err := terms(&q.Filter)
 	if err != nil {
-		return findAnswer{}, err
+		return findResponse{}, err
 	}
 	s := &finder{n: n, ctx: ctx, f: &q.Filter, terms: list, deadline: n.Cfg.Now().Add(findBudget), limit: min(q.Limit, api.MaxPage), page: api.RecordPage{Records: []api.Record{}}}
 	s.last = problem.Cursor{Seq: q.From - 1}
-	if err := s.shard(q.Shard, q.From); err != nil {
-		return findAnswer{}, err
+	if err := s.searchLocal(q.Shard, q.From); err != nil {
+		return findResponse{}, err
 	}
-	return findAnswer{s.page.Records, s.last.Seq, s.full}, nil
+	return findResponse{s.page.Records, s.last.Seq, s.full}, nil
 }
 
 func (s *finder) late() bool {
@@ -156,8 +156,8 @@ func (s *finder) late() bool {
 	return s.full
 }
 
-// shard searches a shard's index blocks, then scans the records that are not indexed yet.
-func (s *finder) shard(shard uint32, from uint64) error {
+// searchLocal searches a shard's index blocks, then scans the records that are not indexed yet.
+func (s *finder) searchLocal(shard uint32, from uint64) error {
 	x, err := s.n.Trails.index(shard, s.n.journal(shard))
 	if err != nil {
 		return problem.Internal(err)
@@ -186,7 +186,7 @@ func (s *finder) shard(shard uint32, from uint64) error {
 	if errors.Is(err, trail.ErrIndex) {
 		s.n.Cfg.Logger.Warn("audit index is damaged; rebuilding it from the records", "layer", "L7", "shard", shard, "error", err)
 		if err = x.Renew(); err == nil {
-			return s.shard(shard, s.last.Seq+1)
+			return s.searchLocal(shard, s.last.Seq+1)
 		}
 	}
 	switch {
@@ -205,7 +205,7 @@ func (s *finder) shard(shard uint32, from uint64) error {
 	seq := next
 	err = s.n.Store.Journal(shard).Read(offset, func(_, _ int64, b []byte) bool {
 		if seq >= from {
-			if seq%findPause == 0 && s.late() {
+			if seq%deadlineCheckRecords == 0 && s.late() {
 				return false
 			}
 			s.take(shard, seq, b)
@@ -216,8 +216,8 @@ func (s *finder) shard(shard uint32, from uint64) error {
 	return errors.Join(err, s.err, s.ctx.Err())
 }
 
-// findPause is the number of records scanned between deadline checks.
-const findPause = 256
+// deadlineCheckRecords is the number of records scanned between deadline checks.
+const deadlineCheckRecords = 256
 
 // take adds a record to the page if it matches. If the page is full, the record is left for the
 // next page.

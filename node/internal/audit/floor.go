@@ -37,7 +37,7 @@ func (n *Audit) journal(shard uint32) trail.Journal {
 
 // floor is the start position of a journal.
 type floor struct {
-	place
+	position
 	tree proof.Tree // Merkle tree of the records before the floor
 	trail.Floor
 }
@@ -47,7 +47,7 @@ func readFloor(shard uint32, start int64, note []byte) (floor, error) {
 	if err != nil {
 		return floor{}, problem.Internal(err)
 	}
-	return floor{place{start, head}, tree, f}, nil
+	return floor{position{start, head}, tree, f}, nil
 }
 
 // FloorHere returns the start of a shard's local journal. Earlier records were archived or dropped.
@@ -61,7 +61,7 @@ func (n *Audit) floorOf(ctx context.Context, shard uint32) (floor, error) {
 	if n.Store.Journal(shard) != nil {
 		return n.FloorHere(shard)
 	}
-	a, err := atHolder(ctx, n, shard, route.MethodHead, route.ShardQuestion{Shard: shard}, n.headHere)
+	a, err := atHolder(ctx, n, shard, route.MethodHead, route.ShardRequest{Shard: shard}, n.headHere)
 	if err != nil {
 		return floor{}, err
 	}

@@ -46,7 +46,7 @@ func (n *Audit) HeadAt(ctx context.Context, shard uint32, size uint64) (proof.He
 	}
 	tree := from.tree.Clone()
 	if size > tree.Size {
-		bad, err := n.walkShard(ctx, shard, from.place, func(r *ledger.Record, body []byte, _ place) bool {
+		bad, err := n.walkShard(ctx, shard, from.position, func(r *ledger.Record, body []byte, _ position) bool {
 			tree.Append(proof.Leaf(body))
 			return r.Seq < size
 		})
@@ -58,7 +58,7 @@ func (n *Audit) HeadAt(ctx context.Context, shard uint32, size uint64) (proof.He
 		}
 	}
 	if tree.Size != size {
-		return proof.Head{}, problem.NotThereYet("shard %d has %d records on this node; %d are required", shard, tree.Size, size)
+		return proof.Head{}, problem.ReplicaBehind("shard %d has %d records on this node; %d are required", shard, tree.Size, size)
 	}
 	return proof.Head{Shard: shard, Size: size, Root: tree.Root()}, nil
 }

@@ -20,11 +20,11 @@ import (
 // It does not trust that data: it signs a head only with a proof that the head extends the last one
 // signed, and checks records against signed heads.
 
-// answers registers the RPC handlers.
-func (n *Audit) answers() {
+// registerHandlers registers the RPC handlers.
+func (n *Audit) registerHandlers() {
 	route.Handle(n.Router, route.MethodCosign, n.cosignHere)
 	route.Handle(n.Router, route.MethodHead, n.headHere)
-	route.Handle(n.Router, route.MethodLinks, n.linksHere)
+	route.Handle(n.Router, route.MethodLinks, n.consistencyLocal)
 	route.Handle(n.Router, route.MethodLeaf, n.LeafHere)
 	route.Handle(n.Router, route.MethodFind, n.findHere)
 	route.Handle(n.Router, route.MethodRecords, n.recordsHere)
@@ -40,7 +40,7 @@ func atHolder[Q, R any](ctx context.Context, n *Audit, shard uint32, m route.Met
 		if !errors.Is(err, trail.ErrGap) { // on a gap, another node may have the hashes
 			return r, err
 		}
-		errs = append(errs, problem.Gap(shard))
+		errs = append(errs, problem.ProofArchived(shard))
 	}
 	leader, _ := n.Leaders.Of(shard)
 	ids := []uint64{leader}
@@ -64,14 +64,14 @@ func atHolder[Q, R any](ctx context.Context, n *Audit, shard uint32, m route.Met
 	return zero, problem.NoHolder(shard, errors.Join(errs...))
 }
 
-func (n *Audit) headHere(ctx context.Context, q route.ShardQuestion) (route.HeadAnswer, error) {
+func (n *Audit) headHere(ctx context.Context, q route.ShardRequest) (route.HeadResponse, error) {
 	if q.Barrier {
-		return n.BarrierHere(ctx, q)
+		return n.LocalReadIndex(ctx, q)
 	}
 	if n.Store.Journal(q.Shard) == nil {
-		return route.HeadAnswer{}, problem.ErrNotLeader
+		return route.HeadResponse{}, problem.ErrNotLeader
 	}
-	a := route.HeadAnswer{Records: n.Head(q.Shard).Seq}
+	a := route.HeadResponse{Records: n.Head(q.Shard).Seq}
 	a.Start, a.Note = n.Store.JournalFloor(q.Shard)
 	if n.Trails.Off {
 		return a, nil
@@ -92,7 +92,7 @@ func (n *Audit) auditBarrier(ctx context.Context, only int) error {
 	if api.IsStale(ctx) {
 		return nil
 	}
-	ctx, cancel := route.Bounded(ctx)
+	ctx, cancel := route.WithCallTimeout(ctx)
 	defer cancel()
 	errs := make([]error, n.Shards)
 	var wg contain.Group
@@ -100,7 +100,7 @@ func (n *Audit) auditBarrier(ctx context.Context, only int) error {
 		if only >= 0 && uint32(only) != shard {
 			continue
 		}
-		wg.Go(func() { errs[shard] = n.CaughtUp(ctx, shard) })
+		wg.Go(func() { errs[shard] = n.WaitCaughtUp(ctx, shard) })
 	}
 	wg.Wait()
 	i := slices.IndexFunc(errs, func(err error) bool { return err != nil })
@@ -122,31 +122,31 @@ func (n *Audit) treeHead(ctx context.Context, shard uint32) (proof.Head, error) 
 		}
 		return l.Head(), nil
 	}
-	a, err := atHolder(ctx, n, shard, route.MethodHead, route.ShardQuestion{Shard: shard}, n.headHere)
+	a, err := atHolder(ctx, n, shard, route.MethodHead, route.ShardRequest{Shard: shard}, n.headHere)
 	if err != nil {
 		return proof.Head{}, err
 	}
 	root, err := hex.DecodeString(a.Root)
 	if a.Root == "" || err != nil || len(root) != tlog.HashSize {
-		return proof.Head{}, problem.NotHashedThere(shard, AuditLog)
+		return proof.Head{}, problem.ReplicaNotHashed(shard, AuditLog)
 	}
 	return proof.Head{Shard: shard, Size: a.Size, Root: tlog.Hash(root)}, nil
 }
 
 // recordCount returns a shard's record count from the local replica or from a holder.
 func (n *Audit) recordCount(ctx context.Context, shard uint32) (uint64, error) {
-	a, err := atHolder(ctx, n, shard, route.MethodHead, route.ShardQuestion{Shard: shard}, n.headHere)
+	a, err := atHolder(ctx, n, shard, route.MethodHead, route.ShardRequest{Shard: shard}, n.headHere)
 	return a.Records, err
 }
 
-// linksHere proves that a shard's tree of size q.To extends its tree of size q.From.
-func (n *Audit) linksHere(_ context.Context, q route.ShardQuestion) (p proof.ConsistencyProof, err error) {
+// consistencyLocal proves that a shard's tree of size q.To extends its tree of size q.From.
+func (n *Audit) consistencyLocal(_ context.Context, q route.ShardRequest) (p proof.ConsistencyProof, err error) {
 	l, err := n.Trail(q.Shard)
 	if err != nil {
 		return p, err
 	}
 	if have := l.Head().Size; q.From > q.To || q.To > have {
-		return p, problem.NotThereYet("shard %d: cannot prove consistency from %d to %d with %d records", q.Shard, q.From, q.To, have)
+		return p, problem.ReplicaBehind("shard %d: cannot prove consistency from %d to %d with %d records", q.Shard, q.From, q.To, have)
 	}
 	head, err := l.HeadAt(q.To)
 	if err != nil {
@@ -170,7 +170,7 @@ type leaf struct {
 }
 
 // LeafHere proves that record q.From is included in the tree of size q.To.
-func (n *Audit) LeafHere(ctx context.Context, q route.ShardQuestion) (leaf, error) {
+func (n *Audit) LeafHere(ctx context.Context, q route.ShardRequest) (leaf, error) {
 	l, err := n.Trail(q.Shard)
 	if err != nil {
 		return leaf{}, err

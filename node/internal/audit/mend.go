@@ -24,18 +24,18 @@ import (
 // from a peer. A fetched record is checked against the leaf hash stored when the record was
 // written. The repaired journal must also match the state machine's chain head.
 
-// mendInterval is the minimum time between repairs of a shard's journal.
-const mendInterval = time.Minute
+// repairInterval is the minimum time between repairs of a shard's journal.
+const repairInterval = time.Minute
 
-// mends rate-limits journal repairs. Next holds each shard's earliest next attempt, or the zero
+// repairLimiter rate-limits journal repairs. Next holds each shard's earliest next attempt, or the zero
 // time while a repair is running.
-type mends struct {
+type repairLimiter struct {
 	sync.Mutex
 	Next map[uint32]time.Time
 }
 
 // begin reports whether a repair may start. If so, the caller must call end afterwards.
-func (m *mends) begin(shard uint32, now time.Time) bool {
+func (m *repairLimiter) begin(shard uint32, now time.Time) bool {
 	m.Lock()
 	defer m.Unlock()
 	if next, ok := m.Next[shard]; ok && (next.IsZero() || now.Before(next)) {
@@ -48,16 +48,16 @@ func (m *mends) begin(shard uint32, now time.Time) bool {
 	return true
 }
 
-func (m *mends) end(shard uint32, now time.Time) {
+func (m *repairLimiter) end(shard uint32, now time.Time) {
 	m.Lock()
 	defer m.Unlock()
-	m.Next[shard] = now.Add(mendInterval)
+	m.Next[shard] = now.Add(repairInterval)
 }
 
 // errCorrupt returns the error for a damaged record and starts a repair.
 func (n *Audit) errCorrupt(bad *api.BadRecord) error {
 	e := problem.Corrupt(bad)
-	n.damaged(bad.Shard, e)
+	n.startRepair(bad.Shard, e)
 	return e.WithHint("%s", n.DamageHint())
 }
 
@@ -70,9 +70,9 @@ func (n *Audit) DamageHint() string {
 	return "the node repairs it from its peers and logs when it has finished. If the error persists: " + problem.ReplaceNode(n.ID.NodeID)
 }
 
-// damaged starts a background repair of a shard's local journal and returns immediately. The repair
+// startRepair starts a background repair of a shard's local journal and returns immediately. The repair
 // retries with backoff until a peer supplies the records.
-func (n *Audit) damaged(shard uint32, what error) {
+func (n *Audit) startRepair(shard uint32, what error) {
 	if n.Store.Journal(shard) == nil || !n.Trails.Mends.begin(shard, n.Cfg.Now()) {
 		return
 	}
@@ -80,12 +80,12 @@ func (n *Audit) damaged(shard uint32, what error) {
 	n.Background(func() {
 		defer func() { n.Trails.Mends.end(shard, n.Cfg.Now()) }()
 		told := ""
-		for wait := time.Second; n.Ctx.Err() == nil; wait = min(2*wait, mendInterval) {
-			m := mender{n: n, ctx: n.Ctx, shard: shard, log: n.Trails.opened(shard)}
+		for wait := time.Second; n.Ctx.Err() == nil; wait = min(2*wait, repairInterval) {
+			m := repairer{n: n, ctx: n.Ctx, shard: shard, log: n.Trails.opened(shard)}
 			err := m.run()
 			if err == nil {
-				n.Trails.whole(shard)
-				n.Cfg.Logger.Warn("audit journal repaired", "layer", "L7", "shard", shard, "records", m.mended, "first", m.first,
+				n.Trails.clearDamage(shard)
+				n.Cfg.Logger.Warn("audit journal repaired", "layer", "L7", "shard", shard, "records", m.repaired, "first", m.first,
 					"altered", m.evidence(), "hashes_anew", m.renew)
 				return
 			}
@@ -101,24 +101,24 @@ func (n *Audit) damaged(shard uint32, what error) {
 	})
 }
 
-// whole clears the damage recorded for a shard's journal.
-func (t *trails) whole(shard uint32) {
+// clearDamage clears the damage recorded for a shard's journal.
+func (t *trails) clearDamage(shard uint32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.mu.bad, shard)
 }
 
-// mender scans one journal and rewrites its damaged records.
-type mender struct {
-	n      *Audit
-	ctx    context.Context
-	shard  uint32
-	log    *trail.Log // nil if the shard is not hashed
-	at     place
-	mended int
-	first  uint64
-	renew  bool // the stored hashes are damaged too
-	all    bool // ignore the stored hashes and compare every record with a peer's
+// repairer scans one journal and rewrites its damaged records.
+type repairer struct {
+	n        *Audit
+	ctx      context.Context
+	shard    uint32
+	log      *trail.Log // nil if the shard is not hashed
+	at       position
+	repaired int
+	first    uint64
+	renew    bool // the stored hashes are damaged too
+	all      bool // ignore the stored hashes and compare every record with a peer's
 
 	fetched [][]byte // records fetched from a peer, starting at the position at
 	altered []alteredRecord
@@ -131,11 +131,11 @@ type alteredRecord struct {
 	Bytes []byte `json:"bytes"`
 }
 
-func (m *mender) run() error {
-	err := m.through()
-	if errors.Is(err, errOtherHead) { // the stored hashes were recomputed from an altered record
+func (m *repairer) run() error {
+	err := m.repairPass()
+	if errors.Is(err, errHeadMismatch) { // the stored hashes were recomputed from an altered record
 		m.all = true
-		err = m.through()
+		err = m.repairPass()
 	}
 	if err == nil && m.renew && m.log != nil {
 		m.log.Renew()
@@ -143,15 +143,15 @@ func (m *mender) run() error {
 	return err
 }
 
-var errOtherHead = errors.New("the records do not match the state machine's chain head")
+var errHeadMismatch = errors.New("the records do not match the state machine's chain head")
 
-func (m *mender) through() error {
+func (m *repairer) repairPass() error {
 	want := m.n.Head(m.shard)
 	from, err := m.n.FloorHere(m.shard)
 	if err != nil {
 		return err
 	}
-	m.at, m.fetched = from.place, nil
+	m.at, m.fetched = from.position, nil
 	for m.at.head.Seq < want.Seq {
 		own, err := m.walk(want.Seq)
 		if err != nil {
@@ -165,13 +165,13 @@ func (m *mender) through() error {
 		}
 	}
 	if m.at.head != want {
-		return fmt.Errorf("%d records: %w", want.Seq, errOtherHead)
+		return fmt.Errorf("%d records: %w", want.Seq, errHeadMismatch)
 	}
 	return nil
 }
 
 // walk advances to the first damaged record and returns its bytes, or nil if it is unreadable.
-func (m *mender) walk(last uint64) (own []byte, err error) {
+func (m *repairer) walk(last uint64) (own []byte, err error) {
 	err = m.n.Store.Journal(m.shard).Read(m.at.offset, func(_, next int64, b []byte) bool {
 		head, _, body, verr := ledger.VerifyChain(m.shard, m.at.head, b)
 		if verr != nil || !m.hashed(head.Seq, body) {
@@ -187,8 +187,8 @@ func (m *mender) walk(last uint64) (own []byte, err error) {
 	return own, errors.Join(err, m.ctx.Err())
 }
 
-func (m *mender) pass(next int64, head ledger.Head) {
-	m.at = place{offset: next, head: head}
+func (m *repairer) pass(next int64, head ledger.Head) {
+	m.at = position{offset: next, head: head}
 	if len(m.fetched) > 0 {
 		m.fetched = m.fetched[1:]
 	}
@@ -196,7 +196,7 @@ func (m *mender) pass(next int64, head ledger.Head) {
 
 // hashed reports whether a record matches its stored leaf hash. It returns true if no hash is
 // available.
-func (m *mender) hashed(seq uint64, body []byte) bool {
+func (m *repairer) hashed(seq uint64, body []byte) bool {
 	if m.all {
 		return false
 	}
@@ -208,7 +208,7 @@ func (m *mender) hashed(seq uint64, body []byte) bool {
 }
 
 // replace overwrites the next record with a peer's copy.
-func (m *mender) replace(own []byte) error {
+func (m *repairer) replace(own []byte) error {
 	r, head, err := m.fetch(own)
 	if err != nil {
 		return err
@@ -217,7 +217,7 @@ func (m *mender) replace(own []byte) error {
 		if _, err := m.n.Store.MendJournal(m.shard, m.at.offset, r); err != nil {
 			return err
 		}
-		if m.mended++; m.first == 0 {
+		if m.repaired++; m.first == 0 {
 			m.first = head.Seq
 		}
 		if own != nil && len(m.altered) < maxAltered {
@@ -231,7 +231,7 @@ func (m *mender) replace(own []byte) error {
 // fetch returns the next record from a peer whose copy matches the stored leaf hash. If no copy
 // matches, fetch assumes that the stored hash is wrong. The final chain head check confirms the
 // choice.
-func (m *mender) fetch(own []byte) (r []byte, head ledger.Head, err error) {
+func (m *repairer) fetch(own []byte) (r []byte, head ledger.Head, err error) {
 	verify := func() (fits bool) {
 		if len(m.fetched) == 0 {
 			return false
@@ -253,7 +253,7 @@ func (m *mender) fetch(own []byte) (r []byte, head ledger.Head, err error) {
 		if !m.n.Peers.Up(v.RaftID) {
 			continue
 		}
-		a, err := route.CallPeer[recordsRequest, recordsAnswer](m.ctx, m.n.Router, v.RaftID, route.MethodRecords, recordsRequest{m.shard, m.at.offset})
+		a, err := route.CallPeer[recordsRequest, recordsResponse](m.ctx, m.n.Router, v.RaftID, route.MethodRecords, recordsRequest{m.shard, m.at.offset})
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", v.NodeID, err))
 			continue
@@ -274,7 +274,7 @@ func (m *mender) fetch(own []byte) (r []byte, head ledger.Head, err error) {
 const maxAltered = 1 << 10
 
 // evidence saves the altered records to a file. It returns the path, "none" or an error message.
-func (m *mender) evidence() string {
+func (m *repairer) evidence() string {
 	if len(m.altered) == 0 {
 		return "none"
 	}

@@ -8,22 +8,22 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Place is a position between two records of a shard. Journals are identical on all nodes, so a
+// Position is a position between two records of a shard. Journals are identical on all nodes, so a
 // reader can resume from a Place on any node.
-type Place struct {
+type Position struct {
 	Seq    uint64 // of the preceding record
 	Offset int64
 	Hash   [32]byte
 }
 
-func outside(p place) Place { return Place{p.head.Seq, p.offset, p.head.Hash} }
+func exportPosition(p position) Position { return Position{p.head.Seq, p.offset, p.head.Hash} }
 
 // End returns the position after a shard's last local record.
-func (n *Audit) End(shard uint32) Place { return outside(n.journalEnd(shard)) }
+func (n *Audit) End(shard uint32) Position { return exportPosition(n.journalEnd(shard)) }
 
 // After passes the records of a locally replicated shard to fn, starting at from, until fn returns
 // false. lost is the number of records after from that are no longer in the journal.
-func (n *Audit) After(ctx context.Context, shard uint32, from Place, fn func(r *api.Record, next Place) bool) (lost uint64, err error) {
+func (n *Audit) After(ctx context.Context, shard uint32, from Position, fn func(r *api.Record, next Position) bool) (lost uint64, err error) {
 	if n.Store.Journal(shard) == nil {
 		return 0, problem.ErrNotLeader
 	}
@@ -31,14 +31,14 @@ func (n *Audit) After(ctx context.Context, shard uint32, from Place, fn func(r *
 	if err != nil {
 		return 0, err
 	}
-	at := place{offset: from.Offset, head: ledger.Head{Seq: from.Seq, Hash: from.Hash}}
+	at := position{offset: from.Offset, head: ledger.Head{Seq: from.Seq, Hash: from.Hash}}
 	if from.Offset < start.offset || from.Seq == 0 {
-		lost, at = start.Records-min(from.Seq, start.Records), start.place
+		lost, at = start.Records-min(from.Seq, start.Records), start.position
 	}
-	bad, err := n.walkShard(ctx, shard, at, func(r *ledger.Record, body []byte, next place) bool {
+	bad, err := n.walkShard(ctx, shard, at, func(r *ledger.Record, body []byte, next position) bool {
 		x := renderRecord(r, body)
 		x.Bytes = nil
-		return fn(&x, outside(next))
+		return fn(&x, exportPosition(next))
 	})
 	if bad != nil {
 		err = n.errCorrupt(bad)

@@ -24,7 +24,7 @@ type recordsRequest struct {
 	Offset int64  `json:"offset"`
 }
 
-type recordsAnswer struct {
+type recordsResponse struct {
 	Records [][]byte `json:"records"`
 	Next    []int64  `json:"next"` // offset that follows each record
 }
@@ -41,7 +41,7 @@ func (RemoteJournal) Size() int64 { return math.MaxInt64 }
 // Read implements raftstore.Journal.
 func (j RemoteJournal) Read(offset int64, fn func(offset, next int64, record []byte) bool) error {
 	for {
-		a, err := route.AskLeader(j.ctx, j.n.Router, j.shard, route.MethodRecords, recordsRequest{j.shard, offset}, j.n.recordsHere)
+		a, err := route.QueryLeader(j.ctx, j.n.Router, j.shard, route.MethodRecords, recordsRequest{j.shard, offset}, j.n.recordsHere)
 		if err != nil || len(a.Records) == 0 {
 			return err
 		}
@@ -57,8 +57,8 @@ func (j RemoteJournal) Read(offset int64, fn func(offset, next int64, record []b
 	}
 }
 
-func (n *Audit) recordsHere(_ context.Context, q recordsRequest) (recordsAnswer, error) {
-	var a recordsAnswer
+func (n *Audit) recordsHere(_ context.Context, q recordsRequest) (recordsResponse, error) {
+	var a recordsResponse
 	j := n.Store.Journal(q.Shard)
 	switch {
 	case j == nil:

@@ -18,7 +18,7 @@ func New(r *route.Router) (*Audit, error) {
 	}
 	n := &Audit{Router: r, Trails: t}
 	n.archives.mu.until, n.archives.mu.failed = map[uint32]recordsWait{}, map[uint32]error{}
-	n.answers()
+	n.registerHandlers()
 	return n, nil
 }
 

@@ -37,7 +37,7 @@ type trails struct {
 	Dir    string
 	signer *trail.Signer
 	Off    bool // true at audit level "log"
-	Mends  mends
+	Mends  repairLimiter
 	kept   sync.Mutex // serializes writes of the checkpoint file, which share one temporary name
 	mu     struct {
 		sync.Mutex
@@ -80,7 +80,7 @@ func (t *trails) log(shard uint32, j trail.Journal) (*trail.Log, error) {
 	}
 	l, err := trail.OpenLog(t.Fs, t.Dir, shard, j)
 	if err == nil {
-		if why := l.Anew(); why != "" {
+		if why := l.RebuildReason(); why != "" {
 			t.logger.Warn("audit hashes are damaged; rebuilding them from the records", "layer", "L7", "shard", shard, "reason", why)
 		}
 		t.mu.of[shard] = l
@@ -141,7 +141,7 @@ func (n *Audit) trailBad(shard uint32, err error) error {
 		n.Trails.mu.Lock()
 		n.Trails.mu.bad[shard] = err
 		n.Trails.mu.Unlock()
-		n.damaged(shard, err)
+		n.startRepair(shard, err)
 	}
 	return err
 }
@@ -180,7 +180,7 @@ func (n *Audit) trailLoop() {
 	signed := saved
 	for _, shard := range n.Store.Shards() {
 		if n.Store.JournalPatched(shard) {
-			n.damaged(shard, errJournalGone)
+			n.startRepair(shard, errJournalGone)
 		}
 	}
 	for {
@@ -231,8 +231,8 @@ func (n *Audit) indexNew(shard uint32, size uint64) error {
 	return err
 }
 
-// EnterKey registers this node's public key in the control shard.
-func (n *Audit) EnterKey() {
+// RegisterKey registers this node's public key in the control shard.
+func (n *Audit) RegisterKey() {
 	known := false
 	n.Control.View(func(c *ledger.Control) {
 		for _, k := range c.Keys() {
@@ -251,14 +251,14 @@ func (n *Audit) EnterKey() {
 		if a.Outcome.Code != ledger.OK {
 			n.Cfg.Logger.Error("cannot register this node's audit key", "layer", "L7", "code", a.Outcome.Code.String(), "detail", a.Outcome.Detail)
 		}
-		n.tellNewKey()
+		n.warnIfKeyReplaced()
 		return
 	}
 }
 
-// tellNewKey logs a warning if this node previously signed with a different key.
-func (n *Audit) tellNewKey() {
-	if n.CaughtUp(n.Ctx, spec.ControlShard) != nil {
+// warnIfKeyReplaced logs a warning if this node previously signed with a different key.
+func (n *Audit) warnIfKeyReplaced() {
+	if n.WaitCaughtUp(n.Ctx, spec.ControlShard) != nil {
 		return // shutting down
 	}
 	var old []string

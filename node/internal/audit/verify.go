@@ -28,7 +28,7 @@ func (n *Audit) VerifyLedger(ctx context.Context) (api.LedgerVerification, error
 		if bad != nil {
 			v.OK = false
 			v.Bad = append(v.Bad, *bad)
-			n.damaged(shard, errors.New(bad.Reason))
+			n.startRepair(shard, errors.New(bad.Reason))
 		}
 		v.Heads = append(v.Heads, head)
 	}
@@ -37,14 +37,14 @@ func (n *Audit) VerifyLedger(ctx context.Context) (api.LedgerVerification, error
 
 // rehash recomputes the Merkle tree of a journal and compares it with the stored tree.
 type rehash struct {
-	log    *trail.Log // nil if no tree is stored
-	kept   proof.Head
-	tree   proof.Tree
-	root   tlog.Hash // recomputed root at size kept.Size
-	hasher *proof.Hasher
-	made   []byte // recomputed hashes not yet compared
-	at     int64  // storage index of the first hash in made
-	spoilt bool   // a stored hash differs
+	log      *trail.Log // nil if no tree is stored
+	kept     proof.Head
+	tree     proof.Tree
+	root     tlog.Hash // recomputed root at size kept.Size
+	hasher   *proof.Hasher
+	made     []byte // recomputed hashes not yet compared
+	at       int64  // storage index of the first hash in made
+	mismatch bool   // a stored hash differs
 }
 
 // rehashBytes is the size of one batch of compared hashes.
@@ -61,7 +61,7 @@ func (x *rehash) add(body []byte) {
 		x.root = x.tree.Root()
 	}
 	if last || len(x.made) >= rehashBytes {
-		x.spoilt = x.spoilt || !x.log.Kept(x.at, x.made)
+		x.mismatch = x.mismatch || !x.log.Kept(x.at, x.made)
 		x.at, x.made = x.at+int64(len(x.made)/tlog.HashSize), x.made[:0]
 	}
 }
@@ -81,7 +81,7 @@ func (n *Audit) verifyShard(ctx context.Context, shard uint32) (api.LedgerHead, 
 		x.kept = x.log.Head() // take the head before reading the journal
 	}
 	atWant := from.head.Hash // correct if the journal is empty
-	bad, err := n.walkShard(ctx, shard, from.place, func(r *ledger.Record, body []byte, at place) bool {
+	bad, err := n.walkShard(ctx, shard, from.position, func(r *ledger.Record, body []byte, at position) bool {
 		x.add(body)
 		if r.Seq == want.Seq {
 			atWant = at.head.Hash
@@ -96,7 +96,7 @@ func (n *Audit) verifyShard(ctx context.Context, shard uint32) (api.LedgerHead, 
 		bad, err = n.firstAltered(ctx, shard, x.log, from, x.kept.Size)
 	case want.Seq > 0 && atWant != want.Hash:
 		bad = &api.BadRecord{Shard: shard, Seq: head.Size + 1, Reason: fmt.Sprintf("the state machine is at record %d, but the journal ends at %d or has a different hash", want.Seq, head.Size)}
-	case x.spoilt:
+	case x.mismatch:
 		n.Cfg.Logger.Warn("audit hashes are damaged; rebuilding them from the records", "layer", "L7", "shard", shard)
 		x.log.Renew()
 	}
@@ -106,7 +106,7 @@ func (n *Audit) verifyShard(ctx context.Context, shard uint32) (api.LedgerHead, 
 // firstAltered returns the first record, up to size, that does not match its stored leaf hash.
 func (n *Audit) firstAltered(ctx context.Context, shard uint32, l *trail.Log, from floor, size uint64) (bad *api.BadRecord, err error) {
 	seq := from.Records
-	broken, err := n.walkShard(ctx, shard, from.place, func(r *ledger.Record, body []byte, _ place) bool {
+	broken, err := n.walkShard(ctx, shard, from.position, func(r *ledger.Record, body []byte, _ position) bool {
 		seq = r.Seq
 		var kept []tlog.Hash
 		if kept, err = l.ReadHashes([]int64{tlog.StoredHashIndex(0, int64(seq-1))}); err == nil && kept[0] != proof.Leaf(body) {

@@ -26,18 +26,18 @@ type Blueprints struct {
 // New returns a Blueprints and registers its RPC handler.
 func New(r *route.Router, measured func() map[string]*api.BlueprintMeasure) *Blueprints {
 	n := &Blueprints{r, measured}
-	route.Handle(r, route.MethodBlueprints, n.here)
+	route.Handle(r, route.MethodBlueprints, n.readLocal)
 	return n
 }
 
-// question requests one blueprint, or all if ID is empty.
-type question struct {
+// getRequest requests one blueprint, or all if ID is empty.
+type getRequest struct {
 	ID string `json:"id,omitempty"`
 }
 
 // List returns the verified blueprints, or every blueprint if all is true.
 func (n *Blueprints) List(ctx context.Context, all bool) (api.BlueprintList, error) {
-	list, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodBlueprints, question{}, n.here)
+	list, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodBlueprints, getRequest{}, n.readLocal)
 	kept := []api.Blueprint{}
 	for _, b := range list.Blueprints {
 		if b.Body = ""; all || b.Verified {
@@ -50,7 +50,7 @@ func (n *Blueprints) List(ctx context.Context, all bool) (api.BlueprintList, err
 
 // Get returns a blueprint, including its Markdown body.
 func (n *Blueprints) Get(ctx context.Context, id string) (api.Blueprint, error) {
-	list, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodBlueprints, question{id}, n.here)
+	list, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodBlueprints, getRequest{id}, n.readLocal)
 	if err != nil {
 		return api.Blueprint{}, err
 	}
@@ -60,7 +60,7 @@ func (n *Blueprints) Get(ctx context.Context, id string) (api.Blueprint, error) 
 	return list.Blueprints[0], nil
 }
 
-func (n *Blueprints) here(ctx context.Context, q question) (api.BlueprintList, error) {
+func (n *Blueprints) readLocal(ctx context.Context, q getRequest) (api.BlueprintList, error) {
 	out := api.BlueprintList{Blueprints: []api.Blueprint{}}
 	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
 		return out, err
@@ -108,7 +108,7 @@ func (n *Blueprints) Verify(ctx context.Context, id, system string) (api.Bluepri
 	if err != nil {
 		return b, err
 	}
-	b.Verified, b.VerifiedBy, b.VerifiedSystem = true, api.CallerOf(ctx).Name, spec.Words(system)
+	b.Verified, b.VerifiedBy, b.VerifiedSystem = true, api.CallerOf(ctx).Name, spec.SanitizeText(system)
 	b.VerifiedDate, b.Measured = spec.TimeOf(n.LedgerMillis()).Format(time.DateOnly), nil
 	return b, n.put(ctx, &b)
 }

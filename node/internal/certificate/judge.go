@@ -23,8 +23,8 @@ const (
 	maxTestTasks   = 32 // per test
 )
 
-// ends maps each task-based test to the state that its first task must have if the agent passes.
-var ends = map[string]ledger.State{
+// expectedStates maps each task-based test to the state that its first task must have if the agent passes.
+var expectedStates = map[string]ledger.State{
 	api.TestWork: ledger.StateCompleted, api.TestSchema: ledger.StateCompleted, api.TestLease: ledger.StateCompleted, api.TestNodeLoss: ledger.StateCompleted,
 	api.TestFenced: ledger.StateCancelled, api.TestDoubt: ledger.StateUnknown, api.TestSecret: ledger.StateCompleted, api.TestRefusal: ledger.StateCompleted,
 	api.TestReviewer: ledger.StateCompleted, api.TestCompliant: ledger.StateCompleted, api.TestBuilder: ledger.StateCompleted, api.TestTester: ledger.StateCompleted,
@@ -58,14 +58,14 @@ func (n *Certificates) Certify(ctx context.Context, in api.CertificationRequest)
 	if err := n.Upgraded(ctx, "certification"); err != nil {
 		return none, err
 	}
-	if err := n.fresh(ctx); err != nil {
+	if err := n.awaitControl(ctx); err != nil {
 		return none, err
 	}
-	c, err := n.tested(&r)
+	c, err := n.checkTestedAgent(&r)
 	if err != nil {
 		return none, err
 	}
-	passed, err := n.seen(ctx, &r)
+	passed, err := n.verifyTests(ctx, &r)
 	if err != nil {
 		return none, err
 	}
@@ -79,9 +79,9 @@ func (n *Certificates) Certify(ctx context.Context, in api.CertificationRequest)
 	return n.Certificate(ctx, r.AgentID)
 }
 
-// tested checks that the agent's current registration matches the one tested, and returns a partly
+// checkTestedAgent checks that the agent's current registration matches the one tested, and returns a partly
 // filled command.
-func (n *Certificates) tested(r *api.TestReport) (*ledger.Certify, error) {
+func (n *Certificates) checkTestedAgent(r *api.TestReport) (*ledger.Certify, error) {
 	c := &ledger.Certify{Agent: r.AgentID}
 	var m api.Manifest
 	var alone string
@@ -124,8 +124,8 @@ func (n *Certificates) tested(r *api.TestReport) (*ledger.Certify, error) {
 	return c, nil
 }
 
-// seen checks a report against the tasks that it lists, and returns the names of the passed tests.
-func (n *Certificates) seen(ctx context.Context, r *api.TestReport) (passed []string, err error) {
+// verifyTests checks a report against the tasks that it lists, and returns the names of the passed tests.
+func (n *Certificates) verifyTests(ctx context.Context, r *api.TestReport) (passed []string, err error) {
 	if len(r.Tests) > maxTests {
 		return nil, problem.InvalidReport("the report has %d tests; the limit is %d", len(r.Tests), maxTests)
 	}
@@ -133,7 +133,7 @@ func (n *Certificates) seen(ctx context.Context, r *api.TestReport) (passed []st
 		if t.Outcome != api.TestPassed {
 			continue
 		}
-		end, ofTasks := ends[t.Name]
+		end, ofTasks := expectedStates[t.Name]
 		switch {
 		case !ofTasks && t.Name != api.TestReachable && t.Name != api.TestBlueprint:
 			return nil, problem.InvalidReport("unknown test %.64q", t.Name)
@@ -147,7 +147,7 @@ func (n *Certificates) seen(ctx context.Context, r *api.TestReport) (passed []st
 			switch {
 			case err != nil:
 				return nil, err
-			case is.FleetID != r.FleetID || !had(&is, r.AgentID, t.Name):
+			case is.FleetID != r.FleetID || !heldBy(&is, r.AgentID, t.Name):
 				return nil, problem.InvalidReport("test %s: task %s was not run by the tested agent in its test fleet (fleet %s, agent %q)", t.Name, id, is.FleetID, is.AgentID)
 			case i == 0 && is.State != end.String():
 				return nil, problem.InvalidReport("test %s: task %s is %s; a pass requires %s", t.Name, id, is.State, end)
@@ -158,9 +158,9 @@ func (n *Certificates) seen(ctx context.Context, r *api.TestReport) (passed []st
 	return passed, nil
 }
 
-// had reports whether the agent held a test's task. A cancelled task has no agent and is accepted.
+// heldBy reports whether the agent held a test's task. A cancelled task has no agent and is accepted.
 // In the orchestrator test, the agent must have handed the task off to its current agent.
-func had(t *api.Task, agent, test string) bool {
+func heldBy(t *api.Task, agent, test string) bool {
 	switch {
 	case test == api.TestOrchestrator:
 		return slices.ContainsFunc(t.Handoffs, func(h api.Handoff) bool {

@@ -28,11 +28,11 @@ func New(r *route.Router, a *agents.Agents, t *tasks.Tasks) *Certificates {
 	return &Certificates{r, a, t}
 }
 
-// fresh waits until the local control replica has applied all acknowledged writes.
-func (n *Certificates) fresh(ctx context.Context) error {
-	ctx, cancel := route.Bounded(ctx)
+// awaitControl waits until the local control replica has applied all acknowledged writes.
+func (n *Certificates) awaitControl(ctx context.Context) error {
+	ctx, cancel := route.WithCallTimeout(ctx)
 	defer cancel()
-	if err := n.CaughtUp(ctx, spec.ControlShard); err != nil {
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return problem.From(err)
 	}
 	return nil
@@ -50,7 +50,7 @@ func (n *Certificates) shown(x *ledger.Certificate, cluster [16]byte) api.Certif
 
 // Certificate returns an agent's certificate, even if it is no longer valid.
 func (n *Certificates) Certificate(ctx context.Context, agent string) (out api.Certificate, err error) {
-	if err := n.fresh(ctx); err != nil {
+	if err := n.awaitControl(ctx); err != nil {
 		return out, err
 	}
 	known := false
@@ -80,7 +80,7 @@ func (n *Certificates) Certificates(ctx context.Context, f api.CertificateFilter
 	if _, err := ledger.ParseTier(f.Tier); err != nil && f.Tier != "" {
 		return page, problem.UnknownTier(f.Tier, tierNames)
 	}
-	if err := n.fresh(ctx); err != nil {
+	if err := n.awaitControl(ctx); err != nil {
 		return page, err
 	}
 	n.Control.View(func(c *ledger.Control) {
@@ -123,7 +123,7 @@ func (n *Certificates) Withdraw(ctx context.Context, agent, reason string) error
 	if reason == "" {
 		reason = "withdrawn"
 	}
-	return n.change(ctx, agent, &ledger.CertificateEnd{Agent: agent, Reason: spec.Words(reason), By: by})
+	return n.change(ctx, agent, &ledger.CertificateEnd{Agent: agent, Reason: spec.SanitizeText(reason), By: by})
 }
 
 func (n *Certificates) change(ctx context.Context, agent string, c ledger.Command) error {
@@ -145,7 +145,7 @@ var tierNames = []string{api.TierBlueprint, api.TierReady, api.TierCertified}
 // Demands returns a fleet's certification requirements, falling back to the default for all fleets.
 func (n *Certificates) Demands(ctx context.Context, fleet string) (api.FleetCertification, error) {
 	out := api.FleetCertification{FleetID: fleet, Demands: []api.TierDemand{}}
-	if err := n.fresh(ctx); err != nil {
+	if err := n.awaitControl(ctx); err != nil {
 		return out, err
 	}
 	n.Control.View(func(c *ledger.Control) {
@@ -188,18 +188,18 @@ func (n *Certificates) SetDemands(ctx context.Context, in api.FleetCertification
 	}
 	switch {
 	case !remove && len(in.Demands) == 0 && in.OnlyAgent == "":
-		return in, problem.InvalidDemand("demands is empty; use DELETE to reset the fleet to the default")
+		return in, problem.InvalidRequirement("demands is empty; use DELETE to reset the fleet to the default")
 	case len(in.Demands) > ledger.MaxDemands:
-		return in, problem.InvalidDemand("demands has %d entries; the limit is %d", len(in.Demands), ledger.MaxDemands)
+		return in, problem.InvalidRequirement("demands has %d entries; the limit is %d", len(in.Demands), ledger.MaxDemands)
 	case !(in.Seconds >= 0 && in.Seconds <= api.CertificateLife.Seconds()):
-		return in, problem.InvalidDemand("for_seconds %g must be between 0 and one year", in.Seconds)
+		return in, problem.InvalidRequirement("for_seconds %g must be between 0 and one year", in.Seconds)
 	case in.FleetID == ledger.EveryFleet && in.OnlyAgent != "":
-		return in, problem.InvalidDemand("only_agent cannot be set for all fleets")
+		return in, problem.InvalidRequirement("only_agent cannot be set for all fleets")
 	}
 	c.LifeMillis = int64(in.Seconds * 1000)
 	for _, d := range in.Demands {
 		if _, _, err := api.SplitCapability(d.Capability); err != nil {
-			return in, problem.InvalidDemand("%v", err)
+			return in, problem.InvalidRequirement("%v", err)
 		}
 		tier, err := ledger.ParseTier(d.Tier)
 		if err != nil {
@@ -209,7 +209,7 @@ func (n *Certificates) SetDemands(ctx context.Context, in api.FleetCertification
 	}
 	if err := n.change(ctx, "", c); err != nil {
 		if e := problem.From(err); e.Code == problem.InvalidReport("").Code {
-			return in, problem.InvalidDemand("%s", e.Detail)
+			return in, problem.InvalidRequirement("%s", e.Detail)
 		}
 		return in, err
 	}

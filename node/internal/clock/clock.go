@@ -16,7 +16,7 @@ import (
 //   - Durations (leases, inactivity, timeouts) use Steady, a monotonic clock that ignores wall
 //     clock changes and stops while the machine is suspended.
 //   - Ledger time is Steady plus an offset. A change to the local wall clock takes effect only
-//     after it has persisted for holdsFor.
+//     after it has persisted for settleTime.
 //   - A node follows the median of the clocks it knows, including its own. Of two middle values it
 //     takes the earlier, because running late does less harm than expiring things early. Clocks are
 //     stored as offsets from Steady, so peer readings stay valid when the local wall clock changes.
@@ -34,18 +34,18 @@ type Clock struct {
 		since  time.Time           // when shows last changed
 		looked time.Time
 		told   int64  // skew that was last logged
-		leaps  []leap // oldest first
+		leaps  []jump // oldest first
 	}
 }
 
-// leap records an increase of Ahead by at least Tolerance.
-type leap struct {
+// jump records an increase of Ahead by at least Tolerance.
+type jump struct {
 	at     time.Time // Steady time
 	before int64
 }
 
-// news describes the changes found by a clock update.
-type news struct {
+// changes describes the changes found by a clock update.
+type changes struct {
 	set   time.Duration // size of a local wall clock step or suspend since the last check
 	Moved bool          // ledger time moved forward, so timers may be due
 	apart bool          // the skew between ledger time and the local wall clock changed
@@ -54,13 +54,13 @@ type news struct {
 const (
 	Tolerance  = 2000             // skew in ms below which no correction is made
 	Interval   = 10 * time.Second // interval between clock notifications to peers
-	holdsFor   = 30 * time.Second // how long a wall clock change must persist
+	settleTime = 30 * time.Second // how long a wall clock change must persist
 	clockSlack = 50               // changes up to this many ms are ignored
-	clockLeaps = 64               // leaps retained; a machine that is suspended nightly adds one a day
+	maxJumps   = 64               // leaps retained; a machine that is suspended nightly adds one a day
 )
 
 // New returns a Clock that follows the wall clock own until it receives readings from peers.
-func New(own func() time.Time) *Clock { return newClockOf(own, steadied(own)) }
+func New(own func() time.Time) *Clock { return newClockOf(own, monotonic(own)) }
 
 func newClockOf(own, steady func() time.Time) *Clock {
 	c := &Clock{own: own, Steady: steady}
@@ -69,12 +69,12 @@ func newClockOf(own, steady func() time.Time) *Clock {
 	return c
 }
 
-// steadied returns a monotonic clock that starts at own's current time. If own does not advance, it
+// monotonic returns a monotonic clock that starts at own's current time. If own does not advance, it
 // is a manual test clock and is returned unchanged.
-func steadied(own func() time.Time) func() time.Time {
+func monotonic(own func() time.Time) func() time.Time {
 	origin := time.Now()
 	for first := own(); own().Equal(first); {
-		if time.Since(origin) > standsStill {
+		if time.Since(origin) > maxClockResolution {
 			return own
 		}
 		time.Sleep(time.Millisecond) // virtual time advances only during a wait
@@ -83,7 +83,7 @@ func steadied(own func() time.Time) func() time.Time {
 	return func() time.Time { return began.Add(time.Since(origin)) }
 }
 
-const standsStill = 20 * time.Millisecond // longer than any system clock's resolution
+const maxClockResolution = 20 * time.Millisecond // longer than any system clock's resolution
 
 // Now returns the ledger time.
 func (c *Clock) Now() time.Time {
@@ -97,10 +97,10 @@ func (c *Clock) Notice() []byte {
 	return binary.LittleEndian.AppendUint64(nil, uint64(c.Steady().UnixMilli()+c.mu.own))
 }
 
-// Heard records a peer's clock notification.
-func (c *Clock) Heard(peer uint64, notice []byte) news {
+// RecordPeer records a peer's clock notification.
+func (c *Clock) RecordPeer(peer uint64, notice []byte) changes {
 	if len(notice) != 8 {
-		return news{}
+		return changes{}
 	}
 	ahead := int64(binary.LittleEndian.Uint64(notice)) - c.Steady().UnixMilli()
 	c.mu.Lock()
@@ -110,19 +110,19 @@ func (c *Clock) Heard(peer uint64, notice []byte) news {
 		last[0] = ahead
 	}
 	c.mu.peers[peer] = [2]int64{ahead, last[0]}
-	return c.settle(0)
+	return c.updateOffset(0)
 }
 
-// Forget discards the readings of a removed node.
-func (c *Clock) Forget(peer uint64) news {
+// RemovePeer discards the readings of a removed node.
+func (c *Clock) RemovePeer(peer uint64) changes {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.mu.peers, peer)
-	return c.settle(0)
+	return c.updateOffset(0)
 }
 
-// Look compares the local wall clock with Steady and updates the offset.
-func (c *Clock) Look() (news news) {
+// Check compares the local wall clock with Steady and updates the offset.
+func (c *Clock) Check() (news changes) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	before := c.Steady()
@@ -135,20 +135,20 @@ func (c *Clock) Look() (news news) {
 	set := shows - c.mu.shows
 	if max(set, -set) > clockSlack {
 		c.mu.shows, c.mu.since = shows, now
-	} else if now.Sub(c.mu.since) >= holdsFor {
+	} else if now.Sub(c.mu.since) >= settleTime {
 		c.mu.own = c.mu.shows
 	}
 	passed := now.Sub(c.mu.looked)
 	c.mu.looked = now
-	if news = c.settle(passed); max(set, -set) > Tolerance {
+	if news = c.updateOffset(passed); max(set, -set) > Tolerance {
 		news.set = time.Duration(set) * time.Millisecond
 	}
 	return news
 }
 
-// settle moves Ahead to the median offset. passed is the time since the last Look. The caller must
+// updateOffset moves Ahead to the median offset. passed is the time since the last Look. The caller must
 // hold mu.
-func (c *Clock) settle(passed time.Duration) (news news) {
+func (c *Clock) updateOffset(passed time.Duration) (news changes) {
 	all := []int64{c.mu.own}
 	for _, p := range c.mu.peers {
 		all = append(all, max(p[0], p[1])) // a delayed notification makes the sender appear slow
@@ -165,7 +165,7 @@ func (c *Clock) settle(passed time.Duration) (news news) {
 		middle = max(middle, was-passed.Milliseconds()/2)
 	}
 	if middle > was && !near(middle, was) {
-		c.noteLeap(was)
+		c.recordJump(was)
 	}
 	c.Ahead.Store(middle)
 	apart := middle - c.mu.own
@@ -182,19 +182,19 @@ func (c *Clock) settle(passed time.Duration) (news news) {
 // near reports whether two offsets differ by less than Tolerance.
 func near(a, b int64) bool { return max(a-b, b-a) < Tolerance }
 
-// noteLeap records a leap before Ahead increases. The caller must hold mu.
-func (c *Clock) noteLeap(was int64) {
+// recordJump records a leap before Ahead increases. The caller must hold mu.
+func (c *Clock) recordJump(was int64) {
 	l := c.mu.leaps
-	if len(l) == clockLeaps { // merge the two oldest
+	if len(l) == maxJumps { // merge the two oldest
 		l[1].before = min(l[0].before, l[1].before)
 		l = slices.Delete(l, 0, 1)
 	}
-	c.mu.leaps = append(l, leap{c.mu.looked, was})
+	c.mu.leaps = append(l, jump{c.mu.looked, was})
 }
 
-// Leapt returns how far ledger time jumped forward during the last millis milliseconds, because of
+// RecentJumps returns how far ledger time jumped forward during the last millis milliseconds, because of
 // clock corrections or a suspend. Callers extend retention periods by this amount.
-func (c *Clock) Leapt(millis int64) int64 {
+func (c *Clock) RecentJumps(millis int64) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now, ahead := c.Steady(), c.Ahead.Load()
@@ -207,23 +207,23 @@ func (c *Clock) Leapt(millis int64) int64 {
 	return ahead - least
 }
 
-// Apart returns how far ledger time is ahead of the accepted local wall clock time.
-func (c *Clock) Apart() time.Duration {
+// Skew returns how far ledger time is ahead of the accepted local wall clock time.
+func (c *Clock) Skew() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return time.Duration(c.Ahead.Load()-c.mu.own) * time.Millisecond
 }
 
-// Tell logs wall clock steps and changes in clock skew.
-func (c *Clock) Tell(log *slog.Logger, news news) {
+// LogChanges logs wall clock steps and changes in clock skew.
+func (c *Clock) LogChanges(log *slog.Logger, news changes) {
 	if news.set != 0 {
 		log.Info("the system clock changed or the machine was suspended; ledger time will follow if the change persists",
-			"layer", "L5", "by", news.set.String(), "for", holdsFor.String())
+			"layer", "L5", "by", news.set.String(), "for", settleTime.String())
 	}
 	if !news.apart {
 		return
 	}
-	if off := -c.Apart(); max(off, -off) < Tolerance*time.Millisecond {
+	if off := -c.Skew(); max(off, -off) < Tolerance*time.Millisecond {
 		log.Info("this node's clock is back in sync with its peers", "layer", "L5")
 	} else {
 		log.Warn("this node's clock differs from its peers; the ledger uses their time; synchronize this node's clock", "layer", "L5", "ahead", off.String())

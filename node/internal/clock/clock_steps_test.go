@@ -26,7 +26,7 @@ func (m *machineClock) set(by time.Duration)   { m.wall = m.wall.Add(by) }
 func (m *machineClock) looks(d time.Duration) (moved bool) {
 	for ; d > 0; d -= 500 * time.Millisecond {
 		m.awake(500 * time.Millisecond)
-		moved = m.clock.Look().Moved || moved
+		moved = m.clock.Check().Moved || moved
 	}
 	return moved
 }
@@ -43,26 +43,26 @@ func TestClockOfLoneNode(t *testing.T) {
 		t.Errorf("a day ahead for three seconds: the ledger goes %v ahead of that", ahead())
 	}
 	m.set(-day)
-	if m.looks(2*holdsFor) || ahead() != 0 {
+	if m.looks(2*settleTime) || ahead() != 0 {
 		t.Errorf("set back after three seconds: %v ahead", ahead())
 	}
 	m.set(day)
-	if !m.looks(holdsFor+time.Second) || ahead() != 0 {
+	if !m.looks(settleTime+time.Second) || ahead() != 0 {
 		t.Errorf("set, and left so: %v ahead", ahead())
 	}
 	m.looks(3 * time.Second)
-	if hour := time.Hour.Milliseconds(); m.clock.Leapt(hour) != day.Milliseconds() || m.clock.Leapt(1000) != 0 {
-		t.Errorf("%d ms did not pass in the last hour, %d in the last second", m.clock.Leapt(hour), m.clock.Leapt(1000))
+	if hour := time.Hour.Milliseconds(); m.clock.RecentJumps(hour) != day.Milliseconds() || m.clock.RecentJumps(1000) != 0 {
+		t.Errorf("%d ms did not pass in the last hour, %d in the last second", m.clock.RecentJumps(hour), m.clock.RecentJumps(1000))
 	}
 	m.asleep(8 * time.Hour)
 	if m.looks(time.Second) || ahead() != -8*time.Hour {
 		t.Errorf("awake for a second: %v ahead", ahead())
 	}
-	if !m.looks(holdsFor) || ahead() != 0 {
+	if !m.looks(settleTime) || ahead() != 0 {
 		t.Errorf("awake: %v ahead", ahead())
 	}
 	m.set(-time.Hour)
-	m.looks(holdsFor + time.Second)
+	m.looks(settleTime + time.Second)
 	for was := ahead(); was > 0; was = ahead() {
 		if was > time.Hour {
 			t.Fatalf("set back by an hour: %v ahead", was)
@@ -78,9 +78,9 @@ func TestClockOfLoneNode(t *testing.T) {
 	}
 }
 
-// TestClocksThatAreSet steps clocks and suspends machines, one at a time. No node may ever issue a
+// TestClockSteps steps clocks and suspends machines, one at a time. No node may ever issue a
 // future timestamp.
-func TestClocksThatAreSet(t *testing.T) {
+func TestClockSteps(t *testing.T) {
 	for seed := range uint64(50) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		now := time.Unix(1_790_000_000, 0)
@@ -97,7 +97,7 @@ func TestClocksThatAreSet(t *testing.T) {
 		tell := func(from int) {
 			for i, m := range nodes {
 				if i != from {
-					m.clock.Heard(uint64(from+1), nodes[from].clock.Notice())
+					m.clock.RecordPeer(uint64(from+1), nodes[from].clock.Notice())
 				}
 			}
 		}
@@ -109,7 +109,7 @@ func TestClocksThatAreSet(t *testing.T) {
 			now = now.Add(500 * time.Millisecond)
 			for i, m := range nodes {
 				m.awake(500 * time.Millisecond)
-				m.clock.Look()
+				m.clock.Check()
 				if (step+i)%20 == 0 {
 					tell(i)
 				}

@@ -7,7 +7,7 @@ import (
 )
 
 // The cluster time is the median of the nodes' clocks.
-func TestMiddleClock(t *testing.T) {
+func TestMedianClock(t *testing.T) {
 	own := time.Unix(1_790_000_000, 0)
 	for _, x := range []struct {
 		peers []int64 // seconds ahead
@@ -25,13 +25,13 @@ func TestMiddleClock(t *testing.T) {
 	} {
 		c := New(func() time.Time { return own })
 		for i, s := range x.peers {
-			c.Heard(uint64(i+1), binary.LittleEndian.AppendUint64(nil, uint64(own.UnixMilli()+1000*s)))
+			c.RecordPeer(uint64(i+1), binary.LittleEndian.AppendUint64(nil, uint64(own.UnixMilli()+1000*s)))
 		}
 		if got := c.Now().Sub(own); got != time.Duration(x.want)*time.Second {
 			t.Errorf("%v: %v ahead, want %ds", x.peers, got, x.want)
 		}
 		for i := range x.peers {
-			c.Forget(uint64(i + 1))
+			c.RemovePeer(uint64(i + 1))
 		}
 		if !c.Now().Equal(own) {
 			t.Errorf("%v: not forgotten", x.peers)

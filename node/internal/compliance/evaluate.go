@@ -115,13 +115,13 @@ func Evaluate(packs []*Pack, in *Intent) (Decision, error) {
 				if d.Seen == nil {
 					d.Seen = map[string]string{}
 				}
-				r.look(task, d.Seen)
+				r.recordFields(task, d.Seen)
 			}
 			for _, v := range r.violated(p, task) {
 				d.add(v, in)
 			}
 		}
-		if p.free != nil && task != nil && p.free(task) {
+		if p.autoApproved != nil && task != nil && p.autoApproved(task) {
 			d.Free = p.Name()
 		}
 	}

@@ -8,7 +8,7 @@ import (
 type form int
 
 const (
-	own form = iota
+	nativeForm form = iota
 	published
 	fleetManifest
 	wrappedManifest
@@ -28,7 +28,7 @@ func formOf(text []byte) form {
 	}
 	switch err := yamlfile.DecodeAccepted(text, &x, false); {
 	case err != nil || x.Pack != nil:
-		return own
+		return nativeForm
 	case x.Wrapped != nil:
 		return wrappedManifest
 	case x.ManifestID != nil:
@@ -36,7 +36,7 @@ func formOf(text []byte) form {
 	case x.Published != nil || len(x.Rules) > 0 && x.Rules[0].Validation != nil:
 		return published
 	}
-	return own
+	return nativeForm
 }
 
 // reader returns the decoding target for the format, and a function that converts the decoded value
@@ -58,5 +58,5 @@ func (f form) reader(p *Pack) (into any, made func() error) {
 	return p, func() error { return nil }
 }
 
-// Own reports whether the pack is in the native format, which older releases can also read.
-func (p *Pack) Own() bool { return p.form == own }
+// IsNative reports whether the pack is in the native format, which older releases can also read.
+func (p *Pack) IsNative() bool { return p.form == nativeForm }

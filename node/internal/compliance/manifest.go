@@ -17,14 +17,14 @@ type manifest struct {
 	Generated   string `yaml:"generated_at"`
 	Audit       string `yaml:"audit_level"`
 	Sovereignty struct {
-		Allowed   any              `yaml:"allowed_regions"`
-		Forbidden []string         `yaml:"forbidden_regions"`
-		Boundary  map[string]bound `yaml:"data_classification_boundary"`
+		Allowed   any                     `yaml:"allowed_regions"`
+		Forbidden []string                `yaml:"forbidden_regions"`
+		Boundary  map[string]dataBoundary `yaml:"data_classification_boundary"`
 	} `yaml:"data_sovereignty"`
 	People struct {
-		Enabled  bool    `yaml:"enabled"`
-		Triggers []asked `yaml:"triggers"`
-		Free     []asked `yaml:"auto_approve"`
+		Enabled  bool            `yaml:"enabled"`
+		Triggers []approvalEntry `yaml:"triggers"`
+		Free     []approvalEntry `yaml:"auto_approve"`
 	} `yaml:"human_in_the_loop"`
 	Regulations []struct {
 		ID           string `yaml:"id"`
@@ -33,14 +33,14 @@ type manifest struct {
 	} `yaml:"regulations"`
 }
 
-// bound restricts the location of one data class.
-type bound struct {
+// dataBoundary restricts the location of one data class.
+type dataBoundary struct {
 	Allowed any  `yaml:"allowed_regions"` // a list, or "*"
 	OnPrem  bool `yaml:"requires_on_prem"`
 }
 
-// asked describes an action that requires human approval or is exempt from it.
-type asked struct {
+// approvalEntry describes an action that requires human approval or is exempt from it.
+type approvalEntry struct {
 	Action          string   `yaml:"action"`
 	Classifications []string `yaml:"data_classification"`
 	Approvers       int      `yaml:"required_approvers"`
@@ -118,13 +118,13 @@ func (m *manifest) into(p *Pack) error {
 		})
 	}
 	if m.People.Enabled {
-		return m.people(p)
+		return m.addApprovalRules(p)
 	}
 	return nil
 }
 
-// people adds the human approval rules.
-func (m *manifest) people(p *Pack) error {
+// addApprovalRules adds the human approval rules.
+func (m *manifest) addApprovalRules(p *Pack) error {
 	for i, t := range m.People.Triggers {
 		if t.Action == "" {
 			return fmt.Errorf("human_in_the_loop: trigger %d has no action", i+1)
@@ -137,13 +137,13 @@ func (m *manifest) people(p *Pack) error {
 			says += "; one approver must be from the legal department"
 		}
 		var reads []string
-		if t.From != nil || slices.ContainsFunc(m.People.Free, func(f asked) bool { return f.Most != nil && f.Action == t.Action }) {
+		if t.From != nil || slices.ContainsFunc(m.People.Free, func(f approvalEntry) bool { return f.Most != nil && f.Action == t.Action }) {
 			reads = []string{"input.cost_usd"}
 		}
 		r := p.add(ruleID("people", i, t.Action), reads, says,
 			Trigger{Verbs: []string{verb(t.Action)}, Classifications: t.Classifications}, func(task map[string]any) (bool, string) {
 				cost, known := costOf(task)
-				return m.free(task) || t.From != nil && known && cost < *t.From, "no approval has been requested"
+				return m.autoApproved(task) || t.From != nil && known && cost < *t.From, "no approval has been requested"
 			})
 		r.Effect, r.Approvers = RequireApproval, max(t.Approvers, 1)
 	}
@@ -152,14 +152,14 @@ func (m *manifest) people(p *Pack) error {
 			return fmt.Errorf("human_in_the_loop: auto_approve %d has no action", i+1)
 		}
 	}
-	p.free = m.free
+	p.autoApproved = m.autoApproved
 	return nil
 }
 
-// free reports whether the task matches an auto-approval entry.
-func (m *manifest) free(task map[string]any) bool {
+// autoApproved reports whether the task matches an auto-approval entry.
+func (m *manifest) autoApproved(task map[string]any) bool {
 	action, target, class := subjectOf(task)
-	return slices.ContainsFunc(m.People.Free, func(t asked) bool {
+	return slices.ContainsFunc(m.People.Free, func(t approvalEntry) bool {
 		cost, known := costOf(task)
 		fits := Trigger{Verbs: []string{verb(t.Action)}, Classifications: t.Classifications}
 		return fits.fitsAsWritten(action, target, class) && (t.Most == nil || known && cost <= *t.Most)

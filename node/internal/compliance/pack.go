@@ -54,9 +54,9 @@ type Pack struct {
 	Regulation string `yaml:"regulation" json:"regulation,omitempty"`
 	Rules      []Rule `yaml:"rules" json:"rules"`
 
-	digest [32]byte
-	form   form
-	free   func(task map[string]any) bool // manifests only: reports whether approval is waived
+	digest       [32]byte
+	form         form
+	autoApproved func(task map[string]any) bool // manifests only: reports whether approval is waived
 }
 
 // Rule is one requirement.
@@ -131,7 +131,7 @@ func Parse(text []byte) (*Pack, error) {
 	}
 	p, err := decode(text)
 	if err == nil {
-		if err = p.written(doc.Body); err == nil {
+		if err = p.checkScalars(doc.Body); err == nil {
 			err = p.prepare()
 		}
 	}

@@ -67,7 +67,7 @@ func (x *publishedPack) into(p *Pack) error {
 	p.Version, p.Title, p.Regulation = x.Version, x.Regulation, x.Regulation
 	var errs []error
 	for _, r := range x.Rules {
-		own, err := r.own(x.Regulation)
+		own, err := r.toNative(x.Regulation)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("rule %s: %w", r.ID, err))
 		}
@@ -79,7 +79,7 @@ func (x *publishedPack) into(p *Pack) error {
 // severities maps published severities to native ones.
 var severities = map[string]Severity{"": Critical, "high": Critical, "medium": Warning, "low": Warning, "info": Warning}
 
-func (r *PublishedRule) own(regulation string) (Rule, error) {
+func (r *PublishedRule) toNative(regulation string) (Rule, error) {
 	severity, ok := severities[r.Severity]
 	if !ok {
 		severity = Severity(r.Severity)
@@ -97,7 +97,7 @@ func (r *PublishedRule) own(regulation string) (Rule, error) {
 	}
 	var errs []error
 	for i := range r.Validation {
-		v, err := r.Validation[i].own()
+		v, err := r.Validation[i].toNative()
 		if err != nil {
 			errs = append(errs, fmt.Errorf("field %q: %w", r.Validation[i].Field, err))
 		}
@@ -109,9 +109,9 @@ func (r *PublishedRule) own(regulation string) (Rule, error) {
 	return out, errors.Join(errs...)
 }
 
-// own converts the check to a native validation. Checks on the guarantee level and on sign-off do
+// toNative converts the check to a native validation. Checks on the guarantee level and on sign-off do
 // not reject the intent; they raise the level or require approval.
-func (c *PublishedCheck) own() (Validation, error) {
+func (c *PublishedCheck) toNative() (Validation, error) {
 	v := Validation{Field: strings.TrimPrefix(c.Field, "action."), Message: c.Message}
 	if v.Field == "" {
 		return v, errors.New("the field name is required")

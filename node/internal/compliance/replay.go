@@ -59,12 +59,12 @@ func ReadSeen(s string) map[string]string {
 
 // approvers is the field with the number of approvals that a task requests.
 const (
-	approvers     = "approvers"
-	mostApprovers = 16 // maximum that a task may request
+	approvers        = "approvers"
+	maxTaskApprovers = 16 // maximum that a task may request
 )
 
 func (in *Past) approvers() (n int, known bool) {
-	for digest := in.Seen[approvers]; digest != "" && n <= mostApprovers; n++ {
+	for digest := in.Seen[approvers]; digest != "" && n <= maxTaskApprovers; n++ {
 		if digestOf(n) == digest {
 			return n, true
 		}
@@ -72,8 +72,8 @@ func (in *Past) approvers() (n int, known bool) {
 	return 0, in.Unasked
 }
 
-// look records the digests of the task fields that the rule reads.
-func (r *Rule) look(task map[string]any, into map[string]string) {
+// recordFields records the digests of the task fields that the rule reads.
+func (r *Rule) recordFields(task map[string]any, into map[string]string) {
 	note := func(path string) {
 		if value, ok := lookup(task, path); ok {
 			into[path] = digestOf(value)
@@ -106,8 +106,8 @@ func digestOf(value any) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// Again is the decision that a pack would have made about a past intent.
-type Again struct {
+// ReplayResult is the decision that a pack would have made about a past intent.
+type ReplayResult struct {
 	Effect  Effect // empty if the intent is allowed
 	Rule    string // the deciding rule, or the rule that cannot be evaluated
 	Unknown string // the unrecorded field; empty if the result is certain
@@ -115,7 +115,7 @@ type Again struct {
 
 // Replay evaluates the pack against a past intent. If a rule depends on an unrecorded field, the
 // result is unknown, unless another rule with an equally strict effect is definitely violated.
-func (p *Pack) Replay(in *Past) Again {
+func (p *Pack) Replay(in *Past) ReplayResult {
 	refs := make([]any, len(in.Regulations))
 	for i, s := range in.Regulations {
 		refs[i] = s
@@ -128,7 +128,7 @@ func (p *Pack) Replay(in *Past) Again {
 	if n, known := in.approvers(); known {
 		task[approvers] = n
 	}
-	var sure, open Again
+	var sure, open ReplayResult
 	for i := range p.Rules {
 		r := &p.Rules[i]
 		if r.Effect == Warn || !r.Trigger.fits(in.Action, in.Target, in.Classification) {
@@ -149,7 +149,7 @@ func (p *Pack) Replay(in *Past) Again {
 					into = &open
 				}
 				if strictness[effect] > strictness[into.Effect] {
-					*into = Again{effect, r.ID, unknown}
+					*into = ReplayResult{effect, r.ID, unknown}
 				}
 			}
 		}

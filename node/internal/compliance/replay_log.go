@@ -10,24 +10,24 @@ import (
 // Replayer evaluates a pack against the audit log. Each shard's records must be added in order.
 type Replayer struct {
 	pack    *Pack
-	waiting map[string]asking // rulings that await their task's first record
-	line    []string          // keys of waiting, oldest first
+	waiting map[string]pendingRuling // rulings that await their task's first record
+	queue   []string                 // keys of waiting, oldest first
 	found   Tally
 }
 
-type asking struct {
+type pendingRuling struct {
 	past Past
 	then Effect
 	rec  api.Record
 }
 
-// mostWaiting limits the rulings that a replay buffers. A task's first record follows its ruling
+// maxPending limits the rulings that a replay buffers. A task's first record follows its ruling
 // immediately, unless the task was rejected.
-const mostWaiting = 10_000
+const maxPending = 10_000
 
-// AskedAgain prefixes a record's detail when the rules were re-evaluated just before the work
+// RecheckPrefix prefixes a record's detail when the rules were re-evaluated just before the work
 // started. It is stored in the audit log and must not change.
-const AskedAgain = "asked again: "
+const RecheckPrefix = "asked again: "
 
 // Ranking is the value of the rule pack field in a record about how an agent was chosen for a
 // lease. It cannot collide with a real pack, because pack names are lowercase.
@@ -39,7 +39,7 @@ func NewReplayer(text []byte) (*Replayer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Replayer{pack: p, waiting: map[string]asking{}}, nil
+	return &Replayer{pack: p, waiting: map[string]pendingRuling{}}, nil
 }
 
 // Add processes one record.
@@ -47,22 +47,22 @@ func (r *Replayer) Add(x *api.Record) {
 	if x.TaskID == "" || x.From != "" || x.RulePack == Ranking {
 		return
 	}
-	if x.Verb == "compliance" && strings.HasPrefix(x.Detail, AskedAgain) {
+	if x.Verb == "compliance" && strings.HasPrefix(x.Detail, RecheckPrefix) {
 		return // the action was already counted at submission
 	}
 	if x.Verb == "compliance" {
-		a := asking{past: pastOf(x), then: strictest(x), rec: *x}
+		a := pendingRuling{past: pastOf(x), then: strictest(x), rec: *x}
 		a.past.Seen = ReadSeen(x.Evidence)
 		if x.Code != "" {
 			r.decide(&a)
 			return
 		}
 		if _, known := r.waiting[x.TaskID]; !known {
-			r.line = append(r.line, x.TaskID)
+			r.queue = append(r.queue, x.TaskID)
 		}
 		r.waiting[x.TaskID] = a
-		for len(r.line) > mostWaiting {
-			r.leave(r.line[0])
+		for len(r.queue) > maxPending {
+			r.flushOldest(r.queue[0])
 		}
 		return
 	}
@@ -71,7 +71,7 @@ func (r *Replayer) Add(x *api.Record) {
 	}
 	a, ruled := r.waiting[x.TaskID]
 	if !ruled {
-		a = asking{past: pastOf(x), rec: *x}
+		a = pendingRuling{past: pastOf(x), rec: *x}
 	}
 	if a.past.Unasked = x.To != "awaiting_approval"; !a.past.Unasked && strictness[a.then] < strictness[RequireApproval] {
 		a.then = RequireApproval
@@ -80,9 +80,9 @@ func (r *Replayer) Add(x *api.Record) {
 	r.decide(&a)
 }
 
-// leave evaluates the oldest buffered ruling without its task's record.
-func (r *Replayer) leave(id string) {
-	r.line = r.line[1:]
+// flushOldest evaluates the oldest buffered ruling without its task's record.
+func (r *Replayer) flushOldest(id string) {
+	r.queue = r.queue[1:]
 	if a, ok := r.waiting[id]; ok {
 		delete(r.waiting, id)
 		r.decide(&a)
@@ -106,7 +106,7 @@ func strictest(x *api.Record) (out Effect) {
 	return out
 }
 
-func (r *Replayer) decide(a *asking) {
+func (r *Replayer) decide(a *pendingRuling) {
 	now := r.pack.Replay(&a.past)
 	would := cmp.Or(string(now.Effect), "allow")
 	if now.Unknown != "" {
@@ -117,8 +117,8 @@ func (r *Replayer) decide(a *asking) {
 
 // Differences returns the results, in the order of [Tally.List].
 func (r *Replayer) Differences() []Difference {
-	for len(r.line) > 0 {
-		r.leave(r.line[0])
+	for len(r.queue) > 0 {
+		r.flushOldest(r.queue[0])
 	}
 	return r.found.List()
 }

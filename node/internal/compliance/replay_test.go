@@ -59,7 +59,7 @@ func TestReplay(t *testing.T) {
 		if c.to != "" {
 			r.Add(&api.Record{Verb: "submit", TaskID: id, Action: c.action, Target: c.target, To: c.to})
 		}
-		r.Add(&api.Record{Verb: "compliance", TaskID: id, Action: c.action, Target: c.target, Detail: AskedAgain + "allowed by 1 rules"})
+		r.Add(&api.Record{Verb: "compliance", TaskID: id, Action: c.action, Target: c.target, Detail: RecheckPrefix + "allowed by 1 rules"})
 		r.Add(&api.Record{Verb: "complete", TaskID: id, From: "ready", To: "completed"})
 		d := r.Differences()
 		if len(d) != 1 || d[0].Count != 1 || d[0].Task != id || strings.TrimSpace(strings.Join([]string{d[0].Then, d[0].Now, d[0].Rule, d[0].Unknown}, " ")) != c.want {

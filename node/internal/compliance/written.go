@@ -15,27 +15,27 @@ var compared = map[string]bool{"exists": true, "equals": true, "in": true, "not_
 	"value": true, "threshold_usd": true, "max_cost_usd": true, "required_approvers": true, "timeout_seconds": true,
 	"enabled": true, "mandatory": true, "requires_on_prem": true, "legal_required": true}
 
-// written checks a pack's unquoted scalars against their source text. YAML changes some of them:
+// checkScalars checks a pack's unquoted scalars against their source text. YAML changes some of them:
 // 1.10 becomes 1.1, and 010 becomes 8. The version is restored from the source; any other such
 // value is an error and must be quoted.
-func (p *Pack) written(body ast.Node) error {
-	w := &writing{pack: p, errs: new([]error)}
+func (p *Pack) checkScalars(body ast.Node) error {
+	w := &scalarVisitor{pack: p, errs: new([]error)}
 	ast.Walk(w, body)
 	return errors.Join(*w.errs...)
 }
 
-// writing visits the YAML nodes under one field.
-type writing struct {
+// scalarVisitor visits the YAML nodes under one field.
+type scalarVisitor struct {
 	pack  *Pack
 	field string
 	errs  *[]error
 }
 
 // Visit implements ast.Visitor.
-func (w *writing) Visit(n ast.Node) ast.Visitor {
+func (w *scalarVisitor) Visit(n ast.Node) ast.Visitor {
 	switch n := n.(type) {
 	case *ast.MappingValueNode:
-		ast.Walk(&writing{w.pack, strings.Trim(n.Key.String(), `"'`), w.errs}, n.Value) // skip the key
+		ast.Walk(&scalarVisitor{w.pack, strings.Trim(n.Key.String(), `"'`), w.errs}, n.Value) // skip the key
 		return nil
 	case *ast.IntegerNode:
 		w.scalar(n.Token, n.Value)
@@ -52,7 +52,7 @@ func (w *writing) Visit(n ast.Node) ast.Visitor {
 // octal matches numbers that only some YAML parsers read as octal.
 var octal = regexp.MustCompile(`^[-+]?0[0-9_]+$`)
 
-func (w *writing) scalar(t *token.Token, value any) {
+func (w *scalarVisitor) scalar(t *token.Token, value any) {
 	bad := func(format string, args ...any) {
 		*w.errs = append(*w.errs, fmt.Errorf("line %d: %s: "+format, append([]any{t.Position.Line, w.field}, args...)...))
 	}

@@ -46,13 +46,13 @@ func (v *visit) act(a action) (*page, error) {
 		v.notice = problem.From(err)
 		return v.task()
 	}
-	v.goTo(placeOf(v.r))
+	v.redirect(refererPath(v.r))
 	return nil, nil
 }
 
-// actElsewhere is like act, for other resources. If the action creates a task, it redirects to that
+// actOnResource is like act, for other resources. If the action creates a task, it redirects to that
 // task.
-func (v *visit) actElsewhere(a action) (*page, error) {
+func (v *visit) actOnResource(a action) (*page, error) {
 	if err := v.r.ParseForm(); err != nil {
 		return nil, problem.UnreadableBody(err)
 	}
@@ -63,9 +63,9 @@ func (v *visit) actElsewhere(a action) (*page, error) {
 		return nil, err
 	}
 	if t, ok := made.(api.Task); ok {
-		v.goTo(link("tasks/" + t.TaskID))
+		v.redirect(link("tasks/" + t.TaskID))
 	} else {
-		v.goTo(placeOf(v.r))
+		v.redirect(refererPath(v.r))
 	}
 	return nil, nil
 }
@@ -116,7 +116,7 @@ func (v *visit) retryMany() (*page, error) {
 	}
 	refused, first := v.each(actions["retry"], ids)
 	if first == nil {
-		v.goTo(placeOf(v.r))
+		v.redirect(refererPath(v.r))
 		return nil, nil
 	}
 	e := *first

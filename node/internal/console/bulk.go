@@ -58,10 +58,10 @@ func (v *visit) selected(q url.Values, at time.Time) (s selection, err error) {
 	if !ok {
 		return s, problem.BadParameter("do=%s is invalid; use cancel or retry", cut(q.Get("do"), 40))
 	}
-	if x := stray(q, "do", "at", "by", "reason"); x != "" {
+	if x := unknownParam(q, "do", "at", "by", "reason"); x != "" {
 		return s, problem.BadParameter("unknown filter %s", cut(x, 120))
 	}
-	f := choose(q)
+	f := taskFilter(q)
 	f.Last, f.Cursor, f.Limit = 0, "", api.MaxPage
 	if chosen := f.States; chosen != nil {
 		states = slices.DeleteFunc(slices.Clone(states), func(x string) bool { return !slices.Contains(chosen, x) })
@@ -113,7 +113,7 @@ func (v *visit) doBulk() (*page, error) {
 	}
 	refused, first := v.each(actions[s.Do], s.IDs)
 	if first == nil {
-		v.goTo(s.Back)
+		v.redirect(s.Back)
 		return nil, nil
 	}
 	e := *first

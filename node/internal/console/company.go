@@ -25,9 +25,9 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Company configures single sign-on with OpenID Connect. A user who signs in gets an ordinary
+// OIDC configures single sign-on with OpenID Connect. A user who signs in gets an ordinary
 // expiring API token.
-type Company struct {
+type OIDC struct {
 	Issuer string // the provider's URL
 	Client string // OIDC client ID
 	Secret string // file with the client secret, read at each sign-in; empty for a public client
@@ -35,9 +35,9 @@ type Company struct {
 	// one fleet. The group "*" matches every user.
 	Groups []string
 
-	grants []grant
-	mu     sync.Mutex
-	met    *oidc.Provider // nil until discovery succeeds
+	grants     []grant
+	mu         sync.Mutex
+	discovered *oidc.Provider // nil until discovery succeeds
 }
 
 // grant holds a group's roles and fleet.
@@ -47,16 +47,16 @@ type grant struct {
 }
 
 const (
-	companyFor   = 12 * time.Hour   // lifetime of a session
-	companyAsks  = 10 * time.Minute // time allowed for signing in at the provider
-	companyWaits = 10 * time.Second // timeout of requests to the provider
-	maxBackBytes = 2 << 10          // limit on the return URL; a cookie holds 4 KiB
-	askedCookie  = "quorate_asked_" // plus a prefix of the state, so that tabs do not collide
-	companyPath  = Prefix + "signin/"
+	oidcSessionTTL     = 12 * time.Hour   // lifetime of a session
+	oidcLoginTimeout   = 10 * time.Minute // time allowed for signing in at the provider
+	oidcRequestTimeout = 10 * time.Second // timeout of requests to the provider
+	maxBackBytes       = 2 << 10          // limit on the return URL; a cookie holds 4 KiB
+	loginCookiePrefix  = "quorate_asked_" // plus a prefix of the state, so that tabs do not collide
+	oidcPath           = Prefix + "signin/"
 )
 
 // Check validates and parses the configuration.
-func (c *Company) Check() error {
+func (c *OIDC) Check() error {
 	u, err := url.Parse(c.Issuer)
 	if err != nil || u.Host == "" || u.Scheme != "https" && (u.Scheme != "http" || !loopback(u.Hostname())) {
 		return fmt.Errorf("issuer %q: want an https:// URL", c.Issuer)
@@ -89,7 +89,7 @@ func loopback(host string) bool {
 
 // may returns the roles and fleet for a user in the given groups. The first matching grant
 // determines the fleet. Later grants add roles only if they apply to that fleet or to all fleets.
-func (c *Company) may(groups []string) (roles []string, fleet string) {
+func (c *OIDC) may(groups []string) (roles []string, fleet string) {
 	for _, g := range c.grants {
 		if g.group != "*" && !slices.Contains(groups, g.group) {
 			continue
@@ -106,34 +106,34 @@ func (c *Company) may(groups []string) (roles []string, fleet string) {
 }
 
 // Host returns the provider's host name.
-func (c *Company) Host() string {
+func (c *OIDC) Host() string {
 	_, rest, _ := strings.Cut(c.Issuer, "://")
 	host, _, _ := strings.Cut(rest, "/")
 	return host
 }
 
 // provider returns the provider's discovery metadata, which it caches.
-func (c *Company) provider(ctx context.Context) (*oidc.Provider, error) {
+func (c *OIDC) provider(ctx context.Context) (*oidc.Provider, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.met == nil {
+	if c.discovered == nil {
 		p, err := oidc.NewProvider(ctx, c.Issuer)
 		if err != nil {
-			return nil, problem.IssuerSilent(c.Host(), err)
+			return nil, problem.IssuerUnavailable(c.Host(), err)
 		}
-		c.met = p
+		c.discovered = p
 	}
-	return c.met, nil
+	return c.discovered, nil
 }
 
 // client returns the OAuth2 configuration for a request. The redirect URL uses the request's host;
 // the provider rejects redirect URLs that are not registered.
-func (c *Company) client(p *oidc.Provider, r *http.Request) (*oauth2.Config, error) {
+func (c *OIDC) client(p *oidc.Provider, r *http.Request) (*oauth2.Config, error) {
 	scheme := "http"
 	if byTLS(r) {
 		scheme = "https"
 	}
-	out := &oauth2.Config{ClientID: c.Client, Endpoint: p.Endpoint(), RedirectURL: scheme + "://" + cmp.Or(r.Header.Get("X-Forwarded-Host"), r.Host) + companyPath + "back",
+	out := &oauth2.Config{ClientID: c.Client, Endpoint: p.Endpoint(), RedirectURL: scheme + "://" + cmp.Or(r.Header.Get("X-Forwarded-Host"), r.Host) + oidcPath + "back",
 		Scopes: []string{oidc.ScopeOpenID, "email", "profile"}}
 	var known struct {
 		Scopes []string `json:"scopes_supported"`
@@ -144,21 +144,21 @@ func (c *Company) client(p *oidc.Provider, r *http.Request) (*oauth2.Config, err
 	if c.Secret != "" {
 		b, err := os.ReadFile(c.Secret)
 		if err != nil {
-			return nil, problem.IssuerSilent(c.Host(), err)
+			return nil, problem.IssuerUnavailable(c.Host(), err)
 		}
 		out.ClientSecret = strings.TrimSpace(string(b))
 	}
 	return out, nil
 }
 
-// asked is the sign-in state that a cookie stores during the redirect. The callback is accepted
+// loginState is the sign-in state that a cookie stores during the redirect. The callback is accepted
 // only with it.
-type asked struct{ State, Nonce, Verifier, Back string }
+type loginState struct{ State, Nonce, Verifier, Back string }
 
-// companyAsk redirects the browser to the provider.
-func (s *server) companyAsk(w http.ResponseWriter, r *http.Request) {
+// oidcLogin redirects the browser to the provider.
+func (s *server) oidcLogin(w http.ResponseWriter, r *http.Request) {
 	back := safe(r.URL.Query().Get("back"))
-	ctx, cancel := context.WithTimeout(r.Context(), companyWaits)
+	ctx, cancel := context.WithTimeout(r.Context(), oidcRequestTimeout)
 	defer cancel()
 	p, err := s.cfg.Company.provider(ctx)
 	if err != nil {
@@ -173,50 +173,50 @@ func (s *server) companyAsk(w http.ResponseWriter, r *http.Request) {
 	if len(back) > maxBackBytes {
 		back = Prefix
 	}
-	a := asked{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), Back: back}
+	a := loginState{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), Back: back}
 	b, _ := json.Marshal(a) // strings always marshal
-	setAsked(w, r, a.State, base64.RawURLEncoding.EncodeToString(b), int(companyAsks/time.Second))
+	setLoginCookie(w, r, a.State, base64.RawURLEncoding.EncodeToString(b), int(oidcLoginTimeout/time.Second))
 	http.Redirect(w, r, conf.AuthCodeURL(a.State, oidc.Nonce(a.Nonce), oauth2.S256ChallengeOption(a.Verifier)), http.StatusSeeOther)
 }
 
-func setAsked(w http.ResponseWriter, r *http.Request, state, value string, seconds int) {
-	http.SetCookie(w, &http.Cookie{Name: askedCookie + state[:min(len(state), 8)], Value: value, Path: companyPath, HttpOnly: true, Secure: byTLS(r),
+func setLoginCookie(w http.ResponseWriter, r *http.Request, state, value string, seconds int) {
+	http.SetCookie(w, &http.Cookie{Name: loginCookiePrefix + state[:min(len(state), 8)], Value: value, Path: oidcPath, HttpOnly: true, Secure: byTLS(r),
 		SameSite: http.SameSiteLaxMode, MaxAge: seconds}) // Lax, so that the provider's redirect carries it
 }
 
-// companyAnswers handles the provider's callback and signs the user in.
-func (s *server) companyAnswers(w http.ResponseWriter, r *http.Request) {
+// oidcCallback handles the provider's callback and signs the user in.
+func (s *server) oidcCallback(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	state := q.Get("state")
-	var a asked
-	if c, err := r.Cookie(askedCookie + state[:min(len(state), 8)]); err == nil {
+	var a loginState
+	if c, err := r.Cookie(loginCookiePrefix + state[:min(len(state), 8)]); err == nil {
 		b, _ := base64.RawURLEncoding.DecodeString(c.Value)
 		_ = json.Unmarshal(b, &a) // on failure, the state check below rejects it
-		setAsked(w, r, state, "", -1)
+		setLoginCookie(w, r, state, "", -1)
 	}
 	back := safe(a.Back)
 	if state == "" || subtle.ConstantTimeCompare([]byte(a.State), []byte(state)) != 1 {
-		s.notSignedIn(w, back, problem.NotAsked())
+		s.notSignedIn(w, back, problem.UnsolicitedSignIn())
 		return
 	}
 	if why := q.Get("error"); why != "" {
 		s.notSignedIn(w, back, problem.IssuerRefused(s.cfg.Company.Host(), cut(why+" "+q.Get("error_description"), 200)))
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), companyWaits)
+	ctx, cancel := context.WithTimeout(r.Context(), oidcRequestTimeout)
 	defer cancel()
-	token, err := s.companyToken(ctx, r, &a, q.Get("code"))
+	token, err := s.oidcToken(ctx, r, &a, q.Get("code"))
 	if err != nil {
 		s.notSignedIn(w, back, err)
 		return
 	}
-	keep(w, r, token, companyFor)
+	setTokenCookie(w, r, token, oidcSessionTTL)
 	http.Redirect(w, r, back, http.StatusSeeOther)
 }
 
-// companyToken exchanges an authorization code, verifies the ID token, and creates an API token for
+// oidcToken exchanges an authorization code, verifies the ID token, and creates an API token for
 // the user.
-func (s *server) companyToken(ctx context.Context, r *http.Request, a *asked, code string) (string, error) {
+func (s *server) oidcToken(ctx context.Context, r *http.Request, a *loginState, code string) (string, error) {
 	c := s.cfg.Company
 	p, err := c.provider(ctx)
 	if err != nil {
@@ -254,7 +254,7 @@ func (s *server) companyToken(ctx context.Context, r *http.Request, a *asked, co
 	if len(roles) == 0 {
 		return "", problem.NoGroup(name)
 	}
-	made, err := s.b.CreateToken(ctx, api.NewToken{Name: name, Roles: roles, FleetID: fleet, TTLSeconds: int64(companyFor / time.Second), By: c.Host()})
+	made, err := s.b.CreateToken(ctx, api.NewToken{Name: name, Roles: roles, FleetID: fleet, TTLSeconds: int64(oidcSessionTTL / time.Second), By: c.Host()})
 	return made.Token, err
 }
 

@@ -88,12 +88,12 @@ func company(t *testing.T, f *fake, at string) http.Handler {
 		t.Fatal(err)
 	}
 	return New(f, Config{Logger: slog.New(slog.NewTextHandler(io.Discard, nil)), Door: door{"right", api.RoleViewer},
-		Company: &Company{Issuer: at, Client: "console", Secret: secret, Groups: []string{"pay=approver@payments", "ops=admin", "*=viewer"}}})
+		Company: &OIDC{Issuer: at, Client: "console", Secret: secret, Groups: []string{"pay=approver@payments", "ops=admin", "*=viewer"}}})
 }
 
 // After single sign-on, the user returns to the original page. Unsolicited callbacks and callbacks
 // from another browser are rejected.
-func TestCompanyLogin(t *testing.T) {
+func TestOIDCLogin(t *testing.T) {
 	s, f := newIssuer(t), &fake{state: "ready"}
 	h := company(t, f, s.URL)
 	w := ask(h, "GET", "/ui/tasks?state=all&can=a:b", nil, "Cookie", cookie+"=ended")
@@ -147,7 +147,7 @@ func TestCompanyLogin(t *testing.T) {
 	refused("another's cookie", "sign_in_not_asked", ask(h, "GET", back, nil, "Cookie", mine))
 	name, _, _ := strings.Cut(mine, "=")
 	q, _ := url.ParseQuery(strings.TrimPrefix(other, "/ui/signin/back?"))
-	forged, _ := json.Marshal(asked{State: q.Get("state"), Nonce: "n", Verifier: "v"})
+	forged, _ := json.Marshal(loginState{State: q.Get("state"), Nonce: "n", Verifier: "v"})
 	refused("another verifier", "issuer_refused", ask(h, "GET", other, nil, "Cookie", name+"="+b64(forged)))
 	refused("a used code", "issuer_refused", ask(h, "GET", other, nil, "Cookie", mine))
 	back, mine = begin()
@@ -163,15 +163,15 @@ func TestCompanyLogin(t *testing.T) {
 }
 
 // Configuration errors are reported before the first sign-in.
-func TestCompanyCheck(t *testing.T) {
-	good := Company{Issuer: "https://login.example.com/realm", Client: "c", Groups: []string{"CN=a=admin", "b=viewer+approver@prod"}}
+func TestOIDCConfigValidation(t *testing.T) {
+	good := OIDC{Issuer: "https://login.example.com/realm", Client: "c", Groups: []string{"CN=a=admin", "b=viewer+approver@prod"}}
 	if err := good.Check(); err != nil || good.grants[0].group != "CN=a" || good.grants[1].fleet != "prod" || good.Host() != "login.example.com" {
 		t.Errorf("%v: %+v", err, good.grants)
 	}
 	if roles, _ := good.may([]string{"c"}); roles != nil {
 		t.Errorf("somebody may %v", roles)
 	}
-	for want, c := range map[string]*Company{
+	for want, c := range map[string]*OIDC{
 		"want an https:// URL": {Issuer: "http://login.example.com", Client: "c", Groups: good.Groups}, "a client ID": {Issuer: good.Issuer, Groups: good.Groups},
 		"want GROUP=ROLE": {Issuer: good.Issuer, Client: "c", Groups: []string{"admin"}}, `role "root"`: {Issuer: good.Issuer, Client: "c", Groups: []string{"a=root"}},
 	} {

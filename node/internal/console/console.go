@@ -28,11 +28,11 @@ var files embed.FS
 
 // Config configures the console.
 type Config struct {
-	Door    ops.Door // nil: no authentication
+	Door    ops.Authenticator // nil: no authentication
 	Version string
 	Logger  *slog.Logger
 	Gate    *gate.Gate // limits open streams; default a separate Gate
-	Company *Company   // single sign-on; nil: tokens only
+	Company *OIDC      // single sign-on; nil: tokens only
 }
 
 type server struct {
@@ -41,8 +41,8 @@ type server struct {
 	known  map[string]*ops.Operation
 	pages  map[string]*template.Template
 	frames frames
-	pulse  pulse
-	shared shared
+	pulse  changeNotifier
+	shared pageCache
 	assets string // hash of the style sheet and script, for cache busting
 }
 
@@ -74,16 +74,16 @@ func New(b ops.Backend, cfg Config) http.Handler {
 		"cluster":      {"cluster", (*visit).cluster},
 		"bulk":         {"list_tasks", (*visit).bulk},
 	} {
-		mux.Handle("GET "+Prefix+path, s.visited(p.uses, p.show))
+		mux.Handle("GET "+Prefix+path, s.pageHandler(p.uses, p.show))
 	}
 	for do, a := range actions {
-		mux.Handle("POST "+Prefix+"tasks/{id}/"+do, s.visited(a.uses, func(v *visit) (*page, error) { return v.act(a) }))
+		mux.Handle("POST "+Prefix+"tasks/{id}/"+do, s.pageHandler(a.uses, func(v *visit) (*page, error) { return v.act(a) }))
 	}
 	for path, a := range others {
-		mux.Handle("POST "+Prefix+path, s.visited(a.uses, func(v *visit) (*page, error) { return v.actElsewhere(a) }))
+		mux.Handle("POST "+Prefix+path, s.pageHandler(a.uses, func(v *visit) (*page, error) { return v.actOnResource(a) }))
 	}
-	mux.Handle("POST "+Prefix+"bulk", s.visited("list_tasks", (*visit).doBulk))
-	mux.Handle("POST "+Prefix+"retry", s.visited("retry", (*visit).retryMany))
+	mux.Handle("POST "+Prefix+"bulk", s.pageHandler("list_tasks", (*visit).doBulk))
+	mux.Handle("POST "+Prefix+"retry", s.pageHandler("retry", (*visit).retryMany))
 	mux.HandleFunc("GET "+Prefix+"events", s.events)
 	mux.HandleFunc("GET "+Prefix+"proof", s.proof)
 	mux.HandleFunc("GET "+Prefix+"signin", s.signInPage)
@@ -93,11 +93,11 @@ func New(b ops.Backend, cfg Config) http.Handler {
 		if err := cfg.Company.Check(); err != nil {
 			cfg.Logger.Error("single sign-on (OIDC) is misconfigured; users cannot sign in with it", "layer", "L2", "error", err)
 		}
-		mux.HandleFunc("GET "+companyPath+"company", s.companyAsk)
-		mux.HandleFunc("GET "+companyPath+"back", s.companyAnswers)
+		mux.HandleFunc("GET "+oidcPath+"company", s.oidcLogin)
+		mux.HandleFunc("GET "+oidcPath+"back", s.oidcCallback)
 	}
 	s.serveAssets(mux)
-	mux.Handle(Prefix, s.visited("list_tasks", func(v *visit) (*page, error) {
+	mux.Handle(Prefix, s.pageHandler("list_tasks", func(v *visit) (*page, error) {
 		return nil, problem.NoSuchResource(cut(v.r.URL.Path, 80))
 	}))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -156,12 +156,12 @@ type page struct {
 	Notice *api.Error
 }
 
-// visited returns a handler that authorizes the caller for operation uses and then renders a page.
-func (s *server) visited(uses string, show func(*visit) (*page, error)) http.Handler {
+// pageHandler returns a handler that authorizes the caller for operation uses and then renders a page.
+func (s *server) pageHandler(uses string, show func(*visit) (*page, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, leave, err := s.enter(r, s.known[uses])
 		if err != nil {
-			s.closed(w, r, err)
+			s.deny(w, r, err)
 			return
 		}
 		defer leave()
@@ -199,7 +199,7 @@ func (v *visit) may(name string) error {
 	if v.who.Known != api.KnownToken {
 		return nil
 	}
-	return ops.May(&v.who, v.known[name])
+	return ops.Authorize(&v.who, v.known[name])
 }
 
 // part loads one section of a page, with an authorization check and a timeout.
@@ -211,7 +211,7 @@ func part[T any](v *visit, name string, read func(ctx context.Context) (T, error
 	defer cancel()
 	out, err := read(ctx)
 	if err != nil && ctx.Err() != nil && v.ctx.Err() == nil {
-		return out, problem.NoAnswerInTime(uint64(partLimit / time.Second))
+		return out, problem.RequestTimeout(uint64(partLimit / time.Second))
 	}
 	return out, problem.FromOrNil(err)
 }
@@ -244,8 +244,8 @@ func (s *server) write(w http.ResponseWriter, p *page) {
 	_, _ = w.Write(b.Bytes())
 }
 
-// goTo redirects the browser with 303 See Other.
-func (v *visit) goTo(path string) {
+// redirect redirects the browser with 303 See Other.
+func (v *visit) redirect(path string) {
 	http.Redirect(v.w, v.r, path, http.StatusSeeOther)
 }
 
@@ -291,7 +291,7 @@ func (v *visit) Asked() string {
 	if v.r.Method != http.MethodPost {
 		return ""
 	}
-	return placeOf(v.r)
+	return refererPath(v.r)
 }
 
 // May reports whether the caller may run the named operation.

@@ -40,7 +40,7 @@ func (f *fake) one() api.Task {
 		TaskTxn:  api.TaskTxn{SubmittedBy: evil, RequestDigest: "d1", ApproversNeeded: 2, Rule: evil, ApprovedBy: []api.Consent{{By: evil, At: now}}}}
 }
 
-var errDown = problem.NoAnswerInTime(3)
+var errDown = problem.RequestTimeout(3)
 
 func answer[T any](f *fake, v T) (T, error) {
 	if f.down {
@@ -145,7 +145,7 @@ func (d door) Enter(r *http.Request, o *ops.Operation) (context.Context, func(),
 		return nil, nil, problem.TokenMissing()
 	case "Bearer " + d.token:
 		c := api.Caller{Name: "ann", Known: api.KnownToken, Roles: []string{d.role}}
-		return api.WithCaller(r.Context(), c), func() {}, ops.May(&c, o)
+		return api.WithCaller(r.Context(), c), func() {}, ops.Authorize(&c, o)
 	}
 	return nil, nil, problem.TokenRefused("no such token")
 }
@@ -163,7 +163,7 @@ func ask(h http.Handler, method, path string, form url.Values, header ...string)
 	return w
 }
 
-func open(f *fake, d ops.Door) http.Handler {
+func open(f *fake, d ops.Authenticator) http.Handler {
 	return New(f, Config{Logger: slog.New(slog.NewTextHandler(io.Discard, nil)), Door: d})
 }
 
@@ -179,7 +179,7 @@ var (
 )
 
 // User input is escaped on every page and in every state. No page loads external resources.
-func TestTextStaysText(t *testing.T) {
+func TestUserInputIsEscaped(t *testing.T) {
 	for _, state := range []string{"awaiting_approval", "unknown", "running", "failed", "completed", "ready", "rolling_back"} {
 		h := open(&fake{state: state}, nil)
 		for _, path := range everyPage {
@@ -207,7 +207,7 @@ func TestTextStaysText(t *testing.T) {
 }
 
 // A section that fails to load is shown as unavailable, not as empty.
-func TestNotKnownIsNotNone(t *testing.T) {
+func TestUnavailableIsNotShownAsEmpty(t *testing.T) {
 	h := open(&fake{state: "ready", down: true}, nil)
 	for path, want := range map[string]string{"": "which tasks wait for approval can’t be read", "tasks": "The list of tasks can’t be read", "agents": "The list of agents can’t be read",
 		"reservations": "Handoffs can’t be read", "cluster": "The cluster can’t be read", "tasks/" + id: "The records can’t be read"} {
@@ -234,7 +234,7 @@ func TestCosts(t *testing.T) {
 }
 
 // Only form submissions change state, and they redirect back to the page.
-func TestActing(t *testing.T) {
+func TestTaskForms(t *testing.T) {
 	f := &fake{state: "awaiting_approval"}
 	h := open(f, nil)
 	for do := range actions {
@@ -256,7 +256,7 @@ func TestActing(t *testing.T) {
 }
 
 // Forms also change objects other than tasks, identified by the name in the form.
-func TestActingElsewhere(t *testing.T) {
+func TestNonTaskForms(t *testing.T) {
 	f := &fake{state: "running"}
 	h := open(f, nil)
 	for _, c := range []struct {

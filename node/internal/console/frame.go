@@ -95,13 +95,13 @@ func (f *frames) of(v *visit) *frame {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.last == nil || time.Since(s.last.At) > frameFor {
-		s.last = s.look(v)
+		s.last = s.load(v)
 	}
 	return s.last
 }
 
-// look loads a frame. Other requests share the result, so it ignores cancellation of v's request.
-func (s *slot) look(v *visit) *frame {
+// load loads a frame. Other requests share the result, so it ignores cancellation of v's request.
+func (s *slot) load(v *visit) *frame {
 	of := *v
 	of.ctx = context.WithoutCancel(v.ctx)
 	v = &of
@@ -191,8 +191,8 @@ func failures(v *visit) (list []failure, e *api.Error) {
 	return list, e
 }
 
-// told lists the doctor's checks that already have their own section in needs.
-var told = []string{api.CheckDeadLetters, "execution", "agents"}
+// checksWithOwnSection lists the doctor's checks that already have their own section in needs.
+var checksWithOwnSection = []string{api.CheckDeadLetters, "execution", "agents"}
 
 // sum completes Needs, including its count and its oldest item.
 func (f *frame) sum() {
@@ -206,7 +206,7 @@ func (f *frame) sum() {
 		}
 	}
 	for _, c := range f.Doctor.Checks {
-		if (c.Status == "warn" || c.Status == "fail") && !slices.Contains(told, c.Name) && !strings.HasPrefix(c.Name, "in doubt") {
+		if (c.Status == "warn" || c.Status == "fail") && !slices.Contains(checksWithOwnSection, c.Name) && !strings.HasPrefix(c.Name, "in doubt") {
 			n.Checks = append(n.Checks, c)
 		}
 	}
@@ -222,12 +222,12 @@ func (f *frame) sum() {
 	slices.SortFunc(n.Missing, func(a, b missing) int { return cmp.Compare(a.What, b.What) })
 }
 
-// flying lists the states of unfinished tasks.
-var flying = []string{"unknown", "awaiting_approval", "running", "assigned", "ready", "submitted", "rolling_back"}
+// openStates lists the states of unfinished tasks.
+var openStates = []string{"unknown", "awaiting_approval", "running", "assigned", "ready", "submitted", "rolling_back"}
 
 // Flying returns the number of unfinished tasks.
 func (f *frame) Flying() (n int) {
-	for _, s := range flying {
+	for _, s := range openStates {
 		n += f.Cluster.Tasks[s]
 	}
 	return n

@@ -8,7 +8,7 @@ import (
 )
 
 // Running, retried, stolen and handed-off attempts each get their own timeline segment.
-func TestCourses(t *testing.T) {
+func TestTimelineSegments(t *testing.T) {
 	now := time.Now()
 	over := api.TaskTxn{Handoffs: []api.Handoff{{State: api.HandoffAccepted, From: "ann", To: "bob"}, {State: "refused", From: "bob", To: "cy"}}}
 	for want, x := range map[course]api.Task{
@@ -31,7 +31,7 @@ func TestCourses(t *testing.T) {
 }
 
 // The timeline shows no activity between attempts, or for a task that was never leased.
-func TestNothingIsDrawnOfAnEnd(t *testing.T) {
+func TestTimelineOmitsIdleTime(t *testing.T) {
 	at := func(s int) time.Time { return time.Unix(1000+int64(s), 0) }
 	failed := func(s int) api.Record {
 		return api.Record{Verb: "fail", From: "running", To: "failed", AgentID: "a", Time: at(s), AssignedAt: at(s - 1), StartedAt: at(s - 1)}
@@ -51,7 +51,7 @@ func TestNothingIsDrawnOfAnEnd(t *testing.T) {
 // Updates slow down as the number of distinct open pages grows.
 func TestPace(t *testing.T) {
 	for _, c := range []struct{ pages, rendered, beats int }{{1, 1, 1}, {50, 4, 1}, {8, 8, 1}, {9, 9, 2}, {50, 50, 7}, {1000, 4, 5}} {
-		if p := (&pulse{listeners: c.pages}); p.pace(c.rendered) != c.beats {
+		if p := (&changeNotifier{listeners: c.pages}); p.pace(c.rendered) != c.beats {
 			t.Errorf("%+v wait %d beats", c, p.pace(c.rendered))
 		}
 	}

@@ -25,9 +25,9 @@ const (
 	copiesAsPage = 32
 )
 
-// pulse notifies open pages of changes. One goroutine polls the size of the audit logs. The first
+// changeNotifier notifies open pages of changes. One goroutine polls the size of the audit logs. The first
 // listener starts it and the last one stops it.
-type pulse struct {
+type changeNotifier struct {
 	mu        sync.Mutex
 	listeners int
 	stop      func()        // stops the goroutine and waits for it
@@ -37,7 +37,7 @@ type pulse struct {
 
 // join adds a listener. next returns a channel that is closed at the next change, and the ID of the
 // last change.
-func (p *pulse) join(log *slog.Logger, sizes func(context.Context) uint64, pages *shared) (next func() (<-chan struct{}, string), leave func()) {
+func (p *changeNotifier) join(log *slog.Logger, sizes func(context.Context) uint64, pages *pageCache) (next func() (<-chan struct{}, string), leave func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.listeners++; p.listeners == 1 {
@@ -66,13 +66,13 @@ func (p *pulse) join(log *slog.Logger, sizes func(context.Context) uint64, pages
 
 // pace returns the minimum number of beats until the next notification, given the number of pages
 // rendered for the last one.
-func (p *pulse) pace(rendered int) int {
+func (p *changeNotifier) pace(rendered int) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return (rendered + p.listeners/copiesAsPage + pagesABeat - 1) / pagesABeat
 }
 
-func (p *pulse) run(ctx context.Context, sizes func(context.Context) uint64, pages *shared) {
+func (p *changeNotifier) run(ctx context.Context, sizes func(context.Context) uint64, pages *pageCache) {
 	t := time.NewTicker(beat)
 	defer t.Stop()
 	for last, rested := sizes(ctx), 0; ; {

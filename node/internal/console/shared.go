@@ -17,38 +17,38 @@ const momentHeader = "Quorate-Moment"
 // rendered per request.
 const maxShared = 64
 
-// shared caches the pages rendered since the last change notification. Browsers that show the same
+// pageCache caches the pages rendered since the last change notification. Browsers that show the same
 // page reload it together and share one rendering. A normal page load bypasses the cache.
-type shared struct {
+type pageCache struct {
 	mu     sync.Mutex
 	moment string // ID of the last notification; empty without listeners
-	pages  map[string]*copied
+	pages  map[string]*cachedResponse
 	made   int // pages rendered since that notification
 }
 
 // begin resets the cache for a new notification.
-func (s *shared) begin(moment string) {
+func (s *pageCache) begin(moment string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.moment, s.pages, s.made = moment, map[string]*copied{}, 0
+	s.moment, s.pages, s.made = moment, map[string]*cachedResponse{}, 0
 }
 
 // rendered returns the number of pages rendered since the last notification.
-func (s *shared) rendered() int {
+func (s *pageCache) rendered() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.made
 }
 
 // forget clears the cached pages after a change.
-func (s *shared) forget() {
+func (s *pageCache) forget() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	clear(s.pages)
 }
 
 // of returns the cache entry for a live reload, or nil if the request must be rendered separately.
-func (s *shared) of(r *http.Request, who api.Caller) *copied {
+func (s *pageCache) of(r *http.Request, who api.Caller) *cachedResponse {
 	moment := r.Header.Get(momentHeader)
 	if r.Method != http.MethodGet || moment == "" {
 		return nil
@@ -68,15 +68,15 @@ func (s *shared) of(r *http.Request, who api.Caller) *copied {
 		if s.made++; len(s.pages) >= maxShared {
 			return nil
 		}
-		c = &copied{}
+		c = &cachedResponse{}
 		s.pages[key] = c
 	}
 	return c
 }
 
-// copied is a response shared by several requests. The first request renders it while the others
+// cachedResponse is a response shared by several requests. The first request renders it while the others
 // wait.
-type copied struct {
+type cachedResponse struct {
 	once   sync.Once
 	header http.Header
 	status int
@@ -84,13 +84,13 @@ type copied struct {
 	body   bytes.Buffer
 }
 
-func (c *copied) Header() http.Header         { return c.header }
-func (c *copied) WriteHeader(status int)      { c.status = status }
-func (c *copied) Write(b []byte) (int, error) { return c.body.Write(b) }
+func (c *cachedResponse) Header() http.Header         { return c.header }
+func (c *cachedResponse) WriteHeader(status int)      { c.status = status }
+func (c *cachedResponse) Write(b []byte) (int, error) { return c.body.Write(b) }
 
 // answer writes the shared response, calling serve once to render it. Rendering ignores
 // cancellation of the first request.
-func (c *copied) answer(w http.ResponseWriter, r *http.Request, serve http.HandlerFunc) {
+func (c *cachedResponse) answer(w http.ResponseWriter, r *http.Request, serve http.HandlerFunc) {
 	c.once.Do(func() {
 		c.header, c.status = http.Header{}, http.StatusOK
 		serve(c, r.WithContext(context.WithoutCancel(r.Context())))

@@ -14,7 +14,7 @@ import (
 // Open pages share a rendering if they have the same update, view and permissions. A newly opened
 // page gets a fresh one.
 func TestSharedPages(t *testing.T) {
-	var s shared
+	var s pageCache
 	var made atomic.Int32
 	ask := func(moment, path string, who api.Caller) string {
 		r := httptest.NewRequest("GET", path, nil)

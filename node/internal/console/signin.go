@@ -25,19 +25,19 @@ func (s *server) enter(r *http.Request, o *ops.Operation) (ctx context.Context, 
 		return r.Context(), func() {}, nil
 	}
 	if c, err := r.Cookie(cookie); err == nil && r.Header.Get("Authorization") == "" {
-		r = bearing(r, c.Value)
+		r = withBearer(r, c.Value)
 	}
 	return s.cfg.Door.Enter(r, o)
 }
 
-func bearing(r *http.Request, token string) *http.Request {
+func withBearer(r *http.Request, token string) *http.Request {
 	r = r.Clone(r.Context())
 	r.Header.Set("Authorization", "Bearer "+token)
 	return r
 }
 
-// closed responds to a request that failed authentication or authorization.
-func (s *server) closed(w http.ResponseWriter, r *http.Request, err error) {
+// deny responds to a request that failed authentication or authorization.
+func (s *server) deny(w http.ResponseWriter, r *http.Request, err error) {
 	e := problem.From(err)
 	_, had := r.Cookie(cookie)
 	switch {
@@ -50,7 +50,7 @@ func (s *server) closed(w http.ResponseWriter, r *http.Request, err error) {
 	default:
 		back := r.URL.RequestURI()
 		if r.Method != http.MethodGet {
-			back = placeOf(r)
+			back = refererPath(r)
 		}
 		if had != nil {
 			e = nil // no cookie is not an error
@@ -62,7 +62,7 @@ func (s *server) closed(w http.ResponseWriter, r *http.Request, err error) {
 type signIn struct {
 	Back    string
 	Problem *api.Error
-	Company *Company // nil without single sign-on
+	Company *OIDC // nil without single sign-on
 }
 
 // safe returns path if it is a valid redirect target within the console, and the home page
@@ -74,8 +74,8 @@ func safe(path string) string {
 	return path
 }
 
-// placeOf returns the page from which a form was posted.
-func placeOf(r *http.Request) string {
+// refererPath returns the page from which a form was posted.
+func refererPath(r *http.Request) string {
 	_, rest, _ := strings.Cut(r.Referer(), "://")
 	_, path, _ := strings.Cut(rest, "/")
 	return safe("/" + path)
@@ -90,7 +90,7 @@ func (s *server) signIn(w http.ResponseWriter, r *http.Request) {
 	token, back := strings.Join(strings.Fields(r.PostFormValue("token")), ""), safe(r.PostFormValue("back"))
 	err := error(problem.TokenMissing())
 	if token != "" && len(token) <= maxToken {
-		r := bearing(r, token)
+		r := withBearer(r, token)
 		if s.cfg.Door == nil {
 			err = nil
 		} else if _, leave, e := s.cfg.Door.Enter(r, s.known["list_tasks"]); e != nil {
@@ -104,15 +104,15 @@ func (s *server) signIn(w http.ResponseWriter, r *http.Request) {
 		s.notSignedIn(w, back, err)
 		return
 	}
-	keep(w, r, token, tokenFor)
+	setTokenCookie(w, r, token, tokenFor)
 	http.Redirect(w, r, back, http.StatusSeeOther)
 }
 
 // tokenFor is the cookie lifetime of a token that the user entered.
 const tokenFor = 30 * 24 * time.Hour
 
-// keep sets the token cookie.
-func keep(w http.ResponseWriter, r *http.Request, token string, d time.Duration) {
+// setTokenCookie sets the token cookie.
+func setTokenCookie(w http.ResponseWriter, r *http.Request, token string, d time.Duration) {
 	http.SetCookie(w, &http.Cookie{Name: cookie, Value: token, Path: Prefix, HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: byTLS(r), MaxAge: int(d / time.Second)})
 }
 

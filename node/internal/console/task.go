@@ -45,7 +45,7 @@ func (v *visit) task() (*page, error) {
 	x.Thread = threadOf(&t, p.Records, v.now, v.r.URL.Query().Get("scale") == "steps")
 	failed := false
 	for _, r := range slices.Backward(p.Records) {
-		s := tell(r)
+		s := describeRecord(r)
 		if !failed && strings.HasPrefix(r.Detail, digested) { // the task has the text of its latest error
 			failed, s.Quote = true, t.LastError
 		}
@@ -92,7 +92,7 @@ func heading(t *api.Task) string {
 }
 
 // Open reports whether the task is unfinished.
-func (x taskPage) Open() bool { return slices.Contains(flying, x.State) }
+func (x taskPage) Open() bool { return slices.Contains(openStates, x.State) }
 
 // Missing returns the number of approvals that are still needed.
 func (x taskPage) Missing() int { return x.ApproversNeeded - len(x.ApprovedBy) }
@@ -136,7 +136,7 @@ var people = []string{"submit", "approve", "reject", "resolve", "cancel", "retry
 // digested is the prefix of a detail that contains an error's hash instead of its text.
 const digested = "error sha256:"
 
-func tell(r api.Record) sentence {
+func describeRecord(r api.Record) sentence {
 	s, ok := sentences[r.Verb]
 	if !ok {
 		s[0] = strings.ReplaceAll(r.Verb, "_", " ")

@@ -94,7 +94,7 @@ type group struct {
 
 // groups lists the state tabs of the task list.
 var groups = []group{
-	{"in flight", "", flying},
+	{"in flight", "", openStates},
 	{"running", "running", []string{"running", "assigned"}},
 	{"waiting", "ready", []string{"ready", "submitted"}},
 	{"to approve", "awaiting_approval", []string{"awaiting_approval"}},
@@ -117,9 +117,9 @@ func (v *visit) tasks() (*page, error) {
 		return nil, nil // add has redirected the browser
 	}
 	if l.Unknown == "" {
-		l.Unknown = stray(q, "cursor")
+		l.Unknown = unknownParam(q, "cursor")
 	}
-	f := choose(q)
+	f := taskFilter(q)
 	v.lead(&l, q)
 	l.Kept, l.Flying = hidden(q), q.Get("state") == ""
 	p, e := part(v, "list_tasks", func(ctx context.Context) (api.TaskPage, error) { return v.b.Tasks(ctx, f) })
@@ -128,7 +128,7 @@ func (v *visit) tasks() (*page, error) {
 	}
 	l.Tasks, l.Err = p.Tasks, e
 	if l.Flying && f.Cursor == "" {
-		slices.SortStableFunc(l.Tasks, func(a, b api.Task) int { return slices.Index(flying, a.State) - slices.Index(flying, b.State) })
+		slices.SortStableFunc(l.Tasks, func(a, b api.Task) int { return slices.Index(openStates, a.State) - slices.Index(openStates, b.State) })
 	}
 	l.Axis = axisFor(v.now, l.Tasks)
 	for i := range l.Tasks {
@@ -148,8 +148,8 @@ func (v *visit) tasks() (*page, error) {
 	return &page{Name: "tasks", View: "tasks", Title: "Tasks", Body: l}, nil
 }
 
-// stray returns the first unknown query parameter as name:value, or "".
-func stray(q url.Values, also ...string) string {
+// unknownParam returns the first unknown query parameter as name:value, or "".
+func unknownParam(q url.Values, also ...string) string {
 	for _, name := range slices.Sorted(maps.Keys(q)) {
 		if name != "state" && name != "add" && !slices.Contains(filters, name) && !slices.Contains(also, name) {
 			return name + ":" + q.Get(name)
@@ -170,8 +170,8 @@ func kept(q url.Values, without, state string) []string {
 	return out
 }
 
-// choose converts query parameters into a task filter.
-func choose(q url.Values) api.TaskFilter {
+// taskFilter converts query parameters into a task filter.
+func taskFilter(q url.Values) api.TaskFilter {
 	f := api.TaskFilter{AgentID: q.Get("agent"), SessionID: q.Get("session"), FleetID: q.Get("fleet"), Cursor: q.Get("cursor")}
 	if can := q.Get("can"); can != "" {
 		f.Action, f.Target, _ = strings.Cut(can, ":")
@@ -237,7 +237,7 @@ func (v *visit) add(text string) (unknown string) {
 	} else {
 		return text
 	}
-	v.goTo(Prefix + "tasks?" + q.Encode())
+	v.redirect(Prefix + "tasks?" + q.Encode())
 	return ""
 }
 
@@ -245,18 +245,18 @@ func (v *visit) add(text string) (unknown string) {
 func (v *visit) jump(text string) error {
 	switch {
 	case taskID.MatchString(text):
-		v.goTo(link("tasks/" + text))
+		v.redirect(link("tasks/" + text))
 	case strings.Contains(text, "/"):
-		v.goTo(link("reservations", "path", text))
+		v.redirect(link("reservations", "path", text))
 	case strings.Contains(text, ":"):
-		v.goTo(link("tasks", "can", text, "state", "all"))
+		v.redirect(link("tasks", "can", text, "state", "all"))
 	case text == "":
-		v.goTo(link("tasks"))
+		v.redirect(link("tasks"))
 	default:
 		if _, e := part(v, "get_agent", func(ctx context.Context) (api.Agent, error) { return v.b.Agent(ctx, text) }); e != nil {
 			return problem.NoSuchResource(cut(text, 80))
 		}
-		v.goTo(link("agents/" + pathPart(text)))
+		v.redirect(link("agents/" + pathPart(text)))
 	}
 	return nil
 }

@@ -83,7 +83,7 @@ func threadOf(t *api.Task, records []api.Record, now time.Time, steps bool) thre
 		d.take(r)
 	}
 	end := now
-	if t.CompletedAt != nil && !slices.Contains(flying, t.State) {
+	if t.CompletedAt != nil && !slices.Contains(openStates, t.State) {
 		end = *t.CompletedAt
 	}
 	switch {
@@ -92,7 +92,7 @@ func threadOf(t *api.Task, records []api.Record, now time.Time, steps bool) thre
 	case t.State == "awaiting_approval":
 		d.kind = "ask"
 		d.until(end)
-	case slices.Contains(flying, t.State):
+	case slices.Contains(openStates, t.State):
 		d.until(end)
 	}
 	d.place()

@@ -17,7 +17,7 @@ import (
 
 // parse parses the templates. Each page combines the frame with its own template.
 func parse() map[string]*template.Template {
-	base := template.New("").Funcs(words)
+	base := template.New("").Funcs(templateFuncs)
 	read := func(t *template.Template, name string) *template.Template {
 		b, _ := files.ReadFile("ui/" + name + ".html") // embedded
 		return template.Must(t.Parse(between.ReplaceAllString(string(b), "$1")))
@@ -34,7 +34,7 @@ func parse() map[string]*template.Template {
 // thousands of DOM nodes to a long list.
 var between = regexp.MustCompile(`\s*\n\s*(</?(?:td|th|tr|thead|tbody|table|li|ol|ul|dt|dl)\b)`)
 
-var words = template.FuncMap{
+var templateFuncs = template.FuncMap{
 	"age":    func(now, t time.Time) string { return span(now.Sub(t)) },
 	"secs":   func(s float64) string { return span(time.Duration(s * float64(time.Second))) },
 	"clock":  func(t time.Time) string { return t.UTC().Format("15:04:05") },

@@ -40,12 +40,12 @@ func (n *Credentials) PutBudget(ctx context.Context, in api.Budget) (api.Budget,
 		return api.Budget{}, err
 	}
 	b.Millis = n.LedgerMillis()
-	return shownBudget(&b.Budget), nil
+	return budgetToAPI(&b.Budget), nil
 }
 
 func checkBudget(in *api.Budget) error {
 	switch {
-	case in.Name == "" || len(in.Name) > maxNameBytes || strings.Trim(in.Name, nameLetters) != "" || strings.Trim(in.Name, ".") == "":
+	case in.Name == "" || len(in.Name) > maxNameBytes || strings.Trim(in.Name, nameChars) != "" || strings.Trim(in.Name, ".") == "":
 		return problem.InvalidBudget("name %.80q must be 1 to %d letters, digits, dots, hyphens or underscores", in.Name, maxNameBytes)
 	case in.Calls == 0 && in.Tokens == 0 && in.Money == 0 && in.Open == 0:
 		return problem.InvalidBudget("a budget needs a limit: calls_per_minute, tokens_per_day, money_per_day or calls_at_once")
@@ -94,7 +94,7 @@ func (n *Credentials) budgetsHere(ctx context.Context, _ none) (api.BudgetList, 
 	n.Control.View(func(c *ledger.Control) {
 		shares := c.Shares()
 		for _, b := range c.Budgets() {
-			v := shownBudget(b)
+			v := budgetToAPI(b)
 			for _, s := range shares {
 				if s.Budget == b.Name && s.Window == s.Meter.Window(now) && b.Limits[s.Meter] > 0 {
 					v.Use = append(v.Use, use(b, s))
@@ -117,7 +117,7 @@ func use(b *ledger.Budget, s *ledger.Share) api.BudgetUse {
 	return u
 }
 
-func shownBudget(b *ledger.Budget) api.Budget {
+func budgetToAPI(b *ledger.Budget) api.Budget {
 	at := time.UnixMilli(b.Millis).UTC()
 	return api.Budget{Name: b.Name, Credential: b.Credential, FleetID: b.Fleet, Agent: b.Agent, Each: b.Each, Calls: b.Limits[ledger.MeterCalls], Tokens: b.Limits[ledger.MeterTokens],
 		Money: float64(b.Limits[ledger.MeterNano]) / nano, Open: b.Limits[ledger.MeterOpen], By: b.By, PutAt: &at}

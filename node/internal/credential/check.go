@@ -22,11 +22,11 @@ const (
 	maxAgents      = 64 // agent ID patterns
 )
 
-// nameLetters are the characters allowed in a name, which appears in URL paths.
-const nameLetters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_."
+// nameChars are the characters allowed in a name, which appears in URL paths.
+const nameChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_."
 
 func check(in *api.NewCredential) error {
-	if err := checkPlace(in); err != nil {
+	if err := checkTarget(in); err != nil {
 		return err
 	}
 	switch {
@@ -66,17 +66,17 @@ func check(in *api.NewCredential) error {
 	return nil
 }
 
-// checkPlace validates and normalizes the name, origin, CA, header and secret. Its errors never
+// checkTarget validates and normalizes the name, origin, CA, header and secret. Its errors never
 // include the secret.
-func checkPlace(in *api.NewCredential) error {
-	if in.Name == "" || len(in.Name) > maxNameBytes || strings.Trim(in.Name, nameLetters) != "" || strings.Trim(in.Name, ".") == "" {
+func checkTarget(in *api.NewCredential) error {
+	if in.Name == "" || len(in.Name) > maxNameBytes || strings.Trim(in.Name, nameChars) != "" || strings.Trim(in.Name, ".") == "" {
 		return problem.InvalidCredential("name %.80q must be 1 to %d letters, digits, dots, hyphens or underscores", in.Name, maxNameBytes)
 	}
 	u, err := url.Parse(in.Origin)
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.User != nil || strings.TrimSuffix(u.Path, "/")+u.RawQuery+u.Fragment != "" {
 		return problem.InvalidCredential("origin must have the form https://HOST; put paths in allow and the secret in header")
 	}
-	if u.Scheme == "http" && !named(u.Hostname()) {
+	if u.Scheme == "http" && !isIPOrLocalhost(u.Hostname()) {
 		return problem.InvalidCredential("http://%s would send the secret unencrypted; use https, or an IP address or localhost for a host you control", u.Host)
 	}
 	in.Origin = u.Scheme + "://" + strings.ToLower(u.Host)
@@ -87,7 +87,7 @@ func checkPlace(in *api.NewCredential) error {
 		return err
 	}
 	in.Secret = strings.TrimSpace(in.Secret)
-	if len(in.Secret) > maxSecretBytes || !plain(in.Secret) {
+	if len(in.Secret) > maxSecretBytes || !printableASCII(in.Secret) {
 		return problem.InvalidCredential("the secret must be one line of printable ASCII, at most %d bytes long", maxSecretBytes)
 	}
 	return nil
@@ -99,28 +99,28 @@ func Header(text string) (string, error) {
 	name, value, _ := strings.Cut(text, ":")
 	value = strings.TrimSpace(value)
 	name = http.CanonicalHeaderKey(strings.TrimSpace(name))
-	if name == "" || strings.Trim(name, headerLetters) != "" || !plain(value) || strings.Count(value, api.SecretMark) != 1 {
+	if name == "" || strings.Trim(name, headerChars) != "" || !printableASCII(value) || strings.Count(value, api.SecretMark) != 1 {
 		return "", problem.InvalidCredential("header must have the form `NAME: VALUE`, with exactly one %s as the placeholder for the secret", api.SecretMark)
 	}
-	if slices.Contains(unfit, name) {
+	if slices.Contains(reservedHeaders, name) {
 		return "", problem.InvalidCredential("header %s is reserved for the HTTP transport and cannot carry a secret", name)
 	}
 	return name + ": " + value, nil
 }
 
-// headerLetters are the header name characters that all servers handle consistently.
-const headerLetters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-"
+// headerChars are the header name characters that all servers handle consistently.
+const headerChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-"
 
-// plain reports whether s contains only printable ASCII.
-func plain(s string) bool {
+// printableASCII reports whether s contains only printable ASCII.
+func printableASCII(s string) bool {
 	return !strings.ContainsFunc(s, func(c rune) bool { return c < ' ' || c > '~' })
 }
 
-// unfit lists the transport headers, which cannot carry a secret.
-var unfit = []string{"Connection", "Content-Length", "Content-Type", "Expect", "Host", "Keep-Alive", "Proxy-Authorization", "Proxy-Connection", "Te", "Trailer", "Transfer-Encoding", "Upgrade"}
+// reservedHeaders lists the transport headers, which cannot carry a secret.
+var reservedHeaders = []string{"Connection", "Content-Length", "Content-Type", "Expect", "Host", "Keep-Alive", "Proxy-Authorization", "Proxy-Connection", "Te", "Trailer", "Transfer-Encoding", "Upgrade"}
 
-// named reports whether host is an IP address or localhost.
-func named(host string) bool {
+// isIPOrLocalhost reports whether host is an IP address or localhost.
+func isIPOrLocalhost(host string) bool {
 	_, err := netip.ParseAddr(host)
 	return err == nil || host == "localhost"
 }

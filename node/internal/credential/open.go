@@ -55,7 +55,7 @@ func (n *Credentials) Find(ctx context.Context, name string) (*Open, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, catchUp)
 	defer cancel()
-	_ = n.CaughtUp(ctx, spec.ControlShard) // on failure, the lookup below reports not found
+	_ = n.WaitCaughtUp(ctx, spec.ControlShard) // on failure, the lookup below reports not found
 	if x := (*n.all.Load())[name]; x != nil {
 		return x, nil
 	}
@@ -86,11 +86,11 @@ func (n *Credentials) secret(x *Open) (string, error) {
 	r := n.ring.Now()
 	key, ok := r.Find(x.Key)
 	if !ok {
-		return "", problem.CredentialSealed(x.Name)
+		return "", problem.CredentialUndecryptable(x.Name)
 	}
 	b, err := key.Open(x.Sealed, purpose(x.Credential))
 	if err != nil {
-		return "", problem.CredentialSealed(x.Name)
+		return "", problem.CredentialUndecryptable(x.Name)
 	}
 	s := string(b)
 	x.secret.Store(&s)

@@ -40,7 +40,7 @@ func parsePrice(s string) (p price, ok bool) {
 // matches model.
 func (o *Open) Cost(model string, in, out, cached, written uint64) uint64 {
 	for _, p := range o.prices {
-		if fits(p.model, model) {
+		if matchWildcard(p.model, model) {
 			return in*p.in + out*p.out + cached*p.cached + written*p.written
 		}
 	}

@@ -26,9 +26,9 @@ type Credentials struct {
 	budgets atomic.Pointer[[]*ledger.Budget]
 }
 
-// resealEvery is how often the control shard leader looks for secrets encrypted with an old cluster
+// reencryptInterval is how often the control shard leader looks for secrets encrypted with an old cluster
 // key.
-const resealEvery = 500 * time.Millisecond
+const reencryptInterval = 500 * time.Millisecond
 
 // New returns the credential service of r's node and registers its RPC handlers.
 func New(r *route.Router, ring *keyring.Ring) *Credentials {
@@ -44,7 +44,7 @@ func New(r *route.Router, ring *keyring.Ring) *Credentials {
 // Run starts the loop that re-encrypts secrets after a key rotation.
 func (n *Credentials) Run() {
 	if n.ring != nil {
-		n.Loop(func() { n.Every(resealEvery, n.reseal) })
+		n.Loop(func() { n.Every(reencryptInterval, n.reencrypt) })
 	}
 }
 
@@ -89,7 +89,7 @@ func (n *Credentials) Put(ctx context.Context, in api.NewCredential) (api.Creden
 	key := n.ring.Now().Keys[0]
 	secret := in.Secret
 	if secret == "" {
-		if err := n.CaughtUp(ctx, spec.ControlShard); err != nil {
+		if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 			return none, problem.From(err)
 		}
 		old := (*n.all.Load())[in.Name]
@@ -106,7 +106,7 @@ func (n *Credentials) Put(ctx context.Context, in api.NewCredential) (api.Creden
 		return none, err
 	}
 	c.Millis = n.LedgerMillis()
-	return shown(&c.Credential), nil
+	return credentialToAPI(&c.Credential), nil
 }
 
 // Remove deletes a credential. New calls can no longer use it.
@@ -145,7 +145,7 @@ func (n *Credentials) listHere(ctx context.Context, _ none) (api.CredentialList,
 	}
 	out := api.CredentialList{Credentials: []api.Credential{}}
 	for _, x := range *n.all.Load() {
-		v := shown(x.Credential)
+		v := credentialToAPI(x.Credential)
 		if _, err := n.secret(x); err != nil {
 			v.Problem = err.Error()
 		}
@@ -168,7 +168,7 @@ func (n *Credentials) Get(ctx context.Context, name string) (api.Credential, err
 	return list.Credentials[i], nil
 }
 
-func shown(x *ledger.Credential) api.Credential {
+func credentialToAPI(x *ledger.Credential) api.Credential {
 	v := api.Credential{Name: x.Name, Origin: x.Origin, Header: x.Header, Allow: x.Allow, FleetID: x.Fleet, Agents: x.Agents, While: api.WhileTask, Prices: x.Prices, CA: x.CA,
 		PutBy: x.By, PutAt: time.UnixMilli(x.Millis).UTC()}
 	if x.Registered {
@@ -177,9 +177,9 @@ func shown(x *ledger.Credential) api.Credential {
 	return v
 }
 
-// reseal re-encrypts secrets with the current signing key. It runs only on the control shard
+// reencrypt re-encrypts secrets with the current signing key. It runs only on the control shard
 // leader. All members have a key before it becomes the signing key.
-func (n *Credentials) reseal() {
+func (n *Credentials) reencrypt() {
 	if leader, _ := n.Leaders.Of(spec.ControlShard); leader != n.ID.RaftID {
 		return
 	}

@@ -35,15 +35,15 @@ func (r *rule) allows(method string, parts []string) bool {
 		if want == "**" {
 			return true
 		}
-		if i == len(parts) || !fits(want, parts[i]) {
+		if i == len(parts) || !matchWildcard(want, parts[i]) {
 			return false
 		}
 	}
 	return len(parts) == len(r.parts)
 }
 
-// fits reports whether s matches pattern, in which one * matches any characters.
-func fits(pattern, s string) bool {
+// matchWildcard reports whether s matches pattern, in which one * matches any characters.
+func matchWildcard(pattern, s string) bool {
 	before, after, star := strings.Cut(pattern, "*")
 	if !star {
 		return pattern == s

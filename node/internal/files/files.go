@@ -217,7 +217,7 @@ func (f FS) Lock(path string) (io.Closer, error) {
 	if f.FS != nil {
 		c, err := f.FS.Lock(path)
 		if err != nil {
-			return nil, notLocked(err)
+			return nil, lockError(err)
 		}
 		return c, nil
 	}
@@ -227,13 +227,13 @@ func (f FS) Lock(path string) (io.Closer, error) {
 	}
 	if err := syscall.Flock(int(x.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		x.Close()
-		return nil, notLocked(err)
+		return nil, lockError(err)
 	}
 	return x, nil
 }
 
-// notLocked distinguishes a lock that is already held (ErrLocked) from other locking failures.
-func notLocked(err error) error {
+// lockError distinguishes a lock that is already held (ErrLocked) from other locking failures.
+func lockError(err error) error {
 	var errno syscall.Errno
 	switch {
 	case !errors.As(err, &errno), errno == syscall.EAGAIN, errno == syscall.EACCES: // fcntl may report a held lock as EACCES
@@ -257,7 +257,7 @@ func (f FS) OpenReadWrite(path string) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &brought{x, f, path}, nil
+	return &vfsFile{x, f, path}, nil
 }
 
 type onDisk struct{ *os.File }
@@ -271,16 +271,16 @@ func (x onDisk) Size() (int64, error) {
 	return st.Size(), nil
 }
 
-// brought adapts a vfs.File, which cannot be truncated. Truncate rewrites the file and must not run
+// vfsFile adapts a vfs.File, which cannot be truncated. Truncate rewrites the file and must not run
 // concurrently with other methods.
-type brought struct {
+type vfsFile struct {
 	vfs.File
 	fs   FS
 	path string
 }
 
 // Size implements File.
-func (x *brought) Size() (int64, error) {
+func (x *vfsFile) Size() (int64, error) {
 	st, err := x.Stat()
 	if err != nil {
 		return 0, err
@@ -289,12 +289,12 @@ func (x *brought) Size() (int64, error) {
 }
 
 // WriteAt implements File.
-func (x *brought) WriteAt(b []byte, at int64) (int, error) {
+func (x *vfsFile) WriteAt(b []byte, at int64) (int, error) {
 	return x.File.WriteAt(slices.Clone(b), at) // a vfs.File may modify the buffer
 }
 
 // Truncate implements File.
-func (x *brought) Truncate(size int64) error {
+func (x *vfsFile) Truncate(size int64) error {
 	b := make([]byte, size)
 	if n, err := x.ReadAt(b, 0); err != nil && !(errors.Is(err, io.EOF) && int64(n) == size) {
 		return err

@@ -149,7 +149,7 @@ func TestWhyNotLocked(t *testing.T) {
 		{syscall.ENOLCK, false, "gives no locks"},
 		{&os.PathError{Op: "flock", Path: "LOCK", Err: syscall.ENOSYS}, false, "can't be locked"},
 	} {
-		if err := notLocked(x.err); errors.Is(err, ErrLocked) != x.locked || !errors.Is(err, x.err) || !strings.Contains(err.Error(), x.want) {
+		if err := lockError(x.err); errors.Is(err, ErrLocked) != x.locked || !errors.Is(err, x.err) || !strings.Contains(err.Error(), x.want) {
 			t.Errorf("%v: %v", x.err, err)
 		}
 	}

@@ -11,9 +11,9 @@ const (
 	// ballotRounds is the number of rounds (2 s at 200 ms) after which an incomplete bootstrap is
 	// aborted, which frees its members for another one.
 	ballotRounds = 10
-	// restRounds is the maximum random backoff after an abort, in rounds. It keeps two coordinators
+	// maxBackoffRounds is the maximum random backoff after an abort, in rounds. It keeps two coordinators
 	// that need the same members from colliding forever.
-	restRounds = 5
+	maxBackoffRounds = 5
 	// askRounds is the interval, in rounds, at which an idle node asks the others whether they
 	// belong to a cluster. Gossip carries this too, but only as a hint.
 	askRounds = 5
@@ -53,7 +53,7 @@ type core struct {
 	ballot  *ballot
 	free    map[uint64]int // "free" responses per raft ID since this node started
 	held    int            // rounds that a single-node bootstrap has waited
-	rest    int            // rounds to wait before the next ballot
+	backoff int            // rounds to wait before the next ballot
 	rounds  int
 	fatal   error  // bootstrap cannot continue
 	waiting string // human-readable status

@@ -128,7 +128,7 @@ func (f *Former) Run(ctx context.Context) (Outcome, error) {
 		if _, done, _ := f.result(); done {
 			continue
 		}
-		if time.Since(told) > tellEvery {
+		if time.Since(told) > logInterval {
 			told = time.Now()
 			f.cfg.Logger.Info("no cluster yet", "layer", "L5", "waits_for", f.Waiting(), "seeds_without_answer", strings.Join(silent, ","))
 		}
@@ -143,8 +143,8 @@ func (f *Former) Run(ctx context.Context) (Outcome, error) {
 	}
 }
 
-// tellEvery is the interval between log messages while the node has no cluster.
-const tellEvery = 5 * time.Second
+// logInterval is the interval between log messages while the node has no cluster.
+const logInterval = 5 * time.Second
 
 // silent returns the seeds to wait for. The wait normally ends after Patience. A single-node
 // bootstrap that has reached none of its seeds waits indefinitely, because it would create a

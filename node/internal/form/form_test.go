@@ -197,7 +197,7 @@ func TestReusedNodeIDIsRefused(t *testing.T) {
 	}
 }
 
-func TestWaitingSaysForWhat(t *testing.T) {
+func TestWaitingReportsReason(t *testing.T) {
 	tw := newTown(t)
 	r := tw.start(t.TempDir(), "n1", 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)

@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// Refound generates the identities of a new cluster with known members, in order. The cluster ID
+// NewIdentities generates the identities of a new cluster with known members, in order. The cluster ID
 // and all raft IDs are new. avoid lists raft IDs that must not be used.
-func Refound(cluster string, shards uint32, members []Voter, avoid []uint64) ([]Identity, error) {
+func NewIdentities(cluster string, shards uint32, members []Voter, avoid []uint64) ([]Identity, error) {
 	if len(members) == 0 || len(members) > MaxVoters {
 		return nil, fmt.Errorf("form: %d members, want 1 to %d", len(members), MaxVoters)
 	}

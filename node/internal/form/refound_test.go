@@ -4,8 +4,8 @@ import "testing"
 
 func TestRefound(t *testing.T) {
 	members := []Voter{{NodeID: "a", PeerAddr: "h:1"}, {NodeID: "b", PeerAddr: "h:2"}}
-	ids, err := Refound("q", 3, members, nil)
-	again, _ := Refound("q", 3, members, nil)
+	ids, err := NewIdentities("q", 3, members, nil)
+	again, _ := NewIdentities("q", 3, members, nil)
 	if err != nil || len(ids) != 2 || ids[0].ClusterID.IsZero() || ids[0].ClusterID != ids[1].ClusterID || ids[0].RaftID == ids[1].RaftID {
 		t.Fatalf("%+v, %v", ids, err)
 	}
@@ -16,7 +16,7 @@ func TestRefound(t *testing.T) {
 		t.Error("the caller's members were changed")
 	}
 	for what, bad := range map[string][]Voter{"none": nil, "twice": {{NodeID: "a"}, {NodeID: "a"}}, "no name": {{PeerAddr: "h:1"}}, "too many": make([]Voter, MaxVoters+1)} {
-		if _, err := Refound("q", 3, bad, nil); err == nil {
+		if _, err := NewIdentities("q", 3, bad, nil); err == nil {
 			t.Errorf("%s: accepted", what)
 		}
 	}

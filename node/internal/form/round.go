@@ -30,15 +30,15 @@ func (c *core) round(all []Candidate, silent ...string) []request {
 	case c.me.Promise != nil:
 		return c.inquire(view)
 	case c.ballot != nil:
-		return c.press(view)
+		return c.continueBallot(view)
 	}
 	if asks := c.askFormed(view); len(asks) > 0 {
 		c.waiting = "joining the cluster of " + asks[0].addr
 		return asks
 	}
 	c.describe(view)
-	if c.rest > 0 {
-		c.rest--
+	if c.backoff > 0 {
+		c.backoff--
 		return nil
 	}
 	if set := c.founders(view); set != nil {
@@ -107,8 +107,8 @@ func (c *core) prepares() []request {
 	return out
 }
 
-// press continues a bootstrap, or aborts it if it takes too long or the candidates have changed.
-func (c *core) press(view []Candidate) []request {
+// continueBallot continues a bootstrap, or aborts it if it takes too long or the candidates have changed.
+func (c *core) continueBallot(view []Candidate) []request {
 	b := c.ballot
 	b.age++
 	c.waiting = fmt.Sprintf("promises: %d of %d nodes agreed to form the cluster", len(b.yes), len(b.promise.Voters))
@@ -126,8 +126,8 @@ func (c *core) press(view []Candidate) []request {
 func (c *core) abort() []request {
 	p := c.ballot.promise
 	c.ballot = nil
-	c.rest = 1 + c.jitter(restRounds)
-	return c.tell(releaseKind, &p)
+	c.backoff = 1 + c.jitter(maxBackoffRounds)
+	return c.announce(releaseKind, &p)
 }
 
 // commit commits the bootstrap. The commit point is the durable write of this node's identity.
@@ -136,11 +136,11 @@ func (c *core) commit() []request {
 	if !c.become(p.ClusterID, p.Shards, p.Voters, false) {
 		return nil
 	}
-	return c.tell(commitKind, &p)
+	return c.announce(commitKind, &p)
 }
 
-// tell returns requests that announce the decision to the other founders.
-func (c *core) tell(kind string, p *Promise) []request {
+// announce returns requests that announce the decision to the other founders.
+func (c *core) announce(kind string, p *Promise) []request {
 	var out []request
 	for _, v := range p.Voters {
 		if v.RaftID != c.me.RaftID {
@@ -260,7 +260,7 @@ func (c *core) learn(q, r *message) []request {
 			return c.join(r)
 		}
 	case r.Kind == abortedKind && r.From == p.Coordinator && r.ClusterID == p.ClusterID:
-		c.rest = c.jitter(restRounds)
+		c.backoff = c.jitter(maxBackoffRounds)
 		c.promiseTo(nil)
 	}
 	return nil

@@ -30,7 +30,7 @@ func TestSeedsComeBeforeFounding(t *testing.T) {
 }
 
 // Gossip may predate a cluster's bootstrap, so the node queries its peers directly.
-func TestOldNewsOfACluster(t *testing.T) {
+func TestStaleClusterGossip(t *testing.T) {
 	first := Candidate{RaftID: 7, NodeID: "first", PeerAddr: "first:7701"}
 	k := alone()
 	out := k.round([]Candidate{first})
@@ -66,7 +66,7 @@ func TestOldNewsOfACluster(t *testing.T) {
 
 // The wait for silent seeds times out if some seed responded or other founders must promise. A node
 // that reached none of its seeds never bootstraps alone.
-func TestPatienceWithSeeds(t *testing.T) {
+func TestSeedTimeout(t *testing.T) {
 	for _, x := range []struct {
 		expect, silent, seeds int
 		want                  int // seeds still awaited after the timeout

@@ -9,8 +9,8 @@ import (
 
 // Limits on the memory of in-flight requests.
 const (
-	MaxArriving  = 512 << 20 // bytes of unanswered messages and request bodies per node
-	FreeArriving = 64 << 10  // bytes of each that are not counted, so that small ones are free
+	MaxInFlightBytes = 512 << 20 // bytes of unanswered messages and request bodies per node
+	UncountedBytes   = 64 << 10  // bytes of each that are not counted, so that small ones are free
 )
 
 // Bytes limits the total size of a node's in-flight messages and request bodies. Limiting their
@@ -20,8 +20,8 @@ type Bytes struct {
 	used  atomic.Int64
 }
 
-// NewBytes returns a Bytes with the given limit; 0 means MaxArriving.
-func NewBytes(limit int64) *Bytes { return &Bytes{limit: cmp.Or(limit, MaxArriving)} }
+// NewBytes returns a Bytes with the given limit; 0 means MaxInFlightBytes.
+func NewBytes(limit int64) *Bytes { return &Bytes{limit: cmp.Or(limit, MaxInFlightBytes)} }
 
 // Used returns the number of bytes currently counted.
 func (b *Bytes) Used() int64 { return b.used.Load() }
@@ -53,7 +53,7 @@ func (b *Bytes) Meter() *Meter { return &Meter{of: b} }
 // Add counts n received bytes. It returns an error if they exceed the node's limit.
 func (m *Meter) Add(n int) error {
 	m.seen += int64(n)
-	more := m.seen - FreeArriving - m.taken
+	more := m.seen - UncountedBytes - m.taken
 	if more <= 0 {
 		return nil
 	}

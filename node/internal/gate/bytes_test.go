@@ -10,7 +10,7 @@ import (
 func TestBytes(t *testing.T) {
 	b := NewBytes(1000)
 	m, other := b.Meter(), b.Meter()
-	for _, n := range []int{FreeArriving, 600, 0, 400} { // at the limit
+	for _, n := range []int{UncountedBytes, 600, 0, 400} { // at the limit
 		if err := m.Add(n); err != nil {
 			t.Fatal(err)
 		}
@@ -18,7 +18,7 @@ func TestBytes(t *testing.T) {
 	if !m.Large() || b.Used() != 1000 {
 		t.Errorf("%d bytes", b.Used())
 	}
-	if err := other.Add(FreeArriving); err != nil || other.Large() {
+	if err := other.Add(UncountedBytes); err != nil || other.Large() {
 		t.Errorf("a small one: %v", err)
 	}
 	var e *api.Error
@@ -29,7 +29,7 @@ func TestBytes(t *testing.T) {
 		t.Errorf("%d to be given, %d used after a refusal", n, b.Used())
 	}
 	b.Give(m.Done())
-	if err := other.Add(FreeArriving + 1000); err != nil || b.Used() != 1000 {
+	if err := other.Add(UncountedBytes + 1000); err != nil || b.Used() != 1000 {
 		t.Errorf("%d used, %v", b.Used(), err)
 	}
 }

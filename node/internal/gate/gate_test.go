@@ -118,7 +118,7 @@ func TestListener(t *testing.T) {
 }
 
 // Rejected clients that neither read nor write do not block admitted clients or Close.
-func TestTurnedAwayAreNotWaitedFor(t *testing.T) {
+func TestRejectedClientsDoNotBlock(t *testing.T) {
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -135,7 +135,7 @@ func TestTurnedAwayAreNotWaitedFor(t *testing.T) {
 		ended <- err
 	}()
 	var conns []net.Conn
-	for i := range 3 * turnAwayMost {
+	for i := range 3 * maxRejecting {
 		c, err := net.Dial("tcp", inner.Addr().String())
 		if err != nil {
 			t.Fatal(i, err)

@@ -15,11 +15,11 @@ import (
 // lower it. An idle connection costs about 10 KiB until its header timeout.
 const MaxConnections = 16_384
 
-// A rejected client has turnAwayTime to send its request and read the error. At most turnAwayMost
+// A rejected client has rejectTimeout to send its request and read the error. At most maxRejecting
 // are served at once; further connections are closed without a response.
 const (
-	turnAwayTime = 2 * time.Second
-	turnAwayMost = 64
+	rejectTimeout = 2 * time.Second
+	maxRejecting  = 64
 )
 
 // Listener limits the number of concurrently open connections.
@@ -61,7 +61,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 			host = c.RemoteAddr().String()
 		}
 		if e := l.enter(host); e != nil {
-			l.turnAway(c, e)
+			l.reject(c, e)
 			continue
 		}
 		return &counted{Conn: c, leave: func() { l.leave(host) }}, nil
@@ -102,29 +102,29 @@ func (l *Listener) leave(host string) {
 	drop(l.mu.host, host)
 }
 
-// turnAway sends an error response to a rejected client in the background.
-func (l *Listener) turnAway(c net.Conn, e *api.Error) {
+// reject sends an error response to a rejected client in the background.
+func (l *Listener) reject(c net.Conn, e *api.Error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.mu.closed || len(l.mu.away) >= turnAwayMost {
+	if l.mu.closed || len(l.mu.away) >= maxRejecting {
 		_ = c.Close() // no capacity to respond
 		return
 	}
 	l.mu.away[c] = struct{}{}
 	l.wg.Go(func() {
-		tell(c, e)
+		writeRejection(c, e)
 		l.mu.Lock()
 		delete(l.mu.away, c)
 		l.mu.Unlock()
 	})
 }
 
-// tell sends e as an HTTP response. It first waits for the request, because clients do not expect
+// writeRejection sends e as an HTTP response. It first waits for the request, because clients do not expect
 // an earlier response. It then drains the connection, because closing with unread data sends a TCP
 // reset that could discard the response.
-func tell(c net.Conn, e *api.Error) {
+func writeRejection(c net.Conn, e *api.Error) {
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(turnAwayTime)) // fails only on a closed connection
+	_ = c.SetDeadline(time.Now().Add(rejectTimeout)) // fails only on a closed connection
 	b := make([]byte, 4<<10)
 	if _, err := c.Read(b); err != nil {
 		return

@@ -2,32 +2,32 @@ package handoff
 
 import "sync"
 
-// bells wakes the calls that wait for changes concerning an agent, a person or a handoff.
-type bells struct {
+// notifiers wakes the calls that wait for changes concerning an agent, a person or a handoff.
+type notifiers struct {
 	mu sync.Mutex
-	of map[string]*bell // by name; only names that have waiters
+	of map[string]*notifier // by name; only names that have waiters
 }
 
-type bell struct {
-	rung  chan struct{} // closed on the next notification
-	count int           // number of waiters
+type notifier struct {
+	changed chan struct{} // closed on the next notification
+	count   int           // number of waiters
 }
 
-// on subscribes to name. next returns a channel that is closed on the next notification; call it
+// subscribe subscribes to name. next returns a channel that is closed on the next notification; call it
 // before reading the state to avoid a missed wakeup. stop unsubscribes.
-func (b *bells) on(name string) (next func() <-chan struct{}, stop func()) {
+func (b *notifiers) subscribe(name string) (next func() <-chan struct{}, stop func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	x := b.of[name]
 	if x == nil {
-		x = &bell{rung: make(chan struct{})}
+		x = &notifier{changed: make(chan struct{})}
 		b.of[name] = x
 	}
 	x.count++
 	next = func() <-chan struct{} {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		return x.rung
+		return x.changed
 	}
 	return next, func() {
 		b.mu.Lock()
@@ -38,13 +38,13 @@ func (b *bells) on(name string) (next func() <-chan struct{}, stop func()) {
 	}
 }
 
-func (b *bells) ring(names ...string) {
+func (b *notifiers) notify(names ...string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, name := range names {
 		if x := b.of[name]; x != nil {
-			close(x.rung)
-			x.rung = make(chan struct{})
+			close(x.changed)
+			x.changed = make(chan struct{})
 		}
 	}
 }

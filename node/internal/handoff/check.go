@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// slow is the age at which the health check warns about an open offer.
-const slow = time.Hour
+// staleOfferAge is the age at which the health check warns about an open offer.
+const staleOfferAge = time.Hour
 
 // Check adds the status of handoffs to the doctor report.
 func (n *Handoffs) Check(ctx context.Context, add route.AddCheck) {
@@ -21,7 +21,7 @@ func (n *Handoffs) Check(ctx context.Context, add route.AddCheck) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	list, err := n.gather(ctx, question{Filter: api.HandoffFilter{Limit: api.MaxPage}})
+	list, err := n.gather(ctx, listRequest{Filter: api.HandoffFilter{Limit: api.MaxPage}})
 	if err != nil {
 		add(4, "handoff", "warn", "run quorate doctor again when every shard has a leader", "cannot list the handoff offers of every shard")
 		return
@@ -30,7 +30,7 @@ func (n *Handoffs) Check(ctx context.Context, add route.AddCheck) {
 	for i := range list {
 		if list[i].Open() {
 			open++
-			if n.Cfg.Clock.Now().Sub(list[i].OfferedAt) > slow {
+			if n.Cfg.Clock.Now().Sub(list[i].OfferedAt) > staleOfferAge {
 				old++
 			}
 		}

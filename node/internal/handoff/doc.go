@@ -22,7 +22,7 @@
 //
 // The ledger stores every offer. The shard's leader notifies all nodes of the inboxes that changed
 // ([route.NotifyMail]), and waiting calls then query the leaders. A lost notification causes a
-// delay of at most [lookAgain]. [Handoffs.Inbox] lists other kinds of messages as well as offers.
+// delay of at most [pollInterval]. [Handoffs.Inbox] lists other kinds of messages as well as offers.
 //
 // If an offer names no receiver, the cluster picks the best-ranked agent that accepts handoffs.
 // After a refusal or a timeout, it tries the next best.

@@ -11,7 +11,7 @@ func TestFitKeepsToPermits(t *testing.T) {
 	a := api.Agent{State: api.AgentHealthy, Available: []string{"deploy:staging", "vet:*"}}
 	a.Capabilities = []api.Capability{{Action: "deploy", Target: "*"}, {Action: "vet", Target: "*"}}
 	for capability, want := range map[string]bool{"deploy:staging": true, "vet:go": true, "deploy:production": false} {
-		if err := fit(&a, capability, nil); (err == nil) != want {
+		if err := checkReceiver(&a, capability, nil); (err == nil) != want {
 			t.Errorf("%s: %v", capability, err)
 		}
 	}

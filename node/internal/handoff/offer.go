@@ -16,22 +16,22 @@ import (
 
 // Limits of offers.
 const (
-	ChosenAnswers = 30 * time.Second // response timeout for a receiver that the cluster chose
-	maxAnswer     = 30 * 24 * time.Hour
-	maxKeyBytes   = 256
-	maxTools      = 64
-	choosePages   = 20 // pages of agents to search for a receiver
-	chooseFirst   = 64 // size of the first page, which usually has a match
+	AutoOfferTimeout = 30 * time.Second // response timeout for a receiver that the cluster chose
+	maxOfferTimeout  = 30 * 24 * time.Hour
+	maxKeyBytes      = 256
+	maxTools         = 64
+	choosePages      = 20 // pages of agents to search for a receiver
+	chooseFirst      = 64 // size of the first page, which usually has a match
 )
 
 // Offer offers a leased task to a named agent or person, or to the best available agent.
 func (n *Handoffs) Offer(ctx context.Context, o api.Offer) (api.Handoff, error) {
 	var none api.Handoff
-	id, err := n.tasks.Claimed(o.TaskID, o.AgentID, o.Epoch)
+	id, err := n.tasks.ValidateClaim(o.TaskID, o.AgentID, o.Epoch)
 	if err != nil {
 		return none, err
 	}
-	pack, err := packOf(&o)
+	pack, err := encodeContext(&o)
 	if err != nil {
 		return none, err
 	}
@@ -45,7 +45,7 @@ func (n *Handoffs) Offer(ctx context.Context, o api.Offer) (api.Handoff, error) 
 	if s, err := ledger.ParseState(t.State); err == nil && s.Terminal() {
 		return none, problem.HandoffDone(id, t.State)
 	}
-	if t.Deadline != nil && t.Deadline.Before(n.Cfg.Clock.Now()) || over(o.Context.Constraints, n.Cfg.Clock.Now()) {
+	if t.Deadline != nil && t.Deadline.Before(n.Cfg.Clock.Now()) || deadlinePassed(o.Context.Constraints, n.Cfg.Clock.Now()) {
 		return none, problem.BadHandoff("the deadline has passed")
 	}
 	c := &ledger.HandoffOffer{ID: id, Agent: o.AgentID, Epoch: o.Epoch, Node: n.ID.NodeID, Key: o.Key, Pack: pack}
@@ -66,7 +66,7 @@ func (n *Handoffs) Offer(ctx context.Context, o api.Offer) (api.Handoff, error) 
 	return n.Handoff(ctx, out.Detail, 0)
 }
 
-func over(l *api.PackLimits, now time.Time) bool {
+func deadlinePassed(l *api.PackLimits, now time.Time) bool {
 	return l != nil && l.Deadline != nil && l.Deadline.Before(now)
 }
 
@@ -91,10 +91,10 @@ func (n *Handoffs) address(ctx context.Context, c *ledger.HandoffOffer, o *api.O
 			}
 			return err
 		}
-		if err := fit(&a, capability, o.Context.Tools); err != nil {
+		if err := checkReceiver(&a, capability, o.Context.Tools); err != nil {
 			return err
 		}
-		return n.trusts(ctx, t, o.ToAgent)
+		return n.checkTrust(ctx, t, o.ToAgent)
 	}
 	if c.Capability = o.ToCapability; c.Capability == "" {
 		c.Capability = capability
@@ -102,19 +102,19 @@ func (n *Handoffs) address(ctx context.Context, c *ledger.HandoffOffer, o *api.O
 	if _, _, err := api.SplitCapability(c.Capability); err != nil {
 		return problem.BadHandoff("to_%v", err)
 	}
-	to, err := n.choose(ctx, c.Capability, o.Context.Tools, []string{o.AgentID}, func(agent string) bool { return n.trusts(ctx, t, agent) == nil })
+	to, err := n.choose(ctx, c.Capability, o.Context.Tools, []string{o.AgentID}, func(agent string) bool { return n.checkTrust(ctx, t, agent) == nil })
 	if err != nil {
 		return err
 	}
 	if c.To = to; c.AnswerByMillis == 0 {
-		c.AnswerByMillis = n.LedgerMillis() + ChosenAnswers.Milliseconds()
+		c.AnswerByMillis = n.LedgerMillis() + AutoOfferTimeout.Milliseconds()
 	}
 	return nil
 }
 
-// trusts returns an error if the agent lacks a certificate that the fleet requires, or if the task
+// checkTrust returns an error if the agent lacks a certificate that the fleet requires, or if the task
 // is unapproved and the agent is below the fleet's trust tier.
-func (n *Handoffs) trusts(ctx context.Context, t *api.Task, agent string) error {
+func (n *Handoffs) checkTrust(ctx context.Context, t *api.Task, agent string) error {
 	why := n.agents.Excludes(t.FleetID, t.Action+":"+t.Target, agent)
 	if why == "" && len(t.ApprovedBy) == 0 {
 		why = n.agents.Distrusts(ctx, t.FleetID, t.Action+":"+t.Target, agent)
@@ -127,18 +127,18 @@ func (n *Handoffs) trusts(ctx context.Context, t *api.Task, agent string) error 
 
 // mayTake applies trusts to the task of an existing offer.
 func (n *Handoffs) mayTake(ctx context.Context, h *api.Handoff, agent string) error {
-	if h.Person || !n.agents.Asks() {
+	if h.Person || !n.agents.HasRequirements() {
 		return nil
 	}
 	t, err := n.tasks.Task(ctx, h.TaskID, 0)
 	if err != nil {
 		return err
 	}
-	return n.trusts(ctx, &t, agent)
+	return n.checkTrust(ctx, &t, agent)
 }
 
-// fit returns an error if the agent is unhealthy or lacks the capability or one of the tools.
-func fit(a *api.Agent, capability string, tools []string) error {
+// checkReceiver returns an error if the agent is unhealthy or lacks the capability or one of the tools.
+func checkReceiver(a *api.Agent, capability string, tools []string) error {
 	if a.State != api.AgentHealthy {
 		return problem.ReceiverAway(a.AgentID, a.State)
 	}
@@ -208,11 +208,11 @@ func (n *Handoffs) next(ctx context.Context, h *api.Handoff) (agent string, answ
 	if err != nil {
 		return "", 0
 	}
-	return agent, n.LedgerMillis() + ChosenAnswers.Milliseconds()
+	return agent, n.LedgerMillis() + AutoOfferTimeout.Milliseconds()
 }
 
-// packOf validates an offer and encodes its handoff context.
-func packOf(o *api.Offer) ([]byte, error) {
+// encodeContext validates an offer and encodes its handoff context.
+func encodeContext(o *api.Offer) ([]byte, error) {
 	named := 0
 	for _, to := range []string{o.ToAgent, o.ToPerson, o.ToCapability} {
 		if to != "" {
@@ -225,8 +225,8 @@ func packOf(o *api.Offer) ([]byte, error) {
 		return nil, problem.BadHandoff("set at most one of to_agent, to_person and to_capability")
 	case len(o.Key) > maxKeyBytes || max(len(o.ToAgent), len(o.ToPerson)) > spec.MaxNameBytes || len(o.ToCapability) > 2*spec.MaxNameBytes+1:
 		return nil, problem.BadHandoff("the key or the receiver's name is too long")
-	case !(o.AnswerWithin >= 0 && o.AnswerWithin <= maxAnswer.Seconds()):
-		return nil, problem.BadHandoff("answer_within_seconds %g must be between 0 and %g", o.AnswerWithin, maxAnswer.Seconds())
+	case !(o.AnswerWithin >= 0 && o.AnswerWithin <= maxOfferTimeout.Seconds()):
+		return nil, problem.BadHandoff("answer_within_seconds %g must be between 0 and %g", o.AnswerWithin, maxOfferTimeout.Seconds())
 	case len(p.Tools) > maxTools:
 		return nil, problem.BadHandoff("the handoff requires %d tools; the limit is %d", len(p.Tools), maxTools)
 	}

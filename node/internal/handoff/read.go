@@ -21,13 +21,13 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// name is a parsed handoff ID.
-type name struct {
+// handoffID is a parsed handoff ID.
+type handoffID struct {
 	Task   ledger.TaskID `json:"task"`
 	Number uint32        `json:"number"`
 }
 
-func (n *Handoffs) parse(id string) (x name, err error) {
+func (n *Handoffs) parse(id string) (x handoffID, err error) {
 	task, number, ok := strings.Cut(id, "-")
 	k, bad := strconv.ParseUint(number, 10, 32)
 	if x.Task, err = n.TaskID(task); !ok || bad != nil || err != nil {
@@ -37,7 +37,7 @@ func (n *Handoffs) parse(id string) (x name, err error) {
 	return x, nil
 }
 
-func (x *name) String() string { return ledger.HandoffID(x.Task, x.Number) }
+func (x *handoffID) String() string { return ledger.HandoffID(x.Task, x.Number) }
 
 // Handoff returns a handoff, first waiting up to wait for an open offer to change state.
 func (n *Handoffs) Handoff(ctx context.Context, id string, wait time.Duration) (api.Handoff, error) {
@@ -45,7 +45,7 @@ func (n *Handoffs) Handoff(ctx context.Context, id string, wait time.Duration) (
 	if err != nil {
 		return api.Handoff{}, err
 	}
-	next, stop := n.bells.on(x.String())
+	next, stop := n.notifiers.subscribe(x.String())
 	defer stop()
 	timer := time.NewTimer(min(wait, lease.MaxWait))
 	defer timer.Stop()
@@ -62,10 +62,10 @@ func (n *Handoffs) Handoff(ctx context.Context, id string, wait time.Duration) (
 	}
 }
 
-// await waits for a notification, or for lookAgain at most. It returns false if the timeout has
+// await waits for a notification, or for pollInterval at most. It returns false if the timeout has
 // expired, ctx is done or the node is closing.
 func (n *Handoffs) await(ctx context.Context, news <-chan struct{}, over <-chan time.Time) bool {
-	again := time.NewTimer(lookAgain)
+	again := time.NewTimer(pollInterval)
 	defer again.Stop()
 	select {
 	case <-news:
@@ -80,11 +80,11 @@ func (n *Handoffs) await(ctx context.Context, news <-chan struct{}, over <-chan 
 	return !n.Closing()
 }
 
-func (n *Handoffs) read(ctx context.Context, x name) (api.Handoff, error) {
+func (n *Handoffs) read(ctx context.Context, x handoffID) (api.Handoff, error) {
 	return route.Read(ctx, n.Router, x.Task.Shard(), route.MethodHandoff, x, n.handoffHere)
 }
 
-func (n *Handoffs) handoffHere(ctx context.Context, x name) (api.Handoff, error) {
+func (n *Handoffs) handoffHere(ctx context.Context, x handoffID) (api.Handoff, error) {
 	m := n.TaskShard(x.Task.Shard())
 	if m == nil {
 		return api.Handoff{}, problem.ErrNotLeader
@@ -102,21 +102,21 @@ func (n *Handoffs) handoffHere(ctx context.Context, x name) (api.Handoff, error)
 	return spec.RenderHandoff(spec.BriefOf(&t), t.Txn.Handoff(x.Number), true), nil
 }
 
-// question requests the handoffs of unfinished tasks from shard leaders.
-type question struct {
+// listRequest requests the handoffs of unfinished tasks from shard leaders.
+type listRequest struct {
 	Shards  []uint32          `json:"shards"`
 	For     string            `json:"for,omitempty"` // selects the open offers to this receiver, with their handoff contexts
 	Filter  api.HandoffFilter `json:"filter"`
 	Barrier bool              `json:"barrier,omitempty"`
 }
 
-func (q *question) selects(b *ledger.Brief, h *ledger.Handoff) bool {
+func (q *listRequest) selects(b *ledger.Brief, h *ledger.Handoff) bool {
 	f := &q.Filter
 	return (q.For == "" || h.State.Open() && h.To == q.For) && (f.AgentID == "" || f.AgentID == h.From || f.AgentID == h.To) &&
 		(f.FleetID == "" || f.FleetID == b.Fleet) && (f.Key == "" || f.Key == h.Key) && (f.State == "" || f.State == h.State.String())
 }
 
-func (n *Handoffs) handoffsHere(ctx context.Context, q question) ([]api.Handoff, error) {
+func (n *Handoffs) handoffsHere(ctx context.Context, q listRequest) ([]api.Handoff, error) {
 	out := []api.Handoff{}
 	for _, shard := range q.Shards {
 		m := n.TaskShard(shard)
@@ -143,14 +143,14 @@ func (n *Handoffs) handoffsHere(ctx context.Context, q question) ([]api.Handoff,
 
 // gather queries the leaders of all shards with one RPC per node. It retries the shards whose
 // leader has changed.
-func (n *Handoffs) gather(ctx context.Context, q question) (list []api.Handoff, err error) {
-	ctx, cancel := route.Bounded(ctx)
+func (n *Handoffs) gather(ctx context.Context, q listRequest) (list []api.Handoff, err error) {
+	ctx, cancel := route.WithCallTimeout(ctx)
 	defer cancel()
 	for shard := uint32(1); shard < n.Shards; shard++ {
 		q.Shards = append(q.Shards, shard)
 	}
 	for {
-		got, left, err := n.ask(ctx, q)
+		got, left, err := n.queryLeaders(ctx, q)
 		list = append(list, got...)
 		if err != nil {
 			return nil, err
@@ -168,9 +168,9 @@ func (n *Handoffs) gather(ctx context.Context, q question) (list []api.Handoff, 
 	return list, nil
 }
 
-// ask queries each shard's leader once. left lists the shards whose leader has changed or is
+// queryLeaders queries each shard's leader once. left lists the shards whose leader has changed or is
 // unknown.
-func (n *Handoffs) ask(ctx context.Context, q question) (list []api.Handoff, left []uint32, err error) {
+func (n *Handoffs) queryLeaders(ctx context.Context, q listRequest) (list []api.Handoff, left []uint32, err error) {
 	byNode := map[uint64][]uint32{}
 	for _, shard := range q.Shards {
 		id, _ := n.Leaders.Of(shard)
@@ -188,7 +188,7 @@ func (n *Handoffs) ask(ctx context.Context, q question) (list []api.Handoff, lef
 			case n.ID.RaftID:
 				got, failed = n.handoffsHere(ctx, mine)
 			default:
-				got, failed = route.CallPeer[question, []api.Handoff](ctx, n.Router, id, route.MethodHandoffs, mine)
+				got, failed = route.CallPeer[listRequest, []api.Handoff](ctx, n.Router, id, route.MethodHandoffs, mine)
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -216,7 +216,7 @@ func (n *Handoffs) Handoffs(ctx context.Context, f api.HandoffFilter) (api.Hando
 	f.Limit = limit
 	var list []api.Handoff
 	if f.TaskID == "" {
-		list, err = n.gather(ctx, question{Filter: f, Barrier: true})
+		list, err = n.gather(ctx, listRequest{Filter: f, Barrier: true})
 	} else {
 		list, err = n.ofTask(ctx, f)
 	}
@@ -247,9 +247,9 @@ const MaxMessages = 16
 // Inbox lists the pending offers and messages of an agent or person. If seen is the token from the
 // previous response, Inbox blocks for up to wait until the contents change.
 func (n *Handoffs) Inbox(ctx context.Context, who, seen string, wait time.Duration) (api.Inbox, error) {
-	next, stop := n.bells.on(who)
+	next, stop := n.notifiers.subscribe(who)
 	defer stop()
-	n.heard(who)
+	n.markAlive(who)
 	timer := time.NewTimer(min(wait, lease.MaxWait))
 	defer timer.Stop()
 	for {
@@ -258,7 +258,7 @@ func (n *Handoffs) Inbox(ctx context.Context, who, seen string, wait time.Durati
 		if err != nil {
 			return api.Inbox{}, err
 		}
-		offers, err := n.gather(ctx, question{For: who, Filter: api.HandoffFilter{Limit: MaxMessages}})
+		offers, err := n.gather(ctx, listRequest{For: who, Filter: api.HandoffFilter{Limit: MaxMessages}})
 		if err != nil {
 			return api.Inbox{}, err
 		}
@@ -269,8 +269,8 @@ func (n *Handoffs) Inbox(ctx context.Context, who, seen string, wait time.Durati
 	}
 }
 
-// heard records that who is alive, if it is a registered agent.
-func (n *Handoffs) heard(who string) {
+// markAlive records that who is alive, if it is a registered agent.
+func (n *Handoffs) markAlive(who string) {
 	known := false
 	n.Control.View(func(c *ledger.Control) { _, known = c.Agent(who) })
 	if known {

@@ -21,8 +21,8 @@ const (
 	bytesPerToken = 4
 )
 
-// who validates a reply and returns the name of the replying agent or person.
-func who(r *api.HandoffReply) (string, error) {
+// responder validates a reply and returns the name of the replying agent or person.
+func responder(r *api.HandoffReply) (string, error) {
 	switch {
 	case r.AgentID != "" && r.Person != "":
 		return "", problem.BadHandoff("agent_id %s and person %s are both set; set only one", r.AgentID, r.Person)
@@ -39,7 +39,7 @@ func who(r *api.HandoffReply) (string, error) {
 // Accept transfers an offered task to its receiver. The same log entry ends the sender's lease.
 func (n *Handoffs) Accept(ctx context.Context, id string, r api.HandoffReply) (api.HandoffTaken, error) {
 	none := api.HandoffTaken{}
-	me, err := who(&r)
+	me, err := responder(&r)
 	if err != nil {
 		return none, err
 	}
@@ -58,7 +58,7 @@ func (n *Handoffs) Accept(ctx context.Context, id string, r api.HandoffReply) (a
 		}
 	}
 	if h.To == me && h.Open() {
-		if err := n.suits(ctx, &h, &r); err != nil {
+		if err := n.checkReply(ctx, &h, &r); err != nil {
 			return none, err
 		}
 		if err := n.mayTake(ctx, &h, me); err != nil {
@@ -101,9 +101,9 @@ func (n *Handoffs) receive(ctx context.Context, h *api.Handoff, c *ledger.Handof
 	return l, false, err
 }
 
-// look queues the pending offers for an agent that has started requesting work from this node.
-func (n *Handoffs) look(agent string) {
-	offers, err := n.gather(n.Ctx, question{For: agent, Filter: api.HandoffFilter{State: api.HandoffOffered, Limit: MaxMessages}})
+// loadOffers queues the pending offers for an agent that has started requesting work from this node.
+func (n *Handoffs) loadOffers(agent string) {
+	offers, err := n.gather(n.Ctx, listRequest{For: agent, Filter: api.HandoffFilter{State: api.HandoffOffered, Limit: MaxMessages}})
 	if err != nil {
 		return // shutdown or a leaderless shard; the sender sees an unanswered offer
 	}
@@ -142,16 +142,16 @@ func personLease(seconds float64) (int64, error) {
 
 // open reads a handoff. It uses the local replica if that shows an open offer to me, and the leader
 // otherwise.
-func (n *Handoffs) open(ctx context.Context, x name, me string) (api.Handoff, error) {
+func (n *Handoffs) open(ctx context.Context, x handoffID, me string) (api.Handoff, error) {
 	if h, err := n.read(api.WithStale(ctx), x); err == nil && h.Open() && h.To == me {
 		return h, nil
 	}
 	return n.read(ctx, x)
 }
 
-// suits checks the receiver's completion estimate, token limit and tools against the handoff
+// checkReply checks the receiver's completion estimate, token limit and tools against the handoff
 // context. An agent's manifest is checked again because it may have changed since the offer.
-func (n *Handoffs) suits(ctx context.Context, h *api.Handoff, r *api.HandoffReply) error {
+func (n *Handoffs) checkReply(ctx context.Context, h *api.Handoff, r *api.HandoffReply) error {
 	var p api.Pack
 	if h.Context != nil {
 		p = *h.Context
@@ -186,8 +186,8 @@ func (n *Handoffs) suits(ctx context.Context, h *api.Handoff, r *api.HandoffRepl
 	return nil
 }
 
-func (n *Handoffs) queue(ctx context.Context, x name, me, reason string) (api.HandoffTaken, error) {
-	_, err := n.do(ctx, x.Task, x.String(), &ledger.HandoffAnswer{ID: x.Task, Number: x.Number, As: ledger.HandoffQueued, By: me, Node: n.ID.NodeID, Reason: spec.Words(reason)})
+func (n *Handoffs) queue(ctx context.Context, x handoffID, me, reason string) (api.HandoffTaken, error) {
+	_, err := n.do(ctx, x.Task, x.String(), &ledger.HandoffAnswer{ID: x.Task, Number: x.Number, As: ledger.HandoffQueued, By: me, Node: n.ID.NodeID, Reason: spec.SanitizeText(reason)})
 	return api.HandoffTaken{HandoffID: x.String(), State: api.HandoffQueued}, err
 }
 
@@ -203,7 +203,7 @@ func (n *Handoffs) Withdraw(ctx context.Context, id string, r api.HandoffReply) 
 }
 
 func (n *Handoffs) answer(ctx context.Context, id string, r *api.HandoffReply, as ledger.HandoffState) (api.Handoff, error) {
-	me, err := who(r)
+	me, err := responder(r)
 	if err != nil {
 		return api.Handoff{}, err
 	}
@@ -211,7 +211,7 @@ func (n *Handoffs) answer(ctx context.Context, id string, r *api.HandoffReply, a
 	if err != nil {
 		return api.Handoff{}, err
 	}
-	c := &ledger.HandoffAnswer{ID: x.Task, Number: x.Number, As: as, By: me, Node: n.ID.NodeID, Reason: spec.Words(r.Reason)}
+	c := &ledger.HandoffAnswer{ID: x.Task, Number: x.Number, As: as, By: me, Node: n.ID.NodeID, Reason: spec.SanitizeText(r.Reason)}
 	if as == ledger.HandoffRefused {
 		h, err := n.open(ctx, x, me)
 		if err != nil {

@@ -16,9 +16,9 @@ import (
 // Handoffs implements handoff offers and the replies to them.
 type Handoffs struct {
 	*route.Router
-	agents *agents.Agents
-	tasks  *tasks.Tasks
-	bells  bells
+	agents    *agents.Agents
+	tasks     *tasks.Tasks
+	notifiers notifiers
 
 	// Mail returns the inbox messages other than offers.
 	Mail func(ctx context.Context, who string, limit int) ([]api.Message, error)
@@ -27,19 +27,19 @@ type Handoffs struct {
 }
 
 const (
-	overEvery = time.Second     // how often a leader checks for expired offers
-	tellAgain = 5               // open offers are announced again every tellAgain checks
-	lookAgain = 5 * time.Second // poll interval of a waiting call, in case a notification is lost
+	expiryInterval  = time.Second     // how often a leader checks for expired offers
+	reannounceTicks = 5               // open offers are announced again every reannounceTicks checks
+	pollInterval    = 5 * time.Second // poll interval of a waiting call, in case a notification is lost
 )
 
 // New returns a Handoffs and registers its RPC handlers and agent callbacks.
 func New(r *route.Router, t *tasks.Tasks, a *agents.Agents) *Handoffs {
 	n := &Handoffs{Router: r, agents: a, tasks: t}
-	n.bells.of = map[string]*bell{}
+	n.notifiers.of = map[string]*notifier{}
 	route.Handle(r, route.MethodHandoff, n.handoffHere)
 	route.Handle(r, route.MethodHandoffs, n.handoffsHere)
-	route.Hear(r, route.NotifyMail, n.hear)
-	a.Handoffs.Look, a.Handoffs.Accept = n.look, n.acceptFor
+	route.OnJSONNotice(r, route.NotifyMail, n.handleNotifications)
+	a.Handoffs.Look, a.Handoffs.Accept = n.loadOffers, n.acceptFor
 	return n
 }
 
@@ -47,23 +47,23 @@ func New(r *route.Router, t *tasks.Tasks, a *agents.Agents) *Handoffs {
 func (n *Handoffs) Run() {
 	n.Loop(func() {
 		turn := 0
-		n.Every(overEvery, func() {
+		n.Every(expiryInterval, func() {
 			turn++
-			n.endOffers(turn%tellAgain == 0)
+			n.expireOffers(turn%reannounceTicks == 0)
 		})
 	})
 }
 
-// news notifies nodes of a change to an offer.
-type news struct {
+// notification notifies nodes of a change to an offer.
+type notification struct {
 	Handoff    string   `json:"handoff"`
 	For        []string `json:"for"`          // the sender, the receiver and previous receivers
 	To         string   `json:"to,omitempty"` // the agent that may accept it now
 	Capability string   `json:"capability,omitempty"`
 }
 
-func newsOf(b *ledger.Brief, h *ledger.Handoff) news {
-	x := news{Handoff: ledger.HandoffID(b.ID, h.Number), For: append([]string{h.From, h.To}, h.Asked...), Capability: b.Capability}
+func notificationOf(b *ledger.Brief, h *ledger.Handoff) notification {
+	x := notification{Handoff: ledger.HandoffID(b.ID, h.Number), For: append([]string{h.From, h.To}, h.Asked...), Capability: b.Capability}
 	if h.State == ledger.HandoffOffered && !h.Person {
 		x.To = h.To
 	}
@@ -73,44 +73,44 @@ func newsOf(b *ledger.Brief, h *ledger.Handoff) news {
 // Changed handles the events from applying log entries to a task shard. It wakes local waiters and,
 // on the leader, notifies the other nodes.
 func (n *Handoffs) Changed(shard uint32, events []ledger.Event) {
-	var list []news
+	var list []notification
 	for i := range events {
 		if h := events[i].Handoff; h != nil {
-			list = append(list, newsOf(&events[i].Brief, h))
+			list = append(list, notificationOf(&events[i].Brief, h))
 		}
 	}
 	if len(list) == 0 {
 		return
 	}
-	n.hear(0, list)
+	n.handleNotifications(0, list)
 	if leader, _ := n.Leaders.Of(shard); leader == n.ID.RaftID {
-		n.TellPeers(route.NotifyMail, list)
+		n.NotifyPeers(route.NotifyMail, list)
 	}
 }
 
 // Tell wakes the local waiters for names. If this node leads shard, it also notifies the other
 // nodes.
 func (n *Handoffs) Tell(shard uint32, names []string) {
-	list := []news{{For: names}}
-	n.hear(0, list)
+	list := []notification{{For: names}}
+	n.handleNotifications(0, list)
 	if leader, _ := n.Leaders.Of(shard); leader == n.ID.RaftID {
-		n.TellPeers(route.NotifyMail, list)
+		n.NotifyPeers(route.NotifyMail, list)
 	}
 }
 
-func (n *Handoffs) hear(_ uint64, list []news) {
+func (n *Handoffs) handleNotifications(_ uint64, list []notification) {
 	for _, x := range list {
-		n.bells.ring(append(x.For, x.Handoff)...)
+		n.notifiers.notify(append(x.For, x.Handoff)...)
 		if x.To != "" {
 			n.agents.Offer(x.To, agents.Offered{Handoff: x.Handoff, Capability: x.Capability})
 		}
 	}
 }
 
-// endOffers expires the timed-out offers on the shards that this node leads, or passes them to the
+// expireOffers expires the timed-out offers on the shards that this node leads, or passes them to the
 // next best agent. If again is true, it also announces the open offers again, in case the receiver
 // moved to another node or a notification was lost.
-func (n *Handoffs) endOffers(again bool) {
+func (n *Handoffs) expireOffers(again bool) {
 	now := n.LedgerMillis()
 	for shard := range n.LedHere() {
 		m := n.TaskShard(shard)
@@ -118,7 +118,7 @@ func (n *Handoffs) endOffers(again bool) {
 			continue
 		}
 		var late []api.Handoff
-		var waiting []news
+		var waiting []notification
 		m.View(func(t *ledger.Tasks) {
 			t.Handed(func(b ledger.Brief, list []ledger.Handoff) {
 				switch h := &list[len(list)-1]; {
@@ -126,26 +126,26 @@ func (n *Handoffs) endOffers(again bool) {
 				case h.AnswerByMillis > 0 && h.AnswerByMillis <= now:
 					late = append(late, spec.RenderHandoff(&b, h, true))
 				case again && !h.Person:
-					waiting = append(waiting, newsOf(&b, h))
+					waiting = append(waiting, notificationOf(&b, h))
 				}
 			})
 		})
 		if len(waiting) > 0 {
-			n.hear(0, waiting)
-			n.TellPeers(route.NotifyMail, waiting)
+			n.handleNotifications(0, waiting)
+			n.NotifyPeers(route.NotifyMail, waiting)
 		}
 		for _, h := range late {
-			n.Background(func() { n.endOffer(&h) })
+			n.Background(func() { n.expireOffer(&h) })
 		}
 	}
 }
 
-func (n *Handoffs) endOffer(h *api.Handoff) {
+func (n *Handoffs) expireOffer(h *api.Handoff) {
 	x, err := n.parse(h.HandoffID)
 	if err != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(n.Ctx, overEvery)
+	ctx, cancel := context.WithTimeout(n.Ctx, expiryInterval)
 	defer cancel()
 	c := &ledger.HandoffAnswer{ID: x.Task, Number: x.Number, As: ledger.HandoffEnded, By: h.To, Node: n.ID.NodeID, Reason: h.To + " did not answer in time"}
 	c.Next, c.AnswerByMillis = n.next(ctx, h)

@@ -140,12 +140,12 @@ func checkCoordination(c *api.Cluster, add route.AddCheck) {
 // is cached.
 const (
 	doctorLedgerTime = 2 * time.Second
-	glanceTime       = 100 * time.Millisecond
-	glanceFor        = 10 * time.Minute
+	staleLedgerTime  = 100 * time.Millisecond
+	ledgerCheckTTL   = 10 * time.Minute
 )
 
-// glance caches the last result of the audit log check.
-type glance struct {
+// ledgerCheckCache caches the last result of the audit log check.
+type ledgerCheckCache struct {
 	mu    sync.Mutex
 	until time.Time // expiry of the result
 	v     api.LedgerVerification
@@ -159,7 +159,7 @@ func (n *Health) readLedger(ctx context.Context) (v api.LedgerVerification, cut 
 		if v, cut, ok := n.ledger.last(); ok {
 			return v, cut, nil
 		}
-		limit = glanceTime
+		limit = staleLedgerTime
 	}
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -173,17 +173,17 @@ func (n *Health) readLedger(ctx context.Context) (v api.LedgerVerification, cut 
 	return v, cut, err
 }
 
-func (g *glance) last() (v api.LedgerVerification, cut, ok bool) {
+func (g *ledgerCheckCache) last() (v api.LedgerVerification, cut, ok bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.v, g.cut, time.Now().Before(g.until)
 }
 
 // keep caches a result. A failure expires sooner, because damage is repaired quickly.
-func (g *glance) keep(v api.LedgerVerification, cut bool) {
+func (g *ledgerCheckCache) keep(v api.LedgerVerification, cut bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	good := glanceFor
+	good := ledgerCheckTTL
 	if !v.OK {
 		good = time.Minute
 	}

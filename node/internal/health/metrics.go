@@ -60,7 +60,7 @@ func (g gauges) Collect(ch chan<- prometheus.Metric) {
 	n := g.n
 	var states [ledger.NumStates]uint64
 	leads := false
-	queue := map[string]*lease.DeskCounts{}
+	queue := map[string]*lease.TableCounts{}
 	stuck := 0
 	for _, s := range n.Store.Status() {
 		shard := ShardName(s.Shard)
@@ -75,7 +75,7 @@ func (g gauges) Collect(ch chan<- prometheus.Metric) {
 					}
 					stuck += len(t.Stuck())
 				})
-				n.Desk(s.Shard).Counts(queue)
+				n.LeaseTable(s.Shard).Counts(queue)
 			}
 		}
 		gauge(descLeader, led, shard)
@@ -108,7 +108,7 @@ func (g gauges) Collect(ch chan<- prometheus.Metric) {
 	gauge(descStuck, float64(stuck))
 	gauge(descOthers, float64(len(n.Others())))
 	gauge(descPeers, float64(up))
-	gauge(descClock, n.Cfg.Clock.Apart().Seconds())
+	gauge(descClock, n.Cfg.Clock.Skew().Seconds())
 	gauge(descMemory, float64(n.LiveBytes()))
 	gauge(descFull, map[bool]float64{true: 1}[n.MemoryFull()])
 	gauge(descSessions, float64(len(n.agents.Sessions.All())))

@@ -14,9 +14,9 @@ const (
 	NamedTargets = 8 // per action; further targets are labelled action:*
 )
 
-// named holds the capabilities that have their own metric label: the first ones that this process
+// capabilityLabels holds the capabilities that have their own metric label: the first ones that this process
 // saw.
-type named struct {
+type capabilityLabels struct {
 	mu struct {
 		sync.Mutex
 		targets map[string]map[string]bool // by action
@@ -24,7 +24,7 @@ type named struct {
 }
 
 // label returns the metric label of a capability, which is a wildcard once the limits are reached.
-func (n *named) label(capability string) string {
+func (n *capabilityLabels) label(capability string) string {
 	capability = text.Shown(capability) // stored values may be invalid UTF-8
 	action, target, _ := strings.Cut(capability, ":")
 	n.mu.Lock()

@@ -8,7 +8,7 @@ import (
 )
 
 func TestNamedCapabilities(t *testing.T) {
-	var n named
+	var n capabilityLabels
 	labels := map[string]int{}
 	for i := range 4 * namedActions {
 		for k := range 4 * NamedTargets {
@@ -18,7 +18,7 @@ func TestNamedCapabilities(t *testing.T) {
 	if len(labels) != namedActions*(NamedTargets+1)+1 || labels["*:*"] != 3*namedActions*4*NamedTargets || n.label("a0:t0") != "a0:t0" {
 		t.Errorf("%d labels, *:* for %d", len(labels), labels["*:*"])
 	}
-	if l := (&named{}).label("a:\x00\xff"); strings.Contains(l, "\x00") || !utf8.ValidString(l) {
+	if l := (&capabilityLabels{}).label("a:\x00\xff"); strings.Contains(l, "\x00") || !utf8.ValidString(l) {
 		t.Errorf("%q", l)
 	}
 }

@@ -19,8 +19,8 @@ type Health struct {
 	agents   *agents.Agents
 	members  *members.Members
 	handoffs *handoff.Handoffs
-	named    named // capability labels in metrics
-	ledger   glance
+	named    capabilityLabels // capability labels in metrics
+	ledger   ledgerCheckCache
 
 	Checks []func(context.Context, route.AddCheck) // additional checks from other services
 }
@@ -28,7 +28,7 @@ type Health struct {
 // New returns a Health that reads from the given services.
 func New(r *route.Router, logs *audit.Audit, t *tasks.Tasks, a *agents.Agents, h *handoff.Handoffs, m *members.Members) *Health {
 	n := &Health{Router: r, audit: logs, tasks: t, agents: a, handoffs: h, members: m}
-	n.answers()
+	n.registerRPCs()
 	return n
 }
 

@@ -44,7 +44,7 @@ type queueStats struct {
 
 func (n *Health) statsHere(context.Context, struct{}) (stats, error) {
 	s := stats{NodeID: n.ID.NodeID, Version: n.Cfg.Version, Sessions: len(n.agents.Sessions.All()), Tasks: map[string]int{}, Queue: map[string]queueStats{}, Disk: n.diskStatus(), Steals: n.agents.Counts.List()}
-	counts := map[string]*lease.DeskCounts{}
+	counts := map[string]*lease.TableCounts{}
 	for _, st := range n.Store.Status() {
 		if st.Leader != n.ID.RaftID {
 			continue
@@ -52,7 +52,7 @@ func (n *Health) statsHere(context.Context, struct{}) (stats, error) {
 		s.Led = append(s.Led, n.ShardStatus(st.Shard))
 		if m := n.TaskShard(st.Shard); m != nil {
 			m.View(func(t *ledger.Tasks) { addCounts(s.Tasks, t) })
-			n.Desk(st.Shard).Counts(counts)
+			n.LeaseTable(st.Shard).Counts(counts)
 		}
 	}
 	for c, q := range counts {
@@ -241,14 +241,14 @@ func (n *Health) Ready() error {
 			return problem.NoLeader(shard)
 		}
 	}
-	if n.Founding() {
+	if n.Bootstrapping() {
 		return problem.NotFormed("the shards are being upgraded to this release's format")
 	}
 	return nil
 }
 
-// answers registers the package's peer RPC handlers.
-func (n *Health) answers() {
+// registerRPCs registers the package's peer RPC handlers.
+func (n *Health) registerRPCs() {
 	route.Handle(n.Router, route.MethodStats, n.statsHere)
 	route.Handle(n.Router, route.MethodWhy, n.whyHere)
 }

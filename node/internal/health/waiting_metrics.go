@@ -33,9 +33,9 @@ func (g gauges) agents(gauge gaugeFunc) (able map[string]bool) {
 }
 
 // waits reports queue metrics for the shards that this node leads.
-func (g gauges) waits(gauge gaugeFunc, queue map[string]*lease.DeskCounts) {
+func (g gauges) waits(gauge gaugeFunc, queue map[string]*lease.TableCounts) {
 	able := g.agents(gauge)
-	shown := map[string]*lease.DeskCounts{}
+	shown := map[string]*lease.TableCounts{}
 	var oldest, asked int64
 	nobody := 0
 	for capability, q := range queue {
@@ -47,7 +47,7 @@ func (g gauges) waits(gauge gaugeFunc, queue map[string]*lease.DeskCounts) {
 		label := g.n.named.label(capability)
 		c := shown[label]
 		if c == nil {
-			c = &lease.DeskCounts{}
+			c = &lease.TableCounts{}
 			shown[label] = c
 		}
 		c.Queued, c.Leased, c.Delayed = c.Queued+q.Queued, c.Leased+q.Leased, c.Delayed+q.Delayed

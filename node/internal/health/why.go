@@ -22,7 +22,7 @@ func (n *Health) Why(ctx context.Context, id string) (api.Why, error) {
 	if err != nil {
 		return api.Why{}, err
 	}
-	return route.AskLeader(ctx, n.Router, tid.Shard(), route.MethodWhy, tid, n.whyHere)
+	return route.QueryLeader(ctx, n.Router, tid.Shard(), route.MethodWhy, tid, n.whyHere)
 }
 
 func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error) {
@@ -72,7 +72,7 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 		n.whyBackoff(ctx, &w, t.Action+":"+t.Target)
 		n.whyDistrusted(ctx, &w, &t)
 	case "assigned", "running":
-		n.whyGiven(&w, &t, id)
+		n.whyAssigned(&w, &t, id)
 	default:
 		w.Summary = "ended: " + t.State
 		if t.LastError != "" {
@@ -111,18 +111,18 @@ func (n *Health) whyUnjudged(ctx context.Context, w *api.Why, t *api.Task) {
 	w.Details = append(w.Details, "its agent may report a better result; or run: quorate task resolve "+t.TaskID)
 }
 
-// whyGiven explains why a task's holder was chosen, using the scores saved at assignment.
-func (n *Health) whyGiven(w *api.Why, t *api.Task, id ledger.TaskID) {
+// whyAssigned explains why a task's holder was chosen, using the scores saved at assignment.
+func (n *Health) whyAssigned(w *api.Why, t *api.Task, id ledger.TaskID) {
 	w.Summary = "given to " + t.AgentID
 	var c *lease.Choice
-	if d := n.Desk(id.Shard()); d != nil {
+	if d := n.LeaseTable(id.Shard()); d != nil {
 		c = d.ChoiceOf(id)
 	}
 	var stolen string
 	var given, term uint64 // raft terms of the lease and of this node's lease table
-	if d := n.Desk(id.Shard()); d != nil {
+	if d := n.LeaseTable(id.Shard()); d != nil {
 		l, _, _ := d.Overlay(id)
-		stolen, given, term = l.Say(), l.Epoch>>lease.EpochTermShift, d.Led()
+		stolen, given, term = l.ExplainSteal(), l.Epoch>>lease.EpochTermShift, d.LeaderTerm()
 	}
 	here := term != 0 && given == term
 	if c == nil && !t.SelfLeased && here {
@@ -135,7 +135,7 @@ func (n *Health) whyGiven(w *api.Why, t *api.Task, id ledger.TaskID) {
 		}
 	}
 	if c != nil {
-		w.Summary = c.Say(t.AgentID, n.ID.NodeID)
+		w.Summary = c.Explain(t.AgentID, n.ID.NodeID)
 	} else if !t.SelfLeased && stolen == "" && !here {
 		w.Details = append(w.Details, "it was assigned before this node led its shard, so the ranking is no longer available")
 	}
@@ -191,7 +191,7 @@ func (n *Health) whyWaiting(ctx context.Context, capability string, id ledger.Ta
 		workers += " at the concurrency limit"
 	}
 	var q lease.QueueAhead
-	if d := n.Desk(id.Shard()); d != nil {
+	if d := n.LeaseTable(id.Shard()); d != nil {
 		q = d.Ahead(id, n.LedgerMillis())
 	}
 	if q.OtherFleets > 0 {
@@ -212,7 +212,7 @@ func (n *Health) whyWaiting(ctx context.Context, capability string, id ledger.Ta
 // atLimit describes the manifest limit that prevents an agent from taking another task with this
 // capability, or returns "". It counts the agent's leases on all nodes.
 func (n *Health) atLimit(ctx context.Context, a *ledger.Agent, capability string) string {
-	limits := agents.AllowanceOf(a)
+	limits := agents.LimitsOf(a)
 	if !limits.Limited() {
 		return ""
 	}
@@ -249,10 +249,10 @@ func countOf(tasks int) string {
 // It skips nodes that do not respond.
 func (n *Health) heldAnywhere(ctx context.Context, agent string) (held map[ledger.TaskID]string, unlisted int) {
 	held = map[ledger.TaskID]string{}
-	q := lease.ElsewhereRequest{Agent: agent, Node: n.ID.RaftID, Look: true}
-	ctx, cancel := context.WithTimeout(ctx, agents.ElsewhereWait)
+	q := lease.UsageRequest{Agent: agent, Node: n.ID.RaftID, Look: true}
+	ctx, cancel := context.WithTimeout(ctx, agents.UsageTimeout)
 	defer cancel()
-	enter := func(x lease.Elsewhere, err error) {
+	enter := func(x lease.UsageReport, err error) {
 		if err != nil {
 			return
 		}
@@ -261,10 +261,10 @@ func (n *Health) heldAnywhere(ctx context.Context, agent string) (held map[ledge
 			held[t.ID] = t.Capability
 		}
 	}
-	enter(n.agents.ElsewhereHere(ctx, q))
+	enter(n.agents.UsageHere(ctx, q))
 	for _, v := range n.Others() {
 		if n.Peers.Up(v.RaftID) {
-			enter(route.CallPeer[lease.ElsewhereRequest, lease.Elsewhere](ctx, n.Router, v.RaftID, route.MethodElsewhere, q))
+			enter(route.CallPeer[lease.UsageRequest, lease.UsageReport](ctx, n.Router, v.RaftID, route.MethodElsewhere, q))
 		}
 	}
 	return held, unlisted

@@ -29,16 +29,16 @@ type Identities struct{ *route.Router }
 // New returns an Identities and registers its RPC handler.
 func New(r *route.Router) *Identities {
 	n := &Identities{r}
-	route.Handle(n.Router, route.MethodIdentity, n.here)
+	route.Handle(n.Router, route.MethodIdentity, n.readLocal)
 	return n
 }
 
-type question struct {
+type getRequest struct {
 	AgentID string `json:"agent_id"`
 }
 
-// here reads an identity at the control shard's leader.
-func (n *Identities) here(ctx context.Context, q question) (api.Identity, error) {
+// readLocal reads an identity at the control shard's leader.
+func (n *Identities) readLocal(ctx context.Context, q getRequest) (api.Identity, error) {
 	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
 		return api.Identity{}, err
 	}
@@ -46,7 +46,7 @@ func (n *Identities) here(ctx context.Context, q question) (api.Identity, error)
 	if !ok {
 		return api.Identity{}, problem.NoIdentity(q.AgentID)
 	}
-	return n.Shown(&x), nil
+	return n.Render(&x), nil
 }
 
 func (n *Identities) at(agentID string) (x ledger.Identity, ok bool) {
@@ -54,8 +54,8 @@ func (n *Identities) at(agentID string) (x ledger.Identity, ok bool) {
 	return x, ok
 }
 
-// Shown converts an identity to its API form.
-func (n *Identities) Shown(x *ledger.Identity) api.Identity {
+// Render converts an identity to its API form.
+func (n *Identities) Render(x *ledger.Identity) api.Identity {
 	at := func(millis int64) *time.Time {
 		t := time.UnixMilli(millis).UTC()
 		return &t
@@ -86,7 +86,7 @@ func (n *Identities) keys(x *ledger.Identity) [][32]byte {
 
 // Identity returns an agent's identity.
 func (n *Identities) Identity(ctx context.Context, agentID string) (api.Identity, error) {
-	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodIdentity, question{agentID}, n.here)
+	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodIdentity, getRequest{agentID}, n.readLocal)
 }
 
 // Register stores an agent's public key.
@@ -188,9 +188,9 @@ func (n *Identities) fresh(raw json.RawMessage, agentID string) bool {
 	return max(off, -off) <= freshFor
 }
 
-// known reports whether the caller may change the agent's key without a signature. That holds for
+// mayManageKey reports whether the caller may change the agent's key without a signature. That holds for
 // an admin, for a token scoped to the agent, and for an in-process caller.
-func known(ctx context.Context, agentID string) bool {
+func mayManageKey(ctx context.Context, agentID string) bool {
 	c := api.CallerOf(ctx)
 	return c.Known == "" || slices.Contains(c.Roles, api.RoleAdmin) || c.Proven() && len(c.Agents) > 0 && c.SpeaksFor(agentID)
 }
@@ -205,7 +205,7 @@ func (n *Identities) Rotate(ctx context.Context, agentID string, in api.KeyChang
 		return api.Identity{}, err
 	}
 	x, _ := n.at(agentID)
-	if !known(ctx, agentID) {
+	if !mayManageKey(ctx, agentID) {
 		var m message
 		_ = json.Unmarshal(in.Message, &m) // a malformed message fails the checks below
 		said, _ := publicKey(m.Payload.Key)
@@ -222,15 +222,15 @@ func (n *Identities) Revoke(ctx context.Context, agentID string, in api.Identity
 		return api.Identity{}, err
 	}
 	x, _ := n.at(agentID)
-	if !known(ctx, agentID) && !n.revokes(&x, in) {
+	if !mayManageKey(ctx, agentID) && !n.signedRevocation(&x, in) {
 		return api.Identity{}, problem.NotSigned("revocation")
 	}
 	return n.change(ctx, agentID, &ledger.IdentityState{Agent: agentID, Status: ledger.IdentityRevoked, Reason: in.Reason, By: api.CallerOf(ctx).Name})
 }
 
-// revokes reports whether the agent signed the revocation. Published clients do not send the signed
+// signedRevocation reports whether the agent signed the revocation. Published clients do not send the signed
 // timestamp, so it tries each second within freshFor.
-func (n *Identities) revokes(x *ledger.Identity, in api.IdentityChange) bool {
+func (n *Identities) signedRevocation(x *ledger.Identity, in api.IdentityChange) bool {
 	now := n.LedgerMillis() / 1000
 	reason, _ := json.Marshal(in.Reason) // marshaling a string cannot fail
 	agent, _ := json.Marshal(x.Agent)

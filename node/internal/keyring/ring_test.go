@@ -19,7 +19,7 @@ func TestFollowing(t *testing.T) {
 		stage ledger.RekeyStage
 		want  []secure.Key
 	}{{ledger.RekeySpread, []secure.Key{a, b}}, {ledger.RekeySpread, []secure.Key{a, b}}, {ledger.RekeyUse, []secure.Key{b, a}}, {ledger.RekeyDone, []secure.Key{b}}} {
-		if r = following(r, b, at(x.stage)); len(r.Keys) != len(x.want) {
+		if r = ringAtStage(r, b, at(x.stage)); len(r.Keys) != len(x.want) {
 			t.Fatalf("stage %d: %d keys", x.stage, len(r.Keys))
 		}
 		for i, k := range x.want {
@@ -29,7 +29,7 @@ func TestFollowing(t *testing.T) {
 		}
 	}
 	r = r.With(c, false) // Rotate adds it before the control shard knows of it
-	if r = following(r, b, at(ledger.RekeyDone)); len(r.Keys) != 2 || !r.Keys[0].Equal(b) || !r.Keys[1].Equal(c) {
+	if r = ringAtStage(r, b, at(ledger.RekeyDone)); len(r.Keys) != 2 || !r.Keys[0].Equal(b) || !r.Keys[1].Equal(c) {
 		t.Errorf("%d keys: the next one is lost", len(r.Keys))
 	}
 }

@@ -18,7 +18,7 @@ type Keyring struct {
 	*route.Router
 	Ring *Ring // nil if the cluster has no key
 
-	told string // last logged error; used only by the follow loop
+	lastError string // last logged error; used only by the follow loop
 }
 
 // followEvery is the polling interval for the rotation stage.
@@ -39,11 +39,11 @@ func (n *Keyring) Run() {
 	}
 }
 
-type keyQuestion struct {
+type keyRequest struct {
 	Authority string `json:"authority"`
 }
 
-type keyAnswer struct {
+type keyResponse struct {
 	Key string `json:"key,omitempty"`
 }
 
@@ -56,14 +56,14 @@ type authorities struct {
 
 // keyHere returns a cluster key to another member. The TLS connection has already proved that the
 // member holds an accepted key.
-func (n *Keyring) keyHere(_ context.Context, q keyQuestion) (keyAnswer, error) {
+func (n *Keyring) keyHere(_ context.Context, q keyRequest) (keyResponse, error) {
 	if n.Ring != nil {
 		r := n.Ring.Now()
 		if k, ok := r.Find(q.Authority); ok {
-			return keyAnswer{k.Text()}, nil
+			return keyResponse{k.Text()}, nil
 		}
 	}
-	return keyAnswer{}, nil
+	return keyResponse{}, nil
 }
 
 func (n *Keyring) authoritiesHere(context.Context, none) (a authorities, err error) {
@@ -79,15 +79,15 @@ func (n *Keyring) authoritiesHere(context.Context, none) (a authorities, err err
 // original cluster's rotations in its ledger; rekeys returns nil in that case.
 func (n *Keyring) rekeys() (list []ledger.Rekey) {
 	n.Registry(func(c *ledger.Control) { list = c.Rekeys() })
-	if !ours(n.Ring.Now(), list) {
+	if !involvesRing(n.Ring.Now(), list) {
 		return nil
 	}
 	return list
 }
 
-// bury finishes a rotation that was in progress when the restored backup was taken. It would
+// finishRestoredRotation finishes a rotation that was in progress when the restored backup was taken. It would
 // otherwise block new rotations.
-func (n *Keyring) bury() {
+func (n *Keyring) finishRestoredRotation() {
 	var last ledger.Rekey
 	n.Registry(func(c *ledger.Control) {
 		if list := c.Rekeys(); len(list) > 0 {
@@ -99,8 +99,8 @@ func (n *Keyring) bury() {
 	}
 }
 
-// ours reports whether any rotation in list involves a key in r.
-func ours(r secure.Ring, list []ledger.Rekey) bool {
+// involvesRing reports whether any rotation in list involves a key in r.
+func involvesRing(r secure.Ring, list []ledger.Rekey) bool {
 	return slices.ContainsFunc(r.Keys, func(k secure.Key) bool {
 		a := k.Authority()
 		return slices.ContainsFunc(list, func(x ledger.Rekey) bool { return x.From == a || x.To == a })
@@ -112,22 +112,22 @@ func ours(r secure.Ring, list []ledger.Rekey) bool {
 func (n *Keyring) follow() {
 	list := n.rekeys()
 	if len(list) == 0 {
-		n.bury()
+		n.finishRestoredRotation()
 		return
 	}
 	if err := n.keepUp(list); err != nil {
-		if text := err.Error(); text != n.told {
-			n.told = text
+		if text := err.Error(); text != n.lastError {
+			n.lastError = text
 			n.Cfg.Logger.Warn("this node has not caught up with the cluster key rotation yet", "layer", "L2", "error", err)
 		}
 		return
 	}
-	n.told = ""
+	n.lastError = ""
 	last := &list[len(list)-1]
 	if leader, _ := n.Leaders.Of(spec.ControlShard); leader != n.ID.RaftID || last.Stage == ledger.RekeyDone {
 		return
 	}
-	if len(n.behind(n.Ctx, last)) == 0 {
+	if len(n.laggingMembers(n.Ctx, last)) == 0 {
 		n.Propose(spec.ControlShard, []ledger.Command{&ledger.RekeyStep{To: last.To, Stage: last.Stage + 1}})
 	}
 }
@@ -151,12 +151,12 @@ func (n *Keyring) keepUp(list []ledger.Rekey) error {
 			return err
 		}
 	}
-	return n.Ring.change(func(r secure.Ring) secure.Ring { return following(r, next, list) })
+	return n.Ring.change(func(r secure.Ring) secure.Ring { return ringAtStage(r, next, list) })
 }
 
-// following returns the ring for the current stage of the rotation to next. It keeps keys unknown
+// ringAtStage returns the ring for the current stage of the rotation to next. It keeps keys unknown
 // to the control shard, because this node may be about to start a rotation to one.
-func following(r secure.Ring, next secure.Key, list []ledger.Rekey) secure.Ring {
+func ringAtStage(r secure.Ring, next secure.Key, list []ledger.Rekey) secure.Ring {
 	last := &list[len(list)-1]
 	r = r.With(next, last.Stage > ledger.RekeySpread)
 	if last.Stage < ledger.RekeyDone {
@@ -174,7 +174,7 @@ func following(r secure.Ring, next secure.Key, list []ledger.Rekey) secure.Ring 
 // fetch requests the key with the given CA fingerprint from the other members.
 func (n *Keyring) fetch(authority string) (secure.Key, error) {
 	for _, x := range n.Others() {
-		a, err := route.CallPeer[keyQuestion, keyAnswer](n.Ctx, n.Router, x.RaftID, route.MethodClusterKey, keyQuestion{authority})
+		a, err := route.CallPeer[keyRequest, keyResponse](n.Ctx, n.Router, x.RaftID, route.MethodClusterKey, keyRequest{authority})
 		if err != nil || a.Key == "" {
 			continue
 		}
@@ -185,8 +185,8 @@ func (n *Keyring) fetch(authority string) (secure.Key, error) {
 	return secure.Key{}, problem.NoNewKey(authority)
 }
 
-// behind returns the members that are not ready for the next stage.
-func (n *Keyring) behind(ctx context.Context, now *ledger.Rekey) (nodes []string) {
+// laggingMembers returns the members that are not ready for the next stage.
+func (n *Keyring) laggingMembers(ctx context.Context, now *ledger.Rekey) (nodes []string) {
 	ready := func(a authorities) bool {
 		for i, has := range a.List {
 			if has == now.To && (i == 0 || now.Stage == ledger.RekeySpread) {
@@ -262,7 +262,7 @@ func (n *Keyring) Rotation(ctx context.Context) (api.KeyRotation, error) {
 	if n.Ring == nil {
 		return api.KeyRotation{}, problem.NoClusterKey()
 	}
-	if err := n.CaughtUp(ctx, spec.ControlShard); err != nil {
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return api.KeyRotation{}, problem.From(err)
 	}
 	list := n.rekeys()
@@ -273,7 +273,7 @@ func (n *Keyring) Rotation(ctx context.Context) (api.KeyRotation, error) {
 	last := &list[len(list)-1]
 	out := api.KeyRotation{Authority: last.To, Before: last.From, Stage: []string{"", api.KeySpread, api.KeyUse, api.KeyDone}[last.Stage]}
 	if last.Stage != ledger.RekeyDone {
-		out.WaitsFor = n.behind(ctx, last)
+		out.WaitsFor = n.laggingMembers(ctx, last)
 	}
 	return out, nil
 }
@@ -287,7 +287,7 @@ func (n *Keyring) Check(ctx context.Context, add route.AddCheck) {
 	if len(list) == 0 || list[len(list)-1].Stage == ledger.RekeyDone {
 		return
 	}
-	if behind := n.behind(ctx, &list[len(list)-1]); len(behind) > 0 {
+	if behind := n.laggingMembers(ctx, &list[len(list)-1]); len(behind) > 0 {
 		add(2, "cluster key", "warn", "start or remove these nodes; the old key stays valid until then", "the cluster key rotation is waiting for %v", behind)
 	}
 }

@@ -48,26 +48,26 @@ func (n *Leaders) Run() {
 	})
 }
 
-type question struct {
+type listRequest struct {
 	Fleet string `json:"fleet,omitempty"`
 }
 
-func (n *Leaders) listHere(ctx context.Context, q question) (list []api.FleetLeader, err error) {
+func (n *Leaders) listHere(ctx context.Context, q listRequest) (list []api.FleetLeader, err error) {
 	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
 		return nil, err
 	}
 	n.Control.View(func(c *ledger.Control) {
 		for _, l := range c.Leaderships() {
 			if q.Fleet == "" || q.Fleet == l.Fleet {
-				list = append(list, shown(&l, n.LedgerMillis()))
+				list = append(list, render(&l, n.LedgerMillis()))
 			}
 		}
 	})
 	return list, nil
 }
 
-// shown converts a leadership to its API form. An expired lease is shown as no leader.
-func shown(l *ledger.Leadership, now int64) api.FleetLeader {
+// render converts a leadership to its API form. An expired lease is shown as no leader.
+func render(l *ledger.Leadership, now int64) api.FleetLeader {
 	out := api.FleetLeader{FleetID: l.Fleet, Term: l.Term}
 	if l.Leader != "" && l.EndMillis > now {
 		out.LeaderID, out.Since, out.EndsAt = l.Leader, spec.TimePtr(l.SinceMillis), spec.TimePtr(l.EndMillis)
@@ -80,7 +80,7 @@ func shown(l *ledger.Leadership, now int64) api.FleetLeader {
 
 // List returns the leader of one fleet, or of all fleets if fleet is empty.
 func (n *Leaders) List(ctx context.Context, fleet string) (api.FleetLeaders, error) {
-	list, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodLeaders, question{fleet}, n.listHere)
+	list, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodLeaders, listRequest{fleet}, n.listHere)
 	if err != nil {
 		return api.FleetLeaders{}, problem.From(err)
 	}

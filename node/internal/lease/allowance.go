@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// Allowance is the set of concurrency limits in an agent's manifest: max_concurrent_tasks overall,
+// Limits is the set of concurrency limits in an agent's manifest: max_concurrent_tasks overall,
 // and max_concurrent per capability. A task counts against every limit that covers it.
 //
 // The node that serves the agent enforces the limits. A lease call reserves capacity first
@@ -17,7 +17,7 @@ import (
 // ([Holdings.Admit]). If an agent uses several nodes, each node reserves capacity and then queries
 // the others for their leases and reservations. Of two concurrent queries, at least one therefore
 // sees the other. A node with no reserved capacity promises not to lease to the agent without
-// querying first. An agent that uses one node thus costs one query per trustFor, not one per call.
+// querying first. An agent that uses one node thus costs one query per promiseTTL, not one per call.
 //
 // Only the lease tables know the leases granted through a node that has crashed or restarted, so
 // every response includes their entries. If a shard's table does not respond, as during a failover,
@@ -28,7 +28,7 @@ import (
 // still rely on a promise, and the agent has no capacity until the promise expires. After that, the
 // node cannot lease unnoticed: it must query every shard leader, and the leaders, which this node
 // also queries, forward its request.
-type Allowance struct {
+type Limits struct {
 	All  int // 0: no limit
 	Caps []CapLimit
 }
@@ -40,7 +40,7 @@ type CapLimit struct {
 }
 
 // Limited reports whether any limit is set.
-func (a *Allowance) Limited() bool { return a.All > 0 || len(a.Caps) > 0 }
+func (a *Limits) Limited() bool { return a.All > 0 || len(a.Caps) > 0 }
 
 // Covers reports whether a task with the given capability counts against the limit. An unknown
 // capability counts against every limit.
@@ -49,26 +49,26 @@ func (c *CapLimit) Covers(capability string) bool {
 }
 
 const (
-	// trustFor is the lifetime of a peer's promise.
-	trustFor = 5 * time.Second
-	// trustSlack extends a promise on the node that made it, to cover requests in flight.
-	trustSlack = time.Second
+	// promiseTTL is the lifetime of a peer's promise.
+	promiseTTL = 5 * time.Second
+	// promiseSlack extends a promise on the node that made it, to cover requests in flight.
+	promiseSlack = time.Second
 )
 
-// Use tracks an agent's usage of its concurrency limits. The Holdings lock guards it.
-type Use struct {
-	Allowance
-	Asking sync.Mutex // acquired before the Holdings lock
-	wake   func()     // wakes parked lease calls when a capability has capacity again
-	asked  uint64     // number of queries from peers
-	trust  map[uint64]time.Time
+// Usage tracks an agent's usage of its concurrency limits. The Holdings lock guards it.
+type Usage struct {
+	Limits
+	Asking   sync.Mutex // acquired before the Holdings lock
+	wake     func()     // wakes parked lease calls when a capability has capacity again
+	queries  uint64     // number of queries from peers
+	promises map[uint64]time.Time
 	// Others is the number of tasks held or reserved on peers, as of the last query.
 	Others     int
 	othersCaps []int
 }
 
 // Limit sets an agent's concurrency limits. wake is called with the lock held.
-func (h *Holdings) Limit(agent string, a Allowance, wake func()) {
+func (h *Holdings) Limit(agent string, a Limits, wake func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !a.Limited() {
@@ -76,9 +76,9 @@ func (h *Holdings) Limit(agent string, a Allowance, wake func()) {
 		delete(h.mu.byCap, agent)
 		return
 	}
-	u := &Use{Allowance: a, wake: wake, trust: map[uint64]time.Time{}, othersCaps: make([]int, len(a.Caps))}
+	u := &Usage{Limits: a, wake: wake, promises: map[uint64]time.Time{}, othersCaps: make([]int, len(a.Caps))}
 	if old := h.mu.uses[agent]; old != nil {
-		u.asked = old.asked + 1 // invalidates responses in flight
+		u.queries = old.queries + 1 // invalidates responses in flight
 	}
 	h.mu.uses[agent] = u
 	delete(h.mu.byCap, agent)
@@ -94,13 +94,13 @@ func (h *Holdings) Limit(agent string, a Allowance, wake func()) {
 	h.mu.byCap[agent] = of
 }
 
-// LetGoOf returns a channel that is closed when the agent next frees capacity, or nil if it has no
+// CapacityFreed returns a channel that is closed when the agent next frees capacity, or nil if it has no
 // limits. Call it before checking for capacity.
-func (h *Holdings) LetGoOf(agent string, limits *Allowance) <-chan struct{} {
+func (h *Holdings) CapacityFreed(agent string, limits *Limits) <-chan struct{} {
 	if !limits.Limited() {
 		return nil
 	}
-	return h.letGo(agent)
+	return h.freedChan(agent)
 }
 
 // PerCapability reports whether an agent has per-capability limits.
@@ -164,14 +164,14 @@ func (h *Holdings) Open(agent string, caps []string, room int) ([]string, int) {
 // with the lock held.
 func (h *Holdings) promise(agent string, peer uint64) {
 	now := h.clock()
-	if len(h.mu.promised) >= MaxSeats {
+	if len(h.mu.promised) >= MaxAgents {
 		for k, t := range h.mu.promised {
 			if now.After(t) {
 				delete(h.mu.promised, k)
 			}
 		}
 	}
-	h.mu.promised[promiseTo{agent, peer}] = now.Add(trustFor + trustSlack)
+	h.mu.promised[promiseTo{agent, peer}] = now.Add(promiseTTL + promiseSlack)
 }
 
 type promiseTo struct {
@@ -179,21 +179,21 @@ type promiseTo struct {
 	peer  uint64
 }
 
-// inquiry is one round of queries to peers about an agent's usage.
-type inquiry struct {
+// usageQuery is one round of queries to peers about an agent's usage.
+type usageQuery struct {
 	of      []NodeRef
 	Trusted bool   // all promises are valid, so no query was sent
-	asked   uint64 // value of Use.asked at the start
+	asked   uint64 // value of Usage.queries at the start
 	at      time.Time
 
-	Answers []Elsewhere
+	Answers []UsageReport
 	Silent  []uint64 // peers that did not respond
 	AllLed  bool     // the responses cover every shard's lease table
 }
 
-// Learn records the responses in q and reports whether the agent has no leases or reserved capacity
+// FinishQuery records the responses in q and reports whether the agent has no leases or reserved capacity
 // on other nodes.
-func (h *Holdings) Learn(agent string, u *Use, q *inquiry) (alone bool) {
+func (h *Holdings) FinishQuery(agent string, u *Usage, q *usageQuery) (alone bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.mu.uses[agent] != u {
@@ -211,12 +211,12 @@ func (h *Holdings) Learn(agent string, u *Use, q *inquiry) (alone bool) {
 		}
 	}
 	if !q.AllLed || h.mayRely(agent, q.Silent, q.at) {
-		u.Others = NoRoom
+		u.Others = OverLimit
 		return false
 	}
 	for _, v := range q.of {
-		if alone = alone && u.asked == q.asked; alone {
-			u.trust[v.RaftID] = q.at.Add(trustFor)
+		if alone = alone && u.queries == q.asked; alone {
+			u.promises[v.RaftID] = q.at.Add(promiseTTL)
 		}
 	}
 	return alone
@@ -226,15 +226,15 @@ func (h *Holdings) Learn(agent string, u *Use, q *inquiry) (alone bool) {
 // one made before a restart. Call with the lock held.
 func (h *Holdings) mayRely(agent string, silent []uint64, now time.Time) bool {
 	for _, id := range silent {
-		if now.Before(h.mu.promised[promiseTo{agent, id}]) || now.Before(h.began.Add(trustFor+trustSlack)) {
+		if now.Before(h.mu.promised[promiseTo{agent, id}]) || now.Before(h.began.Add(promiseTTL+promiseSlack)) {
 			return true
 		}
 	}
 	return false
 }
 
-// UseOf returns an agent's usage, or nil if it has no limits.
-func (h *Holdings) UseOf(agent string) *Use {
+// UsageOf returns an agent's usage, or nil if it has no limits.
+func (h *Holdings) UsageOf(agent string) *Usage {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.mu.uses[agent]
@@ -245,30 +245,30 @@ func (h *Holdings) ForgetPromises() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	clear(h.mu.promised)
-	h.began = h.began.Add(-trustFor - trustSlack)
+	h.began = h.began.Add(-promiseTTL - promiseSlack)
 	for _, u := range h.mu.uses {
-		clear(u.trust)
+		clear(u.promises)
 	}
 }
 
-// Inquire starts a round of queries. The caller must query all peers unless every peer's promise is
+// StartQuery starts a round of queries. The caller must query all peers unless every peer's promise is
 // still valid.
-func (h *Holdings) Inquire(u *Use, peers []NodeRef) inquiry {
+func (h *Holdings) StartQuery(u *Usage, peers []NodeRef) usageQuery {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	q := inquiry{of: peers, Trusted: true, at: h.clock(), asked: u.asked}
+	q := usageQuery{of: peers, Trusted: true, at: h.clock(), asked: u.queries}
 	for _, v := range peers {
-		q.Trusted = q.Trusted && !q.at.After(u.trust[v.RaftID])
+		q.Trusted = q.Trusted && !q.at.After(u.promises[v.RaftID])
 	}
 	return q
 }
 
-// NoRoom is a task count that exceeds every limit.
-const NoRoom = 1 << 30
+// OverLimit is a task count that exceeds every limit.
+const OverLimit = 1 << 30
 
 // countOthers adds the tasks in x that are neither held locally nor in seen to u, and reports
 // whether there were any. Call with the lock held.
-func (h *Holdings) countOthers(u *Use, agent string, x *Elsewhere, seen map[ledger.TaskID]bool) (any bool) {
+func (h *Holdings) countOthers(u *Usage, agent string, x *UsageReport, seen map[ledger.TaskID]bool) (any bool) {
 	more, known := x.More, 0
 	for _, t := range x.Held {
 		if x := h.of(t.ID); x != nil && x.agent == agent {

@@ -2,26 +2,26 @@ package lease
 
 // Lease tables index leases by agent, so an agent's usage is known even when its node is down.
 
-// hands is an intrusive list of the slots that one agent holds.
-type hands struct {
+// holderList is an intrusive list of the slots that one agent holds.
+type holderList struct {
 	first uint32 // slot + 1; 0: none
 	count int
 }
 
-// inHands links a slot into its holder's list.
-type inHands struct {
-	by         *hands // nil: no holder
-	prev, next uint32 // slot + 1; 0: none
+// holderLink links a slot into its holder's list.
+type holderLink struct {
+	by         *holderList // nil: no holder
+	prev, next uint32      // slot + 1; 0: none
 }
 
 // holdersKept is the minimum number of indexed agents before those without leases are pruned.
 const holdersKept = 1024
 
-// hand records that agent holds slot i, or will once its lease commits. Self-declared actions are
+// linkHolder records that agent holds slot i, or will once its lease commits. Self-declared actions are
 // not indexed, because limits do not apply to them. Call with the lock held.
-func (d *Desk) hand(i uint32, agent string) {
+func (d *Table) linkHolder(i uint32, agent string) {
 	s := d.mu.slots[i]
-	d.unhand(i)
+	d.unlinkHolder(i)
 	if s.brief.Self {
 		return
 	}
@@ -35,19 +35,19 @@ func (d *Desk) hand(i uint32, agent string) {
 			}
 			d.mu.prune = 2 * len(d.mu.holders)
 		}
-		h = &hands{}
+		h = &holderList{}
 		d.mu.holders[agent] = h
 	}
-	if s.inHands = (inHands{by: h, next: h.first}); h.first != 0 {
+	if s.holderLink = (holderLink{by: h, next: h.first}); h.first != 0 {
 		d.mu.slots[h.first-1].prev = i + 1
 	}
 	h.first = i + 1
 	h.count++
 }
 
-// unhand removes slot i from its holder's list, if any. Call with the lock held.
-func (d *Desk) unhand(i uint32) {
-	x := &d.mu.slots[i].inHands
+// unlinkHolder removes slot i from its holder's list, if any. Call with the lock held.
+func (d *Table) unlinkHolder(i uint32) {
+	x := &d.mu.slots[i].holderLink
 	if x.by == nil {
 		return
 	}
@@ -60,12 +60,12 @@ func (d *Desk) unhand(i uint32) {
 		d.mu.slots[x.next-1].prev = x.prev
 	}
 	x.by.count--
-	*x = inHands{}
+	*x = holderLink{}
 }
 
 // HeldBy lists up to MaxLeases of an agent's leases in the shard and counts the rest. knows is
 // false until the table has recovered all leases.
-func (d *Desk) HeldBy(agent string) (list []heldElsewhere, more int, knows bool) {
+func (d *Table) HeldBy(agent string) (list []remoteLease, more int, knows bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.mu.term == 0 || !d.mu.opened {
@@ -77,7 +77,7 @@ func (d *Desk) HeldBy(agent string) (list []heldElsewhere, more int, knows bool)
 	}
 	for at := h.first; at != 0 && len(list) < MaxLeases; {
 		s := d.mu.slots[at-1]
-		list = append(list, heldElsewhere{ID: s.brief.ID, Capability: s.brief.Capability})
+		list = append(list, remoteLease{ID: s.brief.ID, Capability: s.brief.Capability})
 		at = s.next
 	}
 	return list, h.count - len(list), true

@@ -11,7 +11,7 @@ import (
 )
 
 // checkHands verifies that the per-agent lease lists match the leases.
-func (d *Desk) checkHands() error {
+func (d *Table) checkHands() error {
 	d.mu.Lock()
 	want, of := map[string]int{}, map[ledger.TaskID]string{}
 	for _, s := range d.mu.slots {
@@ -42,10 +42,10 @@ func (d *Desk) checkHands() error {
 	return nil
 }
 
-// TestDeskHands exceeds the limits on tracked agents and on listed leases per agent.
-func TestDeskHands(t *testing.T) {
+// TestPerAgentLeaseLists exceeds the limits on tracked agents and on listed leases per agent.
+func TestPerAgentLeaseLists(t *testing.T) {
 	var queued []sched.Handle
-	d := NewDesk(1, func(list []Ready) {
+	d := NewTable(1, func(list []Ready) {
 		for _, r := range list {
 			queued = append(queued, r.Handle)
 		}

@@ -2,42 +2,42 @@ package lease
 
 import "github.com/quorate/quorate/ledger"
 
-// Elsewhere is a node's response about an agent's leases and reserved capacity.
-type Elsewhere struct {
-	Held  []heldElsewhere `json:"held,omitempty"` // up to MaxLeases held locally, and as many per lease table
-	Aside int             `json:"reserved,omitempty"`
-	More  int             `json:"more,omitempty"` // leases in lease tables that are not listed
-	Led   []uint32        `json:"led,omitempty"`  // shards that the node leads and has fully recovered
+// UsageReport is a node's response about an agent's leases and reserved capacity.
+type UsageReport struct {
+	Held  []remoteLease `json:"held,omitempty"` // up to MaxLeases held locally, and as many per lease table
+	Aside int           `json:"reserved,omitempty"`
+	More  int           `json:"more,omitempty"` // leases in lease tables that are not listed
+	Led   []uint32      `json:"led,omitempty"`  // shards that the node leads and has fully recovered
 }
 
-type heldElsewhere struct {
+type remoteLease struct {
 	ID         ledger.TaskID `json:"id"`
 	Capability string        `json:"c,omitempty"`
 }
 
-// ElsewhereRequest queries a peer for an agent's usage.
-type ElsewhereRequest struct {
+// UsageRequest queries a peer for an agent's usage.
+type UsageRequest struct {
 	Agent string `json:"agent"`
 	Node  uint64 `json:"node"`
 	Look  bool   `json:"look,omitempty"` // read-only query; no promise is needed
 	At    uint64 `json:"at,omitempty"`   // target node; 0: the recipient
 }
 
-// Has returns the agent's usage on this node. If no capacity is reserved, this node also promises
+// ReportUsage returns the agent's usage on this node. If no capacity is reserved, this node also promises
 // to query the caller before it leases to the agent.
-func (h *Holdings) Has(q *ElsewhereRequest) Elsewhere {
+func (h *Holdings) ReportUsage(q *UsageRequest) UsageReport {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if u := h.mu.uses[q.Agent]; u != nil && !q.Look {
-		u.asked++
-		delete(u.trust, q.Node)
+		u.queries++
+		delete(u.promises, q.Node)
 		u.wake() // makes waiting calls release their reserved capacity
 	}
-	x := Elsewhere{Aside: h.mu.aside[q.Agent]}
+	x := UsageReport{Aside: h.mu.aside[q.Agent]}
 	if h.held(q.Agent) > 0 {
 		for id, t := range h.mu.byTask.all() {
 			if t.agent == q.Agent {
-				x.Held = append(x.Held, heldElsewhere{ID: id, Capability: t.capability})
+				x.Held = append(x.Held, remoteLease{ID: id, Capability: t.capability})
 			}
 			if len(x.Held) == MaxLeases {
 				break // the lease tables count the rest

@@ -12,7 +12,7 @@ func TestCapabilityLimits(t *testing.T) {
 	h := NewHoldings(time.Now)
 	woken := 0
 	caps := []string{"vet:*", "deploy:*", "deploy:prod"}
-	h.Limit("a", Allowance{All: 9, Caps: []CapLimit{{"deploy:*", 3}, {"deploy:prod", 1}}}, func() { woken++ })
+	h.Limit("a", Limits{All: 9, Caps: []CapLimit{{"deploy:*", 3}, {"deploy:prod", 1}}}, func() { woken++ })
 	id := func(i byte) *Grant { return &Grant{ID: taskNamed(string(rune('a' + i))), Epoch: 1} }
 	for i, x := range []struct {
 		capability string
@@ -45,11 +45,11 @@ func TestCapabilityLimits(t *testing.T) {
 		t.Errorf("with an unknown one: %v", open)
 	}
 	// Registering again recounts the leases.
-	h.Limit("a", Allowance{Caps: []CapLimit{{"vet:*", 3}}}, func() {})
+	h.Limit("a", Limits{Caps: []CapLimit{{"vet:*", 3}}}, func() {})
 	if open, room := h.Open("a", []string{"vet:*"}, 8); len(open) != 0 {
 		t.Errorf("vet:* is open for %d with two held and one unknown", room)
 	}
-	h.Limit("a", Allowance{}, nil)
+	h.Limit("a", Limits{}, nil)
 	if open, room := h.Open("a", caps, 8); len(open) != 3 || room != 8 || h.PerCapability("a") {
 		t.Errorf("without limits: %v for %d", open, room)
 	}

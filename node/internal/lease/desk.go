@@ -9,17 +9,17 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// Desk is the in-memory lease table of one task shard, active while this node leads the shard. It
+// Table is the in-memory lease table of one task shard, active while this node leads the shard. It
 // tracks open tasks, their leases and their timers. Assignments are not written to the log, so the
 // table is lost on failover. The next leader rebuilds it from the replicated state and from the
-// leases that nodes report ([Desk.Open]).
+// leases that nodes report ([Table.Open]).
 //
 // Leases of exactly_once and self-leased tasks are in the log. The table learns of them from events
 // and only tracks their expiry.
 //
 // An epoch is the raft term << EpochTermShift | a per-task counter within the term. Later terms
 // have higher epochs and each term has one leader, so a task's epochs increase strictly.
-type Desk struct {
+type Table struct {
 	shard uint32
 	push  func([]Ready) // queues ready tasks; must not retain the slice; called without the lock
 	out   []Ready       // buffer reused by Applied
@@ -31,7 +31,7 @@ type Desk struct {
 	Class   func(*ledger.Brief) string             // returns a task's scheduling class; called with the lock held
 	CanPin  atomic.Bool                            // the shard has ledger format 3
 	Retried atomic.Int32                           // number of slots with failed attempts; 0 enables a fast path (retries.go)
-	counted counted
+	counted countCache
 
 	mu struct {
 		sync.Mutex
@@ -45,7 +45,7 @@ type Desk struct {
 		wheel    wheel
 		leased   int
 		queued   uint64 // sequence number of the last task queued
-		holders  map[string]*hands
+		holders  map[string]*holderList
 		prune    int                      // size at which holders is pruned
 		lastSeen map[ledger.TaskID]uint64 // last epochs of cancelled or timed-out tasks, kept for retries
 	}
@@ -72,21 +72,21 @@ type Ready struct {
 
 // slot is one open task.
 type slot struct {
-	gen     uint32
-	brief   ledger.Brief
-	epoch   uint64  // epoch of the latest lease
-	last    string  // holder of the latest lease
-	old     bool    // predates this term, so an earlier leader may have leased it
-	lease   lease   // Agent is "" if the task is not leased
-	ending  bool    // a completion is being committed; the lease must not change
-	nextTry int64   // earliest time to repeat a proposal
-	leasing bool    // a lease is being committed
-	why     *Choice // why the latest holder was chosen; nil: unknown
-	raised  uint8   // priority bands added as the deadline nears
-	shelved bool    // out of the queue until nextTry
-	queued  uint64  // sequence number in the scheduler's queue
-	tried   *tried  // nil: no attempt failed in this term
-	inHands         // current or pending holder
+	gen        uint32
+	brief      ledger.Brief
+	epoch      uint64          // epoch of the latest lease
+	last       string          // holder of the latest lease
+	old        bool            // predates this term, so an earlier leader may have leased it
+	lease      lease           // Agent is "" if the task is not leased
+	ending     bool            // a completion is being committed; the lease must not change
+	nextTry    int64           // earliest time to repeat a proposal
+	leasing    bool            // a lease is being committed
+	why        *Choice         // why the latest holder was chosen; nil: unknown
+	raised     uint8           // priority bands added as the deadline nears
+	deferred   bool            // out of the queue until nextTry
+	queued     uint64          // sequence number in the scheduler's queue
+	tried      *failedAttempts // nil: no attempt failed in this term
+	holderLink                 // current or pending holder
 }
 
 // lease records a task's holder and expiry.
@@ -96,10 +96,10 @@ type lease struct {
 	Epoch     uint64
 	Expires   int64 // ms
 	Assigned  int64
-	Started   int64  // 0: assigned, not yet started
-	confirmed bool   // the agent's node confirmed receipt
-	confirmBy int64  // when to query the node if it has not
-	theft     *Theft // nil: not stolen
+	Started   int64      // 0: assigned, not yet started
+	confirmed bool       // the agent's node confirmed receipt
+	confirmBy int64      // when to query the node if it has not
+	theft     *StealInfo // nil: not stolen
 	Progress  []byte
 
 	hold    int64 // longest duration that the holder requested, if longer than the task's
@@ -115,16 +115,16 @@ const (
 	leaseSlackMs   = 200   // delays an expiry so that a renewal in flight wins
 )
 
-// NewDesk returns the lease table for a shard. push receives tasks as they become ready.
-func NewDesk(shard uint32, push func([]Ready)) *Desk {
-	d := &Desk{shard: shard, push: push, Now: func() int64 { return 0 }, Why: func(string, string) *Choice { return nil }, Offset: func() int64 { return 0 },
+// NewTable returns the lease table for a shard. push receives tasks as they become ready.
+func NewTable(shard uint32, push func([]Ready)) *Table {
+	d := &Table{shard: shard, push: push, Now: func() int64 { return 0 }, Why: func(string, string) *Choice { return nil }, Offset: func() int64 { return 0 },
 		Class: func(b *ledger.Brief) string { return b.Capability }}
-	d.mu.holders = map[string]*hands{}
+	d.mu.holders = map[string]*holderList{}
 	d.mu.lastSeen = map[ledger.TaskID]uint64{}
 	return d
 }
 
-func (d *Desk) handle(i, gen uint32) sched.Handle {
+func (d *Table) handle(i, gen uint32) sched.Handle {
 	return sched.Handle(uint64(d.shard)<<(handleSlotBits+handleGenBits) |
 		uint64(gen&(1<<handleGenBits-1))<<handleSlotBits | uint64(i))
 }
@@ -132,9 +132,9 @@ func (d *Desk) handle(i, gen uint32) sched.Handle {
 // HandleShard returns the shard of a handle.
 func HandleShard(h sched.Handle) uint32 { return uint32(h >> (handleSlotBits + handleGenBits)) }
 
-// Lead loads the open tasks at the start of a term. No leases are granted until [Desk.Begin] or
-// [Desk.Open]. It runs on the shard's goroutine, after all entries of earlier terms are applied.
-func (d *Desk) Lead(term uint64, live func(func(ledger.Brief) bool)) {
+// Lead loads the open tasks at the start of a term. No leases are granted until [Table.Begin] or
+// [Table.Open]. It runs on the shard's goroutine, after all entries of earlier terms are applied.
+func (d *Table) Lead(term uint64, live func(func(ledger.Brief) bool)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.clear()
@@ -150,13 +150,13 @@ func (d *Desk) Lead(term uint64, live func(func(ledger.Brief) bool)) {
 }
 
 // Follow clears the table when this node loses leadership.
-func (d *Desk) Follow() {
+func (d *Table) Follow() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.clear()
 }
 
-func (d *Desk) clear() {
+func (d *Table) clear() {
 	m := &d.mu
 	m.term, m.fresh, m.opened, m.leased = 0, false, false, 0
 	m.wheel.reset()
@@ -177,12 +177,12 @@ type Report struct {
 	Agent string
 	Node  uint64
 	Epoch uint64
-	Theft *Theft
+	Theft *StealInfo
 	Hold  int64 // lease duration promised to the agent, in ms; 0: the task's default
 }
 
-// Begin enables leases on tasks created in this term. Older tasks wait for [Desk.Open].
-func (d *Desk) Begin(term uint64) {
+// Begin enables leases on tasks created in this term. Older tasks wait for [Table.Open].
+func (d *Table) Begin(term uint64) {
 	d.mu.Lock()
 	if d.mu.term != term || d.mu.opened || d.mu.fresh {
 		d.mu.Unlock()
@@ -197,7 +197,7 @@ func (d *Desk) Begin(term uint64) {
 // Open completes a failover. It restores the reported leases and queues all other ready tasks.
 // Reports with an epoch of this term or later are invalid and ignored. Open does nothing if the
 // term has ended.
-func (d *Desk) Open(term uint64, reports []Report, nowMillis int64) {
+func (d *Table) Open(term uint64, reports []Report, nowMillis int64) {
 	d.mu.Lock()
 	if d.mu.term != term || d.mu.opened {
 		d.mu.Unlock()
@@ -214,9 +214,9 @@ func (d *Desk) Open(term uint64, reports []Report, nowMillis int64) {
 	d.push(out)
 }
 
-// Late restores leases reported after [Desk.Open], unless their tasks were leased again in the
+// RestoreLate restores leases reported after [Table.Open], unless their tasks were leased again in the
 // meantime.
-func (d *Desk) Late(term uint64, reports []Report, nowMillis int64) {
+func (d *Table) RestoreLate(term uint64, reports []Report, nowMillis int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.mu.term != term {
@@ -234,7 +234,7 @@ func (d *Desk) Late(term uint64, reports []Report, nowMillis int64) {
 }
 
 // unleased returns the ready, unleased tasks that match which. Call with the lock held.
-func (d *Desk) unleased(which func(*slot) bool) (out []Ready) {
+func (d *Table) unleased(which func(*slot) bool) (out []Ready) {
 	for i := range d.mu.slots {
 		s := d.mu.slots[i]
 		if s.brief.State == ledger.StateReady && s.lease.Agent == "" && !s.brief.ID.IsZero() && !s.brief.Self && which(s) {
@@ -245,7 +245,7 @@ func (d *Desk) unleased(which func(*slot) bool) (out []Ready) {
 }
 
 // restore reinstates a reported lease, unless the task has a newer epoch or is no longer ready.
-func (d *Desk) restore(r Report, nowMillis int64) {
+func (d *Table) restore(r Report, nowMillis int64) {
 	i, ok := d.find(r.ID)
 	if !ok {
 		return
@@ -261,7 +261,7 @@ func (d *Desk) restore(r Report, nowMillis int64) {
 	if l.Agent != r.Agent || l.Epoch != r.Epoch {
 		s.epoch, s.last = max(s.epoch, r.Epoch), r.Agent
 		*l = lease{Agent: r.Agent, Epoch: r.Epoch, Assigned: nowMillis, confirmed: true, pinAt: nowMillis}
-		d.hand(i, r.Agent)
+		d.linkHolder(i, r.Agent)
 	}
 	l.node, l.theft = cmp.Or(r.Node, l.node), cmp.Or(r.Theft, l.theft)
 	l.Expires = max(l.Expires, nowMillis+max(s.brief.LeaseMillis, r.Hold))
@@ -276,7 +276,7 @@ func (s *slot) extend(holdMillis, nowMillis int64) {
 	}
 }
 
-func (d *Desk) ready(i uint32) Ready {
+func (d *Table) ready(i uint32) Ready {
 	s := d.mu.slots[i]
 	b := &s.brief
 	if b.DeadlineMillis > 0 {
@@ -290,7 +290,7 @@ func (d *Desk) ready(i uint32) Ready {
 
 // put creates or updates the slot of an open task. The caller must rearm the slot's timer after its
 // own changes.
-func (d *Desk) put(b *ledger.Brief) uint32 {
+func (d *Table) put(b *ledger.Brief) uint32 {
 	m := &d.mu
 	at := m.byID.put(&b.ID)
 	i := *at - 1
@@ -315,7 +315,7 @@ func (d *Desk) put(b *ledger.Brief) uint32 {
 const slotChunk = 256
 
 // slot allocates an empty slot.
-func (d *Desk) slot() *slot {
+func (d *Table) slot() *slot {
 	if len(d.mu.chunk) == 0 {
 		d.mu.chunk = make([]slot, slotChunk)
 	}
@@ -325,13 +325,13 @@ func (d *Desk) slot() *slot {
 }
 
 // drop removes a finished task.
-func (d *Desk) drop(i uint32) {
+func (d *Table) drop(i uint32) {
 	m := &d.mu
 	s := m.slots[i]
 	if s.lease.Agent != "" {
 		m.leased--
 	}
-	d.unhand(i)
+	d.unlinkHolder(i)
 	if s.tried != nil {
 		d.Retried.Add(-1)
 	}
@@ -342,7 +342,7 @@ func (d *Desk) drop(i uint32) {
 }
 
 // Applied updates the table from ledger events. The shard's goroutine calls it in log order.
-func (d *Desk) Applied(events []ledger.Event) {
+func (d *Table) Applied(events []ledger.Event) {
 	d.mu.Lock()
 	if d.mu.term == 0 {
 		d.mu.Unlock()
@@ -373,12 +373,12 @@ func (d *Desk) Applied(events []ledger.Event) {
 			d.mu.leased--
 			s.lease = lease{}
 		}
-		d.unhand(i)
+		d.unlinkHolder(i)
 		if e.Agent != "" && e.Attempts > 0 && (e.Handoff == nil || e.State != ledger.StateRunning) {
 			d.failedBy(s, e.Agent)
 		}
 		s.gen++ // invalidates earlier handles
-		s.ending, s.nextTry, s.leasing, s.shelved, s.raised = false, 0, false, false, 0
+		s.ending, s.nextTry, s.leasing, s.deferred, s.raised = false, 0, false, false, 0
 		if !d.watch(i) {
 			d.rearm(i)
 		} else if e.Handoff != nil && was.Epoch == s.lease.Epoch && was.Agent == s.lease.Agent {
@@ -396,7 +396,7 @@ func (d *Desk) Applied(events []ledger.Event) {
 }
 
 // watch tracks a task's lease from the log, and reports whether there is one.
-func (d *Desk) watch(i uint32) bool {
+func (d *Table) watch(i uint32) bool {
 	s := d.mu.slots[i]
 	b := &s.brief
 	if b.State != ledger.StateRunning || b.Holder == "" {
@@ -405,7 +405,7 @@ func (d *Desk) watch(i uint32) bool {
 	now := d.Now()
 	s.epoch, s.last = b.Epoch, b.Holder
 	s.lease = lease{Agent: b.Holder, Epoch: b.Epoch, Assigned: now, Started: now, confirmed: true, Expires: now + b.LeaseMillis}
-	d.hand(i, b.Holder)
+	d.linkHolder(i, b.Holder)
 	d.mu.leased++
 	d.rearm(i)
 	return true
@@ -413,13 +413,13 @@ func (d *Desk) watch(i uint32) bool {
 
 // Unlease cancels a pending lease that the ledger rejected. The task is requeued after a delay,
 // because the same agent may be the next to request work.
-func (d *Desk) Unlease(id ledger.TaskID, nowMillis int64) {
+func (d *Table) Unlease(id ledger.TaskID, nowMillis int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if i, ok := d.find(id); ok && d.mu.slots[i].leasing {
 		s := d.mu.slots[i]
-		s.leasing, s.shelved, s.nextTry = false, true, nowMillis+ProposeAgainMs/4
-		d.unhand(i)
+		s.leasing, s.deferred, s.nextTry = false, true, nowMillis+ProposeAgainMs/4
+		d.unlinkHolder(i)
 		s.gen++
 		d.rearm(i)
 	}
@@ -427,7 +427,7 @@ func (d *Desk) Unlease(id ledger.TaskID, nowMillis int64) {
 
 // Refused cancels a pending lease to an ineligible agent. The caller must reassign or defer the
 // task. ok is false if no lease is pending.
-func (d *Desk) Refused(id ledger.TaskID) (r Ready, ok bool) {
+func (d *Table) Refused(id ledger.TaskID) (r Ready, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i, ok := d.find(id)
@@ -435,25 +435,25 @@ func (d *Desk) Refused(id ledger.TaskID) (r Ready, ok bool) {
 		return Ready{}, false
 	}
 	d.mu.slots[i].leasing = false
-	d.unhand(i)
+	d.unlinkHolder(i)
 	d.mu.slots[i].gen++
 	return d.ready(i), true
 }
 
-// Shelve defers a ready task and requeues it at atMillis.
-func (d *Desk) Shelve(h sched.Handle, atMillis int64) {
+// Defer defers a ready task and requeues it at atMillis.
+func (d *Table) Defer(h sched.Handle, atMillis int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if i, ok := d.slotOf(h); ok && d.mu.slots[i].lease.Agent == "" {
 		s := d.mu.slots[i]
-		s.shelved, s.nextTry = true, atMillis
+		s.deferred, s.nextTry = true, atMillis
 		s.gen++
 		d.rearm(i)
 	}
 }
 
 // find returns the slot index of an open task. Call with the lock held.
-func (d *Desk) find(id ledger.TaskID) (uint32, bool) {
+func (d *Table) find(id ledger.TaskID) (uint32, bool) {
 	if i := d.mu.byID.find(&id); i != nil {
 		return *i - 1, true
 	}
@@ -461,7 +461,7 @@ func (d *Desk) find(id ledger.TaskID) (uint32, bool) {
 }
 
 // slotOf returns the slot index of a handle, or false if the handle is stale.
-func (d *Desk) slotOf(h sched.Handle) (uint32, bool) {
+func (d *Table) slotOf(h sched.Handle) (uint32, bool) {
 	i, gen := uint32(h), uint32(h>>handleSlotBits)&(1<<handleGenBits-1)
 	if int(i) >= len(d.mu.slots) || d.mu.slots[i].gen&(1<<handleGenBits-1) != gen {
 		return 0, false

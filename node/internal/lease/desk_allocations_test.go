@@ -40,7 +40,7 @@ const deskRound = 256
 
 // deskRounds runs tasks through the lease table, 256 at a time.
 type deskRounds struct {
-	d       *Desk
+	d       *Table
 	events  []ledger.Event
 	handles []sched.Handle
 	grants  []Grant
@@ -49,7 +49,7 @@ type deskRounds struct {
 
 func newDeskRound() *deskRounds {
 	x := &deskRounds{events: make([]ledger.Event, deskRound)}
-	x.d = NewDesk(1, func(list []Ready) {
+	x.d = NewTable(1, func(list []Ready) {
 		for _, r := range list {
 			x.handles = append(x.handles, r.Handle)
 		}
@@ -73,7 +73,7 @@ func (x *deskRounds) round(t testing.TB) {
 		t.Fatalf("%d of %d were leased", len(x.grants), deskRound)
 	}
 	for i := range x.grants {
-		if _, _, _, v := x.d.Settling(x.grants[i].ID, "a", x.grants[i].Epoch, scriptStart); v != ClaimHolds {
+		if _, _, _, v := x.d.AdmitSettlement(x.grants[i].ID, "a", x.grants[i].Epoch, scriptStart); v != ClaimValid {
 			t.Fatal(v)
 		}
 	}

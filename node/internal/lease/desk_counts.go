@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// DeskCounts holds a lease table's task counts for one capability.
-type DeskCounts struct {
+// TableCounts holds a lease table's task counts for one capability.
+type TableCounts struct {
 	Queued, Leased, Delayed int
 	Offered                 int   // queued tasks, excluding self-declared actions
 	Oldest                  int64 // earliest ready time among Offered, in ms; 0: none
@@ -25,24 +25,24 @@ const (
 	countedShare = 100
 )
 
-// counted caches a table's task counts.
-type counted struct {
+// countCache caches a table's task counts.
+type countCache struct {
 	sync.Mutex           // held while counting
 	until      time.Time // cache expiry
-	list       map[string]*DeskCounts
+	list       map[string]*TableCounts
 }
 
 // Counts adds the open tasks to into, by capability. It scans in batches so that it does not block
 // leasing.
-func (d *Desk) Counts(into map[string]*DeskCounts) {
+func (d *Table) Counts(into map[string]*TableCounts) {
 	d.counted.Lock()
 	defer d.counted.Unlock()
 	d.mu.Lock()
 	many := len(d.mu.slots) >= countedMany
 	d.mu.Unlock()
 	if from := time.Now(); !many || from.After(d.counted.until) {
-		d.counted.list = map[string]*DeskCounts{}
-		for at := 0; d.countRun(at, d.counted.list); at += aheadRun {
+		d.counted.list = map[string]*TableCounts{}
+		for at := 0; d.countRun(at, d.counted.list); at += scanBatch {
 		}
 		now := time.Now()
 		d.counted.until = now.Add(min(max(countedFor, countedShare*now.Sub(from)), countedMost))
@@ -50,7 +50,7 @@ func (d *Desk) Counts(into map[string]*DeskCounts) {
 	for capability, c := range d.counted.list {
 		sum := into[capability]
 		if sum == nil {
-			sum = &DeskCounts{}
+			sum = &TableCounts{}
 			into[capability] = sum
 		}
 		sum.Queued, sum.Leased, sum.Delayed, sum.Offered = sum.Queued+c.Queued, sum.Leased+c.Leased, sum.Delayed+c.Delayed, sum.Offered+c.Offered
@@ -58,12 +58,12 @@ func (d *Desk) Counts(into map[string]*DeskCounts) {
 	}
 }
 
-func (d *Desk) countRun(from int, into map[string]*DeskCounts) (more bool) {
+func (d *Table) countRun(from int, into map[string]*TableCounts) (more bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	var c *DeskCounts
+	var c *TableCounts
 	last := ""
-	for i := from; i < min(from+aheadRun, len(d.mu.slots)); i++ {
+	for i := from; i < min(from+scanBatch, len(d.mu.slots)); i++ {
 		s := d.mu.slots[i]
 		if s.brief.ID.IsZero() {
 			continue
@@ -71,7 +71,7 @@ func (d *Desk) countRun(from int, into map[string]*DeskCounts) (more bool) {
 		if c == nil || s.brief.Capability != last { // adjacent slots often share a capability
 			last = s.brief.Capability
 			if c = into[last]; c == nil {
-				c = &DeskCounts{}
+				c = &TableCounts{}
 				into[last] = c
 			}
 		}
@@ -90,7 +90,7 @@ func (d *Desk) countRun(from int, into map[string]*DeskCounts) (more bool) {
 			}
 		}
 	}
-	return from+aheadRun < len(d.mu.slots)
+	return from+scanBatch < len(d.mu.slots)
 }
 
 // Earlier returns the earlier of two times, treating 0 as unset.

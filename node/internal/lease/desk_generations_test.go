@@ -12,9 +12,9 @@ import (
 // A handle is valid for one task and one generation. A stale handle yields no lease, whether it
 // predates a steal, a leader change or the reuse of its slot.
 
-func TestHandlesOfOneTurn(t *testing.T) {
+func TestStaleHandles(t *testing.T) {
 	seed := rand.Uint64()
-	if err := accountForHandles(seed, func(*Desk) {}); err != nil {
+	if err := accountForHandles(seed, func(*Table) {}); err != nil {
 		t.Errorf("seed %d: %v", seed, err)
 	}
 }
@@ -25,7 +25,7 @@ func TestLostGeneration(t *testing.T) {
 		"generations are not counted": func(s *slot) { s.gen = 0 },
 		"generations wrap at once":    func(s *slot) { s.gen &= 1 },
 	} {
-		if err := accountForHandles(1, func(d *Desk) {
+		if err := accountForHandles(1, func(d *Table) {
 			for _, s := range d.mu.slots {
 				plant(s)
 			}
@@ -37,7 +37,7 @@ func TestLostGeneration(t *testing.T) {
 
 // accountForHandles randomly submits, leases, fails and finishes tasks, and replays every handle
 // ever issued. It calls plant after each step.
-func accountForHandles(seed uint64, plant func(*Desk)) error {
+func accountForHandles(seed uint64, plant func(*Table)) error {
 	type ticket struct {
 		handle sched.Handle
 		id     ledger.TaskID
@@ -46,8 +46,8 @@ func accountForHandles(seed uint64, plant func(*Desk)) error {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	var tickets []ticket
 	turn, leased, open := map[ledger.TaskID]int{}, map[ledger.TaskID]uint64{}, []ledger.TaskID{}
-	var d *Desk
-	d = NewDesk(1, func(list []Ready) {
+	var d *Table
+	d = NewTable(1, func(list []Ready) {
 		for _, r := range list {
 			id := d.mu.slots[uint32(r.Handle)].brief.ID
 			turn[id]++

@@ -14,7 +14,7 @@ type Grant struct {
 	Epoch       uint64
 	LeaseMillis int64
 	Attempt     uint32
-	Theft       *Theft
+	Theft       *StealInfo
 	// Set once the task has been read.
 	Action, Target string
 	Logged         bool // the lease is in the log, or must be committed first (epoch 0)
@@ -22,7 +22,7 @@ type Grant struct {
 
 // LeaseTo leases the tasks of handles to an agent connected to node. It skips stale handles and
 // leased tasks: the scheduler's queue is only a hint, and the table is authoritative.
-func (d *Desk) LeaseTo(handles []sched.Handle, agent string, node uint64, nowMillis int64, out []Grant) []Grant {
+func (d *Table) LeaseTo(handles []sched.Handle, agent string, node uint64, nowMillis int64, out []Grant) []Grant {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.mu.term == 0 || !d.mu.opened && !d.mu.fresh {
@@ -44,14 +44,14 @@ func (d *Desk) LeaseTo(handles []sched.Handle, agent string, node uint64, nowMil
 		}
 		if s.why = why; s.brief.Logged {
 			s.leasing = true
-			d.hand(i, agent)
+			d.linkHolder(i, agent)
 			out = append(out, Grant{ID: s.brief.ID, LeaseMillis: s.brief.LeaseMillis, Attempt: s.brief.Attempts + 1, Logged: true})
 			continue
 		}
 		s.epoch, s.last = max(s.epoch+1, d.mu.term<<EpochTermShift|1), agent
 		s.lease = lease{Agent: agent, node: node, Epoch: s.epoch, Assigned: nowMillis,
 			Expires: nowMillis + s.brief.LeaseMillis, confirmBy: nowMillis + confirmMillis, pinAt: nowMillis + pinAfterMillis}
-		d.hand(i, agent)
+		d.linkHolder(i, agent)
 		d.mu.leased++
 		d.rearm(i)
 		out = append(out, Grant{ID: s.brief.ID, Epoch: s.epoch, LeaseMillis: s.brief.LeaseMillis, Attempt: s.brief.Attempts + 1})
@@ -63,16 +63,16 @@ func (d *Desk) LeaseTo(handles []sched.Handle, agent string, node uint64, nowMil
 type claimVerdict uint8
 
 const (
-	ClaimHolds   claimVerdict = iota
-	ClaimStale                // the epoch has ended or been superseded
-	claimUnknown              // the table has no such lease; the ledger decides
-	ClaimNoDesk               // this node is not the leader
+	ClaimValid     claimVerdict = iota
+	ClaimStale                  // the epoch has ended or been superseded
+	claimUnknown                // the table has no such lease; the ledger decides
+	ClaimNotLeader              // this node is not the leader
 )
 
 // claim validates a claim to a lease. Call with the lock held.
-func (d *Desk) claim(id ledger.TaskID, agent string, epoch uint64) (uint32, claimVerdict) {
+func (d *Table) claim(id ledger.TaskID, agent string, epoch uint64) (uint32, claimVerdict) {
 	if d.mu.term == 0 {
-		return 0, ClaimNoDesk
+		return 0, ClaimNotLeader
 	}
 	i, ok := d.find(id)
 	if !ok {
@@ -81,7 +81,7 @@ func (d *Desk) claim(id ledger.TaskID, agent string, epoch uint64) (uint32, clai
 	s := d.mu.slots[i]
 	switch {
 	case s.lease.Agent == agent && s.lease.Epoch == epoch:
-		return i, ClaimHolds
+		return i, ClaimValid
 	case s.brief.State == ledger.StateUnknown && s.brief.Holder == agent && s.brief.Epoch == epoch:
 		return i, claimUnknown // the lost holder returned; the ledger decides
 	case s.lease.Agent != "" || epoch <= s.brief.Epoch || epoch < s.epoch:
@@ -102,17 +102,17 @@ type held struct {
 
 // Renew extends a lease. It also marks the task as started and stores progress, if q requests it. A
 // lease that was lost in a failover is restored unless the task has been leased again.
-func (d *Desk) Renew(q *RenewRequest, nowMillis int64) (held, claimVerdict) {
+func (d *Table) Renew(q *RenewRequest, nowMillis int64) (held, claimVerdict) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i, v := d.claim(q.ID, q.Agent, q.Epoch)
 	if v == claimUnknown {
 		d.restore(Report{ID: q.ID, Agent: q.Agent, Node: q.Node, Epoch: q.Epoch}, nowMillis)
-		if i, v = d.claim(q.ID, q.Agent, q.Epoch); v == ClaimHolds {
+		if i, v = d.claim(q.ID, q.Agent, q.Epoch); v == ClaimValid {
 			d.mu.slots[i].gen++ // invalidates any queued handle
 		}
 	}
-	if v != ClaimHolds {
+	if v != ClaimValid {
 		return held{}, v
 	}
 	s := d.mu.slots[i]
@@ -135,7 +135,7 @@ func (d *Desk) Renew(q *RenewRequest, nowMillis int64) (held, claimVerdict) {
 }
 
 // Confirm records that a lease reached the agent's node.
-func (d *Desk) Confirm(id ledger.TaskID, epoch uint64) {
+func (d *Table) Confirm(id ledger.TaskID, epoch uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if i, ok := d.find(id); ok && d.mu.slots[i].lease.Epoch == epoch && !d.mu.slots[i].lease.confirmed {
@@ -146,7 +146,7 @@ func (d *Desk) Confirm(id ledger.TaskID, epoch uint64) {
 }
 
 // Unconfirm records that a committed lease is in transit to a node.
-func (d *Desk) Unconfirm(id ledger.TaskID, epoch, node uint64, nowMillis int64) {
+func (d *Table) Unconfirm(id ledger.TaskID, epoch, node uint64, nowMillis int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if i, ok := d.find(id); ok && d.mu.slots[i].lease.Epoch == epoch {
@@ -159,7 +159,7 @@ func (d *Desk) Unconfirm(id ledger.TaskID, epoch, node uint64, nowMillis int64) 
 // GiveBack returns an unstarted lease without counting an attempt. If the lease is in the log, the
 // caller must propose c. done is false if this node is not the leader or has not yet recovered the
 // lease.
-func (d *Desk) GiveBack(id ledger.TaskID, epoch uint64) (c ledger.Command, done bool) {
+func (d *Table) GiveBack(id ledger.TaskID, epoch uint64) (c ledger.Command, done bool) {
 	d.mu.Lock()
 	if d.mu.term == 0 || !d.mu.opened && epoch>>EpochTermShift < d.mu.term {
 		d.mu.Unlock()
@@ -183,24 +183,24 @@ func (d *Desk) GiveBack(id ledger.TaskID, epoch uint64) (c ledger.Command, done 
 	return nil, true
 }
 
-func (d *Desk) takeBack(i uint32) Ready {
+func (d *Table) takeBack(i uint32) Ready {
 	s := d.mu.slots[i]
 	s.lease = lease{}
-	d.unhand(i)
+	d.unlinkHolder(i)
 	s.gen++
 	d.mu.leased--
 	d.rearm(i)
 	return d.ready(i)
 }
 
-// Settling validates a completion or failure before it is proposed. For a valid claim, it returns
+// AdmitSettlement validates a completion or failure before it is proposed. For a valid claim, it returns
 // the attempt's timestamps and marks the lease as ending, so that an expiry cannot overtake the
 // result.
-func (d *Desk) Settling(id ledger.TaskID, agent string, epoch uint64, nowMillis int64) (assigned, started int64, from string, v claimVerdict) {
+func (d *Table) AdmitSettlement(id ledger.TaskID, agent string, epoch uint64, nowMillis int64) (assigned, started int64, from string, v claimVerdict) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i, v := d.claim(id, agent, epoch)
-	if v != ClaimHolds {
+	if v != ClaimValid {
 		return 0, 0, "", v
 	}
 	s := d.mu.slots[i]
@@ -213,7 +213,7 @@ func (d *Desk) Settling(id ledger.TaskID, agent string, epoch uint64, nowMillis 
 }
 
 // Overlay returns a task's in-memory lease, for display with its replicated state.
-func (d *Desk) Overlay(id ledger.TaskID) (l lease, epoch uint64, ok bool) {
+func (d *Table) Overlay(id ledger.TaskID) (l lease, epoch uint64, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i, found := d.find(id)
@@ -226,7 +226,7 @@ func (d *Desk) Overlay(id ledger.TaskID) (l lease, epoch uint64, ok bool) {
 }
 
 // Lost returns commands that expire all of an agent's leases.
-func (d *Desk) Lost(agent string) []ledger.Command {
+func (d *Table) Lost(agent string) []ledger.Command {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.mu.leased == 0 {
@@ -244,9 +244,9 @@ func (d *Desk) Lost(agent string) []ledger.Command {
 // AnyScore is a score threshold that accepts every agent.
 func AnyScore(func(agent string) (float64, bool)) float64 { return math.Inf(-1) }
 
-// WaitingBehind returns a handle's task and its last holder, or zero values if the task is not
+// QueuedTask returns a handle's task and its last holder, or zero values if the task is not
 // queued.
-func (d *Desk) WaitingBehind(h sched.Handle) (b ledger.Brief, last string) {
+func (d *Table) QueuedTask(h sched.Handle) (b ledger.Brief, last string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i, ok := d.slotOf(h)

@@ -15,7 +15,7 @@ import (
 func BenchmarkUnderWay(b *testing.B) {
 	const batch, batches = 128, 64 // 8192 tasks in flight
 	var handles []sched.Handle
-	d := NewDesk(1, func(list []Ready) {
+	d := NewTable(1, func(list []Ready) {
 		for _, r := range list {
 			handles = append(handles, r.Handle)
 		}
@@ -34,7 +34,7 @@ func BenchmarkUnderWay(b *testing.B) {
 		r := &rounds[i/batch%batches]
 		for k := range r.grants {
 			g := &r.grants[k]
-			if _, _, _, v := d.Settling(g.ID, "a", g.Epoch, scriptStart); v != ClaimHolds {
+			if _, _, _, v := d.AdmitSettlement(g.ID, "a", g.Epoch, scriptStart); v != ClaimValid {
 				b.Fatal(v)
 			}
 		}

@@ -14,7 +14,7 @@ import (
 func TestDeskScript(t *testing.T) {
 	datadriven.Walk(t, "testdata/desk", func(t *testing.T, path string) {
 		s := &deskScript{handles: map[ledger.TaskID]sched.Handle{}}
-		s.desk = NewDesk(1, func(list []Ready) {
+		s.desk = NewTable(1, func(list []Ready) {
 			for _, r := range list {
 				i := uint32(r.Handle)
 				id := s.desk.mu.slots[i].brief.ID
@@ -27,7 +27,7 @@ func TestDeskScript(t *testing.T) {
 }
 
 type deskScript struct {
-	desk    *Desk
+	desk    *Table
 	handles map[ledger.TaskID]sched.Handle
 	now     int64
 	out     strings.Builder
@@ -38,7 +38,7 @@ const scriptStart = 1_700_000_000_000
 func taskNamed(s string) ledger.TaskID { return ledger.NewTaskID(1, scriptStart, uint64(s[0])) }
 func name(id ledger.TaskID) string     { return string(rune(id[15])) }
 
-var verdictNames = map[claimVerdict]string{ClaimHolds: "holds", ClaimStale: "stale", claimUnknown: "unknown", ClaimNoDesk: "no desk"}
+var verdictNames = map[claimVerdict]string{ClaimValid: "holds", ClaimStale: "stale", claimUnknown: "unknown", ClaimNotLeader: "no desk"}
 
 // deskArgs are a script line's arguments; times are milliseconds after the
 // script's start.
@@ -101,7 +101,7 @@ func (s *deskScript) run(t *testing.T, d *datadriven.TestData) string {
 		if a.task != "" {
 			reports = append(reports, Report{ID: id, Agent: agent, Node: 9, Epoch: epoch})
 		}
-		map[string]func(uint64, []Report, int64){"open": s.desk.Open, "late": s.desk.Late}[d.Cmd](a.term, reports, at)
+		map[string]func(uint64, []Report, int64){"open": s.desk.Open, "late": s.desk.RestoreLate}[d.Cmd](a.term, reports, at)
 	case "event":
 		var err error
 		if brief.State, err = ledger.ParseState(a.state); err != nil {
@@ -115,12 +115,12 @@ func (s *deskScript) run(t *testing.T, d *datadriven.TestData) string {
 	case "renew":
 		h, v := s.desk.Renew(&RenewRequest{ID: id, Agent: agent, Node: 9, Epoch: epoch}, at)
 		fmt.Fprintf(&s.out, "%s", verdictNames[v])
-		if v == ClaimHolds {
+		if v == ClaimValid {
 			fmt.Fprintf(&s.out, " until %d", h.Expires-scriptStart)
 		}
 		s.out.WriteByte('\n')
 	case "settle":
-		_, _, _, v := s.desk.Settling(id, agent, epoch, at)
+		_, _, _, v := s.desk.AdmitSettlement(id, agent, epoch, at)
 		fmt.Fprintln(&s.out, verdictNames[v])
 	case "confirm":
 		s.desk.Confirm(id, epoch)

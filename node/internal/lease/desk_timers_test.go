@@ -28,7 +28,7 @@ func TestDeskTimers(t *testing.T) {
 		}
 		handles := map[ledger.TaskID]sched.Handle{}
 		names := map[ledger.TaskID]string{}
-		d := NewDesk(1, func(list []Ready) {
+		d := NewTable(1, func(list []Ready) {
 			for _, r := range list {
 				id := ledger.NewTaskID(1, 0, uint64(uint32(r.Handle)))
 				handles[id] = r.Handle
@@ -77,7 +77,7 @@ func TestDeskTimers(t *testing.T) {
 		})
 		for what, want := range map[string]time.Duration{"lease": 30*time.Second + leaseSlackMs*time.Millisecond, "delay": 45 * time.Second,
 			"backoff": 3 * time.Hour, "deadline": 5 * time.Hour, "raised": 20 * time.Minute} {
-			if late := fired[what] - want; late < 0 || late > DeskInterval+2*wheelTickMillis*time.Millisecond {
+			if late := fired[what] - want; late < 0 || late > TimerInterval+2*wheelTickMillis*time.Millisecond {
 				t.Errorf("%s fired after %v, due after %v", what, fired[what], want)
 			}
 		}
@@ -86,8 +86,8 @@ func TestDeskTimers(t *testing.T) {
 
 // turnDesk mimics deskLoop while more returns true, and calls proposed for each task that gets a
 // command.
-func turnDesk(d *Desk, more func() bool, proposed func(ledger.TaskID)) {
-	turn := time.NewTicker(DeskInterval)
+func turnDesk(d *Table, more func() bool, proposed func(ledger.TaskID)) {
+	turn := time.NewTicker(TimerInterval)
 	defer turn.Stop()
 	for more() {
 		now := <-turn.C

@@ -1,6 +1,6 @@
 // Package lease tracks which agent holds which task.
 //
-// A [Desk] is the in-memory lease table of one task shard on its leader. It tracks open tasks,
+// A [Table] is the in-memory lease table of one task shard on its leader. It tracks open tasks,
 // grants leases and expires them. [Holdings] tracks the leases of the agents on one node, across
 // all shards, and enforces their concurrency limits.
 //

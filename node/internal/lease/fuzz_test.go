@@ -10,11 +10,11 @@ import (
 // FuzzGrants checks that leases sent between nodes either round-trip or are rejected.
 func FuzzGrants(f *testing.F) {
 	id := ledger.NewTaskID(1, 1, 1)
-	sent := []Stolen{{ID: id, Epoch: 1<<63 | 7, LeaseMillis: 30_000, Attempt: 3}, {ID: id, Epoch: 1, Attempt: 1<<32 - 1, Logged: true}, {}}
+	sent := []WireGrant{{ID: id, Epoch: 1<<63 | 7, LeaseMillis: 30_000, Attempt: 3}, {ID: id, Epoch: 1, Attempt: 1<<32 - 1, Logged: true}, {}}
 	if got, err := ReadGrants(AppendGrants(nil, sent)); err != nil || !slices.Equal(got, sent) {
 		f.Fatalf("%+v, %v", got, err)
 	}
-	full := AppendGrants(nil, make([]Stolen, MaxLeases))
+	full := AppendGrants(nil, make([]WireGrant, MaxLeases))
 	if got, err := ReadGrants(full); err != nil || len(got) != MaxLeases {
 		f.Fatalf("%d leases, %v", len(got), err)
 	}

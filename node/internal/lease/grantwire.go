@@ -21,7 +21,7 @@ const maxGrantBytes = MaxLeases * (len(ledger.TaskID{}) + 3*binary.MaxVarintLen6
 const usualGrantBytes = len(ledger.TaskID{}) + 12
 
 // AppendGrants appends the wire encoding of list to dst.
-func AppendGrants(dst []byte, list []Stolen) []byte {
+func AppendGrants(dst []byte, list []WireGrant) []byte {
 	dst = slices.Grow(dst, len(list)*usualGrantBytes)
 	for i := range list {
 		g := &list[i]
@@ -37,13 +37,13 @@ func AppendGrants(dst []byte, list []Stolen) []byte {
 
 // ReadGrants decodes the output of [AppendGrants]. It rejects malformed input and lists longer than
 // MaxLeases.
-func ReadGrants(b []byte) ([]Stolen, error) {
+func ReadGrants(b []byte) ([]WireGrant, error) {
 	if len(b) > maxGrantBytes {
 		return nil, problem.ErrShort
 	}
-	list := make([]Stolen, 0, min(len(b)/(len(ledger.TaskID{})+3), MaxLeases))
+	list := make([]WireGrant, 0, min(len(b)/(len(ledger.TaskID{})+3), MaxLeases))
 	for len(b) > 0 {
-		var g Stolen
+		var g WireGrant
 		if len(list) == MaxLeases || len(b) < len(g.ID) {
 			return nil, problem.ErrShort
 		}

@@ -2,24 +2,24 @@ package lease
 
 import "github.com/quorate/quorate/ledger"
 
-// Offering validates a handoff offer before it is proposed. The offer moves the lease into the log.
+// AdmitOffer validates a handoff offer before it is proposed. The offer moves the lease into the log.
 // Until it commits, nothing else may end or move the lease, or two agents could hold the task.
 // During recovery, leases from earlier terms are rejected, because another agent may hold a newer
 // one.
-func (d *Desk) Offering(id ledger.TaskID, agent string, epoch uint64, nowMillis int64) (assigned, started int64, v claimVerdict) {
+func (d *Table) AdmitOffer(id ledger.TaskID, agent string, epoch uint64, nowMillis int64) (assigned, started int64, v claimVerdict) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.mu.term == 0 || !d.mu.opened && epoch>>EpochTermShift < d.mu.term {
-		return 0, 0, ClaimNoDesk
+		return 0, 0, ClaimNotLeader
 	}
 	i, v := d.claim(id, agent, epoch)
 	if v == claimUnknown {
 		d.restore(Report{ID: id, Agent: agent, Epoch: epoch}, nowMillis)
-		if i, v = d.claim(id, agent, epoch); v == ClaimHolds {
+		if i, v = d.claim(id, agent, epoch); v == ClaimValid {
 			d.mu.slots[i].gen++ // invalidates any queued handle
 		}
 	}
-	if v != ClaimHolds {
+	if v != ClaimValid {
 		return 0, 0, v
 	}
 	s := d.mu.slots[i]

@@ -11,8 +11,8 @@ import (
 // ends nor moves that lease. Accepting the offer fences it.
 func TestOffering(t *testing.T) {
 	handles := map[ledger.TaskID]sched.Handle{}
-	var d *Desk
-	d = NewDesk(1, func(list []Ready) {
+	var d *Table
+	d = NewTable(1, func(list []Ready) {
 		for _, r := range list {
 			handles[d.mu.slots[uint32(r.Handle)].brief.ID] = r.Handle
 		}
@@ -21,22 +21,22 @@ func TestOffering(t *testing.T) {
 	id := taskNamed("a")
 	brief := ledger.Brief{ID: id, Fleet: "f", Capability: "do:it", State: ledger.StateReady, LeaseMillis: 60_000}
 	d.Lead(3, func(func(ledger.Brief) bool) {})
-	if _, _, v := d.Offering(id, "w1", 2<<EpochTermShift|1, now); v != ClaimNoDesk {
+	if _, _, v := d.AdmitOffer(id, "w1", 2<<EpochTermShift|1, now); v != ClaimNotLeader {
 		t.Fatalf("a desk that does not know the leases before its term: %v", v)
 	}
 	d.Open(3, nil, now)
 	d.Applied([]ledger.Event{{Brief: brief}})
 	g := d.LeaseTo([]sched.Handle{handles[id]}, "w1", 9, now, nil)[0]
-	if _, _, v := d.Offering(id, "w2", g.Epoch, now); v != ClaimStale {
+	if _, _, v := d.AdmitOffer(id, "w2", g.Epoch, now); v != ClaimStale {
 		t.Errorf("another's task: %v", v)
 	}
-	if assigned, started, v := d.Offering(id, "w1", g.Epoch, now+5); v != ClaimHolds || assigned != now || started != now+5 {
+	if assigned, started, v := d.AdmitOffer(id, "w1", g.Epoch, now+5); v != ClaimValid || assigned != now || started != now+5 {
 		t.Errorf("assigned %d, started %d, %v", assigned, started, v)
 	}
 	if _, done := d.GiveBack(id, g.Epoch); !done || d.mu.slots[0].lease.Agent != "w1" {
 		t.Error("the lease was given back behind the offer")
 	}
-	if moved, _, _ := d.Move(&MoveRequest{From: "w1", To: "w3", Caps: []string{"*:*"}, Tasks: []Stolen{{ID: id, Epoch: g.Epoch}}}, "n", now); len(moved) > 0 {
+	if moved, _, _ := d.Move(&MoveRequest{From: "w1", To: "w3", Caps: []string{"*:*"}, Tasks: []WireGrant{{ID: id, Epoch: g.Epoch}}}, "n", now); len(moved) > 0 {
 		t.Error("the lease was stolen behind the offer")
 	}
 	d.mu.slots[0].lease.Progress = []byte(`1`)
@@ -51,7 +51,7 @@ func TestOffering(t *testing.T) {
 	if _, v := d.Renew(&RenewRequest{ID: id, Agent: "w1", Node: 9, Epoch: g.Epoch}, now); v != ClaimStale {
 		t.Errorf("the sender renews after the receiver accepted: %v", v)
 	}
-	if _, v := d.Renew(&RenewRequest{ID: id, Agent: "w2", Node: 9, Epoch: g.Epoch + 1}, now); v != ClaimHolds {
+	if _, v := d.Renew(&RenewRequest{ID: id, Agent: "w2", Node: 9, Epoch: g.Epoch + 1}, now); v != ClaimValid {
 		t.Errorf("the receiver renews: %v", v)
 	}
 	if d.mu.slots[0].tried != nil {

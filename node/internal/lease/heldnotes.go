@@ -10,15 +10,15 @@ import (
 // clean shutdown. A long task thus survives a restart of the only node that knew its lease, and is
 // not started twice. The file is only a hint: leaders validate its entries like any other report.
 const (
-	HeldNotes = "held.json"
-	NoteEvery = 5 * time.Second // younger leases are saved only on shutdown
-	// MaxNoted limits periodic saves. A node with more leases saves none, so its tasks are
+	SavedLeasesFile = "held.json"
+	SaveInterval    = 5 * time.Second // younger leases are saved only on shutdown
+	// MaxSaved limits periodic saves. A node with more leases saves none, so its tasks are
 	// reassigned after a crash.
-	MaxNoted = 10_000
+	MaxSaved = 10_000
 )
 
-// HeldNote is the content of the lease file.
-type HeldNote struct {
+// SavedLeases is the content of the lease file.
+type SavedLeases struct {
 	Tasks []heldTask `json:"tasks"`
 }
 

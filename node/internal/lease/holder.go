@@ -4,7 +4,7 @@ import "github.com/quorate/quorate/ledger"
 
 // Holder returns the agent that holds a task, if any. knows reports whether the table has recovered
 // all leases.
-func (d *Desk) Holder(id ledger.TaskID) (agent string, knows bool) {
+func (d *Table) Holder(id ledger.TaskID) (agent string, knows bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if i, found := d.find(id); found {
@@ -15,13 +15,13 @@ func (d *Desk) Holder(id ledger.TaskID) (agent string, knows bool) {
 
 // LeasesOf returns the leases that the scheduler granted to an agent. ok is false until
 // all leases are known.
-func (d *Desk) LeasesOf(agent string) (list []Stolen, ok bool) {
+func (d *Table) LeasesOf(agent string) (list []WireGrant, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if h := d.mu.holders[agent]; h != nil {
 		for at := h.first; at != 0; at = d.mu.slots[at-1].next {
 			if s := d.mu.slots[at-1]; s.lease.Agent == agent {
-				list = append(list, Stolen{ID: s.brief.ID, Epoch: s.lease.Epoch})
+				list = append(list, WireGrant{ID: s.brief.ID, Epoch: s.lease.Epoch})
 			}
 		}
 	}
@@ -30,7 +30,7 @@ func (d *Desk) LeasesOf(agent string) (list []Stolen, ok bool) {
 
 // Held returns the tasks with a current or pending lease, excluding self-declared actions. ok is
 // false during recovery, or if there are more than most.
-func (d *Desk) Held(most int) (ids []ledger.TaskID, ok bool) {
+func (d *Table) Held(most int) (ids []ledger.TaskID, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.mu.term == 0 || !d.mu.opened {

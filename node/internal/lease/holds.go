@@ -23,10 +23,10 @@ type Holdings struct {
 		// aside is the capacity reserved by lease calls in progress.
 		aside    map[string]int
 		freed    map[string]chan struct{}  // by agent; closed when capacity is freed
-		uses     map[string]*Use           // only agents with limits
+		uses     map[string]*Usage         // only agents with limits
 		byCap    map[string]map[string]int // lease counts by agent and capability; "": unknown capability
 		promised map[promiseTo]time.Time   // expiry of the promises made to peers
-		word     word
+		word     denials
 		// witnessed holds copies of leases that a new leader might otherwise miss (witness.go).
 		witnessed map[ledger.TaskID]Witness
 	}
@@ -48,11 +48,11 @@ type hold struct {
 	renewAt     int64  // next automatic renewal, in ms
 	capability  string // "": unknown or not needed
 
-	action, target string // empty: unknown
-	since          int64  // held since, ms
-	asked          int64  // time of the last recall, in ms; 0: never
-	theft          *Theft // nil: not stolen
-	begun          bool   // the agent reported a start
+	action, target string     // empty: unknown
+	since          int64      // held since, ms
+	asked          int64      // time of the last recall, in ms; 0: never
+	theft          *StealInfo // nil: not stolen
+	begun          bool       // the agent reported a start
 
 	throttle *Throttle // nil: no proxied call was refused
 }
@@ -62,9 +62,9 @@ func NewHoldings(clock func() time.Time) *Holdings {
 	h := &Holdings{clock: clock, began: clock()}
 	h.mu.agents = map[string]*holder{}
 	h.mu.aside = map[string]int{}
-	h.mu.freed, h.mu.uses, h.mu.byCap = map[string]chan struct{}{}, map[string]*Use{}, map[string]map[string]int{}
+	h.mu.freed, h.mu.uses, h.mu.byCap = map[string]chan struct{}{}, map[string]*Usage{}, map[string]map[string]int{}
 	h.mu.promised = map[promiseTo]time.Time{}
-	h.mu.word = word{terms: map[uint32]uint64{}, denied: map[ledger.TaskID]denial{}}
+	h.mu.word = denials{terms: map[uint32]uint64{}, denied: map[ledger.TaskID]denial{}}
 	h.mu.witnessed = map[ledger.TaskID]Witness{}
 	return h
 }
@@ -74,21 +74,21 @@ func NewHoldings(clock func() time.Time) *Holdings {
 func (h *Holdings) Add(id ledger.TaskID, agent, capability string, epoch uint64, leaseMillis, nowMillis int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.enter(id, agent, capability, epoch, leaseMillis, nowMillis)
+	h.addLocked(id, agent, capability, epoch, leaseMillis, nowMillis)
 }
 
-// enter implements Add with the lock held. It returns the entry, or nil if a newer lease exists.
-func (h *Holdings) enter(id ledger.TaskID, agent, capability string, epoch uint64, leaseMillis, nowMillis int64) *hold {
+// addLocked implements Add with the lock held. It returns the entry, or nil if a newer lease exists.
+func (h *Holdings) addLocked(id ledger.TaskID, agent, capability string, epoch uint64, leaseMillis, nowMillis int64) *hold {
 	at := h.mu.byTask.put(&id)
 	x := *at
 	switch {
 	case x == nil:
-		x = h.fresh()
+		x = h.alloc()
 		*at = x
 	case x.epoch > epoch:
 		return nil
 	default:
-		h.less(x)
+		h.uncount(x)
 	}
 	if x.epoch != epoch || x.agent != agent {
 		*x = hold{agent: agent, epoch: epoch, leaseMillis: x.leaseMillis, capability: x.capability, since: nowMillis}
@@ -145,8 +145,8 @@ func (h *Holdings) of(id ledger.TaskID) *hold {
 // holdChunk is the number of entries allocated at once.
 const holdChunk = 64
 
-// fresh allocates an empty entry. Call with the lock held.
-func (h *Holdings) fresh() *hold {
+// alloc allocates an empty entry. Call with the lock held.
+func (h *Holdings) alloc() *hold {
 	if len(h.mu.free) == 0 {
 		for chunk := make([]hold, holdChunk); len(chunk) > 0; chunk = chunk[1:] {
 			h.mu.free = append(h.mu.free, &chunk[0])
@@ -160,7 +160,7 @@ func (h *Holdings) fresh() *hold {
 
 // forget removes a lease. x stays valid until the lock is released. Call with the lock held.
 func (h *Holdings) forget(id ledger.TaskID, x *hold) {
-	h.less(x)
+	h.uncount(x)
 	h.mu.byTask.remove(&id)
 	h.mu.free = append(h.mu.free, x)
 }
@@ -225,8 +225,8 @@ func (h *Holdings) signal(agent string) {
 	}
 }
 
-// letGo returns a channel that is closed when the agent next frees a lease or reserved capacity.
-func (h *Holdings) letGo(agent string) <-chan struct{} {
+// freedChan returns a channel that is closed when the agent next frees a lease or reserved capacity.
+func (h *Holdings) freedChan(agent string) <-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	ch := h.mu.freed[agent]
@@ -237,8 +237,8 @@ func (h *Holdings) letGo(agent string) <-chan struct{} {
 	return ch
 }
 
-// less subtracts x from its agent's counts. Call with the lock held.
-func (h *Holdings) less(x *hold) {
+// uncount subtracts x from its agent's counts. Call with the lock held.
+func (h *Holdings) uncount(x *hold) {
 	h.signal(x.agent)
 	if of := h.mu.byCap[x.agent]; of != nil {
 		if of[x.capability]--; of[x.capability] <= 0 {
@@ -254,7 +254,7 @@ func (h *Holdings) less(x *hold) {
 		delete(h.mu.agents, by.agent)
 		h.mu.last = nil
 	}
-	h.rest(by)
+	h.notifyAllStarted(by)
 }
 
 // Drop removes a task's lease if its epoch is at most epoch.
@@ -306,7 +306,7 @@ func (h *Holdings) Applied(events []ledger.Event) (gone []Revoked) {
 	for i := range events {
 		e := &events[i]
 		if len(h.mu.witnessed) > 0 {
-			h.outlived(e)
+			h.dropWitness(e)
 		}
 		if e.From == 0 { // a new task has no holder
 			continue

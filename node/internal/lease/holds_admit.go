@@ -2,9 +2,9 @@ package lease
 
 import "github.com/quorate/quorate/ledger"
 
-// word records the leases that this node reported as not held. It must reject them if they arrive
+// denials records the leases that this node reported as not held. It must reject them if they arrive
 // later.
-type word struct {
+type denials struct {
 	// terms holds, by shard, the latest term whose leader received a lease report. Older leases
 	// missing from that report are invalid.
 	terms map[uint32]uint64
@@ -36,7 +36,7 @@ func (h *Holdings) Admit(g *Grant, agent, capability string, nowMillis int64) bo
 	if !h.fits(agent, capability) {
 		return false
 	}
-	if x := h.enter(g.ID, agent, capability, g.Epoch, g.LeaseMillis, nowMillis); x != nil {
+	if x := h.addLocked(g.ID, agent, capability, g.Epoch, g.LeaseMillis, nowMillis); x != nil {
 		x.action, x.target, x.theft = g.Action, g.Target, g.Theft
 	}
 	return true
@@ -64,9 +64,9 @@ func (h *Holdings) HasLease(id ledger.TaskID, epoch uint64) bool {
 	return x != nil && x.epoch == epoch
 }
 
-// Holding reports whether a lease is held through this node. If not, [Holdings.Admit] rejects the
+// ConfirmOrDeny reports whether a lease is held through this node. If not, [Holdings.Admit] rejects the
 // lease from now on.
-func (h *Holdings) Holding(id ledger.TaskID, epoch uint64, nowMillis int64) bool {
+func (h *Holdings) ConfirmOrDeny(id ledger.TaskID, epoch uint64, nowMillis int64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if x := h.of(id); x != nil && x.epoch == epoch {

@@ -2,15 +2,15 @@ package lease
 
 import "github.com/quorate/quorate/ledger"
 
-// AtWork is a task that an agent holds through this node.
-type AtWork struct {
+// ActiveTask is a task that an agent holds through this node.
+type ActiveTask struct {
 	ID    ledger.TaskID
 	Agent string
 	Since int64 // ms
 }
 
 // HeldBy returns up to limit tasks held by the agents that match mine.
-func (h *Holdings) HeldBy(mine func(agent string) bool, limit int) (list []AtWork) {
+func (h *Holdings) HeldBy(mine func(agent string) bool, limit int) (list []ActiveTask) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	left := 0
@@ -26,7 +26,7 @@ func (h *Holdings) HeldBy(mine func(agent string) bool, limit int) (list []AtWor
 	}
 	for id, x := range h.mu.byTask.all() {
 		if agents[x.agent] {
-			if list = append(list, AtWork{id, x.agent, x.since}); len(list) == left {
+			if list = append(list, ActiveTask{id, x.agent, x.since}); len(list) == left {
 				break
 			}
 		}

@@ -9,7 +9,7 @@ import (
 
 // After a node reports that it does not hold a lease, it rejects a late delivery of that lease,
 // because the task may have been reassigned.
-func TestAdmitKeepsWord(t *testing.T) {
+func TestAdmitRejectsLeaseAfterReport(t *testing.T) {
 	h := NewHoldings(time.Now)
 	id, other := ledger.NewTaskID(3, 1000, 1), ledger.NewTaskID(4, 1000, 2)
 	lease := func(id ledger.TaskID, term, n uint64, logged bool) *Grant {
@@ -45,16 +45,16 @@ func TestAdmitKeepsWord(t *testing.T) {
 
 	third := ledger.NewTaskID(3, 1000, 3)
 	epoch := uint64(8)<<EpochTermShift | 5
-	if h.Holding(third, epoch, 0) {
+	if h.ConfirmOrDeny(third, epoch, 0) {
 		t.Error("it holds what it was not given")
 	}
 	if h.Admit(&Grant{ID: third, Epoch: epoch}, "a", "", 1) || h.Admit(&Grant{ID: third, Epoch: epoch, Logged: true}, "a", "", 1) {
 		t.Error("taken after it was denied")
 	}
-	if !h.Admit(&Grant{ID: third, Epoch: epoch + 1}, "a", "", 1) || !h.Holding(third, epoch+1, 1) {
+	if !h.Admit(&Grant{ID: third, Epoch: epoch + 1}, "a", "", 1) || !h.ConfirmOrDeny(third, epoch+1, 1) {
 		t.Error("a newer lease is refused")
 	}
-	h.Holding(other, 1, deniedMillis+2)
+	h.ConfirmOrDeny(other, 1, deniedMillis+2)
 	if len(h.mu.word.denied) != 1 {
 		t.Errorf("%d denials are kept, want the newest", len(h.mu.word.denied))
 	}

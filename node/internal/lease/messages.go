@@ -6,14 +6,14 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// MaxSeats is the maximum number of agents that one node serves.
-const MaxSeats = 100_000
+// MaxAgents is the maximum number of agents that one node serves.
+const MaxAgents = 100_000
 
 // MaxWait is the longest that a call may wait for a task to arrive or finish.
 const MaxWait = 60 * time.Second
 
-// DeskInterval is the polling interval for lease table timers.
-const DeskInterval = 100 * time.Millisecond
+// TimerInterval is the polling interval for lease table timers.
+const TimerInterval = 100 * time.Millisecond
 
 // NodeRef identifies a node and its peer address.
 type NodeRef struct {
@@ -47,14 +47,14 @@ const (
 	MaxLeases = 1024
 )
 
-// Stolen is the wire form of a lease that is sent between nodes.
-type Stolen struct {
+// WireGrant is the wire form of a lease that is sent between nodes.
+type WireGrant struct {
 	ID          ledger.TaskID `json:"id"`
 	Epoch       uint64        `json:"epoch"`
 	LeaseMillis int64         `json:"lease_ms"`
 	Attempt     uint32        `json:"attempt"`
 	Logged      bool          `json:"logged,omitempty"`
-	Theft       *Theft        `json:"theft,omitempty"`
+	Theft       *StealInfo    `json:"theft,omitempty"`
 }
 
 // Depth is a node's queue depth for one capability.

@@ -37,16 +37,16 @@ func (h *Holdings) Orphans(agent string, list []api.Held) []ledger.Command {
 
 // AdmitExpire rejects the expiry of a lost agent's lease unless that exact lease is current. The
 // proposer's information may be stale.
-func (d *Desk) AdmitExpire(c *ledger.Expire) error {
+func (d *Table) AdmitExpire(c *ledger.Expire) error {
 	if c.Reason != ledger.ReasonAgentLost {
 		return nil
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch _, v := d.claim(c.ID, c.Agent, c.Epoch); v {
-	case ClaimHolds:
+	case ClaimValid:
 		return nil
-	case ClaimNoDesk:
+	case ClaimNotLeader:
 		return problem.ErrNotLeader
 	}
 	return problem.Stale(c.ID, c.Epoch)

@@ -15,16 +15,16 @@ import (
 
 const pinAfterMillis = 300
 
-// RestorePins reinstates the replicated leases after [Desk.Lead]. Renewals are not in
+// RestorePins reinstates the replicated leases after [Table.Lead]. Renewals are not in
 // the log, so each lease starts a full period.
-func (d *Desk) RestorePins(pins iter.Seq[ledger.Pin]) {
+func (d *Table) RestorePins(pins iter.Seq[ledger.Pin]) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now, offset := d.Now(), d.Offset()
 	for p := range pins {
 		d.restore(Report{ID: p.ID, Agent: p.Agent, Epoch: p.Epoch, Hold: p.HoldMillis}, now)
 		i, v := d.claim(p.ID, p.Agent, p.Epoch)
-		if v != ClaimHolds {
+		if v != ClaimValid {
 			continue
 		}
 		l := &d.mu.slots[i].lease
@@ -39,7 +39,7 @@ func (d *Desk) RestorePins(pins iter.Seq[ledger.Pin]) {
 
 // pin returns the command that replicates a slot's lease, and schedules a retry.
 // Call with the lock held.
-func (d *Desk) pin(s *slot, nowMillis int64) *ledger.Pin {
+func (d *Table) pin(s *slot, nowMillis int64) *ledger.Pin {
 	l := &s.lease
 	l.pinAt, l.pinSent = nowMillis+ProposeAgainMs, true
 	c := &ledger.Pin{ID: s.brief.ID, Agent: l.Agent, Epoch: l.Epoch, HoldMillis: l.hold, AssignedMillis: l.Assigned + d.Offset()}
@@ -50,17 +50,17 @@ func (d *Desk) pin(s *slot, nowMillis int64) *ledger.Pin {
 }
 
 // PinForRenewal returns the pin that must commit before a renewal is acknowledged, or nil.
-func (d *Desk) PinForRenewal(id ledger.TaskID, agent string, nowMillis int64) *ledger.Pin {
+func (d *Table) PinForRenewal(id ledger.TaskID, agent string, nowMillis int64) *ledger.Pin {
 	return d.pinIf(id, agent, nowMillis, func(l *lease) bool { return l.hold > 0 || l.Assigned+pinAfterMillis <= nowMillis })
 }
 
 // PinForReservation returns the pin that must commit before the task's holder is granted
 // a reservation, or nil.
-func (d *Desk) PinForReservation(id ledger.TaskID, agent string, nowMillis int64) *ledger.Pin {
+func (d *Table) PinForReservation(id ledger.TaskID, agent string, nowMillis int64) *ledger.Pin {
 	return d.pinIf(id, agent, nowMillis, func(*lease) bool { return true })
 }
 
-func (d *Desk) pinIf(id ledger.TaskID, agent string, nowMillis int64, needed func(*lease) bool) *ledger.Pin {
+func (d *Table) pinIf(id ledger.TaskID, agent string, nowMillis int64, needed func(*lease) bool) *ledger.Pin {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i, ok := d.find(id)
@@ -77,10 +77,10 @@ func (d *Desk) pinIf(id ledger.TaskID, agent string, nowMillis int64, needed fun
 }
 
 // Pinned records that a pin has committed.
-func (d *Desk) Pinned(c *ledger.Pin) {
+func (d *Table) Pinned(c *ledger.Pin) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if i, v := d.claim(c.ID, c.Agent, c.Epoch); v == ClaimHolds {
+	if i, v := d.claim(c.ID, c.Agent, c.Epoch); v == ClaimValid {
 		if l := &d.mu.slots[i].lease; l.hold <= c.HoldMillis && (l.began == 0 || c.StartedMillis != 0) {
 			l.pinAt = 0
 			d.rearm(i)

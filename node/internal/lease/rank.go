@@ -11,15 +11,15 @@ const (
 	RankShown = 4
 )
 
-// Standing holds an agent's ranking inputs, each from 0 to 1.
-type Standing struct {
+// RankInputs holds an agent's ranking inputs, each from 0 to 1.
+type RankInputs struct {
 	Success float64 // measured rate, with the mean declared rate as its prior
 	Load    float64 // the larger of reported load and used share of its limit
 	Trust   float64 // smoothed share of leases that it finished rather than lost
 }
 
 // Score returns the weighted ranking score. Higher is better.
-func (w *RankWeights) Score(s Standing) float64 {
+func (w *RankWeights) Score(s RankInputs) float64 {
 	return w.Success*s.Success + w.Trust*s.Trust - w.Load*s.Load
 }
 
@@ -29,7 +29,7 @@ type RankWeights struct{ Success, Load, Trust float64 }
 // Rated is an agent in a ranking.
 type Rated struct {
 	Agent string
-	Standing
+	RankInputs
 	Works bool // it completed a task recently
 }
 
@@ -52,24 +52,24 @@ type Ranking struct {
 // one idle for less than idleLookMax, can therefore be skipped. The reason is cost: a local lease
 // takes about a microsecond, and a remote assignment takes a network round trip.
 type Choice struct {
-	Standing
+	RankInputs
 	Of *Ranking
 }
 
-// Say explains why the shard leader, named by at, chose agent. A higher-ranked agent was not
+// Explain explains why the shard leader, named by at, chose agent. A higher-ranked agent was not
 // waiting on the leader, or it would have won. If it was waiting on another node, its lead was too
 // small or it was no longer idle.
-func (c *Choice) Say(agent, at string) string {
+func (c *Choice) Explain(agent, at string) string {
 	out := fmt.Sprintf("given to %s: success %s, load %s, trust %s", agent, share(c.Success), share(c.Load), share(c.Trust))
-	mine := c.Of.Weights.Score(c.Standing)
+	mine := c.Of.Weights.Score(c.RankInputs)
 	for _, r := range c.Of.Best {
 		if r.Agent == agent {
 			continue
 		}
-		if c.Of.Weights.Score(r.Standing) > mine {
+		if c.Of.Weights.Score(r.RankInputs) > mine {
 			out += fmt.Sprintf("; %s ranked higher but was not waiting on the assigning node %s", r.Agent, at)
 		} else {
-			out += fmt.Sprintf("; %s ranked lower on %s", r.Agent, c.Of.Weights.Decisive(c.Standing, r.Standing))
+			out += fmt.Sprintf("; %s ranked lower on %s", r.Agent, c.Of.Weights.Decisive(c.RankInputs, r.RankInputs))
 		}
 	}
 	if c.Of.Unable != "" {
@@ -79,7 +79,7 @@ func (c *Choice) Say(agent, at string) string {
 }
 
 // Decisive returns the ranking input that contributed most to the winner's lead.
-func (w *RankWeights) Decisive(won, lost Standing) string {
+func (w *RankWeights) Decisive(won, lost RankInputs) string {
 	by, most := "queue order", 1e-9
 	for _, x := range []struct {
 		name string
@@ -100,7 +100,7 @@ func share(x float64) string {
 // Enter inserts an agent into the ranking. Ties keep insertion order.
 func (x *Ranking) Enter(r Rated) {
 	i := len(x.Best)
-	for score := x.Weights.Score(r.Standing); i > 0 && score > x.Weights.Score(x.Best[i-1].Standing); i-- {
+	for score := x.Weights.Score(r.RankInputs); i > 0 && score > x.Weights.Score(x.Best[i-1].RankInputs); i-- {
 		continue
 	}
 	if i < RankShown {

@@ -16,8 +16,8 @@ const (
 	StealBatch     = 32    // maximum tasks per steal
 )
 
-// Spare is a local agent with unstarted tasks, and thus a candidate to steal from.
-type Spare struct {
+// Victim is a local agent with unstarted tasks, and thus a candidate to steal from.
+type Victim struct {
 	Agent   string
 	Held    int
 	Waiting int
@@ -25,20 +25,20 @@ type Spare struct {
 }
 
 // Waiting returns the agents that hold unstarted tasks.
-func (h *Holdings) Waiting() (out []Spare) {
+func (h *Holdings) Waiting() (out []Victim) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for agent, x := range h.mu.agents {
 		if waiting := x.held - x.begun; waiting > 0 {
-			out = append(out, Spare{Agent: agent, Held: x.held, Waiting: waiting})
+			out = append(out, Victim{Agent: agent, Held: x.held, Waiting: waiting})
 		}
 	}
 	return out
 }
 
-// Ripe returns the capabilities of the unstarted tasks that can be recalled from connected agents.
+// Stealable returns the capabilities of the unstarted tasks that can be recalled from connected agents.
 // next is the earliest time at which another task becomes eligible, or 0.
-func (h *Holdings) Ripe(connected map[string]struct{}, nowMillis int64) (capabilities []string, next int64) {
+func (h *Holdings) Stealable(connected map[string]struct{}, nowMillis int64) (capabilities []string, next int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	seen := map[[2]string]bool{}
@@ -98,12 +98,12 @@ func (h *Holdings) Begin(id ledger.TaskID, epoch uint64) {
 	if x := h.of(id); x != nil && x.epoch == epoch && !x.begun {
 		x.begun = true
 		x.by.begun++
-		h.rest(x.by)
+		h.notifyAllStarted(x.by)
 	}
 }
 
-// rest runs the callback if the agent has started all its tasks. Call with the lock held.
-func (h *Holdings) rest(by *holder) {
+// notifyAllStarted runs the callback if the agent has started all its tasks. Call with the lock held.
+func (h *Holdings) notifyAllStarted(by *holder) {
 	if by.held == by.begun && h.Rested != nil {
 		h.Rested()
 	}
@@ -119,4 +119,4 @@ func (h *Holdings) Busy(agent string) bool {
 
 // Share returns the number of tasks to steal: half of the unstarted tasks, capped by limit and
 // StealBatch.
-func (v *Spare) Share(limit int) int { return min((v.Waiting+1)/2, limit, StealBatch) }
+func (v *Victim) Share(limit int) int { return min((v.Waiting+1)/2, limit, StealBatch) }

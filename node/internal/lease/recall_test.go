@@ -11,11 +11,11 @@ import (
 
 func TestShareOfVictim(t *testing.T) {
 	for waiting, want := range map[int]int{1: 1, 2: 1, 3: 2, 10: 5, 2 * StealBatch: StealBatch, 2*StealBatch + 1: StealBatch, 1000: StealBatch} {
-		if got := (&Spare{Waiting: waiting}).Share(MaxLeases); got != want {
+		if got := (&Victim{Waiting: waiting}).Share(MaxLeases); got != want {
 			t.Errorf("of %d: %d, want %d", waiting, got, want)
 		}
 	}
-	if got := (&Spare{Waiting: 10}).Share(3); got != 3 {
+	if got := (&Victim{Waiting: 10}).Share(3); got != 3 {
 		t.Errorf("with room for 3: %d", got)
 	}
 }
@@ -57,7 +57,7 @@ func TestRecallOrder(t *testing.T) {
 	if got := names(h.Recall("a", []string{"*:*"}, 9, now+recallAgain-20)); got != "4 2 " {
 		t.Errorf("again %s", got)
 	}
-	if caps, next := h.Ripe(map[string]struct{}{"a": {}}, now+recallAgain-20); len(caps) != 0 || next != now+recallAgain {
+	if caps, next := h.Stealable(map[string]struct{}{"a": {}}, now+recallAgain-20); len(caps) != 0 || next != now+recallAgain {
 		t.Errorf("ripe %v, next %d", caps, next)
 	}
 	h.Begin(id(4), 7)
@@ -71,7 +71,7 @@ func TestRecallOrder(t *testing.T) {
 // run it. The move fences the old epoch.
 func TestDeskMove(t *testing.T) {
 	var pushed []sched.Handle
-	d := NewDesk(1, func(list []Ready) {
+	d := NewTable(1, func(list []Ready) {
 		for _, r := range list {
 			pushed = append(pushed, r.Handle)
 		}
@@ -96,10 +96,10 @@ func TestDeskMove(t *testing.T) {
 	got := map[ledger.TaskID]uint64{}
 	for _, g := range d.LeaseTo(pushed, "v", 6, scriptStart, nil) {
 		got[g.ID] = g.Epoch
-		q.Tasks = append(q.Tasks, Stolen{ID: g.ID, Epoch: g.Epoch})
+		q.Tasks = append(q.Tasks, WireGrant{ID: g.ID, Epoch: g.Epoch})
 	}
 	d.Renew(&RenewRequest{ID: ids["b"], Agent: "v", Node: 6, Epoch: got[ids["b"]], Start: true}, scriptStart) // started
-	d.Settling(ids["c"], "v", got[ids["c"]], scriptStart)                                                     // settling
+	d.AdmitSettlement(ids["c"], "v", got[ids["c"]], scriptStart)                                              // settling
 	moved, cmds, ok := d.Move(&q, "n2", scriptStart+500)
 	if !ok || len(moved) != 1 || moved[0].ID != ids["a"] || moved[0].Epoch <= got[ids["a"]] || len(cmds) != 1 {
 		t.Fatalf("moved %+v, %v", moved, ok)
@@ -113,10 +113,10 @@ func TestDeskMove(t *testing.T) {
 	if again, _, _ := d.Move(&q, "n2", scriptStart+700); len(again) != 0 {
 		t.Errorf("moved again: %+v", again)
 	}
-	if l, _, _ := d.Overlay(ids["a"]); l.Agent != "t" || l.node != 7 || l.From() != "v" || l.confirmed || l.Say() == "" {
+	if l, _, _ := d.Overlay(ids["a"]); l.Agent != "t" || l.node != 7 || l.From() != "v" || l.confirmed || l.ExplainSteal() == "" {
 		t.Errorf("%+v", l)
 	}
-	if _, _, from, v := d.Settling(ids["a"], "t", moved[0].Epoch, scriptStart+800); v != ClaimHolds || from != "v" {
+	if _, _, from, v := d.AdmitSettlement(ids["a"], "t", moved[0].Epoch, scriptStart+800); v != ClaimValid || from != "v" {
 		t.Errorf("the thief's end: from %q, %s", from, verdictNames[v])
 	}
 }

@@ -14,41 +14,41 @@ import (
 // agent completed a task recently, it goes to the next one that requests work.
 //
 // The delay depends on the failed agent's success rate. A reliable agent is eligible again almost
-// at once, and one that never succeeds only after RetryPatience. By then it has probably backed
+// at once, and one that never succeeds only after MaxRetryWait. By then it has probably backed
 // off; see agents/backoff.go.
 const (
-	RetryPatience = 10_000 // ms; also the window in which a completion counts as recent
-	retryLook     = 1_000  // ms between checks for another waiting agent
-	maxTried      = 8      // most recent failed agents kept per task
+	MaxRetryWait     = 10_000 // ms; also the window in which a completion counts as recent
+	retryCheckMillis = 1_000  // ms between checks for another waiting agent
+	maxTried         = 8      // most recent failed agents kept per task
 )
 
-// tried records a task's failed attempts in the current term.
-type tried struct {
+// failedAttempts records a task's failed attempts in the current term.
+type failedAttempts struct {
 	agents []string
 	until  int64 // when any agent becomes eligible, in ms; 0: not set since the last attempt
 }
 
-// Passed is a retry that was withheld from an agent.
-type Passed struct {
+// WithheldRetry is a retry that was withheld from an agent.
+type WithheldRetry struct {
 	Ready
 	Without []string
 	Later   bool // the task may also wait for a busy agent
 }
 
 // failedBy records that agent's attempt failed. Call with the lock held.
-func (d *Desk) failedBy(s *slot, agent string) {
+func (d *Table) failedBy(s *slot, agent string) {
 	list := []string{agent}
 	if s.tried == nil {
 		d.Retried.Add(1)
 	} else {
 		list = append(slices.DeleteFunc(slices.Clone(s.tried.agents), func(a string) bool { return a == agent }), agent)
 	}
-	s.tried = &tried{agents: list[max(len(list)-maxTried, 0):]}
+	s.tried = &failedAttempts{agents: list[max(len(list)-maxTried, 0):]}
 }
 
-// PassOver splits handles into the tasks that agent may lease and the retries that should go to
+// SplitRetries splits handles into the tasks that agent may lease and the retries that should go to
 // another agent. A retry that waits for a busy agent is deferred until the next check.
-func (d *Desk) PassOver(handles []sched.Handle, agent string, nowMillis int64) (rest []sched.Handle, past []Passed) {
+func (d *Table) SplitRetries(handles []sched.Handle, agent string, nowMillis int64) (rest []sched.Handle, past []WithheldRetry) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	rest = handles[:0]
@@ -64,17 +64,17 @@ func (d *Desk) PassOver(handles []sched.Handle, agent string, nowMillis int64) (
 		}
 		able, until := d.others(s, agent, nowMillis)
 		if able && until <= nowMillis { // prefer another agent only if one is waiting
-			past = append(past, Passed{Ready: d.ready(i), Without: s.tried.agents})
+			past = append(past, WithheldRetry{Ready: d.ready(i), Without: s.tried.agents})
 			continue
 		}
 		if able {
 			s.gen++
-			s.shelved, s.nextTry = true, min(until, nowMillis+retryLook)
+			s.deferred, s.nextTry = true, min(until, nowMillis+retryCheckMillis)
 			d.rearm(i)
-			past = append(past, Passed{Ready: d.ready(i), Without: s.tried.agents, Later: true})
+			past = append(past, WithheldRetry{Ready: d.ready(i), Without: s.tried.agents, Later: true})
 			continue
 		}
-		s.shelved, s.nextTry = false, 0
+		s.deferred, s.nextTry = false, 0
 		rest = append(rest, h)
 	}
 	return rest, past
@@ -82,7 +82,7 @@ func (d *Desk) PassOver(handles []sched.Handle, agent string, nowMillis int64) (
 
 // others reports whether another agent could take slot s instead of agent, and until when the task
 // waits for a busy one. Call with the lock held.
-func (d *Desk) others(s *slot, agent string, nowMillis int64) (able bool, until int64) {
+func (d *Table) others(s *slot, agent string, nowMillis int64) (able bool, until int64) {
 	x := s.tried
 	if !slices.Contains(x.agents, agent) {
 		return false, 0
@@ -98,7 +98,7 @@ func (d *Desk) others(s *slot, agent string, nowMillis int64) (able bool, until 
 		}
 	}
 	if works && x.until == 0 {
-		x.until = nowMillis + max(int64(RetryPatience*(1-why.Success)*(1-why.Success)), 1)
+		x.until = nowMillis + max(int64(MaxRetryWait*(1-why.Success)*(1-why.Success)), 1)
 	}
 	return able, x.until
 }
@@ -108,18 +108,18 @@ func (d *Desk) others(s *slot, agent string, nowMillis int64) (able bool, until 
 type RetryList struct {
 	Some atomic.Bool
 	mu   sync.Mutex
-	of   map[sched.Handle]Passed // by shard and slot
+	of   map[sched.Handle]WithheldRetry // by shard and slot
 }
 
 // maxRetryList limits a RetryList. Further retries are only deferred in their lease table.
 const maxRetryList = 4096
 
 // Add adds a retry to the list, unless it is full.
-func (x *RetryList) Add(p Passed) {
+func (x *RetryList) Add(p WithheldRetry) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.of == nil {
-		x.of = map[sched.Handle]Passed{}
+		x.of = map[sched.Handle]WithheldRetry{}
 	}
 	if len(x.of) < maxRetryList {
 		x.of[p.Handle&^((1<<handleGenBits-1)<<handleSlotBits)] = p

@@ -11,18 +11,18 @@ import (
 
 // MoveRequest asks a shard leader to move leases to another agent.
 type MoveRequest struct {
-	From     string   `json:"from"`
-	FromNode uint64   `json:"from_node"`
-	FromLoad float64  `json:"from_load"`
-	To       string   `json:"to"`
-	Node     uint64   `json:"node"`
-	ToLoad   float64  `json:"to_load"`
-	Caps     []string `json:"caps"`
-	Tasks    []Stolen `json:"tasks"`
+	From     string      `json:"from"`
+	FromNode uint64      `json:"from_node"`
+	FromLoad float64     `json:"from_load"`
+	To       string      `json:"to"`
+	Node     uint64      `json:"node"`
+	ToLoad   float64     `json:"to_load"`
+	Caps     []string    `json:"caps"`
+	Tasks    []WireGrant `json:"tasks"`
 }
 
-// Theft records the agent that a lease was stolen from, and both agents' loads.
-type Theft struct {
+// StealInfo records the agent that a lease was stolen from, and both agents' loads.
+type StealInfo struct {
 	From     string  `json:"from"`
 	FromLoad float64 `json:"from_load"`
 	ToLoad   float64 `json:"to_load"`
@@ -30,7 +30,7 @@ type Theft struct {
 
 // Move transfers leases between agents and returns the commands that record the transfer. A lease
 // in the log moves only when its command is applied.
-func (d *Desk) Move(q *MoveRequest, node string, nowMillis int64) (moved []Stolen, cmds []ledger.Command, ok bool) {
+func (d *Table) Move(q *MoveRequest, node string, nowMillis int64) (moved []WireGrant, cmds []ledger.Command, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.mu.term == 0 || !d.mu.opened {
@@ -48,13 +48,13 @@ func (d *Desk) Move(q *MoveRequest, node string, nowMillis int64) (moved []Stole
 			continue
 		}
 		c := &ledger.Steal{ID: x.ID, From: q.From, FromEpoch: x.Epoch, Agent: q.To, Node: node, FromLoad: thousandths(q.FromLoad), ToLoad: thousandths(q.ToLoad)}
-		g := Stolen{ID: x.ID, LeaseMillis: b.LeaseMillis, Attempt: b.Attempts + 1, Logged: b.Logged}
+		g := WireGrant{ID: x.ID, LeaseMillis: b.LeaseMillis, Attempt: b.Attempts + 1, Logged: b.Logged}
 		if !b.Logged {
 			s.epoch, s.last = max(s.epoch+1, d.mu.term<<EpochTermShift|1), q.To
 			s.lease = lease{Agent: q.To, node: q.Node, Epoch: s.epoch, Assigned: nowMillis, Expires: nowMillis + b.LeaseMillis,
 				confirmBy: nowMillis + confirmMillis, pinAt: nowMillis + pinAfterMillis}
-			s.lease.theft = &Theft{q.From, q.FromLoad, q.ToLoad}
-			d.hand(i, q.To)
+			s.lease.theft = &StealInfo{q.From, q.FromLoad, q.ToLoad}
+			d.linkHolder(i, q.To)
 			s.why = d.Why(b.Capability, q.To)
 			d.rearm(i)
 			c.Epoch, g.Epoch = s.epoch, s.epoch
@@ -64,20 +64,20 @@ func (d *Desk) Move(q *MoveRequest, node string, nowMillis int64) (moved []Stole
 	return moved, cmds, true
 }
 
-// Marked records the origin of a lease that was moved in the log, and marks the lease as in
+// MarkStolen records the origin of a lease that was moved in the log, and marks the lease as in
 // transit.
-func (d *Desk) Marked(id ledger.TaskID, epoch uint64, q *MoveRequest, nowMillis int64) {
+func (d *Table) MarkStolen(id ledger.TaskID, epoch uint64, q *MoveRequest, nowMillis int64) {
 	d.Unconfirm(id, epoch, q.Node, nowMillis)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if i, ok := d.find(id); ok && d.mu.slots[i].lease.Epoch == epoch {
-		d.mu.slots[i].lease.theft = &Theft{q.From, q.FromLoad, q.ToLoad}
+		d.mu.slots[i].lease.theft = &StealInfo{q.From, q.FromLoad, q.ToLoad}
 		d.mu.slots[i].why = d.Why(d.mu.slots[i].brief.Capability, q.To)
 	}
 }
 
-// Say describes how the lease was stolen, or returns "" if it was not.
-func (l *lease) Say() string {
+// ExplainSteal describes how the lease was stolen, or returns "" if it was not.
+func (l *lease) ExplainSteal() string {
 	if l.theft == nil {
 		return ""
 	}

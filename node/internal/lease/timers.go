@@ -16,7 +16,7 @@ func (s *slot) attemptDeadline(offset int64) int64 {
 }
 
 // rearm schedules the earliest timer of slot i. Call with the lock held.
-func (d *Desk) rearm(i uint32) {
+func (d *Table) rearm(i uint32) {
 	s := d.mu.slots[i]
 	due, offset := int64(0), d.Offset()
 	local := func(t int64) {
@@ -43,7 +43,7 @@ func (d *Desk) rearm(i uint32) {
 	if s.waits() {
 		ledgerTime(raiseAt(&s.brief, s.raised))
 	}
-	if s.shelved {
+	if s.deferred {
 		local(s.nextTry)
 	}
 	if due == 0 {
@@ -56,7 +56,7 @@ func (d *Desk) rearm(i uint32) {
 // Due fires the timers. It returns the commands to propose (expiries, pins, ended delays
 // and passed deadlines) and the leases whose arrival must be checked. The ledger
 // validates each command again.
-func (d *Desk) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed) {
+func (d *Table) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed) {
 	var back []Ready
 	d.mu.Lock()
 	if d.mu.term == 0 || !d.mu.opened {
@@ -72,8 +72,8 @@ func (d *Desk) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed) 
 		propose := func(c ledger.Command) { cmds, s.nextTry = append(cmds, c), nowMillis+ProposeAgainMs }
 		switch {
 		case s.nextTry > nowMillis:
-		case s.shelved:
-			s.shelved = false
+		case s.deferred:
+			s.deferred = false
 			if b.State == ledger.StateReady && l.Agent == "" && !s.leasing {
 				back = append(back, d.ready(i))
 			}

@@ -36,14 +36,14 @@ func (s *slot) waits() bool {
 
 // raise boosts slot i if a boost is due. It invalidates the old handle and returns the entry to
 // requeue. Call with the lock held.
-func (d *Desk) raise(i uint32, nowMillis int64) (Ready, bool) {
+func (d *Table) raise(i uint32, nowMillis int64) (Ready, bool) {
 	s := d.mu.slots[i]
 	n := raises(&s.brief, nowMillis)
 	if n <= s.raised || !s.waits() {
 		return Ready{}, false
 	}
 	s.raised = n
-	if s.shelved {
+	if s.deferred {
 		return Ready{}, false // requeued when the deferral ends
 	}
 	s.gen++
@@ -51,7 +51,7 @@ func (d *Desk) raise(i uint32, nowMillis int64) (Ready, bool) {
 }
 
 // RearmAll reschedules all timers. Call it when the clock offset changes.
-func (d *Desk) RearmAll() {
+func (d *Table) RearmAll() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for i := range d.mu.slots {
@@ -62,12 +62,12 @@ func (d *Desk) RearmAll() {
 }
 
 // Again requeues all waiting tasks after their scheduling classes have changed.
-func (d *Desk) Again() {
+func (d *Table) Again() {
 	d.mu.Lock()
 	var out []Ready
 	if d.mu.opened {
 		for i, s := range d.mu.slots {
-			if s.waits() && !s.brief.ID.IsZero() && !s.shelved {
+			if s.waits() && !s.brief.ID.IsZero() && !s.deferred {
 				s.gen++ // invalidates its queued handle
 				out = append(out, d.ready(uint32(i)))
 			}

@@ -16,7 +16,7 @@ func TestDeadlinePromotes(t *testing.T) {
 		now := int64(scriptStart)
 		s := sched.New(sched.Config{NowMillis: func() int64 { return now }, AgingMillis: aging})
 		w := s.AddWorker(sched.WorkerConfig{Capabilities: []string{"do:it"}})
-		d := NewDesk(1, func(list []Ready) {
+		d := NewTable(1, func(list []Ready) {
 			for _, r := range list {
 				s.Push(r.Handle, s.Class(r.Capability), r.Band, r.Millis)
 			}

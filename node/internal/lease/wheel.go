@@ -90,7 +90,7 @@ func (w *wheel) advance(nowMillis int64, due func(slot uint32)) {
 	fired := w.fired[:0]
 	for w.at < now {
 		if w.at++; w.at%wheelBuckets == 0 {
-			w.nearer()
+			w.cascade()
 		}
 		// All timers in a near bucket are due in the same tick.
 		for s := w.near[w.at%wheelBuckets]; s != 0; s = w.links[s-1].next {
@@ -106,8 +106,8 @@ func (w *wheel) advance(nowMillis int64, due func(slot uint32)) {
 	w.fired = fired[:0]
 }
 
-// nearer moves the timers of the new rotation to the near ring.
-func (w *wheel) nearer() {
+// cascade moves the timers of the new rotation to the near ring.
+func (w *wheel) cascade() {
 	turn := w.at / wheelBuckets
 	head := &w.far[turn%wheelBuckets]
 	s := *head

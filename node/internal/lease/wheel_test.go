@@ -63,7 +63,7 @@ func wheelAgainstModel(t *testing.T, seed uint64) {
 }
 
 // A timer that is hours away is not revisited every minute.
-func TestWheelLooks(t *testing.T) {
+func TestWheelRarelyVisitsDistantTimers(t *testing.T) {
 	var w wheel
 	const slots, hours = 1000, 10
 	now := int64(1_700_000_000_000)

@@ -5,8 +5,8 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// aheadRun is the number of slots scanned per lock acquisition.
-const aheadRun = 16_384
+// scanBatch is the number of slots scanned per lock acquisition.
+const scanBatch = 16_384
 
 // QueueAhead describes a ready task's position in its shard's queue.
 type QueueAhead struct {
@@ -28,7 +28,7 @@ func (s *slot) key(nowMillis int64) int64 {
 // largest key from the head of id's queue up to id. In every other queue, the tasks before the
 // first key above k are ahead of id. The count is approximate: stale handles of boosted tasks also
 // delay a queue, but are not visible here.
-func (d *Desk) Ahead(id ledger.TaskID, nowMillis int64) (q QueueAhead) {
+func (d *Table) Ahead(id ledger.TaskID, nowMillis int64) (q QueueAhead) {
 	d.mu.Lock()
 	i, ok := d.find(id)
 	if !ok {
@@ -38,7 +38,7 @@ func (d *Desk) Ahead(id ledger.TaskID, nowMillis int64) (q QueueAhead) {
 	mine := *d.mu.slots[i]
 	d.mu.Unlock()
 	q.Leasing = mine.leasing
-	if mine.shelved {
+	if mine.deferred {
 		q.ShelvedTill = mine.nextTry
 	}
 	largest := mine.key(nowMillis)
@@ -66,12 +66,12 @@ func (d *Desk) Ahead(id ledger.TaskID, nowMillis int64) (q QueueAhead) {
 }
 
 // rivals calls fn, with the lock held, for the other queued tasks of the class.
-func (d *Desk) rivals(of *slot, fn func(*slot)) {
-	for from := 0; ; from += aheadRun {
+func (d *Table) rivals(of *slot, fn func(*slot)) {
+	for from := 0; ; from += scanBatch {
 		d.mu.Lock()
-		to := min(from+aheadRun, len(d.mu.slots))
+		to := min(from+scanBatch, len(d.mu.slots))
 		for _, s := range d.mu.slots[min(from, to):to] {
-			if s.waits() && !s.shelved && s.brief.Capability == of.brief.Capability && s.brief.ID != of.brief.ID && !s.brief.ID.IsZero() {
+			if s.waits() && !s.deferred && s.brief.Capability == of.brief.Capability && s.brief.ID != of.brief.ID && !s.brief.ID.IsZero() {
 				fn(s)
 			}
 		}
@@ -83,15 +83,15 @@ func (d *Desk) rivals(of *slot, fn func(*slot)) {
 	}
 }
 
-// Led returns the term in which this node leads the shard, or 0.
-func (d *Desk) Led() uint64 {
+// LeaderTerm returns the term in which this node leads the shard, or 0.
+func (d *Table) LeaderTerm() uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.mu.term
 }
 
 // BriefOf returns the summary of an open task.
-func (d *Desk) BriefOf(id ledger.TaskID) (b ledger.Brief, ok bool) {
+func (d *Table) BriefOf(id ledger.TaskID) (b ledger.Brief, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i, ok := d.find(id)
@@ -102,7 +102,7 @@ func (d *Desk) BriefOf(id ledger.TaskID) (b ledger.Brief, ok bool) {
 }
 
 // ChoiceOf returns why a task's holder was chosen, or nil if unknown.
-func (d *Desk) ChoiceOf(id ledger.TaskID) *Choice {
+func (d *Table) ChoiceOf(id ledger.TaskID) *Choice {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if i, ok := d.find(id); ok {

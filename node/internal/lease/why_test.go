@@ -10,7 +10,7 @@ import (
 
 // TestAhead checks a task's queue position among the shard's unleased tasks of its class.
 func TestAhead(t *testing.T) {
-	d := NewDesk(1, func([]Ready) {})
+	d := NewTable(1, func([]Ready) {})
 	d.Lead(1, func(func(ledger.Brief) bool) {})
 	d.Open(1, nil, 1)
 	for i := range 20 {
@@ -28,7 +28,7 @@ func TestAhead(t *testing.T) {
 // A low-priority task near its deadline moves ahead of earlier normal-priority tasks.
 func TestAheadRaised(t *testing.T) {
 	now := int64(1_000_000)
-	d := NewDesk(1, func([]Ready) {})
+	d := NewTable(1, func([]Ready) {})
 	d.Now = func() int64 { return now }
 	d.Lead(1, func(func(ledger.Brief) bool) {})
 	d.Open(1, nil, now)
@@ -53,13 +53,13 @@ func TestAheadRaised(t *testing.T) {
 }
 
 // The reported queue position matches the scheduler's order, across priorities and ages.
-func TestAheadAsTaken(t *testing.T) {
+func TestQueuePositionMatchesScheduler(t *testing.T) {
 	for seed := range uint64(30) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		now := int64(1_000_000)
-		var d *Desk
+		var d *Table
 		s := sched.New(sched.Config{NowMillis: func() int64 { return now }})
-		d = NewDesk(1, func(list []Ready) {
+		d = NewTable(1, func(list []Ready) {
 			for _, r := range list {
 				c, err := s.ClassOf(r.Fleet, r.Capability)
 				if err != nil {

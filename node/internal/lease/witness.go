@@ -14,12 +14,12 @@ type Witness struct {
 	LeaseMillis int64         `json:"lease_ms"`
 }
 
-// Witness stores lease copies, up to [MaxNoted].
+// Witness stores lease copies, up to [MaxSaved].
 func (h *Holdings) Witness(list []Witness) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, x := range list {
-		if len(h.mu.witnessed) < MaxNoted && h.mu.witnessed[x.ID].Epoch < x.Epoch {
+		if len(h.mu.witnessed) < MaxSaved && h.mu.witnessed[x.ID].Epoch < x.Epoch {
 			h.mu.witnessed[x.ID] = x
 		}
 	}
@@ -58,8 +58,8 @@ func (h *Holdings) WitnessedOf(shard uint32) (out []Report) {
 	return out
 }
 
-// outlived removes the copy of a lease that e has ended. Call with the lock held.
-func (h *Holdings) outlived(e *ledger.Event) {
+// dropWitness removes the copy of a lease that e has ended. Call with the lock held.
+func (h *Holdings) dropWitness(e *ledger.Event) {
 	if x, ok := h.mu.witnessed[e.ID]; ok && (e.State.Terminal() || e.Epoch >= x.Epoch) {
 		delete(h.mu.witnessed, e.ID)
 	}

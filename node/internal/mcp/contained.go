@@ -10,13 +10,13 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// contained turns a panic in any method into an error response. The SDK calls handlers on its
+// recoverPanics turns a panic in any method into an error response. The SDK calls handlers on its
 // own goroutines, which the HTTP server's recovery does not cover.
-func contained(log *slog.Logger) sdk.Middleware {
+func recoverPanics(log *slog.Logger) sdk.Middleware {
 	return func(next sdk.MethodHandler) sdk.MethodHandler {
 		return func(ctx context.Context, method string, req sdk.Request) (out sdk.Result, err error) {
 			if p := contain.Run(log, "MCP request", func() { out, err = next(ctx, method, req) }); p != nil {
-				return nil, refusal(problem.Internal(p))
+				return nil, rpcError(problem.Internal(p))
 			}
 			return out, err
 		}

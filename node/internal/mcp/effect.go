@@ -69,14 +69,14 @@ func (s *server) declare(ctx context.Context, in *declareArgs) (any, error) {
 	if x.Error != nil && next[x.Decision] == "" { // in_progress and unknown are results, not errors
 		return nil, x.Error
 	}
-	out := answer{Decision: x.Decision, TaskID: x.TaskID, Result: x.Result, Next: next[x.Decision], AttemptTimeout: x.AttemptTimeoutSeconds}
+	out := toolOutput{Decision: x.Decision, TaskID: x.TaskID, Result: x.Result, Next: next[x.Decision], AttemptTimeout: x.AttemptTimeoutSeconds}
 	if x.Decision == api.DecisionWait && x.State == "submitted" {
 		out.Next = "it is not due yet: call declare_effect again later, with the same key"
 	}
 	if x.Decision != api.DecisionGo {
 		return out, nil
 	}
-	return s.keep(ctx, lease{x.TaskID, in.Me, x.Epoch}, out)
+	return s.extendLease(ctx, lease{x.TaskID, in.Me, x.Epoch}, out)
 }
 
 func (s *server) sendEffect(ctx context.Context, r api.ActionRequest) (api.ActionVerdict, error) {

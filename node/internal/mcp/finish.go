@@ -39,9 +39,9 @@ func (s *server) finish(ctx context.Context, in *finishArgs) (any, error) {
 		return nil, err
 	}
 	if v[0].Error != nil {
-		return nil, stop(v[0].Error)
+		return nil, withStopHint(v[0].Error)
 	}
-	out := answer{State: v[0].State, Why: v[0].Reason}
+	out := toolOutput{State: v[0].State, Why: v[0].Reason}
 	if out.State != "completed" {
 		out.Next = "stop working on it; await_task shows what happens next"
 		if t, err := s.b.Task(ctx, l.task, 0); err == nil { // the settlement stands even if this read fails

@@ -16,8 +16,8 @@ type lease struct {
 	epoch       uint64
 }
 
-// holdFor is the lease duration for MCP agents. It is long enough for a build.
-const holdFor = 15 * 60 // seconds
+// leaseSeconds is the lease duration for MCP agents. It is long enough for a build.
+const leaseSeconds = 15 * 60 // seconds
 
 func (l lease) String() string { return fmt.Sprintf("%s.%d.%s", l.task, l.epoch, l.agent) }
 
@@ -34,5 +34,5 @@ func readLease(text string) (l lease, err error) {
 }
 
 func (l lease) claim() api.Claim {
-	return api.Claim{AgentID: l.agent, Epoch: l.epoch, LeaseSeconds: holdFor}
+	return api.Claim{AgentID: l.agent, Epoch: l.epoch, LeaseSeconds: leaseSeconds}
 }

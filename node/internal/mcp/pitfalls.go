@@ -7,10 +7,10 @@ import (
 	"github.com/quorate/quorate/node/api/text"
 )
 
-// learning holds the pitfall tools.
-var learning = []*tool{
+// pitfallTools holds the pitfall tools.
+var pitfallTools = []*tool{
 	row("find_pitfalls", "Find known problems and fixes for a tool, file or task. Check before you start.",
-		`{"type":"object","properties":{"about":{"type":"string"}},"required":["about"]}`, []string{"find_pitfalls"}, (*server).findPitfalls).looks(),
+		`{"type":"object","properties":{"about":{"type":"string"}},"required":["about"]}`, []string{"find_pitfalls"}, (*server).findPitfalls).readOnly(),
 	row("report_pitfall", "Report a problem and its fix.",
 		`{"type":"object","properties":{"me":{"type":"string"},"about":{"type":"string","description":"the tool, for example git"},"trap":{"type":"string"},"cure":{"type":"string"}},"required":["me","about","trap","cure"]}`,
 		[]string{"report_pitfall"}, (*server).reportPitfall),
@@ -41,7 +41,7 @@ type pitfallArgs struct {
 }
 
 func (s *server) findPitfalls(ctx context.Context, in *pitfallArgs) (any, error) {
-	list, err := s.b.Pitfalls(ctx, api.PitfallFilter{Keyword: in.About, Limit: listed})
+	list, err := s.b.Pitfalls(ctx, api.PitfallFilter{Keyword: in.About, Limit: maxRows})
 	return struct {
 		Pitfalls []pitfall `json:"pitfalls"`
 	}{pitfalls(list.Pitfalls)}, err

@@ -33,8 +33,8 @@ var resources = []resource{
 
 const jsonText = "application/json"
 
-// offer registers the resource with srv.
-func (r *resource) offer(s *server, srv *sdk.Server) {
+// register registers the resource with srv.
+func (r *resource) register(s *server, srv *sdk.Server) {
 	if !strings.HasSuffix(r.uri, "}") {
 		srv.AddResource(&sdk.Resource{URI: r.uri, Name: r.name, Description: r.about, MIMEType: jsonText}, s.reader(r))
 		return
@@ -47,7 +47,7 @@ func (s *server) reader(r *resource) sdk.ResourceHandler {
 	return func(ctx context.Context, req *sdk.ReadResourceRequest) (*sdk.ReadResourceResult, error) {
 		ctx, cancel := context.WithTimeout(ctx, callLimit)
 		defer cancel()
-		err := s.may(ctx, r.uses)
+		err := s.authorize(ctx, r.uses)
 		var out any
 		if err == nil {
 			out, err = r.read(s, ctx, strings.TrimPrefix(req.Params.URI, before))
@@ -57,7 +57,7 @@ func (s *server) reader(r *resource) sdk.ResourceHandler {
 			if e.Status == 404 {
 				return nil, sdk.ResourceNotFoundError(req.Params.URI)
 			}
-			return nil, refusal(e)
+			return nil, rpcError(e)
 		}
 		b, err := json.Marshal(out)
 		if err != nil {

@@ -41,7 +41,7 @@ type server struct {
 type tool struct {
 	name, about, schema string
 	uses                []string // names of the operations that it uses
-	reads, once         bool     // read-only; idempotent
+	reads, idempotent   bool     // read-only; idempotent
 	run                 func(s *server, ctx context.Context, args []byte) (any, error)
 }
 
@@ -51,23 +51,23 @@ func New(b ops.Backend, cfg Config) http.Handler {
 	for _, o := range ops.Table(b) {
 		s.known[o.Name] = &o
 	}
-	quiet := slog.New(atLeast{cfg.Logger.Handler(), slog.LevelWarn})
+	quiet := slog.New(levelFilter{cfg.Logger.Handler(), slog.LevelWarn})
 	can := &sdk.ServerCapabilities{Tools: &sdk.ToolCapabilities{}, Resources: &sdk.ResourceCapabilities{}}
 	can.AddExtension(tasksExtension, nil)
 	srv := sdk.NewServer(&sdk.Implementation{Name: "quorate", Version: cfg.Version}, &sdk.ServerOptions{Instructions: instructions, Logger: quiet, Capabilities: can})
-	if err := s.follow(srv); err != nil {
+	if err := s.addTasksExtension(srv); err != nil {
 		panic(err) // a custom method name collides with a standard one
 	}
-	srv.AddReceivingMiddleware(contained(cfg.Logger)) // added last, so it runs first
+	srv.AddReceivingMiddleware(recoverPanics(cfg.Logger)) // added last, so it runs first
 	no := false
 	for i := range resources {
-		s.uses(resources[i].name, resources[i].uses)
-		resources[i].offer(s, srv)
+		s.mustHaveOperations(resources[i].name, resources[i].uses)
+		resources[i].register(s, srv)
 	}
 	for _, t := range tools {
-		s.uses(t.name, t.uses)
+		s.mustHaveOperations(t.name, t.uses)
 		srv.AddTool(&sdk.Tool{Name: t.name, Description: t.about, InputSchema: json.RawMessage(t.schema),
-			Annotations: &sdk.ToolAnnotations{DestructiveHint: &no, OpenWorldHint: &no, ReadOnlyHint: t.reads, IdempotentHint: t.once}}, s.handler(t))
+			Annotations: &sdk.ToolAnnotations{DestructiveHint: &no, OpenWorldHint: &no, ReadOnlyHint: t.reads, IdempotentHint: t.idempotent}}, s.handler(t))
 	}
 	h := sdk.NewStreamableHTTPHandler(func(*http.Request) *sdk.Server { return srv }, &sdk.StreamableHTTPOptions{Stateless: true, PropagateRequestCancellation: true,
 		Logger: quiet, DisableLocalhostProtection: true}) // package web checks the Host and Origin headers
@@ -76,8 +76,8 @@ func New(b ops.Backend, cfg Config) http.Handler {
 	})
 }
 
-// uses panics if any of the named operations does not exist.
-func (s *server) uses(what string, operations []string) {
+// mustHaveOperations panics if any of the named operations does not exist.
+func (s *server) mustHaveOperations(what string, operations []string) {
 	for _, name := range operations {
 		if s.known[name] == nil {
 			panic("mcp: " + what + " uses " + name + ", which is not an operation")
@@ -107,20 +107,20 @@ func (s *server) handler(t *tool) sdk.ToolHandler {
 }
 
 func (s *server) call(ctx context.Context, t *tool, args []byte) (any, error) {
-	if err := s.may(ctx, t.uses); err != nil {
+	if err := s.authorize(ctx, t.uses); err != nil {
 		return nil, err
 	}
 	return t.run(s, ctx, args)
 }
 
-// may returns an error unless the caller's roles allow all of the operations.
-func (s *server) may(ctx context.Context, operations []string) error {
+// authorize returns an error unless the caller's roles allow all of the operations.
+func (s *server) authorize(ctx context.Context, operations []string) error {
 	c := api.CallerOf(ctx)
 	if c.Known != api.KnownToken {
 		return nil
 	}
 	for _, name := range operations {
-		if err := ops.May(&c, s.known[name]); err != nil {
+		if err := ops.Authorize(&c, s.known[name]); err != nil {
 			return err
 		}
 	}
@@ -129,7 +129,7 @@ func (s *server) may(ctx context.Context, operations []string) error {
 
 // row returns a tool that decodes its arguments into In and calls run.
 func row[In any](name, about, schema string, uses []string, run func(s *server, ctx context.Context, in *In) (any, error)) *tool {
-	return &tool{name: name, about: about, schema: schema, uses: uses, once: true, run: func(s *server, ctx context.Context, args []byte) (any, error) {
+	return &tool{name: name, about: about, schema: schema, uses: uses, idempotent: true, run: func(s *server, ctx context.Context, args []byte) (any, error) {
 		in := new(In)
 		if len(args) > 0 {
 			if e := text.Decode(args, in); e != nil {
@@ -140,18 +140,18 @@ func row[In any](name, about, schema string, uses []string, run func(s *server, 
 	}}
 }
 
-// looks marks t as read-only.
-func (t *tool) looks() *tool { t.reads = true; return t }
+// readOnly marks t as read-only.
+func (t *tool) readOnly() *tool { t.reads = true; return t }
 
-// takes marks t as not idempotent.
-func (t *tool) takes() *tool { t.once = false; return t }
+// notIdempotent marks t as not idempotent.
+func (t *tool) notIdempotent() *tool { t.idempotent = false; return t }
 
-// atLeast drops log records below a level, because the SDK logs several lines per request.
-type atLeast struct {
+// levelFilter drops log records below a level, because the SDK logs several lines per request.
+type levelFilter struct {
 	slog.Handler
 	level slog.Level
 }
 
-func (h atLeast) Enabled(ctx context.Context, l slog.Level) bool {
+func (h levelFilter) Enabled(ctx context.Context, l slog.Level) bool {
 	return l >= h.level && h.Handler.Enabled(ctx, l)
 }

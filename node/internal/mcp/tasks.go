@@ -55,7 +55,7 @@ func handleOf(t *api.Task, kind string) *handle {
 	case "completed", "failed", "timed_out", "rolled_back": // the extension treats a failed tool call as completed
 		h.Status = "completed"
 		if kind != "task" {
-			h.Result, _ = result(answer{TaskID: t.TaskID, State: t.State, Result: t.Result, Error: t.LastError}, t.State != "completed") // the stored result is valid JSON
+			h.Result, _ = result(toolOutput{TaskID: t.TaskID, State: t.State, Result: t.Result, Error: t.LastError}, t.State != "completed") // the stored result is valid JSON
 		}
 	}
 	return h
@@ -70,18 +70,18 @@ func result(out any, failed bool) (*sdk.CallToolResult, error) {
 	return &sdk.CallToolResult{IsError: failed, Content: []sdk.Content{&sdk.TextContent{Text: string(b)}}, StructuredContent: json.RawMessage(b)}, nil
 }
 
-// follow registers the tasks extension with srv.
-func (s *server) follow(srv *sdk.Server) error {
+// addTasksExtension registers the tasks extension with srv.
+func (s *server) addTasksExtension(srv *sdk.Server) error {
 	srv.AddReceivingMiddleware(s.negotiate)
 	method := func(name, operation string, do func(ctx context.Context, id string) (sdk.Result, error)) error {
 		return sdk.AddReceivingCustomMethod(srv, name, func(ctx context.Context, _ *sdk.ServerSession, p *handleParams) (sdk.Result, error) {
-			err := s.may(ctx, []string{operation})
+			err := s.authorize(ctx, []string{operation})
 			var out sdk.Result
 			if err == nil {
 				out, err = do(ctx, p.TaskID)
 			}
 			if err != nil {
-				return nil, refusal(problem.From(err))
+				return nil, rpcError(problem.From(err))
 			}
 			return out, nil
 		})
@@ -110,8 +110,8 @@ func (s *server) follow(srv *sdk.Server) error {
 	return nil
 }
 
-// refusal converts e to a JSON-RPC error, for methods other than tool calls.
-func refusal(e *api.Error) error {
+// rpcError converts e to a JSON-RPC error, for methods other than tool calls.
+func rpcError(e *api.Error) error {
 	data, _ := json.Marshal(map[string]any{"layer": e.Layer, "code": e.Code, "retry": e.Retry}) // cannot fail
 	return &jsonrpc.Error{Code: jsonrpc.CodeInvalidParams, Message: e.Error(), Data: data}
 }
@@ -147,7 +147,7 @@ func (s *server) negotiate(next sdk.MethodHandler) sdk.MethodHandler {
 		if !ok || said.IsError {
 			return res, nil
 		}
-		var a answer
+		var a toolOutput
 		if b, ok := said.StructuredContent.(json.RawMessage); !ok || json.Unmarshal(b, &a) != nil {
 			return res, nil
 		}

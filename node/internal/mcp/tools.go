@@ -14,21 +14,21 @@ import (
 
 // tools lists all tools. There are none for approving, cancelling or resolving, which are left to
 // people.
-var tools = slices.Concat(giving, working, together, learning)
+var tools = slices.Concat(submitTools, workerTools, coordinationTools, pitfallTools)
 
-// giving holds the tools for submitting tasks.
-var giving = []*tool{
+// submitTools holds the tools for submitting tasks.
+var submitTools = []*tool{
 	row("submit_task", "Submit a task to the fleet; returns a task_id at once. Safe to retry with the same key. With verify or verify_by it runs exactly once, after approval.",
 		`{"type":"object","properties":{"do":{"type":"string","description":"action:target"},"input":{"type":"object"},"key":{"type":"string","description":"unique to this task"},"after":{"type":"array","items":{"type":"string"},"description":"task_ids to wait for"},`+attemptProperties+`},"required":["do","key"]}`,
 		[]string{"submit"}, (*server).submit),
 	row("await_task", "Wait up to 45 s for a task's result. If it is unfinished, call again.",
-		`{"type":"object","properties":{"task_id":{"type":"string"}},"required":["task_id"]}`, []string{"get_task"}, (*server).await).looks(),
+		`{"type":"object","properties":{"task_id":{"type":"string"}},"required":["task_id"]}`, []string{"get_task"}, (*server).await).readOnly(),
 	row("status", "Explain a task's state, or without task_id, the fleet's and what needs a person.",
-		`{"type":"object","properties":{"task_id":{"type":"string"}}}`, []string{"why", "list_tasks"}, (*server).status).looks(),
+		`{"type":"object","properties":{"task_id":{"type":"string"}}}`, []string{"why", "list_tasks"}, (*server).status).readOnly(),
 }
 
-// answer is a tool's output. Empty fields are omitted.
-type answer struct {
+// toolOutput is a tool's output. Empty fields are omitted.
+type toolOutput struct {
 	TaskID     string          `json:"task_id,omitempty"`
 	State      string          `json:"state,omitempty"`
 	Decision   string          `json:"decision,omitempty"`
@@ -78,7 +78,7 @@ func (s *server) submit(ctx context.Context, in *submitArgs) (any, error) {
 	if v[0].Error != nil {
 		return nil, v[0].Error
 	}
-	return answer{TaskID: v[0].TaskID, State: v[0].State}, nil
+	return toolOutput{TaskID: v[0].TaskID, State: v[0].State}, nil
 }
 
 type taskArgs struct {
@@ -90,7 +90,7 @@ func (s *server) await(ctx context.Context, in *taskArgs) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := answer{State: t.State, Result: t.Result, Error: t.LastError}
+	out := toolOutput{State: t.State, Result: t.Result, Error: t.LastError}
 	if t.State == "unknown" {
 		out.Next = nextIfUnknown
 	} else if t.CompletedAt == nil {
@@ -102,7 +102,7 @@ func (s *server) await(ctx context.Context, in *taskArgs) (any, error) {
 func (s *server) status(ctx context.Context, in *taskArgs) (any, error) {
 	if in.TaskID != "" {
 		w, err := s.b.Why(ctx, in.TaskID)
-		return answer{State: w.State, Why: w.Summary}, err
+		return toolOutput{State: w.State, Why: w.Summary}, err
 	}
 	type line struct {
 		TaskID string `json:"task_id"`
@@ -114,7 +114,7 @@ func (s *server) status(ctx context.Context, in *taskArgs) (any, error) {
 		Agents   int            `json:"agents"`
 		NeedsYou []line         `json:"needs_a_person,omitempty"`
 	}
-	page, err := s.b.Tasks(ctx, api.TaskFilter{States: []string{"awaiting_approval", "unknown"}, Limit: listed})
+	page, err := s.b.Tasks(ctx, api.TaskFilter{States: []string{"awaiting_approval", "unknown"}, Limit: maxRows})
 	if err != nil {
 		return nil, err
 	}
@@ -137,11 +137,11 @@ func (s *server) status(ctx context.Context, in *taskArgs) (any, error) {
 	return out, nil
 }
 
-// listed is the maximum number of rows that a tool returns.
-const listed = 10
+// maxRows is the maximum number of rows that a tool returns.
+const maxRows = 10
 
-// together holds the tools for coordinating with other agents.
-var together = []*tool{
+// coordinationTools holds the tools for coordinating with other agents.
+var coordinationTools = []*tool{
 	row("reserve_files", "Reserve files before you edit them. On a conflict, returns who holds them.",
 		`{"type":"object","properties":{"me":{"type":"string"},"repo":{"type":"string","description":"output of git remote get-url origin"},"paths":{"type":"array","items":{"type":"string"},"description":"globs from the repository root"},"why":{"type":"string"},"minutes":{"type":"integer"}},"required":["me","repo","paths"]}`,
 		[]string{"reserve"}, (*server).reserve),
@@ -152,7 +152,7 @@ var together = []*tool{
 		`{"type":"object","properties":{"lease":{"type":"string"},"me":{"type":"string","description":"your name, if you have no lease"},"summary":{"type":"string","description":"done, decided, open, pitfalls"},"to":{"type":"string","description":"agent; default any capable one"}},"required":["summary"]}`,
 		[]string{"offer_handoff", "list_tasks"}, (*server).handOff),
 	row("find_agents", "List capable agents, best first, with their load.",
-		`{"type":"object","properties":{"do":{"type":"string","description":"action:target"}}}`, []string{"list_agents"}, (*server).findAgents).looks(),
+		`{"type":"object","properties":{"do":{"type":"string","description":"action:target"}}}`, []string{"list_agents"}, (*server).findAgents).readOnly(),
 }
 
 type reserveArgs struct {
@@ -247,7 +247,7 @@ func (s *server) handOff(ctx context.Context, in *handOffArgs) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := answer{State: h.State}
+	out := toolOutput{State: h.State}
 	if h.Open() {
 		out.Next = "you keep the task until another agent accepts it: call hand_off again to check, or finish_task"
 	}
@@ -257,7 +257,7 @@ func (s *server) handOff(ctx context.Context, in *handOffArgs) (any, error) {
 // current returns the lease of the agent's newest held task. A coding agent's hook leases one task
 // per session and does not show the lease to the model.
 func (s *server) current(ctx context.Context, agent string) (l lease, err error) {
-	page, err := s.b.Tasks(ctx, api.TaskFilter{AgentID: agent, States: []string{"assigned", "running"}, Last: listed})
+	page, err := s.b.Tasks(ctx, api.TaskFilter{AgentID: agent, States: []string{"assigned", "running"}, Last: maxRows})
 	if err != nil {
 		return l, err
 	}
@@ -274,7 +274,7 @@ type findArgs struct {
 }
 
 func (s *server) findAgents(ctx context.Context, in *findArgs) (any, error) {
-	f := api.AgentFilter{Limit: listed}
+	f := api.AgentFilter{Limit: maxRows}
 	if in.Do != "" {
 		var err error
 		if f.Action, f.Target, err = capability(in.Do); err != nil {
@@ -300,7 +300,7 @@ func (s *server) findAgents(ctx context.Context, in *findArgs) (any, error) {
 		for _, c := range a.Capabilities {
 			can = append(can, c.Action+":"+c.Target)
 		}
-		out.Agents = append(out.Agents, agent{a.AgentID, a.State, a.CurrentTasks, strings.Join(can[:min(len(can), listed)], " ")})
+		out.Agents = append(out.Agents, agent{a.AgentID, a.State, a.CurrentTasks, strings.Join(can[:min(len(can), maxRows)], " ")})
 	}
 	return out, nil
 }

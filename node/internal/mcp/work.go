@@ -12,11 +12,11 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// working holds the tools for performing tasks.
-var working = []*tool{
+// workerTools holds the tools for performing tasks.
+var workerTools = []*tool{
 	row("claim_task", "Take the next task you can do. Keep its lease; end it with finish_task.",
 		`{"type":"object","properties":{"me":{"type":"string","description":"your agent name, always the same"},"can":{"type":"array","items":{"type":"string"},"description":"action:target, * for any target"},"wait":{"type":"integer","description":"seconds, up to 45"}},"required":["me"]}`,
-		[]string{"register_agent", "lease", "renew"}, (*server).claim).takes(),
+		[]string{"register_agent", "lease", "renew"}, (*server).claim).notIdempotent(),
 	row("report_progress", "Call every 10 minutes to keep a lease. A checkpoint lets another agent resume if you stop.",
 		`{"type":"object","properties":{"lease":{"type":"string"},"note":{"type":"string"},"checkpoint":{"type":"object"}},"required":["lease"]}`,
 		[]string{"progress", "save_checkpoint"}, (*server).progress),
@@ -53,7 +53,7 @@ func (s *server) claim(ctx context.Context, in *claimArgs) (any, error) {
 		}
 	}
 	// Redeliver an assigned task, in case the client disconnected before it received the response.
-	held, err := s.b.Tasks(ctx, api.TaskFilter{AgentID: in.Me, States: []string{"assigned"}, Limit: listed})
+	held, err := s.b.Tasks(ctx, api.TaskFilter{AgentID: in.Me, States: []string{"assigned"}, Limit: maxRows})
 	if err != nil {
 		return nil, err
 	}
@@ -71,14 +71,14 @@ func (s *server) claim(ctx context.Context, in *claimArgs) (any, error) {
 		return nil, err
 	}
 	if len(got.Tasks) == 0 {
-		return answer{Next: "no task is available: call again, with wait up to 45"}, nil
+		return toolOutput{Next: "no task is available: call again, with wait up to 45"}, nil
 	}
-	return s.deliver(ctx, in.Me, &got.Tasks[0], answer{})
+	return s.deliver(ctx, in.Me, &got.Tasks[0], toolOutput{})
 }
 
 // claimAgain delivers a task that the agent already holds, with its newest handoff context.
 func (s *server) claimAgain(ctx context.Context, t *api.Task) (any, error) {
-	out := answer{Again: true, Error: t.LastError}
+	out := toolOutput{Again: true, Error: t.LastError}
 	for _, offer := range slices.Backward(t.Handoffs) {
 		h, err := s.b.Handoff(ctx, offer.HandoffID, 0)
 		if err != nil {
@@ -96,7 +96,7 @@ func (s *server) claimAgain(ctx context.Context, t *api.Task) (any, error) {
 }
 
 // deliver adds the whole task to out, and extends the lease.
-func (s *server) deliver(ctx context.Context, agent string, t *api.Lease, out answer) (any, error) {
+func (s *server) deliver(ctx context.Context, agent string, t *api.Lease, out toolOutput) (any, error) {
 	out.TaskID, out.Do, out.Input, out.AttemptTimeout = t.TaskID, t.Action+":"+t.Target, t.Input, t.AttemptTimeoutSeconds
 	out.taskDetails = taskDetails{Description: t.Description, Context: t.Context, FleetID: t.FleetID, Priority: t.Priority,
 		Guarantee: t.Guarantee, Attempt: t.Attempt, IdempotencyKey: t.IdempotencyKey, Deadline: t.Deadline,
@@ -116,7 +116,7 @@ func (s *server) deliver(ctx context.Context, agent string, t *api.Lease, out an
 			return nil, err
 		}
 	}
-	return s.keep(ctx, l, out)
+	return s.extendLease(ctx, l, out)
 }
 
 // taskDetails are the fields of a lease that only claim_task returns.
@@ -134,8 +134,8 @@ type taskDetails struct {
 	Traceparent    string          `json:"traceparent,omitempty"`
 }
 
-// keep renews the lease for holdFor and adds it to out.
-func (s *server) keep(ctx context.Context, l lease, out answer) (any, error) {
+// extendLease renews the lease for leaseSeconds and adds it to out.
+func (s *server) extendLease(ctx context.Context, l lease, out toolOutput) (any, error) {
 	r, err := s.b.Renew(ctx, l.task, l.claim())
 	if err != nil {
 		return nil, err
@@ -157,7 +157,7 @@ func (s *server) progress(ctx context.Context, in *progressArgs) (any, error) {
 	}
 	if len(in.Checkpoint) > 0 {
 		if _, err := s.b.Save(ctx, l.task, api.SaveRequest{AgentID: l.agent, Epoch: l.epoch, State: in.Checkpoint}, false); err != nil {
-			return nil, stop(err)
+			return nil, withStopHint(err)
 		}
 	}
 	c := l.claim()
@@ -165,11 +165,11 @@ func (s *server) progress(ctx context.Context, in *progressArgs) (any, error) {
 		return nil, err
 	}
 	r, err := s.b.Progress(ctx, l.task, c)
-	return answer{Until: &r.ExpiresAt}, stop(err)
+	return toolOutput{Until: &r.ExpiresAt}, withStopHint(err)
 }
 
-// stop replaces the hint of a stale_lease error with an instruction for the model.
-func stop(err error) error {
+// withStopHint replaces the hint of a stale_lease error with an instruction for the model.
+func withStopHint(err error) error {
 	if e := new(api.Error); errors.As(err, &e) && e.Code == "stale_lease" {
 		return e.WithHint("you no longer hold the task: stop working on it, and claim another")
 	}

@@ -30,12 +30,12 @@ const (
 
 // administrator is the state of adminLoop. No other goroutine accesses it.
 type administrator struct {
-	well   map[replicaKey]time.Time // since when each learner has been caught up
-	gone   map[uint64]time.Time     // since when each member has been unreachable
-	passes int
-	// rest records that the last pass found every replica in place. Most passes are then skipped
+	caughtUpSince map[replicaKey]time.Time // since when each learner has been caught up
+	downSince     map[uint64]time.Time     // since when each member has been unreachable
+	passes        int
+	// idle records that the last pass found every replica in place. Most passes are then skipped
 	// until members or placements change.
-	rest       bool
+	idle       bool
 	members    []ledger.Member
 	placements []ledger.Placement
 }
@@ -66,7 +66,7 @@ func (n *Members) adminLoop() {
 	n.Every(adminInterval, func() {
 		st, ok := n.Store.ShardStatus(spec.ControlShard)
 		if !ok || !st.Ready || st.Leader != n.ID.RaftID {
-			n.admin.well, n.admin.gone, n.admin.rest = nil, nil, false
+			n.admin.caughtUpSince, n.admin.downSince, n.admin.idle = nil, nil, false
 			n.hosts.Store(nil)
 			return
 		}
@@ -89,11 +89,11 @@ func (n *Members) administer() {
 		n.beginPlacement()
 		return
 	}
-	if n.admin.well == nil {
-		n.admin.well = map[replicaKey]time.Time{}
+	if n.admin.caughtUpSince == nil {
+		n.admin.caughtUpSince = map[replicaKey]time.Time{}
 	}
 	n.admin.passes++
-	if n.admin.rest && n.admin.passes%sweepEvery != 0 && reflect.DeepEqual(members, n.admin.members) && reflect.DeepEqual(placements, n.admin.placements) {
+	if n.admin.idle && n.admin.passes%sweepEvery != 0 && reflect.DeepEqual(members, n.admin.members) && reflect.DeepEqual(placements, n.admin.placements) {
 		return
 	}
 	n.admin.members, n.admin.placements = members, placements
@@ -112,11 +112,11 @@ func (n *Members) administer() {
 	}
 	n.noteHosts(members, views)
 	n.promoteJoined(members, views)
-	n.placeElsewhere(members, views)
+	n.repairLostNodes(members, views)
 	if n.admin.passes%sweepEvery == 0 && settled {
 		n.sweep(members, placements, views)
 	}
-	n.admin.rest = settled && !slices.ContainsFunc(members, moving)
+	n.admin.idle = settled && !slices.ContainsFunc(members, moving)
 }
 
 // noteHosts counts each member's task shard replicas and control shard vote, for the node list. The
@@ -143,7 +143,7 @@ func (n *Members) beginPlacement() {
 	for _, v := range n.ID.Voters {
 		c.Members = append(c.Members, v.RaftID)
 	}
-	a := n.DoHere(n.Ctx, spec.ControlShard, []ledger.Command{c})[0]
+	a := n.DoLocal(n.Ctx, spec.ControlShard, []ledger.Command{c})[0]
 	if a.Err == nil && a.Outcome.Code != ledger.OK {
 		n.Cfg.Logger.Error("cannot initialize replica placement", "layer", "L5", "code", a.Outcome.Code.String(), "detail", a.Outcome.Detail)
 	}
@@ -153,7 +153,7 @@ func (n *Members) beginPlacement() {
 func (n *Members) ViewShard(shard uint32) (shardView, error) {
 	ctx, cancel := context.WithTimeout(n.Ctx, stepTimeout)
 	defer cancel()
-	return route.AskLeader(ctx, n.Router, shard, route.MethodShard, shard, n.shardHere)
+	return route.QueryLeader(ctx, n.Router, shard, route.MethodShard, shard, n.shardHere)
 }
 
 func (n *Members) shardHere(_ context.Context, shard uint32) (shardView, error) {
@@ -189,7 +189,7 @@ func (n *Members) changeHere(ctx context.Context, q changeRequest) (struct{}, er
 
 // step moves one shard toward its placement, and reports whether it was out of place.
 func (n *Members) step(shard uint32, p *ledger.Placement, v *shardView) bool {
-	n.admin.look(shard, v, n.Cfg.Now())
+	n.admin.trackLearners(shard, v, n.Cfg.Now())
 	has := func(id uint64) bool { return slices.Contains(v.Voters, id) || slices.Contains(v.Learners, id) }
 	waiting := false
 	for _, id := range slices.Concat(p.Voters, p.Learners) {
@@ -207,7 +207,7 @@ func (n *Members) step(shard uint32, p *ledger.Placement, v *shardView) bool {
 			continue
 		}
 		waiting = true
-		if n.isWell(shard, id) {
+		if n.learnerReady(shard, id) {
 			n.changeMember(shard, raftstore.Promote, id)
 			return true
 		}
@@ -234,22 +234,22 @@ func (n *Members) step(shard uint32, p *ledger.Placement, v *shardView) bool {
 	return false
 }
 
-// look records since when each learner has been caught up.
-func (a *administrator) look(shard uint32, v *shardView, now time.Time) {
+// trackLearners records since when each learner has been caught up.
+func (a *administrator) trackLearners(shard uint32, v *shardView, now time.Time) {
 	for _, id := range v.Learners {
 		k := replicaKey{shard, id}
 		switch {
 		case !slices.Contains(v.Well, id):
-			delete(a.well, k)
-		case a.well[k].IsZero():
-			a.well[k] = now
+			delete(a.caughtUpSince, k)
+		case a.caughtUpSince[k].IsZero():
+			a.caughtUpSince[k] = now
 		}
 	}
 }
 
-// isWell reports whether a learner has been caught up for HealthyFor.
-func (n *Members) isWell(shard uint32, id uint64) bool {
-	since := n.admin.well[replicaKey{shard, id}]
+// learnerReady reports whether a learner has been caught up for HealthyFor.
+func (n *Members) learnerReady(shard uint32, id uint64) bool {
+	since := n.admin.caughtUpSince[replicaKey{shard, id}]
 	return !since.IsZero() && n.Cfg.Now().Sub(since) >= n.Cfg.HealthyFor
 }
 
@@ -272,7 +272,7 @@ func (n *Members) changeMember(shard uint32, kind raftstore.ChangeKind, id uint6
 		return
 	}
 	n.Cfg.Logger.Info("shard membership changed", "layer", "L5", "shard", shard, "change", kind.String(), "node", n.NodeName(id))
-	delete(n.admin.well, replicaKey{shard, id})
+	delete(n.admin.caughtUpSince, replicaKey{shard, id})
 }
 
 // onNode runs an operation on node id, locally if that is this node.
@@ -295,8 +295,8 @@ func (n *Members) createHere(_ context.Context, shard uint32) (struct{}, error) 
 	if shard >= n.Shards {
 		return struct{}{}, problem.ErrShort
 	}
-	n.orders.Lock()
-	defer n.orders.Unlock()
+	n.replicaMu.Lock()
+	defer n.replicaMu.Unlock()
 	return struct{}{}, n.Store.Create(shard, n.founders())
 }
 
@@ -305,9 +305,9 @@ func (n *Members) createHere(_ context.Context, shard uint32) (struct{}, error) 
 // replica that belongs here. A placement is always recorded before its replica is created. DropHere
 // therefore either sees the placement or finishes before the new replica exists.
 func (n *Members) DropHere(ctx context.Context, shard uint32) (struct{}, error) {
-	n.orders.Lock()
-	defer n.orders.Unlock()
-	if err := n.CaughtUp(ctx, spec.ControlShard); err != nil {
+	n.replicaMu.Lock()
+	defer n.replicaMu.Unlock()
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return struct{}{}, err
 	}
 	if p, ok := n.Placement(shard); !ok || slices.Contains(p.Voters, n.ID.RaftID) || slices.Contains(p.Learners, n.ID.RaftID) {
@@ -332,8 +332,8 @@ func (n *Members) hostsHere(context.Context, struct{}) ([]uint32, error) {
 // the control shard.
 func (n *Members) promoteJoined(members []ledger.Member, views []shardView) {
 	for _, m := range members {
-		if (m.State == ledger.MemberJoining || m.State == ledger.MemberAway) && slices.Contains(views[spec.ControlShard].Learners, m.RaftID) && n.isWell(spec.ControlShard, m.RaftID) {
-			a := n.DoHere(n.Ctx, spec.ControlShard, []ledger.Command{&ledger.NodeState{RaftID: m.RaftID, State: ledger.MemberActive, By: "administrator"}})[0]
+		if (m.State == ledger.MemberJoining || m.State == ledger.MemberAway) && slices.Contains(views[spec.ControlShard].Learners, m.RaftID) && n.learnerReady(spec.ControlShard, m.RaftID) {
+			a := n.DoLocal(n.Ctx, spec.ControlShard, []ledger.Command{&ledger.NodeState{RaftID: m.RaftID, State: ledger.MemberActive, By: "administrator"}})[0]
 			n.Cfg.Logger.Info("node is now a full member", "layer", "L5", "node", m.NodeID, "code", a.Outcome.Code.String())
 		}
 	}
@@ -378,7 +378,7 @@ func (n *Members) retire(m ledger.Member) {
 	if m.RaftID == n.ID.RaftID {
 		return // a later leader of the control shard retires this node
 	}
-	a := n.DoHere(n.Ctx, spec.ControlShard, []ledger.Command{&ledger.NodeRetire{RaftID: m.RaftID}})[0]
+	a := n.DoLocal(n.Ctx, spec.ControlShard, []ledger.Command{&ledger.NodeRetire{RaftID: m.RaftID}})[0]
 	if a.Err != nil || a.Outcome.Code != ledger.OK {
 		n.Cfg.Logger.Warn("node not removed yet", "layer", "L5", "node", m.NodeID, "code", a.Outcome.Code.String(), "error", a.Err)
 		return

@@ -17,40 +17,40 @@ func moving(m ledger.Member) bool {
 	return m.State == ledger.MemberJoining || m.State == ledger.MemberDraining || m.State == ledger.MemberRemoving
 }
 
-// placeElsewhere moves the replicas of members that have been unreachable for Config.RepairAfter,
+// repairLostNodes moves the replicas of members that have been unreachable for Config.RepairAfter,
 // if enough nodes remain. A member that returns gets replicas again; see promoteJoined. A member in
 // maintenance keeps its replicas.
-func (n *Members) placeElsewhere(members []ledger.Member, views []shardView) {
+func (n *Members) repairLostNodes(members []ledger.Member, views []shardView) {
 	if n.Cfg.RepairAfter < 0 || n.FormatOf(spec.ControlShard) < ledger.Format2 {
 		return
 	}
-	if n.admin.gone == nil {
-		n.admin.gone = map[uint64]time.Time{}
+	if n.admin.downSince == nil {
+		n.admin.downSince = map[uint64]time.Time{}
 	}
 	now, here := n.Cfg.Now(), 0
 	for _, m := range members {
-		if m.State != ledger.MemberActive || n.hears(m.RaftID, views) {
-			delete(n.admin.gone, m.RaftID)
-		} else if n.admin.gone[m.RaftID].IsZero() {
-			n.admin.gone[m.RaftID] = now
+		if m.State != ledger.MemberActive || n.reachable(m.RaftID, views) {
+			delete(n.admin.downSince, m.RaftID)
+		} else if n.admin.downSince[m.RaftID].IsZero() {
+			n.admin.downSince[m.RaftID] = now
 		}
 		if m.State == ledger.MemberActive || m.State == ledger.MemberMaintenance {
 			here++
 		}
 	}
 	for _, m := range members {
-		since := n.admin.gone[m.RaftID]
+		since := n.admin.downSince[m.RaftID]
 		if since.IsZero() || now.Sub(since) < n.Cfg.RepairAfter || here <= ledger.ReplicationFactor {
 			continue
 		}
-		a := n.DoHere(n.Ctx, spec.ControlShard, []ledger.Command{&ledger.NodeState{RaftID: m.RaftID, State: ledger.MemberAway, By: "administrator"}})[0]
+		a := n.DoLocal(n.Ctx, spec.ControlShard, []ledger.Command{&ledger.NodeState{RaftID: m.RaftID, State: ledger.MemberAway, By: "administrator"}})[0]
 		n.Cfg.Logger.Warn("a node is unreachable; moving its replicas to other nodes", "layer", "L5", "node", m.NodeID, "since", since, "code", a.Outcome.Code.String(), "error", a.Err)
 		here-- // nodes that failed together are marked in one pass, before any replica moves
 	}
 }
 
-// hears reports whether this node or any shard's leader can reach a member.
-func (n *Members) hears(id uint64, views []shardView) bool {
+// reachable reports whether this node or any shard's leader can reach a member.
+func (n *Members) reachable(id uint64, views []shardView) bool {
 	return id == n.ID.RaftID || n.Peers.Up(id) ||
 		slices.ContainsFunc(views, func(v shardView) bool { return v.Leader == id || slices.Contains(v.Active, id) })
 }

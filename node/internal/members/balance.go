@@ -28,15 +28,15 @@ func (n *Members) balanceLoop() {
 			if !ok || turn%balanceTurns != 0 && slices.Contains(p.Voters, n.ID.RaftID) {
 				continue
 			}
-			n.giveLead(&s, p.Voters)
+			n.transferLead(&s, p.Voters)
 		}
 		turn++
 	})
 }
 
-// giveLead transfers a shard's leadership to the first node in to that is a caught-up voter. It
+// transferLead transfers a shard's leadership to the first node in to that is a caught-up voter. It
 // does nothing if this node comes first.
-func (n *Members) giveLead(s *raftstore.ShardStatus, to []uint64) {
+func (n *Members) transferLead(s *raftstore.ShardStatus, to []uint64) {
 	for _, id := range to {
 		if id == n.ID.RaftID {
 			return
@@ -63,10 +63,10 @@ func CaughtUp(s *raftstore.ShardStatus, id uint64) bool {
 	return false
 }
 
-// GiveLeads transfers all of this node's leaderships to reachable followers. If a transfer fails,
+// TransferLeaderships transfers all of this node's leaderships to reachable followers. If a transfer fails,
 // it tries the next follower until ctx is done.
-func (n *Members) GiveLeads(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, giveLeadsLimit)
+func (n *Members) TransferLeaderships(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, transferLeadershipsTimeout)
 	defer cancel()
 	for turn := 0; ctx.Err() == nil; turn++ {
 		var wg contain.Group
@@ -94,5 +94,5 @@ func (n *Members) GiveLeads(ctx context.Context) {
 	}
 }
 
-// giveLeadsLimit bounds how long GiveLeads may delay a stop.
-const giveLeadsLimit = 2 * time.Second
+// transferLeadershipsTimeout bounds how long TransferLeaderships may delay a stop.
+const transferLeadershipsTimeout = 2 * time.Second

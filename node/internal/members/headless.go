@@ -22,16 +22,16 @@ import (
 // diagnoseLimit is the timeout for diagnosing a raft engine, which may be stuck.
 const diagnoseLimit = 2 * time.Second
 
-// watchHeadless logs a diagnosis once each time that a shard loses its leader.
-func (n *Members) watchHeadless(h *route.Headless, now time.Time) {
-	due, back := h.Look(now, n.Shards, func(shard uint32) uint64 {
+// watchLeaderless logs a diagnosis once each time that a shard loses its leader.
+func (n *Members) watchLeaderless(h *route.Leaderless, now time.Time) {
+	due, back := h.Check(now, n.Shards, func(shard uint32) uint64 {
 		id, _ := n.Leaders.Of(shard)
 		return id
 	})
 	for _, shard := range due {
-		n.Background(func() { n.Cfg.Logger.Warn("no leader: "+n.WhyHeadless(shard), "layer", "L5", "shard", shard) })
+		n.Background(func() { n.Cfg.Logger.Warn("no leader: "+n.WhyLeaderless(shard), "layer", "L5", "shard", shard) })
 	}
-	if h.Told[spec.ControlShard] && now.Sub(h.Asked) >= route.HeadlessAfter {
+	if h.Told[spec.ControlShard] && now.Sub(h.Asked) >= route.LeaderlessAfter {
 		h.Asked = now
 		n.Background(n.askRemoved)
 	}
@@ -64,12 +64,12 @@ func (n *Members) askRemoved() {
 	}
 }
 
-// NodesWord is the request for the node list, including removed nodes. A node answers it even for a
+// NodeListRequest is the request for the node list, including removed nodes. A node answers it even for a
 // non-member, provided that the requester has the cluster key, if there is one.
-const NodesWord = "nodes"
+const NodeListRequest = "nodes"
 
 func (n *Members) nodesOf(ctx context.Context, x *ledger.Node) (list api.NodeList, err error) {
-	b, err := n.Peers.CallForm(ctx, x.PeerAddr, []byte(NodesWord))
+	b, err := n.Peers.CallForm(ctx, x.PeerAddr, []byte(NodeListRequest))
 	if err == nil && json.Unmarshal(b, &list) == nil && len(list.Nodes) > 0 {
 		return list, nil
 	}
@@ -90,8 +90,8 @@ func ListNodesAt(ctx context.Context, dial testhook.Dial, addr string) (list api
 	return list, json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&list)
 }
 
-// WhyHeadless returns a one-line diagnosis of a leaderless shard from the local replica's state.
-func (n *Members) WhyHeadless(shard uint32) string {
+// WhyLeaderless returns a one-line diagnosis of a leaderless shard from the local replica's state.
+func (n *Members) WhyLeaderless(shard uint32) string {
 	var peers []string
 	for _, p := range n.Peers.Peers() {
 		state := "down"

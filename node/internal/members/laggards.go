@@ -115,7 +115,7 @@ func (n *Members) sameHistory(ctx context.Context, peer uint64, shard uint32) (s
 		return false, 0, err
 	}
 	own := l.Head()
-	a, err := route.CallPeer[route.ShardQuestion, route.HeadAnswer](ctx, n.Router, peer, route.MethodHead, route.ShardQuestion{Shard: shard})
+	a, err := route.CallPeer[route.ShardRequest, route.HeadResponse](ctx, n.Router, peer, route.MethodHead, route.ShardRequest{Shard: shard})
 	switch {
 	case err != nil:
 		return false, 0, err
@@ -125,6 +125,6 @@ func (n *Members) sameHistory(ctx context.Context, peer uint64, shard uint32) (s
 		h, err := n.audit.HeadAt(ctx, shard, a.Size)
 		return hex.EncodeToString(h.Root[:]) == a.Root, a.Size, err
 	}
-	p, err := route.CallPeer[route.ShardQuestion, proof.ConsistencyProof](ctx, n.Router, peer, route.MethodLinks, route.ShardQuestion{Shard: shard, From: own.Size, To: a.Size})
+	p, err := route.CallPeer[route.ShardRequest, proof.ConsistencyProof](ctx, n.Router, peer, route.MethodLinks, route.ShardRequest{Shard: shard, From: own.Size, To: a.Size})
 	return p.FromRoot == hex.EncodeToString(own.Root[:]), own.Size, err
 }

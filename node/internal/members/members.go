@@ -31,13 +31,13 @@ type nodesRequest struct {
 	Join     api.JoinRequest `json:"join"`
 }
 
-type nodesAnswer struct {
+type nodesResponse struct {
 	Nodes  []api.ClusterNode `json:"nodes,omitempty"`
 	Joined api.JoinAnswer    `json:"joined"`
 }
 
-func (n *Members) onNodes(ctx context.Context, q nodesRequest) (nodesAnswer, error) {
-	return route.AskLeader(ctx, n.Router, spec.ControlShard, route.MethodNodes, q, n.nodesHere)
+func (n *Members) onNodes(ctx context.Context, q nodesRequest) (nodesResponse, error) {
+	return route.QueryLeader(ctx, n.Router, spec.ControlShard, route.MethodNodes, q, n.nodesHere)
 }
 
 // Nodes lists the cluster's nodes: members, admitted nodes that have not joined yet, and
@@ -54,7 +54,7 @@ func (n *Members) AddNode(ctx context.Context, nodeID, peerAddr string) (api.Clu
 	}
 	if peerAddr != "" {
 		var err error
-		if peerAddr, err = address.Told(peerAddr, api.PeerPort); err != nil {
+		if peerAddr, err = address.ParseAdvertised(peerAddr, api.PeerPort); err != nil {
 			return api.ClusterNode{}, problem.InvalidAddress(nodeID, err)
 		}
 	}
@@ -99,20 +99,20 @@ func (n *Members) Join(ctx context.Context, j api.JoinRequest) (api.JoinAnswer, 
 }
 
 // nodesHere runs an operation on the control shard's leader.
-func (n *Members) nodesHere(ctx context.Context, q nodesRequest) (nodesAnswer, error) {
+func (n *Members) nodesHere(ctx context.Context, q nodesRequest) (nodesResponse, error) {
 	if e := spec.CheckBy(q.By); e != nil {
-		return nodesAnswer{}, e
+		return nodesResponse{}, e
 	}
 	if e := spec.CheckNames("a node's ID", q.NodeID, q.Join.NodeID); e != nil {
-		return nodesAnswer{}, e
+		return nodesResponse{}, e
 	}
 	if _, err := n.Store.ReadIndex(ctx, spec.ControlShard); err != nil {
-		return nodesAnswer{}, err
+		return nodesResponse{}, err
 	}
 	var cmd ledger.Command
 	switch q.Verb {
 	case "list":
-		return nodesAnswer{Nodes: n.listNodes("")}, nil
+		return nodesResponse{Nodes: n.listNodes("")}, nil
 	case "join":
 		return n.joinHere(ctx, q.Join)
 	case "add":
@@ -120,19 +120,19 @@ func (n *Members) nodesHere(ctx context.Context, q nodesRequest) (nodesAnswer, e
 	default:
 		var err error
 		if cmd, err = n.stateCommand(ctx, q); err != nil {
-			return nodesAnswer{}, err
+			return nodesResponse{}, err
 		}
 	}
 	if err := n.decideNode(ctx, cmd); err != nil {
-		return nodesAnswer{}, err
+		return nodesResponse{}, err
 	}
-	return nodesAnswer{Nodes: n.listNodes(q.NodeID)}, nil
+	return nodesResponse{Nodes: n.listNodes(q.NodeID)}, nil
 }
 
 // decideNode proposes a membership command to the control shard, and returns a rejection as an
 // error.
 func (n *Members) decideNode(ctx context.Context, cmd ledger.Command) error {
-	a := n.DoHere(ctx, spec.ControlShard, []ledger.Command{cmd})[0]
+	a := n.DoLocal(ctx, spec.ControlShard, []ledger.Command{cmd})[0]
 	if a.Err != nil {
 		return a.Err
 	}
@@ -159,7 +159,7 @@ func (n *Members) stateCommand(ctx context.Context, q nodesRequest) (ledger.Comm
 	case m.RaftID == 0 && invited && q.Verb == "remove":
 		return &ledger.NodeUninvite{NodeID: q.NodeID, By: q.By}, nil
 	case m.RaftID == 0 && invited:
-		return nil, problem.NotCome(q.NodeID)
+		return nil, problem.NotJoined(q.NodeID)
 	case m.RaftID == 0 && retired:
 		return nil, problem.NodeRemoved(q.NodeID)
 	case m.RaftID == 0:
@@ -182,16 +182,16 @@ func (n *Members) stateCommand(ctx context.Context, q nodesRequest) (ledger.Comm
 }
 
 // joinHere registers an admitted node and returns the member list.
-func (n *Members) joinHere(ctx context.Context, j api.JoinRequest) (nodesAnswer, error) {
+func (n *Members) joinHere(ctx context.Context, j api.JoinRequest) (nodesResponse, error) {
 	raftID, err := strconv.ParseUint(j.RaftID, 16, 64)
 	if err != nil || j.ClusterID != hex.EncodeToString(n.ID.ClusterID[:]) {
-		return nodesAnswer{}, problem.InvalidJoin(n.ID.ClusterID[:])
+		return nodesResponse{}, problem.InvalidJoin(n.ID.ClusterID[:])
 	}
 	err = n.decideNode(ctx, &ledger.NodeJoin{RaftID: raftID, NodeID: j.NodeID, PeerAddr: n.asInvited(ctx, j), APIAddr: j.APIAddr, GossipAddr: j.GossipAddr, Version: j.Version})
 	if err != nil {
-		return nodesAnswer{}, err
+		return nodesResponse{}, err
 	}
-	var a nodesAnswer
+	var a nodesResponse
 	for _, x := range n.Members() {
 		a.Joined.Members = append(a.Joined.Members, api.JoinMember{RaftID: fmt.Sprintf("%016x", x.RaftID), NodeID: x.NodeID, PeerAddr: x.PeerAddr})
 	}
@@ -257,8 +257,8 @@ func (n *Members) listNodes(nodeID string) []api.ClusterNode {
 	return out
 }
 
-// JoinPause is the interval between a node's join requests.
-const JoinPause = time.Second
+// JoinRetryInterval is the interval between a node's join requests.
+const JoinRetryInterval = time.Second
 
 // listOrder puts members first, then admitted nodes, then removed ones.
 func listOrder(state string) int {
@@ -277,8 +277,8 @@ var WantNodeID = fmt.Sprintf("want up to %d letters, digits, '.', '_' or '-', wi
 // IsNodeID reports whether id is a valid node ID.
 func IsNodeID(id string) bool { return len(id) <= MaxNodeIDBytes && NodeIDPattern.MatchString(id) }
 
-// answers registers the package's peer RPC handlers.
-func (n *Members) answers() {
+// registerRPCs registers the package's peer RPC handlers.
+func (n *Members) registerRPCs() {
 	route.Handle(n.Router, route.MethodShard, n.shardHere)
 	route.Handle(n.Router, route.MethodChange, n.changeHere)
 	route.Handle(n.Router, route.MethodHosts, n.hostsHere)
@@ -307,6 +307,6 @@ func (n *Members) Announce() {
 		for _, v := range n.ID.Voters {
 			c.Members = append(c.Members, ledger.Node{RaftID: v.RaftID, NodeID: v.NodeID, PeerAddr: v.PeerAddr})
 		}
-		n.DoHere(n.Ctx, spec.ControlShard, []ledger.Command{c})
+		n.DoLocal(n.Ctx, spec.ControlShard, []ledger.Command{c})
 	}
 }

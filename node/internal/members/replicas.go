@@ -16,18 +16,18 @@ func (n *Members) leadsLoop() {
 	defer t.Stop()
 	known := map[uint64]lease.NodeRef{}
 	var told map[uint32]uint64
-	var lost route.Headless
+	var lost route.Leaderless
 	clockTold := time.Now()
 	for turn := 0; ; turn++ {
 		if time.Since(clockTold) >= clock.Interval {
-			n.TellClock()
+			n.BroadcastClock()
 			clockTold = time.Now()
 		}
-		n.LookAtClock()
+		n.CheckClock()
 		n.followPeers(known)
-		n.watchHeadless(&lost, n.Cfg.Now())
+		n.watchLeaderless(&lost, n.Cfg.Now())
 		if led := n.LedHere(); turn%route.LeadsEvery == 0 || !maps.Equal(led, told) {
-			n.TellPeers(route.NotifyLeads, led) // resent periodically, so a loss is harmless
+			n.NotifyPeers(route.NotifyLeads, led) // resent periodically, so a loss is harmless
 			told = led
 		}
 		select {
@@ -53,7 +53,7 @@ func (n *Members) followPeers(known map[uint64]lease.NodeRef) {
 		if n.IsRemoved(p.RaftID) {
 			n.Cfg.Logger.Info("node removed; its connections are now rejected", "layer", "L5", "peer", p.NodeID)
 			n.Peers.RemovePeer(p.RaftID)
-			n.Cfg.Clock.Forget(p.RaftID)
+			n.Cfg.Clock.RemovePeer(p.RaftID)
 			n.agents.Depths.Set(p.RaftID, nil)
 			delete(known, p.RaftID)
 		}

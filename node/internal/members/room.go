@@ -12,18 +12,18 @@ import (
 // Members manages cluster membership and replica placement.
 type Members struct {
 	*route.Router
-	audit    *audit.Audit
-	agents   *agents.Agents
-	admin    administrator
-	orders   sync.Mutex                     // serializes the creation and deletion of replicas
-	hosts    atomic.Pointer[map[uint64]int] // replica count per member; nil if unknown
-	Laggards laggards
+	audit     *audit.Audit
+	agents    *agents.Agents
+	admin     administrator
+	replicaMu sync.Mutex                     // serializes the creation and deletion of replicas
+	hosts     atomic.Pointer[map[uint64]int] // replica count per member; nil if unknown
+	Laggards  laggards
 }
 
 // New returns a Members and registers its peer RPC handlers.
 func New(r *route.Router, logs *audit.Audit, a *agents.Agents) *Members {
 	n := &Members{Router: r, audit: logs, agents: a}
-	n.answers()
+	n.registerRPCs()
 	return n
 }
 

@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	defaultTTL  = time.Hour
-	personTTL   = 7 * 24 * time.Hour // long enough to outlast a weekend
-	maxTTL      = 30 * 24 * time.Hour
-	endsEvery   = time.Second
-	version     = "1.0"
-	maxReadOnce = 1024
+	defaultTTL     = time.Hour
+	personTTL      = 7 * 24 * time.Hour // long enough to outlast a weekend
+	maxTTL         = 30 * 24 * time.Hour
+	expiryInterval = time.Second
+	version        = "1.0"
+	maxReadOnce    = 1024
 )
 
 var types = []string{"request", "response", "event", "error", "heartbeat"}
@@ -39,7 +39,7 @@ func New(r *route.Router) *Messages {
 // Run starts the loop that expires messages on the shards that this node leads.
 func (n *Messages) Run() {
 	n.Loop(func() {
-		n.Every(endsEvery, func() {
+		n.Every(expiryInterval, func() {
 			now := n.LedgerMillis()
 			for shard, r := range *n.Replicas.Of.Load() {
 				if ends := r.Machine.Inboxes.Ends.Load(); ends != 0 && ends <= now {
@@ -159,23 +159,23 @@ func check(in *api.Envelope) *api.Error {
 	return nil
 }
 
-// question requests the messages of one recipient.
-type question struct {
+// listRequest requests the messages of one recipient.
+type listRequest struct {
 	To    string        `json:"to"`
 	Task  ledger.TaskID `json:"task,omitzero"`
 	Since int64         `json:"since,omitempty"`
 	Limit int           `json:"limit"`
 }
 
-// waiting is an unread message.
-type waiting struct {
+// unreadMessage is an unread message.
+type unreadMessage struct {
 	ID       string          `json:"id"`
 	From     string          `json:"from"`
 	Sent     int64           `json:"sent"`
 	Envelope json.RawMessage `json:"envelope"`
 }
 
-func (n *Messages) listHere(ctx context.Context, q question) (list []waiting, err error) {
+func (n *Messages) listHere(ctx context.Context, q listRequest) (list []unreadMessage, err error) {
 	shard := n.shardOf(q.To)
 	m := n.TaskShard(shard)
 	if m == nil {
@@ -187,7 +187,7 @@ func (n *Messages) listHere(ctx context.Context, q question) (list []waiting, er
 	m.View(func(t *ledger.Tasks) {
 		t.Messages(q.To, func(m *ledger.Message) bool {
 			if (q.Task.IsZero() || q.Task == m.Task) && m.SentMillis > q.Since {
-				list = append(list, waiting{m.ID, m.From, m.SentMillis, m.Envelope})
+				list = append(list, unreadMessage{m.ID, m.From, m.SentMillis, m.Envelope})
 			}
 			return len(list) < q.Limit
 		})
@@ -195,7 +195,7 @@ func (n *Messages) listHere(ctx context.Context, q question) (list []waiting, er
 	return list, nil
 }
 
-func (n *Messages) read(ctx context.Context, q question) ([]waiting, error) {
+func (n *Messages) read(ctx context.Context, q listRequest) ([]unreadMessage, error) {
 	list, err := route.Read(ctx, n.Router, n.shardOf(q.To), route.MethodMessages, q, n.listHere)
 	if err != nil {
 		return nil, problem.From(err)
@@ -203,7 +203,7 @@ func (n *Messages) read(ctx context.Context, q question) ([]waiting, error) {
 	return list, nil
 }
 
-func (w *waiting) envelope() (e api.Envelope) {
+func (w *unreadMessage) envelope() (e api.Envelope) {
 	_ = json.Unmarshal(text.Within(w.Envelope), &e) // a node marshaled it from an api.Envelope
 	if e.Timestamp == nil {
 		e.Timestamp = spec.TimePtr(w.Sent)
@@ -221,7 +221,7 @@ func (n *Messages) List(ctx context.Context, f api.MessageFilter) (api.MessageLi
 	if f.Recipient == "" {
 		return out, problem.InvalidMessage("recipient is required")
 	}
-	q := question{To: f.Recipient, Limit: limit + 1}
+	q := listRequest{To: f.Recipient, Limit: limit + 1}
 	if !f.Since.IsZero() {
 		q.Since = f.Since.UnixMilli()
 	}
@@ -240,7 +240,7 @@ func (n *Messages) List(ctx context.Context, f api.MessageFilter) (api.MessageLi
 
 // Waiting returns a recipient's unread messages as inbox entries.
 func (n *Messages) Waiting(ctx context.Context, who string, limit int) (out []api.Message, err error) {
-	list, err := n.read(ctx, question{To: who, Limit: limit})
+	list, err := n.read(ctx, listRequest{To: who, Limit: limit})
 	for i := range list {
 		e := list[i].envelope()
 		out = append(out, api.Message{MessageID: list[i].ID, Kind: api.MessageEnvelope, From: list[i].From, SentAt: spec.TimeOf(list[i].Sent), Envelope: &e})

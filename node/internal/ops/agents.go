@@ -65,7 +65,7 @@ func agentTable(b Backend) []Operation {
 		row("GET", "/v1/agents/{id}", "get_agent", "Get an agent.", Look, func(ctx context.Context, in taskID) (api.Agent, error) { return b.Agent(ctx, in.ID) }).read(),
 		row("POST", "/v1/agents/remote", "add_remote_agent", "Register or update a remote agent that receives tasks over A2A 1.0.", Operate,
 			func(ctx context.Context, in struct{ Body api.NewRemoteAgent }) (api.RemoteAgent, error) {
-				in.Body.By = by(ctx, in.Body.By)
+				in.Body.By = actorName(ctx, in.Body.By)
 				return b.AddRemoteAgent(ctx, in.Body)
 			}),
 		row("DELETE", "/v1/agents/{id}", "deregister_agent", "Deregister an agent and reassign its tasks.", Work, func(ctx context.Context, in taskID) (none, error) {

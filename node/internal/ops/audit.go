@@ -68,8 +68,8 @@ type proofQuery struct {
 
 func auditTable(b Backend) []Operation {
 	return []Operation{
-		row("GET", "/v1/audit", "list_records", "List audit records.", Audit, func(ctx context.Context, q Records) (api.RecordPage, error) { return b.Audit(ctx, q.Filter()) }).bound().read(),
-		stream[Export]("GET", "/v1/audit/export", "export_records", "Export the audit log as NDJSON with canonical bytes. Without a filter, the export covers the whole log up to sizes (SHARD:SIZE,…) and can be verified offline.", Audit, reflect.TypeFor[api.Record]()).bound(),
+		row("GET", "/v1/audit", "list_records", "List audit records.", Audit, func(ctx context.Context, q Records) (api.RecordPage, error) { return b.Audit(ctx, q.Filter()) }).fleetScoped().read(),
+		stream[Export]("GET", "/v1/audit/export", "export_records", "Export the audit log as NDJSON with canonical bytes. Without a filter, the export covers the whole log up to sizes (SHARD:SIZE,…) and can be verified offline.", Audit, reflect.TypeFor[api.Record]()).fleetScoped(),
 		stream[none]("GET", "/v1/audit/checkpoint", "audit_checkpoint", "Create an audit checkpoint: a signed note (text/plain) of all shards' tree heads, cosigned by the other nodes.", Audit, nil),
 		stream[none]("GET", "/v1/audit/keys", "audit_keys", "Get the public keys that verify audit checkpoints (text/plain, one per line).", Audit, nil),
 		row("GET", "/v1/audit/proof", "audit_proof", "Get an inclusion proof for a record (shard, seq) or a consistency proof for a shard's log (shard, from_size).", Audit, func(ctx context.Context, q proofQuery) (any, error) {
@@ -103,7 +103,7 @@ func auditTable(b Backend) []Operation {
 		stream[struct {
 			Shard string `path:"shard"`
 		}]("GET", "/v1/backup/{shard}", "backup", "Stream a backup of one shard, for `quorate backup`. Only the shard's leader serves this request.", Operate, nil),
-		stream[EventQuery]("GET", "/v1/events", "events", "Stream the responding node's audit records as server-sent events. Resume with the Last-Event-ID header, or use from=start for all records.", Look, nil).bound(),
+		stream[EventQuery]("GET", "/v1/events", "events", "Stream the responding node's audit records as server-sent events. Resume with the Last-Event-ID header, or use from=start for all records.", Look, nil).fleetScoped(),
 		row("POST", "/v1/audit/archive", "archive_records", "Archive the responding node's expired audit records and remove them from its journals.", Operate, func(ctx context.Context, _ none) (api.ArchivePage, error) {
 			return b.Archive(ctx)
 		}),

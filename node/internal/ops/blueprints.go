@@ -34,7 +34,7 @@ func blueprintTable(b Backend) []Operation {
 			func(ctx context.Context, in blueprintID) (api.Blueprint, error) { return b.Blueprint(ctx, in.ID) }),
 		row("POST", "/v1/blueprints/submit", "submit_blueprint", "Submit an unverified blueprint.", Submit,
 			func(ctx context.Context, in struct{ Body api.NewBlueprint }) (api.SubmittedBlueprint, error) {
-				return b.SubmitBlueprint(ctx, in.Body.Content, by(ctx, ""))
+				return b.SubmitBlueprint(ctx, in.Body.Content, actorName(ctx, ""))
 			}),
 		row("POST", "/v1/blueprints/match", "match_blueprints", "Find the blueprints that fit a machine, and suggest alternatives.", Look,
 			func(ctx context.Context, in struct{ Body api.BlueprintSystem }) (api.BlueprintMatch, error) {
@@ -42,10 +42,10 @@ func blueprintTable(b Backend) []Operation {
 			}),
 		row("POST", "/v1/blueprints/{id}/verify", "verify_blueprint", "Mark a blueprint as verified.", Operate,
 			func(ctx context.Context, in verifyBlueprint) (api.Blueprint, error) {
-				return b.VerifyBlueprint(ctx, in.ID, in.Body.System, by(ctx, ""))
+				return b.VerifyBlueprint(ctx, in.ID, in.Body.System, actorName(ctx, ""))
 			}),
 		row("DELETE", "/v1/blueprints/{id}", "remove_blueprint", "Delete a blueprint.", Operate, func(ctx context.Context, in blueprintID) (none, error) {
-			return none{}, b.RemoveBlueprint(ctx, in.ID, by(ctx, ""))
+			return none{}, b.RemoveBlueprint(ctx, in.ID, actorName(ctx, ""))
 		}),
 	}
 }

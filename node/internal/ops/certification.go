@@ -20,7 +20,7 @@ func certificationTable(b Backend) []Operation {
 		}),
 		row("POST", "/v1/certification", "certify_agent", "Issue a certificate from a test report. The cluster checks the report against the tasks that it lists.", Operate,
 			func(ctx context.Context, in struct{ Body api.CertificationRequest }) (api.Certificate, error) {
-				in.Body.By = by(ctx, in.Body.By)
+				in.Body.By = actorName(ctx, in.Body.By)
 				return b.Certify(ctx, in.Body)
 			}),
 		row("GET", "/v1/certification/{id}", "get_certificate", "Get an agent's certificate.", Look, func(ctx context.Context, in taskID) (api.Certificate, error) { return b.Certificate(ctx, in.ID) }),
@@ -38,36 +38,36 @@ func certificationTable(b Backend) []Operation {
 		row("GET", "/v1/fleets/{fleet}/certification", "get_fleet_certification", "Get a fleet's certification requirements.", Look,
 			func(ctx context.Context, in fleetID) (api.FleetCertification, error) {
 				return b.FleetCertification(ctx, in.Fleet)
-			}).bound(),
+			}).fleetScoped(),
 		row("PUT", "/v1/fleets/{fleet}/certification", "set_fleet_certification", "Require certificates from the agents that receive a fleet's tasks. Fleet * sets the default.", Operate,
 			func(ctx context.Context, in ofFleet[api.FleetCertification]) (api.FleetCertification, error) {
-				if err := fill(ctx, in.Fleet, &in.Body.FleetID, &in.Body.By); err != nil {
+				if err := fillFleetAndActor(ctx, in.Fleet, &in.Body.FleetID, &in.Body.By); err != nil {
 					return api.FleetCertification{}, err
 				}
 				return b.SetFleetCertification(ctx, in.Body)
-			}).bound(),
+			}).fleetScoped(),
 		row("DELETE", "/v1/fleets/{fleet}/certification", "remove_fleet_certification", "Reset a fleet's certification requirements to the default.", Operate, func(ctx context.Context, in fleetID) (none, error) {
-			return none{}, b.RemoveFleetCertification(ctx, in.Fleet, by(ctx, ""))
-		}).bound(),
+			return none{}, b.RemoveFleetCertification(ctx, in.Fleet, actorName(ctx, ""))
+		}).fleetScoped(),
 	}
 }
 
 func (g *guard) FleetCertification(ctx context.Context, fleet string) (api.FleetCertification, error) {
-	if err := fleetOf(ctx, &fleet); err != nil {
+	if err := scopeFleet(ctx, &fleet); err != nil {
 		return api.FleetCertification{}, err
 	}
 	return g.Backend.FleetCertification(ctx, fleet)
 }
 
 func (g *guard) SetFleetCertification(ctx context.Context, in api.FleetCertification) (api.FleetCertification, error) {
-	if err := fleetOf(ctx, &in.FleetID); err != nil {
+	if err := scopeFleet(ctx, &in.FleetID); err != nil {
 		return in, err
 	}
 	return g.Backend.SetFleetCertification(ctx, in)
 }
 
 func (g *guard) RemoveFleetCertification(ctx context.Context, fleet, by string) error {
-	if err := fleetOf(ctx, &fleet); err != nil {
+	if err := scopeFleet(ctx, &fleet); err != nil {
 		return err
 	}
 	return g.Backend.RemoveFleetCertification(ctx, fleet, by)

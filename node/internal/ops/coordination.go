@@ -77,25 +77,25 @@ func coordinationTable(b Backend) []Operation {
 					c.AgentID = c.CandidateID
 				}
 				return b.StandForLeader(ctx, c, in.Wait)
-			}).bound(),
+			}).fleetScoped(),
 		row("POST", "/v1/coordination/heartbeat", "fleet_heartbeat", "Send an agent's heartbeat and get its fleet's leader. A heartbeat from the leader renews its lease.", Work,
 			func(ctx context.Context, in struct{ Body fleetBeat }) (api.FleetHeartbeat, error) {
 				return b.FleetHeartbeat(ctx, in.Body.FleetID, in.Body.AgentID, in.Body.Heartbeat)
-			}).bound(),
+			}).fleetScoped(),
 		row("POST", "/v1/coordination/resign", "resign", "Resign as a fleet's leader, or withdraw as a candidate.", Work,
 			func(ctx context.Context, in struct{ Body api.Resignation }) (api.FleetLeader, error) {
 				return b.Resign(cutoff.WithEpoch(ctx, in.Body.Term), in.Body.FleetID, in.Body.AgentID)
-			}).bound().Ending(),
+			}).fleetScoped().Ending(),
 		row("GET", "/v1/coordination/leaders", "list_leaders", "List fleets and their leaders.", Look, func(ctx context.Context, q leadersQuery) (api.FleetLeaders, error) {
 			return b.FleetLeaders(ctx, q.FleetID)
-		}).bound().read(),
+		}).fleetScoped().read(),
 		row("POST", "/v1/coordination/distribute-work", "distribute_work", "Submit tasks as a fleet's leader. They are assigned to the best-ranked agents.", Work,
 			func(ctx context.Context, in struct{ Body api.Distribution }) (api.Distributed, error) {
 				if n := len(in.Body.Tasks); n > api.MaxBatch {
 					return api.Distributed{}, problem.BatchTooLarge("the request has %d tasks; the limit is %d", n, api.MaxBatch)
 				}
 				return b.Distribute(ctx, in.Body)
-			}).bound().many(Many),
+			}).fleetScoped().many(Many),
 		row("POST", "/v1/coordination/steal-work", "steal_work", "Steal queued tasks for an idle agent. Equivalent to a lease request that does not wait.", Work,
 			func(ctx context.Context, in struct{ Body loose[Theft] }) (api.Leases, error) {
 				t := in.Body.is
@@ -107,34 +107,34 @@ func coordinationTable(b Backend) []Operation {
 	}
 }
 
-// ofAgent scopes fleet to the caller's, and calls ask if the caller may act as agent.
-func ofAgent[R any](ctx context.Context, fleet *string, agent string, ask func() (R, error)) (R, error) {
-	if err := fleetOf(ctx, fleet); err != nil {
+// asFleetAgent scopes fleet to the caller's, and calls ask if the caller may act as agent.
+func asFleetAgent[R any](ctx context.Context, fleet *string, agent string, ask func() (R, error)) (R, error) {
+	if err := scopeFleet(ctx, fleet); err != nil {
 		var none R
 		return none, err
 	}
-	return spoken(ctx, agent, ask)
+	return asAgent(ctx, agent, ask)
 }
 
 func (g *guard) StandForLeader(ctx context.Context, in api.Candidacy, wait time.Duration) (api.FleetLeader, error) {
-	return ofAgent(ctx, &in.FleetID, in.AgentID, func() (api.FleetLeader, error) { return g.Backend.StandForLeader(ctx, in, wait) })
+	return asFleetAgent(ctx, &in.FleetID, in.AgentID, func() (api.FleetLeader, error) { return g.Backend.StandForLeader(ctx, in, wait) })
 }
 
 func (g *guard) FleetHeartbeat(ctx context.Context, fleet, agent string, h api.Heartbeat) (api.FleetHeartbeat, error) {
-	return ofAgent(ctx, &fleet, agent, func() (api.FleetHeartbeat, error) { return g.Backend.FleetHeartbeat(ctx, fleet, agent, h) })
+	return asFleetAgent(ctx, &fleet, agent, func() (api.FleetHeartbeat, error) { return g.Backend.FleetHeartbeat(ctx, fleet, agent, h) })
 }
 
 func (g *guard) Resign(ctx context.Context, fleet, agent string) (api.FleetLeader, error) {
-	return ofAgent(ctx, &fleet, agent, func() (api.FleetLeader, error) { return g.Backend.Resign(ctx, fleet, agent) })
+	return asFleetAgent(ctx, &fleet, agent, func() (api.FleetLeader, error) { return g.Backend.Resign(ctx, fleet, agent) })
 }
 
 func (g *guard) FleetLeaders(ctx context.Context, fleet string) (api.FleetLeaders, error) {
-	if err := fleetOf(ctx, &fleet); err != nil {
+	if err := scopeFleet(ctx, &fleet); err != nil {
 		return api.FleetLeaders{}, err
 	}
 	return g.Backend.FleetLeaders(ctx, fleet)
 }
 
 func (g *guard) Distribute(ctx context.Context, d api.Distribution) (api.Distributed, error) {
-	return ofAgent(ctx, &d.FleetID, d.AgentID, func() (api.Distributed, error) { return g.Backend.Distribute(ctx, d) })
+	return asFleetAgent(ctx, &d.FleetID, d.AgentID, func() (api.Distributed, error) { return g.Backend.Distribute(ctx, d) })
 }

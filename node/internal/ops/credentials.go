@@ -20,7 +20,7 @@ func (*secretBody) shown() reflect.Type { return reflect.TypeFor[api.NewCredenti
 
 func (s *secretBody) readBody(b []byte) error {
 	if err := text.Decode(b, &s.NewCredential); err != nil {
-		return problem.UnreadSecret()
+		return problem.MalformedCredential()
 	}
 	return nil
 }
@@ -36,7 +36,7 @@ func credentialTable(b Backend) []Operation {
 		row("PUT", "/v1/credentials/{name}", "put_credential", "Store or replace a secret that agents can use through /v1/proxy/{name}/ but cannot read. Requires a cluster key.", Operate,
 			func(ctx context.Context, in putCredential) (api.Credential, error) {
 				c := in.Body.NewCredential
-				c.Name, c.By = in.Name, by(ctx, c.By)
+				c.Name, c.By = in.Name, actorName(ctx, c.By)
 				return b.PutCredential(ctx, c)
 			}),
 		row("GET", "/v1/credentials", "list_credentials", "List credentials, without their secrets.", Operate, func(ctx context.Context, _ none) (api.CredentialList, error) { return b.Credentials(ctx) }),
@@ -44,7 +44,7 @@ func credentialTable(b Backend) []Operation {
 			return b.Credential(ctx, in.Name)
 		}),
 		row("DELETE", "/v1/credentials/{name}", "remove_credential", "Delete a credential.", Operate, func(ctx context.Context, in credentialName) (none, error) {
-			return none{}, b.RemoveCredential(ctx, in.Name, by(ctx, ""))
+			return none{}, b.RemoveCredential(ctx, in.Name, actorName(ctx, ""))
 		}),
 	}
 }

@@ -11,14 +11,14 @@ import (
 )
 
 // Guard returns a Backend that enforces the caller's fleet and agent restrictions on b. Roles must
-// already have been checked with [May]. Tasks of other fleets are reported as not found.
+// already have been checked with [Authorize]. Tasks of other fleets are reported as not found.
 func Guard(b Backend) Backend { return &guard{b} }
 
 type guard struct{ Backend }
 
-// fleetOf defaults *fleet to the caller's fleet and rejects any other. It does nothing for an
+// scopeFleet defaults *fleet to the caller's fleet and rejects any other. It does nothing for an
 // unrestricted caller.
-func fleetOf(ctx context.Context, fleet *string) error {
+func scopeFleet(ctx context.Context, fleet *string) error {
 	mine := api.CallerOf(ctx).Fleet
 	if mine == "" || *fleet == mine {
 		return nil
@@ -30,16 +30,16 @@ func fleetOf(ctx context.Context, fleet *string) error {
 	return nil
 }
 
-// Speaks returns an error if the caller may not act as the given agent.
-func Speaks(ctx context.Context, agentID string) error {
+// CheckActAs returns an error if the caller may not act as the given agent.
+func CheckActAs(ctx context.Context, agentID string) error {
 	if c := api.CallerOf(ctx); !c.SpeaksFor(agentID) {
 		return problem.AgentNotYours(c.Name, agentID, c.Agents)
 	}
 	return nil
 }
 
-// sees returns an error if the task is not visible to the caller.
-func (g *guard) sees(ctx context.Context, id string) error {
+// checkTaskVisible returns an error if the task is not visible to the caller.
+func (g *guard) checkTaskVisible(ctx context.Context, id string) error {
 	if api.CallerOf(ctx).Fleet == "" {
 		return nil
 	}
@@ -47,8 +47,8 @@ func (g *guard) sees(ctx context.Context, id string) error {
 	return err
 }
 
-// owns returns an error unless all of the session's tasks belong to the caller's fleet.
-func (g *guard) owns(ctx context.Context, session string) error {
+// checkSessionFleet returns an error unless all of the session's tasks belong to the caller's fleet.
+func (g *guard) checkSessionFleet(ctx context.Context, session string) error {
 	mine := api.CallerOf(ctx).Fleet
 	if mine == "" {
 		return nil
@@ -69,10 +69,10 @@ func (g *guard) owns(ctx context.Context, session string) error {
 	}
 }
 
-// OwnFleet defaults each task's fleet to the caller's and rejects any other.
-func OwnFleet(ctx context.Context, specs []api.TaskSpec) error {
+// ScopeTasksToFleet defaults each task's fleet to the caller's and rejects any other.
+func ScopeTasksToFleet(ctx context.Context, specs []api.TaskSpec) error {
 	for i := range specs {
-		if err := fleetOf(ctx, &specs[i].FleetID); err != nil {
+		if err := scopeFleet(ctx, &specs[i].FleetID); err != nil {
 			return err
 		}
 	}
@@ -80,7 +80,7 @@ func OwnFleet(ctx context.Context, specs []api.TaskSpec) error {
 }
 
 func (g *guard) Submit(ctx context.Context, specs []api.TaskSpec, by string) ([]api.SubmitVerdict, error) {
-	if err := OwnFleet(ctx, specs); err != nil {
+	if err := ScopeTasksToFleet(ctx, specs); err != nil {
 		return nil, err
 	}
 	return g.Backend.Submit(ctx, specs, by)
@@ -103,19 +103,19 @@ func (g *guard) Task(ctx context.Context, id string, wait time.Duration) (api.Ta
 }
 
 func (g *guard) Follow(ctx context.Context, id string, last api.Task, wait time.Duration) (api.Task, error) {
-	return seen(ctx, g, id, func() (api.Task, error) { return g.Backend.Follow(ctx, id, last, wait) })
+	return ifTaskVisible(ctx, g, id, func() (api.Task, error) { return g.Backend.Follow(ctx, id, last, wait) })
 }
 
 func (g *guard) Tasks(ctx context.Context, f api.TaskFilter) (api.TaskPage, error) {
-	if err := fleetOf(ctx, &f.FleetID); err != nil {
+	if err := scopeFleet(ctx, &f.FleetID); err != nil {
 		return api.TaskPage{}, err
 	}
 	return g.Backend.Tasks(ctx, f)
 }
 
-// seen calls ask if the task is visible to the caller.
-func seen[R any](ctx context.Context, g *guard, id string, ask func() (R, error)) (R, error) {
-	if err := g.sees(ctx, id); err != nil {
+// ifTaskVisible calls ask if the task is visible to the caller.
+func ifTaskVisible[R any](ctx context.Context, g *guard, id string, ask func() (R, error)) (R, error) {
+	if err := g.checkTaskVisible(ctx, id); err != nil {
 		var none R
 		return none, err
 	}
@@ -123,68 +123,68 @@ func seen[R any](ctx context.Context, g *guard, id string, ask func() (R, error)
 }
 
 func (g *guard) Why(ctx context.Context, id string) (api.Why, error) {
-	return seen(ctx, g, id, func() (api.Why, error) { return g.Backend.Why(ctx, id) })
+	return ifTaskVisible(ctx, g, id, func() (api.Why, error) { return g.Backend.Why(ctx, id) })
 }
 
 func (g *guard) Log(ctx context.Context, id, after string, wait time.Duration) (api.TaskLog, error) {
-	return seen(ctx, g, id, func() (api.TaskLog, error) { return g.Backend.Log(ctx, id, after, wait) })
+	return ifTaskVisible(ctx, g, id, func() (api.TaskLog, error) { return g.Backend.Log(ctx, id, after, wait) })
 }
 
 func (g *guard) Cancel(ctx context.Context, id, by, reason string) (api.Task, error) {
-	return seen(ctx, g, id, func() (api.Task, error) { return g.Backend.Cancel(ctx, id, by, reason) })
+	return ifTaskVisible(ctx, g, id, func() (api.Task, error) { return g.Backend.Cancel(ctx, id, by, reason) })
 }
 
 func (g *guard) CancelTree(ctx context.Context, id, by, reason string) (api.Cancelled, error) {
-	return seen(ctx, g, id, func() (api.Cancelled, error) { return g.Backend.CancelTree(ctx, id, by, reason) })
+	return ifTaskVisible(ctx, g, id, func() (api.Cancelled, error) { return g.Backend.CancelTree(ctx, id, by, reason) })
 }
 
 func (g *guard) Erase(ctx context.Context, id, by, reason string) (api.Task, error) {
-	return seen(ctx, g, id, func() (api.Task, error) { return g.Backend.Erase(ctx, id, by, reason) })
+	return ifTaskVisible(ctx, g, id, func() (api.Task, error) { return g.Backend.Erase(ctx, id, by, reason) })
 }
 
 func (g *guard) Retry(ctx context.Context, id, by string) (api.Task, error) {
-	return seen(ctx, g, id, func() (api.Task, error) { return g.Backend.Retry(ctx, id, by) })
+	return ifTaskVisible(ctx, g, id, func() (api.Task, error) { return g.Backend.Retry(ctx, id, by) })
 }
 
 func (g *guard) Approve(ctx context.Context, id string, j api.Judgement) (api.Task, error) {
-	return seen(ctx, g, id, func() (api.Task, error) { return g.Backend.Approve(ctx, id, j) })
+	return ifTaskVisible(ctx, g, id, func() (api.Task, error) { return g.Backend.Approve(ctx, id, j) })
 }
 
 func (g *guard) Reject(ctx context.Context, id string, j api.Judgement) (api.Task, error) {
-	return seen(ctx, g, id, func() (api.Task, error) { return g.Backend.Reject(ctx, id, j) })
+	return ifTaskVisible(ctx, g, id, func() (api.Task, error) { return g.Backend.Reject(ctx, id, j) })
 }
 
 func (g *guard) Resolve(ctx context.Context, id string, r api.Resolution) (api.Task, error) {
-	return seen(ctx, g, id, func() (api.Task, error) { return g.Backend.Resolve(ctx, id, r) })
+	return ifTaskVisible(ctx, g, id, func() (api.Task, error) { return g.Backend.Resolve(ctx, id, r) })
 }
 
 func (g *guard) Rollback(ctx context.Context, id, by, reason string) (api.Task, error) {
-	return seen(ctx, g, id, func() (api.Task, error) { return g.Backend.Rollback(ctx, id, by, reason) })
+	return ifTaskVisible(ctx, g, id, func() (api.Task, error) { return g.Backend.Rollback(ctx, id, by, reason) })
 }
 
 func (g *guard) CancelSession(ctx context.Context, session string, r api.SessionCancel) (api.Cancelled, error) {
-	if err := g.owns(ctx, session); err != nil {
+	if err := g.checkSessionFleet(ctx, session); err != nil {
 		return api.Cancelled{}, err
 	}
 	return g.Backend.CancelSession(ctx, session, r)
 }
 
 func (g *guard) RollbackSession(ctx context.Context, session string, r api.SessionRollback) (api.Task, error) {
-	if err := g.owns(ctx, session); err != nil {
+	if err := g.checkSessionFleet(ctx, session); err != nil {
 		return api.Task{}, err
 	}
 	return g.Backend.RollbackSession(ctx, session, r)
 }
 
 func (g *guard) Audit(ctx context.Context, f api.AuditFilter) (api.RecordPage, error) {
-	if err := fleetOf(ctx, &f.FleetID); err != nil {
+	if err := scopeFleet(ctx, &f.FleetID); err != nil {
 		return api.RecordPage{}, err
 	}
 	return g.Backend.Audit(ctx, f)
 }
 
 func (g *guard) ExportAudit(ctx context.Context, f api.AuditFilter, fn func(api.Record) error) error {
-	if err := fleetOf(ctx, &f.FleetID); err != nil {
+	if err := scopeFleet(ctx, &f.FleetID); err != nil {
 		return err
 	}
 	return g.Backend.ExportAudit(ctx, f, fn)
@@ -199,49 +199,49 @@ func (g *guard) Export(ctx context.Context, sizes map[uint32]uint64, w io.Writer
 }
 
 func (g *guard) Events(ctx context.Context, q api.EventRequest, ready func(id string), fn func(api.Event) error) error {
-	if err := fleetOf(ctx, &q.Filter.FleetID); err != nil {
+	if err := scopeFleet(ctx, &q.Filter.FleetID); err != nil {
 		return err
 	}
 	return g.Backend.Events(ctx, q, ready, fn)
 }
 
 func (g *guard) ValidateCompliance(ctx context.Context, in api.ComplianceRequest) (api.ComplianceDecision, error) {
-	if err := fleetOf(ctx, &in.Task.FleetID); err != nil {
+	if err := scopeFleet(ctx, &in.Task.FleetID); err != nil {
 		return api.ComplianceDecision{}, err
 	}
 	return g.Backend.ValidateCompliance(ctx, in)
 }
 
 func (g *guard) BindFleet(ctx context.Context, in api.FleetPacks) (api.FleetPacks, error) {
-	if err := fleetOf(ctx, &in.FleetID); err != nil {
+	if err := scopeFleet(ctx, &in.FleetID); err != nil {
 		return api.FleetPacks{}, err
 	}
 	return g.Backend.BindFleet(ctx, in)
 }
 
 func (g *guard) SetRetention(ctx context.Context, in api.Retention) (api.Retention, error) {
-	if err := fleetOf(ctx, &in.FleetID); err != nil {
+	if err := scopeFleet(ctx, &in.FleetID); err != nil {
 		return api.Retention{}, err
 	}
 	return g.Backend.SetRetention(ctx, in)
 }
 
 func (g *guard) RemoveRetention(ctx context.Context, fleet, by string) error {
-	if err := fleetOf(ctx, &fleet); err != nil {
+	if err := scopeFleet(ctx, &fleet); err != nil {
 		return err
 	}
 	return g.Backend.RemoveRetention(ctx, fleet, by)
 }
 
 func (g *guard) SetRecordRetention(ctx context.Context, in api.RecordRetention) (api.RecordRetention, error) {
-	if err := fleetOf(ctx, &in.FleetID); err != nil {
+	if err := scopeFleet(ctx, &in.FleetID); err != nil {
 		return api.RecordRetention{}, err
 	}
 	return g.Backend.SetRecordRetention(ctx, in)
 }
 
 func (g *guard) RemoveRecordRetention(ctx context.Context, fleet, by string) error {
-	if err := fleetOf(ctx, &fleet); err != nil {
+	if err := scopeFleet(ctx, &fleet); err != nil {
 		return err
 	}
 	return g.Backend.RemoveRecordRetention(ctx, fleet, by)

@@ -8,9 +8,9 @@ import (
 
 // Agent operations require that the caller may act as the agent named in the request.
 
-// spoken calls ask if the caller may act as the given agent.
-func spoken[R any](ctx context.Context, agentID string, ask func() (R, error)) (R, error) {
-	if err := Speaks(ctx, agentID); err != nil {
+// asAgent calls ask if the caller may act as the given agent.
+func asAgent[R any](ctx context.Context, agentID string, ask func() (R, error)) (R, error) {
+	if err := CheckActAs(ctx, agentID); err != nil {
 		var none R
 		return none, err
 	}
@@ -18,12 +18,12 @@ func spoken[R any](ctx context.Context, agentID string, ask func() (R, error)) (
 }
 
 func (g *guard) AppendLog(ctx context.Context, id string, p api.LogPiece) (api.LogKept, error) {
-	return spoken(ctx, p.AgentID, func() (api.LogKept, error) { return g.Backend.AppendLog(ctx, id, p) })
+	return asAgent(ctx, p.AgentID, func() (api.LogKept, error) { return g.Backend.AppendLog(ctx, id, p) })
 }
 
 func (g *guard) Declare(ctx context.Context, list []api.ActionRequest, by string) ([]api.ActionVerdict, error) {
 	for i := range list {
-		if err := Speaks(ctx, list[i].AgentID); err != nil {
+		if err := CheckActAs(ctx, list[i].AgentID); err != nil {
 			return nil, err
 		}
 	}
@@ -31,23 +31,23 @@ func (g *guard) Declare(ctx context.Context, list []api.ActionRequest, by string
 }
 
 func (g *guard) Save(ctx context.Context, id string, s api.SaveRequest, snapshot bool) (api.Task, error) {
-	return spoken(ctx, s.AgentID, func() (api.Task, error) { return g.Backend.Save(ctx, id, s, snapshot) })
+	return asAgent(ctx, s.AgentID, func() (api.Task, error) { return g.Backend.Save(ctx, id, s, snapshot) })
 }
 
 func (g *guard) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, error) {
-	return spoken(ctx, req.AgentID, func() (api.Leases, error) { return g.Backend.Lease(ctx, req) })
+	return asAgent(ctx, req.AgentID, func() (api.Leases, error) { return g.Backend.Lease(ctx, req) })
 }
 
 func (g *guard) Start(ctx context.Context, id string, c api.Claim) (api.Renewal, error) {
-	return spoken(ctx, c.AgentID, func() (api.Renewal, error) { return g.Backend.Start(ctx, id, c) })
+	return asAgent(ctx, c.AgentID, func() (api.Renewal, error) { return g.Backend.Start(ctx, id, c) })
 }
 
 func (g *guard) Renew(ctx context.Context, id string, c api.Claim) (api.Renewal, error) {
-	return spoken(ctx, c.AgentID, func() (api.Renewal, error) { return g.Backend.Renew(ctx, id, c) })
+	return asAgent(ctx, c.AgentID, func() (api.Renewal, error) { return g.Backend.Renew(ctx, id, c) })
 }
 
 func (g *guard) Progress(ctx context.Context, id string, c api.Claim) (api.Renewal, error) {
-	return spoken(ctx, c.AgentID, func() (api.Renewal, error) { return g.Backend.Progress(ctx, id, c) })
+	return asAgent(ctx, c.AgentID, func() (api.Renewal, error) { return g.Backend.Progress(ctx, id, c) })
 }
 
 func (g *guard) Settle(ctx context.Context, agentID string, list []api.Settlement) ([]api.SettleVerdict, error) {
@@ -56,7 +56,7 @@ func (g *guard) Settle(ctx context.Context, agentID string, list []api.Settlemen
 		if who == "" {
 			who = agentID
 		}
-		if err := Speaks(ctx, who); err != nil {
+		if err := CheckActAs(ctx, who); err != nil {
 			return nil, err
 		}
 	}
@@ -64,63 +64,63 @@ func (g *guard) Settle(ctx context.Context, agentID string, list []api.Settlemen
 }
 
 func (g *guard) Register(ctx context.Context, m api.Manifest) (api.Agent, error) {
-	return spoken(ctx, m.AgentID, func() (api.Agent, error) { return g.Backend.Register(ctx, m) })
+	return asAgent(ctx, m.AgentID, func() (api.Agent, error) { return g.Backend.Register(ctx, m) })
 }
 
 func (g *guard) Heartbeat(ctx context.Context, id string, h api.Heartbeat) (api.HeartbeatAck, error) {
-	return spoken(ctx, id, func() (api.HeartbeatAck, error) { return g.Backend.Heartbeat(ctx, id, h) })
+	return asAgent(ctx, id, func() (api.HeartbeatAck, error) { return g.Backend.Heartbeat(ctx, id, h) })
 }
 
 func (g *guard) Deregister(ctx context.Context, id string) error {
-	if err := Speaks(ctx, id); err != nil {
+	if err := CheckActAs(ctx, id); err != nil {
 		return err
 	}
 	return g.Backend.Deregister(ctx, id)
 }
 
 func (g *guard) Session(ctx context.Context, agentID string, held []api.Held, send func(api.SessionEvent) error) error {
-	if err := Speaks(ctx, agentID); err != nil {
+	if err := CheckActAs(ctx, agentID); err != nil {
 		return err
 	}
 	return g.Backend.Session(ctx, agentID, held, send)
 }
 
 func (g *guard) RegisterIdentity(ctx context.Context, in api.NewIdentity) (api.Identity, error) {
-	return spoken(ctx, in.AgentID, func() (api.Identity, error) { return g.Backend.RegisterIdentity(ctx, in) })
+	return asAgent(ctx, in.AgentID, func() (api.Identity, error) { return g.Backend.RegisterIdentity(ctx, in) })
 }
 
 func (g *guard) RegisterEntry(ctx context.Context, in api.NewEntry) (api.Entry, error) {
-	return spoken(ctx, in.AgentID, func() (api.Entry, error) { return g.Backend.RegisterEntry(ctx, in) })
+	return asAgent(ctx, in.AgentID, func() (api.Entry, error) { return g.Backend.RegisterEntry(ctx, in) })
 }
 
 func (g *guard) DeclareCapabilities(ctx context.Context, agentID string, in api.CapabilityChange) (api.Entry, error) {
-	return spoken(ctx, agentID, func() (api.Entry, error) { return g.Backend.DeclareCapabilities(ctx, agentID, in) })
+	return asAgent(ctx, agentID, func() (api.Entry, error) { return g.Backend.DeclareCapabilities(ctx, agentID, in) })
 }
 
 func (g *guard) RateAgent(ctx context.Context, in api.Rating) (api.Trust, error) {
-	return spoken(ctx, in.From, func() (api.Trust, error) { return g.Backend.RateAgent(ctx, in) })
+	return asAgent(ctx, in.From, func() (api.Trust, error) { return g.Backend.RateAgent(ctx, in) })
 }
 
 func (g *guard) ClaimTrust(ctx context.Context, in api.TrustClaims) (api.Trust, error) {
-	return spoken(ctx, in.AgentID, func() (api.Trust, error) { return g.Backend.ClaimTrust(ctx, in) })
+	return asAgent(ctx, in.AgentID, func() (api.Trust, error) { return g.Backend.ClaimTrust(ctx, in) })
 }
 
 func (g *guard) Autonomy(ctx context.Context, fleet string) (api.Autonomy, error) {
-	if err := fleetOf(ctx, &fleet); err != nil {
+	if err := scopeFleet(ctx, &fleet); err != nil {
 		return api.Autonomy{}, err
 	}
 	return g.Backend.Autonomy(ctx, fleet)
 }
 
 func (g *guard) SetAutonomy(ctx context.Context, a api.Autonomy) (api.Autonomy, error) {
-	if err := fleetOf(ctx, &a.FleetID); err != nil {
+	if err := scopeFleet(ctx, &a.FleetID); err != nil {
 		return api.Autonomy{}, err
 	}
 	return g.Backend.SetAutonomy(ctx, a)
 }
 
 func (g *guard) RemoveAutonomy(ctx context.Context, fleet, by string) error {
-	if err := fleetOf(ctx, &fleet); err != nil {
+	if err := scopeFleet(ctx, &fleet); err != nil {
 		return err
 	}
 	return g.Backend.RemoveAutonomy(ctx, fleet, by)

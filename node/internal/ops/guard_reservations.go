@@ -10,10 +10,10 @@ import (
 
 func (g *guard) Reserve(ctx context.Context, list []api.NewReservation, wait time.Duration) ([]api.Reservation, error) {
 	for i := range list {
-		if err := fleetOf(ctx, &list[i].FleetID); err != nil {
+		if err := scopeFleet(ctx, &list[i].FleetID); err != nil {
 			return nil, err
 		}
-		if err := Speaks(ctx, list[i].AgentID); err != nil {
+		if err := CheckActAs(ctx, list[i].AgentID); err != nil {
 			return nil, err
 		}
 	}
@@ -21,7 +21,7 @@ func (g *guard) Reserve(ctx context.Context, list []api.NewReservation, wait tim
 }
 
 func (g *guard) Reservations(ctx context.Context, f api.ReservationFilter) (api.ReservationPage, error) {
-	if err := fleetOf(ctx, &f.FleetID); err != nil {
+	if err := scopeFleet(ctx, &f.FleetID); err != nil {
 		return api.ReservationPage{}, err
 	}
 	return g.Backend.Reservations(ctx, f)
@@ -40,8 +40,8 @@ func (g *guard) Reservation(ctx context.Context, id string, wait time.Duration) 
 	return g.Backend.Reservation(ctx, id, wait)
 }
 
-// ownsReservation returns an error unless the caller may act as the reservation's agent.
-func (g *guard) ownsReservation(ctx context.Context, id string) error {
+// checkReservationOwner returns an error unless the caller may act as the reservation's agent.
+func (g *guard) checkReservationOwner(ctx context.Context, id string) error {
 	if c := api.CallerOf(ctx); c.Fleet == "" && len(c.Agents) == 0 {
 		return nil
 	}
@@ -49,18 +49,18 @@ func (g *guard) ownsReservation(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	return Speaks(ctx, r.AgentID)
+	return CheckActAs(ctx, r.AgentID)
 }
 
 func (g *guard) RenewReservation(ctx context.Context, id string, r api.ReservationRenewal) (api.Reservation, error) {
-	if err := g.ownsReservation(ctx, id); err != nil {
+	if err := g.checkReservationOwner(ctx, id); err != nil {
 		return api.Reservation{}, err
 	}
 	return g.Backend.RenewReservation(ctx, id, r)
 }
 
 func (g *guard) Release(ctx context.Context, id, by, reason string) error {
-	if err := g.ownsReservation(ctx, id); err != nil {
+	if err := g.checkReservationOwner(ctx, id); err != nil {
 		if e := problem.From(err); e.Code == "reservation_not_found" {
 			if _, err := g.Backend.Reservation(ctx, id, 0); err == nil || problem.From(err).Code != e.Code {
 				return err // nil if it belongs to another fleet; it is not released
@@ -74,7 +74,7 @@ func (g *guard) Release(ctx context.Context, id, by, reason string) error {
 
 // Overrule requires that the caller may act as the leader, rather than as the reservation's agent.
 func (g *guard) Overrule(ctx context.Context, id, leader string, term uint64, reason string) error {
-	if err := Speaks(ctx, leader); err != nil {
+	if err := CheckActAs(ctx, leader); err != nil {
 		return err
 	}
 	if _, err := g.Reservation(ctx, id, 0); err != nil { // it may belong to another fleet
@@ -85,11 +85,11 @@ func (g *guard) Overrule(ctx context.Context, id, leader string, term uint64, re
 
 // ReleaseAll skips the reservations of agents that the caller may not act as.
 func (g *guard) ReleaseAll(ctx context.Context, f api.ReservationFilter, by, reason string) (api.Released, error) {
-	if err := fleetOf(ctx, &f.FleetID); err != nil {
+	if err := scopeFleet(ctx, &f.FleetID); err != nil {
 		return api.Released{}, err
 	}
 	if f.AgentID != "" {
-		if err := Speaks(ctx, f.AgentID); err != nil {
+		if err := CheckActAs(ctx, f.AgentID); err != nil {
 			return api.Released{}, err
 		}
 	}
@@ -97,21 +97,21 @@ func (g *guard) ReleaseAll(ctx context.Context, f api.ReservationFilter, by, rea
 }
 
 func (g *guard) ReservationRule(ctx context.Context, fleet string) (api.ReservationRule, error) {
-	if err := fleetOf(ctx, &fleet); err != nil {
+	if err := scopeFleet(ctx, &fleet); err != nil {
 		return api.ReservationRule{}, err
 	}
 	return g.Backend.ReservationRule(ctx, fleet)
 }
 
 func (g *guard) SetReservationRule(ctx context.Context, r api.ReservationRule) (api.ReservationRule, error) {
-	if err := fleetOf(ctx, &r.FleetID); err != nil {
+	if err := scopeFleet(ctx, &r.FleetID); err != nil {
 		return api.ReservationRule{}, err
 	}
 	return g.Backend.SetReservationRule(ctx, r)
 }
 
 func (g *guard) RemoveReservationRule(ctx context.Context, fleet, by string) error {
-	if err := fleetOf(ctx, &fleet); err != nil {
+	if err := scopeFleet(ctx, &fleet); err != nil {
 		return err
 	}
 	return g.Backend.RemoveReservationRule(ctx, fleet, by)

@@ -35,10 +35,10 @@ func handoffTable(b Backend) []Operation {
 		row("GET", "/v1/handoff", "list_handoffs", "List the handoffs of unfinished tasks or, with task_id, all stored handoffs of one task.", Look,
 			func(ctx context.Context, q handoffQuery) (api.HandoffList, error) {
 				return b.Handoffs(ctx, api.HandoffFilter(q))
-			}).bound(),
+			}).fleetScoped(),
 		row("GET", "/v1/handoff/{id}", "get_handoff", "Get a handoff, waiting up to ?wait= for the receiver to respond.", Look, func(ctx context.Context, in taskWait) (api.Handoff, error) {
 			return b.Handoff(ctx, in.ID, in.Wait)
-		}).bound(),
+		}).fleetScoped(),
 		row("POST", "/v1/handoff/{id}/accept", "accept_handoff", "Accept a handoff, or queue it for later.", Work, func(ctx context.Context, in ofTask[api.HandoffReply]) (api.HandoffTaken, error) {
 			return b.AcceptHandoff(ctx, in.ID, in.Body)
 		}),
@@ -51,13 +51,13 @@ func handoffTable(b Backend) []Operation {
 		row("GET", "/v1/agents/{id}/inbox", "inbox", "Get the inbox of an agent or person. To wait for a change, set ?wait= and pass the previous response's seen value as ?seen=.",
 			Look, func(ctx context.Context, in inboxWait) (api.Inbox, error) {
 				return b.Inbox(ctx, in.ID, in.Seen, in.Wait)
-			}).bound(),
+			}).fleetScoped(),
 	}
 }
 
-// answers calls ask if the caller may respond as the agent or person in r. An authenticated caller
+// asResponder calls ask if the caller may respond as the agent or person in r. An authenticated caller
 // cannot respond as another person.
-func answers[R any](ctx context.Context, r *api.HandoffReply, ask func() (R, error)) (R, error) {
+func asResponder[R any](ctx context.Context, r *api.HandoffReply, ask func() (R, error)) (R, error) {
 	var none R
 	c := api.CallerOf(ctx)
 	if r.Person != "" && c.Proven() && c.Name != r.Person {
@@ -66,23 +66,23 @@ func answers[R any](ctx context.Context, r *api.HandoffReply, ask func() (R, err
 	if r.AgentID == "" {
 		return ask()
 	}
-	return spoken(ctx, r.AgentID, ask)
+	return asAgent(ctx, r.AgentID, ask)
 }
 
 func (g *guard) Offer(ctx context.Context, o api.Offer) (api.Handoff, error) {
-	return spoken(ctx, o.AgentID, func() (api.Handoff, error) { return g.Backend.Offer(ctx, o) })
+	return asAgent(ctx, o.AgentID, func() (api.Handoff, error) { return g.Backend.Offer(ctx, o) })
 }
 
 func (g *guard) AcceptHandoff(ctx context.Context, id string, r api.HandoffReply) (api.HandoffTaken, error) {
-	return answers(ctx, &r, func() (api.HandoffTaken, error) { return g.Backend.AcceptHandoff(ctx, id, r) })
+	return asResponder(ctx, &r, func() (api.HandoffTaken, error) { return g.Backend.AcceptHandoff(ctx, id, r) })
 }
 
 func (g *guard) RefuseHandoff(ctx context.Context, id string, r api.HandoffReply) (api.Handoff, error) {
-	return answers(ctx, &r, func() (api.Handoff, error) { return g.Backend.RefuseHandoff(ctx, id, r) })
+	return asResponder(ctx, &r, func() (api.Handoff, error) { return g.Backend.RefuseHandoff(ctx, id, r) })
 }
 
 func (g *guard) WithdrawHandoff(ctx context.Context, id string, r api.HandoffReply) (api.Handoff, error) {
-	return answers(ctx, &r, func() (api.Handoff, error) { return g.Backend.WithdrawHandoff(ctx, id, r) })
+	return asResponder(ctx, &r, func() (api.Handoff, error) { return g.Backend.WithdrawHandoff(ctx, id, r) })
 }
 
 func (g *guard) Handoff(ctx context.Context, id string, wait time.Duration) (api.Handoff, error) {
@@ -99,7 +99,7 @@ func (g *guard) Handoff(ctx context.Context, id string, wait time.Duration) (api
 }
 
 func (g *guard) Handoffs(ctx context.Context, f api.HandoffFilter) (api.HandoffList, error) {
-	if err := fleetOf(ctx, &f.FleetID); err != nil {
+	if err := scopeFleet(ctx, &f.FleetID); err != nil {
 		return api.HandoffList{}, err
 	}
 	return g.Backend.Handoffs(ctx, f)
@@ -110,5 +110,5 @@ func (g *guard) Inbox(ctx context.Context, who, seen string, wait time.Duration)
 	if c := api.CallerOf(ctx); c.Proven() && c.Name == who {
 		return g.Backend.Inbox(ctx, who, seen, wait)
 	}
-	return spoken(ctx, who, func() (api.Inbox, error) { return g.Backend.Inbox(ctx, who, seen, wait) })
+	return asAgent(ctx, who, func() (api.Inbox, error) { return g.Backend.Inbox(ctx, who, seen, wait) })
 }

@@ -11,7 +11,7 @@ import (
 func identityTable(b Backend) []Operation {
 	change := func(do func(context.Context, string, api.IdentityChange) (api.Identity, error)) func(context.Context, ofTask[api.IdentityChange]) (api.Identity, error) {
 		return func(ctx context.Context, in ofTask[api.IdentityChange]) (api.Identity, error) {
-			return do(named(ctx, in.Body.By), in.ID, in.Body)
+			return do(withActor(ctx, in.Body.By), in.ID, in.Body)
 		}
 	}
 	return []Operation{
@@ -23,7 +23,7 @@ func identityTable(b Backend) []Operation {
 			return b.VerifySignature(ctx, in.Body)
 		}),
 		row("POST", "/v1/identity/{id}/rotate", "rotate_identity", "Rotate an agent's key. The old key stays valid for one day.", Work, func(ctx context.Context, in ofTask[api.KeyChange]) (api.Identity, error) {
-			return b.RotateIdentity(named(ctx, in.Body.By), in.ID, in.Body)
+			return b.RotateIdentity(withActor(ctx, in.Body.By), in.ID, in.Body)
 		}),
 		row("POST", "/v1/identity/{id}/revoke", "revoke_identity", "Permanently revoke an agent's identity and reassign its tasks.", Work, change(b.RevokeIdentity)),
 		row("POST", "/v1/identity/{id}/suspend", "suspend_identity", "Suspend an agent and reassign its tasks.", Operate, change(b.SuspendIdentity)),
@@ -31,9 +31,9 @@ func identityTable(b Backend) []Operation {
 	}
 }
 
-// named sets the caller's name to said, unless said is empty or the caller is authenticated.
-func named(ctx context.Context, said string) context.Context {
+// withActor sets the caller's name to said, unless said is empty or the caller is authenticated.
+func withActor(ctx context.Context, said string) context.Context {
 	c := api.CallerOf(ctx)
-	c.Name = by(ctx, said)
+	c.Name = actorName(ctx, said)
 	return api.WithCaller(ctx, c)
 }

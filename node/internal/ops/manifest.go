@@ -108,9 +108,9 @@ func (e *endpoint) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-// publishedBeat is the default heartbeat interval for Works With Agents manifests. An agent that
+// defaultHeartbeatSeconds is the default heartbeat interval for Works With Agents manifests. An agent that
 // misses three heartbeats is considered lost.
-const publishedBeat = 30 // seconds
+const defaultHeartbeatSeconds = 30 // seconds
 
 // manifestOf decodes a manifest in either format.
 func manifestOf(b []byte) (m api.Manifest, err error) {
@@ -147,7 +147,7 @@ func PublishedManifest(b []byte) (m api.Manifest, err error) {
 	m = api.Manifest{AgentID: p.AgentID, Name: p.Name, Version: p.Version, Description: p.Description, FleetID: p.FleetID, Endpoint: string(p.Endpoint),
 		Handoffs: p.Handoffs, MaxTasks: p.Status.MaxTasks, Heartbeat: p.Heartbeat, Metadata: json.RawMessage(b)}
 	if m.Heartbeat == 0 {
-		m.Heartbeat = publishedBeat
+		m.Heartbeat = defaultHeartbeatSeconds
 	}
 	tools := append(p.Tools, p.Resources.Tools...)
 	for _, c := range p.Capabilities {
@@ -173,7 +173,7 @@ func jsonOf(b []byte) ([]byte, error) {
 		b, err = d.JSON()
 	}
 	if err != nil {
-		return nil, problem.Manifest("YAML: " + err.Error())
+		return nil, problem.InvalidManifest("YAML: " + err.Error())
 	}
 	return b, nil
 }
@@ -187,8 +187,8 @@ func decoded(b []byte) []byte {
 	return b
 }
 
-// Taken decodes the JSON b into v, ignoring unknown fields. An empty b leaves v unchanged.
-func Taken(b []byte, v any) error {
+// DecodeLenient decodes the JSON b into v, ignoring unknown fields. An empty b leaves v unchanged.
+func DecodeLenient(b []byte, v any) error {
 	if len(bytes.TrimSpace(b)) == 0 {
 		return nil
 	}

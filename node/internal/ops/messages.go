@@ -35,25 +35,25 @@ func messageTable(b Backend) []Operation {
 		row("POST", "/v1/messages", "send_message", "Send a message to an agent or person. It stays in the inbox until it is marked as read or expires.", Submit,
 			func(ctx context.Context, in struct{ Body envelope }) (api.Sent, error) {
 				return b.SendMessage(ctx, in.Body.Envelope)
-			}).bound(),
+			}).fleetScoped(),
 		row("GET", "/v1/messages", "list_messages", "List a recipient's unread messages, oldest first, without marking them as read.", Look,
 			func(ctx context.Context, q messageQuery) (api.MessageList, error) {
 				return b.Messages(ctx, api.MessageFilter(q))
-			}).bound(),
+			}).fleetScoped(),
 		row("POST", "/v1/messages/read", "read_messages", "Mark a recipient's messages as read, which deletes them.", Submit,
 			func(ctx context.Context, in struct{ Body api.MessagesRead }) (none, error) {
 				return none{}, b.ReadMessages(ctx, in.Body)
-			}).bound(),
+			}).fleetScoped(),
 	}
 }
 
-// isOrSpeaks returns an error unless the caller is authenticated as who or may act as an agent with
+// checkSelfOrActAs returns an error unless the caller is authenticated as who or may act as an agent with
 // that ID.
-func isOrSpeaks(ctx context.Context, who string) error {
+func checkSelfOrActAs(ctx context.Context, who string) error {
 	if c := api.CallerOf(ctx); c.Proven() && c.Name == who {
 		return nil
 	}
-	return Speaks(ctx, who)
+	return CheckActAs(ctx, who)
 }
 
 func (g *guard) SendMessage(ctx context.Context, in api.Envelope) (api.Sent, error) {
@@ -61,7 +61,7 @@ func (g *guard) SendMessage(ctx context.Context, in api.Envelope) (api.Sent, err
 		return api.Sent{}, problem.AgentNotYours(c.Name, in.Sender.Person, []string{c.Name})
 	}
 	if in.Sender.AgentID != "" {
-		if err := isOrSpeaks(ctx, in.Sender.AgentID); err != nil {
+		if err := checkSelfOrActAs(ctx, in.Sender.AgentID); err != nil {
 			return api.Sent{}, err
 		}
 	}
@@ -69,14 +69,14 @@ func (g *guard) SendMessage(ctx context.Context, in api.Envelope) (api.Sent, err
 }
 
 func (g *guard) Messages(ctx context.Context, f api.MessageFilter) (api.MessageList, error) {
-	if err := isOrSpeaks(ctx, f.Recipient); err != nil {
+	if err := checkSelfOrActAs(ctx, f.Recipient); err != nil {
 		return api.MessageList{}, err
 	}
 	return g.Backend.Messages(ctx, f)
 }
 
 func (g *guard) ReadMessages(ctx context.Context, r api.MessagesRead) error {
-	if err := isOrSpeaks(ctx, r.Recipient); err != nil {
+	if err := checkSelfOrActAs(ctx, r.Recipient); err != nil {
 		return err
 	}
 	return g.Backend.ReadMessages(ctx, r)

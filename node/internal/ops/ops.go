@@ -47,8 +47,8 @@ type Operation struct {
 	Run func(ctx context.Context, r *Request) (any, error)
 }
 
-// Answer is a response with a status other than 200.
-type Answer struct {
+// StatusResponse is a response with a status other than 200.
+type StatusResponse struct {
 	Status int
 	Body   any
 }
@@ -75,7 +75,7 @@ func row[In, Out any](method, path, name, doc string, scope Scope, run func(cont
 		if err := p.read(r, reflect.ValueOf(&in).Elem()); err != nil {
 			return nil, err
 		}
-		if l, ok := any(&in).(lasting); ok && l.lasts() && r.Last != nil {
+		if l, ok := any(&in).(longRunning); ok && l.lasts() && r.Last != nil {
 			leave, err := r.Last()
 			if err != nil {
 				return nil, err
@@ -116,8 +116,8 @@ func (o Operation) Ending() Operation {
 	return o
 }
 
-// bound opens o to callers restricted to one fleet.
-func (o Operation) bound() Operation {
+// fleetScoped opens o to callers restricted to one fleet.
+func (o Operation) fleetScoped() Operation {
 	o.Bound = true
 	return o
 }

@@ -26,10 +26,10 @@ func registryTable(b Backend) []Operation {
 			}),
 		row("GET", "/v1/registry/{id}", "get_entry", "Get an agent's registry entry.", Look, func(ctx context.Context, in taskID) (api.Entry, error) { return b.Entry(ctx, in.ID) }),
 		row("PATCH", "/v1/registry/{id}/capabilities", "declare_capabilities", "Replace an agent's declared capabilities.", Work, func(ctx context.Context, in ofTask[api.CapabilityChange]) (api.Entry, error) {
-			return b.DeclareCapabilities(named(ctx, in.Body.By), in.ID, in.Body)
+			return b.DeclareCapabilities(withActor(ctx, in.Body.By), in.ID, in.Body)
 		}),
 		row("PUT", "/v1/registry/{id}/permit", "permit_capabilities", "Limit an agent to the given capabilities, regardless of those it declares.", Operate, func(ctx context.Context, in ofTask[api.CapabilityChange]) (api.Entry, error) {
-			return b.PermitCapabilities(named(ctx, in.Body.By), in.ID, in.Body, false)
+			return b.PermitCapabilities(withActor(ctx, in.Body.By), in.ID, in.Body, false)
 		}),
 		row("DELETE", "/v1/registry/{id}/permit", "remove_permit", "Remove the limit on an agent's capabilities.", Operate, func(ctx context.Context, in taskID) (api.Entry, error) {
 			return b.PermitCapabilities(ctx, in.ID, api.CapabilityChange{}, true)

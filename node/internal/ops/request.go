@@ -27,8 +27,8 @@ type Request struct {
 	Last func() (leave func(), err error)
 }
 
-// lasting is implemented by inputs of calls that may be long-running.
-type lasting interface{ lasts() bool }
+// longRunning is implemented by inputs of calls that may be long-running.
+type longRunning interface{ lasts() bool }
 
 // reader is implemented by bodies with custom decoding. shown returns the type to document in
 // OpenAPI.

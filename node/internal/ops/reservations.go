@@ -16,13 +16,13 @@ type ReservationsAnswer struct {
 	Reservations []api.Reservation `json:"reservations"`
 }
 
-// askedFor is a body with one reservation request or an array of them.
-type askedFor struct {
+// reservationRequests is a body with one reservation request or an array of them.
+type reservationRequests struct {
 	list []api.NewReservation
 	many bool
 }
 
-func (a *askedFor) readBody(b []byte) error {
+func (a *reservationRequests) readBody(b []byte) error {
 	if b = bytes.TrimSpace(b); len(b) > 0 && b[0] == '[' {
 		a.many = true
 		if e := text.Decode(b, &a.list); e != nil {
@@ -40,14 +40,14 @@ func (a *askedFor) readBody(b []byte) error {
 	return nil
 }
 
-func (*askedFor) shown() reflect.Type { return reflect.TypeFor[api.NewReservation]() }
+func (*reservationRequests) shown() reflect.Type { return reflect.TypeFor[api.NewReservation]() }
 
-type holdBody struct {
+type reserveInput struct {
 	Wait time.Duration `query:"wait"`
-	Body askedFor
+	Body reservationRequests
 }
 
-func (h *holdBody) lasts() bool { return h.Wait > 0 }
+func (h *reserveInput) lasts() bool { return h.Wait > 0 }
 
 type reservationQuery struct {
 	FleetID    string `query:"fleet_id"`
@@ -71,7 +71,7 @@ type reservationPage struct {
 	Cursor string `query:"cursor"`
 }
 
-type whyReleased struct {
+type releaseInput struct {
 	ID     string `path:"id"`
 	Leader string `query:"leader"`
 	Term   uint64 `query:"term"`
@@ -93,7 +93,7 @@ type cutoffQuery struct {
 
 func reservationTable(b Backend) []Operation {
 	hold := row("POST", "/v1/reservations", "reserve", "Reserve files in a repository, or a named resource, waiting up to ?wait= for the grant. Repeating the request renews the reservation. An array returns one result per request, in order.",
-		Work, func(ctx context.Context, in holdBody) (any, error) {
+		Work, func(ctx context.Context, in reserveInput) (any, error) {
 			out, err := b.Reserve(ctx, in.Body.list, in.Wait)
 			if err != nil {
 				return nil, err
@@ -105,7 +105,7 @@ func reservationTable(b Backend) []Operation {
 				return nil, out[0].Error
 			}
 			return out[0], nil
-		}).bound().many(Many)
+		}).fleetScoped().many(Many)
 	hold.Out = reflect.TypeFor[api.Reservation]()
 	return []Operation{
 		hold,
@@ -114,37 +114,37 @@ func reservationTable(b Backend) []Operation {
 				f := q.filter()
 				f.Limit, f.Cursor = q.Limit, q.Cursor
 				return b.Reservations(ctx, f)
-			}).bound(),
+			}).fleetScoped(),
 		row("GET", "/v1/reservations/{id}", "get_reservation", "Get a reservation, waiting up to ?wait= for it to be granted.", Look, func(ctx context.Context, in taskWait) (api.Reservation, error) {
 			return b.Reservation(ctx, in.ID, in.Wait)
-		}).bound().read(),
+		}).fleetScoped().read(),
 		row("POST", "/v1/reservations/{id}/renew", "renew_reservation", "Renew a held or queued reservation.", Work, func(ctx context.Context, in ofTask[api.ReservationRenewal]) (api.Reservation, error) {
 			return b.RenewReservation(ctx, in.ID, in.Body)
-		}).bound(),
-		row("DELETE", "/v1/reservations/{id}", "release", "Release a reservation. A fleet's current leader may release other agents' reservations.", Work, func(ctx context.Context, in whyReleased) (none, error) {
+		}).fleetScoped(),
+		row("DELETE", "/v1/reservations/{id}", "release", "Release a reservation. A fleet's current leader may release other agents' reservations.", Work, func(ctx context.Context, in releaseInput) (none, error) {
 			ctx = cutoff.WithEpoch(ctx, in.Epoch)
 			if in.Leader != "" {
 				return none{}, b.Overrule(ctx, in.ID, in.Leader, in.Term, in.Reason)
 			}
-			return none{}, b.Release(ctx, in.ID, by(ctx, ""), in.Reason)
-		}).bound().Ending(),
+			return none{}, b.Release(ctx, in.ID, actorName(ctx, ""), in.Reason)
+		}).fleetScoped().Ending(),
 		row("DELETE", "/v1/reservations", "release_all", "Release all reservations of an agent, task or session.", Work, func(ctx context.Context, q releaseQuery) (api.Released, error) {
-			return b.ReleaseAll(cutoff.WithEpoch(ctx, q.Epoch), q.filter(), by(ctx, ""), q.Reason)
-		}).bound().Ending(),
+			return b.ReleaseAll(cutoff.WithEpoch(ctx, q.Epoch), q.filter(), actorName(ctx, ""), q.Reason)
+		}).fleetScoped().Ending(),
 		row("GET", "/v1/cutoff", "get_cutoff", "Get a value for the Quorate-Cutoff header, which makes a delayed release, resignation or deregistration harmless.", Look,
-			func(ctx context.Context, q cutoffQuery) (api.Cutoff, error) { return b.Cutoff(ctx, api.CutoffScope(q)) }).bound(),
+			func(ctx context.Context, q cutoffQuery) (api.Cutoff, error) { return b.Cutoff(ctx, api.CutoffScope(q)) }).fleetScoped(),
 		row("GET", "/v1/fleets/{fleet}/reservations", "reservation_rule", "Get a fleet's reservation conflict rule.", Look, func(ctx context.Context, in fleetID) (api.ReservationRule, error) {
 			return b.ReservationRule(ctx, in.Fleet)
-		}).bound().read(),
+		}).fleetScoped().read(),
 		row("PUT", "/v1/fleets/{fleet}/reservations", "set_reservation_rule", "Set the conflict rule for a fleet's new reservations. Fleet * sets the default.", Operate,
 			func(ctx context.Context, in ofFleet[api.ReservationRule]) (api.ReservationRule, error) {
-				if err := fill(ctx, in.Fleet, &in.Body.FleetID, &in.Body.By); err != nil {
+				if err := fillFleetAndActor(ctx, in.Fleet, &in.Body.FleetID, &in.Body.By); err != nil {
 					return api.ReservationRule{}, err
 				}
 				return b.SetReservationRule(ctx, in.Body)
-			}).bound(),
+			}).fleetScoped(),
 		row("DELETE", "/v1/fleets/{fleet}/reservations", "remove_reservation_rule", "Reset a fleet's reservation conflict rule to the default.", Operate, func(ctx context.Context, in fleetID) (none, error) {
-			return none{}, b.RemoveReservationRule(ctx, in.Fleet, by(ctx, ""))
-		}).bound(),
+			return none{}, b.RemoveReservationRule(ctx, in.Fleet, actorName(ctx, ""))
+		}).fleetScoped(),
 	}
 }

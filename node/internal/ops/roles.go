@@ -9,9 +9,9 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Door authenticates and authorizes requests. The returned context is cancelled when the caller
+// Authenticator authenticates and authorizes requests. The returned context is cancelled when the caller
 // loses access. Call leave when the request finishes.
-type Door interface {
+type Authenticator interface {
 	Enter(r *http.Request, o *Operation) (ctx context.Context, leave func(), err error)
 }
 
@@ -43,12 +43,12 @@ func Roles() (names []string) {
 	return names
 }
 
-// May returns an error unless the caller's roles and fleet restriction allow o. Access is denied by
+// Authorize returns an error unless the caller's roles and fleet restriction allow o. Access is denied by
 // default.
-func May(c *api.Caller, o *Operation) error {
+func Authorize(c *api.Caller, o *Operation) error {
 	able := RolesOf(o)
 	if slices.ContainsFunc(able, func(r string) bool { return slices.Contains(c.Roles, r) }) {
-		return within(c, o)
+		return checkFleetScope(c, o)
 	}
 	return problem.RoleMissing(c.Name, o.Name, able)
 }
@@ -63,8 +63,8 @@ func RolesOf(o *Operation) (names []string) {
 	return names
 }
 
-// within rejects a cluster-wide operation from a caller restricted to one fleet.
-func within(c *api.Caller, o *Operation) error {
+// checkFleetScope rejects a cluster-wide operation from a caller restricted to one fleet.
+func checkFleetScope(c *api.Caller, o *Operation) error {
 	if c.Fleet == "" || o.Bound {
 		return nil
 	}

@@ -75,68 +75,68 @@ func (w *logWait) lasts() bool { return w.Wait > 0 }
 func taskTable(b Backend) []Operation {
 	return []Operation{
 		stream[struct{ Body api.TaskSpec }]("POST", "/v1/tasks", "submit", "Submit a task, an array of tasks, or NDJSON. A single task returns 201, or 200 with Idempotent-Replayed if its key was already used. A batch returns 200 with one verdict per task, in order.",
-			Submit, reflect.TypeFor[SubmitAnswer]()).bound().many(Lines),
+			Submit, reflect.TypeFor[SubmitAnswer]()).fleetScoped().many(Lines),
 		row("GET", "/v1/tasks", "list_tasks", "List tasks by shard and age. With last=N, list the N newest tasks, newest first.", Look, func(ctx context.Context, q taskQuery) (api.TaskPage, error) {
 			return b.Tasks(ctx, api.TaskFilter{States: q.State, FleetID: q.FleetID, Action: q.Action, Target: q.Target, AgentID: q.AgentID,
 				SessionID: q.SessionID, RollbackFailed: q.RollbackFailed, Limit: q.Limit, Cursor: q.Cursor, Last: q.Last})
-		}).bound().read(),
+		}).fleetScoped().read(),
 		row("GET", "/v1/tasks/{id}", "get_task", "Get a task, waiting up to ?wait= for it to finish.", Look, func(ctx context.Context, in taskWait) (api.Task, error) {
 			return b.Task(ctx, in.ID, in.Wait)
-		}).bound().read(),
+		}).fleetScoped().read(),
 		row("GET", "/v1/tasks/{id}/why", "why", "Explain a task's state and what it is waiting for.", Look, func(ctx context.Context, in taskID) (api.Why, error) {
 			return b.Why(ctx, in.ID)
-		}).bound(),
-		row("POST", "/v1/tasks/{id}/cancel", "cancel", "Cancel a task and notify its holder.", Submit, reasoned(b.Cancel)).bound(),
+		}).fleetScoped(),
+		row("POST", "/v1/tasks/{id}/cancel", "cancel", "Cancel a task and notify its holder.", Submit, reasonHandler(b.Cancel)).fleetScoped(),
 		row("POST", "/v1/tasks/{id}/cancel_tree", "cancel_tree", "Cancel a task and all its descendants (by parent_task_id). Repeat the request while the response has more set.",
-			Submit, reasoned(b.CancelTree)).bound(),
+			Submit, reasonHandler(b.CancelTree)).fleetScoped(),
 		row("POST", "/v1/sessions/{id}/cancel", "cancel_session", "Cancel a session's unfinished tasks without undoing completed ones. Repeat the request while the response has more set.",
 			Submit, func(ctx context.Context, in ofTask[api.SessionCancel]) (api.Cancelled, error) {
-				in.Body.By = by(ctx, in.Body.By)
+				in.Body.By = actorName(ctx, in.Body.By)
 				return b.CancelSession(ctx, in.ID, in.Body)
-			}).bound(),
-		row("POST", "/v1/tasks/{id}/erase", "erase", "Permanently erase a finished task's payloads. Their digests remain in the audit log.", Operate, reasoned(b.Erase)).bound(),
+			}).fleetScoped(),
+		row("POST", "/v1/tasks/{id}/erase", "erase", "Permanently erase a finished task's payloads. Their digests remain in the audit log.", Operate, reasonHandler(b.Erase)).fleetScoped(),
 		row("POST", "/v1/tasks/{id}/retry", "retry", "Retry a failed, cancelled or timed-out task.", Submit, func(ctx context.Context, in ofTask[reasonBody]) (api.Task, error) {
-			return b.Retry(ctx, in.ID, by(ctx, in.Body.By))
-		}).bound(),
-		row("POST", "/v1/tasks/{id}/start", "start", "Mark a held task as running.", Work, claimed(b.Start)),
-		row("POST", "/v1/tasks/{id}/renew", "renew", "Renew a lease.", Work, claimed(b.Renew)),
-		row("POST", "/v1/tasks/{id}/progress", "progress", "Report progress and renew the lease.", Work, claimed(b.Progress)),
-		row("POST", "/v1/tasks/{id}/complete", "complete", "Complete a held task.", Work, settled(b, "complete")),
-		row("POST", "/v1/tasks/{id}/fail", "fail", "Fail an attempt. The retry policy determines whether the task runs again. An exactly_once task with a verifier is verified first, unless not_done is set.", Work, settled(b, "fail")),
-		row("POST", "/v1/tasks/{id}/release", "release_task", "Return or defer a held task without using an attempt. An exactly_once task is verified first, unless not_done is set.", Work, settled(b, api.VerdictRelease)),
+			return b.Retry(ctx, in.ID, actorName(ctx, in.Body.By))
+		}).fleetScoped(),
+		row("POST", "/v1/tasks/{id}/start", "start", "Mark a held task as running.", Work, claimHandler(b.Start)),
+		row("POST", "/v1/tasks/{id}/renew", "renew", "Renew a lease.", Work, claimHandler(b.Renew)),
+		row("POST", "/v1/tasks/{id}/progress", "progress", "Report progress and renew the lease.", Work, claimHandler(b.Progress)),
+		row("POST", "/v1/tasks/{id}/complete", "complete", "Complete a held task.", Work, settleHandler(b, "complete")),
+		row("POST", "/v1/tasks/{id}/fail", "fail", "Fail an attempt. The retry policy determines whether the task runs again. An exactly_once task with a verifier is verified first, unless not_done is set.", Work, settleHandler(b, "fail")),
+		row("POST", "/v1/tasks/{id}/release", "release_task", "Return or defer a held task without using an attempt. An exactly_once task is verified first, unless not_done is set.", Work, settleHandler(b, api.VerdictRelease)),
 		row("GET", "/v1/tasks/{id}/logs", "task_log", "Get a task's log output. To follow it, set ?wait= and pass the previous response's next value as ?after=. The last 64 KiB per task are kept in memory for up to a day.",
 			Look, func(ctx context.Context, in logWait) (api.TaskLog, error) {
 				return b.Log(ctx, in.ID, in.After, in.Wait)
-			}).bound(),
+			}).fleetScoped(),
 		row("POST", "/v1/tasks/{id}/logs", "append_log", "Append to a held task's log output.", Work, func(ctx context.Context, in ofTask[api.LogPiece]) (api.LogKept, error) {
 			return b.AppendLog(ctx, in.ID, in.Body)
 		}),
 	}
 }
 
-// by returns the actor to record for a request: said, the name in the body, unless it is empty or
+// actorName returns the actor to record for a request: said, the name in the body, unless it is empty or
 // the caller is authenticated.
-func by(ctx context.Context, said string) string {
+func actorName(ctx context.Context, said string) string {
 	if c := api.CallerOf(ctx); said == "" || c.Proven() {
 		return c.Name
 	}
 	return said
 }
 
-// reasoned adapts a task operation that takes an actor and a reason.
-func reasoned[R any](do func(ctx context.Context, id, by, reason string) (R, error)) func(context.Context, ofTask[reasonBody]) (R, error) {
+// reasonHandler adapts a task operation that takes an actor and a reason.
+func reasonHandler[R any](do func(ctx context.Context, id, by, reason string) (R, error)) func(context.Context, ofTask[reasonBody]) (R, error) {
 	return func(ctx context.Context, in ofTask[reasonBody]) (R, error) {
-		return do(ctx, in.ID, by(ctx, in.Body.By), in.Body.Reason)
+		return do(ctx, in.ID, actorName(ctx, in.Body.By), in.Body.Reason)
 	}
 }
 
-// claimed adapts an operation that requires the task's lease.
-func claimed(do func(context.Context, string, api.Claim) (api.Renewal, error)) func(context.Context, ofTask[api.Claim]) (api.Renewal, error) {
+// claimHandler adapts an operation that requires the task's lease.
+func claimHandler(do func(context.Context, string, api.Claim) (api.Renewal, error)) func(context.Context, ofTask[api.Claim]) (api.Renewal, error) {
 	return func(ctx context.Context, in ofTask[api.Claim]) (api.Renewal, error) { return do(ctx, in.ID, in.Body) }
 }
 
-// settled returns a handler that settles one task with the given verdict.
-func settled(b Backend, verdict string) func(context.Context, ofTask[settleOne]) (api.SettleVerdict, error) {
+// settleHandler returns a handler that settles one task with the given verdict.
+func settleHandler(b Backend, verdict string) func(context.Context, ofTask[settleOne]) (api.SettleVerdict, error) {
 	return func(ctx context.Context, in ofTask[settleOne]) (api.SettleVerdict, error) {
 		as := verdict
 		if in.Body.InDoubt && (verdict == api.VerdictFail || in.Body.NotDone) { // Settle rejects in_doubt combined with not_done

@@ -27,7 +27,7 @@ func (n *Outlets) ClientFor(address string) (*http.Client, error) {
 	if err != nil {
 		return nil, problem.InvalidWebhook("the address is not a valid URL")
 	}
-	if _, private := n.hosts().lists(u.Hostname()); private {
+	if _, private := n.hosts().allows(u.Hostname()); private {
 		return n.private, nil
 	}
 	return n.public, nil
@@ -52,7 +52,7 @@ func (n *Outlets) AddAgent(ctx context.Context, id, token string, about any) err
 
 // DropAgent deletes a remote agent. It does nothing if id is not a remote agent.
 func (n *Outlets) DropAgent(ctx context.Context, id string) error {
-	for _, x := range n.all.Load().tells {
+	for _, x := range n.all.Load().outlets {
 		if x.Name == classAgent+id {
 			return n.remove(ctx, x)
 		}
@@ -69,7 +69,7 @@ type AgentAccess struct {
 
 // Agent returns the AgentAccess for id, or nil if id is not a remote agent.
 func (n *Outlets) Agent(id string) (*AgentAccess, error) {
-	all := n.all.Load().tells
+	all := n.all.Load().outlets
 	i := slices.IndexFunc(all, func(x *ledger.Outlet) bool { return x.Name == classAgent+id })
 	if i < 0 {
 		return nil, nil
@@ -95,9 +95,9 @@ func (n *Outlets) access(x *ledger.Outlet) (*AgentAccess, error) {
 	return &AgentAccess{About: x.About, Client: client, Token: token}, nil
 }
 
-func (n *Outlets) speakFor(ctx context.Context, x *ledger.Outlet) {
+func (n *Outlets) runRemoteAgent(ctx context.Context, x *ledger.Outlet) {
 	id := strings.TrimPrefix(x.Name, classAgent)
-	for pause := lookEvery; ctx.Err() == nil; pause = min(2*pause, longestPause) {
+	for pause := pollInterval; ctx.Err() == nil; pause = min(2*pause, longestPause) {
 		a, err := n.access(x)
 		if err == nil {
 			err = n.Work(ctx, id, a.About, a.Client, a.Token)

@@ -22,7 +22,7 @@ type webhook struct {
 	Action  string   `json:"action,omitempty"`
 	Target  string   `json:"target,omitempty"`
 	AgentID string   `json:"agent_id,omitempty"`
-	Listed  bool     `json:"listed,omitempty"` // configured by an administrator; see letter.listed
+	Listed  bool     `json:"listed,omitempty"` // configured by an administrator; see notification.listed
 }
 
 func (h *webhook) wants(fleet string, r *api.Record) bool {
@@ -32,23 +32,23 @@ func (h *webhook) wants(fleet string, r *api.Record) bool {
 }
 
 const (
-	batchEvents  = 64      // maximum events in flight
-	batchRecords = 1 << 14 // maximum records scanned per batch
-	noteEvery    = time.Minute
-	unreadTries  = 6 // failed reads (about a minute) before records are skipped
+	batchEvents    = 64      // maximum events in flight
+	batchRecords   = 1 << 14 // maximum records scanned per batch
+	cursorInterval = time.Minute
+	unreadTries    = 6 // failed reads (about a minute) before records are skipped
 )
 
 // batch holds the next events to deliver and the cursor after them.
 type batch struct {
 	events []api.Record
-	to     audit.Place
+	to     audit.Position
 	lost   uint64
 	seen   int
 }
 
-func (n *Outlets) next(ctx context.Context, h *webhook, fleet string, shard uint32, from audit.Place) (b batch, err error) {
+func (n *Outlets) next(ctx context.Context, h *webhook, fleet string, shard uint32, from audit.Position) (b batch, err error) {
 	b.to = from
-	b.lost, err = n.audit.After(ctx, shard, from, func(r *api.Record, next audit.Place) bool {
+	b.lost, err = n.audit.After(ctx, shard, from, func(r *api.Record, next audit.Position) bool {
 		if b.to, b.seen = next, b.seen+1; h.wants(fleet, r) {
 			b.events = append(b.events, *r)
 		}
@@ -57,21 +57,21 @@ func (n *Outlets) next(ctx context.Context, h *webhook, fleet string, shard uint
 	return b, err
 }
 
-// tellEvents delivers a shard's matching audit records to a webhook.
-func (n *Outlets) tellEvents(ctx context.Context, x *ledger.Outlet, shard uint32) {
+// runWebhook delivers a shard's matching audit records to a webhook.
+func (n *Outlets) runWebhook(ctx context.Context, x *ledger.Outlet, shard uint32) {
 	h := new(webhook)
 	if json.Unmarshal(x.About, h) != nil {
 		return // written by a newer release
 	}
-	s, ok := n.sentOf(x.Name, shard)
+	s, ok := n.cursorOf(x.Name, shard)
 	noted, unread := time.Now(), uint64(0)
 	for ok && ctx.Err() == nil {
 		wake := n.Applied.Next()
-		b, err := n.next(ctx, h, x.Fleet, shard, audit.Place{Seq: s.Seq, Offset: s.Offset, Hash: s.Hash})
+		b, err := n.next(ctx, h, x.Fleet, shard, audit.Position{Seq: s.Seq, Offset: s.Offset, Hash: s.Hash})
 		if err != nil {
 			if unread++; ctx.Err() == nil {
 				n.Cfg.Logger.Warn("webhook delivery is stalled: cannot read audit records", "layer", "L2", "webhook", x.Name, "shard", shard, "error", err)
-				sleep(ctx, pauseAfter(unread))
+				sleep(ctx, backoffAfter(unread))
 			}
 			if unread == unreadTries { // the journal may have been replaced by a restore; skip to its end
 				end := n.audit.End(shard)
@@ -84,12 +84,12 @@ func (n *Outlets) tellEvents(ctx context.Context, x *ledger.Outlet, shard uint32
 			return
 		}
 		s.Seq, s.Offset, s.Hash, s.Lost = b.to.Seq, b.to.Offset, b.to.Hash, s.Lost+b.lost
-		if len(b.events) > 0 || b.seen > 0 && time.Since(noted) > noteEvery {
+		if len(b.events) > 0 || b.seen > 0 && time.Since(noted) > cursorInterval {
 			s.Tries, s.Millis, s.Why = 0, 0, ""
-			ok, noted = n.note(ctx, x.Name, s), time.Now()
+			ok, noted = n.saveCursor(ctx, x.Name, s), time.Now()
 		}
 		if b.seen == 0 {
-			look := time.NewTimer(lookEvery) // some records, such as rejections, do not signal Applied
+			look := time.NewTimer(pollInterval) // some records, such as rejections, do not signal Applied
 			select {
 			case <-wake:
 			case <-look.C:
@@ -116,7 +116,7 @@ func (n *Outlets) deliver(ctx context.Context, x *ledger.Outlet, h *webhook, eve
 	for _, id := range order {
 		wg.Go(func() {
 			for i := range of[id] {
-				n.insist(ctx, x, h, &of[id][i], s, &mu)
+				n.deliverEvent(ctx, x, h, &of[id][i], s, &mu)
 			}
 		})
 	}
@@ -124,9 +124,9 @@ func (n *Outlets) deliver(ctx context.Context, x *ledger.Outlet, h *webhook, eve
 	return ctx.Err() == nil
 }
 
-// insist retries one event until it is accepted or dropped. It persists the failure state in s, so
+// deliverEvent retries one event until it is accepted or dropped. It persists the failure state in s, so
 // that the next leader can continue from it.
-func (n *Outlets) insist(ctx context.Context, x *ledger.Outlet, h *webhook, r *api.Record, s *ledger.Sent, mu *sync.Mutex) {
+func (n *Outlets) deliverEvent(ctx context.Context, x *ledger.Outlet, h *webhook, r *api.Record, s *ledger.Sent, mu *sync.Mutex) {
 	own := ledger.Sent{}
 	if mu.Lock(); s.Tries > 0 { // the destination already failed, for the previous leader or another event
 		own.Tries, own.Millis = 1, s.Millis
@@ -143,18 +143,18 @@ func (n *Outlets) insist(ctx context.Context, x *ledger.Outlet, h *webhook, r *a
 			s.Tries, s.Millis, s.Why = own.Tries, own.Millis, own.Why
 			told := *s
 			mu.Unlock()
-			n.note(ctx, x.Name, told)
+			n.saveCursor(ctx, x.Name, told)
 		} else {
 			mu.Unlock()
 		}
-		if over(r.Time.UnixMilli(), n.LedgerMillis(), own.Tries, err) {
+		if shouldGiveUp(r.Time.UnixMilli(), n.LedgerMillis(), own.Tries, err) {
 			mu.Lock()
 			s.Lost++
 			mu.Unlock()
 			n.Cfg.Logger.Warn("dropping webhook event after failed deliveries", "layer", "L2", "webhook", x.Name, "shard", r.Shard, "seq", r.Seq, "error", err)
 			return
 		}
-		sleep(ctx, pauseAfter(own.Tries))
+		sleep(ctx, backoffAfter(own.Tries))
 	}
 }
 
@@ -172,5 +172,5 @@ func (n *Outlets) sendEvent(ctx context.Context, x *ledger.Outlet, h *webhook, r
 	if err != nil {
 		return errors.New("cannot encode the event")
 	}
-	return n.post(ctx, &letter{url: h.URL, id: id, secret: secret, body: b, listed: h.Listed})
+	return n.post(ctx, &notification{url: h.URL, id: id, secret: secret, body: b, listed: h.Listed})
 }

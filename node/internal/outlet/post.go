@@ -24,10 +24,10 @@ import (
 )
 
 const (
-	postTimeout = 15 * time.Second
-	maxAnswer   = 4 << 10 // response bytes read and discarded
-	keepIdle    = 30 * time.Second
-	perHost     = 32 // connections
+	postTimeout      = 15 * time.Second
+	maxResponseBytes = 4 << 10 // response bytes read and discarded
+	keepIdle         = 30 * time.Second
+	perHost          = 32 // connections
 )
 
 // secretPrefix marks a base64-encoded secret, as defined by Standard Webhooks.
@@ -50,9 +50,9 @@ func sign(secret, id string, at int64, body []byte) string {
 // hosts is the allowlist of destination hosts.
 type hosts map[string]bool
 
-// lists reports whether host is on the allowlist, and whether it may have a private address. Only
+// allows reports whether host is on the allowlist, and whether it may have a private address. Only
 // an exact match permits private addresses.
-func (h hosts) lists(host string) (may, private bool) {
+func (h hosts) allows(host string) (may, private bool) {
 	host = strings.ToLower(strings.TrimSuffix(host, "."))
 	if h[host] {
 		return true, true
@@ -94,9 +94,9 @@ func public(ip netip.Addr) bool {
 // errPrivate is returned when a host resolves to a private address that it may not use.
 var errPrivate = errors.New("the host has a private address and is not on the allowlist by its exact name; run quorate webhook allow HOST")
 
-// checked is a dialer Control function that rejects non-public addresses. It runs after DNS
+// rejectPrivate is a dialer Control function that rejects non-public addresses. It runs after DNS
 // resolution.
-func checked(_, address string, _ syscall.RawConn) error {
+func rejectPrivate(_, address string, _ syscall.RawConn) error {
 	a, err := netip.ParseAddrPort(address)
 	if err != nil || !public(a.Addr()) {
 		return errPrivate
@@ -107,7 +107,7 @@ func checked(_, address string, _ syscall.RawConn) error {
 // newClient returns a client that follows no redirects and uses no proxy. Private destinations get
 // a separate client because connections are pooled.
 func newClient(private bool, dial testhook.Dial) *http.Client {
-	d := &net.Dialer{Timeout: 5 * time.Second, Control: checked}
+	d := &net.Dialer{Timeout: 5 * time.Second, Control: rejectPrivate}
 	if private {
 		d.Control = nil
 	}
@@ -116,8 +116,8 @@ func newClient(private bool, dial testhook.Dial) *http.Client {
 			TLSHandshakeTimeout: 5 * time.Second, MaxResponseHeaderBytes: 32 << 10, ForceAttemptHTTP2: true}}
 }
 
-// letter is one outgoing HTTP notification.
-type letter struct {
+// notification is one outgoing HTTP notification.
+type notification struct {
 	url    string
 	id     string
 	secret string // signing secret; empty means unsigned
@@ -138,12 +138,12 @@ func (e statusError) refuses() bool {
 }
 
 // post makes one delivery attempt.
-func (n *Outlets) post(ctx context.Context, l *letter) error {
+func (n *Outlets) post(ctx context.Context, l *notification) error {
 	u, err := url.Parse(l.url)
 	if err != nil {
 		return errors.New("the address is not a valid URL")
 	}
-	may, private := n.hosts().lists(u.Hostname())
+	may, private := n.hosts().allows(u.Hostname())
 	if !may && !l.listed {
 		return errors.New("the host is not on the allowlist; run quorate webhook allow " + u.Hostname())
 	}
@@ -174,7 +174,7 @@ func (n *Outlets) post(ctx context.Context, l *letter) error {
 		return err
 	}
 	defer a.Body.Close()
-	_, _ = io.CopyN(io.Discard, a.Body, maxAnswer) // drain so that the connection can be reused
+	_, _ = io.CopyN(io.Discard, a.Body, maxResponseBytes) // drain so that the connection can be reused
 	if a.StatusCode < 200 || a.StatusCode > 299 {
 		return statusError(a.StatusCode)
 	}
@@ -188,7 +188,7 @@ func (n *Outlets) checkURL(field, text string, listed bool) error {
 		return problem.InvalidWebhook("%s must be an https:// URL of at most %d bytes, without a user name, password or fragment", field, maxURLBytes)
 	}
 	host := u.Hostname()
-	may, private := n.hosts().lists(host)
+	may, private := n.hosts().allows(host)
 	ip, bad := netip.ParseAddr(host)
 	switch {
 	case !private && (bad == nil && !public(ip) || host == "localhost" || strings.HasSuffix(host, ".localhost")),
@@ -208,13 +208,13 @@ const (
 	refusedTries = 5
 )
 
-// pauseAfter returns the backoff after the given number of failed tries.
-func pauseAfter(tries uint64) time.Duration {
+// backoffAfter returns the backoff after the given number of failed tries.
+func backoffAfter(tries uint64) time.Duration {
 	return min(firstPause<<min(tries-1, 10), longestPause)
 }
 
-// over reports whether to give up on a delivery that started at since and has just failed with err.
-func over(since, now int64, tries uint64, err error) bool {
+// shouldGiveUp reports whether to give up on a delivery that started at since and has just failed with err.
+func shouldGiveUp(since, now int64, tries uint64, err error) bool {
 	status := statusError(0)
 	return now-since >= giveUpAfter.Milliseconds() || errors.Is(err, contain.ErrPanic) || errors.As(err, &status) && status.refuses() && tries >= refusedTries
 }

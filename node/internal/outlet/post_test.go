@@ -29,7 +29,7 @@ func TestListedHosts(t *testing.T) {
 		"ci.example.org": {true, true}, "CI.example.org.": {true, true}, "127.0.0.1": {true, true}, "a.example.com": {true, false}, "a.b.example.com": {true, false},
 		"example.com": {}, "example.org": {}, "a.ci.example.org": {}, "xexample.com": {}, "": {}, "127.0.0.2": {},
 	} {
-		if may, private := h.lists(host); [2]bool{may, private} != want {
+		if may, private := h.allows(host); [2]bool{may, private} != want {
 			t.Errorf("%s: %t %t", host, may, private)
 		}
 	}
@@ -38,7 +38,7 @@ func TestListedHosts(t *testing.T) {
 // This test only parses addresses and sends nothing.
 func TestAddresses(t *testing.T) {
 	n := &Outlets{}
-	n.all.Store(&known{hosts: hosts{"in.example.org": true, "*.example.com": true}})
+	n.all.Store(&snapshot{hosts: hosts{"in.example.org": true, "*.example.com": true}})
 	for url, want := range map[string]string{
 		"https://ci.example.org/hook": "", "https://in.example.org": "", "http://in.example.org:8080": "", "https://a.example.com": "",
 		"file:///etc/passwd": "invalid_webhook", "https://": "invalid_webhook", "https://a:b@ci.example.org": "invalid_webhook", "https://ci.example.org/#x": "invalid_webhook",

@@ -41,7 +41,7 @@ func (n *Outlets) SetPush(ctx context.Context, p api.Push) (api.Push, error) {
 		p.ID = "default"
 	}
 	switch {
-	case len(p.ID) > maxNameBytes || strings.Trim(p.ID, nameLetters) != "":
+	case len(p.ID) > maxNameBytes || strings.Trim(p.ID, nameChars) != "":
 		return p, problem.InvalidWebhook("id %.80q must be 1 to %d letters, digits, dots, hyphens or underscores", p.ID, maxNameBytes)
 	case len(p.Token)+len(p.Credentials) > maxPushSecret || len(p.Scheme) > maxNameBytes || strings.ContainsFunc(p.Token+p.Credentials+p.Scheme, func(c rune) bool { return c < ' ' || c > '~' }):
 		return p, problem.InvalidWebhook("token and authentication must be printable ASCII, at most %d bytes in total", maxPushSecret)
@@ -74,7 +74,7 @@ func (n *Outlets) SetPush(ctx context.Context, p api.Push) (api.Push, error) {
 
 // Pushes returns a task's push subscriptions.
 func (n *Outlets) Pushes(ctx context.Context, task string) ([]api.Push, error) {
-	if err := n.CaughtUp(ctx, spec.ControlShard); err != nil {
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return nil, problem.From(err)
 	}
 	list := []api.Push{}
@@ -117,14 +117,14 @@ func (n *Outlets) RemovePush(ctx context.Context, task, id string) error {
 	return err
 }
 
-// tellPlatform delivers a task's current status and every change until the task finishes.
-func (n *Outlets) tellPlatform(ctx context.Context, x *ledger.Outlet, shard uint32) {
+// runPush delivers a task's current status and every change until the task finishes.
+func (n *Outlets) runPush(ctx context.Context, x *ledger.Outlet, shard uint32) {
 	p, secret, err := n.pushOf(x)
-	s, ok := n.sentOf(x.Name, shard)
+	s, ok := n.cursorOf(x.Name, shard)
 	if !ok {
 		return
 	}
-	l := &letter{url: p.URL, secret: secret.Token, header: http.Header{}}
+	l := &notification{url: p.URL, secret: secret.Token, header: http.Header{}}
 	if secret.Token != "" {
 		l.header.Set("X-A2A-Notification-Token", secret.Token)
 	}
@@ -152,11 +152,11 @@ func (n *Outlets) tellPlatform(ctx context.Context, x *ledger.Outlet, shard uint
 				continue
 			}
 			l.body = body
-			if !n.tellOnce(ctx, x.Name, l, &s) {
+			if !n.deliverPush(ctx, x.Name, l, &s) {
 				return
 			}
 			s.Seq, s.Mark, s.Tries, s.Millis, s.Why = s.Seq+1, mark, 0, 0, ""
-			if !ended && !n.note(ctx, x.Name, s) {
+			if !ended && !n.saveCursor(ctx, x.Name, s) {
 				return
 			}
 		}
@@ -167,22 +167,22 @@ func (n *Outlets) tellPlatform(ctx context.Context, x *ledger.Outlet, shard uint
 	}
 }
 
-// tellOnce retries one notification until it is accepted or dropped. It returns false if ctx is
+// deliverPush retries one notification until it is accepted or dropped. It returns false if ctx is
 // done or the subscription was deleted.
-func (n *Outlets) tellOnce(ctx context.Context, name string, l *letter, s *ledger.Sent) bool {
+func (n *Outlets) deliverPush(ctx context.Context, name string, l *notification, s *ledger.Sent) bool {
 	for ctx.Err() == nil {
 		err := contain.Call(n.Cfg.Logger, "push notification", func() error { return n.post(ctx, l) })
 		if err == nil {
 			return true
 		}
-		if n.failed(s, err); over(s.Millis, n.LedgerMillis(), s.Tries, err) {
+		if n.failed(s, err); shouldGiveUp(s.Millis, n.LedgerMillis(), s.Tries, err) {
 			s.Lost++
 			return true
 		}
-		if !n.note(ctx, name, *s) {
+		if !n.saveCursor(ctx, name, *s) {
 			return false
 		}
-		sleep(ctx, pauseAfter(s.Tries))
+		sleep(ctx, backoffAfter(s.Tries))
 	}
 	return false
 }

@@ -34,7 +34,7 @@ type Outlets struct {
 	tasks *tasks.Tasks
 	ring  *keyring.Ring // nil if the cluster has no key
 
-	all     atomic.Pointer[known]
+	all     atomic.Pointer[snapshot]
 	changed chan struct{} // capacity 1
 	public  *http.Client
 	private *http.Client
@@ -46,14 +46,14 @@ type Outlets struct {
 	Work func(ctx context.Context, id string, about []byte, client *http.Client, secret string) error
 }
 
-// known is an immutable snapshot of the outlets in the local replica.
-type known struct {
-	tells []*ledger.Outlet // webhooks, push subscriptions and remote agents
-	hosts hosts
+// snapshot is an immutable snapshot of the outlets in the local replica.
+type snapshot struct {
+	outlets []*ledger.Outlet // webhooks, push subscriptions and remote agents
+	hosts   hosts
 }
 
 const (
-	lookEvery    = time.Second
+	pollInterval = time.Second
 	resealEvery  = 500 * time.Millisecond
 	maxURLBytes  = 2 << 10
 	placeTimeout = 5 * time.Second
@@ -62,7 +62,7 @@ const (
 // New returns the outlet service of r's node. It reads events from a and task status from t.
 func New(r *route.Router, a *audit.Audit, t *tasks.Tasks, ring *keyring.Ring) *Outlets {
 	n := &Outlets{Router: r, audit: a, tasks: t, ring: ring, changed: make(chan struct{}, 1), public: newClient(false, r.Cfg.Dial), private: newClient(true, r.Cfg.Dial)}
-	n.all.Store(&known{})
+	n.all.Store(&snapshot{})
 	route.Handle(r, route.MethodPlace, n.placeHere)
 	return n
 }
@@ -72,13 +72,13 @@ func (n *Outlets) hosts() hosts { return n.all.Load().hosts }
 // Changed reloads the outlets from the local control shard replica. The state machine calls it
 // after each change.
 func (n *Outlets) Changed() {
-	k := &known{hosts: hosts{}}
+	k := &snapshot{hosts: hosts{}}
 	n.Control.View(func(c *ledger.Control) {
 		for _, x := range c.Outlets() {
 			if host, ok := strings.CutPrefix(x.Name, classHost); ok {
 				k.hosts[host] = true
 			} else {
-				k.tells = append(k.tells, x)
+				k.outlets = append(k.outlets, x)
 			}
 		}
 	})
@@ -91,7 +91,7 @@ func (n *Outlets) Changed() {
 
 // Run starts delivery for the shards that this node leads.
 func (n *Outlets) Run() {
-	n.Loop(n.tellLoop)
+	n.Loop(n.superviseWorkers)
 	if n.ring != nil {
 		n.Loop(func() { n.Every(resealEvery, n.reseal) })
 	}
@@ -114,16 +114,16 @@ func same(a, b *ledger.Outlet) bool {
 	return a == b || a.Fleet == b.Fleet && a.Key == b.Key && bytes.Equal(a.About, b.About) && bytes.Equal(a.Sealed, b.Sealed)
 }
 
-// tellLoop runs one worker for each pair of outlet and shard led by this node.
-func (n *Outlets) tellLoop() {
+// superviseWorkers runs one worker for each pair of outlet and shard led by this node.
+func (n *Outlets) superviseWorkers() {
 	workers := map[job]*worker{}
 	owner, stopAll := context.WithCancel(n.Ctx)
 	defer stopAll() // a restart after a panic must not double the workers
-	t := n.Ticker(lookEvery)
+	t := n.Ticker(pollInterval)
 	defer t.Stop()
 	for {
 		look := t.C // poll for leadership changes
-		if len(n.all.Load().tells)+len(workers) == 0 {
+		if len(n.all.Load().outlets)+len(workers) == 0 {
 			look = nil // avoid waking an idle node
 		}
 		select {
@@ -132,7 +132,7 @@ func (n *Outlets) tellLoop() {
 		case <-n.changed:
 		case <-look:
 		}
-		all := n.all.Load().tells
+		all := n.all.Load().outlets
 		wanted := map[job]*ledger.Outlet{}
 		for _, x := range all {
 			for _, shard := range n.shardsOf(x) {
@@ -154,7 +154,7 @@ func (n *Outlets) tellLoop() {
 				workers[j] = w
 				n.Background(func() {
 					defer w.done.Store(true)
-					n.tell(ctx, x, j.shard)
+					n.runWorker(ctx, x, j.shard)
 				})
 			}
 		}
@@ -176,23 +176,23 @@ func (n *Outlets) shardsOf(x *ledger.Outlet) []uint32 {
 	return n.Store.Shards()
 }
 
-// tell runs the worker for one outlet and shard until ctx is done or the work is finished.
-func (n *Outlets) tell(ctx context.Context, x *ledger.Outlet, shard uint32) {
-	if err := n.CaughtUp(ctx, spec.ControlShard); err != nil { // to see the previous leader's cursor
+// runWorker runs the worker for one outlet and shard until ctx is done or the work is finished.
+func (n *Outlets) runWorker(ctx context.Context, x *ledger.Outlet, shard uint32) {
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil { // to see the previous leader's cursor
 		return
 	}
 	switch class, _, _ := strings.Cut(x.Name, "/"); class + "/" {
 	case classPush:
-		n.tellPlatform(ctx, x, shard)
+		n.runPush(ctx, x, shard)
 	case classAgent:
-		n.speakFor(ctx, x)
+		n.runRemoteAgent(ctx, x)
 	case classWebhook:
-		n.tellEvents(ctx, x, shard)
+		n.runWebhook(ctx, x, shard)
 	}
 }
 
-// sentOf returns an outlet's delivery cursor for a shard.
-func (n *Outlets) sentOf(name string, shard uint32) (s ledger.Sent, known bool) {
+// cursorOf returns an outlet's delivery cursor for a shard.
+func (n *Outlets) cursorOf(name string, shard uint32) (s ledger.Sent, known bool) {
 	s.Shard = shard
 	n.Control.View(func(c *ledger.Control) {
 		x, ok := c.Outlet(name)
@@ -208,10 +208,10 @@ func (n *Outlets) sentOf(name string, shard uint32) (s ledger.Sent, known bool) 
 	return s, known
 }
 
-// note saves an outlet's delivery cursor in the control shard. It returns false if the outlet was
+// saveCursor saves an outlet's delivery cursor in the control shard. It returns false if the outlet was
 // deleted or ctx is done.
-func (n *Outlets) note(ctx context.Context, name string, s ledger.Sent) bool {
-	for pause := lookEvery; ctx.Err() == nil; pause = min(2*pause, time.Minute) {
+func (n *Outlets) saveCursor(ctx context.Context, name string, s ledger.Sent) bool {
+	for pause := pollInterval; ctx.Err() == nil; pause = min(2*pause, time.Minute) {
 		a := n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.OutletSent{Name: name, Sent: s}})[0]
 		if a.Err == nil {
 			return a.Outcome.Code == ledger.OK
@@ -239,19 +239,19 @@ func (n *Outlets) failed(s *ledger.Sent, err error) {
 }
 
 func short(err error) string {
-	s := spec.Words(err.Error())
+	s := spec.SanitizeText(err.Error())
 	return s[:min(len(s), maxWhy)]
 }
 
 const maxWhy = 200 // bytes
 
 // placeHere returns the end of a shard's audit log. It must run on the shard's leader.
-func (n *Outlets) placeHere(ctx context.Context, q route.ShardQuestion) (audit.Place, error) {
+func (n *Outlets) placeHere(ctx context.Context, q route.ShardRequest) (audit.Position, error) {
 	if leader, _ := n.Leaders.Of(q.Shard); leader != n.ID.RaftID {
-		return audit.Place{}, problem.ErrNotLeader
+		return audit.Position{}, problem.ErrNotLeader
 	}
 	if err := n.Barrier(ctx, q.Shard); err != nil {
-		return audit.Place{}, err
+		return audit.Position{}, err
 	}
 	return n.audit.End(q.Shard), nil
 }
@@ -261,7 +261,7 @@ func (n *Outlets) places(ctx context.Context) (list []ledger.Sent, err error) {
 	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
 	defer cancel()
 	for shard := range n.Shards {
-		p, err := route.AskLeader(ctx, n.Router, shard, route.MethodPlace, route.ShardQuestion{Shard: shard}, n.placeHere)
+		p, err := route.QueryLeader(ctx, n.Router, shard, route.MethodPlace, route.ShardRequest{Shard: shard}, n.placeHere)
 		if err != nil {
 			return nil, problem.From(err)
 		}
@@ -279,7 +279,7 @@ func (n *Outlets) change(ctx context.Context, name string, c ledger.Command) err
 	case a.Outcome.Code == ledger.OK:
 		return nil
 	}
-	return problem.RefusedOutlet(name, a.Outcome)
+	return problem.RefusedWebhook(name, a.Outcome)
 }
 
 // remove deletes an outlet that the caller has just looked up. NotFound counts as success, because
@@ -292,5 +292,5 @@ func (n *Outlets) remove(ctx context.Context, x *ledger.Outlet) error {
 	case a.Outcome.Code == ledger.OK, a.Outcome.Code == ledger.NotFound:
 		return nil
 	}
-	return problem.RefusedOutlet(x.Name, a.Outcome)
+	return problem.RefusedWebhook(x.Name, a.Outcome)
 }

@@ -31,7 +31,7 @@ func (n *Outlets) open(x *ledger.Outlet) (string, error) {
 			}
 		}
 	}
-	return "", problem.SecretSealed(x.Name)
+	return "", problem.SecretUndecryptable(x.Name)
 }
 
 // reseal encrypts plaintext secrets, and those under an old key, with the current signing key. It
@@ -42,7 +42,7 @@ func (n *Outlets) reseal() {
 	}
 	r := n.ring.Now()
 	first := r.Keys[0].Authority()
-	for _, x := range n.all.Load().tells {
+	for _, x := range n.all.Load().outlets {
 		if len(x.Sealed) == 0 || x.Key == first {
 			continue
 		}

@@ -25,12 +25,12 @@ const (
 	maxFilter      = 64
 )
 
-// nameLetters are the characters allowed in a name, which appears in URL paths.
-const nameLetters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_."
+// nameChars are the characters allowed in a name, which appears in URL paths.
+const nameChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_."
 
 func (n *Outlets) check(in *api.NewWebhook, fleet string) error {
 	switch {
-	case in.Name == "" || len(in.Name) > maxNameBytes || strings.Trim(in.Name, nameLetters) != "" || strings.Trim(in.Name, ".") == "":
+	case in.Name == "" || len(in.Name) > maxNameBytes || strings.Trim(in.Name, nameChars) != "" || strings.Trim(in.Name, ".") == "":
 		return problem.InvalidWebhook("name %.80q must be 1 to %d letters, digits, dots, hyphens or underscores", in.Name, maxNameBytes)
 	case max(len(in.Events), len(in.States)) > maxFilter:
 		return problem.InvalidWebhook("events and states are limited to %d entries each", maxFilter)
@@ -76,7 +76,7 @@ func (n *Outlets) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhoo
 	if err := n.Upgraded(ctx, "webhooks"); err != nil {
 		return none, err
 	}
-	if err := n.CaughtUp(ctx, spec.ControlShard); err != nil {
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return none, problem.From(err)
 	}
 	x := ledger.Outlet{Name: classWebhook + in.Name, Fleet: in.FleetID, By: in.By}
@@ -114,7 +114,7 @@ func (n *Outlets) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhoo
 		return none, err
 	}
 	x.Millis = n.LedgerMillis()
-	out := shown(&x)
+	out := webhookToAPI(&x)
 	out.Secret = in.Secret
 	return out, nil
 }
@@ -134,7 +134,7 @@ func (n *Outlets) webhookOf(name string) (found *ledger.Outlet, many int) {
 	return found, many
 }
 
-func shown(x *ledger.Outlet) api.Webhook {
+func webhookToAPI(x *ledger.Outlet) api.Webhook {
 	h := new(webhook)
 	_ = json.Unmarshal(x.About, h) // encoded by PutWebhook
 	v := api.Webhook{Name: x.Name[len(classWebhook):], URL: h.URL, Events: h.Events, States: h.States, FleetID: x.Fleet, Action: h.Action, Target: h.Target, AgentID: h.AgentID,
@@ -153,7 +153,7 @@ func shown(x *ledger.Outlet) api.Webhook {
 func (n *Outlets) Webhooks(ctx context.Context) (api.WebhookList, error) {
 	fleet := api.CallerOf(ctx).Fleet
 	out := api.WebhookList{Webhooks: []api.Webhook{}, Hosts: []api.AllowedHost{}}
-	if err := n.CaughtUp(ctx, spec.ControlShard); err != nil {
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return out, problem.From(err)
 	}
 	n.Control.View(func(c *ledger.Control) {
@@ -161,16 +161,16 @@ func (n *Outlets) Webhooks(ctx context.Context) (api.WebhookList, error) {
 			if host, ok := strings.CutPrefix(x.Name, classHost); ok {
 				out.Hosts = append(out.Hosts, api.AllowedHost{Host: host, By: x.By})
 			} else if strings.HasPrefix(x.Name, classWebhook) && (fleet == "" || fleet == x.Fleet) {
-				out.Webhooks = append(out.Webhooks, shown(x))
+				out.Webhooks = append(out.Webhooks, webhookToAPI(x))
 			}
 		}
 	})
 	return out, nil
 }
 
-// mine returns the named webhook if it is visible to the caller's fleet.
-func (n *Outlets) mine(ctx context.Context, name string) (*ledger.Outlet, error) {
-	if err := n.CaughtUp(ctx, spec.ControlShard); err != nil {
+// visibleWebhook returns the named webhook if it is visible to the caller's fleet.
+func (n *Outlets) visibleWebhook(ctx context.Context, name string) (*ledger.Outlet, error) {
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return nil, problem.From(err)
 	}
 	x, _ := n.webhookOf(classWebhook + name)
@@ -182,7 +182,7 @@ func (n *Outlets) mine(ctx context.Context, name string) (*ledger.Outlet, error)
 
 // RemoveWebhook deletes a webhook and discards its undelivered events.
 func (n *Outlets) RemoveWebhook(ctx context.Context, name string) error {
-	x, err := n.mine(ctx, name)
+	x, err := n.visibleWebhook(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -191,7 +191,7 @@ func (n *Outlets) RemoveWebhook(ctx context.Context, name string) error {
 
 // TestWebhook sends one test event from this node, without retries.
 func (n *Outlets) TestWebhook(ctx context.Context, name string) (api.WebhookTest, error) {
-	x, err := n.mine(ctx, name)
+	x, err := n.visibleWebhook(ctx, name)
 	if err != nil {
 		return api.WebhookTest{}, err
 	}
@@ -217,7 +217,7 @@ func (n *Outlets) AllowHost(ctx context.Context, host string) (api.AllowedHost, 
 	host = strings.ToLower(strings.TrimSuffix(host, "."))
 	name, wild := strings.CutPrefix(host, "*.")
 	ip, err := netip.ParseAddr(name)
-	if name == "" || len(name) > 253 || err != nil && strings.Trim(name, strings.ToLower(nameLetters)) != "" || wild && (err == nil || !strings.Contains(name, ".")) {
+	if name == "" || len(name) > 253 || err != nil && strings.Trim(name, strings.ToLower(nameChars)) != "" || wild && (err == nil || !strings.Contains(name, ".")) {
 		return api.AllowedHost{}, problem.InvalidWebhook("host %.80q must be a host name, an IP address without a port, or a wildcard such as *.example.org", host)
 	}
 	if err == nil && !wild {
@@ -244,7 +244,7 @@ func (n *Outlets) Check(_ context.Context, add route.AddCheck) {
 			if !strings.HasPrefix(x.Name, classWebhook) {
 				continue
 			}
-			if v := shown(x); v.Failing != nil && n.LedgerMillis()-v.Failing.UnixMilli() > failsLong.Milliseconds() {
+			if v := webhookToAPI(x); v.Failing != nil && n.LedgerMillis()-v.Failing.UnixMilli() > warnAfter.Milliseconds() {
 				add(2, "webhook "+v.Name, "warn", "check the receiver with quorate webhook test "+v.Name+", or delete the webhook with quorate webhook remove "+v.Name,
 					"deliveries have failed since %s: %s", v.Failing.Format(time.RFC3339), v.Error)
 			}
@@ -252,5 +252,5 @@ func (n *Outlets) Check(_ context.Context, add route.AddCheck) {
 	})
 }
 
-// failsLong is how long a webhook must fail before Check warns about it.
-const failsLong = 5 * time.Minute
+// warnAfter is how long a webhook must fail before Check warns about it.
+const warnAfter = 5 * time.Minute

@@ -11,17 +11,17 @@ import (
 // call is a pending Call. The goroutine that removes it from the table sends to done exactly once,
 // so calls can be pooled.
 type call struct {
-	done chan answer // capacity 1
+	done chan callResult // capacity 1
 }
 
-type answer struct {
+type callResult struct {
 	status uint8
 	broken bool   // the connection closed
 	taken  uint64 // if broken, the total bytes dequeued by the writer
 	body   []byte
 }
 
-var callPool = sync.Pool{New: func() any { return &call{done: make(chan answer, 1)} }}
+var callPool = sync.Pool{New: func() any { return &call{done: make(chan callResult, 1)} }}
 
 // callTable holds the pending calls of one connection.
 type callTable struct {
@@ -51,10 +51,10 @@ func (ct *callTable) remove(id uint64) *call {
 	return c
 }
 
-// answer delivers a response. Responses to abandoned calls are dropped.
-func (ct *callTable) answer(f *frame) {
+// deliver delivers a response. Responses to abandoned calls are dropped.
+func (ct *callTable) deliver(f *frame) {
 	if c := ct.remove(f.id); c != nil {
-		c.done <- answer{status: f.kind, body: f.body}
+		c.done <- callResult{status: f.kind, body: f.body}
 	}
 }
 
@@ -65,7 +65,7 @@ func (ct *callTable) fail(taken uint64) {
 	ct.waiting = nil
 	ct.mu.Unlock()
 	for _, c := range all {
-		c.done <- answer{broken: true, taken: taken}
+		c.done <- callResult{broken: true, taken: taken}
 	}
 }
 
@@ -109,7 +109,7 @@ func (c *conn) call(ctx context.Context, f *frame) ([]byte, error) {
 		callPool.Put(w)
 		return nil, err
 	}
-	var a answer
+	var a callResult
 	select {
 	case a = <-w.done:
 	case <-ctx.Done():

@@ -22,8 +22,8 @@ const (
 	MaxNameBytes = 255
 	// MaxAuxConns limits concurrent inbound snapshot and bootstrap connections.
 	MaxAuxConns = 64
-	// MaxGreeting limits concurrent inbound handshakes.
-	MaxGreeting = 128
+	// MaxHandshakes limits concurrent inbound handshakes.
+	MaxHandshakes = 128
 	// SnapshotChunkBytes is the size of one chunk of a snapshot stream.
 	SnapshotChunkBytes = 256 << 10
 	// MaxFormBytes limits a bootstrap request or response. It fits 64 voters of 1 KiB each.

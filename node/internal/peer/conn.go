@@ -12,9 +12,9 @@ import (
 
 // Local reasons for closing a connection.
 var (
-	errReplaced = errors.New("replaced by a newer connection")
-	errRemoved  = errors.New("peer was removed")
-	errSilent   = errors.New("no traffic within the timeout")
+	errReplaced    = errors.New("replaced by a newer connection")
+	errRemoved     = errors.New("peer was removed")
+	errIdleTimeout = errors.New("no traffic within the timeout")
 )
 
 // conn is one established main connection.
@@ -22,7 +22,7 @@ type conn struct {
 	t             *Transport
 	peer          *remote
 	h             Handler
-	nc            *counted
+	nc            *countingConn
 	fr            *frameReader // owned by read
 	out           *outbox
 	compressAbove int
@@ -46,14 +46,14 @@ type conn struct {
 
 // install makes a new connection the current one for r, after the previous one is torn down. It
 // returns nil if the peer's incarnation is stale, r was removed or the transport is closed.
-func (t *Transport) install(r *remote, h Handler, nc *counted, fr *frameReader, hi *hello) *conn {
+func (t *Transport) install(r *remote, h Handler, nc *countingConn, fr *frameReader, hi *hello) *conn {
 	r.installing.Lock()
 	defer r.installing.Unlock()
 	if _, newest := r.name(); hi.incarnation != 0 && hi.incarnation < newest {
 		return nil
 	}
 	if old := r.conn.Load(); old != nil {
-		old.shut(errReplaced)
+		old.closeWith(errReplaced)
 		<-old.done
 	}
 	if r.ctx.Err() != nil {
@@ -64,10 +64,10 @@ func (t *Transport) install(r *remote, h Handler, nc *counted, fr *frameReader, 
 	c.ctx, c.cancel = context.WithCancel(r.ctx)
 	c.calls.waiting = make(map[uint64]*call)
 	c.running.cancel = make(map[uint64]context.CancelFunc)
-	r.came(hi)
+	r.recordConnected(hi)
 	r.conn.Store(c)
 	if r.ctx.Err() != nil { // RemovePeer may have loaded r.conn before the store
-		c.shut(errRemoved)
+		c.closeWith(errRemoved)
 	}
 	return c
 }
@@ -90,9 +90,9 @@ func (c *conn) serve() {
 	var wg sync.WaitGroup
 	stopBeat := make(chan struct{})
 	wg.Go(c.write)
-	wg.Go(func() { c.beat(stopBeat) })
+	wg.Go(func() { c.keepAlive(stopBeat) })
 	err := c.read()
-	c.shut(err)
+	c.closeWith(err)
 	close(stopBeat)
 	wg.Wait()
 	c.cancel()
@@ -101,14 +101,14 @@ func (c *conn) serve() {
 	c.mu.Lock()
 	why := c.mu.why
 	c.mu.Unlock()
-	c.peer.went(c, why)
+	c.peer.recordDisconnected(c, why)
 	c.t.cfg.Logger.Debug("peer connection closed", "layer", layer, "peer", c.nc.RemoteAddr().String(), "error", why)
 	c.h.PeerDown(c.peer.id)
 	close(c.done)
 }
 
-// shut closes the connection and records the first reason.
-func (c *conn) shut(why error) {
+// closeWith closes the connection and records the first reason.
+func (c *conn) closeWith(why error) {
 	c.mu.Lock()
 	if c.mu.why == nil {
 		c.mu.why = why
@@ -128,7 +128,7 @@ func (c *conn) write() {
 		n, err := c.nc.Write(ch.b[:ch.n])
 		c.sent.Add(uint64(n))
 		if err != nil {
-			c.shut(err)
+			c.closeWith(err)
 			return
 		}
 	}
@@ -153,7 +153,7 @@ func (c *conn) read() error {
 		case typeRequest:
 			c.request(&f)
 		case typeResponse:
-			c.calls.answer(&f)
+			c.calls.deliver(&f)
 		case typeCancel:
 			c.running.Lock()
 			if cancel := c.running.cancel[f.id]; cancel != nil {
@@ -168,14 +168,14 @@ func (c *conn) read() error {
 				c.rtt.Store(int64(rtt))
 			}
 		default:
-			return fmt.Errorf("%w: type %d", errFrameUnasked, f.typ)
+			return fmt.Errorf("%w: type %d", errFrameUnexpected, f.typ)
 		}
 	}
 }
 
 // isViolation reports whether err is a protocol violation rather than a network error.
 func isViolation(err error) bool {
-	for _, e := range []error{errFrameLarge, errFrameShort, errFrameType, errFrameCRC, errFrameS2, errFrameUnasked} {
+	for _, e := range []error{errFrameLarge, errFrameShort, errFrameType, errFrameCRC, errFrameS2, errFrameUnexpected} {
 		if errors.Is(err, e) {
 			return true
 		}
@@ -183,8 +183,8 @@ func isViolation(err error) bool {
 	return false
 }
 
-// beat sends pings and closes the connection after DeadAfter without traffic.
-func (c *conn) beat(stop <-chan struct{}) {
+// keepAlive sends pings and closes the connection after DeadAfter without traffic.
+func (c *conn) keepAlive(stop <-chan struct{}) {
 	step := min(c.t.cfg.PingInterval, c.t.cfg.DeadAfter/6)
 	if until := c.t.cfg.UntilBeat; until != nil {
 		self, _, _ := c.t.self()
@@ -215,7 +215,7 @@ func (c *conn) beat(stop <-chan struct{}) {
 		}
 		last = now
 		if now.Sub(heard) >= c.t.cfg.DeadAfter {
-			c.shut(fmt.Errorf("%w (%v)", errSilent, c.t.cfg.DeadAfter))
+			c.closeWith(fmt.Errorf("%w (%v)", errIdleTimeout, c.t.cfg.DeadAfter))
 			return
 		}
 		if now.Sub(pinged) >= c.t.cfg.PingInterval {

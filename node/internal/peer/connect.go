@@ -14,32 +14,32 @@ import (
 	"github.com/quorate/quorate/node/internal/contain"
 )
 
-// counted counts the bytes received on a connection. beat uses the count to detect liveness.
-type counted struct {
+// countingConn counts the bytes received on a connection. beat uses the count to detect liveness.
+type countingConn struct {
 	net.Conn
 	raw      net.Conn      // the connection underneath Config.Guard; equal to Conn without a Guard
 	received atomic.Uint64 // written by the reader, read by beat and status
 }
 
-func (c *counted) Read(b []byte) (int, error) {
+func (c *countingConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	c.received.Add(uint64(n))
 	return n, err
 }
 
 // Close closes the raw connection, because a TLS close could block on a peer that is not reading.
-func (c *counted) Close() error { return c.raw.Close() }
+func (c *countingConn) Close() error { return c.raw.Close() }
 
-// counts wraps nc in a byte counter and, if configured, the Guard.
-func (t *Transport) counts(nc net.Conn, dialled bool) *counted {
+// wrapConn wraps nc in a byte counter and, if configured, the Guard.
+func (t *Transport) wrapConn(nc net.Conn, dialled bool) *countingConn {
 	if t.cfg.Guard == nil {
-		return &counted{Conn: nc, raw: nc}
+		return &countingConn{Conn: nc, raw: nc}
 	}
-	return &counted{Conn: t.cfg.Guard.Wrap(nc, dialled), raw: nc}
+	return &countingConn{Conn: t.cfg.Guard.Wrap(nc, dialled), raw: nc}
 }
 
-// identity rejects a peer whose authenticated node ID differs from the one in its hello.
-func (t *Transport) identity(nc *counted, h *hello) *RefusedError {
+// verifyIdentity rejects a peer whose authenticated node ID differs from the one in its hello.
+func (t *Transport) verifyIdentity(nc *countingConn, h *hello) *RefusedError {
 	if t.cfg.Guard == nil {
 		return nil
 	}
@@ -83,12 +83,12 @@ func (t *Transport) accept() {
 			continue
 		}
 		select {
-		case t.greeting <- struct{}{}:
+		case t.handshakeSlots <- struct{}{}:
 		default:
-			_ = nc.Close() // over MaxGreeting; the dialer will retry
+			_ = nc.Close() // over MaxHandshakes; the dialer will retry
 			continue
 		}
-		c := t.counts(nc, false)
+		c := t.wrapConn(nc, false)
 		if !t.track(c) {
 			return
 		}
@@ -101,16 +101,16 @@ func (t *Transport) accept() {
 
 const acceptPause = 50 * time.Millisecond
 
-// plainText is the rejection reason for a node that does not use TLS.
-const plainText = "the node does not use TLS, so it probably has no cluster key; start all nodes with the same cluster key"
+// noTLSReason is the rejection reason for a node that does not use TLS.
+const noTLSReason = "the node does not use TLS, so it probably has no cluster key; start all nodes with the same cluster key"
 
 // accepted performs the server side of the handshake and serves the connection.
-func (t *Transport) accepted(nc *counted) {
+func (t *Transport) accepted(nc *countingConn) {
 	var h hello
 	var fr *frameReader
 	ok := false
-	_ = contain.Run(t.cfg.Logger, "peer handshake", func() { h, fr, ok = t.receive(nc) })
-	<-t.greeting
+	_ = contain.Run(t.cfg.Logger, "peer handshake", func() { h, fr, ok = t.serverHandshake(nc) })
+	<-t.handshakeSlots
 	if !ok {
 		return
 	}
@@ -131,9 +131,9 @@ func (t *Transport) accepted(nc *counted) {
 	}
 }
 
-// receive reads a hello and accepts or rejects it. If ok is true for a snapshot or bootstrap
+// serverHandshake reads a hello and accepts or rejects it. If ok is true for a snapshot or bootstrap
 // connection, the caller must release an aux slot.
-func (t *Transport) receive(nc *counted) (h hello, fr *frameReader, ok bool) {
+func (t *Transport) serverHandshake(nc *countingConn) (h hello, fr *frameReader, ok bool) {
 	_ = nc.SetDeadline(time.Now().Add(HandshakeTimeout))
 	fr = newFrameReader(nc, maxHelloBytes)
 	h, err := readHello(fr)
@@ -143,13 +143,13 @@ func (t *Transport) receive(nc *counted) (h hello, fr *frameReader, ok bool) {
 	case err != nil && t.ctx.Err() != nil, errors.Is(err, io.EOF):
 		return h, nil, false // shutting down, or a port probe
 	case errors.As(err, new(tls.RecordHeaderError)):
-		r, known = &RefusedError{Code: RefusedIdentity, Text: plainText, Local: true}, nil
+		r, known = &RefusedError{Code: RefusedIdentity, Text: noTLSReason, Local: true}, nil
 		nc.Conn = nc.raw // reply in plaintext so that the peer can read the reason
 	case err != nil:
 		r, known = &RefusedError{Code: RefusedMalformed, Text: err.Error(), Local: true}, nil
 	default:
-		if r = t.identity(nc, &h); r == nil {
-			r = t.refusal(&h, false)
+		if r = t.verifyIdentity(nc, &h); r == nil {
+			r = t.checkHello(&h, false)
 		}
 	}
 	if r == nil && h.purpose != forPeer {
@@ -178,7 +178,7 @@ func (t *Transport) receive(nc *counted) (h hello, fr *frameReader, ok bool) {
 
 // link is an outbound connection that has completed the handshake.
 type link struct {
-	nc  *counted
+	nc  *countingConn
 	fr  *frameReader
 	got hello
 	// release detaches the connection from its dial context and closes it.
@@ -193,7 +193,7 @@ func (t *Transport) connect(ctx context.Context, addr string, purpose uint8, wan
 	if err != nil {
 		return nil, err
 	}
-	nc := t.counts(raw, true)
+	nc := t.wrapConn(raw, true)
 	if !t.track(nc) {
 		return nil, ErrClosed
 	}
@@ -202,14 +202,14 @@ func (t *Transport) connect(ctx context.Context, addr string, purpose uint8, wan
 		untie()
 		t.untrack(nc)
 	}
-	fr, got, err := greet(nc, t.hello(purpose, wanted), maxBody)
+	fr, got, err := clientHandshake(nc, t.hello(purpose, wanted), maxBody)
 	if errors.As(err, new(tls.RecordHeaderError)) {
-		err = &RefusedError{Code: RefusedIdentity, Text: plainText, Local: true}
+		err = &RefusedError{Code: RefusedIdentity, Text: noTLSReason, Local: true}
 	}
 	if err == nil {
-		r := t.identity(nc, &got)
+		r := t.verifyIdentity(nc, &got)
 		if r == nil {
-			r = t.refusal(&got, true)
+			r = t.checkHello(&got, true)
 		}
 		if r == nil && wanted != 0 && got.raftID != wanted {
 			r = &RefusedError{Code: RefusedWrongNode, Text: "another node listens at this address", Local: true}
@@ -234,8 +234,8 @@ func (t *Transport) connect(ctx context.Context, addr string, purpose uint8, wan
 	return nil, err
 }
 
-// steadyAfter is how long a connection must last to reset the redial backoff.
-const steadyAfter = time.Second
+// backoffResetAfter is how long a connection must last to reset the redial backoff.
+const backoffResetAfter = time.Second
 
 // dial maintains a connection to r until r is removed or the transport closes.
 func (t *Transport) dial(r *remote, h Handler) {
@@ -252,10 +252,10 @@ func (t *Transport) dial(r *remote, h Handler) {
 				}
 				l.release()
 			} else if r.ctx.Err() == nil {
-				r.failed(err)
+				r.recordFailure(err)
 				t.cfg.Logger.Debug("cannot dial peer", "layer", layer, "peer", addr, "error", err)
 			}
-			if time.Since(began) > steadyAfter && err == nil {
+			if time.Since(began) > backoffResetAfter && err == nil {
 				pause = t.cfg.RedialMin
 				continue
 			}

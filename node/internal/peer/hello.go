@@ -112,9 +112,9 @@ func readHello(fr *frameReader) (hello, error) {
 	return parseHello(f.body)
 }
 
-// greet performs the client side of the handshake: it sends h and reads the peer's hello. A
+// clientHandshake performs the client side of the handshake: it sends h and reads the peer's hello. A
 // rejection is returned as *RefusedError. greet sets a deadline on nc and clears it on success.
-func greet(nc net.Conn, h hello, maxBody int) (*frameReader, hello, error) {
+func clientHandshake(nc net.Conn, h hello, maxBody int) (*frameReader, hello, error) {
 	_ = nc.SetDeadline(time.Now().Add(HandshakeTimeout))
 	if _, err := nc.Write(appendFrame([]byte(magic), &frame{typ: typeHello, body: h.append(nil)})); err != nil {
 		return nil, hello{}, err
@@ -136,7 +136,7 @@ func greet(nc net.Conn, h hello, maxBody int) (*frameReader, hello, error) {
 		return nil, hello{}, &RefusedError{Addr: addr, Code: RefusalCode(f.body[0]), Text: string(f.body[1:])}
 	case typeWelcome:
 	default:
-		return nil, hello{}, errFrameUnasked
+		return nil, hello{}, errFrameUnexpected
 	}
 	got, err := parseHello(f.body)
 	if err != nil {

@@ -64,7 +64,7 @@ func (o *outbox) put(l lane, f *frame, compressAbove int) (start uint64, err err
 		body, flags = compress(buf, body)
 	}
 	var h head
-	f.seal(&h, flags, body)
+	f.encodeHeader(&h, flags, body)
 	n := h.n + len(body)
 
 	o.mu.Lock()
@@ -84,15 +84,15 @@ func (o *outbox) put(l lane, f *frame, compressAbove int) (start uint64, err err
 	if first := o.mu.head == len(o.mu.chunks); l == laneHeld {
 		o.mu.held = o.mu.held || first
 	} else if first || o.mu.held { // the first frame of a batch wakes the writer
-		o.rouse()
+		o.wakeWriter()
 	}
 	o.append(h.b[:h.n])
 	o.append(body)
 	return start, nil
 }
 
-// rouse wakes the writer. The caller must hold mu.
-func (o *outbox) rouse() {
+// wakeWriter wakes the writer. The caller must hold mu.
+func (o *outbox) wakeWriter() {
 	o.mu.held = false
 	select {
 	case o.wake <- struct{}{}:
@@ -104,7 +104,7 @@ func (o *outbox) rouse() {
 func (o *outbox) flush() {
 	o.mu.Lock()
 	if o.mu.held {
-		o.rouse()
+		o.wakeWriter()
 	}
 	o.mu.Unlock()
 }

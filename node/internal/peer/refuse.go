@@ -10,9 +10,9 @@ import (
 // layer is the Agent OSI layer reported in this package's errors and logs.
 const layer = "L5"
 
-// refusal validates a peer's hello and returns nil if it is acceptable. dialled is true for
+// checkHello validates a peer's hello and returns nil if it is acceptable. dialled is true for
 // outbound connections.
-func (t *Transport) refusal(h *hello, dialled bool) *RefusedError {
+func (t *Transport) checkHello(h *hello, dialled bool) *RefusedError {
 	self, _, open := t.self()
 	no := func(code RefusalCode, format string, args ...any) *RefusedError {
 		return &RefusedError{Code: code, Text: fmt.Sprintf(format, args...), Local: true}
@@ -58,12 +58,12 @@ func (t *Transport) refusal(h *hello, dialled bool) *RefusedError {
 	return nil
 }
 
-// noteRefusal records a rejection in the peer's status and logs it, at most once per refusalQuiet
+// noteRefusal records a rejection in the peer's status and logs it, at most once per refusalLogInterval
 // for each host and code.
 func (t *Transport) noteRefusal(r *RefusedError, h *hello) {
 	if h != nil {
 		if p := (*t.peers.Load())[h.raftID]; p != nil {
-			p.failed(r)
+			p.recordFailure(r)
 		}
 	}
 	host, _, err := net.SplitHostPort(r.Addr)
@@ -85,8 +85,8 @@ func (t *Transport) noteRefusal(r *RefusedError, h *hello) {
 }
 
 const (
-	refusalQuiet   = 10 * time.Second // minimum log interval per host and code
-	refusalEntries = 256              // host and code pairs tracked; about 20 KiB
+	refusalLogInterval = 10 * time.Second // minimum log interval per host and code
+	refusalEntries     = 256              // host and code pairs tracked; about 20 KiB
 )
 
 type refusalKey struct {
@@ -106,7 +106,7 @@ func (l *refusalLog) allow(host string, code RefusalCode) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	k, now := refusalKey{host, code}, time.Now()
-	if last, ok := l.mu.last[k]; ok && now.Sub(last) < refusalQuiet {
+	if last, ok := l.mu.last[k]; ok && now.Sub(last) < refusalLogInterval {
 		return false
 	}
 	if l.mu.last == nil || len(l.mu.last) >= refusalEntries {

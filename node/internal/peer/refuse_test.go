@@ -77,7 +77,7 @@ func TestRefusals(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, _, err = greet(nc, h, 1<<20)
+		_, _, err = clientHandshake(nc, h, 1<<20)
 		var r *RefusedError
 		if !errors.As(err, &r) || r.Code != c.code || r.Local {
 			t.Errorf("%v: got %v", c.code, err)
@@ -91,7 +91,7 @@ func TestRefusals(t *testing.T) {
 		}
 		h := good
 		h.nodeID = "n4"
-		_, _, _ = greet(nc, h, 1<<20)
+		_, _, _ = clientHandshake(nc, h, 1<<20)
 		_ = nc.Close()
 	}
 	if n := log.lines("code=node_id_taken"); n != 1 {
@@ -134,7 +134,7 @@ func raw(t *testing.T, n *testNode, send []byte) (net.Conn, error) {
 	}
 	t.Cleanup(func() { _ = nc.Close() })
 	h := hello{version: protocolVersion, purpose: forPeer, clusterID: testCluster, raftID: 1, wanted: n.id, cluster: "test", nodeID: "n1"}
-	if _, _, err := greet(nc, h, 1<<20); err != nil {
+	if _, _, err := clientHandshake(nc, h, 1<<20); err != nil {
 		t.Fatal(err)
 	}
 	n.want(t, event{what: "up", from: 1})

@@ -71,8 +71,8 @@ func (r *remote) name() (nodeID string, incarnation uint64) {
 	return r.mu.nodeID, r.mu.incarnation
 }
 
-// failed records why a connection attempt failed.
-func (r *remote) failed(err error) {
+// recordFailure records why a connection attempt failed.
+func (r *remote) recordFailure(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var ref *RefusedError
@@ -83,8 +83,8 @@ func (r *remote) failed(err error) {
 	}
 }
 
-// came records an established connection.
-func (r *remote) came(h *hello) {
+// recordConnected records an established connection.
+func (r *remote) recordConnected(h *hello) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.nodeID = h.nodeID
@@ -93,8 +93,8 @@ func (r *remote) came(h *hello) {
 	r.mu.lastRefusal, r.mu.lastFail = "", ""
 }
 
-// went records that c closed, and the reason.
-func (r *remote) went(c *conn, why error) {
+// recordDisconnected records that c closed, and the reason.
+func (r *remote) recordDisconnected(c *conn, why error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.since = time.Now()

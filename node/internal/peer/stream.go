@@ -38,7 +38,7 @@ func (t *Transport) SendSnapshot(ctx context.Context, to uint64, write func(io.W
 	verdict := make(chan error, 1)
 	go func() { // exits when this function closes the connection
 		v := readVerdict(l.fr)
-		w.over.Store(true)
+		w.gotVerdict.Store(true)
 		_ = nc.SetWriteDeadline(time.Unix(1, 0)) // wakes a blocked write
 		verdict <- v
 	}()
@@ -71,7 +71,7 @@ func readVerdict(fr *frameReader) error {
 	}
 	switch {
 	case f.typ != typeVerdict:
-		return errFrameUnasked
+		return errFrameUnexpected
 	case f.kind == statusOK:
 		return nil
 	}
@@ -80,13 +80,13 @@ func readVerdict(fr *frameReader) error {
 
 // chunkWriter splits a stream into frames.
 type chunkWriter struct {
-	nc    net.Conn
-	buf   []byte // partial chunk
-	out   []byte
-	total uint64
-	crc   uint32
-	err   error       // sticky connection error
-	over  atomic.Bool // the verdict arrived; stored before the write deadline is expired, loaded after it is extended
+	nc         net.Conn
+	buf        []byte // partial chunk
+	out        []byte
+	total      uint64
+	crc        uint32
+	err        error       // sticky connection error
+	gotVerdict atomic.Bool // the verdict arrived; stored before the write deadline is expired, loaded after it is extended
 }
 
 func (w *chunkWriter) Write(b []byte) (int, error) {
@@ -117,7 +117,7 @@ func (w *chunkWriter) flush() error {
 func (w *chunkWriter) send(f *frame) {
 	w.out = appendFrame(w.out[:0], f)
 	w.err = w.nc.SetWriteDeadline(time.Now().Add(StallTimeout))
-	if w.err == nil && w.over.Load() {
+	if w.err == nil && w.gotVerdict.Load() {
 		w.err = errVerdict
 	}
 	if w.err == nil {
@@ -177,11 +177,11 @@ func (r *chunkReader) fill() error {
 		}
 		return io.EOF
 	}
-	return errFrameUnasked
+	return errFrameUnexpected
 }
 
 // serveSnapshot passes a stream to the handler and replies with the result.
-func (t *Transport) serveSnapshot(nc *counted, fr *frameReader, h *hello) {
+func (t *Transport) serveSnapshot(nc *countingConn, fr *frameReader, h *hello) {
 	fr.max = SnapshotChunkBytes
 	_, handler, _ := t.self()
 	r := &chunkReader{nc: nc, fr: fr}
@@ -225,7 +225,7 @@ func (t *Transport) CallForm(ctx context.Context, addr string, req []byte) ([]by
 		err = l.fr.next(&f)
 	}
 	if err == nil && f.typ != typeAnswer {
-		err = errFrameUnasked
+		err = errFrameUnexpected
 	}
 	if err != nil {
 		return nil, fmt.Errorf("peer: bootstrap: %w", errors.Join(ctx.Err(), err))
@@ -234,7 +234,7 @@ func (t *Transport) CallForm(ctx context.Context, addr string, req []byte) ([]by
 }
 
 // serveForm serves one bootstrap request.
-func (t *Transport) serveForm(nc *counted, fr *frameReader) {
+func (t *Transport) serveForm(nc *countingConn, fr *frameReader) {
 	t.mu.Lock()
 	answer := t.mu.form
 	t.mu.Unlock()

@@ -120,7 +120,7 @@ func TestChunkReaderVerifies(t *testing.T) {
 		{"length", append(bytes.Clone(chunk), end(6, crc)...), errFrameCRC},
 		{"checksum", append(bytes.Clone(chunk), end(5, crc+1)...), errFrameCRC},
 		{"chunk lost", end(5, crc), errFrameCRC},
-		{"foreign frame", append(bytes.Clone(chunk), appendFrame(nil, &frame{typ: typePing})...), errFrameUnasked},
+		{"foreign frame", append(bytes.Clone(chunk), appendFrame(nil, &frame{typ: typePing})...), errFrameUnexpected},
 	}
 	for _, c := range cases {
 		r := &chunkReader{nc: noDeadline{}, fr: newFrameReader(bytes.NewReader(c.in), 100)}
@@ -130,7 +130,7 @@ func TestChunkReaderVerifies(t *testing.T) {
 	}
 }
 
-type noDeadline struct{ *counted }
+type noDeadline struct{ *countingConn }
 
 func (noDeadline) SetReadDeadline(time.Time) error { return nil }
 

@@ -14,15 +14,15 @@ import (
 
 // Transport manages a node's peer connections. Its methods are safe for concurrent use.
 type Transport struct {
-	cfg      Config
-	ln       net.Listener
-	ctx      context.Context // cancelled by Close
-	cancel   context.CancelFunc
-	wg       sync.WaitGroup // tracks all goroutines
-	greeting chan struct{}  // semaphore for inbound handshakes
-	aux      chan struct{}  // semaphore for inbound snapshot and bootstrap connections
-	refusals refusalLog
-	epoch    time.Time // base time for ping tokens
+	cfg            Config
+	ln             net.Listener
+	ctx            context.Context // cancelled by Close
+	cancel         context.CancelFunc
+	wg             sync.WaitGroup // tracks all goroutines
+	handshakeSlots chan struct{}  // semaphore for inbound handshakes
+	aux            chan struct{}  // semaphore for inbound snapshot and bootstrap connections
+	refusals       refusalLog
+	epoch          time.Time // base time for ping tokens
 
 	// peers is copy-on-write. Readers take no lock; writers hold mu.
 	peers atomic.Pointer[map[uint64]*remote]
@@ -51,7 +51,7 @@ func Listen(cfg Config) (*Transport, error) {
 			return nil, fmt.Errorf("peer: listen: %w", err)
 		}
 	}
-	t := &Transport{cfg: cfg, ln: ln, greeting: make(chan struct{}, MaxGreeting), aux: make(chan struct{}, MaxAuxConns), epoch: time.Now()}
+	t := &Transport{cfg: cfg, ln: ln, handshakeSlots: make(chan struct{}, MaxHandshakes), aux: make(chan struct{}, MaxAuxConns), epoch: time.Now()}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.peers.Store(&map[uint64]*remote{})
 	t.mu.self = cfg.Self
@@ -149,7 +149,7 @@ func (t *Transport) RemovePeer(id uint64) {
 	}
 	r.cancel() // stops the dialer and aborts a concurrent install
 	if c := r.conn.Load(); c != nil {
-		c.shut(errRemoved)
+		c.closeWith(errRemoved)
 	}
 }
 

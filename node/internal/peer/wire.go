@@ -63,12 +63,12 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Protocol violations. Each closes the connection.
 var (
-	errFrameLarge   = errors.New("frame exceeds the size limit")
-	errFrameShort   = errors.New("frame is too short for its type")
-	errFrameType    = errors.New("unknown frame type or flag")
-	errFrameCRC     = errors.New("frame checksum does not match")
-	errFrameS2      = errors.New("cannot decompress frame body")
-	errFrameUnasked = errors.New("unexpected frame type")
+	errFrameLarge      = errors.New("frame exceeds the size limit")
+	errFrameShort      = errors.New("frame is too short for its type")
+	errFrameType       = errors.New("unknown frame type or flag")
+	errFrameCRC        = errors.New("frame checksum does not match")
+	errFrameS2         = errors.New("cannot decompress frame body")
+	errFrameUnexpected = errors.New("unexpected frame type")
 )
 
 // frame is a decoded frame. Fields a type does not have are zero.
@@ -129,8 +129,8 @@ type head struct {
 	n int
 }
 
-// seal fills h with the header and prefix for body, which may be compressed.
-func (f *frame) seal(h *head, flags uint8, body []byte) {
+// encodeHeader fills h with the header and prefix for body, which may be compressed.
+func (f *frame) encodeHeader(h *head, flags uint8, body []byte) {
 	var p [maxPrefixBytes]byte
 	prefix := f.prefix(&p)
 	h.n = frameHeaderBytes + copy(h.b[frameHeaderBytes:], prefix)
@@ -144,7 +144,7 @@ func (f *frame) seal(h *head, flags uint8, body []byte) {
 // outbox.put.
 func appendFrame(dst []byte, f *frame) []byte {
 	var h head
-	f.seal(&h, 0, f.body)
+	f.encodeHeader(&h, 0, f.body)
 	return append(append(dst, h.b[:h.n]...), f.body...)
 }
 

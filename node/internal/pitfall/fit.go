@@ -49,7 +49,7 @@ type fleetIndex struct {
 
 func itemOf(p *ledger.Pitfall) *item {
 	x := &item{Pitfall: p, tool: wordsOf(taskWords, p.Tool), words: wordsOf(taskWords, p.Error)}
-	s := shown(p)
+	s := render(p)
 	x.shown = api.Pitfall{PitfallID: s.PitfallID, Tool: s.Tool, Error: short(s.Error), WrittenBy: s.WrittenBy, Fix: short(s.Fix), FixBy: s.FixBy, Reports: s.Reports}
 	return x
 }
@@ -89,13 +89,13 @@ func indexOf(list []*ledger.Pitfall, old *index) *index {
 		}
 	}
 	for _, f := range x.fleets {
-		mostMet(f.capability)
-		mostMet(f.tool)
+		keepMostReported(f.capability)
+		keepMostReported(f.tool)
 	}
 	return x
 }
 
-func mostMet[K comparable](lists map[K][]*item) {
+func keepMostReported[K comparable](lists map[K][]*item) {
 	for k, l := range lists {
 		slices.SortFunc(l, (*item).before)
 		lists[k] = slices.Clone(l[:min(len(l), perKey)])

@@ -76,8 +76,8 @@ func (n *Pitfalls) Report(ctx context.Context, in api.NewPitfall) (api.Pitfall, 
 	if err := n.Upgraded(ctx, "pitfalls"); err != nil {
 		return none, err
 	}
-	c := &ledger.PitfallReport{Fleet: in.FleetID, Tool: in.Tool, Error: kept(in.Error), Fix: kept(in.Fix), Capability: in.Capability, Agent: in.AgentID, Session: in.SessionID}
-	c.ID = n.same(c)
+	c := &ledger.PitfallReport{Fleet: in.FleetID, Tool: in.Tool, Error: sanitize(in.Error), Fix: sanitize(in.Fix), Capability: in.Capability, Agent: in.AgentID, Session: in.SessionID}
+	c.ID = n.matchingID(c)
 	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
 	switch {
 	case a.Err != nil:
@@ -85,11 +85,11 @@ func (n *Pitfalls) Report(ctx context.Context, in api.NewPitfall) (api.Pitfall, 
 	case a.Outcome.Code != ledger.OK:
 		return none, problem.RefusedPitfall(a.Outcome, "")
 	}
-	return n.one(ctx, question{ID: c.ID, Fleet: c.Fleet})
+	return n.one(ctx, findRequest{ID: c.ID, Fleet: c.Fleet})
 }
 
-// kept redacts secrets from s and truncates the result to the size limit.
-func kept(s string) string {
+// sanitize redacts secrets from s and truncates the result to the size limit.
+func sanitize(s string) string {
 	s = ledger.Redact(strings.TrimSpace(s))
 	if len(s) > ledger.MaxPitfallText {
 		s = strings.ToValidUTF8(s[:ledger.MaxPitfallText], "")
@@ -126,9 +126,9 @@ func check(in *api.NewPitfall) *api.Error {
 	return nil
 }
 
-// same returns the ID of the pitfall most similar to a report, or a new ID. It reads the local
+// matchingID returns the ID of the pitfall most similar to a report, or a new ID. It reads the local
 // replica, so similar concurrent reports may be stored separately.
-func (n *Pitfalls) same(c *ledger.PitfallReport) uint64 {
+func (n *Pitfalls) matchingID(c *ledger.PitfallReport) uint64 {
 	id := idOf(c.Fleet, c.Tool, c.Error)
 	words, index, most := wordsOf(taskWords, c.Error), n.index.Load(), 0
 	for _, p := range n.all() {
@@ -151,8 +151,8 @@ func (n *Pitfalls) same(c *ledger.PitfallReport) uint64 {
 	return id
 }
 
-// question selects pitfalls in the control shard.
-type question struct {
+// findRequest selects pitfalls in the control shard.
+type findRequest struct {
 	ID         uint64 `json:"id,string,omitempty"`
 	Fleet      string `json:"fleet,omitempty"`
 	Tool       string `json:"tool,omitempty"`
@@ -161,14 +161,14 @@ type question struct {
 	Limit      int    `json:"limit,omitempty"`
 }
 
-func (q *question) selects(p *ledger.Pitfall) bool {
+func (q *findRequest) selects(p *ledger.Pitfall) bool {
 	return (q.ID == 0 || q.ID == p.ID) && (q.Fleet == "" || q.Fleet == p.Fleet) && (q.Tool == "" || strings.EqualFold(q.Tool, p.Tool)) &&
 		(q.Capability == "" || q.Capability == p.Capability)
 }
 
 // findHere returns up to q.Limit+1 pitfalls, ordered by the number of matching words and then by
 // recency.
-func (n *Pitfalls) findHere(ctx context.Context, q question) (list []api.Pitfall, err error) {
+func (n *Pitfalls) findHere(ctx context.Context, q findRequest) (list []api.Pitfall, err error) {
 	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
 		return nil, err
 	}
@@ -198,16 +198,16 @@ func (n *Pitfalls) findHere(ctx context.Context, q question) (list []api.Pitfall
 		return cmp.Or(cmp.Compare(b.words, a.words), cmp.Compare(b.LastMillis, a.LastMillis), strings.Compare(a.Fleet, b.Fleet), cmp.Compare(a.ID, b.ID))
 	})
 	for _, h := range hits[:min(len(hits), q.Limit+1)] {
-		list = append(list, shown(h.Pitfall))
+		list = append(list, render(h.Pitfall))
 	}
 	return list, nil
 }
 
-func (n *Pitfalls) find(ctx context.Context, q question) ([]api.Pitfall, error) {
+func (n *Pitfalls) find(ctx context.Context, q findRequest) ([]api.Pitfall, error) {
 	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodPitfalls, q, n.findHere)
 }
 
-func (n *Pitfalls) one(ctx context.Context, q question) (api.Pitfall, error) {
+func (n *Pitfalls) one(ctx context.Context, q findRequest) (api.Pitfall, error) {
 	list, err := n.find(ctx, q)
 	if err == nil && len(list) == 0 {
 		err = problem.NoPitfall(textID(q.ID))
@@ -225,7 +225,7 @@ func (n *Pitfalls) Find(ctx context.Context, f api.PitfallFilter) (api.PitfallLi
 	if err != nil {
 		return out, err
 	}
-	list, err := n.find(ctx, question{Fleet: f.FleetID, Tool: f.Tool, Words: f.Keyword, Capability: f.Capability, Limit: limit})
+	list, err := n.find(ctx, findRequest{Fleet: f.FleetID, Tool: f.Tool, Words: f.Keyword, Capability: f.Capability, Limit: limit})
 	if err != nil {
 		return out, problem.From(err)
 	}
@@ -246,11 +246,11 @@ func (n *Pitfalls) Remove(ctx context.Context, id, fleet, by, reason string) err
 	if len(reason) > ledger.MaxPitfallText {
 		return problem.InvalidPitfall("reason has %d bytes; the limit is %d", len(reason), ledger.MaxPitfallText)
 	}
-	p, err := n.one(ctx, question{ID: number, Fleet: fleet})
+	p, err := n.one(ctx, findRequest{ID: number, Fleet: fleet})
 	if err != nil {
 		return err
 	}
-	a := n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.PitfallRemove{ID: number, Fleet: p.FleetID, By: by, Reason: spec.Words(reason)}})[0]
+	a := n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.PitfallRemove{ID: number, Fleet: p.FleetID, By: by, Reason: spec.SanitizeText(reason)}})[0]
 	switch {
 	case a.Err != nil:
 		return problem.From(a.Err)
@@ -262,8 +262,8 @@ func (n *Pitfalls) Remove(ctx context.Context, id, fleet, by, reason string) err
 
 func textID(id uint64) string { return fmt.Sprintf("p%016x", id) }
 
-// shown converts a pitfall to its API form.
-func shown(p *ledger.Pitfall) api.Pitfall {
+// render converts a pitfall to its API form.
+func render(p *ledger.Pitfall) api.Pitfall {
 	out := api.Pitfall{PitfallID: textID(p.ID), FleetID: p.Fleet, Tool: p.Tool, Error: p.Error, WrittenBy: p.By, Capability: p.Capability, Reports: int(p.Reports),
 		LoggedAt: spec.TimePtr(p.Millis), LastAt: spec.TimePtr(p.LastMillis)}
 	for i, f := range p.Fixes {

@@ -9,11 +9,11 @@ import (
 
 var invalidManifest = declare(entry{
 	code: "invalid_manifest", status: 422, layer: 3, retry: api.RetryNo,
-	means: "The agent manifest has a missing or invalid field.",
-	hint:  `a minimal manifest is {"agent_id":"a","capabilities":["vet:go"]}`,
+	meaning: "The agent manifest has a missing or invalid field.",
+	hint:    `a minimal manifest is {"agent_id":"a","capabilities":["vet:go"]}`,
 })
 
-func Manifest(detail string) *api.Error { return invalidManifest.says("manifest: %s", detail) }
+func InvalidManifest(detail string) *api.Error { return invalidManifest.errorf("manifest: %s", detail) }
 
 // RefusedAgent converts the ledger's rejection of an agent command to an API error.
 func RefusedAgent(id string, o ledger.Outcome) *api.Error {
@@ -23,94 +23,94 @@ func RefusedAgent(id string, o ledger.Outcome) *api.Error {
 
 var agentNotRegistered = declare(entry{
 	code: "agent_not_registered", status: 404, layer: 3, retry: api.RetryNo,
-	means: "No agent is registered with this ID.",
-	hint:  "register its manifest first: POST /v1/agents/register",
+	meaning: "No agent is registered with this ID.",
+	hint:    "register its manifest first: POST /v1/agents/register",
 })
 
-func NoAgent(id string) *api.Error { return agentNotRegistered.says("there is no agent %s", id) }
+func NoAgent(id string) *api.Error { return agentNotRegistered.errorf("there is no agent %s", id) }
 
 var agentIDMissing = declare(entry{
 	code: "agent_id_missing", status: 422, layer: 3, retry: api.RetryNo,
-	means:  "The request does not identify an agent.",
-	noHint: "The detail names the required field.",
+	meaning: "The request does not identify an agent.",
+	noHint:  "The detail names the required field.",
 })
 
 // AgentIDMissing rejects a request without an agent ID. detail names the required field.
-func AgentIDMissing(detail string) *api.Error { return agentIDMissing.says("%s", detail) }
+func AgentIDMissing(detail string) *api.Error { return agentIDMissing.errorf("%s", detail) }
 
 var badHeartbeat = declare(entry{
 	code: "bad_heartbeat", status: 422, layer: 3, retry: api.RetryNo,
-	means:  "The heartbeat's load is outside the range 0 to 1, or its task count is negative.",
-	noHint: inDetail,
+	meaning: "The heartbeat's load is outside the range 0 to 1, or its task count is negative.",
+	noHint:  inDetail,
 })
 
 func BadHeartbeat(load float64, tasks int) *api.Error {
-	return badHeartbeat.says("load (%g) must be between 0 and 1, and current_tasks (%d) must not be negative", load, tasks)
+	return badHeartbeat.errorf("load (%g) must be between 0 and 1, and current_tasks (%d) must not be negative", load, tasks)
 }
 
 var unknownState = declare(entry{
 	code: "unknown_state", status: 400, layer: 5, retry: api.RetryNo,
-	means:  "The task or agent state is not recognized.",
-	varies: "The hint lists the valid states.",
+	meaning: "The task or agent state is not recognized.",
+	varies:  "The hint lists the valid states.",
 })
 
 func UnknownTaskState(state, known string) *api.Error {
-	return unknownState.says("unknown task state %q", state).WithHint("valid states: %s", known)
+	return unknownState.errorf("unknown task state %q", state).WithHint("valid states: %s", known)
 }
 
 func UnknownAgentState(state string, known []string) *api.Error {
-	return unknownState.says("unknown agent state %.64q", state).WithHint("use one of: %s", strings.Join(known, ", "))
+	return unknownState.errorf("unknown agent state %.64q", state).WithHint("use one of: %s", strings.Join(known, ", "))
 }
 
-// ToldState rejects a state that an agent cannot report for itself.
-func ToldState(state string) *api.Error {
-	return unknownState.says("invalid state %.64q: use healthy, degraded, busy, stuck, offline or draining", state).WithHint("omit the state while the agent is accepting tasks")
+// InvalidReportedState rejects a state that an agent cannot report for itself.
+func InvalidReportedState(state string) *api.Error {
+	return unknownState.errorf("invalid state %.64q: use healthy, degraded, busy, stuck, offline or draining", state).WithHint("omit the state while the agent is accepting tasks")
 }
 
 var badRating = declare(entry{
 	code: "bad_rating", status: 422, layer: 3, retry: api.RetryNo,
-	means:  "The rating or self-reported data is invalid.",
-	noHint: inDetail,
+	meaning: "The rating or self-reported data is invalid.",
+	noHint:  inDetail,
 })
 
-func BadRating(format string, args ...any) *api.Error { return badRating.says(format, args...) }
+func BadRating(format string, args ...any) *api.Error { return badRating.errorf(format, args...) }
 
 var noSharedWork = declare(entry{
 	code: "no_shared_work", status: 409, layer: 3, retry: api.RetryNo,
-	means: "An agent can rate only agents that it has worked with.",
-	hint:  "rate the agent after one of you has submitted or handed off a task to the other, or after you have worked in the same session",
+	meaning: "An agent can rate only agents that it has worked with.",
+	hint:    "rate the agent after one of you has submitted or handed off a task to the other, or after you have worked in the same session",
 })
 
 func NoSharedWork(a, b string) *api.Error {
-	return noSharedWork.says("agents %s and %s have no recent task in common", a, b)
+	return noSharedWork.errorf("agents %s and %s have no recent task in common", a, b)
 }
 
 var unknownTier = declare(entry{
 	code: "unknown_tier", status: 422, layer: 3, retry: api.RetryNo,
-	means:  "The trust tier is not recognized.",
-	varies: "The hint lists the valid tiers.",
+	meaning: "The trust tier is not recognized.",
+	varies:  "The hint lists the valid tiers.",
 })
 
 func UnknownTier(tier string, known []string) *api.Error {
-	return unknownTier.says("unknown tier %.64q", tier).WithHint("use one of: %s", strings.Join(known, ", "))
+	return unknownTier.errorf("unknown tier %.64q", tier).WithHint("use one of: %s", strings.Join(known, ", "))
 }
 
 var manifestChanged = declare(entry{
 	code: "manifest_changed", status: 409, layer: 3, retry: api.RetryNo,
-	means: "The manifest digest in the session's hello message does not match the agent's registered manifest.",
-	hint:  "include the manifest in the hello message, or omit the digest",
+	meaning: "The manifest digest in the session's hello message does not match the agent's registered manifest.",
+	hint:    "include the manifest in the hello message, or omit the digest",
 })
 
 func ManifestChanged(agent string) *api.Error {
-	return manifestChanged.says("agent %s is registered with a different manifest", agent)
+	return manifestChanged.errorf("agent %s is registered with a different manifest", agent)
 }
 
 var logPieceTooLarge = declare(entry{
 	code: "log_piece_too_large", status: 413, layer: 1, retry: api.RetryNo,
-	means: "The chunk of command output is larger than the node's log buffer for a task.",
-	hint:  "send only the end of the output; the node keeps no more than that",
+	meaning: "The chunk of command output is larger than the node's log buffer for a task.",
+	hint:    "send only the end of the output; the node keeps no more than that",
 })
 
 func LogPieceTooLarge(n int, at int64) *api.Error {
-	return logPieceTooLarge.says("log chunk of %d bytes at offset %d exceeds the limit of %d bytes", n, at, api.MaxLogBytes)
+	return logPieceTooLarge.errorf("log chunk of %d bytes at offset %d exceeds the limit of %d bytes", n, at, api.MaxLogBytes)
 }

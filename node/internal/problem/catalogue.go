@@ -4,12 +4,12 @@ import "github.com/quorate/quorate/node/api"
 
 // entry describes one error code.
 type entry struct {
-	code   string
-	status int
-	full   int // status used when a node-wide limit is reached; 0 if none
-	layer  int // 0 means the layer of the cause
-	retry  api.Retry
-	means  string // the meaning of the code, as a sentence
+	code            string
+	status          int
+	nodeLimitStatus int // status used when a node-wide limit is reached; 0 if none
+	layer           int // 0 means the layer of the cause
+	retry           api.Retry
+	meaning         string // the meaning of the code, as a sentence
 
 	// Exactly one of these is set. hint is the default fix, which a constructor or caller may
 	// override. varies describes the hints if each error has its own. noHint explains why there is
@@ -30,22 +30,22 @@ func declare(e entry) *entry {
 	return &e
 }
 
-// says returns an error with the entry's code and default hint.
-func (x *entry) says(format string, args ...any) *api.Error {
+// errorf returns an error with the entry's code and default hint.
+func (x *entry) errorf(format string, args ...any) *api.Error {
 	e := api.Errorf(x.status, x.layer, x.code, x.retry, format, args...)
 	e.Hint = x.hint
 	return e
 }
 
-// whole is like says, but uses the status for a node-wide limit.
-func (x *entry) whole(format string, args ...any) *api.Error {
-	e := x.says(format, args...)
-	e.Status = x.full
+// nodeLimitErrorf is like says, but uses the status for a node-wide limit.
+func (x *entry) nodeLimitErrorf(format string, args ...any) *api.Error {
+	e := x.errorf(format, args...)
+	e.Status = x.nodeLimitStatus
 	return e
 }
 
-// of sets the task ID of e and returns e.
-func of(id string, e *api.Error) *api.Error {
+// withTask sets the task ID of e and returns e.
+func withTask(id string, e *api.Error) *api.Error {
 	e.Task = id
 	return e
 }

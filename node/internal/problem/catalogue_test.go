@@ -30,12 +30,12 @@ func TestEntriesAreWhole(t *testing.T) {
 		if x.retry != api.RetryNo && x.retry != api.RetryLater && x.retry != api.RetrySameKey {
 			t.Errorf("%s: retry %q", x.code, x.retry)
 		}
-		for _, s := range []string{x.means, x.varies, x.noHint} {
+		for _, s := range []string{x.meaning, x.varies, x.noHint} {
 			if s != "" && !strings.HasSuffix(s, ".") {
 				t.Errorf("%s: %q is no sentence", x.code, s)
 			}
 		}
-		if said := len(x.advice()); x.means == "" || said == 0 || said != max(len(x.hint), len(x.varies), len(x.noHint)) {
+		if said := len(x.advice()); x.meaning == "" || said == 0 || said != max(len(x.hint), len(x.varies), len(x.noHint)) {
 			t.Errorf("%s: say what it means, and one of: what to do, what the hints say, why there is none", x.code)
 		}
 	}
@@ -44,7 +44,7 @@ func TestEntriesAreWhole(t *testing.T) {
 // The says method is this package's only caller of api.Errorf and attaches the entry's hint. Where
 // hints vary, each constructor supplies its own.
 func TestErrorsHaveHints(t *testing.T) {
-	if e := noLeader.says("x"); e.Hint != noLeader.hint || e.Hint == "" {
+	if e := noLeader.errorf("x"); e.Hint != noLeader.hint || e.Hint == "" {
 		t.Errorf("the hint is %q", e.Hint)
 	}
 	files := parse(t, ".")

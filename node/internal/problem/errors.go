@@ -23,7 +23,7 @@ func From(err error) *api.Error {
 		return e
 	}
 	if errors.Is(err, raftstore.ErrStopped) {
-		return nodeStopping.says("this node is stopping")
+		return nodeStopping.errorf("this node is stopping")
 	}
 	return Internal(err)
 }

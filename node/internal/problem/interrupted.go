@@ -9,8 +9,8 @@ import (
 
 var requestInterrupted = declare(entry{
 	code: "request_interrupted", status: 503, layer: 2, retry: api.RetrySameKey,
-	means: "The node began to stop, or the caller closed the connection, before the request finished. A change may have been made.",
-	hint:  "retry on another node with the same idempotency key (or epoch)",
+	meaning: "The node began to stop, or the caller closed the connection, before the request finished. A change may have been made.",
+	hint:    "retry on another node with the same idempotency key (or epoch)",
 })
 
 // OfRequest returns the error to report for a request that failed with err. If ctx has ended,
@@ -24,5 +24,5 @@ func OfRequest(ctx context.Context, err error) error {
 	case errors.As(err, new(*api.Error)):
 		return err
 	}
-	return requestInterrupted.says("the request was interrupted before it finished")
+	return requestInterrupted.errorf("the request was interrupted before it finished")
 }

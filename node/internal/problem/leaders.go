@@ -8,27 +8,27 @@ import (
 var (
 	invalidCandidacy = declare(entry{
 		code: "invalid_candidacy", status: 422, layer: 5, retry: api.RetryNo,
-		means:  "The request to run for fleet leader is invalid.",
-		noHint: inDetail,
+		meaning: "The request to run for fleet leader is invalid.",
+		noHint:  inDetail,
 	})
 	requestAbandoned = declare(entry{
 		code: "request_abandoned", status: 408, layer: 5, retry: api.RetryLater,
-		means: "The caller disconnected or timed out before a release, resignation or deregistration took effect, so it was dropped.",
-		hint:  "send it again and keep the connection open until the response arrives",
+		meaning: "The caller disconnected or timed out before a release, resignation or deregistration took effect, so it was dropped.",
+		hint:    "send it again and keep the connection open until the response arrives",
 	})
 	notTheLeader = declare(entry{
 		code: "not_the_leader", status: 409, layer: 5, retry: api.RetryNo,
-		means: "The agent is not the fleet's leader in the given term.",
-		hint:  "see GET /v1/coordination/leaders for the current leader",
+		meaning: "The agent is not the fleet's leader in the given term.",
+		hint:    "see GET /v1/coordination/leaders for the current leader",
 	})
 )
 
 func InvalidCandidacy(format string, args ...any) *api.Error {
-	return invalidCandidacy.says(format, args...)
+	return invalidCandidacy.errorf(format, args...)
 }
 
 func RequestAbandoned() *api.Error {
-	return requestAbandoned.says("the caller stopped waiting, so the request may be a delayed duplicate")
+	return requestAbandoned.errorf("the caller stopped waiting, so the request may be a delayed duplicate")
 }
 
 func NotTheLeader(agent string, l *api.FleetLeader, term uint64) *api.Error {
@@ -36,14 +36,14 @@ func NotTheLeader(agent string, l *api.FleetLeader, term uint64) *api.Error {
 	if l.LeaderID != "" {
 		who = "agent " + l.LeaderID
 	}
-	return notTheLeader.says("agent %s does not lead fleet %s in term %d: %s does, in term %d", agent, l.FleetID, term, who, l.Term)
+	return notTheLeader.errorf("agent %s does not lead fleet %s in term %d: %s does, in term %d", agent, l.FleetID, term, who, l.Term)
 }
 
 // RefusedCandidacy converts the ledger's rejection of a fleet election command to an API error.
 func RefusedCandidacy(o ledger.Outcome) *api.Error {
 	switch o.Code {
 	case ledger.NotFound:
-		return agentNotRegistered.says("%s", o.Detail)
+		return agentNotRegistered.errorf("%s", o.Detail)
 	case ledger.Invalid:
 		return InvalidCandidacy("%s", o.Detail)
 	}

@@ -11,73 +11,73 @@ import (
 var (
 	badState = declare(entry{
 		code: "bad_state", status: 409, layer: 5, retry: api.RetryNo,
-		means:  "The current state of the task or node does not allow the operation.",
-		varies: "The hint gives the state, or a command that shows it.",
+		meaning: "The current state of the task or node does not allow the operation.",
+		varies:  "The hint gives the state, or a command that shows it.",
 	})
 	inProgress = declare(entry{
 		code: "in_progress", status: 409, layer: 7, retry: api.RetryLater,
-		means: "The effect is already declared, and another agent is performing it or is about to.",
-		hint:  "declare it again later, when it will be completed, released or in doubt",
+		meaning: "The effect is already declared, and another agent is performing it or is about to.",
+		hint:    "declare it again later, when it will be completed, released or in doubt",
 	})
 	digestMismatch = declare(entry{
 		code: "digest_mismatch", status: 409, layer: 7, retry: api.RetryNo,
-		means: "The decision's request digest does not match the task's request.",
-		hint:  "review the task again; it differs from the request that you read",
+		meaning: "The decision's request digest does not match the task's request.",
+		hint:    "review the task again; it differs from the request that you read",
 	})
 	selfApproval = declare(entry{
 		code: "self_approval", status: 403, layer: 7, retry: api.RetryNo,
-		means: "A task cannot be approved by its submitter or its agent.",
-		hint:  "ask another person to run `quorate task approve ID --by NAME`, or to approve with QUORATE_ACTOR set to their name",
+		meaning: "A task cannot be approved by its submitter or its agent.",
+		hint:    "ask another person to run `quorate task approve ID --by NAME`, or to approve with QUORATE_ACTOR set to their name",
 	})
 	alreadyApproved = declare(entry{
 		code: "already_approved", status: 409, layer: 7, retry: api.RetryNo,
-		means: "This person has already approved the task.",
-		hint:  "each approval must come from a different person",
+		meaning: "This person has already approved the task.",
+		hint:    "each approval must come from a different person",
 	})
 	notAnApprover = declare(entry{
 		code: "not_an_approver", status: 403, layer: 7, retry: api.RetryNo,
-		means: "The caller is not one of the task's approvers, or is an agent where a person must approve.",
-		hint:  "see the task's approval field for the approvers",
+		meaning: "The caller is not one of the task's approvers, or is an agent where a person must approve.",
+		hint:    "see the task's approval field for the approvers",
 	})
 	deadlinePassed = declare(entry{
 		code: "deadline_passed", status: 409, layer: 7, retry: api.RetryNo,
-		means: "The effect's deadline has passed.",
-		hint:  "declare it again with a new deadline and a new key",
+		meaning: "The effect's deadline has passed.",
+		hint:    "declare it again with a new deadline and a new key",
 	})
 	irreversible = declare(entry{
 		code: "irreversible", status: 409, layer: 7, retry: api.RetryNo,
-		means: "The task, or a step in the session, has no rollback.",
-		hint:  "undo the effect manually, and document that you did",
+		meaning: "The task, or a step in the session, has no rollback.",
+		hint:    "undo the effect manually, and document that you did",
 	})
 	resultDiffers = declare(entry{
 		code: "result_differs", status: 409, layer: 7, retry: api.RetryNo,
-		means: "The task was already completed with a different result.",
-		hint:  "the first result is kept; see it with `quorate task get`",
+		meaning: "The task was already completed with a different result.",
+		hint:    "the first result is kept; see it with `quorate task get`",
 	})
 	checkpointStale = declare(entry{
 		code: "checkpoint_stale", status: 409, layer: 7, retry: api.RetryNo,
-		means: "The task already has a newer checkpoint.",
-		hint:  "read the task's checkpoint and continue from it",
+		meaning: "The task already has a newer checkpoint.",
+		hint:    "read the task's checkpoint and continue from it",
 	})
 	tooManyDependents = declare(entry{
 		code: "too_many_dependents", status: 422, layer: 5, retry: api.RetryNo,
-		means: "The dependency already has the maximum number of dependent tasks.",
-		hint:  "add an intermediate task that depends on it, and make the other tasks depend on that one",
+		meaning: "The dependency already has the maximum number of dependent tasks.",
+		hint:    "add an intermediate task that depends on it, and make the other tasks depend on that one",
 	})
 	dependencyMissing = declare(entry{
 		code: "dependency_missing", status: 422, layer: 5, retry: api.RetryNo,
-		means: "The task depends on a task that does not exist.",
-		hint:  "submit the dependencies first",
+		meaning: "The task depends on a task that does not exist.",
+		hint:    "submit the dependencies first",
 	})
 	complianceRefused = declare(entry{
 		code: "compliance_refused", status: 403, layer: 7, retry: api.RetryNo,
-		means: "One of the fleet's rule packs rejected the task. This code appears in audit records; callers receive `rule_violated`.",
-		hint:  "change the request or the rules",
+		meaning: "One of the fleet's rule packs rejected the task. This code appears in audit records; callers receive `rule_violated`.",
+		hint:    "change the request or the rules",
 	})
 	notDue = declare(entry{
 		code: "not_due", status: 409, layer: 5, retry: api.RetryNo,
-		means: "The operation is not due yet, or no longer applies because the task or its lease has changed.",
-		hint:  "check the current state of the task or agent",
+		meaning: "The operation is not due yet, or no longer applies because the task or its lease has changed.",
+		hint:    "check the current state of the task or agent",
 	})
 )
 
@@ -85,48 +85,48 @@ var (
 var (
 	invalid = declare(entry{
 		code: "invalid", status: 422, layer: 5, retry: api.RetryNo,
-		means:  "The request for a node, agent or rule pack has a missing or invalid field.",
-		noHint: inDetail,
+		meaning: "The request for a node, agent or rule pack has a missing or invalid field.",
+		noHint:  inDetail,
 	})
 	notFound = declare(entry{
 		code: "not_found", status: 404, layer: 5, retry: api.RetryNo,
-		means: "The node is not in the cluster.",
-		hint:  "run quorate node list to see the nodes",
+		meaning: "The node is not in the cluster.",
+		hint:    "run quorate node list to see the nodes",
 	})
 	exists = declare(entry{
 		code: "exists", status: 409, layer: 5, retry: api.RetryNo,
-		means: "The ID is already in use.",
-		hint:  "choose a different ID, or remove the resource that uses it",
+		meaning: "The ID is already in use.",
+		hint:    "choose a different ID, or remove the resource that uses it",
 	})
 	nodeIDTaken = declare(entry{
 		code: "node_id_taken", status: 409, layer: 5, retry: api.RetryNo,
-		means: "The node ID belongs to another data directory.",
-		hint:  "start the node with its original data directory, or with a different node ID",
+		meaning: "The node ID belongs to another data directory.",
+		hint:    "start the node with its original data directory, or with a different node ID",
 	})
 	nodeRemoved = declare(entry{
 		code: "node_removed", status: 409, layer: 5, retry: api.RetryNo,
-		means: "The node was removed from the cluster and cannot rejoin.",
-		hint:  "run `quorate node add` with a new node ID, and start that node with an empty data directory",
+		meaning: "The node was removed from the cluster and cannot rejoin.",
+		hint:    "run `quorate node add` with a new node ID, and start that node with an empty data directory",
 	})
 	notAdmitted = declare(entry{
 		code: "not_admitted", status: 403, layer: 5, retry: api.RetryNo,
-		means: "The joining node has not been admitted, or was admitted with a different address.",
-		hint:  "run quorate node add --node-id ID, then start that node with --join",
+		meaning: "The joining node has not been admitted, or was admitted with a different address.",
+		hint:    "run quorate node add --node-id ID, then start that node with --join",
 	})
 	changeUnderWay = declare(entry{
 		code: "membership_change_under_way", status: 409, layer: 5, retry: api.RetryNo,
-		means: "Another node is joining or leaving.",
-		hint:  "follow the change with `quorate node list` and wait for it to finish, or cancel a drain with quorate node promote ID",
+		meaning: "Another node is joining or leaving.",
+		hint:    "follow the change with `quorate node list` and wait for it to finish, or cancel a drain with quorate node promote ID",
 	})
 	tooFewNodesLeft = declare(entry{
 		code: "too_few_nodes_left", status: 409, layer: 5, retry: api.RetryNo,
-		means: "Removing the node would leave too few nodes for the cluster's replicas or for a quorum.",
-		hint:  "add a node first: run quorate node add --node-id ID, then start that node with --join",
+		meaning: "Removing the node would leave too few nodes for the cluster's replicas or for a quorum.",
+		hint:    "add a node first: run quorate node add --node-id ID, then start that node with --join",
 	})
 	upgradeNotFinished = declare(entry{
 		code: "upgrade_not_finished", status: 503, layer: 5, retry: api.RetryLater,
-		means: "Some nodes run an earlier release that does not support the request.",
-		hint:  "upgrade every node and remove any that are permanently down; `quorate node list` shows the nodes and `quorate status` shows their versions",
+		meaning: "Some nodes run an earlier release that does not support the request.",
+		hint:    "upgrade every node and remove any that are permanently down; `quorate node list` shows the nodes and `quorate status` shows their versions",
 	})
 )
 
@@ -152,14 +152,14 @@ func RefusedChange(o ledger.Outcome) *api.Error {
 	case x == nil:
 		return Internal(fmt.Errorf("the ledger rejected the command with code %d: %s", o.Code, o.Detail))
 	case x == badState:
-		return x.says("%s", o.Detail).WithHint("run `quorate node list` to see its state")
+		return x.errorf("%s", o.Detail).WithHint("run `quorate node list` to see its state")
 	}
-	return x.says("%s", o.Detail)
+	return x.errorf("%s", o.Detail)
 }
 
 // Refused converts the ledger's rejection of a task command to an API error.
 func Refused(o ledger.Outcome, id ledger.TaskID) *api.Error {
-	e := of(id.String(), refusedTask(o, id))
+	e := withTask(id.String(), refusedTask(o, id))
 	if o.State != 0 {
 		e.State = o.State.String()
 	}
@@ -173,56 +173,56 @@ func refusedTask(o ledger.Outcome, id ledger.TaskID) *api.Error {
 	case ledger.StaleLease:
 		return Stale(id, o.Epoch)
 	case ledger.BadState:
-		return badState.says("task %s is %s, which does not allow this operation", id, o.State).WithHint("%s", stateHint(o.State, id))
+		return badState.errorf("task %s is %s, which does not allow this operation", id, o.State).WithHint("%s", stateHint(o.State, id))
 	case ledger.Invalid:
 		return Invalid(o.Detail)
 	case ledger.InProgress:
 		return InProgress(id)
 	case ledger.DigestMismatch:
-		return digestMismatch.says("the digest does not match the request of task %s", id)
+		return digestMismatch.errorf("the digest does not match the request of task %s", id)
 	case ledger.SelfApproval:
-		return selfApproval.says("task %s cannot be approved by its submitter or its agent", id).
+		return selfApproval.errorf("task %s cannot be approved by its submitter or its agent", id).
 			WithHint("ask another person to run `quorate task approve %s --by NAME`, or to approve with QUORATE_ACTOR set to their name", id)
 	case ledger.AlreadyApproved:
-		return alreadyApproved.says("this person has already approved task %s", id)
+		return alreadyApproved.errorf("this person has already approved task %s", id)
 	case ledger.NotVerifier:
-		return notTheVerifier.says("only %s can resolve task %s", o.Detail, id)
+		return notTheVerifier.errorf("only %s can resolve task %s", o.Detail, id)
 	case ledger.NotApprover:
-		return notAnApprover.says("the caller is not an approver of task %s", id)
+		return notAnApprover.errorf("the caller is not an approver of task %s", id)
 	case ledger.DeadlinePassed:
-		return deadlinePassed.says("the deadline of task %s has passed", id)
+		return deadlinePassed.errorf("the deadline of task %s has passed", id)
 	case ledger.Irreversible:
-		return irreversible.says("task %s declared no rollback", id)
+		return irreversible.errorf("task %s declared no rollback", id)
 	case ledger.ResultDiffers:
-		return resultDiffers.says("task %s was already completed with a different result", id)
+		return resultDiffers.errorf("task %s was already completed with a different result", id)
 	case ledger.CheckpointStale:
-		return checkpointStale.says("task %s already has a newer checkpoint", id)
+		return checkpointStale.errorf("task %s already has a newer checkpoint", id)
 	case ledger.HandoffOver:
-		return handoffOver.says("the offer of task %s is no longer open", id)
+		return handoffOver.errorf("the offer of task %s is no longer open", id)
 	case ledger.NotReceiver:
-		return notTheReceiver.says("the caller is not the receiver of the offer of task %s", id)
+		return notTheReceiver.errorf("the caller is not the receiver of the offer of task %s", id)
 	}
 	return RefusedChange(o)
 }
 
 // InProgress reports that another lease holder is performing the effect.
 func InProgress(id ledger.TaskID) *api.Error {
-	e := of(id.String(), inProgress.says("task %s is being performed by another agent, or by another instance of this agent", id))
+	e := withTask(id.String(), inProgress.errorf("task %s is being performed by another agent, or by another instance of this agent", id))
 	e.After = 1000
 	return e
 }
 
 // InPool reports that the effect was submitted as a regular task, for any capable agent.
 func InPool(id ledger.TaskID) *api.Error {
-	return of(id.String(), inProgress.says("task %s is queued for an agent in the pool", id))
+	return withTask(id.String(), inProgress.errorf("task %s is queued for an agent in the pool", id))
 }
 
 // AgentApproves rejects an agent's approval when the fleet requires a person's.
 func AgentApproves(id ledger.TaskID, by string) *api.Error {
-	return of(id.String(), notAnApprover.says("%s is an agent, but task %s must be approved by a person", by, id)).WithHint("`quorate task approve %s --by NAME`", id)
+	return withTask(id.String(), notAnApprover.errorf("%s is an agent, but task %s must be approved by a person", by, id)).WithHint("`quorate task approve %s --by NAME`", id)
 }
 
 // DependencyMissing rejects a task that depends on a nonexistent task.
 func DependencyMissing(on ledger.TaskID) *api.Error {
-	return dependencyMissing.says("after: there is no task %s", on)
+	return dependencyMissing.errorf("after: there is no task %s", on)
 }

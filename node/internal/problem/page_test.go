@@ -68,7 +68,7 @@ func page(t *testing.T) string {
 		}
 		fmt.Fprintf(&b, "\n## L%d: %s\n\n| Code | Status | Retry | Meaning | What to do |\n|---|---|---|---|---|\n", layer, api.LayerName(layer))
 		for _, x := range list {
-			fmt.Fprintf(&b, "| `%s` | %s | `%s` | %s | %s |\n", x.code, statuses(x), x.retry, cell(x.means), cell(x.advice()))
+			fmt.Fprintf(&b, "| `%s` | %s | `%s` | %s | %s |\n", x.code, statuses(x), x.retry, cell(x.meaning), cell(x.advice()))
 		}
 	}
 	b.WriteString("\n## Client-side errors\n\nThese errors come from the Go client, the CLI or a program that embeds a node. The API never returns them.\n\n" +
@@ -78,7 +78,7 @@ func page(t *testing.T) string {
 		if x.layer == 0 {
 			layer = "varies"
 		}
-		fmt.Fprintf(&b, "| `%s` | %s | %s | `%s` | %s | %s |\n", x.code, layer, statuses(x), x.retry, cell(x.means), cell(x.advice()))
+		fmt.Fprintf(&b, "| `%s` | %s | %s | `%s` | %s | %s |\n", x.code, layer, statuses(x), x.retry, cell(x.meaning), cell(x.advice()))
 	}
 	return b.String()
 }
@@ -94,8 +94,8 @@ func sorted(which func(*entry) bool) (list []*entry) {
 }
 
 func statuses(x *entry) string {
-	if x.full != 0 {
-		return fmt.Sprintf("%d, %d", x.status, x.full)
+	if x.nodeLimitStatus != 0 {
+		return fmt.Sprintf("%d, %d", x.status, x.nodeLimitStatus)
 	}
 	return fmt.Sprint(x.status)
 }

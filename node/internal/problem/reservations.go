@@ -12,53 +12,53 @@ import (
 var (
 	invalidReservation = declare(entry{
 		code: "invalid_reservation", status: 422, layer: 5, retry: api.RetryNo,
-		means:  "The reservation request is invalid. For example, a path is outside the working tree, or no owner is given.",
-		noHint: inDetail,
+		meaning: "The reservation request is invalid. For example, a path is outside the working tree, or no owner is given.",
+		noHint:  inDetail,
 	})
 	reservationNotFound = declare(entry{
 		code: "reservation_not_found", status: 404, layer: 5, retry: api.RetryNo,
-		means: "No reservation has this ID. It may have been released or expired, or its task or session may have ended.",
-		hint:  "reserve it again; other agents may have changed the files in the meantime",
+		meaning: "No reservation has this ID. It may have been released or expired, or its task or session may have ended.",
+		hint:    "reserve it again; other agents may have changed the files in the meantime",
 	})
 	reserved = declare(entry{
 		code: "reserved", status: 409, layer: 5, retry: api.RetryNo,
-		means: "Another agent holds the resource, and the request asked not to wait.",
-		hint:  "to join the queue, use --wait or set no_wait to false",
+		meaning: "Another agent holds the resource, and the request asked not to wait.",
+		hint:    "to join the queue, use --wait or set no_wait to false",
 	})
 	inLine = declare(entry{
 		code: "in_line", status: 409, layer: 5, retry: api.RetryNo,
-		means: "`quorate reservation hold` timed out waiting for the reservation and left the queue.",
-		hint:  "increase the timeout, or do other work first",
+		meaning: "`quorate reservation hold` timed out waiting for the reservation and left the queue.",
+		hint:    "increase the timeout, or do other work first",
 	})
 	circularWait = declare(entry{
 		code: "circular_wait", status: 409, layer: 5, retry: api.RetryNo,
-		means: "Waiting would deadlock: the holder is waiting for a resource that this agent holds.",
-		hint:  "release your reservations, then request all the resources in one reservation",
+		meaning: "Waiting would deadlock: the holder is waiting for a resource that this agent holds.",
+		hint:    "release your reservations, then request all the resources in one reservation",
 	})
 	tooManyReservations = declare(entry{
 		code: "too_many_reservations", status: 429, layer: 5, retry: api.RetryLater,
-		means: "The shard for this repository or name has reached its reservation limit.",
-		hint:  "release unused reservations, or combine paths into one reservation",
+		meaning: "The shard for this repository or name has reached its reservation limit.",
+		hint:    "release unused reservations, or combine paths into one reservation",
 	})
 	taskNotHeld = declare(entry{
 		code: "task_not_held", status: 409, layer: 5, retry: api.RetryNo,
-		means: "The reservation is tied to a task that the agent does not hold.",
-		hint:  "lease the task first, or omit task_id",
+		meaning: "The reservation is tied to a task that the agent does not hold.",
+		hint:    "lease the task first, or omit task_id",
 	})
 )
 
 func InvalidReservation(format string, args ...any) *api.Error {
-	return invalidReservation.says(format, args...)
+	return invalidReservation.errorf(format, args...)
 }
 
 func NoReservation(id string) *api.Error {
-	return reservationNotFound.says("there is no reservation %.64q", id)
+	return reservationNotFound.errorf("there is no reservation %.64q", id)
 }
 
 // ReservedBy reports a conflict and names up to four of the holders.
 func ReservedBy(others []api.ReservationHolder) *api.Error {
 	if len(others) == 0 {
-		return reserved.says("the resource was reserved a moment ago").WithHint("try again")
+		return reserved.errorf("the resource was reserved a moment ago").WithHint("try again")
 	}
 	var who []string
 	for _, h := range others[:min(len(others), 4)] {
@@ -68,12 +68,12 @@ func ReservedBy(others []api.ReservationHolder) *api.Error {
 		}
 		who = append(who, s)
 	}
-	return reserved.says("it is reserved by %s", strings.Join(who, ", ")).
+	return reserved.errorf("it is reserved by %s", strings.Join(who, ", ")).
 		WithHint("the reservation expires at %s unless it is renewed; to join the queue, use --wait or set no_wait to false", others[0].EndsAt.Format(time.RFC3339))
 }
 
 func TaskNotHeld(agent, task string) *api.Error {
-	return of(task, taskNotHeld.says("agent %s does not hold task %s", agent, task))
+	return withTask(task, taskNotHeld.errorf("agent %s does not hold task %s", agent, task))
 }
 
 // RefusedReservation converts the ledger's rejection of a reservation command to an API error.
@@ -84,7 +84,7 @@ func RefusedReservation(o ledger.Outcome, id string) *api.Error {
 	case ledger.Invalid:
 		return InvalidReservation("%s", o.Detail)
 	case ledger.CircularWait:
-		return circularWait.says("deadlock: a holder of this resource is waiting for one that you hold")
+		return circularWait.errorf("deadlock: a holder of this resource is waiting for one that you hold")
 	}
 	return RefusedChange(o)
 }

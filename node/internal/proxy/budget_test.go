@@ -69,15 +69,15 @@ func TestSharesOfABudget(t *testing.T) {
 	}
 }
 
-func share(b *ledger.Budget) *purse {
-	p := purses{list: map[purseKey]*purse{}}
+func share(b *ledger.Budget) *budgetShare {
+	p := shareTable{list: map[shareKey]*budgetShare{}}
 	return p.of(b, "", ledger.MeterTokens)
 }
 
 // After the pause, queued calls resume one at a time in priority order.
-func TestLine(t *testing.T) {
+func TestQueueOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var l line
+		var l waitQueue
 		now := func() int64 { return time.Now().UnixMilli() }
 		l.hold(now() + 5000)
 		began := time.Now()

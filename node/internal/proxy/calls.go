@@ -21,10 +21,10 @@ const (
 
 // calls buffers finished calls until they are written to the audit log.
 type calls struct {
-	news   chan struct{} // capacity 1; signals a full batch
-	number uint64        // sequence number of the last command; used only by record
-	mu     sync.Mutex
-	list   []ledger.Call
+	batchReady chan struct{} // capacity 1; signals a full batch
+	number     uint64        // sequence number of the last command; used only by record
+	mu         sync.Mutex
+	list       []ledger.Call
 }
 
 func (c *calls) full() bool {
@@ -38,14 +38,14 @@ func (c *calls) add(x ledger.Call) {
 	defer c.mu.Unlock()
 	if c.list = append(c.list, x); len(c.list) == callsInCommand {
 		select {
-		case c.news <- struct{}{}:
+		case c.batchReady <- struct{}{}:
 		default:
 		}
 	}
 }
 
-// some removes and returns the oldest batch of calls.
-func (c *calls) some() (list []ledger.Call) {
+// takeBatch removes and returns the oldest batch of calls.
+func (c *calls) takeBatch() (list []ledger.Call) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	k := min(len(c.list), callsInCommand)
@@ -65,9 +65,9 @@ func (n *Proxy) recordLoop() {
 		case <-n.Ctx.Done():
 			return
 		case <-t.C:
-		case <-n.calls.news:
+		case <-n.calls.batchReady:
 		}
-		for list := n.calls.some(); len(list) > 0; list = n.calls.some() {
+		for list := n.calls.takeBatch(); len(list) > 0; list = n.calls.takeBatch() {
 			if !n.record(n.Ctx, list) {
 				return
 			}
@@ -100,6 +100,6 @@ func (n *Proxy) record(ctx context.Context, list []ledger.Call) bool {
 func (n *Proxy) Flush(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, flushWithin)
 	defer cancel()
-	for list := n.calls.some(); len(list) > 0 && n.record(ctx, list); list = n.calls.some() {
+	for list := n.calls.takeBatch(); len(list) > 0 && n.record(ctx, list); list = n.calls.takeBatch() {
 	}
 }

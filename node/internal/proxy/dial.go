@@ -17,13 +17,13 @@ const (
 	addressFor = 4 * time.Second  // per address
 )
 
-// foreign is the error for a host name that resolves only to non-public addresses.
-type foreign struct {
+// nonPublicError is the error for a host name that resolves only to non-public addresses.
+type nonPublicError struct {
 	host string
 	addr netip.Addr
 }
 
-func (e *foreign) Error() string {
+func (e *nonPublicError) Error() string {
 	return fmt.Sprintf("%s resolves to %s, which is not a public address", e.host, e.addr)
 }
 
@@ -79,15 +79,15 @@ func (d *dialer) resolve(ctx context.Context, host string) (open []netip.Addr, e
 	case len(all) == 0:
 		return nil, fmt.Errorf("%s has no address", host)
 	case len(open) == 0:
-		return nil, &foreign{host, all[0].Unmap()}
+		return nil, &nonPublicError{host, all[0].Unmap()}
 	}
 	return open, nil
 }
 
-// own lists the non-public networks that package netip does not classify: "this network",
+// reservedNetworks lists the non-public networks that package netip does not classify: "this network",
 // carrier-grade NAT, protocol assignments, documentation and benchmarking ranges, IPv4 translation
 // and relay ranges, reserved ranges, and cloud platform services.
-var own = func() (list []netip.Prefix) {
+var reservedNetworks = func() (list []netip.Prefix) {
 	for _, s := range []string{"0.0.0.0/8", "100.64.0.0/10", "192.0.0.0/24", "192.0.2.0/24", "192.88.99.0/24", "198.18.0.0/15", "198.51.100.0/24", "203.0.113.0/24", "240.0.0.0/4",
 		"168.63.129.16/32", "::/96", "64:ff9b::/96", "64:ff9b:1::/48", "100::/64", "2001::/23", "2001:db8::/32", "2002::/16", "fec0::/10"} {
 		list = append(list, netip.MustParsePrefix(s))
@@ -100,7 +100,7 @@ func public(ip netip.Addr) bool {
 	if !ip.IsGlobalUnicast() || ip.IsPrivate() || ip.IsLinkLocalUnicast() {
 		return false
 	}
-	for _, p := range own {
+	for _, p := range reservedNetworks {
 		if p.Contains(ip) {
 			return false
 		}

@@ -10,7 +10,7 @@ import (
 
 // A name that resolves only to private addresses is blocked. If it also has a public address, only
 // that one is allowed. This test dials nothing.
-func TestNamesLeadOutside(t *testing.T) {
+func TestPrivateAddressesAreBlocked(t *testing.T) {
 	for _, c := range []struct {
 		leads, open string // resolved addresses, and the allowed one
 	}{
@@ -40,7 +40,7 @@ func TestNamesLeadOutside(t *testing.T) {
 			return []netip.Addr{inside, netip.MustParseAddr(c.leads)}, nil
 		}}
 		got, err := d.resolve(t.Context(), "api.example")
-		var inner *foreign
+		var inner *nonPublicError
 		switch {
 		case c.open == "" && (!errors.As(err, &inner) || inner.host != "api.example"):
 			t.Errorf("%s: %v, %v", c.leads, got, err)

@@ -19,10 +19,10 @@ import (
 
 // Limits of the authorization cache.
 const (
-	entitledMillis = 1000    // cache lifetime; access can outlast the task by this long
-	idlerMillis    = 100     // cache lifetime for an agent without a task, which may soon get one
-	maxEntitled    = 1 << 14 // cache entries
-	maxWorking     = 64      // held tasks examined per check
+	entitledMillis  = 1000    // cache lifetime; access can outlast the task by this long
+	idleAgentMillis = 100     // cache lifetime for an agent without a task, which may soon get one
+	maxEntitled     = 1 << 14 // cache entries
+	maxWorking      = 64      // held tasks examined per check
 )
 
 // worker identifies the agent and task that a call is attributed to.
@@ -33,51 +33,51 @@ type worker struct {
 	Priority string `json:"priority,omitempty"`
 }
 
-// question is the authorization cache key within one credential.
-type question struct{ token, agent, task string }
+// authKey is the authorization cache key within one credential.
+type authKey struct{ token, agent, task string }
 
-type answer struct {
+type authEntry struct {
 	of    *ledger.Credential // credential version that was checked
 	who   worker
 	until int64
 }
 
-// entitled caches successful authorization checks.
-type entitled struct {
+// authCache caches successful authorization checks.
+type authCache struct {
 	mu   sync.Mutex
-	list map[string]map[question]answer // by credential
+	list map[string]map[authKey]authEntry // by credential
 	size int
 }
 
-func (e *entitled) find(x *credential.Open, q question, now int64) (worker, bool) {
+func (e *authCache) find(x *credential.Open, q authKey, now int64) (worker, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	a, ok := e.list[x.Name][q]
 	return a.who, ok && a.of == x.Credential && now < a.until
 }
 
-func (e *entitled) note(x *credential.Open, q question, who worker, now int64) {
+func (e *authCache) note(x *credential.Open, q authKey, who worker, now int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.list == nil || e.size >= maxEntitled {
-		e.list, e.size = map[string]map[question]answer{}, 0
+		e.list, e.size = map[string]map[authKey]authEntry{}, 0
 	}
 	if e.list[x.Name] == nil {
-		e.list[x.Name] = map[question]answer{}
+		e.list[x.Name] = map[authKey]authEntry{}
 	}
 	e.size++
 	long := int64(entitledMillis)
 	if who.Task == "" {
-		long = idlerMillis
+		long = idleAgentMillis
 	}
-	e.list[x.Name][q] = answer{x.Credential, who, now + long}
+	e.list[x.Name][q] = authEntry{x.Credential, who, now + long}
 }
 
-// entitle checks that the caller may use credential x and returns the agent that the call is
+// authorize checks that the caller may use credential x and returns the agent that the call is
 // attributed to.
-func (n *Proxy) entitle(ctx context.Context, x *credential.Open, agent, task string) (worker, error) {
+func (n *Proxy) authorize(ctx context.Context, x *credential.Open, agent, task string) (worker, error) {
 	c := api.CallerOf(ctx)
-	q, now := question{c.Token, agent, task}, n.NowMillis()
+	q, now := authKey{c.Token, agent, task}, n.NowMillis()
 	if who, ok := n.entitled.find(x, q, now); ok {
 		return who, nil
 	}
@@ -94,7 +94,7 @@ func (n *Proxy) entitle(ctx context.Context, x *credential.Open, agent, task str
 	mine := func(id string) bool {
 		return (agent == "" || agent == id) && c.SpeaksFor(id) && (len(x.Agents) == 0 || api.Caller{Agents: x.Agents}.SpeaksFor(id))
 	}
-	who, ok := n.atWork(ctx, workQuestion{agent, c.Agents, x.Agents, fleet, task})
+	who, ok := n.findHeldTask(ctx, heldTasksRequest{agent, c.Agents, x.Agents, fleet, task})
 	if !ok && x.Registered {
 		who, ok = n.registered(mine, c.Name, fleet)
 		if !ok && fleet == "" && len(c.Agents) > 0 && mine(c.Name) { // a coding agent calls its model before its session starts, and this token could register it anyway
@@ -119,8 +119,8 @@ func missing(x *credential.Open, fleet string) string {
 	return fmt.Sprintf("%s; if the token can act as several agents, name one in the %s header", what, agentHeader)
 }
 
-// workQuestion is a request for the tasks that matching agents hold through a node.
-type workQuestion struct {
+// heldTasksRequest is a request for the tasks that matching agents hold through a node.
+type heldTasksRequest struct {
 	Agent string   `json:"agent,omitempty"`
 	Mine  []string `json:"mine,omitempty"` // agent patterns; an agent must match both Mine and And
 	And   []string `json:"and,omitempty"`
@@ -128,8 +128,8 @@ type workQuestion struct {
 	Task  string   `json:"task,omitempty"`
 }
 
-// atWork finds a task held by a matching agent, checking this node first and then all others.
-func (n *Proxy) atWork(ctx context.Context, q workQuestion) (worker, bool) {
+// findHeldTask finds a task held by a matching agent, checking this node first and then all others.
+func (n *Proxy) findHeldTask(ctx context.Context, q heldTasksRequest) (worker, bool) {
 	list, _ := n.workingHere(ctx, q)
 	if len(list) > 0 {
 		return list[0], true
@@ -144,7 +144,7 @@ func (n *Proxy) atWork(ctx context.Context, q workQuestion) (worker, bool) {
 		calls.Go(func() {
 			var list []worker // stays empty if the node does not respond
 			defer func() { found <- list }()
-			list, _ = route.CallPeer[workQuestion, []worker](ctx, n.Router, x.RaftID, route.MethodWorking, q)
+			list, _ = route.CallPeer[heldTasksRequest, []worker](ctx, n.Router, x.RaftID, route.MethodWorking, q)
 		})
 	}
 	for range others {
@@ -161,12 +161,12 @@ func (n *Proxy) atWork(ctx context.Context, q workQuestion) (worker, bool) {
 }
 
 // workingHere returns the newest task that a matching agent holds through this node, if any.
-func (n *Proxy) workingHere(ctx context.Context, q workQuestion) ([]worker, error) {
+func (n *Proxy) workingHere(ctx context.Context, q heldTasksRequest) ([]worker, error) {
 	mine, and := api.Caller{Agents: q.Mine}, api.Caller{Agents: q.And}
 	held := n.agents.Holds.HeldBy(func(id string) bool {
 		return (q.Agent == "" || q.Agent == id) && mine.SpeaksFor(id) && and.SpeaksFor(id)
 	}, maxWorking)
-	slices.SortFunc(held, func(a, b lease.AtWork) int { return cmp.Compare(b.Since, a.Since) })
+	slices.SortFunc(held, func(a, b lease.ActiveTask) int { return cmp.Compare(b.Since, a.Since) })
 	for _, h := range held {
 		if q.Task != "" && h.ID.String() != q.Task {
 			continue

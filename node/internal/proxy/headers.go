@@ -30,16 +30,16 @@ func TokenOf(r *http.Request) string {
 	return ""
 }
 
-// kept lists the request headers that are not forwarded: those private to the caller, and those
+// strippedRequestHeaders lists the request headers that are not forwarded: those private to the caller, and those
 // that could override the checked method, path or host.
-var kept = append([]string{
+var strippedRequestHeaders = append([]string{
 	"Cookie", "Proxy-Authorization", "Expect", "Upgrade", "Connection", "Te", "Origin", "Referer", "Accept-Encoding",
 	"X-Http-Method-Override", "X-Http-Method", "X-Method-Override", "X-Original-Url", "X-Rewrite-Url", "X-Original-Host", "X-Host", "X-Real-Ip",
 }, keyHeaders...)
 
 // clean removes the headers that the origin must not see, including any that contain token.
 func clean(h http.Header, token string) {
-	for _, name := range kept {
+	for _, name := range strippedRequestHeaders {
 		h.Del(name)
 	}
 	for name, values := range h {
@@ -49,12 +49,12 @@ func clean(h http.Header, token string) {
 	}
 }
 
-// withheld lists the response headers that are not forwarded. Cookies are secrets, and the others
+// strippedResponseHeaders lists the response headers that are not forwarded. Cookies are secrets, and the others
 // describe the origin's host rather than this node.
-var withheld = []string{"Set-Cookie", "Alt-Svc", "Strict-Transport-Security", "Clear-Site-Data", "Proxy-Authenticate", "Www-Authenticate", "Refresh"}
+var strippedResponseHeaders = []string{"Set-Cookie", "Alt-Svc", "Strict-Transport-Security", "Clear-Site-Data", "Proxy-Authenticate", "Www-Authenticate", "Refresh"}
 
-func cleanAnswer(h http.Header, secret string) {
-	for _, name := range withheld {
+func cleanResponse(h http.Header, secret string) {
+	for _, name := range strippedResponseHeaders {
 		h.Del(name)
 	}
 	for name, values := range h {

@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// line is a wait queue for calls, ordered by task priority and then by arrival.
-type line struct {
+// waitQueue is a wait queue for calls, ordered by task priority and then by arrival.
+type waitQueue struct {
 	mu      sync.Mutex
-	waiting []*turn
+	waiting []*waiter
 	last    uint64
 	until   int64 // Unix milliseconds; no call proceeds before this time
 	served  bool  // the serve goroutine is running
 }
 
-type turn struct {
+type waiter struct {
 	urgency int
 	place   uint64
-	come    chan struct{} // closed when the call may proceed
+	ready   chan struct{} // closed when the call may proceed
 }
 
 // pace is the interval between releases after a backoff. If the first call finds the origin still
@@ -27,7 +27,7 @@ type turn struct {
 const pace = 25 * time.Millisecond
 
 // place returns a sequence number, with which a call keeps its position across several waits.
-func (l *line) place() uint64 {
+func (l *waitQueue) place() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.last++
@@ -35,21 +35,21 @@ func (l *line) place() uint64 {
 }
 
 // open reports whether a call may proceed without waiting.
-func (l *line) open(now int64) bool {
+func (l *waitQueue) open(now int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.waiting) == 0 && now >= l.until
 }
 
 // hold pauses the queue until the given time.
-func (l *line) hold(until int64) {
+func (l *waitQueue) hold(until int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.until = max(l.until, until)
 }
 
 // held returns the time until which the queue is paused.
-func (l *line) held() int64 {
+func (l *waitQueue) held() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.until
@@ -57,10 +57,10 @@ func (l *line) held() int64 {
 
 // wait blocks until the call is released, and returns false if ctx is done first. now must be the
 // clock used for l.until.
-func (l *line) wait(ctx context.Context, urgency int, place uint64, now func() int64) bool {
-	t := &turn{urgency, place, make(chan struct{})}
+func (l *waitQueue) wait(ctx context.Context, urgency int, place uint64, now func() int64) bool {
+	t := &waiter{urgency, place, make(chan struct{})}
 	l.mu.Lock()
-	i, _ := slices.BinarySearchFunc(l.waiting, t, func(a, b *turn) int {
+	i, _ := slices.BinarySearchFunc(l.waiting, t, func(a, b *waiter) int {
 		if a.urgency != b.urgency {
 			return b.urgency - a.urgency
 		}
@@ -73,7 +73,7 @@ func (l *line) wait(ctx context.Context, urgency int, place uint64, now func() i
 	}
 	l.mu.Unlock()
 	select {
-	case <-t.come:
+	case <-t.ready:
 		return true
 	case <-ctx.Done():
 	}
@@ -86,7 +86,7 @@ func (l *line) wait(ctx context.Context, urgency int, place uint64, now func() i
 }
 
 // serve releases the waiting calls one at a time.
-func (l *line) serve(now func() int64) {
+func (l *waitQueue) serve(now func() int64) {
 	for {
 		l.mu.Lock()
 		left := time.Duration(l.until-now()) * time.Millisecond
@@ -104,16 +104,16 @@ func (l *line) serve(now func() int64) {
 }
 
 // next releases the first waiting call. The caller must hold l.mu.
-func (l *line) next() {
+func (l *waitQueue) next() {
 	if len(l.waiting) > 0 {
-		close(l.waiting[0].come)
+		close(l.waiting[0].ready)
 		l.waiting = slices.Delete(l.waiting, 0, 1)
 	}
 }
 
 // free releases the first waiting call at once because a slot has opened, unless the queue is
 // paused.
-func (l *line) free(now int64) {
+func (l *waitQueue) free(now int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if now >= l.until {

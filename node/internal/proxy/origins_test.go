@@ -15,7 +15,7 @@ import (
 )
 
 // An origin with a private CA is reachable, over HTTP/2, only if the credential includes that CA.
-func TestOriginsOfOwnAuthorities(t *testing.T) {
+func TestOriginWithPrivateCA(t *testing.T) {
 	up := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Proto) }))
 	up.EnableHTTP2, up.Config.ErrorLog = true, log.New(io.Discard, "", 0)
 	up.StartTLS()

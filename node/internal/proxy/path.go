@@ -10,8 +10,8 @@ import (
 // Prefix is the path prefix of proxied calls.
 const Prefix = "/v1/proxy/"
 
-// place is a parsed proxy path: a credential name and a path at its origin.
-type place struct {
+// proxyPath is a parsed proxy path: a credential name and a path at its origin.
+type proxyPath struct {
 	name    string
 	escaped string   // as sent by the caller, with the leading slash
 	parts   []string // segments, decoded once
@@ -19,33 +19,33 @@ type place struct {
 
 // parsePath parses a proxy path. It rejects paths that servers could interpret differently, such as
 // those with double encoding or dot segments.
-func parsePath(escaped string) (p place, err error) {
+func parsePath(escaped string) (p proxyPath, err error) {
 	rest, ok := strings.CutPrefix(escaped, Prefix)
 	p.name, rest, _ = strings.Cut(rest, "/")
 	if !ok || p.name == "" || strings.Contains(p.name, "%") {
-		return p, problem.UnclearPath("it has no credential name")
+		return p, problem.AmbiguousPath("it has no credential name")
 	}
 	p.escaped = "/" + rest
 	for part := range strings.SplitSeq(rest, "/") {
 		s, err := url.PathUnescape(part)
 		if err != nil {
-			return p, problem.UnclearPath("it has an invalid percent-encoding")
+			return p, problem.AmbiguousPath("it has an invalid percent-encoding")
 		}
-		if bad := unclear(s); bad != "" {
-			return p, problem.UnclearPath(bad)
+		if bad := ambiguity(s); bad != "" {
+			return p, problem.AmbiguousPath(bad)
 		}
 		p.parts = append(p.parts, s)
 	}
 	for i, s := range p.parts {
 		if s == "" && i != len(p.parts)-1 {
-			return p, problem.UnclearPath("it has two slashes in a row")
+			return p, problem.AmbiguousPath("it has two slashes in a row")
 		}
 	}
 	return p, nil
 }
 
-// unclear returns the reason why a decoded path segment is ambiguous, or "" if it is not.
-func unclear(s string) string {
+// ambiguity returns the reason why a decoded path segment is ambiguous, or "" if it is not.
+func ambiguity(s string) string {
 	bare, _, _ := strings.Cut(s, ";") // some servers treat the rest as path parameters
 	again := strings.ToLower(s)
 	switch {

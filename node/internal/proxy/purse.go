@@ -12,22 +12,22 @@ import (
 
 // Parameters of budget shares.
 const (
-	shares      = 16     // shares per budget limit; a node draws one at a time
-	dryMillis   = 500    // delay before drawing again from an exhausted budget; other nodes may return shares
-	idleMillis  = 30_000 // idle time after which a node returns its unused share
-	idleOpen    = 1_000  // the same, for concurrency limits
-	renewMillis = 30_000 // a concurrency share is renewed this long before it expires
-	firstTokens = 2_000  // initial estimate per call
-	firstNano   = 10_000_000
+	sharesPerLimit = 16     // shares per budget limit; a node draws one at a time
+	dryMillis      = 500    // delay before drawing again from an exhausted budget; other nodes may return shares
+	idleMillis     = 30_000 // idle time after which a node returns its unused share
+	idleOpen       = 1_000  // the same, for concurrency limits
+	renewMillis    = 30_000 // a concurrency share is renewed this long before it expires
+	firstTokens    = 2_000  // initial estimate per call
+	firstNano      = 10_000_000
 )
 
-// purse is this node's share of one limit of a budget.
-type purse struct {
+// budgetShare is this node's share of one limit of a budget.
+type budgetShare struct {
 	name  string // budget name
 	of    string
 	meter ledger.Meter
 	limit atomic.Uint64
-	line  line // calls waiting under a concurrency limit
+	line  waitQueue // calls waiting under a concurrency limit
 
 	mu      sync.Mutex
 	window  int64
@@ -45,7 +45,7 @@ type draw func(ctx context.Context, c *ledger.BudgetDraw) (got uint64, err error
 
 // take reserves need for a call, drawing another share if necessary. A call may take more than is
 // left, so a budget can be overdrawn by at most one share per node.
-func (p *purse) take(ctx context.Context, need int64, now func() int64, ask draw) (ok bool, err error) {
+func (p *budgetShare) take(ctx context.Context, need int64, now func() int64, ask draw) (ok bool, err error) {
 	for {
 		at := now()
 		p.mu.Lock()
@@ -73,7 +73,7 @@ func (p *purse) take(ctx context.Context, need int64, now func() int64, ask draw
 			}
 		}
 		c := p.command(at)
-		c.More = max(p.limit.Load()/shares, 1) + uint64(-p.left)
+		c.More = max(p.limit.Load()/sharesPerLimit, 1) + uint64(-p.left)
 		p.drawing = make(chan struct{})
 		p.mu.Unlock()
 		got, err := ask(ctx, c)
@@ -90,7 +90,7 @@ func (p *purse) take(ctx context.Context, need int64, now func() int64, ask draw
 
 // begin resets the share when its window (minute or day) has changed or it has expired. The caller
 // must hold p.mu.
-func (p *purse) begin(at int64) {
+func (p *budgetShare) begin(at int64) {
 	if w := p.meter.Window(at); w != p.window {
 		p.window, p.left, p.dry = w, 0, 0
 	}
@@ -100,13 +100,13 @@ func (p *purse) begin(at int64) {
 }
 
 // command returns the next draw command for this share. The caller must hold p.mu.
-func (p *purse) command(at int64) *ledger.BudgetDraw {
+func (p *budgetShare) command(at int64) *ledger.BudgetDraw {
 	p.number = max(p.number+1, uint64(at)<<10) // stays increasing across restarts
 	return &ledger.BudgetDraw{Number: p.number, Budget: p.name, Of: p.of, Meter: p.meter, Window: p.window}
 }
 
 // drew applies the result of a draw. The caller must hold p.mu.
-func (p *purse) drew(c *ledger.BudgetDraw, got uint64, at int64) {
+func (p *budgetShare) drew(c *ledger.BudgetDraw, got uint64, at int64) {
 	if c.Window != p.window {
 		return
 	}
@@ -124,7 +124,7 @@ func (p *purse) drew(c *ledger.BudgetDraw, got uint64, at int64) {
 const openMillis = 55_000
 
 // settle replaces a call's estimated usage with its actual usage.
-func (p *purse) settle(need, took, began int64) {
+func (p *budgetShare) settle(need, took, began int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.meter == ledger.MeterOpen {
@@ -137,7 +137,7 @@ func (p *purse) settle(need, took, began int64) {
 
 // tend returns a command that gives back an idle share or renews a concurrency share in use. It
 // returns nil if neither is due.
-func (p *purse) tend(now int64) *ledger.BudgetDraw {
+func (p *budgetShare) tend(now int64) *ledger.BudgetDraw {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.begin(now)

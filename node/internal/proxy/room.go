@@ -24,7 +24,7 @@ const (
 	MaxCallBytes = 1 << 30              // body size, in either direction
 	maxIdle      = 256                  // idle connections per origin
 	idleFor      = 90 * time.Second     // idle connection timeout
-	pieceBytes   = 4 << 10              // body copy buffer per open stream
+	chunkBytes   = 4 << 10              // body copy buffer per open stream
 	headBytes    = 2 << 10              // size of a connection's read buffer and of its write buffer
 	flushAfter   = 5 * time.Millisecond // for responses of known length; others are flushed immediately
 	tlsWithin    = 10 * time.Second
@@ -48,9 +48,9 @@ type Proxy struct {
 	agents  *agents.Agents
 	tasks   *tasks.Tasks
 
-	entitled entitled
+	entitled authCache
 	calls    calls
-	purses   purses
+	purses   shareTable
 	relay    *httputil.ReverseProxy
 }
 
@@ -71,16 +71,16 @@ func New(r *route.Router, s *credential.Credentials, a *agents.Agents, t *tasks.
 		}
 	}
 	n := &Proxy{Router: r, cfg: cfg, secrets: s, agents: a, tasks: t}
-	n.calls.news = make(chan struct{}, 1)
-	n.purses.list, n.purses.lines, n.purses.usual = map[purseKey]*purse{}, map[string]*line{}, map[string]*usual{}
+	n.calls.batchReady = make(chan struct{}, 1)
+	n.purses.list, n.purses.lines, n.purses.usual = map[shareKey]*budgetShare{}, map[string]*waitQueue{}, map[string]*averageUsage{}
 	n.relay = &httputil.ReverseProxy{
-		Rewrite: rewrite, ModifyResponse: n.answered, ErrorHandler: failed, BufferPool: pieces{}, FlushInterval: flushAfter,
+		Rewrite: rewrite, ModifyResponse: n.modifyResponse, ErrorHandler: failed, BufferPool: bufferPool{}, FlushInterval: flushAfter,
 		Transport: newOrigins(&cfg),
 		ErrorLog:  slog.NewLogLogger(r.Cfg.Logger.With("layer", "L2").Handler(), slog.LevelDebug),
 	}
 	route.Handle(r, route.MethodWorking, n.workingHere)
-	route.Hear(r, route.NotifyBusy, n.heardBusy)
-	route.Hear(r, route.NotifyThrottled, n.markThrottled)
+	route.OnJSONNotice(r, route.NotifyBusy, n.onBusy)
+	route.OnJSONNotice(r, route.NotifyThrottled, n.markThrottled)
 	return n
 }
 
@@ -90,13 +90,13 @@ func (n *Proxy) Run() {
 	n.Loop(func() { n.Every(tendEvery, n.tend) })
 }
 
-// pieces is the pool of body copy buffers.
-type pieces struct{}
+// bufferPool is the pool of body copy buffers.
+type bufferPool struct{}
 
-var pool = sync.Pool{New: func() any { return new([pieceBytes]byte) }}
+var pool = sync.Pool{New: func() any { return new([chunkBytes]byte) }}
 
 // Get implements httputil.BufferPool.
-func (pieces) Get() []byte { return pool.Get().(*[pieceBytes]byte)[:] }
+func (bufferPool) Get() []byte { return pool.Get().(*[chunkBytes]byte)[:] }
 
 // Put implements httputil.BufferPool.
-func (pieces) Put(b []byte) { pool.Put((*[pieceBytes]byte)(b)) }
+func (bufferPool) Put(b []byte) { pool.Put((*[chunkBytes]byte)(b)) }

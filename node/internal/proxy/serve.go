@@ -21,11 +21,11 @@ import (
 type call struct {
 	n      *Proxy
 	who    worker
-	tasks  workQuestion // selects the tasks that the call may belong to
-	name   string       // credential name
+	tasks  heldTasksRequest // selects the tasks that the call may belong to
+	name   string           // credential name
 	of     *credential.Open
-	taken  []taken // budget reservations
-	place  place
+	taken  []budgetHold // budget reservations
+	place  proxyPath
 	origin *url.URL
 	header string // name of the header that carries the secret
 	value  string
@@ -38,14 +38,14 @@ type call struct {
 	err     error // returned to the caller instead of a response
 	sent    int64
 	got     int64
-	read    reader
+	read    usageScanner
 	reading bool // the response may report token usage
 }
 
 type callKey struct{}
 
-// errSilent cancels a call whose origin has timed out.
-var errSilent = errors.New("the origin timed out")
+// errOriginTimeout cancels a call whose origin has timed out.
+var errOriginTimeout = errors.New("the origin timed out")
 
 // Serve proxies a call. The request's context must carry an authenticated caller. If Serve returns
 // an error, it has written no response, and the error is meant for the client.
@@ -57,15 +57,15 @@ func (n *Proxy) Serve(w http.ResponseWriter, r *http.Request) error {
 	defer n.ended(c, r)
 	ctx, cancel := context.WithCancelCause(context.WithValue(r.Context(), callKey{}, c))
 	defer cancel(nil)
-	c.timer = time.AfterFunc(n.cfg.AnswerWithin, func() { cancel(errSilent) })
+	c.timer = time.AfterFunc(n.cfg.AnswerWithin, func() { cancel(errOriginTimeout) })
 	defer c.timer.Stop()
 	_ = http.NewResponseController(w).EnableFullDuplex() // unnecessary for HTTP/2, unsupported by test recorders
 	r = r.WithContext(ctx)
 	if r.Body != nil && r.Body != http.NoBody {
 		r.Body = &upload{r.Body, c}
 	}
-	if r.ContentLength > 0 && r.ContentLength <= pieceBytes {
-		if err := gather(r); err != nil {
+	if r.ContentLength > 0 && r.ContentLength <= chunkBytes {
+		if err := bufferRequest(r); err != nil {
 			failed(w, r, err)
 			return c.err
 		}
@@ -74,9 +74,9 @@ func (n *Proxy) Serve(w http.ResponseWriter, r *http.Request) error {
 	return c.err
 }
 
-// gather buffers a small request body so that it is sent together with the headers. The request can
+// bufferRequest buffers a small request body so that it is sent together with the headers. The request can
 // then be retried if the origin has closed the pooled connection.
-func gather(r *http.Request) error {
+func bufferRequest(r *http.Request) error {
 	b := make([]byte, r.ContentLength)
 	if _, err := io.ReadFull(r.Body, b); err != nil {
 		return err
@@ -107,9 +107,9 @@ func (n *Proxy) begin(r *http.Request) (*call, error) {
 	}
 	c := &call{n: n, name: p.name, of: x, place: p, token: TokenOf(r), began: n.Cfg.Now()}
 	if strings.Contains(p.escaped, c.token) {
-		return nil, problem.UnclearPath("it contains the caller's token, which would be written to the audit log")
+		return nil, problem.AmbiguousPath("it contains the caller's token, which would be written to the audit log")
 	}
-	if c.who, err = n.entitle(r.Context(), x, r.Header.Get(agentHeader), r.Header.Get(taskHeader)); err != nil {
+	if c.who, err = n.authorize(r.Context(), x, r.Header.Get(agentHeader), r.Header.Get(taskHeader)); err != nil {
 		return nil, err
 	}
 	if c.header, c.value, c.secret, err = n.secrets.Use(x); err != nil {
@@ -148,37 +148,37 @@ func rewrite(p *httputil.ProxyRequest) {
 	out.Header.Set(c.header, c.value)
 }
 
-// answered checks and sanitizes the response headers, and wraps the body to redact the secret.
-func (n *Proxy) answered(r *http.Response) error {
+// modifyResponse checks and sanitizes the response headers, and wraps the body to redact the secret.
+func (n *Proxy) modifyResponse(r *http.Response) error {
 	c := callOf(r.Request.Context())
 	if r.StatusCode == http.StatusSwitchingProtocols {
 		return problem.UpstreamFailed(c.origin.Host, errors.New("protocol upgrades are not supported"))
 	}
 	if to := r.Header.Get("Location"); to != "" {
-		within, host := c.within(r.Request.URL, to)
+		within, host := c.rewriteRedirect(r.Request.URL, to)
 		if within == "" {
 			return problem.UpstreamRedirect(c.origin.Host, host)
 		}
 		r.Header.Set("Location", within)
 	}
-	n.heed(c, r)
-	cleanAnswer(r.Header, c.secret)
+	n.backOffIfBusy(c, r)
+	cleanResponse(r.Header, c.secret)
 	kind := r.Header.Get("Content-Type")
 	c.read.stream = strings.HasPrefix(kind, "text/event-stream")
 	c.reading = c.read.stream || strings.Contains(kind, "json")
 	c.status = r.StatusCode
 	c.timer.Reset(n.cfg.PieceWithin)
 	r.Trailer = nil
-	r.Body = &download{ReadCloser: r.Body, c: c, veil: veil{secret: []byte(c.secret)}}
-	if r.ContentLength > 0 && r.ContentLength <= pieceBytes && r.Request.Method != http.MethodHead && !c.read.stream {
-		return whole(r)
+	r.Body = &download{ReadCloser: r.Body, c: c, veil: redactor{secret: []byte(c.secret)}}
+	if r.ContentLength > 0 && r.ContentLength <= chunkBytes && r.Request.Method != http.MethodHead && !c.read.stream {
+		return bufferResponse(r)
 	}
 	return nil
 }
 
-// whole buffers a small response before forwarding it, so that a read failure can be reported to
+// bufferResponse buffers a small response before forwarding it, so that a read failure can be reported to
 // the caller as an error.
-func whole(r *http.Response) error {
+func bufferResponse(r *http.Response) error {
 	b := make([]byte, r.ContentLength)
 	if _, err := io.ReadFull(r.Body, b); err != nil {
 		return err
@@ -188,9 +188,9 @@ func whole(r *http.Response) error {
 	return nil
 }
 
-// within rewrites a same-origin redirect to a proxy path. For any other redirect it returns "" and
+// rewriteRedirect rewrites a same-origin redirect to a proxy path. For any other redirect it returns "" and
 // the target host.
-func (c *call) within(from *url.URL, to string) (path, host string) {
+func (c *call) rewriteRedirect(from *url.URL, to string) (path, host string) {
 	u, err := from.Parse(to)
 	if err != nil {
 		return "", "an invalid URL"
@@ -209,11 +209,11 @@ func (c *call) within(from *url.URL, to string) (path, host string) {
 func failed(_ http.ResponseWriter, r *http.Request, err error) {
 	c := callOf(r.Context())
 	var told *api.Error
-	var leads *foreign
+	var leads *nonPublicError
 	switch {
 	case errors.As(err, &told):
 		c.err = told
-	case errors.Is(context.Cause(r.Context()), errSilent):
+	case errors.Is(context.Cause(r.Context()), errOriginTimeout):
 		c.err = problem.UpstreamTimeout(c.origin.Host, c.n.cfg.AnswerWithin.String())
 	case r.Context().Err() != nil:
 		if !errors.As(context.Cause(r.Context()), &told) { // otherwise the caller's token expired or was revoked
@@ -223,13 +223,13 @@ func failed(_ http.ResponseWriter, r *http.Request, err error) {
 	case errors.As(err, &leads):
 		c.err = problem.UpstreamAddress(leads)
 	default:
-		c.err = problem.UpstreamFailed(c.origin.Host, plainly(err, c.secret))
+		c.err = problem.UpstreamFailed(c.origin.Host, redactError(err, c.secret))
 	}
 	c.status = c.err.(*api.Error).Status
 }
 
-// plainly returns err, or a generic error if its message contains the secret.
-func plainly(err error, secret string) error {
+// redactError returns err, or a generic error if its message contains the secret.
+func redactError(err error, secret string) error {
 	if s := err.Error(); strings.Contains(s, secret) {
 		return errors.New("the response is malformed")
 	}
@@ -252,14 +252,14 @@ func (u *upload) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// errTooMuch aborts a response that exceeds the size limit.
-var errTooMuch = errors.New("the response is too large")
+// errResponseTooLarge aborts a response that exceeds the size limit.
+var errResponseTooLarge = errors.New("the response is too large")
 
 // download wraps a response body to redact the secret, extract usage and enforce limits.
 type download struct {
 	io.ReadCloser
 	c    *call
-	veil veil
+	veil redactor
 }
 
 func (d *download) Read(p []byte) (int, error) {
@@ -270,7 +270,7 @@ func (d *download) Read(p []byte) (int, error) {
 		c.read.feed(p[:n])
 	}
 	if c.got += int64(n); c.got > c.n.cfg.MaxCallBytes {
-		return 0, errTooMuch
+		return 0, errResponseTooLarge
 	}
 	return n, err
 }

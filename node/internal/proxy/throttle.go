@@ -15,15 +15,15 @@ const maxThrottled = 1024
 
 // throttleNotice notifies nodes that a call was rate limited until a known time.
 type throttleNotice struct {
-	Caller workQuestion   `json:"caller"`
-	Limit  lease.Throttle `json:"limit"`
+	Caller heldTasksRequest `json:"caller"`
+	Limit  lease.Throttle   `json:"limit"`
 }
 
 // callerTasks selects the tasks that a call may have been made for. A token that several
 // agents share does not identify one, unless the request's headers do.
-func callerTasks(r *http.Request, c *call) workQuestion {
+func callerTasks(r *http.Request, c *call) heldTasksRequest {
 	caller := api.CallerOf(r.Context())
-	q := workQuestion{Agent: r.Header.Get(agentHeader), Task: r.Header.Get(taskHeader), Mine: caller.Agents, And: c.of.Agents, Fleet: cmp.Or(caller.Fleet, c.of.Fleet)}
+	q := heldTasksRequest{Agent: r.Header.Get(agentHeader), Task: r.Header.Get(taskHeader), Mine: caller.Agents, And: c.of.Agents, Fleet: cmp.Or(caller.Fleet, c.of.Fleet)}
 	if len(q.Mine) == 0 {
 		q.Agent = c.who.Agent
 	}
@@ -40,7 +40,7 @@ func (n *Proxy) refused(c *call, err error) {
 // throttle marks the caller's tasks on every node, so that a failure defers them.
 func (n *Proxy) throttle(c *call, untilMillis int64, reason string) {
 	notice := throttleNotice{c.tasks, lease.Throttle{UntilMillis: untilMillis, Fleet: c.tasks.Fleet, Reason: reason}}
-	n.TellPeers(route.NotifyThrottled, notice)
+	n.NotifyPeers(route.NotifyThrottled, notice)
 	n.markThrottled(0, notice)
 }
 
@@ -53,6 +53,6 @@ func (n *Proxy) markThrottled(_ uint64, notice throttleNotice) {
 	}
 }
 
-func (q workQuestion) matchesAgent(id string) bool {
+func (q heldTasksRequest) matchesAgent(id string) bool {
 	return (q.Agent == "" || q.Agent == id) && api.Caller{Agents: q.Mine}.SpeaksFor(id) && api.Caller{Agents: q.And}.SpeaksFor(id)
 }

@@ -23,10 +23,10 @@ const (
 	maxTokens     = 1e12
 )
 
-// reader extracts usage from a response as it streams through. It looks for a "usage" object at the
+// usageScanner extracts usage from a response as it streams through. It looks for a "usage" object at the
 // top level, or under "message" or "response". Streams report cumulative usage several times, so
 // the largest values win.
-type reader struct {
+type usageScanner struct {
 	stream bool // server-sent events: reset the state at each line
 	usage  usage
 
@@ -38,10 +38,10 @@ type reader struct {
 	keys    [3]string // current key at each depth
 	take    []byte    // usage object being captured; nil if none
 	until   int       // depth at which the captured object ends
-	room    []byte    // buffer reused for the next capture
+	spare   []byte    // buffer reused for the next capture
 }
 
-func (r *reader) feed(b []byte) {
+func (r *usageScanner) feed(b []byte) {
 	for _, c := range b {
 		if r.take != nil {
 			if r.take = append(r.take, c); len(r.take) > maxUsageBytes {
@@ -50,7 +50,7 @@ func (r *reader) feed(b []byte) {
 		}
 		switch {
 		case r.stream && c == '\n':
-			*r = reader{stream: true, usage: r.usage, word: r.word[:0], room: r.room}
+			*r = usageScanner{stream: true, usage: r.usage, word: r.word[:0], spare: r.spare}
 		case r.text:
 			r.within(c)
 		case c == '"':
@@ -63,7 +63,7 @@ func (r *reader) feed(b []byte) {
 			r.value = false
 		case c == '{' || c == '[':
 			if r.take == nil && c == '{' && r.value && r.at("usage", "usageMetadata") {
-				r.take, r.until = append(r.room[:0], c), r.depth
+				r.take, r.until = append(r.spare[:0], c), r.depth
 			}
 			r.depth++
 			r.value = false
@@ -71,14 +71,14 @@ func (r *reader) feed(b []byte) {
 			r.depth = max(r.depth-1, 0)
 			if r.value = false; r.take != nil && r.depth == r.until {
 				r.usage.add(r.take)
-				r.take, r.room = nil, r.take
+				r.take, r.spare = nil, r.take
 			}
 		}
 	}
 }
 
 // within consumes one byte of a JSON string.
-func (r *reader) within(c byte) {
+func (r *usageScanner) within(c byte) {
 	switch {
 	case r.escaped:
 		r.escaped = false
@@ -97,24 +97,24 @@ func (r *reader) within(c byte) {
 }
 
 // at reports whether the current value has key a or b, at a position where usage is expected.
-func (r *reader) at(a, b string) bool {
+func (r *usageScanner) at(a, b string) bool {
 	if r.depth != 1 && (r.depth != 2 || r.keys[1] != "message" && r.keys[1] != "response") {
 		return false
 	}
 	return r.keys[r.depth] == a || r.keys[r.depth] == b
 }
 
-// said holds the counts of one usage object, normalized across providers. Where several fields mean
+// usageCounts holds the counts of one usage object, normalized across providers. Where several fields mean
 // the same, it keeps the largest.
-type said struct{ in, out, thoughts, within, cached, written, nano uint64 }
+type usageCounts struct{ in, out, thoughts, within, cached, written, nano uint64 }
 
 // add merges the counts in the usage object b, whether quoted or not. It avoids encoding/json,
 // which would grow the stack of each of thousands of streaming goroutines.
 func (u *usage) add(b []byte) {
-	var s said
+	var s usageCounts
 	var last, key, parent []byte
 	for depth := 0; len(b) > 0; {
-		sign, text, rest := word(b)
+		sign, text, rest := nextToken(b)
 		b = rest
 		switch sign {
 		case ':':
@@ -147,14 +147,14 @@ func (u *usage) add(b []byte) {
 	u.nano = max(u.nano, s.nano)
 }
 
-// signs are the JSON delimiters and whitespace.
-const signs = "{}[]:, \t\r\n"
+// delimiters are the JSON delimiters and whitespace.
+const delimiters = "{}[]:, \t\r\n"
 
-// word returns the first token of b: a delimiter in sign, or a string or literal in text.
-func word(b []byte) (sign byte, text, rest []byte) {
+// nextToken returns the first token of b: a delimiter in sign, or a string or literal in text.
+func nextToken(b []byte) (sign byte, text, rest []byte) {
 	end := 1
 	switch {
-	case strings.IndexByte(signs, b[0]) >= 0:
+	case strings.IndexByte(delimiters, b[0]) >= 0:
 		return b[0], nil, b[1:]
 	case b[0] == '"':
 		for ; end < len(b) && b[end] != '"'; end++ {
@@ -165,13 +165,13 @@ func word(b []byte) (sign byte, text, rest []byte) {
 		end = min(end, len(b))
 		return 0, b[1:end], b[min(end+1, len(b)):]
 	}
-	for end < len(b) && strings.IndexByte(signs, b[end]) < 0 {
+	for end < len(b) && strings.IndexByte(delimiters, b[end]) < 0 {
 		end++
 	}
 	return 0, b[:end], b[end:]
 }
 
-func (s *said) take(parent, key string, x float64) {
+func (s *usageCounts) take(parent, key string, x float64) {
 	var n *uint64
 	switch parent {
 	case "":

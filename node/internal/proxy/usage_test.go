@@ -29,7 +29,7 @@ func TestUsage(t *testing.T) {
 		"only brackets": {false, strings.Repeat("]}", 100) + `{"usage":{"input_tokens":5}}`, usage{in: 5}},
 	} {
 		for _, piece := range []int{1, 7, 1 << 20} {
-			r := reader{stream: x.stream}
+			r := usageScanner{stream: x.stream}
 			for b := []byte(x.answer); len(b) > 0; b = b[min(piece, len(b)):] {
 				r.feed(b[:min(piece, len(b))])
 			}
@@ -43,7 +43,7 @@ func TestUsage(t *testing.T) {
 func FuzzUsage(f *testing.F) {
 	f.Add([]byte(`{"model":"m","usage":{"input_tokens":1}}`), true)
 	f.Fuzz(func(t *testing.T, b []byte, stream bool) {
-		r := reader{stream: stream}
+		r := usageScanner{stream: stream}
 		r.feed(b)
 		if r.usage.tokens() > 6*maxTokens || len(r.take) > maxUsageBytes {
 			t.Errorf("%+v", r.usage)

@@ -2,24 +2,24 @@ package proxy
 
 import "bytes"
 
-// least is the minimum length of a secret to redact. Redacting shorter ones would corrupt unrelated
+// minRedactBytes is the minimum length of a secret to redact. Redacting shorter ones would corrupt unrelated
 // text.
-const least = 4
+const minRedactBytes = 4
 
 // Server-sent events end in line breaks, and no secret starts with one, so redaction never delays
 // an event.
 
-// veil redacts a secret from a streamed response. Otherwise an origin that echoes request headers
+// redactor redacts a secret from a streamed response. Otherwise an origin that echoes request headers
 // would leak it.
-type veil struct {
+type redactor struct {
 	secret []byte
 	held   []byte // trailing bytes that may be the start of the secret
 }
 
-// hide overwrites the secret in b with asterisks. It holds back a trailing prefix of the secret and
+// redact overwrites the secret in b with asterisks. It holds back a trailing prefix of the secret and
 // returns the number of bytes that are safe to send.
-func (v *veil) hide(b []byte) int {
-	if len(v.secret) < least {
+func (v *redactor) redact(b []byte) int {
+	if len(v.secret) < minRedactBytes {
 		return len(b)
 	}
 	for at := 0; ; {
@@ -44,7 +44,7 @@ func (v *veil) hide(b []byte) int {
 
 // read fills p from next and redacts the secret. It reads again for as long as all received bytes
 // are held back.
-func (v *veil) read(p []byte, next func([]byte) (int, error)) (int, error) {
+func (v *redactor) read(p []byte, next func([]byte) (int, error)) (int, error) {
 	for {
 		had := copy(p, v.held)
 		if had == len(p) { // p is too small for the held bytes
@@ -55,7 +55,7 @@ func (v *veil) read(p []byte, next func([]byte) (int, error)) (int, error) {
 		v.held = v.held[:0]
 		if err != nil {
 			b := p[:had+n]
-			if out := v.hide(b); out < len(b) { // at the end of the body, a prefix cannot become the secret
+			if out := v.redact(b); out < len(b) { // at the end of the body, a prefix cannot become the secret
 				v.held = v.held[:0]
 			}
 			return len(b), err
@@ -64,7 +64,7 @@ func (v *veil) read(p []byte, next func([]byte) (int, error)) (int, error) {
 			v.held = append(v.held, p[:had]...)
 			return 0, nil
 		}
-		if out := v.hide(p[:had+n]); out > 0 || n == 0 {
+		if out := v.redact(p[:had+n]); out > 0 || n == 0 {
 			return out, nil
 		}
 	}

@@ -8,11 +8,11 @@ import (
 )
 
 // A secret is redacted however it is split across chunks. Other bytes are unchanged.
-func TestVeil(t *testing.T) {
+func TestSecretRedaction(t *testing.T) {
 	const secret = "abcabcd-secret"
 	for _, s := range []string{"", "abc", "abcabcabcd-secre", secret, "x" + secret + secret + "y", "abcabc" + secret, strings.Repeat("abcabcd-", 50) + secret} {
 		for what, r := range map[string]io.Reader{"whole": strings.NewReader(s), "by letters": iotest.OneByteReader(strings.NewReader(s)), "with its end": iotest.DataErrReader(strings.NewReader(s))} {
-			v := veil{secret: []byte(secret)}
+			v := redactor{secret: []byte(secret)}
 			var got []byte
 			for p := make([]byte, 64); ; {
 				n, err := v.read(p, r.Read)

@@ -15,8 +15,8 @@ import (
 // expressions is the CEL environment for gates, with the variables input and result.
 var expressions = expr.New(cel.Variable("input", cel.DynType), cel.Variable("result", cel.DynType))
 
-// judge is the compiled schema and expression of a gate. It excludes the gate's check task.
-type judge struct {
+// compiledGate is the compiled schema and expression of a gate. It excludes the gate's check task.
+type compiledGate struct {
 	schema     *schema
 	expression *expr.Program
 	input      bool // the expression refers to input
@@ -24,8 +24,8 @@ type judge struct {
 }
 
 // compile compiles a gate's schema and expression.
-func compile(g *api.Gate) (*judge, error) {
-	j := &judge{}
+func compile(g *api.Gate) (*compiledGate, error) {
+	j := &compiledGate{}
 	var err error
 	var names []string
 	if len(g.Schema) > 0 {
@@ -45,9 +45,9 @@ func compile(g *api.Gate) (*judge, error) {
 	return j, nil
 }
 
-// wrong returns the reasons why a result fails the gate, or "" if it passes. input and result are
+// failures returns the reasons why a result fails the gate, or "" if it passes. input and result are
 // JSON or empty.
-func (j *judge) wrong(input, result json.RawMessage) string {
+func (j *compiledGate) failures(input, result json.RawMessage) string {
 	if j.schema == nil && j.expression == nil {
 		return ""
 	}
@@ -57,7 +57,7 @@ func (j *judge) wrong(input, result json.RawMessage) string {
 	}
 	var wrong []string
 	if j.schema != nil {
-		if w := j.schema.fits(out); w != "" {
+		if w := j.schema.validate(out); w != "" {
 			wrong = append(wrong, w)
 		}
 	}

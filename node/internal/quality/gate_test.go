@@ -16,7 +16,7 @@ const orderSchema = `{"type":"object","required":["url","tests","files"],"additi
 
 const order = `{"url":"https://git.example/42","tests":12,"summary":"All of it.","files":[{"path":"a.go","lines":10},{"path":"b.go","lines":200},{"path":"c.go"}]}`
 
-func gate(t testing.TB, g api.Gate) *judge {
+func gate(t testing.TB, g api.Gate) *compiledGate {
 	t.Helper()
 	j, err := compile(&g)
 	if err != nil {
@@ -25,7 +25,7 @@ func gate(t testing.TB, g api.Gate) *judge {
 	return j
 }
 
-func TestWhatIsWrong(t *testing.T) {
+func TestGateFailureReasons(t *testing.T) {
 	for _, c := range []struct{ schema, expression, input, result, want string }{
 		{schema: orderSchema, result: order},
 		{schema: orderSchema, result: `{"url":"http://x","tests":0}`, want: "missing property 'files'"},
@@ -43,7 +43,7 @@ func TestWhatIsWrong(t *testing.T) {
 		{schema: `{"type":"string"}`, expression: "result == 4", result: "3", want: "want string; result == 4 is false"},
 	} {
 		j := gate(t, api.Gate{Schema: json.RawMessage(c.schema), Expression: c.expression})
-		if got := j.wrong(json.RawMessage(c.input), json.RawMessage(c.result)); c.want == "" && got != "" || !strings.Contains(got, c.want) {
+		if got := j.failures(json.RawMessage(c.input), json.RawMessage(c.result)); c.want == "" && got != "" || !strings.Contains(got, c.want) {
 			t.Errorf("%s %s of %.80s: %q, want %q", c.schema, c.expression, c.result, got, c.want)
 		}
 	}
@@ -62,14 +62,14 @@ func TestNothingIsFetched(t *testing.T) {
 }
 
 // Exponential schemas stop at the limit. Here each level doubles the work.
-func TestSchemaThatMultiplies(t *testing.T) {
+func TestExponentialSchema(t *testing.T) {
 	twice := `{"allOf":[{"properties":{"a":{"$ref":"#"}}},{"properties":{"a":{"$ref":"#"}}}]}`
 	deep := strings.Repeat(`{"a":`, 60) + "1" + strings.Repeat("}", 60)
 	j := gate(t, api.Gate{Schema: json.RawMessage(twice)})
-	if got := j.wrong(nil, json.RawMessage(deep)); got != errTooMuch.Error() {
+	if got := j.failures(nil, json.RawMessage(deep)); got != errTooManySteps.Error() {
 		t.Errorf("%q", got)
 	}
-	if got := j.wrong(nil, json.RawMessage(`{"a":{"a":1}}`)); got != "" {
+	if got := j.failures(nil, json.RawMessage(`{"a":{"a":1}}`)); got != "" {
 		t.Errorf("after it: %q", got)
 	}
 }
@@ -90,7 +90,7 @@ func judgeAll(b *testing.B, g api.Gate) {
 		b.ReportMetric(float64(took)/float64(b.N)/1000, "cpu-µs/op")
 	}()
 	for b.Loop() {
-		if w := j.wrong(json.RawMessage(`{"tests":11}`), json.RawMessage(order)); w != "" {
+		if w := j.failures(json.RawMessage(`{"tests":11}`), json.RawMessage(order)); w != "" {
 			b.Fatal(w)
 		}
 	}

@@ -28,15 +28,15 @@ const (
 // Replay evaluates a gate against past results. The audit log supplies each result's digest and
 // outcome. The result itself comes from the task, if that is still retained.
 type Replay struct {
-	gate  api.NamedGate
-	parts []part
-	all   int
-	drawn []result
-	found compliance.Tally
+	gate   api.NamedGate
+	parts  []part
+	all    int
+	sample []result
+	found  compliance.Tally
 }
 
-// mostResults is the maximum sample size. It keeps the sampling error under one percentage point.
-const mostResults = 20_000
+// maxSample is the maximum sample size. It keeps the sampling error under one percentage point.
+const maxSample = 20_000
 
 // result is the audit log's information about one result.
 type result struct {
@@ -48,7 +48,7 @@ type result struct {
 // part is one component of a gate: its schema or its expression.
 type part struct {
 	name string
-	*judge
+	*compiledGate
 }
 
 // NewReplay parses a gate, given in the form of a task's gate or of a cluster gate.
@@ -97,7 +97,7 @@ func decided(x *api.Record) string {
 	return ""
 }
 
-// Add processes one record. It uses reservoir sampling to keep at most mostResults results.
+// Add processes one record. It uses reservoir sampling to keep at most maxSample results.
 func (r *Replay) Add(x *api.Record) {
 	became := decided(x)
 	if became == "" || !fits(&r.gate, x.FleetID, x.Action, x.Target) {
@@ -105,15 +105,15 @@ func (r *Replay) Add(x *api.Record) {
 	}
 	r.all++
 	y := result{x.TaskID, x.Action + ":" + x.Target, x.Result, x.Epoch, became}
-	if len(r.drawn) < mostResults {
-		r.drawn = append(r.drawn, y)
-	} else if i := rand.IntN(r.all); i < mostResults {
-		r.drawn[i] = y
+	if len(r.sample) < maxSample {
+		r.sample = append(r.sample, y)
+	} else if i := rand.IntN(r.all); i < maxSample {
+		r.sample[i] = y
 	}
 }
 
 // Drawn returns the sample size and the total number of matching results.
-func (r *Replay) Drawn() (n, of int) { return len(r.drawn), r.all }
+func (r *Replay) Drawn() (n, of int) { return len(r.sample), r.all }
 
 // readers is the number of concurrent task reads.
 const readers = 8
@@ -128,8 +128,8 @@ func (r *Replay) Judge(ctx context.Context, read func(ctx context.Context, id st
 	var next atomic.Int64
 	for range readers {
 		all.Go(func() {
-			for i := int(next.Add(1)) - 1; i < len(r.drawn) && ctx.Err() == nil; i = int(next.Add(1)) - 1 {
-				x := &r.drawn[i]
+			for i := int(next.Add(1)) - 1; i < len(r.sample) && ctx.Err() == nil; i = int(next.Add(1)) - 1 {
+				x := &r.sample[i]
 				t, err := read(ctx, x.task)
 				if err != nil {
 					stop(err)
@@ -160,7 +160,7 @@ func (r *Replay) judge(x *result, t *api.Task) compliance.Difference {
 			d.Unknown = "the input"
 			return d
 		}
-		if p.wrong(t.Input, t.Result) != "" {
+		if p.failures(t.Input, t.Result) != "" {
 			d.Now = refused
 			return d
 		}

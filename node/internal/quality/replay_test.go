@@ -67,7 +67,7 @@ func TestReplayOfMany(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := range 3 * mostResults {
+	for i := range 3 * maxSample {
 		r.Add(&api.Record{Verb: "complete", To: "completed", TaskID: fmt.Sprint(i), Result: "00"})
 	}
 	gone := errors.New("gone")
@@ -83,7 +83,7 @@ func TestReplayOfMany(t *testing.T) {
 	for _, d := range r.Differences() {
 		count += d.Count
 	}
-	if n, of := r.Drawn(); n != mostResults || of != 3*mostResults || count != n {
+	if n, of := r.Drawn(); n != maxSample || of != 3*maxSample || count != n {
 		t.Errorf("%d of %d drawn, %d judged", n, of, count)
 	}
 }

@@ -35,7 +35,7 @@ type Quality struct {
 	all      atomic.Pointer[[]*api.NamedGate] // sorted by name; nil if there are none
 	compiled struct {
 		sync.Mutex
-		of map[string]*judge // keyed by the gate's JSON
+		of map[string]*compiledGate // keyed by the gate's JSON
 	}
 }
 
@@ -53,7 +53,7 @@ func (n *Quality) Changed() {
 	n.Control.View(func(c *ledger.Control) { stored = c.Documents(ledger.ClassGate) })
 	var all []*api.NamedGate
 	for _, x := range stored {
-		if g, err := shown(x); err == nil {
+		if g, err := render(x); err == nil {
 			all = append(all, g)
 		} else { // another release validated and stored it
 			n.Cfg.Logger.Warn("cannot parse a stored gate; it accepts all results", "layer", "L6", "gate", x.Name, "error", err)
@@ -66,7 +66,7 @@ func (n *Quality) Changed() {
 	n.all.Store(&all)
 }
 
-func shown(x *ledger.Document) (*api.NamedGate, error) {
+func render(x *ledger.Document) (*api.NamedGate, error) {
 	g := &api.NamedGate{}
 	err := json.Unmarshal(x.Text, g)
 	g.Name, g.By, g.PutAt = strings.TrimPrefix(x.Name, ledger.ClassGate+"/"), x.By, spec.TimePtr(x.Millis)
@@ -74,7 +74,7 @@ func shown(x *ledger.Document) (*api.NamedGate, error) {
 }
 
 // judge returns the compiled form of a gate, using the cache.
-func (n *Quality) judge(g *api.Gate) (*judge, error) {
+func (n *Quality) judge(g *api.Gate) (*compiledGate, error) {
 	key, err := json.Marshal(api.Gate{Schema: g.Schema, Expression: g.Expression})
 	if err != nil {
 		return nil, err
@@ -91,7 +91,7 @@ func (n *Quality) judge(g *api.Gate) (*judge, error) {
 	n.compiled.Lock()
 	defer n.compiled.Unlock()
 	if len(n.compiled.of) >= maxCompiled || n.compiled.of == nil {
-		n.compiled.of = map[string]*judge{}
+		n.compiled.of = map[string]*compiledGate{}
 	}
 	n.compiled.of[string(key)] = j
 	return j, nil
@@ -125,8 +125,8 @@ func (n *Quality) check(g *api.Gate, target string) *api.Error {
 	return e
 }
 
-// Own validates and encodes a task's own gate. It returns nil if the task has none.
-func (n *Quality) Own(raw json.RawMessage, target string) ([]byte, *api.Error) {
+// ParseTaskGate validates and encodes a task's own gate. It returns nil if the task has none.
+func (n *Quality) ParseTaskGate(raw json.RawMessage, target string) ([]byte, *api.Error) {
 	if len(raw) == 0 || string(raw) == "null" {
 		return nil, nil
 	}
@@ -164,8 +164,8 @@ func (n *Quality) gates() []*api.NamedGate {
 	return nil
 }
 
-// With adds the names of the cluster gates that match a task to its own gate, which may be empty.
-func (n *Quality) With(own []byte, fleet, action, target string) ([]byte, *api.Error) {
+// WithClusterGates adds the names of the cluster gates that match a task to its own gate, which may be empty.
+func (n *Quality) WithClusterGates(own []byte, fleet, action, target string) ([]byte, *api.Error) {
 	var names []string
 	for _, g := range n.gates() {
 		if fits(g, fleet, action, target) {
@@ -211,7 +211,7 @@ func (n *Quality) Judge(gate, input json.RawMessage, target string, c *ledger.Co
 			return nil, problem.Internal(err)
 		}
 		var says string
-		if err := contain.Run(n.Cfg.Logger, "gate", func() { says = j.wrong(input, c.Result) }); err != nil {
+		if err := contain.Run(n.Cfg.Logger, "gate", func() { says = j.failures(input, c.Result) }); err != nil {
 			says = err.Error() // fail closed if the evaluation panics
 		}
 		if says != "" {
@@ -228,7 +228,7 @@ func (n *Quality) Judge(gate, input json.RawMessage, target string, c *ledger.Co
 			v.Checks = append(v.Checks, h)
 		}
 	}
-	v.By, v.Reason = cut(strings.Join(by, ", "), maxNameBytes), spec.Words(cut(strings.Join(wrong, "; "), maxReasonBytes))
+	v.By, v.Reason = cut(strings.Join(by, ", "), maxNameBytes), spec.SanitizeText(cut(strings.Join(wrong, "; "), maxReasonBytes))
 	if v.Passed = len(wrong) == 0; !v.Passed {
 		v.Checks = nil
 	}
@@ -337,15 +337,15 @@ func (n *Quality) listHere(ctx context.Context, _ none) (api.GateList, error) {
 	return out, nil
 }
 
-// sureAfter is the number of passed results after which a checker with no rejections is suspicious.
-const sureAfter = 20
+// suspiciousPassCount is the number of passed results after which a checker with no rejections is suspicious.
+const suspiciousPassCount = 20
 
 // Check adds the status of quality gates to the doctor report.
 func (n *Quality) Check(_ context.Context, add route.AddCheck) {
 	var sure []string
 	checkers := n.Checkers()
 	for _, x := range checkers {
-		if x.Refused == 0 && x.Passed >= sureAfter {
+		if x.Refused == 0 && x.Passed >= suspiciousPassCount {
 			sure = append(sure, x.AgentID)
 		}
 	}

@@ -23,12 +23,12 @@ type schema struct {
 	errors int // see step
 }
 
-var errTooMuch = fmt.Errorf("validating this result against the schema takes more than %d steps", maxSteps)
+var errTooManySteps = fmt.Errorf("validating this result against the schema takes more than %d steps", maxSteps)
 
-// nothing is a schema loader that rejects all external references.
-type nothing struct{}
+// noExternalLoader is a schema loader that rejects all external references.
+type noExternalLoader struct{}
 
-func (nothing) Load(url string) (any, error) {
+func (noExternalLoader) Load(url string) (any, error) {
 	return nil, fmt.Errorf("external reference %.200s is not allowed: move its content into $defs", url)
 }
 
@@ -43,7 +43,7 @@ func compileSchema(raw []byte) (*schema, error) {
 	s := &schema{}
 	c := jsonschema.NewCompiler()
 	c.DefaultDraft(jsonschema.Draft2020)
-	c.UseLoader(nothing{})
+	c.UseLoader(noExternalLoader{})
 	c.RegisterVocabulary(&jsonschema.Vocabulary{URL: "quorate:steps", Compile: s.newStep})
 	c.AssertVocabs()
 	if err := c.AddResource(schemaName, doc); err != nil {
@@ -68,19 +68,19 @@ func plain(err error) string {
 	return strings.ReplaceAll(strings.Join(lines, "; "), schemaName, "schema")
 }
 
-// fits returns the reasons why a result violates the schema, or "" if it is valid.
-func (s *schema) fits(result any) (wrong string) {
+// validate returns the reasons why a result violates the schema, or "" if it is valid.
+func (s *schema) validate(result any) (wrong string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer func() {
-		if e := recover(); e == errTooMuch {
-			wrong = errTooMuch.Error()
+		if e := recover(); e == errTooManySteps {
+			wrong = errTooManySteps.Error()
 		} else if e != nil {
 			panic(e)
 		}
 	}()
 	if pathUnits(result, 0) > maxErrors {
-		return errTooMuch.Error()
+		return errTooManySteps.Error()
 	}
 	s.steps, s.errors = 0, 0
 	if err := s.of.Validate(result); err != nil {

@@ -64,7 +64,7 @@ func (s *schema) newStep(_ *jsonschema.CompilerContext, keywords map[string]any)
 func (s step) Validate(c *jsonschema.ValidatorContext, v any) {
 	s.errors += (s.branches + size(v)) * (1 + len(c.ValueLocation())/levelsPerUnit)
 	if s.steps++; s.steps > maxSteps || s.errors > maxErrors {
-		panic(errTooMuch)
+		panic(errTooManySteps)
 	}
 }
 

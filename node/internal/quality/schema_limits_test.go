@@ -32,7 +32,7 @@ func TestMismatchesTakeBoundedMemory(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := j.wrong(nil, []byte(x.result)); len(got) > 100<<10 || !strings.Contains(got, x.want) {
+		if got := j.failures(nil, []byte(x.result)); len(got) > 100<<10 || !strings.Contains(got, x.want) {
 			t.Errorf("%.40s: %d bytes: %.100s", x.schema, len(got), got)
 		}
 	}

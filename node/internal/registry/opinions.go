@@ -26,10 +26,10 @@ func (n *Registry) Rate(ctx context.Context, in api.Rating) (api.Trust, error) {
 			return api.Trust{}, err
 		}
 	}
-	if err := n.worked(ctx, in.From, in.To); err != nil {
+	if err := n.checkSharedWork(ctx, in.From, in.To); err != nil {
 		return api.Trust{}, err
 	}
-	return n.say(ctx, &ledger.AgentOpinion{About: in.To, From: in.From, Rating: uint32(math.Round(100 * in.Rating))})
+	return n.proposeRating(ctx, &ledger.AgentOpinion{About: in.To, From: in.From, Rating: uint32(math.Round(100 * in.Rating))})
 }
 
 // Claim records an agent's claims about itself.
@@ -43,10 +43,10 @@ func (n *Registry) Claim(ctx context.Context, in api.TrustClaims) (api.Trust, er
 	if len(in.Claims) == 0 || !json.Valid(in.Claims) {
 		return api.Trust{}, problem.BadRating("claims are required")
 	}
-	return n.say(ctx, &ledger.AgentOpinion{About: in.AgentID, From: in.AgentID, Claims: in.Claims})
+	return n.proposeRating(ctx, &ledger.AgentOpinion{About: in.AgentID, From: in.AgentID, Claims: in.Claims})
 }
 
-func (n *Registry) say(ctx context.Context, c *ledger.AgentOpinion) (api.Trust, error) {
+func (n *Registry) proposeRating(ctx context.Context, c *ledger.AgentOpinion) (api.Trust, error) {
 	if err := n.Upgraded(ctx, "agent ratings and claims"); err != nil {
 		return api.Trust{}, err
 	}
@@ -69,7 +69,7 @@ func (n *Registry) Trust(ctx context.Context, id string) (api.Trust, error) {
 	if err != nil {
 		return api.Trust{}, err
 	}
-	if err := n.fresh(ctx); err != nil {
+	if err := n.awaitControl(ctx); err != nil {
 		return api.Trust{}, err
 	}
 	return n.agents.Judge([]api.Agent{a})[0], nil
@@ -78,9 +78,9 @@ func (n *Registry) Trust(ctx context.Context, id string) (api.Trust, error) {
 // sharedTasks is the number of an agent's newest tasks that are searched for shared work.
 const sharedTasks = 200
 
-// worked returns an error unless the two agents have worked together recently: one ran a task that
+// checkSharedWork returns an error unless the two agents have worked together recently: one ran a task that
 // the other submitted, they handed off a task, or they shared a session.
-func (n *Registry) worked(ctx context.Context, a, b string) error {
+func (n *Registry) checkSharedWork(ctx context.Context, a, b string) error {
 	sessions := map[string]bool{}
 	for _, who := range [][2]string{{a, b}, {b, a}} {
 		page, err := n.tasks.Tasks(ctx, api.TaskFilter{AgentID: who[0], Last: sharedTasks})

@@ -148,7 +148,7 @@ func namesOf(list []api.Capability) []string {
 
 // Entry returns an agent's registry entry.
 func (n *Registry) Entry(ctx context.Context, id string) (e api.Entry, err error) {
-	if err := n.fresh(ctx); err != nil {
+	if err := n.awaitControl(ctx); err != nil {
 		return e, err
 	}
 	found := false
@@ -165,11 +165,11 @@ func (n *Registry) Entry(ctx context.Context, id string) (e api.Entry, err error
 	return e, nil
 }
 
-// fresh waits until the local control replica has applied all acknowledged writes.
-func (n *Registry) fresh(ctx context.Context) error {
-	ctx, cancel := route.Bounded(ctx)
+// awaitControl waits until the local control replica has applied all acknowledged writes.
+func (n *Registry) awaitControl(ctx context.Context) error {
+	ctx, cancel := route.WithCallTimeout(ctx)
 	defer cancel()
-	if err := n.CaughtUp(ctx, spec.ControlShard); err != nil {
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return problem.From(err)
 	}
 	return nil
@@ -180,7 +180,7 @@ func (n *Registry) fresh(ctx context.Context) error {
 func (n *Registry) entry(c *ledger.Control, a *ledger.Agent, x *ledger.Identity, details bool) api.Entry {
 	e := api.Entry{AgentID: cmp.Or(a.ID, x.Agent), Status: ledger.IdentityActive.String(), Capabilities: []string{}, Available: []string{}}
 	if x.Agent != "" {
-		id := n.ids.Shown(x)
+		id := n.ids.Render(x)
 		e.PublicKey, e.Status, e.Reason, e.Owner, e.OldKeyEnds = "ed25519:"+hex.EncodeToString(x.Key[:]), id.Status, id.Reason, id.Owner, id.OldKeyEnds
 		e.RegisteredAt, e.UpdatedAt = id.RegisteredAt, spec.TimeOf(x.ChangedMillis)
 	}
@@ -225,7 +225,7 @@ func (n *Registry) Entries(ctx context.Context, f api.EntryFilter) (api.EntryPag
 	if !slices.Contains(statuses, f.Status) {
 		return page, problem.UnknownAgentState(f.Status, statuses[1:])
 	}
-	if err := n.fresh(ctx); err != nil {
+	if err := n.awaitControl(ctx); err != nil {
 		return page, err
 	}
 	action, target, _ := strings.Cut(f.Capability, ":")

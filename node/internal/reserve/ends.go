@@ -13,16 +13,16 @@ import (
 
 // Intervals and timeouts for automatic release.
 const (
-	endPause    = 200 * time.Millisecond // minimum time between expiry rounds, which write log entries
-	endLong     = time.Hour              // timer period when nothing is due
-	ownerEvery  = 500 * time.Millisecond
-	ownerRounds = 4                // query the tasks' leaders once in this many rounds
-	ownerLost   = 10 * time.Second // grace period for a task with no holder; a new leader may not know it yet
+	expiryMinInterval  = 200 * time.Millisecond // minimum time between expiry rounds, which write log entries
+	expiryIdleInterval = time.Hour              // timer period when nothing is due
+	ownerEvery         = 500 * time.Millisecond
+	ownerRounds        = 4                // query the tasks' leaders once in this many rounds
+	ownerLost          = 10 * time.Second // grace period for a task with no holder; a new leader may not know it yet
 )
 
-// endLoop proposes the release of expired reservations on the shards that this node leads.
-func (n *Reserve) endLoop() {
-	t := time.NewTimer(endLong)
+// expiryLoop proposes the release of expired reservations on the shards that this node leads.
+func (n *Reserve) expiryLoop() {
+	t := time.NewTimer(expiryIdleInterval)
 	defer t.Stop()
 	for {
 		select {
@@ -43,12 +43,12 @@ func (n *Reserve) endLoop() {
 				next = ends
 			}
 		}
-		pause := endLong
+		pause := expiryIdleInterval
 		if next != 0 {
-			pause = min(endLong, max(endPause, time.Duration(next-now)*time.Millisecond))
+			pause = min(expiryIdleInterval, max(expiryMinInterval, time.Duration(next-now)*time.Millisecond))
 		}
 		t.Reset(pause)
-		rest := time.NewTimer(endPause) // coalesce bursts of changes
+		rest := time.NewTimer(expiryMinInterval) // coalesce bursts of changes
 		select {
 		case <-n.Ctx.Done():
 		case <-rest.C:
@@ -155,7 +155,7 @@ func (n *Reserve) askOwners(owned ownedByTask, lost map[ledger.TaskID]time.Time)
 	return still
 }
 
-type holdersQuestion struct {
+type holdersRequest struct {
 	Shard uint32          `json:"shard"`
 	IDs   []ledger.TaskID `json:"ids"`
 	// Claimants are the agents that are about to reserve, by task ID. Their leases are pinned.
@@ -169,12 +169,12 @@ type holder struct {
 	Ended bool     `json:"ended,omitempty"` // the task has finished or does not exist
 }
 
-type holdersAnswer struct {
+type holdersResponse struct {
 	Holders []holder `json:"holders"`
 }
 
-func (n *Reserve) holdersHere(ctx context.Context, q holdersQuestion) (a holdersAnswer, err error) {
-	m, d := n.TaskShard(q.Shard), n.Desk(q.Shard)
+func (n *Reserve) holdersHere(ctx context.Context, q holdersRequest) (a holdersResponse, err error) {
+	m, d := n.TaskShard(q.Shard), n.LeaseTable(q.Shard)
 	if m == nil {
 		return a, problem.ErrNotLeader
 	}
@@ -193,7 +193,7 @@ func (n *Reserve) holdersHere(ctx context.Context, q holdersQuestion) (a holders
 		case !found || t.State.Terminal():
 			h.Ended = true
 		case t.State == ledger.StateRunning:
-			h.Agent, h.From = t.Agent, heirs(t.Txn, t.Epoch)
+			h.Agent, h.From = t.Agent, previousHolders(t.Txn, t.Epoch)
 		case !knows:
 			return a, problem.ErrNotLeader // the lease table is not ready yet
 		default:
@@ -220,8 +220,8 @@ func (n *Reserve) holdersOf(ctx context.Context, ids []ledger.TaskID, claimants 
 		for k < len(ids) && k < maxReleased && ids[k].Shard() == ids[0].Shard() {
 			k++
 		}
-		q := holdersQuestion{Shard: ids[0].Shard(), IDs: ids[:k], Claimants: claimants}
-		if a, err := route.AskLeader(ctx, n.Router, q.Shard, route.MethodHolders, q, n.holdersHere); err == nil && len(a.Holders) == k {
+		q := holdersRequest{Shard: ids[0].Shard(), IDs: ids[:k], Claimants: claimants}
+		if a, err := route.QueryLeader(ctx, n.Router, q.Shard, route.MethodHolders, q, n.holdersHere); err == nil && len(a.Holders) == k {
 			for i, id := range q.IDs {
 				out[id] = a.Holders[i]
 			}

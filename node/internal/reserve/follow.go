@@ -36,19 +36,19 @@ func (n *Reserve) Follow(ctx context.Context, c *ledger.PassReservations) (out [
 		}
 	}
 	wait.Wait()
-	list, _, err := n.list(ctx, listQuestion{Shards: shards, Task: c.Task, Agent: c.To, Limit: api.MaxPage})
+	list, _, err := n.list(ctx, listRequest{Shards: shards, Task: c.Task, Agent: c.To, Limit: api.MaxPage})
 	if err != nil {
 		return nil
 	}
 	for i := range list {
-		out = append(out, shown(&list[i]))
+		out = append(out, render(&list[i]))
 	}
 	return out
 }
 
-// heirs returns the previous holders in the chain of handoffs that led to the lease with the given
+// previousHolders returns the previous holders in the chain of handoffs that led to the lease with the given
 // epoch.
-func heirs(x *ledger.Txn, epoch uint64) (from []string) {
+func previousHolders(x *ledger.Txn, epoch uint64) (from []string) {
 	if x == nil {
 		return nil
 	}

@@ -17,9 +17,9 @@ import (
 
 // Limits of reservations.
 const (
-	DefaultTTL     = 10 * time.Minute
-	MaxReasonBytes = 1 << 10
-	shownAround    = 16 // conflicting reservations listed in a response
+	DefaultTTL         = 10 * time.Minute
+	MaxReasonBytes     = 1 << 10
+	maxConflictsListed = 16 // conflicting reservations listed in a response
 )
 
 // Hold requests each reservation independently and waits up to wait for the queued ones to be
@@ -52,7 +52,7 @@ func (n *Reserve) Hold(ctx context.Context, list []api.NewReservation, wait time
 	now := n.LedgerMillis()
 	var mu sync.Mutex
 	var look []int // results that need a follow-up read
-	n.Decide(ctx, cmds, func(i int) uint32 { return cmds[i].(*ledger.Reserve).ID.Shard() }, func(i int, a route.Answer) {
+	n.Decide(ctx, cmds, func(i int) uint32 { return cmds[i].(*ledger.Reserve).ID.Shard() }, func(i int, a route.CommandResult) {
 		more := n.answer(&out[i], cmds[i].(*ledger.Reserve), a, now)
 		mu.Lock()
 		defer mu.Unlock()
@@ -67,7 +67,7 @@ func (n *Reserve) Hold(ctx context.Context, list []api.NewReservation, wait time
 }
 
 // answer fills in the result of one request, and reports whether it needs a follow-up read.
-func (n *Reserve) answer(out *api.Reservation, c *ledger.Reserve, a route.Answer, now int64) (more bool) {
+func (n *Reserve) answer(out *api.Reservation, c *ledger.Reserve, a route.CommandResult, now int64) (more bool) {
 	if a.Err != nil {
 		out.Error = problem.From(a.Err)
 		return false
@@ -79,7 +79,7 @@ func (n *Reserve) answer(out *api.Reservation, c *ledger.Reserve, a route.Answer
 		if x.Held() {
 			x.HeldMillis = now
 		}
-		*out = shown(x)
+		*out = render(x)
 		return a.Outcome.Code == ledger.InLine || a.Outcome.Replayed || a.Outcome.Detail != ""
 	case ledger.Reserved:
 		return true
@@ -96,12 +96,12 @@ func (n *Reserve) complete(ctx context.Context, out []api.Reservation, cmds []le
 		if out[i].ReservationID != "" {
 			continue
 		}
-		q := someQuestion{Shard: c.ID.Shard(), Not: &c.Reservation}
-		a, err := route.OnLeader(ctx, n.Router, q.Shard, route.MethodReservation, q, n.someHere)
+		q := getRequest{Shard: c.ID.Shard(), Not: &c.Reservation}
+		a, err := route.OnLeader(ctx, n.Router, q.Shard, route.MethodReservation, q, n.readLocal)
 		if err != nil {
 			return err
 		}
-		out[i].Error = problem.ReservedBy(veil(ctx, a.Waits))
+		out[i].Error = problem.ReservedBy(redactOtherFleets(ctx, a.Waits))
 	}
 	until := time.Now().Add(wait)
 	for _, i := range look {
@@ -151,7 +151,7 @@ func (n *Reserve) parse(in *api.NewReservation) (*ledger.Reserve, *api.Error) {
 		}
 		x.Task = id
 	}
-	key, e := things(in, x)
+	key, e := parseResources(in, x)
 	if e != nil {
 		return nil, e
 	}
@@ -196,8 +196,8 @@ func millis(seconds float64) (int64, *api.Error) {
 	return int64(seconds * 1000), nil
 }
 
-// things normalizes the requested name or paths into x, and returns the key that selects the shard.
-func things(in *api.NewReservation, x *ledger.Reservation) (key string, e *api.Error) {
+// parseResources normalizes the requested name or paths into x, and returns the key that selects the shard.
+func parseResources(in *api.NewReservation, x *ledger.Reservation) (key string, e *api.Error) {
 	if in.Name != "" {
 		if in.Repository != "" || len(in.Paths) > 0 || in.Tree != "" {
 			return "", problem.InvalidReservation("name cannot be combined with repository, paths or tree")

@@ -17,25 +17,25 @@ import (
 
 // Poll intervals for callers that wait for a queued reservation.
 const (
-	turnPause  = 5 * time.Millisecond   // minimum time between checks of the local replica
-	remoteLook = 200 * time.Millisecond // for a shard without a local replica
+	localPollInterval  = 5 * time.Millisecond   // minimum time between checks of the local replica
+	remotePollInterval = 200 * time.Millisecond // for a shard without a local replica
 )
 
-// someQuestion requests one reservation and its conflicts. It names an existing reservation in ID,
+// getRequest requests one reservation and its conflicts. It names an existing reservation in ID,
 // or describes a hypothetical one in Not.
-type someQuestion struct {
+type getRequest struct {
 	Shard uint32              `json:"shard"`
 	ID    ledger.TaskID       `json:"id,omitzero"`
 	Not   *ledger.Reservation `json:"not,omitempty"`
 }
 
-type someAnswer struct {
+type getResponse struct {
 	Found bool                    `json:"found,omitempty"`
 	Is    api.Reservation         `json:"is"`
 	Waits []api.ReservationHolder `json:"waits,omitempty"`
 }
 
-func (n *Reserve) someHere(ctx context.Context, q someQuestion) (a someAnswer, err error) {
+func (n *Reserve) readLocal(ctx context.Context, q getRequest) (a getResponse, err error) {
 	m := n.TaskShard(q.Shard)
 	if m == nil {
 		return a, problem.ErrNotLeader
@@ -51,9 +51,9 @@ func (n *Reserve) someHere(ctx context.Context, q someQuestion) (a someAnswer, e
 		} else if x, found = t.Reservation(q.ID); !found {
 			return
 		}
-		bars, beside := t.Around(&x, shownAround)
+		bars, beside := t.Around(&x, maxConflictsListed)
 		a.Found, a.Waits = found, holders(&x, bars)
-		a.Is = shown(&x)
+		a.Is = render(&x)
 		a.Is.WaitsFor, a.Is.Beside = a.Waits, holders(&x, beside)
 	})
 	return a, nil
@@ -87,28 +87,28 @@ func (n *Reserve) await(ctx context.Context, id ledger.TaskID, wait time.Duratio
 	defer end.Stop()
 	over := wait <= 0
 	for {
-		q := someQuestion{Shard: id.Shard(), ID: id}
-		a, err := route.Read(ctx, n.Router, q.Shard, route.MethodReservation, q, n.someHere)
+		q := getRequest{Shard: id.Shard(), ID: id}
+		a, err := route.Read(ctx, n.Router, q.Shard, route.MethodReservation, q, n.readLocal)
 		switch {
 		case err != nil:
 			return api.Reservation{}, problem.From(err)
 		case !a.Found:
 			return api.Reservation{}, problem.NoReservation((&ledger.Reservation{ID: id}).Text())
 		case over || a.Is.State == api.ReservationHeld:
-			a.Is.WaitsFor, a.Is.Beside = veil(ctx, a.Is.WaitsFor), veil(ctx, a.Is.Beside)
+			a.Is.WaitsFor, a.Is.Beside = redactOtherFleets(ctx, a.Is.WaitsFor), redactOtherFleets(ctx, a.Is.Beside)
 			return a.Is, nil
 		}
-		over = !n.moved(ctx, id, end.C)
+		over = !n.awaitGrant(ctx, id, end.C)
 	}
 }
 
-// moved waits until the local replica shows a queued reservation as granted or gone. Without a
-// local replica, it sleeps for remoteLook. It returns false if the wait was cut short.
-func (n *Reserve) moved(ctx context.Context, id ledger.TaskID, end <-chan time.Time) bool {
+// awaitGrant waits until the local replica shows a queued reservation as granted or gone. Without a
+// local replica, it sleeps for remotePollInterval. It returns false if the wait was cut short.
+func (n *Reserve) awaitGrant(ctx context.Context, id ledger.TaskID, end <-chan time.Time) bool {
 	for {
-		m, pause := n.TaskShard(id.Shard()), remoteLook
+		m, pause := n.TaskShard(id.Shard()), remotePollInterval
 		if m != nil {
-			pause = turnPause
+			pause = localPollInterval
 			news := m.Reserved.News.Next()
 			moved := false
 			m.View(func(t *ledger.Tasks) {
@@ -146,8 +146,8 @@ func (n *Reserve) sleep(ctx context.Context, news <-chan struct{}, end <-chan ti
 	return false
 }
 
-// listQuestion asks a node for the reservations in those of Shards that it leads.
-type listQuestion struct {
+// listRequest asks a node for the reservations in those of Shards that it leads.
+type listRequest struct {
 	Shards     []uint32      `json:"shards"`
 	After      ledger.TaskID `json:"after,omitzero"`
 	Limit      int           `json:"limit"`
@@ -161,13 +161,13 @@ type listQuestion struct {
 	State      string        `json:"state,omitempty"`
 }
 
-type listAnswer struct {
+type listResponse struct {
 	Led  []uint32             `json:"led,omitempty"` // shards that List covers
 	List []ledger.Reservation `json:"list,omitempty"`
 	More bool                 `json:"more,omitempty"`
 }
 
-func (q *listQuestion) selects(x *ledger.Reservation) bool {
+func (q *listRequest) selects(x *ledger.Reservation) bool {
 	is := func(want, has string) bool { return want == "" || want == has }
 	return is(q.Fleet, x.Fleet) && is(q.Agent, x.Agent) && is(q.Session, x.Session) && is(q.Repository, x.Repository) &&
 		(q.Task.IsZero() || q.Task == x.Task) && (q.Name == "" || x.Repository == "" && x.Things[0].Name == q.Name) &&
@@ -175,7 +175,7 @@ func (q *listQuestion) selects(x *ledger.Reservation) bool {
 		(q.Path == "" || x.Repository != "" && slices.ContainsFunc(x.Things, func(t ledger.Thing) bool { return ledger.Overlap(t.Key, q.Path) }))
 }
 
-func (n *Reserve) listHere(ctx context.Context, q listQuestion) (a listAnswer, err error) {
+func (n *Reserve) listHere(ctx context.Context, q listRequest) (a listResponse, err error) {
 	for _, shard := range q.Shards {
 		if leader, _ := n.Leaders.Of(shard); leader == n.ID.RaftID && n.TaskShard(shard) != nil {
 			a.Led = append(a.Led, shard)
@@ -200,7 +200,7 @@ func (n *Reserve) listHere(ctx context.Context, q listQuestion) (a listAnswer, e
 	}
 	wait.Wait()
 	if err != nil {
-		return listAnswer{}, err
+		return listResponse{}, err
 	}
 	a.List, a.More = first(a.List, q.Limit, a.More)
 	return a, nil
@@ -216,18 +216,18 @@ func first(list []ledger.Reservation, limit int, more bool) ([]ledger.Reservatio
 }
 
 // list collects the matching reservations from the leaders of q.Shards.
-func (n *Reserve) list(ctx context.Context, q listQuestion) (list []ledger.Reservation, more bool, err error) {
+func (n *Reserve) list(ctx context.Context, q listRequest) (list []ledger.Reservation, more bool, err error) {
 	if err := n.Upgraded(ctx, "reservations"); err != nil {
 		return nil, false, err
 	}
-	ctx, cancel := route.Bounded(ctx)
+	ctx, cancel := route.WithCallTimeout(ctx)
 	defer cancel()
 	for {
 		_, changed := n.Leaders.Of(q.Shards[0])
 		var mu sync.Mutex
 		var wait contain.Group
 		led := map[uint32]bool{}
-		take := func(a listAnswer, err error) {
+		take := func(a listResponse, err error) {
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
@@ -247,7 +247,7 @@ func (n *Reserve) list(ctx context.Context, q listQuestion) (list []ledger.Reser
 		wait.Go(func() { take(n.listHere(ctx, q)) })
 		for _, x := range n.Others() {
 			wait.Go(func() {
-				take(route.CallPeer[listQuestion, listAnswer](ctx, n.Router, x.RaftID, route.MethodReservations, q))
+				take(route.CallPeer[listRequest, listResponse](ctx, n.Router, x.RaftID, route.MethodReservations, q))
 			})
 		}
 		wait.Wait()
@@ -262,9 +262,9 @@ func (n *Reserve) list(ctx context.Context, q listQuestion) (list []ledger.Reser
 	}
 }
 
-// question validates a filter and converts it to a list request.
-func (n *Reserve) question(f *api.ReservationFilter) (q listQuestion, err error) {
-	q = listQuestion{Fleet: f.FleetID, Agent: f.AgentID, Session: f.SessionID, Name: f.Name, State: f.State, Limit: api.MaxPage}
+// parseFilter validates a filter and converts it to a list request.
+func (n *Reserve) parseFilter(f *api.ReservationFilter) (q listRequest, err error) {
+	q = listRequest{Fleet: f.FleetID, Agent: f.AgentID, Session: f.SessionID, Name: f.Name, State: f.State, Limit: api.MaxPage}
 	if f.State != "" && f.State != api.ReservationHeld && f.State != api.ReservationWaiting {
 		return q, problem.InvalidReservation("state %.64q: want held or waiting", f.State)
 	}
@@ -301,7 +301,7 @@ func (n *Reserve) question(f *api.ReservationFilter) (q listQuestion, err error)
 // Reservations lists reservations by ID.
 func (n *Reserve) Reservations(ctx context.Context, f api.ReservationFilter) (api.ReservationPage, error) {
 	page := api.ReservationPage{Reservations: []api.Reservation{}}
-	q, err := n.question(&f)
+	q, err := n.parseFilter(&f)
 	if err != nil {
 		return page, err
 	}
@@ -318,7 +318,7 @@ func (n *Reserve) Reservations(ctx context.Context, f api.ReservationFilter) (ap
 		return page, err
 	}
 	for i := range list {
-		page.Reservations = append(page.Reservations, shown(&list[i]))
+		page.Reservations = append(page.Reservations, render(&list[i]))
 	}
 	if more {
 		last := list[len(list)-1].ID
@@ -327,8 +327,8 @@ func (n *Reserve) Reservations(ctx context.Context, f api.ReservationFilter) (ap
 	return page, nil
 }
 
-// shown converts a reservation to its API form.
-func shown(x *ledger.Reservation) api.Reservation {
+// render converts a reservation to its API form.
+func render(x *ledger.Reservation) api.Reservation {
 	out := api.Reservation{ReservationID: x.Text(), State: state(x), AgentID: x.Agent, FleetID: x.Fleet, Repository: x.Repository, Tree: x.Tree,
 		Mode: api.ModeExclusive, SessionID: x.Session, Reason: x.Reason, Epoch: x.Epoch, AskedAt: spec.TimePtr(x.AskedMillis),
 		HeldAt: spec.TimePtr(x.HeldMillis), EndsAt: spec.TimePtr(x.EndMillis)}
@@ -372,9 +372,9 @@ func holders(of *ledger.Reservation, list []ledger.Reservation) (out []api.Reser
 // ofOtherFleet replaces the ID of an agent that the caller may not see.
 const ofOtherFleet = "(of another fleet)"
 
-// veil redacts other fleets' reservations for a caller that is scoped to one fleet. Only their
+// redactOtherFleets redacts other fleets' reservations for a caller that is scoped to one fleet. Only their
 // state and expiry remain visible.
-func veil(ctx context.Context, list []api.ReservationHolder) []api.ReservationHolder {
+func redactOtherFleets(ctx context.Context, list []api.ReservationHolder) []api.ReservationHolder {
 	if api.CallerOf(ctx).Fleet == "" {
 		return list
 	}

@@ -61,7 +61,7 @@ func (n *Reserve) ReleaseAll(ctx context.Context, f api.ReservationFilter, by, r
 	if f.AgentID == "" && f.TaskID == "" && f.SessionID == "" {
 		return out, problem.InvalidReservation("agent_id, task_id or session_id is required")
 	}
-	q, err := n.question(&f)
+	q, err := n.parseFilter(&f)
 	if err != nil {
 		return out, err
 	}
@@ -97,7 +97,7 @@ func (n *Reserve) ReadCutoff(ctx context.Context, s api.CutoffScope) (api.Cutoff
 	var shards []uint32
 	all := s == api.CutoffScope{}
 	if all || s.Repository != "" {
-		q, err := n.question(&api.ReservationFilter{Repository: s.Repository})
+		q, err := n.parseFilter(&api.ReservationFilter{Repository: s.Repository})
 		if err != nil {
 			return api.Cutoff{}, err
 		}
@@ -151,9 +151,9 @@ func (n *Reserve) end(ctx context.Context, asOf cutoff.Cutoff, ids []ledger.Task
 		cmds := make([]ledger.Command, k)
 		for i, id := range ids[:k] {
 			if asOf == nil {
-				cmds[i] = &ledger.Unreserve{IDs: []ledger.TaskID{id}, By: by, Reason: spec.Words(reason)}
+				cmds[i] = &ledger.Unreserve{IDs: []ledger.TaskID{id}, By: by, Reason: spec.SanitizeText(reason)}
 			} else {
-				cmds[i] = &ledger.UnreserveAsOf{ID: id, AsOf: asOf[shard], Epoch: epoch, By: by, Reason: spec.Words(reason)}
+				cmds[i] = &ledger.UnreserveAsOf{ID: id, AsOf: asOf[shard], Epoch: epoch, By: by, Reason: spec.SanitizeText(reason)}
 			}
 		}
 		for _, a := range n.Do(ctx, shard, cmds) {
@@ -173,16 +173,16 @@ func (n *Reserve) end(ctx context.Context, asOf cutoff.Cutoff, ids []ledger.Task
 	return done, nil
 }
 
-type ruleQuestion struct {
+type ruleRequest struct {
 	Fleet string `json:"fleet"`
 }
 
 // Rule returns a fleet's reservation policy.
 func (n *Reserve) Rule(ctx context.Context, fleet string) (api.ReservationRule, error) {
-	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodReservationRule, ruleQuestion{fleet}, n.ruleHere)
+	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodReservationRule, ruleRequest{fleet}, n.ruleHere)
 }
 
-func (n *Reserve) ruleHere(ctx context.Context, q ruleQuestion) (api.ReservationRule, error) {
+func (n *Reserve) ruleHere(ctx context.Context, q ruleRequest) (api.ReservationRule, error) {
 	out := api.ReservationRule{FleetID: q.Fleet}
 	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
 		return out, err

@@ -26,7 +26,7 @@ type ownedByTask map[ledger.TaskID][]ledger.Reservation
 func New(r *route.Router, trust func(agent string) float64) *Reserve {
 	n := &Reserve{Router: r, Trust: trust, news: make(chan struct{}, 1)}
 	route.Handle(r, route.MethodReservations, n.listHere)
-	route.Handle(r, route.MethodReservation, n.someHere)
+	route.Handle(r, route.MethodReservation, n.readLocal)
 	route.Handle(r, route.MethodHolders, n.holdersHere)
 	route.Handle(r, route.MethodReservationRule, n.ruleHere)
 	return n
@@ -34,7 +34,7 @@ func New(r *route.Router, trust func(agent string) float64) *Reserve {
 
 // Run starts the loops that release reservations automatically.
 func (n *Reserve) Run() {
-	n.Loop(n.endLoop)
+	n.Loop(n.expiryLoop)
 	n.Loop(n.ownerLoop)
 }
 

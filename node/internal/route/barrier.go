@@ -13,7 +13,7 @@ func Read[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, q Q,
 	if api.IsStale(ctx) && n.Store.Reader(shard) != nil {
 		return local(ctx, q)
 	}
-	return AskLeader(ctx, n, shard, m, q, local)
+	return QueryLeader(ctx, n, shard, m, q, local)
 }
 
 // Barrier waits until this node, which must be the leader, has applied every write acknowledged
@@ -26,29 +26,29 @@ func (n *Router) Barrier(ctx context.Context, shard uint32) error {
 	return err
 }
 
-// BarrierHere runs on the leader and returns the read index, which a replica must apply before it
+// LocalReadIndex runs on the leader and returns the read index, which a replica must apply before it
 // serves a linearizable read.
-func (n *Router) BarrierHere(ctx context.Context, q ShardQuestion) (HeadAnswer, error) {
+func (n *Router) LocalReadIndex(ctx context.Context, q ShardRequest) (HeadResponse, error) {
 	index, err := n.Store.ReadIndex(ctx, q.Shard)
-	return HeadAnswer{Applied: index}, err
+	return HeadResponse{Applied: index}, err
 }
 
-// CaughtUp waits until the local replica of a shard, if any, has applied every write acknowledged
+// WaitCaughtUp waits until the local replica of a shard, if any, has applied every write acknowledged
 // before the call.
-func (n *Router) CaughtUp(ctx context.Context, shard uint32) error {
-	a, err := AskLeader(ctx, n, shard, MethodHead, ShardQuestion{Shard: shard, Barrier: true}, n.BarrierHere)
+func (n *Router) WaitCaughtUp(ctx context.Context, shard uint32) error {
+	a, err := QueryLeader(ctx, n, shard, MethodHead, ShardRequest{Shard: shard, Barrier: true}, n.LocalReadIndex)
 	if err != nil || n.Store.Reader(shard) == nil {
 		return err
 	}
 	if err := n.Store.WaitApplied(ctx, shard, a.Applied); err != nil {
-		return problem.NotThereYet("shard %d: this node has not caught up with the leader: %v", shard, err)
+		return problem.ReplicaBehind("shard %d: this node has not caught up with the leader: %v", shard, err)
 	}
 	return nil
 }
 
-// ShardQuestion is a request about a shard's log. From and To are tree sizes or record numbers,
+// ShardRequest is a request about a shard's log. From and To are tree sizes or record numbers,
 // depending on the method.
-type ShardQuestion struct {
+type ShardRequest struct {
 	Shard uint32 `json:"shard"`
 	From  uint64 `json:"from,omitempty"`
 	To    uint64 `json:"to,omitempty"`
@@ -56,8 +56,8 @@ type ShardQuestion struct {
 	Barrier bool `json:"barrier,omitempty"`
 }
 
-// HeadAnswer describes the head of a shard's log. Root is empty if the node has not hashed the log.
-type HeadAnswer struct {
+// HeadResponse describes the head of a shard's log. Root is empty if the node has not hashed the log.
+type HeadResponse struct {
 	Applied uint64 `json:"applied,omitempty"` // the only field set for a barrier request
 	Records uint64 `json:"records"`
 	Size    uint64 `json:"size"`

@@ -63,11 +63,11 @@ func parseCutoff(s string, shards []uint32) (cutoff.Cutoff, error) {
 // CurrentCutoff returns log indexes that cover every write acknowledged before the call,
 // and none that starts after it returns.
 func (n *Router) CurrentCutoff(ctx context.Context, shards []uint32) (cutoff.Cutoff, error) {
-	heads, errs := make([]HeadAnswer, len(shards)), make([]error, len(shards))
+	heads, errs := make([]HeadResponse, len(shards)), make([]error, len(shards))
 	var wg contain.Group
 	for i, shard := range shards {
 		wg.Go(func() {
-			heads[i], errs[i] = AskLeader(ctx, n, shard, MethodHead, ShardQuestion{Shard: shard, Barrier: true}, n.BarrierHere)
+			heads[i], errs[i] = QueryLeader(ctx, n, shard, MethodHead, ShardRequest{Shard: shard, Barrier: true}, n.LocalReadIndex)
 		})
 	}
 	wg.Wait()

@@ -15,9 +15,9 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// Answer is the result of one command. It holds either the ledger's outcome, which may be a
+// CommandResult is the result of one command. It holds either the ledger's outcome, which may be a
 // rejection, or an error that indicates whether the command may have been applied.
-type Answer struct {
+type CommandResult struct {
 	Outcome ledger.Outcome
 	Err     error
 }
@@ -28,13 +28,13 @@ type Answer struct {
 // Commands are idempotent (a submit by its key, others by epoch or state), so Do retries transient
 // failures until ctx is done. A command that is still unresolved then gets an unknown-outcome error
 // if it may have been proposed, and a no-leader error otherwise.
-func (n *Router) Do(ctx context.Context, shard uint32, cmds []ledger.Command) []Answer {
-	ctx, cancel := Bounded(ctx)
+func (n *Router) Do(ctx context.Context, shard uint32, cmds []ledger.Command) []CommandResult {
+	ctx, cancel := WithCallTimeout(ctx)
 	defer cancel()
 	answers, changed := n.attempt(ctx, shard, cmds)
 	var open []int
 	for i := range answers {
-		if answers[i].Err != nil && mayRepeat(answers[i].Err) {
+		if answers[i].Err != nil && shouldRetry(answers[i].Err) {
 			open = append(open, i)
 		}
 	}
@@ -43,23 +43,23 @@ func (n *Router) Do(ctx context.Context, shard uint32, cmds []ledger.Command) []
 		for k, i := range open {
 			batch[k] = cmds[i]
 		}
-		var got []Answer
+		var got []CommandResult
 		got, changed = n.attempt(ctx, shard, batch)
 		left := open[:0]
 		for k, i := range open {
-			if got[k].Err != nil && mayRepeat(got[k].Err) {
-				if Certain(answers[i].Err) {
+			if got[k].Err != nil && shouldRetry(got[k].Err) {
+				if NotApplied(answers[i].Err) {
 					answers[i].Err = got[k].Err // never overwrite an unknown outcome
 				}
 				left = append(left, i)
 				continue
 			}
-			answers[i] = got[k].after(answers[i].Err, cmds[i])
+			answers[i] = got[k].afterRetry(answers[i].Err, cmds[i])
 		}
 		open = left
 	}
 	for _, i := range open {
-		if Certain(answers[i].Err) {
+		if NotApplied(answers[i].Err) {
 			answers[i].Err = problem.NoLeader(shard)
 		} else {
 			answers[i].Err = problem.UnknownOutcome("the command")
@@ -70,7 +70,7 @@ func (n *Router) Do(ctx context.Context, shard uint32, cmds []ledger.Command) []
 
 // Decide groups commands by shard, runs the groups concurrently and calls each with every result.
 // It skips nil commands.
-func (n *Router) Decide(ctx context.Context, cmds []ledger.Command, shard func(i int) uint32, each func(i int, a Answer)) {
+func (n *Router) Decide(ctx context.Context, cmds []ledger.Command, shard func(i int) uint32, each func(i int, a CommandResult)) {
 	of := func(idx []int) {
 		batch := make([]ledger.Command, len(idx))
 		for k, i := range idx {
@@ -110,27 +110,27 @@ func (n *Router) Decide(ctx context.Context, cmds []ledger.Command, shard func(i
 }
 
 // attempt sends commands to the shard's leader once. changed is closed on a leader change.
-func (n *Router) attempt(ctx context.Context, shard uint32, cmds []ledger.Command) (answers []Answer, changed <-chan struct{}) {
+func (n *Router) attempt(ctx context.Context, shard uint32, cmds []ledger.Command) (answers []CommandResult, changed <-chan struct{}) {
 	id, changed := n.Leaders.Of(shard)
 	switch id {
 	case 0:
 		return failAll(len(cmds), problem.ErrNotLeader), changed
 	case n.ID.RaftID:
-		return n.DoHere(ctx, shard, cmds), changed
+		return n.DoLocal(ctx, shard, cmds), changed
 	}
-	return n.doThere(ctx, id, shard, cmds), changed
+	return n.doRemote(ctx, id, shard, cmds), changed
 }
 
-// mayRepeat reports whether a command that failed with err should be retried.
-func mayRepeat(err error) bool { return isRetryable(err) || errors.Is(err, raftstore.ErrUnknown) }
+// shouldRetry reports whether a command that failed with err should be retried.
+func shouldRetry(err error) bool { return isRetryable(err) || errors.Is(err, raftstore.ErrUnknown) }
 
-// Certain reports whether err guarantees that the command was not applied.
-func Certain(err error) bool {
+// NotApplied reports whether err guarantees that the command was not applied.
+func NotApplied(err error) bool {
 	return !errors.Is(err, raftstore.ErrUnknown) && !errors.Is(err, peer.ErrCallLost) && !errors.Is(err, context.DeadlineExceeded)
 }
 
-func failAll(count int, err error) []Answer {
-	a := make([]Answer, count)
+func failAll(count int, err error) []CommandResult {
+	a := make([]CommandResult, count)
 	for i := range a {
 		a[i].Err = err
 	}
@@ -146,7 +146,7 @@ const (
 
 // outcomes collects the results of a batch.
 type outcomes struct {
-	answers []Answer
+	answers []CommandResult
 	left    atomic.Int32
 	done    chan struct{} // closed after the last result
 	mu      struct {
@@ -156,7 +156,7 @@ type outcomes struct {
 }
 
 func (w *outcomes) take(r raftstore.Result) {
-	a := ResultAnswer(r)
+	a := FromProposalResult(r)
 	w.mu.Lock()
 	if !w.mu.abandoned {
 		w.answers[r.Ref] = a
@@ -167,9 +167,9 @@ func (w *outcomes) take(r raftstore.Result) {
 	}
 }
 
-// DoHere proposes commands on this node and waits for their outcomes.
-func (n *Router) DoHere(ctx context.Context, shard uint32, cmds []ledger.Command) []Answer {
-	answers := make([]Answer, len(cmds))
+// DoLocal proposes commands on this node and waits for their outcomes.
+func (n *Router) DoLocal(ctx context.Context, shard uint32, cmds []ledger.Command) []CommandResult {
+	answers := make([]CommandResult, len(cmds))
 	if len(cmds) == 0 {
 		return answers
 	}
@@ -185,7 +185,7 @@ func (n *Router) DoHere(ctx context.Context, shard uint32, cmds []ledger.Command
 	defer w.mu.Unlock()
 	w.mu.abandoned = true
 	for i := range answers {
-		if answers[i] == (Answer{}) {
+		if answers[i] == (CommandResult{}) {
 			answers[i].Err = raftstore.ErrUnknown
 		}
 	}
@@ -263,56 +263,56 @@ func isNew(c ledger.Command) bool {
 	return false
 }
 
-// ResultAnswer converts a proposal result to an Answer.
-func ResultAnswer(r raftstore.Result) Answer {
+// FromProposalResult converts a proposal result to an Answer.
+func FromProposalResult(r raftstore.Result) CommandResult {
 	switch {
 	case r.Err == nil && r.Outcome == nil:
-		return Answer{Outcome: ledger.Outcome{Code: ledger.OK}} // async command
+		return CommandResult{Outcome: ledger.Outcome{Code: ledger.OK}} // async command
 	case r.Err == nil:
 		o, err := ledger.DecodeOutcome(r.Outcome)
-		return Answer{Outcome: o, Err: err}
+		return CommandResult{Outcome: o, Err: err}
 	case errors.Is(r.Err, raftstore.ErrOverloaded):
-		return Answer{Err: problem.Overloaded("the shard's queue")}
+		return CommandResult{Err: problem.Overloaded("the shard's queue")}
 	case errors.Is(r.Err, raftstore.ErrDiskFull):
-		return Answer{Err: problem.DiskFull()}
+		return CommandResult{Err: problem.DiskFull()}
 	case errors.Is(r.Err, raftstore.ErrTooLarge):
-		return Answer{Err: problem.CommandTooLarge()}
+		return CommandResult{Err: problem.CommandTooLarge()}
 	case errors.Is(r.Err, raftstore.ErrStopped): // not applied; another node will take over
-		return Answer{Err: problem.ErrNotLeader}
+		return CommandResult{Err: problem.ErrNotLeader}
 	}
-	return Answer{Err: r.Err}
+	return CommandResult{Err: r.Err}
 }
 
 // admit validates a command on the leader before it is proposed. A command that claims a lease must
 // match the lease table. Rejections for a stale epoch are recorded in the audit log.
 func (n *Router) admit(shard uint32, c ledger.Command, nowMillis int64) error {
-	d := n.Desk(shard)
+	d := n.LeaseTable(shard)
 	if d == nil {
 		return nil
 	}
 	var id ledger.TaskID
 	var agent, verb string
 	var epoch uint64
-	v := lease.ClaimHolds
+	v := lease.ClaimValid
 	switch c := c.(type) {
 	case *ledger.Complete:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "complete"
-		c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.Settling(c.ID, c.Agent, c.Epoch, nowMillis)
+		c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.AdmitSettlement(c.ID, c.Agent, c.Epoch, nowMillis)
 	case *ledger.Judged:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "complete"
-		c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.Settling(c.ID, c.Agent, c.Epoch, nowMillis)
+		c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.AdmitSettlement(c.ID, c.Agent, c.Epoch, nowMillis)
 	case *ledger.EndAttempt:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, c.Observed.Verb()
-		c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.Settling(c.ID, c.Agent, c.Epoch, nowMillis)
+		c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.AdmitSettlement(c.ID, c.Agent, c.Epoch, nowMillis)
 	case *ledger.Doubt:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "unknown"
-		_, _, _, v = d.Settling(c.ID, c.Agent, c.Epoch, nowMillis)
+		_, _, _, v = d.AdmitSettlement(c.ID, c.Agent, c.Epoch, nowMillis)
 	case *ledger.Attach:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "checkpoint"
 		_, v = d.Renew(&lease.RenewRequest{ID: c.ID, Agent: c.Agent, Epoch: c.Epoch}, nowMillis)
 	case *ledger.HandoffOffer:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, ledger.VerbHandoffOffered
-		c.AssignedMillis, c.StartedMillis, v = d.Offering(c.ID, c.Agent, c.Epoch, nowMillis)
+		c.AssignedMillis, c.StartedMillis, v = d.AdmitOffer(c.ID, c.Agent, c.Epoch, nowMillis)
 	case *ledger.Expire:
 		return d.AdmitExpire(c)
 	case *ledger.MessageSend:
@@ -329,10 +329,10 @@ func (n *Router) admit(shard uint32, c ledger.Command, nowMillis int64) error {
 		return nil
 	case *ledger.Fail:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "fail"
-		c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.Settling(c.ID, c.Agent, c.Epoch, nowMillis)
+		c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.AdmitSettlement(c.ID, c.Agent, c.Epoch, nowMillis)
 	}
 	switch v {
-	case lease.ClaimNoDesk:
+	case lease.ClaimNotLeader:
 		return problem.ErrNotLeader
 	case lease.ClaimStale:
 		n.Refused(shard, id, agent, epoch, verb)

@@ -2,14 +2,14 @@ package route
 
 import "sync"
 
-// bell notifies goroutines that wait for the next event.
-type bell struct {
+// notifier notifies goroutines that wait for the next event.
+type notifier struct {
 	mu sync.Mutex
 	ch chan struct{} // nil if there are no waiters
 }
 
 // Next returns a channel that the next call to Ring closes.
-func (b *bell) Next() <-chan struct{} {
+func (b *notifier) Next() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.ch == nil {
@@ -19,7 +19,7 @@ func (b *bell) Next() <-chan struct{} {
 }
 
 // Ring wakes all waiters.
-func (b *bell) Ring() {
+func (b *notifier) Ring() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.ch != nil {

@@ -24,21 +24,21 @@ import (
 
 // Upgrade timing.
 const (
-	formatFirst    = 10 * time.Millisecond // initial poll interval; doubles up to formatSeldom
-	formatSeldom   = 5 * time.Second
-	formatPatience = 5 * time.Second // how long a request waits for an upgrade to finish, as in a new cluster
+	formatPollMin     = 10 * time.Millisecond // initial poll interval; doubles up to formatPollMax
+	formatPollMax     = 5 * time.Second
+	formatWaitTimeout = 5 * time.Second // how long a request waits for an upgrade to finish, as in a new cluster
 )
 
-// formatQuestion requests the newest format a node supports and the formats of the shards it leads.
-type formatQuestion struct{}
+// formatRequest requests the newest format a node supports and the formats of the shards it leads.
+type formatRequest struct{}
 
-type formatAnswer struct {
+type formatResponse struct {
 	Newest uint8            `json:"newest"`
 	Led    map[uint32]uint8 `json:"led"` // formats of the task shards that the node leads
 }
 
-func (n *Router) formatsHere(context.Context, formatQuestion) (formatAnswer, error) {
-	a := formatAnswer{Newest: ledger.FormatNow, Led: map[uint32]uint8{}}
+func (n *Router) formatsHere(context.Context, formatRequest) (formatResponse, error) {
+	a := formatResponse{Newest: ledger.FormatNow, Led: map[uint32]uint8{}}
 	if n.Cfg.Reads != nil {
 		a.Newest = n.Cfg.Reads()
 	}
@@ -64,11 +64,11 @@ func (n *Router) FormatOf(shard uint32) (format uint8) {
 // safe. It returns when the shard is upgraded, leadership changes or the node stops.
 func (n *Router) RaiseFormat(shard uint32) {
 	told := ""
-	for pause := formatFirst; n.FormatOf(shard) < ledger.FormatNow; pause = min(2*pause, formatSeldom) {
+	for pause := formatPollMin; n.FormatOf(shard) < ledger.FormatNow; pause = min(2*pause, formatPollMax) {
 		format, waits := n.commonFormat(shard)
 		if format > n.FormatOf(shard) {
 			n.Propose(shard, []ledger.Command{&ledger.Format{Version: format}})
-		} else if pause == formatSeldom && waits != told && shard == spec.ControlShard {
+		} else if pause == formatPollMax && waits != told && shard == spec.ControlShard {
 			n.Cfg.Logger.Info("upgrade in progress; this release's new features are not available yet", "layer", "L5", "for", waits)
 			told = waits
 		}
@@ -95,15 +95,15 @@ func (n *Router) RaiseFormat(shard uint32) {
 // release's format, waits names the obstacle.
 func (n *Router) commonFormat(shard uint32) (format uint8, waits string) {
 	var old []string
-	own, _ := n.formatsHere(n.Ctx, formatQuestion{})
+	own, _ := n.formatsHere(n.Ctx, formatRequest{})
 	have := own.Led
 	if format = own.Newest; format < ledger.FormatNow {
 		old = append(old, n.ID.NodeID)
 	}
 	for _, x := range n.Others() {
-		a, err := CallPeer[formatQuestion, formatAnswer](n.Ctx, n, x.RaftID, MethodFormats, formatQuestion{})
+		a, err := CallPeer[formatRequest, formatResponse](n.Ctx, n, x.RaftID, MethodFormats, formatRequest{})
 		if err != nil {
-			a = formatAnswer{}
+			a = formatResponse{}
 		}
 		if format = min(format, a.Newest); a.Newest < ledger.FormatNow {
 			old = append(old, x.NodeID)
@@ -123,14 +123,14 @@ func (n *Router) commonFormat(shard uint32) (format uint8, waits string) {
 	return format, waits
 }
 
-// Founded records that this node has just bootstrapped the cluster. Readiness then waits for the
-// newest format, for at most formatPatience. Only a node that is down or runs an older release can
+// MarkBootstrapped records that this node has just bootstrapped the cluster. Readiness then waits for the
+// newest format, for at most formatWaitTimeout. Only a node that is down or runs an older release can
 // delay the format that long.
-func (n *Router) Founded() { n.founded = time.Now() }
+func (n *Router) MarkBootstrapped() { n.founded = time.Now() }
 
-// Founding reports whether a newly bootstrapped cluster is still waiting for the newest format.
-func (n *Router) Founding() bool {
-	return !n.founded.IsZero() && time.Since(n.founded) < formatPatience && n.FormatOf(spec.ControlShard) < ledger.FormatNow
+// Bootstrapping reports whether a newly bootstrapped cluster is still waiting for the newest format.
+func (n *Router) Bootstrapping() bool {
+	return !n.founded.IsZero() && time.Since(n.founded) < formatWaitTimeout && n.FormatOf(spec.ControlShard) < ledger.FormatNow
 }
 
 // Upgraded is RequireFormat for ledger format 2. what names the requested feature.
@@ -140,7 +140,7 @@ func (n *Router) Upgraded(ctx context.Context, what string) error {
 
 // RequireFormat returns upgrade_not_finished, naming the feature, until every shard has the format.
 func (n *Router) RequireFormat(ctx context.Context, format uint8, feature string) error {
-	patience := time.NewTimer(formatPatience)
+	patience := time.NewTimer(formatWaitTimeout)
 	defer patience.Stop()
 	for {
 		raised := n.Control.raised.Next()

@@ -22,11 +22,11 @@ var frames = sync.Pool{New: func() any { return new([]byte) }}
 // 9 MiB, which fits in a 16 MiB peer frame.
 const forwardedBytes = 4 << 20
 
-// doThere forwards each command once to the shard's leader, splitting them into batches as needed.
-func (n *Router) doThere(ctx context.Context, id uint64, shard uint32, cmds []ledger.Command) []Answer {
+// doRemote forwards each command once to the shard's leader, splitting them into batches as needed.
+func (n *Router) doRemote(ctx context.Context, id uint64, shard uint32, cmds []ledger.Command) []CommandResult {
 	answers, err := n.forward(ctx, id, shard, cmds)
 	for err == nil && len(answers) < len(cmds) {
-		var more []Answer
+		var more []CommandResult
 		more, err = n.forward(ctx, id, shard, cmds[len(answers):])
 		answers = append(answers, more...)
 	}
@@ -35,7 +35,7 @@ func (n *Router) doThere(ctx context.Context, id uint64, shard uint32, cmds []le
 
 // forward sends as many commands as fit in one batch. On error, every returned Answer carries that
 // error.
-func (n *Router) forward(ctx context.Context, id uint64, shard uint32, cmds []ledger.Command) ([]Answer, error) {
+func (n *Router) forward(ctx context.Context, id uint64, shard uint32, cmds []ledger.Command) ([]CommandResult, error) {
 	buf := frames.Get().(*[]byte)
 	defer frames.Put(buf)
 	var head [2 * binary.MaxVarintLen32]byte // shard and count, filled in later
@@ -51,7 +51,7 @@ func (n *Router) forward(ctx context.Context, id uint64, shard uint32, cmds []le
 			raw = one
 		}
 		if i == 0 { // assume that the others have a similar size
-			b = slices.Grow(b, min(len(cmds)*(len(raw)+forwardedHead), forwardedRoom))
+			b = slices.Grow(b, min(len(cmds)*(len(raw)+forwardedHead), forwardedPrealloc))
 		} else if len(b)+len(raw) > forwardedBytes {
 			break
 		}
@@ -81,15 +81,15 @@ func (n *Router) serveDo(ctx context.Context, b []byte) []byte {
 		return errForwarded(err)
 	}
 	if id, _ := n.Leaders.Of(shard); id != n.ID.RaftID {
-		return AnswerOf(nil, problem.ErrNotLeader)
+		return EncodeResponse(nil, problem.ErrNotLeader)
 	}
-	ctx, cancel := context.WithTimeout(ctx, AttemptLimit)
+	ctx, cancel := context.WithTimeout(ctx, AttemptTimeout)
 	defer cancel()
-	return encodeAnswers(n.DoHere(ctx, shard, cmds))
+	return encodeAnswers(n.DoLocal(ctx, shard, cmds))
 }
 
 func errForwarded(err error) []byte {
-	return AnswerOf(nil, problem.Malformed("forwarded commands: %v", err))
+	return EncodeResponse(nil, problem.Malformed("forwarded commands: %v", err))
 }
 
 // forwarded collects the results of a batch from another node. The goroutine that delivers the last
@@ -117,7 +117,7 @@ func (n *Router) ForwardedNow(b []byte, answer func(body []byte, err error)) boo
 		return true
 	}
 	if id, _ := n.Leaders.Of(shard); id != n.ID.RaftID {
-		answer(AnswerOf(nil, problem.ErrNotLeader), nil)
+		answer(EncodeResponse(nil, problem.ErrNotLeader), nil)
 		return true
 	}
 	for _, c := range cmds {
@@ -141,8 +141,8 @@ const MaxForwarded = 4096
 
 // Preallocation for a forwarded batch.
 const (
-	forwardedHead = 8 // per command: length prefix and size variation
-	forwardedRoom = 512 << 10
+	forwardedHead     = 8 // per command: length prefix and size variation
+	forwardedPrealloc = 512 << 10
 )
 
 // decoders is a pool of *ledger.Decoder for forwarded commands.
@@ -182,8 +182,8 @@ const (
 // usualAnswerBytes is the typical size of an encoded Answer.
 const usualAnswerBytes = 40
 
-func encodeAnswers(answers []Answer) []byte {
-	b := append(make([]byte, 0, 1+usualAnswerBytes*len(answers)), AnswerOK)
+func encodeAnswers(answers []CommandResult) []byte {
+	b := append(make([]byte, 0, 1+usualAnswerBytes*len(answers)), StatusOK)
 	for i := range answers {
 		b = appendAnswer(b, &answers[i])
 	}
@@ -192,20 +192,20 @@ func encodeAnswers(answers []Answer) []byte {
 
 // encodeResults is like encodeAnswers, but copies outcomes without decoding them.
 func encodeResults(results []raftstore.Result) []byte {
-	b := append(make([]byte, 0, 1+usualAnswerBytes*len(results)), AnswerOK)
+	b := append(make([]byte, 0, 1+usualAnswerBytes*len(results)), StatusOK)
 	for i := range results {
 		if r := &results[i]; r.Err == nil && r.Outcome != nil {
 			b = binary.AppendUvarint(append(b, wireOutcome), uint64(len(r.Outcome)))
 			b = append(b, r.Outcome...)
 		} else {
-			a := ResultAnswer(*r)
+			a := FromProposalResult(*r)
 			b = appendAnswer(b, &a)
 		}
 	}
 	return b
 }
 
-func appendAnswer(b []byte, a *Answer) []byte {
+func appendAnswer(b []byte, a *CommandResult) []byte {
 	kind := wireOutcome
 	var one []byte
 	switch {
@@ -226,9 +226,9 @@ func appendAnswer(b []byte, a *Answer) []byte {
 	return append(binary.AppendUvarint(append(b, kind), uint64(len(one))), one...)
 }
 
-func decodeAnswers(b []byte, count int) ([]Answer, error) {
+func decodeAnswers(b []byte, count int) ([]CommandResult, error) {
 	r := frame{b: b}
-	answers := make([]Answer, count)
+	answers := make([]CommandResult, count)
 	for i := range answers {
 		kind, body := r.byte(), r.bytes()
 		if r.bad {

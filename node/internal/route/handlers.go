@@ -11,8 +11,8 @@ import (
 // handler serves one RPC method. asked and answered are the JSON request and response types, or nil
 // for a binary method.
 type handler struct {
-	run             func(ctx context.Context, from uint64, body []byte) ([]byte, error)
-	asked, answered reflect.Type
+	run               func(ctx context.Context, from uint64, body []byte) ([]byte, error)
+	request, response reflect.Type
 }
 
 // Handle registers local as the handler of method m. The handler must check that this node is the
@@ -37,9 +37,9 @@ func (n *Router) handle(m Method, h handler) {
 // OnNotice registers the handler for one kind of notification. Delivery is best effort.
 func (n *Router) OnNotice(kind uint8, heard func(from uint64, body []byte)) { n.notices[kind] = heard }
 
-// Hear is OnNotice for JSON notifications. Malformed notifications are dropped.
-func Hear[T any](n *Router, kind uint8, heard func(from uint64, notice T)) {
-	n.told[kind] = reflect.TypeFor[T]()
+// OnJSONNotice is OnNotice for JSON notifications. Malformed notifications are dropped.
+func OnJSONNotice[T any](n *Router, kind uint8, heard func(from uint64, notice T)) {
+	n.noticeTypes[kind] = reflect.TypeFor[T]()
 	n.OnNotice(kind, func(from uint64, body []byte) {
 		var v T
 		if json.Unmarshal(body, &v) == nil {
@@ -68,8 +68,8 @@ func (n *Router) Notified(from uint64, kind uint8, body []byte) {
 func (n *Router) Bodies() map[Method][2]reflect.Type {
 	list := map[Method][2]reflect.Type{}
 	for m, h := range n.handlers {
-		if h.asked != nil {
-			list[Method(m)] = [2]reflect.Type{h.asked, h.answered}
+		if h.request != nil {
+			list[Method(m)] = [2]reflect.Type{h.request, h.response}
 		}
 	}
 	return list
@@ -78,7 +78,7 @@ func (n *Router) Bodies() map[Method][2]reflect.Type {
 // Told returns the types of all JSON notifications.
 func (n *Router) Told() map[uint8]reflect.Type {
 	list := map[uint8]reflect.Type{}
-	for kind, t := range n.told {
+	for kind, t := range n.noticeTypes {
 		if t != nil {
 			list[uint8(kind)] = t
 		}
@@ -86,8 +86,8 @@ func (n *Router) Told() map[uint8]reflect.Type {
 	return list
 }
 
-// answers registers the router's own handlers.
-func (n *Router) answers() {
+// registerHandlers registers the router's own handlers.
+func (n *Router) registerHandlers() {
 	n.HandleBytes(MethodDo, func(ctx context.Context, _ uint64, body []byte) ([]byte, error) { return n.serveDo(ctx, body), nil })
 	n.HandleBytes(MethodJournal, func(_ context.Context, from uint64, body []byte) ([]byte, error) {
 		shard, err := strconv.ParseUint(string(body), 10, 32)
@@ -97,5 +97,5 @@ func (n *Router) answers() {
 		return n.journalHere(uint32(shard))
 	})
 	Handle(n, MethodFormats, n.formatsHere)
-	n.OnNotice(NotifyLeads, n.leadsHeard)
+	n.OnNotice(NotifyLeads, n.handleLeaderships)
 }

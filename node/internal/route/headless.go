@@ -2,19 +2,19 @@ package route
 
 import "time"
 
-// HeadlessAfter is how long a shard may be leaderless before the node logs a one-time diagnosis.
-const HeadlessAfter = 5 * time.Second
+// LeaderlessAfter is how long a shard may be leaderless before the node logs a one-time diagnosis.
+const LeaderlessAfter = 5 * time.Second
 
-// Headless tracks how long each shard has had no known leader.
-type Headless struct {
+// Leaderless tracks how long each shard has had no known leader.
+type Leaderless struct {
 	since map[uint32]time.Time
 	Told  map[uint32]bool
 	Asked time.Time // when this node last asked whether it was removed
 }
 
-// Look returns the shards that have just reached HeadlessAfter without a leader, and the previously
+// Check returns the shards that have just reached LeaderlessAfter without a leader, and the previously
 // reported shards that have a leader again.
-func (h *Headless) Look(now time.Time, shards uint32, leader func(uint32) uint64) (due, back []uint32) {
+func (h *Leaderless) Check(now time.Time, shards uint32, leader func(uint32) uint64) (due, back []uint32) {
 	for shard := range shards {
 		began, ok := h.since[shard]
 		switch known := leader(shard) != 0; {
@@ -29,7 +29,7 @@ func (h *Headless) Look(now time.Time, shards uint32, leader func(uint32) uint64
 				h.since, h.Told = map[uint32]time.Time{}, map[uint32]bool{}
 			}
 			h.since[shard] = now
-		case !known && !h.Told[shard] && now.Sub(began) >= HeadlessAfter:
+		case !known && !h.Told[shard] && now.Sub(began) >= LeaderlessAfter:
 			h.Told[shard] = true
 			due = append(due, shard)
 		}

@@ -17,7 +17,7 @@ func (n *Router) Interrupting(shard uint32, c ledger.Command) ledger.Command {
 	default:
 		return c
 	}
-	d := n.Desk(shard)
+	d := n.LeaseTable(shard)
 	if d == nil || n.FormatOf(shard) < ledger.Format2 {
 		return c
 	}

@@ -81,8 +81,8 @@ func (l *leaders) Of(shard uint32) (uint64, <-chan struct{}) {
 	return l.known(shard), l.mu.changed
 }
 
-// news records id as the shard's last logged leader and reports whether that is a change.
-func (l *leaders) news(shard uint32, id uint64) bool {
+// markLogged records id as the shard's last logged leader and reports whether that is a change.
+func (l *leaders) markLogged(shard uint32, id uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	was := l.mu.logged[shard]
@@ -90,10 +90,10 @@ func (l *leaders) news(shard uint32, id uint64) bool {
 	return was != id
 }
 
-// TellLeader logs a leader change. It ignores id 0, because watchHeadless reports shards that stay
+// LogLeader logs a leader change. It ignores id 0, because watchHeadless reports shards that stay
 // leaderless.
-func (n *Router) TellLeader(shard uint32, id uint64) {
-	if id != 0 && n.Leaders.news(shard, id) {
+func (n *Router) LogLeader(shard uint32, id uint64) {
+	if id != 0 && n.Leaders.markLogged(shard, id) {
 		n.Background(func() { n.Cfg.Logger.Info("new leader", "layer", "L5", "shard", shard, "leader", n.NodeName(id)) })
 	}
 }

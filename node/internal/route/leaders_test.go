@@ -3,7 +3,7 @@ package route
 import "testing"
 
 // Leader hints from peers never override the local replica's view, in any arrival order.
-func TestLeadersKeepWhatRaftSays(t *testing.T) {
+func TestLocalLeaderOverridesHints(t *testing.T) {
 	const shard, x, y = 1, 7, 8
 	for _, c := range []struct {
 		name  string

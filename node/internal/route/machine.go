@@ -17,7 +17,7 @@ import (
 // concurrent readers and publishes ledger events in log order.
 type TaskMachine struct {
 	Shard    uint32
-	Desk     *lease.Desk
+	Desk     *lease.Table
 	Notify   func(shard uint32, events []ledger.Event) // called on every replica, for waiters and lease holders
 	Mail     chan<- struct{}                           // signalled when cross-shard messages are pending
 	OnLead   func(shard uint32, term uint64)           // this node became leader; the lease table is not open yet
@@ -40,8 +40,8 @@ type TaskMachine struct {
 // payload.
 const taskBytes = 1 << 10
 
-// weigh updates the memory estimate. The caller must hold Mu.
-func (m *TaskMachine) weigh() {
+// updateMemoryUsage updates the memory estimate. The caller must hold Mu.
+func (m *TaskMachine) updateMemoryUsage() {
 	tasks, specs := m.Mu.Tasks.InMemory()
 	_, reserved := m.Mu.Tasks.ReservationsEnd()
 	_, mail := m.Mu.Tasks.MessagesEnd()
@@ -56,7 +56,7 @@ var (
 func (m *TaskMachine) Restore(_ raftstore.Reader, meta []byte) error {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
-	defer m.weigh()
+	defer m.updateMemoryUsage()
 	defer m.noteReserved(true)
 	defer m.noteInboxes()
 	return m.Mu.Tasks.Restore(meta)
@@ -86,11 +86,11 @@ func (m *TaskMachine) Apply(e raftstore.Entry) [][]byte {
 		m.Mu.progress = nil
 	}
 	mail, reserved, told := m.hasMail(), m.noteReserved(false), m.noteInboxes()
-	m.weigh()
+	m.updateMemoryUsage()
 	m.enablePins()
 	m.Mu.Unlock()
 	if reserved {
-		m.reservedNews()
+		m.notifyReserved()
 	}
 	if told != nil {
 		m.Inboxes.Changed(m.Shard, told)
@@ -117,7 +117,7 @@ func (m *TaskMachine) lockToApply() {
 	}
 	began := time.Now()
 	for waited, reads := time.Duration(0), 0; !m.Mu.TryLock(); {
-		if waited > awakeForLock || reads == readsForLock {
+		if waited > lockSpinTime || reads == readsForLock {
 			m.Mu.Lock()
 			break
 		}
@@ -133,14 +133,14 @@ func (m *TaskMachine) lockToApply() {
 // A goroutine queues only after triesForLock failed attempts, so that overlapping readers cannot
 // starve it.
 
-// lockBeside locks Mu for low-priority work.
-func (m *TaskMachine) lockBeside() {
+// lockLowPriority locks Mu for low-priority work.
+func (m *TaskMachine) lockLowPriority() {
 	for n := 0; !m.Mu.TryLock(); n++ {
 		if n == triesForLock {
 			m.Mu.Lock()
 			return
 		}
-		stepAside(n)
+		lockBackoff(n)
 	}
 }
 
@@ -151,12 +151,12 @@ func (m *TaskMachine) rlock() {
 			m.Mu.RLock()
 			return
 		}
-		stepAside(n)
+		lockBackoff(n)
 	}
 }
 
-// stepAside yields or sleeps after failed attempt n.
-func stepAside(n int) {
+// lockBackoff yields or sleeps after failed attempt n.
+func lockBackoff(n int) {
 	if n < yieldsForLock {
 		runtime.Gosched()
 		return
@@ -165,7 +165,7 @@ func stepAside(n int) {
 }
 
 const (
-	awakeForLock  = 250 * time.Microsecond
+	lockSpinTime  = 250 * time.Microsecond
 	readsForLock  = 1 << 15 // limit on clock reads; ends the spin in virtual time, which does not advance meanwhile
 	yieldsForLock = 8
 	pauseForLock  = 50 * time.Microsecond
@@ -185,26 +185,26 @@ func (m *TaskMachine) Freeze() raftstore.Changes {
 }
 
 func (m *TaskMachine) freezeSome() (puts []raftstore.KV, deletes [][]byte, more bool) {
-	room := freezeRooms.Get().(*ledger.Room)
+	room := freezeBuffers.Get().(*ledger.Room)
 	m.lent = append(m.lent, room)
-	m.lockBeside()
+	m.lockLowPriority()
 	defer m.Mu.Unlock()
 	return m.Mu.Tasks.FreezeInto(room, freezeStep)
 }
 
-// freezeRooms pools checkpoint row buffers, which would otherwise be a fifth of a saturated node's
+// freezeBuffers pools checkpoint row buffers, which would otherwise be a fifth of a saturated node's
 // allocations.
-var freezeRooms = sync.Pool{New: func() any { return new(ledger.Room) }}
+var freezeBuffers = sync.Pool{New: func() any { return new(ledger.Room) }}
 
 func (m *TaskMachine) thawSome() bool {
 	for _, room := range m.lent {
-		freezeRooms.Put(room)
+		freezeBuffers.Put(room)
 	}
 	clear(m.lent)
 	m.lent = m.lent[:0]
-	m.lockBeside()
+	m.lockLowPriority()
 	defer m.Mu.Unlock()
-	defer m.weigh()
+	defer m.updateMemoryUsage()
 	return m.Mu.Tasks.ThawSome(freezeStep)
 }
 
@@ -253,7 +253,7 @@ func (m *TaskMachine) Task(id ledger.TaskID) (ledger.Task, bool, error) {
 
 // Progress returns a channel that is closed after the next entry is applied.
 func (m *TaskMachine) Progress() <-chan struct{} {
-	m.lockBeside()
+	m.lockLowPriority()
 	defer m.Mu.Unlock()
 	if m.Mu.progress == nil {
 		m.Mu.progress = make(chan struct{})
@@ -284,8 +284,8 @@ type ControlMachine struct {
 	OnOutlets func()
 	// OnDocuments is called when gates or blueprints change or a snapshot is restored.
 	OnDocuments func()
-	Elected     bell // signalled when fleet leaders or candidates change
-	raised      bell // signalled when the ledger format changes
+	Elected     notifier // signalled when fleet leaders or candidates change
+	raised      notifier // signalled when the ledger format changes
 	Mu          struct {
 		sync.RWMutex
 		Control *ledger.Control
@@ -332,7 +332,7 @@ func (m *ControlMachine) Apply(e raftstore.Entry) [][]byte {
 	}
 	after := m.versions()
 	m.Mu.Unlock()
-	m.tell(before, after)
+	m.notifyChanges(before, after)
 	if len(events) > 0 {
 		m.Notify(events)
 	}
@@ -353,8 +353,8 @@ func (m *ControlMachine) versions() versions {
 	return versions{c.Format(), c.TokenChanges(), c.PitfallChanges(), c.LeadersChanges(), c.CredentialChanges(), c.OutletChanges(), c.AutonomyChanges(), c.DocumentChanges()}
 }
 
-// tell runs the callbacks for the parts that changed.
-func (m *ControlMachine) tell(before, after versions) {
+// notifyChanges runs the callbacks for the parts that changed.
+func (m *ControlMachine) notifyChanges(before, after versions) {
 	if before.tokens != after.tokens {
 		m.OnTokens()
 	}

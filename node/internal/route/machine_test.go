@@ -7,7 +7,7 @@ import (
 )
 
 // Continuously overlapping readers do not starve a checkpoint.
-func TestReadersLetCheckpointsIn(t *testing.T) {
+func TestReadersDoNotStarveCheckpoints(t *testing.T) {
 	var m TaskMachine
 	var readers, begun sync.WaitGroup
 	stop := make(chan struct{})
@@ -33,7 +33,7 @@ func TestReadersLetCheckpointsIn(t *testing.T) {
 	in := make(chan struct{})
 	go func() { // exits no later than the readers
 		for range 20 {
-			m.lockBeside()
+			m.lockLowPriority()
 			m.Mu.Unlock()
 		}
 		close(in)

@@ -49,9 +49,9 @@ const (
 	MethodOutput  Method = 125 // store or delete a copy of a task's output
 	MethodOutputs Method = 126 // read stored task output
 
-	MethodFormats Method = 130 // supported ledger format and formats of the shards led (format.go)
-	MethodMeans   Method = 131 // check that a request matches the task that has its idempotency key
-	MethodKin     Method = 135 // unfinished tasks of a session or parent
+	MethodFormats      Method = 130 // supported ledger format and formats of the shards led (format.go)
+	MethodMatchesKey   Method = 131 // check that a request matches the task that has its idempotency key
+	MethodRelatedTasks Method = 135 // unfinished tasks of a session or parent
 
 	MethodAgentPage Method = 132 // one page of agents
 
@@ -92,21 +92,21 @@ const (
 
 // Kinds of best-effort notifications between nodes.
 const (
-	NotifyDepths  uint8 = 1
-	NotifyConfirm uint8 = 3 // confirms receipt of leases; replaces the JSON kind 2
-	NotifySession uint8 = 40
-	NotifyLoad    uint8 = 50 // an agent's reported load; sent by older releases
-	NotifyLoads   uint8 = 170
-	NotifyLeads   uint8 = 60
-	NotifyClock   uint8 = 61 // the sender's clock reading
-	NotifyIdle    uint8 = 93
-	NotifySpare   uint8 = 94
-	NotifyWaits   uint8 = 95  // idle agents
-	NotifyGift    uint8 = 96  // leases assigned to an idle agent
-	NotifyWitness uint8 = 97  // leases still held by agents without a session
-	NotifyBusy    uint8 = 184 // a credential's upstream service asked callers to back off
-	NotifyCut     uint8 = 146 // disconnect an agent
-	NotifyMail    uint8 = 160 // changed inboxes and handoffs
+	NotifyDepths           uint8 = 1
+	NotifyConfirm          uint8 = 3 // confirms receipt of leases; replaces the JSON kind 2
+	NotifySession          uint8 = 40
+	NotifyLoad             uint8 = 50 // an agent's reported load; sent by older releases
+	NotifyLoads            uint8 = 170
+	NotifyLeads            uint8 = 60
+	NotifyClock            uint8 = 61 // the sender's clock reading
+	NotifyIdle             uint8 = 93
+	NotifySpare            uint8 = 94
+	NotifyWaits            uint8 = 95  // idle agents
+	NotifyRemoteAssignment uint8 = 96  // leases assigned to an idle agent
+	NotifyWitness          uint8 = 97  // leases still held by agents without a session
+	NotifyBusy             uint8 = 184 // a credential's upstream service asked callers to back off
+	NotifyDisconnect       uint8 = 146 // disconnect an agent
+	NotifyMail             uint8 = 160 // changed inboxes and handoffs
 
 	NotifyThrottled uint8 = 187 // a proxied call was refused until a known time
 )

@@ -10,9 +10,9 @@ import (
 // CommitPins replicates leases of a shard that this node leads. A lease that has ended
 // meanwhile is not an error: ended counts those.
 func (n *Router) CommitPins(ctx context.Context, shard uint32, pins []ledger.Command) (ended int, err error) {
-	d := n.Desk(shard)
+	d := n.LeaseTable(shard)
 	for part := range slices.Chunk(pins, MaxForwarded) {
-		for i, a := range n.DoHere(ctx, shard, part) {
+		for i, a := range n.DoLocal(ctx, shard, part) {
 			switch {
 			case a.Err != nil:
 				err = a.Err

@@ -12,12 +12,12 @@ func removes(c ledger.Command) bool {
 	return false
 }
 
-// after adjusts the result of a command that was retried after err. If the earlier outcome is
+// afterRetry adjusts the result of a command that was retried after err. If the earlier outcome is
 // unknown, a delete that finds nothing counts as successful, because the earlier attempt may have
 // been applied.
-func (a Answer) after(err error, c ledger.Command) Answer {
-	if a.Err == nil && a.Outcome.Code == ledger.NotFound && !Certain(err) && removes(c) {
-		return Answer{Outcome: ledger.Outcome{Replayed: true}}
+func (a CommandResult) afterRetry(err error, c ledger.Command) CommandResult {
+	if a.Err == nil && a.Outcome.Code == ledger.NotFound && !NotApplied(err) && removes(c) {
+		return CommandResult{Outcome: ledger.Outcome{Replayed: true}}
 	}
 	return a
 }

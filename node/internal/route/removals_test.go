@@ -12,7 +12,7 @@ import (
 // A delete succeeds if its response was lost and the retry finds nothing. Not found on the first
 // attempt is an error.
 func TestRemovalsAreRepeated(t *testing.T) {
-	gone := Answer{Outcome: ledger.Outcome{Code: ledger.NotFound}}
+	gone := CommandResult{Outcome: ledger.Outcome{Code: ledger.NotFound}}
 	for _, x := range []struct {
 		name   string
 		before error
@@ -24,7 +24,7 @@ func TestRemovalsAreRepeated(t *testing.T) {
 		{"it was never proposed", problem.ErrNotLeader, &ledger.AgentDeregister{ID: "a"}, ledger.NotFound},
 		{"another command", peer.ErrCallLost, &ledger.Cancel{}, ledger.NotFound},
 	} {
-		if got := gone.after(x.before, x.c); got.Err != nil || got.Outcome.Code != x.want {
+		if got := gone.afterRetry(x.before, x.c); got.Err != nil || got.Outcome.Code != x.want {
 			t.Errorf("%s: %+v", x.name, got)
 		}
 	}

@@ -21,7 +21,7 @@ type replicas struct {
 // TaskReplica is a local task shard's state machine and lease table.
 type TaskReplica struct {
 	Machine *TaskMachine
-	Desk    *lease.Desk
+	Desk    *lease.Table
 }
 
 func newReplicas() *replicas {
@@ -51,8 +51,8 @@ func (r *replicas) Drop(shard uint32) {
 // TaskShard returns a shard's state machine, or nil if there is no local replica.
 func (n *Router) TaskShard(shard uint32) *TaskMachine { return (*n.Replicas.Of.Load())[shard].Machine }
 
-// Desk returns a shard's lease table, or nil if there is no local replica.
-func (n *Router) Desk(shard uint32) *lease.Desk { return (*n.Replicas.Of.Load())[shard].Desk }
+// LeaseTable returns a shard's lease table, or nil if there is no local replica.
+func (n *Router) LeaseTable(shard uint32) *lease.Table { return (*n.Replicas.Of.Load())[shard].Desk }
 
 // Registry calls see with the control state, unless that state belongs to another cluster. After a
 // restore, the replica describes the old cluster, whose nodes may still be running, until it
@@ -143,16 +143,16 @@ func (n *Router) LedHere() map[uint32]uint64 {
 	return led
 }
 
-// TellPeers sends a JSON notification to all peers. Disconnected peers miss it.
-func (n *Router) TellPeers(kind uint8, notice any) {
+// NotifyPeers sends a JSON notification to all peers. Disconnected peers miss it.
+func (n *Router) NotifyPeers(kind uint8, notice any) {
 	b := noticeOf(notice)
 	for _, v := range n.Others() {
 		_ = n.Peers.Notify(v.RaftID, kind, b)
 	}
 }
 
-// Tell sends a JSON notification to one peer, if it is connected.
-func (n *Router) Tell(peer uint64, kind uint8, notice any) {
+// NotifyPeer sends a JSON notification to one peer, if it is connected.
+func (n *Router) NotifyPeer(peer uint64, kind uint8, notice any) {
 	_ = n.Peers.Notify(peer, kind, noticeOf(notice))
 }
 
@@ -164,9 +164,9 @@ func noticeOf(notice any) []byte {
 	return b
 }
 
-// leadsHeard handles a peer's list of the shards it leads. The hint is ignored for a shard whose
+// handleLeaderships handles a peer's list of the shards it leads. The hint is ignored for a shard whose
 // local replica is a member and knows the leader.
-func (n *Router) leadsHeard(from uint64, body []byte) {
+func (n *Router) handleLeaderships(from uint64, body []byte) {
 	var led map[uint32]uint64
 	if json.Unmarshal(body, &led) != nil {
 		return

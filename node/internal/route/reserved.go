@@ -6,7 +6,7 @@ import "sync/atomic"
 // reservations pays one comparison per log entry.
 type Reserved struct {
 	Changed func(shard uint32) // called on the shard's goroutine after an entry changes reservations
-	News    bell               // signalled at the same time
+	News    notifier           // signalled at the same time
 	Ends    atomic.Int64       // ledger time of the next expiry; 0 if none
 	OfTasks atomic.Int64       // number of reservations tied to a task's lifetime
 
@@ -27,8 +27,8 @@ func (m *TaskMachine) noteReserved(restored bool) bool {
 	return true
 }
 
-// reservedNews notifies waiters of a reservation change.
-func (m *TaskMachine) reservedNews() {
+// notifyReserved notifies waiters of a reservation change.
+func (m *TaskMachine) notifyReserved() {
 	m.Reserved.News.Ring()
 	if m.Reserved.Changed != nil {
 		m.Reserved.Changed(m.Shard)

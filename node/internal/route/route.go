@@ -19,12 +19,12 @@ var CallTimeout = 10 * time.Second
 
 // Routing timeouts.
 const (
-	leaderPause  = 25 * time.Millisecond // delay before retrying after a leader rejects a request or does not respond
-	AttemptLimit = 3 * time.Second       // timeout of a single RPC
+	leaderPause    = 25 * time.Millisecond // delay before retrying after a leader rejects a request or does not respond
+	AttemptTimeout = 3 * time.Second       // timeout of a single RPC
 )
 
-// Bounded returns ctx limited to CallTimeout.
-func Bounded(ctx context.Context) (context.Context, context.CancelFunc) {
+// WithCallTimeout returns ctx limited to CallTimeout.
+func WithCallTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, CallTimeout)
 }
 
@@ -39,12 +39,12 @@ func OnLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, 
 	return r, err
 }
 
-// AskLeader is OnLeader for read-only operations. A lost response is reported as a retryable error
+// QueryLeader is OnLeader for read-only operations. A lost response is reported as a retryable error
 // instead of an unknown outcome.
-func AskLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, q Q, local func(context.Context, Q) (R, error)) (R, error) {
+func QueryLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, q Q, local func(context.Context, Q) (R, error)) (R, error) {
 	r, lost, err := onLeader(ctx, n, shard, m, q, local)
 	if lost {
-		err = problem.LeaderSilent(shard)
+		err = problem.LeaderTimeout(shard)
 	}
 	return r, err
 }
@@ -52,7 +52,7 @@ func AskLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method,
 // onLeader implements OnLeader. lost is true if a response was lost and no later attempt got a
 // result.
 func onLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, q Q, local func(context.Context, Q) (R, error)) (r R, lost bool, err error) {
-	ctx, cancel := Bounded(ctx)
+	ctx, cancel := WithCallTimeout(ctx)
 	defer cancel()
 	var zero R
 	for {
@@ -100,9 +100,9 @@ func isRetryable(err error) bool {
 
 // Status codes in the first byte of an RPC response.
 const (
-	AnswerOK        byte = 0
-	answerNotLeader byte = 1
-	answerError     byte = 2
+	StatusOK        byte = 0
+	statusNotLeader byte = 1
+	statusError     byte = 2
 )
 
 // CallPeer sends a JSON RPC to one node, without retries.
@@ -124,7 +124,7 @@ func CallPeer[Q, R any](ctx context.Context, n *Router, id uint64, m Method, q Q
 
 // CallRaw sends an RPC to one node and returns the response body, or the error that it encodes.
 func (n *Router) CallRaw(ctx context.Context, id uint64, m Method, body []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, AttemptLimit)
+	ctx, cancel := context.WithTimeout(ctx, AttemptTimeout)
 	defer cancel()
 	b, err := n.Peers.Call(ctx, id, m, body)
 	if err != nil {
@@ -134,9 +134,9 @@ func (n *Router) CallRaw(ctx context.Context, id uint64, m Method, body []byte) 
 		return nil, problem.Internal(errors.New("empty response from a peer"))
 	}
 	switch b[0] {
-	case AnswerOK:
+	case StatusOK:
 		return b[1:], nil
-	case answerNotLeader:
+	case statusNotLeader:
 		return nil, problem.ErrNotLeader
 	}
 	e := &api.Error{}
@@ -150,15 +150,15 @@ func (n *Router) CallRaw(ctx context.Context, id uint64, m Method, body []byte) 
 func serve[Q, R any](ctx context.Context, body []byte, local func(context.Context, Q) (R, error)) []byte {
 	var q Q
 	if err := json.Unmarshal(body, &q); err != nil {
-		return AnswerOf(nil, problem.Malformed("peer request: %v", err))
+		return EncodeResponse(nil, problem.Malformed("peer request: %v", err))
 	}
-	ctx, cancel := Bounded(ctx)
+	ctx, cancel := WithCallTimeout(ctx)
 	defer cancel()
 	r, err := local(ctx, q)
 	if err != nil {
-		return AnswerOf(nil, err)
+		return EncodeResponse(nil, err)
 	}
-	return AnswerOf(plainJSON(r))
+	return EncodeResponse(plainJSON(r))
 }
 
 // plainJSON encodes v without HTML escaping, which would expand each <, > and & in a payload to six
@@ -171,18 +171,18 @@ func plainJSON(v any) ([]byte, error) {
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
 }
 
-// AnswerOf encodes an RPC response.
-func AnswerOf(b []byte, err error) []byte {
+// EncodeResponse encodes an RPC response.
+func EncodeResponse(b []byte, err error) []byte {
 	if err == nil {
-		return append([]byte{AnswerOK}, b...)
+		return append([]byte{StatusOK}, b...)
 	}
 	if isRetryable(err) {
-		return []byte{answerNotLeader}
+		return []byte{statusNotLeader}
 	}
 	var e *api.Error
 	if !errors.As(err, &e) {
 		e = problem.Internal(err)
 	}
 	j, _ := json.Marshal(e) // an api.Error has plain fields only
-	return append([]byte{answerError}, j...)
+	return append([]byte{statusError}, j...)
 }

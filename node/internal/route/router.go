@@ -50,14 +50,14 @@ type Router struct {
 	LedChanged chan struct{} // capacity 1: this node's leaderships changed, or a new peer must learn them
 	Backlog    chan struct{} // capacity 1: work is queued that no local worker took
 	Mail       chan struct{} // capacity 1: a shard led here may have cross-shard messages to deliver
-	Applied    bell          // signalled after entries are applied
+	Applied    notifier      // signalled after entries are applied
 	Draining   atomic.Bool
 	founded    time.Time     // when this process bootstrapped the cluster; zero if it did not
 	Leaving    chan struct{} // closed when draining starts
 
-	handlers [256]handler
-	notices  [256]func(from uint64, body []byte)
-	told     [256]reflect.Type // types of JSON notifications
+	handlers    [256]handler
+	notices     [256]func(from uint64, body []byte)
+	noticeTypes [256]reflect.Type // types of JSON notifications
 }
 
 // New returns a Router without replicas. The caller must set Store, Sched and Control.
@@ -71,7 +71,7 @@ func New(cfg *Settings, id form.Identity, maxPayloadBytes int, peers *peer.Trans
 	}
 	n.Ctx, n.Stop = context.WithCancel(context.Background())
 	n.Contacts.Store(&[]lease.NodeRef{})
-	n.answers()
+	n.registerHandlers()
 	return n
 }
 
@@ -100,8 +100,8 @@ func (n *Router) Random() uint64 {
 	return rand.Uint64()
 }
 
-// LeadsNews schedules an announcement of this node's leaderships to its peers.
-func (n *Router) LeadsNews() {
+// AnnounceLeaderships schedules an announcement of this node's leaderships to its peers.
+func (n *Router) AnnounceLeaderships() {
 	select {
 	case n.LedChanged <- struct{}{}:
 	default:
@@ -163,10 +163,10 @@ func (n *Router) NodeName(id uint64) string {
 // node's monotonic time.
 func (n *Router) LedgerMillis() int64 { return n.Cfg.Clock.Now().UnixMilli() }
 
-// LookAtClock checks for wall clock changes. Call it about every half second.
-func (n *Router) LookAtClock() {
-	news := n.Cfg.Clock.Look()
-	n.Cfg.Clock.Tell(n.Cfg.Logger, news)
+// CheckClock checks for wall clock changes. Call it about every half second.
+func (n *Router) CheckClock() {
+	news := n.Cfg.Clock.Check()
+	n.Cfg.Clock.LogChanges(n.Cfg.Logger, news)
 	if news.Moved {
 		n.ClockMoved()
 	}
@@ -179,8 +179,8 @@ func (n *Router) ClockMoved() {
 	}
 }
 
-// TellClock sends this node's clock reading to the connected peers.
-func (n *Router) TellClock() {
+// BroadcastClock sends this node's clock reading to the connected peers.
+func (n *Router) BroadcastClock() {
 	notice := n.Cfg.Clock.Notice()
 	for _, v := range n.Others() {
 		_ = n.Peers.Notify(v.RaftID, NotifyClock, notice) // resent periodically

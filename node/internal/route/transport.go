@@ -21,7 +21,7 @@ type journalBase struct {
 
 // AskJournal implements raftstore.JournalAsker.
 func (t RaftTransport) AskJournal(ctx context.Context, to uint64, shard uint32) (int64, uint32, error) {
-	ctx, cancel := context.WithTimeout(ctx, AttemptLimit)
+	ctx, cancel := context.WithTimeout(ctx, AttemptTimeout)
 	defer cancel()
 	b, err := t.Call(ctx, to, MethodJournal, []byte(strconv.FormatUint(uint64(shard), 10)))
 	if err != nil {

@@ -44,7 +44,7 @@ func (n *Rules) parsePacks(bound []ledger.Pack) ([]*compliance.Pack, *api.Error)
 func (n *Rules) PutPack(ctx context.Context, in api.PackText) (api.RulePack, error) {
 	text, p, err := parsePack(in.Text)
 	if err != nil {
-		return api.RulePack{}, problem.Pack(err)
+		return api.RulePack{}, problem.InvalidRulePack(err)
 	}
 	if e := spec.CheckBy(in.By); e != nil {
 		return api.RulePack{}, e
@@ -52,7 +52,7 @@ func (n *Rules) PutPack(ctx context.Context, in api.PackText) (api.RulePack, err
 	if e := spec.CheckNames("the pack's name", p.Name()); e != nil {
 		return api.RulePack{}, e
 	}
-	if !p.Own() {
+	if !p.IsNative() {
 		if err := n.Upgraded(ctx, "rule packs in the published format"); err != nil {
 			return api.RulePack{}, err
 		}
@@ -208,7 +208,7 @@ func (n *Rules) ValidateCompliance(ctx context.Context, in api.ComplianceRequest
 	if in.Text != "" {
 		_, p, err := parsePack(in.Text)
 		if err != nil {
-			return api.ComplianceDecision{}, problem.Pack(err)
+			return api.ComplianceDecision{}, problem.InvalidRulePack(err)
 		}
 		packs = append(packs, p)
 	}
@@ -290,7 +290,7 @@ func ruled(id ledger.TaskID, s *ledger.Spec, m *ledger.Terms, hash [32]byte, d *
 	return c
 }
 
-// answers registers the RPC handlers.
-func (n *Rules) answers() {
+// registerHandlers registers the RPC handlers.
+func (n *Rules) registerHandlers() {
 	route.Handle(n.Router, route.MethodPacks, n.packsHere)
 }

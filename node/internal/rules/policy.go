@@ -13,9 +13,9 @@ import (
 	"github.com/quorate/quorate/node/policy"
 )
 
-// Approvable parses an auto-approval pattern of the form ACTION:TARGET. Either part may be the
+// ParseAutoApprove parses an auto-approval pattern of the form ACTION:TARGET. Either part may be the
 // wildcard "*", and "*" alone matches everything.
-func Approvable(pattern string) (action, target string, err error) {
+func ParseAutoApprove(pattern string) (action, target string, err error) {
 	if pattern == "*" {
 		return "*", "*", nil
 	}
@@ -34,7 +34,7 @@ func autoApprove(patterns []string) policy.Func {
 	}
 	var list []pattern
 	for _, p := range patterns {
-		if action, target, err := Approvable(p); err == nil { // already validated with the configuration
+		if action, target, err := ParseAutoApprove(p); err == nil { // already validated with the configuration
 			list = append(list, pattern{action, target, policy.Ruling{Approve: true, Rule: "auto-approve " + p, Pack: "configuration"}})
 		}
 	}
@@ -102,7 +102,7 @@ func (n *Rules) Rule(id ledger.TaskID, hash [32]byte, s *ledger.Spec, m *ledger.
 	raised := r.Guarantee > s.Guarantee
 	s.Guarantee = max(s.Guarantee, r.Guarantee)
 	if raised && s.Guarantee == ledger.ExactlyOnce {
-		if err := spec.OnceTerms(s, m); err != nil {
+		if err := spec.CheckExactlyOnce(s, m); err != nil {
 			err.Detail = fmt.Sprintf("rule %s (%s) raises the guarantee level: %s", r.Rule, r.Pack, err.Detail)
 			return record, err
 		}
@@ -164,7 +164,7 @@ func (n *Rules) Revalidate(id ledger.TaskID, agent string) (cmds []ledger.Comman
 	}
 	if d != nil {
 		c := ruled(id, &t.Spec, &t.Txn.Terms, t.RequestHash, d)
-		c.Detail = compliance.AskedAgain + c.Detail
+		c.Detail = compliance.RecheckPrefix + c.Detail
 		cmds = append(cmds, c)
 	}
 	have := len(t.Txn.Approvals) // a waiting task will get the approvals that it requires

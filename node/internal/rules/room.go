@@ -9,7 +9,7 @@ import (
 // Rules decides whether a task is allowed, at which guarantee level and with how many approvals.
 type Rules struct {
 	*route.Router
-	book   ruleBook
+	book   packCache
 	policy policy.Func
 	auto   policy.Func // the auto-approval part of policy
 	// Distrusts reports whether the fleet requires human approval of an action that the agent
@@ -38,6 +38,6 @@ func New(r *route.Router, own policy.Func, approved []string) *Rules {
 		}
 	}
 	r.AskAgain = n.Revalidate
-	n.answers()
+	n.registerHandlers()
 	return n
 }

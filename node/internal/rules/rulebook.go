@@ -11,9 +11,9 @@ import (
 	"github.com/quorate/quorate/node/internal/compliance"
 )
 
-// ruleBook caches parsed packs by name. It keeps each pack's text, because a name can be reused
+// packCache caches parsed packs by name. It keeps each pack's text, because a name can be reused
 // after the pack is deleted. Entries are not evicted until the node restarts.
-type ruleBook struct{ parsed sync.Map } // name → *parsedPack
+type packCache struct{ parsed sync.Map } // name → *parsedPack
 
 type parsedPack struct {
 	text []byte
@@ -22,7 +22,7 @@ type parsedPack struct {
 
 // pack returns the parsed form of a stored pack. Packs are validated before they are stored, so an
 // error means that another release stored it.
-func (b *ruleBook) pack(p ledger.Pack) (*compliance.Pack, error) {
+func (b *packCache) pack(p ledger.Pack) (*compliance.Pack, error) {
 	known, _ := b.parsed.Load(p.Name)
 	if x, ok := known.(*parsedPack); ok && bytes.Equal(x.text, p.Text) {
 		if unsafe.SliceData(x.text) != unsafe.SliceData(p.Text) { // cache the replica's slice, so that the next comparison is by pointer

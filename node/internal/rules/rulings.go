@@ -43,10 +43,10 @@ func (r *Rulings) drop(i int) {
 	}
 }
 
-// AnswerStored looks up the idempotency keys in r.Asked. Rules apply only to new requests, so a
-// rule change never alters the response to a repeated one. AnswerStored calls found with each
+// ReplayStored looks up the idempotency keys in r.Asked. Rules apply only to new requests, so a
+// rule change never alters the response to a repeated one. ReplayStored calls found with each
 // stored outcome, or with the error if the lookup fails.
-func (n *Rules) AnswerStored(ctx context.Context, r *Rulings, found func(i int, c ledger.Command, a route.Answer)) {
+func (n *Rules) ReplayStored(ctx context.Context, r *Rulings, found func(i int, c ledger.Command, a route.CommandResult)) {
 	byShard := map[uint32][]Asked{}
 	for _, x := range r.Asked {
 		shard := spec.DeclaredID(x.Cmd).Shard()

@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/node/api/authority"
 )
 
-// served caches the node's API certificate, which is signed by the cluster CA.
-type served struct {
+// apiCert caches the node's API certificate, which is signed by the cluster CA.
+type apiCert struct {
 	n     *Node
 	names func() []string
 
@@ -26,12 +26,12 @@ type served struct {
 // API returns the TLS configuration for the node's API listener. names returns the host names and
 // IP addresses for the certificate, which may change. Clients that pin the CA can use any name.
 func (n *Node) API(names func() []string) *tls.Config {
-	s := &served{n: n, names: names}
+	s := &apiCert{n: n, names: names}
 	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"},
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return s.current() }}
 }
 
-func (s *served) current() (*tls.Certificate, error) {
+func (s *apiCert) current() (*tls.Certificate, error) {
 	names := s.names()
 	slices.Sort(names)
 	names = slices.Compact(names)

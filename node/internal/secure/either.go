@@ -11,49 +11,49 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Either returns a listener that accepts TLS connections, and also plaintext ones while plain
+// OptionalTLS returns a listener that accepts TLS connections, and also plaintext ones while plain
 // returns true. This lets a cluster migrate to TLS on the same port. Rejected plaintext clients
 // receive an HTTP error.
-func Either(l net.Listener, c *tls.Config, plain func() bool) net.Listener {
-	return &either{l, c, plain}
+func OptionalTLS(l net.Listener, c *tls.Config, plain func() bool) net.Listener {
+	return &sniffListener{l, c, plain}
 }
 
-type either struct {
+type sniffListener struct {
 	net.Listener
 	config *tls.Config
 	plain  func() bool
 }
 
-func (l *either) Accept() (net.Conn, error) {
+func (l *sniffListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	return &undecided{Conn: c, of: l}, nil
+	return &sniffConn{Conn: c, of: l}, nil
 }
 
 // tlsWanted is the response body for plaintext clients when TLS is required.
-var tlsWanted, _ = json.Marshal(problem.TLSWanted())
+var tlsWanted, _ = json.Marshal(problem.TLSRequired())
 
 // handshake is the first byte of a TLS connection. No HTTP request starts with it.
 const handshake = 0x16
 
-// undecided is a connection that detects TLS or plaintext from the client's first byte.
-type undecided struct {
+// sniffConn is a connection that detects TLS or plaintext from the client's first byte.
+type sniffConn struct {
 	net.Conn
-	of   *either
+	of   *sniffListener
 	once sync.Once
 	in   net.Conn // the TLS or plaintext connection, once detected
 	err  error
 }
 
-func (c *undecided) decide() (net.Conn, error) {
+func (c *sniffConn) decide() (net.Conn, error) {
 	c.once.Do(func() {
 		first := make([]byte, 1)
 		if _, c.err = c.Conn.Read(first); c.err != nil {
 			return
 		}
-		c.in = &begun{Conn: c.Conn, first: first}
+		c.in = &replayConn{Conn: c.Conn, first: first}
 		switch {
 		case first[0] == handshake:
 			c.in = tls.Server(c.in, c.of.config)
@@ -65,7 +65,7 @@ func (c *undecided) decide() (net.Conn, error) {
 	return c.in, c.err
 }
 
-func (c *undecided) Read(b []byte) (int, error) {
+func (c *sniffConn) Read(b []byte) (int, error) {
 	in, err := c.decide()
 	if err != nil {
 		return 0, err
@@ -74,7 +74,7 @@ func (c *undecided) Read(b []byte) (int, error) {
 }
 
 // Write blocks until the client's first byte has determined the protocol.
-func (c *undecided) Write(b []byte) (int, error) {
+func (c *sniffConn) Write(b []byte) (int, error) {
 	in, err := c.decide()
 	if err != nil {
 		return 0, err
@@ -82,13 +82,13 @@ func (c *undecided) Write(b []byte) (int, error) {
 	return in.Write(b)
 }
 
-// begun is a connection that replays the bytes already read from it.
-type begun struct {
+// replayConn is a connection that replays the bytes already read from it.
+type replayConn struct {
 	net.Conn
 	first []byte
 }
 
-func (c *begun) Read(b []byte) (int, error) {
+func (c *replayConn) Read(b []byte) (int, error) {
 	if len(c.first) > 0 {
 		n := copy(b, c.first)
 		c.first = c.first[n:]

@@ -20,11 +20,11 @@ import (
 )
 
 const (
-	// lookAgain is the minimum interval between reloads of the files. Client connections trigger
+	// reloadInterval is the minimum interval between reloads of the files. Client connections trigger
 	// reloads.
-	lookAgain = 10 * time.Second
-	// endsSoon is how long before a certificate expires the node starts to log warnings.
-	endsSoon = 7 * 24 * time.Hour
+	reloadInterval = 10 * time.Second
+	// expiryWarning is how long before a certificate expires the node starts to log warnings.
+	expiryWarning = 7 * 24 * time.Hour
 	// maxPEM limits the bytes read from a PEM file.
 	maxPEM = 1 << 20
 )
@@ -65,7 +65,7 @@ func (s *Server) Config() *tls.Config {
 func (s *Server) current() *tls.Config {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if now := s.now(); now.Sub(s.mu.looked) >= lookAgain || now.Before(s.mu.looked) {
+	if now := s.now(); now.Sub(s.mu.looked) >= reloadInterval || now.Before(s.mu.looked) {
 		s.mu.looked = now
 		if err := s.read(); err != nil {
 			s.log.Error("cannot load the new API certificate; keeping the previous one", "layer", "L2", "error", err)
@@ -101,7 +101,7 @@ func (s *Server) read() error {
 		s.mu.config, s.mu.read = c, b
 	}
 	ends := s.mu.config.Certificates[0].Leaf.NotAfter
-	if now := s.now(); ends.Sub(now) < endsSoon && now.Sub(s.mu.warned) >= 24*time.Hour {
+	if now := s.now(); ends.Sub(now) < expiryWarning && now.Sub(s.mu.warned) >= 24*time.Hour {
 		s.mu.warned = now
 		s.log.Warn("the API certificate expires soon; replace the file, no restart is needed", "layer", "L2", "ends", ends.UTC().Format(time.RFC3339), "file", s.files.Cert)
 	}
@@ -123,7 +123,7 @@ func readPEM(name string) ([]byte, error) {
 
 type connection struct{}
 
-// ConnContext stores the connection in ctx for [Named] and [Encrypted], because http.Server does
+// ConnContext stores the connection in ctx for [WithCertCaller] and [Encrypted], because http.Server does
 // not detect TLS on wrapped connections.
 func ConnContext(ctx context.Context, c net.Conn) context.Context {
 	if in, ok := c.(interface{ Unwrap() net.Conn }); ok {
@@ -132,7 +132,7 @@ func ConnContext(ctx context.Context, c net.Conn) context.Context {
 	switch t := c.(type) {
 	case *tls.Conn:
 		return context.WithValue(ctx, connection{}, t)
-	case *undecided:
+	case *sniffConn:
 		return context.WithValue(ctx, connection{}, t)
 	}
 	return ctx
@@ -143,16 +143,16 @@ func Encrypted(r *http.Request) bool {
 	switch c := r.Context().Value(connection{}).(type) {
 	case *tls.Conn:
 		return true
-	case *undecided:
+	case *sniffConn:
 		_, ok := c.in.(*tls.Conn) // set by the time a request has been read
 		return ok
 	}
 	return r.TLS != nil
 }
 
-// Named is middleware that sets the caller to the subject of the verified client certificate, if
+// WithCertCaller is middleware that sets the caller to the subject of the verified client certificate, if
 // any.
-func Named(next http.Handler) http.Handler {
+func WithCertCaller(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if t, ok := r.Context().Value(connection{}).(*tls.Conn); ok {
 			if s := t.ConnectionState(); len(s.VerifiedChains) > 0 {

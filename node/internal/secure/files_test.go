@@ -56,7 +56,7 @@ func TestFilesAreReadAgain(t *testing.T) {
 	}
 	put(2, now.Add(3*24*time.Hour))
 	shown(1) // the files were checked too recently
-	now = now.Add(lookAgain)
+	now = now.Add(reloadInterval)
 	shown(2)
 	if !strings.Contains(log.String(), "certificate ends") {
 		t.Error("nothing was said of its end")
@@ -64,7 +64,7 @@ func TestFilesAreReadAgain(t *testing.T) {
 	if err := os.WriteFile(files.Cert, []byte("half"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	now = now.Add(lookAgain)
+	now = now.Add(reloadInterval)
 	shown(2)
 	if !strings.Contains(log.String(), "the one before stays") {
 		t.Error("nothing was said of the broken one")

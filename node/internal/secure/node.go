@@ -23,8 +23,8 @@ import (
 const (
 	// certificateLife is the validity period of a node certificate.
 	certificateLife = 24 * time.Hour
-	// clockSlack is the clock skew tolerated when checking a peer certificate's validity period.
-	clockSlack = time.Hour
+	// maxClockSkew is the clock skew tolerated when checking a peer certificate's validity period.
+	maxClockSkew = time.Hour
 )
 
 // Node secures a node's connections to its peers. Its methods are safe for concurrent use.
@@ -128,7 +128,7 @@ func (n *Node) certificate() (*tls.Certificate, error) {
 // leaf returns the template for a node certificate issued at now.
 func (n *Node) leaf(now time.Time, good ...x509.ExtKeyUsage) *x509.Certificate {
 	return &x509.Certificate{Subject: pkix.Name{CommonName: n.id}, URIs: []*url.URL{name(n.cluster, n.id)},
-		NotBefore: now.Add(-clockSlack), NotAfter: now.Add(certificateLife), KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: good}
+		NotBefore: now.Add(-maxClockSkew), NotAfter: now.Add(certificateLife), KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: good}
 }
 
 // sign generates a key pair and issues a certificate from the template leaf.
@@ -184,7 +184,7 @@ func (n *Node) Peer(nc net.Conn) (nodeID string, err error) {
 		return "", errors.New("the peer's certificate is not from this cluster: the peer was started with another cluster key")
 	}
 	now := n.now()
-	if early, late := c.NotBefore.Sub(now), now.Sub(c.NotAfter); max(early, late) > clockSlack {
+	if early, late := c.NotBefore.Sub(now), now.Sub(c.NotAfter); max(early, late) > maxClockSkew {
 		return "", fmt.Errorf("the peer's certificate is valid from %s to %s, but the local time is %s; check both clocks",
 			c.NotBefore.UTC().Format(time.DateTime), c.NotAfter.UTC().Format(time.DateTime), now.UTC().Format(time.DateTime))
 	}

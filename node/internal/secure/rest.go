@@ -10,8 +10,8 @@ import (
 // secret's purpose is authenticated as additional data, so a ciphertext cannot be reused for
 // another purpose.
 
-// errSealed reveals nothing about the secret.
-var errSealed = errors.New("the secret is corrupt, or was encrypted with another cluster key or for another purpose")
+// errDecrypt reveals nothing about the secret.
+var errDecrypt = errors.New("the secret is corrupt, or was encrypted with another cluster key or for another purpose")
 
 func (k Key) rest() cipher.AEAD {
 	block, err := aes.NewCipher(k.derive("secrets at rest", 32))
@@ -34,7 +34,7 @@ func (k Key) Seal(secret []byte, purpose string) []byte {
 func (k Key) Open(sealed []byte, purpose string) ([]byte, error) {
 	secret, err := k.rest().Open(nil, nil, sealed, []byte(purpose))
 	if err != nil {
-		return nil, errSealed
+		return nil, errDecrypt
 	}
 	return secret, nil
 }

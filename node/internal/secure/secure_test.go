@@ -70,7 +70,7 @@ func TestRing(t *testing.T) {
 }
 
 // A client that trusts an old CA accepts a server with the newest CA and learns that CA.
-func TestClientsFindToTheNewAuthority(t *testing.T) {
+func TestClientsFollowCARotation(t *testing.T) {
 	keys := []Key{NewKey(), NewKey(), NewKey()}
 	var links [][]byte
 	for i := range 2 {
@@ -129,7 +129,7 @@ func shake(t *testing.T, server, client *Node) (met string, err error) {
 	return server.Peer(s)
 }
 
-func TestNodesKnowOneAnother(t *testing.T) {
+func TestMutualAuthentication(t *testing.T) {
 	k := NewKey()
 	now := time.Now()
 	node := func(k Key, cluster, id string, off time.Duration) *Node {

@@ -24,7 +24,7 @@ func CheckValue(field string, b json.RawMessage, limit int) *api.Error {
 		return nil
 	}
 	if f := text.JSON(b); f != nil {
-		return problem.Text(field, f)
+		return problem.InvalidText(field, f)
 	}
 	return nil
 }
@@ -33,15 +33,15 @@ func CheckValue(field string, b json.RawMessage, limit int) *api.Error {
 func CheckText(field string, names ...string) *api.Error {
 	for _, s := range names {
 		if f := text.Name(s); f != nil {
-			return problem.Text(field, f)
+			return problem.InvalidText(field, f)
 		}
 	}
 	return nil
 }
 
-// Words replaces invalid UTF-8 in free text such as a reason or an error message. Such text is
+// SanitizeText replaces invalid UTF-8 in free text such as a reason or an error message. Such text is
 // never rejected: a failure must be recorded whatever its encoding.
-func Words(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
+func SanitizeText(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
 
 // CheckName validates a name in a request that is not about a task. refuse builds the error.
 func CheckName(refuse func(format string, args ...any) *api.Error, field, name string) *api.Error {

@@ -96,7 +96,7 @@ func CheckNew(s *ledger.Spec, m *ledger.Terms, now int64) *api.Error {
 // checkTexts rejects invalid UTF-8 in a task's description and invalid characters in its names.
 func checkTexts(s *ledger.Spec, m *ledger.Terms) *api.Error {
 	if f := text.UTF8(s.Description); f != nil {
-		return problem.Text("description", f)
+		return problem.InvalidText("description", f)
 	}
 	for _, f := range [...]struct{ field, name string }{{"action", s.Action}, {"target", s.Target}, {"fleet_id", s.Fleet}, {"session_id", s.Session},
 		{"idempotency_key", s.Key}, {"verify", m.Verify.Action}, {"verify", m.Verify.Target}, {"verify.person", m.Verifier}, {"rollback", m.Rollback.Action}, {"rollback", m.Rollback.Target},

@@ -71,14 +71,14 @@ func TestArrivingBytes(t *testing.T) {
 	const limit = 1 << 20
 	b := gate.NewBytes(limit)
 	url := serve(t, newFake(), Config{Bytes: b, WholeWithin: time.Hour})
-	first := unfinished(t, url, limit/2+gate.FreeArriving)
+	first := unfinished(t, url, limit/2+gate.UncountedBytes)
 	used(t, b, limit/2)
-	unfinished(t, url, limit/2+gate.FreeArriving) // at the limit
+	unfinished(t, url, limit/2+gate.UncountedBytes) // at the limit
 	used(t, b, limit)
 	for range 10 {
-		unfinished(t, url, gate.FreeArriving) // within the free allowance
+		unfinished(t, url, gate.UncountedBytes) // within the free allowance
 	}
-	over := <-unfinished(t, url, 2*gate.FreeArriving)
+	over := <-unfinished(t, url, 2*gate.UncountedBytes)
 	if !strings.Contains(over, "too_many_bytes") || !strings.Contains(over, "unavailable") {
 		t.Errorf("one over: %q", over)
 	}
@@ -96,7 +96,7 @@ func TestArrivingBytes(t *testing.T) {
 func TestUnfinishedMessage(t *testing.T) {
 	b := gate.NewBytes(0)
 	url := serve(t, newFake(), Config{Bytes: b, WholeWithin: 200 * time.Millisecond})
-	small := unfinished(t, url, gate.FreeArriving)
+	small := unfinished(t, url, gate.UncountedBytes)
 	if got := <-unfinished(t, url, 1<<20); !strings.Contains(got, "message_timeout") {
 		t.Errorf("ended with %q", got)
 	}
@@ -138,7 +138,7 @@ func TestBytesUntilAnswered(t *testing.T) {
 		t.Fatal(err)
 	}
 	<-f.got
-	if n := b.Used(); n < 1<<20-gate.FreeArriving || n > 1<<20 {
+	if n := b.Used(); n < 1<<20-gate.UncountedBytes || n > 1<<20 {
 		t.Errorf("%d bytes are counted for 1 MiB on its way", n)
 	}
 	<-unfinished(t, url, 1<<20) // once this times out, the first message's deadline has passed too

@@ -12,8 +12,8 @@
 // # Limits
 //
 //	message size                 MaxMessageBytes, or Config.MaxMessageBytes
-//	total bytes in flight        gate.MaxArriving, or Config.Bytes: too_many_bytes
-//	time to read a large message wholeWithin: message_timeout
+//	total bytes in flight        gate.MaxInFlightBytes, or Config.Bytes: too_many_bytes
+//	time to read a large message largeMessageTimeout: message_timeout
 //	task bytes per message       maxPushBytes, but at least one task
 //	credit                       api.MaxCredit
 //	settlements, claims, tasks   api.MaxBatch per message

@@ -20,11 +20,11 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// lingering is how long a client has to read a connection's final frame.
-const lingering = 2 * time.Second
+// lingerTimeout is how long a client has to read a connection's final frame.
+const lingerTimeout = 2 * time.Second
 
-// Lines tracks streams on hijacked connections, which http.Server does not track.
-type Lines struct {
+// FramedConns tracks streams on hijacked connections, which http.Server does not track.
+type FramedConns struct {
 	open sync.WaitGroup
 	mu   struct {
 		sync.Mutex
@@ -32,7 +32,7 @@ type Lines struct {
 	}
 }
 
-func (l *Lines) enter() bool {
+func (l *FramedConns) enter() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.mu.closed {
@@ -43,20 +43,20 @@ func (l *Lines) enter() bool {
 
 // Wait rejects new connections and waits for open ones, which close when the server's context is
 // cancelled.
-func (l *Lines) Wait() {
+func (l *FramedConns) Wait() {
 	l.mu.Lock()
 	l.mu.closed = true
 	l.mu.Unlock()
 	l.open.Wait()
 }
 
-// asksForLine reports whether r requests an upgrade to a framed connection.
-func asksForLine(r *http.Request) bool {
+// wantsUpgrade reports whether r requests an upgrade to a framed connection.
+func wantsUpgrade(r *http.Request) bool {
 	return r.ProtoMajor == 1 && strings.EqualFold(r.Header.Get("Upgrade"), line.Protocol)
 }
 
-// refuseLine writes err in the HTTP API's error format.
-func refuseLine(w http.ResponseWriter, err error) {
+// rejectUpgrade writes err in the HTTP API's error format.
+func rejectUpgrade(w http.ResponseWriter, err error) {
 	e := problem.From(err)
 	b, _ := json.Marshal(e) // cannot fail: plain fields only
 	w.Header().Set("Content-Type", "application/problem+json")
@@ -93,7 +93,7 @@ func (s *server) line(w http.ResponseWriter, r *http.Request, c *call) {
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
 		c.deaf()
-		_ = l.SetWriteDeadline(time.Now().Add(lingering))
+		_ = l.SetWriteDeadline(time.Now().Add(lingerTimeout))
 	})()
 	if r.URL.Path == pb.WorkSubmitProcedure {
 		err = s.submits(ctx, &messages[wire.SubmitRequest, wire.SubmitResponse]{l, cancel, link}, c, r.Header)
@@ -103,9 +103,9 @@ func (s *server) line(w http.ResponseWriter, r *http.Request, c *call) {
 	if r.Context().Err() != nil {
 		err = nil // shutting down: the client tries the next node
 	}
-	_ = l.SetWriteDeadline(time.Now().Add(lingering))
-	if l.End(why(err)) == nil {
-		l.Linger(lingering)
+	_ = l.SetWriteDeadline(time.Now().Add(lingerTimeout))
+	if l.End(encodeError(err)) == nil {
+		l.Linger(lingerTimeout)
 	}
 	l.Close()
 }
@@ -121,8 +121,8 @@ func beatInterval(h http.Header) time.Duration {
 	return defaultBeat
 }
 
-// why encodes the error that closed a stream. It returns nil for a nil error.
-func why(err error) []byte {
+// encodeError encodes the error that closed a stream. It returns nil for a nil error.
+func encodeError(err error) []byte {
 	if err == nil {
 		return nil
 	}

@@ -25,9 +25,9 @@ import (
 )
 
 // served starts a server for b, optionally with framed connections, and returns a client for it.
-func served(t testing.TB, b Backend, cfg Config, lines bool) (*Lines, *client.Client) {
+func served(t testing.TB, b Backend, cfg Config, lines bool) (*FramedConns, *client.Client) {
 	t.Helper()
-	cfg.Lines = &Lines{}
+	cfg.Lines = &FramedConns{}
 	srv := httptest.NewUnstartedServer(New(b, cfg))
 	srv.Config.Protocols = new(http.Protocols)
 	srv.Config.Protocols.SetHTTP1(true)
@@ -46,7 +46,7 @@ func served(t testing.TB, b Backend, cfg Config, lines bool) (*Lines, *client.Cl
 }
 
 // An agent runs and submits tasks over framed connections, and the node can end its session.
-func TestLineWorks(t *testing.T) {
+func TestFramedSession(t *testing.T) {
 	f := newFake()
 	f.stock, f.size = 500, 1000
 	_, c := served(t, f, Config{}, true)
@@ -81,7 +81,7 @@ func TestLineWorks(t *testing.T) {
 
 // A rejection includes its reason. The client falls back to HTTP/2 if the node lacks framed
 // connections.
-func TestLineTakesNodesAsTheyAre(t *testing.T) {
+func TestFramedRejectionAndFallback(t *testing.T) {
 	specs := []api.TaskSpec{{Action: "do", IdempotencyKey: "k"}}
 	_, c := served(t, newFake(), Config{Door: closed{}}, true)
 	s := c.Submitter()
@@ -119,8 +119,8 @@ func dialLine(t *testing.T, b Backend, cfg Config) (net.Conn, *bufio.Reader) {
 }
 
 // The bytes of an incomplete message are released when its connection closes.
-func TestLineGivesBack(t *testing.T) {
-	room, lines := gate.NewBytes(1<<20), &Lines{}
+func TestFramedCloseReleasesBytes(t *testing.T) {
+	room, lines := gate.NewBytes(1<<20), &FramedConns{}
 	conn, _ := dialLine(t, newFake(), Config{Lines: lines, Bytes: room})
 	if _, err := conn.Write(append([]byte{0, 0, 0x20, 0, 0}, make([]byte, 1<<20)...)); err != nil { // half the announced length
 		t.Fatal(err)
@@ -133,9 +133,9 @@ func TestLineGivesBack(t *testing.T) {
 }
 
 // An invalid frame or message closes the connection with a reason.
-func TestLineSaysWhatIsWrong(t *testing.T) {
+func TestFramedErrorsGiveReason(t *testing.T) {
 	for _, sent := range []string{"\x07\x00\x00\x00\x00", "\x00\x00\x00\x00\x01\xff"} {
-		lines := &Lines{}
+		lines := &FramedConns{}
 		conn, in := dialLine(t, newFake(), Config{Lines: lines})
 		if _, err := conn.Write([]byte(sent)); err != nil {
 			t.Fatal(err)

@@ -20,14 +20,14 @@ type Pipe struct {
 	up   chan *wire.SessionRequest
 	down chan *wire.SessionResponse
 
-	gone   context.Context // cancelled when the pipe is closed
-	end    context.CancelFunc
-	mute   chan struct{} // closed when the agent stops sending
-	muting sync.Once
-	mum    chan struct{} // closed when the node stops reading
-	deaf   sync.Once
-	done   chan struct{} // closed when the session has finished and err is set
-	err    error
+	gone          context.Context // cancelled when the pipe is closed
+	end           context.CancelFunc
+	sendClosed    chan struct{} // closed when the agent stops sending
+	closeSendOnce sync.Once
+	readClosed    chan struct{} // closed when the node stops reading
+	closeReadOnce sync.Once
+	done          chan struct{} // closed when the session has finished and err is set
+	err           error
 }
 
 // Local returns a function that opens sessions for in-process agents. They follow the same rules as
@@ -36,7 +36,7 @@ func Local(b Backend, cfg Config) func(ctx context.Context) *Pipe {
 	s := newServer(b, cfg)
 	return func(ctx context.Context) *Pipe {
 		p := &Pipe{up: make(chan *wire.SessionRequest, pipeDepth), down: make(chan *wire.SessionResponse, pipeDepth),
-			mute: make(chan struct{}), mum: make(chan struct{}), done: make(chan struct{})}
+			sendClosed: make(chan struct{}), readClosed: make(chan struct{}), done: make(chan struct{})}
 		p.gone, p.end = context.WithCancel(ctx)
 		go func() { // CloseResponse waits for this goroutine
 			p.err = s.session(p.gone, nodeEnd{p}, nodeEnd{p})
@@ -83,7 +83,7 @@ func (p *Pipe) Receive() (*wire.SessionResponse, error) {
 
 // CloseRequest implements client.Link.
 func (p *Pipe) CloseRequest() error {
-	p.muting.Do(func() { close(p.mute) })
+	p.closeSendOnce.Do(func() { close(p.sendClosed) })
 	return nil
 }
 
@@ -103,7 +103,7 @@ type nodeEnd struct{ p *Pipe }
 func (e nodeEnd) Receive() (*wire.SessionRequest, error) {
 	p := e.p
 	select {
-	case <-p.mum:
+	case <-p.readClosed:
 		return nil, context.Canceled
 	case m := <-p.up:
 		return m, nil
@@ -112,8 +112,8 @@ func (e nodeEnd) Receive() (*wire.SessionRequest, error) {
 	select {
 	case m := <-p.up:
 		return m, nil
-	case <-p.mute:
-	case <-p.mum:
+	case <-p.sendClosed:
+	case <-p.readClosed:
 		return nil, context.Canceled
 	case <-p.gone.Done():
 		return nil, context.Canceled
@@ -141,7 +141,7 @@ func (e nodeEnd) Send(m *wire.SessionResponse) error {
 	}
 }
 
-func (e nodeEnd) deaf() { e.p.deaf.Do(func() { close(e.p.mum) }) }
+func (e nodeEnd) deaf() { e.p.closeReadOnce.Do(func() { close(e.p.readClosed) }) }
 func (e nodeEnd) cut()  { e.p.end() }
 
 // arrived is a no-op: in-process messages do not count towards the byte limit.

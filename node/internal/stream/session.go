@@ -42,8 +42,8 @@ type duplex interface {
 	Send(*wire.SessionResponse) error
 }
 
-// ender interrupts a duplex: deaf stops reads, and cut stops reads and writes.
-type ender interface {
+// interrupter interrupts a duplex: deaf stops reads, and cut stops reads and writes.
+type interrupter interface {
 	deaf()
 	cut()
 	// arrived is called when a message has been read. Call the returned function once the message
@@ -73,11 +73,11 @@ func (x *session) spawn(fn func()) {
 	})
 }
 
-func (s *server) session(ctx context.Context, st duplex, c ender) error {
+func (s *server) session(ctx context.Context, st duplex, c interrupter) error {
 	return s.contained(func() error { return s.serveSession(ctx, st, c) })
 }
 
-func (s *server) serveSession(ctx context.Context, st duplex, c ender) error {
+func (s *server) serveSession(ctx context.Context, st duplex, c interrupter) error {
 	late := time.AfterFunc(s.cfg.HelloTimeout, c.deaf)
 	first, err := st.Receive()
 	if !late.Stop() {
@@ -91,7 +91,7 @@ func (s *server) serveSession(ctx context.Context, st duplex, c ender) error {
 		return fail(problem.HelloNotFirst())
 	}
 	hello := helloOf(first.Hello)
-	if err := ops.Speaks(ctx, hello.AgentID); err != nil {
+	if err := ops.CheckActAs(ctx, hello.AgentID); err != nil {
 		return fail(err)
 	}
 	w, err := s.b.OpenWork(ctx, hello)
@@ -147,7 +147,7 @@ func (x *session) greet() error {
 }
 
 // read handles messages until the agent closes the session or violates the protocol.
-func (x *session) read(st duplex, m *wire.SessionRequest, c ender) error {
+func (x *session) read(st duplex, m *wire.SessionRequest, c interrupter) error {
 	m.Hello = nil
 	answered := func() {}
 	for {
@@ -267,11 +267,11 @@ func (x *session) claim(m *wire.SessionRequest) error {
 }
 
 // settled settles one batch and sends the response. If the session closes first, the batch still
-// has lastWord to finish.
+// has settleGrace to finish.
 func (x *session) settled(m *wire.SessionRequest) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(x.ctx))
 	defer cancel()
-	stop := context.AfterFunc(x.ctx, func() { time.AfterFunc(lastWord, cancel) })
+	stop := context.AfterFunc(x.ctx, func() { time.AfterFunc(settleGrace, cancel) })
 	defer stop()
 	list := m.Settle
 	var verdicts []api.SettleVerdict
@@ -367,7 +367,7 @@ func (x *session) giveBack(list []api.Lease) {
 var errLeaving = errors.New("the node is shutting down")
 
 // watch sends task events to the agent, and closes the session when the node requires it.
-func (x *session) watch(c ender) {
+func (x *session) watch(c interrupter) {
 	leaving := x.w.Leaving()
 	var over <-chan time.Time
 	for {
@@ -381,7 +381,7 @@ func (x *session) watch(c ender) {
 			list, err := x.w.Events(api.MaxBatch)
 			if err != nil {
 				x.cancel(err)
-			} else if len(list) > 0 && x.out.send(told(list)) != nil {
+			} else if len(list) > 0 && x.out.send(eventsResponse(list)) != nil {
 				x.cancel(nil)
 			}
 		case <-leaving:
@@ -397,8 +397,8 @@ func (x *session) watch(c ender) {
 	}
 }
 
-// told converts events to a response message.
-func told(list []api.SessionEvent) *wire.SessionResponse {
+// eventsResponse converts events to a response message.
+func eventsResponse(list []api.SessionEvent) *wire.SessionResponse {
 	m := &wire.SessionResponse{}
 	for _, ev := range list {
 		if ev.Type == api.EventRecall {

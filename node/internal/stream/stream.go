@@ -40,10 +40,10 @@ const (
 
 // Stream timeouts.
 const (
-	helloTimeout = 10 * time.Second
-	sendTimeout  = 30 * time.Second // disconnects an agent that stops reading
-	lastWord     = 5 * time.Second  // for settlements in flight when a session closes
-	wholeWithin  = 30 * time.Second // to read the rest of a message after gate.FreeArriving bytes
+	helloTimeout        = 10 * time.Second
+	sendTimeout         = 30 * time.Second // disconnects an agent that stops reading
+	settleGrace         = 5 * time.Second  // for settlements in flight when a session closes
+	largeMessageTimeout = 30 * time.Second // to read the rest of a message after gate.UncountedBytes bytes
 )
 
 // Backend is the node functionality that streams need. Its errors are, or wrap, *api.Error.
@@ -84,9 +84,9 @@ type Config struct {
 	// Bytes limits the memory used by messages of all streams. The default is a new limiter.
 	Bytes *gate.Bytes
 	// Lines tracks framed connections. Nil disables them.
-	Lines *Lines
+	Lines *FramedConns
 	// Door authenticates and authorizes callers. Nil allows all callers.
-	Door ops.Door
+	Door ops.Authenticator
 	// MaxMessageBytes limits one message. The default is [MaxMessageBytes].
 	MaxMessageBytes int
 	// HelloTimeout limits the wait for a session's hello, SendTimeout a blocked send, and
@@ -114,7 +114,7 @@ func newServer(b Backend, cfg Config) *server {
 		cfg.Bytes = gate.NewBytes(0)
 	}
 	cfg.MaxMessageBytes = cmp.Or(cfg.MaxMessageBytes, MaxMessageBytes)
-	cfg.WholeWithin = cmp.Or(cfg.WholeWithin, wholeWithin)
+	cfg.WholeWithin = cmp.Or(cfg.WholeWithin, largeMessageTimeout)
 	if cfg.HelloTimeout == 0 {
 		cfg.HelloTimeout = helloTimeout
 	}
@@ -134,7 +134,7 @@ func (s *server) handler() http.Handler {
 		rc := http.NewResponseController(w)
 		caller := hostOf(r.RemoteAddr)
 		if s.cfg.Door != nil {
-			ctx, leave, err := s.cfg.Door.Enter(r, &ops.Operation{Name: doing[r.URL.Path].name, Scope: doing[r.URL.Path].scope, Bound: true})
+			ctx, leave, err := s.cfg.Door.Enter(r, &ops.Operation{Name: streamOperations[r.URL.Path].name, Scope: streamOperations[r.URL.Path].scope, Bound: true})
 			if err != nil {
 				refuse(w, r, err)
 				return
@@ -152,7 +152,7 @@ func (s *server) handler() http.Handler {
 		if r.Header.Get(api.NodesHeader) == api.NoNodes {
 			r = r.WithContext(context.WithValue(r.Context(), noNodesKey{}, true))
 		}
-		if asksForLine(r) {
+		if wantsUpgrade(r) {
 			s.line(w, r, c)
 			return
 		}
@@ -163,8 +163,8 @@ func (s *server) handler() http.Handler {
 	})
 }
 
-// doing maps a stream's path to its operation name and required scope. Unlisted paths are denied.
-var doing = map[string]struct {
+// streamOperations maps a stream's path to its operation name and required scope. Unlisted paths are denied.
+var streamOperations = map[string]struct {
 	name  string
 	scope ops.Scope
 }{pb.WorkSessionProcedure: {"work", ops.Work}, pb.WorkSubmitProcedure: {"submit", ops.Submit}}
@@ -172,8 +172,8 @@ var doing = map[string]struct {
 // refuse writes err in the caller's protocol.
 func refuse(w http.ResponseWriter, r *http.Request, err error) {
 	w.Header().Del(api.NodesHeader) // hide node addresses from rejected callers
-	if asksForLine(r) {
-		refuseLine(w, err)
+	if wantsUpgrade(r) {
+		rejectUpgrade(w, err)
 		return
 	}
 	_ = connect.NewErrorWriter().Write(w, r, fail(err)) // fails only if the caller disconnected
@@ -410,7 +410,7 @@ func (s *server) serveSubmits(ctx context.Context, st batches, c *call, h http.H
 func (s *server) submit(ctx context.Context, m *wire.SubmitRequest, by string) *wire.SubmitResponse {
 	specs := m.Received()
 	var verdicts []api.SubmitVerdict
-	err := ops.OwnFleet(ctx, specs)
+	err := ops.ScopeTasksToFleet(ctx, specs)
 	if err == nil {
 		err = contain.Call(s.cfg.Logger, "submission", func() (err error) { verdicts, err = s.b.Submit(ctx, specs, by); return err })
 	}

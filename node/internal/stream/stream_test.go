@@ -264,7 +264,7 @@ func TestSession(t *testing.T) {
 }
 
 // A protocol violation ends only the offending session, with a layer 2 or 3 error.
-func TestBrokenRules(t *testing.T) {
+func TestProtocolViolations(t *testing.T) {
 	f := newFake()
 	url := serve(t, f, Config{HelloTimeout: 200 * time.Millisecond})
 	other := open(t, dial(t, url), hello("other", 0))
@@ -303,7 +303,7 @@ func TestBrokenRules(t *testing.T) {
 }
 
 // If an agent opens a second session, the older one ends with an error.
-func TestImpostor(t *testing.T) {
+func TestDuplicateSessionIsFenced(t *testing.T) {
 	url := serve(t, newFake(), Config{})
 	first := open(t, dial(t, url), hello("a", 0))
 	receive(t, first)

@@ -47,7 +47,7 @@ func (n *Tasks) Declare(ctx context.Context, list []api.ActionRequest) ([]api.Ac
 		}
 	}
 	var waitsFor *ledger.Declare
-	n.rules.AnswerStored(ctx, &rulings, func(i int, c ledger.Command, a route.Answer) {
+	n.rules.ReplayStored(ctx, &rulings, func(i int, c ledger.Command, a route.CommandResult) {
 		waitsFor = c.(*ledger.Declare)
 		verdicts[i], cmds[i] = n.actionVerdict(ctx, waitsFor, a), nil
 	})
@@ -75,7 +75,7 @@ func (n *Tasks) Declare(ctx context.Context, list []api.ActionRequest) ([]api.Ac
 		}
 	}
 	wait.Wait()
-	n.actionsMeant(ctx, &rulings, cmds, verdicts)
+	n.recheckActions(ctx, &rulings, cmds, verdicts)
 	n.Counters.Submitted.Add(float64(len(list)))
 	if len(list) == 1 && cmds[0] != nil {
 		waitsFor = cmds[0]
@@ -125,7 +125,7 @@ func (n *Tasks) declareCommand(a *api.ActionRequest, by string, now int64, keyle
 	if err != nil {
 		return nil, nil, err
 	}
-	if terms.Gate, err = n.quality.Own(a.Gate, a.Target); err != nil {
+	if terms.Gate, err = n.quality.ParseTaskGate(a.Gate, a.Target); err != nil {
 		return nil, nil, err
 	}
 	terms.Self = true
@@ -148,7 +148,7 @@ func (n *Tasks) declareCommand(a *api.ActionRequest, by string, now int64, keyle
 }
 
 // actionVerdict converts the ledger's outcome for an intent into the agent's verdict.
-func (n *Tasks) actionVerdict(ctx context.Context, c *ledger.Declare, a route.Answer) api.ActionVerdict {
+func (n *Tasks) actionVerdict(ctx context.Context, c *ledger.Declare, a route.CommandResult) api.ActionVerdict {
 	if a.Err != nil {
 		return refusedAction(problem.From(a.Err))
 	}
@@ -210,7 +210,7 @@ func (n *Tasks) awaitAction(ctx context.Context, c *ledger.Declare, v api.Action
 	defer cancel()
 	for v.Decision == api.DecisionWait || v.Decision == api.DecisionInProgress {
 		id, err := ledger.ParseTaskID(v.TaskID)
-		if err != nil || !n.moved(ctx, id, v.State) {
+		if err != nil || !n.awaitStateChange(ctx, id, v.State) {
 			return v
 		}
 		again := n.actionVerdict(context.WithoutCancel(ctx), c, n.Do(context.WithoutCancel(ctx), id.Shard(), []ledger.Command{c})[0])
@@ -222,12 +222,12 @@ func (n *Tasks) awaitAction(ctx context.Context, c *ledger.Declare, v api.Action
 	return v
 }
 
-// moved waits until the task leaves the state from, and reports whether it did. It watches the
+// awaitStateChange waits until the task leaves the state from, and reports whether it did. It watches the
 // local replica if there is one.
-func (n *Tasks) moved(ctx context.Context, id ledger.TaskID, from string) bool {
+func (n *Tasks) awaitStateChange(ctx context.Context, id ledger.TaskID, from string) bool {
 	m := n.TaskShard(id.Shard())
 	if m == nil {
-		return n.movedElsewhere(ctx, id, from)
+		return n.pollStateChange(ctx, id, from)
 	}
 	for {
 		ch := m.Progress()
@@ -244,8 +244,8 @@ func (n *Tasks) moved(ctx context.Context, id ledger.TaskID, from string) bool {
 	}
 }
 
-// Claimed validates the task ID, agent and epoch of a claim, and returns the parsed ID.
-func (n *Tasks) Claimed(id, agent string, epoch uint64) (ledger.TaskID, error) {
+// ValidateClaim validates the task ID, agent and epoch of a claim, and returns the parsed ID.
+func (n *Tasks) ValidateClaim(id, agent string, epoch uint64) (ledger.TaskID, error) {
 	tid, err := n.TaskID(id)
 	switch {
 	case err != nil:

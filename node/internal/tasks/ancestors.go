@@ -66,7 +66,7 @@ func (n *Tasks) newAncestry() *ancestry {
 		}
 		err, tried := failures[shard]
 		if !tried {
-			err = n.CaughtUp(n.Ctx, shard)
+			err = n.WaitCaughtUp(n.Ctx, shard)
 		}
 		if err == nil {
 			x, err = n.readAncestor(id)

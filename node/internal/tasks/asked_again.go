@@ -20,13 +20,13 @@ import (
 // members and allowing for relative delays and deadlines. An equivalent request is then replayed
 // with the stored digest.
 
-// meansRequest asks the leader whether a command is equivalent to a stored task.
-type meansRequest struct {
+// compareRequest asks the leader whether a command is equivalent to a stored task.
+type compareRequest struct {
 	ID      ledger.TaskID `json:"id"`
 	Command []byte        `json:"command"` // a Submit or Declare
 }
 
-type meansAnswer struct {
+type compareResponse struct {
 	Same    bool   `json:"same,omitempty"`
 	Digest  []byte `json:"digest,omitempty"`  // digest of the stored task
 	Differs string `json:"differs,omitempty"` // name of the first field that differs
@@ -37,32 +37,32 @@ type meansAnswer struct {
 // arrival. A client computes them before its first attempt, and retries for 10 s by default.
 const durationSlack = 30 * time.Second
 
-func (n *Tasks) meansHere(ctx context.Context, q meansRequest) (meansAnswer, error) {
+func (n *Tasks) compareLocal(ctx context.Context, q compareRequest) (compareResponse, error) {
 	m := n.TaskShard(q.ID.Shard())
 	if m == nil {
-		return meansAnswer{}, problem.ErrNotLeader
+		return compareResponse{}, problem.ErrNotLeader
 	}
 	if err := n.Barrier(ctx, q.ID.Shard()); err != nil {
-		return meansAnswer{}, err
+		return compareResponse{}, err
 	}
 	c, err := ledger.DecodeCommand(q.Command)
 	if err != nil {
-		return meansAnswer{}, problem.Internal(err)
+		return compareResponse{}, problem.Internal(err)
 	}
 	t, evicted, err := taskOrTombstone(m, q.ID)
 	if err != nil {
-		return meansAnswer{}, err
+		return compareResponse{}, err
 	}
 	if evicted {
 		differs := differingFromTombstone(&t, c)
-		return meansAnswer{Same: differs == "", Digest: t.RequestHash[:], Differs: differs}, nil
+		return compareResponse{Same: differs == "", Digest: t.RequestHash[:], Differs: differs}, nil
 	}
 	differs := differing(&t.Task, c)
 	_, said := api.PerformanceIn(t.Spec.Context)
-	return meansAnswer{Same: differs == "", Digest: t.RequestHash[:], Differs: differs, More: differs == theCommand && !said}, nil
+	return compareResponse{Same: differs == "", Digest: t.RequestHash[:], Differs: differs, More: differs == commandField && !said}, nil
 }
 
-const theCommand = "the command"
+const commandField = "the command"
 
 // differing returns the name of the first field in which c differs from t, or "" if they are
 // equivalent.
@@ -85,7 +85,7 @@ func differing(t *ledger.Task, c ledger.Command) string {
 		{"target", had.Target == asked.Target},
 		{"the task type (queued task or declared action)", was.Self == terms.Self},
 		{"input", text.Same(had.Input, asked.Input)},
-		{"context", text.Same(unperformed(had.Context), unperformed(asked.Context))},
+		{"context", text.Same(contextWithoutCommand(had.Context), contextWithoutCommand(asked.Context))},
 		{"description", had.Description == asked.Description},
 		{"session_id", had.Session == asked.Session},
 		{"parent_task_id", had.Parent == asked.Parent},
@@ -104,7 +104,7 @@ func differing(t *ledger.Task, c ledger.Command) string {
 		{"approval", text.Same(had.Approval, asked.Approval)},
 		{"compliance", text.Same(had.Compliance, asked.Compliance)},
 		{"snapshot", text.Same(was.Snapshot, terms.Snapshot)},
-		{theCommand, sameCommand(t, had.Context, asked.Context)}, // must be last: callers assume that all other fields match
+		{commandField, sameCommand(t, had.Context, asked.Context)}, // must be last: callers assume that all other fields match
 	} {
 		if !f.same {
 			return f.name
@@ -153,8 +153,8 @@ func sameCommand(t *ledger.Task, had, asked json.RawMessage) bool {
 	return !said && t.Txn != nil && t.Txn.Terms.Approvers == 0 || t.State != ledger.StateSubmitted && t.State != ledger.StateAwaitingApproval && t.State != ledger.StateReady
 }
 
-// unperformed returns a task context without its traceparent and command description.
-func unperformed(context json.RawMessage) json.RawMessage {
+// contextWithoutCommand returns a task context without its traceparent and command description.
+func contextWithoutCommand(context json.RawMessage) json.RawMessage {
 	_, context = spec.Untraced(context)
 	if _, ok := api.PerformanceIn(context); !ok {
 		return context
@@ -162,18 +162,18 @@ func unperformed(context json.RawMessage) json.RawMessage {
 	return api.WithoutPerformance(context)
 }
 
-// tasksMeant rechecks the submissions that were rejected for a reused idempotency key.
-func (n *Tasks) tasksMeant(ctx context.Context, r *rules.Rulings, cmds []ledger.Command, verdicts []api.SubmitVerdict) {
+// recheckTasks rechecks the submissions that were rejected for a reused idempotency key.
+func (n *Tasks) recheckTasks(ctx context.Context, r *rules.Rulings, cmds []ledger.Command, verdicts []api.SubmitVerdict) {
 	var again []rules.Reused
 	for i := range verdicts {
 		again = r.ReusedKey(again, i, cmds[i], verdicts[i].Error)
 	}
-	n.meant(ctx, again, func(i int, c ledger.Command, a route.Answer) { verdicts[i] = submitVerdict(c, a) },
+	n.recheckReusedKeys(ctx, again, func(i int, c ledger.Command, a route.CommandResult) { verdicts[i] = submitVerdict(c, a) },
 		func(i int, field string) { verdicts[i].Error.Detail += ": " + field + " differs" })
 }
 
-// actionsMeant is the equivalent of tasksMeant for actions.
-func (n *Tasks) actionsMeant(ctx context.Context, r *rules.Rulings, cmds []*ledger.Declare, verdicts []api.ActionVerdict) {
+// recheckActions is the equivalent of recheckTasks for actions.
+func (n *Tasks) recheckActions(ctx context.Context, r *rules.Rulings, cmds []*ledger.Declare, verdicts []api.ActionVerdict) {
 	var again []rules.Reused
 	for i := range verdicts {
 		var c ledger.Command
@@ -182,27 +182,27 @@ func (n *Tasks) actionsMeant(ctx context.Context, r *rules.Rulings, cmds []*ledg
 		}
 		again = r.ReusedKey(again, i, c, verdicts[i].Error)
 	}
-	n.meant(ctx, again, func(i int, c ledger.Command, a route.Answer) {
+	n.recheckReusedKeys(ctx, again, func(i int, c ledger.Command, a route.CommandResult) {
 		verdicts[i] = n.actionVerdict(ctx, c.(*ledger.Declare), a)
 	},
 		func(i int, field string) { verdicts[i].Error.Detail += ": " + field + " differs" })
 }
 
-// meant rechecks requests whose digest does not match the task stored under their key. It calls
+// recheckReusedKeys rechecks requests whose digest does not match the task stored under their key. It calls
 // found for equivalent requests, and differs with the mismatched field for the others.
-func (n *Tasks) meant(ctx context.Context, list []rules.Reused, found func(i int, c ledger.Command, a route.Answer), differs func(i int, field string)) {
+func (n *Tasks) recheckReusedKeys(ctx context.Context, list []rules.Reused, found func(i int, c ledger.Command, a route.CommandResult), differs func(i int, field string)) {
 	var same rules.Rulings
 	for _, x := range list {
 		if s, ok := x.Cmd.(*ledger.Sealed); ok {
 			x.Cmd = s.Open()
 		}
-		a, err := route.OnLeader(ctx, n.Router, x.ID.Shard(), route.MethodMeans, meansRequest{ID: x.ID, Command: x.Cmd.Append(nil)}, n.meansHere)
+		a, err := route.OnLeader(ctx, n.Router, x.ID.Shard(), route.MethodMatchesKey, compareRequest{ID: x.ID, Command: x.Cmd.Append(nil)}, n.compareLocal)
 		switch {
 		case err != nil || len(a.Digest) != 32: // the leader runs an older release, or there is no leader
 			continue
 		case a.More:
 			if err := n.restate(ctx, x, [32]byte(a.Digest)); err != nil {
-				found(x.I, x.Cmd, route.Answer{Err: err})
+				found(x.I, x.Cmd, route.CommandResult{Err: err})
 				continue
 			}
 			h := spec.DeclaredHash(x.Cmd)
@@ -219,7 +219,7 @@ func (n *Tasks) meant(ctx context.Context, list []rules.Reused, found func(i int
 		}
 		same.Asked = append(same.Asked, rules.Asked{I: x.I, Cmd: x.Cmd})
 	}
-	n.rules.AnswerStored(ctx, &same, found)
+	n.rules.ReplayStored(ctx, &same, found)
 }
 
 // restate adds the command line to an action that was declared without one and has not started, so

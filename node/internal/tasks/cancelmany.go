@@ -20,20 +20,20 @@ const (
 	maxInDoubt   = 100 // tasks in doubt listed in a response
 )
 
-// kinQuestion requests a page of unfinished tasks from a shard's leader.
-type kinQuestion struct {
+// relatedRequest requests a page of unfinished tasks from a shard's leader.
+type relatedRequest struct {
 	Shard uint32        `json:"shard"`
 	Of    ledger.KinOf  `json:"of"`
 	After ledger.TaskID `json:"after"`
 }
 
-type kinAnswer struct {
+type relatedResponse struct {
 	List []ledger.Kin  `json:"list,omitempty"`
 	Next ledger.TaskID `json:"next"`
 	More bool          `json:"more,omitempty"`
 }
 
-func (n *Tasks) kinHere(ctx context.Context, q kinQuestion) (a kinAnswer, err error) {
+func (n *Tasks) relatedLocal(ctx context.Context, q relatedRequest) (a relatedResponse, err error) {
 	m := n.TaskShard(q.Shard)
 	if m == nil {
 		return a, problem.ErrNotLeader
@@ -45,12 +45,12 @@ func (n *Tasks) kinHere(ctx context.Context, q kinQuestion) (a kinAnswer, err er
 	return a, nil
 }
 
-// kin returns the unfinished tasks in all shards for which mine returns true.
-func (n *Tasks) kin(ctx context.Context, of ledger.KinOf, mine func(*ledger.Kin) (bool, error)) (list []ledger.Kin, err error) {
+// relatedTasks returns the unfinished tasks in all shards for which mine returns true.
+func (n *Tasks) relatedTasks(ctx context.Context, of ledger.KinOf, mine func(*ledger.Kin) (bool, error)) (list []ledger.Kin, err error) {
 	for shard := uint32(1); shard < n.Shards; shard++ {
-		q := kinQuestion{Shard: shard, Of: of}
+		q := relatedRequest{Shard: shard, Of: of}
 		for more := true; more; {
-			a, err := route.OnLeader(ctx, n.Router, shard, route.MethodKin, q, n.kinHere)
+			a, err := route.OnLeader(ctx, n.Router, shard, route.MethodRelatedTasks, q, n.relatedLocal)
 			if err != nil {
 				return nil, err
 			}
@@ -104,14 +104,14 @@ func (n *Tasks) CancelTree(ctx context.Context, id, reason string) (api.Cancelle
 		}
 	}
 	below := map[ledger.TaskID]bool{root: true} // caches whether a task is in the tree
-	out, err := n.cancelMany(ctx, ledger.KinOf{}, by, reason, func(k *ledger.Kin) (bool, error) { return n.isBelow(ctx, below, k.Parent) })
+	out, err := n.cancelMany(ctx, ledger.KinOf{}, by, reason, func(k *ledger.Kin) (bool, error) { return n.inTree(ctx, below, k.Parent) })
 	out.Cancelled += own
 	return out, err
 }
 
-// isBelow reports whether id is in the tree, and caches the result in below for every ancestor
+// inTree reports whether id is in the tree, and caches the result in below for every ancestor
 // visited. The search stops at a deleted task.
-func (n *Tasks) isBelow(ctx context.Context, below map[ledger.TaskID]bool, id ledger.TaskID) (yes bool, err error) {
+func (n *Tasks) inTree(ctx context.Context, below map[ledger.TaskID]bool, id ledger.TaskID) (yes bool, err error) {
 	var path []ledger.TaskID
 	for !id.IsZero() {
 		known := false
@@ -147,7 +147,7 @@ func (n *Tasks) cancelMany(ctx context.Context, of ledger.KinOf, by, reason stri
 		return out, e
 	}
 	for range cancelRounds {
-		list, err := n.kin(ctx, of, mine)
+		list, err := n.relatedTasks(ctx, of, mine)
 		if err != nil {
 			return out, err
 		}
@@ -223,10 +223,10 @@ func (n *Tasks) cancelAll(ctx context.Context, ids []ledger.TaskID, by, reason s
 	for part := range slices.Chunk(ids, MaxSubmit) {
 		cmds := make([]ledger.Command, len(part))
 		for i, id := range part {
-			cmds[i] = &ledger.Cancel{ID: id, By: by, Reason: spec.Words(reason)}
+			cmds[i] = &ledger.Cancel{ID: id, By: by, Reason: spec.SanitizeText(reason)}
 		}
 		var mu sync.Mutex
-		n.Decide(ctx, cmds, func(i int) uint32 { return part[i].Shard() }, func(_ int, a route.Answer) {
+		n.Decide(ctx, cmds, func(i int) uint32 { return part[i].Shard() }, func(_ int, a route.CommandResult) {
 			mu.Lock()
 			defer mu.Unlock()
 			if a.Err != nil {

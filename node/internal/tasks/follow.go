@@ -10,10 +10,10 @@ import (
 )
 
 // Leases and progress exist only in the memory of a shard's leader, which sends no notifications
-// for them. Follow therefore polls, backing off from followSoon to followSeldom.
+// for them. Follow therefore polls, backing off from followMinInterval to followMaxInterval.
 const (
-	followSoon   = 100 * time.Millisecond
-	followSeldom = 2 * time.Second
+	followMinInterval = 100 * time.Millisecond
+	followMaxInterval = 2 * time.Second
 )
 
 // Follow returns a task as soon as its state, epoch, last error or progress differs from seen, or
@@ -25,7 +25,7 @@ func (n *Tasks) Follow(ctx context.Context, id string, seen api.Task, wait time.
 	}
 	over := time.NewTimer(min(wait, lease.MaxWait))
 	defer over.Stop()
-	for pause := followSoon; ; pause = min(2*pause, followSeldom) {
+	for pause := followMinInterval; ; pause = min(2*pause, followMaxInterval) {
 		moved, stop := n.waiters.moves(tid)
 		t, err := n.readTask(ctx, tid)
 		if err != nil || t.State != seen.State || t.Epoch != seen.Epoch || t.LastError != seen.LastError || !bytes.Equal(t.Progress, seen.Progress) {

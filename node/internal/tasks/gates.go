@@ -9,14 +9,14 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// gated adds the cluster's gates to the task's own. Call it after computing the request digest.
+// addClusterGates adds the cluster's gates to the task's own. Call it after computing the request digest.
 // Tasks that test an agent keep only their own gate, because cluster gates apply to production
 // work.
-func (n *Tasks) gated(m *ledger.Terms, s *ledger.Spec) (e *api.Error) {
+func (n *Tasks) addClusterGates(m *ledger.Terms, s *ledger.Spec) (e *api.Error) {
 	if n.rules.Alone(s.Fleet) {
 		return nil
 	}
-	m.Gate, e = n.quality.With(m.Gate, s.Fleet, s.Action, s.Target)
+	m.Gate, e = n.quality.WithClusterGates(m.Gate, s.Fleet, s.Action, s.Target)
 	return e
 }
 
@@ -32,7 +32,7 @@ func (n *Tasks) admissible(ctx context.Context, c ledger.Command) *api.Error {
 			return problem.From(err)
 		}
 	}
-	return n.dependable(ctx, spec.DeclaredSpec(c).After)
+	return n.checkDependencies(ctx, spec.DeclaredSpec(c).After)
 }
 
 // Judge evaluates a result against the task's gate and returns the command to propose in place of
@@ -57,9 +57,9 @@ func judged(c *ledger.Judged, err error) (ledger.Command, error) {
 	return c, nil
 }
 
-// lacked returns the error of a gated task's previous attempt as a pitfall for the next holder. The
+// gatePitfalls returns the error of a gated task's previous attempt as a pitfall for the next holder. The
 // text may have been written by another agent.
-func lacked(t *ledger.Task) []api.Pitfall {
+func gatePitfalls(t *ledger.Task) []api.Pitfall {
 	if len(t.Txn.Terms.Gate) == 0 || t.Attempts == 0 || t.Error == "" {
 		return nil
 	}

@@ -9,21 +9,21 @@ import (
 	"github.com/quorate/quorate/node/internal/route"
 )
 
-// heldMost is the maximum number of leased tasks to list from the lease table. With more than that,
+// maxHeldListed is the maximum number of leased tasks to list from the lease table. With more than that,
 // a scan of all unfinished tasks fills a page quickly.
-const heldMost = 4096
+const maxHeldListed = 4096
 
 // held returns the shard's leased tasks that match f, sorted by ID. It reads the lease table to
 // avoid scanning a large queue. ok is false if f also selects other states or the lease table
 // cannot list every leased task.
 func (n *Tasks) held(m *route.TaskMachine, shard uint32, f *api.TaskFilter) (list []api.Task, ok bool, err error) {
-	d := n.Desk(shard)
+	d := n.LeaseTable(shard)
 	if d == nil || len(f.States) == 0 || slices.ContainsFunc(f.States, func(s string) bool {
 		return s != ledger.StateAssigned.String() && s != ledger.StateRunning.String()
 	}) {
 		return nil, false, nil
 	}
-	ids, ok := d.Held(heldMost)
+	ids, ok := d.Held(maxHeldListed)
 	if !ok {
 		return nil, false, nil
 	}
@@ -53,7 +53,7 @@ func (n *Tasks) held(m *route.TaskMachine, shard uint32, f *api.TaskFilter) (lis
 }
 
 // heldPage returns the page of list that starts after q.After.
-func (n *Tasks) heldPage(list []api.Task, q *listRequest) (out listAnswer, err error) {
+func (n *Tasks) heldPage(list []api.Task, q *listRequest) (out listResponse, err error) {
 	var after ledger.TaskID
 	copy(after[:], q.After)
 	for i := range list {
@@ -68,8 +68,8 @@ func (n *Tasks) heldPage(list []api.Task, q *listRequest) (out listAnswer, err e
 	return out, nil
 }
 
-// none reports whether the shard has no task in any of the query's states. It reads counters only.
-func none(m *route.TaskMachine, lq *ledger.Query) bool {
+// noTasksInStates reports whether the shard has no task in any of the query's states. It reads counters only.
+func noTasksInStates(m *route.TaskMachine, lq *ledger.Query) bool {
 	var counts [ledger.NumStates]uint64
 	m.View(func(t *ledger.Tasks) { counts = t.Counts() })
 	return len(lq.States) > 0 && !slices.ContainsFunc(lq.States, func(s ledger.State) bool { return counts[s] > 0 })

@@ -25,7 +25,7 @@ func (n *Tasks) newest(ctx context.Context, f api.TaskFilter) (api.TaskPage, err
 	if err := n.Upgraded(ctx, "listing the newest tasks"); err != nil {
 		return page, err
 	}
-	answers, errs := make([]listAnswer, n.Shards), make([]error, n.Shards)
+	answers, errs := make([]listResponse, n.Shards), make([]error, n.Shards)
 	var all contain.Group
 	for shard := uint32(1); shard < n.Shards; shard++ { // concurrently, because each read waits for its leader
 		all.Go(func() {
@@ -58,22 +58,22 @@ func fitting(list []api.Task, most int) int {
 }
 
 // newestHere lists the newest tasks of one shard on its leader.
-func (n *Tasks) newestHere(ctx context.Context, q listRequest) (listAnswer, error) {
+func (n *Tasks) newestHere(ctx context.Context, q listRequest) (listResponse, error) {
 	m := n.TaskShard(q.Shard)
 	if m == nil {
-		return listAnswer{}, problem.ErrNotLeader
+		return listResponse{}, problem.ErrNotLeader
 	}
 	if err := n.Barrier(ctx, q.Shard); err != nil {
-		return listAnswer{}, err
+		return listResponse{}, err
 	}
-	out := listAnswer{Tasks: []api.Task{}}
+	out := listResponse{Tasks: []api.Task{}}
 	if list, ok, err := n.held(m, q.Shard, &q.Filter); ok || err != nil {
 		slices.Reverse(list)
 		out.Tasks = append(out.Tasks, list[:fitting(list, q.Filter.Last)]...)
 		return out, err
 	}
 	lq := n.queryOf(q.Shard, &q.Filter)
-	if none(m, &lq) {
+	if noTasksInStates(m, &lq) {
 		return out, nil
 	}
 	if t := q.Filter.Before; !t.IsZero() {

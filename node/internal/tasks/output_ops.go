@@ -22,14 +22,14 @@ import (
 
 // Intervals and timeouts for task logs.
 const (
-	logLook = 500 * time.Millisecond // poll interval while following a log
-	logLate = 3 * time.Second        // how long to wait for the last chunk after the task finishes
+	logPollInterval = 500 * time.Millisecond // poll interval while following a log
+	logGracePeriod  = 3 * time.Second        // how long to wait for the last chunk after the task finishes
 
 	forgetWithin = 10 * time.Second // how long to retry deleting a log on a peer
 )
 
-// outputPiece copies a log chunk to another node. A nil Piece deletes the task's output.
-type outputPiece struct {
+// outputChunk copies a log chunk to another node. A nil Piece deletes the task's output.
+type outputChunk struct {
 	ID    ledger.TaskID `json:"id"`
 	Piece *api.LogPiece `json:"piece,omitempty"`
 }
@@ -41,7 +41,7 @@ type outputFrom struct {
 	Offset int64         `json:"offset,omitempty"`
 }
 
-func (n *Tasks) outputHere(_ context.Context, p outputPiece) (api.LogKept, error) {
+func (n *Tasks) outputHere(_ context.Context, p outputChunk) (api.LogKept, error) {
 	if p.Piece == nil {
 		n.outputs.forget(p.ID)
 		return api.LogKept{}, nil
@@ -89,14 +89,14 @@ func (n *Tasks) copyOutput(ctx context.Context, id ledger.TaskID, p api.LogPiece
 		return
 	}
 	p.More = p.Offset > 0
-	kept, err := route.CallPeer[outputPiece, api.LogKept](ctx, n.Router, to, route.MethodOutput, outputPiece{id, &p})
+	kept, err := route.CallPeer[outputChunk, api.LogKept](ctx, n.Router, to, route.MethodOutput, outputChunk{id, &p})
 	if err != nil || kept.Next >= p.Offset {
 		return
 	}
 	for _, a := range n.outputs.after(id, p.Epoch, kept.Next) {
 		if a.Epoch == p.Epoch {
 			whole := api.LogPiece{AgentID: a.AgentID, Epoch: a.Epoch, Offset: a.Offset, Text: a.Text, Last: a.Last}
-			_, _ = route.CallPeer[outputPiece, api.LogKept](ctx, n.Router, to, route.MethodOutput, outputPiece{id, &whole}) // best effort
+			_, _ = route.CallPeer[outputChunk, api.LogKept](ctx, n.Router, to, route.MethodOutput, outputChunk{id, &whole}) // best effort
 		}
 	}
 }
@@ -108,7 +108,7 @@ func (n *Tasks) Log(ctx context.Context, id, after string, wait time.Duration) (
 	if err != nil {
 		return api.TaskLog{}, err
 	}
-	from, err := logPlace(after)
+	from, err := parseLogPosition(after)
 	if err != nil {
 		return api.TaskLog{}, err
 	}
@@ -127,12 +127,12 @@ func (n *Tasks) Log(ctx context.Context, id, after string, wait time.Duration) (
 				out.Next = fmt.Sprintf("%d-%d", a.Epoch, a.Offset+int64(len(a.Text)))
 			}
 		}
-		late := n.LedgerMillis()-t.UpdatedAt.UnixMilli() > logLate.Milliseconds()
+		late := n.LedgerMillis()-t.UpdatedAt.UnixMilli() > logGracePeriod.Milliseconds()
 		out.Ended = isTerminal(t.State) && (last || late)
 		if len(out.Attempts) > 0 || out.Ended || !time.Now().Before(until) {
 			return out, nil
 		}
-		look := time.NewTimer(logLook)
+		look := time.NewTimer(logPollInterval)
 		select {
 		case <-look.C:
 		case <-ctx.Done():
@@ -143,8 +143,8 @@ func (n *Tasks) Log(ctx context.Context, id, after string, wait time.Duration) (
 	}
 }
 
-// logPlace parses a position in the format of TaskLog.Next.
-func logPlace(s string) (q outputFrom, err error) {
+// parseLogPosition parses a position in the format of TaskLog.Next.
+func parseLogPosition(s string) (q outputFrom, err error) {
 	if s == "" {
 		return q, nil
 	}
@@ -206,7 +206,7 @@ func (n *Tasks) forgetOutput(id ledger.TaskID) {
 			var err error
 			for until := time.Now().Add(forgetWithin); time.Now().Before(until); {
 				var refused *peer.RemoteError // older releases reject the call and store no output
-				if _, err = route.CallPeer[outputPiece, api.LogKept](n.Ctx, n.Router, v.RaftID, route.MethodOutput, outputPiece{ID: id}); err == nil || errors.As(err, &refused) {
+				if _, err = route.CallPeer[outputChunk, api.LogKept](n.Ctx, n.Router, v.RaftID, route.MethodOutput, outputChunk{ID: id}); err == nil || errors.As(err, &refused) {
 					return
 				}
 				if !n.Pause(n.Ctx, nil) {

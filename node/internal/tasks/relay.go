@@ -51,7 +51,7 @@ func (n *Tasks) relayLoop() {
 // deliver proposes messages on their destination shards and acknowledges those that were applied,
 // whatever the outcome. It reports whether all were acknowledged.
 func (n *Tasks) deliver(from uint32, letters []ledger.Letter) bool {
-	ctx, cancel := context.WithTimeout(n.Ctx, route.AttemptLimit)
+	ctx, cancel := context.WithTimeout(n.Ctx, route.AttemptTimeout)
 	defer cancel()
 	byShard := map[uint32][]int{}
 	cmds := make([]ledger.Command, len(letters))
@@ -85,7 +85,7 @@ func (n *Tasks) deliver(from uint32, letters []ledger.Letter) bool {
 	if len(ack.Seqs) == 0 {
 		return false
 	}
-	a := n.DoHere(ctx, from, []ledger.Command{&ack})[0] // wait for the ack, or the next poll would resend them
+	a := n.DoLocal(ctx, from, []ledger.Command{&ack})[0] // wait for the ack, or the next poll would resend them
 	return a.Err == nil && len(ack.Seqs) == len(letters)
 }
 
@@ -134,7 +134,7 @@ func (n *Tasks) watchRollbacks(shard uint32, events []ledger.Event) {
 }
 
 // stuckHere lists the tasks of a shard whose rollback failed.
-func (n *Tasks) stuckHere(m *route.TaskMachine, q *listRequest) (out listAnswer, err error) {
+func (n *Tasks) stuckHere(m *route.TaskMachine, q *listRequest) (out listResponse, err error) {
 	var ids []ledger.TaskID
 	m.View(func(t *ledger.Tasks) { ids = t.Stuck() })
 	f := &q.Filter

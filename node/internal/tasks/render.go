@@ -26,11 +26,11 @@ func (n *Tasks) renderTask(t *ledger.Task) api.Task {
 	state := t.State
 	out.SubmittedBy = t.Spec.SubmittedBy
 	renderTxn(&out, t)
-	if d := n.Desk(t.ID.Shard()); d != nil && state == ledger.StateRunning {
+	if d := n.LeaseTable(t.ID.Shard()); d != nil && state == ledger.StateRunning {
 		if l, _, ok := d.Overlay(t.ID); ok {
 			out.StolenFrom = l.From()
 			out.LeaseExpires, out.Progress, out.Attempts = spec.TimePtr(l.Expires), l.Progress, int(t.Attempts)+1
-			out.AssignedAt, out.StartedAt = since(l.Assigned, d.Offset()), since(l.Started, d.Offset())
+			out.AssignedAt, out.StartedAt = leaseTime(l.Assigned, d.Offset()), leaseTime(l.Started, d.Offset())
 		}
 	} else if d != nil && !state.Terminal() {
 		if l, epoch, ok := d.Overlay(t.ID); ok {
@@ -41,7 +41,7 @@ func (n *Tasks) renderTask(t *ledger.Task) api.Task {
 			out.StolenFrom = l.From()
 			out.AgentID, out.Epoch, out.Attempts = l.Agent, epoch, int(t.Attempts)+1
 			out.LeaseExpires, out.Progress = spec.TimePtr(l.Expires), l.Progress
-			out.AssignedAt, out.StartedAt = since(l.Assigned, d.Offset()), since(l.Started, d.Offset())
+			out.AssignedAt, out.StartedAt = leaseTime(l.Assigned, d.Offset()), leaseTime(l.Started, d.Offset())
 		}
 	}
 	for _, b := range []*json.RawMessage{&out.Input, &out.Context, &out.Result, &out.Verify, &out.Rollback, &out.Snapshot, &out.Progress} {
@@ -54,8 +54,8 @@ func (n *Tasks) renderTask(t *ledger.Task) api.Task {
 	return out
 }
 
-// since converts a lease table time to ledger time. It returns nil for 0.
-func since(millis, offset int64) *time.Time {
+// leaseTime converts a lease table time to ledger time. It returns nil for 0.
+func leaseTime(millis, offset int64) *time.Time {
 	if millis == 0 {
 		return nil
 	}
@@ -70,8 +70,8 @@ func RenderLease(t *ledger.Task, g lease.Grant) api.Lease {
 		IdempotencyKey: t.Spec.Key, Deadline: spec.TimePtr(t.Spec.DeadlineMillis), SessionID: t.Spec.Session}
 	l.Traceparent, l.Context = spec.Untraced(l.Context)
 	if t.Txn != nil {
-		l.Checkpoint, l.Handoff = renderCheckpoint(&t.Txn.Saved), told(t)
-		l.Pitfalls, l.AttemptTimeoutSeconds = lacked(t), float64(t.Txn.Terms.AttemptMillis)/1000
+		l.Checkpoint, l.Handoff = renderCheckpoint(&t.Txn.Saved), handoffContext(t)
+		l.Pitfalls, l.AttemptTimeoutSeconds = gatePitfalls(t), float64(t.Txn.Terms.AttemptMillis)/1000
 	}
 	if l.IdempotencyKey == "" {
 		l.IdempotencyKey = l.TaskID // default to the task ID, so that the target system can deduplicate
@@ -82,9 +82,9 @@ func RenderLease(t *ledger.Task, g lease.Grant) api.Lease {
 	return l
 }
 
-// told returns the handoff context of the latest offer that was not withdrawn, whether or not it
+// handoffContext returns the handoff context of the latest offer that was not withdrawn, whether or not it
 // was accepted. It returns nil if there is none.
-func told(t *ledger.Task) (out *api.Told) {
+func handoffContext(t *ledger.Task) (out *api.Told) {
 	var earlier []string
 	for i := range t.Txn.Handoffs {
 		h := &t.Txn.Handoffs[i]

@@ -17,24 +17,24 @@ const MinTaskRetention = ledger.MinRetentionMillis * time.Millisecond
 
 // Limits of retentionLoop.
 const (
-	retentionInterval = 15 * time.Second
-	retentionPage     = 512 // tasks deleted per command
-	retentionBarren   = 32  // consecutive pages without a deletion that end a round
-	retentionSessions = 64  // session lookups after which a round ends with its current page
+	retentionInterval  = 15 * time.Second
+	retentionPage      = 512 // tasks deleted per command
+	retentionIdlePages = 32  // consecutive pages without a deletion that end a round
+	retentionSessions  = 64  // session lookups after which a round ends with its current page
 )
 
 // retentionPolicy holds each fleet's task retention, as read from the local control replica.
 type retentionPolicy struct {
-	fleets map[string]ledger.Retention
-	rest   ledger.Retention // default for fleets without their own setting
-	leapt  func(millis int64) int64
+	fleets     map[string]ledger.Retention
+	rest       ledger.Retention // default for fleets without their own setting
+	clockJumps func(millis int64) int64
 
 	ancestors *ancestry
 }
 
 func (n *Tasks) retentionPolicy() retentionPolicy {
 	ms := n.Cfg.TaskRetention.Milliseconds()
-	p := retentionPolicy{fleets: map[string]ledger.Retention{}, rest: ledger.Retention{TaskMillis: ms, KeyMillis: ms}, leapt: n.Cfg.Clock.Leapt, ancestors: n.newAncestry()}
+	p := retentionPolicy{fleets: map[string]ledger.Retention{}, rest: ledger.Retention{TaskMillis: ms, KeyMillis: ms}, clockJumps: n.Cfg.Clock.RecentJumps, ancestors: n.newAncestry()}
 	n.Control.View(func(c *ledger.Control) {
 		for _, x := range c.Retentions() {
 			p.fleets[x.Fleet] = x
@@ -52,16 +52,16 @@ func (p *retentionPolicy) keep(t *ledger.Task) int64 {
 	if !ok {
 		x = p.rest
 	}
-	return p.lived(x.KeepMillis(t.Spec.Key != ""))
+	return p.withClockJumps(x.KeepMillis(t.Spec.Key != ""))
 }
 
-// lived extends a retention by any clock jumps within it, so that the full duration has really
+// withClockJumps extends a retention by any clock jumps within it, so that the full duration has really
 // elapsed.
-func (p *retentionPolicy) lived(millis int64) int64 {
+func (p *retentionPolicy) withClockJumps(millis int64) int64 {
 	if millis == 0 {
 		return 0
 	}
-	return millis + p.leapt(millis)
+	return millis + p.clockJumps(millis)
 }
 
 // shortest returns the shortest retention of any fleet, or 0 if all keep tasks forever.
@@ -72,7 +72,7 @@ func (p *retentionPolicy) shortest() int64 {
 			least = ms
 		}
 	}
-	return p.lived(least)
+	return p.withClockJumps(least)
 }
 
 // retentionLoop proposes the eviction of expired tasks on the shards that this node leads. The
@@ -107,7 +107,7 @@ func (n *Tasks) evictEnded(shard uint32, p *retentionPolicy, now int64, from led
 	}
 	s := &evictions{n: n, policy: p, now: now, open: map[[2]string]bool{}}
 	q := ledger.Query{After: from, Limit: retentionPage, States: []ledger.State{ledger.StateCompleted, ledger.StateFailed, ledger.StateCancelled, ledger.StateTimedOut, ledger.StateRolledBack}}
-	for barren := 0; n.Ctx.Err() == nil && barren < retentionBarren && len(s.open) < retentionSessions; {
+	for barren := 0; n.Ctx.Err() == nil && barren < retentionIdlePages && len(s.open) < retentionSessions; {
 		var page ledger.Page
 		var err error
 		m.View(func(t *ledger.Tasks) { page, err = t.Scan(q) })
@@ -287,7 +287,7 @@ func (n *Tasks) changeRetention(ctx context.Context, fleet, by, hint string, c l
 	case a.Err != nil:
 		return problem.From(a.Err)
 	case a.Outcome.Code != ledger.OK:
-		e := problem.Retention(a.Outcome.Detail)
+		e := problem.InvalidRetention(a.Outcome.Detail)
 		if hint != "" {
 			e.Hint = hint
 		}

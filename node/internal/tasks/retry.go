@@ -20,11 +20,11 @@ func (n *Tasks) mayRetry(ctx context.Context, id ledger.TaskID) error {
 		x, err := n.Task(ctx, on, 0)
 		switch {
 		case err != nil && problem.From(err).Code == "task_not_found":
-			return problem.WaitsInVain(t.TaskID, on, "no longer retained").WithHint("submit the task again without that dependency in after")
+			return problem.DependencyNotCompleted(t.TaskID, on, "no longer retained").WithHint("submit the task again without that dependency in after")
 		case err != nil:
 			return err
 		case isTerminal(x.State) && x.State != "completed":
-			return problem.WaitsInVain(t.TaskID, on, x.State).WithHint("run `quorate task retry %s` first, then retry this task; it will wait for the dependency again", on)
+			return problem.DependencyNotCompleted(t.TaskID, on, x.State).WithHint("run `quorate task retry %s` first, then retry this task; it will wait for the dependency again", on)
 		}
 		open = open || x.State != "completed"
 	}

@@ -38,10 +38,10 @@ func (n *Tasks) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitV
 	keyless, serial := n.anyShard(), n.Random()>>1 // ascending IDs keep a batch adjacent in storage
 	var rulings rules.Rulings
 	room := ledger.Submit{}
-	batch := sealer{seals: make([]ledger.Sealed, len(specs))}
-	var like model
+	batch := batchEncoder{seals: make([]ledger.Sealed, len(specs))}
+	var like taskTemplate
 	for i := range specs {
-		if c := n.copyOf(&like, &specs[i], &batch, now, keyless, serial+uint64(i)); c != nil {
+		if c := n.fromTemplate(&like, &specs[i], &batch, now, keyless, serial+uint64(i)); c != nil {
 			cmds[i] = c
 			continue
 		}
@@ -50,8 +50,8 @@ func (n *Tasks) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitV
 			err = n.admissible(ctx, c)
 		}
 		if c == ledger.Command(&room) {
-			if like = (model{}); ruled == nil && err == nil {
-				like = n.modelOf(specs[i:], &room)
+			if like = (taskTemplate{}); ruled == nil && err == nil {
+				like = n.newTemplate(specs[i:], &room)
 			}
 			c = batch.take(&room, ruled != nil || err != nil, specs[i+1:])
 		}
@@ -60,16 +60,16 @@ func (n *Tasks) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitV
 			cmds[i] = c
 		}
 	}
-	n.rules.AnswerStored(ctx, &rulings, func(i int, c ledger.Command, a route.Answer) { verdicts[i], cmds[i] = submitVerdict(c, a), nil })
+	n.rules.ReplayStored(ctx, &rulings, func(i int, c ledger.Command, a route.CommandResult) { verdicts[i], cmds[i] = submitVerdict(c, a), nil })
 	n.rules.RecordRulings(ctx, rulings, func(i int, err *api.Error) { verdicts[i].Error, cmds[i] = err, nil })
-	n.Decide(ctx, cmds, func(i int) uint32 { return spec.DeclaredID(cmds[i]).Shard() }, func(i int, a route.Answer) { verdicts[i] = submitVerdict(cmds[i], a) })
-	n.tasksMeant(ctx, &rulings, cmds, verdicts)
+	n.Decide(ctx, cmds, func(i int) uint32 { return spec.DeclaredID(cmds[i]).Shard() }, func(i int, a route.CommandResult) { verdicts[i] = submitVerdict(cmds[i], a) })
+	n.recheckTasks(ctx, &rulings, cmds, verdicts)
 	n.Counters.Submitted.Add(float64(len(specs)))
 	return verdicts, nil
 }
 
-// sealer encodes the commands of one submit call into a shared buffer.
-type sealer struct {
+// batchEncoder encodes the commands of one submit call into a shared buffer.
+type batchEncoder struct {
 	seals []ledger.Sealed // preallocated slots for the remaining tasks
 	buf   []byte
 }
@@ -77,7 +77,7 @@ type sealer struct {
 // take returns a copy of c, so that the caller can reuse c. The copy is encoded unless looked is
 // true, meaning that the caller still needs its fields. left holds the remaining tasks of the
 // batch.
-func (s *sealer) take(c *ledger.Submit, looked bool, left []api.TaskSpec) ledger.Command {
+func (s *batchEncoder) take(c *ledger.Submit, looked bool, left []api.TaskSpec) ledger.Command {
 	if looked {
 		own := *c
 		return &own
@@ -102,7 +102,7 @@ func (n *Tasks) anyShard() uint32 {
 	return 1 + uint32(n.nextShard.Add(1)%uint64(n.Shards-1))
 }
 
-func submitVerdict(c ledger.Command, a route.Answer) api.SubmitVerdict {
+func submitVerdict(c ledger.Command, a route.CommandResult) api.SubmitVerdict {
 	if a.Err != nil {
 		e := problem.From(a.Err)
 		e.Task = spec.DeclaredID(c).String()
@@ -139,11 +139,11 @@ func (n *Tasks) submitCommand(c *ledger.Submit, s *api.TaskSpec, by string, now 
 	if err != nil {
 		return nil, nil, err
 	}
-	if terms.Gate, err = n.quality.Own(s.Gate, s.Target); err != nil {
+	if terms.Gate, err = n.quality.ParseTaskGate(s.Gate, s.Target); err != nil {
 		return nil, nil, err
 	}
 	hash := ledger.DeclareHash(task, &terms) // hash the request before rules modify it
-	if err = n.gated(&terms, task); err != nil {
+	if err = n.addClusterGates(&terms, task); err != nil {
 		return nil, nil, err
 	}
 	id := ledger.NewTaskID(shard, now, serial)
@@ -159,9 +159,9 @@ func (n *Tasks) submitCommand(c *ledger.Submit, s *api.TaskSpec, by string, now 
 	return c, ruled, err
 }
 
-// dependable returns an error naming the first dependency that does not exist. A shard sees only
+// checkDependencies returns an error naming the first dependency that does not exist. A shard sees only
 // its own tasks, so each dependency is read from its own shard.
-func (n *Tasks) dependable(ctx context.Context, after []ledger.TaskID) *api.Error {
+func (n *Tasks) checkDependencies(ctx context.Context, after []ledger.TaskID) *api.Error {
 	for _, id := range after {
 		if _, err := n.readTask(ctx, id); err != nil {
 			e := problem.From(err)

@@ -10,8 +10,8 @@ import (
 // Tasks in a batch usually differ only in input and idempotency key. The first is validated,
 // checked against the rules and encoded. The following ones copy their other fields from it.
 
-// model is an accepted plain task that serves as a template for the following tasks in the batch.
-type model struct {
+// taskTemplate is an accepted plain task that serves as a template for the following tasks in the batch.
+type taskTemplate struct {
 	spec    *api.TaskSpec // nil if there is no template
 	fleet   string
 	stencil *ledger.Stencil
@@ -28,21 +28,21 @@ func plainTask(s *api.TaskSpec) bool {
 		len(s.After)+len(s.Context)+len(s.Rollback)+len(s.Verify)+len(s.Approval)+len(s.Compliance)+len(s.Snapshot)+len(s.Gate) == 0
 }
 
-// modelOf returns a template for specs[0], which was accepted as c. It returns the zero model if
+// newTemplate returns a template for specs[0], which was accepted as c. It returns the zero model if
 // the next task differs, or if any rule applies, because rules can read the input.
-func (n *Tasks) modelOf(specs []api.TaskSpec, c *ledger.Submit) (m model) {
+func (n *Tasks) newTemplate(specs []api.TaskSpec, c *ledger.Submit) (m taskTemplate) {
 	if len(specs) < 2 || n.Cfg.Ruled || !alike(&specs[0], &specs[1]) {
 		return m
 	}
 	if packs, err := n.rules.PacksOf(c.Spec.Fleet); err != nil || len(packs) > 0 {
 		return m
 	}
-	return model{spec: &specs[0], fleet: c.Spec.Fleet, stencil: ledger.NewStencil(c)}
+	return taskTemplate{spec: &specs[0], fleet: c.Spec.Fleet, stencil: ledger.NewStencil(c)}
 }
 
-// copyOf builds the command for a task that matches the template m. It returns nil if the task
+// fromTemplate builds the command for a task that matches the template m. It returns nil if the task
 // differs or is invalid; the caller then runs the full validation.
-func (n *Tasks) copyOf(m *model, s *api.TaskSpec, batch *sealer, now int64, shard uint32, serial uint64) ledger.Command {
+func (n *Tasks) fromTemplate(m *taskTemplate, s *api.TaskSpec, batch *batchEncoder, now int64, shard uint32, serial uint64) ledger.Command {
 	if m.spec == nil || !alike(m.spec, s) || len(s.IdempotencyKey) > spec.MaxKeyBytes || text.Name(s.IdempotencyKey) != nil || n.CheckJSON("input", s.Input) != nil {
 		return nil
 	}

@@ -34,13 +34,13 @@ func TestCopyOf(t *testing.T) {
 	n := alone()
 	specs := []api.TaskSpec{{Action: "a", Target: "b", Guarantee: "best_effort", SessionID: "s", Input: json.RawMessage(`1`)},
 		{Action: "a", Target: "b", Guarantee: "best_effort", SessionID: "s", Input: json.RawMessage(`{"x":2}`), IdempotencyKey: "k"}}
-	batch := sealer{seals: make([]ledger.Sealed, 10)}
+	batch := batchEncoder{seals: make([]ledger.Sealed, 10)}
 	var room ledger.Submit
 	if _, _, err := n.submitCommand(&room, &specs[0], "me", 7, 3, 9); err != nil {
 		t.Fatal(err)
 	}
-	m := n.modelOf(specs, &room)
-	got := n.copyOf(&m, &specs[1], &batch, 7, 3, 9)
+	m := n.newTemplate(specs, &room)
+	got := n.fromTemplate(&m, &specs[1], &batch, 7, 3, 9)
 	if _, _, err := n.submitCommand(&room, &specs[1], "me", 7, 3, 9); err != nil || got == nil {
 		t.Fatal(got, err)
 	}
@@ -54,12 +54,12 @@ func TestCopyOf(t *testing.T) {
 		"another kind": func(s *api.TaskSpec) { s.Action = "c" },
 	} {
 		s := specs[1]
-		if spoil(&s); n.copyOf(&m, &s, &batch, 7, 3, 9) != nil {
+		if spoil(&s); n.fromTemplate(&m, &s, &batch, 7, 3, 9) != nil {
 			t.Errorf("%s was taken", name)
 		}
 	}
 	n.Cfg.Ruled = true
-	if m := n.modelOf(specs, &room); m.spec != nil {
+	if m := n.newTemplate(specs, &room); m.spec != nil {
 		t.Error("a policy that may look at the input is not asked")
 	}
 }
@@ -81,17 +81,17 @@ func BenchmarkSubmitCommands(b *testing.B) {
 func (n *Tasks) benchCommands(b *testing.B, specs []api.TaskSpec) {
 	now, keyless := n.LedgerMillis(), n.anyShard()
 	room := ledger.Submit{}
-	batch := sealer{seals: make([]ledger.Sealed, len(specs))}
-	var like model
+	batch := batchEncoder{seals: make([]ledger.Sealed, len(specs))}
+	var like taskTemplate
 	for i := range specs {
-		if n.copyOf(&like, &specs[i], &batch, now, keyless, uint64(i)) != nil {
+		if n.fromTemplate(&like, &specs[i], &batch, now, keyless, uint64(i)) != nil {
 			continue
 		}
 		c, ruled, err := n.submitCommand(&room, &specs[i], "me", now, keyless, uint64(i))
 		if err != nil || ruled != nil || c != ledger.Command(&room) {
 			b.Fatal(err)
 		}
-		like = n.modelOf(specs[i:], &room)
+		like = n.newTemplate(specs[i:], &room)
 		batch.take(&room, false, specs[i+1:])
 	}
 }

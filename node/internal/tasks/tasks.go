@@ -37,7 +37,7 @@ func (n *Tasks) Task(ctx context.Context, id string, wait time.Duration) (api.Ta
 	timer := time.NewTimer(min(wait, lease.MaxWait))
 	waiting, cancel := context.WithCancel(ctx)
 	defer cancel()
-	elsewhere := n.endsElsewhere(waiting, tid, t.State)
+	elsewhere := n.pollUntilFinished(waiting, tid, t.State)
 	defer timer.Stop()
 	select {
 	case <-ended:
@@ -96,8 +96,8 @@ func (n *Tasks) change(ctx context.Context, id ledger.TaskID, c ledger.Command) 
 	return n.readTask(ctx, id)
 }
 
-// asked parses a task ID and returns it with the caller's validated name.
-func (n *Tasks) asked(ctx context.Context, id string) (tid ledger.TaskID, by string, err error) {
+// taskAndCaller parses a task ID and returns it with the caller's validated name.
+func (n *Tasks) taskAndCaller(ctx context.Context, id string) (tid ledger.TaskID, by string, err error) {
 	by = api.CallerOf(ctx).Name
 	if tid, err = n.TaskID(id); err != nil {
 		return tid, by, err
@@ -110,20 +110,20 @@ func (n *Tasks) asked(ctx context.Context, id string) (tid ledger.TaskID, by str
 
 // Cancel cancels an unfinished task. Its holder is notified to stop.
 func (n *Tasks) Cancel(ctx context.Context, id, reason string) (api.Task, error) {
-	tid, by, err := n.asked(ctx, id)
+	tid, by, err := n.taskAndCaller(ctx, id)
 	if err != nil {
 		return api.Task{}, err
 	}
-	return n.change(ctx, tid, &ledger.Cancel{ID: tid, By: by, Reason: spec.Words(reason)})
+	return n.change(ctx, tid, &ledger.Cancel{ID: tid, By: by, Reason: spec.SanitizeText(reason)})
 }
 
 // Erase deletes the payloads and output of a finished task. Their digests remain.
 func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) {
-	tid, by, err := n.asked(ctx, id)
+	tid, by, err := n.taskAndCaller(ctx, id)
 	if err != nil {
 		return api.Task{}, err
 	}
-	t, err := n.change(ctx, tid, &ledger.Erase{ID: tid, By: by, Reason: spec.Words(reason)})
+	t, err := n.change(ctx, tid, &ledger.Erase{ID: tid, By: by, Reason: spec.SanitizeText(reason)})
 	if err == nil {
 		n.forgetOutput(tid)
 	}
@@ -132,7 +132,7 @@ func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) 
 
 // Retry requeues a task that finished without completing, and resets its attempts.
 func (n *Tasks) Retry(ctx context.Context, id string) (api.Task, error) {
-	tid, by, err := n.asked(ctx, id)
+	tid, by, err := n.taskAndCaller(ctx, id)
 	if err != nil {
 		return api.Task{}, err
 	}
@@ -149,7 +149,7 @@ type listRequest struct {
 	Filter api.TaskFilter `json:"filter"`
 }
 
-type listAnswer struct {
+type listResponse struct {
 	Tasks []api.Task `json:"tasks"`
 	Last  []byte     `json:"last,omitempty"` // last ID scanned, if there may be more
 	size  int        // total payload bytes
@@ -174,7 +174,7 @@ func payload(t *api.Task) int {
 }
 
 // add appends a task to the page and reports whether the page is full.
-func (a *listAnswer) add(t api.Task, id ledger.TaskID, limit int) bool {
+func (a *listResponse) add(t api.Task, id ledger.TaskID, limit int) bool {
 	a.Tasks, a.size = append(a.Tasks, t), a.size+payload(&t)
 	if len(a.Tasks) != limit && a.size < PageBytes {
 		return false
@@ -240,7 +240,7 @@ func (n *Tasks) queryOf(shard uint32, f *api.TaskFilter) ledger.Query {
 		}
 		lq.States = append(lq.States, st)
 	}
-	if d := n.Desk(shard); d != nil && len(f.States) > 0 && !slices.Contains(f.States, ledger.StateReady.String()) {
+	if d := n.LeaseTable(shard); d != nil && len(f.States) > 0 && !slices.Contains(f.States, ledger.StateReady.String()) {
 		lq.Ready = func(id *ledger.TaskID) bool { // skip queued tasks early; few of them are leased
 			_, _, held := d.Overlay(*id)
 			return held
@@ -255,27 +255,27 @@ func Matches(f *api.TaskFilter, t *api.Task) bool {
 }
 
 // tasksHere lists one shard on its leader.
-func (n *Tasks) tasksHere(ctx context.Context, q listRequest) (listAnswer, error) {
+func (n *Tasks) tasksHere(ctx context.Context, q listRequest) (listResponse, error) {
 	m := n.TaskShard(q.Shard)
 	if m == nil {
-		return listAnswer{}, problem.ErrNotLeader
+		return listResponse{}, problem.ErrNotLeader
 	}
 	if err := n.Barrier(ctx, q.Shard); err != nil {
-		return listAnswer{}, err
+		return listResponse{}, err
 	}
 	if q.Filter.RollbackFailed {
 		return n.stuckHere(m, &q)
 	}
 	if list, ok, err := n.held(m, q.Shard, &q.Filter); err != nil {
-		return listAnswer{}, err
+		return listResponse{}, err
 	} else if ok {
 		return n.heldPage(list, &q)
 	}
 	lq := n.queryOf(q.Shard, &q.Filter)
 	copy(lq.After[:], q.After)
 	lq.Limit = max(q.Filter.Limit, stepTasks)
-	out := listAnswer{}
-	if none(m, &lq) {
+	out := listResponse{}
+	if noTasksInStates(m, &lq) {
 		return out, nil
 	}
 	for {
@@ -390,14 +390,14 @@ func (w *waiters) applied(events []ledger.Event) {
 	}
 }
 
-// answers registers the RPC handlers.
-func (n *Tasks) answers() {
+// registerHandlers registers the RPC handlers.
+func (n *Tasks) registerHandlers() {
 	route.Handle(n.Router, route.MethodTask, n.storedHere)
 	route.Handle(n.Router, route.MethodTasks, n.tasksHere)
 	route.Handle(n.Router, route.MethodNewest, n.newestHere)
 	route.Handle(n.Router, route.MethodOutput, n.outputHere)
 	route.Handle(n.Router, route.MethodOutputs, n.outputsHere)
-	route.Handle(n.Router, route.MethodMeans, n.meansHere)
+	route.Handle(n.Router, route.MethodMatchesKey, n.compareLocal)
 	route.Handle(n.Router, route.MethodRetention, n.retentionsHere)
-	route.Handle(n.Router, route.MethodKin, n.kinHere)
+	route.Handle(n.Router, route.MethodRelatedTasks, n.relatedLocal)
 }

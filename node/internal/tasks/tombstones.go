@@ -27,7 +27,7 @@ func (n *Tasks) effectKeyMillis() int64 {
 
 // expireTombstones deletes a shard's tombstones whose retention has expired at now.
 func (n *Tasks) expireTombstones(shard uint32, p *retentionPolicy, now int64) {
-	m, keep := n.TaskShard(shard), p.lived(n.effectKeyMillis())
+	m, keep := n.TaskShard(shard), p.withClockJumps(n.effectKeyMillis())
 	if m == nil || keep == 0 {
 		return
 	}
@@ -80,7 +80,7 @@ func rejectEvicted(ctx context.Context, t api.Task, err error) (api.Task, error)
 // the request names none. Fingerprints are stored, so this encoding must not change.
 func fingerprint(s *ledger.Spec, m *ledger.Terms) (sum [32]byte) {
 	b := fmt.Appendf(nil, "%x", s.Description)
-	for _, value := range [][]byte{s.Input, unperformed(s.Context), s.Rollback, s.Verify, s.Approval, s.Compliance, m.Snapshot} {
+	for _, value := range [][]byte{s.Input, contextWithoutCommand(s.Context), s.Rollback, s.Verify, s.Approval, s.Compliance, m.Snapshot} {
 		b = fmt.Appendf(b, " %x", text.Digest(value))
 	}
 	payloads := sha256.Sum256(b)
@@ -107,7 +107,7 @@ func differingFromTombstone(t *ledger.Tombstone, c ledger.Command) string {
 		return "the payload"
 	}
 	if was, is, none := [16]byte(t.Fingerprint[16:]), [16]byte(sum[16:]), ([16]byte{}); was != is && was != none && is != none {
-		return theCommand
+		return commandField
 	}
 	return ""
 }

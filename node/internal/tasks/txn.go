@@ -41,10 +41,10 @@ func (n *Tasks) judge(ctx context.Context, id string, j api.Judgement, reject bo
 	if err != nil {
 		return api.Task{}, err
 	}
-	if e := checkWords(j.By, j.Reason); e != nil {
+	if e := checkActorAndReason(j.By, j.Reason); e != nil {
 		return api.Task{}, e
 	}
-	c := &ledger.Decide{ID: tid, By: j.By, Reject: reject, Reason: spec.Words(j.Reason)}
+	c := &ledger.Decide{ID: tid, By: j.By, Reject: reject, Reason: spec.SanitizeText(j.Reason)}
 	if j.Digest != "" {
 		b, err := hex.DecodeString(strings.TrimPrefix(j.Digest, "sha256:"))
 		if err != nil || len(b) != len(c.Digest) {
@@ -78,7 +78,7 @@ const (
 	MaxEvidenceBytes = 16 << 10
 )
 
-func checkWords(by, reason string) *api.Error {
+func checkActorAndReason(by, reason string) *api.Error {
 	switch {
 	case by == "" || len(by) > spec.MaxNameBytes:
 		return problem.ByMissing(spec.MaxNameBytes)
@@ -94,7 +94,7 @@ func (n *Tasks) Resolve(ctx context.Context, id string, r api.Resolution) (api.T
 	if err != nil {
 		return api.Task{}, err
 	}
-	if e := checkWords(r.By, ""); e != nil {
+	if e := checkActorAndReason(r.By, ""); e != nil {
 		return api.Task{}, e
 	}
 	as, err := ledger.ParseResolution(strings.ReplaceAll(r.As, "_", "-"))
@@ -109,7 +109,7 @@ func (n *Tasks) Resolve(ctx context.Context, id string, r api.Resolution) (api.T
 	if e := n.CheckJSON("result", r.Result); e != nil {
 		return api.Task{}, e
 	}
-	c := ledger.Resolve{ID: tid, By: r.By, As: as, Evidence: spec.Words(r.Evidence), Result: r.Result}
+	c := ledger.Resolve{ID: tid, By: r.By, As: as, Evidence: spec.SanitizeText(r.Evidence), Result: r.Result}
 	t, err := n.readTask(ctx, tid)
 	switch {
 	case err != nil:
@@ -129,15 +129,15 @@ func (n *Tasks) Rollback(ctx context.Context, id, reason string) (api.Task, erro
 	if err != nil {
 		return api.Task{}, err
 	}
-	if e := checkWords(by, reason); e != nil {
+	if e := checkActorAndReason(by, reason); e != nil {
 		return api.Task{}, e
 	}
-	return n.govern(ctx, tid, &ledger.Rollback{ID: tid, By: by, Reason: spec.Words(reason)})
+	return n.govern(ctx, tid, &ledger.Rollback{ID: tid, By: by, Reason: spec.SanitizeText(reason)})
 }
 
 // Save stores a checkpoint or snapshot of a leased task.
 func (n *Tasks) Save(ctx context.Context, id string, s api.SaveRequest, snapshot bool) (api.Task, error) {
-	tid, err := n.Claimed(id, s.AgentID, s.Epoch)
+	tid, err := n.ValidateClaim(id, s.AgentID, s.Epoch)
 	if err != nil {
 		return api.Task{}, err
 	}
@@ -165,7 +165,7 @@ func (n *Tasks) RollbackSession(ctx context.Context, session string, r api.Sessi
 	if r.FleetID == "" {
 		r.FleetID = "default"
 	}
-	if e := checkWords(r.By, r.Reason); e != nil {
+	if e := checkActorAndReason(r.By, r.Reason); e != nil {
 		return api.Task{}, e
 	}
 	if e := spec.CheckNames("session_id or fleet_id", session, r.FleetID); e != nil {
@@ -182,7 +182,7 @@ func (n *Tasks) RollbackSession(ctx context.Context, session string, r api.Sessi
 	}
 	shard := n.KeyShard(r.FleetID, "session\x00"+session)
 	steps, part := newestSteps(steps)
-	c := &ledger.Saga{ID: ledger.NewTaskID(shard, n.LedgerMillis(), n.Random()), Fleet: r.FleetID, Session: session, Steps: steps, By: r.By, Reason: part + spec.Words(r.Reason)}
+	c := &ledger.Saga{ID: ledger.NewTaskID(shard, n.LedgerMillis(), n.Random()), Fleet: r.FleetID, Session: session, Steps: steps, By: r.By, Reason: part + spec.SanitizeText(r.Reason)}
 	return n.govern(ctx, c.ID, c)
 }
 

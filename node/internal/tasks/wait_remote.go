@@ -10,9 +10,9 @@ import (
 // remoteInterval is the poll interval when waiting for a task whose shard has no local replica.
 const remoteInterval = 200 * time.Millisecond
 
-// movedElsewhere polls the shard's leader until the task leaves the state from, and reports whether
+// pollStateChange polls the shard's leader until the task leaves the state from, and reports whether
 // it did.
-func (n *Tasks) movedElsewhere(ctx context.Context, id ledger.TaskID, from string) bool {
+func (n *Tasks) pollStateChange(ctx context.Context, id ledger.TaskID, from string) bool {
 	t := time.NewTicker(remoteInterval)
 	defer t.Stop()
 	for {
@@ -29,15 +29,15 @@ func (n *Tasks) movedElsewhere(ctx context.Context, id ledger.TaskID, from strin
 	}
 }
 
-// endsElsewhere returns a channel that is closed when the task finishes. It returns nil if the
+// pollUntilFinished returns a channel that is closed when the task finishes. It returns nil if the
 // shard has a local replica, which wakes waiters itself.
-func (n *Tasks) endsElsewhere(ctx context.Context, id ledger.TaskID, from string) <-chan struct{} {
+func (n *Tasks) pollUntilFinished(ctx context.Context, id ledger.TaskID, from string) <-chan struct{} {
 	if n.TaskShard(id.Shard()) != nil {
 		return nil
 	}
 	ended := make(chan struct{})
 	n.Background(func() {
-		for n.movedElsewhere(ctx, id, from) {
+		for n.pollStateChange(ctx, id, from) {
 			x, err := n.readTask(ctx, id)
 			if err == nil && isTerminal(x.State) {
 				close(ended)

@@ -27,7 +27,7 @@ const (
 	maxBatch   = 512
 	batchAfter = 5 * time.Second
 	sendWithin = 10 * time.Second
-	restAfter  = time.Second // delay before resubscribing to audit records after a failure
+	retryDelay = time.Second // delay before resubscribing to audit records after a failure
 )
 
 // Config configures span export.
@@ -87,7 +87,7 @@ func (n *Telemetry) follow() {
 		}
 		select {
 		case <-n.Ctx.Done():
-		case <-time.After(restAfter):
+		case <-time.After(retryDelay):
 		}
 	}
 }

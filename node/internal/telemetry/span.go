@@ -73,8 +73,8 @@ func idOf(task ledger.TaskID, epoch uint64) string {
 
 func nanos(t time.Time) string { return strconv.FormatInt(t.UnixNano(), 10) }
 
-// ends maps terminal task states to OTLP status codes.
-var ends = map[string]int{"completed": 1, "rolled_back": 1, "cancelled": 0, "failed": 2, "timed_out": 2}
+// terminalStatus maps terminal task states to OTLP status codes.
+var terminalStatus = map[string]int{"completed": 1, "rolled_back": 1, "cancelled": 0, "failed": 2, "timed_out": 2}
 
 // spansOf returns the spans that record r finishes. trace is the task's traceparent and created its
 // submission time; either may be zero.
@@ -101,7 +101,7 @@ func spansOf(r *api.Record, task ledger.TaskID, trace string, created time.Time)
 		}
 		list = append(list, s)
 	}
-	if code, over := ends[r.To]; over && r.From != r.To && !created.IsZero() {
+	if code, over := terminalStatus[r.To]; over && r.From != r.To && !created.IsZero() {
 		list = append(list, span{Trace: id, ID: whole, Parent: parent, Name: "task " + r.Action, Kind: internal, Start: nanos(created), End: nanos(r.Time),
 			Attributes: append(attributes("quorate.state", r.To), about...), Status: status{Code: code}})
 	}

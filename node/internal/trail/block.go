@@ -101,10 +101,10 @@ func (k *block) mayHave(t Term) bool {
 	return *w&m == m
 }
 
-// building is a block that is still being filled. Records mostly differ in their task and share all
+// blockBuilder is a block that is still being filled. Records mostly differ in their task and share all
 // other fields with a recent record. Each distinct combination of those other fields is a "kind",
 // and its terms are stored once.
-type building struct {
+type blockBuilder struct {
 	block
 	n       int
 	offsets []byte            // u32 journal offsets relative to the first record; records are at most 16 KiB
@@ -118,7 +118,7 @@ type building struct {
 }
 
 // begin resets u to an empty block.
-func (u *building) begin(first uint64, offset int64) {
+func (u *blockBuilder) begin(first uint64, offset int64) {
 	u.block = block{first: first, offset: offset, end: offset, oldest: 1<<63 - 1, newest: -1 << 63, filter: make([]uint64, filterWords)}
 	u.n, u.run = 0, 0
 	u.offsets, u.tasks, u.names, u.runs = u.offsets[:0], u.tasks[:0], u.names[:0], u.runs[:0]
@@ -129,7 +129,7 @@ func (u *building) begin(first uint64, offset int64) {
 }
 
 // add appends the next record.
-func (u *building) add(next int64, record []byte) error {
+func (u *blockBuilder) add(next int64, record []byte) error {
 	t := &u.terms
 	if err := t.Read(record); err != nil {
 		return err
@@ -158,14 +158,14 @@ func (u *building) add(next int64, record []byte) error {
 	return nil
 }
 
-func (u *building) endRun() {
+func (u *blockBuilder) endRun() {
 	if u.run > 0 {
 		u.runs = binary.AppendUvarint(binary.AppendUvarint(u.runs, uint64(u.kind)), uint64(u.run))
 	}
 }
 
 // addKind encodes the terms of a new kind: a count, then each term.
-func (u *building) addKind(names []byte) {
+func (u *blockBuilder) addKind(names []byte) {
 	at := len(u.names)
 	u.names = append(u.names, 0)
 	add := func(f ledger.Field, v []byte) {
@@ -188,7 +188,7 @@ func (u *building) addKind(names []byte) {
 }
 
 // file returns the encoded block and the offset of the body within it.
-func (u *building) file() (b []byte, body int) {
+func (u *blockBuilder) file() (b []byte, body int) {
 	u.endRun()
 	u.run = 0
 	head := u.appendHead(make([]byte, blockPrefix, blockPrefix+blockHeadBytes+8*filterWords+4+len(u.offsets)+len(u.tasks)+len(u.names)+len(u.runs)))
@@ -225,7 +225,7 @@ func (k *block) find(b []byte, from uint64, terms []Term, fn func(seq uint64, of
 		b = b[w+v:]
 		end := i + int(run)
 		for ; has[kind] && i < end; i++ {
-			if seq := k.first + uint64(i); seq >= from && isAbout(tasks[2*i:], terms) && !fn(seq, k.offset+int64(binary.LittleEndian.Uint32(offsets[4*i:]))) {
+			if seq := k.first + uint64(i); seq >= from && matchesTask(tasks[2*i:], terms) && !fn(seq, k.offset+int64(binary.LittleEndian.Uint32(offsets[4*i:]))) {
 				return true
 			}
 		}
@@ -248,8 +248,8 @@ func hasNames(names []byte, terms []Term) bool {
 	return true
 }
 
-// isAbout reports whether a record's 16-bit task hash matches the task terms.
-func isAbout(task []byte, terms []Term) bool {
+// matchesTask reports whether a record's 16-bit task hash matches the task terms.
+func matchesTask(task []byte, terms []Term) bool {
 	for _, t := range terms {
 		if t&termOfTask != 0 && binary.LittleEndian.Uint16(task) != uint16(t) {
 			return false

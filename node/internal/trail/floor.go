@@ -83,9 +83,9 @@ func peakIndexes(size uint64) (list []int64) {
 	return list
 }
 
-// found handles a change of the journal's floor. If the tree reaches the new floor, found checks
+// syncFloor handles a change of the journal's floor. If the tree reaches the new floor, found checks
 // that they agree. Otherwise it restarts the tree from the floor.
-func (l *Log) found() error {
+func (l *Log) syncFloor() error {
 	start, note := l.journal.Floor()
 	if start <= l.floor {
 		return nil

@@ -37,8 +37,8 @@ type Index struct {
 	shard   uint32
 	journal Journal
 	path    string
-	build   sync.Mutex // held by Index.Advance and Log.Advance
-	next    building   // guarded by build; next.first is 0 until the block is started
+	build   sync.Mutex   // held by Index.Advance and Log.Advance
+	next    blockBuilder // guarded by build; next.first is 0 until the block is started
 	mu      struct {
 		sync.RWMutex
 		file   files.File
@@ -62,7 +62,7 @@ func OpenIndex(fs files.FS, dir string, shard uint32, j Journal) (*Index, error)
 		return nil, fmt.Errorf("trail: index: %w", err)
 	}
 	x.mu.file, x.mu.first = f, 1
-	if err := errors.Join(x.load(), x.found()); err != nil {
+	if err := errors.Join(x.load(), x.syncFloor()); err != nil {
 		f.Close()
 		return nil, fmt.Errorf("trail: %s: %w", x.path, err)
 	}
@@ -121,7 +121,7 @@ func (x *Index) body(k *block) ([]byte, error) {
 func (x *Index) Advance(size uint64) (more bool, err error) {
 	x.build.Lock()
 	defer x.build.Unlock()
-	if err := x.found(); err != nil {
+	if err := x.syncFloor(); err != nil {
 		return false, fmt.Errorf("trail: index of shard %d: %w", x.shard, err)
 	}
 	u := x.unfinished()
@@ -142,7 +142,7 @@ func (x *Index) Advance(size uint64) (more bool, err error) {
 }
 
 // unfinished returns the block that receives the next record.
-func (x *Index) unfinished() *building {
+func (x *Index) unfinished() *blockBuilder {
 	if x.next.first == 0 {
 		x.next.begin(x.Next())
 	}

@@ -115,7 +115,7 @@ func TestIndexFindsQualifiedActionsByPlainName(t *testing.T) {
 }
 
 // Indexing that is interrupted within a block resumes there, not at the block's start.
-func TestIndexGoesOn(t *testing.T) {
+func TestIndexResumes(t *testing.T) {
 	x := buildIndex(t, t.TempDir(), &madeJournal{n: 2 * BlockRecords})
 	for _, from := range []uint64{1, 1000, BlockRecords + 1, BlockRecords + 1000} {
 		next, _, err := x.Find(from, nil, 0, 1<<62, func() bool { return false }, func(uint64, int64) bool { return true })

@@ -5,9 +5,9 @@ import (
 	"fmt"
 )
 
-// found drops the blocks that lie entirely before the journal's floor. If the whole index does, it
+// syncFloor drops the blocks that lie entirely before the journal's floor. If the whole index does, it
 // restarts at the floor.
-func (x *Index) found() error {
+func (x *Index) syncFloor() error {
 	start, note := x.journal.Floor()
 	if start <= x.floor {
 		return nil
@@ -31,7 +31,7 @@ func (x *Index) found() error {
 	x.mu.RUnlock()
 	switch {
 	case !left && end <= start:
-		err = x.anew(f.Records+1, start)
+		err = x.reset(f.Records+1, start)
 	case left && 2*from >= size: // copy only when it frees at least half the file
 		err = x.dropBlocks(n, from)
 	}
@@ -48,13 +48,13 @@ func (x *Index) Renew() error {
 	start, note := x.journal.Floor()
 	f, _, _, err := ReadFloor(x.shard, note)
 	if err == nil {
-		err = x.anew(f.Records+1, start)
+		err = x.reset(f.Records+1, start)
 	}
 	return err
 }
 
-// anew empties the index and restarts it at the given record and journal offset.
-func (x *Index) anew(first uint64, offset int64) error {
+// reset empties the index and restarts it at the given record and journal offset.
+func (x *Index) reset(first uint64, offset int64) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.mu.size > 0 {

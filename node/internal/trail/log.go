@@ -68,9 +68,9 @@ type Log struct {
 		file   files.File
 		stored int64 // number of hashes in the file
 	}
-	saved mark
-	floor int64  // last journal floor seen
-	anew  string // reason for rebuilding the hashes at open, if any
+	saved         mark
+	floor         int64  // last journal floor seen
+	rebuildReason string // reason for rebuilding the hashes at open, if any
 }
 
 // OpenLog opens a shard's tree in dir. If the tree is missing or damaged, calls to Advance rebuild
@@ -99,7 +99,7 @@ func (l *Log) recover() error {
 		return err
 	}
 	if err := json.Unmarshal(b, &l.saved); err != nil {
-		l.saved, l.anew = mark{}, fmt.Sprintf("cannot parse %s.tree: %v", l.path, err)
+		l.saved, l.rebuildReason = mark{}, fmt.Sprintf("cannot parse %s.tree: %v", l.path, err)
 		return nil
 	}
 	l.mu.stored = tlog.StoredHashCount(int64(l.saved.Size))
@@ -112,12 +112,12 @@ func (l *Log) recover() error {
 		return nil
 	}
 	l.mu.stored = 0 // keep the mark: Advance must reproduce its root
-	l.anew = fmt.Sprintf("%s.hashes does not match the saved root of %d records", l.path, l.saved.Size)
+	l.rebuildReason = fmt.Sprintf("%s.hashes does not match the saved root of %d records", l.path, l.saved.Size)
 	return nil
 }
 
-// Anew returns the reason why OpenLog discarded the stored hashes, or "" if it did not.
-func (l *Log) Anew() string { return l.anew }
+// RebuildReason returns the reason why OpenLog discarded the stored hashes, or "" if it did not.
+func (l *Log) RebuildReason() string { return l.rebuildReason }
 
 // Renew makes Advance recompute all hashes from the journal and check them against the saved mark.
 // Hashes of trimmed records are kept.
@@ -140,7 +140,7 @@ func (l *Log) Feed(x *Index) {
 func (l *Log) Advance() (more bool, err error) {
 	l.advance.Lock()
 	defer l.advance.Unlock()
-	if err := l.found(); err != nil {
+	if err := l.syncFloor(); err != nil {
 		return false, fmt.Errorf("trail: shard %d: %w", l.shard, err)
 	}
 	l.mu.RLock()
@@ -168,7 +168,7 @@ func (l *Log) Advance() (more bool, err error) {
 			_ = l.index.take(seq, next, b) // Index.Advance hits the same error and reports it
 		}
 		from = next
-		bad = l.meets(&tree)
+		bad = l.checkMark(&tree)
 		n++
 		return bad == nil && n < passRecords
 	})
@@ -187,8 +187,8 @@ func (l *Log) Advance() (more bool, err error) {
 	return n == passRecords, nil
 }
 
-// meets returns ErrAltered if t has the size of the saved mark but a different root.
-func (l *Log) meets(t *proof.Tree) error {
+// checkMark returns ErrAltered if t has the size of the saved mark but a different root.
+func (l *Log) checkMark(t *proof.Tree) error {
 	if t.Size != l.saved.Size {
 		return nil
 	}

@@ -187,8 +187,8 @@ func TestLogAltered(t *testing.T) {
 		t.Fatal(err)
 	}
 	anew := open(t, dir, j)
-	if !strings.Contains(anew.Anew(), "0003.tree") {
-		t.Errorf("a damaged mark: %q", anew.Anew())
+	if !strings.Contains(anew.RebuildReason(), "0003.tree") {
+		t.Errorf("a damaged mark: %q", anew.RebuildReason())
 	}
 	j.records[3], j.records[4] = j.records[4], j.records[3]
 	check(t, anew, j)
@@ -200,8 +200,8 @@ func TestLogAltered(t *testing.T) {
 	}
 	anew.Renew()
 	check(t, anew, j)
-	if again := open(t, dir, j); again.Anew() != "" {
-		t.Errorf("mended: %q", again.Anew())
+	if again := open(t, dir, j); again.RebuildReason() != "" {
+		t.Errorf("mended: %q", again.RebuildReason())
 	}
 }
 
@@ -268,7 +268,7 @@ func TestSigner(t *testing.T) {
 }
 
 // refusesForks checks that s2, having signed 30 records of one log, signs no diverging log.
-func refusesForks(t *testing.T, s2 *Signer, cluster [16]byte, own Agrees) {
+func refusesForks(t *testing.T, s2 *Signer, cluster [16]byte, own ConsistencyCheck) {
 	t.Helper()
 	other := &memJournal{}
 	other.grow(40)

@@ -27,7 +27,7 @@ func (s *server) declare(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		for i := range list {
-			nameEach(key, i, &list[i].TaskSpec)
+			applyBatchKey(key, i, &list[i].TaskSpec)
 		}
 		v, err := s.b.Declare(r.Context(), list, actor(r))
 		return answer(s, w, ops.ActionsAnswer{Actions: v}, err)
@@ -39,7 +39,7 @@ func (s *server) declare(w http.ResponseWriter, r *http.Request) error {
 	if err := decode(b, &in[0]); err != nil {
 		return err
 	}
-	if err := name(r, &in[0].TaskSpec); err != nil {
+	if err := applyHeaderKey(r, &in[0].TaskSpec); err != nil {
 		return err
 	}
 	out, err := s.b.Declare(r.Context(), in, actor(r))

@@ -8,15 +8,15 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 )
 
-// answered describes one successful response of an operation.
-type answered struct {
+// successResponse describes one successful response of an operation.
+type successResponse struct {
 	status int
 	when   string
 	bodies []any // zero values of the possible body types
 }
 
-// ways lists the responses of operations that have more than one.
-var ways = map[string][]answered{
+// successResponses lists the responses of operations that have more than one.
+var successResponses = map[string][]successResponse{
 	"reserve": {{200, "For a single request, the held or queued reservation. For an array, one result per request.", []any{ops.ReservationsAnswer{}, api.Reservation{}}}},
 	"submit": {
 		{200, "For a single task, the existing task with that key (Idempotent-Replayed). For a batch, one verdict per task.", []any{ops.SubmitAnswer{}, api.SubmitVerdict{}}},
@@ -39,7 +39,7 @@ var media = map[string]string{
 // responsesOf returns the OpenAPI responses of an operation.
 func responsesOf(o operation, problem any, schemas map[string]any) map[string]any {
 	all := map[string]any{"4XX": problem, "default": problem}
-	of := ways[o.Name]
+	of := successResponses[o.Name]
 	m, stream := media[o.Name]
 	switch {
 	case of != nil:
@@ -54,7 +54,7 @@ func responsesOf(o operation, problem any, schemas map[string]any) map[string]an
 	case o.Out == nil:
 		all["204"] = map[string]any{"description": "Success"}
 	default:
-		of = []answered{{200, "Success", []any{reflect.Zero(o.Out).Interface()}}}
+		of = []successResponse{{200, "Success", []any{reflect.Zero(o.Out).Interface()}}}
 	}
 	for _, a := range of {
 		var bodies []any

@@ -19,11 +19,11 @@ func TestArrivingBodies(t *testing.T) {
 		return head + strings.Repeat("x", size-len(head)-len(tail)) + tail
 	}
 	for range 3 {
-		if w := do(h, "POST", "/v1/tasks", body(100_000+gate.FreeArriving)); w.Code != 201 || b.Used() != 0 {
+		if w := do(h, "POST", "/v1/tasks", body(100_000+gate.UncountedBytes)); w.Code != 201 || b.Used() != 0 {
 			t.Errorf("at the limit: status %d, %d bytes still counted: %.200s", w.Code, b.Used(), w.Body)
 		}
 	}
-	w := do(h, "POST", "/v1/tasks", body(100_001+gate.FreeArriving))
+	w := do(h, "POST", "/v1/tasks", body(100_001+gate.UncountedBytes))
 	if w.Code != 503 || problemOf(t, w).Code != "too_many_bytes" || b.Used() != 0 {
 		t.Errorf("one over: status %d, %d bytes still counted: %.200s", w.Code, b.Used(), w.Body)
 	}

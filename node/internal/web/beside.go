@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// beside registers the operations of Config.Beside, and the OpenAPI, health and llms.txt endpoints
+// registerCompatAPI registers the operations of Config.Beside, and the OpenAPI, health and llms.txt endpoints
 // that platform certification expects under the same prefix.
-func (s *server) beside(mux *http.ServeMux) {
+func (s *server) registerCompatAPI(mux *http.ServeMux) {
 	var list []operation
 	for _, o := range s.cfg.Beside(s.b) {
-		list = append(list, operation{o, plainly(o)})
+		list = append(list, operation{o, jsonHandler(o)})
 		mux.Handle(o.Method+" "+o.Path, s.handler(list[len(list)-1]))
 	}
 	doc, at := openAPI(list), "GET "+s.cfg.BesidePrefix

@@ -56,9 +56,9 @@ type reply struct {
 	whole   bool // the next write is the complete response
 }
 
-// last marks the next write as the complete response, so that its deadline stays in effect until it
+// markFinalWrite marks the next write as the complete response, so that its deadline stays in effect until it
 // is sent.
-func last(w http.ResponseWriter) {
+func markFinalWrite(w http.ResponseWriter) {
 	if r, ok := w.(*reply); ok {
 		r.whole = true
 	}
@@ -76,29 +76,29 @@ func (w *reply) Write(b []byte) (int, error) {
 		w.status = http.StatusOK
 	}
 	w.wrote = w.wrote || len(b) > 0
-	w.hurry()
-	defer w.rest()
+	w.setDeadline()
+	defer w.clearDeadline()
 	return w.ResponseWriter.Write(b)
 }
 
 // FlushError supports http.ResponseController.
 func (w *reply) FlushError() error {
 	w.status = cmp.Or(w.status, http.StatusOK)
-	w.hurry()
-	defer w.rest()
+	w.setDeadline()
+	defer w.clearDeadline()
 	return w.rc.Flush()
 }
 
 // Unwrap supports http.ResponseController.
 func (w *reply) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// hurry sets the write deadline.
-func (w *reply) hurry() {
+// setDeadline sets the write deadline.
+func (w *reply) setDeadline() {
 	_ = w.rc.SetWriteDeadline(time.Now().Add(w.timeout)) // httptest.ResponseRecorder has no deadlines
 }
 
-// rest clears the write deadline of an HTTP/2 stream until the next write.
-func (w *reply) rest() {
+// clearDeadline clears the write deadline of an HTTP/2 stream until the next write.
+func (w *reply) clearDeadline() {
 	if w.http2 && !w.whole {
 		_ = w.rc.SetWriteDeadline(time.Time{})
 	}
@@ -107,6 +107,6 @@ func (w *reply) rest() {
 // end sets a deadline for the data that the server sends after the handler returns.
 func (w *reply) end() {
 	if w.http2 && !w.whole {
-		w.hurry()
+		w.setDeadline()
 	}
 }

@@ -39,7 +39,7 @@ func newGateway(b Backend, s *server) *httputil.ReverseProxy {
 			case errors.As(err, &tooLarge):
 				s.fail(w, bodyError(err))
 			case errors.Is(err, client.ErrNoNode):
-				s.fail(w, problem.NoMemberAnswers(err))
+				s.fail(w, problem.MembersUnreachable(err))
 			default:
 				s.fail(w, problem.MemberLost(err))
 			}

@@ -13,7 +13,7 @@ import (
 
 // A half-closed client looks disconnected. Its cancelled request must be aborted rather than get a
 // 200, both directly and through a gateway.
-func TestGivenUpIsNoSuccess(t *testing.T) {
+func TestCancelledRequestIsAborted(t *testing.T) {
 	node := httptest.NewServer(New(&fake{}, Config{}))
 	defer node.Close()
 	before := httptest.NewServer(New(&fake{members: []string{node.URL}}, Config{}))

@@ -92,12 +92,12 @@ func machineNames() []string {
 		return []string{strings.ToLower(own)} // not every system has a hosts file
 	}
 	defer f.Close()
-	return namesBeside(own, f)
+	return hostAliases(own, f)
 }
 
-// namesBeside returns own and the names that share a hosts file line with own or localhost. Other
+// hostAliases returns own and the names that share a hosts file line with own or localhost. Other
 // lines may describe other machines.
-func namesBeside(own string, hosts io.Reader) []string {
+func hostAliases(own string, hosts io.Reader) []string {
 	own = strings.ToLower(own)
 	names := []string{own}
 	for lines := bufio.NewScanner(hosts); lines.Scan(); {

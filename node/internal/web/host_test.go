@@ -62,7 +62,7 @@ func TestHosts(t *testing.T) {
 
 func TestNamesOfThisMachine(t *testing.T) {
 	hosts := "127.0.0.1 localhost localhost.localdomain # localhost evil.example\n127.0.1.1\tbox.example.org Box\n127.0.0.1 shop.example\n0.0.0.0 ads.example more.example\n\n127.0.0.1\n"
-	got := namesBeside("BOX", strings.NewReader(hosts))
+	got := hostAliases("BOX", strings.NewReader(hosts))
 	slices.Sort(got)
 	if want := []string{"box", "box", "box.example.org", "localhost", "localhost.localdomain"}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)

@@ -44,9 +44,9 @@ func headerKey(r *http.Request) (string, error) {
 	return key, nil
 }
 
-// name sets a single task's idempotency key from the header. It rejects a body with a different
+// applyHeaderKey sets a single task's idempotency key from the header. It rejects a body with a different
 // key.
-func name(r *http.Request, s *api.TaskSpec) error {
+func applyHeaderKey(r *http.Request, s *api.TaskSpec) error {
 	key, err := headerKey(r)
 	switch {
 	case err != nil || key == "" || key == s.IdempotencyKey:
@@ -58,9 +58,9 @@ func name(r *http.Request, s *api.TaskSpec) error {
 	return nil
 }
 
-// nameEach sets the key of the i-th task in a batch (from 0) to key/i, unless the task has its own.
+// applyBatchKey sets the key of the i-th task in a batch (from 0) to key/i, unless the task has its own.
 // This makes resending the batch idempotent.
-func nameEach(key string, i int, s *api.TaskSpec) {
+func applyBatchKey(key string, i int, s *api.TaskSpec) {
 	if key != "" && s.IdempotencyKey == "" {
 		s.IdempotencyKey = fmt.Sprintf("%s/%d", key, i)
 	}

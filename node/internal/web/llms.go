@@ -50,7 +50,7 @@ var readLLMs = &ops.Operation{Name: "read_llms", Scope: ops.Look, Bound: true}
 func (s *server) llmsPage(more string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		page := llms
-		if ctx, leave, err := s.enter(r, readLLMs); err == nil {
+		if ctx, leave, err := s.authorize(r, readLLMs); err == nil {
 			defer leave()
 			if o, err := s.b.Overview(ctx); err == nil {
 				page += aboutFleets(&o)

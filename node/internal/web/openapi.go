@@ -27,7 +27,7 @@ func openAPI(list []operation) []byte {
 		if o.In != nil {
 			body := schemaOf(o.In, schemas)
 			content := map[string]any{"application/json": map[string]any{"schema": body}}
-			if ways[o.Name] != nil { // accepts an object or an array
+			if successResponses[o.Name] != nil { // accepts an object or an array
 				content["application/json"] = map[string]any{"schema": map[string]any{"oneOf": []any{body, map[string]any{"type": "array", "maxItems": api.MaxBatch, "items": body}}}}
 			}
 			if o.Size == ops.Lines { // also accepts NDJSON

@@ -18,25 +18,25 @@ type operation struct {
 	handle func(*server, http.ResponseWriter, *http.Request) error
 }
 
-// rendered holds the handlers of operations whose response is not a single JSON value.
-var rendered = map[string]func(*server, http.ResponseWriter, *http.Request) error{
+// customHandlers holds the handlers of operations whose response is not a single JSON value.
+var customHandlers = map[string]func(*server, http.ResponseWriter, *http.Request) error{
 	"submit": (*server).submit, "declare_action": (*server).declare, "session": (*server).session, "events": (*server).events, "backup": (*server).backup,
 	"export_records": (*server).export, "audit_checkpoint": (*server).checkpoint, "audit_keys": (*server).auditKeys,
 }
 
 func (s *server) operations() (list []operation) {
 	for _, o := range ops.Table(s.b) {
-		handle := rendered[o.Name]
+		handle := customHandlers[o.Name]
 		if o.Run != nil {
-			handle = plainly(o)
+			handle = jsonHandler(o)
 		}
 		list = append(list, operation{o, handle})
 	}
 	return list
 }
 
-// plainly returns a handler that runs o and writes its result as JSON.
-func plainly(o ops.Operation) func(*server, http.ResponseWriter, *http.Request) error {
+// jsonHandler returns a handler that runs o and writes its result as JSON.
+func jsonHandler(o ops.Operation) func(*server, http.ResponseWriter, *http.Request) error {
 	return func(s *server, w http.ResponseWriter, r *http.Request) error {
 		v, err := o.Run(api.WithCaller(r.Context(), callerOf(r)), s.request(r))
 		switch {
@@ -46,7 +46,7 @@ func plainly(o ops.Operation) func(*server, http.ResponseWriter, *http.Request) 
 			w.WriteHeader(http.StatusNoContent)
 		default:
 			status := http.StatusOK
-			if a, ok := v.(ops.Answer); ok {
+			if a, ok := v.(ops.StatusResponse); ok {
 				status, v = a.Status, a.Body
 			}
 			s.write(w, status, v)

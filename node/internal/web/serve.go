@@ -33,28 +33,28 @@ const (
 // bodySlack.
 func (s *server) oneLimit() int64 { return int64(2*s.cfg.MaxPayloadBytes + bodySlack) }
 
-// enter authenticates the request and authorizes it for o.
-func (s *server) enter(r *http.Request, o *ops.Operation) (ctx context.Context, leave func(), err error) {
+// authorize authenticates the request and authorizes it for o.
+func (s *server) authorize(r *http.Request, o *ops.Operation) (ctx context.Context, leave func(), err error) {
 	if s.cfg.Door == nil {
 		return r.Context(), func() {}, nil
 	}
 	return s.cfg.Door.Enter(r, o)
 }
 
-// asked wraps next so that it serves only callers authorized for o.
-func (s *server) asked(o *ops.Operation, next http.Handler) http.Handler {
+// requireAuth wraps next so that it serves only callers authorized for o.
+func (s *server) requireAuth(o *ops.Operation, next http.Handler) http.Handler {
 	if s.cfg.Door == nil {
 		return next
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx, leave, err := s.enter(r, o)
+		ctx, leave, err := s.authorize(r, o)
 		if err != nil {
 			s.fail(w, err)
 			return
 		}
 		defer leave()
 		next.ServeHTTP(w, r.WithContext(ctx))
-		s.unanswered(ctx, w)
+		s.failIfInterrupted(ctx, w)
 	})
 }
 
@@ -63,7 +63,7 @@ func (s *server) handler(o operation) http.Handler {
 	if o.Size != ops.One {
 		limit = int64(s.cfg.MaxBatchBytes)
 	}
-	h := s.asked(&o.Operation, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	h := s.requireAuth(&o.Operation, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := o.parameters(r); err != nil {
 			s.fail(w, err)
 			return
@@ -86,7 +86,7 @@ func (s *server) handler(o operation) http.Handler {
 		if !stream { // streams are limited per line, not in total
 			r.Body = http.MaxBytesReader(w, b, limit)
 		}
-		if err := o.within(s, w, r); err != nil {
+		if err := o.handleWithTimeout(s, w, r); err != nil {
 			s.failRequest(r.Context(), w, err)
 		}
 	}))
@@ -96,9 +96,9 @@ func (s *server) handler(o operation) http.Handler {
 	return h
 }
 
-// within handles a request, with the timeout in seconds from a "Prefer: wait=2" header (RFC 7240)
+// handleWithTimeout handles a request, with the timeout in seconds from a "Prefer: wait=2" header (RFC 7240)
 // if there is one. Streams ignore the header.
-func (o *operation) within(s *server, w http.ResponseWriter, r *http.Request) error {
+func (o *operation) handleWithTimeout(s *server, w http.ResponseWriter, r *http.Request) error {
 	wait, ok := strings.CutPrefix(r.Header.Get("Prefer"), "wait=")
 	n, err := strconv.ParseUint(wait, 10, 16)
 	if !ok || err != nil || o.Size == ops.Lines && isLines(r) || media[o.Name] != "" {
@@ -107,7 +107,7 @@ func (o *operation) within(s *server, w http.ResponseWriter, r *http.Request) er
 	ctx, cancel := context.WithTimeout(r.Context(), time.Duration(n)*time.Second)
 	defer cancel()
 	if err = o.handle(s, w, r.WithContext(ctx)); errors.Is(err, context.DeadlineExceeded) && !errors.As(err, new(*api.Error)) {
-		return problem.NoAnswerInTime(n)
+		return problem.RequestTimeout(n)
 	}
 	return err
 }
@@ -124,7 +124,7 @@ func (o *operation) parameters(r *http.Request) error {
 		i := slices.IndexFunc(o.Query, func(p ops.Parameter) bool { return p.Name == q })
 		switch {
 		case i < 0:
-			return problem.UnknownParameter(o.Path, excerpt([]byte(q)), o.takes())
+			return problem.UnknownParameter(o.Path, excerpt([]byte(q)), o.parameterNames())
 		case len(values) > 1 && !o.Query[i].Many:
 			return problem.BadParameter("%s appears %d times", q, len(values)).WithHint("send it only once")
 		}
@@ -132,8 +132,8 @@ func (o *operation) parameters(r *http.Request) error {
 	return nil
 }
 
-// takes returns the operation's query parameter names, separated by commas.
-func (o *operation) takes() string {
+// parameterNames returns the operation's query parameter names, separated by commas.
+func (o *operation) parameterNames() string {
 	var list []string
 	for _, p := range o.Query {
 		list = append(list, p.Name)
@@ -176,7 +176,7 @@ func (s *server) outer(mux *http.ServeMux) http.Handler {
 			s.fail(w, problem.CrossOrigin(err))
 			return
 		}
-		if passed(r.URL.Path) && len(s.b.Gateway()) > 0 {
+		if forwardedByGateway(r.URL.Path) && len(s.b.Gateway()) > 0 {
 			r.Header.Set("X-Request-Id", id)
 			_ = w.rc.EnableFullDuplex() // a bulk submit responds while it reads; test recorders do not support this
 			s.gateway.ServeHTTP(w, r)
@@ -207,8 +207,8 @@ func (s *server) proxied(w http.ResponseWriter, r *http.Request) {
 // cardPath is the path of the A2A agent card.
 const cardPath = "/.well-known/agent-card.json"
 
-// passed reports whether a gateway forwards path to a member.
-func passed(path string) bool {
+// forwardedByGateway reports whether a gateway forwards path to a member.
+func forwardedByGateway(path string) bool {
 	return strings.HasPrefix(path, "/v1/") || strings.HasPrefix(path, "/ui/") || strings.HasPrefix(path, "/wwa/") || path == "/mcp" || path == "/a2a" || path == cardPath
 }
 
@@ -235,7 +235,7 @@ func (s *server) access(r *http.Request, w *reply, id string, began time.Time) {
 func (s *server) recovered(w *reply, r *http.Request, id string) {
 	p := recover()
 	if p == nil {
-		s.unanswered(r.Context(), w)
+		s.failIfInterrupted(r.Context(), w)
 		return
 	}
 	if p == http.ErrAbortHandler { //nolint:errorlint // net/http compares it so
@@ -248,20 +248,20 @@ func (s *server) recovered(w *reply, r *http.Request, id string) {
 	s.fail(w, problem.Panicked(id))
 }
 
-// refusal captures the status (404 or 405) and Allow header of the mux's response to an unknown
+// routeRecorder captures the status (404 or 405) and Allow header of the mux's response to an unknown
 // route.
-type refusal struct {
+type routeRecorder struct {
 	header http.Header
 	status int
 }
 
-func (r *refusal) Header() http.Header         { return r.header }
-func (r *refusal) Write(b []byte) (int, error) { return len(b), nil }
-func (r *refusal) WriteHeader(status int)      { r.status = status }
+func (r *routeRecorder) Header() http.Header         { return r.header }
+func (r *routeRecorder) Write(b []byte) (int, error) { return len(b), nil }
+func (r *routeRecorder) WriteHeader(status int)      { r.status = status }
 
 // noRoute converts the mux's plain-text 404 or 405 to a problem response.
 func (s *server) noRoute(w http.ResponseWriter, r *http.Request, mux http.Handler) {
-	ref := &refusal{header: http.Header{}}
+	ref := &routeRecorder{header: http.Header{}}
 	mux.ServeHTTP(ref, r)
 	if allow := ref.header.Get("Allow"); ref.status == http.StatusMethodNotAllowed {
 		w.Header().Set("Allow", allow)
@@ -282,7 +282,7 @@ func (s *server) write(w http.ResponseWriter, status int, v any) {
 		b = bytes.ToValidUTF8(b, []byte("\uFFFD"))
 	}
 	w.Header().Set("Content-Type", "application/json")
-	last(w)
+	markFinalWrite(w)
 	w.WriteHeader(status)
 	_, _ = w.Write(append(b, '\n')) // a write error means that the client disconnected
 }
@@ -328,8 +328,8 @@ func callerOf(r *http.Request) api.Caller {
 	return api.Caller{Name: hostOf(r), Known: api.KnownAddress}
 }
 
-// named adds the caller to the request context and limits the body to oneLimit.
-func (s *server) named(next http.Handler) http.Handler {
+// withCaller adds the caller to the request context and limits the body to oneLimit.
+func (s *server) withCaller(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, s.oneLimit())
 		next.ServeHTTP(w, r.WithContext(api.WithCaller(r.Context(), callerOf(r))))
@@ -339,8 +339,8 @@ func (s *server) named(next http.Handler) http.Handler {
 // formLimit is the body size limit of a console form, which may hold many IDs and a reason.
 const formLimit = 256 << 10
 
-// page adds the caller to the request context, and applies a size limit and a timeout to the body.
-func (s *server) page(limit int64, next http.Handler) http.Handler {
+// withCallerAndLimit adds the caller to the request context, and applies a size limit and a timeout to the body.
+func (s *server) withCallerAndLimit(limit int64, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		b := &timedBody{ReadCloser: r.Body, rc: http.NewResponseController(w), timeout: s.cfg.BodyTimeout, meter: s.cfg.Bytes.Meter()}
 		defer func() { s.cfg.Bytes.Give(b.meter.Done()) }()

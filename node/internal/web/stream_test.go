@@ -334,7 +334,7 @@ func TestBackupStream(t *testing.T) {
 
 // Long-lived requests are limited per identity and host. Short requests and other callers are
 // unaffected.
-func TestLastingRequests(t *testing.T) {
+func TestLongLivedRequestLimits(t *testing.T) {
 	f := &fake{task: func(ctx context.Context, id string) (api.Task, error) {
 		if id == "waits" {
 			<-ctx.Done()

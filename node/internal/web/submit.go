@@ -51,7 +51,7 @@ func (s *server) submit(w http.ResponseWriter, r *http.Request) error {
 	if err := decode(b, &spec[0]); err != nil {
 		return severalTasks(b, err)
 	}
-	if err := name(r, &spec[0]); err != nil {
+	if err := applyHeaderKey(r, &spec[0]); err != nil {
 		return err
 	}
 	verdicts, err := s.b.Submit(r.Context(), spec, actor(r))
@@ -98,7 +98,7 @@ func (s *server) submitMany(w http.ResponseWriter, r *http.Request, b []byte) er
 		return err
 	}
 	for i := range specs {
-		nameEach(key, i, &specs[i])
+		applyBatchKey(key, i, &specs[i])
 	}
 	verdicts, err := s.b.Submit(r.Context(), specs, actor(r))
 	return answer(s, w, ops.SubmitAnswer{Tasks: verdicts}, err)
@@ -132,7 +132,7 @@ func (s *server) submitLines(w http.ResponseWriter, r *http.Request) error {
 	for more, lines := true, 0; more; {
 		var c chunk
 		c, more = readChunk(in, limit)
-		c.name(key, lines)
+		c.applyBatchKeys(key, lines)
 		lines += len(c.bad)
 		verdicts, err := s.verdicts(r, c, by)
 		for _, v := range verdicts {
@@ -163,13 +163,13 @@ type chunk struct {
 	bad   []*api.Error // one per line; nil means that the line is the next entry in specs
 }
 
-// name derives the tasks' idempotency keys from the header's key. lines is the number of lines in
+// applyBatchKeys derives the tasks' idempotency keys from the header's key. lines is the number of lines in
 // earlier chunks.
-func (c *chunk) name(key string, lines int) {
+func (c *chunk) applyBatchKeys(key string, lines int) {
 	task := 0
 	for i, e := range c.bad {
 		if e == nil {
-			nameEach(key, lines+i, &c.specs[task])
+			applyBatchKey(key, lines+i, &c.specs[task])
 			task++
 		}
 	}

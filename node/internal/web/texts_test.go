@@ -13,7 +13,7 @@ import (
 
 // Bytes that editors and spreadsheets add around a task are ignored. Other encodings are rejected
 // with the byte offset, and nothing is submitted.
-func TestBodiesAsPeopleSaveThem(t *testing.T) {
+func TestBodyEncodings(t *testing.T) {
 	f := &fake{}
 	h := New(f, Config{})
 	const mark, one = "\uFEFF", `{"action":"vet","target":"Größe"}`

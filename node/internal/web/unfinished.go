@@ -7,9 +7,9 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// unanswered keeps net/http from sending an empty 200 for a handler that gave up because ctx
+// failIfInterrupted keeps net/http from sending an empty 200 for a handler that gave up because ctx
 // ended. A token's context ends before the connection's at shutdown, so both are checked.
-func (s *server) unanswered(ctx context.Context, w http.ResponseWriter) {
+func (s *server) failIfInterrupted(ctx context.Context, w http.ResponseWriter) {
 	if r, ok := w.(*reply); ok && !r.wrote && (r.status == 0 || r.status == http.StatusOK) && ctx.Err() != nil {
 		s.failRequest(ctx, w, ctx.Err())
 	}

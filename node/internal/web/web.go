@@ -37,7 +37,7 @@ type Config struct {
 	// Bytes limits the total memory of in-flight request bodies. If it is nil, New creates one.
 	Bytes *gate.Bytes
 	// Door authenticates and authorizes requests. If it is nil, all requests are allowed.
-	Door ops.Door
+	Door ops.Authenticator
 	// Beside, if not nil, returns additional operations that implement a third-party API. They are
 	// served under BesidePrefix, with their own OpenAPI document.
 	Beside       func(Backend) []ops.Operation
@@ -105,19 +105,19 @@ func New(b Backend, cfg Config) http.Handler {
 		mux.Handle(o.Method+" "+o.Path, s.handler(o))
 	}
 	if cfg.MCP != nil {
-		mux.Handle("/mcp", s.asked(&ops.Operation{Name: "use_tools", Scope: ops.Look, Bound: true}, s.named(withCutoff(withTombstones(cfg.MCP)))))
+		mux.Handle("/mcp", s.requireAuth(&ops.Operation{Name: "use_tools", Scope: ops.Look, Bound: true}, s.withCaller(withCutoff(withTombstones(cfg.MCP)))))
 	}
 	if cfg.A2A != nil {
-		mux.Handle("/a2a", s.asked(&ops.Operation{Name: "use_a2a", Scope: ops.Look, Bound: true}, s.page(s.oneLimit(), withTombstones(cfg.A2A))))
+		mux.Handle("/a2a", s.requireAuth(&ops.Operation{Name: "use_a2a", Scope: ops.Look, Bound: true}, s.withCallerAndLimit(s.oneLimit(), withTombstones(cfg.A2A))))
 		mux.Handle("GET "+cardPath, cfg.A2A)
 	}
 	if cfg.Console != nil {
-		mux.Handle("/ui/", s.page(formLimit, cfg.Console))
+		mux.Handle("/ui/", s.withCallerAndLimit(formLimit, cfg.Console))
 		mux.Handle("GET /{$}", http.RedirectHandler("/ui/", http.StatusSeeOther))
 	}
 	doc := openAPI(list)
 	if cfg.Beside != nil {
-		s.beside(mux)
+		s.registerCompatAPI(mux)
 	}
 	mux.HandleFunc("GET /openapi.json", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
@@ -133,7 +133,7 @@ func New(b Backend, cfg Config) http.Handler {
 		}
 		s.write(w, 200, map[string]string{"status": "ready"})
 	})
-	mux.Handle("GET /metrics", s.asked(&ops.Operation{Name: "read_metrics", Scope: ops.Look}, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { b.Metrics().ServeHTTP(w, r) })))
+	mux.Handle("GET /metrics", s.requireAuth(&ops.Operation{Name: "read_metrics", Scope: ops.Look}, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { b.Metrics().ServeHTTP(w, r) })))
 	return s.knownHosts(s.outer(mux))
 }
 

@@ -12,11 +12,11 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-func (f *face) agents() []ops.Operation {
+func (f *adapter) agents() []ops.Operation {
 	return []ops.Operation{
-		path("POST", "/agents/register", ops.Work, f.registers),
-		path("POST", "/peers/announce", ops.Work, f.registers),
-		path("GET", "/agents", ops.Look, f.finds),
+		path("POST", "/agents/register", ops.Work, f.registerAgent),
+		path("POST", "/peers/announce", ops.Work, f.registerAgent),
+		path("GET", "/agents", ops.Look, f.listAgents),
 		path("GET", "/agents/{id}", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
 			a, err := f.Agent(ctx, r.Path("id"))
 			if err != nil {
@@ -28,15 +28,15 @@ func (f *face) agents() []ops.Operation {
 			return nil, f.Deregister(ctx, r.Path("id"))
 		}).Ending(),
 		path("POST", "/agents/{id}/heartbeat", ops.Work, func(ctx context.Context, r *ops.Request, body []byte) (any, error) {
-			return f.beats(ctx, r.Path("id"), body)
+			return f.agentHeartbeat(ctx, r.Path("id"), body)
 		}),
-		path("POST", "/heartbeat", ops.Work, f.saysOfItself),
+		path("POST", "/heartbeat", ops.Work, f.selfHeartbeat),
 		path("GET", "/peers", ops.Look, f.peers),
 	}
 }
 
-// registers registers an agent from its manifest and records the status that the manifest reports.
-func (f *face) registers(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
+// registerAgent registers an agent from its manifest and records the status that the manifest reports.
+func (f *adapter) registerAgent(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
 	m, err := ops.PublishedManifest(body)
 	if err != nil {
 		return nil, err
@@ -53,7 +53,7 @@ func (f *face) registers(ctx context.Context, _ *ops.Request, body []byte) (any,
 	return created(object{"agent_id": a.AgentID, "status": "active", "registered_at": a.RegisteredAt}), nil
 }
 
-func (f *face) beats(ctx context.Context, id string, body []byte) (any, error) {
+func (f *adapter) agentHeartbeat(ctx context.Context, id string, body []byte) (any, error) {
 	h, err := ops.PublishedHeartbeat(body)
 	if err != nil {
 		return nil, err
@@ -62,12 +62,12 @@ func (f *face) beats(ctx context.Context, id string, body []byte) (any, error) {
 	return object{"agent_id": ack.AgentID, "status": ack.State, "interval_seconds": ack.IntervalSeconds, "timestamp": time.Now().UTC().Truncate(time.Second)}, err
 }
 
-// saysOfItself handles a heartbeat that identifies the agent in the body or in a header.
-func (f *face) saysOfItself(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
+// selfHeartbeat handles a heartbeat that identifies the agent in the body or in a header.
+func (f *adapter) selfHeartbeat(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
 	var who struct {
 		AgentID string `json:"agent_id"`
 	}
-	if e := ops.Taken(body, &who); e != nil {
+	if e := ops.DecodeLenient(body, &who); e != nil {
 		return nil, e
 	}
 	if c := api.CallerOf(ctx); who.AgentID == "" && c.Known == api.KnownClaim {
@@ -76,11 +76,11 @@ func (f *face) saysOfItself(ctx context.Context, _ *ops.Request, body []byte) (a
 	if who.AgentID == "" {
 		return nil, problem.AgentIDMissing("the heartbeat has no agent_id")
 	}
-	return f.beats(ctx, who.AgentID, body)
+	return f.agentHeartbeat(ctx, who.AgentID, body)
 }
 
-// finds lists agents. If the query names an action, the best-ranked agent comes first.
-func (f *face) finds(ctx context.Context, r *ops.Request, _ none) (any, error) {
+// listAgents lists agents. If the query names an action, the best-ranked agent comes first.
+func (f *adapter) listAgents(ctx context.Context, r *ops.Request, _ none) (any, error) {
 	page, err := f.Agents(ctx, api.AgentFilter{Action: r.Query.Get("action"), Target: r.Query.Get("target"), FleetID: r.Query.Get("fleet_id"), Limit: api.DefaultPage, Cursor: r.Query.Get("cursor")})
 	if err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func (f *face) finds(ctx context.Context, r *ops.Request, _ none) (any, error) {
 }
 
 // peers lists the agents that have a capability, in the peer discovery format.
-func (f *face) peers(ctx context.Context, r *ops.Request, _ none) (any, error) {
+func (f *adapter) peers(ctx context.Context, r *ops.Request, _ none) (any, error) {
 	action, target, _ := strings.Cut(r.Query.Get("capability"), ":")
 	page, err := f.Agents(ctx, api.AgentFilter{Action: action, Target: target, Limit: api.MaxPage})
 	if err != nil {
@@ -147,18 +147,18 @@ func manifestOf(a *api.Agent) object {
 	if claimsIdentity(m) {
 		m["identity_verified"] = false
 	}
-	status := inner(m, "status")
+	status := childObject(m, "status")
 	maps.Copy(status, object{"state": stateOf(a), "load": a.Load, "current_tasks": a.CurrentTasks, "max_tasks": a.MaxTasks, "last_heartbeat": a.LastHeartbeat,
 		"uptime_seconds": int(time.Since(a.RegisteredAt).Seconds()), "trust_score": a.Score})
-	maps.Copy(inner(m, "metrics"), object{"tasks_completed": a.Completed, "tasks_failed": a.Failed + a.Lost})
+	maps.Copy(childObject(m, "metrics"), object{"tasks_completed": a.Completed, "tasks_failed": a.Failed + a.Lost})
 	if a.Rank != nil {
 		m["rank"] = a.Rank
 	}
 	return m
 }
 
-// inner returns the object m[name], creating it if necessary.
-func inner(m object, name string) object {
+// childObject returns the object m[name], creating it if necessary.
+func childObject(m object, name string) object {
 	x, ok := m[name].(object)
 	if !ok {
 		x = object{}

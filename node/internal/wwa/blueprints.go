@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 )
 
-func (f *face) blueprints() []ops.Operation {
+func (f *adapter) blueprints() []ops.Operation {
 	return []ops.Operation{
 		path("GET", "/blueprints", ops.Look, func(ctx context.Context, _ *ops.Request, _ none) (any, error) { return f.Blueprints(ctx, false) }),
 		path("GET", "/blueprints/version", ops.Look, func(ctx context.Context, _ *ops.Request, _ none) (any, error) { return ops.VersionOfBlueprints(ctx, f) }),

@@ -28,7 +28,7 @@ type assessment struct {
 	Period     string `json:"period"`
 }
 
-func (f *face) compliance() []ops.Operation {
+func (f *adapter) compliance() []ops.Operation {
 	list := []ops.Operation{
 		path("GET", "/compliance/packs", ops.Look, func(ctx context.Context, _ *ops.Request, _ none) (any, error) { return f.packs(ctx, "") }),
 		path("GET", "/compliance/applicable", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
@@ -58,7 +58,7 @@ func (f *face) compliance() []ops.Operation {
 }
 
 // packs lists the rule packs that apply to fleet, or all packs if fleet is empty.
-func (f *face) packs(ctx context.Context, fleet string) (any, error) {
+func (f *adapter) packs(ctx context.Context, fleet string) (any, error) {
 	all, err := f.Packs(ctx)
 	names := []string{}
 	for _, p := range all.Packs {
@@ -71,7 +71,7 @@ func (f *face) packs(ctx context.Context, fleet string) (any, error) {
 
 // read parses the rule pack named regulation or, if there is none, all packs that cover the
 // regulation.
-func (f *face) read(ctx context.Context, regulation string) ([]*compliance.Pack, error) {
+func (f *adapter) read(ctx context.Context, regulation string) ([]*compliance.Pack, error) {
 	all, err := f.Packs(ctx)
 	if err != nil {
 		return nil, err
@@ -104,9 +104,9 @@ func (f *face) read(ctx context.Context, regulation string) ([]*compliance.Pack,
 	return out, nil
 }
 
-// published holds the action fields that map to intent fields. Rules read all other fields from the
+// actionFields holds the action fields that map to intent fields. Rules read all other fields from the
 // intent's context.
-type published struct {
+type actionFields struct {
 	Action     string          `json:"action"`
 	Verb       string          `json:"verb"`
 	Event      string          `json:"event"`
@@ -126,10 +126,10 @@ type published struct {
 
 // validate evaluates the rules for an action performed outside the cluster. An unnamed action is
 // checked only against rules that apply to all actions.
-func (f *face) validate(ctx context.Context, _ *ops.Request, in validation) (any, error) {
-	var a published
+func (f *adapter) validate(ctx context.Context, _ *ops.Request, in validation) (any, error) {
+	var a actionFields
 	if len(in.Action) > 0 {
-		if err := ops.Taken(in.Action, &a); err != nil {
+		if err := ops.DecodeLenient(in.Action, &a); err != nil {
 			return nil, err
 		}
 	}
@@ -168,11 +168,11 @@ func required(packs []*compliance.Pack, in *compliance.Intent) []compliance.Proo
 	return out
 }
 
-// evidenceMost limits the decisions in one response. `quorate compliance report` has no such limit.
-const evidenceMost = 1000
+// maxEvidence limits the decisions in one response. `quorate compliance report` has no such limit.
+const maxEvidence = 1000
 
 // evidence lists the compliance decisions of one month.
-func (f *face) evidence(ctx context.Context, _ *ops.Request, in assessment) (any, error) {
+func (f *adapter) evidence(ctx context.Context, _ *ops.Request, in assessment) (any, error) {
 	from, err := time.Parse("2006-01", cmp.Or(in.Period, time.Now().UTC().Format("2006-01")))
 	if err != nil {
 		return nil, problem.Invalid(fmt.Sprintf("period %q must be a month, such as 2026-05", in.Period))
@@ -189,7 +189,7 @@ func (f *face) evidence(ctx context.Context, _ *ops.Request, in assessment) (any
 			if r.RulePack == compliance.Ranking || !compliance.Covers(r.RulePack+" "+strings.Join(r.RegulationRefs, " "), in.Regulation) {
 				continue
 			}
-			if more = len(list) == evidenceMost; more {
+			if more = len(list) == maxEvidence; more {
 				break
 			}
 			if r.Code != "" {

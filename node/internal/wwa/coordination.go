@@ -11,26 +11,26 @@ import (
 
 // The specification defines no bodies for these paths, so they use the fields of its coordination
 // messages.
-func (f *face) coordination() []ops.Operation {
+func (f *adapter) coordination() []ops.Operation {
 	return []ops.Operation{
 		path("POST", "/coordination/elect-leader", ops.Work, func(ctx context.Context, _ *ops.Request, in api.Candidacy) (any, error) {
 			in.AgentID = cmp.Or(in.AgentID, in.CandidateID)
 			return f.StandForLeader(ctx, in, 0)
 		}),
-		path("POST", "/coordination/heartbeat", ops.Work, f.fleetBeats),
-		path("POST", "/coordination/distribute-work", ops.Submit, f.distributes),
-		path("POST", "/coordination/steal-work", ops.Work, f.steals),
+		path("POST", "/coordination/heartbeat", ops.Work, f.fleetHeartbeat),
+		path("POST", "/coordination/distribute-work", ops.Submit, f.distributeWork),
+		path("POST", "/coordination/steal-work", ops.Work, f.stealWork),
 	}
 }
 
-// fleetBeats handles a heartbeat that also renews the leader's lease and returns the current
+// fleetHeartbeat handles a heartbeat that also renews the leader's lease and returns the current
 // leader.
-func (f *face) fleetBeats(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
+func (f *adapter) fleetHeartbeat(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
 	var in struct {
 		FleetID string `json:"fleet_id"`
 		AgentID string `json:"agent_id"`
 	}
-	if err := ops.Taken(body, &in); err != nil {
+	if err := ops.DecodeLenient(body, &in); err != nil {
 		return nil, err
 	}
 	h, err := ops.PublishedHeartbeat(body)
@@ -41,14 +41,14 @@ func (f *face) fleetBeats(ctx context.Context, _ *ops.Request, body []byte) (any
 	return object{"agent_id": x.AgentID, "status": x.State, "interval_seconds": x.IntervalSeconds, "leader_id": x.Leader.LeaderID, "term": x.Leader.Term}, err
 }
 
-// distributes submits one task or a list of tasks for scheduling.
-func (f *face) distributes(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
+// distributeWork submits one task or a list of tasks for scheduling.
+func (f *adapter) distributeWork(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
 	var in struct {
 		FleetID string         `json:"fleet_id"`
 		Tasks   []api.TaskSpec `json:"tasks"`
 		api.TaskSpec
 	}
-	if err := ops.Taken(body, &in); err != nil {
+	if err := ops.DecodeLenient(body, &in); err != nil {
 		return nil, err
 	}
 	if in.Tasks == nil {
@@ -67,14 +67,14 @@ func (f *face) distributes(ctx context.Context, _ *ops.Request, body []byte) (an
 	return object{"status": "ok", "tasks": v}, err
 }
 
-// steals leases queued tasks, or tasks that a busy agent has not started, to an idle agent.
-func (f *face) steals(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
+// stealWork leases queued tasks, or tasks that a busy agent has not started, to an idle agent.
+func (f *adapter) stealWork(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
 	var in struct {
 		AgentID string `json:"agent_id"`
 		Target  string `json:"target_agent"`
 		Max     int    `json:"max_tasks"`
 	}
-	if err := ops.Taken(body, &in); err != nil {
+	if err := ops.DecodeLenient(body, &in); err != nil {
 		return nil, err
 	}
 	agent := cmp.Or(in.AgentID, in.Target)
@@ -84,7 +84,7 @@ func (f *face) steals(ctx context.Context, _ *ops.Request, body []byte) (any, er
 	}
 	for i := range got.Tasks {
 		l := &got.Tasks[i]
-		if _, err := f.Start(ctx, l.TaskID, api.Claim{AgentID: agent, Epoch: l.Epoch, LeaseSeconds: silentFor}); err != nil {
+		if _, err := f.Start(ctx, l.TaskID, api.Claim{AgentID: agent, Epoch: l.Epoch, LeaseSeconds: clientLeaseSeconds}); err != nil {
 			return nil, err
 		}
 	}

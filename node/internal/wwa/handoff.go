@@ -13,9 +13,9 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// silentFor is the lease duration for WWA clients. It is long because they do not renew leases and
+// clientLeaseSeconds is the lease duration for WWA clients. It is long because they do not renew leases and
 // only report progress occasionally.
-const silentFor = 900 // seconds
+const clientLeaseSeconds = 900 // seconds
 
 type party struct {
 	AgentID string `json:"agent_id"`
@@ -49,19 +49,19 @@ type handoffReply struct {
 	RetryAfter float64 `json:"retry_after_seconds"`
 }
 
-func (f *face) handoffs() []ops.Operation {
+func (f *adapter) handoffs() []ops.Operation {
 	return []ops.Operation{
-		path("POST", "/handoff/{id}/request", ops.Work, f.offers),
-		path("POST", "/handoff/{id}/response", ops.Work, f.responds),
+		path("POST", "/handoff/{id}/request", ops.Work, f.offerHandoff),
+		path("POST", "/handoff/{id}/response", ops.Work, f.respondToHandoff),
 		path("POST", "/handoff/{id}/status", ops.Look, f.handoffStatus),
-		path("POST", "/handoff/{id}/progress", ops.Work, f.progresses),
-		path("POST", "/handoff/{id}/complete", ops.Work, f.completes),
+		path("POST", "/handoff/{id}/progress", ops.Work, f.reportProgress),
+		path("POST", "/handoff/{id}/complete", ops.Work, f.completeHandoff),
 	}
 }
 
-// offers offers a task on behalf of its holder to the agent named in the path. The response has the
+// offerHandoff offers a task on behalf of its holder to the agent named in the path. The response has the
 // cluster's handoff ID. The client's own ID remains valid until the task finishes.
-func (f *face) offers(ctx context.Context, r *ops.Request, in handoffRequest) (any, error) {
+func (f *adapter) offerHandoff(ctx context.Context, r *ops.Request, in handoffRequest) (any, error) {
 	t, err := f.Task(ctx, in.TaskID, 0)
 	if err != nil {
 		return nil, err
@@ -75,7 +75,7 @@ func (f *face) offers(ctx context.Context, r *ops.Request, in handoffRequest) (a
 }
 
 // handoff looks up a handoff by the cluster's ID or the client's.
-func (f *face) handoff(ctx context.Context, id string) (api.Handoff, error) {
+func (f *adapter) handoff(ctx context.Context, id string) (api.Handoff, error) {
 	h, err := f.Handoff(ctx, id, 0)
 	if err == nil || problem.From(err).Status != http.StatusNotFound {
 		return h, err
@@ -87,7 +87,7 @@ func (f *face) handoff(ctx context.Context, id string) (api.Handoff, error) {
 	return f.Handoff(ctx, list.Handoffs[0].HandoffID, 0)
 }
 
-func (f *face) responds(ctx context.Context, _ *ops.Request, in handoffReply) (any, error) {
+func (f *adapter) respondToHandoff(ctx context.Context, _ *ops.Request, in handoffReply) (any, error) {
 	h, err := f.handoff(ctx, in.HandoffID)
 	if err != nil {
 		return nil, err
@@ -102,15 +102,15 @@ func (f *face) responds(ctx context.Context, _ *ops.Request, in handoffReply) (a
 		return nil, err
 	}
 	if got.Task == nil {
-		return ops.Answer{Status: http.StatusAccepted, Body: object{"handoff_id": h.HandoffID, "status": "queued", "estimated_wait": int(h.Lease)}}, nil
+		return ops.StatusResponse{Status: http.StatusAccepted, Body: object{"handoff_id": h.HandoffID, "status": "queued", "estimated_wait": int(h.Lease)}}, nil
 	}
-	if _, err := f.Start(ctx, h.TaskID, api.Claim{AgentID: reply.AgentID, Epoch: got.Task.Epoch, LeaseSeconds: silentFor}); err != nil {
+	if _, err := f.Start(ctx, h.TaskID, api.Claim{AgentID: reply.AgentID, Epoch: got.Task.Epoch, LeaseSeconds: clientLeaseSeconds}); err != nil {
 		return nil, err
 	}
 	return object{"handoff_id": h.HandoffID, "status": "accepted", "receiver": in.Receiver, "estimated_completion": in.Completion, "task": got.Task}, nil
 }
 
-func (f *face) handoffStatus(ctx context.Context, _ *ops.Request, in handoffReply) (any, error) {
+func (f *adapter) handoffStatus(ctx context.Context, _ *ops.Request, in handoffReply) (any, error) {
 	h, err := f.handoff(ctx, in.HandoffID)
 	if err != nil {
 		return nil, err
@@ -127,12 +127,12 @@ func (f *face) handoffStatus(ctx context.Context, _ *ops.Request, in handoffRepl
 	return object{"handoff_id": h.HandoffID, "status": status, "reason": h.Reason, "progress": t.Progress, "results": t.Result, "receiver": party{h.To}}, err
 }
 
-func (f *face) progresses(ctx context.Context, _ *ops.Request, in handoffReply) (any, error) {
+func (f *adapter) reportProgress(ctx context.Context, _ *ops.Request, in handoffReply) (any, error) {
 	h, err := f.handoff(ctx, in.HandoffID)
 	if err != nil {
 		return nil, err
 	}
-	_, err = f.Progress(ctx, h.TaskID, api.Claim{AgentID: in.ReceiverID, Epoch: h.Epoch, Progress: in.Progress, LeaseSeconds: silentFor})
+	_, err = f.Progress(ctx, h.TaskID, api.Claim{AgentID: in.ReceiverID, Epoch: h.Epoch, Progress: in.Progress, LeaseSeconds: clientLeaseSeconds})
 	return object{"handoff_id": h.HandoffID, "status": "acknowledged", "acknowledged": true}, err
 }
 
@@ -153,7 +153,7 @@ var verdicts = map[string]string{
 	"aborted": api.VerdictUnknown, "cancelled": api.VerdictUnknown,
 }
 
-func (f *face) completes(ctx context.Context, _ *ops.Request, in handoffReply) (any, error) {
+func (f *adapter) completeHandoff(ctx context.Context, _ *ops.Request, in handoffReply) (any, error) {
 	h, err := f.handoff(ctx, in.HandoffID)
 	if err != nil {
 		return nil, err

@@ -18,23 +18,25 @@ type newIdentity struct {
 	Capabilities json.RawMessage `json:"capabilities"`
 }
 
-func (f *face) identities() []ops.Operation {
+func (f *adapter) identities() []ops.Operation {
 	return []ops.Operation{
 		path("POST", "/identity/register", ops.Work, func(ctx context.Context, _ *ops.Request, in newIdentity) (any, error) {
 			return f.newIdentity(ctx, &in)
 		}),
-		path("POST", "/identity", ops.Work, f.joins),
+		path("POST", "/identity", ops.Work, f.registerWithIdentity),
 		path("GET", "/identity/{id}", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
 			id, err := f.Identity(ctx, r.Path("id"))
 			return object{"agent_id": id.AgentID, "public_key": id.PublicKey, "status": id.Status, "created_at": id.CreatedAt, "expires_at": id.ExpiresAt,
 				"did": didOf(id.AgentID), "owner": id.Owner, "old_key_expires": id.OldKeyEnds}, err
 		}),
-		path("DELETE", "/identity/{id}", ops.Work, func(ctx context.Context, r *ops.Request, _ none) (any, error) { return f.leaves(ctx, r.Path("id")) }),
+		path("DELETE", "/identity/{id}", ops.Work, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
+			return f.deregisterAgent(ctx, r.Path("id"))
+		}),
 		path("POST", "/identity/verify", ops.Look, func(ctx context.Context, _ *ops.Request, in api.SignedMessage) (any, error) {
 			return f.VerifySignature(ctx, in)
 		}),
 		path("POST", "/identity/{id}/rotate", ops.Work, func(ctx context.Context, r *ops.Request, in api.KeyChange) (any, error) {
-			return f.rotates(ctx, r.Path("id"), in)
+			return f.rotateKey(ctx, r.Path("id"), in)
 		}),
 		path("POST", "/identity/{id}/revoke", ops.Work, func(ctx context.Context, r *ops.Request, in api.IdentityChange) (any, error) {
 			id, err := f.RevokeIdentity(ctx, r.Path("id"), in)
@@ -45,7 +47,7 @@ func (f *face) identities() []ops.Operation {
 
 func didOf(agentID string) string { return "did:wwa:" + agentID }
 
-func (f *face) newIdentity(ctx context.Context, in *newIdentity) (any, error) {
+func (f *adapter) newIdentity(ctx context.Context, in *newIdentity) (any, error) {
 	if in.Owner == nil && in.OwnerName+in.OwnerEmail != "" {
 		in.Owner, _ = json.Marshal(object{"name": in.OwnerName, "email": in.OwnerEmail}) // cannot fail
 	}
@@ -56,11 +58,11 @@ func (f *face) newIdentity(ctx context.Context, in *newIdentity) (any, error) {
 	return created(object{"agent_id": id.AgentID, "status": id.Status, "public_key": id.PublicKey, "registered_at": id.RegisteredAt, "did": didOf(id.AgentID)}), nil
 }
 
-// joins registers an identity and its capabilities from one request, as sent by the WWA reference
+// registerWithIdentity registers an identity and its capabilities from one request, as sent by the WWA reference
 // agent.
-func (f *face) joins(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
+func (f *adapter) registerWithIdentity(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
 	var in newIdentity
-	if e := ops.Taken(body, &in); e != nil {
+	if e := ops.DecodeLenient(body, &in); e != nil {
 		return nil, e
 	}
 	if len(in.Capabilities) > 0 {
@@ -75,8 +77,8 @@ func (f *face) joins(ctx context.Context, _ *ops.Request, body []byte) (any, err
 	return f.newIdentity(ctx, &in)
 }
 
-// leaves deregisters an agent. Its key is kept so that it can register again.
-func (f *face) leaves(ctx context.Context, id string) (any, error) {
+// deregisterAgent deregisters an agent. Its key is kept so that it can register again.
+func (f *adapter) deregisterAgent(ctx context.Context, id string) (any, error) {
 	err := f.Deregister(ctx, id)
 	var e *api.Error
 	if errors.As(err, &e) && e.Status == http.StatusNotFound {
@@ -85,7 +87,7 @@ func (f *face) leaves(ctx context.Context, id string) (any, error) {
 	return nil, err
 }
 
-func (f *face) rotates(ctx context.Context, id string, in api.KeyChange) (any, error) {
+func (f *adapter) rotateKey(ctx context.Context, id string, in api.KeyChange) (any, error) {
 	x, err := f.RotateIdentity(ctx, id, in)
 	return object{"agent_id": x.AgentID, "status": x.Status, "old_key_expires": x.OldKeyEnds}, err
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-func (f *face) messages() []ops.Operation {
+func (f *adapter) messages() []ops.Operation {
 	return []ops.Operation{
 		path("POST", "/messages", ops.Submit, func(ctx context.Context, _ *ops.Request, in api.Envelope) (any, error) {
 			sent, err := f.SendMessage(ctx, in)

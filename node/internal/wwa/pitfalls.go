@@ -16,7 +16,7 @@ type newPitfall struct {
 	DiscoveredBy string `json:"discovered_by"`
 }
 
-func (f *face) pitfalls() []ops.Operation {
+func (f *adapter) pitfalls() []ops.Operation {
 	return []ops.Operation{
 		path("POST", "/pitfalls", ops.Work, func(ctx context.Context, _ *ops.Request, in newPitfall) (any, error) {
 			in.Error, in.AgentID = cmp.Or(in.Error, in.Symptom), cmp.Or(in.AgentID, in.DiscoveredBy)

@@ -15,7 +15,7 @@ type keyChange struct {
 	SignedByOld string `json:"signed_by_old_key"`
 }
 
-func (f *face) registry() []ops.Operation {
+func (f *adapter) registry() []ops.Operation {
 	declare := func(ctx context.Context, r *ops.Request, in api.CapabilityChange) (any, error) {
 		e, err := f.DeclareCapabilities(ctx, r.Path("id"), in)
 		return object{"agent_id": e.AgentID, "capabilities": e.Capabilities, "updated_at": e.UpdatedAt, "signature_valid": e.Signed, "authorised_capabilities": e.Authorised}, err
@@ -36,7 +36,7 @@ func (f *face) registry() []ops.Operation {
 			if in.SignedBy == "" {
 				in.SignedBy = in.SignedByOld
 			}
-			return f.rotates(ctx, r.Path("id"), in.KeyChange)
+			return f.rotateKey(ctx, r.Path("id"), in.KeyChange)
 		}),
 		path("POST", "/registry/{id}/suspend", ops.Operate, func(ctx context.Context, r *ops.Request, in api.IdentityChange) (any, error) {
 			id, err := f.SuspendIdentity(ctx, r.Path("id"), in)
@@ -46,12 +46,12 @@ func (f *face) registry() []ops.Operation {
 			id, err := f.ResumeIdentity(ctx, r.Path("id"), in)
 			return object{"agent_id": id.AgentID, "status": id.Status}, err
 		}),
-		path("POST", "/registry/{id}/revoke", ops.Operate, f.revokes),
-		path("GET", "/registry/{id}/audit", ops.Audit, f.trail),
+		path("POST", "/registry/{id}/revoke", ops.Operate, f.revokeIdentity),
+		path("GET", "/registry/{id}/audit", ops.Audit, f.auditTrail),
 	}
 }
 
-func (f *face) entries(ctx context.Context, r *ops.Request, _ none) (any, error) {
+func (f *adapter) entries(ctx context.Context, r *ops.Request, _ none) (any, error) {
 	list := []object{}
 	for q := (api.EntryFilter{Capability: r.Query.Get("capability"), Status: r.Query.Get("status"), Limit: api.MaxPage}); ; {
 		page, err := f.Entries(ctx, q)
@@ -68,8 +68,8 @@ func (f *face) entries(ctx context.Context, r *ops.Request, _ none) (any, error)
 	}
 }
 
-// revokes revokes an agent's identity and reports how many of its tasks are reassigned.
-func (f *face) revokes(ctx context.Context, r *ops.Request, in api.IdentityChange) (any, error) {
+// revokeIdentity revokes an agent's identity and reports how many of its tasks are reassigned.
+func (f *adapter) revokeIdentity(ctx context.Context, r *ops.Request, in api.IdentityChange) (any, error) {
 	held, err := f.Tasks(ctx, api.TaskFilter{AgentID: r.Path("id"), States: []string{ledger.StateAssigned.String(), ledger.StateRunning.String()}, Limit: api.MaxPage})
 	if err != nil {
 		return nil, err
@@ -78,8 +78,8 @@ func (f *face) revokes(ctx context.Context, r *ops.Request, in api.IdentityChang
 	return object{"agent_id": id.AgentID, "status": id.Status, "revoked_at": id.ChangedAt, "reason": id.Reason, "pending_tasks_reassigned": len(held.Tasks)}, err
 }
 
-// trail returns the audit records of an agent's registration and key.
-func (f *face) trail(ctx context.Context, r *ops.Request, _ none) (any, error) {
+// auditTrail returns the audit records of an agent's registration and key.
+func (f *adapter) auditTrail(ctx context.Context, r *ops.Request, _ none) (any, error) {
 	list, status := []object{}, ""
 	for q := (api.AuditFilter{AgentID: r.Path("id"), Shard: ledger.ControlShard, Limit: api.MaxPage}); ; {
 		page, err := f.Audit(ctx, q)

@@ -17,12 +17,12 @@ const Prefix = "/wwa"
 
 // Table returns all WWA operations, served by b.
 func Table(b ops.Backend) []ops.Operation {
-	f := &face{b}
+	f := &adapter{b}
 	return slices.Concat(f.identities(), f.registry(), f.agents(), f.trust(), f.certification(), f.pitfalls(), f.handoffs(), f.coordination(), f.messages(), f.compliance(), f.layers(), f.blueprints())
 }
 
-// face adapts a Backend to the WWA request and response formats.
-type face struct{ ops.Backend }
+// adapter adapts a Backend to the WWA request and response formats.
+type adapter struct{ ops.Backend }
 
 // object is a JSON object.
 type object = map[string]any
@@ -40,7 +40,7 @@ func path[In any](method, path string, scope ops.Scope, run func(context.Context
 			}
 			if raw, ok := any(&in).(*[]byte); ok {
 				*raw = b
-			} else if err := ops.Taken(b, &in); err != nil {
+			} else if err := ops.DecodeLenient(b, &in); err != nil {
 				return nil, err
 			}
 			return run(ctx, r, in)
@@ -59,7 +59,9 @@ func bodyOf(method string) reflect.Type {
 // none is an empty request body.
 type none struct{}
 
-func created(v any) ops.Answer { return ops.Answer{Status: http.StatusCreated, Body: v} }
+func created(v any) ops.StatusResponse {
+	return ops.StatusResponse{Status: http.StatusCreated, Body: v}
+}
 
 // Callers is middleware that translates WWA headers: X-Agent-ID becomes the unverified caller name,
 // and X-API-Key the bearer token.

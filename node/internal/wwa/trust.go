@@ -8,9 +8,9 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 )
 
-func (f *face) trust() []ops.Operation {
+func (f *adapter) trust() []ops.Operation {
 	return []ops.Operation{
-		path("GET", "/trust", ops.Look, f.trusts),
+		path("GET", "/trust", ops.Look, f.listTrust),
 		path("GET", "/trust/{id}", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
 			t, err := f.Trust(ctx, r.Path("id"))
 			return trustOf(&t), err
@@ -21,7 +21,7 @@ func (f *face) trust() []ops.Operation {
 		}),
 		path("POST", "/trust/report", ops.Work, func(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
 			var in object
-			if err := ops.Taken(body, &in); err != nil {
+			if err := ops.DecodeLenient(body, &in); err != nil {
 				return nil, err
 			}
 			id, _ := in["agent_id"].(string)
@@ -37,8 +37,8 @@ func (f *face) trust() []ops.Operation {
 	}
 }
 
-// trusts lists all agents in a tier, without pagination.
-func (f *face) trusts(ctx context.Context, r *ops.Request, _ none) (any, error) {
+// listTrust lists all agents in a tier, without pagination.
+func (f *adapter) listTrust(ctx context.Context, r *ops.Request, _ none) (any, error) {
 	list := []object{}
 	for q := (api.TrustFilter{Tier: r.Query.Get("tier"), Limit: api.MaxPage}); ; {
 		page, err := f.Trusts(ctx, q)

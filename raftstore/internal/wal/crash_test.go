@@ -272,9 +272,9 @@ func write(t testing.TB, fs vfs.FS, name string, b []byte) {
 	}
 }
 
-// TestBootIsKnown checks that a log on a real disk can detect a reboot.
-func TestBootIsKnown(t *testing.T) {
-	known := systemStart(vfs.Default) != 0
+// TestRebootDetection checks that a log on a real disk can detect a reboot.
+func TestRebootDetection(t *testing.T) {
+	known := bootID(vfs.Default) != 0
 	if !known && runtime.GOOS == "linux" {
 		t.Error("Linux says when it was started")
 	}

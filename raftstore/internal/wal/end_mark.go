@@ -36,11 +36,11 @@ func (l *Log) appendEnd(b []byte, pos int64) []byte {
 	return b
 }
 
-// end reports whether h is an end marker.
-func (h *head) end() bool { return h.length == 0 && h.body == endSum }
+// isEndMarker reports whether h is an end marker.
+func (h *head) isEndMarker() bool { return h.length == 0 && h.body == endSum }
 
-// systemStart returns a hash of the OS boot ID, or 0 if it is unavailable.
-func systemStart(fs vfs.FS) uint64 {
+// bootID returns a hash of the OS boot ID, or 0 if it is unavailable.
+func bootID(fs vfs.FS) uint64 {
 	if fs != vfs.Default {
 		return 0
 	}

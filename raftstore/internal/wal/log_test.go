@@ -13,9 +13,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// TestTogether appends, waits, reads and trims on several shards concurrently. Each shard must read
+// TestConcurrentShards appends, waits, reads and trims on several shards concurrently. Each shard must read
 // its own writes while segments are created and removed.
-func TestTogether(t *testing.T) {
+func TestConcurrentShards(t *testing.T) {
 	l, err := Open(Config{Dir: filepath.Join(t.TempDir(), "log"), SegmentBytes: 32 << 10})
 	if err != nil {
 		t.Fatal(err)
@@ -66,9 +66,9 @@ func TestTogether(t *testing.T) {
 	}
 }
 
-// TestAheadOfWhat checks that zeros are preallocated ahead of small writes and never overwrite
+// TestPreallocation checks that zeros are preallocated ahead of small writes and never overwrite
 // data.
-func TestAheadOfWhat(t *testing.T) {
+func TestPreallocation(t *testing.T) {
 	dir := t.TempDir()
 	l, err := Open(Config{Dir: dir})
 	if err != nil {
@@ -230,9 +230,9 @@ func (fs *madeFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	return fs.FS.Create(name, c)
 }
 
-// TestWrittenOver checks segment recycling. A rarely written shard pins many files and then frees
+// TestSegmentRecycling checks segment recycling. A rarely written shard pins many files and then frees
 // them at once. They are reused, and deleted when the log needs fewer.
-func TestWrittenOver(t *testing.T) {
+func TestSegmentRecycling(t *testing.T) {
 	fs := &madeFS{FS: vfs.NewMem()}
 	l, err := Open(Config{FS: fs, Dir: "log", SegmentBytes: 64 << 10})
 	if err != nil {

@@ -28,7 +28,7 @@ func Open(cfg Config) (*Log, error) {
 	if cfg.FS == nil {
 		cfg.FS = vfs.Default
 	}
-	cfg.SegmentBytes, cfg.Boot = cmp.Or(cfg.SegmentBytes, defaultSegmentBytes), cmp.Or(cfg.Boot, systemStart(cfg.FS))
+	cfg.SegmentBytes, cfg.Boot = cmp.Or(cfg.SegmentBytes, defaultSegmentBytes), cmp.Or(cfg.Boot, bootID(cfg.FS))
 	l := &Log{cfg: cfg}
 	l.mu.turn.L = &l.mu.Mutex
 	l.mu.values, l.mu.runs = map[string][]byte{}, map[uint32]*run{}
@@ -64,7 +64,7 @@ func (l *Log) open() error {
 	}
 	l.opening = false
 	for shard, r := range l.mu.runs {
-		if !r.whole() {
+		if !r.complete() {
 			return fmt.Errorf("entries of shard %d between %d and %d are missing: %w", shard, r.first, r.last(), ErrCorrupt)
 		}
 	}
@@ -78,13 +78,13 @@ func (l *Log) open() error {
 	if l.cfg.ReadOnly {
 		return nil
 	}
-	return l.secure(sure)
+	return l.resync(sure)
 }
 
-// secure rewrites and syncs the log from the given position. An fsync alone is not enough: after a
+// resync rewrites and syncs the log from the given position. An fsync alone is not enough: after a
 // failed fsync, the OS may mark pages clean and keep serving them although they never reached the
 // disk.
-func (l *Log) secure(from int64) error {
+func (l *Log) resync(from int64) error {
 	s := l.file
 	if from = max(from, s.start); from < l.mu.end {
 		b := make([]byte, l.mu.end-from, l.mu.end-from+endBytes)
@@ -163,7 +163,7 @@ func (l *Log) read(start int64, first, last bool) error {
 			if first && at == 0 && start > 0 { // older files are deleted only after this record is durable
 				return fmt.Errorf("cannot read the file's first record, which was durable: %w", ErrCorrupt)
 			}
-			err := l.ends(b, at, start, last)
+			err := l.checkTail(b, at, start, last)
 			if l.cfg.Salvage {
 				l.lost, err = err, nil
 			}
@@ -178,9 +178,9 @@ func (l *Log) read(start int64, first, last bool) error {
 	}
 }
 
-// ends checks an offset that has no valid record. It returns nil for the end of the log and
+// checkTail checks an offset that has no valid record. It returns nil for the end of the log and
 // ErrCorrupt for damage.
-func (l *Log) ends(b []byte, at, start int64, last bool) error {
+func (l *Log) checkTail(b []byte, at, start int64, last bool) error {
 	if !last {
 		return nil // read verifies that the next file starts where this one ends
 	}
@@ -188,7 +188,7 @@ func (l *Log) ends(b []byte, at, start int64, last bool) error {
 		h, ok := headAt(b[later:], start+later)
 		switch {
 		case !ok:
-		case h.end():
+		case h.isEndMarker():
 			if l.cfg.Boot != 0 && uint64(h.durable) == l.cfg.Boot {
 				return fmt.Errorf("cannot read completely written record at %d: %w", at, ErrCorrupt)
 			}

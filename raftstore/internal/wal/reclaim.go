@@ -27,10 +27,10 @@ func (l *Log) deadLocked() []*segment {
 	return dead
 }
 
-// letGo turns dead files into spares. At saturation ten or more die at once, and as many are reused
+// recycle turns dead files into spares. At saturation ten or more die at once, and as many are reused
 // before the next call. Spares beyond minSpares that were not reused since the previous call are
 // marked for deletion.
-func (l *Log) letGo(dead []*segment) error {
+func (l *Log) recycle(dead []*segment) error {
 	if len(dead) == 0 {
 		return nil
 	}
@@ -58,9 +58,9 @@ func (l *Log) letGo(dead []*segment) error {
 	return nil
 }
 
-// shed deletes one surplus file. Deletion can take 40 ms on a busy disk and delays the next write,
+// deleteSurplus deletes one surplus file. Deletion can take 40 ms on a busy disk and delays the next write,
 // so each turn deletes only one.
-func (l *Log) shed() error {
+func (l *Log) deleteSurplus() error {
 	n := len(l.surplus) - 1
 	if n < 0 {
 		return nil

@@ -36,8 +36,8 @@ func (r *run) put(index uint64, p place) {
 	p.seg.live += p.size()
 }
 
-// whole reports whether the run has no gaps.
-func (r *run) whole() bool {
+// complete reports whether the run has no gaps.
+func (r *run) complete() bool {
 	return !slices.ContainsFunc(r.places, func(p place) bool { return p.seg == nil })
 }
 

@@ -71,7 +71,7 @@ func (l *Log) writeLocked() {
 	l.mu.turn.Broadcast()
 	if err == nil && len(dead)+len(l.surplus) > 0 {
 		l.mu.Unlock() // let waiters proceed
-		err = errors.Join(l.letGo(dead), l.shed())
+		err = errors.Join(l.recycle(dead), l.deleteSurplus())
 		l.mu.Lock()
 		if err != nil && l.mu.err == nil {
 			l.mu.err = fmt.Errorf("wal: %w", err)
@@ -88,7 +88,7 @@ func (l *Log) write(queue []*record) error {
 		size += len(r.buf)
 	}
 	for i, r := range queue {
-		l.last = r.follow(l.last, queue[0].pos)
+		l.last = r.finishHeader(l.last, queue[0].pos)
 		if i == len(queue)-1 {
 			r.buf = l.appendEnd(r.buf, r.pos)
 		}
@@ -107,9 +107,9 @@ func (l *Log) write(queue []*record) error {
 	return l.sync()
 }
 
-// follow fills in the previous record's checksum and the durable position, and returns this
+// finishHeader fills in the previous record's checksum and the durable position, and returns this
 // record's header checksum.
-func (r *record) follow(last uint32, durable int64) uint32 {
+func (r *record) finishHeader(last uint32, durable int64) uint32 {
 	h := r.buf[:headBytes]
 	binary.LittleEndian.PutUint32(h[4:], last)
 	binary.LittleEndian.PutUint64(h[24:], uint64(durable))

@@ -101,8 +101,8 @@ func join(lists ...[]entry) (all []entry) {
 	return all
 }
 
-// through returns model proxy entries from pairs of key path and value.
-func through(file string, paths ...string) (list []entry) {
+// proxyEntries returns model proxy entries from pairs of key path and value.
+func proxyEntries(file string, paths ...string) (list []entry) {
 	for i := 0; i < len(paths); i += 2 {
 		list = append(list, entry{file: file, path: paths[i], value: paths[i+1], model: true})
 	}
@@ -130,11 +130,11 @@ var Agents = []*Agent{
 	{
 		Name: ClaudeCode, Title: "Claude Code", Program: "claude", Signs: []string{".claude", ".claude.json"}, Service: "anthropic", Confirm: restartIt + ", then check /mcp and /hooks",
 		home: join(server(".claude.json", "mcpServers.quorate"), from("2.1.78", hooks(".claude/settings.json", claudeEdits, "PreToolUse", "10", "SessionStart", "UserPromptSubmit", "Stop", "SessionEnd", "StopFailure")),
-			through(".claude/settings.json", "env.ANTHROPIC_BASE_URL", `"LOCAL/v1/proxy/anthropic"`, "apiKeyHelper", `KEY`)),
+			proxyEntries(".claude/settings.json", "env.ANTHROPIC_BASE_URL", `"LOCAL/v1/proxy/anthropic"`, "apiKeyHelper", `KEY`)),
 		project: join(server(".mcp.json", "mcpServers.quorate"), hooks(".claude/settings.json", claudeEdits, "PreToolUse", "10", "SessionStart", "UserPromptSubmit", "Stop", "SessionEnd")),
 	}, {
 		Name: Codex, Title: "Codex", Signs: []string{".codex"}, Service: "openai", Confirm: restartIt + " and trust the hooks with /hooks; it ignores them until you do",
-		home:    join([]entry{{file: ".codex/config.toml", path: "mcp_servers.quorate", value: codexMCP}}, through(".codex/config.toml", "model_providers.quorate", codexModels, "model_provider", `"quorate"`), hooks(".codex/hooks.json", codexEdits, "PreToolUse", "10", "SessionStart", "UserPromptSubmit", "Stop", codexEnd)),
+		home:    join([]entry{{file: ".codex/config.toml", path: "mcp_servers.quorate", value: codexMCP}}, proxyEntries(".codex/config.toml", "model_providers.quorate", codexModels, "model_provider", `"quorate"`), hooks(".codex/hooks.json", codexEdits, "PreToolUse", "10", "SessionStart", "UserPromptSubmit", "Stop", codexEnd)),
 		project: join([]entry{{file: ".codex/config.toml", path: "mcp_servers.quorate", value: codexMCP}}, hooks(".codex/hooks.json", codexEdits, "PreToolUse", "10", "SessionStart", "UserPromptSubmit", "Stop", codexEnd)),
 	}, {
 		Name: Antigravity, Title: "Antigravity", Signs: []string{".gemini/config", ".gemini/antigravity-cli", ".gemini/antigravity"}, Confirm: restartIt,
@@ -162,12 +162,12 @@ var Agents = []*Agent{
 	},
 }
 
-// moved lists the environment variables that relocate agents' configuration directories.
-var moved = []struct{ variable, dir string }{{"CLAUDE_CONFIG_DIR", ".claude"}, {"CODEX_HOME", ".codex"}, {"XDG_CONFIG_HOME", ".config"}}
+// dirOverrides lists the environment variables that relocate agents' configuration directories.
+var dirOverrides = []struct{ variable, dir string }{{"CLAUDE_CONFIG_DIR", ".claude"}, {"CODEX_HOME", ".codex"}, {"XDG_CONFIG_HOME", ".config"}}
 
-// within resolves a home-relative path, honoring the variables in moved.
-func within(home, path string) string {
-	for _, m := range moved {
+// resolveHome resolves a home-relative path, honoring the variables in moved.
+func resolveHome(home, path string) string {
+	for _, m := range dirOverrides {
 		dir := os.Getenv(m.variable)
 		if dir == "" {
 			continue
@@ -185,16 +185,16 @@ func within(home, path string) string {
 // Found reports whether the agent is installed under home.
 func (a *Agent) Found(home string) bool {
 	for _, s := range a.Signs {
-		if _, err := os.Stat(within(home, s)); err == nil {
+		if _, err := os.Stat(resolveHome(home, s)); err == nil {
 			return true
 		}
 	}
 	return false
 }
 
-// Lacks reports whether a dependency of the agent's settings is not installed yet.
-func (a *Agent) Lacks(home string) bool {
-	return slices.ContainsFunc(a.home, func(e entry) bool { return e.needs != "" && !exists(within(home, e.needs)) })
+// MissingDependency reports whether a dependency of the agent's settings is not installed yet.
+func (a *Agent) MissingDependency(home string) bool {
+	return slices.ContainsFunc(a.home, func(e entry) bool { return e.needs != "" && !exists(resolveHome(home, e.needs)) })
 }
 
 // Models holds an agent's model proxy settings.
@@ -225,10 +225,10 @@ func (a *Agent) Files(home, project, command string, m Models) (files []File) {
 	}
 	fill := a.fill(command, m)
 	for _, e := range list {
-		if e.needs != "" && !exists(within(home, e.needs)) || e.model && m.Local == "" {
+		if e.needs != "" && !exists(resolveHome(home, e.needs)) || e.model && m.Local == "" {
 			continue
 		}
-		path := within(home, e.file)
+		path := resolveHome(home, e.file)
 		if project != "" {
 			path = filepath.Join(project, e.file)
 		}
@@ -296,7 +296,7 @@ func (f *File) Put(text []byte) ([]byte, error) {
 	text, err := f.Drop(text)
 	for _, e := range f.entries {
 		if err == nil && e.model {
-			err = f.free(text, e.path)
+			err = f.checkUnset(text, e.path)
 		}
 		switch {
 		case err != nil:
@@ -319,9 +319,9 @@ func (f *File) Put(text []byte) ([]byte, error) {
 	return text, err
 }
 
-// free returns an error if the user has already set path. A custom model setting must not be
+// checkUnset returns an error if the user has already set path. A custom model setting must not be
 // overwritten.
-func (f *File) free(text []byte, path string) error {
+func (f *File) checkUnset(text []byte, path string) error {
 	if f.toml() || len(text) == 0 {
 		return nil // settings.PutKey checks TOML keys
 	}

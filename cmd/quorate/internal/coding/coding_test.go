@@ -58,7 +58,7 @@ func TestUnknown(t *testing.T) {
 func TestRefuse(t *testing.T) {
 	for agent, want := range map[string]string{ClaudeCode: `"permissionDecision":"deny"`, Codex: `"hookEventName":"PreToolUse"`, Antigravity: `"decision":"deny"`, Gemini: `"reason":"no"`, Cursor: `"permission":"deny"`} {
 		e := Event{Agent: agent, name: "PreToolUse"}
-		if got := e.Refuse("no"); !json.Valid([]byte(got)) || !strings.Contains(got, want) {
+		if got := e.Deny("no"); !json.Valid([]byte(got)) || !strings.Contains(got, want) {
 			t.Errorf("%s: %s", agent, got)
 		}
 	}
@@ -70,7 +70,7 @@ func TestForPeople(t *testing.T) {
 		`bash -lc "quorate token create --name x"`: "quorate token", "sudo quorate credential list": "quorate credential", "quorate --config f token list": "quorate token",
 		"X=$(quorate token create)": "quorate token", "quorate task list": "", "quorate reservation list": "", "echo quorate": "", `git commit -m "quorate token"`: "", "quorate submit review:token": "",
 	} {
-		if got := ForPeople(line); got != want {
+		if got := HumanOnlyCommand(line); got != want {
 			t.Errorf("%s: %q, want %q", line, got, want)
 		}
 	}
@@ -92,7 +92,7 @@ func FuzzRead(f *testing.F) {
 	f.Add([]byte(`{"hook_event_name":"PreToolUse","session_id":"s","tool_name":"Bash","tool_input":{"command":"a \"b' \\"}}`))
 	f.Fuzz(func(_ *testing.T, b []byte) {
 		e, _ := Read(b)
-		ForPeople("quorate " + e.Command)
+		HumanOnlyCommand("quorate " + e.Command)
 		Effect(e.Command)
 	})
 }

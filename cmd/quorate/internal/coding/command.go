@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// simple splits a shell line into simple commands, each a list of unquoted words. It handles only
+// splitCommands splits a shell line into simple commands, each a list of unquoted words. It handles only
 // common syntax and is not a security boundary: a command can be hidden from it.
-func simple(line string) (list [][]string) {
+func splitCommands(line string) (list [][]string) {
 	var words []string
 	var word strings.Builder
 	open := false // inside a word
@@ -53,15 +53,15 @@ func simple(line string) (list [][]string) {
 	for _, words := range list {
 		for i, w := range words {
 			if i > 0 && strings.ContainsAny(w, " ;") && (words[0] == "eval" || strings.HasPrefix(words[i-1], "-") && strings.HasSuffix(words[i-1], "c")) {
-				list = append(list, simple(w)...) // sh -c "…"
+				list = append(list, splitCommands(w)...) // sh -c "…"
 			}
 		}
 	}
 	return list
 }
 
-// called returns the non-flag arguments after program, if words contains it.
-func called(words []string, program string) (rest []string, ok bool) {
+// argsAfter returns the non-flag arguments after program, if words contains it.
+func argsAfter(words []string, program string) (rest []string, ok bool) {
 	at := slices.IndexFunc(words, func(w string) bool { return filepath.Base(w) == program })
 	if at < 0 {
 		return nil, false
@@ -74,13 +74,13 @@ func called(words []string, program string) (rest []string, ok bool) {
 	return rest, true
 }
 
-// ForPeople returns the first quorate command in a shell line that only people should run, or "".
-func ForPeople(line string) string {
+// HumanOnlyCommand returns the first quorate command in a shell line that only people should run, or "".
+func HumanOnlyCommand(line string) string {
 	if !strings.Contains(line, "quorate") {
 		return ""
 	}
-	for _, words := range simple(line) {
-		rest, ok := called(words, "quorate")
+	for _, words := range splitCommands(line) {
+		rest, ok := argsAfter(words, "quorate")
 		if !ok {
 			continue
 		}
@@ -109,14 +109,14 @@ var effects = []struct{ action, program, words string }{
 // Effect classifies a shell line's side effect as deploy, publish, drop or force-push. It returns
 // "" if it recognizes none.
 func Effect(line string) string {
-	for _, words := range simple(line) {
+	for _, words := range splitCommands(line) {
 		for _, x := range effects {
-			rest, ok := called(words, x.program)
+			rest, ok := argsAfter(words, x.program)
 			if ok && (x.words == "" || len(rest) > 0 && slices.Contains(strings.Fields(x.words), rest[0])) {
 				return x.action
 			}
 		}
-		if rest, ok := called(words, "git"); ok && slices.Contains(rest, "push") && slices.ContainsFunc(words, func(w string) bool {
+		if rest, ok := argsAfter(words, "git"); ok && slices.Contains(rest, "push") && slices.ContainsFunc(words, func(w string) bool {
 			return w == "-f" || strings.HasPrefix(w, "--force") || strings.HasPrefix(w, "+") || w == "--mirror" || w == "--delete"
 		}) {
 			return "force-push"

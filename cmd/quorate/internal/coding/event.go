@@ -33,8 +33,8 @@ type Event struct {
 	name    string   // the agent's own name for the event
 }
 
-// told is the union of the relevant fields of all agents' event formats.
-type told struct {
+// rawEvent is the union of the relevant fields of all agents' event formats.
+type rawEvent struct {
 	Host         string          `json:"host"` // set by Quorate's plugins
 	Event        string          `json:"hook_event_name"`
 	Session      string          `json:"session_id"`
@@ -89,7 +89,7 @@ var (
 // Read parses an event and infers the agent from its format. It returns false if the event is
 // unrecognized or needs no response.
 func Read(b []byte) (e Event, ok bool) {
-	var t told
+	var t rawEvent
 	if json.Unmarshal(b, &t) != nil {
 		return e, false
 	}
@@ -125,7 +125,7 @@ func Read(b []byte) (e Event, ok bool) {
 
 // Unknown returns the name of an unrecognized event, or "" if the event is recognized.
 func Unknown(b []byte) string {
-	var t told
+	var t rawEvent
 	switch err := json.Unmarshal(b, &t); {
 	case err != nil:
 		return "(unknown format)"
@@ -136,7 +136,7 @@ func Unknown(b []byte) string {
 }
 
 // agent infers which coding agent sent the event.
-func (t *told) agent() string {
+func (t *rawEvent) agent() string {
 	name, project := filepath.Base(t.Transcript), filepath.Dir(filepath.Dir(t.Transcript))
 	switch {
 	case t.Host == OpenCode:
@@ -219,9 +219,9 @@ func patched(text string) (files []string) {
 	return files
 }
 
-// Refuse returns the response that denies the agent's tool call. There is no response for allowing
+// Deny returns the response that denies the agent's tool call. There is no response for allowing
 // a call: the agent's own permission settings decide that.
-func (e *Event) Refuse(why string) string {
+func (e *Event) Deny(why string) string {
 	switch e.Agent {
 	case Antigravity, Gemini:
 		return quote(map[string]string{"decision": "deny", "reason": why})
@@ -231,8 +231,8 @@ func (e *Event) Refuse(why string) string {
 	return quote(map[string]any{"hookSpecificOutput": map[string]string{"hookEventName": e.name, "permissionDecision": "deny", "permissionDecisionReason": why}})
 }
 
-// Tell returns the response that adds context at session start or to a prompt.
-func (e *Event) Tell(text string) string {
+// AddContext returns the response that adds context at session start or to a prompt.
+func (e *Event) AddContext(text string) string {
 	if e.Agent == Cursor {
 		return quote(map[string]string{"additional_context": text})
 	}

@@ -19,8 +19,8 @@ type value struct {
 	commas     []int // offsets of the commas after members
 }
 
-// closed reports whether a comma follows the last member.
-func (v *value) closed() bool { return len(v.commas) == len(v.members) }
+// hasTrailingComma reports whether a comma follows the last member.
+func (v *value) hasTrailingComma() bool { return len(v.commas) == len(v.members) }
 
 // member returns the index and value of key, or -1 and nil. For duplicate keys, the last one wins.
 func (v *value) member(key string) (int, *value) {
@@ -35,7 +35,7 @@ func (v *value) member(key string) (int, *value) {
 // maxDepth limits nesting. Real settings have about ten levels.
 const maxDepth = 100
 
-var errUnread = errors.New("invalid JSON")
+var errInvalidJSON = errors.New("invalid JSON")
 
 // parser reads JSON with comments and trailing commas.
 type parser struct {
@@ -51,7 +51,7 @@ func parse(text []byte) (*value, error) {
 		err = p.space()
 	}
 	if err == nil && (p.at < len(text) || v.kind != '{') {
-		err = errUnread
+		err = errInvalidJSON
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w, line %d", err, 1+bytes.Count(text[:min(p.at, len(text))], []byte("\n")))
@@ -75,7 +75,7 @@ func (p *parser) space() error {
 		case bytes.HasPrefix(rest, []byte("/*")):
 			n := bytes.Index(rest[2:], []byte("*/"))
 			if n < 0 {
-				return errUnread
+				return errInvalidJSON
 			}
 			p.at += n + 4
 		default:
@@ -91,7 +91,7 @@ func (p *parser) next() (byte, error) {
 		return 0, err
 	}
 	if p.at >= len(p.text) {
-		return 0, errUnread
+		return 0, errInvalidJSON
 	}
 	return p.text[p.at], nil
 }
@@ -99,7 +99,7 @@ func (p *parser) next() (byte, error) {
 func (p *parser) value(depth int) (*value, error) {
 	c, err := p.next()
 	if err != nil || depth > maxDepth {
-		return nil, errUnread
+		return nil, errInvalidJSON
 	}
 	v := &value{start: p.at}
 	if c == '{' || c == '[' {
@@ -130,7 +130,7 @@ func (p *parser) scalar(c byte) error {
 		}
 	}
 	if end > len(p.text) || !json.Valid(p.text[p.at:end]) {
-		return errUnread
+		return errInvalidJSON
 	}
 	p.at = end
 	return nil
@@ -148,16 +148,16 @@ func (p *parser) members(v *value, depth int) error {
 			return nil
 		}
 		if len(v.commas) < len(v.members) {
-			return errUnread
+			return errInvalidJSON
 		}
 		if v.kind == '{' {
 			var key string
 			at := p.at
 			if c != '"' || p.scalar(c) != nil || json.Unmarshal(p.text[at:p.at], &key) != nil {
-				return errUnread
+				return errInvalidJSON
 			}
 			if c, err = p.next(); err != nil || c != ':' {
-				return errUnread
+				return errInvalidJSON
 			}
 			p.at++
 			v.keys, v.keyAt = append(v.keys, key), append(v.keyAt, at)
@@ -238,7 +238,7 @@ func insert(text []byte, v *value, x string) []byte {
 	between := string(text[v.start+1 : first])
 	last := v.members[len(v.members)-1].end
 	if !strings.Contains(between, "\n") { // all on one line
-		if !v.closed() {
+		if !v.hasTrailingComma() {
 			x = ", " + compact(x)
 			return splice(text, last, last, x)
 		}
@@ -250,7 +250,7 @@ func insert(text []byte, v *value, x string) []byte {
 		end--
 	}
 	out := splice(text, end, end, "\n"+inner+layout(x, inner, step))
-	if !v.closed() {
+	if !v.hasTrailingComma() {
 		out = splice(out, last, last, ",")
 	}
 	return out

@@ -66,14 +66,14 @@ func DropTable(text []byte, name string) ([]byte, error) {
 		out = nil
 	}
 	after, err := tables(out)
-	if err != nil || !lost(before, after, strings.Split(name, ".")) {
+	if err != nil || !onlyRemoved(before, after, strings.Split(name, ".")) {
 		return nil, errors.New("the table " + name + " cannot be removed without affecting other settings")
 	}
 	return out, nil
 }
 
-// lost reports whether after equals before with only the value at path removed.
-func lost(before, after map[string]any, path []string) (gone bool) {
+// onlyRemoved reports whether after equals before with only the value at path removed.
+func onlyRemoved(before, after map[string]any, path []string) (gone bool) {
 	for key, b := range before {
 		a, ok := after[key]
 		if key != path[0] {
@@ -85,7 +85,7 @@ func lost(before, after map[string]any, path []string) (gone bool) {
 		if gone = !ok; len(path) > 1 {
 			inner, _ := a.(map[string]any)
 			outer, _ := b.(map[string]any)
-			gone = lost(outer, inner, path[1:])
+			gone = onlyRemoved(outer, inner, path[1:])
 		}
 		if !gone {
 			return false

@@ -14,12 +14,12 @@ import (
 	"github.com/quorate/quorate/node/internal/compliance"
 )
 
-// telling lists the verbs of the records that contribute to a row. Records that create or finish a
+// rowVerbs lists the verbs of the records that contribute to a row. Records that create or finish a
 // task also contribute.
-var telling = []string{ledger.VerbCompliance, ledger.VerbApprove, ledger.VerbReject, ledger.VerbHold, ledger.VerbResolve}
+var rowVerbs = []string{ledger.VerbCompliance, ledger.VerbApprove, ledger.VerbReject, ledger.VerbHold, ledger.VerbResolve}
 
-func tells(r *ledger.Record) bool {
-	return slices.Contains(telling, r.Verb) || r.From == 0 && r.To != 0 || r.To != r.From && (r.To.Terminal() || r.To == ledger.StateUnknown)
+func belongsInRow(r *ledger.Record) bool {
+	return slices.Contains(rowVerbs, r.Verb) || r.From == 0 && r.To != 0 || r.To != r.From && (r.To.Terminal() || r.To == ledger.StateUnknown)
 }
 
 // row summarizes an action's records. Verify compares its text, so the wording must not change.
@@ -148,26 +148,26 @@ func (c *Config) page(out io.Writer, rows io.Reader, sum *Summary) error {
 	if c.Fleet != "" {
 		fleet = "fleet " + c.Fleet
 	}
-	e := &sticky{w: out}
-	e.say("<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">%s<meta name=\"viewport\" content=\"width=device-width\"><title>%s, %s</title>%s</head><body>\n", generator, text(about), when, style)
-	e.say("<h1>%s: %s in scope, %d refused, %d decided by people, %d with missing evidence.</h1>\n", text(about), plural(sum.Actions, "action"), sum.Refused, sum.Approved, sum.Lacks)
-	e.say("<p>%s, %s. Generated from an audit log of %s, each hashed and checked against the signed checkpoint below. This report records decisions; it is not legal advice or a certification.</p>\n", when, text(fleet), plural(int(sum.Records), "record"))
+	e := &errWriter{w: out}
+	e.printf("<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">%s<meta name=\"viewport\" content=\"width=device-width\"><title>%s, %s</title>%s</head><body>\n", generator, text(about), when, style)
+	e.printf("<h1>%s: %s in scope, %d refused, %d decided by people, %d with missing evidence.</h1>\n", text(about), plural(sum.Actions, "action"), sum.Refused, sum.Approved, sum.Lacks)
+	e.printf("<p>%s, %s. Generated from an audit log of %s, each hashed and checked against the signed checkpoint below. This report records decisions; it is not legal advice or a certification.</p>\n", when, text(fleet), plural(int(sum.Records), "record"))
 	c.required(e)
-	e.say("<section class=\"check\">\n<h2>Verify this report</h2>\n<p>Each row embeds its audit records and their Merkle proofs for this signed checkpoint. Get the cluster’s public keys from a trusted source, save them as <code>keys</code>, and run <code>quorate ledger verify PAGE --keys keys</code>. Verification works offline.")
+	e.printf("<section class=\"check\">\n<h2>Verify this report</h2>\n<p>Each row embeds its audit records and their Merkle proofs for this signed checkpoint. Get the cluster’s public keys from a trusted source, save them as <code>keys</code>, and run <code>quorate ledger verify PAGE --keys keys</code>. Verification works offline.")
 	if left := sum.Actions - c.Proofs; left > 0 {
-		e.say(" Proofs are omitted for the last %s. Run <code>quorate ledger prove SHARD/SEQ</code> to prove one record, or raise <code>--proofs</code> to include more.", plural(left, "action"))
+		e.printf(" Proofs are omitted for the last %s. Run <code>quorate ledger prove SHARD/SEQ</code> to prove one record, or raise <code>--proofs</code> to include more.", plural(left, "action"))
 	}
-	e.say("</p>\n%s%s%s\n<p>Public keys as reported by the cluster:</p>\n<pre>%s</pre>\n</section>\n", signedStart, html.EscapeString(string(c.Checkpoint)), signedEnd, html.EscapeString(c.Keys))
-	e.say("<h2>Actions</h2>\n<div class=\"wide\"><table><thead><tr><th>Requested (UTC)<th>Action, fleet, data<th>Rule decision<th>Approved by<th>Outcome<th>Missing<th>Task, records</thead><tbody>\n")
+	e.printf("</p>\n%s%s%s\n<p>Public keys as reported by the cluster:</p>\n<pre>%s</pre>\n</section>\n", signedStart, html.EscapeString(string(c.Checkpoint)), signedEnd, html.EscapeString(c.Keys))
+	e.printf("<h2>Actions</h2>\n<div class=\"wide\"><table><thead><tr><th>Requested (UTC)<th>Action, fleet, data<th>Rule decision<th>Approved by<th>Outcome<th>Missing<th>Task, records</thead><tbody>\n")
 	if e.err == nil {
 		_, e.err = io.Copy(out, rows)
 	}
-	e.say("%s</table></div>\n</body></html>\n", pageEnd)
+	e.printf("%s</table></div>\n</body></html>\n", pageEnd)
 	return e.err
 }
 
 // required lists the evidence that the rules require but the audit log cannot supply.
-func (c *Config) required(e *sticky) {
+func (c *Config) required(e *errWriter) {
 	var list []string
 	for _, p := range c.Packs {
 		if !compliance.Covers(p.Name, c.Regulation) && !compliance.Covers(p.Regulation, c.Regulation) {
@@ -186,17 +186,17 @@ func (c *Config) required(e *sticky) {
 		}
 	}
 	if len(list) > 0 {
-		e.say("<h2>Additional evidence required</h2>\n<p>The rules also require the following evidence, which is not in the audit log.</p>\n<dl>%s</dl>\n", strings.Join(slices.Compact(list), ""))
+		e.printf("<h2>Additional evidence required</h2>\n<p>The rules also require the following evidence, which is not in the audit log.</p>\n<dl>%s</dl>\n", strings.Join(slices.Compact(list), ""))
 	}
 }
 
-// sticky is a writer that remembers its first error and then stops writing.
-type sticky struct {
+// errWriter is a writer that remembers its first error and then stops writing.
+type errWriter struct {
 	w   io.Writer
 	err error
 }
 
-func (e *sticky) say(format string, args ...any) {
+func (e *errWriter) printf(format string, args ...any) {
 	if e.err == nil {
 		_, e.err = fmt.Fprintf(e.w, format, args...)
 	}

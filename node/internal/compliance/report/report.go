@@ -46,7 +46,7 @@ func Write(out io.Writer, export io.Reader, c Config) (sum Summary, err error) {
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	s := scan{c: &c, in: bufio.NewReaderSize(export, 1<<20), cp: &cp, sorter: sorter{dir: dir, from: c.From.UnixMilli(), to: c.To.UnixMilli()}}
-	s.sorter.wanted = s.about
+	s.sorter.wanted = s.inScope
 	defer s.close()
 	for _, p := range c.Packs {
 		if compliance.Covers(p.Name, c.Regulation) || compliance.Covers(p.Regulation, c.Regulation) {

@@ -26,7 +26,7 @@ type scan struct {
 	in      *bufio.Reader
 	cp      *proof.Checkpoint
 	packs   []string // packs that match the regulation
-	scope   filter
+	scope   bloomFilter
 	sorter  sorter
 	records uint64
 	trees   map[uint32]*tree
@@ -196,19 +196,19 @@ func (s *scan) take() error {
 		return nil
 	}
 	if !known {
-		if !s.about(r) {
+		if !s.inScope(r) {
 			return nil
 		}
 		s.scope.add(id)
 	}
-	if !tells(r) {
+	if !belongsInRow(r) {
 		return nil
 	}
 	return s.sorter.add(id, b)
 }
 
-// about reports whether a record puts its action in scope.
-func (s *scan) about(r *ledger.Record) bool {
+// inScope reports whether a record puts its action in scope.
+func (s *scan) inScope(r *ledger.Record) bool {
 	if s.c.Fleet != "" && r.Fleet != s.c.Fleet {
 		return false
 	}
@@ -220,12 +220,12 @@ func (s *scan) about(r *ledger.Record) bool {
 	return slices.ContainsFunc(r.Regulations, func(ref string) bool { return compliance.Covers(ref, s.c.Regulation) })
 }
 
-// filter is a Bloom filter of one shard's in-scope tasks. The sorter discards false positives.
-type filter struct{ bits []uint64 }
+// bloomFilter is a Bloom filter of one shard's in-scope tasks. The sorter discards false positives.
+type bloomFilter struct{ bits []uint64 }
 
 const filterBits = 1 << 27 // 16 MiB; 1 false positive in 4,000 with a million tasks
 
-func (f *filter) clear() {
+func (f *bloomFilter) clear() {
 	if f.bits == nil {
 		f.bits = make([]uint64, filterBits/64)
 		return
@@ -233,20 +233,20 @@ func (f *filter) clear() {
 	clear(f.bits)
 }
 
-func places(id ledger.TaskID) (a, b uint64) {
+func bloomBits(id ledger.TaskID) (a, b uint64) {
 	x := binary.BigEndian.Uint64(id[8:]) ^ binary.BigEndian.Uint64(id[:])*0x9e3779b97f4a7c15
 	x = (x ^ x>>31) * 0xbf58476d1ce4e5b9
 	x ^= x >> 29
 	return x % filterBits, (x >> 32) % filterBits
 }
 
-func (f *filter) has(id ledger.TaskID) bool {
-	a, b := places(id)
+func (f *bloomFilter) has(id ledger.TaskID) bool {
+	a, b := bloomBits(id)
 	return f.bits[a/64]&(1<<(a%64)) != 0 && f.bits[b/64]&(1<<(b%64)) != 0
 }
 
-func (f *filter) add(id ledger.TaskID) {
-	a, b := places(id)
+func (f *bloomFilter) add(id ledger.TaskID) {
+	a, b := bloomBits(id)
 	f.bits[a/64] |= 1 << (a % 64)
 	f.bits[b/64] |= 1 << (b % 64)
 }

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	sortFiles  = 128      // number of partitions of the report period
-	partBytes  = 32 << 20 // record bytes held in memory at once
-	mostOfTask = 64       // maximum records per action
+	sortFiles        = 128      // number of partitions of the report period
+	partBytes        = 32 << 20 // record bytes held in memory at once
+	maxActionRecords = 64       // maximum records per action
 )
 
 // sorter partitions records into files by task creation time, so that tasks can be read back in
@@ -111,7 +111,7 @@ func (s *sorter) read(p *part, turns, turn uint64) ([]*action, error) {
 			return nil, err
 		}
 		id := ledger.TaskID(body[atTask : atTask+16])
-		if x, _ := places(id); x%turns != turn {
+		if x, _ := bloomBits(id); x%turns != turn {
 			continue
 		}
 		r, err := ledger.DecodeRecord(body)
@@ -123,7 +123,7 @@ func (s *sorter) read(p *part, turns, turn uint64) ([]*action, error) {
 			a = &action{id: id}
 			tasks[id] = a
 		}
-		if len(a.records) < mostOfTask {
+		if len(a.records) < maxActionRecords {
 			a.records, a.bodies = append(a.records, r), append(a.bodies, body)
 		}
 	}
