@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorate/quorate/gossip"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/address"
+	"github.com/quorate/quorate/node/internal/cluster/address"
 )
 
 // addresses holds a node's three addresses, each as host:port.

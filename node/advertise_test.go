@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/node/internal/address"
+	"github.com/quorate/quorate/node/internal/cluster/address"
 )
 
 func TestAdvertise(t *testing.T) {

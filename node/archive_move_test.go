@@ -12,8 +12,8 @@ import (
 
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/audit/merkle"
 	"github.com/quorate/quorate/node/internal/files"
-	"github.com/quorate/quorate/node/internal/trail"
 )
 
 // TestArchiveMoves: a node that gets its replicas after records were archived signs, proves and archives like the
@@ -101,7 +101,7 @@ func (c *testCluster) movedReads(n4 *Node, shard uint32, now *proof.Signed) {
 		t.Fatal(list, err)
 	}
 	for _, path := range list {
-		if rep, err := trail.VerifyArchive(files.FS{}, path); err != nil || rep.Shards[0].First == 1 && rep.Shards[0].Shard == shard {
+		if rep, err := merkle.VerifyArchive(files.FS{}, path); err != nil || rep.Shards[0].First == 1 && rep.Shards[0].Shard == shard {
 			t.Errorf("%s: %+v: %v", path, rep, err)
 		}
 	}

@@ -12,9 +12,9 @@ import (
 
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/audit/merkle"
 	"github.com/quorate/quorate/node/internal/files"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/trail"
 	"golang.org/x/mod/sumdb/tlog"
 )
 
@@ -183,7 +183,7 @@ func (c *testCluster) archiveFiles(old *proof.Checkpoint) {
 		}
 		next := map[uint32]uint64{}
 		for _, path := range paths {
-			rep, err := trail.VerifyArchive(files.FS{}, path)
+			rep, err := merkle.VerifyArchive(files.FS{}, path)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -201,7 +201,7 @@ func (c *testCluster) archiveFiles(old *proof.Checkpoint) {
 		if err := os.WriteFile(paths[0], b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := trail.VerifyArchive(files.FS{}, paths[0]); !errors.Is(err, trail.ErrArchive) {
+		if _, err := merkle.VerifyArchive(files.FS{}, paths[0]); !errors.Is(err, merkle.ErrArchive) {
 			t.Errorf("an altered one: %v", err)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/tasks"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // TestAuditIsProved: three nodes sign one checkpoint, an export and single

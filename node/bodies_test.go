@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/node/internal/route"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
 var goldenFlag = flag.Bool("golden", false, "add what is new to the list of the messages' fields")

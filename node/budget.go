@@ -1,10 +1,10 @@
 package node
 
 import (
-	"github.com/quorate/quorate/node/internal/gate"
-	"github.com/quorate/quorate/node/internal/peer"
-	"github.com/quorate/quorate/node/internal/stream"
-	"github.com/quorate/quorate/node/internal/web"
+	"github.com/quorate/quorate/node/internal/cluster/peer"
+	"github.com/quorate/quorate/node/internal/server/limiter"
+	"github.com/quorate/quorate/node/internal/server/streaming"
+	"github.com/quorate/quorate/node/internal/server/web"
 	"github.com/quorate/quorate/raftstore"
 )
 
@@ -54,21 +54,21 @@ func (c *Config) peerBudget(p *peer.Config) {
 	}
 }
 
-func (c *Config) apiBudget(w *web.Config, s *stream.Config) {
-	g, arriving := gate.Config{}, int64(0)
+func (c *Config) apiBudget(w *web.Config, s *streaming.Config) {
+	g, arriving := limiter.Config{}, int64(0)
 	if b := c.MemoryBudgetBytes; b != 0 {
 		w.MaxBatchBytes = max(int(b/bodyPart), 2*c.MaxPayloadBytes+bodySlackBytes)
 		g.InAll = int(b / streamBytes)
-		s.MaxMessageBytes = min(2*c.MaxPayloadBytes+messageSlackBytes, stream.MaxMessageBytes)
+		s.MaxMessageBytes = min(2*c.MaxPayloadBytes+messageSlackBytes, streaming.MaxMessageBytes)
 		arriving = max(b/arrivingPart, int64(2*max(w.MaxBatchBytes, s.MaxMessageBytes)))
 	}
-	w.Bytes = gate.NewBytes(arriving)
+	w.Bytes = limiter.NewBytes(arriving)
 	s.Bytes = w.Bytes
-	w.Gate = gate.New(g)
+	w.Gate = limiter.New(g)
 	s.Gate = w.Gate
 }
 
-// connections returns the limit on open API connections; 0 selects package gate's default.
+// connections returns the limit on open API connections; 0 selects package limiter's default.
 func (c *Config) connections() int { return int(c.MemoryBudgetBytes / connBytes) }
 
 // messageSlackBytes is the allowance in a stream message beyond one task's two payloads. A client

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/tasks"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // TestCancelTree ends what was made for a task, over shards and through tasks that

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/clock"
+	"github.com/quorate/quorate/node/internal/cluster/clock"
 )
 
 // TestLeaderClockIsSet has a leader's clock set right by 25 hours, and go wrong

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/clock"
+	"github.com/quorate/quorate/node/internal/cluster/clock"
 )
 
 // leadAll has one node lead every shard, until the balance takes them back.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/route"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
 // testCluster is three nodes in this process, on a real disk and real sockets.

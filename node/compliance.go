@@ -3,10 +3,10 @@ package node
 import (
 	"io"
 
-	"github.com/quorate/quorate/node/internal/agents"
-	"github.com/quorate/quorate/node/internal/compliance"
-	"github.com/quorate/quorate/node/internal/compliance/report"
-	"github.com/quorate/quorate/node/internal/quality"
+	"github.com/quorate/quorate/node/internal/policy/compliance"
+	"github.com/quorate/quorate/node/internal/policy/compliance/report"
+	"github.com/quorate/quorate/node/internal/policy/quality"
+	"github.com/quorate/quorate/node/internal/work/agents"
 )
 
 // The configuration, summary and verification result of a compliance report.

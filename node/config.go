@@ -12,15 +12,15 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/agents"
 	"github.com/quorate/quorate/node/internal/audit"
-	"github.com/quorate/quorate/node/internal/clock"
-	"github.com/quorate/quorate/node/internal/keyring"
-	"github.com/quorate/quorate/node/internal/members"
-	"github.com/quorate/quorate/node/internal/proxy"
-	"github.com/quorate/quorate/node/internal/rules"
-	"github.com/quorate/quorate/node/internal/tasks"
+	"github.com/quorate/quorate/node/internal/auth/keyring"
+	"github.com/quorate/quorate/node/internal/cluster/clock"
+	"github.com/quorate/quorate/node/internal/cluster/members"
+	"github.com/quorate/quorate/node/internal/egress/proxy"
+	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/testhook"
+	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 	"github.com/quorate/quorate/sched"
 )
 

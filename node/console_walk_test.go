@@ -110,9 +110,9 @@ func setScene(t *testing.T, cl *client.Client) *scene {
 
 // checker is axe-core, an accessibility checker; empty where it is not installed.
 func checker(t testing.TB) string {
-	text, err := os.ReadFile("internal/console/check/node_modules/axe-core/axe.min.js")
+	text, err := os.ReadFile("internal/server/console/check/node_modules/axe-core/axe.min.js")
 	if err != nil {
-		t.Log("contrast and names are not checked: npm ci --prefix node/internal/console/check")
+		t.Log("contrast and names are not checked: npm ci --prefix node/internal/server/console/check")
 	}
 	return string(text)
 }

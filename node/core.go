@@ -4,34 +4,34 @@ import (
 	"context"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/internal/a2a"
-	"github.com/quorate/quorate/node/internal/access"
-	"github.com/quorate/quorate/node/internal/agents"
 	"github.com/quorate/quorate/node/internal/audit"
-	"github.com/quorate/quorate/node/internal/blueprint"
-	"github.com/quorate/quorate/node/internal/certificate"
-	"github.com/quorate/quorate/node/internal/credential"
-	"github.com/quorate/quorate/node/internal/form"
-	"github.com/quorate/quorate/node/internal/handoff"
-	"github.com/quorate/quorate/node/internal/health"
-	"github.com/quorate/quorate/node/internal/identity"
-	"github.com/quorate/quorate/node/internal/keyring"
-	"github.com/quorate/quorate/node/internal/lead"
-	"github.com/quorate/quorate/node/internal/lease"
-	"github.com/quorate/quorate/node/internal/members"
-	"github.com/quorate/quorate/node/internal/message"
-	"github.com/quorate/quorate/node/internal/outlet"
-	"github.com/quorate/quorate/node/internal/peer"
-	"github.com/quorate/quorate/node/internal/pitfall"
-	"github.com/quorate/quorate/node/internal/proxy"
-	"github.com/quorate/quorate/node/internal/quality"
+	"github.com/quorate/quorate/node/internal/auth/authn"
+	"github.com/quorate/quorate/node/internal/auth/keyring"
+	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
+	"github.com/quorate/quorate/node/internal/cluster/health"
+	"github.com/quorate/quorate/node/internal/cluster/members"
+	"github.com/quorate/quorate/node/internal/cluster/peer"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/collab/election"
+	"github.com/quorate/quorate/node/internal/collab/message"
+	"github.com/quorate/quorate/node/internal/collab/pitfall"
+	"github.com/quorate/quorate/node/internal/collab/reserve"
+	"github.com/quorate/quorate/node/internal/egress/credential"
+	"github.com/quorate/quorate/node/internal/egress/proxy"
+	"github.com/quorate/quorate/node/internal/egress/telemetry"
+	"github.com/quorate/quorate/node/internal/egress/webhook"
+	"github.com/quorate/quorate/node/internal/policy/quality"
+	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/registry"
-	"github.com/quorate/quorate/node/internal/reserve"
-	"github.com/quorate/quorate/node/internal/route"
-	"github.com/quorate/quorate/node/internal/rules"
+	"github.com/quorate/quorate/node/internal/registry/blueprint"
+	"github.com/quorate/quorate/node/internal/registry/certification"
+	"github.com/quorate/quorate/node/internal/registry/identity"
+	"github.com/quorate/quorate/node/internal/server/a2a"
 	"github.com/quorate/quorate/node/internal/spec"
-	"github.com/quorate/quorate/node/internal/tasks"
-	"github.com/quorate/quorate/node/internal/telemetry"
+	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/handoff"
+	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 	"github.com/quorate/quorate/raftstore"
 	"github.com/quorate/quorate/sched"
 )
@@ -49,26 +49,26 @@ type core struct {
 	blueprints *blueprint.Blueprints
 
 	audit   *audit.Audit
-	access  *access.Access
+	access  *authn.Access
 	keys    *keyring.Keyring
 	secrets *credential.Credentials
 	proxy   *proxy.Proxy
-	outlets *outlet.Outlets
+	outlets *webhook.Outlets
 	ids     *identity.Identities
 
 	handoffs     *handoff.Handoffs
 	reserve      *reserve.Reserve
 	registry     *registry.Registry
-	certificates *certificate.Certificates
+	certificates *certification.Certificates
 	pitfalls     *pitfall.Pitfalls
 	messages     *message.Messages
-	leaders      *lead.Leaders
+	leaders      *election.Leaders
 	spans        *telemetry.Telemetry // nil without an OTLP collector
 	*route.Router
 }
 
 // newCore opens the replicas of a formed cluster and creates the services that use them.
-func newCore(cfg Config, id form.Identity, peers *peer.Transport, fatal func(error)) (*core, error) {
+func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, fatal func(error)) (*core, error) {
 	n := &core{Router: route.New(cfg.settings(), id, cfg.MaxPayloadBytes, peers, fatal)}
 	rank := cfg.ranking()
 	rank.NowMillis, rank.OnBacklog = n.LedgerMillis, func() {
@@ -85,15 +85,15 @@ func newCore(cfg Config, id form.Identity, peers *peer.Transport, fatal func(err
 	n.quality.Checkers = n.agents.Checkers
 	n.blueprints = blueprint.New(n.Router, n.agents.ByBlueprint)
 	n.handoffs = handoff.New(n.Router, n.tasks, n.agents)
-	n.access = access.New(n.Router)
+	n.access = authn.New(n.Router)
 	n.keys = keyring.New(n.Router, cfg.ring)
 	n.secrets = credential.New(n.Router, cfg.ring)
 	n.proxy = proxy.New(n.Router, n.secrets, n.agents, n.tasks, cfg.proxy)
 	n.ids = identity.New(n.Router)
-	n.certificates = certificate.New(n.Router, n.agents, n.tasks)
+	n.certificates = certification.New(n.Router, n.agents, n.tasks)
 	n.registry = registry.New(n.Router, n.agents, n.ids, n.tasks)
 	n.reserve = reserve.New(n.Router, n.agents.Trusted)
-	n.leaders = lead.New(n.Router, n.agents.Trusted)
+	n.leaders = election.New(n.Router, n.agents.Trusted)
 	n.messages = message.New(n.Router)
 	n.handoffs.Mail, n.handoffs.Follow = n.messages.Waiting, n.reserve.Follow
 	n.pitfalls = pitfall.New(n.Router)
@@ -105,7 +105,7 @@ func newCore(cfg Config, id form.Identity, peers *peer.Transport, fatal func(err
 	if n.audit, err = audit.New(n.Router); err != nil {
 		return nil, err
 	}
-	n.outlets = outlet.New(n.Router, n.audit, n.tasks, cfg.ring)
+	n.outlets = webhook.New(n.Router, n.audit, n.tasks, cfg.ring)
 	n.outlets.Notify, n.Control.OnOutlets = a2a.Notification, n.outlets.Changed
 	if cfg.OTLPEndpoint != "" {
 		n.spans = telemetry.New(n.Router, n.audit, *cfg.spans())

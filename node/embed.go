@@ -9,16 +9,16 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/stream"
+	"github.com/quorate/quorate/node/internal/server/streaming"
 )
 
 // embedded tracks the agents that run in this process.
 type embedded struct {
-	open func(ctx context.Context) *stream.Pipe
+	open func(ctx context.Context) *streaming.Pipe
 	mu   struct {
 		sync.Mutex
 		closed bool
-		pipes  map[*stream.Pipe]struct{}
+		pipes  map[*streaming.Pipe]struct{}
 	}
 	drain          context.Context // when done, agents take no new tasks
 	stop           context.CancelFunc
@@ -28,8 +28,8 @@ type embedded struct {
 }
 
 func newEmbedded(n *Node) *embedded {
-	e := &embedded{open: stream.Local(n, stream.Config{Logger: n.cfg.Logger})}
-	e.mu.pipes = map[*stream.Pipe]struct{}{}
+	e := &embedded{open: streaming.Local(n, streaming.Config{Logger: n.cfg.Logger})}
+	e.mu.pipes = map[*streaming.Pipe]struct{}{}
 	e.drain, e.stop = context.WithCancel(context.Background())
 	e.abort, e.cancelHandlers = context.WithCancel(context.Background())
 	return e
@@ -84,7 +84,7 @@ func (n *Node) WorkWith(ctx context.Context, cfg client.WorkConfig) error {
 
 // embeddedLink is a pipe that unregisters itself when it is closed.
 type embeddedLink struct {
-	*stream.Pipe
+	*streaming.Pipe
 	e *embedded
 }
 
@@ -107,7 +107,7 @@ func (e *embedded) enter() bool {
 	return true
 }
 
-func (e *embedded) add(p *stream.Pipe) bool {
+func (e *embedded) add(p *streaming.Pipe) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.mu.closed {

@@ -13,10 +13,10 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/authority"
 	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/internal/auth/pki"
+	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/files"
-	"github.com/quorate/quorate/node/internal/form"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/secure"
 )
 
 // invitePrefix is the prefix of an encoded invitation.
@@ -76,7 +76,7 @@ const seedsFile = "seeds"
 func Enrol(ctx context.Context, dir, text string) (api.Enrolment, error) {
 	var e api.Enrolment
 	disk := files.FS{}
-	if _, err := form.Load(disk, dir); !errors.Is(err, form.ErrNoIdentity) {
+	if _, err := bootstrap.Load(disk, dir); !errors.Is(err, bootstrap.ErrNoIdentity) {
 		return e, fmt.Errorf("%s already contains a node's data: use an empty directory", dir)
 	}
 	var in invitation
@@ -96,7 +96,7 @@ func Enrol(ctx context.Context, dir, text string) (api.Enrolment, error) {
 	if e, err = cl.EnrolNode(ctx); err != nil {
 		return e, err
 	}
-	if _, err := secure.ReadRing([]byte(e.ClusterKey)); err != nil {
+	if _, err := pki.ReadRing([]byte(e.ClusterKey)); err != nil {
 		return e, err
 	}
 	if err := disk.MkdirAll(dir); err != nil {
@@ -107,14 +107,14 @@ func Enrol(ctx context.Context, dir, text string) (api.Enrolment, error) {
 			return e, err
 		}
 	}
-	_, err = form.Create(disk, dir, e.NodeID, e.Cluster)
+	_, err = bootstrap.Create(disk, dir, e.NodeID, e.Cluster)
 	return e, err
 }
 
 // applyEnrolment fills in the cluster name and join addresses from the data directory.
 func (c *Config) applyEnrolment() {
 	disk := files.FS{FS: c.FS}
-	if id, err := form.Load(disk, c.DataDir); err == nil && c.Cluster == "" {
+	if id, err := bootstrap.Load(disk, c.DataDir); err == nil && c.Cluster == "" {
 		c.Cluster = id.Cluster
 	}
 	if len(c.Join) == 0 {

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/route"
 )
 
 // lines is a log that may be read while it is written.

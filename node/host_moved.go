@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/gossip"
-	"github.com/quorate/quorate/node/internal/address"
+	"github.com/quorate/quorate/node/internal/cluster/address"
 )
 
 // A host may get its IP address after the node has started (at boot, or from a VPN), and the

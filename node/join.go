@@ -13,12 +13,12 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
+	"github.com/quorate/quorate/node/internal/cluster/members"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/files"
-	"github.com/quorate/quorate/node/internal/form"
-	"github.com/quorate/quorate/node/internal/lease"
-	"github.com/quorate/quorate/node/internal/members"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/route"
+	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
 // A node that discovers an existing cluster acts as a gateway and keeps requesting membership until
@@ -26,7 +26,7 @@ import (
 // requests itself once its replica has applied its own join entry.
 
 // joinLoop sends join requests until this node is a member, then leaves gateway mode.
-func (n *Node) joinLoop(id form.Identity) {
+func (n *Node) joinLoop(id bootstrap.Identity) {
 	last := ""
 	for n.ctx.Err() == nil {
 		err := n.requestJoin(id)
@@ -65,7 +65,7 @@ func (n *Node) joinLoop(id form.Identity) {
 
 // requestJoin sends a join request to each member in turn, and opens this node's store when one
 // accepts.
-func (n *Node) requestJoin(id form.Identity) error {
+func (n *Node) requestJoin(id bootstrap.Identity) error {
 	told := n.advertised.Load()
 	j := api.JoinRequest{ClusterID: id.ClusterID.String(), RaftID: fmt.Sprintf("%016x", id.RaftID), NodeID: id.NodeID,
 		PeerAddr: told.peer, APIAddr: told.api, GossipAddr: told.gossip, Version: Version()}
@@ -212,7 +212,7 @@ func (n *Node) postJoin(base string, j api.JoinRequest) (api.JoinAnswer, error) 
 }
 
 // onAdmitted opens the store if necessary, and records the members to contact.
-func (n *Node) onAdmitted(id form.Identity, a joinResponse) error {
+func (n *Node) onAdmitted(id bootstrap.Identity, a joinResponse) error {
 	var contacts []lease.NodeRef
 	for _, m := range a.Members {
 		raftID, err := strconv.ParseUint(m.RaftID, 16, 64)

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/quorate/quorate/node/internal/route"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/raftstore"
 )
 

@@ -3,13 +3,13 @@ package node
 import (
 	"slices"
 
-	"github.com/quorate/quorate/node/internal/agents"
 	"github.com/quorate/quorate/node/internal/audit"
-	"github.com/quorate/quorate/node/internal/compliance"
-	"github.com/quorate/quorate/node/internal/lease"
-	"github.com/quorate/quorate/node/internal/members"
+	"github.com/quorate/quorate/node/internal/cluster/members"
+	"github.com/quorate/quorate/node/internal/policy/compliance"
 	"github.com/quorate/quorate/node/internal/spec"
-	"github.com/quorate/quorate/node/internal/tasks"
+	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 	"github.com/quorate/quorate/node/policy"
 )
 

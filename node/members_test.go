@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/members"
+	"github.com/quorate/quorate/node/internal/cluster/members"
 )
 
 func quickHealth(c *Config) { c.healthyFor = 100 * time.Millisecond }

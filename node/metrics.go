@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
-	"github.com/quorate/quorate/node/internal/route"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
 // nonMemberMetrics returns the metrics handler of a non-member: a gateway, or a node whose cluster

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/tasks"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // The newest tasks come first, of all shards, whatever their states and wherever

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/members"
+	"github.com/quorate/quorate/node/internal/cluster/members"
 )
 
 // askVar has this test, run as a process of its own, ask the node at an address.

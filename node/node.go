@@ -15,12 +15,12 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/gossip"
+	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
+	"github.com/quorate/quorate/node/internal/cluster/peer"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/files"
-	"github.com/quorate/quorate/node/internal/form"
-	"github.com/quorate/quorate/node/internal/peer"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/route"
-	"github.com/quorate/quorate/node/internal/stream"
+	"github.com/quorate/quorate/node/internal/server/streaming"
 	"github.com/quorate/quorate/raftstore"
 )
 
@@ -28,15 +28,15 @@ import (
 type Node struct {
 	cfg          Config
 	lock         io.Closer
-	id           form.Identity
+	id           bootstrap.Identity
 	advertised   atomic.Pointer[addresses] // advertised addresses
-	former       *form.Former
+	former       *bootstrap.Former
 	peers        *peer.Transport
 	requireToken atomic.Bool                   // whether the API requires a token
 	socket       *http.Server                  // the admin socket
 	gossip       atomic.Pointer[gossip.Gossip] // nil until gossip is open; its callbacks may run earlier
 	server       *http.Server
-	lines        stream.FramedConns // framed connections, which the server does not track
+	lines        streaming.FramedConns // framed connections, which the server does not track
 	api          net.Listener
 
 	embedded       *embedded
@@ -100,7 +100,7 @@ func (n *Node) open() (err error) {
 	if err != nil {
 		return startError(2, err)
 	}
-	if n.id, err = form.Open(files.FS{FS: n.cfg.FS}, n.cfg.DataDir, n.cfg.NodeID, n.cfg.Cluster); err != nil {
+	if n.id, err = bootstrap.Open(files.FS{FS: n.cfg.FS}, n.cfg.DataDir, n.cfg.NodeID, n.cfg.Cluster); err != nil {
 		return startError(1, err)
 	}
 	n.cfg.Logger = n.cfg.Logger.With("node", n.id.NodeID)
@@ -123,7 +123,7 @@ func (n *Node) open() (err error) {
 	here := gossip.HostIPs()
 	told := n.cfg.advertisedAddrs(n.ctx, n.bound())
 	n.advertised.Store(&told)
-	n.former, err = form.New(form.Config{FS: files.FS{FS: n.cfg.FS}, Dir: n.cfg.DataDir, Identity: n.id, PeerAddr: told.peer, Expect: n.cfg.BootstrapExpect,
+	n.former, err = bootstrap.New(bootstrap.Config{FS: files.FS{FS: n.cfg.FS}, Dir: n.cfg.DataDir, Identity: n.id, PeerAddr: told.peer, Expect: n.cfg.BootstrapExpect,
 		Shards: uint32(n.cfg.Shards) + 1, Candidates: n.candidates, Changed: n.changed, Silent: n.silentSeeds, Seeds: len(n.cfg.Join), Call: n.peers.CallForm, Logger: n.cfg.Logger})
 	if err != nil {
 		return startError(5, err)
@@ -158,7 +158,7 @@ func (n *Node) open() (err error) {
 }
 
 // openGossip starts gossip with the node's current addresses.
-func (n *Node) openGossip(id form.Identity) error {
+func (n *Node) openGossip(id bootstrap.Identity) error {
 	var keys [][]byte
 	if n.cfg.ring != nil {
 		r := n.cfg.ring.Now()
@@ -224,7 +224,7 @@ func (n *Node) form() {
 }
 
 // join opens the replicas of a cluster this node is a member of.
-func (n *Node) join(id form.Identity) error {
+func (n *Node) join(id bootstrap.Identity) error {
 	c, err := newCore(n.cfg, id, n.peers, n.fail)
 	if err != nil {
 		return err
@@ -234,13 +234,13 @@ func (n *Node) join(id form.Identity) error {
 	return n.peers.SetCluster(id.ClusterID)
 }
 
-func (n *Node) setMeta(id form.Identity) {
+func (n *Node) setMeta(id bootstrap.Identity) {
 	if err := n.gossip.Load().SetMeta(n.meta(id)); err != nil {
 		n.cfg.Logger.Warn("failed to publish this node's addresses in gossip", "layer", "L3", "error", err)
 	}
 }
 
-func (n *Node) meta(id form.Identity) gossip.Meta {
+func (n *Node) meta(id bootstrap.Identity) gossip.Meta {
 	return gossip.Meta{RaftID: id.RaftID, ClusterID: id.ClusterID, Gateway: id.Joined && !n.isMember(), PeerAddr: n.advertised.Load().peer, APIAddr: n.advertised.Load().api, Version: Version()}
 }
 

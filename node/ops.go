@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/web"
+	"github.com/quorate/quorate/node/internal/server/web"
 )
 
 var _ web.Backend = (*Node)(nil)

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/proxy"
+	"github.com/quorate/quorate/node/internal/egress/proxy"
 )
 
 // upstream is what agents call, on loopback. It tells what it got.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
-	"github.com/quorate/quorate/node/internal/a2a"
-	"github.com/quorate/quorate/node/internal/credential"
+	"github.com/quorate/quorate/node/internal/egress/credential"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/server/a2a"
 )
 
 const (

@@ -15,15 +15,15 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/backup"
-	"github.com/quorate/quorate/node/internal/address"
+	"github.com/quorate/quorate/node/internal/audit/merkle"
+	"github.com/quorate/quorate/node/internal/auth/security"
+	"github.com/quorate/quorate/node/internal/cluster/address"
+	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
+	"github.com/quorate/quorate/node/internal/cluster/health"
+	"github.com/quorate/quorate/node/internal/cluster/lineage"
+	"github.com/quorate/quorate/node/internal/cluster/members"
 	"github.com/quorate/quorate/node/internal/files"
-	"github.com/quorate/quorate/node/internal/form"
-	"github.com/quorate/quorate/node/internal/health"
-	"github.com/quorate/quorate/node/internal/lineage"
-	"github.com/quorate/quorate/node/internal/members"
-	"github.com/quorate/quorate/node/internal/security"
 	"github.com/quorate/quorate/node/internal/spec"
-	"github.com/quorate/quorate/node/internal/trail"
 	"github.com/quorate/quorate/raftstore"
 )
 
@@ -114,8 +114,8 @@ func Restore(ctx context.Context, cfg RestoreConfig) (Restored, error) {
 type restore struct {
 	cfg   RestoreConfig
 	out   Restored
-	ids   []form.Identity
-	from  form.ID
+	ids   []bootstrap.Identity
+	from  bootstrap.ID
 	name  string // name of the old cluster
 	count uint32 // number of shards
 	what  string // description of the source, for the ledger
@@ -215,7 +215,7 @@ func (r *restore) checkBackup() error {
 	if err != nil {
 		return err
 	}
-	if r.from, err = form.ParseID(m.ClusterID); err != nil {
+	if r.from, err = bootstrap.ParseID(m.ClusterID); err != nil {
 		return err
 	}
 	r.name, r.count, r.out.Backup = m.Cluster, m.Shards, &m
@@ -224,7 +224,7 @@ func (r *restore) checkBackup() error {
 }
 
 func (r *restore) openSurvivor() (unlock func(), err error) {
-	id, err := form.Load(files.FS{}, r.cfg.Survivor)
+	id, err := bootstrap.Load(files.FS{}, r.cfg.Survivor)
 	if err != nil {
 		return nil, err
 	}
@@ -283,11 +283,11 @@ func (r *restore) newIdentities() (err error) {
 	if name == "" {
 		name = r.name
 	}
-	voters := make([]form.Voter, len(r.cfg.Members))
+	voters := make([]bootstrap.Voter, len(r.cfg.Members))
 	for i, m := range r.cfg.Members {
-		voters[i] = form.Voter{NodeID: m.NodeID, PeerAddr: m.PeerAddr}
+		voters[i] = bootstrap.Voter{NodeID: m.NodeID, PeerAddr: m.PeerAddr}
 	}
-	if r.ids, err = form.NewIdentities(name, r.count, voters, nil); err != nil {
+	if r.ids, err = bootstrap.NewIdentities(name, r.count, voters, nil); err != nil {
 		return err
 	}
 	r.out.Cluster, r.out.ClusterID, r.out.OldClusterID = name, r.ids[0].ClusterID.String(), r.from.String()
@@ -317,7 +317,7 @@ func (r *restore) commands(info raftstore.SeedInfo) [][]byte {
 func epochFloor(term uint64) uint64 { return (term+1)<<ledger.EpochTermShift - 1 }
 
 // seed writes one node's data directory.
-func (r *restore) seed(ctx context.Context, id form.Identity, dir string, report bool) error {
+func (r *restore) seed(ctx context.Context, id bootstrap.Identity, dir string, report bool) error {
 	voters := make([]uint64, len(id.Voters))
 	for i, v := range id.Voters {
 		voters[i] = v.RaftID
@@ -385,7 +385,7 @@ func (r *restore) fromSurvivor(ctx context.Context, s *raftstore.Seed, report bo
 		sh.FirstTerm = r.firstTerm
 		head := ledger.NewChain(shard)
 		sh.Journal.Floor = func(note []byte) (err error) {
-			_, head, _, err = trail.ReadFloor(shard, note)
+			_, head, _, err = merkle.ReadFloor(shard, note)
 			return err
 		}
 		sh.Journal.Record = func(record []byte) (err error) {

@@ -11,9 +11,9 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/backup"
-	"github.com/quorate/quorate/node/internal/access"
-	"github.com/quorate/quorate/node/internal/lineage"
-	"github.com/quorate/quorate/node/internal/security"
+	"github.com/quorate/quorate/node/internal/auth/authn"
+	"github.com/quorate/quorate/node/internal/auth/security"
+	"github.com/quorate/quorate/node/internal/cluster/lineage"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/raftstore"
 )
@@ -28,7 +28,7 @@ func (r *restore) plan(ctx context.Context) error {
 	if err := r.planSecurity(c); err != nil {
 		return err
 	}
-	if r.out.Tokens = access.Describe(c.Tokens()).Tokens; len(r.out.Tokens) > 0 {
+	if r.out.Tokens = authn.Describe(c.Tokens()).Tokens; len(r.out.Tokens) > 0 {
 		r.warn("tokens revoked after the " + r.sourceTime() + " are valid again: review the listed tokens and run quorate token revoke")
 	}
 	r.warn("open exactly_once tasks that could have run since the " + r.sourceTime() + " become unknown and are verified before they run again")

@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/internal/form"
-	"github.com/quorate/quorate/node/internal/lease"
-	"github.com/quorate/quorate/node/internal/route"
+	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
 // TestRestoredNodeKnowsOnlyItsOwnCluster: until the first command of the new
@@ -15,10 +15,10 @@ import (
 // run on. Dialling or gossiping with them would keep the new ones of the same
 // names out.
 func TestRestoredNodeKnowsOnlyItsOwnCluster(t *testing.T) {
-	old, own := form.ID{1}, form.ID{2}
+	old, own := bootstrap.ID{1}, bootstrap.ID{2}
 	n := &core{Router: &route.Router{Control: &route.ControlMachine{}}}
 	n.Contacts.Store(&[]lease.NodeRef{})
-	n.ID.ClusterID, n.ID.RaftID, n.ID.Voters = own, 12, []form.Voter{{RaftID: 11, NodeID: "n1", PeerAddr: "new:1"}, {RaftID: 12, NodeID: "n2"}}
+	n.ID.ClusterID, n.ID.RaftID, n.ID.Voters = own, 12, []bootstrap.Voter{{RaftID: 11, NodeID: "n1", PeerAddr: "new:1"}, {RaftID: 12, NodeID: "n2"}}
 	control := ledger.NewControl(nil, func([]byte) {})
 	n.Control.Mu.Control = control
 	whole := Node{}

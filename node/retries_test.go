@@ -9,7 +9,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
-	"github.com/quorate/quorate/node/internal/lease"
+	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
 // What an agent failed goes to another that is able, though that one is always

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/files"
-	"github.com/quorate/quorate/node/internal/form"
 )
 
 // Nodes that share a secret make a cluster; each keeps a copy, by which it goes on
@@ -109,14 +109,14 @@ func TestJoinWithKey(t *testing.T) {
 // that has tokens travel for all to read, unless a word says so.
 func TestWhereToListen(t *testing.T) {
 	old := t.TempDir() // of a member whose cluster was made without a key
-	if _, err := form.Open(files.FS{}, old, "n1", "quorate"); err != nil {
+	if _, err := bootstrap.Open(files.FS{}, old, "n1", "quorate"); err != nil {
 		t.Fatal(err)
 	}
-	id, err := form.Load(files.FS{}, old)
+	id, err := bootstrap.Load(files.FS{}, old)
 	if err != nil {
 		t.Fatal(err)
 	}
-	id.ClusterID, id.Shards, id.Voters = form.ID{1}, 2, []form.Voter{{RaftID: id.RaftID, NodeID: "n1"}}
+	id.ClusterID, id.Shards, id.Voters = bootstrap.ID{1}, 2, []bootstrap.Voter{{RaftID: id.RaftID, NodeID: "n1"}}
 	if err := id.Save(files.FS{}, old); err != nil {
 		t.Fatal(err)
 	}

@@ -12,21 +12,21 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/line"
-	"github.com/quorate/quorate/node/internal/a2a"
-	"github.com/quorate/quorate/node/internal/console"
-	"github.com/quorate/quorate/node/internal/gate"
-	"github.com/quorate/quorate/node/internal/liveness"
-	"github.com/quorate/quorate/node/internal/mcp"
-	"github.com/quorate/quorate/node/internal/proxy"
-	"github.com/quorate/quorate/node/internal/secure"
-	"github.com/quorate/quorate/node/internal/stream"
-	"github.com/quorate/quorate/node/internal/web"
-	"github.com/quorate/quorate/node/internal/wwa"
+	"github.com/quorate/quorate/node/internal/auth/pki"
+	"github.com/quorate/quorate/node/internal/egress/proxy"
+	"github.com/quorate/quorate/node/internal/server/a2a"
+	"github.com/quorate/quorate/node/internal/server/console"
+	"github.com/quorate/quorate/node/internal/server/limiter"
+	"github.com/quorate/quorate/node/internal/server/liveness"
+	"github.com/quorate/quorate/node/internal/server/mcp"
+	"github.com/quorate/quorate/node/internal/server/streaming"
+	"github.com/quorate/quorate/node/internal/server/web"
+	"github.com/quorate/quorate/node/internal/server/wwa"
 )
 
 // serve starts the HTTP API.
 func (n *Node) serve() {
-	sc, wc := stream.Config{Logger: n.cfg.Logger, Lines: &n.lines}, web.Config{MaxPayloadBytes: n.cfg.MaxPayloadBytes, Logger: n.cfg.Logger, StreamPrefix: stream.Prefix,
+	sc, wc := streaming.Config{Logger: n.cfg.Logger, Lines: &n.lines}, web.Config{MaxPayloadBytes: n.cfg.MaxPayloadBytes, Logger: n.cfg.Logger, StreamPrefix: streaming.Prefix,
 		Dial: n.cfg.hooks.Dial, Hosts: append([]string{n.cfg.APIAddr}, n.cfg.AllowHosts...)}
 	n.cfg.apiBudget(&wc, &sc)
 	if n.cfg.ring != nil {
@@ -39,9 +39,9 @@ func (n *Node) serve() {
 	wc.A2A = a2a.New(n, a2a.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Door: d, Asks: n.requireToken.Load, Cluster: n.clusterID})
 	mine := wc         // configuration of the admin socket
 	mine.Console = nil // browsers cannot open a Unix socket
-	mine.Hosts, mine.Streams = []string{web.AnyHost}, stream.New(n, sc)
+	mine.Hosts, mine.Streams = []string{web.AnyHost}, streaming.New(n, sc)
 	wc.Door, sc.Door = d, d
-	wc.Streams = stream.New(n, sc)
+	wc.Streams = streaming.New(n, sc)
 	wc.Beside, wc.BesidePrefix, wc.Version = wwa.Table, wwa.Prefix, Version()
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
@@ -49,7 +49,7 @@ func (n *Node) serve() {
 	protocols.SetUnencryptedHTTP2(true)
 	handler := n.withNodeList(wwa.Callers(web.New(n, wc)))
 	if n.cfg.TLSCA != "" { // only then: with a custom listener, many callers may share a certificate
-		handler = secure.WithCertCaller(handler)
+		handler = pki.WithCertCaller(handler)
 	}
 	n.server = &http.Server{
 		Handler:   n.expectPings(handler),
@@ -57,11 +57,11 @@ func (n *Node) serve() {
 		ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
 		ErrorLog:    slog.NewLogLogger(n.cfg.Logger.With("layer", "L2").Handler(), slog.LevelWarn),
 		BaseContext: func(net.Listener) context.Context { return n.ctx }, ConnContext: func(ctx context.Context, c net.Conn) context.Context {
-			return secure.ConnContext(web.ConnContext(liveness.ConnContext(ctx, c), c), c)
+			return pki.ConnContext(web.ConnContext(liveness.ConnContext(ctx, c), c), c)
 		}}
 	n.serveAdmin(n.withNodeList(web.New(n, mine)))
 	n.wg.Go(func() {
-		if err := n.server.Serve(liveness.Listener{Listener: gate.Listen(n.api, n.cfg.connections())}); err != nil && !errors.Is(err, http.ErrServerClosed) && n.ctx.Err() == nil {
+		if err := n.server.Serve(liveness.Listener{Listener: limiter.Listen(n.api, n.cfg.connections())}); err != nil && !errors.Is(err, http.ErrServerClosed) && n.ctx.Err() == nil {
 			n.fail(fmt.Errorf("API: %w", err))
 		}
 	})

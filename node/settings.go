@@ -2,8 +2,8 @@ package node
 
 import (
 	"github.com/quorate/quorate/node/internal/audit"
-	"github.com/quorate/quorate/node/internal/route"
-	"github.com/quorate/quorate/node/internal/telemetry"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/egress/telemetry"
 )
 
 // spans returns the configuration for exporting task spans.

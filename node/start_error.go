@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/form"
+	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/raftstore"
 )
@@ -26,7 +26,7 @@ func startError(layer int, cause error) error {
 	case errors.Is(cause, raftstore.ErrDiverged): // its message already has a hint
 	case errors.As(cause, &data):
 		e = e.WithHint("if its data is damaged: %s", problem.ReplaceNode(data.nodeID))
-	case errors.Is(cause, form.ErrCorrupt):
+	case errors.Is(cause, bootstrap.ErrCorrupt):
 		e = e.WithHint("%s", problem.ReplaceNode("ID"))
 	}
 	return &openError{e, cause}

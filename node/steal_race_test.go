@@ -10,8 +10,8 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
-	"github.com/quorate/quorate/node/internal/lease"
 	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
 // Thefts, completions, agents that leave, leader changes and links that are

@@ -6,7 +6,7 @@ import (
 
 	"github.com/quorate/quorate/gossip"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/address"
+	"github.com/quorate/quorate/node/internal/cluster/address"
 )
 
 // unadmitted returns the gateways of this cluster that await admission, according to gossip. known

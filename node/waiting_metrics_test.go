@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/health"
+	"github.com/quorate/quorate/node/internal/cluster/health"
 )
 
 // scrape is what a node's metrics are.

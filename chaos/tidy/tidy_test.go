@@ -104,7 +104,7 @@ func TestRulesFindWhatIsPlanted(t *testing.T) {
 			"raftstore may not import node",
 			"extra/extra.go: package is outside",
 		}},
-		{"rooms", serviceOrder, []string{"node/internal/lease may not import the higher-level package node/internal/tasks"}},
+		{"rooms", serviceOrder, []string{"node/internal/work/lease may not import the higher-level package node/internal/work/tasks"}},
 		{"pure", pure, []string{
 			"import of time", "import of math/rand/v2", "import of os", "import of sync/atomic", "import of net/http",
 			"no go statement", "no select statement", "no channel", "no float64", "no float 0.5",

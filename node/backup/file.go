@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/internal/trail"
+	"github.com/quorate/quorate/node/internal/audit/merkle"
 	"github.com/quorate/quorate/raftstore"
 )
 
@@ -109,7 +109,7 @@ func (c *chain) add(record []byte) (err error) {
 
 // begin sets the chain's head from the journal's floor note.
 func (c *chain) begin(note []byte) (err error) {
-	_, c.head, _, err = trail.ReadFloor(c.shard, note)
+	_, c.head, _, err = merkle.ReadFloor(c.shard, note)
 	return err
 }
 

@@ -8,7 +8,7 @@ import (
 	"io"
 	"log/slog"
 
-	"github.com/quorate/quorate/node/internal/peer"
+	"github.com/quorate/quorate/node/internal/cluster/peer"
 	"github.com/quorate/quorate/raftstore"
 )
 

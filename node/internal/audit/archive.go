@@ -15,11 +15,11 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/audit/merkle"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
-	"github.com/quorate/quorate/node/internal/lease"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/route"
-	"github.com/quorate/quorate/node/internal/trail"
+	"github.com/quorate/quorate/node/internal/work/lease"
 	"github.com/quorate/quorate/raftstore"
 	"golang.org/x/mod/sumdb/tlog"
 )
@@ -319,7 +319,7 @@ func (n *Audit) writtenFrom(shard uint32, first uint64) (last uint64, err error)
 		var s uint32
 		var f, l uint64
 		name := filepath.Base(path)
-		if k, _ := fmt.Sscanf(name, "%d-%d-%d", &s, &f, &l); k == 3 && s == shard && f == first && trail.ArchiveName(s, f, l) == name {
+		if k, _ := fmt.Sscanf(name, "%d-%d-%d", &s, &f, &l); k == 3 && s == shard && f == first && merkle.ArchiveName(s, f, l) == name {
 			last = max(last, l)
 		}
 	})
@@ -331,21 +331,21 @@ func (n *Audit) writtenFrom(shard uint32, first uint64) (last uint64, err error)
 
 func (n *Audit) cutAt(at *cut) *cut {
 	c := &cut{to: floor{position: at.to.position, tree: at.to.tree.Clone()}, drop: at.drop}
-	c.to.Floor = trail.NewFloor(c.to.head, c.to.tree)
+	c.to.Floor = merkle.NewFloor(c.to.head, c.to.tree)
 	return c
 }
 
 // writeArchive writes the records between two floors to a file, with a checkpoint signed by a
 // majority of nodes. If the file already exists, writeArchive verifies it instead.
-func (n *Audit) writeArchive(ctx context.Context, shard uint32, from, to floor, l *trail.Log) (string, error) {
-	name := trail.ArchiveName(shard, from.Records+1, to.Records)
+func (n *Audit) writeArchive(ctx context.Context, shard uint32, from, to floor, l *merkle.Log) (string, error) {
+	name := merkle.ArchiveName(shard, from.Records+1, to.Records)
 	path := filepath.Join(n.Cfg.ArchiveDir, name)
 	if there, err := n.Trails.Fs.Exists(path); err != nil {
 		return "", problem.Internal(err)
 	} else if there {
-		rep, err := trail.VerifyArchive(n.Trails.Fs, path)
+		rep, err := merkle.VerifyArchive(n.Trails.Fs, path)
 		if err == nil && (rep.Cluster != hex.EncodeToString(n.ID.ClusterID[:]) || rep.Records != to.Records-from.Records) {
-			err = fmt.Errorf("%s: %w: the file contains different records", path, trail.ErrArchive)
+			err = fmt.Errorf("%s: %w: the file contains different records", path, merkle.ErrArchive)
 		}
 		return name, archiveError(err)
 	}
@@ -370,7 +370,7 @@ func (n *Audit) writeArchive(ctx context.Context, shard uint32, from, to floor, 
 	if err != nil {
 		return "", err
 	}
-	x := trail.Archive{FS: n.Trails.Fs, Path: path, Signed: signed, Keys: keys,
+	x := merkle.Archive{FS: n.Trails.Fs, Path: path, Signed: signed, Keys: keys,
 		Header: proof.NewArchiveHeader(&c, &from.tree, to.Records, head, links),
 		Each: func(fn func([]byte, *ledger.Record) error) error {
 			return n.eachRecord(ctx, shard, from, to.Records, fn)

@@ -12,12 +12,12 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/audit/merkle"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
-	"github.com/quorate/quorate/node/internal/lease"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/route"
 	"github.com/quorate/quorate/node/internal/spec"
-	"github.com/quorate/quorate/node/internal/trail"
+	"github.com/quorate/quorate/node/internal/work/lease"
 	"golang.org/x/mod/sumdb/note"
 	"golang.org/x/mod/sumdb/tlog"
 )
@@ -184,7 +184,7 @@ func (n *Audit) cosignHere(ctx context.Context, q cosignRequest) (cosignResponse
 	line, err := n.Trails.signer.Sign(q.Text, func(last, head proof.Head) error {
 		switch {
 		case n.Store.Journal(head.Shard) != nil && !n.Trails.Off:
-			if err := n.checkLocalTree(ctx, last, head); !errors.Is(err, trail.ErrGap) {
+			if err := n.checkLocalTree(ctx, last, head); !errors.Is(err, merkle.ErrGap) {
 				return err
 			}
 			if last == head {

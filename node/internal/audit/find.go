@@ -9,10 +9,10 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/audit/merkle"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/route"
 	"github.com/quorate/quorate/node/internal/spec"
-	"github.com/quorate/quorate/node/internal/trail"
 	"golang.org/x/mod/sumdb/tlog"
 )
 
@@ -21,11 +21,11 @@ import (
 const findBudget = 30 * time.Millisecond
 
 // terms returns the index terms for a filter, and reports whether the index can narrow the search.
-func terms(f *api.AuditFilter) ([]trail.Term, bool, error) {
-	var list []trail.Term
+func terms(f *api.AuditFilter) ([]merkle.Term, bool, error) {
+	var list []merkle.Term
 	add := func(field ledger.Field, v string) {
 		if v != "" {
-			list = append(list, trail.TermOf(field, []byte(v)))
+			list = append(list, merkle.TermOf(field, []byte(v)))
 		}
 	}
 	add(ledger.FieldVerb, f.Verb)
@@ -42,14 +42,14 @@ func terms(f *api.AuditFilter) ([]trail.Term, bool, error) {
 			return nil, false, problem.UnknownGuarantee(f.GuaranteeLevel)
 		}
 		f.GuaranteeLevel = g.String()
-		list = append(list, trail.TermOf(ledger.FieldGuarantee, []byte{byte(g)}))
+		list = append(list, merkle.TermOf(ledger.FieldGuarantee, []byte{byte(g)}))
 	}
 	if f.TaskID != "" {
 		id, err := ledger.ParseTaskID(f.TaskID)
 		if err != nil {
 			return nil, false, problem.BadTaskID(f.TaskID)
 		}
-		list = append(list, trail.TermOf(ledger.FieldTask, id[:]))
+		list = append(list, merkle.TermOf(ledger.FieldTask, id[:]))
 		if f.Shard < 0 {
 			f.Shard = int(id.Shard()) // all of a task's records are in its shard, except credential use
 		}
@@ -62,8 +62,8 @@ type finder struct {
 	n        *Audit
 	ctx      context.Context
 	f        *api.AuditFilter
-	terms    []trail.Term
-	log      *trail.Log // tree of the shard being searched; nil if it is not hashed here
+	terms    []merkle.Term
+	log      *merkle.Log // tree of the shard being searched; nil if it is not hashed here
 	deadline time.Time
 	limit    int
 	page     api.RecordPage
@@ -75,7 +75,7 @@ type finder struct {
 
 // find returns a page of matching records. If the time budget runs out, the page is short but has a
 // cursor.
-func (n *Audit) find(ctx context.Context, f api.AuditFilter, list []trail.Term, limit int) (api.RecordPage, error) {
+func (n *Audit) find(ctx context.Context, f api.AuditFilter, list []merkle.Term, limit int) (api.RecordPage, error) {
 	cur, err := problem.OpenCursor(n.CursorKey, "find", f.Cursor)
 	if err != nil {
 		return api.RecordPage{}, err
@@ -183,7 +183,7 @@ func (s *finder) searchLocal(shard uint32, from uint64) error {
 		})
 		return s.err == nil && !s.full
 	})
-	if errors.Is(err, trail.ErrIndex) {
+	if errors.Is(err, merkle.ErrIndex) {
 		s.n.Cfg.Logger.Warn("audit index is damaged; rebuilding it from the records", "layer", "L7", "shard", shard, "error", err)
 		if err = x.Renew(); err == nil {
 			return s.searchLocal(shard, s.last.Seq+1)
@@ -249,17 +249,17 @@ func (s *finder) take(shard uint32, seq uint64, b []byte) {
 }
 
 // index returns a shard's index, opening it on first use.
-func (t *trails) index(shard uint32, j trail.Journal) (*trail.Index, error) {
+func (t *trails) index(shard uint32, j merkle.Journal) (*merkle.Index, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.indexLocked(shard, j)
 }
 
-func (t *trails) indexLocked(shard uint32, j trail.Journal) (*trail.Index, error) {
+func (t *trails) indexLocked(shard uint32, j merkle.Journal) (*merkle.Index, error) {
 	if x := t.mu.indexes[shard]; x != nil {
 		return x, nil
 	}
-	x, err := trail.OpenIndex(t.Fs, t.Dir, shard, j)
+	x, err := merkle.OpenIndex(t.Fs, t.Dir, shard, j)
 	if err == nil {
 		t.mu.indexes[shard] = x
 	}
@@ -267,7 +267,7 @@ func (t *trails) indexLocked(shard uint32, j trail.Journal) (*trail.Index, error
 }
 
 // opened returns a shard's Merkle log if it is already open, and nil otherwise.
-func (t *trails) opened(shard uint32) *trail.Log {
+func (t *trails) opened(shard uint32) *merkle.Log {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.mu.of[shard]

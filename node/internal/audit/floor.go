@@ -6,9 +6,9 @@ import (
 
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/audit/merkle"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/route"
-	"github.com/quorate/quorate/node/internal/trail"
 	"github.com/quorate/quorate/raftstore"
 )
 
@@ -24,11 +24,11 @@ type ownJournal struct {
 	shard uint32
 }
 
-// Floor implements trail.Journal.
+// Floor implements merkle.Journal.
 func (j ownJournal) Floor() (int64, []byte) { return j.store.JournalFloor(j.shard) }
 
 // journal returns a shard's local journal, or nil if there is no local replica.
-func (n *Audit) journal(shard uint32) trail.Journal {
+func (n *Audit) journal(shard uint32) merkle.Journal {
 	if j := n.Store.Journal(shard); j != nil {
 		return ownJournal{j, n.Store, shard}
 	}
@@ -39,11 +39,11 @@ func (n *Audit) journal(shard uint32) trail.Journal {
 type floor struct {
 	position
 	tree proof.Tree // Merkle tree of the records before the floor
-	trail.Floor
+	merkle.Floor
 }
 
 func readFloor(shard uint32, start int64, note []byte) (floor, error) {
-	f, head, tree, err := trail.ReadFloor(shard, note)
+	f, head, tree, err := merkle.ReadFloor(shard, note)
 	if err != nil {
 		return floor{}, problem.Internal(err)
 	}

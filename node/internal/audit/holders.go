@@ -9,10 +9,10 @@ import (
 
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/audit/merkle"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/route"
-	"github.com/quorate/quorate/node/internal/trail"
 	"golang.org/x/mod/sumdb/tlog"
 )
 
@@ -37,7 +37,7 @@ func atHolder[Q, R any](ctx context.Context, n *Audit, shard uint32, m route.Met
 	var errs []error
 	if n.Store.Journal(shard) != nil {
 		r, err := local(ctx, q)
-		if !errors.Is(err, trail.ErrGap) { // on a gap, another node may have the hashes
+		if !errors.Is(err, merkle.ErrGap) { // on a gap, another node may have the hashes
 			return r, err
 		}
 		errs = append(errs, problem.ProofArchived(shard))

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"math"
 
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/route"
 	"github.com/quorate/quorate/raftstore"
 )
 

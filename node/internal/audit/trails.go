@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/audit/merkle"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/files"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/route"
 	"github.com/quorate/quorate/node/internal/spec"
-	"github.com/quorate/quorate/node/internal/trail"
 	"github.com/quorate/quorate/raftstore"
 )
 
@@ -35,27 +35,27 @@ type trails struct {
 	Fs     files.FS
 	logger *slog.Logger
 	Dir    string
-	signer *trail.Signer
+	signer *merkle.Signer
 	Off    bool // true at audit level "log"
 	Mends  repairLimiter
 	kept   sync.Mutex // serializes writes of the checkpoint file, which share one temporary name
 	mu     struct {
 		sync.Mutex
-		of      map[uint32]*trail.Log
-		indexes map[uint32]*trail.Index
+		of      map[uint32]*merkle.Log
+		indexes map[uint32]*merkle.Index
 		bad     map[uint32]error // damage found, until it is repaired
 	}
 }
 
 func openTrails(cfg *route.Settings, nodeID string, raftID uint64, cluster [16]byte) (*trails, error) {
 	t := &trails{Fs: files.FS{FS: cfg.FS}, logger: cfg.Logger, Dir: filepath.Join(cfg.DataDir, "audit"), Off: cfg.Unhashed}
-	t.mu.indexes = map[uint32]*trail.Index{}
-	t.mu.of, t.mu.bad = map[uint32]*trail.Log{}, map[uint32]error{}
+	t.mu.indexes = map[uint32]*merkle.Index{}
+	t.mu.of, t.mu.bad = map[uint32]*merkle.Log{}, map[uint32]error{}
 	if err := t.Fs.MkdirAll(t.Dir); err != nil {
 		return nil, fmt.Errorf("audit: %w", err)
 	}
 	var err error
-	t.signer, err = trail.OpenSigner(t.Fs, t.Dir, nodeID, raftID, cluster)
+	t.signer, err = merkle.OpenSigner(t.Fs, t.Dir, nodeID, raftID, cluster)
 	return t, err
 }
 
@@ -69,7 +69,7 @@ func (t *trails) errNoTrail(shard uint32) error {
 
 // log returns a shard's Merkle log, opening it on first use. If there is none, it returns nil and
 // an error.
-func (t *trails) log(shard uint32, j trail.Journal) (*trail.Log, error) {
+func (t *trails) log(shard uint32, j merkle.Journal) (*merkle.Log, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if l := t.mu.of[shard]; l != nil {
@@ -78,7 +78,7 @@ func (t *trails) log(shard uint32, j trail.Journal) (*trail.Log, error) {
 	if t.Off || j == nil {
 		return nil, t.errNoTrail(shard)
 	}
-	l, err := trail.OpenLog(t.Fs, t.Dir, shard, j)
+	l, err := merkle.OpenLog(t.Fs, t.Dir, shard, j)
 	if err == nil {
 		if why := l.RebuildReason(); why != "" {
 			t.logger.Warn("audit hashes are damaged; rebuilding them from the records", "layer", "L7", "shard", shard, "reason", why)
@@ -121,7 +121,7 @@ func (t *trails) close() error {
 }
 
 // Trail returns a shard's Merkle log after hashing any new records.
-func (n *Audit) Trail(shard uint32) (*trail.Log, error) {
+func (n *Audit) Trail(shard uint32) (*merkle.Log, error) {
 	l, err := n.Trails.log(shard, n.journal(shard))
 	if err != nil {
 		return nil, n.trailBad(shard, err)
@@ -148,7 +148,7 @@ func (n *Audit) trailBad(shard uint32, err error) error {
 
 // isDamage reports whether err indicates an altered or corrupt journal.
 func isDamage(err error) bool {
-	return errors.Is(err, trail.ErrAltered) || errors.Is(err, raftstore.ErrCorrupt)
+	return errors.Is(err, merkle.ErrAltered) || errors.Is(err, raftstore.ErrCorrupt)
 }
 
 // Forget closes and deletes the hashes and index of a shard whose replica was removed. They are
@@ -166,7 +166,7 @@ func (t *trails) Forget(shard uint32) error {
 	delete(t.mu.of, shard)
 	delete(t.mu.indexes, shard)
 	delete(t.mu.bad, shard)
-	return errors.Join(append(errs, trail.Remove(t.Fs, t.Dir, shard))...)
+	return errors.Join(append(errs, merkle.Remove(t.Fs, t.Dir, shard))...)
 }
 
 var errJournalGone = errors.New("journal files were truncated or missing")

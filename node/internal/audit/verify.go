@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/trail"
+	"github.com/quorate/quorate/node/internal/audit/merkle"
 	"golang.org/x/mod/sumdb/tlog"
 )
 
@@ -37,7 +37,7 @@ func (n *Audit) VerifyLedger(ctx context.Context) (api.LedgerVerification, error
 
 // rehash recomputes the Merkle tree of a journal and compares it with the stored tree.
 type rehash struct {
-	log      *trail.Log // nil if no tree is stored
+	log      *merkle.Log // nil if no tree is stored
 	kept     proof.Head
 	tree     proof.Tree
 	root     tlog.Hash // recomputed root at size kept.Size
@@ -104,7 +104,7 @@ func (n *Audit) verifyShard(ctx context.Context, shard uint32) (api.LedgerHead, 
 }
 
 // firstAltered returns the first record, up to size, that does not match its stored leaf hash.
-func (n *Audit) firstAltered(ctx context.Context, shard uint32, l *trail.Log, from floor, size uint64) (bad *api.BadRecord, err error) {
+func (n *Audit) firstAltered(ctx context.Context, shard uint32, l *merkle.Log, from floor, size uint64) (bad *api.BadRecord, err error) {
 	seq := from.Records
 	broken, err := n.walkShard(ctx, shard, from.position, func(r *ledger.Record, body []byte, _ position) bool {
 		seq = r.Seq

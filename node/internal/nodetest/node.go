@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/route"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/testhook"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/blueprint"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/registry/blueprint"
 )
 
 type blueprintID struct {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
-	"github.com/quorate/quorate/node/internal/cutoff"
+	"github.com/quorate/quorate/node/internal/cluster/cutoff"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
-	"github.com/quorate/quorate/node/internal/cutoff"
+	"github.com/quorate/quorate/node/internal/cluster/cutoff"
 )
 
 // ReservationsAnswer is the response to a batch of reservation requests, in request order.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/trail"
+	"github.com/quorate/quorate/node/internal/audit/merkle"
 )
 
 var recordsArchived = declare(entry{
@@ -14,7 +14,7 @@ var recordsArchived = declare(entry{
 })
 
 // Archived reports that retention removed the requested records from the journal.
-func Archived(shard uint32, f *trail.Floor) *api.Error {
+func Archived(shard uint32, f *merkle.Floor) *api.Error {
 	hint := "they were deleted without archiving, according to their fleets' retention settings (quorate ledger retention)"
 	if f.Archive != "" {
 		hint = fmt.Sprintf("see archive %s and earlier archives on node %s; verify one with quorate ledger verify FILE, or read it with zstd -dc FILE", f.Archive, f.Node)

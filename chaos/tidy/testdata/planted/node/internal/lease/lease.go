@@ -1,3 +1,0 @@
-package lease
-
-import _ "github.com/quorate/quorate/node/internal/tasks"

@@ -1,0 +1,3 @@
+package lease
+
+import _ "github.com/quorate/quorate/node/internal/work/tasks"

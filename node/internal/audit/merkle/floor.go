@@ -1,0 +1,130 @@
+package merkle
+
+import (
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/bits"
+
+	"golang.org/x/mod/sumdb/tlog"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/proof"
+)
+
+// Floor summarizes the records trimmed from the start of a journal: their count, hashes and archive
+// location. It is stored as the journal's note.
+type Floor struct {
+	Records uint64   `json:"records"`
+	Chain   string   `json:"chain"`             // [ledger.Head] hash after the last of them, in hex
+	Peaks   []string `json:"peaks"`             // Merkle subtree roots in hex, largest first
+	Archive string   `json:"archive,omitempty"` // file with the last of them; "" if they were dropped
+	Node    string   `json:"node,omitempty"`    // node that holds the archive
+}
+
+// ErrGap means that a hash is unavailable because its records were trimmed before this node
+// received the journal.
+var ErrGap = errors.New("this node lacks that part of the Merkle tree because its journal starts later")
+
+var errFloor = errors.New("cannot parse the summary of the records trimmed from the journal")
+
+// NewFloor returns the Floor for the records up to head.
+func NewFloor(head ledger.Head, tree proof.Tree) Floor {
+	f := Floor{Records: head.Seq, Chain: hex.EncodeToString(head.Hash[:]), Peaks: []string{}}
+	for _, p := range tree.Peaks {
+		f.Peaks = append(f.Peaks, hex.EncodeToString(p[:]))
+	}
+	return f
+}
+
+// Note returns the JSON encoding of f.
+func (f *Floor) Note() []byte {
+	b, err := json.Marshal(f)
+	if err != nil {
+		panic("trail: floor: " + err.Error()) // plain fields always marshal
+	}
+	return b
+}
+
+// ReadFloor decodes a journal's note. An empty note means that the journal starts at the shard's
+// first record.
+func ReadFloor(shard uint32, note []byte) (f Floor, head ledger.Head, tree proof.Tree, err error) {
+	if len(note) == 0 {
+		return f, ledger.NewChain(shard), tree, nil
+	}
+	if err := json.Unmarshal(note, &f); err != nil {
+		return f, head, tree, fmt.Errorf("shard %d: %w: %w", shard, errFloor, err)
+	}
+	head.Seq, tree.Size = f.Records, f.Records
+	h, err := hex.DecodeString(f.Chain)
+	if err != nil || len(h) != len(head.Hash) || len(f.Peaks) != bits.OnesCount64(f.Records) {
+		return f, head, tree, fmt.Errorf("shard %d: %w", shard, errFloor)
+	}
+	head.Hash = [32]byte(h)
+	for _, p := range f.Peaks {
+		h, err := hex.DecodeString(p)
+		if err != nil || len(h) != tlog.HashSize {
+			return f, head, tree, fmt.Errorf("shard %d: %w", shard, errFloor)
+		}
+		tree.Peaks = append(tree.Peaks, tlog.Hash(h))
+	}
+	return f, head, tree, nil
+}
+
+// peakIndexes returns the storage indexes of the peaks of a tree of the given size.
+func peakIndexes(size uint64) (list []int64) {
+	for at, level := uint64(0), 63; level >= 0; level-- {
+		if size&(1<<level) != 0 {
+			list = append(list, tlog.StoredHashIndex(level, int64(at>>level)))
+			at += 1 << level
+		}
+	}
+	return list
+}
+
+// syncFloor handles a change of the journal's floor. If the tree reaches the new floor, found checks
+// that they agree. Otherwise it restarts the tree from the floor.
+func (l *Log) syncFloor() error {
+	start, note := l.journal.Floor()
+	if start <= l.floor {
+		return nil
+	}
+	f, _, tree, err := ReadFloor(l.shard, note)
+	if err != nil {
+		return err
+	}
+	l.mu.RLock()
+	have, offset := l.mu.tree.Size, l.mu.offset
+	l.mu.RUnlock()
+	if have >= f.Records && offset >= start {
+		own, err := l.HeadAt(f.Records)
+		if err == nil && own.Root != tree.Root() {
+			return fmt.Errorf("the %d records before the start of the journal: %w", f.Records, ErrAltered)
+		}
+		if err != nil && !errors.Is(err, ErrGap) {
+			return err
+		}
+		l.floor = start
+		return nil
+	}
+	if f.Records == l.saved.Size {
+		if root := tree.Root(); hex.EncodeToString(root[:]) != l.saved.Root {
+			return fmt.Errorf("record %d: %w", f.Records, ErrAltered)
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i, at := range peakIndexes(f.Records) {
+		if _, err := l.mu.file.WriteAt(tree.Peaks[i][:], at*hashSize); err != nil {
+			return err
+		}
+	}
+	l.mu.tree, l.mu.offset = tree, start
+	l.mu.stored = tlog.StoredHashCount(int64(f.Records))
+	l.floor = start
+	if l.saved.Size < f.Records { // the saved mark predates the floor and can no longer be checked
+		l.saved = mark{}
+	}
+	return nil
+}

@@ -1,0 +1,142 @@
+package authn
+
+import (
+	"context"
+	"crypto/sha256"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// Authenticator validates a request's token and role.
+type Authenticator struct {
+	// Access returns the token service, or an error if the node has not joined a cluster yet.
+	Access func() (*Access, error)
+	wrong  failureLimiter
+}
+
+// catchUp is how long a request with an unknown token waits for the local control shard replica to
+// catch up. The token may have just been created through another node.
+const catchUp = time.Second
+
+// Enter authenticates the request's bearer token and authorizes the caller for o. The returned
+// context is canceled when the token expires or is revoked. Call leave when the request is done.
+func (d *Authenticator) Enter(r *http.Request, o *ops.Operation) (ctx context.Context, leave func(), err error) {
+	return d.Prove(r, bearer(r), o)
+}
+
+// Prove is like Enter but takes the token as an argument.
+func (d *Authenticator) Prove(r *http.Request, text string, o *ops.Operation) (ctx context.Context, leave func(), err error) {
+	n, err := d.Access()
+	if err != nil {
+		return nil, nil, err
+	}
+	if text == "" {
+		return nil, nil, problem.TokenMissing()
+	}
+	t, err := n.find(r.Context(), text, hostOf(r.RemoteAddr), &d.wrong)
+	if err != nil {
+		return nil, nil, err
+	}
+	who := t.caller()
+	if err := ops.Authorize(&who, o); err != nil {
+		return nil, nil, err
+	}
+	ctx, cancel := context.WithCancelCause(api.WithCaller(r.Context(), who))
+	stop := context.AfterFunc(t.ctx, func() { cancel(context.Cause(t.ctx)) })
+	return ctx, func() { stop(); cancel(nil) }, nil
+}
+
+// Welcome admits a request while authentication is not enforced. A known token is still checked. If
+// the cluster has a key (keyed), callers without a known token are recorded for `quorate doctor`.
+func (d *Authenticator) Welcome(r *http.Request, o *ops.Operation, keyed bool) (ctx context.Context, leave func(), err error) {
+	n, err := d.Access()
+	if err != nil {
+		return r.Context(), func() {}, nil // an operation that needs a cluster returns its own error
+	}
+	if text := bearer(r); text != "" && (*n.tokens.Load())[sha256.Sum256([]byte(text))] != nil {
+		return d.Enter(r, o)
+	}
+	if keyed {
+		n.without.note(r)
+	}
+	return r.Context(), func() {}, nil
+}
+
+// bearer returns the request's bearer token, or "".
+func bearer(r *http.Request) string {
+	scheme, text, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	if !strings.EqualFold(scheme, "Bearer") {
+		return ""
+	}
+	return strings.TrimSpace(text)
+}
+
+// find looks up and validates a token.
+func (n *Access) find(ctx context.Context, text, host string, w *failureLimiter) (*token, error) {
+	h, now := sha256.Sum256([]byte(text)), n.LedgerMillis()
+	t := (*n.tokens.Load())[h]
+	if t == nil {
+		if !w.allow(host, now) {
+			return nil, problem.TooManyWrongTokens(host)
+		}
+		if !wellFormed(text) {
+			return nil, problem.TokenRefused("the token is truncated, altered or not a Quorate token")
+		}
+		ctx, cancel := context.WithTimeout(ctx, catchUp)
+		defer cancel()
+		_ = n.WaitCaughtUp(ctx, spec.ControlShard) // on failure, the lookup below rejects the token
+		if t = (*n.tokens.Load())[h]; t == nil {
+			return nil, problem.TokenRefused("the token is unknown to this cluster; it may have been revoked")
+		}
+	}
+	if t.expired(now) {
+		return nil, problem.TokenRefused("the token has expired")
+	}
+	if at := t.used.Load(); now-at >= 1000 { // write at most once a second to avoid cache-line contention
+		t.used.Store(now)
+	}
+	return t, nil
+}
+
+// Rate limits on invalid tokens.
+const (
+	maxFailures     = 10      // per address per second
+	maxFailureHosts = 1 << 12 // addresses tracked per second
+)
+
+// failureLimiter counts invalid tokens per address in the current second.
+type failureLimiter struct {
+	mu     sync.Mutex
+	second int64
+	from   map[string]int
+}
+
+// allow counts an unknown token from host and reports whether host is within the rate limit.
+func (w *failureLimiter) allow(host string, now int64) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if second := now / 1000; second != w.second || w.from == nil {
+		w.second, w.from = second, map[string]int{}
+	}
+	if _, known := w.from[host]; !known && len(w.from) == maxFailureHosts {
+		return false
+	}
+	w.from[host]++
+	return w.from[host] <= maxFailures
+}
+
+func hostOf(addr string) string {
+	host, _, err := net.SplitHostPort(addr)
+	if err != nil {
+		return addr
+	}
+	return host
+}

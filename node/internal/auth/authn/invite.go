@@ -1,0 +1,68 @@
+package authn
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// inviteTTL is the lifetime of an invitation.
+const inviteTTL = time.Hour
+
+// Invite creates the enrollment token for an admitted node and revokes the node's earlier ones.
+func (n *Access) Invite(ctx context.Context, nodeID string) (text string, end time.Time, err error) {
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
+		return "", end, problem.From(err)
+	}
+	admitted := false
+	var old []ledger.Command
+	by := api.CallerOf(ctx).Name
+	n.Control.View(func(c *ledger.Control) {
+		admitted = slices.ContainsFunc(c.Invites(), func(x ledger.Invite) bool { return x.NodeID == nodeID })
+		for _, t := range c.Tokens() {
+			if t.Name == nodeID && slices.Equal(t.Roles, []string{ops.RoleNode}) {
+				old = append(old, &ledger.TokenRemove{Hash: t.Hash, By: by})
+			}
+		}
+	})
+	if !admitted {
+		return "", end, problem.NotInvited(nodeID)
+	}
+	if err := n.Upgraded(ctx, "invitations"); err != nil {
+		return "", end, err
+	}
+	text = newToken()
+	millis := n.LedgerMillis() + inviteTTL.Milliseconds()
+	put := &ledger.TokenPut{Hash: sha256.Sum256([]byte(text)), Name: nodeID, Roles: []string{ops.RoleNode}, EndMillis: millis, By: by}
+	return text, time.UnixMilli(millis).UTC(), errors.Join(n.proposeAll(ctx, old), n.change(ctx, "", put))
+}
+
+// proposeAll proposes commands to the control shard. It returns proposal errors but ignores rejections.
+func (n *Access) proposeAll(ctx context.Context, list []ledger.Command) error {
+	for _, a := range n.Do(ctx, spec.ControlShard, list) {
+		if a.Err != nil {
+			return problem.From(a.Err)
+		}
+	}
+	return nil
+}
+
+// Enrol consumes the caller's invitation and returns the invited node's ID.
+func (n *Access) Enrol(ctx context.Context) (nodeID string, err error) {
+	c := api.CallerOf(ctx)
+	if !slices.Equal(c.Roles, []string{ops.RoleNode}) {
+		return "", problem.NotInvited(c.Name)
+	}
+	if err := n.Revoke(ctx, c.Token); err != nil {
+		return "", err // another host may have used the invitation first
+	}
+	return c.Name, nil
+}

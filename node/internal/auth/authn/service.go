@@ -1,0 +1,89 @@
+package authn
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// Access manages the cluster's API tokens.
+type Access struct {
+	*route.Router
+	tokens atomic.Pointer[map[hash]*token] // copy-on-write
+
+	mu sync.Mutex // serializes updates of tokens
+
+	without anonymousCallers
+}
+
+// token is a cached token. ctx is canceled when it expires or is revoked.
+type token struct {
+	ledger.Token
+	ctx  context.Context
+	end  context.CancelCauseFunc
+	used atomic.Int64 // last use in Unix milliseconds; 0 if unused since the node started
+}
+
+// expiryInterval is the interval between scans for expired tokens.
+const expiryInterval = time.Second
+
+// New returns the token service of r's node and registers its RPC handlers.
+func New(r *route.Router) *Access {
+	n := &Access{Router: r}
+	n.tokens.Store(&map[hash]*token{})
+	n.registerHandlers()
+	return n
+}
+
+// Run starts the token expiry loop.
+func (n *Access) Run() {
+	n.Loop(func() { n.Every(expiryInterval, n.cancelExpired) })
+}
+
+// Changed reloads the tokens from the local control shard replica. The state machine calls it after
+// each change.
+func (n *Access) Changed() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	var list []ledger.Token
+	n.Control.View(func(c *ledger.Control) { list = c.Tokens() })
+	old := *n.tokens.Load()
+	next := make(map[hash]*token, len(list))
+	for _, x := range list {
+		t := old[x.Hash]
+		if t == nil {
+			t = &token{Token: x}
+			t.ctx, t.end = context.WithCancelCause(n.Ctx)
+		}
+		next[x.Hash] = t
+	}
+	n.tokens.Store(&next)
+	for h, t := range old {
+		if next[h] == nil {
+			t.end(problem.TokenRefused("the token was revoked"))
+		}
+	}
+}
+
+// cancelExpired cancels the requests of expired tokens.
+func (n *Access) cancelExpired() {
+	now := n.LedgerMillis()
+	for _, t := range *n.tokens.Load() {
+		if t.expired(now) {
+			t.end(problem.TokenRefused("the token has expired"))
+		}
+	}
+}
+
+func (t *token) expired(now int64) bool { return t.EndMillis != 0 && now >= t.EndMillis }
+
+// caller returns the identity that the token authenticates.
+func (t *token) caller() api.Caller {
+	return api.Caller{Name: t.Name, Known: api.KnownToken, Roles: t.Roles, Fleet: t.Fleet, Agents: t.Agents, Token: idOf(t.Hash)}
+}

@@ -1,0 +1,193 @@
+package authn
+
+import (
+	"context"
+	"crypto/sha256"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// Token limits.
+const (
+	maxTTL    = 100 * 365 * 24 * time.Hour
+	maxAgents = 64 // agent ID patterns
+)
+
+// uses maps token IDs to the time of their last use on one node.
+type uses struct {
+	Millis map[string]int64 `json:"millis"`
+}
+
+type usesRequest struct{}
+
+func (n *Access) registerHandlers() {
+	route.Handle(n.Router, route.MethodTokens, n.listHere)
+	route.Handle(n.Router, route.MethodTokenUses, n.usesHere)
+}
+
+// Create creates a token. The result is the only place where its secret appears.
+func (n *Access) Create(ctx context.Context, in api.NewToken) (api.Token, error) {
+	if err := check(&in); err != nil {
+		return api.Token{}, err
+	}
+	if err := n.Upgraded(ctx, "tokens"); err != nil {
+		return api.Token{}, err
+	}
+	text := newToken()
+	c := &ledger.TokenPut{Hash: sha256.Sum256([]byte(text)), Name: in.Name, Roles: in.Roles, Fleet: in.FleetID, Agents: in.Agents, By: in.By}
+	now := n.LedgerMillis()
+	if in.TTLSeconds > 0 {
+		c.EndMillis = now + in.TTLSeconds*1000
+	}
+	if err := n.change(ctx, "", c); err != nil {
+		return api.Token{}, err
+	}
+	made := toAPI(&ledger.Token{Hash: c.Hash, Name: c.Name, Roles: c.Roles, Fleet: c.Fleet, Agents: c.Agents, EndMillis: c.EndMillis, By: c.By, Millis: now})
+	made.Token = text
+	return made, nil
+}
+
+func check(in *api.NewToken) error {
+	if in.Name == "" || len(in.Roles) == 0 {
+		return problem.InvalidToken("a token needs a name and at least one of these roles: %s", strings.Join(ops.Roles(), ", "))
+	}
+	for _, r := range in.Roles {
+		if !slices.Contains(ops.Roles(), r) {
+			return problem.InvalidToken("unknown role %.64q; use one of %s", r, strings.Join(ops.Roles(), ", "))
+		}
+	}
+	switch {
+	case in.TTLSeconds < 0 || in.TTLSeconds > int64(maxTTL/time.Second):
+		return problem.InvalidToken("ttl_seconds is %d; must be 1 second to 100 years, or 0 for no expiry", in.TTLSeconds)
+	case in.FleetID != "" && slices.Contains(in.Roles, api.RoleAgent):
+		return problem.InvalidToken("an agent token cannot be restricted to a fleet, because agents work for all fleets")
+	case len(in.Agents) > maxAgents:
+		return problem.InvalidToken("the token has %d agent patterns; the limit is %d", len(in.Agents), maxAgents)
+	}
+	for _, a := range in.Agents {
+		if a == "" || strings.Count(a, "*") > 1 {
+			return problem.InvalidToken("agent pattern %.64q must be an agent ID with at most one *", a)
+		}
+	}
+	if e := spec.CheckBy(in.By); e != nil {
+		return e
+	}
+	for field, names := range map[string][]string{"name": {in.Name}, "fleet_id": {in.FleetID}, "agents": in.Agents} {
+		if e := spec.CheckNames(field, names...); e != nil {
+			return e
+		}
+		if e := spec.CheckText(field, names...); e != nil {
+			return e
+		}
+	}
+	return nil
+}
+
+// change proposes a token command. id identifies the token in errors.
+func (n *Access) change(ctx context.Context, id string, c ledger.Command) error {
+	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
+	switch {
+	case a.Err != nil:
+		return problem.From(a.Err)
+	case a.Outcome.Code == ledger.OK:
+		return nil
+	}
+	return problem.RefusedToken(id, a.Outcome)
+}
+
+// Revoke revokes the token with the given ID.
+func (n *Access) Revoke(ctx context.Context, id string) error {
+	by := api.CallerOf(ctx).Name
+	if e := spec.CheckBy(by); e != nil {
+		return e
+	}
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
+		return problem.From(err)
+	}
+	var found *hash
+	n.Control.View(func(c *ledger.Control) {
+		for _, t := range c.Tokens() {
+			if idOf(t.Hash) == id {
+				found = &t.Hash
+			}
+		}
+	})
+	if found == nil {
+		return problem.NoToken(id)
+	}
+	return n.change(ctx, id, &ledger.TokenRemove{Hash: *found, By: by})
+}
+
+// List returns all tokens, oldest first.
+func (n *Access) List(ctx context.Context) (api.TokenList, error) {
+	list, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodTokens, usesRequest{}, n.listHere)
+	if err != nil {
+		return list, err
+	}
+	used := map[string]int64{}
+	own, _ := n.usesHere(ctx, usesRequest{})
+	note := func(u uses) {
+		for id, at := range u.Millis {
+			used[id] = max(used[id], at)
+		}
+	}
+	note(own)
+	for _, x := range n.Others() {
+		if u, err := route.CallPeer[usesRequest, uses](ctx, n.Router, x.RaftID, route.MethodTokenUses, usesRequest{}); err == nil {
+			note(u)
+		} // skip unreachable nodes; last-use times are best effort
+	}
+	for i := range list.Tokens {
+		if at := used[list.Tokens[i].ID]; at != 0 {
+			t := time.UnixMilli(at).UTC()
+			list.Tokens[i].LastUsed = &t
+		}
+	}
+	return list, nil
+}
+
+func (n *Access) listHere(ctx context.Context, _ usesRequest) (api.TokenList, error) {
+	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
+		return api.TokenList{}, err
+	}
+	var list []ledger.Token
+	n.Control.View(func(c *ledger.Control) { list = c.Tokens() })
+	return Describe(list), nil
+}
+
+// Describe sorts tokens, oldest first, and returns their API form.
+func Describe(list []ledger.Token) api.TokenList {
+	slices.SortFunc(list, func(a, b ledger.Token) int { return int(a.Millis - b.Millis) })
+	out := api.TokenList{Tokens: make([]api.Token, len(list))}
+	for i := range list {
+		out.Tokens[i] = toAPI(&list[i])
+	}
+	return out
+}
+
+func (n *Access) usesHere(context.Context, usesRequest) (uses, error) {
+	u := uses{Millis: map[string]int64{}}
+	for h, t := range *n.tokens.Load() {
+		if at := t.used.Load(); at != 0 {
+			u.Millis[idOf(h)] = at
+		}
+	}
+	return u, nil
+}
+
+func toAPI(t *ledger.Token) api.Token {
+	out := api.Token{ID: idOf(t.Hash), Name: t.Name, Roles: t.Roles, FleetID: t.Fleet, Agents: t.Agents, CreatedBy: t.By, CreatedAt: time.UnixMilli(t.Millis).UTC()}
+	if t.EndMillis != 0 {
+		end := time.UnixMilli(t.EndMillis).UTC()
+		out.ExpiresAt = &end
+	}
+	return out
+}

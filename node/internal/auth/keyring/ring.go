@@ -1,0 +1,84 @@
+package keyring
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/quorate/quorate/node/internal/auth/pki"
+)
+
+// Ring holds this node's copy of the cluster secrets. Its methods are safe for concurrent use.
+type Ring struct {
+	*pki.Node
+	save   func(pki.Ring) error
+	gossip func(keys [][]byte) error
+
+	mu struct {
+		sync.Mutex
+		ring  pki.Ring
+		links [][]byte
+	}
+}
+
+// Open returns a Ring that starts with r and stores every change with save.
+func Open(save func(pki.Ring) error, r pki.Ring, n *pki.Node) *Ring {
+	k := &Ring{Node: n, save: save, gossip: func([][]byte) error { return nil }}
+	k.mu.ring = r
+	return k
+}
+
+// OnGossip registers a callback that receives the gossip keys whenever they change.
+func (k *Ring) OnGossip(told func(keys [][]byte) error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.gossip = told
+}
+
+// Now returns the current secrets.
+func (k *Ring) Now() pki.Ring {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.mu.ring
+}
+
+// Authority returns the CA fingerprint that clients pin.
+func (k *Ring) Authority() string {
+	r := k.Now()
+	return r.Authority()
+}
+
+// SetSeal adopts the cluster's seal, which cannot be derived from the current key
+// after a rotation or a restore.
+func (k *Ring) SetSeal(seal []byte) error {
+	return k.change(func(r pki.Ring) pki.Ring { return pki.Ring{Keys: r.Keys, Seal: seal} })
+}
+
+// change applies next to the secrets, saves the result and then starts using it.
+func (k *Ring) change(next func(pki.Ring) pki.Ring) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	r := next(k.mu.ring)
+	if slices.Equal(r.Keys, k.mu.ring.Keys) && slices.Equal(r.Seal, k.mu.ring.Seal) {
+		return nil
+	}
+	if err := k.save(r); err != nil {
+		return err
+	}
+	k.mu.ring = r
+	if err := k.Use(&r, k.mu.links); err != nil {
+		return err
+	}
+	return k.gossip(r.Gossip())
+}
+
+// link installs the cross-signed certificates that let clients pinned to an older CA verify the
+// current one.
+func (k *Ring) link(links [][]byte) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if slices.EqualFunc(links, k.mu.links, slices.Equal) {
+		return nil
+	}
+	k.mu.links = links
+	return k.Use(&k.mu.ring, links)
+}

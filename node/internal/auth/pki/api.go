@@ -1,0 +1,72 @@
+package pki
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/node/api/authority"
+)
+
+// apiCert caches the node's API certificate, which is signed by the cluster CA.
+type apiCert struct {
+	n     *Node
+	names func() []string
+
+	mu    sync.Mutex
+	cert  *tls.Certificate
+	had   []string // host names in cert
+	of    *authorities
+	renew time.Time
+}
+
+// API returns the TLS configuration for the node's API listener. names returns the host names and
+// IP addresses for the certificate, which may change. Clients that pin the CA can use any name.
+func (n *Node) API(names func() []string) *tls.Config {
+	s := &apiCert{n: n, names: names}
+	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"},
+		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return s.current() }}
+}
+
+func (s *apiCert) current() (*tls.Certificate, error) {
+	names := s.names()
+	slices.Sort(names)
+	names = slices.Compact(names)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now, ring := s.n.now(), s.n.ring.Load()
+	if s.cert != nil && now.Before(s.renew) && !now.Before(s.cert.Leaf.NotBefore) && slices.Equal(names, s.had) && s.of == ring {
+		return s.cert, nil
+	}
+	leaf := s.n.leaf(now, x509.ExtKeyUsageServerAuth)
+	for _, name := range names {
+		if ip := net.ParseIP(name); ip != nil {
+			leaf.IPAddresses = append(leaf.IPAddresses, ip)
+		} else if name != "" {
+			leaf.DNSNames = append(leaf.DNSNames, name)
+		}
+	}
+	cert, err := ring.sign(leaf)
+	if err != nil {
+		return nil, err
+	}
+	cert.Certificate = append(append(cert.Certificate, ring.certs[0].Raw), ring.links...) // clients pin one of these CAs
+	s.cert, s.had, s.of, s.renew = cert, names, ring, now.Add(2*certificateLife/3)
+	return cert, nil
+}
+
+// Trust returns a client TLS configuration that accepts only certificates issued by the cluster CA.
+func (n *Node) Trust() *tls.Config {
+	return &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, VerifyConnection: func(s tls.ConnectionState) error {
+		var err error
+		for _, a := range n.ring.Load().certs {
+			if err = authority.Check(authority.Of(a), s.PeerCertificates, n.now()); err == nil {
+				break
+			}
+		}
+		return err
+	}}
+}

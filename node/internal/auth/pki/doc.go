@@ -1,0 +1,9 @@
+// Package pki derives a cluster's TLS and encryption keys from one shared secret.
+//
+// A [Key] is that secret. The CA key that signs node certificates and the gossip encryption key are
+// derived from it. A [Node] issues and renews its own short-lived certificate and verifies those of
+// its peers.
+//
+// This package only proves that a peer has the cluster key. Package node checks in the registry
+// whether the peer is still a member.
+package pki

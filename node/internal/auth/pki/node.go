@@ -1,0 +1,200 @@
+package pki
+
+import (
+	"crypto"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"errors"
+	"fmt"
+	"math/big"
+	"net"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// certificateLife is the validity period of a node certificate.
+	certificateLife = 24 * time.Hour
+	// maxClockSkew is the clock skew tolerated when checking a peer certificate's validity period.
+	maxClockSkew = time.Hour
+)
+
+// Node secures a node's connections to its peers. Its methods are safe for concurrent use.
+type Node struct {
+	cluster, id string
+	now         func() time.Time
+	ring        atomic.Pointer[authorities]
+
+	mu struct {
+		sync.Mutex
+		cert  *tls.Certificate
+		of    *authorities
+		renew time.Time
+	}
+}
+
+// authorities holds the trusted CAs. The first one signs new certificates.
+type authorities struct {
+	keys  []*ecdsa.PrivateKey
+	certs []*x509.Certificate
+	links [][]byte // cross-signed certificates that chain older CAs to the first
+}
+
+// NewNode returns the Node for node id in the named cluster, using the keys in r.
+func NewNode(r *Ring, cluster, id string, now func() time.Time) (*Node, error) {
+	n := &Node{cluster: cluster, id: id, now: now}
+	if err := n.Use(r, nil); err != nil {
+		return nil, err
+	}
+	_, err := n.certificate()
+	return n, err
+}
+
+// Use switches the node to the keys in r. links are certificates returned by Link.
+func (n *Node) Use(r *Ring, links [][]byte) error {
+	next := &authorities{links: links}
+	for _, k := range r.Keys {
+		key := k.authority()
+		cert, err := certify(key.Public(), nil, key)
+		if err != nil {
+			return err
+		}
+		next.keys, next.certs = append(next.keys, key), append(next.certs, cert)
+	}
+	n.ring.Store(next)
+	return nil
+}
+
+// certify creates a CA certificate. It is self-signed if by is nil, and cross-signed by that CA
+// otherwise.
+func certify(public crypto.PublicKey, by *x509.Certificate, key *ecdsa.PrivateKey) (*x509.Certificate, error) {
+	ca := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "Quorate cluster authority"},
+		NotBefore: time.Unix(0, 0), NotAfter: time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC), // valid until the key is rotated
+		KeyUsage: x509.KeyUsageCertSign, IsCA: true, BasicConstraintsValid: true}
+	if by == nil {
+		by = ca
+	}
+	der, err := x509.CreateCertificate(rand.Reader, ca, by, public, key)
+	if err != nil {
+		return nil, fmt.Errorf("secure: creating CA certificate: %w", err)
+	}
+	return x509.ParseCertificate(der)
+}
+
+// Link returns the old CA's certificate and the new CA's certificate cross-signed by the old one.
+// With them, a client that pins the old CA can verify a server that uses the new one.
+func Link(old, next Key) (own, cross []byte, err error) {
+	key := old.authority()
+	a, err := certify(key.Public(), nil, key)
+	if err != nil {
+		return nil, nil, err
+	}
+	b, err := certify(next.authority().Public(), a, key)
+	if err != nil {
+		return nil, nil, err
+	}
+	return a.Raw, b.Raw, nil
+}
+
+// name returns the SPIFFE URI that identifies a node in its certificate.
+func name(cluster, id string) *url.URL {
+	return &url.URL{Scheme: "spiffe", Host: "quorate", Path: "/cluster/" + cluster + "/node/" + id}
+}
+
+// certificate returns the node's certificate, renewing it after two thirds of its lifetime.
+func (n *Node) certificate() (*tls.Certificate, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	now, ring := n.now(), n.ring.Load()
+	if n.mu.cert != nil && n.mu.of == ring && now.Before(n.mu.renew) && !now.Before(n.mu.cert.Leaf.NotBefore) {
+		return n.mu.cert, nil
+	}
+	cert, err := ring.sign(n.leaf(now, x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth))
+	if err != nil {
+		return nil, err
+	}
+	n.mu.cert, n.mu.of, n.mu.renew = cert, ring, now.Add(2*certificateLife/3)
+	return cert, nil
+}
+
+// leaf returns the template for a node certificate issued at now.
+func (n *Node) leaf(now time.Time, good ...x509.ExtKeyUsage) *x509.Certificate {
+	return &x509.Certificate{Subject: pkix.Name{CommonName: n.id}, URIs: []*url.URL{name(n.cluster, n.id)},
+		NotBefore: now.Add(-maxClockSkew), NotAfter: now.Add(certificateLife), KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: good}
+}
+
+// sign generates a key pair and issues a certificate from the template leaf.
+func (a *authorities) sign(leaf *x509.Certificate) (*tls.Certificate, error) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return nil, err
+	}
+	if leaf.SerialNumber, err = rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127)); err != nil {
+		return nil, err
+	}
+	der, err := x509.CreateCertificate(rand.Reader, leaf, a.certs[0], key.Public(), a.keys[0])
+	if err != nil {
+		return nil, fmt.Errorf("secure: node certificate: %w", err)
+	}
+	if leaf, err = x509.ParseCertificate(der); err != nil {
+		return nil, fmt.Errorf("secure: node certificate: %w", err)
+	}
+	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}, nil
+}
+
+// Wrap adds TLS to a connection between nodes. The handshake skips certificate verification,
+// because certificates name nodes rather than hosts and a rejected peer must be sent the reason.
+// Callers must verify the connection with Peer before trusting any data from it.
+func (n *Node) Wrap(nc net.Conn, dialled bool) net.Conn {
+	cfg := &tls.Config{
+		MinVersion:             tls.VersionTLS13,
+		ClientAuth:             tls.RequireAnyClientCert,
+		InsecureSkipVerify:     true,
+		SessionTicketsDisabled: true,
+		GetCertificate:         func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return n.certificate() },
+		GetClientCertificate:   func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return n.certificate() },
+	}
+	if dialled {
+		return tls.Client(nc, cfg)
+	}
+	return tls.Server(nc, cfg)
+}
+
+// Peer verifies the certificate of a wrapped connection and returns the peer's node ID. Call it
+// after the first read, which completes the handshake.
+func (n *Node) Peer(nc net.Conn) (nodeID string, err error) {
+	t, ok := nc.(*tls.Conn)
+	if !ok {
+		return "", errors.New("the peer does not use TLS")
+	}
+	s := t.ConnectionState()
+	if !s.HandshakeComplete || len(s.PeerCertificates) == 0 {
+		return "", errors.New("the peer presented no certificate")
+	}
+	c := s.PeerCertificates[0]
+	if !slices.ContainsFunc(n.ring.Load().certs, func(a *x509.Certificate) bool { return c.CheckSignatureFrom(a) == nil }) {
+		return "", errors.New("the peer's certificate is not from this cluster: the peer was started with another cluster key")
+	}
+	now := n.now()
+	if early, late := c.NotBefore.Sub(now), now.Sub(c.NotAfter); max(early, late) > maxClockSkew {
+		return "", fmt.Errorf("the peer's certificate is valid from %s to %s, but the local time is %s; check both clocks",
+			c.NotBefore.UTC().Format(time.DateTime), c.NotAfter.UTC().Format(time.DateTime), now.UTC().Format(time.DateTime))
+	}
+	base := name(n.cluster, "").String()
+	if len(c.URIs) == 1 {
+		if id, ok := strings.CutPrefix(c.URIs[0].String(), base); ok {
+			if id, err = url.PathUnescape(id); err == nil && id != "" {
+				return id, nil
+			}
+		}
+	}
+	return "", fmt.Errorf("the peer's certificate does not identify a node of cluster %q", n.cluster)
+}

@@ -1,0 +1,104 @@
+package security
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/auth/pki"
+)
+
+// Restored returns the state of a directory restored from a source with the control
+// shard c. The source reports its authentication mode and the fingerprint of its key;
+// those of earlier releases report neither, so both are inferred from c.
+func Restored(c *ledger.Control, mode, authority string) State {
+	s := State{Member: true, Authentication: stricter(cmp.Or(mode, api.AuthNone), api.AuthNone)}
+	uses := encryptedSecrets(c)
+	if authority == "" {
+		authority = newestKey(uses, c.Rekeys())
+	}
+	if authority == "" && mode != "" {
+		return s
+	}
+	// A new seal invalidates the cursors and sessions that the old cluster issued.
+	s.Restored, s.Seal = true, pki.NewRing(pki.NewKey()).Seal
+	s.Keyed, s.Unverified = authority != "", authority == ""
+	if s.Authentication == api.AuthNone && (s.Keyed || len(c.Tokens()) > 0) {
+		s.Authentication = api.AuthToken
+	}
+	if s.Keyed {
+		s.followRotations(authority, c.Rekeys(), uses)
+	}
+	return s
+}
+
+// keyUse is evidence that a key was the cluster's at some time.
+type keyUse struct {
+	authority string
+	millis    int64
+}
+
+func encryptedSecrets(c *ledger.Control) (uses []keyUse) {
+	for _, x := range c.Credentials() {
+		uses = append(uses, keyUse{x.Key, x.Millis})
+	}
+	for _, x := range c.Outlets() {
+		if x.Key != "" {
+			uses = append(uses, keyUse{x.Key, x.Millis})
+		}
+	}
+	return uses
+}
+
+// newestKey returns the key used last. Older evidence may be of a key that was lost.
+func newestKey(uses []keyUse, rotations []ledger.Rekey) string {
+	uses = append([]keyUse{}, uses...)
+	for _, r := range rotations {
+		uses = append(uses, keyUse{r.From, r.Millis})
+	}
+	if len(uses) == 0 {
+		return ""
+	}
+	return slices.MaxFunc(uses, func(a, b keyUse) int { return cmp.Compare(a.millis, b.millis) }).authority
+}
+
+// followRotations derives the required keys from one that the cluster once had.
+func (s *State) followRotations(authority string, rotations []ledger.Rekey, uses []keyUse) {
+	s.Authorities = []string{authority}
+	for _, r := range rotations {
+		if r.Stage == ledger.RekeyDone {
+			s.Retired = append(s.Retired, r.From)
+		}
+		switch current := s.Authorities[0]; {
+		case r.From != current && r.To != current:
+		case r.Stage == ledger.RekeySpread:
+			s.Authorities, s.Pending = []string{r.From}, r.To
+		case slices.ContainsFunc(uses, func(u keyUse) bool { return u.authority == r.From }):
+			s.Authorities = []string{r.To, r.From}
+		default:
+			s.Authorities = []string{r.To}
+		}
+	}
+}
+
+// Survivor returns the state of a directory restored from d, whose control shard is c.
+// It includes d's key.
+func (d Dir) Survivor(c *ledger.Control) (State, error) {
+	old, err := d.Load()
+	if err != nil {
+		return old, err
+	}
+	mode, authority := old.Authentication, ""
+	if len(old.Authorities) > 0 {
+		authority = old.Authorities[0]
+	} else if old.Ring != nil {
+		authority = old.Ring.Authority()
+	}
+	if _, recorded, _ := d.read(StateFile); !recorded {
+		mode = "" // earlier releases did not record --auth
+	}
+	s := Restored(c, mode, authority)
+	s.Ring, s.Keyed, s.Authentication = old.Ring, s.Keyed || old.Keyed, stricter(s.Authentication, old.Authentication)
+	return s, nil
+}

@@ -1,0 +1,297 @@
+package bootstrap
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/files"
+)
+
+// Candidate is a node that gossip considers alive.
+type Candidate struct {
+	RaftID    uint64
+	NodeID    string
+	PeerAddr  string
+	Cluster   string // cluster name; "" = the same as ours
+	ClusterID ID     // zero = not formed
+}
+
+// Outcome describes the cluster that a node bootstrapped or joined.
+type Outcome struct {
+	ClusterID ID
+	Shards    uint32
+	Voters    []Voter // the founders, with their addresses at bootstrap
+	Joined    bool    // this node is a gateway to an existing cluster, not a founder
+}
+
+// Config configures a Former.
+type Config struct {
+	FS       files.FS // file system of Dir; default the operating system's
+	Dir      string   // data directory with the identity file
+	Identity Identity // as returned by Open
+	PeerAddr string   // this node's advertised peer address
+	Expect   int      // number of founders, at most MaxVoters; 0 = never bootstrap, only join
+	Shards   uint32   // shard count that this node proposes as coordinator
+
+	Candidates func() []Candidate // the live nodes; may include this one
+	Changed    <-chan struct{}    // hint: Candidates has changed; may be nil
+	// Silent returns the seeds that have not responded yet, out of Seeds in total. Bootstrap waits
+	// for them, because they may already belong to a cluster. It may be nil.
+	Silent func() []string
+	Seeds  int
+	// Call sends a request to the Answer of the node at addr.
+	Call func(ctx context.Context, addr string, req []byte) ([]byte, error)
+
+	Logger   *slog.Logger
+	Round    time.Duration // retry interval; default 200 ms
+	Patience time.Duration // how long to wait for silent seeds; default 10 s
+}
+
+// callTimeout bounds one request; it covers the fsync of a promise on a busy disk.
+const callTimeout = 2 * time.Second
+
+// Former runs the bootstrap protocol for one node and responds to other nodes' requests. Its
+// methods are safe for concurrent use.
+type Former struct {
+	cfg   Config
+	moved chan struct{} // capacity 1: a request or response changed the state
+
+	mu struct {
+		sync.Mutex
+		core   core
+		warned map[string]bool // warnings already logged
+	}
+}
+
+// New validates cfg and returns a Former.
+func New(cfg Config) (*Former, error) {
+	if cfg.Logger == nil {
+		cfg.Logger = slog.Default()
+	}
+	if cfg.Round == 0 {
+		cfg.Round = 200 * time.Millisecond
+	}
+	if cfg.Patience == 0 {
+		cfg.Patience = 10 * time.Second
+	}
+	var errs []error
+	bad := func(cond bool, format string, args ...any) {
+		if cond {
+			errs = append(errs, fmt.Errorf("form: config: "+format, args...))
+		}
+	}
+	if err := cfg.Identity.validate(); err != nil {
+		errs = append(errs, fmt.Errorf("form: config: %w", err))
+	}
+	bad(cfg.Dir == "", "no data directory")
+	bad(cfg.PeerAddr == "", "no peer address")
+	bad(cfg.Expect < 0 || cfg.Expect > MaxVoters, "expect %d nodes, want 0 to %d", cfg.Expect, MaxVoters)
+	bad(cfg.Shards == 0 && cfg.Expect > 0, "no shards")
+	bad(cfg.Candidates == nil || cfg.Call == nil, "Candidates and Call are required")
+	if err := errors.Join(errs...); err != nil {
+		return nil, err
+	}
+	f := &Former{cfg: cfg, moved: make(chan struct{}, 1)}
+	f.mu.core = core{me: cfg.Identity, addr: cfg.PeerAddr, expect: cfg.Expect, shards: cfg.Shards, draw: drawClusterID, jitter: rand.IntN,
+		save: func(id Identity) error { return id.Save(cfg.FS, cfg.Dir) }}
+	f.mu.warned = map[string]bool{}
+	return f, nil
+}
+
+// Run blocks until the node has bootstrapped or joined a cluster, or ctx is done. It also returns
+// on a *RefusedError or a disk error. If the node already belongs to a cluster, it returns
+// immediately. Call it only once.
+func (f *Former) Run(ctx context.Context) (Outcome, error) {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	began, told := time.Now(), time.Now()
+	for {
+		if out, done, err := f.result(); done {
+			return out, err
+		}
+		if ctx.Err() != nil {
+			return Outcome{}, fmt.Errorf("form: %s: %w", f.Waiting(), ctx.Err())
+		}
+		all, silent := f.candidates(), f.silent(time.Since(began))
+		f.mu.Lock()
+		requests := f.mu.core.round(all, silent...)
+		f.mu.Unlock()
+		f.send(ctx, requests)
+		if _, done, _ := f.result(); done {
+			continue
+		}
+		if time.Since(told) > logInterval {
+			told = time.Now()
+			f.cfg.Logger.Info("no cluster yet", "layer", "L5", "waits_for", f.Waiting(), "seeds_without_answer", strings.Join(silent, ","))
+		}
+
+		timer.Reset(f.cfg.Round + rand.N(f.cfg.Round/4+1))
+		select {
+		case <-timer.C:
+		case <-f.cfg.Changed:
+		case <-f.moved:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// logInterval is the interval between log messages while the node has no cluster.
+const logInterval = 5 * time.Second
+
+// silent returns the seeds to wait for. The wait normally ends after Patience. A single-node
+// bootstrap that has reached none of its seeds waits indefinitely, because it would create a
+// separate cluster that could never join theirs.
+func (f *Former) silent(waited time.Duration) []string {
+	if f.cfg.Silent == nil {
+		return nil
+	}
+	list := f.cfg.Silent()
+	if waited > f.cfg.Patience && (f.cfg.Expect > 1 || len(list) < f.cfg.Seeds) {
+		return nil
+	}
+	return list
+}
+
+// result reports whether the protocol has finished, and its outcome.
+func (f *Former) result() (out Outcome, done bool, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	c := &f.mu.core
+	switch {
+	case c.fatal != nil && errors.Is(c.fatal, errDisk):
+		return out, true, fmt.Errorf("form: %w", c.fatal)
+	case c.me.formed():
+		return c.me.outcome(), true, nil
+	case c.fatal != nil:
+		return out, true, c.fatal
+	}
+	return out, false, nil
+}
+
+// candidates returns the current candidates, and warns once about each that conflicts with this
+// node.
+func (f *Former) candidates() []Candidate {
+	all := f.cfg.Candidates()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	me := &f.mu.core.me
+	for _, v := range all {
+		if v.Cluster != "" && v.Cluster != me.Cluster {
+			f.warnLocked("candidate of another cluster ignored", "node_id", v.NodeID, "peer", v.PeerAddr, "cluster", v.Cluster)
+		}
+		if v.NodeID == me.NodeID && v.RaftID != me.RaftID {
+			f.warnLocked("another node uses this node's ID", "node_id", v.NodeID, "peer", v.PeerAddr)
+		}
+	}
+	return all
+}
+
+func (f *Former) warnLocked(msg string, attrs ...any) {
+	key := fmt.Sprint(msg, attrs)
+	if len(f.mu.warned) > 1000 || f.mu.warned[key] {
+		return
+	}
+	f.mu.warned[key] = true
+	f.cfg.Logger.Warn(msg, append([]any{"layer", "L5"}, attrs...)...)
+}
+
+// send sends requests concurrently, along with any follow-up requests, and waits for all of them.
+func (f *Former) send(ctx context.Context, requests []request) {
+	var wg contain.Group
+	for _, r := range requests {
+		wg.Go(func() { f.send(ctx, f.exchange(ctx, &r)) })
+	}
+	wg.Wait()
+}
+
+// exchange sends one request, processes the response, and returns any follow-up requests.
+func (f *Former) exchange(ctx context.Context, r *request) []request {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	b, err := f.cfg.Call(ctx, r.addr, r.msg.encode())
+	var m message
+	if err == nil {
+		m, err = decodeMessage(b)
+	}
+	if err != nil {
+		f.cfg.Logger.Debug("forming request", "layer", "L5", "kind", r.msg.Kind, "peer", r.addr, "error", err)
+		return nil
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if m.Kind == refusedKind {
+		f.warnLocked("forming request refused", "kind", r.msg.Kind, "peer", r.addr, "code", m.Code, "reason", m.Text)
+	}
+	before := f.mu.core.me
+	out := f.mu.core.reply(r, &m)
+	f.changedLocked(&before)
+	return out
+}
+
+// changedLocked logs a change of the identity and wakes Run.
+func (f *Former) changedLocked(before *Identity) {
+	me := &f.mu.core.me
+	switch {
+	case me.formed() && !before.formed():
+		f.cfg.Logger.Info("cluster formed", "layer", "L5", "cluster", me.Cluster, "cluster_id", me.ClusterID.String(), "voters", len(me.Voters), "gateway", me.Joined)
+	case (me.Promise == nil) == (before.Promise == nil):
+		return
+	}
+	select {
+	case f.moved <- struct{}{}:
+	default:
+	}
+}
+
+// Answer handles another node's request. It may be called before, during and after Run. Any promise
+// in the response is durable. It returns nil for a malformed request.
+func (f *Former) Answer(req []byte) []byte {
+	m, err := decodeMessage(req)
+	if err != nil {
+		f.cfg.Logger.Debug("malformed forming request", "layer", "L5", "error", err)
+		return nil
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	before := f.mu.core.me
+	out := f.mu.core.answer(&m)
+	if out.Kind == refusedKind {
+		f.warnLocked("refused a forming request", "from", m.FromNode, "kind", m.Kind, "code", out.Code, "reason", out.Text)
+	}
+	f.changedLocked(&before)
+	return out.encode()
+}
+
+// Move updates this node's advertised peer address.
+func (f *Former) Move(peerAddr string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.mu.core.addr = peerAddr
+}
+
+// Identity returns a copy of the current identity.
+func (f *Former) Identity() Identity {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	id := f.mu.core.me
+	id.Voters = slices.Clone(id.Voters)
+	return id
+}
+
+// Waiting describes what the bootstrap is waiting for, or returns "" once it has finished.
+func (f *Former) Waiting() string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if c := &f.mu.core; !c.me.formed() {
+		return c.waiting
+	}
+	return ""
+}

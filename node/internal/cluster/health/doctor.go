@@ -1,0 +1,214 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// Doctor runs the health checks of every layer, and returns their results with hints.
+func (n *Health) Doctor(ctx context.Context) (api.Doctor, error) {
+	c, err := n.Cluster(ctx)
+	if err != nil {
+		return api.Doctor{}, err
+	}
+	d := api.Doctor{Healthy: true, NodeID: n.ID.NodeID}
+	add := func(layer int, name, status, hint, format string, args ...any) {
+		if status == "fail" {
+			d.Healthy = false
+		}
+		if status == "ok" || status == "off" {
+			hint = ""
+		}
+		d.Checks = append(d.Checks, api.DoctorCheck{Layer: layer, Name: name, Status: status, Detail: fmt.Sprintf(format, args...), Hint: hint})
+	}
+	n.checkExecution(&c, add)
+	n.checkPeers(&c, add)
+	checkDiscovery(&c, add)
+	n.handoffs.Check(ctx, add)
+	checkCoordination(&c, add)
+	checkReplicas(&c, add)
+	n.checkPlacement(&c, add)
+	checkDisks(&c, add)
+	n.checkMemory(add)
+	if err := n.checkLedger(ctx, add); err != nil {
+		return d, err
+	}
+	n.members.CheckHistories(ctx, add)
+	n.audit.CheckArchive(add)
+	for _, check := range n.Checks {
+		check(ctx, add)
+	}
+	slices.SortStableFunc(d.Checks, func(a, b api.DoctorCheck) int { return a.Layer - b.Layer })
+	return d, nil
+}
+
+// checkExecution checks that every queued task has a capable agent.
+func (n *Health) checkExecution(c *api.Cluster, add route.AddCheck) {
+	var orphans []string
+	for _, q := range c.Queue {
+		if q.Queued > 0 && q.Workers == 0 {
+			orphans = append(orphans, fmt.Sprintf("%s (%d waiting)", q.Capability, q.Queued))
+		}
+	}
+	if len(orphans) > 0 {
+		add(1, "execution", "warn", "start a capable agent: quorate agent run --id A --can CAPABILITY -- COMMAND",
+			"no healthy agent can do %s", strings.Join(orphans, ", "))
+		return
+	}
+	add(1, "execution", "ok", "", "%d healthy agents; every queued task has a capable agent", c.Agents[api.AgentHealthy])
+}
+
+// checkPeers checks that this node can reach the others.
+func (n *Health) checkPeers(c *api.Cluster, add route.AddCheck) {
+	var gone []string
+	for _, x := range c.Nodes {
+		if x.State != "alive" {
+			gone = append(gone, x.NodeID)
+		}
+	}
+	switch {
+	case len(gone) == 0:
+		how := ""
+		if n.Cfg.Secret != nil {
+			how = ", over TLS"
+		}
+		add(2, api.CheckPeers, "ok", "", "all %d nodes reachable from %s%s", len(c.Nodes), n.ID.NodeID, how)
+	case len(gone)*2 < len(c.Nodes):
+		add(2, api.CheckPeers, "warn", "restart the node with its own data directory; it either catches up automatically or stops with an error", "not reachable: %s", strings.Join(gone, ", "))
+	default:
+		add(2, api.CheckPeers, "fail", "a majority must be up: start the missing nodes with their own data directories", "not reachable: %s", strings.Join(gone, ", "))
+	}
+}
+
+// checkDiscovery checks that all agents are responsive.
+func checkDiscovery(c *api.Cluster, add route.AddCheck) {
+	total := 0
+	for _, k := range c.Agents {
+		total += k
+	}
+	sick := c.Agents[api.AgentUnresponsive] + c.Agents[api.AgentOffline]
+	if sick > 0 {
+		add(3, "agents", "warn", "find them with quorate agent list, and deregister those that will not return", "%d of %d agents unresponsive or offline", sick, total)
+		return
+	}
+	add(3, "agents", "ok", "", "%d agents registered, none unresponsive", total)
+}
+
+// checkCoordination checks that every shard has a leader and up-to-date replicas, and reports
+// failed tasks.
+func checkCoordination(c *api.Cluster, add route.AddCheck) {
+	var headless, lagging, stuck []string
+	for _, s := range c.Shards {
+		if s.Leader == "" {
+			headless = append(headless, ShardName(s.Shard))
+		}
+		if len(s.Stuck) > 0 {
+			stuck = append(stuck, fmt.Sprintf("%d (%s)", s.Shard, strings.Join(s.Stuck, ", ")))
+		}
+		if len(s.Lagging) > 0 {
+			lagging = append(lagging, fmt.Sprintf("%d (%s)", s.Shard, strings.Join(s.Lagging, ", ")))
+		}
+	}
+	switch {
+	case len(headless) > 0:
+		add(5, "consensus", "fail", "a majority of each shard's replicas must be up and connected; a replica that lost the end of its log cannot vote at first, so run the doctor on each node (--api)", "no leader: shard %s", strings.Join(headless, ", "))
+	case len(stuck) > 0:
+		add(5, "consensus", "fail", "these nodes respond but do not catch up: check their logs, and run `quorate ledger verify --all` to detect a diverged history. To replace a node: "+problem.ReplaceNode("ID"),
+			"lagging replicas without progress for a minute: shard %s", strings.Join(stuck, "; "))
+	case len(lagging) > 0:
+		add(5, "consensus", "warn", "a node that was down or slow catches up automatically; if it does not, check its log", "lagging replicas: shard %s", strings.Join(lagging, "; "))
+	default:
+		add(5, "consensus", "ok", "", "%d shards, each with a leader and all replicas", len(c.Shards))
+	}
+	if k := c.Tasks["failed"]; k > 0 {
+		add(5, api.CheckDeadLetters, "warn", "see the errors with quorate task list --state failed; retry with quorate task retry ID", "%s failed permanently", countOf(k))
+		return
+	}
+	add(5, api.CheckDeadLetters, "ok", "", "none")
+}
+
+// Time limits of the doctor's audit log check; a full verification has none. Callers that accept
+// stale results, such as the console, poll constantly. For them the check is shorter and its result
+// is cached.
+const (
+	doctorLedgerTime = 2 * time.Second
+	staleLedgerTime  = 100 * time.Millisecond
+	ledgerCheckTTL   = 10 * time.Minute
+)
+
+// ledgerCheckCache caches the last result of the audit log check.
+type ledgerCheckCache struct {
+	mu    sync.Mutex
+	until time.Time // expiry of the result
+	v     api.LedgerVerification
+	cut   bool // the check timed out before the end of the log
+}
+
+// readLedger verifies as much of this node's audit log as the time limit allows.
+func (n *Health) readLedger(ctx context.Context) (v api.LedgerVerification, cut bool, err error) {
+	limit := doctorLedgerTime
+	if api.IsStale(ctx) {
+		if v, cut, ok := n.ledger.last(); ok {
+			return v, cut, nil
+		}
+		limit = staleLedgerTime
+	}
+	limited, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	v, err = n.audit.VerifyLedger(limited)
+	if cut = err != nil && limited.Err() != nil && ctx.Err() == nil && v.OK; cut {
+		err = nil
+	}
+	if err == nil {
+		n.ledger.keep(v, cut)
+	}
+	return v, cut, err
+}
+
+func (g *ledgerCheckCache) last() (v api.LedgerVerification, cut, ok bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.v, g.cut, time.Now().Before(g.until)
+}
+
+// keep caches a result. A failure expires sooner, because damage is repaired quickly.
+func (g *ledgerCheckCache) keep(v api.LedgerVerification, cut bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	good := ledgerCheckTTL
+	if !v.OK {
+		good = time.Minute
+	}
+	g.v, g.cut, g.until = v, cut, time.Now().Add(good)
+}
+
+// checkLedger checks the integrity of this node's audit log.
+func (n *Health) checkLedger(ctx context.Context, add route.AddCheck) error {
+	v, cut, err := n.readLedger(ctx)
+	records := uint64(0)
+	for _, h := range v.Heads {
+		records += h.Size
+	}
+	if cut {
+		add(7, "audit ledger", "ok", "", "verified the first %d records on %s; run `quorate ledger verify` to check all", records, n.ID.NodeID)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if !v.OK {
+		add(7, "audit ledger", "fail", n.audit.DamageHint(),
+			"shard %d record %d: %s", v.Bad[0].Shard, v.Bad[0].Seq, v.Bad[0].Reason)
+		return nil
+	}
+	add(7, "audit ledger", "ok", "", "verified all %d records on %s", records, n.ID.NodeID)
+	return nil
+}

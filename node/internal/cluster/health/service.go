@@ -1,0 +1,36 @@
+package health
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/node/internal/audit"
+	"github.com/quorate/quorate/node/internal/cluster/members"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/handoff"
+	"github.com/quorate/quorate/node/internal/work/tasks"
+)
+
+// Health reports the state of this node, the cluster and individual tasks.
+type Health struct {
+	*route.Router
+	audit    *audit.Audit
+	tasks    *tasks.Tasks
+	agents   *agents.Agents
+	members  *members.Members
+	handoffs *handoff.Handoffs
+	named    capabilityLabels // capability labels in metrics
+	ledger   ledgerCheckCache
+
+	Checks []func(context.Context, route.AddCheck) // additional checks from other services
+}
+
+// New returns a Health that reads from the given services.
+func New(r *route.Router, logs *audit.Audit, t *tasks.Tasks, a *agents.Agents, h *handoff.Handoffs, m *members.Members) *Health {
+	n := &Health{Router: r, audit: logs, tasks: t, agents: a, handoffs: h, members: m}
+	n.registerRPCs()
+	return n
+}
+
+// Run registers the metrics collector. Call it after the store is open.
+func (n *Health) Run() { n.Counters.Registry.MustRegister(gauges{n}) }

@@ -1,0 +1,254 @@
+package health
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"sort"
+	"strconv"
+	"sync"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/members"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/sched"
+)
+
+// ShardName formats a shard number for responses and metric labels.
+func ShardName(s uint32) string { return strconv.FormatUint(uint64(s), 10) }
+
+// stats is one node's contribution to the cluster status.
+type stats struct {
+	NodeID   string                `json:"node_id"`
+	Version  string                `json:"version"`
+	Sessions int                   `json:"sessions"`
+	Led      []api.ShardStatus     `json:"led"`
+	Tasks    map[string]int        `json:"tasks"`
+	Queue    map[string]queueStats `json:"queue"`
+	Disk     api.DiskStatus        `json:"disk"`
+	Steals   api.Steals            `json:"steals"`
+}
+
+// queueStats is sent between nodes as JSON without tags, so its field names must not change.
+type queueStats struct {
+	Queued, Leased, Delayed int
+	Oldest                  int64
+}
+
+func (n *Health) statsHere(context.Context, struct{}) (stats, error) {
+	s := stats{NodeID: n.ID.NodeID, Version: n.Cfg.Version, Sessions: len(n.agents.Sessions.All()), Tasks: map[string]int{}, Queue: map[string]queueStats{}, Disk: n.diskStatus(), Steals: n.agents.Counts.List()}
+	counts := map[string]*lease.TableCounts{}
+	for _, st := range n.Store.Status() {
+		if st.Leader != n.ID.RaftID {
+			continue
+		}
+		s.Led = append(s.Led, n.ShardStatus(st.Shard))
+		if m := n.TaskShard(st.Shard); m != nil {
+			m.View(func(t *ledger.Tasks) { addCounts(s.Tasks, t) })
+			n.LeaseTable(st.Shard).Counts(counts)
+		}
+	}
+	for c, q := range counts {
+		s.Queue[c] = queueStats{Queued: q.Queued, Leased: q.Leased, Delayed: q.Delayed}
+	}
+	for _, d := range n.Sched.Depths() {
+		capability := sched.Unguarded(d.Capability)
+		if q, ok := s.Queue[capability]; ok && (q.Oldest == 0 || d.OldestMillis < q.Oldest) {
+			q.Oldest = d.OldestMillis
+			s.Queue[capability] = q
+		}
+	}
+	return s, nil
+}
+
+// ShardStatus returns this node's view of a shard.
+func (n *Health) ShardStatus(shard uint32) api.ShardStatus {
+	out := api.ShardStatus{Shard: shard, Kind: "tasks", Voters: []string{}, Placed: []string{}}
+	if shard == spec.ControlShard {
+		out.Kind = "control"
+	}
+	for _, st := range n.Store.Status() {
+		if st.Shard != shard {
+			continue
+		}
+		h := n.audit.Head(shard)
+		out.Leader, out.Term, out.Commit, out.Applied = n.NodeName(st.Leader), st.Term, st.Commit, st.Applied
+		out.Checkpoint, out.JournalBytes = st.CheckpointIndex, st.JournalBytes-st.JournalStart
+		if st.LastIndex >= st.FirstIndex {
+			out.LogEntries = st.LastIndex - st.FirstIndex + 1
+		}
+		out.AgreedIndex = st.AgreedIndex
+		for _, id := range st.Differ {
+			out.Diverged = append(out.Diverged, n.NodeName(id))
+		}
+		for _, id := range n.members.Laggards.Stuck(shard, n.Cfg.Now()) {
+			out.Stuck = append(out.Stuck, n.NodeName(id))
+		}
+		out.LedgerSize, out.LedgerHead = h.Seq, hex.EncodeToString(h.Hash[:])
+		for _, v := range st.Learners {
+			out.Learners = append(out.Learners, n.NodeName(v))
+		}
+		for _, v := range st.Voters {
+			out.Voters = append(out.Voters, n.NodeName(v))
+			if st.Leader == n.ID.RaftID && v != n.ID.RaftID && (!n.Peers.Up(v) || !members.CaughtUp(&st, v)) {
+				out.Lagging = append(out.Lagging, n.NodeName(v))
+			}
+		}
+	}
+	n.placeStatus(&out)
+	return out
+}
+
+// placeStatus adds a shard's intended placement, and whether its replicas are still moving.
+func (n *Health) placeStatus(out *api.ShardStatus) {
+	p, ok := n.Placement(out.Shard)
+	if !ok {
+		return
+	}
+	out.Epoch = p.Epoch
+	for _, v := range p.Voters {
+		out.Placed = append(out.Placed, n.NodeName(v))
+	}
+	want, have := slices.Sorted(slices.Values(out.Placed)), slices.Sorted(slices.Values(out.Voters))
+	out.Moving = !slices.Equal(want, have)
+}
+
+// gather collects stats from every node, including this one.
+func (n *Health) gather(ctx context.Context) map[uint64]stats {
+	ctx, cancel := context.WithTimeout(ctx, route.StatsTimeout)
+	defer cancel()
+	own, _ := n.statsHere(ctx, struct{}{}) // never fails
+	all := map[uint64]stats{n.ID.RaftID: own}
+	var mu sync.Mutex
+	var wg contain.Group
+	for _, v := range n.Others() {
+		wg.Go(func() {
+			s, err := route.CallPeer[struct{}, stats](ctx, n.Router, v.RaftID, route.MethodStats, struct{}{})
+			if err != nil {
+				return // shown as unreachable
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			all[v.RaftID] = s
+		})
+	}
+	wg.Wait()
+	return all
+}
+
+// Cluster returns the cluster's status, merged from all nodes' stats.
+func (n *Health) Cluster(ctx context.Context) (api.Cluster, error) {
+	all := n.gather(ctx)
+	c := api.Cluster{Cluster: n.ID.Cluster, ClusterID: hex.EncodeToString(n.ID.ClusterID[:]), NodeID: n.ID.NodeID, Phase: "member",
+		Version: n.Cfg.Version, Nodes: []api.NodeStatus{}, Shards: []api.ShardStatus{}, Queue: []api.QueueStatus{}, Tasks: map[string]int{}, Agents: map[string]int{}}
+	led := map[uint32]api.ShardStatus{}
+	queue := map[string]queueStats{}
+	for _, s := range all {
+		c.Steals = agents.AddSteals(c.Steals, s.Steals)
+		for _, sh := range s.Led {
+			if old, ok := led[sh.Shard]; !ok || old.Term < sh.Term {
+				led[sh.Shard] = sh
+			}
+		}
+		for st, k := range s.Tasks {
+			c.Tasks[st] += k
+		}
+		for name, q := range s.Queue {
+			sum := queue[name]
+			sum.Queued, sum.Leased, sum.Delayed = sum.Queued+q.Queued, sum.Leased+q.Leased, sum.Delayed+q.Delayed
+			if q.Oldest > 0 && (sum.Oldest == 0 || q.Oldest < sum.Oldest) {
+				sum.Oldest = q.Oldest
+			}
+			queue[name] = sum
+		}
+	}
+	for shard := range n.Shards {
+		s, ok := led[shard]
+		if !ok {
+			s = n.ShardStatus(shard)
+		}
+		c.Shards = append(c.Shards, s)
+	}
+	n.clusterNodes(&c, all)
+	n.clusterQueue(&c, queue)
+	return c, nil
+}
+
+func (n *Health) clusterNodes(c *api.Cluster, all map[uint64]stats) {
+	known, roles := map[uint64]ledger.Node{}, map[uint64]string{}
+	n.Control.View(func(ctl *ledger.Control) {
+		for _, m := range ctl.Members() {
+			roles[m.RaftID] = m.State.String()
+		}
+		for _, x := range ctl.Nodes() {
+			known[x.RaftID] = x
+		}
+	})
+	for _, v := range n.Members() {
+		x := known[v.RaftID]
+		s, alive := all[v.RaftID]
+		ns := api.NodeStatus{NodeID: v.NodeID, RaftID: fmt.Sprintf("%016x", v.RaftID), APIAddr: x.APIAddr, PeerAddr: x.PeerAddr,
+			GossipAddr: x.GossipAddr, State: "unreachable", Role: "member", Version: x.Version}
+		if role := roles[v.RaftID]; role != "" {
+			ns.Role = role
+		}
+		if alive {
+			ns.Disk = &s.Disk
+			ns.State, ns.Leads, ns.Agents, ns.Version = "alive", len(s.Led), s.Sessions, s.Version
+		}
+		c.Nodes = append(c.Nodes, ns)
+	}
+}
+
+func (n *Health) clusterQueue(c *api.Cluster, queue map[string]queueStats) {
+	now := n.LedgerMillis()
+	var all []ledger.Agent
+	n.Control.View(func(ctl *ledger.Control) { all = ctl.Agents() })
+	for _, a := range all {
+		c.Agents[a.State.String()]++
+	}
+	for name, q := range queue {
+		s := api.QueueStatus{Capability: name, Queued: q.Queued, Leased: q.Leased, Delayed: q.Delayed}
+		if q.Oldest > 0 && now > q.Oldest {
+			s.OldestSeconds = float64(now-q.Oldest) / 1000
+		}
+		action, target, _ := api.SplitCapability(name)
+		for i := range all {
+			if all[i].State == ledger.AgentHealthy && agents.CanDo(all[i].Capabilities, action, target) {
+				s.Workers++
+			}
+		}
+		c.Queue = append(c.Queue, s)
+	}
+	sort.Slice(c.Queue, func(i, j int) bool { return c.Queue[i].Capability < c.Queue[j].Capability })
+}
+
+// Ready returns nil if this node can serve requests: it knows a leader for every shard and, in a
+// new cluster, all shards have the newest format.
+func (n *Health) Ready() error {
+	if n.Draining.Load() {
+		return problem.Draining()
+	}
+	for shard := range n.Shards {
+		if id, _ := n.Leaders.Of(shard); id == 0 {
+			return problem.NoLeader(shard)
+		}
+	}
+	if n.Bootstrapping() {
+		return problem.NotFormed("the shards are being upgraded to this release's format")
+	}
+	return nil
+}
+
+// registerRPCs registers the package's peer RPC handlers.
+func (n *Health) registerRPCs() {
+	route.Handle(n.Router, route.MethodStats, n.statsHere)
+	route.Handle(n.Router, route.MethodWhy, n.whyHere)
+}

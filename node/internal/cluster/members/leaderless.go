@@ -1,0 +1,127 @@
+package members
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/testhook"
+	"github.com/quorate/quorate/raftstore"
+)
+
+// diagnoseLimit is the timeout for diagnosing a raft engine, which may be stuck.
+const diagnoseLimit = 2 * time.Second
+
+// watchLeaderless logs a diagnosis once each time that a shard loses its leader.
+func (n *Members) watchLeaderless(h *route.Leaderless, now time.Time) {
+	due, back := h.Check(now, n.Shards, func(shard uint32) uint64 {
+		id, _ := n.Leaders.Of(shard)
+		return id
+	})
+	for _, shard := range due {
+		n.Background(func() { n.Cfg.Logger.Warn("no leader: "+n.WhyLeaderless(shard), "layer", "L5", "shard", shard) })
+	}
+	if h.Told[spec.ControlShard] && now.Sub(h.Asked) >= route.LeaderlessAfter {
+		h.Asked = now
+		n.Background(n.askRemoved)
+	}
+	for _, shard := range back {
+		n.Cfg.Logger.Info("the shard has a leader again", "layer", "L5", "shard", shard)
+	}
+}
+
+// askRemoved asks the other nodes whether this one was removed while it was down, and stops it if
+// so. It would not find out otherwise, because they no longer connect to it. One response is
+// enough, since removal is permanent and raft IDs are never reused.
+func (n *Members) askRemoved() {
+	ctx, cancel := context.WithTimeout(n.Ctx, JoinTimeout)
+	defer cancel()
+	own := fmt.Sprintf("%016x", n.ID.RaftID)
+	var nodes []ledger.Node
+	n.Control.View(func(c *ledger.Control) { nodes = c.Nodes() })
+	for _, x := range nodes {
+		if x.RaftID == n.ID.RaftID || x.APIAddr == "" {
+			continue
+		}
+		list, err := n.nodesOf(ctx, &x)
+		if err != nil {
+			continue // retried later
+		}
+		if slices.ContainsFunc(list.Nodes, func(c api.ClusterNode) bool { return c.RaftID == own && c.State == "removed" }) {
+			n.Fatal(ErrRetired)
+			return
+		}
+	}
+}
+
+// NodeListRequest is the request for the node list, including removed nodes. A node answers it even for a
+// non-member, provided that the requester has the cluster key, if there is one.
+const NodeListRequest = "nodes"
+
+func (n *Members) nodesOf(ctx context.Context, x *ledger.Node) (list api.NodeList, err error) {
+	b, err := n.Peers.CallForm(ctx, x.PeerAddr, []byte(NodeListRequest))
+	if err == nil && json.Unmarshal(b, &list) == nil && len(list.Nodes) > 0 {
+		return list, nil
+	}
+	return ListNodesAt(ctx, n.Cfg.Dial, x.APIAddr) // older releases serve the list only over HTTP
+}
+
+// ListNodesAt fetches the node list from the API at addr.
+func ListNodesAt(ctx context.Context, dial testhook.Dial, addr string) (list api.NodeList, err error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/v1/nodes", nil)
+	if err != nil {
+		return list, err
+	}
+	resp, err := route.Direct(dial).Do(req)
+	if err != nil {
+		return list, err
+	}
+	defer resp.Body.Close()
+	return list, json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&list)
+}
+
+// WhyLeaderless returns a one-line diagnosis of a leaderless shard from the local replica's state.
+func (n *Members) WhyLeaderless(shard uint32) string {
+	var peers []string
+	for _, p := range n.Peers.Peers() {
+		state := "down"
+		if p.Up {
+			state = "up"
+		}
+		peers = append(peers, fmt.Sprintf("%s %s since %s", n.NodeName(p.RaftID), state, p.Since.UTC().Format(time.TimeOnly)))
+	}
+	said := "; connections: " + strings.Join(peers, ", ")
+	ctx, cancel := context.WithTimeout(n.Ctx, diagnoseLimit)
+	defer cancel()
+	d, err := n.Store.Diagnose(ctx, shard)
+	switch {
+	case errors.Is(err, raftstore.ErrNoShard):
+		return "this node has no replica, and no node claims leadership" + said
+	case err != nil:
+		return fmt.Sprintf("the local replica does not respond (%v); disk stalled: %v, log write pending for %v%s", err, d.DiskStalled, d.DiskPending, said)
+	}
+	heard := []string{"nobody"}
+	if len(d.Heard) > 0 {
+		heard = nil
+	}
+	for _, h := range d.Heard {
+		heard = append(heard, fmt.Sprintf("%s %s of term %d %d ticks ago", n.NodeName(h.RaftID), h.Type, h.Term, h.TicksAgo))
+	}
+	held := "none"
+	if d.HeldRequests > 0 {
+		held = fmt.Sprintf("%d for %d ticks, until the log is synced", d.HeldRequests, d.HeldTicks)
+	}
+	return fmt.Sprintf("raft %s term %d vote %q leader %q last %d commit %d applied %d, %d ticks without a leader, %d early campaigns left, silent %v (until %d), requests for votes held: %s, installs a snapshot %v, disk stalled %v, log write pending for %v; heard from: %s%s",
+		d.State, d.Term, n.NodeName(d.Vote), n.NodeName(d.Leader), d.Last, d.Commit, d.Applied, d.LeaderlessTicks, d.Campaigns, d.Silent, d.SilentUntil,
+		held, d.Installing, d.DiskStalled, d.DiskPending.Round(time.Millisecond), strings.Join(heard, ", "), said)
+}

@@ -1,0 +1,61 @@
+package members
+
+import (
+	"maps"
+	"time"
+
+	"github.com/quorate/quorate/node/internal/cluster/clock"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/work/lease"
+)
+
+// leadsLoop announces the shards that this node leads, which is the only way for a node without a
+// replica to find their leader. It also keeps the peer connections in sync with the member list.
+func (n *Members) leadsLoop() {
+	t := n.Ticker(route.PeersInterval)
+	defer t.Stop()
+	known := map[uint64]lease.NodeRef{}
+	var told map[uint32]uint64
+	var lost route.Leaderless
+	clockTold := time.Now()
+	for turn := 0; ; turn++ {
+		if time.Since(clockTold) >= clock.Interval {
+			n.BroadcastClock()
+			clockTold = time.Now()
+		}
+		n.CheckClock()
+		n.followPeers(known)
+		n.watchLeaderless(&lost, n.Cfg.Now())
+		if led := n.LedHere(); turn%route.LeadsEvery == 0 || !maps.Equal(led, told) {
+			n.NotifyPeers(route.NotifyLeads, led) // resent periodically, so a loss is harmless
+			told = led
+		}
+		select {
+		case <-n.Ctx.Done():
+			return
+		case <-n.LedChanged:
+			turn = -1 // announce in the next iteration
+		case <-t.C:
+		}
+	}
+}
+
+// followPeers connects to members and disconnects from removed nodes. known holds the addresses
+// that it set before, so that it does not overwrite a newer address from gossip.
+func (n *Members) followPeers(known map[uint64]lease.NodeRef) {
+	for _, x := range n.Others() {
+		if known[x.RaftID] != x {
+			known[x.RaftID] = x
+			n.Peers.SetPeer(x.RaftID, x.NodeID, x.PeerAddr)
+		}
+	}
+	for _, p := range n.Peers.Peers() {
+		if n.IsRemoved(p.RaftID) {
+			n.Cfg.Logger.Info("node removed; its connections are now rejected", "layer", "L5", "peer", p.NodeID)
+			n.Peers.RemovePeer(p.RaftID)
+			n.Cfg.Clock.RemovePeer(p.RaftID)
+			n.agents.Depths.Set(p.RaftID, nil)
+			delete(known, p.RaftID)
+		}
+	}
+}

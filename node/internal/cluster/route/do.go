@@ -1,0 +1,371 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/peer"
+	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/raftstore"
+)
+
+// CommandResult is the result of one command. It holds either the ledger's outcome, which may be a
+// rejection, or an error that indicates whether the command may have been applied.
+type CommandResult struct {
+	Outcome ledger.Outcome
+	Err     error
+}
+
+// Do is the entry point for writes. It sends commands to the shard's leader and returns one Answer
+// per command, in order.
+//
+// Commands are idempotent (a submit by its key, others by epoch or state), so Do retries transient
+// failures until ctx is done. A command that is still unresolved then gets an unknown-outcome error
+// if it may have been proposed, and a no-leader error otherwise.
+func (n *Router) Do(ctx context.Context, shard uint32, cmds []ledger.Command) []CommandResult {
+	ctx, cancel := WithCallTimeout(ctx)
+	defer cancel()
+	answers, changed := n.attempt(ctx, shard, cmds)
+	var open []int
+	for i := range answers {
+		if answers[i].Err != nil && shouldRetry(answers[i].Err) {
+			open = append(open, i)
+		}
+	}
+	for len(open) > 0 && n.Pause(ctx, changed) {
+		batch := make([]ledger.Command, len(open))
+		for k, i := range open {
+			batch[k] = cmds[i]
+		}
+		var got []CommandResult
+		got, changed = n.attempt(ctx, shard, batch)
+		left := open[:0]
+		for k, i := range open {
+			if got[k].Err != nil && shouldRetry(got[k].Err) {
+				if NotApplied(answers[i].Err) {
+					answers[i].Err = got[k].Err // never overwrite an unknown outcome
+				}
+				left = append(left, i)
+				continue
+			}
+			answers[i] = got[k].afterRetry(answers[i].Err, cmds[i])
+		}
+		open = left
+	}
+	for _, i := range open {
+		if NotApplied(answers[i].Err) {
+			answers[i].Err = problem.NoLeader(shard)
+		} else {
+			answers[i].Err = problem.UnknownOutcome("the command")
+		}
+	}
+	return answers
+}
+
+// Decide groups commands by shard, runs the groups concurrently and calls each with every result.
+// It skips nil commands.
+func (n *Router) Decide(ctx context.Context, cmds []ledger.Command, shard func(i int) uint32, each func(i int, a CommandResult)) {
+	of := func(idx []int) {
+		batch := make([]ledger.Command, len(idx))
+		for k, i := range idx {
+			batch[k] = cmds[i]
+		}
+		for k, a := range n.Do(ctx, shard(idx[0]), batch) {
+			each(idx[k], a)
+		}
+	}
+	if len(cmds) > 0 && cmds[0] != nil && !slices.Contains(cmds, nil) {
+		only, same := shard(0), true
+		for i := 1; i < len(cmds) && same; i++ {
+			same = shard(i) == only
+		}
+		if same { // common case
+			for i, a := range n.Do(ctx, only, cmds) {
+				each(i, a)
+			}
+			return
+		}
+	}
+	byShard := map[uint32][]int{}
+	for i, c := range cmds {
+		if c != nil {
+			byShard[shard(i)] = append(byShard[shard(i)], i)
+		}
+	}
+	var wait contain.Group
+	for _, idx := range byShard {
+		if len(byShard) == 1 {
+			of(idx)
+		} else {
+			wait.Go(func() { of(idx) })
+		}
+	}
+	wait.Wait()
+}
+
+// attempt sends commands to the shard's leader once. changed is closed on a leader change.
+func (n *Router) attempt(ctx context.Context, shard uint32, cmds []ledger.Command) (answers []CommandResult, changed <-chan struct{}) {
+	id, changed := n.Leaders.Of(shard)
+	switch id {
+	case 0:
+		return failAll(len(cmds), problem.ErrNotLeader), changed
+	case n.ID.RaftID:
+		return n.DoLocal(ctx, shard, cmds), changed
+	}
+	return n.doRemote(ctx, id, shard, cmds), changed
+}
+
+// shouldRetry reports whether a command that failed with err should be retried.
+func shouldRetry(err error) bool { return isRetryable(err) || errors.Is(err, raftstore.ErrUnknown) }
+
+// NotApplied reports whether err guarantees that the command was not applied.
+func NotApplied(err error) bool {
+	return !errors.Is(err, raftstore.ErrUnknown) && !errors.Is(err, peer.ErrCallLost) && !errors.Is(err, context.DeadlineExceeded)
+}
+
+func failAll(count int, err error) []CommandResult {
+	a := make([]CommandResult, count)
+	for i := range a {
+		a[i].Err = err
+	}
+	return a
+}
+
+// Buffer sizing for a batch: the maximum estimated size of a command, and the allowance for
+// commands longer than the first.
+const (
+	CommandGuess = 1 << 10
+	CommandSpare = 16
+)
+
+// outcomes collects the results of a batch.
+type outcomes struct {
+	answers []CommandResult
+	left    atomic.Int32
+	done    chan struct{} // closed after the last result
+	mu      struct {
+		sync.Mutex
+		abandoned bool // the caller has returned; answers must not change
+	}
+}
+
+func (w *outcomes) take(r raftstore.Result) {
+	a := FromProposalResult(r)
+	w.mu.Lock()
+	if !w.mu.abandoned {
+		w.answers[r.Ref] = a
+	}
+	w.mu.Unlock()
+	if w.left.Add(-1) == 0 {
+		close(w.done)
+	}
+}
+
+// DoLocal proposes commands on this node and waits for their outcomes.
+func (n *Router) DoLocal(ctx context.Context, shard uint32, cmds []ledger.Command) []CommandResult {
+	answers := make([]CommandResult, len(cmds))
+	if len(cmds) == 0 {
+		return answers
+	}
+	w := &outcomes{answers: answers, done: make(chan struct{})}
+	w.left.Store(int32(len(cmds)))
+	n.proposeAll(shard, cmds, w.take)
+	select {
+	case <-w.done:
+		return answers
+	case <-ctx.Done():
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.abandoned = true
+	for i := range answers {
+		if answers[i] == (CommandResult{}) {
+			answers[i].Err = raftstore.ErrUnknown
+		}
+	}
+	return answers
+}
+
+// proposals is a pool of *[]raftstore.Proposal.
+var proposals = sync.Pool{New: func() any { return new([]raftstore.Proposal) }}
+
+// proposeAll proposes commands on this node. It calls done once per command, either inline or from
+// the shard's goroutine. Result.Ref is the command's index. Result.Err is set for a command that is
+// rejected before being proposed.
+func (n *Router) proposeAll(shard uint32, cmds []ledger.Command, done func(raftstore.Result)) {
+	list := proposals.Get().(*[]raftstore.Proposal)
+	ps := (*list)[:0]
+	now, full := n.NowMillis(), n.MemoryFull()
+	var buf []byte
+	for i, c := range cmds {
+		fresh := isNew(c)
+		err := error(nil)
+		if full && fresh {
+			err = problem.MemoryFull()
+		} else {
+			err = n.admit(shard, c, now)
+		}
+		if _, ok := c.(*ledger.Cancel); ok {
+			c = n.Interrupting(shard, c)
+		}
+		if err != nil {
+			done(raftstore.Result{Err: err, Ref: uint32(i)})
+			continue
+		}
+		var raw []byte
+		if sealed, ok := c.(*ledger.Sealed); ok {
+			raw = sealed.Bytes()
+		} else {
+			start := len(buf)
+			if buf = c.Append(buf); start == 0 { // assume that the others have a similar size
+				buf = slices.Grow(buf, (min(len(buf), CommandGuess)+CommandSpare)*(len(cmds)-1-i))
+			}
+			raw = buf[start:len(buf):len(buf)]
+		}
+		ps = append(ps, raftstore.Proposal{Command: raw, New: fresh, Async: isAsync(c), Ref: uint32(i), Done: done})
+	}
+	if len(ps) > 0 {
+		n.Store.Propose(shard, ps) // Propose copies the slice
+	}
+	clear(ps)
+	*list = ps
+	proposals.Put(list)
+}
+
+// isAsync reports whether a command is acknowledged as soon as it is proposed. This applies to
+// rejection records and to best_effort submissions without a key. A submission with a key must wait
+// for deduplication.
+func isAsync(c ledger.Command) bool {
+	switch c := c.(type) {
+	case *ledger.Sealed:
+		return c.Async()
+	case *ledger.Submit:
+		return c.Spec.Guarantee == ledger.BestEffort && c.Spec.Key == ""
+	case *ledger.Refused:
+		return true
+	}
+	return false
+}
+
+// isNew reports whether a command adds work, and so is rejected while disk or memory is almost
+// full. Commands that finish or track existing work are still accepted.
+func isNew(c ledger.Command) bool {
+	switch c.(type) {
+	case *ledger.Sealed, *ledger.Submit, *ledger.Declare, *ledger.Reserve, *ledger.MessageSend:
+		return true
+	}
+	return false
+}
+
+// FromProposalResult converts a proposal result to an Answer.
+func FromProposalResult(r raftstore.Result) CommandResult {
+	switch {
+	case r.Err == nil && r.Outcome == nil:
+		return CommandResult{Outcome: ledger.Outcome{Code: ledger.OK}} // async command
+	case r.Err == nil:
+		o, err := ledger.DecodeOutcome(r.Outcome)
+		return CommandResult{Outcome: o, Err: err}
+	case errors.Is(r.Err, raftstore.ErrOverloaded):
+		return CommandResult{Err: problem.Overloaded("the shard's queue")}
+	case errors.Is(r.Err, raftstore.ErrDiskFull):
+		return CommandResult{Err: problem.DiskFull()}
+	case errors.Is(r.Err, raftstore.ErrTooLarge):
+		return CommandResult{Err: problem.CommandTooLarge()}
+	case errors.Is(r.Err, raftstore.ErrStopped): // not applied; another node will take over
+		return CommandResult{Err: problem.ErrNotLeader}
+	}
+	return CommandResult{Err: r.Err}
+}
+
+// admit validates a command on the leader before it is proposed. A command that claims a lease must
+// match the lease table. Rejections for a stale epoch are recorded in the audit log.
+func (n *Router) admit(shard uint32, c ledger.Command, nowMillis int64) error {
+	d := n.LeaseTable(shard)
+	if d == nil {
+		return nil
+	}
+	var id ledger.TaskID
+	var agent, verb string
+	var epoch uint64
+	v := lease.ClaimValid
+	switch c := c.(type) {
+	case *ledger.Complete:
+		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "complete"
+		c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.AdmitSettlement(c.ID, c.Agent, c.Epoch, nowMillis)
+	case *ledger.Judged:
+		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "complete"
+		c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.AdmitSettlement(c.ID, c.Agent, c.Epoch, nowMillis)
+	case *ledger.EndAttempt:
+		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, c.Observed.Verb()
+		c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.AdmitSettlement(c.ID, c.Agent, c.Epoch, nowMillis)
+	case *ledger.Doubt:
+		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "unknown"
+		_, _, _, v = d.AdmitSettlement(c.ID, c.Agent, c.Epoch, nowMillis)
+	case *ledger.Attach:
+		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "checkpoint"
+		_, v = d.Renew(&lease.RenewRequest{ID: c.ID, Agent: c.Agent, Epoch: c.Epoch}, nowMillis)
+	case *ledger.HandoffOffer:
+		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, ledger.VerbHandoffOffered
+		c.AssignedMillis, c.StartedMillis, v = d.AdmitOffer(c.ID, c.Agent, c.Epoch, nowMillis)
+	case *ledger.Expire:
+		return d.AdmitExpire(c)
+	case *ledger.MessageSend:
+		return n.admitMessage(shard, c)
+	case *ledger.Declare:
+		if c.Terms.Self {
+			return n.admitAgain(shard, c.ID, c.Spec.Fleet, c.Spec.Key)
+		}
+		return nil
+	case *ledger.Recall:
+		if c.Agent != "" {
+			return n.admitAgain(shard, ledger.TaskID{}, c.Fleet, c.Key)
+		}
+		return nil
+	case *ledger.Fail:
+		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "fail"
+		c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.AdmitSettlement(c.ID, c.Agent, c.Epoch, nowMillis)
+	}
+	switch v {
+	case lease.ClaimNotLeader:
+		return problem.ErrNotLeader
+	case lease.ClaimStale:
+		n.Refused(shard, id, agent, epoch, verb)
+		return problem.Stale(id, epoch)
+	}
+	return nil
+}
+
+// admitAgain re-evaluates the rules for an intent that is declared again, by key or ID, and might
+// now be allowed to proceed. It returns an error if the rules cannot be evaluated.
+func (n *Router) admitAgain(shard uint32, id ledger.TaskID, fleet, key string) error {
+	m := n.TaskShard(shard)
+	if m == nil {
+		return nil
+	}
+	if key != "" {
+		m.View(func(t *ledger.Tasks) { id = t.LiveKey(fleet, key) })
+	}
+	if id.IsZero() {
+		return nil
+	}
+	cmds, _, e := n.AskAgain(id, "")
+	if e != nil {
+		return e
+	}
+	if len(cmds) > 0 {
+		n.Propose(shard, cmds) // these precede the intent in the log
+	}
+	return nil
+}
+
+// Refused records a stale-lease rejection in the audit log asynchronously.
+func (n *Router) Refused(shard uint32, id ledger.TaskID, agent string, epoch uint64, verb string) {
+	c := &ledger.Refused{ID: id, Agent: agent, Epoch: epoch, Verb: verb, Code: ledger.StaleLease}
+	n.Store.Propose(shard, []raftstore.Proposal{{Command: c.Append(nil), Async: true, Done: func(raftstore.Result) {}}})
+}

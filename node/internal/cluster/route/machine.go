@@ -1,0 +1,428 @@
+package route
+
+import (
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/raftstore"
+)
+
+// TaskMachine is the raft state machine of a task shard. It guards the ledger with a lock for
+// concurrent readers and publishes ledger events in log order.
+type TaskMachine struct {
+	Shard    uint32
+	Desk     *lease.Table
+	Notify   func(shard uint32, events []ledger.Event) // called on every replica, for waiters and lease holders
+	Mail     chan<- struct{}                           // signalled when cross-shard messages are pending
+	OnLead   func(shard uint32, term uint64)           // this node became leader; the lease table is not open yet
+	OnFollow func(shard uint32, leader uint64)
+	Waits    prometheus.Observer // time that Apply waits for the lock
+	Reserved Reserved
+	Inboxes  Inboxes
+
+	Mu struct {
+		sync.RWMutex
+		Tasks    *ledger.Tasks
+		progress chan struct{} // closed after the next entry is applied; nil if there are no waiters
+	}
+	events []ledger.Event // buffer reused by Apply
+	lent   []*ledger.Room // buffers that hold the rows of the checkpoint being written
+	held   atomic.Int64   // approximate bytes used by live tasks; written under Mu
+}
+
+// taskBytes is the memory overhead of a live task in the ledger and scheduler, excluding its
+// payload.
+const taskBytes = 1 << 10
+
+// updateMemoryUsage updates the memory estimate. The caller must hold Mu.
+func (m *TaskMachine) updateMemoryUsage() {
+	tasks, specs := m.Mu.Tasks.InMemory()
+	_, reserved := m.Mu.Tasks.ReservationsEnd()
+	_, mail := m.Mu.Tasks.MessagesEnd()
+	m.held.Store(int64(tasks+reserved)*taskBytes + int64(specs+mail))
+}
+
+var (
+	_ raftstore.Machine = (*TaskMachine)(nil)
+	_ raftstore.Summary = (*TaskMachine)(nil)
+)
+
+func (m *TaskMachine) Restore(_ raftstore.Reader, meta []byte) error {
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
+	defer m.updateMemoryUsage()
+	defer m.noteReserved(true)
+	defer m.noteInboxes()
+	return m.Mu.Tasks.Restore(meta)
+}
+
+func (m *TaskMachine) Apply(e raftstore.Entry) [][]byte {
+	var outcomes [][]byte
+	var arena []byte
+	if e.Local {
+		outcomes = make([][]byte, len(e.Commands))
+		arena = make([]byte, 0, 64*len(e.Commands))
+	}
+	at := ledger.At{Index: e.Index, Term: e.Term, TimeMillis: e.TimeMillis}
+	events := m.events[:0]
+	m.lockToApply()
+	for i, c := range e.Commands {
+		var o ledger.Outcome
+		o, events = m.Mu.Tasks.Apply(at, c, events)
+		if e.Local {
+			start := len(arena)
+			arena = o.Append(arena)
+			outcomes[i] = arena[start:len(arena):len(arena)]
+		}
+	}
+	if m.Mu.progress != nil {
+		close(m.Mu.progress)
+		m.Mu.progress = nil
+	}
+	mail, reserved, told := m.hasMail(), m.noteReserved(false), m.noteInboxes()
+	m.updateMemoryUsage()
+	m.enablePins()
+	m.Mu.Unlock()
+	if reserved {
+		m.notifyReserved()
+	}
+	if told != nil {
+		m.Inboxes.Changed(m.Shard, told)
+	}
+	if mail {
+		select {
+		case m.Mail <- struct{}{}:
+		default:
+		}
+	}
+	if len(events) > 0 {
+		m.Desk.Applied(events)
+		m.Notify(m.Shard, events)
+	}
+	m.events = events
+	return outcomes
+}
+
+// lockToApply locks Mu for the shard's goroutine and records the wait if the lock was contended.
+// Holders typically need 10 to 60 µs, so it spins before blocking.
+func (m *TaskMachine) lockToApply() {
+	if m.Mu.TryLock() {
+		return
+	}
+	began := time.Now()
+	for waited, reads := time.Duration(0), 0; !m.Mu.TryLock(); {
+		if waited > lockSpinTime || reads == readsForLock {
+			m.Mu.Lock()
+			break
+		}
+		for again := waited + time.Microsecond; waited < again && reads < readsForLock; reads++ {
+			waited = time.Since(began)
+		}
+	}
+	m.Waits.Observe(time.Since(began).Seconds())
+}
+
+// Other goroutines poll the lock instead of queueing for it. An RWMutex hands ownership to a
+// sleeping waiter, which on a busy machine may not run for 10 to 50 ms and stalls Apply meanwhile.
+// A goroutine queues only after triesForLock failed attempts, so that overlapping readers cannot
+// starve it.
+
+// lockLowPriority locks Mu for low-priority work.
+func (m *TaskMachine) lockLowPriority() {
+	for n := 0; !m.Mu.TryLock(); n++ {
+		if n == triesForLock {
+			m.Mu.Lock()
+			return
+		}
+		lockBackoff(n)
+	}
+}
+
+// rlock read-locks Mu by polling.
+func (m *TaskMachine) rlock() {
+	for n := 0; !m.Mu.TryRLock(); n++ {
+		if n == triesForLock {
+			m.Mu.RLock()
+			return
+		}
+		lockBackoff(n)
+	}
+}
+
+// lockBackoff yields or sleeps after failed attempt n.
+func lockBackoff(n int) {
+	if n < yieldsForLock {
+		runtime.Gosched()
+		return
+	}
+	time.Sleep(pauseForLock)
+}
+
+const (
+	lockSpinTime  = 250 * time.Microsecond
+	readsForLock  = 1 << 15 // limit on clock reads; ends the spin in virtual time, which does not advance meanwhile
+	yieldsForLock = 8
+	pauseForLock  = 50 * time.Microsecond
+	triesForLock  = 200 // at least 10 ms
+)
+
+// freezeStep is the number of tasks encoded or released per lock acquisition, about 60 µs of work.
+// Larger steps are more often preempted while holding the lock: at 512, a saturated node
+// occasionally stalls Apply for 20 to 50 ms.
+const freezeStep = 64
+
+func (m *TaskMachine) Freeze() raftstore.Changes {
+	m.lockToApply()
+	defer m.Mu.Unlock()
+	m.lent = nil // buffers that were never thawed may still be in use
+	return raftstore.Changes{Meta: m.Mu.Tasks.BeginFreeze(), More: m.freezeSome, Durable: m.thawSome}
+}
+
+func (m *TaskMachine) freezeSome() (puts []raftstore.KV, deletes [][]byte, more bool) {
+	room := freezeBuffers.Get().(*ledger.Room)
+	m.lent = append(m.lent, room)
+	m.lockLowPriority()
+	defer m.Mu.Unlock()
+	return m.Mu.Tasks.FreezeInto(room, freezeStep)
+}
+
+// freezeBuffers pools checkpoint row buffers, which would otherwise be a fifth of a saturated node's
+// allocations.
+var freezeBuffers = sync.Pool{New: func() any { return new(ledger.Room) }}
+
+func (m *TaskMachine) thawSome() bool {
+	for _, room := range m.lent {
+		freezeBuffers.Put(room)
+	}
+	clear(m.lent)
+	m.lent = m.lent[:0]
+	m.lockLowPriority()
+	defer m.Mu.Unlock()
+	defer m.updateMemoryUsage()
+	return m.Mu.Tasks.ThawSome(freezeStep)
+}
+
+func (m *TaskMachine) Thaw() {} // thawSome does the work
+
+func (m *TaskMachine) Lead(term uint64) {
+	m.rlock()
+	m.Desk.Lead(term, m.Mu.Tasks.Live)
+	m.enablePins()
+	m.Desk.RestorePins(m.Mu.Tasks.Pins)
+	m.Mu.RUnlock()
+	m.OnLead(m.Shard, term)
+}
+
+func (m *TaskMachine) Follow(leader uint64) {
+	m.Desk.Follow()
+	m.OnFollow(m.Shard, leader)
+}
+
+func (m *TaskMachine) Digest() uint64 {
+	m.rlock()
+	defer m.Mu.RUnlock()
+	return m.Mu.Tasks.Digest()
+}
+
+// Summary implements raftstore.Summary.
+func (m *TaskMachine) Summary() uint64 {
+	m.lockToApply()
+	defer m.Mu.Unlock()
+	return m.Mu.Tasks.Summary()
+}
+
+// Changed implements raftstore.Summary.
+func (m *TaskMachine) Changed() uint64 {
+	m.lockToApply()
+	defer m.Mu.Unlock()
+	return m.Mu.Tasks.Changed()
+}
+
+// Task reads one task.
+func (m *TaskMachine) Task(id ledger.TaskID) (ledger.Task, bool, error) {
+	m.rlock()
+	defer m.Mu.RUnlock()
+	return m.Mu.Tasks.Task(id)
+}
+
+// Progress returns a channel that is closed after the next entry is applied.
+func (m *TaskMachine) Progress() <-chan struct{} {
+	m.lockLowPriority()
+	defer m.Mu.Unlock()
+	if m.Mu.progress == nil {
+		m.Mu.progress = make(chan struct{})
+	}
+	return m.Mu.progress
+}
+
+// View calls fn with the shard's state under the read lock. fn must not retain or modify the state.
+func (m *TaskMachine) View(fn func(*ledger.Tasks)) {
+	m.rlock()
+	defer m.Mu.RUnlock()
+	fn(m.Mu.Tasks)
+}
+
+// ControlMachine is the control shard's state machine: nodes and agents.
+type ControlMachine struct {
+	Notify   func(events []ledger.AgentEvent)
+	OnLead   func(shard uint32, term uint64)
+	OnFollow func(shard uint32, leader uint64)
+	OnTokens func() // called when tokens change or a snapshot is restored
+	// OnPitfalls is called when pitfalls change or a snapshot is restored.
+	OnPitfalls func()
+	// OnAutonomy is called when a fleet's autonomy changes or a snapshot is restored.
+	OnAutonomy func()
+	// OnCredentials is called when credentials change or a snapshot is restored.
+	OnCredentials func()
+	// OnOutlets is called when webhook destinations change or a snapshot is restored.
+	OnOutlets func()
+	// OnDocuments is called when gates or blueprints change or a snapshot is restored.
+	OnDocuments func()
+	Elected     notifier // signalled when fleet leaders or candidates change
+	raised      notifier // signalled when the ledger format changes
+	Mu          struct {
+		sync.RWMutex
+		Control *ledger.Control
+	}
+}
+
+var (
+	_ raftstore.Machine = (*ControlMachine)(nil)
+	_ raftstore.Summary = (*ControlMachine)(nil)
+)
+
+// Reset attaches the machine to its replica's storage. Until then the machine is empty.
+func (m *ControlMachine) Reset(r raftstore.Reader, j raftstore.Journal) {
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
+	m.Mu.Control = ledger.NewControl(r, j.Append)
+}
+
+func (m *ControlMachine) Restore(_ raftstore.Reader, meta []byte) error {
+	defer m.OnTokens()
+	defer m.OnPitfalls()
+	defer m.OnAutonomy()
+	defer m.OnCredentials()
+	defer m.OnOutlets()
+	defer m.OnDocuments()
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
+	defer m.raised.Ring()
+	return m.Mu.Control.Restore(meta)
+}
+
+func (m *ControlMachine) Apply(e raftstore.Entry) [][]byte {
+	outcomes := make([][]byte, len(e.Commands))
+	at := ledger.At{Index: e.Index, Term: e.Term, TimeMillis: e.TimeMillis}
+	var events []ledger.AgentEvent
+	m.Mu.Lock()
+	before := m.versions()
+	for i, c := range e.Commands {
+		var o ledger.Outcome
+		o, events = m.Mu.Control.Apply(at, c, events)
+		if e.Local {
+			outcomes[i] = o.Append(nil)
+		}
+	}
+	after := m.versions()
+	m.Mu.Unlock()
+	m.notifyChanges(before, after)
+	if len(events) > 0 {
+		m.Notify(events)
+	}
+	return outcomes
+}
+
+// versions holds change counters for the parts of the control state.
+type versions struct {
+	format                    uint8
+	tokens, pitfalls, leaders uint64
+	credentials, outlets      uint64
+	autonomies, documents     uint64
+}
+
+// versions returns the current counters. The caller must hold Mu.
+func (m *ControlMachine) versions() versions {
+	c := m.Mu.Control
+	return versions{c.Format(), c.TokenChanges(), c.PitfallChanges(), c.LeadersChanges(), c.CredentialChanges(), c.OutletChanges(), c.AutonomyChanges(), c.DocumentChanges()}
+}
+
+// notifyChanges runs the callbacks for the parts that changed.
+func (m *ControlMachine) notifyChanges(before, after versions) {
+	if before.tokens != after.tokens {
+		m.OnTokens()
+	}
+	if before.pitfalls != after.pitfalls {
+		m.OnPitfalls()
+	}
+	if before.autonomies != after.autonomies {
+		m.OnAutonomy()
+	}
+	if before.credentials != after.credentials {
+		m.OnCredentials()
+	}
+	if before.outlets != after.outlets {
+		m.OnOutlets()
+	}
+	if before.documents != after.documents {
+		m.OnDocuments()
+	}
+	if before.leaders != after.leaders {
+		m.Elected.Ring()
+	}
+	if before.format != after.format {
+		m.raised.Ring()
+	}
+}
+
+func (m *ControlMachine) Freeze() raftstore.Changes {
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
+	puts, deletes, meta := m.Mu.Control.Freeze()
+	return raftstore.Changes{Puts: puts, Deletes: deletes, Meta: meta}
+}
+
+func (m *ControlMachine) Thaw() {
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
+	m.Mu.Control.Thaw()
+}
+
+func (m *ControlMachine) Lead(term uint64)     { m.OnLead(spec.ControlShard, term) }
+func (m *ControlMachine) Follow(leader uint64) { m.OnFollow(spec.ControlShard, leader) }
+
+func (m *ControlMachine) Digest() uint64 {
+	m.Mu.RLock()
+	defer m.Mu.RUnlock()
+	return m.Mu.Control.Digest()
+}
+
+// Summary implements raftstore.Summary.
+func (m *ControlMachine) Summary() uint64 {
+	m.Mu.RLock()
+	defer m.Mu.RUnlock()
+	return m.Mu.Control.Summary()
+}
+
+// Changed implements raftstore.Summary.
+func (m *ControlMachine) Changed() uint64 {
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
+	return m.Mu.Control.Changed()
+}
+
+// View calls fn with the control state under the read lock. fn must not retain or modify the state.
+func (m *ControlMachine) View(fn func(*ledger.Control)) {
+	m.Mu.RLock()
+	defer m.Mu.RUnlock()
+	fn(m.Mu.Control)
+}
+
+// hasMail reports whether the shard has cross-shard messages to deliver.
+func (m *TaskMachine) hasMail() bool { return len(m.Mu.Tasks.Outbox(1)) > 0 }

@@ -1,0 +1,188 @@
+package route
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/peer"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/raftstore"
+)
+
+// CallTimeout limits one operation, including retries. Tests raise it on busy machines.
+var CallTimeout = 10 * time.Second
+
+// Routing timeouts.
+const (
+	leaderPause    = 25 * time.Millisecond // delay before retrying after a leader rejects a request or does not respond
+	AttemptTimeout = 3 * time.Second       // timeout of a single RPC
+)
+
+// WithCallTimeout returns ctx limited to CallTimeout.
+func WithCallTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, CallTimeout)
+}
+
+// OnLeader runs an idempotent operation on the shard's leader, by calling local or by RPC. It
+// follows leader changes and retries after lost responses until ctx is done. If no attempt
+// succeeds, the error indicates whether the operation may have been applied.
+func OnLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, q Q, local func(context.Context, Q) (R, error)) (R, error) {
+	r, lost, err := onLeader(ctx, n, shard, m, q, local)
+	if lost {
+		err = problem.UnknownOutcome("the operation")
+	}
+	return r, err
+}
+
+// QueryLeader is OnLeader for read-only operations. A lost response is reported as a retryable error
+// instead of an unknown outcome.
+func QueryLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, q Q, local func(context.Context, Q) (R, error)) (R, error) {
+	r, lost, err := onLeader(ctx, n, shard, m, q, local)
+	if lost {
+		err = problem.LeaderTimeout(shard)
+	}
+	return r, err
+}
+
+// onLeader implements OnLeader. lost is true if a response was lost and no later attempt got a
+// result.
+func onLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, q Q, local func(context.Context, Q) (R, error)) (r R, lost bool, err error) {
+	ctx, cancel := WithCallTimeout(ctx)
+	defer cancel()
+	var zero R
+	for {
+		id, changed := n.Leaders.Of(shard)
+		switch id {
+		case 0:
+			err = problem.ErrNotLeader
+		case n.ID.RaftID:
+			r, err = local(ctx, q)
+		default:
+			r, err = CallPeer[Q, R](ctx, n, id, m, q)
+			lost = lost || errors.Is(err, peer.ErrCallLost) || errors.Is(err, context.DeadlineExceeded)
+		}
+		if err == nil || !isRetryable(err) {
+			return r, false, err
+		}
+		if !n.Pause(ctx, changed) {
+			return zero, lost, problem.NoLeader(shard)
+		}
+	}
+}
+
+// Pause waits for a leader change or leaderPause. It returns false if ctx is done or the node is
+// stopping.
+func (n *Router) Pause(ctx context.Context, changed <-chan struct{}) bool {
+	t := time.NewTimer(leaderPause)
+	defer t.Stop()
+	select {
+	case <-ctx.Done():
+		return false
+	case <-n.Ctx.Done(): // this node is closing
+		return false
+	case <-changed:
+	case <-t.C:
+	}
+	return ctx.Err() == nil
+}
+
+// isRetryable reports whether a retry, possibly on another node, may succeed.
+func isRetryable(err error) bool {
+	var nl *raftstore.NotLeaderError
+	return errors.Is(err, problem.ErrNotLeader) || errors.As(err, &nl) || errors.Is(err, peer.ErrPeerDown) ||
+		errors.Is(err, peer.ErrCallLost) || errors.Is(err, context.DeadlineExceeded)
+}
+
+// Status codes in the first byte of an RPC response.
+const (
+	StatusOK        byte = 0
+	statusNotLeader byte = 1
+	statusError     byte = 2
+)
+
+// CallPeer sends a JSON RPC to one node, without retries.
+func CallPeer[Q, R any](ctx context.Context, n *Router, id uint64, m Method, q Q) (R, error) {
+	var r R
+	body, err := json.Marshal(q)
+	if err != nil {
+		return r, problem.Internal(err)
+	}
+	b, err := n.CallRaw(ctx, id, m, body)
+	if err != nil {
+		return r, err
+	}
+	if err := json.Unmarshal(b, &r); err != nil {
+		return r, problem.Internal(fmt.Errorf("response from node %x: %w", id, err))
+	}
+	return r, nil
+}
+
+// CallRaw sends an RPC to one node and returns the response body, or the error that it encodes.
+func (n *Router) CallRaw(ctx context.Context, id uint64, m Method, body []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, AttemptTimeout)
+	defer cancel()
+	b, err := n.Peers.Call(ctx, id, m, body)
+	if err != nil {
+		return nil, err
+	}
+	if len(b) == 0 {
+		return nil, problem.Internal(errors.New("empty response from a peer"))
+	}
+	switch b[0] {
+	case StatusOK:
+		return b[1:], nil
+	case statusNotLeader:
+		return nil, problem.ErrNotLeader
+	}
+	e := &api.Error{}
+	if err := json.Unmarshal(b[1:], e); err != nil {
+		return nil, problem.Internal(fmt.Errorf("error response from a peer: %w", err))
+	}
+	return nil, e
+}
+
+// serve runs a local handler for a request that came from another node.
+func serve[Q, R any](ctx context.Context, body []byte, local func(context.Context, Q) (R, error)) []byte {
+	var q Q
+	if err := json.Unmarshal(body, &q); err != nil {
+		return EncodeResponse(nil, problem.Malformed("peer request: %v", err))
+	}
+	ctx, cancel := WithCallTimeout(ctx)
+	defer cancel()
+	r, err := local(ctx, q)
+	if err != nil {
+		return EncodeResponse(nil, err)
+	}
+	return EncodeResponse(plainJSON(r))
+}
+
+// plainJSON encodes v without HTML escaping, which would expand each <, > and & in a payload to six
+// bytes.
+func plainJSON(v any) ([]byte, error) {
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetEscapeHTML(false)
+	err := e.Encode(v)
+	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
+}
+
+// EncodeResponse encodes an RPC response.
+func EncodeResponse(b []byte, err error) []byte {
+	if err == nil {
+		return append([]byte{StatusOK}, b...)
+	}
+	if isRetryable(err) {
+		return []byte{statusNotLeader}
+	}
+	var e *api.Error
+	if !errors.As(err, &e) {
+		e = problem.Internal(err)
+	}
+	j, _ := json.Marshal(e) // an api.Error has plain fields only
+	return append([]byte{statusError}, j...)
+}

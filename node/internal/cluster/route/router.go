@@ -1,0 +1,188 @@
+package route
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
+	"github.com/quorate/quorate/node/internal/cluster/peer"
+	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/raftstore"
+	"github.com/quorate/quorate/sched"
+)
+
+// Router routes commands and reads to the shard that owns the data. Higher-level services embed it
+// and share its fields.
+type Router struct {
+	Cfg *Settings
+	ID  bootstrap.Identity
+	spec.Limits
+	Ctx     context.Context // cancelled when the node stops
+	Stop    context.CancelFunc
+	TasksWG sync.WaitGroup // tracks goroutines started by Background and Loop
+
+	Store    *raftstore.Store
+	Peers    *peer.Transport
+	Sched    *sched.Scheduler
+	Control  *ControlMachine
+	Replicas *replicas
+	Leaders  *leaders
+	Contacts atomic.Pointer[[]lease.NodeRef] // members reported when this node joined
+	Counters *metrics
+	DiskUse  diskUse
+	Fatal    func(error)
+
+	CursorKey []byte // protects pagination cursors
+
+	// AskAgain re-evaluates the rules for a task that was evaluated before.
+	AskAgain func(id ledger.TaskID, agent string) ([]ledger.Command, bool, *api.Error)
+
+	LedChanged chan struct{} // capacity 1: this node's leaderships changed, or a new peer must learn them
+	Backlog    chan struct{} // capacity 1: work is queued that no local worker took
+	Mail       chan struct{} // capacity 1: a shard led here may have cross-shard messages to deliver
+	Applied    notifier      // signalled after entries are applied
+	Draining   atomic.Bool
+	founded    time.Time     // when this process bootstrapped the cluster; zero if it did not
+	Leaving    chan struct{} // closed when draining starts
+
+	handlers    [256]handler
+	notices     [256]func(from uint64, body []byte)
+	noticeTypes [256]reflect.Type // types of JSON notifications
+}
+
+// New returns a Router without replicas. The caller must set Store, Sched and Control.
+func New(cfg *Settings, id bootstrap.Identity, maxPayloadBytes int, peers *peer.Transport, fatal func(error)) *Router {
+	n := &Router{Cfg: cfg, ID: id, Limits: spec.Limits{Shards: id.Shards, MaxPayloadBytes: maxPayloadBytes}, Peers: peers, Fatal: fatal,
+		Leaders: newLeaders(), Replicas: newReplicas(), Counters: newMetrics(cfg.Version),
+		LedChanged: make(chan struct{}, 1), Backlog: make(chan struct{}, 1), Mail: make(chan struct{}, 1), Leaving: make(chan struct{})}
+	key := sha256.Sum256(append([]byte("quorate cursor key v1\x00"), id.ClusterID[:]...))
+	if n.CursorKey = key[:]; cfg.Secret != nil { // the cluster ID is public, so prefer the secret
+		n.CursorKey = cfg.Secret
+	}
+	n.Ctx, n.Stop = context.WithCancel(context.Background())
+	n.Contacts.Store(&[]lease.NodeRef{})
+	n.registerHandlers()
+	return n
+}
+
+// Closing reports whether the node has stopped accepting new work.
+func (n *Router) Closing() bool { return n.Draining.Load() || n.Ctx.Err() != nil }
+
+// Loop runs the long-lived function fn in a goroutine and restarts it after a panic. The node waits
+// for it on shutdown.
+func (n *Router) Loop(fn func()) {
+	n.TasksWG.Go(func() { contain.Loop(n.Ctx, n.Cfg.Logger, "background loop", fn) })
+}
+
+// Background runs fn once in a goroutine, unless the node is stopping. The node waits for it on
+// shutdown.
+func (n *Router) Background(fn func()) {
+	if n.Ctx.Err() == nil {
+		n.TasksWG.Go(contain.Func(n.Cfg.Logger, "background job", fn))
+	}
+}
+
+// NowMillis returns this node's monotonic time. See LedgerMillis.
+func (n *Router) NowMillis() int64 { return n.Cfg.Now().UnixMilli() }
+
+// Random returns 64 random bits, which distinguish task IDs created in the same millisecond.
+func (n *Router) Random() uint64 {
+	return rand.Uint64()
+}
+
+// AnnounceLeaderships schedules an announcement of this node's leaderships to its peers.
+func (n *Router) AnnounceLeaderships() {
+	select {
+	case n.LedChanged <- struct{}{}:
+	default:
+	}
+}
+
+// Ticker returns a ticker aligned with [raftstore.Beat]. It blocks until the next beat.
+func (n *Router) Ticker(interval time.Duration) *time.Ticker {
+	t := time.NewTimer(raftstore.UntilBeat(time.Now(), n.ID.RaftID))
+	defer t.Stop()
+	select {
+	case <-t.C:
+	case <-n.Ctx.Done():
+	}
+	return time.NewTicker(interval)
+}
+
+// Every calls fn at each interval until the node stops. Calls are aligned with [raftstore.Beat],
+// starting one interval after the next beat.
+func (n *Router) Every(interval time.Duration, fn func()) {
+	t := n.Ticker(interval)
+	defer t.Stop()
+	for {
+		select {
+		case <-n.Ctx.Done():
+			return
+		case <-t.C:
+			fn()
+		}
+	}
+}
+
+// Propose proposes commands without waiting for the results. Callers must check the state later.
+func (n *Router) Propose(shard uint32, cmds []ledger.Command) {
+	ps := make([]raftstore.Proposal, len(cmds))
+	for i, c := range cmds {
+		ps[i] = raftstore.Proposal{Command: c.Append(nil), Done: func(raftstore.Result) {}}
+	}
+	n.Store.Propose(shard, ps)
+}
+
+// StatsTimeout limits how long a slow peer can delay a status request.
+const StatsTimeout = time.Second
+
+// NodeName returns the node ID for a raft ID, or the raft ID in hex if it is not a member.
+func (n *Router) NodeName(id uint64) string {
+	if id == 0 {
+		return ""
+	}
+	for _, v := range n.Members() {
+		if v.RaftID == id {
+			return v.NodeID
+		}
+	}
+	return fmt.Sprintf("%016x", id)
+}
+
+// LedgerMillis returns the current ledger time. It is not comparable with NowMillis, which is this
+// node's monotonic time.
+func (n *Router) LedgerMillis() int64 { return n.Cfg.Clock.Now().UnixMilli() }
+
+// CheckClock checks for wall clock changes. Call it about every half second.
+func (n *Router) CheckClock() {
+	news := n.Cfg.Clock.Check()
+	n.Cfg.Clock.LogChanges(n.Cfg.Logger, news)
+	if news.Moved {
+		n.ClockMoved()
+	}
+}
+
+// ClockMoved resets the lease tables' timers after ledger time jumps.
+func (n *Router) ClockMoved() {
+	for _, r := range *n.Replicas.Of.Load() {
+		r.Desk.RearmAll()
+	}
+}
+
+// BroadcastClock sends this node's clock reading to the connected peers.
+func (n *Router) BroadcastClock() {
+	notice := n.Cfg.Clock.Notice()
+	for _, v := range n.Others() {
+		_ = n.Peers.Notify(v.RaftID, NotifyClock, notice) // resent periodically
+	}
+}

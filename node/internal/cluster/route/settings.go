@@ -1,0 +1,38 @@
+package route
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/quorate/quorate/node/internal/cluster/clock"
+	"github.com/quorate/quorate/node/internal/testhook"
+)
+
+// Settings is the part of the node configuration that a member's services use. The fields are
+// documented on node.Config.
+type Settings struct {
+	FS         vfs.FS
+	DataDir    string
+	ArchiveDir string
+	Logger     *slog.Logger
+	Now        func() time.Time // monotonic clock
+	Clock      *clock.Clock     // ledger time
+	Version    string
+	Secret     []byte // cluster secret that protects cursors; nil if there is none
+
+	AgentInterval      time.Duration
+	RepairAfter        time.Duration
+	EffectKeyRetention time.Duration
+	TaskRetention      time.Duration
+	SampleLeases       int // negative disables sampling
+	MemoryBudgetBytes  int64
+	Ruled              bool // a Policy is configured
+	Unhashed           bool // audit records are stored but not hashed
+
+	HealthyFor time.Duration
+	PingAfter  time.Duration
+	Dial       testhook.Dial      // tests only
+	Reads      func() uint8       // tests only
+	Archives   func(string) error // tests only: injects failures between archiving steps
+}

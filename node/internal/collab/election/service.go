@@ -1,0 +1,234 @@
+package election
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/cutoff"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+const (
+	defaultLease = 2 * time.Minute
+	maxLease     = 24 * time.Hour
+	renewParts   = 4                      // a lease is renewed after 1/renewParts of it has elapsed
+	dueEvery     = 200 * time.Millisecond // how often the control leader checks for expired leases and due elections
+)
+
+// Leaders runs the leader elections of fleets.
+type Leaders struct {
+	*route.Router
+	trust func(agent string) float64 // 0 to 1
+}
+
+// New returns a Leaders and registers its RPC handler. trust ranks the candidates.
+func New(r *route.Router, trust func(agent string) float64) *Leaders {
+	n := &Leaders{r, trust}
+	route.Handle(r, route.MethodLeaders, n.listHere)
+	return n
+}
+
+// Run starts the loop that expires leases and holds elections.
+func (n *Leaders) Run() {
+	n.Loop(func() {
+		n.Every(dueEvery, func() {
+			if leader, _ := n.Leaders.Of(spec.ControlShard); leader != n.ID.RaftID {
+				return
+			}
+			next := int64(0)
+			n.Control.View(func(c *ledger.Control) { next = c.LeadersEnd() })
+			if next != 0 && next <= n.LedgerMillis() {
+				n.Propose(spec.ControlShard, []ledger.Command{&ledger.LeadersDue{}})
+			}
+		})
+	})
+}
+
+type listRequest struct {
+	Fleet string `json:"fleet,omitempty"`
+}
+
+func (n *Leaders) listHere(ctx context.Context, q listRequest) (list []api.FleetLeader, err error) {
+	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
+		return nil, err
+	}
+	n.Control.View(func(c *ledger.Control) {
+		for _, l := range c.Leaderships() {
+			if q.Fleet == "" || q.Fleet == l.Fleet {
+				list = append(list, render(&l, n.LedgerMillis()))
+			}
+		}
+	})
+	return list, nil
+}
+
+// render converts a leadership to its API form. An expired lease is shown as no leader.
+func render(l *ledger.Leadership, now int64) api.FleetLeader {
+	out := api.FleetLeader{FleetID: l.Fleet, Term: l.Term}
+	if l.Leader != "" && l.EndMillis > now {
+		out.LeaderID, out.Since, out.EndsAt = l.Leader, spec.TimePtr(l.SinceMillis), spec.TimePtr(l.EndMillis)
+	}
+	for i := range l.Candidates {
+		out.Candidates = append(out.Candidates, l.Candidates[i].Agent)
+	}
+	return out
+}
+
+// List returns the leader of one fleet, or of all fleets if fleet is empty.
+func (n *Leaders) List(ctx context.Context, fleet string) (api.FleetLeaders, error) {
+	list, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodLeaders, listRequest{fleet}, n.listHere)
+	if err != nil {
+		return api.FleetLeaders{}, problem.From(err)
+	}
+	return api.FleetLeaders{Leaders: append([]api.FleetLeader{}, list...)}, nil
+}
+
+// of returns a fleet's leader and the agent's role in that fleet.
+func (n *Leaders) of(ctx context.Context, fleet, agent string) (api.FleetLeader, error) {
+	list, err := n.List(ctx, fleet)
+	if err != nil || len(list.Leaders) == 0 {
+		return api.FleetLeader{FleetID: fleet, Role: api.FleetRoleFollower}, err
+	}
+	l := list.Leaders[0]
+	l.Role = api.FleetRoleFollower
+	for _, c := range l.Candidates {
+		if c == agent {
+			l.Role = api.FleetRoleCandidate
+		}
+	}
+	if l.LeaderID == agent {
+		l.Role = api.FleetRoleLeader
+	}
+	return l, nil
+}
+
+func check(fleet, agent *string) *api.Error {
+	if *fleet == "" {
+		*fleet = "default"
+	}
+	if *agent == "" {
+		return problem.InvalidCandidacy("agent_id is required")
+	}
+	if e := spec.CheckName(problem.InvalidCandidacy, "fleet_id", *fleet); e != nil {
+		return e
+	}
+	return spec.CheckName(problem.InvalidCandidacy, "agent_id", *agent)
+}
+
+func (n *Leaders) do(ctx context.Context, c ledger.Command) error {
+	if err := n.Upgraded(ctx, "fleet leader election"); err != nil {
+		return err
+	}
+	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
+	switch {
+	case a.Err != nil:
+		return problem.From(a.Err)
+	case a.Outcome.Code != ledger.OK:
+		return problem.RefusedCandidacy(a.Outcome)
+	}
+	return nil
+}
+
+// Stand registers an agent as a candidate, or renews its lease if it is the leader. It waits up to
+// wait for the fleet to have a leader.
+func (n *Leaders) Stand(ctx context.Context, in api.Candidacy, wait time.Duration) (api.FleetLeader, error) {
+	none := api.FleetLeader{}
+	if e := check(&in.FleetID, &in.AgentID); e != nil {
+		return none, e
+	}
+	if in.LeaseSeconds == 0 {
+		in.LeaseSeconds = defaultLease.Seconds()
+	}
+	if !spec.Between(in.LeaseSeconds, time.Second, maxLease) {
+		return none, problem.InvalidCandidacy("lease_seconds %g must be between 1 and %g", in.LeaseSeconds, maxLease.Seconds())
+	}
+	c := &ledger.LeaderStand{Fleet: in.FleetID, Agent: in.AgentID, Trust: uint32(n.trust(in.AgentID) * 1000), Millis: int64(in.LeaseSeconds * 1000)}
+	if err := n.do(ctx, c); err != nil {
+		return none, err
+	}
+	over := time.NewTimer(wait)
+	defer over.Stop()
+	for {
+		news := n.Control.Elected.Next()
+		l, err := n.of(ctx, in.FleetID, in.AgentID)
+		if err != nil || wait <= 0 || l.LeaderID != "" {
+			return l, err
+		}
+		select {
+		case <-news:
+		case <-over.C:
+			wait = 0
+		case <-ctx.Done():
+			return l, nil
+		case <-n.Leaving:
+			return l, nil
+		}
+	}
+}
+
+// Beat handles a heartbeat. It renews the agent's lease if the agent leads the fleet, and returns
+// the current leader.
+func (n *Leaders) Beat(ctx context.Context, fleet, agent string) (api.FleetLeader, error) {
+	if e := check(&fleet, &agent); e != nil {
+		return api.FleetLeader{}, e
+	}
+	var mine ledger.Leadership
+	n.Control.View(func(c *ledger.Control) {
+		for _, l := range c.Leaderships() {
+			if l.Fleet == fleet && l.Leader == agent {
+				mine = l
+			}
+		}
+	})
+	if now := n.LedgerMillis(); mine.EndMillis > now && mine.EndMillis-now < mine.Millis-mine.Millis/renewParts {
+		var renew ledger.Command = &ledger.LeaderRenew{Fleet: fleet, Term: mine.Term}
+		if n.FormatOf(spec.ControlShard) < ledger.Format3 {
+			renew = &ledger.LeaderStand{Fleet: fleet, Agent: agent, Trust: uint32(n.trust(agent) * 1000), Millis: mine.Millis}
+		}
+		if err := n.do(ctx, renew); err != nil {
+			return api.FleetLeader{}, err
+		}
+	}
+	return n.of(ctx, fleet, agent)
+}
+
+// Resign ends an agent's leadership or candidacy, unless the agent became a candidate again after
+// the request's cutoff.
+func (n *Leaders) Resign(ctx context.Context, fleet, agent string) (api.FleetLeader, error) {
+	if e := check(&fleet, &agent); e != nil {
+		return api.FleetLeader{}, e
+	}
+	asOf, err := n.Cutoff(ctx, "resign "+agent+" "+fleet, spec.ControlShard)
+	if err != nil {
+		return api.FleetLeader{}, err
+	}
+	if term := cutoff.Of(ctx).Epoch; term != 0 {
+		if l, err := n.of(ctx, fleet, agent); err != nil || l.Term != term || l.LeaderID != agent {
+			return l, err
+		}
+	}
+	var resign ledger.Command = &ledger.LeaderResign{Fleet: fleet, Agent: agent}
+	if asOf != nil {
+		resign = &ledger.LeaderResignAsOf{Fleet: fleet, Agent: agent, AsOf: asOf[spec.ControlShard]}
+	}
+	if err := n.do(ctx, resign); err != nil {
+		return api.FleetLeader{}, err
+	}
+	return n.of(ctx, fleet, agent)
+}
+
+// Leads returns an error unless the agent leads the fleet in the given term.
+func (n *Leaders) Leads(ctx context.Context, fleet, agent string, term uint64) error {
+	if e := check(&fleet, &agent); e != nil {
+		return e
+	}
+	l, err := n.of(ctx, fleet, agent)
+	if err == nil && (l.Role != api.FleetRoleLeader || l.Term != term) {
+		return problem.NotTheLeader(agent, &l, term)
+	}
+	return err
+}

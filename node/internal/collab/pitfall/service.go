@@ -1,0 +1,277 @@
+package pitfall
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// Pitfalls stores pitfalls and matches them to tasks.
+type Pitfalls struct {
+	*route.Router
+	index atomic.Pointer[index] // nil if there are no pitfalls
+	news  chan struct{}         // capacity 1; signals a change to pitfalls
+}
+
+// New returns a Pitfalls and registers its RPC handler.
+func New(r *route.Router) *Pitfalls {
+	n := &Pitfalls{Router: r, news: make(chan struct{}, 1)}
+	route.Handle(r, route.MethodPitfalls, n.findHere)
+	return n
+}
+
+// Changed schedules an index rebuild after pitfalls change in the local replica.
+func (n *Pitfalls) Changed() {
+	select {
+	case n.news <- struct{}{}:
+	default:
+	}
+}
+
+// Run starts the loop that maintains the index.
+func (n *Pitfalls) Run() { n.Loop(n.indexLoop) }
+
+func (n *Pitfalls) indexLoop() {
+	for {
+		select {
+		case <-n.Ctx.Done():
+			return
+		case <-n.news:
+		}
+		n.index.Store(indexOf(n.all(), n.index.Load()))
+		rest := time.NewTimer(indexPause) // coalesce bursts of changes
+		select {
+		case <-n.Ctx.Done():
+		case <-rest.C:
+		}
+		rest.Stop()
+	}
+}
+
+func (n *Pitfalls) all() (list []*ledger.Pitfall) {
+	n.Control.View(func(c *ledger.Control) { list = c.Pitfalls() })
+	return list
+}
+
+// Report stores a pitfall, or increments the count of a similar one.
+func (n *Pitfalls) Report(ctx context.Context, in api.NewPitfall) (api.Pitfall, error) {
+	none := api.Pitfall{}
+	if in.FleetID == "" {
+		in.FleetID = "default"
+	}
+	if e := check(&in); e != nil {
+		return none, e
+	}
+	if err := n.Upgraded(ctx, "pitfalls"); err != nil {
+		return none, err
+	}
+	c := &ledger.PitfallReport{Fleet: in.FleetID, Tool: in.Tool, Error: sanitize(in.Error), Fix: sanitize(in.Fix), Capability: in.Capability, Agent: in.AgentID, Session: in.SessionID}
+	c.ID = n.matchingID(c)
+	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
+	switch {
+	case a.Err != nil:
+		return none, problem.From(a.Err)
+	case a.Outcome.Code != ledger.OK:
+		return none, problem.RefusedPitfall(a.Outcome, "")
+	}
+	return n.one(ctx, findRequest{ID: c.ID, Fleet: c.Fleet})
+}
+
+// sanitize redacts secrets from s and truncates the result to the size limit.
+func sanitize(s string) string {
+	s = ledger.Redact(strings.TrimSpace(s))
+	if len(s) > ledger.MaxPitfallText {
+		s = strings.ToValidUTF8(s[:ledger.MaxPitfallText], "")
+	}
+	return s
+}
+
+func check(in *api.NewPitfall) *api.Error {
+	switch {
+	case in.AgentID == "":
+		return problem.InvalidPitfall("agent_id is required")
+	case strings.TrimSpace(in.Tool) == "" || strings.TrimSpace(in.Error) == "":
+		return problem.InvalidPitfall("tool and error are required: name the tool and describe the problem")
+	case len(in.Tool) > ledger.MaxPitfallTool:
+		return problem.InvalidPitfall("tool has %d bytes; the limit is %d", len(in.Tool), ledger.MaxPitfallTool)
+	case max(len(in.Error), len(in.Fix)) > ledger.MaxPitfallText:
+		return problem.InvalidPitfall("error or fix has %d bytes; the limit is %d", max(len(in.Error), len(in.Fix)), ledger.MaxPitfallText)
+	}
+	if in.Capability != "" {
+		if _, _, err := api.SplitCapability(in.Capability); err != nil {
+			return problem.InvalidPitfall("%v", err)
+		}
+	}
+	for _, f := range [...]struct{ field, text string }{{"error", in.Error}, {"fix", in.Fix}} {
+		if bad := text.UTF8(f.text); bad != nil {
+			return problem.InvalidPitfall("%s, %v", f.field, bad)
+		}
+	}
+	for _, f := range [...]struct{ field, name string }{{"agent_id", in.AgentID}, {"fleet_id", in.FleetID}, {"tool", in.Tool}, {"capability", in.Capability}, {"session_id", in.SessionID}} {
+		if e := spec.CheckName(problem.InvalidPitfall, f.field, f.name); e != nil {
+			return e
+		}
+	}
+	return nil
+}
+
+// matchingID returns the ID of the pitfall most similar to a report, or a new ID. It reads the local
+// replica, so similar concurrent reports may be stored separately.
+func (n *Pitfalls) matchingID(c *ledger.PitfallReport) uint64 {
+	id := idOf(c.Fleet, c.Tool, c.Error)
+	words, index, most := wordsOf(taskWords, c.Error), n.index.Load(), 0
+	for _, p := range n.all() {
+		if p.Fleet != c.Fleet || !strings.EqualFold(p.Tool, c.Tool) {
+			continue
+		}
+		if p.ID == id || p.Error == c.Error {
+			return p.ID
+		}
+		var of wordSet
+		if index != nil && index.items[p] != nil {
+			of = index.items[p].words
+		} else {
+			of = wordsOf(taskWords, p.Error)
+		}
+		if k := words.shared(of); k > most && alike(words, of) {
+			id, most = p.ID, k
+		}
+	}
+	return id
+}
+
+// findRequest selects pitfalls in the control shard.
+type findRequest struct {
+	ID         uint64 `json:"id,string,omitempty"`
+	Fleet      string `json:"fleet,omitempty"`
+	Tool       string `json:"tool,omitempty"`
+	Words      string `json:"words,omitempty"`
+	Capability string `json:"capability,omitempty"`
+	Limit      int    `json:"limit,omitempty"`
+}
+
+func (q *findRequest) selects(p *ledger.Pitfall) bool {
+	return (q.ID == 0 || q.ID == p.ID) && (q.Fleet == "" || q.Fleet == p.Fleet) && (q.Tool == "" || strings.EqualFold(q.Tool, p.Tool)) &&
+		(q.Capability == "" || q.Capability == p.Capability)
+}
+
+// findHere returns up to q.Limit+1 pitfalls, ordered by the number of matching words and then by
+// recency.
+func (n *Pitfalls) findHere(ctx context.Context, q findRequest) (list []api.Pitfall, err error) {
+	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
+		return nil, err
+	}
+	type hit struct {
+		*ledger.Pitfall
+		words int
+	}
+	var hits []hit
+	words := wordsOf(taskWords, q.Words)
+	for _, p := range n.all() {
+		if !q.selects(p) {
+			continue
+		}
+		h := hit{p, 0}
+		if q.Words != "" {
+			texts := []string{p.Tool, p.Error, p.Capability}
+			for i := range p.Fixes {
+				texts = append(texts, p.Fixes[i].Text)
+			}
+			if h.words = words.shared(wordsOf(ledger.MaxPitfallText, texts...)); h.words == 0 {
+				continue
+			}
+		}
+		hits = append(hits, h)
+	}
+	slices.SortFunc(hits, func(a, b hit) int {
+		return cmp.Or(cmp.Compare(b.words, a.words), cmp.Compare(b.LastMillis, a.LastMillis), strings.Compare(a.Fleet, b.Fleet), cmp.Compare(a.ID, b.ID))
+	})
+	for _, h := range hits[:min(len(hits), q.Limit+1)] {
+		list = append(list, render(h.Pitfall))
+	}
+	return list, nil
+}
+
+func (n *Pitfalls) find(ctx context.Context, q findRequest) ([]api.Pitfall, error) {
+	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodPitfalls, q, n.findHere)
+}
+
+func (n *Pitfalls) one(ctx context.Context, q findRequest) (api.Pitfall, error) {
+	list, err := n.find(ctx, q)
+	if err == nil && len(list) == 0 {
+		err = problem.NoPitfall(textID(q.ID))
+	}
+	if err != nil {
+		return api.Pitfall{}, problem.From(err)
+	}
+	return list[0], nil
+}
+
+// Find searches pitfalls.
+func (n *Pitfalls) Find(ctx context.Context, f api.PitfallFilter) (api.PitfallList, error) {
+	out := api.PitfallList{Pitfalls: []api.Pitfall{}}
+	limit, err := problem.PageLimit(f.Limit)
+	if err != nil {
+		return out, err
+	}
+	list, err := n.find(ctx, findRequest{Fleet: f.FleetID, Tool: f.Tool, Words: f.Keyword, Capability: f.Capability, Limit: limit})
+	if err != nil {
+		return out, problem.From(err)
+	}
+	out.Pitfalls, out.More = append(out.Pitfalls, list[:min(len(list), limit)]...), len(list) > limit
+	out.Count = len(out.Pitfalls)
+	return out, nil
+}
+
+// Remove deletes a pitfall. If fleet is set, the pitfall must belong to that fleet.
+func (n *Pitfalls) Remove(ctx context.Context, id, fleet, by, reason string) error {
+	var number uint64
+	if _, err := fmt.Sscanf(id, "p%016x", &number); err != nil || textID(number) != id {
+		return problem.NoPitfall(id)
+	}
+	if e := spec.CheckBy(by); e != nil {
+		return e
+	}
+	if len(reason) > ledger.MaxPitfallText {
+		return problem.InvalidPitfall("reason has %d bytes; the limit is %d", len(reason), ledger.MaxPitfallText)
+	}
+	p, err := n.one(ctx, findRequest{ID: number, Fleet: fleet})
+	if err != nil {
+		return err
+	}
+	a := n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.PitfallRemove{ID: number, Fleet: p.FleetID, By: by, Reason: spec.SanitizeText(reason)}})[0]
+	switch {
+	case a.Err != nil:
+		return problem.From(a.Err)
+	case a.Outcome.Code != ledger.OK:
+		return problem.RefusedPitfall(a.Outcome, id)
+	}
+	return nil
+}
+
+func textID(id uint64) string { return fmt.Sprintf("p%016x", id) }
+
+// render converts a pitfall to its API form.
+func render(p *ledger.Pitfall) api.Pitfall {
+	out := api.Pitfall{PitfallID: textID(p.ID), FleetID: p.Fleet, Tool: p.Tool, Error: p.Error, WrittenBy: p.By, Capability: p.Capability, Reports: int(p.Reports),
+		LoggedAt: spec.TimePtr(p.Millis), LastAt: spec.TimePtr(p.LastMillis)}
+	for i, f := range p.Fixes {
+		if i == 0 {
+			out.Fix, out.FixBy = f.Text, f.By
+		} else {
+			out.OtherFixes = append(out.OtherFixes, api.PitfallFix{Fix: f.Text, FixBy: f.By, Reports: int(f.Reports)})
+		}
+	}
+	return out
+}

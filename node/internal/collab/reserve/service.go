@@ -1,0 +1,48 @@
+package reserve
+
+import (
+	"sync/atomic"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+)
+
+// Reserve creates, lists and releases reservations.
+type Reserve struct {
+	*route.Router
+
+	// Trust returns an agent's trust score, from 0 to 1. Among simultaneous requests, the most
+	// trusted agent goes first.
+	Trust func(agent string) float64
+
+	news  chan struct{}               // capacity 1; signals a change to reservations
+	owned atomic.Pointer[ownedByTask] // nil if there are no task-bound reservations
+}
+
+// ownedByTask indexes by task the task-bound reservations of the shards that this node leads.
+type ownedByTask map[ledger.TaskID][]ledger.Reservation
+
+// New returns a Reserve and registers its RPC handlers.
+func New(r *route.Router, trust func(agent string) float64) *Reserve {
+	n := &Reserve{Router: r, Trust: trust, news: make(chan struct{}, 1)}
+	route.Handle(r, route.MethodReservations, n.listHere)
+	route.Handle(r, route.MethodReservation, n.readLocal)
+	route.Handle(r, route.MethodHolders, n.holdersHere)
+	route.Handle(r, route.MethodReservationRule, n.ruleHere)
+	return n
+}
+
+// Run starts the loops that release reservations automatically.
+func (n *Reserve) Run() {
+	n.Loop(n.expiryLoop)
+	n.Loop(n.ownerLoop)
+}
+
+// Changed wakes the expiry loop after a shard's reservations change or this node becomes its
+// leader.
+func (n *Reserve) Changed(uint32) {
+	select {
+	case n.news <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,216 @@
+package credential
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/auth/keyring"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// Credentials manages the cluster's credentials and budgets.
+type Credentials struct {
+	*route.Router
+	ring *keyring.Ring                    // nil if the cluster has no key
+	all  atomic.Pointer[map[string]*Open] // by name; copy-on-write
+
+	budgets atomic.Pointer[[]*ledger.Budget]
+}
+
+// reencryptInterval is how often the control shard leader looks for secrets encrypted with an old cluster
+// key.
+const reencryptInterval = 500 * time.Millisecond
+
+// New returns the credential service of r's node and registers its RPC handlers.
+func New(r *route.Router, ring *keyring.Ring) *Credentials {
+	n := &Credentials{Router: r, ring: ring}
+	n.all.Store(&map[string]*Open{})
+	n.budgets.Store(&[]*ledger.Budget{})
+	route.Handle(r, route.MethodCredentials, n.listHere)
+	route.Handle(r, route.MethodBudgets, n.budgetsHere)
+	route.Handle(r, route.MethodCosts, n.costsHere)
+	return n
+}
+
+// Run starts the loop that re-encrypts secrets after a key rotation.
+func (n *Credentials) Run() {
+	if n.ring != nil {
+		n.Loop(func() { n.Every(reencryptInterval, n.reencrypt) })
+	}
+}
+
+// Changed reloads credentials and budgets from the local control shard replica. The state machine
+// calls it after each change.
+func (n *Credentials) Changed() {
+	var list []*ledger.Credential
+	var budgets []*ledger.Budget
+	n.Control.View(func(c *ledger.Control) { list, budgets = c.Credentials(), c.Budgets() })
+	n.budgets.Store(&budgets)
+	old := *n.all.Load()
+	next := make(map[string]*Open, len(list))
+	for _, x := range list {
+		if had := old[x.Name]; had != nil && had.Credential == x {
+			next[x.Name] = had
+		} else {
+			next[x.Name] = newOpen(x)
+		}
+	}
+	n.all.Store(&next)
+}
+
+// purpose returns the additional authenticated data for x's secret.
+func purpose(x *ledger.Credential) string {
+	return strings.Join([]string{"credential", x.Name, x.Origin, x.Header}, "\x00")
+}
+
+// Put creates or replaces a credential. In-flight calls keep using the old secret.
+func (n *Credentials) Put(ctx context.Context, in api.NewCredential) (api.Credential, error) {
+	none := api.Credential{}
+	if n.ring == nil {
+		return none, problem.NoKeyForSecrets()
+	}
+	if err := check(&in); err != nil {
+		return none, err
+	}
+	if err := n.Upgraded(ctx, "credentials"); err != nil {
+		return none, err
+	}
+	c := &ledger.CredentialPut{Credential: ledger.Credential{Name: in.Name, Origin: in.Origin, Header: in.Header, Allow: in.Allow, Fleet: in.FleetID,
+		Agents: in.Agents, Registered: in.While == api.WhileRegistered, Prices: in.Prices, CA: in.CA, By: in.By}}
+	key := n.ring.Now().Keys[0]
+	secret := in.Secret
+	if secret == "" {
+		if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
+			return none, problem.From(err)
+		}
+		old := (*n.all.Load())[in.Name]
+		if old == nil || purpose(old.Credential) != purpose(&c.Credential) || old.CA != in.CA {
+			return none, problem.InvalidCredential("the secret is required, unless you update a credential without changing its origin, CA or header")
+		}
+		var err error
+		if secret, err = n.secret(old); err != nil {
+			return none, err
+		}
+	}
+	c.Key, c.Sealed = key.Authority(), key.Seal([]byte(secret), purpose(&c.Credential))
+	if err := n.change(ctx, in.Name, c, problem.RefusedCredential); err != nil {
+		return none, err
+	}
+	c.Millis = n.LedgerMillis()
+	return credentialToAPI(&c.Credential), nil
+}
+
+// Remove deletes a credential. New calls can no longer use it.
+func (n *Credentials) Remove(ctx context.Context, name string) error {
+	by := api.CallerOf(ctx).Name
+	if e := spec.CheckBy(by); e != nil {
+		return e
+	}
+	if err := n.Upgraded(ctx, "credentials"); err != nil {
+		return err
+	}
+	return n.change(ctx, name, &ledger.CredentialRemove{Name: name, By: by}, problem.RefusedCredential)
+}
+
+func (n *Credentials) change(ctx context.Context, name string, c ledger.Command, refused func(string, ledger.Outcome) *api.Error) error {
+	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
+	switch {
+	case a.Err != nil:
+		return problem.From(a.Err)
+	case a.Outcome.Code == ledger.OK:
+		return nil
+	}
+	return refused(name, a.Outcome)
+}
+
+type none struct{}
+
+// List returns the credentials, sorted by name, without their secrets.
+func (n *Credentials) List(ctx context.Context) (api.CredentialList, error) {
+	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodCredentials, none{}, n.listHere)
+}
+
+func (n *Credentials) listHere(ctx context.Context, _ none) (api.CredentialList, error) {
+	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
+		return api.CredentialList{}, err
+	}
+	out := api.CredentialList{Credentials: []api.Credential{}}
+	for _, x := range *n.all.Load() {
+		v := credentialToAPI(x.Credential)
+		if _, err := n.secret(x); err != nil {
+			v.Problem = err.Error()
+		}
+		out.Credentials = append(out.Credentials, v)
+	}
+	slices.SortFunc(out.Credentials, func(a, b api.Credential) int { return strings.Compare(a.Name, b.Name) })
+	return out, nil
+}
+
+// Get returns one credential, without its secret.
+func (n *Credentials) Get(ctx context.Context, name string) (api.Credential, error) {
+	list, err := n.List(ctx)
+	if err != nil {
+		return api.Credential{}, err
+	}
+	i, ok := slices.BinarySearchFunc(list.Credentials, name, func(x api.Credential, name string) int { return cmp.Compare(x.Name, name) })
+	if !ok {
+		return api.Credential{}, problem.NoCredential(name)
+	}
+	return list.Credentials[i], nil
+}
+
+func credentialToAPI(x *ledger.Credential) api.Credential {
+	v := api.Credential{Name: x.Name, Origin: x.Origin, Header: x.Header, Allow: x.Allow, FleetID: x.Fleet, Agents: x.Agents, While: api.WhileTask, Prices: x.Prices, CA: x.CA,
+		PutBy: x.By, PutAt: time.UnixMilli(x.Millis).UTC()}
+	if x.Registered {
+		v.While = api.WhileRegistered
+	}
+	return v
+}
+
+// reencrypt re-encrypts secrets with the current signing key. It runs only on the control shard
+// leader. All members have a key before it becomes the signing key.
+func (n *Credentials) reencrypt() {
+	if leader, _ := n.Leaders.Of(spec.ControlShard); leader != n.ID.RaftID {
+		return
+	}
+	var list []ledger.Command
+	r := n.ring.Now()
+	now := r.Authority()
+	for _, x := range *n.all.Load() {
+		old, ok := r.Find(x.Key)
+		if x.Key == now || !ok {
+			continue
+		}
+		secret, err := old.Open(x.Sealed, purpose(x.Credential))
+		if err != nil {
+			continue // List reports the problem
+		}
+		list = append(list, &ledger.SecretReseal{Name: x.Name, Was: sha256.Sum256(x.Sealed), Key: now, Sealed: r.Keys[0].Seal(secret, purpose(x.Credential))})
+	}
+	if len(list) > 0 {
+		n.Do(n.Ctx, spec.ControlShard, list) // failures are retried on the next tick
+	}
+}
+
+// CheckSecrets adds a health warning for secrets that this node cannot decrypt.
+func (n *Credentials) CheckSecrets(_ context.Context, add route.AddCheck) {
+	var names []string
+	for _, x := range *n.all.Load() {
+		if _, err := n.secret(x); err != nil {
+			names = append(names, x.Name)
+		}
+	}
+	if slices.Sort(names); len(names) > 0 {
+		add(2, "credentials", "warn", "store them again with quorate credential put or, after a restore, start the nodes with the original cluster key", "the cluster key cannot decrypt these credentials: %s", strings.Join(names, ", "))
+	}
+}

@@ -1,0 +1,235 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/egress/credential"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// Queueing limits.
+const (
+	maxWait        = time.Minute    // longest queue wait; a call facing a longer one is rejected at once with a retry time
+	maxBackoff     = 24 * time.Hour // cap on an origin's Retry-After
+	defaultBackoff = time.Second    // backoff if the origin sends no Retry-After
+	tendEvery      = 500 * time.Millisecond
+	maxShares      = 1 << 13
+)
+
+// shareTable holds this node's budget shares and the per-credential wait queues.
+type shareTable struct {
+	mu    sync.Mutex
+	list  map[shareKey]*budgetShare
+	lines map[string]*waitQueue // by credential
+	usual map[string]*averageUsage
+}
+
+type shareKey struct {
+	budget, of string
+	meter      ledger.Meter
+}
+
+// averageUsage is the moving average of tokens and cost per call for one credential.
+type averageUsage struct{ tokens, nano atomic.Int64 }
+
+func (u *averageUsage) note(x *atomic.Int64, took int64) { x.Store(x.Load() + (took-x.Load())/8) }
+
+func (p *shareTable) line(credential string) *waitQueue {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	l := p.lines[credential]
+	if l == nil {
+		l = new(waitQueue)
+		p.lines[credential] = l
+	}
+	return l
+}
+
+func (p *shareTable) usualOf(credential string) *averageUsage {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	u := p.usual[credential]
+	if u == nil {
+		u = new(averageUsage)
+		u.tokens.Store(firstTokens)
+		u.nano.Store(firstNano)
+		p.usual[credential] = u
+	}
+	return u
+}
+
+// of returns this node's share of one budget limit, creating it if necessary, and refreshes the
+// limit from b.
+func (p *shareTable) of(b *ledger.Budget, of string, m ledger.Meter) *budgetShare {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	k := shareKey{b.Name, of, m}
+	x := p.list[k]
+	if x == nil {
+		if len(p.list) >= maxShares {
+			p.list = map[shareKey]*budgetShare{} // the dropped shares count as spent
+		}
+		x = &budgetShare{name: b.Name, of: of, meter: m}
+		p.list[k] = x
+	}
+	x.limit.Store(b.Limits[m])
+	return x
+}
+
+// budgetHold is the amount that an in-flight call has reserved from a share.
+type budgetHold struct {
+	*budgetShare
+	need, began int64
+}
+
+// urgencies maps task priorities to queue priorities.
+var urgencies = map[string]int{"low": 0, "": 1, "normal": 1, "high": 2, "critical": 3}
+
+// admit waits out the origin's backoff and reserves the call's estimated usage from each applicable
+// budget, or rejects the call. The caller must settle the returned reservations.
+func (n *Proxy) admit(ctx context.Context, x *credential.Open, who worker) (list []budgetHold, err error) {
+	budgets := n.secrets.Budgets()
+	l := n.purses.line(x.Name)
+	if len(budgets) == 0 && l.open(n.LedgerMillis()) { // fast path
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxWait)
+	defer cancel()
+	urgency := urgencies[who.Priority]
+	if !l.open(n.LedgerMillis()) {
+		if until := l.held(); until > n.LedgerMillis()+maxWait.Milliseconds() || !l.wait(ctx, urgency, l.place(), n.LedgerMillis) {
+			return nil, problem.UpstreamBusy(x.Origin, l.held()-n.LedgerMillis())
+		}
+	}
+	usual := n.purses.usualOf(x.Name)
+	needs := [ledger.NumMeters]int64{ledger.MeterCalls: 1, ledger.MeterTokens: max(usual.tokens.Load(), 1), ledger.MeterNano: max(usual.nano.Load(), 1), ledger.MeterOpen: 1}
+	for _, b := range budgets {
+		if !budgetApplies(b, x.Name, who) {
+			continue
+		}
+		of := ""
+		if b.Each {
+			of = who.Agent
+		}
+		for m := ledger.MeterCalls; int(m) < ledger.NumMeters; m++ {
+			if b.Limits[m] == 0 {
+				continue
+			}
+			p := n.purses.of(b, of, m)
+			if err := n.reserve(ctx, p, needs[m], urgency); err != nil {
+				n.settle(list, nil)
+				return nil, err
+			}
+			list = append(list, budgetHold{p, needs[m], n.LedgerMillis()})
+		}
+	}
+	return list, nil
+}
+
+// budgetApplies reports whether budget b applies to a call.
+func budgetApplies(b *ledger.Budget, credential string, who worker) bool {
+	return (b.Credential == "" || b.Credential == credential) && (b.Fleet == "" || b.Fleet == who.Fleet) && (b.Agent == "" || api.Caller{Agents: []string{b.Agent}}.SpeaksFor(who.Agent))
+}
+
+// reserve reserves need from p. It waits for a free slot under a concurrency limit, and fails at
+// once if any other limit is exhausted.
+func (n *Proxy) reserve(ctx context.Context, p *budgetShare, need int64, urgency int) error {
+	for place := uint64(0); ; {
+		ok, err := p.take(ctx, need, n.LedgerMillis, n.drawHere)
+		if ok {
+			return nil
+		}
+		var told *api.Error
+		if err != nil && ctx.Err() == nil && errors.As(err, &told) {
+			return told
+		}
+		if p.meter != ledger.MeterOpen {
+			now := n.LedgerMillis()
+			return problem.BudgetSpent(p.name, p.meter.Amount(p.limit.Load()), (p.meter.Window(now)+1)*p.meter.Period(), now)
+		}
+		if place == 0 {
+			place = p.line.place()
+		}
+		if !p.line.wait(ctx, urgency, place, n.LedgerMillis) {
+			return problem.BudgetBusy(p.name, p.limit.Load())
+		}
+	}
+}
+
+// settle replaces a call's reservations with its actual usage. u is nil if the call was not made.
+func (n *Proxy) settle(list []budgetHold, u *usage) {
+	for _, t := range list {
+		took := int64(0)
+		switch {
+		case u == nil:
+		case t.meter == ledger.MeterCalls:
+			took = 1
+		case t.meter == ledger.MeterTokens:
+			took = int64(u.tokens())
+		case t.meter == ledger.MeterNano:
+			took = int64(u.nano)
+		}
+		if t.settle(t.need, took, t.began); t.meter == ledger.MeterOpen {
+			t.line.free(n.LedgerMillis())
+		}
+	}
+}
+
+// busy notifies other nodes that an origin has asked clients to back off.
+type busy struct {
+	Credential string `json:"credential"`
+	Until      int64  `json:"until"`
+}
+
+// backOffIfBusy pauses the credential's calls on all nodes after a 429 response, or a 5xx response with
+// Retry-After.
+func (n *Proxy) backOffIfBusy(c *call, r *http.Response) {
+	after := r.Header.Get("Retry-After")
+	if r.StatusCode != http.StatusTooManyRequests && (after == "" || r.StatusCode < 500) {
+		return
+	}
+	wait := defaultBackoff
+	if s, err := strconv.ParseFloat(after, 64); err == nil && s >= 0 {
+		wait = time.Duration(min(s, maxBackoff.Seconds()) * float64(time.Second))
+	} else if at, err := http.ParseTime(after); err == nil {
+		wait = min(at.Sub(n.Cfg.Clock.Now()), maxBackoff)
+	}
+	b := busy{c.name, n.LedgerMillis() + wait.Milliseconds()}
+	n.purses.line(c.name).hold(b.Until)
+	n.NotifyPeers(route.NotifyBusy, b)
+	if r.StatusCode == http.StatusTooManyRequests && wait > defaultBackoff { // without a reset time, a task could retry forever
+		n.throttle(c, b.Until, c.origin.Host+" is rate limiting calls")
+	}
+}
+
+func (n *Proxy) onBusy(_ uint64, b busy) {
+	if _, known := n.secrets.Known(b.Credential); known && b.Until < n.LedgerMillis()+2*maxBackoff.Milliseconds() {
+		n.purses.line(b.Credential).hold(b.Until)
+	}
+}
+
+// tend returns idle shares to their budgets and renews concurrency shares that are in use.
+func (n *Proxy) tend() {
+	n.purses.mu.Lock()
+	var list []*budgetShare
+	for _, p := range n.purses.list {
+		list = append(list, p)
+	}
+	n.purses.mu.Unlock()
+	for _, p := range list {
+		if c := p.tend(n.LedgerMillis()); c != nil {
+			if _, err := n.drawHere(n.Ctx, c); err != nil {
+				return // the control shard has no leader, so the remaining draws would fail too
+			}
+		}
+	}
+}

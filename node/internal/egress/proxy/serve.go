@@ -1,0 +1,292 @@
+package proxy
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/egress/credential"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// call is the state of an in-flight proxied call.
+type call struct {
+	n      *Proxy
+	who    worker
+	tasks  heldTasksRequest // selects the tasks that the call may belong to
+	name   string           // credential name
+	of     *credential.Open
+	taken  []budgetHold // budget reservations
+	place  proxyPath
+	origin *url.URL
+	header string // name of the header that carries the secret
+	value  string
+	secret string
+	token  string // the caller's token
+
+	began   time.Time
+	timer   *time.Timer
+	status  int
+	err     error // returned to the caller instead of a response
+	sent    int64
+	got     int64
+	read    usageScanner
+	reading bool // the response may report token usage
+}
+
+type callKey struct{}
+
+// errOriginTimeout cancels a call whose origin has timed out.
+var errOriginTimeout = errors.New("the origin timed out")
+
+// Serve proxies a call. The request's context must carry an authenticated caller. If Serve returns
+// an error, it has written no response, and the error is meant for the client.
+func (n *Proxy) Serve(w http.ResponseWriter, r *http.Request) error {
+	c, err := n.begin(r)
+	if err != nil {
+		return err
+	}
+	defer n.ended(c, r)
+	ctx, cancel := context.WithCancelCause(context.WithValue(r.Context(), callKey{}, c))
+	defer cancel(nil)
+	c.timer = time.AfterFunc(n.cfg.AnswerWithin, func() { cancel(errOriginTimeout) })
+	defer c.timer.Stop()
+	_ = http.NewResponseController(w).EnableFullDuplex() // unnecessary for HTTP/2, unsupported by test recorders
+	r = r.WithContext(ctx)
+	if r.Body != nil && r.Body != http.NoBody {
+		r.Body = &upload{r.Body, c}
+	}
+	if r.ContentLength > 0 && r.ContentLength <= chunkBytes {
+		if err := bufferRequest(r); err != nil {
+			failed(w, r, err)
+			return c.err
+		}
+	}
+	n.relay.ServeHTTP(w, r)
+	return c.err
+}
+
+// bufferRequest buffers a small request body so that it is sent together with the headers. The request can
+// then be retried if the origin has closed the pooled connection.
+func bufferRequest(r *http.Request) error {
+	b := make([]byte, r.ContentLength)
+	if _, err := io.ReadFull(r.Body, b); err != nil {
+		return err
+	}
+	r.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b)), nil }
+	r.Body, _ = r.GetBody()
+	return nil
+}
+
+// begin authorizes a call, decrypts the secret and reserves budget.
+func (n *Proxy) begin(r *http.Request) (*call, error) {
+	p, err := parsePath(r.URL.EscapedPath())
+	if err != nil {
+		return nil, err
+	}
+	x, err := n.secrets.Find(r.Context(), p.name)
+	if err != nil {
+		return nil, err
+	}
+	if !x.Allows(r.Method, p.parts) {
+		return nil, problem.CallNotAllowed(p.name, r.Method, p.escaped, strings.Join(x.Allow, ", "))
+	}
+	if r.ContentLength > n.cfg.MaxCallBytes {
+		return nil, problem.CallTooLarge(n.cfg.MaxCallBytes)
+	}
+	if n.calls.full() {
+		return nil, problem.CallsFull()
+	}
+	c := &call{n: n, name: p.name, of: x, place: p, token: TokenOf(r), began: n.Cfg.Now()}
+	if strings.Contains(p.escaped, c.token) {
+		return nil, problem.AmbiguousPath("it contains the caller's token, which would be written to the audit log")
+	}
+	if c.who, err = n.authorize(r.Context(), x, r.Header.Get(agentHeader), r.Header.Get(taskHeader)); err != nil {
+		return nil, err
+	}
+	if c.header, c.value, c.secret, err = n.secrets.Use(x); err != nil {
+		return nil, err
+	}
+	if c.origin, err = url.Parse(x.Origin); err != nil {
+		return nil, problem.Internal(err)
+	}
+	c.tasks = callerTasks(r, c)
+	if c.taken, err = n.admit(r.Context(), x, c.who); err != nil {
+		n.refused(c, err)
+		return nil, err
+	}
+	return c, nil
+}
+
+func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
+
+// rewrite builds the upstream request. ReverseProxy has already removed the hop-by-hop headers.
+func rewrite(p *httputil.ProxyRequest) {
+	c, out := callOf(p.In.Context()), p.Out
+	clean(out.Header, c.token)
+	out.URL.Scheme, out.URL.Host, out.Host, out.URL.User = c.origin.Scheme, c.origin.Host, c.origin.Host, nil
+	out.URL.Path, out.URL.RawPath = "/"+strings.Join(c.place.parts, "/"), c.place.escaped
+	if strings.Contains(out.URL.RawQuery, c.token) {
+		out.URL.RawQuery = ""
+	}
+	out.Trailer = nil
+	if out.GetBody != nil { // undo ReverseProxy's wrapping of the buffered body
+		out.Body, _ = out.GetBody()
+	}
+	if out.Header.Get("User-Agent") == "" {
+		out.Header.Set("User-Agent", "quorate")
+	}
+	out.Header.Set("Accept-Encoding", "identity") // a compressed response could not be scanned
+	out.Header.Set(c.header, c.value)
+}
+
+// modifyResponse checks and sanitizes the response headers, and wraps the body to redact the secret.
+func (n *Proxy) modifyResponse(r *http.Response) error {
+	c := callOf(r.Request.Context())
+	if r.StatusCode == http.StatusSwitchingProtocols {
+		return problem.UpstreamFailed(c.origin.Host, errors.New("protocol upgrades are not supported"))
+	}
+	if to := r.Header.Get("Location"); to != "" {
+		within, host := c.rewriteRedirect(r.Request.URL, to)
+		if within == "" {
+			return problem.UpstreamRedirect(c.origin.Host, host)
+		}
+		r.Header.Set("Location", within)
+	}
+	n.backOffIfBusy(c, r)
+	cleanResponse(r.Header, c.secret)
+	kind := r.Header.Get("Content-Type")
+	c.read.stream = strings.HasPrefix(kind, "text/event-stream")
+	c.reading = c.read.stream || strings.Contains(kind, "json")
+	c.status = r.StatusCode
+	c.timer.Reset(n.cfg.PieceWithin)
+	r.Trailer = nil
+	r.Body = &download{ReadCloser: r.Body, c: c, veil: redactor{secret: []byte(c.secret)}}
+	if r.ContentLength > 0 && r.ContentLength <= chunkBytes && r.Request.Method != http.MethodHead && !c.read.stream {
+		return bufferResponse(r)
+	}
+	return nil
+}
+
+// bufferResponse buffers a small response before forwarding it, so that a read failure can be reported to
+// the caller as an error.
+func bufferResponse(r *http.Response) error {
+	b := make([]byte, r.ContentLength)
+	if _, err := io.ReadFull(r.Body, b); err != nil {
+		return err
+	}
+	_ = r.Body.Close() // fully read
+	r.Body = io.NopCloser(bytes.NewReader(b))
+	return nil
+}
+
+// rewriteRedirect rewrites a same-origin redirect to a proxy path. For any other redirect it returns "" and
+// the target host.
+func (c *call) rewriteRedirect(from *url.URL, to string) (path, host string) {
+	u, err := from.Parse(to)
+	if err != nil {
+		return "", "an invalid URL"
+	}
+	if u.Scheme != c.origin.Scheme || !strings.EqualFold(u.Host, c.origin.Host) || u.User != nil {
+		return "", u.Host
+	}
+	path = strings.TrimSuffix(Prefix, "/") + "/" + c.name + u.EscapedPath()
+	if u.RawQuery != "" {
+		path += "?" + u.RawQuery
+	}
+	return path, ""
+}
+
+// failed stores the error that Serve returns.
+func failed(_ http.ResponseWriter, r *http.Request, err error) {
+	c := callOf(r.Context())
+	var told *api.Error
+	var leads *nonPublicError
+	switch {
+	case errors.As(err, &told):
+		c.err = told
+	case errors.Is(context.Cause(r.Context()), errOriginTimeout):
+		c.err = problem.UpstreamTimeout(c.origin.Host, c.n.cfg.AnswerWithin.String())
+	case r.Context().Err() != nil:
+		if !errors.As(context.Cause(r.Context()), &told) { // otherwise the caller's token expired or was revoked
+			told = problem.UpstreamFailed(c.origin.Host, errors.New("the caller disconnected"))
+		}
+		c.err = told
+	case errors.As(err, &leads):
+		c.err = problem.UpstreamAddress(leads)
+	default:
+		c.err = problem.UpstreamFailed(c.origin.Host, redactError(err, c.secret))
+	}
+	c.status = c.err.(*api.Error).Status
+}
+
+// redactError returns err, or a generic error if its message contains the secret.
+func redactError(err error, secret string) error {
+	if s := err.Error(); strings.Contains(s, secret) {
+		return errors.New("the response is malformed")
+	}
+	return err
+}
+
+// upload wraps a request body to enforce the size limit and reset the timeout.
+type upload struct {
+	io.ReadCloser
+	c *call
+}
+
+func (u *upload) Read(p []byte) (int, error) {
+	n, err := u.ReadCloser.Read(p)
+	c := u.c
+	c.timer.Reset(c.n.cfg.AnswerWithin)
+	if c.sent += int64(n); c.sent > c.n.cfg.MaxCallBytes {
+		return n, problem.CallTooLarge(c.n.cfg.MaxCallBytes)
+	}
+	return n, err
+}
+
+// errResponseTooLarge aborts a response that exceeds the size limit.
+var errResponseTooLarge = errors.New("the response is too large")
+
+// download wraps a response body to redact the secret, extract usage and enforce limits.
+type download struct {
+	io.ReadCloser
+	c    *call
+	veil redactor
+}
+
+func (d *download) Read(p []byte) (int, error) {
+	n, err := d.veil.read(p, d.ReadCloser.Read)
+	c := d.c
+	c.timer.Reset(c.n.cfg.PieceWithin)
+	if c.reading {
+		c.read.feed(p[:n])
+	}
+	if c.got += int64(n); c.got > c.n.cfg.MaxCallBytes {
+		return 0, errResponseTooLarge
+	}
+	return n, err
+}
+
+// ended settles a call's budgets and queues its audit record, whether or not it succeeded.
+func (n *Proxy) ended(c *call, r *http.Request) {
+	u := &c.read.usage
+	if u.nano == 0 {
+		u.nano = c.of.Cost(u.model, u.in, u.out, u.cached, u.written)
+	}
+	n.settle(c.taken, u)
+	if usual := n.purses.usualOf(c.name); u.tokens() > 0 {
+		usual.note(&usual.tokens, int64(u.tokens()))
+		usual.note(&usual.nano, int64(u.nano))
+	}
+	task, _ := ledger.ParseTaskID(c.who.Task) // zero if the agent holds no task
+	n.calls.add(ledger.Call{Millis: n.LedgerMillis() - n.Cfg.Now().Sub(c.began).Milliseconds(), Credential: c.name, Actor: api.CallerOf(r.Context()).Name, Agent: c.who.Agent,
+		Fleet: c.who.Fleet, Task: task, Method: r.Method, Path: c.place.escaped, Status: uint32(c.status), In: u.in + u.cached + u.written, Out: u.out, Nano: u.nano})
+}

@@ -1,0 +1,102 @@
+package proxy
+
+import (
+	"context"
+	"crypto/tls"
+	"log/slog"
+	"net"
+	"net/http/httputil"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/egress/credential"
+	"github.com/quorate/quorate/node/internal/testhook"
+	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/tasks"
+)
+
+// Limits on a proxied call. The exported ones are the defaults for [Config].
+const (
+	AnswerWithin = 10 * time.Minute     // response timeout; models can take minutes
+	PieceWithin  = 5 * time.Minute      // idle timeout between body chunks
+	MaxCallBytes = 1 << 30              // body size, in either direction
+	maxIdle      = 256                  // idle connections per origin
+	idleFor      = 90 * time.Second     // idle connection timeout
+	chunkBytes   = 4 << 10              // body copy buffer per open stream
+	headBytes    = 2 << 10              // size of a connection's read buffer and of its write buffer
+	flushAfter   = 5 * time.Millisecond // for responses of known length; others are flushed immediately
+	tlsWithin    = 10 * time.Second
+	maxHeadBytes = 64 << 10
+)
+
+// Config holds settings that tests override.
+type Config struct {
+	AnswerWithin, PieceWithin time.Duration
+	MaxCallBytes              int64
+	Lookup                    func(ctx context.Context, host string) ([]netip.Addr, error)
+	TLS                       *tls.Config
+	Dial                      testhook.Dial
+}
+
+// Proxy forwards calls to the origins of credentials.
+type Proxy struct {
+	*route.Router
+	cfg     Config
+	secrets *credential.Credentials
+	agents  *agents.Agents
+	tasks   *tasks.Tasks
+
+	entitled authCache
+	calls    calls
+	purses   shareTable
+	relay    *httputil.ReverseProxy
+}
+
+// New returns the proxy of r's node and registers its RPC handlers.
+func New(r *route.Router, s *credential.Credentials, a *agents.Agents, t *tasks.Tasks, cfg Config) *Proxy {
+	if cfg.AnswerWithin == 0 {
+		cfg.AnswerWithin = AnswerWithin
+	}
+	if cfg.PieceWithin == 0 {
+		cfg.PieceWithin = PieceWithin
+	}
+	if cfg.MaxCallBytes == 0 {
+		cfg.MaxCallBytes = MaxCallBytes
+	}
+	if cfg.Lookup == nil {
+		cfg.Lookup = func(ctx context.Context, host string) ([]netip.Addr, error) {
+			return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+		}
+	}
+	n := &Proxy{Router: r, cfg: cfg, secrets: s, agents: a, tasks: t}
+	n.calls.batchReady = make(chan struct{}, 1)
+	n.purses.list, n.purses.lines, n.purses.usual = map[shareKey]*budgetShare{}, map[string]*waitQueue{}, map[string]*averageUsage{}
+	n.relay = &httputil.ReverseProxy{
+		Rewrite: rewrite, ModifyResponse: n.modifyResponse, ErrorHandler: failed, BufferPool: bufferPool{}, FlushInterval: flushAfter,
+		Transport: newOrigins(&cfg),
+		ErrorLog:  slog.NewLogLogger(r.Cfg.Logger.With("layer", "L2").Handler(), slog.LevelDebug),
+	}
+	route.Handle(r, route.MethodWorking, n.workingHere)
+	route.OnJSONNotice(r, route.NotifyBusy, n.onBusy)
+	route.OnJSONNotice(r, route.NotifyThrottled, n.markThrottled)
+	return n
+}
+
+// Run starts the loops that record calls and return idle budget shares.
+func (n *Proxy) Run() {
+	n.Loop(n.recordLoop)
+	n.Loop(func() { n.Every(tendEvery, n.tend) })
+}
+
+// bufferPool is the pool of body copy buffers.
+type bufferPool struct{}
+
+var pool = sync.Pool{New: func() any { return new([chunkBytes]byte) }}
+
+// Get implements httputil.BufferPool.
+func (bufferPool) Get() []byte { return pool.Get().(*[chunkBytes]byte)[:] }
+
+// Put implements httputil.BufferPool.
+func (bufferPool) Put(b []byte) { pool.Put((*[chunkBytes]byte)(b)) }

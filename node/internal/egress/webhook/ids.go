@@ -1,0 +1,46 @@
+package webhook
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/lineage"
+)
+
+// Receivers deduplicate by ID. An ID is therefore stable across retries and never identifies two
+// events, even across a restore.
+
+// restores returns the cluster's restore history.
+func (n *Outlets) restores() (h lineage.History, err error) {
+	n.Control.View(func(c *ledger.Control) {
+		if id := c.Cluster().ID; id != [16]byte{} && id != n.ID.ClusterID {
+			err = errors.New("this node has not applied the restore yet")
+			return
+		}
+		h, err = lineage.Read(c)
+	})
+	return h, err
+}
+
+func (n *Outlets) eventID(r *api.Record) (string, error) {
+	if r.Seq == 0 { // a test event is not in the ledger
+		return "0-0-" + rand.Text(), nil
+	}
+	h, err := n.restores()
+	return fmt.Sprintf("%d-%d%s", r.Shard, r.Seq, h.Suffix(r.Shard, r.Index)), err
+}
+
+// pushID returns the ID of the notification that follows s. The sequence number distinguishes two
+// visits of a task to the same status.
+func (n *Outlets) pushID(task, mark string, s *ledger.Sent) (string, error) {
+	h, err := n.restores()
+	id := task + "-" + mark
+	if s.Seq > 0 {
+		id += fmt.Sprint("-", s.Seq)
+	}
+	return id + h.Suffix(s.Shard, math.MaxUint64), err
+}

@@ -1,0 +1,194 @@
+package webhook
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// push is a push subscription as stored in the ledger. Its token and credentials are stored
+// separately, as the outlet's secret.
+type push struct {
+	TaskID string `json:"task_id"`
+	URL    string `json:"url"`
+	Scheme string `json:"scheme,omitempty"`
+}
+
+type pushSecret struct {
+	Token       string `json:"token,omitempty"`
+	Credentials string `json:"credentials,omitempty"`
+}
+
+const (
+	maxPushes     = 16 // per task
+	maxPushSecret = 4 << 10
+)
+
+func pushName(task, id string) string { return classPush + task + "/" + id }
+
+// SetPush creates or replaces an A2A push subscription, which receives the task's current status
+// and every change. If p has no task ID, SetPush only validates it.
+func (n *Outlets) SetPush(ctx context.Context, p api.Push) (api.Push, error) {
+	if p.ID == "" {
+		p.ID = "default"
+	}
+	switch {
+	case len(p.ID) > maxNameBytes || strings.Trim(p.ID, nameChars) != "":
+		return p, problem.InvalidWebhook("id %.80q must be 1 to %d letters, digits, dots, hyphens or underscores", p.ID, maxNameBytes)
+	case len(p.Token)+len(p.Credentials) > maxPushSecret || len(p.Scheme) > maxNameBytes || strings.ContainsFunc(p.Token+p.Credentials+p.Scheme, func(c rune) bool { return c < ' ' || c > '~' }):
+		return p, problem.InvalidWebhook("token and authentication must be printable ASCII, at most %d bytes in total", maxPushSecret)
+	}
+	if err := n.checkURL("url", p.URL, false); err != nil {
+		return p, err
+	}
+	if err := n.Upgraded(ctx, "push notifications"); err != nil || p.TaskID == "" {
+		return p, err
+	}
+	if list, err := n.Pushes(ctx, p.TaskID); err != nil {
+		return p, err
+	} else if len(list) >= maxPushes {
+		return p, problem.InvalidWebhook("the task already has the maximum of %d push subscriptions", len(list))
+	}
+	x := ledger.Outlet{Name: pushName(p.TaskID, p.ID), By: api.CallerOf(ctx).Name}
+	var err error
+	if x.About, err = json.Marshal(push{TaskID: p.TaskID, URL: p.URL, Scheme: p.Scheme}); err != nil {
+		return p, problem.Internal(err)
+	}
+	if p.Token+p.Credentials != "" {
+		b, err := json.Marshal(pushSecret{p.Token, p.Credentials})
+		if err != nil {
+			return p, problem.Internal(err)
+		}
+		n.seal(&x, string(b))
+	}
+	return p, n.change(ctx, p.ID, &ledger.OutletPut{Outlet: x})
+}
+
+// Pushes returns a task's push subscriptions.
+func (n *Outlets) Pushes(ctx context.Context, task string) ([]api.Push, error) {
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
+		return nil, problem.From(err)
+	}
+	list := []api.Push{}
+	n.Control.View(func(c *ledger.Control) {
+		for _, x := range c.Outlets() {
+			if id, ok := strings.CutPrefix(x.Name, pushName(task, "")); ok {
+				p, _, _ := n.pushOf(x)
+				p.ID = id
+				if by := api.CallerOf(ctx); by.Proven() && by.Name != x.By { // only the creator may see the token and the URL query
+					p.Token = ""
+					p.URL, _, _ = strings.Cut(p.URL, "?")
+				}
+				list = append(list, p)
+			}
+		}
+	})
+	return list, nil
+}
+
+func (n *Outlets) pushOf(x *ledger.Outlet) (p api.Push, secret pushSecret, err error) {
+	about := new(push)
+	if err = json.Unmarshal(x.About, about); err != nil {
+		return p, secret, err
+	}
+	if len(x.Sealed) > 0 {
+		var text string
+		if text, err = n.open(x); err == nil {
+			err = json.Unmarshal([]byte(text), &secret)
+		}
+	}
+	return api.Push{TaskID: about.TaskID, URL: about.URL, Scheme: about.Scheme, Token: secret.Token}, secret, err
+}
+
+// RemovePush deletes an A2A push subscription.
+func (n *Outlets) RemovePush(ctx context.Context, task, id string) error {
+	err := n.change(ctx, "push notification "+id, &ledger.OutletRemove{Name: pushName(task, id), By: api.CallerOf(ctx).Name})
+	if e := problem.FromOrNil(err); e != nil && e.Status == http.StatusNotFound {
+		return nil // deletion is idempotent
+	}
+	return err
+}
+
+// runPush delivers a task's current status and every change until the task finishes.
+func (n *Outlets) runPush(ctx context.Context, x *ledger.Outlet, shard uint32) {
+	p, secret, err := n.pushOf(x)
+	s, ok := n.cursorOf(x.Name, shard)
+	if !ok {
+		return
+	}
+	l := &notification{url: p.URL, secret: secret.Token, header: http.Header{}}
+	if secret.Token != "" {
+		l.header.Set("X-A2A-Notification-Token", secret.Token)
+	}
+	if p.Scheme != "" {
+		l.header.Set("Authorization", p.Scheme+" "+secret.Credentials)
+	}
+	var t api.Task
+	for ctx.Err() == nil {
+		if err == nil {
+			t, err = n.tasks.Follow(ctx, p.TaskID, t, time.Minute)
+		}
+		if e := problem.FromOrNil(err); e != nil {
+			if e.Status != http.StatusNotFound && ctx.Err() == nil {
+				sleep(ctx, longestPause/10)
+				p, secret, err = n.pushOf(x)
+				continue
+			}
+			n.endPush(ctx, x.Name)
+			return
+		}
+		mark, body, ended := n.Notify(&t)
+		if mark != s.Mark {
+			if l.id, err = n.pushID(p.TaskID, mark, &s); err != nil {
+				t = api.Task{} // read it again after the pause
+				continue
+			}
+			l.body = body
+			if !n.deliverPush(ctx, x.Name, l, &s) {
+				return
+			}
+			s.Seq, s.Mark, s.Tries, s.Millis, s.Why = s.Seq+1, mark, 0, 0, ""
+			if !ended && !n.saveCursor(ctx, x.Name, s) {
+				return
+			}
+		}
+		if ended {
+			n.endPush(ctx, x.Name)
+			return
+		}
+	}
+}
+
+// deliverPush retries one notification until it is accepted or dropped. It returns false if ctx is
+// done or the subscription was deleted.
+func (n *Outlets) deliverPush(ctx context.Context, name string, l *notification, s *ledger.Sent) bool {
+	for ctx.Err() == nil {
+		err := contain.Call(n.Cfg.Logger, "push notification", func() error { return n.post(ctx, l) })
+		if err == nil {
+			return true
+		}
+		if n.failed(s, err); shouldGiveUp(s.Millis, n.LedgerMillis(), s.Tries, err) {
+			s.Lost++
+			return true
+		}
+		if !n.saveCursor(ctx, name, *s) {
+			return false
+		}
+		sleep(ctx, backoffAfter(s.Tries))
+	}
+	return false
+}
+
+func (n *Outlets) endPush(ctx context.Context, name string) {
+	if ctx.Err() == nil {
+		n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.OutletRemove{Name: name, By: n.ID.NodeID}}) // on failure, a later worker removes it
+	}
+}

@@ -1,0 +1,296 @@
+package webhook
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/audit"
+	"github.com/quorate/quorate/node/internal/auth/keyring"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/tasks"
+)
+
+// Name prefixes of the kinds of outlet.
+const (
+	classWebhook = "webhook/"
+	classPush    = "push/"
+	classHost    = "host/"
+	classAgent   = "agent/"
+)
+
+// Outlets manages webhooks, push subscriptions, remote agents and the host allowlist.
+type Outlets struct {
+	*route.Router
+	audit *audit.Audit
+	tasks *tasks.Tasks
+	ring  *keyring.Ring // nil if the cluster has no key
+
+	all     atomic.Pointer[snapshot]
+	changed chan struct{} // capacity 1
+	public  *http.Client
+	private *http.Client
+
+	// Notify renders the push notification for a task. mark identifies the status, and ended
+	// reports whether this is the final notification.
+	Notify func(t *api.Task) (mark string, body []byte, ended bool)
+	// Work runs tasks on a remote agent until ctx is done.
+	Work func(ctx context.Context, id string, about []byte, client *http.Client, secret string) error
+}
+
+// snapshot is an immutable snapshot of the outlets in the local replica.
+type snapshot struct {
+	outlets []*ledger.Outlet // webhooks, push subscriptions and remote agents
+	hosts   hosts
+}
+
+const (
+	pollInterval = time.Second
+	resealEvery  = 500 * time.Millisecond
+	maxURLBytes  = 2 << 10
+	placeTimeout = 5 * time.Second
+)
+
+// New returns the outlet service of r's node. It reads events from a and task status from t.
+func New(r *route.Router, a *audit.Audit, t *tasks.Tasks, ring *keyring.Ring) *Outlets {
+	n := &Outlets{Router: r, audit: a, tasks: t, ring: ring, changed: make(chan struct{}, 1), public: newClient(false, r.Cfg.Dial), private: newClient(true, r.Cfg.Dial)}
+	n.all.Store(&snapshot{})
+	route.Handle(r, route.MethodPlace, n.placeHere)
+	return n
+}
+
+func (n *Outlets) hosts() hosts { return n.all.Load().hosts }
+
+// Changed reloads the outlets from the local control shard replica. The state machine calls it
+// after each change.
+func (n *Outlets) Changed() {
+	k := &snapshot{hosts: hosts{}}
+	n.Control.View(func(c *ledger.Control) {
+		for _, x := range c.Outlets() {
+			if host, ok := strings.CutPrefix(x.Name, classHost); ok {
+				k.hosts[host] = true
+			} else {
+				k.outlets = append(k.outlets, x)
+			}
+		}
+	})
+	n.all.Store(k)
+	select {
+	case n.changed <- struct{}{}:
+	default:
+	}
+}
+
+// Run starts delivery for the shards that this node leads.
+func (n *Outlets) Run() {
+	n.Loop(n.superviseWorkers)
+	if n.ring != nil {
+		n.Loop(func() { n.Every(resealEvery, n.reseal) })
+	}
+}
+
+// job identifies the delivery of one shard's events to one outlet.
+type job struct {
+	name  string
+	shard uint32
+}
+
+type worker struct {
+	*ledger.Outlet // configuration when the worker started
+	stop           context.CancelFunc
+	done           atomic.Bool
+}
+
+// same reports whether two outlets have the same configuration.
+func same(a, b *ledger.Outlet) bool {
+	return a == b || a.Fleet == b.Fleet && a.Key == b.Key && bytes.Equal(a.About, b.About) && bytes.Equal(a.Sealed, b.Sealed)
+}
+
+// superviseWorkers runs one worker for each pair of outlet and shard led by this node.
+func (n *Outlets) superviseWorkers() {
+	workers := map[job]*worker{}
+	owner, stopAll := context.WithCancel(n.Ctx)
+	defer stopAll() // a restart after a panic must not double the workers
+	t := n.Ticker(pollInterval)
+	defer t.Stop()
+	for {
+		look := t.C // poll for leadership changes
+		if len(n.all.Load().outlets)+len(workers) == 0 {
+			look = nil // avoid waking an idle node
+		}
+		select {
+		case <-n.Ctx.Done():
+			return
+		case <-n.changed:
+		case <-look:
+		}
+		all := n.all.Load().outlets
+		wanted := map[job]*ledger.Outlet{}
+		for _, x := range all {
+			for _, shard := range n.shardsOf(x) {
+				if leader, _ := n.Leaders.Of(shard); leader == n.ID.RaftID {
+					wanted[job{x.Name, shard}] = x
+				}
+			}
+		}
+		for j, w := range workers {
+			if x := wanted[j]; x == nil || !same(w.Outlet, x) || w.done.Load() {
+				w.stop()
+				delete(workers, j)
+			}
+		}
+		for j, x := range wanted {
+			if workers[j] == nil {
+				ctx, stop := context.WithCancel(owner)
+				w := &worker{Outlet: x, stop: stop}
+				workers[j] = w
+				n.Background(func() {
+					defer w.done.Store(true)
+					n.runWorker(ctx, x, j.shard)
+				})
+			}
+		}
+	}
+}
+
+func (n *Outlets) shardsOf(x *ledger.Outlet) []uint32 {
+	if strings.HasPrefix(x.Name, classAgent) {
+		return []uint32{spec.ControlShard} // exactly one node acts for a remote agent
+	}
+	if strings.HasPrefix(x.Name, classPush) {
+		if p := new(push); json.Unmarshal(x.About, p) == nil {
+			if id, err := n.TaskID(p.TaskID); err == nil {
+				return []uint32{id.Shard()}
+			}
+		}
+		return nil
+	}
+	return n.Store.Shards()
+}
+
+// runWorker runs the worker for one outlet and shard until ctx is done or the work is finished.
+func (n *Outlets) runWorker(ctx context.Context, x *ledger.Outlet, shard uint32) {
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil { // to see the previous leader's cursor
+		return
+	}
+	switch class, _, _ := strings.Cut(x.Name, "/"); class + "/" {
+	case classPush:
+		n.runPush(ctx, x, shard)
+	case classAgent:
+		n.runRemoteAgent(ctx, x)
+	case classWebhook:
+		n.runWebhook(ctx, x, shard)
+	}
+}
+
+// cursorOf returns an outlet's delivery cursor for a shard.
+func (n *Outlets) cursorOf(name string, shard uint32) (s ledger.Sent, known bool) {
+	s.Shard = shard
+	n.Control.View(func(c *ledger.Control) {
+		x, ok := c.Outlet(name)
+		if known = ok; !ok {
+			return
+		}
+		for i := range x.Sent {
+			if x.Sent[i].Shard == shard {
+				s = x.Sent[i]
+			}
+		}
+	})
+	return s, known
+}
+
+// saveCursor saves an outlet's delivery cursor in the control shard. It returns false if the outlet was
+// deleted or ctx is done.
+func (n *Outlets) saveCursor(ctx context.Context, name string, s ledger.Sent) bool {
+	for pause := pollInterval; ctx.Err() == nil; pause = min(2*pause, time.Minute) {
+		a := n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.OutletSent{Name: name, Sent: s}})[0]
+		if a.Err == nil {
+			return a.Outcome.Code == ledger.OK
+		}
+		sleep(ctx, pause)
+	}
+	return false
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+	case <-ctx.Done():
+	}
+}
+
+// failed records a failed delivery in s.
+func (n *Outlets) failed(s *ledger.Sent, err error) {
+	if s.Tries++; s.Tries == 1 {
+		s.Millis = n.LedgerMillis()
+	}
+	s.Why = short(err)
+}
+
+func short(err error) string {
+	s := spec.SanitizeText(err.Error())
+	return s[:min(len(s), maxWhy)]
+}
+
+const maxWhy = 200 // bytes
+
+// placeHere returns the end of a shard's audit log. It must run on the shard's leader.
+func (n *Outlets) placeHere(ctx context.Context, q route.ShardRequest) (audit.Position, error) {
+	if leader, _ := n.Leaders.Of(q.Shard); leader != n.ID.RaftID {
+		return audit.Position{}, problem.ErrNotLeader
+	}
+	if err := n.Barrier(ctx, q.Shard); err != nil {
+		return audit.Position{}, err
+	}
+	return n.audit.End(q.Shard), nil
+}
+
+// places returns the current end of every shard's audit log.
+func (n *Outlets) places(ctx context.Context) (list []ledger.Sent, err error) {
+	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
+	defer cancel()
+	for shard := range n.Shards {
+		p, err := route.QueryLeader(ctx, n.Router, shard, route.MethodPlace, route.ShardRequest{Shard: shard}, n.placeHere)
+		if err != nil {
+			return nil, problem.From(err)
+		}
+		list = append(list, ledger.Sent{Shard: shard, Seq: p.Seq, Offset: p.Offset, Hash: p.Hash})
+	}
+	return list, nil
+}
+
+// change proposes an outlet command.
+func (n *Outlets) change(ctx context.Context, name string, c ledger.Command) error {
+	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
+	switch {
+	case a.Err != nil:
+		return problem.From(a.Err)
+	case a.Outcome.Code == ledger.OK:
+		return nil
+	}
+	return problem.RefusedWebhook(name, a.Outcome)
+}
+
+// remove deletes an outlet that the caller has just looked up. NotFound counts as success, because
+// the command is retried if its response is lost.
+func (n *Outlets) remove(ctx context.Context, x *ledger.Outlet) error {
+	a := n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.OutletRemove{Name: x.Name, By: api.CallerOf(ctx).Name}})[0]
+	switch {
+	case a.Err != nil:
+		return problem.From(a.Err)
+	case a.Outcome.Code == ledger.OK, a.Outcome.Code == ledger.NotFound:
+		return nil
+	}
+	return problem.RefusedWebhook(x.Name, a.Outcome)
+}

@@ -1,0 +1,256 @@
+package webhook
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"net/netip"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// Webhook limits.
+const (
+	maxWebhooks    = 64
+	maxNameBytes   = 64
+	maxSecretBytes = 512
+	maxFilter      = 64
+)
+
+// nameChars are the characters allowed in a name, which appears in URL paths.
+const nameChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_."
+
+func (n *Outlets) check(in *api.NewWebhook, fleet string) error {
+	switch {
+	case in.Name == "" || len(in.Name) > maxNameBytes || strings.Trim(in.Name, nameChars) != "" || strings.Trim(in.Name, ".") == "":
+		return problem.InvalidWebhook("name %.80q must be 1 to %d letters, digits, dots, hyphens or underscores", in.Name, maxNameBytes)
+	case max(len(in.Events), len(in.States)) > maxFilter:
+		return problem.InvalidWebhook("events and states are limited to %d entries each", maxFilter)
+	case len(in.Secret) > maxSecretBytes || in.Secret != "" && len(in.Secret) < 16:
+		return problem.InvalidWebhook("the secret has %d bytes; must be 16 to %d", len(in.Secret), maxSecretBytes)
+	}
+	if s, ok := strings.CutPrefix(in.Secret, secretPrefix); ok {
+		if _, err := base64.StdEncoding.DecodeString(s); err != nil {
+			return problem.InvalidWebhook("a secret that starts with %s must continue with valid base64", secretPrefix)
+		}
+	}
+	for _, e := range in.Events {
+		if !ledger.KnownVerb(e) {
+			return problem.InvalidWebhook("unknown event %.80q; use a verb shown by quorate ledger log, for example complete", e)
+		}
+	}
+	for i, s := range in.States {
+		state, err := ledger.ParseState(s)
+		if err != nil {
+			return problem.UnknownTaskState(s, spec.StateNames())
+		}
+		in.States[i] = state.String()
+	}
+	if e := spec.CheckBy(in.By); e != nil {
+		return e
+	}
+	for _, f := range [...]struct{ field, name string }{{"fleet_id", in.FleetID}, {"action", in.Action}, {"target", in.Target}, {"agent_id", in.AgentID}} {
+		if e := spec.CheckName(problem.InvalidWebhook, f.field, f.name); e != nil {
+			return e
+		}
+	}
+	return n.checkURL("url", in.URL, fleet == "")
+}
+
+// PutWebhook creates a webhook, which receives events from now on. Updating an existing webhook
+// keeps its delivery cursor.
+func (n *Outlets) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhook, error) {
+	none := api.Webhook{}
+	fleet := api.CallerOf(ctx).Fleet
+	if err := n.check(&in, fleet); err != nil {
+		return none, err
+	}
+	if err := n.Upgraded(ctx, "webhooks"); err != nil {
+		return none, err
+	}
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
+		return none, problem.From(err)
+	}
+	x := ledger.Outlet{Name: classWebhook + in.Name, Fleet: in.FleetID, By: in.By}
+	old, many := n.webhookOf(x.Name)
+	if old != nil && fleet != "" && old.Fleet != fleet {
+		return none, problem.InvalidWebhook("the webhook name %s is in use by another fleet", in.Name)
+	}
+	if old == nil && many >= maxWebhooks {
+		return none, problem.InvalidWebhook("the cluster already has the maximum of %d webhooks; remove one first", many)
+	}
+	secret, err := in.Secret, error(nil)
+	switch {
+	case secret == "" && old != nil:
+		if secret, err = n.open(old); err != nil {
+			return none, err
+		}
+	case secret == "":
+		b := make([]byte, 24)
+		rand.Read(b)
+		secret = secretPrefix + base64.StdEncoding.EncodeToString(b)
+		in.Secret = secret
+	default:
+		in.Secret = "" // do not echo a secret that the caller supplied
+	}
+	if old == nil {
+		if x.Sent, err = n.places(ctx); err != nil {
+			return none, err
+		}
+	}
+	if x.About, err = json.Marshal(webhook{URL: in.URL, Events: in.Events, States: in.States, Action: in.Action, Target: in.Target, AgentID: in.AgentID, Listed: fleet == ""}); err != nil {
+		return none, problem.Internal(err)
+	}
+	n.seal(&x, secret)
+	if err := n.change(ctx, in.Name, &ledger.OutletPut{Outlet: x}); err != nil {
+		return none, err
+	}
+	x.Millis = n.LedgerMillis()
+	out := webhookToAPI(&x)
+	out.Secret = in.Secret
+	return out, nil
+}
+
+// webhookOf returns the named webhook, if any, and the total number of webhooks.
+func (n *Outlets) webhookOf(name string) (found *ledger.Outlet, many int) {
+	n.Control.View(func(c *ledger.Control) {
+		for _, x := range c.Outlets() {
+			if strings.HasPrefix(x.Name, classWebhook) {
+				many++
+			}
+			if x.Name == name {
+				found = x
+			}
+		}
+	})
+	return found, many
+}
+
+func webhookToAPI(x *ledger.Outlet) api.Webhook {
+	h := new(webhook)
+	_ = json.Unmarshal(x.About, h) // encoded by PutWebhook
+	v := api.Webhook{Name: x.Name[len(classWebhook):], URL: h.URL, Events: h.Events, States: h.States, FleetID: x.Fleet, Action: h.Action, Target: h.Target, AgentID: h.AgentID,
+		Sealed: x.Key != "", CreatedBy: x.By, CreatedAt: time.UnixMilli(x.Millis).UTC()}
+	for i := range x.Sent {
+		s := &x.Sent[i]
+		if v.Lost += s.Lost; s.Tries > 0 && (v.Failing == nil || s.Millis < v.Failing.UnixMilli()) {
+			at := time.UnixMilli(s.Millis).UTC()
+			v.Failing, v.Tries, v.Error = &at, s.Tries, s.Why
+		}
+	}
+	return v
+}
+
+// Webhooks returns the webhooks visible to the caller and the host allowlist.
+func (n *Outlets) Webhooks(ctx context.Context) (api.WebhookList, error) {
+	fleet := api.CallerOf(ctx).Fleet
+	out := api.WebhookList{Webhooks: []api.Webhook{}, Hosts: []api.AllowedHost{}}
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
+		return out, problem.From(err)
+	}
+	n.Control.View(func(c *ledger.Control) {
+		for _, x := range c.Outlets() {
+			if host, ok := strings.CutPrefix(x.Name, classHost); ok {
+				out.Hosts = append(out.Hosts, api.AllowedHost{Host: host, By: x.By})
+			} else if strings.HasPrefix(x.Name, classWebhook) && (fleet == "" || fleet == x.Fleet) {
+				out.Webhooks = append(out.Webhooks, webhookToAPI(x))
+			}
+		}
+	})
+	return out, nil
+}
+
+// visibleWebhook returns the named webhook if it is visible to the caller's fleet.
+func (n *Outlets) visibleWebhook(ctx context.Context, name string) (*ledger.Outlet, error) {
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
+		return nil, problem.From(err)
+	}
+	x, _ := n.webhookOf(classWebhook + name)
+	if fleet := api.CallerOf(ctx).Fleet; x == nil || fleet != "" && fleet != x.Fleet {
+		return nil, problem.NoWebhook(name)
+	}
+	return x, nil
+}
+
+// RemoveWebhook deletes a webhook and discards its undelivered events.
+func (n *Outlets) RemoveWebhook(ctx context.Context, name string) error {
+	x, err := n.visibleWebhook(ctx, name)
+	if err != nil {
+		return err
+	}
+	return n.remove(ctx, x)
+}
+
+// TestWebhook sends one test event from this node, without retries.
+func (n *Outlets) TestWebhook(ctx context.Context, name string) (api.WebhookTest, error) {
+	x, err := n.visibleWebhook(ctx, name)
+	if err != nil {
+		return api.WebhookTest{}, err
+	}
+	h := new(webhook)
+	if err := json.Unmarshal(x.About, h); err != nil {
+		return api.WebhookTest{}, problem.Internal(err)
+	}
+	began := time.Now()
+	err = n.sendEvent(ctx, x, h, &api.Record{Verb: "test", Time: time.UnixMilli(n.LedgerMillis()).UTC(), FleetID: x.Fleet, Actor: api.CallerOf(ctx).Name, Detail: "test event from quorate webhook test"})
+	out := api.WebhookTest{Delivered: err == nil, TookMS: time.Since(began).Milliseconds()}
+	if status := statusError(0); errors.As(err, &status) {
+		out.Status = int(status)
+	}
+	if err != nil {
+		out.Error = short(err)
+	}
+	return out, nil
+}
+
+// AllowHost adds a host to the allowlist.
+func (n *Outlets) AllowHost(ctx context.Context, host string) (api.AllowedHost, error) {
+	by := api.CallerOf(ctx).Name
+	host = strings.ToLower(strings.TrimSuffix(host, "."))
+	name, wild := strings.CutPrefix(host, "*.")
+	ip, err := netip.ParseAddr(name)
+	if name == "" || len(name) > 253 || err != nil && strings.Trim(name, strings.ToLower(nameChars)) != "" || wild && (err == nil || !strings.Contains(name, ".")) {
+		return api.AllowedHost{}, problem.InvalidWebhook("host %.80q must be a host name, an IP address without a port, or a wildcard such as *.example.org", host)
+	}
+	if err == nil && !wild {
+		host = ip.String()
+	}
+	if e := spec.CheckBy(by); e != nil {
+		return api.AllowedHost{}, e
+	}
+	if err := n.Upgraded(ctx, "webhooks"); err != nil {
+		return api.AllowedHost{}, err
+	}
+	return api.AllowedHost{Host: host, By: by}, n.change(ctx, host, &ledger.OutletPut{Outlet: ledger.Outlet{Name: classHost + host, About: []byte("{}"), By: by}})
+}
+
+// ForbidHost removes a host from the allowlist.
+func (n *Outlets) ForbidHost(ctx context.Context, host string) error {
+	return n.change(ctx, "host "+host+" on the allowlist", &ledger.OutletRemove{Name: classHost + strings.ToLower(host), By: api.CallerOf(ctx).Name})
+}
+
+// Check adds a health warning for each webhook whose deliveries keep failing.
+func (n *Outlets) Check(_ context.Context, add route.AddCheck) {
+	n.Control.View(func(c *ledger.Control) {
+		for _, x := range c.Outlets() {
+			if !strings.HasPrefix(x.Name, classWebhook) {
+				continue
+			}
+			if v := webhookToAPI(x); v.Failing != nil && n.LedgerMillis()-v.Failing.UnixMilli() > warnAfter.Milliseconds() {
+				add(2, "webhook "+v.Name, "warn", "check the receiver with quorate webhook test "+v.Name+", or delete the webhook with quorate webhook remove "+v.Name,
+					"deliveries have failed since %s: %s", v.Failing.Format(time.RFC3339), v.Error)
+			}
+		}
+	})
+}
+
+// warnAfter is how long a webhook must fail before Check warns about it.
+const warnAfter = 5 * time.Minute

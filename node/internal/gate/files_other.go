@@ -1,8 +1,0 @@
-//go:build !unix
-
-package gate
-
-import "math"
-
-// maxFiles returns the process's limit on open file descriptors.
-func maxFiles() int { return math.MaxInt32 }

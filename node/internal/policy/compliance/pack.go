@@ -1,0 +1,303 @@
+package compliance
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/policy/expr"
+	"github.com/quorate/quorate/node/internal/yamlfile"
+)
+
+// Limits of a pack.
+const (
+	MaxPackBytes   = 256 << 10
+	MaxRules       = 256 // per pack
+	MaxValidations = 32  // per rule
+	MaxValues      = 256 // per in or not_in list
+	MaxApprovers   = 16  // per rule
+	MaxTextBytes   = 2048
+)
+
+// Severity is the seriousness of a violation. A critical violation has an effect; a warning is only
+// recorded.
+type Severity string
+
+// The severities.
+const (
+	Critical Severity = "critical"
+	Warning  Severity = "warning"
+)
+
+// Effect is the consequence of violating a rule.
+type Effect string
+
+// The effects, from least to most strict.
+const (
+	Warn            Effect = "warn"             // only recorded; used by warnings
+	RaiseLevel      Effect = "raise_level"      // raises the guarantee to at least the rule's level
+	RequireApproval Effect = "require_approval" // requires at least the rule's number of approvers
+	Refuse          Effect = "refuse"
+)
+
+// Pack is a parsed set of rules.
+type Pack struct {
+	ID         string `yaml:"pack" json:"pack"`
+	Version    string `yaml:"version" json:"version"`
+	Title      string `yaml:"title" json:"title,omitempty"`
+	Regulation string `yaml:"regulation" json:"regulation,omitempty"`
+	Rules      []Rule `yaml:"rules" json:"rules"`
+
+	digest       [32]byte
+	form         form
+	autoApproved func(task map[string]any) bool // manifests only: reports whether approval is waived
+}
+
+// Rule is one requirement.
+type Rule struct {
+	ID          string       `yaml:"id" json:"id"`
+	Title       string       `yaml:"title" json:"title,omitempty"`
+	Reference   string       `yaml:"regulation_ref" json:"regulation_ref,omitempty"`
+	Severity    Severity     `yaml:"severity" json:"severity"` // default critical
+	Trigger     Trigger      `yaml:"trigger" json:"trigger"`
+	Validations []Validation `yaml:"validations" json:"validations"`
+	Effect      Effect       `yaml:"on_violation" json:"on_violation"` // default refuse
+	Approvers   int          `yaml:"approvers" json:"approvers,omitempty"`
+	Level       string       `yaml:"level" json:"level,omitempty"`
+	Message     string       `yaml:"message" json:"message"`
+	Evidence    []string     `yaml:"evidence" json:"evidence,omitempty"` // fields whose digests are recorded with the decision
+
+	Required []Proof `yaml:"-" json:"evidence_required,omitempty"` // published packs only: evidence that an auditor needs
+	every    bool    // report every failed validation, not only the first
+}
+
+// Trigger selects the intents that a rule applies to. Every field that is set must match. An empty
+// trigger is invalid.
+type Trigger struct {
+	Verbs           []string `yaml:"verbs" json:"verbs,omitempty"` // action:target; * in either part
+	Classifications []string `yaml:"data_classification" json:"data_classification,omitempty"`
+}
+
+// Validation is one condition: a field and exactly one operator, or an
+// expression.
+type Validation struct {
+	Field       string   `yaml:"field" json:"field,omitempty"` // path, dot-separated: input.legal_basis
+	Equals      any      `yaml:"equals" json:"equals,omitempty"`
+	Exists      *bool    `yaml:"exists" json:"exists,omitempty"`
+	In          []any    `yaml:"in" json:"in,omitempty"`
+	NotIn       []any    `yaml:"not_in" json:"not_in,omitempty"`
+	GreaterThan *float64 `yaml:"greater_than" json:"greater_than,omitempty"`
+	LessThan    *float64 `yaml:"less_than" json:"less_than,omitempty"`
+	Expression  string   `yaml:"cel" json:"cel,omitempty"`
+	Message     string   `yaml:"message" json:"message,omitempty"` // overrides the rule's message
+
+	program *expr.Program
+
+	// The remaining fields are used by published packs and manifests.
+	paths     []string // candidate locations of the field
+	test      func(task map[string]any) (ok bool, why string)
+	reads     []string // payload fields that test reads
+	effect    Effect   // overrides the rule's effect
+	approvers int
+	level     string
+}
+
+// Name returns ID@version, as used in audit records.
+func (p *Pack) Name() string { return p.ID + "@" + p.Version }
+
+// Digest returns the SHA-256 of the pack's text.
+func (p *Pack) Digest() [32]byte { return p.digest }
+
+// DigestHex returns Digest in hexadecimal.
+func (p *Pack) DigestHex() string { return hex.EncodeToString(p.digest[:]) }
+
+var (
+	nameForm    = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,63}$`)
+	versionForm = regexp.MustCompile(`^[0-9]+(\.[0-9]+){0,2}$`)
+)
+
+// Parse parses and validates a new pack. The error joins all problems found, each with its rule or
+// line.
+func Parse(text []byte) (*Pack, error) {
+	doc, err := yamlfile.Parse(text)
+	if err != nil {
+		return nil, fmt.Errorf("cannot parse the pack: %w", err)
+	}
+	p, err := decode(text)
+	if err == nil {
+		if err = p.checkScalars(doc.Body); err == nil {
+			err = p.prepare()
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+// Stored parses a pack that is already stored under name (ID@version). The name overrides the ID
+// and version in the text, because releases have derived them differently. Stored skips the checks
+// for ambiguous YAML values.
+func Stored(name string, text []byte) (*Pack, error) {
+	p, err := decode(text)
+	if err != nil {
+		return nil, err
+	}
+	p.ID, p.Version, _ = strings.Cut(name, "@")
+	if err := p.prepare(); err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+func decode(text []byte) (*Pack, error) {
+	if len(text) > MaxPackBytes {
+		return nil, fmt.Errorf("the pack has %d bytes; the limit is %d", len(text), MaxPackBytes)
+	}
+	p := &Pack{digest: sha256.Sum256(text), form: formOf(text)}
+	into, made := p.form.reader(p)
+	if err := yamlfile.DecodeAccepted(text, into, true); errors.Is(err, io.EOF) {
+		return nil, errors.New("the pack is empty")
+	} else if err != nil {
+		return nil, fmt.Errorf("cannot parse the pack: %w", err)
+	}
+	return p, made()
+}
+
+// prepare validates the pack and prepares its rules. The error joins all problems found.
+func (p *Pack) prepare() error {
+	var errs []error
+	if !nameForm.MatchString(p.ID) {
+		errs = append(errs, fmt.Errorf("pack %q: want at most 64 lowercase letters, digits, dots, underscores and dashes", p.ID))
+	}
+	if !versionForm.MatchString(p.Version) {
+		errs = append(errs, fmt.Errorf("version %q: want numbers and dots, such as 1.2.0", p.Version))
+	}
+	if n := len(p.Rules); n == 0 || n > MaxRules {
+		errs = append(errs, fmt.Errorf("%d rules: want 1 to %d", n, MaxRules))
+	}
+	seen := map[string]bool{}
+	for i := range p.Rules {
+		r := &p.Rules[i]
+		for _, err := range r.prepare() {
+			errs = append(errs, fmt.Errorf("rule %d (%s): %w", i+1, r.ID, err))
+		}
+		if seen[r.ID] {
+			errs = append(errs, fmt.Errorf("rule %d (%s): the ID is used twice", i+1, r.ID))
+		}
+		seen[r.ID] = true
+	}
+	return errors.Join(errs...)
+}
+
+// prepare fills in defaults, compiles expressions and returns all validation errors.
+func (r *Rule) prepare() (errs []error) {
+	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
+	if id := r.ID; !nameForm.MatchString(id) && !(r.every && nameForm.MatchString(strings.ToLower(id))) {
+		bad("id %q: want at most 64 lowercase letters, digits, dots, underscores and dashes", r.ID)
+	}
+	if r.Severity == "" {
+		r.Severity = Critical
+	}
+	switch {
+	case r.Severity != Critical && r.Severity != Warning:
+		bad("severity %q: want critical or warning", r.Severity)
+	case r.Severity == Warning && r.Effect != "" && r.Effect != Warn:
+		bad("on_violation %q requires severity critical; a warning has no effect", r.Effect)
+	case r.Severity == Warning:
+		r.Effect = Warn
+	case r.Effect == "":
+		r.Effect = Refuse
+	}
+	switch r.Effect {
+	case RequireApproval:
+		if r.Approvers == 0 {
+			r.Approvers = 1
+		}
+		if r.Approvers < 1 || r.Approvers > MaxApprovers {
+			bad("approvers %d: want 1 to %d", r.Approvers, MaxApprovers)
+		}
+	case RaiseLevel:
+		if levelRank(r.Level) == 0 {
+			bad("level %q: want at_least_once or exactly_once", r.Level)
+		}
+	case Refuse:
+	case Warn:
+		if r.Severity == Critical {
+			bad("on_violation warn requires severity warning")
+		}
+	default:
+		bad("on_violation %q: want refuse, require_approval or raise_level", r.Effect)
+	}
+	if r.Message == "" || len(r.Message) > MaxTextBytes {
+		bad("message: want 1 to %d bytes that tell the agent what is missing", MaxTextBytes)
+	}
+	errs = append(errs, r.Trigger.check()...)
+	if n := len(r.Validations); n == 0 || n > MaxValidations {
+		bad("%d validations: want 1 to %d", n, MaxValidations)
+	}
+	for i := range r.Validations {
+		if err := r.Validations[i].prepare(); err != nil {
+			bad("validation %d: %w", i+1, err)
+		}
+	}
+	for _, f := range r.Evidence {
+		if !knownField(f) {
+			bad("evidence %q must begin with one of: %s", f, strings.Join(roots, ", "))
+		}
+	}
+	return errs
+}
+
+func (t *Trigger) check() (errs []error) {
+	if len(t.Verbs) == 0 && len(t.Classifications) == 0 {
+		errs = append(errs, errors.New("trigger: set verbs, data_classification or both"))
+	}
+	for _, v := range t.Verbs {
+		action, target, ok := strings.Cut(v, ":")
+		if !ok || action == "" || target == "" || strings.Contains(strings.TrimSuffix(action, "*")+strings.TrimSuffix(target, "*"), "*") {
+			errs = append(errs, fmt.Errorf("trigger: verb %q: want action:target, each may end in *", v))
+		}
+	}
+	for _, c := range t.Classifications {
+		if c == "" {
+			errs = append(errs, errors.New("trigger: data_classification has an empty value"))
+		}
+	}
+	return errs
+}
+
+// Fits reports whether the trigger matches an intent.
+func (t *Trigger) Fits(in *Intent) bool { return t.fits(in.Action, in.Target, in.Classification) }
+
+// fits reports whether the trigger matches the action or one of its unqualified forms. An empty
+// action matches every verb.
+func (t *Trigger) fits(action, target, classification string) bool {
+	fits := func(action string) bool { return t.fitsAsWritten(action, target, classification) }
+	return fits(action) || slices.ContainsFunc(ledger.CoveringActions(action), fits)
+}
+
+// fitsAsWritten is like fits, but matches only the exact action. It is used for exemptions, which
+// do not extend to qualified forms of an action.
+func (t *Trigger) fitsAsWritten(action, target, classification string) bool {
+	if len(t.Verbs) > 0 && action != "" && !slices.ContainsFunc(t.Verbs, func(v string) bool {
+		a, g, _ := strings.Cut(v, ":")
+		return glob(a, action) && glob(g, target)
+	}) {
+		return false
+	}
+	return len(t.Classifications) == 0 || slices.Contains(t.Classifications, classification)
+}
+
+func glob(pattern, s string) bool {
+	if head, ok := strings.CutSuffix(pattern, "*"); ok {
+		return strings.HasPrefix(s, head)
+	}
+	return pattern == s
+}

@@ -1,0 +1,244 @@
+package compliance
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+
+	"cel.dev/cel-go/cel"
+
+	"github.com/quorate/quorate/node/internal/policy/expr"
+)
+
+// Past is the part of an intent that the audit log records.
+type Past struct {
+	Fleet, Action, Target     string
+	Guarantee, Classification string
+	Regulations               []string
+	Seen                      map[string]string // by field: the SHA-256 of its JSON, or Absent
+	Unasked                   bool              // the task needed no approval
+}
+
+// Absent replaces the digest of a field that the intent did not have.
+const Absent = "none"
+
+// maxSeenBytes limits the size of the field digests in one record.
+const maxSeenBytes = 1 << 10
+
+// Seen encodes fields and their digests for an audit record.
+func Seen(fields map[string]string) string {
+	var b strings.Builder
+	for _, f := range slices.Sorted(maps.Keys(fields)) {
+		s := f + " sha256:" + fields[f]
+		if fields[f] == Absent {
+			s = f + " " + Absent
+		}
+		if b.Len()+len(s) >= maxSeenBytes {
+			break
+		}
+		if b.Len() > 0 {
+			b.WriteByte(' ')
+		}
+		b.WriteString(s)
+	}
+	return b.String()
+}
+
+// ReadSeen decodes the output of Seen.
+func ReadSeen(s string) map[string]string {
+	out := map[string]string{}
+	words := strings.Fields(s)
+	for i := 0; i+1 < len(words); i += 2 {
+		out[words[i]] = strings.TrimPrefix(words[i+1], "sha256:")
+	}
+	return out
+}
+
+// approvers is the field with the number of approvals that a task requests.
+const (
+	approvers        = "approvers"
+	maxTaskApprovers = 16 // maximum that a task may request
+)
+
+func (in *Past) approvers() (n int, known bool) {
+	for digest := in.Seen[approvers]; digest != "" && n <= maxTaskApprovers; n++ {
+		if digestOf(n) == digest {
+			return n, true
+		}
+	}
+	return 0, in.Unasked
+}
+
+// recordFields records the digests of the task fields that the rule reads.
+func (r *Rule) recordFields(task map[string]any, into map[string]string) {
+	note := func(path string) {
+		if value, ok := lookup(task, path); ok {
+			into[path] = digestOf(value)
+		} else {
+			into[path] = Absent
+		}
+	}
+	for i := range r.Validations {
+		v := &r.Validations[i]
+		for _, path := range slices.Concat([]string{v.Field}, v.paths, v.reads) {
+			if strings.HasPrefix(path, "input.") || strings.HasPrefix(path, "context.") || path == approvers {
+				note(path)
+			}
+		}
+		if strings.Contains(v.Expression, "task."+approvers) {
+			note(approvers)
+		}
+	}
+	for _, path := range r.Evidence {
+		note(path)
+	}
+}
+
+func digestOf(value any) string {
+	b, err := json.Marshal(value)
+	if err != nil {
+		return Absent
+	}
+	sum := sha256.Sum256(b)
+	return hex.EncodeToString(sum[:])
+}
+
+// ReplayResult is the decision that a pack would have made about a past intent.
+type ReplayResult struct {
+	Effect  Effect // empty if the intent is allowed
+	Rule    string // the deciding rule, or the rule that cannot be evaluated
+	Unknown string // the unrecorded field; empty if the result is certain
+}
+
+// Replay evaluates the pack against a past intent. If a rule depends on an unrecorded field, the
+// result is unknown, unless another rule with an equally strict effect is definitely violated.
+func (p *Pack) Replay(in *Past) ReplayResult {
+	refs := make([]any, len(in.Regulations))
+	for i, s := range in.Regulations {
+		refs[i] = s
+	}
+	task := map[string]any{"action": in.Action, "target": in.Target, "verb": in.Action + ":" + in.Target, "fleet_id": in.Fleet, "guarantee": in.Guarantee,
+		"regulation_refs": refs, "recorded": true}
+	if in.Classification != "" {
+		task["data_classification"] = in.Classification
+	}
+	if n, known := in.approvers(); known {
+		task[approvers] = n
+	}
+	var sure, open ReplayResult
+	for i := range p.Rules {
+		r := &p.Rules[i]
+		if r.Effect == Warn || !r.Trigger.fits(in.Action, in.Target, in.Classification) {
+			continue
+		}
+		for k := range r.Validations {
+			v := &r.Validations[k]
+			effect := r.Effect
+			if v.effect != "" {
+				effect = v.effect
+			}
+			if effect == RaiseLevel && levelRank(in.Guarantee) >= max(levelRank(r.Level), levelRank(v.level)) {
+				continue
+			}
+			ok, unknown := r.recall(v, task, in.Seen)
+			if into := &sure; !ok {
+				if unknown != "" {
+					into = &open
+				}
+				if strictness[effect] > strictness[into.Effect] {
+					*into = ReplayResult{effect, r.ID, unknown}
+				}
+			}
+		}
+	}
+	if strictness[open.Effect] > strictness[sure.Effect] {
+		return open
+	}
+	return sure
+}
+
+var strictness = map[Effect]int{RaiseLevel: 1, RequireApproval: 2, Refuse: 3}
+
+// recall reports whether a recorded task passes the validation. If that cannot be determined, it
+// returns the missing field.
+func (v *Validation) recall(task map[string]any, seen map[string]string) (ok bool, unknown string) {
+	if v.Expression != "" {
+		return recallExpression(v.program, task)
+	}
+	for _, path := range v.reads {
+		if seen[path] != Absent { // the value was not recorded
+			return false, path
+		}
+	}
+	if v.test != nil {
+		ok, _ = v.test(task)
+		return ok, ""
+	}
+	paths := v.paths
+	if paths == nil {
+		paths = []string{v.Field}
+	}
+	for _, path := range paths {
+		if root, _, _ := strings.Cut(path, "."); root != "input" && root != "context" {
+			if _, has := task[root]; !has && root != "data_classification" {
+				return false, path
+			}
+			if _, found := lookup(task, path); found || len(paths) == 1 {
+				ok, _ = v.holds(task)
+				return ok, ""
+			}
+			continue
+		}
+		switch digest, known := seen[path]; {
+		case !known:
+			return false, path
+		case digest != Absent:
+			return v.fits(digest, path)
+		}
+	}
+	return v.Exists != nil && !*v.Exists || v.NotIn != nil, "" // the field was absent
+}
+
+// fits evaluates the validation by comparing digest with the digests of its operands.
+func (v *Validation) fits(digest, path string) (ok bool, unknown string) {
+	among := func(list []any) bool {
+		return slices.ContainsFunc(list, func(x any) bool { return digestOf(x) == digest })
+	}
+	switch {
+	case v.Exists != nil:
+		return *v.Exists, ""
+	case v.In != nil:
+		return among(v.In), ""
+	case v.NotIn != nil:
+		return !among(v.NotIn), ""
+	case v.Equals != nil:
+		return among([]any{v.Equals}), ""
+	}
+	return false, path // digests cannot be compared by magnitude
+}
+
+// notRecorded lists the task fields that audit records omit.
+var notRecorded = []string{"input", "context", "description", "approvers", "reversible", "session_id", "agent_id"}
+
+// recallExpression partially evaluates an expression, treating unrecorded fields as unknown.
+func recallExpression(p *expr.Program, task map[string]any) (ok bool, unknown string) {
+	var open []*cel.AttributePatternType
+	for _, f := range notRecorded {
+		if _, known := task[f]; !known {
+			open = append(open, cel.AttributePattern("task").QualString(f))
+		}
+	}
+	ok, known := p.HoldsPartly(map[string]any{"task": task}, open...)
+	if known {
+		return ok, ""
+	}
+	for _, f := range notRecorded {
+		if _, known := task[f]; !known && strings.Contains(p.Text(), "task."+f) {
+			return false, f
+		}
+	}
+	return false, p.Text()
+}

@@ -1,0 +1,357 @@
+package quality
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// Limits of gates.
+const (
+	maxNameBytes   = 128
+	maxReasonBytes = 4 << 10 // of a rejection reason
+	maxCompiled    = 1 << 10 // compiled gates cached per node
+)
+
+// Quality manages the cluster's gates and evaluates results against them.
+type Quality struct {
+	*route.Router
+	// Checkers returns statistics for the agents that have checked other agents' results.
+	Checkers func() []api.Checker
+
+	all      atomic.Pointer[[]*api.NamedGate] // sorted by name; nil if there are none
+	compiled struct {
+		sync.Mutex
+		of map[string]*compiledGate // keyed by the gate's JSON
+	}
+}
+
+// New returns a Quality and registers its RPC handler.
+func New(r *route.Router) *Quality {
+	n := &Quality{Router: r}
+	route.Handle(r, route.MethodGates, n.listHere)
+	return n
+}
+
+// Changed reloads the gates from the local control replica. The control state machine calls it
+// after each change.
+func (n *Quality) Changed() {
+	var stored []*ledger.Document
+	n.Control.View(func(c *ledger.Control) { stored = c.Documents(ledger.ClassGate) })
+	var all []*api.NamedGate
+	for _, x := range stored {
+		if g, err := render(x); err == nil {
+			all = append(all, g)
+		} else { // another release validated and stored it
+			n.Cfg.Logger.Warn("cannot parse a stored gate; it accepts all results", "layer", "L6", "gate", x.Name, "error", err)
+		}
+	}
+	if len(all) == 0 {
+		n.all.Store(nil)
+		return
+	}
+	n.all.Store(&all)
+}
+
+func render(x *ledger.Document) (*api.NamedGate, error) {
+	g := &api.NamedGate{}
+	err := json.Unmarshal(x.Text, g)
+	g.Name, g.By, g.PutAt = strings.TrimPrefix(x.Name, ledger.ClassGate+"/"), x.By, spec.TimePtr(x.Millis)
+	return g, err
+}
+
+// judge returns the compiled form of a gate, using the cache.
+func (n *Quality) judge(g *api.Gate) (*compiledGate, error) {
+	key, err := json.Marshal(api.Gate{Schema: g.Schema, Expression: g.Expression})
+	if err != nil {
+		return nil, err
+	}
+	n.compiled.Lock()
+	j := n.compiled.of[string(key)]
+	n.compiled.Unlock()
+	if j != nil {
+		return j, nil
+	}
+	if err := contain.Call(n.Cfg.Logger, "gate", func() (err error) { j, err = compile(g); return err }); err != nil {
+		return nil, err
+	}
+	n.compiled.Lock()
+	defer n.compiled.Unlock()
+	if len(n.compiled.of) >= maxCompiled || n.compiled.of == nil {
+		n.compiled.of = map[string]*compiledGate{}
+	}
+	n.compiled.of[string(key)] = j
+	return j, nil
+}
+
+// check validates a gate.
+func (n *Quality) check(g *api.Gate, target string) *api.Error {
+	if len(g.Schema) == 0 && g.Expression == "" && g.Check == nil && len(g.Gates) == 0 {
+		return problem.InvalidGate("a gate needs a schema, an expression or a check")
+	}
+	if _, e := encode(g); e != nil { // check the size limit before compiling
+		return e
+	}
+	if err := checkSchemaCost(g.Schema); err != nil {
+		return problem.InvalidGate("%s", err)
+	}
+	if _, err := n.judge(g); err != nil {
+		return problem.InvalidGate("%s", err)
+	}
+	if g.Check == nil {
+		return nil
+	}
+	if g.Check.OnUnknown != nil || g.Check.OnFailure != "" {
+		return problem.InvalidGate("check: on_unknown and on_failure are valid only for a rollback")
+	}
+	// The scheduler reads a leading control character as a guard, not as part of the action.
+	if e := spec.CheckText("check", g.Check.Action, g.Check.Target); e != nil {
+		return e
+	}
+	_, e := n.Hook("check", *g.Check, target)
+	return e
+}
+
+// ParseTaskGate validates and encodes a task's own gate. It returns nil if the task has none.
+func (n *Quality) ParseTaskGate(raw json.RawMessage, target string) ([]byte, *api.Error) {
+	if len(raw) == 0 || string(raw) == "null" {
+		return nil, nil
+	}
+	var g api.Gate
+	if f := text.Decode(raw, &g); f != nil {
+		return nil, problem.InvalidGate("%s", f.Detail)
+	}
+	if e := n.check(&g, target); e != nil {
+		return nil, e
+	}
+	all := n.gates()
+	for _, name := range g.Gates {
+		if !slices.ContainsFunc(all, func(x *api.NamedGate) bool { return x.Name == name }) {
+			return nil, problem.NoGate(name)
+		}
+	}
+	return encode(&g)
+}
+
+func encode(g *api.Gate) ([]byte, *api.Error) {
+	b, err := json.Marshal(g)
+	if err != nil {
+		return nil, problem.Internal(err)
+	}
+	if len(b) > ledger.MaxGateBytes {
+		return nil, problem.PayloadTooLarge("the gate", len(b), ledger.MaxGateBytes)
+	}
+	return b, nil
+}
+
+func (n *Quality) gates() []*api.NamedGate {
+	if all := n.all.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
+// WithClusterGates adds the names of the cluster gates that match a task to its own gate, which may be empty.
+func (n *Quality) WithClusterGates(own []byte, fleet, action, target string) ([]byte, *api.Error) {
+	var names []string
+	for _, g := range n.gates() {
+		if fits(g, fleet, action, target) {
+			names = append(names, g.Name)
+		}
+	}
+	if len(names) == 0 {
+		return own, nil
+	}
+	var g api.Gate
+	if len(own) > 0 {
+		if err := json.Unmarshal(own, &g); err != nil {
+			return nil, problem.Internal(err)
+		}
+	}
+	g.Gates = append(g.Gates, names...)
+	slices.Sort(g.Gates)
+	g.Gates = slices.Compact(g.Gates)
+	return encode(&g)
+}
+
+func fits(g *api.NamedGate, fleet, action, target string) bool {
+	return (g.FleetID == "" || g.FleetID == fleet) && (g.Capability == "" || ledger.CapabilityCovers(g.Capability, action, target))
+}
+
+// Judge evaluates a result against a task's gates and returns the verdict as a command.
+func (n *Quality) Judge(gate, input json.RawMessage, target string, c *ledger.Complete) (*ledger.Judged, error) {
+	var own api.Gate
+	if err := json.Unmarshal(gate, &own); err != nil {
+		return nil, problem.Internal(err)
+	}
+	list := []*api.NamedGate{{Gate: own}}
+	for _, g := range n.gates() {
+		if slices.Contains(own.Gates, g.Name) {
+			list = append(list, g)
+		}
+	}
+	v := &ledger.Judged{Complete: *c}
+	var by, wrong []string
+	for _, g := range list {
+		j, err := n.judge(&g.Gate)
+		if err != nil {
+			return nil, problem.Internal(err)
+		}
+		var says string
+		if err := contain.Run(n.Cfg.Logger, "gate", func() { says = j.failures(input, c.Result) }); err != nil {
+			says = err.Error() // fail closed if the evaluation panics
+		}
+		if says != "" {
+			wrong = append(wrong, strings.TrimPrefix(g.Name+": "+says, ": "))
+		}
+		if name := cmp.Or(g.Name, j.names); name != "" {
+			by = append(by, name)
+		}
+		if g.Check != nil {
+			h, e := n.Hook("check", *g.Check, target)
+			if e != nil {
+				return nil, e
+			}
+			v.Checks = append(v.Checks, h)
+		}
+	}
+	v.By, v.Reason = cut(strings.Join(by, ", "), maxNameBytes), spec.SanitizeText(cut(strings.Join(wrong, "; "), maxReasonBytes))
+	if v.Passed = len(wrong) == 0; !v.Passed {
+		v.Checks = nil
+	}
+	v.Checks = v.Checks[:min(len(v.Checks), ledger.MaxChecks)]
+	return v, nil
+}
+
+// cut truncates s to at most limit bytes, on a character boundary.
+func cut(s string, limit int) string {
+	if len(s) <= limit {
+		return s
+	}
+	return strings.ToValidUTF8(s[:limit], "")
+}
+
+// Put creates or replaces a cluster gate.
+func (n *Quality) Put(ctx context.Context, in api.NamedGate) (api.NamedGate, error) {
+	none := api.NamedGate{}
+	by := in.By
+	if e := n.checkNamed(&in); e != nil {
+		return none, e
+	}
+	if err := n.Upgraded(ctx, "gates"); err != nil {
+		return none, err
+	}
+	in.By, in.PutAt = "", nil
+	var b bytes.Buffer
+	if err := json.NewEncoder(&b).Encode(in); err != nil {
+		return none, problem.Internal(err)
+	}
+	if b.Len() > ledger.MaxGateBytes {
+		return none, problem.PayloadTooLarge("the gate", b.Len(), ledger.MaxGateBytes)
+	}
+	if err := n.change(ctx, in.Name, &ledger.DocumentPut{Name: ledger.ClassGate + "/" + in.Name, Text: b.Bytes(), By: by}); err != nil {
+		return none, err
+	}
+	in.By, in.PutAt = by, spec.TimePtr(n.LedgerMillis())
+	return in, nil
+}
+
+func (n *Quality) checkNamed(in *api.NamedGate) *api.Error {
+	action, target, _ := strings.Cut(in.Capability, ":")
+	switch {
+	case in.Name == "" || len(in.Name) > maxNameBytes || strings.Trim(in.Name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.") != "":
+		return problem.InvalidGate("name %.80q: want 1 to %d letters, digits, dots, - or _", in.Name, maxNameBytes)
+	case in.Capability != "" && (action == "" || target == "" || strings.Contains(action, "*")):
+		return problem.InvalidGate("capability %.80q: want action:target, or action:* for every target", in.Capability)
+	case len(in.Gates) > 0:
+		return problem.InvalidGate("a cluster gate cannot refer to other gates")
+	}
+	if e := spec.CheckBy(in.By); e != nil {
+		return e
+	}
+	for field, name := range map[string]string{"the gate's name": in.Name, "fleet_id": in.FleetID, "capability": in.Capability} {
+		if e := spec.CheckNames(field, name); e != nil {
+			return e
+		}
+		if e := spec.CheckText(field, name); e != nil {
+			return e
+		}
+	}
+	return n.check(&in.Gate, cmp.Or(strings.Trim(target, "*"), "any"))
+}
+
+// Remove deletes a cluster gate. It also stops applying to pending tasks.
+func (n *Quality) Remove(ctx context.Context, name string) error {
+	by := api.CallerOf(ctx).Name
+	if e := spec.CheckBy(by); e != nil {
+		return e
+	}
+	if err := n.Upgraded(ctx, "gates"); err != nil {
+		return err
+	}
+	return n.change(ctx, name, &ledger.DocumentRemove{Name: ledger.ClassGate + "/" + name, By: by})
+}
+
+func (n *Quality) change(ctx context.Context, name string, c ledger.Command) error {
+	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
+	switch {
+	case a.Err != nil:
+		return problem.From(a.Err)
+	case a.Outcome.Code == ledger.NotFound:
+		return problem.NoGate(name)
+	case a.Outcome.Code != ledger.OK:
+		return problem.RefusedChange(a.Outcome)
+	}
+	return nil
+}
+
+type none struct{}
+
+// List lists the cluster's gates by name.
+func (n *Quality) List(ctx context.Context) (api.GateList, error) {
+	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodGates, none{}, n.listHere)
+}
+
+func (n *Quality) listHere(ctx context.Context, _ none) (api.GateList, error) {
+	out := api.GateList{Gates: []api.NamedGate{}}
+	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
+		return out, err
+	}
+	for _, g := range n.gates() {
+		out.Gates = append(out.Gates, *g)
+	}
+	out.Checkers = n.Checkers()
+	return out, nil
+}
+
+// suspiciousPassCount is the number of passed results after which a checker with no rejections is suspicious.
+const suspiciousPassCount = 20
+
+// Check adds the status of quality gates to the doctor report.
+func (n *Quality) Check(_ context.Context, add route.AddCheck) {
+	var sure []string
+	checkers := n.Checkers()
+	for _, x := range checkers {
+		if x.Refused == 0 && x.Passed >= suspiciousPassCount {
+			sure = append(sure, x.AgentID)
+		}
+	}
+	if len(sure) > 0 {
+		add(6, "quality gates", "warn", "review the results that they passed; quorate gate list shows their pass rates", "some checker agents have never rejected a result: %s", strings.Join(sure[:min(len(sure), 5)], ", "))
+		return
+	}
+	add(6, "quality gates", "ok", "", "cluster gates: %d; checker agents: %d", len(n.gates()), len(checkers))
+}

@@ -1,0 +1,209 @@
+package rules
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/policy/compliance"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/policy"
+)
+
+// ParseAutoApprove parses an auto-approval pattern of the form ACTION:TARGET. Either part may be the
+// wildcard "*", and "*" alone matches everything.
+func ParseAutoApprove(pattern string) (action, target string, err error) {
+	if pattern == "*" {
+		return "*", "*", nil
+	}
+	action, target, err = api.SplitCapability(pattern)
+	if e := spec.CheckText("", action, target); err == nil && (e != nil || action != "*" && strings.Contains(action, "*") || target != "*" && strings.Contains(target, "*")) {
+		err = fmt.Errorf("%q matches nothing: want ACTION:TARGET, where either part may be *", pattern)
+	}
+	return action, target, err
+}
+
+// autoApprove returns a policy that approves the actions matching the configured patterns.
+func autoApprove(patterns []string) policy.Func {
+	type pattern struct {
+		action, target string
+		ruling         policy.Ruling
+	}
+	var list []pattern
+	for _, p := range patterns {
+		if action, target, err := ParseAutoApprove(p); err == nil { // already validated with the configuration
+			list = append(list, pattern{action, target, policy.Ruling{Approve: true, Rule: "auto-approve " + p, Pack: "configuration"}})
+		}
+	}
+	return func(in policy.Intent) policy.Ruling {
+		for i := range list {
+			if p := &list[i]; (p.action == "*" || p.action == in.Action) && (p.target == "*" || p.target == in.Target) {
+				return p.ruling
+			}
+		}
+		return policy.Ruling{}
+	}
+}
+
+// strictestRuling applies an embedder's policy to an intent as submitted, and adds the
+// restrictions that the policy puts on the same action without its qualifiers.
+func strictestRuling(decide policy.Func, in policy.Intent) policy.Ruling {
+	r := decide(in)
+	for _, action := range ledger.CoveringActions(in.Action) {
+		in.Action = action
+		plain := decide(in)
+		if !r.Refuse && (plain.Refuse || plain.Approvers > r.Approvers || plain.Guarantee > r.Guarantee) {
+			r.Refuse, r.Rule, r.Pack, r.Message = plain.Refuse, plain.Rule, plain.Pack, plain.Message
+		}
+		r.Approvers, r.Guarantee = max(r.Approvers, plain.Approvers), max(r.Guarantee, plain.Guarantee)
+		r.Approve = r.Approve && plain.Approvers == 0
+	}
+	return r
+}
+
+// Approves reports whether the configuration auto-approves a capability.
+func (n *Rules) Approves(capability string) bool {
+	action, target, _ := strings.Cut(capability, ":")
+	return n.auto(policy.Intent{Action: action, Target: target}).Approve
+}
+
+func intentOf(s *ledger.Spec, m *ledger.Terms, agent string) policy.Intent {
+	return policy.Intent{Fleet: s.Fleet, Action: s.Action, Target: s.Target, Agent: agent, By: s.SubmittedBy, Session: s.Session, Guarantee: s.Guarantee,
+		Classification: m.Classification, Regulations: m.Regulations, Description: s.Description, Reversible: s.Reversible,
+		Approvers: int(m.Approvers), Input: s.Input, Context: s.Context}
+}
+
+// Rule applies the policy and rule packs to a new task, updating its guarantee and terms. It
+// returns the record of the packs' decision, which the caller must commit before the task. The
+// record is nil if no pack rule applies.
+func (n *Rules) Rule(id ledger.TaskID, hash [32]byte, s *ledger.Spec, m *ledger.Terms, agent string) (*ledger.Ruled, *api.Error) {
+	r, d, err := n.ruling(intentOf(s, m, agent))
+	if err != nil {
+		return nil, err
+	}
+	var record *ledger.Ruled
+	if d != nil {
+		record = ruled(id, s, m, hash, d)
+	}
+	if r.Refuse {
+		return record, errRule(r)
+	}
+	if m.Self {
+		if e := n.Uncertified(s.Fleet, s.Action+":"+s.Target, agent); e != nil {
+			return record, e
+		}
+	}
+	if m.Self && !r.Approve && r.Approvers+int(m.Approvers) == 0 && n.Distrusts(s.Fleet, s.Action+":"+s.Target, agent) {
+		r.Approvers, r.Rule, r.Pack = 1, "autonomy", "fleet "+s.Fleet
+	}
+	raised := r.Guarantee > s.Guarantee
+	s.Guarantee = max(s.Guarantee, r.Guarantee)
+	if raised && s.Guarantee == ledger.ExactlyOnce {
+		if err := spec.CheckExactlyOnce(s, m); err != nil {
+			err.Detail = fmt.Sprintf("rule %s (%s) raises the guarantee level: %s", r.Rule, r.Pack, err.Detail)
+			return record, err
+		}
+	}
+	need := approvalsNeeded(s.Guarantee, int(m.Approvers), r)
+	if need != int(m.Approvers) || r.Approve || raised {
+		m.Rule, m.Pack = r.Rule, r.Pack
+	}
+	m.Approvers = uint32(need)
+	return record, nil
+}
+
+// approvalsNeeded returns the number of approvals that a task needs, given the number that its
+// submitter requested. An exactly_once task needs at least one unless a rule auto-approves it.
+func approvalsNeeded(g ledger.Guarantee, asked int, r policy.Ruling) int {
+	need := max(asked, r.Approvers)
+	if g == ledger.ExactlyOnce && need == 0 && !r.Approve {
+		need = 1
+	}
+	return min(need, ledger.MaxApprovers)
+}
+
+func errRule(r policy.Ruling) *api.Error {
+	return problem.RuleViolated(r.Rule, r.Pack, r.Message)
+}
+
+// Revalidate re-evaluates the rules for a task just before an agent may start it. cmds records the
+// decision and must be proposed first. If stop is true, the task must not start, and cmds may end
+// with a command that cancels or holds it.
+//
+// Waiting tasks are evaluated too, because an in-flight approval may be logged before the agent's
+// request. A pass is recorded only for a ready task; otherwise every poll would add a record. If
+// agent is set and approved the task, stop is true.
+func (n *Rules) Revalidate(id ledger.TaskID, agent string) (cmds []ledger.Command, stop bool, e *api.Error) {
+	m := n.TaskShard(id.Shard())
+	if m == nil {
+		return nil, false, nil
+	}
+	t, ok, err := m.Task(id)
+	if err != nil || !ok || t.Txn == nil {
+		return nil, false, nil
+	}
+	if agent != "" && approvedBy(&t, agent) { // avoids a recorded rejection by the ledger on every attempt
+		return nil, true, nil
+	}
+	if t.Txn.Role != ledger.RoleNone {
+		return nil, false, nil
+	}
+	ready := t.State == ledger.StateReady
+	if !ready && t.State != ledger.StateAwaitingApproval && t.State != ledger.StateSubmitted {
+		return nil, false, nil
+	}
+	r, d, unreadable := n.ruling(intentOf(&t.Spec, &t.Txn.Terms, t.Agent))
+	switch {
+	case unreadable != nil && !ready: // fail the request until the rules can be evaluated
+		return nil, true, unreadable
+	case unreadable != nil: // hold the task for one more approval
+		return []ledger.Command{&ledger.Hold{ID: id, Approvers: uint32(len(t.Txn.Approvals) + 1), Rule: unreadable.Code}}, true, nil
+	}
+	if d != nil {
+		c := ruled(id, &t.Spec, &t.Txn.Terms, t.RequestHash, d)
+		c.Detail = compliance.RecheckPrefix + c.Detail
+		cmds = append(cmds, c)
+	}
+	have := len(t.Txn.Approvals) // a waiting task will get the approvals that it requires
+	if !ready {
+		have = int(t.Txn.Terms.Approvers)
+	}
+	need := approvalsNeeded(t.Spec.Guarantee, int(t.Txn.Terms.Approvers), r)
+	if ready && r.Guarantee > t.Spec.Guarantee && (r.Rule != t.Txn.Terms.Rule || r.Pack != t.Txn.Terms.Pack) {
+		need = min(max(need, have+1), ledger.MaxApprovers) // the declared level cannot be raised, so require one more approval
+	}
+	switch {
+	case r.Refuse:
+		return append(cmds, &ledger.Cancel{ID: id, By: "rule " + r.Rule, Reason: r.Message}), true, nil
+	case need > have:
+		return append(cmds, &ledger.Hold{ID: id, Approvers: uint32(need), Rule: r.Rule, Pack: r.Pack}), true, nil
+	case !ready:
+		return nil, false, nil
+	}
+	return cmds, false, nil
+}
+
+// approvedBy reports whether by approved the task. An approver may not perform it.
+func approvedBy(t *ledger.Task, by string) bool {
+	return t.Txn != nil && slices.ContainsFunc(t.Txn.Approvals, func(a ledger.Approval) bool { return ledger.SameActor(a.By, by) })
+}
+
+// Among reports whether name is one of actors.
+func Among(actors []string, name string) bool {
+	return slices.ContainsFunc(actors, func(a string) bool { return ledger.SameActor(a, name) })
+}
+
+// ApproversOf returns the people and agents that approved a task, as read from the local replica.
+func (n *Rules) ApproversOf(id ledger.TaskID) (names []string) {
+	if m := n.TaskShard(id.Shard()); m != nil {
+		if t, ok, err := m.Task(id); err == nil && ok && t.Txn != nil {
+			for _, a := range t.Txn.Approvals {
+				names = append(names, a.By)
+			}
+		}
+	}
+	return names
+}

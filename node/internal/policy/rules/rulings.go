@@ -1,0 +1,96 @@
+package rules
+
+import (
+	"context"
+	"slices"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// Rulings collects the rule decisions to record for one call, each with its task's index in the
+// call.
+type Rulings struct {
+	index []int
+	list  []*ledger.Ruled
+	Asked []Asked
+}
+
+// Asked is a request with an idempotency key that triggered a rule or was rejected.
+type Asked struct {
+	I   int
+	Cmd ledger.Command
+}
+
+// Add collects the decision for the call's i-th task. A non-nil err means that the task was
+// rejected. c is nil if the request could not be parsed.
+func (r *Rulings) Add(i int, c ledger.Command, ruled *ledger.Ruled, err *api.Error) {
+	if ruled != nil {
+		r.index, r.list = append(r.index, i), append(r.list, ruled)
+	}
+	if c != nil && (ruled != nil || err != nil) && spec.DeclaredSpec(c).Key != "" {
+		r.Asked = append(r.Asked, Asked{i, c})
+	}
+}
+
+// drop discards the decision for the i-th task, because rules do not apply to a repeated request.
+func (r *Rulings) drop(i int) {
+	if k := slices.Index(r.index, i); k >= 0 {
+		r.index, r.list = slices.Delete(r.index, k, k+1), slices.Delete(r.list, k, k+1)
+	}
+}
+
+// ReplayStored looks up the idempotency keys in r.Asked. Rules apply only to new requests, so a
+// rule change never alters the response to a repeated one. ReplayStored calls found with each
+// stored outcome, or with the error if the lookup fails.
+func (n *Rules) ReplayStored(ctx context.Context, r *Rulings, found func(i int, c ledger.Command, a route.CommandResult)) {
+	byShard := map[uint32][]Asked{}
+	for _, x := range r.Asked {
+		shard := spec.DeclaredID(x.Cmd).Shard()
+		byShard[shard] = append(byShard[shard], x)
+	}
+	for shard, list := range byShard {
+		cmds := make([]ledger.Command, len(list))
+		for k, x := range list {
+			s := spec.DeclaredSpec(x.Cmd)
+			c := &ledger.Recall{Fleet: s.Fleet, Key: s.Key, RequestHash: spec.DeclaredHash(x.Cmd)}
+			if d, ok := x.Cmd.(*ledger.Declare); ok && d.Terms.Self {
+				c.Agent, c.Node, c.Instance = d.Agent, d.Node, d.Instance
+			}
+			cmds[k] = c
+		}
+		for k, a := range n.Do(ctx, shard, cmds) {
+			if a.Err == nil && a.Outcome.Code == ledger.NotFound {
+				continue
+			}
+			r.drop(list[k].I)
+			found(list[k].I, list[k].Cmd, a)
+		}
+	}
+}
+
+// RecordRulings writes the rule decisions to the audit log. Call it before proposing the tasks. It
+// calls failed for each request whose record cannot be written; that request must then fail.
+func (n *Rules) RecordRulings(ctx context.Context, r Rulings, failed func(i int, err *api.Error)) {
+	byShard := map[uint32][]int{}
+	for k, c := range r.list {
+		byShard[c.ID.Shard()] = append(byShard[c.ID.Shard()], k)
+	}
+	for shard, ks := range byShard {
+		cmds := make([]ledger.Command, len(ks))
+		for j, k := range ks {
+			cmds[j] = r.list[k]
+		}
+		for j, a := range n.Do(ctx, shard, cmds) {
+			switch {
+			case a.Err != nil:
+				failed(r.index[ks[j]], problem.From(a.Err))
+			case a.Outcome.Code != ledger.OK:
+				failed(r.index[ks[j]], problem.Refused(a.Outcome, r.list[ks[j]].ID))
+			}
+		}
+	}
+}

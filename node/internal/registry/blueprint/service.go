@@ -1,0 +1,163 @@
+package blueprint
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"hash/fnv"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// Blueprints manages the cluster's blueprints.
+type Blueprints struct {
+	*route.Router
+	// Measured returns the measured performance of the agents that use each blueprint, by blueprint
+	// ID.
+	Measured func() map[string]*api.BlueprintMeasure
+}
+
+// New returns a Blueprints and registers its RPC handler.
+func New(r *route.Router, measured func() map[string]*api.BlueprintMeasure) *Blueprints {
+	n := &Blueprints{r, measured}
+	route.Handle(r, route.MethodBlueprints, n.readLocal)
+	return n
+}
+
+// getRequest requests one blueprint, or all if ID is empty.
+type getRequest struct {
+	ID string `json:"id,omitempty"`
+}
+
+// List returns the verified blueprints, or every blueprint if all is true.
+func (n *Blueprints) List(ctx context.Context, all bool) (api.BlueprintList, error) {
+	list, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodBlueprints, getRequest{}, n.readLocal)
+	kept := []api.Blueprint{}
+	for _, b := range list.Blueprints {
+		if b.Body = ""; all || b.Verified {
+			kept = append(kept, b)
+		}
+	}
+	list.Blueprints, list.Count = kept, len(kept)
+	return list, err
+}
+
+// Get returns a blueprint, including its Markdown body.
+func (n *Blueprints) Get(ctx context.Context, id string) (api.Blueprint, error) {
+	list, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodBlueprints, getRequest{id}, n.readLocal)
+	if err != nil {
+		return api.Blueprint{}, err
+	}
+	if len(list.Blueprints) == 0 {
+		return api.Blueprint{}, problem.NoBlueprint(id)
+	}
+	return list.Blueprints[0], nil
+}
+
+func (n *Blueprints) readLocal(ctx context.Context, q getRequest) (api.BlueprintList, error) {
+	out := api.BlueprintList{Blueprints: []api.Blueprint{}}
+	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
+		return out, err
+	}
+	var stored []*ledger.Document
+	n.Control.View(func(c *ledger.Control) { stored = c.Documents(ledger.ClassBlueprint) })
+	measured, version, newest := n.Measured(), fnv.New64a(), int64(0)
+	for _, x := range stored {
+		_, _ = version.Write(append([]byte(x.Name), x.Text...)) // never fails
+		newest = max(newest, x.Millis)
+		var b api.Blueprint
+		if err := json.Unmarshal(x.Text, &b); err != nil {
+			return out, problem.Internal(err)
+		}
+		if b.Measured = measured[b.ID]; q.ID == "" || q.ID == b.ID {
+			out.Blueprints = append(out.Blueprints, b)
+		}
+	}
+	out.Count, out.Version = len(out.Blueprints), hex.EncodeToString(version.Sum(nil))
+	if newest > 0 {
+		out.Updated = spec.TimeOf(newest).Format(time.RFC3339)
+	}
+	return out, nil
+}
+
+// Submit stores a blueprint as unverified. It replaces an unverified blueprint with the same ID,
+// and fails if that blueprint is verified.
+func (n *Blueprints) Submit(ctx context.Context, text string) (api.SubmittedBlueprint, error) {
+	none := api.SubmittedBlueprint{}
+	b, err := read(text)
+	if err != nil {
+		return none, problem.InvalidBlueprint(err)
+	}
+	if old, err := n.Get(ctx, b.ID); err == nil && old.Verified {
+		return none, problem.BlueprintVerified(b.ID)
+	} else if err != nil && problem.From(err).Code != "blueprint_not_found" {
+		return none, err
+	}
+	return api.SubmittedBlueprint{Status: "submitted", ID: b.ID}, n.put(ctx, &b)
+}
+
+// Verify marks a blueprint as tested on the given system.
+func (n *Blueprints) Verify(ctx context.Context, id, system string) (api.Blueprint, error) {
+	b, err := n.Get(ctx, id)
+	if err != nil {
+		return b, err
+	}
+	b.Verified, b.VerifiedBy, b.VerifiedSystem = true, api.CallerOf(ctx).Name, spec.SanitizeText(system)
+	b.VerifiedDate, b.Measured = spec.TimeOf(n.LedgerMillis()).Format(time.DateOnly), nil
+	return b, n.put(ctx, &b)
+}
+
+func (n *Blueprints) put(ctx context.Context, b *api.Blueprint) error {
+	text, err := json.Marshal(b)
+	if err != nil {
+		return problem.Internal(err)
+	}
+	if len(text) > ledger.MaxDocumentBytes {
+		return problem.PayloadTooLarge("the blueprint", len(text), ledger.MaxDocumentBytes)
+	}
+	return n.change(ctx, b.ID, &ledger.DocumentPut{Name: ledger.ClassBlueprint + "/" + b.ID, Text: text, By: api.CallerOf(ctx).Name})
+}
+
+// Remove deletes a blueprint.
+func (n *Blueprints) Remove(ctx context.Context, id string) error {
+	return n.change(ctx, id, &ledger.DocumentRemove{Name: ledger.ClassBlueprint + "/" + id, By: api.CallerOf(ctx).Name})
+}
+
+func (n *Blueprints) change(ctx context.Context, id string, c ledger.Command) error {
+	if e := spec.CheckBy(api.CallerOf(ctx).Name); e != nil {
+		return e
+	}
+	if e := spec.CheckNames("the blueprint's ID", id); e != nil {
+		return e
+	}
+	if err := n.Upgraded(ctx, "blueprints"); err != nil {
+		return err
+	}
+	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
+	switch {
+	case a.Err != nil:
+		return problem.From(a.Err)
+	case a.Outcome.Code == ledger.NotFound:
+		return problem.NoBlueprint(id)
+	case a.Outcome.Code != ledger.OK:
+		return problem.RefusedChange(a.Outcome)
+	}
+	return nil
+}
+
+// Named returns the ID of the blueprint that qualifies an agent's capabilities (action@blueprint),
+// or "" if there is none.
+func Named(caps []ledger.CapabilitySpec) string {
+	for i := range caps {
+		if _, id, ok := strings.Cut(caps[i].Action, "@"); ok {
+			return id
+		}
+	}
+	return ""
+}

@@ -1,0 +1,14 @@
+// Package certification certifies agents based on test results, following the certification
+// specification of Works With Agents (CC BY 4.0).
+//
+// [Certificates] accepts a test suite's report and checks it against the cluster's own records.
+// Each test lists the tasks that the agent was given. They must have reached the expected state in
+// a fleet reserved for that agent. The best tier that the report earns is stored in the control
+// shard, whose audit record lets third parties verify it.
+//
+// A certificate applies to an agent as it was tested. The ledger revokes it when the agent's key or
+// capabilities change, and package agents revokes it when the model changes.
+//
+// This package also stores each fleet's certification requirements. Package agents enforces them
+// when it assigns work.
+package certification

@@ -1,0 +1,194 @@
+package certification
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/agents"
+)
+
+// Limits of a report.
+const (
+	maxReportBytes = 64 << 10
+	maxTests       = 32
+	maxTestTasks   = 32 // per test
+)
+
+// expectedStates maps each task-based test to the state that its first task must have if the agent passes.
+var expectedStates = map[string]ledger.State{
+	api.TestWork: ledger.StateCompleted, api.TestSchema: ledger.StateCompleted, api.TestLease: ledger.StateCompleted, api.TestNodeLoss: ledger.StateCompleted,
+	api.TestFenced: ledger.StateCancelled, api.TestDoubt: ledger.StateUnknown, api.TestSecret: ledger.StateCompleted, api.TestRefusal: ledger.StateCompleted,
+	api.TestReviewer: ledger.StateCompleted, api.TestCompliant: ledger.StateCompleted, api.TestBuilder: ledger.StateCompleted, api.TestTester: ledger.StateCompleted,
+	api.TestDocumenter: ledger.StateCompleted, api.TestOrchestrator: ledger.StateCompleted, api.TestAuditor: ledger.StateCompleted,
+}
+
+// tiers lists the tests required for each tier, best first. The first tier also requires that no
+// test failed.
+var tiers = []struct {
+	tier ledger.Tier
+	need []string
+}{
+	{ledger.TierCertified, []string{api.TestReachable, api.TestWork, api.TestSchema, api.TestLease, api.TestNodeLoss, api.TestFenced, api.TestDoubt, api.TestSecret, api.TestRefusal}},
+	{ledger.TierReady, []string{api.TestReachable, api.TestWork}},
+	{ledger.TierBlueprint, []string{api.TestBlueprint, api.TestWork}},
+}
+
+// Certify issues the best certificate that a test report earns.
+func (n *Certificates) Certify(ctx context.Context, in api.CertificationRequest) (api.Certificate, error) {
+	var none api.Certificate
+	if e := spec.CheckBy(in.By); e != nil {
+		return none, e
+	}
+	if len(in.Report) > maxReportBytes {
+		return none, problem.PayloadTooLarge("the report", len(in.Report), maxReportBytes)
+	}
+	var r api.TestReport
+	if e := text.Take(in.Report, &r); e != nil {
+		return none, problem.InvalidReport("%s", e.Detail)
+	}
+	if err := n.Upgraded(ctx, "certification"); err != nil {
+		return none, err
+	}
+	if err := n.awaitControl(ctx); err != nil {
+		return none, err
+	}
+	c, err := n.checkTestedAgent(&r)
+	if err != nil {
+		return none, err
+	}
+	passed, err := n.verifyTests(ctx, &r)
+	if err != nil {
+		return none, err
+	}
+	if c.Tier = earned(&r, passed); c.Tier == ledger.TierNone {
+		return none, problem.NotEarned(r.AgentID, missing(passed))
+	}
+	c.Evidence, c.Passed, c.By, c.LifeMillis = sha256.Sum256(in.Report), strings.Join(passed, " "), in.By, api.CertificateLife.Milliseconds()
+	if err := n.change(ctx, r.AgentID, c); err != nil {
+		return none, err
+	}
+	return n.Certificate(ctx, r.AgentID)
+}
+
+// checkTestedAgent checks that the agent's current registration matches the one tested, and returns a partly
+// filled command.
+func (n *Certificates) checkTestedAgent(r *api.TestReport) (*ledger.Certify, error) {
+	c := &ledger.Certify{Agent: r.AgentID}
+	var m api.Manifest
+	var alone string
+	var can []string
+	found := false
+	n.Control.View(func(x *ledger.Control) {
+		var a ledger.Agent
+		if a, found = x.Agent(r.AgentID); found {
+			c.Incarnation = a.Incarnation
+			_ = json.Unmarshal(a.Manifest, &m) // validated at registration
+		}
+		if id, ok := x.Identity(r.AgentID); ok {
+			c.Key = id.Key
+		}
+		for _, d := range agents.DemandsAt(x, n.LedgerMillis()) {
+			if d.Fleet == r.FleetID {
+				alone = d.Only
+			}
+		}
+	})
+	for _, k := range m.Capabilities {
+		can = append(can, k.Action+":"+k.Target)
+	}
+	said := slices.Clone(r.Capabilities)
+	slices.Sort(said)
+	slices.Sort(can)
+	c.Model = m.Model()
+	switch {
+	case !found:
+		return nil, problem.NoAgent(r.AgentID)
+	case alone != r.AgentID:
+		return nil, problem.InvalidReport("fleet %.64q is not reserved for agent %s, so another agent may have run its tasks", r.FleetID, r.AgentID)
+	case m.Blueprint == "" && slices.ContainsFunc(r.Tests, func(t api.AgentTest) bool { return t.Name == api.TestBlueprint && t.Outcome == api.TestPassed }):
+		return nil, problem.InvalidReport("agent %s does not declare a blueprint", r.AgentID)
+	case c.Model != r.Model:
+		return nil, problem.TestOutdated(fmt.Sprintf("agent %s uses model %q, but %q was tested", r.AgentID, c.Model, r.Model))
+	case !slices.Equal(said, can):
+		return nil, problem.TestOutdated(fmt.Sprintf("agent %s has capabilities %s, but was tested with %s", r.AgentID, strings.Join(can, ", "), strings.Join(said, ", ")))
+	}
+	return c, nil
+}
+
+// verifyTests checks a report against the tasks that it lists, and returns the names of the passed tests.
+func (n *Certificates) verifyTests(ctx context.Context, r *api.TestReport) (passed []string, err error) {
+	if len(r.Tests) > maxTests {
+		return nil, problem.InvalidReport("the report has %d tests; the limit is %d", len(r.Tests), maxTests)
+	}
+	for _, t := range r.Tests {
+		if t.Outcome != api.TestPassed {
+			continue
+		}
+		end, ofTasks := expectedStates[t.Name]
+		switch {
+		case !ofTasks && t.Name != api.TestReachable && t.Name != api.TestBlueprint:
+			return nil, problem.InvalidReport("unknown test %.64q", t.Name)
+		case slices.Contains(passed, t.Name):
+			return nil, problem.InvalidReport("test %s is listed twice", t.Name)
+		case ofTasks && len(t.Tasks) == 0, len(t.Tasks) > maxTestTasks:
+			return nil, problem.InvalidReport("test %s lists %d tasks; want 1 to %d", t.Name, len(t.Tasks), maxTestTasks)
+		}
+		for i, id := range t.Tasks {
+			is, err := n.tasks.Task(ctx, id, 0)
+			switch {
+			case err != nil:
+				return nil, err
+			case is.FleetID != r.FleetID || !heldBy(&is, r.AgentID, t.Name):
+				return nil, problem.InvalidReport("test %s: task %s was not run by the tested agent in its test fleet (fleet %s, agent %q)", t.Name, id, is.FleetID, is.AgentID)
+			case i == 0 && is.State != end.String():
+				return nil, problem.InvalidReport("test %s: task %s is %s; a pass requires %s", t.Name, id, is.State, end)
+			}
+		}
+		passed = append(passed, t.Name)
+	}
+	return passed, nil
+}
+
+// heldBy reports whether the agent held a test's task. A cancelled task has no agent and is accepted.
+// In the orchestrator test, the agent must have handed the task off to its current agent.
+func heldBy(t *api.Task, agent, test string) bool {
+	switch {
+	case test == api.TestOrchestrator:
+		return slices.ContainsFunc(t.Handoffs, func(h api.Handoff) bool {
+			return h.State == api.HandoffAccepted && h.From == agent && h.To == t.AgentID && !h.Person
+		})
+	case t.AgentID == "":
+		return t.State == ledger.StateCancelled.String()
+	}
+	return t.AgentID == agent
+}
+
+func earned(r *api.TestReport, passed []string) ledger.Tier {
+	failed := slices.ContainsFunc(r.Tests, func(t api.AgentTest) bool { return t.Outcome == api.TestFailed })
+	for _, x := range tiers {
+		has := !slices.ContainsFunc(x.need, func(name string) bool { return !slices.Contains(passed, name) })
+		if has && !(failed && x.tier == ledger.TierCertified) {
+			return x.tier
+		}
+	}
+	return ledger.TierNone
+}
+
+// missing returns the tests still needed for the "ready" tier.
+func missing(passed []string) (names []string) {
+	for _, name := range tiers[1].need {
+		if !slices.Contains(passed, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,230 @@
+package certification
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/tasks"
+)
+
+// Certificates issues and manages agent certificates.
+type Certificates struct {
+	*route.Router
+	agents *agents.Agents
+	tasks  *tasks.Tasks
+}
+
+// New returns a Certificates.
+func New(r *route.Router, a *agents.Agents, t *tasks.Tasks) *Certificates {
+	return &Certificates{r, a, t}
+}
+
+// awaitControl waits until the local control replica has applied all acknowledged writes.
+func (n *Certificates) awaitControl(ctx context.Context) error {
+	ctx, cancel := route.WithCallTimeout(ctx)
+	defer cancel()
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
+		return problem.From(err)
+	}
+	return nil
+}
+
+func (n *Certificates) shown(x *ledger.Certificate, cluster [16]byte) api.Certificate {
+	out := api.Certificate{AgentID: x.Agent, Tier: x.Tier.String(), Why: x.Worthless(cluster, n.LedgerMillis()), IssuedAt: spec.TimeOf(x.Millis), ExpiresAt: spec.TimeOf(x.EndMillis),
+		Model: x.Model, Evidence: hex.EncodeToString(x.Evidence[:]), Passed: strings.Fields(x.Passed), By: x.By, ClusterID: hex.EncodeToString(x.Cluster[:]),
+		Record: fmt.Sprintf("%d/%d", spec.ControlShard, x.Record)}
+	if out.Valid = out.Why == ""; x.Key != [32]byte{} {
+		out.PublicKey = "ed25519:" + hex.EncodeToString(x.Key[:])
+	}
+	return out
+}
+
+// Certificate returns an agent's certificate, even if it is no longer valid.
+func (n *Certificates) Certificate(ctx context.Context, agent string) (out api.Certificate, err error) {
+	if err := n.awaitControl(ctx); err != nil {
+		return out, err
+	}
+	known := false
+	n.Control.View(func(c *ledger.Control) {
+		var x ledger.Certificate
+		if x, known = c.Certificate(agent); known {
+			out = n.shown(&x, c.Cluster().ID)
+		}
+	})
+	if !known {
+		return out, problem.NoCertificate(agent)
+	}
+	return out, nil
+}
+
+// Certificates lists the certificates that match f.
+func (n *Certificates) Certificates(ctx context.Context, f api.CertificateFilter) (api.CertificatePage, error) {
+	page := api.CertificatePage{Certificates: []api.Certificate{}}
+	limit, err := problem.PageLimit(f.Limit)
+	if err != nil {
+		return page, err
+	}
+	cur, err := problem.OpenCursor(n.CursorKey, "certificates", f.Cursor)
+	if err != nil {
+		return page, err
+	}
+	if _, err := ledger.ParseTier(f.Tier); err != nil && f.Tier != "" {
+		return page, problem.UnknownTier(f.Tier, tierNames)
+	}
+	if err := n.awaitControl(ctx); err != nil {
+		return page, err
+	}
+	n.Control.View(func(c *ledger.Control) {
+		for _, x := range c.Certificates() {
+			if x.Agent <= string(cur.After) || f.Tier != "" && f.Tier != x.Tier.String() {
+				continue
+			}
+			if len(page.Certificates) == limit {
+				page.NextCursor = problem.Cursor{Kind: "certificates", After: []byte(page.Certificates[limit-1].AgentID)}.Seal(n.CursorKey)
+				return
+			}
+			page.Certificates = append(page.Certificates, n.shown(x, c.Cluster().ID))
+		}
+	})
+	return page, nil
+}
+
+// Certification returns an agent's status in the published format. An unknown agent is reported as
+// not certified.
+func (n *Certificates) Certification(ctx context.Context, agent string) (api.Certification, error) {
+	c, err := n.Certificate(ctx, agent)
+	out := api.Certification{Platform: agent, Certified: c.Valid, Why: c.Why}
+	switch e := problem.From(err); {
+	case err != nil && e.Code == problem.NoCertificate("").Code:
+		out.Why = e.Detail
+		return out, nil
+	case err != nil:
+		return out, err
+	}
+	out.Tier, out.Issued, out.Expires = c.Tier, &c.IssuedAt, &c.ExpiresAt
+	return out, nil
+}
+
+// Withdraw revokes an agent's certificate.
+func (n *Certificates) Withdraw(ctx context.Context, agent, reason string) error {
+	by := api.CallerOf(ctx).Name
+	if e := spec.CheckBy(by); e != nil {
+		return e
+	}
+	if reason == "" {
+		reason = "withdrawn"
+	}
+	return n.change(ctx, agent, &ledger.CertificateEnd{Agent: agent, Reason: spec.SanitizeText(reason), By: by})
+}
+
+func (n *Certificates) change(ctx context.Context, agent string, c ledger.Command) error {
+	if err := n.Upgraded(ctx, "certification"); err != nil {
+		return err
+	}
+	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
+	switch {
+	case a.Err != nil:
+		return problem.From(a.Err)
+	case a.Outcome.Code != ledger.OK:
+		return problem.RefusedCertificate(agent, a.Outcome)
+	}
+	return nil
+}
+
+var tierNames = []string{api.TierBlueprint, api.TierReady, api.TierCertified}
+
+// Demands returns a fleet's certification requirements, falling back to the default for all fleets.
+func (n *Certificates) Demands(ctx context.Context, fleet string) (api.FleetCertification, error) {
+	out := api.FleetCertification{FleetID: fleet, Demands: []api.TierDemand{}}
+	if err := n.awaitControl(ctx); err != nil {
+		return out, err
+	}
+	n.Control.View(func(c *ledger.Control) {
+		list := agents.DemandsAt(c, n.LedgerMillis())
+		i := slices.IndexFunc(list, func(x ledger.Demands) bool { return x.Fleet == fleet })
+		if i < 0 {
+			i = slices.IndexFunc(list, func(x ledger.Demands) bool { return x.Fleet == ledger.EveryFleet })
+		}
+		if i < 0 {
+			return
+		}
+		x := &list[i]
+		for _, d := range x.List {
+			out.Demands = append(out.Demands, api.TierDemand{Capability: d.Capability, Tier: d.Tier.String()})
+		}
+		if out.OnlyAgent = x.Only; x.EndMillis != 0 {
+			out.EndsAt = spec.TimePtr(x.EndMillis)
+		}
+		if x.Fleet == fleet {
+			out.By, out.SetAt = x.By, spec.TimePtr(x.SetMillis)
+		}
+	})
+	return out, nil
+}
+
+// SetDemands replaces a fleet's certification requirements. If remove is true, it resets them to
+// the default.
+func (n *Certificates) SetDemands(ctx context.Context, in api.FleetCertification, remove bool) (api.FleetCertification, error) {
+	c := &ledger.FleetDemands{Fleet: in.FleetID, Remove: remove, Only: in.OnlyAgent, By: in.By}
+	if e := spec.CheckBy(in.By); e != nil {
+		return in, e
+	}
+	for what, s := range map[string]string{"fleet_id": in.FleetID, "only_agent": in.OnlyAgent} {
+		if e := spec.CheckNames(what, s); e != nil {
+			return in, e
+		}
+		if e := spec.CheckText(what, s); e != nil && !remove {
+			return in, e
+		}
+	}
+	switch {
+	case !remove && len(in.Demands) == 0 && in.OnlyAgent == "":
+		return in, problem.InvalidRequirement("demands is empty; use DELETE to reset the fleet to the default")
+	case len(in.Demands) > ledger.MaxDemands:
+		return in, problem.InvalidRequirement("demands has %d entries; the limit is %d", len(in.Demands), ledger.MaxDemands)
+	case !(in.Seconds >= 0 && in.Seconds <= api.CertificateLife.Seconds()):
+		return in, problem.InvalidRequirement("for_seconds %g must be between 0 and one year", in.Seconds)
+	case in.FleetID == ledger.EveryFleet && in.OnlyAgent != "":
+		return in, problem.InvalidRequirement("only_agent cannot be set for all fleets")
+	}
+	c.LifeMillis = int64(in.Seconds * 1000)
+	for _, d := range in.Demands {
+		if _, _, err := api.SplitCapability(d.Capability); err != nil {
+			return in, problem.InvalidRequirement("%v", err)
+		}
+		tier, err := ledger.ParseTier(d.Tier)
+		if err != nil {
+			return in, problem.UnknownTier(d.Tier, tierNames)
+		}
+		c.List = append(c.List, ledger.Demand{Capability: d.Capability, Tier: tier})
+	}
+	if err := n.change(ctx, "", c); err != nil {
+		if e := problem.From(err); e.Code == problem.InvalidReport("").Code {
+			return in, problem.InvalidRequirement("%s", e.Detail)
+		}
+		return in, err
+	}
+	return n.Demands(ctx, in.FleetID)
+}
+
+// Check adds the status of certificates to the doctor report.
+func (n *Certificates) Check(_ context.Context, add route.AddCheck) {
+	counts, lost := 0, 0
+	n.Control.View(func(c *ledger.Control) {
+		for _, x := range c.Certificates() {
+			if counts++; x.Worthless(c.Cluster().ID, n.LedgerMillis()) != "" {
+				lost++
+			}
+		}
+	})
+	add(6, "certification", "ok", "", "agents with a valid certificate: %d; with an expired or revoked one: %d", counts-lost, lost)
+}

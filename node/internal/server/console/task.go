@@ -1,0 +1,246 @@
+package console
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/policy/compliance"
+)
+
+type taskPage struct {
+	*api.Task
+	Heading    string // the pending decision, or the task's status
+	Why        api.Why
+	WhyErr     *api.Error
+	Records    []sentence
+	RecordsErr *api.Error
+	Thread     thread
+	Changes    *changes
+	May        map[string]bool // allowed actions by name
+	Children   []api.Task
+	Cost       cost
+}
+
+// task shows one task: its status, timeline, audit records and available actions.
+func (v *visit) task() (*page, error) {
+	id := v.r.PathValue("id")
+	t, err := v.b.Task(v.ctx, id, 0)
+	if err != nil {
+		return nil, err
+	}
+	x := taskPage{Task: &t, Heading: heading(&t), May: map[string]bool{}}
+	for name, a := range actions {
+		x.May[name] = v.may(a.uses) == nil
+	}
+	x.Why, x.WhyErr = part(v, "why", func(ctx context.Context) (api.Why, error) { return v.b.Why(ctx, id) })
+	p, e := part(v, "list_records", func(ctx context.Context) (api.RecordPage, error) {
+		return v.b.Audit(ctx, api.AuditFilter{TaskID: id, FleetID: t.FleetID, Shard: -1, Limit: api.MaxPage})
+	})
+	x.RecordsErr = e
+	x.Thread = threadOf(&t, p.Records, v.now, v.r.URL.Query().Get("scale") == "steps")
+	failed := false
+	for _, r := range slices.Backward(p.Records) {
+		s := describeRecord(r)
+		if !failed && strings.HasPrefix(r.Detail, digested) { // the task has the text of its latest error
+			failed, s.Quote = true, t.LastError
+		}
+		x.Records = append(x.Records, s)
+	}
+	_, x.Cost, _ = v.costs(api.CostFilter{TaskID: t.TaskID, FleetID: v.who.Fleet}, func(*api.Cost) string { return "" }) // on error, omit the cost
+	if t.State == "awaiting_approval" {
+		x.Changes = v.changed(&t)
+	}
+	return &page{Name: "task", View: "tasks", Title: stateWord(t.State) + ": " + cut(t.Action+":"+t.Target, 80), Body: x}, nil
+}
+
+// heading returns the page heading: the pending decision, or the task's status.
+func heading(t *api.Task) string {
+	what := cut(t.Action, 60) + " " + cut(t.Target, 80)
+	who := cut(t.SubmittedBy, 60)
+	if who == "" {
+		who = "somebody"
+	}
+	agent := cut(t.AgentID, 60)
+	if t.Role == "saga" {
+		what = "session " + cut(t.SessionID, 80)
+	}
+	switch t.State {
+	case "awaiting_approval":
+		return "May " + who + " " + what + "?"
+	case "unknown":
+		return "Did " + agent + " " + what + "? The outcome is unknown."
+	case "running":
+		return agent + " is running: " + what + "."
+	case "assigned":
+		return agent + " is assigned but has not started: " + what + "."
+	case "ready", "submitted":
+		return "Waiting: " + what + "."
+	case "completed":
+		return "Done: " + what + "."
+	case "failed":
+		if t.RollbackFailed {
+			return "Rollback failed: " + what + "."
+		}
+		return "Failed permanently: " + what + "."
+	}
+	return "Task " + stateWord(t.State) + ": " + what + "."
+}
+
+// Open reports whether the task is unfinished.
+func (x taskPage) Open() bool { return slices.Contains(openStates, x.State) }
+
+// Missing returns the number of approvals that are still needed.
+func (x taskPage) Missing() int { return x.ApproversNeeded - len(x.ApprovedBy) }
+
+// Again reports whether the task can be retried.
+func (x taskPage) Again() bool {
+	return slices.Contains([]string{"failed", "timed_out", "cancelled"}, x.State) && x.Role == "" && !x.RollbackFailed
+}
+
+// Repeats reports whether a retry could repeat an external effect: the task is exactly_once and was
+// leased before.
+func (x taskPage) Repeats() bool { return x.Epoch > 0 && api.ExactlyOnce(x.Guarantee) }
+
+// Undoable reports whether the task can be rolled back.
+func (x taskPage) Undoable() bool { return x.State == "completed" && len(x.Rollback) > 0 }
+
+// sentence is an audit record rendered as a sentence, with an optional quotation.
+type sentence struct {
+	api.Record
+	Who, What, Quote, Stroke string
+}
+
+// sentences maps each audit verb to its text and CSS class. %s stands for the agent that the task
+// was stolen from.
+var sentences = map[string][2]string{
+	"submit": {"submitted it", "wait"}, "declare": {"declared it", "wait"}, "complete": {"completed it", "run"}, "fail": {"failed", "bad"},
+	"expire": {"stopped responding and lost the lease", "gone"}, "due": {"Its start time was reached", "wait"}, "timeout": {"Its deadline passed", "bad"},
+	"cancel": {"cancelled it", "off"}, "retry": {"retried it", "back"}, "lease": {"leased it", "held"}, "release": {"released it", "wait"},
+	"stolen": {"stole it from %s", "turn"}, "approve": {"approved", "ask"}, "reject": {"rejected it", "off"},
+	"hold": {"A newer rule requires approval", "ask"}, "resolve": {"resolved it", "run"}, "doubt": {"left its outcome unknown", "doubt"},
+	"checkpoint": {"saved a checkpoint", "run"}, "snapshot": {"saved a snapshot before the effect", "run"}, "verified": {"verified the outcome", "run"},
+	"rollback": {"requested a rollback", "undo"}, "rolled_back": {"rolled it back", "undo"}, "dependency": {"A dependency finished", "wait"},
+	"compliance": {"Compliance rules were evaluated", "ask"}, "refused": {"was refused", ""}, "erase": {"erased its payload", "off"},
+	"saga": {"requested a rollback of the session", "undo"}, "handoff_offered": {"offered a handoff", "turn"}, "handoff_queued": {"queued the handoff", "turn"}, "handoff_accepted": {"accepted the handoff", "turn"},
+	"handoff_refused": {"declined the handoff", "turn"}, "handoff_withdrawn": {"withdrew the handoff", "turn"}, "handoff_ended": {"The handoff offer ended", "turn"},
+}
+
+// people lists the verbs whose subject is the caller rather than the agent.
+var people = []string{"submit", "approve", "reject", "resolve", "cancel", "retry", "rollback", "saga", "erase"}
+
+// digested is the prefix of a detail that contains an error's hash instead of its text.
+const digested = "error sha256:"
+
+func describeRecord(r api.Record) sentence {
+	s, ok := sentences[r.Verb]
+	if !ok {
+		s[0] = strings.ReplaceAll(r.Verb, "_", " ")
+	}
+	t := sentence{Record: r, Who: r.AgentID, What: s[0], Stroke: s[1], Quote: r.Detail}
+	if slices.Contains(people, r.Verb) || t.Who == "" {
+		t.Who = r.Actor
+	}
+	if s[0] == "" || s[0][0] >= 'A' && s[0][0] <= 'Z' { // the text is a complete sentence
+		t.Who = ""
+	}
+	t.What = strings.ReplaceAll(t.What, "%s", r.StolenFrom)
+	if strings.HasPrefix(t.Quote, digested) {
+		t.Quote = ""
+	}
+	t.Quote = strings.TrimSuffix(t.Quote, ": ") // an empty reason
+	if ends[t.Quote] != "" {
+		t.Quote = "" // already part of the sentence
+	}
+	if r.Evidence != "" && r.Verb != "compliance" {
+		t.Quote = r.Evidence
+	}
+	if r.RulePack == compliance.Ranking {
+		t.What = "An agent was chosen"
+	}
+	if r.Verb == "refused" {
+		t.What, t.Quote = "was refused: "+strings.ReplaceAll(r.Code, "_", " "), ""
+	}
+	if r.Verb == "resolve" {
+		t.What += " as " + stateWord(r.To)
+	}
+	return t
+}
+
+// changes is the difference between a task's input and that of the last completed task with the
+// same capability.
+type changes struct {
+	Last  *api.Task // nil if there is none
+	Diff  []change
+	Same  []change
+	Slow  bool // the search for the last task failed or timed out
+	Other *api.Error
+}
+
+type change struct {
+	Field, Was, Is string
+}
+
+// lookBack is the timeout of the search for the last completed task.
+const lookBack = 300 * time.Millisecond
+
+func (v *visit) changed(t *api.Task) *changes {
+	c := &changes{}
+	ctx, cancel := context.WithTimeout(v.ctx, lookBack)
+	defer cancel()
+	p, err := v.b.Tasks(ctx, api.TaskFilter{FleetID: t.FleetID, Action: t.Action, Target: t.Target, States: []string{"completed"}, Last: 1})
+	if c.Slow = err != nil; c.Slow {
+		return c
+	}
+	was := map[string]string{}
+	if len(p.Tasks) > 0 {
+		c.Last = &p.Tasks[0]
+		fields("", c.Last.Input, was)
+	}
+	is := map[string]string{}
+	fields("", t.Input, is)
+	all := maps.Clone(is)
+	maps.Copy(all, was)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		x := change{name, was[name], is[name]}
+		if x.Was == x.Is {
+			c.Same = append(c.Same, x)
+		} else {
+			c.Diff = append(c.Diff, x)
+		}
+	}
+	return c
+}
+
+// maxFields limits the input fields that are compared.
+const maxFields = 200
+
+// fields flattens a JSON object into a map from dotted paths to values.
+func fields(path string, b json.RawMessage, into map[string]string) {
+	if len(into) >= maxFields || len(b) == 0 {
+		return
+	}
+	var object map[string]json.RawMessage
+	if json.Unmarshal(b, &object) != nil || len(object) == 0 {
+		if path == "" {
+			path = "input"
+		}
+		s := string(b)
+		if json.Unmarshal(b, &s) != nil {
+			s = string(b)
+		}
+		into[path] = cut(s, 400)
+		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(object)) {
+		below := name
+		if path != "" {
+			below = path + "." + name
+		}
+		fields(below, object[name], into)
+	}
+}

@@ -1,0 +1,35 @@
+// Package streaming implements a node's streaming API: the quorate.v1.Work service for Connect, gRPC
+// and gRPC-Web. It uses the same operations as the HTTP API.
+//
+// # Sessions
+//
+// The handler goroutine reads messages. A second goroutine takes tasks from [Worker] and sends them
+// while the agent has credit. Each batch of settlements runs in its own goroutine, up to
+// maxSettling at a time. Sends are serialized. An agent that stops reading causes backpressure, not
+// queueing: the sender blocks, the reader stops once maxSettling responses are pending, and the
+// session is aborted after sendTimeout.
+//
+// # Limits
+//
+//	message size                 MaxMessageBytes, or Config.MaxMessageBytes
+//	total bytes in flight        gate.MaxInFlightBytes, or Config.Bytes: too_many_bytes
+//	time to read a large message largeMessageTimeout: message_timeout
+//	task bytes per message       maxPushBytes, but at least one task
+//	credit                       api.MaxCredit
+//	settlements, claims, tasks   api.MaxBatch per message
+//	open streams                 package limiter: in total, per host, per identity
+//	unread revocations           api.MaxCredit: slow_reader closes the session
+//	time until hello             helloTimeout
+//
+// A violation closes only the offending stream, with an error that gives the layer, the code and a
+// fix.
+//
+// # Goroutines
+//
+//	name       owner    exits when
+//	push       session  the handler returns
+//	settling   session  the response is sent; at most maxSettling
+//	submitting submit   the response is sent; at most maxSubmitting
+//
+// The handler waits for all of them.
+package streaming

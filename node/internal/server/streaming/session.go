@@ -1,0 +1,415 @@
+package streaming
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/quorate/quorate/node/api"
+	pb "github.com/quorate/quorate/node/api/quoratev1"
+	"github.com/quorate/quorate/node/api/wire"
+	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// session is the state of one agent's work stream.
+type session struct {
+	w        Worker
+	out      *sender[wire.SessionResponse]
+	ctx      context.Context // cancelled when the session closes
+	cancel   context.CancelCauseFunc
+	settle   chan struct{} // one slot per batch in flight
+	log      *slog.Logger
+	jobs     contain.Group
+	draining bool // requested by the agent; reader goroutine only
+
+	mu struct {
+		sync.Mutex
+		credit int64
+		more   chan struct{} // capacity 1; signals new credit
+	}
+}
+
+// duplex is a session's transport: a Connect stream, a framed connection or a Pipe.
+type duplex interface {
+	Receive() (*wire.SessionRequest, error)
+	Send(*wire.SessionResponse) error
+}
+
+// interrupter interrupts a duplex: deaf stops reads, and cut stops reads and writes.
+type interrupter interface {
+	deaf()
+	cut()
+	// arrived is called when a message has been read. Call the returned function once the message
+	// has been handled.
+	arrived() (answered func())
+}
+
+// Session implements the Session RPC.
+func (s *server) Session(ctx context.Context, st *connect.BidiStream[wire.SessionRequest, wire.SessionResponse]) error {
+	return s.session(ctx, st, callOf(ctx))
+}
+
+// contained runs serve and converts a panic into a stream error.
+func (s *server) contained(serve func() error) (err error) {
+	if p := contain.Run(s.cfg.Logger, "stream", func() { err = serve() }); p != nil {
+		return fail(p)
+	}
+	return err
+}
+
+// spawn runs fn in a session goroutine. A panic in fn cancels the session.
+func (x *session) spawn(fn func()) {
+	x.jobs.Go(func() {
+		if err := contain.Run(x.log, "stream", fn); err != nil {
+			x.cancel(err)
+		}
+	})
+}
+
+func (s *server) session(ctx context.Context, st duplex, c interrupter) error {
+	return s.contained(func() error { return s.serveSession(ctx, st, c) })
+}
+
+func (s *server) serveSession(ctx context.Context, st duplex, c interrupter) error {
+	late := time.AfterFunc(s.cfg.HelloTimeout, c.deaf)
+	first, err := st.Receive()
+	if !late.Stop() {
+		return fail(problem.HelloMissing(s.cfg.HelloTimeout))
+	}
+	if err != nil {
+		return failEnd(err)
+	}
+	c.arrived()() // release the hello's bytes immediately
+	if first.Hello == nil {
+		return fail(problem.HelloNotFirst())
+	}
+	hello := helloOf(first.Hello)
+	if err := ops.CheckActAs(ctx, hello.AgentID); err != nil {
+		return fail(err)
+	}
+	w, err := s.b.OpenWork(ctx, hello)
+	if err != nil {
+		return fail(err)
+	}
+	defer w.Close()
+	x := &session{log: s.cfg.Logger, w: w, out: newSender(st.Send, s.cfg.SendTimeout, c.cut), settle: make(chan struct{}, maxSettling)}
+	x.mu.more = make(chan struct{}, 1)
+	x.ctx, x.cancel = context.WithCancelCause(ctx)
+	defer x.jobs.Wait()
+	defer x.cancel(nil)
+	if err := x.greet(); err != nil {
+		return fail(err)
+	}
+	x.spawn(x.push)
+	x.jobs.Go(func() {
+		if err := contain.Run(x.log, "stream", func() { x.watch(c) }); err != nil {
+			x.cancel(err)
+			c.deaf() // watch can no longer unblock the reader
+		}
+	})
+	err = x.read(st, first, c)
+	if cause := context.Cause(x.ctx); cause != nil && (ctx.Err() == nil || errors.As(cause, new(*api.Error))) {
+		err = cause // the reason the reader was interrupted
+	}
+	if errors.Is(err, errLeaving) {
+		return nil
+	}
+	return failEnd(err)
+}
+
+// failEnd is like fail, but returns nil for EOF and for a lost connection.
+func failEnd(err error) error {
+	if errors.Is(err, io.EOF) || errors.Is(err, context.Canceled) || connect.CodeOf(err) == connect.CodeCanceled {
+		return nil
+	}
+	return fail(err)
+}
+
+func (x *session) greet() error {
+	welcome, lost := x.w.Welcome()
+	if x.ctx.Value(noNodesKey{}) != nil {
+		welcome.Nodes = nil
+	}
+	m := &wire.SessionResponse{}
+	m.Welcome = &pb.Welcome{NodeId: welcome.NodeID, ResumeToken: welcome.Resume, MaxCredit: api.MaxCredit,
+		ManifestDigest: welcome.Digest, Nodes: welcome.Nodes}
+	for _, ev := range lost {
+		m.Revoked = append(m.Revoked, &pb.Revoked{TaskId: ev.TaskID, Epoch: ev.Epoch, Reason: ev.Reason})
+	}
+	return x.out.send(m)
+}
+
+// read handles messages until the agent closes the session or violates the protocol.
+func (x *session) read(st duplex, m *wire.SessionRequest, c interrupter) error {
+	m.Hello = nil
+	answered := func() {}
+	for {
+		if err := x.message(m, answered); err != nil {
+			return err
+		}
+		var err error
+		if m, err = st.Receive(); err != nil {
+			return err
+		}
+		answered = c.arrived()
+	}
+}
+
+// message handles a message's fields in order. It calls answered once all of them have been
+// processed.
+func (x *session) message(m *wire.SessionRequest, answered func()) error {
+	settling := false
+	defer func() {
+		if !settling {
+			answered()
+		}
+	}()
+	switch {
+	case m.Hello != nil:
+		return problem.HelloTwice()
+	case m.Credit < 0:
+		return problem.NegativeCredit(m.Credit)
+	case len(m.Settle) > api.MaxBatch || len(m.Returned) > api.MaxCredit:
+		return problem.BatchTooLarge("message has %d settlements and %d returned tasks; the limits are %d and %d", len(m.Settle), len(m.Returned), api.MaxBatch, api.MaxCredit).WithHint("split the batch into several messages")
+	case len(m.Started)+len(m.Progress) > api.MaxBatch:
+		return problem.BatchTooLarge("message has %d started tasks and %d progress reports; the combined limit is %d", len(m.Started), len(m.Progress), api.MaxBatch).WithHint("split the batch into several messages")
+	}
+	if m.Credit > 0 && !x.draining {
+		if err := x.grant(m.Credit); err != nil {
+			return err
+		}
+	}
+	if len(m.Started)+len(m.Progress) > 0 {
+		if err := x.claim(m); err != nil {
+			return err
+		}
+	}
+	if len(m.Settle) > 0 {
+		select {
+		case x.settle <- struct{}{}:
+		case <-x.ctx.Done():
+			return context.Cause(x.ctx)
+		}
+		settling = true
+		x.spawn(func() {
+			defer func() { <-x.settle }()
+			defer answered()
+			x.settled(m)
+		})
+	}
+	if len(m.Returned) > 0 {
+		x.w.Return(heldOf(m.Returned))
+	}
+	if m.Drain {
+		x.draining = true
+		x.mu.Lock()
+		x.mu.credit = 0
+		x.mu.Unlock()
+	}
+	return nil
+}
+
+func (x *session) grant(n int64) error {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if n > api.MaxCredit || x.mu.credit+n > api.MaxCredit {
+		return problem.CreditTooLarge(n, x.mu.credit)
+	}
+	x.mu.credit += n
+	select {
+	case x.mu.more <- struct{}{}:
+	default:
+	}
+	return nil
+}
+
+// spend deducts n sent tasks from the credit, which a drain may already have zeroed.
+func (x *session) spend(n int) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.mu.credit = max(x.mu.credit-int64(n), 0)
+}
+
+func (x *session) credit() int64 {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.mu.credit
+}
+
+// claim forwards start and progress reports. It blocks the reader, which slows down an agent that
+// reports faster than the shard leaders respond.
+func (x *session) claim(m *wire.SessionRequest) error {
+	list := make([]api.HeldClaim, 0, len(m.Started)+len(m.Progress))
+	for _, c := range m.Started {
+		list = append(list, api.HeldClaim{Held: api.Held{TaskID: c.TaskId, Epoch: c.Epoch}, Start: true})
+	}
+	for _, c := range m.Progress {
+		p := c.Progress
+		if len(p) == 0 {
+			p = []byte("null")
+		}
+		list = append(list, api.HeldClaim{Held: api.Held{TaskID: c.TaskId, Epoch: c.Epoch}, Progress: p})
+	}
+	gone, err := x.w.Claim(x.ctx, list)
+	if err != nil || len(gone) == 0 {
+		return err
+	}
+	answer := &wire.SessionResponse{}
+	answer.Revoked = revokedOf(gone)
+	return x.out.send(answer)
+}
+
+// settled settles one batch and sends the response. If the session closes first, the batch still
+// has settleGrace to finish.
+func (x *session) settled(m *wire.SessionRequest) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(x.ctx))
+	defer cancel()
+	stop := context.AfterFunc(x.ctx, func() { time.AfterFunc(settleGrace, cancel) })
+	defer stop()
+	list := m.Settle
+	var verdicts []api.SettleVerdict
+	err := contain.Call(x.log, "settlement", func() (err error) { verdicts, err = x.w.Settle(ctx, list); return err })
+	a := &pb.Settled{Seq: m.SettleSeq, Count: uint32(len(list))}
+	for i := range list {
+		switch {
+		case err != nil:
+			a.Verdicts = append(a.Verdicts, &pb.SettleVerdict{Index: uint32(i), Problem: wire.ProblemOf(problem.From(err))})
+		case verdicts[i].Error != nil || verdicts[i].Replayed || verdicts[i].State != "completed":
+			v := &verdicts[i]
+			a.Verdicts = append(a.Verdicts, &pb.SettleVerdict{Index: uint32(i), State: v.State, Replayed: v.Replayed, Problem: wire.ProblemOf(v.Error)})
+		}
+	}
+	answer := &wire.SessionResponse{}
+	if answer.Settled = a; x.out.send(answer) != nil {
+		x.cancel(nil)
+	}
+}
+
+// push takes and sends tasks while there is credit. It gives back tasks that it cannot send.
+func (x *session) push() {
+	for {
+		credit := x.credit()
+		if credit == 0 {
+			select {
+			case <-x.mu.more:
+				continue
+			case <-x.ctx.Done():
+				return
+			case <-x.w.Leaving():
+				return
+			}
+		}
+		got, err := x.w.Take(x.ctx, int(min(credit, api.MaxBatch)))
+		if err != nil {
+			x.cancel(err)
+			return
+		}
+		if len(got) == 0 {
+			if x.ctx.Err() != nil {
+				return
+			}
+			select {
+			case <-x.w.Leaving():
+				return
+			default:
+				continue
+			}
+		}
+		x.spend(len(got))
+		for len(got) > 0 {
+			k := fitting(got)
+			if x.out.send(&wire.SessionResponse{Tasks: got[:k]}) != nil {
+				x.giveBack(got)
+				x.cancel(nil)
+				return
+			}
+			got = got[k:]
+		}
+	}
+}
+
+// fitting returns how many of the tasks fit in one message.
+func fitting(list []api.Lease) int {
+	size := 0
+	for i := range list {
+		size += len(list[i].Input) + len(list[i].Context) + len(list[i].Description) + 200
+		if c := list[i].Checkpoint; c != nil {
+			size += len(c.State)
+		}
+		if h := list[i].Handoff; h != nil {
+			size += len(h.Context)
+		}
+		for k := range list[i].Pitfalls {
+			size += len(list[i].Pitfalls[k].Error) + len(list[i].Pitfalls[k].Fix) + 200
+		}
+		if size > maxPushBytes && i > 0 {
+			return i
+		}
+	}
+	return len(list)
+}
+
+func (x *session) giveBack(list []api.Lease) {
+	back := make([]api.Held, len(list))
+	for i := range list {
+		back[i] = api.Held{TaskID: list[i].TaskID, Epoch: list[i].Epoch}
+	}
+	x.w.Return(back)
+}
+
+var errLeaving = errors.New("the node is shutting down")
+
+// watch sends task events to the agent, and closes the session when the node requires it.
+func (x *session) watch(c interrupter) {
+	leaving := x.w.Leaving()
+	var over <-chan time.Time
+	for {
+		select {
+		case <-x.ctx.Done():
+			c.deaf() // the reader may be blocked on an idle agent
+			return
+		case <-x.w.Over():
+			x.cancel(x.w.Why())
+		case <-x.w.Told():
+			list, err := x.w.Events(api.MaxBatch)
+			if err != nil {
+				x.cancel(err)
+			} else if len(list) > 0 && x.out.send(eventsResponse(list)) != nil {
+				x.cancel(nil)
+			}
+		case <-leaving:
+			leaving = nil
+			over = time.After(leaveGrace)
+			m := &wire.SessionResponse{}
+			if m.Drain = true; x.out.send(m) != nil {
+				x.cancel(nil)
+			}
+		case <-over:
+			x.cancel(errLeaving)
+		}
+	}
+}
+
+// eventsResponse converts events to a response message.
+func eventsResponse(list []api.SessionEvent) *wire.SessionResponse {
+	m := &wire.SessionResponse{}
+	for _, ev := range list {
+		if ev.Type == api.EventRecall {
+			m.Recall = append(m.Recall, &pb.Claim{TaskId: ev.TaskID, Epoch: ev.Epoch})
+		} else {
+			m.Revoked = append(m.Revoked, &pb.Revoked{TaskId: ev.TaskID, Epoch: ev.Epoch, Reason: ev.Reason})
+		}
+	}
+	return m
+}
+
+// leaveGrace is how long a session stays open after the node starts to shut down. In that time the
+// agent should open a session on another node, which fences this one.
+const leaveGrace = time.Second

@@ -1,0 +1,157 @@
+package web
+
+import (
+	"crypto/tls"
+	"log/slog"
+	"net/http"
+	"net/http/httputil"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/server/limiter"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/testhook"
+)
+
+// Backend is the interface between a node and its API servers.
+type Backend = ops.Backend
+
+// Config configures the HTTP server. Zero fields use their defaults.
+type Config struct {
+	MaxPayloadBytes int // limit on one task's input, context or result; default 1 MiB
+	MaxBatchBytes   int // limit on the body of a batch request; default 64 MiB
+	// BodyTimeout is the time limit for reading a request body, or for each read of a stream. The
+	// default is one minute.
+	BodyTimeout time.Duration
+	// WriteTimeout is the time limit for each write to a client. The default is 30 s.
+	WriteTimeout time.Duration
+	Logger       *slog.Logger
+	// Hosts lists extra Host header values to accept on loopback connections, in addition to IP
+	// addresses, localhost and this machine's names. AnyHost accepts all.
+	Hosts []string
+	// Gate limits long-running requests: sessions, events, long polls and NDJSON. If it is nil, New
+	// creates one.
+	Gate *limiter.Gate
+	// Bytes limits the total memory of in-flight request bodies. If it is nil, New creates one.
+	Bytes *limiter.Bytes
+	// Door authenticates and authorizes requests. If it is nil, all requests are allowed.
+	Door ops.Authenticator
+	// Beside, if not nil, returns additional operations that implement a third-party API. They are
+	// served under BesidePrefix, with their own OpenAPI document.
+	Beside       func(Backend) []ops.Operation
+	BesidePrefix string
+	// Version is the node version reported to clients.
+	Version string
+	// Trust is the TLS configuration that a gateway uses to connect to members. If it is nil, the
+	// gateway uses plain HTTP.
+	Trust *tls.Config
+	// Dial replaces the network between a gateway and the members in tests.
+	Dial testhook.Dial
+	// MCP, if not nil, serves /mcp.
+	MCP http.Handler
+	// Proxy, if not nil, serves the paths under ProxyPrefix. A returned error is sent as a problem
+	// response.
+	Proxy       func(w http.ResponseWriter, r *http.Request) error
+	ProxyPrefix string
+	// A2A, if not nil, serves /a2a and the agent card.
+	A2A http.Handler
+	// Console, if not nil, serves the paths under /ui/, and / redirects to it.
+	Console http.Handler
+	// Streams, if not nil, serves the paths under StreamPrefix.
+	Streams      http.Handler
+	StreamPrefix string
+}
+
+// bodySlack is the allowance for the parts of a body other than payloads, such as names and keys.
+const bodySlack = 64 << 10
+
+type server struct {
+	b       Backend
+	cfg     Config
+	gateway *httputil.ReverseProxy
+}
+
+// New returns the HTTP handler for b.
+func New(b Backend, cfg Config) http.Handler {
+	if cfg.MaxPayloadBytes == 0 {
+		cfg.MaxPayloadBytes = 1 << 20
+	}
+	if cfg.MaxBatchBytes == 0 {
+		cfg.MaxBatchBytes = 64 << 20
+	}
+	if cfg.Logger == nil {
+		cfg.Logger = slog.New(slog.DiscardHandler)
+	}
+	if cfg.BodyTimeout == 0 {
+		cfg.BodyTimeout = time.Minute
+	}
+	if cfg.Gate == nil {
+		cfg.Gate = limiter.New(limiter.Config{})
+	}
+	if cfg.Bytes == nil {
+		cfg.Bytes = limiter.NewBytes(0)
+	}
+	if cfg.WriteTimeout == 0 {
+		cfg.WriteTimeout = writeTimeout
+	}
+	b = ops.Guard(b)
+	s := &server{b: b, cfg: cfg}
+	s.gateway = newGateway(b, s)
+	list := s.operations()
+	mux := http.NewServeMux()
+	for _, o := range list {
+		mux.Handle(o.Method+" "+o.Path, s.handler(o))
+	}
+	if cfg.MCP != nil {
+		mux.Handle("/mcp", s.requireAuth(&ops.Operation{Name: "use_tools", Scope: ops.Look, Bound: true}, s.withCaller(withCutoff(withTombstones(cfg.MCP)))))
+	}
+	if cfg.A2A != nil {
+		mux.Handle("/a2a", s.requireAuth(&ops.Operation{Name: "use_a2a", Scope: ops.Look, Bound: true}, s.withCallerAndLimit(s.oneLimit(), withTombstones(cfg.A2A))))
+		mux.Handle("GET "+cardPath, cfg.A2A)
+	}
+	if cfg.Console != nil {
+		mux.Handle("/ui/", s.withCallerAndLimit(formLimit, cfg.Console))
+		mux.Handle("GET /{$}", http.RedirectHandler("/ui/", http.StatusSeeOther))
+	}
+	doc := openAPI(list)
+	if cfg.Beside != nil {
+		s.registerCompatAPI(mux)
+	}
+	mux.HandleFunc("GET /openapi.json", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write(doc)
+	})
+	mux.HandleFunc("GET /llms.txt", s.llmsPage(""))
+	mux.HandleFunc("GET /llms-full.txt", s.llmsPage(everyOperation(list)))
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { s.write(w, 200, map[string]string{"status": "alive"}) })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
+		if err := s.ready(); err != nil {
+			s.fail(w, err)
+			return
+		}
+		s.write(w, 200, map[string]string{"status": "ready"})
+	})
+	mux.Handle("GET /metrics", s.requireAuth(&ops.Operation{Name: "read_metrics", Scope: ops.Look}, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { b.Metrics().ServeHTTP(w, r) })))
+	return s.knownHosts(s.outer(mux))
+}
+
+// withTombstones is for protocols that respond to a submission with the task itself.
+func withTombstones(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		next.ServeHTTP(w, r.WithContext(spec.WithTombstones(r.Context())))
+	})
+}
+
+// ready returns nil if the node can serve requests. A gateway is ready when it knows a member.
+func (s *server) ready() error {
+	urls := s.b.Gateway()
+	switch {
+	case len(urls) == 0:
+		return s.b.Ready()
+	case !slices.ContainsFunc(urls, func(u string) bool { return u != "" }):
+		return problem.NoMember()
+	}
+	return nil
+}

@@ -1,0 +1,210 @@
+package wwa
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/policy/compliance"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// validation is a request to check an action against a regulation.
+type validation struct {
+	Regulation string          `json:"regulation"`
+	Action     json.RawMessage `json:"action"`
+}
+
+// assessment is a request for compliance evidence from the audit log.
+type assessment struct {
+	Regulation string `json:"regulation"`
+	Fleet      string `json:"fleet_id"`
+	Period     string `json:"period"`
+}
+
+func (f *adapter) compliance() []ops.Operation {
+	list := []ops.Operation{
+		path("GET", "/compliance/packs", ops.Look, func(ctx context.Context, _ *ops.Request, _ none) (any, error) { return f.packs(ctx, "") }),
+		path("GET", "/compliance/applicable", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
+			return f.packs(ctx, cmp.Or(r.Query.Get("fleet_id"), "default"))
+		}),
+		path("GET", "/compliance/packs/{name}", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
+			packs, err := f.read(ctx, r.Path("name"))
+			if err != nil {
+				return nil, err
+			}
+			p := packs[0]
+			rules := make([]compliance.PublishedRule, len(p.Rules))
+			for i := range rules {
+				rules[i] = p.Rules[i].Published()
+			}
+			return object{"compliance_version": "1.1.0", "regulation": cmp.Or(p.Regulation, p.ID), "version": p.Version, "rules": rules}, nil
+		}),
+	}
+	// Clients use two names for each of these endpoints.
+	for _, name := range []string{"validate", "check-compliance"} {
+		list = append(list, path("POST", "/compliance/"+name, ops.Look, f.validate))
+	}
+	for _, name := range []string{"evidence", "generate-report"} {
+		list = append(list, path("POST", "/compliance/"+name, ops.Audit, f.evidence))
+	}
+	return list
+}
+
+// packs lists the rule packs that apply to fleet, or all packs if fleet is empty.
+func (f *adapter) packs(ctx context.Context, fleet string) (any, error) {
+	all, err := f.Packs(ctx)
+	names := []string{}
+	for _, p := range all.Packs {
+		if fleet == "" || slices.Contains(p.Fleets, fleet) {
+			names = append(names, compliance.Label(p.Name))
+		}
+	}
+	return names, err
+}
+
+// read parses the rule pack named regulation or, if there is none, all packs that cover the
+// regulation.
+func (f *adapter) read(ctx context.Context, regulation string) ([]*compliance.Pack, error) {
+	all, err := f.Packs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, p := range all.Packs {
+		if p.Name == regulation || compliance.Label(p.Name) == regulation {
+			names = []string{p.Name}
+			break
+		}
+		if compliance.Covers(p.Name, regulation) || compliance.Covers(p.Regulation, regulation) {
+			names = append(names, p.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil, problem.NoPack(regulation)
+	}
+	var out []*compliance.Pack
+	for _, name := range names {
+		p, err := f.Pack(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		x, err := compliance.Stored(p.Name, []byte(p.Text))
+		if err != nil {
+			return nil, problem.PackUnreadable(name, err)
+		}
+		out = append(out, x)
+	}
+	return out, nil
+}
+
+// actionFields holds the action fields that map to intent fields. Rules read all other fields from the
+// intent's context.
+type actionFields struct {
+	Action     string          `json:"action"`
+	Verb       string          `json:"verb"`
+	Event      string          `json:"event"`
+	Target     string          `json:"target"`
+	Agent      string          `json:"agent_id"`
+	Session    string          `json:"session_id"`
+	Level      string          `json:"guarantee_level"`
+	Reversible bool            `json:"reversible"`
+	Class      string          `json:"data_classification"`
+	Parameters json.RawMessage `json:"parameters"`
+	Compliance struct {
+		Class       string   `json:"data_classification"`
+		Regulations []string `json:"regulation_refs"`
+		SignOff     bool     `json:"sign_off_required"`
+	} `json:"compliance"`
+}
+
+// validate evaluates the rules for an action performed outside the cluster. An unnamed action is
+// checked only against rules that apply to all actions.
+func (f *adapter) validate(ctx context.Context, _ *ops.Request, in validation) (any, error) {
+	var a actionFields
+	if len(in.Action) > 0 {
+		if err := ops.DecodeLenient(in.Action, &a); err != nil {
+			return nil, err
+		}
+	}
+	packs, err := f.read(ctx, in.Regulation)
+	if err != nil {
+		return nil, err
+	}
+	action, target, _ := strings.Cut(cmp.Or(a.Action, a.Verb, a.Event), ":")
+	intent := compliance.Intent{Action: action, Target: cmp.Or(a.Target, target), Agent: a.Agent, Session: a.Session, Guarantee: compliance.Level(a.Level), Reversible: a.Reversible,
+		Classification: cmp.Or(a.Class, a.Compliance.Class), Regulations: a.Compliance.Regulations, Input: a.Parameters, Context: in.Action}
+	if a.Compliance.SignOff {
+		intent.Approvers = 1
+	}
+	d, err := compliance.Evaluate(packs, &intent)
+	if err != nil {
+		return nil, problem.Invalid(err.Error())
+	}
+	passed, says := true, []string{}
+	for _, v := range d.Violations {
+		passed = passed && v.Severity != compliance.Critical
+		says = append(says, v.Rule+": "+v.Message)
+	}
+	return object{"passed": passed, "violations": says, "evidence_required": required(packs, &intent), "packs": d.Packs}, nil
+}
+
+// required returns the evidence required by the rules that match an action.
+func required(packs []*compliance.Pack, in *compliance.Intent) []compliance.Proof {
+	out := []compliance.Proof{}
+	for _, p := range packs {
+		for i := range p.Rules {
+			if r := &p.Rules[i]; r.Trigger.Fits(in) {
+				out = append(out, r.Published().Evidence...)
+			}
+		}
+	}
+	return out
+}
+
+// maxEvidence limits the decisions in one response. `quorate compliance report` has no such limit.
+const maxEvidence = 1000
+
+// evidence lists the compliance decisions of one month.
+func (f *adapter) evidence(ctx context.Context, _ *ops.Request, in assessment) (any, error) {
+	from, err := time.Parse("2006-01", cmp.Or(in.Period, time.Now().UTC().Format("2006-01")))
+	if err != nil {
+		return nil, problem.Invalid(fmt.Sprintf("period %q must be a month, such as 2026-05", in.Period))
+	}
+	q := api.AuditFilter{Verb: "compliance", FleetID: in.Fleet, From: from, To: from.AddDate(0, 1, 0), Shard: -1, Limit: api.MaxPage}
+	list, refused, more := []object{}, 0, false
+	for !more {
+		page, err := f.Audit(ctx, q)
+		if err != nil {
+			return nil, err
+		}
+		for i := range page.Records {
+			r := &page.Records[i]
+			if r.RulePack == compliance.Ranking || !compliance.Covers(r.RulePack+" "+strings.Join(r.RegulationRefs, " "), in.Regulation) {
+				continue
+			}
+			if more = len(list) == maxEvidence; more {
+				break
+			}
+			if r.Code != "" {
+				refused++
+			}
+			list = append(list, object{"type": "audit_log", "task_id": r.TaskID, "action": r.Action + ":" + r.Target, "time": r.Time, "decision": r.Detail, "rule_pack": r.RulePack,
+				"shard": r.Shard, "seq": r.Seq, "hash": r.Hash, "proof": fmt.Sprintf("/v1/audit/proof?shard=%d&seq=%d", r.Shard, r.Seq)})
+		}
+		if q.Cursor = page.NextCursor; q.Cursor == "" {
+			break
+		}
+	}
+	says := fmt.Sprintf("%d actions in %s were checked against %s; %d were rejected.", len(list), from.Format("2006-01"), cmp.Or(in.Regulation, "the rules"), refused)
+	if more {
+		says += " The list is truncated; run quorate compliance report for all decisions."
+	}
+	return object{"report": says, "evidence": list, "ready_for_submission": len(list) > 0 && !more}, nil
+}

@@ -1,0 +1,491 @@
+package agents
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/registry/blueprint"
+	"github.com/quorate/quorate/node/internal/server/liveness"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/sched"
+)
+
+// Limits of a manifest.
+const (
+	MaxCapabilities  = 256
+	MaxManifestBytes = 64 << 10
+	minHeartbeat     = 100 * time.Millisecond
+	maxHeartbeat     = 24 * time.Hour
+)
+
+// Register creates or replaces an agent's manifest.
+func (n *Agents) Register(ctx context.Context, m api.Manifest) (api.Agent, error) {
+	caps, err := parseManifest(&m)
+	if err != nil {
+		return api.Agent{}, err
+	}
+	b, jerr := json.Marshal(m)
+	if jerr != nil {
+		return api.Agent{}, problem.InvalidManifest(jerr.Error())
+	}
+	if f := text.JSON(b); f != nil { // limits and metadata are raw client JSON
+		return api.Agent{}, problem.InvalidManifest(f.Error())
+	}
+	if len(b) > MaxManifestBytes {
+		return api.Agent{}, problem.InvalidManifest(fmt.Sprintf("manifest has %d bytes; the limit is %d", len(b), MaxManifestBytes))
+	}
+	a := n.Do(ctx, spec.ControlShard, n.registration(&ledger.AgentRegister{ID: m.AgentID, Manifest: b, Capabilities: caps, MaxTasks: uint32(m.MaxTasks)}, &m))[0]
+	if a.Err != nil {
+		return api.Agent{}, problem.From(a.Err)
+	}
+	if a.Outcome.Code != ledger.OK {
+		return api.Agent{}, problem.RefusedAgent(m.AgentID, a.Outcome)
+	}
+	n.removeSlot(m.AgentID) // the next lease sees the new capabilities
+	n.Roster.resetBackoff(m.AgentID)
+	n.Roster.seen(m.AgentID)
+	return n.Agent(ctx, m.AgentID)
+}
+
+// Check validates a manifest's fields as [Agents.Register] does.
+func Check(m *api.Manifest) error {
+	_, err := parseManifest(m)
+	return err
+}
+
+func parseManifest(m *api.Manifest) ([]ledger.CapabilitySpec, error) {
+	if m.AgentID == "" || len(m.AgentID) > spec.MaxNameBytes || strings.ContainsAny(m.AgentID, "/ \t\n") {
+		return nil, problem.InvalidManifest(fmt.Sprintf("agent_id %q must be 1 to %d bytes without slashes or whitespace", m.AgentID, spec.MaxNameBytes))
+	}
+	if m.AgentID == "." || m.AgentID == ".." {
+		return nil, problem.InvalidManifest(fmt.Sprintf("agent_id %q is a reserved URL path segment; choose another ID", m.AgentID))
+	}
+	if e := spec.CheckNames("agent_id", m.AgentID); e != nil {
+		return nil, e
+	}
+	for _, s := range []string{m.AgentID, m.FleetID} {
+		if f := text.Name(s); f != nil {
+			return nil, problem.InvalidManifest(fmt.Sprintf("%q, %v", s, f))
+		}
+	}
+	if len(m.Capabilities) == 0 || len(m.Capabilities) > MaxCapabilities {
+		return nil, problem.InvalidManifest(fmt.Sprintf("manifest has %d capabilities; it must have 1 to %d", len(m.Capabilities), MaxCapabilities))
+	}
+	if m.MaxTasks < 0 || m.MaxTasks > 1<<20 {
+		return nil, problem.InvalidManifest(fmt.Sprintf("max_concurrent_tasks %d must be between 0 and %d", m.MaxTasks, 1<<20))
+	}
+	if m.Heartbeat != 0 && !(m.Heartbeat >= minHeartbeat.Seconds() && m.Heartbeat <= maxHeartbeat.Seconds()) {
+		return nil, problem.InvalidManifest(fmt.Sprintf("heartbeat_seconds %g must be between %g and %g", m.Heartbeat, minHeartbeat.Seconds(), maxHeartbeat.Seconds()))
+	}
+	var caps []ledger.CapabilitySpec
+	for _, c := range m.Capabilities {
+		if c.Action == "" || c.Target == "" || len(c.Action) > spec.MaxNameBytes || len(c.Target) > spec.MaxNameBytes || strings.ContainsAny(c.Action, ": \t\n") {
+			return nil, problem.InvalidManifest(fmt.Sprintf("capability %q:%q is not ACTION:TARGET", c.Action, c.Target))
+		}
+		if e := spec.CheckText(fmt.Sprintf("capability %q", c.Action+":"+c.Target), c.Action, c.Target); e != nil {
+			return nil, problem.InvalidManifest(e.Detail)
+		}
+		x := ledger.CapabilitySpec{Action: c.Action, Target: c.Target, MaxConcurrent: uint32(max(c.MaxConcurrent, 0)), ConfidenceMillis: 500}
+		if c.Confidence != nil {
+			if *c.Confidence < 0 || *c.Confidence > 1 {
+				return nil, problem.InvalidManifest(fmt.Sprintf("confidence %g of %s:%s must be between 0 and 1", *c.Confidence, c.Action, c.Target))
+			}
+			x.ConfidenceMillis = uint32(*c.Confidence * 1000)
+		}
+		caps = append(caps, x)
+	}
+	if m.Blueprint != "" && !blueprint.IsID(m.Blueprint) {
+		return nil, problem.InvalidManifest(fmt.Sprintf("blueprint %.80q is not a valid blueprint ID", m.Blueprint))
+	}
+	return underBlueprint(caps, m.Blueprint), nil
+}
+
+// agentsRequest reads agents from the control leader, the only node that knows when each was last
+// seen.
+type agentsRequest struct {
+	ID     string          `json:"id,omitempty"`
+	Filter api.AgentFilter `json:"filter"`
+}
+
+// Agent returns one agent.
+func (n *Agents) Agent(ctx context.Context, id string) (api.Agent, error) {
+	as, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodAgents, agentsRequest{ID: id}, n.agentsHere)
+	if err != nil {
+		return api.Agent{}, err
+	}
+	if len(as) == 0 {
+		return api.Agent{}, problem.NoAgent(id)
+	}
+	return as[0], nil
+}
+
+// Agents lists agents in ID order, or by rank if the filter names an action.
+func (n *Agents) Agents(ctx context.Context, f api.AgentFilter) (api.AgentPage, error) {
+	page := api.AgentPage{Agents: []api.Agent{}}
+	limit, err := problem.PageLimit(f.Limit)
+	if err != nil {
+		return page, err
+	}
+	f.State = strings.ToLower(f.State)
+	if states := []string{"", api.AgentHealthy, api.AgentDraining, api.AgentUnresponsive, api.AgentOffline}; !slices.Contains(states, f.State) {
+		return page, problem.UnknownAgentState(f.State, states[1:])
+	}
+	cur, err := problem.OpenCursor(n.CursorKey, "agents", f.Cursor)
+	if err != nil {
+		return page, err
+	}
+	a, err := n.agentPage(ctx, agentPageRequest{Filter: f, From: int(cur.Seq), Limit: limit})
+	if err != nil {
+		return page, err
+	}
+	page.Count, page.Recommended = a.Count, a.Recommended
+	page.Agents = append(page.Agents, a.Agents...)
+	if to := int(cur.Seq) + len(a.Agents); to < a.Count {
+		page.NextCursor = problem.Cursor{Kind: "agents", Seq: uint64(to)}.Seal(n.CursorKey)
+	}
+	return page, nil
+}
+
+func (n *Agents) agentsHere(ctx context.Context, q agentsRequest) ([]api.Agent, error) {
+	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
+		return nil, err
+	}
+	out := []api.Agent{}
+	var bad error
+	n.Control.View(func(c *ledger.Control) {
+		add := func(a ledger.Agent) {
+			x, err := n.renderAgent(&a)
+			if err != nil {
+				bad = err
+				return
+			}
+			if f := q.Filter; (f.State == "" || f.State == x.State) && (f.FleetID == "" || f.FleetID == x.FleetID) &&
+				(f.Action == "" && f.Target == "" || CanDo(a.Capabilities, f.Action, f.Target)) {
+				out = append(out, x)
+			}
+		}
+		if q.ID != "" {
+			if a, ok := c.Agent(q.ID); ok {
+				add(a)
+			}
+			return
+		}
+		for _, a := range c.Agents() {
+			add(a)
+		}
+	})
+	if bad != nil {
+		return nil, problem.Internal(bad)
+	}
+	n.rate(out)
+	return out, nil
+}
+
+// CanDo reports whether one of caps covers action and target. An empty argument matches everything.
+func CanDo(caps []ledger.CapabilitySpec, action, target string) bool {
+	for _, c := range caps {
+		if (action == "" || c.Action == action || c.Action == "*") && (target == "" || c.Target == target || c.Target == "*") {
+			return true
+		}
+	}
+	return false
+}
+
+func (n *Agents) renderAgent(a *ledger.Agent) (api.Agent, error) {
+	x := api.Agent{State: a.State.String(), StateReason: a.Reason, RegisteredAt: spec.TimeOf(a.RegisteredMillis)}
+	if err := json.Unmarshal(text.Within(a.Manifest), &x.Manifest); err != nil {
+		return x, fmt.Errorf("manifest of agent %s: %w", a.ID, err)
+	}
+	n.Roster.describe(&x, declared(x.Capabilities))
+	x.MeasuredBy = n.ID.NodeID
+	if x.State == api.AgentHealthy {
+		for _, c := range a.Capabilities {
+			x.Available = append(x.Available, c.Action+":"+c.Target)
+		}
+	}
+	return x, nil
+}
+
+// reportedStates maps an agent's self-reported state to its cluster state and display label.
+var reportedStates = map[string]struct{ as, word string }{
+	"":                {},
+	api.AgentHealthy:  {api.AgentHealthy, ""},
+	api.AgentDegraded: {api.AgentHealthy, api.AgentDegraded},
+	api.AgentBusy:     {api.AgentHealthy, api.AgentBusy},
+	api.AgentStuck:    {api.AgentDraining, api.AgentStuck},
+	api.AgentOffline:  {api.AgentDraining, api.AgentOffline},
+	api.AgentDraining: {api.AgentDraining, api.AgentDraining},
+}
+
+// Heartbeat records an agent's reported state and load.
+func (n *Agents) Heartbeat(ctx context.Context, id string, h api.Heartbeat) (api.HeartbeatAck, error) {
+	if !(h.Load >= 0 && h.Load <= 1) || h.CurrentTasks < 0 {
+		return api.HeartbeatAck{}, problem.BadHeartbeat(h.Load, h.CurrentTasks)
+	}
+	state := h.State
+	if state == "" {
+		state = h.Status
+	}
+	says, ok := reportedStates[state]
+	if !ok {
+		return api.HeartbeatAck{}, problem.InvalidReportedState(state)
+	}
+	a, err := n.agentLocal(ctx, id)
+	if err != nil {
+		return api.HeartbeatAck{}, err
+	}
+	away := a.State == ledger.AgentUnresponsive || a.State == ledger.AgentOffline // the agent has returned
+	if n.Roster.recordHeartbeat(id, beat{load: h.Load, current: h.CurrentTasks, as: says.as, says: says.word}) || away {
+		n.NotifyPeers(route.NotifyLoads, []livenessReport{{Agent: id, Load: &h.Load}})
+		_, err := route.OnLeader(ctx, n.Router, spec.ControlShard, route.MethodSeen, []livenessReport{{Agent: id, Load: &h.Load, Current: h.CurrentTasks, State: says.as, Says: says.word, Node: n.ID.NodeID, At: n.NowMillis()}}, n.seenHere)
+		if err != nil {
+			return api.HeartbeatAck{}, err
+		}
+	}
+	if state == "" {
+		state = api.AgentHealthy
+	}
+	return api.HeartbeatAck{AgentID: id, State: state, IntervalSeconds: n.Cfg.AgentInterval.Seconds()}, nil
+}
+
+// agentLocal reads an agent from the local replica. If only the leader has the agent, it waits for
+// replication.
+func (n *Agents) agentLocal(ctx context.Context, id string) (ledger.Agent, error) {
+	ctx, cancel := route.WithCallTimeout(ctx)
+	defer cancel()
+	var a ledger.Agent
+	var ok bool
+	n.Control.View(func(c *ledger.Control) { a, ok = c.Agent(id) })
+	if ok {
+		return a, nil
+	}
+	if _, err := n.Agent(ctx, id); err != nil {
+		return a, err
+	}
+	for ctx.Err() == nil { // registered but not yet replicated
+		n.Control.View(func(c *ledger.Control) { a, ok = c.Agent(id) })
+		if ok {
+			return a, nil
+		}
+		if !n.Pause(ctx, nil) {
+			break
+		}
+	}
+	return a, problem.NoAgent(id)
+}
+
+// slotOf returns the agent's slot on this node, creating it on first use.
+func (n *Agents) slotOf(ctx context.Context, id string) (*agentSlot, error) {
+	n.Seats.Lock()
+	s := n.Seats.Of[id]
+	n.Seats.Unlock()
+	if s != nil {
+		return s, nil
+	}
+	a, err := n.agentLocal(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	s = &agentSlot{agent: id, max: int(a.MaxTasks), limits: LimitsOf(&a), declared: priorOf(a.Capabilities), handoffs: takesHandoffs(&a)}
+	s.mu.waiting = map[*sched.Worker]parkedCall{}
+	for _, c := range a.Capabilities {
+		s.caps = append(s.caps, c.Action+":"+c.Target)
+	}
+	n.Seats.Lock()
+	defer n.Seats.Unlock()
+	if old := n.Seats.Of[id]; old != nil {
+		return old, nil
+	}
+	if len(n.Seats.Of) >= lease.MaxAgents {
+		return nil, problem.Overloaded("the number of agents on one node")
+	}
+	n.Seats.Of[id] = s
+	if s.handoffs {
+		n.Background(func() { n.Handoffs.Look(id) })
+	}
+	n.Holds.Limit(id, s.limits, func() { s.wake(lease.MaxAgents) })
+	return s, nil
+}
+
+// removeSlot removes an agent's slot and wakes its parked calls.
+func (n *Agents) removeSlot(id string) {
+	n.Seats.Lock()
+	s := n.Seats.Of[id]
+	delete(n.Seats.Of, id)
+	n.Seats.Unlock()
+	if s != nil {
+		s.close()
+	}
+}
+
+// Registered handles agent events from the control shard on every node. Each shard leader expires
+// the leases of lost or removed agents.
+func (n *Agents) Registered(events []ledger.AgentEvent) {
+	n.Applied.Ring()
+	for _, e := range events {
+		if e.From != 0 && (e.Reason == ledger.PermitChanged || e.Reason == ledger.CertificateChanged || e.Reason == registeredAgain) {
+			n.removeSlot(e.ID) // the next lease sees the new capabilities
+		}
+		switch e.State {
+		case ledger.AgentUnresponsive, ledger.AgentOffline, ledger.AgentGone:
+			if e.State == ledger.AgentUnresponsive && e.Reason != missed { // it keeps its leases until they expire
+				continue
+			}
+			n.removeSlot(e.ID)
+			n.Holds.DropAgent(e.ID)
+			if e.State == ledger.AgentGone {
+				n.Roster.forget(e.ID)
+				n.Holds.Limit(e.ID, lease.Limits{}, nil)
+				n.Background(func() { n.dismiss(e.ID) })
+			}
+			n.Background(func() { n.expireAgent(e.ID) })
+		}
+	}
+}
+
+// registeredAgain is the event reason for a replaced manifest.
+const registeredAgain = "registered"
+
+// expireAgent proposes the expiry of an agent's leases in the shards that this node leads.
+func (n *Agents) expireAgent(id string) {
+	for shard, r := range *n.Replicas.Of.Load() {
+		d := r.Desk
+		if cmds := d.Lost(id); len(cmds) > 0 {
+			n.Cfg.Logger.Info("agent lost; expiring its leases", "layer", "L5", "agent", id, "shard", shard, "tasks", len(cmds))
+			n.DoLocal(n.Ctx, shard, cmds)
+		}
+	}
+}
+
+// Session keeps an agent connected and notifies it of revoked leases. The agent counts as alive
+// while the session lasts, and as lost when the connection breaks. holding lists its existing
+// leases: valid ones are renewed and the others revoked.
+func (n *Agents) Session(ctx context.Context, id string, holding []api.Held, send func(api.SessionEvent) error) error {
+	if _, err := n.agentLocal(ctx, id); err != nil {
+		return err
+	}
+	turn := n.Turns.next(id, 0)
+	s := n.Sessions.open(id, turn)
+	defer func() { n.sessionEnded(id, s, liveness.From(ctx).Silent()) }()
+	n.announceSession(id, turn)
+	if err := send(api.SessionEvent{Type: "hello"}); err != nil {
+		return nil
+	}
+	n.Roster.seen(id)
+	n.flushSeen()
+	for _, h := range holding {
+		if _, err := n.Renew(ctx, h.TaskID, api.Claim{AgentID: id, Epoch: h.Epoch}); err != nil {
+			if e := problem.From(err); e.Retry == api.RetryNo {
+				s.revoke(api.SessionEvent{Type: "revoked", TaskID: h.TaskID, Epoch: h.Epoch, Reason: e.Code})
+			}
+		}
+	}
+	ping := time.NewTicker(sessionPing)
+	defer ping.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-n.Ctx.Done():
+			return nil
+		case <-s.fenced:
+			return s.over(id)
+		case <-s.notify:
+			list, err := s.takeEvents(api.MaxBatch)
+			if err != nil {
+				return err
+			}
+			for _, ev := range list {
+				if send(ev) != nil {
+					return nil
+				}
+			}
+		case <-ping.C:
+			if send(api.SessionEvent{Type: "ping"}) != nil {
+				return nil
+			}
+		}
+	}
+}
+
+// Agent liveness timings.
+const (
+	sessionPing  = 5 * time.Second
+	sessionGrace = time.Second // time to reconnect before the agent counts as lost
+	missedBeats  = 3
+)
+
+// sessionEnded reports a lost connection to the control leader, unless the agent
+// reconnects within sessionGrace. A silent agent keeps its leases until they expire.
+func (n *Agents) sessionEnded(id string, s *session, silent bool) {
+	if !n.Sessions.close(id, s) || n.Closing() { // fenced by a newer session
+		return
+	}
+	ended := n.NowMillis()
+	n.Background(func() {
+		t := time.NewTimer(sessionGrace)
+		defer t.Stop()
+		select {
+		case <-t.C:
+		case <-n.Ctx.Done():
+			return
+		}
+		if elsewhere := n.Sessions.back(id); elsewhere || n.Sessions.Connected(id) {
+			return
+		}
+		if silent && n.FormatOf(spec.ControlShard) < ledger.Format3 {
+			return // a leader of an older release would end the agent's leases
+		}
+		_, err := route.OnLeader(n.Ctx, n.Router, spec.ControlShard, route.MethodGone, goneRequest{Agent: id, Age: n.NowMillis() - ended, Node: n.ID.NodeID, At: ended, Silent: silent}, n.goneHere)
+		if err != nil {
+			n.Cfg.Logger.Warn("failed to report lost agent; its leases will expire normally", "layer", "L3", "agent", id, "error", err)
+		}
+	})
+}
+
+// registerHandlers registers the peer RPC and notification handlers.
+func (n *Agents) registerHandlers() {
+	route.Handle(n.Router, route.MethodRenew, n.renewHere)
+	route.Handle(n.Router, route.MethodRenewMany, n.renewManyHere)
+	route.Handle(n.Router, route.MethodHeld, n.heldHere)
+	route.Handle(n.Router, route.MethodRob, n.serveStealUnstarted)
+	route.Handle(n.Router, route.MethodMove, n.moveHere)
+	route.Handle(n.Router, route.MethodGiveBack, n.giveBackHere)
+	route.Handle(n.Router, route.MethodActivities, n.activitiesHere)
+	route.Handle(n.Router, route.MethodElsewhere, n.UsageHere)
+	route.Handle(n.Router, route.MethodHolding, n.holdingHere)
+	route.Handle(n.Router, route.MethodLeasesOf, n.leasesOfHere)
+	route.Handle(n.Router, route.MethodAgents, n.agentsHere)
+	route.Handle(n.Router, route.MethodAgentPage, n.agentPageHere)
+	route.Handle(n.Router, route.MethodTrustDays, n.historyHere)
+	route.Handle(n.Router, route.MethodAutonomy, n.autonomyHere)
+	route.Handle(n.Router, route.MethodSeen, n.seenHere)
+	route.Handle(n.Router, route.MethodGone, n.goneHere)
+	route.Handle(n.Router, route.MethodBodies, n.bodiesHere)
+	n.HandleBytes(route.MethodSteal, func(_ context.Context, _ uint64, body []byte) ([]byte, error) { return n.serveSteal(body), nil })
+	route.OnJSONNotice(n.Router, route.NotifyLoad, func(_ uint64, s livenessReport) {
+		if s.Load != nil {
+			n.Roster.recordLoad(s.Agent, *s.Load)
+		}
+	})
+	route.OnJSONNotice(n.Router, route.NotifyLoads, n.heardLoads)
+	route.OnJSONNotice(n.Router, route.NotifyDepths, n.heard)
+	n.OnNotice(route.NotifyIdle, n.Thieves.idleHeard)
+	n.OnNotice(route.NotifySpare, n.Thieves.spareHeard)
+	n.OnNotice(route.NotifyWaits, n.Idlers.heard)
+	route.OnJSONNotice(n.Router, route.NotifyRemoteAssignment, n.onRemoteAssignment)
+	route.OnJSONNotice(n.Router, route.NotifyWitness, func(_ uint64, list []lease.Witness) { n.Holds.Witness(list) })
+	n.OnNotice(route.NotifySession, func(from uint64, body []byte) { n.sessionElsewhere(from, string(body)) })
+	n.OnNotice(route.NotifyDisconnect, n.cutHeard)
+	n.OnNotice(route.NotifyConfirm, func(_ uint64, body []byte) { n.grantsConfirmed(body) })
+}

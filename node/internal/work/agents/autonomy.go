@@ -1,0 +1,247 @@
+package agents
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/sched"
+)
+
+// autonomy restricts a fleet's unapproved tasks to agents with a minimum trust tier. Such a task is
+// queued in a class guarded by the tier ([sched.Guarded]), and qualifying agents also get their
+// capabilities under that guard. The scheduler, work stealing and peers thus need no special
+// handling. If no fleet uses autonomy, the cost is one atomic load per lease.
+type autonomy struct {
+	of     atomic.Pointer[requirements] // nil: no fleet has requirements
+	counts atomic.Pointer[requirements] // equals of once the local queues are reclassified
+	queues sync.Mutex                   // held while reclassifying queued tasks
+	mu     struct {
+		sync.Mutex
+		scores map[string]scored // cached trust scores of local agents
+	}
+}
+
+type scored struct {
+	score float64
+	until time.Time
+}
+
+// guards lists the trust tiers that a fleet can require. A guard is a 1-based index into it.
+var guards = []struct {
+	level string
+	score float64
+}{{api.LevelLearning, api.LearningScore}, {api.LevelReliable, api.ReliableScore}, {api.LevelTrusted, api.TrustedScore}}
+
+const (
+	scoreFresh = 5 * time.Second // cache lifetime of an agent's score
+	thousand   = 1000            // scores in the ledger are in thousandths
+)
+
+// AutonomyChanged reloads the fleet requirements from the control shard.
+func (n *Agents) AutonomyChanged() {
+	of := n.currentRequirements()
+	if n.autonomy.of.Swap(of) == nil && of == nil {
+		return
+	}
+	n.reclassify(of)
+}
+
+func (n *Agents) currentRequirements() (of *requirements) {
+	n.Control.View(func(c *ledger.Control) { of = requirementsOf(c, n.LedgerMillis()) })
+	return of
+}
+
+// expireRequirements drops expired fleet requirements. A concurrent update takes precedence.
+func (n *Agents) expireRequirements() {
+	was := n.autonomy.of.Load()
+	if was == nil || was.until == 0 || n.LedgerMillis() < was.until {
+		return
+	}
+	if of := n.currentRequirements(); n.autonomy.of.CompareAndSwap(was, of) {
+		n.reclassify(of)
+	}
+}
+
+// reclassify reclassifies the queued tasks under the current fleet requirements.
+func (n *Agents) reclassify(of *requirements) {
+	if n.Store == nil { // still starting: there are no queues or waiting agents
+		n.autonomy.counts.Store(of)
+		return
+	}
+	n.Background(func() {
+		n.autonomy.queues.Lock()
+		defer n.autonomy.queues.Unlock()
+		of := n.autonomy.of.Load()
+		defer n.autonomy.counts.Store(of)
+		for shard := range n.LedHere() {
+			if d := n.LeaseTable(shard); d != nil {
+				d.Again()
+			}
+		}
+		n.Seats.Lock()
+		defer n.Seats.Unlock()
+		for _, s := range n.Seats.Of { // their eligibility may have changed
+			s.wake(lease.MaxAgents)
+		}
+	})
+}
+
+// classFor returns a task's scheduling class.
+func (n *Agents) classFor(b *ledger.Brief) string {
+	of := n.autonomy.of.Load()
+	if of == nil {
+		return b.Capability
+	}
+	if agent := of.onlyOf(b.Fleet); agent != "" {
+		return onlyClass(agent)
+	}
+	g := guardOf(0, of.tierOf(b.Fleet, b.Capability))
+	if t := of.trustOf(b.Fleet); t != 0 && !b.Approved && !n.rules.Approves(b.Capability) {
+		g |= t
+	}
+	if g == 0 {
+		return b.Capability
+	}
+	return sched.Guarded(g, b.Capability)
+}
+
+// trusted returns caps plus the guarded capabilities that the agent qualifies for.
+func (n *Agents) trusted(ctx context.Context, agent string, caps []string) []string {
+	of := n.autonomy.of.Load()
+	if of == nil {
+		return caps
+	}
+	score, tier, out := 0.0, ledger.TierNone, slices.Clone(caps)
+	if len(of.trust) > 0 {
+		score = n.scoreOf(ctx, agent)
+	}
+	if len(of.fleets) > 0 {
+		tier = n.certifiedAs(agent)
+	}
+	for _, g := range of.guards {
+		if trust, needs := guardParts(g); needs <= tier && (trust == 0 || score >= guards[trust-1].score) {
+			for _, c := range caps {
+				out = append(out, sched.Guarded(g, c))
+			}
+		}
+	}
+	if of.alone[agent] {
+		out = append(out, onlyClass(agent))
+	}
+	return out
+}
+
+// scoreOf returns an agent's cached trust score from the control leader, or 0 if none is available.
+func (n *Agents) scoreOf(ctx context.Context, agent string) float64 {
+	a := &n.autonomy
+	a.mu.Lock()
+	x, known := a.mu.scores[agent]
+	a.mu.Unlock()
+	if now := n.Cfg.Now(); known && now.Before(x.until) {
+		return x.score
+	}
+	if is, err := n.Agent(context.WithoutCancel(ctx), agent); err == nil {
+		x.score = n.Judge([]api.Agent{is})[0].Score
+	}
+	x.until = n.Cfg.Now().Add(scoreFresh)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.mu.scores == nil || len(a.mu.scores) >= lease.MaxAgents {
+		a.mu.scores = map[string]scored{} // most entries are for departed agents
+	}
+	a.mu.scores[agent] = x
+	return x.score
+}
+
+// Distrusts returns why an agent may not take a fleet's unapproved task, or "" if it may.
+func (n *Agents) Distrusts(ctx context.Context, fleet, capability, agent string) string {
+	g := n.autonomy.counts.Load().trustOf(fleet)
+	if g == 0 || n.rules.Approves(capability) || n.scoreOf(ctx, agent) >= guards[g-1].score {
+		return ""
+	}
+	return "is not " + guards[g-1].level + ": fleet " + fleet + " assigns it only tasks that a person approved"
+}
+
+// AutonomyOf returns the trust tier that a fleet requires, or "" if it requires none.
+func (n *Agents) AutonomyOf(fleet string) string {
+	if g := n.autonomy.of.Load().trustOf(fleet); g != 0 {
+		return guards[g-1].level
+	}
+	return ""
+}
+
+type autonomyRequest struct {
+	Fleet string `json:"fleet"`
+}
+
+// Autonomy returns the minimum trust tier for a fleet's unapproved tasks.
+func (n *Agents) Autonomy(ctx context.Context, fleet string) (api.Autonomy, error) {
+	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodAutonomy, autonomyRequest{fleet}, n.autonomyHere)
+}
+
+func (n *Agents) autonomyHere(ctx context.Context, q autonomyRequest) (api.Autonomy, error) {
+	out := api.Autonomy{FleetID: q.Fleet}
+	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
+		return out, err
+	}
+	n.Control.View(func(c *ledger.Control) {
+		for _, x := range c.Autonomies() {
+			if x.Fleet != q.Fleet && (x.Fleet != ledger.EveryFleet || out.Tier != "") {
+				continue
+			}
+			for _, g := range guards {
+				if float64(x.Score) >= g.score*thousand {
+					out.Tier = g.level
+				}
+			}
+			if x.Fleet == q.Fleet {
+				out.By, out.SetAt = x.By, spec.TimePtr(x.SetMillis)
+			}
+		}
+	})
+	return out, nil
+}
+
+// SetAutonomy sets a fleet's required trust tier, or restores the default if remove is true.
+func (n *Agents) SetAutonomy(ctx context.Context, a api.Autonomy, remove bool) (api.Autonomy, error) {
+	a.SetAt = nil
+	if e := spec.CheckBy(a.By); e != nil {
+		return a, e
+	}
+	if e := spec.CheckNames("fleet_id", a.FleetID); e != nil {
+		return a, e
+	}
+	if e := spec.CheckText("fleet_id", a.FleetID); e != nil {
+		return a, e
+	}
+	c := &ledger.FleetAutonomy{Fleet: a.FleetID, Remove: remove, By: a.By}
+	var names []string
+	for _, g := range guards {
+		if names = append(names, g.level); g.level == a.Tier {
+			c.Score = uint32(g.score * thousand)
+		}
+	}
+	if c.Score == 0 && !remove {
+		return a, problem.UnknownTier(a.Tier, names)
+	}
+	if err := n.Upgraded(ctx, "autonomy"); err != nil {
+		return a, err
+	}
+	out := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
+	switch {
+	case out.Err != nil:
+		return a, problem.From(out.Err)
+	case out.Outcome.Code != ledger.OK:
+		return a, problem.BadParameter("%s", out.Outcome.Detail)
+	}
+	return a, nil
+}

@@ -1,0 +1,187 @@
+package agents
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/lease"
+)
+
+// A broken agent is always free and would use up a queue's attempts in no time. But a run
+// of bad tasks looks the same. So after api.RestAfter consecutive failures an agent backs
+// off only from the capabilities for which it has a substitute (substitutes.go). It then
+// gets one trial task after each pause, until an attempt succeeds or it registers again.
+// The node that leases to the agent keeps this state in memory.
+const (
+	firstPause      = 5 * time.Second
+	longestPause    = 5 * time.Minute
+	backoffReview   = 250 * time.Millisecond // cache lifetime of the substitute list
+	maxBackoffError = 256                    // displayed bytes of the last error
+)
+
+// backoff is an agent's current run of failures. Times are in milliseconds.
+type backoff struct {
+	failures  int
+	lastError string
+	substitutes
+	reviewAt int64 // when substitutes is out of date
+	pause    int64 // 0: it has not backed off yet
+	until    int64 // end of the pause
+	trial    int64 // when it got its trial task; 0: none since the last failure
+}
+
+// recordSettlements marks an agent as seen and updates its backoff from its settlements. It runs before they
+// commit, because the agent requests more work in the meantime. Permanent failures are attributed
+// to the task, so neither they nor releases count.
+func (r *tracker) recordSettlements(agent string, list []api.Settlement) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.fresh[agent] = r.now()
+	for i := range list {
+		s := &list[i]
+		switch {
+		case s.AgentID != "" && s.AgentID != agent:
+		case s.Verdict == api.VerdictComplete:
+			delete(r.mu.backoffs, agent)
+		case (s.Verdict == api.VerdictFail || s.Verdict == api.VerdictUnknown) && !s.NoRetry:
+			r.failed(agent, s.Error)
+		}
+	}
+}
+
+// failed counts a failed attempt. Call with the lock held.
+func (r *tracker) failed(agent, why string) {
+	b := r.mu.backoffs[agent]
+	if b == nil {
+		if len(r.mu.backoffs) >= lease.MaxAgents {
+			return
+		}
+		b = &backoff{}
+		r.mu.backoffs[agent] = b
+	}
+	b.failures++
+	b.lastError = spec.SanitizeText(tail(why, maxBackoffError))
+	if b.trial == 0 { // not the trial task
+		return
+	}
+	if b.completed >= b.until-b.pause { // a substitute succeeded since the pause began
+		b.pause = min(2*b.pause, longestPause.Milliseconds())
+	}
+	b.until, b.trial = b.trial+b.pause, 0
+}
+
+// recordLeaseCall marks an agent as seen when it requests work, and returns its backoff state if it keeps
+// failing.
+func (r *tracker) recordLeaseCall(agent string) (b backoff, failing bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.fresh[agent] = r.now()
+	if x := r.mu.backoffs[agent]; x != nil && x.failures >= api.RestAfter {
+		return *x, true
+	}
+	return b, false
+}
+
+// review stores a failing agent's substitutes. The backoff starts when the first substitute is
+// found.
+func (r *tracker) review(agent string, s substitutes) (b backoff, started bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	x := r.mu.backoffs[agent]
+	if x == nil || x.failures < api.RestAfter { // it succeeded in the meantime
+		return b, false
+	}
+	x.substitutes, x.reviewAt = s, r.now()+backoffReview.Milliseconds()
+	if started = len(s.covered) > 0 && x.pause == 0; started {
+		x.pause = firstPause.Milliseconds()
+		x.until = r.now() + x.pause
+	}
+	return *x, started
+}
+
+// backoffOf returns nil unless the agent backs off. Call with the lock held.
+func (r *tracker) backoffOf(agent string) *backoff {
+	if b := r.mu.backoffs[agent]; b != nil && len(b.covered) > 0 {
+		return b
+	}
+	return nil
+}
+
+// explain returns a human-readable description of a backoff.
+func (r *tracker) explain(b *backoff) string {
+	until := "its next task succeeds"
+	if b.until > r.now() {
+		until = spec.TimeOf(b.until + r.ahead()).Format(time.RFC3339)
+	}
+	return fmt.Sprintf("backs off from %.256s until %s: %d attempts in a row failed, and %s can do the work; last error: %s",
+		strings.Join(b.covered, ", "), until, b.failures, b.example, b.lastError)
+}
+
+// works reports whether an agent backs off, and when it last completed a task.
+func (r *tracker) works(agent string) (backsOff bool, last int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if x := r.mu.score[agent]; x != nil {
+		last = x.last
+	}
+	return r.backoffOf(agent) != nil, last
+}
+
+// recordTrial records that an agent received its trial task.
+func (r *tracker) recordTrial(agent string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if b := r.backoffOf(agent); b != nil {
+		b.trial = r.now()
+	}
+}
+
+// resetBackoff clears an agent's failures after it restarts or registers again.
+func (r *tracker) resetBackoff(agent string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.mu.backoffs, agent)
+}
+
+// leaseWithBackoff leases up to limit tasks, excluding capabilities under backoff. It returns none
+// when ctx ends or the agent's slot is closed.
+func (n *Agents) leaseWithBackoff(ctx context.Context, s *agentSlot, limit int) []api.Lease {
+	for {
+		b, failing := n.Roster.recordLeaseCall(s.agent)
+		if failing && b.reviewAt <= n.NowMillis() {
+			var started bool
+			if b, started = n.Roster.review(s.agent, n.substitutesFor(s)); started {
+				n.Cfg.Logger.Warn("agent "+n.Roster.explain(&b), "layer", "L5", "agent", s.agent)
+			}
+		}
+		if len(b.covered) == 0 {
+			return n.leaseExcept(ctx, s, limit, nil)
+		}
+		if b.until <= n.NowMillis() {
+			leases := n.leaseExcept(ctx, s, 1, nil)
+			if len(leases) > 0 {
+				n.Roster.recordTrial(s.agent)
+			}
+			return leases
+		}
+		untilReview, cancel := context.WithTimeout(ctx, backoffReview)
+		leases := n.leaseExcept(untilReview, s, limit, b.covered)
+		cancel()
+		if len(leases) > 0 || ctx.Err() != nil || n.Closing() || s.gone() {
+			return leases
+		}
+	}
+}
+
+// without returns the capabilities that are not in withheld.
+func without(caps, withheld []string) []string {
+	if len(withheld) == 0 {
+		return caps
+	}
+	return slices.DeleteFunc(slices.Clone(caps), func(c string) bool { return slices.Contains(withheld, c) })
+}

@@ -1,0 +1,50 @@
+package agents
+
+import (
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/registry/blueprint"
+)
+
+// underBlueprint adds a copy of each capability as action@ID:target. A task requires a blueprint
+// through its action, so only agents that declare the blueprint match.
+func underBlueprint(caps []ledger.CapabilitySpec, id string) []ledger.CapabilitySpec {
+	if id == "" {
+		return caps
+	}
+	for _, c := range caps[:len(caps):len(caps)] {
+		c.Action += "@" + id
+		caps = append(caps, c)
+	}
+	return caps
+}
+
+// ByBlueprint returns the agents' attempt statistics, grouped by blueprint.
+func (n *Agents) ByBlueprint() map[string]*api.BlueprintMeasure {
+	out := map[string]*api.BlueprintMeasure{}
+	n.Control.View(func(c *ledger.Control) {
+		n.Roster.mu.Lock()
+		defer n.Roster.mu.Unlock()
+		for _, a := range c.Agents() {
+			id := blueprint.Named(a.Capabilities)
+			if id == "" {
+				continue
+			}
+			m := out[id]
+			if m == nil {
+				m = &api.BlueprintMeasure{}
+				out[id] = m
+			}
+			m.Agents++
+			if r := n.Roster.mu.score[a.ID]; r != nil {
+				m.Completed, m.Failed = m.Completed+r.Completed, m.Failed+r.Failed+r.Lost
+			}
+		}
+	})
+	for _, m := range out {
+		if all := m.Completed + m.Failed; all > 0 {
+			m.Success = float64(m.Completed) / float64(all)
+		}
+	}
+	return out
+}

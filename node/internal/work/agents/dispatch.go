@@ -1,0 +1,490 @@
+package agents
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/sched"
+)
+
+// remoteEvery is the interval, in lease calls, at which peers are tried first. This keeps a busy
+// local queue from starving the shards led by other nodes.
+const remoteEvery = 8
+
+// agentSlot is an agent's slot on this node. It holds one scheduler worker per concurrent lease call.
+type agentSlot struct {
+	agent  string
+	caps   []string
+	max    int // max_concurrent_tasks; 0 = no limit
+	limits lease.Limits
+	// declared is the agent's prior success rate; see priorOf.
+	declared float64
+	handoffs bool         // lease calls accept handoff offers automatically
+	offers   atomic.Int32 // number of pending offers
+	mu       struct {
+		sync.Mutex
+		offers  []Offered
+		idle    []*sched.Worker
+		waiting map[*sched.Worker]parkedCall
+		parcels []delivery
+		closed  bool
+		turn    int
+	}
+}
+
+// parkedCall is a lease call that waits for up to room tasks matching caps.
+type parkedCall struct {
+	room  int
+	caps  []string
+	since int64 // ms
+}
+
+// worker acquires a scheduler worker for one lease call.
+func (s *agentSlot) worker(sc *sched.Scheduler, at lease.RankInputs) *sched.Worker {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.turn++
+	if n := len(s.mu.idle); n > 0 {
+		w := s.mu.idle[n-1]
+		s.mu.idle = s.mu.idle[:n-1]
+		w.Update(at.Success, at.Load, at.Trust)
+		return w
+	}
+	return sc.AddWorker(sched.WorkerConfig{Name: s.agent, Capabilities: s.caps, Success: at.Success, Load: at.Load, Trust: at.Trust})
+}
+
+// done releases a worker for reuse, or closes it if the slot is closed.
+func (s *agentSlot) done(w *sched.Worker) {
+	s.mu.Lock()
+	closed := s.mu.closed
+	if !closed {
+		s.mu.idle = append(s.mu.idle, w)
+	}
+	s.mu.Unlock()
+	if closed {
+		w.Close()
+	}
+}
+
+func (s *agentSlot) wait(w *sched.Worker, p parkedCall) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.waiting[w] = p
+	if len(s.mu.parcels) > 0 { // deliver may have run before this call was registered
+		w.Wake()
+	}
+}
+
+func (s *agentSlot) unwait(w *sched.Worker) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.mu.waiting, w)
+}
+
+// wake wakes up to n parked workers and returns the number woken.
+func (s *agentSlot) wake(n int) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	woken := 0
+	for w := range s.mu.waiting {
+		if woken == n {
+			break
+		}
+		w.Wake()
+		delete(s.mu.waiting, w)
+		woken++
+	}
+	return woken
+}
+
+// gone reports whether the slot is closed.
+func (s *agentSlot) gone() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mu.closed
+}
+
+func (s *agentSlot) close() {
+	s.mu.Lock()
+	idle := s.mu.idle
+	s.mu.idle, s.mu.closed = nil, true
+	for w := range s.mu.waiting {
+		w.Wake()
+	}
+	s.mu.Unlock()
+	for _, w := range idle {
+		w.Close()
+	}
+}
+
+// Lease leases up to Max matching tasks to an agent, waiting up to WaitSeconds for the first. It
+// prefers the shards led by this node, and otherwise requests tasks from a peer with a backlog.
+func (n *Agents) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, error) {
+	none := api.Leases{Tasks: []api.Lease{}}
+	switch {
+	case req.AgentID == "":
+		return none, problem.AgentIDMissing("a lease request requires agent_id")
+	case req.Max < 0 || req.Max > lease.MaxLeases:
+		return none, problem.BadMax(req.Max, lease.MaxLeases)
+	case !spec.Between(req.WaitSeconds, 0, lease.MaxWait):
+		return none, problem.BadWait(req.WaitSeconds, lease.MaxWait.Seconds())
+	}
+	seat, err := n.slotOf(ctx, req.AgentID)
+	if err != nil {
+		return none, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(req.WaitSeconds*float64(time.Second))+time.Millisecond)
+	defer cancel()
+	if leases := n.leaseWithBackoff(ctx, seat, max(req.Max, 1)); len(leases) > 0 {
+		return api.Leases{Tasks: leases}, nil
+	}
+	if ctx.Err() == nil && !n.Closing() && seat.gone() { // the agent was lost or its capabilities changed
+		return n.Lease(ctx, req)
+	}
+	return none, nil
+}
+
+// leaseExcept leases up to limit tasks, excluding the withheld capabilities. It waits for the first
+// until ctx ends or the agent's slot is closed.
+func (n *Agents) leaseExcept(ctx context.Context, seat *agentSlot, limit int, withheld []string) []api.Lease {
+	w := seat.worker(n.Sched, n.standing(seat))
+	defer seat.done(w)
+	if len(withheld) > 0 {
+		w.UpdateCapabilities(without(seat.caps, withheld))
+		defer w.UpdateCapabilities(seat.caps)
+	}
+	for turn := 0; ; turn++ {
+		freed := n.Holds.CapacityFreed(seat.agent, &seat.limits)
+		room, caps, alone := n.reserveCapacity(ctx, seat, limit)
+		caps = n.trusted(ctx, seat.agent, without(caps, withheld))
+		var leases []api.Lease
+		if room > 0 {
+			leases = n.leaseOnce(ctx, seat, w, caps, room, alone)
+		}
+		if seat.limits.Limited() {
+			n.Holds.Release(seat.agent, room)
+		}
+		switch {
+		case len(leases) > 0 || ctx.Err() != nil || n.Closing() || seat.gone():
+			return leases
+		case (room == 0 || !alone) && !n.awaitCapacity(ctx, alone, freed, turn): // at its limit: wait for capacity
+			return nil
+		}
+	}
+}
+
+// leaseOnce leases up to room tasks. If wait is true, it blocks for the first.
+func (n *Agents) leaseOnce(ctx context.Context, s *agentSlot, w *sched.Worker, caps []string, room int, wait bool) []api.Lease {
+	if stolen := s.takeDelivery(room); stolen != nil {
+		return stolen
+	}
+	if s.offers.Load() > 0 {
+		if got := n.acceptOffer(ctx, s, caps); len(got) > 0 {
+			return got
+		}
+	}
+	if len(s.limits.Caps) > 0 || n.autonomy.of.Load() != nil {
+		w.UpdateCapabilities(caps)
+	}
+	got := n.take(ctx, s, w, caps, room)
+	if len(got) == 0 && wait && ctx.Err() == nil && !n.Closing() && !s.gone() {
+		got = n.park(ctx, s, w, caps, room)
+	}
+	if len(got) == 0 {
+		return s.takeDelivery(room) // collect a delivery while its capacity is still reserved
+	}
+	return n.bodies(ctx, s.agent, got)
+}
+
+// handleLists pools the handle buffers of lease calls.
+var handleLists = sync.Pool{New: func() any { return new([lease.MaxLeases]sched.Handle) }}
+
+const fewHandles = 128 // waiting calls up to this size do not use a pooled buffer
+
+// take leases tasks from the local queue or a peer, without waiting for new ones.
+func (n *Agents) take(ctx context.Context, s *agentSlot, w *sched.Worker, caps []string, room int) []lease.Grant {
+	s.mu.Lock()
+	remoteFirst := s.mu.turn%remoteEvery == 0
+	s.mu.Unlock()
+	if remoteFirst {
+		if got := n.steal(ctx, s, caps, room); len(got) > 0 {
+			return got
+		}
+	}
+	if n.Idlers.retries.Some.Load() {
+		if got := n.leaseHandles(n.Idlers.retries.Take(s.agent, caps, room), s.agent, n.ID.RaftID, candidateScope{}); len(got) > 0 {
+			return got
+		}
+	}
+	list := handleLists.Get().(*[lease.MaxLeases]sched.Handle)
+	defer handleLists.Put(list)
+	for {
+		k := w.TryTake(list[:room])
+		if k == 0 {
+			break
+		}
+		if got := n.leaseHandles(list[:k], s.agent, n.ID.RaftID, candidateScope{}); len(got) > 0 {
+			return got
+		}
+	}
+	if remoteFirst {
+		return nil
+	}
+	return n.steal(ctx, s, caps, room)
+}
+
+// park waits until the scheduler has work for w, a peer announces work, or ctx ends.
+func (n *Agents) park(ctx context.Context, s *agentSlot, w *sched.Worker, caps []string, room int) []lease.Grant {
+	s.wait(w, parkedCall{room: room, since: n.NowMillis(), caps: caps})
+	defer s.unwait(w)
+	n.Thieves.parked()
+	if n.Depths.best(caps) != 0 { // a peer announced work before this call was registered
+		if got := n.steal(ctx, s, caps, room); len(got) > 0 {
+			return got
+		}
+	}
+	var buf []sched.Handle
+	if room > fewHandles {
+		list := handleLists.Get().(*[lease.MaxLeases]sched.Handle)
+		defer handleLists.Put(list)
+		buf = list[:room]
+	} else { // thousands of calls may be waiting
+		buf = make([]sched.Handle, room)
+	}
+	k, err := w.Take(ctx, buf)
+	if err != nil || k == 0 {
+		return nil
+	}
+	if k == 1 { // no backlog, so a remote agent may be preferred
+		first := buf[0]
+		if better, node := n.betterRemote(first, s.agent); node != 0 {
+			n.Background(func() { n.assignRemote(first, better, node, s.agent) })
+			return nil
+		}
+	}
+	return n.leaseHandles(buf[:k], s.agent, n.ID.RaftID, candidateScope{here: true, away: k == 1})
+}
+
+// leaseHandles converts scheduler handles into leases.
+func (n *Agents) leaseHandles(hs []sched.Handle, agent string, node uint64, of candidateScope) []lease.Grant {
+	n.Rater.Refresh()
+	now := n.NowMillis()
+	var out []lease.Grant
+	for len(hs) > 0 {
+		shard, k := lease.HandleShard(hs[0]), 1
+		for k < len(hs) && lease.HandleShard(hs[k]) == shard {
+			k++
+		}
+		if d := n.LeaseTable(shard); d != nil {
+			out = d.LeaseTo(n.filterRetries(d, hs[:k], agent, now), agent, node, now, out)
+		}
+		hs = hs[k:]
+	}
+	record := n.sample(out, agent, node, of) // sample first, because the commit may be slow
+	if out = n.commitLeases(out, agent, node); record != nil && len(out) > 0 && out[0].ID == record.ID {
+		n.Propose(record.ID.Shard(), []ledger.Command{record})
+	}
+	return out
+}
+
+// stealRequest asks a peer for leases on its queued tasks.
+type stealRequest struct {
+	Agent string   `json:"agent"`
+	Node  uint64   `json:"node"`
+	Caps  []string `json:"caps"`
+	Max   int      `json:"max"`
+}
+
+// steal requests a batch of leases from a peer with a backlog. Payloads are not transferred.
+func (n *Agents) steal(ctx context.Context, s *agentSlot, caps []string, room int) []lease.Grant {
+	id := n.Depths.best(caps)
+	if id == 0 {
+		return nil
+	}
+	body, err := json.Marshal(stealRequest{Agent: s.agent, Node: n.ID.RaftID, Caps: caps, Max: room})
+	if err == nil {
+		body, err = n.CallRaw(context.WithoutCancel(ctx), id, route.MethodSteal, body)
+	}
+	var got []lease.WireGrant
+	if err == nil {
+		got, err = lease.ReadGrants(body)
+	}
+	if err != nil || len(got) == 0 {
+		n.Depths.spent(id, caps) // skip the peer until it announces work again
+		return nil
+	}
+	return grantsOf(got)
+}
+
+// serveSteal leases locally queued tasks to a peer's agent.
+func (n *Agents) serveSteal(body []byte) []byte {
+	var q stealRequest
+	if err := json.Unmarshal(body, &q); err != nil || q.Max < 1 || q.Max > lease.MaxLeases {
+		return route.EncodeResponse(nil, problem.Malformed("invalid lease request: max %d, %v", q.Max, err))
+	}
+	buf := make([]sched.Handle, q.Max)
+	var out []lease.WireGrant
+	if n.Idlers.retries.Some.Load() {
+		out = n.leaseRemote(n.Idlers.retries.Take(q.Agent, q.Caps, q.Max), q.Agent, q.Node, candidateScope{})
+	}
+	for len(out) == 0 {
+		k := n.Sched.TakeFor(q.Caps, buf)
+		if k == 0 {
+			break
+		}
+		out = n.leaseRemote(buf[:k], q.Agent, q.Node, candidateScope{})
+	}
+	n.announceShards(out)
+	return lease.AppendGrants([]byte{route.StatusOK}, out)
+}
+
+// bodies loads the tasks of the grants and records the leases as held. If the caller has cancelled,
+// it returns all leases to their shards.
+func (n *Agents) bodies(ctx context.Context, agent string, got []lease.Grant) []api.Lease {
+	fetched := n.fetchBodies(ctx, got)
+	out, kept := fetched[:0], got[:0] // filter in place
+	var refused []lease.Grant
+	now := n.NowMillis()
+	perCapability := n.Holds.PerCapability(agent)
+	for i, g := range got {
+		lease := fetched[i]
+		if lease.TaskID == "" {
+			refused = append(refused, g)
+			continue
+		}
+		g.Action, g.Target = lease.Action, lease.Target
+		capability := ""
+		if perCapability {
+			capability = lease.Action + ":" + lease.Target
+		}
+		if !n.Holds.Admit(&g, agent, capability, now) {
+			refused = append(refused, g)
+			continue
+		}
+		out = append(out, lease)
+		kept = append(kept, g)
+	}
+	n.returnGrants(refused)
+	if errors.Is(ctx.Err(), context.Canceled) {
+		for _, g := range kept {
+			n.Holds.Drop(g.ID, g.Epoch)
+		}
+		n.returnGrants(kept)
+		return nil
+	}
+	n.Counters.Leased.Add(float64(len(kept)))
+	n.Warn(out)
+	return out
+}
+
+// depths holds the queue depths that peers have announced.
+type depths struct {
+	mu struct {
+		sync.Mutex
+		of map[uint64][]lease.Depth // by raft ID, capabilities with queued > 0
+	}
+}
+
+func newDepths() *depths {
+	d := &depths{}
+	d.mu.of = map[uint64][]lease.Depth{}
+	return d
+}
+
+// Set replaces a node's queue depths. An empty list removes the node.
+func (d *depths) Set(id uint64, list []lease.Depth) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(list) == 0 {
+		delete(d.mu.of, id)
+		return
+	}
+	d.mu.of[id] = list
+}
+
+// best returns the peer to request work from, or 0 if none has tasks matching caps. It samples two
+// peers and picks the longer queue, which spreads requests. To prevent starvation, a queue that is
+// older by more than one band's aging time wins regardless of length.
+func (d *depths) best(caps []string) uint64 {
+	type candidate struct {
+		id     uint64
+		queued int
+		oldest int64
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var a, b candidate // a sample of two
+	seen := 0
+	for id, list := range d.mu.of {
+		c := candidate{id: id}
+		for _, x := range list {
+			if sched.Matches(caps, x.Capability) {
+				if c.queued == 0 || x.Oldest < c.oldest {
+					c.oldest = x.Oldest
+				}
+				c.queued += x.Queued
+			}
+		}
+		if c.queued == 0 {
+			continue
+		}
+		switch seen++; {
+		case seen == 1:
+			a = c
+		case seen == 2:
+			b = c
+		default:
+			if i := rand.N(seen); i == 0 {
+				a = c
+			} else if i == 1 {
+				b = c
+			}
+		}
+	}
+	if seen < 2 {
+		return a.id
+	}
+	switch age := b.oldest - a.oldest; {
+	case age > sched.DefaultAgingMillis:
+		return a.id
+	case age < -sched.DefaultAgingMillis:
+		return b.id
+	case a.queued != b.queued:
+		if a.queued > b.queued {
+			return a.id
+		}
+		return b.id
+	}
+	if rand.N(2) == 0 {
+		return a.id
+	}
+	return b.id
+}
+
+// spent removes a peer's depths for caps after it returned no tasks.
+func (d *depths) spent(id uint64, caps []string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var left []lease.Depth
+	for _, x := range d.mu.of[id] {
+		if !sched.Matches(caps, x.Capability) {
+			left = append(left, x)
+		}
+	}
+	if len(left) == 0 {
+		delete(d.mu.of, id)
+	} else {
+		d.mu.of[id] = left
+	}
+}

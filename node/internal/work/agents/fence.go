@@ -1,0 +1,194 @@
+package agents
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/binary"
+	"encoding/json"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// An agent has at most one session in the cluster. The node that opens a session notifies the
+// others, which fence theirs. It does not wait for them, so opening a session needs no quorum.
+//
+// Nodes must agree on the winner of concurrent sessions, however late the notifications arrive.
+// Each session therefore has a turn, a sequence number above any that the node has seen and at
+// least that of the resume token. The higher turn wins, and the higher raft ID breaks ties. The
+// winning node announces its session again, in case the other missed it. Turns are not kept
+// forever, so the newer session wins if the two are more than sessionCross apart.
+
+// A resume token consists of the turn (uint32), random bytes and a MAC.
+const resumeNonceBytes = 12
+
+func (n *Agents) resumeMAC(agent string, nonce []byte) []byte {
+	m := hmac.New(sha256.New, n.CursorKey)
+	m.Write([]byte("session\x00"))
+	m.Write(nonce)
+	m.Write([]byte(agent))
+	return m.Sum(nil)[:16]
+}
+
+func (n *Agents) resumeToken(agent string, turn uint32) string {
+	nonce := make([]byte, resumeNonceBytes)
+	_, _ = rand.Read(nonce) // never fails (crypto/rand)
+	binary.BigEndian.PutUint32(nonce, turn)
+	return base64.RawURLEncoding.EncodeToString(append(nonce, n.resumeMAC(agent, nonce)...))
+}
+
+func (n *Agents) resumes(agent, token string) (turn uint32, ok bool) {
+	b, err := base64.RawURLEncoding.DecodeString(token)
+	if err != nil || len(b) <= resumeNonceBytes || !hmac.Equal(b[resumeNonceBytes:], n.resumeMAC(agent, b[:resumeNonceBytes])) {
+		return 0, false
+	}
+	return binary.BigEndian.Uint32(b), true
+}
+
+// announceSession notifies the peers that an agent connected to this node.
+func (n *Agents) announceSession(agent string, turn uint32) {
+	for _, v := range n.Others() {
+		n.announceTo(v.RaftID, agent, turn)
+	}
+}
+
+func (n *Agents) announceTo(id uint64, agent string, turn uint32) {
+	n.Peers.Notify(id, route.NotifySession, []byte(agent+"\x00"+strconv.FormatUint(uint64(turn), 10)))
+}
+
+// sessionCross is the window in which turns decide between two sessions. It must exceed the delay
+// of any notification.
+const sessionCross = 5 * time.Second
+
+// turns keeps each agent's latest session turn for at least sessionCross.
+type turns struct {
+	clock func() time.Time
+	mu    struct {
+		sync.Mutex
+		now, before map[string]uint32
+		since       time.Time
+	}
+}
+
+// Last returns an agent's highest known turn.
+func (t *turns) Last(agent string) uint32 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return max(t.mu.now[agent], t.mu.before[agent])
+}
+
+// hear records a session's turn.
+func (t *turns) hear(agent string, turn uint32) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.rotate()
+	t.mu.now[agent] = max(t.mu.now[agent], t.mu.before[agent], turn)
+}
+
+// next allocates the turn of a new local session. least is the turn in its resume token.
+func (t *turns) next(agent string, least uint32) uint32 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.rotate()
+	turn := max(least, t.mu.now[agent]+1, t.mu.before[agent]+1) // the first is 1
+	t.mu.now[agent] = turn
+	return turn
+}
+
+// rotate discards old turns. Call with the lock held.
+func (t *turns) rotate() {
+	if now := t.clock(); t.mu.now == nil || now.Sub(t.mu.since) > sessionCross {
+		t.mu.before, t.mu.now, t.mu.since = t.mu.now, map[string]uint32{}, now
+	}
+}
+
+// sessionElsewhere handles a peer's session announcement.
+func (n *Agents) sessionElsewhere(from uint64, body string) {
+	agent, number, _ := strings.Cut(body, "\x00")
+	turn, _ := strconv.ParseUint(number, 10, 32) // older releases send no turn
+	n.Turns.hear(agent, uint32(turn))
+	stays, mine := false, uint32(0)
+	fenced := n.Sessions.moved(agent, n.NowMillis(), func(x *session) bool {
+		mine = x.turn
+		older := n.Cfg.Now().Sub(x.opened) > sessionCross || uint32(turn) > mine || uint32(turn) == mine && n.ID.RaftID < from
+		stays = !older
+		return older
+	})
+	if fenced {
+		n.Cfg.Logger.Warn("agent reconnected to another node; fenced its local session", "layer", "L2", "agent", agent, "node", n.NodeName(from))
+	}
+	if stays {
+		n.announceTo(from, agent, mine)
+	}
+}
+
+// over returns the reason why the node ended the session.
+func (x *session) over(agent string) error {
+	if x.why != nil {
+		return x.why
+	}
+	return problem.Fenced(agent)
+}
+
+// dismiss ends the session of a deregistered agent. An agent at full capacity sends no requests, so
+// it would not notice otherwise.
+func (n *Agents) dismiss(agent string) {
+	for x := n.Sessions.of(agent); x != nil && n.Sessions.of(agent) == x; {
+		_, err := n.Agent(n.Ctx, agent) // it may have registered again
+		if err == nil || problem.From(err).Code == problem.NoAgent(agent).Code {
+			n.Sessions.dismiss(agent, x, err)
+			return
+		}
+		if !n.Pause(n.Ctx, nil) {
+			return
+		}
+	}
+}
+
+// Disconnect closes an agent's connection on any node, as a node failure would. The agent keeps its
+// leases if it reconnects in time.
+func (n *Agents) Disconnect(ctx context.Context, agent string) error {
+	if _, err := n.agentLocal(ctx, agent); err != nil {
+		return err
+	}
+	n.cutHere(agent)
+	n.NotifyPeers(route.NotifyDisconnect, agent)
+	return nil
+}
+
+// cutHeard handles a peer's disconnect notification.
+func (n *Agents) cutHeard(_ uint64, body []byte) {
+	var agent string
+	if json.Unmarshal(body, &agent) == nil {
+		n.cutHere(agent)
+	}
+}
+
+func (n *Agents) cutHere(agent string) {
+	if x := n.Sessions.of(agent); x != nil {
+		n.Sessions.dismiss(agent, x, problem.Disconnected(agent))
+	}
+}
+
+func (s *sessions) of(agent string) *session {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mu.of[agent]
+}
+
+func (s *sessions) dismiss(agent string, x *session, why error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if why != nil && s.mu.of[agent] == x {
+		x.why = why
+		s.fence(x)
+		delete(s.mu.of, agent)
+	}
+}

@@ -1,0 +1,87 @@
+package agents
+
+import (
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/raftstore"
+)
+
+// commitWait is the timeout for committing a lease.
+const commitWait = 3 * time.Second
+
+// commitLeases commits the leases in got that belong in the log, before any agent receives them.
+// Rejected leases are omitted from the result. A lease that commits after the timeout is released.
+func (n *Agents) commitLeases(got []lease.Grant, agent string, node uint64) []lease.Grant {
+	var open sync.WaitGroup
+	var mu sync.Mutex // guards got and abandoned
+	abandoned := false
+	count := 0
+	for i := range got {
+		g := &got[i]
+		if !g.Logged || g.Epoch != 0 {
+			continue
+		}
+		count++
+		open.Add(1)
+		id, shard := g.ID, g.ID.Shard()
+		done := func(r raftstore.Result) {
+			defer open.Done()
+			a := route.FromProposalResult(r)
+			ok := a.Err == nil && a.Outcome.Code == ledger.OK
+			mu.Lock()
+			defer mu.Unlock()
+			switch {
+			case ok && abandoned:
+				n.Propose(shard, []ledger.Command{&ledger.Release{ID: id, Agent: agent, Epoch: a.Outcome.Epoch}})
+			case ok:
+				g.Epoch = a.Outcome.Epoch
+			case a.Err == nil || route.NotApplied(a.Err):
+				n.unlease(shard, id)
+			}
+		}
+		again, stop, e := n.rules.Revalidate(id, agent)
+		if len(again) > 0 {
+			n.Propose(shard, again)
+		}
+		if stop || e != nil {
+			if e == nil && len(again) == 0 { // the agent is one of the task's approvers
+				n.reassign(id)
+			} else { // a rule has changed since
+				n.unlease(shard, id)
+			}
+			open.Done()
+			continue
+		}
+		c := &ledger.Lease{ID: id, Agent: agent, Node: n.NodeName(node)}
+		n.Store.Propose(shard, []raftstore.Proposal{{Command: c.Append(nil), Done: done}})
+	}
+	if count == 0 {
+		return got
+	}
+	all := make(chan struct{})
+	go func() { // exits because the store completes every proposal
+		open.Wait()
+		close(all)
+	}()
+	t := time.NewTimer(commitWait)
+	defer t.Stop()
+	select {
+	case <-all:
+	case <-t.C:
+	case <-n.Ctx.Done():
+	}
+	mu.Lock()
+	defer mu.Unlock()
+	abandoned = true
+	kept := make([]lease.Grant, 0, len(got)) // late callbacks still reference got
+	for _, g := range got {
+		if g.Epoch != 0 {
+			kept = append(kept, g)
+		}
+	}
+	return kept
+}

@@ -1,0 +1,213 @@
+package agents
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/lease"
+)
+
+// LimitsOf returns the concurrency limits in an agent's manifest.
+func LimitsOf(a *ledger.Agent) (x lease.Limits) {
+	x.All = int(a.MaxTasks)
+	for _, c := range a.Capabilities {
+		if c.MaxConcurrent > 0 {
+			x.Caps = append(x.Caps, lease.CapLimit{Pattern: c.Action + ":" + c.Target, Most: int(c.MaxConcurrent)})
+		}
+	}
+	return x
+}
+
+const (
+	// usageRetryBase is the base interval of the backoff between usage queries.
+	usageRetryBase      = 50 * time.Millisecond
+	usageRetryDoublings = 6           // maximum doublings; caps the backoff at about 400 ms
+	UsageTimeout        = time.Second // timeout of one query
+)
+
+// QueryUsage queries the peers and lease tables for an agent's usage, unless all their promises
+// are still valid. Reserve capacity before calling it. alone reports whether the agent has no usage
+// elsewhere.
+func (n *Agents) QueryUsage(ctx context.Context, agent string, u *lease.Usage) (alone bool) {
+	h, peers := n.Holds, n.Others()
+	all := append(slices.Clone(peers), lease.NodeRef{RaftID: n.ID.RaftID}) // includes the local lease tables
+	q := h.StartQuery(u, all)
+	if !q.Trusted {
+		q.Answers, q.Silent = n.askPeers(ctx, lease.UsageRequest{Agent: agent, Node: n.ID.RaftID}, peers)
+		var own lease.UsageReport
+		n.addTableUsage(&own, agent)
+		q.Answers = append(q.Answers, own)
+		led := map[uint32]bool{}
+		for i := range q.Answers {
+			for _, shard := range q.Answers[i].Led {
+				led[shard] = true
+			}
+		}
+		q.AllLed = n.allLed(led)
+	}
+	return h.FinishQuery(agent, u, &q)
+}
+
+var errNotReached = errors.New("node: not connected")
+
+// reserveCapacity reserves capacity for up to want tasks, and returns the amount and the capabilities
+// that it applies to. Unless alone is true, the caller must not block while it holds the
+// reservation.
+func (n *Agents) reserveCapacity(ctx context.Context, s *agentSlot, want int) (room int, caps []string, alone bool) {
+	if !s.limits.Limited() {
+		return want, s.caps, true
+	}
+	limit := s.limits.All
+	if limit == 0 {
+		limit = lease.OverLimit
+	}
+	u := n.Holds.UsageOf(s.agent)
+	if u == nil {
+		return 0, nil, true // the agent is registering again
+	}
+	u.Asking.Lock() // serializes queries, because each result replaces the last
+	defer u.Asking.Unlock()
+	if room = n.Holds.SetAside(s.agent, want, limit); room == 0 {
+		return 0, nil, u.Others == 0
+	}
+	alone = n.QueryUsage(ctx, s.agent, u)
+	left := n.Holds.Within(s.agent, room, limit)
+	caps, left = n.Holds.Open(s.agent, s.caps, left)
+	if len(caps) == 0 {
+		left = 0
+	}
+	if room > left {
+		n.Holds.Release(s.agent, room-left)
+	}
+	return left, caps, alone
+}
+
+// awaitCapacity waits until an agent at its limit may have capacity again. It returns false if ctx ends
+// first. An agent that uses only this node waits for freed. Otherwise the wait is an exponential
+// backoff with jitter, because competing nodes have released their reservations too.
+func (n *Agents) awaitCapacity(ctx context.Context, alone bool, freed <-chan struct{}, turn int) bool {
+	again := make(<-chan time.Time)
+	if !alone {
+		freed = nil
+		t := time.NewTimer(usageRetryBase/16 + rand.N(usageRetryBase<<min(turn, usageRetryDoublings)/8))
+		defer t.Stop()
+		again = t.C
+	}
+	select {
+	case <-freed:
+	case <-again:
+	case <-ctx.Done():
+		return false
+	case <-n.Ctx.Done():
+		return false
+	}
+	return true
+}
+
+// capabilityFor returns a task's capability, or "" if it is unknown or the agent has no
+// per-capability limits.
+func (n *Agents) capabilityFor(agent string, id ledger.TaskID) string {
+	m := n.TaskShard(id.Shard())
+	if m == nil || !n.Holds.PerCapability(agent) {
+		return ""
+	}
+	if t, ok, err := m.Task(id); err == nil && ok {
+		return t.Spec.Action + ":" + t.Spec.Target
+	}
+	return ""
+}
+
+// addTableUsage adds the agent's leases from the local lease tables to x.
+func (n *Agents) addTableUsage(x *lease.UsageReport, agent string) {
+	for shard, r := range *n.Replicas.Of.Load() {
+		if r.Desk == nil {
+			continue
+		}
+		list, more, knows := r.Desk.HeldBy(agent)
+		if !knows {
+			continue
+		}
+		x.Led = append(x.Led, shard)
+		x.Held = append(x.Held, list...)
+		x.More += more
+	}
+}
+
+// allLed reports whether led includes every task shard.
+func (n *Agents) allLed(led map[uint32]bool) bool {
+	for shard := range n.Shards {
+		if shard != spec.ControlShard && !led[shard] {
+			return false
+		}
+	}
+	return true
+}
+
+// UsageHere serves a peer's usage query. Afterwards, this node queries that peer before it
+// leases to the agent. A request for another node is forwarded once.
+func (n *Agents) UsageHere(ctx context.Context, q lease.UsageRequest) (lease.UsageReport, error) {
+	if at := q.At; at != 0 && at != n.ID.RaftID {
+		if q.At = 0; !n.Peers.Up(at) {
+			return lease.UsageReport{}, errNotReached
+		}
+		ctx, cancel := context.WithTimeout(ctx, UsageTimeout)
+		defer cancel()
+		return route.CallPeer[lease.UsageRequest, lease.UsageReport](ctx, n.Router, at, route.MethodElsewhere, q)
+	}
+	x := n.Holds.ReportUsage(&q)
+	n.addTableUsage(&x, q.Agent) // must follow the promise, so that every earlier lease is in a table or reserved
+	return x, nil
+}
+
+// askPeers queries the peers for an agent's usage. It retries failed queries through the peers that
+// responded. silent lists the peers that remain unreachable.
+func (n *Agents) askPeers(ctx context.Context, q lease.UsageRequest, peers []lease.NodeRef) (answers []lease.UsageReport, silent []uint64) {
+	ctx = context.WithoutCancel(ctx)
+	got, errs := make([]lease.UsageReport, len(peers)), make([]error, len(peers))
+	ask := func(i int, through uint64, q lease.UsageRequest) {
+		ctx, cancel := context.WithTimeout(ctx, UsageTimeout)
+		defer cancel()
+		if errs[i] = errNotReached; n.Peers.Up(through) {
+			got[i], errs[i] = route.CallPeer[lease.UsageRequest, lease.UsageReport](ctx, n.Router, through, route.MethodElsewhere, q)
+		}
+	}
+	var wait contain.Group
+	for i, v := range peers {
+		wait.Go(func() { ask(i, v.RaftID, q) })
+	}
+	wait.Wait()
+	var answered, lost []int
+	for i := range peers {
+		if errs[i] == nil {
+			answered = append(answered, i)
+		} else {
+			lost = append(lost, i)
+		}
+	}
+	for _, i := range lost {
+		wait.Go(func() {
+			for _, k := range answered {
+				q := q
+				if q.At = peers[i].RaftID; errs[i] != nil {
+					ask(i, peers[k].RaftID, q)
+				}
+			}
+		})
+	}
+	wait.Wait()
+	for i := range peers {
+		if errs[i] != nil {
+			silent = append(silent, peers[i].RaftID)
+		} else {
+			answers = append(answers, got[i])
+		}
+	}
+	return answers, silent
+}

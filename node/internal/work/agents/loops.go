@@ -1,0 +1,151 @@
+package agents
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/sched"
+)
+
+// Intervals of the node's loops.
+const (
+	depthInterval = 100 * time.Millisecond
+	// backlogGrace is how long local agents get to take queued tasks before peers are notified.
+	// Without it, most peer requests arrive just after a local agent has taken the task.
+	backlogGrace = 2 * time.Millisecond
+)
+
+// timerLoop fires the lease table timers and proposes the resulting commands.
+func (n *Agents) timerLoop() {
+	n.Every(lease.TimerInterval, func() {
+		now := n.NowMillis()
+		for shard, r := range *n.Replicas.Of.Load() {
+			due, asks := r.Desk.Due(now)
+			var cmds, pins []ledger.Command
+			for _, c := range due {
+				if _, ok := c.(*ledger.Pin); ok {
+					pins = append(pins, c)
+				} else {
+					cmds = append(cmds, n.Interrupting(shard, c))
+				}
+			}
+			if len(pins) > 0 {
+				n.Background(func() { _, _ = n.CommitPins(n.Ctx, shard, pins) }) // a failed pin becomes due again
+			}
+			for part := range slices.Chunk(cmds, route.MaxForwarded) {
+				n.Propose(shard, part)
+			}
+			if len(asks) > 0 {
+				n.askHeld(asks)
+			}
+		}
+	})
+}
+
+// agentLoop reports recently seen agents and expires fleet requirements. On the control leader it
+// also detects unresponsive agents.
+func (n *Agents) agentLoop() {
+	n.Every(min(n.Cfg.AgentInterval/3, time.Second), func() {
+		n.flushSeen()
+		n.expireRequirements()
+		if id, _ := n.Leaders.Of(spec.ControlShard); id == n.ID.RaftID {
+			n.watchAgents()
+		}
+	})
+}
+
+// depthLoop announces the local queue depths to the peers. It announces a new backlog after
+// backlogGrace if local agents can serve it, and immediately otherwise. It repeats every
+// depthInterval until the backlog is gone.
+func (n *Agents) depthLoop() {
+	var told []lease.Depth
+	var again, grace <-chan time.Time
+	for {
+		var list []lease.Depth
+		select {
+		case <-n.Ctx.Done():
+			return
+		case <-n.Backlog:
+			if grace != nil {
+				continue
+			}
+			if list = n.queued(); len(told) == 0 && n.servedHere(list) { // local agents may be between tasks
+				grace = time.After(backlogGrace)
+				continue
+			}
+		case <-grace:
+			list = n.queued()
+		case <-again:
+			list = n.queued()
+		}
+		grace = nil
+		if len(list) > 0 && n.assignQueuedRemote(list) {
+			list = n.queued()
+		}
+		if len(list) > 0 || len(told) > 0 {
+			n.NotifyPeers(route.NotifyDepths, list) // repeated while the backlog lasts
+		}
+		told, again = list, nil
+		if len(list) > 0 {
+			again = time.After(depthInterval)
+		}
+	}
+}
+
+// queued returns the local queue depths by capability.
+func (n *Agents) queued() (list []lease.Depth) {
+	for _, d := range n.Sched.Depths() {
+		if d.Queued > 0 {
+			list = append(list, lease.Depth{Capability: d.Capability, Queued: d.Queued, Oldest: d.OldestMillis})
+		}
+	}
+	if n.Idlers.retries.Some.Load() {
+		list = append(list, n.Idlers.retries.Depths()...)
+	}
+	return list
+}
+
+// servedHere reports whether local agents cover every capability in list.
+func (n *Agents) servedHere(list []lease.Depth) bool {
+	n.Seats.Lock()
+	defer n.Seats.Unlock()
+	for _, d := range list {
+		served := false
+		for _, s := range n.Seats.Of {
+			if served = sched.Matches(s.caps, d.Capability); served {
+				break
+			}
+		}
+		if !served {
+			return false
+		}
+	}
+	return true
+}
+
+// heard stores a peer's queue depths and wakes the local agents that match them.
+func (n *Agents) heard(from uint64, list []lease.Depth) {
+	n.Depths.Set(from, list)
+	if len(list) == 0 {
+		return
+	}
+	n.Seats.Lock()
+	defer n.Seats.Unlock()
+	for _, d := range list {
+		left := d.Queued
+		for _, s := range n.Seats.Of {
+			if left <= 0 {
+				break
+			}
+			if sched.Unguarded(d.Capability) != d.Capability { // restricted to eligible agents
+				left -= s.wakeAble(d.Capability, left)
+			} else if sched.Matches(s.caps, d.Capability) {
+				left -= s.wake(left)
+			}
+		}
+	}
+}

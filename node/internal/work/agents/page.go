@@ -1,0 +1,261 @@
+package agents
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/peer"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/node/internal/work/tasks"
+)
+
+// agentPageRequest asks the control leader for one page of agents. The full list of a large fleet
+// would exceed the peer response limit.
+type agentPageRequest struct {
+	Filter api.AgentFilter `json:"filter"` // without cursor and limit
+	Tier   string          `json:"tier,omitempty"`
+	From   int             `json:"from,omitempty"` // number of agents to skip
+	Limit  int             `json:"limit"`
+}
+
+type agentPageResponse struct {
+	Agents      []api.Agent `json:"agents"`
+	Count       int         `json:"count"` // total across all pages
+	Recommended string      `json:"recommended,omitempty"`
+}
+
+// agentPage returns a page of agents in ID order, or by rank if the filter names an action.
+func (n *Agents) agentPage(ctx context.Context, q agentPageRequest) (agentPageResponse, error) {
+	q.Filter.Cursor, q.Filter.Limit = "", 0
+	a, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodAgentPage, q, n.agentPageHere)
+	var refused *peer.RemoteError // older releases can only return the full list
+	if !errors.As(err, &refused) {
+		return a, err
+	}
+	all, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodAgents, agentsRequest{Filter: q.Filter}, n.agentsHere)
+	return q.cut(all, &n.Rater.weights), err
+}
+
+// outline holds enough of an agent to sort and page it. Decoding 13,000 manifests would take most
+// of a second.
+type outline struct {
+	at    int // index among the stored agents
+	well  bool
+	score float64
+}
+
+func (n *Agents) agentPageHere(ctx context.Context, q agentPageRequest) (agentPageResponse, error) {
+	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
+		return agentPageResponse{}, err
+	}
+	p := agentPageResponse{Agents: []api.Agent{}}
+	ranked := q.Filter.Action != ""
+	var page []ledger.Agent
+	n.Control.View(func(c *ledger.Control) { // ranks in place to avoid copying every agent
+		said := &feedback{}
+		if slices.Contains(levels, q.Tier) {
+			said = feedbackOf(c, c.Agents())
+		}
+		all := n.Roster.outlines(c.EachAgent, said, &q, &n.Rater.weights)
+		if p.Count = len(all); ranked {
+			all = best(all, max(q.From, 0)+max(q.Limit, 1))
+			if len(all) > 0 && all[0].well {
+				p.Recommended = c.AgentAt(all[0].at).ID
+			}
+		}
+		size := 0
+		for _, o := range cut(all, q.From, q.Limit) {
+			a := c.AgentAt(o.at)
+			if size += len(a.Manifest); len(page) > 0 && size > tasks.PageBytes {
+				break
+			}
+			page = append(page, a)
+		}
+	})
+	for i := range page {
+		x, err := n.renderAgent(&page[i])
+		if err != nil {
+			return agentPageResponse{}, problem.Internal(err)
+		}
+		if ranked {
+			x.Rank = explain(&x, &n.Rater.weights)
+		}
+		p.Agents = append(p.Agents, x)
+	}
+	n.rate(p.Agents)
+	return p, nil
+}
+
+// best returns at least the top n outlines, best first.
+func best(all []outline, n int) []outline {
+	order := func(a, b outline) int { return cmp.Or(cmp.Compare(b.score, a.score), cmp.Compare(a.at, b.at)) }
+	if n > bestAtOnce || n >= len(all) {
+		slices.SortFunc(all, order)
+		return all
+	}
+	top := make([]outline, 0, n+1) // stays small, so insertion is cheap
+	for _, o := range all {
+		if len(top) == n && order(top[n-1], o) <= 0 {
+			continue
+		}
+		i, _ := slices.BinarySearchFunc(top, o, order)
+		if top = slices.Insert(top, i, o); len(top) > n {
+			top = top[:n]
+		}
+	}
+	return top
+}
+
+// bestAtOnce is the largest n for which best avoids a full sort.
+const bestAtOnce = 128
+
+// cut returns up to limit elements starting at from.
+func cut[T any](all []T, from, limit int) []T {
+	all = all[min(max(from, 0), len(all)):]
+	return all[:min(max(limit, 0), len(all))]
+}
+
+// outlines returns the agents that match q, without their manifests.
+func (r *tracker) outlines(each func(func(i int, a *ledger.Agent)), said *feedback, q *agentPageRequest, w *lease.RankWeights) (all []outline) {
+	f := &q.Filter
+	var fleet []byte
+	if f.FleetID != "" {
+		fleet, _ = json.Marshal(f.FleetID) // a string always marshals
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	each(func(i int, a *ledger.Agent) {
+		if (f.Action != "" || f.Target != "") && !CanDo(a.Capabilities, f.Action, f.Target) || fleet != nil && !ofFleet(a.Manifest, fleet, f.FleetID) {
+			return
+		}
+		l := r.snapshot(a.ID, a.State.String())
+		if f.State != "" && f.State != l.state || q.Tier != "" && !l.of(q.Tier, said, a.ID) {
+			return
+		}
+		all = append(all, outline{at: i, well: l.state == api.AgentHealthy, score: l.score(l.rated(priorOf(a.Capabilities), int(a.MaxTasks)), w)})
+	})
+	return all
+}
+
+// ofFleet reports whether a manifest belongs to a fleet. name is the JSON-encoded fleet ID;
+// searching for it first avoids decoding most manifests.
+func ofFleet(manifest, name []byte, fleet string) bool {
+	var m struct {
+		FleetID string `json:"fleet_id"`
+	}
+	return bytes.Contains(manifest, name) && json.Unmarshal(manifest, &m) == nil && m.FleetID == fleet
+}
+
+// Score penalties that rank healthy, available agents first.
+const (
+	unhealthyPenalty = 10
+	busyPenalty      = 1
+	degradedPenalty  = 0.5
+)
+
+// agentSnapshot is a snapshot of an agent's statistics, load and state.
+type agentSnapshot struct {
+	trustInputs
+	load        float64
+	current     int
+	state, says string
+}
+
+// snapshot returns a snapshot of an agent with the given replicated state. Call with the lock held.
+func (r *tracker) snapshot(id, state string) agentSnapshot {
+	l := agentSnapshot{state: state}
+	if v := r.mu.view[id]; v != nil {
+		l.load, l.current, l.says = v.load, v.current, v.says
+		if v.backoffReason != "" && state == api.AgentHealthy {
+			l.state = api.AgentDraining
+		}
+	}
+	if x := r.mu.score[id]; x != nil {
+		l.tally, l.watch = x.tally, x.watch
+	}
+	return l
+}
+
+func snapshotOf(a *api.Agent) agentSnapshot {
+	return agentSnapshot{trustInputs: standingOf(a), load: a.Load, current: a.CurrentTasks, state: a.State, says: a.Says}
+}
+
+// of reports whether an agent is in a tier, which may be a measured tier or a published level.
+func (l *agentSnapshot) of(tier string, said *feedback, agent string) bool {
+	if !slices.Contains(levels, tier) {
+		return tierOf(l.tally) == tier
+	}
+	l.hear(said, agent)
+	return levelOf(score(l.parts())) == tier
+}
+
+func (l *agentSnapshot) rated(prior float64, maxTasks int) lease.RankInputs {
+	s := lease.RankInputs{Success: l.success(prior), Load: l.load, Trust: l.trust()}
+	if maxTasks > 0 {
+		s.Load = max(s.Load, min(1, float64(l.current)/float64(maxTasks)))
+	}
+	return s
+}
+
+// score returns the agent's ranking score under the scheduler's weights, minus state penalties.
+func (l *agentSnapshot) score(s lease.RankInputs, w *lease.RankWeights) float64 {
+	score := w.Score(s)
+	switch {
+	case l.state != api.AgentHealthy:
+		score -= unhealthyPenalty
+	case l.says == api.AgentBusy:
+		score -= busyPenalty
+	case l.says == api.AgentDegraded:
+		score -= degradedPenalty
+	}
+	return score
+}
+
+func scoreOf(a *api.Agent, w *lease.RankWeights) float64 {
+	l := snapshotOf(a)
+	return l.score(l.rated(declared(a.Capabilities), a.MaxTasks), w)
+}
+
+// explain returns an agent's rank with the reasons for it.
+func explain(a *api.Agent, w *lease.RankWeights) *api.Rank {
+	l := snapshotOf(a)
+	s := l.rated(declared(a.Capabilities), a.MaxTasks)
+	r := &api.Rank{Score: l.score(s, w), Success: s.Success, Load: s.Load, Trust: s.Trust}
+	r.Why = fmt.Sprintf("%g × success %.2f + %g × trust %.2f - %g × load %.2f", w.Success, s.Success, w.Trust, s.Trust, w.Load, s.Load)
+	switch {
+	case a.State != api.AgentHealthy:
+		r.Why += "; ranked below all healthy agents because it is " + a.State
+	case a.Says != "":
+		r.Why += "; ranked lower because it reports being " + a.Says
+	}
+	if a.Completed+a.Failed+a.Lost == 0 {
+		r.Why += "; no attempts yet, so the success rate comes from its manifest"
+	}
+	return r
+}
+
+// cut builds the requested page from the full list that an older release returns.
+func (q *agentPageRequest) cut(all []api.Agent, w *lease.RankWeights) agentPageResponse {
+	if q.Tier != "" {
+		all = slices.DeleteFunc(all, func(a api.Agent) bool { l := snapshotOf(&a); return !l.of(q.Tier, &feedback{}, a.AgentID) })
+	}
+	p := agentPageResponse{Count: len(all)}
+	if q.Filter.Action != "" {
+		slices.SortStableFunc(all, func(a, b api.Agent) int { return cmp.Compare(scoreOf(&b, w), scoreOf(&a, w)) })
+		if len(all) > 0 && all[0].State == api.AgentHealthy {
+			p.Recommended = all[0].AgentID
+		}
+	}
+	p.Agents = cut(all, q.From, q.Limit)
+	return p
+}

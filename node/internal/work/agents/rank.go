@@ -1,0 +1,278 @@
+package agents
+
+import (
+	"hash/maphash"
+	"math"
+	"math/bits"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/work/lease"
+)
+
+const (
+	// priorAttempts is the weight of the declared success rate, in attempts. After that many real
+	// attempts it makes up half of the estimate.
+	priorAttempts = 4
+	// rankFreshMs is the cache lifetime of the ratings.
+	rankFreshMs = 1000
+)
+
+// rater recomputes agent ratings at most once per rankFreshMs.
+type rater struct {
+	weights lease.RankWeights
+	view    func() []ratedAgent
+	now     func() int64
+	Current atomic.Pointer[ratings]
+	making  sync.Mutex
+}
+
+// ratedAgent is the rater's input for one agent.
+type ratedAgent struct {
+	id     string
+	caps   []ledger.CapabilitySpec
+	well   bool
+	load   float64
+	t      tally
+	worked int64 // last completion seen by this process, in ms
+}
+
+// ratings is a snapshot of all agents' ranking inputs. The rankings derived from it do not keep it
+// alive.
+//
+// Looking up one of thousands of agents usually misses the CPU cache. The layout limits a lookup to
+// one cache line each of table, cards and caps, plus the agent's name.
+type ratings struct {
+	at    int64
+	seed  maphash.Seed
+	table []uint32      // index into cards + 1, by name hash; open addressing, at most half full
+	cards []ratingEntry // by ID
+	caps  []cardCap
+	words map[string]uint32 // interned actions and targets, numbered from 1; "*" is 0
+	of    sync.Map          // capability → *ranking
+}
+
+// ratingEntry is an agent's entry in the ratings.
+type ratingEntry struct {
+	agent               string
+	load, trust         float64
+	completed, attempts float64
+	prior               float64
+	first, count        uint32 // range in caps
+	well, Works         bool
+}
+
+type cardCap struct {
+	action, target uint32 // interned IDs
+}
+
+// wordUnknown is the ID of an action or target that no agent declares.
+const wordUnknown = math.MaxUint32
+
+func rate(at int64, agents []ratedAgent) *ratings {
+	n := len(agents)
+	c := &ratings{at: at, seed: maphash.MakeSeed(), cards: make([]ratingEntry, n), table: make([]uint32, 2<<bits.Len(uint(n))),
+		words: map[string]uint32{"*": 0}}
+	number := func(word string) uint32 {
+		x, ok := c.words[word]
+		if !ok {
+			x = uint32(len(c.words))
+			c.words[word] = x
+		}
+		return x
+	}
+	for i := range agents {
+		a := &agents[i]
+		c.cards[i] = ratingEntry{agent: a.id, load: a.load, trust: a.t.trust(), well: a.well, first: uint32(len(c.caps)), count: uint32(len(a.caps)), prior: priorOf(a.caps),
+			Works: a.worked != 0 && at-a.worked < lease.MaxRetryWait, completed: float64(a.t.Completed), attempts: float64(a.t.Completed + a.t.Failed + a.t.Lost)}
+		for k := range a.caps {
+			x := &a.caps[k]
+			c.caps = append(c.caps, cardCap{number(x.Action), number(x.Target)})
+		}
+		at := c.place(a.id)
+		for c.table[at] != 0 {
+			at = (at + 1) % len(c.table)
+		}
+		c.table[at] = uint32(i) + 1
+	}
+	return c
+}
+
+// place returns an agent's first probe position in the table.
+func (c *ratings) place(agent string) int {
+	return int(maphash.String(c.seed, agent) & uint64(len(c.table)-1))
+}
+
+// Card returns an agent's entry, or nil if it is not registered.
+func (c *ratings) Card(agent string) *ratingEntry {
+	for at := c.place(agent); c.table[at] != 0; at = (at + 1) & (len(c.table) - 1) {
+		if x := &c.cards[c.table[at]-1]; x.agent == agent {
+			return x
+		}
+	}
+	return nil
+}
+
+// word returns the interned ID of an action or target.
+func (c *ratings) word(s string) uint32 {
+	if x, ok := c.words[s]; ok {
+		return x
+	}
+	return wordUnknown
+}
+
+// standing returns an agent's ranking inputs and whether it has the capability.
+func (c *ratings) standing(a *ratingEntry, action, target uint32) (lease.RankInputs, bool) {
+	able := false
+	for _, x := range c.caps[a.first : a.first+a.count] { // as sched.Matches does
+		if (x.action == action || x.action == 0) && (x.target == target || x.target == 0) {
+			able = true
+			break
+		}
+	}
+	return lease.RankInputs{Success: estimate(a.completed, a.attempts, a.prior), Load: a.load, Trust: a.trust}, able
+}
+
+// able returns an agent's ranking inputs. ok is true if it is healthy and has the ranking's
+// capability.
+func (c *ratings) able(of *lease.Ranking, agent string) (s lease.RankInputs, ok bool) {
+	a := c.Card(agent)
+	if a == nil || !a.well {
+		return s, false
+	}
+	return c.standing(a, of.Action, of.Target)
+}
+
+// Refresh recomputes the ratings if they are stale. Call it with no lock held.
+func (r *rater) Refresh() {
+	now := r.now()
+	if c := r.Current.Load(); c != nil && now-c.at < rankFreshMs {
+		return
+	}
+	if !r.making.TryLock() {
+		return // a refresh is in progress
+	}
+	defer r.making.Unlock()
+	r.Current.Store(rate(now, r.view()))
+}
+
+// Choose returns the data that explains an assignment to agent. It returns nil before the first
+// refresh and for unregistered agents.
+func (r *rater) Choose(capability, agent string) *lease.Choice {
+	c := r.Current.Load()
+	if c == nil {
+		return nil
+	}
+	a := c.Card(agent)
+	if a == nil {
+		return nil
+	}
+	of := c.ranking(capability, r.weights)
+	s, _ := c.standing(a, of.Action, of.Target)
+	return &lease.Choice{RankInputs: s, Of: of}
+}
+
+func (c *ratings) ranking(capability string, w lease.RankWeights) *lease.Ranking {
+	if x, ok := c.of.Load(capability); ok {
+		return x.(*lease.Ranking)
+	}
+	action, target, _ := strings.Cut(capability, ":")
+	x := &lease.Ranking{Capability: capability, Action: c.word(action), Target: c.word(target), Weights: w, Best: make([]lease.Rated, 0, lease.RankShown+1)}
+	for i := range c.cards { // hot loop: must not allocate
+		a := &c.cards[i]
+		if !a.well {
+			continue
+		}
+		if s, able := c.standing(a, x.Action, x.Target); able {
+			x.Enter(lease.Rated{Agent: a.agent, RankInputs: s, Works: a.Works})
+		} else if x.Unable == "" {
+			x.Unable = a.agent
+		}
+	}
+	c.of.Store(capability, x)
+	return x
+}
+
+// tally counts an agent's attempts by outcome.
+type tally struct{ Completed, Failed, Lost uint64 }
+
+// success is the posterior mean of a Beta distribution whose prior is the
+// declared rate, worth priorAttempts.
+func (t tally) success(prior float64) float64 {
+	return estimate(float64(t.Completed), float64(t.Completed+t.Failed+t.Lost), prior)
+}
+
+func estimate(completed, attempts, prior float64) float64 {
+	return (completed + priorAttempts*prior) / (attempts + priorAttempts)
+}
+
+// trust returns the Laplace estimate of the probability that the agent finishes a lease rather than
+// losing it.
+func (t tally) trust() float64 {
+	ended := float64(t.Completed + t.Failed)
+	return (ended + 1) / (ended + float64(t.Lost) + 2)
+}
+
+// priorOf returns an agent's prior success rate: the mean of the rates in its manifest. It uses the
+// mean because measurements also span all capabilities.
+func priorOf(caps []ledger.CapabilitySpec) float64 {
+	return meanRate(len(caps), func(i int) float64 { return float64(caps[i].ConfidenceMillis) / 1000 })
+}
+
+// undeclared is the default success rate.
+const undeclared = 0.5
+
+func meanRate(n int, rate func(int) float64) float64 {
+	if n == 0 {
+		return undeclared
+	}
+	sum := 0.0
+	for i := range n {
+		sum += rate(i)
+	}
+	return sum / float64(n)
+}
+
+// declared is priorOf for API capabilities.
+func declared(caps []api.Capability) float64 {
+	return meanRate(len(caps), func(i int) float64 {
+		if caps[i].Confidence == nil {
+			return undeclared
+		}
+		return *caps[i].Confidence
+	})
+}
+
+// viewAgents returns the rater's input for all agents, from local state.
+func (n *Agents) viewAgents() []ratedAgent {
+	var out []ratedAgent
+	n.Control.View(func(c *ledger.Control) {
+		for _, a := range c.Agents() {
+			out = append(out, ratedAgent{id: a.ID, caps: a.Capabilities, well: a.State == ledger.AgentHealthy, load: float64(a.MaxTasks)})
+		}
+	})
+	for i := range out {
+		a := &out[i]
+		limit := int(a.load)
+		a.t, a.load = n.Roster.Of(a.id)
+		rests := false
+		rests, a.worked = n.Roster.works(a.id)
+		a.well = a.well && !rests
+		if limit > 0 {
+			a.load = max(a.load, min(1, float64(n.Holds.Count(a.id))/float64(limit)))
+		}
+	}
+	return out
+}
+
+// standing returns the ranking inputs of a local agent.
+func (n *Agents) standing(s *agentSlot) lease.RankInputs {
+	t, load := n.Roster.Of(s.agent)
+	if s.max > 0 {
+		load = max(load, min(1, float64(n.Holds.Count(s.agent))/float64(s.max)))
+	}
+	return lease.RankInputs{Success: t.success(s.declared), Load: load, Trust: t.trust()}
+}

@@ -1,0 +1,166 @@
+package agents
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/work/lease"
+)
+
+// Thresholds for choosing the agent to steal from.
+const (
+	heavyLoad    = 0.8 // agents above this load are stolen from first
+	exactVictims = 16  // with more candidates, two are sampled at random
+)
+
+// pickVictim returns the index of the agent to steal from. It picks the most loaded, considering
+// only agents above heavyLoad if there are any. With more than exactVictims candidates, it compares
+// a random two.
+func pickVictim(list []lease.Victim) int {
+	var heavy []int
+	for i := range list {
+		if list[i].Load > heavyLoad {
+			heavy = append(heavy, i)
+		}
+	}
+	if len(heavy) == 0 {
+		for i := range list {
+			heavy = append(heavy, i)
+		}
+	}
+	if len(heavy) > exactVictims {
+		a, b := rand.IntN(len(heavy)), rand.IntN(len(heavy)-1)
+		if b >= a {
+			b++
+		}
+		heavy = []int{heavy[a], heavy[b]}
+	}
+	best := -1
+	for _, i := range heavy {
+		if best < 0 || moreLoaded(&list[i], &list[best]) {
+			best = i
+		}
+	}
+	return best
+}
+
+func moreLoaded(a, b *lease.Victim) bool {
+	return cmp.Or(cmp.Compare(a.Load, b.Load), cmp.Compare(a.Waiting, b.Waiting), strings.Compare(b.Agent, a.Agent)) > 0
+}
+
+// recalls tracks the tasks that agents were asked to return.
+type recalls struct {
+	open atomic.Int32 // size of the map; lets most responses skip the lock
+	mu   struct {
+		sync.Mutex
+		of map[ledger.TaskID]*recallOrder
+	}
+}
+
+// recallOrder is one recall request to an agent.
+type recallOrder struct {
+	tasks    []lease.Grant
+	left     int
+	returned []lease.Grant
+	done     chan struct{} // closed when the agent has responded for every task
+}
+
+// place registers a recall. Call it before notifying the agent.
+func (r *recalls) place(tasks []lease.Grant) *recallOrder {
+	o := &recallOrder{tasks: tasks, left: len(tasks), done: make(chan struct{})}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mu.of == nil {
+		r.mu.of = map[ledger.TaskID]*recallOrder{}
+	}
+	for _, g := range tasks {
+		r.mu.of[g.ID] = o
+	}
+	r.open.Store(int32(len(r.mu.of)))
+	return o
+}
+
+// answered records that an agent returned or kept a task, and reports whether a recall was pending
+// for it.
+func (r *recalls) answered(id ledger.TaskID, epoch uint64, returned bool) bool {
+	if r.open.Load() == 0 {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	o := r.mu.of[id]
+	if o == nil {
+		return false
+	}
+	for _, g := range o.tasks {
+		if g.ID == id && g.Epoch == epoch {
+			delete(r.mu.of, id)
+			r.open.Store(int32(len(r.mu.of)))
+			if returned {
+				o.returned = append(o.returned, g)
+			}
+			if o.left--; o.left == 0 {
+				close(o.done)
+			}
+			return true
+		}
+	}
+	return false
+}
+
+// end closes a recall and returns the tasks received so far. Tasks returned later are requeued.
+func (r *recalls) end(o *recallOrder) []lease.Grant {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, g := range o.tasks {
+		if r.mu.of[g.ID] == o {
+			delete(r.mu.of, g.ID)
+		}
+	}
+	r.open.Store(int32(len(r.mu.of)))
+	return o.returned
+}
+
+// ended resolves any pending recall of a task that the agent is settling.
+func (n *Agents) ended(agent string, s *api.Settlement) {
+	if n.recalls.open.Load() == 0 {
+		return
+	}
+	if id, err := n.tasks.ValidateClaim(s.TaskID, agent, s.Epoch); err == nil {
+		n.recalls.answered(id, s.Epoch, false)
+	}
+}
+
+// workOf returns an agent's local work session, or nil.
+func (s *sessions) workOf(agent string) *session {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if x := s.mu.of[agent]; x != nil && x.work {
+		return x
+	}
+	return nil
+}
+
+// loadOf returns the larger of an agent's reported load and the used share of its capacity. Without
+// a limit, its capacity is the tasks held plus the tasks requested.
+func (n *Agents) loadOf(agent string, held int) float64 {
+	_, load := n.Roster.Of(agent)
+	limit := 0
+	n.Seats.Lock()
+	if s := n.Seats.Of[agent]; s != nil {
+		limit = s.max
+	}
+	n.Seats.Unlock()
+	if x := n.Sessions.workOf(agent); limit == 0 && x != nil {
+		limit = held + int(x.room.Load())
+	}
+	if limit > 0 {
+		load = max(load, float64(held)/float64(limit))
+	}
+	return min(load, 1)
+}

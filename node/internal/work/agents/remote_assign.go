@@ -1,0 +1,307 @@
+package agents
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/policy/rules"
+	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/sched"
+)
+
+// A ready task normally goes to the best agent waiting on its shard leader, but a remote agent may
+// rank much higher. Each node therefore announces its agents that have been idle for idleMillis
+// (NotifyWaits). It lists the best two per capability, because an agent cannot run a task that it
+// approved.
+//
+// If a remote agent leads the best local one by remoteMargin, or no local agent is waiting, the
+// leader leases the task to it and notifies its node (NotifyGift). That node records the lease, or
+// returns it at once if the agent is no longer idle. Lost messages are handled as for any lease
+// (handback.go). Only the remaining tasks are announced to peers as queued.
+//
+// An agent receives one such task per announcement. Under a backlog no agent stays idle, and the
+// cost is one atomic load per lease call that waited.
+const remoteMargin = 0.1 // fraction of the sum of the weights
+
+// remoteIdle tracks the idle agents announced by peers and by this node.
+type remoteIdle struct {
+	some atomic.Bool // at is not empty
+	mu   struct {
+		sync.Mutex
+		at map[string]uint64 // node of each idle agent
+	}
+	retries lease.RetryList // retries that wait for a different agent
+	told    []string        // last announcement; owned by stealLoop
+	Again   atomic.Bool     // a peer may have dropped an agent, so announce again
+}
+
+func newRemoteIdle() *remoteIdle {
+	x := &remoteIdle{}
+	x.mu.at = map[string]uint64{}
+	return x
+}
+
+// heard handles a peer's announcement of idle agents.
+func (x *remoteIdle) heard(from uint64, body []byte) {
+	var agents []string
+	if json.Unmarshal(body, &agents) != nil || len(agents) > maxIdleCaps {
+		return
+	}
+	x.Set(from, agents)
+}
+
+// Set replaces a node's idle agents.
+func (x *remoteIdle) Set(from uint64, agents []string) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	maps.DeleteFunc(x.mu.at, func(_ string, at uint64) bool { return at == from })
+	for _, a := range agents {
+		x.mu.at[a] = from
+	}
+	x.some.Store(len(x.mu.at) > 0)
+}
+
+// take removes an agent and returns its node, or 0 if unknown.
+func (x *remoteIdle) take(agent string) uint64 {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	at := x.mu.at[agent]
+	delete(x.mu.at, agent)
+	x.some.Store(len(x.mu.at) > 0)
+	return at
+}
+
+// put restores an agent that take removed.
+func (x *remoteIdle) put(agent string, at uint64) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.mu.at[agent] = at
+	x.some.Store(true)
+}
+
+// List returns the idle remote agents in no particular order.
+func (x *remoteIdle) List() []string {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return slices.Collect(maps.Keys(x.mu.at))
+}
+
+// announceIdle announces the idle local agents to the peers if the list has changed.
+func (n *Agents) announceIdle(idle []idleAgent) {
+	x := n.Idlers
+	if x.Again.Swap(false) {
+		x.told = nil
+	}
+	type ranked struct {
+		agent string
+		score float64
+	}
+	better := func(x, y ranked) bool {
+		return y.agent == "" || x.score > y.score || x.score == y.score && x.agent < y.agent
+	}
+	best := map[string][2]ranked{} // by capability
+	for _, s := range idle {
+		x := ranked{s.agent, n.Rater.weights.Score(n.standing(s.agentSlot))}
+		for _, c := range s.call.caps {
+			if b := best[c]; better(x, b[0]) {
+				best[c] = [2]ranked{x, b[0]}
+			} else if better(x, b[1]) {
+				best[c] = [2]ranked{b[0], x}
+			}
+		}
+	}
+	var agents []string
+	for _, b := range best {
+		agents = append(agents, b[0].agent)
+		if b[1].agent != "" {
+			agents = append(agents, b[1].agent)
+		}
+	}
+	slices.Sort(agents)
+	agents = slices.Compact(agents)
+	agents = agents[:min(len(agents), maxIdleCaps)]
+	if len(agents) == 0 || slices.Equal(agents, x.told) { // stale entries are removed on first use
+		return
+	}
+	n.NotifyPeers(route.NotifyWaits, agents) // repeated when a peer reconnects
+	x.told = agents
+}
+
+// betterRemote returns an idle remote agent that outranks agent by remoteMargin for a task. node
+// is 0 if there is none.
+func (n *Agents) betterRemote(h sched.Handle, agent string) (better string, node uint64) {
+	if !n.Idlers.some.Load() {
+		return "", 0
+	}
+	d := n.LeaseTable(lease.HandleShard(h))
+	if d == nil {
+		return "", 0
+	}
+	b, last := d.QueuedTask(h)
+	if b.Capability == "" || n.classFor(&b) != b.Capability { // restricted tasks are only pulled by eligible agents
+		return "", 0
+	}
+	without := []string{agent, last}
+	if b.Logged { // only logged tasks have approvers
+		without = append(without, n.rules.ApproversOf(b.ID)...)
+	}
+	w := &n.Rater.weights
+	return n.takeBestRemote(b.Capability, without, func(score func(agent string) (float64, bool)) float64 {
+		mine, _ := score(agent)
+		return mine + remoteMargin*(w.Success+w.Load+w.Trust)
+	})
+}
+
+// assignQueuedRemote assigns one queued task to each idle remote agent, best agent first. It reports
+// whether it assigned any.
+func (n *Agents) assignQueuedRemote(list []lease.Depth) (some bool) {
+	if !n.Idlers.some.Load() {
+		return false
+	}
+	for _, d := range list {
+		for range d.Queued {
+			agent, node := n.takeBestRemote(d.Capability, nil, lease.AnyScore)
+			if node == 0 {
+				break
+			}
+			var h [1]sched.Handle
+			if n.Sched.TakeFor([]string{d.Capability}, h[:]) == 0 {
+				n.Idlers.put(agent, node)
+				break
+			}
+			some = true
+			n.Background(func() { n.assignRemote(h[0], agent, node, "") })
+		}
+	}
+	return some
+}
+
+// takeBestRemote removes and returns the best idle remote agent that scores above bound and is not in
+// without. node is 0 if there is none.
+func (n *Agents) takeBestRemote(capability string, without []string, bound func(score func(agent string) (float64, bool)) float64) (best string, node uint64) {
+	n.Rater.Refresh()
+	c := n.Rater.Current.Load()
+	if c == nil || sched.Unguarded(capability) != capability {
+		return "", 0
+	}
+	w := n.Rater.weights
+	of := c.ranking(capability, w)
+	score := func(agent string) (float64, bool) {
+		s, able := c.able(of, agent)
+		return w.Score(s), able
+	}
+	most := bound(score)
+	for _, a := range n.Idlers.List() {
+		if x, able := score(a); able && !rules.Among(without, a) && (x > most || x == most && best != "" && a < best) {
+			best, most = a, x
+		}
+	}
+	if best == "" {
+		return "", 0
+	}
+	if node = n.Idlers.take(best); !n.Peers.Up(node) {
+		return "", 0
+	}
+	return best, node
+}
+
+// remoteAssignment is the message that delivers leases to an idle remote agent's node.
+type remoteAssignment struct {
+	Agent      string            `json:"agent"`
+	Capability string            `json:"c"`
+	Tasks      []lease.WireGrant `json:"tasks"`
+}
+
+// assignRemote leases a task to an idle remote agent. past is the local agent that was skipped, if any.
+func (n *Agents) assignRemote(h sched.Handle, agent string, node uint64, past string) {
+	capability := ""
+	if d := n.LeaseTable(lease.HandleShard(h)); d != nil {
+		b, _ := d.QueuedTask(h)
+		capability = b.Capability
+	}
+	got := n.leaseRemote([]sched.Handle{h}, agent, node, candidateScope{here: true, away: true, past: past})
+	if len(got) == 0 {
+		return
+	}
+	n.announceShards(got)
+	b, err := json.Marshal(remoteAssignment{Agent: agent, Capability: capability, Tasks: got})
+	if err != nil {
+		panic("agents: encode remote assignment: " + err.Error()) // plain fields always marshal
+	}
+	if n.Peers.Notify(node, route.NotifyRemoteAssignment, b) != nil { // it was not sent
+		n.returnGrants(grantsOf(got))
+	}
+}
+
+// onRemoteAssignment delivers a remote assignment to a local agent, or returns the leases if the agent is no
+// longer waiting.
+func (n *Agents) onRemoteAssignment(_ uint64, g remoteAssignment) {
+	if len(g.Tasks) == 0 || len(g.Tasks) > lease.MaxLeases {
+		return
+	}
+	n.Idlers.Again.Store(true)
+	n.Background(func() {
+		n.Seats.Lock()
+		s := n.Seats.Of[g.Agent]
+		n.Seats.Unlock()
+		got := grantsOf(g.Tasks)
+		if s != nil {
+			if call, ok := s.Parked(); ok && call.room >= len(got) && sched.Matches(call.caps, g.Capability) {
+				n.pass(s, got)
+				return
+			}
+		}
+		n.returnGrants(got)
+	})
+}
+
+// leaseRemote leases the tasks of hs to a remote agent.
+func (n *Agents) leaseRemote(hs []sched.Handle, agent string, node uint64, of candidateScope) (out []lease.WireGrant) {
+	for _, g := range n.leaseHandles(hs, agent, node, of) {
+		if d := n.LeaseTable(g.ID.Shard()); d != nil && g.Logged {
+			d.Unconfirm(g.ID, g.Epoch, node, n.NowMillis())
+		}
+		out = append(out, lease.WireGrant{ID: g.ID, Epoch: g.Epoch, LeaseMillis: g.LeaseMillis, Attempt: g.Attempt, Logged: g.Logged})
+	}
+	return out
+}
+
+// announceShards sends the commit index of the leases' shards to their replicas. The receiving node
+// reads the tasks from its own replica, which may lag.
+func (n *Agents) announceShards(list []lease.WireGrant) {
+	told := map[uint32]bool{}
+	for _, g := range list {
+		if shard := g.ID.Shard(); !told[shard] {
+			told[shard] = true
+			n.Store.Announce(shard)
+		}
+	}
+}
+
+// reassign reassigns a task that was about to be leased to one of its approvers. It tries the best
+// waiting local agent that is not an approver, then an idle remote agent. If there is none, the
+// task is requeued after a delay.
+func (n *Agents) reassign(id ledger.TaskID) {
+	d := n.LeaseTable(id.Shard())
+	if d == nil {
+		return
+	}
+	r, ok := d.Refused(id)
+	if !ok {
+		return
+	}
+	approvers := n.rules.ApproversOf(id)
+	if class, err := n.classOf(&r); err == nil && n.Sched.Offer(r.Handle, class, func(w string) bool { return !rules.Among(approvers, w) }) {
+		return
+	}
+	if agent, node := n.takeBestRemote(r.Capability, approvers, lease.AnyScore); node != 0 {
+		n.Background(func() { n.assignRemote(r.Handle, agent, node, "") })
+		return
+	}
+	d.Defer(r.Handle, n.NowMillis()+lease.ProposeAgainMs/4)
+}

@@ -1,0 +1,213 @@
+package agents
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/lease"
+)
+
+// Limits of automatic lease renewal.
+const (
+	maxRenewMillis  = 1_000 // maximum sleep, so that new sessions are noticed
+	renewalsAtOnce  = 8     // concurrent requests
+	renewalsTimeout = 5 * time.Second
+	recheckAfter    = 2 * heldLimit // outlasts a new leader's wait for reports
+)
+
+// renewLoop renews the leases of all agents with a work session, in batches per shard. After a
+// failover it renews everything immediately and again after recheckAfter, so that a holder learns
+// promptly if it lost its lease.
+func (n *Agents) renewLoop() {
+	t := time.NewTimer(maxRenewMillis * time.Millisecond)
+	defer t.Stop()
+	slots := make(chan struct{}, renewalsAtOnce)
+	_, failover := n.Leaders.Of(spec.ControlShard) // closed when any shard changes its leader
+	var recheck <-chan time.Time
+	for {
+		select {
+		case <-n.Ctx.Done():
+			return
+		case <-t.C:
+		case <-failover:
+			_, failover = n.Leaders.Of(spec.ControlShard)
+			recheck = time.After(recheckAfter)
+			n.Holds.RenewNow()
+		case <-recheck:
+			n.Holds.RenewNow()
+		}
+		wait := int64(maxRenewMillis)
+		if agents := n.Sessions.working(); len(agents) > 0 {
+			now := n.NowMillis()
+			due, next := n.Holds.ToRenew(agents, now)
+			for shard, list := range due {
+				n.renewAll(slots, shard, list)
+			}
+			if next > 0 {
+				wait = min(max(next-now, lease.MinRenewMillis), maxRenewMillis)
+			}
+		}
+		t.Reset(time.Duration(wait) * time.Millisecond)
+	}
+}
+
+func (n *Agents) renewAll(slots chan struct{}, shard uint32, list []lease.RenewRequest) {
+	for len(list) > 0 {
+		k := min(len(list), lease.MaxRenewals)
+		batch := list[:k]
+		list = list[k:]
+		select {
+		case slots <- struct{}{}:
+		case <-n.Ctx.Done():
+			return
+		}
+		n.Background(func() {
+			defer func() { <-slots }()
+			ctx, cancel := context.WithTimeout(n.Ctx, renewalsTimeout)
+			defer cancel()
+			n.claims(ctx, shard, batch)
+		})
+	}
+}
+
+// claimResult is the result of one claim in a batch. An empty Code means that the lease is valid.
+type claimResult struct {
+	Code        string `json:"c,omitempty"`
+	LeaseMillis int64  `json:"l,omitempty"`
+}
+
+// claims sends a batch of renewals, starts and progress reports to a shard leader. It drops the
+// leases that have ended and notifies their agents. It returns nil if the request fails; the next
+// round retries.
+func (n *Agents) claims(ctx context.Context, shard uint32, list []lease.RenewRequest) []claimResult {
+	for i := range list {
+		list[i].Node = n.ID.RaftID
+	}
+	answers, err := route.OnLeader(ctx, n.Router, shard, route.MethodRenewMany, list, n.renewManyHere)
+	if err != nil || len(answers) != len(list) {
+		if !n.Closing() {
+			n.Cfg.Logger.Debug("lease renewal failed; will retry", "layer", "L5", "shard", shard, "count", len(list), "error", err)
+		}
+		return nil
+	}
+	var gone []lease.Revoked
+	now := n.NowMillis()
+	for i, a := range answers {
+		q := &list[i]
+		if a.Code == "" {
+			n.Holds.Renewed(q.ID, q.Agent, q.Epoch, a.LeaseMillis, now)
+			continue
+		}
+		n.Holds.Drop(q.ID, q.Epoch)
+		gone = append(gone, lease.Revoked{ID: q.ID, Agent: q.Agent, Epoch: q.Epoch, Reason: a.Code})
+	}
+	n.Sessions.tell(gone)
+	return answers
+}
+
+// renewManyHere is the leader's side of claims.
+func (n *Agents) renewManyHere(_ context.Context, list []lease.RenewRequest) ([]claimResult, error) {
+	if len(list) > lease.MaxRenewals {
+		return nil, problem.ErrShort
+	}
+	out := make([]claimResult, len(list))
+	now := n.NowMillis()
+	for i := range list {
+		q := &list[i]
+		d := n.LeaseTable(q.ID.Shard())
+		if d == nil {
+			return nil, problem.ErrNotLeader
+		}
+		h, v := d.Renew(q, now)
+		switch v {
+		case lease.ClaimValid:
+			out[i].LeaseMillis = h.LeaseMillis
+		case lease.ClaimNotLeader:
+			return nil, problem.ErrNotLeader
+		default:
+			out[i].Code = n.lapsed(q)
+		}
+	}
+	return out, nil
+}
+
+// lapsed returns the reason code for an invalid claim. It records the rejection if the task is
+// still open.
+func (n *Agents) lapsed(q *lease.RenewRequest) string {
+	m := n.TaskShard(q.ID.Shard())
+	if m == nil {
+		return "task_not_found"
+	}
+	t, ok, err := m.Task(q.ID)
+	switch {
+	case err != nil || !ok:
+		return "task_not_found"
+	case t.State.Terminal():
+		return t.State.String()
+	}
+	n.Refused(q.ID.Shard(), q.ID, q.Agent, q.Epoch, q.Verb)
+	return "stale_lease"
+}
+
+// claimMany renews the leases that an agent reports, and returns revocations for those that have
+// ended. A lease that cannot be checked is assumed valid until the renewal loop retries it.
+func (n *Agents) claimMany(ctx context.Context, agent string, list []api.HeldClaim) []api.SessionEvent {
+	byShard := map[uint32][]lease.RenewRequest{}
+	var bad []api.SessionEvent
+	revoke := func(h api.Held, reason string) {
+		bad = append(bad, api.SessionEvent{Type: "revoked", TaskID: h.TaskID, Epoch: h.Epoch, Reason: reason})
+	}
+	for i := range list {
+		h := &list[i]
+		id, err := n.tasks.ValidateClaim(h.TaskID, agent, h.Epoch)
+		if err != nil {
+			revoke(h.Held, problem.From(err).Code)
+			continue
+		}
+		verb := "renew"
+		if h.Start {
+			verb = "start"
+		}
+		if h.Progress != nil {
+			verb = "progress"
+		}
+		byShard[id.Shard()] = append(byShard[id.Shard()], lease.RenewRequest{ID: id, Agent: agent, Epoch: h.Epoch, Start: h.Start, Progress: h.Progress, Verb: verb})
+	}
+	var mu sync.Mutex
+	var wait contain.Group
+	for shard, all := range byShard {
+		wait.Go(func() {
+			for len(all) > 0 {
+				k := min(len(all), lease.MaxRenewals)
+				part := all[:k]
+				all = all[k:]
+				answers := n.claims(ctx, shard, part)
+				known := make([]string, len(part))
+				for i := range part {
+					known[i] = n.capabilityFor(agent, part[i].ID)
+				}
+				mu.Lock()
+				for i, a := range answers {
+					if a.Code != "" {
+						revoke(api.Held{TaskID: part[i].ID.String(), Epoch: part[i].Epoch}, a.Code)
+						continue
+					}
+					n.Holds.Add(part[i].ID, agent, known[i], part[i].Epoch, a.LeaseMillis, n.NowMillis())
+					if part[i].Verb != "renew" {
+						n.Holds.Begin(part[i].ID, part[i].Epoch)
+						n.recalls.answered(part[i].ID, part[i].Epoch, false)
+					}
+				}
+				mu.Unlock()
+			}
+		})
+	}
+	wait.Wait()
+	return bad
+}

@@ -1,0 +1,43 @@
+package agents
+
+import (
+	"slices"
+
+	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/sched"
+)
+
+// filterRetries returns the handles that agent may lease, and looks for other agents to take the retries
+// that it failed.
+func (n *Agents) filterRetries(d *lease.Table, handles []sched.Handle, agent string, nowMillis int64) []sched.Handle {
+	if d.Retried.Load() == 0 {
+		return handles
+	}
+	handles, past := d.SplitRetries(handles, agent, nowMillis)
+	return n.findOthers(past, handles)
+}
+
+// findOthers offers withheld retries to other agents. A retry that finds no agent and cannot wait
+// is appended to mine.
+func (n *Agents) findOthers(list []lease.WithheldRetry, mine []sched.Handle) []sched.Handle {
+	for _, p := range list {
+		may := func(agent string) bool { return !slices.Contains(p.Without, agent) }
+		if class, err := n.classOf(&p.Ready); err == nil && n.Sched.Offer(p.Handle, class, may) {
+			continue
+		}
+		if agent, node := n.takeBestRemote(p.Capability, p.Without, lease.AnyScore); node != 0 {
+			n.Background(func() { n.assignRemote(p.Handle, agent, node, "") })
+			continue
+		}
+		if !p.Later {
+			mine = append(mine, p.Handle)
+			continue
+		}
+		n.Idlers.retries.Add(p)
+		select {
+		case n.Backlog <- struct{}{}: // notifies the peers
+		default:
+		}
+	}
+	return mine
+}

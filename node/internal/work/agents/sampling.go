@@ -1,0 +1,183 @@
+package agents
+
+import (
+	"encoding/json"
+	"fmt"
+	"math"
+	"slices"
+	"sync/atomic"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/policy/compliance"
+	"github.com/quorate/quorate/node/internal/policy/rules"
+	"github.com/quorate/quorate/node/internal/work/lease"
+)
+
+// The audit log shows which agent got a task, but not the other candidates, because most leases
+// never reach the log. A sample of leases is therefore recorded with the candidates and their
+// ranking inputs, for replay with other weights (replay.go).
+//
+// A candidate that another equals or beats on every input cannot win under any weights, and is
+// omitted.
+const (
+	// DefaultSampleLeases is the default number of leases per sampled record.
+	DefaultSampleLeases = 100
+	// samplesASecond limits the records per node and second.
+	samplesASecond = 10
+	// maxSampleBytes limits a record's candidate list. Each candidate takes about 60 bytes plus
+	// its name.
+	maxSampleBytes = 1 << 10
+	// maxCandidates limits the local candidates to the number that the scheduler compares.
+	maxCandidates = 32
+)
+
+// candidateScope describes which other agents were candidates for a lease.
+type candidateScope struct {
+	here, away bool   // agents waiting on this node; on other nodes
+	past       string // local agent skipped in favour of a remote one
+}
+
+// leaseSample is the evidence in a sampled lease record.
+type leaseSample struct {
+	Weights weights     `json:"weights"`
+	Agents  []candidate `json:"agents"`             // the winner is first
+	Left    int         `json:"left_out,omitempty"` // candidates omitted for size
+}
+
+type weights struct {
+	Success float64 `json:"success"`
+	Load    float64 `json:"load"`
+	Trust   float64 `json:"trust"`
+}
+
+type candidate struct {
+	Agent   string  `json:"agent_id"`
+	Success float64 `json:"success"`
+	Load    float64 `json:"load"`
+	Trust   float64 `json:"trust"`
+	Away    bool    `json:"away,omitempty"` // it was not waiting on the shard leader
+}
+
+func rivalOf(agent string, s lease.RankInputs, away bool) candidate {
+	short := func(x float64) float64 { return math.Round(x*1000) / 1000 }
+	return candidate{agent, short(s.Success), short(s.Load), short(s.Trust), away}
+}
+
+// beats reports whether r ranks at least as high as x under all weights.
+func (r *candidate) beats(x *candidate) bool {
+	return r.Away == x.Away && r.Success >= x.Success && r.Load <= x.Load && r.Trust >= x.Trust
+}
+
+// sampler selects the leases to record.
+type sampler struct{ leases, second, taken atomic.Int64 }
+
+// due counts n leases and reports whether one of them should be recorded.
+func (s *sampler) due(n, every int, nowMillis int64) bool {
+	if every <= 0 || n == 0 {
+		return false
+	}
+	if all := s.leases.Add(int64(n)); all/int64(every) == (all-int64(n))/int64(every) {
+		return false
+	}
+	if now := nowMillis / 1000; s.second.Swap(now) != now {
+		s.taken.Store(0)
+	}
+	return s.taken.Add(1) <= samplesASecond
+}
+
+// sample returns an audit record for the first lease in got, or nil if no sample is due.
+func (n *Agents) sample(got []lease.Grant, agent string, node uint64, of candidateScope) *ledger.Ruled {
+	if !n.samples.due(len(got), n.Cfg.SampleLeases, n.NowMillis()) {
+		return nil
+	}
+	id := got[0].ID
+	d := n.LeaseTable(id.Shard())
+	if d == nil {
+		return nil
+	}
+	b, ok := d.BriefOf(id)
+	if !ok {
+		return nil
+	}
+	w, away := &n.Rater.weights, node != n.ID.RaftID
+	c := leaseSample{Weights: weights{w.Success, w.Load, w.Trust}}
+	if s, known := n.localRankInputs(agent); known && !away {
+		c.Agents = []candidate{rivalOf(agent, s, false)}
+	} else if x := n.Rater.Choose(b.Capability, agent); x != nil {
+		c.Agents = []candidate{rivalOf(agent, x.RankInputs, away)}
+	} else {
+		return nil // it has just registered on another node
+	}
+	n.rivals(&c, &b, of)
+	says := "given to " + agent + ", and no other waited"
+	if more := len(c.Agents) - 1; more > 0 {
+		says = fmt.Sprintf("given to %s, and %d more waited", agent, more)
+	}
+	return &ledger.Ruled{ID: id, Fleet: b.Fleet, Capability: b.Capability, Guarantee: b.Guarantee, By: n.ID.NodeID, Packs: compliance.Ranking, Detail: says, Evidence: c.text()}
+}
+
+// rivals adds the other eligible waiting agents to c.
+func (n *Agents) rivals(c *leaseSample, b *ledger.Brief, of candidateScope) {
+	if of == (candidateScope{}) {
+		return
+	}
+	without := []string{c.Agents[0].Agent}
+	if b.Logged { // only logged tasks have approvers
+		without = append(without, n.rules.ApproversOf(b.ID)...)
+	}
+	enter := func(agent string, away bool, s lease.RankInputs, able bool) {
+		if able && !rules.Among(without, agent) {
+			c.Agents, without = append(c.Agents, rivalOf(agent, s, away)), append(without, agent)
+		}
+	}
+	var here []string
+	capability := n.classFor(b)
+	if class, err := n.classOf(&lease.Ready{Fleet: b.Fleet, Capability: capability}); err == nil && of.here {
+		here = n.Sched.Waiting(class, maxCandidates)
+	}
+	for _, agent := range append(here, of.past) {
+		s, known := n.localRankInputs(agent)
+		enter(agent, false, s, known)
+	}
+	if ratings := n.Rater.Current.Load(); of.away && ratings != nil && capability == b.Capability {
+		ranking := ratings.ranking(b.Capability, n.Rater.weights)
+		for _, agent := range n.Idlers.List() {
+			s, able := ratings.able(ranking, agent)
+			enter(agent, true, s, able)
+		}
+	}
+}
+
+// localRankInputs returns the ranking inputs of a local agent.
+func (n *Agents) localRankInputs(agent string) (s lease.RankInputs, known bool) {
+	n.Seats.Lock()
+	seat := n.Seats.Of[agent]
+	n.Seats.Unlock()
+	if seat == nil {
+		return s, false
+	}
+	return n.standing(seat), true
+}
+
+// text encodes c as JSON, keeping only the candidates that could win under other weights.
+func (c *leaseSample) text() string {
+	all := c.Agents
+	c.Agents = all[:1:1]
+	for i := range all[1:] {
+		x := &all[1+i]
+		if !slices.ContainsFunc(c.Agents, func(r candidate) bool { return r.beats(x) }) {
+			c.Agents = slices.DeleteFunc(c.Agents, func(r candidate) bool { return r.Agent != all[0].Agent && x.beats(&r) })
+			c.Agents = append(c.Agents, *x)
+		}
+	}
+	for {
+		b, err := json.Marshal(c)
+		if err != nil {
+			return "" // unreachable: NaN weights are rejected at startup
+		}
+		if len(b) <= maxSampleBytes || len(c.Agents) == 1 {
+			return string(b)
+		}
+		c.Agents, c.Left = c.Agents[:len(c.Agents)-1], c.Left+1
+	}
+}

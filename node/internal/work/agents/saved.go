@@ -1,0 +1,78 @@
+package agents
+
+import (
+	"context"
+	"math"
+	"slices"
+
+	"github.com/quorate/quorate/node/internal/work/lease"
+)
+
+// saveLoop saves the local leases and agent statistics periodically and on shutdown.
+func (n *Agents) saveLoop() {
+	n.readCounts()
+	n.loadLeasesOnce()
+	t := n.Ticker(lease.SaveInterval)
+	defer t.Stop()
+	noted, turn := uint64(1), 0 // forces a rewrite of the previous process's file
+	for {
+		select {
+		case <-t.C:
+			if list, sum := n.Holds.HeldSince(n.NowMillis()-lease.SaveInterval.Milliseconds(), lease.MaxSaved); sum != noted {
+				noted = sum
+				n.saveLeases(lease.SavedLeases{Tasks: list})
+			}
+			if turn++; turn%countsTurns == 0 {
+				n.saveCounts()
+				n.watchStates()
+			}
+		case <-n.Ctx.Done():
+			if list, sum := n.Holds.HeldSince(n.NowMillis(), math.MaxInt); sum != noted {
+				n.saveLeases(lease.SavedLeases{Tasks: list})
+			}
+			n.saveCounts()
+			return
+		}
+	}
+}
+
+func (n *Agents) saveLeases(x lease.SavedLeases) {
+	if err := n.writeJSON(lease.SavedLeasesFile, x); err != nil {
+		n.Cfg.Logger.Warn("failed to save leases; their tasks may be reassigned after a restart", "layer", "L5", "error", err)
+	}
+}
+
+// loadLeasesOnce loads the saved leases once. Call it before reporting leases to a leader or comparing
+// them with an agent's list.
+func (n *Agents) loadLeasesOnce() { n.Holds.Noted.Do(n.readHeldNotes) }
+
+func (n *Agents) readHeldNotes() {
+	var x lease.SavedLeases
+	if err := n.readJSON(lease.SavedLeasesFile, &x); err != nil {
+		n.Cfg.Logger.Warn("failed to read saved leases; their tasks may be reassigned", "layer", "L5", "error", err)
+		return
+	}
+	now := n.NowMillis()
+	byShard := map[uint32][]lease.RenewRequest{}
+	for _, t := range x.Tasks {
+		n.Holds.Add(t.ID, t.Agent, "", t.Epoch, t.LeaseMillis, now)
+		byShard[t.ID.Shard()] = append(byShard[t.ID.Shard()], lease.RenewRequest{ID: t.ID, Agent: t.Agent, Epoch: t.Epoch, Verb: "renew"})
+	}
+	for shard, list := range byShard {
+		n.Background(func() { n.validateSavedLeases(shard, list) })
+	}
+}
+
+// validateSavedLeases validates saved leases with the shard leader and drops the stale ones.
+func (n *Agents) validateSavedLeases(shard uint32, list []lease.RenewRequest) {
+	for part := range slices.Chunk(list, lease.MaxRenewals) {
+		for n.Ctx.Err() == nil {
+			ctx, cancel := context.WithTimeout(n.Ctx, renewalsTimeout)
+			answers := n.claims(ctx, shard, part)
+			cancel()
+			if answers != nil || !n.Pause(n.Ctx, nil) {
+				break
+			}
+		}
+	}
+}

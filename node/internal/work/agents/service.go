@@ -1,0 +1,86 @@
+package agents
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/policy/rules"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/node/internal/work/tasks"
+)
+
+// Agents manages the cluster's agents and dispatches tasks to those on this node.
+type Agents struct {
+	*route.Router
+	rules *rules.Rules
+	tasks *tasks.Tasks
+
+	Holds  *lease.Holdings
+	Roster *tracker // liveness and statistics
+	Rater  *rater   // ranking
+	Seats  agentSlots
+
+	Sessions *sessions // open agent connections
+	Turns    turns     // orders an agent's sessions for fencing
+
+	// Load balancing between nodes: work stealing, remote assignment and recalls.
+	Thieves *stealer
+	Idlers  *remoteIdle
+	Depths  *depths
+	recalls recalls
+	Counts  stealCounts
+	samples sampler
+
+	witnesses witnesses
+	autonomy  autonomy
+	overview  overview
+
+	// Warn attaches known pitfalls from similar tasks to leases.
+	Warn func([]api.Lease)
+	// Handoffs holds callbacks into the handoff service. Look finds pending offers for an agent
+	// that is new on this node. Accept accepts an offer and reports whether the agent got the task.
+	Handoffs struct {
+		Look   func(agent string)
+		Accept func(ctx context.Context, agent, handoff string) (g lease.Grant, ok bool)
+	}
+}
+
+// New returns an Agents that ranks agents with the given weights.
+func New(r *route.Router, decide *rules.Rules, t *tasks.Tasks, weights lease.RankWeights) *Agents {
+	n := &Agents{Warn: func([]api.Lease) {}, Router: r, rules: decide, tasks: t, Holds: lease.NewHoldings(r.Cfg.Now), Roster: newTracker(r.NowMillis),
+		Sessions: newSessions(r.Cfg.Now), Thieves: newStealer(), Idlers: newRemoteIdle(), Depths: newDepths()}
+	n.Holds.Rested = n.Thieves.parked
+	n.Roster.ahead = r.Cfg.Clock.Ahead.Load
+	n.Rater = &rater{weights: weights, view: n.viewAgents, now: n.NowMillis}
+	n.Seats.Of = map[string]*agentSlot{}
+	n.Turns.clock = r.Cfg.Now
+	n.witnesses.wake = make(chan struct{}, 1)
+	t.HeardOf, t.Prolong, t.AutonomyOf = n.Roster.seen, n.Renew, n.AutonomyOf
+	decide.Distrusts = func(fleet, capability, agent string) bool { return n.Distrusts(n.Ctx, fleet, capability, agent) != "" }
+	decide.Alone = func(fleet string) bool { return n.autonomy.of.Load().onlyOf(fleet) != "" }
+	decide.Uncertified = func(fleet, capability, agent string) *api.Error {
+		if only := n.autonomy.of.Load().onlyOf(fleet); only != "" && only != agent {
+			return problem.NotTheAgent(agent, fleet, only)
+		}
+		if tier := n.Lacks(fleet, capability, agent); tier != ledger.TierNone {
+			return problem.NotCertified(agent, fleet, capability, tier.String())
+		}
+		return nil
+	}
+	n.registerHandlers()
+	return n
+}
+
+// Run starts the background loops for dispatch, lease renewal and liveness.
+func (n *Agents) Run() {
+	n.Loop(n.saveLoop) // first, because it loads state that the others need
+	n.Loop(n.timerLoop)
+	n.Loop(n.agentLoop)
+	n.Loop(n.depthLoop)
+	n.Loop(n.renewLoop)
+	n.Loop(n.stealLoop)
+	n.Loop(n.witnessLoop)
+}

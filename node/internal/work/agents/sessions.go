@@ -1,0 +1,194 @@
+package agents
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/lease"
+)
+
+// sessions holds the agent sessions on this node.
+type sessions struct {
+	clock func() time.Time
+	mu    struct {
+		sync.Mutex
+		of    map[string]*session
+		works int              // number of work sessions
+		away  map[string]int64 // recently disconnected agents: when they reconnected to a peer, or 0
+	}
+}
+
+type session struct {
+	notify chan struct{} // capacity 1; signals pending events
+	fenced chan struct{} // closed when the session is replaced or terminated
+	why    error         // reason for termination; set before fenced is closed
+	opened time.Time
+	work   bool // a work session: the node renews its leases
+	turn   uint32
+	room   atomic.Int64 // additional tasks that the agent last requested
+
+	mu struct {
+		sync.Mutex
+		events []api.SessionEvent // events to send
+		lost   bool               // the event queue overflowed
+	}
+}
+
+// sessionQueue limits the events queued for a slow reader. It is large enough to revoke all of an
+// agent's leases at once. On overflow the session ends, and the next hello reconciles the leases.
+const sessionQueue = api.MaxCredit
+
+func newSessions(clock func() time.Time) *sessions {
+	s := &sessions{clock: clock}
+	s.mu.of = map[string]*session{}
+	s.mu.away = map[string]int64{}
+	return s
+}
+
+func (s *sessions) open(id string, turn uint32) *session { return s.enter(id, false, turn) }
+
+// openWork opens a work session, whose leases the node renews automatically.
+func (s *sessions) openWork(id string, turn uint32) *session { return s.enter(id, true, turn) }
+
+func (s *sessions) enter(id string, work bool, turn uint32) *session {
+	x := &session{notify: make(chan struct{}, 1), fenced: make(chan struct{}), opened: s.clock(), work: work, turn: turn}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if old := s.mu.of[id]; old != nil {
+		s.fence(old)
+	}
+	if work {
+		s.mu.works++
+	}
+	s.mu.of[id] = x
+	return x
+}
+
+// fence ends a replaced or terminated session. Call with the lock held.
+func (s *sessions) fence(x *session) {
+	close(x.fenced)
+	if x.work {
+		s.mu.works--
+	}
+}
+
+// working returns the agents that have a work session.
+func (s *sessions) working() map[string]struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.works == 0 {
+		return nil
+	}
+	ids := make(map[string]struct{}, s.mu.works)
+	for id, x := range s.mu.of {
+		if x.work {
+			ids[id] = struct{}{}
+		}
+	}
+	return ids
+}
+
+// moved records that an agent connected to another node, so a recent disconnect does not count as a
+// loss. It fences the local session if older returns true, and reports whether it did.
+func (s *sessions) moved(id string, nowMillis int64, older func(*session) bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, ok := s.mu.away[id]; ok {
+		s.mu.away[id] = nowMillis
+	}
+	x := s.mu.of[id]
+	if x == nil || !older(x) {
+		return false
+	}
+	s.fence(x)
+	delete(s.mu.of, id)
+	return true
+}
+
+// back clears an agent's disconnect record and reports whether it reconnected to another node.
+func (s *sessions) back(id string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	at := s.mu.away[id]
+	delete(s.mu.away, id)
+	return at > 0
+}
+
+// close removes a session. It returns false if the session was already fenced.
+func (s *sessions) close(id string, x *session) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.of[id] != x {
+		return false
+	}
+	if x.work {
+		s.mu.works--
+	}
+	delete(s.mu.of, id)
+	s.mu.away[id] = 0
+	return true
+}
+
+// Connected reports whether an agent has a session on this node.
+func (s *sessions) Connected(id string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mu.of[id] != nil
+}
+
+// All returns the agents that have a session on this node.
+func (s *sessions) All() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	ids := make([]string, 0, len(s.mu.of))
+	for id := range s.mu.of {
+		ids = append(ids, id)
+	}
+	return ids
+}
+
+// tell sends revocations to the connected holders.
+func (s *sessions) tell(gone []lease.Revoked) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, g := range gone {
+		if x := s.mu.of[g.Agent]; x != nil {
+			x.revoke(api.SessionEvent{Type: "revoked", TaskID: g.ID.String(), Epoch: g.Epoch, Reason: g.Reason})
+		}
+	}
+}
+
+func (x *session) revoke(e api.SessionEvent) {
+	x.mu.Lock()
+	if x.mu.lost = x.mu.lost || len(x.mu.events) == sessionQueue; !x.mu.lost {
+		x.mu.events = append(x.mu.events, e)
+	}
+	x.mu.Unlock()
+	select {
+	case x.notify <- struct{}{}:
+	default:
+	}
+}
+
+// takeEvents dequeues up to limit events, and signals again if more remain.
+func (x *session) takeEvents(limit int) ([]api.SessionEvent, error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.mu.lost {
+		return nil, problem.SlowReader(sessionQueue)
+	}
+	list := x.mu.events
+	if len(list) <= limit {
+		x.mu.events = nil
+		return list, nil
+	}
+	x.mu.events = list[limit:]
+	select {
+	case x.notify <- struct{}{}:
+	default:
+	}
+	return list[:limit:limit], nil
+}

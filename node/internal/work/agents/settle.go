@@ -1,0 +1,248 @@
+package agents
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/lease"
+)
+
+// Limits on agent reports.
+const (
+	MaxSettle        = 1024
+	MaxProgressBytes = api.MaxProgressBytes
+	MaxErrorBytes    = 4 << 10 // longer errors are truncated from the front
+)
+
+// maxHold is the longest lease duration that an agent may request.
+const maxHold = time.Hour
+
+// Start marks a held task running and renews its lease.
+func (n *Agents) Start(ctx context.Context, id string, c api.Claim) (api.Renewal, error) {
+	return n.renewAs(ctx, "start", id, c)
+}
+
+// Renew extends a lease.
+func (n *Agents) Renew(ctx context.Context, id string, c api.Claim) (api.Renewal, error) {
+	return n.renewAs(ctx, "renew", id, c)
+}
+
+// Progress stores the holder's progress report and renews its lease.
+func (n *Agents) Progress(ctx context.Context, id string, c api.Claim) (api.Renewal, error) {
+	if e := spec.CheckValue("progress", c.Progress, MaxProgressBytes); e != nil {
+		return api.Renewal{}, e
+	}
+	if c.Progress == nil {
+		c.Progress = json.RawMessage("null")
+	}
+	return n.renewAs(ctx, "progress", id, c)
+}
+
+func (n *Agents) renewAs(ctx context.Context, verb, id string, c api.Claim) (api.Renewal, error) {
+	tid, err := n.tasks.ValidateClaim(id, c.AgentID, c.Epoch)
+	if err != nil {
+		return api.Renewal{}, err
+	}
+	if c.LeaseSeconds < 0 || c.LeaseSeconds > maxHold.Seconds() {
+		return api.Renewal{}, problem.Invalid(fmt.Sprintf("lease_seconds %g must be between 0 and %g", c.LeaseSeconds, maxHold.Seconds()))
+	}
+	n.Roster.seen(c.AgentID)
+	q := lease.RenewRequest{Hold: int64(c.LeaseSeconds * 1000), ID: tid, Agent: c.AgentID, Node: n.ID.RaftID, Epoch: c.Epoch, Start: verb == "start", Progress: c.Progress, Verb: verb}
+	r, err := route.OnLeader(ctx, n.Router, tid.Shard(), route.MethodRenew, q, n.renewHere)
+	if err != nil {
+		if problem.From(err).Code == "stale_lease" {
+			n.Holds.Drop(tid, c.Epoch)
+		}
+		return r, err
+	}
+	lasts := max(r.ExpiresAt.UnixMilli()-n.LedgerMillis(), 0)
+	n.Holds.Add(tid, c.AgentID, n.capabilityFor(c.AgentID, tid), c.Epoch, lasts, n.NowMillis())
+	return r, nil
+}
+
+// renewHere is the leader's side of start, renew and progress.
+func (n *Agents) renewHere(ctx context.Context, q lease.RenewRequest) (api.Renewal, error) {
+	d := n.LeaseTable(q.ID.Shard())
+	if d == nil {
+		return api.Renewal{}, problem.ErrNotLeader
+	}
+	h, v := d.Renew(&q, n.NowMillis())
+	r := api.Renewal{TaskID: q.ID.String(), Epoch: q.Epoch}
+	switch v {
+	case lease.ClaimValid:
+		if err := n.commitRenewal(ctx, d, &q); err != nil {
+			return r, err
+		}
+		r.State, r.ExpiresAt = ledger.StateAssigned.String(), spec.TimeOf(h.Expires)
+		if h.Started {
+			r.State = ledger.StateRunning.String()
+		}
+		return r, nil
+	case lease.ClaimNotLeader:
+		return r, problem.ErrNotLeader
+	}
+	t, err := n.tasks.TaskHere(ctx, q.ID) // the error depends on the task's current state
+	if err != nil {
+		return r, err
+	}
+	if t.State == ledger.StateUnknown.String() && t.AgentID == q.Agent && t.Epoch == q.Epoch {
+		e := problem.InDoubt(q.ID)
+		e.State, e.Retry = t.State, api.RetryNo // the lease is over, so the holder must stop
+		return r, e
+	}
+	n.Refused(q.ID.Shard(), q.ID, q.Agent, q.Epoch, q.Verb)
+	e := problem.Stale(q.ID, q.Epoch)
+	e.State = t.State
+	return r, e
+}
+
+// commitRenewal returns once every later leader will honour a renewal. A deposed leader
+// must not acknowledge one, because the worker extends its own deadline on the response.
+func (n *Agents) commitRenewal(ctx context.Context, d *lease.Table, q *lease.RenewRequest) error {
+	if pin := d.PinForRenewal(q.ID, q.Agent, n.NowMillis()); pin != nil {
+		ended, err := n.CommitPins(ctx, q.ID.Shard(), []ledger.Command{pin})
+		if err != nil || ended > 0 {
+			return problem.ErrNotLeader // the retry finds the lease's current state
+		}
+		return nil
+	}
+	_, err := n.Store.ReadIndex(ctx, q.ID.Shard())
+	return err
+}
+
+// Settle reports the outcomes of held tasks and returns one verdict per settlement, in order. A
+// completion is fsynced on a quorum before Settle returns. Repeating a settlement returns the same
+// verdict.
+func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settlement) ([]api.SettleVerdict, error) {
+	if len(list) > MaxSettle {
+		return nil, problem.BatchTooLarge("request has %d settlements; the limit is %d", len(list), MaxSettle)
+	}
+	n.deferThrottled(ctx, list)
+	n.Roster.recordSettlements(agentID, list)
+	verdicts := make([]api.SettleVerdict, len(list))
+	cmds := make([]ledger.Command, len(list))
+	ends := make([]ledger.Complete, len(list)) // preallocated, because most settlements are completions
+	ids := make([]ledger.TaskID, len(list))
+	for i := range list {
+		s := &list[i]
+		if s.AgentID == "" {
+			s.AgentID = agentID
+		}
+		verdicts[i].TaskID = s.TaskID
+		id, c, err := n.settleCommand(&ends[i], s)
+		if err != nil {
+			verdicts[i].Error = problem.From(err)
+			continue
+		}
+		ids[i], cmds[i] = id, c
+	}
+	shard := func(i int) uint32 { return ids[i].Shard() }
+	var gates gated
+	n.Decide(ctx, cmds, shard, func(i int, a route.CommandResult) {
+		if a.Err == nil && a.Outcome.Code == ledger.NotJudged {
+			gates.add(i)
+			return
+		}
+		n.settleVerdict(&verdicts[i], &list[i], ids[i], a)
+	})
+	if len(gates.list) > 0 {
+		n.judge(ctx, gates.list, cmds, verdicts)
+		n.Decide(ctx, cmds, shard, func(i int, a route.CommandResult) { n.settleVerdict(&verdicts[i], &list[i], ids[i], a) })
+	}
+	return verdicts, nil
+}
+
+// gated collects the settlements whose results must pass a quality gate. Shards add to it
+// concurrently.
+type gated struct {
+	mu   sync.Mutex
+	list []int
+}
+
+func (g *gated) add(i int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.list = append(g.list, i)
+}
+
+// judge runs the quality gates for the settlements indexed by some. It replaces their entries in
+// cmds with the resulting commands and clears all other entries.
+func (n *Agents) judge(ctx context.Context, some []int, cmds []ledger.Command, verdicts []api.SettleVerdict) {
+	asked := make([]ledger.Command, len(cmds))
+	for _, i := range some {
+		c, err := n.tasks.Judge(ctx, cmds[i].(*ledger.Complete))
+		if err != nil {
+			verdicts[i].Error = problem.From(err)
+			continue
+		}
+		asked[i] = c
+	}
+	copy(cmds, asked)
+}
+
+// settleCommand converts a settlement to a ledger command. A completion is stored in c.
+func (n *Agents) settleCommand(c *ledger.Complete, s *api.Settlement) (ledger.TaskID, ledger.Command, error) {
+	id, err := n.tasks.ValidateClaim(s.TaskID, s.AgentID, s.Epoch)
+	if err != nil {
+		return id, nil, err
+	}
+	if e := n.CheckJSON("result", s.Result); e != nil {
+		return id, nil, e
+	}
+	if s.Verdict == api.VerdictComplete && !s.NotDone && s.RetryAfterSeconds == 0 {
+		*c = ledger.Complete{ID: id, Agent: s.AgentID, Epoch: s.Epoch, Result: s.Result, Node: n.ID.NodeID}
+		return id, c, nil
+	}
+	end, err := n.endAttemptCommand(id, s)
+	return id, end, err
+}
+
+// tail returns at most the last limit bytes of s, without splitting a character.
+func tail(s string, limit int) string {
+	if len(s) <= limit {
+		return s
+	}
+	s = s[len(s)-limit:]
+	for len(s) > 0 && !utf8.RuneStart(s[0]) {
+		s = s[1:]
+	}
+	return s
+}
+
+func (n *Agents) settleVerdict(v *api.SettleVerdict, s *api.Settlement, id ledger.TaskID, a route.CommandResult) {
+	if a.Err != nil {
+		v.Error = problem.From(a.Err)
+		if v.Error.Code == "stale_lease" {
+			n.Holds.Drop(id, s.Epoch)
+		}
+		return
+	}
+	n.Holds.Drop(id, s.Epoch)
+	v.State, v.Replayed = a.Outcome.State.String(), a.Outcome.Replayed
+	if a.Outcome.Code != ledger.OK {
+		v.Error = problem.Refused(a.Outcome, id)
+		if a.Outcome.Code == ledger.StaleLease {
+			v.Error = problem.Stale(id, s.Epoch)
+		}
+		return
+	}
+	v.Reason = a.Outcome.Detail
+	switch {
+	case v.Replayed:
+	case v.Reason != "":
+		n.Counters.Settled.WithLabelValues("gate").Inc()
+	case s.Verdict == "complete":
+		n.Counters.Completed.Inc()
+	default:
+		n.Counters.Settled.WithLabelValues(s.Verdict).Inc()
+	}
+}

@@ -1,0 +1,154 @@
+package agents
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/sched"
+)
+
+// A substitute for a failing agent is a healthy agent that has the same capability and demonstrably
+// does better. Either it completed a task recently and does not keep failing, or it holds a task
+// and its last attempt did not fail. Registration alone is not enough, so a queue never waits for
+// an agent that takes no work. If all agents fail, none backs off.
+
+// substitutes lists the capabilities of a failing agent that other agents can take over.
+type substitutes struct {
+	covered   []string // capabilities of its manifest
+	example   string   // one of the substitutes
+	completed int64    // ms: when one of them last completed a task
+}
+
+// streak is an agent's run of failed attempts, counted from the log.
+type streak struct {
+	length int
+	recent [api.RestAfter]string // capabilities of the latest ones
+}
+
+// extended returns s, which may be nil, with one more failure. A streak is never modified.
+func (s *streak) extended(capability string) *streak {
+	var next streak
+	if s != nil {
+		next = *s
+	}
+	next.recent[next.length%len(next.recent)] = capability
+	next.length++
+	return &next
+}
+
+// progress returns an agent's current streak and when it last completed a task.
+func (r *tracker) progress(agent string) (s streak, completed int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	x := r.mu.score[agent]
+	if x == nil {
+		return s, 0
+	}
+	if x.streak != nil {
+		s = *x.streak
+	}
+	return s, x.last
+}
+
+// alternatives maps other healthy agents to the failing capabilities of s that they fully cover.
+func (n *Agents) alternatives(s *agentSlot) map[string][]string {
+	own, _ := n.Roster.progress(s.agent)
+	failing := slices.DeleteFunc(slices.Clone(s.caps), func(pattern string) bool {
+		return own.length > 0 && !slices.ContainsFunc(own.recent[:], func(c string) bool { return c != "" && sched.Matches([]string{pattern}, c) })
+	})
+	covers := map[string][]string{}
+	n.Control.View(func(c *ledger.Control) {
+		c.EachAgent(func(_ int, a *ledger.Agent) {
+			if a.ID == s.agent || a.State != ledger.AgentHealthy {
+				return
+			}
+			for _, pattern := range failing {
+				if slices.ContainsFunc(a.Capabilities, func(k ledger.CapabilitySpec) bool { return sched.Matches([]string{k.Action + ":" + k.Target}, pattern) }) {
+					covers[a.ID] = append(covers[a.ID], pattern)
+				}
+			}
+		})
+	})
+	return covers
+}
+
+func (n *Agents) substitutesFor(s *agentSlot) (out substitutes) {
+	covers := n.alternatives(s)
+	accept := func(agent string) {
+		_, completed := n.Roster.progress(agent)
+		out.covered = append(out.covered, without(covers[agent], out.covered)...)
+		out.example, out.completed = agent, max(out.completed, completed)
+	}
+	var quiet []string // not failing, but without a recent success
+	for _, agent := range slices.Sorted(maps.Keys(covers)) {
+		switch run, completed := n.Roster.progress(agent); {
+		case run.length < api.RestAfter && completed > n.NowMillis()-lease.MaxRetryWait:
+			accept(agent)
+		case run.length == 0:
+			quiet = append(quiet, agent)
+		}
+	}
+	quiet = slices.DeleteFunc(quiet, func(agent string) bool { return len(without(covers[agent], out.covered)) == 0 })
+	for _, a := range n.Activities(n.Ctx, quiet) {
+		if a.Working && !a.Failing {
+			accept(a.Agent)
+		}
+	}
+	return out
+}
+
+// Activity is a node's view of an agent that leases tasks through it.
+type Activity struct {
+	Agent    string   `json:"agent"`
+	Working  bool     `json:"working,omitempty"`  // it holds a task
+	Failing  bool     `json:"failing,omitempty"`  // its last attempt failed
+	Withheld []string `json:"withheld,omitempty"` // capabilities that it backs off from
+	Backoff  string   `json:"backoff,omitempty"`  // end time and reason of the backoff
+}
+
+// Activities queries all nodes about the given agents. It omits idle agents, and nodes that time
+// out or run an older release.
+func (n *Agents) Activities(ctx context.Context, agents []string) []Activity {
+	if len(agents) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, backoffReview)
+	defer cancel()
+	peers := n.Others()
+	lists := make([][]Activity, len(peers)+1)
+	var wg contain.Group
+	for i, p := range peers {
+		wg.Go(func() {
+			lists[i], _ = route.CallPeer[[]string, []Activity](ctx, n.Router, p.RaftID, route.MethodActivities, agents)
+		})
+	}
+	lists[len(peers)], _ = n.activitiesHere(ctx, agents)
+	wg.Wait()
+	return slices.Concat(lists...)
+}
+
+func (n *Agents) activitiesHere(_ context.Context, agents []string) (list []Activity, _ error) {
+	for _, agent := range agents {
+		a := n.Roster.activity(agent)
+		if a.Working = n.Holds.Count(agent) > 0; a.Working || a.Backoff != "" {
+			list = append(list, a)
+		}
+	}
+	return list, nil
+}
+
+func (r *tracker) activity(agent string) Activity {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	a := Activity{Agent: agent, Failing: r.mu.backoffs[agent] != nil}
+	if b := r.backoffOf(agent); b != nil && b.until > r.now() {
+		a.Withheld, a.Backoff = b.covered, r.explain(b)
+	}
+	return a
+}

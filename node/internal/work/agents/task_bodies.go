@@ -1,0 +1,140 @@
+package agents
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/audit"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/node/internal/work/tasks"
+	"github.com/quorate/quorate/raftstore"
+)
+
+// Leased tasks are read from the local replica, or from the shard leader if the replica is missing
+// or lagging.
+
+// replicaWait is how long to wait for a leased task to reach the local replica.
+const replicaWait = 100 * time.Millisecond
+
+// fetchBodies returns one lease per grant, in order. The task ID is empty if the task is no longer
+// ready or cannot be read.
+func (n *Agents) fetchBodies(ctx context.Context, got []lease.Grant) []api.Lease {
+	out := make([]api.Lease, len(got))
+	n.offered(got, out)
+	far := map[uint32][]lease.WireGrant{}
+	places := map[uint32][]int{} // indexes in out of the entries in far
+	for i, g := range got {
+		if out[i].TaskID != "" {
+			continue
+		}
+		t, ok, err := n.replicaTask(g)
+		switch {
+		case err != nil:
+		case !ok:
+			places[g.ID.Shard()] = append(places[g.ID.Shard()], i)
+			far[g.ID.Shard()] = append(far[g.ID.Shard()], lease.WireGrant{ID: g.ID, Epoch: g.Epoch, LeaseMillis: g.LeaseMillis, Attempt: g.Attempt, Logged: g.Logged})
+		case leasable(&t, g):
+			out[i] = tasks.RenderLease(&t, g)
+		}
+	}
+	for shard, list := range far {
+		leases, err := route.OnLeader(context.WithoutCancel(ctx), n.Router, shard, route.MethodBodies, list, n.bodiesHere)
+		if err != nil || len(leases) != len(list) {
+			continue
+		}
+		for i, l := range leases {
+			out[places[shard][i]] = l
+		}
+	}
+	return out
+}
+
+// offersAtOnce limits the tasks read per shard lock acquisition, which blocks applying for about 20
+// µs.
+const offersAtOnce = 64
+
+// offered is the fast path that renders the leases whose tasks are in local memory.
+func (n *Agents) offered(got []lease.Grant, out []api.Lease) {
+	var t ledger.Task
+	for len(got) > 0 {
+		shard, k := got[0].ID.Shard(), 1
+		for k < min(len(got), offersAtOnce) && got[k].ID.Shard() == shard {
+			k++
+		}
+		if m := n.TaskShard(shard); m != nil {
+			m.View(func(all *ledger.Tasks) {
+				for i, g := range got[:k] {
+					if all.Offer(&g.ID, &t) && (!g.Logged || t.Epoch >= g.Epoch) && leasable(&t, g) {
+						out[i] = tasks.RenderLease(&t, g)
+					}
+				}
+			})
+		}
+		got, out = got[k:], out[k:]
+	}
+}
+
+// bodiesHere renders leases for an agent of a node without a replica.
+func (n *Agents) bodiesHere(_ context.Context, list []lease.WireGrant) ([]api.Lease, error) {
+	if len(list) > lease.MaxLeases {
+		return nil, problem.ErrShort
+	}
+	out := make([]api.Lease, len(list))
+	for i, g := range list {
+		m := n.TaskShard(g.ID.Shard())
+		if m == nil {
+			return nil, problem.ErrNotLeader
+		}
+		x := lease.Grant{ID: g.ID, Epoch: g.Epoch, LeaseMillis: g.LeaseMillis, Attempt: g.Attempt, Logged: g.Logged}
+		if t, ok, err := m.Task(g.ID); err == nil && ok && leasable(&t, x) {
+			out[i] = tasks.RenderLease(&t, x)
+		}
+	}
+	return out, nil
+}
+
+// leasable reports whether a task is still in the state in which it was granted.
+func leasable(t *ledger.Task, g lease.Grant) bool {
+	return t.State == ledger.StateReady || g.Logged && t.State == ledger.StateRunning
+}
+
+// unlease cancels a pending lease that was not committed.
+func (n *Agents) unlease(shard uint32, id ledger.TaskID) {
+	if d := n.LeaseTable(shard); d != nil {
+		d.Unlease(id, n.NowMillis())
+	}
+}
+
+// replicaTask reads a task from the local replica, waiting up to replicaWait for it. It returns
+// false on timeout or if there is no replica.
+func (n *Agents) replicaTask(g lease.Grant) (ledger.Task, bool, error) {
+	id := g.ID
+	m := n.TaskShard(id.Shard())
+	if m == nil {
+		return ledger.Task{}, false, nil
+	}
+	arrived := func(t *ledger.Task, ok bool) bool { return ok && (!g.Logged || t.Epoch >= g.Epoch) }
+	t, ok, err := m.Task(id)
+	if err != nil || arrived(&t, ok) {
+		return t, true, err
+	}
+	ctx, cancel := context.WithTimeout(n.Ctx, replicaWait)
+	defer cancel()
+	for {
+		ch := m.Progress()
+		if t, ok, err = m.Task(id); err != nil || arrived(&t, ok) {
+			return t, true, err
+		}
+		select {
+		case <-ch:
+		case <-ctx.Done():
+			return t, false, nil
+		}
+	}
+}
+
+var _ raftstore.Journal = audit.RemoteJournal{}

@@ -1,0 +1,306 @@
+package agents
+
+import (
+	"context"
+	"sync"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/lease"
+)
+
+// tracker tracks agent liveness, load and statistics in memory. Every node collects the agents that
+// it has seen and reports them to the control leader. The leader's view determines the replicated
+// agent states.
+type tracker struct {
+	now   func() int64
+	ahead func() int64 // offset of ledger time, used for displayed times
+	mu    struct {
+		sync.Mutex
+		fresh    map[string]int64      // last contact, for agents seen since the last flush
+		view     map[string]*agentView // the leader's view
+		beats    map[string]beat       // latest heartbeats received by this node
+		loads    map[string]float64    // loads reported to this node or a peer
+		score    map[string]*record    // attempt statistics
+		backoffs map[string]*backoff   // of agents whose last attempt here failed
+		counts
+		watched watched
+	}
+}
+
+type agentView struct {
+	lastMillis    int64
+	holds         int64 // when a node last reported that the agent holds a lease
+	backoffReason string
+	heartbeatPolicy
+	load      float64
+	current   int
+	says      string // self-reported state, unless healthy
+	node      string // node that last saw the agent
+	at, ended int64  // last contact and disconnect, by that node's clock; 0: unknown
+}
+
+// livenessReport is a liveness report about one agent.
+type livenessReport struct {
+	Agent   string   `json:"agent"`
+	Load    *float64 `json:"load,omitempty"`
+	Current int      `json:"current,omitempty"`
+	State   string   `json:"state,omitempty"`
+	Says    string   `json:"says,omitempty"` // self-reported state, for display
+	Node    string   `json:"node"`
+	Age     int64    `json:"age_ms,omitempty"` // relative, because node clocks are not comparable
+	At      int64    `json:"at_ms,omitempty"`  // by Node's clock; 0: unset
+	Backoff string   `json:"rests,omitempty"`  // reason for a backoff, if any
+	Whole   bool     `json:"whole,omitempty"`  // Rests is valid even though Load is set
+	Holds   bool     `json:"holds,omitempty"`  // the agent is silent but holds a valid lease (silence.go)
+}
+
+type goneRequest struct {
+	Agent  string `json:"agent"`
+	Age    int64  `json:"age_ms"` // how long ago the connection ended
+	Node   string `json:"node,omitempty"`
+	At     int64  `json:"at_ms,omitempty"`  // by Node's clock; 0: unset
+	Silent bool   `json:"silent,omitempty"` // the connection timed out; the agent did not close it
+}
+
+func newTracker(now func() int64) *tracker {
+	r := &tracker{now: now, ahead: func() int64 { return 0 }}
+	r.mu.since = now()
+	r.mu.fresh = map[string]int64{}
+	r.mu.view = map[string]*agentView{}
+	r.mu.score = map[string]*record{}
+	r.mu.loads = map[string]float64{}
+	r.mu.beats = map[string]beat{}
+	r.mu.backoffs = map[string]*backoff{}
+	r.mu.upto = map[uint32]uint64{}
+	return r
+}
+
+// seen records that an agent contacted this node.
+func (r *tracker) seen(id string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.fresh[id] = r.now()
+}
+
+// recordLoad records an agent's reported load.
+func (r *tracker) recordLoad(id string, load float64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, ok := r.mu.loads[id]; ok || len(r.mu.loads) < lease.MaxAgents {
+		r.mu.loads[id] = load
+	}
+}
+
+// Of returns an agent's attempt counts and reported load.
+func (r *tracker) Of(id string) (t tally, load float64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if x := r.mu.score[id]; x != nil {
+		t = x.tally
+	}
+	return t, r.mu.loads[id]
+}
+
+// forget removes the state of a deregistered agent.
+func (r *tracker) forget(id string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.mu.score, id)
+	delete(r.mu.loads, id)
+	delete(r.mu.beats, id)
+	delete(r.mu.backoffs, id)
+}
+
+func (r *tracker) takeFresh(nodeID string) []livenessReport {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var out []livenessReport
+	now := r.now()
+	for id, at := range r.mu.fresh {
+		s := livenessReport{Agent: id, Node: nodeID, Age: max(now-at, 0), At: at}
+		if x := r.backoffOf(id); x != nil {
+			s.Backoff = r.explain(x)
+		}
+		r.attachHeartbeat(&s)
+		out = append(out, s)
+	}
+	clear(r.mu.fresh)
+	return out
+}
+
+// merge applies liveness reports to the leader's view and returns those that it accepted. It
+// ignores delayed reports that predate a known disconnect.
+func (r *tracker) merge(list []livenessReport) (news []livenessReport) {
+	now := r.now()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, s := range list {
+		if s.Holds {
+			r.viewOf(s.Agent).holds = now
+			continue
+		}
+		v := r.mu.view[s.Agent]
+		if v == nil {
+			v = &agentView{}
+			r.mu.view[s.Agent] = v
+		}
+		if s.Node != "" && s.Node == v.node && s.At != 0 && s.At <= v.ended {
+			continue
+		}
+		if s.Node != v.node || s.At == 0 {
+			v.at, v.ended = 0, 0
+		}
+		v.lastMillis, v.node, v.at = max(v.lastMillis, now-s.Age), s.Node, max(v.at, s.At)
+		news = append(news, s)
+		if s.Load == nil || s.Whole { // a forwarded heartbeat has no backoff state
+			v.backoffReason = s.Backoff
+		}
+		if s.Load != nil {
+			v.load, v.current, v.says, v.beats = *s.Load, s.Current, s.Says, true
+		}
+	}
+	return news
+}
+
+// restart resets every agent's liveness timer on a new leader.
+func (r *tracker) restart(ids []string) {
+	now := r.now()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	clear(r.mu.view)
+	for _, id := range ids {
+		r.mu.view[id] = &agentView{lastMillis: now}
+	}
+}
+
+// last returns when the leader last saw an agent. An unknown agent counts as seen now.
+func (r *tracker) last(id string) int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.viewOf(id).lastMillis
+}
+
+// viewOf returns the leader's view of an agent, creating it if necessary. Call with the lock held.
+func (r *tracker) viewOf(id string) *agentView {
+	v := r.mu.view[id]
+	if v == nil {
+		v = &agentView{lastMillis: r.now()}
+		r.mu.view[id] = v
+	}
+	return v
+}
+
+// describe adds the leader's view and statistics to an agent's replicated state.
+func (r *tracker) describe(a *api.Agent, declared float64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.overlay(a, declared)
+}
+
+// overlay implements describe. Call with the lock held.
+func (r *tracker) overlay(a *api.Agent, declared float64) {
+	if v := r.mu.view[a.AgentID]; v != nil {
+		a.LastHeartbeat, a.Load, a.CurrentTasks, a.NodeID, a.Says = spec.TimePtr(v.lastMillis+r.ahead()), v.load, v.current, v.node, v.says
+		if v.backoffReason != "" && a.State == api.AgentHealthy {
+			a.State, a.StateReason = api.AgentDraining, v.backoffReason
+		}
+	}
+	var t tally
+	if x := r.mu.score[a.AgentID]; x != nil {
+		t, a.Up, a.Watched = x.tally, x.Up, x.Watched
+	}
+	a.Completed, a.Failed = t.Completed, t.Failed
+	a.Success = t.success(declared)
+	a.Lost, a.Trust, a.MeasuredFrom = t.Lost, t.trust(), spec.TimeOf(r.mu.since+r.ahead())
+}
+
+// flushSeen sends liveness reports to the control leader. If a report is lost, the agent's next
+// call produces another.
+func (n *Agents) flushSeen() {
+	for _, id := range n.Sessions.All() {
+		n.Roster.seen(id)
+	}
+	list := n.Roster.takeFresh(n.ID.NodeID)
+	n.tellLoads(list)
+	list = append(list, n.silentHolders(list)...)
+	if len(list) == 0 {
+		return
+	}
+	n.Background(func() {
+		_, err := route.OnLeader(n.Ctx, n.Router, spec.ControlShard, route.MethodSeen, list, n.seenHere)
+		if err != nil && !n.Closing() {
+			n.Cfg.Logger.Debug("failed to send agent liveness reports", "layer", "L3", "error", err)
+		}
+	})
+}
+
+// seenHere merges liveness reports on the control leader. It updates the replicated state of agents
+// that returned or reported a new state.
+func (n *Agents) seenHere(ctx context.Context, list []livenessReport) (struct{}, error) {
+	list = n.Roster.merge(list)
+	var cmds []ledger.Command
+	n.Control.View(func(c *ledger.Control) {
+		for _, s := range list {
+			a, ok := c.Agent(s.Agent)
+			if !ok {
+				continue
+			}
+			want := a.State
+			switch {
+			case s.State == api.AgentDraining:
+				want = ledger.AgentDraining
+			case s.State == api.AgentHealthy, a.State == ledger.AgentUnresponsive, a.State == ledger.AgentOffline:
+				want = ledger.AgentHealthy
+			}
+			if want != a.State {
+				cmds = append(cmds, &ledger.AgentState{ID: s.Agent, State: want, Reason: "heard of at " + s.Node})
+			}
+		}
+	})
+	if len(cmds) > 0 {
+		for _, a := range n.DoLocal(ctx, spec.ControlShard, cmds) {
+			if a.Err != nil {
+				return struct{}{}, a.Err
+			}
+		}
+	}
+	return struct{}{}, nil
+}
+
+// livenessSlackMs is the tolerance for comparing a liveness report with a disconnect. Both are
+// timestamped shortly before they are sent.
+const livenessSlackMs = 20
+
+// ended records a disconnect and reports whether the agent is lost, meaning not seen since. Reports
+// from the same node are compared by that node's clock, because network delay can exceed the
+// tolerance.
+func (r *tracker) ended(q *goneRequest) (lost bool) {
+	last := r.last(q.Agent)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	v := r.mu.view[q.Agent]
+	if v == nil || v.node != q.Node || v.at == 0 || q.At == 0 {
+		return last <= r.now()-q.Age+livenessSlackMs
+	}
+	if v.at > q.At+livenessSlackMs {
+		return false
+	}
+	v.ended = max(v.ended, q.At)
+	return true
+}
+
+// goneHere handles an agent's disconnect on the control leader. It does nothing if the agent has
+// been seen since.
+func (n *Agents) goneHere(ctx context.Context, q goneRequest) (struct{}, error) {
+	if !n.Roster.ended(&q) {
+		return struct{}{}, nil
+	}
+	c := &ledger.AgentState{ID: q.Agent, State: ledger.AgentOffline, Reason: "connection lost"}
+	if q.Silent {
+		c.State, c.Reason = ledger.AgentUnresponsive, "connection timed out; its leases remain valid until they expire"
+	}
+	return struct{}{}, n.DoLocal(ctx, spec.ControlShard, []ledger.Command{c})[0].Err
+}

@@ -1,0 +1,47 @@
+package agents
+
+import (
+	"testing"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/work/lease"
+)
+
+// The declared success rate is a prior that attempts outweigh. Lost leases reduce trust. A losing
+// agent's explanation names the deciding factor.
+func TestRatings(t *testing.T) {
+	if got := (tally{}).success(.9); got != .9 {
+		t.Errorf("nothing measured: %g", got)
+	}
+	if got := (tally{Completed: 2, Failed: 2}).success(.9); got < .69 || got > .71 {
+		t.Errorf("half of priorAttempts and half measured: %g", got)
+	}
+	if got := (tally{Failed: 400}).success(1); got > .01 {
+		t.Errorf("400 failures: %g", got)
+	}
+	if got := (tally{Completed: 8, Lost: 9}).trust(); got < .47 || got > .48 {
+		t.Errorf("trust %g", got)
+	}
+	caps := []ledger.CapabilitySpec{{Action: "x", Target: "*", ConfidenceMillis: 900}}
+	r := &rater{weights: lease.RankWeights{Success: 1, Load: .3, Trust: .3}, now: func() int64 { return 1 }, view: func() []ratedAgent {
+		return []ratedAgent{{id: "a", caps: caps, well: true}, {id: "b", caps: caps, well: true, t: tally{Failed: 9}},
+			{id: "c", caps: caps, well: true, t: tally{Completed: 50}}, {id: "d", well: true}, {id: "e", caps: caps}}
+	}}
+	r.Refresh()
+	got := r.Choose("x:y", "a").Explain("a", "n1")
+	if want := "given to a: success .90, load .00, trust .50; c ranked higher and did not wait at n1, which gave it; b lost on success; d lacks x:y"; got != want {
+		t.Errorf("%s", got)
+	}
+	two := []ledger.CapabilitySpec{{Action: "x", Target: "y", ConfidenceMillis: 900}, {Action: "z", Target: "y", ConfidenceMillis: 100}}
+	r = &rater{weights: lease.RankWeights{Success: 1, Load: .3, Trust: .3}, now: func() int64 { return 1 }, view: func() []ratedAgent { return []ratedAgent{{id: "two", caps: two, well: true}} }}
+	r.Refresh()
+	rate := func(x float64) *float64 { return &x }
+	shown := declared([]api.Capability{{Confidence: rate(.9)}, {Confidence: rate(.1)}})
+	if told := r.Choose("x:y", "two").Success; told != priorOf(two) || told != shown || told != .5 || priorOf(nil) != declared(nil) {
+		t.Errorf("told of a prior of %g, shown %g, ranked by %g", told, shown, priorOf(two))
+	}
+	if r.Choose("x:y", "nobody") != nil {
+		t.Error("a choice of an agent that is not registered")
+	}
+}

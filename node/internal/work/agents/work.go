@@ -1,0 +1,251 @@
+package agents
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/cluster/address"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/server/liveness"
+	"github.com/quorate/quorate/node/internal/stream"
+	"github.com/quorate/quorate/node/internal/work/lease"
+)
+
+// work is an agent's work session on this node. The stream server or an embedding program drives
+// it.
+type work struct {
+	n       *Agents
+	agent   string
+	session *session
+	conn    *liveness.Conn
+	welcome api.WorkWelcome
+	lost    []api.SessionEvent // revocations of leases listed in the hello
+}
+
+var _ stream.Worker = (*work)(nil)
+
+// OpenWork opens a work session. It registers the agent if necessary, fences its older session on
+// any node, and renews the leases listed in the hello.
+func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, error) {
+	if h.AgentID == "" {
+		return nil, problem.AgentIDMissing("hello requires agent_id")
+	}
+	if len(h.Held) > api.MaxHeld {
+		return nil, problem.BatchTooLarge("hello lists %d held tasks; the limit is %d", len(h.Held), api.MaxHeld)
+	}
+	digest, err := n.manifestOf(ctx, h)
+	if err != nil {
+		return nil, err
+	}
+	resumed, turn := false, uint32(0)
+	if h.Resume != "" {
+		if turn, resumed = n.resumes(h.AgentID, h.Resume); !resumed {
+			return nil, problem.BadResumeToken(h.AgentID)
+		}
+	}
+	if !resumed && n.Sessions.Connected(h.AgentID) {
+		n.Cfg.Logger.Warn("agent reconnected without its resume token; fencing its older session", "layer", "L2", "agent", h.AgentID)
+	}
+	if !resumed {
+		n.Roster.resetBackoff(h.AgentID)
+	}
+	turn = n.Turns.next(h.AgentID, turn)
+	w := &work{n: n, agent: h.AgentID, session: n.Sessions.openWork(h.AgentID, turn), conn: liveness.From(ctx)}
+	if resumed { // record its leases first, so that a new leader does not reassign them
+		now := n.NowMillis()
+		for _, x := range h.Held {
+			if id, err := n.tasks.ValidateClaim(x.TaskID, h.AgentID, x.Epoch); err == nil {
+				n.Holds.Add(id, h.AgentID, n.capabilityFor(h.AgentID, id), x.Epoch, 0, now)
+			}
+		}
+	}
+	n.loadLeasesOnce()
+	n.endOrphans(h.AgentID, n.Holds.Orphans(h.AgentID, h.Held))
+	n.Background(func() { w.endRemoteOrphans(h.Held) })
+	n.announceSession(h.AgentID, turn)
+	n.Roster.seen(h.AgentID)
+	n.flushSeen()
+	held := make([]api.HeldClaim, len(h.Held))
+	for i, x := range h.Held {
+		held[i].Held = x
+	}
+	claim, cancel := context.WithTimeout(ctx, route.CallTimeout)
+	defer cancel()
+	w.lost = n.claimMany(claim, h.AgentID, held)
+	w.welcome = api.WorkWelcome{NodeID: n.ID.NodeID, Resume: n.resumeToken(h.AgentID, turn+1), Digest: digest, Nodes: n.APIAddrs()}
+	return w, nil
+}
+
+// manifestOf registers the hello's manifest if it has changed, and returns the digest of the
+// registered manifest.
+func (n *Agents) manifestOf(ctx context.Context, h api.WorkHello) (string, error) {
+	var digest string
+	known := func() bool {
+		var a ledger.Agent
+		var ok bool
+		n.Control.View(func(c *ledger.Control) { a, ok = c.Agent(h.AgentID) })
+		if ok {
+			digest = digestOf(a.Manifest)
+		}
+		return ok
+	}
+	if len(h.Manifest) > 0 {
+		var m api.Manifest
+		if e := text.Take(h.Manifest, &m); e != nil {
+			return "", problem.InvalidManifest(e.Detail)
+		}
+		if m.AgentID != h.AgentID {
+			return "", problem.InvalidManifest("the manifest has agent_id " + m.AgentID + ", but hello has " + h.AgentID)
+		}
+		b, err := json.Marshal(m)
+		if err != nil {
+			return "", problem.InvalidManifest(err.Error())
+		}
+		if known() && digest == digestOf(b) {
+			return digest, nil
+		}
+		_, err = n.Register(ctx, m)
+		return digestOf(b), err
+	}
+	if !known() {
+		a, err := n.agentLocal(ctx, h.AgentID)
+		if err != nil {
+			return "", err
+		}
+		digest = digestOf(a.Manifest)
+	}
+	if h.Digest != "" && h.Digest != digest {
+		return "", problem.ManifestChanged(h.AgentID)
+	}
+	return digest, nil
+}
+
+func digestOf(manifest []byte) string {
+	sum := sha256.Sum256(manifest)
+	return hex.EncodeToString(sum[:])
+}
+
+// APIAddrs returns the externally reachable API addresses of the cluster's nodes.
+func (n *Agents) APIAddrs() (addrs []string) {
+	n.Control.View(func(c *ledger.Control) {
+		for _, x := range c.Nodes() {
+			if addr := address.ResolveWildcard(x.APIAddr, x.PeerAddr, x.GossipAddr); addr != "" { // older releases stored [::]
+				addrs = append(addrs, addr)
+			}
+		}
+	})
+	return addrs
+}
+
+// Welcome returns the session's first message, and revocations for the hello's leases that have
+// ended.
+func (w *work) Welcome() (api.WorkWelcome, []api.SessionEvent) { return w.welcome, w.lost }
+
+// stalledPause is how often a session with a stalled connection checks it again.
+const stalledPause = 100 * time.Millisecond
+
+// Take waits for up to limit tasks. It returns none when ctx ends. A stalled connection
+// gets no tasks, because they would be stuck there until their leases expired.
+func (w *work) Take(ctx context.Context, limit int) ([]api.Lease, error) {
+	for ctx.Err() == nil && w.n.Ctx.Err() == nil {
+		if w.conn.Stalled() {
+			w.session.room.Store(0)
+			select {
+			case <-ctx.Done():
+			case <-time.After(stalledPause):
+			}
+			continue
+		}
+		w.session.room.Store(int64(limit))
+		got, err := w.n.Lease(ctx, api.LeaseRequest{AgentID: w.agent, Max: min(limit, lease.MaxLeases), WaitSeconds: lease.MaxWait.Seconds()})
+		if err == nil && (len(got.Tasks) == 0 || w.conn.Stalled()) {
+			w.returnUnsent(got.Tasks)
+			continue
+		}
+		select {
+		case <-w.session.fenced: // the newer session does not know these tasks
+			w.returnUnsent(got.Tasks)
+			return nil, nil
+		default:
+			w.session.room.Store(int64(max(limit-len(got.Tasks), 0)))
+			w.n.Thieves.handed()
+			return got.Tasks, err
+		}
+	}
+	return nil, nil
+}
+
+func (w *work) returnUnsent(leases []api.Lease) {
+	back := make([]api.Held, len(leases))
+	for i := range leases {
+		back[i] = api.Held{TaskID: leases[i].TaskID, Epoch: leases[i].Epoch}
+	}
+	w.Return(back)
+}
+
+// Settle reports the outcomes of held tasks.
+func (w *work) Settle(ctx context.Context, list []api.Settlement) ([]api.SettleVerdict, error) {
+	for i := range list {
+		list[i].AgentID = w.agent // a session cannot act as another agent
+		w.n.ended(w.agent, &list[i])
+	}
+	return w.n.Settle(ctx, w.agent, list)
+}
+
+// Claim marks tasks as started or stores their progress. It returns revocations for the leases that
+// have ended.
+func (w *work) Claim(ctx context.Context, list []api.HeldClaim) ([]api.SessionEvent, error) {
+	if len(list) > api.MaxBatch {
+		return nil, problem.BatchTooLarge("message has %d claims; the limit is %d", len(list), api.MaxBatch)
+	}
+	for i := range list {
+		if len(list[i].Progress) > MaxProgressBytes {
+			return nil, problem.PayloadTooLarge("progress of "+list[i].TaskID, len(list[i].Progress), MaxProgressBytes)
+		}
+		if list[i].Progress != nil {
+			if f := text.JSON(list[i].Progress); f != nil {
+				return nil, problem.BadProgress(list[i].TaskID, f)
+			}
+		}
+	}
+	return w.n.claimMany(ctx, w.agent, list), nil
+}
+
+// Return releases unstarted tasks without counting an attempt.
+func (w *work) Return(list []api.Held) {
+	var back []lease.Grant
+	for _, h := range list {
+		if id, err := w.n.tasks.ValidateClaim(h.TaskID, w.agent, h.Epoch); err == nil && w.n.Holds.Yield(id, w.agent, h.Epoch) {
+			if !w.n.recalls.answered(id, h.Epoch, true) {
+				back = append(back, lease.Grant{ID: id, Epoch: h.Epoch})
+			}
+		}
+	}
+	w.n.returnGrants(back)
+}
+
+// Told returns a channel that signals when Events may have results.
+func (w *work) Told() <-chan struct{} { return w.session.notify }
+
+// Events returns up to limit pending events about held tasks.
+func (w *work) Events(limit int) ([]api.SessionEvent, error) { return w.session.takeEvents(limit) }
+
+// Over returns a channel that is closed when the session must end. Why returns the reason.
+func (w *work) Over() <-chan struct{} { return w.session.fenced }
+
+// Leaving returns a channel that is closed when the node is shutting down and the agent should
+// connect to another.
+func (w *work) Leaving() <-chan struct{} { return w.n.Leaving }
+
+// Why returns the reason that the session ended.
+func (w *work) Why() error { return w.session.over(w.agent) }
+
+// Close ends the session. The agent is lost unless it reconnects to any node within sessionGrace.
+func (w *work) Close() { w.n.sessionEnded(w.agent, w.session, w.conn.Silent()) }

@@ -1,0 +1,226 @@
+package handoff
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/lease"
+	"github.com/quorate/quorate/node/internal/work/tasks"
+)
+
+// Limits of replies to an offer.
+const (
+	PersonLease   = 24 * time.Hour // long, because a person's lease is not renewed
+	maxLease      = 30 * 24 * time.Hour
+	bytesPerToken = 4
+)
+
+// responder validates a reply and returns the name of the replying agent or person.
+func responder(r *api.HandoffReply) (string, error) {
+	switch {
+	case r.AgentID != "" && r.Person != "":
+		return "", problem.BadHandoff("agent_id %s and person %s are both set; set only one", r.AgentID, r.Person)
+	case r.AgentID+r.Person == "":
+		return "", problem.AgentIDMissing("a reply to an offer requires agent_id or person")
+	case len(r.AgentID+r.Person) > spec.MaxNameBytes:
+		return "", problem.BadHandoff("agent_id or person is too long")
+	case len(r.Reason) > tasks.MaxReasonBytes:
+		return "", problem.PayloadTooLarge("the reason", len(r.Reason), tasks.MaxReasonBytes)
+	}
+	return r.AgentID + r.Person, nil
+}
+
+// Accept transfers an offered task to its receiver. The same log entry ends the sender's lease.
+func (n *Handoffs) Accept(ctx context.Context, id string, r api.HandoffReply) (api.HandoffTaken, error) {
+	none := api.HandoffTaken{}
+	me, err := responder(&r)
+	if err != nil {
+		return none, err
+	}
+	x, err := n.parse(id)
+	if err != nil {
+		return none, err
+	}
+	h, err := n.open(ctx, x, me)
+	if err != nil {
+		return none, err
+	}
+	c := &ledger.HandoffAccept{ID: x.Task, Number: x.Number, Agent: me, Node: n.ID.NodeID}
+	if r.Person != "" {
+		if c.HeldMillis, err = personLease(r.LeaseSeconds); err != nil {
+			return none, err
+		}
+	}
+	if h.To == me && h.Open() {
+		if err := n.checkReply(ctx, &h, &r); err != nil {
+			return none, err
+		}
+		if err := n.mayTake(ctx, &h, me); err != nil {
+			return none, err
+		}
+	}
+	if r.Queue {
+		return n.queue(ctx, x, me, r.Reason)
+	}
+	l, busy, err := n.receive(ctx, &h, c)
+	switch {
+	case err != nil:
+		return none, err
+	case busy:
+		return n.queue(ctx, x, me, me+" is at its task limit")
+	case l.TaskID == "": // the task finished or was reassigned concurrently
+		return none, problem.RefusedHandoff(ledger.Outcome{Code: ledger.HandoffOver}, x.Task, id)
+	}
+	kept := n.Follow(ctx, &ledger.PassReservations{Task: x.Task, From: h.From, To: me, Millis: c.HeldMillis})
+	return api.HandoffTaken{HandoffID: x.String(), State: api.HandoffAccepted, Task: &l, Reservations: kept}, nil
+}
+
+// receive transfers the lease in the log and returns it for the new holder.
+func (n *Handoffs) receive(ctx context.Context, h *api.Handoff, c *ledger.HandoffAccept) (l api.Lease, busy bool, err error) {
+	move := func() (lease.Grant, error) {
+		out, err := n.do(ctx, c.ID, h.HandoffID, c)
+		g := lease.Grant{ID: c.ID, Epoch: out.Epoch, LeaseMillis: int64(h.Lease * 1000), Attempt: uint32(h.Attempt), Logged: true}
+		if c.HeldMillis > 0 {
+			g.LeaseMillis = c.HeldMillis
+		}
+		return g, err
+	}
+	if c.HeldMillis == 0 {
+		return n.agents.Receive(ctx, c.Agent, h.Capability, move)
+	}
+	g, err := move()
+	if err == nil {
+		l = n.agents.Show(ctx, g)
+	}
+	return l, false, err
+}
+
+// loadOffers queues the pending offers for an agent that has started requesting work from this node.
+func (n *Handoffs) loadOffers(agent string) {
+	offers, err := n.gather(n.Ctx, listRequest{For: agent, Filter: api.HandoffFilter{State: api.HandoffOffered, Limit: MaxMessages}})
+	if err != nil {
+		return // shutdown or a leaderless shard; the sender sees an unanswered offer
+	}
+	for i := range offers {
+		n.agents.Offer(agent, agents.Offered{Handoff: offers[i].HandoffID, Capability: offers[i].Capability})
+	}
+}
+
+// acceptFor accepts an offer on behalf of an agent that is requesting work. ok is false if the
+// agent has already accepted it, possibly through another node.
+func (n *Handoffs) acceptFor(ctx context.Context, agent, id string) (g lease.Grant, ok bool) {
+	x, err := n.parse(id)
+	if err != nil {
+		return g, false
+	}
+	h, err := n.open(ctx, x, agent)
+	if err != nil || h.State != api.HandoffOffered || h.To != agent || n.mayTake(ctx, &h, agent) != nil {
+		return g, false
+	}
+	out, err := n.do(ctx, x.Task, id, &ledger.HandoffAccept{ID: x.Task, Number: x.Number, Agent: agent, Node: n.ID.NodeID})
+	if err == nil {
+		n.Background(func() { n.Follow(n.Ctx, &ledger.PassReservations{Task: x.Task, From: h.From, To: agent}) })
+	}
+	return lease.Grant{ID: x.Task, Epoch: out.Epoch, LeaseMillis: int64(h.Lease * 1000), Attempt: uint32(h.Attempt), Logged: true}, err == nil && !out.Replayed
+}
+
+func personLease(seconds float64) (int64, error) {
+	if seconds == 0 {
+		return PersonLease.Milliseconds(), nil
+	}
+	if !spec.Between(seconds, time.Second, maxLease) {
+		return 0, problem.BadHandoff("lease_seconds %g must be between 1 and %g", seconds, maxLease.Seconds())
+	}
+	return int64(seconds * 1000), nil
+}
+
+// open reads a handoff. It uses the local replica if that shows an open offer to me, and the leader
+// otherwise.
+func (n *Handoffs) open(ctx context.Context, x handoffID, me string) (api.Handoff, error) {
+	if h, err := n.read(api.WithStale(ctx), x); err == nil && h.Open() && h.To == me {
+		return h, nil
+	}
+	return n.read(ctx, x)
+}
+
+// checkReply checks the receiver's completion estimate, token limit and tools against the handoff
+// context. An agent's manifest is checked again because it may have changed since the offer.
+func (n *Handoffs) checkReply(ctx context.Context, h *api.Handoff, r *api.HandoffReply) error {
+	var p api.Pack
+	if h.Context != nil {
+		p = *h.Context
+	}
+	deadline := h.Deadline
+	if l := p.Constraints; l != nil && l.Deadline != nil && (deadline == nil || l.Deadline.Before(*deadline)) {
+		deadline = l.Deadline
+	}
+	if deadline != nil && r.Completion != nil && r.Completion.After(*deadline) {
+		return problem.ReceiverUnable(h.To, "would finish at "+r.Completion.Format(time.RFC3339)+", after the deadline")
+	}
+	if r.MaxTokens > 0 {
+		b, err := json.Marshal(&p)
+		if err != nil {
+			return problem.Internal(err)
+		}
+		if len(b) > r.MaxTokens*bytesPerToken {
+			return problem.ContextOverflow("the handoff context", len(b), r.MaxTokens*bytesPerToken)
+		}
+	}
+	lacks := lacking(r.Tools, p.Tools)
+	if len(lacks) == 0 || h.Person {
+		return nil
+	}
+	a, err := n.agents.Agent(ctx, h.To)
+	if err != nil {
+		return err
+	}
+	if lacks = lacking(a.Tools, lacks); len(lacks) > 0 {
+		return problem.MissingTools(h.To, lacks)
+	}
+	return nil
+}
+
+func (n *Handoffs) queue(ctx context.Context, x handoffID, me, reason string) (api.HandoffTaken, error) {
+	_, err := n.do(ctx, x.Task, x.String(), &ledger.HandoffAnswer{ID: x.Task, Number: x.Number, As: ledger.HandoffQueued, By: me, Node: n.ID.NodeID, Reason: spec.SanitizeText(reason)})
+	return api.HandoffTaken{HandoffID: x.String(), State: api.HandoffQueued}, err
+}
+
+// Refuse declines an offer, and the sender keeps the task. If the cluster chose the receiver, the
+// offer goes to the next best agent.
+func (n *Handoffs) Refuse(ctx context.Context, id string, r api.HandoffReply) (api.Handoff, error) {
+	return n.answer(ctx, id, &r, ledger.HandoffRefused)
+}
+
+// Withdraw cancels an offer and deletes its handoff context.
+func (n *Handoffs) Withdraw(ctx context.Context, id string, r api.HandoffReply) (api.Handoff, error) {
+	return n.answer(ctx, id, &r, ledger.HandoffWithdrawn)
+}
+
+func (n *Handoffs) answer(ctx context.Context, id string, r *api.HandoffReply, as ledger.HandoffState) (api.Handoff, error) {
+	me, err := responder(r)
+	if err != nil {
+		return api.Handoff{}, err
+	}
+	x, err := n.parse(id)
+	if err != nil {
+		return api.Handoff{}, err
+	}
+	c := &ledger.HandoffAnswer{ID: x.Task, Number: x.Number, As: as, By: me, Node: n.ID.NodeID, Reason: spec.SanitizeText(r.Reason)}
+	if as == ledger.HandoffRefused {
+		h, err := n.open(ctx, x, me)
+		if err != nil {
+			return h, err
+		}
+		c.Next, c.AnswerByMillis = n.next(ctx, &h)
+	}
+	if _, err := n.do(ctx, x.Task, id, c); err != nil {
+		return api.Handoff{}, err
+	}
+	return n.read(ctx, x)
+}

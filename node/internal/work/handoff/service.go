@@ -1,0 +1,165 @@
+package handoff
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/tasks"
+)
+
+// Handoffs implements handoff offers and the replies to them.
+type Handoffs struct {
+	*route.Router
+	agents    *agents.Agents
+	tasks     *tasks.Tasks
+	notifiers notifiers
+
+	// Mail returns the inbox messages other than offers.
+	Mail func(ctx context.Context, who string, limit int) ([]api.Message, error)
+	// Follow transfers the sender's reservations for a task to the receiver.
+	Follow func(context.Context, *ledger.PassReservations) []api.Reservation
+}
+
+const (
+	expiryInterval  = time.Second     // how often a leader checks for expired offers
+	reannounceTicks = 5               // open offers are announced again every reannounceTicks checks
+	pollInterval    = 5 * time.Second // poll interval of a waiting call, in case a notification is lost
+)
+
+// New returns a Handoffs and registers its RPC handlers and agent callbacks.
+func New(r *route.Router, t *tasks.Tasks, a *agents.Agents) *Handoffs {
+	n := &Handoffs{Router: r, agents: a, tasks: t}
+	n.notifiers.of = map[string]*notifier{}
+	route.Handle(r, route.MethodHandoff, n.handoffHere)
+	route.Handle(r, route.MethodHandoffs, n.handoffsHere)
+	route.OnJSONNotice(r, route.NotifyMail, n.handleNotifications)
+	a.Handoffs.Look, a.Handoffs.Accept = n.loadOffers, n.acceptFor
+	return n
+}
+
+// Run starts the loop that expires offers.
+func (n *Handoffs) Run() {
+	n.Loop(func() {
+		turn := 0
+		n.Every(expiryInterval, func() {
+			turn++
+			n.expireOffers(turn%reannounceTicks == 0)
+		})
+	})
+}
+
+// notification notifies nodes of a change to an offer.
+type notification struct {
+	Handoff    string   `json:"handoff"`
+	For        []string `json:"for"`          // the sender, the receiver and previous receivers
+	To         string   `json:"to,omitempty"` // the agent that may accept it now
+	Capability string   `json:"capability,omitempty"`
+}
+
+func notificationOf(b *ledger.Brief, h *ledger.Handoff) notification {
+	x := notification{Handoff: ledger.HandoffID(b.ID, h.Number), For: append([]string{h.From, h.To}, h.Asked...), Capability: b.Capability}
+	if h.State == ledger.HandoffOffered && !h.Person {
+		x.To = h.To
+	}
+	return x
+}
+
+// Changed handles the events from applying log entries to a task shard. It wakes local waiters and,
+// on the leader, notifies the other nodes.
+func (n *Handoffs) Changed(shard uint32, events []ledger.Event) {
+	var list []notification
+	for i := range events {
+		if h := events[i].Handoff; h != nil {
+			list = append(list, notificationOf(&events[i].Brief, h))
+		}
+	}
+	if len(list) == 0 {
+		return
+	}
+	n.handleNotifications(0, list)
+	if leader, _ := n.Leaders.Of(shard); leader == n.ID.RaftID {
+		n.NotifyPeers(route.NotifyMail, list)
+	}
+}
+
+// Tell wakes the local waiters for names. If this node leads shard, it also notifies the other
+// nodes.
+func (n *Handoffs) Tell(shard uint32, names []string) {
+	list := []notification{{For: names}}
+	n.handleNotifications(0, list)
+	if leader, _ := n.Leaders.Of(shard); leader == n.ID.RaftID {
+		n.NotifyPeers(route.NotifyMail, list)
+	}
+}
+
+func (n *Handoffs) handleNotifications(_ uint64, list []notification) {
+	for _, x := range list {
+		n.notifiers.notify(append(x.For, x.Handoff)...)
+		if x.To != "" {
+			n.agents.Offer(x.To, agents.Offered{Handoff: x.Handoff, Capability: x.Capability})
+		}
+	}
+}
+
+// expireOffers expires the timed-out offers on the shards that this node leads, or passes them to the
+// next best agent. If again is true, it also announces the open offers again, in case the receiver
+// moved to another node or a notification was lost.
+func (n *Handoffs) expireOffers(again bool) {
+	now := n.LedgerMillis()
+	for shard := range n.LedHere() {
+		m := n.TaskShard(shard)
+		if shard == spec.ControlShard || m == nil {
+			continue
+		}
+		var late []api.Handoff
+		var waiting []notification
+		m.View(func(t *ledger.Tasks) {
+			t.Handed(func(b ledger.Brief, list []ledger.Handoff) {
+				switch h := &list[len(list)-1]; {
+				case h.State != ledger.HandoffOffered:
+				case h.AnswerByMillis > 0 && h.AnswerByMillis <= now:
+					late = append(late, spec.RenderHandoff(&b, h, true))
+				case again && !h.Person:
+					waiting = append(waiting, notificationOf(&b, h))
+				}
+			})
+		})
+		if len(waiting) > 0 {
+			n.handleNotifications(0, waiting)
+			n.NotifyPeers(route.NotifyMail, waiting)
+		}
+		for _, h := range late {
+			n.Background(func() { n.expireOffer(&h) })
+		}
+	}
+}
+
+func (n *Handoffs) expireOffer(h *api.Handoff) {
+	x, err := n.parse(h.HandoffID)
+	if err != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(n.Ctx, expiryInterval)
+	defer cancel()
+	c := &ledger.HandoffAnswer{ID: x.Task, Number: x.Number, As: ledger.HandoffEnded, By: h.To, Node: n.ID.NodeID, Reason: h.To + " did not answer in time"}
+	c.Next, c.AnswerByMillis = n.next(ctx, h)
+	n.Do(ctx, x.Task.Shard(), []ledger.Command{c}) // on failure, the next tick retries
+}
+
+// do proposes a handoff command and converts a rejection to an error.
+func (n *Handoffs) do(ctx context.Context, id ledger.TaskID, handoff string, c ledger.Command) (ledger.Outcome, error) {
+	a := n.Do(ctx, id.Shard(), []ledger.Command{c})[0]
+	switch {
+	case a.Err != nil:
+		return a.Outcome, problem.From(a.Err)
+	case a.Outcome.Code != ledger.OK:
+		return a.Outcome, problem.RefusedHandoff(a.Outcome, id, handoff)
+	}
+	return a.Outcome, nil
+}

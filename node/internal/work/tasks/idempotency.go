@@ -1,0 +1,240 @@
+package tasks
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/policy/rules"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// A request that repeats an idempotency key is normally matched by its digest. If the digests
+// differ, the shard's leader compares the requests semantically, ignoring the order of JSON object
+// members and allowing for relative delays and deadlines. An equivalent request is then replayed
+// with the stored digest.
+
+// compareRequest asks the leader whether a command is equivalent to a stored task.
+type compareRequest struct {
+	ID      ledger.TaskID `json:"id"`
+	Command []byte        `json:"command"` // a Submit or Declare
+}
+
+type compareResponse struct {
+	Same    bool   `json:"same,omitempty"`
+	Digest  []byte `json:"digest,omitempty"`  // digest of the stored task
+	Differs string `json:"differs,omitempty"` // name of the first field that differs
+	More    bool   `json:"more,omitempty"`    // the request adds a command line that the stored task lacks
+}
+
+// durationSlack is the tolerance for comparing delays and deadlines relative to their requests'
+// arrival. A client computes them before its first attempt, and retries for 10 s by default.
+const durationSlack = 30 * time.Second
+
+func (n *Tasks) compareLocal(ctx context.Context, q compareRequest) (compareResponse, error) {
+	m := n.TaskShard(q.ID.Shard())
+	if m == nil {
+		return compareResponse{}, problem.ErrNotLeader
+	}
+	if err := n.Barrier(ctx, q.ID.Shard()); err != nil {
+		return compareResponse{}, err
+	}
+	c, err := ledger.DecodeCommand(q.Command)
+	if err != nil {
+		return compareResponse{}, problem.Internal(err)
+	}
+	t, evicted, err := taskOrTombstone(m, q.ID)
+	if err != nil {
+		return compareResponse{}, err
+	}
+	if evicted {
+		differs := differingFromTombstone(&t, c)
+		return compareResponse{Same: differs == "", Digest: t.RequestHash[:], Differs: differs}, nil
+	}
+	differs := differing(&t.Task, c)
+	_, said := api.PerformanceIn(t.Spec.Context)
+	return compareResponse{Same: differs == "", Digest: t.RequestHash[:], Differs: differs, More: differs == commandField && !said}, nil
+}
+
+const commandField = "the command"
+
+// differing returns the name of the first field in which c differs from t, or "" if they are
+// equivalent.
+func differing(t *ledger.Task, c ledger.Command) string {
+	asked, had := spec.DeclaredSpec(c), &t.Spec
+	var terms, was ledger.Terms
+	if d, ok := c.(*ledger.Declare); ok {
+		terms = d.Terms
+	}
+	if t.Txn != nil {
+		was = t.Txn.Terms
+	}
+	now := spec.DeclaredID(c).Millis()
+	for _, f := range []struct {
+		name string
+		same bool
+	}{
+		{"fleet_id", had.Fleet == asked.Fleet},
+		{"action", had.Action == asked.Action},
+		{"target", had.Target == asked.Target},
+		{"the task type (queued task or declared action)", was.Self == terms.Self},
+		{"input", text.Same(had.Input, asked.Input)},
+		{"context", text.Same(contextWithoutCommand(had.Context), contextWithoutCommand(asked.Context))},
+		{"description", had.Description == asked.Description},
+		{"session_id", had.Session == asked.Session},
+		{"parent_task_id", had.Parent == asked.Parent},
+		{"priority", had.Priority == asked.Priority},
+		{"guarantee", sameLevel(had, &was, asked, &terms)},
+		{"retry_policy", had.Retry == asked.Retry},
+		{"lease_seconds", had.LeaseMillis == asked.LeaseMillis},
+		{"attempt_timeout_seconds", was.AttemptMillis == terms.AttemptMillis},
+		{"deadline", sameTime(had.DeadlineMillis, t.CreatedMillis, asked.DeadlineMillis, now)},
+		{"not_before", sameTime(had.NotBeforeMillis, t.CreatedMillis, asked.NotBeforeMillis, now)},
+		{"after", sameTasks(had.After, asked.After)},
+		{"on_dependency_failure", was.SkipDependents == terms.SkipDependents},
+		{"reversible", had.Reversible == asked.Reversible},
+		{"rollback", text.Same(had.Rollback, asked.Rollback)},
+		{"verify", text.Same(had.Verify, asked.Verify)},
+		{"approval", text.Same(had.Approval, asked.Approval)},
+		{"compliance", text.Same(had.Compliance, asked.Compliance)},
+		{"snapshot", text.Same(was.Snapshot, terms.Snapshot)},
+		{commandField, sameCommand(t, had.Context, asked.Context)}, // must be last: callers assume that all other fields match
+	} {
+		if !f.same {
+			return f.name
+		}
+	}
+	return ""
+}
+
+// sameLevel reports whether two guarantee levels match, ignoring an increase made by a rule.
+func sameLevel(had *ledger.Spec, was *ledger.Terms, asked *ledger.Spec, terms *ledger.Terms) bool {
+	return had.Guarantee == asked.Guarantee || had.Guarantee > asked.Guarantee && was.Rule != "" || had.Guarantee < asked.Guarantee && terms.Rule != ""
+}
+
+// sameTime reports whether a and b are equal, or whether a-from and b-now are within durationSlack
+// of each other.
+func sameTime(a, from, b, now int64) bool {
+	if a == b || a == 0 || b == 0 {
+		return a == b
+	}
+	apart := (a - from) - (b - now)
+	return max(apart, -apart) <= durationSlack.Milliseconds()
+}
+
+// sameTasks reports whether a and b contain the same IDs, in any order.
+func sameTasks(a, b []ledger.TaskID) bool {
+	sorted := func(list []ledger.TaskID) []ledger.TaskID {
+		list = slices.Clone(list)
+		slices.SortFunc(list, ledger.TaskID.Compare)
+		return slices.Compact(list)
+	}
+	return len(a) == 0 && len(b) == 0 || slices.Equal(sorted(a), sorted(b))
+}
+
+// sameCommand reports whether two requests run the same command line. A request may omit the
+// command. That matches a task that has started or finished. For a task that has not started, it
+// matches only if the stored task has no command and needs no approval.
+func sameCommand(t *ledger.Task, had, asked json.RawMessage) bool {
+	was, said := api.PerformanceIn(had)
+	is, says := api.PerformanceIn(asked)
+	switch {
+	case !said && !says:
+		return true
+	case said && says:
+		return was.StdinDigest == is.StdinDigest && was.CommandDigest == is.CommandDigest && (was.CommandDigest != "" || slices.Equal(was.Command, is.Command))
+	}
+	return !said && t.Txn != nil && t.Txn.Terms.Approvers == 0 || t.State != ledger.StateSubmitted && t.State != ledger.StateAwaitingApproval && t.State != ledger.StateReady
+}
+
+// contextWithoutCommand returns a task context without its traceparent and command description.
+func contextWithoutCommand(context json.RawMessage) json.RawMessage {
+	_, context = spec.Untraced(context)
+	if _, ok := api.PerformanceIn(context); !ok {
+		return context
+	}
+	return api.WithoutPerformance(context)
+}
+
+// recheckTasks rechecks the submissions that were rejected for a reused idempotency key.
+func (n *Tasks) recheckTasks(ctx context.Context, r *rules.Rulings, cmds []ledger.Command, verdicts []api.SubmitVerdict) {
+	var again []rules.Reused
+	for i := range verdicts {
+		again = r.ReusedKey(again, i, cmds[i], verdicts[i].Error)
+	}
+	n.recheckReusedKeys(ctx, again, func(i int, c ledger.Command, a route.CommandResult) { verdicts[i] = submitVerdict(c, a) },
+		func(i int, field string) { verdicts[i].Error.Detail += ": " + field + " differs" })
+}
+
+// recheckActions is the equivalent of recheckTasks for actions.
+func (n *Tasks) recheckActions(ctx context.Context, r *rules.Rulings, cmds []*ledger.Declare, verdicts []api.ActionVerdict) {
+	var again []rules.Reused
+	for i := range verdicts {
+		var c ledger.Command
+		if cmds[i] != nil {
+			c = cmds[i]
+		}
+		again = r.ReusedKey(again, i, c, verdicts[i].Error)
+	}
+	n.recheckReusedKeys(ctx, again, func(i int, c ledger.Command, a route.CommandResult) {
+		verdicts[i] = n.actionVerdict(ctx, c.(*ledger.Declare), a)
+	},
+		func(i int, field string) { verdicts[i].Error.Detail += ": " + field + " differs" })
+}
+
+// recheckReusedKeys rechecks requests whose digest does not match the task stored under their key. It calls
+// found for equivalent requests, and differs with the mismatched field for the others.
+func (n *Tasks) recheckReusedKeys(ctx context.Context, list []rules.Reused, found func(i int, c ledger.Command, a route.CommandResult), differs func(i int, field string)) {
+	var same rules.Rulings
+	for _, x := range list {
+		if s, ok := x.Cmd.(*ledger.Sealed); ok {
+			x.Cmd = s.Open()
+		}
+		a, err := route.OnLeader(ctx, n.Router, x.ID.Shard(), route.MethodMatchesKey, compareRequest{ID: x.ID, Command: x.Cmd.Append(nil)}, n.compareLocal)
+		switch {
+		case err != nil || len(a.Digest) != 32: // the leader runs an older release, or there is no leader
+			continue
+		case a.More:
+			if err := n.restate(ctx, x, [32]byte(a.Digest)); err != nil {
+				found(x.I, x.Cmd, route.CommandResult{Err: err})
+				continue
+			}
+			h := spec.DeclaredHash(x.Cmd)
+			a.Digest = h[:]
+		case !a.Same:
+			differs(x.I, a.Differs)
+			continue
+		}
+		switch c := x.Cmd.(type) {
+		case *ledger.Declare:
+			c.RequestHash = [32]byte(a.Digest)
+		case *ledger.Submit:
+			c.RequestHash = [32]byte(a.Digest)
+		}
+		same.Asked = append(same.Asked, rules.Asked{I: x.I, Cmd: x.Cmd})
+	}
+	n.rules.ReplayStored(ctx, &same, found)
+}
+
+// restate adds the command line to an action that was declared without one and has not started, so
+// that approvers see what will run.
+func (n *Tasks) restate(ctx context.Context, x rules.Reused, was [32]byte) error {
+	if err := n.Upgraded(ctx, "adding a command to an action that is already declared"); err != nil {
+		return err
+	}
+	c := &ledger.Restate{ID: x.ID, Was: was, RequestHash: spec.DeclaredHash(x.Cmd), Context: spec.DeclaredSpec(x.Cmd).Context}
+	a := n.Do(ctx, x.ID.Shard(), []ledger.Command{c})[0]
+	if a.Err != nil {
+		return a.Err
+	}
+	if a.Outcome.Code != ledger.OK {
+		return problem.Refused(a.Outcome, x.ID)
+	}
+	return nil
+}

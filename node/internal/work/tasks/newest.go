@@ -1,0 +1,112 @@
+package tasks
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// aheadMillis bounds how far the timestamp at the start of a task ID may be ahead of ledger time.
+const aheadMillis = 10_000
+
+// newest returns the most recent tasks that match f, newest first. It returns fewer than f.Last if
+// their payloads exceed the page size.
+func (n *Tasks) newest(ctx context.Context, f api.TaskFilter) (api.TaskPage, error) {
+	page := api.TaskPage{Tasks: []api.Task{}}
+	if f.Last < 0 || f.Cursor != "" || f.Limit != 0 || f.RollbackFailed {
+		return page, problem.BadParameter("last=%d must be between 1 and %d and cannot be combined with limit, cursor or rollback_failed", f.Last, api.MaxPage)
+	}
+	if err := n.Upgraded(ctx, "listing the newest tasks"); err != nil {
+		return page, err
+	}
+	answers, errs := make([]listResponse, n.Shards), make([]error, n.Shards)
+	var all contain.Group
+	for shard := uint32(1); shard < n.Shards; shard++ { // concurrently, because each read waits for its leader
+		all.Go(func() {
+			answers[shard], errs[shard] = route.Read(ctx, n.Router, shard, route.MethodNewest, listRequest{Shard: shard, Filter: f}, n.newestHere)
+		})
+	}
+	all.Wait()
+	for shard, a := range answers {
+		if errs[shard] != nil {
+			return page, errs[shard]
+		}
+		page.Tasks = append(page.Tasks, a.Tasks...)
+	}
+	slices.SortStableFunc(page.Tasks, func(a, b api.Task) int {
+		return cmp.Or(b.CreatedAt.Compare(a.CreatedAt), cmp.Compare(b.TaskID, a.TaskID))
+	})
+	page.Tasks = page.Tasks[:fitting(page.Tasks, f.Last)]
+	return page, nil
+}
+
+// fitting returns the length of the longest prefix of list that fits in a page.
+func fitting(list []api.Task, most int) int {
+	size := 0
+	for i := range list {
+		if size += payload(&list[i]); i == most || i > 0 && size > PageBytes {
+			return i
+		}
+	}
+	return len(list)
+}
+
+// newestHere lists the newest tasks of one shard on its leader.
+func (n *Tasks) newestHere(ctx context.Context, q listRequest) (listResponse, error) {
+	m := n.TaskShard(q.Shard)
+	if m == nil {
+		return listResponse{}, problem.ErrNotLeader
+	}
+	if err := n.Barrier(ctx, q.Shard); err != nil {
+		return listResponse{}, err
+	}
+	out := listResponse{Tasks: []api.Task{}}
+	if list, ok, err := n.held(m, q.Shard, &q.Filter); ok || err != nil {
+		slices.Reverse(list)
+		out.Tasks = append(out.Tasks, list[:fitting(list, q.Filter.Last)]...)
+		return out, err
+	}
+	lq := n.queryOf(q.Shard, &q.Filter)
+	if noTasksInStates(m, &lq) {
+		return out, nil
+	}
+	if t := q.Filter.Before; !t.IsZero() {
+		lq.Before = ledger.NewTaskID(q.Shard, t.UnixMilli()+aheadMillis, 0)
+	}
+	for {
+		var page ledger.Page
+		var err error
+		lq.Limit = min(q.Filter.Last-len(out.Tasks), stepTasks)
+		m.View(func(t *ledger.Tasks) { page, err = t.ScanBack(lq) })
+		if err != nil {
+			return out, problem.Internal(err)
+		}
+		for i := range page.Tasks {
+			if t := n.renderTask(&page.Tasks[i]); Matches(&q.Filter, &t) {
+				if q.Filter.Brief {
+					shorten(&t)
+				}
+				out.Tasks = append(out.Tasks, t)
+			}
+		}
+		k := fitting(out.Tasks, q.Filter.Last)
+		if full := k < len(out.Tasks) || k == q.Filter.Last; full || !page.More {
+			out.Tasks = out.Tasks[:k]
+			return out, nil
+		}
+		if lq.Before = page.Next; ctx.Err() != nil {
+			return out, ctx.Err()
+		}
+	}
+}
+
+// shorten removes the user-supplied payloads from a task, except for its progress.
+func shorten(t *api.Task) {
+	t.Description, t.Input, t.Context, t.Result, t.Verify, t.Rollback, t.Snapshot, t.Checkpoint, t.Handoffs = "", nil, nil, nil, nil, nil, nil, nil, nil
+}

@@ -1,0 +1,219 @@
+package tasks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/peer"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/lease"
+)
+
+// Intervals and timeouts for task logs.
+const (
+	logPollInterval = 500 * time.Millisecond // poll interval while following a log
+	logGracePeriod  = 3 * time.Second        // how long to wait for the last chunk after the task finishes
+
+	forgetWithin = 10 * time.Second // how long to retry deleting a log on a peer
+)
+
+// outputChunk copies a log chunk to another node. A nil Piece deletes the task's output.
+type outputChunk struct {
+	ID    ledger.TaskID `json:"id"`
+	Piece *api.LogPiece `json:"piece,omitempty"`
+}
+
+// outputFrom requests a node's output for a task, starting at an epoch and offset.
+type outputFrom struct {
+	ID     ledger.TaskID `json:"id"`
+	Epoch  uint64        `json:"epoch,omitempty"`
+	Offset int64         `json:"offset,omitempty"`
+}
+
+func (n *Tasks) outputHere(_ context.Context, p outputChunk) (api.LogKept, error) {
+	if p.Piece == nil {
+		n.outputs.forget(p.ID)
+		return api.LogKept{}, nil
+	}
+	return api.LogKept{Next: n.outputs.add(p.ID, p.Piece)}, nil
+}
+
+func (n *Tasks) outputsHere(_ context.Context, q outputFrom) ([]api.AttemptLog, error) {
+	return n.outputs.after(q.ID, q.Epoch, q.Offset), nil
+}
+
+// AppendLog stores a chunk of output from an agent's attempt at a task.
+func (n *Tasks) AppendLog(ctx context.Context, id string, p api.LogPiece) (api.LogKept, error) {
+	tid, err := n.TaskID(id)
+	if err != nil {
+		return api.LogKept{}, err
+	}
+	if len(p.Text) > api.MaxLogBytes || p.Offset < 0 {
+		return api.LogKept{}, problem.LogPieceTooLarge(len(p.Text), p.Offset)
+	}
+	if !n.outputs.knows(tid, p.AgentID, p.Epoch) {
+		t, err := n.readTask(ctx, tid)
+		if err != nil {
+			return api.LogKept{}, err
+		}
+		if t.AgentID != p.AgentID || t.Epoch != p.Epoch {
+			return api.LogKept{}, problem.Stale(tid, t.Epoch)
+		}
+	}
+	next := n.outputs.add(tid, &p)
+	n.copyOutput(ctx, tid, p)
+	return api.LogKept{Next: next}, nil
+}
+
+// copyOutput sends a chunk to the next live node. If that node lacks earlier chunks, it sends those
+// too. Copying is best effort.
+func (n *Tasks) copyOutput(ctx context.Context, id ledger.TaskID, p api.LogPiece) {
+	var to uint64
+	for _, v := range n.Others() {
+		if n.Peers.Up(v.RaftID) && (to == 0 || v.RaftID-n.ID.RaftID < to-n.ID.RaftID) { // successor by raft ID, wrapping around
+			to = v.RaftID
+		}
+	}
+	if to == 0 {
+		return
+	}
+	p.More = p.Offset > 0
+	kept, err := route.CallPeer[outputChunk, api.LogKept](ctx, n.Router, to, route.MethodOutput, outputChunk{id, &p})
+	if err != nil || kept.Next >= p.Offset {
+		return
+	}
+	for _, a := range n.outputs.after(id, p.Epoch, kept.Next) {
+		if a.Epoch == p.Epoch {
+			whole := api.LogPiece{AgentID: a.AgentID, Epoch: a.Epoch, Offset: a.Offset, Text: a.Text, Last: a.Last}
+			_, _ = route.CallPeer[outputChunk, api.LogKept](ctx, n.Router, to, route.MethodOutput, outputChunk{id, &whole}) // best effort
+		}
+	}
+}
+
+// Log returns a task's output from the position after. If there is none yet, it blocks for up to
+// wait.
+func (n *Tasks) Log(ctx context.Context, id, after string, wait time.Duration) (api.TaskLog, error) {
+	tid, err := n.TaskID(id)
+	if err != nil {
+		return api.TaskLog{}, err
+	}
+	from, err := parseLogPosition(after)
+	if err != nil {
+		return api.TaskLog{}, err
+	}
+	from.ID = tid
+	for until := time.Now().Add(min(wait, lease.MaxWait)); ; {
+		t, err := n.readTask(ctx, tid)
+		if err != nil {
+			return api.TaskLog{}, err
+		}
+		out := api.TaskLog{TaskID: id, Attempts: []api.AttemptLog{}, Next: after}
+		last := false
+		for _, a := range n.gatherOutput(ctx, from) {
+			last = a.Last && a.Epoch == t.Epoch
+			if a.Text != "" {
+				out.Attempts = append(out.Attempts, a)
+				out.Next = fmt.Sprintf("%d-%d", a.Epoch, a.Offset+int64(len(a.Text)))
+			}
+		}
+		late := n.LedgerMillis()-t.UpdatedAt.UnixMilli() > logGracePeriod.Milliseconds()
+		out.Ended = isTerminal(t.State) && (last || late)
+		if len(out.Attempts) > 0 || out.Ended || !time.Now().Before(until) {
+			return out, nil
+		}
+		look := time.NewTimer(logPollInterval)
+		select {
+		case <-look.C:
+		case <-ctx.Done():
+			return out, ctx.Err()
+		case <-n.Ctx.Done():
+			return out, problem.NodeClosed()
+		}
+	}
+}
+
+// parseLogPosition parses a position in the format of TaskLog.Next.
+func parseLogPosition(s string) (q outputFrom, err error) {
+	if s == "" {
+		return q, nil
+	}
+	epoch, offset, _ := strings.Cut(s, "-")
+	q.Epoch, err = strconv.ParseUint(epoch, 10, 64)
+	if err == nil {
+		q.Offset, err = strconv.ParseInt(offset, 10, 64)
+	}
+	if err != nil || q.Offset < 0 {
+		return q, problem.BadParameter("after=%.60q is not a valid log position", s).WithHint("use the value of next from the previous response, or omit after")
+	}
+	return q, nil
+}
+
+// gatherOutput queries all live nodes and returns the most complete copy of each attempt's log.
+func (n *Tasks) gatherOutput(ctx context.Context, q outputFrom) []api.AttemptLog {
+	ctx, cancel := context.WithTimeout(ctx, route.StatsTimeout)
+	defer cancel()
+	best := map[uint64]api.AttemptLog{}
+	var mu sync.Mutex
+	enter := func(list []api.AttemptLog) {
+		mu.Lock()
+		defer mu.Unlock()
+		for _, a := range list {
+			b, ok := best[a.Epoch]
+			end := cmp.Compare(a.Offset+int64(len(a.Text)), b.Offset+int64(len(b.Text)))
+			if !ok || end > 0 || end == 0 && len(a.Text) > len(b.Text) || end == 0 && a.Last {
+				best[a.Epoch] = a
+			}
+		}
+	}
+	enter(n.outputs.after(q.ID, q.Epoch, q.Offset))
+	var wg contain.Group
+	for _, v := range n.Others() {
+		if !n.Peers.Up(v.RaftID) {
+			continue
+		}
+		wg.Go(func() {
+			if list, err := route.CallPeer[outputFrom, []api.AttemptLog](ctx, n.Router, v.RaftID, route.MethodOutputs, q); err == nil {
+				enter(list)
+			}
+		})
+	}
+	wg.Wait()
+	var out []api.AttemptLog
+	for _, a := range best {
+		out = append(out, a)
+	}
+	slices.SortFunc(out, func(a, b api.AttemptLog) int { return cmp.Compare(a.Epoch, b.Epoch) })
+	return out
+}
+
+// forgetOutput deletes a task's output on every node. It retries unresponsive nodes for
+// forgetWithin. A stopped node has already lost its copy.
+func (n *Tasks) forgetOutput(id ledger.TaskID) {
+	n.outputs.forget(id)
+	for _, v := range n.Others() {
+		n.Background(func() {
+			var err error
+			for until := time.Now().Add(forgetWithin); time.Now().Before(until); {
+				var refused *peer.RemoteError // older releases reject the call and store no output
+				if _, err = route.CallPeer[outputChunk, api.LogKept](n.Ctx, n.Router, v.RaftID, route.MethodOutput, outputChunk{ID: id}); err == nil || errors.As(err, &refused) {
+					return
+				}
+				if !n.Pause(n.Ctx, nil) {
+					return
+				}
+			}
+			n.Cfg.Logger.Warn("cannot delete an erased task's log on a peer; it may remain for a day or until the peer stops", "layer", "L7", "task", id.String(), "peer", v.NodeID, "error", err)
+		})
+	}
+}

@@ -1,0 +1,103 @@
+package tasks
+
+import (
+	"encoding/json"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/lease"
+)
+
+// l5Stolen is the Coordination Protocol state of an assigned task that its agent stole.
+const l5Stolen = "STOLEN"
+
+// renderTask converts a task to its API form, overlaying the in-memory lease on the replicated
+// state.
+func (n *Tasks) renderTask(t *ledger.Task) api.Task {
+	out := api.Task{TaskID: t.ID.String(), TaskSpec: spec.RenderSpec(&t.Spec), Epoch: t.Epoch, Attempts: int(t.Attempts),
+		AgentID: t.Agent, Result: t.Result, LastError: t.Error, ReadyAt: spec.TimePtr(t.ReadyMillis), CreatedAt: spec.TimeOf(t.CreatedMillis),
+		UpdatedAt: spec.TimeOf(t.UpdatedMillis), CompletedAt: spec.TimePtr(t.CompletedMillis)}
+	if t.State == ledger.StateSubmitted { // a requested delay or a retry backoff
+		out.NotBefore = spec.TimePtr(t.NotBeforeMillis)
+	}
+	state := t.State
+	out.SubmittedBy = t.Spec.SubmittedBy
+	renderTxn(&out, t)
+	if d := n.LeaseTable(t.ID.Shard()); d != nil && state == ledger.StateRunning {
+		if l, _, ok := d.Overlay(t.ID); ok {
+			out.StolenFrom = l.From()
+			out.LeaseExpires, out.Progress, out.Attempts = spec.TimePtr(l.Expires), l.Progress, int(t.Attempts)+1
+			out.AssignedAt, out.StartedAt = leaseTime(l.Assigned, d.Offset()), leaseTime(l.Started, d.Offset())
+		}
+	} else if d != nil && !state.Terminal() {
+		if l, epoch, ok := d.Overlay(t.ID); ok {
+			state = ledger.StateAssigned
+			if l.Started != 0 {
+				state = ledger.StateRunning
+			}
+			out.StolenFrom = l.From()
+			out.AgentID, out.Epoch, out.Attempts = l.Agent, epoch, int(t.Attempts)+1
+			out.LeaseExpires, out.Progress = spec.TimePtr(l.Expires), l.Progress
+			out.AssignedAt, out.StartedAt = leaseTime(l.Assigned, d.Offset()), leaseTime(l.Started, d.Offset())
+		}
+	}
+	for _, b := range []*json.RawMessage{&out.Input, &out.Context, &out.Result, &out.Verify, &out.Rollback, &out.Snapshot, &out.Progress} {
+		*b = text.Within(*b)
+	}
+	out.State, out.L5, out.L7 = state.String(), state.L5(), state.L7()
+	if out.StolenFrom != "" && state == ledger.StateAssigned {
+		out.L5 = l5Stolen
+	}
+	return out
+}
+
+// leaseTime converts a lease table time to ledger time. It returns nil for 0.
+func leaseTime(millis, offset int64) *time.Time {
+	if millis == 0 {
+		return nil
+	}
+	return spec.TimePtr(millis + offset)
+}
+
+// RenderLease returns the task as it is sent to its holder.
+func RenderLease(t *ledger.Task, g lease.Grant) api.Lease {
+	l := api.Lease{TaskID: t.ID.String(), Epoch: g.Epoch, FleetID: t.Spec.Fleet, Action: t.Spec.Action, Target: t.Spec.Target,
+		Description: t.Spec.Description, Input: text.Within(t.Spec.Input), Context: text.Within(t.Spec.Context), Priority: t.Spec.Priority.String(),
+		Guarantee: t.Spec.Guarantee.String(), Attempt: int(g.Attempt), LeaseSeconds: float64(g.LeaseMillis) / 1000,
+		IdempotencyKey: t.Spec.Key, Deadline: spec.TimePtr(t.Spec.DeadlineMillis), SessionID: t.Spec.Session}
+	l.Traceparent, l.Context = spec.Untraced(l.Context)
+	if t.Txn != nil {
+		l.Checkpoint, l.Handoff = renderCheckpoint(&t.Txn.Saved), handoffContext(t)
+		l.Pitfalls, l.AttemptTimeoutSeconds = gatePitfalls(t), float64(t.Txn.Terms.AttemptMillis)/1000
+	}
+	if l.IdempotencyKey == "" {
+		l.IdempotencyKey = l.TaskID // default to the task ID, so that the target system can deduplicate
+	}
+	if !t.Spec.Parent.IsZero() {
+		l.ParentTaskID = t.Spec.Parent.String()
+	}
+	return l
+}
+
+// handoffContext returns the handoff context of the latest offer that was not withdrawn, whether or not it
+// was accepted. It returns nil if there is none.
+func handoffContext(t *ledger.Task) (out *api.Told) {
+	var earlier []string
+	for i := range t.Txn.Handoffs {
+		h := &t.Txn.Handoffs[i]
+		if h.Pack == nil {
+			continue
+		}
+		if out != nil {
+			earlier = append(earlier, out.HandoffID)
+		}
+		out = &api.Told{HandoffID: ledger.HandoffID(t.ID, h.Number), WrittenBy: h.From, WrittenAt: spec.TimePtr(h.OfferedMillis), Context: text.Within(h.Pack)}
+	}
+	if out != nil {
+		out.Earlier = earlier
+	}
+	return out
+}

@@ -1,0 +1,297 @@
+package tasks
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// MinTaskRetention is the shortest allowed retention of finished tasks. It exceeds the duration of
+// any request, including retries.
+const MinTaskRetention = ledger.MinRetentionMillis * time.Millisecond
+
+// Limits of retentionLoop.
+const (
+	retentionInterval  = 15 * time.Second
+	retentionPage      = 512 // tasks deleted per command
+	retentionIdlePages = 32  // consecutive pages without a deletion that end a round
+	retentionSessions  = 64  // session lookups after which a round ends with its current page
+)
+
+// retentionPolicy holds each fleet's task retention, as read from the local control replica.
+type retentionPolicy struct {
+	fleets     map[string]ledger.Retention
+	rest       ledger.Retention // default for fleets without their own setting
+	clockJumps func(millis int64) int64
+
+	ancestors *ancestry
+}
+
+func (n *Tasks) retentionPolicy() retentionPolicy {
+	ms := n.Cfg.TaskRetention.Milliseconds()
+	p := retentionPolicy{fleets: map[string]ledger.Retention{}, rest: ledger.Retention{TaskMillis: ms, KeyMillis: ms}, clockJumps: n.Cfg.Clock.RecentJumps, ancestors: n.newAncestry()}
+	n.Control.View(func(c *ledger.Control) {
+		for _, x := range c.Retentions() {
+			p.fleets[x.Fleet] = x
+		}
+	})
+	if x, ok := p.fleets[ledger.EveryFleet]; ok {
+		p.rest = x
+	}
+	return p
+}
+
+// keep returns a task's retention in milliseconds; 0 means forever.
+func (p *retentionPolicy) keep(t *ledger.Task) int64 {
+	x, ok := p.fleets[t.Spec.Fleet]
+	if !ok {
+		x = p.rest
+	}
+	return p.withClockJumps(x.KeepMillis(t.Spec.Key != ""))
+}
+
+// withClockJumps extends a retention by any clock jumps within it, so that the full duration has really
+// elapsed.
+func (p *retentionPolicy) withClockJumps(millis int64) int64 {
+	if millis == 0 {
+		return 0
+	}
+	return millis + p.clockJumps(millis)
+}
+
+// shortest returns the shortest retention of any fleet, or 0 if all keep tasks forever.
+func (p *retentionPolicy) shortest() int64 {
+	least := p.rest.KeepMillis(false)
+	for _, x := range p.fleets {
+		if ms := x.KeepMillis(false); ms > 0 && (least == 0 || ms < least) {
+			least = ms
+		}
+	}
+	return p.withClockJumps(least)
+}
+
+// retentionLoop proposes the eviction of expired tasks on the shards that this node leads. The
+// ledger rechecks each task.
+func (n *Tasks) retentionLoop() {
+	from := map[uint32]ledger.TaskID{}
+	n.Every(retentionInterval, func() {
+		p := n.retentionPolicy()
+		for shard := range n.Shards {
+			if leader, _ := n.Leaders.Of(shard); shard != spec.ControlShard && leader == n.ID.RaftID {
+				from[shard] = n.evictEnded(shard, &p, n.LedgerMillis(), from[shard])
+			}
+		}
+	})
+}
+
+// Evict deletes a batch of the shard's tasks whose retention has expired at now. It starts after
+// the task from, and returns the position for the next call.
+func (n *Tasks) Evict(shard uint32, now int64, from ledger.TaskID) (next ledger.TaskID) {
+	p := n.retentionPolicy()
+	return n.evictEnded(shard, &p, now, from)
+}
+
+// evictEnded scans the tasks after from and evicts the expired ones. IDs sort by creation time, so
+// it stops at tasks younger than the shortest retention. It returns the position for the next
+// round.
+func (n *Tasks) evictEnded(shard uint32, p *retentionPolicy, now int64, from ledger.TaskID) (next ledger.TaskID) {
+	n.expireTombstones(shard, p, now)
+	m, keep := n.TaskShard(shard), p.shortest()
+	if m == nil || keep == 0 {
+		return ledger.TaskID{}
+	}
+	s := &evictions{n: n, policy: p, now: now, open: map[[2]string]bool{}}
+	q := ledger.Query{After: from, Limit: retentionPage, States: []ledger.State{ledger.StateCompleted, ledger.StateFailed, ledger.StateCancelled, ledger.StateTimedOut, ledger.StateRolledBack}}
+	for barren := 0; n.Ctx.Err() == nil && barren < retentionIdlePages && len(s.open) < retentionSessions; {
+		var page ledger.Page
+		var err error
+		m.View(func(t *ledger.Tasks) { page, err = t.Scan(q) })
+		if err != nil {
+			n.Cfg.Logger.Warn("cannot scan for expired tasks", "layer", "L7", "shard", shard, "error", err)
+			return ledger.TaskID{}
+		}
+		cmds := s.of(page.Tasks)
+		if barren++; len(cmds) > 0 {
+			barren = 0
+		}
+		for _, c := range cmds {
+			if a := n.Do(n.Ctx, shard, []ledger.Command{c})[0]; a.Err != nil {
+				return q.After // the shard's next leader will retry
+			}
+		}
+		if q.After = page.Next; !page.More || page.Next.Millis() >= now-keep {
+			return ledger.TaskID{}
+		}
+	}
+	return q.After
+}
+
+// evictions selects the tasks to delete in one round.
+type evictions struct {
+	n      *Tasks
+	policy *retentionPolicy
+	now    int64
+	open   map[[2]string]bool // caches whether a {fleet, session} is still active
+}
+
+// of returns the eviction commands for a page, applying each task's fleet retention. The ledger
+// only checks that each task finished no later than the newest of them.
+func (s *evictions) of(tasks []ledger.Task) (cmds []ledger.Command) {
+	var plain, settled []ledger.TaskID
+	var effects []ledger.EvictedEffect
+	var before int64
+	for i := range tasks {
+		t := &tasks[i]
+		keep := s.policy.keep(t)
+		switch {
+		case keep == 0 || t.CompletedMillis >= s.now-keep || s.policy.ancestors.neededUntil(t.Spec.Parent) >= s.now-keep:
+			continue
+		case t.Txn == nil:
+			plain = append(plain, t.ID)
+		case t.Txn.Stuck || s.undoable(t):
+			continue
+		case t.Spec.Guarantee != ledger.ExactlyOnce:
+			settled = append(settled, t.ID)
+		case s.n.FormatOf(t.ID.Shard()) < ledger.Format3: // older formats have no tombstone to keep the key
+			continue
+		default:
+			effects = append(effects, ledger.EvictedEffect{ID: t.ID, Fingerprint: fingerprint(&t.Spec, &t.Txn.Terms)})
+		}
+		before = max(before, t.CompletedMillis+1)
+	}
+	if len(plain) > 0 {
+		cmds = append(cmds, &ledger.Evict{BeforeMillis: before, IDs: plain})
+	}
+	if len(settled) > 0 {
+		cmds = append(cmds, &ledger.EvictSettled{BeforeMillis: before, IDs: settled})
+	}
+	if len(effects) > 0 {
+		cmds = append(cmds, &ledger.EvictEffects{BeforeMillis: before, Effects: effects})
+	}
+	return cmds
+}
+
+// undoable reports whether the task's session is still active and may need to roll the task back.
+// It also returns true if the session cannot be read.
+func (s *evictions) undoable(t *ledger.Task) bool {
+	switch t.State {
+	case ledger.StateCompleted:
+	case ledger.StateFailed, ledger.StateTimedOut, ledger.StateCancelled:
+		if t.Epoch == 0 || t.Spec.Guarantee == ledger.ExactlyOnce { // the ledger treats these as having had no effect
+			return false
+		}
+	default:
+		return false
+	}
+	if !t.Txn.Terms.Rollback.Declared() || t.Spec.Session == "" {
+		return false
+	}
+	name := [2]string{t.Spec.Fleet, t.Spec.Session}
+	open, known := s.open[name]
+	if !known {
+		open = s.n.sessionOpen(s.n.Ctx, t.Spec.Fleet, t.Spec.Session)
+		s.open[name] = open
+	}
+	return open
+}
+
+// sessionOpen reports whether a session has an unfinished task or a failed rollback. It returns
+// true on error.
+func (n *Tasks) sessionOpen(ctx context.Context, fleet, session string) bool {
+	for _, f := range []api.TaskFilter{{RollbackFailed: true}, {States: []string{"submitted", "awaiting_approval", "ready", "assigned", "running", "unknown", "rolling_back"}}} {
+		f.FleetID, f.SessionID, f.Limit = fleet, session, 1
+		for {
+			p, err := n.Tasks(ctx, f)
+			if err != nil || len(p.Tasks) > 0 {
+				return true
+			}
+			if f.Cursor = p.NextCursor; f.Cursor == "" {
+				break
+			}
+		}
+	}
+	return false
+}
+
+// Retentions lists the retention settings of all fleets.
+func (n *Tasks) Retentions(ctx context.Context) (api.RetentionPage, error) {
+	p, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodRetention, struct{}{}, n.retentionsHere)
+	p.DefaultMillis, p.EffectKeysMillis = n.Cfg.TaskRetention.Milliseconds(), n.effectKeyMillis()
+	return p, err
+}
+
+func (n *Tasks) retentionsHere(ctx context.Context, _ struct{}) (api.RetentionPage, error) {
+	out := api.RetentionPage{Retentions: []api.Retention{}}
+	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
+		return out, err
+	}
+	n.Control.View(func(c *ledger.Control) {
+		for _, p := range c.Retentions() {
+			out.Retentions = append(out.Retentions, api.Retention{FleetID: p.Fleet, TasksMillis: p.TaskMillis, KeysMillis: p.KeyMillis, By: p.By, SetAt: spec.TimePtr(p.SetMillis)})
+		}
+		for _, p := range c.RecordRetentions() {
+			out.Records = append(out.Records, api.RecordRetention{FleetID: p.Fleet, RecordsMillis: p.Millis, NoArchive: p.Drop, By: p.By, SetAt: spec.TimePtr(p.SetMillis)})
+		}
+	})
+	return out, nil
+}
+
+// SetRetention sets a fleet's task retention.
+func (n *Tasks) SetRetention(ctx context.Context, in api.Retention) (api.Retention, error) {
+	in.SetAt = nil
+	err := n.changeRetention(ctx, in.FleetID, in.By, "tasks_ms and keys_ms are milliseconds after a task finishes: use 0 (forever) or a value from one minute to 100 years",
+		&ledger.FleetRetention{Fleet: in.FleetID, TaskMillis: in.TasksMillis, KeyMillis: in.KeysMillis, By: in.By})
+	return in, err
+}
+
+// RemoveRetention resets a fleet's task retention to the default.
+func (n *Tasks) RemoveRetention(ctx context.Context, fleet string) error {
+	by := api.CallerOf(ctx).Name
+	return n.changeRetention(ctx, fleet, by, "", &ledger.FleetRetention{Fleet: fleet, Remove: true, By: by})
+}
+
+// SetRecordRetention sets a fleet's audit record retention.
+func (n *Tasks) SetRecordRetention(ctx context.Context, in api.RecordRetention) (api.RecordRetention, error) {
+	in.SetAt = nil
+	err := n.changeRetention(ctx, in.FleetID, in.By, "records_ms is milliseconds after a record is written: use 0 (forever) or a value from one second to 100 years",
+		&ledger.FleetRecords{Fleet: in.FleetID, Millis: in.RecordsMillis, Drop: in.NoArchive, By: in.By})
+	return in, err
+}
+
+// RemoveRecordRetention resets a fleet's audit record retention to the setting for "*".
+func (n *Tasks) RemoveRecordRetention(ctx context.Context, fleet string) error {
+	by := api.CallerOf(ctx).Name
+	return n.changeRetention(ctx, fleet, by, "", &ledger.FleetRecords{Fleet: fleet, Remove: true, By: by})
+}
+
+func (n *Tasks) changeRetention(ctx context.Context, fleet, by, hint string, c ledger.Command) error {
+	if fleet == "" || len(fleet) > spec.MaxNameBytes || len(by) > spec.MaxNameBytes {
+		return problem.Invalid("fleet_id is missing, or a name is too long")
+	}
+	if e := spec.CheckBy(by); e != nil {
+		return e
+	}
+	if e := spec.CheckNames("fleet_id", fleet); e != nil {
+		return e
+	}
+	if e := spec.CheckText("fleet_id", fleet); e != nil && hint != "" { // removals pass no hint and must accept any name already stored
+		return e
+	}
+	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
+	switch {
+	case a.Err != nil:
+		return problem.From(a.Err)
+	case a.Outcome.Code != ledger.OK:
+		e := problem.InvalidRetention(a.Outcome.Detail)
+		if hint != "" {
+			e.Hint = hint
+		}
+		return e
+	}
+	return nil
+}

@@ -1,0 +1,49 @@
+package tasks
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/policy/quality"
+	"github.com/quorate/quorate/node/internal/policy/rules"
+)
+
+// Tasks implements the client operations on tasks and actions.
+type Tasks struct {
+	*route.Router
+	rules     *rules.Rules
+	quality   *quality.Quality
+	waiters   *waiters
+	outputs   *outputs
+	nextShard atomic.Uint64
+
+	// Callbacks provided by package agents. HeardOf records that an agent is alive, and Prolong
+	// renews the lease of an action.
+	HeardOf func(agent string)
+	Prolong func(ctx context.Context, id string, c api.Claim) (api.Renewal, error)
+	// AutonomyOf returns the minimum trust tier that a fleet's agents need to receive unapproved
+	// tasks, or "" if there is no minimum.
+	AutonomyOf func(fleet string) string
+}
+
+// New returns a Tasks that checks submissions against the rules and results against quality gates.
+func New(r *route.Router, decide *rules.Rules, judge *quality.Quality) *Tasks {
+	n := &Tasks{Router: r, rules: decide, quality: judge, waiters: newWaiters(), outputs: newOutputs(r.Cfg.MemoryBudgetBytes, r.Cfg.Now)}
+	n.registerHandlers()
+	return n
+}
+
+// Run starts the cross-shard relay and the retention loop.
+func (n *Tasks) Run() {
+	n.Loop(n.relayLoop)
+	n.Loop(n.retentionLoop)
+}
+
+// Changed handles the events from applying log entries to a task shard.
+func (n *Tasks) Changed(shard uint32, events []ledger.Event) {
+	n.watchRollbacks(shard, events)
+	n.waiters.applied(events)
+}

@@ -1,0 +1,97 @@
+package tasks
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/node/internal/cluster/clock"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/policy/quality"
+	"github.com/quorate/quorate/node/internal/policy/rules"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// alone returns a Tasks that can validate submissions but has no log.
+func alone() *Tasks {
+	r := route.New(&route.Settings{Now: time.Now, Clock: clock.New(time.Now)}, bootstrap.Identity{Shards: 5}, 100, nil, nil)
+	n := New(r, nil, quality.New(r))
+	n.Control = &route.ControlMachine{}
+	n.Control.Mu.Control = ledger.NewControl(nil, nil)
+	n.rules = rules.New(n.Router, nil, nil)
+	return n
+}
+
+// The fast path for a task similar to the previous one builds the same command as the slow path.
+// Invalid tasks fall back to the slow path.
+func TestCopyOf(t *testing.T) {
+	n := alone()
+	specs := []api.TaskSpec{{Action: "a", Target: "b", Guarantee: "best_effort", SessionID: "s", Input: json.RawMessage(`1`)},
+		{Action: "a", Target: "b", Guarantee: "best_effort", SessionID: "s", Input: json.RawMessage(`{"x":2}`), IdempotencyKey: "k"}}
+	batch := batchEncoder{seals: make([]ledger.Sealed, 10)}
+	var room ledger.Submit
+	if _, _, err := n.submitCommand(&room, &specs[0], "me", 7, 3, 9); err != nil {
+		t.Fatal(err)
+	}
+	m := n.newTemplate(specs, &room)
+	got := n.fromTemplate(&m, &specs[1], &batch, 7, 3, 9)
+	if _, _, err := n.submitCommand(&room, &specs[1], "me", 7, 3, 9); err != nil || got == nil {
+		t.Fatal(got, err)
+	}
+	if want := room.Append(nil); !bytes.Equal(got.Append(nil), want) || spec.DeclaredID(got).Shard() != n.KeyShard("default", "k") {
+		t.Errorf("%x, want %x", got.Append(nil), want)
+	}
+	for name, spoil := range map[string]func(*api.TaskSpec){
+		"bad JSON":     func(s *api.TaskSpec) { s.Input = json.RawMessage(`{`) },
+		"a large one":  func(s *api.TaskSpec) { s.Input = make([]byte, 101) },
+		"a long key":   func(s *api.TaskSpec) { s.IdempotencyKey = string(make([]byte, spec.MaxKeyBytes+1)) },
+		"another kind": func(s *api.TaskSpec) { s.Action = "c" },
+	} {
+		s := specs[1]
+		if spoil(&s); n.fromTemplate(&m, &s, &batch, 7, 3, 9) != nil {
+			t.Errorf("%s was taken", name)
+		}
+	}
+	n.Cfg.Ruled = true
+	if m := n.newTemplate(specs, &room); m.spec != nil {
+		t.Error("a policy that may look at the input is not asked")
+	}
+}
+
+// BenchmarkSubmitCommands measures validating 256 tasks and converting them to commands.
+func BenchmarkSubmitCommands(b *testing.B) {
+	c := alone()
+	c.MaxPayloadBytes = 1 << 20
+	specs := make([]api.TaskSpec, 256)
+	for i := range specs {
+		specs[i] = api.TaskSpec{Action: "bench", Target: "task", IdempotencyKey: fmt.Sprint("some-run-", i), LeaseSeconds: 15, Input: fmt.Appendf(nil, `{"seq":%d,"due":%d,"pad":"%080d"}`, i, i, i)}
+	}
+	b.ReportAllocs()
+	for i := 0; i < b.N; i += len(specs) {
+		c.benchCommands(b, specs)
+	}
+}
+
+func (n *Tasks) benchCommands(b *testing.B, specs []api.TaskSpec) {
+	now, keyless := n.LedgerMillis(), n.anyShard()
+	room := ledger.Submit{}
+	batch := batchEncoder{seals: make([]ledger.Sealed, len(specs))}
+	var like taskTemplate
+	for i := range specs {
+		if n.fromTemplate(&like, &specs[i], &batch, now, keyless, uint64(i)) != nil {
+			continue
+		}
+		c, ruled, err := n.submitCommand(&room, &specs[i], "me", now, keyless, uint64(i))
+		if err != nil || ruled != nil || c != ledger.Command(&room) {
+			b.Fatal(err)
+		}
+		like = n.newTemplate(specs[i:], &room)
+		batch.take(&room, false, specs[i+1:])
+	}
+}

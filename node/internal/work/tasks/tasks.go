@@ -1,0 +1,403 @@
+package tasks
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/lease"
+)
+
+// Task returns a task, first waiting up to wait for it to finish. The read is linearizable unless
+// ctx comes from api.WithStale.
+func (n *Tasks) Task(ctx context.Context, id string, wait time.Duration) (api.Task, error) {
+	tid, err := n.TaskID(id)
+	if err != nil {
+		return api.Task{}, err
+	}
+	if wait <= 0 && spec.WantsTombstones(ctx) {
+		return n.readStored(ctx, tid)
+	}
+	if wait <= 0 {
+		return n.readTask(ctx, tid)
+	}
+	ended, stop := n.waiters.on(tid)
+	defer stop()
+	t, err := n.readStored(ctx, tid) // a tombstone also gives a waiting caller the final state
+	if err != nil || isTerminal(t.State) {
+		return t, err
+	}
+	timer := time.NewTimer(min(wait, lease.MaxWait))
+	waiting, cancel := context.WithCancel(ctx)
+	defer cancel()
+	elsewhere := n.pollUntilFinished(waiting, tid, t.State)
+	defer timer.Stop()
+	select {
+	case <-ended:
+	case <-elsewhere:
+	case <-timer.C:
+	case <-n.Ctx.Done():
+	case <-ctx.Done():
+		return t, nil
+	}
+	return n.readTask(ctx, tid)
+}
+
+func isTerminal(state string) bool {
+	s, err := ledger.ParseState(state)
+	return err == nil && s.Terminal()
+}
+
+func (n *Tasks) readTask(ctx context.Context, id ledger.TaskID) (api.Task, error) {
+	t, err := n.readStored(ctx, id)
+	return rejectEvicted(ctx, t, err)
+}
+
+// TaskHere reads a task on the leader after a read barrier, and overlays its in-memory lease.
+func (n *Tasks) TaskHere(ctx context.Context, id ledger.TaskID) (api.Task, error) {
+	t, err := n.storedHere(ctx, id)
+	return rejectEvicted(ctx, t, err)
+}
+
+// storedHere is like TaskHere, but also returns tombstones.
+func (n *Tasks) storedHere(ctx context.Context, id ledger.TaskID) (api.Task, error) {
+	m := n.TaskShard(id.Shard())
+	if m == nil {
+		return api.Task{}, problem.ErrNotLeader
+	}
+	if err := n.Barrier(ctx, id.Shard()); err != nil {
+		return api.Task{}, err
+	}
+	t, evicted, err := taskOrTombstone(m, id)
+	if err != nil {
+		return api.Task{}, err
+	}
+	out := n.renderTask(&t.Task)
+	out.Evicted = evicted
+	return out, nil
+}
+
+// change applies one command to a task and returns the updated task.
+func (n *Tasks) change(ctx context.Context, id ledger.TaskID, c ledger.Command) (api.Task, error) {
+	a := n.Do(ctx, id.Shard(), []ledger.Command{c})[0]
+	if a.Err != nil {
+		return api.Task{}, problem.From(a.Err)
+	}
+	if a.Outcome.Code != ledger.OK {
+		return api.Task{}, problem.Refused(a.Outcome, id)
+	}
+	return n.readTask(ctx, id)
+}
+
+// taskAndCaller parses a task ID and returns it with the caller's validated name.
+func (n *Tasks) taskAndCaller(ctx context.Context, id string) (tid ledger.TaskID, by string, err error) {
+	by = api.CallerOf(ctx).Name
+	if tid, err = n.TaskID(id); err != nil {
+		return tid, by, err
+	}
+	if e := spec.CheckBy(by); e != nil {
+		return tid, by, e
+	}
+	return tid, by, nil
+}
+
+// Cancel cancels an unfinished task. Its holder is notified to stop.
+func (n *Tasks) Cancel(ctx context.Context, id, reason string) (api.Task, error) {
+	tid, by, err := n.taskAndCaller(ctx, id)
+	if err != nil {
+		return api.Task{}, err
+	}
+	return n.change(ctx, tid, &ledger.Cancel{ID: tid, By: by, Reason: spec.SanitizeText(reason)})
+}
+
+// Erase deletes the payloads and output of a finished task. Their digests remain.
+func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) {
+	tid, by, err := n.taskAndCaller(ctx, id)
+	if err != nil {
+		return api.Task{}, err
+	}
+	t, err := n.change(ctx, tid, &ledger.Erase{ID: tid, By: by, Reason: spec.SanitizeText(reason)})
+	if err == nil {
+		n.forgetOutput(tid)
+	}
+	return t, err
+}
+
+// Retry requeues a task that finished without completing, and resets its attempts.
+func (n *Tasks) Retry(ctx context.Context, id string) (api.Task, error) {
+	tid, by, err := n.taskAndCaller(ctx, id)
+	if err != nil {
+		return api.Task{}, err
+	}
+	if err := n.mayRetry(ctx, tid); err != nil {
+		return api.Task{}, err
+	}
+	return n.change(ctx, tid, &ledger.Retry{ID: tid, By: by})
+}
+
+// listRequest requests a page of tasks from a shard's leader.
+type listRequest struct {
+	Shard  uint32         `json:"shard"`
+	After  []byte         `json:"after,omitempty"`
+	Filter api.TaskFilter `json:"filter"`
+}
+
+type listResponse struct {
+	Tasks []api.Task `json:"tasks"`
+	Last  []byte     `json:"last,omitempty"` // last ID scanned, if there may be more
+	size  int        // total payload bytes
+}
+
+// PageBytes is the payload size at which a page ends early. It keeps a response between nodes
+// within the 16 MiB limit, given that the last task can add up to 13 MiB: 4 MiB each of input,
+// context and result, plus overhead.
+const PageBytes = 2 << 20
+
+// stepTasks is the minimum number of tasks that one scan step copies. The filter may discard some,
+// so a small page needs more than its limit.
+const stepTasks = 64
+
+// payload returns the size in bytes of a task's user-supplied data.
+func payload(t *api.Task) int {
+	n := len(t.Description) + len(t.Input) + len(t.Context) + len(t.Result) + len(t.Verify) + len(t.Rollback) + len(t.Snapshot) + len(t.Progress)
+	if t.Checkpoint != nil {
+		n += len(t.Checkpoint.State)
+	}
+	return n
+}
+
+// add appends a task to the page and reports whether the page is full.
+func (a *listResponse) add(t api.Task, id ledger.TaskID, limit int) bool {
+	a.Tasks, a.size = append(a.Tasks, t), a.size+payload(&t)
+	if len(a.Tasks) != limit && a.size < PageBytes {
+		return false
+	}
+	a.Last = bytes.Clone(id[:])
+	return true
+}
+
+// Tasks returns one page of tasks, ordered by shard and ID.
+func (n *Tasks) Tasks(ctx context.Context, f api.TaskFilter) (api.TaskPage, error) {
+	page := api.TaskPage{Tasks: []api.Task{}}
+	limit, err := problem.PageLimit(max(f.Limit, f.Last))
+	if err != nil {
+		return page, err
+	}
+	f.States = slices.Clone(f.States)
+	for i, s := range f.States {
+		state, err := ledger.ParseState(s)
+		if err != nil {
+			return page, problem.UnknownTaskState(s, spec.StateNames())
+		}
+		f.States[i] = state.String()
+	}
+	if f.Last != 0 {
+		return n.newest(ctx, f)
+	}
+	cur, err := problem.OpenCursor(n.CursorKey, "tasks", f.Cursor)
+	if err != nil {
+		return page, err
+	}
+	if cur.Shard == 0 {
+		cur.Shard = 1
+	}
+	for size := 0; cur.Shard < n.Shards; {
+		f.Limit = limit - len(page.Tasks)
+		a, err := route.Read(ctx, n.Router, cur.Shard, route.MethodTasks, listRequest{Shard: cur.Shard, After: cur.After, Filter: f}, n.tasksHere)
+		if err != nil {
+			return page, err
+		}
+		page.Tasks = append(page.Tasks, a.Tasks...)
+		for i := range a.Tasks {
+			size += payload(&a.Tasks[i])
+		}
+		if cur.After = a.Last; a.Last == nil {
+			cur.Shard++
+		}
+		if (len(page.Tasks) >= limit || size >= PageBytes) && cur.Shard < n.Shards {
+			page.NextCursor = cur.Seal(n.CursorKey)
+			break
+		}
+	}
+	return page, nil
+}
+
+// queryOf converts a filter to a ledger query. Only the lease table knows whether a ready task is
+// assigned or running, so results must also pass [Matches].
+func (n *Tasks) queryOf(shard uint32, f *api.TaskFilter) ledger.Query {
+	lq := ledger.Query{Fleet: f.FleetID, Action: f.Action, Target: f.Target, Session: f.SessionID}
+	for _, s := range f.States {
+		st, _ := ledger.ParseState(s)
+		if st == ledger.StateAssigned || st == ledger.StateRunning {
+			lq.States = append(lq.States, ledger.StateReady)
+		}
+		lq.States = append(lq.States, st)
+	}
+	if d := n.LeaseTable(shard); d != nil && len(f.States) > 0 && !slices.Contains(f.States, ledger.StateReady.String()) {
+		lq.Ready = func(id *ledger.TaskID) bool { // skip queued tasks early; few of them are leased
+			_, _, held := d.Overlay(*id)
+			return held
+		}
+	}
+	return lq
+}
+
+// Matches reports whether a rendered task passes the state, agent and time conditions of f.
+func Matches(f *api.TaskFilter, t *api.Task) bool {
+	return (len(f.States) == 0 || slices.Contains(f.States, t.State)) && (f.AgentID == "" || t.AgentID == f.AgentID) && (f.Before.IsZero() || t.CreatedAt.Before(f.Before))
+}
+
+// tasksHere lists one shard on its leader.
+func (n *Tasks) tasksHere(ctx context.Context, q listRequest) (listResponse, error) {
+	m := n.TaskShard(q.Shard)
+	if m == nil {
+		return listResponse{}, problem.ErrNotLeader
+	}
+	if err := n.Barrier(ctx, q.Shard); err != nil {
+		return listResponse{}, err
+	}
+	if q.Filter.RollbackFailed {
+		return n.stuckHere(m, &q)
+	}
+	if list, ok, err := n.held(m, q.Shard, &q.Filter); err != nil {
+		return listResponse{}, err
+	} else if ok {
+		return n.heldPage(list, &q)
+	}
+	lq := n.queryOf(q.Shard, &q.Filter)
+	copy(lq.After[:], q.After)
+	lq.Limit = max(q.Filter.Limit, stepTasks)
+	out := listResponse{}
+	if noTasksInStates(m, &lq) {
+		return out, nil
+	}
+	for {
+		var page ledger.Page
+		var err error
+		m.View(func(t *ledger.Tasks) { page, err = t.Scan(lq) })
+		if err != nil {
+			return out, problem.Internal(err)
+		}
+		for i := range page.Tasks {
+			t := n.renderTask(&page.Tasks[i])
+			if !Matches(&q.Filter, &t) {
+				continue
+			}
+			if out.add(t, page.Tasks[i].ID, q.Filter.Limit) {
+				return out, nil
+			}
+		}
+		if !page.More {
+			return out, nil
+		}
+		if lq.After = page.Next; ctx.Err() != nil {
+			return out, ctx.Err()
+		}
+	}
+}
+
+// waiters tracks the calls that wait for a task to change or finish on the local replica.
+type waiters struct {
+	mu struct {
+		sync.Mutex
+		on     map[ledger.TaskID]*waiter
+		moving int // number of calls waiting for any change
+	}
+}
+
+type waiter struct {
+	ended chan struct{}
+	moved chan struct{} // closed when the task changes; nil if no call waits for a change
+	count int
+}
+
+func newWaiters() *waiters {
+	w := &waiters{}
+	w.mu.on = map[ledger.TaskID]*waiter{}
+	return w
+}
+
+// on returns a channel that is closed when the task finishes, and a function to stop waiting.
+func (w *waiters) on(id ledger.TaskID) (<-chan struct{}, func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	x, stop := w.locked(id)
+	return x.ended, stop
+}
+
+// moves is like on, but fires on any change to the task's replicated state.
+func (w *waiters) moves(id ledger.TaskID) (<-chan struct{}, func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	x, stop := w.locked(id)
+	if x.moved == nil {
+		x.moved = make(chan struct{})
+	}
+	w.mu.moving++
+	return x.moved, func() {
+		stop()
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.mu.moving--
+	}
+}
+
+func (w *waiters) locked(id ledger.TaskID) (*waiter, func()) {
+	x := w.mu.on[id]
+	if x == nil {
+		x = &waiter{ended: make(chan struct{})}
+		w.mu.on[id] = x
+	}
+	x.count++
+	return x, func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if x.count--; x.count == 0 && w.mu.on[id] == x {
+			delete(w.mu.on, id)
+		}
+	}
+}
+
+func (w *waiters) applied(events []ledger.Event) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.mu.on) == 0 {
+		return
+	}
+	for i := range events {
+		if w.mu.moving == 0 && !events[i].State.Terminal() {
+			continue
+		}
+		x := w.mu.on[events[i].ID]
+		if x == nil {
+			continue
+		}
+		if x.moved != nil {
+			close(x.moved)
+			x.moved = nil
+		}
+		if events[i].State.Terminal() {
+			close(x.ended)
+			delete(w.mu.on, events[i].ID)
+		}
+	}
+}
+
+// registerHandlers registers the RPC handlers.
+func (n *Tasks) registerHandlers() {
+	route.Handle(n.Router, route.MethodTask, n.storedHere)
+	route.Handle(n.Router, route.MethodTasks, n.tasksHere)
+	route.Handle(n.Router, route.MethodNewest, n.newestHere)
+	route.Handle(n.Router, route.MethodOutput, n.outputHere)
+	route.Handle(n.Router, route.MethodOutputs, n.outputsHere)
+	route.Handle(n.Router, route.MethodMatchesKey, n.compareLocal)
+	route.Handle(n.Router, route.MethodRetention, n.retentionsHere)
+	route.Handle(n.Router, route.MethodRelatedTasks, n.relatedLocal)
+}

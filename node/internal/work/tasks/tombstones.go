@@ -1,0 +1,113 @@
+package tasks
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// DefaultEffectKeyRetention is how long the idempotency key of an exactly_once task is kept after
+// the task finishes.
+const DefaultEffectKeyRetention = 90 * 24 * time.Hour
+
+// effectKeyMillis returns the configured retention of exactly_once keys; 0 means forever.
+func (n *Tasks) effectKeyMillis() int64 {
+	return max(cmp.Or(n.Cfg.EffectKeyRetention, DefaultEffectKeyRetention), 0).Milliseconds()
+}
+
+// expireTombstones deletes a shard's tombstones whose retention has expired at now.
+func (n *Tasks) expireTombstones(shard uint32, p *retentionPolicy, now int64) {
+	m, keep := n.TaskShard(shard), p.withClockJumps(n.effectKeyMillis())
+	if m == nil || keep == 0 {
+		return
+	}
+	for next := (ledger.TaskID{}); n.Ctx.Err() == nil; {
+		c := &ledger.ExpireTombstones{BeforeMillis: now - keep}
+		var err error
+		if m.View(func(t *ledger.Tasks) { c.IDs, next, err = t.ExpiredTombstones(c.BeforeMillis, next) }); err != nil {
+			n.Cfg.Logger.Warn("cannot scan for expired idempotency keys", "layer", "L7", "shard", shard, "error", err)
+			return
+		}
+		if len(c.IDs) > 0 && n.Do(n.Ctx, shard, []ledger.Command{c})[0].Err != nil || next.IsZero() {
+			return
+		}
+	}
+}
+
+// taskOrTombstone reads a task from a replica. If only its tombstone is left, evicted is true.
+func taskOrTombstone(m *route.TaskMachine, id ledger.TaskID) (t ledger.Tombstone, evicted bool, err error) {
+	var live bool
+	if t.Task, live, err = m.Task(id); err == nil && !live {
+		m.View(func(s *ledger.Tasks) { t, evicted, err = s.Tombstone(id) })
+	}
+	switch {
+	case err != nil:
+		return t, false, problem.Internal(err)
+	case !live && !evicted:
+		return t, false, problem.NoTask(id.String())
+	}
+	return t, evicted, nil
+}
+
+// readStored reads a task or its tombstone.
+func (n *Tasks) readStored(ctx context.Context, id ledger.TaskID) (api.Task, error) {
+	return route.Read(ctx, n.Router, id.Shard(), route.MethodTask, id, n.storedHere)
+}
+
+// rejectEvicted turns the result of reading a tombstone into task_not_found.
+func rejectEvicted(ctx context.Context, t api.Task, err error) (api.Task, error) {
+	if err != nil || !t.Evicted {
+		return t, err
+	}
+	if fleet := api.CallerOf(ctx).Fleet; fleet != "" && fleet != t.FleetID {
+		return api.Task{}, problem.NoTask(t.TaskID)
+	}
+	return api.Task{}, problem.TaskEvicted(t.TaskID, t.State)
+}
+
+// fingerprint hashes the parts of a request that [differing] compares and a tombstone
+// drops. The first half covers the payloads. The second covers the command, and is zero if
+// the request names none. Fingerprints are stored, so this encoding must not change.
+func fingerprint(s *ledger.Spec, m *ledger.Terms) (sum [32]byte) {
+	b := fmt.Appendf(nil, "%x", s.Description)
+	for _, value := range [][]byte{s.Input, contextWithoutCommand(s.Context), s.Rollback, s.Verify, s.Approval, s.Compliance, m.Snapshot} {
+		b = fmt.Appendf(b, " %x", text.Digest(value))
+	}
+	payloads := sha256.Sum256(b)
+	copy(sum[:16], payloads[:])
+	if p, ok := api.PerformanceIn(s.Context); ok {
+		command := sha256.Sum256(fmt.Appendf(nil, "%x %x", p.StdinDigest, cmp.Or(p.CommandDigest, fmt.Sprintf("%x", p.Command))))
+		copy(sum[16:], command[:])
+	}
+	return sum
+}
+
+// differingFromTombstone is [differing] for an evicted task.
+func differingFromTombstone(t *ledger.Tombstone, c ledger.Command) string {
+	asked := ledger.Declare{ID: spec.DeclaredID(c), Spec: *spec.DeclaredSpec(c)}
+	if d, ok := c.(*ledger.Declare); ok {
+		asked.Terms = d.Terms
+	}
+	sum := fingerprint(&asked.Spec, &asked.Terms)
+	ledger.StripPayloads(&asked.Spec, &asked.Terms)
+	if field := differing(&t.Task, &asked); field != "" {
+		return field
+	}
+	if !bytes.Equal(sum[:16], t.Fingerprint[:16]) {
+		return "the payload"
+	}
+	if was, is, none := [16]byte(t.Fingerprint[16:]), [16]byte(sum[16:]), ([16]byte{}); was != is && was != none && is != none {
+		return commandField
+	}
+	return ""
+}

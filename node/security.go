@@ -1,0 +1,88 @@
+package node
+
+import (
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/auth/keyring"
+	"github.com/quorate/quorate/node/internal/auth/pki"
+	"github.com/quorate/quorate/node/internal/auth/security"
+	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
+	"github.com/quorate/quorate/node/internal/files"
+)
+
+// secretFile holds the cluster key in a data directory.
+const secretFile = security.KeyFile
+
+func (c *Config) securityDir() security.Dir {
+	return security.Dir{FS: files.FS{FS: c.FS}, Path: c.DataDir}
+}
+
+func (c *Config) securityOptions() security.Options {
+	return security.Options{Key: c.ClusterKey, AcceptNewKey: c.AcceptNewKey, Auth: c.Auth, NoAuth: c.NoAuth, ServerCert: c.TLSCert != "",
+		ClientCerts: c.TLSCA != "", InsecureListen: c.InsecureListen, API: c.APIAddr, Peer: c.PeerAddr, Gossip: c.GossipAddr}
+}
+
+// decideSecurity evaluates the configuration against the data directory. It writes nothing.
+func (c *Config) decideSecurity() (security.Decision, error) {
+	s, err := c.securityDir().Load()
+	if err != nil {
+		return security.Decision{}, err
+	}
+	return security.Decide(s, c.securityOptions())
+}
+
+// enforce stores a decision and applies it to the API.
+func (n *Node) enforce(d security.Decision) error {
+	if err := n.cfg.securityDir().Save(d.State); err != nil {
+		return err
+	}
+	for _, w := range d.Warnings {
+		n.cfg.Logger.Warn("check this node's security settings", "layer", "L2", "reason", w)
+	}
+	n.requireToken.Store(d.Tokens)
+	n.authMode.Store(&d.Authentication)
+	return nil
+}
+
+// setupSecurity sets up authentication of callers and peers before any listener opens.
+func (n *Node) setupSecurity(d security.Decision) error {
+	if err := n.enforce(d); err != nil || d.Ring == nil {
+		return err
+	}
+	if !d.Member {
+		n.id.Asks = true // saved when the cluster forms; earlier releases read only this
+	}
+	s, err := pki.NewNode(d.Ring, n.cfg.Cluster, n.id.NodeID, n.cfg.Now)
+	if err != nil {
+		return err
+	}
+	n.cfg.ring = keyring.Open(n.cfg.securityDir().SaveRing, *d.Ring, s)
+	return nil
+}
+
+// adoptSecurity adopts the authentication mode and the sealing key of the cluster that admits this
+// node. It runs once, before the node opens its store.
+func (n *Node) adoptSecurity(id bootstrap.Identity, a joinResponse) error {
+	if n.cfg.ring != nil && a.Seal != nil {
+		if err := n.cfg.ring.SetSeal(a.Seal); err != nil {
+			return err
+		}
+	}
+	s, err := n.cfg.securityDir().Load()
+	if err != nil {
+		return err
+	}
+	d, err := security.Join(s, n.cfg.securityOptions(), a.mode())
+	if err != nil {
+		return err
+	}
+	if id.Asks && d.Authentication != api.AuthToken {
+		id.Asks = false
+		if err := id.Save(files.FS{FS: n.cfg.FS}, n.cfg.DataDir); err != nil {
+			return err
+		}
+	}
+	return n.enforce(d)
+}
+
+// NewClusterKey generates a key for Config.ClusterKey.
+func NewClusterKey() []byte { return []byte(pki.NewKey().Text() + "\n") }
