@@ -151,11 +151,16 @@ func TestYoungLeaseThatIsLostIsRevokedAtOnce(t *testing.T) {
 		o, leader := observe(c), c.Leader(1)
 		other := c.Follower(1)
 		o.worker("a", leader, lines)
-		c.Submit(build(time.Hour))
+		id := c.Submit(build(time.Hour))
 		<-o.started
 		c.Partition(leader)
 		o.worker("b", other, lines)
-		<-o.started
+		select {
+		case <-o.started:
+		case <-time.After(time.Minute):
+			why, err := other.Why(t.Context(), id)
+			t.Fatalf("not reassigned: %+v, %v", why, err)
+		}
 		c.Heal()
 		c.Advance(3 * time.Second)
 		if runs := o.snapshot(); runs[0].end.IsZero() || !runs[1].end.IsZero() {
