@@ -1,5 +1,7 @@
 package ledger
 
+import "slices"
+
 // Since format 3.
 const (
 	kindEndAttempt     kind = iota + 200
@@ -58,8 +60,11 @@ func (c *EndAttempt) read(r *reader) {
 
 // needsEvidence reports whether this report alone is insufficient to run the task again.
 func (c *EndAttempt) needsEvidence(e *entry) bool {
-	if e.guarantee != ExactlyOnce || c.NotDone {
+	if e.guarantee != ExactlyOnce {
 		return false
+	}
+	if c.NotDone { // the receiver of a handoff cannot speak for the sender
+		return e.x.Terms.Verifiable() && slices.ContainsFunc(e.x.Handoffs, func(h Handoff) bool { return h.State == HandoffAccepted && h.Epoch == e.epoch })
 	}
 	return c.Observed != ObservedFailure || e.x.Terms.Verifiable()
 }

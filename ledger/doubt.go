@@ -232,10 +232,7 @@ func (t *Tasks) undo(i uint32, e *entry, by, reason string) {
 	if !e.x.Terms.Rollback.Declared() {
 		return
 	}
-	var notBefore int64
-	if by == "" { // an automatic rollback must not overtake the effect
-		notBefore = e.x.Inquiry.ActiveMillis
-	}
+	notBefore := e.x.Inquiry.ActiveMillis // the rollback must not overtake the effect
 	t.settle(e)
 	e.close()
 	e.x.Undo = false

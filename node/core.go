@@ -168,6 +168,7 @@ func (n *core) stop(ctx context.Context) error {
 	if !n.Draining.Swap(true) {
 		close(n.Leaving)
 	}
+	n.agents.WithdrawIdle()
 	n.proxy.Flush(ctx)
 	n.members.TransferLeaderships(ctx)
 	n.Stop()

@@ -54,6 +54,9 @@ func (c *submitCmd) Run(ctx context.Context, con console) error {
 	if err != nil {
 		return usageError{err}
 	}
+	if len(spec.Verify) > 0 && !api.ExactlyOnce(spec.Guarantee) {
+		say(con.err, "warning: only exactly_once tasks are verified, so this task may run twice; add --guarantee exactly_once\n")
+	}
 	v, err := cl.Submit(ctx, spec)
 	if err != nil {
 		return err

@@ -27,6 +27,8 @@ var secretPatterns = sync.OnceValue(func() (list []*regexp.Regexp) {
 		`(?i)(` + secretWord + `\\?["']?\s*(?::=|=>|[=:])\s*` + authScheme + `)` + secretValue,
 		`(?i)((?:\b|_)(?:key|pass|pwd?|pat|auth|sig|signature|password|secret|token)(?:_\w+)?=)` + secretValue,
 		`(?i)([_-](?:key|pass|pwd)["']?\s*[=:]\s*)` + secretValue,
+		`(?i)(` + secretWord + `[*_\x60]{1,3}\s*[=:]\s*|` + secretWord + `:[*_]{1,3}\s*)\S+`, // Markdown
+		`(?i)(<[\w:-]*` + secretWord + `>)[^<]+`,
 		`(?i)(--[\w-]*` + secretWord + `\s+)` + secretValue,
 		`(?i)(` + secretWord + `\s+is:?\s+)(?:"[^"]*"|'[^']*'|\S*\d\S*)`,
 		`(\s(?:-u|--user)[ =]["']?[^\s:]*:)\S+`,

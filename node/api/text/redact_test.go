@@ -13,6 +13,7 @@ func TestRedact(t *testing.T) {
 		"sk-ant-api03-%s", "ghp_%s", "sk_live_%s", "hf_%s", "qrt_%s", "AKIA%s", "eyJhbGciOi.x.%s",
 		"KEY=%s", "STRIPE_KEY = %s", "DB_PASS='a %s'", "PGPASSWORD=a,%s", "SECRET_KEY_BASE=%s", "https://x.example/?a=1&sig=%s",
 		`{"apiKey": "a\" %s"}`, "password:\n  %s", "the password is %s", "--api-key %s", "curl -u app:%s", "mysql -u app -p%s",
+		"**DB_PASSWORD**: `%s`", "**Password:** %s", "<password>%s</password>",
 		"Authorization: Basic %s", "Authorization: token %s", "Bearer %s", "'Cookie: a=b; session=%s'",
 		"-----BEGIN RSA PRIVATE KEY-----\n%s\n-----END RSA PRIVATE KEY-----",
 	} {

@@ -24,6 +24,7 @@ completes then, with a result that says so: it has happened. What failed, and
 what was dropped, is told to the logger "quorate".
 """
 import asyncio
+import builtins
 import concurrent.futures
 import contextvars
 import functools
@@ -54,6 +55,7 @@ ABANDON_SECONDS = 0.5  # past the time limit, the worker continues without the h
 SIGTERM_SECONDS = 1  # the default drain after SIGTERM
 MAX_DELAY_SECONDS = 365 * 24 * 3600
 STOPPED = "the agent was stopped"
+EXCEPTION_GROUP = getattr(builtins, "BaseExceptionGroup", Exception)  # asyncio.TaskGroup wraps Cancelled in one
 NODES_HEADER = "X-Quorate-Nodes"
 
 log = logging.getLogger("quorate")
@@ -416,7 +418,9 @@ class Worker:
                 result = self._await(task, result) if inspect.isawaitable(result) else result.result()
             if task._noticed:  # it may have returned without doing the work
                 raise Cancelled(task.reason)
-        except (Exception, SystemExit, Cancelled, asyncio.CancelledError) as error:
+            if isinstance(result, Exception):  # "return" in place of "raise" must not complete the task
+                raise result
+        except (Exception, SystemExit, Cancelled, asyncio.CancelledError, EXCEPTION_GROUP) as error:
             return _failure(task, error)
         finally:
             task._ended = True

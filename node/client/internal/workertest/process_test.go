@@ -51,6 +51,8 @@ func outcomes(f fixture) {
 		{"notdone", verified, outcome{"completed", 2, 1, false}},
 		{"permanent", api.TaskSpec{}, outcome{"failed", 1, 0, false}},
 		{"defer", verified, outcome{"completed", 1, 1, false}},
+		{"returned", verified, outcome{"completed", 2, 1, false}},
+		{"group", verified, outcome{"completed", 2, 1, true}},
 		{"generator", verified, outcome{"failed", 1, 0, true}},
 		{"unawaited", verified, outcome{"failed", 1, 0, true}},
 		{"hang", api.TaskSpec{AttemptTimeoutSeconds: 2}, outcome{"completed", 2, 1, false}},

@@ -39,6 +39,10 @@ def handle(task):
         return (get(bank + "/pay") for _ in [1])
     if action == "unawaited":
         return {"receipt": pay_later(bank)}
+    if action == "returned":
+        return q.NotDoneError()
+    if action == "group":
+        raise BaseExceptionGroup("tasks", [q.Cancelled()]) if sys.version_info >= (3, 11) else KeyError()
     if action == "hang":
         time.sleep(999)
     if action == "waitasync":
@@ -74,6 +78,8 @@ async function handler(task) {
     case "async": return get(bank + "/pay");
     case "generator": return (async function* () { yield get(bank + "/pay"); })();
     case "unawaited": return { receipt: new Promise(() => {}) };
+    case "returned": return new q.NotDoneError("returned");
+    case "group": throw new AggregateError([]);
     case "hang": return new Promise(() => {});
     case "block": {
       const { signal } = task;

@@ -338,3 +338,23 @@ func TestLeaseOutlastsARestartThatItsHolderDoesNotSee(t *testing.T) {
 		o.completesOnce(t, id, "a")
 	})
 }
+
+func TestStoppingNodeIsAssignedNoTasks(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Latency: time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) {
+		c.Register("a", "build:go")
+		leader, leaving := c.Leader(1), c.Follower(1)
+		_, err := leaving.Lease(t.Context(), api.LeaseRequest{AgentID: "a", Max: 1, WaitSeconds: 2}) // announces a as idle
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Go(func(context.Context) { leaving.Stop() })
+		<-leaving.Router().Ctx.Done()
+		if _, err := leader.Submit(t.Context(), []api.TaskSpec{build(time.Hour)}, "test"); err != nil {
+			t.Fatal(err)
+		}
+		c.Advance(time.Second)
+		if got, err := leader.Lease(t.Context(), api.LeaseRequest{AgentID: "a", Max: 1, WaitSeconds: 5}); err != nil || len(got.Tasks) != 1 {
+			t.Errorf("%+v, %v", got, err)
+		}
+	})
+}

@@ -93,6 +93,9 @@ func (x *remoteIdle) List() []string {
 
 // announceIdle announces the idle local agents to the peers if the list has changed.
 func (n *Agents) announceIdle(idle []idleAgent) {
+	if n.Draining.Load() {
+		return
+	}
 	x := n.Idlers
 	if x.Again.Swap(false) {
 		x.told = nil
@@ -131,6 +134,10 @@ func (n *Agents) announceIdle(idle []idleAgent) {
 	n.NotifyPeers(route.NotifyWaits, agents) // repeated when a peer reconnects
 	x.told = agents
 }
+
+// WithdrawIdle tells the peers to assign no more tasks to this node's agents. A node that
+// is shutting down could neither deliver nor return them.
+func (n *Agents) WithdrawIdle() { n.NotifyPeers(route.NotifyWaits, []string{}) }
 
 // betterRemote returns an idle remote agent that outranks agent by remoteMargin for a task. node
 // is 0 if there is none.
