@@ -36,7 +36,7 @@ func TestSuiteForReal(t *testing.T) {
 	}
 	saved := filepath.Join(dir, "results.jsonl")
 	out.Reset()
-	if err := Compare(&out, saved, saved); err != nil || strings.Count(out.String(), "not beyond the noise") != len(lines) {
+	if err := Compare(&out, saved, saved); err != nil || strings.Count(out.String(), "within noise") != len(lines) {
 		t.Errorf("compared with itself: %v\n%s", err, out.String())
 	}
 	slow := slices.Clone(lines)
@@ -98,8 +98,8 @@ func TestIntervalHoldsTheChange(t *testing.T) {
 		lo, hi float64
 		lower  bool
 		want   string
-	}{{0.9, 1.1, true, "not beyond the noise"}, {1.1, 1.2, true, "worse"}, {1.1, 1.2, false, "better"}, {0.8, 0.9, true, "better"}, {0.8, 0.9, false, "worse"},
-		{math.NaN(), math.Inf(1), false, "not beyond the noise"}, {math.NaN(), 0.5, true, "better"}} {
+	}{{0.9, 1.1, true, "within noise"}, {1.1, 1.2, true, "worse"}, {1.1, 1.2, false, "better"}, {0.8, 0.9, true, "better"}, {0.8, 0.9, false, "worse"},
+		{math.NaN(), math.Inf(1), false, "within noise"}, {math.NaN(), 0.5, true, "better"}} {
 		if got := Verdict(c.lo, c.hi, c.lower); got != c.want {
 			t.Errorf("[%v–%v], lower is better %v: %s", c.lo, c.hi, c.lower, got)
 		}

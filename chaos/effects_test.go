@@ -32,9 +32,9 @@ func TestEffectsAreJudged(t *testing.T) {
 		"failed without an effect":     {acted(one.Key, "failed"), ""},
 		"twice":                        {acted(one.Key, "completed", one, one), "happened 2 times"},
 		"completed without an effect":  {acted(one.Key, "completed"), "nothing happened"},
-		"rolled back, never undone":    {acted(one.Key, "rolled_back", one), "nobody undid it"},
-		"failed with an effect":        {acted(one.Key, "failed", one), "and it happened"},
-		"an effect without a task":     {acted("undo/2-2", "failed", one), "no node shows its task"},
+		"rolled back, never undone":    {acted(one.Key, "rolled_back", one), "its effect was not undone"},
+		"failed with an effect":        {acted(one.Key, "failed", one), "but its effect happened"},
+		"an effect without a task":     {acted("undo/2-2", "failed", one), "no node has its task"},
 		"a task that is not an action": {acted("s1-1", "completed"), ""},
 	} {
 		found := Check(c.h)

@@ -258,7 +258,7 @@ func TestBackupUnderLoad(t *testing.T) {
 	if err := json.Unmarshal([]byte(out), &made); err != nil || filepath.Dir(made.File) != dir {
 		t.Fatalf("backup printed %q, %v", out, err)
 	}
-	if out, errs, ok := p.run("restore", made.File, "--check"); !ok || !strings.Contains(out, "is whole") {
+	if out, errs, ok := p.run("restore", made.File, "--check"); !ok || !strings.Contains(out, "is intact") {
 		t.Fatalf("check: %s%s", out, errs)
 	}
 	if _, errs, ok := p.run("backup", made.File, "--api", p.URLs()[0]); ok || !strings.Contains(errs, "exists") {

@@ -259,7 +259,7 @@ func (w writer) Write(p []byte) (int, error) { w(p); return len(p), nil }
 
 func TestConfigNamesEveryMistake(t *testing.T) {
 	_, err := Open(Config{Cluster: strings.Repeat("c", 256), BindAddr: "nonsense", AdvertiseAddr: "x:y:z"})
-	for _, want := range []string{"cluster name of 256", "no node ID", "bind address", "advertised address"} {
+	for _, want := range []string{"cluster name is 256", "node ID is required", "bind address", "advertised address"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v does not name %q", err, want)
 		}

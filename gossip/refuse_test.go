@@ -76,7 +76,7 @@ func TestRefusalSaysWhy(t *testing.T) {
 		}
 		b := make([]byte, 200)
 		n, err := c.Read(b)
-		if err != nil || !strings.Contains(string(b[:n]), `it is of cluster "test", not "other"`) {
+		if err != nil || !strings.Contains(string(b[:n]), `belongs to cluster "test", not "other"`) {
 			t.Errorf("%q, %v", b[:n], err)
 		}
 		_ = c.Close()
@@ -87,7 +87,7 @@ func TestRefusalSaysWhy(t *testing.T) {
 	})
 	select {
 	case err := <-refused:
-		if !strings.Contains(err.Error(), `it is of cluster "test", not "other"`) {
+		if !strings.Contains(err.Error(), `belongs to cluster "test", not "other"`) {
 			t.Error(err)
 		}
 	case <-time.After(60 * time.Second):

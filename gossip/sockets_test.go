@@ -65,7 +65,7 @@ func TestBroughtSocketsRefused(t *testing.T) {
 		l    net.Listener
 		p    net.PacketConn
 		want string
-	}{{l, nil, "both or neither"}, {nil, p, "both or neither"}, {l, p2, "want one address"}} {
+	}{{l, nil, "or neither"}, {nil, p, "or neither"}, {l, p2, "must use the same address"}} {
 		g, err := Open(Config{Cluster: "test", NodeID: "x", BindAddr: "127.0.0.1:0", Listener: x.l, PacketConn: x.p, Logger: slog.New(slog.DiscardHandler)})
 		if err == nil {
 			_ = g.Close()

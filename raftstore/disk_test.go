@@ -218,8 +218,8 @@ func TestMarks(t *testing.T) {
 		change func(*mark)
 		want   string
 	}{
-		{func(m *mark) { m.last += 1 }, "it lost its end"},
-		{func(m *mark) { m.term += 1 }, "it lost its end"},
+		{func(m *mark) { m.last += 1 }, "lost its tail"},
+		{func(m *mark) { m.term += 1 }, "lost its tail"},
 		{func(m *mark) { m.vote += 1 }, "vote"},
 	} {
 		refuse("mark beyond the log", m.want, func(fs *vfs.MemFS) {
@@ -441,8 +441,7 @@ func TestPowerCuts(t *testing.T) {
 		count := func() int { mu.Lock(); defer mu.Unlock(); return len(acked) }
 		target := count() + 50 + rng.IntN(300)
 		eventually(t, "progress", func() bool { return count() > target })
-		// Cloning is not atomic across nodes, so count only writes acknowledged before the first
-		// clone.
+		// Cloning is not atomic across nodes, so count only writes acknowledged before it starts.
 		mu.Lock()
 		before := maps.Clone(acked)
 		mu.Unlock()

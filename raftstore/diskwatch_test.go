@@ -152,7 +152,7 @@ func TestDiskNotes(t *testing.T) {
 	if err := s.Step(0, 2, []byte{0, noteDisk, diskStall}); err != nil || !s.watch.peerReported(2, diskStall) || s.watch.peerReported(2, diskLow) {
 		t.Error(err)
 	}
-	if err := s.TransferLeader(t.Context(), 0, 2); err == nil || !strings.Contains(err.Error(), "stands still") {
+	if err := s.TransferLeader(t.Context(), 0, 2); err == nil || !strings.Contains(err.Error(), "is stalled") {
 		t.Errorf("transferred to a node whose disk stands still: %v", err)
 	}
 	if err := s.Step(0, 2, []byte{0, noteDisk, 0}); err != nil || s.watch.peerReported(2, diskStall) {

@@ -24,7 +24,7 @@ func (w *network) change(shard uint32, c Change) error {
 		perhaps = perhaps || errors.Is(err, ErrUnknown)
 		return !errors.As(err, &nl) && !errors.Is(err, ErrChangePending) && !errors.Is(err, ErrUnknown)
 	})
-	done := map[ChangeKind]string{AddLearner: "learner already", Promote: "voter already", Remove: "not a replica"}[c.Kind]
+	done := map[ChangeKind]string{AddLearner: "already a learner", Promote: "already a voter", Remove: "not a replica"}[c.Kind]
 	if ce := (*ChangeError)(nil); perhaps && errors.As(err, &ce) && strings.Contains(ce.Reason, done) {
 		return nil
 	}
@@ -57,7 +57,7 @@ func (w *network) promote(id uint64, shard uint32) {
 		if err != nil && !errors.As(err, &ce) {
 			w.tb.Fatal(err)
 		}
-		return err == nil || strings.Contains(ce.Reason, "a voter already")
+		return err == nil || strings.Contains(ce.Reason, "already a voter")
 	})
 }
 
@@ -79,7 +79,7 @@ func (w *network) expel(id uint64, shard uint32) {
 	var err error
 	eventually(w.tb, "heard of the other voters", func() bool { // a new leader has not heard from them yet
 		err = w.change(shard, Change{Remove, id})
-		return err == nil || !strings.Contains(err.Error(), "voters are reachable")
+		return err == nil || !strings.Contains(err.Error(), "reachable voters would remain")
 	})
 	if err != nil {
 		w.tb.Fatal(err)
@@ -160,13 +160,13 @@ func TestChangeRefused(t *testing.T) {
 		change Change
 		want   string
 	}{
-		{Change{AddLearner, other}, "voter already"},
+		{Change{AddLearner, other}, "already a voter"},
 		{Change{AddLearner, 0}, "not a raft ID"},
 		{Change{AddLearner, 1 << 63}, "not a raft ID"},
 		{Change{Promote, 9}, "not a learner"},
-		{Change{Promote, other}, "voter already"},
+		{Change{Promote, other}, "already a voter"},
 		{Change{Remove, 9}, "not a replica"},
-		{Change{0, 9}, "no such change"},
+		{Change{0, 9}, "unknown change kind"},
 	} {
 		var ce *ChangeError
 		if err := w.change(0, c.change); !errors.As(err, &ce) || !strings.Contains(ce.Reason, c.want) {
@@ -184,10 +184,10 @@ func TestChangeRefused(t *testing.T) {
 	if err := w.change(0, Change{AddLearner, 9}); err != nil { // the node does not exist, so it never catches up
 		t.Fatal(err)
 	}
-	if err := w.change(0, Change{AddLearner, 9}); err == nil || !strings.Contains(err.Error(), "learner already") {
+	if err := w.change(0, Change{AddLearner, 9}); err == nil || !strings.Contains(err.Error(), "already a learner") {
 		t.Errorf("adding it again: %v", err)
 	}
-	if err := w.change(0, Change{Promote, 9}); err == nil || !strings.Contains(err.Error(), "does not answer") {
+	if err := w.change(0, Change{Promote, 9}); err == nil || !strings.Contains(err.Error(), "is not responding") {
 		t.Errorf("promoting one that is not there: %v", err)
 	}
 	if err := w.change(0, Change{Remove, 9}); err != nil {

@@ -137,7 +137,7 @@ func TestLostLogTailAllNodes(t *testing.T) {
 func TestLostLogTailSingleNode(t *testing.T) {
 	l := newLone(t, never)
 	l.put(t, 40, 10)
-	if err := l.reopen(t, damagedEnd(t, l.testNode, 700)); err == nil || !strings.Contains(err.Error(), "nobody else has") {
+	if err := l.reopen(t, damagedEnd(t, l.testNode, 700)); err == nil || !strings.Contains(err.Error(), "no other node has") {
 		t.Fatalf("opened: %v", err)
 	}
 	fs := damagedEnd(t, l.testNode, 700)

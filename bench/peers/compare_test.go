@@ -30,7 +30,7 @@ func TestCompareTellsNoiseFromChange(t *testing.T) {
 		want          string
 		quorate, peer []float64
 	}{
-		{"not beyond the noise", []float64{200, 210, 190, 204, 196}, []float64{100, 104, 96, 102, 98}},
+		{"within noise", []float64{200, 210, 190, 204, 196}, []float64{100, 104, 96, 102, 98}},
 		{"better", []float64{200, 210, 190, 204, 196}, []float64{50, 52, 48, 51, 49}},
 		{"worse", []float64{50, 52, 48, 51, 49}, []float64{50, 52, 48, 51, 49}},
 	} {

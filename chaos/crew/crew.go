@@ -31,8 +31,8 @@ type Config struct {
 
 // Report holds the results of the script with and without Quorate.
 type Report struct {
-	With     outcome `json:"with"`
-	Without  outcome `json:"without"`
+	With     found   `json:"with"`
+	Without  found   `json:"without"`
 	Killed   string  `json:"killed_node"`
 	Records  uint64  `json:"ledger_records"`
 	Verified bool    `json:"ledger_verified_on_all_nodes"`
@@ -308,7 +308,7 @@ func (r *run) print() {
 	row := func(what string, with, without any) {
 		fmt.Fprintf(r.cfg.Out, "  %-42s %-14v %v\n", what, with, without)
 	}
-	of := func(f outcome) string { return fmt.Sprintf("%d of %d", f.Work, len(work)) }
+	of := func(f found) string { return fmt.Sprintf("%d of %d", f.Work, len(work)) }
 	w, o := r.rep.With, r.rep.Without
 	fmt.Fprintf(r.cfg.Out, "\nThe same script, %.1f s\n", r.rep.Seconds)
 	row("", "with Quorate", "without")

@@ -19,8 +19,9 @@ var work = []struct{ file, function, lost string }{
 	{"invoice.go", "due", "no agent took over when Gemini CLI hit its usage limit"},
 }
 
-// outcome is the final state of the repository and the deploy target.
-type outcome struct {
+// found is the final state of the repository and the deploy target. The name is part of the
+// released declaration of Report.
+type found struct {
 	Work    int      `json:"functions_committed"`
 	Lost    []string `json:"functions_lost"`
 	Mixed   int      `json:"commits_with_half_done_work_of_others"`
@@ -197,7 +198,7 @@ func (r *run) mayDeploy(ctx context.Context, a *agent) (lease string, err error)
 }
 
 // look counts the committed functions and the deploys.
-func (p *workspace) look(ctx context.Context) (f outcome, err error) {
+func (p *workspace) look(ctx context.Context) (f found, err error) {
 	f.Lost = []string{}
 	for _, w := range work {
 		b, err := p.run(ctx, "git", "show", "HEAD:"+w.file)

@@ -176,13 +176,28 @@ func sizes(tr *tree) (found []finding) {
 			if !ok {
 				continue
 			}
-			if n := f.line(fn.End()) - f.line(fn.Pos()) + 1; n > maxFunctionLines {
+			if n := f.line(fn.End()) - f.line(fn.Pos()) + 1; n > maxFunctionLines && !flatSwitch(fn) {
 				key := f.name + ":" + functionName(fn)
 				found = append(found, finding{key, n, fmt.Sprintf("%s has %d lines, the limit is %d", key, n, maxFunctionLines)})
 			}
 		}
 	}
 	return found
+}
+
+// flatSwitch reports whether fn is one flat switch: a table of cases, which splitting would not
+// clarify. Up to two other statements, such as a guard and a final return, may surround it.
+func flatSwitch(fn *ast.FuncDecl) bool {
+	switches, top := 0, false
+	ast.Inspect(fn, func(n ast.Node) bool {
+		switch n.(type) {
+		case *ast.SwitchStmt, *ast.TypeSwitchStmt:
+			switches++
+			top = slices.Contains(fn.Body.List, n.(ast.Stmt))
+		}
+		return true
+	})
+	return switches == 1 && top && len(fn.Body.List) <= 3
 }
 
 // functionName returns Name or Receiver.Name.

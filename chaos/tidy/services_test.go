@@ -9,14 +9,14 @@ import (
 // services lists the node's service packages in dependency order. A service must not import a later
 // one, an API package or package node.
 var services = []string{
-	"cluster/address", "cluster/clock", "problem", "spec", "ops", "work/lease", "cluster/route",
+	"cluster/address", "cluster/clock", "problem", "spec", "work/lease", "cluster/route",
 	"auth/keyring", "egress/credential", "registry/identity",
 	"collab/pitfall", "collab/message", "collab/election",
 	"audit", "egress/telemetry",
 	"policy/rules", "policy/quality", "registry/blueprint",
 	"work/tasks", "egress/webhook", "work/agents", "work/handoff",
 	"registry", "registry/certification", "egress/proxy", "collab/reserve",
-	"cluster/members", "cluster/health", "auth/authn",
+	"cluster/members", "cluster/health", "ops", "auth/authn",
 }
 
 // apiPackages lists the API packages, which expose the services.

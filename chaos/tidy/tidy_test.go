@@ -3,6 +3,9 @@ package tidy
 import (
 	"bufio"
 	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -137,6 +140,25 @@ func TestRulesFindWhatIsPlanted(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestFlatSwitch(t *testing.T) {
+	for body, want := range map[string]bool{
+		"switch x { case 1: a() }":                     true,
+		"a(); switch x.(type) { case int: }; return":   true,
+		"a(); b(); switch x { case 1: }; return":       false,
+		"switch x { case 1: switch y { case 2: a() }}": false,
+		"for { switch x { case 1: } }":                 false,
+		"a()":                                          false,
+	} {
+		f, err := parser.ParseFile(token.NewFileSet(), "", "package p; func f() {"+body+"}", 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := flatSwitch(f.Decls[0].(*ast.FuncDecl)); got != want {
+			t.Errorf("%s: flat = %v, want %v", body, got, want)
+		}
 	}
 }
 

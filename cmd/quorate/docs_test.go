@@ -104,14 +104,14 @@ func TestCommandsInDocs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	parsed := 0
+	parsed, g := 0, newDocsGrammar(t)
 	for _, path := range append(pages, "../../README.md") {
 		page, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}
 		check := func(line string, mention bool) {
-			if err := parses(t, line, mention); err == nil {
+			if err := g.parse(line, mention); err == nil {
 				parsed++
 			} else if !errors.Is(err, errNoCommand) {
 				t.Errorf("%s: %s: %v", filepath.Base(path), line, err)
@@ -133,9 +133,21 @@ func TestCommandsInDocs(t *testing.T) {
 
 var errNoCommand = errors.New("not a quorate command")
 
-// parses returns the parse error of a quorate command line. If mention is set, the line may be a
+// docsGrammar parses many command lines with one parser, which is slow to build.
+type docsGrammar struct {
+	parser *kong.Kong
+	helped bool // whether the current line printed help
+}
+
+func newDocsGrammar(t *testing.T) *docsGrammar {
+	g := new(docsGrammar)
+	g.parser = newGrammar(t, func(int) { g.helped = true })
+	return g
+}
+
+// parse returns the parse error of a quorate command line. If mention is set, the line may be a
 // bare command name or omit required flags and values.
-func parses(t *testing.T, line string, mention bool) error {
+func (g *docsGrammar) parse(line string, mention bool) error {
 	line, _, _ = strings.Cut(line, " # ")
 	line, _, _ = strings.Cut(line, " > ") // strip output redirection
 	line, _, _ = strings.Cut(line, " < ") // strip input redirection
@@ -148,19 +160,19 @@ func parses(t *testing.T, line string, mention bool) error {
 			words[i] = w[1 : len(w)-1]
 		}
 	}
-	helped := false
-	k := newGrammar(t, func(int) { helped = true })
-	if mention && find(k.Model.Node, words[1:]...) != nil {
+	g.helped = false
+	if mention && find(g.parser.Model.Node, words[1:]...) != nil {
 		return nil
 	}
-	_, err := k.Parse(words[1:])
-	if helped || mention && err != nil && unfinished.MatchString(err.Error()) {
+	_, err := g.parser.Parse(words[1:])
+	if g.helped || mention && err != nil && unfinished.MatchString(err.Error()) {
 		return nil
 	}
 	return err
 }
 
 func TestCommandsInDocsAreJudged(t *testing.T) {
+	g := newDocsGrammar(t)
 	for line, fits := range map[string]bool{
 		"quorate submit echo:hello --input '{\"n\": 1}' --wait # a task": true,
 		"bin/quorate agent run --id a --can 'x:*' -- cat":                true,
@@ -169,7 +181,7 @@ func TestCommandsInDocsAreJudged(t *testing.T) {
 		"quorate submit echo:hello --no-such": false,
 		"quorate frobnicate":                  false,
 	} {
-		if err := parses(t, line, false); (err == nil) != fits {
+		if err := g.parse(line, false); (err == nil) != fits {
 			t.Errorf("%s: %v", line, err)
 		}
 	}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -35,7 +34,7 @@ func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 		return err
 	}
 	if list := examplesOf(command); len(list) > 0 {
-		fmt.Fprintf(&b, "\nExamples:\n  %s\n", strings.Join(list, "\n  "))
+		say(&b, "\nExamples:\n  %s\n", lines(strings.Join(list, "\n  ")))
 	}
 	_, err := io.WriteString(ctx.Stdout, b.String())
 	return err
@@ -43,13 +42,13 @@ func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 
 // writeOverview writes the top-level help: one line per command, without subcommands.
 func writeOverview(b *strings.Builder, app *kong.Node) {
-	fmt.Fprintf(b, "Usage: quorate <command> [flags]\n%s\n\n", app.Help)
+	say(b, "Usage: quorate <command> [flags]\n%s\n\n", app.Help)
 	others := slices.DeleteFunc(slices.Clone(app.Children), func(c *kong.Node) bool { return c.Hidden })
 	for _, group := range commandGroups {
-		fmt.Fprintln(b, group.title)
+		say(b, "%s\n", group.title)
 		for _, name := range group.commands {
 			i := slices.IndexFunc(others, func(c *kong.Node) bool { return c.Name == name })
-			fmt.Fprintf(b, "  %-12s %s\n", name, strings.TrimSuffix(others[i].Help, "."))
+			say(b, "  %-12s %s\n", name, strings.TrimSuffix(others[i].Help, "."))
 			others = slices.Delete(others, i, i+1)
 		}
 	}
@@ -57,6 +56,6 @@ func writeOverview(b *strings.Builder, app *kong.Node) {
 	for _, c := range others {
 		names = append(names, c.Name)
 	}
-	fmt.Fprintf(b, "\nOther: %s\n", strings.Join(names, ", "))
-	fmt.Fprintln(b, "Global flags: --config=FILE, --version, --help (for a command's flags)")
+	say(b, "\nOther: %s\n", strings.Join(names, ", "))
+	say(b, "Global flags: --config=FILE, --version, --help (for a command's flags)\n")
 }

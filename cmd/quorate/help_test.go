@@ -41,6 +41,7 @@ func TestExamples(t *testing.T) {
 	}
 	walk(app)
 
+	g := newDocsGrammar(t)
 	for path, list := range examples {
 		if find(app, strings.Fields(path)...) == nil {
 			t.Errorf("examples for unknown command %q", path)
@@ -50,7 +51,7 @@ func TestExamples(t *testing.T) {
 			if !strings.HasPrefix(line, "quorate "+path) {
 				t.Errorf("%s: not an example of %q", example, path)
 			}
-			if err := parses(t, line, false); err != nil {
+			if err := g.parse(line, false); err != nil {
 				t.Errorf("%s: %v", example, err)
 			}
 		}

@@ -54,8 +54,8 @@ func TestTaskFiles(t *testing.T) {
 	}
 	for in, want := range map[string]string{
 		a + "\n{\"action\":\"vet\",\"target\":\"Gr\xf6\xdfe\"}": "line 2, byte 29: 0xf6 is not UTF-8 (in Latin-1 it is ö): save the file as UTF-8",
-		a + "\n" + a[:15] + "\n" + b:                            "line 3, byte 1: '{', where a comma",
-		a + "\n" + a[:len(a)-2] + "\n" + b:                      `line 2, byte 28: '\n', where the rest of a string`,
+		a + "\n" + a[:15] + "\n" + b:                            "line 3, byte 1: unexpected '{': want a comma",
+		a + "\n" + a[:len(a)-2] + "\n" + b:                      `line 2, byte 28: found '\n', expected the rest of a string`,
 		a + "\n" + `{"action":"vet"`:                            "line 2: the task object is not closed",
 		a + ",\n" + b:                                           "line 1, byte 30: unexpected comma between tasks",
 		"[" + a + "\n" + b + "]":                                "line 2, byte 1: unexpected '{': want a comma or the end of the array",
@@ -63,7 +63,7 @@ func TestTaskFiles(t *testing.T) {
 		"action,target\nvet,a\n":                                "line 1, byte 1: unexpected action,target",
 		"[" + a + ",]":                                          "line 1, byte 32: unexpected ]",
 		a + "\n7":                                               "line 2, byte 1: unexpected 7",
-		a + "\n" + `{"actoin":"vet"}`:                           "line 2: there is no field actoin (it has: fleet_id, action,",
+		a + "\n" + `{"actoin":"vet"}`:                           "line 2: unknown field actoin (valid fields: fleet_id, action,",
 		a + "\n" + `{"lease_seconds":"soon"}`:                   `line 2: field lease_seconds is "soon", want a number`,
 		`{"input":"` + strings.Repeat("x", maxTaskBytes) + `"}`: "line 1: task exceeds 16777216 bytes",
 	} {
@@ -177,7 +177,7 @@ func TestSubmitFile(t *testing.T) {
 	}()
 	code, out := submit(r, "-")
 	if sent := got(); code != 2 || len(sent) != 1 || sent[0] != "second" || !strings.Contains(out, "2 tasks were submitted, all before line 3") ||
-		!strings.Contains(out, "standard input line 3, byte 2: 'o', where a field's name") {
+		!strings.Contains(out, "standard input line 3, byte 2: found 'o', expected a quoted field name") {
 		t.Errorf("exit code %d, %v: %s", code, sent, out)
 	}
 }

@@ -81,7 +81,7 @@ func TestVerifyArchive(t *testing.T) {
 	other := *c
 	other.Shards = append([]Head{}, c.Shards...)
 	other.Shards[1] = b.head(t, n-1)
-	if _, err := VerifyArchive(bytes.NewReader(whole), &other); err == nil || !strings.Contains(err.Error(), "take the one that belongs to it") {
+	if _, err := VerifyArchive(bytes.NewReader(whole), &other); err == nil || !strings.Contains(err.Error(), "use the archive's own checkpoint") {
 		t.Errorf("a checkpoint of another size: %v", err)
 	}
 	for i := 0; i < len(whole); i += 1 + 4*len(whole) / *mutations { // altering any byte is detected

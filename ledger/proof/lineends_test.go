@@ -24,7 +24,7 @@ func TestLineEnds(t *testing.T) {
 	for _, n := range []int{1, 2, lines - 1} {
 		var f *Fault
 		for _, b := range [][]byte{bytes.Replace(good, []byte("\n"), []byte("\r\n"), n), bytes.Replace(crlf, []byte("\r\n"), []byte("\n"), n)} {
-			if _, err := Verify(bytes.NewReader(b), c); !errors.As(err, &f) || f.Line != n+1 || !strings.Contains(f.Reason, "line end was changed") {
+			if _, err := Verify(bytes.NewReader(b), c); !errors.As(err, &f) || f.Line != n+1 || !strings.Contains(f.Reason, "mixes LF and CR LF") {
 				t.Errorf("%d of %d lines: %v", n, lines, err)
 			}
 		}

@@ -348,6 +348,8 @@ func TestProofs(t *testing.T) {
 		for _, x := range [][2]string{{`"path":["`, `"path":["00`}, {`"verb":"`, `"verb":"x`}, {`"size":`, `"size":1`}, {`"seq":`, `"seq":1`}, {`"version":1`, `"version":2`}} {
 			if _, _, err := VerifyRecord(bytes.Replace(b, []byte(x[0]), []byte(x[1]), 1), nil, []string{a.key}, 1); err == nil {
 				t.Errorf("%s altered: not seen", x[0])
+			} else if strings.Contains(err.Error(), "%!") {
+				t.Errorf("%s altered: malformed message %q", x[0], err)
 			}
 		}
 	}

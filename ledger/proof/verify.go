@@ -304,8 +304,11 @@ func VerifyRecord(b, signed []byte, keys []string, need int) (*ledger.Record, Si
 	var p RecordProof
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
-	if err := d.Decode(&p); err != nil || p.Format != RecordFormat || p.Version != exportVersion {
-		return nil, Signed{}, fmt.Errorf("not a version %d record proof: %w", exportVersion, errors.Join(err))
+	if err := d.Decode(&p); err != nil {
+		return nil, Signed{}, fmt.Errorf("not a version %d record proof: %w", exportVersion, err)
+	}
+	if p.Format != RecordFormat || p.Version != exportVersion {
+		return nil, Signed{}, fmt.Errorf("not a version %d record proof: it has format %.80q and version %d", exportVersion, p.Format, p.Version)
 	}
 	if signed == nil {
 		signed = []byte(p.Checkpoint)

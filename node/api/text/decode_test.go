@@ -74,7 +74,7 @@ func TestDecodeTexts(t *testing.T) {
 	for in, want := range map[string]string{
 		"{\"target\":\"Gr\xf6\xdfe\"}":             "at byte 14: 0xf6 is not UTF-8",
 		"\xff\xfe{\x00}\x00":                       "at byte 1: this is UTF-16",
-		`{"max":1,}`:                               "at byte 10: '}', where a field's name",
+		`{"max":1,}`:                               "at byte 10: found '}', expected a quoted field name",
 		`{"deadline":"tomorrow"}`:                  `field deadline is "tomorrow", want a time`,
 		`[{"action":"vet"}]`:                       `it is [{"action":"vet"}], want an object`,
 		`{"retry_policy":{"max_retries":"three"}}`: `field retry_policy.max_retries is "three", want a whole number`,

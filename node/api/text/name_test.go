@@ -14,9 +14,9 @@ func TestName(t *testing.T) {
 		}
 	}
 	for s, want := range map[string]string{
-		"go ":                            "byte 3: white space behind the name",
+		"go ":                            "byte 3: white space after the name",
 		" go":                            "byte 1: white space before the name",
-		"go\u00a0":                       "byte 3: white space behind the name",
+		"go\u00a0":                       "byte 3: white space after the name",
 		Mark + "go":                      "byte 1: white space before the name",
 		"go\r":                           `byte 3: \x0d, a control character`,
 		"a\x00b":                         `byte 2: \x00, a control character`,

@@ -143,11 +143,11 @@ func TestWhyNotLocked(t *testing.T) {
 		locked bool
 		want   string
 	}{
-		{syscall.EWOULDBLOCK, true, "it is locked"},
-		{syscall.EACCES, true, "it is locked"},
+		{syscall.EWOULDBLOCK, true, "the file is locked"},
+		{syscall.EACCES, true, "the file is locked"},
 		{errors.New("lock held by current process"), true, "current process"},
-		{syscall.ENOLCK, false, "gives no locks"},
-		{&os.PathError{Op: "flock", Path: "LOCK", Err: syscall.ENOSYS}, false, "can't be locked"},
+		{syscall.ENOLCK, false, "does not support locks"},
+		{&os.PathError{Op: "flock", Path: "LOCK", Err: syscall.ENOSYS}, false, "cannot lock the file"},
 	} {
 		if err := lockError(x.err); errors.Is(err, ErrLocked) != x.locked || !errors.Is(err, x.err) || !strings.Contains(err.Error(), x.want) {
 			t.Errorf("%v: %v", x.err, err)

@@ -58,7 +58,7 @@ func TestFilesAreReadAgain(t *testing.T) {
 	shown(1) // the files were checked too recently
 	now = now.Add(reloadInterval)
 	shown(2)
-	if !strings.Contains(log.String(), "certificate ends") {
+	if !strings.Contains(log.String(), "certificate expires") {
 		t.Error("nothing was said of its end")
 	}
 	if err := os.WriteFile(files.Cert, []byte("half"), 0o600); err != nil {
@@ -66,7 +66,7 @@ func TestFilesAreReadAgain(t *testing.T) {
 	}
 	now = now.Add(reloadInterval)
 	shown(2)
-	if !strings.Contains(log.String(), "the one before stays") {
+	if !strings.Contains(log.String(), "keeping the previous one") {
 		t.Error("nothing was said of the broken one")
 	}
 	if _, err := NewServer(files, slog.New(slog.DiscardHandler), time.Now); err == nil {

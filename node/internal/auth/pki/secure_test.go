@@ -29,7 +29,7 @@ func TestReadKey(t *testing.T) {
 	}
 	other := []byte(text)
 	other[len(other)-20] ^= 1
-	for b, want := range map[string]string{"": "no cluster key", "hello": "no cluster key", text[:len(text)-1]: "cut or altered", string(other): "altered", text + " " + text: "cut or altered"} {
+	for b, want := range map[string]string{"": "no cluster key", "hello": "no cluster key", text[:len(text)-1]: "truncated or altered", string(other): "altered", text + " " + text: "truncated or altered"} {
 		_, err := ReadKey([]byte(b))
 		if err == nil || !strings.Contains(err.Error(), want) || len(b) > 40 && strings.Contains(err.Error(), b[30:40]) {
 			t.Errorf("%q: %v, want %s", b, err, want)
@@ -149,8 +149,8 @@ func TestMutualAuthentication(t *testing.T) {
 		{"a name that needs escaping", node(k, "prod 1", "n 2/a", 0), "n 2/a"},
 		{"a clock an hour behind", node(k, "prod 1", "n2", -time.Hour), "n2"},
 		{"another key", node(NewKey(), "prod 1", "n2", 0), "another cluster key"},
-		{"another cluster", node(k, "test", "n2", 0), "names no node of cluster"},
-		{"a clock two days behind", node(k, "prod 1", "n2", -48*time.Hour), "one of the two clocks is wrong"},
+		{"another cluster", node(k, "test", "n2", 0), "does not identify a node of cluster"},
+		{"a clock two days behind", node(k, "prod 1", "n2", -48*time.Hour), "check both clocks"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			met, err := shake(t, server, c.client)

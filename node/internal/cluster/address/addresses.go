@@ -14,7 +14,7 @@ import (
 func ParseAdvertised(text string, port int) (string, error) {
 	addr, err := api.Address(text, port)
 	if err == nil && IsWildcard(addr) {
-		err = &api.AddressError{Text: text, Why: "a wildcard address is valid for listening but cannot be advertised"}
+		err = &api.AddressError{Text: text, Why: "a wildcard address, which is valid for listening but cannot be advertised"}
 	}
 	return addr, err
 }

@@ -37,8 +37,8 @@ func TestDoctorOnDisks(t *testing.T) {
 	}{
 		{nil, "ok", "room"},
 		{&api.DiskStatus{FreeBytes: -1}, "ok", "room"},
-		{&api.DiskStatus{FreeBytes: 5 << 20, ReserveBytes: 8 << 20, Low: true}, "fail", "n2 (5 MiB free, 8 MiB kept free)"},
-		{&api.DiskStatus{Stalled: true}, "warn", "stand still on n2"},
+		{&api.DiskStatus{FreeBytes: 5 << 20, ReserveBytes: 8 << 20, Low: true}, "fail", "n2 (5 MiB free, 8 MiB reserved)"},
+		{&api.DiskStatus{Stalled: true}, "warn", "are stalled on n2"},
 	} {
 		got := 0
 		checkDisks(&api.Cluster{Nodes: []api.NodeStatus{{NodeID: "n1"}, {NodeID: "n2", Disk: c.disk}}}, func(layer int, name, status, hint, format string, args ...any) {

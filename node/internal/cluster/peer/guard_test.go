@@ -41,9 +41,9 @@ func TestGuard(t *testing.T) {
 		opts []func(*Config)
 		want string
 	}{
-		{"without the key", nil, "speaks no TLS"},
+		{"without the key", nil, "does not use TLS"},
 		{"another key", []func(*Config){keyed(t, pki.NewKey(), "n3")}, "another cluster key"},
-		{"another's name", []func(*Config){keyed(t, k, "n2")}, `it says that it is node "n3", and its certificate that it is "n2"`},
+		{"another's name", []func(*Config){keyed(t, k, "n2")}, `claims to be node "n3", but its certificate is for "n2"`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			x := startNode(t, 3, c.opts...)
@@ -53,7 +53,7 @@ func TestGuard(t *testing.T) {
 				if !errors.As(err, &r) || r.Code != RefusedIdentity || !strings.Contains(r.Text, c.want) {
 					// A node without the key cannot parse TLS. It gets the rejection reason or
 					// reports an invalid hello.
-					if c.opts == nil && from == b && strings.Contains(fmt.Sprint(err), "speaks no TLS") {
+					if c.opts == nil && from == b && strings.Contains(fmt.Sprint(err), "does not use TLS") {
 						continue
 					}
 					t.Errorf("%d is told %v, want %s", from.id, err, c.want)

@@ -86,11 +86,11 @@ func TestPublishedMistakes(t *testing.T) {
 		{clinic, `value: 1000`, `value: "many"`, "less_than needs a number"},
 		{clinic, `severity: "low"`, `severity: "bad"`, `severity "bad"`},
 		{clinic, `domain:`, `dominion:`, "dominion"},
-		{clinic, `regulation: "Clinic Rules"`, `regulation: ""`, "want a name"},
+		{clinic, `regulation: "Clinic Rules"`, `regulation: ""`, "want at most 64 lowercase letters"},
 		{clinicFleet, `"hash"`, `"some"`, `audit_level "some"`},
 		{clinicFleet, `"cm_1"`, `"c m"`, `pack "c m"`},
 		{clinicFleet, `"action": "spend", "threshold`, `"threshold`, "trigger 2 has no action"},
-		{clinicFleet, `["uk", "eu"]`, `[1]`, "region 1 is no text"},
+		{clinicFleet, `["uk", "eu"]`, `[1]`, "region 1 is not a string"},
 	} {
 		if _, err := Parse([]byte(strings.Replace(c.pack, c.old, c.with, 1))); err == nil || !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%s: %v, want %s", c.with, err, c.want)

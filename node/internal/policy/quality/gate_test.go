@@ -38,7 +38,7 @@ func TestGateFailureReasons(t *testing.T) {
 		{schema: `{"type":"integer"}`, result: `12345678901234567890123`},
 		{schema: `{"type":"number","maximum":10}`, result: `1e400`, want: "maximum"},
 		{expression: `result.none`, result: order, want: "no such key: none"},
-		{expression: `result`, result: `3`, want: "truth value"},
+		{expression: `result`, result: `3`, want: "not a boolean"},
 		{expression: `result.all(x, result.all(y, result.all(z, x <= y + z)))`, result: "[" + strings.Repeat("1,", 1000) + "1]", want: "cost limit"},
 		{schema: `{"type":"string"}`, expression: "result == 4", result: "3", want: "want string; result == 4 is false"},
 	} {
@@ -52,7 +52,7 @@ func TestGateFailureReasons(t *testing.T) {
 // A schema with an external reference is rejected without fetching it.
 func TestNothingIsFetched(t *testing.T) {
 	for _, ref := range []string{"http://127.0.0.1:1/x", "file:///etc/hostname", "other.json", "https://json-schema.org/draft/none"} {
-		if _, err := compile(&api.Gate{Schema: json.RawMessage(`{"$ref":"` + ref + `"}`)}); err == nil || !strings.Contains(err.Error(), "never fetched") {
+		if _, err := compile(&api.Gate{Schema: json.RawMessage(`{"$ref":"` + ref + `"}`)}); err == nil || !strings.Contains(err.Error(), "external reference") {
 			t.Errorf("%s: %v", ref, err)
 		}
 	}

@@ -18,9 +18,9 @@ func TestRead(t *testing.T) {
 		"":                            "between two lines",
 		"---\nname: x\n":              "between two lines",
 		"---\nname: x\n---\n":         "missing",
-		"---\nname: [\n---\n":         "can't be read",
-		"---\nid: ../../etc\n---\n":   "small letters",
-		"---\nid: ..\nname: x\n---\n": "small letters",
+		"---\nname: [\n---\n":         "cannot parse the front matter",
+		"---\nid: ../../etc\n---\n":   "lowercase letters",
+		"---\nid: ..\nname: x\n---\n": "lowercase letters",
 		strings.Replace(text, "[linux]", "linux", 1):        `field os is "linux", want`,
 		strings.Replace(text, "ram_gb: 8", "ram_gb: -8", 1): "negative",
 	} {

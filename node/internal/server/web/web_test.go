@@ -23,7 +23,7 @@ func TestBadInput(t *testing.T) {
 		code, says               string // says: part of detail or hint
 	}{
 		{"empty", "POST", "/v1/tasks", "", 400, "malformed_json", "empty"},
-		{"cut off", "POST", "/v1/tasks", task, 400, "malformed_json", "ends in the middle"},
+		{"cut off", "POST", "/v1/tasks", task, 400, "malformed_json", "truncated"},
 		{"syntax", "POST", "/v1/tasks", `{"action":vet}`, 400, "malformed_json", "byte 11"},
 		{"not JSON", "POST", "/v1/tasks", `<xml/>`, 400, "malformed_json", "byte 1"},
 		{"trailing", "POST", "/v1/tasks", task + `}{"action":"a"}`, 400, "malformed_json", "follows"},
@@ -41,7 +41,7 @@ func TestBadInput(t *testing.T) {
 		{"word for truth", "POST", "/v1/tasks", task + `,"reversible":"yes"}`, 400, "wrong_type", "true or false"},
 		{"number as body", "POST", "/v1/tasks", `7`, 400, "wrong_type", "it is 7, want an object"},
 		{"array of numbers", "POST", "/v1/tasks", `[7]`, 400, "wrong_type", "field [0] is 7, want an object"},
-		{"negative epoch", "POST", "/v1/tasks/t1/renew", `{"agent_id":"a","epoch":-1}`, 400, "wrong_type", "epoch is -1, want a whole number, not negative"},
+		{"negative epoch", "POST", "/v1/tasks/t1/renew", `{"agent_id":"a","epoch":-1}`, 400, "wrong_type", "epoch is -1, want a non-negative whole number"},
 		{"huge epoch", "POST", "/v1/tasks/t1/renew", `{"agent_id":"a","epoch":99999999999999999999}`, 400, "wrong_type", "epoch"},
 		{"epoch as string", "POST", "/v1/tasks/t1/renew", `{"agent_id":"a","epoch":"7"}`, 400, "wrong_type", "epoch"},
 		{"stale epoch", "POST", "/v1/tasks/t1/renew", `{"agent_id":"a","epoch":3}`, 409, "stale_lease", ""},

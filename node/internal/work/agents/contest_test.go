@@ -73,7 +73,7 @@ func TestSampler(t *testing.T) {
 
 // Replay reports truncated records and records in an unknown format.
 func TestReplayReportsUnknowns(t *testing.T) {
-	if _, err := NewReplay(-1, 0, 0); err == nil || !strings.Contains(err.Error(), "weight -1 is not within") {
+	if _, err := NewReplay(-1, 0, 0); err == nil || !strings.Contains(err.Error(), "weight -1 must be between") {
 		t.Errorf("a negative weight: %v", err)
 	}
 	r, err := NewReplay(0, 0, 0)

@@ -30,7 +30,7 @@ func TestRatings(t *testing.T) {
 	}}
 	r.Refresh()
 	got := r.Choose("x:y", "a").Explain("a", "n1")
-	if want := "given to a: success .90, load .00, trust .50; c ranked higher and did not wait at n1, which gave it; b lost on success; d lacks x:y"; got != want {
+	if want := "given to a: success .90, load .00, trust .50; c ranked higher but was not waiting on the assigning node n1; b ranked lower on success; d lacks x:y"; got != want {
 		t.Errorf("%s", got)
 	}
 	two := []ledger.CapabilitySpec{{Action: "x", Target: "y", ConfidenceMillis: 900}, {Action: "z", Target: "y", ConfidenceMillis: 100}}
