@@ -54,7 +54,7 @@ func TestTaskFiles(t *testing.T) {
 	}
 	for in, want := range map[string]string{
 		a + "\n{\"action\":\"vet\",\"target\":\"Gr\xf6\xdfe\"}": "line 2, byte 29: 0xf6 is not UTF-8 (in Latin-1 it is ö): save the file as UTF-8",
-		a + "\n" + a[:15] + "\n" + b:                            "line 3, byte 1: unexpected '{': want a comma",
+		a + "\n" + a[:15] + "\n" + b:                            "line 3, byte 1: found '{', expected a comma",
 		a + "\n" + a[:len(a)-2] + "\n" + b:                      `line 2, byte 28: found '\n', expected the rest of a string`,
 		a + "\n" + `{"action":"vet"`:                            "line 2: the task object is not closed",
 		a + ",\n" + b:                                           "line 1, byte 30: unexpected comma between tasks",

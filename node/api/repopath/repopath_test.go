@@ -23,7 +23,7 @@ func TestRepository(t *testing.T) {
 		{"file:///srv/git/shop", "!it is a local path; prefix it with the host name, as in host:/path"},
 		{`C:\shop`, "!it is a local path; prefix it with the host name, as in host:/path"},
 		{"../shop", "!it is a local path; prefix it with the host name, as in host:/path"},
-		{"h/../shop", "!it has .. in it"},
+		{"h/../shop", "!it contains .."},
 		{"hh:.git", "hh"},
 		{strings.Repeat("x", MaxRepositoryBytes+1), "!it has 513 bytes, at most 512"},
 	} {
@@ -57,7 +57,7 @@ func TestPaths(t *testing.T) {
 		{"caf\u0065\u0301", "caf\u00e9"},
 		{"../a", "!it is outside the working tree"},
 		{"a/../../b", "!it is outside the working tree"},
-		{"**/../b", "!it has .. behind **"},
+		{"**/../b", "!it has .. after **"},
 		{"/etc/passwd", "!it is absolute; use a path relative to the working tree"},
 		{`c:\x`, "!it is absolute; use a path relative to the working tree"},
 		{"", "!it is empty"},

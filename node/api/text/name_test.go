@@ -18,13 +18,13 @@ func TestName(t *testing.T) {
 		" go":                            "byte 1: white space before the name",
 		"go\u00a0":                       "byte 3: white space after the name",
 		Mark + "go":                      "byte 1: white space before the name",
-		"go\r":                           `byte 3: \x0d, a control character`,
-		"a\x00b":                         `byte 2: \x00, a control character`,
-		"a\u0085b":                       `byte 2: \u0085, a control character`,
-		"staging\x1b[2K\rstaging2":       `byte 8: \x1b, a control character`,
-		"web\u202egnigats":               `byte 4: \u202e, a control character`,
+		"go\r":                           `byte 3: \x0d is a control character`,
+		"a\x00b":                         `byte 2: \x00 is a control character`,
+		"a\u0085b":                       `byte 2: \u0085 is a control character`,
+		"staging\x1b[2K\rstaging2":       `byte 8: \x1b is a control character`,
+		"web\u202egnigats":               `byte 4: \u202e is a control character`,
 		"Gr\xf6\xdfe":                    "byte 3: 0xf6 is not UTF-8",
-		strings.Repeat("y", 99) + "\x7f": `byte 100: \x7f, a control character`,
+		strings.Repeat("y", 99) + "\x7f": `byte 100: \x7f is a control character`,
 	} {
 		if f := Name(s); f == nil || f.Error() != want {
 			t.Errorf("%q: %v, want %s", s, f, want)

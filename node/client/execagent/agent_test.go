@@ -40,8 +40,8 @@ func TestVerdicts(t *testing.T) {
 		{"environment", `echo $QUORATE_TASK_ID $QUORATE_EPOCH $QUORATE_ACTION $QUORATE_TARGET $QUORATE_ATTEMPT $QUORATE_IDEMPOTENCY_KEY $QUORATE_AGENT_ID $QUORATE_FLEET_ID`,
 			api.Settlement{Verdict: "complete", Result: json.RawMessage(`"TASK EPOCH vet go 2 k a f"`)}, ""},
 		{"the largest result", fmt.Sprintf(`printf '"'; head -c %d /dev/zero | tr '\0' x; printf '"'`, MaxResultBytes-2), api.Settlement{Verdict: "complete", Result: json.RawMessage("LONG")}, ""},
-		{"a larger result", fmt.Sprintf(`head -c %d /dev/zero | tr '\0' x`, MaxResultBytes+1), api.Settlement{Verdict: "fail", NoRetry: true}, "over 1048576 bytes"},
-		{"a result that grows as a string", fmt.Sprintf(`head -c %d /dev/zero | tr '\0' x`, MaxResultBytes-1), api.Settlement{Verdict: "fail", NoRetry: true}, "over 1048576 bytes"},
+		{"a larger result", fmt.Sprintf(`head -c %d /dev/zero | tr '\0' x`, MaxResultBytes+1), api.Settlement{Verdict: "fail", NoRetry: true}, "exceeds 1048576 bytes"},
+		{"a result that grows as a string", fmt.Sprintf(`head -c %d /dev/zero | tr '\0' x`, MaxResultBytes-1), api.Settlement{Verdict: "fail", NoRetry: true}, "exceeds 1048576 bytes"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			cl := newCluster(t)
@@ -92,7 +92,7 @@ func TestNoSuchCommand(t *testing.T) {
 	c := newCluster(t)
 	c.give()
 	c.run("", func(cfg *Config) { cfg.Command = []string{filepath.Join(t.TempDir(), "missing")} })
-	if got := next(t, c.settled, "verdict"); got.Verdict != "fail" || !got.NotDone || !strings.Contains(got.Error, "does not start") {
+	if got := next(t, c.settled, "verdict"); got.Verdict != "fail" || !got.NotDone || !strings.Contains(got.Error, "cannot start the command") {
 		t.Errorf("settlement %+v", got)
 	}
 }

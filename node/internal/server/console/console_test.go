@@ -210,12 +210,12 @@ func TestUserInputIsEscaped(t *testing.T) {
 func TestUnavailableIsNotShownAsEmpty(t *testing.T) {
 	h := open(&fake{state: "ready", down: true}, nil)
 	for path, want := range map[string]string{"": "Tasks awaiting approval could not be loaded", "tasks": "The list of tasks could not be loaded", "agents": "The list of agents could not be loaded",
-		"reservations": "Handoffs could not be loaded", "cluster": "The cluster could not be loaded", "tasks/" + id: "The records could not be loaded"} {
+		"reservations": "Handoffs could not be loaded", "cluster": "Cluster status could not be loaded", "tasks/" + id: "The records could not be loaded"} {
 		page := ask(h, "GET", Prefix+path, nil).Body.String()
 		if !strings.Contains(page, want) {
 			t.Errorf("%s lacks %q", path, want)
 		}
-		if m := regexp.MustCompile(`Nothing needs attention\.|No task is|No agent is here|>0</b>`).FindString(page[strings.Index(page, "<main"):]); m != "" {
+		if m := regexp.MustCompile(`Nothing needs attention\.|No tasks? (is|are|match)|No agents are|>0</b>`).FindString(page[strings.Index(page, "<main"):]); m != "" {
 			t.Errorf("%s says %q", path, m)
 		}
 	}
