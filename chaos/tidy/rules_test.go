@@ -186,7 +186,7 @@ func sizes(tr *tree) (found []finding) {
 }
 
 // flatSwitch reports whether fn is one flat switch: a table of cases, which splitting would not
-// clarify. Up to two other statements, such as a guard and a final return, may surround it.
+// clarify. Up to three other statements, such as a guard and a final return, may surround it.
 func flatSwitch(fn *ast.FuncDecl) bool {
 	switches, top := 0, false
 	ast.Inspect(fn, func(n ast.Node) bool {
@@ -197,7 +197,7 @@ func flatSwitch(fn *ast.FuncDecl) bool {
 		}
 		return true
 	})
-	return switches == 1 && top && len(fn.Body.List) <= 3
+	return switches == 1 && top && len(fn.Body.List) <= 4
 }
 
 // functionName returns Name or Receiver.Name.

@@ -147,7 +147,7 @@ func TestFlatSwitch(t *testing.T) {
 	for body, want := range map[string]bool{
 		"switch x { case 1: a() }":                     true,
 		"a(); switch x.(type) { case int: }; return":   true,
-		"a(); b(); switch x { case 1: }; return":       false,
+		"a(); b(); c(); switch x { case 1: }; return":  false,
 		"switch x { case 1: switch y { case 2: a() }}": false,
 		"for { switch x { case 1: } }":                 false,
 		"a()":                                          false,

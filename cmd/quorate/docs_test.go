@@ -145,6 +145,20 @@ func newDocsGrammar(t *testing.T) *docsGrammar {
 	return g
 }
 
+// reset forgets the previous line. Otherwise its flags would satisfy this line's required flags.
+func (g *docsGrammar) reset() {
+	g.helped = false
+	_ = kong.Visit(g.parser.Model, func(v kong.Visitable, next kong.Next) error { // never fails
+		switch v := v.(type) {
+		case *kong.Value:
+			v.Set, v.Active = false, false
+		case *kong.Node:
+			v.Active = false
+		}
+		return next(nil)
+	})
+}
+
 // parse returns the parse error of a quorate command line. If mention is set, the line may be a
 // bare command name or omit required flags and values.
 func (g *docsGrammar) parse(line string, mention bool) error {
@@ -160,7 +174,7 @@ func (g *docsGrammar) parse(line string, mention bool) error {
 			words[i] = w[1 : len(w)-1]
 		}
 	}
-	g.helped = false
+	g.reset()
 	if mention && find(g.parser.Model.Node, words[1:]...) != nil {
 		return nil
 	}
@@ -184,5 +198,8 @@ func TestCommandsInDocsAreJudged(t *testing.T) {
 		if err := g.parse(line, false); (err == nil) != fits {
 			t.Errorf("%s: %v", line, err)
 		}
+	}
+	if g.parse("quorate start --data-dir d", false) != nil || g.parse("quorate start", false) == nil {
+		t.Error("a flag of one line satisfies the next")
 	}
 }

@@ -25,7 +25,7 @@ func TestRepository(t *testing.T) {
 		{"../shop", "!it is a local path; prefix it with the host name, as in host:/path"},
 		{"h/../shop", "!it contains .."},
 		{"hh:.git", "hh"},
-		{strings.Repeat("x", MaxRepositoryBytes+1), "!it has 513 bytes, at most 512"},
+		{strings.Repeat("x", MaxRepositoryBytes+1), "!it is 513 bytes; the limit is 512"},
 	} {
 		got, err := Repository(c[0])
 		if err != nil {
@@ -61,8 +61,8 @@ func TestPaths(t *testing.T) {
 		{"/etc/passwd", "!it is absolute; use a path relative to the working tree"},
 		{`c:\x`, "!it is absolute; use a path relative to the working tree"},
 		{"", "!it is empty"},
-		{strings.Repeat("x", MaxPathBytes+1), "!it has 1025 bytes, at most 1024"},
-		{strings.Repeat("{a,b}", 9), "!there are more than 256"},
+		{strings.Repeat("x", MaxPathBytes+1), "!it is 1025 bytes; the limit is 1024"},
+		{strings.Repeat("{a,b}", 9), "!there are more than 256 paths"},
 	} {
 		var names []string
 		got, err := Paths(strings.Split(c[0], "|"))
