@@ -161,8 +161,8 @@ func TestChangeRefused(t *testing.T) {
 		want   string
 	}{
 		{Change{AddLearner, other}, "already a voter"},
-		{Change{AddLearner, 0}, "not a raft ID"},
-		{Change{AddLearner, 1 << 63}, "not a raft ID"},
+		{Change{AddLearner, 0}, "invalid raft ID"},
+		{Change{AddLearner, 1 << 63}, "invalid raft ID"},
 		{Change{Promote, 9}, "not a learner"},
 		{Change{Promote, other}, "already a voter"},
 		{Change{Remove, 9}, "not a replica"},
@@ -219,7 +219,7 @@ func TestLastVoters(t *testing.T) {
 		return slices.ContainsFunc(st.Followers, func(f FollowerStatus) bool { return f.RaftID == dead.id && !f.Active }) &&
 			slices.ContainsFunc(st.Followers, func(f FollowerStatus) bool { return f.RaftID == live.id && f.Active })
 	})
-	if err := w.change(0, Change{Remove, live.id}); err == nil || !strings.Contains(err.Error(), "are needed") {
+	if err := w.change(0, Change{Remove, live.id}); err == nil || !strings.Contains(err.Error(), "a quorum needs") {
 		t.Fatalf("removing the last live follower: %v", err)
 	}
 	if err := w.change(0, Change{Remove, dead.id}); err != nil {
@@ -239,7 +239,7 @@ func TestMaxReplicas(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := w.change(0, Change{AddLearner, MaxReplicas + 1}); err == nil || !strings.Contains(err.Error(), "the most there may be") {
+	if err := w.change(0, Change{AddLearner, MaxReplicas + 1}); err == nil || !strings.Contains(err.Error(), "already has the maximum") {
 		t.Fatal(err)
 	}
 }

@@ -287,7 +287,7 @@ func TestUnrequestedJournalBase(t *testing.T) {
 	m.h.base = journalBase{10, crcOf(m.journals[:10])}
 	m.journals = m.journals[10:]
 	b := m.stream(t)
-	if err := w.leader(3).store.Load().Receive(2, bytes.NewReader(b)); !errors.Is(err, ErrMalformed) || !strings.Contains(err.Error(), "not asked for") {
+	if err := w.leader(3).store.Load().Receive(2, bytes.NewReader(b)); !errors.Is(err, ErrMalformed) || !strings.Contains(err.Error(), "unrequested") {
 		t.Errorf("received: %v", err)
 	}
 	if _, err := CheckStream(bufio.NewReader(bytes.NewReader(b)), JournalSight{Record: func([]byte) error { return nil }}); !errors.Is(err, ErrMalformed) {

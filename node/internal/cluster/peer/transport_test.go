@@ -219,7 +219,7 @@ func TestSilentPeerIsDown(t *testing.T) {
 	a.want(t, event{what: "up", from: 3})
 	a.want(t, event{what: "down", from: 3})
 	// The error remains until the next connection, which is also silent.
-	eventually(t, "the reason is silence", func() bool { return strings.Contains(a.Peers()[1].LastError, "silent") })
+	eventually(t, "the reason is silence", func() bool { return strings.Contains(a.Peers()[1].LastError, "no traffic") })
 }
 
 // hanging blocks the reader of every connection.

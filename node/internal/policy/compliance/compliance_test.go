@@ -151,7 +151,7 @@ func TestMistakes(t *testing.T) {
 	}
 	ok := "id: r\ntrigger: {verbs: [\"a:b\"]}\nmessage: m\n"
 	for _, c := range []struct{ text, want string }{
-		{"pack: [", "does not parse"},
+		{"pack: [", "cannot parse"},
 		{"# nothing yet\n", "the pack is empty"},
 		{"version: 1.0.0\npack:\u00a0gdpr\n", "line 2, byte 6: U+00A0 looks like a space but is not one"},
 		{"pack: p\nversion: 1\nrulez: []", "rulez"},

@@ -82,7 +82,7 @@ func TestPublished(t *testing.T) {
 // Errors name the unknown field or value.
 func TestPublishedMistakes(t *testing.T) {
 	for _, c := range []struct{ pack, old, with, want string }{
-		{clinic, `operator: "in"`, `operator: "matches"`, `rule CR-2: field "action.parameters.region": operator "matches" is not known`},
+		{clinic, `operator: "in"`, `operator: "matches"`, `rule CR-2: field "action.parameters.region": unknown operator "matches"`},
 		{clinic, `value: 1000`, `value: "many"`, "less_than needs a number"},
 		{clinic, `severity: "low"`, `severity: "bad"`, `severity "bad"`},
 		{clinic, `domain:`, `dominion:`, "dominion"},

@@ -296,7 +296,7 @@ func TestBulk(t *testing.T) {
 		"no filter":      {"do": {"cancel"}, "at": {at}, "agnet": {"a"}},
 	} {
 		w := ask(h, "POST", Prefix+"bulk", form, "Referer", "http://example.com/ui/x")
-		if page := w.Body.String(); w.Code != 400 || len(f.did) > 0 || !strings.Contains(page, "The action failed.") || !strings.Contains(page, `<a href="/ui/x">Back`) {
+		if page := w.Body.String(); w.Code != 400 || len(f.did) > 0 || !strings.Contains(page, "The action failed.") || !strings.Contains(page, `<a href="/ui/x">Go back`) {
 			t.Errorf("%s: %d, did %q: %s", what, w.Code, f.did, page)
 		}
 	}

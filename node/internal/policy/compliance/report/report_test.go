@@ -169,7 +169,7 @@ func TestPage(t *testing.T) {
 		t.Errorf("%+v, %v", v, err)
 	}
 	_, proofs, _ := strings.Cut(page.String(), rowStart)
-	for old, says := range map[string]string{"refused<td>": "row 2 says something else", proofs[:40]: "row ", "shard 1": "checkpoint", `<pre id="checkpoint">`: "no checkpoint", "</tbody>": "cut off"} {
+	for old, says := range map[string]string{"refused<td>": "row 2 does not match its records", proofs[:40]: "row ", "shard 1": "checkpoint", `<pre id="checkpoint">`: "no checkpoint", "</tbody>": "truncated"} {
 		if _, err := Verify(strings.NewReader(strings.Replace(page.String(), old, "XX", 1)), []string{key}, 0); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("without %q: %v, want %s", old, err, says)
 		}
