@@ -15,9 +15,9 @@ func TestRead(t *testing.T) {
 		t.Errorf("%+v %v", b, err)
 	}
 	for bad, want := range map[string]string{
-		"":                            "between two lines",
-		"---\nname: x\n":              "between two lines",
-		"---\nname: x\n---\n":         "missing",
+		"":                            "between two --- lines",
+		"---\nname: x\n":              "between two --- lines",
+		"---\nname: x\n---\n":         "are required",
 		"---\nname: [\n---\n":         "cannot parse the front matter",
 		"---\nid: ../../etc\n---\n":   "lowercase letters",
 		"---\nid: ..\nname: x\n---\n": "lowercase letters",
