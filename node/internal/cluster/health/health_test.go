@@ -35,8 +35,8 @@ func TestDoctorOnDisks(t *testing.T) {
 		disk         *api.DiskStatus
 		status, says string
 	}{
-		{nil, "ok", "room"},
-		{&api.DiskStatus{FreeBytes: -1}, "ok", "room"},
+		{nil, "ok", "has free space"},
+		{&api.DiskStatus{FreeBytes: -1}, "ok", "has free space"},
 		{&api.DiskStatus{FreeBytes: 5 << 20, ReserveBytes: 8 << 20, Low: true}, "fail", "n2 (5 MiB free, 8 MiB reserved)"},
 		{&api.DiskStatus{Stalled: true}, "warn", "are stalled on n2"},
 	} {
