@@ -19,13 +19,13 @@ func TestRepository(t *testing.T) {
 		{"https://dev.azure.com/o/My%20Shop/_git/shop", "dev.azure.com/o/my shop/_git/shop"},
 		{"shop", "shop"},
 		{"", "!it is empty"},
-		{"/srv/git/shop", "!it is a path on one machine, whose name comes in front: host:/path"},
-		{"file:///srv/git/shop", "!it is a path on one machine, whose name comes in front: host:/path"},
-		{`C:\shop`, "!it is a path on one machine, whose name comes in front: host:/path"},
-		{"../shop", "!it is a path on one machine, whose name comes in front: host:/path"},
-		{"h/../shop", "!it has .. in it"},
+		{"/srv/git/shop", "!it is a local path; prefix it with the host name, as in host:/path"},
+		{"file:///srv/git/shop", "!it is a local path; prefix it with the host name, as in host:/path"},
+		{`C:\shop`, "!it is a local path; prefix it with the host name, as in host:/path"},
+		{"../shop", "!it is a local path; prefix it with the host name, as in host:/path"},
+		{"h/../shop", "!it contains .."},
 		{"hh:.git", "hh"},
-		{strings.Repeat("x", MaxRepositoryBytes+1), "!it has 513 bytes, at most 512"},
+		{strings.Repeat("x", MaxRepositoryBytes+1), "!it is 513 bytes; the limit is 512"},
 	} {
 		got, err := Repository(c[0])
 		if err != nil {
@@ -55,14 +55,14 @@ func TestPaths(t *testing.T) {
 		{"{x}{a,b}", "{x}a|{x}b"},
 		{"{a", "{a"},
 		{"caf\u0065\u0301", "caf\u00e9"},
-		{"../a", "!it leads out of the working tree"},
-		{"a/../../b", "!it leads out of the working tree"},
-		{"**/../b", "!it has .. behind **"},
-		{"/etc/passwd", "!it begins at the machine's root, not at the working tree's"},
-		{`c:\x`, "!it begins at the machine's root, not at the working tree's"},
+		{"../a", "!it is outside the working tree"},
+		{"a/../../b", "!it is outside the working tree"},
+		{"**/../b", "!it has .. after **"},
+		{"/etc/passwd", "!it is absolute; use a path relative to the working tree"},
+		{`c:\x`, "!it is absolute; use a path relative to the working tree"},
 		{"", "!it is empty"},
-		{strings.Repeat("x", MaxPathBytes+1), "!it has 1025 bytes, at most 1024"},
-		{strings.Repeat("{a,b}", 9), "!there are more than 256"},
+		{strings.Repeat("x", MaxPathBytes+1), "!it is 1025 bytes; the limit is 1024"},
+		{strings.Repeat("{a,b}", 9), "!there are more than 256 paths"},
 	} {
 		var names []string
 		got, err := Paths(strings.Split(c[0], "|"))

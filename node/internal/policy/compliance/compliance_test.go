@@ -151,32 +151,32 @@ func TestMistakes(t *testing.T) {
 	}
 	ok := "id: r\ntrigger: {verbs: [\"a:b\"]}\nmessage: m\n"
 	for _, c := range []struct{ text, want string }{
-		{"pack: [", "does not parse"},
+		{"pack: [", "cannot parse"},
 		{"# nothing yet\n", "the pack is empty"},
-		{"version: 1.0.0\npack:\u00a0gdpr\n", "line 2, byte 6: U+00A0 looks like a space and is none"},
+		{"version: 1.0.0\npack:\u00a0gdpr\n", "line 2, byte 6: U+00A0 looks like a space but is not one"},
 		{"pack: p\nversion: 1\nrulez: []", "rulez"},
-		{"pack: P\nversion: x\nrules: []", "want a name of lower-case"},
+		{"pack: P\nversion: x\nrules: []", "want at most 64 lowercase letters"},
 		{"pack: p\nversion: x\nrules: []", "want numbers and dots"},
 		{"pack: p\nversion: 1\nrules: []", "0 rules"},
 		{rule(ok), "0 validations"},
 		{rule(ok + "validations: [{field: input.a, matches: x}]"), "matches"},
 		{rule(ok + "validations: [{field: input.a}]"), "0 operators"},
 		{rule(ok + "validations: [{field: input.a, exists: true, equals: 1}]"), "2 operators"},
-		{rule(ok + "validations: [{field: inptu.a, exists: true}]"), "fields begin with"},
-		{rule(ok + "validations: [{field: verb.a, exists: true}]"), "fields begin with"},
+		{rule(ok + "validations: [{field: inptu.a, exists: true}]"), "must begin with one of"},
+		{rule(ok + "validations: [{field: verb.a, exists: true}]"), "must begin with one of"},
 		{rule(ok + "validations: [{field: input.a, equals: [1]}]"), "compared with"},
 		{rule(ok + "validations: [{cel: 'task.verb =='}]"), "cel"},
 		{rule(ok + "validations: [{cel: '1 + 1'}]"), "want bool"},
 		{rule(ok + "validations: [{cel: 'nothing.verb == 1'}]"), "undeclared reference"},
-		{rule(ok + "validations: [{cel: 'true', field: verb}]"), "stands alone"},
-		{rule(ok + "validations: [{cel: '" + strings.Repeat("x", expr.MaxBytes+1) + "'}]"), "expression of"},
+		{rule(ok + "validations: [{cel: 'true', field: verb}]"), "cannot be combined"},
+		{rule(ok + "validations: [{cel: '" + strings.Repeat("x", expr.MaxBytes+1) + "'}]"), "the expression has"},
 		{rule(ok + "validations: [{cel: '" + costly(4) + "'}]"), "on the smallest inputs"},
 		{rule(ok + "validations: [{field: verb, exists: true}]\non_violation: explode"), "on_violation"},
 		{rule(ok + "validations: [{field: verb, exists: true}]\nseverity: fatal"), "severity"},
 		{rule(ok + "validations: [{field: verb, exists: true}]\nseverity: warning\non_violation: refuse"), "a warning has no effect"},
 		{rule(ok + "validations: [{field: verb, exists: true}]\non_violation: raise_level\nlevel: best_effort"), "level"},
 		{rule(ok + "validations: [{field: verb, exists: true}]\non_violation: require_approval\napprovers: 17"), "approvers 17"},
-		{rule("id: r\ntrigger: {}\nmessage: m\nvalidations: [{field: verb, exists: true}]"), "name verbs"},
+		{rule("id: r\ntrigger: {}\nmessage: m\nvalidations: [{field: verb, exists: true}]"), "set verbs"},
 		{rule("id: r\ntrigger: {verbs: [ab]}\nmessage: m\nvalidations: [{field: verb, exists: true}]"), "action:target"},
 		{rule("id: r\ntrigger: {verbs: [\"a*b:c\"]}\nmessage: m\nvalidations: [{field: verb, exists: true}]"), "action:target"},
 		{rule("id: r\ntrigger: {verbs: [\"a:b\"]}\nvalidations: [{field: verb, exists: true}]"), "message"},
@@ -269,11 +269,11 @@ func TestAsWritten(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		pack("1", "equals: 010"):                           `line 7: equals: 010 is octal to some: write it without the zero, or "010" for text`,
-		pack("1", "in: [1, 08]"):                           "line 7: in: 08 is octal",
-		pack("1", "exists: true") + "    title: 1.10":      `line 8: title: 1.10 is read as 1.1: write "1.10"`,
+		pack("1", "equals: 010"):                           `line 7: equals: 010 may be parsed as octal: remove the leading zero, or write "010" for a string`,
+		pack("1", "in: [1, 08]"):                           "line 7: in: 08 may be parsed as octal",
+		pack("1", "exists: true") + "    title: 1.10":      `line 8: title: 1.10 is parsed as 1.1: write "1.10"`,
 		pack("1", "exists: true") + "---\npack: q":         "line 9: a second document",
-		pack("1", "exists: true") + "    evidence: [TRUE]": `evidence: TRUE is read as true`,
+		pack("1", "exists: true") + "    evidence: [TRUE]": `evidence: TRUE is parsed as true`,
 	} {
 		if _, err := Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s\n%v, want %q", text, err, want)

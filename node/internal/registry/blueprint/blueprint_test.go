@@ -15,12 +15,12 @@ func TestRead(t *testing.T) {
 		t.Errorf("%+v %v", b, err)
 	}
 	for bad, want := range map[string]string{
-		"":                            "between two lines",
-		"---\nname: x\n":              "between two lines",
-		"---\nname: x\n---\n":         "missing",
-		"---\nname: [\n---\n":         "can't be read",
-		"---\nid: ../../etc\n---\n":   "small letters",
-		"---\nid: ..\nname: x\n---\n": "small letters",
+		"":                            "between two --- lines",
+		"---\nname: x\n":              "between two --- lines",
+		"---\nname: x\n---\n":         "are required",
+		"---\nname: [\n---\n":         "cannot parse the front matter",
+		"---\nid: ../../etc\n---\n":   "lowercase letters",
+		"---\nid: ..\nname: x\n---\n": "lowercase letters",
 		strings.Replace(text, "[linux]", "linux", 1):        `field os is "linux", want`,
 		strings.Replace(text, "ram_gb: 8", "ram_gb: -8", 1): "negative",
 	} {
