@@ -17,7 +17,7 @@ var (
 func TestPython(t *testing.T) { runScenarios(t, pythonCommand, map[string]func(fixture){}) }
 
 func TestTypeScript(t *testing.T) {
-	runScenarios(t, typescriptCommand, map[string]func(fixture){"synchronous block": synchronousBlock})
+	runScenarios(t, typescriptCommand, map[string]func(fixture){"synchronous block": synchronousBlock, "ping timeout": pingTimeout})
 }
 
 func runScenarios(t *testing.T, command func(*testing.T) []string, scenarios map[string]func(fixture)) {
@@ -100,6 +100,19 @@ func frozenNode(f fixture) {
 	p.awaitRequest(&p.began)
 	frozen.Store(true)
 	p.expect(outcome{"completed", 1, 1, false})
+}
+
+// The worker survives a stream that goes silent, and learns of a cancellation on the next one.
+func pingTimeout(f fixture) {
+	addr, frozen := f.freezableProxy()
+	f.startWorker(addr)
+	p := f.submit("wait", api.TaskSpec{LeaseSeconds: 3600})
+	p.awaitRequest(&p.began)
+	frozen.Store(true)
+	_, err := f.node.Cancel(f.Context(), p.id, "operator", "no longer needed")
+	must(f.T, err)
+	p.awaitRequest(&p.quit)
+	f.submit("async", api.TaskSpec{}).expect(outcome{"completed", 1, 1, false})
 }
 
 // With no node left to revoke the lease, the worker's own clock stops the handler.

@@ -11,7 +11,8 @@
 
 import { create } from "@bufbuild/protobuf";
 import { createClient, ConnectError } from "@connectrpc/connect";
-import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
+import { createGrpcTransport } from "@connectrpc/connect-node";
+import { Connection } from "./connection.js";
 import {
   Claim, ClaimSchema, ProblemSchema, SessionRequest, SessionRequestSchema, SessionResponse,
   Settlement, SettlementSchema, Task as WireTask, Work,
@@ -216,7 +217,7 @@ export class Worker {
     const late = setTimeout(stop, welcomeMs);
     const arrival = new ArrivalClock();
     let welcomed = false;
-    const connection = new Http2SessionManager(url, { pingIntervalMs: 5000, pingTimeoutMs: 5000 });
+    const connection = new Connection(url, { pingIntervalMs: 5000, pingTimeoutMs: 5000 });
     const transport = createGrpcTransport({ baseUrl: url, readMaxBytes: 16 << 20, sessionManager: connection });
     const headers: Record<string, string> = this.o.token ? { Authorization: `Bearer ${this.o.token}` } : {};
     try {
