@@ -54,6 +54,19 @@ func (n *Identities) at(agentID string) (x ledger.Identity, ok bool) {
 	return x, ok
 }
 
+// current returns an identity once the local replica has every acknowledged change. Otherwise a
+// lagging follower would accept a revoked or replaced key.
+func (n *Identities) current(ctx context.Context, agentID string) (ledger.Identity, error) {
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
+		return ledger.Identity{}, problem.From(err)
+	}
+	x, ok := n.at(agentID)
+	if !ok {
+		return x, problem.NoIdentity(agentID)
+	}
+	return x, nil
+}
+
 // Render converts an identity to its API form.
 func (n *Identities) Render(x *ledger.Identity) api.Identity {
 	at := func(millis int64) *time.Time {
@@ -126,7 +139,8 @@ func (n *Identities) change(ctx context.Context, agentID string, c ledger.Comman
 	return n.Identity(ctx, agentID)
 }
 
-// Signed reports whether the agent signed message. It does not check the message's age.
+// Signed reports whether the agent signed message. It does not check the message's age. The caller
+// must have waited for the local replica to catch up.
 func (n *Identities) Signed(agentID string, message json.RawMessage, signature string) bool {
 	x, ok := n.at(agentID)
 	return ok && signedBy(message, signature, n.keys(&x)...)
@@ -135,7 +149,7 @@ func (n *Identities) Signed(agentID string, message json.RawMessage, signature s
 // Verify checks that a message has a valid signature from the agent and a recent timestamp.
 func (n *Identities) Verify(ctx context.Context, in api.SignedMessage) (api.Verification, error) {
 	v := api.Verification{AgentID: in.AgentID, VerifiedAt: time.UnixMilli(n.LedgerMillis()).UTC()}
-	id, err := n.Identity(ctx, in.AgentID)
+	x, err := n.current(ctx, in.AgentID)
 	if err != nil {
 		if problem.From(err).Status == 404 {
 			v.Reason = "unknown_agent"
@@ -143,8 +157,7 @@ func (n *Identities) Verify(ctx context.Context, in api.SignedMessage) (api.Veri
 		}
 		return v, err
 	}
-	x, _ := n.at(in.AgentID)
-	v.Status = id.Status
+	v.Status = n.Render(&x).Status
 	keys := n.keys(&x)
 	switch {
 	case keys == nil:
@@ -201,10 +214,10 @@ func (n *Identities) Rotate(ctx context.Context, agentID string, in api.KeyChang
 	if !ok {
 		return api.Identity{}, problem.BadKey("new_public_key")
 	}
-	if _, err := n.Identity(ctx, agentID); err != nil {
+	x, err := n.current(ctx, agentID)
+	if err != nil {
 		return api.Identity{}, err
 	}
-	x, _ := n.at(agentID)
 	if !mayManageKey(ctx, agentID) {
 		var m message
 		_ = json.Unmarshal(in.Message, &m) // a malformed message fails the checks below
@@ -218,10 +231,10 @@ func (n *Identities) Rotate(ctx context.Context, agentID string, in api.KeyChang
 
 // Revoke permanently revokes an identity. The agent's tasks are reassigned.
 func (n *Identities) Revoke(ctx context.Context, agentID string, in api.IdentityChange) (api.Identity, error) {
-	if _, err := n.Identity(ctx, agentID); err != nil {
+	x, err := n.current(ctx, agentID)
+	if err != nil {
 		return api.Identity{}, err
 	}
-	x, _ := n.at(agentID)
 	if !mayManageKey(ctx, agentID) && !n.signedRevocation(&x, in) {
 		return api.Identity{}, problem.NotSigned("revocation")
 	}
