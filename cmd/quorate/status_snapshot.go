@@ -107,27 +107,15 @@ func (g *statusSnapshot) problems(to io.Writer) (list [][2]string) {
 }
 
 // stages maps task states to display labels, in lifecycle order.
-var stages = [][2]string{{"submitted", "delayed"}, {"ready", "queued"}, {"running", "running"}, {"rolling_back", "rolling back"}, {"completed", "completed"},
+var stages = [][2]string{{"submitted", "delayed"}, {"ready", "queued"}, {"assigned", "assigned"}, {"running", "running"}, {"rolling_back", "rolling back"}, {"completed", "completed"},
 	{"rolled_back", "rolled back"}, {"cancelled", "cancelled"}, {"timed_out", "timed out"}}
 
 // tables renders the task and agent counts and the node and queue tables.
 func (g *statusSnapshot) tables(to io.Writer, columns int, now time.Time) []string {
 	var b bytes.Buffer
-	held := 0
-	for _, q := range g.Queue {
-		held += q.Leased
-	}
-	held = max(held-g.Tasks["running"], 0) // the ledger counts leased tasks as ready until they start
 	var tasks, agents []string
 	for _, s := range stages {
-		k := g.Tasks[s[0]]
-		switch s[0] {
-		case "ready":
-			k = max(k-held, 0)
-		case "running":
-			k += held
-		}
-		if k > 0 || s[0] == "ready" || s[0] == "running" {
+		if k := g.Tasks[s[0]]; k > 0 || s[0] == "ready" || s[0] == "running" {
 			tasks = append(tasks, strconv.Itoa(k)+" "+s[1])
 		}
 	}

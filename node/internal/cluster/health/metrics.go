@@ -58,7 +58,7 @@ func (g gauges) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
 	n := g.n
-	var states [ledger.NumStates]uint64
+	var states stateCounts
 	leads := false
 	queue := map[string]*lease.TableCounts{}
 	stuck := 0
@@ -70,9 +70,7 @@ func (g gauges) Collect(ch chan<- prometheus.Metric) {
 			if m := n.TaskShard(s.Shard); m != nil {
 				leads = true
 				m.View(func(t *ledger.Tasks) {
-					for s, k := range t.Counts() {
-						states[s] += k
-					}
+					states.add(t)
 					stuck += len(t.Stuck())
 				})
 				n.LeaseTable(s.Shard).Counts(queue)
@@ -91,6 +89,7 @@ func (g gauges) Collect(ch chan<- prometheus.Metric) {
 		gauge(descTree, float64(index), shard, "index")
 		gauge(descRecords, float64(n.audit.Head(s.Shard).Seq), shard)
 	}
+	states.overlay(queue)
 	for s := 1; leads && s < len(states); s++ { // export zero counts too, so that alerts clear
 		gauge(descTasks, float64(states[s]), ledger.State(s).String())
 	}
@@ -126,14 +125,5 @@ func (g gauges) disk(ch chan<- prometheus.Metric) {
 	}
 	for d, v := range map[*prometheus.Desc]uint64{descRefused: h.Refused, descStalls: h.Stalls} {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(v))
-	}
-}
-
-// addCounts adds a shard's task counts by state to into.
-func addCounts(into map[string]int, t *ledger.Tasks) {
-	for s, c := range t.Counts() {
-		if c > 0 {
-			into[ledger.State(s).String()] += int(c)
-		}
 	}
 }

@@ -42,8 +42,33 @@ type queueStats struct {
 	Oldest                  int64
 }
 
+// stateCounts holds task counts by state.
+type stateCounts [ledger.NumStates]uint64
+
+// add adds the counts of one shard's ledger.
+func (c *stateCounts) add(t *ledger.Tasks) {
+	for state, k := range t.Counts() {
+		c[state] += k
+	}
+}
+
+// overlay moves tasks with an in-memory lease from ready to the state that the task API reports.
+// The lease counts are read separately and may be cached, so no more tasks move than are ready.
+func (c *stateCounts) overlay(leases map[string]*lease.TableCounts) {
+	move := func(to ledger.State, tasks int) {
+		k := min(uint64(tasks), c[ledger.StateReady])
+		c[ledger.StateReady] -= k
+		c[to] += k
+	}
+	for _, q := range leases {
+		move(ledger.StateRunning, q.Running)
+		move(ledger.StateAssigned, q.Assigned)
+	}
+}
+
 func (n *Health) statsHere(context.Context, struct{}) (stats, error) {
 	s := stats{NodeID: n.ID.NodeID, Version: n.Cfg.Version, Sessions: len(n.agents.Sessions.All()), Tasks: map[string]int{}, Queue: map[string]queueStats{}, Disk: n.diskStatus(), Steals: n.agents.Counts.List()}
+	var states stateCounts
 	counts := map[string]*lease.TableCounts{}
 	for _, st := range n.Store.Status() {
 		if st.Leader != n.ID.RaftID {
@@ -51,8 +76,14 @@ func (n *Health) statsHere(context.Context, struct{}) (stats, error) {
 		}
 		s.Led = append(s.Led, n.ShardStatus(st.Shard))
 		if m := n.TaskShard(st.Shard); m != nil {
-			m.View(func(t *ledger.Tasks) { addCounts(s.Tasks, t) })
+			m.View(states.add)
 			n.LeaseTable(st.Shard).Counts(counts)
+		}
+	}
+	states.overlay(counts)
+	for state, k := range states {
+		if k > 0 {
+			s.Tasks[ledger.State(state).String()] = int(k)
 		}
 	}
 	for c, q := range counts {

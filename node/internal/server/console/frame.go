@@ -226,12 +226,7 @@ func (f *frame) sum() {
 var openStates = []string{"unknown", "awaiting_approval", "running", "assigned", "ready", "submitted", "rolling_back"}
 
 // Flying returns the number of unfinished tasks.
-func (f *frame) Flying() (n int) {
-	for _, s := range openStates {
-		n += f.Cluster.Tasks[s]
-	}
-	return n
-}
+func (f *frame) Flying() int { return f.In(openStates) }
 
 // Holds returns the number of tasks that an agent is working on.
 func (f *frame) Holds(agent string) (n int) {
@@ -243,22 +238,12 @@ func (f *frame) Holds(agent string) (n int) {
 	return n
 }
 
-// In returns the number of tasks in the given states. The ledger counts tasks with in-memory leases
-// as ready, so In moves them to running.
+// In returns the number of tasks in the given states.
 func (f *frame) In(states []string) (n int) {
-	held := 0
-	for agent := range f.Work {
-		held += f.Holds(agent)
-	}
 	for _, s := range states {
-		switch n += f.Cluster.Tasks[s]; s {
-		case "ready":
-			n -= held - f.Cluster.Tasks["running"]
-		case "running":
-			n += held - f.Cluster.Tasks["running"]
-		}
+		n += f.Cluster.Tasks[s]
 	}
-	return max(n, 0)
+	return n
 }
 
 // Agents returns the number of agents that are not offline.

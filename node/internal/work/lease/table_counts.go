@@ -10,6 +10,7 @@ import (
 // TableCounts holds a lease table's task counts for one capability.
 type TableCounts struct {
 	Queued, Leased, Delayed int
+	Assigned, Running       int   // leased tasks that are still ready in the ledger
 	Offered                 int   // queued tasks, excluding self-declared actions
 	Oldest                  int64 // earliest ready time among Offered, in ms; 0: none
 	Asked                   int64 // creation time of the oldest task awaiting approval
@@ -54,6 +55,7 @@ func (d *Table) Counts(into map[string]*TableCounts) {
 			into[capability] = sum
 		}
 		sum.Queued, sum.Leased, sum.Delayed, sum.Offered = sum.Queued+c.Queued, sum.Leased+c.Leased, sum.Delayed+c.Delayed, sum.Offered+c.Offered
+		sum.Assigned, sum.Running = sum.Assigned+c.Assigned, sum.Running+c.Running
 		sum.Oldest, sum.Asked = Earlier(sum.Oldest, c.Oldest), Earlier(sum.Asked, c.Asked)
 	}
 }
@@ -78,6 +80,11 @@ func (d *Table) countRun(from int, into map[string]*TableCounts) (more bool) {
 		switch {
 		case s.lease.Agent != "":
 			c.Leased++
+			if s.brief.State == ledger.StateReady && s.lease.Started == 0 {
+				c.Assigned++
+			} else if s.brief.State == ledger.StateReady {
+				c.Running++
+			}
 		case s.brief.State == ledger.StateReady:
 			if c.Queued++; !s.brief.Self {
 				c.Offered++
