@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/egress/dial"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/testhook"
 )
@@ -68,29 +69,6 @@ func (h hosts) allows(host string) (may, private bool) {
 	}
 }
 
-// reserved lists the non-public networks other than the private ranges.
-var reserved = func() (list []netip.Prefix) {
-	for _, s := range []string{"0.0.0.0/8", "100.64.0.0/10", "192.0.0.0/24", "192.0.2.0/24", "198.18.0.0/15", "198.51.100.0/24", "203.0.113.0/24", "240.0.0.0/4",
-		"64:ff9b::/96", "64:ff9b:1::/48", "100::/64", "2001::/23", "2001:db8::/32", "2002::/16", "fec0::/10"} {
-		list = append(list, netip.MustParsePrefix(s))
-	}
-	return list
-}()
-
-// public reports whether ip is a public Internet address.
-func public(ip netip.Addr) bool {
-	ip = ip.Unmap()
-	if !ip.IsGlobalUnicast() || ip.IsPrivate() {
-		return false
-	}
-	for _, p := range reserved {
-		if p.Contains(ip) {
-			return false
-		}
-	}
-	return true
-}
-
 // errPrivate is returned when a host resolves to a private address that it may not use.
 var errPrivate = errors.New("the host has a private address and is not on the allowlist by its exact name; run quorate webhook allow HOST")
 
@@ -98,7 +76,7 @@ var errPrivate = errors.New("the host has a private address and is not on the al
 // resolution.
 func rejectPrivate(_, address string, _ syscall.RawConn) error {
 	a, err := netip.ParseAddrPort(address)
-	if err != nil || !public(a.Addr()) {
+	if err != nil || !dial.Public(a.Addr()) {
 		return errPrivate
 	}
 	return nil
@@ -106,13 +84,13 @@ func rejectPrivate(_, address string, _ syscall.RawConn) error {
 
 // newClient returns a client that follows no redirects and uses no proxy. Private destinations get
 // a separate client because connections are pooled.
-func newClient(private bool, dial testhook.Dial) *http.Client {
+func newClient(private bool, hook testhook.Dial) *http.Client {
 	d := &net.Dialer{Timeout: 5 * time.Second, Control: rejectPrivate}
 	if private {
 		d.Control = nil
 	}
 	return &http.Client{Timeout: postTimeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		Transport: &http.Transport{DialContext: dial.Or(d), MaxConnsPerHost: perHost, MaxIdleConnsPerHost: perHost, IdleConnTimeout: keepIdle,
+		Transport: &http.Transport{DialContext: hook.Or(d), MaxConnsPerHost: perHost, MaxIdleConnsPerHost: perHost, IdleConnTimeout: keepIdle,
 			TLSHandshakeTimeout: 5 * time.Second, MaxResponseHeaderBytes: 32 << 10, ForceAttemptHTTP2: true}}
 }
 
@@ -191,7 +169,7 @@ func (n *Outlets) checkURL(field, text string, listed bool) error {
 	may, private := n.hosts().allows(host)
 	ip, bad := netip.ParseAddr(host)
 	switch {
-	case !private && (bad == nil && !public(ip) || host == "localhost" || strings.HasSuffix(host, ".localhost")),
+	case !private && (bad == nil && !dial.Public(ip) || host == "localhost" || strings.HasSuffix(host, ".localhost")),
 		!may && !listed:
 		return problem.HostNotListed(host)
 	case u.Scheme == "http" && !private:

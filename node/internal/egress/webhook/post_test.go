@@ -4,24 +4,10 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
-	"net/netip"
 	"testing"
 
 	"github.com/quorate/quorate/node/internal/problem"
 )
-
-func TestPublicAddresses(t *testing.T) {
-	for text, want := range map[string]bool{
-		"93.184.216.34": true, "2606:2800:220:1::1": true,
-		"127.0.0.1": false, "10.1.2.3": false, "172.16.0.1": false, "192.168.1.1": false, "169.254.169.254": false, "100.64.0.1": false, "0.0.0.0": false, "0.1.2.3": false,
-		"255.255.255.255": false, "224.0.0.1": false, "::1": false, "::": false, "fe80::1": false, "fd00::1": false, "::ffff:10.0.0.1": false, "64:ff9b::a00:1": false,
-		"2002:a00:1::": false, "2001:0:1::": false,
-	} {
-		if got := public(netip.MustParseAddr(text)); got != want {
-			t.Errorf("%s is public: %t", text, got)
-		}
-	}
-}
 
 func TestListedHosts(t *testing.T) {
 	h := hosts{"ci.example.org": true, "*.example.com": true, "127.0.0.1": true}
@@ -44,7 +30,7 @@ func TestAddresses(t *testing.T) {
 		"file:///etc/passwd": "invalid_webhook", "https://": "invalid_webhook", "https://a:b@ci.example.org": "invalid_webhook", "https://ci.example.org/#x": "invalid_webhook",
 		"http://ci.example.org": "invalid_webhook", "http://a.example.com": "invalid_webhook", "ci.example.org": "invalid_webhook",
 		"https://127.0.0.1": "host_not_listed", "https://localhost:1": "host_not_listed", "https://x.localhost": "host_not_listed", "https://[fd00::1]/": "host_not_listed",
-		"https://[::ffff:10.0.0.1]": "host_not_listed",
+		"https://[::ffff:10.0.0.1]": "host_not_listed", "https://192.88.99.1": "host_not_listed", "https://[::a00:1]": "host_not_listed", "https://[fec0::1%25eth0]": "host_not_listed",
 	} {
 		if e := problem.FromOrNil(n.checkURL("url", url, true)); e == nil && want != "" || e != nil && e.Code != want {
 			t.Errorf("%s: %v, want %q", url, e, want)
