@@ -325,7 +325,7 @@ func (c Config) validate() error {
 		bad("single sign-on (OIDC): the issuer is missing")
 	}
 	for _, p := range c.AutoApprove {
-		if _, _, err := rules.ParseAutoApprove(p); err != nil {
+		if err := rules.CheckAutoApprove(p); err != nil {
 			bad("auto-approve: %w", err)
 		}
 	}

@@ -27,7 +27,7 @@ var mayImport = []struct {
 	{"raftstore", []string{"ledger"}},
 	{"sched", nil},
 	{"gossip", nil},
-	{"node/api", nil},
+	{"node/api", []string{"node/internal/pattern"}},
 	{"node/client", []string{"node/api"}},
 	{"node", []string{"node", "ledger", "raftstore", "sched", "gossip"}},
 	{"bench", []string{"bench", "chaos", "node", "ledger", "raftstore", "sched", "gossip"}},

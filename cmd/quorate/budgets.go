@@ -21,7 +21,7 @@ type budgetSetCmd struct {
 	Name       string  `arg:"" help:"Budget name."`
 	Credential string  `help:"Apply only to calls that use this credential."`
 	Fleet      string  `help:"Apply only to calls from this fleet."`
-	Agent      string  `placeholder:"ID" help:"Apply only to agents whose ID matches; one * wildcard is allowed."`
+	Agent      string  `placeholder:"ID" help:"Apply only to agents whose ID matches; * is a wildcard."`
 	Each       bool    `help:"Give each agent its own budget instead of a shared one."`
 	Calls      uint64  `help:"Maximum calls per minute."`
 	Tokens     uint64  `help:"Maximum model tokens per day (UTC), as reported in the responses."`

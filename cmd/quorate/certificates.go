@@ -108,7 +108,7 @@ func noCertificate(err error, cluster string) error {
 type agentDemandCmd struct {
 	apiFlags `embed:""`
 	Fleet    string   `default:"*" help:"Fleet to show or change; * is the default for all fleets."`
-	For      []string `placeholder:"ACTION:TARGET=TIER" help:"Certificate tier required for a capability: blueprint, ready or certified. Replaces the fleet's previous requirements."`
+	For      []string `placeholder:"ACTION:TARGET=TIER" help:"Certificate tier required for a capability: blueprint, ready or certified. * is a wildcard. Replaces the fleet's previous requirements."`
 	Remove   bool     `help:"Remove the fleet's requirements, so that the default applies."`
 	JSON     bool     `name:"json" help:"Print JSON."`
 }

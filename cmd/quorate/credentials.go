@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"strings"
 	"time"
@@ -17,7 +18,7 @@ import (
 )
 
 type credentialCmd struct {
-	Put    credentialPutCmd    `cmd:"" help:"Store or replace a secret. Calls in progress keep using the old one."`
+	Put    credentialPutCmd    `cmd:"" help:"Store or replace a secret. An existing credential keeps the settings that you omit."`
 	List   credentialListCmd   `cmd:"" help:"List credentials, without their secrets."`
 	Get    credentialGetCmd    `cmd:"" help:"Show a credential's settings, without its secret."`
 	Remove credentialRemoveCmd `cmd:"" help:"Delete credentials."`
@@ -31,23 +32,23 @@ type credentialPutCmd struct {
 	Header   string   `placeholder:"TEXT" help:"Header that carries the secret, such as 'Authorization: Bearer @-'. The secret is read from standard input and replaces @-."`
 	Allow    []string `placeholder:"RULE" help:"Allowed method and path, such as 'GET /repos/**'. * matches one path segment and ** matches the rest."`
 	Fleet    string   `help:"Restrict the credential to this fleet's tasks or registered agents."`
-	Agent    []string `placeholder:"ID" help:"Agents allowed to use the credential; one * wildcard is allowed. Default: all."`
+	Agent    []string `placeholder:"ID" help:"Agents allowed to use the credential; * is a wildcard. Default: all."`
 	While    string   `enum:",task,registered" default:"" help:"When an agent may use the credential: task (default) while it holds a task, or registered at any time, as model providers require."`
-	Price    []string `placeholder:"RULE" help:"Model price per million tokens, for budgets and costs: MODEL=IN/OUT or MODEL=IN/OUT/CACHED/WRITTEN. MODEL may contain one * wildcard."`
+	Price    []string `placeholder:"RULE" help:"Model price per million tokens, for budgets and costs: MODEL=IN/OUT or MODEL=IN/OUT/CACHED/WRITTEN. MODEL may contain * wildcards."`
 	CA       string   `name:"ca" placeholder:"FILE" help:"CA certificates (PEM) for verifying the origin. Default: the nodes' system roots."`
 	Keep     bool     `help:"Keep the stored secret. The origin and header must not change."`
+	Replace  bool     `help:"Reset the settings that you omit to their defaults. This can widen access."`
 	JSON     bool     `name:"json" help:"Print JSON."`
 }
 
 // Run stores a credential.
 func (c *credentialPutCmd) Run(ctx context.Context, con console) error {
-	in := api.NewCredential{Name: c.Name, Origin: c.Origin, Header: c.Header, Allow: c.Allow, FleetID: c.Fleet, Agents: c.Agent, While: c.While, Prices: c.Price}
-	c.preset(&in)
-	switch {
-	case in.Origin == "" || in.Header == "" || len(in.Allow) == 0:
-		return usageError{errors.New("a credential needs --origin, --header and --allow")}
-	case strings.Count(in.Header, api.SecretMark) != 1:
+	in := api.NewCredential{Name: c.Name, Origin: c.Origin, Header: c.Header, Allow: c.Allow, FleetID: c.Fleet, Agents: c.Agent, While: c.While, Prices: c.Price, Replace: c.Replace}
+	if in.Header != "" && strings.Count(in.Header, api.SecretMark) != 1 {
 		return usageError{errors.New("--header must contain @- once, in place of the secret; pass the secret on standard input, because other users can read command lines")}
+	}
+	if err := c.complete(ctx, &in); err != nil {
+		return err
 	}
 	if c.CA != "" {
 		b, err := readPEM(c.CA)
@@ -70,6 +71,25 @@ func (c *credentialPutCmd) Run(ctx context.Context, con console) error {
 		return asJSON(con, v, err)
 	}
 	return say(con.out, "stored credential %s: agents call /v1/proxy/%s/… on any node instead of %s\n", v.Name, v.Name, v.Origin)
+}
+
+// complete applies the preset to a new credential and checks its required flags. An update takes
+// nothing from the preset, which would undo narrower settings.
+func (c *credentialPutCmd) complete(ctx context.Context, in *api.NewCredential) error {
+	incomplete := func() bool { return in.Origin == "" || in.Header == "" || len(in.Allow) == 0 }
+	if !c.Replace && (c.Preset != "" || incomplete()) {
+		old, err := withClient(c.apiFlags, func(cl *client.Client) (api.Credential, error) { return cl.Credential(ctx, c.Name) })
+		if err == nil {
+			return c.checkPreset(old)
+		}
+		if e, ok := errors.AsType[*api.Error](err); !ok || e.Status != http.StatusNotFound {
+			return err
+		}
+	}
+	if c.preset(in); incomplete() {
+		return usageError{errors.New("a credential needs --origin, --header and --allow")}
+	}
+	return nil
 }
 
 // maxSecret limits the read. It exceeds the largest secret that a node accepts.

@@ -47,8 +47,8 @@ func (f gateFlags) gate() (g api.Gate, err error) {
 type gatePutCmd struct {
 	apiFlags   `embed:""`
 	Name       string `arg:"" help:"Gate name."`
-	Fleet      string `help:"Apply only to tasks of this fleet."`
-	Capability string `placeholder:"ACTION:TARGET" help:"Apply only to tasks with this capability; ACTION:* matches any target."`
+	Fleet      string `help:"Apply only to tasks of this fleet; * is a wildcard."`
+	Capability string `placeholder:"ACTION:TARGET" help:"Apply only to tasks with this capability; * is a wildcard, as in deploy:prod-*."`
 	gateFlags  `embed:""`
 }
 

@@ -1,6 +1,11 @@
 package main
 
-import "github.com/quorate/quorate/node/api"
+import (
+	"fmt"
+	"strings"
+
+	"github.com/quorate/quorate/node/api"
+)
 
 // presets are credential templates for model providers. They apply whenever an agent is registered,
 // because an agent needs its model before it can take a task.
@@ -26,4 +31,14 @@ func (c *credentialPutCmd) preset(in *api.NewCredential) {
 	if in.While == "" {
 		in.While = p.While
 	}
+}
+
+// checkPreset rejects an update whose preset contradicts the stored origin or header. Either choice
+// could send the secret to the wrong service.
+func (c *credentialPutCmd) checkPreset(old api.Credential) error {
+	p, ok := presets[c.Preset]
+	if ok && (c.Origin == "" && p.Origin != old.Origin || c.Header == "" && !strings.EqualFold(p.Header, old.Header)) {
+		return usageError{fmt.Errorf("credential %s uses %s with the header %q, unlike the preset %s; omit --preset to keep them, or add --replace to reset all settings", old.Name, old.Origin, old.Header, c.Preset)}
+	}
+	return nil
 }

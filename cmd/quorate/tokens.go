@@ -23,7 +23,7 @@ type tokenCreateCmd struct {
 	Name     string   `required:"" help:"Holder's name, as recorded in the audit log. Tokens with the same name count as one person."`
 	Role     []string `required:"" enum:"viewer,submitter,agent,approver,auditor,admin" help:"Roles to grant: viewer (read), submitter (submit tasks), agent (run and submit tasks), approver (approve others' tasks), auditor (read the audit log) or admin (everything)."`
 	Fleet    string   `help:"Restrict the token to this fleet."`
-	Agent    []string `placeholder:"ID" help:"Agent IDs that the token may act as; one * wildcard is allowed. Default: all."`
+	Agent    []string `placeholder:"ID" help:"Agent IDs that the token may act as; * is a wildcard. Default: all."`
 	TTL      lifetime `name:"ttl" placeholder:"90d" help:"Token lifetime. Default: no expiry."`
 	JSON     bool     `name:"json" help:"Print JSON."`
 }

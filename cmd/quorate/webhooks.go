@@ -12,7 +12,7 @@ import (
 )
 
 type webhookCmd struct {
-	Add    webhookAddCmd    `cmd:"" help:"Create or update a webhook."`
+	Add    webhookAddCmd    `cmd:"" help:"Create or update a webhook. An update keeps the filters that you omit."`
 	List   webhookListCmd   `cmd:"" help:"List webhooks and their delivery status."`
 	Remove webhookRemoveCmd `cmd:"" help:"Delete webhooks."`
 	Test   webhookTestCmd   `cmd:"" help:"Send a test event."`
@@ -30,12 +30,13 @@ type webhookAddCmd struct {
 	Target   string   `help:"Send only events of tasks with this target."`
 	Agent    string   `help:"Send only events of this agent."`
 	Secret   string   `placeholder:"@-" help:"Pass @- to read the signing secret from standard input. Default: generate a secret and print it once."`
+	Replace  bool     `help:"Remove the stored filters that you omit."`
 	JSON     bool     `name:"json" help:"Print JSON."`
 }
 
 // Run adds a webhook.
 func (c *webhookAddCmd) Run(ctx context.Context, con console) error {
-	in := api.NewWebhook{Name: c.Name, URL: c.URL, Events: c.Event, States: c.State, FleetID: c.Fleet, Action: c.Action, Target: c.Target, AgentID: c.Agent}
+	in := api.NewWebhook{Name: c.Name, URL: c.URL, Events: c.Event, States: c.State, FleetID: c.Fleet, Action: c.Action, Target: c.Target, AgentID: c.Agent, Replace: c.Replace}
 	switch c.Secret {
 	case "":
 	case api.SecretMark:

@@ -8,7 +8,7 @@ type Budget struct {
 	Name       string      `json:"name,omitempty" doc:"Taken from the path"`
 	Credential string      `json:"credential,omitempty" doc:"Match only calls that use this credential"`
 	FleetID    string      `json:"fleet_id,omitempty" doc:"Match only calls for this fleet's tasks, or by agents registered in it"`
-	Agent      string      `json:"agent,omitempty" doc:"Match only calls by agents with this ID, which may contain one * wildcard"`
+	Agent      string      `json:"agent,omitempty" doc:"Match only calls by agents with this ID, which may contain * wildcards"`
 	Each       bool        `json:"each_agent,omitempty" doc:"Apply the limits to each agent separately"`
 	Calls      uint64      `json:"calls_per_minute,omitempty"`
 	Tokens     uint64      `json:"tokens_per_day,omitempty" doc:"Counted from the usage fields of responses; resets at midnight UTC"`

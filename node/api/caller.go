@@ -3,7 +3,8 @@ package api
 import (
 	"context"
 	"slices"
-	"strings"
+
+	"github.com/quorate/quorate/node/internal/pattern"
 )
 
 // Caller identifies the sender of a request.
@@ -12,7 +13,7 @@ type Caller struct {
 	Known string // source of Name; one of the Known constants
 	Roles []string
 	Fleet string // fleet that the caller is restricted to; empty means any
-	// Agents lists the agent IDs that the caller may act as. Each may contain one * wildcard. An
+	// Agents lists the agent IDs that the caller may act as. Each may contain * wildcards. An
 	// empty list allows any agent.
 	Agents []string
 	Token  string // ID of the token that authenticated the caller, if any
@@ -33,13 +34,7 @@ func (c Caller) Proven() bool { return c.Known == KnownCertificate || c.Known ==
 
 // SpeaksFor reports whether the caller may act as the given agent.
 func (c Caller) SpeaksFor(agentID string) bool {
-	return len(c.Agents) == 0 || slices.ContainsFunc(c.Agents, func(pattern string) bool {
-		before, after, star := strings.Cut(pattern, "*")
-		if !star {
-			return agentID == pattern
-		}
-		return len(agentID) >= len(before)+len(after) && strings.HasPrefix(agentID, before) && strings.HasSuffix(agentID, after)
-	})
+	return len(c.Agents) == 0 || slices.ContainsFunc(c.Agents, func(p string) bool { return pattern.Match(p, agentID) })
 }
 
 type callerKey struct{}

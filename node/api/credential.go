@@ -12,18 +12,19 @@ const (
 )
 
 // NewCredential is a request to store a secret that agents can use through the proxy but cannot
-// read.
+// read. If the credential exists, omitted settings keep their stored values unless Replace is set.
 type NewCredential struct {
 	Name    string   `json:"-"`
-	Origin  string   `json:"origin" doc:"The only origin that the secret is sent to: https://HOST, or http:// with a private network address"`
-	Header  string   `json:"header" doc:"Header that carries the secret, with @- as its placeholder, for example Authorization: Bearer @-"`
+	Origin  string   `json:"origin,omitempty" doc:"Required for a new credential. The only origin that the secret is sent to: https://HOST, or http:// with a private network address"`
+	Header  string   `json:"header,omitempty" doc:"Required for a new credential. Header that carries the secret, with @- as its placeholder, for example Authorization: Bearer @-"`
 	Secret  string   `json:"secret,omitempty" doc:"Encrypted with the cluster key and never returned. Defaults to the stored secret if origin and header are unchanged"`
-	Allow   []string `json:"allow" doc:"Allowed requests, each a method and a path pattern such as GET /repos/**; * matches one segment and ** matches the rest"`
+	Allow   []string `json:"allow,omitempty" doc:"Required for a new credential. Allowed requests, each a method and a path pattern such as GET /repos/**; * matches one segment and ** matches the rest"`
 	FleetID string   `json:"fleet_id,omitempty" doc:"Restricts use to this fleet's tasks, or to agents registered in it"`
-	Agents  []string `json:"agents,omitempty" doc:"IDs of the agents that may use it, each with at most one * wildcard; default all agents"`
+	Agents  []string `json:"agents,omitempty" doc:"IDs of the agents that may use it, which may contain * wildcards; default all agents"`
 	While   string   `json:"while,omitempty" enum:"task,registered" doc:"task (default): usable while the agent holds a task; registered: usable while it is registered"`
-	Prices  []string `json:"prices,omitempty" doc:"Model prices per million tokens, for budgets and cost reports, as MODEL=IN/OUT/CACHED/WRITTEN; MODEL may contain one *, and the last two prices are optional"`
+	Prices  []string `json:"prices,omitempty" doc:"Model prices per million tokens, for budgets and cost reports, as MODEL=IN/OUT/CACHED/WRITTEN; MODEL may contain * wildcards, and the last two prices are optional"`
 	CA      string   `json:"ca,omitempty" doc:"PEM CA certificates for verifying the origin; defaults to each node's system roots"`
+	Replace bool     `json:"replace,omitempty" doc:"Reset omitted settings to their defaults. Otherwise an existing credential keeps them"`
 	By      string   `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
 }
 

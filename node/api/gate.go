@@ -18,8 +18,8 @@ type Gate struct {
 // submitted.
 type NamedGate struct {
 	Name       string `json:"name"`
-	FleetID    string `json:"fleet_id,omitempty" doc:"Match only tasks of this fleet"`
-	Capability string `json:"capability,omitempty" doc:"Match only tasks with this capability, as action:target; action:* matches every target"`
+	FleetID    string `json:"fleet_id,omitempty" doc:"Match only tasks of this fleet, which may contain * wildcards"`
+	Capability string `json:"capability,omitempty" doc:"Match only tasks with this capability, as action:target; both parts may contain * wildcards"`
 	Gate
 	By    string     `json:"by,omitempty"`
 	PutAt *time.Time `json:"put_at,omitempty"`

@@ -13,6 +13,7 @@ type NewWebhook struct {
 	Target  string   `json:"target,omitempty"`
 	AgentID string   `json:"agent_id,omitempty"`
 	Secret  string   `json:"secret,omitempty" doc:"Signing secret; if omitted, one is generated and returned once"`
+	Replace bool     `json:"replace,omitempty" doc:"Remove omitted filters. Otherwise an existing webhook keeps them"`
 	By      string   `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
 }
 

@@ -72,10 +72,8 @@ func check(in *api.NewToken) error {
 	case len(in.Agents) > maxAgents:
 		return problem.InvalidToken("the token has %d agent patterns; the limit is %d", len(in.Agents), maxAgents)
 	}
-	for _, a := range in.Agents {
-		if a == "" || strings.Count(a, "*") > 1 {
-			return problem.InvalidToken("agent pattern %.64q must be an agent ID with at most one *", a)
-		}
+	if slices.Contains(in.Agents, "") {
+		return problem.InvalidToken("an agent pattern is empty; use an agent ID, which may contain * wildcards")
 	}
 	if e := spec.CheckBy(in.By); e != nil {
 		return e

@@ -38,6 +38,7 @@ func (n *Health) Doctor(ctx context.Context) (api.Doctor, error) {
 	n.checkPlacement(&c, add)
 	checkDisks(&c, add)
 	n.checkMemory(add)
+	n.checkWildcards(add)
 	if err := n.checkLedger(ctx, add); err != nil {
 		return d, err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -51,8 +52,8 @@ func checkBudget(in *api.Budget) error {
 		return problem.InvalidBudget("a budget needs a limit: calls_per_minute, tokens_per_day, money_per_day or calls_at_once")
 	case max(in.Calls, in.Tokens, in.Open) > maxLimit || !(in.Money >= 0 && in.Money <= maxMoney) || in.Money > 0 && in.Money < 1e-6:
 		return problem.InvalidBudget("a limit is out of range: counts must be 0 to %d, and money_per_day 0 or 0.000001 to %.0f", uint64(maxLimit), maxMoney)
-	case strings.Count(in.Agent, "*") > 1:
-		return problem.InvalidBudget("agent pattern %.64q must be an agent ID with at most one *", in.Agent)
+	case pattern.Has(in.FleetID + in.Credential):
+		return problem.InvalidBudget("fleet_id and credential do not support wildcards; give an exact name, or omit the field to match all")
 	}
 	if e := spec.CheckBy(in.By); e != nil {
 		return e

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -36,6 +37,10 @@ func check(in *api.NewCredential) error {
 		return problem.InvalidCredential("allow has %d rules; must have 1 to %d, such as GET /repos/**", len(in.Allow), maxRules)
 	case len(in.Agents) > maxAgents:
 		return problem.InvalidCredential("the credential has %d agent patterns; the limit is %d", len(in.Agents), maxAgents)
+	case slices.Contains(in.Agents, ""):
+		return problem.InvalidCredential("an agent pattern is empty; use an agent ID, which may contain * wildcards")
+	case pattern.Has(in.FleetID):
+		return problem.InvalidCredential("fleet_id %.64q does not support wildcards; name one fleet", in.FleetID)
 	}
 	for _, a := range in.Allow {
 		if _, ok := parseRule(a); !ok {
@@ -45,11 +50,6 @@ func check(in *api.NewCredential) error {
 	for _, p := range in.Prices {
 		if _, ok := parsePrice(p); !ok || len(in.Prices) > maxRules {
 			return problem.InvalidCredential("price %.64q must have the form MODEL=IN/OUT (cost per million tokens); at most %d prices are allowed", p, maxRules)
-		}
-	}
-	for _, a := range in.Agents {
-		if a == "" || strings.Count(a, "*") > 1 {
-			return problem.InvalidCredential("agent pattern %.64q must be an agent ID with at most one *", a)
 		}
 	}
 	if e := spec.CheckBy(in.By); e != nil {

@@ -3,11 +3,13 @@ package credential
 import (
 	"strconv"
 	"strings"
+
+	"github.com/quorate/quorate/node/internal/pattern"
 )
 
 // price is a model's cost per token, in billionths of a currency unit.
 type price struct {
-	model                    string // pattern with at most one wildcard
+	model                    string // pattern
 	in, out, cached, written uint64
 }
 
@@ -19,7 +21,7 @@ const maxPrice = 1e5
 func parsePrice(s string) (p price, ok bool) {
 	model, list, ok := strings.Cut(s, "=")
 	parts := strings.Split(list, "/")
-	if !ok || model == "" || strings.Count(model, "*") > 1 || len(parts) < 2 || len(parts) > 4 {
+	if !ok || model == "" || len(parts) < 2 || len(parts) > 4 {
 		return p, false
 	}
 	var of [4]uint64
@@ -40,7 +42,7 @@ func parsePrice(s string) (p price, ok bool) {
 // matches model.
 func (o *Open) Cost(model string, in, out, cached, written uint64) uint64 {
 	for _, p := range o.prices {
-		if matchWildcard(p.model, model) {
+		if pattern.Match(p.model, model) {
 			return in*p.in + out*p.out + cached*p.cached + written*p.written
 		}
 	}

@@ -1,6 +1,10 @@
 package credential
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/quorate/quorate/node/internal/pattern"
+)
 
 // rule permits calls that match a method and a path pattern.
 type rule struct {
@@ -18,7 +22,7 @@ func parseRule(s string) (r rule, ok bool) {
 	}
 	r = rule{method, strings.Split(path[1:], "/")}
 	for i, p := range r.parts {
-		if p == "." || p == ".." || p != "**" && strings.Count(p, "*") > 1 || p == "**" && i != len(r.parts)-1 {
+		if p == "." || p == ".." || p != "**" && strings.Contains(p, "**") || p == "**" && i != len(r.parts)-1 {
 			return r, false
 		}
 	}
@@ -35,18 +39,9 @@ func (r *rule) allows(method string, parts []string) bool {
 		if want == "**" {
 			return true
 		}
-		if i == len(parts) || !matchWildcard(want, parts[i]) {
+		if i == len(parts) || !pattern.Match(want, parts[i]) {
 			return false
 		}
 	}
 	return len(parts) == len(r.parts)
-}
-
-// matchWildcard reports whether s matches pattern, in which one * matches any characters.
-func matchWildcard(pattern, s string) bool {
-	before, after, star := strings.Cut(pattern, "*")
-	if !star {
-		return pattern == s
-	}
-	return len(s) >= len(before)+len(after) && strings.HasPrefix(s, before) && strings.HasSuffix(s, after)
 }

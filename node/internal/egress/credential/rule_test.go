@@ -27,7 +27,7 @@ func TestRules(t *testing.T) {
 			}
 		}
 	}
-	for _, s := range []string{"", "GET", "/a", "GET a", "get /a", "G* /a", "GET /a/**/b", "GET /a?b", "GET /../a", "GET /%2e", "GET /a*b*"} {
+	for _, s := range []string{"", "GET", "/a", "GET a", "get /a", "G* /a", "GET /a/**/b", "GET /a?b", "GET /../a", "GET /%2e", "GET /a**"} {
 		if _, ok := parseRule(s); ok {
 			t.Errorf("%q is a rule", s)
 		}

@@ -72,16 +72,24 @@ func purpose(x *ledger.Credential) string {
 	return strings.Join([]string{"credential", x.Name, x.Origin, x.Header}, "\x00")
 }
 
-// Put creates or replaces a credential. In-flight calls keep using the old secret.
+// Put creates or updates a credential. Omitted settings keep their stored values unless in.Replace
+// is set. In-flight calls keep using the old secret.
 func (n *Credentials) Put(ctx context.Context, in api.NewCredential) (api.Credential, error) {
 	none := api.Credential{}
 	if n.ring == nil {
 		return none, problem.NoKeyForSecrets()
 	}
-	if err := check(&in); err != nil {
+	if err := n.Upgraded(ctx, "credentials"); err != nil {
 		return none, err
 	}
-	if err := n.Upgraded(ctx, "credentials"); err != nil {
+	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
+		return none, problem.From(err)
+	}
+	old := (*n.all.Load())[in.Name]
+	if old != nil && !in.Replace {
+		inherit(&in, credentialToAPI(old.Credential))
+	}
+	if err := check(&in); err != nil {
 		return none, err
 	}
 	c := &ledger.CredentialPut{Credential: ledger.Credential{Name: in.Name, Origin: in.Origin, Header: in.Header, Allow: in.Allow, Fleet: in.FleetID,
@@ -89,10 +97,6 @@ func (n *Credentials) Put(ctx context.Context, in api.NewCredential) (api.Creden
 	key := n.ring.Now().Keys[0]
 	secret := in.Secret
 	if secret == "" {
-		if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
-			return none, problem.From(err)
-		}
-		old := (*n.all.Load())[in.Name]
 		if old == nil || purpose(old.Credential) != purpose(&c.Credential) || old.CA != in.CA {
 			return none, problem.InvalidCredential("the secret is required, unless you update a credential without changing its origin, CA or header")
 		}

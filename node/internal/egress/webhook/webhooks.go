@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/base64"
@@ -13,6 +14,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -28,7 +30,7 @@ const (
 // nameChars are the characters allowed in a name, which appears in URL paths.
 const nameChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_."
 
-func (n *Outlets) check(in *api.NewWebhook, fleet string) error {
+func (n *Outlets) check(in *api.NewWebhook, listed bool) error {
 	switch {
 	case in.Name == "" || len(in.Name) > maxNameBytes || strings.Trim(in.Name, nameChars) != "" || strings.Trim(in.Name, ".") == "":
 		return problem.InvalidWebhook("name %.80q must be 1 to %d letters, digits, dots, hyphens or underscores", in.Name, maxNameBytes)
@@ -62,28 +64,37 @@ func (n *Outlets) check(in *api.NewWebhook, fleet string) error {
 			return e
 		}
 	}
-	return n.checkURL("url", in.URL, fleet == "")
+	return n.checkURL("url", in.URL, listed)
 }
 
 // PutWebhook creates a webhook, which receives events from now on. Updating an existing webhook
-// keeps its delivery cursor.
+// keeps its delivery cursor and, unless in.Replace is set, the filters that in omits.
 func (n *Outlets) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhook, error) {
 	none := api.Webhook{}
 	fleet := api.CallerOf(ctx).Fleet
-	if err := n.check(&in, fleet); err != nil {
-		return none, err
-	}
 	if err := n.Upgraded(ctx, "webhooks"); err != nil {
 		return none, err
 	}
 	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return none, problem.From(err)
 	}
-	x := ledger.Outlet{Name: classWebhook + in.Name, Fleet: in.FleetID, By: in.By}
-	old, many := n.webhookOf(x.Name)
+	old, many := n.webhookOf(classWebhook + in.Name)
 	if old != nil && fleet != "" && old.Fleet != fleet {
 		return none, problem.InvalidWebhook("the webhook name %s is in use by another fleet", in.Name)
 	}
+	listed := fleet == ""
+	if old != nil && !in.Replace {
+		var h webhook
+		if err := json.Unmarshal(old.About, &h); err != nil {
+			return none, problem.Internal(err)
+		}
+		h.fillIn(&in, old.Fleet)
+		listed = listed && (h.Listed || h.URL != in.URL) // a URL that a fleet chose still needs the allowlist
+	}
+	if err := n.check(&in, listed); err != nil {
+		return none, err
+	}
+	x := ledger.Outlet{Name: classWebhook + in.Name, Fleet: in.FleetID, By: in.By}
 	if old == nil && many >= maxWebhooks {
 		return none, problem.InvalidWebhook("the cluster already has the maximum of %d webhooks; remove one first", many)
 	}
@@ -106,7 +117,7 @@ func (n *Outlets) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhoo
 			return none, err
 		}
 	}
-	if x.About, err = json.Marshal(webhook{URL: in.URL, Events: in.Events, States: in.States, Action: in.Action, Target: in.Target, AgentID: in.AgentID, Listed: fleet == ""}); err != nil {
+	if x.About, err = json.Marshal(webhook{URL: in.URL, Events: in.Events, States: in.States, Action: in.Action, Target: in.Target, AgentID: in.AgentID, Listed: listed}); err != nil {
 		return none, problem.Internal(err)
 	}
 	n.seal(&x, secret)
@@ -117,6 +128,19 @@ func (n *Outlets) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhoo
 	out := webhookToAPI(&x)
 	out.Secret = in.Secret
 	return out, nil
+}
+
+// fillIn copies the filters that an update omits, so that replacing a secret discloses no further
+// events. An empty list that is not nil clears its filter.
+func (h *webhook) fillIn(in *api.NewWebhook, fleet string) {
+	in.FleetID, in.AgentID = cmp.Or(in.FleetID, fleet), cmp.Or(in.AgentID, h.AgentID)
+	in.Action, in.Target = cmp.Or(in.Action, h.Action), cmp.Or(in.Target, h.Target)
+	if in.Events == nil {
+		in.Events = h.Events
+	}
+	if in.States == nil {
+		in.States = h.States
+	}
 }
 
 // webhookOf returns the named webhook, if any, and the total number of webhooks.
@@ -237,14 +261,19 @@ func (n *Outlets) ForbidHost(ctx context.Context, host string) error {
 	return n.change(ctx, "host "+host+" on the allowlist", &ledger.OutletRemove{Name: classHost + strings.ToLower(host), By: api.CallerOf(ctx).Name})
 }
 
-// Check adds a health warning for each webhook whose deliveries keep failing.
+// Check adds a health warning for each webhook whose deliveries keep failing, or whose filter
+// contains a *.
 func (n *Outlets) Check(_ context.Context, add route.AddCheck) {
 	n.Control.View(func(c *ledger.Control) {
 		for _, x := range c.Outlets() {
 			if !strings.HasPrefix(x.Name, classWebhook) {
 				continue
 			}
-			if v := webhookToAPI(x); v.Failing != nil && n.LedgerMillis()-v.Failing.UnixMilli() > warnAfter.Milliseconds() {
+			v := webhookToAPI(x)
+			if pattern.Has(v.FleetID + v.Action + v.Target + v.AgentID) {
+				add(2, "filter of webhook "+v.Name, "warn", "use exact names, or remove the filter with quorate webhook add --replace", "* is not a wildcard in a webhook filter")
+			}
+			if v.Failing != nil && n.LedgerMillis()-v.Failing.UnixMilli() > warnAfter.Milliseconds() {
 				add(2, "webhook "+v.Name, "warn", "check the receiver with quorate webhook test "+v.Name+", or delete the webhook with quorate webhook remove "+v.Name,
 					"deliveries have failed since %s: %s", v.Failing.Format(time.RFC3339), v.Error)
 			}

@@ -178,7 +178,7 @@ func TestMistakes(t *testing.T) {
 		{rule(ok + "validations: [{field: verb, exists: true}]\non_violation: require_approval\napprovers: 17"), "approvers 17"},
 		{rule("id: r\ntrigger: {}\nmessage: m\nvalidations: [{field: verb, exists: true}]"), "name verbs"},
 		{rule("id: r\ntrigger: {verbs: [ab]}\nmessage: m\nvalidations: [{field: verb, exists: true}]"), "action:target"},
-		{rule("id: r\ntrigger: {verbs: [\"a*b:c\"]}\nmessage: m\nvalidations: [{field: verb, exists: true}]"), "action:target"},
+		{rule("id: r\ntrigger: {verbs: [\"a: c\"]}\nmessage: m\nvalidations: [{field: verb, exists: true}]"), "matches nothing"},
 		{rule("id: r\ntrigger: {verbs: [\"a:b\"]}\nvalidations: [{field: verb, exists: true}]"), "message"},
 		{rule(ok+"validations: [{field: verb, exists: true}]") + "\n  - " + strings.ReplaceAll(ok+"validations: [{field: verb, exists: true}]", "\n", "\n    "), "used twice"},
 		{strings.Repeat("#", MaxPackBytes+1), "at most"},

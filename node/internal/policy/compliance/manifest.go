@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/quorate/quorate/node/internal/pattern"
 )
 
 // manifest is a fleet's compliance manifest in the Works With Agents format. It declares data
@@ -151,6 +153,9 @@ func (m *manifest) addApprovalRules(p *Pack) error {
 		if t.Action == "" {
 			return fmt.Errorf("human_in_the_loop: auto_approve %d has no action", i+1)
 		}
+		if !prefixOnly(verb(t.Action)) {
+			p.ignored = append(p.ignored, t.Action)
+		}
 	}
 	p.autoApproved = m.autoApproved
 	return nil
@@ -162,7 +167,7 @@ func (m *manifest) autoApproved(task map[string]any) bool {
 	return slices.ContainsFunc(m.People.Free, func(t approvalEntry) bool {
 		cost, known := costOf(task)
 		fits := Trigger{Verbs: []string{verb(t.Action)}, Classifications: t.Classifications}
-		return fits.fitsAsWritten(action, target, class) && (t.Most == nil || known && cost <= *t.Most)
+		return prefixOnly(fits.Verbs[0]) && fits.matches(pattern.Grants, action, target, class) && (t.Most == nil || known && cost <= *t.Most)
 	})
 }
 

@@ -1,6 +1,7 @@
 package compliance
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -10,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/policy/expr"
 	"github.com/quorate/quorate/node/internal/yamlfile"
 )
@@ -57,6 +58,7 @@ type Pack struct {
 	digest       [32]byte
 	form         form
 	autoApproved func(task map[string]any) bool // manifests only: reports whether approval is waived
+	ignored      []string                       // manifests only: unsupported auto_approve patterns
 }
 
 // Rule is one requirement.
@@ -132,7 +134,7 @@ func Parse(text []byte) (*Pack, error) {
 	p, err := decode(text)
 	if err == nil {
 		if err = p.checkScalars(doc.Body); err == nil {
-			err = p.prepare()
+			err = cmp.Or(p.prepare(), p.checkPatterns())
 		}
 	}
 	if err != nil {
@@ -261,8 +263,8 @@ func (t *Trigger) check() (errs []error) {
 	}
 	for _, v := range t.Verbs {
 		action, target, ok := strings.Cut(v, ":")
-		if !ok || action == "" || target == "" || strings.Contains(strings.TrimSuffix(action, "*")+strings.TrimSuffix(target, "*"), "*") {
-			errs = append(errs, fmt.Errorf("trigger: verb %q: want action:target, each may end in *", v))
+		if !ok || action == "" || target == "" {
+			errs = append(errs, fmt.Errorf("trigger: verb %q: want action:target, which may contain * wildcards", v))
 		}
 	}
 	for _, c := range t.Classifications {
@@ -279,25 +281,13 @@ func (t *Trigger) Fits(in *Intent) bool { return t.fits(in.Action, in.Target, in
 // fits reports whether the trigger matches the action or one of its unqualified forms. An empty
 // action matches every verb.
 func (t *Trigger) fits(action, target, classification string) bool {
-	fits := func(action string) bool { return t.fitsAsWritten(action, target, classification) }
-	return fits(action) || slices.ContainsFunc(ledger.CoveringActions(action), fits)
+	return t.matches(pattern.Covers, action, target, classification)
 }
 
-// fitsAsWritten is like fits, but matches only the exact action. It is used for exemptions, which
-// do not extend to qualified forms of an action.
-func (t *Trigger) fitsAsWritten(action, target, classification string) bool {
-	if len(t.Verbs) > 0 && action != "" && !slices.ContainsFunc(t.Verbs, func(v string) bool {
-		a, g, _ := strings.Cut(v, ":")
-		return glob(a, action) && glob(g, target)
-	}) {
+// matches reports whether the trigger matches, comparing verbs with match.
+func (t *Trigger) matches(match func(verb, action, target string) bool, action, target, classification string) bool {
+	if len(t.Verbs) > 0 && action != "" && !slices.ContainsFunc(t.Verbs, func(v string) bool { return match(v, action, target) }) {
 		return false
 	}
 	return len(t.Classifications) == 0 || slices.Contains(t.Classifications, classification)
-}
-
-func glob(pattern, s string) bool {
-	if head, ok := strings.CutSuffix(pattern, "*"); ok {
-		return strings.HasPrefix(s, head)
-	}
-	return pattern == s
 }

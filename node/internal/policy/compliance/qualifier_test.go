@@ -2,6 +2,7 @@ package compliance
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -15,6 +16,8 @@ func TestRulesApplyToQualifiedActions(t *testing.T) {
 		{"deploy:*", never, "deployer@small", false},
 		{"deploy@small:*", never, "deploy@small@gpu", true},
 		{"deploy@small:*", never, "deploy", false},
+		{"*ploy:w*b", never, "deploy@small", true},
+		{"*ploy:w*b", never, "deployer", false},
 		{"deploy@small:*", never, "deploy@large", false},
 		{"*:*", `{field: action, not_in: [deploy, write@small]}`, "deploy@small", true},
 		{"*:*", `{field: action, not_in: [deploy@small]}`, "deploy@small", true},
@@ -43,6 +46,23 @@ func TestManifestAutoApprovesOnlyTheListedSpelling(t *testing.T) {
 		d, err := Evaluate([]*Pack{p}, &Intent{Action: action, Target: "web", Classification: "public"})
 		if err != nil || d.Approvers != want || (d.Free != "") != (want == 0) {
 			t.Errorf("%s: %+v, %v", action, d, err)
+		}
+	}
+}
+
+func TestStoredAutoApprovalDoesNotWiden(t *testing.T) {
+	for entry, applies := range map[string]bool{"dep*:w*": true, "*ploy": false, "deploy:w*b": false} {
+		text := []byte(strings.Replace(clinicFleet, `"auto_approve": [{"action": "deploy"`, `"auto_approve": [{"action": "`+entry+`"`, 1))
+		if _, err := Parse(text); (err == nil) != applies {
+			t.Errorf("%s as new input: %v", entry, err)
+		}
+		p, err := Stored("m@1", text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		d, err := Evaluate([]*Pack{p}, &Intent{Action: "deploy", Target: "web", Classification: "public"})
+		if err != nil || (d.Approvers == 0) != applies || (len(p.IgnoredApprovals()) == 0) != applies {
+			t.Errorf("%s: %+v, ignored %q, %v", entry, d, p.IgnoredApprovals(), err)
 		}
 	}
 }

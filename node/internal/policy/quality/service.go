@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -32,7 +33,7 @@ type Quality struct {
 	// Checkers returns statistics for the agents that have checked other agents' results.
 	Checkers func() []api.Checker
 
-	all      atomic.Pointer[[]*api.NamedGate] // sorted by name; nil if there are none
+	all      atomic.Pointer[[]*storedGate] // sorted by name; nil if there are none
 	compiled struct {
 		sync.Mutex
 		of map[string]*compiledGate // keyed by the gate's JSON
@@ -51,12 +52,11 @@ func New(r *route.Router) *Quality {
 func (n *Quality) Changed() {
 	var stored []*ledger.Document
 	n.Control.View(func(c *ledger.Control) { stored = c.Documents(ledger.ClassGate) })
-	var all []*api.NamedGate
+	var all []*storedGate
 	for _, x := range stored {
-		if g, err := render(x); err == nil {
-			all = append(all, g)
-		} else { // another release validated and stored it
-			n.Cfg.Logger.Warn("cannot parse a stored gate; it accepts all results", "layer", "L6", "gate", x.Name, "error", err)
+		g := parseStored(x)
+		if all = append(all, g); g.unreadable != nil {
+			n.Cfg.Logger.Error("cannot parse a stored gate; it accepts no result", "layer", "L6", "gate", g.Name, "error", g.unreadable)
 		}
 	}
 	if len(all) == 0 {
@@ -64,13 +64,6 @@ func (n *Quality) Changed() {
 		return
 	}
 	n.all.Store(&all)
-}
-
-func render(x *ledger.Document) (*api.NamedGate, error) {
-	g := &api.NamedGate{}
-	err := json.Unmarshal(x.Text, g)
-	g.Name, g.By, g.PutAt = strings.TrimPrefix(x.Name, ledger.ClassGate+"/"), x.By, spec.TimePtr(x.Millis)
-	return g, err
 }
 
 // judge returns the compiled form of a gate, using the cache.
@@ -139,7 +132,7 @@ func (n *Quality) ParseTaskGate(raw json.RawMessage, target string) ([]byte, *ap
 	}
 	all := n.gates()
 	for _, name := range g.Gates {
-		if !slices.ContainsFunc(all, func(x *api.NamedGate) bool { return x.Name == name }) {
+		if !slices.ContainsFunc(all, func(x *storedGate) bool { return x.Name == name }) {
 			return nil, problem.NoGate(name)
 		}
 	}
@@ -157,7 +150,7 @@ func encode(g *api.Gate) ([]byte, *api.Error) {
 	return b, nil
 }
 
-func (n *Quality) gates() []*api.NamedGate {
+func (n *Quality) gates() []*storedGate {
 	if all := n.all.Load(); all != nil {
 		return *all
 	}
@@ -168,7 +161,7 @@ func (n *Quality) gates() []*api.NamedGate {
 func (n *Quality) WithClusterGates(own []byte, fleet, action, target string) ([]byte, *api.Error) {
 	var names []string
 	for _, g := range n.gates() {
-		if fits(g, fleet, action, target) {
+		if fits(&g.NamedGate, fleet, action, target) {
 			names = append(names, g.Name)
 		}
 	}
@@ -188,7 +181,7 @@ func (n *Quality) WithClusterGates(own []byte, fleet, action, target string) ([]
 }
 
 func fits(g *api.NamedGate, fleet, action, target string) bool {
-	return (g.FleetID == "" || g.FleetID == fleet) && (g.Capability == "" || ledger.CapabilityCovers(g.Capability, action, target))
+	return (g.FleetID == "" || pattern.Match(g.FleetID, fleet)) && (g.Capability == "" || pattern.Covers(g.Capability, action, target))
 }
 
 // Judge evaluates a result against a task's gates and returns the verdict as a command.
@@ -199,9 +192,14 @@ func (n *Quality) Judge(gate, input json.RawMessage, target string, c *ledger.Co
 	}
 	list := []*api.NamedGate{{Gate: own}}
 	for _, g := range n.gates() {
-		if slices.Contains(own.Gates, g.Name) {
-			list = append(list, g)
+		if !slices.Contains(own.Gates, g.Name) {
+			continue
 		}
+		if g.unreadable != nil { // an error, not a rejection, because the agent is not at fault
+			e := *g.unreadable
+			return nil, &e
+		}
+		list = append(list, &g.NamedGate)
 	}
 	v := &ledger.Judged{Complete: *c}
 	var by, wrong []string
@@ -270,12 +268,10 @@ func (n *Quality) Put(ctx context.Context, in api.NamedGate) (api.NamedGate, err
 }
 
 func (n *Quality) checkNamed(in *api.NamedGate) *api.Error {
-	action, target, _ := strings.Cut(in.Capability, ":")
+	_, target, _ := strings.Cut(in.Capability, ":")
 	switch {
 	case in.Name == "" || len(in.Name) > maxNameBytes || strings.Trim(in.Name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.") != "":
 		return problem.InvalidGate("name %.80q: want 1 to %d letters, digits, dots, - or _", in.Name, maxNameBytes)
-	case in.Capability != "" && (action == "" || target == "" || strings.Contains(action, "*")):
-		return problem.InvalidGate("capability %.80q: want action:target, or action:* for every target", in.Capability)
 	case len(in.Gates) > 0:
 		return problem.InvalidGate("a cluster gate cannot refer to other gates")
 	}
@@ -290,7 +286,10 @@ func (n *Quality) checkNamed(in *api.NamedGate) *api.Error {
 			return e
 		}
 	}
-	return n.check(&in.Gate, cmp.Or(strings.Trim(target, "*"), "any"))
+	if err := pattern.CheckCapability(in.Capability); err != nil && in.Capability != "" {
+		return problem.InvalidGate("capability: %v", err)
+	}
+	return n.check(&in.Gate, cmp.Or(strings.Trim(target, "* "), "any"))
 }
 
 // Remove deletes a cluster gate. It also stops applying to pending tasks.
@@ -331,7 +330,7 @@ func (n *Quality) listHere(ctx context.Context, _ none) (api.GateList, error) {
 		return out, err
 	}
 	for _, g := range n.gates() {
-		out.Gates = append(out.Gates, *g)
+		out.Gates = append(out.Gates, g.NamedGate)
 	}
 	out.Checkers = n.Checkers()
 	return out, nil
@@ -342,6 +341,11 @@ const suspiciousPassCount = 20
 
 // Check adds the status of quality gates to the doctor report.
 func (n *Quality) Check(_ context.Context, add route.AddCheck) {
+	for _, g := range n.gates() {
+		if e := g.unreadable; e != nil {
+			add(6, "gate "+g.Name, "fail", e.Hint, "%s", e.Detail)
+		}
+	}
 	var sure []string
 	checkers := n.Checkers()
 	for _, x := range checkers {

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -175,6 +176,9 @@ func (n *Rules) BindFleet(ctx context.Context, in api.FleetPacks) (api.FleetPack
 	}
 	if e := spec.CheckText("fleet_id", in.FleetID); e != nil && len(in.Packs) > 0 { // unbinding must accept any name already stored
 		return api.FleetPacks{}, e
+	}
+	if pattern.Has(in.FleetID) && len(in.Packs) > 0 {
+		return api.FleetPacks{}, problem.Invalid("fleet_id does not support wildcards; bind the packs to each fleet by name")
 	}
 	err := n.controlChange(ctx, &ledger.FleetBind{Fleet: in.FleetID, Packs: in.Packs, By: in.By})
 	if in.Packs == nil {

@@ -7,41 +7,41 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/policy"
 )
 
-// ParseAutoApprove parses an auto-approval pattern of the form ACTION:TARGET. Either part may be the
-// wildcard "*", and "*" alone matches everything.
-func ParseAutoApprove(pattern string) (action, target string, err error) {
-	if pattern == "*" {
-		return "*", "*", nil
+// CheckAutoApprove validates an auto-approval pattern: ACTION:TARGET, where either part may be "*",
+// or "*" alone. It rejects partial wildcards. An earlier release accepted them and matched them
+// literally, so honoring them would widen an existing configuration.
+func CheckAutoApprove(p string) error {
+	if p == pattern.Any {
+		return nil
 	}
-	action, target, err = api.SplitCapability(pattern)
-	if e := spec.CheckText("", action, target); err == nil && (e != nil || action != "*" && strings.Contains(action, "*") || target != "*" && strings.Contains(target, "*")) {
-		err = fmt.Errorf("%q matches nothing: want ACTION:TARGET, where either part may be *", pattern)
+	if err := pattern.CheckCapability(p); err != nil {
+		return err
 	}
-	return action, target, err
+	if action, target, _ := strings.Cut(p, ":"); pattern.PartialCapability(p) || spec.CheckText("", action, target) != nil {
+		return fmt.Errorf("%q matches nothing: want ACTION:TARGET, where either part may be *", p)
+	}
+	return nil
 }
 
 // autoApprove returns a policy that approves the actions matching the configured patterns.
 func autoApprove(patterns []string) policy.Func {
-	type pattern struct {
-		action, target string
-		ruling         policy.Ruling
-	}
-	var list []pattern
+	var valid, names []string
 	for _, p := range patterns {
-		if action, target, err := ParseAutoApprove(p); err == nil { // already validated with the configuration
-			list = append(list, pattern{action, target, policy.Ruling{Approve: true, Rule: "auto-approve " + p, Pack: "configuration"}})
+		if CheckAutoApprove(p) == nil { // already validated with the configuration
+			valid, names = append(valid, p), append(names, "auto-approve "+p)
 		}
 	}
 	return func(in policy.Intent) policy.Ruling {
-		for i := range list {
-			if p := &list[i]; (p.action == "*" || p.action == in.Action) && (p.target == "*" || p.target == in.Target) {
-				return p.ruling
+		for i, p := range valid {
+			if p == pattern.Any || pattern.Grants(p, in.Action, in.Target) {
+				return policy.Ruling{Approve: true, Rule: names[i], Pack: "configuration"}
 			}
 		}
 		return policy.Ruling{}

@@ -18,7 +18,7 @@ func TestAutoApprove(t *testing.T) {
 				got = append(got, in.Action+":"+in.Target)
 			}
 		}
-		if _, _, err := ParseAutoApprove(pattern); err != nil && len(got) == 0 {
+		if err := CheckAutoApprove(pattern); err != nil && len(got) == 0 {
 			got = append(got, err.Error())
 		}
 		if s := strings.Join(got, " "); !strings.Contains(s, want) {

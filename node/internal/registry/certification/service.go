@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/agents"
@@ -195,10 +196,12 @@ func (n *Certificates) SetDemands(ctx context.Context, in api.FleetCertification
 		return in, problem.InvalidRequirement("for_seconds %g must be between 0 and one year", in.Seconds)
 	case in.FleetID == ledger.EveryFleet && in.OnlyAgent != "":
 		return in, problem.InvalidRequirement("only_agent cannot be set for all fleets")
+	case !remove && len(in.Demands) > 0 && pattern.Partial(in.FleetID):
+		return in, problem.InvalidRequirement("fleet_id %.64q is a pattern; name one fleet, or use * alone to set the default", in.FleetID)
 	}
 	c.LifeMillis = int64(in.Seconds * 1000)
 	for _, d := range in.Demands {
-		if _, _, err := api.SplitCapability(d.Capability); err != nil {
+		if err := pattern.CheckCapability(d.Capability); err != nil {
 			return in, problem.InvalidRequirement("%v", err)
 		}
 		tier, err := ledger.ParseTier(d.Tier)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -114,7 +115,7 @@ func (a *requirements) tierOf(fleet, capability string) (tier ledger.Tier) {
 	}
 	action, target, _ := strings.Cut(capability, ":")
 	for _, d := range x.List {
-		if d.Tier > tier && ledger.CapabilityCovers(d.Capability, action, target) {
+		if d.Tier > tier && pattern.Covers(d.Capability, action, target) {
 			tier = d.Tier
 		}
 	}
