@@ -4,7 +4,7 @@ import "strings"
 
 // An action may name a blueprint as a qualifier: deploy@small is the action deploy, limited to
 // agents with the blueprint small. Restrictions (rules, gates, certificate requirements) and
-// filters therefore match through the functions in this file. Grants, such as auto-approval,
+// filters therefore also match the qualified forms. Grants, such as auto-approval,
 // compare the action exactly, so they never extend to an unlisted variant.
 
 // ActionCovers reports whether action is name, or name followed by qualifiers.
@@ -25,11 +25,4 @@ func CoveringActions(action string) []string {
 		return []string{action[:last], action[:first]}
 	}
 	return []string{action[:last]}
-}
-
-// CapabilityCovers reports whether a restriction on pattern applies to an action and its target.
-// The pattern is ACTION:TARGET, and either part may be the wildcard *.
-func CapabilityCovers(pattern, action, target string) bool {
-	a, t, _ := strings.Cut(pattern, ":")
-	return (a == "*" || ActionCovers(a, action)) && (t == "*" || t == target)
 }

@@ -16,8 +16,8 @@ func TestActionQualifiers(t *testing.T) {
 		}
 		for _, name := range []string{"", "deploy", "deploy@small", "@deploy"} {
 			covers := name == action || slices.Contains(want, name)
-			if CapabilityCovers(name+":*", action, "web") != covers || CapabilityCovers(name+":db", action, "web") {
-				t.Errorf("%q covers %q: want %t, and never for another target", name, action, covers)
+			if ActionCovers(name, action) != covers {
+				t.Errorf("%q covers %q: want %t", name, action, covers)
 			}
 		}
 	}
