@@ -1,24 +1,35 @@
 package node
 
 import (
-	"context"
+	"reflect"
 
-	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/server/web"
+	"github.com/quorate/quorate/node/internal/ops"
 )
 
-var _ web.Backend = (*Node)(nil)
+// The ops_*.go files expose operations to programs that embed a node. They check no access, and
+// return an error until the node is a cluster member. The API servers call the operations that the
+// services declare, so a new operation needs no method here.
 
-// The ops_*.go files define the operations behind every API. They return an error until the node is
-// a cluster member.
+// as names the caller of an operation.
+var as = ops.As
 
-// as returns a context whose caller is by. It returns ctx unchanged if by is empty or ctx already
-// has an authenticated caller.
-func as(ctx context.Context, by string) context.Context {
-	if c := api.CallerOf(ctx); by == "" || by == c.Name || c.Proven() {
-		return ctx
+// service returns the service of type t for the table of operations. The node itself implements the
+// interfaces, whose methods combine services or work before the node is a member.
+func (n *Node) service(t reflect.Type) (any, error) {
+	if t.Kind() == reflect.Interface {
+		return n, nil
 	}
-	return api.WithCaller(ctx, api.Caller{Name: by, Known: api.KnownClaim})
+	c, err := n.member()
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range [...]any{c.tasks, c.agents, c.handoffs, c.reserve, c.pitfalls, c.messages, c.leaders, c.audit, c.health, c.members,
+		c.rules, c.quality, c.blueprints, c.access, c.keys, c.secrets, c.outlets, c.ids, c.registry, c.certificates} {
+		if reflect.TypeOf(s) == t {
+			return s, nil
+		}
+	}
+	return nil, nil
 }
 
 // on calls fn with the core, or returns an error if the node is not a member.

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/node/api/line"
 	"github.com/quorate/quorate/node/internal/auth/pki"
 	"github.com/quorate/quorate/node/internal/egress/proxy"
+	"github.com/quorate/quorate/node/internal/ops/catalog"
 	"github.com/quorate/quorate/node/internal/server/a2a"
 	"github.com/quorate/quorate/node/internal/server/console"
 	"github.com/quorate/quorate/node/internal/server/limiter"
@@ -32,11 +33,12 @@ func (n *Node) serve() {
 	if n.cfg.ring != nil {
 		wc.Trust = n.cfg.ring.Trust()
 	}
-	wc.MCP = mcp.New(n, mcp.Config{Version: Version(), Logger: n.cfg.Logger})
+	table := catalog.New(n.service)
+	wc.MCP = mcp.New(table, mcp.Config{Version: Version(), Logger: n.cfg.Logger})
 	d := newAPIAuthenticator(n)
-	wc.Console = console.New(n, console.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Door: d, Company: n.cfg.oidcConfig()})
+	wc.Console = console.New(table, console.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Door: d, Company: n.cfg.oidcConfig()})
 	wc.Proxy, wc.ProxyPrefix = n.proxyHandler(d), proxy.Prefix
-	wc.A2A = a2a.New(n, a2a.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Door: d, Asks: n.requireToken.Load, Cluster: n.clusterID})
+	wc.A2A = a2a.New(table, a2a.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Door: d, Asks: n.requireToken.Load, Cluster: n.clusterID})
 	mine := wc         // configuration of the admin socket
 	mine.Console = nil // browsers cannot open a Unix socket
 	mine.Hosts, mine.Streams = []string{web.AnyHost}, streaming.New(n, sc)
@@ -47,7 +49,7 @@ func (n *Node) serve() {
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
-	handler := n.withNodeList(wwa.Callers(web.New(n, wc)))
+	handler := n.withNodeList(wwa.Callers(web.New(n, table, wc)))
 	if n.cfg.TLSCA != "" { // only then: with a custom listener, many callers may share a certificate
 		handler = pki.WithCertCaller(handler)
 	}
@@ -59,7 +61,7 @@ func (n *Node) serve() {
 		BaseContext: func(net.Listener) context.Context { return n.ctx }, ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			return pki.ConnContext(web.ConnContext(liveness.ConnContext(ctx, c), c), c)
 		}}
-	n.serveAdmin(n.withNodeList(web.New(n, mine)))
+	n.serveAdmin(n.withNodeList(web.New(n, table, mine)))
 	n.wg.Go(func() {
 		if err := n.server.Serve(liveness.Listener{Listener: limiter.Listen(n.api, n.cfg.connections())}); err != nil && !errors.Is(err, http.ErrServerClosed) && n.ctx.Err() == nil {
 			n.fail(fmt.Errorf("API: %w", err))

@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/node/api/authority"
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/ops/catalog"
 )
 
 // guarded is a cluster that was made with a key, and whose callers need tokens.
@@ -258,7 +259,7 @@ func TestEveryOperationAsksWhoAsks(t *testing.T) {
 		}
 		tokens[role] = x.Token
 	}
-	table := ops.Table(c.nodes[0])
+	table := catalog.New(nil).All
 	table = append(table, ops.Operation{Name: "read_metrics", Method: "GET", Path: "/metrics", Scope: ops.Look})
 	for i := range table {
 		o := &table[i]

@@ -99,8 +99,8 @@ const (
 type ActionVerdict struct {
 	Decision       string          `json:"decision" enum:"go,done,wait,in_progress,unknown,refused"`
 	TaskID         string          `json:"task_id,omitempty"`
-	State          string          `json:"state,omitempty"`
-	Guarantee      string          `json:"guarantee,omitempty" doc:"With go: the effective guarantee level, which a rule may have raised"`
+	State          string          `json:"state,omitempty" schema:"TaskState"`
+	Guarantee      string          `json:"guarantee,omitempty" schema:"Guarantee" doc:"With go: the effective guarantee level, which a rule may have raised"`
 	Epoch          uint64          `json:"epoch,omitempty" doc:"Fencing token; send it with complete and fail, and with calls to the target system"`
 	Replayed       bool            `json:"idempotent_replayed,omitempty"`
 	LeaseSeconds   float64         `json:"lease_seconds,omitempty" doc:"Complete, fail or renew the task within this time"`

@@ -109,9 +109,12 @@ type Rank struct {
 
 // AgentFilter selects agents; zero fields match all.
 type AgentFilter struct {
-	Action, Target, FleetID, State string
-	Limit                          int
-	Cursor                         string
+	Action  string `query:"action"`
+	Target  string `query:"target"`
+	FleetID string `query:"fleet_id"`
+	State   string `query:"state"`
+	Limit   int    `query:"limit"`
+	Cursor  string `query:"cursor"`
 }
 
 // AgentPage is one page of agents. If the filter names an action, the best-ranked agent is first.

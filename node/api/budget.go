@@ -35,8 +35,10 @@ type BudgetList struct {
 
 // CostFilter selects cost records; zero fields match all.
 type CostFilter struct {
-	AgentID, TaskID, FleetID string
-	Days                     int // number of days, including today; 0 means all
+	AgentID string `query:"agent_id"`
+	TaskID  string `query:"task_id"`
+	FleetID string `query:"fleet_id"`
+	Days    int    `query:"days"` // number of days, including today; 0 means all
 }
 
 // Cost is the usage of one credential by one agent for one task on one day.

@@ -35,9 +35,9 @@ type Certificate struct {
 
 // CertificateFilter selects certificates; an empty tier matches all.
 type CertificateFilter struct {
-	Tier   string
-	Limit  int
-	Cursor string
+	Tier   string `query:"tier"`
+	Limit  int    `query:"limit"`
+	Cursor string `query:"cursor"`
 }
 
 // CertificatePage is one page of certificates, sorted by agent ID.

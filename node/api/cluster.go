@@ -143,12 +143,20 @@ type DoctorCheck struct {
 
 // AuditFilter selects ledger records; zero fields match all.
 type AuditFilter struct {
-	AgentID, Verb, TaskID, FleetID, RegulationRef, GuaranteeLevel string
-	SessionID, Action, Target                                     string
-	From, To                                                      time.Time
-	Shard                                                         int // -1 = all
-	Limit                                                         int
-	Cursor                                                        string
+	AgentID        string    `query:"agent_id"`
+	Verb           string    `query:"verb"`
+	TaskID         string    `query:"task_id"`
+	FleetID        string    `query:"fleet_id"`
+	RegulationRef  string    `query:"regulation_ref"`
+	GuaranteeLevel string    `query:"guarantee_level"`
+	SessionID      string    `query:"session_id"`
+	Action         string    `query:"action"`
+	Target         string    `query:"target"`
+	From           time.Time `query:"from"`
+	To             time.Time `query:"to"`
+	Shard          int       `query:"shard"` // -1 = all
+	Limit          int       `query:"limit"`
+	Cursor         string    `query:"cursor"`
 }
 
 // Record is one audit entry.

@@ -12,9 +12,9 @@ type Cutoff struct {
 // CutoffScope narrows a cutoff, so that reading it does not depend on unrelated shards. Multiple
 // fields select their union. The zero value covers the whole cluster.
 type CutoffScope struct {
-	Leaders       bool   // resignations
-	ReservationID string // one reservation
-	Repository    string // the reservations in one repository
+	Leaders       bool   `query:"leaders"`        // resignations
+	ReservationID string `query:"reservation_id"` // one reservation
+	Repository    string `query:"repository"`     // the reservations in one repository
 }
 
 // Resignation ends an agent's leadership of a fleet, or its candidacy.

@@ -139,8 +139,12 @@ type HandoffTaken struct {
 // HandoffFilter selects the handoffs of unfinished tasks or, if TaskID is set, all stored handoffs
 // of that task. Zero fields match all.
 type HandoffFilter struct {
-	TaskID, AgentID, FleetID, Key, State string
-	Limit                                int
+	TaskID  string `query:"task_id"`
+	AgentID string `query:"agent_id"`
+	FleetID string `query:"fleet_id"`
+	Key     string `query:"key"`
+	State   string `query:"state"`
+	Limit   int    `query:"limit"`
 }
 
 // HandoffList lists handoffs, oldest first.

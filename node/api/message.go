@@ -69,10 +69,10 @@ type Sent struct {
 
 // MessageFilter selects a recipient's unread messages.
 type MessageFilter struct {
-	Recipient string
-	TaskID    string
-	Since     time.Time // only messages sent after this time
-	Limit     int
+	Recipient string    `query:"recipient"`
+	TaskID    string    `query:"task_id"`
+	Since     time.Time `query:"since"` // only messages sent after this time
+	Limit     int       `query:"limit"`
 }
 
 // MessageList lists messages, oldest first.

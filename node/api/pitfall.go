@@ -40,11 +40,11 @@ type PitfallFix struct {
 
 // PitfallFilter selects pitfalls; zero fields match all.
 type PitfallFilter struct {
-	FleetID    string
-	Tool       string
-	Keyword    string // search words; results are ranked by matches, or newest first if empty
-	Capability string
-	Limit      int
+	FleetID    string `query:"fleet_id"`
+	Tool       string `query:"tool"`
+	Keyword    string `query:"keyword"` // search words; results are ranked by matches, or newest first if empty
+	Capability string `query:"capability"`
+	Limit      int    `query:"limit"`
 }
 
 // PitfallList lists the pitfalls that match a [PitfallFilter].

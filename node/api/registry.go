@@ -33,10 +33,10 @@ type Entry struct {
 
 // EntryFilter selects entries; zero fields match all.
 type EntryFilter struct {
-	Capability string // action:target
-	Status     string
-	Limit      int
-	Cursor     string
+	Capability string `query:"capability"` // action:target
+	Status     string `query:"status"`
+	Limit      int    `query:"limit"`
+	Cursor     string `query:"cursor"`
 }
 
 // EntryPage is one page of registry entries, sorted by agent ID.

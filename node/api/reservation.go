@@ -73,11 +73,16 @@ type ReservationRenewal struct {
 
 // ReservationFilter selects reservations; zero fields match all.
 type ReservationFilter struct {
-	FleetID, AgentID, TaskID, SessionID string
-	Repository, Path, Name              string // Path matches reservations that overlap this file or pattern
-	State                               string
-	Limit                               int
-	Cursor                              string
+	FleetID    string `query:"fleet_id"`
+	AgentID    string `query:"agent_id"`
+	TaskID     string `query:"task_id"`
+	SessionID  string `query:"session_id"`
+	Repository string `query:"repository"`
+	Path       string `query:"path"` // matches reservations that overlap this file or pattern
+	Name       string `query:"name"`
+	State      string `query:"state"`
+	Limit      int    `query:"limit"`
+	Cursor     string `query:"cursor"`
 }
 
 // ReservationPage is one page of reservations, sorted by ID.

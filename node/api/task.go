@@ -15,7 +15,7 @@ type TaskSpec struct {
 	Input          json.RawMessage `json:"input,omitempty" doc:"Any JSON, passed to the agent unchanged"`
 	Context        json.RawMessage `json:"context,omitempty" doc:"Any JSON, passed to the agent unchanged"`
 	Priority       string          `json:"priority,omitempty" enum:"low,normal,high,critical" doc:"Default normal"`
-	Guarantee      string          `json:"guarantee,omitempty" doc:"best_effort, at_least_once (default) or exactly_once; atp-1, atp-2 and atp-3 are aliases"`
+	Guarantee      string          `json:"guarantee,omitempty" schema:"Guarantee" doc:"best_effort, at_least_once (default) or exactly_once; atp-1, atp-2 and atp-3 are aliases"`
 	IdempotencyKey string          `json:"idempotency_key,omitempty" doc:"Resubmitting the same request with the same key returns the existing task. Requests are compared by meaning: JSON member order is ignored, and a delay or deadline matches if it is equally far from the time of submission"`
 	Deadline       *time.Time      `json:"deadline,omitempty" doc:"A task that has not finished by this time becomes timed_out"`
 	NotBefore      *time.Time      `json:"not_before,omitempty" doc:"Earliest time at which the task becomes ready"`
@@ -23,11 +23,11 @@ type TaskSpec struct {
 	LeaseSeconds   float64         `json:"lease_seconds,omitempty" doc:"How long a lease lasts without renewal; default 60"`
 	RetryPolicy    *RetryPolicy    `json:"retry_policy,omitempty"`
 	Reversible     bool            `json:"reversible,omitempty"`
-	Rollback       json.RawMessage `json:"rollback,omitempty" doc:"A Hook: the task that undoes the effect"`
-	Verify         json.RawMessage `json:"verify,omitempty" doc:"A Hook: the task that checks whether the effect happened; it returns true, false, or {\"happened\":true|false|\"partial\",\"result\":…}"`
-	Approval       json.RawMessage `json:"approval,omitempty" doc:"An Approval: the approvals required before the task runs"`
-	Compliance     json.RawMessage `json:"compliance,omitempty" doc:"A Compliance: regulations and data classification, for rules and the audit log"`
-	Gate           json.RawMessage `json:"gate,omitempty" doc:"A Gate: the checks that the result must pass"`
+	Rollback       json.RawMessage `json:"rollback,omitempty" schema:"Hook" doc:"The task that undoes the effect"`
+	Verify         json.RawMessage `json:"verify,omitempty" schema:"Hook" doc:"The task that checks whether the effect happened; it returns true, false, or {\"happened\":true|false|\"partial\",\"result\":…}"`
+	Approval       json.RawMessage `json:"approval,omitempty" schema:"Approval" doc:"The approvals required before the task runs"`
+	Compliance     json.RawMessage `json:"compliance,omitempty" schema:"Compliance" doc:"Regulations and data classification, for rules and the audit log"`
+	Gate           json.RawMessage `json:"gate,omitempty" schema:"Gate" doc:"The checks that the result must pass"`
 	SessionID      string          `json:"session_id,omitempty"`
 	Traceparent    string          `json:"traceparent,omitempty" doc:"W3C Trace Context of the task; defaults to the request's traceparent header"`
 	ParentTaskID   string          `json:"parent_task_id,omitempty" doc:"The parent task. Finishing or cancelling the parent does not affect this task; use cancel_tree to cancel a task with its descendants"`
@@ -50,7 +50,7 @@ type Task struct {
 	TaskID string `json:"task_id"`
 	TaskSpec
 	Evicted      bool            `json:"evicted,omitempty" doc:"Retention has deleted the input, result and other payloads of this exactly_once task"`
-	State        string          `json:"state"`
+	State        string          `json:"state" schema:"TaskState"`
 	L5           string          `json:"l5_state,omitempty" doc:"The state's name in the Coordination Protocol"`
 	L7           string          `json:"l7_state,omitempty" doc:"The state's name in the Transaction Protocol"`
 	Epoch        uint64          `json:"epoch" doc:"The newest lease's fencing token; strictly increasing"`
@@ -73,21 +73,25 @@ type Task struct {
 // SubmitVerdict is the result of submitting one task: its ID and state, or an error.
 type SubmitVerdict struct {
 	TaskID   string `json:"task_id,omitempty"`
-	State    string `json:"state,omitempty"`
+	State    string `json:"state,omitempty" schema:"TaskState"`
 	Replayed bool   `json:"idempotent_replayed,omitempty"`
 	Error    *Error `json:"error,omitempty"`
 }
 
 // TaskFilter selects tasks in a list; zero fields match all.
 type TaskFilter struct {
-	FleetID, Action, Target, AgentID, SessionID string
-	States                                      []string
-	RollbackFailed                              bool      // only tasks with an unresolved failed rollback
-	Limit                                       int       // 1..[MaxPage], 0 = [DefaultPage]
-	Cursor                                      string    // from the previous page
-	Last                                        int       // return the newest Last tasks in one page, newest first; excludes Limit and Cursor
-	Before                                      time.Time // with Last, only tasks created before this time
-	Brief                                       bool      // with Last, omit input, context, result and other payloads
+	FleetID        string    `query:"fleet_id"`
+	Action         string    `query:"action"`
+	Target         string    `query:"target"`
+	AgentID        string    `query:"agent_id"`
+	SessionID      string    `query:"session_id"`
+	States         []string  `query:"state"`
+	RollbackFailed bool      `query:"rollback_failed"` // only tasks with an unresolved failed rollback
+	Limit          int       `query:"limit"`           // 1..[MaxPage], 0 = [DefaultPage]
+	Cursor         string    `query:"cursor"`          // from the previous page
+	Last           int       `query:"last"`            // return the newest Last tasks in one page, newest first; excludes Limit and Cursor
+	Before         time.Time // with Last, only tasks created before this time
+	Brief          bool      // with Last, omit input, context, result and other payloads
 }
 
 // Page sizes of every list.
@@ -122,8 +126,8 @@ type Lease struct {
 	Description    string          `json:"description,omitempty"`
 	Input          json.RawMessage `json:"input,omitempty"`
 	Context        json.RawMessage `json:"context,omitempty"`
-	Priority       string          `json:"priority,omitempty"`
-	Guarantee      string          `json:"guarantee,omitempty"`
+	Priority       string          `json:"priority,omitempty" enum:"low,normal,high,critical"`
+	Guarantee      string          `json:"guarantee,omitempty" schema:"Guarantee"`
 	Attempt        int             `json:"attempt" doc:"Starts at 1"`
 	LeaseSeconds   float64         `json:"lease_seconds"`
 	IdempotencyKey string          `json:"idempotency_key,omitempty"`
@@ -177,7 +181,7 @@ type Settlement struct {
 // SettleVerdict is the result of one [Settlement].
 type SettleVerdict struct {
 	TaskID   string `json:"task_id"`
-	State    string `json:"state,omitempty"`
+	State    string `json:"state,omitempty" schema:"TaskState"`
 	Replayed bool   `json:"idempotent_replayed,omitempty"`
 	Reason   string `json:"reason,omitempty" doc:"Reason that the result failed the task's gate; state gives the task's new state"`
 	Error    *Error `json:"error,omitempty"`
@@ -204,7 +208,7 @@ const EventRecall = "recall"
 // Why explains a task's current state.
 type Why struct {
 	TaskID  string   `json:"task_id"`
-	State   string   `json:"state"`
+	State   string   `json:"state" schema:"TaskState"`
 	Summary string   `json:"summary"`
 	Details []string `json:"details,omitempty"`
 }
@@ -213,7 +217,7 @@ type Why struct {
 type Renewal struct {
 	TaskID    string    `json:"task_id"`
 	Epoch     uint64    `json:"epoch"`
-	State     string    `json:"state"`
+	State     string    `json:"state" schema:"TaskState"`
 	ExpiresAt time.Time `json:"lease_expires_at"`
 }
 

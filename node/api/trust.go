@@ -101,9 +101,9 @@ type Trust struct {
 
 // TrustFilter selects agents by trust tier; an empty tier matches all.
 type TrustFilter struct {
-	Tier   string
-	Limit  int
-	Cursor string
+	Tier   string `query:"tier"`
+	Limit  int    `query:"limit"`
+	Cursor string `query:"cursor"`
 }
 
 // TrustPage is one page of trust measurements, sorted by agent ID.

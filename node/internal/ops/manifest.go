@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,34 +18,20 @@ import (
 // This file decodes manifests and heartbeats, in the native format or the Works With Agents format
 // (Capability Manifest and Coordination Protocol, CC BY 4.0).
 
-// manifest is the body of an agent registration, in either format.
-type manifest struct{ api.Manifest }
-
-func (m *manifest) readBody(b []byte) (err error) {
-	m.Manifest, err = manifestOf(b)
+// DecodeManifest is a [Decoder] for a manifest in either format.
+func DecodeManifest(b []byte, m *api.Manifest) (err error) {
+	*m, err = manifestOf(b)
 	return err
 }
 
-func (*manifest) shown() reflect.Type { return reflect.TypeFor[api.Manifest]() }
-
-// heartbeat is the body of a heartbeat, in either format.
-type heartbeat struct{ api.Heartbeat }
-
-func (h *heartbeat) readBody(b []byte) (err error) {
-	if len(bytes.TrimSpace(b)) == 0 {
-		return nil
-	}
+// DecodeHeartbeat is a [Decoder] for a heartbeat in either format.
+func DecodeHeartbeat(b []byte, h *api.Heartbeat) (err error) {
 	if heartbeatPublished(b) {
-		h.Heartbeat, err = PublishedHeartbeat(b)
+		*h, err = PublishedHeartbeat(b)
 		return err
 	}
-	if e := text.Decode(b, &h.Heartbeat); e != nil {
-		return e
-	}
-	return nil
+	return DecodeStrict(b, h)
 }
-
-func (*heartbeat) shown() reflect.Type { return reflect.TypeFor[api.Heartbeat]() }
 
 // published is a Works With Agents capability manifest, recognized by its manifest_version field.
 type published struct {

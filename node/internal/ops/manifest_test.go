@@ -76,13 +76,13 @@ func TestPublishedHeartbeat(t *testing.T) {
 		`{"load":0.5,"status":"draining"}`: {Load: .5, Status: "draining"},
 		``:                                 {},
 	} {
-		var h heartbeat
-		if err := h.readBody([]byte(text)); err != nil || h.Heartbeat != want {
-			t.Errorf("%s: %+v, %v", text, h.Heartbeat, err)
+		var h api.Heartbeat
+		if err := DecodeHeartbeat([]byte(text), &h); err != nil || h != want {
+			t.Errorf("%s: %+v, %v", text, h, err)
 		}
 	}
-	var h heartbeat
-	if err := h.readBody([]byte(`{"laod":1}`)); err == nil {
+	var h api.Heartbeat
+	if err := DecodeHeartbeat([]byte(`{"laod":1}`), &h); err == nil {
 		t.Error("an unknown field of the node's own shape is taken")
 	}
 }

@@ -2,9 +2,11 @@ package ops
 
 import (
 	"bytes"
-	"fmt"
+	"cmp"
+	"context"
 	"net/url"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -27,51 +29,75 @@ type Request struct {
 	Last func() (leave func(), err error)
 }
 
-// longRunning is implemented by inputs of calls that may be long-running.
-type longRunning interface{ lasts() bool }
-
-// reader is implemented by bodies with custom decoding. shown returns the type to document in
-// OpenAPI.
-type reader interface {
-	readBody(b []byte) error
-	shown() reflect.Type
+// Parameter describes a query parameter.
+type Parameter struct {
+	Name  string
+	Kind  string // JSON Schema type: string, integer or boolean
+	Many  bool   // may be repeated
+	Field string // the input's field
 }
 
-// plan describes how to decode an input type: its fields with a path or query tag, and its Body
-// field.
+// plan describes how to decode an input type; see the package documentation.
 type plan struct {
-	fields []planned
-	body   int // index of the Body field, or -1
-	shown  reflect.Type
+	fields   []planned
+	body     []int        // index of the body; empty if it is the whole input
+	shown    reflect.Type // nil if there is no body
+	by       []int        // index of the body's By field, if any
+	decode   func(b []byte, into any) error
+	longPoll bool
+	custom   bool
 }
 
+// planned is a path or query parameter.
 type planned struct {
-	index []int
-	name  string
-	path  bool
-	typ   reflect.Type
+	reflect.StructField
+	name string
+	path bool
 }
 
-func planOf(t reflect.Type) plan {
-	p := plan{body: -1}
+// pathFields maps the path parameters that a body may repeat to its fields.
+var pathFields = map[string]string{"name": "Name", "fleet": "FleetID"}
+
+func planOf(t reflect.Type, path string) plan {
+	p := plan{decode: DecodeStrict}
+	_, param, _ := strings.Cut(path, "{")
+	param, _, _ = strings.Cut(param, "}")
+	if t.Kind() == reflect.String {
+		p.fields = []planned{{name: param, path: true}}
+		return p
+	}
 	for _, f := range reflect.VisibleFields(t) {
-		i := f.Index
-		switch {
-		case f.Anonymous: // its promoted fields are visited separately
-		case f.Tag.Get("path") != "":
-			p.fields = append(p.fields, planned{i, f.Tag.Get("path"), true, f.Type})
-		case f.Tag.Get("query") != "":
-			p.fields = append(p.fields, planned{i, f.Tag.Get("query"), false, f.Type})
-		case f.Name == "Body":
-			p.body, p.shown = i[0], f.Type
-			if r, ok := reflect.New(f.Type).Interface().(reader); ok {
-				p.shown = r.shown()
-			}
-		default:
-			panic(fmt.Sprintf("ops: %s.%s is not a path parameter, a query parameter or the body", t, f.Name))
+		if name := cmp.Or(f.Tag.Get("path"), f.Tag.Get("query")); name != "" {
+			p.fields = append(p.fields, planned{f, name, f.Tag.Get("path") != ""})
+		} else if f.Name == "Body" {
+			p.body, p.shown = f.Index, f.Type
+		}
+	}
+	if p.fields == nil && p.shown == nil && t != reflect.TypeFor[None]() {
+		p.shown = t
+		if f, ok := t.FieldByName(pathFields[param]); ok {
+			p.fields = []planned{{f, param, true}}
+		}
+	}
+	if p.shown != nil {
+		if f, ok := p.shown.FieldByName("By"); ok {
+			p.by = slices.Concat(p.body, f.Index)
 		}
 	}
 	return p
+}
+
+// at returns the field of v with the given index, or v itself if the index is empty.
+func at(v reflect.Value, index []int) reflect.Value {
+	if len(index) == 0 {
+		return v
+	}
+	return v.FieldByIndex(index)
+}
+
+// waits reports whether a call with input v may be long-running.
+func (p *plan) waits(v reflect.Value) bool {
+	return p.longPoll || slices.ContainsFunc(p.fields, func(f planned) bool { return f.name == "wait" && !at(v, f.Index).IsZero() })
 }
 
 func (p *plan) parameters() (list []Parameter) {
@@ -79,8 +105,8 @@ func (p *plan) parameters() (list []Parameter) {
 		if f.path {
 			continue
 		}
-		x := Parameter{Name: f.name, Kind: "string"}
-		switch f.typ.Kind() {
+		x := Parameter{Name: f.name, Kind: "string", Field: f.Name}
+		switch f.Type.Kind() {
 		case reflect.Bool:
 			x.Kind = "boolean"
 		case reflect.Int, reflect.Uint64, reflect.Uint32, reflect.Pointer:
@@ -95,36 +121,71 @@ func (p *plan) parameters() (list []Parameter) {
 }
 
 // Read decodes the input of an operation that a server implements itself.
-func Read[In any](r *Request) (in In, err error) {
-	p := planOf(reflect.TypeFor[In]())
-	return in, p.read(r, reflect.ValueOf(&in).Elem())
+func Read[In any](ctx context.Context, r *Request) (in In, err error) {
+	p := planOf(reflect.TypeFor[In](), "")
+	err = p.read(ctx, r, reflect.ValueOf(&in).Elem())
+	return in, err
 }
 
-func (p *plan) read(r *Request, v reflect.Value) error {
+func (p *plan) read(ctx context.Context, r *Request, v reflect.Value) error {
 	for _, f := range p.fields {
-		if f.path {
-			v.FieldByIndex(f.index).SetString(r.Path(f.name))
-		} else if r.Query.Has(f.name) {
-			if err := parameter(f.name, r.Query[f.name], v.FieldByIndex(f.index)); err != nil {
-				return err
+		var err error
+		switch into := at(v, f.Index); {
+		case f.path:
+		case f.name == "shard" && into.Kind() == reflect.Int: // -1 selects all shards
+			var shard *uint32
+			if into.SetInt(-1); r.Query.Has(f.name) {
+				err = parameter(f.name, r.Query[f.name], reflect.ValueOf(&shard).Elem())
 			}
+			if shard != nil {
+				into.SetInt(int64(*shard))
+			}
+		case r.Query.Has(f.name):
+			err = parameter(f.name, r.Query[f.name], into)
+		}
+		if err != nil {
+			return err
 		}
 	}
-	if p.body < 0 {
+	if p.shown != nil {
+		b, err := r.Body()
+		if err == nil {
+			err = p.decode(b, at(v, p.body).Addr().Interface())
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if p.by != nil {
+		by := at(v, p.by)
+		by.SetString(Actor(ctx, by.String()))
+	}
+	for _, f := range p.fields {
+		if f.path {
+			into, s := at(v, f.Index), r.Path(f.name)
+			if f.name == "fleet" && into.String() != "" && into.String() != s {
+				return problem.BadParameter("fleet_id %q does not match the fleet in the path, %q", into.String(), s)
+			}
+			into.SetString(s)
+		}
+	}
+	return nil
+}
+
+// DecodeStrict decodes the JSON b into v and rejects unknown fields. An empty b leaves v unchanged.
+func DecodeStrict(b []byte, v any) error {
+	if len(bytes.TrimSpace(b)) == 0 {
 		return nil
 	}
-	b, err := r.Body()
-	if err != nil {
-		return err
+	if e := text.Decode(b, v); e != nil {
+		return e
 	}
-	into := v.Field(p.body).Addr().Interface()
-	if x, ok := into.(reader); ok {
-		return x.readBody(b)
-	}
-	if len(bytes.TrimSpace(b)) == 0 {
-		return nil // an empty body is the zero value
-	}
-	if e := text.Decode(b, into); e != nil {
+	return nil
+}
+
+// Lenient is a [Decoder] that ignores unknown fields, as the Works With Agents formats require.
+func Lenient[B any](b []byte, into *B) error {
+	if e := text.Take(b, into); e != nil {
 		return e
 	}
 	return nil

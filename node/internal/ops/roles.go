@@ -9,6 +9,20 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
+// Scope is the permission that an operation requires.
+type Scope string
+
+// Scopes.
+const (
+	Look    Scope = "look"    // read cluster state
+	Submit  Scope = "submit"  // submit and cancel tasks
+	Work    Scope = "work"    // perform tasks as an agent
+	Approve Scope = "approve" // approve, reject and resolve tasks
+	Audit   Scope = "audit"   // read audit records and proofs
+	Operate Scope = "operate" // manage nodes, rules, retention and tokens; take backups
+	Join    Scope = "join"    // join the cluster as a node
+)
+
 // Authenticator authenticates and authorizes requests. The returned context is cancelled when the caller
 // loses access. Call leave when the request finishes.
 type Authenticator interface {
@@ -46,11 +60,32 @@ func Roles() (names []string) {
 // Authorize returns an error unless the caller's roles and fleet restriction allow o. Access is denied by
 // default.
 func Authorize(c *api.Caller, o *Operation) error {
-	able := RolesOf(o)
-	if slices.ContainsFunc(able, func(r string) bool { return slices.Contains(c.Roles, r) }) {
-		return checkFleetScope(c, o)
+	switch {
+	case !Holds(c, o.Scope):
+		return problem.RoleMissing(c.Name, o.Name, RolesOf(o))
+	case c.Fleet != "" && !o.Bound:
+		return problem.FleetNotYours(c.Fleet, "all fleets")
 	}
-	return problem.RoleMissing(c.Name, o.Name, able)
+	return nil
+}
+
+// Permit is like [Authorize], but admits an unrestricted caller without a token: the server has
+// admitted it because authentication is off, or through the admin socket.
+func Permit(c *api.Caller, o *Operation) error {
+	if c.Known != api.KnownToken && c.Fleet == "" {
+		return nil
+	}
+	return Authorize(c, o)
+}
+
+// Holds reports whether one of the caller's roles has the scope.
+func Holds(c *api.Caller, s Scope) bool {
+	for _, r := range roles {
+		if slices.Contains(c.Roles, r.name) && slices.Contains(r.may, s) {
+			return true
+		}
+	}
+	return false
 }
 
 // RolesOf returns the roles that allow o. Any one of them is sufficient.
@@ -61,12 +96,4 @@ func RolesOf(o *Operation) (names []string) {
 		}
 	}
 	return names
-}
-
-// checkFleetScope rejects a cluster-wide operation from a caller restricted to one fleet.
-func checkFleetScope(c *api.Caller, o *Operation) error {
-	if c.Fleet == "" || o.Bound {
-		return nil
-	}
-	return problem.FleetNotYours(c.Fleet, "all fleets")
 }

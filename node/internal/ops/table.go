@@ -1,34 +1,61 @@
 package ops
 
-// Table returns all operations, bound to b, in documentation order.
-func Table(b Backend) []Operation {
-	var all []Operation
-	for _, part := range [][]Operation{
-		taskTable(b),
-		actionTable(b),
-		agentTable(b),
-		handoffTable(b),
-		reservationTable(b),
-		pitfallTable(b),
-		messageTable(b),
-		coordinationTable(b),
-		auditTable(b),
-		clusterTable(b),
-		ruleTable(b),
-		gateTable(b),
-		layerTable(b),
-		blueprintTable(b),
-		retentionTable(b),
-		autonomyTable(b),
-		tokenTable(b),
-		credentialTable(b),
-		budgetTable(b),
-		webhookTable(b),
-		identityTable(b),
-		registryTable(b),
-		certificationTable(b),
-	} {
-		all = append(all, part...)
+import (
+	"context"
+	"fmt"
+	"reflect"
+)
+
+// Table connects operations to a node's services.
+type Table struct {
+	// All lists the operations that have a route, in documentation order.
+	All []Operation
+
+	find      func(reflect.Type) (any, error)
+	named     map[string]*Operation
+	overrides map[string]any
+}
+
+// NewTable returns the operations of groups. find returns the service of a given type, or an error
+// if the node cannot serve requests yet.
+func NewTable(find func(reflect.Type) (any, error), groups ...*Group) *Table {
+	t := &Table{find: find, named: map[string]*Operation{}, overrides: map[string]any{}}
+	for _, g := range groups {
+		for _, bind := range g.bind {
+			o := bind(t)
+			if t.named[o.Name] != nil {
+				panic("ops: " + o.Name + " is declared twice")
+			}
+			t.All, t.named[o.Name] = append(t.All, o), &o
+		}
 	}
-	return all
+	return t
+}
+
+// Named returns the operation with a route and the given name. It panics if there is none.
+func (t *Table) Named(name string) *Operation {
+	o := t.named[name]
+	if o == nil {
+		panic("ops: there is no operation " + name)
+	}
+	return o
+}
+
+// Service returns the node's service of type S. A handler that calls other operations has the
+// table itself as its service.
+func Service[S any](t *Table) (S, error) {
+	if s, ok := any(t).(S); ok {
+		return s, nil
+	}
+	found, err := t.find(reflect.TypeFor[S]())
+	s, ok := found.(S)
+	if err == nil && !ok {
+		err = fmt.Errorf("ops: the node has no service %v", reflect.TypeFor[S]())
+	}
+	return s, err
+}
+
+// Override replaces the operation's handler in t, for tests of servers. Access is still checked.
+func (o *Op[In, Out]) Override(t *Table, run func(context.Context, In) (Out, error)) {
+	t.overrides[o.Name] = run
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/ops/catalog"
+	"github.com/quorate/quorate/node/internal/work/agents"
 )
 
 func TestStates(t *testing.T) {
@@ -74,9 +76,7 @@ func TestMessagesAreInputs(t *testing.T) {
 	}
 }
 
-type many struct{ ops.Backend }
-
-func (many) Overview(context.Context) (api.Overview, error) {
+func manyFleets(context.Context, ops.None) (api.Overview, error) {
 	o := api.Overview{Cluster: "big"}
 	for f := range 20 {
 		x := api.FleetOverview{FleetID: fmt.Sprint(f), More: 1}
@@ -94,7 +94,9 @@ func TestCardStaysSmall(t *testing.T) {
 	r := httptest.NewRequest("GET", "http://local:7799"+CardPath, nil)
 	r.Header.Set("X-Forwarded-Proto", "https")
 	w := httptest.NewRecorder()
-	New(many{}, Config{}).ServeHTTP(w, r)
+	table := catalog.New(nil)
+	agents.OverviewOp.Override(table, manyFleets)
+	New(table, Config{}).ServeHTTP(w, r)
 	var c card
 	if err := json.Unmarshal(w.Body.Bytes(), &c); err != nil || len(c.Skills) != maxSkills || w.Body.Len() > 10<<10 || c.Interfaces[0].URL != "https://local:7799/a2a" {
 		t.Errorf("%d skills in %d bytes, at %+v: %v", len(c.Skills), w.Body.Len(), c.Interfaces, err)

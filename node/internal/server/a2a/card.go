@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/node/internal/auth/pki"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/agents"
 )
 
 // card is an A2A agent card, which lists an agent's skills and endpoints.
@@ -73,7 +74,7 @@ const maxSkills = 50
 // skillsOf returns the capabilities of the fleets visible to the caller, most common first, along
 // with the number omitted and the cluster's name.
 func (s *server) skillsOf(ctx context.Context) (list []skill, more int, name string, err error) {
-	o, err := s.b.Overview(ctx)
+	o, err := agents.OverviewOp.Call(ctx, s.table, ops.None{})
 	if err != nil {
 		return nil, 0, "", err
 	}

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/egress/webhook"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -38,7 +39,7 @@ func (s *server) set(ctx context.Context, in *pushConfig) (*pushConfig, error) {
 	if in.Authentication != nil {
 		p.Scheme, p.Credentials = in.Authentication.Scheme, in.Authentication.Credentials
 	}
-	p, err := s.b.SetPush(ctx, p)
+	p, err := webhook.SetPushOp.Call(ctx, s.table, p)
 	return configOf(&p), err
 }
 
@@ -66,7 +67,7 @@ func (s *server) pushes(ctx context.Context, in *pushParams) ([]api.Push, error)
 	if err != nil {
 		return nil, err
 	}
-	return s.b.Pushes(ctx, t.TaskID)
+	return webhook.ListPushesOp.Call(ctx, s.table, t.TaskID)
 }
 
 func (s *server) getPush(ctx context.Context, c *call, in *pushParams) error {
@@ -102,7 +103,7 @@ func (s *server) deletePush(ctx context.Context, c *call, in *pushParams) error 
 	if err != nil {
 		return err
 	}
-	if err := s.b.RemovePush(ctx, t.TaskID, in.ID, api.CallerOf(ctx).Name); err != nil {
+	if _, err := webhook.RemovePushOp.Call(ctx, s.table, api.Push{TaskID: t.TaskID, ID: in.ID}); err != nil {
 		return err
 	}
 	return c.respond(struct{}{})

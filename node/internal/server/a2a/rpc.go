@@ -40,22 +40,16 @@ type Config struct {
 }
 
 type server struct {
-	b     ops.Backend
+	table *ops.Table
 	cfg   Config
-	known map[string]*ops.Operation
 }
 
 // New returns a handler that serves the agent card at [CardPath] and JSON-RPC at all other paths.
-func New(b ops.Backend, cfg Config) http.Handler {
-	s := &server{b: ops.Guard(b), cfg: cfg, known: map[string]*ops.Operation{}}
-	for _, o := range ops.Table(b) {
-		s.known[o.Name] = &o
-	}
-	for name, m := range methods {
-		for _, o := range m.uses {
-			if s.known[o] == nil {
-				panic("a2a: " + name + " uses " + o + ", which is not a known operation")
-			}
+func New(table *ops.Table, cfg Config) http.Handler {
+	s := &server{table, cfg}
+	for _, m := range methods {
+		for _, name := range m.uses {
+			table.Named(name) // panics if there is no such operation
 		}
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -251,11 +245,10 @@ func requestVersion(header, method string) string {
 
 // authorize returns an error if the caller's roles do not permit all of the operations.
 func (s *server) authorize(ctx context.Context, uses ...string) error {
-	if c := api.CallerOf(ctx); c.Known == api.KnownToken {
-		for _, name := range uses {
-			if err := ops.Authorize(&c, s.known[name]); err != nil {
-				return err
-			}
+	c := api.CallerOf(ctx)
+	for _, name := range uses {
+		if err := ops.Permit(&c, s.table.Named(name)); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -10,7 +10,11 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	messages "github.com/quorate/quorate/node/internal/collab/message"
+	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 type sendParams struct {
@@ -91,7 +95,7 @@ func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, reply *m
 		return t, nil, err
 	}
 	spec.FleetID = in.Tenant
-	v, err := s.b.Submit(ctx, []api.TaskSpec{spec}, api.CallerOf(ctx).Name)
+	v, err := tasks.SubmitOp.Call(ctx, s.table, tasks.Batch[api.TaskSpec]{Items: []api.TaskSpec{spec}, By: api.CallerOf(ctx).Name})
 	if err != nil {
 		return t, nil, err
 	}
@@ -99,7 +103,7 @@ func (s *server) take(ctx context.Context, in *sendParams) (t api.Task, reply *m
 		return t, nil, v[0].Error
 	}
 	if err = s.subscribeIfRequested(ctx, in, v[0].TaskID); err == nil {
-		t, err = s.b.Task(ctx, v[0].TaskID, 0)
+		t, err = tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: v[0].TaskID})
 	}
 	return t, nil, err
 }
@@ -138,7 +142,7 @@ func (s *server) skillPrompt(ctx context.Context, m *message) (*message, error) 
 
 // forwardFollowUp forwards a client's follow-up message to the agent that is running the task.
 func (s *server) forwardFollowUp(ctx context.Context, m *message) (api.Task, error) {
-	t, err := s.b.Task(ctx, m.TaskID, 0)
+	t, err := tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: m.TaskID})
 	if err != nil {
 		return t, err
 	}
@@ -155,12 +159,9 @@ func (s *server) forwardFollowUp(ctx context.Context, m *message) (api.Task, err
 		return t, problem.RPCUnsupported(t.TaskID, "wait until the task is TASK_STATE_WORKING", "no agent has started task %s", t.TaskID)
 	}
 	if st.State != stateInput {
-		if a, err := s.b.Agent(ctx, t.AgentID); err != nil || !a.Handoffs {
+		if a, err := agents.GetOp.Unchecked(ctx, s.table, t.AgentID); err != nil || !a.Handoffs {
 			return t, problem.RPCUnsupported(t.TaskID, "wait until the task is TASK_STATE_INPUT_REQUIRED", "the agent running task %s does not read messages", t.TaskID)
 		}
-	}
-	if err := s.authorize(ctx, "send_message"); err != nil {
-		return t, err
 	}
 	payload, err := json.Marshal(struct {
 		Parts    []part          `json:"parts"`
@@ -169,7 +170,7 @@ func (s *server) forwardFollowUp(ctx context.Context, m *message) (api.Task, err
 	if err != nil {
 		return t, err
 	}
-	_, err = s.b.SendMessage(ctx, api.Envelope{MessageID: m.MessageID, TaskID: t.TaskID, Sender: api.Correspondent{Person: api.CallerOf(ctx).Name},
+	_, err = messages.SendOp.Call(ctx, s.table, api.Envelope{MessageID: m.MessageID, TaskID: t.TaskID, Sender: api.Correspondent{Person: api.CallerOf(ctx).Name},
 		Recipient: api.Correspondent{AgentID: t.AgentID}, TTLSeconds: 24 * 3600, Message: api.MessageBody{Type: "response", Intent: "input", Payload: payload}})
 	return t, err
 }
@@ -194,7 +195,7 @@ func (s *server) send(ctx context.Context, c *call, in *sendParams) error {
 		}
 		defer leave()
 		for waits() {
-			if t, err = s.b.Follow(ctx, t.TaskID, t, pingAfter); err != nil {
+			if t, err = tasks.FollowOp.Call(ctx, s.table, tasks.FollowInput{Seen: t, Wait: pingAfter}); err != nil {
 				return err
 			}
 			if ctx.Err() != nil {
@@ -227,7 +228,7 @@ func (s *server) follow(ctx context.Context, c *call, t api.Task, messages *int)
 		return nil // the client disconnected
 	}
 	for st := statusOf(&t); !st.ended(); {
-		if t, err = s.b.Follow(ctx, t.TaskID, t, pingAfter); err != nil || ctx.Err() != nil {
+		if t, err = tasks.FollowOp.Call(ctx, s.table, tasks.FollowInput{Seen: t, Wait: pingAfter}); err != nil || ctx.Err() != nil {
 			return err
 		}
 		next := statusOf(&t)

@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 type taskParams struct {
@@ -21,7 +23,7 @@ type taskParams struct {
 
 // taskOf returns a task. If tenant is set, the task must belong to that fleet.
 func (s *server) taskOf(ctx context.Context, tenant, id string) (api.Task, error) {
-	t, err := s.b.Task(ctx, id, 0)
+	t, err := tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: id})
 	if err == nil && tenant != "" && tenant != t.FleetID {
 		err = problem.NoTask(id)
 	}
@@ -58,7 +60,7 @@ func (s *server) cancel(ctx context.Context, c *call, in *taskParams) error {
 	if st := statusOf(&t); st.ended() {
 		return problem.NotCancelable(t.TaskID, t.State)
 	}
-	if t, err = s.b.Cancel(ctx, in.ID, api.CallerOf(ctx).Name, "cancelled over A2A"); err != nil {
+	if t, err = tasks.CancelOp.Call(ctx, s.table, ops.ID(in.ID, tasks.ReasonBody{Reason: "cancelled over A2A"})); err != nil {
 		if e := problem.From(err); e.Code == "bad_state" {
 			return problem.NotCancelable(in.ID, cmp.Or(e.State, "over"))
 		}
@@ -149,7 +151,7 @@ func (s *server) listBatch(ctx context.Context, in *listParams, before int64) (f
 	if before != 0 {
 		f.Before = time.UnixMilli(before)
 	}
-	page, err := s.b.Tasks(ctx, f)
+	page, err := tasks.ListOp.Call(ctx, s.table, f)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -218,7 +220,7 @@ func (s *server) list(ctx context.Context, c *call, in *listParams) error {
 // shown renders a task with the artifacts and history that the request asks for.
 func (s *server) shown(ctx context.Context, in *listParams, t *api.Task) *task {
 	if in.Artifacts || *in.HistoryLength > 0 {
-		if whole, err := s.b.Task(ctx, t.TaskID, 0); err == nil {
+		if whole, err := tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: t.TaskID}); err == nil {
 			t = &whole
 		}
 	}

@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/ops/catalog"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // archive holds more tasks than one cluster listing returns, three per millisecond.
 type archive struct {
-	ops.Backend
 	size int
 }
 
@@ -32,7 +32,9 @@ func (a archive) Tasks(_ context.Context, f api.TaskFilter) (api.TaskPage, error
 // Pagination returns every task exactly once.
 func TestEveryTaskIsListed(t *testing.T) {
 	for _, size := range []int{0, 1, 70, 1000, 2500} {
-		s, seen, token := server{b: archive{size: size}}, map[string]int{}, ""
+		table := catalog.New(nil)
+		tasks.ListOp.Override(table, archive{size}.Tasks)
+		s, seen, token := server{table: table}, map[string]int{}, ""
 		for pages := 0; pages == 0 || token != ""; pages++ {
 			w := httptest.NewRecorder()
 			many := 70

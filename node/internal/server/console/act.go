@@ -88,7 +88,7 @@ func (v *visit) do(a action, id string) (any, error) {
 	}
 	defer v.shared.forget()
 	defer v.frames.forget()
-	return v.known[a.uses].Run(v.signed(), &ops.Request{Path: func(string) string { return id }, Query: query, Body: func() ([]byte, error) { return b, nil }})
+	return v.table.Named(a.uses).Run(v.signed(), &ops.Request{Path: func(string) string { return id }, Query: query, Body: func() ([]byte, error) { return b, nil }})
 }
 
 // signed returns a context whose caller is the form's "by" field, unless the caller is

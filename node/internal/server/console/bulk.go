@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 const (
@@ -73,7 +74,7 @@ func (v *visit) selected(q url.Values, at time.Time) (s selection, err error) {
 	ctx, cancel := context.WithTimeout(v.ctx, partLimit)
 	defer cancel()
 	for {
-		p, err := v.b.Tasks(ctx, f)
+		p, err := tasks.ListOp.Call(ctx, v.table, f)
 		if s.Slow = ctx.Err() != nil && v.ctx.Err() == nil; err != nil && !s.Slow {
 			return s, err
 		}

@@ -36,9 +36,8 @@ type Config struct {
 }
 
 type server struct {
-	b      ops.Backend
+	table  *ops.Table
 	cfg    Config
-	known  map[string]*ops.Operation
 	pages  map[string]*template.Template
 	frames frames
 	pulse  changeNotifier
@@ -50,15 +49,12 @@ type server struct {
 // origin.
 const policy = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
-// New returns the console's handler for b.
-func New(b ops.Backend, cfg Config) http.Handler {
+// New returns the console's handler for the operations in table.
+func New(table *ops.Table, cfg Config) http.Handler {
 	if cfg.Gate == nil {
 		cfg.Gate = limiter.New(limiter.Config{})
 	}
-	s := &server{b: ops.Guard(b), cfg: cfg, known: map[string]*ops.Operation{}}
-	for _, o := range ops.Table(s.b) {
-		s.known[o.Name] = &o
-	}
+	s := &server{table: table, cfg: cfg}
 	s.pages = parse()
 	mux := http.NewServeMux()
 	for path, p := range map[string]struct {
@@ -159,7 +155,7 @@ type page struct {
 // pageHandler returns a handler that authorizes the caller for operation uses and then renders a page.
 func (s *server) pageHandler(uses string, show func(*visit) (*page, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx, leave, err := s.enter(r, s.known[uses])
+		ctx, leave, err := s.enter(r, s.table.Named(uses))
 		if err != nil {
 			s.deny(w, r, err)
 			return
@@ -196,10 +192,12 @@ func (s *server) show(w http.ResponseWriter, r *http.Request, show func(*visit) 
 
 // may returns an error unless the caller may run the named operation.
 func (v *visit) may(name string) error {
-	if v.who.Known != api.KnownToken {
-		return nil
-	}
-	return ops.Authorize(&v.who, v.known[name])
+	return ops.Permit(&v.who, v.table.Named(name))
+}
+
+// load loads one section of a page from an operation.
+func load[In, Out any](v *visit, o *ops.Op[In, Out], in In) (Out, *api.Error) {
+	return part(v, o.Name, func(ctx context.Context) (Out, error) { return o.Call(ctx, v.table, in) })
 }
 
 // part loads one section of a page, with an authorization check and a timeout.

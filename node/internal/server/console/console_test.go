@@ -26,10 +26,9 @@ const evil = `</title><script>alert(1)</script><img src=x onerror=alert(2)>"'` +
 
 // fake is a small cluster in which every name contains evil.
 type fake struct {
-	ops.Backend // nil: an operation that no page needs panics
-	state       string
-	down        bool
-	did         []string
+	state string
+	down  bool
+	did   []string
 }
 
 func (f *fake) one() api.Task {
@@ -164,7 +163,7 @@ func ask(h http.Handler, method, path string, form url.Values, header ...string)
 }
 
 func open(f *fake, d ops.Authenticator) http.Handler {
-	return New(f, Config{Logger: slog.New(slog.NewTextHandler(io.Discard, nil)), Door: d})
+	return New(f.table(), Config{Logger: slog.New(slog.NewTextHandler(io.Discard, nil)), Door: d})
 }
 
 var everyPage = []string{"", "tasks", "tasks?state=all", "tasks/" + id, "tasks/" + id + "?scale=steps", "agents", "agents/a", "reservations", "cluster", "nothing", "signin",

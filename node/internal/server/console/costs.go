@@ -2,11 +2,11 @@ package console
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/egress/credential"
 )
 
 const (
@@ -41,7 +41,7 @@ func (c cost) Tokens() uint64 { return c.TokensIn + c.TokensOut }
 
 // costs sums the costs that match f, grouped by key.
 func (v *visit) costs(f api.CostFilter, key func(*api.Cost) string) (by map[string]cost, total cost, e *api.Error) {
-	l, e := part(v, "list_costs", func(ctx context.Context) (api.CostList, error) { return v.b.Costs(ctx, f) })
+	l, e := load(v, credential.CostsOp, f)
 	by = map[string]cost{}
 	for i := range l.Costs {
 		x := &l.Costs[i]

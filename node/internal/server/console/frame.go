@@ -9,7 +9,12 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/health"
+	"github.com/quorate/quorate/node/internal/collab/reserve"
 	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // frame is the data shared by all pages: cluster statistics and the items that need attention.
@@ -107,13 +112,15 @@ func (s *slot) load(v *visit) *frame {
 	v = &of
 	f := &frame{At: time.Now()}
 	var all contain.Group
-	all.Go(func() { f.Cluster, f.ClusterErr = part(v, "cluster", v.b.Cluster) })
+	all.Go(func() { f.Cluster, f.ClusterErr = load(v, health.ClusterOp, ops.None{}) })
 	if old := s.last; old != nil && time.Since(s.checked) < doctorFor {
 		f.Doctor, f.DoctorErr = old.Doctor, old.DoctorErr
 	} else {
 		s.checked = time.Now()
 		all.Go(func() {
-			f.Doctor, f.DoctorErr = part(v, "doctor", func(ctx context.Context) (api.Doctor, error) { return v.b.Doctor(api.WithStale(ctx)) })
+			f.Doctor, f.DoctorErr = part(v, "doctor", func(ctx context.Context) (api.Doctor, error) {
+				return health.DoctorOp.Call(api.WithStale(ctx), v.table, ops.None{})
+			})
 		})
 	}
 	n := &f.Needs
@@ -125,33 +132,27 @@ func (s *slot) load(v *visit) *frame {
 			n.Missing = append(n.Missing, missing{what, e})
 		}
 	}
-	tasks := func(into *[]api.Task, what string, filter api.TaskFilter) {
+	list := func(into *[]api.Task, what string, filter api.TaskFilter) {
 		all.Go(func() {
-			p, e := part(v, "list_tasks", func(ctx context.Context) (api.TaskPage, error) { return v.b.Tasks(ctx, filter) })
+			p, e := load(v, tasks.ListOp, filter)
 			*into = p.Tasks
 			miss(what, e)
 		})
 	}
-	tasks(&n.Approve, "Tasks awaiting approval", api.TaskFilter{States: []string{"awaiting_approval"}, Limit: needShown})
-	tasks(&n.Doubt, "Tasks in doubt", api.TaskFilter{States: []string{"unknown"}, Limit: needShown})
-	tasks(&n.Undo, "Failed rollbacks", api.TaskFilter{RollbackFailed: true, Limit: needShown})
+	list(&n.Approve, "Tasks awaiting approval", api.TaskFilter{States: []string{"awaiting_approval"}, Limit: needShown})
+	list(&n.Doubt, "Tasks in doubt", api.TaskFilter{States: []string{"unknown"}, Limit: needShown})
+	list(&n.Undo, "Failed rollbacks", api.TaskFilter{RollbackFailed: true, Limit: needShown})
 	all.Go(func() {
-		p, e := part(v, "list_agents", func(ctx context.Context) (api.AgentPage, error) {
-			return v.b.Agents(ctx, api.AgentFilter{State: api.AgentUnresponsive, FleetID: v.who.Fleet, Limit: needShown})
-		})
+		p, e := load(v, agents.ListOp, api.AgentFilter{State: api.AgentUnresponsive, FleetID: v.who.Fleet, Limit: needShown})
 		n.Silent = p.Agents
 		miss("Unresponsive agents", e)
 	})
 	all.Go(func() {
-		p, e := part(v, "list_reservations", func(ctx context.Context) (api.ReservationPage, error) {
-			return v.b.Reservations(ctx, api.ReservationFilter{FleetID: v.who.Fleet, State: api.ReservationHeld})
-		})
+		p, e := load(v, reserve.ListOp, api.ReservationFilter{FleetID: v.who.Fleet, State: api.ReservationHeld})
 		f.Held, f.HeldMore, f.HeldErr = len(p.Reservations), p.NextCursor != "", e
 	})
 	all.Go(func() {
-		p, e := part(v, "list_tasks", func(ctx context.Context) (api.TaskPage, error) {
-			return v.b.Tasks(ctx, api.TaskFilter{States: []string{"assigned", "running"}, Limit: api.MaxPage})
-		})
+		p, e := load(v, tasks.ListOp, api.TaskFilter{States: []string{"assigned", "running"}, Limit: api.MaxPage})
 		f.Work, f.WorkErr = map[string][]api.Task{}, e
 		for _, t := range p.Tasks {
 			f.Work[t.AgentID] = append(f.Work[t.AgentID], t)
@@ -174,9 +175,7 @@ func (s *slot) load(v *visit) *frame {
 
 // failures groups the tasks that recently failed permanently.
 func failures(v *visit) (list []failure, e *api.Error) {
-	p, e := part(v, "list_tasks", func(ctx context.Context) (api.TaskPage, error) {
-		return v.b.Tasks(ctx, api.TaskFilter{States: []string{"failed"}, Last: api.DefaultPage})
-	})
+	p, e := load(v, tasks.ListOp, api.TaskFilter{States: []string{"failed"}, Last: api.DefaultPage})
 	for _, t := range p.Tasks {
 		if t.RollbackFailed || t.Role != "" || v.now.Sub(t.UpdatedAt) > failedFor {
 			continue

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -100,11 +101,11 @@ func (p *changeNotifier) run(ctx context.Context, sizes func(context.Context) ui
 
 // sizes returns the total number of audit records on this node.
 func (s *server) sizes(ctx context.Context) (sum uint64) {
-	heads, err := s.b.LedgerHeads(ctx)
+	heads, err := audit.HeadsOp.Unchecked(ctx, s.table, audit.HeadsQuery{})
 	if err != nil {
 		return 0 // pages still get the periodic notification
 	}
-	for _, h := range heads {
+	for _, h := range heads.Heads {
 		sum += h.Size
 	}
 	return sum
@@ -112,7 +113,7 @@ func (s *server) sizes(ctx context.Context) (sum uint64) {
 
 // events serves the event stream that tells a page when to reload.
 func (s *server) events(w http.ResponseWriter, r *http.Request) {
-	ctx, leave, err := s.enter(r, s.known["events"])
+	ctx, leave, err := s.enter(r, s.table.Named("events"))
 	if err == nil {
 		defer leave()
 		var out func()

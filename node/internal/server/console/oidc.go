@@ -21,6 +21,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/auth/authn"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -254,7 +255,7 @@ func (s *server) oidcToken(ctx context.Context, r *http.Request, a *loginState, 
 	if len(roles) == 0 {
 		return "", problem.NoGroup(name)
 	}
-	made, err := s.b.CreateToken(ctx, api.NewToken{Name: name, Roles: roles, FleetID: fleet, TTLSeconds: int64(oidcSessionTTL / time.Second), By: c.Host()})
+	made, err := authn.CreateOp.Unchecked(ctx, s.table, api.NewToken{Name: name, Roles: roles, FleetID: fleet, TTLSeconds: int64(oidcSessionTTL / time.Second), By: c.Host()})
 	return made.Token, err
 }
 

@@ -2,13 +2,20 @@ package console
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/audit"
+	"github.com/quorate/quorate/node/internal/cluster/members"
+	"github.com/quorate/quorate/node/internal/collab/reserve"
+	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/registry/certification"
+	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/handoff"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 type agentList struct {
@@ -33,7 +40,7 @@ func (v *visit) agents() (*page, error) {
 		}
 		f.Action, f.Target = a, t
 	}
-	l.AgentPage, l.Err = part(v, "list_agents", func(ctx context.Context) (api.AgentPage, error) { return v.b.Agents(ctx, f) })
+	l.AgentPage, l.Err = load(v, agents.ListOp, f)
 	if l.NextCursor != "" {
 		l.Next = link("agents", "can", l.Can, "state", f.State, "cursor", l.NextCursor)
 	}
@@ -80,14 +87,12 @@ type oneAgent struct {
 
 func (v *visit) agent() (*page, error) {
 	id := v.r.PathValue("id")
-	a, err := v.b.Agent(v.ctx, id)
+	a, err := agents.GetOp.Call(v.ctx, v.table, id)
 	if err != nil {
 		return nil, err
 	}
 	x := oneAgent{Agent: a, HourAxis: axis{v.now.Add(-time.Hour), v.now}}
-	p, e := part(v, "list_tasks", func(ctx context.Context) (api.TaskPage, error) {
-		return v.b.Tasks(ctx, api.TaskFilter{AgentID: id, States: []string{"assigned", "running"}})
-	})
+	p, e := load(v, tasks.ListOp, api.TaskFilter{AgentID: id, States: []string{"assigned", "running"}})
 	x.Tasks, x.TasksErr = p.Tasks, e
 	for _, t := range v.frame.Needs.Doubt {
 		if t.AgentID == id {
@@ -115,11 +120,9 @@ func (v *visit) agent() (*page, error) {
 			x.Hour = append(x.Hour, bar{"run", from, max(100-from, .2)})
 		}
 	}
-	r, e := part(v, "list_reservations", func(ctx context.Context) (api.ReservationPage, error) {
-		return v.b.Reservations(ctx, api.ReservationFilter{AgentID: id, FleetID: v.who.Fleet})
-	})
+	r, e := load(v, reserve.ListOp, api.ReservationFilter{AgentID: id, FleetID: v.who.Fleet})
 	x.Holds, x.HoldsErr = r.Reservations, e
-	x.Proof, x.ProofErr = part(v, "verify_certification", func(ctx context.Context) (api.Certification, error) { return v.b.Certification(ctx, id) })
+	x.Proof, x.ProofErr = load(v, certification.VerifyOp, id)
 	v.costOf(&x)
 	return &page{Name: "agent", View: "agents", Title: cut(id, 60), Body: x}, nil
 }
@@ -130,9 +133,7 @@ const didShown = 50
 // did returns an agent's attempts that finished in the last hour, newest first.
 func (v *visit) did(id string) (list []did, e *api.Error) {
 	since := v.now.Add(-time.Hour)
-	p, e := part(v, "list_records", func(ctx context.Context) (api.RecordPage, error) {
-		return v.b.Audit(ctx, api.AuditFilter{AgentID: id, From: since, Shard: -1, Limit: api.MaxPage})
-	})
+	p, e := load(v, audit.ListOp, api.AuditFilter{AgentID: id, From: since, Shard: -1, Limit: api.MaxPage})
 	for _, r := range p.Records {
 		if r.AgentID != id || !slices.Contains([]string{"complete", "fail", "expire", "doubt"}, r.Verb) {
 			continue
@@ -168,9 +169,7 @@ type heldList struct {
 
 func (v *visit) reservations() (*page, error) {
 	l := heldList{Path: v.r.URL.Query().Get("path")}
-	p, e := part(v, "list_reservations", func(ctx context.Context) (api.ReservationPage, error) {
-		return v.b.Reservations(ctx, api.ReservationFilter{FleetID: v.who.Fleet, Path: l.Path, Limit: api.DefaultPage})
-	})
+	p, e := load(v, reserve.ListOp, api.ReservationFilter{FleetID: v.who.Fleet, Path: l.Path, Limit: api.DefaultPage})
 	l.Err, l.More = e, p.NextCursor != ""
 	for _, r := range p.Reservations {
 		where := cmp.Or(r.Repository, "names")
@@ -186,9 +185,7 @@ func (v *visit) reservations() (*page, error) {
 			l.Waiting++
 		}
 	}
-	h, e := part(v, "list_handoffs", func(ctx context.Context) (api.HandoffList, error) {
-		return v.b.Handoffs(ctx, api.HandoffFilter{FleetID: v.who.Fleet, Limit: api.DefaultPage})
-	})
+	h, e := load(v, handoff.ListOp, api.HandoffFilter{FleetID: v.who.Fleet, Limit: api.DefaultPage})
 	slices.Reverse(h.Handoffs)
 	l.Handoffs, l.HandErr = h.Handoffs, e
 	return &page{Name: "reservations", View: "reservations", Title: "Reservations and handoffs", Body: l}, nil
@@ -208,7 +205,7 @@ func (l ledgerPage) Full() bool { return l.Members <= l.Replicas }
 
 func (v *visit) cluster() (*page, error) {
 	l := ledgerPage{}
-	n, e := part(v, "list_nodes", v.b.Nodes)
+	n, e := load(v, members.ListOp, ops.None{})
 	l.Nodes, l.NodesErr = n.Nodes, e
 	for _, s := range v.frame.Cluster.Shards {
 		l.Records += s.LedgerSize

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -23,7 +24,7 @@ func (s *server) proof(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *server) pieces(r *http.Request) (any, error) {
-	o := s.known["audit_proof"]
+	o := s.table.Named("audit_proof")
 	ctx, leave, err := s.enter(r, o)
 	if err != nil {
 		return nil, err
@@ -33,7 +34,7 @@ func (s *server) pieces(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	keys, err := s.b.AuditKeys(ctx)
+	keys, err := audit.KeysOp.Call(ctx, s.table, ops.None{})
 	return map[string]any{"proof": p, "keys": keys}, err
 }
 

@@ -93,7 +93,7 @@ func (s *server) signIn(w http.ResponseWriter, r *http.Request) {
 		r := withBearer(r, token)
 		if s.cfg.Door == nil {
 			err = nil
-		} else if _, leave, e := s.cfg.Door.Enter(r, s.known["list_tasks"]); e != nil {
+		} else if _, leave, e := s.cfg.Door.Enter(r, s.table.Named("list_tasks")); e != nil {
 			err = e
 		} else {
 			leave()

@@ -9,7 +9,11 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/audit"
+	"github.com/quorate/quorate/node/internal/cluster/health"
+	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 type taskPage struct {
@@ -29,7 +33,7 @@ type taskPage struct {
 // task shows one task: its status, timeline, audit records and available actions.
 func (v *visit) task() (*page, error) {
 	id := v.r.PathValue("id")
-	t, err := v.b.Task(v.ctx, id, 0)
+	t, err := tasks.GetOp.Call(v.ctx, v.table, ops.Wait{ID: id})
 	if err != nil {
 		return nil, err
 	}
@@ -37,10 +41,8 @@ func (v *visit) task() (*page, error) {
 	for name, a := range actions {
 		x.May[name] = v.may(a.uses) == nil
 	}
-	x.Why, x.WhyErr = part(v, "why", func(ctx context.Context) (api.Why, error) { return v.b.Why(ctx, id) })
-	p, e := part(v, "list_records", func(ctx context.Context) (api.RecordPage, error) {
-		return v.b.Audit(ctx, api.AuditFilter{TaskID: id, FleetID: t.FleetID, Shard: -1, Limit: api.MaxPage})
-	})
+	x.Why, x.WhyErr = load(v, health.WhyOp, id)
+	p, e := load(v, audit.ListOp, api.AuditFilter{TaskID: id, FleetID: t.FleetID, Shard: -1, Limit: api.MaxPage})
 	x.RecordsErr = e
 	x.Thread = threadOf(&t, p.Records, v.now, v.r.URL.Query().Get("scale") == "steps")
 	failed := false
@@ -192,7 +194,7 @@ func (v *visit) changed(t *api.Task) *changes {
 	c := &changes{}
 	ctx, cancel := context.WithTimeout(v.ctx, lookBack)
 	defer cancel()
-	p, err := v.b.Tasks(ctx, api.TaskFilter{FleetID: t.FleetID, Action: t.Action, Target: t.Target, States: []string{"completed"}, Last: 1})
+	p, err := tasks.ListOp.Call(ctx, v.table, api.TaskFilter{FleetID: t.FleetID, Action: t.Action, Target: t.Target, States: []string{"completed"}, Last: 1})
 	if c.Slow = err != nil; c.Slow {
 		return c
 	}

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"context"
 	"maps"
 	"net/http"
 	"net/url"
@@ -11,6 +10,8 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 var taskID = regexp.MustCompile(`^t[0-9a-v]{26}$`)
@@ -20,9 +21,7 @@ func (v *visit) home() (*page, error) {
 	if n := v.frame.Needs.Count; n > 0 {
 		title = "Needs attention"
 	}
-	busy, e := part(v, "list_agents", func(ctx context.Context) (api.AgentPage, error) {
-		return v.b.Agents(ctx, api.AgentFilter{FleetID: v.who.Fleet, Limit: fleetShown})
-	})
+	busy, e := load(v, agents.ListOp, api.AgentFilter{FleetID: v.who.Fleet, Limit: fleetShown})
 	var held []api.Task
 	for _, list := range v.frame.Work {
 		held = append(held, list...)
@@ -122,7 +121,7 @@ func (v *visit) tasks() (*page, error) {
 	f := taskFilter(q)
 	v.lead(&l, q)
 	l.Kept, l.Flying = hidden(q), q.Get("state") == ""
-	p, e := part(v, "list_tasks", func(ctx context.Context) (api.TaskPage, error) { return v.b.Tasks(ctx, f) })
+	p, e := load(v, tasks.ListOp, f)
 	if e != nil && e.Status < http.StatusInternalServerError {
 		return nil, e // the URL is invalid, so show an error page
 	}
@@ -253,7 +252,7 @@ func (v *visit) jump(text string) error {
 	case text == "":
 		v.redirect(link("tasks"))
 	default:
-		if _, e := part(v, "get_agent", func(ctx context.Context) (api.Agent, error) { return v.b.Agent(ctx, text) }); e != nil {
+		if _, e := load(v, agents.GetOp, text); e != nil {
 			return problem.NoSuchResource(cut(text, 80))
 		}
 		v.redirect(link("agents/" + pathPart(text)))

@@ -7,6 +7,9 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // taskFields are the arguments that submit_task and declare_effect share.
@@ -80,7 +83,7 @@ func (s *server) declare(ctx context.Context, in *declareArgs) (any, error) {
 }
 
 func (s *server) sendEffect(ctx context.Context, r api.ActionRequest) (api.ActionVerdict, error) {
-	v, err := s.b.Declare(ctx, []api.ActionRequest{r}, api.CallerOf(ctx).Name)
+	v, err := tasks.DeclareOp.Call(ctx, s.table, tasks.Batch[api.ActionRequest]{Items: []api.ActionRequest{r}, By: api.CallerOf(ctx).Name})
 	if err != nil {
 		return api.ActionVerdict{}, err
 	}
@@ -97,7 +100,7 @@ const (
 // check task instead if an agent is registered for check:TARGET, and an existing key keeps its
 // verifier.
 func (s *server) sendWithoutVerifier(ctx context.Context, r api.ActionRequest) (api.ActionVerdict, error) {
-	checkers, err := s.b.Agents(ctx, api.AgentFilter{Action: "check", Target: r.Target})
+	checkers, err := agents.ListOp.Call(ctx, s.table, api.AgentFilter{Action: "check", Target: r.Target})
 	if err != nil {
 		return api.ActionVerdict{}, err
 	}
@@ -109,7 +112,7 @@ func (s *server) sendWithoutVerifier(ctx context.Context, r api.ActionRequest) (
 	}
 	x, err := s.sendEffect(ctx, r)
 	if err == nil && x.Error != nil && x.Error.Code == "idempotency_key_reused" {
-		if stored, err := s.b.Task(ctx, x.TaskID, 0); err == nil {
+		if stored, err := tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: x.TaskID}); err == nil {
 			r.Verify = stored.Verify
 			return s.sendEffect(ctx, r)
 		}

@@ -6,7 +6,10 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 type finishArgs struct {
@@ -33,18 +36,17 @@ func (s *server) finish(ctx context.Context, in *finishArgs) (any, error) {
 	if verdict == "" {
 		return nil, problem.BadParameter("invalid outcome %.40q: use done, failed, not_done, unknown or release", in.Outcome)
 	}
-	v, err := s.b.Settle(ctx, l.agent, []api.Settlement{{TaskID: l.task, AgentID: l.agent, Epoch: l.epoch, Verdict: verdict,
-		Result: in.Result, Error: text.Redact(in.Error), NotDone: in.NotDone || in.Outcome == "not_done", RetryAfterSeconds: in.RetryAfter}})
-	if err != nil {
+	v, err := agents.SettleTask(ctx, s.table, api.Settlement{TaskID: l.task, AgentID: l.agent, Epoch: l.epoch, Verdict: verdict,
+		Result: in.Result, Error: text.Redact(in.Error), NotDone: in.NotDone || in.Outcome == "not_done", RetryAfterSeconds: in.RetryAfter})
+	if v.Error != nil {
+		return nil, withStopHint(v.Error)
+	} else if err != nil {
 		return nil, err
 	}
-	if v[0].Error != nil {
-		return nil, withStopHint(v[0].Error)
-	}
-	out := toolOutput{State: v[0].State, Why: v[0].Reason}
+	out := toolOutput{State: v.State, Why: v.Reason}
 	if out.State != "completed" {
 		out.Next = "stop working on it; await_task shows what happens next"
-		if t, err := s.b.Task(ctx, l.task, 0); err == nil { // the settlement stands even if this read fails
+		if t, err := tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: l.task}); err == nil { // the settlement stands even if this read fails
 			out.State, out.Next = t.State, afterAttempt(&t, verdict == api.VerdictComplete && out.Why == "")
 		}
 		out.TaskID = l.task

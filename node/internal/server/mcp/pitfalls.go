@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	pitfallsvc "github.com/quorate/quorate/node/internal/collab/pitfall"
 )
 
 // pitfallTools holds the pitfall tools.
@@ -41,14 +42,14 @@ type pitfallArgs struct {
 }
 
 func (s *server) findPitfalls(ctx context.Context, in *pitfallArgs) (any, error) {
-	list, err := s.b.Pitfalls(ctx, api.PitfallFilter{Keyword: in.About, Limit: maxRows})
+	list, err := pitfallsvc.FindOp.Call(ctx, s.table, api.PitfallFilter{Keyword: in.About, Limit: maxRows})
 	return struct {
 		Pitfalls []pitfall `json:"pitfalls"`
 	}{pitfalls(list.Pitfalls)}, err
 }
 
 func (s *server) reportPitfall(ctx context.Context, in *pitfallArgs) (any, error) {
-	p, err := s.b.ReportPitfall(ctx, api.NewPitfall{AgentID: in.Me, Tool: in.About, Error: text.Redact(in.Trap), Fix: text.Redact(in.Cure)})
+	p, err := pitfallsvc.ReportOp.Call(ctx, s.table, api.NewPitfall{AgentID: in.Me, Tool: in.About, Error: text.Redact(in.Trap), Fix: text.Redact(in.Cure)})
 	return struct {
 		ID string `json:"id"`
 	}{p.PitfallID}, err

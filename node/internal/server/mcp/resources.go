@@ -8,7 +8,10 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/handoff"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // resource is an MCP resource. A URI that ends in a {parameter} is a template.
@@ -23,12 +26,16 @@ var resources = []resource{
 		func(s *server, ctx context.Context, _ string) (any, error) { return s.status(ctx, &taskArgs{}) }},
 	{"quorate://inbox", "inbox", "Your messages and handoff offers.", []string{"inbox"},
 		func(s *server, ctx context.Context, _ string) (any, error) {
-			return s.b.Inbox(ctx, api.CallerOf(ctx).Name, "", 0)
+			return handoff.InboxOp.Call(ctx, s.table, handoff.InboxInput{ID: api.CallerOf(ctx).Name})
 		}},
 	{"quorate://inbox/{agent}", "agent-inbox", "An agent's inbox.", []string{"inbox"},
-		func(s *server, ctx context.Context, agent string) (any, error) { return s.b.Inbox(ctx, agent, "", 0) }},
+		func(s *server, ctx context.Context, agent string) (any, error) {
+			return handoff.InboxOp.Call(ctx, s.table, handoff.InboxInput{ID: agent})
+		}},
 	{"quorate://task/{task_id}", "task", "A task: state, input, result, checkpoint.", []string{"get_task"},
-		func(s *server, ctx context.Context, id string) (any, error) { return s.b.Task(ctx, id, 0) }},
+		func(s *server, ctx context.Context, id string) (any, error) {
+			return tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: id})
+		}},
 }
 
 const jsonText = "application/json"

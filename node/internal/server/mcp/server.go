@@ -33,8 +33,7 @@ type Config struct {
 }
 
 type server struct {
-	b     ops.Backend
-	known map[string]*ops.Operation
+	table *ops.Table
 }
 
 // tool is an MCP tool.
@@ -45,12 +44,9 @@ type tool struct {
 	run                 func(s *server, ctx context.Context, args []byte) (any, error)
 }
 
-// New returns an MCP handler for b.
-func New(b ops.Backend, cfg Config) http.Handler {
-	s := &server{b: ops.Guard(b), known: map[string]*ops.Operation{}}
-	for _, o := range ops.Table(b) {
-		s.known[o.Name] = &o
-	}
+// New returns an MCP handler for the operations in table.
+func New(table *ops.Table, cfg Config) http.Handler {
+	s := &server{table}
 	quiet := slog.New(levelFilter{cfg.Logger.Handler(), slog.LevelWarn})
 	can := &sdk.ServerCapabilities{Tools: &sdk.ToolCapabilities{}, Resources: &sdk.ResourceCapabilities{}}
 	can.AddExtension(tasksExtension, nil)
@@ -61,11 +57,11 @@ func New(b ops.Backend, cfg Config) http.Handler {
 	srv.AddReceivingMiddleware(recoverPanics(cfg.Logger)) // added last, so it runs first
 	no := false
 	for i := range resources {
-		s.mustHaveOperations(resources[i].name, resources[i].uses)
+		s.mustHaveOperations(resources[i].uses)
 		resources[i].register(s, srv)
 	}
 	for _, t := range tools {
-		s.mustHaveOperations(t.name, t.uses)
+		s.mustHaveOperations(t.uses)
 		srv.AddTool(&sdk.Tool{Name: t.name, Description: t.about, InputSchema: json.RawMessage(t.schema),
 			Annotations: &sdk.ToolAnnotations{DestructiveHint: &no, OpenWorldHint: &no, ReadOnlyHint: t.reads, IdempotentHint: t.idempotent}}, s.handler(t))
 	}
@@ -77,11 +73,9 @@ func New(b ops.Backend, cfg Config) http.Handler {
 }
 
 // mustHaveOperations panics if any of the named operations does not exist.
-func (s *server) mustHaveOperations(what string, operations []string) {
+func (s *server) mustHaveOperations(operations []string) {
 	for _, name := range operations {
-		if s.known[name] == nil {
-			panic("mcp: " + what + " uses " + name + ", which is not an operation")
-		}
+		s.table.Named(name)
 	}
 }
 
@@ -116,11 +110,8 @@ func (s *server) call(ctx context.Context, t *tool, args []byte) (any, error) {
 // authorize returns an error unless the caller's roles allow all of the operations.
 func (s *server) authorize(ctx context.Context, operations []string) error {
 	c := api.CallerOf(ctx)
-	if c.Known != api.KnownToken {
-		return nil
-	}
 	for _, name := range operations {
-		if err := ops.Authorize(&c, s.known[name]); err != nil {
+		if err := ops.Permit(&c, s.table.Named(name)); err != nil {
 			return err
 		}
 	}

@@ -10,7 +10,9 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // tasksExtension is the MCP extension with which a client polls a task itself, so that the model
@@ -88,18 +90,18 @@ func (s *server) addTasksExtension(srv *sdk.Server) error {
 	}
 	for _, err := range []error{
 		method("tasks/get", "get_task", func(ctx context.Context, id string) (sdk.Result, error) {
-			t, err := s.b.Task(ctx, id, 0)
+			t, err := tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: id})
 			return handleOf(&t, "complete"), err
 		}),
 		method("tasks/cancel", "cancel", func(ctx context.Context, id string) (sdk.Result, error) {
-			t, err := s.b.Task(ctx, id, 0)
+			t, err := tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: id})
 			if err == nil && t.CompletedAt == nil {
-				_, err = s.b.Cancel(ctx, id, api.CallerOf(ctx).Name, "by MCP")
+				_, err = tasks.CancelOp.Call(ctx, s.table, ops.ID(id, tasks.ReasonBody{Reason: "by MCP"}))
 			}
 			return &done{ResultType: "complete"}, err
 		}),
 		method("tasks/update", "get_task", func(ctx context.Context, id string) (sdk.Result, error) { // tasks never request input from the client
-			_, err := s.b.Task(ctx, id, 0)
+			_, err := tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: id})
 			return &done{ResultType: "complete"}, err
 		}),
 	} {
@@ -151,7 +153,7 @@ func (s *server) negotiate(next sdk.MethodHandler) sdk.MethodHandler {
 		if b, ok := said.StructuredContent.(json.RawMessage); !ok || json.Unmarshal(b, &a) != nil {
 			return res, nil
 		}
-		t, err := s.b.Task(ctx, a.TaskID, 0)
+		t, err := tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: a.TaskID})
 		if err != nil { // the task was still submitted
 			return res, nil //nolint:nilerr // the result has its ID
 		}

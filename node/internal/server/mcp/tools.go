@@ -9,7 +9,13 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/cluster/health"
+	"github.com/quorate/quorate/node/internal/collab/reserve"
+	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/handoff"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // tools lists all tools. There are none for approving, cancelling or resolving, which are left to
@@ -71,7 +77,7 @@ func (s *server) submit(ctx context.Context, in *submitArgs) (any, error) {
 		return nil, problem.BadParameter("key is required: choose one that is unique to this task, so that a retry does not create a duplicate")
 	}
 	spec.After = in.After
-	v, err := s.b.Submit(ctx, []api.TaskSpec{spec}, api.CallerOf(ctx).Name)
+	v, err := tasks.SubmitOp.Call(ctx, s.table, tasks.Batch[api.TaskSpec]{Items: []api.TaskSpec{spec}, By: api.CallerOf(ctx).Name})
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +92,7 @@ type taskArgs struct {
 }
 
 func (s *server) await(ctx context.Context, in *taskArgs) (any, error) {
-	t, err := s.b.Task(ctx, in.TaskID, maxWait)
+	t, err := tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: in.TaskID, Wait: maxWait})
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +107,7 @@ func (s *server) await(ctx context.Context, in *taskArgs) (any, error) {
 
 func (s *server) status(ctx context.Context, in *taskArgs) (any, error) {
 	if in.TaskID != "" {
-		w, err := s.b.Why(ctx, in.TaskID)
+		w, err := health.WhyOp.Call(ctx, s.table, in.TaskID)
 		return toolOutput{State: w.State, Why: w.Summary}, err
 	}
 	type line struct {
@@ -114,7 +120,7 @@ func (s *server) status(ctx context.Context, in *taskArgs) (any, error) {
 		Agents   int            `json:"agents"`
 		NeedsYou []line         `json:"needs_a_person,omitempty"`
 	}
-	page, err := s.b.Tasks(ctx, api.TaskFilter{States: []string{"awaiting_approval", "unknown"}, Limit: maxRows})
+	page, err := tasks.ListOp.Call(ctx, s.table, api.TaskFilter{States: []string{"awaiting_approval", "unknown"}, Limit: maxRows})
 	if err != nil {
 		return nil, err
 	}
@@ -122,13 +128,13 @@ func (s *server) status(ctx context.Context, in *taskArgs) (any, error) {
 		t := &page.Tasks[i]
 		out.NeedsYou = append(out.NeedsYou, line{t.TaskID, t.Action + ":" + t.Target, t.LastError})
 	}
-	agents, err := s.b.Agents(ctx, api.AgentFilter{State: "healthy", Limit: api.MaxPage})
+	healthy, err := agents.ListOp.Unchecked(ctx, s.table, api.AgentFilter{State: "healthy", Limit: api.MaxPage}) // only counted
 	if err != nil {
 		return nil, err
 	}
-	out.Agents = len(agents.Agents)
+	out.Agents = len(healthy.Agents)
 	if c := api.CallerOf(ctx); c.Fleet == "" {
-		all, err := s.b.Cluster(ctx)
+		all, err := health.ClusterOp.Call(ctx, s.table, ops.None{})
 		if err != nil {
 			return nil, err
 		}
@@ -173,12 +179,9 @@ func (s *server) reserve(ctx context.Context, in *reserveArgs) (any, error) {
 	case in.Repo == "" || len(in.Paths) == 0:
 		return nil, problem.BadParameter("repo and paths are required")
 	}
-	r, err := s.b.Reserve(ctx, []api.NewReservation{{AgentID: in.Me, Repository: in.Repo, Paths: in.Paths, Reason: text.Redact(in.Why), TTLSeconds: float64(in.Minutes) * 60}}, 0)
+	r, err := reserve.CallReserve(ctx, s.table, api.NewReservation{AgentID: in.Me, Repository: in.Repo, Paths: in.Paths, Reason: text.Redact(in.Why), TTLSeconds: float64(in.Minutes) * 60})
 	if err != nil {
 		return nil, err
-	}
-	if r[0].Error != nil {
-		return nil, r[0].Error
 	}
 	type holder struct {
 		By    string     `json:"by"`
@@ -190,11 +193,11 @@ func (s *server) reserve(ctx context.Context, in *reserveArgs) (any, error) {
 		Held  []holder   `json:"held,omitempty"`
 		Next  string     `json:"next,omitempty"`
 	}
-	if r[0].State == api.ReservationHeld {
-		out.Until = r[0].EndsAt
+	if r.State == api.ReservationHeld {
+		out.Until = r.EndsAt
 		return out, nil
 	}
-	for _, h := range r[0].WaitsFor {
+	for _, h := range r.WaitsFor {
 		out.Held = append(out.Held, holder{h.AgentID, h.Reason, h.EndsAt})
 	}
 	out.Next = "do not edit them. You are queued: call reserve_files again later, or do other work"
@@ -216,7 +219,7 @@ func (s *server) release(ctx context.Context, in *reserveArgs) (any, error) {
 		}
 	}
 	for _, f := range filters {
-		r, err := s.b.ReleaseAll(ctx, f, in.Me, "")
+		r, err := reserve.ReleaseAllOp.Call(ctx, s.table, reserve.ReleaseAllInput{ReservationFilter: f, By: in.Me})
 		if err != nil {
 			return nil, err
 		}
@@ -243,7 +246,7 @@ func (s *server) handOff(ctx context.Context, in *handOffArgs) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	h, err := s.b.Offer(ctx, api.Offer{TaskID: l.task, AgentID: l.agent, Epoch: l.epoch, ToAgent: in.To, Key: l.String(), Context: api.Pack{Description: text.Redact(in.Summary)}})
+	h, err := handoff.OfferOp.Call(ctx, s.table, api.Offer{TaskID: l.task, AgentID: l.agent, Epoch: l.epoch, ToAgent: in.To, Key: l.String(), Context: api.Pack{Description: text.Redact(in.Summary)}})
 	if err != nil {
 		return nil, err
 	}
@@ -257,7 +260,7 @@ func (s *server) handOff(ctx context.Context, in *handOffArgs) (any, error) {
 // current returns the lease of the agent's newest held task. A coding agent's hook leases one task
 // per session and does not show the lease to the model.
 func (s *server) current(ctx context.Context, agent string) (l lease, err error) {
-	page, err := s.b.Tasks(ctx, api.TaskFilter{AgentID: agent, States: []string{"assigned", "running"}, Last: maxRows})
+	page, err := tasks.ListOp.Call(ctx, s.table, api.TaskFilter{AgentID: agent, States: []string{"assigned", "running"}, Last: maxRows})
 	if err != nil {
 		return l, err
 	}
@@ -281,7 +284,7 @@ func (s *server) findAgents(ctx context.Context, in *findArgs) (any, error) {
 			return nil, err
 		}
 	}
-	page, err := s.b.Agents(ctx, f)
+	page, err := agents.ListOp.Call(ctx, s.table, f)
 	if err != nil {
 		return nil, err
 	}

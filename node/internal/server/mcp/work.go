@@ -9,7 +9,11 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/handoff"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // workerTools holds the tools for performing tasks.
@@ -48,12 +52,12 @@ func (s *server) claim(ctx context.Context, in *claimArgs) (any, error) {
 			}
 			m.Capabilities = append(m.Capabilities, api.Capability{Action: action, Target: target})
 		}
-		if _, err := s.b.Register(ctx, m); err != nil {
+		if _, err := agents.RegisterOp.Call(ctx, s.table, m); err != nil {
 			return nil, err
 		}
 	}
 	// Redeliver an assigned task, in case the client disconnected before it received the response.
-	held, err := s.b.Tasks(ctx, api.TaskFilter{AgentID: in.Me, States: []string{"assigned"}, Limit: maxRows})
+	held, err := tasks.ListOp.Call(ctx, s.table, api.TaskFilter{AgentID: in.Me, States: []string{"assigned"}, Limit: maxRows})
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +67,7 @@ func (s *server) claim(ctx context.Context, in *claimArgs) (any, error) {
 			return s.claimAgain(ctx, t)
 		}
 	}
-	got, err := s.b.Lease(ctx, api.LeaseRequest{AgentID: in.Me, Max: 1, WaitSeconds: min(float64(in.Wait), maxWait.Seconds())})
+	got, err := agents.LeaseOp.Call(ctx, s.table, api.LeaseRequest{AgentID: in.Me, Max: 1, WaitSeconds: min(float64(in.Wait), maxWait.Seconds())})
 	if e := new(api.Error); errors.As(err, &e) && e.Code == "agent_not_registered" {
 		return nil, e.WithHint(`list your capabilities, for example can=["review:*"]`)
 	}
@@ -80,7 +84,7 @@ func (s *server) claim(ctx context.Context, in *claimArgs) (any, error) {
 func (s *server) claimAgain(ctx context.Context, t *api.Task) (any, error) {
 	out := toolOutput{Again: true, Error: t.LastError}
 	for _, offer := range slices.Backward(t.Handoffs) {
-		h, err := s.b.Handoff(ctx, offer.HandoffID, 0)
+		h, err := handoff.GetOp.Call(ctx, s.table, ops.Wait{ID: offer.HandoffID})
 		if err != nil {
 			return nil, err
 		}
@@ -112,7 +116,7 @@ func (s *server) deliver(ctx context.Context, agent string, t *api.Lease, out to
 	}
 	l := lease{t.TaskID, agent, t.Epoch}
 	if t.AttemptTimeoutSeconds > 0 { // the timeout counts from the start, which models never report
-		if _, err := s.b.Start(ctx, l.task, l.claim()); err != nil {
+		if _, err := agents.StartOp.Call(ctx, s.table, ops.ID(l.task, l.claim())); err != nil {
 			return nil, err
 		}
 	}
@@ -136,7 +140,7 @@ type taskDetails struct {
 
 // extendLease renews the lease for leaseSeconds and adds it to out.
 func (s *server) extendLease(ctx context.Context, l lease, out toolOutput) (any, error) {
-	r, err := s.b.Renew(ctx, l.task, l.claim())
+	r, err := agents.RenewOp.Call(ctx, s.table, ops.ID(l.task, l.claim()))
 	if err != nil {
 		return nil, err
 	}
@@ -156,7 +160,7 @@ func (s *server) progress(ctx context.Context, in *progressArgs) (any, error) {
 		return nil, err
 	}
 	if len(in.Checkpoint) > 0 {
-		if _, err := s.b.Save(ctx, l.task, api.SaveRequest{AgentID: l.agent, Epoch: l.epoch, State: in.Checkpoint}, false); err != nil {
+		if _, err := tasks.CheckpointOp.Call(ctx, s.table, ops.ID(l.task, api.SaveRequest{AgentID: l.agent, Epoch: l.epoch, State: in.Checkpoint})); err != nil {
 			return nil, withStopHint(err)
 		}
 	}
@@ -164,7 +168,7 @@ func (s *server) progress(ctx context.Context, in *progressArgs) (any, error) {
 	if c.Progress, err = json.Marshal(text.Redact(in.Note)); err != nil {
 		return nil, err
 	}
-	r, err := s.b.Progress(ctx, l.task, c)
+	r, err := agents.ProgressOp.Call(ctx, s.table, ops.ID(l.task, c))
 	return toolOutput{Until: &r.ExpiresAt}, withStopHint(err)
 }
 

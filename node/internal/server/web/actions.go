@@ -5,8 +5,8 @@ import (
 	"net/http"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 func (s *server) declare(w http.ResponseWriter, r *http.Request) error {
@@ -29,8 +29,8 @@ func (s *server) declare(w http.ResponseWriter, r *http.Request) error {
 		for i := range list {
 			applyBatchKey(key, i, &list[i].TaskSpec)
 		}
-		v, err := s.b.Declare(r.Context(), list, actor(r))
-		return answer(s, w, ops.ActionsAnswer{Actions: v}, err)
+		v, err := tasks.DeclareOp.Call(r.Context(), s.table, tasks.Batch[api.ActionRequest]{Items: list, By: actor(r)})
+		return answer(s, w, tasks.ActionsAnswer{Actions: v}, err)
 	}
 	if limit := s.oneLimit(); int64(len(b)) > limit {
 		return problem.BodyTooLarge("the body", limit)
@@ -42,7 +42,7 @@ func (s *server) declare(w http.ResponseWriter, r *http.Request) error {
 	if err := applyHeaderKey(r, &in[0].TaskSpec); err != nil {
 		return err
 	}
-	out, err := s.b.Declare(r.Context(), in, actor(r))
+	out, err := tasks.DeclareOp.Call(r.Context(), s.table, tasks.Batch[api.ActionRequest]{Items: in, By: actor(r)})
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 // get a retryable error.
 func TestArrivingBodies(t *testing.T) {
 	b := limiter.NewBytes(100_000)
-	h := New(&fake{}, Config{MaxPayloadBytes: 1 << 20, Bytes: b})
+	h := newHandler(&fake{}, Config{MaxPayloadBytes: 1 << 20, Bytes: b})
 	body := func(size int) string {
 		const head, tail = `{"action":"a","target":"b","description":"`, `"}`
 		return head + strings.Repeat("x", size-len(head)-len(tail)) + tail
@@ -38,7 +38,7 @@ func TestArrivingLines(t *testing.T) {
 		most = max(most, b.Used())
 		return make([]api.SubmitVerdict, len(specs)), nil
 	}}
-	h := New(f, Config{MaxPayloadBytes: 8 * chunkBytes, Bytes: b})
+	h := newHandler(f, Config{MaxPayloadBytes: 8 * chunkBytes, Bytes: b})
 	send := func(body string) string {
 		r := httptest.NewRequest("POST", "/v1/tasks", strings.NewReader(body))
 		r.Header.Set("Content-Type", "application/x-ndjson")

@@ -6,18 +6,19 @@ import (
 	"net/http"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/ops"
 )
 
 // fullExport streams the whole audit log in the format of ledger/proof. list gives each shard's log
 // size from a checkpoint, such as 0:12,1:400.
 func (s *server) fullExport(w http.ResponseWriter, r *http.Request, list string) error {
-	sizes, err := ops.Sizes(list)
+	sizes, err := audit.ParseSizes(list)
 	if err != nil {
 		return err
 	}
 	out := &lazyBody{w: w, kind: "application/x-ndjson"}
-	if err := s.b.Export(r.Context(), sizes, out); err != nil {
+	if _, err := audit.ExportAllOp.Call(r.Context(), s.table, audit.ExportAllInput{Sizes: sizes, To: out}); err != nil {
 		if !out.begun {
 			return err
 		}
@@ -44,7 +45,7 @@ func (b *lazyBody) Write(p []byte) (int, error) {
 }
 
 func (s *server) checkpoint(w http.ResponseWriter, r *http.Request) error {
-	b, err := s.b.Checkpoint(r.Context())
+	b, err := audit.CheckpointOp.Call(r.Context(), s.table, ops.None{})
 	if err != nil {
 		return err
 	}
@@ -52,7 +53,7 @@ func (s *server) checkpoint(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *server) auditKeys(w http.ResponseWriter, r *http.Request) error {
-	keys, err := s.b.AuditKeys(r.Context())
+	keys, err := audit.KeysOp.Call(r.Context(), s.table, ops.None{})
 	if err != nil {
 		return err
 	}

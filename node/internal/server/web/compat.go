@@ -9,7 +9,7 @@ import (
 // that platform certification expects under the same prefix.
 func (s *server) registerCompatAPI(mux *http.ServeMux) {
 	var list []operation
-	for _, o := range s.cfg.Beside(s.b) {
+	for _, o := range s.cfg.Beside(s.table) {
 		list = append(list, operation{o, jsonHandler(o)})
 		mux.Handle(o.Method+" "+o.Path, s.handler(list[len(list)-1]))
 	}

@@ -17,7 +17,7 @@ func TestConsistency(t *testing.T) {
 		stale = api.IsStale(ctx)
 		return api.Task{TaskID: "t1"}, nil
 	}}
-	h := New(f, Config{})
+	h := newHandler(f, Config{})
 	for _, c := range []struct {
 		query, label string
 		status       int
@@ -52,7 +52,7 @@ func TestConsistency(t *testing.T) {
 
 func TestConsistencyIsDescribed(t *testing.T) {
 	w := httptest.NewRecorder()
-	New(&fake{}, Config{}).ServeHTTP(w, httptest.NewRequest("GET", "/openapi.json", nil))
+	newHandler(&fake{}, Config{}).ServeHTTP(w, httptest.NewRequest("GET", "/openapi.json", nil))
 	var doc struct {
 		Paths map[string]map[string]struct {
 			Parameters []struct {

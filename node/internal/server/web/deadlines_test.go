@@ -16,12 +16,12 @@ import (
 )
 
 // overHTTP2 serves f to a client that speaks HTTP/2 without TLS.
-func overHTTP2(t *testing.T, f Backend, cfg Config) (url string, c *http.Client) {
+func overHTTP2(t *testing.T, f backend, cfg Config) (url string, c *http.Client) {
 	t.Helper()
 	p := new(http.Protocols)
 	p.SetHTTP1(true)
 	p.SetUnencryptedHTTP2(true)
-	s := httptest.NewUnstartedServer(New(f, cfg))
+	s := httptest.NewUnstartedServer(newHandler(f, cfg))
 	s.Config.Protocols = p
 	s.Start()
 	t.Cleanup(s.Close)
@@ -132,7 +132,7 @@ func TestPreferWait(t *testing.T) {
 		}
 		return api.Task{TaskID: id}, ctx.Err()
 	}}
-	h := New(f, Config{})
+	h := newHandler(f, Config{})
 	if e := problemOf(t, do(h, "GET", "/v1/tasks/slow", "", "Prefer", "wait=1")); e.Code != "no_answer_in_time" || e.Retry != api.RetrySameKey {
 		t.Errorf("%+v", e)
 	}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -39,7 +40,7 @@ func (s *server) events(w http.ResponseWriter, r *http.Request) error {
 		_, _ = fmt.Fprint(w, "\n")
 		_ = rc.Flush()
 	}
-	err = s.b.Events(r.Context(), req, begin, func(ev api.Event) error {
+	_, err = audit.EventsOp.Call(r.Context(), s.table, audit.EventsInput{EventRequest: req, Ready: begin, Each: func(ev api.Event) error {
 		if ev.ID == "" {
 			if _, err := fmt.Fprintf(w, ": alive\nid: %s\n\n", ev.Next); err != nil {
 				return err
@@ -54,7 +55,7 @@ func (s *server) events(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		return rc.Flush()
-	})
+	}})
 	if err == nil || !begun {
 		return err
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 func TestEvents(t *testing.T) {
-	h := New(&fake{}, Config{})
+	h := newHandler(&fake{}, Config{})
 	r := do(h, "GET", "/v1/events", "", "Last-Event-ID", "seven")
 	if ct := r.Header().Get("Content-Type"); ct != "text/event-stream" {
 		t.Error(ct)

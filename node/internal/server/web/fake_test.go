@@ -19,8 +19,7 @@ import (
 // fake is a backend that records calls. Operations that a test does not override return a minimal
 // response.
 type fake struct {
-	Backend // nil: an unexpected call panics, which yields an error response
-	mu      struct {
+	mu struct {
 		sync.Mutex
 		specs   []api.TaskSpec
 		by      []string

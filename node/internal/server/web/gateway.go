@@ -12,8 +12,8 @@ import (
 
 // newGateway returns a reverse proxy that forwards requests to members and streams their responses
 // without buffering.
-func newGateway(b Backend, s *server) *httputil.ReverseProxy {
-	relay := client.NewRelay(b.Gateway, s.cfg.Trust)
+func newGateway(s *server) *httputil.ReverseProxy {
+	relay := client.NewRelay(s.node.Gateway, s.cfg.Trust)
 	relay.SetDial(s.cfg.Dial)
 	return &httputil.ReverseProxy{
 		Rewrite: func(p *httputil.ProxyRequest) {

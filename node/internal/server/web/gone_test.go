@@ -14,9 +14,9 @@ import (
 // A half-closed client looks disconnected. Its cancelled request must be aborted rather than get a
 // 200, both directly and through a gateway.
 func TestCancelledRequestIsAborted(t *testing.T) {
-	node := httptest.NewServer(New(&fake{}, Config{}))
+	node := httptest.NewServer(newHandler(&fake{}, Config{}))
 	defer node.Close()
-	before := httptest.NewServer(New(&fake{members: []string{node.URL}}, Config{}))
+	before := httptest.NewServer(newHandler(&fake{members: []string{node.URL}}, Config{}))
 	defer before.Close()
 	for _, s := range []*httptest.Server{node, before} {
 		c, err := net.Dial("tcp", s.Listener.Addr().String())

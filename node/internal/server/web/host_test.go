@@ -27,7 +27,7 @@ func asking(t *testing.T, s *httptest.Server, host string) int {
 
 // hostServer serves on loopback with the same context as a real node.
 func hostServer(t *testing.T, cfg Config, start func(*httptest.Server)) *httptest.Server {
-	s := httptest.NewUnstartedServer(New(&fake{}, cfg))
+	s := httptest.NewUnstartedServer(newHandler(&fake{}, cfg))
 	s.Config.ConnContext = ConnContext
 	start(s)
 	t.Cleanup(s.Close)

@@ -27,7 +27,7 @@ func TestIdempotencyHeader(t *testing.T) {
 		{"an array", "b", "[" + one + "," + named + "," + one + "]", []string{"b/0", "k", "b/2"}, ""},
 	} {
 		f := &fake{}
-		w := do(New(f, Config{}), "POST", "/v1/tasks", c.body, "Idempotency-Key", c.header)
+		w := do(newHandler(f, Config{}), "POST", "/v1/tasks", c.body, "Idempotency-Key", c.header)
 		var keys []string
 		for _, s := range f.mu.specs {
 			keys = append(keys, s.IdempotencyKey)
@@ -44,7 +44,7 @@ func TestIdempotencyHeader(t *testing.T) {
 	// Invalid NDJSON lines are numbered too, so each line gets the same key on a retry.
 	f := &fake{}
 	body := strings.Repeat(one+"\n", ndjsonChunk) + "\n{\n" + one + "\n"
-	do(New(f, Config{}), "POST", "/v1/tasks", body, "Idempotency-Key", "b", "Content-Type", "application/x-ndjson")
+	do(newHandler(f, Config{}), "POST", "/v1/tasks", body, "Idempotency-Key", "b", "Content-Type", "application/x-ndjson")
 	if n := len(f.mu.specs); n != ndjsonChunk+1 || f.mu.specs[0].IdempotencyKey != "b/0" || f.mu.specs[n-1].IdempotencyKey != "b/257" {
 		t.Errorf("%d tasks, the last one's key is %s", n, f.mu.specs[n-1].IdempotencyKey)
 	}

@@ -20,7 +20,7 @@ func (closed) Enter(*http.Request, *ops.Operation) (context.Context, func(), err
 // Both pages fit in a context window. Fleets are shown only to authorized callers, and their names
 // cannot inject content.
 func TestPagesForModels(t *testing.T) {
-	h := New(&fake{}, Config{})
+	h := newHandler(&fake{}, Config{})
 	short, full := do(h, "GET", "/llms.txt", "").Body.String(), do(h, "GET", "/llms-full.txt", "").Body.String()
 	if len(short) > 5<<10 || len(full) > 48<<10 || !strings.HasPrefix(full, llms) {
 		t.Errorf("%d and %d bytes", len(short), len(full))
@@ -31,7 +31,7 @@ func TestPagesForModels(t *testing.T) {
 	if !strings.Contains(full, "- POST /v1/handoff {task_id*, agent_id*, epoch*, to_agent") || strings.Contains(full, "501") {
 		t.Error(full)
 	}
-	if stranger := do(New(&fake{}, Config{Door: closed{}}), "GET", "/llms.txt", ""); stranger.Code != 200 || stranger.Body.String() != llms {
+	if stranger := do(newHandler(&fake{}, Config{Door: closed{}}), "GET", "/llms.txt", ""); stranger.Code != 200 || stranger.Body.String() != llms {
 		t.Errorf("%d %s", stranger.Code, stranger.Body)
 	}
 }

@@ -4,25 +4,27 @@ import (
 	"encoding/json"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 )
 
 // openAPI generates the OpenAPI document for list. Struct tags supply field names (json),
-// descriptions (doc) and allowed values (enum).
+// descriptions (doc), allowed values (enum) and shared schemas (schema; see namedSchema).
 func openAPI(list []operation) []byte {
 	schemas := map[string]any{}
 	problem := map[string]any{"description": "Problem (RFC 9457) with layer, code and retry",
 		"content": map[string]any{"application/problem+json": map[string]any{"schema": schemaOf(reflect.TypeFor[api.Error](), schemas)}}}
-	for _, t := range []reflect.Type{reflect.TypeFor[api.Hook](), reflect.TypeFor[api.Approval](), reflect.TypeFor[api.Compliance]()} {
-		schemaOf(t, schemas) // TaskSpec holds these as json.RawMessage, so nothing else references them
-	}
-	paths := map[string]map[string]any{}
+	paths, tags := map[string]map[string]any{}, []map[string]string{}
 	for _, o := range list {
-		op := map[string]any{"operationId": o.Name, "summary": o.Doc, "responses": responsesOf(o, problem, schemas),
+		if len(tags) == 0 || tags[len(tags)-1]["name"] != o.Tag {
+			tags = append(tags, map[string]string{"name": o.Tag})
+		}
+		op := map[string]any{"operationId": o.Name, "summary": o.Doc, "tags": []string{o.Tag}, "responses": responsesOf(o, problem, schemas),
 			"security": []any{map[string]any{"token": ops.RolesOf(&o.Operation)}, map[string]any{}}}
 		if o.In != nil {
 			body := schemaOf(o.In, schemas)
@@ -33,7 +35,7 @@ func openAPI(list []operation) []byte {
 			if o.Size == ops.Lines { // also accepts NDJSON
 				content["application/x-ndjson"] = map[string]any{"schema": body}
 			}
-			op["requestBody"] = map[string]any{"content": content}
+			op["requestBody"] = map[string]any{"content": content, "required": needsBody(o.In)}
 		}
 		if params := parametersOf(o, op); params != nil {
 			op["parameters"] = params
@@ -49,6 +51,7 @@ func openAPI(list []operation) []byte {
 			"license": map[string]any{"name": "Apache 2.0", "identifier": "Apache-2.0"}},
 		"servers": []any{map[string]any{"url": "http://127.0.0.1:7700"}},
 		"paths":   paths,
+		"tags":    tags,
 		"components": map[string]any{"schemas": schemas, "securitySchemes": map[string]any{"token": map[string]any{"type": "http", "scheme": "bearer",
 			"description": "A token with any of the roles that the operation lists. Not required if the cluster has no authentication."}}},
 	}, "", " ")
@@ -56,6 +59,31 @@ func openAPI(list []operation) []byte {
 		panic("web: openapi: " + err.Error()) // only maps and strings are marshalled
 	}
 	return b
+}
+
+// needsBody reports whether a request must have a body of type t: whether it has a required field.
+func needsBody(t reflect.Type) bool {
+	return t.Kind() == reflect.Struct && slices.ContainsFunc(fieldsOf(t), func(f field) bool { return !f.optional })
+}
+
+// rawSchemas are the types of the JSON that a task stores as json.RawMessage.
+var rawSchemas = map[string]reflect.Type{"Hook": reflect.TypeFor[api.Hook](), "Approval": reflect.TypeFor[api.Approval](),
+	"Compliance": reflect.TypeFor[api.Compliance](), "Gate": reflect.TypeFor[api.Gate]()}
+
+// namedSchema returns the schema that a field's schema tag names.
+func namedSchema(name string, all map[string]any) any {
+	var values []string
+	switch name {
+	case "TaskState":
+		for s := ledger.StateSubmitted; int(s) < ledger.NumStates; s++ {
+			values = append(values, s.String())
+		}
+	case "Guarantee":
+		values = []string{"best_effort", "at_least_once", "exactly_once", "atp-1", "atp-2", "atp-3"}
+	default:
+		return structRef(rawSchemas[name], all)
+	}
+	return map[string]any{"type": "string", "enum": values}
 }
 
 var inPath = regexp.MustCompile(`\{(\w+)\}`)
@@ -134,7 +162,10 @@ func structRef(t reflect.Type, all map[string]any) any {
 func addFields(t reflect.Type, props map[string]any, required *[]string, all map[string]any) {
 	for _, f := range fieldsOf(t) {
 		s := schemaOf(f.typ, all)
-		if m, ok := s.(map[string]any); ok && m["$ref"] == nil {
+		if name := f.Tag.Get("schema"); name != "" {
+			s = namedSchema(name, all)
+		}
+		if m, ok := s.(map[string]any); ok {
 			if d := f.Tag.Get("doc"); d != "" {
 				m["description"] = d
 			}

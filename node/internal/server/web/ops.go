@@ -8,8 +8,10 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/agents"
 )
 
 // operation is an ops.Operation and its HTTP handler.
@@ -25,7 +27,7 @@ var customHandlers = map[string]func(*server, http.ResponseWriter, *http.Request
 }
 
 func (s *server) operations() (list []operation) {
-	for _, o := range ops.Table(s.b) {
+	for _, o := range s.table.All {
 		handle := customHandlers[o.Name]
 		if o.Run != nil {
 			handle = jsonHandler(o)
@@ -61,7 +63,7 @@ func (s *server) request(r *http.Request) *ops.Request {
 }
 
 func (s *server) session(w http.ResponseWriter, r *http.Request) error {
-	in, err := strict[ops.SessionBody](r)
+	in, err := strict[agents.SessionBody](r)
 	if err != nil {
 		return err
 	}
@@ -73,7 +75,7 @@ func (s *server) session(w http.ResponseWriter, r *http.Request) error {
 	rc := http.NewResponseController(w)
 	out := json.NewEncoder(w)
 	begun := false
-	err = s.b.Session(r.Context(), r.PathValue("id"), in.Held, func(ev api.SessionEvent) error {
+	_, err = agents.SessionOp.Call(r.Context(), s.table, agents.SessionInput{AgentID: r.PathValue("id"), Held: in.Held, Send: func(ev api.SessionEvent) error {
 		if !begun {
 			begun = true
 			w.Header().Set("Content-Type", "application/x-ndjson")
@@ -83,7 +85,7 @@ func (s *server) session(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		return rc.Flush()
-	})
+	}})
 	if err != nil && begun {
 		_ = out.Encode(api.SessionEvent{Type: "end", Reason: err.Error(), Error: asError(err)})
 		return nil
@@ -92,15 +94,15 @@ func (s *server) session(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *server) export(w http.ResponseWriter, r *http.Request) error {
-	q, err := ops.Read[ops.Export](s.request(r))
+	q, err := ops.Read[audit.ExportQuery](r.Context(), s.request(r))
 	if err != nil {
 		return err
 	}
-	f := q.Filter()
+	f := q.AuditFilter
 	if !filtered(&f) {
 		return s.fullExport(w, r, q.Sizes)
 	}
-	gone, err := s.b.Archived(r.Context())
+	gone, err := audit.ArchivedOp.Unchecked(r.Context(), s.table, ops.None{})
 	if err != nil {
 		return err
 	}
@@ -112,13 +114,13 @@ func (s *server) export(w http.ResponseWriter, r *http.Request) error {
 	buf := bufio.NewWriterSize(w, 64<<10)
 	out := json.NewEncoder(buf)
 	begun := false
-	err = s.b.ExportAudit(r.Context(), f, func(rec api.Record) error {
+	_, err = audit.ExportOp.Call(r.Context(), s.table, audit.ExportInput{Filter: f, Each: func(rec api.Record) error {
 		if !begun {
 			begun = true
 			w.Header().Set("Content-Type", "application/x-ndjson")
 		}
 		return out.Encode(rec)
-	})
+	}})
 	switch {
 	case err != nil && !begun:
 		return err
@@ -140,7 +142,7 @@ func (s *server) backup(w http.ResponseWriter, r *http.Request) error {
 	}
 	out := &lazyBody{w: w, kind: "application/octet-stream"}
 	buf := bufio.NewWriterSize(out, 256<<10)
-	if err = s.b.Backup(r.Context(), uint32(shard), buf); err == nil {
+	if _, err = audit.BackupOp.Call(r.Context(), s.table, audit.BackupInput{Shard: uint32(shard), To: buf}); err == nil {
 		err = buf.Flush()
 	}
 	if err != nil && out.begun {

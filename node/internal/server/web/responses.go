@@ -5,7 +5,9 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/collab/reserve"
 	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // successResponse describes one successful response of an operation.
@@ -17,13 +19,13 @@ type successResponse struct {
 
 // successResponses lists the responses of operations that have more than one.
 var successResponses = map[string][]successResponse{
-	"reserve": {{200, "For a single request, the held or queued reservation. For an array, one result per request.", []any{ops.ReservationsAnswer{}, api.Reservation{}}}},
+	"reserve": {{200, "For a single request, the held or queued reservation. For an array, one result per request.", []any{reserve.ReservationsAnswer{}, api.Reservation{}}}},
 	"submit": {
-		{200, "For a single task, the existing task with that key (Idempotent-Replayed). For a batch, one verdict per task.", []any{ops.SubmitAnswer{}, api.SubmitVerdict{}}},
+		{200, "For a single task, the existing task with that key (Idempotent-Replayed). For a batch, one verdict per task.", []any{tasks.SubmitAnswer{}, api.SubmitVerdict{}}},
 		{201, "The task was created.", []any{api.SubmitVerdict{}}},
 	},
 	"declare_action": {
-		{200, "For a single action, its earlier result (Idempotent-Replayed) or a repeated go. For an array, one verdict per action.", []any{ops.ActionsAnswer{}, api.ActionVerdict{}}},
+		{200, "For a single action, its earlier result (Idempotent-Replayed) or a repeated go. For an array, one verdict per action.", []any{tasks.ActionsAnswer{}, api.ActionVerdict{}}},
 		{201, "Go: perform the action now.", []any{api.ActionVerdict{}}},
 		{202, "The action is waiting for approval or dependencies. Declare it again later.", []any{api.ActionVerdict{}}},
 	},
@@ -57,17 +59,18 @@ func responsesOf(o operation, problem any, schemas map[string]any) map[string]an
 		of = []successResponse{{200, "Success", []any{reflect.Zero(o.Out).Interface()}}}
 	}
 	for _, a := range of {
-		var bodies []any
-		for _, b := range a.bodies {
-			bodies = append(bodies, schemaOf(reflect.TypeOf(b), schemas))
-		}
-		schema := bodies[0]
-		if len(bodies) > 1 {
-			schema = map[string]any{"anyOf": bodies}
+		single := schemaOf(reflect.TypeOf(a.bodies[len(a.bodies)-1]), schemas)
+		schema := single
+		if len(a.bodies) > 1 { // one object rather than a union, whose fields a typed client could not read
+			props := map[string]any{}
+			for _, b := range a.bodies {
+				addFields(reflect.TypeOf(b), props, new([]string), schemas)
+			}
+			schema = map[string]any{"type": "object", "properties": props}
 		}
 		content := map[string]any{"application/json": map[string]any{"schema": schema}}
 		if o.Size == ops.Lines && a.status == 200 { // the response to an NDJSON request
-			content["application/x-ndjson"] = map[string]any{"schema": bodies[len(bodies)-1]}
+			content["application/x-ndjson"] = map[string]any{"schema": single}
 		}
 		all[strconv.Itoa(a.status)] = map[string]any{"description": a.when, "content": content}
 	}

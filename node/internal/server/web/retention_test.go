@@ -26,7 +26,7 @@ func (k *keeping) RemoveRetention(_ context.Context, fleet, by string) error {
 
 func TestRetention(t *testing.T) {
 	k := &keeping{fake: &fake{}}
-	h := New(k, Config{})
+	h := newHandler(k, Config{})
 	for _, c := range []struct {
 		method, path, body string
 		status             int

@@ -153,7 +153,7 @@ func (s *server) outer(mux *http.ServeMux) http.Handler {
 	foreign := http.NewCrossOriginProtection()
 	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		if s.cfg.Streams != nil && strings.HasPrefix(r.URL.Path, s.cfg.StreamPrefix) && foreign.Check(r) == nil {
-			if len(s.b.Gateway()) > 0 {
+			if len(s.node.Gateway()) > 0 {
 				s.gateway.ServeHTTP(rw, r)
 			} else {
 				s.cfg.Streams.ServeHTTP(rw, r)
@@ -176,7 +176,7 @@ func (s *server) outer(mux *http.ServeMux) http.Handler {
 			s.fail(w, problem.CrossOrigin(err))
 			return
 		}
-		if forwardedByGateway(r.URL.Path) && len(s.b.Gateway()) > 0 {
+		if forwardedByGateway(r.URL.Path) && len(s.node.Gateway()) > 0 {
 			r.Header.Set("X-Request-Id", id)
 			_ = w.rc.EnableFullDuplex() // a bulk submit responds while it reads; test recorders do not support this
 			s.gateway.ServeHTTP(w, r)

@@ -19,9 +19,9 @@ import (
 	"github.com/quorate/quorate/node/internal/server/limiter"
 )
 
-func serve(t *testing.T, f Backend, cfg Config) *httptest.Server {
+func serve(t *testing.T, f backend, cfg Config) *httptest.Server {
 	t.Helper()
-	s := httptest.NewServer(New(f, cfg))
+	s := httptest.NewServer(newHandler(f, cfg))
 	t.Cleanup(s.Close)
 	return s
 }
@@ -90,7 +90,7 @@ func TestSubmitLines(t *testing.T) {
 }
 
 func TestSubmitLinesLimits(t *testing.T) {
-	h := New(&fake{}, Config{MaxPayloadBytes: 1000, MaxBatchBytes: 1000})
+	h := newHandler(&fake{}, Config{MaxPayloadBytes: 1000, MaxBatchBytes: 1000})
 	limit := 2*1000 + bodySlack
 	of := func(size int) string {
 		return `{"action":"a","target":"` + strings.Repeat("b", size-len(`{"action":"a","target":""}`)) + `"}`
@@ -126,7 +126,7 @@ func TestSubmitLinesRefused(t *testing.T) {
 		return nil, api.Errorf(503, 5, "overloaded", api.RetryLater, "full")
 	}}
 	body := strings.Repeat(line(1), ndjsonChunk+1)
-	w := do(New(f, Config{}), "POST", "/v1/tasks", body, "Content-Type", "application/x-ndjson")
+	w := do(newHandler(f, Config{}), "POST", "/v1/tasks", body, "Content-Type", "application/x-ndjson")
 	if n := strings.Count(w.Body.String(), `"code":"overloaded"`); n != ndjsonChunk || f.mu.calls != 1 {
 		t.Errorf("%d refusals after %d calls, want %d after 1", n, f.mu.calls, ndjsonChunk)
 	}
@@ -180,14 +180,14 @@ func TestSessionEnd(t *testing.T) {
 		_ = send(api.SessionEvent{Type: "hello"})
 		return api.Errorf(409, 2, "session_fenced", api.RetryNo, "connected again")
 	}}
-	w := do(New(f, Config{}), "POST", "/v1/agents/a/session", "")
+	w := do(newHandler(f, Config{}), "POST", "/v1/agents/a/session", "")
 	if w.Code != 200 || !strings.Contains(w.Body.String(), `"type":"end"`) || !strings.Contains(w.Body.String(), `"code":"session_fenced"`) {
 		t.Errorf("end of a session: %d %s", w.Code, w.Body)
 	}
 	f.session = func(context.Context, []api.Held, func(api.SessionEvent) error) error {
 		return api.Errorf(404, 3, "agent_not_registered", api.RetryNo, "unknown")
 	}
-	if e := problemOf(t, do(New(f, Config{}), "POST", "/v1/agents/a/session", "")); e.Code != "agent_not_registered" {
+	if e := problemOf(t, do(newHandler(f, Config{}), "POST", "/v1/agents/a/session", "")); e.Code != "agent_not_registered" {
 		t.Errorf("refused session: %+v", e)
 	}
 }
@@ -274,7 +274,7 @@ func TestBodyTimeout(t *testing.T) {
 
 func TestGatewayErrors(t *testing.T) {
 	f := &fake{members: []string{""}}
-	h := New(f, Config{})
+	h := newHandler(f, Config{})
 	if e := problemOf(t, do(h, "GET", "/v1/tasks", "")); e.Code != "no_member_reachable" || e.Retry != api.RetryLater {
 		t.Errorf("no member known: %+v", e)
 	}

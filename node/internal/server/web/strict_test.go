@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/ops/catalog"
 )
 
 var openAPIFile = flag.String("openapi", "", "write the OpenAPI document to this file, for a linter")
@@ -18,7 +19,7 @@ var openAPIFile = flag.String("openapi", "", "write the OpenAPI document to this
 // The OpenAPI document lists every operation with a success response, and all its references
 // resolve.
 func TestOpenAPI(t *testing.T) {
-	s := &server{b: &fake{}, cfg: Config{MaxPayloadBytes: 1000, MaxBatchBytes: 1000}}
+	s := &server{table: catalog.New(nil), cfg: Config{MaxPayloadBytes: 1000, MaxBatchBytes: 1000}}
 	ops := s.operations()
 	var doc struct {
 		OpenAPI    string                                `json:"openapi"`
@@ -94,12 +95,44 @@ func BenchmarkSubmit256(b *testing.B) {
 		}
 		return out, nil
 	}}
-	h := New(f, Config{})
+	h := newHandler(f, Config{})
 	b.SetBytes(int64(len(body)))
 	for b.Loop() {
 		if w := do(h, http.MethodPost, "/v1/tasks", body); w.Code != 200 {
 			b.Fatal(w.Code)
 		}
 		f.mu.specs = f.mu.specs[:0]
+	}
+}
+
+// A typed client that is generated from the document can submit a task and read its ID, and
+// rejects a wrong state, guarantee or hook.
+func TestOpenAPIIsTyped(t *testing.T) {
+	var doc any
+	if err := json.Unmarshal(openAPI((&server{table: catalog.New(nil)}).operations()), &doc); err != nil {
+		t.Fatal(err)
+	}
+	const submit, schemas, id = "paths /v1/tasks post ", "components schemas ", " properties task_id type"
+	for path, want := range map[string]string{
+		submit + "responses 200 content application/json schema" + id: "string",
+		submit + "responses 201 content application/json schema $ref": "SubmitVerdict",
+		schemas + "SubmitVerdict" + id:                                "string",
+		submit + "requestBody required":                               "true",
+		submit + "tags":                                               "Tasks",
+		"paths /v1/tasks/{id}/cancel post requestBody required":       "false",
+		schemas + "Task properties state enum":                        "rolled_back",
+		schemas + "TaskSpec properties guarantee enum":                "exactly_once",
+		schemas + "TaskSpec properties approval $ref":                 "Approval",
+		schemas + "TaskSpec properties verify $ref":                   "Hook",
+		schemas + "TaskSpec properties rollback $ref":                 "Hook",
+	} {
+		at := doc
+		for key := range strings.FieldsSeq(path) {
+			object, _ := at.(map[string]any)
+			at = object[key]
+		}
+		if got, _ := json.Marshal(at); !strings.Contains(string(got), want) {
+			t.Errorf("%s is %s, want %s", path, got, want)
+		}
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // A bulk submit is processed in chunks. A chunk ends after ndjsonChunk lines, or with the line that
@@ -54,7 +54,7 @@ func (s *server) submit(w http.ResponseWriter, r *http.Request) error {
 	if err := applyHeaderKey(r, &spec[0]); err != nil {
 		return err
 	}
-	verdicts, err := s.b.Submit(r.Context(), spec, actor(r))
+	verdicts, err := tasks.SubmitOp.Call(r.Context(), s.table, tasks.Batch[api.TaskSpec]{Items: spec, By: actor(r)})
 	if err != nil {
 		return err
 	}
@@ -100,8 +100,8 @@ func (s *server) submitMany(w http.ResponseWriter, r *http.Request, b []byte) er
 	for i := range specs {
 		applyBatchKey(key, i, &specs[i])
 	}
-	verdicts, err := s.b.Submit(r.Context(), specs, actor(r))
-	return answer(s, w, ops.SubmitAnswer{Tasks: verdicts}, err)
+	verdicts, err := tasks.SubmitOp.Call(r.Context(), s.table, tasks.Batch[api.TaskSpec]{Items: specs, By: actor(r)})
+	return answer(s, w, tasks.SubmitAnswer{Tasks: verdicts}, err)
 }
 
 // submitLines submits NDJSON in constant memory. It submits each chunk and writes its verdicts
@@ -204,7 +204,7 @@ func (s *server) verdicts(r *http.Request, c chunk, by string) ([]api.SubmitVerd
 	var got []api.SubmitVerdict
 	var err error
 	if len(c.specs) > 0 {
-		got, err = s.b.Submit(r.Context(), c.specs, by)
+		got, err = tasks.SubmitOp.Call(r.Context(), s.table, tasks.Batch[api.TaskSpec]{Items: c.specs, By: by})
 	}
 	out := make([]api.SubmitVerdict, len(c.bad))
 	for i, e := range c.bad {

@@ -15,7 +15,7 @@ import (
 // with the byte offset, and nothing is submitted.
 func TestBodyEncodings(t *testing.T) {
 	f := &fake{}
-	h := New(f, Config{})
+	h := newHandler(f, Config{})
 	const mark, one = "\uFEFF", `{"action":"vet","target":"Größe"}`
 	for _, body := range []string{mark + one, mark + "[" + one + "]\r\n", mark + one + "\r\n"} {
 		if w := do(h, "POST", "/v1/tasks", body); w.Code >= 300 || len(f.mu.specs) != 1 || f.mu.specs[0].Target != "Größe" {
@@ -47,7 +47,7 @@ func TestBodyEncodings(t *testing.T) {
 
 // Invalid UTF-8 stored by an older node still yields a valid JSON response.
 func TestAnswersAreUTF8(t *testing.T) {
-	h := New(&fake{task: func(_ context.Context, id string) (api.Task, error) {
+	h := newHandler(&fake{task: func(_ context.Context, id string) (api.Task, error) {
 		return api.Task{TaskID: id, TaskSpec: api.TaskSpec{Target: "Gr\xf6\xdfe", Input: json.RawMessage("{\"file\":\"Gr\xf6\xdfe\"}")}}, nil
 	}}, Config{})
 	w := do(h, "GET", "/v1/tasks/t1", "")
@@ -61,7 +61,7 @@ func TestAnswersAreUTF8(t *testing.T) {
 
 // A manifest is also accepted in the published format.
 func TestPublishedManifest(t *testing.T) {
-	h := New(&fake{}, Config{})
+	h := newHandler(&fake{}, Config{})
 	w := do(h, "POST", "/v1/agents/register", `{"manifest_version":"1.0.0","agent_id":"reviewer","agent_type":"x","status":{"state":"healthy","max_tasks":3},
 		"capabilities":[{"action":"review","target":"go","success_rate":0.93,"avg_duration_seconds":40,"tools_used":["git"]}],"endpoint":{"protocol":"http","address":"http://127.0.0.1:9"}}`)
 	var a api.Agent

@@ -15,8 +15,12 @@ import (
 	"github.com/quorate/quorate/node/internal/testhook"
 )
 
-// Backend is the interface between a node and its API servers.
-type Backend = ops.Backend
+// Node is the state of the node that the server reports or routes by.
+type Node interface {
+	Ready() error
+	Metrics() http.Handler
+	Gateway() []string
+}
 
 // Config configures the HTTP server. Zero fields use their defaults.
 type Config struct {
@@ -40,7 +44,7 @@ type Config struct {
 	Door ops.Authenticator
 	// Beside, if not nil, returns additional operations that implement a third-party API. They are
 	// served under BesidePrefix, with their own OpenAPI document.
-	Beside       func(Backend) []ops.Operation
+	Beside       func(*ops.Table) []ops.Operation
 	BesidePrefix string
 	// Version is the node version reported to clients.
 	Version string
@@ -68,13 +72,14 @@ type Config struct {
 const bodySlack = 64 << 10
 
 type server struct {
-	b       Backend
+	node    Node
+	table   *ops.Table
 	cfg     Config
 	gateway *httputil.ReverseProxy
 }
 
-// New returns the HTTP handler for b.
-func New(b Backend, cfg Config) http.Handler {
+// New returns the HTTP handler for the operations in table.
+func New(node Node, table *ops.Table, cfg Config) http.Handler {
 	if cfg.MaxPayloadBytes == 0 {
 		cfg.MaxPayloadBytes = 1 << 20
 	}
@@ -96,9 +101,8 @@ func New(b Backend, cfg Config) http.Handler {
 	if cfg.WriteTimeout == 0 {
 		cfg.WriteTimeout = writeTimeout
 	}
-	b = ops.Guard(b)
-	s := &server{b: b, cfg: cfg}
-	s.gateway = newGateway(b, s)
+	s := &server{node: node, table: table, cfg: cfg}
+	s.gateway = newGateway(s)
 	list := s.operations()
 	mux := http.NewServeMux()
 	for _, o := range list {
@@ -133,7 +137,7 @@ func New(b Backend, cfg Config) http.Handler {
 		}
 		s.write(w, 200, map[string]string{"status": "ready"})
 	})
-	mux.Handle("GET /metrics", s.requireAuth(&ops.Operation{Name: "read_metrics", Scope: ops.Look}, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { b.Metrics().ServeHTTP(w, r) })))
+	mux.Handle("GET /metrics", s.requireAuth(&ops.Operation{Name: "read_metrics", Scope: ops.Look}, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { node.Metrics().ServeHTTP(w, r) })))
 	return s.knownHosts(s.outer(mux))
 }
 
@@ -146,10 +150,10 @@ func withTombstones(next http.Handler) http.Handler {
 
 // ready returns nil if the node can serve requests. A gateway is ready when it knows a member.
 func (s *server) ready() error {
-	urls := s.b.Gateway()
+	urls := s.node.Gateway()
 	switch {
 	case len(urls) == 0:
-		return s.b.Ready()
+		return s.node.Ready()
 	case !slices.ContainsFunc(urls, func(u string) bool { return u != "" }):
 		return problem.NoMember()
 	}

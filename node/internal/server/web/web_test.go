@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 func TestBadInput(t *testing.T) {
 	f := &fake{}
-	h := New(f, Config{})
+	h := newHandler(f, Config{})
 	task := `{"action":"vet","target":"go"`
 	for _, c := range []struct {
 		name, method, path, body string
@@ -86,7 +86,7 @@ func TestBadInput(t *testing.T) {
 // A size at the limit is accepted, and one byte more is rejected.
 func TestLimits(t *testing.T) {
 	f := &fake{}
-	h := New(f, Config{MaxPayloadBytes: 1000, MaxBatchBytes: 200_000})
+	h := newHandler(f, Config{MaxPayloadBytes: 1000, MaxBatchBytes: 200_000})
 	oneMax := 2*1000 + bodySlack
 	pad := func(prefix, suffix string, size int) string {
 		return prefix + strings.Repeat("x", size-len(prefix)-len(suffix)) + suffix
@@ -139,7 +139,7 @@ func TestLimits(t *testing.T) {
 
 func TestSubmitForms(t *testing.T) {
 	f := &fake{}
-	h := New(f, Config{})
+	h := newHandler(f, Config{})
 	w := do(h, "POST", "/v1/tasks", `{"action":"vet","target":"go","idempotency_key":"k"}`)
 	if w.Code != 201 || w.Header().Get("Location") != "/v1/tasks/t-k" || w.Header().Get("Idempotent-Replayed") != "" {
 		t.Errorf("first submit: %d %v", w.Code, w.Header())
@@ -149,7 +149,7 @@ func TestSubmitForms(t *testing.T) {
 		t.Errorf("repeated submit: %d %v", w.Code, w.Header())
 	}
 	w = do(h, "POST", "/v1/tasks", ` [{"action":"vet","target":"go","idempotency_key":"1"},{"action":"refused","target":"go"}] `)
-	var many ops.SubmitAnswer
+	var many tasks.SubmitAnswer
 	if err := json.Unmarshal(w.Body.Bytes(), &many); err != nil || w.Code != 200 || len(many.Tasks) != 2 {
 		t.Fatalf("array: %d %s", w.Code, w.Body)
 	}
@@ -166,7 +166,7 @@ func TestSubmitForms(t *testing.T) {
 
 func TestRequestID(t *testing.T) {
 	var log bytes.Buffer
-	h := New(&fake{}, Config{Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))})
+	h := newHandler(&fake{}, Config{Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))})
 	if id := do(h, "GET", "/healthz", "").Header().Get("X-Request-Id"); len(id) < 16 {
 		t.Errorf("made-up request ID %q", id)
 	}
@@ -185,7 +185,7 @@ func TestRequestID(t *testing.T) {
 
 func TestPlainPages(t *testing.T) {
 	f := &fake{}
-	h := New(f, Config{})
+	h := newHandler(f, Config{})
 	for path, want := range map[string]string{"/healthz": "alive", "/readyz": "ready", "/metrics": "quorate_up 1", "/llms.txt": "/v1/leases", "/openapi.json": `"openapi"`} {
 		if w := do(h, "GET", path, ""); w.Code != 200 || !strings.Contains(w.Body.String(), want) {
 			t.Errorf("%s: %d %.80s", path, w.Code, w.Body)
@@ -199,7 +199,7 @@ func TestPlainPages(t *testing.T) {
 
 func TestForeignPage(t *testing.T) {
 	f := &fake{}
-	h := New(f, Config{})
+	h := newHandler(f, Config{})
 	w := do(h, "POST", "/v1/tasks", `{"action":"a","target":"b"}`, "Sec-Fetch-Site", "cross-site", "Origin", "https://evil.example")
 	if e := problemOf(t, w); w.Code != http.StatusForbidden || e.Code != "cross_origin" || f.mu.calls != 0 {
 		t.Errorf("a foreign page's submit: %d %+v, %d calls", w.Code, e, f.mu.calls)
@@ -207,7 +207,7 @@ func TestForeignPage(t *testing.T) {
 }
 
 func TestSmallOperations(t *testing.T) {
-	h := New(&fake{}, Config{})
+	h := newHandler(&fake{}, Config{})
 	for _, c := range []struct{ method, path, body, want string }{
 		{"GET", "/v1/tasks?state=ready,failed&state=completed", "", `"task_id":"ready+failed+completed"`},
 		{"POST", "/v1/tasks/t1/cancel", "", `"agent_id":"192.0.2.1"`},

@@ -4,12 +4,13 @@ import (
 	"context"
 
 	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/registry/certification"
 )
 
 func (f *adapter) certification() []ops.Operation {
 	return []ops.Operation{
 		path("GET", "/certification/verify/{platform}", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
-			return f.Certification(ctx, r.Path("platform"))
+			return certification.VerifyOp.Call(ctx, f.table, r.Path("platform"))
 		}),
 	}
 }

@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
+	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -59,7 +61,7 @@ func (f *adapter) compliance() []ops.Operation {
 
 // packs lists the rule packs that apply to fleet, or all packs if fleet is empty.
 func (f *adapter) packs(ctx context.Context, fleet string) (any, error) {
-	all, err := f.Packs(ctx)
+	all, err := rules.ListPacksOp.Call(ctx, f.table, ops.None{})
 	names := []string{}
 	for _, p := range all.Packs {
 		if fleet == "" || slices.Contains(p.Fleets, fleet) {
@@ -72,7 +74,7 @@ func (f *adapter) packs(ctx context.Context, fleet string) (any, error) {
 // read parses the rule pack named regulation or, if there is none, all packs that cover the
 // regulation.
 func (f *adapter) read(ctx context.Context, regulation string) ([]*compliance.Pack, error) {
-	all, err := f.Packs(ctx)
+	all, err := rules.ListPacksOp.Call(ctx, f.table, ops.None{})
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +93,7 @@ func (f *adapter) read(ctx context.Context, regulation string) ([]*compliance.Pa
 	}
 	var out []*compliance.Pack
 	for _, name := range names {
-		p, err := f.Pack(ctx, name)
+		p, err := rules.GetPackOp.Call(ctx, f.table, name)
 		if err != nil {
 			return nil, err
 		}
@@ -180,7 +182,7 @@ func (f *adapter) evidence(ctx context.Context, _ *ops.Request, in assessment) (
 	q := api.AuditFilter{Verb: "compliance", FleetID: in.Fleet, From: from, To: from.AddDate(0, 1, 0), Shard: -1, Limit: api.MaxPage}
 	list, refused, more := []object{}, 0, false
 	for !more {
-		page, err := f.Audit(ctx, q)
+		page, err := audit.ListOp.Call(ctx, f.table, q)
 		if err != nil {
 			return nil, err
 		}

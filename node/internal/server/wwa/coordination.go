@@ -5,8 +5,11 @@ import (
 	"context"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/collab/election"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // The specification defines no bodies for these paths, so they use the fields of its coordination
@@ -15,7 +18,7 @@ func (f *adapter) coordination() []ops.Operation {
 	return []ops.Operation{
 		path("POST", "/coordination/elect-leader", ops.Work, func(ctx context.Context, _ *ops.Request, in api.Candidacy) (any, error) {
 			in.AgentID = cmp.Or(in.AgentID, in.CandidateID)
-			return f.StandForLeader(ctx, in, 0)
+			return election.StandOp.Call(ctx, f.table, election.StandInput{Body: in})
 		}),
 		path("POST", "/coordination/heartbeat", ops.Work, f.fleetHeartbeat),
 		path("POST", "/coordination/distribute-work", ops.Submit, f.distributeWork),
@@ -26,18 +29,11 @@ func (f *adapter) coordination() []ops.Operation {
 // fleetHeartbeat handles a heartbeat that also renews the leader's lease and returns the current
 // leader.
 func (f *adapter) fleetHeartbeat(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
-	var in struct {
-		FleetID string `json:"fleet_id"`
-		AgentID string `json:"agent_id"`
-	}
-	if err := ops.DecodeLenient(body, &in); err != nil {
+	var in election.FleetBeat
+	if err := election.DecodeFleetBeat(body, &in); len(body) > 0 && err != nil {
 		return nil, err
 	}
-	h, err := ops.PublishedHeartbeat(body)
-	if err != nil {
-		return nil, err
-	}
-	x, err := f.FleetHeartbeat(ctx, in.FleetID, in.AgentID, h)
+	x, err := election.HeartbeatOp.Call(ctx, f.table, in)
 	return object{"agent_id": x.AgentID, "status": x.State, "interval_seconds": x.IntervalSeconds, "leader_id": x.Leader.LeaderID, "term": x.Leader.Term}, err
 }
 
@@ -60,7 +56,7 @@ func (f *adapter) distributeWork(ctx context.Context, _ *ops.Request, body []byt
 	for i := range in.Tasks {
 		in.Tasks[i].FleetID = cmp.Or(in.Tasks[i].FleetID, in.FleetID)
 	}
-	v, err := f.Submit(ctx, in.Tasks, api.CallerOf(ctx).Name)
+	v, err := tasks.SubmitOp.Call(ctx, f.table, tasks.Batch[api.TaskSpec]{Items: in.Tasks, By: api.CallerOf(ctx).Name})
 	if err == nil && len(v) == 1 && v[0].Error != nil {
 		err = v[0].Error
 	}
@@ -78,13 +74,13 @@ func (f *adapter) stealWork(ctx context.Context, _ *ops.Request, body []byte) (a
 		return nil, err
 	}
 	agent := cmp.Or(in.AgentID, in.Target)
-	got, err := f.Lease(ctx, api.LeaseRequest{AgentID: agent, Max: in.Max, WaitSeconds: 1})
+	got, err := agents.LeaseOp.Call(ctx, f.table, api.LeaseRequest{AgentID: agent, Max: in.Max, WaitSeconds: 1})
 	if err != nil {
 		return nil, err
 	}
 	for i := range got.Tasks {
 		l := &got.Tasks[i]
-		if _, err := f.Start(ctx, l.TaskID, api.Claim{AgentID: agent, Epoch: l.Epoch, LeaseSeconds: clientLeaseSeconds}); err != nil {
+		if _, err := agents.StartOp.Call(ctx, f.table, ops.ID(l.TaskID, api.Claim{AgentID: agent, Epoch: l.Epoch, LeaseSeconds: clientLeaseSeconds})); err != nil {
 			return nil, err
 		}
 	}

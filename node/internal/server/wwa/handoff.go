@@ -11,6 +11,9 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/handoff"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // clientLeaseSeconds is the lease duration for WWA clients. It is long because they do not renew leases and
@@ -62,12 +65,12 @@ func (f *adapter) handoffs() []ops.Operation {
 // offerHandoff offers a task on behalf of its holder to the agent named in the path. The response has the
 // cluster's handoff ID. The client's own ID remains valid until the task finishes.
 func (f *adapter) offerHandoff(ctx context.Context, r *ops.Request, in handoffRequest) (any, error) {
-	t, err := f.Task(ctx, in.TaskID, 0)
+	t, err := tasks.GetOp.Call(ctx, f.table, ops.Wait{ID: in.TaskID})
 	if err != nil {
 		return nil, err
 	}
 	in.Context.Checklist = append(in.Context.Checklist, in.Checklist...)
-	h, err := f.Offer(ctx, api.Offer{TaskID: in.TaskID, AgentID: in.Sender.AgentID, Epoch: t.Epoch, ToAgent: r.Path("id"), Key: in.HandoffID, Context: in.Context})
+	h, err := handoff.OfferOp.Call(ctx, f.table, api.Offer{TaskID: in.TaskID, AgentID: in.Sender.AgentID, Epoch: t.Epoch, ToAgent: r.Path("id"), Key: in.HandoffID, Context: in.Context})
 	if err != nil {
 		return nil, err
 	}
@@ -76,15 +79,15 @@ func (f *adapter) offerHandoff(ctx context.Context, r *ops.Request, in handoffRe
 
 // handoff looks up a handoff by the cluster's ID or the client's.
 func (f *adapter) handoff(ctx context.Context, id string) (api.Handoff, error) {
-	h, err := f.Handoff(ctx, id, 0)
+	h, err := handoff.GetOp.Call(ctx, f.table, ops.Wait{ID: id})
 	if err == nil || problem.From(err).Status != http.StatusNotFound {
 		return h, err
 	}
-	list, lerr := f.Handoffs(ctx, api.HandoffFilter{Key: id, Limit: 1})
+	list, lerr := handoff.ListOp.Call(ctx, f.table, api.HandoffFilter{Key: id, Limit: 1})
 	if lerr != nil || len(list.Handoffs) == 0 || id == "" {
 		return h, cmp.Or(lerr, err)
 	}
-	return f.Handoff(ctx, list.Handoffs[0].HandoffID, 0)
+	return handoff.GetOp.Call(ctx, f.table, ops.Wait{ID: list.Handoffs[0].HandoffID})
 }
 
 func (f *adapter) respondToHandoff(ctx context.Context, _ *ops.Request, in handoffReply) (any, error) {
@@ -94,17 +97,17 @@ func (f *adapter) respondToHandoff(ctx context.Context, _ *ops.Request, in hando
 	}
 	reply := api.HandoffReply{AgentID: in.Receiver.AgentID, Reason: in.Reason, Tools: in.Context.Tools, MaxTokens: in.Context.MaxTokens, Completion: in.Completion}
 	if in.Status != "accepted" {
-		h, err = f.RefuseHandoff(ctx, h.HandoffID, reply)
+		h, err = handoff.RefuseOp.Call(ctx, f.table, ops.ID(h.HandoffID, reply))
 		return object{"handoff_id": h.HandoffID, "status": "rejected", "reason": in.Reason}, err
 	}
-	got, err := f.AcceptHandoff(ctx, h.HandoffID, reply)
+	got, err := handoff.AcceptOp.Call(ctx, f.table, ops.ID(h.HandoffID, reply))
 	if err != nil {
 		return nil, err
 	}
 	if got.Task == nil {
 		return ops.StatusResponse{Status: http.StatusAccepted, Body: object{"handoff_id": h.HandoffID, "status": "queued", "estimated_wait": int(h.Lease)}}, nil
 	}
-	if _, err := f.Start(ctx, h.TaskID, api.Claim{AgentID: reply.AgentID, Epoch: got.Task.Epoch, LeaseSeconds: clientLeaseSeconds}); err != nil {
+	if _, err := agents.StartOp.Call(ctx, f.table, ops.ID(h.TaskID, api.Claim{AgentID: reply.AgentID, Epoch: got.Task.Epoch, LeaseSeconds: clientLeaseSeconds})); err != nil {
 		return nil, err
 	}
 	return object{"handoff_id": h.HandoffID, "status": "accepted", "receiver": in.Receiver, "estimated_completion": in.Completion, "task": got.Task}, nil
@@ -115,7 +118,7 @@ func (f *adapter) handoffStatus(ctx context.Context, _ *ops.Request, in handoffR
 	if err != nil {
 		return nil, err
 	}
-	t, err := f.Task(ctx, h.TaskID, 0)
+	t, err := tasks.GetOp.Call(ctx, f.table, ops.Wait{ID: h.TaskID})
 	status := map[string]string{api.HandoffOffered: "delivered", api.HandoffQueued: "queued", api.HandoffRefused: "rejected"}[h.State]
 	switch {
 	case status != "":
@@ -132,7 +135,7 @@ func (f *adapter) reportProgress(ctx context.Context, _ *ops.Request, in handoff
 	if err != nil {
 		return nil, err
 	}
-	_, err = f.Progress(ctx, h.TaskID, api.Claim{AgentID: in.ReceiverID, Epoch: h.Epoch, Progress: in.Progress, LeaseSeconds: clientLeaseSeconds})
+	_, err = agents.ProgressOp.Call(ctx, f.table, ops.ID(h.TaskID, api.Claim{AgentID: in.ReceiverID, Epoch: h.Epoch, Progress: in.Progress, LeaseSeconds: clientLeaseSeconds}))
 	return object{"handoff_id": h.HandoffID, "status": "acknowledged", "acknowledged": true}, err
 }
 
@@ -169,18 +172,15 @@ func (f *adapter) completeHandoff(ctx context.Context, _ *ops.Request, in handof
 	default:
 		s.Error = cmp.Or(in.Reason, string(in.Results), "the receiver reported "+status)
 	}
-	v, err := f.Settle(ctx, in.ReceiverID, []api.Settlement{s})
+	v, err := agents.SettleTask(ctx, f.table, s)
 	if err != nil {
 		return nil, err
 	}
-	if v[0].Error != nil {
-		return nil, v[0].Error
-	}
-	out := object{"handoff_id": h.HandoffID, "status": status, "task_state": v[0].State, "chain_closed": true}
-	if v[0].Reason != "" { // a gate rejected the result
-		out["status"], out["reason"] = "failed", v[0].Reason
+	out := object{"handoff_id": h.HandoffID, "status": status, "task_state": v.State, "chain_closed": true}
+	if v.Reason != "" { // a gate rejected the result
+		out["status"], out["reason"] = "failed", v.Reason
 	} else if s.Verdict == api.VerdictComplete {
-		out["status"] = taskStatus(v[0].State)
+		out["status"] = taskStatus(v.State)
 	}
 	return out, nil
 }

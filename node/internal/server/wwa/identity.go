@@ -8,6 +8,8 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/registry/identity"
+	"github.com/quorate/quorate/node/internal/work/agents"
 )
 
 // newIdentity is a registration request. The owner may be given as top-level fields.
@@ -25,7 +27,7 @@ func (f *adapter) identities() []ops.Operation {
 		}),
 		path("POST", "/identity", ops.Work, f.registerWithIdentity),
 		path("GET", "/identity/{id}", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
-			id, err := f.Identity(ctx, r.Path("id"))
+			id, err := identity.GetOp.Call(ctx, f.table, r.Path("id"))
 			return object{"agent_id": id.AgentID, "public_key": id.PublicKey, "status": id.Status, "created_at": id.CreatedAt, "expires_at": id.ExpiresAt,
 				"did": didOf(id.AgentID), "owner": id.Owner, "old_key_expires": id.OldKeyEnds}, err
 		}),
@@ -33,13 +35,13 @@ func (f *adapter) identities() []ops.Operation {
 			return f.deregisterAgent(ctx, r.Path("id"))
 		}),
 		path("POST", "/identity/verify", ops.Look, func(ctx context.Context, _ *ops.Request, in api.SignedMessage) (any, error) {
-			return f.VerifySignature(ctx, in)
+			return identity.VerifyOp.Call(ctx, f.table, in)
 		}),
 		path("POST", "/identity/{id}/rotate", ops.Work, func(ctx context.Context, r *ops.Request, in api.KeyChange) (any, error) {
 			return f.rotateKey(ctx, r.Path("id"), in)
 		}),
 		path("POST", "/identity/{id}/revoke", ops.Work, func(ctx context.Context, r *ops.Request, in api.IdentityChange) (any, error) {
-			id, err := f.RevokeIdentity(ctx, r.Path("id"), in)
+			id, err := identity.RevokeOp.Call(ctx, f.table, ops.ID(r.Path("id"), in))
 			return object{"agent_id": id.AgentID, "status": id.Status, "revoked_at": id.ChangedAt, "reason": id.Reason, "pending_tasks_reassigned": true}, err
 		}),
 	}
@@ -51,7 +53,7 @@ func (f *adapter) newIdentity(ctx context.Context, in *newIdentity) (any, error)
 	if in.Owner == nil && in.OwnerName+in.OwnerEmail != "" {
 		in.Owner, _ = json.Marshal(object{"name": in.OwnerName, "email": in.OwnerEmail}) // cannot fail
 	}
-	id, err := f.RegisterIdentity(ctx, in.NewIdentity)
+	id, err := identity.RegisterOp.Call(ctx, f.table, in.NewIdentity)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +72,7 @@ func (f *adapter) registerWithIdentity(ctx context.Context, _ *ops.Request, body
 		if err != nil {
 			return nil, err
 		}
-		if _, err := f.Register(ctx, m); err != nil {
+		if _, err := agents.RegisterOp.Call(ctx, f.table, m); err != nil {
 			return nil, err
 		}
 	}
@@ -79,15 +81,15 @@ func (f *adapter) registerWithIdentity(ctx context.Context, _ *ops.Request, body
 
 // deregisterAgent deregisters an agent. Its key is kept so that it can register again.
 func (f *adapter) deregisterAgent(ctx context.Context, id string) (any, error) {
-	err := f.Deregister(ctx, id)
+	_, err := agents.DeregisterOp.Call(ctx, f.table, id)
 	var e *api.Error
 	if errors.As(err, &e) && e.Status == http.StatusNotFound {
-		_, err = f.Identity(ctx, id) // succeed if the identity exists but has no registered agent
+		_, err = identity.GetOp.Call(ctx, f.table, id) // succeed if the identity exists but has no registered agent
 	}
 	return nil, err
 }
 
 func (f *adapter) rotateKey(ctx context.Context, id string, in api.KeyChange) (any, error) {
-	x, err := f.RotateIdentity(ctx, id, in)
+	x, err := identity.RotateOp.Call(ctx, f.table, ops.ID(id, in))
 	return object{"agent_id": x.AgentID, "status": x.Status, "old_key_expires": x.OldKeyEnds}, err
 }

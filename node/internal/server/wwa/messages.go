@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/collab/message"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -13,7 +14,7 @@ import (
 func (f *adapter) messages() []ops.Operation {
 	return []ops.Operation{
 		path("POST", "/messages", ops.Submit, func(ctx context.Context, _ *ops.Request, in api.Envelope) (any, error) {
-			sent, err := f.SendMessage(ctx, in)
+			sent, err := message.SendOp.Call(ctx, f.table, in)
 			return created(sent), err
 		}),
 		path("GET", "/messages", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
@@ -25,7 +26,7 @@ func (f *adapter) messages() []ops.Operation {
 					return nil, problem.BadParameter("since is not an RFC 3339 time")
 				}
 			}
-			list, err := f.Messages(ctx, q)
+			list, err := message.ListOp.Call(ctx, f.table, q)
 			return append([]api.Envelope{}, list.Messages...), err
 		}),
 	}

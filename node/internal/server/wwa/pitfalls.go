@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/collab/pitfall"
 	"github.com/quorate/quorate/node/internal/ops"
 )
 
@@ -20,7 +21,7 @@ func (f *adapter) pitfalls() []ops.Operation {
 	return []ops.Operation{
 		path("POST", "/pitfalls", ops.Work, func(ctx context.Context, _ *ops.Request, in newPitfall) (any, error) {
 			in.Error, in.AgentID = cmp.Or(in.Error, in.Symptom), cmp.Or(in.AgentID, in.DiscoveredBy)
-			p, err := f.ReportPitfall(ctx, in.NewPitfall)
+			p, err := pitfall.ReportOp.Call(ctx, f.table, in.NewPitfall)
 			return object{"status": "ok", "agent_id": in.AgentID, "tool": p.Tool, "id": p.PitfallID}, err
 		}),
 		path("GET", "/pitfalls", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
@@ -28,7 +29,7 @@ func (f *adapter) pitfalls() []ops.Operation {
 			if err != nil || limit <= 0 {
 				limit = api.DefaultPage
 			}
-			found, err := f.Pitfalls(ctx, api.PitfallFilter{Tool: r.Query.Get("tool"), Keyword: r.Query.Get("keyword"), Limit: min(limit, api.MaxPage)})
+			found, err := pitfall.FindOp.Call(ctx, f.table, api.PitfallFilter{Tool: r.Query.Get("tool"), Keyword: r.Query.Get("keyword"), Limit: min(limit, api.MaxPage)})
 			list := make([]object, len(found.Pitfalls))
 			for i := range list {
 				p := &found.Pitfalls[i]

@@ -6,7 +6,11 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/registry"
+	"github.com/quorate/quorate/node/internal/registry/identity"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // keyChange is a key rotation request in the registry API's format.
@@ -17,19 +21,21 @@ type keyChange struct {
 
 func (f *adapter) registry() []ops.Operation {
 	declare := func(ctx context.Context, r *ops.Request, in api.CapabilityChange) (any, error) {
-		e, err := f.DeclareCapabilities(ctx, r.Path("id"), in)
+		e, err := registry.DeclareOp.Call(ctx, f.table, ops.ID(r.Path("id"), in))
 		return object{"agent_id": e.AgentID, "capabilities": e.Capabilities, "updated_at": e.UpdatedAt, "signature_valid": e.Signed, "authorised_capabilities": e.Authorised}, err
 	}
 	return []ops.Operation{
 		path("POST", "/registry/register", ops.Work, func(ctx context.Context, _ *ops.Request, in api.NewEntry) (any, error) {
-			e, err := f.RegisterEntry(ctx, in)
+			e, err := registry.RegisterOp.Call(ctx, f.table, in)
 			if err != nil {
 				return nil, err
 			}
 			return created(object{"agent_id": e.AgentID, "status": e.Status, "registered_at": e.RegisteredAt, "signature_valid": e.Signed}), nil
 		}),
 		path("GET", "/registry", ops.Look, f.entries),
-		path("GET", "/registry/{id}", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) { return f.Entry(ctx, r.Path("id")) }),
+		path("GET", "/registry/{id}", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
+			return registry.GetOp.Call(ctx, f.table, r.Path("id"))
+		}),
 		path("PATCH", "/registry/{id}/capabilities", ops.Work, declare),
 		path("POST", "/registry/{id}/capabilities", ops.Work, declare),
 		path("POST", "/registry/{id}/rotate", ops.Work, func(ctx context.Context, r *ops.Request, in keyChange) (any, error) {
@@ -39,11 +45,11 @@ func (f *adapter) registry() []ops.Operation {
 			return f.rotateKey(ctx, r.Path("id"), in.KeyChange)
 		}),
 		path("POST", "/registry/{id}/suspend", ops.Operate, func(ctx context.Context, r *ops.Request, in api.IdentityChange) (any, error) {
-			id, err := f.SuspendIdentity(ctx, r.Path("id"), in)
+			id, err := identity.SuspendOp.Call(ctx, f.table, ops.ID(r.Path("id"), in))
 			return object{"agent_id": id.AgentID, "status": id.Status, "suspended_at": id.ChangedAt, "reason": id.Reason}, err
 		}),
 		path("POST", "/registry/{id}/unsuspend", ops.Operate, func(ctx context.Context, r *ops.Request, in api.IdentityChange) (any, error) {
-			id, err := f.ResumeIdentity(ctx, r.Path("id"), in)
+			id, err := identity.ResumeOp.Call(ctx, f.table, ops.ID(r.Path("id"), in))
 			return object{"agent_id": id.AgentID, "status": id.Status}, err
 		}),
 		path("POST", "/registry/{id}/revoke", ops.Operate, f.revokeIdentity),
@@ -54,7 +60,7 @@ func (f *adapter) registry() []ops.Operation {
 func (f *adapter) entries(ctx context.Context, r *ops.Request, _ none) (any, error) {
 	list := []object{}
 	for q := (api.EntryFilter{Capability: r.Query.Get("capability"), Status: r.Query.Get("status"), Limit: api.MaxPage}); ; {
-		page, err := f.Entries(ctx, q)
+		page, err := registry.ListOp.Call(ctx, f.table, q)
 		if err != nil {
 			return nil, err
 		}
@@ -70,11 +76,11 @@ func (f *adapter) entries(ctx context.Context, r *ops.Request, _ none) (any, err
 
 // revokeIdentity revokes an agent's identity and reports how many of its tasks are reassigned.
 func (f *adapter) revokeIdentity(ctx context.Context, r *ops.Request, in api.IdentityChange) (any, error) {
-	held, err := f.Tasks(ctx, api.TaskFilter{AgentID: r.Path("id"), States: []string{ledger.StateAssigned.String(), ledger.StateRunning.String()}, Limit: api.MaxPage})
+	held, err := tasks.ListOp.Call(ctx, f.table, api.TaskFilter{AgentID: r.Path("id"), States: []string{ledger.StateAssigned.String(), ledger.StateRunning.String()}, Limit: api.MaxPage})
 	if err != nil {
 		return nil, err
 	}
-	id, err := f.RevokeIdentity(operator(ctx), r.Path("id"), in)
+	id, err := identity.RevokeOp.Call(operator(ctx), f.table, ops.ID(r.Path("id"), in))
 	return object{"agent_id": id.AgentID, "status": id.Status, "revoked_at": id.ChangedAt, "reason": id.Reason, "pending_tasks_reassigned": len(held.Tasks)}, err
 }
 
@@ -82,7 +88,7 @@ func (f *adapter) revokeIdentity(ctx context.Context, r *ops.Request, in api.Ide
 func (f *adapter) auditTrail(ctx context.Context, r *ops.Request, _ none) (any, error) {
 	list, status := []object{}, ""
 	for q := (api.AuditFilter{AgentID: r.Path("id"), Shard: ledger.ControlShard, Limit: api.MaxPage}); ; {
-		page, err := f.Audit(ctx, q)
+		page, err := audit.ListOp.Call(ctx, f.table, q)
 		if err != nil {
 			return nil, err
 		}

@@ -15,14 +15,14 @@ import (
 // Prefix is the path prefix of the WWA API.
 const Prefix = "/wwa"
 
-// Table returns all WWA operations, served by b.
-func Table(b ops.Backend) []ops.Operation {
-	f := &adapter{b}
+// Table returns all WWA operations, which call those in table.
+func Table(table *ops.Table) []ops.Operation {
+	f := &adapter{table}
 	return slices.Concat(f.identities(), f.registry(), f.agents(), f.trust(), f.certification(), f.pitfalls(), f.handoffs(), f.coordination(), f.messages(), f.compliance(), f.layers(), f.blueprints())
 }
 
-// adapter adapts a Backend to the WWA request and response formats.
-type adapter struct{ ops.Backend }
+// adapter adapts the native operations to the WWA request and response formats.
+type adapter struct{ table *ops.Table }
 
 // object is a JSON object.
 type object = map[string]any
@@ -31,7 +31,7 @@ type object = map[string]any
 // path.
 func path[In any](method, path string, scope ops.Scope, run func(context.Context, *ops.Request, In) (any, error)) ops.Operation {
 	name := "wwa_" + strings.ToLower(method) + strings.NewReplacer("/", "_", "-", "_", "{", "", "}", "").Replace(path)
-	return ops.Operation{Name: name, Method: method, Path: Prefix + "/v1" + path, Scope: scope, Loose: true, In: bodyOf(method), Out: reflect.TypeFor[json.RawMessage](),
+	return ops.Operation{Name: name, Method: method, Path: Prefix + "/v1" + path, Scope: scope, Tag: "Works With Agents", Loose: true, In: bodyOf(method), Out: reflect.TypeFor[json.RawMessage](),
 		Doc: "See the Works With Agents specification.", Run: func(ctx context.Context, r *ops.Request) (any, error) {
 			var in In
 			b, err := r.Body()
@@ -45,6 +45,12 @@ func path[In any](method, path string, scope ops.Scope, run func(context.Context
 			}
 			return run(ctx, r, in)
 		}}
+}
+
+// ending applies [ops.Ending] to o.
+func ending(o ops.Operation) ops.Operation {
+	ops.Ending(&o)
+	return o
 }
 
 // bodyOf returns the request body type for the OpenAPI document. It is opaque because the WWA

@@ -6,17 +6,19 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/registry"
+	"github.com/quorate/quorate/node/internal/work/agents"
 )
 
 func (f *adapter) trust() []ops.Operation {
 	return []ops.Operation{
 		path("GET", "/trust", ops.Look, f.listTrust),
 		path("GET", "/trust/{id}", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
-			t, err := f.Trust(ctx, r.Path("id"))
+			t, err := registry.TrustOp.Call(ctx, f.table, r.Path("id"))
 			return trustOf(&t), err
 		}),
 		path("GET", "/trust/{id}/history", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
-			h, err := f.TrustHistory(ctx, r.Path("id"))
+			h, err := agents.TrustHistoryOp.Call(ctx, f.table, r.Path("id"))
 			return h.Days, err
 		}),
 		path("POST", "/trust/report", ops.Work, func(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
@@ -27,11 +29,11 @@ func (f *adapter) trust() []ops.Operation {
 			id, _ := in["agent_id"].(string)
 			delete(in, "agent_id")
 			claims, _ := json.Marshal(in) // cannot fail: decoded from JSON
-			t, err := f.ClaimTrust(ctx, api.TrustClaims{AgentID: id, Claims: claims})
+			t, err := registry.ClaimOp.Call(ctx, f.table, api.TrustClaims{AgentID: id, Claims: claims})
 			return object{"status": "ok", "agent_id": t.AgentID, "score": t.Score, "tier": t.Level}, err
 		}),
 		path("POST", "/trust/rate", ops.Work, func(ctx context.Context, _ *ops.Request, in api.Rating) (any, error) {
-			t, err := f.RateAgent(ctx, in)
+			t, err := registry.RateOp.Call(ctx, f.table, in)
 			return object{"status": "ok", "from_agent": in.From, "to_agent": in.To, "rating": in.Rating, "score": t.Score}, err
 		}),
 	}
@@ -41,7 +43,7 @@ func (f *adapter) trust() []ops.Operation {
 func (f *adapter) listTrust(ctx context.Context, r *ops.Request, _ none) (any, error) {
 	list := []object{}
 	for q := (api.TrustFilter{Tier: r.Query.Get("tier"), Limit: api.MaxPage}); ; {
-		page, err := f.Trusts(ctx, q)
+		page, err := agents.ListTrustOp.Call(ctx, f.table, q)
 		if err != nil {
 			return nil, err
 		}

@@ -1,0 +1,152 @@
+package audit
+
+import (
+	"context"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// Ops holds the API operations of this package.
+var Ops = &ops.Group{Tag: "Audit log"}
+
+// backuper streams the backup of a shard. The node implements it.
+type backuper interface {
+	Backup(ctx context.Context, shard uint32, w io.Writer) error
+}
+
+// ExportQuery selects the records to export, either by filter or up to the log sizes of a
+// checkpoint.
+type ExportQuery struct {
+	api.AuditFilter
+	Sizes string `query:"sizes"`
+}
+
+// ExportInput passes the records that match Filter to Each.
+type ExportInput struct {
+	Filter api.AuditFilter
+	Each   func(api.Record) error
+}
+
+// ExportAllInput writes the whole log to To, up to the given size of each shard.
+type ExportAllInput struct {
+	Sizes map[uint32]uint64
+	To    io.Writer
+}
+
+// BackupInput writes the backup of a shard to To.
+type BackupInput struct {
+	Shard uint32
+	To    io.Writer
+}
+
+// EventsInput opens an event stream. Ready receives its starting position, and Each its events.
+type EventsInput struct {
+	api.EventRequest
+	Ready func(id string)
+	Each  func(api.Event) error
+}
+
+// eventQuery selects the events to stream. From is "start" for all events, or empty for new events
+// only.
+type eventQuery struct {
+	AgentID   string `query:"agent_id"`
+	Verb      string `query:"verb"`
+	TaskID    string `query:"task_id"`
+	FleetID   string `query:"fleet_id"`
+	SessionID string `query:"session_id"`
+	From      string `query:"from"`
+}
+
+// HeadsAnswer lists the tree heads of a node.
+type HeadsAnswer struct {
+	Heads []api.LedgerHead `json:"heads"`
+}
+
+// ProofQuery selects an inclusion proof or a consistency proof.
+type ProofQuery struct {
+	Shard    *uint32 `query:"shard"`
+	Seq      uint64  `query:"seq"`
+	FromSize *uint64 `query:"from_size"`
+}
+
+// HeadsQuery selects the log sizes of tree heads; see [ParseSizes].
+type HeadsQuery struct {
+	Sizes string `query:"sizes"`
+}
+
+// Operations on the audit log.
+var (
+	ListOp = ops.Declare(Ops, "list_records", "GET /v1/audit", "List audit records.",
+		ops.Audit, ops.InFleet("FleetID"), (*Audit).Audit, ops.StaleReads)
+	ExportOp = ops.Declare(Ops, "export_records", "GET /v1/audit/export", "Export the audit log as NDJSON with canonical bytes. Without a filter, the export covers the whole log up to sizes (SHARD:SIZE,…) and can be verified offline.",
+		ops.Audit, ops.InFleet("Filter.FleetID"), ops.NoOutput(func(n *Audit, ctx context.Context, in ExportInput) error {
+			return n.ExportAudit(ctx, in.Filter, in.Each)
+		}),
+		ops.Custom[ExportQuery, api.Record])
+	ExportAllOp = ops.Declare(Ops, "export_all_records", "", "Export the whole audit log.",
+		ops.Audit, ops.ClusterWide, ops.NoOutput(func(n *Audit, ctx context.Context, in ExportAllInput) error { return n.Export(ctx, in.Sizes, in.To) }))
+	CheckpointOp = ops.Declare(Ops, "audit_checkpoint", "GET /v1/audit/checkpoint", "Create an audit checkpoint: a signed note (text/plain) of all shards' tree heads, cosigned by the other nodes.",
+		ops.Audit, ops.ClusterWide, ops.NoInput((*Audit).Checkpoint), ops.Custom[ops.None, ops.None])
+	KeysOp = ops.Declare(Ops, "audit_keys", "GET /v1/audit/keys", "Get the public keys that verify audit checkpoints (text/plain, one per line).",
+		ops.Audit, ops.ClusterWide, ops.NoInput((*Audit).AuditKeys), ops.Custom[ops.None, ops.None])
+	ProofOp = ops.Declare(Ops, "audit_proof", "GET /v1/audit/proof", "Get an inclusion proof for a record (shard, seq) or a consistency proof for a shard's log (shard, from_size).",
+		ops.Audit, ops.ClusterWide, func(n *Audit, ctx context.Context, q ProofQuery) (any, error) {
+			switch {
+			case q.Shard == nil || (q.Seq != 0) == (q.FromSize != nil):
+				return nil, problem.BadParameter("a proof requires shard and exactly one of seq and from_size")
+			case q.Seq == 0:
+				return n.ProveConsistency(ctx, *q.Shard, *q.FromSize)
+			}
+			return n.ProveRecord(ctx, *q.Shard, q.Seq)
+		})
+	HeadsOp = ops.Declare(Ops, "ledger_heads", "GET /v1/audit/heads", "Get the responding node's tree heads, either current or at the given sizes (SHARD:SIZE,…).",
+		ops.Audit, ops.ClusterWide, func(n *Audit, ctx context.Context, q HeadsQuery) (out HeadsAnswer, err error) {
+			sizes, err := ParseSizes(q.Sizes)
+			if sizes != nil {
+				out.Heads, err = n.LedgerHeadsAt(ctx, sizes)
+			} else if err == nil {
+				out.Heads, err = n.LedgerHeads(ctx)
+			}
+			return out, err
+		})
+	_ = ops.Declare(Ops, "verify_ledger", "GET /v1/audit/verify", "Verify the responding node's audit log on disk.",
+		ops.Audit, ops.ClusterWide, ops.NoInput((*Audit).VerifyLedger))
+	BackupOp = ops.Declare(Ops, "backup", "GET /v1/backup/{shard}", "Stream a backup of one shard, for `quorate backup`. Only the shard's leader serves this request.",
+		ops.Operate, ops.ClusterWide, ops.NoOutput(func(n backuper, ctx context.Context, in BackupInput) error { return n.Backup(ctx, in.Shard, in.To) }),
+		ops.Custom[string, ops.None])
+	EventsOp = ops.Declare(Ops, "events", "GET /v1/events", "Stream the responding node's audit records as server-sent events. Resume with the Last-Event-ID header, or use from=start for all records.",
+		ops.Look, ops.InFleet("Filter.FleetID"), ops.NoOutput(func(n *Audit, ctx context.Context, in EventsInput) error {
+			return n.Events(ctx, in.EventRequest, in.Ready, in.Each)
+		}),
+		ops.Custom[eventQuery, ops.None])
+	_ = ops.Declare(Ops, "archive_records", "POST /v1/audit/archive", "Archive the responding node's expired audit records and remove them from its journals.",
+		ops.Operate, ops.ClusterWide, ops.NoInput((*Audit).Archive))
+	ArchivedOp = ops.Declare(Ops, "archived_records", "GET /v1/audit/archive", "List the audit records that were removed from the journals, and their archives.",
+		ops.Audit, ops.ClusterWide, ops.NoInput((*Audit).Archived))
+)
+
+// maxSizes limits the number of shards in the sizes parameter.
+const maxSizes = 1024
+
+// ParseSizes parses a list of per-shard log sizes, such as 0:12,1:400.
+func ParseSizes(list string) (map[uint32]uint64, error) {
+	if list == "" {
+		return nil, nil
+	}
+	sizes := map[uint32]uint64{}
+	for part := range strings.SplitSeq(list, ",") {
+		a, b, ok := strings.Cut(part, ":")
+		shard, err1 := strconv.ParseUint(a, 10, 32)
+		size, err2 := strconv.ParseUint(b, 10, 63)
+		if !ok || err1 != nil || err2 != nil || len(sizes) == maxSizes {
+			return nil, problem.BadParameter("sizes=%q is not SHARD:SIZE,…", list)
+		}
+		sizes[uint32(shard)] = size
+	}
+	return sizes, nil
+}

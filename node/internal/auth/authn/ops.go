@@ -1,0 +1,33 @@
+package authn
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/ops"
+)
+
+// Ops holds the API operations of this package.
+var Ops = &ops.Group{Tag: "Tokens"}
+
+// inviter hands out the cluster key. The node implements it.
+type inviter interface {
+	InviteNode(ctx context.Context, nodeID, by string) (api.Invitation, error)
+	EnrolNode(ctx context.Context) (api.Enrolment, error)
+}
+
+// Operations on tokens and invitations.
+var (
+	CreateOp = ops.Declare(Ops, "create_token", "POST /v1/tokens", "Create a token. The secret is returned only once.",
+		ops.Operate, ops.ClusterWide, (*Access).Create)
+	_ = ops.Declare(Ops, "list_tokens", "GET /v1/tokens", "List tokens, without their secrets.",
+		ops.Operate, ops.ClusterWide, ops.NoInput((*Access).List))
+	_ = ops.Declare(Ops, "revoke_token", "DELETE /v1/tokens/{id}", "Revoke a token on all nodes and close the connections that use it.",
+		ops.Operate, ops.ClusterWide, ops.NoOutput((*Access).Revoke))
+	_ = ops.Declare(Ops, "invite_node", "POST /v1/nodes/{id}/invite", "Create a single-use token with which an admitted node fetches the cluster key.",
+		ops.Operate, ops.ClusterWide, func(n inviter, ctx context.Context, id string) (api.Invitation, error) {
+			return n.InviteNode(ctx, id, "")
+		})
+	_ = ops.Declare(Ops, "enrol_node", "POST /v1/nodes/enrol", "Exchange an invitation for the cluster key. For use by nodes only.",
+		ops.Join, ops.ClusterWide, ops.NoInput(inviter.EnrolNode))
+)

@@ -1,0 +1,86 @@
+package election
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/cutoff"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// Ops holds the API operations of this package.
+var Ops = &ops.Group{Tag: "Fleet leaders"}
+
+// coordinator has the operations that also involve other services. The node implements it.
+type coordinator interface {
+	FleetHeartbeat(ctx context.Context, fleet, agent string, h api.Heartbeat) (api.FleetHeartbeat, error)
+	Distribute(ctx context.Context, d api.Distribution) (api.Distributed, error)
+}
+
+// StandInput is a candidacy, and how long to wait for an election.
+type StandInput struct {
+	Wait time.Duration `query:"wait"`
+	Body api.Candidacy
+}
+
+// FleetBeat is a heartbeat that names the agent and its fleet in the body.
+type FleetBeat struct {
+	AgentID string `json:"agent_id"`
+	FleetID string `json:"fleet_id,omitempty" doc:"Defaults to the fleet named default"`
+	api.Heartbeat
+}
+
+type leadersQuery struct {
+	FleetID string `query:"fleet_id"`
+}
+
+// Operations on fleet leadership.
+var (
+	StandOp = ops.Declare(Ops, "stand_for_leader", "POST /v1/coordination/elect-leader", "Run for leader of a fleet, waiting up to ?wait= for an election. The most trusted candidate gets the leadership lease.",
+		ops.Work, ops.InFleet("Body.FleetID").As("Body.AgentID"), func(n *Leaders, ctx context.Context, in StandInput) (api.FleetLeader, error) {
+			return n.Stand(ctx, in.Body, in.Wait)
+		},
+		ops.Decoder(decodeCandidacy))
+	HeartbeatOp = ops.Declare(Ops, "fleet_heartbeat", "POST /v1/coordination/heartbeat", "Send an agent's heartbeat and get its fleet's leader. A heartbeat from the leader renews its lease.",
+		ops.Work, ops.InFleet("FleetID").And(ops.Of("AgentID", ops.AgentVisible)).As("AgentID"), func(n coordinator, ctx context.Context, in FleetBeat) (api.FleetHeartbeat, error) {
+			return n.FleetHeartbeat(ctx, in.FleetID, in.AgentID, in.Heartbeat)
+		}, ops.Decoder(DecodeFleetBeat))
+	_ = ops.Declare(Ops, "resign", "POST /v1/coordination/resign", "Resign as a fleet's leader, or withdraw as a candidate.",
+		ops.Work, ops.InFleet("FleetID").As("AgentID"), func(n *Leaders, ctx context.Context, in api.Resignation) (api.FleetLeader, error) {
+			return n.Resign(cutoff.WithEpoch(ctx, in.Term), in.FleetID, in.AgentID)
+		}, ops.Ending)
+	_ = ops.Declare(Ops, "list_leaders", "GET /v1/coordination/leaders", "List fleets and their leaders.",
+		ops.Look, ops.InFleet("FleetID"), func(n *Leaders, ctx context.Context, q leadersQuery) (api.FleetLeaders, error) {
+			return n.List(ctx, q.FleetID)
+		}, ops.StaleReads)
+	_ = ops.Declare(Ops, "distribute_work", "POST /v1/coordination/distribute-work", "Submit tasks as a fleet's leader. They are assigned to the best-ranked agents.",
+		ops.Work, ops.InFleet("FleetID").As("AgentID"), func(n coordinator, ctx context.Context, in api.Distribution) (api.Distributed, error) {
+			if size := len(in.Tasks); size > api.MaxBatch {
+				return api.Distributed{}, problem.BatchTooLarge("the request has %d tasks; the limit is %d", size, api.MaxBatch)
+			}
+			return n.Distribute(ctx, in)
+		}, ops.Limit(ops.Many))
+)
+
+func decodeCandidacy(b []byte, c *api.Candidacy) error {
+	err := ops.Lenient(b, c)
+	c.AgentID = cmp.Or(c.AgentID, c.CandidateID)
+	return err
+}
+
+// DecodeFleetBeat decodes a Works With Agents heartbeat.
+func DecodeFleetBeat(b []byte, f *FleetBeat) (err error) {
+	var who struct {
+		AgentID string `json:"agent_id"`
+		FleetID string `json:"fleet_id"`
+	}
+	if err := ops.Lenient(b, &who); err != nil {
+		return err
+	}
+	f.AgentID, f.FleetID = who.AgentID, who.FleetID
+	f.Heartbeat, err = ops.PublishedHeartbeat(b)
+	return err
+}

@@ -1,0 +1,42 @@
+package message
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// Ops holds the API operations of this package.
+var Ops = &ops.Group{Tag: "Messages"}
+
+// Operations on messages.
+var (
+	SendOp = ops.Declare(Ops, "send_message", "POST /v1/messages", "Send a message to an agent or person. It stays in the inbox until it is marked as read or expires.",
+		ops.Submit, ops.Checked(checkSender).And(ops.Of("TaskID", ops.OptionalTaskVisible)), (*Messages).Send, ops.Decoder(ops.Lenient[api.Envelope]))
+	ListOp = ops.Declare(Ops, "list_messages", "GET /v1/messages", "List a recipient's unread messages, oldest first, without marking them as read.",
+		ops.Look, ops.Of("Recipient", ops.OwnsInbox), (*Messages).List)
+	_ = ops.Declare(Ops, "read_messages", "POST /v1/messages/read", "Mark a recipient's messages as read, which deletes them.",
+		ops.Submit, ops.Of("Recipient", ops.OwnsInbox), ops.NoOutput((*Messages).Read))
+)
+
+// checkSender returns an error unless the caller is the sender or may act as it. A caller restricted
+// to one fleet may act only as that fleet's agents, and only if it may run agents or its token names
+// them.
+func checkSender(ctx context.Context, t *ops.Table, in *api.Envelope) error {
+	c, agent := api.CallerOf(ctx), in.Sender.AgentID
+	if err := ops.CheckPerson(ctx, in.Sender.Person); err != nil || agent == "" || c.Proven() && c.Name == agent {
+		return err
+	}
+	notYours := problem.AgentNotYours(c.Name, agent, []string{c.Name})
+	if c.Fleet != "" && len(c.Agents) == 0 && !ops.Holds(&c, ops.Work) {
+		return notYours
+	}
+	err := ops.OwnsInbox(ctx, t, agent)
+	if err != nil && problem.From(err).Status == http.StatusNotFound {
+		return notYours
+	}
+	return err
+}

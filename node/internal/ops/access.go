@@ -1,0 +1,193 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// Rule states how an operation is confined to the caller's fleet and agents. A field is named by
+// its path in the input, such as "Body.AgentID"; the empty path is the input itself.
+type Rule struct {
+	stated bool
+	fleets bool // open to callers restricted to one fleet
+	checks []func(in reflect.Type) check
+}
+
+// check may reject or narrow the input that in points to. It runs only for callers that are
+// authenticated or restricted.
+type check func(ctx context.Context, t *Table, in any) error
+
+// ErrNoEffect is returned by a check to report success without running the operation.
+var ErrNoEffect = errors.New("ops: the request has no effect")
+
+var (
+	// ClusterWide rejects callers restricted to one fleet.
+	ClusterWide = Rule{stated: true}
+	// ByHandler is for a handler that reads the caller's fleet and confines itself to it.
+	ByHandler = Rule{stated: true, fleets: true}
+)
+
+// InFleet defaults the field to the caller's fleet and rejects any other.
+func InFleet(field string) Rule {
+	return ByHandler.onField(field, func(ctx context.Context, _ *Table, fleet *string) error { return ScopeFleet(ctx, fleet) })
+}
+
+// Of applies visible to the ID in the field. See [TaskVisible], [AgentVisible] and [Visible].
+func Of(field string, visible func(ctx context.Context, t *Table, id string) error) Rule {
+	return ByHandler.onField(field, func(ctx context.Context, t *Table, id *string) error { return visible(ctx, t, *id) })
+}
+
+// OfTask requires that the task in the field belongs to the caller's fleet.
+func OfTask(field string) Rule { return Of(field, TaskVisible) }
+
+// Checked confines an operation to the caller's fleet with a function of its input.
+func Checked[In any](f func(context.Context, *Table, *In) error) Rule {
+	return Rule{stated: true, fleets: true, checks: []func(reflect.Type) check{func(in reflect.Type) check {
+		if in != reflect.TypeFor[In]() {
+			panic(fmt.Sprintf("ops: a check of %v does not fit the input %v", reflect.TypeFor[In](), in))
+		}
+		return func(ctx context.Context, t *Table, in any) error { return f(ctx, t, in.(*In)) }
+	}}}
+}
+
+// And adds the checks of other. The result is cluster-wide if either rule is.
+func (r Rule) And(other Rule) Rule {
+	return Rule{r.stated && other.stated, r.fleets && other.fleets, slices.Concat(r.checks, other.checks)}
+}
+
+// As also requires that the caller may act as the agent in the field.
+func (r Rule) As(field string) Rule {
+	return r.onField(field, func(ctx context.Context, _ *Table, agent *string) error { return CheckActAs(ctx, *agent) })
+}
+
+func (r Rule) onField(path string, f func(context.Context, *Table, *string) error) Rule {
+	r.checks = append(slices.Clone(r.checks), func(typ reflect.Type) check {
+		var index []int
+		for _, name := range strings.FieldsFunc(path, func(r rune) bool { return r == '.' }) {
+			field, ok := typ.FieldByName(name)
+			if !ok {
+				panic(fmt.Sprintf("ops: %v has no field %s", typ, name))
+			}
+			index, typ = append(index, field.Index...), field.Type
+		}
+		if typ != reflect.TypeFor[string]() {
+			panic(fmt.Sprintf("ops: field %q is a %v, not a string", path, typ))
+		}
+		return func(ctx context.Context, t *Table, in any) error {
+			if len(index) > 0 {
+				in = reflect.ValueOf(in).Elem().FieldByIndex(index).Addr().Interface()
+			}
+			return f(ctx, t, in.(*string))
+		}
+	})
+	return r
+}
+
+// ScopeFleet defaults *fleet to the caller's fleet and rejects any other. It does nothing for an
+// unrestricted caller.
+func ScopeFleet(ctx context.Context, fleet *string) error {
+	mine := api.CallerOf(ctx).Fleet
+	if mine == "" || *fleet == mine {
+		return nil
+	}
+	if *fleet != "" {
+		return problem.FleetNotYours(mine, "fleet "+*fleet)
+	}
+	*fleet = mine
+	return nil
+}
+
+// ScopeTasksToFleet applies [ScopeFleet] to each task.
+func ScopeTasksToFleet(ctx context.Context, specs []api.TaskSpec) error {
+	for i := range specs {
+		if err := ScopeFleet(ctx, &specs[i].FleetID); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// CheckActAs returns an error if the caller may not act as the given agent.
+func CheckActAs(ctx context.Context, agentID string) error {
+	if c := api.CallerOf(ctx); !c.SpeaksFor(agentID) {
+		return problem.AgentNotYours(c.Name, agentID, c.Agents)
+	}
+	return nil
+}
+
+// CheckPerson returns an error if an authenticated caller names a person other than itself.
+func CheckPerson(ctx context.Context, person string) error {
+	if c := api.CallerOf(ctx); person != "" && c.Proven() && c.Name != person {
+		return problem.AgentNotYours(c.Name, person, []string{c.Name})
+	}
+	return nil
+}
+
+// Visible returns an error unless the caller is unrestricted or fleetOf returns the caller's
+// fleet. An object of another fleet yields missing(id), as if it did not exist.
+func Visible[S any](ctx context.Context, t *Table, id string, missing func(id string) *api.Error, fleetOf func(S) (string, error)) error {
+	mine := api.CallerOf(ctx).Fleet
+	if mine == "" {
+		return nil
+	}
+	s, err := Service[S](t)
+	if err != nil {
+		return err
+	}
+	fleet, err := fleetOf(s)
+	if err == nil && fleet != mine {
+		return missing(id)
+	}
+	return err
+}
+
+// directory looks up tasks and agents for the services that cannot import theirs.
+type directory interface {
+	Task(ctx context.Context, id string, wait time.Duration) (api.Task, error)
+	Agent(ctx context.Context, id string) (api.Agent, error)
+}
+
+// TaskVisible applies [Visible] to a task. It never waits, so its timing reveals nothing.
+func TaskVisible(ctx context.Context, t *Table, id string) error {
+	return Visible(ctx, t, id, problem.NoTask, func(d directory) (string, error) {
+		task, err := d.Task(ctx, id, 0)
+		return task.FleetID, err
+	})
+}
+
+// OptionalTaskVisible is like [TaskVisible], but accepts an empty ID.
+func OptionalTaskVisible(ctx context.Context, t *Table, id string) error {
+	if id == "" {
+		return nil
+	}
+	return TaskVisible(ctx, t, id)
+}
+
+// AgentVisible applies [Visible] to an agent, whose fleet is the one in its manifest.
+func AgentVisible(ctx context.Context, t *Table, id string) error {
+	return Visible(ctx, t, id, problem.NoAgent, func(d directory) (string, error) {
+		a, err := d.Agent(ctx, id)
+		return cmp.Or(a.FleetID, "default"), err
+	})
+}
+
+// OwnsInbox returns an error unless the caller is authenticated as who, or who is an agent of the
+// caller's fleet that the caller may act as.
+func OwnsInbox(ctx context.Context, t *Table, who string) error {
+	if c := api.CallerOf(ctx); c.Proven() && c.Name == who {
+		return nil
+	}
+	if err := AgentVisible(ctx, t, who); err != nil {
+		return err
+	}
+	return CheckActAs(ctx, who)
+}

@@ -1,0 +1,5 @@
+// Package catalog lists the services that declare API operations. Its tests check every operation
+// for isolation between fleets, and generate the plain methods of package client.
+package catalog
+
+//go:generate go test . -run TestGeneratedClientIsCurrent -update

@@ -1,0 +1,56 @@
+package console
+
+import (
+	"context"
+	"reflect"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/audit"
+	"github.com/quorate/quorate/node/internal/auth/authn"
+	"github.com/quorate/quorate/node/internal/cluster/health"
+	"github.com/quorate/quorate/node/internal/cluster/members"
+	"github.com/quorate/quorate/node/internal/collab/reserve"
+	"github.com/quorate/quorate/node/internal/egress/credential"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/ops/catalog"
+	"github.com/quorate/quorate/node/internal/registry/certification"
+	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/handoff"
+	"github.com/quorate/quorate/node/internal/work/tasks"
+)
+
+// table returns operations that f handles.
+func (f *fake) table() *ops.Table {
+	t := catalog.New(func(reflect.Type) (any, error) { return f, nil })
+	tasks.ListOp.Override(t, f.Tasks)
+	health.WhyOp.Override(t, f.Why)
+	agents.GetOp.Override(t, f.Agent)
+	agents.ListOp.Override(t, f.Agents)
+	reserve.ListOp.Override(t, f.Reservations)
+	handoff.ListOp.Override(t, f.Handoffs)
+	credential.CostsOp.Override(t, f.Costs)
+	audit.ListOp.Override(t, f.Audit)
+	certification.VerifyOp.Override(t, f.Certification)
+	authn.CreateOp.Override(t, f.CreateToken)
+	tasks.GetOp.Override(t, func(ctx context.Context, in ops.Wait) (api.Task, error) { return f.Task(ctx, in.ID, in.Wait) })
+	members.ListOp.Override(t, func(ctx context.Context, in ops.None) (api.NodeList, error) { return f.Nodes(ctx) })
+	tasks.ApproveOp.Override(t, func(ctx context.Context, in ops.ByID[api.Judgement]) (api.Task, error) {
+		return f.Approve(ctx, in.ID, in.Body)
+	})
+	tasks.RejectOp.Override(t, func(ctx context.Context, in ops.ByID[api.Judgement]) (api.Task, error) {
+		return f.Reject(ctx, in.ID, in.Body)
+	})
+	tasks.CancelOp.Override(t, func(ctx context.Context, in ops.ByID[tasks.ReasonBody]) (api.Task, error) {
+		return f.Cancel(ctx, in.ID, in.Body.By, in.Body.Reason)
+	})
+	reserve.ReleaseOp.Override(t, func(ctx context.Context, in reserve.ReleaseInput) (ops.None, error) {
+		return ops.None{}, f.Release(ctx, in.ID, ops.Actor(ctx, ""), in.Reason)
+	})
+	members.DrainOp.Override(t, func(ctx context.Context, in string) (api.ClusterNode, error) {
+		return f.DrainNode(ctx, in, ops.Actor(ctx, ""))
+	})
+	tasks.RollbackSessionOp.Override(t, func(ctx context.Context, in ops.ByID[api.SessionRollback]) (api.Task, error) {
+		return f.RollbackSession(ctx, in.ID, in.Body)
+	})
+	return t
+}

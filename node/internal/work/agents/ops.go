@@ -1,0 +1,200 @@
+package agents
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// Ops holds the API operations of this package.
+var Ops = &ops.Group{Tag: "Agents"}
+
+// registrar has the operations that also involve other services. The node implements it.
+type registrar interface {
+	Deregister(ctx context.Context, id string) error
+	AddRemoteAgent(ctx context.Context, in api.NewRemoteAgent) (api.RemoteAgent, error)
+}
+
+// settleOne is the body of a request to complete, fail or release one task.
+type settleOne struct {
+	AgentID string          `json:"agent_id"`
+	Epoch   uint64          `json:"epoch"`
+	Result  json.RawMessage `json:"result,omitempty"`
+	Error   string          `json:"error,omitempty"`
+	NoRetry bool            `json:"no_retry,omitempty"`
+	InDoubt bool            `json:"in_doubt,omitempty" doc:"With fail: the agent cannot tell whether the effect happened"`
+	NotDone bool            `json:"not_done,omitempty" doc:"With fail or release: the effect certainly did not happen, so an exactly_once task needs no verification"`
+
+	RetryAfterSeconds float64 `json:"retry_after_seconds,omitempty" doc:"With fail or release: minimum delay before the next attempt; at most one year"`
+}
+
+// SettleBody is a batch of settlements.
+type SettleBody struct {
+	AgentID  string           `json:"agent_id,omitempty"`
+	Outcomes []api.Settlement `json:"outcomes"`
+}
+
+// SettleAnswer has one verdict per settlement.
+type SettleAnswer struct {
+	Outcomes []api.SettleVerdict `json:"outcomes"`
+}
+
+// SessionBody lists the leases that a connecting agent still holds.
+type SessionBody struct {
+	Held []api.Held `json:"held,omitempty"`
+}
+
+// SessionInput opens an agent's session. Send receives its events.
+type SessionInput struct {
+	AgentID string
+	Held    []api.Held
+	Send    func(api.SessionEvent) error
+}
+
+// theft is an idle agent's request to steal work.
+type theft struct {
+	AgentID string `json:"agent_id,omitempty"`
+	Target  string `json:"target_agent,omitempty" doc:"Alias of agent_id"`
+	Max     int    `json:"max,omitempty" doc:"1 to 1024; default 1"`
+}
+
+// Operations on leases.
+var (
+	LeaseOp = ops.Declare(Ops, "lease", "POST /v1/leases", "Lease tasks for an agent, waiting up to wait_seconds for the first one.",
+		ops.Work, ops.ClusterWide.As("AgentID"), (*Agents).LeaseWithoutSession, ops.LongPoll, ops.Decoder(decodeLease))
+	SettleOp = ops.Declare(Ops, "settle", "POST /v1/leases/settle", "Report the outcomes of a batch of held tasks. Returns one verdict per task.",
+		ops.Work, ops.ClusterWide.And(ops.Checked(actAsSettlers)), func(n *Agents, ctx context.Context, in SettleBody) (SettleAnswer, error) {
+			v, err := n.Settle(ctx, in.AgentID, in.Outcomes)
+			return SettleAnswer{v}, err
+		}, ops.Limit(ops.Many), ops.Decoder(decodeSettlements))
+	StartOp = ops.Declare(Ops, "start", "POST /v1/tasks/{id}/start", "Mark a held task as running.",
+		ops.Work, ops.ClusterWide.As("Body.AgentID"), ops.WithID((*Agents).Start))
+	RenewOp = ops.Declare(Ops, "renew", "POST /v1/tasks/{id}/renew", "Renew a lease.",
+		ops.Work, ops.ClusterWide.As("Body.AgentID"), ops.WithID((*Agents).Renew))
+	ProgressOp = ops.Declare(Ops, "progress", "POST /v1/tasks/{id}/progress", "Report progress and renew the lease.",
+		ops.Work, ops.ClusterWide.As("Body.AgentID"), ops.WithID((*Agents).Progress))
+	_ = ops.Declare(Ops, "complete", "POST /v1/tasks/{id}/complete", "Complete a held task.",
+		ops.Work, ops.ClusterWide.As("Body.AgentID"), settleHandler(api.VerdictComplete))
+	_ = ops.Declare(Ops, "fail", "POST /v1/tasks/{id}/fail", "Fail an attempt. The retry policy determines whether the task runs again. An exactly_once task with a verifier is verified first, unless not_done is set.",
+		ops.Work, ops.ClusterWide.As("Body.AgentID"), settleHandler(api.VerdictFail))
+	_ = ops.Declare(Ops, "release_task", "POST /v1/tasks/{id}/release", "Return or defer a held task without using an attempt. An exactly_once task is verified first, unless not_done is set.",
+		ops.Work, ops.ClusterWide.As("Body.AgentID"), settleHandler(api.VerdictRelease))
+	_ = ops.Declare(Ops, "steal_work", "POST /v1/coordination/steal-work", "Steal queued tasks for an idle agent. Equivalent to a lease request that does not wait.",
+		ops.Work, ops.ClusterWide, func(t *ops.Table, ctx context.Context, in theft) (api.Leases, error) {
+			return LeaseOp.Call(ctx, t, api.LeaseRequest{AgentID: cmp.Or(in.AgentID, in.Target), Max: in.Max})
+		}, ops.Decoder(ops.Lenient[theft]))
+)
+
+// Operations on agents.
+var (
+	RegisterOp = ops.Declare(Ops, "register_agent", "POST /v1/agents/register", "Register an agent's capability manifest. Capabilities may be \"action:target\" strings. A Works With Agents manifest (with manifest_version) may be JSON or YAML.",
+		ops.Work, ops.ClusterWide.As("AgentID"), (*Agents).Register, ops.Decoder(ops.DecodeManifest))
+	ListOp = ops.Declare(Ops, "list_agents", "GET /v1/agents", "List agents. If an action is given, the best-ranked agent is first.",
+		ops.Look, ops.ClusterWide, (*Agents).Agents, ops.StaleReads)
+	GetOp = ops.Declare(Ops, "get_agent", "GET /v1/agents/{id}", "Get an agent.",
+		ops.Look, ops.ClusterWide, (*Agents).Agent, ops.StaleReads)
+	_ = ops.Declare(Ops, "add_remote_agent", "POST /v1/agents/remote", "Register or update a remote agent that receives tasks over A2A 1.0.",
+		ops.Operate, ops.ClusterWide, registrar.AddRemoteAgent)
+	DeregisterOp = ops.Declare(Ops, "deregister_agent", "DELETE /v1/agents/{id}", "Deregister an agent and reassign its tasks.",
+		ops.Work, ops.ClusterWide.As(""), ops.NoOutput(registrar.Deregister), ops.Ending)
+	_ = ops.Declare(Ops, "heartbeats", "POST /v1/agents/heartbeats", "Send heartbeats for a batch of agents.",
+		ops.Work, ops.ClusterWide, heartbeatBatch)
+	HeartbeatOp = ops.Declare(Ops, "heartbeat", "POST /v1/agents/{id}/heartbeat", "Send an agent's heartbeat and load.",
+		ops.Work, ops.ClusterWide.As("ID"), ops.WithID((*Agents).Heartbeat), ops.Decoder(ops.DecodeHeartbeat))
+	SessionOp = ops.Declare(Ops, "session", "POST /v1/agents/{id}/session", "Open a session that streams NDJSON events. The agent is considered lost when the connection closes.",
+		ops.Work, ops.ClusterWide.As("AgentID"), ops.NoOutput(func(n *Agents, ctx context.Context, in SessionInput) error {
+			return n.Session(ctx, in.AgentID, in.Held, in.Send)
+		}),
+		ops.Custom[ops.ByID[SessionBody], api.SessionEvent])
+	_ = ops.Declare(Ops, "disconnect_agent", "POST /v1/agents/{id}/disconnect", "Close an agent's connection to simulate a node failure. The agent keeps its leases if it reconnects.",
+		ops.Operate, ops.ClusterWide, ops.NoOutput((*Agents).Disconnect))
+	OverviewOp = ops.Declare(Ops, "overview", "", "List the fleets and their agents' capabilities.",
+		ops.Look, ops.ByHandler, func(n *Agents, ctx context.Context, _ ops.None) (api.Overview, error) {
+			return n.Overview(api.CallerOf(ctx).Fleet), nil
+		})
+	ListTrustOp = ops.Declare(Ops, "list_trust", "GET /v1/trust", "List agents' trust measurements, scores and tiers.",
+		ops.Look, ops.ClusterWide, (*Agents).Trusts)
+	TrustHistoryOp = ops.Declare(Ops, "trust_history", "GET /v1/trust/{id}/history", "Get an agent's daily trust scores.",
+		ops.Look, ops.ClusterWide, (*Agents).History)
+	_ = ops.Declare(Ops, "get_autonomy", "GET /v1/fleets/{fleet}/autonomy", "Get the minimum trust tier that agents need to receive a fleet's tasks without human approval.",
+		ops.Look, ops.InFleet(""), (*Agents).Autonomy, ops.StaleReads)
+	_ = ops.Declare(Ops, "set_autonomy", "PUT /v1/fleets/{fleet}/autonomy", "Set the minimum trust tier that agents need to receive a fleet's tasks without human approval. Fleet * sets the default.",
+		ops.Operate, ops.InFleet("FleetID"), func(n *Agents, ctx context.Context, in api.Autonomy) (api.Autonomy, error) {
+			return n.SetAutonomy(ctx, in, false)
+		})
+	_ = ops.Declare(Ops, "remove_autonomy", "DELETE /v1/fleets/{fleet}/autonomy", "Reset a fleet's minimum trust tier to the default.",
+		ops.Operate, ops.InFleet(""), func(n *Agents, ctx context.Context, fleet string) (ops.None, error) {
+			_, err := n.SetAutonomy(ctx, api.Autonomy{FleetID: fleet, By: ops.Actor(ctx, "")}, true)
+			return ops.None{}, err
+		})
+)
+
+func decodeLease(b []byte, into *api.LeaseRequest) error {
+	err := ops.DecodeStrict(b, into)
+	into.WaitSeconds = min(into.WaitSeconds, ops.MaxWait.Seconds())
+	return err
+}
+
+func decodeSettlements(b []byte, into *SettleBody) error {
+	if err := ops.DecodeStrict(b, into); err != nil {
+		return err
+	}
+	if n := len(into.Outcomes); n > api.MaxBatch {
+		return problem.BatchTooLarge("the request has %d outcomes; the limit is %d", n, api.MaxBatch)
+	}
+	return nil
+}
+
+func actAsSettlers(ctx context.Context, _ *ops.Table, in *SettleBody) error {
+	for i := range in.Outcomes {
+		if err := ops.CheckActAs(ctx, cmp.Or(in.Outcomes[i].AgentID, in.AgentID)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// settleHandler returns a handler that settles one task with the given verdict.
+func settleHandler(verdict string) func(*ops.Table, context.Context, ops.ByID[settleOne]) (api.SettleVerdict, error) {
+	return func(t *ops.Table, ctx context.Context, in ops.ByID[settleOne]) (api.SettleVerdict, error) {
+		b, as := &in.Body, verdict
+		if b.InDoubt && (verdict == api.VerdictFail || b.NotDone) { // Settle rejects in_doubt combined with not_done
+			as = api.VerdictUnknown
+		}
+		return SettleTask(ctx, t, api.Settlement{TaskID: in.ID, AgentID: b.AgentID, Epoch: b.Epoch,
+			Verdict: as, Result: b.Result, Error: b.Error, NoRetry: b.NoRetry, NotDone: b.NotDone, RetryAfterSeconds: b.RetryAfterSeconds})
+	}
+}
+
+// SettleTask calls [SettleOp] with one settlement, and returns its rejection as an error.
+func SettleTask(ctx context.Context, t *ops.Table, s api.Settlement) (api.SettleVerdict, error) {
+	a, err := SettleOp.Call(ctx, t, SettleBody{s.AgentID, []api.Settlement{s}})
+	if err != nil {
+		return api.SettleVerdict{}, err
+	}
+	if v := a.Outcomes[0]; v.Error != nil {
+		return v, v.Error
+	}
+	return a.Outcomes[0], nil
+}
+
+// heartbeatBatch checks access to each agent separately, so that one rejection does not fail the
+// batch.
+func heartbeatBatch(t *ops.Table, ctx context.Context, in api.Heartbeats) (out api.HeartbeatsAck, err error) {
+	if n := len(in.Heartbeats); n > api.MaxBatch {
+		return out, problem.BatchTooLarge("the request has %d heartbeats; the limit is %d", n, api.MaxBatch)
+	}
+	for _, h := range in.Heartbeats {
+		ack, err := HeartbeatOp.Call(ctx, t, ops.ID(h.AgentID, api.Heartbeat{Load: h.Load, CurrentTasks: h.CurrentTasks, State: h.State}))
+		if err != nil {
+			out.Refused = append(out.Refused, api.RefusedHeartbeat{AgentID: h.AgentID, Error: problem.From(err)})
+			continue
+		}
+		out.IntervalSeconds = ack.IntervalSeconds
+	}
+	return out, nil
+}

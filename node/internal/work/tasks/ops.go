@@ -1,0 +1,176 @@
+package tasks
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// Ops holds the API operations of this package.
+var Ops = &ops.Group{Tag: "Tasks"}
+
+// sessions finishes a session, which also releases its reservations. The node implements it.
+type sessions interface {
+	CancelSession(ctx context.Context, session string, r api.SessionCancel) (api.Cancelled, error)
+	RollbackSession(ctx context.Context, session string, r api.SessionRollback) (api.Task, error)
+}
+
+// Batch is a list of tasks or actions, and the name of their submitter.
+type Batch[T any] struct {
+	Items []T
+	By    string
+}
+
+// SubmitAnswer is the response to a batch of tasks, with one verdict each.
+type SubmitAnswer struct {
+	Tasks []api.SubmitVerdict `json:"tasks"`
+}
+
+// ActionsAnswer is the response to a batch of actions, with one verdict each.
+type ActionsAnswer struct {
+	Actions []api.ActionVerdict `json:"actions"`
+}
+
+// ReasonBody is a body with an actor and a reason.
+type ReasonBody struct {
+	Reason string `json:"reason,omitempty"`
+	By     string `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
+}
+
+// FollowInput asks for a task as soon as it differs from Seen.
+type FollowInput struct {
+	Seen api.Task
+	Wait time.Duration
+}
+
+type logInput struct {
+	ID    string        `path:"id"`
+	After string        `query:"after"`
+	Wait  time.Duration `query:"wait"`
+}
+
+// Operations on tasks.
+var (
+	SubmitOp = ops.Declare(Ops, "submit", "POST /v1/tasks", "Submit a task, an array of tasks, or NDJSON. A single task returns 201, or 200 with Idempotent-Replayed if its key was already used. A batch returns 200 with one verdict per task, in order.",
+		ops.Submit, ops.Checked(scopeBatch), func(n *Tasks, ctx context.Context, in Batch[api.TaskSpec]) ([]api.SubmitVerdict, error) {
+			return n.Submit(ops.As(ctx, in.By), in.Items)
+		}, ops.Custom[api.TaskSpec, SubmitAnswer], ops.Limit(ops.Lines))
+	ListOp = ops.Declare(Ops, "list_tasks", "GET /v1/tasks", "List tasks by shard and age. With last=N, list the N newest tasks, newest first.",
+		ops.Look, ops.InFleet("FleetID"), (*Tasks).Tasks, ops.StaleReads)
+	GetOp = ops.Declare(Ops, "get_task", "GET /v1/tasks/{id}", "Get a task, waiting up to ?wait= for it to finish.",
+		ops.Look, ops.Checked(visibleBeforeWaiting), ops.WithWait((*Tasks).Task), ops.StaleReads)
+	FollowOp = ops.Declare(Ops, "follow_task", "", "Get a task when it changes.",
+		ops.Look, ops.OfTask("Seen.TaskID"), func(n *Tasks, ctx context.Context, in FollowInput) (api.Task, error) {
+			return n.Follow(ctx, in.Seen.TaskID, in.Seen, in.Wait)
+		})
+	CancelOp = ops.Declare(Ops, "cancel", "POST /v1/tasks/{id}/cancel", "Cancel a task and notify its holder.",
+		ops.Submit, ops.OfTask("ID"), withReason((*Tasks).Cancel))
+	_ = ops.Declare(Ops, "cancel_tree", "POST /v1/tasks/{id}/cancel_tree", "Cancel a task and all its descendants (by parent_task_id). Repeat the request while the response has more set.",
+		ops.Submit, ops.OfTask("ID"), withReason((*Tasks).CancelTree))
+	_ = ops.Declare(Ops, "cancel_session", "POST /v1/sessions/{id}/cancel", "Cancel a session's unfinished tasks without undoing completed ones. Repeat the request while the response has more set.",
+		ops.Submit, ops.InFleet("Body.FleetID").And(ops.Of("ID", sessionInFleet)), ops.WithID(sessions.CancelSession))
+	EraseOp = ops.Declare(Ops, "erase", "POST /v1/tasks/{id}/erase", "Permanently erase a finished task's payloads. Their digests remain in the audit log.",
+		ops.Operate, ops.OfTask("ID"), withReason((*Tasks).Erase))
+	_ = ops.Declare(Ops, "retry", "POST /v1/tasks/{id}/retry", "Retry a failed, cancelled or timed-out task.",
+		ops.Submit, ops.OfTask("ID"), withReason(func(n *Tasks, ctx context.Context, id, _ string) (api.Task, error) { return n.Retry(ctx, id) }))
+	_ = ops.Declare(Ops, "task_log", "GET /v1/tasks/{id}/logs", "Get a task's log output. To follow it, set ?wait= and pass the previous response's next value as ?after=. The last 64 KiB per task are kept in memory for up to a day.",
+		ops.Look, ops.OfTask("ID"), func(n *Tasks, ctx context.Context, in logInput) (api.TaskLog, error) {
+			return n.Log(ctx, in.ID, in.After, in.Wait)
+		})
+	_ = ops.Declare(Ops, "append_log", "POST /v1/tasks/{id}/logs", "Append to a held task's log output.",
+		ops.Work, ops.ClusterWide.As("Body.AgentID"), ops.WithID((*Tasks).AppendLog))
+)
+
+// Operations for intents, approvals, rollbacks and checkpoints.
+var (
+	DeclareOp = ops.Declare(Ops, "declare_action", "POST /v1/actions", "Declare an intent that the calling agent will perform, or an array of intents. A single intent returns 201 (go), 200 (already done, with Idempotent-Replayed, or a repeated go), 202 (awaiting approval) or 409 (in doubt, or in progress elsewhere, with Retry-After). An array returns 200 with one verdict each.",
+		ops.Work, ops.ClusterWide.And(ops.Checked(actAsDeclarers)), func(n *Tasks, ctx context.Context, in Batch[api.ActionRequest]) ([]api.ActionVerdict, error) {
+			return n.Declare(ops.As(ctx, in.By), in.Items)
+		}, ops.Custom[api.ActionRequest, api.ActionVerdict], ops.Limit(ops.Many))
+	ApproveOp = ops.Declare(Ops, "approve", "POST /v1/tasks/{id}/approve", "Approve a task that is awaiting approval.",
+		ops.Approve, ops.OfTask("ID"), ops.WithID((*Tasks).Approve))
+	RejectOp = ops.Declare(Ops, "reject", "POST /v1/tasks/{id}/reject", "Reject a task that is awaiting approval.",
+		ops.Approve, ops.OfTask("ID"), ops.WithID((*Tasks).Reject))
+	_ = ops.Declare(Ops, "resolve", "POST /v1/tasks/{id}/resolve", "Resolve a task whose outcome is unknown or whose rollback failed.",
+		ops.Approve, ops.OfTask("ID"), ops.WithID((*Tasks).Resolve))
+	_ = ops.Declare(Ops, "rollback", "POST /v1/tasks/{id}/rollback", "Undo a task's effect by running its rollback.",
+		ops.Submit, ops.OfTask("ID"), withReason((*Tasks).Rollback))
+	RollbackSessionOp = ops.Declare(Ops, "rollback_session", "POST /v1/sessions/{id}/rollback", "Undo a session's steps in reverse order. Returns the task that performs the rollback.",
+		ops.Submit, ops.InFleet("Body.FleetID").And(ops.Of("ID", sessionInFleet)), ops.WithID(sessions.RollbackSession))
+	CheckpointOp = ops.Declare(Ops, "save_checkpoint", "POST /v1/tasks/{id}/checkpoint", "Save a checkpoint of a held task for its next holder.",
+		ops.Work, ops.ClusterWide.As("Body.AgentID"), saveHandler(false))
+	_ = ops.Declare(Ops, "save_snapshot", "POST /v1/tasks/{id}/snapshot", "Save a snapshot of the target's state before a held task's effect.",
+		ops.Work, ops.ClusterWide.As("Body.AgentID"), saveHandler(true))
+)
+
+// Operations on retention.
+var (
+	_ = ops.Declare(Ops, "list_retentions", "GET /v1/retention", "List the fleets' retention settings.",
+		ops.Look, ops.ClusterWide, ops.NoInput((*Tasks).Retentions), ops.StaleReads)
+	SetRetentionOp = ops.Declare(Ops, "set_retention", "PUT /v1/fleets/{fleet}/retention", "Set how long a fleet's finished tasks and idempotency keys are kept. Fleet * sets the default.",
+		ops.Operate, ops.InFleet("FleetID"), (*Tasks).SetRetention)
+	RemoveRetentionOp = ops.Declare(Ops, "remove_retention", "DELETE /v1/fleets/{fleet}/retention", "Reset a fleet's task retention to the default.",
+		ops.Operate, ops.InFleet(""), ops.NoOutput((*Tasks).RemoveRetention))
+	_ = ops.Declare(Ops, "set_record_retention", "PUT /v1/fleets/{fleet}/record-retention", "Set how long a fleet's audit records stay in the journals. Fleet * sets the default, which also applies to records without a fleet.",
+		ops.Operate, ops.InFleet("FleetID"), (*Tasks).SetRecordRetention)
+	_ = ops.Declare(Ops, "remove_record_retention", "DELETE /v1/fleets/{fleet}/record-retention", "Reset a fleet's audit record retention to the default.",
+		ops.Operate, ops.InFleet(""), ops.NoOutput((*Tasks).RemoveRecordRetention))
+)
+
+func withReason[Out any](f func(n *Tasks, ctx context.Context, id, reason string) (Out, error)) func(*Tasks, context.Context, ops.ByID[ReasonBody]) (Out, error) {
+	return func(n *Tasks, ctx context.Context, in ops.ByID[ReasonBody]) (Out, error) {
+		return f(n, ops.As(ctx, in.Body.By), in.ID, in.Body.Reason)
+	}
+}
+
+func saveHandler(snapshot bool) func(*Tasks, context.Context, ops.ByID[api.SaveRequest]) (api.Task, error) {
+	return func(n *Tasks, ctx context.Context, in ops.ByID[api.SaveRequest]) (api.Task, error) {
+		return n.Save(ctx, in.ID, in.Body, snapshot)
+	}
+}
+
+func scopeBatch(ctx context.Context, _ *ops.Table, in *Batch[api.TaskSpec]) error {
+	return ops.ScopeTasksToFleet(ctx, in.Items)
+}
+
+func actAsDeclarers(ctx context.Context, _ *ops.Table, in *Batch[api.ActionRequest]) error {
+	for i := range in.Items {
+		if err := ops.CheckActAs(ctx, in.Items[i].AgentID); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// visibleBeforeWaiting also finds a task that retention has just deleted, as a long poll does.
+func visibleBeforeWaiting(ctx context.Context, t *ops.Table, in *ops.Wait) error {
+	if in.Wait > 0 {
+		ctx = spec.WithTombstones(ctx)
+	}
+	return ops.TaskVisible(ctx, t, in.ID)
+}
+
+// sessionInFleet returns an error unless all of the session's tasks belong to the caller's fleet.
+func sessionInFleet(ctx context.Context, t *ops.Table, session string) error {
+	mine := api.CallerOf(ctx).Fleet
+	if mine == "" {
+		return nil
+	}
+	for f := (api.TaskFilter{SessionID: session, Limit: api.MaxPage}); ; {
+		page, err := ListOp.Unchecked(ctx, t, f)
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(page.Tasks, func(x api.Task) bool { return x.FleetID != mine }) {
+			return problem.FleetNotYours(mine, "a session with tasks of other fleets")
+		}
+		if f.Cursor = page.NextCursor; f.Cursor == "" {
+			return nil
+		}
+	}
+}
