@@ -261,3 +261,15 @@ func TestTokenActsOnlyAsItsAgents(t *testing.T) {
 		}
 	})
 }
+
+// The node has the service that each operation's handler asks for.
+func TestEveryOperationFindsItsService(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1, Secure: true}, func(t *testing.T, cluster *nodetest.Cluster) {
+		c := &tenants{Cluster: cluster, t: t, web: cluster.NewHost().HTTP()}
+		for _, o := range catalog.New(nil).All {
+			if status, response := c.send(c.AdminToken, o.Method, pathParameter.ReplaceAllString(o.Path, "0"), "{}"); status == http.StatusInternalServerError {
+				t.Errorf("%s: %s", o.Name, response)
+			}
+		}
+	})
+}

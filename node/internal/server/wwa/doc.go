@@ -3,7 +3,7 @@
 //
 // [Table] returns one operation per specified path. Unknown request fields are ignored. Responses
 // have the specified shape plus some Quorate fields. The package is stateless and uses the same
-// [ops.Backend] as the native API. [Callers] translates the identity headers of WWA clients.
+// operations as the native API. [Callers] translates the identity headers of WWA clients.
 //
 // Where the specifications and the published clients disagree, the package follows the clients.
 package wwa
