@@ -3,7 +3,6 @@ package web
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/http"
 	"reflect"
 
@@ -25,7 +24,7 @@ func (f *fake) base() *fake { return f }
 
 // newHandler returns a server whose operations are handled by b.
 func newHandler(b backend, cfg Config) http.Handler {
-	f, t := b.base(), catalog.New(func(reflect.Type) (any, error) { return nil, errors.New("the test did not expect this operation") })
+	f, t := b.base(), catalog.New(func(reflect.Type) (any, error) { panic("the test did not expect this operation") })
 	tasks.ListOp.Override(t, f.Tasks)
 	agents.RegisterOp.Override(t, f.Register)
 	agents.ListOp.Override(t, f.Agents)
