@@ -208,13 +208,13 @@ func TestUserInputIsEscaped(t *testing.T) {
 // A section that fails to load is shown as unavailable, not as empty.
 func TestUnavailableIsNotShownAsEmpty(t *testing.T) {
 	h := open(&fake{state: "ready", down: true}, nil)
-	for path, want := range map[string]string{"": "which tasks wait for approval can’t be read", "tasks": "The list of tasks can’t be read", "agents": "The list of agents can’t be read",
-		"reservations": "Handoffs can’t be read", "cluster": "The cluster can’t be read", "tasks/" + id: "The records can’t be read"} {
+	for path, want := range map[string]string{"": "Tasks awaiting approval could not be loaded", "tasks": "The list of tasks could not be loaded", "agents": "The list of agents could not be loaded",
+		"reservations": "Handoffs could not be loaded", "cluster": "Cluster status could not be loaded", "tasks/" + id: "The records could not be loaded"} {
 		page := ask(h, "GET", Prefix+path, nil).Body.String()
 		if !strings.Contains(page, want) {
 			t.Errorf("%s lacks %q", path, want)
 		}
-		if m := regexp.MustCompile(`Nothing needs you\.|No task is|No agent is here|>0</b>`).FindString(page[strings.Index(page, "<main"):]); m != "" {
+		if m := regexp.MustCompile(`Nothing needs attention\.|No tasks? (is|are|match)|No agents are|>0</b>`).FindString(page[strings.Index(page, "<main"):]); m != "" {
 			t.Errorf("%s says %q", path, m)
 		}
 	}
@@ -222,7 +222,7 @@ func TestUnavailableIsNotShownAsEmpty(t *testing.T) {
 
 // Call costs are shown per agent and per task, and omitted when unknown.
 func TestCosts(t *testing.T) {
-	for path, want := range map[string]string{"agents": "took <b>0.2500</b> and 1,234 tokens", "agents/a": `2 calls, 1,234 tokens</td><td class="num">0.2500</td>`, "tasks/" + id: "<dd title=\"Of 2 calls with credentials\">0.2500, 1,234 tokens</dd>"} {
+	for path, want := range map[string]string{"agents": "cost <b>0.2500</b> and 1,234 tokens", "agents/a": `2 calls, 1,234 tokens</td><td class="num">0.2500</td>`, "tasks/" + id: "<dd title=\"2 calls through the credential proxy\">0.2500, 1,234 tokens</dd>"} {
 		if page := ask(open(&fake{state: "running"}, nil), "GET", Prefix+path, nil).Body.String(); !strings.Contains(page, want) {
 			t.Errorf("%s lacks %s: %s", path, want, page)
 		}
@@ -295,7 +295,7 @@ func TestBulk(t *testing.T) {
 		"no filter":      {"do": {"cancel"}, "at": {at}, "agnet": {"a"}},
 	} {
 		w := ask(h, "POST", Prefix+"bulk", form, "Referer", "http://example.com/ui/x")
-		if page := w.Body.String(); w.Code != 400 || len(f.did) > 0 || !strings.Contains(page, "This was not done.") || !strings.Contains(page, `<a href="/ui/x">Back`) {
+		if page := w.Body.String(); w.Code != 400 || len(f.did) > 0 || !strings.Contains(page, "The action failed.") || !strings.Contains(page, `<a href="/ui/x">Go back`) {
 			t.Errorf("%s: %d, did %q: %s", what, w.Code, f.did, page)
 		}
 	}
@@ -306,7 +306,7 @@ func TestBulk(t *testing.T) {
 	if w.Code != 303 || w.Header().Get("Location") != "/ui/tasks?can=a:b" || len(f.did) != 1 || f.did[0] != "cancel "+id+" by ann: old" {
 		t.Errorf("%d to %q, did %q", w.Code, w.Header().Get("Location"), f.did)
 	}
-	if page := ask(h, "GET", Prefix+"tasks?agnet=a", nil).Body.String(); !strings.Contains(page, "<b>agnet:a</b> is no filter") {
+	if page := ask(h, "GET", Prefix+"tasks?agnet=a", nil).Body.String(); !strings.Contains(page, "<b>agnet:a</b> is not a valid filter") {
 		t.Error("a filter that is none is not named")
 	}
 }

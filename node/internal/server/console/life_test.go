@@ -12,12 +12,12 @@ func TestTimelineSegments(t *testing.T) {
 	now := time.Now()
 	over := api.TaskTxn{Handoffs: []api.Handoff{{State: api.HandoffAccepted, From: "ann", To: "bob"}, {State: "refused", From: "bob", To: "cy"}}}
 	for want, x := range map[course]api.Task{
-		{"runs", "run", "", ""}:                   {State: "running", AgentID: "bob"},
-		{"runs", "turn", "stolen from", "ann"}:    {State: "running", AgentID: "bob", StolenFrom: "ann"},
-		{"runs", "hand", "handed over by", "ann"}: {State: "running", AgentID: "bob", TaskTxn: over},
-		{"waits", "wait", "", ""}:                 {State: "ready"},
-		{"tries again", "back", "", ""}:           {State: "ready", Attempts: 1},
-		{"in doubt", "doubt", "", ""}:             {State: "unknown"},
+		{"running", "run", "", ""}:                  {State: "running", AgentID: "bob"},
+		{"running", "turn", "stolen from", "ann"}:   {State: "running", AgentID: "bob", StolenFrom: "ann"},
+		{"running", "hand", "handed off by", "ann"}: {State: "running", AgentID: "bob", TaskTxn: over},
+		{"ready", "wait", "", ""}:                   {State: "ready"},
+		{"retrying", "back", "", ""}:                {State: "ready", Attempts: 1},
+		{"in doubt", "doubt", "", ""}:               {State: "unknown"},
 	} {
 		if got := courseOf(x); got != want {
 			t.Errorf("%+v, want %+v", got, want)

@@ -39,7 +39,7 @@ func TestStaleResolveFormDoesNotSettleALaterAttempt(t *testing.T) {
 		if state := c.Task(id).State; state != "unknown" {
 			t.Errorf("the second attempt is %s", state)
 		}
-		for _, want := range []string{"operator has to look", fmt.Sprintf(`name="epoch" value="%d"`, second.Epoch)} {
+		for _, want := range []string{"operator must verify the outcome", fmt.Sprintf(`name="epoch" value="%d"`, second.Epoch)} {
 			if !strings.Contains(page, want) {
 				t.Errorf("the page lacks %s", want)
 			}

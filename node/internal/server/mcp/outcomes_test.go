@@ -49,12 +49,12 @@ func TestClaimReturnsTheWholeTask(t *testing.T) {
 		h := call(t, c, "claim_task", claim, append(whole, `"again":true`)...)
 		call(t, c, "report_progress", `"lease":"`+h.Lease+`","checkpoint":{"files":3}`, "until")
 		call(t, c, "finish_task", `"lease":"`+h.Lease+`","outcome":"release","retry_after_seconds":20`, "returns to the queue")
-		call(t, c, "claim_task", claim, "nothing for you")
+		call(t, c, "claim_task", claim, "no task is available")
 		c.Advance(20 * time.Second)
 		h = call(t, c, "claim_task", claim, append(whole, `{"files":3}`)...)
 
 		const successor = `"me":"successor","can":["review:*"],"wait":5`
-		call(t, c, "claim_task", successor, "nothing for you")
+		call(t, c, "claim_task", successor, "no task is available")
 		call(t, c, "hand_off", `"lease":"`+h.Lease+`","to":"successor","summary":"use TOKEN=abc"`, "state")
 		call(t, c, "claim_task", successor, append(whole, "use TOKEN=[redacted]")...)
 	})

@@ -73,7 +73,7 @@ func TestPublishedManifest(t *testing.T) {
 		!strings.Contains(string(a.Metadata), `"agent_type":"x"`) {
 		t.Errorf("%+v", a)
 	}
-	for body, want := range map[string]string{`{"agent_id":"a","agent_type":"x"}`: "there is no field agent_type", `{"manifest_version":"1","agent_id":7}`: "field agent_id is 7, want a string"} {
+	for body, want := range map[string]string{`{"agent_id":"a","agent_type":"x"}`: "unknown field agent_type", `{"manifest_version":"1","agent_id":7}`: "field agent_id is 7, want a string"} {
 		if w := do(h, "POST", "/v1/agents/register", body); w.Code != 400 || !strings.Contains(w.Body.String(), want) {
 			t.Errorf("%s: %d %s", body, w.Code, w.Body)
 		}

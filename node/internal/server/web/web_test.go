@@ -23,11 +23,11 @@ func TestBadInput(t *testing.T) {
 		code, says               string // says: part of detail or hint
 	}{
 		{"empty", "POST", "/v1/tasks", "", 400, "malformed_json", "empty"},
-		{"cut off", "POST", "/v1/tasks", task, 400, "malformed_json", "ends in the middle"},
+		{"cut off", "POST", "/v1/tasks", task, 400, "malformed_json", "truncated"},
 		{"syntax", "POST", "/v1/tasks", `{"action":vet}`, 400, "malformed_json", "byte 11"},
 		{"not JSON", "POST", "/v1/tasks", `<xml/>`, 400, "malformed_json", "byte 1"},
-		{"trailing", "POST", "/v1/tasks", task + `}{"action":"a"}`, 400, "malformed_json", "follows"},
-		{"trailing word", "POST", "/v1/tasks", task + `} x`, 400, "malformed_json", "follows"},
+		{"trailing", "POST", "/v1/tasks", task + `}{"action":"a"}`, 400, "malformed_json", "unexpected data after"},
+		{"trailing word", "POST", "/v1/tasks", task + `} x`, 400, "malformed_json", "unexpected data after"},
 		{"unknown field", "POST", "/v1/tasks", task + `,"prioritty":"high"}`, 400, "unknown_field", "prioritty"},
 		{"unknown field, hint", "POST", "/v1/tasks", task + `,"prioritty":"high"}`, 400, "unknown_field", "priority"},
 		{"unknown inner field", "POST", "/v1/tasks", task + `,"retry_policy":{"max_retires":1}}`, 400, "unknown_field", "retry_policy.max_retires"},
@@ -41,7 +41,7 @@ func TestBadInput(t *testing.T) {
 		{"word for truth", "POST", "/v1/tasks", task + `,"reversible":"yes"}`, 400, "wrong_type", "true or false"},
 		{"number as body", "POST", "/v1/tasks", `7`, 400, "wrong_type", "it is 7, want an object"},
 		{"array of numbers", "POST", "/v1/tasks", `[7]`, 400, "wrong_type", "field [0] is 7, want an object"},
-		{"negative epoch", "POST", "/v1/tasks/t1/renew", `{"agent_id":"a","epoch":-1}`, 400, "wrong_type", "epoch is -1, want a whole number, not negative"},
+		{"negative epoch", "POST", "/v1/tasks/t1/renew", `{"agent_id":"a","epoch":-1}`, 400, "wrong_type", "epoch is -1, want a non-negative whole number"},
 		{"huge epoch", "POST", "/v1/tasks/t1/renew", `{"agent_id":"a","epoch":99999999999999999999}`, 400, "wrong_type", "epoch"},
 		{"epoch as string", "POST", "/v1/tasks/t1/renew", `{"agent_id":"a","epoch":"7"}`, 400, "wrong_type", "epoch"},
 		{"stale epoch", "POST", "/v1/tasks/t1/renew", `{"agent_id":"a","epoch":3}`, 409, "stale_lease", ""},
@@ -52,8 +52,8 @@ func TestBadInput(t *testing.T) {
 		{"unknown field in settlement", "POST", "/v1/leases/settle", `{"outcomes":[{"task_id":"t","epoch":1,"verdict":"complete","score":1}]}`, 400, "unknown_field", "outcomes[0].score"},
 		{"unknown parameter", "GET", "/v1/tasks?stat=ready", "", 400, "unknown_parameter", "state"},
 		{"limit", "GET", "/v1/tasks?limit=ten", "", 400, "bad_parameter", "limit"},
-		{"limit twice", "GET", "/v1/agents?limit=1&limit=2", "", 400, "bad_parameter", "limit is there 2 times"},
-		{"limit twice beside states", "GET", "/v1/tasks?state=ready&state=failed&limit=1&limit=2", "", 400, "bad_parameter", "limit is there 2 times"},
+		{"limit twice", "GET", "/v1/agents?limit=1&limit=2", "", 400, "bad_parameter", "limit appears 2 times"},
+		{"limit twice beside states", "GET", "/v1/tasks?state=ready&state=failed&limit=1&limit=2", "", 400, "bad_parameter", "limit appears 2 times"},
 		{"truth", "GET", "/v1/tasks?rollback_failed=maybe", "", 400, "bad_parameter", "neither true nor false"},
 		{"wait", "GET", "/v1/tasks/t1?wait=soon", "", 400, "bad_parameter", "wait=30s"},
 		{"negative wait", "GET", "/v1/tasks/t1?wait=-1s", "", 400, "bad_parameter", "negative"},
@@ -67,7 +67,7 @@ func TestBadInput(t *testing.T) {
 		{"method of a plain path", "POST", "/healthz", "", 405, "method_not_allowed", "GET"},
 		{"retry later", "DELETE", "/v1/agents/a", "", 503, "no_leader", ""},
 		{"plain error", "GET", "/v1/agents", "", 500, "internal", "disk on fire"},
-		{"panic", "GET", "/v1/doctor", "", 500, "internal", "its log"},
+		{"panic", "GET", "/v1/doctor", "", 500, "internal", "the node's log"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := do(h, c.method, c.path, c.body)
