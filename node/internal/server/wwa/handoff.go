@@ -135,7 +135,7 @@ func (f *adapter) reportProgress(ctx context.Context, _ *ops.Request, in handoff
 	if err != nil {
 		return nil, err
 	}
-	_, err = agents.ProgressOp.Call(ctx, f.table, ops.ID(h.TaskID, api.Claim{AgentID: in.ReceiverID, Epoch: h.Epoch, Progress: in.Progress, LeaseSeconds: clientLeaseSeconds}))
+	_, err = agents.ProgressOp.Call(ctx, f.table, ops.ID(h.TaskID, api.Claim{AgentID: cmp.Or(in.ReceiverID, h.To), Epoch: h.Epoch, Progress: in.Progress, LeaseSeconds: clientLeaseSeconds}))
 	return object{"handoff_id": h.HandoffID, "status": "acknowledged", "acknowledged": true}, err
 }
 
@@ -162,7 +162,7 @@ func (f *adapter) completeHandoff(ctx context.Context, _ *ops.Request, in handof
 		return nil, err
 	}
 	status := strings.ToLower(in.Status)
-	s := api.Settlement{TaskID: h.TaskID, AgentID: in.ReceiverID, Epoch: h.Epoch, Verdict: verdicts[status],
+	s := api.Settlement{TaskID: h.TaskID, AgentID: cmp.Or(in.ReceiverID, h.To), Epoch: h.Epoch, Verdict: verdicts[status],
 		NotDone: in.NotDone || status == "not_done", RetryAfterSeconds: in.RetryAfter}
 	switch s.Verdict {
 	case "":

@@ -25,7 +25,7 @@ func TestOnlyCompletedCompletesAHandoff(t *testing.T) {
 			if !strings.Contains(body, "do not merge") || !strings.Contains(body, "half done") {
 				t.Fatalf("the receiver got %s", body)
 			}
-			code, body := c.Post("/wwa/v1/handoff/sender/complete", fmt.Sprintf(`{"handoff_id":"h","receiver_agent_id":"receiver","status":%q}`, status))
+			code, body := c.Post("/wwa/v1/handoff/sender/complete", fmt.Sprintf(`{"handoff_id":"h","status":%q}`, status))
 			if got := c.Task(id).State; got != want || (code == http.StatusOK) == (want == "running") {
 				t.Errorf("status %q: task is %s, want %s; response %d %s", status, got, want, code, body)
 			}

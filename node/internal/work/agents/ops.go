@@ -162,7 +162,7 @@ func actAsSettlers(ctx context.Context, _ *ops.Table, in *SettleBody) error {
 func settleHandler(verdict string) func(*ops.Table, context.Context, ops.ByID[settleOne]) (api.SettleVerdict, error) {
 	return func(t *ops.Table, ctx context.Context, in ops.ByID[settleOne]) (api.SettleVerdict, error) {
 		b, as := &in.Body, verdict
-		if b.InDoubt && (verdict == api.VerdictFail || b.NotDone) { // Settle rejects in_doubt combined with not_done
+		if b.InDoubt && (verdict != api.VerdictRelease || b.NotDone) { // Settle rejects in_doubt combined with not_done
 			as = api.VerdictUnknown
 		}
 		return SettleTask(ctx, t, api.Settlement{TaskID: in.ID, AgentID: b.AgentID, Epoch: b.Epoch,
