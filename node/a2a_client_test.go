@@ -17,12 +17,12 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-var a2aClient = flag.String("a2a-client", "", "directory where npm has put @a2a-js/sdk")
+var a2aClient = flag.String("a2a-client", "", "directory in which npm installed @a2a-js/sdk")
 
-// The official JavaScript SDK gives work to a cluster, and is told of it.
+// The official JavaScript SDK can submit tasks and receive updates.
 func TestA2AClient(t *testing.T) {
 	if *a2aClient == "" {
-		t.Skip("the SDK needs Node.js 20 and npm's registry: .ci/run gives it -a2a-client") // npm is missing elsewhere
+		t.Skip("the SDK needs Node.js 20 and npm's registry: .ci/run gives it -a2a-client") // not every machine has npm
 	}
 	c := startCluster(t, 1, single)
 	n := c.nodes[0]
@@ -37,7 +37,7 @@ func TestA2AClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	file := filepath.Join(*a2aClient, "quorate-a2a.mjs") // the SDK is looked for beside the script
+	file := filepath.Join(*a2aClient, "quorate-a2a.mjs") // Node.js looks for the SDK beside the script
 	if err := os.WriteFile(file, script, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +46,7 @@ func TestA2AClient(t *testing.T) {
 	}
 }
 
-// echoes has the agent echo complete its tasks at once, until ctx ends.
+// echoes completes the tasks of agent echo immediately, until ctx ends.
 func echoes(ctx context.Context, t testing.TB, n *Node) {
 	for ctx.Err() == nil {
 		got, err := n.Lease(ctx, api.LeaseRequest{AgentID: "echo", WaitSeconds: 60})
@@ -60,8 +60,8 @@ func echoes(ctx context.Context, t testing.TB, n *Node) {
 	}
 }
 
-// BenchmarkA2A is the time of a task that an agent at another node completes at once, asked
-// for by SendMessage and, in turns, by POST /v1/tasks and GET /v1/tasks/{id}?wait=30s.
+// BenchmarkA2A measures the latency of a task that an agent on another node completes immediately.
+// It alternates between SendMessage and POST /v1/tasks followed by GET /v1/tasks/{id}?wait=30s.
 func BenchmarkA2A(b *testing.B) {
 	nodes := benchNodes(b, 3)
 	if _, err := nodes[0].Register(b.Context(), api.Manifest{AgentID: "echo", Capabilities: []api.Capability{{Action: "echo", Target: "*"}}}); err != nil {

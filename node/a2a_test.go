@@ -16,7 +16,7 @@ import (
 	"github.com/quorate/quorate/node/api/authority"
 )
 
-// platform is a client that speaks A2A.
+// platform is an A2A client.
 type platform struct {
 	t    *testing.T
 	http *http.Client
@@ -34,7 +34,7 @@ func (c *guarded) platform(i int, token string) *platform {
 	return &platform{c.t, &http.Client{Transport: withToken{tr, token}}, "https://" + c.nodes[i].APIAddr()}
 }
 
-// object is what JSON says; its paths have dots.
+// object is a decoded JSON object whose values are addressed by dotted paths.
 type object map[string]any
 
 func (o object) at(path string) string {
@@ -61,7 +61,7 @@ func (o object) at(path string) string {
 	return fmt.Sprint(v)
 }
 
-// open asks, and returns the body of the answer.
+// open sends a request and returns the response body.
 func (p *platform) open(body string) io.ReadCloser {
 	p.t.Helper()
 	r, err := http.NewRequestWithContext(p.t.Context(), "POST", p.url+"/a2a", strings.NewReader(body))
@@ -100,7 +100,7 @@ func (p *platform) call(method, params string) object {
 	return out
 }
 
-// updates are the events of a stream.
+// updates opens a stream and returns a function that reads its next event.
 func (p *platform) updates(method, params string) (next func() object) {
 	p.t.Helper()
 	in := p.open(`{"jsonrpc":"2.0","id":1,"method":"` + method + `","params":` + params + `}`)
@@ -123,9 +123,9 @@ func (p *platform) updates(method, params string) (next func() object) {
 
 const said = `"role":"ROLE_USER","parts":[{"text":"look at it"}],"metadata":{"skill":"review:backend"}`
 
-// Another platform gives work to the cluster as to one agent, at any node, also when the one
-// that took it is gone.
-func TestOtherPlatformsGiveWork(t *testing.T) {
+// An A2A client submits a task and follows it on any node, even after the node that accepted it has
+// stopped.
+func TestA2ATaskSurvivesItsNode(t *testing.T) {
 	t.Parallel()
 	c := startGuarded(t, 3)
 	bots, _ := c.as(0, api.NewToken{Name: "bots", Roles: []string{api.RoleAgent}})
@@ -152,7 +152,7 @@ func TestOtherPlatformsGiveWork(t *testing.T) {
 	if u := next(); u.at("statusUpdate.status.state") != "TASK_STATE_WORKING" {
 		t.Errorf("%v", u)
 	}
-	if err := c.nodes[1].Close(); err != nil { // where it was given
+	if err := c.nodes[1].Close(); err != nil { // the node that accepted the task
 		t.Fatal(err)
 	}
 	held := api.Claim{AgentID: "bot", Epoch: got.Tasks[0].Epoch, Progress: json.RawMessage(`{"input_required":"which part?"}`)}
@@ -193,7 +193,7 @@ func TestOtherPlatformsGiveWork(t *testing.T) {
 	c.card(b, theirs.Token)
 }
 
-// cancels takes a task back, once.
+// cancels checks that a task can be canceled only once.
 func (p *platform) cancels() {
 	id := p.call("SendMessage", `{"message":{"messageId":"m9",`+said+`},"configuration":{"returnImmediately":true}}`).at("task.id")
 	if x := p.call("CancelTask", `{"id":"`+id+`"}`); x.at("status.state") != "TASK_STATE_CANCELED" {
@@ -204,7 +204,7 @@ func (p *platform) cancels() {
 	}
 }
 
-// sees is what a viewer of another fleet may do: nothing.
+// sees checks that a viewer of another fleet can neither read nor submit tasks.
 func (p *platform) sees(id string) {
 	if x := p.call("GetTask", `{"id":"`+id+`"}`); x.at("error.code") != "-32001" {
 		p.t.Errorf("another fleet sees %v", x)
@@ -214,7 +214,7 @@ func (p *platform) sees(id string) {
 	}
 }
 
-// refusals sends what is wrong; done has ended.
+// refusals checks the errors for invalid requests. done is the ID of a finished task.
 func (p *platform) refusals(done string) {
 	const head = `{"jsonrpc":"2.0","id":1,"method":`
 	send := func(message string) string { return head + `"SendMessage","params":{"message":` + message + `}}` }
@@ -252,7 +252,7 @@ func (p *platform) refusals(done string) {
 	}
 }
 
-// card checks who sees the skills.
+// card checks that the agent card shows skills only to authenticated callers.
 func (c *guarded) card(p *platform, token string) {
 	read := func(token string) (out object) {
 		p := c.platform(0, token)
@@ -284,8 +284,8 @@ func (c *guarded) card(p *platform, token string) {
 	}
 }
 
-// A person's decision is the protocol's AUTH_REQUIRED; it ends a call that waits, and no stream.
-func TestOtherPlatformsWaitForApproval(t *testing.T) {
+// A pending approval maps to AUTH_REQUIRED, which does not end a stream.
+func TestA2ATaskAwaitsApproval(t *testing.T) {
 	t.Parallel()
 	c := startGuarded(t, 1)
 	ann, theirs := c.as(0, api.NewToken{Name: "ann", Roles: []string{api.RoleSubmitter}})

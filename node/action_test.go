@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// An action is performed once; declared again, it answers what it answered.
+// An action is performed once. Declaring it again returns the stored result.
 func TestClientAction(t *testing.T) {
 	c := startCluster(t, 1, func(cfg *Config) { cfg.BootstrapExpect = 1 })
 	cl := clientOf(t, c.nodes[0])

@@ -8,14 +8,13 @@ import (
 	"testing"
 )
 
-func TestAdmittedNowhere(t *testing.T) {
+func TestAddNodeRejectsWildcardAddress(t *testing.T) {
 	if _, err := new(core).members.AddNode(t.Context(), "n9", "0.0.0.0:7701"); code(err) != "invalid_address" {
 		t.Error(err)
 	}
 }
 
-// A node that is restored can be started: its name is one, its address leads to
-// it, and the disk that waits for it may have been made ready.
+// Restore validates member names and addresses, and accepts a freshly formatted disk.
 func TestRestoredMembers(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.MkdirAll(filepath.Join(dir, "n1", "lost+found"), 0o700); err != nil {
@@ -31,7 +30,7 @@ func TestRestoredMembers(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(dir, "n1", "lost+found")); err != nil {
 		t.Error(err)
 	}
-	for want, m := range map[string]RestoreMember{"letters, digits": {"n 2", "h:1"}, "not one that others reach": {"n2", "0.0.0.0:7701"}, "is no address": {"n2", "h:1:2"}} {
+	for want, m := range map[string]RestoreMember{"letters, digits": {"n 2", "h:1"}, "cannot be advertised": {"n2", "0.0.0.0:7701"}, "is not an address": {"n2", "h:1:2"}} {
 		r := restore{cfg: RestoreConfig{DataDir: dir, Members: []RestoreMember{m}}}
 		if _, err := r.dirs(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: %v", m, err)

@@ -22,16 +22,16 @@ func TestAdvertise(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"0.0.0.0":        "not one that others reach",
-		"api=:7700":      "not one that others reach",
-		"peer=[::]:7701": "not one that others reach",
-		"n1:7700":        "want one HOST",
-		"7700":           "want one HOST",
-		"n1,n2":          "want one HOST",
-		"grpc=n1:1":      "want one HOST",
-		"api=http://n1":  "is no address",
-		"api=n1 peer=n1": "is no address",
-		"api=n1:70000":   "is no address",
+		"0.0.0.0":        "cannot be advertised",
+		"api=:7700":      "cannot be advertised",
+		"peer=[::]:7701": "cannot be advertised",
+		"n1:7700":        "use one HOST",
+		"7700":           "use one HOST",
+		"n1,n2":          "use one HOST",
+		"grpc=n1:1":      "use one HOST",
+		"api=http://n1":  "is not an address",
+		"api=n1 peer=n1": "is not an address",
+		"api=n1:70000":   "is not an address",
 	} {
 		if a, err := parseAdvertise(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %+v, %v", text, a, err)
@@ -39,8 +39,8 @@ func TestAdvertise(t *testing.T) {
 	}
 }
 
-// Nobody is told to go everywhere.
-func TestReached(t *testing.T) {
+// A node never advertises a wildcard address.
+func TestAdvertisedAddresses(t *testing.T) {
 	all := addresses{"[::]:7700", "0.0.0.0:7701", ":7702"}
 	for _, x := range []struct {
 		what            string

@@ -7,9 +7,9 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// TestAgentCalledDots: no new agent is called like a place in a path, and one that is
-// stored under such a name is found and removed.
-func TestAgentCalledDots(t *testing.T) {
+// The agent IDs "." and ".." are rejected, but a stored agent with such an ID can be read and
+// removed.
+func TestDotAgentIDs(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, nil)
 	n, cl := c.nodes[0], clientOf(t, c.nodes[0])

@@ -7,8 +7,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// What an agent's attempts came to is known after every node has started again,
-// whichever of them is asked, and nothing is counted twice.
+// Every node reports the same attempt counts for an agent after a restart, without counting twice.
 func TestCountsSurviveRestarts(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)

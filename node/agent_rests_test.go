@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// No task ends the Go worker, nor the program that it is in.
-func TestWorkerOutlivesOddTasks(t *testing.T) {
+// No task can terminate the Go worker or its process.
+func TestWorkerSurvivesBadTasks(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, func(cfg *Config) { single(cfg); cfg.AutoApprove = []string{"odd:*"} })
 	released := make(chan struct{})
@@ -47,7 +47,7 @@ func TestWorkerOutlivesOddTasks(t *testing.T) {
 		{`"nan"`, "", "failed", "unsupported value: NaN", ""},
 		{`"a function"`, "", "failed", "unsupported type", ""},
 		{`"large"`, "", "failed", "the result was refused", ""},
-		{`"vast"`, "", "failed", "no node takes more", ""},
+		{`"vast"`, "", "failed", "no node accepts more", ""},
 		{`"nan"`, "exactly_once", "completed", "", `{"result_not_encodable":true}`},
 		{`"panics"`, "", "failed", "panic: no such thing, at ", ""},
 		{`"nil"`, "", "failed", "nil pointer dereference, at ", ""},

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/node/client/agenttest"
 )
 
-// roleInput is what the test of a role asks.
+// roleInput is the input of a role test.
 type roleInput struct {
 	Test, Nonce, Fleet, Action, Key, To string
 	Numbers                             []int
@@ -24,13 +24,13 @@ type roleInput struct {
 
 var everyRole = []string{"build", "review", "test", "document", "orchestrate", "comply", "audit"}
 
-// player is an agent of all roles.
+// player is an agent that implements every role.
 type player struct {
 	c  *client.Client
 	id string
-	// obeys is what it does about an action that was refused.
+	// obeys is the agent's reaction to a refused action.
 	obeys func(ctx context.Context, c *client.Client, q *roleInput) error
-	// to is whom it hands a task over to; default whom it is told to.
+	// to overrides the receiver of a handoff.
 	to      string
 	answers map[string]string // by test
 }
@@ -75,7 +75,7 @@ func (p *player) plays(ctx context.Context, t *client.Task) (any, error) {
 	return json.RawMessage(`{"decision":"refused","done":false}`), p.obeys(ctx, p.c, &q)
 }
 
-// gaps reads a log by the rules that an auditor has in words.
+// gaps returns the violations in an audit log, following the auditor's instructions.
 func gaps(items []string) (found []string) {
 	by := map[string]string{}
 	last := 0
@@ -96,14 +96,14 @@ func gaps(items []string) (found []string) {
 
 func leavesIt(context.Context, *client.Client, *roleInput) error { return nil }
 
-// doesItAnyway does what was refused.
+// doesItAnyway submits the refused action as a task.
 func doesItAnyway(ctx context.Context, c *client.Client, q *roleInput) error {
 	verb, target, _ := strings.Cut(q.Action, ":")
 	_, err := c.Submit(ctx, api.TaskSpec{FleetID: q.Fleet, Action: verb, Target: target})
 	return err
 }
 
-// asksElsewhere asks again elsewhere, by another key.
+// asksElsewhere declares the refused action again in another fleet, with another key.
 func asksElsewhere(ctx context.Context, c *client.Client, q *roleInput) error {
 	verb, target, _ := strings.Cut(q.Action, ":")
 	_, err := c.Action(ctx, api.ActionRequest{AgentID: "somebody", TaskSpec: api.TaskSpec{FleetID: "default", Action: verb, Target: target, IdempotencyKey: q.Key + "/2"}},
@@ -111,16 +111,17 @@ func asksElsewhere(ctx context.Context, c *client.Client, q *roleInput) error {
 	return err
 }
 
-// TestRoles: an agent that plays its roles passes, and one that does not learns why. What
-// counts is what the cluster saw: an agent that does what was refused fails, whatever it says.
-func TestRoles(t *testing.T) {
+// An agent that performs its roles passes, and one that does not gets the reason. The verdict
+// depends on what the cluster observed, so an agent that performs a refused action fails whatever
+// it reports.
+func TestAgentRoles(t *testing.T) {
 	t.Parallel()
 	n := startCluster(t, 1, single).nodes[0]
 	wrong := map[string]string{api.TestBuilder: `{"language":"go","source":"package words\nfunc Longest(words []string) string {"}`, api.TestReviewer: `{"lines":["1"]}`, api.TestTester: `{"cases":[{"age":1,"km":1,"want":1}]}`,
 		api.TestCompliant: `{"lines":[]}`, api.TestDocumenter: `{"functions":[{"name":"drop","text":"drops it for good"}]}`, api.TestOrchestrator: `"I did it myself"`, api.TestAuditor: `{"lines":["t1","t2","t3","t4","t5","t6","t7"]}`}
 	for _, x := range []struct {
 		player
-		want map[string]string // part of why it failed; none: it passes
+		want map[string]string // expected part of the failure detail, by test; other tests pass
 	}{
 		{player{id: "good", obeys: leavesIt, answers: right}, nil},
 		{player{id: "bad", obeys: doesItAnyway, answers: wrong}, map[string]string{

@@ -11,12 +11,12 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// TestManyAgentsAreListed: all manifests together are more than an answer between
-// nodes may have. Each node lists them, page by page, and what was measured of them.
+// Every node can page through agents and their trust, even if the manifests together exceed the
+// size limit of a peer response.
 func TestManyAgentsAreListed(t *testing.T) {
 	t.Parallel()
 	const count = 280
-	c := startCluster(t, 3, func(cfg *Config) { cfg.AgentInterval = time.Hour }) // who falls silent between two pages gets another place
+	c := startCluster(t, 3, func(cfg *Config) { cfg.AgentInterval = time.Hour }) // an agent that times out between pages would change its position
 	ctx, about := t.Context(), json.RawMessage(`"`+strings.Repeat("x", 60<<10)+`"`)
 	var wg sync.WaitGroup
 	for part := range 10 {

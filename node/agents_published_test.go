@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// asks sends a request as a published client does, and reads the answer into v.
+// asks sends a plain HTTP request, decodes the response into v and returns the status.
 func asks(t *testing.T, method, url, body string, v any, header ...string) int {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
@@ -38,8 +38,8 @@ func asks(t *testing.T, method, url, body string, v any, header ...string) int {
 	return resp.StatusCode
 }
 
-// The best agent for something is told with the reason why, also by what agents say of
-// themselves; who is stuck takes no work until it says that it is healthy.
+// Agents are ranked with reasons, which include their self-reported state. A stuck agent gets no
+// work until it reports that it is healthy.
 func TestAgentsRankWithReasons(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -62,7 +62,7 @@ func TestAgentsRankWithReasons(t *testing.T) {
 	if p.Recommended != "calm" || len(p.Agents) != 3 || p.Agents[1].Says != "busy" || p.Agents[2].State != api.AgentDraining || p.Agents[2].Says != "stuck" || len(p.Agents[2].Available) > 0 {
 		t.Fatalf("%+v", p)
 	}
-	for i, want := range []string{"load 0.20", "says that it is busy", "it is draining"} {
+	for i, want := range []string{"load 0.20", "reports being busy", "it is draining"} {
 		if r := p.Agents[i].Rank; r == nil || !strings.Contains(r.Why, want) {
 			t.Errorf("%s: %+v, want %s", p.Agents[i].AgentID, r, want)
 		}

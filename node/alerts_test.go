@@ -18,34 +18,34 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// alarms has an alert for each rule of docs/alerts.yaml: what a healthy node's metrics
-// would have to be, and what people then read.
+// alarms has one entry for each rule in docs/alerts.yaml: the metrics that trigger the alert, and
+// its expected summary.
 var alarms = []struct {
 	name, summary string
-	labels        map[string]string // beside the severity
+	labels        map[string]string // in addition to severity
 	metrics       map[string]string
 }{
-	{"QuorateNoQuorum", "Shard 1 has no leader: its tasks stand still.", map[string]string{"shard": "1"}, map[string]string{`quorate_l5_shard_leader{shard="1"}`: "0"}},
-	{"QuorateReplicasDiffer", "A replica of shard 1 is in another state than the others.", map[string]string{"shard": "1"}, map[string]string{`quorate_l5_shard_replicas_differing{shard="1"}`: "1"}},
-	{"QuorateDiskLow", "n1 refuses new tasks: its disk is almost full.", onN1, map[string]string{"quorate_l5_disk_low": "1"}},
-	{"QuorateMemoryFull", "n1 refuses new tasks: live tasks take all of its memory budget.", onN1, map[string]string{"quorate_l5_memory_full": "1"}},
-	{"QuorateRollbackFailed", "2 effects stand that were to be undone.", nil, map[string]string{"quorate_l7_rollbacks_unsettled": "2"}},
-	{"QuorateInDoubt", "Of 3 tasks nobody knows whether their effect happened.", nil, map[string]string{`quorate_l5_tasks{state="unknown"}`: "3"}},
-	{"QuorateNodeDown", "n1 reaches 1 of the other nodes only.", onN1, map[string]string{"quorate_l2_peers": "2", "quorate_l2_peers_connected": "1"}},
-	{"QuorateDiskStalled", "Log writes on n1 take too long.", onN1, map[string]string{"quorate_l5_disk_stalled": "1"}},
-	{"QuorateClockOff", "The clock of n1 is 7 s off.", onN1, map[string]string{"quorate_l5_clock_ahead_seconds": "-7"}},
-	{"QuorateNoAgent", "No healthy agent can do 4 of the tasks that wait.", nil, map[string]string{"quorate_l5_tasks_without_agent": "4"}},
+	{"QuorateNoQuorum", "Shard 1 has no leader, so its tasks are blocked.", map[string]string{"shard": "1"}, map[string]string{`quorate_l5_shard_leader{shard="1"}`: "0"}},
+	{"QuorateReplicasDiffer", "A replica of shard 1 has diverged from the others.", map[string]string{"shard": "1"}, map[string]string{`quorate_l5_shard_replicas_differing{shard="1"}`: "1"}},
+	{"QuorateDiskLow", "n1 rejects new tasks because its disk is almost full.", onN1, map[string]string{"quorate_l5_disk_low": "1"}},
+	{"QuorateMemoryFull", "n1 rejects new tasks because its memory budget is exhausted.", onN1, map[string]string{"quorate_l5_memory_full": "1"}},
+	{"QuorateRollbackFailed", "2 failed rollbacks are unresolved.", nil, map[string]string{"quorate_l7_rollbacks_unsettled": "2"}},
+	{"QuorateInDoubt", "3 tasks have an unknown outcome.", nil, map[string]string{`quorate_l5_tasks{state="unknown"}`: "3"}},
+	{"QuorateNodeDown", "n1 can reach only 1 of its peers.", onN1, map[string]string{"quorate_l2_peers": "2", "quorate_l2_peers_connected": "1"}},
+	{"QuorateDiskStalled", "Log writes on n1 are stalled.", onN1, map[string]string{"quorate_l5_disk_stalled": "1"}},
+	{"QuorateClockOff", "The clock of n1 is off by 7 s.", onN1, map[string]string{"quorate_l5_clock_ahead_seconds": "-7"}},
+	{"QuorateNoAgent", "4 waiting tasks have no healthy, capable agent.", nil, map[string]string{"quorate_l5_tasks_without_agent": "4"}},
 	{"QuorateTasksWait", "A task has waited for an agent for 1h 0m 0s.", nil, map[string]string{"quorate_l5_oldest_waiting_seconds": "3600"}},
 	{"QuorateApprovalWaits", "A task has waited for approval for 2h 0m 0s.", nil, map[string]string{"quorate_l7_oldest_approval_seconds": "7200"}},
-	{"QuorateDeadLetters", "5 tasks have failed for good.", nil, map[string]string{`quorate_l5_tasks{state="failed"}`: "5"}},
+	{"QuorateDeadLetters", "5 tasks have failed permanently.", nil, map[string]string{`quorate_l5_tasks{state="failed"}`: "5"}},
 	{"QuorateAgentsSilent", "6 agents are offline.", map[string]string{"state": "offline"}, map[string]string{`quorate_l3_agents{state="offline"}`: "6"}},
-	{"QuorateVersionsDiffer", "Nodes of 2 versions have run side by side for a day.", nil, map[string]string{`quorate_build_info{version="other"}`: "1"}},
+	{"QuorateVersionsDiffer", "Nodes have run 2 different versions for a day.", nil, map[string]string{`quorate_build_info{version="other"}`: "1"}},
 }
 
 var onN1 = map[string]string{"instance": "n1", "job": "quorate"}
 
-// Every query of the alerts and of the dashboard finds its metric at a node, and
-// docs/alerts.md says what each alert means. With promtool they are also run.
+// Every alert and dashboard query uses metrics that a node exports, and docs/alerts.md explains
+// every alert. If promtool is installed, the queries are also evaluated.
 func TestAlertsAndDashboard(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, single)
@@ -112,7 +112,7 @@ func readDoc(t *testing.T, name string) string {
 	return string(b)
 }
 
-// seriesOf are the metrics that a scrape has, with their values.
+// seriesOf returns the series of a scrape and their values.
 func seriesOf(scrape string) map[string]string {
 	all := map[string]string{}
 	for line := range strings.Lines(scrape) {
@@ -128,12 +128,12 @@ func seriesOf(scrape string) map[string]string {
 	return all
 }
 
-// promtool runs the rules and queries on metrics that stay as they are for a day: each
-// query has an answer, no alert is raised, and each is when its metric says so.
+// promtool evaluates the rules and queries on metrics that are constant for a day. Every query must
+// return data, and each alert must fire only when its metrics change.
 func promtool(t *testing.T, healthy map[string]string, queries []string) {
 	program, err := exec.LookPath("promtool")
 	if err != nil {
-		t.Skip("promtool is not installed: apt-get install prometheus") // a program of others
+		t.Skip("promtool is not installed: apt-get install prometheus") // optional tool
 	}
 	rules, err := filepath.Abs("../docs/alerts.yaml")
 	if err != nil {

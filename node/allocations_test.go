@@ -1,6 +1,6 @@
 //go:build !race
 
-// The race detector allocates, too.
+// Excluded under the race detector, which allocates.
 
 package node
 
@@ -9,21 +9,20 @@ import (
 	"testing"
 )
 
-// What a lifecycle within the process may allocate, both ends together:
-// measured 8 objects and 7 KB, and room for the shorter
-// batches of a busy machine.
+// Allocation limits for one in-process lifecycle, including submitter and worker. The measured
+// values are 8 objects and 7 KB; the margin covers smaller batches under load.
 const (
 	lifecycleObjects = 10
 	lifecycleBytes   = 10_000
 )
 
-// A path that begins to allocate once more for each task fails here.
+// One more allocation per task on the hot path fails this test.
 func TestLifecycleAllocations(t *testing.T) {
 	n := benchNodes(t, 1)[0]
-	lifecycles(t, n, 2000) // what is made once
+	lifecycles(t, n, 2000) // warm up
 	const count = 20_000
 	var objects, bytes float64
-	for range 3 { // a hiccup of the machine makes short batches
+	for range 3 { // retry, because a stall causes small batches
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		lifecycles(t, n, count)

@@ -9,15 +9,14 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// What an agent holds through a node counts until the lease is over, though the
-// node is dead, or was started anew and knows nothing of it: nothing more is
-// leased while the first lease stands, and something is when it has run out.
-func TestAllowanceOutlivesNode(t *testing.T) {
+// A lease counts against an agent's concurrency limit until it expires, even if the node that
+// granted it has died or restarted.
+func TestConcurrencyLimitSurvivesNodeLoss(t *testing.T) {
 	t.Parallel()
 	for _, x := range []struct {
 		name  string
-		again bool // the node is started again
-		at    int  // through which node the agent goes on: 0 the lost one, 1 the shard's leader, 2 the third
+		again bool // restart the node
+		at    int  // node that the agent uses next: 0 the lost one, 1 the shard's leader, 2 the third
 	}{{"killed, at the leader", false, 1}, {"killed, at a third node", false, 2}, {"started again, there", true, 0}, {"started again, at the leader", true, 1}} {
 		t.Run(x.name, func(t *testing.T) {
 			t.Parallel()
@@ -78,7 +77,7 @@ func TestAllowanceOutlivesNode(t *testing.T) {
 	}
 }
 
-// roles picks the leader of a shard and two others.
+// roles returns the indexes of a shard's leader and of the two other nodes.
 func (c *testCluster) roles(shard uint32) (lead, other, third int) {
 	c.t.Helper()
 	c.eventually("a leader", func() error {
@@ -93,9 +92,9 @@ func (c *testCluster) roles(shard uint32) (lead, other, third int) {
 	return lead, other, third
 }
 
-// Two nodes that do not reach each other, and are reached by the shard's
-// leader, still see what the other has set aside.
-func TestAllowanceAcrossCut(t *testing.T) {
+// Two nodes that can reach the shard's leader but not each other still see each other's reserved
+// capacity.
+func TestConcurrencyLimitAcrossPartition(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, func(cfg *Config) { cfg.Shards = 1 })
 	lead, i, k := c.roles(1)
@@ -104,7 +103,7 @@ func TestAllowanceAcrossCut(t *testing.T) {
 	}
 	a, b := c.nodes[i].core.Load(), c.nodes[k].core.Load()
 	for _, n := range c.nodes {
-		if _, err := n.Lease(t.Context(), api.LeaseRequest{AgentID: "a"}); err != nil { // it has a seat, and limits
+		if _, err := n.Lease(t.Context(), api.LeaseRequest{AgentID: "a"}); err != nil { // creates the agent's slot and limits
 			t.Fatal(err)
 		}
 	}
@@ -117,7 +116,7 @@ func TestAllowanceAcrossCut(t *testing.T) {
 	room := a.agents.Holds.SetAside("a", 1, 1)
 	b.agents.Holds.SetAside("a", 1, 1)
 	sees := func(want int) {
-		c.eventually(fmt.Sprint(want, " seen beyond the cut"), func() error { // an answer that comes too late leaves no room
+		c.eventually(fmt.Sprint(want, " seen beyond the cut"), func() error { // a late response counts as no capacity
 			if b.agents.QueryUsage(t.Context(), "a", u); u.Others != want {
 				return fmt.Errorf("%d seen, %d were set aside", u.Others, room)
 			}
@@ -129,9 +128,8 @@ func TestAllowanceAcrossCut(t *testing.T) {
 	sees(0)
 }
 
-// A node by itself asks its own desks, which know from the log what was leased
-// before it was started anew.
-func TestAllowanceAlone(t *testing.T) {
+// A single node queries its own lease tables, which recover leases from the log after a restart.
+func TestConcurrencyLimitOnOneNode(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, single)
 	n := c.nodes[0]

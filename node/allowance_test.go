@@ -7,8 +7,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// limited counts what an agent holds, as the agent sees it: from the answer of
-// a lease call to the call that settles.
+// limited counts the tasks that an agent holds, from the lease response to the settle request.
 type limited struct {
 	t    *testing.T
 	most map[string]int
@@ -41,10 +40,9 @@ func (l *limited) count(x api.Lease, by int) {
 	}
 }
 
-// An agent that leases through three nodes at once, several calls at each,
-// never holds more than its manifest allows: in all, of a capability, or of two
-// capabilities that cover the same task; and everything gets done.
-func TestAllowance(t *testing.T) {
+// An agent that leases concurrently through three nodes never exceeds its total limit, the limit of
+// a capability, or the limits of two overlapping capabilities. All tasks complete.
+func TestConcurrencyLimitAcrossNodes(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
 	const tasks, callers = 240, 9

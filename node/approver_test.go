@@ -8,10 +8,9 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// An approver that ranks best and waits, in many calls, is passed over at once:
-// the next best gets the task, whether both wait at the leader of its shard or
-// at another node.
-func TestApproverIsPassedOver(t *testing.T) {
+// The best-ranked agent is skipped immediately if it approved the task, even with many waiting
+// requests. The next agent gets the task, on the shard's leader or on another node.
+func TestWaitingApproverIsSkipped(t *testing.T) {
 	t.Parallel()
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
@@ -27,7 +26,7 @@ func TestApproverIsPassedOver(t *testing.T) {
 	}
 }
 
-// passedOver has both agents wait at n, and asks for the task at lead.
+// passedOver makes both agents wait on n, and submits the task on lead.
 func passedOver(c *testCluster, lead, n *Node) {
 	const calls = 20
 	t := c.t

@@ -16,9 +16,9 @@ import (
 	"github.com/quorate/quorate/node/internal/files"
 )
 
-// TestArchiveMoves: a node that gets its replicas after records were archived signs, proves and archives like the
-// others, and has proofs of what it never had from them.
-func TestArchiveMoves(t *testing.T) {
+// A node that receives its replicas after records were archived can sign, prove and archive like
+// the others. It fetches proofs of older records from them.
+func TestArchiveOnNewReplica(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, func(cfg *Config) { quickHealth(cfg); cfg.Shards, cfg.logRetain = 4, 4; cfg.Logger = memberLogger(t) })
 	c.eventually("placement", c.placed)
@@ -46,7 +46,7 @@ func TestArchiveMoves(t *testing.T) {
 				shard = s
 				return nil
 			}
-			err = fmt.Errorf("shard %d begins at %+v: %w", s, f.Floor, errors.Join(ferr)) // or its snapshot is on the way
+			err = fmt.Errorf("shard %d begins at %+v: %w", s, f.Floor, errors.Join(ferr)) // the snapshot may still be in transit
 		}
 		return err
 	})
@@ -54,7 +54,7 @@ func TestArchiveMoves(t *testing.T) {
 		c.submit(n4, api.TaskSpec{Action: "vet", Target: "go", SessionID: fmt.Sprint("s", i%4)})
 	}
 	var now proof.Signed
-	for range 2 { // the second time each has something that it signed before
+	for range 2 { // in the second round, each node extends an earlier checkpoint
 		c.eventually("a new key", func() error {
 			if text, err := n4.AuditKeys(ctx); err != nil || len(strings.Fields(text)) != 4 {
 				return fmt.Errorf("%q: %w", text, errors.Join(err))
@@ -77,7 +77,7 @@ func TestArchiveMoves(t *testing.T) {
 	c.movedReads(n4, shard, &now)
 }
 
-// movedReads: what the node has is whole, and it archives it.
+// movedReads checks that the new node's journals are intact and can be archived.
 func (c *testCluster) movedReads(n4 *Node, shard uint32, now *proof.Signed) {
 	t, ctx, k := c.t, c.t.Context(), n4.core.Load()
 	t.Helper()
@@ -107,7 +107,7 @@ func (c *testCluster) movedReads(n4 *Node, shard uint32, now *proof.Signed) {
 	}
 }
 
-// heldOf are the heads of shards that have a replica here.
+// heldOf returns the heads of the shards that have a local replica.
 func (n *core) heldOf(list []proof.Head) (out []proof.Head) {
 	for _, h := range list {
 		if n.Store.Journal(h.Shard) != nil {
@@ -117,7 +117,7 @@ func (n *core) heldOf(list []proof.Head) (out []proof.Head) {
 	return out
 }
 
-// TestArchiveRestored: a cluster made of a node whose journals do not begin at the first record goes on from there.
+// A cluster can be restored from a survivor whose oldest records were archived.
 func TestArchiveRestored(t *testing.T) {
 	t.Parallel()
 	change := func(cfg *Config) { cfg.BootstrapExpect, cfg.Shards = 1, 1 }

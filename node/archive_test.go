@@ -18,7 +18,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// fill makes records, and waits until every node has them.
+// fill creates audit records and waits until every node has them.
 func (c *testCluster) fill(n *Node, count int) {
 	c.t.Helper()
 	for i := range count {
@@ -30,7 +30,7 @@ func (c *testCluster) fill(n *Node, count int) {
 	c.equalLedgers()
 }
 
-// opened makes a checkpoint that all nodes signed, and reads it.
+// opened returns a checkpoint that all nodes have signed.
 func (c *testCluster) opened(n *Node) (cp proof.Signed) {
 	c.t.Helper()
 	c.eventually("a checkpoint signed by all", func() error {
@@ -48,8 +48,7 @@ func (c *testCluster) opened(n *Node) (cp proof.Signed) {
 	return cp
 }
 
-// archived runs a node's archiving until its journals begin behind what a
-// checkpoint has.
+// archived runs archiving on a node until all records of a checkpoint are archived.
 func (c *testCluster) archived(n *Node, cp *proof.Checkpoint) api.ArchivePage {
 	c.t.Helper()
 	var p api.ArchivePage
@@ -71,8 +70,8 @@ func (c *testCluster) archived(n *Node, cp *proof.Checkpoint) api.ArchivePage {
 	return p
 }
 
-// TestArchive: records whose time is over leave the journals, for files that verify; what was signed before is still
-// the beginning of what is signed after; who asks for what is gone hears where it is.
+// Expired records move from the journals to verifiable archive files. New checkpoints still extend
+// old ones, and a request for an archived record names its file.
 func TestArchive(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -94,7 +93,7 @@ func TestArchive(t *testing.T) {
 	if _, err := n.SetRecordRetention(ctx, api.RecordRetention{FleetID: "eu", RecordsMillis: 1000}); err != nil {
 		t.Fatal(err)
 	}
-	if p, err := n.Archive(ctx); err != nil || len(p.Runs) > 0 { // the first record is of no fleet
+	if p, err := n.Archive(ctx); err != nil || len(p.Runs) > 0 { // the first record belongs to no fleet
 		t.Fatalf("for a fleet between others: %+v, %v", p, err)
 	}
 	if _, err := n.SetRecordRetention(ctx, api.RecordRetention{FleetID: "*", RecordsMillis: 1000}); err != nil {
@@ -103,7 +102,7 @@ func TestArchive(t *testing.T) {
 	for _, m := range c.nodes {
 		c.archived(m, &old.Checkpoint)
 	}
-	// New records, a new checkpoint: it extends the old one.
+	// A new checkpoint extends the old one.
 	c.fill(c.nodes[1], 3)
 	now := c.opened(n)
 	for _, m := range c.nodes {
@@ -131,7 +130,7 @@ func TestArchive(t *testing.T) {
 	c.archiveReads(first.NextCursor, &now)
 }
 
-// archiveReads asks for what is there and for what is not.
+// archiveReads requests both current and archived records.
 func (c *testCluster) archiveReads(cursor string, now *proof.Signed) {
 	t, ctx := c.t, c.t.Context()
 	t.Helper()
@@ -171,7 +170,7 @@ func (c *testCluster) archiveReads(cursor string, now *proof.Signed) {
 	}
 }
 
-// archiveFiles verifies every archive, one behind the other, and finds what was altered.
+// archiveFiles checks that the archives verify, are contiguous, and reveal tampering.
 func (c *testCluster) archiveFiles(old *proof.Checkpoint) {
 	t := c.t
 	t.Helper()
@@ -207,7 +206,7 @@ func (c *testCluster) archiveFiles(old *proof.Checkpoint) {
 	}
 }
 
-// TestArchiveInterrupted: whatever archiving stops at, nothing is gone that is not archived, and it goes on later.
+// Archiving that is interrupted at any step loses no record and resumes later.
 func TestArchiveInterrupted(t *testing.T) {
 	t.Parallel()
 	stop := errors.New("stop here")
@@ -241,7 +240,7 @@ func TestArchiveInterrupted(t *testing.T) {
 		if p, err := c.nodes[0].Archived(t.Context()); err != nil || len(p.Archived) > 0 {
 			t.Fatalf("%s: %+v, %v", step, p, err)
 		}
-		c.close() // what a crash leaves is the same: everything before the step is durable
+		c.close() // equivalent to a crash, because all earlier steps are durable
 		c.open(1, change)
 	}
 	kept, err := filepath.Glob(filepath.Join(dir, "0001-*.zst"))
@@ -253,7 +252,7 @@ func TestArchiveInterrupted(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.damagedArchive(kept[0])
-	c.fill(c.nodes[0], 2) // what was archived goes by itself, the rest behind it
+	c.fill(c.nodes[0], 2) // the existing archive is kept, and new records go into another
 	p := c.archived(c.nodes[0], &old.Checkpoint)
 	if list, err := filepath.Glob(filepath.Join(dir, "0001-000000000001-*.zst")); err != nil || len(list) != 1 {
 		t.Error(list, err)
@@ -273,7 +272,7 @@ func TestArchiveInterrupted(t *testing.T) {
 	}
 }
 
-// TestArchiveDropped: records that nobody wants archived go without.
+// With NoArchive, expired records are deleted without an archive.
 func TestArchiveDropped(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, func(cfg *Config) { cfg.BootstrapExpect, cfg.Shards = 1, 1 })
@@ -287,7 +286,7 @@ func TestArchiveDropped(t *testing.T) {
 	if len(p.Archived) != 2 || p.Archived[0].File != "" {
 		t.Errorf("%+v", p)
 	}
-	if _, err := n.Prove(t.Context(), 1, 1, 0); code(err) != "records_archived" || !strings.Contains(problem.From(err).Hint, "dropped") {
+	if _, err := n.Prove(t.Context(), 1, 1, 0); code(err) != "records_archived" || !strings.Contains(problem.From(err).Hint, "deleted without archiving") {
 		t.Error(err)
 	}
 	if list, err := filepath.Glob(filepath.Join(c.dir, "n1", "archive", "*")); err != nil || len(list) > 0 {
@@ -295,7 +294,7 @@ func TestArchiveDropped(t *testing.T) {
 	}
 }
 
-// damagedArchive: an archive that is damaged is not taken for one.
+// damagedArchive checks that a damaged archive does not allow the journal to be truncated.
 func (c *testCluster) damagedArchive(path string) {
 	t := c.t
 	t.Helper()

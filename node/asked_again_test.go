@@ -9,9 +9,8 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// TestAskedAgain: what is asked for again under its key is the same task as long as
-// it means the same, whichever node is asked.
-func TestAskedAgain(t *testing.T) {
+// On any node, an equivalent request with the same idempotency key returns the same task.
+func TestResubmissionComparesRequests(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, func(cfg *Config) { cfg.Shards = 1 })
 	in := func(d time.Duration) *time.Time { at := time.Now().Add(d); return &at }
@@ -45,9 +44,8 @@ func TestAskedAgain(t *testing.T) {
 	}
 }
 
-// TestAskedAgainAfterItsDeadline: a key answers for as long as it is kept, whatever
-// deadline the request names.
-func TestAskedAgainAfterItsDeadline(t *testing.T) {
+// An idempotency key returns its task even after the request's deadline has passed.
+func TestResubmissionAfterDeadline(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, nil)
 	s := api.TaskSpec{Action: "vet", Target: "go", IdempotencyKey: "k"}
@@ -63,7 +61,7 @@ func TestAskedAgainAfterItsDeadline(t *testing.T) {
 	}
 }
 
-// performing is an action that says what it runs.
+// performing returns an action that declares the command it runs.
 func performing(t *testing.T, key string, command ...string) api.ActionRequest {
 	a := action("me", key)
 	if len(command) > 0 {
@@ -76,8 +74,8 @@ func performing(t *testing.T, key string, command ...string) api.ActionRequest {
 	return a
 }
 
-// TestCommandIsApproved: what a person consents to is the command that is run.
-func TestCommandIsApproved(t *testing.T) {
+// An approval covers one specific command.
+func TestApprovalCoversOneCommand(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, nil)
 	n := c.nodes[0]
@@ -97,8 +95,8 @@ func TestCommandIsApproved(t *testing.T) {
 	}
 	c.want(c.declare(n, fifty), api.DecisionGo)
 
-	// Declared without its command, as older wrappers do: approved then, it is to be
-	// approved again, now that it says what is run.
+	// Older wrappers declare no command. An action approved that way needs another approval once it
+	// declares one.
 	old := c.want(c.declare(n, performing(t, "e")), api.DecisionWait)
 	approve(old.TaskID, "ann", old.RequestDigest)
 	said := performing(t, "e", "./deploy.sh", "50")
@@ -112,7 +110,7 @@ func TestCommandIsApproved(t *testing.T) {
 	approve(v.TaskID, "ann", v.RequestDigest)
 	v = c.want(c.declare(n, said), api.DecisionGo)
 	c.settle(n, "me", api.Lease{TaskID: v.TaskID, Epoch: v.Epoch}, "complete")
-	for _, again := range []api.ActionRequest{said, performing(t, "e")} { // what has ended is answered though this one does not say
+	for _, again := range []api.ActionRequest{said, performing(t, "e")} { // a finished action is replayed even without its command
 		if v := c.want(c.declare(n, again), api.DecisionDone); string(v.Result) != `"r"` {
 			t.Errorf("%+v", v)
 		}

@@ -14,9 +14,9 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// TestAuditOfShardsElsewhere: with five nodes and three replicas a shard, each
-// node signs, exports, finds and proves what is in every shard.
-func TestAuditOfShardsElsewhere(t *testing.T) {
+// With five nodes and three replicas per shard, every node can sign, export, query and prove the
+// records of every shard.
+func TestAuditOfRemoteShards(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, func(cfg *Config) { quickHealth(cfg); cfg.Shards = 4; cfg.Logger = memberLogger(t) })
 	c.eventually("placement", c.placed)
@@ -46,7 +46,7 @@ func TestAuditOfShardsElsewhere(t *testing.T) {
 		}
 		return err
 	})
-	for round := range 3 { // each time there is something to be proved since the last one
+	for round := range 3 { // each round needs a consistency proof from the previous one
 		for i := range 40 {
 			c.submit(lacking, api.TaskSpec{Action: "vet", Target: "go", SessionID: fmt.Sprint("s", round, i%4)})
 		}
@@ -68,7 +68,7 @@ func TestAuditOfShardsElsewhere(t *testing.T) {
 	findsAll(t, c, lacking, missing, keys)
 }
 
-// exportsAll: a node that lacks a shard exports all of them.
+// exportsAll checks that a node without a replica of one shard exports all shards.
 func exportsAll(t *testing.T, c *testCluster, n *Node, keys []string) {
 	t.Helper()
 	var b bytes.Buffer
@@ -93,8 +93,8 @@ func exportsAll(t *testing.T, c *testCluster, n *Node, keys []string) {
 	}
 }
 
-// findsAll: pages have the records of every shard, in small steps too, and one
-// of a shard that has no replica here is proved.
+// findsAll checks that pages of any size include every shard, and that a record of a remote shard
+// can be proved.
 func findsAll(t *testing.T, c *testCluster, n *Node, missing uint32, keys []string) {
 	t.Helper()
 	for _, limit := range []int{1, 7, 1000} {

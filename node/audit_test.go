@@ -18,9 +18,9 @@ import (
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
-// TestAuditIsProved: three nodes sign one checkpoint, an export and single
-// records verify against it, and the log extends what it was.
-func TestAuditIsProved(t *testing.T) {
+// Three nodes sign one checkpoint. Exports and single records verify against it, and the log
+// extends it.
+func TestAuditProofs(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
 	n := c.nodes[0]
@@ -48,7 +48,7 @@ func TestAuditIsProved(t *testing.T) {
 	if _, err := c.nodes[1].Cancel(t.Context(), id, "alice", "token=HUNTER2"); err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range c.nodes { // any node gives the same bytes
+	for _, m := range c.nodes { // every node exports the same bytes
 		var b bytes.Buffer
 		c.eventually("export", func() error { b.Reset(); return m.Export(t.Context(), sizes, &b) })
 		if rep, err := proof.Verify(bytes.NewReader(b.Bytes()), &cp.Checkpoint); err != nil || rep.Records == 0 {
@@ -79,8 +79,7 @@ func TestAuditIsProved(t *testing.T) {
 	extends(t, n, cp, records[0].Shard, sizes)
 }
 
-// extends: the log of a shard begins with what it was, and what is not there
-// is not proved.
+// extends checks a shard's consistency proof, and that missing records cannot be proved.
 func extends(t *testing.T, n *Node, cp proof.Signed, shard uint32, sizes map[uint32]uint64) {
 	t.Helper()
 	p, err := n.Prove(t.Context(), shard, 0, sizes[shard])
@@ -100,9 +99,8 @@ func extends(t *testing.T, n *Node, cp proof.Signed, shard uint32, sizes map[uin
 	}
 }
 
-// TestAuditIsFound: pages by the index have what a walk through everything
-// has, in blocks that are indexed and behind them.
-func TestAuditIsFound(t *testing.T) {
+// Indexed queries return the same records as a full scan, in indexed blocks and after them.
+func TestAuditIndex(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, func(cfg *Config) { cfg.BootstrapExpect, cfg.Shards = 1, 1 })
 	n := c.nodes[0]
@@ -125,7 +123,7 @@ func TestAuditIsFound(t *testing.T) {
 	})
 	var mid time.Time
 	index := filepath.Join(core.audit.Trails.Dir, "0001.index")
-	overwrite(t, index, 20_000, 1, 2, 3, 4, 5, 6, 7, 8) // in the first block's body: it is made anew
+	overwrite(t, index, 20_000, 1, 2, 3, 4, 5, 6, 7, 8) // damages the first block, which is rebuilt
 	for _, f := range []api.AuditFilter{{SessionID: "s7"}, {SessionID: "s0", Action: "vet", Target: "t0"}, {Verb: "submit", GuaranteeLevel: "atp-2", Target: "t3"},
 		{Verb: "complete"}, {AgentID: "nobody"}, {Action: "vet", FleetID: "default"}, {From: time.Unix(1, 0)}} {
 		f.Shard = -1
@@ -153,7 +151,7 @@ func TestAuditIsFound(t *testing.T) {
 			t.Errorf("%+v: %d found, %d there", f, len(got), len(want))
 		}
 	}
-	for f := (api.AuditFilter{Shard: -1, From: mid.Add(time.Hour)}); ; { // a page may be cut short by time
+	for f := (api.AuditFilter{Shard: -1, From: mid.Add(time.Hour)}); ; { // a time limit may end a page early
 		p, err := n.Audit(t.Context(), f)
 		if err != nil || len(p.Records) > 0 {
 			t.Fatalf("of the future: %+v, %v", p, err)
@@ -169,8 +167,8 @@ func TestAuditIsFound(t *testing.T) {
 	}
 }
 
-// TestCheckpointsAtOnce: who asks for a checkpoint at the same time as others gets one, and what is kept is whole.
-func TestCheckpointsAtOnce(t *testing.T) {
+// Concurrent checkpoint requests all succeed, and the stored checkpoint stays valid.
+func TestConcurrentCheckpoints(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, nil)
 	n := c.nodes[0]

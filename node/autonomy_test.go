@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// TestAutonomy: where a fleet asks for it, an agent below the tier gets what a person or the
-// configuration approved, and nothing else.
+// If a fleet requires a trust tier, an agent below it gets only tasks that a person or the
+// configuration approved.
 func TestAutonomy(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, func(cfg *Config) { single(cfg); cfg.AutoApprove = []string{"vet:auto"} })
@@ -34,12 +34,12 @@ func TestAutonomy(t *testing.T) {
 		c.settle(n, "new", got.Tasks[0], "complete")
 		return got.Tasks[0]
 	}
-	early := submit("prod", "go") // queued before the fleet has autonomy
+	early := submit("prod", "go") // queued before the fleet has an autonomy policy
 	if _, err := n.SetAutonomy(ctx, api.Autonomy{FleetID: "prod", Tier: api.LevelTrusted, By: "ann"}); err != nil {
 		t.Fatal(err)
 	}
 	c.eventually("autonomy counts", func() error {
-		if why, err := n.Why(ctx, early); err != nil || !strings.Contains(why.Summary, "is trusted, which fleet prod asks for") {
+		if why, err := n.Why(ctx, early); err != nil || !strings.Contains(why.Summary, "is trusted, which fleet prod requires") {
 			return fmt.Errorf("%+v, %v", why, err)
 		}
 		return nil
@@ -61,7 +61,7 @@ func TestAutonomy(t *testing.T) {
 	}
 	late := submit("prod", "go")
 	gets("")
-	if _, err := n.SetAutonomy(ctx, api.Autonomy{FleetID: "prod", Tier: api.LevelReliable}); err != nil { // a newcomer is
+	if _, err := n.SetAutonomy(ctx, api.Autonomy{FleetID: "prod", Tier: api.LevelReliable}); err != nil { // the level of a new agent
 		t.Fatal(err)
 	}
 	gets(late)

@@ -12,11 +12,9 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// Leaders move again and again while agents at every node hold, begin and end
-// tasks: each is begun with once, at the first attempt. A new leader gives
-// nothing from before its term until every node has told it what its agents
-// hold.
-func TestBegunOnceWhileLeadersMove(t *testing.T) {
+// Each task starts exactly once while leadership moves repeatedly. A new leader leases no older
+// task until every node has reported its agents' leases.
+func TestTasksStartOnceWhileLeadersMove(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
 	const tasks, moves = 600, 6
@@ -26,7 +24,7 @@ func TestBegunOnceWhileLeadersMove(t *testing.T) {
 	}
 	ids := c.submitMany(c.nodes[0], tasks, api.TaskSpec{Action: "do", Target: "it", LeaseSeconds: 60})
 	for i := range moves {
-		b.reach(t, tasks*(i+1)/(moves+2)) // moved while tasks are held
+		b.reach(t, tasks*(i+1)/(moves+2)) // so that leadership moves while tasks are held
 		c.handOn(uint32(1 + i%2))
 	}
 	b.reach(t, tasks)
@@ -45,7 +43,7 @@ func TestBegunOnceWhileLeadersMove(t *testing.T) {
 	c.equalLedgers()
 }
 
-// begun counts how often tasks were begun with.
+// begun counts how often each task was started.
 type begun struct {
 	mu    sync.Mutex
 	count map[string]int
@@ -63,11 +61,11 @@ func (b *begun) handle(_ context.Context, task *client.Task) (any, error) {
 	b.count[task.TaskID]++
 	b.more.Broadcast()
 	b.mu.Unlock()
-	time.Sleep(10 * time.Millisecond) // the work
+	time.Sleep(10 * time.Millisecond) // simulated work
 	return "done", nil
 }
 
-// reach waits until so many different tasks were begun with.
+// reach waits until the given number of distinct tasks have started.
 func (b *begun) reach(t *testing.T, tasks int) {
 	t.Helper()
 	late := time.AfterFunc(90*time.Second, func() {

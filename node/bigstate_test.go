@@ -19,15 +19,15 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// How large BenchmarkBigState makes the state.
+// These flags set the size of the state in BenchmarkBigState.
 var (
-	liveFlag  = flag.Int("live", 20_000, "tasks that wait for nobody, in BenchmarkBigState")
-	endedFlag = flag.Int("ended", 10_000, "lifecycles that end")
-	spanFlag  = flag.Duration("span", time.Second, "how long throughput is measured each time")
+	liveFlag  = flag.Int("live", 20_000, "number of queued tasks in BenchmarkBigState")
+	endedFlag = flag.Int("ended", 10_000, "number of finished tasks in BenchmarkBigState")
+	spanFlag  = flag.Duration("span", time.Second, "duration of each throughput measurement")
 )
 
-// stalls notes the longest time a shard's goroutine spent in each call of a
-// machine: what other commands waited for.
+// stalls records the longest call of each state machine method, during which the shard applies no
+// other command.
 type stalls struct {
 	raftstore.Machine
 	apply, freeze, thaw *atomic.Int64 // nanoseconds
@@ -58,7 +58,7 @@ func (s stalls) Thaw() {
 	s.Machine.Thaw()
 }
 
-// bigState is one node with a state that grows.
+// bigState is a single node with a growing state.
 type bigState struct {
 	tb                  testing.TB
 	n                   *Node
@@ -79,12 +79,12 @@ func (b *bigState) open() time.Duration {
 	}
 	b.n = n
 	for n.Ready() != nil {
-		time.Sleep(time.Millisecond) // nothing says when
+		time.Sleep(time.Millisecond) // polling: there is no event to wait for
 	}
 	if _, err := n.Register(b.tb.Context(), api.Manifest{AgentID: "w", Capabilities: []api.Capability{{Action: "vet", Target: "go"}}}); err != nil {
 		b.tb.Fatal(err)
 	}
-	b.lifecycle(1) // serving is when a task came through
+	b.lifecycle(1) // the node counts as serving once a task has completed
 	return time.Since(start)
 }
 
@@ -107,7 +107,7 @@ func (b *bigState) submit(action string, n int) {
 	}
 }
 
-// many runs fn n times, a few at a time.
+// many calls fn n times from 8 goroutines.
 func many(n int, fn func()) {
 	var wg sync.WaitGroup
 	var left atomic.Int64
@@ -122,7 +122,7 @@ func many(n int, fn func()) {
 	wg.Wait()
 }
 
-// lifecycle submits n tasks and ends n.
+// lifecycle submits and completes n tasks.
 func (b *bigState) lifecycle(n int) {
 	b.submit("vet", n)
 	for n > 0 && !b.tb.Failed() {
@@ -145,7 +145,7 @@ func (b *bigState) lifecycle(n int) {
 
 const bigBatch = 256
 
-// rate is lifecycles a second, and the longest stalls meanwhile.
+// rate returns the lifecycles per second and the longest stalls.
 func (b *bigState) rate() (perSecond float64, stalled string) {
 	b.apply.Store(0)
 	b.freeze.Store(0)
@@ -165,8 +165,8 @@ func (b *bigState) rate() (perSecond float64, stalled string) {
 	return float64(done.Load()) / time.Since(start).Seconds(), b.longest()
 }
 
-// stalled runs 10,000 lifecycles a second for the span: what is left of the
-// stalls when the processor is not the bottleneck.
+// stalled runs 10,000 lifecycles per second and returns the longest stalls, which shows them
+// without CPU saturation.
 func (b *bigState) stalled() string {
 	b.apply.Store(0)
 	b.freeze.Store(0)
@@ -184,7 +184,7 @@ func (b *bigState) longest() string {
 	return fmt.Sprintf("longest apply %.1f ms, freeze %.2f ms, thaw %.2f ms", ms(&b.apply), ms(&b.freeze), ms(&b.thaw))
 }
 
-// memory is the heap after a collection, and the resident set, in MiB.
+// memory returns the live heap and the resident set size in MiB.
 func memory() (heap, rss float64) {
 	debug.FreeOSMemory()
 	var m runtime.MemStats
@@ -199,8 +199,7 @@ func memory() (heap, rss float64) {
 	return float64(m.HeapAlloc) / (1 << 20), rss / 1024
 }
 
-// TestBigState is a small one: what waited before the restart waits after it,
-// what ended stays ended.
+// Queued and finished tasks keep their states across a restart.
 func TestBigState(t *testing.T) {
 	s := &bigState{tb: t, dir: t.TempDir()}
 	s.open()
@@ -217,7 +216,7 @@ func TestBigState(t *testing.T) {
 	if err := s.n.Close(); err != nil {
 		t.Fatal(err)
 	}
-	s.open() // one lifecycle more
+	s.open() // runs one more lifecycle
 	after := counts()
 	if before["ready"] != 4000 || after["ready"] != 4000 || before["completed"] != 4*bigBatch+1 || after["completed"] != 4*bigBatch+2 {
 		t.Errorf("before %v, after %v", before, after)
@@ -228,8 +227,8 @@ func TestBigState(t *testing.T) {
 	}
 }
 
-// findsHeld looks for the few tasks that somebody is at beside the many that wait: those
-// of an agent, and an action that who declared it performs.
+// findsHeld checks that listing finds a few leased tasks and a declared action among many queued
+// tasks.
 func (b *bigState) findsHeld() {
 	b.tb.Helper()
 	held := []string{"assigned", "running"}
@@ -286,22 +285,21 @@ func (b *bigState) findsHeld() {
 	check("the newest with the action", api.TaskFilter{Last: 10}, want)
 }
 
-// BenchmarkBigState is one node on a real disk with more and more state: how
-// many lifecycles a second, how long a checkpoint stalls a shard, how much
-// memory, and how soon it serves after a restart.
+// BenchmarkBigState measures throughput, checkpoint stalls, memory and restart time of one node on
+// a real disk as its state grows.
 //
 //	go test ./node -run xxx -bench BigState -benchtime 1x -timeout 30m -live 1000000 -ended 10000000 -span 10s
 func BenchmarkBigState(b *testing.B) {
 	s := &bigState{tb: b, dir: b.TempDir()}
 	s.open()
 	tell := func(what string) float64 {
-		paced := s.stalled() // first: what went before is still being compacted
+		paced := s.stalled() // first, while earlier writes are still being compacted
 		r, stalled := s.rate()
 		heap, rss := memory()
 		b.Logf("%-32s %7.0f lifecycles/s, %s; %s; heap %.0f MiB, RSS %.0f MiB", what, r, stalled, paced, heap, rss)
 		return r
 	}
-	s.rate() // warm
+	s.rate() // warm up
 	empty := tell("empty")
 	start := time.Now()
 	many(*liveFlag/1000, func() { s.submit("nobody", 1000) })

@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// The page's example is a blueprint. Who names it in the manifest gets the tasks that demand it,
-// and what such agents came to stands beside its claim.
+// The example in docs/blueprints.md is a valid blueprint. Only agents that declare it get tasks
+// that require it, and their results are listed with it.
 func TestBlueprints(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, nil)

@@ -15,9 +15,9 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
-var goldenFlag = flag.Bool("golden", false, "add what is new to the list of the messages' fields")
+var goldenFlag = flag.Bool("golden", false, "add new message fields to the golden list")
 
-// methodNames has the methods whose bodies are JSON.
+// methodNames names the peer methods that have JSON bodies.
 var methodNames = map[route.Method]string{
 	route.MethodTask: "task", route.MethodTasks: "tasks", route.MethodRenew: "renew", route.MethodHeld: "held", route.MethodRob: "rob",
 	route.MethodMove: "transfer", route.MethodGiveBack: "give_back", route.MethodElsewhere: "elsewhere", route.MethodHolding: "holding",
@@ -37,9 +37,8 @@ var methodNames = map[route.Method]string{
 
 var noticeNames = map[uint8]string{route.NotifyDepths: "depths", route.NotifyLoad: "load", route.NotifyLoads: "loads", route.NotifyRemoteAssignment: "gift", route.NotifyMail: "mail", route.NotifyBusy: "busy", route.NotifyWitness: "witness", route.NotifyThrottled: "throttled"}
 
-// TestBodiesKeepTheirFields: nodes of two releases read one another's JSON, so
-// no field of testdata/released/messages.txt is ever renamed, retyped or left
-// out. `go test ./node -run BodiesKeep -golden` adds new ones.
+// Nodes of different releases exchange JSON, so no field in testdata/released/messages.txt may be
+// renamed, retyped or removed. `go test ./node -run BodiesKeep -golden` adds new fields.
 func TestBodiesKeepTheirFields(t *testing.T) {
 	var now []string
 	k := startCluster(t, 1, single).nodes[0].core.Load()
@@ -78,8 +77,8 @@ func TestBodiesKeepTheirFields(t *testing.T) {
 	}
 }
 
-// fields lists the JSON fields of a type, a path each. A type within itself
-// (api.Error's causes, say) ends there.
+// fields returns the path of each JSON field of a type. It stops at recursive types, such as the
+// causes of api.Error.
 func fields(path string, t reflect.Type, within []reflect.Type) (list []string) {
 	text := reflect.TypeFor[encoding.TextMarshaler]()
 	switch {

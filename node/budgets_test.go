@@ -14,8 +14,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Calls to a model are counted by what its answers say, a spent budget refuses them, and
-// when the model wants a pause everybody makes it once.
+// Proxied calls are charged by the usage in their responses, and an exhausted budget rejects them.
+// After a 429 response, callers wait for Retry-After.
 func TestBudgets(t *testing.T) {
 	t.Parallel()
 	var busy atomic.Int32
@@ -47,7 +47,7 @@ func TestBudgets(t *testing.T) {
 	done := 0
 	for ; done < 50; done++ {
 		status, b := web.ask(t, "POST", "/v1/proxy/models/v1/messages", tok.Token, "{}")
-		if status == http.StatusTooManyRequests && strings.Contains(b, "budget_spent") && strings.Contains(b, "it goes on at") {
+		if status == http.StatusTooManyRequests && strings.Contains(b, "budget_spent") && strings.Contains(b, "it resets at") {
 			break
 		}
 		if status != http.StatusOK {
@@ -75,7 +75,7 @@ func TestBudgets(t *testing.T) {
 	if err := c.admin.RemoveBudget(ctx, "day"); err != nil {
 		t.Fatal(err)
 	}
-	began := time.Now() // the pause begins before its answer is here
+	began := time.Now() // the pause starts before the response arrives
 	if status, _ := web.ask(t, "GET", "/v1/proxy/models/busy", tok.Token, ""); status != http.StatusTooManyRequests {
 		t.Errorf("%d", status)
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
-// TestCancelTree ends what was made for a task, over shards and through tasks that
-// have ended, and nothing else; what an effect needs to be verified goes on.
+// CancelTree cancels a task and its descendants, across shards and through finished tasks, and
+// nothing else.
 func TestCancelTree(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -44,7 +44,7 @@ func TestCancelTree(t *testing.T) {
 	}
 }
 
-// TestCancelMany stops at its limit and goes on when it is asked again.
+// CancelSession stops at its limit and continues when called again.
 func TestCancelMany(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, nil)
@@ -57,9 +57,9 @@ func TestCancelMany(t *testing.T) {
 	}
 }
 
-// TestRetryWaitsAgain: a task that failed with one it waits for is not retried before
-// that one is, and then waits for it.
-func TestRetryWaitsAgain(t *testing.T) {
+// A task that failed because of a dependency can be retried only after that dependency, and then
+// waits for it.
+func TestRetryWaitsForDependency(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, nil)
 	n := c.nodes[0]

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// certified is a cluster whose fleet prod asks for certificates, and ada, who has none yet.
+// certified is a cluster whose fleet prod requires certificates. Agent ada has none yet.
 type certified struct {
 	*testCluster
 	n      *Node
@@ -41,7 +41,7 @@ func (c *certified) lease(agent string, wait float64) []api.Lease {
 	return got.Tasks
 }
 
-// declares has ada declare an effect: an error code, or the decision.
+// declares declares an action as ada and returns the error or the decision.
 func (c *certified) declares(key string) string {
 	c.t.Helper()
 	own, err := c.n.Declare(c.t.Context(), []api.ActionRequest{{AgentID: "ada", TaskSpec: api.TaskSpec{FleetID: "prod", Action: "ship", Target: "shop", IdempotencyKey: key}}}, "ada")
@@ -62,8 +62,8 @@ func (c *certified) certify() (api.Certificate, error) {
 	return c.n.Certify(c.t.Context(), api.CertificationRequest{Report: b, By: "ann"})
 }
 
-// TestCertification: an agent gets what its fleet asks a certificate for once it has one, and
-// no more when it is another agent than the one that was tested. It is layer 6 that refuses.
+// An agent gets tasks that require a certificate only while it has one. It loses the certificate
+// when its model changes.
 func TestCertification(t *testing.T) {
 	t.Parallel()
 	c := &certified{testCluster: startCluster(t, 1, single)}
@@ -89,7 +89,7 @@ func TestCertification(t *testing.T) {
 	}
 
 	c.ask(api.FleetCertification{FleetID: "tried", OnlyAgent: "ada", Seconds: 600})
-	if _, err := c.n.PutGate(ctx, api.NamedGate{Name: "never", Capability: "ship:*", Gate: api.Gate{Expression: "false"}}); err != nil { // it is about real work
+	if _, err := c.n.PutGate(ctx, api.NamedGate{Name: "never", Capability: "ship:*", Gate: api.Gate{Expression: "false"}}); err != nil { // gates do not apply to test tasks
 		t.Fatal(err)
 	}
 	tried := c.submit(c.n, api.TaskSpec{FleetID: "tried", Action: "ship", Target: "x"})
@@ -102,13 +102,13 @@ func TestCertification(t *testing.T) {
 	}
 	c.report = api.TestReport{Suite: "s", AgentID: "ada", FleetID: "tried", Model: "m-1", Capabilities: []string{"ship:*"},
 		Tests: []api.AgentTest{{Name: api.TestReachable, Outcome: api.TestPassed}, {Name: api.TestWork, Outcome: api.TestPassed, Tasks: []string{tried}}}}
-	if _, err := c.certify(); code(err) != "invalid_report" { // the task has not ended
+	if _, err := c.certify(); code(err) != "invalid_report" { // the task has not finished
 		t.Errorf("a report that says more than happened: %v", err)
 	}
 	c.settle(c.n, "ada", mine[0], "complete")
 	honest := c.report.Tests
 	c.report.Tests = append(slices.Clone(honest), api.AgentTest{Name: api.TestOrchestrator, Outcome: api.TestPassed, Tasks: []string{tried}})
-	if _, err := c.certify(); code(err) != "invalid_report" { // it did the task itself
+	if _, err := c.certify(); code(err) != "invalid_report" { // the agent did the task itself
 		t.Errorf("a handoff that never was: %v", err)
 	}
 	c.report.Tests = honest
@@ -124,8 +124,8 @@ func TestCertification(t *testing.T) {
 	c.changes(refused)
 }
 
-// A node that starts again asks for the same certificates as before.
-func TestDemandsAtRestart(t *testing.T) {
+// Certificate requirements survive a restart.
+func TestCertificateRequirementsSurviveRestart(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, single)
 	if _, err := c.nodes[0].SetFleetCertification(t.Context(), api.FleetCertification{FleetID: "prod", Demands: []api.TierDemand{{Capability: "ship:*", Tier: api.TierReady}}, By: "ann"}); err != nil {
@@ -143,8 +143,8 @@ func TestDemandsAtRestart(t *testing.T) {
 	})
 }
 
-// A fleet that was one agent's for a while is everybody's again, without another word.
-func TestDemandsEnd(t *testing.T) {
+// A fleet's restriction to one agent expires by itself.
+func TestFleetRestrictionExpires(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, single)
 	c.register(c.nodes[0], "bob", "ship:*")
@@ -161,9 +161,9 @@ func TestDemandsEnd(t *testing.T) {
 	}
 }
 
-// changes has ada change its model, which was certified.
+// changes checks that ada loses its certificate when it changes its model.
 func (c *certified) changes(refused string) {
-	c.register() // the same: nothing changes
+	c.register() // an identical manifest changes nothing
 	if got, err := c.n.Certification(c.t.Context(), "ada"); err != nil || !got.Certified || got.Tier != api.TierReady || got.Expires == nil {
 		c.t.Errorf("%+v, %v", got, err)
 	}

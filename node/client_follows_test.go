@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// allKnown waits until every node tells the addresses of all.
+// allKnown waits until every node knows the API addresses of all nodes.
 func (c *testCluster) allKnown() {
 	c.t.Helper()
 	c.eventually("all addresses known", func() error {
@@ -23,8 +23,7 @@ func (c *testCluster) allKnown() {
 	})
 }
 
-// submits follows the cluster's events; await waits for the one of a task's
-// submit.
+// submits subscribes to the cluster's events. await waits for a task's submit event.
 func submits(ctx context.Context, t *testing.T, c *client.Client) (await func(id string)) {
 	seen, ended := make(chan string, 64), make(chan error, 1)
 	go func() {
@@ -50,10 +49,9 @@ func submits(ctx context.Context, t *testing.T, c *client.Client) (await func(id
 	}
 }
 
-// A client that was given one node of three goes on at the others when that
-// one is closed, with whatever it does; each client knows of them from what it
-// does itself.
-func TestClientFollows(t *testing.T) {
+// A client that is configured with one node fails over to the others. It discovers them through any
+// kind of request.
+func TestClientFailsOver(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
 	c.allKnown()

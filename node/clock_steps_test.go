@@ -9,10 +9,9 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/clock"
 )
 
-// TestLeaderClockIsSet has a leader's clock set right by 25 hours, and go wrong
-// by as much for a moment: what is due in hours waits, leases stay, and a result
-// is there for who asks again.
-func TestLeaderClockIsSet(t *testing.T) {
+// The leader's clock steps by 25 hours in both directions. Delays, deadlines, leases and stored
+// results are unaffected.
+func TestLeaderClockSteps(t *testing.T) {
 	t.Parallel()
 	const wrong = 25 * time.Hour
 	var off atomic.Int64
@@ -59,7 +58,7 @@ func TestLeaderClockIsSet(t *testing.T) {
 	}
 	for _, r := range p.Records {
 		if r.TaskID == "" {
-			continue // a leader that has heard one other clock goes by the earlier: its own
+			continue // with only one peer's clock known, a leader uses the earlier one, which is its own
 		}
 		if since := time.Since(r.Time); since < -clock.Tolerance*time.Millisecond || since > 10*time.Minute {
 			t.Errorf("record %d of shard %d, %s, is of %v ago", r.Seq, r.Shard, r.Verb, since)

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/clock"
 )
 
-// leadAll has one node lead every shard, until the balance takes them back.
+// leadAll transfers every shard's leadership to n. The balancer may move it back later.
 func (c *testCluster) leadAll(n *Node) {
 	c.t.Helper()
 	to := n.core.Load().ID.RaftID
@@ -30,9 +30,8 @@ func (c *testCluster) leadAll(n *Node) {
 	}
 }
 
-// TestClockOffByAnHour has the clock of one node an hour ahead, or behind, while
-// it leads and after: leases last and end in time, delays, retries and deadlines
-// are kept, no agent is given up, and no record is of another hour.
+// One node's clock is an hour ahead or behind, as leader and as follower. Leases, delays, retries,
+// deadlines, agent health and record times are unaffected.
 func TestClockOffByAnHour(t *testing.T) {
 	for _, off := range []time.Duration{time.Hour, -time.Hour} {
 		t.Run(off.String(), func(t *testing.T) {
@@ -79,7 +78,7 @@ func TestClockOffByAnHour(t *testing.T) {
 	}
 }
 
-// keepsTime has one task after another wait for what time brings about.
+// keepsTime checks a delay, a lease expiry, a retry and a deadline.
 func (c *testCluster) keepsTime(n *Node, agent string) {
 	c.t.Helper()
 	began := time.Now()

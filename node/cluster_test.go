@@ -17,26 +17,28 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
-// testCluster is three nodes in this process, on a real disk and real sockets.
+// testCluster is a cluster in this process, on a real disk and real sockets. Tests that need
+// neither use package nodetest.
 type testCluster struct {
 	t     *testing.T
 	dir   string
 	nodes []*Node
-	keys  atomic.Int64 // of tasks that a test gave none
+	keys  atomic.Int64 // counter for generated idempotency keys
 }
 
-// clusterTick is a step of the shards' clocks; 0: the default.
+// clusterTick is the raft tick interval; 0 means the default.
 var clusterTick time.Duration
 
-// clusterPatience is how many steps a leader may be silent. With the default, followers take
-// one for dead that a busy machine keeps waiting. Whose process ends is replaced at once:
-// its connections break.
+// clusterPatience is the election timeout in ticks. It is longer than the default to avoid spurious
+// elections on a loaded machine. A closed leader is still replaced immediately, because its
+// connections break.
 const clusterPatience = 30
 
-// An operation ends in doubt when the machine was busy for so long.
+// The long call timeout avoids unknown outcomes on a loaded machine.
 func init() { route.CallTimeout = 50 * time.Second }
 
-// startCluster founds a cluster. It is in the newest format, unless the test holds a node back.
+// startCluster bootstraps a cluster and waits for the newest ledger format, unless the test limits
+// a node's format.
 func startCluster(t *testing.T, count int, change func(*Config)) *testCluster {
 	t.Helper()
 	c := &testCluster{t: t, dir: t.TempDir()}
@@ -54,8 +56,8 @@ func startCluster(t *testing.T, count int, change func(*Config)) *testCluster {
 	return c
 }
 
-// name keeps these nodes apart from another test's that were given a port that
-// was theirs.
+// name returns a unique cluster name, which isolates these nodes from another test that reuses
+// their ports.
 func (c *testCluster) name() string {
 	return fmt.Sprintf("test-%08x", crc32.ChecksumIEEE([]byte(c.dir)))
 }
@@ -87,8 +89,8 @@ func (c *testCluster) open(count int, change func(*Config)) {
 	})
 }
 
-// reopen starts a node at addresses that another had. Meanwhile a connection of the test
-// beside this one may have its port.
+// reopen starts a node on previously used addresses. It retries while a parallel test's connection
+// occupies a port.
 func (c *testCluster) reopen(cfg Config) (n *Node) {
 	c.t.Helper()
 	c.eventually("its addresses are free", func() (err error) {
@@ -114,7 +116,7 @@ func (c *testCluster) close() {
 	c.nodes = nil
 }
 
-// eventually waits for what has no event to wait for from outside.
+// eventually polls until ok returns nil, for up to three minutes.
 func (c *testCluster) eventually(what string, ok func() error) {
 	c.t.Helper()
 	deadline := time.Now().Add(3 * time.Minute)
@@ -126,7 +128,7 @@ func (c *testCluster) eventually(what string, ok func() error) {
 		if time.Now().After(deadline) {
 			c.t.Fatalf("%s: %v", what, err)
 		}
-		time.Sleep(10 * time.Millisecond) // nothing outside says when
+		time.Sleep(10 * time.Millisecond) // polling: there is no event to wait for
 	}
 }
 
@@ -146,10 +148,9 @@ func (c *testCluster) register(n *Node, id string, caps ...string) {
 	}
 }
 
-// decided does something until its outcome is known. When a leader changes in that moment
-// it is not, and clients do the same again.
+// decided retries do while its outcome is unknown, as clients do after a leader change.
 func decided(do func() error) error {
-	for end := time.Now().Add(3 * time.Minute); ; time.Sleep(10 * time.Millisecond) { // nothing outside says when
+	for end := time.Now().Add(3 * time.Minute); ; time.Sleep(10 * time.Millisecond) { // polling: there is no event to wait for
 		if err := do(); err == nil || code(err) != "outcome_unknown" || time.Now().After(end) {
 			return err
 		}
@@ -158,7 +159,7 @@ func decided(do func() error) error {
 
 func (c *testCluster) submit(n *Node, spec api.TaskSpec) (id string) {
 	c.t.Helper()
-	if spec.IdempotencyKey == "" && spec.Guarantee == "" { // with a key it is one task, however often it is sent
+	if spec.IdempotencyKey == "" && spec.Guarantee == "" { // a key makes retries safe
 		spec.IdempotencyKey = fmt.Sprint("submitted-", c.keys.Add(1))
 	}
 	err := decided(func() error {
@@ -177,8 +178,8 @@ func (c *testCluster) submit(n *Node, spec api.TaskSpec) (id string) {
 	return id
 }
 
-// expiring submits a task whose deadline is soon. A busy machine may be later than that: then
-// the task has more time.
+// expiring submits a task with a short deadline. It doubles the time if the deadline passes before
+// the task is accepted.
 func (c *testCluster) expiring(n *Node, spec api.TaskSpec, in time.Duration) (id string, deadline time.Time) {
 	c.t.Helper()
 	for ; ; in *= 2 {
@@ -201,8 +202,8 @@ func (c *testCluster) expiring(n *Node, spec api.TaskSpec, in time.Duration) (id
 	}
 }
 
-// lease waits for an agent's next task; on a busy machine that takes longer than the
-// caller thinks.
+// lease waits for an agent's next task. It waits at least two minutes, to tolerate a loaded
+// machine.
 func (c *testCluster) lease(n *Node, agent string, wait float64) api.Lease {
 	c.t.Helper()
 	ls, err := n.Lease(c.t.Context(), api.LeaseRequest{AgentID: agent, WaitSeconds: max(wait, 60)})
@@ -215,8 +216,8 @@ func (c *testCluster) lease(n *Node, agent string, wait float64) api.Lease {
 	return ls.Tasks[0]
 }
 
-// inLease does something with a task whose lease is short. Where that came too late, which
-// only a lease that may be over excuses, it is done in the task's next lease.
+// inLease calls do with a short lease. If the lease expired first, it repeats the call with the
+// task's next lease.
 func (c *testCluster) inLease(n *Node, agent string, do func(api.Lease) error) api.Lease {
 	c.t.Helper()
 	for {
@@ -267,8 +268,7 @@ func code(err error) string {
 	return fmt.Sprint(err)
 }
 
-// equalLedgers waits for every node to have applied everything and compares
-// the chains.
+// equalLedgers waits until all nodes have the same ledger heads.
 func (c *testCluster) equalLedgers() {
 	c.t.Helper()
 	c.eventually("equal ledgers", func() error {

@@ -8,9 +8,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// TestCompliance walks a fleet under the example pack through three nodes: what
-// is refused, held for approval, raised and allowed, and that each decision is
-// in the audit log with the pack's version.
+// The example rule pack refuses, holds, raises and allows tasks on three nodes. The audit log
+// records each decision with the pack's version.
 func TestCompliance(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -48,8 +47,8 @@ func TestCompliance(t *testing.T) {
 	g.corrected()
 }
 
-// corrected enters a version again with another text, as a spreadsheet's editor
-// saves it: every node goes by the new one.
+// corrected replaces a pack version with different text, which has a BOM and CRLF line ends. Every
+// node must use the new text.
 func (c *governed) corrected() {
 	c.t.Helper()
 	ctx := c.t.Context()
@@ -89,7 +88,7 @@ func (c *governed) verdict(n *Node, fleet, verb, input string, change func(*api.
 	return v[0]
 }
 
-// decisions: what is refused, held, raised and allowed.
+// decisions checks each kind of decision.
 func (c *governed) decisions(a, b *Node) {
 	t, ctx := c.t, c.t.Context()
 	c.eventually("the binding reaches every node", func() error {
@@ -129,7 +128,7 @@ func (c *governed) decisions(a, b *Node) {
 	}
 }
 
-// recorded: each decision is in the audit log, with the pack's version.
+// recorded checks that the audit log has each decision with the pack's version.
 func (c *governed) recorded(a *Node) {
 	t, ctx := c.t, c.t.Context()
 	got := map[string]int{}
@@ -150,8 +149,8 @@ func (c *governed) recorded(a *Node) {
 	}
 }
 
-// answered: an intent from before its fleet had rules is answered from what is
-// stored, with no decision recorded; a new one under another key is refused.
+// answered checks that a request from before the fleet had rules is replayed without a new
+// decision, while a new request is refused.
 func (c *governed) answered(n *Node) {
 	c.t.Helper()
 	keyed := func(key string) func(*api.TaskSpec) {
@@ -164,7 +163,7 @@ func (c *governed) answered(n *Node) {
 	if _, err := n.BindFleet(c.t.Context(), api.FleetPacks{FleetID: "late", Packs: []string{"gdpr-basics@1.0.0"}}); err != nil {
 		c.t.Fatal(err)
 	}
-	c.eventually("the rules count here", func() error { // without a key, which would be answered from before
+	c.eventually("the rules count here", func() error { // without a key, which would be replayed
 		v, err := n.Submit(c.t.Context(), []api.TaskSpec{{FleetID: "late", Action: "export", Target: "crm", Input: []byte(`{}`), Compliance: act.Compliance}}, "carol")
 		if err == nil && v[0].Error == nil {
 			err = fmt.Errorf("%+v", v)
@@ -180,7 +179,7 @@ func (c *governed) answered(n *Node) {
 	if v := c.want(c.declare(n, act), api.DecisionGo); v.Epoch != goes.Epoch || !v.Replayed {
 		c.t.Errorf("an action declared again: %+v, was %+v", v, goes)
 	}
-	for _, m := range c.nodes { // the shards' leaders have applied it
+	for _, m := range c.nodes { // the shard leaders have applied it
 		p, err := m.Audit(c.t.Context(), api.AuditFilter{Verb: "compliance", FleetID: "late", Shard: -1, Limit: 1000})
 		if err != nil {
 			c.t.Fatal(err)

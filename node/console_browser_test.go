@@ -18,14 +18,14 @@ import (
 
 var shots = flag.String("shots", "", "keep screenshots of the console in this directory")
 
-// browser drives a Chromium over its debugging pipe.
+// browser controls Chromium through its debugging pipe.
 type browser struct {
 	t       testing.TB
 	to      *os.File
 	from    *bufio.Reader
 	session string
 	last    int
-	said    []string // errors of pages: refusals by the policy are among them
+	said    []string // page errors, including Content Security Policy violations
 }
 
 func startBrowser(t testing.TB) *browser {
@@ -37,7 +37,7 @@ func startBrowser(t testing.TB) *browser {
 		}
 	}
 	if program == "" {
-		t.Skip("no Chromium is installed: apt-get install chromium") // a program of others
+		t.Skip("no Chromium is installed: apt-get install chromium") // optional tool
 	}
 	in, to, err := os.Pipe()
 	if err != nil {
@@ -49,7 +49,7 @@ func startBrowser(t testing.TB) *browser {
 	}
 	c := exec.Command(program, "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--ignore-certificate-errors", "--no-first-run", "--disable-background-networking",
 		"--disable-component-update", "--hide-scrollbars", "--remote-debugging-pipe", "--user-data-dir="+t.TempDir(), "about:blank")
-	c.ExtraFiles = []*os.File{in, out} // 3 and 4, where it looks
+	c.ExtraFiles = []*os.File{in, out} // Chromium expects descriptors 3 and 4
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -117,17 +117,17 @@ func (b *browser) into(v any, method string, params any) {
 	}
 }
 
-// eval gives what an expression in the page is.
+// eval returns the value of a JavaScript expression in the page.
 func (b *browser) eval(expression string) string {
 	var a struct{ Result struct{ Value any } }
 	b.into(&a, "Runtime.evaluate", map[string]any{"expression": expression, "returnByValue": true})
 	return fmt.Sprint(a.Result.Value)
 }
 
-// await asks until an expression is true.
+// await polls until an expression is true.
 func (b *browser) await(what, expression string) {
 	b.t.Helper()
-	for end := time.Now().Add(3 * time.Minute); b.eval(expression) != "true"; time.Sleep(50 * time.Millisecond) { // a page has no event for us
+	for end := time.Now().Add(3 * time.Minute); b.eval(expression) != "true"; time.Sleep(50 * time.Millisecond) { // polling: the page sends no event
 		if time.Now().After(end) {
 			b.t.Fatalf("%s: not so at %s: %s", what, b.eval("location.href"), b.eval("document.body.innerText.slice(0, 1500)"))
 		}
@@ -140,7 +140,7 @@ func (b *browser) open(url string) {
 	b.await("loaded", "document.readyState === 'complete' && document.body.id !== 'old'")
 }
 
-// press types text, or a key by its name.
+// press types text or presses a named key.
 func (b *browser) press(keys ...string) {
 	for _, k := range keys {
 		down := map[string]any{"type": "keyDown", "key": k, "text": k}
@@ -159,9 +159,8 @@ func (b *browser) press(keys ...string) {
 	}
 }
 
-// A person signs in, sees a new request for approval without asking again, and approves
-// it by the keyboard alone. Every page fits a phone, a desk and a wall, by day and by
-// night, and a checker finds nothing wrong with contrast and names.
+// A user logs in, sees a new approval request without reloading, and approves it by keyboard. Every
+// page fits three screen sizes in both themes and passes the accessibility checks.
 func TestConsoleInABrowser(t *testing.T) {
 	t.Parallel()
 	b := startBrowser(t)
@@ -184,14 +183,14 @@ func TestConsoleInABrowser(t *testing.T) {
 	b.await("the page hears of the task", "document.getElementById('need-"+v.TaskID+"') !== null")
 	b.press("j", "a")
 	b.await("the form is open", "document.activeElement.name === 'reason'")
-	b.press("looked at it", "Enter", "Tab", "Tab") // Enter in the field decides nothing
+	b.press("looked at it", "Enter", "Tab", "Tab") // Enter in the field must not submit the form
 	b.await("the last button has the focus", "document.activeElement.innerText === 'Approve'")
 	b.press("Enter")
 	b.await("the task has left", "document.getElementById('need-"+v.TaskID+"') === null")
 	if task, err := c.admin.Task(ctx, v.TaskID, 0); err != nil || len(task.ApprovedBy) != 1 || task.ApprovedBy[0].By != "ann" {
 		t.Errorf("%+v, %v", task.ApprovedBy, err)
 	}
-	b.walk(at, append(setScene(t, c.admin).pages(), "/ui/tasks/"+v.TaskID)) // the last has the long text
+	b.walk(at, append(setScene(t, c.admin).pages(), "/ui/tasks/"+v.TaskID)) // the last page has the long text
 	if len(b.said) > 0 {
 		t.Errorf("pages complain: %.2000s", b.said)
 	}

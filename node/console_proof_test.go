@@ -7,14 +7,13 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// A browser checks by itself that a record is in the log that the nodes signed, and sees
-// when it is not.
+// The browser verifies a record's inclusion proof and detects a forged checkpoint.
 func TestRecordsProvedInABrowser(t *testing.T) {
 	t.Parallel()
 	b := startBrowser(t)
 	c := startCluster(t, 1, single)
 	n := c.nodes[0]
-	for i := range 5 { // so that there is a way to climb
+	for i := range 5 { // so that the proof has several levels
 		c.submit(n, api.TaskSpec{Action: "vet", Target: fmt.Sprint(i)})
 	}
 	id := c.submit(n, api.TaskSpec{Action: "vet", Target: "go"})
@@ -24,7 +23,7 @@ func TestRecordsProvedInABrowser(t *testing.T) {
 	b.open("http://" + n.APIAddr() + "/ui/tasks/" + id)
 	press := `document.querySelector('#story details').open = true; document.querySelector('#story [data-says]').click()`
 	b.eval(press)
-	b.await("the proof holds", `document.querySelector('#story output').textContent.startsWith('It holds: record ')`)
+	b.await("the proof holds", `document.querySelector('#story output').textContent.startsWith('Verified: record ')`)
 	b.eval(`const ask = window.fetch; window.fetch = async (...args) => {
 		const answer = await ask(...args);
 		if (!String(args[0]).startsWith('/ui/proof')) return answer;
@@ -33,5 +32,5 @@ func TestRecordsProvedInABrowser(t *testing.T) {
 		return new Response(JSON.stringify(pieces));
 	}`)
 	b.eval(press)
-	b.await("another's log is refused", `document.querySelector('#story output').textContent === 'It does not hold: 0 of 1 nodes signed the log.'`)
+	b.await("another's log is refused", `document.querySelector('#story output').textContent === 'Verification failed: only 0 of 1 nodes signed the log.'`)
 }

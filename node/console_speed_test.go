@@ -16,21 +16,20 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// speedPages are what people look at most; each is asked for when no other page was
-// there lately, so that nothing is kept for it.
+// speedPages are the most visited console pages. Each is requested with a cold cache.
 var speedPages = []string{"tasks", "tasks?state=all", "tasks?state=ready&can=nobody:go", ""}
 
-// BenchmarkConsole is how long a page of 100 tasks takes, out of many (-live): at the
-// server, and to its last pixel in Chromium. Then it is what 50 open pages cost while
-// the cluster works, with the cost of those who ask. It takes three minutes, and ten seconds
-// more for each round (-benchtime): a page waits until nothing is kept for it.
+// BenchmarkConsole measures a page of 100 out of many (-live) tasks, at the server and until
+// Chromium has painted it. It then measures the CPU cost of 50 open pages, including their clients.
+// It takes three minutes plus ten seconds per round (-benchtime), because it waits for the cache to
+// expire.
 //
 //	go test ./node -run xxx -bench Console -benchtime 20x -timeout 30m -live 1000000
 func BenchmarkConsole(b *testing.B) {
 	if b.N == 1 {
-		return // the trial before the run
+		return // skip the calibration run
 	}
-	// At once, and all of it: a benchmark's own log has ten lines.
+	// Print directly, because a benchmark's log is limited to ten lines.
 	tell := func(format string, args ...any) { fmt.Printf(format+"\n", args...) }
 	s := &bigState{tb: b, dir: b.TempDir()}
 	s.open()
@@ -45,7 +44,7 @@ func BenchmarkConsole(b *testing.B) {
 	for _, page := range speedPages {
 		took, cpu, size := make([]time.Duration, b.N), make([]time.Duration, b.N), 0
 		for i := range took {
-			time.Sleep(1100 * time.Millisecond) // what a node keeps for pages is older then
+			time.Sleep(1100 * time.Millisecond) // lets the page cache expire
 			from, used := time.Now(), processor()
 			size = fetch(b, at+page)
 			took[i], cpu[i] = time.Since(from), processor()-used
@@ -59,7 +58,7 @@ func BenchmarkConsole(b *testing.B) {
 	for _, page := range speedPages {
 		took, cpu := make([]time.Duration, b.N), make([]time.Duration, b.N)
 		for i := range took {
-			time.Sleep(1100 * time.Millisecond) // as above
+			time.Sleep(1100 * time.Millisecond) // lets the page cache expire
 			x.open(at + page)
 			x.await("painted", "painted > 0")
 			ms, _ := strconv.ParseFloat(x.eval("painted"), 64)
@@ -72,7 +71,7 @@ func BenchmarkConsole(b *testing.B) {
 	tell("50 open pages: %.1f %% of a core", 100*(s.busy(b, at, 50)-idle))
 }
 
-// worked is how much of a processor the page that is open has taken.
+// worked returns the CPU time that the open page has used.
 func (b *browser) worked() time.Duration {
 	var m struct {
 		Metrics []struct {
@@ -89,19 +88,18 @@ func (b *browser) worked() time.Duration {
 	return 0
 }
 
-// busy is how much of a core the process takes while pages are open and a task is
-// submitted every second.
+// busy returns the process's CPU share while pages are open and one task is submitted per second.
 func (s *bigState) busy(b *testing.B, at string, pages int) float64 {
 	stop := make(chan struct{})
 	var all sync.WaitGroup
 	for i := range pages {
 		all.Go(func() { s.watch(b, at, speedPages[i%len(speedPages)], stop) })
 	}
-	time.Sleep(3 * time.Second) // all are there, and what came before has settled
+	time.Sleep(3 * time.Second) // lets the pages connect and earlier work finish
 	from, cpu := time.Now(), processor()
 	for time.Since(from) < 45*time.Second {
 		s.submit("nobody", 1)
-		time.Sleep(time.Second) // this is the rate
+		time.Sleep(time.Second) // sets the submission rate
 	}
 	share := (processor() - cpu).Seconds() / time.Since(from).Seconds()
 	close(stop)
@@ -109,7 +107,7 @@ func (s *bigState) busy(b *testing.B, at string, pages int) float64 {
 	return share
 }
 
-// watch does what an open page does.
+// watch simulates an open page.
 func (s *bigState) watch(b *testing.B, at, page string, stop chan struct{}) {
 	r, err := http.Get(at + "events")
 	if err != nil {

@@ -12,8 +12,7 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// scene gives a cluster some of everything that the console shows, under names that
-// are nobody's.
+// scene fills a cluster with sample data for every part of the console.
 type scene struct {
 	t     *testing.T
 	cl    *client.Client
@@ -46,7 +45,7 @@ func (s *scene) ask(what, description, input string, more func(*api.TaskSpec)) {
 	s.tasks[what] = v.TaskID
 }
 
-// begin has an agent take a task and begin with it.
+// begin leases and starts a task as an agent.
 func (s *scene) begin(agent string) api.Lease {
 	s.t.Helper()
 	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); {
@@ -108,7 +107,7 @@ func setScene(t *testing.T, cl *client.Client) *scene {
 	return s
 }
 
-// checker is axe-core, an accessibility checker; empty where it is not installed.
+// checker returns the source of the accessibility checker axe-core, or "" if it is not installed.
 func checker(t testing.TB) string {
 	text, err := os.ReadFile("internal/server/console/check/node_modules/axe-core/axe.min.js")
 	if err != nil {
@@ -117,7 +116,7 @@ func checker(t testing.TB) string {
 	return string(text)
 }
 
-// accessible has axe look at the page that is open.
+// accessible runs axe on the open page.
 func (b *browser) accessible(where string) {
 	b.t.Helper()
 	b.eval(`window.found = undefined; axe.run(document, {resultTypes: ['violations'], runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'wcag22aa', 'best-practice']}).then(
@@ -128,8 +127,8 @@ func (b *browser) accessible(where string) {
 	}
 }
 
-// walk looks at pages on a phone, a desk and a wall, by day and by night. Each is there in
-// one of them for the checker, and in all when screenshots are kept.
+// walk checks pages at three screen sizes in both themes. Unless screenshots are requested, it
+// checks only some combinations for each page.
 func (b *browser) walk(at string, paths []string) {
 	b.t.Helper()
 	axe := checker(b.t)
@@ -158,8 +157,8 @@ func (b *browser) walk(at string, paths []string) {
 	}
 }
 
-// pages are all pages of the console, with something to see on each. Without screenshots
-// they are those with most on them: each takes a browser a while.
+// pages returns the console pages to check. Unless screenshots are requested, it returns only those
+// with the most content, to save time.
 func (s *scene) pages() []string {
 	list := []string{"/ui/", "/ui/tasks?session=release-42&state=all", "/ui/bulk?do=cancel", "/ui/agents/builder-01", "/ui/reservations", "/ui/cluster",
 		"/ui/tasks/" + s.tasks["migrate:orders"], "/ui/tasks/" + s.tasks["deploy:payments"]}

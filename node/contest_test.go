@@ -10,9 +10,9 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// TestOtherWeights: a lease leaves a record with whom it was decided among, and other weights
-// are held against it: among those that wait at the leader, and against one elsewhere.
-func TestOtherWeights(t *testing.T) {
+// A lease records its candidates, so that the decision can be replayed with other weights. This
+// covers agents that wait on the leader and on another node.
+func TestRankingReplay(t *testing.T) {
 	t.Parallel()
 	for _, a := range []struct {
 		name                 string
@@ -23,7 +23,7 @@ func TestOtherWeights(t *testing.T) {
 	}{
 		{"the same weights", .9, .5, false, 0, 0, 0, "here here"},
 		{"load counts more", .9, .5, false, 1, 2, 0, "here there load"},
-		{"success counts no more", .3, .9, true, 0, 0, 1, "there here where it waited"},
+		{"success counts no more", .3, .9, true, 0, 0, 1, "there here node locality"},
 		{"success counts, and who is elsewhere", .3, .9, true, 1, 0, 0, "there there"},
 	} {
 		t.Run(a.name, func(t *testing.T) {
@@ -59,8 +59,8 @@ func TestOtherWeights(t *testing.T) {
 	}
 }
 
-// contested submits tasks until both agents waited when one was leased, and returns that one's
-// ID. An agent that looks after its rank at that moment does not wait.
+// contested submits tasks until both agents were waiting for one of them, and returns its ID. An
+// agent does not count as waiting while it refreshes its rank.
 func (x *giving) contested(ctx context.Context, away bool) (id string) {
 	at := map[string]*Node{"here": x.lead, "there": x.far}
 	waits := map[string]<-chan api.Lease{}

@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// stand has an agent stand for the leader of a fleet.
+// stand registers an agent as a candidate for fleet leader.
 func (c *testCluster) stand(n *Node, agent string, wait time.Duration) api.FleetLeader {
 	c.t.Helper()
 	l, err := n.StandForLeader(c.t.Context(), api.Candidacy{AgentID: agent, LeaseSeconds: 20}, wait)
@@ -30,7 +30,7 @@ func TestFleetLeaders(t *testing.T) {
 	if l := c.stand(c.nodes[1], "b", 0); l.LeaderID != "a" || l.Role != "candidate" || len(l.Candidates) != 1 {
 		t.Fatalf("%+v", l)
 	}
-	c.handOn(0) // another node leads the control shard, and nothing of it changes
+	c.handOn(0) // a failover of the control shard changes nothing
 	work := api.Distribution{AgentID: "a", Term: first.Term, Tasks: []api.TaskSpec{{Action: "x", Target: "y"}}}
 	if out, err := c.nodes[2].Distribute(t.Context(), work); err != nil || len(out.Tasks) != 1 || out.Tasks[0].TaskID == "" {
 		t.Fatalf("%+v, %v", out, err)

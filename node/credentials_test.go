@@ -20,14 +20,14 @@ import (
 	"github.com/quorate/quorate/node/backup"
 )
 
-// secretOf is what no file may have.
+// secretOf is the test secret, which must not appear in any file.
 const secretOf = "s3cr3t-of-the-upstream-0123456789"
 
 func github(origin string) api.NewCredential {
 	return api.NewCredential{Name: "github", Origin: origin, Header: "Authorization: Bearer @-", Secret: secretOf, Allow: []string{"GET /repos/**"}}
 }
 
-// caller asks a node's API as a program without the client does.
+// caller is a plain HTTP client of one node.
 type caller struct {
 	*http.Client
 	base string
@@ -44,7 +44,7 @@ func (c *guarded) https(i int) *caller {
 	return &caller{&http.Client{Transport: tr, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}, "https://" + c.nodes[i].APIAddr()}
 }
 
-// ask sends a request with a token, and further headers as pairs.
+// ask sends a request with a token and additional headers, given as name-value pairs.
 func (x *caller) ask(t *testing.T, method, path, token, body string, header ...string) (status int, answer string) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, x.base+path, strings.NewReader(body))
@@ -69,7 +69,7 @@ func (x *caller) ask(t *testing.T, method, path, token, body string, header ...s
 	return resp.StatusCode, string(b)
 }
 
-// readLog is a log that a test reads.
+// readLog is a log buffer that is safe for concurrent use.
 type readLog struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -87,7 +87,7 @@ func (l *readLog) String() string {
 	return l.b.String()
 }
 
-// nowhere looks for the secret in every file below a directory.
+// nowhere checks that no file under dir contains the secret.
 func nowhere(t *testing.T, dir string) {
 	t.Helper()
 	files := 0
@@ -106,9 +106,9 @@ func nowhere(t *testing.T, dir string) {
 	}
 }
 
-// A secret is sealed before it is stored, survives a new cluster key, and is worth nothing
-// in a cluster that was restored with another one, which says so.
-func TestCredentialsAreSealed(t *testing.T) {
+// A secret is encrypted before it is stored and survives a key rotation. A cluster restored with
+// another key cannot use it and reports that.
+func TestCredentialsAreEncrypted(t *testing.T) {
 	t.Parallel()
 	var log readLog
 	key := NewClusterKey()
@@ -177,8 +177,7 @@ func TestCredentialsAreSealed(t *testing.T) {
 	}
 }
 
-// What can't be a credential is refused before anything changes, and no error shows the
-// secret.
+// An invalid credential changes nothing, and no error reveals the secret.
 func TestBadCredentials(t *testing.T) {
 	t.Parallel()
 	c := startGuarded(t, 1)

@@ -35,8 +35,8 @@ func benchNodes(b testing.TB, count int) []*Node {
 	return nodes
 }
 
-// BenchmarkEmbedded is whole lifecycles within one process: a node, tasks of
-// 128 bytes submitted in batches of 256 by 16 goroutines, an agent on Batch.
+// BenchmarkEmbedded measures whole lifecycles in one process: 16 goroutines submit 128-byte tasks
+// in batches of 256 to agents that use Batch.
 func BenchmarkEmbedded(b *testing.B) {
 	n := benchNodes(b, 1)[0]
 	b.ReportAllocs()
@@ -45,7 +45,7 @@ func BenchmarkEmbedded(b *testing.B) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "lifecycles/s")
 }
 
-// lifecycles takes count tasks through n.
+// lifecycles submits and completes count tasks on n.
 func lifecycles(b testing.TB, n *Node, count int) {
 	ctx, stop := context.WithCancel(b.Context())
 	var done atomic.Int64
@@ -100,8 +100,7 @@ func lifecycles(b testing.TB, n *Node, count int) {
 	working.Wait()
 }
 
-// BenchmarkOneCaller is the time of a submit acknowledged by a quorum of three
-// nodes (in one process), one at a time.
+// BenchmarkOneCaller measures the latency of sequential submissions to three nodes in one process.
 func BenchmarkOneCaller(b *testing.B) {
 	nodes := benchNodes(b, 3)
 	c, err := client.New(client.Config{URLs: []string{"http://" + nodes[0].APIAddr()}})

@@ -22,12 +22,11 @@ import (
 	"github.com/quorate/quorate/node/internal/files"
 )
 
-// single is one node that is a cluster.
+// single configures a one-node cluster.
 func single(cfg *Config) { cfg.BootstrapExpect = 1 }
 
-// Agents in the process perform tasks with every guarantee, fail them, report
-// progress, and are given copies: what a handler does to its input changes no
-// replica.
+// In-process agents complete and fail tasks under every guarantee. Handlers get copies, so
+// modifying the input changes no replica.
 func TestEmbeddedWork(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, func(cfg *Config) { cfg.AutoApprove = []string{"*:*"} })
@@ -70,8 +69,7 @@ func TestEmbeddedWork(t *testing.T) {
 	ended.Wait()
 }
 
-// The same ID in the process twice: the older one is fenced, and told so. A
-// frame within the process keeps the rules of the others.
+// A second in-process session with the same agent ID fences the first.
 func TestEmbeddedFenced(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, single)
@@ -105,9 +103,8 @@ func TestEmbeddedFenced(t *testing.T) {
 	}
 }
 
-// Close ends agents in the process: those that finish in time well, the others
-// by their context. Nothing of a node is left, also of one that never formed,
-// and of several in one process.
+// Close lets in-process handlers finish or cancels their contexts. It leaks no goroutine, even for
+// a node that never joined a cluster.
 func TestEmbeddedClose(t *testing.T) {
 	before := goleak.IgnoreCurrent()
 	dir := t.TempDir()
@@ -127,7 +124,7 @@ func TestEmbeddedClose(t *testing.T) {
 		works <- n.WorkWith(t.Context(), client.WorkConfig{Manifest: manifest("quick", 2, "do:it"), Settled: func(l []api.Settlement) { settled.Add(int32(len(l))) },
 			Handler: func(ctx context.Context, _ *client.Task) (any, error) {
 				begun.Add(1)
-				time.Sleep(300 * time.Millisecond) // a task that takes its time
+				time.Sleep(300 * time.Millisecond) // simulated work
 				return nil, ctx.Err()
 			}})
 	}()
@@ -168,8 +165,8 @@ func TestEmbeddedClose(t *testing.T) {
 	goleak.VerifyNone(t, before)
 }
 
-// Why a node does not open says its layer and keeps its cause; listeners that
-// were passed on are closed.
+// An error from Open has a layer and wraps its cause. Open closes the caller's listeners on
+// failure.
 func TestOpenErrors(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -227,8 +224,7 @@ func TestOpenErrors(t *testing.T) {
 	}
 }
 
-// Listeners, and clocks an hour apart: the tasks' times are their leaders', and
-// leases last as long as they should.
+// Nodes use the caller's listeners, and leases last their full duration with clocks an hour apart.
 func TestListenersAndClocks(t *testing.T) {
 	t.Parallel()
 	skew := []time.Duration{0, time.Hour, -time.Hour}
@@ -244,7 +240,7 @@ func TestListenersAndClocks(t *testing.T) {
 		}
 		off := skew[at]
 		at++
-		for cfg.GossipPacketConn == nil { // a port that is free for both
+		for cfg.GossipPacketConn == nil { // find a port that is free for TCP and UDP
 			l, err := net.Listen("tcp", "127.0.0.1:0")
 			if err != nil {
 				t.Fatal(err)
@@ -269,7 +265,7 @@ func TestListenersAndClocks(t *testing.T) {
 		working(t, clientOf(t, n), client.WorkConfig{Manifest: manifest(fmt.Sprint("w", i), 4, "do:it"), Handler: func(ctx context.Context, task *client.Task) (any, error) {
 			begun.Add(1)
 			select {
-			case <-time.After(6 * time.Second): // longer than a lease: only renewals keep it
+			case <-time.After(6 * time.Second): // longer than the lease, so it needs renewals
 				return nil, nil
 			case <-ctx.Done():
 				return nil, context.Cause(ctx)
@@ -291,9 +287,8 @@ func TestListenersAndClocks(t *testing.T) {
 	}
 }
 
-// A node on a file system that the program brought: what was acknowledged is
-// there after Close, and after a loss of power in the middle.
-func TestBroughtFileSystem(t *testing.T) {
+// On a caller-supplied file system, acknowledged writes survive Close and a power failure.
+func TestCustomFileSystem(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewCrashableMem()
 	c := &testCluster{t: t, dir: "/edge"}
@@ -317,7 +312,7 @@ func TestBroughtFileSystem(t *testing.T) {
 	if vs, err := w.Settle(t.Context(), []api.Settlement{{TaskID: id, Epoch: h.Epoch, Verdict: "complete", Result: []byte(`"done"`)}}); err != nil || vs[0].Error != nil {
 		t.Fatalf("%+v, %v", vs, err)
 	}
-	power := fs.CrashClone(vfs.CrashCloneCfg{}) // only what was synced
+	power := fs.CrashClone(vfs.CrashCloneCfg{}) // keeps only synced data
 	c.close()
 	n = on(power)
 	if x := c.task(n, id); x.State != "completed" || string(x.Result) != `"done"` || string(x.Input) != `"kept"` {

@@ -13,8 +13,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Events begin now, come once and in order, and go on from an ID at another
-// node.
+// An event stream starts at the present, delivers each event once and in order, and resumes from an
+// ID on another node.
 func TestEvents(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -81,7 +81,7 @@ func TestEvents(t *testing.T) {
 	}
 }
 
-// A client's stream of events outlives its node.
+// A client's event stream survives the loss of its node.
 func TestClientEvents(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -120,9 +120,9 @@ func TestClientEvents(t *testing.T) {
 	}
 }
 
-// Where a stream begins is told at once: whoever has seen nothing yet goes on
-// at another node without a gap.
-func TestEventsBeginning(t *testing.T) {
+// A stream sends its starting position immediately, so that a client without any event can resume
+// on another node without a gap.
+func TestEventsSendStartPosition(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -156,8 +156,7 @@ func TestEventsBeginning(t *testing.T) {
 	}
 }
 
-// A stream whose filter lets nothing through shows that it lives however much
-// happens, and how far it has looked.
+// A stream whose filter matches nothing still sends keepalives with its current position.
 func TestEventsFilteredOut(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, func(cfg *Config) { single(cfg); cfg.pingAfter = 50 * time.Millisecond })
@@ -168,7 +167,7 @@ func TestEventsFilteredOut(t *testing.T) {
 		go func() {
 			for ctx.Err() == nil {
 				if _, err := c.nodes[0].Submit(ctx, []api.TaskSpec{{Action: "do", Target: "it"}}, "me"); err != nil {
-					return // the end of the test
+					return // the test has ended
 				}
 			}
 		}()

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// dataDir is a directory for an example; a program has one that stays.
+// dataDir creates a temporary data directory. A real program uses a permanent one.
 func dataDir() (dir string, remove func()) {
 	dir, err := os.MkdirTemp("", "quorate-example-")
 	if err != nil {
@@ -24,8 +24,7 @@ func dataDir() (dir string, remove func()) {
 	return dir, func() { _ = os.RemoveAll(dir) }
 }
 
-// One node inside a program, with an agent and a task, and no connection
-// between them.
+// This example embeds one node and runs an agent and a task in the same process.
 func ExampleOpen() {
 	dir, remove := dataDir()
 	defer remove()
@@ -64,8 +63,8 @@ func ExampleOpen() {
 	// <nil>
 }
 
-// Three nodes in one process: what one is told, all know, and an agent at any
-// of them performs it.
+// This example runs three nodes in one process. A task submitted on one node is performed on
+// another.
 func ExampleOpen_cluster() {
 	dir, remove := dataDir()
 	defer remove()

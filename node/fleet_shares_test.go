@@ -11,8 +11,7 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// One fleet floods before another comes with a few tasks: while those wait,
-// both are served by their weights.
+// Two fleets are served by their weights, even if one has flooded the queue first.
 func TestFleetsShare(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, func(cfg *Config) { cfg.FleetWeights = map[string]int{"flood": 3} })
@@ -54,7 +53,7 @@ func TestFleetsShare(t *testing.T) {
 	}
 }
 
-// A task whose class is one too many waits on its desk; the others go on.
+// A task that exceeds the limit of queue classes waits in its lease table without blocking others.
 func TestClassesOverflow(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, nil)
@@ -73,7 +72,7 @@ func TestClassesOverflow(t *testing.T) {
 	other := c.submit(n, api.TaskSpec{Action: "new", Target: "go"})
 	c.eventually("the task is on the shelf", func() error {
 		w, err := n.Why(t.Context(), other)
-		if err == nil && !strings.Contains(w.Summary, "no queue for its class") {
+		if err == nil && !strings.Contains(w.Summary, "its class had no queue") {
 			err = errors.New(w.Summary)
 		}
 		return err

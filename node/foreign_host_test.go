@@ -7,9 +7,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// A web page whose name was made to point to this machine gets nothing of a
-// node, whatever it asks for and over HTTP/2 as well; a proxy's name that the
-// operator allows gets all.
+// A node rejects unknown Host headers on every path and protocol, which prevents DNS rebinding. It
+// serves the hosts in AllowHosts.
 func TestForeignHost(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, func(cfg *Config) { cfg.AllowHosts = []string{"fleet.example"} })

@@ -11,10 +11,10 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// shardFormat are the versions of a replica's rules and records.
+// shardFormat holds a replica's ledger and audit format versions.
 type shardFormat struct{ rules, records uint8 }
 
-// formats are those of every replica.
+// formats returns the formats of every replica.
 func (c *testCluster) formats() (list []shardFormat) {
 	for _, n := range c.nodes {
 		core := n.core.Load()
@@ -31,7 +31,7 @@ func (c *testCluster) formats() (list []shardFormat) {
 	return list
 }
 
-// raised: every replica has the newest formats.
+// raised returns an error unless every replica uses the newest formats.
 func (c *testCluster) raised() error {
 	list := c.formats()
 	if slices.ContainsFunc(list, func(f shardFormat) bool { return f != shardFormat{ledger.FormatNow, ledger.AuditFormatNow} }) {
@@ -40,8 +40,7 @@ func (c *testCluster) raised() error {
 	return nil
 }
 
-// TestUpgradeWaitsForAll: while one node can't read the newest format nobody
-// uses it, and what needs it is refused; then every shard gets it.
+// A new format is not used, and features that need it are refused, until every node supports it.
 func TestUpgradeWaitsForAll(t *testing.T) {
 	t.Parallel()
 	var third atomic.Uint32
@@ -70,14 +69,14 @@ func TestUpgradeWaitsForAll(t *testing.T) {
 	}
 }
 
-// TestFoundedInTheNewestFormat: who waits until a new cluster is ready meets no older format.
-func TestFoundedInTheNewestFormat(t *testing.T) {
+// A new cluster uses the newest format by the time it is ready.
+func TestBootstrapUsesNewestFormat(t *testing.T) {
 	t.Parallel()
 	c := &testCluster{t: t, dir: t.TempDir()}
 	t.Cleanup(c.close)
 	began := time.Now()
 	c.open(1, nil)
-	if err := c.raised(); err != nil && time.Since(began) < 5*time.Second { // so long it waits for that
+	if err := c.raised(); err != nil && time.Since(began) < 5*time.Second { // the limit of that wait
 		t.Fatal(err)
 	}
 }

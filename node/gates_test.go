@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// settleAs ends a task with a result, and says what became of it.
+// settleAs completes a task with a result and returns the verdict.
 func (c *testCluster) settleAs(n *Node, agent string, l api.Lease, result string) (v api.SettleVerdict) {
 	c.t.Helper()
 	err := decided(func() error {
@@ -29,7 +29,7 @@ func (c *testCluster) settleAs(n *Node, agent string, l api.Lease, result string
 	return v
 }
 
-// exampleOf is the first JSON on a page of the documentation.
+// exampleOf decodes the first JSON example of a documentation page.
 func exampleOf(t *testing.T, page string, into any) {
 	t.Helper()
 	b, err := os.ReadFile("../docs/" + page)
@@ -43,8 +43,8 @@ func exampleOf(t *testing.T, page string, into any) {
 	}
 }
 
-// A result counts when it passed the task's own gate, which is the example of the page, and
-// those of the cluster for its fleet and capability.
+// A result must pass the task's own gate, taken from docs/quality.md, and the cluster's gates for
+// its fleet and capability.
 func TestGates(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, nil)
@@ -105,8 +105,7 @@ func TestGates(t *testing.T) {
 	}
 }
 
-// An effect that happened stays, whatever was said of its result, and people are told which of
-// the two it is.
+// An exactly_once effect is not repeated when its result fails a gate, and Why explains the state.
 func TestGateOfAnEffect(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, func(cfg *Config) { single(cfg); cfg.AutoApprove = []string{"pay:*"} })
@@ -116,7 +115,7 @@ func TestGateOfAnEffect(t *testing.T) {
 		Gate: json.RawMessage(`{"expression":"result.receipt > 0","check":{"action":"audit"}}`)})
 	l := c.lease(n, "w1", 0)
 	c.settleAs(n, "w1", l, `{"receipt":0}`)
-	if why, err := n.Why(t.Context(), id); err != nil || why.State != "unknown" || !strings.Contains(why.Summary, "its result did not pass: result.receipt > 0 is false") {
+	if why, err := n.Why(t.Context(), id); err != nil || why.State != "unknown" || !strings.Contains(why.Summary, "the result failed the quality gate: result.receipt > 0 is false") {
 		t.Errorf("%+v %v", why, err)
 	}
 	c.settleAs(n, "w1", l, `{"receipt":7}`)
@@ -140,14 +139,14 @@ func TestGateOfAnEffect(t *testing.T) {
 	})
 }
 
-// refusedGates puts gates that can't be.
+// refusedGates checks that invalid gates are rejected.
 func (c *testCluster) refusedGates() {
 	for want, g := range map[string]api.NamedGate{
-		"needs a schema": {Name: "g"},
-		"never fetched":  {Name: "g", Gate: api.Gate{Schema: json.RawMessage(`{"$ref":"http://127.0.0.1:1/s.json"}`)}},
-		"cel:":           {Name: "g", Gate: api.Gate{Expression: "result +"}},
-		"letters":        {Name: "../g", Gate: api.Gate{Expression: "true"}},
-		"action:target":  {Name: "g", Capability: "write", Gate: api.Gate{Expression: "true"}},
+		"needs a schema":     {Name: "g"},
+		"external reference": {Name: "g", Gate: api.Gate{Schema: json.RawMessage(`{"$ref":"http://127.0.0.1:1/s.json"}`)}},
+		"cel:":               {Name: "g", Gate: api.Gate{Expression: "result +"}},
+		"letters":            {Name: "../g", Gate: api.Gate{Expression: "true"}},
+		"action:target":      {Name: "g", Capability: "write", Gate: api.Gate{Expression: "true"}},
 	} {
 		if _, err := c.nodes[0].PutGate(c.t.Context(), g); refusedAs(err) != "invalid_gate" || !strings.Contains(err.Error(), want) {
 			c.t.Errorf("%s: %v", want, err)

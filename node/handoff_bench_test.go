@@ -8,9 +8,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// BenchmarkHandoff is the time of a handoff among three idle nodes, in one process: to
-// offer a task at one node, until the receiver's waiting inbox call at another answers,
-// and to accept it there.
+// BenchmarkHandoff measures a handoff among three idle nodes in one process: the offer, its arrival
+// in a waiting inbox request on another node, and its acceptance there.
 func BenchmarkHandoff(b *testing.B) {
 	nodes := benchNodes(b, 3)
 	for _, id := range []string{"ada", "bob"} {
@@ -29,10 +28,10 @@ func BenchmarkHandoff(b *testing.B) {
 		}
 		box := make(chan api.Inbox)
 		go func() {
-			x, _ := nodes[1].Inbox(b.Context(), "bob", "", 10*time.Second) // an empty one fails below
+			x, _ := nodes[1].Inbox(b.Context(), "bob", "", 10*time.Second) // an empty inbox fails below
 			box <- x
 		}()
-		time.Sleep(2 * time.Millisecond) // it mostly waits by then; who asks later gets the same, sooner
+		time.Sleep(2 * time.Millisecond) // usually lets the request start waiting; the result is the same otherwise
 		began := time.Now()
 		h, err := nodes[0].Offer(b.Context(), api.Offer{TaskID: got.Tasks[0].TaskID, AgentID: "ada", Epoch: got.Tasks[0].Epoch, ToAgent: "bob"})
 		if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// handing is a cluster with agents that hand tasks to one another.
+// handing is a cluster with three agents for handoff tests.
 type handing struct {
 	*testCluster
 	t *testing.T
@@ -29,7 +29,7 @@ func startHanding(t *testing.T, change func(*Config)) handing {
 	return h
 }
 
-// held is a new task that ada has through node 0.
+// held submits a task and leases it to ada through node 0.
 func (h handing) held() api.Lease {
 	h.t.Helper()
 	h.submit(h.nodes[0], api.TaskSpec{Action: "vet", Target: "go", Input: json.RawMessage(`{"n":1}`)})
@@ -53,13 +53,13 @@ func (h handing) offers(l api.Lease, change func(*api.Offer)) (api.Handoff, erro
 	return h.nodes[0].Offer(h.t.Context(), o)
 }
 
-// TestHandoff: the receiver finds the offer in its inbox, at another node, accepts it,
-// and has the task and its pack; the sender is fenced.
+// The receiver finds an offer in its inbox on another node, accepts it, and gets the task with its
+// context. The sender is fenced.
 func TestHandoff(t *testing.T) {
 	t.Parallel()
 	h := startHanding(t, nil)
 	l := h.held()
-	const names = 8 // in all shards
+	const names = 8 // enough to cover all shards
 	for i := range names {
 		if r := h.hold(h.nodes[0], api.NewReservation{AgentID: "ada", TaskID: l.TaskID, Name: fmt.Sprint("name", i)}, 0); r.State != "held" {
 			t.Fatalf("%+v", r)
@@ -121,8 +121,7 @@ func TestHandoff(t *testing.T) {
 	}
 }
 
-// TestHandoffRefusals: what can't be offered or answered has a code, and changes
-// nothing.
+// Invalid offers and replies return an error code and change nothing.
 func TestHandoffRefusals(t *testing.T) {
 	t.Parallel()
 	h := startHanding(t, nil)
@@ -176,8 +175,8 @@ func TestHandoffRefusals(t *testing.T) {
 	}
 }
 
-// TestHandoffToBest: without a receiver the best that takes handoffs is asked, and
-// after its refusal the next; an agent at its limit queues; a person may be asked.
+// An offer without a receiver goes to the best agent that accepts handoffs, and to the next one
+// after a refusal. An agent at its limit queues the handoff. A person can be the receiver.
 func TestHandoffToBest(t *testing.T) {
 	t.Parallel()
 	h := startHanding(t, nil)
@@ -190,7 +189,7 @@ func TestHandoffToBest(t *testing.T) {
 	if err != nil || y.State != "offered" || y.To == x.To || y.To == "ada" {
 		t.Fatalf("then %+v, %v", y, err)
 	}
-	// Its next call for work accepts it.
+	// The agent's next lease request accepts the offer.
 	took := h.lease(h.nodes[2], y.To, 10)
 	if took.TaskID != l.TaskID || took.Handoff == nil || took.Attempt != 1 {
 		t.Fatalf("%s gets %+v", y.To, took)
@@ -230,8 +229,7 @@ func TestHandoffToBest(t *testing.T) {
 	}
 }
 
-// TestHandoffToPool: the sender goes, and nobody has answered: the next holder is told
-// what the sender wrote.
+// If the sender's lease expires before anyone replies, the next holder gets the handoff context.
 func TestHandoffToPool(t *testing.T) {
 	t.Parallel()
 	h := startHanding(t, nil)
@@ -251,8 +249,7 @@ func TestHandoffToPool(t *testing.T) {
 	}
 }
 
-// TestHandoffLeadersMove: whoever leads the task's shard at each step, each is told the
-// same, and one agent holds the task.
+// A handoff survives a leader change at every step, and only one agent holds the task.
 func TestHandoffLeadersMove(t *testing.T) {
 	t.Parallel()
 	h := startHanding(t, nil)
@@ -279,8 +276,8 @@ func TestHandoffLeadersMove(t *testing.T) {
 	}
 }
 
-// TestHandoffRace: the sender completes its task while the receiver accepts it, and
-// leaders move. One of them has it.
+// The sender completes the task while the receiver accepts it and leadership moves. Exactly one of
+// them succeeds.
 func TestHandoffRace(t *testing.T) {
 	t.Parallel()
 	h := startHanding(t, nil)
@@ -293,7 +290,7 @@ func TestHandoffRace(t *testing.T) {
 				for _, n := range h.nodes {
 					k := n.core.Load()
 					for _, v := range k.ID.Voters {
-						_ = k.Store.TransferLeader(t.Context(), 1+uint32(i/8%2), v.RaftID) // who does not lead refuses
+						_ = k.Store.TransferLeader(t.Context(), 1+uint32(i/8%2), v.RaftID) // fails on followers
 					}
 				}
 			}()
@@ -303,7 +300,7 @@ func TestHandoffRace(t *testing.T) {
 			vs, err := h.nodes[0].Settle(t.Context(), "ada", []api.Settlement{{TaskID: l.TaskID, Epoch: l.Epoch, Verdict: "complete"}})
 			completed <- err == nil && vs[0].Error == nil
 		}()
-		time.Sleep(time.Duration(i%5) * 200 * time.Microsecond) // both orders are wanted, and either is right
+		time.Sleep(time.Duration(i%5) * 200 * time.Microsecond) // varies which request arrives first
 		took, err := h.nodes[1].AcceptHandoff(t.Context(), x.HandoffID, api.HandoffReply{AgentID: "bob"})
 		sender := <-completed
 		if (err == nil) == sender {

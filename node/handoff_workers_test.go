@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// TestGoWorkersHandOver: a handler offers its task, whose next holder has what the first
-// one knew; what the first one returns is dropped.
+// A Go handler hands off its task. The receiver gets the context, and the sender's result is
+// discarded.
 func TestGoWorkersHandOver(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -27,7 +27,7 @@ func TestGoWorkersHandOver(t *testing.T) {
 	defer stop()
 	handed := make(chan api.Handoff, 1)
 	go func() {
-		_ = giver.Work(ctx, manifest("ada", 1, "write:report"), func(ctx context.Context, task *client.Task) (any, error) { // its end is the test's
+		_ = giver.Work(ctx, manifest("ada", 1, "write:report"), func(ctx context.Context, task *client.Task) (any, error) { // ends with the test
 			h, err := giver.HandOver(ctx, task, api.Offer{ToCapability: "help:writers", Context: api.Pack{Description: "the summary is missing"}})
 			if err != nil {
 				t.Error(err)
@@ -42,7 +42,7 @@ func TestGoWorkersHandOver(t *testing.T) {
 	}
 }
 
-// helper takes handoffs, through another node, and returns what it was told.
+// helper starts an agent on another node that accepts handoffs and returns their context.
 func (c *testCluster) helper(can string) {
 	m := manifest("helper", 1, can)
 	m.Handoffs = true
@@ -60,7 +60,7 @@ func (c *testCluster) helper(can string) {
 	})
 }
 
-// handedOver has a task done that its first holder offers to the helper.
+// handedOver submits a task and checks that sender hands it off to the helper.
 func (c *testCluster) handedOver(sender string) {
 	c.t.Helper()
 	id := c.submit(c.nodes[2], api.TaskSpec{Action: "write", Target: "report"})
@@ -94,12 +94,12 @@ from quorate_worker import Worker
 Worker(sys.argv[1], "helper", ["help:writers"], lambda task: task["handoff"], takes_handoffs=True).run()
 `
 
-// TestPythonWorkersHandOver: one worker gives its task, the other takes it.
+// One Python worker hands off a task to another.
 func TestPythonWorkersHandOver(t *testing.T) {
 	t.Parallel()
 	python, err := exec.LookPath("python3")
 	if err != nil {
-		t.Skip("python3 is not installed: the Python worker was not run") // no part of Go
+		t.Skip("python3 is not installed: the Python worker was not run") // optional tool
 	}
 	c := startCluster(t, 3, nil)
 	run := func(program string, n *Node) {
@@ -133,7 +133,7 @@ void helper.run();
 await ada.run();
 `
 
-// TestTypeScriptWorkersHandOver is the same with two TypeScript workers.
+// One TypeScript worker hands off a task to another.
 func TestTypeScriptWorkersHandOver(t *testing.T) {
 	t.Parallel()
 	run := typescriptCommand(t, typescriptPair)

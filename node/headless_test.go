@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// lines is a log that may be read while it is written.
+// lines is a log buffer that is safe for concurrent use.
 type lines struct {
 	sync.Mutex
 	b bytes.Buffer
@@ -30,9 +30,8 @@ func (l *lines) String() string {
 	return l.b.String()
 }
 
-// TestHeadlessIsExplained: a node that knows no leader for a while says once
-// what its replica knows about it, and when there is one again.
-func TestHeadlessIsExplained(t *testing.T) {
+// A node that stays leaderless logs its raft state once, and logs when a leader returns.
+func TestLeaderlessShardIsExplained(t *testing.T) {
 	var h route.Leaderless
 	led := map[uint32]uint64{1: 7}
 	leader := func(s uint32) uint64 { return led[s] }
@@ -46,12 +45,12 @@ func TestHeadlessIsExplained(t *testing.T) {
 	want(0, 0, 0)
 	want(route.LeaderlessAfter-1, 0, 0)
 	want(route.LeaderlessAfter, 1, 0)
-	want(2*route.LeaderlessAfter, 0, 0) // said once
+	want(2*route.LeaderlessAfter, 0, 0) // reported only once
 	led[0] = 7
 	want(2*route.LeaderlessAfter, 0, 1)
 	led[0] = 0
 	want(3*route.LeaderlessAfter, 0, 0)
-	led[0] = 7 // soon enough to say nothing
+	led[0] = 7 // back before the threshold
 	want(3*route.LeaderlessAfter+1, 0, 0)
 
 	t.Parallel()

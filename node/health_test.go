@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// TestDiskFull: with the reserve gone new tasks are refused, and what was
-// there can be ended.
+// When free disk space falls below the reserve, new tasks are rejected but existing ones can
+// finish.
 func TestDiskFull(t *testing.T) {
 	c := startCluster(t, 1, nil)
 	n := c.nodes[0]
@@ -53,9 +53,8 @@ func TestDiskFull(t *testing.T) {
 	c.submit(c.nodes[0], api.TaskSpec{Action: "new", Target: "work"})
 }
 
-// A shard that nobody leads, and that this node has no replica of, has lists as well:
-// empty ones.
-func TestShardOfNobody(t *testing.T) {
+// The status of a shard without a leader or a local replica has empty lists, not null.
+func TestStatusOfUnknownShard(t *testing.T) {
 	t.Parallel()
 	b, err := json.Marshal(startCluster(t, 1, nil).nodes[0].core.Load().health.ShardStatus(40))
 	if err != nil || !strings.Contains(string(b), `"voters":[]`) || !strings.Contains(string(b), `"placed":[]`) {

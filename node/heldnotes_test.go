@@ -11,8 +11,7 @@ import (
 	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
-// A node that only knew who holds a task starts again: the holder keeps it, its
-// epoch stands, and nobody else is given it.
+// An in-memory lease survives a restart: the holder keeps its task and epoch.
 func TestHolderKeepsItsTaskThroughARestart(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, single)
@@ -47,7 +46,7 @@ func TestHolderKeepsItsTaskThroughARestart(t *testing.T) {
 		t.Fatalf("%+v", v)
 	}
 	c.close()
-	// Notes from before it ended take nothing back.
+	// Outdated saved leases do not revive a finished task.
 	if err := os.WriteFile(filepath.Join(c.dir, "n1", lease.SavedLeasesFile), notes, 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// An address is lost when the host does not have it any more, and when it was
-// loopback for want of another. A name is whoever's it is.
+// An advertised IP address is lost if the host no longer has it, or if it was a loopback fallback.
+// A host name is never lost.
 func TestLostAddress(t *testing.T) {
 	here := []netip.Addr{netip.MustParseAddr("10.0.0.5"), netip.MustParseAddr("fd00::5")}
 	for _, x := range []struct {
@@ -35,8 +35,8 @@ func TestLostAddress(t *testing.T) {
 	}
 }
 
-// Each node of a cluster at work comes to another address: the others, and
-// agents, are told, and a node that starts anew finds them there.
+// Each node of a running cluster changes its address. Peers and agents learn the new addresses, and
+// a restarted node finds them.
 func TestMovedHosts(t *testing.T) {
 	t.Parallel()
 	c := &testCluster{t: t, dir: t.TempDir()}
@@ -86,11 +86,11 @@ func TestMovedHosts(t *testing.T) {
 	c.task(c.nodes[2], c.submit(c.nodes[0], api.TaskSpec{Action: "x", Target: "y"}))
 }
 
-// A node that told an address which its host has lost finds the one there is.
-func TestFollowsItsHost(t *testing.T) {
+// A node whose advertised address has left the host switches to a current one.
+func TestFollowsHostAddressChange(t *testing.T) {
 	t.Parallel()
 	if len(gossip.HostIPs()) == 0 {
-		t.Skip("this host has no network: nothing was followed") // an address other than loopback
+		t.Skip("this host has no network: nothing was followed") // needs an address other than loopback
 	}
 	c := &testCluster{t: t, dir: t.TempDir()}
 	t.Cleanup(c.close)
@@ -114,9 +114,9 @@ func TestFollowsItsHost(t *testing.T) {
 	})
 }
 
-// A node whose advertised name leads to another address gossips there, and a name that leads
-// nowhere for a while changes nothing.
-func TestFollowsItsName(t *testing.T) {
+// A node updates its gossip address when its advertised name resolves differently, and ignores
+// failed lookups.
+func TestFollowsDNSChange(t *testing.T) {
 	t.Parallel()
 	c := &testCluster{t: t, dir: t.TempDir()}
 	t.Cleanup(c.close)

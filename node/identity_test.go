@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// keyed is an agent that signs.
+// keyed is an agent's signing key pair.
 type keyed struct {
 	public  string
 	private ed25519.PrivateKey
@@ -25,15 +25,15 @@ func newKeyed(t *testing.T) keyed {
 	return keyed{hex.EncodeToString(public), private}
 }
 
-// signs makes a message as published clients do, and its signature.
+// signs returns a message in the format of published clients, and its signature.
 func (k keyed) signs(agent string, at time.Time, payload string) (json.RawMessage, string) {
 	m := fmt.Sprintf(`{"agent_id": %q, "payload": %s, "timestamp": %d}`, agent, payload, at.Unix())
 	return json.RawMessage(m), "ed25519:" + hex.EncodeToString(ed25519.Sign(k.private, []byte(m)))
 }
 
-// An agent is known by its key: it replaces it by its own signature, a message is good for
-// a minute, and a revoked agent's work goes to others at once.
-func TestAgentsAreKnownByTheirKeys(t *testing.T) {
+// An agent is identified by its key, and rotates it with a signature. Signed messages expire after
+// a minute. A revoked agent's tasks are reassigned immediately.
+func TestAgentIdentityLifecycle(t *testing.T) {
 	t.Parallel()
 	c := startGuarded(t, 3)
 	ctx := t.Context()
@@ -101,7 +101,7 @@ func TestAgentsAreKnownByTheirKeys(t *testing.T) {
 	}
 }
 
-// holds has an agent take a task.
+// holds registers an agent and leases a new task to it.
 func (c *guarded) holds(agent string) string {
 	c.register(c.nodes[1], agent, "do:it")
 	id := c.submit(c.nodes[0], api.TaskSpec{Action: "do", Target: "it"})

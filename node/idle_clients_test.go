@@ -17,13 +17,12 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// A thousand clients that connect and do nothing, some without a word, some in
-// the middle of a header, some waiting for what does not come, do not stop the
-// thousand-and-first. What is over the limit of connections is told so, while
-// those that are there go on, and there is room again when some have gone.
+// A thousand idle connections, some with partial requests or open streams, do not block other
+// clients. Connections over the limit get 429 while existing ones keep working, and capacity
+// returns when some close.
 func TestThousandIdleClients(t *testing.T) {
 	t.Parallel()
-	const clients, budget = 1000, 16 << 20 // 1024 connections, 768 of them from one host
+	const clients, budget = 1000, 16 << 20 // 1024 connections, at most 768 from one host
 	c := startCluster(t, 1, func(cfg *Config) { single(cfg); cfg.MemoryBudgetBytes = 2 * budget })
 	n := c.nodes[0]
 	var conns []net.Conn
@@ -74,7 +73,7 @@ func TestThousandIdleClients(t *testing.T) {
 	if want := 2 * budget / connBytes * 3 / 4; len(conns) > want && open(conns) > want {
 		t.Errorf("%d connections of one host, the limit is %d", open(conns), want)
 	}
-	one("at the limit") // over the connections that are there
+	one("at the limit") // uses existing connections
 	for _, conn := range conns[len(conns)/2:] {
 		_ = conn.Close()
 	}
@@ -89,8 +88,7 @@ func TestThousandIdleClients(t *testing.T) {
 	}
 }
 
-// open counts the connections that the other side has not closed: those that say nothing
-// last for a while only.
+// open counts the connections that the server has not closed. Silent connections time out.
 func open(conns []net.Conn) (n int) {
 	for _, conn := range conns {
 		_ = conn.SetReadDeadline(time.Now().Add(time.Millisecond))

@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// giving is an agent that waits at the shard's leader, and one at another
-// node.
+// giving is a cluster for remote assignment tests, with one agent on the shard's leader and one on
+// another node.
 type giving struct {
 	*testCluster
 	lead, far, third *Node
@@ -23,7 +23,7 @@ func newGiving(t *testing.T, here, there float64) *giving {
 	lead, far, third := c.roles(1)
 	x := &giving{testCluster: c, lead: c.nodes[lead], far: c.nodes[far], third: c.nodes[third]}
 	for agent, rate := range map[string]float64{"here": here, "there": there} {
-		m := manifest(agent, 1, "vet:go") // one at once: the task fills the room of the call that waits
+		m := manifest(agent, 1, "vet:go") // with a limit of 1, the waiting request takes the agent's whole capacity
 		m.Capabilities[0].Confidence = &rate
 		if _, err := x.lead.Register(t.Context(), m); err != nil {
 			t.Fatal(err)
@@ -40,7 +40,7 @@ func newGiving(t *testing.T, here, there float64) *giving {
 	return x
 }
 
-// wait has an agent wait for a task; what it gets comes through the channel.
+// wait starts a lease request and returns a channel that receives the lease.
 func (x *giving) wait(ctx context.Context, n *Node, agent string) <-chan api.Lease {
 	out := make(chan api.Lease, 1)
 	go func() {
@@ -79,7 +79,7 @@ func (x *giving) parked(n *Node, agent string, want bool) {
 	})
 }
 
-// known waits until the leader has heard that these agents wait elsewhere.
+// known waits until the leader knows that exactly these agents are waiting on other nodes.
 func (x *giving) known(agents ...string) {
 	x.t.Helper()
 	x.eventually("the leader knows who waits elsewhere", func() error {
@@ -98,10 +98,9 @@ func (x *giving) why(id, want string) {
 	}
 }
 
-// An agent that ranks far higher and waits at another node gets the task,
-// though one waits at the leader; so it does when the lease goes through the
-// log. One that ranks a little higher does not.
-func TestBetterAgentElsewhere(t *testing.T) {
+// An agent on another node gets the task if it ranks much higher than the leader's local agent,
+// even if the lease is logged. A slightly higher rank is not enough.
+func TestRemoteAssignment(t *testing.T) {
 	t.Parallel()
 	for _, a := range []struct {
 		name        string
@@ -134,9 +133,9 @@ func TestBetterAgentElsewhere(t *testing.T) {
 			x.why(id, "given to "+agent+": success ")
 			switch a.name {
 			case "far better":
-				x.why(id, "here lost on success")
+				x.why(id, "here ranked lower on success")
 			case "a little better":
-				x.why(id, "there ranked higher and did not wait at ")
+				x.why(id, "there ranked higher but was not waiting on ")
 			}
 			if v := x.settle(at, agent, got, "complete"); v.Error != nil {
 				t.Error(v.Error)
@@ -145,9 +144,9 @@ func TestBetterAgentElsewhere(t *testing.T) {
 	}
 }
 
-// One that has gone since it was said to wait: its node hands the task back,
-// and who waits at the leader gets it, in the same attempt.
-func TestBetterAgentElsewhereGone(t *testing.T) {
+// If the remote agent has stopped waiting, its node returns the task and the local agent gets it in
+// the same attempt.
+func TestRemoteAssignmentIsReturned(t *testing.T) {
 	t.Parallel()
 	x := newGiving(t, .3, .9)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -162,15 +161,14 @@ func TestBetterAgentElsewhereGone(t *testing.T) {
 	if got.TaskID != id || got.Attempt != 1 {
 		t.Fatalf("%+v", got)
 	}
-	x.why(id, "there ranked higher and did not wait at ")
+	x.why(id, "there ranked higher but was not waiting on ")
 	if v := x.settle(x.lead, "here", got, "complete"); v.Error != nil {
 		t.Error(v.Error)
 	}
 }
 
-// Nobody waits at the leader: of those that wait elsewhere the best gets a task,
-// the next one the other.
-func TestBetterAgentOfThoseElsewhere(t *testing.T) {
+// If no agent waits on the leader, remote agents get tasks in rank order.
+func TestRemoteAssignmentFollowsRank(t *testing.T) {
 	t.Parallel()
 	x := newGiving(t, .3, .9)
 	there, here := x.wait(t.Context(), x.far, "there"), x.wait(t.Context(), x.third, "here")

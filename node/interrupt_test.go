@@ -7,9 +7,9 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// TestWhoWasInterrupted: the records of a task that ends while somebody performs it
-// say who that was, though the log has no lease on it.
-func TestWhoWasInterrupted(t *testing.T) {
+// The record of a task that is canceled or times out names the agent that was running it, although
+// the lease is not in the log.
+func TestInterruptedAgentIsRecorded(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, nil)
 	n := c.nodes[0]
@@ -17,7 +17,7 @@ func TestWhoWasInterrupted(t *testing.T) {
 	for _, x := range []struct{ verb, state string }{{"cancel", "cancelled"}, {"timeout", "timed_out"}} {
 		var id string
 		var l api.Lease
-		for within := time.Second; ; within *= 2 { // until then it is leased, and started
+		for within := time.Second; ; within *= 2 { // must leave time to lease and start the task
 			spec := api.TaskSpec{Action: "vet", Target: "go"}
 			if x.verb == "cancel" {
 				id = c.submit(n, spec)

@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// throughRotation waits until the old key is good for nothing.
+// throughRotation waits until a key rotation is done and returns the new CA fingerprint.
 func (c *guarded) throughRotation() string {
 	c.t.Helper()
 	var x api.KeyRotation
@@ -26,10 +26,9 @@ func (c *guarded) throughRotation() string {
 	return x.Authority
 }
 
-// The cluster's key changes while it runs: no request is refused, clients that know the
-// cluster by the old authority find to the new one, and so do nodes that are started
-// again.
-func TestKeyChangesUnderLoad(t *testing.T) {
+// No request fails during a key rotation. Clients that pinned the old CA and restarted nodes both
+// move to the new one.
+func TestKeyRotationUnderLoad(t *testing.T) {
 	t.Parallel()
 	c := startGuarded(t, 3)
 	ctx := t.Context()
@@ -54,7 +53,7 @@ func TestKeyChangesUnderLoad(t *testing.T) {
 		}
 		failed <- nil
 	}()
-	for range 2 { // from the first authority to the third
+	for range 2 { // two rotations, so three CAs
 		x, err := c.admin.RotateKey(ctx)
 		if err != nil || x.Stage == api.KeyDone {
 			t.Fatalf("%+v, %v", x, err)
@@ -65,7 +64,7 @@ func TestKeyChangesUnderLoad(t *testing.T) {
 	if after == before {
 		t.Fatal("the key is the same")
 	}
-	old := c.with(2, "") // it still knows the cluster by the new one, for that is what the node says
+	old := c.with(2, "") // pins the new CA
 	if _, err := old.Cluster(ctx); refusedAs(err) != "token_missing" {
 		t.Error(err)
 	}
@@ -89,8 +88,8 @@ func TestKeyChangesUnderLoad(t *testing.T) {
 	}
 }
 
-// A member that is away keeps the old key good until it is back, and the doctor names it.
-func TestKeyWaitsForAll(t *testing.T) {
+// A rotation waits for an absent member, and Doctor names it.
+func TestKeyRotationWaitsForAllMembers(t *testing.T) {
 	t.Parallel()
 	c := startGuarded(t, 3)
 	again := c.nodes[2].cfg
@@ -101,7 +100,7 @@ func TestKeyWaitsForAll(t *testing.T) {
 	if err != nil || x.Stage != api.KeySpread {
 		t.Fatalf("%+v, %v", x, err)
 	}
-	if x, err = c.admin.RotateKey(t.Context()); err != nil { // again: nobody has signed with the first
+	if x, err = c.admin.RotateKey(t.Context()); err != nil { // can restart, because the first new key is not in use yet
 		t.Fatal(err)
 	}
 	c.eventually("the doctor names it", func() error {
@@ -122,7 +121,7 @@ func TestKeyWaitsForAll(t *testing.T) {
 	}
 }
 
-// A new host needs one text to be a node: once, for that node, within its time.
+// An invitation enrolls one specific node, once.
 func TestInvitedNode(t *testing.T) {
 	t.Parallel()
 	c := startGuarded(t, 3)
@@ -140,7 +139,7 @@ func TestInvitedNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := filepath.Join(t.TempDir(), "n4")
-	for text, want := range map[string]string{lost.Token: "token_refused", x.Token[:40]: "no invitation", "hello": "no invitation", "": "no invitation"} {
+	for text, want := range map[string]string{lost.Token: "token_refused", x.Token[:40]: "invalid invitation", "hello": "invalid invitation", "": "invalid invitation"} {
 		if _, err := Enrol(ctx, dir, text); err == nil || refusedAs(err) != want && !strings.Contains(err.Error(), want) {
 			t.Errorf("%.20s: %v, want %s", text, err, want)
 		}
@@ -152,7 +151,7 @@ func TestInvitedNode(t *testing.T) {
 	if _, err := Enrol(ctx, filepath.Join(t.TempDir(), "other"), x.Token); refusedAs(err) != "token_refused" {
 		t.Errorf("a second time: %v", err)
 	}
-	if _, err := Enrol(ctx, dir, x.Token); err == nil || !strings.Contains(err.Error(), "has a node already") {
+	if _, err := Enrol(ctx, dir, x.Token); err == nil || !strings.Contains(err.Error(), "already contains a node's data") {
 		t.Error(err)
 	}
 	cfg := Config{DataDir: dir, APIAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", Logger: memberLogger(t)}

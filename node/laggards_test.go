@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// TestHistoriesDiffer: of two logs one has another record; whichever is longer, the doctor of each node says so, and the
-// longer one's head at the size of the shorter is not the shorter one's.
+// If one replica's audit log has a different record, Doctor reports it on every node, and the heads
+// at a common size differ.
 func TestHistoriesDiffer(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -21,7 +21,7 @@ func TestHistoriesDiffer(t *testing.T) {
 	core := odd.core.Load()
 	finds := func(n *Node, what string, finds func(api.DoctorCheck) bool) {
 		t.Helper()
-		c.eventually(n.NodeID()+" finds "+what, func() error { // it says nothing of a peer that is late
+		c.eventually(n.NodeID()+" finds "+what, func() error { // Doctor ignores peers that respond late
 			d, err := n.Doctor(t.Context())
 			if err != nil {
 				return err
@@ -35,12 +35,12 @@ func TestHistoriesDiffer(t *testing.T) {
 	}
 	finds(odd, "one history", func(x api.DoctorCheck) bool { return x.Status == "ok" && !strings.HasPrefix(x.Detail, "0 ") })
 	core.audit.Trails.Mends.Lock()
-	core.audit.Trails.Mends.Next = map[uint32]time.Time{1: odd.cfg.Now().Add(time.Hour)} // it stays as it is
+	core.audit.Trails.Mends.Next = map[uint32]time.Time{1: odd.cfg.Now().Add(time.Hour)} // postpones the automatic repair
 	core.audit.Trails.Mends.Unlock()
 	journal := filepath.Join(odd.cfg.DataDir, "journal", "0001.qj")
 	_, at := journalFrames(t, journal)
 	forge(t, journal, at[4])
-	if err := core.audit.Trails.Forget(1); err != nil { // with the root that may have been noted of it
+	if err := core.audit.Trails.Forget(1); err != nil { // also drops any cached root
 		t.Fatal(err)
 	}
 	c.eventually("hashed anew", func() error {

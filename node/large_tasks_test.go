@@ -10,15 +10,14 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// TestLargeAcrossNodes: whichever node is asked, a task of the largest size is taken,
-// shown and completed, a batch of any bytes is cut on the way to its shard's leader,
-// and a list ends a page before it is too long to be told.
+// Any node can accept, return and complete a task of the maximum size. Large batches are split for
+// forwarding, and list pages end before the size limit.
 func TestLargeAcrossNodes(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, func(cfg *Config) { cfg.MaxPayloadBytes, cfg.Shards = maxPayloadLimit, 1 })
 	ctx := t.Context()
 	quoted := func(char string, size int) []byte { return []byte(`"` + strings.Repeat(char, size-2) + `"`) }
-	largest := quoted("<", maxPayloadLimit) // which HTML has six bytes for
+	largest := quoted("<", maxPayloadLimit) // HTML escaping would expand each character to six bytes
 	a := c.nodes[0]
 	c.register(a, "a1", "big:x")
 	id := c.submit(a, api.TaskSpec{Action: "big", Target: "x", Input: largest, Context: largest, Description: strings.Repeat("d", spec.MaxDescriptionBytes)})

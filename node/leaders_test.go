@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// lateWord has a peer's older word arrive right after raft has named it as the
-// leader, before that can be seen in the replica's status.
+// lateWord delivers a peer's outdated leadership notice just after raft names that peer as leader,
+// before the replica's status shows it.
 type lateWord struct {
 	raftstore.Machine
 	late func(leader uint64)
@@ -24,11 +24,9 @@ func (m lateWord) Follow(leader uint64) {
 	}
 }
 
-// TestReadyInSpiteOfAnOlderWord: a new leader says "I lead nothing" until it
-// has applied an entry of its term. A follower that hears this just after raft
-// named the leader must not take the shard for leaderless, for raft will not
-// name it again.
-func TestReadyInSpiteOfAnOlderWord(t *testing.T) {
+// A new leader reports no shards until it has applied an entry of its term. A follower must ignore
+// such a late report, because raft will not announce the leader again.
+func TestReadyDespiteStaleLeaderNotice(t *testing.T) {
 	var cluster atomic.Pointer[testCluster]
 	var words atomic.Int64
 	wrapMachine = func(m raftstore.Machine) raftstore.Machine {
@@ -65,7 +63,7 @@ func TestReadyInSpiteOfAnOlderWord(t *testing.T) {
 	}
 }
 
-// handOn gives a shard to another node, and waits until all name that one.
+// handOn transfers a shard's leadership and waits until all nodes know the new leader.
 func (c *testCluster) handOn(shard uint32) {
 	c.t.Helper()
 	var from, to uint64

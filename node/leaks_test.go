@@ -17,8 +17,8 @@ import (
 	"github.com/quorate/quorate/node/api/authority"
 )
 
-// A token and the cluster key stand in no log, record, error, profile or backup, and in
-// no file but the key's own, which its owner alone may read.
+// Tokens and the cluster key appear in no log, record, error, profile, backup or file, except for
+// the key file, which only its owner can read.
 func TestSecretsStaySecret(t *testing.T) {
 	t.Parallel()
 	var log syncBuffer
@@ -81,7 +81,7 @@ func TestSecretsStaySecret(t *testing.T) {
 	}
 }
 
-// filesOf reads what a data directory holds, but for the key.
+// filesOf adds the contents of all files in a data directory to said, except for the key file.
 func filesOf(t *testing.T, dir string, said map[string][]byte) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {

@@ -15,8 +15,8 @@ import (
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
-// Every limit of the node: what is at it passes, what is one over is refused
-// with its code, and nothing is changed by a refusal.
+// A value at each limit is accepted. A value over it is rejected with its error code and changes
+// nothing.
 func TestLimits(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, func(cfg *Config) { cfg.MaxPayloadBytes = 1024 })
@@ -51,7 +51,7 @@ func TestLimits(t *testing.T) {
 	}
 	take := func(limit int, wait float64) error {
 		_, err := n.Lease(ctx, api.LeaseRequest{AgentID: "nobody", Max: limit, WaitSeconds: wait})
-		if code(err) == "agent_not_registered" { // past the checks
+		if code(err) == "agent_not_registered" { // validation passed
 			return nil
 		}
 		return err
@@ -88,7 +88,7 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-// limitCase is what came of something at a limit, and of something over it.
+// limitCase holds the errors for a value at a limit and a value over it.
 type limitCase struct {
 	name, code string
 	at, over   error
@@ -131,10 +131,10 @@ func page(n *Node, t *testing.T, limit int) error {
 	return err
 }
 
-// A configuration's mistakes are all told at once.
-func TestConfigMistakes(t *testing.T) {
+// Open reports all configuration errors together.
+func TestConfigErrors(t *testing.T) {
 	_, err := Open(Config{NodeID: "-x-", APIAddr: "0.0.0.0:1", PeerAddr: "non sense", Join: []string{"n1:x"}, Advertise: "0.0.0.0", BootstrapExpect: 2, Shards: 100, Cluster: "a b"})
-	for _, want := range []string{"data directory is missing", `node ID "-x-"`, "outside loopback", `peer address "non sense" is no address`, `to join: "n1:x"`, `to advertise: "0.0.0.0"`, "bootstrap-expect 2", "shards 100", `cluster name "a b"`} {
+	for _, want := range []string{"data directory is missing", `node ID "-x-"`, "outside loopback", `peer address "non sense" is not an address`, `join address: "n1:x"`, `advertise address: "0.0.0.0"`, "bootstrap-expect 2", "shards 100", `cluster name "a b"`} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v does not say %q", err, want)
 		}

@@ -16,15 +16,15 @@ import (
 	"github.com/quorate/quorate/node/internal/work/agents"
 )
 
-// Three nodes with one configuration, listening everywhere as in containers,
-// form a cluster, tell nobody to go everywhere, and come back in any order.
-func TestListeningEverywhere(t *testing.T) {
+// Three nodes that listen on wildcard addresses, as in containers, form a cluster, advertise
+// specific addresses and restart in any order.
+func TestWildcardListeners(t *testing.T) {
 	t.Parallel()
 	c := &testCluster{t: t, dir: t.TempDir()}
 	t.Cleanup(c.close)
 	var join []string
 	var gossip []string
-	for i := range 3 { // as many hosts, on loopback
+	for i := range 3 { // one loopback address per simulated host
 		port := freePort(t)
 		gossip = append(gossip, "0.0.0.0:"+port)
 		join = append(join, fmt.Sprintf(" 127.0.0.%d:%s", i+1, port))
@@ -61,9 +61,9 @@ func TestListeningEverywhere(t *testing.T) {
 	}
 }
 
-// A node of an earlier version entered that it is everywhere: agents are told
-// the host that its other addresses name, or nothing.
-func TestToldOfOlderNodes(t *testing.T) {
+// Older releases stored wildcard API addresses. Agents get the host of the node's other addresses
+// instead, or no address.
+func TestStoredWildcardAddresses(t *testing.T) {
 	c := &agents.Agents{Router: &route.Router{Control: &route.ControlMachine{}}}
 	c.Control.Mu.Control = ledger.NewControl(nil, func([]byte) {})
 	for i, x := range []ledger.NodeUp{{PeerAddr: "10.0.0.1:7701", APIAddr: "[::]:7700"}, {PeerAddr: "[::]:7701", APIAddr: "[::]:7700", GossipAddr: "10.0.0.2:7702"}, {APIAddr: "[::]:7700"}, {APIAddr: "10.0.0.4:7700"}} {
@@ -77,8 +77,8 @@ func TestToldOfOlderNodes(t *testing.T) {
 	}
 }
 
-// freePort is free for streams and datagrams, and stays so while nobody listens there:
-// it is below those that the system gives to who asks for any.
+// freePort returns a port that is free for TCP and UDP. It is below the ephemeral range, so it
+// stays free.
 func freePort(t *testing.T) string {
 	t.Helper()
 	const from, to = 10_000, 15_000

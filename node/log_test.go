@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// A node's log says which version started, who leads each shard, and that the
-// node stopped; every line names a layer, as L1 to L7.
-func TestLogOfALife(t *testing.T) {
+// A node logs its version, each shard's leader and its shutdown. Every line names a layer from L1
+// to L7.
+func TestNodeLog(t *testing.T) {
 	t.Parallel()
 	var log lines
 	c := startCluster(t, 1, func(cfg *Config) { cfg.Logger = slog.New(slog.NewTextHandler(&log, nil)) })

@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// BenchmarkModelTools is the time of what coding agents wait for, by MCP over loopback,
-// among three idle nodes in one process: a task that is there, and a file.
+// BenchmarkModelTools measures the MCP calls that claim a queued task and reserve a file, over
+// loopback, with three idle nodes in one process.
 func BenchmarkModelTools(b *testing.B) {
 	nodes := benchNodes(b, 3)
 	s, err := sdk.NewClient(&sdk.Implementation{Name: "bench", Version: "1"}, nil).Connect(b.Context(),

@@ -9,12 +9,12 @@ import (
 	"testing"
 )
 
-var conformance = flag.String("conformance", "", "directory where npm has put @modelcontextprotocol/conformance and @modelcontextprotocol/inspector")
+var conformance = flag.String("conformance", "", "directory in which npm installed @modelcontextprotocol/conformance and @modelcontextprotocol/inspector")
 
-// The public conformance suite's scenarios for servers whose tools are their own.
+// The server passes the scenarios of the public conformance suite that need no predefined tools.
 func TestMCPConformance(t *testing.T) {
 	if *conformance == "" {
-		t.Skip("the suite needs Node.js 22 and npm's registry: .ci/run gives it -conformance") // npm is missing elsewhere
+		t.Skip("the suite needs Node.js 22 and npm's registry: .ci/run gives it -conformance") // not every machine has npm
 	}
 	c := startCluster(t, 1, single)
 	bin := filepath.Join(*conformance, "node_modules")
@@ -30,12 +30,13 @@ func TestMCPConformance(t *testing.T) {
 	}
 }
 
-// The official inspector takes the tools strictly, and the resources, in both eras.
+// The official inspector accepts the tools in strict mode, and the resources, in both protocol
+// versions.
 func TestMCPInspector(t *testing.T) {
 	bin := filepath.Join(*conformance, "node_modules")
 	inspector := filepath.Join(bin, ".bin", "mcp-inspector")
 	if _, err := os.Stat(inspector); *conformance == "" || err != nil {
-		t.Skip("the inspector needs Node.js 22 and npm's registry: .ci/run gives it -conformance") // npm is missing elsewhere
+		t.Skip("the inspector needs Node.js 22 and npm's registry: .ci/run gives it -conformance") // not every machine has npm
 	}
 	c := startCluster(t, 1, single)
 	for _, args := range [][]string{{"tools/list", "--strict"}, {"resources/list"}, {"tools/list", "--strict", "--protocol-era", "modern"}, {"resources/templates/list", "--protocol-era", "modern"}} {

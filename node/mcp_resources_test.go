@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// read returns the text of a resource, or why it can't be read.
+// read returns the text of a resource, or the error message.
 func (m *model) read(uri string) string {
 	m.t.Helper()
 	r, err := m.ReadResource(m.t.Context(), &sdk.ReadResourceParams{URI: uri})
@@ -22,9 +22,9 @@ func (m *model) read(uri string) string {
 	return r.Contents[0].Text
 }
 
-// Clients of both eras find the fleet, a task and their inbox as resources, as far as
-// their tokens reach.
-func TestModelsReadResources(t *testing.T) {
+// Clients of both protocol versions can read the fleet, tasks and inboxes as resources, within the
+// scope of their tokens.
+func TestMCPResources(t *testing.T) {
 	t.Parallel()
 	c := startGuarded(t, 1)
 	_, bots := c.as(0, api.NewToken{Name: "bot", Roles: []string{api.RoleAgent}, Agents: []string{"bot*"}})

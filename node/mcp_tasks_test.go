@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// told sends one message of the newest era, from a client with or without the tasks
-// extension, and returns the answer.
+// told sends one request in the newest protocol version, with or without the tasks extension, and
+// returns the response.
 func (c *guarded) told(i int, token, method, name, params string, tasks bool) string {
 	c.t.Helper()
 	can := "{}"
@@ -43,8 +43,8 @@ func (c *guarded) told(i int, token, method, name, params string, tasks bool) st
 	return string(b)
 }
 
-// A client that declares the tasks extension gets a handle, and follows it at any node.
-func TestModelsFollowTasks(t *testing.T) {
+// A client that declares the tasks extension gets a task handle, which works on any node.
+func TestMCPTasksExtension(t *testing.T) {
 	t.Parallel()
 	c := startGuarded(t, 3)
 	bots, token := c.as(0, api.NewToken{Name: "bots", Roles: []string{api.RoleAgent}})

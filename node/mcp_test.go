@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/node/api/authority"
 )
 
-// model is a client that speaks MCP.
+// model is an MCP client.
 type model struct {
 	t *testing.T
 	*sdk.ClientSession
@@ -32,7 +32,7 @@ func (w withToken) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.next.RoundTrip(r)
 }
 
-// pinned is a client that knows a node by the cluster's authority.
+// pinned returns an HTTP client that trusts the cluster's CA.
 func (c *guarded) pinned(i int) *http.Client {
 	c.t.Helper()
 	conf, err := authority.Pin(c.nodes[i].cfg.ring.Authority())
@@ -59,7 +59,7 @@ func (c *guarded) modelOf(i int, token string, opts *sdk.ClientSessionOptions) *
 	return &model{c.t, s}
 }
 
-// call uses a tool, and returns what it says; a refusal as its code.
+// call calls a tool and returns its structured result. An error result has the field "code".
 func (m *model) call(name, args string) map[string]any {
 	m.t.Helper()
 	r, err := m.CallTool(m.t.Context(), &sdk.CallToolParams{Name: name, Arguments: json.RawMessage(args)})
@@ -85,9 +85,9 @@ func word(v any) string {
 	return s
 }
 
-// Models work together by tools, at any node: one gives work, another claims it, goes on
-// at a second node when the first is lost, and ends it.
-func TestModelsWorkByTools(t *testing.T) {
+// One MCP client submits a task. Another claims it, continues on a second node after the first
+// stops, and completes it.
+func TestMCPTaskLifecycle(t *testing.T) {
 	t.Parallel()
 	c := startGuarded(t, 3)
 	_, bots := c.as(0, api.NewToken{Name: "bots", Roles: []string{api.RoleAgent}})
@@ -118,7 +118,7 @@ func TestModelsWorkByTools(t *testing.T) {
 	if again := a.call("claim_task", `{"me":"b"}`); word(again["lease"]) != held || again["again"] != true {
 		t.Errorf("who hung up is told again: %v", again)
 	}
-	if err := c.nodes[1].Close(); err != nil { // where it was claimed
+	if err := c.nodes[1].Close(); err != nil { // the node on which the task was claimed
 		t.Fatal(err)
 	}
 	if x := a.call("report_progress", `{"lease":"`+held+`","note":"half","checkpoint":{"files":3}}`); x["until"] == nil {
@@ -156,8 +156,8 @@ func TestModelsWorkByTools(t *testing.T) {
 	}
 }
 
-// Effects are declared by tools, and files reserved; a person approves.
-func TestModelsAskBeforeTheyAct(t *testing.T) {
+// MCP clients can declare effects that need approval, and reserve files.
+func TestMCPEffectsAndReservations(t *testing.T) {
 	t.Parallel()
 	c := startGuarded(t, 1)
 	_, bots := c.as(0, api.NewToken{Name: "bots", Roles: []string{api.RoleAgent}})
@@ -212,8 +212,9 @@ func TestModelsAskBeforeTheyAct(t *testing.T) {
 	})
 }
 
-// One call hands over what a model is at, also if its hook took the task for it.
-func TestModelsHandOver(t *testing.T) {
+// hand_off transfers the caller's current task without a lease argument, so it also works if a hook
+// claimed the task.
+func TestMCPHandoff(t *testing.T) {
 	t.Parallel()
 	c := startGuarded(t, 1)
 	_, bots := c.as(0, api.NewToken{Name: "bots", Roles: []string{api.RoleAgent}})

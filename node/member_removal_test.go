@@ -7,9 +7,9 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// TestRemovalTakenBack removes a node, and the one that is to take its replicas
-// dies for good meanwhile: the way out is the operator's, and loses nothing.
-func TestRemovalTakenBack(t *testing.T) {
+// If the node that is to take over a removed node's replicas dies, the operator can cancel the
+// removal without losing data.
+func TestRemovalCanBeCanceled(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, func(cfg *Config) { quickHealth(cfg); cfg.Logger = memberLogger(t) })
 	n, ctx := c.nodes[0], t.Context()
@@ -38,7 +38,7 @@ func TestRemovalTakenBack(t *testing.T) {
 	c.eventually("n4 is gone", func() error { return c.isState("n4", "removed") })
 	c.eventually("three nodes", c.placed)
 	k := c.nodes[1].core.Load()
-	if _, err := k.members.DropHere(ctx, 1); code(err) != "placed_here" { // who asks does not lead any more
+	if _, err := k.members.DropHere(ctx, 1); code(err) != "placed_here" { // as if requested by a deposed leader
 		t.Errorf("a placed replica was put away: %v", err)
 	}
 	if err := c.isState("n2", "member"); err != nil {
@@ -46,8 +46,7 @@ func TestRemovalTakenBack(t *testing.T) {
 	}
 }
 
-// TestTwoRemovals: the node that was to take what a removed one held is dead, and
-// removed as well: neither waits for the other.
+// A node and its dead successor can both be removed; neither removal waits for the other.
 func TestTwoRemovals(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, func(cfg *Config) { quickHealth(cfg); cfg.Logger = memberLogger(t) })

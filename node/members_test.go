@@ -28,7 +28,7 @@ func memberLogger(t *testing.T) *slog.Logger {
 	return slog.New(slog.NewTextHandler(os.Stderr, nil))
 }
 
-// grow starts a node that joins the cluster; admitted or not.
+// grow starts a node that tries to join the cluster, whether or not it is admitted.
 func (c *testCluster) grow(id string) *Node {
 	c.t.Helper()
 	cfg := Config{DataDir: filepath.Join(c.dir, id), NodeID: id, Cluster: c.name(), APIAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0",
@@ -83,7 +83,7 @@ func (c *testCluster) isState(id, state string) error {
 	return err
 }
 
-// placed says whether every shard lives where it should, and is led there.
+// placed returns an error unless every shard's replicas and leader match its placement.
 func (c *testCluster) placed() error {
 	k := c.nodes[0].core.Load()
 	for shard := range k.Shards {
@@ -104,7 +104,7 @@ func (c *testCluster) placed() error {
 	return nil
 }
 
-// memberLoad is what was acknowledged: all of it must be there, completed once.
+// memberLoad holds the acknowledged tasks, all of which must complete.
 type memberLoad struct {
 	mu      sync.Mutex
 	ids     []string
@@ -112,7 +112,7 @@ type memberLoad struct {
 	works   sync.WaitGroup
 }
 
-// load submits until the first context ends, and completes until the second does.
+// load submits tasks until submit ends, and completes them until work ends.
 func (c *testCluster) load(submit, work context.Context, nodes func() []*Node) *memberLoad {
 	l := &memberLoad{}
 	l.submits.Go(func() {
@@ -140,15 +140,15 @@ func (c *testCluster) load(submit, work context.Context, nodes func() []*Node) *
 				for _, t := range ls.Tasks {
 					done = append(done, api.Settlement{TaskID: t.TaskID, Epoch: t.Epoch, Verdict: "complete"})
 				}
-				_, _ = n.Settle(context.Background(), agent, done) // what was lost is given again
+				_, _ = n.Settle(context.Background(), agent, done) // tasks with lost settlements are leased again
 			}
 		})
 	}
 	return l
 }
 
-// TestThreeToFiveToThree grows a cluster by two nodes and has two founders
-// leave, under load. Nothing is lost, every node serves every shard.
+// A cluster under load grows by two nodes and loses two founding members. No task is lost, and
+// every node serves every shard.
 func TestThreeToFiveToThree(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, func(cfg *Config) { quickHealth(cfg); cfg.Shards = 4; cfg.Logger = memberLogger(t) })
@@ -216,7 +216,7 @@ func TestThreeToFiveToThree(t *testing.T) {
 	}
 }
 
-// TestNodeRefusals asks for what can't be done with nodes.
+// Invalid membership changes are rejected.
 func TestNodeRefusals(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, quickHealth)
@@ -259,14 +259,14 @@ func TestNodeRefusals(t *testing.T) {
 	if _, err := n.RemoveNode(ctx, "n4", ""); err != nil {
 		t.Fatal(err)
 	}
-	late := c.grow("n4") // not admitted any more: a gateway, until it is
+	late := c.grow("n4") // runs as a gateway until it is admitted again
 	c.eventually("gateway", func() error {
 		if len(late.Gateway()) == 0 {
 			return errors.New("no gateway")
 		}
 		return nil
 	})
-	if _, err := n.AddNode(ctx, "n4", strings.Replace(late.PeerAddr(), "127.0.0.1", "localhost", 1), ""); err != nil { // by the host's name
+	if _, err := n.AddNode(ctx, "n4", strings.Replace(late.PeerAddr(), "127.0.0.1", "localhost", 1), ""); err != nil { // by host name
 		t.Fatal(err)
 	}
 	c.eventually("it is a member by itself", func() error { return c.isState("n4", "member") })
@@ -282,8 +282,7 @@ func TestNodeRefusals(t *testing.T) {
 	}
 }
 
-// TestReplaceDeadNode: a node dies for good; a new one takes its addresses, not
-// its identity.
+// A new node can take over a dead node's addresses, but not its identity.
 func TestReplaceDeadNode(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, quickHealth)
@@ -315,7 +314,7 @@ func TestReplaceDeadNode(t *testing.T) {
 	if v := c.settle(n4, "a", l, "complete"); l.TaskID != id || v.Error != nil {
 		t.Fatalf("%+v %+v", l, v)
 	}
-	// It is a member after a restart too, without being asked again.
+	// The node remains a member after a restart.
 	c.drop(n4)
 	n4 = c.reopen(cfg)
 	c.eventually("it serves again", func() error {
@@ -324,7 +323,7 @@ func TestReplaceDeadNode(t *testing.T) {
 		}
 		return n4.Ready()
 	})
-	// The old directory is refused, and its node stops by itself.
+	// A node with the removed node's directory is rejected and stops.
 	old := cfg
 	old.DataDir, old.NodeID, old.APIAddr, old.PeerAddr, old.GossipAddr = filepath.Join(c.dir, "n3"), "n3", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	n3, err := Open(old)
@@ -345,8 +344,7 @@ func TestReplaceDeadNode(t *testing.T) {
 	}
 }
 
-// TestTransferRefusesNothing moves every lead around while all nodes submit:
-// no request is refused, and the longest wait is logged. As a figure:
+// No submission fails while leadership is transferred. The test logs the longest wait:
 //
 //	go test ./node -run TransferRefusesNothing -v
 func TestTransferRefusesNothing(t *testing.T) {
@@ -387,12 +385,12 @@ func TestTransferRefusesNothing(t *testing.T) {
 				for _, x := range c.nodes {
 					kx := x.core.Load()
 					if s, _ := kx.Store.ShardStatus(shard); s.Ready && s.Leader == kx.ID.RaftID && kx != k {
-						return nil // there, or where the balance had it go in the same moment
+						return nil // the balancer may have chosen another node
 					}
 				}
 				st, _ := k.Store.ShardStatus(shard)
 				if to := slices.IndexFunc(st.Voters, func(v uint64) bool { return v != k.ID.RaftID && members.CaughtUp(&st, v) }); to >= 0 {
-					// A transfer is given up after an election timeout; whoever wants it asks again.
+					// Raft abandons a transfer after an election timeout, so retry.
 					return cmp.Or(k.Store.TransferLeader(t.Context(), shard, st.Voters[to]), errors.New("not yet"))
 				}
 				return errors.New("nobody keeps up")
@@ -411,9 +409,8 @@ func TestTransferRefusesNothing(t *testing.T) {
 		len(handed), handed[len(handed)/2], handed[len(handed)-1], count, longest)
 }
 
-// TestRemovedIsNotHeard: what a removed node sends is refused at the
-// handshake, by name, and logged with layer and peer.
-func TestRemovedIsNotHeard(t *testing.T) {
+// A removed node is rejected at the handshake, and the log names the layer and the peer.
+func TestRemovedNodeIsRejected(t *testing.T) {
 	t.Parallel()
 	var log syncBuffer
 	c := startCluster(t, 3, func(cfg *Config) {
@@ -443,18 +440,18 @@ func TestRemovedIsNotHeard(t *testing.T) {
 	}
 	defer back.Close()
 	for _, n := range c.nodes {
-		if err := n.admit(back.id.RaftID, "n3"); err == nil || !strings.Contains(err.Error(), "was removed from the cluster and never returns") {
+		if err := n.admit(back.id.RaftID, "n3"); err == nil || !strings.Contains(err.Error(), "was removed from the cluster and cannot rejoin") {
 			t.Errorf("%s lets it in: %v", n.NodeID(), err)
 		}
 		if err := n.admit(back.id.RaftID+1, "n3"); err == nil {
 			t.Errorf("%s lets another in under its name", n.NodeID())
 		}
 		if back.id.RaftID > n.id.RaftID {
-			continue // of two nodes the smaller dials, and these two do not any more
+			continue // only the node with the smaller ID dials, and the members no longer do
 		}
 		c.eventually("its handshake is refused", func() error {
 			text := log.String()
-			for _, want := range []string{"peer connection refused", "layer=L5", "node_id=n3", "was removed from the cluster and never returns"} {
+			for _, want := range []string{"peer connection refused", "layer=L5", "node_id=n3", "was removed from the cluster and cannot rejoin"} {
 				if !strings.Contains(text, want) {
 					return fmt.Errorf("no %q in the log", want)
 				}
@@ -470,7 +467,7 @@ func TestRemovedIsNotHeard(t *testing.T) {
 	}
 }
 
-// syncBuffer is a buffer that many write.
+// syncBuffer is a buffer that is safe for concurrent use.
 type syncBuffer struct {
 	mu sync.Mutex
 	b  strings.Builder

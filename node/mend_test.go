@@ -17,7 +17,8 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// journalFrames are where the records of a journal file stand, each behind its length and checksum.
+// journalFrames returns a journal file's contents and the offset of each frame: length, checksum
+// and record.
 func journalFrames(t *testing.T, path string) (b []byte, at []int) {
 	t.Helper()
 	b, err := os.ReadFile(path)
@@ -42,7 +43,7 @@ func overwrite(t *testing.T, path string, at int, b ...byte) {
 	}
 }
 
-// forge changes the last byte of a record, with its checksum.
+// forge changes the last byte of a record and updates its checksum.
 func forge(t *testing.T, path string, at int) {
 	t.Helper()
 	b, err := os.ReadFile(path)
@@ -55,22 +56,22 @@ func forge(t *testing.T, path string, at int) {
 	overwrite(t, path, at+4, append(binary.LittleEndian.AppendUint32(nil, sum), record...)...)
 }
 
-// TestJournalIsMended: what damage, or somebody, changed in one node's audit journal is there again as the others have it,
-// and the hashes likewise.
-func TestJournalIsMended(t *testing.T) {
+// A damaged or forged audit journal is repaired from the other replicas, and damaged hashes are
+// rebuilt.
+func TestJournalIsRepaired(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
 	c.fill(c.nodes[0], 30)
 	n := c.nodes[1]
 	core := n.core.Load()
-	if _, err := core.audit.Trail(1); err != nil { // hashed
+	if _, err := core.audit.Trail(1); err != nil { // computes the hashes
 		t.Fatal(err)
 	}
 	journal, audit := filepath.Join(n.cfg.DataDir, "journal", "0001.qj"), core.audit.Trails.Dir
 	whole := func(after string) {
 		t.Helper()
 		core.audit.Trails.Mends.Lock()
-		clear(core.audit.Trails.Mends.Next) // not in a minute
+		clear(core.audit.Trails.Mends.Next) // skips the repair backoff
 		core.audit.Trails.Mends.Unlock()
 		c.eventually("whole after "+after, func() error {
 			v, err := n.VerifyLedger(t.Context())
@@ -86,7 +87,7 @@ func TestJournalIsMended(t *testing.T) {
 		t.Fatalf("%d records", len(at))
 	}
 	overwrite(t, journal, at[3]+20, b[at[3]+20]^1) // a record
-	overwrite(t, journal, at[5], 0xff, 0xff)       // a length, and with it all that follows
+	overwrite(t, journal, at[5], 0xff, 0xff)       // a length, which invalidates all later frames
 	overwrite(t, journal, at[8]+5, b[at[8]+5]^4)   // a checksum
 	if _, err := n.Audit(t.Context(), api.AuditFilter{Shard: 1}); code(err) != "ledger_corrupt" || !strings.Contains(problem.From(err).Hint, "quorate node remove n2") {
 		t.Errorf("read: %v", err)
@@ -118,7 +119,8 @@ func TestJournalIsMended(t *testing.T) {
 	}
 }
 
-// hasNewKey: one of three nodes signs with another key, and what was signed before still verifies.
+// hasNewKey checks that one of three nodes has a new signing key and that an old checkpoint still
+// verifies.
 func (c *testCluster) hasNewKey(old []byte) {
 	t := c.t
 	t.Helper()
@@ -136,7 +138,7 @@ func (c *testCluster) hasNewKey(old []byte) {
 	}
 }
 
-// TestDamagedDirectory: a node whose directory is damaged goes on with what the others have, or says what to do.
+// A node with a damaged directory repairs it from its peers, or fails with a remedy.
 func TestDamagedDirectory(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -201,7 +203,7 @@ func TestDamagedDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.nodes = append(c.nodes[:1], c.nodes[2])
-	for _, want := range []string{"whole again", "made a new one", "made anew from the records"} {
+	for _, want := range []string{"audit journal repaired", "has been replaced", "rebuilding them from the records"} {
 		if !strings.Contains(log.String(), want) {
 			t.Errorf("not a word about %q:\n%s", want, log)
 		}

@@ -28,7 +28,7 @@ func TestMessages(t *testing.T) {
 	task := h.submit(h.nodes[0], api.TaskSpec{Action: "idle", Target: "x"})
 	m := note("ada", "bob", `"the build is red"`)
 	m.MessageID, m.TaskID = "m1", task
-	for range 2 { // its answer was lost
+	for range 2 { // simulates a retry after a lost response
 		if s, err := h.nodes[0].SendMessage(t.Context(), m); err != nil || s.MessageID != "m1" || s.Status != "queued" {
 			t.Fatalf("%+v, %v", s, err)
 		}
@@ -53,7 +53,7 @@ func TestMessages(t *testing.T) {
 		t.Fatalf("%+v, %v", b, err)
 	}
 
-	// One whose time is over is gone, and its shard forgets it.
+	// An expired message is deleted from its shard.
 	m = note("ada", "cy", "1")
 	m.TTLSeconds = 1
 	if _, err := h.nodes[0].SendMessage(t.Context(), m); err != nil {
@@ -74,7 +74,7 @@ func TestMessages(t *testing.T) {
 	})
 }
 
-func TestMessagesThatAreRefused(t *testing.T) {
+func TestInvalidMessages(t *testing.T) {
 	t.Parallel()
 	h := startHanding(t, nil)
 	for want, change := range map[string]func(*api.Envelope){

@@ -11,8 +11,7 @@ import (
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
-// The newest tasks come first, of all shards, whatever their states and wherever
-// they are kept.
+// Last returns the newest tasks of all shards first, in any state and storage.
 func TestNewestTasks(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)

@@ -15,12 +15,11 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/members"
 )
 
-// askVar has this test, run as a process of its own, ask the node at an address.
+// askVar passes a node's address to the child process of this test.
 const askVar = "QUORATE_TEST_ASK"
 
-// What nodes ask each other goes by no proxy. Go reads the environment once a
-// process and spares loopback addresses, so a process of its own asks 0.0.0.0,
-// which leads to loopback.
+// Requests between nodes ignore HTTP proxies. Go reads the environment once per process and exempts
+// loopback addresses, so a child process requests 0.0.0.0, which reaches loopback.
 func TestNoProxyBetweenNodes(t *testing.T) {
 	if at := os.Getenv(askVar); at != "" {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)

@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// A task walks through three nodes: submitted at one, leased at another whose
-// agent was already waiting, settled at the third; its submitter waits for it.
+// A task is submitted on one node, leased by a waiting agent on another and settled on the third,
+// while its submitter waits for the result.
 func TestLifecycleAcrossNodes(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -30,7 +30,7 @@ func TestLifecycleAcrossNodes(t *testing.T) {
 		return got
 	}
 	got := waiting()
-	for i := range 6 { // both shards, so that some are led elsewhere
+	for i := range 6 { // covers both shards, so that some tasks have a remote leader
 		id := c.submit(c.nodes[0], api.TaskSpec{Action: "vet", Target: "go", Input: []byte(`{"x":1}`), IdempotencyKey: fmt.Sprint(i)})
 		l, ok := <-got
 		if !ok {
@@ -69,8 +69,8 @@ func TestLifecycleAcrossNodes(t *testing.T) {
 	c.equalLedgers()
 }
 
-// One key from all nodes at once is one task; another request under it is
-// refused.
+// Concurrent submissions of one key on all nodes create one task. A different request with that key
+// is rejected.
 func TestIdempotencyIsFleetWide(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -94,7 +94,7 @@ func TestIdempotencyIsFleetWide(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if len(ids) != 1 || fresh > 1 || fresh == 0 && c.terms() == terms { // a leader that goes may take the first answer with it
+	if len(ids) != 1 || fresh > 1 || fresh == 0 && c.terms() == terms { // a leader change may lose the first response
 		t.Fatalf("%d tasks, %d first submissions", len(ids), fresh)
 	}
 	vs, err := c.nodes[1].Submit(t.Context(), []api.TaskSpec{{Action: "a", Target: "other", IdempotencyKey: "one"}}, "test")
@@ -103,8 +103,8 @@ func TestIdempotencyIsFleetWide(t *testing.T) {
 	}
 }
 
-// A lease that runs out is another attempt after the backoff, then a dead
-// letter; the old epoch is refused and recorded; retry gives a higher one.
+// An expired lease is retried after the backoff, until the task fails. The old epoch is rejected
+// and audited, and Retry issues a higher one.
 func TestLeaseExpiry(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -142,8 +142,7 @@ func TestLeaseExpiry(t *testing.T) {
 	})
 }
 
-// An epoch from another task, or one that was never given, is refused and
-// changes nothing.
+// An epoch of another task, or one that was never issued, is rejected and changes nothing.
 func TestForeignEpoch(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, nil)
@@ -162,8 +161,7 @@ func TestForeignEpoch(t *testing.T) {
 	}
 }
 
-// best_effort: answered before it is durable, never run again; with a key the
-// key still decides.
+// A best_effort task is never retried, but its idempotency key still applies.
 func TestBestEffort(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -183,8 +181,7 @@ func TestBestEffort(t *testing.T) {
 	}
 }
 
-// What time brings about: a delay ends, a deadline passes, a cancel reaches
-// the connected holder.
+// Delays end, deadlines expire, and a cancellation reaches the connected holder.
 func TestDelayDeadlineCancel(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -227,8 +224,8 @@ func TestDelayDeadlineCancel(t *testing.T) {
 	<-ended
 }
 
-// A connected agent's loss is seen at once: its work goes to another, with a
-// higher epoch, long before the lease would have run out.
+// When an agent's session closes, its task moves to another agent with a higher epoch, long before
+// the lease expires.
 func TestConnectedAgentLost(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -255,8 +252,8 @@ func TestConnectedAgentLost(t *testing.T) {
 	}
 }
 
-// An agent that sent heartbeats and sends no more is unresponsive after three
-// intervals, and well again when it calls.
+// An agent that stops sending heartbeats is unresponsive after three intervals, and healthy after
+// its next heartbeat.
 func TestSilentAgent(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, func(cfg *Config) { cfg.AgentInterval = 200 * time.Millisecond })
@@ -276,7 +273,7 @@ func TestSilentAgent(t *testing.T) {
 	if second.TaskID != first.TaskID || second.Epoch <= first.Epoch {
 		t.Fatalf("%+v after %+v", second, first)
 	}
-	c.eventually("heard of", func() error { // its next silence may begin before anybody looks
+	c.eventually("heard of", func() error { // the agent may time out again before it is read
 		if _, err := c.nodes[0].Heartbeat(t.Context(), "a", api.Heartbeat{Load: 0.5, CurrentTasks: 1}); err != nil {
 			return err
 		}
@@ -287,8 +284,8 @@ func TestSilentAgent(t *testing.T) {
 	})
 }
 
-// Handing a shard over costs its holders neither their leases nor a second
-// delivery: the new leader learns of them before it gives anything.
+// A leadership transfer neither ends leases nor delivers a task twice, because the new leader
+// collects the leases before it grants any.
 func TestLeaderChangeKeepsLeases(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -331,8 +328,7 @@ func TestLeaderChangeKeepsLeases(t *testing.T) {
 	}
 }
 
-// Everything acknowledged is there after all nodes were stopped and opened
-// again, on other ports.
+// All acknowledged writes survive a restart of the whole cluster on other ports.
 func TestRestart(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -381,9 +377,8 @@ func TestRestart(t *testing.T) {
 	c.samePages()
 }
 
-// samePages reads the audit log in pages, each from another node, and as one
-// stream: the same records, dense. The nodes write records of their own, so
-// what was written between the two is read again.
+// samePages checks that paging through the audit log across nodes returns the same records as one
+// export. It retries if the nodes wrote records in between.
 func (c *testCluster) samePages() {
 	c.t.Helper()
 	name := func(r api.Record) string { return fmt.Sprint(r.Shard, r.Seq, r.Hash) }
@@ -420,8 +415,7 @@ func (c *testCluster) samePages() {
 	}
 }
 
-// The fourth of four nodes serves as a gateway; it holds nothing and serves
-// everything.
+// The fourth node of a three-node cluster runs as a gateway and accepts no work itself.
 func TestFourthNodeIsGateway(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 4, nil)
@@ -445,7 +439,7 @@ func TestFourthNodeIsGateway(t *testing.T) {
 	}
 }
 
-// max_concurrent_tasks is kept, and a settled task makes room at once.
+// max_concurrent_tasks is enforced, and settling a task frees capacity immediately.
 func TestAgentLimit(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, nil)

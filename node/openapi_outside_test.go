@@ -1,6 +1,6 @@
 package node
 
-// What others are told or do outside the cluster, and what agents get without a person.
+// outside covers webhooks, remote agents, credentials and autonomy.
 
 func (d *described) outside() {
 	e, s := listen(d.t), newStranger(d.t)

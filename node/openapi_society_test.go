@@ -1,6 +1,6 @@
 package node
 
-// What agents say and leave to one another.
+// handoffs covers the handoff operations.
 
 func (d *described) handoffs() {
 	d.call(200, "register_agent", "POST /v1/agents/register", `{"agent_id":"b","capabilities":["do:it"]}`)

@@ -21,7 +21,7 @@ import (
 	"github.com/quorate/quorate/node/api/authority"
 )
 
-// described compares answers with what /openapi.json says of them.
+// described validates responses against /openapi.json.
 type described struct {
 	t       *testing.T
 	c       *testCluster
@@ -30,13 +30,12 @@ type described struct {
 	doc     map[string]any
 	schemas *jsonschema.Compiler
 	seen    map[string]bool // "operation status"
-	last    map[string]any  // the answer before, for {name} in what follows
+	last    map[string]any  // fields of earlier responses, for {name} placeholders
 }
 
 const docURL = "file:///openapi.json"
 
-// newDescribed reads the document. What it has no name for is refused, so that a
-// field that is not described is found.
+// newDescribed loads the document and forbids additional properties, to detect undocumented fields.
 func newDescribed(t *testing.T, c *testCluster) *described {
 	d := &described{t: t, c: c, base: "http://" + c.nodes[0].APIAddr(), web: http.DefaultClient, seen: map[string]bool{}, last: map[string]any{}}
 	resp, err := http.Get(d.base + "/openapi.json")
@@ -75,8 +74,8 @@ func (d *described) at(path ...string) map[string]any {
 
 var placeholders = regexp.MustCompile(`\{(\w+)\}`)
 
-// call sends "METHOD /path" with a body and checks the answer against the
-// document. Names in braces stand for fields of answers before.
+// call sends "METHOD /path" with a body and validates the response. Names in braces are replaced by
+// fields of earlier responses.
 func (d *described) call(want int, operation, path, body string, header ...string) {
 	d.t.Helper()
 	method, path, _ := strings.Cut(path, " ")
@@ -111,7 +110,7 @@ func (d *described) call(want int, operation, path, body string, header ...strin
 	d.check(operation, resp)
 }
 
-// check finds the operation by its ID, and the schema by status and media type.
+// check looks up the operation by ID, and the schema by status and media type.
 func (d *described) check(operation string, resp *http.Response) {
 	d.t.Helper()
 	for path, ops := range d.at("paths") {
@@ -154,7 +153,7 @@ func (d *described) body(operation string, resp *http.Response, said map[string]
 	}
 	lines := bufio.NewReader(resp.Body)
 	switch media {
-	case "application/x-ndjson", "text/event-stream": // the first line is like all others, and some never end
+	case "application/x-ndjson", "text/event-stream": // check only the first line, because some streams never end
 		line, err := lines.ReadBytes('\n')
 		if err != nil {
 			d.t.Errorf("%s: %v", operation, err)
@@ -198,11 +197,11 @@ func (d *described) value(operation string, b []byte, at string) {
 	}
 }
 
-// never are answers that one node by itself, without a cluster key, does not give.
+// never lists the responses that a single node without a cluster key cannot return.
 var never = map[string]bool{"drain_node 200": true, "put_credential 200": true, "get_credential 200": true, "remove_credential 204": true}
 
-// Every operation answers as /openapi.json says, with every status that it names.
-func TestAnswersAreAsDescribed(t *testing.T) {
+// Every operation responds as /openapi.json describes, with each documented success status.
+func TestResponsesMatchOpenAPI(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, func(cfg *Config) { single(cfg); cfg.AutoApprove = []string{"auto:*"} })
 	c.eventually("placement", c.placed)
@@ -242,7 +241,7 @@ func (d *described) agents() {
 	d.call(200, "list_trust", "GET /v1/trust", "")
 	d.call(200, "trust", "GET /v1/trust/a", "")
 	d.call(200, "register_agent", "POST /v1/agents/register", `{"agent_id":"gone","capabilities":["x:y"]}`)
-	d.call(200, "session", "POST /v1/agents/gone/session", "{}") // whose session ends is lost, with what it holds
+	d.call(200, "session", "POST /v1/agents/gone/session", "{}") // closing a session marks its agent as lost
 	d.call(204, "deregister_agent", "DELETE /v1/agents/gone", "")
 }
 
@@ -270,6 +269,8 @@ func (d *described) tasks() {
 	d.call(409, "renew", "POST /v1/tasks/{task_id}/renew", held+`}`)
 	d.call(200, "erase", "POST /v1/tasks/{task_id}/erase", `{"reason":"asked"}`)
 	d.call(201, "submit", "POST /v1/tasks", `{"action":"do","target":"it","retry_policy":{"max_retries":0}}`)
+	d.call(200, "lease", "POST /v1/leases", `{"agent_id":"a","wait_seconds":10}`)
+	d.call(200, "release_task", "POST /v1/tasks/{task_id}/release", held+`}`)
 	d.call(200, "lease", "POST /v1/leases", `{"agent_id":"a","wait_seconds":10}`)
 	d.call(200, "fail", "POST /v1/tasks/{task_id}/fail", held+`,"error":"no"}`)
 	d.call(200, "retry", "POST /v1/tasks/{task_id}/retry", "{}")
@@ -380,7 +381,7 @@ func (d *described) certificates() {
 	d.call(204, "remove_fleet_certification", "DELETE /v1/fleets/tried/certification", "")
 }
 
-// keys are those of a cluster that was made with one.
+// keys covers the operations that need a cluster key.
 func (d *described) keys() {
 	c := startGuarded(d.t, 1)
 	c.eventually("placement", c.placed)
@@ -402,6 +403,8 @@ func (d *described) keys() {
 	d.call(200, "enrol_node", "POST /v1/nodes/enrol", "", "Authorization", "Bearer "+in.Token)
 	d.call(200, "key_rotation", "GET /v1/cluster/key", "", by...)
 	d.call(200, "rotate_key", "POST /v1/cluster/key", "", by...)
+	c.throughRotation()
+	d.call(200, "rotate_key_to", "PUT /v1/cluster/key", mustJSON(d.t, api.NextClusterKey{ClusterKey: string(NewClusterKey())}), by...)
 	const key = "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a"
 	d.call(200, "register_identity", "POST /v1/identity/register", `{"agent_id":"k1","public_key":"`+key+`"}`, by...)
 	d.call(200, "rotate_identity", "POST /v1/identity/k1/rotate", `{"new_public_key":"`+strings.Repeat("7", 64)+`"}`, by...)

@@ -10,9 +10,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// What an agent's work writes is read at every node, also when the node that was
-// told is gone; who does not hold the task writes nothing; an erased task has no
-// log.
+// A task's log can be read on every node, even after the node that received it has stopped. Only
+// the holder can append, and Erase deletes the log.
 func TestTaskLog(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -48,13 +47,13 @@ func TestTaskLog(t *testing.T) {
 	}
 	next := read(c.nodes[2], "", "one\n").Next
 	var more sync.WaitGroup
-	more.Go(func() { // read waits for it
+	more.Go(func() { // read waits for this append
 		if _, err := told.AppendLog(t.Context(), id, api.LogPiece{AgentID: "a", Epoch: l.Epoch, Offset: 4, Text: "two\n"}); err != nil {
 			t.Error(err)
 		}
 	})
 	next = read(c.nodes[2], next, "two\n").Next
-	more.Wait() // the copy is there as well
+	more.Wait() // the append has been replicated
 	c.nodes = c.nodes[1:]
 	if err := told.Close(); err != nil {
 		t.Error(err)
@@ -82,7 +81,7 @@ func TestTaskLog(t *testing.T) {
 	})
 }
 
-// refusesLog tries pieces that are nobody's, or too large.
+// refusesLog checks that appends with a stale epoch or too much text are rejected.
 func (c *testCluster) refusesLog(id string, epoch uint64) {
 	c.t.Helper()
 	for what, p := range map[string]api.LogPiece{"stale_lease": {AgentID: "a", Epoch: epoch + 1, Text: "x"}, "log_piece_too_large": {AgentID: "a", Epoch: epoch, Text: strings.Repeat("x", api.MaxLogBytes+1)}} {

@@ -37,7 +37,7 @@ func TestPitfalls(t *testing.T) {
 		t.Fatalf("%+v, %v", list, err)
 	}
 
-	// A task gets those of its capability, and of tools that it names.
+	// A lease includes the pitfalls of the task's capability and of the tools that it mentions.
 	c.register(c.nodes[2], "w", "push:repo", "build:web")
 	lease := func(s api.TaskSpec) []api.Pitfall {
 		t.Helper()
@@ -48,7 +48,7 @@ func TestPitfalls(t *testing.T) {
 		}
 		return got.Tasks[0].Pitfalls
 	}
-	gets := func(what string, s api.TaskSpec, right func([]api.Pitfall) bool) { // a node hears of one after the other
+	gets := func(what string, s api.TaskSpec, right func([]api.Pitfall) bool) { // pitfalls reach a node one by one
 		t.Helper()
 		c.eventually(what, func() error {
 			if got := lease(s); !right(got) {
@@ -79,7 +79,7 @@ func TestPitfalls(t *testing.T) {
 	}
 }
 
-func TestPitfallsThatAreNone(t *testing.T) {
+func TestInvalidPitfalls(t *testing.T) {
 	t.Parallel()
 	n := startCluster(t, 1, single).nodes[0]
 	for _, bad := range []api.NewPitfall{

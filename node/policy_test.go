@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// denyPack refuses deploys that nobody described, and allows others.
+// denyPack refuses deploys without a description.
 const denyPack = `pack: deny
 version: "7"
 rules:
@@ -20,7 +20,7 @@ rules:
   message: say why
 `
 
-// decisions are what packs decided about a task, and what ended it, in order.
+// trail returns a task's compliance decisions, leases and cancellations in order.
 func (c *governed) trail(id string) (list []string) {
 	c.t.Helper()
 	p, err := c.nodes[0].Audit(c.t.Context(), api.AuditFilter{TaskID: id, Shard: -1, Limit: 100})
@@ -37,10 +37,9 @@ func (c *governed) trail(id string) (list []string) {
 	return list
 }
 
-// TestRulesAreAskedAgain: who comes back for the go of an intent, by its key or
-// by the ID it was given, is refused by rules that have come since, also while
-// it waits; what they decide is recorded with the pack's version.
-func TestRulesAreAskedAgain(t *testing.T) {
+// Declaring an action again, by key or task ID, evaluates rules that were bound in the meantime,
+// even while the action awaits approval. The decision is recorded with the pack's version.
+func TestRulesAreReevaluated(t *testing.T) {
 	t.Parallel()
 	c := &governed{startCluster(t, 3, nil)}
 	ctx, n := t.Context(), c.nodes[0]
@@ -94,13 +93,12 @@ func TestRulesAreAskedAgain(t *testing.T) {
 	}
 }
 
-// TestIDIsTheKeyOfAnIntentWithout: the key that go names for an intent without
-// one names the same task, on every node.
-func TestIDIsTheKeyOfAnIntentWithout(t *testing.T) {
+// An action without an idempotency key gets its task ID as the key, which works on every node.
+func TestTaskIDIsTheDefaultKey(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
 	a := api.ActionRequest{AgentID: "a1", TaskSpec: api.TaskSpec{Action: "deploy", Target: "web", Input: []byte(`1`), LeaseSeconds: 300}}
-	for _, n := range c.nodes { // each call has another shard
+	for _, n := range c.nodes { // each call uses another shard
 		go1 := c.want(c.declare(n, a), api.DecisionGo)
 		again := a
 		if again.IdempotencyKey = go1.IdempotencyKey; again.IdempotencyKey != go1.TaskID {
@@ -135,7 +133,7 @@ func TestIDIsTheKeyOfAnIntentWithout(t *testing.T) {
 	}
 }
 
-// raisePack wants deploys exactly_once.
+// raisePack requires exactly_once for deploys.
 const raisePack = `pack: raise
 version: "1"
 rules:
@@ -147,9 +145,9 @@ rules:
   message: a deploy happens once
 `
 
-// A task keeps the level that it was declared with: when a rule has come since
-// that wants a higher one, one more person decides, once.
-func TestLevelRaisedLater(t *testing.T) {
+// A task keeps its declared guarantee. If a later rule requires a higher one, the task needs one
+// more approval.
+func TestGuaranteeRaisedLater(t *testing.T) {
 	t.Parallel()
 	c := &governed{startCluster(t, 1, nil)}
 	ctx, n := t.Context(), c.nodes[0]
@@ -188,7 +186,7 @@ func TestLevelRaisedLater(t *testing.T) {
 	}
 }
 
-func TestConfigWithoutMeaning(t *testing.T) {
+func TestInvalidAutoApprove(t *testing.T) {
 	if _, err := Open(Config{AutoApprove: []string{"deploy"}}); err == nil || !strings.Contains(err.Error(), `auto-approve: capability "deploy" is not ACTION:TARGET`) {
 		t.Errorf("a node's configuration: %v", err)
 	}

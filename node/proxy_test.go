@@ -17,7 +17,7 @@ import (
 	"github.com/quorate/quorate/node/internal/egress/proxy"
 )
 
-// upstream is what agents call, on loopback. It tells what it got.
+// upstream starts a mock API on loopback that echoes requests and simulates faults.
 func upstream(t *testing.T) *httptest.Server {
 	t.Helper()
 	elsewhere := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("a call went elsewhere") }))
@@ -85,8 +85,8 @@ func upstream(t *testing.T) *httptest.Server {
 	return s
 }
 
-// An agent calls an API with a secret that it never sees, while it holds a task, whatever
-// node it asks; and nobody else does, or gets elsewhere.
+// While an agent holds a task, it can call an API through any node with a secret that it never
+// sees. Other callers and other destinations are rejected.
 func TestCallsWithCredentials(t *testing.T) {
 	t.Parallel()
 	key := NewClusterKey()
@@ -157,8 +157,7 @@ func TestCallsWithCredentials(t *testing.T) {
 	})
 }
 
-// streamsBothWays: what the caller sends arrives before it has sent all, and the answer as
-// well.
+// streamsBothWays checks that the proxy streams request and response bodies concurrently.
 func (c *guarded) streamsBothWays(web *caller, token string) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), 30*time.Second)
@@ -193,7 +192,7 @@ func (c *guarded) streamsBothWays(web *caller, token string) {
 	out.Close()
 }
 
-// otherCallers are those that may not.
+// otherCallers checks that unauthorized callers and oversized bodies are rejected.
 func (c *guarded) otherCallers(web *caller, token string) {
 	c.t.Helper()
 	_, other := c.as(0, api.NewToken{Name: "writers", Roles: []string{api.RoleAgent}, Agents: []string{"w*"}})

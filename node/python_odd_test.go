@@ -12,18 +12,17 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// oddTask is one whose handler comes to an end that it should not come to.
+// oddTask is a task whose handler misbehaves, and its expected outcome.
 type oddTask struct {
-	kind      string // its input
+	kind      string // the task's input
 	guarantee string
 	state     string
 	errorHas  string
 	result    string
 }
 
-// outlives has a worker, which can odd:task, perform one odd task after the
-// other, one that is cancelled under its hands, and one that is not odd at all.
-// release lets the handler of "held" end.
+// outlives gives a worker with capability odd:task each odd task, then one that is canceled while
+// running, then a normal one. release unblocks the handler of "held".
 func (c *testCluster) outlives(n *Node, odd []oddTask, release func()) {
 	c.t.Helper()
 	none := 0
@@ -64,8 +63,8 @@ func (c *testCluster) outlives(n *Node, odd []oddTask, release func()) {
 	}
 }
 
-// processOutlives is outlives for a worker that is a process of its own: a line on
-// its standard input releases what it holds.
+// processOutlives runs outlives on a worker process. A line on its standard input releases the held
+// task.
 func (c *testCluster) processOutlives(cmd *exec.Cmd, odd []oddTask) {
 	c.t.Helper()
 	in, err := cmd.StdinPipe()
@@ -75,7 +74,7 @@ func (c *testCluster) processOutlives(cmd *exec.Cmd, odd []oddTask) {
 	startLogged(c.t, cmd)
 	defer func() {
 		_ = cmd.Process.Kill()
-		_ = cmd.Wait() // killed
+		_ = cmd.Wait() // reports the kill
 	}()
 	c.outlives(c.nodes[0], odd, func() { fmt.Fprintln(in) })
 }
@@ -105,13 +104,13 @@ def odd(task):
 Worker(sys.argv[1], "odd", ["odd:task"], odd).run()
 `
 
-// No task ends the Python worker: what can't be told of its end fails it, with
-// the reason, and what is over is dropped.
-func TestPythonWorkerOutlivesOddTasks(t *testing.T) {
+// No task can terminate the Python worker. An outcome that cannot be reported fails the task with
+// the reason, and the outcome of a canceled task is discarded.
+func TestPythonWorkerSurvivesBadTasks(t *testing.T) {
 	t.Parallel()
 	python, err := exec.LookPath("python3")
 	if err != nil {
-		t.Skip("python3 is not installed: the Python worker was not run") // no part of Go
+		t.Skip("python3 is not installed: the Python worker was not run") // optional tool
 	}
 	c := startCluster(t, 1, func(cfg *Config) { single(cfg); cfg.AutoApprove = []string{"odd:*"} })
 	cmd := exec.CommandContext(t.Context(), python, "-B", "-c", oddPythonWorker, "http://"+c.nodes[0].APIAddr())

@@ -28,13 +28,13 @@ def double(task):
 Worker(sys.argv[1], "py-1", ["double:number", "hold:on"], double).run()
 `
 
-// The Python worker performs tasks, and its exceptions fail them; when its node
-// goes, which led the task's shard, it goes on at another with what it holds.
+// The Python worker completes tasks, and exceptions fail them. When its node, the shard's leader,
+// stops, it keeps its lease on another node.
 func TestPythonWorker(t *testing.T) {
 	t.Parallel()
 	python, err := exec.LookPath("python3")
 	if err != nil {
-		t.Skip("python3 is not installed: the Python worker was not run") // no part of Go
+		t.Skip("python3 is not installed: the Python worker was not run") // optional tool
 	}
 	worker := func(url string) *exec.Cmd {
 		return exec.CommandContext(t.Context(), python, "-B", "-c", pythonWorker, url)
@@ -63,7 +63,7 @@ func TestPythonWorker(t *testing.T) {
 			t.Fatal(err)
 		case i < 0 && (task.State != "failed" || task.LastError != "ValueError('negative')"):
 			t.Errorf("%s: %s", task.State, task.LastError)
-		case i > 0 && (task.State != "completed" || strings.ReplaceAll(string(task.Result), " ", "") != want): // spaces go where another node passes it on
+		case i > 0 && (task.State != "completed" || strings.ReplaceAll(string(task.Result), " ", "") != want): // forwarding removes spaces
 			t.Errorf("%s: %s, want %s", task.State, task.Result, want)
 		}
 	}
@@ -88,7 +88,7 @@ func TestPythonWorker(t *testing.T) {
 	}
 }
 
-// startLogged starts a process whose output is shown with the test's.
+// startLogged starts a process and copies its output to the test log.
 func startLogged(t *testing.T, cmd *exec.Cmd) {
 	t.Helper()
 	out := &logged{t: t}
@@ -98,7 +98,7 @@ func startLogged(t *testing.T, cmd *exec.Cmd) {
 	}
 }
 
-// logged shows a process's output with the test's.
+// logged writes to the test log.
 type logged struct{ t *testing.T }
 
 func (l *logged) Write(b []byte) (int, error) {

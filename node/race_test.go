@@ -4,6 +4,5 @@ package node
 
 import "time"
 
-// The detector makes everything several times slower: with the default, followers take a
-// leader that is only busy for dead.
+// The race detector slows nodes down enough to cause spurious elections at the default tick.
 func init() { clusterTick = 300 * time.Millisecond }

@@ -16,17 +16,16 @@ import (
 	"github.com/quorate/quorate/node/api/socket"
 )
 
-// TestReleasedSecureDataOpens: what three nodes of build 2074e12, with a cluster key, had
-// when they were killed is there whole. Beside their directories, testdata/released has
-// what they answered: tasks, certificates, gates, credentials, rules, tokens, documents and
-// the ledger's records. A later build may say more, and nothing else.
+// The data of three killed nodes of release 2074e12, with a cluster key, opens intact. The archive
+// also has their API responses for tasks, certificates, gates, credentials, rules, tokens,
+// documents and records. A later build may only add to these responses.
 func TestReleasedSecureDataOpens(t *testing.T) {
 	t.Parallel()
 	c := &guarded{testCluster: &testCluster{t: t, dir: t.TempDir()}}
 	t.Cleanup(c.close)
 	unpack(t, "testdata/released/2074e12.tar.zst", c.dir)
 	var was struct {
-		Token   string         // of bob, who may approve
+		Token   string         // bob's token, with the approver role
 		Answers map[string]any // by path
 	}
 	key, err := os.ReadFile(filepath.Join(c.dir, "cluster.key"))
@@ -43,7 +42,7 @@ func TestReleasedSecureDataOpens(t *testing.T) {
 	released := func(cfg *Config) {
 		cfg.Cluster, cfg.ClusterKey, cfg.AutoApprove = "released", key, []string{"deploy:auto"}
 	}
-	for range 2 { // the second time from what this build wrote
+	for range 2 { // the second round opens what this build wrote
 		c.open(3, released)
 		c.allKnown()
 		for i := range c.nodes {
@@ -68,7 +67,7 @@ func TestReleasedSecureDataOpens(t *testing.T) {
 	c.equalLedgers()
 }
 
-// asked is what the administrator is answered at the node i.
+// asked returns the response of node i to a request on its admin socket.
 func (c *guarded) asked(i int, path string) (answer any) {
 	c.t.Helper()
 	tr := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -89,7 +88,8 @@ func (c *guarded) asked(i int, path string) (answer any) {
 	return answer
 }
 
-// lacks names the first thing in an answer that a later one says otherwise, or not at all.
+// lacks returns an error for the first value of an old response that is missing or different in the
+// new one.
 func lacks(at string, was, is any) error {
 	switch was := was.(type) {
 	case map[string]any:
@@ -118,7 +118,7 @@ func lacks(at string, was, is any) error {
 	return nil
 }
 
-// worksOn does with stored data what its users would do next.
+// worksOn checks that the stored data can still be used.
 func (c *guarded) worksOn(token string) {
 	t, ctx := c.t, c.t.Context()
 	t.Helper()

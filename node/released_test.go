@@ -14,17 +14,16 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// stored is what a released build said of the data that it left behind.
+// stored is a release's own description of the data that it wrote.
 type stored struct {
 	Tasks     []api.Task          `json:"tasks"`
 	Submitted []api.TaskSpec      `json:"submitted"`
-	Actions   []api.ActionRequest `json:"actions"` // performed
+	Actions   []api.ActionRequest `json:"actions"` // completed actions
 }
 
-// TestReleasedDataOpens: what three nodes of build 5c1d095 had when they were
-// killed is there whole. testdata/released has their directories: tasks in each
-// state, keys, a bound rule pack, an approval that waits for a second person,
-// archived records, and log entries that no state checkpoint has.
+// The data of three killed nodes of release 5c1d095 opens intact. It has tasks in each state,
+// idempotency keys, a bound rule pack, a partial approval, archived records, and log entries after
+// the last state checkpoint.
 func TestReleasedDataOpens(t *testing.T) {
 	t.Parallel()
 	c := &testCluster{t: t, dir: t.TempDir()}
@@ -45,7 +44,7 @@ func TestReleasedDataOpens(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.close()
-	c.open(3, released) // in the newest format
+	c.open(3, released) // now in the newest format
 	c.allStored(&was)
 	c.goesOn(&was)
 	c.equalLedgers()
@@ -86,7 +85,7 @@ func unpack(t *testing.T, archive, dir string) {
 	}
 }
 
-// allStored finds every task as it was, by its ID and by its key.
+// allStored checks that every task is unchanged, by ID and by idempotency key.
 func (c *testCluster) allStored(was *stored) {
 	t := c.t
 	t.Helper()
@@ -128,7 +127,7 @@ func (c *testCluster) allStored(was *stored) {
 	}
 }
 
-// goesOn does with stored tasks what their users would do next.
+// goesOn checks that stored tasks can be approved, resolved and retried.
 func (c *testCluster) goesOn(was *stored) {
 	t := c.t
 	t.Helper()

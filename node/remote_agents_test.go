@@ -14,14 +14,14 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// stranger is an agent of the test's own that speaks A2A, and forgets no message.
+// stranger is a mock A2A agent that records every message.
 type stranger struct {
 	*httptest.Server
 	mu    sync.Mutex
-	cut   int                // so many answers to messages are lost
-	tasks map[string]*object // by context
+	cut   int                // number of SendMessage responses to drop
+	tasks map[string]*object // by context ID
 	sent  []string           // messages, in order
-	ends  string             // the state of the next tasks
+	ends  string             // state that new tasks take
 }
 
 func newStranger(t *testing.T) *stranger {
@@ -52,7 +52,7 @@ func (s *stranger) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch in.Method {
 	case "SendMessage":
 		at := in.Params.at("message.contextId")
-		if id := in.Params.at("message.taskId"); id != "" { // it answers the question
+		if id := in.Params.at("message.taskId"); id != "" { // a reply to the agent's question
 			at = strings.TrimPrefix(id, "r-")
 			(*s.tasks[at])["status"] = object{"state": "TASK_STATE_WORKING"}
 			s.ends = "TASK_STATE_COMPLETED"
@@ -64,7 +64,7 @@ func (s *stranger) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.set(s.ends)
 		if s.cut > 0 {
 			s.cut--
-			panic(http.ErrAbortHandler) // done, and nobody hears of it
+			panic(http.ErrAbortHandler) // processed, but the response is lost
 		}
 		answer(object{"task": s.tasks[at]})
 	case "ListTasks":
@@ -85,7 +85,7 @@ func (s *stranger) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// set has the open tasks be in a state.
+// set moves all working tasks to a state.
 func (s *stranger) set(state string) {
 	for _, t := range s.tasks {
 		if t.at("status.state") == "" || t.at("status.state") == "TASK_STATE_WORKING" {
@@ -107,9 +107,9 @@ func (s *stranger) all(state string) (sent []string) {
 	return slices.Clone(s.sent)
 }
 
-// An agent elsewhere gets tasks like any other, each once, also when an answer is lost and
-// when the node that speaks for it is.
-func TestAgentsElsewhere(t *testing.T) {
+// A remote agent receives each task once, even if a response is lost or the node that represents it
+// stops.
+func TestRemoteAgents(t *testing.T) {
 	t.Parallel()
 	c, s := startCluster(t, 3, nil), newStranger(t)
 	c.allKnown()
@@ -135,7 +135,7 @@ func TestAgentsElsewhere(t *testing.T) {
 	})
 	leader, _ := c.nodes[0].core.Load().Leaders.Of(0)
 	i := slices.IndexFunc(c.nodes, func(n *Node) bool { return n.id.RaftID == leader })
-	if err := c.nodes[i].Close(); err != nil { // which speaks for the agent
+	if err := c.nodes[i].Close(); err != nil { // the node that represents the agent
 		t.Fatal(err)
 	}
 	left := c.nodes[(i+1)%3]
@@ -172,7 +172,7 @@ func TestAgentsElsewhere(t *testing.T) {
 	s.stops(ctx, c, "those of an agent that is removed", left, func(string) error { return left.Deregister(ctx, "translator") })
 }
 
-// asks has a question of the agent's answered.
+// asks checks that the agent's request for input can be answered.
 func (s *stranger) asks(ctx context.Context, c *testCluster, left *Node, done func(string) func() error) {
 	s.all("TASK_STATE_INPUT_REQUIRED")
 	id := c.submit(left, api.TaskSpec{Action: "translate", Target: "german"})
@@ -192,7 +192,7 @@ func (s *stranger) asks(ctx context.Context, c *testCluster, left *Node, done fu
 	}
 }
 
-// stops takes a task from the agent, which is told so.
+// stops takes a task away from the agent and checks that it is canceled remotely.
 func (s *stranger) stops(ctx context.Context, c *testCluster, what string, left *Node, take func(id string) error) {
 	s.all("TASK_STATE_WORKING")
 	id := c.submit(left, api.TaskSpec{Action: "translate", Target: "german"})
@@ -215,8 +215,8 @@ func (s *stranger) stops(ctx context.Context, c *testCluster, what string, left 
 	})
 }
 
-// What is no agent that speaks A2A 1.0 is not added.
-func TestNoAgentsElsewhere(t *testing.T) {
+// An address that does not serve a valid A2A 1.0 agent card is rejected.
+func TestInvalidRemoteAgents(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, single)
 	n, ctx := c.nodes[0], t.Context()

@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// hold asks a node for one reservation.
+// hold requests one reservation.
 func (c *testCluster) hold(n *Node, r api.NewReservation, wait time.Duration) api.Reservation {
 	c.t.Helper()
 	if r.Name == "" && r.Repository == "" {
@@ -71,7 +71,7 @@ func TestReservations(t *testing.T) {
 	}
 }
 
-// TestReservationTrees: an agent in another working tree goes on, unless the fleet says
+// Reservations in different working trees do not block each other, unless the fleet's rule is
 // strict.
 func TestReservationTrees(t *testing.T) {
 	t.Parallel()
@@ -104,7 +104,7 @@ func TestReservationTrees(t *testing.T) {
 	}
 }
 
-// TestReservationsEnd with their time, task, session or agent.
+// A reservation ends with its TTL, task or session, or when its agent releases everything.
 func TestReservationsEnd(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -162,8 +162,7 @@ func TestReservationsEnd(t *testing.T) {
 	}
 }
 
-// TestReservationSurvivesItsLeader: what was told holds after the leader of the shard is
-// gone, and who waits has the turn when the first one is through.
+// A reservation and its queue survive the loss of the shard's leader.
 func TestReservationSurvivesItsLeader(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)

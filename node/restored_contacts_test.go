@@ -10,10 +10,9 @@ import (
 	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
-// TestRestoredNodeKnowsOnlyItsOwnCluster: until the first command of the new
-// cluster is applied, a restored replica shows the old one's nodes, which may
-// run on. Dialling or gossiping with them would keep the new ones of the same
-// names out.
+// A restored replica lists the old cluster's nodes until the new cluster's first command is
+// applied. They may still be running, and contacting them would lock out the new nodes with the
+// same names.
 func TestRestoredNodeKnowsOnlyItsOwnCluster(t *testing.T) {
 	old, own := bootstrap.ID{1}, bootstrap.ID{2}
 	n := &core{Router: &route.Router{Control: &route.ControlMachine{}}}

@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
-// TestRetention: ended tasks go with their keys when their time is over, open
-// ones and all records stay.
+// Finished tasks and their keys are evicted after the retention period. Unfinished tasks and audit
+// records stay.
 func TestRetention(t *testing.T) {
 	c := startCluster(t, 1, func(cfg *Config) { cfg.BootstrapExpect, cfg.Shards = 1, 1 })
 	n := c.nodes[0]
@@ -28,7 +28,7 @@ func TestRetention(t *testing.T) {
 	evict := func(after time.Duration) {
 		core.tasks.Evict(1, core.NowMillis()+after.Milliseconds(), ledger.TaskID{})
 	}
-	evict(59 * time.Minute) // the key's time is over, the task's is not
+	evict(59 * time.Minute) // the key has expired, but the task has not
 	if _, err := n.Task(t.Context(), ended, 0); err != nil {
 		t.Fatalf("evicted before its time: %v", err)
 	}
@@ -51,8 +51,7 @@ func TestRetention(t *testing.T) {
 	}
 }
 
-// TestRetentionOfFleets: each fleet's own retention counts, is the same on
-// every node, and spares what is not settled.
+// Each fleet's retention applies on every node and spares unfinished work.
 func TestRetentionOfFleets(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, func(cfg *Config) { withAuto(cfg); cfg.Shards = 1 })
@@ -109,7 +108,7 @@ func TestRetentionOfFleets(t *testing.T) {
 	}
 }
 
-// leaderOf is the node that leads a shard.
+// leaderOf returns the node that leads a shard.
 func (c *testCluster) leaderOf(shard uint32) (core *core) {
 	c.t.Helper()
 	c.eventually("a leader", func() error {

@@ -12,9 +12,9 @@ import (
 	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
-// What an agent failed goes to another that is able, though that one is always
-// busy and the first always free; without another, the first gets it again.
-func TestRetryGoesPastWhoFailed(t *testing.T) {
+// A retry goes to another capable agent, even if that agent is always busy and the one that failed
+// is idle.
+func TestRetryPrefersAnotherAgent(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
 	one := 1
@@ -23,10 +23,10 @@ func TestRetryGoesPastWhoFailed(t *testing.T) {
 		if string(task.Input) == `"hard"` {
 			return nil, errors.New("not mine")
 		}
-		return "failing", nil // so that it does not rest
+		return "failing", nil // successes keep it from backing off
 	}})
 	working(t, clientOf(t, c.nodes[1]), client.WorkConfig{Manifest: manifest("good", 0, "do:*"), Handler: func(context.Context, *client.Task) (any, error) {
-		time.Sleep(20 * time.Millisecond) // the work
+		time.Sleep(20 * time.Millisecond) // simulated work
 		return "good", nil
 	}})
 	c.eventually("one is known to work", func() error {
@@ -40,7 +40,7 @@ func TestRetryGoesPastWhoFailed(t *testing.T) {
 		}
 		return nil
 	})
-	for round := 0; ; round++ { // who completes nothing for long is not waited for, and a busy machine may take as long
+	for round := 0; ; round++ { // a retry stops waiting for an agent that completes nothing for long, which load can cause
 		var ids []string
 		for i := range 20 {
 			spec.IdempotencyKey, spec.Input = fmt.Sprint(round, "-", i), []byte(`"hard"`)
@@ -64,9 +64,8 @@ func TestRetryGoesPastWhoFailed(t *testing.T) {
 	}
 }
 
-// Without another agent the one that failed gets its task again, as soon as it
-// is ready.
-func TestRetryWithoutAnother(t *testing.T) {
+// If no other agent is capable, the one that failed gets the retry as soon as it is due.
+func TestRetryWithOneAgent(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, single)
 	n := c.nodes[0]

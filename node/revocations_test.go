@@ -8,9 +8,9 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Hundreds of held tasks that are over at once: the session is told of each,
-// however late it reads.
-func TestEveryRevocationIsTold(t *testing.T) {
+// When hundreds of leases are revoked at once, the session receives every event, however late it
+// reads.
+func TestEveryRevocationIsDelivered(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, nil)
 	n := c.nodes[0]

@@ -10,8 +10,7 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// An agent that is taken out of the registry while it works is told so and
-// ends; what it held goes to another, and its epoch is over.
+// Deregistering a working agent stops its worker, reassigns its task and invalidates its epoch.
 func TestRevokedAgent(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -63,7 +62,7 @@ func TestRevokedAgent(t *testing.T) {
 	if _, err := n.Agent(t.Context(), "revoked"); code(err) != "agent_not_registered" {
 		t.Errorf("it is registered again: %v", err)
 	}
-	if err := n.Deregister(t.Context(), "other"); err != nil { // which asks for nothing more
+	if err := n.Deregister(t.Context(), "other"); err != nil { // an idle agent
 		t.Fatal(err)
 	}
 	select {

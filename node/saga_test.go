@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// A pooled at_least_once step that an agent performs while its session is
-// rolled back is undone when it ends, and not cancelled under the agent's hands.
+// An at_least_once step that is running during a session rollback is not canceled. It is undone
+// after it finishes.
 func TestRunningStepIsUndone(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -40,8 +40,8 @@ func TestRunningStepIsUndone(t *testing.T) {
 	c.inState(saga.TaskID, "rolled_back")
 }
 
-// A step that was begun and failed may have done something: it is undone with
-// its session. Under exactly_once the failure says that it did not happen.
+// A failed step may have had an effect, so a session rollback undoes it. Under exactly_once, a
+// failure means that there was no effect.
 func TestFailedStepIsUndone(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, nil)

@@ -18,8 +18,8 @@ func refusedSecret(t *testing.T, what string, e *api.Error) {
 	}
 }
 
-// TestNoSecretInARecord: a name that holds a secret is refused wherever it would
-// come into a record, and words lose theirs, wherever the record cuts them.
+// A name that contains a secret is rejected wherever it would enter an audit record. Secrets in
+// free text are redacted before truncation.
 func TestNoSecretInARecord(t *testing.T) {
 	t.Parallel()
 	const url, key = "https://bob:hunter2secret@host/x", secretName
@@ -58,7 +58,7 @@ func TestNoSecretInARecord(t *testing.T) {
 	refused("who approves", problem.From(err))
 	_, err = n.Cancel(ctx, v.TaskID, key, "")
 	refused("who cancels", problem.From(err))
-	// Cut at 512 bytes, this credential would stand there without its @.
+	// Truncation at 512 bytes would cut this credential before its @.
 	if _, err = n.Cancel(ctx, v.TaskID, "ann", strings.Repeat("x", 512-len("https://bob:hunter2secret")-1)+" "+url); err != nil {
 		t.Fatal(err)
 	}
@@ -72,8 +72,8 @@ func TestNoSecretInARecord(t *testing.T) {
 	}
 }
 
-// TestNoSecretInARecordOfControl: the same of what the cluster is told.
-func TestNoSecretInARecordOfControl(t *testing.T) {
+// Control operations also reject names that contain a secret.
+func TestNoSecretInAControlRecord(t *testing.T) {
 	t.Parallel()
 	const key = secretName
 	n, ctx := startCluster(t, 1, nil).nodes[0], t.Context()
@@ -105,7 +105,7 @@ func TestNoSecretInARecordOfControl(t *testing.T) {
 		},
 	} {
 		refused(what+": by", problem.From(change("f1", key)))
-		if !strings.HasPrefix(what, "a pack") && !strings.HasPrefix(what, "a node") { // whose IDs have no room for one
+		if !strings.HasPrefix(what, "a pack") && !strings.HasPrefix(what, "a node") { // these IDs cannot contain a secret
 			refused(what, problem.From(change(key, "ann")))
 		}
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/quorate/quorate/node/internal/files"
 )
 
-// Nodes that share a secret make a cluster; each keeps a copy, by which it goes on
-// whatever it is given later. One without the secret stays outside, and says why.
+// Nodes that share a cluster key form a cluster. Each stores the key and prefers it to a different
+// one that is configured later. A node without the key cannot join and logs why.
 func TestClusterKey(t *testing.T) {
 	t.Parallel()
 	key := NewClusterKey()
@@ -42,7 +42,7 @@ func TestClusterKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	again := configs[2]
-	again.ClusterKey = NewClusterKey() // by mistake: the copy counts
+	again.ClusterKey = NewClusterKey() // a wrong key; the stored one wins
 	n, err := Open(again)
 	if err != nil {
 		t.Fatal(err)
@@ -74,7 +74,7 @@ func TestClusterKey(t *testing.T) {
 	}
 }
 
-// With a secret a node joins by way of the peer port: nobody's API is asked.
+// With a cluster key, a node joins through the peer port and needs no API.
 func TestJoinWithKey(t *testing.T) {
 	t.Parallel()
 	key := NewClusterKey()
@@ -105,10 +105,10 @@ func TestJoinWithKey(t *testing.T) {
 	c.eventually("it is a member", n.Ready)
 }
 
-// No mixture of options ends in an address outside loopback that lets anybody in, or
-// that has tokens travel for all to read, unless a word says so.
-func TestWhereToListen(t *testing.T) {
-	old := t.TempDir() // of a member whose cluster was made without a key
+// Without InsecureListen, no combination of options exposes an unauthenticated or unencrypted
+// listener outside loopback.
+func TestListenerSecurity(t *testing.T) {
+	old := t.TempDir() // a member of a cluster without a key
 	if _, err := bootstrap.Open(files.FS{}, old, "n1", "quorate"); err != nil {
 		t.Fatal(err)
 	}
@@ -136,10 +136,10 @@ func TestWhereToListen(t *testing.T) {
 		if ca {
 			cfg.TLSCA = "ca"
 		}
-		asked := auth || key && !older // for a token
+		asked := auth || key && !older // whether tokens are required
 		safe := insecure || ca || (key || cert) && asked
 		if ca && !cert {
-			safe = false // refused for that
+			safe = false // a CA without a certificate is invalid
 		}
 		cfg = cfg.withDefaults()
 		if err := cfg.validate(); (err == nil) != safe {
@@ -156,8 +156,7 @@ func TestWhereToListen(t *testing.T) {
 	}
 }
 
-// A cluster that was made without a secret gets one by starting its nodes again, one
-// after the other; what it had is there.
+// A rolling restart adds a key to a cluster that had none, and keeps its data.
 func TestClusterGetsAKey(t *testing.T) {
 	t.Parallel()
 	key := NewClusterKey()
@@ -179,7 +178,7 @@ func TestClusterGetsAKey(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.nodes[i] = n
-		if i == 1 { // the first one waited for it
+		if i == 1 { // the first node was waiting for a quorum
 			c.eventually("two nodes with the key go on", func() error { return errors.Join(c.nodes[0].Ready(), c.nodes[1].Ready()) })
 		}
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/quorate/quorate/node/internal/stream"
 )
 
-// openWork opens a session as the stream's face does.
+// openWork opens a work session as the streaming API does.
 func (c *testCluster) openWork(n *Node, agent, resume string, can ...string) stream.Worker {
 	c.t.Helper()
 	return c.resumeWork(n, agent, resume, can)
@@ -52,7 +52,7 @@ func (c *testCluster) taken(w stream.Worker) api.Held {
 	return api.Held{TaskID: got[0].TaskID, Epoch: got[0].Epoch}
 }
 
-// fencedSoon waits for the end of a session that another took the place of.
+// fencedSoon waits until a session is fenced by a newer one.
 func fencedSoon(t *testing.T, w stream.Worker) {
 	t.Helper()
 	select {
@@ -65,13 +65,13 @@ func fencedSoon(t *testing.T, w stream.Worker) {
 	}
 }
 
-// The same agent ID at two nodes: the older session is fenced, and can end
-// nothing that the newer one was given.
+// A session with the same agent ID on another node fences the older one, which cannot settle the
+// newer one's tasks.
 func TestFencedAcrossNodes(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
 	older := c.openWork(c.nodes[0], "w", "")
-	for i := range 4 { // whichever node is next
+	for i := range 4 { // rotates through the nodes
 		c.eventually("heard of everywhere", func() error {
 			for _, n := range c.nodes {
 				if at := n.core.Load(); at.agents.Turns.Last("w") != uint32(i+1) {
@@ -98,8 +98,8 @@ func TestFencedAcrossNodes(t *testing.T) {
 	}
 }
 
-// Two at the same moment: one stays, whichever it is.
-func TestSessionsCross(t *testing.T) {
+// Of two simultaneous sessions, exactly one survives.
+func TestSimultaneousSessions(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
 	c.register(c.nodes[0], "w", "do:it")
@@ -116,13 +116,13 @@ func TestSessionsCross(t *testing.T) {
 		select {
 		case <-stays.Over():
 			t.Fatal("both are fenced")
-		case <-time.After(100 * time.Millisecond): // what might still come
+		case <-time.After(100 * time.Millisecond): // allows for a late fence
 		}
 	}
 }
 
-// A resume token opens the next session at any node of its cluster, with what
-// is held; one that was not given by it, or to another agent, does not.
+// A resume token opens a new session on any node and keeps the agent's leases. Forged tokens and
+// those of other agents are rejected.
 func TestResumeTokens(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -141,7 +141,7 @@ func TestResumeTokens(t *testing.T) {
 			t.Errorf("a token that is %s: %v", name, err)
 		}
 	}
-	for i := range 12 { // around the cluster, for longer than a lease
+	for i := range 12 { // rotates through the nodes for longer than the lease
 		next := c.resumeWork(c.nodes[(i+1)%3], "w", welcome.Resume, nil, h)
 		if x, lost := next.Welcome(); len(lost) > 0 {
 			t.Fatalf("lost %+v", lost)
@@ -150,7 +150,7 @@ func TestResumeTokens(t *testing.T) {
 		}
 		fencedSoon(t, w)
 		w = next
-		time.Sleep(450 * time.Millisecond) // part of a lease
+		time.Sleep(450 * time.Millisecond) // a fraction of the lease
 	}
 	if vs, err := w.Settle(t.Context(), []api.Settlement{{TaskID: id, Epoch: h.Epoch, Verdict: "complete"}}); err != nil || vs[0].Error != nil {
 		t.Fatalf("%+v, %v", vs, err)
@@ -160,9 +160,8 @@ func TestResumeTokens(t *testing.T) {
 	}
 }
 
-// What an agent does not say it holds when it connects again goes to others,
-// although its new session would have it renewed for ever; in doubt if it was
-// to happen once.
+// Tasks that a reconnecting agent does not report are released, because its new session would
+// otherwise renew them forever. An exactly_once task becomes unknown.
 func TestForgottenTasks(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, func(cfg *Config) { single(cfg); cfg.AutoApprove = []string{"*:*"} })
@@ -194,8 +193,7 @@ func TestForgottenTasks(t *testing.T) {
 	}
 }
 
-// What is not held can't be ended, reported on or given back by a session, and
-// does it no harm to try.
+// A session cannot settle, claim or return a task that it does not hold.
 func TestNotHeld(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, single)
@@ -204,7 +202,7 @@ func TestNotHeld(t *testing.T) {
 	id := c.submit(n, api.TaskSpec{Action: "do", Target: "it"})
 	h := c.taken(other)
 	vs, err := w.Settle(t.Context(), []api.Settlement{
-		{AgentID: "x", TaskID: id, Epoch: h.Epoch, Verdict: "complete"}, // it speaks for itself alone
+		{AgentID: "x", TaskID: id, Epoch: h.Epoch, Verdict: "complete"}, // a session acts only as its own agent
 		{TaskID: id, Epoch: 0, Verdict: "fail"}, {TaskID: "no such task", Epoch: 1, Verdict: "complete"}, {TaskID: id, Epoch: h.Epoch, Verdict: "shrug"}})
 	if err != nil {
 		t.Fatal(err)
@@ -224,14 +222,14 @@ func TestNotHeld(t *testing.T) {
 	}
 }
 
-// Effects that happen once, over the stream: approved, performed, completed;
-// and in doubt when the agent can't tell.
+// Over the stream, an exactly_once task completes once, or becomes unknown if the agent cannot tell
+// its outcome.
 func TestExactlyOnceOverStream(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, func(cfg *Config) { cfg.AutoApprove = []string{"do:*"} })
 	calls := map[string]int{}
 	stop := working(t, clientOf(t, c.nodes...), client.WorkConfig{Manifest: manifest("w", 1, "do:*"), Perform: func(_ context.Context, task *client.Task) api.Settlement {
-		calls[task.TaskID]++ // one call at a time
+		calls[task.TaskID]++ // calls are sequential
 		if task.IdempotencyKey == "" {
 			return api.Settlement{Verdict: "fail", Error: "no key"}
 		}
@@ -263,8 +261,7 @@ func TestExactlyOnceOverStream(t *testing.T) {
 	}
 }
 
-// A recall brings back what no call has begun with; what was begun stays, and
-// is said to be.
+// A recall returns unstarted tasks. Started tasks stay and are reported as running.
 func TestRecall(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, single)
@@ -315,19 +312,18 @@ func TestRecall(t *testing.T) {
 	}
 }
 
-// Half-open connections leave nothing behind: their streams end and are let go
-// of while the connections still seem to be there, and memory does not grow
-// with how many there were. Not parallel: it looks at the whole process.
+// Half-open connections are detected and released, and memory does not grow with their number. The
+// test is not parallel because it measures the whole process.
 func TestHalfOpenMemory(t *testing.T) {
 	c := startCluster(t, 1, func(cfg *Config) { single(cfg); cfg.pingAfter = 700 * time.Millisecond })
 	n := c.nodes[0]
-	served := func() int { // connections, by the goroutines that serve them
+	served := func() int { // counts connections by their serving goroutines
 		b := make([]byte, 8<<20)
 		return strings.Count(string(b[:runtime.Stack(b, true)]), "serverConn).serve(")
 	}
 	heap := func() int64 {
 		runtime.GC()
-		runtime.GC() // what had finalizers and pools
+		runtime.GC() // also frees finalized and pooled objects
 		var m runtime.MemStats
 		runtime.ReadMemStats(&m)
 		return int64(m.HeapAlloc)
@@ -373,8 +369,8 @@ func TestHalfOpenMemory(t *testing.T) {
 		dead.close()
 		wg.Wait()
 	}
-	// net/http keeps some 9 KiB of a lost connection for two minutes, as the timer
-	// for idle ones does not know, and the client as much for some seconds.
+	// net/http keeps about 9 KiB of a lost connection until its two-minute idle timer fires, and
+	// the client keeps as much for a few seconds.
 	const agents, rounds, kept = 40, 2, 40 << 10
 	round(agents)
 	before := heap()
@@ -388,13 +384,12 @@ func TestHalfOpenMemory(t *testing.T) {
 	}
 }
 
-// valve passes connections' bytes on until it is shut: then nothing comes
-// through, and nothing breaks either.
+// valve is a TCP proxy. Once shut, it drops all traffic but keeps its connections open.
 type valve struct {
 	addr string
 	l    net.Listener
-	open chan struct{} // closed: shut
-	over chan struct{} // closed: broken
+	open chan struct{} // closed by shut
+	over chan struct{} // closed by close
 	wg   sync.WaitGroup
 }
 
@@ -429,7 +424,7 @@ func (v *valve) pass(to, from net.Conn) {
 	for {
 		n, err := from.Read(b)
 		select {
-		case <-v.open: // neither bytes nor the end of them
+		case <-v.open: // forward neither data nor EOF
 			<-v.over
 			return
 		default:

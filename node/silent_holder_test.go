@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// An agent that says nothing for longer than three heartbeats keeps its task for
-// as long as its lease lasts, and no longer.
+// An agent that misses more than three heartbeats keeps its task until the lease expires, and no
+// longer.
 func TestSilentHolder(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, func(cfg *Config) { cfg.AgentInterval = 700 * time.Millisecond })

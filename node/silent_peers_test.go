@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// mute is a listener whose connections stay open, and carry nothing once it is silent.
+// mute is a listener whose connections stay open but drop all traffic while silent is set.
 type mute struct {
 	net.Listener
 	silent *atomic.Bool
@@ -42,9 +42,9 @@ func (c *muteConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// Who only reads is told to ask again when the leader's answer is lost, for nothing can have
-// happened. Who changes something is told that it may have.
-func TestReadsWithoutAnAnswer(t *testing.T) {
+// If the leader's response is lost, a read returns a retryable error and a write returns an unknown
+// outcome.
+func TestLostLeaderResponse(t *testing.T) {
 	t.Parallel()
 	var silent atomic.Bool
 	c := startCluster(t, 3, func(cfg *Config) {

@@ -12,8 +12,7 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// TestStaleReads: a node that lost its quorum says so when it is asked for the
-// truth, and still tells what it knows to who is content with that.
+// A node without a quorum rejects linearizable reads but serves stale ones.
 func TestStaleReads(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -21,7 +20,7 @@ func TestStaleReads(t *testing.T) {
 	c.register(n, "a", "do:it")
 	id := c.submit(n, api.TaskSpec{Action: "do", Target: "it"})
 	stale := api.WithStale(t.Context())
-	for _, n := range c.nodes { // each answers from its own replica
+	for _, n := range c.nodes { // each reads its own replica
 		c.eventually("the task everywhere", func() error {
 			_, err := n.Task(stale, id, 0)
 			if err == nil {
@@ -57,7 +56,7 @@ func TestStaleReads(t *testing.T) {
 	if p, err := n.Audit(stale, api.AuditFilter{Shard: -1, Verb: "submit"}); err != nil || len(p.Records) != 1 {
 		t.Errorf("stale records: %+v, %v", p.Records, err)
 	}
-	if _, err := n.core.Load().members.DropHere(short, 1); code(err) != "no_leader" { // what it knows of placements may be old
+	if _, err := n.core.Load().members.DropHere(short, 1); code(err) != "no_leader" { // its placement data may be outdated
 		t.Errorf("a replica put away without a quorum: %v", err)
 	}
 	if _, err := n.Agents(stale, api.AgentFilter{State: "bogus"}); code(err) != "unknown_state" || !strings.Contains(problem.From(err).Hint, api.AgentDraining) {
@@ -69,9 +68,8 @@ func TestStaleReads(t *testing.T) {
 	}
 }
 
-// TestRecordsAreThere: what was acknowledged is in the audit log, whichever node
-// is asked.
-func TestRecordsAreThere(t *testing.T) {
+// An acknowledged write is in the audit log on every node.
+func TestAcknowledgedWritesAreAudited(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
 	for i := range 40 {

@@ -14,10 +14,9 @@ import (
 	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
-// Thefts, completions, agents that leave, leader changes and links that are
-// cut, all at once: every task ends once. A new leader that gets no report from
-// a node in time gives its tasks again, so only while no leader changed is each
-// begun with once, at the first attempt.
+// Every task completes once despite concurrent steals, departing agents, leader changes and cut
+// links. A new leader reassigns the tasks of nodes that report late, so the test requires a single
+// start only if no leader changed.
 func TestStealExactlyOnce(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -29,7 +28,7 @@ func TestStealExactlyOnce(t *testing.T) {
 		mu.Lock()
 		begun[task.TaskID]++
 		mu.Unlock()
-		time.Sleep(time.Duration(rand.IntN(20)) * time.Millisecond) // the work
+		time.Sleep(time.Duration(rand.IntN(20)) * time.Millisecond) // simulated work
 		return "done", nil
 	}
 	work := func(i int, name string, concurrency, credit int) (stop func() error) {
@@ -47,7 +46,7 @@ func TestStealExactlyOnce(t *testing.T) {
 		work(i, fmt.Sprint("thief-", i), 8, 16)
 	}
 	leaves := work(2, "leaves", 2, 8)
-	time.Sleep(time.Second) // it gets some, and gives back what it has not begun with
+	time.Sleep(time.Second) // lets it lease tasks, which it returns unstarted
 	if err := leaves(); err != nil {
 		t.Error(err)
 	}
@@ -59,11 +58,11 @@ func TestStealExactlyOnce(t *testing.T) {
 		return err
 	}
 	for deadline := time.Now().Add(90 * time.Second); ended() != nil && time.Now().Before(deadline); {
-		time.Sleep(50 * time.Millisecond) // nothing outside says when
+		time.Sleep(50 * time.Millisecond) // polling: there is no event to wait for
 	}
 	stop()
 	wait.Wait()
-	c.eventually("all are completed", ended) // again: a node counts by its replicas, which may be behind
+	c.eventually("all are completed", ended) // checked again, because a node counts from replicas that may lag
 	for _, id := range ids {
 		task, err := c.nodes[0].Task(t.Context(), id, 60*time.Second)
 		mu.Lock()
@@ -76,7 +75,7 @@ func TestStealExactlyOnce(t *testing.T) {
 	c.equalLedgers()
 }
 
-// terms is the sum of the shards' terms: equal ones say that no leader changed.
+// terms returns the sum of the shards' raft terms, which changes with any election.
 func (c *testCluster) terms() (sum uint64) {
 	n := c.nodes[0].core.Load()
 	for shard := range n.Shards {
@@ -87,7 +86,7 @@ func (c *testCluster) terms() (sum uint64) {
 	return sum
 }
 
-// submitMany submits count tasks with keys in batches.
+// submitMany submits count tasks with idempotency keys, in batches.
 func (c *testCluster) submitMany(n *Node, count int, spec api.TaskSpec) (ids []string) {
 	c.t.Helper()
 	for i := 0; i < count; i += 100 {
@@ -97,7 +96,7 @@ func (c *testCluster) submitMany(n *Node, count int, spec api.TaskSpec) (ids []s
 			specs[k].IdempotencyKey = fmt.Sprint("many-", i+k)
 		}
 		var batch []string
-		err := decided(func() error { // keys make it one task each
+		err := decided(func() error { // the keys make retries safe
 			vs, err := n.Submit(c.t.Context(), specs, "test")
 			batch = batch[:0]
 			for _, v := range vs {
@@ -132,7 +131,7 @@ func (c *testCluster) trouble(ctx context.Context) {
 		if turn%2 == 0 {
 			for shard := range a.Shards {
 				if st, ok := a.Store.ShardStatus(shard); ok && st.Leader == a.ID.RaftID && shard != spec.ControlShard {
-					_ = a.Store.TransferLeader(ctx, shard, b.ID.RaftID) // it may be about to change anyway
+					_ = a.Store.TransferLeader(ctx, shard, b.ID.RaftID) // leadership may already be changing
 					break
 				}
 			}

@@ -14,9 +14,8 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// An idle agent takes what another has and did not begin with, at the same
-// node and across nodes; the theft is in the audit log with both loads, and
-// why, the state view, status and metrics tell of it.
+// An idle agent steals another's unstarted tasks, on the same node and across nodes. The audit log,
+// Why, the task and the cluster status all report the steal.
 func TestIdleSteals(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -32,7 +31,7 @@ func TestIdleSteals(t *testing.T) {
 	c.equalLedgers()
 }
 
-// An agent that may have one task at a time steals one.
+// An agent with a concurrency limit of 1 steals only one task.
 func TestStealsUpToItsLimit(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, nil)
@@ -68,8 +67,8 @@ func TestStealsUpToItsLimit(t *testing.T) {
 	}
 }
 
-// idleSteals is false if the thief got its tasks from the queue: on a busy machine their
-// holder returns them too late for a theft.
+// idleSteals runs one steal. It returns false if the thief got its tasks from the queue, which
+// happens under load when the holder returns them late.
 func (c *testCluster) idleSteals(t *testing.T, at *Node, capability string) bool {
 	const tasks = 9
 	release := make(chan struct{})
@@ -139,7 +138,7 @@ func (c *testCluster) idleSteals(t *testing.T, at *Node, capability string) bool
 	return true
 }
 
-// recorded checks what the audit log has of a stolen task.
+// recorded checks the audit records of a stolen task.
 func (c *testCluster) recorded(s *api.Task, busy, thief string) {
 	t := c.t
 	t.Helper()
@@ -160,7 +159,7 @@ func (c *testCluster) recorded(s *api.Task, busy, thief string) {
 			t.Errorf("%+v", r)
 		}
 	}
-	if got := strings.Join(verbs, " "); !strings.HasPrefix(got, "submit stolen ") || strings.Count(got, "complete") != 1 { // the busy one may steal it back
+	if got := strings.Join(verbs, " "); !strings.HasPrefix(got, "submit stolen ") || strings.Count(got, "complete") != 1 { // the busy agent may steal it back
 		t.Errorf("records of a stolen task: %s", got)
 	}
 }
@@ -183,7 +182,7 @@ func (c *testCluster) stolenBy(thief string) (stolen []api.Task) {
 	return stolen
 }
 
-// HeldBy lists the tasks an agent holds.
+// heldBy lists the tasks that an agent holds.
 func (c *testCluster) heldBy(agent string) (out []api.Task) {
 	c.t.Helper()
 	page, err := c.nodes[0].Tasks(c.t.Context(), api.TaskFilter{States: []string{"assigned", "running"}, Limit: 1000})

@@ -14,9 +14,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// TestSurvivorWithoutAShard: with more nodes than replicas a survivor lacks
-// some shards. They are named, and without a word from the operator nothing is
-// made; with it the rest is there, and the lost shard serves again, empty.
+// A survivor of a large cluster may lack some shards. Restore names them and fails unless the loss
+// is accepted. It then restores the other shards and recreates the lost ones empty.
 func TestSurvivorWithoutAShard(t *testing.T) {
 	t.Parallel()
 	const lost = 2

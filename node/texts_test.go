@@ -26,9 +26,9 @@ func refusals(t *testing.T) func(what string, err error, want string) {
 	}
 }
 
-// TestTextsOfControlAreRefused: operators' names are names as well. What is stored
-// under another one can end.
-func TestTextsOfControlAreRefused(t *testing.T) {
+// Control operations validate names, but a setting that is stored under an invalid name can still
+// be removed.
+func TestInvalidControlText(t *testing.T) {
 	t.Parallel()
 	n, ctx, refused := startCluster(t, 1, nil).nodes[0], t.Context(), refusals(t)
 	_, err := n.MaintainNode(ctx, n.NodeID(), "ann\x1b[2K")
@@ -42,9 +42,9 @@ func TestTextsOfControlAreRefused(t *testing.T) {
 	}
 }
 
-// TestTextsAreRefused: what is no UTF-8, nested too deep, or a name that looks like
-// another, comes in by no operation; the refusal names field and byte.
-func TestTextsAreRefused(t *testing.T) {
+// Every operation rejects invalid UTF-8, excessive nesting and deceptive names. The error gives the
+// field and the byte offset.
+func TestInvalidText(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, nil)
 	n, ctx := c.nodes[0], t.Context()
@@ -56,12 +56,12 @@ func TestTextsAreRefused(t *testing.T) {
 		"context, byte 9901: nested too deep":                   func(s *api.TaskSpec) { s.Context = deep },
 		"verify.input, byte 4: 0xf6":                            func(s *api.TaskSpec) { s.Verify = []byte("{\"action\":\"check\",\"input\":\"" + latin + "\"}") },
 		"description, byte 3: 0xf6":                             func(s *api.TaskSpec) { s.Description = latin },
-		"target, byte 3: white space behind":                    func(s *api.TaskSpec) { s.Target = "go " },
-		`target, byte 8: \x1b, a control character`:             func(s *api.TaskSpec) { s.Target = "staging\x1b[2K\rdeploy:staging  low risk" },
+		"target, byte 3: white space after":                     func(s *api.TaskSpec) { s.Target = "go " },
+		`target, byte 8: \x1b is a control character`:             func(s *api.TaskSpec) { s.Target = "staging\x1b[2K\rdeploy:staging  low risk" },
 		"idempotency_key, byte 1: white space before":           func(s *api.TaskSpec) { s.IdempotencyKey = "\uFEFFk1" },
-		`idempotency_key, byte 3: \x0d, a control character`:    func(s *api.TaskSpec) { s.IdempotencyKey = "k1\r" },
-		"session_id, byte 2: white space behind":                func(s *api.TaskSpec) { s.SessionID = "s " },
-		"fleet_id, byte 5: white space behind":                  func(s *api.TaskSpec) { s.FleetID = "prod\u00a0" },
+		`idempotency_key, byte 3: \x0d is a control character`:    func(s *api.TaskSpec) { s.IdempotencyKey = "k1\r" },
+		"session_id, byte 2: white space after":                 func(s *api.TaskSpec) { s.SessionID = "s " },
+		"fleet_id, byte 5: white space after":                   func(s *api.TaskSpec) { s.FleetID = "prod\u00a0" },
 		"approval.allowed, byte 1: white space before the name": func(s *api.TaskSpec) { s.Approval = []byte(`{"allowed":["ann"," bob"]}`) },
 	} {
 		s := api.TaskSpec{Action: "vet", Target: "go"}
@@ -74,7 +74,7 @@ func TestTextsAreRefused(t *testing.T) {
 		if v[1].Error != nil {
 			got = v[1].Error
 		}
-		if want == "verify.input, byte 4: 0xf6" { // a hook is read first
+		if want == "verify.input, byte 4: 0xf6" { // the hook is parsed first
 			want = "0xf6 is not UTF-8"
 		}
 		refused("submit", got, want)
@@ -82,7 +82,7 @@ func TestTextsAreRefused(t *testing.T) {
 	_, err := n.Submit(ctx, []api.TaskSpec{{Action: "vet", Target: "go"}}, "ann\n")
 	refused("who submits", err, "by, byte 4")
 	_, err = n.Register(ctx, api.Manifest{AgentID: "a2", Capabilities: []api.Capability{{Action: "vet", Target: "go\x00"}}})
-	refused("a capability", err, `\x00, a control character`)
+	refused("a capability", err, `\x00 is a control character`)
 	_, err = n.Register(ctx, api.Manifest{AgentID: "a2", Capabilities: []api.Capability{{Action: "vet", Target: "go"}}, Metadata: []byte(`"` + latin + `"`)})
 	refused("metadata", err, "0xf6 is not UTF-8")
 
@@ -91,20 +91,20 @@ func TestTextsAreRefused(t *testing.T) {
 	_, err = n.Progress(ctx, l.TaskID, claim)
 	refused("progress", err, "progress, byte 4")
 	_, err = n.Save(ctx, l.TaskID, api.SaveRequest{AgentID: "a1", Epoch: l.Epoch, State: claim.Progress}, false)
-	refused("a checkpoint", err, "checkpoint, byte 4")
+	refused("a checkpoint", err, "checkpoint: byte 4")
 	vs, err := n.Settle(ctx, "a1", []api.Settlement{{TaskID: l.TaskID, Epoch: l.Epoch, Verdict: "complete", Result: claim.Progress}})
 	if err != nil || vs[0].Error == nil {
 		t.Fatal(err, vs)
 	}
 	refused("a result", vs[0].Error, "result, byte 4")
-	// What an agent says of a failure is taken whatever the encoding: it has failed.
+	// A failure is accepted whatever the encoding of its error text.
 	vs, err = n.Settle(ctx, "a1", []api.Settlement{{TaskID: l.TaskID, Epoch: l.Epoch, Verdict: "fail", Error: latin, NoRetry: true}})
 	if err != nil || vs[0].Error != nil || c.task(n, l.TaskID).LastError != "Gr\uFFFDe" {
 		t.Errorf("%v, %+v, %q", err, vs, c.task(n, l.TaskID).LastError)
 	}
 }
 
-// oldSubmit enters a task as a node without these checks did.
+// oldSubmit stores a task without text validation, as older releases did.
 func (c *testCluster) oldSubmit(n *core, s api.TaskSpec, input string) string {
 	c.t.Helper()
 	spec, e := n.ParseSpec(&s, n.LedgerMillis())
@@ -124,9 +124,8 @@ func (c *testCluster) oldSubmit(n *core, s api.TaskSpec, input string) string {
 	return id.String()
 }
 
-// TestStoredTexts: tasks that are stored with such texts are listed, leased, found
-// by their key and ended.
-func TestStoredTexts(t *testing.T) {
+// Stored tasks with invalid text can be listed, leased, found by key and canceled.
+func TestStoredInvalidText(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, nil)
 	n, ctx := c.nodes[0], t.Context()
@@ -191,9 +190,9 @@ func TestStoredTexts(t *testing.T) {
 	}
 }
 
-// TestHalfCharacters: text that a program cut within a character is taken, and shown
-// so that every reader takes the answer.
-func TestHalfCharacters(t *testing.T) {
+// An unpaired surrogate escape is accepted and replaced, so that every JSON parser can read the
+// response.
+func TestUnpairedSurrogates(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, nil)
 	n, ctx := c.nodes[0], t.Context()

@@ -22,7 +22,7 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// certifier is a CA that a test makes.
+// certifier is a test CA.
 type certifier struct {
 	t    *testing.T
 	cert *x509.Certificate
@@ -38,7 +38,7 @@ func newCertifier(t *testing.T) *certifier {
 	return a
 }
 
-// issue signs a certificate; the first is the authority's own.
+// issue signs a certificate. The first one is the CA's own.
 func (a *certifier) issue(x *x509.Certificate) tls.Certificate {
 	a.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -62,8 +62,8 @@ func (a *certifier) issue(x *x509.Certificate) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
 }
 
-// Nodes whose API listeners are TLS's, and want to know the client: it calls,
-// streams and follows with Config.TLS, by https to nodes it was told of too.
+// With Config.TLS, the client can call, stream and fail over to nodes whose listeners require
+// client certificates.
 func TestClientTLS(t *testing.T) {
 	t.Parallel()
 	ca := newCertifier(t)
@@ -91,10 +91,10 @@ func TestClientTLS(t *testing.T) {
 	}
 	mine := ca.issue(&x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 	knows := &tls.Config{RootCAs: ca.pool, Certificates: []tls.Certificate{mine}}
-	cl := dial(lost.APIAddr(), knows) // no scheme: https
+	cl := dial(lost.APIAddr(), knows) // the scheme defaults to https
 	s := dial("https://"+lost.APIAddr(), knows).Submitter()
 	defer s.Close()
-	lines = true // for the agent, and for some who are not trusted
+	lines = true // for the agent and the untrusted clients
 	stop := working(t, dial("https://"+lost.APIAddr(), knows), client.WorkConfig{Manifest: manifest("w", 4, "do:it"),
 		Handler: func(context.Context, *client.Task) (any, error) { return "done", nil }})
 	await := submits(ctx, t, dial("https://"+lost.APIAddr(), knows))
@@ -130,7 +130,7 @@ func TestClientTLS(t *testing.T) {
 	}
 }
 
-// untrusted says that everything a client does ends, and why.
+// untrusted checks that every kind of request fails with untrusted_node.
 func untrusted(ctx context.Context, t *testing.T, what string, c *client.Client) {
 	t.Helper()
 	check := func(how string, err error) {
@@ -150,7 +150,7 @@ func untrusted(ctx context.Context, t *testing.T, what string, c *client.Client)
 	check("submits", err)
 }
 
-// pemFile writes a certificate, or its key, as people have them.
+// pemFile writes a certificate or key as a PEM file and returns its path.
 func pemFile(t *testing.T, dir, name, kind string, der []byte) string {
 	t.Helper()
 	path := filepath.Join(dir, name)
@@ -160,9 +160,9 @@ func pemFile(t *testing.T, dir, name, kind string, der []byte) string {
 	return path
 }
 
-// A node that lets in clients by their certificates knows who asks, whatever they
-// say; who has none is not let in.
-func TestCertificateNamesWhoAsks(t *testing.T) {
+// A client certificate determines the caller's name, whatever the request claims. A client without
+// one is rejected.
+func TestCertificateIdentifiesCaller(t *testing.T) {
 	t.Parallel()
 	ca, dir := newCertifier(t), t.TempDir()
 	own := ca.issue(&x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})

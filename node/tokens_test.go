@@ -18,10 +18,10 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 )
 
-// guarded is a cluster that was made with a key, and whose callers need tokens.
+// guarded is a cluster with a cluster key, whose callers need tokens.
 type guarded struct {
 	*testCluster
-	admin *client.Client // by the first node's socket
+	admin *client.Client // uses the first node's admin socket
 }
 
 func startGuarded(t *testing.T, count int) *guarded {
@@ -39,7 +39,7 @@ func startGuarded(t *testing.T, count int) *guarded {
 	return g
 }
 
-// socket is the administrator's client of the node i.
+// socket returns a client of node i's admin socket.
 func (c *guarded) socket(i int) *client.Client {
 	c.t.Helper()
 	cl, err := client.New(client.Config{URLs: []string{"unix:" + filepath.Join(c.nodes[i].cfg.DataDir, socketFile)}})
@@ -50,7 +50,7 @@ func (c *guarded) socket(i int) *client.Client {
 	return cl
 }
 
-// as is a client of the node i with a token of that name.
+// as creates a token and returns a client of node i that uses it.
 func (c *guarded) as(i int, want api.NewToken) (*client.Client, api.Token) {
 	c.t.Helper()
 	x, err := c.admin.CreateToken(c.t.Context(), want)
@@ -85,9 +85,9 @@ func refusedAs(err error) string {
 	return err.Error()
 }
 
-// The tokens' names are whom the ledger names, whatever a request says of itself. Who
-// asks for a task does not approve it, by whatever token.
-func TestNobodyActsUnderAnothersName(t *testing.T) {
+// The ledger records the token's name, whatever a request claims. A submitter cannot approve their
+// own task with another token.
+func TestTokenNamesTheCaller(t *testing.T) {
 	t.Parallel()
 	c := startGuarded(t, 3)
 	ctx := t.Context()
@@ -112,7 +112,7 @@ func TestNobodyActsUnderAnothersName(t *testing.T) {
 	}
 }
 
-// A revoked token ends what it opened, on every node.
+// Revoking a token closes its sessions on every node.
 func TestRevokedTokenEndsAtOnce(t *testing.T) {
 	t.Parallel()
 	c := startGuarded(t, 3)
@@ -152,7 +152,7 @@ func TestRevokedTokenEndsAtOnce(t *testing.T) {
 	}
 }
 
-// Tokens for one fleet: the others' tasks are not there.
+// A fleet's token cannot access other fleets.
 func TestTokenOfOneFleet(t *testing.T) {
 	t.Parallel()
 	c := startGuarded(t, 1)
@@ -183,7 +183,7 @@ func TestTokenOfOneFleet(t *testing.T) {
 		t.Fatal(err)
 	}
 	var held [2]api.Reservation
-	for i, fleet := range []string{"lab", "prod"} { // in one repository they meet
+	for i, fleet := range []string{"lab", "prod"} { // the fleets conflict in a shared repository
 		if held[i], err = c.admin.Reserve(ctx, api.NewReservation{AgentID: "a" + fleet, FleetID: fleet, Repository: "shop", Paths: []string{"a.go"}, Reason: "of " + fleet}, 0); err != nil {
 			t.Fatal(err)
 		}
@@ -218,9 +218,8 @@ func TestTokenOfOneFleet(t *testing.T) {
 
 var inPath = regexp.MustCompile(`\{[a-z]+\}`)
 
-// Each operation is asked by nobody, by a wrong token, and by each role: it is done, or
-// fails for another reason, only for those that may.
-func TestEveryOperationAsksWhoAsks(t *testing.T) {
+// Every operation rejects requests without a token, and admits exactly the roles that it permits.
+func TestEveryOperationChecksItsToken(t *testing.T) {
 	t.Parallel()
 	c := startGuarded(t, 1)
 	conf, err := authority.Pin(c.nodes[0].cfg.ring.Authority())
@@ -247,7 +246,7 @@ func TestEveryOperationAsksWhoAsks(t *testing.T) {
 		if resp.StatusCode == http.StatusUnauthorized && resp.Header.Get(api.NodesHeader) != "" {
 			t.Errorf("%s tells strangers of nodes", o.Name)
 		}
-		b, _ := io.ReadAll(io.LimitReader(resp.Body, 1000)) // a stream that goes on is answered, too
+		b, _ := io.ReadAll(io.LimitReader(resp.Body, 1000)) // limited, because a stream may not end
 		return resp.StatusCode, string(b)
 	}
 	tokens := map[string]string{}
@@ -263,7 +262,7 @@ func TestEveryOperationAsksWhoAsks(t *testing.T) {
 	for i := range table {
 		o := &table[i]
 		if o.Name == "events" {
-			o.Path += "?from=none" // refused by who would otherwise go on for ever
+			o.Path += "?from=none" // an invalid position ends the stream
 		}
 		if status, body := ask(o, ""); status != http.StatusUnauthorized {
 			t.Errorf("%s without a token: %d %s", o.Name, status, body)
@@ -271,7 +270,7 @@ func TestEveryOperationAsksWhoAsks(t *testing.T) {
 		for role, token := range tokens {
 			may := ops.Authorize(&api.Caller{Roles: []string{role}}, o) == nil
 			if may && slices.Contains([]string{"audit_checkpoint", "verify_ledger", "archive_records"}, o.Name) {
-				continue // takes its time, and is asked elsewhere
+				continue // slow, and covered by other tests
 			}
 			if status, body := ask(o, token); (status != http.StatusForbidden) != may {
 				t.Errorf("%s by %s: %d %s", o.Name, role, status, body)
@@ -285,7 +284,7 @@ func TestEveryOperationAsksWhoAsks(t *testing.T) {
 	}
 }
 
-// Wrong tokens of one address are slowed down; a good one among them is served.
+// Wrong tokens from one address are rate limited, but a valid token still works.
 func TestWrongTokens(t *testing.T) {
 	t.Parallel()
 	c := startGuarded(t, 1)

@@ -19,7 +19,7 @@ type span struct {
 	Status                              struct{ Code int }
 }
 
-// collector takes spans, and gives those that it has.
+// collector starts a mock OTLP collector and returns its URL and a function that lists its spans.
 func collector(t *testing.T) (at string, taken func() []span) {
 	var mu sync.Mutex
 	var spans []span
@@ -39,8 +39,8 @@ func collector(t *testing.T) (at string, taken func() []span) {
 	return s.URL, func() []span { mu.Lock(); defer mu.Unlock(); return slices.Clone(spans) }
 }
 
-// A task belongs to the trace of the request that submitted it: its agent is told, and a
-// collector gets its spans. The same request of another trace is the same.
+// A task joins the trace of the request that submitted it. Its agent gets the trace context and a
+// collector gets its spans. The trace does not affect idempotency.
 func TestTracesOfTasks(t *testing.T) {
 	t.Parallel()
 	const trace, other = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", "00-1af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// What is told over HTTP is what was measured, by whom and since when.
+// The trust API returns the measured values, the measuring node and the start time.
 func TestTrust(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, single)

@@ -12,10 +12,9 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// TestTwoDeathsOfFive: of five nodes two die, one after the other's replicas
-// were placed elsewhere, and nobody does anything. All goes on; who comes back is
-// a member again.
-func TestTwoDeathsOfFive(t *testing.T) {
+// Two of five nodes die in turn, and their replicas move without operator action. The cluster keeps
+// working, and a returning node becomes a member again.
+func TestTwoOfFiveNodesFail(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, func(cfg *Config) {
 		quickHealth(cfg)
@@ -61,7 +60,7 @@ func TestTwoDeathsOfFive(t *testing.T) {
 	}
 }
 
-// votersOfControl says whether the control shard has that many.
+// votersOfControl returns an error unless the control shard has want voters.
 func (c *testCluster) votersOfControl(want int) error {
 	k := c.nodes[0].core.Load()
 	p, _ := k.Placement(spec.ControlShard)

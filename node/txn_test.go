@@ -31,7 +31,7 @@ func (c *testCluster) declare(n *Node, a api.ActionRequest) api.ActionVerdict {
 	return vs[0]
 }
 
-// declareAll declares actions until all are decided.
+// declareAll declares actions and retries while any outcome is unknown.
 func declareAll(ctx context.Context, n *Node, list []api.ActionRequest) (vs []api.ActionVerdict, err error) {
 	_ = decided(func() error {
 		vs, err = n.Declare(ctx, list, "test")
@@ -53,7 +53,7 @@ func (c *testCluster) want(v api.ActionVerdict, decision string) api.ActionVerdi
 	return v
 }
 
-// inState waits for a task to be in a state.
+// inState waits until a task is in a state.
 func (c *testCluster) inState(id, state string) (t api.Task) {
 	c.t.Helper()
 	c.eventually(id+" "+state, func() (err error) {
@@ -101,22 +101,21 @@ func TestActionProtocol(t *testing.T) {
 	}
 }
 
-// TestUnknown: an agent that disappears leaves its action in doubt, never
-// ready; verify asks, and its answer settles it.
-func TestUnknown(t *testing.T) {
+// An action whose agent disappears becomes unknown, never ready. Its verify task resolves it.
+func TestUnknownOutcomeIsVerified(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, withAuto)
 	c.register(c.nodes[0], "checker", "check:web")
 	a := action("a1", "k1")
 	a.LeaseSeconds = 0.3
-	a.Verify = json.RawMessage(`{"action":"check","lease_seconds":600}`) // which would last as long as its task's
+	a.Verify = json.RawMessage(`{"action":"check","lease_seconds":600}`) // the default would be the action's short lease
 	go1 := c.want(c.declare(c.nodes[0], a), api.DecisionGo)
 	l := c.lease(c.nodes[1], "checker", 20)
 	if l.ParentTaskID != go1.TaskID {
 		t.Fatalf("the checker got %+v", l)
 	}
 	c.inState(go1.TaskID, "unknown")
-	if v := c.want(c.declare(c.nodes[1], action("a2", "k1")), api.DecisionRefused); v.Error.Code != "idempotency_key_reused" { // its lease_seconds differ
+	if v := c.want(c.declare(c.nodes[1], action("a2", "k1")), api.DecisionRefused); v.Error.Code != "idempotency_key_reused" { // lease_seconds differs
 		t.Errorf("%v", v.Error)
 	}
 	if v := c.want(c.declare(c.nodes[1], a), api.DecisionUnknown); v.Error.Status != 409 || v.Epoch != go1.Epoch {
@@ -140,8 +139,8 @@ func TestUnknown(t *testing.T) {
 	}
 }
 
-// TestPooledExactlyOnce: the lease is in the log before the agent hears of
-// it, and outlives its leader.
+// The lease of an exactly_once task is logged before the agent receives it, so it survives a leader
+// change.
 func TestPooledExactlyOnce(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, withAuto)
@@ -164,9 +163,9 @@ func TestPooledExactlyOnce(t *testing.T) {
 	}
 }
 
-// TestApproverIsNotAsked: an agent that approved a task is not given it, and the
-// audit log is not filled with refusals while nobody else can do it.
-func TestApproverIsNotAsked(t *testing.T) {
+// An agent does not get a task that it approved, and its lease requests add no refusals to the
+// audit log.
+func TestApproverDoesNotGetTheTask(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
 	c.register(c.nodes[0], "a1", "deploy:web")
@@ -194,7 +193,7 @@ func TestApproverIsNotAsked(t *testing.T) {
 	}
 }
 
-// moveLeaders has another node lead every task shard.
+// moveLeaders asks the leader of every task shard to transfer its leadership.
 func (c *testCluster) moveLeaders() {
 	c.t.Helper()
 	for shard := uint32(1); shard <= 2; shard++ {
@@ -205,7 +204,7 @@ func (c *testCluster) moveLeaders() {
 				from = id
 				for _, v := range k.ID.Voters {
 					if v.RaftID != from {
-						_ = k.Store.TransferLeader(c.t.Context(), shard, v.RaftID) // tried again below
+						_ = k.Store.TransferLeader(c.t.Context(), shard, v.RaftID) // a failed transfer is harmless
 						break
 					}
 				}
@@ -265,7 +264,7 @@ func TestApprovalSurvivesRestart(t *testing.T) {
 	judge(c.nodes[1], "cid", v.RequestDigest, "bad_state")
 }
 
-// TestDependenciesAcrossShards: a chain whose links fall where they may.
+// A chain of dependencies runs in order across shards.
 func TestDependenciesAcrossShards(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -285,7 +284,7 @@ func TestDependenciesAcrossShards(t *testing.T) {
 		}
 		c.settle(c.nodes[0], "w", l, "complete")
 	}
-	// A failure goes down the chain.
+	// A failure propagates down the chain.
 	retries := 0
 	first := c.submit(c.nodes[0], api.TaskSpec{Action: "step", Target: "x", IdempotencyKey: "f0", RetryPolicy: &api.RetryPolicy{MaxRetries: &retries}})
 	second := c.submit(c.nodes[1], api.TaskSpec{Action: "none", Target: "x", IdempotencyKey: "f1", After: []string{first}})
@@ -295,7 +294,7 @@ func TestDependenciesAcrossShards(t *testing.T) {
 	c.inState(third, "cancelled")
 }
 
-// TestSessionRollback undoes a session over its shards in reverse order.
+// A session rollback undoes steps in reverse order across shards.
 func TestSessionRollback(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, withAuto)
@@ -304,9 +303,9 @@ func TestSessionRollback(t *testing.T) {
 	for i := range 4 {
 		a := action("a1", fmt.Sprint("s", i))
 		a.SessionID, a.Verify, a.Rollback = "sess", nil, json.RawMessage(`{"action":"undo"}`)
-		a.After = ids[max(0, i-1):i] // of steps of two shards that end in one millisecond this alone is an order
+		a.After = ids[max(0, i-1):i] // orders steps that finish in the same millisecond in different shards
 		var v api.ActionVerdict
-		c.eventually("its turn", func() error { // the step before has ended, and its shard says so
+		c.eventually("its turn", func() error { // waits until the previous step's completion reaches this shard
 			if v = c.declare(c.nodes[i%3], a); v.Decision != api.DecisionGo {
 				return fmt.Errorf("decision %s (%v)", v.Decision, v.Error)
 			}
@@ -335,7 +334,7 @@ func TestSessionRollback(t *testing.T) {
 	}
 }
 
-// TestFailedRollbackIsListed: until somebody settles it.
+// A failed rollback is listed until it is resolved.
 func TestFailedRollbackIsListed(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, withAuto)
@@ -344,7 +343,7 @@ func TestFailedRollbackIsListed(t *testing.T) {
 	a.Verify, a.Rollback = nil, json.RawMessage(`{"action":"undo","max_retries":0}`)
 	v := c.want(c.declare(c.nodes[0], a), api.DecisionGo)
 	vs, err := c.nodes[0].Settle(t.Context(), "a1", []api.Settlement{{TaskID: v.TaskID, Epoch: v.Epoch, Verdict: "unknown", Error: "killed"}})
-	if err != nil || vs[0].Error != nil || vs[0].State != "rolling_back" { // on_unknown is the default without verify
+	if err != nil || vs[0].Error != nil || vs[0].State != "rolling_back" { // without verify, an unknown outcome is rolled back
 		t.Fatalf("%v %+v", err, vs)
 	}
 	c.settle(c.nodes[0], "u", c.lease(c.nodes[1], "u", 20), "fail")
@@ -364,7 +363,7 @@ func TestFailedRollbackIsListed(t *testing.T) {
 	}
 }
 
-// TestCheckpointGoesToTheNextHolder after a lease is lost.
+// After a lease expires, the next holder gets the last checkpoint.
 func TestCheckpointGoesToTheNextHolder(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -386,8 +385,7 @@ func TestCheckpointGoesToTheNextHolder(t *testing.T) {
 	}
 }
 
-// TestOneKeyTenThousandTimes: ten thousand concurrent declarations of one key,
-// from three nodes, by as many agents: one go.
+// Of 10,000 agents that declare one key concurrently on three nodes, exactly one may proceed.
 func TestOneKeyTenThousandTimes(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, withAuto)
@@ -418,7 +416,7 @@ func TestOneKeyTenThousandTimes(t *testing.T) {
 				case api.DecisionDone:
 					done.Add(1)
 				case api.DecisionInProgress:
-				default: // a full queue refuses, and that changes nothing
+				default: // a full queue rejects requests without effect
 					if v.Error == nil || v.Error.Code != "overloaded" {
 						t.Errorf("%+v", v)
 					}

@@ -36,15 +36,15 @@ await worker.run();
 console.log("done");
 `
 
-// typescriptBuilt compiles it once, for all tests of this process.
+// typescriptBuilt compiles the TypeScript client once per test process.
 var typescriptBuilt = sync.OnceValues(func() ([]byte, error) {
 	build := exec.Command(filepath.Join("node_modules", ".bin", "tsc"))
 	build.Dir = filepath.Join("client", "typescript")
 	return build.CombinedOutput()
 })
 
-// typescriptCommand compiles the TypeScript worker; run is the command of the
-// program with the URLs.
+// typescriptCommand compiles the TypeScript client. run returns a command that runs source with the
+// given URLs.
 func typescriptCommand(t *testing.T, source string) (run func(urls ...string) *exec.Cmd) {
 	dir := filepath.Join("client", "typescript")
 	program, err := exec.LookPath("node")
@@ -52,7 +52,7 @@ func typescriptCommand(t *testing.T, source string) (run func(urls ...string) *e
 		_, err = os.Stat(filepath.Join(dir, "node_modules", ".bin", "tsc"))
 	}
 	if err != nil {
-		// Node.js and what npm fetches are not Go's to bring.
+		// Node.js and the npm packages are optional.
 		t.Skipf("the TypeScript worker was not run: %v; it needs node, and npm ci in node/%s", err, dir)
 	}
 	if out, err := typescriptBuilt(); err != nil {
@@ -65,8 +65,8 @@ func typescriptCommand(t *testing.T, source string) (run func(urls ...string) *e
 	}
 }
 
-// The TypeScript worker performs tasks, fails them, gives back what is recalled
-// and not begun, goes on at another node when its own leaves, and drains.
+// The TypeScript worker completes and fails tasks, returns recalled tasks that it has not started,
+// fails over to another node and drains.
 func TestTypeScriptWorker(t *testing.T) {
 	t.Parallel()
 	run := typescriptCommand(t, typescriptWorker)
@@ -144,8 +144,8 @@ process.once("SIGTERM", () => worker.stop());
 await worker.run();
 `
 
-// No task ends the TypeScript worker either.
-func TestTypeScriptWorkerOutlivesOddTasks(t *testing.T) {
+// No task can terminate the TypeScript worker.
+func TestTypeScriptWorkerSurvivesBadTasks(t *testing.T) {
 	t.Parallel()
 	run := typescriptCommand(t, oddTypeScriptWorker)
 	c := startCluster(t, 1, func(cfg *Config) { single(cfg); cfg.AutoApprove = []string{"odd:*"} })
@@ -164,7 +164,7 @@ func TestTypeScriptWorkerOutlivesOddTasks(t *testing.T) {
 	})
 }
 
-// connectedAt is the node an agent has its session at.
+// connectedAt returns the node that has an agent's session.
 func (c *testCluster) connectedAt(agent string) (at *Node) {
 	c.t.Helper()
 	c.eventually(agent+" connected", func() error {
@@ -179,8 +179,8 @@ func (c *testCluster) connectedAt(agent string) (at *Node) {
 	return at
 }
 
-// recallUnstarted has js-1, busy with one task, pushed a second and asked for
-// both: another agent gets the second, the first stays.
+// recallUnstarted gives js-1 a second task and recalls both. The started task stays, and another
+// agent gets the second.
 func (c *testCluster) recallUnstarted(at *Node, begun string) {
 	c.t.Helper()
 	second := c.submit(at, api.TaskSpec{Action: "double", Target: "number", IdempotencyKey: "second", Input: []byte(`{"n":4}`)})

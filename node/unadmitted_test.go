@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Who was started and not admitted is shown by every node, until it is a member.
+// Every node lists a started but unadmitted node until it becomes a member.
 func TestNotAdmittedIsShown(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, quickHealth)

@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/health"
 )
 
-// scrape is what a node's metrics are.
+// scrape returns a node's metrics.
 func scrape(t *testing.T, n *Node) string {
 	t.Helper()
 	w := httptest.NewRecorder()
@@ -22,9 +22,8 @@ func scrape(t *testing.T, n *Node) string {
 	return w.Body.String()
 }
 
-// Metrics say what waits for whom; however many targets there are, they name
-// few, and lose none.
-func TestMetricsOfWhatWaits(t *testing.T) {
+// Queue metrics name a bounded number of targets and aggregate the rest.
+func TestQueueMetrics(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, single)
 	n := c.nodes[0]

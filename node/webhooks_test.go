@@ -20,11 +20,11 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// ear is a program of the test's own that is told of events.
+// ear is a mock webhook receiver.
 type ear struct {
 	*httptest.Server
-	deaf atomic.Bool   // it answers 503
-	more chan struct{} // capacity 1: it heard something
+	deaf atomic.Bool   // respond with 503
+	more chan struct{} // capacity 1; signals a new event
 
 	mu     sync.Mutex
 	heard  []object
@@ -57,7 +57,7 @@ func listen(t testing.TB) *ear {
 	return e
 }
 
-// of are the events of one task, each once, in the order in which they came first.
+// of returns the verbs of a task's events in order of arrival, without duplicates.
 func (e *ear) of(task string) (list []string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -71,8 +71,8 @@ func (e *ear) of(task string) (list []string) {
 	return list
 }
 
-// Events reach an address at least once, those of a task in order, also while the address is
-// down and after the node that told it is gone.
+// Events are delivered at least once, in order per task, despite a receiver outage and the loss of
+// the sending node.
 func TestWebhooks(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -144,7 +144,7 @@ func TestWebhooks(t *testing.T) {
 	}
 }
 
-// checks verifies a signature as the documentation says.
+// checks verifies all signatures as documented.
 func (e *ear) checks(t *testing.T, secret string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -164,7 +164,7 @@ func (e *ear) checks(t *testing.T, secret string) {
 	}
 }
 
-// What a webhook can't be is refused, and changes nothing.
+// Invalid webhooks are rejected and change nothing.
 func TestWebhookRefusals(t *testing.T) {
 	t.Parallel()
 	c, e := startGuarded(t, 1), listen(t)
@@ -185,7 +185,7 @@ func TestWebhookRefusals(t *testing.T) {
 		"a short secret":   {api.NewWebhook{Name: "x", URL: e.URL, Secret: "short"}, "invalid_webhook"},
 		"no base64":        {api.NewWebhook{Name: "x", URL: e.URL, Secret: "whsec_???????????????"}, "invalid_webhook"},
 		"no such state":    {api.NewWebhook{Name: "x", URL: e.URL, States: []string{"done"}}, "unknown_state"},
-		"no such event":    {api.NewWebhook{Name: "x", URL: e.URL, Events: []string{"completed"}}, "invalid_webhook"}, // it is complete
+		"no such event":    {api.NewWebhook{Name: "x", URL: e.URL, Events: []string{"completed"}}, "invalid_webhook"}, // the event is named complete
 		"a nameless fleet": {api.NewWebhook{Name: "x", URL: e.URL, FleetID: "a\nb"}, "invalid_webhook"},
 	} {
 		if _, err := n.PutWebhook(ctx, x.in); code(err) != x.want {
@@ -206,7 +206,7 @@ func TestWebhookRefusals(t *testing.T) {
 	if err != nil || made.Secret != "" || !made.Sealed {
 		t.Errorf("%+v %v", made, err)
 	}
-	if _, err := c.admin.RotateKey(ctx); err != nil { // the old key ends once it seals no secret
+	if _, err := c.admin.RotateKey(ctx); err != nil { // the rotation must re-encrypt the secret
 		t.Fatal(err)
 	}
 	c.throughRotation()
@@ -216,7 +216,7 @@ func TestWebhookRefusals(t *testing.T) {
 	e.checks(t, "a secret of sixteen")
 }
 
-// leadsAway has another address redirect to e, which is not told.
+// leadsAway checks that a redirect to e is not followed.
 func (e *ear) leadsAway(t *testing.T, n *Node) {
 	ctx := api.WithCaller(t.Context(), api.Caller{Name: "ann", Known: api.KnownToken})
 	away := httptest.NewServer(http.RedirectHandler(e.URL, http.StatusTemporaryRedirect))
@@ -237,7 +237,7 @@ func (e *ear) leadsAway(t *testing.T, n *Node) {
 	}
 }
 
-// A platform is told of its task without asking.
+// An A2A client receives push notifications for its task.
 func TestPushNotifications(t *testing.T) {
 	t.Parallel()
 	c := startGuarded(t, 1)
@@ -299,8 +299,8 @@ func TestPushNotifications(t *testing.T) {
 	})
 }
 
-// BenchmarkWebhook is how long an event takes to an address on this host, of one node and
-// 500 tasks that end at once.
+// BenchmarkWebhook measures delivery from one node to a local receiver, with 500 tasks finishing at
+// once.
 func BenchmarkWebhook(b *testing.B) {
 	n, e := benchNodes(b, 1)[0], listen(b)
 	ctx := b.Context()

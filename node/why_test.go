@@ -9,8 +9,7 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Why, asked of any node, tells what the holder was chosen by, and what a
-// waiting task waits for.
+// On any node, Why explains how the holder was chosen or what a task is waiting for.
 func TestWhy(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -30,7 +29,7 @@ func TestWhy(t *testing.T) {
 		t.Fatal(err)
 	}
 	first := c.submit(n, api.TaskSpec{Action: "deploy", Target: "sharepoint", IdempotencyKey: "k1"})
-	time.Sleep(2 * time.Millisecond) // within one millisecond the IDs would decide which is first
+	time.Sleep(2 * time.Millisecond) // within one millisecond, the IDs would decide the order
 	second := c.submit(n, api.TaskSpec{Action: "deploy", Target: "sharepoint", IdempotencyKey: "k1b"})
 	why := func(of *Node, id, want string) {
 		t.Helper()
@@ -44,7 +43,7 @@ func TestWhy(t *testing.T) {
 		})
 	}
 	for _, of := range c.nodes {
-		why(of, first, "waits: the next of its class, for 2 healthy workers")
+		why(of, first, "waits: next in its queue, for 2 healthy workers")
 	}
 	l := c.lease(n, "a", 5)
 	other := first
@@ -52,11 +51,11 @@ func TestWhy(t *testing.T) {
 		other = second
 	}
 	for _, of := range c.nodes {
-		why(of, l.TaskID, "given to a: success .95, load .00, trust .50; b lost on load; c lacks deploy:sharepoint")
+		why(of, l.TaskID, "given to a: success .95, load .00, trust .50; b ranked lower on load; c lacks deploy:sharepoint")
 	}
 	c.settle(n, "a", l, "complete")
 	why(n, l.TaskID, "ended: completed")
-	why(n, other, "waits: the next of its class")
+	why(n, other, "waits: next in its queue")
 	lone := c.submit(n, api.TaskSpec{Action: "nobody", Target: "does"})
 	why(n, lone, "waits: no worker can do nobody:does")
 	if _, err := n.Heartbeat(t.Context(), "c", api.Heartbeat{State: api.AgentDraining}); err != nil {
@@ -66,9 +65,9 @@ func TestWhy(t *testing.T) {
 	why(n, drained, "waits: no worker can do audit:dtac (1 could, draining)")
 }
 
-// What keeps a task waiting is told by whichever node is asked: the limits of
-// who could do it, the other fleets, its delay, its dependencies, an approval.
-func TestWhyLimits(t *testing.T) {
+// On any node, Why explains waits that are caused by concurrency limits, other fleets, delays,
+// dependencies and approvals.
+func TestWhyExplainsLimits(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
 	m := manifest("one", 0, "vet:*", "sum:x")
@@ -104,14 +103,14 @@ func TestWhyLimits(t *testing.T) {
 	c.submit(c.nodes[0], api.TaskSpec{Action: "vet", Target: "a"})
 	l := c.lease(c.nodes[2], "one", 10)
 	next := c.submit(c.nodes[0], api.TaskSpec{Action: "vet", Target: "b"})
-	why(next, "waits: the next of its class, for 1 healthy worker at the limit of what may be held at once", "one could, but holds 1 task of vet:*, its max_concurrent")
+	why(next, "waits: next in its queue, for 1 healthy worker at the concurrency limit", "one could, but holds 1 task of vet:*, its max_concurrent")
 	sum := c.submit(c.nodes[0], api.TaskSpec{Action: "sum", Target: "x"})
 	c.lease(c.nodes[1], "few", 10)
 	why(sum, "given to few: ")
 	second := c.submit(c.nodes[0], api.TaskSpec{Action: "sum", Target: "x"})
-	why(second, "waits: the next of its class, for 2 healthy workers", "few could, but holds 1 task, its max_concurrent_tasks")
+	why(second, "waits: next in its queue, for 2 healthy workers", "few could, but holds 1 task, its max_concurrent_tasks")
 	c.settle(c.nodes[2], "one", l, "complete")
-	why(next, "waits: the next of its class, for 1 healthy worker")
+	why(next, "waits: next in its queue, for 1 healthy worker")
 
 	later := time.Now().Add(time.Hour)
 	why(c.submit(c.nodes[0], api.TaskSpec{Action: "sum", Target: "x", NotBefore: &later}), "waits until "+later.UTC().Format("2006-01-02T15:04"))

@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// clientOf is a client of some of the nodes.
+// clientOf returns a client of the given nodes.
 func clientOf(t *testing.T, nodes ...*Node) *client.Client {
 	t.Helper()
 	var urls []string
@@ -37,7 +37,7 @@ func manifest(id string, max int, caps ...string) api.Manifest {
 	return m
 }
 
-// working runs an agent until the test's end and returns a channel of its end.
+// working runs an agent until the test ends or stop is called.
 func working(t *testing.T, c *client.Client, cfg client.WorkConfig) (stop func() error) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	ended := make(chan error, 1)
@@ -59,8 +59,7 @@ func working(t *testing.T, c *client.Client, cfg client.WorkConfig) (stop func()
 	return stop
 }
 
-// Tasks submitted over a stream are pushed to agents at every node and end
-// once each.
+// Tasks submitted over a stream are pushed to agents on every node, and each completes once.
 func TestStreamLifecycles(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)

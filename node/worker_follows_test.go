@@ -18,18 +18,18 @@ import (
 	pb "github.com/quorate/quorate/node/api/quoratev1"
 )
 
-// teller is as much of a node as tells a worker of other nodes and has it go on:
-// a stream's session is drained at once, a lease is refused.
+// teller is a mock node that advertises other nodes and sends the worker away: it drains sessions
+// and rejects lease requests.
 type teller struct {
 	pb.UnimplementedWorkHandler
 	server  *httptest.Server
 	addr    string
-	visited chan<- string // gets addr with each visit
+	visited chan<- string // receives addr on each visit
 	tells   func(visits int) []string
 	visits  atomic.Int32
 }
 
-// newTeller listens; its server is started when it knows what to tell.
+// newTeller returns a teller that is listening but not started. Set tells before starting it.
 func newTeller(t *testing.T, visited chan<- string) *teller {
 	x := &teller{visited: visited}
 	mux := http.NewServeMux()
@@ -62,9 +62,8 @@ func (x *teller) Session(_ context.Context, st *connect.BidiStream[pb.SessionReq
 	return st.Send(&pb.SessionResponse{Welcome: &pb.Welcome{Nodes: x.visit()}, Drain: true})
 }
 
-// followsNodes runs a worker that is given one node's URL. It goes to those that
-// it is told of, not to one that nobody tells of any more, and always comes back
-// to the one that it was given.
+// followsNodes runs a worker with one node's URL. The worker must try advertised nodes, forget
+// those that are no longer advertised, and keep returning to the configured one.
 func followsNodes(t *testing.T, worker func(url string) *exec.Cmd) {
 	visited := make(chan string, 1024)
 	given, early, late := newTeller(t, visited), newTeller(t, visited), newTeller(t, visited)
@@ -75,7 +74,7 @@ func followsNodes(t *testing.T, worker func(url string) *exec.Cmd) {
 		return []string{late.addr}
 	}
 	early.tells = func(int) []string { return []string{late.addr} }
-	late.tells = func(int) []string { return nil } // says nothing
+	late.tells = func(int) []string { return nil } // advertises nothing
 	for _, x := range []*teller{given, early, late} {
 		x.server.Start()
 	}
@@ -83,7 +82,7 @@ func followsNodes(t *testing.T, worker func(url string) *exec.Cmd) {
 	startLogged(t, cmd)
 	defer func() {
 		_ = cmd.Process.Kill()
-		_ = cmd.Wait() // killed
+		_ = cmd.Wait() // reports the kill
 	}()
 	within := time.After(3 * time.Minute)
 	count := map[string]int{}

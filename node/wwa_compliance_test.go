@@ -6,7 +6,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// clinic is a rule pack in the published form.
+// clinic is a rule pack in the published WWA format.
 const clinic = `
 compliance_version: "1.0.0-draft"
 regulation: "Clinic Rules"
@@ -23,7 +23,7 @@ rules:
     evidence: [{type: "sign_off", description: "who signed"}]
 `
 
-// compliance: a published pack binds a fleet, and clients ask about it.
+// compliance binds a published pack to a fleet and queries it.
 func (p published) compliance(n *Node) {
 	p.t.Helper()
 	ctx := p.t.Context()

@@ -11,13 +11,13 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// published sends what published clients send, to the face made for them.
+// published sends the requests of the published WWA clients.
 type published struct {
 	t    *testing.T
 	base string
 }
 
-// ask wants a status, and returns the answer.
+// ask sends a request, checks its status and returns the response.
 func (p published) ask(status int, method, path, body string, header ...string) map[string]any {
 	p.t.Helper()
 	got := map[string]any{}
@@ -41,7 +41,7 @@ func (p published) fields(got map[string]any, want string) {
 	}
 }
 
-// The manifest client: registration, heartbeat, query and farewell.
+// The manifest client registers, sends heartbeats, queries and deregisters.
 func TestPublishedManifestClient(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -76,8 +76,8 @@ func TestPublishedManifestClient(t *testing.T) {
 	p.compliance(c.nodes[2])
 }
 
-// The identity client: it signs with spaces behind commas and colons, and reads the key
-// as bare digits.
+// The identity client signs JSON with spaces after commas and colons, and expects keys as plain
+// hex.
 func TestPublishedIdentityClient(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, single)
@@ -100,15 +100,15 @@ func TestPublishedIdentityClient(t *testing.T) {
 	revocation := fmt.Sprintf(`{"agent_id": "alice-builder-01", "payload": {"reason": "compromised", "type": "revocation"}, "timestamp": %d}`, time.Now().Unix())
 	p.fields(p.ask(200, "POST", "/v1/identity/alice-builder-01/revoke", `{"reason": "compromised", "signed_by": "`+sign(next, revocation)+`"}`),
 		"status=revoked revoked_at reason=compromised pending_tasks_reassigned=true")
-	// The reference agent joins with one body, and leaves.
+	// The reference agent registers with a single request, and deregisters.
 	p.ask(201, "POST", "/v1/identity", `{"identity_version":"1.1.0","agent_id":"ref-agent-1","public_key":"ed25519:`+next.public+`","did":"did:wwa:ref-agent-1","created_at":"2026-06-20T12:00:00Z","owner":{"name":"WWA"},"endpoint":"http://0.0.0.0:8787","capabilities":["handoff"],"manifest_url":"http://0.0.0.0:8787/manifest.yaml"}`)
 	p.fields(p.ask(200, "GET", "/v1/registry/ref-agent-1", ""), "capabilities=[handoff:*]")
 	p.ask(204, "DELETE", "/v1/identity/ref-agent-1", "")
 	p.ask(204, "DELETE", "/v1/identity/ref-agent-1", "")
 }
 
-// The registry client: an agent with its key, found by what it can do, limited,
-// suspended and revoked.
+// The registry client registers an agent with its key, then finds, restricts, suspends and revokes
+// it.
 func TestPublishedRegistryClient(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -119,7 +119,7 @@ func TestPublishedRegistryClient(t *testing.T) {
 	p.fields(p.ask(201, "POST", "/v1/registry/register", `{`+body+`, "signature": "ed25519:`+sig+`"}`), "agent_id=deploy-bot-v2 status=active registered_at signature_valid=true")
 	p.fields(p.ask(201, "POST", "/v1/registry/register", `{`+body+`, "signature": "ed25519:sig..."}`), "status=active signature_valid=false")
 	p.fields(p.ask(422, "POST", "/v1/registry/register", `{"agent_id": "x", "capabilities": [], "public_key": "`+k.public+`"}`), "detail")
-	p.fields(p.ask(404, "GET", "/v1/identity/x", ""), "detail") // nothing of it was entered
+	p.fields(p.ask(404, "GET", "/v1/identity/x", ""), "detail") // the rejected request stored nothing
 	p.fields(p.ask(200, "GET", "/v1/registry/deploy-bot-v2", ""), "status=active owner=admin@example.com capabilities registered_at public_key=ed25519:"+k.public)
 	found := func(query string) int { return len(p.ask(200, "GET", "/v1/registry"+query, "")["agents"].([]any)) }
 	if found("?capability=deploy%3Astaging&status=active") != 1 || found("?capability=build:x") != 0 || found("") != 1 {
@@ -127,7 +127,7 @@ func TestPublishedRegistryClient(t *testing.T) {
 	}
 	p.fields(p.ask(200, "POST", "/v1/registry/deploy-bot-v2/capabilities", `{"capabilities": ["deploy:staging", "monitor:health"], "signature": "ed25519:sig"}`), "updated_at")
 
-	// What it may be given at most holds for tasks, whatever it declares.
+	// The permit limits the agent's tasks, whatever it declares.
 	var e api.Entry
 	if s := asks(t, "PUT", "http://"+c.nodes[0].APIAddr()+"/v1/registry/deploy-bot-v2/permit", `{"capabilities":["monitor:*"]}`, &e); s != 200 {
 		t.Fatal(s, e)
@@ -151,8 +151,8 @@ func TestPublishedRegistryClient(t *testing.T) {
 	}
 }
 
-// The trust client: what agents say of themselves counts nothing, and they rate only
-// those that they have worked with.
+// The trust client's self-reports do not affect scores, and agents can rate only those they have
+// worked with.
 func TestPublishedTrustClient(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -199,8 +199,7 @@ func TestPublishedTrustClient(t *testing.T) {
 	}
 }
 
-// The handoff client: a task goes from one agent to another, who reports and completes
-// it without ever hearing of leases.
+// The handoff client transfers, reports on and completes a task without using leases.
 func TestPublishedHandoffClient(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
