@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -50,6 +51,9 @@ type Cluster struct {
 	key     []byte
 	log     logBuffer
 	workers sync.WaitGroup // goroutines of Go
+	keys    atomic.Int64   // counter for generated idempotency keys
+
+	clientHost func() *Host // created on first use
 }
 
 const (
@@ -63,6 +67,7 @@ func Start(t *testing.T, o Options) *Cluster {
 	t.Helper()
 	o.Nodes, o.Shards = cmp.Or(o.Nodes, 3), cmp.Or(o.Shards, 1)
 	c := &Cluster{Net: memnet.New(), t: t, options: o}
+	c.clientHost = sync.OnceValue(c.NewHost)
 	t.Cleanup(c.close)
 	c.Net.SetLatency(o.Latency)
 	if o.Secure {
@@ -238,7 +243,7 @@ func (c *Cluster) AddNode() *Node {
 		_, err := c.Leader(0).AddNode(c.t.Context(), n.ID, "", "nodetest")
 		return err
 	})
-	c.awaitMembership(n, "member")
+	c.AwaitMembership(n, "member")
 	c.Eventually(n.ID+" to be ready", n.Ready)
 	return n
 }
@@ -250,11 +255,12 @@ func (c *Cluster) RemoveNode(n *Node) {
 		_, err := c.Leader(0).RemoveNode(c.t.Context(), n.ID, "nodetest")
 		return err
 	})
-	c.awaitMembership(n, "removed")
+	c.AwaitMembership(n, "removed")
 	n.Stop()
 }
 
-func (c *Cluster) awaitMembership(n *Node, state string) {
+// AwaitMembership waits until the cluster lists a node in a state, such as "member".
+func (c *Cluster) AwaitMembership(n *Node, state string) {
 	c.t.Helper()
 	c.Eventually(n.ID+" to be in state "+state, func() error {
 		list, err := c.Running(n)[0].Nodes(c.t.Context())

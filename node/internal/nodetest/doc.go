@@ -10,14 +10,18 @@
 //		c.AwaitState(id, "completed")
 //	})
 //
+// The request methods of [Cluster] go through a client that fails over. The Must
+// methods of [Node] call one particular node.
+//
 // Every node, client and mock server lives on a [Host], whose links can be cut.
 // A failed test prints the end of the nodes' log; NODETEST_LOG=1 prints all of
 // it as it is written.
 //
 // Rules for tests:
 //
-//   - Use an external test package, and do not call t.Parallel. Call t.Run
-//     around [Run], not inside it.
+//   - Use an external test package beside the feature, in a file named
+//     SUBJECT_cluster_test.go.
+//   - Do not call t.Parallel. Call t.Run around [Run], not inside it.
 //   - Use no real socket and no subprocess. OTLP export, OIDC and node.Enrol
 //     always use the real network.
 //   - Time advances only while all goroutines wait. A loop must sleep, or the

@@ -17,14 +17,7 @@ func (c *Cluster) Token(want api.NewToken) string {
 
 // Manifest describes an agent with capabilities of the form action:target.
 func (c *Cluster) Manifest(agent string, capabilities ...string) api.Manifest {
-	c.t.Helper()
-	m := api.Manifest{AgentID: agent}
-	for _, s := range capabilities {
-		action, target, err := api.SplitCapability(s)
-		c.check(err)
-		m.Capabilities = append(m.Capabilities, api.Capability{Action: action, Target: target})
-	}
-	return m
+	return Manifest(agent, 0, capabilities...)
 }
 
 // Register registers an agent with capabilities of the form action:target.
