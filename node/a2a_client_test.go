@@ -22,7 +22,7 @@ var a2aClient = flag.String("a2a-client", "", "directory in which npm installed 
 // The official JavaScript SDK can submit tasks and receive updates.
 func TestA2AClient(t *testing.T) {
 	if *a2aClient == "" {
-		t.Skip("the SDK needs Node.js 20 and npm's registry: .ci/run gives it -a2a-client") // not every machine has npm
+		t.Skip("needs Node.js 20 and the A2A SDK; .ci/run passes -a2a-client") // not every machine has npm
 	}
 	c := startCluster(t, 1, single)
 	n := c.nodes[0]
@@ -32,7 +32,7 @@ func TestA2AClient(t *testing.T) {
 	c.register(n, "echo", "echo:*")
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	go echoes(ctx, t, n)
+	go runEchoAgent(ctx, t, n)
 	script, err := os.ReadFile("testdata/a2a.mjs")
 	if err != nil {
 		t.Fatal(err)
@@ -46,8 +46,8 @@ func TestA2AClient(t *testing.T) {
 	}
 }
 
-// echoes completes the tasks of agent echo immediately, until ctx ends.
-func echoes(ctx context.Context, t testing.TB, n *Node) {
+// runEchoAgent completes the tasks of agent echo immediately, until ctx ends.
+func runEchoAgent(ctx context.Context, t testing.TB, n *Node) {
 	for ctx.Err() == nil {
 		got, err := n.Lease(ctx, api.LeaseRequest{AgentID: "echo", WaitSeconds: 60})
 		for _, l := range got.Tasks {
@@ -69,7 +69,7 @@ func BenchmarkA2A(b *testing.B) {
 	}
 	ctx, cancel := context.WithCancel(b.Context())
 	defer cancel()
-	go echoes(ctx, b, nodes[1])
+	go runEchoAgent(ctx, b, nodes[1])
 	ask := func(method, path, body string) (out object) {
 		r, err := http.NewRequestWithContext(ctx, method, "http://"+nodes[0].APIAddr()+path, strings.NewReader(body))
 		if err != nil {
@@ -101,4 +101,31 @@ func BenchmarkA2A(b *testing.B) {
 		b.ReportMetric(took[len(took)/2].Seconds()*1e3, name+"-p50-ms")
 		b.ReportMetric(took[len(took)*99/100].Seconds()*1e3, name+"-p99-ms")
 	}
+}
+
+// object is a decoded JSON object whose values are addressed by dotted paths.
+type object map[string]any
+
+func (o object) at(path string) string {
+	var v any = map[string]any(o)
+	for name := range strings.SplitSeq(path, ".") {
+		switch x := v.(type) {
+		case map[string]any:
+			v = x[name]
+		case object:
+			v = x[name]
+		case []any:
+			i := int(name[0] - '0')
+			if i >= len(x) {
+				return ""
+			}
+			v = x[i]
+		default:
+			return ""
+		}
+	}
+	if v == nil {
+		return ""
+	}
+	return fmt.Sprint(v)
 }

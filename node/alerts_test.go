@@ -14,13 +14,12 @@ import (
 	"testing"
 
 	"github.com/goccy/go-yaml"
-
 	"github.com/quorate/quorate/node/api"
 )
 
-// alarms has one entry for each rule in docs/alerts.yaml: the metrics that trigger the alert, and
+// alertCases has one entry for each rule in docs/alerts.yaml: the metrics that trigger the alert, and
 // its expected summary.
-var alarms = []struct {
+var alertCases = []struct {
 	name, summary string
 	labels        map[string]string // in addition to severity
 	metrics       map[string]string
@@ -79,8 +78,8 @@ func TestAlertsAndDashboard(t *testing.T) {
 			t.Errorf("docs/alerts.md does not explain %s (%s)", r.Alert, r.Labels.Severity)
 		}
 	}
-	if len(queries) != len(alarms) {
-		t.Errorf("%d rules and %d alarms", len(queries), len(alarms))
+	if len(queries) != len(alertCases) {
+		t.Errorf("%d rules and %d alarms", len(queries), len(alertCases))
 	}
 	var drawn []string
 	for _, p := range board.Panels {
@@ -92,7 +91,7 @@ func TestAlertsAndDashboard(t *testing.T) {
 	for name, q := range queries {
 		metrics := regexp.MustCompile(`\b(quorate|process)_[a-z0-9_]+`).FindAllString(q, -1)
 		if len(metrics) == 0 {
-			t.Errorf("%s asks for nothing: %s", name, q)
+			t.Errorf("%s uses no metric: %s", name, q)
 		}
 		for _, m := range metrics {
 			if !strings.Contains(got, "\n"+m+" ") && !strings.Contains(got, "\n"+m+"{") {
@@ -153,7 +152,7 @@ func promtool(t *testing.T, healthy map[string]string, queries []string) {
 		asked = append(asked, object{"expr": "absent(" + q + ")", "eval_time": "24h", "exp_samples": []object{}})
 	}
 	tests := []object{}
-	for _, a := range alarms {
+	for _, a := range alertCases {
 		quiet = append(quiet, object{"eval_time": "25h", "alertname": a.name, "exp_alerts": []object{}})
 		labels := map[string]string{"severity": regexp.MustCompile(`(?s)` + a.name + `\n.*?severity: (\w+)`).FindStringSubmatch(readDoc(t, "alerts.yaml"))[1]}
 		maps.Copy(labels, a.labels)

@@ -28,7 +28,7 @@ func TestLifecycleAllocations(t *testing.T) {
 		lifecycles(t, n, count)
 		runtime.ReadMemStats(&after)
 		objects, bytes = float64(after.Mallocs-before.Mallocs)/count, float64(after.TotalAlloc-before.TotalAlloc)/count
-		t.Logf("%.1f objects, %.0f bytes a lifecycle", objects, bytes)
+		t.Logf("%.1f objects, %.0f bytes per lifecycle", objects, bytes)
 		if objects <= lifecycleObjects && bytes <= lifecycleBytes {
 			return
 		}

@@ -35,7 +35,7 @@ func TestArchiveOnNewReplica(t *testing.T) {
 	c.eventually("four nodes, three replicas each", c.placed)
 	k := n4.core.Load()
 	shard := uint32(0)
-	c.eventually("a shard of its own that begins where the others' records were archived", func() error {
+	c.eventually("a local shard that starts after the archived records", func() error {
 		err := errors.New("none")
 		for s := uint32(1); s < k.Shards; s++ {
 			if k.Store.Journal(s) == nil {
@@ -74,11 +74,11 @@ func TestArchiveOnNewReplica(t *testing.T) {
 			t.Errorf("shard %d: no proof", h.Shard)
 		}
 	}
-	c.movedReads(n4, shard, &now)
+	c.checkNewReplica(n4, shard, &now)
 }
 
-// movedReads checks that the new node's journals are intact and can be archived.
-func (c *testCluster) movedReads(n4 *Node, shard uint32, now *proof.Signed) {
+// checkNewReplica checks that the new node's journals are intact and can be archived.
+func (c *testCluster) checkNewReplica(n4 *Node, shard uint32, now *proof.Signed) {
 	t, ctx, k := c.t, c.t.Context(), n4.core.Load()
 	t.Helper()
 	var b bytes.Buffer
@@ -156,7 +156,7 @@ func TestArchiveRestored(t *testing.T) {
 		t.Fatal(err)
 	}
 	if h, err := l.HeadAt(head.Size); err != nil || h != head {
-		t.Errorf("the tree of then: %+v: %v", h, err)
+		t.Errorf("tree head at the old size: %+v: %v", h, err)
 	}
 	if v, err := n.VerifyLedger(t.Context()); err != nil || !v.OK {
 		t.Errorf("%+v: %v", v, err)

@@ -94,7 +94,7 @@ func TestArchive(t *testing.T) {
 		t.Fatal(err)
 	}
 	if p, err := n.Archive(ctx); err != nil || len(p.Runs) > 0 { // the first record belongs to no fleet
-		t.Fatalf("for a fleet between others: %+v, %v", p, err)
+		t.Fatalf("with a retention for one fleet only: %+v, %v", p, err)
 	}
 	if _, err := n.SetRecordRetention(ctx, api.RecordRetention{FleetID: "*", RecordsMillis: 1000}); err != nil {
 		t.Fatal(err)
@@ -111,7 +111,7 @@ func TestArchive(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			c.eventually("a proof to what was signed", func() error {
+			c.eventually("a consistency proof for the checkpoint", func() error {
 				text := now.Text()
 				p, err = m.core.Load().audit.Consistency(ctx, h.Shard, h.Size, text)
 				return err
@@ -122,16 +122,16 @@ func TestArchive(t *testing.T) {
 			}
 		}
 	}
-	c.archiveReads(first.NextCursor, &now)
-	c.archiveFiles(&old.Checkpoint)
+	c.checkArchiveReads(first.NextCursor, &now)
+	c.checkArchiveFiles(&old.Checkpoint)
 	c.close()
 	c.open(3, nil)
 	c.equalLedgers()
-	c.archiveReads(first.NextCursor, &now)
+	c.checkArchiveReads(first.NextCursor, &now)
 }
 
-// archiveReads requests both current and archived records.
-func (c *testCluster) archiveReads(cursor string, now *proof.Signed) {
+// checkArchiveReads requests both current and archived records.
+func (c *testCluster) checkArchiveReads(cursor string, now *proof.Signed) {
 	t, ctx := c.t, c.t.Context()
 	t.Helper()
 	for _, n := range c.nodes {
@@ -170,8 +170,8 @@ func (c *testCluster) archiveReads(cursor string, now *proof.Signed) {
 	}
 }
 
-// archiveFiles checks that the archives verify, are contiguous, and reveal tampering.
-func (c *testCluster) archiveFiles(old *proof.Checkpoint) {
+// checkArchiveFiles checks that the archives verify, are contiguous, and reveal tampering.
+func (c *testCluster) checkArchiveFiles(old *proof.Checkpoint) {
 	t := c.t
 	t.Helper()
 	for _, n := range c.nodes {
@@ -201,7 +201,7 @@ func (c *testCluster) archiveFiles(old *proof.Checkpoint) {
 			t.Fatal(err)
 		}
 		if _, err := merkle.VerifyArchive(files.FS{}, paths[0]); !errors.Is(err, merkle.ErrArchive) {
-			t.Errorf("an altered one: %v", err)
+			t.Errorf("tampered archive: %v", err)
 		}
 	}
 }
@@ -251,7 +251,7 @@ func TestArchiveInterrupted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.damagedArchive(kept[0])
+	c.checkDamagedArchive(kept[0])
 	c.fill(c.nodes[0], 2) // the existing archive is kept, and new records go into another
 	p := c.archived(c.nodes[0], &old.Checkpoint)
 	if list, err := filepath.Glob(filepath.Join(dir, "0001-000000000001-*.zst")); err != nil || len(list) != 1 {
@@ -265,7 +265,7 @@ func TestArchiveInterrupted(t *testing.T) {
 		t.Fatal(err)
 	}
 	if h, err := l.HeadAt(head.Size); err != nil || h != head {
-		t.Errorf("the tree of then: %+v, %v", h, err)
+		t.Errorf("tree head at the old size: %+v, %v", h, err)
 	}
 	if _, err := tlog.ProveRecord(int64(l.Head().Size), 0, l); err != nil {
 		t.Errorf("the first leaf's path: %v", err)
@@ -294,8 +294,8 @@ func TestArchiveDropped(t *testing.T) {
 	}
 }
 
-// damagedArchive checks that a damaged archive does not allow the journal to be truncated.
-func (c *testCluster) damagedArchive(path string) {
+// checkDamagedArchive checks that a damaged archive does not allow the journal to be truncated.
+func (c *testCluster) checkDamagedArchive(path string) {
 	t := c.t
 	t.Helper()
 	whole, err := os.ReadFile(path)
@@ -306,10 +306,10 @@ func (c *testCluster) damagedArchive(path string) {
 		t.Fatal(err)
 	}
 	if _, err := c.nodes[0].Archive(t.Context()); code(err) != "not_archived" && err != nil {
-		t.Fatalf("over a damaged archive: %v", err)
+		t.Fatalf("archiving with a damaged archive: %v", err)
 	} else if err == nil {
 		if p, _ := c.nodes[0].Archived(t.Context()); len(p.Archived) > 1 {
-			t.Fatalf("the journal was cut: %+v", p)
+			t.Fatalf("the journal was truncated: %+v", p)
 		}
 	}
 	if err := os.WriteFile(path, whole, 0o600); err != nil {

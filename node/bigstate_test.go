@@ -221,15 +221,15 @@ func TestBigState(t *testing.T) {
 	if before["ready"] != 4000 || after["ready"] != 4000 || before["completed"] != 4*bigBatch+1 || after["completed"] != 4*bigBatch+2 {
 		t.Errorf("before %v, after %v", before, after)
 	}
-	s.findsHeld()
+	s.checkLeasedTasks()
 	if err := s.n.Close(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// findsHeld checks that listing finds a few leased tasks and a declared action among many queued
+// checkLeasedTasks checks that listing finds a few leased tasks and a declared action among many queued
 // tasks.
-func (b *bigState) findsHeld() {
+func (b *bigState) checkLeasedTasks() {
 	b.tb.Helper()
 	held := []string{"assigned", "running"}
 	list := func(f api.TaskFilter) (ids []string) {
@@ -250,7 +250,7 @@ func (b *bigState) findsHeld() {
 		}
 	}
 	if got := list(api.TaskFilter{}); len(got) > 0 {
-		b.tb.Errorf("nobody is at anything, but %q", got)
+		b.tb.Errorf("no task is leased, but the list has %q", got)
 	}
 	b.submit("vet", 5)
 	var want []string

@@ -29,10 +29,10 @@ type testCluster struct {
 // clusterTick is the raft tick interval; 0 means the default.
 var clusterTick time.Duration
 
-// clusterPatience is the election timeout in ticks. It is longer than the default to avoid spurious
+// clusterElectionTicks is the election timeout in ticks. It is longer than the default to avoid spurious
 // elections on a loaded machine. A closed leader is still replaced immediately, because its
 // connections break.
-const clusterPatience = 30
+const clusterElectionTicks = 30
 
 // The long call timeout avoids unknown outcomes on a loaded machine.
 func init() { route.CallTimeout = 50 * time.Second }
@@ -68,7 +68,7 @@ func (c *testCluster) open(count int, change func(*Config)) {
 	for i := range count {
 		cfg := Config{DataDir: filepath.Join(c.dir, fmt.Sprint("n", i+1)), NodeID: fmt.Sprint("n", i+1), Cluster: c.name(), APIAddr: "127.0.0.1:0",
 			PeerAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", Join: join, BootstrapExpect: min(count, 3), Shards: 2,
-			Logger: slog.New(slog.DiscardHandler), tick: clusterTick, electionTicks: clusterPatience}
+			Logger: slog.New(slog.DiscardHandler), tick: clusterTick, electionTicks: clusterElectionTicks}
 		if change != nil {
 			change(&cfg)
 		}
@@ -139,7 +139,7 @@ func (c *testCluster) register(n *Node, id string, caps ...string) {
 		a, t, _ := api.SplitCapability(s)
 		m.Capabilities = append(m.Capabilities, api.Capability{Action: a, Target: t})
 	}
-	err := decided(func() error {
+	err := retryUnknown(func() error {
 		_, err := n.Register(c.t.Context(), m)
 		return err
 	})
@@ -148,8 +148,8 @@ func (c *testCluster) register(n *Node, id string, caps ...string) {
 	}
 }
 
-// decided retries do while its outcome is unknown, as clients do after a leader change.
-func decided(do func() error) error {
+// retryUnknown retries do while its outcome is unknown, as clients do after a leader change.
+func retryUnknown(do func() error) error {
 	for end := time.Now().Add(3 * time.Minute); ; time.Sleep(10 * time.Millisecond) { // polling: there is no event to wait for
 		if err := do(); err == nil || code(err) != "outcome_unknown" || time.Now().After(end) {
 			return err
@@ -162,7 +162,7 @@ func (c *testCluster) submit(n *Node, spec api.TaskSpec) (id string) {
 	if spec.IdempotencyKey == "" && spec.Guarantee == "" { // a key makes retries safe
 		spec.IdempotencyKey = fmt.Sprint("submitted-", c.keys.Add(1))
 	}
-	err := decided(func() error {
+	err := retryUnknown(func() error {
 		vs, err := n.Submit(c.t.Context(), []api.TaskSpec{spec}, "test")
 		if err == nil && vs[0].Error != nil {
 			return vs[0].Error
@@ -176,30 +176,6 @@ func (c *testCluster) submit(n *Node, spec api.TaskSpec) (id string) {
 		c.t.Fatal(err)
 	}
 	return id
-}
-
-// expiring submits a task with a short deadline. It doubles the time if the deadline passes before
-// the task is accepted.
-func (c *testCluster) expiring(n *Node, spec api.TaskSpec, in time.Duration) (id string, deadline time.Time) {
-	c.t.Helper()
-	for ; ; in *= 2 {
-		deadline = time.Now().Add(in)
-		spec.Deadline = &deadline
-		var refused *api.Error
-		err := decided(func() error {
-			vs, err := n.Submit(c.t.Context(), []api.TaskSpec{spec}, "test")
-			if err == nil {
-				id, refused = vs[0].TaskID, vs[0].Error
-			}
-			return err
-		})
-		if err == nil && refused == nil {
-			return id, deadline
-		}
-		if err != nil || !strings.Contains(refused.Detail, "has passed") {
-			c.t.Fatal(err, refused)
-		}
-	}
 }
 
 // lease waits for an agent's next task. It waits at least two minutes, to tolerate a loaded
@@ -216,26 +192,9 @@ func (c *testCluster) lease(n *Node, agent string, wait float64) api.Lease {
 	return ls.Tasks[0]
 }
 
-// inLease calls do with a short lease. If the lease expired first, it repeats the call with the
-// task's next lease.
-func (c *testCluster) inLease(n *Node, agent string, do func(api.Lease) error) api.Lease {
-	c.t.Helper()
-	for {
-		began := time.Now()
-		l := c.lease(n, agent, 60)
-		err := do(l)
-		if err == nil {
-			return l
-		}
-		if took := time.Since(began); code(err) != "stale_lease" || took.Seconds() < l.LeaseSeconds {
-			c.t.Fatalf("%v after the lease of %v s was asked for: %v", took, l.LeaseSeconds, err)
-		}
-	}
-}
-
 func (c *testCluster) settle(n *Node, agent string, l api.Lease, verdict string) (v api.SettleVerdict) {
 	c.t.Helper()
-	err := decided(func() error {
+	err := retryUnknown(func() error {
 		vs, err := n.Settle(c.t.Context(), agent, []api.Settlement{{TaskID: l.TaskID, Epoch: l.Epoch, Verdict: verdict, Result: []byte(`"r"`), Error: "why"}})
 		if err != nil {
 			return err

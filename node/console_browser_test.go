@@ -129,7 +129,7 @@ func (b *browser) await(what, expression string) {
 	b.t.Helper()
 	for end := time.Now().Add(3 * time.Minute); b.eval(expression) != "true"; time.Sleep(50 * time.Millisecond) { // polling: the page sends no event
 		if time.Now().After(end) {
-			b.t.Fatalf("%s: not so at %s: %s", what, b.eval("location.href"), b.eval("document.body.innerText.slice(0, 1500)"))
+			b.t.Fatalf("timed out waiting for %s at %s: %s", what, b.eval("location.href"), b.eval("document.body.innerText.slice(0, 1500)"))
 		}
 	}
 }
@@ -164,14 +164,14 @@ func (b *browser) press(keys ...string) {
 func TestConsoleInABrowser(t *testing.T) {
 	t.Parallel()
 	b := startBrowser(t)
-	c := startGuarded(t, 3)
+	c := startSecureCluster(t, 3)
 	ctx := t.Context()
 	_, token := c.as(0, api.NewToken{Name: "ann", Roles: []string{api.RoleAdmin}})
 	at := "https://" + c.nodes[0].APIAddr()
 	b.open(at + "/ui/?from=test")
-	b.await("asked who it is", "document.activeElement.name === 'token'")
+	b.await("the login form", "document.activeElement.name === 'token'")
 	b.press(token.Token, "Enter")
-	b.await("back where it was", "location.search === '?from=test' && document.querySelector('#attention') !== null")
+	b.await("the redirect after login", "location.search === '?from=test' && document.querySelector('#attention') !== null")
 	if cookies := b.eval("document.cookie"); cookies != "" {
 		t.Errorf("a script can read %s", cookies)
 	}
@@ -180,19 +180,19 @@ func TestConsoleInABrowser(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.await("the page hears of the task", "document.getElementById('need-"+v.TaskID+"') !== null")
+	b.await("the new task to appear", "document.getElementById('need-"+v.TaskID+"') !== null")
 	b.press("j", "a")
 	b.await("the form is open", "document.activeElement.name === 'reason'")
 	b.press("looked at it", "Enter", "Tab", "Tab") // Enter in the field must not submit the form
 	b.await("the last button has the focus", "document.activeElement.innerText === 'Approve'")
 	b.press("Enter")
-	b.await("the task has left", "document.getElementById('need-"+v.TaskID+"') === null")
+	b.await("the task to disappear", "document.getElementById('need-"+v.TaskID+"') === null")
 	if task, err := c.admin.Task(ctx, v.TaskID, 0); err != nil || len(task.ApprovedBy) != 1 || task.ApprovedBy[0].By != "ann" {
 		t.Errorf("%+v, %v", task.ApprovedBy, err)
 	}
 	b.walk(at, append(setScene(t, c.admin).pages(), "/ui/tasks/"+v.TaskID)) // the last page has the long text
 	if len(b.said) > 0 {
-		t.Errorf("pages complain: %.2000s", b.said)
+		t.Errorf("page errors: %.2000s", b.said)
 	}
 }
 

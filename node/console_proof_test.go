@@ -23,7 +23,7 @@ func TestRecordsProvedInABrowser(t *testing.T) {
 	b.open("http://" + n.APIAddr() + "/ui/tasks/" + id)
 	press := `document.querySelector('#story details').open = true; document.querySelector('#story [data-says]').click()`
 	b.eval(press)
-	b.await("the proof holds", `document.querySelector('#story output').textContent.startsWith('Verified: record ')`)
+	b.await("the proof to verify", `document.querySelector('#story output').textContent.startsWith('Verified: record ')`)
 	b.eval(`const ask = window.fetch; window.fetch = async (...args) => {
 		const answer = await ask(...args);
 		if (!String(args[0]).startsWith('/ui/proof')) return answer;
@@ -32,5 +32,5 @@ func TestRecordsProvedInABrowser(t *testing.T) {
 		return new Response(JSON.stringify(pieces));
 	}`)
 	b.eval(press)
-	b.await("another's log is refused", `document.querySelector('#story output').textContent === 'Verification failed: only 0 of 1 nodes signed the log.'`)
+	b.await("the forged checkpoint to be rejected", `document.querySelector('#story output').textContent === 'Verification failed: only 0 of 1 nodes signed the log.'`)
 }

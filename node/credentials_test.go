@@ -2,7 +2,6 @@ package node
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -11,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -20,11 +18,11 @@ import (
 	"github.com/quorate/quorate/node/backup"
 )
 
-// secretOf is the test secret, which must not appear in any file.
-const secretOf = "s3cr3t-of-the-upstream-0123456789"
+// upstreamSecret is the test secret, which must not appear in any file.
+const upstreamSecret = "s3cr3t-of-the-upstream-0123456789"
 
 func github(origin string) api.NewCredential {
-	return api.NewCredential{Name: "github", Origin: origin, Header: "Authorization: Bearer @-", Secret: secretOf, Allow: []string{"GET /repos/**"}}
+	return api.NewCredential{Name: "github", Origin: origin, Header: "Authorization: Bearer @-", Secret: upstreamSecret, Allow: []string{"GET /repos/**"}}
 }
 
 // caller is a plain HTTP client of one node.
@@ -33,7 +31,7 @@ type caller struct {
 	base string
 }
 
-func (c *guarded) https(i int) *caller {
+func (c *secureCluster) https(i int) *caller {
 	c.t.Helper()
 	conf, err := authority.Pin(c.nodes[i].cfg.ring.Authority())
 	if err != nil {
@@ -69,26 +67,8 @@ func (x *caller) ask(t *testing.T, method, path, token, body string, header ...s
 	return resp.StatusCode, string(b)
 }
 
-// readLog is a log buffer that is safe for concurrent use.
-type readLog struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *readLog) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(b)
-}
-
-func (l *readLog) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
-}
-
-// nowhere checks that no file under dir contains the secret.
-func nowhere(t *testing.T, dir string) {
+// checkSecretNotOnDisk checks that no file under dir contains the secret.
+func checkSecretNotOnDisk(t *testing.T, dir string) {
 	t.Helper()
 	files := 0
 	err := filepath.WalkDir(dir, func(p string, d fs.DirEntry, err error) error {
@@ -96,7 +76,7 @@ func nowhere(t *testing.T, dir string) {
 			return err
 		}
 		b, err := os.ReadFile(p)
-		if files++; bytes.Contains(b, []byte(secretOf)) {
+		if files++; bytes.Contains(b, []byte(upstreamSecret)) {
 			t.Errorf("%s has the secret", p)
 		}
 		return err
@@ -110,13 +90,13 @@ func nowhere(t *testing.T, dir string) {
 // another key cannot use it and reports that.
 func TestCredentialsAreEncrypted(t *testing.T) {
 	t.Parallel()
-	var log readLog
+	var log syncBuffer
 	key := NewClusterKey()
-	c := &guarded{testCluster: startCluster(t, 1, func(cfg *Config) {
+	c := &secureCluster{testCluster: startCluster(t, 1, func(cfg *Config) {
 		single(cfg)
 		cfg.ClusterKey, cfg.Logger = key, slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	})}
-	c.allKnown()
+	c.awaitAPIAddrs()
 	c.admin = c.socket(0)
 	ctx := t.Context()
 	if _, err := c.admin.PutCredential(ctx, github("https://api.github.example")); err != nil {
@@ -124,8 +104,8 @@ func TestCredentialsAreEncrypted(t *testing.T) {
 	}
 	x := github("https://elsewhere.example")
 	x.Secret = ""
-	if _, err := c.admin.PutCredential(ctx, x); refusedAs(err) != "invalid_credential" {
-		t.Errorf("a secret goes elsewhere without being told again: %v", err)
+	if _, err := c.admin.PutCredential(ctx, x); code(err) != "invalid_credential" {
+		t.Errorf("changing the origin without the secret: %v", err)
 	}
 	x.Origin, x.While = "https://api.github.example", api.WhileRegistered
 	if v, err := c.admin.PutCredential(ctx, x); err != nil || v.While != api.WhileRegistered {
@@ -134,7 +114,7 @@ func TestCredentialsAreEncrypted(t *testing.T) {
 	if _, err := c.admin.RotateKey(ctx); err != nil {
 		t.Fatal(err)
 	}
-	c.throughRotation()
+	c.awaitKeyRotation()
 	list, err := c.admin.Credentials(ctx)
 	if err != nil || len(list.Credentials) != 1 || list.Credentials[0].Problem != "" {
 		t.Errorf("after a new key: %+v, %v", list, err)
@@ -148,9 +128,9 @@ func TestCredentialsAreEncrypted(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.nodes = nil
-	nowhere(t, c.dir)
-	nowhere(t, filepath.Dir(file))
-	if strings.Contains(log.String(), secretOf) {
+	checkSecretNotOnDisk(t, c.dir)
+	checkSecretNotOnDisk(t, filepath.Dir(file))
+	if strings.Contains(log.String(), upstreamSecret) {
 		t.Error("the log has the secret")
 	}
 	for problem, key := range map[string][]byte{"": []byte(now.Keys[0].Text()), "credential_sealed": NewClusterKey()} {
@@ -174,49 +154,5 @@ func TestCredentialsAreEncrypted(t *testing.T) {
 		if k, err := n.KeyRotation(ctx); err != nil || k.Authority != n.cfg.ring.Authority() || k.Stage != api.KeyDone {
 			t.Errorf("the restored cluster's key is %+v, %v, not its own %s", k, err, n.cfg.ring.Authority())
 		}
-	}
-}
-
-// An invalid credential changes nothing, and no error reveals the secret.
-func TestBadCredentials(t *testing.T) {
-	t.Parallel()
-	c := startGuarded(t, 1)
-	for what, change := range map[string]func(*api.NewCredential){
-		"a path in the origin":      func(x *api.NewCredential) { x.Origin += "/v1" },
-		"a secret in the origin":    func(x *api.NewCredential) { x.Origin = "https://me:" + secretOf + "@api.example" },
-		"no origin":                 func(x *api.NewCredential) { x.Origin = "" },
-		"another scheme":            func(x *api.NewCredential) { x.Origin = "file:///etc/passwd" },
-		"a name over plain http":    func(x *api.NewCredential) { x.Origin = "http://api.example" },
-		"no place for the secret":   func(x *api.NewCredential) { x.Header = "Authorization: Bearer " + secretOf },
-		"two headers in one":        func(x *api.NewCredential) { x.Header = "X: @-\r\nHost: other" },
-		"a header of the transport": func(x *api.NewCredential) { x.Header = "transfer-encoding: @-" },
-		"two lines of secret":       func(x *api.NewCredential) { x.Secret += "\nHost: other" },
-		"no rules":                  func(x *api.NewCredential) { x.Allow = nil },
-		"a rule without a method":   func(x *api.NewCredential) { x.Allow = []string{"/repos/**"} },
-		"a rule that climbs":        func(x *api.NewCredential) { x.Allow = []string{"GET /repos/../admin"} },
-		"another time":              func(x *api.NewCredential) { x.While = "always" },
-		"a name that is a path":     func(x *api.NewCredential) { x.Name = "..." },
-	} {
-		x := github("https://api.example")
-		change(&x)
-		if _, err := c.admin.PutCredential(t.Context(), x); refusedAs(err) != "invalid_credential" || strings.Contains(fmt.Sprint(err), secretOf) {
-			t.Errorf("%s: %v", what, err)
-		}
-	}
-	_, admin := c.as(0, api.NewToken{Name: "root", Roles: []string{api.RoleAdmin}})
-	web := c.https(0)
-	for _, body := range []string{`{"secret":{"x":"` + secretOf + `"}}`, `{"` + secretOf + `":1}`, `{"secret":"a"} ` + secretOf, `{"secret":"` + secretOf} {
-		status, answer := web.ask(t, "PUT", "/v1/credentials/x", admin.Token, body)
-		if status != http.StatusBadRequest || strings.Contains(answer, secretOf[:10]) {
-			t.Errorf("%s: %d %s", body, status, answer)
-		}
-	}
-	if list, err := c.admin.Credentials(t.Context()); err != nil || len(list.Credentials) != 0 {
-		t.Errorf("%+v, %v", list, err)
-	}
-	open := startCluster(t, 1, single)
-	_, err := open.nodes[0].PutCredential(t.Context(), github("https://api.example"))
-	if e := new(api.Error); !errors.As(err, &e) || e.Code != "cluster_key_needed" {
-		t.Errorf("without a cluster key: %v", err)
 	}
 }

@@ -15,11 +15,10 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"go.uber.org/goleak"
-
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/internal/files"
+	"go.uber.org/goleak"
 )
 
 // single configures a one-node cluster.
@@ -99,7 +98,7 @@ func TestEmbeddedFenced(t *testing.T) {
 		t.Error(err)
 	}
 	if err := n.Work(t.Context(), api.Manifest{}, handler); err == nil {
-		t.Error("worked without an agent_id")
+		t.Error("Work accepted a manifest without an agent_id")
 	}
 }
 
@@ -160,7 +159,7 @@ func TestEmbeddedClose(t *testing.T) {
 		t.Errorf("%d of the calls that ended in time were settled, want 2", settled.Load())
 	}
 	if err := n.Work(t.Context(), manifest("late", 1, "do:it"), func(context.Context, *client.Task) (any, error) { return nil, nil }); err == nil {
-		t.Error("worked at a closed node")
+		t.Error("Work succeeded on a closed node")
 	}
 	goleak.VerifyNone(t, before)
 }
@@ -262,7 +261,7 @@ func TestListenersAndClocks(t *testing.T) {
 	}
 	var begun atomic.Int32
 	for i, n := range c.nodes {
-		working(t, clientOf(t, n), client.WorkConfig{Manifest: manifest(fmt.Sprint("w", i), 4, "do:it"), Handler: func(ctx context.Context, task *client.Task) (any, error) {
+		startWorker(t, clientOf(t, n), client.WorkConfig{Manifest: manifest(fmt.Sprint("w", i), 4, "do:it"), Handler: func(ctx context.Context, task *client.Task) (any, error) {
 			begun.Add(1)
 			select {
 			case <-time.After(6 * time.Second): // longer than the lease, so it needs renewals
@@ -302,7 +301,7 @@ func TestCustomFileSystem(t *testing.T) {
 		t.Errorf("a second node in one directory: %v", err)
 	}
 	if _, err := os.Stat("/edge"); err == nil {
-		t.Error("something is on the disk")
+		t.Error("the node wrote to the real disk")
 	}
 	id := c.submit(n, api.TaskSpec{Action: "do", Target: "it", Input: []byte(`"kept"`)})
 	c.close()

@@ -59,11 +59,11 @@ func TestUpgradeWaitsForAll(t *testing.T) {
 	}
 	for _, f := range c.formats() {
 		if f.rules != ledger.Format1 {
-			t.Fatalf("an old node would have stopped: formats %v", c.formats())
+			t.Fatalf("the format was upgraded despite an old node: %v", c.formats())
 		}
 	}
 	third.Store(ledger.FormatNow)
-	c.eventually("all shards raised", c.raised)
+	c.eventually("all shards to be upgraded", c.raised)
 	if err := first.Upgraded(t.Context(), "a test"); err != nil {
 		t.Fatal(err)
 	}

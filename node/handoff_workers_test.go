@@ -36,9 +36,9 @@ func TestGoWorkersHandOver(t *testing.T) {
 			return "mine", nil
 		})
 	}()
-	c.handedOver("ada")
+	c.checkHandoff("ada")
 	if h := <-handed; h.State != api.HandoffAccepted || h.To != "helper" {
-		t.Errorf("the sender is told %+v", h)
+		t.Errorf("the sender got %+v", h)
 	}
 }
 
@@ -60,8 +60,8 @@ func (c *testCluster) helper(can string) {
 	})
 }
 
-// handedOver submits a task and checks that sender hands it off to the helper.
-func (c *testCluster) handedOver(sender string) {
+// checkHandoff submits a task and checks that sender hands it off to the helper.
+func (c *testCluster) checkHandoff(sender string) {
 	c.t.Helper()
 	id := c.submit(c.nodes[2], api.TaskSpec{Action: "write", Target: "report"})
 	task, err := c.nodes[2].Task(c.t.Context(), id, 60*time.Second)
@@ -70,11 +70,11 @@ func (c *testCluster) handedOver(sender string) {
 	}
 	var told api.Told
 	if err := json.Unmarshal(task.Result, &told); err != nil || told.WrittenBy != sender || !strings.Contains(string(told.Context), "the summary is missing") {
-		c.t.Errorf("the helper was told %s, %v", task.Result, err)
+		c.t.Errorf("the helper got %s, %v", task.Result, err)
 	}
 }
 
-const pythonGiver = `
+const pythonSender = `
 import sys
 sys.path.insert(0, "client/python")
 from quorate_worker import Worker
@@ -87,7 +87,7 @@ worker = Worker(sys.argv[1], "py-ada", ["write:report"], write)
 worker.run()
 `
 
-const pythonTaker = `
+const pythonReceiver = `
 import sys
 sys.path.insert(0, "client/python")
 from quorate_worker import Worker
@@ -110,13 +110,13 @@ func TestPythonWorkersHandOver(t *testing.T) {
 			_ = cmd.Wait()
 		})
 	}
-	run(pythonTaker, c.nodes[1])
-	c.eventually("the taker", func() error {
+	run(pythonReceiver, c.nodes[1])
+	c.eventually("the receiver to register", func() error {
 		_, err := c.nodes[0].Agent(t.Context(), "helper")
 		return err
 	})
-	run(pythonGiver, c.nodes[0])
-	c.handedOver("py-ada")
+	run(pythonSender, c.nodes[0])
+	c.checkHandoff("py-ada")
 }
 
 const typescriptPair = `
@@ -144,9 +144,9 @@ func TestTypeScriptWorkersHandOver(t *testing.T) {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	})
-	c.eventually("the taker", func() error {
+	c.eventually("the receiver to register", func() error {
 		_, err := c.nodes[0].Agent(t.Context(), "helper")
 		return err
 	})
-	c.handedOver("js-ada")
+	c.checkHandoff("js-ada")
 }

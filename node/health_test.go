@@ -46,7 +46,7 @@ func TestDiskFull(t *testing.T) {
 	w := httptest.NewRecorder()
 	n.Metrics().ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 	if !strings.Contains(w.Body.String(), "quorate_l5_disk_low 1") {
-		t.Error("metrics do not say so")
+		t.Error("quorate_l5_disk_low is not 1")
 	}
 	c.close()
 	c.open(1, nil)

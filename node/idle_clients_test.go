@@ -55,7 +55,7 @@ func TestThousandIdleClients(t *testing.T) {
 			t.Fatalf("%+v, %v", task, err)
 		}
 	}
-	stop := working(t, cl, client.WorkConfig{Manifest: manifest("w", 1, "do:it"), Handler: func(context.Context, *client.Task) (any, error) { return 1, nil }})
+	stop := startWorker(t, cl, client.WorkConfig{Manifest: manifest("w", 1, "do:it"), Handler: func(context.Context, *client.Task) (any, error) { return 1, nil }})
 	one("beside a thousand")
 
 	for refused := false; !refused && len(conns) < 5*clients; {

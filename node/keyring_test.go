@@ -13,11 +13,11 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// throughRotation waits until a key rotation is done and returns the new CA fingerprint.
-func (c *guarded) throughRotation() string {
+// awaitKeyRotation waits until a key rotation is done and returns the new CA fingerprint.
+func (c *secureCluster) awaitKeyRotation() string {
 	c.t.Helper()
 	var x api.KeyRotation
-	c.eventually("the old key has ended", func() (err error) {
+	c.eventually("the key rotation", func() (err error) {
 		if x, err = c.admin.KeyRotation(c.t.Context()); err == nil && x.Stage != api.KeyDone {
 			err = fmt.Errorf("%+v", x)
 		}
@@ -30,10 +30,10 @@ func (c *guarded) throughRotation() string {
 // move to the new one.
 func TestKeyRotationUnderLoad(t *testing.T) {
 	t.Parallel()
-	c := startGuarded(t, 3)
+	c := startSecureCluster(t, 3)
 	ctx := t.Context()
 	ann, _ := c.as(1, api.NewToken{Name: "ann", Roles: []string{api.RoleSubmitter, api.RoleAgent}})
-	stop := working(t, ann, client.WorkConfig{Manifest: manifest("w", 4, "do:it"), Handler: func(context.Context, *client.Task) (any, error) { return "done", nil }})
+	stop := startWorker(t, ann, client.WorkConfig{Manifest: manifest("w", 4, "do:it"), Handler: func(context.Context, *client.Task) (any, error) { return "done", nil }})
 	defer stop()
 	before := c.nodes[0].cfg.ring.Authority()
 	var done atomic.Int64
@@ -58,14 +58,14 @@ func TestKeyRotationUnderLoad(t *testing.T) {
 		if err != nil || x.Stage == api.KeyDone {
 			t.Fatalf("%+v, %v", x, err)
 		}
-		c.throughRotation()
+		c.awaitKeyRotation()
 	}
 	after := c.nodes[0].cfg.ring.Authority()
 	if after == before {
 		t.Fatal("the key is the same")
 	}
 	old := c.with(2, "") // pins the new CA
-	if _, err := old.Cluster(ctx); refusedAs(err) != "token_missing" {
+	if _, err := old.Cluster(ctx); code(err) != "token_missing" {
 		t.Error(err)
 	}
 	again := c.nodes[2].cfg
@@ -91,7 +91,7 @@ func TestKeyRotationUnderLoad(t *testing.T) {
 // A rotation waits for an absent member, and Doctor names it.
 func TestKeyRotationWaitsForAllMembers(t *testing.T) {
 	t.Parallel()
-	c := startGuarded(t, 3)
+	c := startSecureCluster(t, 3)
 	again := c.nodes[2].cfg
 	if err := c.nodes[2].Close(); err != nil {
 		t.Fatal(err)
@@ -116,7 +116,7 @@ func TestKeyRotationWaitsForAllMembers(t *testing.T) {
 	if c.nodes[2], err = Open(again); err != nil {
 		t.Fatal(err)
 	}
-	if now := c.throughRotation(); now != x.Authority {
+	if now := c.awaitKeyRotation(); now != x.Authority {
 		t.Errorf("%s, want %s", now, x.Authority)
 	}
 }
@@ -124,10 +124,10 @@ func TestKeyRotationWaitsForAllMembers(t *testing.T) {
 // An invitation enrolls one specific node, once.
 func TestInvitedNode(t *testing.T) {
 	t.Parallel()
-	c := startGuarded(t, 3)
+	c := startSecureCluster(t, 3)
 	ctx := t.Context()
-	if _, err := c.admin.InviteNode(ctx, "n4"); refusedAs(err) != "not_invited" {
-		t.Errorf("nobody admitted it: %v", err)
+	if _, err := c.admin.InviteNode(ctx, "n4"); code(err) != "not_invited" {
+		t.Errorf("inviting an unadmitted node: %v", err)
 	}
 	c.eventually("it is admitted", func() error { _, err := c.admin.AddNode(ctx, "n4", ""); return err })
 	lost, err := c.admin.InviteNode(ctx, "n4")
@@ -140,7 +140,7 @@ func TestInvitedNode(t *testing.T) {
 	}
 	dir := filepath.Join(t.TempDir(), "n4")
 	for text, want := range map[string]string{lost.Token: "token_refused", x.Token[:40]: "invalid invitation", "hello": "invalid invitation", "": "invalid invitation"} {
-		if _, err := Enrol(ctx, dir, text); err == nil || refusedAs(err) != want && !strings.Contains(err.Error(), want) {
+		if _, err := Enrol(ctx, dir, text); err == nil || code(err) != want && !strings.Contains(err.Error(), want) {
 			t.Errorf("%.20s: %v, want %s", text, err, want)
 		}
 	}
@@ -148,7 +148,7 @@ func TestInvitedNode(t *testing.T) {
 	if err != nil || e.NodeID != "n4" {
 		t.Fatalf("%+v, %v", e, err)
 	}
-	if _, err := Enrol(ctx, filepath.Join(t.TempDir(), "other"), x.Token); refusedAs(err) != "token_refused" {
+	if _, err := Enrol(ctx, filepath.Join(t.TempDir(), "other"), x.Token); code(err) != "token_refused" {
 		t.Errorf("a second time: %v", err)
 	}
 	if _, err := Enrol(ctx, dir, x.Token); err == nil || !strings.Contains(err.Error(), "already contains a node's data") {
@@ -162,7 +162,7 @@ func TestInvitedNode(t *testing.T) {
 	}
 	c.nodes = append(c.nodes, n)
 	c.eventually("it is a member", n.Ready)
-	if _, err := c.with(3, "").Cluster(ctx); refusedAs(err) != "token_missing" {
-		t.Errorf("it asks nobody: %v", err)
+	if _, err := c.with(3, "").Cluster(ctx); code(err) != "token_missing" {
+		t.Errorf("request without a token: %v", err)
 	}
 }

@@ -10,14 +10,14 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// lateWord delivers a peer's outdated leadership notice just after raft names that peer as leader,
+// staleNoticeMachine delivers a peer's outdated leadership notice just after raft names that peer as leader,
 // before the replica's status shows it.
-type lateWord struct {
+type staleNoticeMachine struct {
 	raftstore.Machine
 	late func(leader uint64)
 }
 
-func (m lateWord) Follow(leader uint64) {
+func (m staleNoticeMachine) Follow(leader uint64) {
 	m.Machine.Follow(leader)
 	if leader != 0 {
 		m.late(leader)
@@ -30,7 +30,7 @@ func TestReadyDespiteStaleLeaderNotice(t *testing.T) {
 	var cluster atomic.Pointer[testCluster]
 	var words atomic.Int64
 	wrapMachine = func(m raftstore.Machine) raftstore.Machine {
-		return lateWord{m, func(leader uint64) {
+		return staleNoticeMachine{m, func(leader uint64) {
 			c := cluster.Load()
 			if c == nil {
 				return
@@ -51,10 +51,10 @@ func TestReadyDespiteStaleLeaderNotice(t *testing.T) {
 	c := startCluster(t, 3, nil)
 	cluster.Store(c)
 	for range 3 {
-		c.handOn(1)
+		c.transferLeader(1)
 	}
 	if words.Load() == 0 {
-		t.Fatal("no word was late")
+		t.Fatal("no stale notice was delivered")
 	}
 	for _, n := range c.nodes {
 		if err := n.Ready(); err != nil {
@@ -63,11 +63,11 @@ func TestReadyDespiteStaleLeaderNotice(t *testing.T) {
 	}
 }
 
-// handOn transfers a shard's leadership and waits until all nodes know the new leader.
-func (c *testCluster) handOn(shard uint32) {
+// transferLeader transfers a shard's leadership and waits until all nodes know the new leader.
+func (c *testCluster) transferLeader(shard uint32) {
 	c.t.Helper()
 	var from, to uint64
-	c.eventually("handed on", func() error {
+	c.eventually("the leadership transfer", func() error {
 		for _, n := range c.nodes {
 			k := n.core.Load()
 			st, _ := k.Store.ShardStatus(shard)
@@ -85,7 +85,7 @@ func (c *testCluster) handOn(shard uint32) {
 		}
 		for _, n := range c.nodes {
 			if id, _ := n.core.Load().Leaders.Of(shard); id == 0 || id == from {
-				return errors.New("not by all")
+				return errors.New("not all nodes know the new leader")
 			}
 		}
 		return nil

@@ -11,7 +11,7 @@ import (
 // to L7.
 func TestNodeLog(t *testing.T) {
 	t.Parallel()
-	var log lines
+	var log syncBuffer
 	c := startCluster(t, 1, func(cfg *Config) { cfg.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 	c.close()
 	text := log.String()

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
-
 	"github.com/quorate/quorate/node/api"
 )
 

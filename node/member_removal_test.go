@@ -3,8 +3,6 @@ package node
 import (
 	"fmt"
 	"testing"
-
-	"github.com/quorate/quorate/node/api"
 )
 
 // If the node that is to take over a removed node's replicas dies, the operator can cancel the
@@ -17,7 +15,7 @@ func TestRemovalCanBeCanceled(t *testing.T) {
 	dead := c.admit("n4")
 	c.eventually("four nodes", c.placed)
 	c.drop(dead)
-	c.eventually("nobody hears n4", func() error {
+	c.eventually("n4 to be unreachable", func() error {
 		if x, err := c.info("n4"); err != nil || x.Reachable {
 			return fmt.Errorf("reachable: %v, %v", x.Reachable, err)
 		}
@@ -27,7 +25,7 @@ func TestRemovalCanBeCanceled(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := n.DrainNode(ctx, "n4", "test"); code(err) != "membership_change_under_way" {
-		t.Errorf("a drain beside a removal: %v", err)
+		t.Errorf("drain during a removal: %v", err)
 	}
 	if _, err := n.PromoteNode(ctx, "n2", "test"); err != nil {
 		t.Fatal(err)
@@ -39,33 +37,9 @@ func TestRemovalCanBeCanceled(t *testing.T) {
 	c.eventually("three nodes", c.placed)
 	k := c.nodes[1].core.Load()
 	if _, err := k.members.DropHere(ctx, 1); code(err) != "placed_here" { // as if requested by a deposed leader
-		t.Errorf("a placed replica was put away: %v", err)
+		t.Errorf("dropping a placed replica: %v", err)
 	}
 	if err := c.isState("n2", "member"); err != nil {
 		t.Error(err)
-	}
-}
-
-// A node and its dead successor can both be removed; neither removal waits for the other.
-func TestTwoRemovals(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, 3, func(cfg *Config) { quickHealth(cfg); cfg.Logger = memberLogger(t) })
-	n, ctx := c.nodes[0], t.Context()
-	c.eventually("placement", c.placed)
-	dead := c.admit("n4")
-	c.eventually("four nodes", c.placed)
-	id := c.submit(n, api.TaskSpec{Action: "x", Target: "y"})
-	c.drop(dead)
-	for _, node := range []string{"n2", "n4"} {
-		if _, err := n.RemoveNode(ctx, node, "test"); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, node := range []string{"n2", "n4"} {
-		c.eventually(node+" is gone", func() error { return c.isState(node, "removed") })
-	}
-	c.eventually("two nodes", c.placed)
-	if got := c.task(n, id); got.TaskID != id {
-		t.Errorf("task %q is %q", id, got.TaskID)
 	}
 }

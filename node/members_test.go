@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -104,118 +103,6 @@ func (c *testCluster) placed() error {
 	return nil
 }
 
-// memberLoad holds the acknowledged tasks, all of which must complete.
-type memberLoad struct {
-	mu      sync.Mutex
-	ids     []string
-	submits sync.WaitGroup
-	works   sync.WaitGroup
-}
-
-// load submits tasks until submit ends, and completes them until work ends.
-func (c *testCluster) load(submit, work context.Context, nodes func() []*Node) *memberLoad {
-	l := &memberLoad{}
-	l.submits.Go(func() {
-		for i := 0; submit.Err() == nil; i++ {
-			ns := nodes()
-			vs, err := ns[i%len(ns)].Submit(context.Background(), []api.TaskSpec{{Action: "x", Target: "y", IdempotencyKey: fmt.Sprint("k", i), LeaseSeconds: 5}}, "test")
-			if err == nil && vs[0].Error == nil {
-				l.mu.Lock()
-				l.ids = append(l.ids, vs[0].TaskID)
-				l.mu.Unlock()
-			}
-		}
-	})
-	for w := range 2 {
-		agent := fmt.Sprint("w", w)
-		l.works.Go(func() {
-			for i := w; work.Err() == nil; i++ {
-				ns := nodes()
-				n := ns[i%len(ns)]
-				ls, err := n.Lease(context.Background(), api.LeaseRequest{AgentID: agent, Max: 8, WaitSeconds: 0.05})
-				if err != nil || len(ls.Tasks) == 0 {
-					continue
-				}
-				var done []api.Settlement
-				for _, t := range ls.Tasks {
-					done = append(done, api.Settlement{TaskID: t.TaskID, Epoch: t.Epoch, Verdict: "complete"})
-				}
-				_, _ = n.Settle(context.Background(), agent, done) // tasks with lost settlements are leased again
-			}
-		})
-	}
-	return l
-}
-
-// A cluster under load grows by two nodes and loses two founding members. No task is lost, and
-// every node serves every shard.
-func TestThreeToFiveToThree(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, 3, func(cfg *Config) { quickHealth(cfg); cfg.Shards = 4; cfg.Logger = memberLogger(t) })
-	var serving atomic.Pointer[[]*Node]
-	nodes := func() []*Node { return *serving.Load() }
-	serving.Store(new(slices.Clone(c.nodes)))
-	c.register(c.nodes[0], "w0", "x:y")
-	c.register(c.nodes[0], "w1", "x:y")
-	submit, stop := context.WithCancel(t.Context())
-	defer stop()
-	work, end := context.WithCancel(t.Context())
-	defer end()
-	c.eventually("placement", c.placed)
-	load := c.load(submit, work, nodes)
-	n4, n5 := c.admit("n4"), c.admit("n5")
-	c.eventually("five nodes, three replicas each", c.placed)
-	for _, n := range c.nodes {
-		k := n.core.Load()
-		c.eventually("spare replicas are gone", func() error {
-			if held := k.Store.Shards(); len(held) > 4 {
-				return fmt.Errorf("%s holds %v", n.NodeID(), held)
-			}
-			return nil
-		})
-	}
-	founders := slices.Clone(c.nodes[:2])
-	serving.Store(&[]*Node{c.nodes[2], n4, n5})
-	c.nodes = []*Node{c.nodes[2], n4, n5, founders[0], founders[1]}
-	for _, n := range founders {
-		if _, err := c.nodes[0].RemoveNode(t.Context(), n.NodeID(), "test"); err != nil {
-			t.Fatal(err)
-		}
-		c.eventually(n.NodeID()+" is gone", func() error { return c.isState(n.NodeID(), "removed") })
-		select {
-		case err := <-n.Fatal():
-			if !errors.Is(err, members.ErrRetired) {
-				t.Fatal(err)
-			}
-		case <-time.After(3 * time.Minute):
-			t.Fatal("a removed node does not stop")
-		}
-		c.drop(n)
-	}
-	c.eventually("three nodes", c.placed)
-	stop()
-	load.submits.Wait()
-	if len(load.ids) < 20 {
-		t.Fatalf("only %d tasks were submitted", len(load.ids))
-	}
-	t.Logf("%d tasks", len(load.ids))
-	for _, id := range load.ids {
-		c.eventually("task "+id, func() error {
-			if x := c.task(c.nodes[2], id); x.State != "completed" {
-				return fmt.Errorf("%s is %s", id, x.State)
-			}
-			return nil
-		})
-	}
-	end()
-	load.works.Wait()
-	for _, n := range c.nodes {
-		if v, err := n.VerifyLedger(t.Context()); err != nil || !v.OK {
-			t.Errorf("%s: %v %+v", n.NodeID(), err, v.Bad)
-		}
-	}
-}
-
 // Invalid membership changes are rejected.
 func TestNodeRefusals(t *testing.T) {
 	t.Parallel()
@@ -254,7 +141,7 @@ func TestNodeRefusals(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := n.PromoteNode(ctx, "n4", ""); code(err) != "bad_state" {
-		t.Errorf("promoting one that has not come: %v", err)
+		t.Errorf("promoting a node that has not joined: %v", err)
 	}
 	if _, err := n.RemoveNode(ctx, "n4", ""); err != nil {
 		t.Fatal(err)
@@ -275,7 +162,7 @@ func TestNodeRefusals(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := n.RemoveNode(ctx, "n3", ""); err != nil {
-		t.Errorf("a second removal beside the first: %v", err)
+		t.Errorf("second concurrent removal: %v", err)
 	}
 	if _, err := n.RemoveNode(ctx, "n2", ""); code(err) != "too_few_nodes_left" {
 		t.Errorf("a removal that leaves one: %v", err)
@@ -362,7 +249,7 @@ func TestTransferRefusesNothing(t *testing.T) {
 				vs, err := n.Submit(context.Background(), []api.TaskSpec{{Action: "x", Target: "y"}}, "test")
 				took := time.Since(began)
 				if err != nil || vs[0].Error != nil {
-					t.Errorf("refused while a lead was transferred: %v %+v", err, vs)
+					t.Errorf("rejected during a leadership transfer: %v %+v", err, vs)
 					return
 				}
 				mu.Lock()
@@ -393,7 +280,7 @@ func TestTransferRefusesNothing(t *testing.T) {
 					// Raft abandons a transfer after an election timeout, so retry.
 					return cmp.Or(k.Store.TransferLeader(t.Context(), shard, st.Voters[to]), errors.New("not yet"))
 				}
-				return errors.New("nobody keeps up")
+				return errors.New("no follower is caught up")
 			})
 			handed = append(handed, time.Since(began))
 			break
@@ -405,7 +292,7 @@ func TestTransferRefusesNothing(t *testing.T) {
 	if len(handed) < 3 || count == 0 {
 		t.Fatalf("%d transfers, %d submissions", len(handed), count)
 	}
-	t.Logf("%d transfers, to ready: median %v, longest %v (looked at every 10 ms); %d submissions, the longest wait %v",
+	t.Logf("%d transfers, time until ready: median %v, longest %v (polled every 10 ms); %d submissions, longest wait %v",
 		len(handed), handed[len(handed)/2], handed[len(handed)-1], count, longest)
 }
 
@@ -426,7 +313,7 @@ func TestRemovedNodeIsRejected(t *testing.T) {
 	c.eventually("every replica knows", func() error {
 		for _, n := range c.nodes {
 			if !n.core.Load().IsRemoved(gone.id.RaftID) {
-				return fmt.Errorf("%s does not", n.NodeID())
+				return fmt.Errorf("%s does not know of the removal", n.NodeID())
 			}
 		}
 		return nil
@@ -441,10 +328,10 @@ func TestRemovedNodeIsRejected(t *testing.T) {
 	defer back.Close()
 	for _, n := range c.nodes {
 		if err := n.admit(back.id.RaftID, "n3"); err == nil || !strings.Contains(err.Error(), "was removed from the cluster and cannot rejoin") {
-			t.Errorf("%s lets it in: %v", n.NodeID(), err)
+			t.Errorf("%s admits the removed node: %v", n.NodeID(), err)
 		}
 		if err := n.admit(back.id.RaftID+1, "n3"); err == nil {
-			t.Errorf("%s lets another in under its name", n.NodeID())
+			t.Errorf("%s admits another node with its ID", n.NodeID())
 		}
 		if back.id.RaftID > n.id.RaftID {
 			continue // only the node with the smaller ID dials, and the members no longer do

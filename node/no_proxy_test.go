@@ -15,13 +15,13 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/members"
 )
 
-// askVar passes a node's address to the child process of this test.
-const askVar = "QUORATE_TEST_ASK"
+// targetEnv passes a node's address to the child process of this test.
+const targetEnv = "QUORATE_TEST_ASK"
 
 // Requests between nodes ignore HTTP proxies. Go reads the environment once per process and exempts
 // loopback addresses, so a child process requests 0.0.0.0, which reaches loopback.
 func TestNoProxyBetweenNodes(t *testing.T) {
-	if at := os.Getenv(askVar); at != "" {
+	if at := os.Getenv(targetEnv); at != "" {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 		defer cancel()
 		n := &Node{ctx: ctx}
@@ -49,7 +49,7 @@ func TestNoProxyBetweenNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	cmd := exec.CommandContext(t.Context(), self, "-test.run=^TestNoProxyBetweenNodes$")
-	cmd.Env = append(os.Environ(), askVar+"=0.0.0.0:"+port, "HTTP_PROXY=http://"+proxy, "http_proxy=http://"+proxy, "NO_PROXY=", "no_proxy=")
+	cmd.Env = append(os.Environ(), targetEnv+"=0.0.0.0:"+port, "HTTP_PROXY=http://"+proxy, "http_proxy=http://"+proxy, "NO_PROXY=", "no_proxy=")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -20,7 +20,7 @@ import (
 // upstream starts a mock API on loopback that echoes requests and simulates faults.
 func upstream(t *testing.T) *httptest.Server {
 	t.Helper()
-	elsewhere := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("a call went elsewhere") }))
+	elsewhere := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("a redirect to another origin was followed") }))
 	t.Cleanup(elsewhere.Close)
 	mux := http.NewServeMux()
 	mux.HandleFunc("/repos/", func(w http.ResponseWriter, r *http.Request) {
@@ -90,11 +90,11 @@ func upstream(t *testing.T) *httptest.Server {
 func TestCallsWithCredentials(t *testing.T) {
 	t.Parallel()
 	key := NewClusterKey()
-	c := &guarded{testCluster: startCluster(t, 3, func(cfg *Config) {
+	c := &secureCluster{testCluster: startCluster(t, 3, func(cfg *Config) {
 		cfg.ClusterKey = key
 		cfg.proxy = proxy.Config{AnswerWithin: 2 * time.Second, PieceWithin: time.Second, MaxCallBytes: 8 << 20}
 	})}
-	c.allKnown()
+	c.awaitAPIAddrs()
 	c.admin = c.socket(0)
 	ctx, up := t.Context(), upstream(t)
 	in := github(up.URL)
@@ -121,7 +121,7 @@ func TestCallsWithCredentials(t *testing.T) {
 	if status, b := web.ask(t, "GET", at+"/repos/a", "", "", "X-Api-Key", tok.Token); status != 200 || !strings.Contains(b, "with []") {
 		t.Errorf("with the token as a key: %d %s", status, b)
 	}
-	c.streamsBothWays(web, tok.Token)
+	c.checkDuplexStreaming(web, tok.Token)
 	for path, want := range map[string]string{
 		"/repos/echo": "you sent Bearer ********************************* to me", "/repos/hangs": "upstream_timeout", "/repos/stops": "half (cut", "/repos/breaks": "upstream_failed",
 		"/repos/away": "upstream_redirect_refused", "/repos/upgrade": "upstream_failed", "/repos/../admin": "unclear_path", "/repos/%2e%2e/admin": "unclear_path",
@@ -129,21 +129,21 @@ func TestCallsWithCredentials(t *testing.T) {
 		"/repos/moved": "", "": "call_not_allowed",
 	} {
 		_, b := web.ask(t, "GET", at+path, tok.Token, "")
-		if !strings.Contains(b, want) || strings.Contains(b, secretOf[:12]) {
+		if !strings.Contains(b, want) || strings.Contains(b, upstreamSecret[:12]) {
 			t.Errorf("%s: %s, want %s", path, b, want)
 		}
 	}
-	c.otherCallers(web, tok.Token)
+	c.checkRejectedCalls(web, tok.Token)
 	if v := c.settle(c.nodes[0], "b1", l, "complete"); v.Error != nil {
 		t.Fatal(v.Error)
 	}
-	c.eventually("the task is over, and so is the right", func() error {
+	c.eventually("proxy access to end with the task", func() error {
 		if status, _ := web.ask(t, "GET", at+"/repos/a", tok.Token, ""); status != 403 {
 			return fmt.Errorf("%d", status)
 		}
 		return nil
 	})
-	c.eventually("what was called is recorded", func() error {
+	c.eventually("the audit record of the call", func() error {
 		page, err := c.admin.Audit(ctx, api.AuditFilter{TaskID: id, Verb: "credential_use", Shard: -1})
 		if err != nil {
 			return err
@@ -157,8 +157,8 @@ func TestCallsWithCredentials(t *testing.T) {
 	})
 }
 
-// streamsBothWays checks that the proxy streams request and response bodies concurrently.
-func (c *guarded) streamsBothWays(web *caller, token string) {
+// checkDuplexStreaming checks that the proxy streams request and response bodies concurrently.
+func (c *secureCluster) checkDuplexStreaming(web *caller, token string) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), 30*time.Second)
 	defer cancel()
@@ -192,8 +192,8 @@ func (c *guarded) streamsBothWays(web *caller, token string) {
 	out.Close()
 }
 
-// otherCallers checks that unauthorized callers and oversized bodies are rejected.
-func (c *guarded) otherCallers(web *caller, token string) {
+// checkRejectedCalls checks that unauthorized callers and oversized bodies are rejected.
+func (c *secureCluster) checkRejectedCalls(web *caller, token string) {
 	c.t.Helper()
 	_, other := c.as(0, api.NewToken{Name: "writers", Roles: []string{api.RoleAgent}, Agents: []string{"w*"}})
 	_, viewer := c.as(0, api.NewToken{Name: "ann", Roles: []string{api.RoleViewer}})
@@ -212,7 +212,7 @@ func (c *guarded) otherCallers(web *caller, token string) {
 		c.t.Errorf("no credential: %s", b)
 	}
 	if status, b := web.ask(c.t, "GET", "/v1/proxy/github/repos/endless", token, ""); status != 200 || len(b) > 9<<20 || !strings.Contains(b[max(len(b)-100, 0):], "cut") {
-		c.t.Errorf("an answer without an end: %d, %d bytes", status, len(b))
+		c.t.Errorf("endless response: %d, %d bytes", status, len(b))
 	}
 	r, err := http.NewRequestWithContext(c.t.Context(), "POST", web.base+"/v1/proxy/github/repos/a", io.MultiReader(bytes.NewReader(make([]byte, 9<<20)), strings.NewReader("x")))
 	if err != nil {
@@ -227,6 +227,6 @@ func (c *guarded) otherCallers(web *caller, token string) {
 		}
 	}
 	if err != nil {
-		c.t.Errorf("a body without an end: %v", err)
+		c.t.Errorf("oversized request body: %v", err)
 	}
 }

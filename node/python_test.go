@@ -39,7 +39,7 @@ func TestPythonWorker(t *testing.T) {
 	worker := func(url string) *exec.Cmd {
 		return exec.CommandContext(t.Context(), python, "-B", "-c", pythonWorker, url)
 	}
-	t.Run("follows", func(t *testing.T) { followsNodes(t, worker) })
+	t.Run("follows", func(t *testing.T) { checkWorkerFailover(t, worker) })
 	c := startCluster(t, 3, func(cfg *Config) { cfg.Shards = 1 })
 	lead, _, _ := c.roles(1)
 	n := c.nodes[lead]

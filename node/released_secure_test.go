@@ -21,7 +21,7 @@ import (
 // documents and records. A later build may only add to these responses.
 func TestReleasedSecureDataOpens(t *testing.T) {
 	t.Parallel()
-	c := &guarded{testCluster: &testCluster{t: t, dir: t.TempDir()}}
+	c := &secureCluster{testCluster: &testCluster{t: t, dir: t.TempDir()}}
 	t.Cleanup(c.close)
 	unpack(t, "testdata/released/2074e12.tar.zst", c.dir)
 	var was struct {
@@ -44,7 +44,7 @@ func TestReleasedSecureDataOpens(t *testing.T) {
 	}
 	for range 2 { // the second round opens what this build wrote
 		c.open(3, released)
-		c.allKnown()
+		c.awaitAPIAddrs()
 		for i := range c.nodes {
 			c.eventually(fmt.Sprintf("n%d answers as before", i+1), func() (err error) {
 				for path, answer := range was.Answers {
@@ -62,13 +62,13 @@ func TestReleasedSecureDataOpens(t *testing.T) {
 		c.close()
 	}
 	c.open(3, released)
-	c.allKnown()
-	c.worksOn(was.Token)
+	c.awaitAPIAddrs()
+	c.checkSecureDataIsUsable(was.Token)
 	c.equalLedgers()
 }
 
 // asked returns the response of node i to a request on its admin socket.
-func (c *guarded) asked(i int, path string) (answer any) {
+func (c *secureCluster) asked(i int, path string) (answer any) {
 	c.t.Helper()
 	tr := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return socket.Dial(ctx, filepath.Join(c.nodes[i].cfg.DataDir, socketFile))
@@ -118,8 +118,8 @@ func lacks(at string, was, is any) error {
 	return nil
 }
 
-// worksOn checks that the stored data can still be used.
-func (c *guarded) worksOn(token string) {
+// checkSecureDataIsUsable checks that the stored data can still be used.
+func (c *secureCluster) checkSecureDataIsUsable(token string) {
 	t, ctx := c.t, c.t.Context()
 	t.Helper()
 	c.admin = c.socket(0)
@@ -132,7 +132,7 @@ func (c *guarded) worksOn(token string) {
 		ids[x.IdempotencyKey] = x.TaskID
 	}
 	if x, err := c.with(1, token).Approve(ctx, ids["awaits"], api.Judgement{}); err != nil || len(x.ApprovedBy) != 1 || x.ApprovedBy[0].By != "bob" {
-		t.Errorf("approved with a token of then: %+v, %v", x, err)
+		t.Errorf("approving with a stored token: %+v, %v", x, err)
 	}
 	if v, err := c.admin.Submit(ctx, api.TaskSpec{Action: "write", Target: "page", Input: json.RawMessage(`{"for":"done"}`), Description: "a page – with «signs»", IdempotencyKey: "done"}); err != nil || !v.Replayed || v.TaskID != ids["done"] {
 		t.Errorf("submitted again: %+v, %v", v, err)
@@ -142,7 +142,7 @@ func (c *guarded) worksOn(token string) {
 	}
 	r, err := c.admin.Reserve(ctx, api.NewReservation{AgentID: "eve", FleetID: "eu", Name: "deploy:staging", TTLSeconds: 60}, 0)
 	if err != nil || r.Epoch != 2 {
-		t.Errorf("reserved after who had it then: %+v, %v", r, err)
+		t.Errorf("reserving after the stored holder: %+v, %v", r, err)
 	}
 	k := c.nodes[2].core.Load().secrets
 	github, err := k.Find(ctx, "github")
@@ -154,7 +154,7 @@ func (c *guarded) worksOn(token string) {
 	}
 	c.register(c.nodes[2], "eve", "write:summary")
 	id := c.submit(c.nodes[2], api.TaskSpec{Action: "write", Target: "summary"})
-	if v := c.settleAs(c.nodes[2], "eve", c.lease(c.nodes[2], "eve", 60), `{"sources":0}`); v.TaskID != id || v.State == "completed" {
-		t.Errorf("a result that the gate of then refuses: %+v", v)
+	if v := c.completeWith(c.nodes[2], "eve", c.lease(c.nodes[2], "eve", 60), `{"sources":0}`); v.TaskID != id || v.State == "completed" {
+		t.Errorf("a result that the stored gate should reject: %+v", v)
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
-
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -39,14 +38,14 @@ func TestReleasedDataOpens(t *testing.T) {
 	}
 	released := func(cfg *Config) { cfg.Cluster, cfg.AutoApprove = "released", []string{"deploy:auto"} }
 	c.open(3, released)
-	c.allStored(&was)
+	c.checkStoredTasks(&was)
 	if err := c.nodes[0].core.Load().Upgraded(t.Context(), "a test"); err != nil {
 		t.Fatal(err)
 	}
 	c.close()
 	c.open(3, released) // now in the newest format
-	c.allStored(&was)
-	c.goesOn(&was)
+	c.checkStoredTasks(&was)
+	c.checkTasksAreUsable(&was)
 	c.equalLedgers()
 }
 
@@ -85,8 +84,8 @@ func unpack(t *testing.T, archive, dir string) {
 	}
 }
 
-// allStored checks that every task is unchanged, by ID and by idempotency key.
-func (c *testCluster) allStored(was *stored) {
+// checkStoredTasks checks that every task is unchanged, by ID and by idempotency key.
+func (c *testCluster) checkStoredTasks(was *stored) {
 	t := c.t
 	t.Helper()
 	moved := map[string]string{"assigned": "ready"} // its agent is gone
@@ -127,8 +126,8 @@ func (c *testCluster) allStored(was *stored) {
 	}
 }
 
-// goesOn checks that stored tasks can be approved, resolved and retried.
-func (c *testCluster) goesOn(was *stored) {
+// checkTasksAreUsable checks that stored tasks can be approved, resolved and retried.
+func (c *testCluster) checkTasksAreUsable(was *stored) {
 	t := c.t
 	t.Helper()
 	for _, x := range was.Tasks {
@@ -136,13 +135,13 @@ func (c *testCluster) goesOn(was *stored) {
 		switch x.IdempotencyKey {
 		case "half-approved":
 			_, err = c.nodes[0].Approve(t.Context(), x.TaskID, api.Judgement{By: "bob"})
-			c.inState(x.TaskID, "ready")
+			c.awaitState(x.TaskID, "ready")
 		case "unknown":
 			_, err = c.nodes[1].Resolve(t.Context(), x.TaskID, api.Resolution{As: "completed", Evidence: "it is there", By: "ann"})
-			c.inState(x.TaskID, "completed")
+			c.awaitState(x.TaskID, "completed")
 		case "failed":
 			_, err = c.nodes[2].Retry(t.Context(), x.TaskID, "ann")
-			c.inState(x.TaskID, "ready")
+			c.awaitState(x.TaskID, "ready")
 		}
 		if err != nil {
 			t.Errorf("%s: %v", x.IdempotencyKey, err)
@@ -150,6 +149,6 @@ func (c *testCluster) goesOn(was *stored) {
 	}
 	vs, err := c.nodes[0].Submit(t.Context(), []api.TaskSpec{{FleetID: "eu", Action: "export", Target: "people", Input: []byte(`{}`), Compliance: []byte(`{"data_classification":"personal"}`)}}, "test")
 	if err != nil || vs[0].Error == nil || vs[0].Error.Code != "rule_violated" {
-		t.Errorf("the bound rule pack is not heeded: %v %+v", err, vs)
+		t.Errorf("the bound rule pack was ignored: %v %+v", err, vs)
 	}
 }

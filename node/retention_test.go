@@ -40,7 +40,7 @@ func TestRetention(t *testing.T) {
 		t.Errorf("an open task: %v", err)
 	}
 	if again := c.submit(n, api.TaskSpec{Action: "vet", Target: "go", IdempotencyKey: "k"}); again == ended {
-		t.Error("its key still answers")
+		t.Error("the idempotency key was not evicted")
 	}
 	p, err := n.Audit(t.Context(), api.AuditFilter{Shard: -1, TaskID: ended})
 	if err != nil || len(p.Records) != 2 {
@@ -89,7 +89,7 @@ func TestRetentionOfFleets(t *testing.T) {
 	gone := []string{act("short", "k1", "", true), act("short", "k2", "over", true)}
 	stay := []string{act("short", "k3", "open", true), act("short", "k4", "open", false), act("keyed", "k5", "", true), act("other", "k6", "", true)}
 	core := c.leaderOf(1)
-	c.eventually("the leader knows the retentions, and evicts by them", func() error {
+	c.eventually("the leader to evict by the new retentions", func() error {
 		core.tasks.Evict(1, core.NowMillis()+2*60_000, ledger.TaskID{})
 		for _, id := range gone {
 			if _, err := n.Task(ctx, id, 0); problem.From(err).Code != "task_not_found" {

@@ -52,8 +52,8 @@ func (c *testCluster) taken(w stream.Worker) api.Held {
 	return api.Held{TaskID: got[0].TaskID, Epoch: got[0].Epoch}
 }
 
-// fencedSoon waits until a session is fenced by a newer one.
-func fencedSoon(t *testing.T, w stream.Worker) {
+// awaitFenced waits until a session is fenced by a newer one.
+func awaitFenced(t *testing.T, w stream.Worker) {
 	t.Helper()
 	select {
 	case <-w.Over():
@@ -72,7 +72,7 @@ func TestFencedAcrossNodes(t *testing.T) {
 	c := startCluster(t, 3, nil)
 	older := c.openWork(c.nodes[0], "w", "")
 	for i := range 4 { // rotates through the nodes
-		c.eventually("heard of everywhere", func() error {
+		c.eventually("all nodes to know the session", func() error {
 			for _, n := range c.nodes {
 				if at := n.core.Load(); at.agents.Turns.Last("w") != uint32(i+1) {
 					return errors.New(n.NodeID())
@@ -81,7 +81,7 @@ func TestFencedAcrossNodes(t *testing.T) {
 			return nil
 		})
 		newer := c.openWork(c.nodes[(i+1)%3], "w", "")
-		fencedSoon(t, older)
+		awaitFenced(t, older)
 		id := c.submit(c.nodes[i%3], api.TaskSpec{Action: "do", Target: "it", IdempotencyKey: fmt.Sprint(i)})
 		h := c.taken(newer)
 		if h.TaskID != id {
@@ -98,169 +98,6 @@ func TestFencedAcrossNodes(t *testing.T) {
 	}
 }
 
-// Of two simultaneous sessions, exactly one survives.
-func TestSimultaneousSessions(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, 3, nil)
-	c.register(c.nodes[0], "w", "do:it")
-	for range 8 {
-		a, b := c.openWork(c.nodes[0], "w", ""), c.openWork(c.nodes[1], "w", "")
-		stays := a
-		select {
-		case <-a.Over():
-			stays = b
-		case <-b.Over():
-		case <-time.After(3 * time.Minute):
-			t.Fatal("both stay")
-		}
-		select {
-		case <-stays.Over():
-			t.Fatal("both are fenced")
-		case <-time.After(100 * time.Millisecond): // allows for a late fence
-		}
-	}
-}
-
-// A resume token opens a new session on any node and keeps the agent's leases. Forged tokens and
-// those of other agents are rejected.
-func TestResumeTokens(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, 3, nil)
-	id := c.submit(c.nodes[0], api.TaskSpec{Action: "do", Target: "it", LeaseSeconds: 5})
-	w := c.openWork(c.nodes[0], "w", "")
-	welcome, _ := w.Welcome()
-	h := c.taken(w)
-	for name, x := range map[string]struct{ agent, token string }{"made up": {"w", "bm8gdG9rZW4gYXQgYWxs"}, "not base64": {"w", "!"}, "short": {"w", "AA"},
-		"another agent's": {"x", welcome.Resume}, "one letter off": {"w", "A" + welcome.Resume[1:]}} {
-		m, _ := json.Marshal(manifest(x.agent, 0, "do:it"))
-		if strings.HasPrefix(welcome.Resume, "A") && name == "one letter off" {
-			x.token = "B" + welcome.Resume[1:]
-		}
-		_, err := c.nodes[1].OpenWork(t.Context(), api.WorkHello{AgentID: x.agent, Manifest: m, Resume: x.token})
-		if e := problem.From(err); err == nil || e.Code != "bad_resume_token" || e.Layer != 2 || e.Retry != api.RetryNo {
-			t.Errorf("a token that is %s: %v", name, err)
-		}
-	}
-	for i := range 12 { // rotates through the nodes for longer than the lease
-		next := c.resumeWork(c.nodes[(i+1)%3], "w", welcome.Resume, nil, h)
-		if x, lost := next.Welcome(); len(lost) > 0 {
-			t.Fatalf("lost %+v", lost)
-		} else {
-			welcome = x
-		}
-		fencedSoon(t, w)
-		w = next
-		time.Sleep(450 * time.Millisecond) // a fraction of the lease
-	}
-	if vs, err := w.Settle(t.Context(), []api.Settlement{{TaskID: id, Epoch: h.Epoch, Verdict: "complete"}}); err != nil || vs[0].Error != nil {
-		t.Fatalf("%+v, %v", vs, err)
-	}
-	if x := c.task(c.nodes[0], id); x.Attempts != 1 || x.State != "completed" {
-		t.Errorf("%s after %d attempts", x.State, x.Attempts)
-	}
-}
-
-// Tasks that a reconnecting agent does not report are released, because its new session would
-// otherwise renew them forever. An exactly_once task becomes unknown.
-func TestForgottenTasks(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, 1, func(cfg *Config) { single(cfg); cfg.AutoApprove = []string{"*:*"} })
-	n := c.nodes[0]
-	w := c.openWork(n, "w", "")
-	kept := c.submit(n, api.TaskSpec{Action: "do", Target: "it"})
-	h := c.taken(w)
-	again := c.submit(n, api.TaskSpec{Action: "do", Target: "it", IdempotencyKey: "again"})
-	c.taken(w)
-	once := c.submit(n, api.TaskSpec{Action: "do", Target: "it", Guarantee: "exactly_once", IdempotencyKey: "once", Verify: []byte(`{"action":"look","target":"it"}`)})
-	c.taken(w)
-	never := c.submit(n, api.TaskSpec{Action: "do", Target: "it", Guarantee: "best_effort"})
-	c.taken(w)
-	welcome, _ := w.Welcome()
-	w = c.resumeWork(n, "w", welcome.Resume, nil, h)
-	if got := c.taken(w); got.TaskID != again {
-		t.Errorf("got %s again, want %s", got.TaskID, again)
-	}
-	c.eventually("in doubt", func() error {
-		for id, want := range map[string]string{once: "unknown", never: "failed", again: "assigned", kept: "assigned"} {
-			if x := c.task(n, id); x.State != want {
-				return fmt.Errorf("%s is %s, want %s", id, x.State, want)
-			}
-		}
-		return nil
-	})
-	if vs, err := w.Settle(t.Context(), []api.Settlement{{TaskID: kept, Epoch: h.Epoch, Verdict: "complete"}}); err != nil || vs[0].Error != nil {
-		t.Errorf("%+v, %v", vs, err)
-	}
-}
-
-// A session cannot settle, claim or return a task that it does not hold.
-func TestNotHeld(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, 1, single)
-	n := c.nodes[0]
-	w, other := c.openWork(n, "w", ""), c.openWork(n, "x", "")
-	id := c.submit(n, api.TaskSpec{Action: "do", Target: "it"})
-	h := c.taken(other)
-	vs, err := w.Settle(t.Context(), []api.Settlement{
-		{AgentID: "x", TaskID: id, Epoch: h.Epoch, Verdict: "complete"}, // a session acts only as its own agent
-		{TaskID: id, Epoch: 0, Verdict: "fail"}, {TaskID: "no such task", Epoch: 1, Verdict: "complete"}, {TaskID: id, Epoch: h.Epoch, Verdict: "shrug"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i, v := range vs {
-		if v.Error == nil || v.Error.Layer != 5 && v.Error.Layer != 2 || v.Error.Retry != api.RetryNo {
-			t.Errorf("%d: %+v", i, v.Error)
-		}
-	}
-	gone, err := w.Claim(t.Context(), []api.HeldClaim{{Held: h, Start: true}})
-	if err != nil || len(gone) != 1 || gone[0].Reason != "stale_lease" {
-		t.Errorf("%+v, %v", gone, err)
-	}
-	w.Return([]api.Held{h})
-	if vs, err := other.Settle(t.Context(), []api.Settlement{{TaskID: id, Epoch: h.Epoch, Verdict: "complete"}}); err != nil || vs[0].Error != nil {
-		t.Errorf("its holder: %+v, %v", vs, err)
-	}
-}
-
-// Over the stream, an exactly_once task completes once, or becomes unknown if the agent cannot tell
-// its outcome.
-func TestExactlyOnceOverStream(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, 3, func(cfg *Config) { cfg.AutoApprove = []string{"do:*"} })
-	calls := map[string]int{}
-	stop := working(t, clientOf(t, c.nodes...), client.WorkConfig{Manifest: manifest("w", 1, "do:*"), Perform: func(_ context.Context, task *client.Task) api.Settlement {
-		calls[task.TaskID]++ // calls are sequential
-		if task.IdempotencyKey == "" {
-			return api.Settlement{Verdict: "fail", Error: "no key"}
-		}
-		if task.Target == "doubt" {
-			return api.Settlement{Verdict: "unknown", Error: "the line went dead"}
-		}
-		return api.Settlement{Verdict: "complete", Result: []byte(`"paid"`)}
-	}})
-	spec := func(target string) api.TaskSpec {
-		return api.TaskSpec{Action: "do", Target: target, Guarantee: "exactly_once", IdempotencyKey: target, Rollback: []byte(`{"action":"undo"}`)}
-	}
-	sure := c.submit(c.nodes[0], spec("it"))
-	doubt := api.TaskSpec{Action: "do", Target: "doubt", Guarantee: "exactly_once", IdempotencyKey: "doubt", Verify: []byte(`{"action":"look","target":"it"}`)}
-	unsure := c.submit(c.nodes[1], doubt)
-	if task, err := c.nodes[2].Task(t.Context(), sure, 60*time.Second); err != nil || task.State != "completed" || string(task.Result) != `"paid"` || task.Attempts != 1 {
-		t.Errorf("%s, attempts %d: %v", task.State, task.Attempts, err)
-	}
-	c.eventually("in doubt", func() error {
-		if x := c.task(c.nodes[2], unsure); x.State != "unknown" {
-			return errors.New(x.State)
-		}
-		return nil
-	})
-	if err := stop(); err != nil {
-		t.Error(err)
-	}
-	if calls[sure] != 1 || calls[unsure] != 1 {
-		t.Errorf("calls: %v", calls)
-	}
-}
-
 // A recall returns unstarted tasks. Started tasks stay and are reported as running.
 func TestRecall(t *testing.T) {
 	t.Parallel()
@@ -272,7 +109,7 @@ func TestRecall(t *testing.T) {
 		<-release
 		return nil, nil
 	}
-	working(t, clientOf(t, n), client.WorkConfig{Manifest: manifest("busy", 0, "do:it"), Handler: hold, Concurrency: 1, Credit: 2})
+	startWorker(t, clientOf(t, n), client.WorkConfig{Manifest: manifest("busy", 0, "do:it"), Handler: hold, Concurrency: 1, Credit: 2})
 	first := c.submit(n, api.TaskSpec{Action: "do", Target: "it", IdempotencyKey: "1"})
 	<-begun
 	second := c.submit(n, api.TaskSpec{Action: "do", Target: "it", IdempotencyKey: "2"})
@@ -297,7 +134,7 @@ func TestRecall(t *testing.T) {
 	} else if vs, err := idle.Settle(t.Context(), []api.Settlement{{TaskID: second, Epoch: got.Epoch, Verdict: "complete"}}); err != nil || vs[0].Error != nil {
 		t.Errorf("%+v, %v", vs, err)
 	}
-	c.eventually("said to be started", func() error {
+	c.eventually("the task to be running", func() error {
 		if x := c.task(n, first); x.State != "running" || x.Epoch != list[0].Epoch {
 			return fmt.Errorf("%s, epoch %d", x.State, x.Epoch)
 		}
@@ -308,7 +145,7 @@ func TestRecall(t *testing.T) {
 		t.Errorf("%s after %d attempts: %v", x.State, x.Attempts, err)
 	}
 	if n.core.Load().agents.Sessions.Recall("nobody", list) {
-		t.Error("told nobody")
+		t.Error("Recall succeeded for an unknown agent")
 	}
 }
 
@@ -329,7 +166,7 @@ func TestHalfOpenMemory(t *testing.T) {
 		return int64(m.HeapAlloc)
 	}
 	round := func(agents int) {
-		dead := newValve(t, n.APIAddr())
+		dead := newFreezableProxy(t, n.APIAddr())
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		for i := range agents {
@@ -359,7 +196,7 @@ func TestHalfOpenMemory(t *testing.T) {
 			t.Fatalf("%d connections served, of %d agents", got, agents)
 		}
 		dead.shut()
-		c.eventually("all are found out", func() error {
+		c.eventually("all dead connections to be closed", func() error {
 			if left := served(); left > 0 {
 				return fmt.Errorf("%d connections are still served", left)
 			}
@@ -384,8 +221,8 @@ func TestHalfOpenMemory(t *testing.T) {
 	}
 }
 
-// valve is a TCP proxy. Once shut, it drops all traffic but keeps its connections open.
-type valve struct {
+// freezableProxy is a TCP proxy. Once shut, it drops all traffic but keeps its connections open.
+type freezableProxy struct {
 	addr string
 	l    net.Listener
 	open chan struct{} // closed by shut
@@ -393,12 +230,12 @@ type valve struct {
 	wg   sync.WaitGroup
 }
 
-func newValve(t *testing.T, to string) *valve {
+func newFreezableProxy(t *testing.T, to string) *freezableProxy {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	v := &valve{addr: l.Addr().String(), l: l, open: make(chan struct{}), over: make(chan struct{})}
+	v := &freezableProxy{addr: l.Addr().String(), l: l, open: make(chan struct{}), over: make(chan struct{})}
 	v.wg.Go(func() {
 		for {
 			in, err := l.Accept()
@@ -417,7 +254,7 @@ func newValve(t *testing.T, to string) *valve {
 	return v
 }
 
-func (v *valve) pass(to, from net.Conn) {
+func (v *freezableProxy) pass(to, from net.Conn) {
 	defer to.Close()
 	defer from.Close()
 	b := make([]byte, 32<<10)
@@ -438,9 +275,9 @@ func (v *valve) pass(to, from net.Conn) {
 	}
 }
 
-func (v *valve) shut() { close(v.open) }
+func (v *freezableProxy) shut() { close(v.open) }
 
-func (v *valve) close() {
+func (v *freezableProxy) close() {
 	v.l.Close()
 	close(v.over)
 	v.wg.Wait()

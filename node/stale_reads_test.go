@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -57,33 +56,13 @@ func TestStaleReads(t *testing.T) {
 		t.Errorf("stale records: %+v, %v", p.Records, err)
 	}
 	if _, err := n.core.Load().members.DropHere(short, 1); code(err) != "no_leader" { // its placement data may be outdated
-		t.Errorf("a replica put away without a quorum: %v", err)
+		t.Errorf("dropping a replica without a quorum: %v", err)
 	}
 	if _, err := n.Agents(stale, api.AgentFilter{State: "bogus"}); code(err) != "unknown_state" || !strings.Contains(problem.From(err).Hint, api.AgentDraining) {
-		t.Errorf("agents of no state: %v", err)
+		t.Errorf("unknown agent state: %v", err)
 	}
 	agents, err := n.Agents(stale, api.AgentFilter{})
 	if err != nil || agents.Count != 1 {
 		t.Fatalf("stale agents: %+v, %v", agents, err)
-	}
-}
-
-// An acknowledged write is in the audit log on every node.
-func TestAcknowledgedWritesAreAudited(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, 3, nil)
-	for i := range 40 {
-		by, at := c.nodes[i%3], c.nodes[(i+1)%3]
-		id := c.submit(by, api.TaskSpec{Action: "do", Target: "it"})
-		for _, f := range []api.AuditFilter{{Shard: -1, TaskID: id}, {Shard: -1, Limit: 1000}} {
-			var p api.RecordPage
-			err := decided(func() (err error) {
-				p, err = at.Audit(t.Context(), f)
-				return err
-			})
-			if err != nil || !slices.ContainsFunc(p.Records, func(r api.Record) bool { return r.TaskID == id }) {
-				t.Fatalf("task %d is not in the log (%+v): %v", i, f, err)
-			}
-		}
 	}
 }

@@ -47,7 +47,7 @@ func TestSurvivorWithoutAShard(t *testing.T) {
 	out := filepath.Join(c.dir, "new")
 	cfg := RestoreConfig{Survivor: filepath.Join(c.dir, "n3"), DataDir: out, Now: time.Now(), Members: []RestoreMember{{"n1", "127.0.0.1:17701"}}}
 	if _, err := Restore(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "no replica of shard 2 (of 3)") || !strings.Contains(err.Error(), "--accept-lost-shards") {
-		t.Fatalf("restored without a word: %v", err)
+		t.Fatalf("restore without AcceptLost: %v", err)
 	}
 	if _, err := os.Stat(out); !os.IsNotExist(err) {
 		t.Fatalf("a refused restore made %s: %v", out, err)

@@ -22,16 +22,16 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// certifier is a test CA.
-type certifier struct {
+// testCA is a test CA.
+type testCA struct {
 	t    *testing.T
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 	pool *x509.CertPool
 }
 
-func newCertifier(t *testing.T) *certifier {
-	a := &certifier{t: t, pool: x509.NewCertPool()}
+func newTestCA(t *testing.T) *testCA {
+	a := &testCA{t: t, pool: x509.NewCertPool()}
 	c := a.issue(&x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign})
 	a.cert, a.key = c.Leaf, c.PrivateKey.(*ecdsa.PrivateKey)
 	a.pool.AddCert(a.cert)
@@ -39,7 +39,7 @@ func newCertifier(t *testing.T) *certifier {
 }
 
 // issue signs a certificate. The first one is the CA's own.
-func (a *certifier) issue(x *x509.Certificate) tls.Certificate {
+func (a *testCA) issue(x *x509.Certificate) tls.Certificate {
 	a.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -66,7 +66,7 @@ func (a *certifier) issue(x *x509.Certificate) tls.Certificate {
 // client certificates.
 func TestClientTLS(t *testing.T) {
 	t.Parallel()
-	ca := newCertifier(t)
+	ca := newTestCA(t)
 	serves := &tls.Config{NextProtos: []string{"h2", "http/1.1"}, ClientCAs: ca.pool, ClientAuth: tls.RequireAndVerifyClientCert, Certificates: []tls.Certificate{
 		ca.issue(&x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})}}
 	c := startCluster(t, 3, func(cfg *Config) {
@@ -76,7 +76,7 @@ func TestClientTLS(t *testing.T) {
 		}
 		cfg.APIListener = tls.NewListener(l, serves)
 	})
-	c.allKnown()
+	c.awaitAPIAddrs()
 	lost := c.nodes[0]
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -95,9 +95,9 @@ func TestClientTLS(t *testing.T) {
 	s := dial("https://"+lost.APIAddr(), knows).Submitter()
 	defer s.Close()
 	lines = true // for the agent and the untrusted clients
-	stop := working(t, dial("https://"+lost.APIAddr(), knows), client.WorkConfig{Manifest: manifest("w", 4, "do:it"),
+	stop := startWorker(t, dial("https://"+lost.APIAddr(), knows), client.WorkConfig{Manifest: manifest("w", 4, "do:it"),
 		Handler: func(context.Context, *client.Task) (any, error) { return "done", nil }})
-	await := submits(ctx, t, dial("https://"+lost.APIAddr(), knows))
+	await := watchSubmits(ctx, t, dial("https://"+lost.APIAddr(), knows))
 	round := func() {
 		t.Helper()
 		v, err := cl.Submit(ctx, api.TaskSpec{Action: "do", Target: "it"})
@@ -164,7 +164,7 @@ func pemFile(t *testing.T, dir, name, kind string, der []byte) string {
 // one is rejected.
 func TestCertificateIdentifiesCaller(t *testing.T) {
 	t.Parallel()
-	ca, dir := newCertifier(t), t.TempDir()
+	ca, dir := newTestCA(t), t.TempDir()
 	own := ca.issue(&x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
 	key, err := x509.MarshalPKCS8PrivateKey(own.PrivateKey)
 	if err != nil {
@@ -177,7 +177,7 @@ func TestCertificateIdentifiesCaller(t *testing.T) {
 	})
 	url := "https://" + c.nodes[0].APIAddr()
 	if _, err := (&http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: ca.pool}}}).Get(url + "/readyz"); err == nil {
-		t.Error("a client without a certificate is let in")
+		t.Error("a client without a certificate was accepted")
 	}
 	with := &tls.Config{RootCAs: ca.pool, Certificates: []tls.Certificate{ca.issue(&x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})}}
 	cl, err := client.New(client.Config{URLs: []string{url}, TLS: with, Actor: "somebody else"})
@@ -190,7 +190,7 @@ func TestCertificateIdentifiesCaller(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := cl.Approve(t.Context(), v.TaskID, api.Judgement{By: "a third one"}); code(err) != "self_approval" {
-		t.Errorf("who asked approves under another name: %v", err)
+		t.Errorf("submitter approving under another name: %v", err)
 	}
 	p, err := c.nodes[0].Audit(t.Context(), api.AuditFilter{Shard: -1, TaskID: v.TaskID})
 	if err != nil || len(p.Records) == 0 || p.Records[0].Actor != "test" {

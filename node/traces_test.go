@@ -99,6 +99,6 @@ func TestTracesOfTasks(t *testing.T) {
 		return nil
 	})
 	if v, _ := n.Submit(t.Context(), []api.TaskSpec{{Action: "vet", Target: "go", Traceparent: "mine"}}, "test"); len(v) != 1 || v[0].Error == nil {
-		t.Errorf("a trace that is none: %+v", v)
+		t.Errorf("invalid traceparent: %+v", v)
 	}
 }

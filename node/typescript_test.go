@@ -70,7 +70,7 @@ func typescriptCommand(t *testing.T, source string) (run func(urls ...string) *e
 func TestTypeScriptWorker(t *testing.T) {
 	t.Parallel()
 	run := typescriptCommand(t, typescriptWorker)
-	t.Run("follows", func(t *testing.T) { followsNodes(t, func(url string) *exec.Cmd { return run(url) }) })
+	t.Run("follows", func(t *testing.T) { checkWorkerFailover(t, func(url string) *exec.Cmd { return run(url) }) })
 	c := startCluster(t, 3, nil)
 	var urls []string
 	for _, n := range c.nodes {
@@ -96,7 +96,7 @@ func TestTypeScriptWorker(t *testing.T) {
 	}
 	at := c.connectedAt("js-1")
 	long := c.submit(at, api.TaskSpec{Action: "hold", Target: "on", IdempotencyKey: "long"})
-	c.inState(long, "running")
+	c.awaitState(long, "running")
 	c.recallUnstarted(at, long)
 	for i, n := range c.nodes {
 		if n == at {
@@ -122,7 +122,7 @@ func TestTypeScriptWorker(t *testing.T) {
 	}
 }
 
-const oddTypeScriptWorker = `
+const badTaskTypeScriptWorker = `
 import { Worker } from "./dist/worker.js";
 
 let release;
@@ -147,10 +147,10 @@ await worker.run();
 // No task can terminate the TypeScript worker.
 func TestTypeScriptWorkerSurvivesBadTasks(t *testing.T) {
 	t.Parallel()
-	run := typescriptCommand(t, oddTypeScriptWorker)
+	run := typescriptCommand(t, badTaskTypeScriptWorker)
 	c := startCluster(t, 1, func(cfg *Config) { single(cfg); cfg.AutoApprove = []string{"odd:*"} })
 	cmd := run("http://" + c.nodes[0].APIAddr())
-	c.processOutlives(cmd, []oddTask{
+	c.checkBadTasksInProcess(cmd, []badTask{
 		{`"nan"`, "", "failed", "the result is not JSON: TypeError: NaN", ""},
 		{`"a function"`, "", "failed", "the result is not JSON", ""},
 		{`"bigint"`, "", "failed", "the result is not JSON", ""},

@@ -1,0 +1,115 @@
+package node
+
+import (
+	"cmp"
+	"encoding"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/node/internal/cluster/route"
+)
+
+var goldenFlag = flag.Bool("golden", false, "add new message fields to the golden list")
+
+// methodNames names the peer methods that have JSON bodies.
+var methodNames = map[route.Method]string{
+	route.MethodTask: "task", route.MethodTasks: "tasks", route.MethodRenew: "renew", route.MethodHeld: "held", route.MethodRob: "rob",
+	route.MethodMove: "transfer", route.MethodGiveBack: "give_back", route.MethodElsewhere: "elsewhere", route.MethodHolding: "holding",
+	route.MethodStats: "stats", route.MethodAgents: "agents", route.MethodSeen: "seen", route.MethodGone: "gone", route.MethodRenewMany: "renew_many",
+	route.MethodPacks: "packs", route.MethodRetention: "retention", route.MethodWhy: "why", route.MethodBodies: "bodies", route.MethodRecords: "records",
+	route.MethodShard: "shard", route.MethodChange: "change", route.MethodHosts: "hosts", route.MethodCreate: "create", route.MethodDrop: "drop",
+	route.MethodRetired: "retired", route.MethodNodes: "nodes", route.MethodCosign: "cosign", route.MethodHead: "head", route.MethodLinks: "links",
+	route.MethodLeaf: "leaf", route.MethodFind: "find", route.MethodNewest: "newest", route.MethodOutput: "output", route.MethodOutputs: "outputs",
+	route.MethodFormats: "formats", route.MethodMatchesKey: "means", route.MethodRelatedTasks: "kin", route.MethodAgentPage: "agent_page",
+	route.MethodReservations: "reservations", route.MethodReservation: "reservation", route.MethodHolders: "holders", route.MethodReservationRule: "reservation_rule",
+	route.MethodTokens: "tokens", route.MethodTokenUses: "token_uses", route.MethodClusterKey: "cluster_key", route.MethodKeyring: "keyring", route.MethodIdentity: "identity",
+	route.MethodHandoff: "handoff", route.MethodHandoffs: "handoffs",
+	route.MethodActivities: "activities", route.MethodLeasesOf: "leases_of", route.MethodTrustDays: "trust_days", route.MethodAutonomy: "autonomy",
+	route.MethodPitfalls: "pitfalls", route.MethodMessages: "messages", route.MethodLeaders: "leaders",
+	route.MethodCredentials: "credentials", route.MethodPlace: "place", route.MethodWorking: "working", route.MethodBudgets: "budgets", route.MethodCosts: "costs", route.MethodGates: "gates", route.MethodBlueprints: "blueprints",
+}
+
+var noticeNames = map[uint8]string{route.NotifyDepths: "depths", route.NotifyLoad: "load", route.NotifyLoads: "loads", route.NotifyRemoteAssignment: "gift", route.NotifyMail: "mail", route.NotifyBusy: "busy", route.NotifyWitness: "witness", route.NotifyThrottled: "throttled"}
+
+// Nodes of different releases exchange JSON, so no field in testdata/released/messages.txt may be
+// renamed, retyped or removed. `go test ./node -run BodiesKeep -golden` adds new fields.
+func TestBodiesKeepTheirFields(t *testing.T) {
+	var now []string
+	k := startCluster(t, 1, single).nodes[0].core.Load()
+	for m, types := range k.Bodies() {
+		name := methodNames[m]
+		if name == "" {
+			t.Errorf("method %d has no name here", m)
+		}
+		now = append(now, fields(name+" <", types[0], nil)...)
+		now = append(now, fields(name+" >", types[1], nil)...)
+	}
+	for kind, notice := range k.Told() {
+		name := noticeNames[kind]
+		if name == "" {
+			t.Errorf("notice %d has no name here", kind)
+		}
+		now = append(now, fields(name+" notice", notice, nil)...)
+	}
+	const golden = "testdata/released/messages.txt"
+	b, err := os.ReadFile(golden)
+	if err != nil && !*goldenFlag {
+		t.Fatal(err)
+	}
+	released := strings.Split(strings.TrimSpace(string(b)), "\n")
+	for _, line := range released {
+		if line != "" && !slices.Contains(now, line) {
+			t.Errorf("field removed, but earlier releases rely on it: %s", line)
+		}
+	}
+	if *goldenFlag {
+		now = append(now, released...)
+		slices.Sort(now)
+		if err := os.WriteFile(golden, []byte(strings.TrimSpace(strings.Join(slices.Compact(now), "\n"))+"\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// fields returns the path of each JSON field of a type. It stops at recursive types, such as the
+// causes of api.Error.
+func fields(path string, t reflect.Type, within []reflect.Type) (list []string) {
+	text := reflect.TypeFor[encoding.TextMarshaler]()
+	switch {
+	case slices.Contains(within, t):
+		return nil
+	case t == reflect.TypeFor[json.RawMessage]():
+		return []string{path + " any"}
+	case t.Implements(text):
+		return []string{path + " text"}
+	case t.Kind() == reflect.Pointer:
+		return fields(path, t.Elem(), within)
+	case t.Kind() == reflect.Slice && t.Elem().Kind() != reflect.Uint8, t.Kind() == reflect.Array && t.Elem().Kind() != reflect.Uint8:
+		return fields(path+"[]", t.Elem(), within)
+	case t.Kind() == reflect.Map:
+		return fields(fmt.Sprintf("%s{%s}", path, t.Key().Kind()), t.Elem(), within)
+	case t.Kind() != reflect.Struct:
+		return []string{path + " " + t.Kind().String()}
+	}
+	for f := range t.Fields() {
+		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
+		if name == "-" || !f.IsExported() && !f.Anonymous {
+			continue
+		}
+		at := path
+		if !f.Anonymous || name != "" {
+			at += " ." + cmp.Or(name, f.Name)
+		}
+		if strings.Contains(options, "string") {
+			at += " quoted"
+		}
+		list = append(list, fields(at, f.Type, append(within[:len(within):len(within)], t))...)
+	}
+	return list
+}
