@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// TestGoWorkersHandOver: a handler offers its task, whose next holder has what the first
-// one knew; what the first one returns is dropped.
+// A Go handler hands off its task. The receiver gets the context, and the sender's result is
+// discarded.
 func TestGoWorkersHandOver(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -27,7 +27,7 @@ func TestGoWorkersHandOver(t *testing.T) {
 	defer stop()
 	handed := make(chan api.Handoff, 1)
 	go func() {
-		_ = giver.Work(ctx, manifest("ada", 1, "write:report"), func(ctx context.Context, task *client.Task) (any, error) { // its end is the test's
+		_ = giver.Work(ctx, manifest("ada", 1, "write:report"), func(ctx context.Context, task *client.Task) (any, error) { // ends with the test
 			h, err := giver.HandOver(ctx, task, api.Offer{ToCapability: "help:writers", Context: api.Pack{Description: "the summary is missing"}})
 			if err != nil {
 				t.Error(err)
@@ -36,13 +36,13 @@ func TestGoWorkersHandOver(t *testing.T) {
 			return "mine", nil
 		})
 	}()
-	c.handedOver("ada")
+	c.checkHandoff("ada")
 	if h := <-handed; h.State != api.HandoffAccepted || h.To != "helper" {
-		t.Errorf("the sender is told %+v", h)
+		t.Errorf("the sender got %+v", h)
 	}
 }
 
-// helper takes handoffs, through another node, and returns what it was told.
+// helper starts an agent on another node that accepts handoffs and returns their context.
 func (c *testCluster) helper(can string) {
 	m := manifest("helper", 1, can)
 	m.Handoffs = true
@@ -60,8 +60,8 @@ func (c *testCluster) helper(can string) {
 	})
 }
 
-// handedOver has a task done that its first holder offers to the helper.
-func (c *testCluster) handedOver(sender string) {
+// checkHandoff submits a task and checks that sender hands it off to the helper.
+func (c *testCluster) checkHandoff(sender string) {
 	c.t.Helper()
 	id := c.submit(c.nodes[2], api.TaskSpec{Action: "write", Target: "report"})
 	task, err := c.nodes[2].Task(c.t.Context(), id, 60*time.Second)
@@ -70,11 +70,11 @@ func (c *testCluster) handedOver(sender string) {
 	}
 	var told api.Told
 	if err := json.Unmarshal(task.Result, &told); err != nil || told.WrittenBy != sender || !strings.Contains(string(told.Context), "the summary is missing") {
-		c.t.Errorf("the helper was told %s, %v", task.Result, err)
+		c.t.Errorf("the helper got %s, %v", task.Result, err)
 	}
 }
 
-const pythonGiver = `
+const pythonSender = `
 import sys
 sys.path.insert(0, "client/python")
 from quorate_worker import Worker
@@ -87,19 +87,19 @@ worker = Worker(sys.argv[1], "py-ada", ["write:report"], write)
 worker.run()
 `
 
-const pythonTaker = `
+const pythonReceiver = `
 import sys
 sys.path.insert(0, "client/python")
 from quorate_worker import Worker
 Worker(sys.argv[1], "helper", ["help:writers"], lambda task: task["handoff"], takes_handoffs=True).run()
 `
 
-// TestPythonWorkersHandOver: one worker gives its task, the other takes it.
+// One Python worker hands off a task to another.
 func TestPythonWorkersHandOver(t *testing.T) {
 	t.Parallel()
 	python, err := exec.LookPath("python3")
 	if err != nil {
-		t.Skip("python3 is not installed: the Python worker was not run") // no part of Go
+		t.Skip("python3 is not installed: the Python worker was not run") // optional tool
 	}
 	c := startCluster(t, 3, nil)
 	run := func(program string, n *Node) {
@@ -110,13 +110,13 @@ func TestPythonWorkersHandOver(t *testing.T) {
 			_ = cmd.Wait()
 		})
 	}
-	run(pythonTaker, c.nodes[1])
-	c.eventually("the taker", func() error {
+	run(pythonReceiver, c.nodes[1])
+	c.eventually("the receiver to register", func() error {
 		_, err := c.nodes[0].Agent(t.Context(), "helper")
 		return err
 	})
-	run(pythonGiver, c.nodes[0])
-	c.handedOver("py-ada")
+	run(pythonSender, c.nodes[0])
+	c.checkHandoff("py-ada")
 }
 
 const typescriptPair = `
@@ -133,7 +133,7 @@ void helper.run();
 await ada.run();
 `
 
-// TestTypeScriptWorkersHandOver is the same with two TypeScript workers.
+// One TypeScript worker hands off a task to another.
 func TestTypeScriptWorkersHandOver(t *testing.T) {
 	t.Parallel()
 	run := typescriptCommand(t, typescriptPair)
@@ -144,9 +144,9 @@ func TestTypeScriptWorkersHandOver(t *testing.T) {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	})
-	c.eventually("the taker", func() error {
+	c.eventually("the receiver to register", func() error {
 		_, err := c.nodes[0].Agent(t.Context(), "helper")
 		return err
 	})
-	c.handedOver("js-ada")
+	c.checkHandoff("js-ada")
 }

@@ -10,29 +10,27 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// lateWord has a peer's older word arrive right after raft has named it as the
-// leader, before that can be seen in the replica's status.
-type lateWord struct {
+// staleNoticeMachine delivers a peer's outdated leadership notice just after raft names that peer as leader,
+// before the replica's status shows it.
+type staleNoticeMachine struct {
 	raftstore.Machine
 	late func(leader uint64)
 }
 
-func (m lateWord) Follow(leader uint64) {
+func (m staleNoticeMachine) Follow(leader uint64) {
 	m.Machine.Follow(leader)
 	if leader != 0 {
 		m.late(leader)
 	}
 }
 
-// TestReadyInSpiteOfAnOlderWord: a new leader says "I lead nothing" until it
-// has applied an entry of its term. A follower that hears this just after raft
-// named the leader must not take the shard for leaderless, for raft will not
-// name it again.
-func TestReadyInSpiteOfAnOlderWord(t *testing.T) {
+// A new leader reports no shards until it has applied an entry of its term. A follower must ignore
+// such a late report, because raft will not announce the leader again.
+func TestReadyDespiteStaleLeaderNotice(t *testing.T) {
 	var cluster atomic.Pointer[testCluster]
 	var words atomic.Int64
 	wrapMachine = func(m raftstore.Machine) raftstore.Machine {
-		return lateWord{m, func(leader uint64) {
+		return staleNoticeMachine{m, func(leader uint64) {
 			c := cluster.Load()
 			if c == nil {
 				return
@@ -53,10 +51,10 @@ func TestReadyInSpiteOfAnOlderWord(t *testing.T) {
 	c := startCluster(t, 3, nil)
 	cluster.Store(c)
 	for range 3 {
-		c.handOn(1)
+		c.transferLeader(1)
 	}
 	if words.Load() == 0 {
-		t.Fatal("no word was late")
+		t.Fatal("no stale notice was delivered")
 	}
 	for _, n := range c.nodes {
 		if err := n.Ready(); err != nil {
@@ -65,11 +63,11 @@ func TestReadyInSpiteOfAnOlderWord(t *testing.T) {
 	}
 }
 
-// handOn gives a shard to another node, and waits until all name that one.
-func (c *testCluster) handOn(shard uint32) {
+// transferLeader transfers a shard's leadership and waits until all nodes know the new leader.
+func (c *testCluster) transferLeader(shard uint32) {
 	c.t.Helper()
 	var from, to uint64
-	c.eventually("handed on", func() error {
+	c.eventually("the leadership transfer", func() error {
 		for _, n := range c.nodes {
 			k := n.core.Load()
 			st, _ := k.Store.ShardStatus(shard)
@@ -87,7 +85,7 @@ func (c *testCluster) handOn(shard uint32) {
 		}
 		for _, n := range c.nodes {
 			if id, _ := n.core.Load().Leaders.Of(shard); id == 0 || id == from {
-				return errors.New("not by all")
+				return errors.New("not all nodes know the new leader")
 			}
 		}
 		return nil

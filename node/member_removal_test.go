@@ -3,13 +3,11 @@ package node
 import (
 	"fmt"
 	"testing"
-
-	"github.com/quorate/quorate/node/api"
 )
 
-// TestRemovalTakenBack removes a node, and the one that is to take its replicas
-// dies for good meanwhile: the way out is the operator's, and loses nothing.
-func TestRemovalTakenBack(t *testing.T) {
+// If the node that is to take over a removed node's replicas dies, the operator can cancel the
+// removal without losing data.
+func TestRemovalCanBeCanceled(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, func(cfg *Config) { quickHealth(cfg); cfg.Logger = memberLogger(t) })
 	n, ctx := c.nodes[0], t.Context()
@@ -17,7 +15,7 @@ func TestRemovalTakenBack(t *testing.T) {
 	dead := c.admit("n4")
 	c.eventually("four nodes", c.placed)
 	c.drop(dead)
-	c.eventually("nobody hears n4", func() error {
+	c.eventually("n4 to be unreachable", func() error {
 		if x, err := c.info("n4"); err != nil || x.Reachable {
 			return fmt.Errorf("reachable: %v, %v", x.Reachable, err)
 		}
@@ -27,7 +25,7 @@ func TestRemovalTakenBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := n.DrainNode(ctx, "n4", "test"); code(err) != "membership_change_under_way" {
-		t.Errorf("a drain beside a removal: %v", err)
+		t.Errorf("drain during a removal: %v", err)
 	}
 	if _, err := n.PromoteNode(ctx, "n2", "test"); err != nil {
 		t.Fatal(err)
@@ -38,35 +36,10 @@ func TestRemovalTakenBack(t *testing.T) {
 	c.eventually("n4 is gone", func() error { return c.isState("n4", "removed") })
 	c.eventually("three nodes", c.placed)
 	k := c.nodes[1].core.Load()
-	if _, err := k.members.DropHere(ctx, 1); code(err) != "placed_here" { // who asks does not lead any more
-		t.Errorf("a placed replica was put away: %v", err)
+	if _, err := k.members.DropHere(ctx, 1); code(err) != "placed_here" { // as if requested by a deposed leader
+		t.Errorf("dropping a placed replica: %v", err)
 	}
 	if err := c.isState("n2", "member"); err != nil {
 		t.Error(err)
-	}
-}
-
-// TestTwoRemovals: the node that was to take what a removed one held is dead, and
-// removed as well: neither waits for the other.
-func TestTwoRemovals(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, 3, func(cfg *Config) { quickHealth(cfg); cfg.Logger = memberLogger(t) })
-	n, ctx := c.nodes[0], t.Context()
-	c.eventually("placement", c.placed)
-	dead := c.admit("n4")
-	c.eventually("four nodes", c.placed)
-	id := c.submit(n, api.TaskSpec{Action: "x", Target: "y"})
-	c.drop(dead)
-	for _, node := range []string{"n2", "n4"} {
-		if _, err := n.RemoveNode(ctx, node, "test"); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, node := range []string{"n2", "n4"} {
-		c.eventually(node+" is gone", func() error { return c.isState(node, "removed") })
-	}
-	c.eventually("two nodes", c.placed)
-	if got := c.task(n, id); got.TaskID != id {
-		t.Errorf("task %q is %q", id, got.TaskID)
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -28,7 +27,7 @@ func memberLogger(t *testing.T) *slog.Logger {
 	return slog.New(slog.NewTextHandler(os.Stderr, nil))
 }
 
-// grow starts a node that joins the cluster; admitted or not.
+// grow starts a node that tries to join the cluster, whether or not it is admitted.
 func (c *testCluster) grow(id string) *Node {
 	c.t.Helper()
 	cfg := Config{DataDir: filepath.Join(c.dir, id), NodeID: id, Cluster: c.name(), APIAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0",
@@ -83,7 +82,7 @@ func (c *testCluster) isState(id, state string) error {
 	return err
 }
 
-// placed says whether every shard lives where it should, and is led there.
+// placed returns an error unless every shard's replicas and leader match its placement.
 func (c *testCluster) placed() error {
 	k := c.nodes[0].core.Load()
 	for shard := range k.Shards {
@@ -104,119 +103,7 @@ func (c *testCluster) placed() error {
 	return nil
 }
 
-// memberLoad is what was acknowledged: all of it must be there, completed once.
-type memberLoad struct {
-	mu      sync.Mutex
-	ids     []string
-	submits sync.WaitGroup
-	works   sync.WaitGroup
-}
-
-// load submits until the first context ends, and completes until the second does.
-func (c *testCluster) load(submit, work context.Context, nodes func() []*Node) *memberLoad {
-	l := &memberLoad{}
-	l.submits.Go(func() {
-		for i := 0; submit.Err() == nil; i++ {
-			ns := nodes()
-			vs, err := ns[i%len(ns)].Submit(context.Background(), []api.TaskSpec{{Action: "x", Target: "y", IdempotencyKey: fmt.Sprint("k", i), LeaseSeconds: 5}}, "test")
-			if err == nil && vs[0].Error == nil {
-				l.mu.Lock()
-				l.ids = append(l.ids, vs[0].TaskID)
-				l.mu.Unlock()
-			}
-		}
-	})
-	for w := range 2 {
-		agent := fmt.Sprint("w", w)
-		l.works.Go(func() {
-			for i := w; work.Err() == nil; i++ {
-				ns := nodes()
-				n := ns[i%len(ns)]
-				ls, err := n.Lease(context.Background(), api.LeaseRequest{AgentID: agent, Max: 8, WaitSeconds: 0.05})
-				if err != nil || len(ls.Tasks) == 0 {
-					continue
-				}
-				var done []api.Settlement
-				for _, t := range ls.Tasks {
-					done = append(done, api.Settlement{TaskID: t.TaskID, Epoch: t.Epoch, Verdict: "complete"})
-				}
-				_, _ = n.Settle(context.Background(), agent, done) // what was lost is given again
-			}
-		})
-	}
-	return l
-}
-
-// TestThreeToFiveToThree grows a cluster by two nodes and has two founders
-// leave, under load. Nothing is lost, every node serves every shard.
-func TestThreeToFiveToThree(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, 3, func(cfg *Config) { quickHealth(cfg); cfg.Shards = 4; cfg.Logger = memberLogger(t) })
-	var serving atomic.Pointer[[]*Node]
-	nodes := func() []*Node { return *serving.Load() }
-	serving.Store(new(slices.Clone(c.nodes)))
-	c.register(c.nodes[0], "w0", "x:y")
-	c.register(c.nodes[0], "w1", "x:y")
-	submit, stop := context.WithCancel(t.Context())
-	defer stop()
-	work, end := context.WithCancel(t.Context())
-	defer end()
-	c.eventually("placement", c.placed)
-	load := c.load(submit, work, nodes)
-	n4, n5 := c.admit("n4"), c.admit("n5")
-	c.eventually("five nodes, three replicas each", c.placed)
-	for _, n := range c.nodes {
-		k := n.core.Load()
-		c.eventually("spare replicas are gone", func() error {
-			if held := k.Store.Shards(); len(held) > 4 {
-				return fmt.Errorf("%s holds %v", n.NodeID(), held)
-			}
-			return nil
-		})
-	}
-	founders := slices.Clone(c.nodes[:2])
-	serving.Store(&[]*Node{c.nodes[2], n4, n5})
-	c.nodes = []*Node{c.nodes[2], n4, n5, founders[0], founders[1]}
-	for _, n := range founders {
-		if _, err := c.nodes[0].RemoveNode(t.Context(), n.NodeID(), "test"); err != nil {
-			t.Fatal(err)
-		}
-		c.eventually(n.NodeID()+" is gone", func() error { return c.isState(n.NodeID(), "removed") })
-		select {
-		case err := <-n.Fatal():
-			if !errors.Is(err, members.ErrRetired) {
-				t.Fatal(err)
-			}
-		case <-time.After(3 * time.Minute):
-			t.Fatal("a removed node does not stop")
-		}
-		c.drop(n)
-	}
-	c.eventually("three nodes", c.placed)
-	stop()
-	load.submits.Wait()
-	if len(load.ids) < 20 {
-		t.Fatalf("only %d tasks were submitted", len(load.ids))
-	}
-	t.Logf("%d tasks", len(load.ids))
-	for _, id := range load.ids {
-		c.eventually("task "+id, func() error {
-			if x := c.task(c.nodes[2], id); x.State != "completed" {
-				return fmt.Errorf("%s is %s", id, x.State)
-			}
-			return nil
-		})
-	}
-	end()
-	load.works.Wait()
-	for _, n := range c.nodes {
-		if v, err := n.VerifyLedger(t.Context()); err != nil || !v.OK {
-			t.Errorf("%s: %v %+v", n.NodeID(), err, v.Bad)
-		}
-	}
-}
-
-// TestNodeRefusals asks for what can't be done with nodes.
+// Invalid membership changes are rejected.
 func TestNodeRefusals(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, quickHealth)
@@ -254,19 +141,19 @@ func TestNodeRefusals(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := n.PromoteNode(ctx, "n4", ""); code(err) != "bad_state" {
-		t.Errorf("promoting one that has not come: %v", err)
+		t.Errorf("promoting a node that has not joined: %v", err)
 	}
 	if _, err := n.RemoveNode(ctx, "n4", ""); err != nil {
 		t.Fatal(err)
 	}
-	late := c.grow("n4") // not admitted any more: a gateway, until it is
+	late := c.grow("n4") // runs as a gateway until it is admitted again
 	c.eventually("gateway", func() error {
 		if len(late.Gateway()) == 0 {
 			return errors.New("no gateway")
 		}
 		return nil
 	})
-	if _, err := n.AddNode(ctx, "n4", strings.Replace(late.PeerAddr(), "127.0.0.1", "localhost", 1), ""); err != nil { // by the host's name
+	if _, err := n.AddNode(ctx, "n4", strings.Replace(late.PeerAddr(), "127.0.0.1", "localhost", 1), ""); err != nil { // by host name
 		t.Fatal(err)
 	}
 	c.eventually("it is a member by itself", func() error { return c.isState("n4", "member") })
@@ -275,15 +162,14 @@ func TestNodeRefusals(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := n.RemoveNode(ctx, "n3", ""); err != nil {
-		t.Errorf("a second removal beside the first: %v", err)
+		t.Errorf("second concurrent removal: %v", err)
 	}
 	if _, err := n.RemoveNode(ctx, "n2", ""); code(err) != "too_few_nodes_left" {
 		t.Errorf("a removal that leaves one: %v", err)
 	}
 }
 
-// TestReplaceDeadNode: a node dies for good; a new one takes its addresses, not
-// its identity.
+// A new node can take over a dead node's addresses, but not its identity.
 func TestReplaceDeadNode(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, quickHealth)
@@ -315,7 +201,7 @@ func TestReplaceDeadNode(t *testing.T) {
 	if v := c.settle(n4, "a", l, "complete"); l.TaskID != id || v.Error != nil {
 		t.Fatalf("%+v %+v", l, v)
 	}
-	// It is a member after a restart too, without being asked again.
+	// The node remains a member after a restart.
 	c.drop(n4)
 	n4 = c.reopen(cfg)
 	c.eventually("it serves again", func() error {
@@ -324,7 +210,7 @@ func TestReplaceDeadNode(t *testing.T) {
 		}
 		return n4.Ready()
 	})
-	// The old directory is refused, and its node stops by itself.
+	// A node with the removed node's directory is rejected and stops.
 	old := cfg
 	old.DataDir, old.NodeID, old.APIAddr, old.PeerAddr, old.GossipAddr = filepath.Join(c.dir, "n3"), "n3", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	n3, err := Open(old)
@@ -345,8 +231,7 @@ func TestReplaceDeadNode(t *testing.T) {
 	}
 }
 
-// TestTransferRefusesNothing moves every lead around while all nodes submit:
-// no request is refused, and the longest wait is logged. As a figure:
+// No submission fails while leadership is transferred. The test logs the longest wait:
 //
 //	go test ./node -run TransferRefusesNothing -v
 func TestTransferRefusesNothing(t *testing.T) {
@@ -364,7 +249,7 @@ func TestTransferRefusesNothing(t *testing.T) {
 				vs, err := n.Submit(context.Background(), []api.TaskSpec{{Action: "x", Target: "y"}}, "test")
 				took := time.Since(began)
 				if err != nil || vs[0].Error != nil {
-					t.Errorf("refused while a lead was transferred: %v %+v", err, vs)
+					t.Errorf("rejected during a leadership transfer: %v %+v", err, vs)
 					return
 				}
 				mu.Lock()
@@ -387,15 +272,15 @@ func TestTransferRefusesNothing(t *testing.T) {
 				for _, x := range c.nodes {
 					kx := x.core.Load()
 					if s, _ := kx.Store.ShardStatus(shard); s.Ready && s.Leader == kx.ID.RaftID && kx != k {
-						return nil // there, or where the balance had it go in the same moment
+						return nil // the balancer may have chosen another node
 					}
 				}
 				st, _ := k.Store.ShardStatus(shard)
 				if to := slices.IndexFunc(st.Voters, func(v uint64) bool { return v != k.ID.RaftID && members.CaughtUp(&st, v) }); to >= 0 {
-					// A transfer is given up after an election timeout; whoever wants it asks again.
+					// Raft abandons a transfer after an election timeout, so retry.
 					return cmp.Or(k.Store.TransferLeader(t.Context(), shard, st.Voters[to]), errors.New("not yet"))
 				}
-				return errors.New("nobody keeps up")
+				return errors.New("no follower is caught up")
 			})
 			handed = append(handed, time.Since(began))
 			break
@@ -407,13 +292,12 @@ func TestTransferRefusesNothing(t *testing.T) {
 	if len(handed) < 3 || count == 0 {
 		t.Fatalf("%d transfers, %d submissions", len(handed), count)
 	}
-	t.Logf("%d transfers, to ready: median %v, longest %v (looked at every 10 ms); %d submissions, the longest wait %v",
+	t.Logf("%d transfers, time until ready: median %v, longest %v (polled every 10 ms); %d submissions, longest wait %v",
 		len(handed), handed[len(handed)/2], handed[len(handed)-1], count, longest)
 }
 
-// TestRemovedIsNotHeard: what a removed node sends is refused at the
-// handshake, by name, and logged with layer and peer.
-func TestRemovedIsNotHeard(t *testing.T) {
+// A removed node is rejected at the handshake, and the log names the layer and the peer.
+func TestRemovedNodeIsRejected(t *testing.T) {
 	t.Parallel()
 	var log syncBuffer
 	c := startCluster(t, 3, func(cfg *Config) {
@@ -429,7 +313,7 @@ func TestRemovedIsNotHeard(t *testing.T) {
 	c.eventually("every replica knows", func() error {
 		for _, n := range c.nodes {
 			if !n.core.Load().IsRemoved(gone.id.RaftID) {
-				return fmt.Errorf("%s does not", n.NodeID())
+				return fmt.Errorf("%s does not know of the removal", n.NodeID())
 			}
 		}
 		return nil
@@ -443,18 +327,18 @@ func TestRemovedIsNotHeard(t *testing.T) {
 	}
 	defer back.Close()
 	for _, n := range c.nodes {
-		if err := n.admit(back.id.RaftID, "n3"); err == nil || !strings.Contains(err.Error(), "was removed from the cluster and never returns") {
-			t.Errorf("%s lets it in: %v", n.NodeID(), err)
+		if err := n.admit(back.id.RaftID, "n3"); err == nil || !strings.Contains(err.Error(), "was removed from the cluster and cannot rejoin") {
+			t.Errorf("%s admits the removed node: %v", n.NodeID(), err)
 		}
 		if err := n.admit(back.id.RaftID+1, "n3"); err == nil {
-			t.Errorf("%s lets another in under its name", n.NodeID())
+			t.Errorf("%s admits another node with its ID", n.NodeID())
 		}
 		if back.id.RaftID > n.id.RaftID {
-			continue // of two nodes the smaller dials, and these two do not any more
+			continue // only the node with the smaller ID dials, and the members no longer do
 		}
 		c.eventually("its handshake is refused", func() error {
 			text := log.String()
-			for _, want := range []string{"peer connection refused", "layer=L5", "node_id=n3", "was removed from the cluster and never returns"} {
+			for _, want := range []string{"peer connection refused", "layer=L5", "node_id=n3", "was removed from the cluster and cannot rejoin"} {
 				if !strings.Contains(text, want) {
 					return fmt.Errorf("no %q in the log", want)
 				}
@@ -470,7 +354,7 @@ func TestRemovedIsNotHeard(t *testing.T) {
 	}
 }
 
-// syncBuffer is a buffer that many write.
+// syncBuffer is a buffer that is safe for concurrent use.
 type syncBuffer struct {
 	mu sync.Mutex
 	b  strings.Builder

@@ -10,21 +10,19 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
-
 	"github.com/quorate/quorate/node/api"
 )
 
-// stored is what a released build said of the data that it left behind.
+// stored is a release's own description of the data that it wrote.
 type stored struct {
 	Tasks     []api.Task          `json:"tasks"`
 	Submitted []api.TaskSpec      `json:"submitted"`
-	Actions   []api.ActionRequest `json:"actions"` // performed
+	Actions   []api.ActionRequest `json:"actions"` // completed actions
 }
 
-// TestReleasedDataOpens: what three nodes of build 5c1d095 had when they were
-// killed is there whole. testdata/released has their directories: tasks in each
-// state, keys, a bound rule pack, an approval that waits for a second person,
-// archived records, and log entries that no state checkpoint has.
+// The data of three killed nodes of release 5c1d095 opens intact. It has tasks in each state,
+// idempotency keys, a bound rule pack, a partial approval, archived records, and log entries after
+// the last state checkpoint.
 func TestReleasedDataOpens(t *testing.T) {
 	t.Parallel()
 	c := &testCluster{t: t, dir: t.TempDir()}
@@ -40,14 +38,14 @@ func TestReleasedDataOpens(t *testing.T) {
 	}
 	released := func(cfg *Config) { cfg.Cluster, cfg.AutoApprove = "released", []string{"deploy:auto"} }
 	c.open(3, released)
-	c.allStored(&was)
+	c.checkStoredTasks(&was)
 	if err := c.nodes[0].core.Load().Upgraded(t.Context(), "a test"); err != nil {
 		t.Fatal(err)
 	}
 	c.close()
-	c.open(3, released) // in the newest format
-	c.allStored(&was)
-	c.goesOn(&was)
+	c.open(3, released) // now in the newest format
+	c.checkStoredTasks(&was)
+	c.checkTasksAreUsable(&was)
 	c.equalLedgers()
 }
 
@@ -86,8 +84,8 @@ func unpack(t *testing.T, archive, dir string) {
 	}
 }
 
-// allStored finds every task as it was, by its ID and by its key.
-func (c *testCluster) allStored(was *stored) {
+// checkStoredTasks checks that every task is unchanged, by ID and by idempotency key.
+func (c *testCluster) checkStoredTasks(was *stored) {
 	t := c.t
 	t.Helper()
 	moved := map[string]string{"assigned": "ready"} // its agent is gone
@@ -128,8 +126,8 @@ func (c *testCluster) allStored(was *stored) {
 	}
 }
 
-// goesOn does with stored tasks what their users would do next.
-func (c *testCluster) goesOn(was *stored) {
+// checkTasksAreUsable checks that stored tasks can be approved, resolved and retried.
+func (c *testCluster) checkTasksAreUsable(was *stored) {
 	t := c.t
 	t.Helper()
 	for _, x := range was.Tasks {
@@ -137,13 +135,13 @@ func (c *testCluster) goesOn(was *stored) {
 		switch x.IdempotencyKey {
 		case "half-approved":
 			_, err = c.nodes[0].Approve(t.Context(), x.TaskID, api.Judgement{By: "bob"})
-			c.inState(x.TaskID, "ready")
+			c.awaitState(x.TaskID, "ready")
 		case "unknown":
 			_, err = c.nodes[1].Resolve(t.Context(), x.TaskID, api.Resolution{As: "completed", Evidence: "it is there", By: "ann"})
-			c.inState(x.TaskID, "completed")
+			c.awaitState(x.TaskID, "completed")
 		case "failed":
 			_, err = c.nodes[2].Retry(t.Context(), x.TaskID, "ann")
-			c.inState(x.TaskID, "ready")
+			c.awaitState(x.TaskID, "ready")
 		}
 		if err != nil {
 			t.Errorf("%s: %v", x.IdempotencyKey, err)
@@ -151,6 +149,6 @@ func (c *testCluster) goesOn(was *stored) {
 	}
 	vs, err := c.nodes[0].Submit(t.Context(), []api.TaskSpec{{FleetID: "eu", Action: "export", Target: "people", Input: []byte(`{}`), Compliance: []byte(`{"data_classification":"personal"}`)}}, "test")
 	if err != nil || vs[0].Error == nil || vs[0].Error.Code != "rule_violated" {
-		t.Errorf("the bound rule pack is not heeded: %v %+v", err, vs)
+		t.Errorf("the bound rule pack was ignored: %v %+v", err, vs)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
-// TestRetention: ended tasks go with their keys when their time is over, open
-// ones and all records stay.
+// Finished tasks and their keys are evicted after the retention period. Unfinished tasks and audit
+// records stay.
 func TestRetention(t *testing.T) {
 	c := startCluster(t, 1, func(cfg *Config) { cfg.BootstrapExpect, cfg.Shards = 1, 1 })
 	n := c.nodes[0]
@@ -28,7 +28,7 @@ func TestRetention(t *testing.T) {
 	evict := func(after time.Duration) {
 		core.tasks.Evict(1, core.NowMillis()+after.Milliseconds(), ledger.TaskID{})
 	}
-	evict(59 * time.Minute) // the key's time is over, the task's is not
+	evict(59 * time.Minute) // the key has expired, but the task has not
 	if _, err := n.Task(t.Context(), ended, 0); err != nil {
 		t.Fatalf("evicted before its time: %v", err)
 	}
@@ -40,7 +40,7 @@ func TestRetention(t *testing.T) {
 		t.Errorf("an open task: %v", err)
 	}
 	if again := c.submit(n, api.TaskSpec{Action: "vet", Target: "go", IdempotencyKey: "k"}); again == ended {
-		t.Error("its key still answers")
+		t.Error("the idempotency key was not evicted")
 	}
 	p, err := n.Audit(t.Context(), api.AuditFilter{Shard: -1, TaskID: ended})
 	if err != nil || len(p.Records) != 2 {
@@ -51,8 +51,7 @@ func TestRetention(t *testing.T) {
 	}
 }
 
-// TestRetentionOfFleets: each fleet's own retention counts, is the same on
-// every node, and spares what is not settled.
+// Each fleet's retention applies on every node and spares unfinished work.
 func TestRetentionOfFleets(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, func(cfg *Config) { withAuto(cfg); cfg.Shards = 1 })
@@ -90,7 +89,7 @@ func TestRetentionOfFleets(t *testing.T) {
 	gone := []string{act("short", "k1", "", true), act("short", "k2", "over", true)}
 	stay := []string{act("short", "k3", "open", true), act("short", "k4", "open", false), act("keyed", "k5", "", true), act("other", "k6", "", true)}
 	core := c.leaderOf(1)
-	c.eventually("the leader knows the retentions, and evicts by them", func() error {
+	c.eventually("the leader to evict by the new retentions", func() error {
 		core.tasks.Evict(1, core.NowMillis()+2*60_000, ledger.TaskID{})
 		for _, id := range gone {
 			if _, err := n.Task(ctx, id, 0); problem.From(err).Code != "task_not_found" {
@@ -109,7 +108,7 @@ func TestRetentionOfFleets(t *testing.T) {
 	}
 }
 
-// leaderOf is the node that leads a shard.
+// leaderOf returns the node that leads a shard.
 func (c *testCluster) leaderOf(shard uint32) (core *core) {
 	c.t.Helper()
 	c.eventually("a leader", func() error {

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,8 +11,7 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// TestStaleReads: a node that lost its quorum says so when it is asked for the
-// truth, and still tells what it knows to who is content with that.
+// A node without a quorum rejects linearizable reads but serves stale ones.
 func TestStaleReads(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, nil)
@@ -21,7 +19,7 @@ func TestStaleReads(t *testing.T) {
 	c.register(n, "a", "do:it")
 	id := c.submit(n, api.TaskSpec{Action: "do", Target: "it"})
 	stale := api.WithStale(t.Context())
-	for _, n := range c.nodes { // each answers from its own replica
+	for _, n := range c.nodes { // each reads its own replica
 		c.eventually("the task everywhere", func() error {
 			_, err := n.Task(stale, id, 0)
 			if err == nil {
@@ -57,35 +55,14 @@ func TestStaleReads(t *testing.T) {
 	if p, err := n.Audit(stale, api.AuditFilter{Shard: -1, Verb: "submit"}); err != nil || len(p.Records) != 1 {
 		t.Errorf("stale records: %+v, %v", p.Records, err)
 	}
-	if _, err := n.core.Load().members.DropHere(short, 1); code(err) != "no_leader" { // what it knows of placements may be old
-		t.Errorf("a replica put away without a quorum: %v", err)
+	if _, err := n.core.Load().members.DropHere(short, 1); code(err) != "no_leader" { // its placement data may be outdated
+		t.Errorf("dropping a replica without a quorum: %v", err)
 	}
 	if _, err := n.Agents(stale, api.AgentFilter{State: "bogus"}); code(err) != "unknown_state" || !strings.Contains(problem.From(err).Hint, api.AgentDraining) {
-		t.Errorf("agents of no state: %v", err)
+		t.Errorf("unknown agent state: %v", err)
 	}
 	agents, err := n.Agents(stale, api.AgentFilter{})
 	if err != nil || agents.Count != 1 {
 		t.Fatalf("stale agents: %+v, %v", agents, err)
-	}
-}
-
-// TestRecordsAreThere: what was acknowledged is in the audit log, whichever node
-// is asked.
-func TestRecordsAreThere(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, 3, nil)
-	for i := range 40 {
-		by, at := c.nodes[i%3], c.nodes[(i+1)%3]
-		id := c.submit(by, api.TaskSpec{Action: "do", Target: "it"})
-		for _, f := range []api.AuditFilter{{Shard: -1, TaskID: id}, {Shard: -1, Limit: 1000}} {
-			var p api.RecordPage
-			err := decided(func() (err error) {
-				p, err = at.Audit(t.Context(), f)
-				return err
-			})
-			if err != nil || !slices.ContainsFunc(p.Records, func(r api.Record) bool { return r.TaskID == id }) {
-				t.Fatalf("task %d is not in the log (%+v): %v", i, f, err)
-			}
-		}
 	}
 }

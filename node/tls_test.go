@@ -22,24 +22,24 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// certifier is a CA that a test makes.
-type certifier struct {
+// testCA is a test CA.
+type testCA struct {
 	t    *testing.T
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 	pool *x509.CertPool
 }
 
-func newCertifier(t *testing.T) *certifier {
-	a := &certifier{t: t, pool: x509.NewCertPool()}
+func newTestCA(t *testing.T) *testCA {
+	a := &testCA{t: t, pool: x509.NewCertPool()}
 	c := a.issue(&x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign})
 	a.cert, a.key = c.Leaf, c.PrivateKey.(*ecdsa.PrivateKey)
 	a.pool.AddCert(a.cert)
 	return a
 }
 
-// issue signs a certificate; the first is the authority's own.
-func (a *certifier) issue(x *x509.Certificate) tls.Certificate {
+// issue signs a certificate. The first one is the CA's own.
+func (a *testCA) issue(x *x509.Certificate) tls.Certificate {
 	a.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -62,11 +62,11 @@ func (a *certifier) issue(x *x509.Certificate) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
 }
 
-// Nodes whose API listeners are TLS's, and want to know the client: it calls,
-// streams and follows with Config.TLS, by https to nodes it was told of too.
+// With Config.TLS, the client can call, stream and fail over to nodes whose listeners require
+// client certificates.
 func TestClientTLS(t *testing.T) {
 	t.Parallel()
-	ca := newCertifier(t)
+	ca := newTestCA(t)
 	serves := &tls.Config{NextProtos: []string{"h2", "http/1.1"}, ClientCAs: ca.pool, ClientAuth: tls.RequireAndVerifyClientCert, Certificates: []tls.Certificate{
 		ca.issue(&x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})}}
 	c := startCluster(t, 3, func(cfg *Config) {
@@ -76,7 +76,7 @@ func TestClientTLS(t *testing.T) {
 		}
 		cfg.APIListener = tls.NewListener(l, serves)
 	})
-	c.allKnown()
+	c.awaitAPIAddrs()
 	lost := c.nodes[0]
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -91,13 +91,13 @@ func TestClientTLS(t *testing.T) {
 	}
 	mine := ca.issue(&x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 	knows := &tls.Config{RootCAs: ca.pool, Certificates: []tls.Certificate{mine}}
-	cl := dial(lost.APIAddr(), knows) // no scheme: https
+	cl := dial(lost.APIAddr(), knows) // the scheme defaults to https
 	s := dial("https://"+lost.APIAddr(), knows).Submitter()
 	defer s.Close()
-	lines = true // for the agent, and for some who are not trusted
-	stop := working(t, dial("https://"+lost.APIAddr(), knows), client.WorkConfig{Manifest: manifest("w", 4, "do:it"),
+	lines = true // for the agent and the untrusted clients
+	stop := startWorker(t, dial("https://"+lost.APIAddr(), knows), client.WorkConfig{Manifest: manifest("w", 4, "do:it"),
 		Handler: func(context.Context, *client.Task) (any, error) { return "done", nil }})
-	await := submits(ctx, t, dial("https://"+lost.APIAddr(), knows))
+	await := watchSubmits(ctx, t, dial("https://"+lost.APIAddr(), knows))
 	round := func() {
 		t.Helper()
 		v, err := cl.Submit(ctx, api.TaskSpec{Action: "do", Target: "it"})
@@ -130,7 +130,7 @@ func TestClientTLS(t *testing.T) {
 	}
 }
 
-// untrusted says that everything a client does ends, and why.
+// untrusted checks that every kind of request fails with untrusted_node.
 func untrusted(ctx context.Context, t *testing.T, what string, c *client.Client) {
 	t.Helper()
 	check := func(how string, err error) {
@@ -150,7 +150,7 @@ func untrusted(ctx context.Context, t *testing.T, what string, c *client.Client)
 	check("submits", err)
 }
 
-// pemFile writes a certificate, or its key, as people have them.
+// pemFile writes a certificate or key as a PEM file and returns its path.
 func pemFile(t *testing.T, dir, name, kind string, der []byte) string {
 	t.Helper()
 	path := filepath.Join(dir, name)
@@ -160,11 +160,11 @@ func pemFile(t *testing.T, dir, name, kind string, der []byte) string {
 	return path
 }
 
-// A node that lets in clients by their certificates knows who asks, whatever they
-// say; who has none is not let in.
-func TestCertificateNamesWhoAsks(t *testing.T) {
+// A client certificate determines the caller's name, whatever the request claims. A client without
+// one is rejected.
+func TestCertificateIdentifiesCaller(t *testing.T) {
 	t.Parallel()
-	ca, dir := newCertifier(t), t.TempDir()
+	ca, dir := newTestCA(t), t.TempDir()
 	own := ca.issue(&x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
 	key, err := x509.MarshalPKCS8PrivateKey(own.PrivateKey)
 	if err != nil {
@@ -177,7 +177,7 @@ func TestCertificateNamesWhoAsks(t *testing.T) {
 	})
 	url := "https://" + c.nodes[0].APIAddr()
 	if _, err := (&http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: ca.pool}}}).Get(url + "/readyz"); err == nil {
-		t.Error("a client without a certificate is let in")
+		t.Error("a client without a certificate was accepted")
 	}
 	with := &tls.Config{RootCAs: ca.pool, Certificates: []tls.Certificate{ca.issue(&x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})}}
 	cl, err := client.New(client.Config{URLs: []string{url}, TLS: with, Actor: "somebody else"})
@@ -190,7 +190,7 @@ func TestCertificateNamesWhoAsks(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := cl.Approve(t.Context(), v.TaskID, api.Judgement{By: "a third one"}); code(err) != "self_approval" {
-		t.Errorf("who asked approves under another name: %v", err)
+		t.Errorf("submitter approving under another name: %v", err)
 	}
 	p, err := c.nodes[0].Audit(t.Context(), api.AuditFilter{Shard: -1, TaskID: v.TaskID})
 	if err != nil || len(p.Records) == 0 || p.Records[0].Actor != "test" {
