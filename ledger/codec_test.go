@@ -79,7 +79,7 @@ func fullCommands() []Command {
 	full = append(full, fullReservationCommands(id, parent)...)
 	full = append(full, fullSocietyCommands()...)
 	full = append(full, fullCredentialCommands()...)
-	full = append(full, fullOutletCommands()...)
+	full = append(append(full, fullOutletCommands()...), fullResourceAndTallyCommands()...)
 	full = append(append(full, fullGateCommands(id, spec)...), fullCertificateCommands()...)
 	for _, c := range full[:len(full):len(full)] {
 		full = append(full, emptyCommand(c.kind()))

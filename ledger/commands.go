@@ -1,151 +1,174 @@
 package ledger
 
-// commands describes each command kind: its constructor, the format that introduced it, and whether
-// [Tasks] dispatches it to decideTxn. See docs/contributing.md for how to add a command.
-var commands = [256]struct {
-	empty func() Command
-	since uint8
-	txn   bool
-}{
-	// Tasks
-	kindSubmit:   {fresh[Submit], Format1, false},
-	kindComplete: {fresh[Complete], Format1, false},
-	kindFail:     {fresh[Fail], Format1, false},
-	kindExpire:   {fresh[Expire], Format1, false},
-	kindDue:      {fresh[Due], Format1, false},
-	kindTimeout:  {fresh[Timeout], Format1, false},
-	kindCancel:   {fresh[Cancel], Format1, false},
-	kindRetry:    {fresh[Retry], Format1, false},
-	kindRefused:  {fresh[Refused], Format1, false},
-
-	// Transactions
-	kindDeclare:    {fresh[Declare], Format1, true},
-	kindLease:      {fresh[Lease], Format1, true},
-	kindRelease:    {fresh[Release], Format1, true},
-	kindDecide:     {fresh[Decide], Format1, true},
-	kindHold:       {fresh[Hold], Format1, true},
-	kindResolve:    {fresh[Resolve], Format1, true},
-	kindDoubt:      {fresh[Doubt], Format1, true},
-	kindAttach:     {fresh[Attach], Format1, true},
-	kindRollback:   {fresh[Rollback], Format1, true},
-	kindSaga:       {fresh[Saga], Format1, true},
-	kindSagaAsk:    {fresh[SagaAsk], Format1, true},
-	kindStepEnded:  {fresh[StepEnded], Format1, true},
-	kindWatch:      {fresh[Watch], Format1, true},
-	kindDependency: {fresh[Dependency], Format1, true},
-	kindAck:        {fresh[Ack], Format1, true},
-	kindRecall:     {fresh[Recall], Format1, true},
-	kindSteal:      {fresh[Steal], Format1, true},
-	kindInterrupt:  {fresh[Interrupt], Format2, true},
-	kindRestate:    {fresh[Restate], Format2, true},
-	kindRuled:      {fresh[Ruled], Format1, true},
-
-	// Attempts
-	kindResolveAttempt: {fresh[ResolveAttempt], Format3, true},
-	kindEndAttempt:     {fresh[EndAttempt], Format3, true},
-	kindPin:            {fresh[Pin], Format3, true},
-	kindUnpin:          {fresh[Unpin], Format3, true},
-	kindDeclareFormat3: {fresh[Declare], Format3, true},
-
-	// Tombstones
-	kindEvictEffects:     {fresh[EvictEffects], Format3, true},
-	kindExpireTombstones: {fresh[ExpireTombstones], Format3, true},
-
-	// Handoffs
-	kindHandoffOffer:  {fresh[HandoffOffer], Format2, true},
-	kindHandoffAccept: {fresh[HandoffAccept], Format2, true},
-	kindHandoffAnswer: {fresh[HandoffAnswer], Format2, true},
-	// Reservations
-	kindReserve:         {fresh[Reserve], Format2, true},
-	kindProlong:         {fresh[Prolong], Format2, true},
-	kindUnreserve:       {fresh[Unreserve], Format2, true},
-	kindReservationsDue: {fresh[ReservationsDue], Format2, true},
-
-	kindPassReservations: {fresh[PassReservations], Format2, true},
-	kindConsent:          {fresh[Consent], Format2, true},
-	kindDeclareGated:     {fresh[Declare], Format2, true},
-	kindJudged:           {fresh[Judged], Format2, true},
-	// Messages
-	kindMessageSend: {fresh[MessageSend], Format2, true},
-	kindMessageRead: {fresh[MessageRead], Format2, true},
-	kindMessagesDue: {fresh[MessagesDue], Format2, true},
-
-	// Commands that are safe to deliver late
-	kindUnreserveAsOf:       {fresh[UnreserveAsOf], Format3, true},
-	kindLeaderResignAsOf:    {fresh[LeaderResignAsOf], Format3, false},
-	kindAgentDeregisterAsOf: {fresh[AgentDeregisterAsOf], Format3, false},
-	kindLeaderRenew:         {fresh[LeaderRenew], Format3, false},
-	kindCutoffPut:           {fresh[CutoffPut], Format3, false},
-
-	// Shard maintenance
-	kindAuditFormat:     {fresh[AuditFormat], Format1, false},
-	kindFormat:          {fresh[Format], Format1, false},
-	kindErase:           {fresh[Erase], Format1, false},
-	kindEvict:           {fresh[Evict], Format1, false},
-	kindEvictSettled:    {fresh[EvictSettled], Format1, false},
-	kindClusterRestored: {fresh[ClusterRestored], Format1, false},
-
-	// The control shard
-	kindClusterInit:     {fresh[ClusterInit], Format1, false},
-	kindNodeUp:          {fresh[NodeUp], Format1, false},
-	kindNodeRemove:      {fresh[NodeRemove], Format1, false},
-	kindNodeKey:         {fresh[NodeKey], Format1, false},
-	kindAgentRegister:   {fresh[AgentRegister], Format1, false},
-	kindAgentState:      {fresh[AgentState], Format1, false},
-	kindAgentDeregister: {fresh[AgentDeregister], Format1, false},
-	kindPlacementInit:   {fresh[PlacementInit], Format1, false},
-	kindNodeAdmit:       {fresh[NodeAdmit], Format1, false},
-	kindNodeJoin:        {fresh[NodeJoin], Format1, false},
-	kindNodeState:       {fresh[NodeState], Format1, false},
-	kindNodeRetire:      {fresh[NodeRetire], Format1, false},
-	kindNodeUninvite:    {fresh[NodeUninvite], Format1, false},
-	kindFleetRetention:  {fresh[FleetRetention], Format1, false},
-	kindFleetRecords:    {fresh[FleetRecords], Format1, false},
-	kindPackPut:         {fresh[PackPut], Format1, false},
-	kindPackRemove:      {fresh[PackRemove], Format1, false},
-	kindFleetBind:       {fresh[FleetBind], Format1, false},
-	kindTokenPut:        {fresh[TokenPut], Format2, false},
-	kindTokenRemove:     {fresh[TokenRemove], Format2, false},
-	kindRekeyBegin:      {fresh[RekeyBegin], Format2, false},
-	kindRekeyStep:       {fresh[RekeyStep], Format2, false},
-
-	kindFleetAutonomy:     {fresh[FleetAutonomy], Format2, false},
-	kindFleetReservations: {fresh[FleetReservations], Format2, false},
-	kindIdentityPut:       {fresh[IdentityPut], Format2, false},
-	kindIdentityRotate:    {fresh[IdentityRotate], Format2, false},
-	kindIdentityState:     {fresh[IdentityState], Format2, false},
-	kindPitfallReport:     {fresh[PitfallReport], Format2, false},
-	kindPitfallRemove:     {fresh[PitfallRemove], Format2, false},
-	kindLeaderStand:       {fresh[LeaderStand], Format2, false},
-	kindLeaderResign:      {fresh[LeaderResign], Format2, false},
-	kindLeadersDue:        {fresh[LeadersDue], Format2, false},
-	kindAgentPermit:       {fresh[AgentPermit], Format2, false},
-	kindAgentOpinion:      {fresh[AgentOpinion], Format2, false},
-
-	kindCertify:        {fresh[Certify], Format2, false},
-	kindCertificateEnd: {fresh[CertificateEnd], Format2, false},
-	kindFleetDemands:   {fresh[FleetDemands], Format2, false},
-
-	kindCredentialPut:    {fresh[CredentialPut], Format2, false},
-	kindCredentialRemove: {fresh[CredentialRemove], Format2, false},
-	kindSecretReseal:     {fresh[SecretReseal], Format2, false},
-	kindCallsMade:        {fresh[CallsMade], Format2, false},
-	kindBudgetPut:        {fresh[BudgetPut], Format2, false},
-	kindBudgetRemove:     {fresh[BudgetRemove], Format2, false},
-	kindBudgetDraw:       {fresh[BudgetDraw], Format2, false},
-	kindOutletPut:        {fresh[OutletPut], Format2, false},
-	kindOutletRemove:     {fresh[OutletRemove], Format2, false},
-	kindOutletSent:       {fresh[OutletSent], Format2, false},
-	kindDocumentPut:      {fresh[DocumentPut], Format2, false},
-	kindDocumentRemove:   {fresh[DocumentRemove], Format2, false},
+// commandInfo describes a command kind.
+type commandInfo struct {
+	empty   func() Command
+	since   uint8                           // the format that introduced it
+	txn     bool                            // Tasks dispatches it to decideTxn
+	control func(*Control, Command) Outcome // nil: the control shard rejects it
 }
 
-// fresh returns a zero command of type T.
-func fresh[T any, P interface {
+// commands lists each command kind. See docs/contributing.md for how to add one.
+var commands = [256]commandInfo{
+	// Tasks
+	kindSubmit:   onTasks[Submit](Format1),
+	kindComplete: onTasks[Complete](Format1),
+	kindFail:     onTasks[Fail](Format1),
+	kindExpire:   onTasks[Expire](Format1),
+	kindDue:      onTasks[Due](Format1),
+	kindTimeout:  onTasks[Timeout](Format1),
+	kindCancel:   onTasks[Cancel](Format1),
+	kindRetry:    onTasks[Retry](Format1),
+	kindRefused:  onTasks[Refused](Format1),
+
+	// Transactions
+	kindDeclare:    onTxn[Declare](Format1),
+	kindLease:      onTxn[Lease](Format1),
+	kindRelease:    onTxn[Release](Format1),
+	kindDecide:     onTxn[Decide](Format1),
+	kindHold:       onTxn[Hold](Format1),
+	kindResolve:    onTxn[Resolve](Format1),
+	kindDoubt:      onTxn[Doubt](Format1),
+	kindAttach:     onTxn[Attach](Format1),
+	kindRollback:   onTxn[Rollback](Format1),
+	kindSaga:       onTxn[Saga](Format1),
+	kindSagaAsk:    onTxn[SagaAsk](Format1),
+	kindStepEnded:  onTxn[StepEnded](Format1),
+	kindWatch:      onTxn[Watch](Format1),
+	kindDependency: onTxn[Dependency](Format1),
+	kindAck:        onTxn[Ack](Format1),
+	kindRecall:     onTxn[Recall](Format1),
+	kindSteal:      onTxn[Steal](Format1),
+	kindInterrupt:  onTxn[Interrupt](Format2),
+	kindRestate:    onTxn[Restate](Format2),
+	kindRuled:      onTxn[Ruled](Format1),
+
+	// Attempts
+	kindResolveAttempt: onTxn[ResolveAttempt](Format3),
+	kindEndAttempt:     onTxn[EndAttempt](Format3),
+	kindPin:            onTxn[Pin](Format3),
+	kindUnpin:          onTxn[Unpin](Format3),
+	kindDeclareFormat3: onTxn[Declare](Format3),
+
+	// Tombstones
+	kindEvictEffects:     onTxn[EvictEffects](Format3),
+	kindExpireTombstones: onTxn[ExpireTombstones](Format3),
+
+	// Handoffs
+	kindHandoffOffer:  onTxn[HandoffOffer](Format2),
+	kindHandoffAccept: onTxn[HandoffAccept](Format2),
+	kindHandoffAnswer: onTxn[HandoffAnswer](Format2),
+	// Reservations
+	kindReserve:         onTxn[Reserve](Format2),
+	kindProlong:         onTxn[Prolong](Format2),
+	kindUnreserve:       onTxn[Unreserve](Format2),
+	kindReservationsDue: onTxn[ReservationsDue](Format2),
+
+	kindPassReservations: onTxn[PassReservations](Format2),
+	kindConsent:          onTxn[Consent](Format2),
+	kindDeclareGated:     onTxn[Declare](Format2),
+	kindJudged:           onTxn[Judged](Format2),
+	// Messages
+	kindMessageSend: onTxn[MessageSend](Format2),
+	kindMessageRead: onTxn[MessageRead](Format2),
+	kindMessagesDue: onTxn[MessagesDue](Format2),
+
+	// Commands that are safe to deliver late
+	kindUnreserveAsOf:       onTxn[UnreserveAsOf](Format3),
+	kindLeaderResignAsOf:    onControl(Format3, (*Control).leaderResignAsOf),
+	kindAgentDeregisterAsOf: onControl(Format3, (*Control).agentDeregisterAsOf),
+	kindLeaderRenew:         onControl(Format3, (*Control).leaderRenew),
+	kindCutoffPut:           onControl(Format3, (*Control).cutoffPut),
+
+	// Shard maintenance. Task shards also apply the onControl commands of this group.
+	kindAuditFormat:     onControl(Format1, (*Control).auditFormat),
+	kindFormat:          onControl(Format1, (*Control).raiseFormat),
+	kindErase:           onTasks[Erase](Format1),
+	kindEvict:           onTasks[Evict](Format1),
+	kindEvictSettled:    onTasks[EvictSettled](Format1),
+	kindClusterRestored: onControl(Format1, (*Control).restored),
+
+	// The control shard
+	kindClusterInit:     onControl(Format1, (*Control).clusterInit),
+	kindNodeUp:          onControl(Format1, (*Control).nodeUp),
+	kindNodeRemove:      onControl(Format1, (*Control).nodeRemove),
+	kindNodeKey:         onControl(Format1, (*Control).nodeKey),
+	kindAgentRegister:   onControl(Format1, (*Control).agentRegister),
+	kindAgentState:      onControl(Format1, (*Control).agentState),
+	kindAgentDeregister: onControl(Format1, (*Control).agentDeregister),
+	kindPlacementInit:   onControl(Format1, (*Control).placementInit),
+	kindNodeAdmit:       onControl(Format1, (*Control).nodeAdmit),
+	kindNodeJoin:        onControl(Format1, (*Control).nodeJoin),
+	kindNodeState:       onControl(Format1, (*Control).nodeState),
+	kindNodeRetire:      onControl(Format1, (*Control).nodeRetire),
+	kindNodeUninvite:    onControl(Format1, (*Control).nodeUninvite),
+	kindFleetRetention:  onControl(Format1, (*Control).fleetRetention),
+	kindFleetRecords:    onControl(Format1, (*Control).fleetRecords),
+	kindPackPut:         onControl(Format1, (*Control).packPut),
+	kindPackRemove:      onControl(Format1, (*Control).packRemove),
+	kindFleetBind:       onControl(Format1, (*Control).fleetBind),
+	kindTokenPut:        onControl(Format2, (*Control).tokenPut),
+	kindTokenRemove:     onControl(Format2, (*Control).tokenRemove),
+	kindRekeyBegin:      onControl(Format2, (*Control).rekeyBegin),
+	kindRekeyStep:       onControl(Format2, (*Control).rekeyStep),
+
+	kindFleetAutonomy:     onControl(Format2, (*Control).fleetAutonomy),
+	kindFleetReservations: onControl(Format2, (*Control).fleetReservations),
+	kindIdentityPut:       onControl(Format2, (*Control).identityPut),
+	kindIdentityRotate:    onControl(Format2, (*Control).identityRotate),
+	kindIdentityState:     onControl(Format2, (*Control).identityState),
+	kindPitfallReport:     onControl(Format2, (*Control).pitfallReport),
+	kindPitfallRemove:     onControl(Format2, (*Control).pitfallRemove),
+	kindLeaderStand:       onControl(Format2, (*Control).leaderStand),
+	kindLeaderResign:      onControl(Format2, (*Control).leaderResign),
+	kindLeadersDue:        onControl(Format2, (*Control).leadersDue),
+	kindAgentPermit:       onControl(Format2, (*Control).agentPermit),
+	kindAgentOpinion:      onControl(Format2, (*Control).agentOpinion),
+
+	kindCertify:        onControl(Format2, (*Control).certify),
+	kindCertificateEnd: onControl(Format2, (*Control).certificateEnd),
+	kindFleetDemands:   onControl(Format2, (*Control).fleetDemands),
+
+	kindCredentialPut:    onControl(Format2, (*Control).credentialPut),
+	kindCredentialRemove: onControl(Format2, (*Control).credentialRemove),
+	kindSecretReseal:     onControl(Format2, (*Control).secretReseal),
+	kindCallsMade:        onControl(Format2, (*Control).callsMade),
+	kindBudgetPut:        onControl(Format2, (*Control).budgetPut),
+	kindBudgetRemove:     onControl(Format2, (*Control).budgetRemove),
+	kindBudgetDraw:       onControl(Format2, (*Control).budgetDraw),
+	kindOutletPut:        onControl(Format2, (*Control).outletPut),
+	kindOutletRemove:     onControl(Format2, (*Control).outletRemove),
+	kindOutletSent:       onControl(Format2, (*Control).outletSent),
+	kindDocumentPut:      onControl(Format2, (*Control).documentPut),
+	kindDocumentRemove:   onControl(Format2, (*Control).documentRemove),
+
+	kindResourcePut:    onControl(Format3, (*Control).resourcePut),
+	kindResourceDelete: onControl(Format3, (*Control).resourceDelete),
+	kindTalliesImport:  onControl(Format3, (*Control).talliesImport),
+	kindTalliesAdd:     onControl(Format3, (*Control).talliesAdd),
+	kindScoresPut:      onControl(Format3, (*Control).scoresPut),
+}
+
+// commandOf is a pointer to the command type T.
+type commandOf[T any] interface {
 	*T
 	Command
-}]() Command {
-	return P(new(T))
+}
+
+func onTasks[T any, P commandOf[T]](since uint8) commandInfo {
+	return commandInfo{empty: func() Command { return P(new(T)) }, since: since}
+}
+
+func onTxn[T any, P commandOf[T]](since uint8) commandInfo {
+	info := onTasks[T, P](since)
+	info.txn = true
+	return info
+}
+
+func onControl[T any, P commandOf[T]](since uint8, apply func(*Control, P) Outcome) commandInfo {
+	info := onTasks[T, P](since)
+	info.control = func(c *Control, x Command) Outcome { return apply(c, x.(P)) }
+	return info
 }
 
 // newCommand returns a zero command of kind k, or nil if k is unknown.

@@ -2,9 +2,7 @@ package ledger
 
 import (
 	"bytes"
-	"cmp"
 	"slices"
-	"strings"
 )
 
 // Cluster is the cluster's identity. Name is empty until the cluster has formed.
@@ -47,53 +45,44 @@ type Control struct {
 	index   uint64 // index of the log entry being applied
 
 	cluster Cluster
-	nodes   []Node   // by raft ID
-	keys    []Key    // by key text; includes removed nodes
-	removed []uint64 // permanently removed raft IDs, ascending
-	agents  []*Agent // by ID; copy-on-write
 	membership
+	nodes   controlTable[Node, *Node]
+	keys    controlTable[Key, *Key]
+	removed controlTable[removedID, *removedID]
+	agents  controlTable[Agent, *Agent]
 
-	packs    []Pack    // by name
-	bindings []Binding // by fleet
+	packs        controlTable[Pack, *Pack]
+	bindings     controlTable[Binding, *Binding]
+	tokens       controlTable[Token, *Token]
+	rekeys       controlTable[rekeyHistory, *rekeyHistory]
+	identities   controlTable[Identity, *Identity]
+	permits      controlTable[Permit, *Permit]
+	opinions     controlTable[ratings, *ratings]
+	certificates controlTable[Certificate, *Certificate]
+	leaderships  controlTable[Leadership, *Leadership]
+	cutoffs      controlTable[storedCutoff, *storedCutoff]
+	pitfalls     controlTable[Pitfall, *Pitfall]
 
-	tokens       []Token // by hash
-	tokenChanges uint64  // not stored
+	credentials controlTable[Credential, *Credential]
+	callCounts  controlTable[callCount, *callCount]
+	spends      controlTable[Spend, *Spend]
+	budgets     controlTable[Budget, *Budget]
+	shares      controlTable[Share, *Share]
+	outlets     controlTable[Outlet, *Outlet]
+	documents   controlTable[Document, *Document]
+	resources   controlTable[Resource, *Resource]
+	tallies     controlTable[Tally, *Tally]
+	tallyLog    controlTable[TallyLog, *TallyLog]
 
-	rekeys     []Rekey     // oldest first
-	identities []*Identity // by agent; copy-on-write
-	permits    []Permit    // by agent
-	opinions   map[string][]Opinion
+	retentions       controlTable[Retention, *Retention]
+	recordRetentions controlTable[RecordRetention, *RecordRetention]
+	strictness       controlTable[Strictness, *Strictness]
+	autonomies       controlTable[Autonomy, *Autonomy]
+	demands          controlTable[Demands, *Demands]
 
-	certificates []*Certificate // by agent; copy-on-write
-	demands      policies[Demands, *Demands]
-
-	pitfalls       []*Pitfall // by fleet and ID; copy-on-write
-	pitfallBytes   int        // approximate size of pitfalls
-	pitfallChanges uint64     // not stored
-
-	leaderships    []*Leadership // by fleet; copy-on-write
-	leadersChanges uint64        // not stored
-
-	cutoffs []storedCutoff // by key
-
-	credentials       []*Credential // by name; copy-on-write
-	credentialChanges uint64        // not stored
-	callCounts        []callCount   // by node
-	spends            []*Spend      // by day; copy-on-write
-	budgets           []*Budget     // by name; copy-on-write
-	shares            []*Share      // by budget, agent and meter; copy-on-write
-
-	outlets       []*Outlet // by name; copy-on-write
-	outletChanges uint64    // not stored
-
-	documents       []*Document // by name; copy-on-write
-	documentChanges uint64      // not stored
-
-	retentions       policies[Retention, *Retention]
-	recordRetentions policies[RecordRetention, *RecordRetention]
-	strictness       policies[Strictness, *Strictness]
-	autonomies       policies[Autonomy, *Autonomy]
-	autonomyChanges  uint64 // not stored
+	tables       []tableCodec // in digest order
+	revisions    [256]uint64  // by Table; not stored
+	pitfallBytes int          // approximate size of pitfalls
 
 	dirty   []rowName // rows changed since the last Freeze
 	changed []rowName // rows changed by the current command
@@ -115,22 +104,30 @@ const (
 // NewControl returns the state machine of the control shard. See [NewTasks] for appendRecord. Call
 // Restore before any other method.
 func NewControl(cold Cold, appendRecord func([]byte)) *Control {
-	return &Control{cold: cold, journal: newJournal(ControlShard, appendRecord)}
+	c := new(Control)
+	c.reset(cold, appendRecord)
+	return c
 }
 
 // Cluster returns the cluster's identity.
 func (c *Control) Cluster() Cluster { return c.cluster }
 
 // Nodes returns the registered nodes, sorted by raft ID.
-func (c *Control) Nodes() []Node { return slices.Clone(c.nodes) }
+func (c *Control) Nodes() []Node { return c.nodes.values() }
 
 // Removed returns the raft IDs of removed nodes, in ascending order.
-func (c *Control) Removed() []uint64 { return slices.Clone(c.removed) }
+func (c *Control) Removed() []uint64 {
+	var ids []uint64
+	for _, x := range c.removed.rows {
+		ids = append(ids, x.id)
+	}
+	return ids
+}
 
 // Agents returns the registered agents, sorted by ID, with only their permitted capabilities.
 func (c *Control) Agents() []Agent {
-	out := make([]Agent, len(c.agents))
-	for i, a := range c.agents {
+	out := make([]Agent, len(c.agents.rows))
+	for i, a := range c.agents.rows {
 		out[i] = c.permitted(a)
 	}
 	return out
@@ -140,8 +137,8 @@ func (c *Control) Agents() []Agent {
 // retain a.
 func (c *Control) EachAgent(fn func(i int, a *Agent)) {
 	var x Agent
-	for i, a := range c.agents {
-		if len(c.permits) > 0 {
+	for i, a := range c.agents.rows {
+		if len(c.permits.rows) > 0 {
 			x = c.permitted(a)
 			a = &x
 		}
@@ -150,12 +147,12 @@ func (c *Control) EachAgent(fn func(i int, a *Agent)) {
 }
 
 // AgentAt returns the i-th agent in ID order.
-func (c *Control) AgentAt(i int) Agent { return c.permitted(c.agents[i]) }
+func (c *Control) AgentAt(i int) Agent { return c.permitted(c.agents.rows[i]) }
 
 // Agent returns the agent with the given ID.
 func (c *Control) Agent(id string) (Agent, bool) {
-	if i, ok := c.agentAt(id); ok {
-		return c.permitted(c.agents[i]), true
+	if a := c.agents.get(id); a != nil {
+		return c.permitted(a), true
 	}
 	return Agent{}, false
 }
@@ -166,18 +163,9 @@ func (c *Control) Head() Head { return c.journal.head }
 // NowMillis returns the ledger time.
 func (c *Control) NowMillis() int64 { return c.now }
 
-func (c *Control) agentAt(id string) (int, bool) {
-	return slices.BinarySearchFunc(c.agents, id, func(a *Agent, id string) int { return strings.Compare(a.ID, id) })
-}
+func (c *Control) node(raftID uint64) *Node { return c.nodes.get(raftName(raftID)) }
 
-func (c *Control) nodeAt(raftID uint64) (int, bool) {
-	return slices.BinarySearchFunc(c.nodes, raftID, func(n Node, id uint64) int { return cmp.Compare(n.RaftID, id) })
-}
-
-func (c *Control) isRemoved(raftID uint64) bool {
-	_, ok := slices.BinarySearch(c.removed, raftID)
-	return ok
-}
+func (c *Control) isRemoved(raftID uint64) bool { return c.removed.get(raftName(raftID)) != nil }
 
 func sameRegistration(a *Agent, r *AgentRegister) bool {
 	return bytes.Equal(a.Manifest, r.Manifest) && slices.Equal(a.Capabilities, r.Capabilities) && a.MaxTasks == r.MaxTasks

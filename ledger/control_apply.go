@@ -29,140 +29,21 @@ func (c *Control) decide(b []byte) Outcome {
 	if o, early := c.journal.rejectNewerFormat(x.kind()); early {
 		return o
 	}
-	switch x := x.(type) {
-	case *ClusterInit:
-		return c.clusterInit(x)
-	case *ClusterRestored:
-		return c.restored(x)
-	case *NodeUp:
-		return c.nodeUp((*Node)(x))
-	case *NodeRemove:
-		return c.nodeRemove(x)
-	case *NodeKey:
-		return c.nodeKey(x)
-	case *FleetRetention:
-		return c.fleetRetention(x)
-	case *FleetRecords:
-		return c.fleetRecords(x)
-	case *FleetAutonomy:
-		return c.fleetAutonomy(x)
-	case *FleetReservations:
-		return c.fleetReservations(x)
-	case *TokenPut:
-		return c.tokenPut(x)
-	case *TokenRemove:
-		return c.tokenRemove(x)
-	case *RekeyBegin:
-		return c.rekeyBegin(x)
-	case *RekeyStep:
-		return c.rekeyStep(x)
-	case *AuditFormat:
-		return c.journal.setFormat(x, c.index, c.now)
-	case *Format:
-		o := c.journal.raise(x, c.index, c.now)
-		if !o.Replayed { // the control shard may get more voters
-			c.replan()
-		}
-		return o
+	if apply := commands[x.kind()].control; apply != nil {
+		return apply(c, x)
 	}
-	if o, ok := c.decideAgent(x); ok {
-		return o
-	}
-	if o, ok := c.decidePack(x); ok {
-		return o
-	}
-	if o, ok := c.decidePitfallOrLeader(x); ok {
-		return o
-	}
-	if o, ok := c.decideCredential(x); ok {
-		return o
-	}
-	return c.decideMember(x)
+	return invalid("not a command of the control shard")
 }
 
-// decideAgent applies agent and identity commands.
-func (c *Control) decideAgent(x Command) (o Outcome, ok bool) {
-	switch x := x.(type) {
-	case *AgentRegister:
-		return c.agentRegister(x), true
-	case *AgentState:
-		return c.agentState(x), true
-	case *AgentDeregister:
-		return c.agentDeregister(x), true
-	case *AgentDeregisterAsOf:
-		return c.agentDeregisterAsOf(x), true
-	case *CutoffPut:
-		return c.cutoffPut(x), true
-	case *IdentityPut:
-		return c.identityPut(x), true
-	case *IdentityRotate:
-		return c.identityRotate(x), true
-	case *IdentityState:
-		return c.identityState(x), true
-	case *AgentPermit:
-		return c.agentPermit(x), true
-	case *AgentOpinion:
-		return c.agentOpinion(x), true
-	case *Certify:
-		return c.certify(x), true
-	case *CertificateEnd:
-		return c.certificateEnd(x), true
-	case *FleetDemands:
-		return c.fleetDemands(x), true
-	}
-	return o, false
-}
+func (c *Control) auditFormat(x *AuditFormat) Outcome { return c.journal.setFormat(x, c.index, c.now) }
 
-// decidePitfallOrLeader applies pitfall and fleet leader commands.
-func (c *Control) decidePitfallOrLeader(x Command) (o Outcome, ok bool) {
-	switch x := x.(type) {
-	case *PitfallReport:
-		return c.pitfallReport(x), true
-	case *PitfallRemove:
-		return c.pitfallRemove(x), true
-	case *LeaderStand:
-		return c.leaderStand(x), true
-	case *LeaderResign:
-		return c.leaderResign(x), true
-	case *LeaderResignAsOf:
-		return c.leaderResignAsOf(x), true
-	case *LeaderRenew:
-		return c.leaderRenew(x), true
-	case *LeadersDue:
-		return c.leadersDue(), true
+func (c *Control) raiseFormat(x *Format) Outcome {
+	o := c.journal.raise(x, c.index, c.now)
+	if !o.Replayed {
+		c.revisions[TableFormat]++
+		c.replan() // the control shard may get more voters
 	}
-	return Outcome{}, false
-}
-
-// decideCredential applies credential, budget, outlet and document commands.
-func (c *Control) decideCredential(x Command) (o Outcome, ok bool) {
-	switch x := x.(type) {
-	case *CredentialPut:
-		return c.credentialPut(x), true
-	case *CredentialRemove:
-		return c.credentialRemove(x), true
-	case *SecretReseal:
-		return c.secretReseal(x), true
-	case *CallsMade:
-		return c.callsMade(x), true
-	case *BudgetPut:
-		return c.budgetPut(x), true
-	case *BudgetRemove:
-		return c.budgetRemove(x), true
-	case *BudgetDraw:
-		return c.budgetDraw(x), true
-	case *OutletPut:
-		return c.outletPut(x), true
-	case *OutletRemove:
-		return c.outletRemove(x), true
-	case *OutletSent:
-		return c.outletSent(x), true
-	case *DocumentPut:
-		return c.documentPut(x), true
-	case *DocumentRemove:
-		return c.documentRemove(x), true
-	}
-	return Outcome{}, false
+	return o
 }
 
 func invalid(detail string) Outcome { return Outcome{Code: Invalid, Detail: detail} }
@@ -194,8 +75,8 @@ func (c *Control) clusterInit(x *ClusterInit) Outcome {
 	c.touch(rowCluster, "")
 	for i := range x.Members {
 		m := &x.Members[i]
-		if _, known := c.nodeAt(m.RaftID); !known && c.checkNodeID(m) == OK { // an earlier NodeUp has newer addresses
-			c.putNode(m)
+		if c.node(m.RaftID) == nil && c.checkNodeID(m) == OK { // an earlier NodeUp has newer addresses
+			c.nodes.put(m)
 		}
 	}
 	c.record(Record{Verb: VerbClusterInit, Detail: fmt.Sprintf("%s %x, %d shards, %d members", x.Name, x.ClusterID, x.Shards, len(x.Members))})
@@ -218,19 +99,20 @@ func (c *Control) checkNodeID(n *Node) Code {
 	if c.isRemoved(n.RaftID) {
 		return NodeRemoved
 	}
-	for i := range c.nodes {
-		if o := &c.nodes[i]; (o.NodeID == n.NodeID) != (o.RaftID == n.RaftID) {
+	for _, o := range c.nodes.rows {
+		if (o.NodeID == n.NodeID) != (o.RaftID == n.RaftID) {
 			return NodeIDTaken
 		}
 	}
 	return OK
 }
 
-func (c *Control) nodeUp(n *Node) Outcome {
+func (c *Control) nodeUp(x *NodeUp) Outcome {
+	n := (*Node)(x)
 	if detail := badNode(n); detail != "" {
 		return invalid(detail)
 	}
-	if _, ok := c.Member(n.RaftID); len(c.members) > 0 && !ok && !c.isRemoved(n.RaftID) {
+	if _, ok := c.Member(n.RaftID); len(c.members.rows) > 0 && !ok && !c.isRemoved(n.RaftID) {
 		return c.refuseMember(VerbNodeUp, n.NodeID, "", NotAdmitted, "raft ID %016x is no member of the cluster", n.RaftID)
 	}
 	if code := c.checkNodeID(n); code != OK {
@@ -240,53 +122,52 @@ func (c *Control) nodeUp(n *Node) Outcome {
 		}
 		return Outcome{Code: code, Detail: c.takenBy(n)}
 	}
-	if i, known := c.nodeAt(n.RaftID); known && c.nodes[i] == *n {
+	if old := c.node(n.RaftID); old != nil && *old == *n {
 		return Outcome{Replayed: true}
 	}
-	c.putNode(n)
+	c.nodes.put(n)
 	c.record(Record{Verb: VerbNodeUp, Actor: n.NodeID, Detail: cut(fmt.Sprintf("raft ID %016x, peer %s, api %s, gossip %s, version %s",
 		n.RaftID, n.PeerAddr, n.APIAddr, n.GossipAddr, n.Version), maxDetailBytes)})
 	return Outcome{}
 }
 
 func (c *Control) takenBy(n *Node) string {
-	if i, ok := c.nodeAt(n.RaftID); ok {
-		return fmt.Sprintf("raft ID %016x belongs to node ID %s", n.RaftID, c.nodes[i].NodeID)
+	if old := c.node(n.RaftID); old != nil {
+		return fmt.Sprintf("raft ID %016x belongs to node ID %s", n.RaftID, old.NodeID)
 	}
-	i := slices.IndexFunc(c.nodes, func(o Node) bool { return o.NodeID == n.NodeID })
-	return fmt.Sprintf("node ID %s belongs to raft ID %016x", n.NodeID, c.nodes[i].RaftID)
+	return fmt.Sprintf("node ID %s belongs to raft ID %016x", n.NodeID, c.nodeNamed(n.NodeID).RaftID)
 }
 
-func (c *Control) putNode(n *Node) {
-	if i, ok := c.nodeAt(n.RaftID); ok {
-		c.nodes[i] = *n
-	} else {
-		c.nodes = slices.Insert(c.nodes, i, *n)
+// nodeNamed returns the node with the given node ID, or nil.
+func (c *Control) nodeNamed(nodeID string) *Node {
+	if i := slices.IndexFunc(c.nodes.rows, func(n *Node) bool { return n.NodeID == nodeID }); i >= 0 {
+		return c.nodes.rows[i]
 	}
-	c.touch(rowNode, raftName(n.RaftID))
+	return nil
+}
+
+// removeNode permanently removes a raft ID.
+func (c *Control) removeNode(raftID uint64) {
+	c.nodes.remove(raftName(raftID))
+	c.removed.put(&removedID{raftID})
 }
 
 func (c *Control) nodeRemove(x *NodeRemove) Outcome {
 	if len(x.By) > maxNameBytes {
 		return invalid("the name of who asks is too long")
 	}
-	if len(c.members) > 0 {
+	if len(c.members.rows) > 0 {
 		return invalid("members are removed step by step")
 	}
-	i, ok := c.nodeAt(x.RaftID)
+	n := c.node(x.RaftID)
 	switch {
 	case c.isRemoved(x.RaftID):
 		return Outcome{Replayed: true}
-	case !ok:
+	case n == nil:
 		return Outcome{Code: NotFound, Detail: fmt.Sprintf("there is no node with raft ID %016x", x.RaftID)}
 	}
-	nodeID := c.nodes[i].NodeID
-	c.nodes = slices.Delete(c.nodes, i, i+1)
-	at, _ := slices.BinarySearch(c.removed, x.RaftID)
-	c.removed = slices.Insert(c.removed, at, x.RaftID)
-	c.touch(rowNode, raftName(x.RaftID))
-	c.touch(rowRemoved, raftName(x.RaftID))
-	c.record(Record{Verb: VerbNodeRemove, Actor: x.By, Detail: fmt.Sprintf("node %s, raft ID %016x", nodeID, x.RaftID)})
+	c.removeNode(x.RaftID)
+	c.record(Record{Verb: VerbNodeRemove, Actor: x.By, Detail: fmt.Sprintf("node %s, raft ID %016x", n.NodeID, x.RaftID)})
 	return Outcome{}
 }
 
@@ -294,24 +175,21 @@ func (c *Control) agentRegister(x *AgentRegister) Outcome {
 	if detail := badRegistration(x); detail != "" {
 		return invalid(detail)
 	}
-	if k, ok := c.identityAt(x.ID); ok && c.identities[k].Status != IdentityActive {
-		return Outcome{Code: BadState, Detail: fmt.Sprintf("the identity of agent %s is %s", x.ID, c.identities[k].Status)}
+	if id := c.identities.get(x.ID); id != nil && id.Status != IdentityActive {
+		return Outcome{Code: BadState, Detail: fmt.Sprintf("the identity of agent %s is %s", x.ID, id.Status)}
 	}
-	i, known := c.agentAt(x.ID)
 	a := &Agent{ID: x.ID, Manifest: x.Manifest, Capabilities: x.Capabilities, MaxTasks: x.MaxTasks, State: AgentHealthy,
 		Reason: "registered", Incarnation: c.index, RegisteredMillis: c.now, UpdatedMillis: c.now}
 	var from AgentStatus
-	if known {
-		old := c.agents[i]
+	if old := c.agents.get(x.ID); old != nil {
 		if old.State == AgentHealthy && sameRegistration(old, x) {
-			c.reviseAgent(i)
+			c.reviseAgent(*old)
 			return Outcome{Replayed: true}
 		}
-		from, c.agents[i] = old.State, a
-	} else {
-		c.agents = slices.Insert(c.agents, i, a)
+		from = old.State
+		c.storeUptime(x.ID)
 	}
-	c.touch(rowAgent, x.ID)
+	c.agents.put(a)
 	c.record(Record{Verb: VerbAgentRegister, Agent: x.ID, RequestDigest: digest(x.Manifest), Detail: fmt.Sprintf("%d capabilities", len(x.Capabilities))})
 	c.emitEvent(x.ID, from, AgentHealthy, a.Reason)
 	c.recertify(x.ID, x.Capabilities)
@@ -343,36 +221,34 @@ func (c *Control) agentState(x *AgentState) Outcome {
 	if x.State < AgentHealthy || x.State > AgentOffline || len(x.Reason) > maxErrorBytes {
 		return invalid("no such state of an agent, or the reason is too long")
 	}
-	i, ok := c.agentAt(x.ID)
+	a, ok := c.agents.value(x.ID)
 	switch {
 	case !ok:
 		return Outcome{Code: NotFound}
-	case x.Incarnation != 0 && x.Incarnation != c.agents[i].Incarnation:
+	case x.Incarnation != 0 && x.Incarnation != a.Incarnation:
 		return Outcome{Code: NotDue, Detail: "the agent has registered again since"}
-	case c.agents[i].State == x.State:
+	case a.State == x.State:
 		return Outcome{Replayed: true}
 	}
-	a := *c.agents[i]
+	c.storeUptime(a.ID)
 	from := a.State
 	a.State, a.Reason, a.UpdatedMillis = x.State, cut(x.Reason, maxDetailBytes), c.now
-	c.agents[i] = &a
-	c.touch(rowAgent, a.ID)
+	c.agents.put(&a)
 	c.record(Record{Verb: VerbAgentState, Agent: a.ID, Detail: c.journal.recordText(a.State.String() + ": " + x.Reason)})
 	c.emitEvent(a.ID, from, a.State, a.Reason)
 	return Outcome{}
 }
 
 func (c *Control) agentDeregister(x *AgentDeregister) Outcome {
-	i, ok := c.agentAt(x.ID)
+	a, ok := c.agents.value(x.ID)
 	if !ok {
 		return Outcome{Code: NotFound}
 	}
-	from := c.agents[i].State
-	c.agents = slices.Delete(c.agents, i, i+1)
-	c.touch(rowAgent, x.ID)
-	c.forgetOpinions(x.ID)
+	c.agents.remove(x.ID)
+	c.opinions.remove(x.ID)
+	c.tallies.remove(x.ID)
 	c.record(Record{Verb: VerbAgentDeregister, Agent: x.ID})
-	c.emitEvent(x.ID, from, AgentGone, "deregistered")
+	c.emitEvent(x.ID, a.State, AgentGone, "deregistered")
 	c.agentLeaves(x.ID)
 	return Outcome{}
 }
@@ -383,23 +259,19 @@ func (c *Control) restored(x *ClusterRestored) Outcome {
 		return invalid(detail)
 	}
 	for i := range x.Members {
-		if _, old := c.nodeAt(x.Members[i].RaftID); old || c.isRemoved(x.Members[i].RaftID) {
+		if c.node(x.Members[i].RaftID) != nil || c.isRemoved(x.Members[i].RaftID) {
 			return invalid(fmt.Sprintf("raft ID %016x was a node of the old cluster", x.Members[i].RaftID))
 		}
 	}
 	c.record(Record{Verb: VerbClusterRestored, Detail: x.detail()})
-	for _, n := range c.nodes {
-		at, _ := slices.BinarySearch(c.removed, n.RaftID)
-		c.removed = slices.Insert(c.removed, at, n.RaftID)
-		c.touch(rowNode, raftName(n.RaftID))
-		c.touch(rowRemoved, raftName(n.RaftID))
+	for _, n := range c.nodes.values() {
+		c.removeNode(n.RaftID)
 	}
-	c.nodes = nil
 	c.clearMembers()
 	c.cluster = Cluster{ID: x.ClusterID, Name: x.Name, Shards: x.Shards}
 	c.touch(rowCluster, "")
 	for i := range x.Members {
-		c.putNode(&x.Members[i])
+		c.nodes.put(&x.Members[i])
 	}
 	c.restoredLeaders(x.EpochFloor)
 	return Outcome{}

@@ -96,8 +96,8 @@ func (c *AgentDeregisterAsOf) read(r *reader) { c.ID, c.AsOf = r.string(), r.uin
 
 // RegisteredAfter reports whether an agent last registered after a log index.
 func (c *Control) RegisteredAfter(agent string, index uint64) bool {
-	i, ok := c.agentAt(agent)
-	return ok && max(c.agents[i].Incarnation, c.agents[i].revision) > index
+	a := c.agents.get(agent)
+	return a != nil && max(a.Incarnation, a.revision) > index
 }
 
 func (c *Control) agentDeregisterAsOf(x *AgentDeregisterAsOf) Outcome {
@@ -107,11 +107,10 @@ func (c *Control) agentDeregisterAsOf(x *AgentDeregisterAsOf) Outcome {
 	return c.agentDeregister(&AgentDeregister{ID: x.ID})
 }
 
-// reviseAgent notes that the i-th agent repeated its registration unchanged.
-func (c *Control) reviseAgent(i int) {
+// reviseAgent notes that an agent repeated its registration unchanged.
+func (c *Control) reviseAgent(a Agent) {
 	if c.journal.rules >= Format3 {
-		a := *c.agents[i]
-		a.revision, c.agents[i] = c.index, &a
-		c.touch(rowAgent, a.ID)
+		a.revision = c.index
+		c.agents.put(&a)
 	}
 }

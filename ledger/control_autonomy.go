@@ -1,9 +1,6 @@
 package ledger
 
-import (
-	"fmt"
-	"slices"
-)
+import "fmt"
 
 const kindFleetAutonomy kind = 135
 
@@ -38,21 +35,16 @@ func (c *FleetAutonomy) read(r *reader) {
 }
 
 // Autonomies returns the autonomy policies, sorted by fleet.
-func (c *Control) Autonomies() []Autonomy { return slices.Clone(c.autonomies) }
-
-// AutonomyChanges returns a counter of changes to autonomy policies and [Demands]. Restore resets
-// it.
-func (c *Control) AutonomyChanges() uint64 { return c.autonomyChanges }
+func (c *Control) Autonomies() []Autonomy { return c.autonomies.values() }
 
 func (c *Control) fleetAutonomy(x *FleetAutonomy) Outcome {
-	c.autonomyChanges++
-	return c.autonomies.set(c, rowAutonomy, Autonomy{Fleet: x.Fleet, Score: x.Score, By: x.By, SetMillis: c.now}, x.Remove)
+	p := &Autonomy{Fleet: x.Fleet, Score: x.Score, By: x.By, SetMillis: c.now}
+	return setPolicy(&c.autonomies, p, policyChange{"autonomy", VerbFleetAutonomy, x.By, x.Remove})
 }
 
 const maxScore = 1000
 
-func (p *Autonomy) names() (fleet, by string) { return p.Fleet, p.By }
-func (p *Autonomy) what() string              { return "autonomy" }
+func (p *Autonomy) key() string { return p.Fleet }
 
 func (p *Autonomy) flaw() string {
 	if p.Score > maxScore {
@@ -74,19 +66,4 @@ func (p *Autonomy) append(dst []byte) []byte {
 
 func (p *Autonomy) read(r *reader) {
 	p.Fleet, p.Score, p.By, p.SetMillis = r.string(), r.uint32(), r.string(), r.int()
-}
-
-// restorePolicy restores the row of a per-fleet policy.
-func (c *Control) restorePolicy(prefix byte, r *reader) (fleet string) {
-	switch prefix {
-	case rowRetention:
-		return c.retentions.restore(r)
-	case rowRecords:
-		return c.recordRetentions.restore(r)
-	case rowStrictness:
-		return c.strictness.restore(r)
-	case rowDemands:
-		return c.demands.restore(r)
-	}
-	return c.autonomies.restore(r)
 }

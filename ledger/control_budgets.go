@@ -144,19 +144,10 @@ type NodeDraw struct {
 }
 
 // Budgets returns the budgets, sorted by name. Callers must not modify them.
-func (c *Control) Budgets() []*Budget { return slices.Clone(c.budgets) }
+func (c *Control) Budgets() []*Budget { return slices.Clone(c.budgets.rows) }
 
 // Shares returns the amounts that nodes have drawn. Callers must not modify them.
-func (c *Control) Shares() []*Share { return slices.Clone(c.shares) }
-
-func (c *Control) budgetAt(name string) (int, bool) {
-	return slices.BinarySearchFunc(c.budgets, name, func(x *Budget, name string) int { return strings.Compare(x.Name, name) })
-}
-
-func (c *Control) touchBudget(name string) {
-	c.credentialChanges++
-	c.touch(rowBudget, name)
-}
+func (c *Control) Shares() []*Share { return slices.Clone(c.shares.rows) }
 
 func (c *Control) budgetPut(x *BudgetPut) Outcome {
 	if x.Name == "" || strings.Contains(x.Name, "\x00") || max(len(x.Name), len(x.Credential), len(x.Fleet), len(x.Agent), len(x.By)) > maxNameBytes || x.Limits == [NumMeters]uint64{} {
@@ -164,20 +155,14 @@ func (c *Control) budgetPut(x *BudgetPut) Outcome {
 	}
 	now := x.Budget
 	now.Millis = c.now
-	i, known := c.budgetAt(x.Name)
-	switch {
-	case known:
-		old := *c.budgets[i]
-		if old.Millis = c.now; old == now {
-			return Outcome{Replayed: true}
-		}
-		c.budgets[i] = &now
-	case len(c.budgets) == MaxBudgets:
+	old, known := c.budgets.value(x.Name)
+	switch old.Millis = c.now; {
+	case old == now:
+		return Outcome{Replayed: true}
+	case !known && c.budgets.full():
 		return invalid(fmt.Sprintf("there are %d budgets, the most there may be: remove some", MaxBudgets))
-	default:
-		c.budgets = slices.Insert(c.budgets, i, &now)
 	}
-	c.touchBudget(x.Name)
+	c.budgets.put(&now)
 	c.record(Record{Verb: VerbBudgetPut, Actor: x.By, Fleet: x.Fleet, Detail: now.detail()})
 	return Outcome{}
 }
@@ -193,46 +178,29 @@ func (x *Budget) detail() string {
 }
 
 func (c *Control) budgetRemove(x *BudgetRemove) Outcome {
-	i, known := c.budgetAt(x.Name)
-	switch {
-	case len(x.By) > maxNameBytes:
-		return invalid("the name of who asks is too long")
-	case !known:
-		return Outcome{Code: NotFound, Detail: "there is no such budget"}
+	old, o := c.budgets.removable(x.Name, x.By, "budget")
+	if old != nil {
+		c.budgets.remove(x.Name)
+		c.shares.removeFunc(func(s *Share) bool { return s.Budget == x.Name })
+		c.record(Record{Verb: VerbBudgetRemove, Actor: x.By, Fleet: old.Fleet, Detail: x.Name})
 	}
-	fleet := c.budgets[i].Fleet
-	c.budgets = slices.Delete(c.budgets, i, i+1)
-	c.touchBudget(x.Name)
-	c.shares = slices.DeleteFunc(c.shares, func(s *Share) bool {
-		if s.Budget == x.Name {
-			c.touch(rowShare, s.row())
-		}
-		return s.Budget == x.Name
-	})
-	c.record(Record{Verb: VerbBudgetRemove, Actor: x.By, Fleet: fleet, Detail: x.Name})
-	return Outcome{}
-}
-
-func (s *Share) row() string { return s.Budget + "\x00" + s.Of + "\x00" + string(rune(s.Meter)) }
-
-func (c *Control) shareAt(row string) (int, bool) {
-	return slices.BinarySearchFunc(c.shares, row, func(s *Share, row string) int { return strings.Compare(s.row(), row) })
+	return o
 }
 
 func (c *Control) budgetDraw(x *BudgetDraw) Outcome {
-	b, known := c.budgetAt(x.Budget)
+	b := c.budgets.get(x.Budget)
 	switch {
 	case x.Meter == 0 || x.Meter >= meterEnd || len(x.Of) > maxNameBytes || strings.Contains(x.Of, "\x00"):
 		return invalid("no such meter or agent")
-	case !known || c.budgets[b].Limits[x.Meter] == 0:
+	case b == nil || b.Limits[x.Meter] == 0:
 		return Outcome{Code: NotFound, Detail: "the budget has no such limit"}
 	case x.Window != x.Meter.Window(c.now):
 		return Outcome{Code: NotDue, Detail: "another minute or day has begun"}
 	}
 	s := Share{Budget: x.Budget, Of: x.Of, Meter: x.Meter, Window: x.Window}
-	i, has := c.shareAt(s.row())
-	if has && c.shares[i].Window == x.Window {
-		s = *c.shares[i]
+	old, has := c.shares.value(s.key())
+	if has && old.Window == x.Window {
+		s = old
 		s.Nodes = slices.Clone(s.Nodes)
 	}
 	k, drew := slices.BinarySearchFunc(s.Nodes, x.Node, func(d NodeDraw, node uint64) int { return cmp.Compare(d.Node, node) })
@@ -240,20 +208,15 @@ func (c *Control) budgetDraw(x *BudgetDraw) Outcome {
 		return Outcome{Replayed: true, Epoch: s.Nodes[k].Got}
 	}
 	if !drew {
-		if _, member := c.nodeAt(x.Node); !member || len(s.Nodes) == maxDrawnNodes || !has && len(c.shares) == maxShares && !c.sweepShares() {
+		past := func(s *Share) bool { return s.Window != s.Meter.Window(c.now) }
+		if c.node(x.Node) == nil || len(s.Nodes) == maxDrawnNodes || !has && c.shares.full() && !c.shares.removeFunc(past) {
 			return invalid("no such node, or too many budgets are in use")
 		}
-		i, has = c.shareAt(s.row())
 		s.Nodes = slices.Insert(s.Nodes, k, NodeDraw{Node: x.Node})
 	}
-	got := s.draw(x, k, c.budgets[b].Limits[x.Meter], c.now)
-	if has {
-		c.shares[i] = &s
-	} else {
-		c.shares = slices.Insert(c.shares, i, &s)
-	}
-	c.touch(rowShare, s.row())
-	c.recordBudgetThreshold(c.budgets[b], &s, got)
+	got := s.draw(x, k, b.Limits[x.Meter], c.now)
+	c.shares.put(&s)
+	c.recordBudgetThreshold(b, &s, got)
 	return Outcome{Epoch: got}
 }
 
@@ -290,15 +253,40 @@ func (c *Control) recordBudgetThreshold(b *Budget, s *Share, got uint64) {
 	}
 }
 
-// sweepShares deletes the shares of past windows and reports whether there were any.
-func (c *Control) sweepShares() bool {
-	before := len(c.shares)
-	c.shares = slices.DeleteFunc(c.shares, func(s *Share) bool {
-		over := s.Window != s.Meter.Window(c.now)
-		if over {
-			c.touch(rowShare, s.row())
-		}
-		return over
-	})
-	return len(c.shares) < before
+func (x *Budget) key() string { return x.Name }
+
+func (x *Budget) append(dst []byte) []byte {
+	dst = appendString(appendString(appendString(appendString(dst, x.Name), x.Credential), x.Fleet), x.Agent)
+	dst = appendBool(dst, x.Each)
+	for _, limit := range x.Limits[1:] {
+		dst = appendUint(dst, limit)
+	}
+	return appendInt(appendString(dst, x.By), x.Millis)
+}
+
+func (x *Budget) read(r *reader) {
+	x.Name, x.Credential, x.Fleet, x.Agent, x.Each = r.string(), r.string(), r.string(), r.string(), r.bool()
+	for i := range x.Limits[1:] {
+		x.Limits[i+1] = r.uint()
+	}
+	x.By, x.Millis = r.string(), r.int()
+}
+
+func (s *Share) key() string { return s.Budget + "\x00" + s.Of + "\x00" + string(rune(s.Meter)) }
+
+func (s *Share) append(dst []byte) []byte {
+	dst = append(appendString(appendString(dst, s.Budget), s.Of), uint8(s.Meter))
+	dst = appendUint(appendUint(appendInt(dst, s.Window), s.Drawn), uint64(len(s.Nodes)))
+	for _, d := range s.Nodes {
+		dst = appendInt(appendUint(appendUint(appendUint(appendUint(dst, d.Node), d.Number), d.Got), d.Held), d.EndMillis)
+	}
+	return dst
+}
+
+func (s *Share) read(r *reader) {
+	s.Budget, s.Of, s.Meter = r.string(), r.string(), Meter(r.u8())
+	s.Window, s.Drawn = r.int(), r.uint()
+	for range r.count(minNodeDrawBytes) {
+		s.Nodes = append(s.Nodes, NodeDraw{r.uint(), r.uint(), r.uint(), r.uint(), r.int()})
+	}
 }

@@ -1,11 +1,6 @@
 package ledger
 
-import (
-	"cmp"
-	"encoding/binary"
-	"fmt"
-	"slices"
-)
+import "fmt"
 
 // CallsMade records a batch of calls that agents made with credentials.
 type CallsMade struct {
@@ -70,27 +65,22 @@ func (x *Call) detail() string {
 // callCount is the number of a node's last CallsMade.
 type callCount struct{ node, number uint64 }
 
-func (c *Control) callCountAt(node uint64) (int, bool) {
-	return slices.BinarySearchFunc(c.callCounts, node, func(x callCount, node uint64) int { return cmp.Compare(x.node, node) })
-}
+func (x *callCount) key() string              { return raftName(x.node) }
+func (x *callCount) append(dst []byte) []byte { return appendUint(appendUint(dst, x.node), x.number) }
+func (x *callCount) read(r *reader)           { x.node, x.number = r.uint(), r.uint() }
+func (x *callCount) hash(h uint64) uint64     { return mix(mix(h, x.node), x.number) }
 
 func (c *Control) callsMade(x *CallsMade) Outcome {
 	if len(x.Calls) > MaxCalls {
 		return invalid(fmt.Sprintf("more than %d calls", MaxCalls))
 	}
-	i, known := c.callCountAt(x.Node)
-	switch {
-	case known && x.Number <= c.callCounts[i].number:
+	switch last := c.callCounts.get(raftName(x.Node)); {
+	case last != nil && x.Number <= last.number:
 		return Outcome{Replayed: true}
-	case known:
-		c.callCounts[i].number = x.Number
-	default:
-		if _, member := c.nodeAt(x.Node); !member {
-			return Outcome{Code: NotFound, Detail: fmt.Sprintf("there is no node with raft ID %016x", x.Node)}
-		}
-		c.callCounts = slices.Insert(c.callCounts, i, callCount{x.Node, x.Number})
+	case last == nil && c.node(x.Node) == nil:
+		return Outcome{Code: NotFound, Detail: fmt.Sprintf("there is no node with raft ID %016x", x.Node)}
 	}
-	c.touch(rowCalls, raftName(x.Node))
+	c.callCounts.put(&callCount{x.Node, x.Number})
 	for i := range x.Calls {
 		k := &x.Calls[i]
 		c.record(Record{Verb: VerbCredentialUse, Task: k.Task, Fleet: cut(k.Fleet, maxNameBytes), Agent: cut(k.Agent, maxNameBytes), Actor: cut(k.Actor, maxNameBytes), StartedMillis: k.Millis,
@@ -98,17 +88,4 @@ func (c *Control) callsMade(x *CallsMade) Outcome {
 		c.spend(k)
 	}
 	return Outcome{}
-}
-
-func (c *Control) callCountRow(name string, b []byte) []byte {
-	if i, ok := c.callCountAt(binary.BigEndian.Uint64([]byte(name))); ok {
-		return appendUint(appendUint(b, c.callCounts[i].node), c.callCounts[i].number)
-	}
-	return nil
-}
-
-func (c *Control) restoreCallCount(r *reader) (name string) {
-	x := callCount{r.uint(), r.uint()}
-	c.callCounts = append(c.callCounts, x)
-	return raftName(x.node)
 }

@@ -3,7 +3,6 @@ package ledger
 import (
 	"fmt"
 	"slices"
-	"strings"
 )
 
 const (
@@ -115,21 +114,16 @@ const (
 )
 
 // Certificates returns all certificates, sorted by agent. Callers must not modify them.
-func (c *Control) Certificates() []*Certificate { return slices.Clone(c.certificates) }
+func (c *Control) Certificates() []*Certificate { return slices.Clone(c.certificates.rows) }
 
 // Certificate returns an agent's certificate.
-func (c *Control) Certificate(agent string) (Certificate, bool) {
-	if i, ok := c.certificateAt(agent); ok {
-		return *c.certificates[i], true
-	}
-	return Certificate{}, false
-}
+func (c *Control) Certificate(agent string) (Certificate, bool) { return c.certificates.value(agent) }
 
 // TierOf returns the tier of an agent's certificate, or TierNone if it has none that is valid at
 // now.
 func (c *Control) TierOf(agent string, now int64) Tier {
-	if i, ok := c.certificateAt(agent); ok && c.certificates[i].Worthless(c.cluster.ID, now) == "" {
-		return c.certificates[i].Tier
+	if x := c.certificates.get(agent); x != nil && x.Worthless(c.cluster.ID, now) == "" {
+		return x.Tier
 	}
 	return TierNone
 }
@@ -148,10 +142,6 @@ func (x *Certificate) Worthless(cluster [16]byte, now int64) string {
 	return ""
 }
 
-func (c *Control) certificateAt(agent string) (int, bool) {
-	return slices.BinarySearchFunc(c.certificates, agent, func(x *Certificate, agent string) int { return strings.Compare(x.Agent, agent) })
-}
-
 func (x *Certify) flaw() string {
 	switch {
 	case x.Agent == "" || max(len(x.Agent), len(x.By)) > maxNameBytes || max(len(x.Model), len(x.Passed)) > MaxCertificateText:
@@ -168,25 +158,19 @@ func (c *Control) certify(x *Certify) Outcome {
 	if detail := x.flaw(); detail != "" {
 		return invalid(detail)
 	}
-	k, registered := c.agentAt(x.Agent)
-	i, known := c.certificateAt(x.Agent)
+	a := c.agents.get(x.Agent)
 	switch {
-	case !registered:
+	case a == nil:
 		return Outcome{Code: NotFound, Detail: fmt.Sprintf("agent %s is not registered", x.Agent)}
-	case c.agents[k].Incarnation != x.Incarnation:
+	case a.Incarnation != x.Incarnation:
 		return Outcome{Code: NotDue, Detail: "the agent has registered again since it was tested"}
 	case c.keyOf(x.Agent) != x.Key:
 		return Outcome{Code: NotDue, Detail: "the agent has another key since it was tested"}
-	case !known && len(c.certificates) == MaxCertificates:
+	case c.certificates.get(x.Agent) == nil && c.certificates.full():
 		return invalid(fmt.Sprintf("%d agents have certificates, the most that may", MaxCertificates))
 	}
-	next := &Certificate{Agent: x.Agent, Tier: x.Tier, Model: x.Model, Key: x.Key, Can: capabilityDigest(c.agents[k].Capabilities), Evidence: x.Evidence, Passed: x.Passed,
+	next := &Certificate{Agent: x.Agent, Tier: x.Tier, Model: x.Model, Key: x.Key, Can: capabilityDigest(a.Capabilities), Evidence: x.Evidence, Passed: x.Passed,
 		By: x.By, Cluster: c.cluster.ID, Millis: c.now, EndMillis: c.now + x.LifeMillis}
-	if known {
-		c.certificates[i] = next
-	} else {
-		c.certificates = slices.Insert(c.certificates, i, next)
-	}
 	detail := fmt.Sprintf("%s until %d", x.Tier, next.EndMillis)
 	if x.Model != "" {
 		detail += " with model " + x.Model
@@ -194,16 +178,16 @@ func (c *Control) certify(x *Certify) Outcome {
 	c.record(Record{Verb: VerbCertify, Agent: x.Agent, Actor: x.By, RequestDigest: next.Can, ResultDigest: x.Evidence, ParamsDigest: x.Key,
 		Evidence: x.Passed, Detail: c.journal.recordText(detail)})
 	next.Record = c.journal.head.Seq
-	c.certificateTouched(x.Agent)
+	c.certificates.put(next)
+	c.notifyAgent(x.Agent, CertificateChanged)
 	return Outcome{}
 }
 
-// certificateTouched marks the row dirty and emits an event, so that nodes re-evaluate which tasks
-// the agent may take.
-func (c *Control) certificateTouched(agent string) {
-	c.touch(rowCertificate, agent)
-	if k, ok := c.agentAt(agent); ok {
-		c.emitEvent(agent, c.agents[k].State, c.agents[k].State, CertificateChanged)
+// notifyAgent emits an event for a registered agent, so that nodes re-evaluate which tasks it may
+// take.
+func (c *Control) notifyAgent(agent, reason string) {
+	if a := c.agents.get(agent); a != nil {
+		c.emitEvent(agent, a.State, a.State, reason)
 	}
 }
 
@@ -211,10 +195,10 @@ func (c *Control) certificateEnd(x *CertificateEnd) Outcome {
 	if max(len(x.Agent), len(x.By), len(x.Reason)) > maxNameBytes || x.Reason == "" {
 		return invalid("the reason is missing, or a text is too long")
 	}
-	if i, known := c.certificateAt(x.Agent); !known || c.certificates[i].Lost != "" {
+	if old := c.certificates.get(x.Agent); old == nil || old.Lost != "" {
 		return Outcome{Code: NotFound, Detail: fmt.Sprintf("agent %s has no certificate", x.Agent)}
 	}
-	if k, ok := c.agentAt(x.Agent); x.Manifest != [32]byte{} && (!ok || digest(c.agents[k].Manifest) != x.Manifest) {
+	if a := c.agents.get(x.Agent); x.Manifest != [32]byte{} && (a == nil || digest(a.Manifest) != x.Manifest) {
 		return Outcome{Replayed: true}
 	}
 	c.revokeCertificate(x.Agent, x.Reason, x.By)
@@ -223,27 +207,26 @@ func (c *Control) certificateEnd(x *CertificateEnd) Outcome {
 
 // revokeCertificate revokes an agent's certificate, if it has one.
 func (c *Control) revokeCertificate(agent, why, by string) {
-	i, known := c.certificateAt(agent)
-	if !known || c.certificates[i].Lost != "" {
+	next, known := c.certificates.value(agent)
+	if !known || next.Lost != "" {
 		return
 	}
-	next := *c.certificates[i]
 	next.Lost = cut(why, MaxCertificateText)
-	c.certificates[i] = &next
+	c.certificates.put(&next)
 	c.record(Record{Verb: VerbCertificateEnd, Agent: agent, Actor: by, ResultDigest: next.Evidence, Detail: cut(c.journal.recordText(why), maxDetailBytes)})
-	c.certificateTouched(agent)
+	c.notifyAgent(agent, CertificateChanged)
 }
 
 // recertify revokes an agent's certificate if caps differ from the certified capabilities.
 func (c *Control) recertify(agent string, caps []CapabilitySpec) {
-	if i, known := c.certificateAt(agent); known && c.certificates[i].Can != capabilityDigest(caps) {
+	if x := c.certificates.get(agent); x != nil && x.Can != capabilityDigest(caps) {
 		c.revokeCertificate(agent, lostCapabilities, "")
 	}
 }
 
 func (c *Control) keyOf(agent string) (key [32]byte) {
-	if i, ok := c.identityAt(agent); ok {
-		key = c.identities[i].Key
+	if x := c.identities.get(agent); x != nil {
+		key = x.Key
 	}
 	return key
 }
@@ -257,6 +240,8 @@ func capabilityDigest(caps []CapabilitySpec) [32]byte {
 	slices.Sort(names)
 	return digest(appendStrings(nil, slices.Compact(names)))
 }
+
+func (x *Certificate) key() string { return x.Agent }
 
 func (x *Certificate) append(dst []byte) []byte {
 	dst = appendString(append(appendString(dst, x.Agent), uint8(x.Tier)), x.Model)
@@ -276,39 +261,4 @@ func (x *Certificate) read(r *reader) {
 	if x.Tier == TierNone || x.Tier >= tierEnd {
 		r.fail("no such tier of a certificate")
 	}
-}
-
-func (c *Control) certificateRow(agent string, b []byte) []byte {
-	if i, ok := c.certificateAt(agent); ok {
-		return c.certificates[i].append(b)
-	}
-	return nil
-}
-
-// restoreAgentDetail restores an agent's permit, ratings or certificate row.
-func (c *Control) restoreAgentDetail(prefix byte, r *reader) (agent string) {
-	switch prefix {
-	case rowPermit:
-		return c.restorePermit(r)
-	case rowOpinions:
-		return c.restoreOpinions(r)
-	}
-	return c.restoreCertificate(r)
-}
-
-func (c *Control) restoreCertificate(r *reader) (name string) {
-	x := new(Certificate)
-	x.read(r)
-	c.certificates = append(c.certificates, x)
-	return x.Agent
-}
-
-// certificateDigest returns h unchanged if there are no certificates or tier requirements.
-func (c *Control) certificateDigest(h uint64) uint64 {
-	var buf []byte
-	for _, x := range c.certificates {
-		buf = x.append(buf[:0])
-		h = hashBytes(h, buf)
-	}
-	return c.demands.digest(h)
 }

@@ -61,19 +61,7 @@ func (c *CredentialRemove) Append(dst []byte) []byte {
 func (c *CredentialRemove) read(r *reader) { c.Name, c.By = r.string(), r.string() }
 
 // Credentials returns the credentials, sorted by name. Callers must not modify them.
-func (c *Control) Credentials() []*Credential { return slices.Clone(c.credentials) }
-
-// CredentialChanges returns a counter of changes to credentials and budgets. Restore resets it.
-func (c *Control) CredentialChanges() uint64 { return c.credentialChanges }
-
-func (c *Control) credentialAt(name string) (int, bool) {
-	return slices.BinarySearchFunc(c.credentials, name, func(x *Credential, name string) int { return strings.Compare(x.Name, name) })
-}
-
-func (c *Control) touchCredential(name string) {
-	c.credentialChanges++
-	c.touch(rowCredential, name)
-}
+func (c *Control) Credentials() []*Credential { return slices.Clone(c.credentials.rows) }
 
 func (x *Credential) bad() string {
 	long, many := max(len(x.Name), len(x.Origin), len(x.Header), len(x.Fleet), len(x.Key), len(x.By)), 0
@@ -94,7 +82,7 @@ func (x *Credential) bad() string {
 
 // keyRetired reports whether a completed rotation has retired a cluster key.
 func (c *Control) keyRetired(key string) bool {
-	return slices.ContainsFunc(c.rekeys, func(k Rekey) bool { return k.From == key && k.Stage == RekeyDone })
+	return slices.ContainsFunc(c.Rekeys(), func(k Rekey) bool { return k.From == key && k.Stage == RekeyDone })
 }
 
 func (c *Control) credentialPut(x *CredentialPut) Outcome {
@@ -104,24 +92,15 @@ func (c *Control) credentialPut(x *CredentialPut) Outcome {
 	if c.keyRetired(x.Key) {
 		return Outcome{Code: BadState, Detail: "the secret is sealed with a cluster key that has ended"}
 	}
-	i, known := c.credentialAt(x.Name)
 	now := x.Credential
-	now.Millis = c.now
-	switch {
-	case known:
-		if old := *c.credentials[i]; bytes.Equal(old.Sealed, x.Sealed) {
-			old.Millis = c.now
-			if bytes.Equal(old.append(nil), now.append(nil)) {
-				return Outcome{Replayed: true}
-			}
-		}
-		c.credentials[i] = &now
-	case len(c.credentials) == MaxCredentials:
+	old, known := c.credentials.value(x.Name)
+	switch now.Millis, old.Millis = c.now, c.now; {
+	case bytes.Equal(old.append(nil), now.append(nil)):
+		return Outcome{Replayed: true}
+	case !known && c.credentials.full():
 		return invalid(fmt.Sprintf("there are %d credentials, the most there may be: remove some", MaxCredentials))
-	default:
-		c.credentials = slices.Insert(c.credentials, i, &now)
 	}
-	c.touchCredential(x.Name)
+	c.credentials.put(&now)
 	c.record(Record{Verb: VerbCredentialPut, Actor: x.By, Fleet: x.Fleet, Detail: now.detail()})
 	return Outcome{}
 }
@@ -136,19 +115,15 @@ func (x *Credential) detail() string {
 }
 
 func (c *Control) credentialRemove(x *CredentialRemove) Outcome {
-	i, known := c.credentialAt(x.Name)
-	switch {
-	case len(x.By) > maxNameBytes:
-		return invalid("the name of who asks is too long")
-	case !known:
-		return Outcome{Code: NotFound, Detail: "there is no such credential"}
+	old, o := c.credentials.removable(x.Name, x.By, "credential")
+	if old != nil {
+		c.credentials.remove(x.Name)
+		c.record(Record{Verb: VerbCredentialRemove, Actor: x.By, Fleet: old.Fleet, Detail: x.Name})
 	}
-	old := c.credentials[i]
-	c.credentials = slices.Delete(c.credentials, i, i+1)
-	c.touchCredential(x.Name)
-	c.record(Record{Verb: VerbCredentialRemove, Actor: x.By, Fleet: old.Fleet, Detail: x.Name})
-	return Outcome{}
+	return o
 }
+
+func (x *Credential) key() string { return x.Name }
 
 func (x *Credential) append(dst []byte) []byte {
 	dst = appendString(appendString(appendString(dst, x.Name), x.Origin), x.Header)
@@ -162,29 +137,4 @@ func (x *Credential) read(r *reader) {
 	x.Allow, x.Fleet, x.Agents = readStrings(r), r.string(), readStrings(r)
 	x.Registered, x.Prices, x.CA = r.bool(), readStrings(r), r.string()
 	x.Key, x.Sealed, x.By, x.Millis = r.string(), r.bytes(), r.string(), r.int()
-}
-
-// credentialRow encodes a credential's row, or returns nil if it was deleted.
-func (c *Control) credentialRow(name string, b []byte) []byte {
-	if i, ok := c.credentialAt(name); ok {
-		return c.credentials[i].append(b)
-	}
-	return nil
-}
-
-func (c *Control) restoreCredential(r *reader) (name string) {
-	x := new(Credential)
-	x.read(r)
-	c.credentials = append(c.credentials, x)
-	return x.Name
-}
-
-// credentialDigest returns h unchanged if there are no credentials.
-func (c *Control) credentialDigest(h uint64) uint64 {
-	var buf []byte
-	for _, x := range c.credentials {
-		buf = x.append(buf[:0])
-		h = hashBytes(h, buf)
-	}
-	return h
 }

@@ -1,7 +1,6 @@
 package ledger
 
 import (
-	"bytes"
 	"cmp"
 	"slices"
 )
@@ -39,53 +38,26 @@ type storedCutoff struct {
 	index uint64 // of its command
 }
 
-func (c *Control) cutoffAt(key []byte) (int, bool) {
-	return slices.BinarySearchFunc(c.cutoffs, key, func(x storedCutoff, key []byte) int { return bytes.Compare(x.Key[:], key) })
-}
-
 func (c *Control) cutoffPut(x *CutoffPut) Outcome {
 	if x.Cutoff == "" || len(x.Cutoff) > maxCutoffBytes {
 		return invalid("the cutoff is missing or too long")
 	}
-	i, known := c.cutoffAt(x.Key[:])
-	if known {
-		return Outcome{Replayed: true, Detail: c.cutoffs[i].Cutoff}
+	if old := c.cutoffs.get(string(x.Key[:])); old != nil {
+		return Outcome{Replayed: true, Detail: old.Cutoff}
 	}
-	c.cutoffs = slices.Insert(c.cutoffs, i, storedCutoff{*x, c.index})
-	c.touch(rowCutoff, string(x.Key[:]))
-	if len(c.cutoffs) > MaxCutoffs {
-		oldest := slices.MinFunc(c.cutoffs, func(a, b storedCutoff) int { return cmp.Compare(a.index, b.index) })
-		i, _ = c.cutoffAt(oldest.Key[:])
-		c.cutoffs = slices.Delete(c.cutoffs, i, i+1)
-		c.touch(rowCutoff, string(oldest.Key[:]))
+	if c.cutoffs.put(&storedCutoff{*x, c.index}); len(c.cutoffs.rows) > MaxCutoffs {
+		c.cutoffs.remove(slices.MinFunc(c.cutoffs.rows, func(a, b *storedCutoff) int { return cmp.Compare(a.index, b.index) }).key())
 	}
 	return Outcome{Detail: x.Cutoff}
 }
 
-func (x *storedCutoff) appendRow(dst []byte) []byte {
+func (x *storedCutoff) key() string { return string(x.Key[:]) }
+
+func (x *storedCutoff) append(dst []byte) []byte {
 	return appendUint(appendString(append(dst, x.Key[:]...), x.Cutoff), x.index)
 }
 
-func (c *Control) cutoffRow(key string, b []byte) []byte {
-	if i, ok := c.cutoffAt([]byte(key)); ok {
-		return c.cutoffs[i].appendRow(b)
-	}
-	return nil
-}
-
-func (c *Control) restoreCutoff(r *reader) (name string) {
-	var x storedCutoff
-	x.read(r)
+func (x *storedCutoff) read(r *reader) {
+	x.CutoffPut.read(r)
 	x.index = r.uint()
-	c.cutoffs = append(c.cutoffs, x)
-	return string(x.Key[:])
-}
-
-func (c *Control) cutoffDigest(h uint64) uint64 {
-	var buf []byte
-	for i := range c.cutoffs {
-		buf = c.cutoffs[i].appendRow(buf[:0])
-		h = hashBytes(h, buf)
-	}
-	return h
 }

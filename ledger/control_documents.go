@@ -3,7 +3,6 @@ package ledger
 import (
 	"bytes"
 	"fmt"
-	"slices"
 	"strings"
 )
 
@@ -71,19 +70,12 @@ func (c *DocumentRemove) read(r *reader) { c.Name, c.By = r.string(), r.string()
 
 // Documents returns the documents of a class, sorted by name. Callers must not modify them.
 func (c *Control) Documents(class string) (list []*Document) {
-	for _, x := range c.documents {
+	for _, x := range c.documents.rows {
 		if x.class() == class {
 			list = append(list, x)
 		}
 	}
 	return list
-}
-
-// DocumentChanges returns a counter of changes to documents. Restore resets it.
-func (c *Control) DocumentChanges() uint64 { return c.documentChanges }
-
-func (c *Control) documentAt(name string) (int, bool) {
-	return slices.BinarySearchFunc(c.documents, name, func(x *Document, name string) int { return strings.Compare(x.Name, name) })
 }
 
 // verbs returns the audit verbs for the document's class, or empty strings if the class is unknown.
@@ -108,66 +100,35 @@ func (c *Control) documentPut(x *DocumentPut) Outcome {
 	case max(len(x.Name), len(x.By)) > maxNameBytes || len(x.Text) > MaxDocumentBytes:
 		return invalid(fmt.Sprintf("a name is too long, or the text has more than %d bytes", MaxDocumentBytes))
 	}
-	i, known := c.documentAt(x.Name)
-	switch {
-	case known && bytes.Equal(c.documents[i].Text, x.Text):
+	switch old := c.documents.get(x.Name); {
+	case old != nil && bytes.Equal(old.Text, x.Text):
 		return Outcome{Replayed: true}
-	case known:
-		c.documents[i] = now
-	case len(c.Documents(now.class())) >= MaxDocuments:
+	case old == nil && len(c.Documents(now.class())) >= MaxDocuments:
 		return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("there are %d of class %s, the most there may be", MaxDocuments, now.class())}
-	default:
-		c.documents = slices.Insert(c.documents, i, now)
 	}
-	c.documentChanged(now, verb, x.By, x.Text)
+	c.documents.put(now)
+	c.recordDocument(now, verb, x.By, x.Text)
 	return Outcome{}
 }
 
 func (c *Control) documentRemove(x *DocumentRemove) Outcome {
-	i, known := c.documentAt(x.Name)
-	switch {
-	case len(x.By) > maxNameBytes:
-		return invalid("the name of who asks is too long")
-	case !known:
-		return Outcome{Code: NotFound, Detail: "there is no such document"}
+	old, o := c.documents.removable(x.Name, x.By, "document")
+	if old != nil {
+		c.documents.remove(x.Name)
+		_, verb := old.verbs()
+		c.recordDocument(old, verb, x.By, nil)
 	}
-	old := c.documents[i]
-	c.documents = slices.Delete(c.documents, i, i+1)
-	_, verb := old.verbs()
-	c.documentChanged(old, verb, x.By, nil)
-	return Outcome{}
+	return o
 }
 
-func (c *Control) documentChanged(x *Document, verb, by string, text []byte) {
-	c.documentChanges++
-	c.touch(rowDocument, x.Name)
+func (c *Control) recordDocument(x *Document, verb, by string, text []byte) {
 	c.record(Record{Verb: verb, Actor: by, Detail: cut(c.journal.recordText(x.Name), maxDetailBytes), ResultDigest: digest(text)})
 }
+
+func (x *Document) key() string { return x.Name }
 
 func (x *Document) append(dst []byte) []byte {
 	return appendInt(appendString(appendBytes(appendString(dst, x.Name), x.Text), x.By), x.Millis)
 }
 
-// documentRow encodes a document's row, or returns nil if it was deleted.
-func (c *Control) documentRow(name string, b []byte) []byte {
-	if i, ok := c.documentAt(name); ok {
-		return c.documents[i].append(b)
-	}
-	return nil
-}
-
-func (c *Control) restoreDocument(r *reader) (name string) {
-	x := &Document{Name: r.string(), Text: r.bytes(), By: r.string(), Millis: r.int()}
-	c.documents = append(c.documents, x)
-	return x.Name
-}
-
-// documentDigest returns h unchanged if there are no documents.
-func (c *Control) documentDigest(h uint64) uint64 {
-	var buf []byte
-	for _, x := range c.documents {
-		buf = x.append(buf[:0])
-		h = hashBytes(h, buf)
-	}
-	return h
-}
+func (x *Document) read(r *reader) { *x = Document{r.string(), r.bytes(), r.string(), r.int()} }

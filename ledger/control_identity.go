@@ -1,10 +1,6 @@
 package ledger
 
-import (
-	"fmt"
-	"slices"
-	"strings"
-)
+import "fmt"
 
 // An identity binds an agent to the public key that verifies its signatures. The ledger stores the
 // keys but does not verify signatures.
@@ -111,53 +107,33 @@ func (c *IdentityState) read(r *reader) {
 }
 
 // Identities returns all identities, sorted by agent.
-func (c *Control) Identities() []Identity {
-	out := make([]Identity, len(c.identities))
-	for i, x := range c.identities {
-		out[i] = *x
-	}
-	return out
-}
+func (c *Control) Identities() []Identity { return c.identities.values() }
 
 // Identity returns an agent's identity.
-func (c *Control) Identity(agent string) (Identity, bool) {
-	if i, ok := c.identityAt(agent); ok {
-		return *c.identities[i], true
-	}
-	return Identity{}, false
-}
-
-func (c *Control) identityAt(agent string) (int, bool) {
-	return slices.BinarySearchFunc(c.identities, agent, func(x *Identity, agent string) int { return strings.Compare(x.Agent, agent) })
-}
+func (c *Control) Identity(agent string) (Identity, bool) { return c.identities.value(agent) }
 
 func (c *Control) changeIdentity(x *Identity, verb, detail string) Outcome {
-	i, known := c.identityAt(x.Agent)
-	if x.ChangedMillis = c.now; known {
-		c.identities[i] = x
-	} else {
-		c.identities = slices.Insert(c.identities, i, x)
-	}
-	c.touch(rowIdentity, x.Agent)
+	x.ChangedMillis = c.now
+	c.identities.put(x)
 	c.record(Record{Verb: verb, Agent: x.Agent, Actor: x.By, Detail: cut(c.journal.recordText(detail), maxDetailBytes)})
-	if k, ok := c.certificateAt(x.Agent); ok && (c.certificates[k].Key != x.Key || x.Status == IdentityRevoked) {
+	if cert := c.certificates.get(x.Agent); cert != nil && (cert.Key != x.Key || x.Status == IdentityRevoked) {
 		c.revokeCertificate(x.Agent, lostKey, x.By)
 	}
 	return Outcome{}
 }
 
 func (c *Control) identityPut(x *IdentityPut) Outcome {
-	i, known := c.identityAt(x.Agent)
+	old, known := c.identities.value(x.Agent)
 	switch {
 	case x.Agent == "" || max(len(x.Agent), len(x.By)) > maxNameBytes || len(x.About) > maxIdentityAbout || x.Key == [32]byte{}:
 		return invalid("an identity needs an agent and a key, and what is said of it is bounded")
-	case known && c.identities[i].Key == x.Key && c.identities[i].Status == IdentityActive:
+	case known && old.Key == x.Key && old.Status == IdentityActive:
 		return Outcome{Replayed: true}
-	case known && c.identities[i].Status == IdentityRevoked:
+	case known && old.Status == IdentityRevoked:
 		return Outcome{Code: BadState, Detail: fmt.Sprintf("agent %s was revoked, and its ID never returns", x.Agent)}
 	case known:
 		return Outcome{Code: Exists, Detail: fmt.Sprintf("agent %s has another key", x.Agent)}
-	case len(c.identities) >= MaxIdentities:
+	case c.identities.full():
 		return invalid(fmt.Sprintf("there are %d identities, the most there may be", MaxIdentities))
 	}
 	return c.changeIdentity(&Identity{Agent: x.Agent, Key: x.Key, Status: IdentityActive, About: x.About, EndMillis: x.EndMillis, By: x.By, Millis: c.now},
@@ -165,15 +141,12 @@ func (c *Control) identityPut(x *IdentityPut) Outcome {
 }
 
 func (c *Control) identityRotate(x *IdentityRotate) Outcome {
-	i, known := c.identityAt(x.Agent)
+	next, known := c.identities.value(x.Agent)
 	switch {
 	case len(x.By) > maxNameBytes || x.Key == [32]byte{}:
 		return invalid("a new key is missing, or the name of who asks is too long")
 	case !known:
 		return Outcome{Code: NotFound, Detail: fmt.Sprintf("agent %s has no identity", cut(x.Agent, maxNameBytes))}
-	}
-	next := *c.identities[i]
-	switch {
 	case next.Key == x.Key:
 		return Outcome{Replayed: true}
 	case next.Status != IdentityActive:
@@ -186,15 +159,12 @@ func (c *Control) identityRotate(x *IdentityRotate) Outcome {
 }
 
 func (c *Control) identityState(x *IdentityState) Outcome {
-	i, known := c.identityAt(x.Agent)
+	next, known := c.identities.value(x.Agent)
 	switch {
 	case x.Status < IdentityActive || x.Status > IdentityRevoked || len(x.By) > maxNameBytes:
 		return invalid("there is no such state of an identity")
 	case !known:
 		return Outcome{Code: NotFound, Detail: fmt.Sprintf("agent %s has no identity", cut(x.Agent, maxNameBytes))}
-	}
-	next := *c.identities[i]
-	switch {
 	case next.Status == x.Status:
 		return Outcome{Replayed: true}
 	case next.Status == IdentityRevoked:
@@ -207,6 +177,8 @@ func (c *Control) identityState(x *IdentityState) Outcome {
 	}
 	return o
 }
+
+func (x *Identity) key() string { return x.Agent }
 
 func (x *Identity) append(dst []byte) []byte {
 	dst = append(append(appendString(dst, x.Agent), x.Key[:]...), x.Old[:]...)
@@ -225,27 +197,4 @@ func (x *Identity) read(r *reader) {
 	if x.Status < IdentityActive || x.Status > IdentityRevoked {
 		r.fail("no such state of an identity")
 	}
-}
-
-func (c *Control) identityRow(agent string, b []byte) []byte {
-	if i, ok := c.identityAt(agent); ok {
-		return c.identities[i].append(b)
-	}
-	return nil
-}
-
-func (c *Control) restoreIdentity(r *reader) (name string) {
-	x := new(Identity)
-	x.read(r)
-	c.identities = append(c.identities, x)
-	return x.Agent
-}
-
-func (c *Control) identityDigest(h uint64) uint64 {
-	var buf []byte
-	for _, x := range c.identities {
-		buf = x.append(buf[:0])
-		h = hashBytes(h, buf)
-	}
-	return h
 }

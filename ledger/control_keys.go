@@ -2,7 +2,6 @@ package ledger
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 )
 
@@ -36,33 +35,30 @@ func (c *NodeKey) Append(dst []byte) []byte {
 func (c *NodeKey) read(r *reader) { c.RaftID, c.Key = r.uint(), r.string() }
 
 // Keys returns the keys of all nodes, including removed nodes, sorted by key text.
-func (c *Control) Keys() []Key { return slices.Clone(c.keys) }
-
-func (c *Control) keyAt(text string) (int, bool) {
-	return slices.BinarySearchFunc(c.keys, text, func(k Key, text string) int { return strings.Compare(k.Key, text) })
-}
+func (c *Control) Keys() []Key { return c.keys.values() }
 
 func (c *Control) nodeKey(x *NodeKey) Outcome {
 	if x.RaftID == 0 || len(x.Key) > maxKeyTextBytes || strings.Count(x.Key, "+") < 2 || strings.ContainsAny(x.Key, " \n") {
 		return invalid("a key needs a raft ID and a text of name+id+key")
 	}
-	node, known := c.nodeAt(x.RaftID)
-	i, have := c.keyAt(x.Key)
+	node := c.node(x.RaftID)
+	old, have := c.keys.value(x.Key)
 	switch {
-	case have && c.keys[i].RaftID == x.RaftID:
+	case have && old.RaftID == x.RaftID:
 		return Outcome{Replayed: true}
 	case have:
-		return Outcome{Code: Exists, Detail: fmt.Sprintf("the key belongs to raft ID %016x", c.keys[i].RaftID)}
-	case !known:
+		return Outcome{Code: Exists, Detail: fmt.Sprintf("the key belongs to raft ID %016x", old.RaftID)}
+	case node == nil:
 		return Outcome{Code: NotFound, Detail: fmt.Sprintf("there is no node with raft ID %016x", x.RaftID)}
-	case len(c.keys) >= maxNodeKeys:
+	case c.keys.full():
 		return invalid("the cluster has had too many keys")
 	}
-	c.keys = slices.Insert(c.keys, i, Key{RaftID: x.RaftID, Key: x.Key, EnteredMillis: c.now})
-	c.touch(rowKey, x.Key)
-	c.record(Record{Verb: VerbNodeKey, Actor: c.nodes[node].NodeID, Detail: x.Key})
+	c.keys.put(&Key{RaftID: x.RaftID, Key: x.Key, EnteredMillis: c.now})
+	c.record(Record{Verb: VerbNodeKey, Actor: node.NodeID, Detail: x.Key})
 	return Outcome{}
 }
+
+func (k *Key) key() string { return k.Key }
 
 func (k *Key) append(dst []byte) []byte {
 	return appendInt(appendString(appendUint(dst, k.RaftID), k.Key), k.EnteredMillis)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // Fleet leader elections run in the control shard, because it has the agent registry. Each fleet
@@ -87,7 +86,7 @@ func (*LeadersDue) read(*reader) {}
 
 // Leaderships returns the election state of each fleet that has or had candidates, sorted by fleet.
 func (c *Control) Leaderships() (list []Leadership) {
-	for _, l := range c.leaderships {
+	for _, l := range c.leaderships.rows {
 		if l.Fleet != "" {
 			list = append(list, *l)
 		}
@@ -95,12 +94,9 @@ func (c *Control) Leaderships() (list []Leadership) {
 	return list
 }
 
-// LeadersChanges returns a counter of changes to leaders and candidates. Restore resets it.
-func (c *Control) LeadersChanges() uint64 { return c.leadersChanges }
-
 // LeadersEnd returns the time of the next lease expiry or election, or 0 if there is none.
 func (c *Control) LeadersEnd() (next int64) {
-	for _, l := range c.leaderships {
+	for _, l := range c.leaderships.rows {
 		if at := l.due(); at != 0 && (next == 0 || at < next) {
 			next = at
 		}
@@ -115,32 +111,21 @@ func (l *Leadership) due() int64 {
 	return l.ElectMillis
 }
 
-func (c *Control) leadershipAt(fleet string) (int, bool) {
-	return slices.BinarySearchFunc(c.leaderships, fleet, func(l *Leadership, fleet string) int { return strings.Compare(l.Fleet, fleet) })
-}
-
 // leadership returns a mutable copy of a fleet's election state. Store changes with putLeadership.
 func (c *Control) leadership(fleet string) *Leadership {
 	l := &Leadership{Fleet: fleet}
-	if i, known := c.leadershipAt(fleet); known {
-		*l = *c.leaderships[i]
+	if old := c.leaderships.get(fleet); old != nil {
+		*l = *old
 		l.Candidates, l.revisions = slices.Clone(l.Candidates), l.currentRevisions()
-	} else if i, known := c.leadershipAt(""); known { // the "" entry holds the highest term of any evicted fleet
-		l.Term = c.leaderships[i].Term
+	} else if floor := c.leaderships.get(""); floor != nil { // the "" entry holds the highest term of any evicted fleet
+		l.Term = floor.Term
 	}
 	return l
 }
 
 func (c *Control) putLeadership(l *Leadership) {
 	l.revisions = l.currentRevisions()
-	i, known := c.leadershipAt(l.Fleet)
-	if known {
-		c.leaderships[i] = l
-	} else {
-		c.leaderships = slices.Insert(c.leaderships, i, l)
-	}
-	c.leadersChanges++
-	c.touch(rowLeadership, l.Fleet)
+	c.leaderships.put(l)
 }
 
 func (c *Control) recordLeader(verb string, l *Leadership, agent, detail string) {
@@ -154,10 +139,10 @@ func (c *Control) leaderStand(x *LeaderStand) Outcome {
 	case x.Millis <= 0 || x.Millis > maxLeadMillis:
 		return invalid("the lease lasts no time, or too long")
 	}
-	if _, known := c.agentAt(x.Agent); !known {
+	if c.agents.get(x.Agent) == nil {
 		return Outcome{Code: NotFound, Detail: "there is no agent " + x.Agent}
 	}
-	if _, known := c.leadershipAt(x.Fleet); !known && len(c.leaderships) >= MaxLedFleets && !c.evictLeadership() {
+	if c.leaderships.get(x.Fleet) == nil && c.leaderships.full() && !c.evictLeadership() {
 		return invalid(fmt.Sprintf("%d fleets have leaders, the most there may be", MaxLedFleets))
 	}
 	l := c.leadership(x.Fleet)
@@ -225,11 +210,10 @@ func (c *Control) elect(l *Leadership) {
 	if l.Leader != "" || l.ElectMillis == 0 || l.ElectMillis > c.now {
 		return
 	}
-	l.Candidates = slices.DeleteFunc(l.Candidates, func(x Candidate) bool { _, known := c.agentAt(x.Agent); return !known })
+	l.Candidates = slices.DeleteFunc(l.Candidates, func(x Candidate) bool { return c.agents.get(x.Agent) == nil })
 	best := -1
 	for i := range l.Candidates {
-		k, _ := c.agentAt(l.Candidates[i].Agent)
-		if c.agents[k].State == AgentHealthy && (best < 0 || l.Candidates[i].before(&l.Candidates[best])) {
+		if c.agents.get(l.Candidates[i].Agent).State == AgentHealthy && (best < 0 || l.Candidates[i].before(&l.Candidates[best])) {
 			best = i
 		}
 	}
@@ -250,7 +234,7 @@ func (x *Candidate) before(o *Candidate) bool {
 }
 
 func (c *Control) leaderResign(x *LeaderResign) Outcome {
-	if _, known := c.leadershipAt(x.Fleet); !known || x.Fleet == "" {
+	if c.leaderships.get(x.Fleet) == nil || x.Fleet == "" {
 		return Outcome{Replayed: true}
 	}
 	return Outcome{Replayed: !c.leaves(x.Fleet, x.Agent)}
@@ -275,14 +259,14 @@ func (c *Control) leaves(fleet, agent string) bool {
 
 // agentLeaves removes a deregistered agent from the elections of all fleets.
 func (c *Control) agentLeaves(agent string) {
-	for _, l := range slices.Clone(c.leaderships) {
+	for _, l := range slices.Clone(c.leaderships.rows) {
 		c.leaves(l.Fleet, agent)
 	}
 }
 
-func (c *Control) leadersDue() Outcome {
+func (c *Control) leadersDue(*LeadersDue) Outcome {
 	o := Outcome{Code: NotDue}
-	for _, old := range slices.Clone(c.leaderships) {
+	for _, old := range slices.Clone(c.leaderships.rows) {
 		if at := old.due(); at != 0 && at <= c.now {
 			l := c.leadership(old.Fleet)
 			c.endLeader(l, false)
@@ -297,13 +281,12 @@ func (c *Control) leadersDue() Outcome {
 // evictLeadership evicts one fleet that has no leader or candidates, and keeps its term as the
 // floor for new fleets. It reports whether it found such a fleet.
 func (c *Control) evictLeadership() bool {
-	i := slices.IndexFunc(c.leaderships, func(l *Leadership) bool { return l.Fleet != "" && l.Leader == "" && len(l.Candidates) == 0 })
+	i := slices.IndexFunc(c.leaderships.rows, func(l *Leadership) bool { return l.Fleet != "" && l.Leader == "" && len(l.Candidates) == 0 })
 	if i < 0 {
 		return false
 	}
-	gone := c.leaderships[i]
-	c.leaderships = slices.Delete(c.leaderships, i, i+1)
-	c.touch(rowLeadership, gone.Fleet)
+	gone := c.leaderships.rows[i]
+	c.leaderships.remove(gone.Fleet)
 	c.raiseTerms(gone.Term)
 	return true
 }
@@ -322,11 +305,13 @@ func (c *Control) restoredLeaders(floor uint64) {
 	if c.journal.rules < Format2 {
 		return
 	}
-	for _, old := range slices.Clone(c.leaderships) {
+	for _, old := range slices.Clone(c.leaderships.rows) {
 		c.putLeadership(&Leadership{Fleet: old.Fleet, Term: max(old.Term, floor)})
 	}
 	c.raiseTerms(floor)
 }
+
+func (l *Leadership) key() string { return l.Fleet }
 
 func (l *Leadership) append(dst []byte) []byte {
 	dst = appendUint(appendString(appendString(dst, l.Fleet), l.Leader), l.Term)
@@ -344,15 +329,8 @@ func (l *Leadership) append(dst []byte) []byte {
 	return dst
 }
 
-func (c *Control) leadershipRow(fleet string, b []byte) []byte {
-	if i, ok := c.leadershipAt(fleet); ok {
-		return c.leaderships[i].append(b)
-	}
-	return nil
-}
-
-func (c *Control) restoreLeadership(r *reader) (name string) {
-	l := &Leadership{Fleet: r.string(), Leader: r.string(), Term: r.uint(), SinceMillis: r.int(), EndMillis: r.int(), Millis: r.int(), ElectMillis: r.int()}
+func (l *Leadership) read(r *reader) {
+	*l = Leadership{Fleet: r.string(), Leader: r.string(), Term: r.uint(), SinceMillis: r.int(), EndMillis: r.int(), Millis: r.int(), ElectMillis: r.int()}
 	for range r.count(4) {
 		l.Candidates = append(l.Candidates, Candidate{r.string(), r.uint32(), r.int(), r.int()})
 	}
@@ -361,15 +339,4 @@ func (c *Control) restoreLeadership(r *reader) (name string) {
 			l.revise(agent, r.uint())
 		}
 	}
-	c.leaderships = append(c.leaderships, l)
-	return l.Fleet
-}
-
-func (c *Control) leadershipDigest(h uint64) uint64 {
-	var buf []byte
-	for _, l := range c.leaderships {
-		buf = l.append(buf[:0])
-		h = hashBytes(h, buf)
-	}
-	return h
 }

@@ -1,11 +1,9 @@
 package ledger
 
 import (
-	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // ReplicationFactor is the number of voters per shard, given enough nodes.
@@ -66,10 +64,10 @@ type Placement struct {
 
 // membership is the part of Control that tracks members and shard placement.
 type membership struct {
-	members    []Member      // by raft ID
-	invites    []Invite      // by node ID
-	placements []Placement   // indexed by shard; empty before PlacementInit
-	retired    []RemovedNode // by node ID
+	members    controlTable[Member, *Member]
+	invites    controlTable[Invite, *Invite]
+	placements []Placement // indexed by shard; empty before PlacementInit
+	retired    controlTable[RemovedNode, *RemovedNode]
 }
 
 // RemovedNode holds the IDs of a permanently removed node.
@@ -79,21 +77,16 @@ type RemovedNode struct {
 }
 
 // Members returns the cluster's members, sorted by raft ID. There are none before [PlacementInit].
-func (c *Control) Members() []Member { return slices.Clone(c.members) }
+func (c *Control) Members() []Member { return c.members.values() }
 
 // Member returns the member with the given raft ID.
-func (c *Control) Member(raftID uint64) (Member, bool) {
-	if i, ok := c.memberAt(raftID); ok {
-		return c.members[i], true
-	}
-	return Member{}, false
-}
+func (c *Control) Member(raftID uint64) (Member, bool) { return c.members.value(raftName(raftID)) }
 
 // Invites returns the admitted nodes that have not joined yet, sorted by node ID.
-func (c *Control) Invites() []Invite { return slices.Clone(c.invites) }
+func (c *Control) Invites() []Invite { return c.invites.values() }
 
 // Retired returns the removed nodes, sorted by node ID.
-func (c *Control) Retired() []RemovedNode { return slices.Clone(c.retired) }
+func (c *Control) Retired() []RemovedNode { return c.retired.values() }
 
 // IsRemoved reports whether a raft ID was permanently removed.
 func (c *Control) IsRemoved(raftID uint64) bool { return c.isRemoved(raftID) }
@@ -102,22 +95,10 @@ func (c *Control) IsRemoved(raftID uint64) bool { return c.isRemoved(raftID) }
 // slices in them.
 func (c *Control) Placements() []Placement { return slices.Clone(c.placements) }
 
-func (c *Control) memberAt(raftID uint64) (int, bool) {
-	return slices.BinarySearchFunc(c.members, raftID, func(m Member, id uint64) int { return cmp.Compare(m.RaftID, id) })
-}
-
-func (c *Control) inviteAt(nodeID string) (int, bool) {
-	return slices.BinarySearchFunc(c.invites, nodeID, func(v Invite, id string) int { return strings.Compare(v.NodeID, id) })
-}
-
-func (c *Control) retiredAt(nodeID string) (int, bool) {
-	return slices.BinarySearchFunc(c.retired, nodeID, func(v RemovedNode, id string) int { return strings.Compare(v.NodeID, id) })
-}
-
 // active counts the members that may hold replicas, excluding raft ID without.
 func (c *Control) active(without uint64) (n int) {
-	for i := range c.members {
-		if c.members[i].holdsReplicas() && c.members[i].RaftID != without {
+	for _, m := range c.members.rows {
+		if m.holdsReplicas() && m.RaftID != without {
 			n++
 		}
 	}
@@ -128,21 +109,12 @@ func (c *Control) active(without uint64) (n int) {
 // is none. Removals may run concurrently. Otherwise two failed nodes that were assigned each
 // other's replicas would deadlock.
 func (c *Control) blockingMember(of uint64, to MemberState) uint64 {
-	for i := range c.members {
-		if m := &c.members[i]; m.RaftID != of && (m.State == MemberDraining || m.State == MemberRemoving && to != MemberRemoving) {
+	for _, m := range c.members.rows {
+		if m.RaftID != of && (m.State == MemberDraining || m.State == MemberRemoving && to != MemberRemoving) {
 			return m.RaftID
 		}
 	}
 	return 0
-}
-
-func (c *Control) putMember(m Member) {
-	if i, ok := c.memberAt(m.RaftID); ok {
-		c.members[i] = m
-	} else {
-		c.members = slices.Insert(c.members, i, m)
-	}
-	c.touch(rowMember, raftName(m.RaftID))
 }
 
 // Membership rows; see control_rows.go for the other control rows:
@@ -164,102 +136,70 @@ func shardRow(shard uint32) string {
 	return string(b[:])
 }
 
+func (m *Member) key() string { return raftName(m.RaftID) }
+
 func (m *Member) append(dst []byte) []byte {
 	dst = appendString(appendUint(dst, m.RaftID), m.NodeID)
 	return appendInt(append(dst, uint8(m.State)), m.SinceMillis)
 }
 
+func (m *Member) read(r *reader) {
+	*m = Member{RaftID: r.uint(), NodeID: r.string(), State: MemberState(r.u8()), SinceMillis: r.int()}
+	if m.State < MemberJoining || m.State > MemberMaintenance {
+		r.fail("no such state of a member")
+	}
+}
+
+func (v *Invite) key() string { return v.NodeID }
+
 func (v *Invite) append(dst []byte) []byte {
 	return appendInt(appendString(appendString(appendString(dst, v.NodeID), v.PeerAddr), v.By), v.SinceMillis)
 }
+
+func (v *Invite) read(r *reader) {
+	v.NodeID, v.PeerAddr, v.By, v.SinceMillis = r.string(), r.string(), r.string(), r.int()
+}
+
+func (v *RemovedNode) key() string { return v.NodeID }
+func (v *RemovedNode) append(dst []byte) []byte {
+	return appendUint(appendString(dst, v.NodeID), v.RaftID)
+}
+func (v *RemovedNode) read(r *reader)       { v.NodeID, v.RaftID = r.string(), r.uint() }
+func (v *RemovedNode) hash(h uint64) uint64 { return mix(hashBytes(h, []byte(v.NodeID)), v.RaftID) }
 
 func (p *Placement) append(dst []byte) []byte {
 	return appendRaftIDs(appendRaftIDs(appendUint(dst, p.Epoch), p.Voters), p.Learners)
 }
 
-// memberRow encodes a membership row, or returns nil if it was deleted.
-func (c *Control) memberRow(b []byte, d rowName) []byte {
-	switch d.prefix {
-	case rowMember:
-		if i, ok := c.memberAt(binary.BigEndian.Uint64([]byte(d.name))); ok {
-			return c.members[i].append(b)
-		}
-	case rowInvite:
-		if i, ok := c.inviteAt(d.name); ok {
-			return c.invites[i].append(b)
-		}
-	case rowPlacement:
-		if shard := binary.BigEndian.Uint32([]byte(d.name)); int(shard) < len(c.placements) {
-			return c.placements[shard].append(b)
-		}
-	case rowRetired:
-		if i, ok := c.retiredAt(d.name); ok {
-			return appendUint(appendString(b, c.retired[i].NodeID), c.retired[i].RaftID)
-		}
+func (c *Control) placementRow(key string, dst []byte) []byte {
+	if shard := binary.BigEndian.Uint32([]byte(key)); int(shard) < len(c.placements) {
+		return c.placements[shard].append(dst)
 	}
 	return nil
 }
 
-// restoreMemberRow restores a membership row and returns the name in its key.
-func (c *Control) restoreMemberRow(prefix byte, r *reader) (name string) {
-	switch prefix {
-	case rowMember:
-		m := Member{RaftID: r.uint(), NodeID: r.string(), State: MemberState(r.u8()), SinceMillis: r.int()}
-		if m.State < MemberJoining || m.State > MemberMaintenance {
-			r.fail("no such state of a member")
-		}
-		c.members = append(c.members, m)
-		return raftName(m.RaftID)
-	case rowInvite:
-		v := Invite{NodeID: r.string(), PeerAddr: r.string(), By: r.string(), SinceMillis: r.int()}
-		c.invites = append(c.invites, v)
-		return v.NodeID
-	case rowPlacement:
-		p := Placement{Shard: uint32(len(c.placements)), Epoch: r.uint(), Voters: readRaftIDs(r), Learners: readRaftIDs(r)}
-		c.placements = append(c.placements, p)
-		return shardRow(p.Shard)
-	case rowRetired:
-		v := RemovedNode{NodeID: r.string(), RaftID: r.uint()}
-		c.retired = append(c.retired, v)
-		return v.NodeID
-	}
-	r.fail("not a row of the control shard")
-	return ""
+// restorePlacement relies on rows arriving in shard order.
+func (c *Control) restorePlacement(_ string, r *reader) string {
+	p := Placement{Shard: uint32(len(c.placements)), Epoch: r.uint(), Voters: readRaftIDs(r), Learners: readRaftIDs(r)}
+	c.placements = append(c.placements, p)
+	return shardRow(p.Shard)
 }
 
-// digest hashes the membership. Without members it returns h.
-func (m *membership) digest(h uint64) uint64 {
-	var buf []byte
-	for i := range m.members {
-		buf = m.members[i].append(buf[:0])
-		h = hashBytes(h, buf)
-	}
-	for i := range m.invites {
-		buf = m.invites[i].append(buf[:0])
-		h = hashBytes(h, buf)
-	}
-	for i := range m.placements {
-		buf = m.placements[i].append(buf[:0])
-		h = hashBytes(h, buf)
-	}
-	for i := range m.retired {
-		h = mix(hashBytes(h, []byte(m.retired[i].NodeID)), m.retired[i].RaftID)
+func (c *Control) placementDigest(h uint64) uint64 {
+	for i := range c.placements {
+		h = hashBytes(h, c.placements[i].append(nil))
 	}
 	return h
 }
 
 // clearMembers deletes the old cluster's members after a restore. Removed nodes stay removed.
 func (c *Control) clearMembers() {
-	for i := range c.members {
-		c.touch(rowMember, raftName(c.members[i].RaftID))
-	}
-	for i := range c.invites {
-		c.touch(rowInvite, c.invites[i].NodeID)
-	}
+	c.members.removeFunc(func(*Member) bool { return true })
+	c.invites.removeFunc(func(*Invite) bool { return true })
 	for i := range c.placements {
 		c.touch(rowPlacement, shardRow(uint32(i)))
 	}
-	c.members, c.invites, c.placements = nil, nil, nil
+	c.placements = nil
 }
 
 func (p *Placement) String() string {

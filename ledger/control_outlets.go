@@ -90,27 +90,12 @@ func (c *OutletSent) read(r *reader) {
 }
 
 // Outlets returns the outlets, sorted by name. Callers must not modify them.
-func (c *Control) Outlets() []*Outlet { return slices.Clone(c.outlets) }
-
-// OutletChanges returns a counter of changes to outlets, excluding delivery progress. Restore
-// resets it.
-func (c *Control) OutletChanges() uint64 { return c.outletChanges }
-
-func (c *Control) outletAt(name string) (int, bool) {
-	return slices.BinarySearchFunc(c.outlets, name, func(x *Outlet, name string) int { return strings.Compare(x.Name, name) })
-}
+func (c *Control) Outlets() []*Outlet { return slices.Clone(c.outlets.rows) }
 
 // Outlet returns the outlet with the given name.
 func (c *Control) Outlet(name string) (*Outlet, bool) {
-	if i, ok := c.outletAt(name); ok {
-		return c.outlets[i], true
-	}
-	return nil, false
-}
-
-func (c *Control) touchOutlet(name string) {
-	c.outletChanges++
-	c.touch(rowOutlet, name)
+	x := c.outlets.get(name)
+	return x, x != nil
 }
 
 func (x *Outlet) class() string {
@@ -135,56 +120,37 @@ func (c *Control) outletPut(x *OutletPut) Outcome {
 	if c.keyRetired(x.Key) {
 		return Outcome{Code: BadState, Detail: "the secret is sealed with a cluster key that has ended"}
 	}
-	i, known := c.outletAt(x.Name)
 	now := x.Outlet
 	now.Millis = c.now
-	if known {
-		old := c.outlets[i]
+	if old := c.outlets.get(x.Name); old != nil {
 		if now.Sent = old.Sent; old.Fleet == now.Fleet && old.By == now.By && old.Key == now.Key && bytes.Equal(old.About, now.About) && bytes.Equal(old.Sealed, now.Sealed) {
 			return Outcome{Replayed: true}
 		}
-		c.outlets[i] = &now
-	} else {
-		many := 0
-		for _, o := range c.outlets {
-			if o.class() == now.class() {
-				many++
-			}
-		}
-		if many >= MaxOutlets {
-			return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("there are %d of %s, the most there may be", many, now.class())}
-		}
-		c.outlets = slices.Insert(c.outlets, i, &now)
+	} else if many := len(c.outlets.withPrefix(now.class() + "/")); many >= MaxOutlets {
+		return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("there are %d of %s, the most there may be", many, now.class())}
 	}
-	c.touchOutlet(x.Name)
+	c.outlets.put(&now)
 	c.record(Record{Verb: VerbOutletPut, Actor: x.By, Fleet: x.Fleet, Detail: cut(c.journal.recordText(x.Name), maxDetailBytes)})
 	return Outcome{}
 }
 
 func (c *Control) outletRemove(x *OutletRemove) Outcome {
-	i, known := c.outletAt(x.Name)
-	switch {
-	case len(x.By) > maxNameBytes:
-		return invalid("the name of who asks is too long")
-	case !known:
-		return Outcome{Code: NotFound, Detail: "there is no such outlet"}
+	old, o := c.outlets.removable(x.Name, x.By, "outlet")
+	if old != nil {
+		c.outlets.remove(x.Name)
+		c.record(Record{Verb: VerbOutletRemove, Actor: x.By, Fleet: old.Fleet, Detail: cut(c.journal.recordText(x.Name), maxDetailBytes)})
 	}
-	old := c.outlets[i]
-	c.outlets = slices.Delete(c.outlets, i, i+1)
-	c.touchOutlet(x.Name)
-	c.record(Record{Verb: VerbOutletRemove, Actor: x.By, Fleet: old.Fleet, Detail: cut(c.journal.recordText(x.Name), maxDetailBytes)})
-	return Outcome{}
+	return o
 }
 
 func (c *Control) outletSent(x *OutletSent) Outcome {
-	i, known := c.outletAt(x.Name)
+	now, known := c.outlets.value(x.Name)
 	switch {
 	case max(len(x.Sent.Mark), len(x.Sent.Why)) > maxOutletMark:
 		return invalid("a text is too long")
 	case !known:
 		return Outcome{Code: NotFound, Detail: "there is no such outlet"}
 	}
-	now := *c.outlets[i]
 	k, had := slices.BinarySearchFunc(now.Sent, x.Sent.Shard, func(s Sent, shard uint32) int { return int(int64(s.Shard) - int64(shard)) })
 	now.Sent = slices.Clone(now.Sent)
 	switch {
@@ -197,8 +163,7 @@ func (c *Control) outletSent(x *OutletSent) Outcome {
 	default:
 		now.Sent = slices.Insert(now.Sent, k, x.Sent)
 	}
-	c.outlets[i] = &now
-	c.touch(rowOutlet, x.Name)
+	c.outlets.putUnwatched(&now)
 	return Outcome{}
 }
 
@@ -213,6 +178,8 @@ func (s *Sent) read(r *reader) {
 	r.fixed(s.Hash[:])
 	s.Mark, s.Tries, s.Millis, s.Lost, s.Why = r.string(), r.uint(), r.int(), r.uint(), r.string()
 }
+
+func (x *Outlet) key() string { return x.Name }
 
 func (x *Outlet) append(dst []byte) []byte {
 	dst = appendBytes(appendString(appendString(dst, x.Name), x.Fleet), x.About)
@@ -231,29 +198,4 @@ func (x *Outlet) read(r *reader) {
 		s.read(r)
 		x.Sent = append(x.Sent, s)
 	}
-}
-
-// outletRow encodes an outlet's row, or returns nil if it was deleted.
-func (c *Control) outletRow(name string, b []byte) []byte {
-	if i, ok := c.outletAt(name); ok {
-		return c.outlets[i].append(b)
-	}
-	return nil
-}
-
-func (c *Control) restoreOutlet(r *reader) (name string) {
-	x := new(Outlet)
-	x.read(r)
-	c.outlets = append(c.outlets, x)
-	return x.Name
-}
-
-// outletDigest returns h unchanged if there are no outlets.
-func (c *Control) outletDigest(h uint64) uint64 {
-	var buf []byte
-	for _, x := range c.outlets {
-		buf = x.append(buf[:0])
-		h = hashBytes(h, buf)
-	}
-	return h
 }

@@ -44,16 +44,7 @@ const (
 const PermitChanged = "permit changed"
 
 // Permit returns an agent's permit, or false if the agent is unrestricted.
-func (c *Control) Permit(agent string) (Permit, bool) {
-	if i, ok := c.permitAt(agent); ok {
-		return c.permits[i], true
-	}
-	return Permit{}, false
-}
-
-func (c *Control) permitAt(agent string) (int, bool) {
-	return slices.BinarySearchFunc(c.permits, agent, func(p Permit, agent string) int { return strings.Compare(p.Agent, agent) })
-}
+func (c *Control) Permit(agent string) (Permit, bool) { return c.permits.value(agent) }
 
 func (c *Control) agentPermit(x *AgentPermit) Outcome {
 	switch {
@@ -67,46 +58,35 @@ func (c *Control) agentPermit(x *AgentPermit) Outcome {
 			return invalid("a permit's capability is not ACTION:TARGET")
 		}
 	}
-	i, known := c.permitAt(x.Agent)
+	old, known := c.permits.value(x.Agent)
 	switch {
-	case x.Remove && !known, !x.Remove && known && slices.Equal(c.permits[i].Capabilities, x.Capabilities):
+	case x.Remove && !known, !x.Remove && known && slices.Equal(old.Capabilities, x.Capabilities):
 		return Outcome{Replayed: true}
-	case !x.Remove && !known && len(c.permits) == MaxPermits:
+	case !x.Remove && !known && c.permits.full():
 		return invalid(fmt.Sprintf("%d agents have permits, the most that may", MaxPermits))
 	}
-	p, detail := Permit{x.Agent, x.Capabilities, x.By, c.now}, "removed"
-	if !x.Remove {
+	detail := "removed"
+	if x.Remove {
+		c.permits.remove(x.Agent)
+	} else {
 		detail = "may do " + strings.Join(x.Capabilities, ", ")
+		c.permits.put(&Permit{x.Agent, x.Capabilities, x.By, c.now})
 	}
-	switch {
-	case x.Remove:
-		c.permits = slices.Delete(c.permits, i, i+1)
-	case known:
-		c.permits[i] = p
-	default:
-		c.permits = slices.Insert(c.permits, i, p)
-	}
-	c.touch(rowPermit, x.Agent)
 	c.record(Record{Verb: VerbAgentPermit, Agent: x.Agent, Actor: x.By, Detail: cut(c.journal.recordText(detail), maxDetailBytes)})
-	if k, ok := c.agentAt(x.Agent); ok {
-		c.emitEvent(x.Agent, c.agents[k].State, c.agents[k].State, PermitChanged)
-	}
+	c.notifyAgent(x.Agent, PermitChanged)
 	return Outcome{}
 }
 
 // permitted returns a copy of a whose capabilities are intersected with its permit.
 func (c *Control) permitted(a *Agent) Agent {
 	out := *a
-	if len(c.permits) == 0 {
-		return out
-	}
-	i, ok := c.permitAt(a.ID)
-	if !ok {
+	p := c.permits.get(a.ID)
+	if p == nil {
 		return out
 	}
 	out.Capabilities = nil
 	for _, has := range a.Capabilities {
-		for _, may := range c.permits[i].Capabilities {
+		for _, may := range p.Capabilities {
 			action, target, _ := strings.Cut(may, ":")
 			x := has
 			if narrow(&x.Action, action) && narrow(&x.Target, target) && len(out.Capabilities) < maxCapabilities && !slices.ContainsFunc(out.Capabilities, func(y CapabilitySpec) bool {
@@ -128,28 +108,10 @@ func narrow(has *string, may string) bool {
 	return may == "*" || *has == may
 }
 
+func (p *Permit) key() string { return p.Agent }
+
 func (p *Permit) append(dst []byte) []byte {
 	return appendInt(appendString(appendStrings(appendString(dst, p.Agent), p.Capabilities), p.By), p.SetMillis)
 }
 
-func (c *Control) permitRow(agent string, b []byte) []byte {
-	if i, ok := c.permitAt(agent); ok {
-		return c.permits[i].append(b)
-	}
-	return nil
-}
-
-func (c *Control) restorePermit(r *reader) (name string) {
-	p := Permit{Agent: r.string(), Capabilities: readStrings(r), By: r.string(), SetMillis: r.int()}
-	c.permits = append(c.permits, p)
-	return p.Agent
-}
-
-func (c *Control) permitDigest(h uint64) uint64 {
-	var buf []byte
-	for i := range c.permits {
-		buf = c.permits[i].append(buf[:0])
-		h = hashBytes(h, buf)
-	}
-	return h
-}
+func (p *Permit) read(r *reader) { *p = Permit{r.string(), readStrings(r), r.string(), r.int()} }

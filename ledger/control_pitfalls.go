@@ -2,7 +2,6 @@ package ledger
 
 import (
 	"cmp"
-	"encoding/binary"
 	"fmt"
 	"math/bits"
 	"slices"
@@ -96,28 +95,21 @@ func (c *PitfallRemove) read(r *reader) {
 }
 
 // Pitfalls returns all pitfalls, sorted by fleet. Callers must not modify them.
-func (c *Control) Pitfalls() []*Pitfall { return slices.Clone(c.pitfalls) }
-
-// PitfallChanges returns a counter of changes to pitfalls. Restore resets it.
-func (c *Control) PitfallChanges() uint64 { return c.pitfallChanges }
+func (c *Control) Pitfalls() []*Pitfall { return slices.Clone(c.pitfalls.rows) }
 
 // Pitfall returns a fleet's pitfall by ID.
 func (c *Control) Pitfall(fleet string, id uint64) (Pitfall, bool) {
-	if i, ok := c.pitfallAt(fleet, id); ok {
-		return *c.pitfalls[i], true
-	}
-	return Pitfall{}, false
+	return c.pitfalls.value(pitfallKey(fleet, id))
 }
 
-func (c *Control) pitfallAt(fleet string, id uint64) (int, bool) {
-	return slices.BinarySearchFunc(c.pitfalls, &Pitfall{Fleet: fleet, ID: id}, (*Pitfall).compare)
-}
+func pitfallKey(fleet string, id uint64) string { return raftName(id) + fleet }
 
-func (p *Pitfall) compare(o *Pitfall) int {
-	return cmp.Or(cmp.Compare(p.Fleet, o.Fleet), cmp.Compare(p.ID, o.ID))
-}
+func (p *Pitfall) key() string { return pitfallKey(p.Fleet, p.ID) }
 
-func (p *Pitfall) row() string { return raftName(p.ID) + p.Fleet }
+// comparePitfallKeys orders by fleet and then by ID, although a key starts with the ID.
+func comparePitfallKeys(a, b string) int {
+	return cmp.Or(cmp.Compare(a[8:], b[8:]), cmp.Compare(a[:8], b[:8]))
+}
 
 func (p *Pitfall) size() int {
 	n := pitfallFixed + len(p.Fleet) + len(p.Tool) + len(p.Error) + len(p.Capability) + len(p.By) + len(p.LastBy)
@@ -132,9 +124,7 @@ func (p *Pitfall) evictionScore() int64 {
 	return p.LastMillis + int64(bits.Len64(p.Reports))*pitfallWorthMilli
 }
 
-func (c *Control) touchPitfall(p *Pitfall, verb, by, detail string) {
-	c.pitfallChanges++
-	c.touch(rowPitfall, p.row())
+func (c *Control) recordPitfall(p *Pitfall, verb, by, detail string) {
 	c.record(Record{Verb: verb, Fleet: p.Fleet, Agent: p.LastBy, Actor: by, Capability: p.Capability, Detail: cut(c.journal.recordText(detail), maxDetailBytes)})
 }
 
@@ -154,10 +144,9 @@ func (c *Control) pitfallReport(x *PitfallReport) Outcome {
 	if detail := x.flaw(); detail != "" {
 		return invalid(detail)
 	}
-	i, known := c.pitfallAt(x.Fleet, x.ID)
+	old := c.pitfalls.get(pitfallKey(x.Fleet, x.ID))
 	p := &Pitfall{ID: x.ID, Fleet: x.Fleet, Tool: x.Tool, Error: x.Error, Capability: x.Capability, By: x.Agent, Millis: c.now}
-	if known {
-		old := c.pitfalls[i]
+	if old != nil {
 		if old.LastBy == x.Agent && c.now-old.LastMillis < pitfallDedupMillis && (x.Fix == "" || old.fixIndex(x.Fix) >= 0) {
 			return Outcome{Replayed: true} // a retry, or an agent stuck in a loop
 		}
@@ -169,15 +158,14 @@ func (c *Control) pitfallReport(x *PitfallReport) Outcome {
 		p.Capability = x.Capability
 	}
 	p.countFix(x.Fix, x.Agent)
-	if known {
-		c.pitfallBytes -= c.pitfalls[i].size()
-		c.pitfalls = slices.Delete(c.pitfalls, i, i+1)
+	if i, known := c.pitfalls.search(p.key()); known { // so that it cannot be evicted; put marks the row
+		c.pitfallBytes -= old.size()
+		c.pitfalls.rows = slices.Delete(c.pitfalls.rows, i, i+1)
 	}
 	c.evictPitfalls(p.size())
-	i, _ = c.pitfallAt(x.Fleet, x.ID)
-	c.pitfalls = slices.Insert(c.pitfalls, i, p)
+	c.pitfalls.put(p)
 	c.pitfallBytes += p.size()
-	c.touchPitfall(p, VerbPitfall, "", x.Tool+": "+x.Error)
+	c.recordPitfall(p, VerbPitfall, "", x.Tool+": "+x.Error)
 	return Outcome{}
 }
 
@@ -205,12 +193,12 @@ func (p *Pitfall) countFix(text, by string) {
 // evictPitfalls evicts pitfalls until one of the given size fits. It evicts the lowest-scoring
 // pitfall of the fleet that uses the most space.
 func (c *Control) evictPitfalls(size int) {
-	for len(c.pitfalls) >= MaxPitfalls || c.pitfallBytes+size > maxPitfallBytes {
-		least, most := 0, 0
-		for i := 0; i < len(c.pitfalls); { // one fleet per iteration
+	for c.pitfalls.full() || c.pitfallBytes+size > maxPitfallBytes {
+		all, least, most := c.pitfalls.rows, 0, 0
+		for i := 0; i < len(all); { // one fleet per iteration
 			low, sum, k := i, 0, i
-			for ; k < len(c.pitfalls) && c.pitfalls[k].Fleet == c.pitfalls[i].Fleet; k++ {
-				if sum += c.pitfalls[k].size(); c.pitfalls[k].evictionScore() < c.pitfalls[low].evictionScore() {
+			for ; k < len(all) && all[k].Fleet == all[i].Fleet; k++ {
+				if sum += all[k].size(); all[k].evictionScore() < all[low].evictionScore() {
 					low = k
 				}
 			}
@@ -218,26 +206,25 @@ func (c *Control) evictPitfalls(size int) {
 				least, most = low, sum
 			}
 		}
-		c.dropPitfall(least, "", "no room")
+		c.dropPitfall(all[least], "", "no room")
 	}
 }
 
-func (c *Control) dropPitfall(i int, by, why string) {
-	p := c.pitfalls[i]
-	c.pitfalls = slices.Delete(c.pitfalls, i, i+1)
+func (c *Control) dropPitfall(p *Pitfall, by, why string) {
+	c.pitfalls.remove(p.key())
 	c.pitfallBytes -= p.size()
-	c.touchPitfall(p, VerbPitfallRemove, by, why)
+	c.recordPitfall(p, VerbPitfallRemove, by, why)
 }
 
 func (c *Control) pitfallRemove(x *PitfallRemove) Outcome {
-	i, known := c.pitfallAt(x.Fleet, x.ID)
+	old := c.pitfalls.get(pitfallKey(x.Fleet, x.ID))
 	switch {
 	case max(len(x.By), len(x.Reason)) > maxNameBytes:
 		return invalid("the name of who asks, or the reason, is too long")
-	case !known:
+	case old == nil:
 		return Outcome{Code: NotFound, Detail: "there is no such pitfall"}
 	}
-	c.dropPitfall(i, x.By, x.Reason)
+	c.dropPitfall(old, x.By, x.Reason)
 	return Outcome{}
 }
 
@@ -264,32 +251,4 @@ func (p *Pitfall) read(r *reader) {
 	for range r.count(3) {
 		p.Fixes = append(p.Fixes, Fix{r.text(), r.text(), r.uint()})
 	}
-}
-
-// pitfallRow encodes a pitfall's row, or returns nil if it was deleted.
-func (c *Control) pitfallRow(name string, b []byte) []byte {
-	if i, ok := c.pitfallAt(name[8:], binary.BigEndian.Uint64([]byte(name))); ok {
-		return c.pitfalls[i].append(b)
-	}
-	return nil
-}
-
-// restorePitfall restores a row. Rows arrive in ID order, but the list is sorted by fleet.
-func (c *Control) restorePitfall(r *reader) (name string) {
-	p := new(Pitfall)
-	p.read(r)
-	i, _ := c.pitfallAt(p.Fleet, p.ID)
-	c.pitfalls = slices.Insert(c.pitfalls, i, p)
-	c.pitfallBytes += p.size()
-	return p.row()
-}
-
-// pitfallDigest returns h unchanged if there are no pitfalls.
-func (c *Control) pitfallDigest(h uint64) uint64 {
-	var buf []byte
-	for _, p := range c.pitfalls {
-		buf = p.append(buf[:0])
-		h = hashBytes(h, buf)
-	}
-	return h
 }

@@ -14,9 +14,9 @@ type planner struct {
 func (c *Control) replan() {
 	p := planner{}
 	var learners []uint64
-	for i := range c.members {
-		if c.members[i].holdsReplicas() {
-			p.nodes = append(p.nodes, c.members[i].RaftID)
+	for _, m := range c.members.rows {
+		if m.holdsReplicas() {
+			p.nodes = append(p.nodes, m.RaftID)
 		}
 	}
 	if len(p.nodes) == 0 || len(c.placements) == 0 {
@@ -39,8 +39,8 @@ func (c *Control) replan() {
 		p.lead(next[shard], c.placements[shard].Voters, len(next))
 	}
 	p.levelLeads(next)
-	for i := range c.members { // the remaining nodes are learners of the control shard
-		if id := c.members[i].RaftID; !slices.Contains(next[ControlShard], id) && c.members[i].State != MemberRemoving {
+	for _, m := range c.members.rows { // the remaining nodes are learners of the control shard
+		if id := m.RaftID; !slices.Contains(next[ControlShard], id) && m.State != MemberRemoving {
 			learners = append(learners, id)
 		}
 	}

@@ -1,85 +1,43 @@
 package ledger
 
-import (
-	"fmt"
-	"slices"
-	"strings"
-)
+import "fmt"
 
-// policies holds at most one policy per fleet, sorted by fleet.
-type policies[P any, R policy[P]] []P
-
-// policy is a per-fleet setting, such as [Retention] or [Autonomy].
-type policy[P any] interface {
-	*P
-	names() (fleet, by string)
-	what() string               // names the policy type in rejections
+// policy is a per-fleet setting, such as [Retention] or [Autonomy]. Its key is the fleet.
+type policy[T any] interface {
+	controlRow[T]
 	flaw() string               // validation error; empty: valid
 	detail(removed bool) string // audit record text; also used to compare policies
-	append(dst []byte) []byte
-	read(r *reader)
 }
 
-func (l policies[P, R]) at(fleet string) (int, bool) {
-	return slices.BinarySearchFunc(l, fleet, func(p P, fleet string) int {
-		of, _ := R(&p).names()
-		return strings.Compare(of, fleet)
-	})
+// policyChange describes a change of a policy.
+type policyChange struct {
+	noun   string // names the policy type in rejections
+	verb   string // since Format3; older formats record VerbFleetRetention
+	by     string
+	remove bool
 }
 
-// set creates or replaces a fleet's policy, or deletes it if remove is set.
-func (l *policies[P, R]) set(c *Control, row byte, p P, remove bool) Outcome {
-	x := R(&p)
-	fleet, by := x.names()
-	i, known := l.at(fleet)
-	flaw := x.flaw()
+// setPolicy creates, replaces or deletes a fleet's policy.
+func setPolicy[T any, P policy[T]](t *controlTable[T, P], p P, x policyChange) Outcome {
+	fleet := p.key()
+	old := t.get(fleet)
 	switch {
-	case fleet == "" || max(len(fleet), len(by)) > maxNameBytes:
+	case fleet == "" || max(len(fleet), len(x.by)) > maxNameBytes:
 		return invalid("the fleet's name is missing, or a name is too long")
-	case flaw != "":
-		return invalid(flaw)
-	case remove && !known, !remove && known && R(&(*l)[i]).detail(false) == x.detail(false):
+	case p.flaw() != "":
+		return invalid(p.flaw())
+	case x.remove && old == nil, !x.remove && old != nil && P(old).detail(false) == p.detail(false):
 		return Outcome{Replayed: true}
-	case !known && len(*l) == MaxRetentionFleets:
-		return invalid(fmt.Sprintf("%d fleets have %s, the most that may", MaxRetentionFleets, x.what()))
-	}
-	switch {
-	case remove:
-		*l = slices.Delete(*l, i, i+1)
-	case known:
-		(*l)[i] = p
+	case old == nil && t.full():
+		return invalid(fmt.Sprintf("%d fleets have %s, the most that may", t.limit, x.noun))
+	case x.remove:
+		t.remove(fleet)
 	default:
-		*l = slices.Insert(*l, i, p)
+		t.put(p)
 	}
-	c.touch(row, fleet)
-	c.record(Record{Verb: VerbFleetRetention, Actor: by, Fleet: fleet, Detail: x.detail(remove)})
+	if t.c.journal.rules < Format3 {
+		x.verb = VerbFleetRetention
+	}
+	t.c.record(Record{Verb: x.verb, Actor: x.by, Fleet: fleet, Detail: p.detail(x.remove)})
 	return Outcome{}
-}
-
-// row appends a fleet's policy to b, or returns nil if the fleet has none.
-func (l policies[P, R]) row(fleet string, b []byte) []byte {
-	if i, ok := l.at(fleet); ok {
-		return R(&l[i]).append(b)
-	}
-	return nil
-}
-
-// restore restores one row. Rows must arrive in fleet order.
-func (l *policies[P, R]) restore(r *reader) (fleet string) {
-	var p P
-	R(&p).read(r)
-	*l = append(*l, p)
-	fleet, _ = R(&p).names()
-	return fleet
-}
-
-// digest returns h unchanged if there are no policies, so that clusters without policies keep their
-// digests.
-func (l policies[P, R]) digest(h uint64) uint64 {
-	var buf []byte
-	for i := range l {
-		buf = R(&l[i]).append(buf[:0])
-		h = hashBytes(h, buf)
-	}
-	return h
 }

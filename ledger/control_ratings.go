@@ -44,7 +44,10 @@ const (
 )
 
 // Opinions returns the ratings and claims about an agent, sorted by author.
-func (c *Control) Opinions(about string) []Opinion { return c.opinions[about] }
+func (c *Control) Opinions(about string) []Opinion {
+	x, _ := c.opinions.value(about)
+	return x.list
+}
 
 func (c *Control) agentOpinion(x *AgentOpinion) Outcome {
 	own := x.About == x.From
@@ -54,10 +57,10 @@ func (c *Control) agentOpinion(x *AgentOpinion) Outcome {
 	case own && (x.Rating != 0 || len(x.Claims) == 0), !own && (x.Rating < minRating || x.Rating > maxRating || len(x.Claims) > 0):
 		return invalid("an agent makes claims of itself, and rates others from 1 to 5")
 	}
-	if _, ok := c.agentAt(x.About); !ok {
+	if c.agents.get(x.About) == nil {
 		return Outcome{Code: NotFound, Detail: fmt.Sprintf("agent %s is not registered", x.About)}
 	}
-	list := slices.Clone(c.opinions[x.About]) // readers may hold the old slice
+	list := slices.Clone(c.Opinions(x.About)) // readers may hold the old slice
 	at := func(from string) (int, bool) {
 		return slices.BinarySearchFunc(list, from, func(o Opinion, from string) int { return strings.Compare(o.From, from) })
 	}
@@ -78,11 +81,7 @@ func (c *Control) agentOpinion(x *AgentOpinion) Outcome {
 	} else {
 		list = slices.Insert(list, i, o)
 	}
-	if c.opinions == nil {
-		c.opinions = map[string][]Opinion{}
-	}
-	c.opinions[x.About] = list
-	c.touch(rowOpinions, x.About)
+	c.opinions.put(&ratings{x.About, list})
 	detail := "claims of itself"
 	if !own {
 		detail = fmt.Sprintf("%s rates it %d.%02d", x.From, x.Rating/100, x.Rating%100)
@@ -91,48 +90,25 @@ func (c *Control) agentOpinion(x *AgentOpinion) Outcome {
 	return Outcome{}
 }
 
-// forgetOpinions deletes the ratings of a deregistered agent.
-func (c *Control) forgetOpinions(about string) {
-	if _, ok := c.opinions[about]; ok {
-		delete(c.opinions, about)
-		c.touch(rowOpinions, about)
-	}
+// ratings holds the opinions about one agent, sorted by author.
+type ratings struct {
+	about string
+	list  []Opinion
 }
 
-func (c *Control) opinionRow(about string, b []byte) []byte {
-	list, ok := c.opinions[about]
-	if !ok {
-		return nil
+func (x *ratings) key() string { return x.about }
+
+func (x *ratings) append(dst []byte) []byte {
+	dst = appendUint(appendString(dst, x.about), uint64(len(x.list)))
+	for _, o := range x.list {
+		dst = appendInt(appendBytes(appendUint(appendString(dst, o.From), uint64(o.Rating)), o.Claims), o.Millis)
 	}
-	b = appendUint(appendString(b, about), uint64(len(list)))
-	for i := range list {
-		o := &list[i]
-		b = appendInt(appendBytes(appendUint(appendString(b, o.From), uint64(o.Rating)), o.Claims), o.Millis)
-	}
-	return b
+	return dst
 }
 
-func (c *Control) restoreOpinions(r *reader) (about string) {
-	about = r.string()
-	list := make([]Opinion, r.count(4))
-	for i := range list {
-		list[i] = Opinion{about, r.string(), r.uint32(), r.bytes(), r.int()}
+func (x *ratings) read(r *reader) {
+	x.about = r.string()
+	for range r.count(4) {
+		x.list = append(x.list, Opinion{x.about, r.string(), r.uint32(), r.bytes(), r.int()})
 	}
-	if c.opinions == nil {
-		c.opinions = map[string][]Opinion{}
-	}
-	c.opinions[about] = list
-	return about
-}
-
-func (c *Control) opinionDigest(h uint64) uint64 {
-	if len(c.opinions) == 0 {
-		return h
-	}
-	for _, a := range c.agents { // iterate over agents, because map order is not deterministic
-		if b := c.opinionRow(a.ID, nil); b != nil {
-			h = hashBytes(h, b)
-		}
-	}
-	return h
 }

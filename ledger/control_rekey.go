@@ -71,70 +71,75 @@ func (c *RekeyStep) Append(dst []byte) []byte {
 func (c *RekeyStep) read(r *reader) { c.To, c.Stage = r.string(), RekeyStage(r.u8()) }
 
 // Rekeys returns the key rotations, oldest first.
-func (c *Control) Rekeys() []Rekey { return slices.Clone(c.rekeys) }
+func (c *Control) Rekeys() []Rekey {
+	h, _ := c.rekeys.value("")
+	return slices.Clone(h.list)
+}
 
 func (c *Control) rekeyBegin(x *RekeyBegin) Outcome {
-	last := len(c.rekeys) - 1
+	list := c.Rekeys()
+	last := len(list) - 1
 	switch {
 	case x.From == "" || x.To == "" || x.From == x.To || max(len(x.From), len(x.To), len(x.By)) > maxNameBytes:
 		return invalid("a new key needs the hashes of both authorities")
 	case max(len(x.Old), len(x.Cross)) > maxRekeyDER:
 		return invalid("a certificate is too long")
-	case last >= 0 && c.rekeys[last].To == x.To:
+	case last >= 0 && list[last].To == x.To:
 		return Outcome{Replayed: true}
-	case last >= 0 && c.rekeys[last].Stage == RekeyUse:
+	case last >= 0 && list[last].Stage == RekeyUse:
 		return Outcome{Code: BadState, Detail: "the key is being changed, and members sign with the new one already: wait for its end"}
-	case last >= 0 && c.rekeys[last].Stage == RekeySpread:
-		c.rekeys = c.rekeys[:last] // no member has signed with the abandoned key
-	case len(c.rekeys) == MaxRekeys:
-		c.rekeys = slices.Delete(c.rekeys, 0, 1)
+	case last >= 0 && list[last].Stage == RekeySpread:
+		list = list[:last] // no member has signed with the abandoned key
+	case len(list) == MaxRekeys:
+		list = slices.Delete(list, 0, 1)
 	}
-	c.rekeys = append(c.rekeys, Rekey{From: x.From, To: x.To, Old: x.Old, Cross: x.Cross, Stage: RekeySpread, By: x.By, Millis: c.now})
-	c.touch(rowRekeys, "")
+	list = append(list, Rekey{From: x.From, To: x.To, Old: x.Old, Cross: x.Cross, Stage: RekeySpread, By: x.By, Millis: c.now})
+	c.rekeys.put(&rekeyHistory{list})
 	c.record(Record{Verb: VerbClusterRekey, Actor: x.By, Detail: fmt.Sprintf("begun: %s after %s", x.To, x.From)})
 	return Outcome{}
 }
 
 func (c *Control) rekeyStep(x *RekeyStep) Outcome {
-	last := len(c.rekeys) - 1
+	list := c.Rekeys()
+	last := len(list) - 1
 	switch {
-	case last < 0 || c.rekeys[last].To != x.To:
+	case last < 0 || list[last].To != x.To:
 		return Outcome{Code: NotFound, Detail: "the key is not being changed to that one"}
-	case x.Stage <= c.rekeys[last].Stage:
+	case x.Stage <= list[last].Stage:
 		return Outcome{Replayed: true}
-	case x.Stage != c.rekeys[last].Stage+1 || x.Stage > RekeyDone:
+	case x.Stage != list[last].Stage+1 || x.Stage > RekeyDone:
 		return Outcome{Code: BadState, Detail: "a new key goes through its stages one by one"}
 	}
-	k := &c.rekeys[last]
+	k := &list[last]
 	if x.Stage == RekeyDone && c.sealedWith(k.From) {
 		return Outcome{Code: BadState, Detail: "secrets are still sealed with the old key"}
 	}
 	k.Stage, k.Millis = x.Stage, c.now
-	c.touch(rowRekeys, "")
+	c.rekeys.put(&rekeyHistory{list})
 	c.record(Record{Verb: VerbClusterRekey, Actor: k.By, Detail: map[RekeyStage]string{RekeyUse: "all members have ", RekeyDone: "all members sign with "}[x.Stage] + k.To})
 	return Outcome{}
 }
 
-// rekeyRow encodes all rotations in one row, or returns nil if there are none.
-func (c *Control) rekeyRow(b []byte) []byte {
-	if len(c.rekeys) == 0 {
-		return nil
-	}
-	b = appendUint(b, uint64(len(c.rekeys)))
-	for i := range c.rekeys {
-		k := &c.rekeys[i]
+// rekeyHistory holds all rotations in one row.
+type rekeyHistory struct{ list []Rekey }
+
+func (*rekeyHistory) key() string { return "" }
+
+func (h *rekeyHistory) append(b []byte) []byte {
+	b = appendUint(b, uint64(len(h.list)))
+	for _, k := range h.list {
 		b = appendBytes(appendBytes(appendString(appendString(b, k.From), k.To), k.Old), k.Cross)
 		b = appendInt(appendString(append(b, uint8(k.Stage)), k.By), k.Millis)
 	}
 	return b
 }
 
-func (c *Control) restoreRekeys(r *reader) {
+func (h *rekeyHistory) read(r *reader) {
 	for range r.count(7) {
 		k := Rekey{From: r.string(), To: r.string(), Old: r.bytes(), Cross: r.bytes(), Stage: RekeyStage(r.u8()), By: r.string(), Millis: r.int()}
 		if k.Stage < RekeySpread || k.Stage > RekeyDone {
 			r.fail("no such stage of a new key")
 		}
-		c.rekeys = append(c.rekeys, k)
+		h.list = append(h.list, k)
 	}
 }

@@ -2,7 +2,6 @@ package ledger
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 )
 
@@ -65,24 +64,22 @@ func readDemands(r *reader) (list []Demand) {
 }
 
 // Demands returns all requirements, including expired ones, sorted by fleet.
-func (c *Control) Demands() []Demands { return slices.Clone(c.demands) }
+func (c *Control) Demands() []Demands { return c.demands.values() }
 
 func (c *Control) fleetDemands(x *FleetDemands) Outcome {
-	for i := len(c.demands) - 1; i >= 0; i-- { // drop expired requirements left behind by test runs
-		if p := &c.demands[i]; p.EndMillis != 0 && p.EndMillis <= c.now && p.Fleet != x.Fleet {
-			c.demands.set(c, rowDemands, Demands{Fleet: p.Fleet}, true)
+	for i := len(c.demands.rows) - 1; i >= 0; i-- { // drop expired requirements left behind by test runs
+		if p := c.demands.rows[i]; p.EndMillis != 0 && p.EndMillis <= c.now && p.Fleet != x.Fleet {
+			setPolicy(&c.demands, &Demands{Fleet: p.Fleet}, policyChange{"demands", VerbFleetRequirements, "", true})
 		}
 	}
 	p := Demands{Fleet: x.Fleet, List: x.List, Only: x.Only, By: x.By, SetMillis: c.now}
 	if x.LifeMillis != 0 {
 		p.EndMillis = c.now + x.LifeMillis
 	}
-	c.autonomyChanges++
-	return c.demands.set(c, rowDemands, p, x.Remove)
+	return setPolicy(&c.demands, &p, policyChange{"demands", VerbFleetRequirements, x.By, x.Remove})
 }
 
-func (p *Demands) names() (fleet, by string) { return p.Fleet, p.By }
-func (p *Demands) what() string              { return "demands" }
+func (p *Demands) key() string { return p.Fleet }
 
 func (p *Demands) flaw() string {
 	if len(p.List) > MaxDemands || len(p.Only) > maxNameBytes || p.EndMillis < 0 || p.EndMillis-p.SetMillis > MaxRetentionMillis {

@@ -7,7 +7,7 @@ import (
 )
 
 // SecretReseal replaces a secret's ciphertext with one encrypted under another cluster key. Name
-// refers to an outlet if it contains a slash, and otherwise to a credential.
+// is a resource's [ResourceID.SecretName], an outlet's name, which has a slash, or a credential's.
 type SecretReseal struct {
 	Name   string
 	Was    [32]byte // SHA-256 of the old ciphertext; guards against overwriting a newer secret
@@ -37,34 +37,28 @@ func (c *Control) secretReseal(x *SecretReseal) Outcome {
 		return Outcome{Code: BadState, Detail: "the secret is sealed with a cluster key that has ended"}
 	}
 	same := func(sealed []byte) bool { return sha256.Sum256(sealed) == x.Was }
-	r := Record{Detail: cut(x.Name+": the same secret, sealed with "+x.Key, maxDetailBytes)}
-	if strings.Contains(x.Name, "/") {
-		i, known := c.outletAt(x.Name)
-		if !known || !same(c.outlets[i].Sealed) {
-			return Outcome{Code: NotDue, Detail: "the secret is another by now"}
-		}
-		now := *c.outlets[i]
+	detail := cut(x.Name+": the same secret, sealed with "+x.Key, maxDetailBytes)
+	if now, ok := c.resources.value(x.Name); ok && now.Key != "" && same(now.Sealed) {
 		now.Key, now.Sealed = x.Key, x.Sealed
-		c.outlets[i] = &now
-		c.touchOutlet(x.Name)
-		r.Verb, r.Fleet, r.Detail = VerbOutletPut, now.Fleet, c.journal.recordText(r.Detail)
+		c.resources.put(&now)
+		c.recordResource(VerbResourcePut, &now, "", ": secret re-encrypted with "+x.Key)
+	} else if now, ok := c.outlets.value(x.Name); ok && same(now.Sealed) {
+		now.Key, now.Sealed = x.Key, x.Sealed
+		c.outlets.put(&now)
+		c.record(Record{Verb: VerbOutletPut, Fleet: now.Fleet, Detail: c.journal.recordText(detail)})
+	} else if now, ok := c.credentials.value(x.Name); ok && !strings.Contains(x.Name, "/") && same(now.Sealed) {
+		now.Key, now.Sealed = x.Key, x.Sealed
+		c.credentials.put(&now)
+		c.record(Record{Verb: VerbCredentialPut, Fleet: now.Fleet, Detail: detail})
 	} else {
-		i, known := c.credentialAt(x.Name)
-		if !known || !same(c.credentials[i].Sealed) {
-			return Outcome{Code: NotDue, Detail: "the secret is another by now"}
-		}
-		now := *c.credentials[i]
-		now.Key, now.Sealed = x.Key, x.Sealed
-		c.credentials[i] = &now
-		c.touchCredential(x.Name)
-		r.Verb, r.Fleet = VerbCredentialPut, now.Fleet
+		return Outcome{Code: NotDue, Detail: "the secret is another by now"}
 	}
-	c.record(r)
 	return Outcome{}
 }
 
 // sealedWith reports whether any secret is still encrypted with the given cluster key.
 func (c *Control) sealedWith(key string) bool {
-	return slices.ContainsFunc(c.credentials, func(x *Credential) bool { return x.Key == key }) ||
-		slices.ContainsFunc(c.outlets, func(x *Outlet) bool { return x.Key == key })
+	return slices.ContainsFunc(c.credentials.rows, func(x *Credential) bool { return x.Key == key }) ||
+		slices.ContainsFunc(c.outlets.rows, func(x *Outlet) bool { return x.Key == key }) ||
+		slices.ContainsFunc(c.resources.rows, func(x *Resource) bool { return x.Key == key })
 }

@@ -1,7 +1,5 @@
 package ledger
 
-import "slices"
-
 // Strictness is a fleet's policy for reservation conflicts.
 type Strictness struct {
 	Fleet     string // or EveryFleet
@@ -54,18 +52,15 @@ func readStrictness(r *reader) (strict, across bool) {
 }
 
 // Strictnesses returns the reservation policies, sorted by fleet.
-func (c *Control) Strictnesses() []Strictness { return slices.Clone(c.strictness) }
+func (c *Control) Strictnesses() []Strictness { return c.strictness.values() }
 
 // StrictnessOf returns the policy that applies to a fleet's new reservations.
 func (c *Control) StrictnessOf(fleet string) Strictness {
-	i, known := c.strictness.at(fleet)
+	p, known := c.strictness.value(fleet)
 	if !known {
-		i, known = c.strictness.at(EveryFleet)
+		p, _ = c.strictness.value(EveryFleet)
 	}
-	if !known {
-		return Strictness{}
-	}
-	return c.strictness[i]
+	return p
 }
 
 // Strict reports whether a fleet's new reservations conflict across working trees.
@@ -73,12 +68,11 @@ func (c *Control) Strict(fleet string) bool { return c.StrictnessOf(fleet).Stric
 
 func (c *Control) fleetReservations(x *FleetReservations) Outcome {
 	p := Strictness{Fleet: x.Fleet, Strict: x.Strict, Across: x.Across, By: x.By, SetMillis: c.now}
-	return c.strictness.set(c, rowStrictness, p, x.Remove)
+	return setPolicy(&c.strictness, &p, policyChange{"a rule for their reservations", VerbFleetReservations, x.By, x.Remove})
 }
 
-func (p *Strictness) names() (fleet, by string) { return p.Fleet, p.By }
-func (p *Strictness) what() string              { return "a rule for their reservations" }
-func (p *Strictness) flaw() string              { return "" }
+func (p *Strictness) key() string  { return p.Fleet }
+func (p *Strictness) flaw() string { return "" }
 
 func (p *Strictness) detail(removed bool) string {
 	if removed {

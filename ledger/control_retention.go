@@ -1,9 +1,6 @@
 package ledger
 
-import (
-	"fmt"
-	"slices"
-)
+import "fmt"
 
 // EveryFleet is the fleet name of a default policy, which applies to fleets without their own.
 const EveryFleet = "*"
@@ -50,7 +47,7 @@ func (c *FleetRetention) read(r *reader) {
 }
 
 // Retentions returns the task retention policies, sorted by fleet.
-func (c *Control) Retentions() []Retention { return slices.Clone(c.retentions) }
+func (c *Control) Retentions() []Retention { return c.retentions.values() }
 
 // KeepMillis returns how long a finished task is kept. 0 means forever.
 func (p *Retention) KeepMillis(keyed bool) int64 {
@@ -65,11 +62,10 @@ func (p *Retention) KeepMillis(keyed bool) int64 {
 
 func (c *Control) fleetRetention(x *FleetRetention) Outcome {
 	p := Retention{Fleet: x.Fleet, TaskMillis: x.TaskMillis, KeyMillis: x.KeyMillis, By: x.By, SetMillis: c.now}
-	return c.retentions.set(c, rowRetention, p, x.Remove)
+	return setPolicy(&c.retentions, &p, policyChange{"a retention", VerbFleetRetention, x.By, x.Remove})
 }
 
-func (p *Retention) names() (fleet, by string) { return p.Fleet, p.By }
-func (p *Retention) what() string              { return "a retention" }
+func (p *Retention) key() string { return p.Fleet }
 
 func (p *Retention) flaw() string {
 	bad := func(ms int64) bool { return ms != 0 && (ms < MinRetentionMillis || ms > MaxRetentionMillis) }
@@ -134,15 +130,14 @@ func (c *FleetRecords) read(r *reader) {
 }
 
 // RecordRetentions returns the audit retention policies, sorted by fleet.
-func (c *Control) RecordRetentions() []RecordRetention { return slices.Clone(c.recordRetentions) }
+func (c *Control) RecordRetentions() []RecordRetention { return c.recordRetentions.values() }
 
 func (c *Control) fleetRecords(x *FleetRecords) Outcome {
 	p := RecordRetention{Fleet: x.Fleet, Millis: x.Millis, Drop: x.Drop, By: x.By, SetMillis: c.now}
-	return c.recordRetentions.set(c, rowRecords, p, x.Remove)
+	return setPolicy(&c.recordRetentions, &p, policyChange{"a retention of their records", VerbFleetRetention, x.By, x.Remove})
 }
 
-func (p *RecordRetention) names() (fleet, by string) { return p.Fleet, p.By }
-func (p *RecordRetention) what() string              { return "a retention of their records" }
+func (p *RecordRetention) key() string { return p.Fleet }
 
 func (p *RecordRetention) flaw() string {
 	switch {

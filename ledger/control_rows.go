@@ -46,6 +46,10 @@ import (
 //	                    the row with an empty fleet holds the term floor for new fleets
 //	'a' agent ID        agent: ID, manifest, capabilities, max tasks, state u8, reason, incarnation, registered at, updated at
 //	'K' key hash        request cutoff: key hash (16 bytes), cutoff, log index
+//	'R' kind 0 fleet 0 name
+//	                    resource: kind, fleet, name, revision, JSON, key, ciphertext, by, updated at, request
+//	'T' agent ID        tally: agent, completed, failed, lost, passed, refused, up ms, watched ms, [day, score]
+//	'U'                 tally log: since, [log index], imported at
 //
 // Since format 3, rows 'g' and 'a' may end with revisions (see as_of.go).
 //
@@ -82,7 +86,66 @@ const (
 	rowOutlet     = 'e'
 	rowDocument   = 'D'
 	rowCutoff     = 'K'
+	rowResource   = 'R'
+	rowTally      = 'T'
+	rowTallyLog   = 'U'
 )
+
+// reset empties the state. The order of the tables is that of Digest, which replicas compare: append
+// new tables at the end.
+func (c *Control) reset(cold Cold, appendRecord func([]byte)) {
+	*c = Control{cold: cold, journal: newJournal(ControlShard, appendRecord)}
+	removed := c.removed.hashedBy(c.removed.init(c, rowRemoved, unlimited), (*removedID).hash)
+	removed.restore = c.restoreRemoved
+	c.tables = []tableCodec{
+		{rowCluster, c.clusterRow, c.restoreCluster, c.clusterDigest},
+		c.nodes.init(c, rowNode, unlimited),
+		c.keys.init(c, rowKey, maxNodeKeys),
+		removed,
+		c.agents.init(c, rowAgent, unlimited),
+		c.pitfalls.init(c, rowPitfall, MaxPitfalls),
+		c.leaderships.init(c, rowLeadership, MaxLedFleets),
+		c.credentials.init(c, rowCredential, MaxCredentials),
+		c.outlets.init(c, rowOutlet, unlimited),
+		c.documents.init(c, rowDocument, unlimited),
+		c.callCounts.hashedBy(c.callCounts.init(c, rowCalls, unlimited), (*callCount).hash),
+		c.spends.init(c, rowSpend, unlimited),
+		c.budgets.init(c, rowBudget, MaxBudgets),
+		c.shares.init(c, rowShare, maxShares),
+		c.certificates.init(c, rowCertificate, MaxCertificates),
+		c.demands.init(c, rowDemands, MaxRetentionFleets),
+		c.cutoffs.init(c, rowCutoff, unlimited),
+		c.retentions.init(c, rowRetention, MaxRetentionFleets),
+		c.recordRetentions.init(c, rowRecords, MaxRetentionFleets),
+		c.strictness.init(c, rowStrictness, MaxRetentionFleets),
+		c.autonomies.init(c, rowAutonomy, MaxRetentionFleets),
+		c.members.init(c, rowMember, unlimited),
+		c.invites.init(c, rowInvite, maxInvites),
+		{rowPlacement, c.placementRow, c.restorePlacement, c.placementDigest},
+		c.retired.hashedBy(c.retired.init(c, rowRetired, unlimited), (*RemovedNode).hash),
+		c.packs.init(c, rowPack, MaxPacks),
+		c.bindings.init(c, rowBinding, MaxBoundFleets),
+		c.tokens.init(c, rowToken, MaxTokens),
+		c.identities.init(c, rowIdentity, MaxIdentities),
+		c.permits.init(c, rowPermit, MaxPermits),
+		c.opinions.init(c, rowOpinions, unlimited),
+		c.rekeys.init(c, rowRekeys, unlimited),
+		c.resources.init(c, rowResource, unlimited),
+		c.tallies.init(c, rowTally, unlimited),
+		c.tallyLog.init(c, rowTallyLog, unlimited),
+	}
+	c.pitfalls.compare = comparePitfallKeys
+}
+
+// table returns the table with the given prefix, or nil.
+func (c *Control) table(prefix byte) *tableCodec {
+	for i := range c.tables {
+		if c.tables[i].prefix == prefix {
+			return &c.tables[i]
+		}
+	}
+	return nil
+}
 
 type rowName struct {
 	prefix byte
@@ -127,71 +190,43 @@ func (c *Control) appendMeta(dst []byte) []byte {
 }
 
 // row encodes a row, or returns nil if its object was deleted.
-func (c *Control) row(d rowName) []byte {
-	b := []byte{rowVersion}
-	switch d.prefix {
-	case rowCluster:
-		b = appendString(append(b, c.cluster.ID[:]...), c.cluster.Name)
-		return appendUint(b, uint64(c.cluster.Shards))
-	case rowNode:
-		if i, ok := c.nodeAt(binary.BigEndian.Uint64([]byte(d.name))); ok {
-			return c.nodes[i].append(b)
-		}
-		return nil
-	case rowKey:
-		if i, ok := c.keyAt(d.name); ok {
-			return c.keys[i].append(b)
-		}
-		return nil
-	case rowRemoved:
-		return b
-	case rowPack, rowBinding:
-		return c.packRow(d, b)
-	case rowRetention:
-		return c.retentions.row(d.name, b)
-	case rowRecords:
-		return c.recordRetentions.row(d.name, b)
-	case rowStrictness:
-		return c.strictness.row(d.name, b)
-	case rowAutonomy:
-		return c.autonomies.row(d.name, b)
-	case rowToken:
-		return c.tokenRow(d.name, b)
-	case rowRekeys:
-		return c.rekeyRow(b)
-	case rowIdentity:
-		return c.identityRow(d.name, b)
-	case rowPermit:
-		return c.permitRow(d.name, b)
-	case rowCertificate:
-		return c.certificateRow(d.name, b)
-	case rowDemands:
-		return c.demands.row(d.name, b)
-	case rowOpinions:
-		return c.opinionRow(d.name, b)
-	case rowPitfall:
-		return c.pitfallRow(d.name, b)
-	case rowLeadership:
-		return c.leadershipRow(d.name, b)
-	case rowCredential:
-		return c.credentialRow(d.name, b)
-	case rowCalls, rowSpend, rowBudget, rowShare:
-		return c.spendingRow(d, b)
-	case rowOutlet:
-		return c.outletRow(d.name, b)
-	case rowCutoff:
-		return c.cutoffRow(d.name, b)
-	case rowDocument:
-		return c.documentRow(d.name, b)
-	}
-	if d.prefix != rowAgent {
-		return c.memberRow(b, d)
-	}
-	if i, ok := c.agentAt(d.name); ok {
-		return c.agents[i].append(b)
-	}
-	return nil
+func (c *Control) row(d rowName) []byte { return c.table(d.prefix).row(d.name, []byte{rowVersion}) }
+
+func (c *Control) clusterRow(_ string, dst []byte) []byte {
+	return appendUint(appendString(append(dst, c.cluster.ID[:]...), c.cluster.Name), uint64(c.cluster.Shards))
 }
+
+func (c *Control) restoreCluster(_ string, r *reader) string {
+	r.fixed(c.cluster.ID[:])
+	c.cluster.Name, c.cluster.Shards = r.string(), r.uint32()
+	return ""
+}
+
+func (c *Control) clusterDigest(h uint64) uint64 {
+	h = hashBytes(h, c.row(rowName{prefix: rowCluster}))
+	return mix(mix(mix(h, uint64(len(c.nodes.rows))), uint64(len(c.removed.rows))), uint64(len(c.agents.rows)))
+}
+
+// removedID is a permanently removed raft ID. Its row has only a key.
+type removedID struct{ id uint64 }
+
+func (x *removedID) key() string            { return raftName(x.id) }
+func (*removedID) append(dst []byte) []byte { return dst }
+func (*removedID) read(*reader)             {}
+func (x *removedID) hash(h uint64) uint64   { return mix(h, x.id) }
+
+func (c *Control) restoreRemoved(key string, r *reader) string {
+	if len(key) != 8 {
+		r.fail("not a raft ID")
+		return ""
+	}
+	c.removed.set(&removedID{binary.BigEndian.Uint64([]byte(key))})
+	return key
+}
+
+func (n *Node) key() string { return raftName(n.RaftID) }
+
+func (a *Agent) key() string { return a.ID }
 
 func (a *Agent) append(dst []byte) []byte {
 	dst = appendBytes(appendString(dst, a.ID), a.Manifest)
@@ -213,7 +248,7 @@ func (a *Agent) read(r *reader) {
 
 // Restore rebuilds the state from the checkpoint in Cold. A nil meta gives an empty state.
 func (c *Control) Restore(meta []byte) error {
-	*c = *NewControl(c.cold, c.journal.sink)
+	c.reset(c.cold, c.journal.sink)
 	if meta == nil {
 		return nil
 	}
@@ -232,77 +267,25 @@ func (c *Control) Restore(meta []byte) error {
 		err = cmp.Or(err, bad)
 	}
 	if err != nil {
-		*c = *NewControl(c.cold, c.journal.sink)
+		c.reset(c.cold, c.journal.sink)
 		return fmt.Errorf("ledger: control shard: checkpoint: %w", err)
+	}
+	for _, p := range c.pitfalls.rows {
+		c.pitfallBytes += p.size()
 	}
 	c.journal.restore(formats, h)
 	return nil
 }
 
-// restoreRow decodes a row and appends the object to its list. Rows arrive in key order, so the
-// lists stay sorted.
+// restoreRow decodes a row into its table.
 func (c *Control) restoreRow(key, value []byte) error {
 	r := newReader(value)
 	if v := r.u8(); r.err == nil && v != rowVersion {
 		r.fail(fmt.Sprintf("row version %d is not known", v))
 	}
-	name := ""
-	switch key[0] {
-	case rowCluster:
-		r.fixed(c.cluster.ID[:])
-		c.cluster.Name, c.cluster.Shards = r.string(), r.uint32()
-	case rowNode:
-		var n Node
-		n.read(&r)
-		c.nodes = append(c.nodes, n)
-		name = raftName(n.RaftID)
-	case rowKey:
-		var k Key
-		k.read(&r)
-		c.keys = append(c.keys, k)
-		name = k.Key
-	case rowRemoved:
-		if len(key) != 9 {
-			r.fail("not a raft ID")
-			break
-		}
-		c.removed = append(c.removed, binary.BigEndian.Uint64(key[1:]))
-		name = string(key[1:])
-	case rowAgent:
-		a := new(Agent)
-		a.read(&r)
-		c.agents = append(c.agents, a)
-		name = a.ID
-	case rowPack, rowBinding:
-		name = c.restorePackRow(key[0], &r)
-	case rowRetention, rowRecords, rowStrictness, rowAutonomy, rowDemands:
-		name = c.restorePolicy(key[0], &r)
-	case rowToken:
-		name = c.restoreToken(&r)
-	case rowRekeys:
-		c.restoreRekeys(&r)
-	case rowIdentity:
-		name = c.restoreIdentity(&r)
-	case rowPermit, rowCertificate, rowOpinions:
-		name = c.restoreAgentDetail(key[0], &r)
-	case rowPitfall:
-		name = c.restorePitfall(&r)
-	case rowLeadership:
-		name = c.restoreLeadership(&r)
-	case rowCredential:
-		name = c.restoreCredential(&r)
-	case rowCalls, rowSpend, rowBudget, rowShare:
-		name = c.restoreSpending(key[0], &r)
-	case rowOutlet:
-		name = c.restoreOutlet(&r)
-	case rowCutoff:
-		name = c.restoreCutoff(&r)
-	case rowDocument:
-		name = c.restoreDocument(&r)
-	default:
-		name = c.restoreMemberRow(key[0], &r)
-	}
-	if r.err == nil && string(key[1:]) != name {
+	if t, name := c.table(key[0]), string(key[1:]); t == nil {
+		r.fail("not a row of the control shard")
+	} else if t.restore(name, &r) != name {
 		r.fail("another row's key")
 	}
 	if err := r.end(); err != nil {
@@ -335,28 +318,8 @@ func (c *Control) noteChanged() {
 // Digest hashes the state. Replicas that have applied the same log have equal digests.
 func (c *Control) Digest() uint64 {
 	h := c.Summary()
-	h = hashBytes(h, c.row(rowName{prefix: rowCluster}))
-	h = mix(mix(mix(h, uint64(len(c.nodes))), uint64(len(c.removed))), uint64(len(c.agents)))
-	var buf []byte
-	for i := range c.nodes {
-		buf = c.nodes[i].append(buf[:0])
-		h = hashBytes(h, buf)
-	}
-	for i := range c.keys {
-		buf = c.keys[i].append(buf[:0])
-		h = hashBytes(h, buf)
-	}
-	for _, id := range c.removed {
-		h = mix(h, id)
-	}
-	for _, a := range c.agents {
-		buf = a.append(buf[:0])
-		h = hashBytes(h, buf)
-	}
-	h = c.certificateDigest(c.spendingDigest(c.documentDigest(c.outletDigest(c.credentialDigest(c.leadershipDigest(c.pitfallDigest(h)))))))
-	h = c.autonomies.digest(c.strictness.digest(c.recordRetentions.digest(c.retentions.digest(c.cutoffDigest(h)))))
-	if h = c.opinionDigest(c.permitDigest(c.identityDigest(c.tokenDigest(c.packDigest(c.membership.digest(h)))))); len(c.rekeys) > 0 {
-		h = hashBytes(h, c.rekeyRow(nil))
+	for i := range c.tables {
+		h = c.tables[i].digest(h)
 	}
 	return h
 }

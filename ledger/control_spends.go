@@ -3,7 +3,6 @@ package ledger
 import (
 	"encoding/binary"
 	"slices"
-	"strings"
 )
 
 // Spend is one agent's daily usage of a credential for one task.
@@ -23,18 +22,14 @@ const MaxSpends = 1 << 13
 
 const dayMillis = 24 * 3600 * 1000
 
-// row returns the row key, which sorts by day.
-func (s *Spend) row() string {
+// key returns the row key, which sorts by day.
+func (s *Spend) key() string {
 	b := append(binary.BigEndian.AppendUint32(nil, s.Day), s.Task[:]...)
 	return string(b) + s.Credential + "\x00" + s.Agent
 }
 
 // Spends returns the usage totals, oldest first. Callers must not modify them.
-func (c *Control) Spends() []*Spend { return slices.Clone(c.spends) }
-
-func (c *Control) spendAt(row string) (int, bool) {
-	return slices.BinarySearchFunc(c.spends, row, func(s *Spend, row string) int { return strings.Compare(s.row(), row) })
-}
+func (c *Control) Spends() []*Spend { return slices.Clone(c.spends.rows) }
 
 // spend adds a call to its usage total. A call without tokens or cost appears only in the audit
 // log.
@@ -43,22 +38,12 @@ func (c *Control) spend(x *Call) {
 		return
 	}
 	s := Spend{Day: uint32(c.now / dayMillis), Credential: x.Credential, Agent: x.Agent, Fleet: x.Fleet, Task: x.Task}
-	row := s.row()
-	i, known := c.spendAt(row)
-	if known {
-		s = *c.spends[i]
+	if old := c.spends.get(s.key()); old != nil {
+		s = *old
 	}
 	s.Calls, s.In, s.Out, s.Nano = s.Calls+1, s.In+x.In, s.Out+x.Out, s.Nano+x.Nano
-	if known {
-		c.spends[i] = &s
-	} else {
-		c.spends = slices.Insert(c.spends, i, &s)
-	}
-	c.touch(rowSpend, row)
-	if len(c.spends) > MaxSpends {
-		old := c.spends[0].row()
-		c.spends = slices.Delete(c.spends, 0, 1)
-		c.touch(rowSpend, old)
+	if c.spends.put(&s); len(c.spends.rows) > MaxSpends {
+		c.spends.remove(c.spends.rows[0].key())
 	}
 }
 
@@ -71,18 +56,4 @@ func (s *Spend) read(r *reader) {
 	s.Day, s.Credential, s.Agent, s.Fleet = r.uint32(), r.string(), r.string(), r.string()
 	r.fixed(s.Task[:])
 	s.Calls, s.In, s.Out, s.Nano = r.uint(), r.uint(), r.uint(), r.uint()
-}
-
-func (c *Control) spendRow(name string, b []byte) []byte {
-	if i, ok := c.spendAt(name); ok {
-		return c.spends[i].append(b)
-	}
-	return nil
-}
-
-func (c *Control) restoreSpend(r *reader) (name string) {
-	s := new(Spend)
-	s.read(r)
-	c.spends = append(c.spends, s)
-	return s.row()
 }

@@ -1,7 +1,6 @@
 package ledger
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -77,19 +76,7 @@ func (c *TokenRemove) read(r *reader) {
 }
 
 // Tokens returns the tokens, sorted by hash.
-func (c *Control) Tokens() []Token { return slices.Clone(c.tokens) }
-
-// TokenChanges returns a counter of created and deleted tokens. Restore resets it.
-func (c *Control) TokenChanges() uint64 { return c.tokenChanges }
-
-func (c *Control) tokenAt(hash []byte) (int, bool) {
-	return slices.BinarySearchFunc(c.tokens, hash, func(t Token, hash []byte) int { return bytes.Compare(t.Hash[:], hash) })
-}
-
-func (c *Control) touchToken(hash [32]byte) {
-	c.tokenChanges++
-	c.touch(rowToken, string(hash[:]))
-}
+func (c *Control) Tokens() []Token { return c.tokens.values() }
 
 func (x *TokenPut) bad() string {
 	long := max(len(x.Name), len(x.Fleet), len(x.By))
@@ -110,19 +97,17 @@ func (c *Control) tokenPut(x *TokenPut) Outcome {
 	if detail := x.bad(); detail != "" {
 		return invalid(detail)
 	}
-	if i, known := c.tokenAt(x.Hash[:]); known {
-		if old := &c.tokens[i]; old.detail() == t.detail() && old.EndMillis == t.EndMillis {
+	if old := c.tokens.get(t.key()); old != nil {
+		if old.detail() == t.detail() && old.EndMillis == t.EndMillis {
 			return Outcome{Replayed: true}
 		}
 		return Outcome{Code: Exists, Detail: "the token is there, and says something else"}
 	}
 	c.sweepTokens()
-	if len(c.tokens) >= MaxTokens {
+	if c.tokens.full() {
 		return invalid(fmt.Sprintf("there are %d tokens, the most there may be: revoke some", MaxTokens))
 	}
-	i, _ := c.tokenAt(x.Hash[:])
-	c.tokens = slices.Insert(c.tokens, i, t)
-	c.touchToken(t.Hash)
+	c.tokens.put(&t)
 	c.record(Record{Verb: VerbTokenPut, Actor: x.By, Fleet: x.Fleet, Detail: t.detail()})
 	return Outcome{}
 }
@@ -140,34 +125,30 @@ func (t *Token) detail() string {
 }
 
 func (c *Control) tokenRemove(x *TokenRemove) Outcome {
-	i, known := c.tokenAt(x.Hash[:])
-	switch {
-	case len(x.By) > maxNameBytes:
-		return invalid("the name of who asks is too long")
-	case !known:
-		return Outcome{Code: NotFound, Detail: "there is no such token"}
+	old, o := c.tokens.removable(string(x.Hash[:]), x.By, "token")
+	if old != nil {
+		c.dropToken(old, x.By, "")
 	}
-	c.dropToken(i, x.By, "")
-	return Outcome{}
+	return o
 }
 
-func (c *Control) dropToken(i int, by, why string) {
-	t := c.tokens[i]
-	c.tokens = slices.Delete(c.tokens, i, i+1)
-	c.touchToken(t.Hash)
+func (c *Control) dropToken(t *Token, by, why string) {
+	c.tokens.remove(t.key())
 	c.record(Record{Verb: VerbTokenRemove, Actor: by, Fleet: t.Fleet, Detail: cut(why+t.detail(), maxDetailBytes)})
 }
 
 // sweepTokens deletes up to tokenSweep tokens that expired more than tokenKeepMillis ago.
 func (c *Control) sweepTokens() {
 	gone := 0
-	for i := len(c.tokens) - 1; i >= 0 && gone < tokenSweep; i-- {
-		if end := c.tokens[i].EndMillis; end != 0 && end < c.now-tokenKeepMillis {
-			c.dropToken(i, "", "its time was over: ")
+	for i := len(c.tokens.rows) - 1; i >= 0 && gone < tokenSweep; i-- {
+		if end := c.tokens.rows[i].EndMillis; end != 0 && end < c.now-tokenKeepMillis {
+			c.dropToken(c.tokens.rows[i], "", "its time was over: ")
 			gone++
 		}
 	}
 }
+
+func (t *Token) key() string { return string(t.Hash[:]) }
 
 func (t *Token) append(dst []byte) []byte {
 	dst = appendStrings(appendString(append(dst, t.Hash[:]...), t.Name), t.Roles)
@@ -179,29 +160,4 @@ func (t *Token) read(r *reader) {
 	r.fixed(t.Hash[:])
 	t.Name, t.Roles, t.Fleet, t.Agents = r.string(), readStrings(r), r.string(), readStrings(r)
 	t.EndMillis, t.By, t.Millis = r.int(), r.string(), r.int()
-}
-
-// tokenRow encodes a token's row, or returns nil if it was deleted.
-func (c *Control) tokenRow(hash string, b []byte) []byte {
-	if i, ok := c.tokenAt([]byte(hash)); ok {
-		return c.tokens[i].append(b)
-	}
-	return nil
-}
-
-func (c *Control) restoreToken(r *reader) (name string) {
-	var t Token
-	t.read(r)
-	c.tokens = append(c.tokens, t)
-	return string(t.Hash[:])
-}
-
-// tokenDigest returns h unchanged if there are no tokens.
-func (c *Control) tokenDigest(h uint64) uint64 {
-	var buf []byte
-	for i := range c.tokens {
-		buf = c.tokens[i].append(buf[:0])
-		h = hashBytes(h, buf)
-	}
-	return h
 }

@@ -69,6 +69,7 @@
 //	reservations.go                 locks on files and names
 //	tasks.go, read.go               task state, transitions and queries
 //	control_apply.go                node and agent commands
+//	control_table.go                the generic table that holds the control state
 //	command.go, wire.go             commands and encoding primitives
 //	record2.go, chain.go            audit record encoding and hash chain
 //	checkpoint.go, row.go           Freeze, Thaw, Restore and checkpoint rows

@@ -173,6 +173,13 @@ const (
 	VerbBlueprintPut    = "blueprint_put"
 	VerbBlueprintRemove = "blueprint_remove"
 	VerbRestorePoint    = "restore_point" // a change of the restore history; since format 3
+
+	// Since format 3. Older formats record the changes of fleet policies as VerbFleetRetention.
+	VerbFleetAutonomy     = "fleet_autonomy"
+	VerbFleetRequirements = "fleet_requirements" // certification requirements
+	VerbFleetReservations = "fleet_reservations"
+	VerbResourcePut       = "resource_put" // Detail is KIND/NAME; Epoch is the revision; ResultDigest is that of the JSON
+	VerbResourceDelete    = "resource_delete"
 )
 
 const (

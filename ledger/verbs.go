@@ -19,6 +19,7 @@ var verbs = []string{
 	VerbCredentialRemove, VerbBudgetPut, VerbBudgetRemove, VerbBudgetSpent, VerbCredentialUse, VerbCertify,
 	VerbCertificateEnd, VerbOutletPut, VerbOutletRemove, VerbChecked, VerbGatePut, VerbGateRemove,
 	VerbBlueprintPut, VerbBlueprintRemove, VerbRestorePoint,
+	VerbFleetAutonomy, VerbFleetRequirements, VerbFleetReservations, VerbResourcePut, VerbResourceDelete,
 }
 
 // KnownVerb reports whether verb is a valid audit record verb.

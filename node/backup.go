@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/raftstore"
 )
 
@@ -24,6 +25,9 @@ func (n *Node) Backup(ctx context.Context, shard uint32, w io.Writer) error {
 func (n *core) Backup(ctx context.Context, shard uint32, w io.Writer) error {
 	if shard >= n.Shards {
 		return problem.NoShard(shard)
+	}
+	if shard == spec.ControlShard {
+		n.trust.Flush(ctx)
 	}
 	err := n.Store.Backup(ctx, shard, w)
 	var elsewhere *raftstore.NotLeaderError

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/health"
 	"github.com/quorate/quorate/node/internal/cluster/members"
 	"github.com/quorate/quorate/node/internal/cluster/peer"
+	"github.com/quorate/quorate/node/internal/cluster/resource"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/collab/election"
 	"github.com/quorate/quorate/node/internal/collab/message"
@@ -26,6 +27,7 @@ import (
 	"github.com/quorate/quorate/node/internal/registry/blueprint"
 	"github.com/quorate/quorate/node/internal/registry/certification"
 	"github.com/quorate/quorate/node/internal/registry/identity"
+	"github.com/quorate/quorate/node/internal/registry/trust"
 	"github.com/quorate/quorate/node/internal/server/a2a"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/agents"
@@ -47,6 +49,8 @@ type core struct {
 	quality *quality.Quality
 
 	blueprints *blueprint.Blueprints
+	resources  *resource.Store
+	trust      *trust.Service
 
 	audit   *audit.Audit
 	access  *authn.Access
@@ -78,11 +82,13 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, fatal fun
 		}
 	}
 	n.Sched = sched.New(rank)
+	n.resources = resource.NewStore(n.Router, cfg.ring)
+	n.trust = trust.New(n.Router)
 	n.rules = rules.New(n.Router, cfg.Policy, cfg.AutoApprove)
 	n.quality = quality.New(n.Router)
 	n.tasks = tasks.New(n.Router, n.rules, n.quality)
-	n.agents = agents.New(n.Router, n.rules, n.tasks, lease.RankWeights{Success: rank.WeightSuccess, Load: rank.WeightLoad, Trust: rank.WeightTrust})
-	n.quality.Checkers = n.agents.Checkers
+	n.agents = agents.New(n.Router, n.rules, n.tasks, n.trust, lease.RankWeights{Success: rank.WeightSuccess, Load: rank.WeightLoad, Trust: rank.WeightTrust})
+	n.quality.Checkers = n.trust.Checkers
 	n.blueprints = blueprint.New(n.Router, n.agents.ByBlueprint)
 	n.handoffs = handoff.New(n.Router, n.tasks, n.agents)
 	n.access = authn.New(n.Router)
@@ -98,15 +104,13 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, fatal fun
 	n.handoffs.Mail, n.handoffs.Follow = n.messages.Waiting, n.reserve.Follow
 	n.pitfalls = pitfall.New(n.Router)
 	n.agents.Warn = n.pitfalls.Warn
-	n.Control = &route.ControlMachine{Notify: n.agents.Registered, OnTokens: n.access.Changed, OnPitfalls: n.pitfalls.Changed, OnAutonomy: n.agents.AutonomyChanged,
-		OnCredentials: n.secrets.Changed, OnDocuments: n.quality.Changed, OnLead: n.onLead, OnFollow: n.onFollow}
-	n.Control.Mu.Control = ledger.NewControl(nil, nil) // empty until there is a replica
+	n.Control.Notify, n.Control.OnLead, n.Control.OnFollow = n.agents.Registered, n.onLead, n.onFollow
 	var err error
 	if n.audit, err = audit.New(n.Router); err != nil {
 		return nil, err
 	}
 	n.outlets = webhook.New(n.Router, n.audit, n.tasks, cfg.ring)
-	n.outlets.Notify, n.Control.OnOutlets = a2a.Notification, n.outlets.Changed
+	n.outlets.Notify = a2a.Notification
 	if cfg.OTLPEndpoint != "" {
 		n.spans = telemetry.New(n.Router, n.audit, *cfg.spans())
 	}
@@ -144,6 +148,8 @@ func (n *core) start() {
 	n.BroadcastClock() // before any vote
 	n.Store.Start()
 	n.agents.Run()
+	n.trust.Run()
+	n.resources.Run()
 	n.tasks.Run()
 	n.audit.Run()
 	n.members.Run()

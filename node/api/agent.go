@@ -83,14 +83,14 @@ type Agent struct {
 	Load          float64    `json:"load" doc:"Last reported load, from 0 to 1"`
 	CurrentTasks  int        `json:"current_tasks"`
 	NodeID        string     `json:"node_id,omitempty" doc:"Node that the agent is connected to"`
-	Completed     uint64     `json:"completed_tasks" doc:"Completed attempts, counted by measured_by since measured_since"`
+	Completed     uint64     `json:"completed_tasks" doc:"Completed attempts, counted since measured_since"`
 	Failed        uint64     `json:"failed_tasks"`
 	Success       float64    `json:"measured_success" doc:"Smoothed share of completed attempts"`
 	Lost          uint64     `json:"lost_tasks" doc:"Leases that ended without the agent reporting an outcome"`
-	Trust         float64    `json:"measured_trust" doc:"Smoothed share of leases for which the agent reported an outcome"`
+	Trust         float64    `json:"measured_trust" doc:"Report rate, an input of ranking: the smoothed share of leases for which the agent reported an outcome"`
 	Score         float64    `json:"trust_score,omitempty" doc:"Trust score; see GET /v1/trust/{id} for its components"`
-	MeasuredBy    string     `json:"measured_by,omitempty" doc:"Node that collected the counts"`
-	MeasuredFrom  time.Time  `json:"measured_since,omitzero" doc:"Time when that node started counting; earlier attempts are not included"`
+	MeasuredBy    string     `json:"measured_by,omitempty" doc:"Node that reported the counts"`
+	MeasuredFrom  time.Time  `json:"measured_since,omitzero" doc:"Time when the cluster started counting; earlier attempts are not included"`
 	Says          string     `json:"reported_state,omitempty" doc:"Self-reported state, unless healthy: degraded, busy, stuck, offline or draining"`
 	Up            float64    `json:"up_seconds,omitempty" doc:"The part of watched_seconds during which the agent was healthy"`
 	Watched       float64    `json:"watched_seconds,omitempty"`

@@ -5,19 +5,22 @@ import (
 	"time"
 )
 
-// Trust tiers based on measured lease outcomes.
+// Measured tiers. They name ranges of the trust score, like the levels.
 const (
 	TrustUnproven = "unproven" // fewer than ProvenLeases have ended
-	TrustLow      = "low"      // below FairTrust
-	TrustFair     = "fair"     // below HighTrust
-	TrustHigh     = "high"
+	TrustLow      = "low"      // LevelUntrusted or LevelLearning
+	TrustFair     = "fair"     // LevelReliable
+	TrustHigh     = "high"     // LevelTrusted
 )
 
-// Thresholds of the measured tiers.
+// ProvenLeases is the number of attempts after which an agent has a measured tier.
+const ProvenLeases = 20
+
+// Report rates ([Trust.Trust]) from which earlier releases derived the measured tier. The tier now
+// follows the score.
 const (
-	ProvenLeases = 20
-	FairTrust    = 0.8
-	HighTrust    = 0.95
+	FairTrust = 0.8
+	HighTrust = 0.95
 )
 
 // Works With Agents trust tiers, based on the trust score.
@@ -78,19 +81,19 @@ type TrustClaims struct {
 	Claims  json.RawMessage `json:"claims" doc:"Any JSON up to 1 KiB"`
 }
 
-// Trust holds one node's reliability measurements of an agent. Each node keeps its own counts and
-// persists them across restarts. They do not measure the quality of results.
+// Trust holds an agent's trust score and the measurements behind it. Level and Tier are ranges of
+// the score. The measurements are replicated and included in backups.
 type Trust struct {
 	AgentID      string    `json:"agent_id"`
 	FleetID      string    `json:"fleet_id,omitempty"`
-	Tier         string    `json:"tier" enum:"unproven,low,fair,high"`
-	Trust        float64   `json:"trust" doc:"Share of leases for which the agent reported an outcome, from 0 to 1: (completed+failed+1)/(completed+failed+lost+2)"`
+	Tier         string    `json:"tier" enum:"unproven,low,fair,high" doc:"unproven before 20 attempts; then high if the level is trusted, fair if it is reliable, and otherwise low"`
+	Trust        float64   `json:"trust" doc:"Report rate, an input of ranking; see score for trust. Share of leases for which the agent reported an outcome, from 0 to 1: (completed+failed+1)/(completed+failed+lost+2)"`
 	Success      float64   `json:"success" doc:"Share of completed attempts, from 0 to 1, with the declared confidence as the prior"`
 	Completed    uint64    `json:"completed_tasks"`
 	Failed       uint64    `json:"failed_tasks"`
 	Lost         uint64    `json:"lost_tasks"`
-	MeasuredBy   string    `json:"measured_by" doc:"Node that collected the counts, which is the control shard's leader"`
-	MeasuredFrom time.Time `json:"measured_since" doc:"Time when that node started counting"`
+	MeasuredBy   string    `json:"measured_by" doc:"Node that reported the counts, normally the control shard's leader"`
+	MeasuredFrom time.Time `json:"measured_since" doc:"Time when the cluster started counting"`
 
 	Score  float64         `json:"score" doc:"Works With Agents trust score from 0 to 1, computed from the measured components"`
 	Level  string          `json:"level" enum:"trusted,reliable,learning,untrusted" doc:"Works With Agents tier for the score"`

@@ -23,6 +23,8 @@ var (
 	Install func(config any, h Hooks)
 	// Router returns the *route.Router of a *node.Node, or nil if it is no member.
 	Router func(node any) any
+	// Resources returns the *resource.Store of a *node.Node that is a member.
+	Resources func(node any) any
 )
 
 // Dial opens a connection on a test's network.

@@ -38,6 +38,7 @@ func New(r *route.Router) *Access {
 	n := &Access{Router: r}
 	n.tokens.Store(&map[hash]*token{})
 	n.registerHandlers()
+	r.Control.Watch(ledger.TableTokens, n.Changed)
 	return n
 }
 

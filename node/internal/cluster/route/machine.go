@@ -273,22 +273,48 @@ type ControlMachine struct {
 	Notify   func(events []ledger.AgentEvent)
 	OnLead   func(shard uint32, term uint64)
 	OnFollow func(shard uint32, leader uint64)
-	OnTokens func() // called when tokens change or a snapshot is restored
-	// OnPitfalls is called when pitfalls change or a snapshot is restored.
-	OnPitfalls func()
-	// OnAutonomy is called when a fleet's autonomy changes or a snapshot is restored.
-	OnAutonomy func()
-	// OnCredentials is called when credentials change or a snapshot is restored.
-	OnCredentials func()
-	// OnOutlets is called when webhook destinations change or a snapshot is restored.
-	OnOutlets func()
-	// OnDocuments is called when gates or blueprints change or a snapshot is restored.
-	OnDocuments func()
-	Elected     notifier // signalled when fleet leaders or candidates change
-	raised      notifier // signalled when the ledger format changes
-	Mu          struct {
+	raised   Notifier // signalled when the ledger format changes
+	Mu       struct {
 		sync.RWMutex
 		Control *ledger.Control
+		watches []watch
+	}
+}
+
+type watch struct {
+	table ledger.Table
+	fn    func()
+	seen  uint64 // the table's revision at the last call
+}
+
+func newControlMachine() *ControlMachine {
+	m := &ControlMachine{}
+	m.Mu.Control = ledger.NewControl(nil, nil) // empty until there is a replica
+	m.Watch(ledger.TableFormat, m.raised.Ring)
+	return m
+}
+
+// Watch calls fn after each log entry that changes a table, and after the replica is loaded from a
+// checkpoint or snapshot. Services call it in their constructors. fn runs on the shard's goroutine,
+// before the entry is acknowledged and without the lock: it may call View but must not block.
+func (m *ControlMachine) Watch(table ledger.Table, fn func()) {
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
+	m.Mu.watches = append(m.Mu.watches, watch{table, fn, m.Mu.Control.Revision(table)})
+}
+
+// unlockAndNotify releases Mu and calls the watches whose tables changed, or all of them.
+func (m *ControlMachine) unlockAndNotify(all bool) {
+	var due []func()
+	for i := range m.Mu.watches {
+		w := &m.Mu.watches[i]
+		if revision := m.Mu.Control.Revision(w.table); all || revision != w.seen {
+			w.seen, due = revision, append(due, w.fn)
+		}
+	}
+	m.Mu.Unlock()
+	for _, fn := range due {
+		fn()
 	}
 }
 
@@ -305,15 +331,8 @@ func (m *ControlMachine) Reset(r raftstore.Reader, j raftstore.Journal) {
 }
 
 func (m *ControlMachine) Restore(_ raftstore.Reader, meta []byte) error {
-	defer m.OnTokens()
-	defer m.OnPitfalls()
-	defer m.OnAutonomy()
-	defer m.OnCredentials()
-	defer m.OnOutlets()
-	defer m.OnDocuments()
 	m.Mu.Lock()
-	defer m.Mu.Unlock()
-	defer m.raised.Ring()
+	defer m.unlockAndNotify(true)
 	return m.Mu.Control.Restore(meta)
 }
 
@@ -322,7 +341,6 @@ func (m *ControlMachine) Apply(e raftstore.Entry) [][]byte {
 	at := ledger.At{Index: e.Index, Term: e.Term, TimeMillis: e.TimeMillis}
 	var events []ledger.AgentEvent
 	m.Mu.Lock()
-	before := m.versions()
 	for i, c := range e.Commands {
 		var o ledger.Outcome
 		o, events = m.Mu.Control.Apply(at, c, events)
@@ -330,55 +348,11 @@ func (m *ControlMachine) Apply(e raftstore.Entry) [][]byte {
 			outcomes[i] = o.Append(nil)
 		}
 	}
-	after := m.versions()
-	m.Mu.Unlock()
-	m.notifyChanges(before, after)
+	m.unlockAndNotify(false)
 	if len(events) > 0 {
 		m.Notify(events)
 	}
 	return outcomes
-}
-
-// versions holds change counters for the parts of the control state.
-type versions struct {
-	format                    uint8
-	tokens, pitfalls, leaders uint64
-	credentials, outlets      uint64
-	autonomies, documents     uint64
-}
-
-// versions returns the current counters. The caller must hold Mu.
-func (m *ControlMachine) versions() versions {
-	c := m.Mu.Control
-	return versions{c.Format(), c.TokenChanges(), c.PitfallChanges(), c.LeadersChanges(), c.CredentialChanges(), c.OutletChanges(), c.AutonomyChanges(), c.DocumentChanges()}
-}
-
-// notifyChanges runs the callbacks for the parts that changed.
-func (m *ControlMachine) notifyChanges(before, after versions) {
-	if before.tokens != after.tokens {
-		m.OnTokens()
-	}
-	if before.pitfalls != after.pitfalls {
-		m.OnPitfalls()
-	}
-	if before.autonomies != after.autonomies {
-		m.OnAutonomy()
-	}
-	if before.credentials != after.credentials {
-		m.OnCredentials()
-	}
-	if before.outlets != after.outlets {
-		m.OnOutlets()
-	}
-	if before.documents != after.documents {
-		m.OnDocuments()
-	}
-	if before.leaders != after.leaders {
-		m.Elected.Ring()
-	}
-	if before.format != after.format {
-		m.raised.Ring()
-	}
 }
 
 func (m *ControlMachine) Freeze() raftstore.Changes {

@@ -2,14 +2,14 @@ package route
 
 import "sync"
 
-// notifier notifies goroutines that wait for the next event.
-type notifier struct {
+// Notifier notifies goroutines that wait for the next event.
+type Notifier struct {
 	mu sync.Mutex
 	ch chan struct{} // nil if there are no waiters
 }
 
 // Next returns a channel that the next call to Ring closes.
-func (b *notifier) Next() <-chan struct{} {
+func (b *Notifier) Next() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.ch == nil {
@@ -19,7 +19,7 @@ func (b *notifier) Next() <-chan struct{} {
 }
 
 // Ring wakes all waiters.
-func (b *notifier) Ring() {
+func (b *Notifier) Ring() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.ch != nil {

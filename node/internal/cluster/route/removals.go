@@ -6,7 +6,7 @@ import "github.com/quorate/quorate/ledger"
 func removes(c ledger.Command) bool {
 	switch c.(type) {
 	case *ledger.AgentDeregister, *ledger.BudgetRemove, *ledger.CertificateEnd, *ledger.CredentialRemove, *ledger.DocumentRemove, *ledger.OutletRemove,
-		*ledger.AgentDeregisterAsOf, *ledger.PackRemove, *ledger.PitfallRemove, *ledger.TokenRemove:
+		*ledger.AgentDeregisterAsOf, *ledger.PackRemove, *ledger.PitfallRemove, *ledger.ResourceDelete, *ledger.TokenRemove:
 		return true
 	}
 	return false

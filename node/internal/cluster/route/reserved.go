@@ -6,7 +6,7 @@ import "sync/atomic"
 // reservations pays one comparison per log entry.
 type Reserved struct {
 	Changed func(shard uint32) // called on the shard's goroutine after an entry changes reservations
-	News    notifier           // signalled at the same time
+	News    Notifier           // signalled at the same time
 	Ends    atomic.Int64       // ledger time of the next expiry; 0 if none
 	OfTasks atomic.Int64       // number of reservations tied to a task's lifetime
 

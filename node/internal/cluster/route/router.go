@@ -50,7 +50,7 @@ type Router struct {
 	LedChanged chan struct{} // capacity 1: this node's leaderships changed, or a new peer must learn them
 	Backlog    chan struct{} // capacity 1: work is queued that no local worker took
 	Mail       chan struct{} // capacity 1: a shard led here may have cross-shard messages to deliver
-	Applied    notifier      // signalled after entries are applied
+	Applied    Notifier      // signalled after entries are applied
 	Draining   atomic.Bool
 	founded    time.Time     // when this process bootstrapped the cluster; zero if it did not
 	Leaving    chan struct{} // closed when draining starts
@@ -60,10 +60,10 @@ type Router struct {
 	noticeTypes [256]reflect.Type // types of JSON notifications
 }
 
-// New returns a Router without replicas. The caller must set Store, Sched and Control.
+// New returns a Router without replicas. The caller must set Store and Sched.
 func New(cfg *Settings, id bootstrap.Identity, maxPayloadBytes int, peers *peer.Transport, fatal func(error)) *Router {
 	n := &Router{Cfg: cfg, ID: id, Limits: spec.Limits{Shards: id.Shards, MaxPayloadBytes: maxPayloadBytes}, Peers: peers, Fatal: fatal,
-		Leaders: newLeaders(), Replicas: newReplicas(), Counters: newMetrics(cfg.Version),
+		Control: newControlMachine(), Leaders: newLeaders(), Replicas: newReplicas(), Counters: newMetrics(cfg.Version),
 		LedChanged: make(chan struct{}, 1), Backlog: make(chan struct{}, 1), Mail: make(chan struct{}, 1), Leaving: make(chan struct{})}
 	key := sha256.Sum256(append([]byte("quorate cursor key v1\x00"), id.ClusterID[:]...))
 	if n.CursorKey = key[:]; cfg.Secret != nil { // the cluster ID is public, so prefer the secret

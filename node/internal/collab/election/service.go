@@ -22,13 +22,15 @@ const (
 // Leaders runs the leader elections of fleets.
 type Leaders struct {
 	*route.Router
-	trust func(agent string) float64 // 0 to 1
+	trust   func(agent string) float64 // 0 to 1
+	changed route.Notifier             // signalled when leaders or candidates change
 }
 
 // New returns a Leaders and registers its RPC handler. trust ranks the candidates.
 func New(r *route.Router, trust func(agent string) float64) *Leaders {
-	n := &Leaders{r, trust}
+	n := &Leaders{Router: r, trust: trust}
 	route.Handle(r, route.MethodLeaders, n.listHere)
+	r.Control.Watch(ledger.TableLeaderships, n.changed.Ring)
 	return n
 }
 
@@ -153,7 +155,7 @@ func (n *Leaders) Stand(ctx context.Context, in api.Candidacy, wait time.Duratio
 	over := time.NewTimer(wait)
 	defer over.Stop()
 	for {
-		news := n.Control.Elected.Next()
+		news := n.changed.Next()
 		l, err := n.of(ctx, in.FleetID, in.AgentID)
 		if err != nil || wait <= 0 || l.LeaderID != "" {
 			return l, err

@@ -28,6 +28,7 @@ type Pitfalls struct {
 func New(r *route.Router) *Pitfalls {
 	n := &Pitfalls{Router: r, news: make(chan struct{}, 1)}
 	route.Handle(r, route.MethodPitfalls, n.findHere)
+	r.Control.Watch(ledger.TablePitfalls, n.Changed)
 	return n
 }
 

@@ -38,6 +38,8 @@ func New(r *route.Router, ring *keyring.Ring) *Credentials {
 	route.Handle(r, route.MethodCredentials, n.listHere)
 	route.Handle(r, route.MethodBudgets, n.budgetsHere)
 	route.Handle(r, route.MethodCosts, n.costsHere)
+	r.Control.Watch(ledger.TableCredentials, n.Changed)
+	r.Control.Watch(ledger.TableBudgets, n.Changed)
 	return n
 }
 

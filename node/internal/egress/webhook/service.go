@@ -64,6 +64,7 @@ func New(r *route.Router, a *audit.Audit, t *tasks.Tasks, ring *keyring.Ring) *O
 	n := &Outlets{Router: r, audit: a, tasks: t, ring: ring, changed: make(chan struct{}, 1), public: newClient(false, r.Cfg.Dial), private: newClient(true, r.Cfg.Dial)}
 	n.all.Store(&snapshot{})
 	route.Handle(r, route.MethodPlace, n.placeHere)
+	r.Control.Watch(ledger.TableOutlets, n.Changed)
 	return n
 }
 

@@ -43,6 +43,7 @@ type Quality struct {
 func New(r *route.Router) *Quality {
 	n := &Quality{Router: r}
 	route.Handle(r, route.MethodGates, n.listHere)
+	r.Control.Watch(ledger.TableDocuments, n.Changed)
 	return n
 }
 

@@ -187,7 +187,7 @@ func (n *Agents) agentsHere(ctx context.Context, q agentsRequest) ([]api.Agent, 
 	if bad != nil {
 		return nil, problem.Internal(bad)
 	}
-	n.rate(out)
+	n.scores.Rate(out)
 	return out, nil
 }
 
@@ -345,6 +345,7 @@ func (n *Agents) Registered(events []ledger.AgentEvent) {
 			n.Holds.DropAgent(e.ID)
 			if e.State == ledger.AgentGone {
 				n.Roster.forget(e.ID)
+				n.scores.Forget(e.ID)
 				n.Holds.Limit(e.ID, lease.Limits{}, nil)
 				n.Background(func() { n.dismiss(e.ID) })
 			}

@@ -124,11 +124,9 @@ func (r *tracker) explain(b *backoff) string {
 
 // works reports whether an agent backs off, and when it last completed a task.
 func (r *tracker) works(agent string) (backsOff bool, last int64) {
+	_, last = r.tallies.Progress(agent)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if x := r.mu.score[agent]; x != nil {
-		last = x.last
-	}
 	return r.backoffOf(agent) != nil, last
 }
 

@@ -23,8 +23,6 @@ func underBlueprint(caps []ledger.CapabilitySpec, id string) []ledger.Capability
 func (n *Agents) ByBlueprint() map[string]*api.BlueprintMeasure {
 	out := map[string]*api.BlueprintMeasure{}
 	n.Control.View(func(c *ledger.Control) {
-		n.Roster.mu.Lock()
-		defer n.Roster.mu.Unlock()
 		for _, a := range c.Agents() {
 			id := blueprint.Named(a.Capabilities)
 			if id == "" {
@@ -36,9 +34,8 @@ func (n *Agents) ByBlueprint() map[string]*api.BlueprintMeasure {
 				out[id] = m
 			}
 			m.Agents++
-			if r := n.Roster.mu.score[a.ID]; r != nil {
-				m.Completed, m.Failed = m.Completed+r.Completed, m.Failed+r.Failed+r.Lost
-			}
+			t := n.scores.Of(a.ID)
+			m.Completed, m.Failed = m.Completed+t.Completed, m.Failed+t.Failed+t.Lost
 		}
 	})
 	for _, m := range out {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/registry/trust"
 	"github.com/quorate/quorate/node/internal/work/lease"
 	"github.com/quorate/quorate/sched"
 )
@@ -96,7 +97,7 @@ func BenchmarkRanking(b *testing.B) {
 	rated := make([]ratedAgent, 10_000)
 	for i := range rated {
 		rated[i] = ratedAgent{id: fmt.Sprint("agent", i), caps: []ledger.CapabilitySpec{{Action: fmt.Sprint("a", i%100), Target: "t"}, {Action: "b", Target: "*"}},
-			well: true, t: tally{Completed: uint64(i % 13), Failed: uint64(i % 3)}}
+			well: true, t: trust.Tally{Completed: uint64(i % 13), Failed: uint64(i % 3)}}
 	}
 	for _, capability := range []string{"a7:t", "b:x"} {
 		b.Run(capability, func(b *testing.B) {

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/peer"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/registry/trust"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/lease"
 	"github.com/quorate/quorate/node/internal/work/tasks"
@@ -62,11 +63,11 @@ func (n *Agents) agentPageHere(ctx context.Context, q agentPageRequest) (agentPa
 	ranked := q.Filter.Action != ""
 	var page []ledger.Agent
 	n.Control.View(func(c *ledger.Control) { // ranks in place to avoid copying every agent
-		said := &feedback{}
-		if slices.Contains(levels, q.Tier) {
-			said = feedbackOf(c, c.Agents())
+		var scorer *trust.Scorer
+		if q.Tier != "" {
+			scorer = n.scores.Scorer(c)
 		}
-		all := n.Roster.outlines(c.EachAgent, said, &q, &n.Rater.weights)
+		all := n.Roster.outlines(c.EachAgent, scorer, &q, &n.Rater.weights)
 		if p.Count = len(all); ranked {
 			all = best(all, max(q.From, 0)+max(q.Limit, 1))
 			if len(all) > 0 && all[0].well {
@@ -92,7 +93,7 @@ func (n *Agents) agentPageHere(ctx context.Context, q agentPageRequest) (agentPa
 		}
 		p.Agents = append(p.Agents, x)
 	}
-	n.rate(p.Agents)
+	n.scores.Rate(p.Agents)
 	return p, nil
 }
 
@@ -126,7 +127,7 @@ func cut[T any](all []T, from, limit int) []T {
 }
 
 // outlines returns the agents that match q, without their manifests.
-func (r *tracker) outlines(each func(func(i int, a *ledger.Agent)), said *feedback, q *agentPageRequest, w *lease.RankWeights) (all []outline) {
+func (r *tracker) outlines(each func(func(i int, a *ledger.Agent)), scorer *trust.Scorer, q *agentPageRequest, w *lease.RankWeights) (all []outline) {
 	f := &q.Filter
 	var fleet []byte
 	if f.FleetID != "" {
@@ -139,7 +140,7 @@ func (r *tracker) outlines(each func(func(i int, a *ledger.Agent)), said *feedba
 			return
 		}
 		l := r.snapshot(a.ID, a.State.String())
-		if f.State != "" && f.State != l.state || q.Tier != "" && !l.of(q.Tier, said, a.ID) {
+		if f.State != "" && f.State != l.state || q.Tier != "" && !scorer.InTier(q.Tier, a.ID) {
 			return
 		}
 		all = append(all, outline{at: i, well: l.state == api.AgentHealthy, score: l.score(l.rated(priorOf(a.Capabilities), int(a.MaxTasks)), w)})
@@ -165,7 +166,7 @@ const (
 
 // agentSnapshot is a snapshot of an agent's statistics, load and state.
 type agentSnapshot struct {
-	trustInputs
+	trust.Tally
 	load        float64
 	current     int
 	state, says string
@@ -173,34 +174,22 @@ type agentSnapshot struct {
 
 // snapshot returns a snapshot of an agent with the given replicated state. Call with the lock held.
 func (r *tracker) snapshot(id, state string) agentSnapshot {
-	l := agentSnapshot{state: state}
+	l := agentSnapshot{Tally: r.tallies.Of(id), state: state}
 	if v := r.mu.view[id]; v != nil {
 		l.load, l.current, l.says = v.load, v.current, v.says
 		if v.backoffReason != "" && state == api.AgentHealthy {
 			l.state = api.AgentDraining
 		}
 	}
-	if x := r.mu.score[id]; x != nil {
-		l.tally, l.watch = x.tally, x.watch
-	}
 	return l
 }
 
 func snapshotOf(a *api.Agent) agentSnapshot {
-	return agentSnapshot{trustInputs: standingOf(a), load: a.Load, current: a.CurrentTasks, state: a.State, says: a.Says}
-}
-
-// of reports whether an agent is in a tier, which may be a measured tier or a published level.
-func (l *agentSnapshot) of(tier string, said *feedback, agent string) bool {
-	if !slices.Contains(levels, tier) {
-		return tierOf(l.tally) == tier
-	}
-	l.hear(said, agent)
-	return levelOf(score(l.parts())) == tier
+	return agentSnapshot{Tally: trust.TallyOf(a), load: a.Load, current: a.CurrentTasks, state: a.State, says: a.Says}
 }
 
 func (l *agentSnapshot) rated(prior float64, maxTasks int) lease.RankInputs {
-	s := lease.RankInputs{Success: l.success(prior), Load: l.load, Trust: l.trust()}
+	s := lease.RankInputs{Success: l.Success(prior), Load: l.load, Trust: l.ReportRate()}
 	if maxTasks > 0 {
 		s.Load = max(s.Load, min(1, float64(l.current)/float64(maxTasks)))
 	}
@@ -247,7 +236,7 @@ func explain(a *api.Agent, w *lease.RankWeights) *api.Rank {
 // cut builds the requested page from the full list that an older release returns.
 func (q *agentPageRequest) cut(all []api.Agent, w *lease.RankWeights) agentPageResponse {
 	if q.Tier != "" {
-		all = slices.DeleteFunc(all, func(a api.Agent) bool { l := snapshotOf(&a); return !l.of(q.Tier, &feedback{}, a.AgentID) })
+		all = slices.DeleteFunc(all, func(a api.Agent) bool { return !trust.InTier(q.Tier, &a) })
 	}
 	p := agentPageResponse{Count: len(all)}
 	if q.Filter.Action != "" {

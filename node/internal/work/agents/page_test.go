@@ -48,7 +48,13 @@ func BenchmarkBestAgent(b *testing.B) {
 		id := fmt.Sprintf("agent-%05d", i)
 		stored[i] = ledger.Agent{ID: id, State: ledger.AgentHealthy, Capabilities: []ledger.CapabilitySpec{{Action: "vet", Target: "go"}}}
 		r.mu.view[id] = &agentView{load: float64(i%100) / 100}
-		r.mu.score[id] = &record{tally: tally{Completed: uint64(i % 50), Failed: uint64(i % 7)}}
+		for k := range i%50 + i%7 {
+			e := ledger.Event{Brief: ledger.Brief{State: ledger.StateCompleted}, Index: uint64(i*64 + k + 1), Agent: id, Settled: true}
+			if k >= i%50 {
+				e.State = ledger.StateFailed
+			}
+			r.tallies.Applied([]ledger.Event{e})
+		}
 	}
 	q, w := agentPageRequest{Filter: api.AgentFilter{Action: "vet", Target: "go"}, Limit: 1}, lease.RankWeights{Success: 1, Load: .3, Trust: .3}
 	each := func(fn func(int, *ledger.Agent)) {

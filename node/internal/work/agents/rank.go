@@ -10,13 +10,11 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/registry/trust"
 	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
 const (
-	// priorAttempts is the weight of the declared success rate, in attempts. After that many real
-	// attempts it makes up half of the estimate.
-	priorAttempts = 4
 	// rankFreshMs is the cache lifetime of the ratings.
 	rankFreshMs = 1000
 )
@@ -36,7 +34,7 @@ type ratedAgent struct {
 	caps   []ledger.CapabilitySpec
 	well   bool
 	load   float64
-	t      tally
+	t      trust.Tally
 	worked int64 // last completion seen by this process, in ms
 }
 
@@ -86,7 +84,7 @@ func rate(at int64, agents []ratedAgent) *ratings {
 	}
 	for i := range agents {
 		a := &agents[i]
-		c.cards[i] = ratingEntry{agent: a.id, load: a.load, trust: a.t.trust(), well: a.well, first: uint32(len(c.caps)), count: uint32(len(a.caps)), prior: priorOf(a.caps),
+		c.cards[i] = ratingEntry{agent: a.id, load: a.load, trust: a.t.ReportRate(), well: a.well, first: uint32(len(c.caps)), count: uint32(len(a.caps)), prior: priorOf(a.caps),
 			Works: a.worked != 0 && at-a.worked < lease.MaxRetryWait, completed: float64(a.t.Completed), attempts: float64(a.t.Completed + a.t.Failed + a.t.Lost)}
 		for k := range a.caps {
 			x := &a.caps[k]
@@ -133,7 +131,7 @@ func (c *ratings) standing(a *ratingEntry, action, target uint32) (lease.RankInp
 			break
 		}
 	}
-	return lease.RankInputs{Success: estimate(a.completed, a.attempts, a.prior), Load: a.load, Trust: a.trust}, able
+	return lease.RankInputs{Success: trust.Estimate(a.completed, a.attempts, a.prior), Load: a.load, Trust: a.trust}, able
 }
 
 // able returns an agent's ranking inputs. ok is true if it is healthy and has the ranking's
@@ -196,26 +194,6 @@ func (c *ratings) ranking(capability string, w lease.RankWeights) *lease.Ranking
 	return x
 }
 
-// tally counts an agent's attempts by outcome.
-type tally struct{ Completed, Failed, Lost uint64 }
-
-// success is the posterior mean of a Beta distribution whose prior is the
-// declared rate, worth priorAttempts.
-func (t tally) success(prior float64) float64 {
-	return estimate(float64(t.Completed), float64(t.Completed+t.Failed+t.Lost), prior)
-}
-
-func estimate(completed, attempts, prior float64) float64 {
-	return (completed + priorAttempts*prior) / (attempts + priorAttempts)
-}
-
-// trust returns the Laplace estimate of the probability that the agent finishes a lease rather than
-// losing it.
-func (t tally) trust() float64 {
-	ended := float64(t.Completed + t.Failed)
-	return (ended + 1) / (ended + float64(t.Lost) + 2)
-}
-
 // priorOf returns an agent's prior success rate: the mean of the rates in its manifest. It uses the
 // mean because measurements also span all capabilities.
 func priorOf(caps []ledger.CapabilitySpec) float64 {
@@ -274,5 +252,5 @@ func (n *Agents) standing(s *agentSlot) lease.RankInputs {
 	if s.max > 0 {
 		load = max(load, min(1, float64(n.Holds.Count(s.agent))/float64(s.max)))
 	}
-	return lease.RankInputs{Success: t.success(s.declared), Load: load, Trust: t.trust()}
+	return lease.RankInputs{Success: t.Success(s.declared), Load: load, Trust: t.ReportRate()}
 }

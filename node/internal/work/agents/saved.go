@@ -3,18 +3,19 @@ package agents
 import (
 	"context"
 	"math"
+	"path/filepath"
 	"slices"
 
+	"github.com/quorate/quorate/node/internal/files"
 	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
-// saveLoop saves the local leases and agent statistics periodically and on shutdown.
+// saveLoop saves the local leases periodically and on shutdown.
 func (n *Agents) saveLoop() {
-	n.readCounts()
 	n.loadLeasesOnce()
 	t := n.Ticker(lease.SaveInterval)
 	defer t.Stop()
-	noted, turn := uint64(1), 0 // forces a rewrite of the previous process's file
+	noted := uint64(1) // forces a rewrite of the previous process's file
 	for {
 		select {
 		case <-t.C:
@@ -22,22 +23,17 @@ func (n *Agents) saveLoop() {
 				noted = sum
 				n.saveLeases(lease.SavedLeases{Tasks: list})
 			}
-			if turn++; turn%countsTurns == 0 {
-				n.saveCounts()
-				n.watchStates()
-			}
 		case <-n.Ctx.Done():
 			if list, sum := n.Holds.HeldSince(n.NowMillis(), math.MaxInt); sum != noted {
 				n.saveLeases(lease.SavedLeases{Tasks: list})
 			}
-			n.saveCounts()
 			return
 		}
 	}
 }
 
 func (n *Agents) saveLeases(x lease.SavedLeases) {
-	if err := n.writeJSON(lease.SavedLeasesFile, x); err != nil {
+	if err := (files.FS{FS: n.Cfg.FS}).WriteJSON(filepath.Join(n.Cfg.DataDir, lease.SavedLeasesFile), x); err != nil {
 		n.Cfg.Logger.Warn("failed to save leases; their tasks may be reassigned after a restart", "layer", "L5", "error", err)
 	}
 }
@@ -48,7 +44,7 @@ func (n *Agents) loadLeasesOnce() { n.Holds.Noted.Do(n.readHeldNotes) }
 
 func (n *Agents) readHeldNotes() {
 	var x lease.SavedLeases
-	if err := n.readJSON(lease.SavedLeasesFile, &x); err != nil {
+	if err := (files.FS{FS: n.Cfg.FS}).ReadJSON(filepath.Join(n.Cfg.DataDir, lease.SavedLeasesFile), &x); err != nil {
 		n.Cfg.Logger.Warn("failed to read saved leases; their tasks may be reassigned", "layer", "L5", "error", err)
 		return
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/registry/trust"
 	"github.com/quorate/quorate/node/internal/work/lease"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
@@ -15,8 +16,9 @@ import (
 // Agents manages the cluster's agents and dispatches tasks to those on this node.
 type Agents struct {
 	*route.Router
-	rules *rules.Rules
-	tasks *tasks.Tasks
+	rules  *rules.Rules
+	tasks  *tasks.Tasks
+	scores *trust.Service
 
 	Holds  *lease.Holdings
 	Roster *tracker // liveness and statistics
@@ -49,11 +51,11 @@ type Agents struct {
 }
 
 // New returns an Agents that ranks agents with the given weights.
-func New(r *route.Router, decide *rules.Rules, t *tasks.Tasks, weights lease.RankWeights) *Agents {
-	n := &Agents{Warn: func([]api.Lease) {}, Router: r, rules: decide, tasks: t, Holds: lease.NewHoldings(r.Cfg.Now), Roster: newTracker(r.NowMillis),
+func New(r *route.Router, decide *rules.Rules, t *tasks.Tasks, scores *trust.Service, weights lease.RankWeights) *Agents {
+	n := &Agents{Warn: func([]api.Lease) {}, Router: r, rules: decide, tasks: t, scores: scores, Holds: lease.NewHoldings(r.Cfg.Now), Roster: newTracker(r.NowMillis),
 		Sessions: newSessions(r.Cfg.Now), Thieves: newStealer(), Idlers: newRemoteIdle(), Depths: newDepths()}
 	n.Holds.Rested = n.Thieves.parked
-	n.Roster.ahead = r.Cfg.Clock.Ahead.Load
+	n.Roster.ahead, n.Roster.tallies = r.Cfg.Clock.Ahead.Load, scores.Tallies
 	n.Rater = &rater{weights: weights, view: n.viewAgents, now: n.NowMillis}
 	n.Seats.Of = map[string]*agentSlot{}
 	n.Turns.clock = r.Cfg.Now
@@ -71,6 +73,8 @@ func New(r *route.Router, decide *rules.Rules, t *tasks.Tasks, weights lease.Ran
 		return nil
 	}
 	n.registerHandlers()
+	r.Control.Watch(ledger.TableAutonomies, n.AutonomyChanged)
+	r.Control.Watch(ledger.TableDemands, n.AutonomyChanged)
 	return n
 }
 

@@ -25,42 +25,11 @@ type substitutes struct {
 	completed int64    // ms: when one of them last completed a task
 }
 
-// streak is an agent's run of failed attempts, counted from the log.
-type streak struct {
-	length int
-	recent [api.RestAfter]string // capabilities of the latest ones
-}
-
-// extended returns s, which may be nil, with one more failure. A streak is never modified.
-func (s *streak) extended(capability string) *streak {
-	var next streak
-	if s != nil {
-		next = *s
-	}
-	next.recent[next.length%len(next.recent)] = capability
-	next.length++
-	return &next
-}
-
-// progress returns an agent's current streak and when it last completed a task.
-func (r *tracker) progress(agent string) (s streak, completed int64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	x := r.mu.score[agent]
-	if x == nil {
-		return s, 0
-	}
-	if x.streak != nil {
-		s = *x.streak
-	}
-	return s, x.last
-}
-
 // alternatives maps other healthy agents to the failing capabilities of s that they fully cover.
 func (n *Agents) alternatives(s *agentSlot) map[string][]string {
-	own, _ := n.Roster.progress(s.agent)
+	own, _ := n.scores.Progress(s.agent)
 	failing := slices.DeleteFunc(slices.Clone(s.caps), func(pattern string) bool {
-		return own.length > 0 && !slices.ContainsFunc(own.recent[:], func(c string) bool { return c != "" && sched.Matches([]string{pattern}, c) })
+		return own.Length > 0 && !slices.ContainsFunc(own.Recent[:], func(c string) bool { return c != "" && sched.Matches([]string{pattern}, c) })
 	})
 	covers := map[string][]string{}
 	n.Control.View(func(c *ledger.Control) {
@@ -81,16 +50,16 @@ func (n *Agents) alternatives(s *agentSlot) map[string][]string {
 func (n *Agents) substitutesFor(s *agentSlot) (out substitutes) {
 	covers := n.alternatives(s)
 	accept := func(agent string) {
-		_, completed := n.Roster.progress(agent)
+		_, completed := n.scores.Progress(agent)
 		out.covered = append(out.covered, without(covers[agent], out.covered)...)
 		out.example, out.completed = agent, max(out.completed, completed)
 	}
 	var quiet []string // not failing, but without a recent success
 	for _, agent := range slices.Sorted(maps.Keys(covers)) {
-		switch run, completed := n.Roster.progress(agent); {
-		case run.length < api.RestAfter && completed > n.NowMillis()-lease.MaxRetryWait:
+		switch run, completed := n.scores.Progress(agent); {
+		case run.Length < api.RestAfter && completed > n.NowMillis()-lease.MaxRetryWait:
 			accept(agent)
-		case run.length == 0:
+		case run.Length == 0:
 			quiet = append(quiet, agent)
 		}
 	}

@@ -25,7 +25,7 @@ func (n *Agents) CloseSlots() {
 
 // Changed updates statistics and local leases from task events, and notifies agents of revocations.
 func (n *Agents) Changed(events []ledger.Event) {
-	n.Roster.applied(events)
+	n.scores.Applied(events)
 	if gone := n.Holds.Applied(events); len(gone) > 0 {
 		n.Sessions.tell(gone)
 	}

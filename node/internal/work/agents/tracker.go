@@ -7,26 +7,25 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/registry/trust"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
-// tracker tracks agent liveness, load and statistics in memory. Every node collects the agents that
+// tracker tracks agent liveness and load in memory. Every node collects the agents that
 // it has seen and reports them to the control leader. The leader's view determines the replicated
 // agent states.
 type tracker struct {
-	now   func() int64
-	ahead func() int64 // offset of ledger time, used for displayed times
-	mu    struct {
+	now     func() int64
+	ahead   func() int64 // offset of ledger time, used for displayed times
+	tallies *trust.Tallies
+	mu      struct {
 		sync.Mutex
 		fresh    map[string]int64      // last contact, for agents seen since the last flush
 		view     map[string]*agentView // the leader's view
 		beats    map[string]beat       // latest heartbeats received by this node
 		loads    map[string]float64    // loads reported to this node or a peer
-		score    map[string]*record    // attempt statistics
 		backoffs map[string]*backoff   // of agents whose last attempt here failed
-		counts
-		watched watched
 	}
 }
 
@@ -66,15 +65,12 @@ type goneRequest struct {
 }
 
 func newTracker(now func() int64) *tracker {
-	r := &tracker{now: now, ahead: func() int64 { return 0 }}
-	r.mu.since = now()
+	r := &tracker{now: now, tallies: trust.NewTallies(now), ahead: func() int64 { return 0 }}
 	r.mu.fresh = map[string]int64{}
 	r.mu.view = map[string]*agentView{}
-	r.mu.score = map[string]*record{}
 	r.mu.loads = map[string]float64{}
 	r.mu.beats = map[string]beat{}
 	r.mu.backoffs = map[string]*backoff{}
-	r.mu.upto = map[uint32]uint64{}
 	return r
 }
 
@@ -95,20 +91,17 @@ func (r *tracker) recordLoad(id string, load float64) {
 }
 
 // Of returns an agent's attempt counts and reported load.
-func (r *tracker) Of(id string) (t tally, load float64) {
+func (r *tracker) Of(id string) (t trust.Tally, load float64) {
 	r.mu.Lock()
-	defer r.mu.Unlock()
-	if x := r.mu.score[id]; x != nil {
-		t = x.tally
-	}
-	return t, r.mu.loads[id]
+	load = r.mu.loads[id]
+	r.mu.Unlock()
+	return r.tallies.Of(id), load
 }
 
 // forget removes the state of a deregistered agent.
 func (r *tracker) forget(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.mu.score, id)
 	delete(r.mu.loads, id)
 	delete(r.mu.beats, id)
 	delete(r.mu.backoffs, id)
@@ -208,13 +201,10 @@ func (r *tracker) overlay(a *api.Agent, declared float64) {
 			a.State, a.StateReason = api.AgentDraining, v.backoffReason
 		}
 	}
-	var t tally
-	if x := r.mu.score[a.AgentID]; x != nil {
-		t, a.Up, a.Watched = x.tally, x.Up, x.Watched
-	}
+	t := r.tallies.Of(a.AgentID)
 	a.Completed, a.Failed = t.Completed, t.Failed
-	a.Success = t.success(declared)
-	a.Lost, a.Trust, a.MeasuredFrom = t.Lost, t.trust(), spec.TimeOf(r.mu.since+r.ahead())
+	a.Success = t.Success(declared)
+	a.Lost, a.Trust, a.MeasuredFrom = t.Lost, t.ReportRate(), spec.TimeOf(r.tallies.Since())
 }
 
 // flushSeen sends liveness reports to the control leader. If a report is lost, the agent's next

@@ -5,35 +5,17 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/registry/trust"
+	"github.com/quorate/quorate/node/internal/spec"
 )
-
-// The reported trust is the value that the scheduler ranks by: the share of leases that an agent
-// finished itself. It comes from the control leader's counts only (counts.go).
-
-// TrustOf returns an agent's measurements and the resulting tier.
-func TrustOf(a *api.Agent) api.Trust {
-	return api.Trust{AgentID: a.AgentID, FleetID: a.FleetID, Tier: tierOf(tally{a.Completed, a.Failed, a.Lost}), Trust: a.Trust, Success: a.Success,
-		Completed: a.Completed, Failed: a.Failed, Lost: a.Lost, MeasuredBy: a.MeasuredBy, MeasuredFrom: a.MeasuredFrom}
-}
-
-func tierOf(t tally) string {
-	switch trust := t.trust(); {
-	case t.Completed+t.Failed+t.Lost < api.ProvenLeases:
-		return api.TrustUnproven
-	case trust < api.FairTrust:
-		return api.TrustLow
-	case trust < api.HighTrust:
-		return api.TrustFair
-	}
-	return api.TrustHigh
-}
 
 // Trusts lists agents' trust in ID order.
 func (n *Agents) Trusts(ctx context.Context, f api.TrustFilter) (api.TrustPage, error) {
 	page := api.TrustPage{Trust: []api.Trust{}}
-	if tiers := append([]string{"", api.TrustUnproven, api.TrustLow, api.TrustFair, api.TrustHigh}, levels...); !slices.Contains(tiers, f.Tier) {
-		return page, problem.UnknownTier(f.Tier, tiers[1:])
+	if f.Tier != "" && !slices.Contains(trust.Tiers, f.Tier) {
+		return page, problem.UnknownTier(f.Tier, trust.Tiers)
 	}
 	limit, err := problem.PageLimit(f.Limit)
 	if err != nil {
@@ -54,8 +36,24 @@ func (n *Agents) Trusts(ctx context.Context, f api.TrustFilter) (api.TrustPage, 
 	return page, nil
 }
 
-// Trusted returns an agent's trust from local counts, from 0 to 1.
-func (n *Agents) Trusted(agent string) float64 {
-	t, _ := n.Roster.Of(agent)
-	return t.trust()
+// Trusted returns an agent's report rate, from 0 to 1.
+func (n *Agents) Trusted(agent string) float64 { return n.scores.Of(agent).ReportRate() }
+
+// Judge computes agents' trust from their measurements and peer ratings.
+func (n *Agents) Judge(list []api.Agent) []api.Trust { return n.scores.Judge(list) }
+
+// History returns an agent's daily trust scores.
+func (n *Agents) History(ctx context.Context, id string) (api.TrustHistory, error) {
+	return route.Read(ctx, n.Router, spec.ControlShard, route.MethodTrustDays, agentsRequest{ID: id}, n.historyHere)
+}
+
+func (n *Agents) historyHere(ctx context.Context, q agentsRequest) (api.TrustHistory, error) {
+	list, err := n.agentsHere(ctx, q)
+	if err == nil && len(list) == 0 {
+		err = problem.NoAgent(q.ID)
+	}
+	if err != nil {
+		return api.TrustHistory{}, err
+	}
+	return n.scores.History(q.ID, list[0].Score), nil
 }

@@ -5,28 +5,29 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/registry/trust"
 	"github.com/quorate/quorate/node/internal/work/lease"
 )
 
 // The declared success rate is a prior that attempts outweigh. Lost leases reduce trust. A losing
 // agent's explanation names the deciding factor.
 func TestRatings(t *testing.T) {
-	if got := (tally{}).success(.9); got != .9 {
+	if got := (trust.Tally{}).Success(.9); got != .9 {
 		t.Errorf("nothing measured: %g", got)
 	}
-	if got := (tally{Completed: 2, Failed: 2}).success(.9); got < .69 || got > .71 {
+	if got := (trust.Tally{Completed: 2, Failed: 2}).Success(.9); got < .69 || got > .71 {
 		t.Errorf("half of priorAttempts and half measured: %g", got)
 	}
-	if got := (tally{Failed: 400}).success(1); got > .01 {
+	if got := (trust.Tally{Failed: 400}).Success(1); got > .01 {
 		t.Errorf("400 failures: %g", got)
 	}
-	if got := (tally{Completed: 8, Lost: 9}).trust(); got < .47 || got > .48 {
+	if got := (trust.Tally{Completed: 8, Lost: 9}).ReportRate(); got < .47 || got > .48 {
 		t.Errorf("trust %g", got)
 	}
 	caps := []ledger.CapabilitySpec{{Action: "x", Target: "*", ConfidenceMillis: 900}}
 	r := &rater{weights: lease.RankWeights{Success: 1, Load: .3, Trust: .3}, now: func() int64 { return 1 }, view: func() []ratedAgent {
-		return []ratedAgent{{id: "a", caps: caps, well: true}, {id: "b", caps: caps, well: true, t: tally{Failed: 9}},
-			{id: "c", caps: caps, well: true, t: tally{Completed: 50}}, {id: "d", well: true}, {id: "e", caps: caps}}
+		return []ratedAgent{{id: "a", caps: caps, well: true}, {id: "b", caps: caps, well: true, t: trust.Tally{Failed: 9}},
+			{id: "c", caps: caps, well: true, t: trust.Tally{Completed: 50}}, {id: "d", well: true}, {id: "e", caps: caps}}
 	}}
 	r.Refresh()
 	got := r.Choose("x:y", "a").Explain("a", "n1")

@@ -1,0 +1,214 @@
+package ledger
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Since Format3.
+const (
+	kindResourcePut    kind = 230
+	kindResourceDelete kind = 231
+)
+
+// Resource limits.
+const (
+	MaxResources           = 1 << 10  // per kind and fleet
+	MaxResourceNameBytes   = 128      // for each of kind, fleet and name
+	MaxResourceBytes       = 64 << 10 // JSON of one resource
+	MaxResourceSecretBytes = maxSealedBytes
+	MaxResourceTotalBytes  = 32 << 20 // per cluster
+	resourceFixedBytes     = 256      // counted per resource, in addition to its JSON and secret
+)
+
+// Expected revisions with a special meaning. Any other must equal the stored [Resource.Revision].
+const (
+	NoRevision  uint64 = 0         // the resource must not exist
+	AnyRevision uint64 = 1<<64 - 1 // unconditional
+)
+
+// ResourceID identifies a [Resource].
+type ResourceID struct {
+	Kind  string
+	Fleet string // empty: cluster-wide
+	Name  string
+}
+
+// SecretName returns the name by which [SecretReseal] refers to the resource.
+func (id ResourceID) SecretName() string { return id.key() }
+
+func (id ResourceID) key() string { return id.Kind + "\x00" + id.Fleet + "\x00" + id.Name }
+
+func (id ResourceID) append(dst []byte) []byte {
+	return appendString(appendString(appendString(dst, id.Kind), id.Fleet), id.Name)
+}
+
+func readResourceID(r *reader) ResourceID { return ResourceID{r.string(), r.string(), r.string()} }
+
+func (id ResourceID) flaw(by string) string {
+	switch {
+	case id.Kind == "" || id.Name == "" || strings.Contains(id.Kind+id.Fleet+id.Name, "\x00"):
+		return "a resource needs a kind and a name, without NUL characters"
+	case max(len(id.Kind), len(id.Fleet), len(id.Name)) > MaxResourceNameBytes:
+		return fmt.Sprintf("the kind, fleet or name exceeds %d bytes", MaxResourceNameBytes)
+	case len(by) > maxNameBytes:
+		return fmt.Sprintf("the caller name exceeds %d bytes", maxNameBytes)
+	}
+	return ""
+}
+
+// Resource is a configuration object of any kind. Its content is opaque to the ledger, so a new
+// kind needs no new command.
+type Resource struct {
+	ResourceID
+	// Revision is the sequence number of the last put's audit record. It never repeats, even if
+	// the resource is deleted and created again. Re-encrypting the secret does not change it.
+	Revision uint64
+	JSON     []byte
+	Key      string // CA hash of the cluster key that decrypts Sealed; empty: no secret
+	Sealed   []byte
+	By       string
+	Millis   int64
+
+	request uint64 // of the last put
+}
+
+func (x *Resource) size() int { return resourceFixedBytes + len(x.JSON) + len(x.Sealed) }
+
+func (x *Resource) append(dst []byte) []byte {
+	dst = appendBytes(appendUint(x.ResourceID.append(dst), x.Revision), x.JSON)
+	dst = appendBytes(appendString(dst, x.Key), x.Sealed)
+	return appendUint(appendInt(appendString(dst, x.By), x.Millis), x.request)
+}
+
+func (x *Resource) read(r *reader) {
+	*x = Resource{readResourceID(r), r.uint(), r.bytes(), r.string(), r.bytes(), r.string(), r.int(), r.uint()}
+}
+
+// ResourcePut creates or replaces a resource. Outcome.Epoch holds the resource's revision. The
+// outcome is [Exists] if the revision is not the expected one, and [MailboxFull] at a limit.
+type ResourcePut struct {
+	ResourceID
+	Expect     uint64 // expected revision
+	Request    uint64 // random; lets a retry of a successful put succeed; 0: none
+	JSON       []byte
+	KeepSecret bool // keep the stored secret; Key and Sealed must be empty
+	Key        string
+	Sealed     []byte
+	By         string
+}
+
+func (*ResourcePut) kind() kind { return kindResourcePut }
+
+// Append implements Command.
+func (c *ResourcePut) Append(dst []byte) []byte {
+	dst = appendUint(appendUint(c.ResourceID.append(appendHead(dst, kindResourcePut)), c.Expect), c.Request)
+	dst = appendBool(appendBytes(dst, c.JSON), c.KeepSecret)
+	return appendString(appendBytes(appendString(dst, c.Key), c.Sealed), c.By)
+}
+
+func (c *ResourcePut) read(r *reader) {
+	*c = ResourcePut{readResourceID(r), r.uint(), r.uint(), r.bytes(), r.bool(), r.string(), r.bytes(), r.string()}
+}
+
+// ResourceDelete deletes a resource. The outcome is [Exists] if it has another revision than Expect.
+type ResourceDelete struct {
+	ResourceID
+	Expect uint64
+	By     string
+}
+
+func (*ResourceDelete) kind() kind { return kindResourceDelete }
+
+// Append implements Command.
+func (c *ResourceDelete) Append(dst []byte) []byte {
+	return appendString(appendUint(c.ResourceID.append(appendHead(dst, kindResourceDelete)), c.Expect), c.By)
+}
+
+func (c *ResourceDelete) read(r *reader) {
+	*c = ResourceDelete{readResourceID(r), r.uint(), r.string()}
+}
+
+// Resource returns a resource, or nil. Callers must not modify it.
+func (c *Control) Resource(id ResourceID) *Resource { return c.resources.get(id.key()) }
+
+// Resources returns the resources of a kind, sorted by fleet and name, or all resources if kind is
+// empty. Callers must not modify them.
+func (c *Control) Resources(kind string) []*Resource {
+	if kind != "" {
+		kind += "\x00"
+	}
+	return slices.Clone(c.resources.withPrefix(kind))
+}
+
+func (x *ResourcePut) flaw() string {
+	switch {
+	case len(x.JSON) == 0 || len(x.JSON) > MaxResourceBytes:
+		return fmt.Sprintf("the JSON has %d bytes; it must have 1 to %d", len(x.JSON), MaxResourceBytes)
+	case len(x.Sealed) > MaxResourceSecretBytes || len(x.Key) > maxNameBytes:
+		return fmt.Sprintf("the encrypted secret exceeds %d bytes, or its key hash %d", MaxResourceSecretBytes, maxNameBytes)
+	case (x.Key == "") != (len(x.Sealed) == 0), x.KeepSecret && x.Key != "":
+		return "a secret must be encrypted, and cannot be both kept and replaced"
+	}
+	return x.ResourceID.flaw(x.By)
+}
+
+func revisionConflict(have uint64) Outcome {
+	return Outcome{Code: Exists, Epoch: have, Detail: fmt.Sprintf("the current revision is %d", have)}
+}
+
+func (c *Control) resourcePut(x *ResourcePut) Outcome {
+	if detail := x.flaw(); detail != "" {
+		return invalid(detail)
+	}
+	old, known := c.resources.value(x.key())
+	next := &Resource{x.ResourceID, c.journal.head.Seq + 1, x.JSON, x.Key, x.Sealed, x.By, c.now, x.Request}
+	if x.KeepSecret {
+		next.Key, next.Sealed = old.Key, old.Sealed
+	}
+	total := next.size()
+	for _, other := range c.resources.rows {
+		if other.ResourceID != x.ResourceID {
+			total += other.size()
+		}
+	}
+	switch {
+	case x.Request != 0 && x.Request == old.request:
+		return Outcome{Replayed: true, Epoch: old.Revision}
+	case x.Expect != AnyRevision && x.Expect != old.Revision:
+		return revisionConflict(old.Revision)
+	case bytes.Equal(old.JSON, next.JSON) && bytes.Equal(old.Sealed, next.Sealed):
+		return Outcome{Replayed: true, Epoch: old.Revision}
+	case c.keyRetired(x.Key):
+		return Outcome{Code: BadState, Detail: "the secret is encrypted with a retired cluster key"}
+	case !known && len(c.resources.withPrefix(ResourceID{Kind: x.Kind, Fleet: x.Fleet}.key())) >= MaxResources:
+		return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("the limit is %d per kind and fleet", MaxResources)}
+	case total > MaxResourceTotalBytes:
+		return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("all resources together may take %d bytes", MaxResourceTotalBytes)}
+	}
+	c.resources.put(next)
+	c.recordResource(VerbResourcePut, next, x.By, "")
+	return Outcome{Epoch: next.Revision}
+}
+
+func (c *Control) resourceDelete(x *ResourceDelete) Outcome {
+	old := c.resources.get(x.key())
+	switch {
+	case x.flaw(x.By) != "":
+		return invalid(x.flaw(x.By))
+	case old == nil:
+		return Outcome{Code: NotFound, Detail: "there is no such resource"}
+	case x.Expect != AnyRevision && x.Expect != old.Revision:
+		return revisionConflict(old.Revision)
+	}
+	c.resources.remove(x.key())
+	c.recordResource(VerbResourceDelete, old, x.By, "")
+	return Outcome{}
+}
+
+func (c *Control) recordResource(verb string, x *Resource, by, note string) {
+	c.record(Record{Verb: verb, Actor: by, Fleet: x.Fleet, Epoch: x.Revision, ResultDigest: digest(x.JSON),
+		Detail: cut(c.journal.recordText(x.Kind+"/"+x.Name+note), maxDetailBytes)})
+}

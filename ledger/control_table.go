@@ -1,0 +1,223 @@
+package ledger
+
+import (
+	"slices"
+	"strings"
+)
+
+// controlRow is a pointer to an object that a controlTable stores.
+type controlRow[T any] interface {
+	*T
+	key() string // the checkpoint key, without the table's prefix
+	append(dst []byte) []byte
+	read(r *reader)
+}
+
+// controlTable is a sorted list of objects with one checkpoint row each. Stored objects are never
+// modified, so readers may keep them: put replaces an object with a changed copy.
+type controlTable[T any, P controlRow[T]] struct {
+	rows []*T
+
+	c       *Control
+	prefix  byte
+	limit   int                   // see full
+	compare func(a, b string) int // orders keys
+}
+
+// tableCodec is the part of a table that checkpoints and digests use.
+type tableCodec struct {
+	prefix byte
+	// row appends a row's value to dst, or returns nil if there is no such row.
+	row func(key string, dst []byte) []byte
+	// restore decodes a row and returns the key that its value implies.
+	restore func(key string, r *reader) string
+	// digest adds the rows to h. An empty table leaves h unchanged, so that a new kind of table
+	// does not change the digest of a cluster that runs an older format.
+	digest func(h uint64) uint64
+}
+
+// unlimited is the limit of a table whose size is bounded by other rules.
+const unlimited = 1<<31 - 1
+
+// init attaches an empty table to c and returns its codec.
+func (t *controlTable[T, P]) init(c *Control, prefix byte, limit int) tableCodec {
+	*t = controlTable[T, P]{c: c, prefix: prefix, limit: limit, compare: strings.Compare}
+	return tableCodec{prefix, t.row, t.restore, t.digest}
+}
+
+func (t *controlTable[T, P]) search(key string) (int, bool) {
+	return slices.BinarySearchFunc(t.rows, key, func(x *T, key string) int { return t.compare(P(x).key(), key) })
+}
+
+// get returns the object with the given key, or nil.
+func (t *controlTable[T, P]) get(key string) *T {
+	if i, ok := t.search(key); ok {
+		return t.rows[i]
+	}
+	return nil
+}
+
+// value returns a copy of the object with the given key.
+func (t *controlTable[T, P]) value(key string) (x T, ok bool) {
+	if p := t.get(key); p != nil {
+		return *p, true
+	}
+	return x, false
+}
+
+// values returns copies of all objects.
+func (t *controlTable[T, P]) values() []T {
+	list := slices.Grow([]T(nil), len(t.rows))
+	for _, x := range t.rows {
+		list = append(list, *x)
+	}
+	return list
+}
+
+// withPrefix returns the objects whose keys start with prefix. The result aliases the table.
+func (t *controlTable[T, P]) withPrefix(prefix string) []*T {
+	from, _ := t.search(prefix)
+	to := from
+	for to < len(t.rows) && strings.HasPrefix(P(t.rows[to]).key(), prefix) {
+		to++
+	}
+	return t.rows[from:to]
+}
+
+// full reports whether the table has reached its limit.
+func (t *controlTable[T, P]) full() bool { return len(t.rows) >= t.limit }
+
+// put inserts or replaces an object.
+func (t *controlTable[T, P]) put(x *T) {
+	t.c.revisions[t.prefix]++
+	t.putUnwatched(x)
+}
+
+// putUnwatched is put without a new [Control.Revision].
+func (t *controlTable[T, P]) putUnwatched(x *T) {
+	t.set(x)
+	t.c.touch(t.prefix, P(x).key())
+}
+
+func (t *controlTable[T, P]) set(x *T) {
+	if i, ok := t.search(P(x).key()); ok {
+		t.rows[i] = x
+	} else {
+		t.rows = slices.Insert(t.rows, i, x)
+	}
+}
+
+// remove deletes the object with the given key, if there is one.
+func (t *controlTable[T, P]) remove(key string) {
+	if i, ok := t.search(key); ok {
+		t.rows = slices.Delete(t.rows, i, i+1)
+		t.c.revisions[t.prefix]++
+		t.c.touch(t.prefix, key)
+	}
+}
+
+// removeFunc deletes the objects that match, in order, and reports whether there were any.
+func (t *controlTable[T, P]) removeFunc(match func(*T) bool) bool {
+	before := len(t.rows)
+	t.rows = slices.DeleteFunc(t.rows, func(x *T) bool {
+		if !match(x) {
+			return false
+		}
+		t.c.revisions[t.prefix]++
+		t.c.touch(t.prefix, P(x).key())
+		return true
+	})
+	return len(t.rows) < before
+}
+
+// removable returns the object that a command of caller by deletes, or nil and the rejection.
+func (t *controlTable[T, P]) removable(key, by, noun string) (*T, Outcome) {
+	if len(by) > maxNameBytes {
+		return nil, invalid("the name of who asks is too long")
+	}
+	if x := t.get(key); x != nil {
+		return x, Outcome{}
+	}
+	return nil, Outcome{Code: NotFound, Detail: "there is no such " + noun}
+}
+
+func (t *controlTable[T, P]) row(key string, dst []byte) []byte {
+	if x := t.get(key); x != nil {
+		return P(x).append(dst)
+	}
+	return nil
+}
+
+func (t *controlTable[T, P]) restore(_ string, r *reader) string {
+	x := new(T)
+	P(x).read(r)
+	t.set(x)
+	return P(x).key()
+}
+
+func (t *controlTable[T, P]) digest(h uint64) uint64 {
+	var buf []byte
+	for _, x := range t.rows {
+		buf = P(x).append(buf[:0])
+		h = hashBytes(h, buf)
+	}
+	return h
+}
+
+// hashedBy returns the table's codec with another digest of a row, which a released format fixes.
+func (t *controlTable[T, P]) hashedBy(codec tableCodec, hash func(x *T, h uint64) uint64) tableCodec {
+	codec.digest = func(h uint64) uint64 {
+		for _, x := range t.rows {
+			h = hash(x, h)
+		}
+		return h
+	}
+	return codec
+}
+
+// Table identifies a part of the control state whose changes can be observed.
+type Table uint8
+
+// The observable tables.
+const (
+	TableFormat      Table = 'F' // the ledger format; not a row
+	TableTokens      Table = rowToken
+	TablePitfalls    Table = rowPitfall
+	TableLeaderships Table = rowLeadership
+	TableCredentials Table = rowCredential
+	TableBudgets     Table = rowBudget
+	TableOutlets     Table = rowOutlet // excluding delivery progress
+	TableDocuments   Table = rowDocument
+	TableAutonomies  Table = rowAutonomy
+	TableDemands     Table = rowDemands
+	TableResources   Table = rowResource
+	TableTallyLog    Table = rowTallyLog // changes with each batch of tallies
+)
+
+// Revision returns a counter of the changes to a table. It is not stored: Restore resets it.
+func (c *Control) Revision(t Table) uint64 { return c.revisions[t] }
+
+// TokenChanges returns the [Control.Revision] of the tokens.
+func (c *Control) TokenChanges() uint64 { return c.Revision(TableTokens) }
+
+// PitfallChanges returns the [Control.Revision] of the pitfalls.
+func (c *Control) PitfallChanges() uint64 { return c.Revision(TablePitfalls) }
+
+// LeadersChanges returns the [Control.Revision] of the fleet leaders and candidates.
+func (c *Control) LeadersChanges() uint64 { return c.Revision(TableLeaderships) }
+
+// OutletChanges returns the [Control.Revision] of the outlets.
+func (c *Control) OutletChanges() uint64 { return c.Revision(TableOutlets) }
+
+// DocumentChanges returns the [Control.Revision] of the documents.
+func (c *Control) DocumentChanges() uint64 { return c.Revision(TableDocuments) }
+
+// CredentialChanges returns the combined [Control.Revision] of credentials and budgets.
+func (c *Control) CredentialChanges() uint64 {
+	return c.Revision(TableCredentials) + c.Revision(TableBudgets)
+}
+
+// AutonomyChanges returns the combined [Control.Revision] of autonomy policies and [Demands].
+func (c *Control) AutonomyChanges() uint64 {
+	return c.Revision(TableAutonomies) + c.Revision(TableDemands)
+}

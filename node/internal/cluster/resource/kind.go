@@ -1,0 +1,189 @@
+package resource
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// Expected revisions with a special meaning. Any other must equal the stored [Item.Revision].
+const (
+	Create = ledger.NoRevision  // the resource must not exist
+	Any    = ledger.AnyRevision // unconditional
+)
+
+// Kind reads and writes the resources of one kind, whose values have type T.
+type Kind[T any] struct {
+	store *Store
+	name  string
+}
+
+// NewKind returns the kind with the given name, which appears in errors and audit records and must
+// never change.
+func NewKind[T any](s *Store, name string) Kind[T] { return Kind[T]{s, name} }
+
+// Item is a stored resource.
+type Item[T any] struct {
+	Fleet     string // empty: cluster-wide
+	Name      string
+	Revision  uint64
+	Value     T
+	HasSecret bool
+	By        string
+	UpdatedAt time.Time
+
+	stored *ledger.Resource
+}
+
+// Write creates or replaces a resource.
+type Write[T any] struct {
+	Fleet, Name string
+	Expect      uint64 // Create, Any or the revision that was read
+	Value       T
+	Secret      []byte // empty: none
+	KeepSecret  bool   // keep the stored secret; Secret must be empty
+}
+
+func (k Kind[T]) id(fleet, name string) ledger.ResourceID {
+	return ledger.ResourceID{Kind: k.name, Fleet: fleet, Name: name}
+}
+
+func decode[T any](x *ledger.Resource) (Item[T], error) {
+	item := Item[T]{Fleet: x.Fleet, Name: x.Name, Revision: x.Revision, HasSecret: x.Key != "", By: x.By, UpdatedAt: spec.TimeOf(x.Millis), stored: x}
+	if err := json.Unmarshal(x.JSON, &item.Value); err != nil {
+		return Item[T]{}, problem.Internal(fmt.Errorf("%s %q of fleet %q: %w", x.Kind, x.Name, x.Fleet, err))
+	}
+	return item, nil
+}
+
+// decodeAll returns the items that it can decode, and the errors of the others.
+func decodeAll[T any](stored []*ledger.Resource) (items []Item[T], err error) {
+	for _, x := range stored {
+		if item, bad := decode[T](x); bad != nil {
+			err = errors.Join(err, bad)
+		} else {
+			items = append(items, item)
+		}
+	}
+	return items, err
+}
+
+// read calls fn with a state that includes every acknowledged write, unless ctx allows stale reads.
+func (s *Store) read(ctx context.Context, fn func(*ledger.Control)) error {
+	if s.r.Store.Reader(spec.ControlShard) == nil {
+		return problem.ReplicaBehind("this node has no replica of the control shard yet")
+	}
+	if !api.IsStale(ctx) {
+		ctx, cancel := route.WithCallTimeout(ctx)
+		defer cancel()
+		if err := s.r.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
+			return problem.From(err)
+		}
+	}
+	s.r.Control.View(fn)
+	return nil
+}
+
+// Get returns one resource, or resource_not_found.
+func (k Kind[T]) Get(ctx context.Context, fleet, name string) (Item[T], error) {
+	var x *ledger.Resource
+	if err := k.store.read(ctx, func(c *ledger.Control) { x = c.Resource(k.id(fleet, name)) }); err != nil {
+		return Item[T]{}, err
+	}
+	if x == nil {
+		return Item[T]{}, problem.NoResource(k.id(fleet, name))
+	}
+	return decode[T](x)
+}
+
+// List returns a fleet's resources, sorted by name. An empty fleet lists those of all fleets and
+// the cluster-wide ones, sorted by fleet first.
+func (k Kind[T]) List(ctx context.Context, fleet string) ([]Item[T], error) {
+	var stored []*ledger.Resource
+	if err := k.store.read(ctx, func(c *ledger.Control) { stored = c.Resources(k.name) }); err != nil {
+		return nil, err
+	}
+	return decodeAll[T](slices.DeleteFunc(stored, func(x *ledger.Resource) bool { return fleet != "" && x.Fleet != fleet }))
+}
+
+// Put stores a resource in the name of ctx's caller and returns its revision. It returns
+// revision_conflict if the stored revision is not w.Expect.
+func (k Kind[T]) Put(ctx context.Context, w Write[T]) (revision uint64, err error) {
+	c := &ledger.ResourcePut{ResourceID: k.id(w.Fleet, w.Name), Expect: w.Expect, Request: k.store.r.Random(), KeepSecret: w.KeepSecret, By: api.CallerOf(ctx).Name}
+	if c.JSON, err = json.Marshal(w.Value); err != nil {
+		return 0, problem.BadParameter("%s %.80q: %v", k.name, w.Name, err)
+	}
+	if len(c.JSON) > ledger.MaxResourceBytes {
+		return 0, problem.PayloadTooLarge("the "+k.name, len(c.JSON), ledger.MaxResourceBytes)
+	}
+	if len(w.Secret) > 0 {
+		if k.store.ring == nil {
+			return 0, problem.NoKeyForSecrets()
+		}
+		c.Key, c.Sealed = k.store.encrypt(c.ResourceID, w.Secret)
+	}
+	return k.store.write(ctx, c.ResourceID, c)
+}
+
+// Delete deletes a resource whose revision is expect, which may be Any.
+func (k Kind[T]) Delete(ctx context.Context, fleet, name string, expect uint64) error {
+	c := &ledger.ResourceDelete{ResourceID: k.id(fleet, name), Expect: expect, By: api.CallerOf(ctx).Name}
+	_, err := k.store.write(ctx, c.ResourceID, c)
+	return err
+}
+
+func (s *Store) write(ctx context.Context, id ledger.ResourceID, c ledger.Command) (revision uint64, err error) {
+	if e := spec.CheckBy(api.CallerOf(ctx).Name); e != nil {
+		return 0, e
+	}
+	for _, field := range [][2]string{{"fleet_id", id.Fleet}, {"name", id.Name}} {
+		if e := spec.CheckText(field[0], field[1]); e != nil {
+			return 0, e
+		}
+	}
+	if err := s.r.RequireFormat(ctx, ledger.Format3, id.Kind); err != nil {
+		return 0, err
+	}
+	a := s.r.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
+	switch {
+	case a.Err != nil:
+		return 0, problem.From(a.Err)
+	case a.Outcome.Code != ledger.OK:
+		return 0, problem.RefusedResource(id, a.Outcome)
+	}
+	return a.Outcome.Epoch, nil
+}
+
+// Secret decrypts an item's secret. It returns nil if the item has none. An item from before a
+// finished key rotation must be read again.
+func (k Kind[T]) Secret(item Item[T]) ([]byte, error) {
+	if !item.HasSecret {
+		return nil, nil
+	}
+	return k.store.decrypt(item.stored)
+}
+
+// Watch calls fn with all resources of the kind whenever they change in the local replica, and
+// when the replica is loaded. err reports resources that could not be decoded and are left out: a
+// kind that restricts access must then fail closed. See [route.ControlMachine.Watch] for the rules.
+func (k Kind[T]) Watch(fn func(all []Item[T], err error)) {
+	var last []*ledger.Resource
+	called := false
+	k.store.r.Control.Watch(ledger.TableResources, func() {
+		var stored []*ledger.Resource
+		k.store.r.Control.View(func(c *ledger.Control) { stored = c.Resources(k.name) })
+		if !called || !slices.Equal(stored, last) {
+			called, last = true, stored
+			fn(decodeAll[T](stored))
+		}
+	})
+}

@@ -1,0 +1,183 @@
+package trust
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+const (
+	// BatchInterval is the time between the batches of a busy shard.
+	BatchInterval  = 5 * time.Second
+	maxBatchAgents = 1 << 12 // per command
+	saveTurns      = 6       // batch intervals between saves of the counts file, before format 3
+	flushRounds    = 32      // commands per shard and flush; enough for lease.MaxAgents
+	// flushTimeout limits how long Flush can delay a backup.
+	flushTimeout = 2 * time.Second
+)
+
+// Service replicates a node's tallies and computes trust scores.
+type Service struct {
+	*Tallies
+	r       *route.Router
+	started int64 // ledger time
+
+	// Owned by the loop.
+	day      uint32          // the day that has not ended yet
+	verified map[uint32]bool // shards checked by rewind
+}
+
+// New returns the trust service of r's node, with the counts that the node saved.
+func New(r *route.Router) *Service {
+	s := &Service{Tallies: NewTallies(r.NowMillis), r: r, started: r.LedgerMillis(), verified: map[uint32]bool{}}
+	s.mu.since, s.day = s.started, dayOf(s.started)
+	s.readFiles()
+	r.Control.Watch(ledger.TableTallyLog, func() { r.Control.View(s.load) })
+	r.Control.Watch(ledger.TableFormat, s.requestBatch) // starts the import
+	return s
+}
+
+// Run starts the loop that replicates the tallies.
+func (s *Service) Run() { s.r.Loop(s.loop) }
+
+func (s *Service) loop() {
+	tick := s.r.Ticker(BatchInterval)
+	defer tick.Stop()
+	for turn := 1; ; {
+		select {
+		case <-s.r.Ctx.Done():
+			s.save()
+			return
+		case <-s.wake:
+		case <-tick.C:
+			turn++
+		}
+		if s.r.FormatOf(spec.ControlShard) < ledger.Format3 {
+			if s.keepPending(); turn%saveTurns == 0 {
+				s.save()
+			}
+			continue
+		}
+		for shard := range s.r.LedHere() {
+			if shard == spec.ControlShard {
+				s.importOwn(s.r.Ctx)
+			} else if s.isReplicated() {
+				s.rewind(shard)
+				s.flushShard(s.r.Ctx, shard)
+			}
+		}
+		s.endDay()
+	}
+}
+
+// Forget deletes the counts of a deregistered agent.
+func (s *Service) Forget(agent string) {
+	s.r.Control.View(func(c *ledger.Control) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.mu.replicated || c.NowMillis() >= s.started { // otherwise the file is newer than this replayed entry
+			s.forget(agent)
+		}
+	})
+}
+
+// Flush replicates the pending attempts of all local replicas now. It is best effort: attempts
+// that remain are left to the shards' leaders.
+func (s *Service) Flush(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
+	defer cancel()
+	if s.isReplicated() {
+		for shard := range *s.r.Replicas.Of.Load() {
+			s.flushShard(ctx, shard)
+		}
+	}
+}
+
+func (t *Tallies) isReplicated() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.mu.replicated
+}
+
+// keepPending moves all pending attempts to the node's own counts.
+func (t *Tallies) keepPending() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, log := range t.mu.shards {
+		log.drop(log.applied, true)
+	}
+}
+
+// flushShard replicates the attempts that are pending when it is called.
+func (s *Service) flushShard(ctx context.Context, shard uint32) {
+	end, _ := s.position(shard)
+	for range flushRounds {
+		c := s.batch(shard)
+		if c == nil || c.From >= end {
+			return
+		}
+		// After NotDue, another node's batch came first; catching up loads it.
+		if s.r.Do(ctx, spec.ControlShard, []ledger.Command{c})[0].Err != nil || s.r.WaitCaughtUp(ctx, spec.ControlShard) != nil {
+			return
+		}
+	}
+}
+
+// position returns the last log index that this node has seen of a shard, and the last replicated one.
+func (t *Tallies) position(shard uint32) (applied, upto uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.shard(shard).applied, t.shard(shard).upto
+}
+
+// rewind handles a restore that lost the end of a shard's log, whose indexes are then used again.
+func (s *Service) rewind(shard uint32) {
+	applied, upto := s.position(shard)
+	if upto <= applied || s.verified[shard] {
+		return
+	}
+	ctx, cancel := route.WithCallTimeout(s.r.Ctx)
+	defer cancel()
+	end, err := s.r.Store.ReadIndex(ctx, shard)
+	s.verified[shard] = err == nil && (end >= upto || s.do(ctx, &ledger.TalliesAdd{Shard: shard, From: upto, To: end}))
+}
+
+// importOwn replicates the counts that this node collected before format 3, unless another node has
+// done so.
+func (s *Service) importOwn(ctx context.Context) {
+	if s.isReplicated() {
+		return
+	}
+	all, last := s.snapshot(s.r.Shards)
+	for part := range slices.Chunk(all, maxBatchAgents) {
+		if !s.do(ctx, &ledger.TalliesImport{Tallies: part}) {
+			return
+		}
+	}
+	s.do(ctx, last)
+}
+
+// snapshot returns the node's own tallies and the command that completes their import.
+func (t *Tallies) snapshot(shards uint32) (all []ledger.Tally, last *ledger.TalliesImport) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, r := range t.mu.agents {
+		all = append(all, r.Tally)
+		all[len(all)-1].Counts = r.counts()
+	}
+	last = &ledger.TalliesImport{SinceMillis: t.mu.since}
+	for id := range shards {
+		last.Upto = append(last.Upto, t.shard(id).applied)
+	}
+	return all, last
+}
+
+// do reports whether a command succeeded. The loop retries failures.
+func (s *Service) do(ctx context.Context, c ledger.Command) bool {
+	a := s.r.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
+	return a.Err == nil && a.Outcome.Code == ledger.OK
+}

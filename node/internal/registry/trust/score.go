@@ -1,0 +1,190 @@
+package trust
+
+import (
+	"encoding/json"
+	"math"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+)
+
+// The trust score applies the formula published by Works With Agents (trust score, CC BY 4.0) to
+// this cluster's measurements. Unmeasured components are omitted and the remaining weights are
+// normalised; otherwise no agent could exceed 0.60.
+//
+// Unlike the published server, the score does not use self-reported values. They are only displayed
+// as claims.
+const (
+	weightSuccess  = 0.30
+	weightPitfalls = 0.20
+	weightSkills   = 0.20
+	weightPeers    = 0.15
+	weightUptime   = 0.15
+	bestRating     = 5
+	enoughPitfalls = 10
+)
+
+// A new agent starts at seedScore, as in the published onboarding. Measurements reach equal weight
+// with the seed after seedAttempts attempts and seedWatched seconds.
+const (
+	seedScore    = 0.60
+	seedAttempts = 4
+	seedWatched  = 3600 // seconds
+)
+
+// inputs holds the inputs of an agent's trust score.
+type inputs struct {
+	Tally
+	up, watched     float64 // seconds
+	ratings, raters float64 // sum and count of peer ratings, each 1 to 5
+	pitfalls        int     // pitfalls that it reported first
+}
+
+func (s inputs) parts() []api.TrustPart {
+	attempts := float64(s.Attempts())
+	parts := []api.TrustPart{
+		{Name: "success_rate", Weight: weightSuccess, Measured: true, Value: (float64(s.Completed) + seedAttempts*seedScore) / (attempts + seedAttempts)},
+		{Name: "pitfalls", Weight: weightPitfalls},
+		{Name: "skills", Weight: weightSkills},
+		{Name: "peer_rating", Weight: weightPeers},
+		{Name: "uptime", Weight: weightUptime, Measured: true, Value: (s.up + seedWatched*seedScore) / (s.watched + seedWatched)},
+	}
+	if s.raters > 0 {
+		parts[3].Measured, parts[3].Value = true, s.ratings/s.raters/bestRating
+	}
+	// An agent may have no pitfalls to report, so this component counts only if it raises the
+	// score.
+	if parts[1].Value = min(float64(s.pitfalls)/enoughPitfalls, 1); parts[1].Value > score(parts) {
+		parts[1].Measured = true
+	}
+	return parts
+}
+
+// score returns the weighted mean of the measured components.
+func score(parts []api.TrustPart) float64 {
+	sum, weights := 0.0, 0.0
+	for _, p := range parts {
+		if p.Measured {
+			sum += p.Weight * p.Value
+			weights += p.Weight
+		}
+	}
+	return math.Round(1000*sum/weights) / 1000
+}
+
+// levelOf returns the published tier of a score.
+func levelOf(score float64) string {
+	switch {
+	case score >= api.TrustedScore:
+		return api.LevelTrusted
+	case score >= api.ReliableScore:
+		return api.LevelReliable
+	case score >= api.LearningScore:
+		return api.LevelLearning
+	}
+	return api.LevelUntrusted
+}
+
+// tierOf returns the measured tier, which is the level in older terms once there is enough evidence.
+func tierOf(t Tally, score float64) string {
+	switch {
+	case t.Attempts() < api.ProvenLeases:
+		return api.TrustUnproven
+	case score >= api.TrustedScore:
+		return api.TrustHigh
+	case score >= api.ReliableScore:
+		return api.TrustFair
+	}
+	return api.TrustLow
+}
+
+// Tiers lists the values that a trust filter accepts: the measured tiers and the levels.
+var Tiers = []string{api.TrustUnproven, api.TrustLow, api.TrustFair, api.TrustHigh, api.LevelTrusted, api.LevelReliable, api.LevelLearning, api.LevelUntrusted}
+
+func (s inputs) inTier(tier string) bool {
+	x := score(s.parts())
+	return tier == tierOf(s.Tally, x) || tier == levelOf(x)
+}
+
+// InTier reports whether an agent, as an older release shows it, is in one of Tiers. It ignores
+// ratings.
+func InTier(tier string, a *api.Agent) bool {
+	return inputs{Tally: TallyOf(a), up: a.Up, watched: a.Watched}.inTier(tier)
+}
+
+// hear adds peer ratings to s. It returns the agent's own claims, which do not affect the score.
+func (s *inputs) hear(opinions []ledger.Opinion) (claims json.RawMessage) {
+	for _, o := range opinions {
+		if o.Rating > 0 {
+			s.ratings += float64(o.Rating) / 100
+			s.raters++
+		} else {
+			claims = o.Claims
+		}
+	}
+	return claims
+}
+
+// Scorer computes scores from one state of the control shard.
+type Scorer struct {
+	tallies  *Tallies
+	c        *ledger.Control
+	now      int64
+	pitfalls map[string]int // by first reporter
+}
+
+// Scorer returns a Scorer that is valid while the caller may read c.
+func (s *Service) Scorer(c *ledger.Control) *Scorer {
+	x := &Scorer{s.Tallies, c, s.r.LedgerMillis(), map[string]int{}}
+	for _, p := range c.Pitfalls() {
+		x.pitfalls[p.By]++
+	}
+	return x
+}
+
+func seconds(millis int64) float64 { return float64(millis / 1000) }
+
+func (x *Scorer) inputs(agent string) inputs {
+	m := x.tallies.measurements(x.c, agent, x.now)
+	in := inputs{Tally: x.tallies.Of(agent), up: seconds(m.UpMillis), watched: seconds(m.WatchedMillis), pitfalls: x.pitfalls[agent]}
+	in.hear(x.c.Opinions(agent))
+	return in
+}
+
+// InTier reports whether an agent is in one of Tiers.
+func (x *Scorer) InTier(tier, agent string) bool { return x.inputs(agent).inTier(tier) }
+
+// Rate sets the uptime and the trust score of each agent in list, whose counts must be set.
+func (s *Service) Rate(list []api.Agent) {
+	s.r.Control.View(func(c *ledger.Control) {
+		x := s.Scorer(c)
+		for i := range list {
+			a := &list[i]
+			in := x.inputs(a.AgentID)
+			in.Tally = TallyOf(a)
+			a.Up, a.Watched, a.Score = in.up, in.watched, score(in.parts())
+		}
+	})
+}
+
+// TallyOf returns the attempts of an agent as the API shows it.
+func TallyOf(a *api.Agent) Tally { return Tally{a.Completed, a.Failed, a.Lost} }
+
+// Judge computes agents' trust from the measurements in list and the peer ratings.
+func (s *Service) Judge(list []api.Agent) []api.Trust {
+	out := make([]api.Trust, len(list))
+	s.r.Control.View(func(c *ledger.Control) {
+		x := s.Scorer(c)
+		for i := range list {
+			a := &list[i]
+			in := inputs{Tally: TallyOf(a), up: a.Up, watched: a.Watched, pitfalls: x.pitfalls[a.AgentID]}
+			t := api.Trust{AgentID: a.AgentID, FleetID: a.FleetID, Trust: a.Trust, Success: a.Success, Completed: a.Completed, Failed: a.Failed, Lost: a.Lost,
+				MeasuredBy: a.MeasuredBy, MeasuredFrom: a.MeasuredFrom, Claims: in.hear(c.Opinions(a.AgentID))}
+			t.Parts, t.Raters = in.parts(), int(in.raters)
+			t.Score = score(t.Parts)
+			t.Level, t.Tier = levelOf(t.Score), tierOf(in.Tally, t.Score)
+			out[i] = t
+		}
+	})
+	return out
+}
