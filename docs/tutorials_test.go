@@ -42,13 +42,9 @@ var binary = flag.String("quorate", "", "absolute path of the quorate binary for
 const (
 	stepTimeout    = 3 * time.Minute // generous, because one step compiles the Go client
 	repeatInterval = 200 * time.Millisecond
-	maxRuns        = 3 // of a tutorial whose hook times out
 	defaultAddress = "127.0.0.1:7700"
 	exitMarker     = "tutorial command exited with "
 )
-
-// errHookTimeout reports an overloaded machine: a hook has a fixed timeout and then fails open.
-var errHookTimeout = errors.New("the hook timed out")
 
 func TestTutorials(t *testing.T) {
 	if *binary == "" {
@@ -65,13 +61,7 @@ func TestTutorials(t *testing.T) {
 			must(t, err)
 			steps, err := parse(string(text))
 			must(t, err)
-			for range maxRuns {
-				if err = newSession(t, page).run(steps); !errors.Is(err, errHookTimeout) {
-					break
-				}
-				t.Log(err)
-			}
-			must(t, err)
+			must(t, newSession(t, page).run(steps))
 		})
 	}
 }
@@ -127,10 +117,8 @@ var (
 	// replaceable matches the parts of a command or file that the test may replace.
 	replaceable = regexp.MustCompile(generated + `|\b77\d\d\b`)
 	// noise matches a node's log lines and a shell's job notices.
-	noise = regexp.MustCompile(`^time=\S+ level=|\b(Killed|Terminated)\b`)
-	// hookTimeout matches the output of a hook that got no response in time.
-	hookTimeout = regexp.MustCompile(`quorate hook: .*deadline exceeded|No Quorate node is reachable`)
-	spaces      = regexp.MustCompile(` +`)
+	noise  = regexp.MustCompile(`^time=\S+ level=|\b(Killed|Terminated)\b`)
+	spaces = regexp.MustCompile(` +`)
 )
 
 // match compares output with the page's. It returns the actual value of each example value.
@@ -309,9 +297,6 @@ func (s *session) run(steps []step) error {
 			got, err = s.execute(st)
 		}
 		if err != nil {
-			if hookTimeout.MatchString(got) {
-				err = errHookTimeout
-			}
 			return fmt.Errorf("%w\n%s$ %s\n--- the page shows:\n%s--- actual output:\n%s", err, st.name, st.command, st.text, got)
 		}
 	}
@@ -341,19 +326,11 @@ func (s *session) execute(st step) (got string, err error) {
 	}
 }
 
-// devStart serializes the starts of quorate dev, each of which occupies the default address.
-var devStart sync.Mutex
-
 // watch starts the step's command, if it has one, and waits for the terminal's output to match.
 func (s *session) watch(st step) (string, error) {
 	sh := s.shell(st.name)
 	if strings.HasPrefix(st.command, "quorate dev") {
-		// quorate dev has no address flag, but picks a free port if the default one is taken.
-		devStart.Lock()
-		defer devStart.Unlock()
-		if l, err := net.Listen("tcp", defaultAddress); err == nil {
-			defer l.Close()
-		}
+		st.command += " --api-port 0"
 	}
 	if st.command != "" {
 		fmt.Fprintf(sh.in, "exec %s </dev/null\n", s.substitute(st.command))

@@ -172,6 +172,7 @@ func (c *startCmd) Run(ctx context.Context, con console) error {
 
 type devCmd struct {
 	Nodes        int      `default:"3" help:"Number of nodes: 1, 3, 5 or 7."`
+	APIPort      uint16   `name:"api-port" default:"7700" help:"Loopback port of the first node's API. If it is 0 or in use, a free port is chosen."`
 	Shards       int      `help:"Number of task shards in a new cluster; 0 uses the default of quorate start."`
 	DataDir      string   `placeholder:"DIR" help:"Directory for the cluster's data. Default: a temporary directory that is deleted on exit."`
 	AutoApprove  []string `placeholder:"ACTION:TARGET" help:"exactly_once actions that need no human approval; * is a wildcard."`
@@ -214,7 +215,7 @@ func (c *devCmd) Run(ctx context.Context, con console) error {
 		cfg := node.Config{DataDir: filepath.Join(dir, name), NodeID: name, APIAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0",
 			Join: join, BootstrapExpect: c.Nodes, Shards: c.Shards, AutoApprove: c.AutoApprove, SampleLeases: cmp.Or(c.SampleLeases, -1), Logger: c.logger(con.err)}
 		if i == 0 {
-			cfg.APIAddr = "127.0.0.1:7700" // the clients' default address
+			cfg.APIAddr = fmt.Sprint("127.0.0.1:", c.APIPort)
 		}
 		n, err := node.Open(cfg)
 		if errors.Is(err, syscall.EADDRINUSE) && i == 0 {
