@@ -1,5 +1,5 @@
-// Package node assembles one Quorate peer. Gossip discovers other nodes, form
-// bootstraps the cluster, raftstore replicates the ledger, and sched matches
+// Package node assembles one Quorate peer. Gossip discovers other nodes, package
+// bootstrap forms the cluster, raftstore replicates the ledger, and sched matches
 // ready tasks to agents. The HTTP API, the command line and embedding programs
 // all use the operations on [Node].
 //
@@ -8,16 +8,17 @@
 // The services live under node/internal. This package wires them together
 // (core.go) and provides Config, Open, Restore and the methods of Node.
 //
-//	problem  API errors                    agents   registration, assignment
-//	spec     request validation            members  nodes, replicas, leaders
-//	lease    lease tables                  health   status, doctor, why, metrics
-//	route    routing to shard leaders      ops      the table of API operations
-//	audit    audit records and proofs      web      HTTP server
-//	rules    policies and rule packs       access   authentication, roles
-//	tasks    task operations               stream   agent sessions
-//	handoff  task handoffs                 reserve  reservations
-//	pitfall  known tool problems           message  messages between agents
-//	lead     fleet leader election
+//	cluster/   peer transport, routing, bootstrap, membership, health, stored configuration
+//	work/      tasks, leases, agents, handoffs
+//	audit/     audit records and Merkle proofs
+//	auth/      tokens, CA, key rotation
+//	policy/    rule packs, quality gates, compliance reports
+//	registry/  agent identities, trust, certification, blueprints
+//	collab/    reservations, messages, pitfalls, fleet leader election
+//	egress/    credential proxy, webhooks, telemetry, the outbound address filter
+//	server/    HTTP, streams, MCP, A2A, the console, /wwa
+//	ops        operation declarations and access rules
+//	problem    the error catalogue
 //
 // # Life of a task
 //
@@ -42,9 +43,9 @@
 //	node's memory      its agents' connections and leases (lease.Holdings), and the
 //	                   peers' queue depths and idle agents (agents)
 //
-// A lease table is lost when its leader fails. The new leader first asks every
-// reachable node for its agents' leases. It reassigns tasks that no node reports,
-// and rejects their old epochs.
+// A lease table is lost when its leader fails. The new leader restores the leases that
+// were pinned in the log, and asks every reachable node for younger ones. It reassigns
+// the remaining tasks and rejects their old epochs.
 //
 // # Embedding
 //
