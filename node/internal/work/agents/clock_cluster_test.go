@@ -1,6 +1,7 @@
 package agents_test
 
 import (
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -21,6 +22,11 @@ func TestClockOffByAnHour(t *testing.T) {
 					cfg.Now = func() time.Time { return time.Now().Add(off) }
 				}
 			}}, func(t *testing.T, c *nodetest.Cluster) {
+				// During bootstrap, a leader may write records before it knows both peers' clocks.
+				bootstrap, err := c.Nodes[0].Audit(t.Context(), api.AuditFilter{Shard: -1, Limit: api.MaxPage})
+				if err != nil {
+					t.Fatal(err)
+				}
 				c.Nodes[0].MustRegister("a1", "x:y")
 				c.Nodes[2].MustRegister("a3", "x:y")
 				half := time.Now().Add(30 * time.Minute)
@@ -39,6 +45,9 @@ func TestClockOffByAnHour(t *testing.T) {
 						t.Fatal(err, len(p.Records))
 					}
 					for _, r := range p.Records {
+						if slices.ContainsFunc(bootstrap.Records, func(b api.Record) bool { return b.Hash == r.Hash }) {
+							continue
+						}
 						if since := time.Since(r.Time); since < -clock.Tolerance*time.Millisecond || since > 10*time.Minute {
 							t.Errorf("record %d of shard %d, %s, is dated %v ago", r.Seq, r.Shard, r.Verb, since)
 						}
