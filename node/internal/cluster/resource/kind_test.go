@@ -1,6 +1,7 @@
 package resource_test
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -25,7 +26,7 @@ func schedules(n *nodetest.Node) resource.Kind[schedule] {
 
 func wantCode(t *testing.T, err error, code string) {
 	t.Helper()
-	if got := nodetest.Code(err); got != code {
+	if got := nodetest.Code(err); got != cmp.Or(code, "<nil>") {
 		t.Fatalf("got %q (%v), want %q", got, err, code)
 	}
 }

@@ -154,7 +154,7 @@ func TestCountsAreImportedOnce(t *testing.T) {
 // At midnight the scores are stored, on all nodes.
 func TestHistoryIsReplicated(t *testing.T) {
 	nodetest.Bubble(t, func(t *testing.T) {
-		time.Sleep(time.Until(time.Now().Truncate(24 * time.Hour).Add(48*time.Hour - 20*time.Second)))
+		time.Sleep(time.Until(time.Now().Truncate(24 * time.Hour).Add(48*time.Hour - 20*time.Second))) // virtual time: until just before midnight
 		c := nodetest.Start(t, nodetest.Options{})
 		c.Register("bad", "build:go")
 		fail(t, c, 4)
