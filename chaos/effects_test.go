@@ -31,7 +31,7 @@ func TestEffectsAreJudged(t *testing.T) {
 		"rolled back before it was":    {acted(one.Key, "rolled_back", undo, undo), ""},
 		"failed without an effect":     {acted(one.Key, "failed"), ""},
 		"twice":                        {acted(one.Key, "completed", one, one), "happened 2 times"},
-		"completed without an effect":  {acted(one.Key, "completed"), "nothing happened"},
+		"completed without an effect":  {acted(one.Key, "completed"), "never happened"},
 		"rolled back, never undone":    {acted(one.Key, "rolled_back", one), "its effect was not undone"},
 		"failed with an effect":        {acted(one.Key, "failed", one), "but its effect happened"},
 		"an effect without a task":     {acted("undo/2-2", "failed", one), "no node has its task"},

@@ -39,10 +39,11 @@ type AgentEvent struct {
 // registered agents. This state is small and stays in memory, with one checkpoint row per object.
 // Its life cycle is the same as that of [Tasks].
 type Control struct {
-	cold    Cold
-	journal journal
-	now     int64
-	index   uint64 // index of the log entry being applied
+	cold     Cold
+	journal  journal
+	now      int64
+	previous int64  // now, before the current log entry
+	index    uint64 // index of the log entry being applied
 
 	cluster Cluster
 	membership

@@ -7,6 +7,9 @@ import (
 
 // Apply applies one log command; see [Tasks.Apply].
 func (c *Control) Apply(at At, cmd []byte, events []AgentEvent) (Outcome, []AgentEvent) {
+	if at.Index != c.index {
+		c.previous = c.now
+	}
 	c.now, c.index, c.events = max(c.now, at.TimeMillis), at.Index, events
 	o := c.decide(cmd)
 	c.noteChanged()
@@ -274,5 +277,6 @@ func (c *Control) restored(x *ClusterRestored) Outcome {
 		c.nodes.put(&x.Members[i])
 	}
 	c.restoredLeaders(x.EpochFloor)
+	c.skipDowntime()
 	return Outcome{}
 }

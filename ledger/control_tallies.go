@@ -83,7 +83,7 @@ type TallyLog struct {
 	SinceMillis int64    // when counting began
 	Upto        []uint64 // by shard: the last log index that is counted
 
-	importedMillis int64 // uptime before this time is in the imported tallies
+	importedMillis int64 // uptime before this time is in the stored tallies
 }
 
 func (*TallyLog) key() string { return "" }
@@ -172,6 +172,20 @@ func (c *Control) storeUptime(agent string) {
 	if t, ok := c.Tally(agent, c.now); ok && c.TallyLog() != nil {
 		c.tallies.put(&t)
 	}
+}
+
+// skipDowntime stores all uptimes as of the previous log entry, and resumes counting now. The time
+// between a backup and its restore must not earn an agent trust.
+func (c *Control) skipDowntime() {
+	log := c.TallyLog()
+	if log == nil {
+		return
+	}
+	for _, a := range c.agents.rows {
+		t, _ := c.Tally(a.ID, c.previous)
+		c.tallies.put(&t)
+	}
+	c.tallyLog.put(&TallyLog{log.SinceMillis, log.Upto, c.now})
 }
 
 // updateTallies calls update with the stored tally of each registered agent in list.

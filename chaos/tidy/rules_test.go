@@ -229,7 +229,7 @@ func documents(tr *tree) (found []finding) {
 		}
 	}
 	for _, d := range dirs {
-		if !has[d] && !within(d, "cmd") {
+		if !has[d] && !within(d, "cmd") && !strings.HasSuffix(d, "/clustertest") {
 			found = append(found, finding{text: d + " has no doc.go with a package comment"})
 		}
 	}

@@ -135,11 +135,8 @@ func (n *Outlets) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhoo
 func (h *webhook) fillIn(in *api.NewWebhook, fleet string) {
 	in.FleetID, in.AgentID = cmp.Or(in.FleetID, fleet), cmp.Or(in.AgentID, h.AgentID)
 	in.Action, in.Target = cmp.Or(in.Action, h.Action), cmp.Or(in.Target, h.Target)
-	if in.Events == nil {
-		in.Events = h.Events
-	}
-	if in.States == nil {
-		in.States = h.States
+	if in.Events == nil && in.States == nil { // together they select the events, so either replaces both
+		in.Events, in.States = h.Events, h.States
 	}
 }
 
