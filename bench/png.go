@@ -44,7 +44,7 @@ func rgb(s string) image.Image {
 	return image.NewUniform(color.RGBA{R: uint8(v >> 16), G: uint8(v >> 8), B: uint8(v), A: 0xff})
 }
 
-// Lengths of a dash and of the gap after it.
+// dashLength and dashGap are the lengths of a dash and of the gap after it.
 const dashLength, dashGap = 4, 3
 
 func (c *raster) line(points [][2]float64, colour string, width float64, dashed bool) {

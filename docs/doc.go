@@ -1,10 +1,9 @@
-// Package docs holds these pages, so that `quorate help` shows them where the
-// command is.
+// Package docs embeds the documentation pages for `quorate help`.
 package docs
 
 import "embed"
 
-// Pages are the pages, by file name.
+// Pages holds the Markdown pages, by file name.
 //
 //go:embed *.md
 var Pages embed.FS

@@ -71,9 +71,9 @@ func (c *Config) apiBudget(w *web.Config, s *streaming.Config) {
 // connections returns the limit on open API connections; 0 selects package limiter's default.
 func (c *Config) connections() int { return int(c.MemoryBudgetBytes / connBytes) }
 
-// messageSlackBytes is the allowance in a stream message beyond one task's two payloads. A client
+// messageSlackBytes is the headroom in a stream message beyond one task's two payloads. A client
 // may batch up to 1 MiB of other tasks or results with that task.
 const messageSlackBytes = 2 << 20
 
-// bodySlackBytes is the allowance in an HTTP body beyond its payloads.
+// bodySlackBytes is the headroom in an HTTP body beyond its payloads.
 const bodySlackBytes = 64 << 10

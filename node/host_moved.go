@@ -110,7 +110,7 @@ func (a addresses) lost(here []netip.Addr) bool {
 	})
 }
 
-// move restarts gossip to advertise the addresses in n.told.
+// move restarts gossip to advertise the addresses in n.advertised.
 func (n *Node) move() error {
 	n.moving.Lock()
 	defer n.moving.Unlock()

@@ -15,8 +15,8 @@ import (
 )
 
 // Every marksInterval, each process reports its replicas' applied positions to its peers. They
-// persist the positions in the log and pass them to their own replicas (see remind). These messages
-// are addressed to noShard.
+// persist the positions in the log and pass them to their own replicas (see attachKnownPosition).
+// These messages are addressed to noShard.
 //
 // A report is version u8, then for each shard: shard u32, applied term u64, applied index u64 and
 // journal digest u64. The log stores version u8, then raft ID u64, shard, term and index for each

@@ -14,9 +14,9 @@ import (
 	"github.com/quorate/quorate/raftstore/internal/wal"
 )
 
-// The log records which replicas a directory holds. Bootstrap stores the shard count under the key
-// 'n'. After the first Create or Drop, the key 'p' lists the shards: version u8, then a u32 per
-// shard.
+// presentVersion is the format version of the list of local replicas. The log records which
+// replicas a directory holds. Bootstrap stores the shard count under the key 'n'. After the first
+// Create or Drop, the key 'p' lists the shards: version u8, then a u32 per shard.
 const presentVersion = 1
 
 var presentKey = []byte{'p'}

@@ -61,7 +61,7 @@ type Replica struct {
 	spoke      map[uint64]heardMessage // peer → its last message while no leader was known
 	denials    map[uint64]denial
 	doubt      doubt
-	reached    map[uint64]logEnd // last known log positions of peers; see remind
+	reached    map[uint64]logEnd // last known log positions of peers; see attachKnownPosition
 
 	trail       lagWindow
 	transfer    *transfer

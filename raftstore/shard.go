@@ -64,7 +64,7 @@ type shard struct {
 	arrived  *stagedSnapshot     // received; waits for the current checkpoint to finish
 
 	digests     *digests
-	idleDigests *digests // journal digests at reported positions; see rested
+	idleDigests *digests // journal digests at reported positions; see compareIdleDigest
 	held        announcements
 	beats       heartbeats
 

@@ -40,9 +40,9 @@ type lane struct {
 	// in steal, size and stealable. The store must be sequentially consistent, because the owner
 	// checks for waiting workers next.
 	tail atomic.Uint32
-	// Owner-only fields. told is the last value stored in tail, next is the end of the added slots,
-	// and seen is a cached steal position. drained means that the last take emptied the published
-	// slots.
+	// Owner-only fields. publishedTail is the last value stored in tail, next is the end of the
+	// added slots, and seen is a cached steal position. drained means that the last take emptied
+	// the published slots.
 	publishedTail, next, seen uint32
 	drained                   bool
 	// same counts the most recent slots whose ready time is lap. Once all slots have that time,

@@ -274,8 +274,8 @@ func (w *Worker) leave() {
 	}
 }
 
-// Wake makes the worker's current or next Take return without blocking, for example because there
-// is work elsewhere. It is lock-free.
+// Wake makes the worker's current or next Take return without blocking, for example because another
+// node has work. It is lock-free.
 func (w *Worker) Wake() {
 	w.woken.Store(true)
 	w.s.nudge(w.index) // if the index was reassigned, the spurious wake-up is harmless

@@ -8,8 +8,8 @@ import (
 	"sync"
 )
 
-// Ports are allocated below the ephemeral range (32768 and up on Linux, 49152 and up elsewhere), so
-// that an outgoing connection cannot take a stopped node's port.
+// Ports are allocated below the ephemeral range (32768 and up on Linux, 49152 and up on other
+// systems), so that an outgoing connection cannot take a stopped node's port.
 const (
 	portMin   = 15000
 	portMax   = 32000

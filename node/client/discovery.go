@@ -206,7 +206,7 @@ type nodeCursor struct {
 
 func (t *nodeCursor) url() string { return t.at.url }
 
-// judge classifies the error that ended the stream; see nodeSet.judge.
+// judge classifies the error that ended the stream; see nodeSet.recordFailure.
 func (t *nodeCursor) judge(err error) error { return t.b.judge(t.at, err) }
 
 // next advances to the next node.

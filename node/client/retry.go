@@ -55,10 +55,10 @@ func notFound(err error) bool {
 type backoff struct {
 	patience time.Duration // 0: retry until the context is done
 	pause    time.Duration
-	since    time.Time // start of patience; moved to the first failure if zero or later
+	since    time.Time // start of the retry timeout; moved to the first failure if zero or later
 }
 
-// again waits for the next round. It returns false if ctx is done or patience has run out.
+// again waits for the next round. It returns false if ctx is done or the retry timeout has expired.
 func (r *backoff) again(ctx context.Context, err error) bool {
 	now := time.Now()
 	if r.since.IsZero() || r.since.After(now) {
@@ -145,8 +145,8 @@ func ended(ctx context.Context, last error) error {
 	return fmt.Errorf("client: %w: %w", ErrNoAnswer, last)
 }
 
-// each sends a batch, then resends the items with a retryable verdict until patience runs out or
-// ctx is done.
+// each sends a batch, then resends the items with a retryable verdict until the retry timeout
+// expires or ctx is done.
 func each[I, V any](ctx context.Context, c *Client, items []I, send func([]I) ([]V, error), refusal func(V) *api.Error) ([]V, error) {
 	r := backoff{patience: c.patience, since: time.Now()}
 	verdicts, err := send(items)

@@ -55,7 +55,7 @@ type worker struct {
 		draining bool
 		drained  bool // the drain was sent to the node
 		token    string
-		ghosts   int // unanswered hellos; see greeted
+		ghosts   int // unanswered hellos; see noteHello
 
 		limited map[*invocation]struct{} // running under a time limit
 		sweeper *time.Timer

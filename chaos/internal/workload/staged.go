@@ -31,7 +31,7 @@ func (w *Workload) Silence(ctx context.Context, unplug func(host string) (heal f
 	}
 	ends := make(chan struct{})
 	w.silenceEnds.Store(&ends)
-	// An interrupted submission would leave a task that nobody approves.
+	// An interrupted submission would leave a task that is never approved.
 	submitting, cancel := context.WithTimeout(w.tasks.ctx, longLease+w.cfg.Drain)
 	defer cancel()
 	var tasks []task

@@ -94,8 +94,8 @@ func (a *Agent) Run(ctx context.Context) error {
 // releases their tasks.
 func (a *Agent) Abort() { a.stop() }
 
-// perform runs the command for one task. ctx is cancelled if the task finishes elsewhere or is
-// reassigned.
+// perform runs the command for one task. ctx is cancelled if the task is finished by another caller
+// or is reassigned.
 func (a *Agent) perform(ctx context.Context, t *client.Task) api.Settlement {
 	run := ctx
 	if a.cfg.Timeout > 0 {

@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Position is a position between two records of a shard. Journals are identical on all nodes, so a
-// reader can resume from a Place on any node.
+// Position is a point between two records of a shard. Journals are identical on all nodes, so a
+// reader can resume from a Position on any node.
 type Position struct {
 	Seq    uint64 // of the preceding record
 	Offset int64

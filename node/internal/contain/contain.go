@@ -43,7 +43,7 @@ func Call(log *slog.Logger, site string, fn func() error) (err error) {
 	return err
 }
 
-// Func wraps fn for a goroutine or timer whose result nobody waits for.
+// Func wraps fn for a goroutine or timer whose result is not awaited.
 func Func(log *slog.Logger, site string, fn func()) func() {
 	return func() { _ = Run(log, site, fn) }
 }

@@ -131,7 +131,7 @@ func (l *Log) appendValuesLocked(seg *segment) error {
 // placeLocked queues a record and applies its changes.
 func (l *Log) placeLocked(seg *segment, b *Batch, sum uint32) error {
 	r := &record{buf: l.takeLocked(b), pos: l.mu.end, seg: seg}
-	h := r.buf[:headBytes] // completed by follow when the record is written
+	h := r.buf[:headBytes] // completed by finishHeader when the record is written
 	binary.LittleEndian.PutUint32(h[8:], sum)
 	binary.LittleEndian.PutUint32(h[12:], uint32(len(r.buf)-headBytes))
 	binary.LittleEndian.PutUint64(h[16:], uint64(r.pos))

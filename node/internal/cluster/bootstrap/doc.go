@@ -1,4 +1,4 @@
-// Package bootstrap bootstraps a cluster from independent nodes, and stores each node's
+// Package bootstrap forms a cluster from independent nodes, and stores each node's
 // identity.
 //
 // # Types

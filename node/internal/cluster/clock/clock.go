@@ -146,8 +146,8 @@ func (c *Clock) Check() (news changes) {
 	return news
 }
 
-// updateOffset moves Ahead to the median offset. passed is the time since the last Look. The caller must
-// hold mu.
+// updateOffset moves Ahead to the median offset. passed is the time since the last Check. The
+// caller must hold mu.
 func (c *Clock) updateOffset(passed time.Duration) (news changes) {
 	all := []int64{c.mu.own}
 	for _, p := range c.mu.peers {

@@ -14,11 +14,12 @@ import (
 	"github.com/quorate/quorate/node/internal/contain"
 )
 
-// countingConn counts the bytes received on a connection. beat uses the count to detect liveness.
+// countingConn counts the bytes received on a connection. keepAlive uses the count to detect
+// liveness.
 type countingConn struct {
 	net.Conn
 	raw      net.Conn      // the connection underneath Config.Guard; equal to Conn without a Guard
-	received atomic.Uint64 // written by the reader, read by beat and status
+	received atomic.Uint64 // written by the reader, read by keepAlive and status
 }
 
 func (c *countingConn) Read(b []byte) (int, error) {

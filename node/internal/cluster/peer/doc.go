@@ -42,16 +42,16 @@
 //
 // # Goroutines
 //
-//	name     started by    exits when
-//	accept   Transport     the listener is closed
-//	greet    accept        the handshake ends or exceeds HandshakeTimeout
-//	dial     Transport     Close or RemovePeer is called; one per peer with a larger raft ID
-//	serve    greet, dial   read, write and beat have exited; one per connection
-//	read     serve         the connection is closed
-//	write    serve         the outbox is closed
-//	beat     serve         the connection is closed
-//	request  read          the handler returns; closing the connection cancels its context
-//	respond  a [Server]    the full queue has space again, or the connection is closed
+//	name       started by      exits when
+//	accept     Transport       the listener is closed
+//	accepted   accept          the handshake ends or exceeds HandshakeTimeout
+//	dial       Transport       Close or RemovePeer is called; one per peer with a larger raft ID
+//	serve      accepted, dial  read, write and keepAlive have exited; one per connection
+//	read       serve           the connection is closed
+//	write      serve           the outbox is closed
+//	keepAlive  serve           the connection is closed
+//	request    read            the handler returns; closing the connection cancels its context
+//	respond    a [Server]      the full queue has space again, or the connection is closed
 //
 // Close waits for all of them except respond, which no longer blocks at that point.
 package peer

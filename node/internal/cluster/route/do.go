@@ -22,8 +22,8 @@ type CommandResult struct {
 	Err     error
 }
 
-// Do is the entry point for writes. It sends commands to the shard's leader and returns one Answer
-// per command, in order.
+// Do is the entry point for writes. It sends commands to the shard's leader and returns one
+// CommandResult per command, in order.
 //
 // Commands are idempotent (a submit by its key, others by epoch or state), so Do retries transient
 // failures until ctx is done. A command that is still unresolved then gets an unknown-outcome error
@@ -137,7 +137,7 @@ func failAll(count int, err error) []CommandResult {
 	return a
 }
 
-// Buffer sizing for a batch: the maximum estimated size of a command, and the allowance for
+// Buffer sizing for a batch: the maximum estimated size of a command, and the headroom for
 // commands longer than the first.
 const (
 	CommandGuess = 1 << 10
@@ -263,7 +263,7 @@ func isNew(c ledger.Command) bool {
 	return false
 }
 
-// FromProposalResult converts a proposal result to an Answer.
+// FromProposalResult converts a proposal result to a CommandResult.
 func FromProposalResult(r raftstore.Result) CommandResult {
 	switch {
 	case r.Err == nil && r.Outcome == nil:

@@ -33,7 +33,7 @@ func (n *Router) doRemote(ctx context.Context, id uint64, shard uint32, cmds []l
 	return append(answers, failAll(len(cmds)-len(answers), problem.ErrNotLeader)...) // the rest were not sent
 }
 
-// forward sends as many commands as fit in one batch. On error, every returned Answer carries that
+// forward sends as many commands as fit in one batch. On error, every returned result carries that
 // error.
 func (n *Router) forward(ctx context.Context, id uint64, shard uint32, cmds []ledger.Command) ([]CommandResult, error) {
 	buf := frames.Get().(*[]byte)
@@ -171,7 +171,7 @@ func decodeDo(b []byte) (shard uint32, cmds []ledger.Command, err error) {
 	return shard, cmds, nil
 }
 
-// An Answer is encoded as one of these kinds, followed by an outcome or an error.
+// A CommandResult is encoded as one of these kinds, followed by an outcome or an error.
 const (
 	wireOutcome byte = iota
 	wireNotLeader
@@ -179,7 +179,7 @@ const (
 	wireError
 )
 
-// usualAnswerBytes is the typical size of an encoded Answer.
+// usualAnswerBytes is the typical size of an encoded CommandResult.
 const usualAnswerBytes = 40
 
 func encodeAnswers(answers []CommandResult) []byte {

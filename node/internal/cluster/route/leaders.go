@@ -90,7 +90,7 @@ func (l *leaders) markLogged(shard uint32, id uint64) bool {
 	return was != id
 }
 
-// LogLeader logs a leader change. It ignores id 0, because watchHeadless reports shards that stay
+// LogLeader logs a leader change. It ignores id 0, because package members reports shards that stay
 // leaderless.
 func (n *Router) LogLeader(shard uint32, id uint64) {
 	if id != 0 && n.Leaders.markLogged(shard, id) {

@@ -13,5 +13,5 @@
 // it has elapsed, so each fleet adds one or two log entries per minute by default.
 //
 // A leader's only privilege is to distribute work under its term. Tasks still go to any capable
-// agent, whoever submits them.
+// agent, regardless of the submitter.
 package election

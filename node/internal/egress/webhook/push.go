@@ -15,7 +15,7 @@ import (
 )
 
 // push is a push subscription as stored in the ledger. Its token and credentials are stored
-// separately, as the outlet's secret.
+// separately, as the destination's secret.
 type push struct {
 	TaskID string `json:"task_id"`
 	URL    string `json:"url"`

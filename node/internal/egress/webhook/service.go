@@ -19,7 +19,7 @@ import (
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
-// Name prefixes of the kinds of outlet.
+// Name prefixes of the kinds of destination.
 const (
 	classWebhook = "webhook/"
 	classPush    = "push/"
@@ -46,7 +46,7 @@ type Outlets struct {
 	Work func(ctx context.Context, id string, about []byte, client *http.Client, secret string) error
 }
 
-// snapshot is an immutable snapshot of the outlets in the local replica.
+// snapshot is an immutable copy of the destinations in the local replica.
 type snapshot struct {
 	outlets []*ledger.Outlet // webhooks, push subscriptions and remote agents
 	hosts   hosts
@@ -59,7 +59,7 @@ const (
 	placeTimeout = 5 * time.Second
 )
 
-// New returns the outlet service of r's node. It reads events from a and task status from t.
+// New returns the webhook service of r's node. It reads events from a and task status from t.
 func New(r *route.Router, a *audit.Audit, t *tasks.Tasks, ring *keyring.Ring) *Outlets {
 	n := &Outlets{Router: r, audit: a, tasks: t, ring: ring, changed: make(chan struct{}, 1), public: newClient(false, r.Cfg.Dial), private: newClient(true, r.Cfg.Dial)}
 	n.all.Store(&snapshot{})
@@ -70,7 +70,7 @@ func New(r *route.Router, a *audit.Audit, t *tasks.Tasks, ring *keyring.Ring) *O
 
 func (n *Outlets) hosts() hosts { return n.all.Load().hosts }
 
-// Changed reloads the outlets from the local control shard replica. The state machine calls it
+// Changed reloads the destinations from the local control shard replica. The state machine calls it
 // after each change.
 func (n *Outlets) Changed() {
 	k := &snapshot{hosts: hosts{}}
@@ -98,7 +98,7 @@ func (n *Outlets) Run() {
 	}
 }
 
-// job identifies the delivery of one shard's events to one outlet.
+// job identifies the delivery of one shard's events to one destination.
 type job struct {
 	name  string
 	shard uint32
@@ -110,12 +110,12 @@ type worker struct {
 	done           atomic.Bool
 }
 
-// same reports whether two outlets have the same configuration.
+// same reports whether two destinations have the same configuration.
 func same(a, b *ledger.Outlet) bool {
 	return a == b || a.Fleet == b.Fleet && a.Key == b.Key && bytes.Equal(a.About, b.About) && bytes.Equal(a.Sealed, b.Sealed)
 }
 
-// superviseWorkers runs one worker for each pair of outlet and shard led by this node.
+// superviseWorkers runs one worker for each pair of destination and shard led by this node.
 func (n *Outlets) superviseWorkers() {
 	workers := map[job]*worker{}
 	owner, stopAll := context.WithCancel(n.Ctx)
@@ -177,7 +177,8 @@ func (n *Outlets) shardsOf(x *ledger.Outlet) []uint32 {
 	return n.Store.Shards()
 }
 
-// runWorker runs the worker for one outlet and shard until ctx is done or the work is finished.
+// runWorker runs the worker for one destination and shard until ctx is done or the work is
+// finished.
 func (n *Outlets) runWorker(ctx context.Context, x *ledger.Outlet, shard uint32) {
 	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil { // to see the previous leader's cursor
 		return
@@ -192,7 +193,7 @@ func (n *Outlets) runWorker(ctx context.Context, x *ledger.Outlet, shard uint32)
 	}
 }
 
-// cursorOf returns an outlet's delivery cursor for a shard.
+// cursorOf returns a destination's delivery cursor for a shard.
 func (n *Outlets) cursorOf(name string, shard uint32) (s ledger.Sent, known bool) {
 	s.Shard = shard
 	n.Control.View(func(c *ledger.Control) {
@@ -209,8 +210,8 @@ func (n *Outlets) cursorOf(name string, shard uint32) (s ledger.Sent, known bool
 	return s, known
 }
 
-// saveCursor saves an outlet's delivery cursor in the control shard. It returns false if the outlet was
-// deleted or ctx is done.
+// saveCursor saves a destination's delivery cursor in the control shard. It returns false if the
+// destination was deleted or ctx is done.
 func (n *Outlets) saveCursor(ctx context.Context, name string, s ledger.Sent) bool {
 	for pause := pollInterval; ctx.Err() == nil; pause = min(2*pause, time.Minute) {
 		a := n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.OutletSent{Name: name, Sent: s}})[0]
@@ -271,7 +272,7 @@ func (n *Outlets) places(ctx context.Context) (list []ledger.Sent, err error) {
 	return list, nil
 }
 
-// change proposes an outlet command.
+// change proposes a destination command.
 func (n *Outlets) change(ctx context.Context, name string, c ledger.Command) error {
 	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
 	switch {
@@ -283,8 +284,8 @@ func (n *Outlets) change(ctx context.Context, name string, c ledger.Command) err
 	return problem.RefusedWebhook(name, a.Outcome)
 }
 
-// remove deletes an outlet that the caller has just looked up. NotFound counts as success, because
-// the command is retried if its response is lost.
+// remove deletes a destination that the caller has just looked up. NotFound counts as success,
+// because the command is retried if its response is lost.
 func (n *Outlets) remove(ctx context.Context, x *ledger.Outlet) error {
 	a := n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.OutletRemove{Name: x.Name, By: api.CallerOf(ctx).Name}})[0]
 	switch {

@@ -12,7 +12,7 @@
 // # Limits
 //
 //	message size                 MaxMessageBytes, or Config.MaxMessageBytes
-//	total bytes in flight        gate.MaxInFlightBytes, or Config.Bytes: too_many_bytes
+//	total bytes in flight        limiter.MaxInFlightBytes, or Config.Bytes: too_many_bytes
 //	time to read a large message largeMessageTimeout: message_timeout
 //	task bytes per message       maxPushBytes, but at least one task
 //	credit                       api.MaxCredit

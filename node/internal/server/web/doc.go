@@ -1,5 +1,5 @@
-// Package web is a node's HTTP server. It serves the operations of [Backend] as JSON and generates
-// an OpenAPI 3.1 document from the same table.
+// Package web is a node's HTTP server. It serves the operations of an [ops.Table] as JSON and
+// generates an OpenAPI 3.1 document from the same table.
 //
 // Decoding is strict: an unknown field, a wrong type or trailing data is rejected with an error
 // that identifies it. Every error is RFC 9457 problem JSON with layer, code and retry. Cross-origin

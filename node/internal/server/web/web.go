@@ -68,7 +68,7 @@ type Config struct {
 	StreamPrefix string
 }
 
-// bodySlack is the allowance for the parts of a body other than payloads, such as names and keys.
+// bodySlack is the headroom for the parts of a body other than payloads, such as names and keys.
 const bodySlack = 64 << 10
 
 type server struct {

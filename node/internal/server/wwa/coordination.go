@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
-// The specification defines no bodies for these paths, so they use the fields of its coordination
-// messages.
+// coordination returns the coordination operations. The specification defines no bodies for their
+// paths, so they use the fields of its coordination messages.
 func (f *adapter) coordination() []ops.Operation {
 	return []ops.Operation{
 		path("POST", "/coordination/elect-leader", ops.Work, func(ctx context.Context, _ *ops.Request, in api.Candidacy) (any, error) {

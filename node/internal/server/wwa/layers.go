@@ -7,7 +7,8 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 )
 
-// The specification defines no fields for layers, so the responses use the native format.
+// layers returns the operations of the layer model. The specification defines no fields for layers,
+// so the responses use the native format.
 func (f *adapter) layers() []ops.Operation {
 	return []ops.Operation{
 		path("GET", "/osi-model", ops.Look, func(ctx context.Context, _ *ops.Request, _ none) (any, error) {

@@ -43,7 +43,7 @@ type agentSlot struct {
 	}
 }
 
-// parkedCall is a lease call that waits for up to room tasks matching caps.
+// parkedCall is a lease call that waits for tasks matching caps; room is the maximum number.
 type parkedCall struct {
 	room  int
 	caps  []string
@@ -184,7 +184,8 @@ func (n *Agents) leaseExcept(ctx context.Context, seat *agentSlot, limit int, wi
 	}
 }
 
-// leaseOnce leases up to room tasks. If wait is true, it blocks for the first.
+// leaseOnce leases tasks; room is the maximum number. If wait is true, it blocks for the first
+// task.
 func (n *Agents) leaseOnce(ctx context.Context, s *agentSlot, w *sched.Worker, caps []string, room int, wait bool) []api.Lease {
 	if stolen := s.takeDelivery(room); stolen != nil {
 		return stolen

@@ -26,7 +26,8 @@ import (
 // winning node announces its session again, in case the other missed it. Turns are not kept
 // forever, so the newer session wins if the two are more than sessionCross apart.
 
-// A resume token consists of the turn (uint32), random bytes and a MAC.
+// resumeNonceBytes is the length of a resume token's nonce: the session's sequence number (uint32)
+// and random bytes. A MAC follows the nonce.
 const resumeNonceBytes = 12
 
 func (n *Agents) resumeMAC(agent string, nonce []byte) []byte {

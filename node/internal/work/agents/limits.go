@@ -34,7 +34,7 @@ const (
 
 // QueryUsage queries the peers and lease tables for an agent's usage, unless all their promises
 // are still valid. Reserve capacity before calling it. alone reports whether the agent has no usage
-// elsewhere.
+// on other nodes.
 func (n *Agents) QueryUsage(ctx context.Context, agent string, u *lease.Usage) (alone bool) {
 	h, peers := n.Holds, n.Others()
 	all := append(slices.Clone(peers), lease.NodeRef{RaftID: n.ID.RaftID}) // includes the local lease tables

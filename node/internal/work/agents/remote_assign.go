@@ -20,12 +20,13 @@ import (
 // approved.
 //
 // If a remote agent leads the best local one by remoteMargin, or no local agent is waiting, the
-// leader leases the task to it and notifies its node (NotifyGift). That node records the lease, or
-// returns it at once if the agent is no longer idle. Lost messages are handled as for any lease
-// (handback.go). Only the remaining tasks are announced to peers as queued.
+// leader leases the task to it and notifies its node (NotifyRemoteAssignment). That node records
+// the lease, or returns it at once if the agent is no longer idle. Lost messages are handled as for
+// any lease (handback.go). Only the remaining tasks are announced to peers as queued.
 //
 // An agent receives one such task per announcement. Under a backlog no agent stays idle, and the
 // cost is one atomic load per lease call that waited.
+
 const remoteMargin = 0.1 // fraction of the sum of the weights
 
 // remoteIdle tracks the idle agents announced by peers and by this node.

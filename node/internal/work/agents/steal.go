@@ -24,6 +24,7 @@ import (
 //
 // If a response is lost, the new lease stays unconfirmed. The leader then queries the node and
 // requeues the task (handback.go).
+
 const recallWait = 500 * time.Millisecond // timeout for the victim's response
 
 // stealUnstartedRequest asks a node for its agents' unstarted tasks.
@@ -227,7 +228,7 @@ func (s *agentSlot) deliver(list []api.Lease) <-chan struct{} {
 	return p.taken
 }
 
-// takeDelivery dequeues the oldest delivery if it has at most room leases.
+// takeDelivery dequeues the oldest delivery if it has no more leases than room allows.
 func (s *agentSlot) takeDelivery(room int) []api.Lease {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -52,7 +52,7 @@ type livenessReport struct {
 	Age     int64    `json:"age_ms,omitempty"` // relative, because node clocks are not comparable
 	At      int64    `json:"at_ms,omitempty"`  // by Node's clock; 0: unset
 	Backoff string   `json:"rests,omitempty"`  // reason for a backoff, if any
-	Whole   bool     `json:"whole,omitempty"`  // Rests is valid even though Load is set
+	Whole   bool     `json:"whole,omitempty"`  // Backoff is valid even though Load is set
 	Holds   bool     `json:"holds,omitempty"`  // the agent is silent but holds a valid lease (silence.go)
 }
 

@@ -47,10 +47,11 @@ type Ranking struct {
 // it.
 //
 // The shard leader assigns a task immediately to the best agent waiting locally. It picks an idle
-// remote agent only if that agent leads by giftMargin or no local agent is waiting. Otherwise the
-// task is queued, and remote agents fetch it in arrival order. A slightly better remote agent, or
-// one idle for less than idleLookMax, can therefore be skipped. The reason is cost: a local lease
-// takes about a microsecond, and a remote assignment takes a network round trip.
+// remote agent only if that agent leads by a margin (remoteMargin in package agents) or no local
+// agent is waiting. Otherwise the task is queued, and remote agents fetch it in arrival order. A
+// slightly better remote agent, or one idle for less than idleLookMax, can therefore be skipped.
+// The reason is cost: a local lease takes about a microsecond, and a remote assignment takes a
+// network round trip.
 type Choice struct {
 	RankInputs
 	Of *Ranking

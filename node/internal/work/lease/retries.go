@@ -127,7 +127,8 @@ func (x *RetryList) Add(p WithheldRetry) {
 	}
 }
 
-// Take removes and returns up to room tasks that match caps and that agent has not failed.
+// Take removes and returns the tasks that match caps and that agent has not failed; room is the
+// maximum number.
 func (x *RetryList) Take(agent string, caps []string, room int) (out []sched.Handle) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
