@@ -74,7 +74,7 @@ func (t *Tasks) validateSpec(id TaskID, v *specView) Outcome {
 	bad := ""
 	switch {
 	case id.Shard() != t.shard:
-		bad = "the task ID names another shard"
+		bad = "the task ID belongs to another shard"
 	case len(v.fleet) == 0 || len(v.action) == 0 || len(v.target) == 0:
 		bad = "fleet, action or target is missing"
 	case max(len(v.fleet), len(v.action), len(v.target), len(v.session), len(v.by)) > maxNameBytes:
@@ -84,11 +84,11 @@ func (t *Tasks) validateSpec(id TaskID, v *specView) Outcome {
 	case len(v.description) > maxDescriptionBytes:
 		bad = "the description is too long"
 	case v.priority > PriorityCritical:
-		bad = "no such priority"
+		bad = "unknown priority"
 	case v.guarantee < BestEffort || v.guarantee > ExactlyOnce:
-		bad = "no such guarantee"
+		bad = "unknown guarantee"
 	case v.retry.Backoff > BackoffFixed:
-		bad = "no such backoff"
+		bad = "unknown backoff strategy"
 	case v.retry.InitialDelayMillis < 0 || v.retry.MaxDelayMillis < 0:
 		bad = "a delay is negative"
 	case v.lease <= 0:
@@ -200,7 +200,7 @@ func (t *Tasks) expire(c *Expire) Outcome {
 	i, e := t.find(c.ID)
 	switch {
 	case c.Reason > ReasonAttemptTimeout || c.Reason > ReasonAgentLost && t.journal.rules < Format3 || len(c.Agent) > maxNameBytes:
-		return Outcome{Code: Invalid, ID: c.ID, Detail: "no such reason, or the agent's name is too long"}
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the expiry reason is unknown, or the agent name is too long"}
 	case e == nil:
 		return Outcome{Code: NotFound, ID: c.ID}
 	case e.x != nil && e.logged():
@@ -305,7 +305,7 @@ func (t *Tasks) timeout(id TaskID, held *Interrupt) Outcome {
 
 func (t *Tasks) cancel(c *Cancel, held *Interrupt) Outcome {
 	if len(c.By) > maxNameBytes || len(c.Reason) > maxErrorBytes {
-		return Outcome{Code: Invalid, ID: c.ID, Detail: "the reason or the name of who asks is too long"}
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the reason or the caller name is too long"}
 	}
 	i, e := t.find(c.ID)
 	switch {
@@ -337,7 +337,7 @@ func (t *Tasks) cancel(c *Cancel, held *Interrupt) Outcome {
 
 func (t *Tasks) retry(c *Retry) Outcome {
 	if len(c.By) > maxNameBytes {
-		return Outcome{Code: Invalid, ID: c.ID, Detail: "the name of who asks is too long"}
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the caller name is too long"}
 	}
 	i, e := t.find(c.ID)
 	if e != nil && i == 0 { // copy: awaited calls find, which overwrites t.scratch
@@ -381,7 +381,7 @@ func (t *Tasks) retry(c *Retry) Outcome {
 
 func (t *Tasks) refused(c *Refused) Outcome {
 	if c.Code == OK || c.Code.String() == "" || max(len(c.Verb), len(c.Agent)) > maxNameBytes {
-		return Outcome{Code: Invalid, ID: c.ID, Detail: "no such refusal, or a name is too long"}
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the rejection code is invalid, or a name is too long"}
 	}
 	_, e := t.find(c.ID)
 	if e == nil {

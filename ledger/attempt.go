@@ -63,7 +63,7 @@ func (c *EndAttempt) needsEvidence(e *entry) bool {
 	if e.guarantee != ExactlyOnce {
 		return false
 	}
-	if c.NotDone { // the receiver of a handoff cannot speak for the sender
+	if c.NotDone { // the receiver of a handoff cannot vouch for the sender's attempt
 		return e.x.Terms.Verifiable() && slices.ContainsFunc(e.x.Handoffs, func(h Handoff) bool { return h.State == HandoffAccepted && h.Epoch == e.epoch })
 	}
 	return c.Observed != ObservedFailure || e.x.Terms.Verifiable()

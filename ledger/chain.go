@@ -55,11 +55,11 @@ func VerifyChain(shard uint32, prev Head, journal []byte) (next Head, rec *Recor
 	case derr != nil:
 		return fail("altered or truncated: %v", derr)
 	case rec.Shard != shard:
-		return fail("foreign or altered: it says shard %d", rec.Shard)
+		return fail("foreign or altered: the record belongs to shard %d", rec.Shard)
 	case rec.Seq > prev.Seq+1:
-		return fail("missing or altered: record %d stands in its place", rec.Seq)
+		return fail("missing or altered: found record %d instead", rec.Seq)
 	case rec.Seq <= prev.Seq:
-		return fail("out of order or altered: record %d stands in its place", rec.Seq)
+		return fail("out of order or altered: found record %d instead", rec.Seq)
 	}
 	if body[0] != recordVersion1 {
 		return Head{Seq: rec.Seq, Hash: runningSum(&prev.Hash, body)}, rec, body, nil
@@ -69,7 +69,7 @@ func VerifyChain(shard uint32, prev Head, journal []byte) (next Head, rec *Recor
 	h.Write(body)
 	next.Seq = rec.Seq
 	if h.Sum(next.Hash[:0]); next.Hash != stored {
-		return fail("altered: its bytes and those before it do not give its chain hash")
+		return fail("altered: the chain hash does not match this record and its predecessors")
 	}
 	return next, rec, body, nil
 }
@@ -78,11 +78,11 @@ func VerifyChain(shard uint32, prev Head, journal []byte) (next Head, rec *Recor
 func (h Head) Reaches(shard uint32, head Head) error {
 	switch {
 	case h.Seq < head.Seq:
-		return &ChainError{Shard: shard, Seq: h.Seq + 1, Reason: fmt.Sprintf("missing: the log ends before it, its head is record %d", head.Seq)}
+		return &ChainError{Shard: shard, Seq: h.Seq + 1, Reason: fmt.Sprintf("missing: the log is truncated; its head is record %d", head.Seq)}
 	case h.Seq > head.Seq:
-		return &ChainError{Shard: shard, Seq: head.Seq + 1, Reason: "beyond the head"}
+		return &ChainError{Shard: shard, Seq: head.Seq + 1, Reason: "the record is past the expected head"}
 	case h.Hash != head.Hash:
-		return &ChainError{Shard: shard, Seq: h.Seq, Reason: "another chain than the head's"}
+		return &ChainError{Shard: shard, Seq: h.Seq, Reason: "the chain hash does not match the expected head"}
 	}
 	return nil
 }

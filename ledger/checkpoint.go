@@ -18,7 +18,7 @@ func (t *Tasks) Freeze() (puts []KV, deletes [][]byte, meta []byte) {
 // depend on the number of changed tasks. Call FreezeSome to get the rows.
 func (t *Tasks) BeginFreeze() (meta []byte) {
 	if t.encoded < len(t.frozen) {
-		panic("ledger: invariant: a Freeze begins while the last one is not taken whole")
+		panic("ledger: invariant: Freeze started before the previous one finished")
 	}
 	t.freezeExtras()
 	if len(t.frozen) == 0 {
@@ -42,7 +42,7 @@ type Room struct {
 	puts  []KV
 }
 
-// FreezeInto is like FreezeSome but reuses room. It overwrites the rows previously returned from
+// FreezeInto is like FreezeSome but reuses the buffers in room. It overwrites the rows previously returned from
 // that buffer.
 func (t *Tasks) FreezeInto(room *Room, n int) (puts []KV, deletes [][]byte, more bool) {
 	from, to := t.encoded, min(t.encoded+n, len(t.frozen))
@@ -138,7 +138,7 @@ func (t *Tasks) Thaw() {
 // between calls.
 func (t *Tasks) ThawSome(n int) (more bool) {
 	if t.encoded < len(t.frozen) {
-		panic("ledger: invariant: thawed while the Freeze is not taken whole")
+		panic("ledger: invariant: thawed before the Freeze finished")
 	}
 	to := min(t.thawed+n, len(t.frozen))
 	for _, i := range t.frozen[t.thawed:to] {
@@ -196,7 +196,7 @@ func (t *Tasks) restore(meta []byte) error {
 		}
 		e := w.entry(t.names)
 		if e.state.Terminal() || e.id.Shard() != t.shard {
-			bad = fmt.Errorf("task %s is no open task of this shard: %w", e.id, ErrMalformed)
+			bad = fmt.Errorf("task %s is not an open task of this shard: %w", e.id, ErrMalformed)
 			return false
 		}
 		open[e.state]++
@@ -210,7 +210,7 @@ func (t *Tasks) restore(meta []byte) error {
 	}
 	for s, n := range open {
 		if !State(s).Terminal() && n != t.counts[s] {
-			return fmt.Errorf("%d tasks are %s, meta says %d: %w", n, State(s), t.counts[s], ErrMalformed)
+			return fmt.Errorf("%d tasks are %s, but the metadata counts %d: %w", n, State(s), t.counts[s], ErrMalformed)
 		}
 	}
 	if err := t.restoreKeys(); err != nil {

@@ -121,7 +121,7 @@ const (
 // DecodeCommand decodes b, which must hold exactly one command. The result does not alias b.
 func DecodeCommand(b []byte) (Command, error) {
 	if len(b) > MaxCommandBytes {
-		return nil, fmt.Errorf("ledger: command of %d bytes, at most %d: %w", len(b), MaxCommandBytes, ErrMalformed)
+		return nil, fmt.Errorf("ledger: command of %d bytes exceeds the limit of %d: %w", len(b), MaxCommandBytes, ErrMalformed)
 	}
 	r := newReader(b)
 	c := newCommand(readHead(&r))

@@ -71,7 +71,7 @@ func (c *Declare) read(r *reader) {
 func (c *Declare) readTerms(r *reader) {
 	c.Terms.read(r)
 	if r.err == nil && c.kind() != kind(r.b[1]) {
-		r.fail("the terms are another command's")
+		r.fail("the terms belong to another command")
 	}
 	c.Agent, c.Node, c.Instance = r.string(), r.string(), r.string()
 }

@@ -29,7 +29,7 @@ func (c *Consent) read(r *reader) {
 
 func (t *Tasks) consent(c *Consent) Outcome {
 	if c.By == "" || len(c.By) > maxNameBytes || len(c.Reason) > maxErrorBytes {
-		return Outcome{Code: Invalid, ID: c.ID, Detail: "who consents is missing, or the name or the reason is too long"}
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the approver name is missing, or the name or the reason is too long"}
 	}
 	i, e := t.find(c.ID)
 	if e == nil {

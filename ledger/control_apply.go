@@ -154,7 +154,7 @@ func (c *Control) removeNode(raftID uint64) {
 
 func (c *Control) nodeRemove(x *NodeRemove) Outcome {
 	if len(x.By) > maxNameBytes {
-		return invalid("the name of who asks is too long")
+		return invalid("the caller name is too long")
 	}
 	if len(c.members.rows) > 0 {
 		return invalid("members are removed step by step")

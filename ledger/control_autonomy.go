@@ -39,7 +39,7 @@ func (c *Control) Autonomies() []Autonomy { return c.autonomies.values() }
 
 func (c *Control) fleetAutonomy(x *FleetAutonomy) Outcome {
 	p := &Autonomy{Fleet: x.Fleet, Score: x.Score, By: x.By, SetMillis: c.now}
-	return setPolicy(&c.autonomies, p, policyChange{"autonomy", VerbFleetAutonomy, x.By, x.Remove})
+	return setPolicy(&c.autonomies, p, policyChange{"an autonomy policy", VerbFleetAutonomy, x.By, x.Remove})
 }
 
 const maxScore = 1000
@@ -48,7 +48,7 @@ func (p *Autonomy) key() string { return p.Fleet }
 
 func (p *Autonomy) flaw() string {
 	if p.Score > maxScore {
-		return fmt.Sprintf("a score has up to %d thousandths", maxScore)
+		return fmt.Sprintf("the score must not exceed %d (in thousandths)", maxScore)
 	}
 	return ""
 }

@@ -160,7 +160,7 @@ func (c *Control) budgetPut(x *BudgetPut) Outcome {
 	case old == now:
 		return Outcome{Replayed: true}
 	case !known && c.budgets.full():
-		return invalid(fmt.Sprintf("there are %d budgets, the most there may be: remove some", MaxBudgets))
+		return invalid(fmt.Sprintf("the limit of %d budgets is reached; remove unused budgets", MaxBudgets))
 	}
 	c.budgets.put(&now)
 	c.record(Record{Verb: VerbBudgetPut, Actor: x.By, Fleet: x.Fleet, Detail: now.detail()})

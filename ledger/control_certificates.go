@@ -167,7 +167,7 @@ func (c *Control) certify(x *Certify) Outcome {
 	case c.keyOf(x.Agent) != x.Key:
 		return Outcome{Code: NotDue, Detail: "the agent has another key since it was tested"}
 	case c.certificates.get(x.Agent) == nil && c.certificates.full():
-		return invalid(fmt.Sprintf("%d agents have certificates, the most that may", MaxCertificates))
+		return invalid(fmt.Sprintf("the limit of %d agents with certificates is reached", MaxCertificates))
 	}
 	next := &Certificate{Agent: x.Agent, Tier: x.Tier, Model: x.Model, Key: x.Key, Can: capabilityDigest(a.Capabilities), Evidence: x.Evidence, Passed: x.Passed,
 		By: x.By, Cluster: c.cluster.ID, Millis: c.now, EndMillis: c.now + x.LifeMillis}

@@ -75,7 +75,7 @@ func (x *Credential) bad() string {
 	case x.Name == "" || x.Origin == "" || x.Header == "" || x.Key == "" || len(x.Sealed) == 0:
 		return "a credential needs a name, an origin, a header and a sealed secret"
 	case len(x.CA) > MaxCABytes || long > maxNameBytes || many > maxCredentialSet || len(x.Sealed) > maxSealedBytes:
-		return fmt.Sprintf("a text of the credential is too long, or there are more than %d of something", maxCredentialSet)
+		return fmt.Sprintf("a credential field is too long, or a list has more than %d entries", maxCredentialSet)
 	}
 	return ""
 }
@@ -98,7 +98,7 @@ func (c *Control) credentialPut(x *CredentialPut) Outcome {
 	case bytes.Equal(old.append(nil), now.append(nil)):
 		return Outcome{Replayed: true}
 	case !known && c.credentials.full():
-		return invalid(fmt.Sprintf("there are %d credentials, the most there may be: remove some", MaxCredentials))
+		return invalid(fmt.Sprintf("the limit of %d credentials is reached; remove unused credentials", MaxCredentials))
 	}
 	c.credentials.put(&now)
 	c.record(Record{Verb: VerbCredentialPut, Actor: x.By, Fleet: x.Fleet, Detail: now.detail()})

@@ -104,7 +104,7 @@ func (c *Control) documentPut(x *DocumentPut) Outcome {
 	case old != nil && bytes.Equal(old.Text, x.Text):
 		return Outcome{Replayed: true}
 	case old == nil && len(c.Documents(now.class())) >= MaxDocuments:
-		return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("there are %d of class %s, the most there may be", MaxDocuments, now.class())}
+		return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("the limit of %d documents of class %s is reached", MaxDocuments, now.class())}
 	}
 	c.documents.put(now)
 	c.recordDocument(now, verb, x.By, x.Text)

@@ -134,7 +134,7 @@ func (c *Control) identityPut(x *IdentityPut) Outcome {
 	case known:
 		return Outcome{Code: Exists, Detail: fmt.Sprintf("agent %s has another key", x.Agent)}
 	case c.identities.full():
-		return invalid(fmt.Sprintf("there are %d identities, the most there may be", MaxIdentities))
+		return invalid(fmt.Sprintf("the limit of %d identities is reached", MaxIdentities))
 	}
 	return c.changeIdentity(&Identity{Agent: x.Agent, Key: x.Key, Status: IdentityActive, About: x.About, EndMillis: x.EndMillis, By: x.By, Millis: c.now},
 		VerbIdentityPut, fmt.Sprintf("ed25519:%x", x.Key))

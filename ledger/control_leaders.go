@@ -143,7 +143,7 @@ func (c *Control) leaderStand(x *LeaderStand) Outcome {
 		return Outcome{Code: NotFound, Detail: "there is no agent " + x.Agent}
 	}
 	if c.leaderships.get(x.Fleet) == nil && c.leaderships.full() && !c.evictLeadership() {
-		return invalid(fmt.Sprintf("%d fleets have leaders, the most there may be", MaxLedFleets))
+		return invalid(fmt.Sprintf("the limit of %d fleets with leaders is reached", MaxLedFleets))
 	}
 	l := c.leadership(x.Fleet)
 	c.endLeader(l, false)
@@ -157,7 +157,7 @@ func (c *Control) leaderStand(x *LeaderStand) Outcome {
 		me.AskedMillis = l.Candidates[i].AskedMillis
 		l.Candidates[i] = me
 	case len(l.Candidates) >= maxCandidates:
-		return invalid(fmt.Sprintf("fleet %s has %d candidates, the most there may be", l.Fleet, maxCandidates))
+		return invalid(fmt.Sprintf("fleet %s has reached the limit of %d candidates", l.Fleet, maxCandidates))
 	default:
 		l.Candidates = append(l.Candidates, me)
 		c.recordLeader(VerbLeaderStand, l, x.Agent, "")

@@ -108,7 +108,7 @@ func (x *Outlet) bad() string {
 	case !strings.Contains(x.Name, "/") || len(x.About) == 0:
 		return "an outlet needs a class, a name, and what it is about"
 	case max(len(x.Name), len(x.Fleet), len(x.By), len(x.Key)) > maxNameBytes || len(x.About) > maxOutletAbout || len(x.Sealed) > maxOutletSealed || len(x.Sent) > maxMembers:
-		return "a text of the outlet is too long"
+		return "a field of the destination is too long"
 	}
 	return ""
 }
@@ -127,7 +127,7 @@ func (c *Control) outletPut(x *OutletPut) Outcome {
 			return Outcome{Replayed: true}
 		}
 	} else if many := len(c.outlets.withPrefix(now.class() + "/")); many >= MaxOutlets {
-		return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("there are %d of %s, the most there may be", many, now.class())}
+		return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("the limit of %d destinations of class %s is reached", many, now.class())}
 	}
 	c.outlets.put(&now)
 	c.record(Record{Verb: VerbOutletPut, Actor: x.By, Fleet: x.Fleet, Detail: cut(c.journal.recordText(x.Name), maxDetailBytes)})

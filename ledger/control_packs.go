@@ -103,7 +103,7 @@ func (c *Control) packPut(x *PackPut) Outcome {
 	case known:
 		return Outcome{Code: Exists, Detail: fmt.Sprintf("pack %s is there with another text: give it a new version", x.Name)}
 	case c.packs.full():
-		return invalid(fmt.Sprintf("there are %d packs, the most there may be: remove one that binds no fleet", MaxPacks))
+		return invalid(fmt.Sprintf("the limit of %d rule packs is reached; remove one that no fleet is bound to", MaxPacks))
 	}
 	c.packs.put(&Pack{Name: x.Name, Text: x.Text, By: x.By, Millis: c.now})
 	c.record(Record{Verb: VerbPackPut, Actor: x.By, Pack: x.Name, Detail: x.Name, RequestDigest: digest(x.Text)})
@@ -132,7 +132,7 @@ func (c *Control) fleetBind(x *FleetBind) Outcome {
 	case slices.Equal(old.Packs, x.Packs):
 		return Outcome{Replayed: true}
 	case !known && c.bindings.full():
-		return invalid(fmt.Sprintf("%d fleets have packs, the most that may", MaxBoundFleets))
+		return invalid(fmt.Sprintf("the limit of %d fleets with rule packs is reached", MaxBoundFleets))
 	}
 	for k, name := range x.Packs {
 		if c.packs.get(name) == nil {

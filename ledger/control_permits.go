@@ -63,7 +63,7 @@ func (c *Control) agentPermit(x *AgentPermit) Outcome {
 	case x.Remove && !known, !x.Remove && known && slices.Equal(old.Capabilities, x.Capabilities):
 		return Outcome{Replayed: true}
 	case !x.Remove && !known && c.permits.full():
-		return invalid(fmt.Sprintf("%d agents have permits, the most that may", MaxPermits))
+		return invalid(fmt.Sprintf("the limit of %d agents with permits is reached", MaxPermits))
 	}
 	detail := "removed"
 	if x.Remove {

@@ -133,7 +133,7 @@ func (x *PitfallReport) flaw() string {
 	case x.Fleet == "" || x.Tool == "" || x.Error == "" || x.Agent == "":
 		return "a pitfall needs a fleet, a tool, what went wrong, and who says so"
 	case len(x.Tool) > MaxPitfallTool || max(len(x.Error), len(x.Fix)) > MaxPitfallText:
-		return fmt.Sprintf("a tool has at most %d bytes, and what went wrong, or helped, %d", MaxPitfallTool, MaxPitfallText)
+		return fmt.Sprintf("the tool must not exceed %d bytes, and the error and the fix must not exceed %d bytes each", MaxPitfallTool, MaxPitfallText)
 	case max(len(x.Fleet), len(x.Agent), len(x.Session), len(x.Capability)) > maxNameBytes:
 		return "a name is too long"
 	}
@@ -220,7 +220,7 @@ func (c *Control) pitfallRemove(x *PitfallRemove) Outcome {
 	old := c.pitfalls.get(pitfallKey(x.Fleet, x.ID))
 	switch {
 	case max(len(x.By), len(x.Reason)) > maxNameBytes:
-		return invalid("the name of who asks, or the reason, is too long")
+		return invalid("the caller name or the reason is too long")
 	case old == nil:
 		return Outcome{Code: NotFound, Detail: "there is no such pitfall"}
 	}

@@ -29,7 +29,7 @@ func setPolicy[T any, P policy[T]](t *controlTable[T, P], p P, x policyChange) O
 	case x.remove && old == nil, !x.remove && old != nil && P(old).detail(false) == p.detail(false):
 		return Outcome{Replayed: true}
 	case old == nil && t.full():
-		return invalid(fmt.Sprintf("%d fleets have %s, the most that may", t.limit, x.noun))
+		return invalid(fmt.Sprintf("the limit of %d fleets with %s is reached", t.limit, x.noun))
 	case x.remove:
 		t.remove(fleet)
 	default:

@@ -69,21 +69,21 @@ func (c *Control) Demands() []Demands { return c.demands.values() }
 func (c *Control) fleetDemands(x *FleetDemands) Outcome {
 	for i := len(c.demands.rows) - 1; i >= 0; i-- { // drop expired requirements left behind by test runs
 		if p := c.demands.rows[i]; p.EndMillis != 0 && p.EndMillis <= c.now && p.Fleet != x.Fleet {
-			setPolicy(&c.demands, &Demands{Fleet: p.Fleet}, policyChange{"demands", VerbFleetRequirements, "", true})
+			setPolicy(&c.demands, &Demands{Fleet: p.Fleet}, policyChange{"certificate requirements", VerbFleetRequirements, "", true})
 		}
 	}
 	p := Demands{Fleet: x.Fleet, List: x.List, Only: x.Only, By: x.By, SetMillis: c.now}
 	if x.LifeMillis != 0 {
 		p.EndMillis = c.now + x.LifeMillis
 	}
-	return setPolicy(&c.demands, &p, policyChange{"demands", VerbFleetRequirements, x.By, x.Remove})
+	return setPolicy(&c.demands, &p, policyChange{"certificate requirements", VerbFleetRequirements, x.By, x.Remove})
 }
 
 func (p *Demands) key() string { return p.Fleet }
 
 func (p *Demands) flaw() string {
 	if len(p.List) > MaxDemands || len(p.Only) > maxNameBytes || p.EndMillis < 0 || p.EndMillis-p.SetMillis > MaxRetentionMillis {
-		return fmt.Sprintf("a fleet has up to %d demands, of an agent whose name is short", MaxDemands)
+		return fmt.Sprintf("a fleet can have at most %d requirements, and the agent name and expiry time must be within their limits", MaxDemands)
 	}
 	for _, d := range p.List {
 		action, target, ok := strings.Cut(d.Capability, ":")

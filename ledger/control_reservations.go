@@ -68,7 +68,7 @@ func (c *Control) Strict(fleet string) bool { return c.StrictnessOf(fleet).Stric
 
 func (c *Control) fleetReservations(x *FleetReservations) Outcome {
 	p := Strictness{Fleet: x.Fleet, Strict: x.Strict, Across: x.Across, By: x.By, SetMillis: c.now}
-	return setPolicy(&c.strictness, &p, policyChange{"a rule for their reservations", VerbFleetReservations, x.By, x.Remove})
+	return setPolicy(&c.strictness, &p, policyChange{"a reservation policy", VerbFleetReservations, x.By, x.Remove})
 }
 
 func (p *Strictness) key() string  { return p.Fleet }

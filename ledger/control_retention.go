@@ -62,7 +62,7 @@ func (p *Retention) KeepMillis(keyed bool) int64 {
 
 func (c *Control) fleetRetention(x *FleetRetention) Outcome {
 	p := Retention{Fleet: x.Fleet, TaskMillis: x.TaskMillis, KeyMillis: x.KeyMillis, By: x.By, SetMillis: c.now}
-	return setPolicy(&c.retentions, &p, policyChange{"a retention", VerbFleetRetention, x.By, x.Remove})
+	return setPolicy(&c.retentions, &p, policyChange{"a retention policy", VerbFleetRetention, x.By, x.Remove})
 }
 
 func (p *Retention) key() string { return p.Fleet }
@@ -134,7 +134,7 @@ func (c *Control) RecordRetentions() []RecordRetention { return c.recordRetentio
 
 func (c *Control) fleetRecords(x *FleetRecords) Outcome {
 	p := RecordRetention{Fleet: x.Fleet, Millis: x.Millis, Drop: x.Drop, By: x.By, SetMillis: c.now}
-	return setPolicy(&c.recordRetentions, &p, policyChange{"a retention of their records", VerbFleetRetention, x.By, x.Remove})
+	return setPolicy(&c.recordRetentions, &p, policyChange{"a record retention policy", VerbFleetRetention, x.By, x.Remove})
 }
 
 func (p *RecordRetention) key() string { return p.Fleet }

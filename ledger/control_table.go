@@ -133,7 +133,7 @@ func (t *controlTable[T, P]) removeFunc(match func(*T) bool) bool {
 // removable returns the object that a command of caller by deletes, or nil and the rejection.
 func (t *controlTable[T, P]) removable(key, by, noun string) (*T, Outcome) {
 	if len(by) > maxNameBytes {
-		return nil, invalid("the name of who asks is too long")
+		return nil, invalid("the caller name is too long")
 	}
 	if x := t.get(key); x != nil {
 		return x, Outcome{}

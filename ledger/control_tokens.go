@@ -87,7 +87,7 @@ func (x *TokenPut) bad() string {
 	case x.Name == "" || len(x.Roles) == 0 || x.Hash == [32]byte{}:
 		return "a token needs a name, a role and a hash"
 	case long > maxNameBytes || len(x.Roles) > maxTokenRoles || len(x.Agents) > maxTokenAgents:
-		return fmt.Sprintf("a name is too long, or there are more than %d roles or %d patterns of agents", maxTokenRoles, maxTokenAgents)
+		return fmt.Sprintf("a name is too long, or there are more than %d roles or %d agent patterns", maxTokenRoles, maxTokenAgents)
 	}
 	return ""
 }
@@ -105,7 +105,7 @@ func (c *Control) tokenPut(x *TokenPut) Outcome {
 	}
 	c.sweepTokens()
 	if c.tokens.full() {
-		return invalid(fmt.Sprintf("there are %d tokens, the most there may be: revoke some", MaxTokens))
+		return invalid(fmt.Sprintf("the limit of %d tokens is reached; revoke unused tokens", MaxTokens))
 	}
 	c.tokens.put(&t)
 	c.record(Record{Verb: VerbTokenPut, Actor: x.By, Fleet: x.Fleet, Detail: t.detail()})

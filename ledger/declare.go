@@ -121,7 +121,7 @@ func (t *Tasks) decideAuxiliary(c Command) Outcome {
 	case *MessagesDue:
 		return t.messagesDue()
 	}
-	return Outcome{Code: Invalid, Detail: "not a command that a shard decides"}
+	return Outcome{Code: Invalid, Detail: "the shard cannot apply this command kind"}
 }
 
 func (t *Tasks) declare(r *reader) Outcome {
@@ -212,7 +212,7 @@ func (t *Tasks) validateTerms(c *Declare, v *specView) Outcome {
 	case m.Approvers > MaxApprovers || len(m.Allowed) > MaxAllowed || long(m.Allowed...):
 		bad = "too many approvers, or a name is too long"
 	case len(m.Allowed) > 0 && int(m.Approvers) > len(m.Allowed):
-		bad = "more approvals are asked for than people may give"
+		bad = "more approvals are required than there are allowed approvers"
 	case m.Verify.flawed() || m.Rollback.flawed():
 		bad = "a hook's action or target is missing or too long, or its lease time is negative"
 	case long(m.Verifier) || m.AttemptMillis < 0 || m.AttemptMillis > maxDelayMillis:
@@ -226,11 +226,11 @@ func (t *Tasks) validateTerms(c *Declare, v *specView) Outcome {
 	case long(c.Agent, c.Node, c.Instance) || m.Self && c.Agent == "":
 		bad = "the agent's name is missing, or a name is too long"
 	case len(v.after)/len(TaskID{}) > MaxAfter:
-		bad = "it waits for too many tasks"
+		bad = "the task has too many dependencies"
 	case (m.OnUnknown || m.OnFailure) && !m.Rollback.Declared():
-		bad = "it is to be rolled back, and no rollback is declared"
+		bad = "automatic rollback requires a declared rollback"
 	case m.OnFailureAll && len(v.session) == 0:
-		bad = "its session is to be rolled back, and it has none"
+		bad = "session rollback on failure requires a session"
 	case v.guarantee == ExactlyOnce && len(v.key) == 0:
 		bad = "exactly_once needs an idempotency key"
 	case v.guarantee == ExactlyOnce && !m.Verifiable() && !m.Rollback.Declared():
@@ -339,7 +339,7 @@ func (t *Tasks) lease(c *Lease) Outcome {
 	case e == nil:
 		return Outcome{Code: NotFound, ID: c.ID}
 	case e.x == nil || !e.logged():
-		return Outcome{Code: Invalid, ID: c.ID, Detail: "leases of this task are not in the log"}
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "this task's leases are not recorded in the log"}
 	case e.state != StateReady:
 		return e.outcome(BadState, false)
 	}
@@ -370,7 +370,7 @@ func (t *Tasks) release(c *Release) Outcome {
 // judge applies one person's approval or rejection.
 func (t *Tasks) judge(c *Decide) Outcome {
 	if c.By == "" || len(c.By) > maxNameBytes || len(c.Reason) > maxErrorBytes {
-		return Outcome{Code: Invalid, ID: c.ID, Detail: "who decides is missing, or the name or the reason is too long"}
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the approver name is missing, or the name or the reason is too long"}
 	}
 	i, e := t.find(c.ID)
 	if e == nil {
@@ -419,7 +419,7 @@ func (e *entry) submitter() string {
 
 func (t *Tasks) hold(c *Hold) Outcome {
 	if c.Approvers == 0 || c.Approvers > MaxApprovers || max(len(c.Rule), len(c.Pack)) > maxNameBytes {
-		return Outcome{Code: Invalid, ID: c.ID, Detail: fmt.Sprintf("approvers are 1 to %d, and names short", MaxApprovers)}
+		return Outcome{Code: Invalid, ID: c.ID, Detail: fmt.Sprintf("the number of approvers must be 1 to %d, and names must not exceed the length limit", MaxApprovers)}
 	}
 	i, e := t.find(c.ID)
 	switch {
@@ -451,7 +451,7 @@ func (t *Tasks) attach(c *Attach) Outcome {
 		verb, limit = VerbSnapshot, MaxSnapshotBytes
 	}
 	if len(c.State) == 0 || len(c.State) > limit {
-		return Outcome{Code: Invalid, ID: c.ID, Detail: fmt.Sprintf("a %s has 1 to %d bytes", verb, limit)}
+		return Outcome{Code: Invalid, ID: c.ID, Detail: fmt.Sprintf("a %s must have 1 to %d bytes", verb, limit)}
 	}
 	i, e, o := t.checkClaim(c.ID, claim{verb: verb, agent: c.Agent, node: c.Node, epoch: c.Epoch})
 	if e == nil {

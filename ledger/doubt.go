@@ -146,7 +146,7 @@ func (t *Tasks) notDone(i uint32, e *entry) {
 // resolve applies a person's ruling.
 func (t *Tasks) resolve(c *Resolve) Outcome {
 	if c.By == "" || len(c.By) > maxNameBytes || c.Evidence == "" || len(c.Evidence) > maxErrorBytes || c.As == 0 || c.As >= resolutionEnd {
-		return Outcome{Code: Invalid, ID: c.ID, Detail: "a resolution says by whom, as what (completed, not-done, rolled-back) and on what evidence"}
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "a resolution requires a caller name, an outcome (completed, not-done or rolled-back) and evidence, each within its size limit"}
 	}
 	i, e := t.find(c.ID)
 	if e == nil {
@@ -198,7 +198,7 @@ func (t *Tasks) resolve(c *Resolve) Outcome {
 // rollback applies a request to undo a task's effect.
 func (t *Tasks) rollback(c *Rollback) Outcome {
 	if max(len(c.By), len(c.Reason)) > maxErrorBytes || len(c.By) > maxNameBytes || c.By == "" {
-		return Outcome{Code: Invalid, ID: c.ID, Detail: "who asks is missing, or the name or the reason is too long"}
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the caller name is missing, or the name or the reason is too long"}
 	}
 	if !c.Saga.IsZero() {
 		o, over := t.undoStep(c.ID, c.Saga, c.By)

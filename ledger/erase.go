@@ -54,7 +54,7 @@ func (t *Tasks) decideAudit(k kind, r *reader) Outcome {
 
 func (t *Tasks) erase(c *Erase) Outcome {
 	if len(c.By) > maxNameBytes || len(c.Reason) > maxErrorBytes {
-		return Outcome{Code: Invalid, ID: c.ID, Detail: "the reason or the name of who asks is too long"}
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the reason or the caller name is too long"}
 	}
 	i, e := t.find(c.ID)
 	if e != nil && i == 0 { // copy: hooksOf calls find, which overwrites t.scratch
@@ -71,7 +71,7 @@ func (t *Tasks) erase(c *Erase) Outcome {
 	}
 	hooks, open := t.hooksOf(e)
 	if open {
-		return Outcome{Code: BadState, ID: c.ID, State: e.state, Detail: "the task that undoes or verifies it has not ended"}
+		return Outcome{Code: BadState, ID: c.ID, State: e.state, Detail: "its rollback or verify task has not finished"}
 	}
 	for _, h := range hooks { // hook contexts contain copies of the input and result
 		if k, v := t.find(h); v != nil && v.ended != endErased {

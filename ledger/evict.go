@@ -55,7 +55,7 @@ func (t *Tasks) evict(c *Evict, txns bool) Outcome { return t.evictEach(c, txns,
 // evictEach calls evicting with the position in c.IDs of each task that it is about to evict.
 func (t *Tasks) evictEach(c *Evict, txns bool, evicting func(k int, e *entry)) Outcome {
 	if len(c.IDs) > maxEvict {
-		return Outcome{Code: Invalid, Detail: fmt.Sprintf("%d tasks, at most %d", len(c.IDs), maxEvict)}
+		return Outcome{Code: Invalid, Detail: fmt.Sprintf("%d tasks exceed the limit of %d", len(c.IDs), maxEvict)}
 	}
 	n := 0
 	for k, id := range c.IDs {

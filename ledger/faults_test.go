@@ -98,7 +98,7 @@ func TestRestoreDetectsCorruption(t *testing.T) {
 	lost := string(appendRowKey(nil, prefixOpen, (*[16]byte)(&ids[1])))
 	row := cold.rows[lost]
 	cold.write(nil, [][]byte{[]byte(lost)})
-	if err := s.Restore(meta); err == nil || !strings.Contains(err.Error(), "1 tasks are ready, meta says 2") {
+	if err := s.Restore(meta); err == nil || !strings.Contains(err.Error(), "1 tasks are ready, but the metadata counts 2") {
 		t.Errorf("a row is missing: %v", err)
 	}
 	cold.write([]KV{{[]byte(lost), row}, {[]byte("o"), nil}}, nil)

@@ -102,7 +102,7 @@ func (t *Tasks) judged(c *Judged) Outcome {
 	}
 	flawed := func(h Hook) bool { return h.flawed() || !h.Declared() }
 	if len(c.Reason) > maxErrorBytes || len(c.By) > maxNameBytes || len(c.Checks) > MaxChecks || slices.ContainsFunc(c.Checks, flawed) || !c.Passed && len(c.Checks) > 0 {
-		return Outcome{Code: Invalid, ID: c.ID, Detail: "the reason is too long, or a check's name or lease time is wrong"}
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the reason or a name is too long, or the checks are invalid"}
 	}
 	i, e, o := t.checkClaim(c.ID, claim{verb: VerbComplete, agent: c.Agent, node: c.Node, epoch: c.Epoch, as: as, result: c.Result})
 	switch {

@@ -81,14 +81,14 @@ func (x *Txn) readHandoffs(r *reader) {
 	x.HeldMillis = r.int()
 	n := r.count(14)
 	if n == 0 || n > MaxHandoffs {
-		r.fail("no such number of handoffs")
+		r.fail("invalid handoff count")
 		return
 	}
 	x.Handoffs = make([]Handoff, n)
 	for i := range x.Handoffs {
 		h := &x.Handoffs[i]
 		if h.Number, h.State = r.uint32(), HandoffState(r.u8()); h.State == 0 || h.State >= handoffEnd {
-			r.fail("no such state of a handoff")
+			r.fail("unknown handoff state")
 		}
 		h.Key, h.From, h.FromEpoch = r.string(), r.string(), r.uint()
 		h.To, h.Person, h.Capability = r.string(), r.bool(), r.string()

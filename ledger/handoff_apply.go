@@ -20,7 +20,7 @@ func (t *Tasks) offer(c *HandoffOffer) Outcome {
 	case e == nil:
 		return o
 	case e.x != nil && e.x.Terms.Self:
-		return Outcome{Code: Invalid, ID: c.ID, Detail: "who declares this task performs it"}
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "only the agent that declared this task can perform it"}
 	case e.state != StateReady && e.state != StateRunning:
 		return e.outcome(BadState, false)
 	case e.x.OpenHandoff() != nil:
@@ -51,11 +51,11 @@ func (c *HandoffOffer) check() string {
 	case c.Agent == "" || c.To == "" || max(len(c.Agent), len(c.Node), len(c.To), len(c.Capability), len(c.Key)) > maxCapabilityBytes:
 		return "the sender or the receiver is missing, or a name is too long"
 	case c.Key == "":
-		return "the offer has no key"
+		return "the offer has no idempotency key"
 	case c.Agent == c.To && !c.Person:
-		return "an agent offers to others"
+		return "an agent cannot offer a task to itself"
 	case len(c.Pack) > MaxPackBytes:
-		return fmt.Sprintf("a pack has up to %d bytes", MaxPackBytes)
+		return fmt.Sprintf("the handoff context exceeds %d bytes", MaxPackBytes)
 	}
 	return ""
 }
@@ -128,7 +128,7 @@ func (t *Tasks) accept(c *HandoffAccept) Outcome {
 
 func (t *Tasks) answer(c *HandoffAnswer) Outcome {
 	if c.As <= HandoffAccepted && c.As != HandoffQueued || c.As >= handoffEnd || max(len(c.By), len(c.Node), len(c.Next)) > maxNameBytes || len(c.Reason) > maxErrorBytes {
-		return Outcome{Code: Invalid, ID: c.ID, Detail: "no such answer, or a name or the reason is too long"}
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the handoff response is invalid, or a name or the reason is too long"}
 	}
 	i, e := t.find(c.ID)
 	if e == nil {

@@ -17,7 +17,7 @@ func (t *Tasks) validateDependencies(id TaskID, on []TaskID) Outcome {
 	for _, d := range on {
 		switch {
 		case d == id:
-			return Outcome{Code: Invalid, ID: id, Detail: "a task can't wait for itself"}
+			return Outcome{Code: Invalid, ID: id, Detail: "a task cannot depend on itself"}
 		case d.Shard() != t.shard:
 			continue
 		}
@@ -81,7 +81,7 @@ func (t *Tasks) watchHere(id, dependent TaskID) (state State, over bool) {
 
 func (t *Tasks) watch(c *Watch) Outcome {
 	if c.ID.Shard() != t.shard {
-		return Outcome{Code: Invalid, ID: c.ID, Detail: "the task ID names another shard"}
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the task ID belongs to another shard"}
 	}
 	if state, over := t.watchHere(c.ID, c.Dependent); over {
 		t.notifyDependent(c.Dependent, c.ID, state)
@@ -142,7 +142,7 @@ func (t *Tasks) dependency(id, on TaskID, state State) Outcome {
 func (t *Tasks) saga(c *Saga) Outcome {
 	if c.ID.Shard() != t.shard || c.Fleet == "" || c.By == "" || len(c.Steps) > MaxSteps ||
 		max(len(c.Fleet), len(c.Session), len(c.By)) > maxNameBytes || len(c.Reason) > maxDescriptionBytes {
-		return Outcome{Code: Invalid, ID: c.ID, Detail: "a saga needs a fleet, who asks, and a sane number of steps"}
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "a saga requires a fleet and a caller name, and must not exceed the step and size limits"}
 	}
 	if _, e := t.find(c.ID); e != nil {
 		return e.outcome(OK, true)

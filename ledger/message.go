@@ -82,9 +82,9 @@ func (c *MessageSend) flaw() string {
 	case max(len(c.ID), len(c.To), len(c.From)) > maxNameBytes:
 		return "a name is too long"
 	case len(c.Envelope) == 0 || len(c.Envelope) > MaxMessageBytes:
-		return "it says nothing, or too much"
+		return "the message is empty or too large"
 	case c.Millis <= 0 || c.Millis > maxMessageMillis:
-		return "it lasts no time, or too long"
+		return "the duration is not positive or exceeds the limit"
 	}
 	return ""
 }
@@ -98,7 +98,7 @@ func (m *Message) appendRow(dst []byte) []byte {
 
 func (m *Message) read(r *reader) {
 	if v := r.u8(); r.err == nil && v != rowVersion {
-		r.fail("a message of a later version")
+		r.fail("unsupported message version")
 	}
 	m.ID, m.To, m.From = r.text(), r.string(), r.string()
 	r.fixed(m.Task[:])

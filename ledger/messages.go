@@ -89,11 +89,11 @@ func (t *Tasks) MailboxRoom(c *MessageSend) Outcome {
 	case b != nil && b.at(c.ID) >= 0:
 		return Outcome{}
 	case b != nil && b.waiting(t.now) >= MaxMailbox:
-		return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("%d messages wait for %s", MaxMailbox, c.To)}
+		return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("the limit of %d unread messages is reached for %s", MaxMailbox, c.To)}
 	case b != nil && b.unread >= MaxFromOne && b.from(c.From, t.now) >= MaxFromOne:
-		return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("%d messages of %s wait for %s", MaxFromOne, c.From, c.To)}
+		return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("the limit of %d unread messages from %s is reached for %s", MaxFromOne, c.From, c.To)}
 	case t.mail.count >= maxShardMessages || t.mail.bytes+len(c.Envelope) > maxShardMail:
-		return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("shard %d has %d messages", t.shard, t.mail.count)}
+		return Outcome{Code: MailboxFull, Detail: fmt.Sprintf("shard %d is full: it holds %d messages", t.shard, t.mail.count)}
 	}
 	return Outcome{}
 }
@@ -111,7 +111,7 @@ func (t *Tasks) messageSend(c *MessageSend) Outcome {
 			if old := b.list[i]; old.From == m.From && (old.Read || bytes.Equal(old.Envelope, m.Envelope)) {
 				return Outcome{Replayed: true}
 			}
-			return Outcome{Code: Exists, Detail: fmt.Sprintf("%s has another message with the ID %s", c.To, c.ID)}
+			return Outcome{Code: Exists, Detail: fmt.Sprintf("%s already has a different message with the ID %s", c.To, c.ID)}
 		}
 	}
 	t.mail.last++

@@ -168,7 +168,7 @@ func (t *Tasks) restoreExtras() error {
 		}
 		l := Letter{Seq: seq, Shard: r.uint32(), Command: clone(r.view())}
 		if _, err := DecodeCommand(l.Command); err != nil || seq > t.outbox.last {
-			r.fail("a letter that was never posted")
+			r.fail("a cross-shard message that was never queued")
 		}
 		t.outbox.letters = append(t.outbox.letters, l)
 	})
@@ -177,7 +177,7 @@ func (t *Tasks) restoreExtras() error {
 	}
 	err = scan(prefixStuck, func(name [16]byte, r *reader) {
 		if r.u8() != 1 {
-			r.fail("not the mark of a failed rollback")
+			r.fail("invalid failed-rollback marker")
 		}
 		t.stuck = append(t.stuck, TaskID(name))
 	})

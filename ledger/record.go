@@ -244,7 +244,7 @@ func readRecord(r *reader) (*Record, error) {
 		TimeMillis: int64(binary.BigEndian.Uint64(b[21:])), Task: TaskID(b[29:45]),
 		Guarantee: Guarantee(b[45]), From: State(b[46]), To: State(b[47]), Code: Code(b[48])}
 	if x.Guarantee > ExactlyOnce || x.From >= stateEnd || x.To >= stateEnd || x.Code >= codeEnd {
-		r.fail("a word is out of range")
+		r.fail("an enum value is out of range")
 		return nil, r.err
 	}
 	r.at += recordFixedSize

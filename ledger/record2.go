@@ -148,7 +148,7 @@ func (r *Record) readV2(in *reader) {
 	r.Verb = in.bounded(maxNameBytes)
 	m := in.uint()
 	if m >= maskEnd {
-		in.fail("the mask has fields that are not known")
+		in.fail("the mask has unknown fields")
 		return
 	}
 	if m&maskEpoch != 0 {
@@ -197,7 +197,7 @@ func (r *Record) readV2(in *reader) {
 		}
 	}
 	if in.err == nil && r.mask() != m {
-		in.fail("a field is there and empty")
+		in.fail("a field is marked present but is empty")
 	}
 }
 

@@ -107,17 +107,17 @@ func (r *Reservation) flaw(shard uint32) string {
 	}
 	switch {
 	case r.ID.Shard() != shard:
-		return "the reservation's ID names another shard"
+		return "the reservation ID belongs to another shard"
 	case r.Fleet == "" || r.Agent == "":
 		return "fleet or agent is missing"
 	case max(len(r.Fleet), len(r.Repository), len(r.Tree), len(r.Agent), len(r.Session)) > maxNameBytes || len(r.Reason) > maxErrorBytes:
 		return "a name or the reason is too long"
 	case len(r.Things) == 0 || len(r.Things) > MaxThings || r.Repository == "" && len(r.Things) > 1:
-		return "a reservation has one name, or a sane number of paths"
+		return "a reservation requires either one name or a list of paths within the limit"
 	case r.Repository != "" && patterns > MaxPatterns:
 		return "too many paths have wildcards"
 	case r.Millis <= 0 || r.Millis > maxHoldMillis:
-		return "it lasts no time, or too long"
+		return "the duration is not positive or exceeds the limit"
 	}
 	return ""
 }

@@ -104,7 +104,7 @@ func (x *Reservation) readRequest(r *reader) {
 	r.fixed(x.ID[:])
 	flags := r.u8()
 	if flags >= reservationEnd {
-		r.fail("unknown flags of a reservation")
+		r.fail("unknown reservation flags")
 	}
 	x.Shared, x.Strict, x.Across = flags&reservationShared != 0, flags&reservationStrict != 0, flags&reservationAcross != 0
 	for _, s := range [...]*string{&x.Fleet, &x.Repository, &x.Tree, &x.Agent, &x.Session} {
@@ -124,7 +124,7 @@ func (x *Reservation) readRequest(r *reader) {
 		t := &x.Things[i]
 		t.Name, t.Key = r.string(), r.string()
 		if t.Key == t.Name && t.Key != "" {
-			r.fail("a key that is the name")
+			r.fail("the key repeats the name")
 		} else if t.Key == "" {
 			t.Key = t.Name
 		}

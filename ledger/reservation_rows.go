@@ -133,7 +133,7 @@ func (t *Tasks) restoreBooking(name [16]byte, r *reader) {
 	}
 	b := &booking{row: true}
 	if v := r.u8(); r.err == nil && v != rowVersion {
-		r.fail("a reservation of a later version")
+		r.fail("unsupported reservation version")
 	}
 	b.readRequest(r)
 	b.Epoch, b.AskedMillis = r.uint(), r.int()

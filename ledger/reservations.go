@@ -179,7 +179,7 @@ func (t *Tasks) prolong(c *Prolong) Outcome {
 	b := t.booked.byID[c.ID]
 	switch {
 	case c.Millis <= 0 || c.Millis > maxHoldMillis:
-		return Outcome{Code: Invalid, ID: c.ID, Detail: "it lasts no time, or too long"}
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the duration is not positive or exceeds the limit"}
 	case b == nil:
 		return Outcome{Code: NotFound, ID: c.ID}
 	}
@@ -203,7 +203,7 @@ func (t *Tasks) prolongBooking(b *booking, millis int64) {
 
 func (t *Tasks) unreserve(c *Unreserve) Outcome {
 	if len(c.IDs) > MaxEnded || len(c.By) > maxNameBytes || len(c.Reason) > maxErrorBytes {
-		return Outcome{Code: Invalid, Detail: fmt.Sprintf("more than %d reservations, or a text is too long", MaxEnded)}
+		return Outcome{Code: Invalid, Detail: fmt.Sprintf("more than %d reservations, or a name or the reason is too long", MaxEnded)}
 	}
 	o := Outcome{Replayed: true}
 	for _, id := range c.IDs {

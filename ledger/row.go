@@ -117,7 +117,7 @@ func (w *row) decode(id TaskID, b []byte) error {
 			r.fail("era 0")
 		}
 	} else if has > keyEra {
-		r.fail("no such kind of key")
+		r.fail("unknown key kind")
 	}
 	r.fixed(e.request[:])
 	e.epoch, e.attempts = r.uint(), r.uint32()
@@ -130,7 +130,7 @@ func (w *row) decode(id TaskID, b []byte) error {
 		txn = r.view()
 	}
 	if e.state == 0 || e.state >= stateEnd || e.ended >= endingEnd {
-		r.fail("no such state")
+		r.fail("unknown task state")
 	}
 	err := r.end()
 	if err == nil {
@@ -197,14 +197,14 @@ func (t *Tasks) readMeta(meta []byte) error {
 	r := newReader(meta)
 	formats := readMetaVersion(&r)
 	if s := r.uint(); r.err == nil && s != uint64(t.shard) {
-		r.fail(fmt.Sprintf("it is of shard %d", s))
+		r.fail(fmt.Sprintf("it belongs to shard %d", s))
 	}
 	var h Head
 	var sum [8]byte
 	t.now, h.Seq = r.int(), r.uint()
 	r.fixed(h.Hash[:])
 	if n := r.count(1); n > len(t.counts) {
-		r.fail("states of a later version")
+		r.fail("it has task states from a later version")
 	} else {
 		for i := range n {
 			t.counts[i] = r.uint()

@@ -44,9 +44,9 @@ func (c *Ruled) read(r *reader) {
 func (t *Tasks) ruled(c *Ruled) Outcome {
 	switch {
 	case c.Code != OK && c.Code != ComplianceRefused:
-		return Outcome{Code: Invalid, ID: c.ID, Detail: "rule packs decide nothing of that kind"}
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the code is not a valid rule pack decision"}
 	case c.Packs == "" || max(len(c.Fleet), len(c.By)) > maxNameBytes || len(c.Capability) > maxCapabilityBytes:
-		return Outcome{Code: Invalid, ID: c.ID, Detail: "no pack decided, or a name is too long"}
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "the rule pack is missing, or a name is too long"}
 	}
 	t.journal.write(&Record{Index: t.index, TimeMillis: t.now, Task: c.ID, Guarantee: c.Guarantee, Code: c.Code, Verb: VerbCompliance,
 		Fleet: c.Fleet, Capability: c.Capability, Actor: c.By, RequestDigest: c.RequestHash, Detail: c.Detail,

@@ -46,9 +46,9 @@ func (t *Tasks) steal(c *Steal) Outcome {
 	case c.From == "" || c.Agent == "" || max(len(c.From), len(c.Agent), len(c.Node)) > maxNameBytes:
 		return Outcome{Code: Invalid, ID: c.ID, Detail: "an agent's name is missing, or a name is too long"}
 	case c.From == c.Agent:
-		return Outcome{Code: Invalid, ID: c.ID, Detail: "an agent steals from others"}
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "an agent cannot steal from itself"}
 	case max(c.FromLoad, c.ToLoad) > MaxLoad:
-		return Outcome{Code: Invalid, ID: c.ID, Detail: "a load is over 1000 thousandths"}
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "a load exceeds 1000 (100%)"}
 	}
 	i, e := t.find(c.ID)
 	if e == nil {
@@ -56,11 +56,11 @@ func (t *Tasks) steal(c *Steal) Outcome {
 	}
 	stolen := Record{Verb: VerbStolen, Agent: c.Agent, Actor: c.Node, StolenFrom: c.From, FromLoad: c.FromLoad, ToLoad: c.ToLoad}
 	if e.x != nil && e.x.Terms.Self {
-		return Outcome{Code: Invalid, ID: c.ID, Detail: "who declares this task performs it"}
+		return Outcome{Code: Invalid, ID: c.ID, Detail: "only the agent that declared this task can perform it"}
 	}
 	if e.x == nil || !e.logged() {
 		if c.Epoch == 0 {
-			return Outcome{Code: Invalid, ID: c.ID, Detail: "leases of this task are not in the log: its new epoch is missing"}
+			return Outcome{Code: Invalid, ID: c.ID, Detail: "the new epoch is required because this task's leases are not recorded in the log"}
 		}
 		if e.state != StateReady || c.FromEpoch <= e.epoch || c.Epoch <= c.FromEpoch {
 			return e.outcome(NotDue, false)

@@ -266,7 +266,7 @@ func (t *Tasks) findKey(key *[16]byte) *entry {
 				continue // evicted; the next checkpoint deletes the key row
 			}
 			if e == nil {
-				panic(fmt.Sprintf("ledger: shard %d: a key's task %s is not there", t.shard, id))
+				panic(fmt.Sprintf("ledger: shard %d: an idempotency key refers to missing task %s", t.shard, id))
 			}
 			return e
 		}
@@ -336,7 +336,7 @@ func (t *Tasks) touch(i uint32, e *entry) {
 		return
 	}
 	if e.listed != 0 {
-		panic(fmt.Sprintf("ledger: invariant: task %s was changed and not held: the checkpoint being taken lacks it as it was", e.id))
+		panic(fmt.Sprintf("ledger: invariant: task %s changed before the checkpoint in progress saved its previous state", e.id))
 	}
 	e.listed = t.freeze
 	t.dirty = append(t.dirty, i)

@@ -72,7 +72,7 @@ func (c *ExpireTombstones) read(r *reader) { c.BeforeMillis, c.IDs = r.int(), re
 
 func (t *Tasks) expireTombstones(c *ExpireTombstones) Outcome {
 	if len(c.IDs) > maxEvict {
-		return Outcome{Code: Invalid, Detail: fmt.Sprintf("%d tombstones, at most %d", len(c.IDs), maxEvict)}
+		return Outcome{Code: Invalid, Detail: fmt.Sprintf("%d tombstones exceed the limit of %d", len(c.IDs), maxEvict)}
 	}
 	n := 0
 	for _, id := range c.IDs {

@@ -77,7 +77,7 @@ func ParseState(name string) (State, error) {
 			return s, nil
 		}
 	}
-	return 0, fmt.Errorf("ledger: no state %q", name)
+	return 0, fmt.Errorf("ledger: unknown state %q", name)
 }
 
 // Priority orders ready tasks.
@@ -278,7 +278,7 @@ func parseWord(what string, names []string, name string) (int, error) {
 			return i, nil
 		}
 	}
-	return 0, fmt.Errorf("ledger: no %s %q", what, name)
+	return 0, fmt.Errorf("ledger: unknown %s %q", what, name)
 }
 
 // matchesName reports whether written matches word, ignoring case, surrounding space and the difference
