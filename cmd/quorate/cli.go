@@ -66,7 +66,7 @@ type cli struct {
 	Version    versionCmd    `cmd:"" help:"Print the version."`
 	Help       helpCmd       `cmd:"" help:"Show help for a command, a documentation page or an error code."`
 
-	Complete completeCmd `cmd:"" hidden:"" help:"List completions for the last word. Called by the shell scripts."`
+	Complete completeCmd `cmd:"" hidden:"" help:"List completions for the last word. Used by the shell completion scripts."`
 	Manual   manualCmd   `cmd:"" hidden:"" help:"Generate man pages."`
 
 	// Shortcuts for the reservation subcommands.

@@ -35,7 +35,7 @@ type messageSendCmd struct {
 	Text          string `arg:"" help:"Message text."`
 	Person        bool   `help:"Treat the recipient as a person."`
 	correspondent `embed:""`
-	Task          string `placeholder:"ID" help:"Related task. Default: the current task, inside an agent's command."`
+	Task          string `placeholder:"ID" help:"Related task. Defaults to the current task when the command is started by quorate agent run."`
 	JSON          bool   `name:"json" help:"Print JSON."`
 }
 

@@ -23,7 +23,7 @@ type pitfallReportCmd struct {
 	Fix      string `help:"Fix or workaround."`
 	Agent    string `required:"" env:"QUORATE_AGENT_ID" help:"ID of the reporting agent."`
 	Fleet    string `env:"QUORATE_FLEET_ID" help:"Fleet to share the pitfall with. Default: the fleet named default."`
-	On       string `placeholder:"ACTION:TARGET" help:"Capability of the task that hit the problem. Set automatically inside an agent's command."`
+	On       string `placeholder:"ACTION:TARGET" help:"Capability of the task that hit the problem. Set automatically when the command is started by quorate agent run."`
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 

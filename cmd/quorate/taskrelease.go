@@ -17,7 +17,7 @@ import (
 type taskReleaseCmd struct {
 	apiFlags  `embed:""`
 	heldFlags `embed:""`
-	ID        string        `arg:"" optional:"" help:"Task ID. Default: the current task, inside an agent's command."`
+	ID        string        `arg:"" optional:"" help:"Task ID. Defaults to the current task when the command is started by quorate agent run."`
 	After     time.Duration `env:"-" placeholder:"10m" help:"Minimum delay before the task runs again."`
 	NotDone   bool          `env:"-" help:"The effect certainly did not happen, so an exactly_once task needs no verification."`
 	Reason    string        `env:"-" help:"Why the task is released."`

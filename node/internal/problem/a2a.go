@@ -62,7 +62,7 @@ func NotCancelable(id, state string) *api.Error {
 func BadMessage(format string, args ...any) *api.Error { return badMessage.errorf(format, args...) }
 
 func NoPush(task, id string) *api.Error {
-	return withTask(task, noPush.errorf("task %s has no push notification %.80q", task, id))
+	return withTask(task, noPush.errorf("task %s has no push notification configuration %.80q", task, id))
 }
 
 var badCard = declare(entry{

@@ -37,7 +37,7 @@ func (x *entry) errorf(format string, args ...any) *api.Error {
 	return e
 }
 
-// nodeLimitErrorf is like says, but uses the status for a node-wide limit.
+// nodeLimitErrorf is like errorf, but uses the status for a node-wide limit.
 func (x *entry) nodeLimitErrorf(format string, args ...any) *api.Error {
 	e := x.errorf(format, args...)
 	e.Status = x.nodeLimitStatus

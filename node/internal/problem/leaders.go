@@ -28,15 +28,15 @@ func InvalidCandidacy(format string, args ...any) *api.Error {
 }
 
 func RequestAbandoned() *api.Error {
-	return requestAbandoned.errorf("the caller stopped waiting, so the request may be a delayed duplicate")
+	return requestAbandoned.errorf("the request was dropped because the caller had stopped waiting; it may have been a delayed duplicate")
 }
 
 func NotTheLeader(agent string, l *api.FleetLeader, term uint64) *api.Error {
-	who := "nobody"
+	who := "no agent"
 	if l.LeaderID != "" {
 		who = "agent " + l.LeaderID
 	}
-	return notTheLeader.errorf("agent %s does not lead fleet %s in term %d: %s does, in term %d", agent, l.FleetID, term, who, l.Term)
+	return notTheLeader.errorf("agent %s does not lead fleet %s in term %d: %s leads it in term %d", agent, l.FleetID, term, who, l.Term)
 }
 
 // RefusedCandidacy converts the ledger's rejection of a fleet election command to an API error.

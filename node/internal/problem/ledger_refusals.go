@@ -198,9 +198,9 @@ func refusedTask(o ledger.Outcome, id ledger.TaskID) *api.Error {
 	case ledger.CheckpointStale:
 		return checkpointStale.errorf("task %s already has a newer checkpoint", id)
 	case ledger.HandoffOver:
-		return handoffOver.errorf("the offer of task %s is no longer open", id)
+		return handoffOver.errorf("the handoff offer for task %s is no longer open", id)
 	case ledger.NotReceiver:
-		return notTheReceiver.errorf("the caller is not the receiver of the offer of task %s", id)
+		return notTheReceiver.errorf("the caller is not the receiver of the handoff offer for task %s", id)
 	}
 	return RefusedChange(o)
 }

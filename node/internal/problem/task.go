@@ -18,7 +18,7 @@ func NoTask(id string) *api.Error {
 
 // TaskEvicted reports an evicted exactly_once task that still has a tombstone.
 func TaskEvicted(id, state string) *api.Error {
-	e := withTask(id, taskNotFound.errorf("task %s ended as %s and was evicted after its retention", id, state))
+	e := withTask(id, taskNotFound.errorf("task %s ended as %s and was evicted after its retention period", id, state))
 	e.State = state
 	return e.WithHint("its idempotency key is still taken: use a new key to run it again")
 }

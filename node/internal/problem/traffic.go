@@ -158,7 +158,7 @@ var slowReader = declare(entry{
 })
 
 func SlowReader(waiting int) *api.Error {
-	return slowReader.errorf("more than %d revocations are unread", waiting)
+	return slowReader.errorf("the agent has more than %d unread lease revocations", waiting)
 }
 
 var readerTooSlow = declare(entry{

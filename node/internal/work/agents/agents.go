@@ -42,7 +42,7 @@ func (n *Agents) Register(ctx context.Context, m api.Manifest) (api.Agent, error
 		return api.Agent{}, problem.InvalidManifest(f.Error())
 	}
 	if len(b) > MaxManifestBytes {
-		return api.Agent{}, problem.InvalidManifest(fmt.Sprintf("manifest has %d bytes; the limit is %d", len(b), MaxManifestBytes))
+		return api.Agent{}, problem.InvalidManifest(fmt.Sprintf("it has %d bytes; the limit is %d", len(b), MaxManifestBytes))
 	}
 	a := n.Do(ctx, spec.ControlShard, n.registration(&ledger.AgentRegister{ID: m.AgentID, Manifest: b, Capabilities: caps, MaxTasks: uint32(m.MaxTasks)}, &m))[0]
 	if a.Err != nil {
@@ -79,7 +79,7 @@ func parseManifest(m *api.Manifest) ([]ledger.CapabilitySpec, error) {
 		}
 	}
 	if len(m.Capabilities) == 0 || len(m.Capabilities) > MaxCapabilities {
-		return nil, problem.InvalidManifest(fmt.Sprintf("manifest has %d capabilities; it must have 1 to %d", len(m.Capabilities), MaxCapabilities))
+		return nil, problem.InvalidManifest(fmt.Sprintf("it has %d capabilities; it must have 1 to %d", len(m.Capabilities), MaxCapabilities))
 	}
 	if m.MaxTasks < 0 || m.MaxTasks > 1<<20 {
 		return nil, problem.InvalidManifest(fmt.Sprintf("max_concurrent_tasks %d must be between 0 and %d", m.MaxTasks, 1<<20))

@@ -146,7 +146,7 @@ func (n *Agents) Lacks(fleet, capability, agent string) ledger.Tier {
 // restricted fleet, an agent named after the fleet may also receive handoffs.
 func (n *Agents) Excludes(fleet, capability, agent string) string {
 	if only := n.autonomy.of.Load().onlyOf(fleet); only != "" && only != agent && agent != fleet {
-		return "fleet " + fleet + " is for agent " + only + " alone"
+		return "is excluded: fleet " + fleet + " is restricted to agent " + only
 	}
 	if tier := n.Lacks(fleet, capability, agent); tier != ledger.TierNone {
 		return fmt.Sprintf("lacks the %s certificate that fleet %s requires; run quorate agent test %s", tier, fleet, agent)
