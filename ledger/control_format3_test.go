@@ -180,3 +180,18 @@ func TestTallies(t *testing.T) {
 		t.Errorf("tallies without an agent: %v", f.tallies.values())
 	}
 }
+
+func TestRestoreEarnsNoUptime(t *testing.T) {
+	f := newControlFixture(t, Format3)
+	f.at.TimeMillis = 1000
+	f.want(OK, &AgentRegister{ID: "a", Capabilities: []CapabilitySpec{{Action: "x", Target: "y"}}})
+	f.want(OK, &TalliesImport{Upto: []uint64{0, 0}})
+	f.at.TimeMillis = 3000
+	f.want(OK, &TalliesAdd{1, 0, 1, nil})
+	f.at.TimeMillis = 1_000_000
+	f.want(OK, &ClusterRestored{ClusterID: [16]byte{2}, From: [16]byte{1}, Name: "q", Shards: 2, EpochFloor: 9, Source: "backup",
+		Members: []Node{{NodeID: "new", PeerAddr: "new:1", RaftID: 99}}})
+	if got, _ := f.Tally("a", 1_000_500); got.UpMillis != 2500 || got.WatchedMillis != 2500 {
+		t.Errorf("%+v", got)
+	}
+}
