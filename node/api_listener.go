@@ -84,12 +84,12 @@ type apiAuthenticator struct {
 }
 
 func newAPIAuthenticator(n *Node) *apiAuthenticator {
-	return &apiAuthenticator{n, authn.Authenticator{Access: func() (*authn.Access, error) {
+	return &apiAuthenticator{n, authn.Authenticator{TokenService: func() (*authn.Service, error) {
 		c, err := n.member()
 		if err != nil {
 			return nil, err
 		}
-		return c.access, nil
+		return c.tokenService, nil
 	}}}
 }
 
@@ -158,7 +158,7 @@ func (n *Node) closeAPI(ctx context.Context) {
 			s.Close()
 		}
 	}
-	n.lines.Wait()
+	n.framedConns.Wait()
 	if n.server == nil && n.api != nil {
 		n.api.Close()
 	}

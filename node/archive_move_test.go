@@ -151,7 +151,7 @@ func TestArchiveRestored(t *testing.T) {
 	if p, err := n.Archived(t.Context()); err != nil || len(p.Archived) != 2 {
 		t.Errorf("%+v: %v", p, err)
 	}
-	l, err := n.core.Load().audit.Trail(1)
+	l, err := n.core.Load().audit.MerkleLog(1)
 	if err != nil {
 		t.Fatal(err)
 	}

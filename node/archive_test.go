@@ -260,7 +260,7 @@ func TestArchiveInterrupted(t *testing.T) {
 	if after, err := os.Stat(kept[0]); err != nil || after.Size() != before.Size() {
 		t.Errorf("%+v, %v", p, err)
 	}
-	l, err := c.nodes[0].core.Load().audit.Trail(1)
+	l, err := c.nodes[0].core.Load().audit.MerkleLog(1)
 	if err != nil {
 		t.Fatal(err)
 	}

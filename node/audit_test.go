@@ -30,13 +30,13 @@ func TestAuditIndex(t *testing.T) {
 	}
 	core := n.core.Load()
 	c.eventually("a block is indexed", func() error {
-		if _, index := core.audit.Trails.Bytes(1); index == 0 {
+		if _, index := core.audit.MerkleLogs.Bytes(1); index == 0 {
 			return errors.New("none")
 		}
 		return nil
 	})
 	var mid time.Time
-	index := filepath.Join(core.audit.Trails.Dir, "0001.index")
+	index := filepath.Join(core.audit.MerkleLogs.Dir, "0001.index")
 	overwrite(t, index, 20_000, 1, 2, 3, 4, 5, 6, 7, 8) // damages the first block, which is rebuilt
 	for _, f := range []api.AuditFilter{{SessionID: "s7"}, {SessionID: "s0", Action: "vet", Target: "t0"}, {Verb: "submit", GuaranteeLevel: "atp-2", Target: "t3"},
 		{Verb: "complete"}, {AgentID: "nobody"}, {Action: "vet", FleetID: "default"}, {From: time.Unix(1, 0)}} {

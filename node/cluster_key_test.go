@@ -93,7 +93,7 @@ func TestJoinWithKey(t *testing.T) {
 	}
 	c.nodes = append(c.nodes, n)
 	c.eventually("the join to be refused", func() error {
-		if s := n.joinWaits.Load(); s == nil || !strings.Contains(*s, "admit") {
+		if s := n.joinBlockedReason.Load(); s == nil || !strings.Contains(*s, "admit") {
 			return errors.New("not yet")
 		}
 		return nil

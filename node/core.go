@@ -52,13 +52,13 @@ type core struct {
 	resources  *resource.Store
 	trust      *trust.Service
 
-	audit   *audit.Audit
-	access  *authn.Access
-	keys    *keyring.Keyring
-	secrets *credential.Credentials
-	proxy   *proxy.Proxy
-	outlets *webhook.Outlets
-	ids     *identity.Identities
+	audit        *audit.Audit
+	tokenService *authn.Service
+	keys         *keyring.Keyring
+	secrets      *credential.Credentials
+	proxy        *proxy.Proxy
+	webhooks     *webhook.Service
+	ids          *identity.Identities
 
 	handoffs     *handoff.Handoffs
 	reserve      *reserve.Reserve
@@ -91,7 +91,7 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, fatal fun
 	n.quality.Checkers = n.trust.Checkers
 	n.blueprints = blueprint.New(n.Router, n.agents.ByBlueprint)
 	n.handoffs = handoff.New(n.Router, n.tasks, n.agents)
-	n.access = authn.New(n.Router)
+	n.tokenService = authn.New(n.Router)
 	n.keys = keyring.New(n.Router, cfg.ring)
 	n.secrets = credential.New(n.Router, cfg.ring)
 	n.proxy = proxy.New(n.Router, n.secrets, n.agents, n.tasks, cfg.proxy)
@@ -101,22 +101,22 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, fatal fun
 	n.reserve = reserve.New(n.Router, n.agents.Trusted)
 	n.leaders = election.New(n.Router, n.agents.Trusted)
 	n.messages = message.New(n.Router)
-	n.handoffs.Mail, n.handoffs.Follow = n.messages.Waiting, n.reserve.Follow
+	n.handoffs.ListMessages, n.handoffs.TransferReservations = n.messages.Waiting, n.reserve.Follow
 	n.pitfalls = pitfall.New(n.Router)
-	n.agents.Warn = n.pitfalls.Warn
+	n.agents.AttachPitfalls = n.pitfalls.Warn
 	n.Control.Notify, n.Control.OnLead, n.Control.OnFollow = n.agents.Registered, n.onLead, n.onFollow
 	var err error
 	if n.audit, err = audit.New(n.Router); err != nil {
 		return nil, err
 	}
-	n.outlets = webhook.New(n.Router, n.audit, n.tasks, cfg.ring)
-	n.outlets.Notify = a2a.Notification
+	n.webhooks = webhook.New(n.Router, n.audit, n.tasks, cfg.ring)
+	n.webhooks.RenderPush = a2a.Notification
 	if cfg.OTLPEndpoint != "" {
 		n.spans = telemetry.New(n.Router, n.audit, *cfg.spans())
 	}
 	n.members = members.New(n.Router, n.audit, n.agents)
 	n.health = health.New(n.Router, n.audit, n.tasks, n.agents, n.handoffs, n.members)
-	n.health.Checks = []func(context.Context, route.AddCheck){n.access.CheckCallers, n.keys.Check, n.secrets.CheckSecrets, n.secrets.CheckBudgets, n.outlets.Check, n.quality.Check, n.certificates.Check}
+	n.health.Checks = []func(context.Context, route.AddCheck){n.tokenService.CheckCallers, n.keys.Check, n.secrets.CheckSecrets, n.secrets.CheckBudgets, n.webhooks.Check, n.quality.Check, n.certificates.Check}
 	sc := raftstore.Config{Dir: cfg.DataDir, FS: cfg.FS, RaftID: id.RaftID, Machine: n.machine, Transport: route.RaftTransport{Transport: peers},
 		Logger: cfg.Logger, Now: cfg.clock.Now, OnFatal: fatal, TickInterval: cfg.tick, ElectionTicks: cfg.electionTicks}
 	cfg.storeBudget(&sc, id.Shards)
@@ -153,11 +153,11 @@ func (n *core) start() {
 	n.tasks.Run()
 	n.audit.Run()
 	n.members.Run()
-	n.access.Run()
+	n.tokenService.Run()
 	n.keys.Run()
 	n.secrets.Run()
 	n.proxy.Run()
-	n.outlets.Run()
+	n.webhooks.Run()
 	n.handoffs.Run()
 	n.reserve.Run()
 	n.pitfalls.Run()
@@ -190,11 +190,11 @@ func (n *core) machine(shard uint32, r raftstore.Reader, j raftstore.Journal) (r
 		return n.Control, nil
 	}
 	d := n.agents.NewTable(shard)
-	m := &route.TaskMachine{Shard: shard, Desk: d, Notify: n.taskEvents, Mail: n.Mail, OnLead: n.onLead, OnFollow: n.onFollow, Waits: n.Counters.ApplyWaits}
+	m := &route.TaskMachine{Shard: shard, LeaseTable: d, Notify: n.taskEvents, OutboxReady: n.OutboxReady, OnLead: n.onLead, OnFollow: n.onFollow, Waits: n.Counters.ApplyWaits}
 	m.Mu.Tasks, m.Reserved.Changed = ledger.NewTasks(shard, r, j.Append), n.reserve.Changed
 	m.Mu.Tasks.KeepCommands() // log entries own their memory
 	m.Inboxes.Changed = n.handoffs.Tell
-	n.Replicas.Put(shard, route.TaskReplica{Machine: m, Desk: d})
+	n.Replicas.Put(shard, route.TaskReplica{Machine: m, LeaseTable: d})
 	if wrapMachine != nil {
 		return wrapMachine(m), nil
 	}

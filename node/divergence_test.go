@@ -34,17 +34,17 @@ func TestHistoriesDiffer(t *testing.T) {
 		})
 	}
 	finds(odd, "one history", func(x api.DoctorCheck) bool { return x.Status == "ok" && !strings.HasPrefix(x.Detail, "0 ") })
-	core.audit.Trails.Mends.Lock()
-	core.audit.Trails.Mends.Next = map[uint32]time.Time{1: odd.cfg.Now().Add(time.Hour)} // postpones the automatic repair
-	core.audit.Trails.Mends.Unlock()
+	core.audit.MerkleLogs.RepairLimit.Lock()
+	core.audit.MerkleLogs.RepairLimit.Next = map[uint32]time.Time{1: odd.cfg.Now().Add(time.Hour)} // postpones the automatic repair
+	core.audit.MerkleLogs.RepairLimit.Unlock()
 	journal := filepath.Join(odd.cfg.DataDir, "journal", "0001.qj")
 	_, at := journalFrames(t, journal)
 	forge(t, journal, at[4])
-	if err := core.audit.Trails.Forget(1); err != nil { // also drops any cached root
+	if err := core.audit.MerkleLogs.Forget(1); err != nil { // also drops any cached root
 		t.Fatal(err)
 	}
 	c.eventually("the hashes to be rebuilt", func() error {
-		l, err := core.audit.Trail(1)
+		l, err := core.audit.MerkleLog(1)
 		if err == nil && l.Head().Size < uint64(len(at)) {
 			err = fmt.Errorf("%d of %d", l.Head().Size, len(at))
 		}

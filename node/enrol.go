@@ -37,7 +37,7 @@ func (n *Node) InviteNode(ctx context.Context, nodeID, by string) (api.Invitatio
 		if n.cfg.ring == nil {
 			return api.Invitation{}, problem.NoClusterKey()
 		}
-		token, end, err := c.access.Invite(as(ctx, by), nodeID)
+		token, end, err := c.tokenService.Invite(as(ctx, by), nodeID)
 		if err != nil {
 			return api.Invitation{}, err
 		}
@@ -49,7 +49,7 @@ func (n *Node) InviteNode(ctx context.Context, nodeID, by string) (api.Invitatio
 // EnrolNode returns the cluster key, node ID and join addresses to an invited host.
 func (n *Node) EnrolNode(ctx context.Context) (api.Enrolment, error) {
 	return on(n, func(c *core) (api.Enrolment, error) {
-		id, err := c.access.Enrol(ctx)
+		id, err := c.tokenService.Enrol(ctx)
 		if err != nil {
 			return api.Enrolment{}, err
 		}

@@ -116,13 +116,13 @@ func (n *Node) move() error {
 	defer n.moving.Unlock()
 	told := n.advertised.Load()
 	n.moved.Store(n.cfg.Now().UnixNano())
-	n.former.Move(told.peer)
+	n.bootstrapper.Move(told.peer)
 	old := n.gossip.Load()
 	_ = old.Leave(500 * time.Millisecond) // peers that miss this time out the old address
 	if err := old.Close(); err != nil {
 		return err
 	}
-	if err := n.openGossip(n.former.Identity()); err != nil {
+	if err := n.openGossip(n.bootstrapper.Identity()); err != nil {
 		return err
 	}
 	if n.ctx.Err() != nil {

@@ -51,7 +51,7 @@ func (n *Node) joinLoop(id bootstrap.Identity) {
 			n.cfg.Logger.Info("this node is not a member; it forwards requests as a gateway", "layer", "L5", "reason", text)
 		}
 		last = text
-		n.joinWaits.Store(&text)
+		n.joinBlockedReason.Store(&text)
 		t := time.NewTimer(members.JoinRetryInterval)
 		select {
 		case <-t.C:
@@ -154,7 +154,7 @@ func (n *Node) handleNonPeer(req []byte) []byte {
 	}
 	body, joins := bytes.CutPrefix(req, []byte(joinPrefix))
 	if !joins {
-		return n.former.Answer(req)
+		return n.bootstrapper.Answer(req)
 	}
 	a := joinResponse{Authentication: *n.authMode.Load()}
 	if n.cfg.ring != nil {

@@ -64,15 +64,15 @@ func TestJournalIsRepaired(t *testing.T) {
 	c.fill(c.nodes[0], 30)
 	n := c.nodes[1]
 	core := n.core.Load()
-	if _, err := core.audit.Trail(1); err != nil { // computes the hashes
+	if _, err := core.audit.MerkleLog(1); err != nil { // computes the hashes
 		t.Fatal(err)
 	}
-	journal, audit := filepath.Join(n.cfg.DataDir, "journal", "0001.qj"), core.audit.Trails.Dir
+	journal, audit := filepath.Join(n.cfg.DataDir, "journal", "0001.qj"), core.audit.MerkleLogs.Dir
 	whole := func(after string) {
 		t.Helper()
-		core.audit.Trails.Mends.Lock()
-		clear(core.audit.Trails.Mends.Next) // skips the repair backoff
-		core.audit.Trails.Mends.Unlock()
+		core.audit.MerkleLogs.RepairLimit.Lock()
+		clear(core.audit.MerkleLogs.RepairLimit.Next) // skips the repair backoff
+		core.audit.MerkleLogs.RepairLimit.Unlock()
 		c.eventually("the repair after "+after, func() error {
 			v, err := n.VerifyLedger(t.Context())
 			if err == nil && !v.OK {

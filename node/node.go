@@ -30,28 +30,28 @@ type Node struct {
 	lock         io.Closer
 	id           bootstrap.Identity
 	advertised   atomic.Pointer[addresses] // advertised addresses
-	former       *bootstrap.Former
+	bootstrapper *bootstrap.Bootstrapper
 	peers        *peer.Transport
 	requireToken atomic.Bool                   // whether the API requires a token
 	socket       *http.Server                  // the admin socket
 	gossip       atomic.Pointer[gossip.Gossip] // nil until gossip is open; its callbacks may run earlier
 	server       *http.Server
-	lines        streaming.FramedConns // framed connections, which the server does not track
+	framedConns  streaming.FramedConns // framed connections, which the server does not track
 	api          net.Listener
 
-	embedded       *embedded
-	authMode       atomic.Pointer[string] // the authentication mode that the data directory records
-	core           atomic.Pointer[core]   // nil while forming, and on a gateway
-	gateway        atomic.Bool
-	opened         time.Time
-	moved          atomic.Int64           // time of the last address change, in Unix nanoseconds
-	moving         sync.Mutex             // serializes address changes
-	malformed      logLimiter             // limits warnings about malformed raft messages
-	duplicateIDLog logLimiter             // limits warnings about duplicate node IDs
-	refusals       atomic.Int32           // rejections by seeds
-	joinWaits      atomic.Pointer[string] // why this node is not a member yet
-	changed        chan struct{}          // capacity 1: gossip's members changed
-	fatal          chan error             // capacity 1
+	embedded          *embedded
+	authMode          atomic.Pointer[string] // the authentication mode that the data directory records
+	core              atomic.Pointer[core]   // nil while forming, and on a gateway
+	gateway           atomic.Bool
+	opened            time.Time
+	moved             atomic.Int64           // time of the last address change, in Unix nanoseconds
+	moving            sync.Mutex             // serializes address changes
+	malformed         logLimiter             // limits warnings about malformed raft messages
+	duplicateIDLog    logLimiter             // limits warnings about duplicate node IDs
+	refusals          atomic.Int32           // rejections by seeds
+	joinBlockedReason atomic.Pointer[string] // why this node is not a member yet
+	changed           chan struct{}          // capacity 1: gossip's members changed
+	fatal             chan error             // capacity 1
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -123,7 +123,7 @@ func (n *Node) open() (err error) {
 	here := gossip.HostIPs()
 	told := n.cfg.advertisedAddrs(n.ctx, n.bound())
 	n.advertised.Store(&told)
-	n.former, err = bootstrap.New(bootstrap.Config{FS: files.FS{FS: n.cfg.FS}, Dir: n.cfg.DataDir, Identity: n.id, PeerAddr: told.peer, Expect: n.cfg.BootstrapExpect,
+	n.bootstrapper, err = bootstrap.New(bootstrap.Config{FS: files.FS{FS: n.cfg.FS}, Dir: n.cfg.DataDir, Identity: n.id, PeerAddr: told.peer, Expect: n.cfg.BootstrapExpect,
 		Shards: uint32(n.cfg.Shards) + 1, Candidates: n.candidates, Changed: n.changed, Silent: n.silentSeeds, Seeds: len(n.cfg.Join), Call: n.peers.CallForm, Logger: n.cfg.Logger})
 	if err != nil {
 		return startError(5, err)
@@ -197,14 +197,14 @@ func lockDir(fs files.FS, dir string) (io.Closer, error) {
 
 // form bootstraps a new cluster or joins an existing one.
 func (n *Node) form() {
-	out, err := n.former.Run(n.ctx)
+	out, err := n.bootstrapper.Run(n.ctx)
 	if err != nil {
 		if n.ctx.Err() == nil {
 			n.fail(fmt.Errorf("forming: %w", err))
 		}
 		return
 	}
-	id := n.former.Identity()
+	id := n.bootstrapper.Identity()
 	if out.Joined {
 		n.gateway.Store(true)
 		n.cfg.Logger.Info("joined an existing cluster as a gateway; requests are forwarded to its members", "layer", "L5", "cluster_id", id.ClusterID.String())
@@ -229,7 +229,7 @@ func (n *Node) join(id bootstrap.Identity) error {
 	if err != nil {
 		return err
 	}
-	c.outlets.Work = n.runRemoteAgent
+	c.webhooks.RunRemoteAgent = n.runRemoteAgent
 	n.core.Store(c)
 	return n.peers.SetCluster(id.ClusterID)
 }
@@ -338,7 +338,7 @@ func (n *Node) member() (*core, error) {
 	if n.gateway.Load() {
 		return nil, problem.NoMember()
 	}
-	return nil, problem.NotFormed(n.former.Waiting())
+	return nil, problem.NotFormed(n.bootstrapper.Waiting())
 }
 
 // Node implements peer.Handler.
@@ -406,7 +406,7 @@ func (n *Node) PeerDown(id uint64) {
 	if c := n.core.Load(); c != nil {
 		n.cfg.Logger.Warn("peer lost", "layer", "L2", "peer", c.NodeName(id))
 		c.agents.Depths.Set(id, nil)
-		c.agents.Idlers.Set(id, nil)
+		c.agents.RemoteIdle.Set(id, nil)
 		c.Store.PeerDown(id)
 	}
 }

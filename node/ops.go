@@ -24,7 +24,7 @@ func (n *Node) service(t reflect.Type) (any, error) {
 		return nil, err
 	}
 	for _, s := range [...]any{c.tasks, c.agents, c.handoffs, c.reserve, c.pitfalls, c.messages, c.leaders, c.audit, c.health, c.members,
-		c.rules, c.quality, c.blueprints, c.access, c.keys, c.secrets, c.outlets, c.ids, c.registry, c.certificates, c.resources} {
+		c.rules, c.quality, c.blueprints, c.tokenService, c.keys, c.secrets, c.webhooks, c.ids, c.registry, c.certificates, c.resources} {
 		if reflect.TypeOf(s) == t {
 			return s, nil
 		}

@@ -61,7 +61,7 @@ func (n *Node) Deregister(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	superseded, err := c.agents.Deregister(ctx, id, c.outlets.DropAgent)
+	superseded, err := c.agents.Deregister(ctx, id, c.webhooks.DropAgent)
 	if superseded || err != nil && problem.From(err).Status != http.StatusNotFound { // on a retry, the agent may be gone while its reservations remain
 		return err
 	}

@@ -16,7 +16,7 @@ func (n *Node) Cluster(ctx context.Context) (api.Cluster, error) {
 		v.Authentication = *n.authMode.Load()
 		return v, err
 	}
-	c := api.Cluster{Cluster: n.id.Cluster, NodeID: n.id.NodeID, Phase: "forming", Waiting: n.former.Waiting(), Version: Version(),
+	c := api.Cluster{Cluster: n.id.Cluster, NodeID: n.id.NodeID, Phase: "forming", Waiting: n.bootstrapper.Waiting(), Version: Version(),
 		Nodes: []api.NodeStatus{}, Shards: []api.ShardStatus{}, Queue: []api.QueueStatus{}, Tasks: map[string]int{}, Agents: map[string]int{}}
 	for _, m := range n.members() {
 		c.Nodes = append(c.Nodes, api.NodeStatus{NodeID: m.NodeID, APIAddr: m.Meta.APIAddr, PeerAddr: m.Meta.PeerAddr, GossipAddr: m.Addr, State: "alive", Version: m.Meta.Version})
@@ -81,17 +81,17 @@ func (n *Node) Join(ctx context.Context, j api.JoinRequest) (api.JoinAnswer, err
 
 // CreateToken creates a token. Its secret appears only in this response.
 func (n *Node) CreateToken(ctx context.Context, in api.NewToken) (api.Token, error) {
-	return on(n, func(c *core) (api.Token, error) { return c.access.Create(ctx, in) })
+	return on(n, func(c *core) (api.Token, error) { return c.tokenService.Create(ctx, in) })
 }
 
 // Tokens lists the tokens without their secrets.
 func (n *Node) Tokens(ctx context.Context) (api.TokenList, error) {
-	return on(n, func(c *core) (api.TokenList, error) { return c.access.List(ctx) })
+	return on(n, func(c *core) (api.TokenList, error) { return c.tokenService.List(ctx) })
 }
 
 // RevokeToken revokes a token immediately on all nodes.
 func (n *Node) RevokeToken(ctx context.Context, id, by string) error {
-	_, err := on(n, func(c *core) (struct{}, error) { return struct{}{}, c.access.Revoke(as(ctx, by), id) })
+	_, err := on(n, func(c *core) (struct{}, error) { return struct{}{}, c.tokenService.Revoke(as(ctx, by), id) })
 	return err
 }
 

@@ -19,9 +19,9 @@ var goldenFlag = flag.Bool("golden", false, "add new message fields to the golde
 
 // methodNames names the peer methods that have JSON bodies.
 var methodNames = map[route.Method]string{
-	route.MethodTask: "task", route.MethodTasks: "tasks", route.MethodRenew: "renew", route.MethodHeld: "held", route.MethodRob: "rob",
-	route.MethodMove: "transfer", route.MethodGiveBack: "give_back", route.MethodElsewhere: "elsewhere", route.MethodHolding: "holding",
-	route.MethodStats: "stats", route.MethodAgents: "agents", route.MethodSeen: "seen", route.MethodGone: "gone", route.MethodRenewMany: "renew_many",
+	route.MethodTask: "task", route.MethodTasks: "tasks", route.MethodRenew: "renew", route.MethodHeld: "held", route.MethodStealUnstarted: "rob",
+	route.MethodMove: "transfer", route.MethodReturnLeases: "give_back", route.MethodAgentUsage: "elsewhere", route.MethodHolding: "holding",
+	route.MethodStats: "stats", route.MethodAgents: "agents", route.MethodLiveness: "seen", route.MethodAgentGone: "gone", route.MethodRenewMany: "renew_many",
 	route.MethodPacks: "packs", route.MethodRetention: "retention", route.MethodWhy: "why", route.MethodBodies: "bodies", route.MethodRecords: "records",
 	route.MethodShard: "shard", route.MethodChange: "change", route.MethodHosts: "hosts", route.MethodCreate: "create", route.MethodDrop: "drop",
 	route.MethodRetired: "retired", route.MethodNodes: "nodes", route.MethodCosign: "cosign", route.MethodHead: "head", route.MethodLinks: "links",
@@ -32,10 +32,10 @@ var methodNames = map[route.Method]string{
 	route.MethodHandoff: "handoff", route.MethodHandoffs: "handoffs",
 	route.MethodActivities: "activities", route.MethodLeasesOf: "leases_of", route.MethodTrustDays: "trust_days", route.MethodAutonomy: "autonomy",
 	route.MethodPitfalls: "pitfalls", route.MethodMessages: "messages", route.MethodLeaders: "leaders",
-	route.MethodCredentials: "credentials", route.MethodPlace: "place", route.MethodWorking: "working", route.MethodBudgets: "budgets", route.MethodCosts: "costs", route.MethodGates: "gates", route.MethodBlueprints: "blueprints",
+	route.MethodCredentials: "credentials", route.MethodLogPosition: "place", route.MethodHeldTasks: "working", route.MethodBudgets: "budgets", route.MethodCosts: "costs", route.MethodGates: "gates", route.MethodBlueprints: "blueprints",
 }
 
-var noticeNames = map[uint8]string{route.NotifyDepths: "depths", route.NotifyLoad: "load", route.NotifyLoads: "loads", route.NotifyRemoteAssignment: "gift", route.NotifyMail: "mail", route.NotifyBusy: "busy", route.NotifyWitness: "witness", route.NotifyThrottled: "throttled"}
+var noticeNames = map[uint8]string{route.NotifyDepths: "depths", route.NotifyLoad: "load", route.NotifyLoads: "loads", route.NotifyRemoteAssignment: "gift", route.NotifyInbox: "mail", route.NotifyBusy: "busy", route.NotifyWitness: "witness", route.NotifyThrottled: "throttled"}
 
 // Nodes of different releases exchange JSON, so no field in testdata/released/messages.txt may be
 // renamed, retyped or removed. `go test ./node -run BodiesKeep -golden` adds new fields.

@@ -92,7 +92,7 @@ func TestCallsWithCredentials(t *testing.T) {
 	key := NewClusterKey()
 	c := &secureCluster{testCluster: startCluster(t, 3, func(cfg *Config) {
 		cfg.ClusterKey = key
-		cfg.proxy = proxy.Config{AnswerWithin: 2 * time.Second, PieceWithin: time.Second, MaxCallBytes: 8 << 20}
+		cfg.proxy = proxy.Config{ResponseTimeout: 2 * time.Second, ChunkTimeout: time.Second, MaxCallBytes: 8 << 20}
 	})}
 	c.awaitAPIAddrs()
 	c.admin = c.socket(0)

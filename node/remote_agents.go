@@ -30,7 +30,7 @@ type remoteAgentRecord struct {
 func (n *Node) AddRemoteAgent(ctx context.Context, in api.NewRemoteAgent) (api.RemoteAgent, error) {
 	return on(n, func(c *core) (api.RemoteAgent, error) {
 		none := api.RemoteAgent{}
-		ask, err := c.outlets.ClientFor(in.URL)
+		ask, err := c.webhooks.ClientFor(in.URL)
 		if err != nil {
 			return none, err
 		}
@@ -68,7 +68,7 @@ func (n *Node) AddRemoteAgent(ctx context.Context, in api.NewRemoteAgent) (api.R
 		if _, err := c.agents.Register(ctx, m); err != nil { // report an invalid manifest now
 			return none, err
 		}
-		if err := c.outlets.AddAgent(as(ctx, in.By), in.AgentID, in.Token, x); err != nil {
+		if err := c.webhooks.AddAgent(as(ctx, in.By), in.AgentID, in.Token, x); err != nil {
 			return none, err
 		}
 		return api.RemoteAgent{AgentID: in.AgentID, URL: x.URL, Can: x.Can, Sealed: in.Token != "" && n.cfg.ring != nil}, nil
@@ -114,7 +114,7 @@ func (n *Node) runRemoteAgent(ctx context.Context, id string, about []byte, clie
 	}
 	w := a2a.Worker{Cluster: n, Logger: n.cfg.Logger, Manifest: m, Client: a2a.NewClient(id, &x.Remote, client, token),
 		Lookup: func(id string) (*a2a.Client, error) {
-			a, err := c.outlets.Agent(id)
+			a, err := c.webhooks.Agent(id)
 			if a == nil {
 				return nil, err
 			}

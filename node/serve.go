@@ -27,7 +27,7 @@ import (
 
 // serve starts the HTTP API.
 func (n *Node) serve() {
-	sc, wc := streaming.Config{Logger: n.cfg.Logger, Lines: &n.lines}, web.Config{MaxPayloadBytes: n.cfg.MaxPayloadBytes, Logger: n.cfg.Logger, StreamPrefix: streaming.Prefix,
+	sc, wc := streaming.Config{Logger: n.cfg.Logger, Lines: &n.framedConns}, web.Config{MaxPayloadBytes: n.cfg.MaxPayloadBytes, Logger: n.cfg.Logger, StreamPrefix: streaming.Prefix,
 		Dial: n.cfg.hooks.Dial, Hosts: append([]string{n.cfg.APIAddr}, n.cfg.AllowHosts...)}
 	n.cfg.apiBudget(&wc, &sc)
 	if n.cfg.ring != nil {
@@ -36,15 +36,15 @@ func (n *Node) serve() {
 	table := catalog.New(n.service)
 	wc.MCP = mcp.New(table, mcp.Config{Version: Version(), Logger: n.cfg.Logger})
 	d := newAPIAuthenticator(n)
-	wc.Console = console.New(table, console.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Door: d, Company: n.cfg.oidcConfig()})
+	wc.Console = console.New(table, console.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Authenticator: d, Company: n.cfg.oidcConfig()})
 	wc.Proxy, wc.ProxyPrefix = n.proxyHandler(d), proxy.Prefix
-	wc.A2A = a2a.New(table, a2a.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Door: d, Asks: n.requireToken.Load, Cluster: n.clusterID})
+	wc.A2A = a2a.New(table, a2a.Config{Version: Version(), Logger: n.cfg.Logger, Gate: wc.Gate, Authenticator: d, Asks: n.requireToken.Load, Cluster: n.clusterID})
 	mine := wc         // configuration of the admin socket
 	mine.Console = nil // browsers cannot open a Unix socket
 	mine.Hosts, mine.Streams = []string{web.AnyHost}, streaming.New(n, sc)
-	wc.Door, sc.Door = d, d
+	wc.Authenticator, sc.Authenticator = d, d
 	wc.Streams = streaming.New(n, sc)
-	wc.Beside, wc.BesidePrefix, wc.Version = wwa.Table, wwa.Prefix, Version()
+	wc.ExtraOps, wc.BesidePrefix, wc.Version = wwa.Table, wwa.Prefix, Version()
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)

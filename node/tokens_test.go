@@ -116,7 +116,7 @@ func TestEveryOperationChecksItsToken(t *testing.T) {
 		tokens[role] = x.Token
 	}
 	table := catalog.New(nil).All
-	table = append(table, ops.Operation{Name: "read_metrics", Method: "GET", Path: "/metrics", Scope: ops.Look})
+	table = append(table, ops.Operation{Name: "read_metrics", Method: "GET", Path: "/metrics", Scope: ops.View})
 	for i := range table {
 		o := &table[i]
 		if o.Name == "events" {

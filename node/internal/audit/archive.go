@@ -111,8 +111,8 @@ func (n *Audit) archiveLoop() {
 // Archive immediately archives the expired records of every shard that has a local replica.
 func (n *Audit) Archive(ctx context.Context) (api.ArchivePage, error) {
 	out := api.ArchivePage{NodeID: n.ID.NodeID, Directory: n.Cfg.ArchiveDir, Runs: []api.ArchiveRun{}}
-	if n.Trails.Off {
-		return out, n.Trails.errNoTrail(0)
+	if n.MerkleLogs.Off {
+		return out, n.MerkleLogs.errNoLog(0)
 	}
 	var mu sync.Mutex
 	var wg contain.Group
@@ -163,7 +163,7 @@ func (n *Audit) archiveShard(ctx context.Context, shard uint32, asked bool) (run
 	a.one[shard].Lock()
 	defer a.one[shard].Unlock()
 	policy, now := n.recordPolicy(), n.LedgerMillis()
-	if n.Trails.Off || n.Store.Journal(shard) == nil || policy.name == "" || !asked && a.waits(shard, policy.name, now) {
+	if n.MerkleLogs.Off || n.Store.Journal(shard) == nil || policy.name == "" || !asked && a.waits(shard, policy.name, now) {
 		return nil, false, nil
 	}
 	from, err := n.FloorHere(shard)
@@ -178,7 +178,7 @@ func (n *Audit) archiveShard(ctx context.Context, shard uint32, asked bool) (run
 	if err != nil || c == nil {
 		return nil, false, err
 	}
-	l, err := n.Trail(shard)
+	l, err := n.MerkleLog(shard)
 	if err != nil {
 		return nil, false, err
 	}
@@ -315,7 +315,7 @@ func (n *Audit) findCut(ctx context.Context, shard uint32, from floor, written u
 // writtenFrom returns the last record of the archive that starts at record first, or 0 if there is
 // no such archive.
 func (n *Audit) writtenFrom(shard uint32, first uint64) (last uint64, err error) {
-	err = n.Trails.Fs.Walk(n.Cfg.ArchiveDir, func(path string, _ int64) {
+	err = n.MerkleLogs.Fs.Walk(n.Cfg.ArchiveDir, func(path string, _ int64) {
 		var s uint32
 		var f, l uint64
 		name := filepath.Base(path)
@@ -340,10 +340,10 @@ func (n *Audit) cutAt(at *cut) *cut {
 func (n *Audit) writeArchive(ctx context.Context, shard uint32, from, to floor, l *merkle.Log) (string, error) {
 	name := merkle.ArchiveName(shard, from.Records+1, to.Records)
 	path := filepath.Join(n.Cfg.ArchiveDir, name)
-	if there, err := n.Trails.Fs.Exists(path); err != nil {
+	if there, err := n.MerkleLogs.Fs.Exists(path); err != nil {
 		return "", problem.Internal(err)
 	} else if there {
-		rep, err := merkle.VerifyArchive(n.Trails.Fs, path)
+		rep, err := merkle.VerifyArchive(n.MerkleLogs.Fs, path)
 		if err == nil && (rep.Cluster != hex.EncodeToString(n.ID.ClusterID[:]) || rep.Records != to.Records-from.Records) {
 			err = fmt.Errorf("%s: %w: the file contains different records", path, merkle.ErrArchive)
 		}
@@ -370,7 +370,7 @@ func (n *Audit) writeArchive(ctx context.Context, shard uint32, from, to floor, 
 	if err != nil {
 		return "", err
 	}
-	x := merkle.Archive{FS: n.Trails.Fs, Path: path, Signed: signed, Keys: keys,
+	x := merkle.Archive{FS: n.MerkleLogs.Fs, Path: path, Signed: signed, Keys: keys,
 		Header: proof.NewArchiveHeader(&c, &from.tree, to.Records, head, links),
 		Each: func(fn func([]byte, *ledger.Record) error) error {
 			return n.eachRecord(ctx, shard, from, to.Records, fn)

@@ -244,7 +244,7 @@ func stateName(s ledger.State) string {
 func (n *Audit) LedgerHeads(context.Context) ([]api.LedgerHead, error) {
 	heads := make([]api.LedgerHead, 0, n.Shards)
 	for _, shard := range n.Store.Shards() {
-		if l, err := n.Trail(shard); err == nil {
+		if l, err := n.MerkleLog(shard); err == nil {
 			h := l.Head()
 			heads = append(heads, api.LedgerHead{Shard: shard, Size: h.Size, Hash: hex.EncodeToString(h.Root[:])})
 			continue

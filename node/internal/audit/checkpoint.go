@@ -92,10 +92,10 @@ func (n *Audit) Checkpoint(ctx context.Context) ([]byte, error) {
 
 // saveCheckpoint saves the latest checkpoint in the directory of the hash files.
 func (n *Audit) saveCheckpoint(signed []byte) error {
-	path := filepath.Join(n.Trails.Dir, "checkpoint")
-	n.Trails.kept.Lock()
-	defer n.Trails.kept.Unlock()
-	if err := n.Trails.Fs.Replace(path, signed); err != nil { // only a copy; the next checkpoint replaces it
+	path := filepath.Join(n.MerkleLogs.Dir, "checkpoint")
+	n.MerkleLogs.checkpointMu.Lock()
+	defer n.MerkleLogs.checkpointMu.Unlock()
+	if err := n.MerkleLogs.Fs.Replace(path, signed); err != nil { // only a copy; the next checkpoint replaces it
 		return problem.Internal(err)
 	}
 	return nil
@@ -108,7 +108,7 @@ func (n *Audit) checkpointNow() {
 	defer cancel()
 	fresh := false
 	signed := map[uint32]uint64{}
-	for _, h := range n.Trails.signer.Last() {
+	for _, h := range n.MerkleLogs.signer.Last() {
 		signed[h.Shard] = h.Size
 	}
 	for shard := range n.Shards {
@@ -181,9 +181,9 @@ func (n *Audit) cosignHere(ctx context.Context, q cosignRequest) (cosignResponse
 	ctx, cancel := context.WithTimeout(ctx, cosignWait)
 	defer cancel()
 	want, gaps := map[uint32]uint64{}, map[uint32]bool{}
-	line, err := n.Trails.signer.Sign(q.Text, func(last, head proof.Head) error {
+	line, err := n.MerkleLogs.signer.Sign(q.Text, func(last, head proof.Head) error {
 		switch {
-		case n.Store.Journal(head.Shard) != nil && !n.Trails.Off:
+		case n.Store.Journal(head.Shard) != nil && !n.MerkleLogs.Off:
 			if err := n.checkLocalTree(ctx, last, head); !errors.Is(err, merkle.ErrGap) {
 				return err
 			}
@@ -213,7 +213,7 @@ func (n *Audit) cosignHere(ctx context.Context, q cosignRequest) (cosignResponse
 	if err != nil {
 		return cosignResponse{}, err
 	}
-	return cosignResponse{Line: line, Key: n.Trails.signer.Key()}, nil
+	return cosignResponse{Line: line, Key: n.MerkleLogs.signer.Key()}, nil
 }
 
 // wantProofs adds the last signed size to want for each shard that cannot be checked locally.
@@ -223,11 +223,11 @@ func (n *Audit) wantProofs(q *cosignRequest, want map[uint32]uint64, gaps map[ui
 		return // Sign has already parsed it
 	}
 	last := map[uint32]proof.Head{}
-	for _, h := range n.Trails.signer.LastLocked() {
+	for _, h := range n.MerkleLogs.signer.LastLocked() {
 		last[h.Shard] = h
 	}
 	for _, h := range c.Shards {
-		if l := last[h.Shard]; l.Size > 0 && l != h && (n.Store.Journal(h.Shard) == nil || n.Trails.Off || gaps[h.Shard]) {
+		if l := last[h.Shard]; l.Size > 0 && l != h && (n.Store.Journal(h.Shard) == nil || n.MerkleLogs.Off || gaps[h.Shard]) {
 			want[h.Shard] = l.Size
 		}
 	}
@@ -237,7 +237,7 @@ func (n *Audit) wantProofs(q *cosignRequest, want map[uint32]uint64, gaps map[ui
 // up if necessary.
 func (n *Audit) checkLocalTree(ctx context.Context, last, head proof.Head) error {
 	for {
-		l, err := n.Trail(head.Shard)
+		l, err := n.MerkleLog(head.Shard)
 		if err != nil {
 			return err
 		}

@@ -158,11 +158,11 @@ func (s *finder) late() bool {
 
 // searchLocal searches a shard's index blocks, then scans the records that are not indexed yet.
 func (s *finder) searchLocal(shard uint32, from uint64) error {
-	x, err := s.n.Trails.index(shard, s.n.journal(shard))
+	x, err := s.n.MerkleLogs.index(shard, s.n.journal(shard))
 	if err != nil {
 		return problem.Internal(err)
 	}
-	s.log = s.n.Trails.opened(shard)
+	s.log = s.n.MerkleLogs.opened(shard)
 	start, err := s.n.FloorHere(shard)
 	if err != nil {
 		return err
@@ -249,13 +249,13 @@ func (s *finder) take(shard uint32, seq uint64, b []byte) {
 }
 
 // index returns a shard's index, opening it on first use.
-func (t *trails) index(shard uint32, j merkle.Journal) (*merkle.Index, error) {
+func (t *merkleLogs) index(shard uint32, j merkle.Journal) (*merkle.Index, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.indexLocked(shard, j)
 }
 
-func (t *trails) indexLocked(shard uint32, j merkle.Journal) (*merkle.Index, error) {
+func (t *merkleLogs) indexLocked(shard uint32, j merkle.Journal) (*merkle.Index, error) {
 	if x := t.mu.indexes[shard]; x != nil {
 		return x, nil
 	}
@@ -267,14 +267,14 @@ func (t *trails) indexLocked(shard uint32, j merkle.Journal) (*merkle.Index, err
 }
 
 // opened returns a shard's Merkle log if it is already open, and nil otherwise.
-func (t *trails) opened(shard uint32) *merkle.Log {
+func (t *merkleLogs) opened(shard uint32) *merkle.Log {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.mu.of[shard]
 }
 
 // check compares a record with its stored leaf hash. It runs with the index locked, so it must not
-// lock trails.mu: the lock order is trails.mu, then the index.
+// lock merkleLogs.mu: the lock order is merkleLogs.mu, then the index.
 func (s *finder) check(shard uint32, seq uint64, body []byte) error {
 	if s.log == nil || s.log.Head().Size < seq {
 		return nil

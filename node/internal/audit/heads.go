@@ -32,7 +32,7 @@ func (n *Audit) LedgerHeadsAt(ctx context.Context, sizes map[uint32]uint64) ([]a
 // HeadAt returns a shard's tree head at an earlier size. It uses the stored hashes, or recomputes
 // the head from the journal.
 func (n *Audit) HeadAt(ctx context.Context, shard uint32, size uint64) (proof.Head, error) {
-	if l, err := n.Trail(shard); err == nil && size <= l.Head().Size {
+	if l, err := n.MerkleLog(shard); err == nil && size <= l.Head().Size {
 		if h, err := l.HeadAt(size); err == nil {
 			return h, nil
 		}

@@ -73,10 +73,10 @@ func (n *Audit) headHere(ctx context.Context, q route.ShardRequest) (route.HeadR
 	}
 	a := route.HeadResponse{Records: n.Head(q.Shard).Seq}
 	a.Start, a.Note = n.Store.JournalFloor(q.Shard)
-	if n.Trails.Off {
+	if n.MerkleLogs.Off {
 		return a, nil
 	}
-	l, err := n.Trail(q.Shard)
+	l, err := n.MerkleLog(q.Shard)
 	if err != nil {
 		return a, err
 	}
@@ -116,7 +116,7 @@ func (n *Audit) auditBarrier(ctx context.Context, only int) error {
 // treeHead returns a shard's tree head from the local replica or from a holder.
 func (n *Audit) treeHead(ctx context.Context, shard uint32) (proof.Head, error) {
 	if n.Store.Journal(shard) != nil {
-		l, err := n.Trail(shard)
+		l, err := n.MerkleLog(shard)
 		if err != nil {
 			return proof.Head{}, err
 		}
@@ -141,7 +141,7 @@ func (n *Audit) recordCount(ctx context.Context, shard uint32) (uint64, error) {
 
 // consistencyLocal proves that a shard's tree of size q.To extends its tree of size q.From.
 func (n *Audit) consistencyLocal(_ context.Context, q route.ShardRequest) (p proof.ConsistencyProof, err error) {
-	l, err := n.Trail(q.Shard)
+	l, err := n.MerkleLog(q.Shard)
 	if err != nil {
 		return p, err
 	}
@@ -171,7 +171,7 @@ type leaf struct {
 
 // LeafHere proves that record q.From is included in the tree of size q.To.
 func (n *Audit) LeafHere(ctx context.Context, q route.ShardRequest) (leaf, error) {
-	l, err := n.Trail(q.Shard)
+	l, err := n.MerkleLog(q.Shard)
 	if err != nil {
 		return leaf{}, err
 	}

@@ -120,7 +120,7 @@ var (
 		ops.Operate, ops.ClusterWide, ops.NoOutput(func(n backuper, ctx context.Context, in BackupInput) error { return n.Backup(ctx, in.Shard, in.To) }),
 		ops.Custom[string, ops.None])
 	EventsOp = ops.Declare(Ops, "events", "GET /v1/events", "Stream the responding node's audit records as server-sent events. Resume with the Last-Event-ID header, or use from=start for all records.",
-		ops.Look, ops.InFleet("Filter.FleetID"), ops.NoOutput(func(n *Audit, ctx context.Context, in EventsInput) error {
+		ops.View, ops.InFleet("Filter.FleetID"), ops.NoOutput(func(n *Audit, ctx context.Context, in EventsInput) error {
 			return n.Events(ctx, in.EventRequest, in.Ready, in.Each)
 		}),
 		ops.Custom[eventQuery, ops.None])

@@ -73,18 +73,18 @@ func (n *Audit) DamageHint() string {
 // startRepair starts a background repair of a shard's local journal and returns immediately. The repair
 // retries with backoff until a peer supplies the records.
 func (n *Audit) startRepair(shard uint32, what error) {
-	if n.Store.Journal(shard) == nil || !n.Trails.Mends.begin(shard, n.Cfg.Now()) {
+	if n.Store.Journal(shard) == nil || !n.MerkleLogs.RepairLimit.begin(shard, n.Cfg.Now()) {
 		return
 	}
 	n.Cfg.Logger.Error("audit journal is damaged; repairing it from peers", "layer", "L7", "shard", shard, "error", what)
 	n.Background(func() {
-		defer func() { n.Trails.Mends.end(shard, n.Cfg.Now()) }()
+		defer func() { n.MerkleLogs.RepairLimit.end(shard, n.Cfg.Now()) }()
 		told := ""
 		for wait := time.Second; n.Ctx.Err() == nil; wait = min(2*wait, repairInterval) {
-			m := repairer{n: n, ctx: n.Ctx, shard: shard, log: n.Trails.opened(shard)}
+			m := repairer{n: n, ctx: n.Ctx, shard: shard, log: n.MerkleLogs.opened(shard)}
 			err := m.run()
 			if err == nil {
-				n.Trails.clearDamage(shard)
+				n.MerkleLogs.clearDamage(shard)
 				n.Cfg.Logger.Warn("audit journal repaired", "layer", "L7", "shard", shard, "records", m.repaired, "first", m.first,
 					"altered", m.evidence(), "hashes_anew", m.renew)
 				return
@@ -102,7 +102,7 @@ func (n *Audit) startRepair(shard uint32, what error) {
 }
 
 // clearDamage clears the damage recorded for a shard's journal.
-func (t *trails) clearDamage(shard uint32) {
+func (t *merkleLogs) clearDamage(shard uint32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.mu.bad, shard)
@@ -286,8 +286,8 @@ func (m *repairer) evidence() string {
 		}
 		b = append(append(b, line...), '\n')
 	}
-	path := filepath.Join(m.n.Trails.Dir, fmt.Sprintf("altered-%04d-%012d.jsonl", m.shard, m.altered[0].Seq))
-	if err := m.n.Trails.Fs.Replace(path, b); err != nil {
+	path := filepath.Join(m.n.MerkleLogs.Dir, fmt.Sprintf("altered-%04d-%012d.jsonl", m.shard, m.altered[0].Seq))
+	if err := m.n.MerkleLogs.Fs.Replace(path, b); err != nil {
 		return err.Error()
 	}
 	return path

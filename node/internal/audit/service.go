@@ -6,17 +6,17 @@ import "github.com/quorate/quorate/node/internal/cluster/route"
 // local replica.
 type Audit struct {
 	*route.Router
-	Trails   *trails
-	archives archiver
+	MerkleLogs *merkleLogs
+	archives   archiver
 }
 
 // New opens the node's audit directory and signing key, and registers the RPC handlers.
 func New(r *route.Router) (*Audit, error) {
-	t, err := openTrails(r.Cfg, r.ID.NodeID, r.ID.RaftID, [16]byte(r.ID.ClusterID))
+	t, err := openMerkleLogs(r.Cfg, r.ID.NodeID, r.ID.RaftID, [16]byte(r.ID.ClusterID))
 	if err != nil {
 		return nil, err
 	}
-	n := &Audit{Router: r, Trails: t}
+	n := &Audit{Router: r, MerkleLogs: t}
 	n.archives.mu.until, n.archives.mu.failed = map[uint32]recordsWait{}, map[uint32]error{}
 	n.registerHandlers()
 	return n, nil

@@ -30,16 +30,16 @@ const (
 	checkpointInterval = time.Minute            // between the control leader's checkpoints, if there are new records
 )
 
-// trails holds the Merkle logs and indexes of the locally replicated shards.
-type trails struct {
-	Fs     files.FS
-	logger *slog.Logger
-	Dir    string
-	signer *merkle.Signer
-	Off    bool // true at audit level "log"
-	Mends  repairLimiter
-	kept   sync.Mutex // serializes writes of the checkpoint file, which share one temporary name
-	mu     struct {
+// merkleLogs holds the Merkle logs and indexes of the locally replicated shards.
+type merkleLogs struct {
+	Fs           files.FS
+	logger       *slog.Logger
+	Dir          string
+	signer       *merkle.Signer
+	Off          bool // true at audit level "log"
+	RepairLimit  repairLimiter
+	checkpointMu sync.Mutex // serializes writes of the checkpoint file, which share one temporary name
+	mu           struct {
 		sync.Mutex
 		of      map[uint32]*merkle.Log
 		indexes map[uint32]*merkle.Index
@@ -47,8 +47,8 @@ type trails struct {
 	}
 }
 
-func openTrails(cfg *route.Settings, nodeID string, raftID uint64, cluster [16]byte) (*trails, error) {
-	t := &trails{Fs: files.FS{FS: cfg.FS}, logger: cfg.Logger, Dir: filepath.Join(cfg.DataDir, "audit"), Off: cfg.Unhashed}
+func openMerkleLogs(cfg *route.Settings, nodeID string, raftID uint64, cluster [16]byte) (*merkleLogs, error) {
+	t := &merkleLogs{Fs: files.FS{FS: cfg.FS}, logger: cfg.Logger, Dir: filepath.Join(cfg.DataDir, "audit"), Off: cfg.Unhashed}
 	t.mu.indexes = map[uint32]*merkle.Index{}
 	t.mu.of, t.mu.bad = map[uint32]*merkle.Log{}, map[uint32]error{}
 	if err := t.Fs.MkdirAll(t.Dir); err != nil {
@@ -59,8 +59,8 @@ func openTrails(cfg *route.Settings, nodeID string, raftID uint64, cluster [16]b
 	return t, err
 }
 
-// errNoTrail returns the reason why this node has no Merkle log for a shard.
-func (t *trails) errNoTrail(shard uint32) error {
+// errNoLog returns the reason why this node has no Merkle log for a shard.
+func (t *merkleLogs) errNoLog(shard uint32) error {
 	if t.Off {
 		return problem.NotHashed(AuditLog)
 	}
@@ -69,14 +69,14 @@ func (t *trails) errNoTrail(shard uint32) error {
 
 // log returns a shard's Merkle log, opening it on first use. If there is none, it returns nil and
 // an error.
-func (t *trails) log(shard uint32, j merkle.Journal) (*merkle.Log, error) {
+func (t *merkleLogs) log(shard uint32, j merkle.Journal) (*merkle.Log, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if l := t.mu.of[shard]; l != nil {
 		return l, t.mu.bad[shard]
 	}
 	if t.Off || j == nil {
-		return nil, t.errNoTrail(shard)
+		return nil, t.errNoLog(shard)
 	}
 	l, err := merkle.OpenLog(t.Fs, t.Dir, shard, j)
 	if err == nil {
@@ -92,7 +92,7 @@ func (t *trails) log(shard uint32, j merkle.Journal) (*merkle.Log, error) {
 }
 
 // Bytes returns the disk usage of a shard's hashes and index.
-func (t *trails) Bytes(shard uint32) (hashes, index int64) {
+func (t *merkleLogs) Bytes(shard uint32) (hashes, index int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if l := t.mu.of[shard]; l != nil {
@@ -105,7 +105,7 @@ func (t *trails) Bytes(shard uint32) (hashes, index int64) {
 }
 
 // close saves and closes all logs and indexes.
-func (t *trails) close() error {
+func (t *merkleLogs) close() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var errs []error
@@ -120,9 +120,9 @@ func (t *trails) close() error {
 	return errors.Join(errs...)
 }
 
-// Trail returns a shard's Merkle log after hashing any new records.
-func (n *Audit) Trail(shard uint32) (*merkle.Log, error) {
-	l, err := n.Trails.log(shard, n.journal(shard))
+// MerkleLog returns a shard's Merkle log after hashing any new records.
+func (n *Audit) MerkleLog(shard uint32) (*merkle.Log, error) {
+	l, err := n.MerkleLogs.log(shard, n.journal(shard))
 	if err != nil {
 		return nil, n.trailBad(shard, err)
 	}
@@ -138,9 +138,9 @@ func (n *Audit) Trail(shard uint32) (*merkle.Log, error) {
 // repair.
 func (n *Audit) trailBad(shard uint32, err error) error {
 	if isDamage(err) {
-		n.Trails.mu.Lock()
-		n.Trails.mu.bad[shard] = err
-		n.Trails.mu.Unlock()
+		n.MerkleLogs.mu.Lock()
+		n.MerkleLogs.mu.bad[shard] = err
+		n.MerkleLogs.mu.Unlock()
 		n.startRepair(shard, err)
 	}
 	return err
@@ -153,7 +153,7 @@ func isDamage(err error) bool {
 
 // Forget closes and deletes the hashes and index of a shard whose replica was removed. They are
 // rebuilt if the shard returns.
-func (t *trails) Forget(shard uint32) error {
+func (t *merkleLogs) Forget(shard uint32) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var errs []error
@@ -186,13 +186,13 @@ func (n *Audit) trailLoop() {
 	for {
 		select {
 		case <-n.Ctx.Done():
-			if err := n.Trails.close(); err != nil {
+			if err := n.MerkleLogs.close(); err != nil {
 				n.Cfg.Logger.Warn("cannot save audit hashes; they will be recomputed", "layer", "L7", "error", err)
 			}
 			return
 		case <-t.C:
 		}
-		if n.Trails.Off {
+		if n.MerkleLogs.Off {
 			continue
 		}
 		now := n.Cfg.Now()
@@ -201,7 +201,7 @@ func (n *Audit) trailLoop() {
 			if n.Store.Journal(shard) == nil {
 				continue
 			}
-			l, err := n.Trail(shard)
+			l, err := n.MerkleLog(shard)
 			if err == nil && save {
 				err = l.Save()
 			}
@@ -224,7 +224,7 @@ func (n *Audit) trailLoop() {
 
 // indexNew indexes the hashed records that the index is missing.
 func (n *Audit) indexNew(shard uint32, size uint64) error {
-	x, err := n.Trails.index(shard, n.journal(shard))
+	x, err := n.MerkleLogs.index(shard, n.journal(shard))
 	for more := err == nil; more && n.Ctx.Err() == nil; {
 		more, err = x.Advance(size)
 	}
@@ -236,13 +236,13 @@ func (n *Audit) RegisterKey() {
 	known := false
 	n.Control.View(func(c *ledger.Control) {
 		for _, k := range c.Keys() {
-			known = known || k.Key == n.Trails.signer.Key()
+			known = known || k.Key == n.MerkleLogs.signer.Key()
 		}
 	})
 	if known {
 		return
 	}
-	key := &ledger.NodeKey{RaftID: n.ID.RaftID, Key: n.Trails.signer.Key()}
+	key := &ledger.NodeKey{RaftID: n.ID.RaftID, Key: n.MerkleLogs.signer.Key()}
 	for n.Ctx.Err() == nil {
 		a := n.Do(n.Ctx, spec.ControlShard, []ledger.Command{key})[0]
 		if a.Err != nil {
@@ -264,7 +264,7 @@ func (n *Audit) warnIfKeyReplaced() {
 	var old []string
 	n.Control.View(func(c *ledger.Control) {
 		for _, k := range c.Keys() {
-			if k.RaftID == n.ID.RaftID && k.Key != n.Trails.signer.Key() {
+			if k.RaftID == n.ID.RaftID && k.Key != n.MerkleLogs.signer.Key() {
 				old = append(old, k.Key)
 			}
 		}
@@ -272,6 +272,6 @@ func (n *Audit) warnIfKeyReplaced() {
 	if len(old) > 0 {
 		n.Cfg.Logger.Warn("this node's audit signing key was lost or damaged and has been replaced; earlier checkpoints still verify, "+
 			"but the old key no longer counts towards a majority. Verifiers must fetch the keys again: quorate ledger keys",
-			"layer", "L7", "key", n.Trails.signer.Key(), "old", old)
+			"layer", "L7", "key", n.MerkleLogs.signer.Key(), "old", old)
 	}
 }

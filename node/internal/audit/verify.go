@@ -73,8 +73,8 @@ func (n *Audit) verifyShard(ctx context.Context, shard uint32) (api.LedgerHead, 
 		return api.LedgerHead{}, nil, err
 	}
 	x := rehash{tree: from.tree.Clone(), root: from.tree.Root(), hasher: proof.NewHasher(), at: tlog.StoredHashCount(int64(from.Records))}
-	x.log, err = n.Trails.log(shard, n.journal(shard))
-	if err != nil && x.log == nil && !n.Trails.Off {
+	x.log, err = n.MerkleLogs.log(shard, n.journal(shard))
+	if err != nil && x.log == nil && !n.MerkleLogs.Off {
 		return api.LedgerHead{}, nil, err
 	}
 	if x.log != nil {

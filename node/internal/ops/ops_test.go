@@ -16,12 +16,12 @@ func TestDeclarationNeedsAccessRule(t *testing.T) {
 		scope Scope
 		rule  Rule
 	}{
-		"no rule":          {Look, Rule{}},
-		"only an agent":    {Look, Rule{}.As("ID")},
+		"no rule":          {View, Rule{}},
+		"only an agent":    {View, Rule{}.As("ID")},
 		"no scope":         {"", ClusterWide},
-		"unknown field":    {Look, InFleet("FleetID")},
-		"not a string":     {Look, OfTask("Wait")},
-		"wrong input type": {Look, Checked(func(context.Context, *Table, *None) error { return nil })},
+		"unknown field":    {View, InFleet("FleetID")},
+		"not a string":     {View, OfTask("Wait")},
+		"wrong input type": {View, Checked(func(context.Context, *Table, *None) error { return nil })},
 	} {
 		t.Run(name, func(t *testing.T) {
 			defer func() {
@@ -39,7 +39,7 @@ func TestFailedLookupRejectsTheRequest(t *testing.T) {
 	table := NewTable(func(reflect.Type) (any, error) { return nil, down })
 	ctx := api.WithCaller(t.Context(), api.Caller{Name: "ann", Known: api.KnownToken, Roles: []string{api.RoleViewer}, Fleet: "web"})
 	for _, rule := range []Rule{OfTask("ID"), Of("ID", AgentVisible), Of("ID", OwnsInbox)} {
-		op := Declare(&Group{}, "echo", "", "", Look, rule, echo)
+		op := Declare(&Group{}, "echo", "", "", View, rule, echo)
 		if out, err := op.Call(ctx, table, Wait{ID: "x"}); out != "" || !errors.Is(err, down) {
 			t.Errorf("got %q, %v", out, err)
 		}

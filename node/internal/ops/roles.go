@@ -14,7 +14,7 @@ type Scope string
 
 // Scopes.
 const (
-	Look    Scope = "look"    // read cluster state
+	View    Scope = "look"    // read cluster state
 	Submit  Scope = "submit"  // submit and cancel tasks
 	Work    Scope = "work"    // perform tasks as an agent
 	Approve Scope = "approve" // approve, reject and resolve tasks
@@ -34,13 +34,13 @@ var roles = []struct {
 	name string
 	may  []Scope
 }{
-	{api.RoleViewer, []Scope{Look}},
-	{api.RoleSubmitter, []Scope{Look, Submit}},
-	{api.RoleAgent, []Scope{Look, Submit, Work}},
-	{api.RoleApprover, []Scope{Look, Approve}},
-	{api.RoleAuditor, []Scope{Look, Audit}},
+	{api.RoleViewer, []Scope{View}},
+	{api.RoleSubmitter, []Scope{View, Submit}},
+	{api.RoleAgent, []Scope{View, Submit, Work}},
+	{api.RoleApprover, []Scope{View, Approve}},
+	{api.RoleAuditor, []Scope{View, Audit}},
 	{RoleNode, []Scope{Join}},
-	{api.RoleAdmin, []Scope{Look, Submit, Work, Approve, Audit, Operate, Join}},
+	{api.RoleAdmin, []Scope{View, Submit, Work, Approve, Audit, Operate, Join}},
 }
 
 // RoleNode is the role of a joining node before it has the cluster key. It cannot be granted to
@@ -61,7 +61,7 @@ func Roles() (names []string) {
 // default.
 func Authorize(c *api.Caller, o *Operation) error {
 	switch {
-	case !Holds(c, o.Scope):
+	case !HasScope(c, o.Scope):
 		return problem.RoleMissing(c.Name, o.Name, RolesOf(o))
 	case c.Fleet != "" && !o.Bound:
 		return problem.FleetNotYours(c.Fleet, "all fleets")
@@ -78,8 +78,8 @@ func Permit(c *api.Caller, o *Operation) error {
 	return Authorize(c, o)
 }
 
-// Holds reports whether one of the caller's roles has the scope.
-func Holds(c *api.Caller, s Scope) bool {
+// HasScope reports whether one of the caller's roles has the scope.
+func HasScope(c *api.Caller, s Scope) bool {
 	for _, r := range roles {
 		if slices.Contains(c.Roles, r.name) && slices.Contains(r.may, s) {
 			return true

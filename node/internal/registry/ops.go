@@ -15,9 +15,9 @@ var (
 	RegisterOp = ops.Declare(Ops, "register_entry", "POST /v1/registry/register", "Register an agent's public key and capabilities.",
 		ops.Work, ops.ClusterWide.As("AgentID"), (*Registry).Enter)
 	ListOp = ops.Declare(Ops, "list_entries", "GET /v1/registry", "List agents with their identities and their declared, available and authorised capabilities.",
-		ops.Look, ops.ClusterWide, (*Registry).Entries)
+		ops.View, ops.ClusterWide, (*Registry).Entries)
 	GetOp = ops.Declare(Ops, "get_entry", "GET /v1/registry/{id}", "Get an agent's registry entry.",
-		ops.Look, ops.ClusterWide, (*Registry).Entry)
+		ops.View, ops.ClusterWide, (*Registry).Entry)
 	DeclareOp = ops.Declare(Ops, "declare_capabilities", "PATCH /v1/registry/{id}/capabilities", "Replace an agent's declared capabilities.",
 		ops.Work, ops.ClusterWide.As("ID"), func(n *Registry, ctx context.Context, in ops.ByID[api.CapabilityChange]) (api.Entry, error) {
 			return n.Declare(ops.WithActor(ctx, in.Body.By), in.ID, in.Body)
@@ -31,7 +31,7 @@ var (
 			return n.Permit(ctx, id, api.CapabilityChange{}, true)
 		})
 	TrustOp = ops.Declare(Ops, "trust", "GET /v1/trust/{id}", "Get an agent's trust measurements, score and tiers.",
-		ops.Look, ops.ClusterWide, (*Registry).Trust)
+		ops.View, ops.ClusterWide, (*Registry).Trust)
 	RateOp = ops.Declare(Ops, "rate_agent", "POST /v1/trust/rate", "Submit one agent's rating of another agent that it has worked with.",
 		ops.Work, ops.ClusterWide.As("From"), (*Registry).Rate)
 	ClaimOp = ops.Declare(Ops, "claim_trust", "POST /v1/trust/report", "Store an agent's claims about itself. They are displayed but do not affect its score.",

@@ -47,8 +47,8 @@ func (w *anonymousCallers) names() []string {
 }
 
 // CheckCallers adds a health warning that lists recent callers without a token.
-func (n *Access) CheckCallers(_ context.Context, add route.AddCheck) {
-	names := n.without.names()
+func (n *Service) CheckCallers(_ context.Context, add route.AddCheck) {
+	names := n.anonymous.names()
 	if len(names) == 0 {
 		return
 	}

@@ -17,9 +17,9 @@ import (
 
 // Authenticator validates a request's token and role.
 type Authenticator struct {
-	// Access returns the token service, or an error if the node has not joined a cluster yet.
-	Access func() (*Access, error)
-	wrong  failureLimiter
+	// TokenService returns the token service, or an error if the node has not joined a cluster yet.
+	TokenService func() (*Service, error)
+	failures     failureLimiter
 }
 
 // catchUp is how long a request with an unknown token waits for the local control shard replica to
@@ -34,14 +34,14 @@ func (d *Authenticator) Enter(r *http.Request, o *ops.Operation) (ctx context.Co
 
 // Prove is like Enter but takes the token as an argument.
 func (d *Authenticator) Prove(r *http.Request, text string, o *ops.Operation) (ctx context.Context, leave func(), err error) {
-	n, err := d.Access()
+	n, err := d.TokenService()
 	if err != nil {
 		return nil, nil, err
 	}
 	if text == "" {
 		return nil, nil, problem.TokenMissing()
 	}
-	t, err := n.find(r.Context(), text, hostOf(r.RemoteAddr), &d.wrong)
+	t, err := n.find(r.Context(), text, hostOf(r.RemoteAddr), &d.failures)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -57,7 +57,7 @@ func (d *Authenticator) Prove(r *http.Request, text string, o *ops.Operation) (c
 // Welcome admits a request while authentication is not enforced. A known token is still checked. If
 // the cluster has a key (keyed), callers without a known token are recorded for `quorate doctor`.
 func (d *Authenticator) Welcome(r *http.Request, o *ops.Operation, keyed bool) (ctx context.Context, leave func(), err error) {
-	n, err := d.Access()
+	n, err := d.TokenService()
 	if err != nil {
 		return r.Context(), func() {}, nil // an operation that needs a cluster returns its own error
 	}
@@ -65,7 +65,7 @@ func (d *Authenticator) Welcome(r *http.Request, o *ops.Operation, keyed bool) (
 		return d.Enter(r, o)
 	}
 	if keyed {
-		n.without.note(r)
+		n.anonymous.note(r)
 	}
 	return r.Context(), func() {}, nil
 }
@@ -80,7 +80,7 @@ func bearer(r *http.Request) string {
 }
 
 // find looks up and validates a token.
-func (n *Access) find(ctx context.Context, text, host string, w *failureLimiter) (*token, error) {
+func (n *Service) find(ctx context.Context, text, host string, w *failureLimiter) (*token, error) {
 	h, now := sha256.Sum256([]byte(text)), n.LedgerMillis()
 	t := (*n.tokens.Load())[h]
 	if t == nil {

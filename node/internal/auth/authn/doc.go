@@ -1,6 +1,6 @@
 // Package authn manages API tokens and authenticates requests.
 //
-// [Access] caches the tokens from the local replica of the control shard, so authenticating a known
+// [Service] caches the tokens from the local replica of the control shard, so authenticating a known
 // token needs no RPC. The API servers call [Authenticator], which identifies the caller by token and cancels
 // in-flight requests when that token expires or is revoked.
 //

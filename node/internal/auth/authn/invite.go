@@ -18,7 +18,7 @@ import (
 const inviteTTL = time.Hour
 
 // Invite creates the enrollment token for an admitted node and revokes the node's earlier ones.
-func (n *Access) Invite(ctx context.Context, nodeID string) (text string, end time.Time, err error) {
+func (n *Service) Invite(ctx context.Context, nodeID string) (text string, end time.Time, err error) {
 	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return "", end, problem.From(err)
 	}
@@ -46,7 +46,7 @@ func (n *Access) Invite(ctx context.Context, nodeID string) (text string, end ti
 }
 
 // proposeAll proposes commands to the control shard. It returns proposal errors but ignores rejections.
-func (n *Access) proposeAll(ctx context.Context, list []ledger.Command) error {
+func (n *Service) proposeAll(ctx context.Context, list []ledger.Command) error {
 	for _, a := range n.Do(ctx, spec.ControlShard, list) {
 		if a.Err != nil {
 			return problem.From(a.Err)
@@ -56,7 +56,7 @@ func (n *Access) proposeAll(ctx context.Context, list []ledger.Command) error {
 }
 
 // Enrol consumes the caller's invitation and returns the invited node's ID.
-func (n *Access) Enrol(ctx context.Context) (nodeID string, err error) {
+func (n *Service) Enrol(ctx context.Context) (nodeID string, err error) {
 	c := api.CallerOf(ctx)
 	if !slices.Equal(c.Roles, []string{ops.RoleNode}) {
 		return "", problem.NotInvited(c.Name)

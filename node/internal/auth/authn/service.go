@@ -12,14 +12,14 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// Access manages the cluster's API tokens.
-type Access struct {
+// Service manages the cluster's API tokens.
+type Service struct {
 	*route.Router
 	tokens atomic.Pointer[map[hash]*token] // copy-on-write
 
 	mu sync.Mutex // serializes updates of tokens
 
-	without anonymousCallers
+	anonymous anonymousCallers
 }
 
 // token is a cached token. ctx is canceled when it expires or is revoked.
@@ -34,8 +34,8 @@ type token struct {
 const expiryInterval = time.Second
 
 // New returns the token service of r's node and registers its RPC handlers.
-func New(r *route.Router) *Access {
-	n := &Access{Router: r}
+func New(r *route.Router) *Service {
+	n := &Service{Router: r}
 	n.tokens.Store(&map[hash]*token{})
 	n.registerHandlers()
 	r.Control.Watch(ledger.TableTokens, n.Changed)
@@ -43,13 +43,13 @@ func New(r *route.Router) *Access {
 }
 
 // Run starts the token expiry loop.
-func (n *Access) Run() {
+func (n *Service) Run() {
 	n.Loop(func() { n.Every(expiryInterval, n.cancelExpired) })
 }
 
 // Changed reloads the tokens from the local control shard replica. The state machine calls it after
 // each change.
-func (n *Access) Changed() {
+func (n *Service) Changed() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var list []ledger.Token
@@ -73,7 +73,7 @@ func (n *Access) Changed() {
 }
 
 // cancelExpired cancels the requests of expired tokens.
-func (n *Access) cancelExpired() {
+func (n *Service) cancelExpired() {
 	now := n.LedgerMillis()
 	for _, t := range *n.tokens.Load() {
 		if t.expired(now) {

@@ -28,13 +28,13 @@ type uses struct {
 
 type usesRequest struct{}
 
-func (n *Access) registerHandlers() {
+func (n *Service) registerHandlers() {
 	route.Handle(n.Router, route.MethodTokens, n.listHere)
 	route.Handle(n.Router, route.MethodTokenUses, n.usesHere)
 }
 
 // Create creates a token. The result is the only place where its secret appears.
-func (n *Access) Create(ctx context.Context, in api.NewToken) (api.Token, error) {
+func (n *Service) Create(ctx context.Context, in api.NewToken) (api.Token, error) {
 	if err := check(&in); err != nil {
 		return api.Token{}, err
 	}
@@ -90,7 +90,7 @@ func check(in *api.NewToken) error {
 }
 
 // change proposes a token command. id identifies the token in errors.
-func (n *Access) change(ctx context.Context, id string, c ledger.Command) error {
+func (n *Service) change(ctx context.Context, id string, c ledger.Command) error {
 	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
 	switch {
 	case a.Err != nil:
@@ -102,7 +102,7 @@ func (n *Access) change(ctx context.Context, id string, c ledger.Command) error 
 }
 
 // Revoke revokes the token with the given ID.
-func (n *Access) Revoke(ctx context.Context, id string) error {
+func (n *Service) Revoke(ctx context.Context, id string) error {
 	by := api.CallerOf(ctx).Name
 	if e := spec.CheckBy(by); e != nil {
 		return e
@@ -125,7 +125,7 @@ func (n *Access) Revoke(ctx context.Context, id string) error {
 }
 
 // List returns all tokens, oldest first.
-func (n *Access) List(ctx context.Context) (api.TokenList, error) {
+func (n *Service) List(ctx context.Context) (api.TokenList, error) {
 	list, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodTokens, usesRequest{}, n.listHere)
 	if err != nil {
 		return list, err
@@ -152,7 +152,7 @@ func (n *Access) List(ctx context.Context) (api.TokenList, error) {
 	return list, nil
 }
 
-func (n *Access) listHere(ctx context.Context, _ usesRequest) (api.TokenList, error) {
+func (n *Service) listHere(ctx context.Context, _ usesRequest) (api.TokenList, error) {
 	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
 		return api.TokenList{}, err
 	}
@@ -171,7 +171,7 @@ func Describe(list []ledger.Token) api.TokenList {
 	return out
 }
 
-func (n *Access) usesHere(context.Context, usesRequest) (uses, error) {
+func (n *Service) usesHere(context.Context, usesRequest) (uses, error) {
 	u := uses{Millis: map[string]int64{}}
 	for h, t := range *n.tokens.Load() {
 		if at := t.used.Load(); at != 0 {

@@ -5,8 +5,8 @@
 //
 // [Identity] holds a node's name, raft ID and cluster. It is stored in identity.json
 // with a checksum, and replaced atomically. A damaged file is an error and is never
-// treated as missing. [Open] loads or creates it. A [Former] runs the protocol:
-// [Former.Run] sends requests and [Former.Answer] handles them. Both drive a pure
+// treated as missing. [Open] loads or creates it. A [Bootstrapper] runs the protocol:
+// [Bootstrapper.Run] sends requests and [Bootstrapper.Answer] handles them. Both drive a pure
 // state machine, which the simulation tests also use.
 //
 // # Protocol

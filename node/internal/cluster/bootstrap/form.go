@@ -50,17 +50,17 @@ type Config struct {
 	// Call sends a request to the Answer of the node at addr.
 	Call func(ctx context.Context, addr string, req []byte) ([]byte, error)
 
-	Logger   *slog.Logger
-	Round    time.Duration // retry interval; default 200 ms
-	Patience time.Duration // how long to wait for silent seeds; default 10 s
+	Logger      *slog.Logger
+	Round       time.Duration // retry interval; default 200 ms
+	SeedTimeout time.Duration // how long to wait for silent seeds; default 10 s
 }
 
 // callTimeout bounds one request; it covers the fsync of a promise on a busy disk.
 const callTimeout = 2 * time.Second
 
-// Former runs the bootstrap protocol for one node and responds to other nodes' requests. Its
+// Bootstrapper runs the bootstrap protocol for one node and responds to other nodes' requests. Its
 // methods are safe for concurrent use.
-type Former struct {
+type Bootstrapper struct {
 	cfg   Config
 	moved chan struct{} // capacity 1: a request or response changed the state
 
@@ -72,15 +72,15 @@ type Former struct {
 }
 
 // New validates cfg and returns a Former.
-func New(cfg Config) (*Former, error) {
+func New(cfg Config) (*Bootstrapper, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
 	}
 	if cfg.Round == 0 {
 		cfg.Round = 200 * time.Millisecond
 	}
-	if cfg.Patience == 0 {
-		cfg.Patience = 10 * time.Second
+	if cfg.SeedTimeout == 0 {
+		cfg.SeedTimeout = 10 * time.Second
 	}
 	var errs []error
 	bad := func(cond bool, format string, args ...any) {
@@ -99,7 +99,7 @@ func New(cfg Config) (*Former, error) {
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
-	f := &Former{cfg: cfg, moved: make(chan struct{}, 1)}
+	f := &Bootstrapper{cfg: cfg, moved: make(chan struct{}, 1)}
 	f.mu.core = core{me: cfg.Identity, addr: cfg.PeerAddr, expect: cfg.Expect, shards: cfg.Shards, draw: drawClusterID, jitter: rand.IntN,
 		save: func(id Identity) error { return id.Save(cfg.FS, cfg.Dir) }}
 	f.mu.warned = map[string]bool{}
@@ -109,7 +109,7 @@ func New(cfg Config) (*Former, error) {
 // Run blocks until the node has bootstrapped or joined a cluster, or ctx is done. It also returns
 // on a *RefusedError or a disk error. If the node already belongs to a cluster, it returns
 // immediately. Call it only once.
-func (f *Former) Run(ctx context.Context) (Outcome, error) {
+func (f *Bootstrapper) Run(ctx context.Context) (Outcome, error) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	began, told := time.Now(), time.Now()
@@ -149,19 +149,19 @@ const logInterval = 5 * time.Second
 // silent returns the seeds to wait for. The wait normally ends after Patience. A single-node
 // bootstrap that has reached none of its seeds waits indefinitely, because it would create a
 // separate cluster that could never join theirs.
-func (f *Former) silent(waited time.Duration) []string {
+func (f *Bootstrapper) silent(waited time.Duration) []string {
 	if f.cfg.Silent == nil {
 		return nil
 	}
 	list := f.cfg.Silent()
-	if waited > f.cfg.Patience && (f.cfg.Expect > 1 || len(list) < f.cfg.Seeds) {
+	if waited > f.cfg.SeedTimeout && (f.cfg.Expect > 1 || len(list) < f.cfg.Seeds) {
 		return nil
 	}
 	return list
 }
 
 // result reports whether the protocol has finished, and its outcome.
-func (f *Former) result() (out Outcome, done bool, err error) {
+func (f *Bootstrapper) result() (out Outcome, done bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	c := &f.mu.core
@@ -178,7 +178,7 @@ func (f *Former) result() (out Outcome, done bool, err error) {
 
 // candidates returns the current candidates, and warns once about each that conflicts with this
 // node.
-func (f *Former) candidates() []Candidate {
+func (f *Bootstrapper) candidates() []Candidate {
 	all := f.cfg.Candidates()
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -194,7 +194,7 @@ func (f *Former) candidates() []Candidate {
 	return all
 }
 
-func (f *Former) warnLocked(msg string, attrs ...any) {
+func (f *Bootstrapper) warnLocked(msg string, attrs ...any) {
 	key := fmt.Sprint(msg, attrs)
 	if len(f.mu.warned) > 1000 || f.mu.warned[key] {
 		return
@@ -204,7 +204,7 @@ func (f *Former) warnLocked(msg string, attrs ...any) {
 }
 
 // send sends requests concurrently, along with any follow-up requests, and waits for all of them.
-func (f *Former) send(ctx context.Context, requests []request) {
+func (f *Bootstrapper) send(ctx context.Context, requests []request) {
 	var wg contain.Group
 	for _, r := range requests {
 		wg.Go(func() { f.send(ctx, f.exchange(ctx, &r)) })
@@ -213,7 +213,7 @@ func (f *Former) send(ctx context.Context, requests []request) {
 }
 
 // exchange sends one request, processes the response, and returns any follow-up requests.
-func (f *Former) exchange(ctx context.Context, r *request) []request {
+func (f *Bootstrapper) exchange(ctx context.Context, r *request) []request {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	b, err := f.cfg.Call(ctx, r.addr, r.msg.encode())
@@ -237,7 +237,7 @@ func (f *Former) exchange(ctx context.Context, r *request) []request {
 }
 
 // changedLocked logs a change of the identity and wakes Run.
-func (f *Former) changedLocked(before *Identity) {
+func (f *Bootstrapper) changedLocked(before *Identity) {
 	me := &f.mu.core.me
 	switch {
 	case me.formed() && !before.formed():
@@ -253,7 +253,7 @@ func (f *Former) changedLocked(before *Identity) {
 
 // Answer handles another node's request. It may be called before, during and after Run. Any promise
 // in the response is durable. It returns nil for a malformed request.
-func (f *Former) Answer(req []byte) []byte {
+func (f *Bootstrapper) Answer(req []byte) []byte {
 	m, err := decodeMessage(req)
 	if err != nil {
 		f.cfg.Logger.Debug("malformed forming request", "layer", "L5", "error", err)
@@ -271,14 +271,14 @@ func (f *Former) Answer(req []byte) []byte {
 }
 
 // Move updates this node's advertised peer address.
-func (f *Former) Move(peerAddr string) {
+func (f *Bootstrapper) Move(peerAddr string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.mu.core.addr = peerAddr
 }
 
 // Identity returns a copy of the current identity.
-func (f *Former) Identity() Identity {
+func (f *Bootstrapper) Identity() Identity {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	id := f.mu.core.me
@@ -287,7 +287,7 @@ func (f *Former) Identity() Identity {
 }
 
 // Waiting describes what the bootstrap is waiting for, or returns "" once it has finished.
-func (f *Former) Waiting() string {
+func (f *Bootstrapper) Waiting() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if c := &f.mu.core; !c.me.formed() {

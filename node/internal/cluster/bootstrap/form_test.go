@@ -32,7 +32,7 @@ type town struct {
 }
 
 type resident struct {
-	*Former
+	*Bootstrapper
 	tr      *peer.Transport
 	dir     string
 	changed chan struct{}
@@ -69,7 +69,7 @@ func (tw *town) start(dir, nodeID string, expect int) *resident {
 		tw.t.Fatal(err)
 	}
 	r := &resident{tr: tr, dir: dir, changed: make(chan struct{}, 1)}
-	r.Former, err = New(Config{Dir: dir, Identity: id, PeerAddr: tr.Addr().String(), Expect: expect, Shards: 5, Candidates: tw.candidates,
+	r.Bootstrapper, err = New(Config{Dir: dir, Identity: id, PeerAddr: tr.Addr().String(), Expect: expect, Shards: 5, Candidates: tw.candidates,
 		Changed: r.changed, Call: tr.CallForm, Logger: log, Round: 10 * time.Millisecond})
 	if err != nil {
 		tw.t.Fatal(err)

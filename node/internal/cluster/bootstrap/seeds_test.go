@@ -71,7 +71,7 @@ func TestSeedTimeout(t *testing.T) {
 		expect, silent, seeds int
 		want                  int // seeds still awaited after the timeout
 	}{{3, 2, 3, 0}, {3, 3, 3, 0}, {1, 2, 3, 0}, {1, 3, 3, 3}, {1, 0, 3, 0}} {
-		f := Former{cfg: Config{Expect: x.expect, Seeds: x.seeds, Patience: time.Second, Silent: func() []string { return make([]string, x.silent) }}}
+		f := Bootstrapper{cfg: Config{Expect: x.expect, Seeds: x.seeds, SeedTimeout: time.Second, Silent: func() []string { return make([]string, x.silent) }}}
 		if got := len(f.silent(time.Millisecond)); got != x.silent {
 			t.Errorf("%+v: waits for %d at first", x, got)
 		}

@@ -21,7 +21,7 @@ func (n *Health) diskParts() api.DiskParts {
 	if age := now.Sub(u.At); !u.At.IsZero() && age >= 0 && age < diskUseEvery {
 		return u.Last
 	}
-	p, err := measureDisk(n.audit.Trails.Fs, n.Cfg.DataDir, n.Cfg.ArchiveDir)
+	p, err := measureDisk(n.audit.MerkleLogs.Fs, n.Cfg.DataDir, n.Cfg.ArchiveDir)
 	if err != nil {
 		n.Cfg.Logger.Warn("cannot measure disk usage", "layer", "L5", "error", err)
 	}

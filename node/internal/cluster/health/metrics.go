@@ -84,7 +84,7 @@ func (g gauges) Collect(ch chan<- prometheus.Metric) {
 		gauge(descAgreed, float64(s.AgreedIndex), shard)
 		gauge(descDiffer, float64(len(s.Differ)), shard)
 		ch <- prometheus.MustNewConstMetric(descEqual, prometheus.CounterValue, float64(s.DigestsEqual), shard)
-		hashes, index := n.audit.Trails.Bytes(s.Shard)
+		hashes, index := n.audit.MerkleLogs.Bytes(s.Shard)
 		gauge(descTree, float64(hashes), shard, "hashes")
 		gauge(descTree, float64(index), shard, "index")
 		gauge(descRecords, float64(n.audit.Head(s.Shard).Seq), shard)

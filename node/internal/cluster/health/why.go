@@ -127,8 +127,8 @@ func (n *Health) whyAssigned(w *api.Why, t *api.Task, id ledger.TaskID) {
 	here := term != 0 && given == term
 	if c == nil && !t.SelfLeased && here {
 		// The agent registered too recently to have been rated at assignment.
-		n.agents.Rater.Refresh()
-		if c = n.agents.Rater.Choose(t.Action+":"+t.Target, t.AgentID); c == nil {
+		n.agents.Ranker.Refresh()
+		if c = n.agents.Ranker.Choose(t.Action+":"+t.Target, t.AgentID); c == nil {
 			w.Details = append(w.Details, "the agent had just registered and is not rated yet")
 		} else {
 			w.Details = append(w.Details, "the agent had just registered and was rated after the assignment")
@@ -264,7 +264,7 @@ func (n *Health) heldAnywhere(ctx context.Context, agent string) (held map[ledge
 	enter(n.agents.UsageHere(ctx, q))
 	for _, v := range n.Others() {
 		if n.Peers.Up(v.RaftID) {
-			enter(route.CallPeer[lease.UsageRequest, lease.UsageReport](ctx, n.Router, v.RaftID, route.MethodElsewhere, q))
+			enter(route.CallPeer[lease.UsageRequest, lease.UsageReport](ctx, n.Router, v.RaftID, route.MethodAgentUsage, q))
 		}
 	}
 	return held, unlisted

@@ -316,7 +316,7 @@ func (n *Members) DropHere(ctx context.Context, shard uint32) (struct{}, error) 
 	err := n.Store.Drop(shard, true)
 	if err == nil && shard != spec.ControlShard {
 		n.Replicas.Drop(shard)
-		if err := n.audit.Trails.Forget(shard); err != nil {
+		if err := n.audit.MerkleLogs.Forget(shard); err != nil {
 			n.Cfg.Logger.Warn("cannot delete the audit hashes of a removed replica", "layer", "L7", "shard", shard, "error", err)
 		}
 		n.Cfg.Logger.Info("replica deleted: the shard moved to another node", "layer", "L5", "shard", shard)

@@ -81,7 +81,7 @@ const forkTime = 2 * time.Second
 
 // CheckHistories checks that each peer's audit log is a prefix of this node's, or the reverse.
 func (n *Members) CheckHistories(ctx context.Context, add route.AddCheck) {
-	if n.audit.Trails.Off {
+	if n.audit.MerkleLogs.Off {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, forkTime)
@@ -110,7 +110,7 @@ func (n *Members) CheckHistories(ctx context.Context, add route.AddCheck) {
 // sameHistory compares a shard's tree heads on this node and a peer, at the size of the shorter
 // log.
 func (n *Members) sameHistory(ctx context.Context, peer uint64, shard uint32) (same bool, size uint64, err error) {
-	l, err := n.audit.Trail(shard)
+	l, err := n.audit.MerkleLog(shard)
 	if err != nil {
 		return false, 0, err
 	}

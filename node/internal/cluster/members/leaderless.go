@@ -31,7 +31,7 @@ func (n *Members) watchLeaderless(h *route.Leaderless, now time.Time) {
 	for _, shard := range due {
 		n.Background(func() { n.Cfg.Logger.Warn("no leader: "+n.WhyLeaderless(shard), "layer", "L5", "shard", shard) })
 	}
-	if h.Told[spec.ControlShard] && now.Sub(h.Asked) >= route.LeaderlessAfter {
+	if h.Reported[spec.ControlShard] && now.Sub(h.Asked) >= route.LeaderlessAfter {
 		h.Asked = now
 		n.Background(n.askRemoved)
 	}

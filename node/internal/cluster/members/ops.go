@@ -10,8 +10,8 @@ import (
 // Ops holds the API operations of this package.
 var Ops = &ops.Group{Tag: "Nodes"}
 
-// roster adds the node's own knowledge to the responses. The node implements it.
-type roster interface {
+// nodeDirectory adds the node's own knowledge to the responses. The node implements it.
+type nodeDirectory interface {
 	Nodes(ctx context.Context) (api.NodeList, error)
 	Join(ctx context.Context, j api.JoinRequest) (api.JoinAnswer, error)
 }
@@ -19,7 +19,7 @@ type roster interface {
 // Operations on nodes.
 var (
 	ListOp = ops.Declare(Ops, "list_nodes", "GET /v1/nodes", "List the cluster's nodes, including removed nodes and admitted nodes that have not joined.",
-		ops.Look, ops.ClusterWide, ops.NoInput(roster.Nodes))
+		ops.View, ops.ClusterWide, ops.NoInput(nodeDirectory.Nodes))
 	_ = ops.Declare(Ops, "add_node", "POST /v1/nodes", "Admit a node by ID, so that it can be started with --join. The ID must not belong to a current or removed node.",
 		ops.Operate, ops.ClusterWide, func(n *Members, ctx context.Context, in api.AddNode) (api.ClusterNode, error) {
 			return n.AddNode(ctx, in.NodeID, in.PeerAddr)
@@ -33,5 +33,5 @@ var (
 	_ = ops.Declare(Ops, "remove_node", "POST /v1/nodes/{id}/remove", "Permanently remove a node, whether it is up or down. Its ID cannot be reused.",
 		ops.Operate, ops.ClusterWide, (*Members).RemoveNode)
 	_ = ops.Declare(Ops, "join", "POST /v1/nodes/join", "Join the cluster as an admitted node. For use by nodes only.",
-		ops.Join, ops.ClusterWide, roster.Join)
+		ops.Join, ops.ClusterWide, nodeDirectory.Join)
 )

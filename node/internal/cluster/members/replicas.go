@@ -33,7 +33,7 @@ func (n *Members) leadsLoop() {
 		select {
 		case <-n.Ctx.Done():
 			return
-		case <-n.LedChanged:
+		case <-n.LeadershipChanged:
 			turn = -1 // announce in the next iteration
 		case <-t.C:
 		}

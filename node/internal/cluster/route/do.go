@@ -354,7 +354,7 @@ func (n *Router) admitAgain(shard uint32, id ledger.TaskID, fleet, key string) e
 	if id.IsZero() {
 		return nil
 	}
-	cmds, _, e := n.AskAgain(id, "")
+	cmds, _, e := n.ReevaluateRules(id, "")
 	if e != nil {
 		return e
 	}

@@ -7,9 +7,9 @@ const LeaderlessAfter = 5 * time.Second
 
 // Leaderless tracks how long each shard has had no known leader.
 type Leaderless struct {
-	since map[uint32]time.Time
-	Told  map[uint32]bool
-	Asked time.Time // when this node last asked whether it was removed
+	since    map[uint32]time.Time
+	Reported map[uint32]bool
+	Asked    time.Time // when this node last asked whether it was removed
 }
 
 // Check returns the shards that have just reached LeaderlessAfter without a leader, and the previously
@@ -19,18 +19,18 @@ func (h *Leaderless) Check(now time.Time, shards uint32, leader func(uint32) uin
 		began, ok := h.since[shard]
 		switch known := leader(shard) != 0; {
 		case known && ok:
-			if h.Told[shard] {
+			if h.Reported[shard] {
 				back = append(back, shard)
 			}
 			delete(h.since, shard)
-			delete(h.Told, shard)
+			delete(h.Reported, shard)
 		case !known && !ok:
 			if h.since == nil {
-				h.since, h.Told = map[uint32]time.Time{}, map[uint32]bool{}
+				h.since, h.Reported = map[uint32]time.Time{}, map[uint32]bool{}
 			}
 			h.since[shard] = now
-		case !known && !h.Told[shard] && now.Sub(began) >= LeaderlessAfter:
-			h.Told[shard] = true
+		case !known && !h.Reported[shard] && now.Sub(began) >= LeaderlessAfter:
+			h.Reported[shard] = true
 			due = append(due, shard)
 		}
 	}

@@ -16,15 +16,15 @@ import (
 // TaskMachine is the raft state machine of a task shard. It guards the ledger with a lock for
 // concurrent readers and publishes ledger events in log order.
 type TaskMachine struct {
-	Shard    uint32
-	Desk     *lease.Table
-	Notify   func(shard uint32, events []ledger.Event) // called on every replica, for waiters and lease holders
-	Mail     chan<- struct{}                           // signalled when cross-shard messages are pending
-	OnLead   func(shard uint32, term uint64)           // this node became leader; the lease table is not open yet
-	OnFollow func(shard uint32, leader uint64)
-	Waits    prometheus.Observer // time that Apply waits for the lock
-	Reserved Reserved
-	Inboxes  Inboxes
+	Shard       uint32
+	LeaseTable  *lease.Table
+	Notify      func(shard uint32, events []ledger.Event) // called on every replica, for waiters and lease holders
+	OutboxReady chan<- struct{}                           // signalled when cross-shard messages are pending
+	OnLead      func(shard uint32, term uint64)           // this node became leader; the lease table is not open yet
+	OnFollow    func(shard uint32, leader uint64)
+	Waits       prometheus.Observer // time that Apply waits for the lock
+	Reserved    Reserved
+	Inboxes     Inboxes
 
 	Mu struct {
 		sync.RWMutex
@@ -85,7 +85,7 @@ func (m *TaskMachine) Apply(e raftstore.Entry) [][]byte {
 		close(m.Mu.progress)
 		m.Mu.progress = nil
 	}
-	mail, reserved, told := m.hasMail(), m.noteReserved(false), m.noteInboxes()
+	mail, reserved, told := m.hasOutbox(), m.noteReserved(false), m.noteInboxes()
 	m.updateMemoryUsage()
 	m.enablePins()
 	m.Mu.Unlock()
@@ -97,12 +97,12 @@ func (m *TaskMachine) Apply(e raftstore.Entry) [][]byte {
 	}
 	if mail {
 		select {
-		case m.Mail <- struct{}{}:
+		case m.OutboxReady <- struct{}{}:
 		default:
 		}
 	}
 	if len(events) > 0 {
-		m.Desk.Applied(events)
+		m.LeaseTable.Applied(events)
 		m.Notify(m.Shard, events)
 	}
 	m.events = events
@@ -212,15 +212,15 @@ func (m *TaskMachine) Thaw() {} // thawSome does the work
 
 func (m *TaskMachine) Lead(term uint64) {
 	m.rlock()
-	m.Desk.Lead(term, m.Mu.Tasks.Live)
+	m.LeaseTable.Lead(term, m.Mu.Tasks.Live)
 	m.enablePins()
-	m.Desk.RestorePins(m.Mu.Tasks.Pins)
+	m.LeaseTable.RestorePins(m.Mu.Tasks.Pins)
 	m.Mu.RUnlock()
 	m.OnLead(m.Shard, term)
 }
 
 func (m *TaskMachine) Follow(leader uint64) {
-	m.Desk.Follow()
+	m.LeaseTable.Follow()
 	m.OnFollow(m.Shard, leader)
 }
 
@@ -398,5 +398,5 @@ func (m *ControlMachine) View(fn func(*ledger.Control)) {
 	fn(m.Mu.Control)
 }
 
-// hasMail reports whether the shard has cross-shard messages to deliver.
-func (m *TaskMachine) hasMail() bool { return len(m.Mu.Tasks.Outbox(1)) > 0 }
+// hasOutbox reports whether the shard has cross-shard messages to deliver.
+func (m *TaskMachine) hasOutbox() bool { return len(m.Mu.Tasks.Outbox(1)) > 0 }

@@ -13,8 +13,8 @@ const (
 	MethodHeld      Method = 6 // leases held by a node's agents, for a shard's new leader
 	MethodStats     Method = 7
 	MethodAgents    Method = 8
-	MethodSeen      Method = 9
-	MethodGone      Method = 10
+	MethodLiveness  Method = 9
+	MethodAgentGone Method = 10
 	MethodWhy       Method = 11
 	MethodCosign    Method = 12
 	MethodPacks     Method = 13
@@ -31,14 +31,14 @@ const (
 	MethodRetired Method = 67
 	MethodNodes   Method = 68 // an operation on nodes, on the control shard's leader
 
-	MethodGiveBack  Method = 90
-	MethodHolding   Method = 91
-	MethodJournal   Method = 92 // extent of a node's journal for a shard
-	MethodElsewhere Method = 93
-	MethodLeasesOf  Method = 94 // an agent's leases in a shard
-	MethodRetention Method = 97
-	MethodRob       Method = 110
-	MethodMove      Method = 111
+	MethodReturnLeases   Method = 90
+	MethodHolding        Method = 91
+	MethodJournal        Method = 92 // extent of a node's journal for a shard
+	MethodAgentUsage     Method = 93
+	MethodLeasesOf       Method = 94 // an agent's leases in a shard
+	MethodRetention      Method = 97
+	MethodStealUnstarted Method = 110
+	MethodMove           Method = 111
 
 	MethodHead  Method = 120 // head of an audit log
 	MethodLinks Method = 121
@@ -75,8 +75,8 @@ const (
 	MethodCredentials Method = 183
 	MethodBudgets     Method = 186
 	MethodCosts       Method = 187 // costs of proxied calls
-	MethodWorking     Method = 185 // tasks held through a node, for access checks
-	MethodPlace       Method = 184 // position of a shard's last record
+	MethodHeldTasks   Method = 185 // tasks held through a node, for access checks
+	MethodLogPosition Method = 184 // position of a shard's last record
 
 	MethodGates      Method = 188 // quality gates
 	MethodBlueprints Method = 189
@@ -100,13 +100,13 @@ const (
 	NotifyLeads            uint8 = 60
 	NotifyClock            uint8 = 61 // the sender's clock reading
 	NotifyIdle             uint8 = 93
-	NotifySpare            uint8 = 94
-	NotifyWaits            uint8 = 95  // idle agents
+	NotifyStealable        uint8 = 94
+	NotifyIdleAgents       uint8 = 95  // idle agents
 	NotifyRemoteAssignment uint8 = 96  // leases assigned to an idle agent
 	NotifyWitness          uint8 = 97  // leases still held by agents without a session
 	NotifyBusy             uint8 = 184 // a credential's upstream service asked callers to back off
 	NotifyDisconnect       uint8 = 146 // disconnect an agent
-	NotifyMail             uint8 = 160 // changed inboxes and handoffs
+	NotifyInbox            uint8 = 160 // changed inboxes and handoffs
 
 	NotifyThrottled uint8 = 187 // a proxied call was refused until a known time
 )

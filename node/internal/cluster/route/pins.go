@@ -29,7 +29,7 @@ func (n *Router) CommitPins(ctx context.Context, shard uint32, pins []ledger.Com
 // enablePins lets the lease table pin leases once the shard's format has pins. Call with the lock
 // held.
 func (m *TaskMachine) enablePins() {
-	if !m.Desk.CanPin.Load() && m.Mu.Tasks.Format() >= ledger.Format3 {
-		m.Desk.CanPin.Store(true)
+	if !m.LeaseTable.CanPin.Load() && m.Mu.Tasks.Format() >= ledger.Format3 {
+		m.LeaseTable.CanPin.Store(true)
 	}
 }

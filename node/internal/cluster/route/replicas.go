@@ -20,8 +20,8 @@ type replicas struct {
 
 // TaskReplica is a local task shard's state machine and lease table.
 type TaskReplica struct {
-	Machine *TaskMachine
-	Desk    *lease.Table
+	Machine    *TaskMachine
+	LeaseTable *lease.Table
 }
 
 func newReplicas() *replicas {
@@ -52,7 +52,9 @@ func (r *replicas) Drop(shard uint32) {
 func (n *Router) TaskShard(shard uint32) *TaskMachine { return (*n.Replicas.Of.Load())[shard].Machine }
 
 // LeaseTable returns a shard's lease table, or nil if there is no local replica.
-func (n *Router) LeaseTable(shard uint32) *lease.Table { return (*n.Replicas.Of.Load())[shard].Desk }
+func (n *Router) LeaseTable(shard uint32) *lease.Table {
+	return (*n.Replicas.Of.Load())[shard].LeaseTable
+}
 
 // Registry calls see with the control state, unless that state belongs to another cluster. After a
 // restore, the replica describes the old cluster, whose nodes may still be running, until it

@@ -44,16 +44,16 @@ type Router struct {
 
 	CursorKey []byte // protects pagination cursors
 
-	// AskAgain re-evaluates the rules for a task that was evaluated before.
-	AskAgain func(id ledger.TaskID, agent string) ([]ledger.Command, bool, *api.Error)
+	// ReevaluateRules re-evaluates the rules for a task that was evaluated before.
+	ReevaluateRules func(id ledger.TaskID, agent string) ([]ledger.Command, bool, *api.Error)
 
-	LedChanged chan struct{} // capacity 1: this node's leaderships changed, or a new peer must learn them
-	Backlog    chan struct{} // capacity 1: work is queued that no local worker took
-	Mail       chan struct{} // capacity 1: a shard led here may have cross-shard messages to deliver
-	Applied    Notifier      // signalled after entries are applied
-	Draining   atomic.Bool
-	founded    time.Time     // when this process bootstrapped the cluster; zero if it did not
-	Leaving    chan struct{} // closed when draining starts
+	LeadershipChanged chan struct{} // capacity 1: this node's leaderships changed, or a new peer must learn them
+	Backlog           chan struct{} // capacity 1: work is queued that no local worker took
+	OutboxReady       chan struct{} // capacity 1: a shard led here may have cross-shard messages to deliver
+	Applied           Notifier      // signalled after entries are applied
+	Draining          atomic.Bool
+	founded           time.Time     // when this process bootstrapped the cluster; zero if it did not
+	Leaving           chan struct{} // closed when draining starts
 
 	handlers    [256]handler
 	notices     [256]func(from uint64, body []byte)
@@ -64,7 +64,7 @@ type Router struct {
 func New(cfg *Settings, id bootstrap.Identity, maxPayloadBytes int, peers *peer.Transport, fatal func(error)) *Router {
 	n := &Router{Cfg: cfg, ID: id, Limits: spec.Limits{Shards: id.Shards, MaxPayloadBytes: maxPayloadBytes}, Peers: peers, Fatal: fatal,
 		Control: newControlMachine(), Leaders: newLeaders(), Replicas: newReplicas(), Counters: newMetrics(cfg.Version),
-		LedChanged: make(chan struct{}, 1), Backlog: make(chan struct{}, 1), Mail: make(chan struct{}, 1), Leaving: make(chan struct{})}
+		LeadershipChanged: make(chan struct{}, 1), Backlog: make(chan struct{}, 1), OutboxReady: make(chan struct{}, 1), Leaving: make(chan struct{})}
 	key := sha256.Sum256(append([]byte("quorate cursor key v1\x00"), id.ClusterID[:]...))
 	if n.CursorKey = key[:]; cfg.Secret != nil { // the cluster ID is public, so prefer the secret
 		n.CursorKey = cfg.Secret
@@ -103,7 +103,7 @@ func (n *Router) Random() uint64 {
 // AnnounceLeaderships schedules an announcement of this node's leaderships to its peers.
 func (n *Router) AnnounceLeaderships() {
 	select {
-	case n.LedChanged <- struct{}{}:
+	case n.LeadershipChanged <- struct{}{}:
 	default:
 	}
 }
@@ -175,7 +175,7 @@ func (n *Router) CheckClock() {
 // ClockMoved resets the lease tables' timers after ledger time jumps.
 func (n *Router) ClockMoved() {
 	for _, r := range *n.Replicas.Of.Load() {
-		r.Desk.RearmAll()
+		r.LeaseTable.RearmAll()
 	}
 }
 

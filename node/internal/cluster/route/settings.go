@@ -27,7 +27,7 @@ type Settings struct {
 	TaskRetention      time.Duration
 	SampleLeases       int // negative disables sampling
 	MemoryBudgetBytes  int64
-	Ruled              bool // a Policy is configured
+	HasPolicy          bool // a Policy is configured
 	Unhashed           bool // audit records are stored but not hashed
 
 	HealthyFor time.Duration

@@ -53,7 +53,7 @@ var (
 			return n.Resign(cutoff.WithEpoch(ctx, in.Term), in.FleetID, in.AgentID)
 		}, ops.Ending)
 	_ = ops.Declare(Ops, "list_leaders", "GET /v1/coordination/leaders", "List fleets and their leaders.",
-		ops.Look, ops.InFleet("FleetID"), func(n *Leaders, ctx context.Context, q leadersQuery) (api.FleetLeaders, error) {
+		ops.View, ops.InFleet("FleetID"), func(n *Leaders, ctx context.Context, q leadersQuery) (api.FleetLeaders, error) {
 			return n.List(ctx, q.FleetID)
 		}, ops.StaleReads)
 	_ = ops.Declare(Ops, "distribute_work", "POST /v1/coordination/distribute-work", "Submit tasks as a fleet's leader. They are assigned to the best-ranked agents.",

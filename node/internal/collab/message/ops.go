@@ -17,7 +17,7 @@ var (
 	SendOp = ops.Declare(Ops, "send_message", "POST /v1/messages", "Send a message to an agent or person. It stays in the inbox until it is marked as read or expires.",
 		ops.Submit, ops.Checked(checkSender).And(ops.Of("TaskID", ops.OptionalTaskVisible)), (*Messages).Send, ops.Decoder(ops.Lenient[api.Envelope]))
 	ListOp = ops.Declare(Ops, "list_messages", "GET /v1/messages", "List a recipient's unread messages, oldest first, without marking them as read.",
-		ops.Look, ops.Of("Recipient", ops.OwnsInbox), (*Messages).List)
+		ops.View, ops.Of("Recipient", ops.OwnsInbox), (*Messages).List)
 	_ = ops.Declare(Ops, "read_messages", "POST /v1/messages/read", "Mark a recipient's messages as read, which deletes them.",
 		ops.Submit, ops.Of("Recipient", ops.OwnsInbox), ops.NoOutput((*Messages).Read))
 )
@@ -31,7 +31,7 @@ func checkSender(ctx context.Context, t *ops.Table, in *api.Envelope) error {
 		return err
 	}
 	notYours := problem.AgentNotYours(c.Name, agent, []string{c.Name})
-	if c.Fleet != "" && len(c.Agents) == 0 && !ops.Holds(&c, ops.Work) {
+	if c.Fleet != "" && len(c.Agents) == 0 && !ops.HasScope(&c, ops.Work) {
 		return notYours
 	}
 	err := ops.OwnsInbox(ctx, t, agent)

@@ -20,13 +20,13 @@ import (
 // Pitfalls stores pitfalls and matches them to tasks.
 type Pitfalls struct {
 	*route.Router
-	index atomic.Pointer[index] // nil if there are no pitfalls
-	news  chan struct{}         // capacity 1; signals a change to pitfalls
+	index   atomic.Pointer[index] // nil if there are no pitfalls
+	changed chan struct{}         // capacity 1; signals a change to pitfalls
 }
 
 // New returns a Pitfalls and registers its RPC handler.
 func New(r *route.Router) *Pitfalls {
-	n := &Pitfalls{Router: r, news: make(chan struct{}, 1)}
+	n := &Pitfalls{Router: r, changed: make(chan struct{}, 1)}
 	route.Handle(r, route.MethodPitfalls, n.findHere)
 	r.Control.Watch(ledger.TablePitfalls, n.Changed)
 	return n
@@ -35,7 +35,7 @@ func New(r *route.Router) *Pitfalls {
 // Changed schedules an index rebuild after pitfalls change in the local replica.
 func (n *Pitfalls) Changed() {
 	select {
-	case n.news <- struct{}{}:
+	case n.changed <- struct{}{}:
 	default:
 	}
 }
@@ -48,7 +48,7 @@ func (n *Pitfalls) indexLoop() {
 		select {
 		case <-n.Ctx.Done():
 			return
-		case <-n.news:
+		case <-n.changed:
 		}
 		n.index.Store(indexOf(n.all(), n.index.Load()))
 		rest := time.NewTimer(indexPause) // coalesce bursts of changes

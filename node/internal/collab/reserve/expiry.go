@@ -28,7 +28,7 @@ func (n *Reserve) expiryLoop() {
 		select {
 		case <-n.Ctx.Done():
 			return
-		case <-n.news:
+		case <-n.changed:
 		case <-t.C:
 		}
 		next, now := int64(0), n.LedgerMillis()

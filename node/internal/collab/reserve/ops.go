@@ -69,9 +69,9 @@ var (
 			return out[0], nil
 		}, ops.Decoder(decodeRequests), ops.Shown[api.NewReservation, api.Reservation], ops.Limit(ops.Many))
 	ListOp = ops.Declare(Ops, "list_reservations", "GET /v1/reservations", "List held and queued reservations. The path parameter selects those that overlap a file or pattern.",
-		ops.Look, ops.InFleet("FleetID"), (*Reserve).Reservations)
+		ops.View, ops.InFleet("FleetID"), (*Reserve).Reservations)
 	_ = ops.Declare(Ops, "get_reservation", "GET /v1/reservations/{id}", "Get a reservation, waiting up to ?wait= for it to be granted.",
-		ops.Look, ops.Of("ID", reservationVisible), ops.WithWait((*Reserve).Reservation), ops.StaleReads)
+		ops.View, ops.Of("ID", reservationVisible), ops.WithWait((*Reserve).Reservation), ops.StaleReads)
 	_ = ops.Declare(Ops, "renew_reservation", "POST /v1/reservations/{id}/renew", "Renew a held or queued reservation.",
 		ops.Work, ops.Of("ID", checkOwner), ops.WithID((*Reserve).Renew))
 	ReleaseOp = ops.Declare(Ops, "release", "DELETE /v1/reservations/{id}", "Release a reservation. A fleet's current leader may release other agents' reservations.",
@@ -86,9 +86,9 @@ var (
 			return n.ReleaseAll(cutoff.WithEpoch(ctx, in.Epoch), in.ReservationFilter, cmp.Or(in.By, ops.Actor(ctx, "")), in.Reason)
 		}, ops.Without("limit", "cursor"), ops.Ending)
 	_ = ops.Declare(Ops, "get_cutoff", "GET /v1/cutoff", "Get a value for the Quorate-Cutoff header, which makes a delayed release, resignation or deregistration harmless.",
-		ops.Look, ops.ByHandler, (*Reserve).ReadCutoff)
+		ops.View, ops.ByHandler, (*Reserve).ReadCutoff)
 	_ = ops.Declare(Ops, "reservation_rule", "GET /v1/fleets/{fleet}/reservations", "Get a fleet's reservation conflict rule.",
-		ops.Look, ops.InFleet(""), (*Reserve).Rule, ops.StaleReads)
+		ops.View, ops.InFleet(""), (*Reserve).Rule, ops.StaleReads)
 	_ = ops.Declare(Ops, "set_reservation_rule", "PUT /v1/fleets/{fleet}/reservations", "Set the conflict rule for a fleet's new reservations. Fleet * sets the default.",
 		ops.Operate, ops.InFleet("FleetID"), func(n *Reserve, ctx context.Context, in api.ReservationRule) (api.ReservationRule, error) {
 			return n.SetRule(ctx, in, false)

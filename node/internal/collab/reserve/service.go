@@ -15,8 +15,8 @@ type Reserve struct {
 	// trusted agent goes first.
 	Trust func(agent string) float64
 
-	news  chan struct{}               // capacity 1; signals a change to reservations
-	owned atomic.Pointer[ownedByTask] // nil if there are no task-bound reservations
+	changed chan struct{}               // capacity 1; signals a change to reservations
+	owned   atomic.Pointer[ownedByTask] // nil if there are no task-bound reservations
 }
 
 // ownedByTask indexes by task the task-bound reservations of the shards that this node leads.
@@ -24,7 +24,7 @@ type ownedByTask map[ledger.TaskID][]ledger.Reservation
 
 // New returns a Reserve and registers its RPC handlers.
 func New(r *route.Router, trust func(agent string) float64) *Reserve {
-	n := &Reserve{Router: r, Trust: trust, news: make(chan struct{}, 1)}
+	n := &Reserve{Router: r, Trust: trust, changed: make(chan struct{}, 1)}
 	route.Handle(r, route.MethodReservations, n.listHere)
 	route.Handle(r, route.MethodReservation, n.readLocal)
 	route.Handle(r, route.MethodHolders, n.holdersHere)
@@ -42,7 +42,7 @@ func (n *Reserve) Run() {
 // leader.
 func (n *Reserve) Changed(uint32) {
 	select {
-	case n.news <- struct{}{}:
+	case n.changed <- struct{}{}:
 	default:
 	}
 }

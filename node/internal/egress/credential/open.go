@@ -13,16 +13,16 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Open is a credential with its parsed rules and prices and its cached secret.
-type Open struct {
+// Parsed is a credential with its parsed rules and prices and its cached secret.
+type Parsed struct {
 	*ledger.Credential
 	rules  []rule
 	prices []price
 	secret atomic.Pointer[string] // nil until first decrypted
 }
 
-func newOpen(x *ledger.Credential) *Open {
-	o := &Open{Credential: x}
+func newOpen(x *ledger.Credential) *Parsed {
+	o := &Parsed{Credential: x}
 	for _, a := range x.Allow {
 		if r, ok := parseRule(a); ok { // validated when stored
 			o.rules = append(o.rules, r)
@@ -37,19 +37,19 @@ func newOpen(x *ledger.Credential) *Open {
 }
 
 // Known looks up a credential in the local replica without waiting for it to catch up.
-func (n *Credentials) Known(name string) (x *Open, ok bool) {
+func (n *Credentials) Known(name string) (x *Parsed, ok bool) {
 	x, ok = (*n.all.Load())[name]
 	return x, ok
 }
 
 // Allows reports whether the credential's rules permit a call. parts are the decoded path segments.
-func (o *Open) Allows(method string, parts []string) bool {
+func (o *Parsed) Allows(method string, parts []string) bool {
 	return slices.ContainsFunc(o.rules, func(r rule) bool { return r.allows(method, parts) })
 }
 
 // Find looks up a credential. On a miss it waits briefly for the local replica to catch up, because
 // the credential may have just been created through another node.
-func (n *Credentials) Find(ctx context.Context, name string) (*Open, error) {
+func (n *Credentials) Find(ctx context.Context, name string) (*Parsed, error) {
 	if x := (*n.all.Load())[name]; x != nil {
 		return x, nil
 	}
@@ -66,7 +66,7 @@ func (n *Credentials) Find(ctx context.Context, name string) (*Open, error) {
 const catchUp = time.Second
 
 // Use returns the authentication header to send to the origin, and the plaintext secret.
-func (n *Credentials) Use(x *Open) (name, value, secret string, err error) {
+func (n *Credentials) Use(x *Parsed) (name, value, secret string, err error) {
 	if secret, err = n.secret(x); err != nil {
 		return "", "", "", err
 	}
@@ -76,7 +76,7 @@ func (n *Credentials) Use(x *Open) (name, value, secret string, err error) {
 
 // secret decrypts and caches x's secret. Decryption is lazy because a node may receive a key after
 // the secrets encrypted with it.
-func (n *Credentials) secret(x *Open) (string, error) {
+func (n *Credentials) secret(x *Parsed) (string, error) {
 	if s := x.secret.Load(); s != nil {
 		return *s, nil
 	}

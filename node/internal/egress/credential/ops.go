@@ -23,11 +23,11 @@ var (
 	_ = ops.Declare(Ops, "put_budget", "PUT /v1/budgets/{name}", "Create or update a budget, which sets rate, daily and concurrency limits on proxied calls. Changing a limit does not reset its usage.",
 		ops.Operate, ops.ClusterWide, (*Credentials).PutBudget, ops.Client("PutBudget"))
 	_ = ops.Declare(Ops, "list_budgets", "GET /v1/budgets", "List budgets and their usage.",
-		ops.Look, ops.ClusterWide, ops.NoInput((*Credentials).BudgetList), ops.Client("Budgets"))
+		ops.View, ops.ClusterWide, ops.NoInput((*Credentials).BudgetList), ops.Client("Budgets"))
 	_ = ops.Declare(Ops, "remove_budget", "DELETE /v1/budgets/{name}", "Delete a budget.",
 		ops.Operate, ops.ClusterWide, ops.NoOutput((*Credentials).RemoveBudget), ops.Client("RemoveBudget"))
 	CostsOp = ops.Declare(Ops, "list_costs", "GET /v1/costs", "List the cost of proxied calls by day, credential, agent and task.",
-		ops.Look, ops.InFleet("FleetID"), (*Credentials).Costs, ops.Client("Costs"))
+		ops.View, ops.InFleet("FleetID"), (*Credentials).Costs, ops.Client("Costs"))
 )
 
 // decodeSecret decodes a body that errors must never quote.

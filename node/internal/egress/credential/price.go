@@ -40,7 +40,7 @@ func parsePrice(s string) (p price, ok bool) {
 
 // Cost returns the cost of the tokens in billionths of a currency unit, using the first price that
 // matches model.
-func (o *Open) Cost(model string, in, out, cached, written uint64) uint64 {
+func (o *Parsed) Cost(model string, in, out, cached, written uint64) uint64 {
 	for _, p := range o.prices {
 		if pattern.Match(p.model, model) {
 			return in*p.in + out*p.out + cached*p.cached + written*p.written

@@ -20,8 +20,8 @@ import (
 // Credentials manages the cluster's credentials and budgets.
 type Credentials struct {
 	*route.Router
-	ring *keyring.Ring                    // nil if the cluster has no key
-	all  atomic.Pointer[map[string]*Open] // by name; copy-on-write
+	ring *keyring.Ring                      // nil if the cluster has no key
+	all  atomic.Pointer[map[string]*Parsed] // by name; copy-on-write
 
 	budgets atomic.Pointer[[]*ledger.Budget]
 }
@@ -33,7 +33,7 @@ const reencryptInterval = 500 * time.Millisecond
 // New returns the credential service of r's node and registers its RPC handlers.
 func New(r *route.Router, ring *keyring.Ring) *Credentials {
 	n := &Credentials{Router: r, ring: ring}
-	n.all.Store(&map[string]*Open{})
+	n.all.Store(&map[string]*Parsed{})
 	n.budgets.Store(&[]*ledger.Budget{})
 	route.Handle(r, route.MethodCredentials, n.listHere)
 	route.Handle(r, route.MethodBudgets, n.budgetsHere)
@@ -58,7 +58,7 @@ func (n *Credentials) Changed() {
 	n.Control.View(func(c *ledger.Control) { list, budgets = c.Credentials(), c.Budgets() })
 	n.budgets.Store(&budgets)
 	old := *n.all.Load()
-	next := make(map[string]*Open, len(list))
+	next := make(map[string]*Parsed, len(list))
 	for _, x := range list {
 		if had := old[x.Name]; had != nil && had.Credential == x {
 			next[x.Name] = had

@@ -49,14 +49,14 @@ type authCache struct {
 	size int
 }
 
-func (e *authCache) find(x *credential.Open, q authKey, now int64) (worker, bool) {
+func (e *authCache) find(x *credential.Parsed, q authKey, now int64) (worker, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	a, ok := e.list[x.Name][q]
 	return a.who, ok && a.of == x.Credential && now < a.until
 }
 
-func (e *authCache) note(x *credential.Open, q authKey, who worker, now int64) {
+func (e *authCache) note(x *credential.Parsed, q authKey, who worker, now int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.list == nil || e.size >= maxEntitled {
@@ -75,10 +75,10 @@ func (e *authCache) note(x *credential.Open, q authKey, who worker, now int64) {
 
 // authorize checks that the caller may use credential x and returns the agent that the call is
 // attributed to.
-func (n *Proxy) authorize(ctx context.Context, x *credential.Open, agent, task string) (worker, error) {
+func (n *Proxy) authorize(ctx context.Context, x *credential.Parsed, agent, task string) (worker, error) {
 	c := api.CallerOf(ctx)
 	q, now := authKey{c.Token, agent, task}, n.NowMillis()
-	if who, ok := n.entitled.find(x, q, now); ok {
+	if who, ok := n.authorized.find(x, q, now); ok {
 		return who, nil
 	}
 	if agent != "" && !c.SpeaksFor(agent) {
@@ -104,11 +104,11 @@ func (n *Proxy) authorize(ctx context.Context, x *credential.Open, agent, task s
 	if !ok {
 		return who, problem.NotEntitled(cmp.Or(agent, c.Name), x.Name, missing(x, fleet))
 	}
-	n.entitled.note(x, q, who, now)
+	n.authorized.note(x, q, who, now)
 	return who, nil
 }
 
-func missing(x *credential.Open, fleet string) string {
+func missing(x *credential.Parsed, fleet string) string {
 	what := "the agent must hold a task"
 	if x.Registered {
 		what = "the caller must be a registered agent"
@@ -144,7 +144,7 @@ func (n *Proxy) findHeldTask(ctx context.Context, q heldTasksRequest) (worker, b
 		calls.Go(func() {
 			var list []worker // stays empty if the node does not respond
 			defer func() { found <- list }()
-			list, _ = route.CallPeer[heldTasksRequest, []worker](ctx, n.Router, x.RaftID, route.MethodWorking, q)
+			list, _ = route.CallPeer[heldTasksRequest, []worker](ctx, n.Router, x.RaftID, route.MethodHeldTasks, q)
 		})
 	}
 	for range others {

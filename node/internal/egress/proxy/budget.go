@@ -96,9 +96,9 @@ var urgencies = map[string]int{"low": 0, "": 1, "normal": 1, "high": 2, "critica
 
 // admit waits out the origin's backoff and reserves the call's estimated usage from each applicable
 // budget, or rejects the call. The caller must settle the returned reservations.
-func (n *Proxy) admit(ctx context.Context, x *credential.Open, who worker) (list []budgetHold, err error) {
+func (n *Proxy) admit(ctx context.Context, x *credential.Parsed, who worker) (list []budgetHold, err error) {
 	budgets := n.secrets.Budgets()
-	l := n.purses.line(x.Name)
+	l := n.budgetShares.line(x.Name)
 	if len(budgets) == 0 && l.open(n.LedgerMillis()) { // fast path
 		return nil, nil
 	}
@@ -110,7 +110,7 @@ func (n *Proxy) admit(ctx context.Context, x *credential.Open, who worker) (list
 			return nil, problem.UpstreamBusy(x.Origin, l.held()-n.LedgerMillis())
 		}
 	}
-	usual := n.purses.usualOf(x.Name)
+	usual := n.budgetShares.usualOf(x.Name)
 	needs := [ledger.NumMeters]int64{ledger.MeterCalls: 1, ledger.MeterTokens: max(usual.tokens.Load(), 1), ledger.MeterNano: max(usual.nano.Load(), 1), ledger.MeterOpen: 1}
 	for _, b := range budgets {
 		if !budgetApplies(b, x.Name, who) {
@@ -124,7 +124,7 @@ func (n *Proxy) admit(ctx context.Context, x *credential.Open, who worker) (list
 			if b.Limits[m] == 0 {
 				continue
 			}
-			p := n.purses.of(b, of, m)
+			p := n.budgetShares.of(b, of, m)
 			if err := n.reserve(ctx, p, needs[m], urgency); err != nil {
 				n.settle(list, nil)
 				return nil, err
@@ -204,7 +204,7 @@ func (n *Proxy) backOffIfBusy(c *call, r *http.Response) {
 		wait = min(at.Sub(n.Cfg.Clock.Now()), maxBackoff)
 	}
 	b := busy{c.name, n.LedgerMillis() + wait.Milliseconds()}
-	n.purses.line(c.name).hold(b.Until)
+	n.budgetShares.line(c.name).hold(b.Until)
 	n.NotifyPeers(route.NotifyBusy, b)
 	if r.StatusCode == http.StatusTooManyRequests && wait > defaultBackoff { // without a reset time, a task could retry forever
 		n.throttle(c, b.Until, c.origin.Host+" is rate limiting calls")
@@ -213,18 +213,18 @@ func (n *Proxy) backOffIfBusy(c *call, r *http.Response) {
 
 func (n *Proxy) onBusy(_ uint64, b busy) {
 	if _, known := n.secrets.Known(b.Credential); known && b.Until < n.LedgerMillis()+2*maxBackoff.Milliseconds() {
-		n.purses.line(b.Credential).hold(b.Until)
+		n.budgetShares.line(b.Credential).hold(b.Until)
 	}
 }
 
 // tend returns idle shares to their budgets and renews concurrency shares that are in use.
 func (n *Proxy) tend() {
-	n.purses.mu.Lock()
+	n.budgetShares.mu.Lock()
 	var list []*budgetShare
-	for _, p := range n.purses.list {
+	for _, p := range n.budgetShares.list {
 		list = append(list, p)
 	}
-	n.purses.mu.Unlock()
+	n.budgetShares.mu.Unlock()
 	for _, p := range list {
 		if c := p.tend(n.LedgerMillis()); c != nil {
 			if _, err := n.drawHere(n.Ctx, c); err != nil {

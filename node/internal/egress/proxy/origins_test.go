@@ -22,7 +22,7 @@ func TestOriginWithPrivateCA(t *testing.T) {
 	defer up.Close()
 	o := newOrigins(&Config{})
 	ask := func(ca string) (string, error) {
-		c := &call{of: &credential.Open{Credential: &ledger.Credential{CA: ca}}}
+		c := &call{of: &credential.Parsed{Credential: &ledger.Credential{CA: ca}}}
 		r, err := http.NewRequestWithContext(context.WithValue(t.Context(), callKey{}, c), http.MethodGet, up.URL, nil)
 		if err != nil {
 			t.Fatal(err)

@@ -23,7 +23,7 @@ type call struct {
 	who    worker
 	tasks  heldTasksRequest // selects the tasks that the call may belong to
 	name   string           // credential name
-	of     *credential.Open
+	of     *credential.Parsed
 	taken  []budgetHold // budget reservations
 	place  proxyPath
 	origin *url.URL
@@ -57,7 +57,7 @@ func (n *Proxy) Serve(w http.ResponseWriter, r *http.Request) error {
 	defer n.ended(c, r)
 	ctx, cancel := context.WithCancelCause(context.WithValue(r.Context(), callKey{}, c))
 	defer cancel(nil)
-	c.timer = time.AfterFunc(n.cfg.AnswerWithin, func() { cancel(errOriginTimeout) })
+	c.timer = time.AfterFunc(n.cfg.ResponseTimeout, func() { cancel(errOriginTimeout) })
 	defer c.timer.Stop()
 	_ = http.NewResponseController(w).EnableFullDuplex() // unnecessary for HTTP/2, unsupported by test recorders
 	r = r.WithContext(ctx)
@@ -167,7 +167,7 @@ func (n *Proxy) modifyResponse(r *http.Response) error {
 	c.read.stream = strings.HasPrefix(kind, "text/event-stream")
 	c.reading = c.read.stream || strings.Contains(kind, "json")
 	c.status = r.StatusCode
-	c.timer.Reset(n.cfg.PieceWithin)
+	c.timer.Reset(n.cfg.ChunkTimeout)
 	r.Trailer = nil
 	r.Body = &download{ReadCloser: r.Body, c: c, veil: redactor{secret: []byte(c.secret)}}
 	if r.ContentLength > 0 && r.ContentLength <= chunkBytes && r.Request.Method != http.MethodHead && !c.read.stream {
@@ -214,7 +214,7 @@ func failed(_ http.ResponseWriter, r *http.Request, err error) {
 	case errors.As(err, &told):
 		c.err = told
 	case errors.Is(context.Cause(r.Context()), errOriginTimeout):
-		c.err = problem.UpstreamTimeout(c.origin.Host, c.n.cfg.AnswerWithin.String())
+		c.err = problem.UpstreamTimeout(c.origin.Host, c.n.cfg.ResponseTimeout.String())
 	case r.Context().Err() != nil:
 		if !errors.As(context.Cause(r.Context()), &told) { // otherwise the caller's token expired or was revoked
 			told = problem.UpstreamFailed(c.origin.Host, errors.New("the caller disconnected"))
@@ -245,7 +245,7 @@ type upload struct {
 func (u *upload) Read(p []byte) (int, error) {
 	n, err := u.ReadCloser.Read(p)
 	c := u.c
-	c.timer.Reset(c.n.cfg.AnswerWithin)
+	c.timer.Reset(c.n.cfg.ResponseTimeout)
 	if c.sent += int64(n); c.sent > c.n.cfg.MaxCallBytes {
 		return n, problem.CallTooLarge(c.n.cfg.MaxCallBytes)
 	}
@@ -265,7 +265,7 @@ type download struct {
 func (d *download) Read(p []byte) (int, error) {
 	n, err := d.veil.read(p, d.ReadCloser.Read)
 	c := d.c
-	c.timer.Reset(c.n.cfg.PieceWithin)
+	c.timer.Reset(c.n.cfg.ChunkTimeout)
 	if c.reading {
 		c.read.feed(p[:n])
 	}
@@ -282,7 +282,7 @@ func (n *Proxy) ended(c *call, r *http.Request) {
 		u.nano = c.of.Cost(u.model, u.in, u.out, u.cached, u.written)
 	}
 	n.settle(c.taken, u)
-	if usual := n.purses.usualOf(c.name); u.tokens() > 0 {
+	if usual := n.budgetShares.usualOf(c.name); u.tokens() > 0 {
 		usual.note(&usual.tokens, int64(u.tokens()))
 		usual.note(&usual.nano, int64(u.nano))
 	}

@@ -33,11 +33,11 @@ const (
 
 // Config holds settings that tests override.
 type Config struct {
-	AnswerWithin, PieceWithin time.Duration
-	MaxCallBytes              int64
-	Lookup                    func(ctx context.Context, host string) ([]netip.Addr, error)
-	TLS                       *tls.Config
-	Dial                      testhook.Dial
+	ResponseTimeout, ChunkTimeout time.Duration
+	MaxCallBytes                  int64
+	Lookup                        func(ctx context.Context, host string) ([]netip.Addr, error)
+	TLS                           *tls.Config
+	Dial                          testhook.Dial
 }
 
 // Proxy forwards calls to the origins of credentials.
@@ -48,19 +48,19 @@ type Proxy struct {
 	agents  *agents.Agents
 	tasks   *tasks.Tasks
 
-	entitled authCache
-	calls    calls
-	purses   shareTable
-	relay    *httputil.ReverseProxy
+	authorized   authCache
+	calls        calls
+	budgetShares shareTable
+	relay        *httputil.ReverseProxy
 }
 
 // New returns the proxy of r's node and registers its RPC handlers.
 func New(r *route.Router, s *credential.Credentials, a *agents.Agents, t *tasks.Tasks, cfg Config) *Proxy {
-	if cfg.AnswerWithin == 0 {
-		cfg.AnswerWithin = AnswerWithin
+	if cfg.ResponseTimeout == 0 {
+		cfg.ResponseTimeout = AnswerWithin
 	}
-	if cfg.PieceWithin == 0 {
-		cfg.PieceWithin = PieceWithin
+	if cfg.ChunkTimeout == 0 {
+		cfg.ChunkTimeout = PieceWithin
 	}
 	if cfg.MaxCallBytes == 0 {
 		cfg.MaxCallBytes = MaxCallBytes
@@ -72,13 +72,13 @@ func New(r *route.Router, s *credential.Credentials, a *agents.Agents, t *tasks.
 	}
 	n := &Proxy{Router: r, cfg: cfg, secrets: s, agents: a, tasks: t}
 	n.calls.batchReady = make(chan struct{}, 1)
-	n.purses.list, n.purses.lines, n.purses.usual = map[shareKey]*budgetShare{}, map[string]*waitQueue{}, map[string]*averageUsage{}
+	n.budgetShares.list, n.budgetShares.lines, n.budgetShares.usual = map[shareKey]*budgetShare{}, map[string]*waitQueue{}, map[string]*averageUsage{}
 	n.relay = &httputil.ReverseProxy{
 		Rewrite: rewrite, ModifyResponse: n.modifyResponse, ErrorHandler: failed, BufferPool: bufferPool{}, FlushInterval: flushAfter,
 		Transport: newOrigins(&cfg),
 		ErrorLog:  slog.NewLogLogger(r.Cfg.Logger.With("layer", "L2").Handler(), slog.LevelDebug),
 	}
-	route.Handle(r, route.MethodWorking, n.workingHere)
+	route.Handle(r, route.MethodHeldTasks, n.workingHere)
 	route.OnJSONNotice(r, route.NotifyBusy, n.onBusy)
 	route.OnJSONNotice(r, route.NotifyThrottled, n.markThrottled)
 	return n

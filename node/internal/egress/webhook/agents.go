@@ -19,7 +19,7 @@ import (
 
 // ClientFor returns an HTTP client for an address configured by an administrator. It can reach
 // private addresses only if the host is on the allowlist by its exact name.
-func (n *Outlets) ClientFor(address string) (*http.Client, error) {
+func (n *Service) ClientFor(address string) (*http.Client, error) {
 	if err := n.checkURL("url", address, true); err != nil {
 		return nil, err
 	}
@@ -33,8 +33,8 @@ func (n *Outlets) ClientFor(address string) (*http.Client, error) {
 	return n.public, nil
 }
 
-// AddAgent creates or updates a remote agent. about is stored as JSON and passed to [Outlets.Work].
-func (n *Outlets) AddAgent(ctx context.Context, id, token string, about any) error {
+// AddAgent creates or updates a remote agent. about is stored as JSON and passed to [Service.RunRemoteAgent].
+func (n *Service) AddAgent(ctx context.Context, id, token string, about any) error {
 	if id == "" || len(id) > spec.MaxNameBytes {
 		return problem.InvalidWebhook("the agent ID has %d bytes; must be 1 to %d", len(id), spec.MaxNameBytes)
 	}
@@ -51,8 +51,8 @@ func (n *Outlets) AddAgent(ctx context.Context, id, token string, about any) err
 }
 
 // DropAgent deletes a remote agent. It does nothing if id is not a remote agent.
-func (n *Outlets) DropAgent(ctx context.Context, id string) error {
-	for _, x := range n.all.Load().outlets {
+func (n *Service) DropAgent(ctx context.Context, id string) error {
+	for _, x := range n.all.Load().destinations {
 		if x.Name == classAgent+id {
 			return n.remove(ctx, x)
 		}
@@ -68,8 +68,8 @@ type AgentAccess struct {
 }
 
 // Agent returns the AgentAccess for id, or nil if id is not a remote agent.
-func (n *Outlets) Agent(id string) (*AgentAccess, error) {
-	all := n.all.Load().outlets
+func (n *Service) Agent(id string) (*AgentAccess, error) {
+	all := n.all.Load().destinations
 	i := slices.IndexFunc(all, func(x *ledger.Outlet) bool { return x.Name == classAgent+id })
 	if i < 0 {
 		return nil, nil
@@ -77,7 +77,7 @@ func (n *Outlets) Agent(id string) (*AgentAccess, error) {
 	return n.access(all[i])
 }
 
-func (n *Outlets) access(x *ledger.Outlet) (*AgentAccess, error) {
+func (n *Service) access(x *ledger.Outlet) (*AgentAccess, error) {
 	var at struct {
 		URL string `json:"url"`
 	}
@@ -95,12 +95,12 @@ func (n *Outlets) access(x *ledger.Outlet) (*AgentAccess, error) {
 	return &AgentAccess{About: x.About, Client: client, Token: token}, nil
 }
 
-func (n *Outlets) runRemoteAgent(ctx context.Context, x *ledger.Outlet) {
+func (n *Service) runRemoteAgent(ctx context.Context, x *ledger.Outlet) {
 	id := strings.TrimPrefix(x.Name, classAgent)
 	for pause := pollInterval; ctx.Err() == nil; pause = min(2*pause, longestPause) {
 		a, err := n.access(x)
 		if err == nil {
-			err = n.Work(ctx, id, a.About, a.Client, a.Token)
+			err = n.RunRemoteAgent(ctx, id, a.About, a.Client, a.Token)
 		}
 		if ctx.Err() == nil {
 			n.Cfg.Logger.Warn("remote agent is paused", "layer", "L2", "agent", id, "error", err)

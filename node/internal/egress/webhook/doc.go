@@ -6,6 +6,6 @@
 // events of different tasks may be reordered. Failed deliveries are retried with exponential
 // backoff for a day. Delivery is at least once, and duplicates have the same ID.
 //
-// Destination hosts are subject to an allowlist; see [Outlets.AllowHost]. IP addresses are checked
+// Destination hosts are subject to an allowlist; see [Service.AllowHost]. IP addresses are checked
 // at connection time, after DNS resolution.
 package webhook

@@ -46,7 +46,7 @@ type batch struct {
 	seen   int
 }
 
-func (n *Outlets) next(ctx context.Context, h *webhook, fleet string, shard uint32, from audit.Position) (b batch, err error) {
+func (n *Service) next(ctx context.Context, h *webhook, fleet string, shard uint32, from audit.Position) (b batch, err error) {
 	b.to = from
 	b.lost, err = n.audit.After(ctx, shard, from, func(r *api.Record, next audit.Position) bool {
 		if b.to, b.seen = next, b.seen+1; h.wants(fleet, r) {
@@ -58,7 +58,7 @@ func (n *Outlets) next(ctx context.Context, h *webhook, fleet string, shard uint
 }
 
 // runWebhook delivers a shard's matching audit records to a webhook.
-func (n *Outlets) runWebhook(ctx context.Context, x *ledger.Outlet, shard uint32) {
+func (n *Service) runWebhook(ctx context.Context, x *ledger.Outlet, shard uint32) {
 	h := new(webhook)
 	if json.Unmarshal(x.About, h) != nil {
 		return // written by a newer release
@@ -102,7 +102,7 @@ func (n *Outlets) runWebhook(ctx context.Context, x *ledger.Outlet, shard uint32
 
 // deliver sends events until each is accepted or dropped. Events of one task are sent in order, and
 // different tasks concurrently. It returns false if ctx is done.
-func (n *Outlets) deliver(ctx context.Context, x *ledger.Outlet, h *webhook, events []api.Record, s *ledger.Sent) bool {
+func (n *Service) deliver(ctx context.Context, x *ledger.Outlet, h *webhook, events []api.Record, s *ledger.Sent) bool {
 	var order []string
 	of := map[string][]api.Record{}
 	for _, r := range events {
@@ -126,7 +126,7 @@ func (n *Outlets) deliver(ctx context.Context, x *ledger.Outlet, h *webhook, eve
 
 // deliverEvent retries one event until it is accepted or dropped. It persists the failure state in s, so
 // that the next leader can continue from it.
-func (n *Outlets) deliverEvent(ctx context.Context, x *ledger.Outlet, h *webhook, r *api.Record, s *ledger.Sent, mu *sync.Mutex) {
+func (n *Service) deliverEvent(ctx context.Context, x *ledger.Outlet, h *webhook, r *api.Record, s *ledger.Sent, mu *sync.Mutex) {
 	own := ledger.Sent{}
 	if mu.Lock(); s.Tries > 0 { // the destination already failed, for the previous leader or another event
 		own.Tries, own.Millis = 1, s.Millis
@@ -158,7 +158,7 @@ func (n *Outlets) deliverEvent(ctx context.Context, x *ledger.Outlet, h *webhook
 	}
 }
 
-func (n *Outlets) sendEvent(ctx context.Context, x *ledger.Outlet, h *webhook, r *api.Record) error {
+func (n *Service) sendEvent(ctx context.Context, x *ledger.Outlet, h *webhook, r *api.Record) error {
 	secret, err := n.open(x)
 	if err != nil {
 		return err

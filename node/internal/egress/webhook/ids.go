@@ -15,7 +15,7 @@ import (
 // events, even across a restore.
 
 // restores returns the cluster's restore history.
-func (n *Outlets) restores() (h lineage.History, err error) {
+func (n *Service) restores() (h lineage.History, err error) {
 	n.Control.View(func(c *ledger.Control) {
 		if id := c.Cluster().ID; id != [16]byte{} && id != n.ID.ClusterID {
 			err = errors.New("this node has not applied the restore yet")
@@ -26,7 +26,7 @@ func (n *Outlets) restores() (h lineage.History, err error) {
 	return h, err
 }
 
-func (n *Outlets) eventID(r *api.Record) (string, error) {
+func (n *Service) eventID(r *api.Record) (string, error) {
 	if r.Seq == 0 { // a test event is not in the ledger
 		return "0-0-" + rand.Text(), nil
 	}
@@ -36,7 +36,7 @@ func (n *Outlets) eventID(r *api.Record) (string, error) {
 
 // pushID returns the ID of the notification that follows s. The sequence number distinguishes two
 // visits of a task to the same status.
-func (n *Outlets) pushID(task, mark string, s *ledger.Sent) (string, error) {
+func (n *Service) pushID(task, mark string, s *ledger.Sent) (string, error) {
 	h, err := n.restores()
 	id := task + "-" + mark
 	if s.Seq > 0 {

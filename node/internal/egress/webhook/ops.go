@@ -13,21 +13,21 @@ var Ops = &ops.Group{Tag: "Webhooks"}
 // Operations on webhooks and A2A push subscriptions.
 var (
 	_ = ops.Declare(Ops, "put_webhook", "PUT /v1/webhooks/{name}", "Create or update a webhook. New events are signed and delivered at least once, in order for each task.",
-		ops.Operate, ops.InFleet("FleetID"), (*Outlets).PutWebhook)
+		ops.Operate, ops.InFleet("FleetID"), (*Service).PutWebhook)
 	_ = ops.Declare(Ops, "list_webhooks", "GET /v1/webhooks", "List webhooks with their delivery status, and the host allowlist.",
-		ops.Operate, ops.ByHandler, ops.NoInput((*Outlets).Webhooks))
+		ops.Operate, ops.ByHandler, ops.NoInput((*Service).Webhooks))
 	_ = ops.Declare(Ops, "remove_webhook", "DELETE /v1/webhooks/{name}", "Delete a webhook and drop its undelivered events.",
-		ops.Operate, ops.ByHandler, ops.NoOutput((*Outlets).RemoveWebhook))
+		ops.Operate, ops.ByHandler, ops.NoOutput((*Service).RemoveWebhook))
 	_ = ops.Declare(Ops, "test_webhook", "POST /v1/webhooks/{name}/test", "Send one test event to a webhook and return the result.",
-		ops.Operate, ops.ByHandler, (*Outlets).TestWebhook)
+		ops.Operate, ops.ByHandler, (*Service).TestWebhook)
 	_ = ops.Declare(Ops, "allow_host", "PUT /v1/webhook_hosts/{host}", "Add a host to the webhook allowlist, even if its address is private. *.NAME allows subdomains with public addresses.",
-		ops.Operate, ops.ClusterWide, (*Outlets).AllowHost)
+		ops.Operate, ops.ClusterWide, (*Service).AllowHost)
 	_ = ops.Declare(Ops, "forbid_host", "DELETE /v1/webhook_hosts/{host}", "Remove a host from the webhook allowlist.",
-		ops.Operate, ops.ClusterWide, ops.NoOutput((*Outlets).ForbidHost))
+		ops.Operate, ops.ClusterWide, ops.NoOutput((*Service).ForbidHost))
 	SetPushOp = ops.Declare(Ops, "set_push", "", "Create or update a push subscription. Without a task, only validate it.",
-		ops.Submit, ops.Of("TaskID", ops.OptionalTaskVisible), (*Outlets).SetPush)
+		ops.Submit, ops.Of("TaskID", ops.OptionalTaskVisible), (*Service).SetPush)
 	ListPushesOp = ops.Declare(Ops, "list_pushes", "", "List a task's push subscriptions.",
-		ops.Look, ops.OfTask(""), (*Outlets).Pushes)
+		ops.View, ops.OfTask(""), (*Service).Pushes)
 	RemovePushOp = ops.Declare(Ops, "remove_push", "", "Delete a push subscription.",
-		ops.Submit, ops.OfTask("TaskID"), ops.NoOutput(func(n *Outlets, ctx context.Context, p api.Push) error { return n.RemovePush(ctx, p.TaskID, p.ID) }))
+		ops.Submit, ops.OfTask("TaskID"), ops.NoOutput(func(n *Service, ctx context.Context, p api.Push) error { return n.RemovePush(ctx, p.TaskID, p.ID) }))
 )

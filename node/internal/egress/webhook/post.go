@@ -116,7 +116,7 @@ func (e statusError) refuses() bool {
 }
 
 // post makes one delivery attempt.
-func (n *Outlets) post(ctx context.Context, l *notification) error {
+func (n *Service) post(ctx context.Context, l *notification) error {
 	u, err := url.Parse(l.url)
 	if err != nil {
 		return errors.New("the address is not a valid URL")
@@ -160,7 +160,7 @@ func (n *Outlets) post(ctx context.Context, l *notification) error {
 }
 
 // checkURL returns an error if text is not a valid, permitted destination URL.
-func (n *Outlets) checkURL(field, text string, listed bool) error {
+func (n *Service) checkURL(field, text string, listed bool) error {
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.Fragment != "" || u.User != nil || len(text) > maxURLBytes {
 		return problem.InvalidWebhook("%s must be an https:// URL of at most %d bytes, without a user name, password or fragment", field, maxURLBytes)

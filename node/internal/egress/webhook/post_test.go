@@ -23,7 +23,7 @@ func TestListedHosts(t *testing.T) {
 
 // This test only parses addresses and sends nothing.
 func TestAddresses(t *testing.T) {
-	n := &Outlets{}
+	n := &Service{}
 	n.all.Store(&snapshot{hosts: hosts{"in.example.org": true, "*.example.com": true}})
 	for url, want := range map[string]string{
 		"https://ci.example.org/hook": "", "https://in.example.org": "", "http://in.example.org:8080": "", "https://a.example.com": "",

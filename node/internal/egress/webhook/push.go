@@ -36,7 +36,7 @@ func pushName(task, id string) string { return classPush + task + "/" + id }
 
 // SetPush creates or replaces an A2A push subscription, which receives the task's current status
 // and every change. If p has no task ID, SetPush only validates it.
-func (n *Outlets) SetPush(ctx context.Context, p api.Push) (api.Push, error) {
+func (n *Service) SetPush(ctx context.Context, p api.Push) (api.Push, error) {
 	if p.ID == "" {
 		p.ID = "default"
 	}
@@ -73,7 +73,7 @@ func (n *Outlets) SetPush(ctx context.Context, p api.Push) (api.Push, error) {
 }
 
 // Pushes returns a task's push subscriptions.
-func (n *Outlets) Pushes(ctx context.Context, task string) ([]api.Push, error) {
+func (n *Service) Pushes(ctx context.Context, task string) ([]api.Push, error) {
 	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return nil, problem.From(err)
 	}
@@ -94,7 +94,7 @@ func (n *Outlets) Pushes(ctx context.Context, task string) ([]api.Push, error) {
 	return list, nil
 }
 
-func (n *Outlets) pushOf(x *ledger.Outlet) (p api.Push, secret pushSecret, err error) {
+func (n *Service) pushOf(x *ledger.Outlet) (p api.Push, secret pushSecret, err error) {
 	about := new(push)
 	if err = json.Unmarshal(x.About, about); err != nil {
 		return p, secret, err
@@ -109,7 +109,7 @@ func (n *Outlets) pushOf(x *ledger.Outlet) (p api.Push, secret pushSecret, err e
 }
 
 // RemovePush deletes an A2A push subscription.
-func (n *Outlets) RemovePush(ctx context.Context, task, id string) error {
+func (n *Service) RemovePush(ctx context.Context, task, id string) error {
 	err := n.change(ctx, "push notification "+id, &ledger.OutletRemove{Name: pushName(task, id), By: api.CallerOf(ctx).Name})
 	if e := problem.FromOrNil(err); e != nil && e.Status == http.StatusNotFound {
 		return nil // deletion is idempotent
@@ -118,7 +118,7 @@ func (n *Outlets) RemovePush(ctx context.Context, task, id string) error {
 }
 
 // runPush delivers a task's current status and every change until the task finishes.
-func (n *Outlets) runPush(ctx context.Context, x *ledger.Outlet, shard uint32) {
+func (n *Service) runPush(ctx context.Context, x *ledger.Outlet, shard uint32) {
 	p, secret, err := n.pushOf(x)
 	s, ok := n.cursorOf(x.Name, shard)
 	if !ok {
@@ -145,7 +145,7 @@ func (n *Outlets) runPush(ctx context.Context, x *ledger.Outlet, shard uint32) {
 			n.endPush(ctx, x.Name)
 			return
 		}
-		mark, body, ended := n.Notify(&t)
+		mark, body, ended := n.RenderPush(&t)
 		if mark != s.Mark {
 			if l.id, err = n.pushID(p.TaskID, mark, &s); err != nil {
 				t = api.Task{} // read it again after the pause
@@ -169,7 +169,7 @@ func (n *Outlets) runPush(ctx context.Context, x *ledger.Outlet, shard uint32) {
 
 // deliverPush retries one notification until it is accepted or dropped. It returns false if ctx is
 // done or the subscription was deleted.
-func (n *Outlets) deliverPush(ctx context.Context, name string, l *notification, s *ledger.Sent) bool {
+func (n *Service) deliverPush(ctx context.Context, name string, l *notification, s *ledger.Sent) bool {
 	for ctx.Err() == nil {
 		err := contain.Call(n.Cfg.Logger, "push notification", func() error { return n.post(ctx, l) })
 		if err == nil {
@@ -187,7 +187,7 @@ func (n *Outlets) deliverPush(ctx context.Context, name string, l *notification,
 	return false
 }
 
-func (n *Outlets) endPush(ctx context.Context, name string) {
+func (n *Service) endPush(ctx context.Context, name string) {
 	if ctx.Err() == nil {
 		n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.OutletRemove{Name: name, By: n.ID.NodeID}}) // on failure, a later worker removes it
 	}

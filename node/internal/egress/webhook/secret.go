@@ -11,7 +11,7 @@ import (
 func purpose(name string) string { return "outlet\x00" + name }
 
 // seal stores secret in x, encrypted if the cluster has a key.
-func (n *Outlets) seal(x *ledger.Outlet, secret string) {
+func (n *Service) seal(x *ledger.Outlet, secret string) {
 	if x.Sealed = []byte(secret); secret == "" || n.ring == nil {
 		return
 	}
@@ -19,7 +19,7 @@ func (n *Outlets) seal(x *ledger.Outlet, secret string) {
 	x.Key, x.Sealed = r.Keys[0].Authority(), r.Keys[0].Seal([]byte(secret), purpose(x.Name))
 }
 
-func (n *Outlets) open(x *ledger.Outlet) (string, error) {
+func (n *Service) open(x *ledger.Outlet) (string, error) {
 	if x.Key == "" {
 		return string(x.Sealed), nil
 	}
@@ -36,13 +36,13 @@ func (n *Outlets) open(x *ledger.Outlet) (string, error) {
 
 // reseal encrypts plaintext secrets, and those under an old key, with the current signing key. It
 // runs only on the control shard leader. All members have a key before it becomes the signing key.
-func (n *Outlets) reseal() {
+func (n *Service) reseal() {
 	if leader, _ := n.Leaders.Of(spec.ControlShard); leader != n.ID.RaftID {
 		return
 	}
 	r := n.ring.Now()
 	first := r.Keys[0].Authority()
-	for _, x := range n.all.Load().outlets {
+	for _, x := range n.all.Load().destinations {
 		if len(x.Sealed) == 0 || x.Key == first {
 			continue
 		}

@@ -27,8 +27,8 @@ const (
 	classAgent   = "agent/"
 )
 
-// Outlets manages webhooks, push subscriptions, remote agents and the host allowlist.
-type Outlets struct {
+// Service manages webhooks, push subscriptions, remote agents and the host allowlist.
+type Service struct {
 	*route.Router
 	audit *audit.Audit
 	tasks *tasks.Tasks
@@ -39,17 +39,17 @@ type Outlets struct {
 	public  *http.Client
 	private *http.Client
 
-	// Notify renders the push notification for a task. mark identifies the status, and ended
+	// RenderPush renders the push notification for a task. mark identifies the status, and ended
 	// reports whether this is the final notification.
-	Notify func(t *api.Task) (mark string, body []byte, ended bool)
-	// Work runs tasks on a remote agent until ctx is done.
-	Work func(ctx context.Context, id string, about []byte, client *http.Client, secret string) error
+	RenderPush func(t *api.Task) (mark string, body []byte, ended bool)
+	// RunRemoteAgent runs tasks on a remote agent until ctx is done.
+	RunRemoteAgent func(ctx context.Context, id string, about []byte, client *http.Client, secret string) error
 }
 
 // snapshot is an immutable copy of the destinations in the local replica.
 type snapshot struct {
-	outlets []*ledger.Outlet // webhooks, push subscriptions and remote agents
-	hosts   hosts
+	destinations []*ledger.Outlet // webhooks, push subscriptions and remote agents
+	hosts        hosts
 }
 
 const (
@@ -60,26 +60,26 @@ const (
 )
 
 // New returns the webhook service of r's node. It reads events from a and task status from t.
-func New(r *route.Router, a *audit.Audit, t *tasks.Tasks, ring *keyring.Ring) *Outlets {
-	n := &Outlets{Router: r, audit: a, tasks: t, ring: ring, changed: make(chan struct{}, 1), public: newClient(false, r.Cfg.Dial), private: newClient(true, r.Cfg.Dial)}
+func New(r *route.Router, a *audit.Audit, t *tasks.Tasks, ring *keyring.Ring) *Service {
+	n := &Service{Router: r, audit: a, tasks: t, ring: ring, changed: make(chan struct{}, 1), public: newClient(false, r.Cfg.Dial), private: newClient(true, r.Cfg.Dial)}
 	n.all.Store(&snapshot{})
-	route.Handle(r, route.MethodPlace, n.placeHere)
+	route.Handle(r, route.MethodLogPosition, n.placeHere)
 	r.Control.Watch(ledger.TableOutlets, n.Changed)
 	return n
 }
 
-func (n *Outlets) hosts() hosts { return n.all.Load().hosts }
+func (n *Service) hosts() hosts { return n.all.Load().hosts }
 
 // Changed reloads the destinations from the local control shard replica. The state machine calls it
 // after each change.
-func (n *Outlets) Changed() {
+func (n *Service) Changed() {
 	k := &snapshot{hosts: hosts{}}
 	n.Control.View(func(c *ledger.Control) {
 		for _, x := range c.Outlets() {
 			if host, ok := strings.CutPrefix(x.Name, classHost); ok {
 				k.hosts[host] = true
 			} else {
-				k.outlets = append(k.outlets, x)
+				k.destinations = append(k.destinations, x)
 			}
 		}
 	})
@@ -91,7 +91,7 @@ func (n *Outlets) Changed() {
 }
 
 // Run starts delivery for the shards that this node leads.
-func (n *Outlets) Run() {
+func (n *Service) Run() {
 	n.Loop(n.superviseWorkers)
 	if n.ring != nil {
 		n.Loop(func() { n.Every(resealEvery, n.reseal) })
@@ -116,7 +116,7 @@ func same(a, b *ledger.Outlet) bool {
 }
 
 // superviseWorkers runs one worker for each pair of destination and shard led by this node.
-func (n *Outlets) superviseWorkers() {
+func (n *Service) superviseWorkers() {
 	workers := map[job]*worker{}
 	owner, stopAll := context.WithCancel(n.Ctx)
 	defer stopAll() // a restart after a panic must not double the workers
@@ -124,7 +124,7 @@ func (n *Outlets) superviseWorkers() {
 	defer t.Stop()
 	for {
 		look := t.C // poll for leadership changes
-		if len(n.all.Load().outlets)+len(workers) == 0 {
+		if len(n.all.Load().destinations)+len(workers) == 0 {
 			look = nil // avoid waking an idle node
 		}
 		select {
@@ -133,7 +133,7 @@ func (n *Outlets) superviseWorkers() {
 		case <-n.changed:
 		case <-look:
 		}
-		all := n.all.Load().outlets
+		all := n.all.Load().destinations
 		wanted := map[job]*ledger.Outlet{}
 		for _, x := range all {
 			for _, shard := range n.shardsOf(x) {
@@ -162,7 +162,7 @@ func (n *Outlets) superviseWorkers() {
 	}
 }
 
-func (n *Outlets) shardsOf(x *ledger.Outlet) []uint32 {
+func (n *Service) shardsOf(x *ledger.Outlet) []uint32 {
 	if strings.HasPrefix(x.Name, classAgent) {
 		return []uint32{spec.ControlShard} // exactly one node acts for a remote agent
 	}
@@ -179,7 +179,7 @@ func (n *Outlets) shardsOf(x *ledger.Outlet) []uint32 {
 
 // runWorker runs the worker for one destination and shard until ctx is done or the work is
 // finished.
-func (n *Outlets) runWorker(ctx context.Context, x *ledger.Outlet, shard uint32) {
+func (n *Service) runWorker(ctx context.Context, x *ledger.Outlet, shard uint32) {
 	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil { // to see the previous leader's cursor
 		return
 	}
@@ -194,7 +194,7 @@ func (n *Outlets) runWorker(ctx context.Context, x *ledger.Outlet, shard uint32)
 }
 
 // cursorOf returns a destination's delivery cursor for a shard.
-func (n *Outlets) cursorOf(name string, shard uint32) (s ledger.Sent, known bool) {
+func (n *Service) cursorOf(name string, shard uint32) (s ledger.Sent, known bool) {
 	s.Shard = shard
 	n.Control.View(func(c *ledger.Control) {
 		x, ok := c.Outlet(name)
@@ -212,7 +212,7 @@ func (n *Outlets) cursorOf(name string, shard uint32) (s ledger.Sent, known bool
 
 // saveCursor saves a destination's delivery cursor in the control shard. It returns false if the
 // destination was deleted or ctx is done.
-func (n *Outlets) saveCursor(ctx context.Context, name string, s ledger.Sent) bool {
+func (n *Service) saveCursor(ctx context.Context, name string, s ledger.Sent) bool {
 	for pause := pollInterval; ctx.Err() == nil; pause = min(2*pause, time.Minute) {
 		a := n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.OutletSent{Name: name, Sent: s}})[0]
 		if a.Err == nil {
@@ -233,7 +233,7 @@ func sleep(ctx context.Context, d time.Duration) {
 }
 
 // failed records a failed delivery in s.
-func (n *Outlets) failed(s *ledger.Sent, err error) {
+func (n *Service) failed(s *ledger.Sent, err error) {
 	if s.Tries++; s.Tries == 1 {
 		s.Millis = n.LedgerMillis()
 	}
@@ -248,7 +248,7 @@ func short(err error) string {
 const maxWhy = 200 // bytes
 
 // placeHere returns the end of a shard's audit log. It must run on the shard's leader.
-func (n *Outlets) placeHere(ctx context.Context, q route.ShardRequest) (audit.Position, error) {
+func (n *Service) placeHere(ctx context.Context, q route.ShardRequest) (audit.Position, error) {
 	if leader, _ := n.Leaders.Of(q.Shard); leader != n.ID.RaftID {
 		return audit.Position{}, problem.ErrNotLeader
 	}
@@ -259,11 +259,11 @@ func (n *Outlets) placeHere(ctx context.Context, q route.ShardRequest) (audit.Po
 }
 
 // places returns the current end of every shard's audit log.
-func (n *Outlets) places(ctx context.Context) (list []ledger.Sent, err error) {
+func (n *Service) places(ctx context.Context) (list []ledger.Sent, err error) {
 	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
 	defer cancel()
 	for shard := range n.Shards {
-		p, err := route.QueryLeader(ctx, n.Router, shard, route.MethodPlace, route.ShardRequest{Shard: shard}, n.placeHere)
+		p, err := route.QueryLeader(ctx, n.Router, shard, route.MethodLogPosition, route.ShardRequest{Shard: shard}, n.placeHere)
 		if err != nil {
 			return nil, problem.From(err)
 		}
@@ -273,7 +273,7 @@ func (n *Outlets) places(ctx context.Context) (list []ledger.Sent, err error) {
 }
 
 // change proposes a destination command.
-func (n *Outlets) change(ctx context.Context, name string, c ledger.Command) error {
+func (n *Service) change(ctx context.Context, name string, c ledger.Command) error {
 	a := n.Do(ctx, spec.ControlShard, []ledger.Command{c})[0]
 	switch {
 	case a.Err != nil:
@@ -286,7 +286,7 @@ func (n *Outlets) change(ctx context.Context, name string, c ledger.Command) err
 
 // remove deletes a destination that the caller has just looked up. NotFound counts as success,
 // because the command is retried if its response is lost.
-func (n *Outlets) remove(ctx context.Context, x *ledger.Outlet) error {
+func (n *Service) remove(ctx context.Context, x *ledger.Outlet) error {
 	a := n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.OutletRemove{Name: x.Name, By: api.CallerOf(ctx).Name}})[0]
 	switch {
 	case a.Err != nil:

@@ -30,7 +30,7 @@ const (
 // nameChars are the characters allowed in a name, which appears in URL paths.
 const nameChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_."
 
-func (n *Outlets) check(in *api.NewWebhook, listed bool) error {
+func (n *Service) check(in *api.NewWebhook, listed bool) error {
 	switch {
 	case in.Name == "" || len(in.Name) > maxNameBytes || strings.Trim(in.Name, nameChars) != "" || strings.Trim(in.Name, ".") == "":
 		return problem.InvalidWebhook("name %.80q must be 1 to %d letters, digits, dots, hyphens or underscores", in.Name, maxNameBytes)
@@ -69,7 +69,7 @@ func (n *Outlets) check(in *api.NewWebhook, listed bool) error {
 
 // PutWebhook creates a webhook, which receives events from now on. Updating an existing webhook
 // keeps its delivery cursor and, unless in.Replace is set, the filters that in omits.
-func (n *Outlets) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhook, error) {
+func (n *Service) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhook, error) {
 	none := api.Webhook{}
 	fleet := api.CallerOf(ctx).Fleet
 	if err := n.Upgraded(ctx, "webhooks"); err != nil {
@@ -141,7 +141,7 @@ func (h *webhook) fillIn(in *api.NewWebhook, fleet string) {
 }
 
 // webhookOf returns the named webhook, if any, and the total number of webhooks.
-func (n *Outlets) webhookOf(name string) (found *ledger.Outlet, many int) {
+func (n *Service) webhookOf(name string) (found *ledger.Outlet, many int) {
 	n.Control.View(func(c *ledger.Control) {
 		for _, x := range c.Outlets() {
 			if strings.HasPrefix(x.Name, classWebhook) {
@@ -171,7 +171,7 @@ func webhookToAPI(x *ledger.Outlet) api.Webhook {
 }
 
 // Webhooks returns the webhooks visible to the caller and the host allowlist.
-func (n *Outlets) Webhooks(ctx context.Context) (api.WebhookList, error) {
+func (n *Service) Webhooks(ctx context.Context) (api.WebhookList, error) {
 	fleet := api.CallerOf(ctx).Fleet
 	out := api.WebhookList{Webhooks: []api.Webhook{}, Hosts: []api.AllowedHost{}}
 	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
@@ -190,7 +190,7 @@ func (n *Outlets) Webhooks(ctx context.Context) (api.WebhookList, error) {
 }
 
 // visibleWebhook returns the named webhook if it is visible to the caller's fleet.
-func (n *Outlets) visibleWebhook(ctx context.Context, name string) (*ledger.Outlet, error) {
+func (n *Service) visibleWebhook(ctx context.Context, name string) (*ledger.Outlet, error) {
 	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return nil, problem.From(err)
 	}
@@ -202,7 +202,7 @@ func (n *Outlets) visibleWebhook(ctx context.Context, name string) (*ledger.Outl
 }
 
 // RemoveWebhook deletes a webhook and discards its undelivered events.
-func (n *Outlets) RemoveWebhook(ctx context.Context, name string) error {
+func (n *Service) RemoveWebhook(ctx context.Context, name string) error {
 	x, err := n.visibleWebhook(ctx, name)
 	if err != nil {
 		return err
@@ -211,7 +211,7 @@ func (n *Outlets) RemoveWebhook(ctx context.Context, name string) error {
 }
 
 // TestWebhook sends one test event from this node, without retries.
-func (n *Outlets) TestWebhook(ctx context.Context, name string) (api.WebhookTest, error) {
+func (n *Service) TestWebhook(ctx context.Context, name string) (api.WebhookTest, error) {
 	x, err := n.visibleWebhook(ctx, name)
 	if err != nil {
 		return api.WebhookTest{}, err
@@ -233,7 +233,7 @@ func (n *Outlets) TestWebhook(ctx context.Context, name string) (api.WebhookTest
 }
 
 // AllowHost adds a host to the allowlist.
-func (n *Outlets) AllowHost(ctx context.Context, host string) (api.AllowedHost, error) {
+func (n *Service) AllowHost(ctx context.Context, host string) (api.AllowedHost, error) {
 	by := api.CallerOf(ctx).Name
 	host = strings.ToLower(strings.TrimSuffix(host, "."))
 	name, wild := strings.CutPrefix(host, "*.")
@@ -254,13 +254,13 @@ func (n *Outlets) AllowHost(ctx context.Context, host string) (api.AllowedHost, 
 }
 
 // ForbidHost removes a host from the allowlist.
-func (n *Outlets) ForbidHost(ctx context.Context, host string) error {
+func (n *Service) ForbidHost(ctx context.Context, host string) error {
 	return n.change(ctx, "host "+host+" on the allowlist", &ledger.OutletRemove{Name: classHost + strings.ToLower(host), By: api.CallerOf(ctx).Name})
 }
 
 // Check adds a health warning for each webhook whose deliveries keep failing, or whose filter
 // contains a *.
-func (n *Outlets) Check(_ context.Context, add route.AddCheck) {
+func (n *Service) Check(_ context.Context, add route.AddCheck) {
 	n.Control.View(func(c *ledger.Control) {
 		for _, x := range c.Outlets() {
 			if !strings.HasPrefix(x.Name, classWebhook) {

@@ -32,7 +32,7 @@ func (n *Rules) PacksOf(fleet string) ([]*compliance.Pack, *api.Error) {
 func (n *Rules) parsePacks(bound []ledger.Pack) ([]*compliance.Pack, *api.Error) {
 	out := make([]*compliance.Pack, len(bound))
 	for i, p := range bound {
-		x, err := n.book.pack(p)
+		x, err := n.packs.pack(p)
 		if err != nil {
 			return nil, problem.PackUnreadable(p.Name, err)
 		}
@@ -133,7 +133,7 @@ func (n *Rules) Pack(ctx context.Context, name string) (api.RulePack, error) {
 		return api.RulePack{}, err
 	}
 	p := list[0]
-	if x, err := n.book.pack(ledger.Pack{Name: p.Name, Text: []byte(p.Text)}); err == nil {
+	if x, err := n.packs.pack(ledger.Pack{Name: p.Name, Text: []byte(p.Text)}); err == nil {
 		if p.Rules, err = json.Marshal(x.Rules); err != nil {
 			return p, err
 		}
@@ -148,7 +148,7 @@ func (n *Rules) renderPack(p ledger.Pack, bindings []ledger.Binding) api.RulePac
 			out.Fleets = append(out.Fleets, b.Fleet)
 		}
 	}
-	if x, err := n.book.pack(p); err == nil {
+	if x, err := n.packs.pack(p); err == nil {
 		out.Title, out.Regulation, out.RuleCount, out.SHA256 = x.Title, x.Regulation, len(x.Rules), x.DigestHex()
 	}
 	return out
@@ -246,7 +246,7 @@ func complianceIntent(in policy.Intent) *compliance.Intent {
 // if the intent triggers no pack rule.
 func (n *Rules) ruling(in policy.Intent) (r policy.Ruling, d *compliance.Decision, e *api.Error) {
 	r = n.policy(in)
-	if !r.Refuse && !r.Approve && r.Approvers == 0 && n.Alone(in.Fleet) {
+	if !r.Refuse && !r.Approve && r.Approvers == 0 && n.IsTestFleet(in.Fleet) {
 		r.Approve, r.Rule, r.Pack = true, "agent test", "fleet "+in.Fleet
 	}
 	packs, e := n.PacksOf(in.Fleet)

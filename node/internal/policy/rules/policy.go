@@ -92,11 +92,11 @@ func (n *Rules) Rule(id ledger.TaskID, hash [32]byte, s *ledger.Spec, m *ledger.
 		return record, errRule(r)
 	}
 	if m.Self {
-		if e := n.Uncertified(s.Fleet, s.Action+":"+s.Target, agent); e != nil {
+		if e := n.CheckCertificate(s.Fleet, s.Action+":"+s.Target, agent); e != nil {
 			return record, e
 		}
 	}
-	if m.Self && !r.Approve && r.Approvers+int(m.Approvers) == 0 && n.Distrusts(s.Fleet, s.Action+":"+s.Target, agent) {
+	if m.Self && !r.Approve && r.Approvers+int(m.Approvers) == 0 && n.RequiresApproval(s.Fleet, s.Action+":"+s.Target, agent) {
 		r.Approvers, r.Rule, r.Pack = 1, "autonomy", "fleet "+s.Fleet
 	}
 	raised := r.Guarantee > s.Guarantee

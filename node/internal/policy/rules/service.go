@@ -9,24 +9,24 @@ import (
 // Rules decides whether a task is allowed, at which guarantee level and with how many approvals.
 type Rules struct {
 	*route.Router
-	book   packCache
+	packs  packCache
 	policy policy.Func
 	auto   policy.Func // the auto-approval part of policy
-	// Distrusts reports whether the fleet requires human approval of an action that the agent
+	// RequiresApproval reports whether the fleet requires human approval of an action that the agent
 	// declares.
-	Distrusts func(fleet, capability, agent string) bool
-	// Uncertified returns an error if the agent lacks a certificate that the fleet requires for the
+	RequiresApproval func(fleet, capability, agent string) bool
+	// CheckCertificate returns an error if the agent lacks a certificate that the fleet requires for the
 	// capability.
-	Uncertified func(fleet, capability, agent string) *api.Error
-	// Alone reports whether a fleet is a test fleet for a single agent. Such a fleet does no
+	CheckCertificate func(fleet, capability, agent string) *api.Error
+	// IsTestFleet reports whether a fleet is a test fleet for a single agent. Such a fleet does no
 	// production work.
-	Alone func(fleet string) bool
+	IsTestFleet func(fleet string) bool
 }
 
 // New returns a Rules that applies the embedder's policy own (which may be nil), the auto-approval
 // patterns in approved, and the fleets' rule packs.
 func New(r *route.Router, own policy.Func, approved []string) *Rules {
-	n := &Rules{Router: r, policy: autoApprove(approved), auto: autoApprove(approved), Alone: func(string) bool { return false }}
+	n := &Rules{Router: r, policy: autoApprove(approved), auto: autoApprove(approved), IsTestFleet: func(string) bool { return false }}
 	if own != nil {
 		auto := n.policy
 		n.policy = func(in policy.Intent) policy.Ruling {
@@ -37,7 +37,7 @@ func New(r *route.Router, own policy.Func, approved []string) *Rules {
 			return r
 		}
 	}
-	r.AskAgain = n.Revalidate
+	r.ReevaluateRules = n.Revalidate
 	n.registerHandlers()
 	return n
 }

@@ -13,19 +13,19 @@ var Ops = &ops.Group{Tag: "Certification"}
 // Operations on certificates and fleets' requirements.
 var (
 	_ = ops.Declare(Ops, "list_certificates", "GET /v1/certification", "List agents' certificates, including those that are no longer valid.",
-		ops.Look, ops.ClusterWide, (*Certificates).Certificates)
+		ops.View, ops.ClusterWide, (*Certificates).Certificates)
 	_ = ops.Declare(Ops, "certify_agent", "POST /v1/certification", "Issue a certificate from a test report. The cluster checks the report against the tasks that it lists.",
 		ops.Operate, ops.ClusterWide, (*Certificates).Certify)
 	_ = ops.Declare(Ops, "get_certificate", "GET /v1/certification/{id}", "Get an agent's certificate.",
-		ops.Look, ops.ClusterWide, (*Certificates).Certificate)
+		ops.View, ops.ClusterWide, (*Certificates).Certificate)
 	_ = ops.Declare(Ops, "withdraw_certificate", "DELETE /v1/certification/{id}", "Revoke an agent's certificate.",
 		ops.Operate, ops.ClusterWide, ops.NoOutput(func(n *Certificates, ctx context.Context, in ops.Removal) error {
 			return n.Withdraw(ctx, in.ID, in.Reason)
 		}))
 	VerifyOp = ops.Declare(Ops, "verify_certification", "GET /v1/certification/verify/{id}", "Get an agent's certification status in the Works With Agents format.",
-		ops.Look, ops.ClusterWide, (*Certificates).Certification)
+		ops.View, ops.ClusterWide, (*Certificates).Certification)
 	_ = ops.Declare(Ops, "get_fleet_certification", "GET /v1/fleets/{fleet}/certification", "Get a fleet's certification requirements.",
-		ops.Look, ops.InFleet(""), (*Certificates).Demands)
+		ops.View, ops.InFleet(""), (*Certificates).Demands)
 	_ = ops.Declare(Ops, "set_fleet_certification", "PUT /v1/fleets/{fleet}/certification", "Require certificates from the agents that receive a fleet's tasks. Fleet * sets the default.",
 		ops.Operate, ops.InFleet("FleetID"), func(n *Certificates, ctx context.Context, in api.FleetCertification) (api.FleetCertification, error) {
 			return n.SetDemands(ctx, in, false)

@@ -15,9 +15,9 @@ var (
 	RegisterOp = ops.Declare(Ops, "register_identity", "POST /v1/identity/register", "Register an agent's public key. Afterwards it can be changed only by rotation.",
 		ops.Work, ops.ClusterWide.As("AgentID"), (*Identities).Register)
 	GetOp = ops.Declare(Ops, "get_identity", "GET /v1/identity/{id}", "Get an agent's public key, to verify its signatures.",
-		ops.Look, ops.ClusterWide, (*Identities).Identity)
+		ops.View, ops.ClusterWide, (*Identities).Identity)
 	VerifyOp = ops.Declare(Ops, "verify_signature", "POST /v1/identity/verify", "Verify that an agent signed a message within the last minute.",
-		ops.Look, ops.ClusterWide, (*Identities).Verify)
+		ops.View, ops.ClusterWide, (*Identities).Verify)
 	RotateOp = ops.Declare(Ops, "rotate_identity", "POST /v1/identity/{id}/rotate", "Rotate an agent's key. The old key stays valid for one day.",
 		ops.Work, ops.ClusterWide, func(n *Identities, ctx context.Context, in ops.ByID[api.KeyChange]) (api.Identity, error) {
 			return n.Rotate(ops.WithActor(ctx, in.Body.By), in.ID, in.Body)

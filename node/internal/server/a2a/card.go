@@ -160,13 +160,13 @@ func clusterMark(cluster [16]byte) string {
 }
 
 // readCardOp is the operation that authorizes a caller to see the fleets' skills.
-var readCardOp = &ops.Operation{Name: "read_agent_card", Scope: ops.Look, Bound: true}
+var readCardOp = &ops.Operation{Name: "read_agent_card", Scope: ops.View, Bound: true}
 
 // wellKnown serves the public agent card. It omits the skills for unauthorized callers.
 func (s *server) wellKnown(w http.ResponseWriter, r *http.Request) {
 	ctx, stranger := r.Context(), false
-	if s.cfg.Door != nil {
-		in, leave, err := s.cfg.Door.Enter(r, readCardOp)
+	if s.cfg.Authenticator != nil {
+		in, leave, err := s.cfg.Authenticator.Enter(r, readCardOp)
 		if err == nil {
 			defer leave()
 			ctx = in

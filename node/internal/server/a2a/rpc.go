@@ -29,9 +29,9 @@ type Config struct {
 	Version string
 	Logger  *slog.Logger
 	// Gate limits long-lived requests: streams, and messages that wait for a task to finish.
-	Gate *limiter.Gate
-	// Door decides which callers see the fleets' skills. If nil, all callers do.
-	Door ops.Authenticator
+	Gate *limiter.Limiter
+	// Authenticator decides which callers see the fleets' skills. If nil, all callers do.
+	Authenticator ops.Authenticator
 	// Asks reports whether callers need a token.
 	Asks func() bool
 	// Cluster returns the cluster ID, or zero if it is not known yet. If nil, the card does not
@@ -107,7 +107,7 @@ type call struct {
 	r         *http.Request
 	id        json.RawMessage
 	streaming bool // a streaming response has started
-	gate      *limiter.Gate
+	gate      *limiter.Limiter
 }
 
 // lasts counts the call against the limit on long-lived requests. The caller must call leave when

@@ -87,7 +87,7 @@ func company(t *testing.T, f *fake, at string) http.Handler {
 	if err := os.WriteFile(secret, []byte("s3cret\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return New(f.table(), Config{Logger: slog.New(slog.NewTextHandler(io.Discard, nil)), Door: door{"right", api.RoleViewer},
+	return New(f.table(), Config{Logger: slog.New(slog.NewTextHandler(io.Discard, nil)), Authenticator: door{"right", api.RoleViewer},
 		Company: &OIDC{Issuer: at, Client: "console", Secret: secret, Groups: []string{"pay=approver@payments", "ops=admin", "*=viewer"}}})
 }
 

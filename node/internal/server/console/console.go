@@ -28,11 +28,11 @@ var files embed.FS
 
 // Config configures the console.
 type Config struct {
-	Door    ops.Authenticator // nil: no authentication
-	Version string
-	Logger  *slog.Logger
-	Gate    *limiter.Gate // limits open streams; default a separate Gate
-	Company *OIDC         // single sign-on; nil: tokens only
+	Authenticator ops.Authenticator // nil: no authentication
+	Version       string
+	Logger        *slog.Logger
+	Gate          *limiter.Limiter // limits open streams; default a separate Gate
+	Company       *OIDC            // single sign-on; nil: tokens only
 }
 
 type server struct {

@@ -163,7 +163,7 @@ func ask(h http.Handler, method, path string, form url.Values, header ...string)
 }
 
 func open(f *fake, d ops.Authenticator) http.Handler {
-	return New(f.table(), Config{Logger: slog.New(slog.NewTextHandler(io.Discard, nil)), Door: d})
+	return New(f.table(), Config{Logger: slog.New(slog.NewTextHandler(io.Discard, nil)), Authenticator: d})
 }
 
 var everyPage = []string{"", "tasks", "tasks?state=all", "tasks/" + id, "tasks/" + id + "?scale=steps", "agents", "agents/a", "reservations", "cluster", "nothing", "signin",

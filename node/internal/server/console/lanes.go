@@ -201,8 +201,8 @@ func (d *drawing) take(r api.Record) {
 // labels maps each kind of bar to its label.
 var labels = map[string]string{"ask": "approval", "held": "assigned", "run": "running", "doubt": "in doubt", "undo": "rolling back"}
 
-// letter is the approximate width of a character, as a percentage of the timeline.
-const letter = .6
+// charWidth is the approximate width of a character, as a percentage of the timeline.
+const charWidth = .6
 
 // place converts times into x coordinates.
 func (d *drawing) place() {
@@ -230,7 +230,7 @@ func (d *drawing) place() {
 		p.X = at(p.from)
 		p.W = max(at(p.to)-p.X, .15)
 		says := labels[p.Kind]
-		if end := p.X + float64(len(says)+1)*letter; says != "" && p.X >= free[p.Lane] && end <= 100 {
+		if end := p.X + float64(len(says)+1)*charWidth; says != "" && p.X >= free[p.Lane] && end <= 100 {
 			p.Label, free[p.Lane] = says, end
 		}
 	}

@@ -21,13 +21,13 @@ const maxToken = 1 << 10
 
 // enter authenticates a request, using the cookie if there is no Authorization header.
 func (s *server) enter(r *http.Request, o *ops.Operation) (ctx context.Context, leave func(), err error) {
-	if s.cfg.Door == nil {
+	if s.cfg.Authenticator == nil {
 		return r.Context(), func() {}, nil
 	}
 	if c, err := r.Cookie(cookie); err == nil && r.Header.Get("Authorization") == "" {
 		r = withBearer(r, c.Value)
 	}
-	return s.cfg.Door.Enter(r, o)
+	return s.cfg.Authenticator.Enter(r, o)
 }
 
 func withBearer(r *http.Request, token string) *http.Request {
@@ -91,9 +91,9 @@ func (s *server) signIn(w http.ResponseWriter, r *http.Request) {
 	err := error(problem.TokenMissing())
 	if token != "" && len(token) <= maxToken {
 		r := withBearer(r, token)
-		if s.cfg.Door == nil {
+		if s.cfg.Authenticator == nil {
 			err = nil
-		} else if _, leave, e := s.cfg.Door.Enter(r, s.table.Named("list_tasks")); e != nil {
+		} else if _, leave, e := s.cfg.Authenticator.Enter(r, s.table.Named("list_tasks")); e != nil {
 			err = e
 		} else {
 			leave()

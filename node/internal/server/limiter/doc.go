@@ -3,7 +3,7 @@
 // clients nor one greedy client can then lock others out, and file descriptors remain available for
 // storage.
 //
-// [Gate] counts requests by host and by identity. [Listen] counts connections by host, before
+// [Limiter] counts requests by host and by identity. [Listen] counts connections by host, before
 // reading from them. A rejected client receives an error that names the limit and allows a retry.
 //
 // # Goroutines

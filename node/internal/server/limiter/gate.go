@@ -22,8 +22,8 @@ type Config struct {
 	InAll, PerHost, PerIdentity int
 }
 
-// Gate limits the number of open long-lived requests. It is safe for concurrent use.
-type Gate struct {
+// Limiter limits the number of open long-lived requests. It is safe for concurrent use.
+type Limiter struct {
 	cfg Config
 	mu  struct {
 		sync.Mutex
@@ -33,14 +33,14 @@ type Gate struct {
 }
 
 // New returns a Gate with the given limits.
-func New(cfg Config) *Gate {
+func New(cfg Config) *Limiter {
 	if n := cfg.InAll; n > 0 {
 		cfg.PerHost = cmp.Or(cfg.PerHost, min(max(n*3/4, 1), MaxRequestsPerHost))
 		cfg.PerIdentity = cmp.Or(cfg.PerIdentity, min(max(n/4, 1), MaxRequestsPerIdentity))
 	}
 	cfg.InAll, cfg.PerHost = cmp.Or(cfg.InAll, MaxRequests), cmp.Or(cfg.PerHost, MaxRequestsPerHost)
 	cfg.PerIdentity = cmp.Or(cfg.PerIdentity, MaxRequestsPerIdentity)
-	g := &Gate{cfg: cfg}
+	g := &Limiter{cfg: cfg}
 	g.mu.host, g.mu.name = map[string]int{}, map[string]int{}
 	return g
 }
@@ -48,7 +48,7 @@ func New(cfg Config) *Gate {
 // Enter admits a request, or returns an error naming the exceeded limit. Call leave when the
 // request finishes. identity is the caller's claimed name; if it is empty, the per-identity limit
 // does not apply.
-func (g *Gate) Enter(host, identity string) (leave func(), err error) {
+func (g *Limiter) Enter(host, identity string) (leave func(), err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
@@ -74,7 +74,7 @@ func (g *Gate) Enter(host, identity string) (leave func(), err error) {
 }
 
 // Open returns the number of open requests.
-func (g *Gate) Open() int {
+func (g *Limiter) Open() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.mu.open

@@ -83,7 +83,7 @@ func TestFramedSession(t *testing.T) {
 // connections.
 func TestFramedRejectionAndFallback(t *testing.T) {
 	specs := []api.TaskSpec{{Action: "do", IdempotencyKey: "k"}}
-	_, c := served(t, newFake(), Config{Door: closed{}}, true)
+	_, c := served(t, newFake(), Config{Authenticator: closed{}}, true)
 	s := c.Submitter()
 	defer s.Close()
 	var e *api.Error

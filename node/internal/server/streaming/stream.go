@@ -60,13 +60,13 @@ type Worker = stream.Worker
 type Config struct {
 	Logger *slog.Logger
 	// Gate limits open streams. The default is a new gate.
-	Gate *limiter.Gate
+	Gate *limiter.Limiter
 	// Bytes limits the memory used by messages of all streams. The default is a new limiter.
 	Bytes *limiter.Bytes
 	// Lines tracks framed connections. Nil disables them.
 	Lines *FramedConns
-	// Door authenticates and authorizes callers. Nil allows all callers.
-	Door ops.Authenticator
+	// Authenticator authenticates and authorizes callers. Nil allows all callers.
+	Authenticator ops.Authenticator
 	// MaxMessageBytes limits one message. The default is [MaxMessageBytes].
 	MaxMessageBytes int
 	// HelloTimeout limits the wait for a session's hello, SendTimeout a blocked send, and
@@ -113,8 +113,8 @@ func (s *server) handler() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		rc := http.NewResponseController(w)
 		caller := hostOf(r.RemoteAddr)
-		if s.cfg.Door != nil {
-			ctx, leave, err := s.cfg.Door.Enter(r, &ops.Operation{Name: streamOperations[r.URL.Path].name, Scope: streamOperations[r.URL.Path].scope, Bound: true})
+		if s.cfg.Authenticator != nil {
+			ctx, leave, err := s.cfg.Authenticator.Enter(r, &ops.Operation{Name: streamOperations[r.URL.Path].name, Scope: streamOperations[r.URL.Path].scope, Bound: true})
 			if err != nil {
 				refuse(w, r, err)
 				return

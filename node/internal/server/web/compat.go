@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// registerCompatAPI registers the operations of Config.Beside, and the OpenAPI, health and llms.txt endpoints
+// registerCompatAPI registers the operations of Config.ExtraOps, and the OpenAPI, health and llms.txt endpoints
 // that platform certification expects under the same prefix.
 func (s *server) registerCompatAPI(mux *http.ServeMux) {
 	var list []operation
-	for _, o := range s.cfg.Beside(s.table) {
+	for _, o := range s.cfg.ExtraOps(s.table) {
 		list = append(list, operation{o, jsonHandler(o)})
 		mux.Handle(o.Method+" "+o.Path, s.handler(list[len(list)-1]))
 	}

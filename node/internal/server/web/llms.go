@@ -44,7 +44,7 @@ If a request returns 401, ask the cluster administrator for a token, and send it
 `
 
 // readLLMs is the permission needed to see the cluster overview in /llms.txt.
-var readLLMs = &ops.Operation{Name: "read_llms", Scope: ops.Look, Bound: true}
+var readLLMs = &ops.Operation{Name: "read_llms", Scope: ops.View, Bound: true}
 
 // llmsPage serves the quick start, then the cluster overview if the caller is authorized, then
 // more.

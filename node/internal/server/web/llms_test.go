@@ -31,7 +31,7 @@ func TestPagesForModels(t *testing.T) {
 	if !strings.Contains(full, "- POST /v1/handoff {task_id*, agent_id*, epoch*, to_agent") || strings.Contains(full, "501") {
 		t.Error(full)
 	}
-	if stranger := do(newHandler(&fake{}, Config{Door: closed{}}), "GET", "/llms.txt", ""); stranger.Code != 200 || stranger.Body.String() != llms {
+	if stranger := do(newHandler(&fake{}, Config{Authenticator: closed{}}), "GET", "/llms.txt", ""); stranger.Code != 200 || stranger.Body.String() != llms {
 		t.Errorf("%d %s", stranger.Code, stranger.Body)
 	}
 }

@@ -35,15 +35,15 @@ func (s *server) oneLimit() int64 { return int64(2*s.cfg.MaxPayloadBytes + bodyS
 
 // authorize authenticates the request and authorizes it for o.
 func (s *server) authorize(r *http.Request, o *ops.Operation) (ctx context.Context, leave func(), err error) {
-	if s.cfg.Door == nil {
+	if s.cfg.Authenticator == nil {
 		return r.Context(), func() {}, nil
 	}
-	return s.cfg.Door.Enter(r, o)
+	return s.cfg.Authenticator.Enter(r, o)
 }
 
 // requireAuth wraps next so that it serves only callers authorized for o.
 func (s *server) requireAuth(o *ops.Operation, next http.Handler) http.Handler {
-	if s.cfg.Door == nil {
+	if s.cfg.Authenticator == nil {
 		return next
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

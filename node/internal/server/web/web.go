@@ -37,14 +37,14 @@ type Config struct {
 	Hosts []string
 	// Gate limits long-running requests: sessions, events, long polls and NDJSON. If it is nil, New
 	// creates one.
-	Gate *limiter.Gate
+	Gate *limiter.Limiter
 	// Bytes limits the total memory of in-flight request bodies. If it is nil, New creates one.
 	Bytes *limiter.Bytes
-	// Door authenticates and authorizes requests. If it is nil, all requests are allowed.
-	Door ops.Authenticator
-	// Beside, if not nil, returns additional operations that implement a third-party API. They are
+	// Authenticator authenticates and authorizes requests. If it is nil, all requests are allowed.
+	Authenticator ops.Authenticator
+	// ExtraOps, if not nil, returns additional operations that implement a third-party API. They are
 	// served under BesidePrefix, with their own OpenAPI document.
-	Beside       func(*ops.Table) []ops.Operation
+	ExtraOps     func(*ops.Table) []ops.Operation
 	BesidePrefix string
 	// Version is the node version reported to clients.
 	Version string
@@ -109,10 +109,10 @@ func New(node Node, table *ops.Table, cfg Config) http.Handler {
 		mux.Handle(o.Method+" "+o.Path, s.handler(o))
 	}
 	if cfg.MCP != nil {
-		mux.Handle("/mcp", s.requireAuth(&ops.Operation{Name: "use_tools", Scope: ops.Look, Bound: true}, s.withCaller(withCutoff(withTombstones(cfg.MCP)))))
+		mux.Handle("/mcp", s.requireAuth(&ops.Operation{Name: "use_tools", Scope: ops.View, Bound: true}, s.withCaller(withCutoff(withTombstones(cfg.MCP)))))
 	}
 	if cfg.A2A != nil {
-		mux.Handle("/a2a", s.requireAuth(&ops.Operation{Name: "use_a2a", Scope: ops.Look, Bound: true}, s.withCallerAndLimit(s.oneLimit(), withTombstones(cfg.A2A))))
+		mux.Handle("/a2a", s.requireAuth(&ops.Operation{Name: "use_a2a", Scope: ops.View, Bound: true}, s.withCallerAndLimit(s.oneLimit(), withTombstones(cfg.A2A))))
 		mux.Handle("GET "+cardPath, cfg.A2A)
 	}
 	if cfg.Console != nil {
@@ -120,7 +120,7 @@ func New(node Node, table *ops.Table, cfg Config) http.Handler {
 		mux.Handle("GET /{$}", http.RedirectHandler("/ui/", http.StatusSeeOther))
 	}
 	doc := openAPI(list)
-	if cfg.Beside != nil {
+	if cfg.ExtraOps != nil {
 		s.registerCompatAPI(mux)
 	}
 	mux.HandleFunc("GET /openapi.json", func(w http.ResponseWriter, _ *http.Request) {
@@ -137,7 +137,7 @@ func New(node Node, table *ops.Table, cfg Config) http.Handler {
 		}
 		s.write(w, 200, map[string]string{"status": "ready"})
 	})
-	mux.Handle("GET /metrics", s.requireAuth(&ops.Operation{Name: "read_metrics", Scope: ops.Look}, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { node.Metrics().ServeHTTP(w, r) })))
+	mux.Handle("GET /metrics", s.requireAuth(&ops.Operation{Name: "read_metrics", Scope: ops.View}, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { node.Metrics().ServeHTTP(w, r) })))
 	return s.knownHosts(s.outer(mux))
 }
 

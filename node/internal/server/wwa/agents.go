@@ -17,8 +17,8 @@ func (f *adapter) agents() []ops.Operation {
 	return []ops.Operation{
 		path("POST", "/agents/register", ops.Work, f.registerAgent),
 		path("POST", "/peers/announce", ops.Work, f.registerAgent),
-		path("GET", "/agents", ops.Look, f.listAgents),
-		path("GET", "/agents/{id}", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
+		path("GET", "/agents", ops.View, f.listAgents),
+		path("GET", "/agents/{id}", ops.View, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
 			a, err := agents.GetOp.Call(ctx, f.table, r.Path("id"))
 			if err != nil {
 				return nil, err
@@ -33,7 +33,7 @@ func (f *adapter) agents() []ops.Operation {
 			return f.agentHeartbeat(ctx, r.Path("id"), body)
 		}),
 		path("POST", "/heartbeat", ops.Work, f.selfHeartbeat),
-		path("GET", "/peers", ops.Look, f.peers),
+		path("GET", "/peers", ops.View, f.peers),
 	}
 }
 

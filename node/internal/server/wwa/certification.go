@@ -9,7 +9,7 @@ import (
 
 func (f *adapter) certification() []ops.Operation {
 	return []ops.Operation{
-		path("GET", "/certification/verify/{platform}", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
+		path("GET", "/certification/verify/{platform}", ops.View, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
 			return certification.VerifyOp.Call(ctx, f.table, r.Path("platform"))
 		}),
 	}

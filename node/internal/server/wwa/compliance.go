@@ -32,11 +32,11 @@ type assessment struct {
 
 func (f *adapter) compliance() []ops.Operation {
 	list := []ops.Operation{
-		path("GET", "/compliance/packs", ops.Look, func(ctx context.Context, _ *ops.Request, _ none) (any, error) { return f.packs(ctx, "") }),
-		path("GET", "/compliance/applicable", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
+		path("GET", "/compliance/packs", ops.View, func(ctx context.Context, _ *ops.Request, _ none) (any, error) { return f.packs(ctx, "") }),
+		path("GET", "/compliance/applicable", ops.View, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
 			return f.packs(ctx, cmp.Or(r.Query.Get("fleet_id"), "default"))
 		}),
-		path("GET", "/compliance/packs/{name}", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
+		path("GET", "/compliance/packs/{name}", ops.View, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
 			packs, err := f.read(ctx, r.Path("name"))
 			if err != nil {
 				return nil, err
@@ -51,7 +51,7 @@ func (f *adapter) compliance() []ops.Operation {
 	}
 	// Clients use two names for each of these endpoints.
 	for _, name := range []string{"validate", "check-compliance"} {
-		list = append(list, path("POST", "/compliance/"+name, ops.Look, f.validate))
+		list = append(list, path("POST", "/compliance/"+name, ops.View, f.validate))
 	}
 	for _, name := range []string{"evidence", "generate-report"} {
 		list = append(list, path("POST", "/compliance/"+name, ops.Audit, f.evidence))

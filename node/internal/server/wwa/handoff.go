@@ -56,7 +56,7 @@ func (f *adapter) handoffs() []ops.Operation {
 	return []ops.Operation{
 		path("POST", "/handoff/{id}/request", ops.Work, f.offerHandoff),
 		path("POST", "/handoff/{id}/response", ops.Work, f.respondToHandoff),
-		path("POST", "/handoff/{id}/status", ops.Look, f.handoffStatus),
+		path("POST", "/handoff/{id}/status", ops.View, f.handoffStatus),
 		path("POST", "/handoff/{id}/progress", ops.Work, f.reportProgress),
 		path("POST", "/handoff/{id}/complete", ops.Work, f.completeHandoff),
 	}

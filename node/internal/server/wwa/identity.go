@@ -26,7 +26,7 @@ func (f *adapter) identities() []ops.Operation {
 			return f.newIdentity(ctx, &in)
 		}),
 		path("POST", "/identity", ops.Work, f.registerWithIdentity),
-		path("GET", "/identity/{id}", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
+		path("GET", "/identity/{id}", ops.View, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
 			id, err := identity.GetOp.Call(ctx, f.table, r.Path("id"))
 			return object{"agent_id": id.AgentID, "public_key": id.PublicKey, "status": id.Status, "created_at": id.CreatedAt, "expires_at": id.ExpiresAt,
 				"did": didOf(id.AgentID), "owner": id.Owner, "old_key_expires": id.OldKeyEnds}, err
@@ -34,7 +34,7 @@ func (f *adapter) identities() []ops.Operation {
 		path("DELETE", "/identity/{id}", ops.Work, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
 			return f.deregisterAgent(ctx, r.Path("id"))
 		}),
-		path("POST", "/identity/verify", ops.Look, func(ctx context.Context, _ *ops.Request, in api.SignedMessage) (any, error) {
+		path("POST", "/identity/verify", ops.View, func(ctx context.Context, _ *ops.Request, in api.SignedMessage) (any, error) {
 			return identity.VerifyOp.Call(ctx, f.table, in)
 		}),
 		path("POST", "/identity/{id}/rotate", ops.Work, func(ctx context.Context, r *ops.Request, in api.KeyChange) (any, error) {

@@ -11,13 +11,13 @@ import (
 // so the responses use the native format.
 func (f *adapter) layers() []ops.Operation {
 	return []ops.Operation{
-		path("GET", "/osi-model", ops.Look, func(ctx context.Context, _ *ops.Request, _ none) (any, error) {
+		path("GET", "/osi-model", ops.View, func(ctx context.Context, _ *ops.Request, _ none) (any, error) {
 			return health.LayersOp.Call(ctx, f.table, ops.None{})
 		}),
-		path("GET", "/osi-model/layer/{n}", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
+		path("GET", "/osi-model/layer/{n}", ops.View, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
 			return health.LayerOp.Call(ctx, f.table, r.Path("n"))
 		}),
-		path("GET", "/osi-model/dependencies", ops.Look, func(ctx context.Context, _ *ops.Request, _ none) (any, error) {
+		path("GET", "/osi-model/dependencies", ops.View, func(ctx context.Context, _ *ops.Request, _ none) (any, error) {
 			return health.DependenciesOp.Call(ctx, f.table, ops.None{})
 		}),
 	}

@@ -17,7 +17,7 @@ func (f *adapter) messages() []ops.Operation {
 			sent, err := message.SendOp.Call(ctx, f.table, in)
 			return created(sent), err
 		}),
-		path("GET", "/messages", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
+		path("GET", "/messages", ops.View, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
 			q := api.MessageFilter{Recipient: r.Query.Get("recipient")}
 			q.Limit, _ = strconv.Atoi(r.Query.Get("limit")) // a missing or invalid limit selects the default
 			if since := r.Query.Get("since"); since != "" {

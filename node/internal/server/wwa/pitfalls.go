@@ -24,7 +24,7 @@ func (f *adapter) pitfalls() []ops.Operation {
 			p, err := pitfall.ReportOp.Call(ctx, f.table, in.NewPitfall)
 			return object{"status": "ok", "agent_id": in.AgentID, "tool": p.Tool, "id": p.PitfallID}, err
 		}),
-		path("GET", "/pitfalls", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
+		path("GET", "/pitfalls", ops.View, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
 			limit, err := strconv.Atoi(r.Query.Get("limit"))
 			if err != nil || limit <= 0 {
 				limit = api.DefaultPage

@@ -12,12 +12,12 @@ import (
 
 func (f *adapter) trust() []ops.Operation {
 	return []ops.Operation{
-		path("GET", "/trust", ops.Look, f.listTrust),
-		path("GET", "/trust/{id}", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
+		path("GET", "/trust", ops.View, f.listTrust),
+		path("GET", "/trust/{id}", ops.View, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
 			t, err := registry.TrustOp.Call(ctx, f.table, r.Path("id"))
 			return trustOf(&t), err
 		}),
-		path("GET", "/trust/{id}/history", ops.Look, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
+		path("GET", "/trust/{id}/history", ops.View, func(ctx context.Context, r *ops.Request, _ none) (any, error) {
 			h, err := agents.TrustHistoryOp.Call(ctx, f.table, r.Path("id"))
 			return h.Days, err
 		}),

@@ -52,8 +52,8 @@ func (n *Agents) Register(ctx context.Context, m api.Manifest) (api.Agent, error
 		return api.Agent{}, problem.RefusedAgent(m.AgentID, a.Outcome)
 	}
 	n.removeSlot(m.AgentID) // the next lease sees the new capabilities
-	n.Roster.resetBackoff(m.AgentID)
-	n.Roster.seen(m.AgentID)
+	n.Tracker.resetBackoff(m.AgentID)
+	n.Tracker.seen(m.AgentID)
 	return n.Agent(ctx, m.AgentID)
 }
 
@@ -206,7 +206,7 @@ func (n *Agents) renderAgent(a *ledger.Agent) (api.Agent, error) {
 	if err := json.Unmarshal(text.Within(a.Manifest), &x.Manifest); err != nil {
 		return x, fmt.Errorf("manifest of agent %s: %w", a.ID, err)
 	}
-	n.Roster.describe(&x, declared(x.Capabilities))
+	n.Tracker.describe(&x, declared(x.Capabilities))
 	x.MeasuredBy = n.ID.NodeID
 	if x.State == api.AgentHealthy {
 		for _, c := range a.Capabilities {
@@ -245,9 +245,9 @@ func (n *Agents) Heartbeat(ctx context.Context, id string, h api.Heartbeat) (api
 		return api.HeartbeatAck{}, err
 	}
 	away := a.State == ledger.AgentUnresponsive || a.State == ledger.AgentOffline // the agent has returned
-	if n.Roster.recordHeartbeat(id, beat{load: h.Load, current: h.CurrentTasks, as: says.as, says: says.word}) || away {
+	if n.Tracker.recordHeartbeat(id, lastHeartbeat{load: h.Load, current: h.CurrentTasks, as: says.as, says: says.word}) || away {
 		n.NotifyPeers(route.NotifyLoads, []livenessReport{{Agent: id, Load: &h.Load}})
-		_, err := route.OnLeader(ctx, n.Router, spec.ControlShard, route.MethodSeen, []livenessReport{{Agent: id, Load: &h.Load, Current: h.CurrentTasks, State: says.as, Says: says.word, Node: n.ID.NodeID, At: n.NowMillis()}}, n.seenHere)
+		_, err := route.OnLeader(ctx, n.Router, spec.ControlShard, route.MethodLiveness, []livenessReport{{Agent: id, Load: &h.Load, Current: h.CurrentTasks, State: says.as, Says: says.word, Node: n.ID.NodeID, At: n.NowMillis()}}, n.seenHere)
 		if err != nil {
 			return api.HeartbeatAck{}, err
 		}
@@ -286,9 +286,9 @@ func (n *Agents) agentLocal(ctx context.Context, id string) (ledger.Agent, error
 
 // slotOf returns the agent's slot on this node, creating it on first use.
 func (n *Agents) slotOf(ctx context.Context, id string) (*agentSlot, error) {
-	n.Seats.Lock()
-	s := n.Seats.Of[id]
-	n.Seats.Unlock()
+	n.AgentSlots.Lock()
+	s := n.AgentSlots.Of[id]
+	n.AgentSlots.Unlock()
 	if s != nil {
 		return s, nil
 	}
@@ -301,15 +301,15 @@ func (n *Agents) slotOf(ctx context.Context, id string) (*agentSlot, error) {
 	for _, c := range a.Capabilities {
 		s.caps = append(s.caps, c.Action+":"+c.Target)
 	}
-	n.Seats.Lock()
-	defer n.Seats.Unlock()
-	if old := n.Seats.Of[id]; old != nil {
+	n.AgentSlots.Lock()
+	defer n.AgentSlots.Unlock()
+	if old := n.AgentSlots.Of[id]; old != nil {
 		return old, nil
 	}
-	if len(n.Seats.Of) >= lease.MaxAgents {
+	if len(n.AgentSlots.Of) >= lease.MaxAgents {
 		return nil, problem.Overloaded("the number of agents on one node")
 	}
-	n.Seats.Of[id] = s
+	n.AgentSlots.Of[id] = s
 	if s.handoffs {
 		n.Background(func() { n.Handoffs.Look(id) })
 	}
@@ -319,10 +319,10 @@ func (n *Agents) slotOf(ctx context.Context, id string) (*agentSlot, error) {
 
 // removeSlot removes an agent's slot and wakes its parked calls.
 func (n *Agents) removeSlot(id string) {
-	n.Seats.Lock()
-	s := n.Seats.Of[id]
-	delete(n.Seats.Of, id)
-	n.Seats.Unlock()
+	n.AgentSlots.Lock()
+	s := n.AgentSlots.Of[id]
+	delete(n.AgentSlots.Of, id)
+	n.AgentSlots.Unlock()
 	if s != nil {
 		s.close()
 	}
@@ -344,7 +344,7 @@ func (n *Agents) Registered(events []ledger.AgentEvent) {
 			n.removeSlot(e.ID)
 			n.Holds.DropAgent(e.ID)
 			if e.State == ledger.AgentGone {
-				n.Roster.forget(e.ID)
+				n.Tracker.forget(e.ID)
 				n.scores.Forget(e.ID)
 				n.Holds.Limit(e.ID, lease.Limits{}, nil)
 				n.Background(func() { n.dismiss(e.ID) })
@@ -360,7 +360,7 @@ const registeredAgain = "registered"
 // expireAgent proposes the expiry of an agent's leases in the shards that this node leads.
 func (n *Agents) expireAgent(id string) {
 	for shard, r := range *n.Replicas.Of.Load() {
-		d := r.Desk
+		d := r.LeaseTable
 		if cmds := d.Lost(id); len(cmds) > 0 {
 			n.Cfg.Logger.Info("agent lost; expiring its leases", "layer", "L5", "agent", id, "shard", shard, "tasks", len(cmds))
 			n.DoLocal(n.Ctx, shard, cmds)
@@ -382,7 +382,7 @@ func (n *Agents) Session(ctx context.Context, id string, holding []api.Held, sen
 	if err := send(api.SessionEvent{Type: "hello"}); err != nil {
 		return nil
 	}
-	n.Roster.seen(id)
+	n.Tracker.seen(id)
 	n.flushSeen()
 	for _, h := range holding {
 		if _, err := n.Renew(ctx, h.TaskID, api.Claim{AgentID: id, Epoch: h.Epoch}); err != nil {
@@ -447,7 +447,7 @@ func (n *Agents) sessionEnded(id string, s *session, silent bool) {
 		if silent && n.FormatOf(spec.ControlShard) < ledger.Format3 {
 			return // a leader of an older release would end the agent's leases
 		}
-		_, err := route.OnLeader(n.Ctx, n.Router, spec.ControlShard, route.MethodGone, goneRequest{Agent: id, Age: n.NowMillis() - ended, Node: n.ID.NodeID, At: ended, Silent: silent}, n.goneHere)
+		_, err := route.OnLeader(n.Ctx, n.Router, spec.ControlShard, route.MethodAgentGone, goneRequest{Agent: id, Age: n.NowMillis() - ended, Node: n.ID.NodeID, At: ended, Silent: silent}, n.goneHere)
 		if err != nil {
 			n.Cfg.Logger.Warn("failed to report lost agent; its leases will expire normally", "layer", "L3", "agent", id, "error", err)
 		}
@@ -459,34 +459,34 @@ func (n *Agents) registerHandlers() {
 	route.Handle(n.Router, route.MethodRenew, n.renewHere)
 	route.Handle(n.Router, route.MethodRenewMany, n.renewManyHere)
 	route.Handle(n.Router, route.MethodHeld, n.heldHere)
-	route.Handle(n.Router, route.MethodRob, n.serveStealUnstarted)
+	route.Handle(n.Router, route.MethodStealUnstarted, n.serveStealUnstarted)
 	route.Handle(n.Router, route.MethodMove, n.moveHere)
-	route.Handle(n.Router, route.MethodGiveBack, n.giveBackHere)
+	route.Handle(n.Router, route.MethodReturnLeases, n.giveBackHere)
 	route.Handle(n.Router, route.MethodActivities, n.activitiesHere)
-	route.Handle(n.Router, route.MethodElsewhere, n.UsageHere)
+	route.Handle(n.Router, route.MethodAgentUsage, n.UsageHere)
 	route.Handle(n.Router, route.MethodHolding, n.holdingHere)
 	route.Handle(n.Router, route.MethodLeasesOf, n.leasesOfHere)
 	route.Handle(n.Router, route.MethodAgents, n.agentsHere)
 	route.Handle(n.Router, route.MethodAgentPage, n.agentPageHere)
 	route.Handle(n.Router, route.MethodTrustDays, n.historyHere)
 	route.Handle(n.Router, route.MethodAutonomy, n.autonomyHere)
-	route.Handle(n.Router, route.MethodSeen, n.seenHere)
-	route.Handle(n.Router, route.MethodGone, n.goneHere)
+	route.Handle(n.Router, route.MethodLiveness, n.seenHere)
+	route.Handle(n.Router, route.MethodAgentGone, n.goneHere)
 	route.Handle(n.Router, route.MethodBodies, n.bodiesHere)
 	n.HandleBytes(route.MethodSteal, func(_ context.Context, _ uint64, body []byte) ([]byte, error) { return n.serveSteal(body), nil })
 	route.OnJSONNotice(n.Router, route.NotifyLoad, func(_ uint64, s livenessReport) {
 		if s.Load != nil {
-			n.Roster.recordLoad(s.Agent, *s.Load)
+			n.Tracker.recordLoad(s.Agent, *s.Load)
 		}
 	})
 	route.OnJSONNotice(n.Router, route.NotifyLoads, n.heardLoads)
 	route.OnJSONNotice(n.Router, route.NotifyDepths, n.heard)
-	n.OnNotice(route.NotifyIdle, n.Thieves.idleHeard)
-	n.OnNotice(route.NotifySpare, n.Thieves.spareHeard)
-	n.OnNotice(route.NotifyWaits, n.Idlers.heard)
+	n.OnNotice(route.NotifyIdle, n.Stealer.idleHeard)
+	n.OnNotice(route.NotifyStealable, n.Stealer.handleStealable)
+	n.OnNotice(route.NotifyIdleAgents, n.RemoteIdle.handleAnnouncement)
 	route.OnJSONNotice(n.Router, route.NotifyRemoteAssignment, n.onRemoteAssignment)
 	route.OnJSONNotice(n.Router, route.NotifyWitness, func(_ uint64, list []lease.Witness) { n.Holds.Witness(list) })
-	n.OnNotice(route.NotifySession, func(from uint64, body []byte) { n.sessionElsewhere(from, string(body)) })
+	n.OnNotice(route.NotifySession, func(from uint64, body []byte) { n.handleRemoteSession(from, string(body)) })
 	n.OnNotice(route.NotifyDisconnect, n.cutHeard)
 	n.OnNotice(route.NotifyConfirm, func(_ uint64, body []byte) { n.grantsConfirmed(body) })
 }

@@ -87,9 +87,9 @@ func (n *Agents) reclassify(of *requirements) {
 				d.Again()
 			}
 		}
-		n.Seats.Lock()
-		defer n.Seats.Unlock()
-		for _, s := range n.Seats.Of { // their eligibility may have changed
+		n.AgentSlots.Lock()
+		defer n.AgentSlots.Unlock()
+		for _, s := range n.AgentSlots.Of { // their eligibility may have changed
 			s.wake(lease.MaxAgents)
 		}
 	})

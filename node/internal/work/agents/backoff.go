@@ -150,11 +150,11 @@ func (r *tracker) resetBackoff(agent string) {
 // when ctx ends or the agent's slot is closed.
 func (n *Agents) leaseWithBackoff(ctx context.Context, s *agentSlot, limit int) []api.Lease {
 	for {
-		b, failing := n.Roster.recordLeaseCall(s.agent)
+		b, failing := n.Tracker.recordLeaseCall(s.agent)
 		if failing && b.reviewAt <= n.NowMillis() {
 			var started bool
-			if b, started = n.Roster.review(s.agent, n.substitutesFor(s)); started {
-				n.Cfg.Logger.Warn("agent "+n.Roster.explain(&b), "layer", "L5", "agent", s.agent)
+			if b, started = n.Tracker.review(s.agent, n.substitutesFor(s)); started {
+				n.Cfg.Logger.Warn("agent "+n.Tracker.explain(&b), "layer", "L5", "agent", s.agent)
 			}
 		}
 		if len(b.covered) == 0 {
@@ -163,7 +163,7 @@ func (n *Agents) leaseWithBackoff(ctx context.Context, s *agentSlot, limit int) 
 		if b.until <= n.NowMillis() {
 			leases := n.leaseExcept(ctx, s, 1, nil)
 			if len(leases) > 0 {
-				n.Roster.recordTrial(s.agent)
+				n.Tracker.recordTrial(s.agent)
 			}
 			return leases
 		}

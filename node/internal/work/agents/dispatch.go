@@ -45,9 +45,9 @@ type agentSlot struct {
 
 // parkedCall is a lease call that waits for tasks matching caps; room is the maximum number.
 type parkedCall struct {
-	room  int
-	caps  []string
-	since int64 // ms
+	maxTasks int
+	caps     []string
+	since    int64 // ms
 }
 
 // worker acquires a scheduler worker for one lease call.
@@ -223,8 +223,8 @@ func (n *Agents) take(ctx context.Context, s *agentSlot, w *sched.Worker, caps [
 			return got
 		}
 	}
-	if n.Idlers.retries.Some.Load() {
-		if got := n.leaseHandles(n.Idlers.retries.Take(s.agent, caps, room), s.agent, n.ID.RaftID, candidateScope{}); len(got) > 0 {
+	if n.RemoteIdle.retries.Some.Load() {
+		if got := n.leaseHandles(n.RemoteIdle.retries.Take(s.agent, caps, room), s.agent, n.ID.RaftID, candidateScope{}); len(got) > 0 {
 			return got
 		}
 	}
@@ -247,9 +247,9 @@ func (n *Agents) take(ctx context.Context, s *agentSlot, w *sched.Worker, caps [
 
 // park waits until the scheduler has work for w, a peer announces work, or ctx ends.
 func (n *Agents) park(ctx context.Context, s *agentSlot, w *sched.Worker, caps []string, room int) []lease.Grant {
-	s.wait(w, parkedCall{room: room, since: n.NowMillis(), caps: caps})
+	s.wait(w, parkedCall{maxTasks: room, since: n.NowMillis(), caps: caps})
 	defer s.unwait(w)
-	n.Thieves.parked()
+	n.Stealer.parked()
 	if n.Depths.best(caps) != 0 { // a peer announced work before this call was registered
 		if got := n.steal(ctx, s, caps, room); len(got) > 0 {
 			return got
@@ -279,7 +279,7 @@ func (n *Agents) park(ctx context.Context, s *agentSlot, w *sched.Worker, caps [
 
 // leaseHandles converts scheduler handles into leases.
 func (n *Agents) leaseHandles(hs []sched.Handle, agent string, node uint64, of candidateScope) []lease.Grant {
-	n.Rater.Refresh()
+	n.Ranker.Refresh()
 	now := n.NowMillis()
 	var out []lease.Grant
 	for len(hs) > 0 {
@@ -336,8 +336,8 @@ func (n *Agents) serveSteal(body []byte) []byte {
 	}
 	buf := make([]sched.Handle, q.Max)
 	var out []lease.WireGrant
-	if n.Idlers.retries.Some.Load() {
-		out = n.leaseRemote(n.Idlers.retries.Take(q.Agent, q.Caps, q.Max), q.Agent, q.Node, candidateScope{})
+	if n.RemoteIdle.retries.Some.Load() {
+		out = n.leaseRemote(n.RemoteIdle.retries.Take(q.Agent, q.Caps, q.Max), q.Agent, q.Node, candidateScope{})
 	}
 	for len(out) == 0 {
 		k := n.Sched.TakeFor(q.Caps, buf)
@@ -385,7 +385,7 @@ func (n *Agents) bodies(ctx context.Context, agent string, got []lease.Grant) []
 		return nil
 	}
 	n.Counters.Leased.Add(float64(len(kept)))
-	n.Warn(out)
+	n.AttachPitfalls(out)
 	return out
 }
 

@@ -68,8 +68,8 @@ func (n *Agents) announceTo(id uint64, agent string, turn uint32) {
 // of any notification.
 const sessionCross = 5 * time.Second
 
-// turns keeps each agent's latest session turn for at least sessionCross.
-type turns struct {
+// sessionOrder keeps each agent's latest session turn for at least sessionCross.
+type sessionOrder struct {
 	clock func() time.Time
 	mu    struct {
 		sync.Mutex
@@ -79,14 +79,14 @@ type turns struct {
 }
 
 // Last returns an agent's highest known turn.
-func (t *turns) Last(agent string) uint32 {
+func (t *sessionOrder) Last(agent string) uint32 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return max(t.mu.now[agent], t.mu.before[agent])
 }
 
 // hear records a session's turn.
-func (t *turns) hear(agent string, turn uint32) {
+func (t *sessionOrder) hear(agent string, turn uint32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.rotate()
@@ -94,7 +94,7 @@ func (t *turns) hear(agent string, turn uint32) {
 }
 
 // next allocates the turn of a new local session. least is the turn in its resume token.
-func (t *turns) next(agent string, least uint32) uint32 {
+func (t *sessionOrder) next(agent string, least uint32) uint32 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.rotate()
@@ -104,14 +104,14 @@ func (t *turns) next(agent string, least uint32) uint32 {
 }
 
 // rotate discards old turns. Call with the lock held.
-func (t *turns) rotate() {
+func (t *sessionOrder) rotate() {
 	if now := t.clock(); t.mu.now == nil || now.Sub(t.mu.since) > sessionCross {
 		t.mu.before, t.mu.now, t.mu.since = t.mu.now, map[string]uint32{}, now
 	}
 }
 
-// sessionElsewhere handles a peer's session announcement.
-func (n *Agents) sessionElsewhere(from uint64, body string) {
+// handleRemoteSession handles a peer's session announcement.
+func (n *Agents) handleRemoteSession(from uint64, body string) {
 	agent, number, _ := strings.Cut(body, "\x00")
 	turn, _ := strconv.ParseUint(number, 10, 32) // older releases send no turn
 	n.Turns.hear(agent, uint32(turn))

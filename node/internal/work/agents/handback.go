@@ -50,7 +50,7 @@ func (n *Agents) returnGrants(gs []lease.Grant) {
 	}
 	for shard, list := range byShard {
 		n.Background(func() {
-			if _, err := route.OnLeader(n.Ctx, n.Router, shard, route.MethodGiveBack, list, n.giveBackHere); err != nil && !n.Closing() {
+			if _, err := route.OnLeader(n.Ctx, n.Router, shard, route.MethodReturnLeases, list, n.giveBackHere); err != nil && !n.Closing() {
 				n.Cfg.Logger.Warn("failed to return leases; they will expire normally", "layer", "L5", "shard", shard, "count", len(list), "error", err)
 			}
 		})

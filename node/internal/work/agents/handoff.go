@@ -19,7 +19,7 @@ func (n *Agents) Receive(ctx context.Context, agent, capability string, move fun
 	if err != nil {
 		return l, false, err
 	}
-	n.Roster.seen(agent)
+	n.Tracker.seen(agent)
 	room, caps, _ := n.reserveCapacity(ctx, s, 1)
 	if s.limits.Limited() {
 		defer n.Holds.Release(agent, room)
@@ -58,9 +58,9 @@ func takesHandoffs(a *ledger.Agent) bool {
 // Offer queues a handoff offer for an agent's next lease call and wakes a waiting call. It does
 // nothing unless the agent is local and accepts handoffs.
 func (n *Agents) Offer(agent string, x Offered) {
-	n.Seats.Lock()
-	s := n.Seats.Of[agent]
-	n.Seats.Unlock()
+	n.AgentSlots.Lock()
+	s := n.AgentSlots.Of[agent]
+	n.AgentSlots.Unlock()
 	if s == nil || !s.handoffs {
 		return
 	}

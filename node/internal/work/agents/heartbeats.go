@@ -14,8 +14,8 @@ import (
 // loadChangeThreshold is the change in load that triggers an immediate broadcast.
 const loadChangeThreshold = 0.25
 
-// beat is an agent's latest heartbeat.
-type beat struct {
+// lastHeartbeat is an agent's latest heartbeat.
+type lastHeartbeat struct {
 	load    float64
 	current int
 	as      string // resulting cluster state
@@ -24,7 +24,7 @@ type beat struct {
 }
 
 // recordHeartbeat records a heartbeat and reports whether the leader must be notified immediately.
-func (r *tracker) recordHeartbeat(id string, b beat) (news bool) {
+func (r *tracker) recordHeartbeat(id string, b lastHeartbeat) (news bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old, known := r.mu.beats[id]
@@ -55,7 +55,7 @@ func (r *tracker) attachHeartbeat(s *livenessReport) {
 func (n *Agents) heardLoads(_ uint64, list []livenessReport) {
 	for _, s := range list {
 		if s.Load != nil {
-			n.Roster.recordLoad(s.Agent, *s.Load)
+			n.Tracker.recordLoad(s.Agent, *s.Load)
 		}
 	}
 }

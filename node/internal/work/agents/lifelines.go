@@ -94,8 +94,8 @@ func (t *stealer) idleHeard(from uint64, body []byte) {
 	t.poke()
 }
 
-// spareHeard records that a peer's agents hold stealable tasks.
-func (t *stealer) spareHeard(from uint64, body []byte) {
+// handleStealable records that a peer's agents hold stealable tasks.
+func (t *stealer) handleStealable(from uint64, body []byte) {
 	var load float64
 	if json.Unmarshal(body, &load) != nil {
 		return
@@ -124,7 +124,7 @@ func (n *Agents) stealLoop() {
 		select {
 		case <-n.Ctx.Done():
 			return
-		case <-n.Thieves.wake:
+		case <-n.Stealer.wake:
 		case <-timer:
 		}
 		timer = nil
@@ -137,7 +137,7 @@ func (n *Agents) stealLoop() {
 // stealRound runs one iteration of stealLoop. It returns the delay before the next, or 0 to sleep
 // until woken.
 func (n *Agents) stealRound() time.Duration {
-	t := n.Thieves
+	t := n.Stealer
 	t.armed.Store(false)
 	idle, young := n.idleAgents()
 	var wait time.Duration
@@ -175,12 +175,12 @@ type idleAgent struct {
 // reports whether others have waited for less.
 func (n *Agents) idleAgents() (idle []idleAgent, young bool) {
 	now := n.NowMillis()
-	t := n.Thieves
-	n.Seats.Lock()
-	defer n.Seats.Unlock()
+	t := n.Stealer
+	n.AgentSlots.Lock()
+	defer n.AgentSlots.Unlock()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, s := range n.Seats.Of {
+	for _, s := range n.AgentSlots.Of {
 		call, ok := s.Parked()
 		switch {
 		case !ok:
@@ -211,7 +211,7 @@ func capsOf(idle []idleAgent) []string {
 // offer scans the local agents for stealable tasks. It starts steals for idle local agents and
 // notifies peers with a matching lifeline. It returns the delay before the next scan.
 func (n *Agents) offer(idle []idleAgent, caps []string) time.Duration {
-	t := n.Thieves
+	t := n.Stealer
 	t.mu.Lock()
 	lines := len(t.mu.lines) > 0
 	t.mu.Unlock()
@@ -253,7 +253,7 @@ func (n *Agents) offer(idle []idleAgent, caps []string) time.Duration {
 	for id, can := range t.mu.lines {
 		if slices.ContainsFunc(ripe, func(c string) bool { return sched.Matches(can, c) }) {
 			delete(t.mu.lines, id) // lifelines fire once
-			_ = n.Peers.Notify(id, route.NotifySpare, b)
+			_ = n.Peers.Notify(id, route.NotifyStealable, b)
 		}
 	}
 	return wait
@@ -261,7 +261,7 @@ func (n *Agents) offer(idle []idleAgent, caps []string) time.Duration {
 
 // stealFromPeers starts steals from the most loaded peer that announced stealable tasks.
 func (n *Agents) stealFromPeers(idle []idleAgent) {
-	t := n.Thieves
+	t := n.Stealer
 	t.mu.Lock()
 	if len(t.mu.told) == 0 {
 		t.mu.Unlock()
@@ -284,7 +284,7 @@ func (n *Agents) stealFromPeers(idle []idleAgent) {
 
 // startSteal starts a background steal for an idle agent.
 func (n *Agents) startSteal(s idleAgent, victims uint64) {
-	t := n.Thieves
+	t := n.Stealer
 	t.mu.Lock()
 	_, busy := t.mu.robs[s.agentSlot]
 	if busy || len(t.mu.robs) >= maxConcurrentSteals {
@@ -312,7 +312,7 @@ func (n *Agents) startSteal(s idleAgent, victims uint64) {
 
 // sendLifeline sends the peers a lifeline for caps, unless they already have it.
 func (n *Agents) sendLifeline(caps []string) {
-	t := n.Thieves
+	t := n.Stealer
 	if len(caps) == 0 || slices.Equal(caps, t.hung) && n.Cfg.Now().Sub(t.hungAt) < lifelineResend {
 		return
 	}

@@ -127,10 +127,10 @@ func (n *Agents) capabilityFor(agent string, id ledger.TaskID) string {
 // addTableUsage adds the agent's leases from the local lease tables to x.
 func (n *Agents) addTableUsage(x *lease.UsageReport, agent string) {
 	for shard, r := range *n.Replicas.Of.Load() {
-		if r.Desk == nil {
+		if r.LeaseTable == nil {
 			continue
 		}
-		list, more, knows := r.Desk.HeldBy(agent)
+		list, more, knows := r.LeaseTable.HeldBy(agent)
 		if !knows {
 			continue
 		}
@@ -159,7 +159,7 @@ func (n *Agents) UsageHere(ctx context.Context, q lease.UsageRequest) (lease.Usa
 		}
 		ctx, cancel := context.WithTimeout(ctx, UsageTimeout)
 		defer cancel()
-		return route.CallPeer[lease.UsageRequest, lease.UsageReport](ctx, n.Router, at, route.MethodElsewhere, q)
+		return route.CallPeer[lease.UsageRequest, lease.UsageReport](ctx, n.Router, at, route.MethodAgentUsage, q)
 	}
 	x := n.Holds.ReportUsage(&q)
 	n.addTableUsage(&x, q.Agent) // must follow the promise, so that every earlier lease is in a table or reserved
@@ -175,7 +175,7 @@ func (n *Agents) askPeers(ctx context.Context, q lease.UsageRequest, peers []lea
 		ctx, cancel := context.WithTimeout(ctx, UsageTimeout)
 		defer cancel()
 		if errs[i] = errNotReached; n.Peers.Up(through) {
-			got[i], errs[i] = route.CallPeer[lease.UsageRequest, lease.UsageReport](ctx, n.Router, through, route.MethodElsewhere, q)
+			got[i], errs[i] = route.CallPeer[lease.UsageRequest, lease.UsageReport](ctx, n.Router, through, route.MethodAgentUsage, q)
 		}
 	}
 	var wait contain.Group

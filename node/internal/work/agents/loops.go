@@ -24,7 +24,7 @@ func (n *Agents) timerLoop() {
 	n.Every(lease.TimerInterval, func() {
 		now := n.NowMillis()
 		for shard, r := range *n.Replicas.Of.Load() {
-			due, asks := r.Desk.Due(now)
+			due, asks := r.LeaseTable.Due(now)
 			var cmds, pins []ledger.Command
 			for _, c := range due {
 				if _, ok := c.(*ledger.Pin); ok {
@@ -103,19 +103,19 @@ func (n *Agents) queued() (list []lease.Depth) {
 			list = append(list, lease.Depth{Capability: d.Capability, Queued: d.Queued, Oldest: d.OldestMillis})
 		}
 	}
-	if n.Idlers.retries.Some.Load() {
-		list = append(list, n.Idlers.retries.Depths()...)
+	if n.RemoteIdle.retries.Some.Load() {
+		list = append(list, n.RemoteIdle.retries.Depths()...)
 	}
 	return list
 }
 
 // servedHere reports whether local agents cover every capability in list.
 func (n *Agents) servedHere(list []lease.Depth) bool {
-	n.Seats.Lock()
-	defer n.Seats.Unlock()
+	n.AgentSlots.Lock()
+	defer n.AgentSlots.Unlock()
 	for _, d := range list {
 		served := false
-		for _, s := range n.Seats.Of {
+		for _, s := range n.AgentSlots.Of {
 			if served = sched.Matches(s.caps, d.Capability); served {
 				break
 			}
@@ -133,11 +133,11 @@ func (n *Agents) heard(from uint64, list []lease.Depth) {
 	if len(list) == 0 {
 		return
 	}
-	n.Seats.Lock()
-	defer n.Seats.Unlock()
+	n.AgentSlots.Lock()
+	defer n.AgentSlots.Unlock()
 	for _, d := range list {
 		left := d.Queued
-		for _, s := range n.Seats.Of {
+		for _, s := range n.AgentSlots.Of {
 			if left <= 0 {
 				break
 			}

@@ -32,7 +32,7 @@ func benchMatchLease(b *testing.B, atOnce int) {
 		rated[i] = ratedAgent{id: names[i], caps: caps, well: true}
 		workers[i] = s.AddWorker(sched.WorkerConfig{Name: names[i], Capabilities: []string{caps[0].Action + ":t", caps[1].Action + ":*"}})
 	}
-	r := &rater{weights: lease.RankWeights{Success: 1, Load: .3, Trust: .3}, view: func() []ratedAgent { return rated }, now: func() int64 { return now }}
+	r := &ranker{weights: lease.RankWeights{Success: 1, Load: .3, Trust: .3}, view: func() []ratedAgent { return rated }, now: func() int64 { return now }}
 	r.Refresh()
 	d := lease.NewTable(1, func(list []lease.Ready) {
 		for _, x := range list {

@@ -94,9 +94,9 @@ var (
 	RegisterOp = ops.Declare(Ops, "register_agent", "POST /v1/agents/register", "Register an agent's capability manifest. Capabilities may be \"action:target\" strings. A Works With Agents manifest (with manifest_version) may be JSON or YAML.",
 		ops.Work, ops.ClusterWide.As("AgentID"), (*Agents).Register, ops.Decoder(ops.DecodeManifest))
 	ListOp = ops.Declare(Ops, "list_agents", "GET /v1/agents", "List agents. If an action is given, the best-ranked agent is first.",
-		ops.Look, ops.ClusterWide, (*Agents).Agents, ops.StaleReads)
+		ops.View, ops.ClusterWide, (*Agents).Agents, ops.StaleReads)
 	GetOp = ops.Declare(Ops, "get_agent", "GET /v1/agents/{id}", "Get an agent.",
-		ops.Look, ops.ClusterWide, (*Agents).Agent, ops.StaleReads)
+		ops.View, ops.ClusterWide, (*Agents).Agent, ops.StaleReads)
 	_ = ops.Declare(Ops, "add_remote_agent", "POST /v1/agents/remote", "Register or update a remote agent that receives tasks over A2A 1.0.",
 		ops.Operate, ops.ClusterWide, registrar.AddRemoteAgent)
 	DeregisterOp = ops.Declare(Ops, "deregister_agent", "DELETE /v1/agents/{id}", "Deregister an agent and reassign its tasks.",
@@ -113,15 +113,15 @@ var (
 	_ = ops.Declare(Ops, "disconnect_agent", "POST /v1/agents/{id}/disconnect", "Close an agent's connection to simulate a node failure. The agent keeps its leases if it reconnects.",
 		ops.Operate, ops.ClusterWide, ops.NoOutput((*Agents).Disconnect))
 	OverviewOp = ops.Declare(Ops, "overview", "", "List the fleets and their agents' capabilities.",
-		ops.Look, ops.ByHandler, func(n *Agents, ctx context.Context, _ ops.None) (api.Overview, error) {
+		ops.View, ops.ByHandler, func(n *Agents, ctx context.Context, _ ops.None) (api.Overview, error) {
 			return n.Overview(api.CallerOf(ctx).Fleet), nil
 		})
 	ListTrustOp = ops.Declare(Ops, "list_trust", "GET /v1/trust", "List agents' trust measurements, scores and tiers.",
-		ops.Look, ops.ClusterWide, (*Agents).Trusts)
+		ops.View, ops.ClusterWide, (*Agents).Trusts)
 	TrustHistoryOp = ops.Declare(Ops, "trust_history", "GET /v1/trust/{id}/history", "Get an agent's daily trust scores.",
-		ops.Look, ops.ClusterWide, (*Agents).History)
+		ops.View, ops.ClusterWide, (*Agents).History)
 	_ = ops.Declare(Ops, "get_autonomy", "GET /v1/fleets/{fleet}/autonomy", "Get the minimum trust tier that agents need to receive a fleet's tasks without human approval.",
-		ops.Look, ops.InFleet(""), (*Agents).Autonomy, ops.StaleReads)
+		ops.View, ops.InFleet(""), (*Agents).Autonomy, ops.StaleReads)
 	_ = ops.Declare(Ops, "set_autonomy", "PUT /v1/fleets/{fleet}/autonomy", "Set the minimum trust tier that agents need to receive a fleet's tasks without human approval. Fleet * sets the default.",
 		ops.Operate, ops.InFleet("FleetID"), func(n *Agents, ctx context.Context, in api.Autonomy) (api.Autonomy, error) {
 			return n.SetAutonomy(ctx, in, false)

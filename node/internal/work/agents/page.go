@@ -44,7 +44,7 @@ func (n *Agents) agentPage(ctx context.Context, q agentPageRequest) (agentPageRe
 		return a, err
 	}
 	all, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodAgents, agentsRequest{Filter: q.Filter}, n.agentsHere)
-	return q.cut(all, &n.Rater.weights), err
+	return q.cut(all, &n.Ranker.weights), err
 }
 
 // outline holds enough of an agent to sort and page it. Decoding 13,000 manifests would take most
@@ -67,7 +67,7 @@ func (n *Agents) agentPageHere(ctx context.Context, q agentPageRequest) (agentPa
 		if q.Tier != "" {
 			scorer = n.scores.Scorer(c)
 		}
-		all := n.Roster.outlines(c.EachAgent, scorer, &q, &n.Rater.weights)
+		all := n.Tracker.outlines(c.EachAgent, scorer, &q, &n.Ranker.weights)
 		if p.Count = len(all); ranked {
 			all = best(all, max(q.From, 0)+max(q.Limit, 1))
 			if len(all) > 0 && all[0].well {
@@ -89,7 +89,7 @@ func (n *Agents) agentPageHere(ctx context.Context, q agentPageRequest) (agentPa
 			return agentPageResponse{}, problem.Internal(err)
 		}
 		if ranked {
-			x.Rank = explain(&x, &n.Rater.weights)
+			x.Rank = explain(&x, &n.Ranker.weights)
 		}
 		p.Agents = append(p.Agents, x)
 	}

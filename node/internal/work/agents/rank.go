@@ -19,8 +19,8 @@ const (
 	rankFreshMs = 1000
 )
 
-// rater recomputes agent ratings at most once per rankFreshMs.
-type rater struct {
+// ranker recomputes agent ratings at most once per rankFreshMs.
+type ranker struct {
 	weights lease.RankWeights
 	view    func() []ratedAgent
 	now     func() int64
@@ -145,7 +145,7 @@ func (c *ratings) able(of *lease.Ranking, agent string) (s lease.RankInputs, ok 
 }
 
 // Refresh recomputes the ratings if they are stale. Call it with no lock held.
-func (r *rater) Refresh() {
+func (r *ranker) Refresh() {
 	now := r.now()
 	if c := r.Current.Load(); c != nil && now-c.at < rankFreshMs {
 		return
@@ -159,7 +159,7 @@ func (r *rater) Refresh() {
 
 // Choose returns the data that explains an assignment to agent. It returns nil before the first
 // refresh and for unregistered agents.
-func (r *rater) Choose(capability, agent string) *lease.Choice {
+func (r *ranker) Choose(capability, agent string) *lease.Choice {
 	c := r.Current.Load()
 	if c == nil {
 		return nil
@@ -235,9 +235,9 @@ func (n *Agents) viewAgents() []ratedAgent {
 	for i := range out {
 		a := &out[i]
 		limit := int(a.load)
-		a.t, a.load = n.Roster.Of(a.id)
+		a.t, a.load = n.Tracker.Of(a.id)
 		rests := false
-		rests, a.worked = n.Roster.works(a.id)
+		rests, a.worked = n.Tracker.works(a.id)
 		a.well = a.well && !rests
 		if limit > 0 {
 			a.load = max(a.load, min(1, float64(n.Holds.Count(a.id))/float64(limit)))
@@ -248,7 +248,7 @@ func (n *Agents) viewAgents() []ratedAgent {
 
 // standing returns the ranking inputs of a local agent.
 func (n *Agents) standing(s *agentSlot) lease.RankInputs {
-	t, load := n.Roster.Of(s.agent)
+	t, load := n.Tracker.Of(s.agent)
 	if s.max > 0 {
 		load = max(load, min(1, float64(n.Holds.Count(s.agent))/float64(s.max)))
 	}

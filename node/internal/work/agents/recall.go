@@ -149,15 +149,15 @@ func (s *sessions) workOf(agent string) *session {
 // loadOf returns the larger of an agent's reported load and the used share of its capacity. Without
 // a limit, its capacity is the tasks held plus the tasks requested.
 func (n *Agents) loadOf(agent string, held int) float64 {
-	_, load := n.Roster.Of(agent)
+	_, load := n.Tracker.Of(agent)
 	limit := 0
-	n.Seats.Lock()
-	if s := n.Seats.Of[agent]; s != nil {
+	n.AgentSlots.Lock()
+	if s := n.AgentSlots.Of[agent]; s != nil {
 		limit = s.max
 	}
-	n.Seats.Unlock()
+	n.AgentSlots.Unlock()
 	if x := n.Sessions.workOf(agent); limit == 0 && x != nil {
-		limit = held + int(x.room.Load())
+		limit = held + int(x.wanted.Load())
 	}
 	if limit > 0 {
 		load = max(load, float64(held)/float64(limit))

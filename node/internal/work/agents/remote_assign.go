@@ -36,9 +36,9 @@ type remoteIdle struct {
 		sync.Mutex
 		at map[string]uint64 // node of each idle agent
 	}
-	retries lease.RetryList // retries that wait for a different agent
-	told    []string        // last announcement; owned by stealLoop
-	Again   atomic.Bool     // a peer may have dropped an agent, so announce again
+	retries   lease.RetryList // retries that wait for a different agent
+	announced []string        // last announcement; owned by stealLoop
+	Again     atomic.Bool     // a peer may have dropped an agent, so announce again
 }
 
 func newRemoteIdle() *remoteIdle {
@@ -47,8 +47,8 @@ func newRemoteIdle() *remoteIdle {
 	return x
 }
 
-// heard handles a peer's announcement of idle agents.
-func (x *remoteIdle) heard(from uint64, body []byte) {
+// handleAnnouncement handles a peer's announcement of idle agents.
+func (x *remoteIdle) handleAnnouncement(from uint64, body []byte) {
 	var agents []string
 	if json.Unmarshal(body, &agents) != nil || len(agents) > maxIdleCaps {
 		return
@@ -97,9 +97,9 @@ func (n *Agents) announceIdle(idle []idleAgent) {
 	if n.Draining.Load() {
 		return
 	}
-	x := n.Idlers
+	x := n.RemoteIdle
 	if x.Again.Swap(false) {
-		x.told = nil
+		x.announced = nil
 	}
 	type ranked struct {
 		agent string
@@ -110,7 +110,7 @@ func (n *Agents) announceIdle(idle []idleAgent) {
 	}
 	best := map[string][2]ranked{} // by capability
 	for _, s := range idle {
-		x := ranked{s.agent, n.Rater.weights.Score(n.standing(s.agentSlot))}
+		x := ranked{s.agent, n.Ranker.weights.Score(n.standing(s.agentSlot))}
 		for _, c := range s.call.caps {
 			if b := best[c]; better(x, b[0]) {
 				best[c] = [2]ranked{x, b[0]}
@@ -129,21 +129,21 @@ func (n *Agents) announceIdle(idle []idleAgent) {
 	slices.Sort(agents)
 	agents = slices.Compact(agents)
 	agents = agents[:min(len(agents), maxIdleCaps)]
-	if len(agents) == 0 || slices.Equal(agents, x.told) { // stale entries are removed on first use
+	if len(agents) == 0 || slices.Equal(agents, x.announced) { // stale entries are removed on first use
 		return
 	}
-	n.NotifyPeers(route.NotifyWaits, agents) // repeated when a peer reconnects
-	x.told = agents
+	n.NotifyPeers(route.NotifyIdleAgents, agents) // repeated when a peer reconnects
+	x.announced = agents
 }
 
 // WithdrawIdle tells the peers to assign no more tasks to this node's agents. A node that
 // is shutting down could neither deliver nor return them.
-func (n *Agents) WithdrawIdle() { n.NotifyPeers(route.NotifyWaits, []string{}) }
+func (n *Agents) WithdrawIdle() { n.NotifyPeers(route.NotifyIdleAgents, []string{}) }
 
 // betterRemote returns an idle remote agent that outranks agent by remoteMargin for a task. node
 // is 0 if there is none.
 func (n *Agents) betterRemote(h sched.Handle, agent string) (better string, node uint64) {
-	if !n.Idlers.some.Load() {
+	if !n.RemoteIdle.some.Load() {
 		return "", 0
 	}
 	d := n.LeaseTable(lease.HandleShard(h))
@@ -158,7 +158,7 @@ func (n *Agents) betterRemote(h sched.Handle, agent string) (better string, node
 	if b.Logged { // only logged tasks have approvers
 		without = append(without, n.rules.ApproversOf(b.ID)...)
 	}
-	w := &n.Rater.weights
+	w := &n.Ranker.weights
 	return n.takeBestRemote(b.Capability, without, func(score func(agent string) (float64, bool)) float64 {
 		mine, _ := score(agent)
 		return mine + remoteMargin*(w.Success+w.Load+w.Trust)
@@ -168,7 +168,7 @@ func (n *Agents) betterRemote(h sched.Handle, agent string) (better string, node
 // assignQueuedRemote assigns one queued task to each idle remote agent, best agent first. It reports
 // whether it assigned any.
 func (n *Agents) assignQueuedRemote(list []lease.Depth) (some bool) {
-	if !n.Idlers.some.Load() {
+	if !n.RemoteIdle.some.Load() {
 		return false
 	}
 	for _, d := range list {
@@ -179,7 +179,7 @@ func (n *Agents) assignQueuedRemote(list []lease.Depth) (some bool) {
 			}
 			var h [1]sched.Handle
 			if n.Sched.TakeFor([]string{d.Capability}, h[:]) == 0 {
-				n.Idlers.put(agent, node)
+				n.RemoteIdle.put(agent, node)
 				break
 			}
 			some = true
@@ -192,19 +192,19 @@ func (n *Agents) assignQueuedRemote(list []lease.Depth) (some bool) {
 // takeBestRemote removes and returns the best idle remote agent that scores above bound and is not in
 // without. node is 0 if there is none.
 func (n *Agents) takeBestRemote(capability string, without []string, bound func(score func(agent string) (float64, bool)) float64) (best string, node uint64) {
-	n.Rater.Refresh()
-	c := n.Rater.Current.Load()
+	n.Ranker.Refresh()
+	c := n.Ranker.Current.Load()
 	if c == nil || sched.Unguarded(capability) != capability {
 		return "", 0
 	}
-	w := n.Rater.weights
+	w := n.Ranker.weights
 	of := c.ranking(capability, w)
 	score := func(agent string) (float64, bool) {
 		s, able := c.able(of, agent)
 		return w.Score(s), able
 	}
 	most := bound(score)
-	for _, a := range n.Idlers.List() {
+	for _, a := range n.RemoteIdle.List() {
 		if x, able := score(a); able && !rules.Among(without, a) && (x > most || x == most && best != "" && a < best) {
 			best, most = a, x
 		}
@@ -212,7 +212,7 @@ func (n *Agents) takeBestRemote(capability string, without []string, bound func(
 	if best == "" {
 		return "", 0
 	}
-	if node = n.Idlers.take(best); !n.Peers.Up(node) {
+	if node = n.RemoteIdle.take(best); !n.Peers.Up(node) {
 		return "", 0
 	}
 	return best, node
@@ -252,14 +252,14 @@ func (n *Agents) onRemoteAssignment(_ uint64, g remoteAssignment) {
 	if len(g.Tasks) == 0 || len(g.Tasks) > lease.MaxLeases {
 		return
 	}
-	n.Idlers.Again.Store(true)
+	n.RemoteIdle.Again.Store(true)
 	n.Background(func() {
-		n.Seats.Lock()
-		s := n.Seats.Of[g.Agent]
-		n.Seats.Unlock()
+		n.AgentSlots.Lock()
+		s := n.AgentSlots.Of[g.Agent]
+		n.AgentSlots.Unlock()
 		got := grantsOf(g.Tasks)
 		if s != nil {
-			if call, ok := s.Parked(); ok && call.room >= len(got) && sched.Matches(call.caps, g.Capability) {
+			if call, ok := s.Parked(); ok && call.maxTasks >= len(got) && sched.Matches(call.caps, g.Capability) {
 				n.pass(s, got)
 				return
 			}

@@ -77,7 +77,7 @@ func (n *Agents) recoverLeases(shard uint32, term uint64) {
 				n.Cfg.Logger.Warn("node did not report its leases; its tasks may be reassigned", "layer", "L5", "shard", shard, "node", v.NodeID, "error", err)
 				// Its hints are stale: a task assigned to an agent there would be stuck.
 				n.Depths.Set(v.RaftID, nil)
-				n.Idlers.Set(v.RaftID, nil)
+				n.RemoteIdle.Set(v.RaftID, nil)
 				n.Background(func() { n.lateReport(v.RaftID, shard, term) })
 				return
 			}

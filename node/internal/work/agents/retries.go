@@ -33,7 +33,7 @@ func (n *Agents) findOthers(list []lease.WithheldRetry, mine []sched.Handle) []s
 			mine = append(mine, p.Handle)
 			continue
 		}
-		n.Idlers.retries.Add(p)
+		n.RemoteIdle.retries.Add(p)
 		select {
 		case n.Backlog <- struct{}{}: // notifies the peers
 		default:

@@ -99,11 +99,11 @@ func (n *Agents) sample(got []lease.Grant, agent string, node uint64, of candida
 	if !ok {
 		return nil
 	}
-	w, away := &n.Rater.weights, node != n.ID.RaftID
+	w, away := &n.Ranker.weights, node != n.ID.RaftID
 	c := leaseSample{Weights: weights{w.Success, w.Load, w.Trust}}
 	if s, known := n.localRankInputs(agent); known && !away {
 		c.Agents = []candidate{rivalOf(agent, s, false)}
-	} else if x := n.Rater.Choose(b.Capability, agent); x != nil {
+	} else if x := n.Ranker.Choose(b.Capability, agent); x != nil {
 		c.Agents = []candidate{rivalOf(agent, x.RankInputs, away)}
 	} else {
 		return nil // it has just registered on another node
@@ -139,9 +139,9 @@ func (n *Agents) rivals(c *leaseSample, b *ledger.Brief, of candidateScope) {
 		s, known := n.localRankInputs(agent)
 		enter(agent, false, s, known)
 	}
-	if ratings := n.Rater.Current.Load(); of.away && ratings != nil && capability == b.Capability {
-		ranking := ratings.ranking(b.Capability, n.Rater.weights)
-		for _, agent := range n.Idlers.List() {
+	if ratings := n.Ranker.Current.Load(); of.away && ratings != nil && capability == b.Capability {
+		ranking := ratings.ranking(b.Capability, n.Ranker.weights)
+		for _, agent := range n.RemoteIdle.List() {
 			s, able := ratings.able(ranking, agent)
 			enter(agent, true, s, able)
 		}
@@ -150,9 +150,9 @@ func (n *Agents) rivals(c *leaseSample, b *ledger.Brief, of candidateScope) {
 
 // localRankInputs returns the ranking inputs of a local agent.
 func (n *Agents) localRankInputs(agent string) (s lease.RankInputs, known bool) {
-	n.Seats.Lock()
-	seat := n.Seats.Of[agent]
-	n.Seats.Unlock()
+	n.AgentSlots.Lock()
+	seat := n.AgentSlots.Of[agent]
+	n.AgentSlots.Unlock()
 	if seat == nil {
 		return s, false
 	}

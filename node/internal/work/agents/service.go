@@ -20,28 +20,28 @@ type Agents struct {
 	tasks  *tasks.Tasks
 	scores *trust.Service
 
-	Holds  *lease.Holdings
-	Roster *tracker // liveness and statistics
-	Rater  *rater   // ranking
-	Seats  agentSlots
+	Holds      *lease.Holdings
+	Tracker    *tracker // liveness and statistics
+	Ranker     *ranker  // ranking
+	AgentSlots agentSlots
 
-	Sessions *sessions // open agent connections
-	Turns    turns     // orders an agent's sessions for fencing
+	Sessions *sessions    // open agent connections
+	Turns    sessionOrder // orders an agent's sessions for fencing
 
 	// Load balancing between nodes: work stealing, remote assignment and recalls.
-	Thieves *stealer
-	Idlers  *remoteIdle
-	Depths  *depths
-	recalls recalls
-	Counts  stealCounts
-	samples sampler
+	Stealer    *stealer
+	RemoteIdle *remoteIdle
+	Depths     *depths
+	recalls    recalls
+	Counts     stealCounts
+	samples    sampler
 
 	witnesses witnesses
 	autonomy  autonomy
 	overview  overview
 
-	// Warn attaches known pitfalls from similar tasks to leases.
-	Warn func([]api.Lease)
+	// AttachPitfalls attaches known pitfalls from similar tasks to leases.
+	AttachPitfalls func([]api.Lease)
 	// Handoffs holds callbacks into the handoff service. Look finds pending offers for an agent
 	// that is new on this node. Accept accepts an offer and reports whether the agent got the task.
 	Handoffs struct {
@@ -52,18 +52,18 @@ type Agents struct {
 
 // New returns an Agents that ranks agents with the given weights.
 func New(r *route.Router, decide *rules.Rules, t *tasks.Tasks, scores *trust.Service, weights lease.RankWeights) *Agents {
-	n := &Agents{Warn: func([]api.Lease) {}, Router: r, rules: decide, tasks: t, scores: scores, Holds: lease.NewHoldings(r.Cfg.Now), Roster: newTracker(r.NowMillis),
-		Sessions: newSessions(r.Cfg.Now), Thieves: newStealer(), Idlers: newRemoteIdle(), Depths: newDepths()}
-	n.Holds.Rested = n.Thieves.parked
-	n.Roster.ahead, n.Roster.tallies = r.Cfg.Clock.Ahead.Load, scores.Tallies
-	n.Rater = &rater{weights: weights, view: n.viewAgents, now: n.NowMillis}
-	n.Seats.Of = map[string]*agentSlot{}
+	n := &Agents{AttachPitfalls: func([]api.Lease) {}, Router: r, rules: decide, tasks: t, scores: scores, Holds: lease.NewHoldings(r.Cfg.Now), Tracker: newTracker(r.NowMillis),
+		Sessions: newSessions(r.Cfg.Now), Stealer: newStealer(), RemoteIdle: newRemoteIdle(), Depths: newDepths()}
+	n.Holds.Rested = n.Stealer.parked
+	n.Tracker.ahead, n.Tracker.tallies = r.Cfg.Clock.Ahead.Load, scores.Tallies
+	n.Ranker = &ranker{weights: weights, view: n.viewAgents, now: n.NowMillis}
+	n.AgentSlots.Of = map[string]*agentSlot{}
 	n.Turns.clock = r.Cfg.Now
 	n.witnesses.wake = make(chan struct{}, 1)
-	t.HeardOf, t.Prolong, t.AutonomyOf = n.Roster.seen, n.Renew, n.AutonomyOf
-	decide.Distrusts = func(fleet, capability, agent string) bool { return n.Distrusts(n.Ctx, fleet, capability, agent) != "" }
-	decide.Alone = func(fleet string) bool { return n.autonomy.of.Load().onlyOf(fleet) != "" }
-	decide.Uncertified = func(fleet, capability, agent string) *api.Error {
+	t.MarkAgentAlive, t.RenewActionLease, t.AutonomyOf = n.Tracker.seen, n.Renew, n.AutonomyOf
+	decide.RequiresApproval = func(fleet, capability, agent string) bool { return n.Distrusts(n.Ctx, fleet, capability, agent) != "" }
+	decide.IsTestFleet = func(fleet string) bool { return n.autonomy.of.Load().onlyOf(fleet) != "" }
+	decide.CheckCertificate = func(fleet, capability, agent string) *api.Error {
 		if only := n.autonomy.of.Load().onlyOf(fleet); only != "" && only != agent {
 			return problem.NotTheAgent(agent, fleet, only)
 		}

@@ -28,7 +28,7 @@ type session struct {
 	opened time.Time
 	work   bool // a work session: the node renews its leases
 	turn   uint32
-	room   atomic.Int64 // additional tasks that the agent last requested
+	wanted atomic.Int64 // additional tasks that the agent last requested
 
 	mu struct {
 		sync.Mutex

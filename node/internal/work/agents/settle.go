@@ -55,7 +55,7 @@ func (n *Agents) renewAs(ctx context.Context, verb, id string, c api.Claim) (api
 	if c.LeaseSeconds < 0 || c.LeaseSeconds > maxHold.Seconds() {
 		return api.Renewal{}, problem.Invalid(fmt.Sprintf("lease_seconds %g must be between 0 and %g", c.LeaseSeconds, maxHold.Seconds()))
 	}
-	n.Roster.seen(c.AgentID)
+	n.Tracker.seen(c.AgentID)
 	q := lease.RenewRequest{Hold: int64(c.LeaseSeconds * 1000), ID: tid, Agent: c.AgentID, Node: n.ID.RaftID, Epoch: c.Epoch, Start: verb == "start", Progress: c.Progress, Verb: verb}
 	r, err := route.OnLeader(ctx, n.Router, tid.Shard(), route.MethodRenew, q, n.renewHere)
 	if err != nil {
@@ -127,7 +127,7 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 		return nil, problem.BatchTooLarge("request has %d settlements; the limit is %d", len(list), MaxSettle)
 	}
 	n.deferThrottled(ctx, list)
-	n.Roster.recordSettlements(agentID, list)
+	n.Tracker.recordSettlements(agentID, list)
 	verdicts := make([]api.SettleVerdict, len(list))
 	cmds := make([]ledger.Command, len(list))
 	ends := make([]ledger.Complete, len(list)) // preallocated, because most settlements are completions

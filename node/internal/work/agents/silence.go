@@ -51,7 +51,7 @@ func (n *Agents) watchAgents() {
 			if a.State != ledger.AgentHealthy && a.State != ledger.AgentDraining {
 				continue
 			}
-			if reason := n.Roster.silent(&a, interval); reason != "" {
+			if reason := n.Tracker.silent(&a, interval); reason != "" {
 				cmds = append(cmds, &ledger.AgentState{ID: a.ID, State: ledger.AgentUnresponsive, Reason: reason})
 			}
 		}

@@ -148,13 +148,13 @@ func (n *Agents) moveHere(ctx context.Context, q lease.MoveRequest) ([]lease.Wir
 // call. It reports whether it got any.
 func (n *Agents) stealFrom(s *agentSlot, victims uint64, call *parkedCall) (some bool) {
 	held := n.Holds.Count(s.agent)
-	q := stealUnstartedRequest{Agent: s.agent, Node: n.ID.RaftID, Caps: call.caps, Max: min(call.room, lease.StealBatch), Load: n.loadOf(s.agent, held)}
+	q := stealUnstartedRequest{Agent: s.agent, Node: n.ID.RaftID, Caps: call.caps, Max: min(call.maxTasks, lease.StealBatch), Load: n.loadOf(s.agent, held)}
 	var got []lease.WireGrant
 	var err error
 	if victims == n.ID.RaftID {
 		got, err = n.serveStealUnstarted(n.Ctx, q)
 	} else {
-		got, err = route.CallPeer[stealUnstartedRequest, []lease.WireGrant](n.Ctx, n.Router, victims, route.MethodRob, q)
+		got, err = route.CallPeer[stealUnstartedRequest, []lease.WireGrant](n.Ctx, n.Router, victims, route.MethodStealUnstarted, q)
 	}
 	if err != nil || len(got) == 0 {
 		return false

@@ -104,7 +104,7 @@ func (n *Agents) Activities(ctx context.Context, agents []string) []Activity {
 
 func (n *Agents) activitiesHere(_ context.Context, agents []string) (list []Activity, _ error) {
 	for _, agent := range agents {
-		a := n.Roster.activity(agent)
+		a := n.Tracker.activity(agent)
 		if a.Working = n.Holds.Count(agent) > 0; a.Working || a.Backoff != "" {
 			list = append(list, a)
 		}

@@ -16,9 +16,9 @@ type agentSlots struct {
 
 // CloseSlots closes all agent slots. Waiting lease calls return no tasks.
 func (n *Agents) CloseSlots() {
-	n.Seats.Lock()
-	defer n.Seats.Unlock()
-	for _, s := range n.Seats.Of {
+	n.AgentSlots.Lock()
+	defer n.AgentSlots.Unlock()
+	for _, s := range n.AgentSlots.Of {
 		s.close()
 	}
 }
@@ -39,13 +39,13 @@ func (n *Agents) ControlLed() {
 			ids = append(ids, a.ID)
 		}
 	})
-	n.Roster.restart(ids)
+	n.Tracker.restart(ids)
 }
 
 // NewTable returns the lease table for a shard replica.
 func (n *Agents) NewTable(shard uint32) *lease.Table {
 	d := lease.NewTable(shard, n.pushReady)
-	d.Now, d.Why, d.Offset, d.Class = n.NowMillis, n.Rater.Choose, n.Cfg.Clock.Ahead.Load, n.classFor
+	d.Now, d.Why, d.Offset, d.Class = n.NowMillis, n.Ranker.Choose, n.Cfg.Clock.Ahead.Load, n.classFor
 	return d
 }
 

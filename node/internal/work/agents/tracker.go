@@ -21,11 +21,11 @@ type tracker struct {
 	tallies *trust.Tallies
 	mu      struct {
 		sync.Mutex
-		fresh    map[string]int64      // last contact, for agents seen since the last flush
-		view     map[string]*agentView // the leader's view
-		beats    map[string]beat       // latest heartbeats received by this node
-		loads    map[string]float64    // loads reported to this node or a peer
-		backoffs map[string]*backoff   // of agents whose last attempt here failed
+		fresh    map[string]int64         // last contact, for agents seen since the last flush
+		view     map[string]*agentView    // the leader's view
+		beats    map[string]lastHeartbeat // latest heartbeats received by this node
+		loads    map[string]float64       // loads reported to this node or a peer
+		backoffs map[string]*backoff      // of agents whose last attempt here failed
 	}
 }
 
@@ -69,7 +69,7 @@ func newTracker(now func() int64) *tracker {
 	r.mu.fresh = map[string]int64{}
 	r.mu.view = map[string]*agentView{}
 	r.mu.loads = map[string]float64{}
-	r.mu.beats = map[string]beat{}
+	r.mu.beats = map[string]lastHeartbeat{}
 	r.mu.backoffs = map[string]*backoff{}
 	return r
 }
@@ -211,16 +211,16 @@ func (r *tracker) overlay(a *api.Agent, declared float64) {
 // call produces another.
 func (n *Agents) flushSeen() {
 	for _, id := range n.Sessions.All() {
-		n.Roster.seen(id)
+		n.Tracker.seen(id)
 	}
-	list := n.Roster.takeFresh(n.ID.NodeID)
+	list := n.Tracker.takeFresh(n.ID.NodeID)
 	n.tellLoads(list)
 	list = append(list, n.silentHolders(list)...)
 	if len(list) == 0 {
 		return
 	}
 	n.Background(func() {
-		_, err := route.OnLeader(n.Ctx, n.Router, spec.ControlShard, route.MethodSeen, list, n.seenHere)
+		_, err := route.OnLeader(n.Ctx, n.Router, spec.ControlShard, route.MethodLiveness, list, n.seenHere)
 		if err != nil && !n.Closing() {
 			n.Cfg.Logger.Debug("failed to send agent liveness reports", "layer", "L3", "error", err)
 		}
@@ -230,7 +230,7 @@ func (n *Agents) flushSeen() {
 // seenHere merges liveness reports on the control leader. It updates the replicated state of agents
 // that returned or reported a new state.
 func (n *Agents) seenHere(ctx context.Context, list []livenessReport) (struct{}, error) {
-	list = n.Roster.merge(list)
+	list = n.Tracker.merge(list)
 	var cmds []ledger.Command
 	n.Control.View(func(c *ledger.Control) {
 		for _, s := range list {
@@ -285,7 +285,7 @@ func (r *tracker) ended(q *goneRequest) (lost bool) {
 // goneHere handles an agent's disconnect on the control leader. It does nothing if the agent has
 // been seen since.
 func (n *Agents) goneHere(ctx context.Context, q goneRequest) (struct{}, error) {
-	if !n.Roster.ended(&q) {
+	if !n.Tracker.ended(&q) {
 		return struct{}{}, nil
 	}
 	c := &ledger.AgentState{ID: q.Agent, State: ledger.AgentOffline, Reason: "connection lost"}

@@ -25,7 +25,7 @@ func TestRatings(t *testing.T) {
 		t.Errorf("trust %g", got)
 	}
 	caps := []ledger.CapabilitySpec{{Action: "x", Target: "*", ConfidenceMillis: 900}}
-	r := &rater{weights: lease.RankWeights{Success: 1, Load: .3, Trust: .3}, now: func() int64 { return 1 }, view: func() []ratedAgent {
+	r := &ranker{weights: lease.RankWeights{Success: 1, Load: .3, Trust: .3}, now: func() int64 { return 1 }, view: func() []ratedAgent {
 		return []ratedAgent{{id: "a", caps: caps, well: true}, {id: "b", caps: caps, well: true, t: trust.Tally{Failed: 9}},
 			{id: "c", caps: caps, well: true, t: trust.Tally{Completed: 50}}, {id: "d", well: true}, {id: "e", caps: caps}}
 	}}
@@ -35,7 +35,7 @@ func TestRatings(t *testing.T) {
 		t.Errorf("%s", got)
 	}
 	two := []ledger.CapabilitySpec{{Action: "x", Target: "y", ConfidenceMillis: 900}, {Action: "z", Target: "y", ConfidenceMillis: 100}}
-	r = &rater{weights: lease.RankWeights{Success: 1, Load: .3, Trust: .3}, now: func() int64 { return 1 }, view: func() []ratedAgent { return []ratedAgent{{id: "two", caps: two, well: true}} }}
+	r = &ranker{weights: lease.RankWeights{Success: 1, Load: .3, Trust: .3}, now: func() int64 { return 1 }, view: func() []ratedAgent { return []ratedAgent{{id: "two", caps: two, well: true}} }}
 	r.Refresh()
 	rate := func(x float64) *float64 { return &x }
 	shown := declared([]api.Capability{{Confidence: rate(.9)}, {Confidence: rate(.1)}})

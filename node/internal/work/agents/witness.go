@@ -72,8 +72,8 @@ func (n *Agents) witnessLoop() {
 
 // PeerUp resends state to a peer that has reconnected and may have restarted.
 func (n *Agents) PeerUp(id uint64) {
-	n.Idlers.Again.Store(true)
-	n.Thieves.PeerUp(id)
+	n.RemoteIdle.Again.Store(true)
+	n.Stealer.PeerUp(id)
 	if list := n.Holds.Witnessed(); len(list) > 0 {
 		n.Background(func() { n.NotifyPeer(id, route.NotifyWitness, list) })
 	}

@@ -54,7 +54,7 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 		n.Cfg.Logger.Warn("agent reconnected without its resume token; fencing its older session", "layer", "L2", "agent", h.AgentID)
 	}
 	if !resumed {
-		n.Roster.resetBackoff(h.AgentID)
+		n.Tracker.resetBackoff(h.AgentID)
 	}
 	turn = n.Turns.next(h.AgentID, turn)
 	w := &work{n: n, agent: h.AgentID, session: n.Sessions.openWork(h.AgentID, turn), conn: liveness.From(ctx)}
@@ -70,7 +70,7 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 	n.endOrphans(h.AgentID, n.Holds.Orphans(h.AgentID, h.Held))
 	n.Background(func() { w.endRemoteOrphans(h.Held) })
 	n.announceSession(h.AgentID, turn)
-	n.Roster.seen(h.AgentID)
+	n.Tracker.seen(h.AgentID)
 	n.flushSeen()
 	held := make([]api.HeldClaim, len(h.Held))
 	for i, x := range h.Held {
@@ -156,14 +156,14 @@ const stalledPause = 100 * time.Millisecond
 func (w *work) Take(ctx context.Context, limit int) ([]api.Lease, error) {
 	for ctx.Err() == nil && w.n.Ctx.Err() == nil {
 		if w.conn.Stalled() {
-			w.session.room.Store(0)
+			w.session.wanted.Store(0)
 			select {
 			case <-ctx.Done():
 			case <-time.After(stalledPause):
 			}
 			continue
 		}
-		w.session.room.Store(int64(limit))
+		w.session.wanted.Store(int64(limit))
 		got, err := w.n.Lease(ctx, api.LeaseRequest{AgentID: w.agent, Max: min(limit, lease.MaxLeases), WaitSeconds: lease.MaxWait.Seconds()})
 		if err == nil && (len(got.Tasks) == 0 || w.conn.Stalled()) {
 			w.returnUnsent(got.Tasks)
@@ -174,8 +174,8 @@ func (w *work) Take(ctx context.Context, limit int) ([]api.Lease, error) {
 			w.returnUnsent(got.Tasks)
 			return nil, nil
 		default:
-			w.session.room.Store(int64(max(limit-len(got.Tasks), 0)))
-			w.n.Thieves.handed()
+			w.session.wanted.Store(int64(max(limit-len(got.Tasks), 0)))
+			w.n.Stealer.handed()
 			return got.Tasks, err
 		}
 	}

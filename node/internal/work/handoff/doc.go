@@ -21,7 +21,7 @@
 // # Notifications
 //
 // The ledger stores every offer. The shard's leader notifies all nodes of the inboxes that changed
-// ([route.NotifyMail]), and waiting calls then query the leaders. A lost notification causes a
+// ([route.NotifyInbox]), and waiting calls then query the leaders. A lost notification causes a
 // delay of at most [pollInterval]. [Handoffs.Inbox] lists other kinds of messages as well as offers.
 //
 // If an offer names no receiver, the cluster picks the best-ranked agent that accepts handoffs.

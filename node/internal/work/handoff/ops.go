@@ -27,9 +27,9 @@ var (
 	OfferOp = ops.Declare(Ops, "offer_handoff", "POST /v1/handoff", "Offer a held task, with context, to another agent or a person. The sender keeps the task until the offer is accepted.",
 		ops.Work, ops.ClusterWide.As("AgentID"), (*Handoffs).Offer)
 	ListOp = ops.Declare(Ops, "list_handoffs", "GET /v1/handoff", "List the handoffs of unfinished tasks or, with task_id, all stored handoffs of one task.",
-		ops.Look, ops.InFleet("FleetID"), (*Handoffs).Handoffs)
+		ops.View, ops.InFleet("FleetID"), (*Handoffs).Handoffs)
 	GetOp = ops.Declare(Ops, "get_handoff", "GET /v1/handoff/{id}", "Get a handoff, waiting up to ?wait= for the receiver to respond.",
-		ops.Look, ops.Of("ID", handoffVisible), ops.WithWait((*Handoffs).Handoff))
+		ops.View, ops.Of("ID", handoffVisible), ops.WithWait((*Handoffs).Handoff))
 	AcceptOp = ops.Declare(Ops, "accept_handoff", "POST /v1/handoff/{id}/accept", "Accept a handoff, or queue it for later.",
 		ops.Work, asResponder, ops.WithID((*Handoffs).Accept))
 	RefuseOp = ops.Declare(Ops, "refuse_handoff", "POST /v1/handoff/{id}/refuse", "Refuse a handoff. The sender keeps the task.",
@@ -37,7 +37,7 @@ var (
 	_ = ops.Declare(Ops, "withdraw_handoff", "POST /v1/handoff/{id}/withdraw", "Withdraw a handoff as its sender.",
 		ops.Work, asResponder, ops.WithID((*Handoffs).Withdraw))
 	InboxOp = ops.Declare(Ops, "inbox", "GET /v1/agents/{id}/inbox", "Get the inbox of an agent or person. To wait for a change, set ?wait= and pass the previous response's seen value as ?seen=.",
-		ops.Look, ops.Of("ID", ops.OwnsInbox), func(n *Handoffs, ctx context.Context, in InboxInput) (api.Inbox, error) {
+		ops.View, ops.Of("ID", ops.OwnsInbox), func(n *Handoffs, ctx context.Context, in InboxInput) (api.Inbox, error) {
 			box, err := n.Inbox(ctx, in.ID, in.Seen, in.Wait)
 			if mine := api.CallerOf(ctx).Fleet; mine != "" { // an agent also gets offers from other fleets
 				box.Messages = slices.DeleteFunc(box.Messages, func(m api.Message) bool { return m.Handoff != nil && m.Handoff.FleetID != mine })

@@ -254,7 +254,7 @@ func (n *Handoffs) Inbox(ctx context.Context, who, seen string, wait time.Durati
 	defer timer.Stop()
 	for {
 		news := next()
-		letters, err := n.Mail(ctx, who, MaxMessages+1)
+		letters, err := n.ListMessages(ctx, who, MaxMessages+1)
 		if err != nil {
 			return api.Inbox{}, err
 		}
@@ -274,7 +274,7 @@ func (n *Handoffs) markAlive(who string) {
 	known := false
 	n.Control.View(func(c *ledger.Control) { _, known = c.Agent(who) })
 	if known {
-		n.tasks.HeardOf(who)
+		n.tasks.MarkAgentAlive(who)
 	}
 }
 

@@ -77,7 +77,7 @@ func (n *Handoffs) Accept(ctx context.Context, id string, r api.HandoffReply) (a
 	case l.TaskID == "": // the task finished or was reassigned concurrently
 		return none, problem.RefusedHandoff(ledger.Outcome{Code: ledger.HandoffOver}, x.Task, id)
 	}
-	kept := n.Follow(ctx, &ledger.PassReservations{Task: x.Task, From: h.From, To: me, Millis: c.HeldMillis})
+	kept := n.TransferReservations(ctx, &ledger.PassReservations{Task: x.Task, From: h.From, To: me, Millis: c.HeldMillis})
 	return api.HandoffTaken{HandoffID: x.String(), State: api.HandoffAccepted, Task: &l, Reservations: kept}, nil
 }
 
@@ -125,7 +125,7 @@ func (n *Handoffs) acceptFor(ctx context.Context, agent, id string) (g lease.Gra
 	}
 	out, err := n.do(ctx, x.Task, id, &ledger.HandoffAccept{ID: x.Task, Number: x.Number, Agent: agent, Node: n.ID.NodeID})
 	if err == nil {
-		n.Background(func() { n.Follow(n.Ctx, &ledger.PassReservations{Task: x.Task, From: h.From, To: agent}) })
+		n.Background(func() { n.TransferReservations(n.Ctx, &ledger.PassReservations{Task: x.Task, From: h.From, To: agent}) })
 	}
 	return lease.Grant{ID: x.Task, Epoch: out.Epoch, LeaseMillis: int64(h.Lease * 1000), Attempt: uint32(h.Attempt), Logged: true}, err == nil && !out.Replayed
 }

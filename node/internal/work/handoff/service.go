@@ -20,10 +20,10 @@ type Handoffs struct {
 	tasks     *tasks.Tasks
 	notifiers notifiers
 
-	// Mail returns the inbox messages other than offers.
-	Mail func(ctx context.Context, who string, limit int) ([]api.Message, error)
-	// Follow transfers the sender's reservations for a task to the receiver.
-	Follow func(context.Context, *ledger.PassReservations) []api.Reservation
+	// ListMessages returns the inbox messages other than offers.
+	ListMessages func(ctx context.Context, who string, limit int) ([]api.Message, error)
+	// TransferReservations transfers the sender's reservations for a task to the receiver.
+	TransferReservations func(context.Context, *ledger.PassReservations) []api.Reservation
 }
 
 const (
@@ -38,7 +38,7 @@ func New(r *route.Router, t *tasks.Tasks, a *agents.Agents) *Handoffs {
 	n.notifiers.of = map[string]*notifier{}
 	route.Handle(r, route.MethodHandoff, n.handoffHere)
 	route.Handle(r, route.MethodHandoffs, n.handoffsHere)
-	route.OnJSONNotice(r, route.NotifyMail, n.handleNotifications)
+	route.OnJSONNotice(r, route.NotifyInbox, n.handleNotifications)
 	a.Handoffs.Look, a.Handoffs.Accept = n.loadOffers, n.acceptFor
 	return n
 }
@@ -84,7 +84,7 @@ func (n *Handoffs) Changed(shard uint32, events []ledger.Event) {
 	}
 	n.handleNotifications(0, list)
 	if leader, _ := n.Leaders.Of(shard); leader == n.ID.RaftID {
-		n.NotifyPeers(route.NotifyMail, list)
+		n.NotifyPeers(route.NotifyInbox, list)
 	}
 }
 
@@ -94,7 +94,7 @@ func (n *Handoffs) Tell(shard uint32, names []string) {
 	list := []notification{{For: names}}
 	n.handleNotifications(0, list)
 	if leader, _ := n.Leaders.Of(shard); leader == n.ID.RaftID {
-		n.NotifyPeers(route.NotifyMail, list)
+		n.NotifyPeers(route.NotifyInbox, list)
 	}
 }
 
@@ -132,7 +132,7 @@ func (n *Handoffs) expireOffers(again bool) {
 		})
 		if len(waiting) > 0 {
 			n.handleNotifications(0, waiting)
-			n.NotifyPeers(route.NotifyMail, waiting)
+			n.NotifyPeers(route.NotifyInbox, waiting)
 		}
 		for _, h := range late {
 			n.Background(func() { n.expireOffer(&h) })

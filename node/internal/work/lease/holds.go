@@ -51,7 +51,7 @@ type hold struct {
 	action, target string     // empty: unknown
 	since          int64      // held since, ms
 	asked          int64      // time of the last recall, in ms; 0: never
-	theft          *StealInfo // nil: not stolen
+	stealInfo      *StealInfo // nil: not stolen
 	begun          bool       // the agent reported a start
 
 	throttle *Throttle // nil: no proxied call was refused

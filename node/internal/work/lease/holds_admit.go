@@ -37,7 +37,7 @@ func (h *Holdings) Admit(g *Grant, agent, capability string, nowMillis int64) bo
 		return false
 	}
 	if x := h.addLocked(g.ID, agent, capability, g.Epoch, g.LeaseMillis, nowMillis); x != nil {
-		x.action, x.target, x.theft = g.Action, g.Target, g.Theft
+		x.action, x.target, x.stealInfo = g.Action, g.Target, g.Theft
 	}
 	return true
 }
@@ -50,7 +50,7 @@ func (h *Holdings) Told(shard uint32, term, node uint64) (out []Report) {
 	h.mu.word.terms[shard] = max(h.mu.word.terms[shard], term)
 	for id, x := range h.mu.byTask.all() {
 		if id.Shard() == shard {
-			out = append(out, Report{ID: id, Agent: x.agent, Node: node, Epoch: x.epoch, Theft: x.theft, Hold: x.leaseMillis})
+			out = append(out, Report{ID: id, Agent: x.agent, Node: node, Epoch: x.epoch, Theft: x.stealInfo, Hold: x.leaseMillis})
 		}
 	}
 	return out

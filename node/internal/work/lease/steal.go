@@ -53,7 +53,7 @@ func (d *Table) Move(q *MoveRequest, node string, nowMillis int64) (moved []Wire
 			s.epoch, s.last = max(s.epoch+1, d.mu.term<<EpochTermShift|1), q.To
 			s.lease = lease{Agent: q.To, node: q.Node, Epoch: s.epoch, Assigned: nowMillis, Expires: nowMillis + b.LeaseMillis,
 				confirmBy: nowMillis + confirmMillis, pinAt: nowMillis + pinAfterMillis}
-			s.lease.theft = &StealInfo{q.From, q.FromLoad, q.ToLoad}
+			s.lease.stealInfo = &StealInfo{q.From, q.FromLoad, q.ToLoad}
 			d.linkHolder(i, q.To)
 			s.why = d.Why(b.Capability, q.To)
 			d.rearm(i)
@@ -71,26 +71,26 @@ func (d *Table) MarkStolen(id ledger.TaskID, epoch uint64, q *MoveRequest, nowMi
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if i, ok := d.find(id); ok && d.mu.slots[i].lease.Epoch == epoch {
-		d.mu.slots[i].lease.theft = &StealInfo{q.From, q.FromLoad, q.ToLoad}
+		d.mu.slots[i].lease.stealInfo = &StealInfo{q.From, q.FromLoad, q.ToLoad}
 		d.mu.slots[i].why = d.Why(d.mu.slots[i].brief.Capability, q.To)
 	}
 }
 
 // ExplainSteal describes how the lease was stolen, or returns "" if it was not.
 func (l *lease) ExplainSteal() string {
-	if l.theft == nil {
+	if l.stealInfo == nil {
 		return ""
 	}
-	return fmt.Sprintf("stolen by %s (load %s) from %s (load %s) at %s", l.Agent, share(l.theft.ToLoad), l.theft.From, share(l.theft.FromLoad),
+	return fmt.Sprintf("stolen by %s (load %s) from %s (load %s) at %s", l.Agent, share(l.stealInfo.ToLoad), l.stealInfo.From, share(l.stealInfo.FromLoad),
 		spec.TimeOf(l.Assigned).Format(time.RFC3339))
 }
 
 // From returns the agent that the lease was stolen from, or "".
 func (l *lease) From() string {
-	if l.theft == nil {
+	if l.stealInfo == nil {
 		return ""
 	}
-	return l.theft.From
+	return l.stealInfo.From
 }
 
 func thousandths(load float64) uint32 { return uint32(min(max(load, 0), 1)*ledger.MaxLoad + 0.5) }

@@ -99,7 +99,7 @@ type lease struct {
 	Started   int64      // 0: assigned, not yet started
 	confirmed bool       // the agent's node confirmed receipt
 	confirmBy int64      // when to query the node if it has not
-	theft     *StealInfo // nil: not stolen
+	stealInfo *StealInfo // nil: not stolen
 	Progress  []byte
 
 	hold    int64 // longest duration that the holder requested, if longer than the task's
@@ -263,7 +263,7 @@ func (d *Table) restore(r Report, nowMillis int64) {
 		*l = lease{Agent: r.Agent, Epoch: r.Epoch, Assigned: nowMillis, confirmed: true, pinAt: nowMillis}
 		d.linkHolder(i, r.Agent)
 	}
-	l.node, l.theft = cmp.Or(r.Node, l.node), cmp.Or(r.Theft, l.theft)
+	l.node, l.stealInfo = cmp.Or(r.Node, l.node), cmp.Or(r.Theft, l.stealInfo)
 	l.Expires = max(l.Expires, nowMillis+max(s.brief.LeaseMillis, r.Hold))
 	s.extend(r.Hold, nowMillis)
 	d.rearm(i)

@@ -142,7 +142,7 @@ func (n *Tasks) declareCommand(a *api.ActionRequest, by string, now int64, keyle
 	if err == nil {
 		ruled, err = n.rules.Rule(id, hash, task, &terms, a.AgentID)
 	}
-	n.HeardOf(a.AgentID)
+	n.MarkAgentAlive(a.AgentID)
 	return &ledger.Declare{ID: id, RequestHash: hash, Spec: *task, Terms: terms,
 		Agent: a.AgentID, Node: n.ID.NodeID, Instance: a.InstanceID}, ruled, err
 }
@@ -182,7 +182,7 @@ func (n *Tasks) actionVerdict(ctx context.Context, c *ledger.Declare, a route.Co
 			}
 			v.Guarantee = t.Guarantee
 			// A repeated declaration by the holder renews the lease.
-			_, _ = n.Prolong(ctx, v.TaskID, api.Claim{AgentID: c.Agent, Epoch: o.Epoch})
+			_, _ = n.RenewActionLease(ctx, v.TaskID, api.Claim{AgentID: c.Agent, Epoch: o.Epoch})
 		}
 	case ledger.StateCompleted:
 		t, err := n.readStored(ctx, o.ID)

@@ -13,7 +13,7 @@ import (
 // Tasks that test an agent keep only their own gate, because cluster gates apply to production
 // work.
 func (n *Tasks) addClusterGates(m *ledger.Terms, s *ledger.Spec) (e *api.Error) {
-	if n.rules.Alone(s.Fleet) {
+	if n.rules.IsTestFleet(s.Fleet) {
 		return nil
 	}
 	m.Gate, e = n.quality.WithClusterGates(m.Gate, s.Fleet, s.Action, s.Target)

@@ -61,11 +61,11 @@ var (
 			return n.Submit(ops.As(ctx, in.By), in.Items)
 		}, ops.Custom[api.TaskSpec, SubmitAnswer], ops.Limit(ops.Lines))
 	ListOp = ops.Declare(Ops, "list_tasks", "GET /v1/tasks", "List tasks by shard and age. With last=N, list the N newest tasks, newest first.",
-		ops.Look, ops.InFleet("FleetID"), (*Tasks).Tasks, ops.StaleReads)
+		ops.View, ops.InFleet("FleetID"), (*Tasks).Tasks, ops.StaleReads)
 	GetOp = ops.Declare(Ops, "get_task", "GET /v1/tasks/{id}", "Get a task, waiting up to ?wait= for it to finish.",
-		ops.Look, ops.Checked(visibleBeforeWaiting), ops.WithWait((*Tasks).Task), ops.StaleReads)
+		ops.View, ops.Checked(visibleBeforeWaiting), ops.WithWait((*Tasks).Task), ops.StaleReads)
 	FollowOp = ops.Declare(Ops, "follow_task", "", "Get a task when it changes.",
-		ops.Look, ops.OfTask("Seen.TaskID"), func(n *Tasks, ctx context.Context, in FollowInput) (api.Task, error) {
+		ops.View, ops.OfTask("Seen.TaskID"), func(n *Tasks, ctx context.Context, in FollowInput) (api.Task, error) {
 			return n.Follow(ctx, in.Seen.TaskID, in.Seen, in.Wait)
 		})
 	CancelOp = ops.Declare(Ops, "cancel", "POST /v1/tasks/{id}/cancel", "Cancel a task and notify its holder.",
@@ -79,7 +79,7 @@ var (
 	_ = ops.Declare(Ops, "retry", "POST /v1/tasks/{id}/retry", "Retry a failed, cancelled or timed-out task.",
 		ops.Submit, ops.OfTask("ID"), withReason(func(n *Tasks, ctx context.Context, id, _ string) (api.Task, error) { return n.Retry(ctx, id) }))
 	_ = ops.Declare(Ops, "task_log", "GET /v1/tasks/{id}/logs", "Get a task's log output. To follow it, set ?wait= and pass the previous response's next value as ?after=. The last 64 KiB per task are kept in memory for up to a day.",
-		ops.Look, ops.OfTask("ID"), func(n *Tasks, ctx context.Context, in logInput) (api.TaskLog, error) {
+		ops.View, ops.OfTask("ID"), func(n *Tasks, ctx context.Context, in logInput) (api.TaskLog, error) {
 			return n.Log(ctx, in.ID, in.After, in.Wait)
 		})
 	_ = ops.Declare(Ops, "append_log", "POST /v1/tasks/{id}/logs", "Append to a held task's log output.",
@@ -111,7 +111,7 @@ var (
 // Operations on retention.
 var (
 	_ = ops.Declare(Ops, "list_retentions", "GET /v1/retention", "List the fleets' retention settings.",
-		ops.Look, ops.ClusterWide, ops.NoInput((*Tasks).Retentions), ops.StaleReads)
+		ops.View, ops.ClusterWide, ops.NoInput((*Tasks).Retentions), ops.StaleReads)
 	SetRetentionOp = ops.Declare(Ops, "set_retention", "PUT /v1/fleets/{fleet}/retention", "Set how long a fleet's finished tasks and idempotency keys are kept. Fleet * sets the default.",
 		ops.Operate, ops.InFleet("FleetID"), (*Tasks).SetRetention)
 	RemoveRetentionOp = ops.Declare(Ops, "remove_retention", "DELETE /v1/fleets/{fleet}/retention", "Reset a fleet's task retention to the default.",

@@ -28,7 +28,7 @@ func (n *Tasks) relayLoop() {
 		select {
 		case <-n.Ctx.Done():
 			return
-		case <-n.Mail:
+		case <-n.OutboxReady:
 		case <-t.C:
 		}
 		for again := true; again && n.Ctx.Err() == nil; {

@@ -20,10 +20,10 @@ type Tasks struct {
 	outputs   *outputs
 	nextShard atomic.Uint64
 
-	// Callbacks provided by package agents. HeardOf records that an agent is alive, and Prolong
+	// Callbacks provided by package agents. MarkAgentAlive records that an agent is alive, and Prolong
 	// renews the lease of an action.
-	HeardOf func(agent string)
-	Prolong func(ctx context.Context, id string, c api.Claim) (api.Renewal, error)
+	MarkAgentAlive   func(agent string)
+	RenewActionLease func(ctx context.Context, id string, c api.Claim) (api.Renewal, error)
 	// AutonomyOf returns the minimum trust tier that a fleet's agents need to receive unapproved
 	// tasks, or "" if there is no minimum.
 	AutonomyOf func(fleet string) string

@@ -31,7 +31,7 @@ func plainTask(s *api.TaskSpec) bool {
 // newTemplate returns a template for specs[0], which was accepted as c. It returns the zero model if
 // the next task differs, or if any rule applies, because rules can read the input.
 func (n *Tasks) newTemplate(specs []api.TaskSpec, c *ledger.Submit) (m taskTemplate) {
-	if len(specs) < 2 || n.Cfg.Ruled || !alike(&specs[0], &specs[1]) {
+	if len(specs) < 2 || n.Cfg.HasPolicy || !alike(&specs[0], &specs[1]) {
 		return m
 	}
 	if packs, err := n.rules.PacksOf(c.Spec.Fleet); err != nil || len(packs) > 0 {

@@ -58,7 +58,7 @@ func TestCopyOf(t *testing.T) {
 			t.Errorf("%s was taken", name)
 		}
 	}
-	n.Cfg.Ruled = true
+	n.Cfg.HasPolicy = true
 	if m := n.newTemplate(specs, &room); m.spec != nil {
 		t.Error("a policy that may look at the input is not asked")
 	}

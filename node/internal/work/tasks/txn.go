@@ -155,7 +155,7 @@ func (n *Tasks) Save(ctx context.Context, id string, s api.SaveRequest, snapshot
 	if f := text.JSON(s.State); f != nil {
 		return api.Task{}, problem.StateNotJSON(what, f)
 	}
-	n.HeardOf(s.AgentID)
+	n.MarkAgentAlive(s.AgentID)
 	return n.change(ctx, tid, &ledger.Attach{ID: tid, Agent: s.AgentID, Epoch: s.Epoch, Snapshot: snapshot, Version: s.Version, State: s.State, Node: n.ID.NodeID})
 }
 
