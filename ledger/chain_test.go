@@ -93,10 +93,10 @@ func TestChainForeign(t *testing.T) {
 	if seq, err := firstBad(records, longer); seq != 4 || !strings.Contains(err.Error(), "missing") {
 		t.Errorf("record %d: %v", seq, err)
 	}
-	if seq, err := firstBad(records, Head{Seq: 2}); seq != 3 || !strings.Contains(err.Error(), "beyond") {
+	if seq, err := firstBad(records, Head{Seq: 2}); seq != 3 || !strings.Contains(err.Error(), "past the expected head") {
 		t.Errorf("record %d: %v", seq, err)
 	}
-	if seq, err := firstBad(records, Head{Seq: 3, Hash: [32]byte{1}}); seq != 3 || !strings.Contains(err.Error(), "another chain") {
+	if seq, err := firstBad(records, Head{Seq: 3, Hash: [32]byte{1}}); seq != 3 || !strings.Contains(err.Error(), "hash does not match") {
 		t.Errorf("record %d: %v", seq, err)
 	}
 	// A rewrite with consistent hashes is detectable only with a head stored elsewhere.

@@ -63,7 +63,7 @@ func TestStepLimit(t *testing.T) {
 	for i := range saga.Steps {
 		saga.Steps[i] = NewTaskID(1, 1000, uint64(i)+10)
 	}
-	if o, _ := tasks.Apply(At{Index: 1, TimeMillis: 1000}, saga.Append(nil), nil); o.Code != Invalid || !strings.Contains(o.Detail, "steps") {
+	if o, _ := tasks.Apply(At{Index: 1, TimeMillis: 1000}, saga.Append(nil), nil); o.Code != Invalid || !strings.Contains(o.Detail, "step and size limits") {
 		t.Errorf("one over: %+v", o)
 	}
 	saga.Steps = saga.Steps[:MaxSteps]

@@ -16,7 +16,7 @@ func TestConfigErrors(t *testing.T) {
 }
 
 func TestInvalidAutoApprove(t *testing.T) {
-	if _, err := Open(Config{AutoApprove: []string{"deploy"}}); err == nil || !strings.Contains(err.Error(), `auto-approve: capability "deploy" is not ACTION:TARGET`) {
+	if _, err := Open(Config{AutoApprove: []string{"deploy"}}); err == nil || !strings.Contains(err.Error(), `auto-approve: pattern "deploy" is not ACTION:TARGET`) {
 		t.Errorf("a node's configuration: %v", err)
 	}
 }

@@ -23,11 +23,11 @@ var secretPatterns = sync.OnceValue(func() (list []*regexp.Regexp) {
 		`(://)[\w-]{20,}(@)`,
 		`(\w:)\S+(@(?:tcp|unix)\()`,
 		`(hooks\.slack\.com/services/|discord(?:app)?\.com/api/webhooks/)\S+`,
+		`(?i)(` + secretWord + `[*_\x60]{1,3}\s*[=:]\s*|` + secretWord + `:[*_]{1,3}\s*)\S+`, // Markdown
 		// Assignments, JSON and YAML members, headers, flags and prose.
 		`(?i)(` + secretWord + `\\?["']?\s*(?::=|=>|[=:])\s*` + authScheme + `)` + secretValue,
 		`(?i)((?:\b|_)(?:key|pass|pwd?|pat|auth|sig|signature|password|secret|token)(?:_\w+)?=)` + secretValue,
 		`(?i)([_-](?:key|pass|pwd)["']?\s*[=:]\s*)` + secretValue,
-		`(?i)(` + secretWord + `[*_\x60]{1,3}\s*[=:]\s*|` + secretWord + `:[*_]{1,3}\s*)\S+`, // Markdown
 		`(?i)(<[\w:-]*` + secretWord + `>)[^<]+`,
 		`(?i)(--[\w-]*` + secretWord + `\s+)` + secretValue,
 		`(?i)(` + secretWord + `\s+is:?\s+)(?:"[^"]*"|'[^']*'|\S*\d\S*)`,

@@ -308,7 +308,7 @@ func TestInflightLimit(t *testing.T) {
 
 func TestConfigNamesEveryMistake(t *testing.T) {
 	_, err := Listen(Config{MaxFrameBytes: 1, MaxQueueBytes: 1, PingInterval: time.Second, DeadAfter: time.Second, Self: Identity{NodeID: strings.Repeat("n", 256)}})
-	for _, want := range []string{"Listener", "raft ID 0", "node ID", "cluster name", "MaxFrameBytes", "MaxQueueBytes", "DeadAfter"} {
+	for _, want := range []string{"Listener", "raft ID must not be 0", "node ID", "cluster name", "MaxFrameBytes", "MaxQueueBytes", "DeadAfter"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v does not name %s", err, want)
 		}

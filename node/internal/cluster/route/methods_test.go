@@ -34,6 +34,7 @@ var (
 		MethodRetired:        67,
 		MethodNodes:          68,
 		MethodReturnLeases:   90,
+		MethodLeasesOf:       94,
 		MethodHolding:        91,
 		MethodJournal:        92,
 		MethodAgentUsage:     93,
@@ -66,6 +67,7 @@ var (
 		MethodLeaders:  182,
 	}
 	notifyNumbers = map[uint8]uint8{
+		NotifyThrottled:        187,
 		NotifyDepths:           1,
 		NotifyConfirm:          3,
 		NotifySession:          40,
