@@ -46,9 +46,11 @@ test:
 	$(GOTEST) -timeout 10m -parallel 8 $(PACKAGES)
 
 # Only the concurrency-critical packages. End-to-end tests run nodes as separate
-# processes, which the race detector cannot see.
+# processes, which the race detector cannot see. RACE_SKIP names tests of volume,
+# which take minutes with the detector; `make race RACE_SKIP=` runs them too.
+RACE_SKIP ?= ^Test(Chaos|LargeAcrossNodes|ManyAgentsAreListed|OneKeyTenThousandTimes|Model|TypeScript.*|Python.*|.*InABrowser)$$
 race:
-	CGO_ENABLED=1 $(GOTEST) -race -timeout 20m -parallel 4 ./ledger/... ./raftstore/... ./sched/... ./gossip/... ./node/...
+	CGO_ENABLED=1 $(GOTEST) -race -timeout 20m -parallel 4 -skip '$(RACE_SKIP)' ./ledger/... ./raftstore/... ./sched/... ./gossip/... ./node/...
 
 lint:
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go' | grep -v /testdata/)); \

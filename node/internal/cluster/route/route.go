@@ -176,7 +176,7 @@ func EncodeResponse(b []byte, err error) []byte {
 	if err == nil {
 		return append([]byte{StatusOK}, b...)
 	}
-	if isRetryable(err) {
+	if isRetryable(err) || errors.Is(err, raftstore.ErrStopped) { // the caller retries at the next leader
 		return []byte{statusNotLeader}
 	}
 	var e *api.Error

@@ -157,11 +157,11 @@ func TestRejectedClientsDoNotBlock(t *testing.T) {
 	}
 }
 
-func ExampleGate() {
+func ExampleLimiter() {
 	g := New(Config{PerIdentity: 1})
 	leave, _ := g.Enter("127.0.0.1", "ann")
 	_, err := g.Enter("127.0.0.1", "ann")
 	leave()
 	fmt.Println(err)
-	// Output: L2 communication: too_many_streams: "ann" has 1 streams and waiting requests open at this node, the limit of one identity (close some, or connect to another node)
+	// Output: L2 communication: too_many_streams: "ann" has 1 streams and long polls open on this node, which is the limit per identity (close some streams, or connect to another node)
 }

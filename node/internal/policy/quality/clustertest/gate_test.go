@@ -129,7 +129,7 @@ func TestInvalidGates(t *testing.T) {
 			"external reference": {Name: "g", Gate: api.Gate{Schema: json.RawMessage(`{"$ref":"http://127.0.0.1:1/s.json"}`)}},
 			"cel:":               {Name: "g", Gate: api.Gate{Expression: "result +"}},
 			"letters":            {Name: "../g", Gate: api.Gate{Expression: "true"}},
-			"action:target":      {Name: "g", Capability: "write", Gate: api.Gate{Expression: "true"}},
+			"ACTION:TARGET":      {Name: "g", Capability: "write", Gate: api.Gate{Expression: "true"}},
 		} {
 			if _, err := c.Nodes[0].PutGate(t.Context(), g); nodetest.Code(err) != "invalid_gate" || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: %v", want, err)

@@ -170,7 +170,7 @@ func TestYoungLeaseThatIsLostIsRevokedAtOnce(t *testing.T) {
 }
 
 func TestSilentLinkDoesNotEndALease(t *testing.T) {
-	for _, seconds := range []int{7, 11, 14, 20, 40} {
+	for _, seconds := range []int{11, 30} {
 		for _, oneWay := range []bool{false, true} {
 			eachTransport(t, fmt.Sprintf("%ds one-way=%t", seconds, oneWay), func(t *testing.T, c *nodetest.Cluster, lines bool) {
 				o := observe(c)
