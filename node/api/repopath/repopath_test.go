@@ -23,7 +23,7 @@ func TestRepository(t *testing.T) {
 		{"file:///srv/git/shop", "!it is a local path; prefix it with the host name, as in host:/path"},
 		{`C:\shop`, "!it is a local path; prefix it with the host name, as in host:/path"},
 		{"../shop", "!it is a local path; prefix it with the host name, as in host:/path"},
-		{"h/../shop", "!it contains .."},
+		{"h/../shop", "!it contains .. as a path element"},
 		{"hh:.git", "hh"},
 		{strings.Repeat("x", MaxRepositoryBytes+1), "!it is 513 bytes; the limit is 512"},
 	} {

@@ -65,7 +65,7 @@ func repository(s string) (string, error) {
 		switch part = strings.TrimSpace(part); part {
 		case "", ".":
 		case "..":
-			return "", errors.New("it contains ..")
+			return "", errors.New("it contains .. as a path element")
 		default:
 			out = append(out, part)
 		}

@@ -2,7 +2,6 @@ package resource_test
 
 import (
 	"cmp"
-	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -86,7 +85,7 @@ func TestSecretSurvivesKeyRotation(t *testing.T) {
 			t.Errorf("%q, %v, revision %d", secret, err, item.Revision)
 		}
 		c.Leader(0).Router().Control.View(func(state *ledger.Control) {
-			if x := state.Resources("")[0]; x.Key != state.Rekeys()[0].To || strings.Contains(fmt.Sprintf("%s", x.Sealed), "hunter2") {
+			if x := state.Resources("")[0]; x.Key != state.Rekeys()[0].To || strings.Contains(string(x.Sealed), "hunter2") {
 				t.Errorf("stored as %+v", x)
 			}
 		})
