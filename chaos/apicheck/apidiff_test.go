@@ -139,6 +139,10 @@ func loadAPI(t *testing.T, root string, deps types.Importer) *apidiff.Module {
 	return m
 }
 
+// releasedPaths maps moved internal packages to their paths in the releases. Programs reach
+// their types only through aliases in package node, so the move does not affect them.
+var releasedPaths = strings.NewReplacer("/internal/policy/", "/internal/", "/internal/work/", "/internal/")
+
 // sourceImporter loads this module's packages from source and others from deps.
 type sourceImporter struct {
 	root   string
@@ -172,6 +176,6 @@ func (s *sourceImporter) Import(path string) (*types.Package, error) {
 		}
 		files = append(files, f)
 	}
-	s.loaded[path], err = (&types.Config{Importer: s, IgnoreFuncBodies: true}).Check(path, s.files, files, nil)
+	s.loaded[path], err = (&types.Config{Importer: s, IgnoreFuncBodies: true}).Check(releasedPaths.Replace(path), s.files, files, nil)
 	return s.loaded[path], err
 }
