@@ -16,14 +16,22 @@ import (
 	"github.com/quorate/quorate/node/api/socket"
 )
 
-// The data of three killed nodes of release 2074e12, with a cluster key, opens intact. The archive
+// The data of three killed nodes of a release, with a cluster key, opens intact. Each archive
 // also has their API responses for tasks, certificates, gates, credentials, rules, tokens,
-// documents and records. A later build may only add to these responses.
+// documents and records. A later build may only add to these responses. Release 688a257 continued
+// the cluster of 2074e12.
 func TestReleasedSecureDataOpens(t *testing.T) {
+	t.Parallel()
+	for _, release := range []string{"2074e12", "688a257"} {
+		t.Run(release, func(t *testing.T) { openSecureData(t, release) })
+	}
+}
+
+func openSecureData(t *testing.T, release string) {
 	t.Parallel()
 	c := &secureCluster{testCluster: &testCluster{t: t, dir: t.TempDir()}}
 	t.Cleanup(c.close)
-	unpack(t, "testdata/released/2074e12.tar.zst", c.dir)
+	unpack(t, "testdata/released/"+release+".tar.zst", c.dir)
 	var was struct {
 		Token   string         // bob's token, with the approver role
 		Answers map[string]any // by path
