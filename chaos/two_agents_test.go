@@ -31,7 +31,7 @@ func TestTwoAgentsInShell(t *testing.T) {
 	t.Parallel()
 	curl, err := exec.LookPath("curl")
 	if _, e := exec.LookPath("jq"); err != nil || e != nil {
-		t.Skip("the scripts need curl and jq") // external programs
+		t.Skip("the scripts need curl and jq") // optional locally; .ci/run installs jq
 	}
 	page, err := os.ReadFile("../docs/agents.md")
 	if err != nil {

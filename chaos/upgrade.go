@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// release is an earlier build and the newest ledger format that it reads.
+// release is a previous version of the binary and the highest ledger format version it supports.
 type release struct {
 	binary string
 	format uint8

@@ -186,22 +186,22 @@ func TestLogAltered(t *testing.T) {
 	if err := os.WriteFile(dir+"/0003.tree", []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	anew := open(t, dir, j)
-	if !strings.Contains(anew.RebuildReason(), "0003.tree") {
-		t.Errorf("a damaged mark: %q", anew.RebuildReason())
+	rebuilt := open(t, dir, j)
+	if !strings.Contains(rebuilt.RebuildReason(), "0003.tree") {
+		t.Errorf("rebuild reason after corrupting 0003.tree: %q", rebuilt.RebuildReason())
 	}
 	j.records[3], j.records[4] = j.records[4], j.records[3]
-	check(t, anew, j)
-	if err := errors.Join(anew.Save(), zero(dir+"/0003.hashes", tlog.StoredHashIndex(2, 0)*hashSize, hashSize)); err != nil {
+	check(t, rebuilt, j)
+	if err := errors.Join(rebuilt.Save(), zero(dir+"/0003.hashes", tlog.StoredHashIndex(2, 0)*hashSize, hashSize)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := anew.HeadAt(5); err == nil {
+	if _, err := rebuilt.HeadAt(5); err == nil {
 		t.Error("a head of damaged hashes")
 	}
-	anew.Renew()
-	check(t, anew, j)
+	rebuilt.Renew()
+	check(t, rebuilt, j)
 	if again := open(t, dir, j); again.RebuildReason() != "" {
-		t.Errorf("mended: %q", again.RebuildReason())
+		t.Errorf("rebuild reason after the repair: %q", again.RebuildReason())
 	}
 }
 

@@ -65,7 +65,7 @@ func heading(t *api.Task) string {
 	what := cut(t.Action, 60) + " " + cut(t.Target, 80)
 	who := cut(t.SubmittedBy, 60)
 	if who == "" {
-		who = "somebody"
+		who = "an unidentified caller"
 	}
 	agent := cut(t.AgentID, 60)
 	if t.Role == "saga" {
