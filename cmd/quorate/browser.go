@@ -55,6 +55,7 @@ func (c *consoleCmd) Run(ctx context.Context, con console) error {
 	if err != nil {
 		return err
 	}
+	defer refreshNodes(ctx, cl)()
 	key := rand.Text()
 	s := &http.Server{Handler: rejectCrossOrigin(signInProxy(cl, c.Token, key)), ReadHeaderTimeout: 10 * time.Second}
 	defer context.AfterFunc(ctx, func() { _ = s.Close() })()

@@ -42,6 +42,7 @@ func (c *localCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	if c.MCP {
+		defer refreshNodes(ctx, cl)()
 		return relayMCP(ctx, con, cl, c.Token)
 	}
 	if c.bySocket() { // proxying the admin socket would give every local program admin rights
@@ -59,6 +60,7 @@ func (c *localCmd) Run(ctx context.Context, con console) error {
 	if err != nil {
 		return err
 	}
+	defer refreshNodes(ctx, cl)()
 	p := new(http.Protocols)
 	p.SetHTTP1(true)
 	p.SetUnencryptedHTTP2(true)

@@ -8,6 +8,8 @@ import (
 	"net/http/httputil"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
@@ -38,6 +40,27 @@ func publicEndpoints(ctx context.Context, cl *client.Client) (x login, err error
 		return x, errors.New("the node did not report an API address")
 	}
 	return x, nil
+}
+
+// nodeListInterval is how often a proxy refreshes its node list.
+const nodeListInterval = 30 * time.Second
+
+// refreshNodes keeps cl's node list current until stop is called. Relayed requests do not refresh
+// the list, so a proxy would otherwise lose a cluster whose nodes are replaced.
+func refreshNodes(ctx context.Context, cl *client.Client) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for tick := time.Tick(nodeListInterval); ; {
+			select {
+			case <-ctx.Done():
+				return
+			case <-tick:
+				_, _ = cl.Tasks(api.WithStale(ctx), api.TaskFilter{Limit: 1}) // the next tick retries
+			}
+		}
+	})
+	return func() { cancel(); wg.Wait() }
 }
 
 // newReverseProxy returns a reverse proxy to the cluster. It reports connection failures in the API's error

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 
+	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/quorate/quorate/node/api"
@@ -46,7 +47,7 @@ func (c releaseCutoff) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	if bytes.Contains(body, []byte(`"release_files"`)) { // other tools ignore the header
-		// Without a cutoff the call still goes out: a transport error would end the MCP session.
+		// If no node provides a cutoff, the call itself reports the failure.
 		if cutoff, _ := c.cl.Cutoff(r.Context(), api.CutoffScope{}); cutoff != "" {
 			r.Header.Set(api.CutoffHeader, cutoff)
 		}
@@ -76,11 +77,11 @@ func relayMCP(ctx context.Context, con console, cl *client.Client, token string)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	pass := func(from, to mcp.Connection) {
+	pass := func(from mcp.Connection, write func(context.Context, jsonrpc.Message) error) {
 		for {
 			m, err := from.Read(ctx)
 			if err == nil {
-				err = to.Write(ctx, m)
+				err = write(ctx, m)
 			}
 			if err != nil {
 				cancel(err)
@@ -88,12 +89,30 @@ func relayMCP(ctx context.Context, con console, cl *client.Client, token string)
 			}
 		}
 	}
-	go pass(here, there)
-	go pass(there, here)
+	// A lost request fails only that call. After a permanent failure, there.Read ends the session.
+	go pass(here, func(ctx context.Context, m jsonrpc.Message) error {
+		err := there.Write(ctx, m)
+		if call, ok := m.(*jsonrpc.Request); ok && err != nil && call.IsCall() {
+			return here.Write(ctx, &jsonrpc.Response{ID: call.ID, Error: callError(err)})
+		}
+		return nil
+	})
+	go pass(there, here.Write)
 	<-ctx.Done()
 	err = errors.Join(here.Close(), there.Close())
 	if cause := context.Cause(ctx); !errors.Is(cause, io.EOF) && !errors.Is(cause, context.Canceled) {
 		return cause
 	}
 	return err
+}
+
+// rejectedByTransport is the JSON-RPC code with which the MCP library marks its own HTTP failures.
+const rejectedByTransport = -32005
+
+// callError returns the node's JSON-RPC error if err contains one, and otherwise reports an unknown outcome.
+func callError(err error) *jsonrpc.Error {
+	if e, ok := errors.AsType[*jsonrpc.Error](err); ok && e.Code != rejectedByTransport {
+		return e
+	}
+	return &jsonrpc.Error{Code: jsonrpc.CodeInternalError, Message: "L2 no_answer: the call may have taken effect; check its result, then retry: " + err.Error()}
 }

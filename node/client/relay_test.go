@@ -1,33 +1,95 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"io"
+	"net"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 )
 
+// relayed sends one request through the relay and returns the status.
+func relayed(ctx context.Context, relay *Relay, method string) (int, error) {
+	body := map[string]string{http.MethodPost: "body"}[method]
+	r, err := http.NewRequestWithContext(ctx, method, "http://q/v1/tasks", strings.NewReader(body))
+	if err != nil {
+		return 0, err
+	}
+	resp, err := relay.RoundTrip(r)
+	if err != nil {
+		return 0, err
+	}
+	return resp.StatusCode, resp.Body.Close()
+}
+
 // Reads fail over when a node is lost. Writes do not, because they may have been applied.
-func TestRelayOfALostNode(t *testing.T) {
+func TestRelayRepeatsOnlyReads(t *testing.T) {
 	lost, _ := node(t, func(int, http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
-	well, n := node(t, func(_ int, w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "here") })
-	relay := NewRelay(func() []string { return []string{lost, well} }, nil)
-	defer relay.next.CloseIdleConnections()
+	healthy, n := node(t, func(int, http.ResponseWriter, *http.Request) {})
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
-		r, err := http.NewRequestWithContext(t.Context(), method, "http://q/v1/tasks", strings.NewReader(""))
-		if err != nil {
-			t.Fatal(err)
-		}
-		resp, err := relay.RoundTrip(r)
-		if err == nil {
-			resp.Body.Close()
-		}
-		if (err == nil) != (method == http.MethodGet) || errors.Is(err, ErrNoNode) {
+		relay := NewRelay(func() []string { return []string{lost, healthy} }, nil)
+		defer relay.next.CloseIdleConnections()
+		if _, err := relayed(t.Context(), relay, method); (err == nil) != (method == http.MethodGet) || errors.Is(err, ErrNoNode) {
 			t.Errorf("%s: %v", method, err)
 		}
 	}
 	if n.Load() != 1 {
-		t.Errorf("the other node was asked %d times", n.Load())
+		t.Errorf("the other node got %d requests, want 1", n.Load())
+	}
+}
+
+func TestRelaySendsTheRetryToAnotherNode(t *testing.T) {
+	for name, fail := range map[string]func(w http.ResponseWriter, r *http.Request, giveUp func()){
+		"closed connection": func(http.ResponseWriter, *http.Request, func()) { panic(http.ErrAbortHandler) },
+		"no quorum":         func(w http.ResponseWriter, _ *http.Request, _ func()) { w.WriteHeader(http.StatusServiceUnavailable) },
+		"no response": func(_ http.ResponseWriter, r *http.Request, giveUp func()) {
+			_, _ = io.Copy(io.Discard, r.Body)
+			giveUp()
+			<-r.Context().Done()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ctx, giveUp := context.WithCancel(t.Context())
+			defer giveUp()
+			failing, _ := node(t, func(n int, w http.ResponseWriter, r *http.Request) {
+				if n > 0 {
+					w.WriteHeader(http.StatusTeapot)
+					return
+				}
+				fail(w, r, giveUp)
+			})
+			healthy, _ := node(t, func(int, http.ResponseWriter, *http.Request) {})
+			relay := NewRelay(func() []string { return []string{failing, healthy} }, nil)
+			defer relay.next.CloseIdleConnections()
+			if status, _ := relayed(ctx, relay, http.MethodPost); status == http.StatusOK {
+				t.Error("a write with an unknown outcome was repeated")
+			}
+			if status, err := relayed(t.Context(), relay, http.MethodPost); status != http.StatusOK {
+				t.Errorf("the retry got status %d, error %v", status, err)
+			}
+		})
+	}
+}
+
+// A load balancer or tunnel accepts connections even if its node is down.
+func TestRelayFailsOverAfterAFailedHandshake(t *testing.T) {
+	tunnel := httptest.NewUnstartedServer(nil)
+	tunnel.Config.ConnState = func(c net.Conn, _ http.ConnState) { c.Close() }
+	tunnel.Start()
+	defer tunnel.Close()
+	healthy := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if body, _ := io.ReadAll(r.Body); string(body) != "body" {
+			w.WriteHeader(http.StatusBadRequest)
+		}
+	}))
+	defer healthy.Close()
+	urls := []string{"https://" + tunnel.Listener.Addr().String(), healthy.URL}
+	relay := NewRelay(func() []string { return urls }, healthy.Client().Transport.(*http.Transport).TLSClientConfig)
+	defer relay.next.CloseIdleConnections()
+	if status, err := relayed(t.Context(), relay, http.MethodPost); status != http.StatusOK {
+		t.Errorf("status %d, error %v", status, err)
 	}
 }
