@@ -78,7 +78,7 @@ func (n *Node) gossipChanged() {
 	for _, m := range n.members() {
 		for _, v := range c.Others() {
 			if v.RaftID == m.Meta.RaftID && m.Meta.PeerAddr != "" {
-				n.peers.SetPeer(v.RaftID, v.NodeID, m.Meta.PeerAddr)
+				n.peers.HintPeer(v.RaftID, v.NodeID, m.Meta.PeerAddr)
 			}
 		}
 	}
@@ -154,7 +154,7 @@ func (n *Node) follow(c *core, m gossip.Member) bool {
 	for _, v := range c.Others() {
 		if v.NodeID == m.NodeID && v.RaftID == m.Meta.RaftID {
 			if !n.peers.Up(v.RaftID) {
-				n.peers.SetPeer(v.RaftID, v.NodeID, address.ResolveWildcard(m.Meta.PeerAddr, m.Addr))
+				n.peers.HintPeer(v.RaftID, v.NodeID, address.ResolveWildcard(m.Meta.PeerAddr, m.Addr))
 			}
 			return true
 		}

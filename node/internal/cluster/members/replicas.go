@@ -41,7 +41,7 @@ func (n *Members) leadsLoop() {
 }
 
 // followPeers connects to members and disconnects from removed nodes. known holds the addresses
-// that it set before, so that it does not overwrite a newer address from gossip.
+// that it set before, because setting one resets the redial backoff.
 func (n *Members) followPeers(known map[uint64]lease.NodeRef) {
 	for _, x := range n.Others() {
 		if known[x.RaftID] != x {

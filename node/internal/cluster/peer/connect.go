@@ -253,7 +253,7 @@ func (t *Transport) dial(r *remote, h Handler) {
 				}
 				l.release()
 			} else if r.ctx.Err() == nil {
-				r.recordFailure(err)
+				r.recordFailure(addr, err)
 				t.cfg.Logger.Debug("cannot dial peer", "layer", layer, "peer", addr, "error", err)
 			}
 			if time.Since(began) > backoffResetAfter && err == nil {

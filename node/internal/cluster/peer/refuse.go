@@ -63,7 +63,7 @@ func (t *Transport) checkHello(h *hello, dialled bool) *RefusedError {
 func (t *Transport) noteRefusal(r *RefusedError, h *hello) {
 	if h != nil {
 		if p := (*t.peers.Load())[h.raftID]; p != nil {
-			p.recordFailure(r)
+			p.recordFailure(r.Addr, r)
 		}
 	}
 	host, _, err := net.SplitHostPort(r.Addr)

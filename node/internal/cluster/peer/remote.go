@@ -21,7 +21,8 @@ type remote struct {
 
 	mu struct {
 		sync.Mutex
-		nodeID, addr          string
+		nodeID, addr          string    // addr is the one of addrs that is dialled next
+		addrs                 [2]string // by source
 		dialing               bool
 		incarnation           uint64 // highest seen
 		since                 time.Time
@@ -37,14 +38,23 @@ func newRemote(ctx context.Context, id uint64) *remote {
 	return r
 }
 
-func (r *remote) configure(nodeID, addr string) {
+// source is where a peer's address came from. Either source can be the outdated one: the registry
+// cannot change without a quorum, and gossip is slow to forget a previous address.
+type source int
+
+const (
+	fromRegistry source = iota
+	fromGossip
+)
+
+func (r *remote) configure(from source, nodeID, addr string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if nodeID != "" {
 		r.mu.nodeID = nodeID
 	}
 	if addr != "" {
-		r.mu.addr = addr
+		r.mu.addr, r.mu.addrs[from] = addr, addr
 	}
 }
 
@@ -71,10 +81,15 @@ func (r *remote) name() (nodeID string, incarnation uint64) {
 	return r.mu.nodeID, r.mu.incarnation
 }
 
-// recordFailure records why a connection attempt failed.
-func (r *remote) recordFailure(err error) {
+// recordFailure records why dialling addr failed, and switches to the peer's other address.
+func (r *remote) recordFailure(addr string, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	for _, other := range r.mu.addrs {
+		if r.mu.addr == addr && other != "" {
+			r.mu.addr = other
+		}
+	}
 	var ref *RefusedError
 	if errors.As(err, &ref) {
 		r.mu.lastRefusal = ref.Error()

@@ -118,13 +118,21 @@ func (t *Transport) self() (Identity, Handler, bool) {
 
 // SetPeer adds or updates a peer. If the peer is down, it is redialled immediately.
 func (t *Transport) SetPeer(id uint64, nodeID, addr string) {
+	t.setPeer(fromRegistry, id, nodeID, addr)
+}
+
+// HintPeer is like SetPeer for an address from gossip. If the two addresses differ, they are dialled
+// in turn.
+func (t *Transport) HintPeer(id uint64, nodeID, addr string) { t.setPeer(fromGossip, id, nodeID, addr) }
+
+func (t *Transport) setPeer(from source, id uint64, nodeID, addr string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.mu.closed || id == 0 || id == t.mu.self.RaftID {
 		return
 	}
 	r := t.remoteLocked(id)
-	r.configure(nodeID, addr)
+	r.configure(from, nodeID, addr)
 	if t.mu.handler != nil && t.mu.self.ClusterID != [16]byte{} {
 		t.dialLocked(r)
 	}

@@ -169,6 +169,33 @@ func TestRestartedPeerComesBack(t *testing.T) {
 }
 
 // A restarted dialer replaces its old connection, even if that still looks alive.
+// After all nodes restart on new addresses, only gossip knows them, in whichever order the node
+// hears from gossip and reads its registry.
+func TestOutdatedAddressDoesNotHideTheCurrentOne(t *testing.T) {
+	for name, set := range map[string]func(a *testNode, current, outdated string){
+		"outdated registry": func(a *testNode, current, outdated string) {
+			a.HintPeer(2, "n2", current)
+			a.SetPeer(2, "n2", outdated)
+		},
+		"outdated gossip": func(a *testNode, current, outdated string) {
+			a.SetPeer(2, "n2", current)
+			a.HintPeer(2, "n2", outdated)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, b, other := startNode(t, 1), startNode(t, 2), startNode(t, 3)
+			a.mu.Lock()
+			a.remoteLocked(2).startDialing() // keeps the dialer from seeing only the first address
+			a.mu.Unlock()
+			set(a, b.addr(), other.addr())
+			r, _ := a.conn(2)
+			_, h, _ := a.self()
+			a.wg.Go(func() { a.dial(r, h) })
+			eventually(t, "connected", func() bool { return a.Up(2) })
+		})
+	}
+}
+
 func TestStaleConnectionIsReplaced(t *testing.T) {
 	b := startNode(t, 2)
 	life := func(incarnation uint64) *testNode {
