@@ -140,16 +140,20 @@ func (n *Agents) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, e
 	case !spec.Between(req.WaitSeconds, 0, lease.MaxWait):
 		return none, problem.BadWait(req.WaitSeconds, lease.MaxWait.Seconds())
 	}
-	seat, err := n.slotOf(ctx, req.AgentID)
+	slot, err := n.slotOf(ctx, req.AgentID)
 	if err != nil {
 		return none, err
 	}
+	closing := n.Closing()
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(req.WaitSeconds*float64(time.Second))+time.Millisecond)
 	defer cancel()
-	if leases := n.leaseWithBackoff(ctx, seat, max(req.Max, 1)); len(leases) > 0 {
+	if leases := n.leaseWithBackoff(ctx, slot, max(req.Max, 1)); len(leases) > 0 {
 		return api.Leases{Tasks: leases}, nil
 	}
-	if ctx.Err() == nil && !n.Closing() && seat.gone() { // the agent was lost or its capabilities changed
+	if closing { // the call did not wait, so an empty response would make the caller spin
+		return none, problem.Draining()
+	}
+	if ctx.Err() == nil && !n.Closing() && slot.gone() { // the agent was lost or its capabilities changed
 		return n.Lease(ctx, req)
 	}
 	return none, nil
@@ -157,26 +161,26 @@ func (n *Agents) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, e
 
 // leaseExcept leases up to limit tasks, excluding the withheld capabilities. It waits for the first
 // until ctx ends or the agent's slot is closed.
-func (n *Agents) leaseExcept(ctx context.Context, seat *agentSlot, limit int, withheld []string) []api.Lease {
-	w := seat.worker(n.Sched, n.standing(seat))
-	defer seat.done(w)
+func (n *Agents) leaseExcept(ctx context.Context, slot *agentSlot, limit int, withheld []string) []api.Lease {
+	w := slot.worker(n.Sched, n.standing(slot))
+	defer slot.done(w)
 	if len(withheld) > 0 {
-		w.UpdateCapabilities(without(seat.caps, withheld))
-		defer w.UpdateCapabilities(seat.caps)
+		w.UpdateCapabilities(without(slot.caps, withheld))
+		defer w.UpdateCapabilities(slot.caps)
 	}
 	for turn := 0; ; turn++ {
-		freed := n.Holds.CapacityFreed(seat.agent, &seat.limits)
-		room, caps, alone := n.reserveCapacity(ctx, seat, limit)
-		caps = n.trusted(ctx, seat.agent, without(caps, withheld))
+		freed := n.Holds.CapacityFreed(slot.agent, &slot.limits)
+		room, caps, alone := n.reserveCapacity(ctx, slot, limit)
+		caps = n.trusted(ctx, slot.agent, without(caps, withheld))
 		var leases []api.Lease
 		if room > 0 {
-			leases = n.leaseOnce(ctx, seat, w, caps, room, alone)
+			leases = n.leaseOnce(ctx, slot, w, caps, room, alone)
 		}
-		if seat.limits.Limited() {
-			n.Holds.Release(seat.agent, room)
+		if slot.limits.Limited() {
+			n.Holds.Release(slot.agent, room)
 		}
 		switch {
-		case len(leases) > 0 || ctx.Err() != nil || n.Closing() || seat.gone():
+		case len(leases) > 0 || ctx.Err() != nil || n.Closing() || slot.gone():
 			return leases
 		case (room == 0 || !alone) && !n.awaitCapacity(ctx, alone, freed, turn): // at its limit: wait for capacity
 			return nil

@@ -151,7 +151,7 @@ func (w *work) Welcome() (api.WorkWelcome, []api.SessionEvent) { return w.welcom
 // stalledPause is how often a session with a stalled connection checks it again.
 const stalledPause = 100 * time.Millisecond
 
-// Take waits for up to limit tasks. It returns none when ctx ends. A stalled connection
+// Take waits for up to limit tasks. It returns none when ctx ends or the node stops. A stalled connection
 // gets no tasks, because they would be stuck there until their leases expired.
 func (w *work) Take(ctx context.Context, limit int) ([]api.Lease, error) {
 	for ctx.Err() == nil && w.n.Ctx.Err() == nil {
@@ -165,6 +165,9 @@ func (w *work) Take(ctx context.Context, limit int) ([]api.Lease, error) {
 		}
 		w.session.wanted.Store(int64(limit))
 		got, err := w.n.Lease(ctx, api.LeaseRequest{AgentID: w.agent, Max: min(limit, lease.MaxLeases), WaitSeconds: lease.MaxWait.Seconds()})
+		if len(got.Tasks) == 0 && w.n.Closing() { // the session is about to move to another node
+			break
+		}
 		if err == nil && (len(got.Tasks) == 0 || w.conn.Stalled()) {
 			w.returnUnsent(got.Tasks)
 			continue

@@ -240,3 +240,23 @@ func (b *startCounter) times(id string) int {
 	defer b.mu.Unlock()
 	return b.count[id]
 }
+
+// A stopping node does not wait for tasks. It says so, because a caller would repeat the request at
+// once after an empty response.
+func TestStoppingNodeRejectsLeaseRequests(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {
+		n := c.Leader(1)
+		n.MustRegister("a", "x:y")
+		if got, err := n.Lease(t.Context(), api.LeaseRequest{AgentID: "a"}); err != nil || len(got.Tasks) != 0 {
+			t.Fatalf("before the stop: %+v, %v", got, err)
+		}
+		c.Partition(n) // the leadership transfer now takes until its timeout
+		var stop sync.WaitGroup
+		defer stop.Wait()
+		stop.Go(n.Stop)
+		c.Advance(100 * time.Millisecond)
+		if _, err := n.Lease(t.Context(), api.LeaseRequest{AgentID: "a", WaitSeconds: 30}); nodetest.Code(err) != "draining" {
+			t.Errorf("during the stop: %v, want draining", err)
+		}
+	})
+}
