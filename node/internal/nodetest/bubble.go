@@ -29,6 +29,7 @@ func Bubble(t *testing.T, test func(*testing.T)) {
 	t.Setenv("NODETEST", "1") // panics in a parallel test
 	emptyPools()
 	defer emptyPools()
+	defer debug.SetGCPercent(debug.SetGCPercent(400)) // trades memory for a tenth of the CPU time
 	watchdog := time.AfterFunc(realTimeout, func() {
 		debug.SetTraceback("all")
 		panic(t.Name() + " hangs: look for a goroutine in the bubble that is not marked durable")

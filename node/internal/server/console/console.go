@@ -7,7 +7,6 @@ import (
 	"crypto/sha256"
 	"embed"
 	"encoding/hex"
-	"html/template"
 	"log/slog"
 	"net/http"
 	"net/url"
@@ -38,7 +37,6 @@ type Config struct {
 type server struct {
 	table  *ops.Table
 	cfg    Config
-	pages  map[string]*template.Template
 	frames frames
 	pulse  changeNotifier
 	shared pageCache
@@ -55,7 +53,6 @@ func New(table *ops.Table, cfg Config) http.Handler {
 		cfg.Gate = limiter.New(limiter.Config{})
 	}
 	s := &server{table: table, cfg: cfg}
-	s.pages = parse()
 	mux := http.NewServeMux()
 	for path, p := range map[string]struct {
 		uses string
@@ -232,7 +229,7 @@ func (v *visit) render(p *page) {
 // write renders a page into a buffer before sending it.
 func (s *server) write(w http.ResponseWriter, p *page) {
 	var b bytes.Buffer
-	if err := s.pages[p.Name].ExecuteTemplate(&b, "page", p); err != nil {
+	if err := templates()[p.Name].ExecuteTemplate(&b, "page", p); err != nil {
 		s.cfg.Logger.Error("cannot render a console page", "layer", "L2", "page", p.Name, "error", err)
 		http.Error(w, "cannot render this page; see the node's log", http.StatusInternalServerError)
 		return

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 	"unicode"
 	"unicode/utf8"
@@ -15,8 +16,8 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// parse parses the templates. Each page combines the frame with its own template.
-func parse() map[string]*template.Template {
+// templates parses the templates on first use. Each page combines the frame with its own template.
+var templates = sync.OnceValue(func() map[string]*template.Template {
 	base := template.New("").Funcs(templateFuncs)
 	read := func(t *template.Template, name string) *template.Template {
 		b, _ := files.ReadFile("ui/" + name + ".html") // embedded
@@ -28,7 +29,7 @@ func parse() map[string]*template.Template {
 		out[name] = read(template.Must(base.Clone()), name)
 	}
 	return out
-}
+})
 
 // between matches the white space around table and list elements. It is invisible, but adds
 // thousands of DOM nodes to a long list.

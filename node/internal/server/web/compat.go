@@ -13,11 +13,8 @@ func (s *server) registerCompatAPI(mux *http.ServeMux) {
 		list = append(list, operation{o, jsonHandler(o)})
 		mux.Handle(o.Method+" "+o.Path, s.handler(list[len(list)-1]))
 	}
-	doc, at := openAPI(list), "GET "+s.cfg.BesidePrefix
-	mux.HandleFunc(at+"/v1/openapi.json", func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		_, _ = w.Write(doc)
-	})
+	at := "GET " + s.cfg.BesidePrefix
+	mux.HandleFunc(at+"/v1/openapi.json", openAPIHandler(list))
 	mux.HandleFunc(at+"/v1/health", func(w http.ResponseWriter, _ *http.Request) {
 		if err := s.ready(); err != nil {
 			s.fail(w, err)

@@ -2,16 +2,27 @@ package web
 
 import (
 	"encoding/json"
+	"net/http"
 	"reflect"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 )
+
+// openAPIHandler serves the OpenAPI document. It is generated on first use, to keep start-up fast.
+func openAPIHandler(list []operation) http.HandlerFunc {
+	doc := sync.OnceValue(func() []byte { return openAPI(list) })
+	return func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write(doc())
+	}
+}
 
 // openAPI generates the OpenAPI document for list. Struct tags supply field names (json),
 // descriptions (doc), allowed values (enum) and shared schemas (schema; see namedSchema).

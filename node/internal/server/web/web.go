@@ -119,14 +119,10 @@ func New(node Node, table *ops.Table, cfg Config) http.Handler {
 		mux.Handle("/ui/", s.withCallerAndLimit(formLimit, cfg.Console))
 		mux.Handle("GET /{$}", http.RedirectHandler("/ui/", http.StatusSeeOther))
 	}
-	doc := openAPI(list)
 	if cfg.ExtraOps != nil {
 		s.registerCompatAPI(mux)
 	}
-	mux.HandleFunc("GET /openapi.json", func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		_, _ = w.Write(doc)
-	})
+	mux.HandleFunc("GET /openapi.json", openAPIHandler(list))
 	mux.HandleFunc("GET /llms.txt", s.llmsPage(""))
 	mux.HandleFunc("GET /llms-full.txt", s.llmsPage(everyOperation(list)))
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { s.write(w, 200, map[string]string{"status": "alive"}) })
