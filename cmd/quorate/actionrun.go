@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
+	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/client/execagent"
@@ -81,7 +83,7 @@ func (c *actionRunCmd) intent(con console) (a api.ActionRequest, stdin []byte, e
 	if c.Stdin && c.Input == "-" {
 		return a, nil, errors.New("--stdin and --input - cannot both read standard input")
 	}
-	a = api.ActionRequest{AgentID: cmp.Or(c.Agent, callerName("")+"@"+hostname()), TaskSpec: api.TaskSpec{Action: action, Target: target, IdempotencyKey: string(c.Key),
+	a = api.ActionRequest{AgentID: cmp.Or(c.Agent, callerName("")+"@"+logins.Hostname()), TaskSpec: api.TaskSpec{Action: action, Target: target, IdempotencyKey: string(c.Key),
 		Guarantee: c.Guarantee, Description: c.Desc, FleetID: c.Fleet, SessionID: c.Session, LeaseSeconds: c.Lease.Seconds()}}
 	if a.Input, err = readInput("--input", c.Input, con.in); err != nil {
 		return a, nil, err
@@ -146,7 +148,7 @@ func (c *actionRunCmd) Run(ctx context.Context, con console) error {
 		say(con.err, "the result was deleted when the task retention period expired\n")
 	}
 	if len(v.Result) > 0 {
-		say(con.out, "%s\n", jsonText(v.Result))
+		say(con.out, "%s\n", display.JSON(v.Result))
 	}
 	return nil
 }

@@ -7,12 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/user"
 	"strings"
 	"time"
 
 	"github.com/alecthomas/kong"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/client"
@@ -66,7 +66,7 @@ func withVerifier(verify json.RawMessage, person string) (json.RawMessage, error
 	if _, ok := hook["person"]; ok {
 		return nil, fmt.Errorf("--verify already names a person; remove --verify-by %s", person)
 	}
-	hook["person"] = jsonOf(person)
+	hook["person"], _ = json.Marshal(person) // cannot fail
 	return json.Marshal(hook)
 }
 
@@ -98,26 +98,11 @@ func hookFlag(name, v, onFailure string) (json.RawMessage, error) {
 	return json.Marshal(hook)
 }
 
-func whoami() string {
-	if a := os.Getenv("QUORATE_ACTOR"); a != "" {
-		return a
-	}
-	if u, err := user.Current(); err == nil {
-		return u.Username
-	}
-	return "unknown"
-}
-
-func hostname() string {
-	if h, err := os.Hostname(); err == nil {
-		return h
-	}
-	return "localhost"
-}
-
 // callerName returns the caller's name: the given agent, else the agent running this command, else the
 // user.
-func callerName(agent string) string { return cmp.Or(agent, os.Getenv("QUORATE_AGENT_ID"), whoami()) }
+func callerName(agent string) string {
+	return cmp.Or(agent, os.Getenv("QUORATE_AGENT_ID"), logins.User())
+}
 
 // byFlag names the person who makes a decision.
 type byFlag struct {

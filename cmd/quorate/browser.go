@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
@@ -78,7 +79,7 @@ func (c *consoleCmd) leaveSocket(ctx context.Context) error {
 		return err
 	}
 	defer cl.Close()
-	x, err := publicEndpoints(ctx, cl)
+	x, err := logins.PublicEndpoints(ctx, cl)
 	if err != nil {
 		return err
 	}

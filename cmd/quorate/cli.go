@@ -1,19 +1,12 @@
 package main
 
 import (
-	"crypto/tls"
-	"crypto/x509"
-	"errors"
 	"fmt"
-	"io"
-	"os"
-	"strings"
 	"time"
 
 	"github.com/alecthomas/kong"
 
-	"github.com/quorate/quorate/node/api/authority"
-	"github.com/quorate/quorate/node/api/textfile"
+	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/client"
 )
 
@@ -94,15 +87,9 @@ func (f apiFlags) client() (*client.Client, error) { return f.clientWithRetry(f.
 
 // clientWithRetry returns a client that retries for the given duration, or forever if it is 0.
 func (f apiFlags) clientWithRetry(patience time.Duration) (*client.Client, error) {
-	conf, err := f.tls()
-	if err != nil {
-		return nil, usageError{err}
-	}
-	c, err := client.New(client.Config{URLs: f.API, Token: f.Token, Actor: f.actor, Traceparent: os.Getenv("TRACEPARENT"), Patience: patience, TLS: conf, Lines: true})
-	if err != nil {
-		return nil, usageError{err}
-	}
-	return c, nil
+	c, err := logins.NewClient(client.Config{URLs: f.API, Token: f.Token, Actor: f.actor, Patience: patience},
+		logins.TLS{CA: f.TLSCA, Cert: f.TLSCert, Key: f.TLSKey, OnNewCA: f.onNewCA})
+	return c, asUsage(err)
 }
 
 // withClient creates a client, calls question with it, and closes it.
@@ -115,50 +102,65 @@ func withClient[T any](f apiFlags, question func(*client.Client) (T, error)) (an
 	return question(cl)
 }
 
-func (f apiFlags) tls() (*tls.Config, error) {
-	if f.TLSCA == "" && f.TLSCert == "" && f.TLSKey == "" {
-		return nil, nil
-	}
-	if (f.TLSCert == "") != (f.TLSKey == "") {
-		return nil, errors.New("--tls-cert and --tls-key must be used together")
-	}
-	conf := &tls.Config{MinVersion: tls.VersionTLS12}
-	if strings.HasPrefix(f.TLSCA, authority.Scheme) {
-		var err error
-		if conf, err = authority.Follow(f.TLSCA, f.onNewCA); err != nil {
-			return nil, fmt.Errorf("--tls-ca: %w", err)
-		}
-	} else if f.TLSCA != "" {
-		b, err := readPEM(f.TLSCA)
-		if err != nil {
-			return nil, fmt.Errorf("--tls-ca: %w", err)
-		}
-		if conf.RootCAs = x509.NewCertPool(); !conf.RootCAs.AppendCertsFromPEM(b) {
-			return nil, fmt.Errorf("--tls-ca: %s contains no PEM certificate", f.TLSCA)
+// AfterApply fills in missing connection flags from the saved login. An explicit --login overrides
+// environment variables.
+func (f *apiFlags) AfterApply(k *kong.Context) error {
+	typed := map[string]bool{}
+	for _, p := range k.Path {
+		if p.Flag != nil {
+			typed[p.Flag.Name] = true
 		}
 	}
-	if f.TLSCert != "" {
-		cert, err := readPEM(f.TLSCert)
-		key, keyErr := readPEM(f.TLSKey)
-		if err = errors.Join(err, keyErr); err != nil {
-			return nil, fmt.Errorf("--tls-cert, --tls-key: %w", err)
+	if typed["login"] {
+		if !typed["api"] {
+			f.API = nil
 		}
-		c, err := tls.X509KeyPair(cert, key)
-		if err != nil {
-			return nil, fmt.Errorf("--tls-cert, --tls-key: %w", err)
+		if !typed["token"] {
+			f.Token = ""
 		}
-		conf.Certificates = []tls.Certificate{c}
+		if !typed["tls-ca"] {
+			f.TLSCA = ""
+		}
 	}
-	return conf, nil
+	return f.complete()
 }
 
-// readPEM reads a certificate or key file. It accepts a byte-order mark and UTF-16, and does not
-// validate the encoding of text outside the PEM blocks.
-func readPEM(name string) ([]byte, error) {
-	f, err := os.Open(name)
+// complete fills in missing connection flags from a saved login. Unless --login is set, it uses a
+// saved token only for that login's own addresses.
+func (f *apiFlags) complete() error {
+	all, err := logins.Read()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	defer f.Close()
-	return io.ReadAll(textfile.NewReader(f))
+	var x *logins.Login
+	switch {
+	case f.Login != "":
+		if x = all.Clusters[f.Login]; x == nil {
+			if a := logins.OfAgent(f.Login); a != nil {
+				x = &a.Login
+			}
+		}
+		if x == nil {
+			return fmt.Errorf("--login %s: no such login; run `quorate login` to list them", f.Login)
+		}
+	case len(f.API) > 0:
+		x = all.At(f.API)
+	default:
+		x = all.Clusters[all.Last]
+	}
+	if x != nil {
+		if len(f.API) == 0 {
+			f.API = x.API
+		}
+		if f.Token == "" {
+			f.Token = x.Token
+		}
+		if f.TLSCA == "" {
+			f.TLSCA, f.onNewCA = x.CA(), x.Follow
+		}
+	}
+	if len(f.API) == 0 {
+		f.API = []string{"http://127.0.0.1:7700"}
+	}
+	return nil
 }

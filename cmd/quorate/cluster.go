@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/connect"
+	"github.com/quorate/quorate/cmd/quorate/internal/hook"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
@@ -240,7 +242,7 @@ func (c *doctorCmd) Run(ctx context.Context, con console) error {
 	if err != nil {
 		return err
 	}
-	d.Checks = append(append(d.Checks, checkHook()...), checkLocal(ctx)...)
+	d.Checks = slices.Concat(d.Checks, hook.Check(), connect.CheckProxy(ctx))
 	if c.JSON {
 		if err := printJSON(con.out, d); err != nil {
 			return err

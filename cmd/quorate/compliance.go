@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
@@ -75,7 +76,7 @@ func (c *packShowCmd) Run(ctx context.Context, con console) error {
 		return asJSON(con, p, err)
 	}
 	if isTerminal(con.out) {
-		p.Text = escapeLines(p.Text)
+		p.Text = display.EscapeLines(p.Text)
 	}
 	_, err = io.WriteString(con.out, p.Text)
 	return err

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
@@ -51,7 +52,7 @@ func (c *credentialPutCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	if c.CA != "" {
-		b, err := readPEM(c.CA)
+		b, err := logins.ReadPEM(c.CA)
 		if err == nil && len(b) == 0 { // an empty CA would select the system roots
 			err = errors.New("the file is empty")
 		}

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/hook"
+	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/client"
@@ -145,7 +147,7 @@ func (c *handoffGiveCmd) offer(in io.Reader) (o api.Offer, err error) {
 // saves that context, so a person can hand off the work of an agent that has stopped.
 func savedPack(ctx context.Context, cl *client.Client, task string, p *api.Pack) error {
 	t, err := cl.Task(ctx, task, 0)
-	saved, ok := packOf(t.Checkpoint)
+	saved, ok := hook.SavedPack(t.Checkpoint)
 	if err != nil || !ok { // other kinds of checkpoint reach the next holder unchanged
 		return err
 	}
@@ -218,7 +220,7 @@ func (c *replyFlags) reply(reason string) api.HandoffReply {
 	if c.AgentID != "" {
 		return api.HandoffReply{AgentID: c.AgentID, Reason: reason}
 	}
-	return api.HandoffReply{Person: cmp.Or(c.By, whoami()), Reason: reason}
+	return api.HandoffReply{Person: cmp.Or(c.By, logins.User()), Reason: reason}
 }
 
 type handoffAcceptCmd struct {

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
 )
 
 // commandGroups is the layout of the top-level help. Visible commands that are in no group are
@@ -34,7 +36,7 @@ func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 		return err
 	}
 	if list := examplesOf(command); len(list) > 0 {
-		say(&b, "\nExamples:\n  %s\n", lines(strings.Join(list, "\n  ")))
+		say(&b, "\nExamples:\n  %s\n", display.Lines(strings.Join(list, "\n  ")))
 	}
 	_, err := io.WriteString(ctx.Stdout, b.String())
 	return err

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/coding"
+	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node"
 )
 
@@ -33,30 +34,30 @@ func BenchmarkHook(b *testing.B) {
 	if out, err := exec.Command("git", "init", "-q", repo).CombinedOutput(); err != nil {
 		b.Fatalf("%v: %s", err, out)
 	}
-	x := &agentLogin{login: login{API: []string{"http://" + n.APIAddr()}}, Name: "bench", host: coding.ClaudeCode}
-	if err := x.save(); err != nil {
+	x := &logins.Agent{Login: logins.Login{API: []string{"http://" + n.APIAddr()}}, Name: "bench", Program: coding.ClaudeCode}
+	if err := x.Save(); err != nil {
 		b.Fatal(err)
 	}
 	took := map[string][]time.Duration{}
-	tell := func(what string, session int, event string) {
-		var out, said bytes.Buffer
+	send := func(what string, session int, event string) {
+		var out, stderr bytes.Buffer
 		in := fmt.Sprintf(`{"session_id":"s%d","cwd":%q,%s}`, session, repo, event)
 		began := time.Now()
-		handleHookEvent(b.Context(), console{strings.NewReader(in), &out, &said})
+		handleHookEvent(b.Context(), console{strings.NewReader(in), &out, &stderr})
 		took[what] = append(took[what], time.Since(began))
-		if said.Len() > 0 || strings.Contains(out.String(), "deny") {
-			b.Fatal(what, out.String(), said.String())
+		if stderr.Len() > 0 || strings.Contains(out.String(), "deny") {
+			b.Fatal(what, out.String(), stderr.String())
 		}
 	}
 	edit := func(session, file int) string {
 		return fmt.Sprintf(`"hook_event_name":"PreToolUse","tool_name":"Edit","tool_input":{"file_path":%q}`, filepath.Join(repo, fmt.Sprintf("%d-%d.go", session, file)))
 	}
 	for s := 0; b.Loop(); s++ {
-		tell("start", s, `"hook_event_name":"SessionStart"`)
-		tell("first-edit", s, edit(s, 0))
-		tell("edit", s, edit(s, 1))
-		tell("same-file", s, edit(s, 1))
-		tell("end", s, `"hook_event_name":"SessionEnd"`)
+		send("start", s, `"hook_event_name":"SessionStart"`)
+		send("first-edit", s, edit(s, 0))
+		send("edit", s, edit(s, 1))
+		send("same-file", s, edit(s, 1))
+		send("end", s, `"hook_event_name":"SessionEnd"`)
 	}
 	for what, all := range took {
 		slices.Sort(all)

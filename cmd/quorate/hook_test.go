@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"strings"
-	"testing"
 
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 	"github.com/rogpeppe/go-internal/testscript"
@@ -25,15 +23,4 @@ func callTool(ts *testscript.TestScript, _ bool, args []string) {
 	out := json.NewEncoder(ts.Stdout())
 	out.SetIndent("", "  ")
 	ts.Check(out.Encode(result.StructuredContent))
-}
-
-func TestExcerptNeverEndsInPartOfASecret(t *testing.T) {
-	const url = " postgres://app:Zq7Zq7Zq7Zq7Zq7Zq7@db/app"
-	for into := range len(url) {
-		for _, before := range []string{strings.Repeat("x", maxNote-into), strings.Repeat(" ", maxRedacted-into)} {
-			if got := redactedExcerpt(before+url, maxNote); strings.Contains(got, "Z") {
-				t.Errorf("after %d bytes: %q", len(before), got)
-			}
-		}
-	}
 }

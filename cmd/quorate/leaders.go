@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
@@ -23,7 +24,7 @@ func (c *agentLeadersCmd) Run(ctx context.Context, con console) error {
 	}
 	var rows [][]string
 	for _, l := range list.Leaders {
-		rows = append(rows, []string{escapeLine(l.FleetID), dash(escapeLine(l.LeaderID)), strconv.FormatUint(l.Term, 10), ago(l.Since), dash(escapeLine(strings.Join(l.Candidates, " ")))})
+		rows = append(rows, []string{display.EscapeLine(l.FleetID), dash(display.EscapeLine(l.LeaderID)), strconv.FormatUint(l.Term, 10), ago(l.Since), dash(display.EscapeLine(strings.Join(l.Candidates, " ")))})
 	}
 	table(con.out, "FLEET LEADER TERM SINCE CANDIDATES", rows)
 	return nil

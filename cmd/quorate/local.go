@@ -9,6 +9,7 @@ import (
 	"net/http/httputil"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -29,7 +30,7 @@ func (c *localCmd) Run(ctx context.Context, con console) error {
 		}
 		return say(con.out, "%s\n", c.Token)
 	}
-	addr, err := onLoopback(c.Listen)
+	addr, err := logins.LoopbackAddress(c.Listen, 7799)
 	if err != nil {
 		return usageError{fmt.Errorf("--listen %w", err)}
 	}
@@ -46,7 +47,7 @@ func (c *localCmd) Run(ctx context.Context, con console) error {
 		return relayMCP(ctx, con, cl, c.Token)
 	}
 	if c.bySocket() { // proxying the admin socket would give every local program admin rights
-		x, err := publicEndpoints(ctx, cl)
+		x, err := logins.PublicEndpoints(ctx, cl)
 		if err != nil {
 			return err
 		}
@@ -72,16 +73,6 @@ func (c *localCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	return nil
-}
-
-// onLoopback adds the default port to s and checks that it is a loopback address.
-func onLoopback(s string) (string, error) {
-	addr, err := api.Address(s, 7799)
-	host, _, _ := net.SplitHostPort(addr)
-	if ip := net.ParseIP(host); err != nil || host != "localhost" && (ip == nil || !ip.IsLoopback()) {
-		return "", fmt.Errorf("%s: want a loopback address such as 127.0.0.1:7799", s)
-	}
-	return addr, nil
 }
 
 // rejectCrossOrigin rejects cross-origin browser requests and DNS rebinding attacks.

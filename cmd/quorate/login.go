@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/authority"
 )
@@ -33,7 +34,7 @@ type loginCmd struct {
 // Run saves a cluster's address, CA fingerprint and token. It reads the token from standard input
 // to keep it out of the process list.
 func (c *loginCmd) Run(ctx context.Context, con console) error {
-	all, err := readLogins()
+	all, err := logins.Read()
 	if err != nil {
 		return err
 	}
@@ -42,12 +43,12 @@ func (c *loginCmd) Run(ctx context.Context, con console) error {
 			return usageError{fmt.Errorf("no saved login named %q", c.Forget)}
 		}
 		delete(all.Clusters, c.Forget)
-		return all.save()
+		return all.Save()
 	}
 	if len(c.URL) == 0 {
 		return c.list(con, all)
 	}
-	x := &login{API: c.URL}
+	x := &logins.Login{API: c.URL}
 	for i, u := range x.API {
 		if !strings.Contains(u, "://") {
 			x.API[i] = "https://" + u
@@ -69,21 +70,21 @@ func (c *loginCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	all.Clusters[name], all.Last = x, name
-	if err := all.save(); err != nil {
+	if err := all.Save(); err != nil {
 		return err
 	}
 	say(con.out, "logged in to %s; it is now the default cluster\n", name)
 	return nil
 }
 
-func (c *loginCmd) list(con console, all *logins) error {
+func (c *loginCmd) list(con console, all *logins.Saved) error {
 	var rows [][]string
 	for _, name := range slices.Sorted(maps.Keys(all.Clusters)) {
 		x, used := all.Clusters[name], ""
 		if name == all.Last {
 			used = "yes"
 		}
-		rows = append(rows, []string{name, strings.Join(x.API, ","), dash(x.Authority + x.TLSCA), dash(used)})
+		rows = append(rows, []string{name, strings.Join(x.API, ","), dash(x.CA()), dash(used)})
 	}
 	table(con.out, "NAME API CA DEFAULT", rows)
 	return nil
@@ -91,7 +92,7 @@ func (c *loginCmd) list(con console, all *logins) error {
 
 // resolveCA determines which CA to trust. If none was given, it fetches the node's CA fingerprint and
 // asks the user to confirm it.
-func (c *loginCmd) resolveCA(ctx context.Context, con console, x *login) error {
+func (c *loginCmd) resolveCA(ctx context.Context, con console, x *logins.Login) error {
 	u, err := url.Parse(x.API[0])
 	switch {
 	case err != nil || u.Host == "":
@@ -103,7 +104,7 @@ func (c *loginCmd) resolveCA(ctx context.Context, con console, x *login) error {
 	case c.TLSCA != "":
 		return nil
 	case u.Scheme == "http":
-		if ip := net.ParseIP(u.Hostname()); u.Hostname() != "localhost" && (ip == nil || !ip.IsLoopback()) {
+		if !logins.IsLoopback(u.Hostname()) {
 			return usageError{errors.New("refusing to send a token without TLS; use https://")}
 		}
 		return nil
@@ -165,11 +166,10 @@ func readToken(con console) (string, error) {
 
 // try checks the login with a request that every role may make, and returns the name to save it
 // under.
-func (c *loginCmd) try(ctx context.Context, x *login) (string, error) {
-	f := apiFlags{API: x.API, Token: x.Token, TLSCA: x.TLSCA + x.Authority, Patience: 5 * time.Second}
-	cl, err := f.client()
+func (c *loginCmd) try(ctx context.Context, x *logins.Login) (string, error) {
+	cl, err := x.Client(5*time.Second, nil)
 	if err != nil {
-		return "", err
+		return "", usageError{err}
 	}
 	defer cl.Close()
 	if _, err := cl.Tasks(ctx, api.TaskFilter{Limit: 1}); err != nil {
@@ -182,5 +182,5 @@ func (c *loginCmd) try(ctx context.Context, x *login) (string, error) {
 	if v, err := cl.Cluster(ctx); err == nil {
 		return v.Cluster, nil
 	}
-	return hostPort(x.API[0]), nil // the token may not be allowed to read the cluster status
+	return logins.HostPort(x.API[0]), nil // the token may not be allowed to read the cluster status
 }

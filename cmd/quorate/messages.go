@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"os"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
+	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
@@ -26,7 +28,7 @@ func (c *correspondent) is() api.Correspondent {
 	if c.AgentID != "" {
 		return api.Correspondent{AgentID: c.AgentID}
 	}
-	return api.Correspondent{Person: cmp.Or(c.By, whoami())}
+	return api.Correspondent{Person: cmp.Or(c.By, logins.User())}
 }
 
 type messageSendCmd struct {
@@ -82,7 +84,7 @@ func (c *messageReadCmd) Run(ctx context.Context, con console) error {
 		var rows [][]string
 		for i := range list.Messages {
 			m := &list.Messages[i]
-			rows = append(rows, []string{escapeLine(m.Sender.Name()), ago(m.Timestamp), dash(m.TaskID), m.Message.Intent, escapeLine(said(m.Message.Payload))})
+			rows = append(rows, []string{display.EscapeLine(m.Sender.Name()), ago(m.Timestamp), dash(m.TaskID), m.Message.Intent, display.EscapeLine(said(m.Message.Payload))})
 		}
 		table(con.out, "FROM AGE TASK INTENT MESSAGE", rows)
 	}

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
@@ -61,7 +62,7 @@ func (c *pitfallFindCmd) Run(ctx context.Context, con console) error {
 	}
 	var rows [][]string
 	for _, p := range list.Pitfalls {
-		rows = append(rows, []string{p.PitfallID, strconv.Itoa(p.Reports), escapeLine(p.Tool), escapeLine(p.WrittenBy), escapeLine(p.Error), dash(escapeLine(p.Fix))})
+		rows = append(rows, []string{p.PitfallID, strconv.Itoa(p.Reports), display.EscapeLine(p.Tool), display.EscapeLine(p.WrittenBy), display.EscapeLine(p.Error), dash(display.EscapeLine(p.Fix))})
 	}
 	table(con.out, "ID REPORTS TOOL BY ERROR FIX", rows)
 	return nil

@@ -10,10 +10,14 @@ import (
 	"time"
 	"unicode"
 
+	"golang.org/x/term"
 	eastasian "golang.org/x/text/width"
 
-	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
 )
+
+// Short names for the functions that nearly every command uses.
+var say, short = display.Say, display.Short
 
 // printJSON prints v as indented JSON. It also escapes non-ASCII control characters, which
 // encoding/json leaves as is.
@@ -22,7 +26,7 @@ func printJSON(w io.Writer, v any) error {
 	if err != nil {
 		return err
 	}
-	return say(w, "%s\n", jsonText(b))
+	return say(w, "%s\n", display.JSON(b))
 }
 
 // asJSON returns err if it is non-nil, and otherwise prints answer as JSON.
@@ -31,43 +35,6 @@ func asJSON(con console, answer any, err error) error {
 		return err
 	}
 	return printJSON(con.out, answer)
-}
-
-// lines is text whose newlines say preserves.
-type lines string
-
-// jsonText is JSON that say escapes for a terminal while keeping it valid.
-type jsonText []byte
-
-// say is like fmt.Fprintf, but escapes control characters in its arguments, which may be untrusted.
-func say(w io.Writer, format string, args ...any) error {
-	for i, a := range args {
-		switch a := a.(type) {
-		case string:
-			args[i] = escapeLine(a)
-		case error:
-			args[i] = escapeLines(a.Error())
-		case lines:
-			args[i] = escapeLines(string(a))
-		case jsonText:
-			args[i] = a.shown()
-		}
-	}
-	_, err := fmt.Fprintf(w, format, args...)
-	return err
-}
-
-// shown replaces non-ASCII control characters with JSON escapes.
-func (j jsonText) shown() string {
-	var out strings.Builder
-	for _, c := range string(j) {
-		if c >= 0x7f && text.Shown(string(c)) != string(c) {
-			fmt.Fprintf(&out, "\\u%04x", c)
-		} else {
-			out.WriteRune(c)
-		}
-	}
-	return out.String()
 }
 
 // table prints rows as aligned columns under a header. It escapes control characters and ignores
@@ -80,7 +47,7 @@ func table(w io.Writer, header string, rows [][]string) {
 			if i == len(widths) {
 				widths = append(widths, 0)
 			}
-			r[i] = escapeLine(r[i])
+			r[i] = display.EscapeLine(r[i])
 			widths[i] = max(widths[i], width(r[i]))
 		}
 	}
@@ -116,25 +83,6 @@ func cell(r rune) int {
 	return 1
 }
 
-var painted = regexp.MustCompile("(?s)^(\x1b\\[[0-9]+m)(.*)(\x1b\\[0m)$")
-
-// escapeLine escapes s for display on one terminal line. It preserves color added by paint.
-func escapeLine(s string) string {
-	if m := painted.FindStringSubmatch(s); m != nil {
-		return m[1] + text.Shown(m[2]) + m[3]
-	}
-	return text.Shown(s)
-}
-
-// escapeLines escapes each line of a text.
-func escapeLines(s string) string {
-	lines := strings.Split(s, "\n")
-	for i, l := range lines {
-		lines[i] = escapeLine(l)
-	}
-	return strings.Join(lines, "\n")
-}
-
 func ago(t *time.Time) string {
 	if t == nil || t.IsZero() {
 		return "-"
@@ -146,7 +94,7 @@ func dash(s string) string {
 	if s == "" {
 		return "-"
 	}
-	return escapeLine(s)
+	return display.EscapeLine(s)
 }
 
 // paint colors s if w is a terminal and NO_COLOR is unset (see no-color.org).
@@ -165,13 +113,11 @@ const (
 	grey   = 90
 )
 
-func short(s string, n int) string {
-	s = escapeLine(strings.Join(strings.Fields(s), " "))
-	if r := []rune(s); len(r) > n {
-		return string(r[:n-1]) + "…"
-	}
-	return s
-}
-
 // second formats t as RFC 3339 in UTC.
 func second(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+// isTerminal reports whether a standard stream is a terminal.
+func isTerminal(stream any) bool {
+	f, ok := stream.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
+}

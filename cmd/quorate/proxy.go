@@ -3,10 +3,8 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"net/http"
 	"net/http/httputil"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -17,30 +15,6 @@ import (
 
 // bySocket reports whether the command connects through a node's admin socket.
 func (f *apiFlags) bySocket() bool { return strings.HasPrefix(f.API[0], "unix:") }
-
-// publicEndpoints returns the cluster's network API addresses, starting with the responding node, and its
-// CA fingerprint. It does not include a token.
-func publicEndpoints(ctx context.Context, cl *client.Client) (x login, err error) {
-	v, err := cl.Cluster(ctx)
-	if err != nil {
-		return x, err
-	}
-	scheme := "http://"
-	if x.Authority = v.Authority; x.Authority != "" {
-		scheme = "https://"
-	}
-	for _, n := range v.Nodes {
-		if at := scheme + n.APIAddr; n.NodeID == v.NodeID {
-			x.API = slices.Insert(x.API, 0, at)
-		} else if n.APIAddr != "" {
-			x.API = append(x.API, at)
-		}
-	}
-	if len(x.API) == 0 {
-		return x, errors.New("the node did not report an API address")
-	}
-	return x, nil
-}
 
 // nodeListInterval is how often a proxy refreshes its node list.
 const nodeListInterval = 30 * time.Second

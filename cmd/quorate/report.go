@@ -9,12 +9,18 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/connect"
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
 
 // usageError is an error in the command line. It results in exit code 2.
 type usageError struct{ error }
+
+func isUsage(err error) bool {
+	return errors.As(err, new(usageError)) || errors.As(err, new(connect.UsageError))
+}
 
 // exitError is an error with a command-specific exit code.
 type exitError struct {
@@ -32,24 +38,24 @@ func report(w io.Writer, asJSON bool, err error) int {
 		return exitDone
 	}
 	var exit exitError
-	var usage usageError
+	usage := isUsage(err)
 	e := problem(err)
 	switch {
 	case asJSON:
 		b, _ := json.Marshal(e) // cannot fail
-		say(w, "%s\n", jsonText(b))
-	case !errors.As(err, &usage) && errors.As(err, new(*api.Error)):
-		say(w, "quorate: L%d %s: %s: %s\n", e.Layer, api.LayerName(e.Layer), e.Code, lines(e.Detail))
+		say(w, "%s\n", display.JSON(b))
+	case !usage && errors.As(err, new(*api.Error)):
+		say(w, "quorate: L%d %s: %s: %s\n", e.Layer, api.LayerName(e.Layer), e.Code, display.Lines(e.Detail))
 		if e.Hint != "" {
-			say(w, "  hint: %s\n", lines(e.Hint))
+			say(w, "  hint: %s\n", display.Lines(e.Hint))
 		}
 	default:
-		say(w, "quorate: %s\n", lines(e.Detail))
+		say(w, "quorate: %s\n", display.Lines(e.Detail))
 	}
 	switch {
 	case errors.As(err, &exit):
 		return exit.code
-	case errors.As(err, &usage):
+	case usage:
 		return exitUsage
 	}
 	return exitRefused
@@ -59,7 +65,7 @@ func report(w io.Writer, asJSON bool, err error) int {
 func problem(err error) *api.Error {
 	var e *api.Error
 	switch {
-	case errors.As(err, new(usageError)):
+	case isUsage(err):
 		return api.Errorf(400, 2, "usage", api.RetryNo, "%v", err)
 	case errors.As(err, &e):
 		return e

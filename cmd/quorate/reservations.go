@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
+	"github.com/quorate/quorate/cmd/quorate/internal/worktree"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
@@ -60,13 +62,13 @@ func (w *resourceFlags) request(ctx context.Context) (r api.NewReservation, err 
 	if err != nil {
 		return r, err
 	}
-	t, err := worktreeOf(ctx, dir)
+	t, err := worktree.Of(ctx, dir)
 	if err != nil {
 		return r, usageError{fmt.Errorf("not in a git working tree; pass --repository: %w", err)}
 	}
-	r.Repository, r.Tree, r.Paths = t.repository, t.tree, nil
+	r.Repository, r.Tree, r.Paths = t.Repository, t.ID, nil
 	for _, p := range w.Path {
-		p, err := t.path(dir, p)
+		p, err := t.Path(dir, p)
 		if err != nil {
 			return r, usageError{err}
 		}
@@ -102,16 +104,9 @@ func (c *reservationHoldCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	for _, h := range v.Beside {
-		say(con.err, "also reserved by %s in %s until %s%s\n", h.AgentID, h.Tree, h.EndsAt.Format(time.RFC3339), because(h.Reason))
+		say(con.err, "also reserved by %s in %s until %s%s\n", h.AgentID, h.Tree, h.EndsAt.Format(time.RFC3339), display.Reason(h.Reason))
 	}
 	return nil
-}
-
-func because(reason string) string {
-	if reason == "" {
-		return ""
-	}
-	return fmt.Sprintf(": %q", reason)
 }
 
 // waitTurn repeats the request until the reservation is granted or wait expires. Repeating the
@@ -133,7 +128,7 @@ func waitTurn(ctx context.Context, cl *client.Client, r api.NewReservation, wait
 		}
 		var who []string
 		for _, h := range v.WaitsFor {
-			who = append(who, h.AgentID+because(h.Reason))
+			who = append(who, h.AgentID+display.Reason(h.Reason))
 		}
 		return v, api.Errorf(409, 5, "in_line", api.RetryNo, "reserved by %s", strings.Join(who, ", ")).WithHint("increase --wait, or do other work first")
 	}
@@ -171,7 +166,7 @@ func (c *reservationListCmd) Run(ctx context.Context, con console) error {
 		if r.Repository != "" {
 			what = r.Repository + ": " + strings.Join(r.Paths, " ")
 		}
-		rows = append(rows, []string{r.ReservationID, r.State, r.Mode, r.AgentID, dash(r.TaskID), time.Until(*r.EndsAt).Round(time.Second).String(), escapeLine(what), dash(r.Reason)})
+		rows = append(rows, []string{r.ReservationID, r.State, r.Mode, r.AgentID, dash(r.TaskID), time.Until(*r.EndsAt).Round(time.Second).String(), display.EscapeLine(what), dash(r.Reason)})
 	}
 	table(con.out, "ID STATE MODE AGENT TASK ENDS-IN RESOURCE REASON", rows)
 	return nil

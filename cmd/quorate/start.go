@@ -18,9 +18,8 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/term"
-
 	"github.com/quorate/quorate/bench"
+	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 )
@@ -95,10 +94,9 @@ func servePprof(addr string) error {
 	if addr == "" {
 		return nil
 	}
-	full, err := api.Address(addr, pprofPort)
-	host, _, _ := net.SplitHostPort(full)
-	if ip := net.ParseIP(host); err != nil || host != "localhost" && (ip == nil || !ip.IsLoopback()) {
-		return usageError{fmt.Errorf("--pprof %s: want a loopback address such as 127.0.0.1:6060", addr)}
+	full, err := logins.LoopbackAddress(addr, pprofPort)
+	if err != nil {
+		return usageError{fmt.Errorf("--pprof %w", err)}
 	}
 	l, err := net.Listen("tcp", full)
 	if err != nil {
@@ -253,10 +251,4 @@ func awaitReady(ctx context.Context, nodes []*node.Node) bool {
 		}
 	}
 	return true
-}
-
-// isTerminal reports whether w is a terminal.
-func isTerminal(w io.Writer) bool {
-	f, ok := w.(*os.File)
-	return ok && term.IsTerminal(int(f.Fd()))
 }

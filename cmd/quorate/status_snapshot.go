@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -25,21 +26,21 @@ func (g *statusSnapshot) lines(to io.Writer, columns, rows int, now time.Time) [
 			up++
 		}
 	}
-	name := fmt.Sprintf("%s: %d of %d nodes", escapeLine(g.Cluster.Cluster), up, len(g.Nodes))
+	name := fmt.Sprintf("%s: %d of %d nodes", display.EscapeLine(g.Cluster.Cluster), up, len(g.Nodes))
 	if now.IsZero() {
 		add(name)
 	} else {
-		add(spread(name+", reported by "+escapeLine(g.NodeID), now.UTC().Format("15:04:05")+" UTC", columns))
+		add(spread(name+", reported by "+display.EscapeLine(g.NodeID), now.UTC().Format("15:04:05")+" UTC", columns))
 	}
 	if g.err != nil {
 		since := ""
 		if !now.IsZero() {
-			since = " since " + g.at.UTC().Format("15:04:05") + ": " + escapeLine(g.err.Error())
+			since = " since " + g.at.UTC().Format("15:04:05") + ": " + display.EscapeLine(g.err.Error())
 		}
 		add(paint(to, red, "No node reachable"+since))
 	}
 	if g.Waiting != "" {
-		add("waiting: " + escapeLine(g.Waiting))
+		add("waiting: " + display.EscapeLine(g.Waiting))
 	}
 	add("")
 	needs := g.problems(to)
@@ -73,7 +74,7 @@ func (g *statusSnapshot) problems(to io.Writer) (list [][2]string) {
 	}
 	for _, s := range g.Shards {
 		for _, id := range s.Diverged {
-			add(red, "quorate doctor", "%s has a diverged replica of shard %d", escapeLine(id), s.Shard)
+			add(red, "quorate doctor", "%s has a diverged replica of shard %d", display.EscapeLine(id), s.Shard)
 		}
 	}
 	for _, n := range g.Nodes {
@@ -81,9 +82,9 @@ func (g *statusSnapshot) problems(to io.Writer) (list [][2]string) {
 		case n.State != "alive":
 			add(red, "quorate doctor", "%s is unreachable", short(n.NodeID, 40))
 		case d != nil && d.Low:
-			add(red, "quorate doctor", "%s rejects new tasks: its disk is almost full", escapeLine(n.NodeID))
+			add(red, "quorate doctor", "%s rejects new tasks: its disk is almost full", display.EscapeLine(n.NodeID))
 		case d != nil && d.Stalled:
-			add(yellow, "quorate doctor", "%s writes its log too slowly", escapeLine(n.NodeID))
+			add(yellow, "quorate doctor", "%s writes its log too slowly", display.EscapeLine(n.NodeID))
 		}
 	}
 	if k := g.Tasks["unknown"]; k > 0 {

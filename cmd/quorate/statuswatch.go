@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
@@ -142,7 +143,7 @@ func (p *printer) show(g *statusSnapshot) error {
 		if err != nil {
 			return err
 		}
-		return say(p.out, "%s\n", jsonText(b))
+		return say(p.out, "%s\n", display.JSON(b))
 	}
 	text := strings.Join(g.lines(p.out, plainColumns, plainRows, time.Now()), "\n") + "\n"
 	if again {

@@ -1,4 +1,4 @@
-package main
+package hook
 
 import (
 	"cmp"
@@ -12,25 +12,13 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/term"
-
 	"github.com/quorate/quorate/cmd/quorate/internal/coding"
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
+	"github.com/quorate/quorate/cmd/quorate/internal/logins"
+	"github.com/quorate/quorate/cmd/quorate/internal/worktree"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
 )
-
-type hookCmd struct {
-	Event      hookEventCmd   `cmd:"" default:"1" help:"Handle a coding agent's event from standard input. Installed by quorate connect."`
-	InstallGit hookInstallCmd `cmd:"" help:"Install a git pre-commit hook that reports files reserved by others."`
-	Commit     hookCommitCmd  `cmd:"" hidden:""`
-}
-
-type hookEventCmd struct{}
-
-// Run handles one hook event.
-func (hookEventCmd) Run(ctx context.Context, con console) error {
-	handleHookEvent(ctx, con)
-	return nil
-}
 
 const (
 	// maxEvent limits the size of an event, which can contain a large file.
@@ -40,67 +28,49 @@ const (
 	fileReservationTTL = 30 * time.Minute
 )
 
-// hookTimeout is the timeout for all of one event's cluster requests, which block the agent. Tests
-// raise it.
-var hookTimeout = 3 * time.Second
-
-// handleHookEvent handles one event from a coding agent. It fails open: an error never blocks the agent.
-// It denies only edits to files or tasks held by others, commands reserved for people, and commands
-// that the fleet's rules forbid.
-func handleHookEvent(ctx context.Context, con console) {
-	if in, ok := con.in.(*os.File); ok && term.IsTerminal(int(in.Fd())) {
-		say(con.err, "this command is called by coding agents; run `quorate connect` to set them up\n")
-		return
-	}
-	b, err := io.ReadAll(io.LimitReader(con.in, maxEvent))
+// Handle reads one event from a coding agent and returns the response, which may be empty. It denies
+// only edits to files or tasks held by others, commands reserved for people, and commands that the
+// fleet's rules forbid. The timeout covers all cluster requests. An error comes from one of them and
+// is only diagnostic: the response is still valid.
+func Handle(ctx context.Context, in io.Reader, timeout time.Duration) (response string, err error) {
+	b, err := io.ReadAll(io.LimitReader(in, maxEvent))
 	if err != nil {
-		return
+		return "", nil
 	}
 	e, ok := coding.Read(b)
 	if !ok {
-		noteUnknown(coding.Unknown(b))
-		return
+		recordUnknownEvent(coding.Unknown(b))
+		return "", nil
 	}
 	if e.Kind == coding.Command {
 		if what := coding.HumanOnlyCommand(e.Command); what != "" {
-			answer(con, e.Deny("`"+what+"` must be run by a person: ask your user to run it."))
-			return
+			return e.Deny("`" + what + "` must be run by a person: ask your user to run it."), nil
 		}
 	}
-	login := codingLogin(e.Agent)
+	login := logins.OfAgent(e.Agent)
 	if login == nil {
-		return // this agent is not connected
+		return "", nil // this agent is not connected
 	}
 	s, err := openSession(login, e)
 	if err != nil {
-		return
+		return "", nil
 	}
 	defer s.close()
-	ctx, cancel := context.WithTimeout(ctx, hookTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	patience := time.Second
-	if s.Away {
-		patience = 50 * time.Millisecond
+	retry := time.Second
+	if s.Offline {
+		retry = 50 * time.Millisecond
 	}
-	flags := apiFlags{API: login.API, Token: login.Token, TLSCA: login.TLSCA + login.Authority, onNewCA: login.follow}
-	if s.cl, err = flags.clientWithRetry(patience); err != nil {
-		return
+	if s.cl, err = login.Client(retry, login.Follow); err != nil {
+		return "", nil
 	}
 	defer s.cl.Close()
-	said, err := s.answer(ctx, e)
-	if err != nil {
-		say(con.err, "quorate hook: %v\n", err) // agents show stderr in their debug output
+	response, err = s.handle(ctx, e)
+	if isUnavailable(err) && !s.Offline {
+		s.Offline, response = true, e.Warn("No Quorate node is reachable, so other agents cannot see your changes. You can keep working.")
 	}
-	if isUnavailable(err) && !s.Away {
-		s.Away, said = true, e.Warn("No Quorate node is reachable, so other agents cannot see your changes. You can keep working.")
-	}
-	answer(con, said)
-}
-
-func answer(con console, text string) {
-	if text != "" {
-		_, _ = io.WriteString(con.out, text+"\n") // JSON for the agent, so no terminal escaping
-	}
+	return response, err
 }
 
 // isUnavailable reports whether err means that the cluster was unreachable or unavailable.
@@ -109,38 +79,36 @@ func isUnavailable(err error) bool {
 	return err != nil && (!errors.As(err, &e) || e.Retry == api.RetryLater && e.Status >= 500)
 }
 
-// answer handles an event and returns the response for the agent, which may be empty. Errors come
+// handle handles an event and returns the response for the agent, which may be empty. Errors come
 // from cluster requests.
-func (s *codingSession) answer(ctx context.Context, e coding.Event) (string, error) {
+func (s *session) handle(ctx context.Context, e coding.Event) (string, error) {
 	switch e.Kind {
 	case coding.Start:
 		if text, err := s.start(ctx, e); err != nil || text != "" {
 			return e.AddContext(text), err
 		}
 	case coding.Prompt:
-		s.Asked, s.Answered = s.shareable(e.Text), ""
+		s.Prompt, s.Answer = s.shareable(e.Text), ""
 		if text, err := s.offers(ctx); err != nil || text != "" {
 			return e.AddContext(text), err
 		}
-	case coding.Edit:
-		why, err := s.edit(ctx, e)
-		if why != "" {
-			return e.Deny(why), err
+	case coding.Edit, coding.Command:
+		check := s.edit
+		if e.Kind == coding.Command {
+			check = s.command
 		}
-		return "", err
-	case coding.Command:
-		why, err := s.command(ctx, e)
+		why, err := check(ctx, e)
 		if why != "" {
 			return e.Deny(why), err
 		}
 		return "", err
 	case coding.Stop:
-		s.Answered = s.shareable(e.Text)
+		s.Answer = s.shareable(e.Text)
 		if err := s.saveContext(ctx, true); err != nil || s.Commits.IsZero() {
 			return "", err
 		}
 		s.Commits = time.Time{}
-		return "", s.settleLeft(ctx)
+		return "", s.cancelCommitted(ctx)
 	case coding.Limit:
 		return "", s.releaseTasks(ctx, "the agent reached its usage limit", false)
 	case coding.End:
@@ -151,8 +119,8 @@ func (s *codingSession) answer(ctx context.Context, e coding.Event) (string, err
 
 // edit reserves the files that the agent is about to change. If the edit must be denied, it returns
 // the reason.
-func (s *codingSession) edit(ctx context.Context, e coding.Event) (why string, err error) {
-	asks := map[string]*api.NewReservation{}
+func (s *session) edit(ctx context.Context, e coding.Event) (why string, err error) {
+	requests := map[string]*api.NewReservation{}
 	var order []string
 	for _, f := range e.Files {
 		if !filepath.IsAbs(f) {
@@ -162,33 +130,33 @@ func (s *codingSession) edit(ctx context.Context, e coding.Event) (why string, e
 		if err != nil {
 			continue // files outside a project are not shared
 		}
-		rel, err := tree.path(filepath.Dir(f), f)
+		rel, err := tree.Path(filepath.Dir(f), f)
 		if err != nil {
 			continue
 		}
-		r := asks[tree.root]
+		r := requests[tree.Root]
 		if r == nil {
-			r = &api.NewReservation{AgentID: s.id, Repository: tree.repository, Tree: tree.tree, NoWait: true,
-				Reason: cmp.Or(s.Asked, "editing"), TTLSeconds: fileReservationTTL.Seconds()}
-			asks[tree.root], order = r, append(order, tree.root)
+			r = &api.NewReservation{AgentID: s.id, Repository: tree.Repository, Tree: tree.ID, NoWait: true,
+				Reason: cmp.Or(s.Prompt, "editing"), TTLSeconds: fileReservationTTL.Seconds()}
+			requests[tree.Root], order = r, append(order, tree.Root)
 		}
 		r.Paths = append(r.Paths, strings.TrimSuffix(rel, "/"))
 	}
 	if len(order) == 0 {
 		return "", nil
 	}
-	if why, err = s.work(ctx, asks[order[0]].Repository); why != "" || isUnavailable(err) {
+	if why, err = s.ensureTask(ctx, requests[order[0]].Repository); why != "" || isUnavailable(err) {
 		return why, err
 	}
 	for _, root := range order {
-		r := asks[root]
+		r := requests[root]
 		r.TaskID = s.Task
 		if why, err = s.reserve(ctx, r); why != "" || err != nil {
 			return why, err
 		}
 		for _, p := range r.Paths {
 			if at := filepath.Join(root, p); !slices.Contains(s.Files, at) {
-				s.Files, s.fresh = append(s.Files, at), true
+				s.Files, s.newFiles = append(s.Files, at), true
 			}
 		}
 	}
@@ -196,25 +164,25 @@ func (s *codingSession) edit(ctx context.Context, e coding.Event) (why string, e
 }
 
 // reserve reserves files. On a conflict it returns a message for the model that names the holder.
-func (s *codingSession) reserve(ctx context.Context, r *api.NewReservation) (why string, err error) {
+func (s *session) reserve(ctx context.Context, r *api.NewReservation) (why string, err error) {
 	_, err = s.cl.Reserve(ctx, *r, 0)
-	s.Away = s.Away && err != nil
+	s.Offline = s.Offline && err != nil
 	if e := new(api.Error); !errors.As(err, &e) || e.Code != "reserved" {
 		return "", err
 	}
-	const then = " Do not change it by other means. Do other work first, wait for the reservation to end, or ask your user to have the other agent finish."
+	const advice = " Do not change it by other means. Do other work first, wait for the reservation to end, or ask your user to have the other agent finish."
 	rest := *r
 	rest.Paths = nil
 	for _, p := range r.Paths {
 		page, listErr := s.cl.Reservations(ctx, api.ReservationFilter{Repository: r.Repository, Path: p, State: api.ReservationHeld, Limit: 10})
 		if listErr != nil {
-			return err.Error() + "." + then, nil
+			return err.Error() + "." + advice, nil
 		}
 		own := *r
 		own.TaskID, own.Paths = "", []string{p}
 		for _, h := range page.Reservations {
 			if h.AgentID != s.id && h.EndsAt != nil {
-				return fmt.Sprintf("%s is reserved by %s%s, until %s at the latest.", p, h.AgentID, because(redactedExcerpt(h.Reason, maxNote)), h.EndsAt.Local().Format("15:04")) + then, nil
+				return fmt.Sprintf("%s is reserved by %s%s, until %s at the latest.", p, h.AgentID, display.Reason(redactedExcerpt(h.Reason, MaxExcerpt)), h.EndsAt.Local().Format("15:04")) + advice, nil
 			}
 			if h.TaskID != r.TaskID {
 				own.TaskID = h.TaskID
@@ -223,24 +191,24 @@ func (s *codingSession) reserve(ctx context.Context, r *api.NewReservation) (why
 		if own.TaskID == "" {
 			rest.Paths = append(rest.Paths, p)
 		} else if _, err := s.cl.Reserve(ctx, own, 0); err != nil { // the reservation belongs to a task handed off to this session
-			return err.Error() + "." + then, nil
+			return err.Error() + "." + advice, nil
 		}
 	}
 	switch len(rest.Paths) {
 	case 0:
 		return "", nil
 	case len(r.Paths):
-		return err.Error() + "." + then, nil
+		return err.Error() + "." + advice, nil
 	}
 	return s.reserve(ctx, &rest)
 }
 
 // command checks a shell command with external side effects against the fleet's rules. If the
 // command must be denied, it returns the reason.
-func (s *codingSession) command(ctx context.Context, e coding.Event) (why string, err error) {
+func (s *session) command(ctx context.Context, e coding.Event) (why string, err error) {
 	if strings.Contains(e.Command, "commit") {
 		if t, err := s.tree(ctx, e.Dir, e.Dir); err == nil {
-			s.CommitsIn, s.Commits = t.root, time.Now()
+			s.CommitsIn, s.Commits = t.Root, time.Now()
 		}
 	}
 	action := coding.Effect(e.Command)
@@ -249,7 +217,7 @@ func (s *codingSession) command(ctx context.Context, e coding.Event) (why string
 	}
 	target := filepath.Base(e.Dir)
 	if t, err := s.tree(ctx, e.Dir, e.Dir); err == nil {
-		target = filepath.Base(t.repository)
+		target = filepath.Base(t.Repository)
 	}
 	// A dry run: nothing is stored, and the verifier only makes the request valid. Rules get the
 	// command unredacted, or an argument that looks like a secret could hide from them.
@@ -258,12 +226,12 @@ func (s *codingSession) command(ctx context.Context, e coding.Event) (why string
 	if err != nil || d.Decision == "allow" || d.Decision == "raise_level" {
 		return "", err
 	}
-	var said []string
+	var messages []string
 	for _, v := range d.Violations {
-		said = append(said, short(v.Message, maxNote))
+		messages = append(messages, display.Short(v.Message, MaxExcerpt))
 	}
 	do := action + ":" + target
-	rules := strings.Join(said, "; ")
+	rules := strings.Join(messages, "; ")
 	if d.Decision == "refuse" {
 		return fmt.Sprintf("This fleet's rules forbid %s: %s", do, rules), nil
 	}
@@ -275,12 +243,12 @@ func (s *codingSession) command(ctx context.Context, e coding.Event) (why string
 }
 
 // offers returns a message about the first handoff offered to this session, if any.
-func (s *codingSession) offers(ctx context.Context) (string, error) {
+func (s *session) offers(ctx context.Context) (string, error) {
 	in, err := s.cl.Inbox(ctx, s.id, "", 0)
 	if err != nil {
 		return "", err
 	}
-	s.Away = false
+	s.Offline = false
 	for _, m := range in.Messages {
 		if m.Handoff != nil {
 			return fmt.Sprintf("%s is handing off task %s (%s) to you. If your user agrees, accept it with the tool claim_task, me=%s. The response includes the context you need.",
@@ -301,4 +269,57 @@ func runConcurrently(list ...func() error) error {
 		err = errors.Join(err, <-done)
 	}
 	return err
+}
+
+// maxCheckedFiles limits how many staged files are checked, at one request each.
+const maxCheckedFiles = 1000
+
+// CheckCommit reports staged files that another agent has reserved. It blocks an agent's commit but only
+// warns a person. If the cluster is unreachable, the commit proceeds.
+func CheckCommit(ctx context.Context, out io.Writer, newClient func() (*client.Client, error)) error {
+	t, err := worktree.Of(ctx, "")
+	if err != nil {
+		return err
+	}
+	staged, err := worktree.Git(ctx, t.Root, "diff", "--cached", "--name-only", "-z")
+	if err != nil || staged == "" {
+		return err
+	}
+	me := cmp.Or(os.Getenv("QUORATE_AGENT_ID"), committingSession(t.Root))
+	var found []string
+	cl, err := newClient()
+	if err == nil {
+		defer cl.Close()
+		found, err = reservedByOthers(ctx, cl, t.Repository, me, strings.Split(strings.Trim(staged, "\x00"), "\x00"))
+	}
+	if err != nil {
+		return display.Say(out, "quorate: cannot check reservations: %v\n", err)
+	}
+	for _, f := range found {
+		display.Say(out, "%s\n", f)
+	}
+	if len(found) > 0 && me != "" {
+		return errors.New("leave these files out of the commit: git restore --staged FILE")
+	}
+	return nil
+}
+
+// reservedByOthers describes the exclusive reservations that agents other than me hold on paths.
+func reservedByOthers(ctx context.Context, cl *client.Client, repository, me string, paths []string) (list []string, err error) {
+	f := api.ReservationFilter{Repository: repository, State: api.ReservationHeld, Limit: api.MaxPage}
+	all, err := cl.Reservations(ctx, f)
+	if err != nil || !slices.ContainsFunc(all.Reservations, func(r api.Reservation) bool { return r.AgentID != me }) {
+		return nil, err
+	}
+	for _, f.Path = range paths[:min(len(paths), maxCheckedFiles)] {
+		if all, err = cl.Reservations(ctx, f); err != nil {
+			return nil, err
+		}
+		for _, r := range all.Reservations {
+			if r.AgentID != me && r.Mode != api.ModeShared {
+				list = append(list, fmt.Sprintf("%s is reserved by %s%s, until %s", f.Path, r.AgentID, display.Reason(r.Reason), r.EndsAt.Local().Format("15:04")))
+			}
+		}
+	}
+	return list, nil
 }

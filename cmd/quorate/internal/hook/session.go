@@ -1,4 +1,4 @@
-package main
+package hook
 
 import (
 	"context"
@@ -10,43 +10,48 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/coding"
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
+	"github.com/quorate/quorate/cmd/quorate/internal/logins"
+	"github.com/quorate/quorate/cmd/quorate/internal/worktree"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/repopath"
+	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/client"
 )
 
-// codingSession is the hook's state for one session, stored in the user's cache directory. A file
+// session is the hook's state for one session, stored in the user's cache directory. A file
 // lock serializes concurrent hook calls.
-type codingSession struct {
-	Dir      string                `json:"dir,omitempty"`
-	Trees    map[string]storedTree `json:"trees,omitempty"` // keyed by root directory
-	Files    []string              `json:"files,omitempty"` // files that the session edited
-	Asked    string                `json:"asked,omitempty"`
-	Answered string                `json:"answered,omitempty"`
-	Task     string                `json:"task,omitempty"`
-	Epoch    uint64                `json:"epoch,omitempty"`
-	Version  uint64                `json:"version,omitempty"` // version of the task's checkpoint
-	Renewed  time.Time             `json:"renewed,omitzero"`
-	Saved    time.Time             `json:"saved,omitzero"`
-	Away     bool                  `json:"away,omitempty"` // the agent was warned that the cluster is unreachable
+type session struct {
+	Dir     string                `json:"dir,omitempty"`
+	Trees   map[string]storedTree `json:"trees,omitempty"` // keyed by root directory
+	Files   []string              `json:"files,omitempty"` // files that the session edited
+	Prompt  string                `json:"asked,omitempty"`
+	Answer  string                `json:"answered,omitempty"`
+	Task    string                `json:"task,omitempty"`
+	Epoch   uint64                `json:"epoch,omitempty"`
+	Version uint64                `json:"version,omitempty"` // version of the task's checkpoint
+	Renewed time.Time             `json:"renewed,omitzero"`
+	Saved   time.Time             `json:"saved,omitzero"`
+	Offline bool                  `json:"away,omitempty"` // the agent was warned that the cluster is unreachable
 
 	KeepCheckpoint bool `json:"keep_checkpoint,omitempty"` // the hook must not replace the task's checkpoint
-	Redacted       bool `json:"redacted,omitempty"`        // Asked and Answered are redacted; false in files from earlier releases
+	Redacted       bool `json:"redacted,omitempty"`        // Prompt and Answer are redacted; false in files from earlier releases
 
 	CommitsIn string    `json:"commits_in,omitempty"` // root of the working tree being committed
 	Commits   time.Time `json:"commits,omitzero"`
 
-	id    string // agent ID in the cluster
-	title string
-	cl    *client.Client
-	file  *os.File
-	fresh bool // Files grew during this call
-	over  bool
+	id       string // agent ID in the cluster
+	title    string
+	cl       *client.Client
+	file     *os.File
+	newFiles bool // Files grew during this call
+	ended    bool // the session ended, so close deletes its file
 
 	sharesPrompts bool
 }
@@ -54,8 +59,8 @@ type codingSession struct {
 type storedTree struct{ Repository, Tree string }
 
 const (
-	// maxNote is the maximum length of text shown to other agents.
-	maxNote = 200
+	// MaxExcerpt is the maximum length of text shown to other agents.
+	MaxExcerpt = 200
 	// maxFiles limits the files listed in a handoff context. The newest are kept.
 	maxFiles = 200
 	// sessionLease is the lease duration of a session's task.
@@ -72,19 +77,19 @@ func sessionsDir() (string, error) {
 // unknownFile stores the name of the last unrecognized event.
 const unknownFile = "unknown"
 
-// noteUnknown records an unrecognized event for quorate doctor.
-func noteUnknown(event string) {
+// recordUnknownEvent records an unrecognized event for quorate doctor.
+func recordUnknownEvent(event string) {
 	if dir, err := sessionsDir(); err == nil && event != "" && os.MkdirAll(dir, 0o700) == nil {
 		_ = os.WriteFile(filepath.Join(dir, unknownFile), []byte(event), 0o600) // best effort
 	}
 }
 
-// checkHook returns doctor warnings about problems with the user's coding agent hooks.
-func checkHook() (list []api.DoctorCheck) {
+// Check returns doctor warnings about problems with the user's coding agent hooks.
+func Check() (list []api.DoctorCheck) {
 	warn := func(detail, hint string) {
 		list = append(list, api.DoctorCheck{Layer: 2, Name: "coding agents", Status: "warn", Detail: detail, Hint: hint})
 	}
-	if x := codingLogin(coding.Codex); x != nil {
+	if x := logins.OfAgent(coding.Codex); x != nil {
 		for _, c := range x.Changes {
 			settings, err := os.ReadFile(filepath.Join(filepath.Dir(c.Path), "config.toml"))
 			if filepath.Base(c.Path) == "hooks.json" && (err != nil || !strings.Contains(string(settings), c.Path+":pre_tool_use:")) {
@@ -99,14 +104,14 @@ func checkHook() (list []api.DoctorCheck) {
 	path := filepath.Join(dir, unknownFile)
 	if st, err := os.Stat(path); err == nil && time.Since(st.ModTime()) < takeoverWindow {
 		event, _ := os.ReadFile(path)
-		warn("a coding agent sent an unrecognized hook event: "+short(string(event), 60), "the agent still works; a newer Quorate release may support the event")
+		warn("a coding agent sent an unrecognized hook event: "+display.Short(string(event), 60), "the agent still works; a newer Quorate release may support the event")
 	}
 	return list
 }
 
-// committing returns the session that started a commit in the working tree within the last minute.
+// committingSession returns the session that started a commit in the working tree within the last minute.
 // It returns "" if there is none, which means that a person is committing.
-func committing(root string) (id string) {
+func committingSession(root string) (id string) {
 	dir, err := sessionsDir()
 	if err != nil {
 		return ""
@@ -114,7 +119,7 @@ func committing(root string) (id string) {
 	files, _ := filepath.Glob(filepath.Join(dir, "*.json"))
 	newest := time.Now().Add(-time.Minute)
 	for _, f := range files {
-		var s codingSession
+		var s session
 		if b, err := os.ReadFile(f); err == nil && json.Unmarshal(b, &s) == nil && s.CommitsIn == root && s.Commits.After(newest) {
 			newest, id = s.Commits, strings.TrimSuffix(filepath.Base(f), ".json")
 		}
@@ -123,13 +128,13 @@ func committing(root string) (id string) {
 }
 
 // openSession locks and loads a session's state. It blocks while another hook call holds the lock.
-func openSession(x *agentLogin, e coding.Event) (*codingSession, error) {
+func openSession(x *logins.Agent, e coding.Event) (*session, error) {
 	dir, err := sessionsDir()
 	if err != nil {
 		return nil, err
 	}
 	sum := sha256.Sum256([]byte(e.Session))
-	s := &codingSession{id: x.Name + "-" + hex.EncodeToString(sum[:4]), title: e.Agent}
+	s := &session{id: x.Name + "-" + hex.EncodeToString(sum[:4]), title: e.Agent}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -149,9 +154,9 @@ func openSession(x *agentLogin, e coding.Event) (*codingSession, error) {
 	return s, nil
 }
 
-func (s *codingSession) close() {
+func (s *session) close() {
 	defer s.file.Close()
-	if s.over {
+	if s.ended {
 		_ = os.Remove(s.file.Name())
 		return
 	}
@@ -170,7 +175,7 @@ func jsonOf(v any) json.RawMessage {
 
 // tree returns the working tree that contains dir. A project directory without git also counts as a
 // working tree.
-func (s *codingSession) tree(ctx context.Context, dir, project string) (w worktree, err error) {
+func (s *session) tree(ctx context.Context, dir, project string) (w worktree.Tree, err error) {
 	for dir != filepath.Dir(dir) { // dir may not exist yet
 		if _, err := os.Stat(dir); err == nil {
 			break
@@ -192,81 +197,81 @@ func (s *codingSession) tree(ctx context.Context, dir, project string) (w worktr
 			if dir != root && !strings.HasPrefix(dir, root+string(filepath.Separator)) {
 				return w, errors.New("outside the project")
 			}
-			w.root, w.tree = root, hostname()+":"+root
-			w.repository, err = repopath.Repository(w.tree)
+			w.Root, w.ID = root, logins.Hostname()+":"+root
+			w.Repository, err = repopath.Repository(w.ID)
 			return w, err
 		}
 	}
 	if t, ok := s.Trees[root]; ok {
-		return worktree{repository: t.Repository, tree: t.Tree, root: root}, nil
+		return worktree.Tree{Repository: t.Repository, ID: t.Tree, Root: root}, nil
 	}
-	if w, err = worktreeOf(ctx, root); err != nil {
+	if w, err = worktree.Of(ctx, root); err != nil {
 		return w, err
 	}
 	if s.Trees == nil {
 		s.Trees = map[string]storedTree{}
 	}
-	s.Trees[root] = storedTree{w.repository, w.tree}
+	s.Trees[root] = storedTree{w.Repository, w.ID}
 	return w, nil
 }
 
 // start registers the session as an agent and returns a short briefing for it.
-func (s *codingSession) start(ctx context.Context, e coding.Event) (string, error) {
+func (s *session) start(ctx context.Context, e coding.Event) (string, error) {
 	t, err := s.tree(ctx, e.Dir, e.Dir)
 	if err != nil {
 		return "", nil //nolint:nilerr // outside a project there is nothing to coordinate
 	}
-	name := filepath.Base(t.repository)
+	name := filepath.Base(t.Repository)
 	var held api.ReservationPage
 	var open, left api.TaskPage
-	var traps api.PitfallList
+	var pitfalls api.PitfallList
 	err = runConcurrently(func() error { return s.register(ctx, true, anyWork...) }, func() (err error) {
-		held, err = s.cl.Reservations(ctx, api.ReservationFilter{Repository: t.repository, Limit: 20})
+		held, err = s.cl.Reservations(ctx, api.ReservationFilter{Repository: t.Repository, Limit: 20})
 		return err
 	}, func() (err error) {
 		open, err = s.cl.Tasks(ctx, api.TaskFilter{States: []string{"ready"}, Last: 50})
 		return err
 	}, func() (err error) {
-		left, err = s.leftOpen(ctx)
+		left, err = s.abandonedTasks(ctx)
 		return err
 	}, func() (err error) {
-		traps, err = s.cl.Pitfalls(ctx, api.PitfallFilter{Keyword: name, Limit: 2})
+		pitfalls, err = s.cl.Pitfalls(ctx, api.PitfallFilter{Keyword: name, Limit: 2})
 		return err
 	})
 	if isUnavailable(err) {
 		return "", err
 	}
-	forgetSessions()
+	pruneSessions()
 	list := s.unfinishedIn(ctx, t, left.Tasks)
 	for i := range open.Tasks {
 		if x := &open.Tasks[i]; x.Target == name && x.Action != workAction {
 			list = append(list, *x)
 		}
 	}
-	return s.briefing(name, held.Reservations, list[:min(len(list), 3)], traps.Pitfalls), nil
+	return s.briefing(name, held.Reservations, list[:min(len(list), 3)], pitfalls.Pitfalls), nil
 }
 
-// untaken lists the states of tasks that can be leased now or after a delay.
-var untaken = []string{"ready", "submitted"}
+// queuedStates lists the states of tasks that can be leased now or after a delay.
+var queuedStates = []string{"ready", "submitted"}
 
-// leftOpen returns the tasks of sessions that ended or timed out with uncommitted changes.
-func (s *codingSession) leftOpen(ctx context.Context) (api.TaskPage, error) {
-	return s.cl.Tasks(ctx, api.TaskFilter{Action: workAction, States: untaken, Last: 50})
+// abandonedTasks returns the tasks of sessions that ended or timed out with uncommitted changes.
+func (s *session) abandonedTasks(ctx context.Context) (api.TaskPage, error) {
+	return s.cl.Tasks(ctx, api.TaskFilter{Action: workAction, States: queuedStates, Last: 50})
 }
 
 // unfinishedIn returns the tasks in left that belong to this repository. It cancels and omits tasks
 // whose changes in this working tree have since been committed or discarded.
-func (s *codingSession) unfinishedIn(ctx context.Context, here worktree, left []api.Task) (list []api.Task) {
+func (s *session) unfinishedIn(ctx context.Context, tree worktree.Tree, left []api.Task) (list []api.Task) {
 	for i := range left {
-		if of, _, _ := strings.Cut(left[i].Target, "/"); of != filepath.Base(here.repository) {
+		if of, _, _ := strings.Cut(left[i].Target, "/"); of != filepath.Base(tree.Repository) {
 			continue
 		}
 		t, err := s.cl.Task(ctx, left[i].TaskID, 0)
 		if err != nil {
 			continue
 		}
-		if p, ok := packOf(t.Checkpoint); ok && creatorOf(&t) != "" && p.Workspace == here.tree {
-			if changed, err := changedFiles(ctx, here.root, packFiles(p)); err == nil && !changed {
+		if p, ok := SavedPack(t.Checkpoint); ok && creatorOf(&t) != "" && p.Workspace == tree.ID {
+			if changed, err := changedFiles(ctx, tree.Root, packFiles(p)); err == nil && !changed {
 				_, _ = s.cl.Cancel(ctx, t.TaskID, "its changes were committed or discarded") // the next session retries
 				continue
 			}
@@ -276,21 +281,21 @@ func (s *codingSession) unfinishedIn(ctx context.Context, here worktree, left []
 	return list
 }
 
-// settleLeft cancels abandoned session tasks whose changes are now committed.
-func (s *codingSession) settleLeft(ctx context.Context) error {
+// cancelCommitted cancels abandoned session tasks whose changes are now committed.
+func (s *session) cancelCommitted(ctx context.Context) error {
 	t, err := s.tree(ctx, s.Dir, s.Dir)
 	if err != nil {
 		return nil //nolint:nilerr // outside a project there is nothing to coordinate
 	}
-	left, err := s.leftOpen(ctx)
+	left, err := s.abandonedTasks(ctx)
 	if err == nil {
 		s.unfinishedIn(ctx, t, left.Tasks)
 	}
 	return err
 }
 
-// forgetSessions deletes the state files of sessions that have been inactive for takeoverWindow.
-func forgetSessions() {
+// pruneSessions deletes the state files of sessions that have been inactive for takeoverWindow.
+func pruneSessions() {
 	dir, err := sessionsDir()
 	if err != nil {
 		return
@@ -307,21 +312,21 @@ func forgetSessions() {
 const maxBriefing = 1200
 
 // briefing builds the briefing shown at the start of a session. It drops lines beyond maxBriefing.
-func (s *codingSession) briefing(name string, held []api.Reservation, open []api.Task, traps []api.Pitfall) string {
+func (s *session) briefing(name string, held []api.Reservation, open []api.Task, pitfalls []api.Pitfall) string {
 	lines := []string{fmt.Sprintf("Quorate: other agents may be working on %s. You are %s there; pass that name as the me argument to Quorate's tools. Files are reserved for you automatically when you edit them.", name, s.id)}
-	who := map[string]bool{}
+	listed := map[string]bool{}
 	for _, h := range held {
-		if h.AgentID != s.id && !who[h.AgentID] && len(who) < 4 {
-			who[h.AgentID] = true
-			lines = append(lines, fmt.Sprintf("- %s has reserved %s%s", h.AgentID, short(strings.Join(h.Paths, " "), 60), because(redactedExcerpt(h.Reason, 60))))
+		if h.AgentID != s.id && !listed[h.AgentID] && len(listed) < 4 {
+			listed[h.AgentID] = true
+			lines = append(lines, fmt.Sprintf("- %s has reserved %s%s", h.AgentID, display.Short(strings.Join(h.Paths, " "), 60), display.Reason(redactedExcerpt(h.Reason, 60))))
 		}
 	}
 	for i := range open {
 		t := &open[i]
-		lines = append(lines, fmt.Sprintf("- open: %s:%s%s. If your user wants you to take it, call claim_task with can=[%q]", t.Action, t.Target, because(redactedExcerpt(t.Description, 80)), t.Action+":"+t.Target))
+		lines = append(lines, fmt.Sprintf("- open: %s:%s%s. If your user wants you to take it, call claim_task with can=[%q]", t.Action, t.Target, display.Reason(redactedExcerpt(t.Description, 80)), t.Action+":"+t.Target))
 	}
-	for _, p := range traps {
-		lines = append(lines, fmt.Sprintf("- known problem with %s%s; fix%s", short(p.Tool, 30), because(redactedExcerpt(p.Error, 80)), because(redactedExcerpt(p.Fix, 80))))
+	for _, p := range pitfalls {
+		lines = append(lines, fmt.Sprintf("- known problem with %s%s; fix%s", display.Short(p.Tool, 30), display.Reason(redactedExcerpt(p.Error, 80)), display.Reason(redactedExcerpt(p.Fix, 80))))
 	}
 	out := lines[0]
 	for _, l := range lines[1:] {
@@ -331,4 +336,36 @@ func (s *codingSession) briefing(name string, held []api.Reservation, open []api
 		out += "\n" + l
 	}
 	return out
+}
+
+// maxRedacted bounds the bytes of a prompt that are scanned for secrets. The rest is discarded.
+const maxRedacted = 16 << 10
+
+// redactedExcerpt returns at most n characters of s without its secrets.
+func redactedExcerpt(s string, n int) string {
+	if len(s) > maxRedacted { // cut between words: part of a secret is not recognizable
+		s = s[:max(0, strings.LastIndexAny(s[:maxRedacted], " \t\r\n"))]
+	}
+	return display.Short(text.Redact(s), n)
+}
+
+// shareable returns the part of a prompt or an answer that may be stored and shown to others.
+func (s *session) shareable(raw string) string {
+	if !s.sharesPrompts {
+		return ""
+	}
+	return redactedExcerpt(raw, MaxExcerpt)
+}
+
+// applySharing applies the current setting to text that an earlier call, or release, has stored.
+// The environment can only turn sharing off.
+func (s *session) applySharing(x *logins.Agent) {
+	s.sharesPrompts = !x.PrivatePrompts
+	if value := os.Getenv("QUORATE_SHARE_PROMPTS"); value != "" {
+		on, err := strconv.ParseBool(value)
+		s.sharesPrompts = s.sharesPrompts && err == nil && on
+	}
+	if !s.sharesPrompts || !s.Redacted {
+		s.Prompt, s.Answer, s.Redacted = s.shareable(s.Prompt), s.shareable(s.Answer), true
+	}
 }

@@ -1,4 +1,5 @@
-package main
+// Package worktree identifies git working trees and the files in them.
+package worktree
 
 import (
 	"context"
@@ -12,37 +13,38 @@ import (
 	"github.com/quorate/quorate/node/api/repopath"
 )
 
-// worktree identifies a git working tree in reservations.
-type worktree struct {
-	repository string // see repopath.Repository
-	tree       string // host:path of the root
-	root       string
+// Tree identifies a git working tree in reservations.
+type Tree struct {
+	Repository string // see repopath.Repository
+	ID         string // host:path of the root
+	Root       string
 }
 
-// worktreeOf returns the working tree that contains dir.
-func worktreeOf(ctx context.Context, dir string) (w worktree, err error) {
-	if w.root, err = git(ctx, dir, "rev-parse", "--show-toplevel"); err != nil {
+// Of returns the working tree that contains dir.
+func Of(ctx context.Context, dir string) (w Tree, err error) {
+	if w.Root, err = Git(ctx, dir, "rev-parse", "--show-toplevel"); err != nil {
 		return w, err
 	}
 	host, err := os.Hostname()
 	if err != nil {
 		return w, err
 	}
-	w.tree = host + ":" + w.root
-	origin, err := git(ctx, dir, "remote", "get-url", "origin")
+	w.ID = host + ":" + w.Root
+	origin, err := Git(ctx, dir, "remote", "get-url", "origin")
 	if err != nil || filepath.IsAbs(origin) || strings.HasPrefix(origin, ".") || strings.HasPrefix(origin, "file://") {
-		if origin, err = git(ctx, dir, "rev-parse", "--path-format=absolute", "--git-common-dir"); err != nil {
+		if origin, err = Git(ctx, dir, "rev-parse", "--path-format=absolute", "--git-common-dir"); err != nil {
 			return w, err
 		}
 		origin = host + ":" + origin
 	}
-	if w.repository, err = repopath.Repository(origin); err != nil {
+	if w.Repository, err = repopath.Repository(origin); err != nil {
 		return w, fmt.Errorf("origin %q: %w", origin, err)
 	}
 	return w, nil
 }
 
-func git(ctx context.Context, dir string, args ...string) (string, error) {
+// Git runs a git command in dir and returns its output.
+func Git(ctx context.Context, dir string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "git", args...)
 	cmd.Dir = dir
 	out, err := cmd.Output()
@@ -53,20 +55,19 @@ func git(ctx context.Context, dir string, args ...string) (string, error) {
 	return strings.TrimRight(string(out), "\r\n"), err
 }
 
-// path converts p, which is absolute or relative to dir, to a path relative to the tree's root. An
+// Path converts p, which is absolute or relative to dir, to a path relative to the tree's root. An
 // existing directory gets a trailing slash.
-func (w *worktree) path(dir, p string) (string, error) {
+func (w *Tree) Path(dir, p string) (string, error) {
 	at := p
 	if !filepath.IsAbs(at) {
 		at = filepath.Join(dir, at)
 	}
-	root := w.root
 	if real, err := filepath.EvalSymlinks(dir); err == nil && !filepath.IsAbs(p) { // git resolves symlinks in the root too
 		at = filepath.Join(real, p)
 	}
-	rel, err := filepath.Rel(root, at)
+	rel, err := filepath.Rel(w.Root, at)
 	if err != nil || rel == ".." || strings.HasPrefix(rel, ".."+string(filepath.Separator)) {
-		return "", fmt.Errorf("%s is not in the working tree %s", p, root)
+		return "", fmt.Errorf("%s is not in the working tree %s", p, w.Root)
 	}
 	if st, err := os.Stat(at); err == nil && st.IsDir() || strings.HasSuffix(p, "/") {
 		rel += "/"

@@ -1,11 +1,11 @@
-package main
+package connect
 
 import (
 	"context"
 	"encoding/xml"
 	"errors"
 	"fmt"
-	"net"
+	"io"
 	"net/url"
 	"os"
 	"os/exec"
@@ -15,6 +15,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
+	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 )
 
 // service is a per-user background service, managed by systemd or launchd.
@@ -29,23 +32,21 @@ type service struct {
 // manager holds the service manager's commands. The argument UNIT is replaced by the unit file's
 // path.
 type manager struct {
-	reach, begin, end []string
-	logs              string
+	probe, enable, disable []string
+	logs                   string
 }
 
+// serviceMark identifies installed unit files, so it must not change.
 const serviceMark = "Made by `quorate connect`; `quorate disconnect` takes it away."
 
-// ownNode returns HOST:PORT if addrs is a single plain HTTP loopback address, where a personal node
+// personalNodeAddr returns HOST:PORT if addrs is a single plain HTTP loopback address, where a personal node
 // could run. Otherwise it returns "".
-func ownNode(addrs []string) string {
+func personalNodeAddr(addrs []string) string {
 	if len(addrs) != 1 {
 		return ""
 	}
 	u, err := url.Parse(addrs[0])
-	if err != nil || u.Scheme != "http" || u.Port() == "" {
-		return ""
-	}
-	if ip := net.ParseIP(u.Hostname()); u.Hostname() != "localhost" && (ip == nil || !ip.IsLoopback()) {
+	if err != nil || u.Scheme != "http" || u.Port() == "" || !logins.IsLoopback(u.Hostname()) {
 		return ""
 	}
 	return u.Host
@@ -87,11 +88,11 @@ func (s *service) configure(home, config, name string, command []string) error {
 	switch runtime.GOOS {
 	case "linux":
 		s.unit, s.text = filepath.Join(config, "systemd", "user", name+".service"), systemdUnit(s.command)
-		s.manager = manager{reach: []string{"systemctl", "--user", "show-environment"}, begin: []string{"systemctl", "--user", "enable", "--now", name + ".service"},
-			end: []string{"systemctl", "--user", "disable", "--now", name + ".service"}, logs: "journalctl --user -u " + name}
+		s.manager = manager{probe: []string{"systemctl", "--user", "show-environment"}, enable: []string{"systemctl", "--user", "enable", "--now", name + ".service"},
+			disable: []string{"systemctl", "--user", "disable", "--now", name + ".service"}, logs: "journalctl --user -u " + name}
 	case "darwin":
 		s.unit, s.text = filepath.Join(home, "Library", "LaunchAgents", name+".plist"), launchdAgent(name, s.command)
-		s.manager = manager{reach: []string{"launchctl", "list"}, begin: []string{"launchctl", "load", "-w", "UNIT"}, end: []string{"launchctl", "unload", "-w", "UNIT"}, logs: "launchctl list " + name}
+		s.manager = manager{probe: []string{"launchctl", "list"}, enable: []string{"launchctl", "load", "-w", "UNIT"}, disable: []string{"launchctl", "unload", "-w", "UNIT"}, logs: "launchctl list " + name}
 	}
 	return nil
 }
@@ -130,9 +131,9 @@ func (s *service) shellCommand() string {
 	return strings.Join(words, " ")
 }
 
-func (s *service) show(con console) {
-	say(con.out, "No cluster found. Quorate can run a personal cluster as a background service that restarts after a reboot:\n  %s\n", s.unit)
-	say(con.out, "    + %s\n", s.shellCommand())
+func (s *service) show(out io.Writer) {
+	display.Say(out, "No cluster found. Quorate can run a personal cluster as a background service that restarts after a reboot:\n  %s\n", s.unit)
+	display.Say(out, "    + %s\n", s.shellCommand())
 }
 
 // run executes a service manager command.
@@ -156,7 +157,7 @@ func (s *service) run(ctx context.Context, command []string) error {
 func (s *service) reachable(ctx context.Context) error {
 	err := errors.New("no supported service manager")
 	if s.unit != "" {
-		err = s.run(ctx, s.reach)
+		err = s.run(ctx, s.probe)
 	}
 	if err != nil {
 		err = fmt.Errorf("cannot run a user service: %w\n  Start the cluster in another terminal, then run connect again:\n    %s", err, s.shellCommand())
@@ -178,33 +179,30 @@ func (s *service) start(ctx context.Context, home string) error {
 	if err := writable(home, "", s.unit); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(s.unit), 0o755); err != nil {
+	if err := logins.ReplaceFile(s.unit, []byte(s.text), 0o644, 0o755); err != nil {
 		return err
 	}
-	if err := replace(s.unit, []byte(s.text), 0o644); err != nil {
-		return err
-	}
-	return s.run(ctx, s.begin)
+	return s.run(ctx, s.enable)
 }
 
 // stop stops the service and deletes its unit file. It keeps the data directory.
 func (s *service) stop(ctx context.Context) error {
-	if err := s.run(ctx, s.end); err != nil {
+	if err := s.run(ctx, s.disable); err != nil {
 		return err
 	}
 	return os.Remove(s.unit)
 }
 
 // stopPersonalCluster stops the cluster that quorate connect started, once no agent needs it.
-func (c *disconnectCmd) stopPersonalCluster(ctx context.Context, con console, home string) error {
+func (o *Options) stopPersonalCluster(ctx context.Context, home string) error {
 	s, err := newService(home, "")
-	if err != nil || !s.installed() || !c.DryRun && len(codingLogins()) > 0 {
+	if err != nil || !s.installed() || !o.DryRun && len(logins.Agents()) > 0 {
 		return err
 	}
-	if !c.DryRun {
+	if !o.DryRun {
 		if err := s.stop(ctx); err != nil {
 			return err
 		}
 	}
-	return say(con.out, "%s  removed; the cluster is stopped and its data remains in %s\n", s.unit, s.data)
+	return display.Say(o.Out, "%s  removed; the cluster is stopped and its data remains in %s\n", s.unit, s.data)
 }
