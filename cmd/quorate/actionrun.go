@@ -101,9 +101,7 @@ func (c *actionRunCmd) intent(con console) (a api.ActionRequest, stdin []byte, e
 
 // Run runs one action and prints its result.
 func (c *actionRunCmd) Run(ctx context.Context, con console) error {
-	if len(c.Command) > 0 && c.Command[0] == "--" {
-		c.Command = c.Command[1:]
-	}
+	c.Command = withoutDashes(c.Command)
 	if len(c.Command) == 0 {
 		return usageError{errors.New("missing command; pass it after --")}
 	}

@@ -90,11 +90,11 @@ func hookFlag(name, v, onFailure string) (json.RawMessage, error) {
 	if onFailure == "" {
 		return json.RawMessage(v), nil
 	}
-	said, _ := json.Marshal(onFailure)
-	if old, ok := hook["on_failure"]; ok && !text.Same(old, said) {
-		return nil, fmt.Errorf("%s sets on_failure to %s, which conflicts with --on-failure %s", name, old, said)
+	encoded, _ := json.Marshal(onFailure)
+	if old, ok := hook["on_failure"]; ok && !text.Same(old, encoded) {
+		return nil, fmt.Errorf("%s sets on_failure to %s, which conflicts with --on-failure %s", name, old, encoded)
 	}
-	hook["on_failure"] = said
+	hook["on_failure"] = encoded
 	return json.Marshal(hook)
 }
 

@@ -11,6 +11,14 @@ import (
 	"strings"
 )
 
+// withoutDashes removes the leading "--" that kong leaves in passthrough arguments.
+func withoutDashes(args []string) []string {
+	if len(args) > 0 && args[0] == "--" {
+		return args[1:]
+	}
+	return args
+}
+
 // checkExecutable returns an error if the command cannot be executed. An agent with such a command would fail
 // every task.
 func checkExecutable(command []string) error {

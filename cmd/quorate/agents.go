@@ -70,9 +70,7 @@ func (c *agentRunCmd) Run(ctx context.Context, con console) error {
 		}
 		m.Capabilities = append(m.Capabilities, api.Capability{Action: action, Target: target})
 	}
-	if len(c.Command) > 0 && c.Command[0] == "--" {
-		c.Command = c.Command[1:]
-	}
+	c.Command = withoutDashes(c.Command)
 	if err := checkExecutable(c.Command); err != nil {
 		return usageError{err}
 	}
@@ -129,25 +127,23 @@ type agentListCmd struct {
 }
 
 // Run lists agents.
-func (c *agentListCmd) Run(ctx context.Context, con console) error {
+func (c *agentListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	f := api.AgentFilter{State: c.State, Limit: c.Limit, Cursor: c.Cursor}
 	var err error
 	if f.Action, f.Target, err = capability(c.Can); err != nil {
 		return err
 	}
-	p, err := withClient(c.apiFlags, func(cl *client.Client) (api.AgentPage, error) { return cl.Agents(ctx, f) })
+	p, err := cl.Agents(ctx, f)
 	if err != nil || c.JSON {
 		return asJSON(con, p, err)
 	}
-	var rows [][]string
-	for _, a := range p.Agents {
-		rows = append(rows, []string{a.AgentID, a.State, capabilities(a), fmt.Sprintf("%.2f", a.Success), fmt.Sprintf("%.2f", a.Load), dash(a.NodeID), ago(a.LastHeartbeat), short(a.StateReason, 40)})
-	}
-	table(con.out, "AGENT STATE CAPABILITIES SUCCESS LOAD NODE LAST-SEEN REASON", rows)
+	printList(con.out, "AGENT STATE CAPABILITIES SUCCESS LOAD NODE LAST-SEEN REASON", p.Agents, func(a api.Agent) []string {
+		return []string{a.AgentID, a.State, capabilities(a), fmt.Sprintf("%.2f", a.Success), fmt.Sprintf("%.2f", a.Load), dash(a.NodeID), ago(a.LastHeartbeat), short(a.StateReason, 40)}
+	})
 	if p.Recommended != "" {
 		say(con.out, "recommended: %s\n", p.Recommended)
 	}
-	c.printNextCursor(con, p.NextCursor)
+	printNextCursor(con, p.NextCursor)
 	return nil
 }
 
@@ -166,8 +162,8 @@ type agentGetCmd struct {
 }
 
 // Run shows an agent.
-func (c *agentGetCmd) Run(ctx context.Context, con console) error {
-	a, err := withClient(c.apiFlags, func(cl *client.Client) (api.Agent, error) { return cl.Agent(ctx, c.ID) })
+func (c *agentGetCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	a, err := cl.Agent(ctx, c.ID)
 	if err != nil || c.JSON {
 		return asJSON(con, a, err)
 	}
@@ -182,11 +178,6 @@ type agentDropCmd struct {
 }
 
 // Run removes an agent.
-func (c *agentDropCmd) Run(ctx context.Context) error {
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+func (c *agentDropCmd) Run(ctx context.Context, cl *client.Client) error {
 	return cl.Deregister(ctx, c.ID)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/client/agenttest"
 )
 
@@ -32,12 +33,7 @@ Exit codes: 0 the agent is certified, 1 a test failed, 2 usage error.`
 const suiteTimeout = 115 * time.Second
 
 // Run tests an agent.
-func (c *agentTestCmd) Run(ctx context.Context, con console) error {
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+func (c *agentTestCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, suiteTimeout, api.Errorf(504, 6, "test_too_long", api.RetryNo, "the tests timed out after %s", suiteTimeout).WithHint("lower the time per test with --limit"))
 	defer cancel()
 	failed := 0

@@ -9,8 +9,6 @@ import (
 	"github.com/quorate/quorate/node/api/text"
 )
 
-// This file formats the request details that an approver reviews.
-
 // approvalHeader names the extra columns shown for tasks that await approval.
 const approvalHeader = "REQUESTER KEY COMMAND DESCRIPTION"
 
@@ -19,9 +17,9 @@ func approvalColumns(t *api.Task) []string {
 	return []string{dash(text.Shown(t.SubmittedBy)), dash(short(text.Shown(t.IdempotencyKey), 40)), dash(short(commandLine(p.Command), 80)), short(text.Shown(t.Description), 80)}
 }
 
-// request returns rows for a task's requester, key, command and description. Nothing is truncated,
+// requestRows returns rows for a task's requester, key, command and description. Nothing is truncated,
 // because an approver must see the whole request.
-func request(t *api.Task) (rows [][]string) {
+func requestRows(t *api.Task) (rows [][]string) {
 	p, ok := api.PerformanceIn(t.Context)
 	command := commandLine(p.Command)
 	if ok && p.StdinDigest != "" {

@@ -17,13 +17,12 @@ type ledgerArchiveCmd struct {
 }
 
 // Run archives expired audit records and lists the ranges removed from the journals.
-func (c *ledgerArchiveCmd) Run(ctx context.Context, con console) error {
-	p, err := withClient(c.apiFlags, func(cl *client.Client) (api.ArchivePage, error) {
-		if c.List {
-			return cl.Archived(ctx)
-		}
-		return cl.Archive(ctx)
-	})
+func (c *ledgerArchiveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	request := cl.Archive
+	if c.List {
+		request = cl.Archived
+	}
+	p, err := request(ctx)
 	if err != nil || c.JSON {
 		return asJSON(con, p, err)
 	}

@@ -16,19 +16,17 @@ type agentAutonomyCmd struct {
 }
 
 // Run shows or sets the trust tier that a fleet requires for unapproved tasks.
-func (c *agentAutonomyCmd) Run(ctx context.Context, con console) error {
-	v, err := withClient(c.apiFlags, func(cl *client.Client) (a api.Autonomy, err error) {
-		switch {
-		case c.Remove:
-			err = cl.RemoveAutonomy(ctx, c.Fleet)
-		case c.Tier != "":
-			_, err = cl.SetAutonomy(ctx, api.Autonomy{FleetID: c.Fleet, Tier: c.Tier})
-		}
-		if err != nil {
-			return a, err
-		}
-		return cl.Autonomy(ctx, c.Fleet)
-	})
+func (c *agentAutonomyCmd) Run(ctx context.Context, con console, cl *client.Client) (err error) {
+	switch {
+	case c.Remove:
+		err = cl.RemoveAutonomy(ctx, c.Fleet)
+	case c.Tier != "":
+		_, err = cl.SetAutonomy(ctx, api.Autonomy{FleetID: c.Fleet, Tier: c.Tier})
+	}
+	if err != nil {
+		return err
+	}
+	v, err := cl.Autonomy(ctx, c.Fleet)
 	switch {
 	case err != nil || c.JSON:
 		return asJSON(con, v, err)

@@ -40,7 +40,7 @@ func (c *backupCmd) Run(ctx context.Context, con console) error {
 	}
 	all := c.apiFlags // each shard is read from its leader, which can be any node
 	for _, n := range v.Nodes {
-		if len(c.API) == 1 && strings.HasPrefix(c.API[0], "unix:") {
+		if c.bySocket() {
 			break // other nodes require a token, which the admin socket does not
 		}
 		if n.Role == "member" && n.State == "alive" && n.APIAddr != "" {
@@ -54,38 +54,28 @@ func (c *backupCmd) Run(ctx context.Context, con console) error {
 	defer cl.Close()
 	start := time.Now()
 	path, m, err := backup.Write(ctx, cl, c.Path, start)
-	if err != nil {
-		return wrapped(err, 5, "backup_failed")
+	if err != nil && !errors.As(err, new(*api.Error)) {
+		err = api.Errorf(500, 5, "backup_failed", api.RetryNo, "%v", err)
 	}
-	if c.JSON {
-		return printJSON(con.out, map[string]any{"file": path, "manifest": m})
+	if err != nil || c.JSON {
+		return asJSON(con, map[string]any{"file": path, "manifest": m}, err)
 	}
 	printManifest(con, m)
-	say(con.out, "\n%s, %s in %.1f s\n", path, mebibytes(total(m)), time.Since(start).Seconds())
+	say(con.out, "\n%s, %s in %.1f s\n", path, mebibytes(backupSize(m)), time.Since(start).Seconds())
 	return nil
-}
-
-// wrapped converts err to an API error with the given layer and code, unless it already is one.
-func wrapped(err error, layer int, code string) error {
-	if errors.As(err, new(*api.Error)) {
-		return err
-	}
-	return api.Errorf(500, layer, code, api.RetryNo, "%v", err)
 }
 
 func printManifest(con console, m backup.Manifest) {
 	say(con.out, "cluster %s  %s  %s\n\n", m.Cluster, m.ClusterID, m.Time.Format(time.RFC3339))
-	var rows [][]string
-	for _, s := range m.Contents {
-		rows = append(rows, []string{strconv.Itoa(int(s.Shard)), strconv.FormatUint(s.Index, 10), strconv.Itoa(s.Rows), strconv.FormatUint(s.Records, 10), short(s.LedgerHead, 20), mebibytes(s.Bytes)})
-	}
-	table(con.out, "SHARD INDEX ROWS RECORDS HEAD SIZE", rows)
+	printList(con.out, "SHARD INDEX ROWS RECORDS HEAD SIZE", m.Contents, func(s backup.Shard) []string {
+		return []string{strconv.Itoa(int(s.Shard)), strconv.FormatUint(s.Index, 10), strconv.Itoa(s.Rows), strconv.FormatUint(s.Records, 10), short(s.LedgerHead, 20), mebibytes(s.Bytes)}
+	})
 	if m.Authority != "" {
 		say(con.out, "\nrestoring this backup requires the cluster key %s\n", m.Authority)
 	}
 }
 
-func total(m backup.Manifest) (n int64) {
+func backupSize(m backup.Manifest) (n int64) {
 	for _, s := range m.Contents {
 		n += s.Bytes
 	}
@@ -190,7 +180,7 @@ func (c *restoreCmd) check(con console) error {
 		return printJSON(con.out, m)
 	}
 	printManifest(con, m)
-	say(con.out, "\n%s is intact, %s\n", filepath.Base(c.Backup), mebibytes(total(m)))
+	say(con.out, "\n%s is intact, %s\n", filepath.Base(c.Backup), mebibytes(backupSize(m)))
 	return nil
 }
 
@@ -213,12 +203,10 @@ func printRestored(con console, r node.Restored) {
 	if r.Survivor != nil && len(r.Survivor.Shards) > 0 {
 		say(w, "\nlost: %s had no replica of shard %s; that data is gone\n", r.Survivor.NodeID, strings.Trim(fmt.Sprint(r.Survivor.Shards), "[]"))
 	}
-	rows = nil
-	for _, n := range r.Nodes {
-		rows = append(rows, []string{n.NodeID, n.RaftID, n.DataDir})
-	}
 	say(w, "\n")
-	table(w, "NODE RAFT DIRECTORY", rows)
+	printList(w, "NODE RAFT DIRECTORY", r.Nodes, func(n node.RestoredNode) []string {
+		return []string{n.NodeID, n.RaftID, n.DataDir}
+	})
 	if s := r.Survivor; s != nil {
 		say(w, "\npossibly lost: an unknown number of writes after index LAST that the other nodes acknowledged without %s.\n", s.NodeID)
 		say(w, "kept: UNCERTAIN entries that %s did not know to be committed; clients may never have received an acknowledgement for them.\n", s.NodeID)
@@ -237,17 +225,11 @@ func printRestoredAccess(con console, r node.Restored) {
 	for _, a := range r.Authorities {
 		say(con.out, "cluster key:    %s\n", a)
 	}
-	var rows [][]string
-	for _, t := range r.Tokens {
-		expires := "never"
-		if t.ExpiresAt != nil {
-			expires = t.ExpiresAt.Format(time.RFC3339)
-		}
-		rows = append(rows, []string{t.ID, t.Name, strings.Join(t.Roles, ","), dash(t.FleetID), expires})
-	}
-	if len(rows) > 0 {
+	if len(r.Tokens) > 0 {
 		say(con.out, "\n")
-		table(con.out, "TOKEN NAME ROLES FLEET EXPIRES", rows)
+		printList(con.out, "TOKEN NAME ROLES FLEET EXPIRES", r.Tokens, func(t api.Token) []string {
+			return []string{t.ID, t.Name, strings.Join(t.Roles, ","), dash(t.FleetID), tokenExpiry(&t)}
+		})
 	}
 	say(con.out, "\n")
 	for _, w := range r.Warnings {

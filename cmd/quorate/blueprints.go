@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/node/api"
@@ -27,32 +28,26 @@ type blueprintMatchCmd struct {
 }
 
 // Run matches blueprints with this host.
-func (c *blueprintMatchCmd) Run(ctx context.Context, con console) error {
+func (c *blueprintMatchCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	host := thisHost()
 	s := api.BlueprintSystem{OS: cmp.Or(c.OS, host.OS), RAM: cmp.Or(c.RAM, host.RAM), GPU: cmp.Or(c.GPU, host.GPU), Disk: cmp.Or(c.Disk, host.Disk)}
-	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.BlueprintMatch, error) { return cl.MatchBlueprints(ctx, s) })
+	v, err := cl.MatchBlueprints(ctx, s)
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
-	if err := say(con.out, "%s, %.0f GB of memory, GPU %s, %.0f GB of disk free\n", s.OS, s.RAM, cmp.Or(s.GPU, "none"), s.Disk); err != nil {
+	say(con.out, "%s, %.0f GB of memory, GPU %s, %.0f GB of disk free\n", s.OS, s.RAM, cmp.Or(s.GPU, "none"), s.Disk)
+	fits := slices.Concat(v.Matches, v.Insufficient)
+	if err := printList(con.out, "ID MODEL HARNESS FIT NEEDS", fits, func(b api.BlueprintFit) []string {
+		return []string{b.ID, b.Model, dash(b.Harness), strings.ReplaceAll(b.Fit, "_", " "), fmt.Sprintf("%g GB", b.MinRAM)}
+	}); err != nil {
 		return err
 	}
-	var rows [][]string
-	for _, list := range [][]api.BlueprintFit{v.Matches, v.Insufficient} {
-		for i := range list {
-			b := &list[i]
-			rows = append(rows, []string{b.ID, b.Model, dash(b.Harness), strings.ReplaceAll(b.Fit, "_", " "), fmt.Sprintf("%g GB", b.MinRAM)})
-		}
-	}
-	table(con.out, "ID MODEL HARNESS FIT NEEDS", rows)
-	if len(rows) == 0 {
+	if len(fits) == 0 {
 		return say(con.err, "no verified blueprint matches %s; see `quorate blueprint list`\n", s.OS)
 	}
 	for what, list := range map[string][]api.BlueprintSize{"could run a larger": v.Suggestions.Upgrades, "would run a smaller": v.Suggestions.Downgrades} {
 		for _, x := range list {
-			if err := say(con.out, "this host %s model of %s: %gB\n", what, cmp.Or(x.Family, x.ID), x.SizeB); err != nil {
-				return err
-			}
+			say(con.out, "this host %s model of %s: %gB\n", what, cmp.Or(x.Family, x.ID), x.SizeB)
 		}
 	}
 	return nil
@@ -64,14 +59,12 @@ type blueprintListCmd struct {
 }
 
 // Run lists blueprints.
-func (c *blueprintListCmd) Run(ctx context.Context, con console) error {
-	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.BlueprintList, error) { return cl.Blueprints(ctx, c.All) })
+func (c *blueprintListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	v, err := cl.Blueprints(ctx, c.All)
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
-	var rows [][]string
-	for i := range v.Blueprints {
-		b := &v.Blueprints[i]
+	printList(con.out, "ID MODEL HARNESS VERIFIED CLAIM MEASURED", v.Blueprints, func(b api.Blueprint) []string {
 		verified, measured, speed := "no", "", ""
 		if b.Verified {
 			verified = b.VerifiedDate
@@ -82,10 +75,9 @@ func (c *blueprintListCmd) Run(ctx context.Context, con console) error {
 		if b.TokensPerSec > 0 {
 			speed = fmt.Sprintf("%g tokens/s", b.TokensPerSec)
 		}
-		rows = append(rows, []string{b.ID, b.Model, dash(b.Harness), verified, dash(speed), dash(measured)})
-	}
-	table(con.out, "ID MODEL HARNESS VERIFIED CLAIM MEASURED", rows)
-	if len(rows) == 0 {
+		return []string{b.ID, b.Model, dash(b.Harness), verified, dash(speed), dash(measured)}
+	})
+	if len(v.Blueprints) == 0 {
 		return say(con.err, "no verified blueprints; see `quorate help blueprints`\n")
 	}
 	return nil
@@ -97,12 +89,12 @@ type blueprintSubmitCmd struct {
 }
 
 // Run submits a blueprint.
-func (c *blueprintSubmitCmd) Run(ctx context.Context, con console) error {
+func (c *blueprintSubmitCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	b, err := readText(con.in, c.File)
 	if err != nil {
 		return usageError{err}
 	}
-	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.SubmittedBlueprint, error) { return cl.SubmitBlueprint(ctx, string(b)) })
+	v, err := cl.SubmitBlueprint(ctx, string(b))
 	if err != nil {
 		return err
 	}
@@ -116,8 +108,8 @@ type blueprintVerifyCmd struct {
 }
 
 // Run verifies a blueprint.
-func (c *blueprintVerifyCmd) Run(ctx context.Context, con console) error {
-	if _, err := withClient(c.apiFlags, func(cl *client.Client) (api.Blueprint, error) { return cl.VerifyBlueprint(ctx, c.ID, c.System) }); err != nil {
+func (c *blueprintVerifyCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	if _, err := cl.VerifyBlueprint(ctx, c.ID, c.System); err != nil {
 		return err
 	}
 	return say(con.out, "blueprint %s is verified\n", c.ID)
@@ -129,19 +121,6 @@ type blueprintRemoveCmd struct {
 }
 
 // Run removes blueprints.
-func (c *blueprintRemoveCmd) Run(ctx context.Context, con console) error {
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	for _, id := range c.ID {
-		if err := cl.RemoveBlueprint(ctx, id); err != nil {
-			return err
-		}
-		if err := say(con.out, "removed %s\n", id); err != nil {
-			return err
-		}
-	}
-	return nil
+func (c *blueprintRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	return forEach(ctx, con, c.ID, "removed %s\n", cl.RemoveBlueprint)
 }

@@ -45,7 +45,7 @@ func (c *consoleCmd) Run(ctx context.Context, con console) error {
 		return err
 	}
 	defer cl.Close()
-	if _, err := cl.Tasks(ctx, api.TaskFilter{Limit: 1}); err != nil { // also discovers the other nodes
+	if err := logins.Ping(ctx, cl); err != nil {
 		return err
 	}
 	if at := cl.URLs()[0]; c.Token == "" && (c.TLSCert != "" || strings.HasPrefix(at, "http://")) {

@@ -30,9 +30,9 @@ type budgetSetCmd struct {
 }
 
 // Run sets a budget.
-func (c *budgetSetCmd) Run(ctx context.Context, con console) error {
+func (c *budgetSetCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	in := api.Budget{Name: c.Name, Credential: c.Credential, FleetID: c.Fleet, Agent: c.Agent, Each: c.Each, Calls: c.Calls, Tokens: c.Tokens, Money: c.Money, Open: c.Open}
-	if _, err := withClient(c.apiFlags, func(cl *client.Client) (api.Budget, error) { return cl.PutBudget(ctx, in) }); err != nil {
+	if _, err := cl.PutBudget(ctx, in); err != nil {
 		return err
 	}
 	return say(con.out, "budget %s is now in effect\n", c.Name)
@@ -43,13 +43,12 @@ type budgetListCmd struct {
 }
 
 // Run lists budgets.
-func (c *budgetListCmd) Run(ctx context.Context, con console) error {
-	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.BudgetList, error) { return cl.Budgets(ctx) })
+func (c *budgetListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	v, err := cl.Budgets(ctx)
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
-	var rows [][]string
-	for _, b := range v.Budgets {
+	return printList(con.out, "NAME CREDENTIAL FLEET AGENT LIMITS USED", v.Budgets, func(b api.Budget) []string {
 		var limits, used []string
 		for _, l := range []struct {
 			of   float64
@@ -62,10 +61,8 @@ func (c *budgetListCmd) Run(ctx context.Context, con console) error {
 		for _, u := range b.Use {
 			used = append(used, strings.TrimSpace(fmt.Sprintf("%d%% of %s %s", u.Percent, strings.ReplaceAll(u.Limit, "_", " "), u.AgentID)))
 		}
-		rows = append(rows, []string{b.Name, dash(b.Credential), dash(b.FleetID), dash(b.Agent), strings.Join(limits, ", "), dash(strings.Join(used, ", "))})
-	}
-	table(con.out, "NAME CREDENTIAL FLEET AGENT LIMITS USED", rows)
-	return nil
+		return []string{b.Name, dash(b.Credential), dash(b.FleetID), dash(b.Agent), strings.Join(limits, ", "), dash(strings.Join(used, ", "))}
+	})
 }
 
 type budgetCostsCmd struct {
@@ -76,10 +73,8 @@ type budgetCostsCmd struct {
 }
 
 // Run shows the cost of proxied calls.
-func (c *budgetCostsCmd) Run(ctx context.Context, con console) error {
-	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.CostList, error) {
-		return cl.Costs(ctx, api.CostFilter{AgentID: c.Agent, TaskID: c.Task, Days: c.Days})
-	})
+func (c *budgetCostsCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	v, err := cl.Costs(ctx, api.CostFilter{AgentID: c.Agent, TaskID: c.Task, Days: c.Days})
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
@@ -91,8 +86,7 @@ func (c *budgetCostsCmd) Run(ctx context.Context, con console) error {
 		add(v.Costs[i].Day, v.Costs[i].Credential, &v.Costs[i])
 	}
 	add("total", "", &v.Total)
-	table(con.out, "DAY CREDENTIAL AGENT TASK CALLS TOKENS-IN TOKENS-OUT MONEY", rows)
-	return nil
+	return table(con.out, "DAY CREDENTIAL AGENT TASK CALLS TOKENS-IN TOKENS-OUT MONEY", rows)
 }
 
 type budgetRemoveCmd struct {
@@ -101,17 +95,6 @@ type budgetRemoveCmd struct {
 }
 
 // Run removes budgets.
-func (c *budgetRemoveCmd) Run(ctx context.Context, con console) error {
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	for _, name := range c.Name {
-		if err := cl.RemoveBudget(ctx, name); err != nil {
-			return err
-		}
-		say(con.out, "removed %s\n", name)
-	}
-	return nil
+func (c *budgetRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	return forEach(ctx, con, c.Name, "removed %s\n", cl.RemoveBudget)
 }

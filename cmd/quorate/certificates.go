@@ -23,12 +23,7 @@ type agentCertificateCmd struct {
 }
 
 // Run shows an agent's certificate. It fails if the agent has no valid certificate.
-func (c *agentCertificateCmd) Run(ctx context.Context, con console) error {
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+func (c *agentCertificateCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if c.Withdraw != "" {
 		if err := cl.WithdrawCertificate(ctx, c.ID, c.Withdraw); err != nil {
 			return err
@@ -57,9 +52,8 @@ func (c *agentCertificateCmd) Run(ctx context.Context, con console) error {
 }
 
 func printCertificate(con console, x *api.Certificate) error {
-	err := say(con.out, "agent     %s\ntier      %s\nfrom      %s\nuntil     %s\nmodel     %s\nkey       %s\npassed    %s\nreport    sha256:%s\nrecord    %s of cluster %s\n",
+	return say(con.out, "agent     %s\ntier      %s\nfrom      %s\nuntil     %s\nmodel     %s\nkey       %s\npassed    %s\nreport    sha256:%s\nrecord    %s of cluster %s\n",
 		x.AgentID, x.Tier, x.IssuedAt.Format(time.RFC3339), x.ExpiresAt.Format(time.RFC3339), dash(x.Model), dash(x.PublicKey), strings.Join(x.Passed, ", "), x.Evidence, x.Record, x.ClusterID)
-	return err
 }
 
 // write saves the proof of an audit record and the keys needed to verify it.
@@ -114,7 +108,7 @@ type agentDemandCmd struct {
 }
 
 // Run shows or sets a fleet's certificate requirements.
-func (c *agentDemandCmd) Run(ctx context.Context, con console) error {
+func (c *agentDemandCmd) Run(ctx context.Context, con console, cl *client.Client) (err error) {
 	in := api.FleetCertification{FleetID: c.Fleet}
 	for _, s := range c.For {
 		what, tier, ok := strings.Cut(s, "=")
@@ -123,18 +117,17 @@ func (c *agentDemandCmd) Run(ctx context.Context, con console) error {
 		}
 		in.Demands = append(in.Demands, api.TierDemand{Capability: what, Tier: tier})
 	}
-	v, err := withClient(c.apiFlags, func(cl *client.Client) (v api.FleetCertification, err error) {
-		switch {
-		case c.Remove:
-			err = cl.RemoveFleetCertification(ctx, c.Fleet)
-		case len(c.For) > 0:
-			return cl.SetFleetCertification(ctx, in)
+	var v api.FleetCertification
+	switch {
+	case c.Remove:
+		if err = cl.RemoveFleetCertification(ctx, c.Fleet); err == nil {
+			v, err = cl.FleetCertification(ctx, c.Fleet)
 		}
-		if err != nil {
-			return v, err
-		}
-		return cl.FleetCertification(ctx, c.Fleet)
-	})
+	case len(c.For) > 0:
+		v, err = cl.SetFleetCertification(ctx, in)
+	default:
+		v, err = cl.FleetCertification(ctx, c.Fleet)
+	}
 	switch {
 	case err != nil || c.JSON:
 		return asJSON(con, v, err)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -85,6 +86,10 @@ type apiFlags struct {
 
 func (f apiFlags) client() (*client.Client, error) { return f.clientWithRetry(f.Patience) }
 
+// ProvideClient lets kong pass a client to every Run method that has such a parameter. The client
+// lives until the process exits.
+func (f *apiFlags) ProvideClient() (*client.Client, error) { return f.client() }
+
 // clientWithRetry returns a client that retries for the given duration, or forever if it is 0.
 func (f apiFlags) clientWithRetry(patience time.Duration) (*client.Client, error) {
 	c, err := logins.NewClient(client.Config{URLs: f.API, Token: f.Token, Actor: f.actor, Patience: patience},
@@ -92,33 +97,33 @@ func (f apiFlags) clientWithRetry(patience time.Duration) (*client.Client, error
 	return c, asUsage(err)
 }
 
-// withClient creates a client, calls question with it, and closes it.
-func withClient[T any](f apiFlags, question func(*client.Client) (T, error)) (answer T, err error) {
+// withClient creates a client, calls request with it, and closes it.
+func withClient[T any](f apiFlags, request func(*client.Client) (T, error)) (response T, err error) {
 	cl, err := f.client()
 	if err != nil {
-		return answer, err
+		return response, err
 	}
 	defer cl.Close()
-	return question(cl)
+	return request(cl)
 }
 
 // AfterApply fills in missing connection flags from the saved login. An explicit --login overrides
 // environment variables.
 func (f *apiFlags) AfterApply(k *kong.Context) error {
-	typed := map[string]bool{}
+	explicit := map[string]bool{}
 	for _, p := range k.Path {
 		if p.Flag != nil {
-			typed[p.Flag.Name] = true
+			explicit[p.Flag.Name] = true
 		}
 	}
-	if typed["login"] {
-		if !typed["api"] {
+	if explicit["login"] {
+		if !explicit["api"] {
 			f.API = nil
 		}
-		if !typed["token"] {
+		if !explicit["token"] {
 			f.Token = ""
 		}
-		if !typed["tls-ca"] {
+		if !explicit["tls-ca"] {
 			f.TLSCA = ""
 		}
 	}
@@ -152,9 +157,7 @@ func (f *apiFlags) complete() error {
 		if len(f.API) == 0 {
 			f.API = x.API
 		}
-		if f.Token == "" {
-			f.Token = x.Token
-		}
+		f.Token = cmp.Or(f.Token, x.Token)
 		if f.TLSCA == "" {
 			f.TLSCA, f.onNewCA = x.CA(), x.Follow
 		}

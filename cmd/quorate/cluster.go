@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sort"
 	"strconv"
 	"strings"
 	"time"
@@ -22,15 +21,13 @@ type clusterView struct {
 }
 
 func printNodes(con console, nodes []api.NodeStatus) {
-	var rows [][]string
-	for _, n := range nodes {
+	printList(con.out, "NODE STATE ROLE LEADS AGENTS API PEER GOSSIP VERSION", nodes, func(n api.NodeStatus) []string {
 		state := paint(con.out, green, n.State)
 		if n.State != "alive" {
 			state = paint(con.out, red, n.State)
 		}
-		rows = append(rows, []string{n.NodeID, state, dash(n.Role), strconv.Itoa(n.Leads), strconv.Itoa(n.Agents), dash(n.APIAddr), dash(n.PeerAddr), dash(n.GossipAddr), n.Version})
-	}
-	table(con.out, "NODE STATE ROLE LEADS AGENTS API PEER GOSSIP VERSION", rows)
+		return []string{n.NodeID, state, dash(n.Role), strconv.Itoa(n.Leads), strconv.Itoa(n.Agents), dash(n.APIAddr), dash(n.PeerAddr), dash(n.GossipAddr), n.Version}
+	})
 	for _, n := range nodes {
 		if n.Role == "gateway" {
 			printToAdmit(con, n.NodeID)
@@ -50,24 +47,19 @@ func (*statusCmd) Help() string {
 }
 
 // Run shows the cluster status. It fails if the cluster has not formed or a shard has no leader.
-func (c *statusCmd) Run(ctx context.Context, con console) error {
+func (c *statusCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if c.Watch {
 		return c.watch(ctx, con)
 	}
-	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.Cluster, error) {
-		v, err := cl.Cluster(ctx)
-		for again := 0; err == nil && len(leaderless(&v)) > 0 && again < electionReads; again++ {
-			select {
-			case <-ctx.Done():
-				return v, ctx.Err()
-			case <-time.After(electionPause): // poll: there is no event for the end of an election
-			}
-			if next, err := cl.Cluster(ctx); err == nil {
-				v = next
-			}
+	v, err := cl.Cluster(ctx)
+	for i := 0; err == nil && len(leaderless(&v)) > 0 && i < electionReads; i++ {
+		if !sleep(ctx, electionPause) {
+			return ctx.Err()
 		}
-		return v, err
-	})
+		if next, err := cl.Cluster(ctx); err == nil {
+			v = next
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -115,25 +107,17 @@ func printStatus(con console, v *api.Cluster) {
 	say(w, "\n")
 	printNodes(con, v.Nodes)
 	if len(v.Shards) > 0 {
-		var rows [][]string
-		for _, s := range v.Shards {
-			leader := dash(s.Leader)
-			if s.Leader == "" {
-				leader = paint(w, red, "none")
-			}
-			rows = append(rows, []string{strconv.Itoa(int(s.Shard)), s.Kind, leader, strconv.FormatUint(s.Term, 10), strconv.FormatUint(s.Applied, 10),
-				strconv.FormatUint(s.Checkpoint, 10), strconv.FormatUint(s.LedgerSize, 10), voters(s), dash(lagging(s))})
-		}
 		say(w, "\n")
-		table(w, "SHARD KIND LEADER TERM APPLIED CHECKPOINT RECORDS VOTERS LAGGING", rows)
+		printList(w, "SHARD KIND LEADER TERM APPLIED CHECKPOINT RECORDS VOTERS LAGGING", v.Shards, func(s api.ShardStatus) []string {
+			return []string{strconv.Itoa(int(s.Shard)), s.Kind, cmp.Or(s.Leader, paint(w, red, "none")), strconv.FormatUint(s.Term, 10), strconv.FormatUint(s.Applied, 10),
+				strconv.FormatUint(s.Checkpoint, 10), strconv.FormatUint(s.LedgerSize, 10), voters(s), dash(lagging(s))}
+		})
 	}
 	if len(v.Queue) > 0 {
-		var rows [][]string
-		for _, q := range v.Queue {
-			rows = append(rows, []string{q.Capability, strconv.Itoa(q.Queued), strconv.Itoa(q.Leased), strconv.Itoa(q.Delayed), fmt.Sprintf("%.1fs", q.OldestSeconds), strconv.Itoa(q.Workers)})
-		}
 		say(w, "\n")
-		table(w, "CAPABILITY QUEUED LEASED DELAYED OLDEST WORKERS", rows)
+		printList(w, "CAPABILITY QUEUED LEASED DELAYED OLDEST WORKERS", v.Queue, func(q api.QueueStatus) []string {
+			return []string{q.Capability, strconv.Itoa(q.Queued), strconv.Itoa(q.Leased), strconv.Itoa(q.Delayed), fmt.Sprintf("%.1fs", q.OldestSeconds), strconv.Itoa(q.Workers)}
+		})
 	}
 	printDisks(con, v.Nodes)
 	printSteals(con, v.Steals)
@@ -164,18 +148,14 @@ func printSteals(con console, s api.Steals) {
 	if len(s.Nodes) == 0 {
 		return
 	}
-	var rows [][]string
-	for _, p := range s.Nodes {
-		rows = append(rows, []string{p.From, p.To, strconv.FormatUint(p.Tasks, 10)})
-	}
 	say(con.out, "\n")
-	table(con.out, "STOLEN-FROM BY TASKS", rows)
-	rows = nil
-	for _, a := range s.Agents {
-		rows = append(rows, []string{a.AgentID, strconv.FormatUint(a.Stole, 10), strconv.FormatUint(a.StolenFrom, 10)})
-	}
+	printList(con.out, "STOLEN-FROM BY TASKS", s.Nodes, func(p api.NodeSteals) []string {
+		return []string{p.From, p.To, strconv.FormatUint(p.Tasks, 10)}
+	})
 	say(con.out, "\n")
-	table(con.out, "AGENT STOLE LOST", rows)
+	printList(con.out, "AGENT STOLE LOST", s.Agents, func(a api.AgentSteals) []string {
+		return []string{a.AgentID, strconv.FormatUint(a.Stole, 10), strconv.FormatUint(a.StolenFrom, 10)}
+	})
 }
 
 // lagging lists the followers that are behind, stuck or diverged.
@@ -210,7 +190,7 @@ func counts(m map[string]int) string {
 	for k, n := range m {
 		parts = append(parts, fmt.Sprintf("%d %s", n, k))
 	}
-	sort.Strings(parts)
+	slices.Sort(parts)
 	return dash(strings.Join(parts, ", "))
 }
 
@@ -237,18 +217,16 @@ const (
 )
 
 // Run prints the health report. It fails if the cluster is unhealthy or needs attention.
-func (c *doctorCmd) Run(ctx context.Context, con console) error {
-	d, err := withClient(c.apiFlags, func(cl *client.Client) (api.Doctor, error) { return cl.Doctor(ctx) })
+func (c *doctorCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	d, err := cl.Doctor(ctx)
 	if err != nil {
 		return err
 	}
 	d.Checks = slices.Concat(d.Checks, hook.Check(), connect.CheckProxy(ctx))
-	if c.JSON {
-		if err := printJSON(con.out, d); err != nil {
-			return err
-		}
-	} else {
+	if !c.JSON {
 		printDoctor(con, &d)
+	} else if err := printJSON(con.out, d); err != nil {
+		return err
 	}
 	if !d.Healthy {
 		return api.Errorf(503, 5, "unhealthy", api.RetryLater, "node %s reports a broken layer", d.NodeID)
@@ -268,9 +246,9 @@ func (c *doctorCmd) Run(ctx context.Context, con console) error {
 }
 
 func printDoctor(con console, d *api.Doctor) {
-	colours := map[string]int{"ok": green, "warn": yellow, "fail": red, "off": grey}
+	colors := map[string]int{"ok": green, "warn": yellow, "fail": red, "off": grey}
 	for _, x := range d.Checks {
-		say(con.out, "L%d %-13s %s  %-13s %s\n", x.Layer, api.LayerName(x.Layer), paint(con.out, colours[x.Status], fmt.Sprintf("%-4s", x.Status)), x.Name, x.Detail)
+		say(con.out, "L%d %-13s %s  %-13s %s\n", x.Layer, api.LayerName(x.Layer), paint(con.out, colors[x.Status], fmt.Sprintf("%-4s", x.Status)), x.Name, x.Detail)
 		if x.Hint != "" {
 			say(con.out, "   %-13s       → %s\n", "", x.Hint)
 		}

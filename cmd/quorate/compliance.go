@@ -30,37 +30,21 @@ type complianceCmd struct {
 	Report   reportCmd      `cmd:"" help:"Generate an HTML report of rule decisions, approvals, gaps and proofs."`
 }
 
-// readText reads a file, or standard input for "-", and decodes it according to its byte-order
-// mark.
-func readText(in io.Reader, name string) ([]byte, error) {
-	if name != "-" {
-		return textfile.ReadFile(name)
-	}
-	b, err := textfile.ReadAll(in)
-	if err != nil {
-		return nil, fmt.Errorf("standard input %w", err)
-	}
-	return b, nil
-}
-
 type packListCmd struct {
 	apiFlags `embed:""`
 	JSON     bool `name:"json" help:"Print JSON."`
 }
 
 // Run lists packs.
-func (c *packListCmd) Run(ctx context.Context, con console) error {
-	p, err := withClient(c.apiFlags, func(cl *client.Client) (api.PackPage, error) { return cl.Packs(ctx) })
+func (c *packListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	p, err := cl.Packs(ctx)
 	if err != nil || c.JSON {
 		return asJSON(con, p, err)
 	}
-	var rows [][]string
-	for _, x := range p.Packs {
-		rows = append(rows, []string{x.Name, strconv.Itoa(x.RuleCount), dash(x.Regulation), dash(strings.Join(x.Fleets, ",")), dash(x.EnteredBy),
-			second(x.EnteredAt), short(x.SHA256, 16)})
-	}
-	table(con.out, "PACK RULES REGULATION FLEETS BY ENTERED SHA256", rows)
-	return nil
+	return printList(con.out, "PACK RULES REGULATION FLEETS BY ENTERED SHA256", p.Packs, func(x api.RulePack) []string {
+		return []string{x.Name, strconv.Itoa(x.RuleCount), dash(x.Regulation), dash(strings.Join(x.Fleets, ",")), dash(x.EnteredBy),
+			utcTime(x.EnteredAt), short(x.SHA256, 16)}
+	})
 }
 
 type packShowCmd struct {
@@ -70,8 +54,8 @@ type packShowCmd struct {
 }
 
 // Run prints a pack.
-func (c *packShowCmd) Run(ctx context.Context, con console) error {
-	p, err := withClient(c.apiFlags, func(cl *client.Client) (api.RulePack, error) { return cl.Pack(ctx, c.Name) })
+func (c *packShowCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	p, err := cl.Pack(ctx, c.Name)
 	if err != nil || c.JSON {
 		return asJSON(con, p, err)
 	}
@@ -89,12 +73,12 @@ type packPutCmd struct {
 }
 
 // Run uploads a pack.
-func (c *packPutCmd) Run(ctx context.Context, con console) error {
+func (c *packPutCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	text, err := readText(con.in, c.File)
 	if err != nil {
 		return usageError{err}
 	}
-	p, err := withClient(c.apiFlags, func(cl *client.Client) (api.RulePack, error) { return cl.PutPack(ctx, string(text), c.By) })
+	p, err := cl.PutPack(ctx, string(text), c.By)
 	if err != nil {
 		return err
 	}
@@ -108,12 +92,7 @@ type packRemoveCmd struct {
 }
 
 // Run removes a pack.
-func (c *packRemoveCmd) Run(ctx context.Context) error {
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+func (c *packRemoveCmd) Run(ctx context.Context, cl *client.Client) error {
 	return cl.RemovePack(ctx, c.Name)
 }
 
@@ -125,8 +104,8 @@ type packBindCmd struct {
 }
 
 // Run binds a fleet to packs.
-func (c *packBindCmd) Run(ctx context.Context, con console) error {
-	b, err := withClient(c.apiFlags, func(cl *client.Client) (api.FleetPacks, error) { return cl.BindFleet(ctx, c.Fleet, c.Packs, c.By) })
+func (c *packBindCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	b, err := cl.BindFleet(ctx, c.Fleet, c.Packs, c.By)
 	if err != nil {
 		return err
 	}
@@ -144,7 +123,7 @@ type validateCmd struct {
 }
 
 // Run validates a task.
-func (c *validateCmd) Run(ctx context.Context, con console) error {
+func (c *validateCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	req := api.ComplianceRequest{AgentID: c.Agent, Packs: c.Pack}
 	b, err := readText(con.in, c.Task)
 	if err == nil {
@@ -163,7 +142,7 @@ func (c *validateCmd) Run(ctx context.Context, con console) error {
 	if err != nil {
 		return usageError{err}
 	}
-	d, err := withClient(c.apiFlags, func(cl *client.Client) (api.ComplianceDecision, error) { return cl.Validate(ctx, req) })
+	d, err := cl.Validate(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -186,12 +165,10 @@ func printDecision(w io.Writer, d api.ComplianceDecision) {
 	if d.Guarantee != "" {
 		say(w, "  level needed      %s\n", d.Guarantee)
 	}
-	var rows [][]string
-	for _, v := range d.Violations {
-		rows = append(rows, []string{v.Rule, v.Effect, dash(v.Reference), v.Message, v.Why})
-	}
-	if len(rows) > 0 {
-		table(w, "RULE EFFECT REFERENCE MESSAGE WHY", rows)
+	if len(d.Violations) > 0 {
+		printList(w, "RULE EFFECT REFERENCE MESSAGE WHY", d.Violations, func(v api.Violation) []string {
+			return []string{v.Rule, v.Effect, dash(v.Reference), v.Message, v.Why}
+		})
 	}
 }
 

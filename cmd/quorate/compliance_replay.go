@@ -30,13 +30,13 @@ type replayCmd struct {
 
 // replay evaluates the audit log against alternative rules.
 type replay struct {
-	what, heads string // noun for the summary line, and table header
-	read        func(context.Context, *client.Client, api.AuditFilter) error
-	found       func() []node.ComplianceDifference
+	noun, header string // noun for the summary line, and table header
+	read         func(context.Context, *client.Client, api.AuditFilter) error
+	differences  func() []node.ComplianceDifference
 }
 
 // Run prints the decisions that would differ under the alternative rules.
-func (c *replayCmd) Run(ctx context.Context, con console) error {
+func (c *replayCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	r, err := c.rules(con.in)
 	if err != nil {
 		return usageError{err}
@@ -47,37 +47,36 @@ func (c *replayCmd) Run(ctx context.Context, con console) error {
 			return usageError{err}
 		}
 	}
-	_, err = withClient(c.apiFlags, func(cl *client.Client) (struct{}, error) { return struct{}{}, r.read(ctx, cl, f) })
-	if err != nil || c.JSON {
-		return asJSON(con, map[string]any{"differences": r.found()}, err)
+	if err := r.read(ctx, cl, f); err != nil || c.JSON {
+		return asJSON(con, map[string]any{"differences": r.differences()}, err)
 	}
 	r.print(con.out)
 	return nil
 }
 
-// mostDifferences limits the table's rows, since there can be many pairs of agents.
-const mostDifferences = 100
+// maxDifferences limits the table's rows, since there can be many pairs of agents.
+const maxDifferences = 100
 
 func (r *replay) print(w io.Writer) {
 	var rows [][]string
 	same, more := 0, 0
-	for _, d := range r.found() {
+	for _, d := range r.differences() {
 		switch {
 		case d.Same:
 			same += d.Count
-		case len(rows) == mostDifferences:
+		case len(rows) == maxDifferences:
 			more++
 		default:
 			rows = append(rows, []string{strconv.Itoa(d.Count), dash(d.Then), d.Now, dash(d.Rule), dash(d.Unknown), d.Action, d.Task})
 		}
 	}
 	if len(rows) > 0 {
-		table(w, r.heads, rows)
+		table(w, r.header, rows)
 	}
 	if more > 0 {
 		say(w, "%d less frequent differences omitted; use --json to see all\n", more)
 	}
-	say(w, "%d %s would be decided the same way\n", same, r.what)
+	say(w, "%d %s would be decided the same way\n", same, r.noun)
 }
 
 // rules loads the rule pack, weights or gate to replay.
@@ -124,7 +123,7 @@ func replayPack(text []byte) (*replay, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &replay{what: "actions", heads: "ACTIONS THEN WOULD-BE RULE NOT-RECORDED FIRST TASK", read: records(r.Add, ""), found: r.Differences}, nil
+	return &replay{noun: "actions", header: "ACTIONS THEN WOULD-BE RULE NOT-RECORDED FIRST TASK", read: records(r.Add, ""), differences: r.Differences}, nil
 }
 
 // weightKeys are the configuration keys of the ranking weights.
@@ -155,7 +154,7 @@ func replayWeights(text []byte) (*replay, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &replay{what: "sampled leases", heads: "LEASES THEN WOULD-BE DECIDED-BY NOT-RECORDED FIRST TASK", read: records(r.Add, "compliance"), found: r.Differences}, nil
+	return &replay{noun: "sampled leases", header: "LEASES THEN WOULD-BE DECIDED-BY NOT-RECORDED FIRST TASK", read: records(r.Add, "compliance"), differences: r.Differences}, nil
 }
 
 func replayGate(text []byte) (*replay, error) {
@@ -163,17 +162,17 @@ func replayGate(text []byte) (*replay, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &replay{what: "results", heads: "RESULTS THEN WOULD-BE GATE NOT-KEPT FIRST TASK", found: g.Differences}
+	r := &replay{noun: "results", header: "RESULTS THEN WOULD-BE GATE NOT-KEPT FIRST TASK", differences: g.Differences}
 	r.read = func(ctx context.Context, cl *client.Client, f api.AuditFilter) error {
 		if err := records(g.Add, "")(ctx, cl, f); err != nil {
 			return err
 		}
 		if n, of := g.Drawn(); n < of {
-			r.what = fmt.Sprintf("of %d results, sampled at random from %d,", n, of)
+			r.noun = fmt.Sprintf("of %d results, sampled at random from %d,", n, of)
 		}
 		return g.Judge(ctx, func(ctx context.Context, id string) (*api.Task, error) {
 			t, err := cl.Task(ctx, id, 0)
-			if e := (*api.Error)(nil); errors.As(err, &e) && e.Code == "task_not_found" {
+			if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "task_not_found" {
 				return nil, nil
 			}
 			return &t, err

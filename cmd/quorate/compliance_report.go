@@ -1,12 +1,10 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
@@ -34,11 +32,11 @@ func (c *reportCmd) Run(ctx context.Context, con console) error {
 	if r.From, r.To, err = period(c.Period, time.Now().UTC()); err != nil {
 		return usageError{err}
 	}
-	in, err := c.source(ctx, &r)
+	in, done, err := c.source(ctx, &r)
 	if err != nil {
 		return err
 	}
-	defer in.Close()
+	defer done()
 	sum, err := node.WriteComplianceReport(con.out, in, r)
 	if err != nil {
 		return api.Errorf(422, 7, "not_verified", api.RetryNo, "%v", err).WithHint("check that the export, checkpoint and keys belong together; if they do, the file differs from what the cluster signed")
@@ -47,57 +45,36 @@ func (c *reportCmd) Run(ctx context.Context, con console) error {
 	return nil
 }
 
-// source opens an export from a file or the cluster, and stores its checkpoint and keys in r.
-func (c *reportCmd) source(ctx context.Context, r *node.ComplianceReport) (io.ReadCloser, error) {
+// source opens an export from a file or the cluster, and stores its checkpoint and keys in r. The
+// caller must call done.
+func (c *reportCmd) source(ctx context.Context, r *node.ComplianceReport) (in io.Reader, done func(), err error) {
 	if c.Export != "" {
 		signed, err := readLimited(c.Export+".checkpoint", proof.MaxCheckpointBytes)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		keys, err := readLimited(c.Export+".keys", maxKeysBytes)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		r.Checkpoint, r.Keys = signed, string(keys)
-		f, err := os.Open(c.Export)
-		if err != nil {
-			return nil, fileError(err)
-		}
-		in, done, err := unpacked(bufio.NewReaderSize(f, 1<<20))
-		if err != nil {
-			f.Close()
-			return nil, fileError(err)
-		}
-		return closing{in, func() error { done(); return f.Close() }}, nil
+		return openExport(c.Export)
 	}
 	cl, err := c.client()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	packs, err := cl.Packs(ctx)
 	for i := 0; err == nil && i < len(packs.Packs); i++ {
 		packs.Packs[i], err = cl.Pack(ctx, packs.Packs[i].Name)
 	}
-	var in io.ReadCloser
-	var signed, keys []byte
-	if err == nil {
-		in, signed, keys, err = wholeExport(ctx, cl)
-	}
 	if err != nil {
-		cl.Close()
-		return nil, err
+		return nil, nil, err
 	}
+	export, signed, keys, err := wholeExport(ctx, cl)
 	r.Packs, r.Checkpoint, r.Keys = packs.Packs, signed, string(keys)
-	return closing{in, func() error { defer cl.Close(); return in.Close() }}, nil
+	return export, func() { export.Close(); cl.Close() }, err
 }
-
-// closing is an io.ReadCloser with a custom close function.
-type closing struct {
-	io.Reader
-	done func() error
-}
-
-func (c closing) Close() error { return c.done() }
 
 // period parses a year, month or day into a time range.
 func period(s string, now time.Time) (from, to time.Time, err error) {

@@ -1,15 +1,10 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"io"
-	"os"
-	"strings"
 	"time"
-
-	"golang.org/x/term"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/connect"
 	"github.com/quorate/quorate/cmd/quorate/internal/hook"
@@ -57,13 +52,10 @@ func (c *connectCmd) confirm(con console, question string) error {
 	if c.Yes {
 		return nil
 	}
-	in, ok := con.in.(*os.File)
-	if !ok || !term.IsTerminal(int(in.Fd())) {
+	if !isTerminal(con.in) {
 		return usageError{errors.New("cannot ask for confirmation without a terminal; pass --yes")}
 	}
-	say(con.err, "\n%s (yes/no) ", question)
-	answer, _ := bufio.NewReader(io.LimitReader(in, 64)).ReadString('\n')
-	if a := strings.TrimSpace(strings.ToLower(answer)); a != "yes" && a != "y" {
+	if a := ask(con, "\n"+question); a != "yes" && a != "y" {
 		return errors.New("nothing was changed")
 	}
 	return nil

@@ -5,13 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"os"
 	"strings"
 	"time"
-
-	"golang.org/x/term"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api"
@@ -43,12 +39,12 @@ type credentialPutCmd struct {
 }
 
 // Run stores a credential.
-func (c *credentialPutCmd) Run(ctx context.Context, con console) error {
+func (c *credentialPutCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	in := api.NewCredential{Name: c.Name, Origin: c.Origin, Header: c.Header, Allow: c.Allow, FleetID: c.Fleet, Agents: c.Agent, While: c.While, Prices: c.Price, Replace: c.Replace}
 	if in.Header != "" && strings.Count(in.Header, api.SecretMark) != 1 {
 		return usageError{errors.New("--header must contain @- once, in place of the secret; pass the secret on standard input, because other users can read command lines")}
 	}
-	if err := c.complete(ctx, &in); err != nil {
+	if err := c.complete(ctx, cl, &in); err != nil {
 		return err
 	}
 	if c.CA != "" {
@@ -67,7 +63,7 @@ func (c *credentialPutCmd) Run(ctx context.Context, con console) error {
 			return err
 		}
 	}
-	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.Credential, error) { return cl.PutCredential(ctx, in) })
+	v, err := cl.PutCredential(ctx, in)
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
@@ -76,10 +72,10 @@ func (c *credentialPutCmd) Run(ctx context.Context, con console) error {
 
 // complete applies the preset to a new credential and checks its required flags. An update takes
 // nothing from the preset, which would undo narrower settings.
-func (c *credentialPutCmd) complete(ctx context.Context, in *api.NewCredential) error {
+func (c *credentialPutCmd) complete(ctx context.Context, cl *client.Client, in *api.NewCredential) error {
 	incomplete := func() bool { return in.Origin == "" || in.Header == "" || len(in.Allow) == 0 }
 	if !c.Replace && (c.Preset != "" || incomplete()) {
-		old, err := withClient(c.apiFlags, func(cl *client.Client) (api.Credential, error) { return cl.Credential(ctx, c.Name) })
+		old, err := cl.Credential(ctx, c.Name)
 		if err == nil {
 			return c.checkPreset(old)
 		}
@@ -93,43 +89,19 @@ func (c *credentialPutCmd) complete(ctx context.Context, in *api.NewCredential) 
 	return nil
 }
 
-// maxSecret limits the read. It exceeds the largest secret that a node accepts.
-const maxSecret = 16 << 10
-
-// readSecret reads a secret from standard input, without echo on a terminal.
-func readSecret(con console) (string, error) {
-	var b []byte
-	var err error
-	if in, ok := con.in.(*os.File); ok && term.IsTerminal(int(in.Fd())) {
-		say(con.err, "Secret (input is hidden): ")
-		b, err = term.ReadPassword(int(in.Fd()))
-		say(con.err, "\n")
-	} else {
-		b, err = io.ReadAll(io.LimitReader(con.in, maxSecret))
-	}
-	s := strings.TrimSpace(strings.TrimPrefix(string(b), "\ufeff"))
-	if err == nil && s == "" {
-		err = usageError{errors.New("no secret on standard input; redirect it from a file with < FILE")}
-	}
-	return s, err
-}
-
 type credentialListCmd struct {
 	clusterView `embed:""`
 }
 
 // Run lists credentials.
-func (c *credentialListCmd) Run(ctx context.Context, con console) error {
-	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.CredentialList, error) { return cl.Credentials(ctx) })
+func (c *credentialListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	v, err := cl.Credentials(ctx)
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
-	var rows [][]string
-	for _, x := range v.Credentials {
-		rows = append(rows, []string{x.Name, x.Origin, x.While, dash(x.FleetID), dash(strings.Join(x.Agents, ",")), x.PutAt.Format(time.RFC3339), dash(x.PutBy), cmp.Or(x.Problem, "ok")})
-	}
-	table(con.out, "NAME ORIGIN WHILE FLEET AGENTS PUT-AT PUT-BY STATE", rows)
-	return nil
+	return printList(con.out, "NAME ORIGIN WHILE FLEET AGENTS PUT-AT PUT-BY STATE", v.Credentials, func(x api.Credential) []string {
+		return []string{x.Name, x.Origin, x.While, dash(x.FleetID), dash(strings.Join(x.Agents, ",")), x.PutAt.Format(time.RFC3339), dash(x.PutBy), cmp.Or(x.Problem, "ok")}
+	})
 }
 
 type credentialGetCmd struct {
@@ -138,8 +110,8 @@ type credentialGetCmd struct {
 }
 
 // Run shows a credential.
-func (c *credentialGetCmd) Run(ctx context.Context, con console) error {
-	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.Credential, error) { return cl.Credential(ctx, c.Name) })
+func (c *credentialGetCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	v, err := cl.Credential(ctx, c.Name)
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
@@ -148,8 +120,7 @@ func (c *credentialGetCmd) Run(ctx context.Context, con console) error {
 	if v.Problem != "" {
 		rows = append(rows, []string{"problem", v.Problem})
 	}
-	table(con.out, "name "+v.Name, rows)
-	return nil
+	return table(con.out, "name "+v.Name, rows)
 }
 
 type credentialRemoveCmd struct {
@@ -158,17 +129,6 @@ type credentialRemoveCmd struct {
 }
 
 // Run removes credentials.
-func (c *credentialRemoveCmd) Run(ctx context.Context, con console) error {
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	for _, name := range c.Name {
-		if err := cl.RemoveCredential(ctx, name); err != nil {
-			return err
-		}
-		say(con.out, "removed %s\n", name)
-	}
-	return nil
+func (c *credentialRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	return forEach(ctx, con, c.Name, "removed %s\n", cl.RemoveCredential)
 }

@@ -71,7 +71,7 @@ type evalWrong struct {
 }
 
 // Run submits the cases and counts correct results.
-func (c *evalCmd) Run(ctx context.Context, con console) error {
+func (c *evalCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	cases, err := readCases(c.File)
 	if err != nil {
 		return usageError{err}
@@ -80,11 +80,6 @@ func (c *evalCmd) Run(ctx context.Context, con console) error {
 	if err != nil {
 		return usageError{err}
 	}
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
 	ctx, cancel := context.WithTimeout(ctx, c.Within)
 	defer cancel()
 	ctx, stop := context.WithCancelCause(ctx)
@@ -99,7 +94,7 @@ func (c *evalCmd) Run(ctx context.Context, con console) error {
 				free <- struct{}{}
 				wait.Go(func() {
 					defer func() { <-free }()
-					e.one(ctx, i+1, cases[i], s)
+					e.runCase(ctx, i+1, cases[i], s)
 				})
 			}
 		}
@@ -176,9 +171,9 @@ type evaluation struct {
 	err    error
 }
 
-// one runs a case once. Retries are off unless the case sets a retry policy, because they would
+// runCase runs a case once. Retries are off unless the case sets a retry policy, because they would
 // inflate the score.
-func (e *evaluation) one(ctx context.Context, number int, x evalCase, s subject) {
+func (e *evaluation) runCase(ctx context.Context, number int, x evalCase, s subject) {
 	if s.name != "" {
 		x.Action, x.Target = s.action, s.target
 	}
@@ -191,8 +186,8 @@ func (e *evaluation) one(ctx context.Context, number int, x evalCase, s subject)
 		return
 	}
 	capability := x.Action + ":" + x.Target
-	e.queue.enter(capability, v.TaskID)
-	defer e.queue.leave(capability, v.TaskID)
+	e.queue.add(capability, v.TaskID)
+	defer e.queue.remove(capability, v.TaskID)
 	t, err := e.cl.Wait(ctx, v.TaskID)
 	if err != nil && ctx.Err() != nil {
 		end, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
@@ -268,8 +263,8 @@ func wilson(right, of int) (low, high float64) {
 	n, z2 := float64(of), confidence*confidence
 	p := float64(right) / n
 	middle := (p + z2/(2*n)) / (1 + z2/n)
-	reach := confidence / (1 + z2/n) * math.Sqrt(p*(1-p)/n+z2/(4*n*n))
-	return max(middle-reach, 0), min(middle+reach, 1)
+	margin := confidence / (1 + z2/n) * math.Sqrt(p*(1-p)/n+z2/(4*n*n))
+	return max(middle-margin, 0), min(middle+margin, 1)
 }
 
 // scoreDifference returns b's share minus a's, with a confidence interval. It uses method 10 of R. G.
@@ -289,17 +284,15 @@ func (c *evalCmd) show(con console, r evalReport) error {
 		return printJSON(con.out, r)
 	}
 	percent := func(x float64) string { return fmt.Sprintf("%.1f%%", 100*x) }
-	var rows [][]string
-	for _, s := range r.Scores {
-		rows = append(rows, []string{s.Name, fmt.Sprint(s.Right), fmt.Sprint(s.Of), percent(s.Share), percent(s.Low) + "–" + percent(s.High), fmt.Sprintf("%.2f s", s.Seconds)})
-	}
-	table(con.out, "NAME CORRECT TOTAL SHARE 95%-INTERVAL MEDIAN", rows)
+	printList(con.out, "NAME CORRECT TOTAL SHARE 95%-INTERVAL MEDIAN", r.Scores, func(s evalScore) []string {
+		return []string{s.Name, fmt.Sprint(s.Right), fmt.Sprint(s.Of), percent(s.Share), percent(s.Low) + "–" + percent(s.High), fmt.Sprintf("%.2f s", s.Seconds)}
+	})
 	if d := r.Difference; d != nil {
-		says := "not statistically significant"
+		verdict := "not statistically significant"
 		if d.Low > 0 || d.High < 0 {
-			says = "statistically significant"
+			verdict = "statistically significant"
 		}
-		if err := say(con.out, "\n%s: %+.1f points, interval %+.1f to %+.1f: %s\n", d.Name, 100*d.Share, 100*d.Low, 100*d.High, says); err != nil {
+		if err := say(con.out, "\n%s: %+.1f points, interval %+.1f to %+.1f: %s\n", d.Name, 100*d.Share, 100*d.Low, 100*d.High, verdict); err != nil {
 			return err
 		}
 	}

@@ -18,33 +18,33 @@ const (
 
 // evalQueue tracks an evaluation's unfinished tasks and reports why they are waiting.
 type evalQueue struct {
-	cl    *client.Client
-	most  time.Duration // stall timeout per capability; 0 means none
-	out   io.Writer
-	mu    sync.Mutex // guards the fields below
-	open  map[string][]string
-	ended map[string]int
-	idle  map[string]stall
+	cl      *client.Client
+	timeout time.Duration // stall timeout per capability; 0 means none
+	out     io.Writer
+	mu      sync.Mutex // guards the fields below
+	open    map[string][]string
+	ended   map[string]int
+	idle    map[string]stall
 }
 
 // stall records since when a capability has made no progress.
 type stall struct {
-	since time.Time
-	ended int // number of its tasks finished at that time
-	said  bool
+	since  time.Time
+	ended  int // number of its tasks finished at that time
+	warned bool
 }
 
-func newEvalQueue(cl *client.Client, most time.Duration, out io.Writer) *evalQueue {
-	return &evalQueue{cl: cl, most: most, out: out, open: map[string][]string{}, ended: map[string]int{}, idle: map[string]stall{}}
+func newEvalQueue(cl *client.Client, timeout time.Duration, out io.Writer) *evalQueue {
+	return &evalQueue{cl: cl, timeout: timeout, out: out, open: map[string][]string{}, ended: map[string]int{}, idle: map[string]stall{}}
 }
 
-func (q *evalQueue) enter(capability, id string) {
+func (q *evalQueue) add(capability, id string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.open[capability] = append(q.open[capability], id)
 }
 
-func (q *evalQueue) leave(capability, id string) {
+func (q *evalQueue) remove(capability, id string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.ended[capability]++
@@ -56,16 +56,9 @@ func (q *evalQueue) leave(capability, id string) {
 
 // watch polls until ctx is done. It calls stop when a capability exceeds the stall timeout.
 func (q *evalQueue) watch(ctx context.Context, stop context.CancelCauseFunc) {
-	tick := time.NewTicker(evalPollInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for sleep(ctx, evalPollInterval) {
 		for capability, ids := range q.stalled() {
-			if err := q.look(ctx, capability, ids); err != nil {
+			if err := q.explainStall(ctx, capability, ids); err != nil {
 				stop(err)
 				return
 			}
@@ -84,16 +77,16 @@ func (q *evalQueue) stalled() map[string][]string {
 			q.idle[capability] = stall{since: time.Now(), ended: q.ended[capability]}
 			continue
 		}
-		if idle := time.Since(x.since); idle >= evalStallWarning && !x.said || q.most > 0 && idle >= q.most {
+		if idle := time.Since(x.since); idle >= evalStallWarning && !x.warned || q.timeout > 0 && idle >= q.timeout {
 			found[capability] = slices.Clone(ids)
 		}
 	}
 	return found
 }
 
-// look prints why a capability's tasks are waiting, unless an agent is running one. It returns an
+// explainStall prints why a capability's tasks are waiting, unless an agent is running one. It returns an
 // error once the stall timeout has passed.
-func (q *evalQueue) look(ctx context.Context, capability string, ids []string) error {
+func (q *evalQueue) explainStall(ctx context.Context, capability string, ids []string) error {
 	for _, id := range ids {
 		t, err := q.cl.Task(ctx, id, 0)
 		if err != nil || t.CompletedAt != nil || t.State == "assigned" || t.State == "running" { // the goroutine waiting for the task reports errors
@@ -110,20 +103,20 @@ func (q *evalQueue) look(ctx context.Context, capability string, ids []string) e
 	q.mu.Lock()
 	x, still := q.idle[capability]
 	if still {
-		q.idle[capability] = stall{since: x.since, ended: x.ended, said: true}
+		q.idle[capability] = stall{since: x.since, ended: x.ended, warned: true}
 	}
 	q.mu.Unlock()
 	if !still { // the last task finished meanwhile
 		return nil
 	}
-	if !x.said {
+	if !x.warned {
 		say(q.out, "%s: task %s %s\n", capability, why.TaskID, why.Summary)
 		for _, d := range why.Details {
 			say(q.out, "  %s\n", d)
 		}
 	}
-	if q.most > 0 && time.Since(x.since) >= q.most {
-		return api.Errorf(504, 5, "nobody_came", api.RetryLater, "no agent took a task for %s within %s", capability, q.most).WithHint("quorate agent list --can %s", capability)
+	if q.timeout > 0 && time.Since(x.since) >= q.timeout {
+		return api.Errorf(504, 5, "nobody_came", api.RetryLater, "no agent took a task for %s within %s", capability, q.timeout).WithHint("quorate agent list --can %s", capability)
 	}
 	return nil
 }

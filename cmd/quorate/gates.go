@@ -53,13 +53,13 @@ type gatePutCmd struct {
 }
 
 // Run creates or replaces a gate.
-func (c *gatePutCmd) Run(ctx context.Context, con console) error {
+func (c *gatePutCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	g, err := c.gate()
 	if err != nil {
 		return err
 	}
 	in := api.NamedGate{Name: c.Name, FleetID: c.Fleet, Capability: c.Capability, Gate: g}
-	if _, err := withClient(c.apiFlags, func(cl *client.Client) (api.NamedGate, error) { return cl.PutGate(ctx, in) }); err != nil {
+	if _, err := cl.PutGate(ctx, in); err != nil {
 		return err
 	}
 	return say(con.out, "gate %s applies to tasks submitted from now on\n", c.Name)
@@ -70,14 +70,12 @@ type gateListCmd struct {
 }
 
 // Run lists gates.
-func (c *gateListCmd) Run(ctx context.Context, con console) error {
-	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.GateList, error) { return cl.Gates(ctx) })
+func (c *gateListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	v, err := cl.Gates(ctx)
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
-	var rows [][]string
-	for i := range v.Gates {
-		g := &v.Gates[i]
+	printList(con.out, "NAME FLEET CAPABILITY SCHEMA EXPRESSION CHECK", v.Gates, func(g api.NamedGate) []string {
 		check := ""
 		if g.Check != nil {
 			check = g.Check.Action + ":" + g.Check.Target
@@ -86,21 +84,15 @@ func (c *gateListCmd) Run(ctx context.Context, con console) error {
 		if len(g.Schema) > 0 {
 			schema = "yes"
 		}
-		rows = append(rows, []string{g.Name, dash(g.FleetID), dash(g.Capability), dash(schema), dash(g.Expression), dash(check)})
-	}
-	table(con.out, "NAME FLEET CAPABILITY SCHEMA EXPRESSION CHECK", rows)
+		return []string{g.Name, dash(g.FleetID), dash(g.Capability), dash(schema), dash(g.Expression), dash(check)}
+	})
 	if len(v.Checkers) == 0 {
 		return nil
 	}
-	rows = nil
-	for _, x := range v.Checkers {
-		rows = append(rows, []string{x.AgentID, fmt.Sprint(x.Passed), fmt.Sprint(x.Refused), fmt.Sprintf("%.0f%%", 100*x.Rate)})
-	}
-	if err := say(con.out, "\n"); err != nil {
-		return err
-	}
-	table(con.out, "CHECKED-BY PASSED REFUSED RATE", rows)
-	return nil
+	say(con.out, "\n")
+	return printList(con.out, "CHECKED-BY PASSED REFUSED RATE", v.Checkers, func(x api.Checker) []string {
+		return []string{x.AgentID, fmt.Sprint(x.Passed), fmt.Sprint(x.Refused), fmt.Sprintf("%.0f%%", 100*x.Rate)}
+	})
 }
 
 type gateRemoveCmd struct {
@@ -109,19 +101,6 @@ type gateRemoveCmd struct {
 }
 
 // Run removes gates.
-func (c *gateRemoveCmd) Run(ctx context.Context, con console) error {
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	for _, name := range c.Name {
-		if err := cl.RemoveGate(ctx, name); err != nil {
-			return err
-		}
-		if err := say(con.out, "removed %s\n", name); err != nil {
-			return err
-		}
-	}
-	return nil
+func (c *gateRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	return forEach(ctx, con, c.Name, "removed %s\n", cl.RemoveGate)
 }

@@ -47,11 +47,7 @@ func (f *heldFlags) fill(ctx context.Context, cl *client.Client, task string) er
 		return nil
 	}
 	t, err := cl.Task(ctx, task, 0)
-	for end := time.Now().Add(holderTimeout); err == nil && f.AgentID+t.AgentID == "" && t.CompletedAt == nil && time.Now().Before(end) && ctx.Err() == nil; {
-		select {
-		case <-time.After(holderTimeout / 20): // poll: there is no event for this
-		case <-ctx.Done():
-		}
+	for end := time.Now().Add(holderTimeout); err == nil && f.AgentID+t.AgentID == "" && t.CompletedAt == nil && time.Now().Before(end) && sleep(ctx, holderTimeout/20); {
 		t, err = cl.Task(ctx, task, 0)
 	}
 	if err != nil {
@@ -84,22 +80,17 @@ type handoffGiveCmd struct {
 }
 
 // Run offers a task.
-func (c *handoffGiveCmd) Run(ctx context.Context, con console) error {
+func (c *handoffGiveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	o, err := c.offer(con.in)
 	if err != nil {
 		return usageError{err}
 	}
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
 	if err := c.fill(ctx, cl, c.TaskID); err != nil {
 		return err
 	}
 	o.AgentID, o.Epoch = c.AgentID, c.Epoch
 	if c.Context == "" {
-		if err := savedPack(ctx, cl, c.TaskID, &o.Context); err != nil {
+		if err := mergeSavedPack(ctx, cl, c.TaskID, &o.Context); err != nil {
 			return err
 		}
 	}
@@ -107,10 +98,7 @@ func (c *handoffGiveCmd) Run(ctx context.Context, con console) error {
 	for err == nil && c.Wait && h.Open() && ctx.Err() == nil {
 		h, err = cl.Handoff(ctx, h.HandoffID, time.Minute)
 	}
-	if err != nil {
-		return err
-	}
-	if err := showHandoff(con, h, c.JSON); err != nil {
+	if err := showHandoff(con, h, err, c.JSON); err != nil {
 		return err
 	}
 	if c.Wait && h.State != api.HandoffAccepted {
@@ -143,9 +131,9 @@ func (c *handoffGiveCmd) offer(in io.Reader) (o api.Offer, err error) {
 	return o, nil
 }
 
-// savedPack merges the handoff context from the task's checkpoint into p. A coding agent's hook
+// mergeSavedPack merges the handoff context from the task's checkpoint into p. A coding agent's hook
 // saves that context, so a person can hand off the work of an agent that has stopped.
-func savedPack(ctx context.Context, cl *client.Client, task string, p *api.Pack) error {
+func mergeSavedPack(ctx context.Context, cl *client.Client, task string, p *api.Pack) error {
 	t, err := cl.Task(ctx, task, 0)
 	saved, ok := hook.SavedPack(t.Checkpoint)
 	if err != nil || !ok { // other kinds of checkpoint reach the next holder unchanged
@@ -168,9 +156,10 @@ func notes(list []string) (out []api.Note) {
 	return out
 }
 
-func showHandoff(con console, h api.Handoff, asJSON bool) error {
-	if asJSON {
-		return printJSON(con.out, h)
+// showHandoff prints the result of a request that returns a handoff.
+func showHandoff(con console, h api.Handoff, err error, wantJSON bool) error {
+	if err != nil || wantJSON {
+		return asJSON(con, h, err)
 	}
 	line := fmt.Sprintf("%s  %s  %s to %s", h.HandoffID, h.State, h.From, h.To)
 	if h.Reason != "" {
@@ -189,18 +178,14 @@ type handoffInboxCmd struct {
 }
 
 // Run lists handoffs.
-func (c *handoffInboxCmd) Run(ctx context.Context, con console) error {
-	l, err := withClient(c.apiFlags, func(cl *client.Client) (api.HandoffList, error) {
-		return cl.Handoffs(ctx, api.HandoffFilter{TaskID: c.Task, AgentID: c.For, State: c.State, Limit: c.Limit})
-	})
+func (c *handoffInboxCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	l, err := cl.Handoffs(ctx, api.HandoffFilter{TaskID: c.Task, AgentID: c.For, State: c.State, Limit: c.Limit})
 	if err != nil || c.JSON {
 		return asJSON(con, l, err)
 	}
-	var rows [][]string
-	for _, h := range l.Handoffs {
-		rows = append(rows, []string{h.HandoffID, h.State, h.Capability, h.From, h.To, ago(&h.OfferedAt), short(h.Reason, 60)})
-	}
-	table(con.out, "HANDOFF STATE CAPABILITY FROM TO AGE REASON", rows)
+	printList(con.out, "HANDOFF STATE CAPABILITY FROM TO AGE REASON", l.Handoffs, func(h api.Handoff) []string {
+		return []string{h.HandoffID, h.State, h.Capability, h.From, h.To, ago(&h.OfferedAt), short(h.Reason, 60)}
+	})
 	if l.More {
 		say(con.err, "more results are available; use --limit %d\n", min(10*c.Limit, api.MaxPage))
 	}
@@ -230,10 +215,10 @@ type handoffAcceptCmd struct {
 }
 
 // Run accepts an offer and prints the task and its handoff context.
-func (c *handoffAcceptCmd) Run(ctx context.Context, con console) error {
+func (c *handoffAcceptCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	r := c.reply("")
 	r.Queue, r.LeaseSeconds = c.Later, c.Lease.Seconds()
-	got, err := withClient(c.apiFlags, func(cl *client.Client) (api.HandoffTaken, error) { return cl.AcceptHandoff(ctx, c.ID, r) })
+	got, err := cl.AcceptHandoff(ctx, c.ID, r)
 	if err != nil || c.JSON {
 		return asJSON(con, got, err)
 	}
@@ -252,15 +237,15 @@ func (c *handoffAcceptCmd) Run(ctx context.Context, con console) error {
 }
 
 // showPack prints a handoff context and its author.
-func showPack(con console, told *api.Told) {
-	if told == nil {
+func showPack(con console, handoff *api.Told) {
+	if handoff == nil {
 		return
 	}
-	p, err := told.Pack()
+	p, err := handoff.Pack()
 	if err != nil {
 		return // a newer format; --json still shows it
 	}
-	say(con.out, "%s wrote:\n", told.WrittenBy)
+	say(con.out, "%s wrote:\n", handoff.WrittenBy)
 	row := func(name, value string) {
 		if value != "" {
 			say(con.out, "  %-9s %s\n", name, value)
@@ -291,12 +276,9 @@ type handoffRefuseCmd struct {
 }
 
 // Run declines an offer.
-func (c *handoffRefuseCmd) Run(ctx context.Context, con console) error {
-	h, err := withClient(c.apiFlags, func(cl *client.Client) (api.Handoff, error) { return cl.RefuseHandoff(ctx, c.ID, c.reply(c.Reason)) })
-	if err != nil {
-		return err
-	}
-	return showHandoff(con, h, c.JSON)
+func (c *handoffRefuseCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	h, err := cl.RefuseHandoff(ctx, c.ID, c.reply(c.Reason))
+	return showHandoff(con, h, err, c.JSON)
 }
 
 type handoffWithdrawCmd struct {
@@ -304,21 +286,16 @@ type handoffWithdrawCmd struct {
 }
 
 // Run withdraws an offer. Without --agent-id it acts as the offer's sender.
-func (c *handoffWithdrawCmd) Run(ctx context.Context, con console) error {
-	h, err := withClient(c.apiFlags, func(cl *client.Client) (api.Handoff, error) {
-		if c.AgentID == "" {
-			h, err := cl.Handoff(ctx, c.ID, 0)
-			if err != nil {
-				return h, err
-			}
-			c.AgentID = h.From
+func (c *handoffWithdrawCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	if c.AgentID == "" {
+		h, err := cl.Handoff(ctx, c.ID, 0)
+		if err != nil {
+			return err
 		}
-		return cl.WithdrawHandoff(ctx, c.ID, c.reply(""))
-	})
-	if err != nil {
-		return err
+		c.AgentID = h.From
 	}
-	return showHandoff(con, h, c.JSON)
+	h, err := cl.WithdrawHandoff(ctx, c.ID, c.reply(""))
+	return showHandoff(con, h, err, c.JSON)
 }
 
 // taskEndCmd holds the flags for ending an attempt manually, outside agent run.

@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
@@ -17,15 +16,12 @@ type agentLeadersCmd struct {
 }
 
 // Run lists the leaders of fleets.
-func (c *agentLeadersCmd) Run(ctx context.Context, con console) error {
-	list, err := withClient(c.apiFlags, func(cl *client.Client) (api.FleetLeaders, error) { return cl.FleetLeaders(ctx, c.Fleet) })
+func (c *agentLeadersCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	list, err := cl.FleetLeaders(ctx, c.Fleet)
 	if err != nil || c.JSON {
 		return asJSON(con, list, err)
 	}
-	var rows [][]string
-	for _, l := range list.Leaders {
-		rows = append(rows, []string{display.EscapeLine(l.FleetID), dash(display.EscapeLine(l.LeaderID)), strconv.FormatUint(l.Term, 10), ago(l.Since), dash(display.EscapeLine(strings.Join(l.Candidates, " ")))})
-	}
-	table(con.out, "FLEET LEADER TERM SINCE CANDIDATES", rows)
-	return nil
+	return printList(con.out, "FLEET LEADER TERM SINCE CANDIDATES", list.Leaders, func(l api.FleetLeader) []string {
+		return []string{l.FleetID, dash(l.LeaderID), strconv.FormatUint(l.Term, 10), ago(l.Since), dash(strings.Join(l.Candidates, " "))}
+	})
 }

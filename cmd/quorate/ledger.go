@@ -69,7 +69,7 @@ type ledgerLogCmd struct {
 }
 
 // Run shows records.
-func (c *ledgerLogCmd) Run(ctx context.Context, con console) error {
+func (c *ledgerLogCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	f, err := c.filter()
 	if err != nil {
 		return err
@@ -78,12 +78,11 @@ func (c *ledgerLogCmd) Run(ctx context.Context, con console) error {
 	if c.Stale {
 		ctx = api.WithStale(ctx)
 	}
-	p, err := withClient(c.apiFlags, func(cl *client.Client) (api.RecordPage, error) { return cl.Audit(ctx, f) })
+	p, err := cl.Audit(ctx, f)
 	if err != nil || c.JSON {
 		return asJSON(con, p, err)
 	}
-	var rows [][]string
-	for _, r := range p.Records {
+	printList(con.out, "RECORD TIME VERB TASK CHANGE WHO EPOCH CODE DETAIL", p.Records, func(r api.Record) []string {
 		change := r.To
 		if r.From != "" && r.From != r.To {
 			change = r.From + "→" + r.To
@@ -92,12 +91,11 @@ func (c *ledgerLogCmd) Run(ctx context.Context, con console) error {
 		if r.Verb == "cancel" && r.AgentID != "" && r.Actor != "" { // show both the canceller and the agent that lost the task
 			who = r.Actor + ", " + r.AgentID
 		}
-		rows = append(rows, []string{fmt.Sprintf("%d/%d", r.Shard, r.Seq), r.Time.Format("2006-01-02T15:04:05.000Z"), r.Verb, dash(r.TaskID), dash(change),
-			dash(who), strconv.FormatUint(r.Epoch, 10), dash(r.Code), short(r.Detail, 50)})
-	}
-	table(con.out, "RECORD TIME VERB TASK CHANGE WHO EPOCH CODE DETAIL", rows)
+		return []string{fmt.Sprintf("%d/%d", r.Shard, r.Seq), r.Time.Format("2006-01-02T15:04:05.000Z"), r.Verb, dash(r.TaskID), dash(change),
+			dash(who), strconv.FormatUint(r.Epoch, 10), dash(r.Code), short(r.Detail, 50)}
+	})
 	printArchived(con, p.Archived)
-	c.printNextCursor(con, p.NextCursor)
+	printNextCursor(con, p.NextCursor)
 	return nil
 }
 
@@ -107,12 +105,7 @@ type ledgerExportCmd struct {
 }
 
 // Run exports records.
-func (c *ledgerExportCmd) Run(ctx context.Context, con console) error {
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+func (c *ledgerExportCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	f, err := c.filter()
 	if err != nil {
 		return err
@@ -121,7 +114,7 @@ func (c *ledgerExportCmd) Run(ctx context.Context, con console) error {
 		if f != (api.AuditFilter{Shard: -1}) {
 			return usageError{errors.New("--out exports the whole log so that it can be verified; remove the filters")}
 		}
-		return c.exportWhole(ctx, con)
+		return c.exportWhole(ctx, con, cl)
 	}
 	if f == (api.AuditFilter{Shard: -1}) {
 		in, err := cl.AuditExport(ctx, "")
@@ -132,11 +125,11 @@ func (c *ledgerExportCmd) Run(ctx context.Context, con console) error {
 		_, err = io.Copy(con.out, in)
 		return err
 	}
-	gone, err := cl.Archived(ctx)
+	archived, err := cl.Archived(ctx)
 	if err != nil {
 		return err
 	}
-	printArchived(con, gone.Archived)
+	printArchived(con, archived.Archived)
 	e := json.NewEncoder(con.out)
 	return cl.Export(ctx, f, func(r api.Record) error { return e.Encode(r) })
 }
@@ -162,7 +155,7 @@ func (c *ledgerVerifyCmd) Run(ctx context.Context, con console) error {
 			return err
 		}
 	}
-	all, silent, err := c.askAll(ctx)
+	all, unreachable, err := c.verifyNodes(ctx)
 	if err != nil {
 		return err
 	}
@@ -185,20 +178,20 @@ func (c *ledgerVerifyCmd) Run(ctx context.Context, con console) error {
 		}
 		table(con.out, "NODE SHARD RECORDS HEAD STATE", rows)
 	}
-	err = compare(all, func(node int, shard uint32, size uint64) (api.LedgerHead, error) {
+	err = compareLedgers(all, func(node int, shard uint32, size uint64) (api.LedgerHead, error) {
 		one := c.apiFlags
 		one.API = []string{c.API[node]}
 		return withClient(one, func(cl *client.Client) (api.LedgerHead, error) { return cl.LedgerHeadAt(ctx, shard, size) })
 	})
-	if err == nil && len(silent) > 0 {
-		return api.Errorf(503, 7, "not_all_verified", api.RetryLater, "no response from %s; the other nodes agree", strings.Join(silent, ", ")).
+	if err == nil && len(unreachable) > 0 {
+		return api.Errorf(503, 7, "not_all_verified", api.RetryLater, "no response from %s; the other nodes agree", strings.Join(unreachable, ", ")).
 			WithHint("retry when those nodes are up")
 	}
 	return err
 }
 
-// askAll asks each node to verify its audit log. It leaves only the nodes that responded in c.API.
-func (c *ledgerVerifyCmd) askAll(ctx context.Context) (all []api.LedgerVerification, silent []string, err error) {
+// verifyNodes asks each node to verify its audit log. It leaves only the nodes that responded in c.API.
+func (c *ledgerVerifyCmd) verifyNodes(ctx context.Context) (all []api.LedgerVerification, unreachable []string, err error) {
 	var answered []string
 	for _, url := range c.API {
 		one := c.apiFlags
@@ -206,7 +199,7 @@ func (c *ledgerVerifyCmd) askAll(ctx context.Context) (all []api.LedgerVerificat
 		v, bad := withClient(one, func(cl *client.Client) (api.LedgerVerification, error) { return cl.VerifyLedger(ctx) })
 		switch {
 		case errors.Is(bad, client.ErrNoAnswer) && ctx.Err() == nil:
-			silent, err = append(silent, url), bad
+			unreachable, err = append(unreachable, url), bad
 		case bad != nil:
 			return nil, nil, bad
 		default:
@@ -217,7 +210,7 @@ func (c *ledgerVerifyCmd) askAll(ctx context.Context) (all []api.LedgerVerificat
 		err = nil
 	}
 	c.API = answered
-	return all, silent, err
+	return all, unreachable, err
 }
 
 // members sets c.API to the addresses of all cluster members.

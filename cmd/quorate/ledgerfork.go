@@ -6,10 +6,10 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// compare returns an error if a node has a bad record or two nodes have different histories. For
+// compareLedgers returns an error if a node has a bad record or two nodes have different histories. For
 // each shard, every log must be a prefix of the longest one. headAt fetches a node's tree head at a
 // given size.
-func compare(all []api.LedgerVerification, headAt func(node int, shard uint32, size uint64) (api.LedgerHead, error)) error {
+func compareLedgers(all []api.LedgerVerification, headAt func(node int, shard uint32, size uint64) (api.LedgerHead, error)) error {
 	type end struct {
 		node int
 		api.LedgerHead
@@ -49,8 +49,7 @@ func compare(all []api.LedgerVerification, headAt func(node int, shard uint32, s
 // notCompared returns the error for two histories that could not be compared.
 func notCompared(err error, a, b string) error {
 	e := api.Errorf(500, 7, "ledgers_not_compared", api.RetryLater, "each node's audit log verifies, but those of %s and %s could not be compared: %v", a, b, err)
-	var known *api.Error
-	if errors.As(err, &known) {
+	if known, ok := errors.AsType[*api.Error](err); ok {
 		e.Hint = known.Hint
 	}
 	return e

@@ -28,7 +28,7 @@ func TestCompareLedgers(t *testing.T) {
 		for i, h := range x.histories {
 			all = append(all, api.LedgerVerification{NodeID: fmt.Sprint("n", i+1), OK: true, Heads: []api.LedgerHead{{Shard: 1, Size: uint64(len(h)), Hash: h}}})
 		}
-		err := compare(all, func(node int, shard uint32, size uint64) (api.LedgerHead, error) {
+		err := compareLedgers(all, func(node int, shard uint32, size uint64) (api.LedgerHead, error) {
 			h := x.histories[node]
 			if h[0] == '!' {
 				return api.LedgerHead{}, api.Errorf(410, 7, "records_archived", api.RetryNo, "gone")

@@ -10,7 +10,7 @@ type onePage struct {
 }
 
 // printNextCursor prints the cursor for the next page, if there is one.
-func (onePage) printNextCursor(con console, cursor string) {
+func printNextCursor(con console, cursor string) {
 	if cursor != "" {
 		say(con.err, "more: --cursor=%s\n", cursor)
 	}

@@ -1,12 +1,11 @@
 package main
 
 import (
-	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net"
 	"net/url"
@@ -16,10 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/term"
-
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
-	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/authority"
 )
 
@@ -62,8 +58,12 @@ func (c *loginCmd) Run(ctx context.Context, con console) error {
 	if err := c.resolveCA(ctx, con, x); err != nil {
 		return err
 	}
-	if x.Token, err = readToken(con); err != nil {
-		return err
+	if x.Token = os.Getenv("QUORATE_TOKEN"); x.Token == "" {
+		b, err := readHidden(con, "Token")
+		if err != nil {
+			return err
+		}
+		x.Token = strings.Join(strings.Fields(string(b)), "")
 	}
 	name, err := c.try(ctx, x)
 	if err != nil {
@@ -86,8 +86,7 @@ func (c *loginCmd) list(con console, all *logins.Saved) error {
 		}
 		rows = append(rows, []string{name, strings.Join(x.API, ","), dash(x.CA()), dash(used)})
 	}
-	table(con.out, "NAME API CA DEFAULT", rows)
-	return nil
+	return table(con.out, "NAME API CA DEFAULT", rows)
 }
 
 // resolveCA determines which CA to trust. If none was given, it fetches the node's CA fingerprint and
@@ -109,10 +108,7 @@ func (c *loginCmd) resolveCA(ctx context.Context, con console, x *logins.Login) 
 		}
 		return nil
 	}
-	addr := u.Host
-	if u.Port() == "" {
-		addr = net.JoinHostPort(u.Hostname(), "443")
-	}
+	addr := net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443"))
 	d := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}} // only reads the certificate; sends no data
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -126,42 +122,13 @@ func (c *loginCmd) resolveCA(ctx context.Context, con console, x *logins.Login) 
 		return nil //nolint:nilerr // not a cluster CA; the next connection verifies it against the system roots
 	}
 	x.Authority = authority.Of(ca)
-	in, ok := con.in.(*os.File)
-	if !ok || !term.IsTerminal(int(in.Fd())) {
+	if !isTerminal(con.in) {
 		return usageError{fmt.Errorf("%s presents the CA fingerprint %s; if that is correct, pass it with --authority", x.API[0], x.Authority)}
 	}
-	say(con.err, "%s presents the CA fingerprint\n  %s\nDoes it match the one you were given? (yes/no) ", x.API[0], x.Authority)
-	answer, _ := bufio.NewReader(io.LimitReader(in, 64)).ReadString('\n')
-	if strings.TrimSpace(strings.ToLower(answer)) != "yes" {
+	if ask(con, fmt.Sprintf("%s presents the CA fingerprint\n  %s\nDoes it match the one you were given?", x.API[0], x.Authority)) != "yes" {
 		return errors.New("not logged in")
 	}
 	return nil
-}
-
-func asUsage(err error) error {
-	if err != nil {
-		return usageError{err}
-	}
-	return nil
-}
-
-// maxToken limits the size of a token, including surrounding whitespace.
-const maxToken = 4 << 10
-
-func readToken(con console) (string, error) {
-	if t := os.Getenv("QUORATE_TOKEN"); t != "" {
-		return t, nil
-	}
-	var b []byte
-	var err error
-	if in, ok := con.in.(*os.File); ok && term.IsTerminal(int(in.Fd())) {
-		say(con.err, "Token (input is hidden): ")
-		b, err = term.ReadPassword(int(in.Fd()))
-		say(con.err, "\n")
-	} else {
-		b, err = io.ReadAll(io.LimitReader(con.in, maxToken))
-	}
-	return strings.Join(strings.Fields(string(b)), ""), err
 }
 
 // try checks the login with a request that every role may make, and returns the name to save it
@@ -172,7 +139,7 @@ func (c *loginCmd) try(ctx context.Context, x *logins.Login) (string, error) {
 		return "", usageError{err}
 	}
 	defer cl.Close()
-	if _, err := cl.Tasks(ctx, api.TaskFilter{Limit: 1}); err != nil {
+	if err := logins.Ping(ctx, cl); err != nil {
 		return "", err
 	}
 	x.API = cl.URLs() // save all nodes for failover

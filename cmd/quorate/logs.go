@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/client"
 )
 
 type taskLogsCmd struct {
@@ -25,12 +26,7 @@ type logsFlag struct {
 const followWait = 30 * time.Second
 
 // Run prints a task's log. Attempt headers go to standard error.
-func (c *taskLogsCmd) Run(ctx context.Context, con console) error {
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+func (c *taskLogsCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	p := logPrinter{con: con}
 	for after, wait := "", time.Duration(0); ; wait = followWait {
 		l, err := cl.Log(ctx, c.ID, after, wait)
@@ -55,10 +51,10 @@ func (c *taskLogsCmd) Run(ctx context.Context, con console) error {
 
 // logPrinter reassembles log chunks into lines.
 type logPrinter struct {
-	con   console
-	epoch uint64
-	end   int64
-	half  string // incomplete last line
+	con     console
+	epoch   uint64
+	end     int64
+	partial string // incomplete last line
 }
 
 func (p *logPrinter) print(list []api.AttemptLog) error {
@@ -74,8 +70,8 @@ func (p *logPrinter) print(list []api.AttemptLog) error {
 			say(p.con.err, "(%d bytes dropped)\n", a.Offset-p.end)
 		}
 		p.end = a.Offset + int64(len(a.Text))
-		lines := strings.SplitAfter(p.half+a.Text, "\n")
-		p.half = lines[len(lines)-1]
+		lines := strings.SplitAfter(p.partial+a.Text, "\n")
+		p.partial = lines[len(lines)-1]
 		for _, line := range lines[:len(lines)-1] {
 			if err := say(p.con.out, "%s\n", shownLine(line)); err != nil {
 				return err
@@ -87,11 +83,11 @@ func (p *logPrinter) print(list []api.AttemptLog) error {
 
 // flush prints the incomplete last line, if any.
 func (p *logPrinter) flush() error {
-	if p.half == "" {
+	if p.partial == "" {
 		return nil
 	}
-	err := say(p.con.out, "%s\n", shownLine(p.half))
-	p.half = ""
+	err := say(p.con.out, "%s\n", shownLine(p.partial))
+	p.partial = ""
 	return err
 }
 

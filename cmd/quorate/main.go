@@ -13,8 +13,11 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/manual"
 )
 
 func main() { os.Exit(run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr)) }
@@ -64,7 +67,7 @@ func run(args []string, in io.Reader, out, errw io.Writer) int {
 		args = []string{"--help"}
 	}
 	if args[0] == "complete" { // completion must work despite an invalid environment or configuration
-		return report(errw, false, complete(out, parser, args[1:]))
+		return report(errw, false, manual.Complete(out, parser.Model.Node, withoutDashes(args[1:])))
 	}
 	args = helpOn(parser, args)
 	if file := os.Getenv("QUORATE_CONFIG"); file != "" { // kong reads the file only when it sees the flag
@@ -86,4 +89,14 @@ func run(args []string, in io.Reader, out, errw io.Writer) int {
 	context.AfterFunc(ctx, stop) // a second signal kills the process
 	k.BindTo(ctx, (*context.Context)(nil))
 	return report(errw, printsJSON(k), k.Run(console{in, out, errw}))
+}
+
+// sleep waits between two polls. It returns false if ctx is done first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
 }

@@ -108,13 +108,6 @@ type completeCmd struct {
 // Run exists only to satisfy kong. The run function handles completion before parsing flags.
 func (*completeCmd) Run() error { return nil }
 
-func complete(out io.Writer, parser *kong.Kong, typed []string) error {
-	if len(typed) > 0 && typed[0] == "--" {
-		typed = typed[1:]
-	}
-	return manual.Complete(out, parser.Model.Node, typed)
-}
-
 type manualCmd struct {
 	Out string `arg:"" type:"path" help:"Directory for the pages."`
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"os"
 
-	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
@@ -24,7 +23,7 @@ type correspondent struct {
 	By      string `env:"QUORATE_ACTOR" help:"Act as this person. Default: the current user."`
 }
 
-func (c *correspondent) is() api.Correspondent {
+func (c *correspondent) identity() api.Correspondent {
 	if c.AgentID != "" {
 		return api.Correspondent{AgentID: c.AgentID}
 	}
@@ -42,16 +41,16 @@ type messageSendCmd struct {
 }
 
 // Run sends a message.
-func (c *messageSendCmd) Run(ctx context.Context, con console) error {
+func (c *messageSendCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	payload, err := json.Marshal(map[string]string{"text": c.Text})
 	if err != nil {
 		return err
 	}
-	m := api.Envelope{TaskID: cmp.Or(c.Task, os.Getenv("QUORATE_TASK_ID")), Sender: c.is(), Recipient: api.Correspondent{AgentID: c.To}, Message: api.MessageBody{Payload: payload}}
+	m := api.Envelope{TaskID: cmp.Or(c.Task, os.Getenv("QUORATE_TASK_ID")), Sender: c.identity(), Recipient: api.Correspondent{AgentID: c.To}, Message: api.MessageBody{Payload: payload}}
 	if c.Person {
 		m.Recipient = api.Correspondent{Person: c.To}
 	}
-	sent, err := withClient(c.apiFlags, func(cl *client.Client) (api.Sent, error) { return cl.SendMessage(ctx, m) })
+	sent, err := cl.SendMessage(ctx, m)
 	if err != nil || c.JSON {
 		return asJSON(con, sent, err)
 	}
@@ -67,13 +66,8 @@ type messageReadCmd struct {
 }
 
 // Run prints messages, and then marks them read.
-func (c *messageReadCmd) Run(ctx context.Context, con console) error {
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	me := c.is()
+func (c *messageReadCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	me := c.identity()
 	list, err := cl.Messages(ctx, api.MessageFilter{Recipient: me.Name(), TaskID: c.Task, Limit: api.MaxPage})
 	if err != nil {
 		return err
@@ -81,12 +75,9 @@ func (c *messageReadCmd) Run(ctx context.Context, con console) error {
 	if c.JSON {
 		err = printJSON(con.out, list)
 	} else {
-		var rows [][]string
-		for i := range list.Messages {
-			m := &list.Messages[i]
-			rows = append(rows, []string{display.EscapeLine(m.Sender.Name()), ago(m.Timestamp), dash(m.TaskID), m.Message.Intent, display.EscapeLine(said(m.Message.Payload))})
-		}
-		table(con.out, "FROM AGE TASK INTENT MESSAGE", rows)
+		printList(con.out, "FROM AGE TASK INTENT MESSAGE", list.Messages, func(m api.Envelope) []string {
+			return []string{m.Sender.Name(), ago(m.Timestamp), dash(m.TaskID), m.Message.Intent, messageText(m.Message.Payload)}
+		})
 	}
 	if err != nil || c.Keep || len(list.Messages) == 0 {
 		return err
@@ -98,8 +89,8 @@ func (c *messageReadCmd) Run(ctx context.Context, con console) error {
 	return cl.ReadMessages(ctx, me.Name(), ids...)
 }
 
-// said returns the payload's text field, or the whole payload if it has none.
-func said(payload json.RawMessage) string {
+// messageText returns the payload's text field, or the whole payload if it has none.
+func messageText(payload json.RawMessage) string {
 	var p struct{ Text string }
 	if json.Unmarshal(payload, &p) == nil && p.Text != "" {
 		return p.Text

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -29,8 +30,8 @@ type nodeListCmd struct {
 }
 
 // Run lists nodes.
-func (c *nodeListCmd) Run(ctx context.Context, con console) error {
-	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.NodeList, error) { return cl.Nodes(ctx) })
+func (c *nodeListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	v, err := cl.Nodes(ctx)
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
@@ -39,8 +40,7 @@ func (c *nodeListCmd) Run(ctx context.Context, con console) error {
 }
 
 func printMembers(con console, nodes []api.ClusterNode) {
-	var rows [][]string
-	for _, n := range nodes {
+	printList(con.out, "NODE STATE REACHABLE SHARDS SHOULD-LEAD API PEER RAFT-ID", nodes, func(n api.ClusterNode) []string {
 		reach := paint(con.out, green, "yes")
 		if !n.Reachable {
 			reach = paint(con.out, red, "no")
@@ -52,9 +52,8 @@ func printMembers(con console, nodes []api.ClusterNode) {
 		for _, s := range n.Shards {
 			shards = append(shards, strconv.Itoa(int(s)))
 		}
-		rows = append(rows, []string{n.NodeID, n.State, reach, dash(strings.Join(shards, ",")), strconv.Itoa(n.Leads), dash(n.APIAddr), dash(n.PeerAddr), dash(n.RaftID)})
-	}
-	table(con.out, "NODE STATE REACHABLE SHARDS SHOULD-LEAD API PEER RAFT-ID", rows)
+		return []string{n.NodeID, n.State, reach, dash(strings.Join(shards, ",")), strconv.Itoa(n.Leads), dash(n.APIAddr), dash(n.PeerAddr), dash(n.RaftID)}
+	})
 	for _, n := range nodes {
 		if n.State == api.NotAdmitted {
 			printToAdmit(con, n.NodeID)
@@ -76,7 +75,7 @@ type nodeAddCmd struct {
 }
 
 // Run admits a node.
-func (c *nodeAddCmd) Run(ctx context.Context, con console) error {
+func (c *nodeAddCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if _, err := api.Address(c.Peer, api.PeerPort); err != nil && c.Peer != "" {
 		return usageError{fmt.Errorf("--peer %w", err)}
 	}
@@ -84,11 +83,6 @@ func (c *nodeAddCmd) Run(ctx context.Context, con console) error {
 		return usageError{errors.New("specify the new node's ID, either as an argument or with --node-id")}
 	}
 	c.NodeID += c.ID
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
 	n, err := cl.AddNode(ctx, c.NodeID, c.Peer)
 	if err != nil || c.JSON {
 		return asJSON(con, n, err)
@@ -96,7 +90,7 @@ func (c *nodeAddCmd) Run(ctx context.Context, con console) error {
 	switch x, err := cl.InviteNode(ctx, c.NodeID); {
 	case err == nil:
 		return say(con.out, "node %s is admitted. Within an hour, run this on its host, followed by quorate start with the same --data-dir:\n\n  echo %s | quorate node join --data-dir /var/lib/quorate\n", c.NodeID, x.Token)
-	case code(err) != "no_cluster_key" && code(err) != "no_such_resource": // older releases do not support invitations
+	case !slices.Contains([]string{"no_cluster_key", "no_such_resource"}, problem(err).Code): // older releases do not support invitations
 		return err
 	}
 	say(con.out, "node %s is admitted; if it is not running yet, start it with --node-id %s --join ADDRESS (a member's gossip address)\n", c.NodeID, c.NodeID)
@@ -126,32 +120,32 @@ const maxInvitation = 64 << 10
 type nodePromoteCmd struct{ nodeChange }
 
 // Run promotes a node.
-func (c *nodePromoteCmd) Run(ctx context.Context, con console) error {
-	return c.change(ctx, con, "promote", func(n *api.ClusterNode) bool { return true })
+func (c *nodePromoteCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	return c.change(ctx, con, cl, "promote", func(*api.ClusterNode) bool { return true })
 }
 
 type nodeMaintainCmd struct{ nodeChange }
 
 // Run puts a node in maintenance.
-func (c *nodeMaintainCmd) Run(ctx context.Context, con console) error {
-	return c.change(ctx, con, "maintenance", func(*api.ClusterNode) bool { return true })
+func (c *nodeMaintainCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	return c.change(ctx, con, cl, "maintenance", func(*api.ClusterNode) bool { return true })
 }
 
 type nodeDrainCmd struct{ nodeChange }
 
 // Run drains a node.
-func (c *nodeDrainCmd) Run(ctx context.Context, con console) error {
-	return c.change(ctx, con, "drain", func(n *api.ClusterNode) bool { return n.Hosts == 0 })
+func (c *nodeDrainCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	return c.change(ctx, con, cl, "drain", func(n *api.ClusterNode) bool { return n.Hosts == 0 })
 }
 
 type nodeRemoveCmd struct{ nodeChange }
 
 // Run removes a node.
-func (c *nodeRemoveCmd) Run(ctx context.Context, con console) error {
-	if err := c.change(ctx, con, "remove", func(n *api.ClusterNode) bool { return n.State == "removed" }); err != nil || c.JSON {
+func (c *nodeRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	if err := c.change(ctx, con, cl, "remove", func(n *api.ClusterNode) bool { return n.State == "removed" }); err != nil || c.JSON {
 		return err
 	}
-	if _, err := withClient(c.apiFlags, func(cl *client.Client) (api.KeyRotation, error) { return cl.KeyRotation(ctx) }); err != nil {
+	if _, err := cl.KeyRotation(ctx); err != nil {
 		return nil //nolint:nilerr // the cluster has no key, or runs an older release
 	}
 	return say(con.err, "%s still has the cluster key; run `quorate cluster rotate-key` once the removal completes\n", c.ID)
@@ -165,8 +159,8 @@ type nodeChange struct {
 	JSON     bool          `name:"json" help:"Print JSON."`
 }
 
-func (c *nodeChange) change(ctx context.Context, con console, verb string, through func(*api.ClusterNode) bool) error {
-	n, err := withClient(c.apiFlags, func(cl *client.Client) (api.ClusterNode, error) { return c.await(ctx, cl, verb, through) })
+func (c *nodeChange) change(ctx context.Context, con console, cl *client.Client, verb string, done func(*api.ClusterNode) bool) error {
+	n, err := c.await(ctx, cl, verb, done)
 	if err != nil || c.JSON {
 		return asJSON(con, n, err)
 	}
@@ -178,21 +172,19 @@ func (c *nodeChange) change(ctx context.Context, con console, verb string, throu
 	return nil
 }
 
-// await requests a change and, with --wait, polls the node until through returns true.
-func (c *nodeChange) await(ctx context.Context, cl *client.Client, verb string, through func(*api.ClusterNode) bool) (api.ClusterNode, error) {
+// await requests a change and, with --wait, polls the node until done returns true.
+func (c *nodeChange) await(ctx context.Context, cl *client.Client, verb string, done func(*api.ClusterNode) bool) (api.ClusterNode, error) {
 	n, err := cl.ChangeNode(ctx, c.ID, verb)
 	if err != nil {
 		return n, err
 	}
-	for deadline := time.Now().Add(c.Wait); c.Wait > 0 && !through(&n); {
+	for deadline := time.Now().Add(c.Wait); c.Wait > 0 && !done(&n); {
 		if time.Now().After(deadline) {
 			return n, api.Errorf(504, 5, "still_under_way", api.RetryLater, "node %s is still %s after %v", c.ID, n.State, c.Wait).
 				WithHint("the change continues in the background; check it with `quorate node list`")
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep(ctx, 500*time.Millisecond) {
 			return n, ctx.Err()
-		case <-time.After(500 * time.Millisecond): // poll: there is no event for this
 		}
 		list, err := cl.Nodes(ctx)
 		if err != nil {

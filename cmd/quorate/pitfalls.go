@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
@@ -29,13 +28,11 @@ type pitfallReportCmd struct {
 }
 
 // Run reports a pitfall.
-func (c *pitfallReportCmd) Run(ctx context.Context, con console) error {
+func (c *pitfallReportCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if action := os.Getenv("QUORATE_ACTION"); c.On == "" && action != "" {
 		c.On = action + ":" + os.Getenv("QUORATE_TARGET")
 	}
-	p, err := withClient(c.apiFlags, func(cl *client.Client) (api.Pitfall, error) {
-		return cl.ReportPitfall(ctx, api.NewPitfall{AgentID: c.Agent, FleetID: c.Fleet, Tool: c.Tool, Error: c.Error, Fix: c.Fix, Capability: c.On})
-	})
+	p, err := cl.ReportPitfall(ctx, api.NewPitfall{AgentID: c.Agent, FleetID: c.Fleet, Tool: c.Tool, Error: c.Error, Fix: c.Fix, Capability: c.On})
 	if err != nil || c.JSON {
 		return asJSON(con, p, err)
 	}
@@ -53,19 +50,14 @@ type pitfallFindCmd struct {
 }
 
 // Run searches pitfalls.
-func (c *pitfallFindCmd) Run(ctx context.Context, con console) error {
-	list, err := withClient(c.apiFlags, func(cl *client.Client) (api.PitfallList, error) {
-		return cl.Pitfalls(ctx, api.PitfallFilter{FleetID: c.Fleet, Tool: c.Tool, Keyword: strings.Join(c.Words, " "), Capability: c.On, Limit: c.Limit})
-	})
+func (c *pitfallFindCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	list, err := cl.Pitfalls(ctx, api.PitfallFilter{FleetID: c.Fleet, Tool: c.Tool, Keyword: strings.Join(c.Words, " "), Capability: c.On, Limit: c.Limit})
 	if err != nil || c.JSON {
 		return asJSON(con, list, err)
 	}
-	var rows [][]string
-	for _, p := range list.Pitfalls {
-		rows = append(rows, []string{p.PitfallID, strconv.Itoa(p.Reports), display.EscapeLine(p.Tool), display.EscapeLine(p.WrittenBy), display.EscapeLine(p.Error), dash(display.EscapeLine(p.Fix))})
-	}
-	table(con.out, "ID REPORTS TOOL BY ERROR FIX", rows)
-	return nil
+	return printList(con.out, "ID REPORTS TOOL BY ERROR FIX", list.Pitfalls, func(p api.Pitfall) []string {
+		return []string{p.PitfallID, strconv.Itoa(p.Reports), p.Tool, p.WrittenBy, p.Error, dash(p.Fix)}
+	})
 }
 
 type pitfallRemoveCmd struct {
@@ -75,12 +67,7 @@ type pitfallRemoveCmd struct {
 }
 
 // Run removes pitfalls.
-func (c *pitfallRemoveCmd) Run(ctx context.Context, con console) error {
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+func (c *pitfallRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	for _, id := range c.ID {
 		if err := cl.RemovePitfall(ctx, id, c.Reason); err != nil {
 			return err

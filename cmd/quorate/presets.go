@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -19,17 +20,11 @@ var presets = map[string]api.NewCredential{
 // preset fills unset fields of in from the selected preset.
 func (c *credentialPutCmd) preset(in *api.NewCredential) {
 	p := presets[c.Preset]
-	if in.Origin == "" {
-		in.Origin = p.Origin
-	}
-	if in.Header == "" {
-		in.Header = p.Header
-	}
+	in.Origin = cmp.Or(in.Origin, p.Origin)
+	in.Header = cmp.Or(in.Header, p.Header)
+	in.While = cmp.Or(in.While, p.While)
 	if len(in.Allow) == 0 {
 		in.Allow = p.Allow
-	}
-	if in.While == "" {
-		in.While = p.While
 	}
 }
 

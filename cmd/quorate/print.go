@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -29,17 +30,26 @@ func printJSON(w io.Writer, v any) error {
 	return say(w, "%s\n", display.JSON(b))
 }
 
-// asJSON returns err if it is non-nil, and otherwise prints answer as JSON.
-func asJSON(con console, answer any, err error) error {
+// asJSON returns err if it is non-nil, and otherwise prints v as JSON.
+func asJSON(con console, v any, err error) error {
 	if err != nil {
 		return err
 	}
-	return printJSON(con.out, answer)
+	return printJSON(con.out, v)
+}
+
+// printList prints a table with one row per item.
+func printList[T any](w io.Writer, header string, items []T, row func(T) []string) error {
+	rows := make([][]string, len(items))
+	for i, item := range items {
+		rows[i] = row(item)
+	}
+	return table(w, header, rows)
 }
 
 // table prints rows as aligned columns under a header. It escapes control characters and ignores
 // color codes when measuring width.
-func table(w io.Writer, header string, rows [][]string) {
+func table(w io.Writer, header string, rows [][]string) error {
 	rows = append([][]string{strings.Fields(header)}, rows...)
 	var widths []int
 	for _, r := range rows {
@@ -59,8 +69,11 @@ func table(w io.Writer, header string, rows [][]string) {
 				line.WriteString(strings.Repeat(" ", widths[i]-width(cell)+2))
 			}
 		}
-		fmt.Fprintln(w, strings.TrimRight(line.String(), " "))
+		if _, err := fmt.Fprintln(w, strings.TrimRight(line.String(), " ")); err != nil {
+			return err
+		}
 	}
+	return nil
 }
 
 var escape = regexp.MustCompile("\x1b\\[[0-9]*m")
@@ -98,11 +111,11 @@ func dash(s string) string {
 }
 
 // paint colors s if w is a terminal and NO_COLOR is unset (see no-color.org).
-func paint(w io.Writer, colour int, s string) string {
+func paint(w io.Writer, color int, s string) string {
 	if !isTerminal(w) || os.Getenv("NO_COLOR") != "" {
 		return s
 	}
-	return fmt.Sprintf("\x1b[%dm%s\x1b[0m", colour, s)
+	return fmt.Sprintf("\x1b[%dm%s\x1b[0m", color, s)
 }
 
 // ANSI color codes for paint.
@@ -113,11 +126,24 @@ const (
 	grey   = 90
 )
 
-// second formats t as RFC 3339 in UTC.
-func second(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+// utcTime formats t as RFC 3339 in UTC.
+func utcTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 // isTerminal reports whether a standard stream is a terminal.
 func isTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
+}
+
+// forEach calls do for each name, and prints the format done with the name after each success.
+func forEach(ctx context.Context, con console, names []string, done string, do func(context.Context, string) error) error {
+	for _, name := range names {
+		if err := do(ctx, name); err != nil {
+			return err
+		}
+		if err := say(con.out, done, name); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,12 +22,7 @@ import (
 )
 
 // exportWhole writes a full export, its signed checkpoint and the public keys.
-func (c *ledgerExportCmd) exportWhole(ctx context.Context, con console) error {
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+func (c *ledgerExportCmd) exportWhole(ctx context.Context, con console, cl *client.Client) error {
 	in, signed, keys, err := wholeExport(ctx, cl)
 	if err != nil {
 		return err
@@ -77,12 +73,7 @@ func fileError(err error) error {
 
 // readLimited reads a non-empty text file of at most limit bytes.
 func readLimited(path string, limit int64) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, fileError(err)
-	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, limit+1))
+	b, err := readPrefix(path, limit+1)
 	if err == nil && int64(len(b)) > limit {
 		err = fmt.Errorf("%s exceeds %d bytes", path, limit)
 	}
@@ -102,46 +93,35 @@ const maxKeysBytes = 1 << 20 // 4096 keys of 256 bytes
 
 // offline verifies a file without contacting the cluster.
 func (c *ledgerVerifyCmd) offline(con console) error {
-	path := c.Keys
-	if path == "" {
-		path = c.File + ".keys"
-	}
+	path := cmp.Or(c.Keys, c.File+".keys")
 	text, err := readLimited(path, maxKeysBytes)
-	if err != nil && c.Keys == "" {
-		return noKeys(err, path)
+	if err != nil && c.Keys == "" { // without trusted keys, a checkpoint's signatures prove nothing
+		return api.Errorf(422, 7, "keys_missing", api.RetryNo, "cannot read %s; trusted keys are required to verify the checkpoint", path).
+			WithHint("get the keys from a source you trust (on a node: quorate ledger keys > %s), or pass --keys FILE", path)
 	}
 	if err != nil {
 		return err
 	}
 	keys, _ := proof.ReadKeys(string(text))
-	need := c.Signatures // 0 means a majority of the current members
-	f, err := os.Open(c.File)
+	f, done, err := openExport(c.File)
 	if err != nil {
-		return fileError(err)
-	}
-	defer f.Close()
-	in, done, err := unpacked(bufio.NewReaderSize(f, 1<<20))
-	if err != nil {
-		return fileError(err)
+		return err
 	}
 	defer done()
-	in = bufio.NewReaderSize(textfile.NewReader(in), 1<<20) // some shells redirect output as UTF-16
+	in := bufio.NewReaderSize(textfile.NewReader(f), 1<<20) // some shells redirect output as UTF-16
 	if start, _ := in.Peek(node.ComplianceReportStart); node.IsComplianceReport(start) {
 		return c.offlinePage(con, in, keys)
 	}
 	start, _ := in.Peek(max(len(proofStart), len(archiveStart)))
 	archive := bytes.HasPrefix(start, []byte(archiveStart))
 	if bytes.HasPrefix(start, []byte(proofStart)) {
-		return c.offlineProof(con, in, keys, need)
+		return c.offlineProof(con, in, keys)
 	}
-	if c.Checkpoint == "" {
-		c.Checkpoint = c.File + ".checkpoint"
-	}
-	signed, err := readLimited(c.Checkpoint, proof.MaxCheckpointBytes)
+	signed, err := readLimited(cmp.Or(c.Checkpoint, c.File+".checkpoint"), proof.MaxCheckpointBytes)
 	if err != nil {
 		return err
 	}
-	cp, err := proof.Open(signed, keys, need)
+	cp, err := proof.Open(signed, keys, c.Signatures)
 	if err != nil {
 		return verificationError(err)
 	}
@@ -171,21 +151,27 @@ func (c *ledgerVerifyCmd) offline(con console) error {
 // zstdMagic is the header of a zstd file, such as an audit archive.
 var zstdMagic = []byte{0x28, 0xb5, 0x2f, 0xfd}
 
-func unpacked(in *bufio.Reader) (*bufio.Reader, func(), error) {
+// openExport opens an export or archive, and decompresses it if necessary. The caller must call done.
+func openExport(path string) (r io.Reader, done func(), err error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, nil, fileError(err)
+	}
+	in := bufio.NewReaderSize(f, 1<<20)
 	if b, _ := in.Peek(len(zstdMagic)); !bytes.Equal(b, zstdMagic) {
-		return in, func() {}, nil
+		return in, func() { f.Close() }, nil
 	}
 	z, err := zstd.NewReader(in, zstd.WithDecoderMaxMemory(1<<30), zstd.WithDecoderMaxWindow(64<<20))
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, fileError(errors.Join(err, f.Close()))
 	}
-	return bufio.NewReaderSize(z, 1<<20), z.Close, nil
+	return bufio.NewReaderSize(z, 1<<20), func() { z.Close(); f.Close() }, nil
 }
 
 const archiveStart = `{"format":"` + proof.ArchiveFormat + `"`
 const proofStart = `{"format":"` + proof.RecordFormat + `"`
 
-func (c *ledgerVerifyCmd) offlineProof(con console, in io.Reader, keys []string, need int) error {
+func (c *ledgerVerifyCmd) offlineProof(con console, in io.Reader, keys []string) error {
 	b, err := io.ReadAll(io.LimitReader(in, proof.MaxCheckpointBytes+proof.MaxLineBytes))
 	if err != nil {
 		return fileError(err)
@@ -196,7 +182,7 @@ func (c *ledgerVerifyCmd) offlineProof(con console, in io.Reader, keys []string,
 			return err
 		}
 	}
-	r, cp, err := proof.VerifyRecord(b, signed, keys, need)
+	r, cp, err := proof.VerifyRecord(b, signed, keys, c.Signatures)
 	if cluster, certificate := proof.Claimed(b); err != nil && certificate {
 		return noCertificate(err, cluster)
 	}
@@ -213,22 +199,10 @@ func (c *ledgerVerifyCmd) offlineProof(con console, in io.Reader, keys []string,
 	return nil
 }
 
-// noKeys returns the error for a missing keys file. Without trusted keys, a checkpoint's signatures
-// prove nothing.
-func noKeys(err error, path string) error {
-	var e *api.Error
-	if !errors.As(err, &e) {
-		return err
-	}
-	return api.Errorf(422, 7, "keys_missing", api.RetryNo, "cannot read %s; trusted keys are required to verify the checkpoint", path).
-		WithHint("get the keys from a source you trust (on a node: quorate ledger keys > %s), or pass --keys FILE", path)
-}
-
 // verificationError returns the error for a file that fails verification.
 func verificationError(err error) error {
 	code := "not_verified"
-	var f *proof.Fault
-	if errors.As(err, &f) {
+	if f, ok := errors.AsType[*proof.Fault](err); ok {
 		code = "export_" + string(f.Kind)
 	}
 	return api.Errorf(422, 7, code, api.RetryNo, "%v", err).WithHint("check that the export, checkpoint and keys belong together; if they do, the file differs from what the cluster signed")
@@ -240,14 +214,14 @@ type ledgerProveCmd struct {
 }
 
 // Run prints a record with its inclusion proof and signed checkpoint.
-func (c *ledgerProveCmd) Run(ctx context.Context, con console) error {
+func (c *ledgerProveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	a, b, ok := strings.Cut(c.Record, "/")
 	shard, err1 := strconv.ParseUint(a, 10, 32)
 	seq, err2 := strconv.ParseUint(b, 10, 63)
 	if !ok || err1 != nil || err2 != nil || seq == 0 {
 		return usageError{fmt.Errorf("%q is not SHARD/SEQ, such as 1/42", c.Record)}
 	}
-	return c.text(ctx, con, fmt.Sprintf("proof?shard=%d&seq=%d", shard, seq))
+	return printAuditText(ctx, con, cl, fmt.Sprintf("proof?shard=%d&seq=%d", shard, seq))
 }
 
 type ledgerCheckpointCmd struct {
@@ -255,8 +229,8 @@ type ledgerCheckpointCmd struct {
 }
 
 // Run creates and prints a signed audit checkpoint.
-func (c *ledgerCheckpointCmd) Run(ctx context.Context, con console) error {
-	return c.text(ctx, con, "checkpoint")
+func (c *ledgerCheckpointCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	return printAuditText(ctx, con, cl, "checkpoint")
 }
 
 type ledgerKeysCmd struct {
@@ -264,11 +238,13 @@ type ledgerKeysCmd struct {
 }
 
 // Run prints the public keys that verify checkpoints.
-func (c *ledgerKeysCmd) Run(ctx context.Context, con console) error { return c.text(ctx, con, "keys") }
+func (c *ledgerKeysCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	return printAuditText(ctx, con, cl, "keys")
+}
 
-// text fetches an audit API resource and prints it unchanged.
-func (c *apiFlags) text(ctx context.Context, con console, path string) error {
-	b, err := withClient(*c, func(cl *client.Client) ([]byte, error) { return cl.AuditText(ctx, path) })
+// printAuditText fetches an audit API resource and prints it unchanged.
+func printAuditText(ctx context.Context, con console, cl *client.Client, path string) error {
+	b, err := cl.AuditText(ctx, path)
 	if err != nil {
 		return err
 	}
@@ -283,8 +259,8 @@ type ledgerEraseCmd struct {
 }
 
 // Run erases a task's payload.
-func (c *ledgerEraseCmd) Run(ctx context.Context, con console) error {
-	t, err := withClient(c.apiFlags, func(cl *client.Client) (api.Task, error) { return cl.Erase(ctx, c.ID, c.Reason) })
+func (c *ledgerEraseCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	t, err := cl.Erase(ctx, c.ID, c.Reason)
 	if err != nil {
 		return err
 	}

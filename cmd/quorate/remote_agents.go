@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"github.com/quorate/quorate/node/api"
@@ -22,19 +21,13 @@ type agentAddCmd struct {
 }
 
 // Run adds a remote agent.
-func (c *agentAddCmd) Run(ctx context.Context, con console) error {
+func (c *agentAddCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	in := api.NewRemoteAgent{URL: c.A2A, AgentID: c.ID, Can: c.Can, FleetID: c.Fleet, MaxTasks: c.Max, Header: c.Header}
-	switch c.Token {
-	case "":
-	case api.SecretMark:
-		var err error
-		if in.Token, err = readSecret(con); err != nil {
-			return err
-		}
-	default:
-		return usageError{fmt.Errorf("--its-token must be %s; pass the token on standard input, because other users can read command lines", api.SecretMark)}
+	var err error
+	if in.Token, err = secretFlag(con, "token", "--its-token", c.Token); err != nil {
+		return err
 	}
-	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.RemoteAgent, error) { return cl.AddRemoteAgent(ctx, in) })
+	v, err := cl.AddRemoteAgent(ctx, in)
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}

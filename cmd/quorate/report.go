@@ -96,10 +96,9 @@ func asksJSON(args []string) bool {
 	return slices.Contains(args, "--json")
 }
 
-// code returns the API error code of err, or "" if it has none.
-func code(err error) string {
-	if e := new(api.Error); errors.As(err, &e) {
-		return e.Code
+func asUsage(err error) error {
+	if err != nil {
+		return usageError{err}
 	}
-	return ""
+	return nil
 }

@@ -78,7 +78,7 @@ func (w *resourceFlags) request(ctx context.Context) (r api.NewReservation, err 
 }
 
 // Run acquires a reservation. If --wait expires first, it leaves the queue and fails.
-func (c *reservationHoldCmd) Run(ctx context.Context, con console) error {
+func (c *reservationHoldCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	r, err := c.request(ctx)
 	if err != nil {
 		return err
@@ -91,12 +91,7 @@ func (c *reservationHoldCmd) Run(ctx context.Context, con console) error {
 	if c.Shared {
 		r.Mode = api.ModeShared
 	}
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	v, err := waitTurn(ctx, cl, r, c.Wait)
+	v, err := awaitReservation(ctx, cl, r, c.Wait)
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
@@ -109,9 +104,9 @@ func (c *reservationHoldCmd) Run(ctx context.Context, con console) error {
 	return nil
 }
 
-// waitTurn repeats the request until the reservation is granted or wait expires. Repeating the
+// awaitReservation repeats the request until the reservation is granted or wait expires. Repeating the
 // request keeps its position in the queue.
-func waitTurn(ctx context.Context, cl *client.Client, r api.NewReservation, wait time.Duration) (api.Reservation, error) {
+func awaitReservation(ctx context.Context, cl *client.Client, r api.NewReservation, wait time.Duration) (api.Reservation, error) {
 	end := time.Now().Add(wait)
 	for {
 		v, err := cl.Reserve(ctx, r, min(time.Until(end), time.Duration(r.TTLSeconds*float64(time.Second))/2))
@@ -144,7 +139,7 @@ type reservationListCmd struct {
 }
 
 // Run lists the reservations that match the filters.
-func (c *reservationListCmd) Run(ctx context.Context, con console) error {
+func (c *reservationListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	r, err := c.request(ctx)
 	if err != nil {
 		return err
@@ -156,23 +151,20 @@ func (c *reservationListCmd) Run(ctx context.Context, con console) error {
 	if len(r.Paths) > 0 {
 		f.Path = r.Paths[0]
 	}
-	all, err := withClient(c.apiFlags, func(cl *client.Client) (list []api.Reservation, err error) { return everyReservation(ctx, cl, f) })
+	all, err := allReservations(ctx, cl, f)
 	if err != nil || c.JSON {
 		return asJSON(con, api.ReservationPage{Reservations: all}, err)
 	}
-	var rows [][]string
-	for _, r := range all {
+	return printList(con.out, "ID STATE MODE AGENT TASK ENDS-IN RESOURCE REASON", all, func(r api.Reservation) []string {
 		what := r.Name
 		if r.Repository != "" {
 			what = r.Repository + ": " + strings.Join(r.Paths, " ")
 		}
-		rows = append(rows, []string{r.ReservationID, r.State, r.Mode, r.AgentID, dash(r.TaskID), time.Until(*r.EndsAt).Round(time.Second).String(), display.EscapeLine(what), dash(r.Reason)})
-	}
-	table(con.out, "ID STATE MODE AGENT TASK ENDS-IN RESOURCE REASON", rows)
-	return nil
+		return []string{r.ReservationID, r.State, r.Mode, r.AgentID, dash(r.TaskID), time.Until(*r.EndsAt).Round(time.Second).String(), what, dash(r.Reason)}
+	})
 }
 
-func everyReservation(ctx context.Context, cl *client.Client, f api.ReservationFilter) (list []api.Reservation, err error) {
+func allReservations(ctx context.Context, cl *client.Client, f api.ReservationFilter) (list []api.Reservation, err error) {
 	list = []api.Reservation{}
 	for {
 		p, err := cl.Reservations(ctx, f)
@@ -195,16 +187,11 @@ type reservationReleaseCmd struct {
 }
 
 // Run releases reservations by ID, or by owner and optionally by path or name.
-func (c *reservationReleaseCmd) Run(ctx context.Context, con console) error {
+func (c *reservationReleaseCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	r, err := c.request(ctx)
 	if err != nil {
 		return err
 	}
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
 	for _, id := range c.ID {
 		if err := cl.Release(ctx, id, c.Reason); err != nil {
 			return err
@@ -241,28 +228,19 @@ type reservationRuleCmd struct {
 }
 
 // Run prints or sets a fleet's rule.
-func (c *reservationRuleCmd) Run(ctx context.Context, con console) error {
-	v, err := withClient(c.apiFlags, func(cl *client.Client) (r api.ReservationRule, err error) {
-		switch {
-		case c.Remove:
-			err = cl.RemoveReservationRule(ctx, c.Fleet)
-		case c.Strict != nil || c.Across != nil:
-			if r, err = cl.ReservationRule(ctx, c.Fleet); err != nil { // keep the settings that were not specified
-				return r, err
-			}
-			if c.Strict != nil {
-				r.Strict = *c.Strict
-			}
-			if c.Across != nil {
-				r.Across = *c.Across
-			}
-			_, err = cl.SetReservationRule(ctx, api.ReservationRule{FleetID: c.Fleet, Strict: r.Strict, Across: r.Across})
+func (c *reservationRuleCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	if c.Remove {
+		if err := cl.RemoveReservationRule(ctx, c.Fleet); err != nil {
+			return err
 		}
-		if err != nil {
-			return r, err
+	}
+	v, err := cl.ReservationRule(ctx, c.Fleet)
+	if err == nil && !c.Remove && (c.Strict != nil || c.Across != nil) {
+		if _, err := cl.SetReservationRule(ctx, api.ReservationRule{FleetID: c.Fleet, Strict: valueOr(c.Strict, v.Strict), Across: valueOr(c.Across, v.Across)}); err != nil {
+			return err
 		}
-		return cl.ReservationRule(ctx, c.Fleet)
-	})
+		v, err = cl.ReservationRule(ctx, c.Fleet)
+	}
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}

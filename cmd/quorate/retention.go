@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
 )
 
 type retentionCmd struct {
@@ -22,7 +23,7 @@ type retentionCmd struct {
 }
 
 // Run shows or sets retention periods.
-func (c *retentionCmd) Run(ctx context.Context, con console) error {
+func (c *retentionCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if c.Remove && (c.Tasks != nil || c.Keys != nil || c.Records != nil) {
 		return usageError{errors.New("--remove cannot be combined with --tasks, --keys or --records")}
 	}
@@ -31,11 +32,6 @@ func (c *retentionCmd) Run(ctx context.Context, con console) error {
 			return usageError{fmt.Errorf("%v is not a whole number of milliseconds", *d)}
 		}
 	}
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
 	if c.Remove {
 		if err := errors.Join(cl.RemoveRetention(ctx, c.Fleet), cl.RemoveRecordRetention(ctx, c.Fleet)); err != nil {
 			return err
@@ -63,7 +59,7 @@ func (c *retentionCmd) Run(ctx context.Context, con console) error {
 	}
 	var rows [][]string
 	for _, r := range p.Retentions {
-		rows = append(rows, []string{r.FleetID, formatRetention(r.TasksMillis), formatRetention(r.KeysMillis), dash(r.By), second(*r.SetAt)})
+		rows = append(rows, []string{r.FleetID, formatRetention(r.TasksMillis), formatRetention(r.KeysMillis), dash(r.By), utcTime(*r.SetAt)})
 	}
 	rows = append(rows, []string{"(default)", formatRetention(p.DefaultMillis), formatRetention(p.DefaultMillis), "-", "-"})
 	if p.EffectKeysMillis > 0 {
@@ -73,17 +69,14 @@ func (c *retentionCmd) Run(ctx context.Context, con console) error {
 	if len(p.Records) == 0 {
 		return nil
 	}
-	rows = nil
-	for _, r := range p.Records {
+	say(con.out, "\n")
+	return printList(con.out, "FLEET RECORDS THEN BY SET", p.Records, func(r api.RecordRetention) []string {
 		then := "archived"
 		if r.NoArchive {
 			then = "dropped"
 		}
-		rows = append(rows, []string{r.FleetID, formatRetention(r.RecordsMillis), then, dash(r.By), second(*r.SetAt)})
-	}
-	say(con.out, "\n")
-	table(con.out, "FLEET RECORDS THEN BY SET", rows)
-	return nil
+		return []string{r.FleetID, formatRetention(r.RecordsMillis), then, dash(r.By), utcTime(*r.SetAt)}
+	})
 }
 
 // changed returns the fleet's current retention, overridden by the flags that were set.

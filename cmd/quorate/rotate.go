@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -45,12 +44,7 @@ type rotation struct {
 const rotationPoll = 500 * time.Millisecond
 
 // Run starts a key rotation and waits until the old key is retired.
-func (c *rotateKeyCmd) Run(ctx context.Context, con console) error {
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+func (c *rotateKeyCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	x, file, err := c.begin(ctx, con, cl)
 	if err != nil {
 		return err
@@ -60,17 +54,12 @@ func (c *rotateKeyCmd) Run(ctx context.Context, con console) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Wait)
 	defer cancel()
-	t := time.NewTicker(rotationPoll)
-	defer t.Stop()
-	for x.Stage != api.KeyDone {
-		select {
-		case <-t.C:
-			if now, err := cl.KeyRotation(ctx); err == nil {
-				x = now
-			}
-			continue
-		case <-ctx.Done():
+	for x.Stage != api.KeyDone && sleep(ctx, rotationPoll) {
+		if now, err := cl.KeyRotation(ctx); err == nil {
+			x = now
 		}
+	}
+	if x.Stage != api.KeyDone {
 		if c.JSON {
 			return errors.Join(printJSON(con.out, rotation{x, file}), errRotationPending)
 		}
@@ -118,12 +107,7 @@ func (c *rotateKeyCmd) begin(ctx context.Context, con console, cl *client.Client
 // newKey reads the operator's key, or generates one and saves it durably.
 func (c *rotateKeyCmd) newKey() (key []byte, file string, err error) {
 	if c.Key != "" {
-		f, err := os.Open(c.Key)
-		if err != nil {
-			return nil, "", err
-		}
-		defer f.Close()
-		if key, err = io.ReadAll(io.LimitReader(f, maxKeyFile)); err == nil {
+		if key, err = readPrefix(c.Key, maxKeyFile); err == nil {
 			key, err = textfile.Read(key)
 		}
 		return key, c.Key, err

@@ -119,16 +119,16 @@ func (c *startCmd) config(log *slog.Logger) node.Config {
 		e = node.Edge()
 	}
 	return node.Config{DataDir: c.DataDir, NodeID: c.NodeID, APIAddr: c.API, PeerAddr: c.Peer, GossipAddr: c.Gossip,
-		Join: c.Join, Advertise: c.Advertise, BootstrapExpect: c.BootstrapExpect, Cluster: c.Cluster, Shards: given(c.Shards, e.Shards), AgentInterval: c.AgentInterval, RepairAfter: cmp.Or(c.RepairAfter, -1),
-		MaxPayloadBytes: given(c.MaxPayload, e.MaxPayloadBytes), RankSuccess: c.RankSuccess, RankLoad: c.RankLoad, RankTrust: c.RankTrust, SampleLeases: cmp.Or(c.SampleLeases, -1), FleetWeights: c.FleetWeight,
-		DiskReserveBytes: given(c.DiskReserve, e.DiskReserveBytes), DiskBudgetBytes: given(c.DiskBudget, e.DiskBudgetBytes),
-		MemoryBudgetBytes: given(c.MemoryBudget, e.MemoryBudgetBytes), AuditLevel: c.AuditLevel, ArchiveDir: c.ArchiveDir,
-		TaskRetention: given(c.TaskRetention, e.TaskRetention), TLSCert: c.TLSCert, TLSKey: c.TLSKey, TLSCA: c.TLSCA, Auth: c.Auth, NoAuth: c.NoAuth, AcceptNewKey: c.AcceptNewKey,
+		Join: c.Join, Advertise: c.Advertise, BootstrapExpect: c.BootstrapExpect, Cluster: c.Cluster, Shards: valueOr(c.Shards, e.Shards), AgentInterval: c.AgentInterval, RepairAfter: cmp.Or(c.RepairAfter, -1),
+		MaxPayloadBytes: valueOr(c.MaxPayload, e.MaxPayloadBytes), RankSuccess: c.RankSuccess, RankLoad: c.RankLoad, RankTrust: c.RankTrust, SampleLeases: cmp.Or(c.SampleLeases, -1), FleetWeights: c.FleetWeight,
+		DiskReserveBytes: valueOr(c.DiskReserve, e.DiskReserveBytes), DiskBudgetBytes: valueOr(c.DiskBudget, e.DiskBudgetBytes),
+		MemoryBudgetBytes: valueOr(c.MemoryBudget, e.MemoryBudgetBytes), AuditLevel: c.AuditLevel, ArchiveDir: c.ArchiveDir,
+		TaskRetention: valueOr(c.TaskRetention, e.TaskRetention), TLSCert: c.TLSCert, TLSKey: c.TLSKey, TLSCA: c.TLSCA, Auth: c.Auth, NoAuth: c.NoAuth, AcceptNewKey: c.AcceptNewKey,
 		OIDCIssuer: c.OIDCIssuer, OIDCClient: c.OIDCClient, OIDCSecretFile: c.OIDCSecret, OIDCGroups: c.OIDCGroup, OTLPEndpoint: c.OTLPEndpoint, OTLPHeaders: c.OTLPHeader, InsecureListen: c.InsecureListen, AllowHosts: c.AllowHost, AutoApprove: c.AutoApprove, Logger: log}
 }
 
-// given returns *option, or def if option is nil.
-func given[T any](option *T, def T) T {
+// valueOr returns *option, or def if option is nil.
+func valueOr[T any](option *T, def T) T {
 	if option == nil {
 		return def
 	}

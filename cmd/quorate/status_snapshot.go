@@ -43,15 +43,15 @@ func (g *statusSnapshot) lines(to io.Writer, columns, rows int, now time.Time) [
 		add("waiting: " + display.EscapeLine(g.Waiting))
 	}
 	add("")
-	needs := g.problems(to)
-	if len(needs) == 0 && g.Phase == "member" {
+	problems := g.problems(to)
+	if len(problems) == 0 && g.Phase == "member" {
 		add("Nothing needs attention.")
 	}
 	rest := g.tables(to, columns, now)
-	if room := max(rows-len(out)-min(len(rest), 9), 1); len(needs) > room {
-		needs = append(needs[:room-1], [2]string{fmt.Sprintf("and %d more", len(needs)-room+1), "quorate doctor"})
+	if space := max(rows-len(out)-min(len(rest), 9), 1); len(problems) > space {
+		problems = append(problems[:space-1], [2]string{fmt.Sprintf("and %d more", len(problems)-space+1), "quorate doctor"})
 	}
-	for _, n := range needs {
+	for _, n := range problems {
 		add(spread(n[0], paint(to, grey, n[1]), columns))
 	}
 	for _, l := range rest {
@@ -66,8 +66,8 @@ func (g *statusSnapshot) lines(to io.Writer, columns, rows int, now time.Time) [
 // problems returns the problems that need attention, most severe first, each with a command that shows
 // details.
 func (g *statusSnapshot) problems(to io.Writer) (list [][2]string) {
-	add := func(colour int, command, format string, args ...any) {
-		list = append(list, [2]string{paint(to, colour, fmt.Sprintf(format, args...)), command})
+	add := func(color int, command, format string, args ...any) {
+		list = append(list, [2]string{paint(to, color, fmt.Sprintf(format, args...)), command})
 	}
 	for _, s := range leaderless(&g.Cluster) {
 		add(red, "quorate doctor", "shard %s has no leader: its tasks are stalled", s)
@@ -88,21 +88,21 @@ func (g *statusSnapshot) problems(to io.Writer) (list [][2]string) {
 		}
 	}
 	if k := g.Tasks["unknown"]; k > 0 {
-		add(yellow, "quorate task list --state unknown", "%s in doubt", many(k, "task is", "tasks are"))
+		add(yellow, "quorate task list --state unknown", "%s in doubt", plural(k, "task is", "tasks are"))
 	}
 	if k := g.Tasks["awaiting_approval"]; k > 0 {
-		add(yellow, "quorate task list --state awaiting_approval", "%s awaiting approval", many(k, "task is", "tasks are"))
+		add(yellow, "quorate task list --state awaiting_approval", "%s awaiting approval", plural(k, "task is", "tasks are"))
 	}
 	for _, q := range g.Queue {
 		if q.Queued > 0 && q.Workers == 0 && q.OldestSeconds > 10 {
-			add(yellow, "quorate agent run --help", "%s: %s, but no agent has this capability", short(q.Capability, 30), many(q.Queued, "task queued", "tasks queued"))
+			add(yellow, "quorate agent run --help", "%s: %s, but no agent has this capability", short(q.Capability, 30), plural(q.Queued, "task queued", "tasks queued"))
 		}
 	}
 	if k := g.Tasks["failed"]; k > 0 {
-		add(yellow, "quorate task list --state failed", "%s permanently", many(k, "task failed", "tasks failed"))
+		add(yellow, "quorate task list --state failed", "%s permanently", plural(k, "task failed", "tasks failed"))
 	}
 	if k := g.Agents[api.AgentUnresponsive]; k > 0 {
-		add(yellow, "quorate agent list", "%s unresponsive", many(k, "agent is", "agents are"))
+		add(yellow, "quorate agent list", "%s unresponsive", plural(k, "agent is", "agents are"))
 	}
 	return list
 }
@@ -125,14 +125,14 @@ func (g *statusSnapshot) tables(to io.Writer, columns int, now time.Time) []stri
 			agents = append(agents, strconv.Itoa(k)+" "+s)
 		}
 	}
-	var headless []string
+	var noLeader []string
 	for _, s := range g.Shards {
 		if s.Leader == "" && s.Kind != "control" {
-			headless = append(headless, strconv.Itoa(int(s.Shard)))
+			noLeader = append(noLeader, strconv.Itoa(int(s.Shard)))
 		}
 	}
-	if len(headless) > 0 {
-		tasks = append(tasks, "no data for shard "+strings.Join(headless, ", "))
+	if len(noLeader) > 0 {
+		tasks = append(tasks, "no data for shard "+strings.Join(noLeader, ", "))
 	}
 	say(&b, "\nTASKS   %s\nAGENTS  %s\n\n", strings.Join(tasks, "   "), strings.Join(agents, "   "))
 	var nodes [][]string
@@ -165,7 +165,7 @@ func (g *statusSnapshot) tables(to io.Writer, columns int, now time.Time) []stri
 	return strings.Split(strings.TrimSuffix(b.String(), "\n"), "\n")
 }
 
-func many(n int, one, more string) string {
+func plural(n int, one, more string) string {
 	if n == 1 {
 		return "1 " + one
 	}
@@ -187,11 +187,11 @@ func clip(s string, columns int) string {
 		return s
 	}
 	var b strings.Builder
-	n, coloured := 0, false
+	n, colored := 0, false
 	for len(s) > 0 {
 		if at := escape.FindStringIndex(s); at != nil && at[0] == 0 {
 			b.WriteString(s[:at[1]])
-			s, coloured = s[at[1]:], s[:at[1]] != "\x1b[0m"
+			s, colored = s[at[1]:], s[:at[1]] != "\x1b[0m"
 			continue
 		}
 		r := []rune(s[:min(len(s), 4)])[0]
@@ -202,7 +202,7 @@ func clip(s string, columns int) string {
 		s = s[len(string(r)):]
 	}
 	b.WriteString("…")
-	if coloured {
+	if colored {
 		b.WriteString("\x1b[0m")
 	}
 	return b.String()

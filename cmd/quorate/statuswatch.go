@@ -45,26 +45,21 @@ func (c *statusCmd) watch(ctx context.Context, con console) error {
 	var to interface{ show(*statusSnapshot) error } = &printer{out: con.out, json: c.JSON}
 	if !c.JSON && isTerminal(con.out) && os.Getenv("TERM") != "dumb" {
 		s := &screen{out: con.out.(*os.File)}
-		defer s.leave(g)
+		defer s.close(g)
 		to = s
 	}
 	ctx, stop := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer stop()
-	looks := make(chan *statusSnapshot)
+	snapshots := make(chan *statusSnapshot)
 	running.Go(func() {
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-time.After(c.Every):
-			}
+		for sleep(ctx, c.Every) {
 			next := pollStatus(ctx, cl)
 			select {
 			case <-ctx.Done():
 				return
-			case looks <- &next:
+			case snapshots <- &next:
 			}
 		}
 	})
@@ -78,11 +73,11 @@ func (c *statusCmd) watch(ctx context.Context, con console) error {
 		case <-ctx.Done():
 			return nil
 		case <-clock.C:
-		case next := <-looks:
+		case next := <-snapshots:
 			if e := new(api.Error); errors.As(next.err, &e) && e.Retry == api.RetryNo {
 				return next.err // a permanent error, such as an expired token
 			}
-			g.take(next)
+			g.update(next)
 		}
 	}
 }
@@ -112,8 +107,8 @@ func pollStatus(ctx context.Context, cl *client.Client) statusSnapshot {
 	return statusSnapshot{v, time.Now(), err}
 }
 
-// take replaces g with next. If next failed, it keeps the old snapshot and records the error.
-func (g *statusSnapshot) take(next *statusSnapshot) {
+// update replaces g with next. If next failed, it keeps the old snapshot and records the error.
+func (g *statusSnapshot) update(next *statusSnapshot) {
 	if next.err != nil {
 		g.err = next.err
 		return
@@ -129,12 +124,12 @@ type printer struct {
 }
 
 func (p *printer) show(g *statusSnapshot) error {
-	still := strings.Join(g.lines(p.out, plainColumns, plainRows, time.Time{}), "\n")
-	if still == p.last {
+	stable := strings.Join(g.lines(p.out, plainColumns, plainRows, time.Time{}), "\n")
+	if stable == p.last {
 		return nil
 	}
 	again := p.last != ""
-	p.last = still
+	p.last = stable
 	if p.json {
 		if g.err != nil {
 			return nil // no new status to print
@@ -186,8 +181,8 @@ func (s *screen) show(g *statusSnapshot) error {
 	return err
 }
 
-// leave restores the terminal and prints the final status.
-func (s *screen) leave(g *statusSnapshot) {
+// close restores the terminal and prints the final status.
+func (s *screen) close(g *statusSnapshot) {
 	if !s.open {
 		return
 	}

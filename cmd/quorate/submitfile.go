@@ -60,33 +60,33 @@ func (c *submitCmd) file(ctx context.Context, con console, cl *client.Client) er
 		defer f.Close()
 		in, name = f, c.File
 	}
-	b := bulk{con: con, cl: cl, json: c.JSON, wait: c.Wait, ahead: aheadBytes}
+	b := batcher{con: con, cl: cl, json: c.JSON, wait: c.Wait, ahead: aheadBytes}
 	if whole, ok := in.(*os.File); ok {
 		if err := checkTasks(whole, defaults, &b); err != nil {
 			return usageError{fmt.Errorf("%s %w; nothing was submitted", name, err)}
 		}
 	}
 	if err := b.submitAll(ctx, readTasks(in, defaults)); err != nil {
-		if b.taken() > 0 || b.doubt != "" {
-			say(con.err, "%d tasks were submitted, all before line %d%s\n", b.taken(), b.next, b.doubt)
+		if b.submitted() > 0 || b.unknownNote != "" {
+			say(con.err, "%d tasks were submitted, all before line %d%s\n", b.submitted(), b.next, b.unknownNote)
 		}
-		var wrong usageError
-		if errors.As(err, &wrong) && b.taken() > 0 {
-			return usageError{fmt.Errorf("%s %w; fix the error and resume from that line", name, wrong)}
-		} else if errors.As(err, &wrong) {
-			return usageError{fmt.Errorf("%s %w; nothing was submitted", name, wrong)}
+		if !isUsage(err) {
+			return err
 		}
-		return err
+		if b.submitted() > 0 {
+			return usageError{fmt.Errorf("%s %w; fix the error and resume from that line", name, err)}
+		}
+		return usageError{fmt.Errorf("%s %w; nothing was submitted", name, err)}
 	}
 	if !c.JSON {
-		say(con.out, "%d accepted, %d already submitted, %d rejected\n", b.accepted, b.replayed, b.refused)
+		say(con.out, "%d accepted, %d already submitted, %d rejected\n", b.accepted, b.replayed, b.rejected)
 	}
-	unfinished, err := b.awaitEnds(ctx)
+	unfinished, err := b.waitForAll(ctx)
 	if err != nil {
 		return err
 	}
-	if b.refused > 0 {
-		return api.Errorf(422, 5, "some_refused", api.RetryNo, "%d of %d tasks were rejected", b.refused, b.taken()).
+	if b.rejected > 0 {
+		return api.Errorf(422, 5, "some_refused", api.RetryNo, "%d of %d tasks were rejected", b.rejected, b.submitted()).
 			WithHint("the other tasks were submitted; fix the lines listed above and resubmit only those")
 	}
 	if unfinished > 0 {
@@ -96,7 +96,7 @@ func (c *submitCmd) file(ctx context.Context, con console, cl *client.Client) er
 }
 
 // checkTasks validates a regular file and then restores its offset. It does nothing for a pipe.
-func checkTasks(f *os.File, defaults []byte, b *bulk) error {
+func checkTasks(f *os.File, defaults []byte, b *batcher) error {
 	at, err := f.Seek(0, io.SeekCurrent)
 	if fi, statErr := f.Stat(); err != nil || statErr != nil || !fi.Mode().IsRegular() {
 		return nil
@@ -112,24 +112,24 @@ func checkTasks(f *os.File, defaults []byte, b *bulk) error {
 	return err
 }
 
-// bulk buffers tasks and submits them in batches.
-type bulk struct {
-	con                         console
-	cl                          *client.Client
-	json                        bool
-	ahead                       int // bytes to buffer before the first request
-	specs                       []api.TaskSpec
-	lines                       []int  // source line of each spec
-	bytes                       int    // estimated size of specs
-	next                        int    // line of the first unsubmitted task
-	doubt                       string // note about tasks whose submission has an unknown outcome
-	accepted, replayed, refused int
-	wait                        bool
-	given                       []givenTask // tasks to wait for, with --wait
+// batcher buffers tasks and submits them in batches.
+type batcher struct {
+	con                          console
+	cl                           *client.Client
+	json                         bool
+	ahead                        int // bytes to buffer before the first request
+	specs                        []api.TaskSpec
+	lines                        []int  // source line of each spec
+	bytes                        int    // estimated size of specs
+	next                         int    // line of the first unsubmitted task
+	unknownNote                  string // note about tasks whose submission has an unknown outcome
+	accepted, replayed, rejected int
+	wait                         bool
+	awaited                      []awaitedTask // tasks to wait for, with --wait
 }
 
-// taken returns the number of tasks that the cluster has accepted or rejected.
-func (b *bulk) taken() int { return b.accepted + b.replayed + b.refused }
+// submitted returns the number of tasks that the cluster has accepted or rejected.
+func (b *batcher) submitted() int { return b.accepted + b.replayed + b.rejected }
 
 // readTask is the result of reading one task.
 type readTask struct {
@@ -140,16 +140,16 @@ type readTask struct {
 
 // submitAll submits the tasks from r. On a syntax error it flushes the buffered tasks only if
 // earlier ones were already submitted.
-func (b *bulk) submitAll(ctx context.Context, r *taskFile) error {
-	tasks, over := make(chan readTask, fileChunk), make(chan struct{})
-	defer close(over)
+func (b *batcher) submitAll(ctx context.Context, r *taskFile) error {
+	tasks, done := make(chan readTask, fileChunk), make(chan struct{})
+	defer close(done)
 	go func() { // exits at the end of input, or at the first read after submitAll returns
 		for {
 			var t readTask
 			t.spec, t.line, t.err = r.next()
 			select {
 			case tasks <- t:
-			case <-over:
+			case <-done:
 				return
 			}
 			if t.err != nil {
@@ -166,7 +166,7 @@ func (b *bulk) submitAll(ctx context.Context, r *taskFile) error {
 			switch {
 			case errors.Is(t.err, io.EOF):
 				return b.flush(ctx)
-			case t.err != nil && b.taken() == 0:
+			case t.err != nil && b.submitted() == 0:
 				return usageError{t.err}
 			case t.err != nil:
 				if err := b.flush(ctx); err != nil {
@@ -192,37 +192,37 @@ func (b *bulk) submitAll(ctx context.Context, r *taskFile) error {
 	}
 }
 
-type givenTask struct {
+type awaitedTask struct {
 	id   string
 	line int
 }
 
-// awaitEnds waits for each submitted task in file order and returns the number that did not
+// waitForAll waits for each submitted task in file order and returns the number that did not
 // complete.
-func (b *bulk) awaitEnds(ctx context.Context) (otherwise int, err error) {
-	for _, g := range b.given {
+func (b *batcher) waitForAll(ctx context.Context) (incomplete int, err error) {
+	for _, g := range b.awaited {
 		t, err := b.cl.Wait(ctx, g.id)
 		if err != nil {
-			return otherwise, err
+			return incomplete, err
 		}
 		if t.State != "completed" {
-			otherwise++
+			incomplete++
 			say(b.con.err, "line %d: task %s ended %s: %s\n", g.line, t.TaskID, t.State, t.LastError)
 		}
 		if b.json {
 			if err := json.NewEncoder(b.con.out).Encode(t); err != nil {
-				return otherwise, err
+				return incomplete, err
 			}
 		}
 	}
 	if b.wait && !b.json {
-		say(b.con.out, "%d completed, %d did not complete\n", len(b.given)-otherwise, otherwise)
+		say(b.con.out, "%d completed, %d did not complete\n", len(b.awaited)-incomplete, incomplete)
 	}
-	return otherwise, nil
+	return incomplete, nil
 }
 
 // flush submits the buffered tasks.
-func (b *bulk) flush(ctx context.Context) error {
+func (b *batcher) flush(ctx context.Context) error {
 	for len(b.specs) > 0 {
 		n, size := 0, 0
 		for n < min(len(b.specs), fileChunk) && size < chunkBytes {
@@ -234,13 +234,13 @@ func (b *bulk) flush(ctx context.Context) error {
 		if err == nil {
 			err = undecided(vs)
 		}
-		if e := (*api.Error)(nil); err != nil {
-			if !errors.As(err, &e) || e.Retry == api.RetrySameKey {
-				b.doubt = fmt.Sprintf("; the next %d may also have been submitted", n)
+		if err != nil {
+			if e, ok := errors.AsType[*api.Error](err); !ok || e.Retry == api.RetrySameKey {
+				b.unknownNote = fmt.Sprintf("; the next %d may also have been submitted", n)
 			}
 			return err
 		}
-		if err := b.judge(vs); err != nil {
+		if err := b.recordVerdicts(vs); err != nil {
 			return err
 		}
 		b.specs, b.lines, b.ahead = b.specs[n:], b.lines[n:], 0
@@ -267,12 +267,12 @@ func undecided(vs []api.SubmitVerdict) error {
 	return why
 }
 
-// judge counts and prints verdicts.
-func (b *bulk) judge(vs []api.SubmitVerdict) error {
+// recordVerdicts counts and prints verdicts.
+func (b *batcher) recordVerdicts(vs []api.SubmitVerdict) error {
 	for i, v := range vs {
 		switch {
 		case v.Error != nil:
-			b.refused++
+			b.rejected++
 			say(b.con.err, "line %d: %v\n", b.lines[i], v.Error)
 		case v.Replayed:
 			b.replayed++
@@ -281,7 +281,7 @@ func (b *bulk) judge(vs []api.SubmitVerdict) error {
 		}
 		waits := b.wait && v.Error == nil
 		if waits {
-			b.given = append(b.given, givenTask{v.TaskID, b.lines[i]})
+			b.awaited = append(b.awaited, awaitedTask{v.TaskID, b.lines[i]})
 		}
 		if b.json && !waits { // with --wait, the final state is printed instead
 			if err := json.NewEncoder(b.con.out).Encode(v); err != nil {

@@ -1,19 +1,16 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
-	"github.com/quorate/quorate/node/api/textfile"
 	"github.com/quorate/quorate/node/client"
 )
 
@@ -69,10 +66,7 @@ func (c *submitCmd) Run(ctx context.Context, con console) error {
 		return nil
 	}
 	t, err := cl.Wait(ctx, v.TaskID)
-	if err != nil {
-		return err
-	}
-	if err := showTask(con.out, t, c.JSON); err != nil {
+	if err := showTask(con, t, err, c.JSON); err != nil {
 		return err
 	}
 	if t.State != "completed" {
@@ -101,12 +95,10 @@ func (c *submitCmd) options(in io.Reader) (api.TaskSpec, error) {
 	}
 	now := time.Now()
 	if c.Deadline > 0 {
-		t := now.Add(c.Deadline)
-		spec.Deadline = &t
+		spec.Deadline = new(now.Add(c.Deadline))
 	}
 	if c.Delay > 0 {
-		t := now.Add(c.Delay)
-		spec.NotBefore = &t
+		spec.NotBefore = new(now.Add(c.Delay))
 	}
 	if c.MaxRetries != nil {
 		spec.RetryPolicy = &api.RetryPolicy{MaxRetries: c.MaxRetries}
@@ -115,28 +107,6 @@ func (c *submitCmd) options(in io.Reader) (api.TaskSpec, error) {
 		spec.OnDependencyFailure = "skip"
 	}
 	return spec, c.terms(&spec)
-}
-
-// readInput returns a flag's JSON value, given inline, as @FILE, or as "-" for standard input.
-func readInput(flag, s string, in io.Reader) (json.RawMessage, error) {
-	b, from := []byte(s), ""
-	var err error
-	switch {
-	case s == "":
-		return nil, nil
-	case s == "-":
-		b, err = readText(in, s)
-	case strings.HasPrefix(s, "@"):
-		from = s[1:] + " "
-		b, err = readText(in, s[1:])
-	}
-	if err != nil {
-		return nil, err
-	}
-	if f := text.JSON(b); f != nil {
-		return nil, fmt.Errorf("%s is not JSON: %s%w", flag, from, textfile.Locate(b, f, 1, 1))
-	}
-	return bytes.TrimSpace(b), nil
 }
 
 type taskCmd struct {
@@ -166,10 +136,7 @@ type oneTask struct {
 func (c *oneTask) show(con console, op func(*client.Client) (api.Task, error)) error {
 	c.actor = callerName("")
 	t, err := withClient(c.apiFlags, op)
-	if err != nil {
-		return err
-	}
-	return showTask(con.out, t, c.JSON)
+	return showTask(con, t, err, c.JSON)
 }
 
 type taskGetCmd struct {
@@ -196,12 +163,7 @@ type taskWatchCmd struct {
 }
 
 // Run prints each observed state change until the task finishes.
-func (c *taskWatchCmd) Run(ctx context.Context, con console) error {
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+func (c *taskWatchCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	last := ""
 	for {
 		t, err := cl.Task(ctx, c.ID, time.Second)
@@ -230,8 +192,8 @@ type taskWhyCmd struct {
 }
 
 // Run explains a task.
-func (c *taskWhyCmd) Run(ctx context.Context, con console) error {
-	w, err := withClient(c.apiFlags, func(cl *client.Client) (api.Why, error) { return cl.Why(ctx, c.ID) })
+func (c *taskWhyCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	w, err := cl.Why(ctx, c.ID)
 	if err != nil || c.JSON {
 		return asJSON(con, w, err)
 	}
@@ -256,40 +218,35 @@ type taskListCmd struct {
 }
 
 // Run lists tasks.
-func (c *taskListCmd) Run(ctx context.Context, con console) error {
+func (c *taskListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	f := api.TaskFilter{States: c.State, FleetID: c.Fleet, Action: c.Action, Target: c.Target, AgentID: c.Agent,
 		SessionID: c.Session, RollbackFailed: c.Failed, Limit: c.Limit, Cursor: c.Cursor}
 	if c.Last != 0 {
 		f.Last, f.Limit = c.Last, 0
 	}
-	p, err := withClient(c.apiFlags, func(cl *client.Client) (api.TaskPage, error) { return cl.Tasks(ctx, f) })
+	p, err := cl.Tasks(ctx, f)
 	if err != nil || c.JSON {
 		return asJSON(con, p, err)
 	}
-	var rows [][]string
-	header, inbox := "TASK STATE CAPABILITY PRIORITY ATTEMPTS AGENT AGE ERROR", slices.Equal(c.State, []string{"awaiting_approval"})
-	for _, t := range p.Tasks {
+	header, inbox := "PROGRESS DESCRIPTION", slices.Equal(c.State, []string{"awaiting_approval"})
+	if inbox {
+		header = approvalHeader
+	}
+	printList(con.out, "TASK STATE CAPABILITY PRIORITY ATTEMPTS AGENT AGE ERROR "+header, p.Tasks, func(t api.Task) []string {
 		row := []string{t.TaskID, t.State, t.Action + ":" + t.Target, t.Priority, strconv.Itoa(t.Attempts), dash(t.AgentID), ago(&t.CreatedAt), short(t.LastError, 50)}
 		if inbox {
-			row = append(row, approvalColumns(&t)...)
-		} else {
-			row = append(row, short(string(t.Progress), 40), short(text.Shown(t.Description), 60))
+			return append(row, approvalColumns(&t)...)
 		}
-		rows = append(rows, row)
-	}
-	if inbox {
-		header += " " + approvalHeader
-	} else {
-		header += " PROGRESS DESCRIPTION"
-	}
-	table(con.out, header, rows)
-	c.printNextCursor(con, p.NextCursor)
+		return append(row, short(string(t.Progress), 40), short(text.Shown(t.Description), 60))
+	})
+	printNextCursor(con, p.NextCursor)
 	return nil
 }
 
-func showTask(w io.Writer, t api.Task, asJSON bool) error {
-	if asJSON {
-		return printJSON(w, t)
+// showTask prints the result of a request that returns a task.
+func showTask(con console, t api.Task, err error, wantJSON bool) error {
+	if err != nil || wantJSON {
+		return asJSON(con, t, err)
 	}
 	rows := [][]string{{"task", t.TaskID}, {"state", t.State + "  (L5 " + t.L5 + ", L7 " + t.L7 + ")"}, {"capability", t.Action + ":" + t.Target},
 		{"priority", t.Priority}, {"guarantee", t.Guarantee}, {"attempts", strconv.Itoa(t.Attempts)}, {"digest", t.RequestDigest}, {"epoch", strconv.FormatUint(t.Epoch, 10)},
@@ -297,24 +254,24 @@ func showTask(w io.Writer, t api.Task, asJSON bool) error {
 	if t.CompletedAt != nil {
 		rows = append(rows, []string{"ended", t.CompletedAt.Format(time.RFC3339)})
 	}
-	rows = append(rows, request(&t)...)
+	rows = append(rows, requestRows(&t)...)
 	if n := len(t.Handoffs); n > 0 {
 		h := &t.Handoffs[n-1]
 		rows = append(rows, []string{"handoff", fmt.Sprintf("%s, %s to %s", h.State, h.From, h.To)})
 	}
-	for _, f := range []struct{ name, value string }{{"progress", string(t.Progress)}, {"checkpoint", saved(t.Checkpoint)}, {"error", t.LastError}, {"input", string(t.Input)}, {"result", string(t.Result)}} {
+	for _, f := range []struct{ name, value string }{{"progress", string(t.Progress)}, {"checkpoint", formatCheckpoint(t.Checkpoint)}, {"error", t.LastError}, {"input", string(t.Input)}, {"result", string(t.Result)}} {
 		if f.value != "" {
 			rows = append(rows, []string{f.name, short(f.value, 200)})
 		}
 	}
 	for _, r := range rows {
-		say(w, "%-11s %s\n", r[0], r[1])
+		say(con.out, "%-11s %s\n", r[0], r[1])
 	}
 	return nil
 }
 
-// saved formats the checkpoint from which the next attempt resumes.
-func saved(c *api.Checkpoint) string {
+// formatCheckpoint formats the checkpoint from which the next attempt resumes.
+func formatCheckpoint(c *api.Checkpoint) string {
 	if c == nil {
 		return ""
 	}

@@ -46,12 +46,7 @@ func (l *lifetime) UnmarshalText(b []byte) error {
 }
 
 // Run creates a token. Only the token goes to standard output, so it can be redirected to a file.
-func (c *tokenCreateCmd) Run(ctx context.Context, con console) error {
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+func (c *tokenCreateCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if err := restrictToOwner(con.out); err != nil {
 		return err
 	}
@@ -79,24 +74,25 @@ type tokenListCmd struct {
 }
 
 // Run lists tokens.
-func (c *tokenListCmd) Run(ctx context.Context, con console) error {
-	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.TokenList, error) { return cl.Tokens(ctx) })
+func (c *tokenListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	v, err := cl.Tokens(ctx)
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
-	var rows [][]string
-	for _, t := range v.Tokens {
-		ends := "never"
-		if t.ExpiresAt != nil {
-			ends = t.ExpiresAt.Format(time.RFC3339)
-			if t.ExpiresAt.Before(time.Now()) {
-				ends = paint(con.out, red, "expired")
-			}
+	return printList(con.out, "ID NAME ROLES FLEET AGENTS EXPIRES LAST-USED CREATED-BY", v.Tokens, func(t api.Token) []string {
+		ends := tokenExpiry(&t)
+		if t.ExpiresAt != nil && t.ExpiresAt.Before(time.Now()) {
+			ends = paint(con.out, red, "expired")
 		}
-		rows = append(rows, []string{t.ID, t.Name, strings.Join(t.Roles, ","), dash(t.FleetID), dash(strings.Join(t.Agents, ",")), ends, ago(t.LastUsed), dash(t.CreatedBy)})
+		return []string{t.ID, t.Name, strings.Join(t.Roles, ","), dash(t.FleetID), dash(strings.Join(t.Agents, ",")), ends, ago(t.LastUsed), dash(t.CreatedBy)}
+	})
+}
+
+func tokenExpiry(t *api.Token) string {
+	if t.ExpiresAt == nil {
+		return "never"
 	}
-	table(con.out, "ID NAME ROLES FLEET AGENTS EXPIRES LAST-USED CREATED-BY", rows)
-	return nil
+	return t.ExpiresAt.Format(time.RFC3339)
 }
 
 type tokenRevokeCmd struct {
@@ -105,12 +101,7 @@ type tokenRevokeCmd struct {
 }
 
 // Run revokes tokens.
-func (c *tokenRevokeCmd) Run(ctx context.Context, con console) error {
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+func (c *tokenRevokeCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	list, err := cl.Tokens(ctx)
 	if err != nil {
 		return err

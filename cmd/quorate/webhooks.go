@@ -35,19 +35,13 @@ type webhookAddCmd struct {
 }
 
 // Run adds a webhook.
-func (c *webhookAddCmd) Run(ctx context.Context, con console) error {
+func (c *webhookAddCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	in := api.NewWebhook{Name: c.Name, URL: c.URL, Events: c.Event, States: c.State, FleetID: c.Fleet, Action: c.Action, Target: c.Target, AgentID: c.Agent, Replace: c.Replace}
-	switch c.Secret {
-	case "":
-	case api.SecretMark:
-		var err error
-		if in.Secret, err = readSecret(con); err != nil {
-			return err
-		}
-	default:
-		return usageError{fmt.Errorf("--secret must be %s; pass the secret on standard input, because other users can read command lines", api.SecretMark)}
+	var err error
+	if in.Secret, err = secretFlag(con, "secret", "--secret", c.Secret); err != nil {
+		return err
 	}
-	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.Webhook, error) { return cl.PutWebhook(ctx, in) })
+	v, err := cl.PutWebhook(ctx, in)
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
@@ -70,13 +64,12 @@ type webhookListCmd struct {
 }
 
 // Run lists webhooks.
-func (c *webhookListCmd) Run(ctx context.Context, con console) error {
-	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.WebhookList, error) { return cl.Webhooks(ctx) })
+func (c *webhookListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	v, err := cl.Webhooks(ctx)
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
-	var rows [][]string
-	for _, x := range v.Webhooks {
+	printList(con.out, "NAME URL EVENTS LOST STATE", v.Webhooks, func(x api.Webhook) []string {
 		state := "ok"
 		if x.Failing != nil {
 			state = fmt.Sprintf("failing since %s: %s", x.Failing.Format(time.RFC3339), x.Error)
@@ -87,9 +80,8 @@ func (c *webhookListCmd) Run(ctx context.Context, con console) error {
 				only = append(only, s)
 			}
 		}
-		rows = append(rows, []string{x.Name, x.URL, cmp.Or(strings.Join(only, " "), "everything"), fmt.Sprint(x.Lost), state})
-	}
-	table(con.out, "NAME URL EVENTS LOST STATE", rows)
+		return []string{x.Name, x.URL, cmp.Or(strings.Join(only, " "), "everything"), fmt.Sprint(x.Lost), state}
+	})
 	for _, h := range v.Hosts {
 		if err := say(con.out, "allowed host: %s\n", h.Host); err != nil {
 			return err
@@ -104,26 +96,8 @@ type webhookRemoveCmd struct {
 }
 
 // Run removes webhooks.
-func (c *webhookRemoveCmd) Run(ctx context.Context, con console) error {
-	return c.each(con, c.Name, "removed %s\n", func(cl *client.Client, name string) error { return cl.RemoveWebhook(ctx, name) })
-}
-
-// each calls do for each name and prints the format done after each success.
-func (f apiFlags) each(con console, names []string, done string, do func(cl *client.Client, name string) error) error {
-	cl, err := f.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	for _, name := range names {
-		if err := do(cl, name); err != nil {
-			return err
-		}
-		if err := say(con.out, done, name); err != nil {
-			return err
-		}
-	}
-	return nil
+func (c *webhookRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	return forEach(ctx, con, c.Name, "removed %s\n", cl.RemoveWebhook)
 }
 
 type webhookTestCmd struct {
@@ -132,8 +106,8 @@ type webhookTestCmd struct {
 }
 
 // Run sends a test event.
-func (c *webhookTestCmd) Run(ctx context.Context, con console) error {
-	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.WebhookTest, error) { return cl.TestWebhook(ctx, c.Name) })
+func (c *webhookTestCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	v, err := cl.TestWebhook(ctx, c.Name)
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
 	}
@@ -150,9 +124,12 @@ type webhookAllowCmd struct {
 }
 
 // Run adds hosts to the allowlist or removes them.
-func (c *webhookAllowCmd) Run(ctx context.Context, con console) error {
+func (c *webhookAllowCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if c.Remove {
-		return c.each(con, c.Host, "removed %s from the allowlist\n", func(cl *client.Client, host string) error { return cl.ForbidHost(ctx, host) })
+		return forEach(ctx, con, c.Host, "removed %s from the allowlist\n", cl.ForbidHost)
 	}
-	return c.each(con, c.Host, "added %s to the allowlist\n", func(cl *client.Client, host string) error { _, err := cl.AllowHost(ctx, host); return err })
+	return forEach(ctx, con, c.Host, "added %s to the allowlist\n", func(ctx context.Context, host string) error {
+		_, err := cl.AllowHost(ctx, host)
+		return err
+	})
 }

@@ -5,7 +5,6 @@ import (
 	_ "embed"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -94,13 +93,6 @@ func server(file, path string) []entry {
 	return []entry{{file: file, path: path, value: `{"command":COMMAND,"args":ARGS}`}}
 }
 
-func join(lists ...[]entry) (all []entry) {
-	for _, l := range lists {
-		all = append(all, l...)
-	}
-	return all
-}
-
 // proxyEntries returns model proxy entries from pairs of key path and value.
 func proxyEntries(file string, paths ...string) (list []entry) {
 	for i := 0; i < len(paths); i += 2 {
@@ -129,26 +121,26 @@ const (
 var Agents = []*Agent{
 	{
 		Name: ClaudeCode, Title: "Claude Code", Program: "claude", Signs: []string{".claude", ".claude.json"}, Service: "anthropic", Confirm: restartIt + ", then check /mcp and /hooks",
-		home: join(server(".claude.json", "mcpServers.quorate"), from("2.1.78", hooks(".claude/settings.json", claudeEdits, "PreToolUse", "10", "SessionStart", "UserPromptSubmit", "Stop", "SessionEnd", "StopFailure")),
+		home: slices.Concat(server(".claude.json", "mcpServers.quorate"), from("2.1.78", hooks(".claude/settings.json", claudeEdits, "PreToolUse", "10", "SessionStart", "UserPromptSubmit", "Stop", "SessionEnd", "StopFailure")),
 			proxyEntries(".claude/settings.json", "env.ANTHROPIC_BASE_URL", `"LOCAL/v1/proxy/anthropic"`, "apiKeyHelper", `KEY`)),
-		project: join(server(".mcp.json", "mcpServers.quorate"), hooks(".claude/settings.json", claudeEdits, "PreToolUse", "10", "SessionStart", "UserPromptSubmit", "Stop", "SessionEnd")),
+		project: slices.Concat(server(".mcp.json", "mcpServers.quorate"), hooks(".claude/settings.json", claudeEdits, "PreToolUse", "10", "SessionStart", "UserPromptSubmit", "Stop", "SessionEnd")),
 	}, {
 		Name: Codex, Title: "Codex", Signs: []string{".codex"}, Service: "openai", Confirm: restartIt + " and trust the hooks with /hooks; it ignores them until you do",
-		home:    join([]entry{{file: ".codex/config.toml", path: "mcp_servers.quorate", value: codexMCP}}, proxyEntries(".codex/config.toml", "model_providers.quorate", codexModels, "model_provider", `"quorate"`), hooks(".codex/hooks.json", codexEdits, "PreToolUse", "10", "SessionStart", "UserPromptSubmit", "Stop", codexEnd)),
-		project: join([]entry{{file: ".codex/config.toml", path: "mcp_servers.quorate", value: codexMCP}}, hooks(".codex/hooks.json", codexEdits, "PreToolUse", "10", "SessionStart", "UserPromptSubmit", "Stop", codexEnd)),
+		home:    slices.Concat([]entry{{file: ".codex/config.toml", path: "mcp_servers.quorate", value: codexMCP}}, proxyEntries(".codex/config.toml", "model_providers.quorate", codexModels, "model_provider", `"quorate"`), hooks(".codex/hooks.json", codexEdits, "PreToolUse", "10", "SessionStart", "UserPromptSubmit", "Stop", codexEnd)),
+		project: slices.Concat([]entry{{file: ".codex/config.toml", path: "mcp_servers.quorate", value: codexMCP}}, hooks(".codex/hooks.json", codexEdits, "PreToolUse", "10", "SessionStart", "UserPromptSubmit", "Stop", codexEnd)),
 	}, {
 		Name: Antigravity, Title: "Antigravity", Signs: []string{".gemini/config", ".gemini/antigravity-cli", ".gemini/antigravity"}, Confirm: restartIt,
-		home:    join(server(".gemini/config/mcp_config.json", "mcpServers.quorate"), []entry{{file: ".gemini/config/hooks.json", path: "quorate.PreToolUse", list: true, value: agyHook}}),
-		project: join(server(".agents/mcp_config.json", "mcpServers.quorate"), []entry{{file: ".agents/hooks.json", path: "quorate.PreToolUse", list: true, value: agyHook}}),
+		home:    slices.Concat(server(".gemini/config/mcp_config.json", "mcpServers.quorate"), []entry{{file: ".gemini/config/hooks.json", path: "quorate.PreToolUse", list: true, value: agyHook}}),
+		project: slices.Concat(server(".agents/mcp_config.json", "mcpServers.quorate"), []entry{{file: ".agents/hooks.json", path: "quorate.PreToolUse", list: true, value: agyHook}}),
 	}, {
 		Name: Gemini, Title: "Gemini CLI", Signs: []string{".gemini/settings.json"}, Service: "google", Confirm: restartIt,
 		Start:   `GOOGLE_GEMINI_BASE_URL=LOCAL/v1/proxy/google GEMINI_API_KEY="$(PRINT)" gemini`,
-		home:    join(server(".gemini/settings.json", "mcpServers.quorate"), hooks(".gemini/settings.json", geminiEdits, "BeforeTool", "10000", "SessionStart", "BeforeAgent", "AfterAgent", "SessionEnd")),
-		project: join(server(".gemini/settings.json", "mcpServers.quorate"), hooks(".gemini/settings.json", geminiEdits, "BeforeTool", "10000", "SessionStart", "BeforeAgent", "AfterAgent", "SessionEnd")),
+		home:    slices.Concat(server(".gemini/settings.json", "mcpServers.quorate"), hooks(".gemini/settings.json", geminiEdits, "BeforeTool", "10000", "SessionStart", "BeforeAgent", "AfterAgent", "SessionEnd")),
+		project: slices.Concat(server(".gemini/settings.json", "mcpServers.quorate"), hooks(".gemini/settings.json", geminiEdits, "BeforeTool", "10000", "SessionStart", "BeforeAgent", "AfterAgent", "SessionEnd")),
 	}, {
 		Name: Cursor, Title: "Cursor", Signs: []string{".cursor"}, Confirm: "enable the quorate server in the MCP settings",
-		home:    join(server(".cursor/mcp.json", "mcpServers.quorate"), flat(".cursor/hooks.json", cursorEdits, "sessionStart", "sessionEnd")),
-		project: join(server(".cursor/mcp.json", "mcpServers.quorate"), flat(".cursor/hooks.json", cursorEdits, "sessionStart", "sessionEnd")),
+		home:    slices.Concat(server(".cursor/mcp.json", "mcpServers.quorate"), flat(".cursor/hooks.json", cursorEdits, "sessionStart", "sessionEnd")),
+		project: slices.Concat(server(".cursor/mcp.json", "mcpServers.quorate"), flat(".cursor/hooks.json", cursorEdits, "sessionStart", "sessionEnd")),
 	}, {
 		Name: OpenCode, Title: "opencode", Signs: []string{".config/opencode"}, Service: "anthropic", Confirm: restartIt,
 		home: []entry{
@@ -165,7 +157,7 @@ var Agents = []*Agent{
 // dirOverrides lists the environment variables that relocate agents' configuration directories.
 var dirOverrides = []struct{ variable, dir string }{{"CLAUDE_CONFIG_DIR", ".claude"}, {"CODEX_HOME", ".codex"}, {"XDG_CONFIG_HOME", ".config"}}
 
-// resolveHome resolves a home-relative path, honoring the variables in moved.
+// resolveHome resolves a home-relative path, honoring the variables in dirOverrides.
 func resolveHome(home, path string) string {
 	for _, m := range dirOverrides {
 		dir := os.Getenv(m.variable)
@@ -184,12 +176,7 @@ func resolveHome(home, path string) string {
 
 // Found reports whether the agent is installed under home.
 func (a *Agent) Found(home string) bool {
-	for _, s := range a.Signs {
-		if _, err := os.Stat(resolveHome(home, s)); err == nil {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(a.Signs, func(path string) bool { return exists(resolveHome(home, path)) })
 }
 
 // MissingDependency reports whether a dependency of the agent's settings is not installed yet.
@@ -374,23 +361,18 @@ func (f *File) Drop(text []byte) (_ []byte, err error) {
 // Lines describes the entries that Put adds, for display.
 func (f *File) Lines() (list []string) {
 	for _, e := range f.entries {
-		if e.path == "version" {
-			continue
-		}
-		if e.path == "" {
+		switch {
+		case e.path == "version":
+		case e.path == "":
 			list = append(list, "a plugin that calls `quorate hook`")
-			continue
-		}
-		if f.toml() && !strings.Contains(e.path, ".") {
+		case f.toml() && !strings.Contains(e.path, "."):
 			list = append(list, e.path+" = "+e.value)
-			continue
-		}
-		if f.toml() {
+		case f.toml():
 			list = append(list, "["+e.path+"]")
 			list = append(list, strings.Split(strings.TrimSpace(e.value), "\n")...)
-			continue
+		default:
+			list = append(list, e.path+": "+e.value)
 		}
-		list = append(list, fmt.Sprintf("%s: %s", e.path, e.value))
 	}
 	return list
 }

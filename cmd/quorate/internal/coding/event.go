@@ -1,6 +1,7 @@
 package coding
 
 import (
+	"cmp"
 	"encoding/json"
 	"path/filepath"
 	"strings"
@@ -35,25 +36,25 @@ type Event struct {
 
 // rawEvent is the union of the relevant fields of all agents' event formats.
 type rawEvent struct {
-	Host         string          `json:"host"` // set by Quorate's plugins
-	Event        string          `json:"hook_event_name"`
-	Session      string          `json:"session_id"`
-	Dir          string          `json:"cwd"`
-	Tool         string          `json:"tool_name"`
-	Input        json.RawMessage `json:"tool_input"`
-	Prompt       string          `json:"prompt"`
-	Last         string          `json:"last_assistant_message"`
-	Failure      string          `json:"error"`
-	Response     string          `json:"prompt_response"`
-	Turn         string          `json:"turn_id"`
-	PromptID     string          `json:"prompt_id"`
-	Model        string          `json:"model"`
-	Mode         string          `json:"permission_mode"`
-	Timestamp    json.RawMessage `json:"timestamp"`
-	Transcript   string          `json:"transcript_path"`
-	Conversation string          `json:"conversation_id"`
-	CursorIs     string          `json:"cursor_version"`
-	Roots        []string        `json:"workspace_roots"`
+	Host          string          `json:"host"` // set by Quorate's plugins
+	Event         string          `json:"hook_event_name"`
+	Session       string          `json:"session_id"`
+	Dir           string          `json:"cwd"`
+	Tool          string          `json:"tool_name"`
+	Input         json.RawMessage `json:"tool_input"`
+	Prompt        string          `json:"prompt"`
+	Last          string          `json:"last_assistant_message"`
+	Failure       string          `json:"error"`
+	Response      string          `json:"prompt_response"`
+	Turn          string          `json:"turn_id"`
+	PromptID      string          `json:"prompt_id"`
+	Model         string          `json:"model"`
+	Mode          string          `json:"permission_mode"`
+	Timestamp     json.RawMessage `json:"timestamp"`
+	Transcript    string          `json:"transcript_path"`
+	Conversation  string          `json:"conversation_id"`
+	CursorVersion string          `json:"cursor_version"`
+	Roots         []string        `json:"workspace_roots"`
 
 	AgyCall *struct {
 		Name string          `json:"name"`
@@ -100,16 +101,13 @@ func Read(b []byte) (e Event, ok bool) {
 		}
 		t.Tool, t.Input = t.AgyCall.Name, t.AgyCall.Args
 	} else {
-		e = Event{Agent: t.agent(), Kind: kinds[t.Event], Session: t.Session, Dir: t.Dir, name: t.Event, Text: t.Prompt}
-		if e.Session == "" {
-			e.Session = t.Conversation
-		}
+		e = Event{Agent: t.agent(), Kind: kinds[t.Event], Session: cmp.Or(t.Session, t.Conversation), Dir: t.Dir, name: t.Event, Text: t.Prompt}
 		if e.Dir == "" && len(t.Roots) > 0 {
 			e.Dir = t.Roots[0]
 		}
 	}
-	if _, said, ok := strings.Cut(e.Text, "</hook_context>"); ok { // strip context added by an earlier hook
-		e.Text = strings.TrimSpace(said)
+	if _, prompt, ok := strings.Cut(e.Text, "</hook_context>"); ok { // strip context added by an earlier hook
+		e.Text = strings.TrimSpace(prompt)
 	}
 	if e.Kind == Stop {
 		e.Text = t.Last + t.Response
@@ -141,7 +139,7 @@ func (t *rawEvent) agent() string {
 	switch {
 	case t.Host == OpenCode:
 		return OpenCode
-	case t.CursorIs != "" || t.Conversation != "":
+	case t.CursorVersion != "" || t.Conversation != "":
 		return Cursor
 	case t.Event == "BeforeTool" || t.Event == "BeforeAgent" || t.Event == "AfterAgent" || len(t.Timestamp) > 0:
 		return Gemini
@@ -187,9 +185,7 @@ func (e *Event) uses(tool string, args json.RawMessage) {
 		_ = json.Unmarshal(in.Command, &line) // the command may be absent
 		command += line
 	}
-	if in.AgyDir != "" {
-		e.Dir = in.AgyDir
-	}
+	e.Dir = cmp.Or(in.AgyDir, e.Dir)
 	e.Files = patched(command)
 	for _, f := range []string{in.File, in.Notebook, in.Path, in.Target, in.AgyFile, in.AgyPath, in.OpenFile} {
 		if f != "" && editors[tool] {
