@@ -8,7 +8,7 @@ import (
 )
 
 // A script with a missing interpreter would fail every task, so it is rejected up front.
-func TestScriptsHaveReaders(t *testing.T) {
+func TestMissingInterpreterIsReported(t *testing.T) {
 	for first, want := range map[string]string{
 		"#!/bin/sh":                        "",
 		"#! /bin/sh -e":                    "",

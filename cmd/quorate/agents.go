@@ -1,11 +1,17 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"os"
+	"os/exec"
 	"os/signal"
+	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -126,7 +132,6 @@ type agentListCmd struct {
 	onePage  `embed:""`
 }
 
-// Run lists agents.
 func (c *agentListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	f := api.AgentFilter{State: c.State, Limit: c.Limit, Cursor: c.Cursor}
 	var err error
@@ -161,15 +166,13 @@ type agentGetCmd struct {
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
-// Run shows an agent.
 func (c *agentGetCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	a, err := cl.Agent(ctx, c.ID)
 	if err != nil || c.JSON {
 		return asJSON(con, a, err)
 	}
-	say(con.out, "agent         %s\nstate         %s %s\ncapabilities  %s\nsuccess       %.2f (%d completed, %d failed)\nnode          %s\nlast seen     %s ago\n",
+	return say(con.out, "agent         %s\nstate         %s %s\ncapabilities  %s\nsuccess       %.2f (%d completed, %d failed)\nnode          %s\nlast seen     %s ago\n",
 		a.AgentID, a.State, a.StateReason, capabilities(a), a.Success, a.Completed, a.Failed, dash(a.NodeID), ago(a.LastHeartbeat))
-	return nil
 }
 
 type agentDropCmd struct {
@@ -177,7 +180,146 @@ type agentDropCmd struct {
 	ID       string `arg:"" help:"Agent ID."`
 }
 
-// Run removes an agent.
 func (c *agentDropCmd) Run(ctx context.Context, cl *client.Client) error {
 	return cl.Deregister(ctx, c.ID)
+}
+
+type agentAddCmd struct {
+	apiFlags `embed:""`
+	A2A      string   `name:"a2a" required:"" placeholder:"URL" help:"URL of the A2A agent card, or of the host that serves it."`
+	ID       string   `help:"Agent ID to register. Default: the agent's host name."`
+	Can      []string `placeholder:"ACTION:TARGET" help:"Capabilities of the agent. Default: the skills in its card."`
+	Fleet    string   `help:"Fleet of the agent."`
+	Max      int      `placeholder:"N" help:"Maximum number of concurrent tasks. Default: 8."`
+	Token    string   `name:"its-token" placeholder:"@-" help:"Pass @- to read the remote agent's token from standard input."`
+	Header   string   `name:"its-header" placeholder:"TEXT" help:"Header that carries the token, with @- as the placeholder, such as 'x-api-key: @-'. Default: the card's scheme, or Authorization: Bearer."`
+	JSON     bool     `name:"json" help:"Print JSON."`
+}
+
+func (c *agentAddCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	in := api.NewRemoteAgent{URL: c.A2A, AgentID: c.ID, Can: c.Can, FleetID: c.Fleet, MaxTasks: c.Max, Header: c.Header}
+	var err error
+	if in.Token, err = secretFlag(con, "token", "--its-token", c.Token); err != nil {
+		return err
+	}
+	v, err := cl.AddRemoteAgent(ctx, in)
+	if err != nil || c.JSON {
+		return asJSON(con, v, err)
+	}
+	if in.Token != "" && !v.Sealed {
+		if err := say(con.err, "warning: the cluster has no key, so the token is stored unencrypted in its data files and backups\n"); err != nil {
+			return err
+		}
+	}
+	return say(con.out, "%s now receives tasks for %s. To remove it, run `quorate agent deregister %s`\n", v.AgentID, strings.Join(v.Can, ", "), v.AgentID)
+}
+
+type agentLeadersCmd struct {
+	apiFlags `embed:""`
+	Fleet    string `help:"Filter by fleet."`
+	JSON     bool   `name:"json" help:"Print JSON."`
+}
+
+func (c *agentLeadersCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	list, err := cl.FleetLeaders(ctx, c.Fleet)
+	if err != nil || c.JSON {
+		return asJSON(con, list, err)
+	}
+	return printList(con.out, "FLEET LEADER TERM SINCE CANDIDATES", list.Leaders, func(l api.FleetLeader) []string {
+		return []string{l.FleetID, dash(l.LeaderID), strconv.FormatUint(l.Term, 10), ago(l.Since), dash(strings.Join(l.Candidates, " "))}
+	})
+}
+
+type agentAutonomyCmd struct {
+	apiFlags `embed:""`
+	Fleet    string `default:"*" help:"Fleet to show or change; * is the default for all fleets."`
+	Tier     string `help:"Minimum trust tier for unapproved tasks: learning, reliable or trusted. Agents below it receive only approved tasks."`
+	Remove   bool   `help:"Remove the fleet's setting, so that the default applies."`
+	JSON     bool   `name:"json" help:"Print JSON."`
+}
+
+// Run shows or sets the trust tier that a fleet requires for unapproved tasks.
+func (c *agentAutonomyCmd) Run(ctx context.Context, con console, cl *client.Client) (err error) {
+	switch {
+	case c.Remove:
+		err = cl.RemoveAutonomy(ctx, c.Fleet)
+	case c.Tier != "":
+		_, err = cl.SetAutonomy(ctx, api.Autonomy{FleetID: c.Fleet, Tier: c.Tier})
+	}
+	if err != nil {
+		return err
+	}
+	v, err := cl.Autonomy(ctx, c.Fleet)
+	switch {
+	case err != nil || c.JSON:
+		return asJSON(con, v, err)
+	case v.Tier == "":
+		return say(con.out, "fleet %s: any agent can receive any task\n", c.Fleet)
+	}
+	return say(con.out, "fleet %s: agents below tier %s receive only approved tasks\n", c.Fleet, v.Tier)
+}
+
+// withoutDashes removes the leading "--" that kong leaves in passthrough arguments.
+func withoutDashes(args []string) []string {
+	if len(args) > 0 && args[0] == "--" {
+		return args[1:]
+	}
+	return args
+}
+
+// checkExecutable returns an error if the command cannot be executed. An agent with such a command would fail
+// every task.
+func checkExecutable(command []string) error {
+	if len(command) == 0 {
+		return nil // reported by later validation
+	}
+	name := command[0]
+	path, err := exec.LookPath(name)
+	switch {
+	case err == nil:
+		return checkInterpreter(path)
+	case strings.ContainsAny(name, " \t"):
+		return fmt.Errorf("command %q not found: pass its arguments as separate words, or use sh -c", name)
+	case errors.Is(err, exec.ErrNotFound):
+		return fmt.Errorf("command %q not found in PATH", name)
+	case errors.Is(err, os.ErrNotExist):
+		return fmt.Errorf("command %q not found", name)
+	case errors.Is(err, os.ErrPermission):
+		return fmt.Errorf("command %q is not executable by this user", name)
+	}
+	return fmt.Errorf("cannot run command %q: %w", name, errors.Unwrap(err))
+}
+
+// maxShebangBytes is the number of bytes of a shebang line that Linux reads.
+const maxShebangBytes = 256
+
+// checkInterpreter returns an error if a script's interpreter is missing. The kernel would misleadingly
+// report that the script itself does not exist.
+func checkInterpreter(script string) error {
+	f, err := os.Open(script)
+	if err != nil {
+		return nil // a program can be executable but unreadable
+	}
+	defer f.Close()
+	head := make([]byte, maxShebangBytes)
+	n, _ := io.ReadFull(f, head) // a short read is fine
+	line, isScript := bytes.CutPrefix(head[:n], []byte("#!"))
+	if !isScript {
+		return nil
+	}
+	line, _, _ = bytes.Cut(line, []byte("\n"))
+	if bytes.HasSuffix(line, []byte("\r")) {
+		return fmt.Errorf("%q has CR LF line endings, which break its #! line: save it with LF endings", script)
+	}
+	words := strings.Fields(string(line))
+	if len(words) > 1 && filepath.Base(words[0]) == "env" && !strings.HasPrefix(words[1], "-") && !strings.Contains(words[1], "=") {
+		words = words[1:]
+	}
+	if len(words) == 0 {
+		return nil
+	}
+	if _, err := exec.LookPath(words[0]); errors.Is(err, os.ErrNotExist) || errors.Is(err, exec.ErrNotFound) {
+		return fmt.Errorf("%q needs the interpreter %q, which was not found", script, words[0])
+	}
+	return nil
 }

@@ -23,7 +23,6 @@ type backupCmd struct {
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
-// Help returns the long help text.
 func (backupCmd) Help() string {
 	return `Writes a running cluster to one file. Each shard is read from its leader at a single log index and includes every write acknowledged before that shard's backup began. The audit hash chains are recomputed during the backup. Memory use stays low regardless of cluster size.
 
@@ -32,9 +31,8 @@ A backup contains inputs, results and the audit log unencrypted, so protect it l
 To verify or restore a backup, see "quorate restore --help".`
 }
 
-// Run takes a backup.
-func (c *backupCmd) Run(ctx context.Context, con console) error {
-	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.Cluster, error) { return cl.Cluster(ctx) })
+func (c *backupCmd) Run(ctx context.Context, con console, first *client.Client) error {
+	v, err := first.Cluster(ctx)
 	if err != nil {
 		return err
 	}
@@ -61,8 +59,7 @@ func (c *backupCmd) Run(ctx context.Context, con console) error {
 		return asJSON(con, map[string]any{"file": path, "manifest": m}, err)
 	}
 	printManifest(con, m)
-	say(con.out, "\n%s, %s in %.1f s\n", path, mebibytes(backupSize(m)), time.Since(start).Seconds())
-	return nil
+	return say(con.out, "\n%s, %s in %.1f s\n", path, mebibytes(backupSize(m)), time.Since(start).Seconds())
 }
 
 func printManifest(con console, m backup.Manifest) {
@@ -98,7 +95,6 @@ type restoreCmd struct {
 	JSON         bool     `name:"json" help:"Print JSON."`
 }
 
-// Help returns the long help text.
 func (restoreCmd) Help() string {
 	return `Creates a new cluster from a backup or from a surviving node.
 
@@ -180,8 +176,7 @@ func (c *restoreCmd) check(con console) error {
 		return printJSON(con.out, m)
 	}
 	printManifest(con, m)
-	say(con.out, "\n%s is intact, %s\n", filepath.Base(c.Backup), mebibytes(backupSize(m)))
-	return nil
+	return say(con.out, "\n%s is intact, %s\n", filepath.Base(c.Backup), mebibytes(backupSize(m)))
 }
 
 func printRestored(con console, r node.Restored) {

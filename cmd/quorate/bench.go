@@ -34,7 +34,6 @@ type benchCurveCmd struct {
 	Plot     string        `placeholder:"FILE" help:"Write a plot to this .svg or .png file."`
 }
 
-// Run runs the benchmark.
 func (c *benchCurveCmd) Run(ctx context.Context, con console) error {
 	return bench.Curve(ctx, bench.CurveConfig{Lifecycle: bench.LifecycleConfig{Duration: c.Duration, PayloadBytes: c.Payload}, Rates: c.Rates, Plot: c.Plot, Out: con.out})
 }
@@ -49,7 +48,6 @@ type benchSuiteCmd struct {
 	JSON      bool          `name:"json" help:"Print one JSON object per line."`
 }
 
-// Run runs the benchmark.
 func (c *benchSuiteCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Suite(ctx, bench.SuiteConfig{Workloads: c.Workloads, Rounds: c.Rounds, Duration: c.Duration, Backlog: c.Backlog, Live: c.Live,
 		Dir: c.Out, JSON: c.JSON, Out: con.out, Progress: con.err})
@@ -61,7 +59,6 @@ type benchCompareCmd struct {
 	After  string `arg:"" help:"results.jsonl of the later run."`
 }
 
-// Run compares two result files.
 func (c *benchCompareCmd) Run(con console) error { return bench.Compare(con.out, c.Before, c.After) }
 
 type benchIdleCmd struct {
@@ -76,7 +73,6 @@ type benchIdleCmd struct {
 	JSON     bool          `name:"json" help:"Print JSON."`
 }
 
-// Run runs the benchmark.
 func (c *benchIdleCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Idle(ctx, bench.IdleConfig{Preset: c.Preset, Shards: c.Shards, Agents: c.Agents, Sessions: c.Sessions, Beating: c.Beating, Together: c.Together, Duration: c.Duration, Profile: c.Profile, JSON: c.JSON, Out: con.out})
 	return err
@@ -93,7 +89,6 @@ type benchSubmitsCmd struct {
 	JSON        bool          `name:"json" help:"Print JSON."`
 }
 
-// Run runs the benchmark.
 func (c *benchSubmitsCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Submits(ctx, bench.SubmitsConfig{Duration: c.Duration, WarmUp: c.WarmUp, Connections: c.Connections, Batch: c.Batch,
 		PayloadBytes: c.Payload, Via: c.Via, Profile: c.Profile, JSON: c.JSON, Out: con.out})
@@ -108,7 +103,6 @@ type benchCallsCmd struct {
 	JSON        bool          `name:"json" help:"Print JSON."`
 }
 
-// Run runs the benchmark.
 func (c *benchCallsCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Calls(ctx, bench.CallsConfig{Duration: c.Duration, Connections: c.Connections, Streams: c.Streams, Profile: c.Profile, JSON: c.JSON, Out: con.out})
 	return err
@@ -120,7 +114,6 @@ type benchSchedCmd struct {
 	JSON       bool `name:"json" help:"Print JSON."`
 }
 
-// Run runs the benchmark.
 func (c *benchSchedCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Sched(ctx, bench.SchedConfig{Operations: c.Operations, Rounds: c.Rounds, JSON: c.JSON, Out: con.out})
 	return err
@@ -136,7 +129,6 @@ type benchRaftstoreCmd struct {
 	JSON     bool          `name:"json" help:"Print JSON."`
 }
 
-// Run runs the benchmark.
 func (c *benchRaftstoreCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Raftstore(ctx, bench.RaftstoreConfig{Shards: c.Shards, PayloadBytes: c.Payload, InFlight: c.InFlight,
 		Duration: c.Duration, WarmUp: c.WarmUp, Profile: c.Profile, JSON: c.JSON, Out: con.out})
@@ -150,7 +142,6 @@ type benchSkewCmd struct {
 	JSON     bool          `name:"json" help:"Print JSON."`
 }
 
-// Run runs the benchmark.
 func (c *benchSkewCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Skew(ctx, bench.SkewConfig{Turns: c.Turns, Duration: c.Duration, Rate: c.Rate, JSON: c.JSON, Out: con.out})
 	return err
@@ -165,7 +156,6 @@ type benchActionsCmd struct {
 	JSON     bool          `name:"json" help:"Print JSON."`
 }
 
-// Run runs the benchmark.
 func (c *benchActionsCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Actions(ctx, bench.ActionsConfig{Duration: c.Duration, Rate: c.Rate, Batch: c.Batch, Agents: c.Agents, Profile: c.Profile, JSON: c.JSON, Out: con.out})
 	return err
@@ -198,7 +188,6 @@ type benchLifecycleCmd struct {
 	JSON     bool          `name:"json" help:"Print JSON."`
 }
 
-// Run runs the benchmark.
 func (c *benchLifecycleCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Lifecycle(ctx, bench.LifecycleConfig{Duration: c.Duration, Rate: c.Rate, PayloadBytes: c.Payload, Batch: c.Batch, Agents: c.Agents, Shards: c.Shards, Guarantee: c.Level, Live: c.Live, Backlog: c.Backlog,
 		Profile: c.Profile, Via: c.Via, Secure: c.Secure, Kill: c.Kill, Plot: c.Plot, JSON: c.JSON, Out: con.out})
@@ -219,7 +208,6 @@ type chaosDemoCmd struct {
 	JSON  bool `name:"json" help:"Print JSON."`
 }
 
-// Run runs the demonstration.
 func (c *chaosDemoCmd) Run(ctx context.Context, con console) error {
 	_, err := chaos.Demo(ctx, chaos.DemoConfig{Limit: c.Limit, Keep: c.Keep, JSON: c.JSON, Out: con.out})
 	return err
@@ -229,7 +217,6 @@ type chaosAgentsCmd struct {
 	JSON bool `name:"json" help:"Print JSON."`
 }
 
-// Run runs the scripted coding agents.
 func (c *chaosAgentsCmd) Run(ctx context.Context, con console) error {
 	_, err := crew.Run(ctx, crew.Config{JSON: c.JSON, Out: con.out})
 	return err
@@ -265,7 +252,6 @@ type chaosSimCmd struct {
 	Trace bool   `help:"Print each simulated event."`
 }
 
-// Run runs the simulations.
 func (c *chaosSimCmd) Run(ctx context.Context, con console) error {
 	return sim.Search(ctx, sim.SearchConfig{Seed: c.Seed, Seeds: c.Seeds, Steps: c.Steps, Plant: sim.Plant(c.Plant), Trace: c.Trace, Out: con.out})
 }
@@ -289,7 +275,6 @@ type benchReservationsCmd struct {
 	JSON         bool          `name:"json" help:"Print JSON."`
 }
 
-// Run runs the benchmark.
 func (c *benchReservationsCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Reservations(ctx, bench.ReservationsConfig{Duration: c.Duration, WarmUp: c.WarmUp, Connections: c.Connections, Batch: c.Batch,
 		Repositories: c.Repositories, Profile: c.Profile, JSON: c.JSON, Out: con.out})

@@ -27,7 +27,6 @@ type blueprintMatchCmd struct {
 	OS          string  `help:"Operating system, such as linux. Default: detected on this host."`
 }
 
-// Run matches blueprints with this host.
 func (c *blueprintMatchCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	host := thisHost()
 	s := api.BlueprintSystem{OS: cmp.Or(c.OS, host.OS), RAM: cmp.Or(c.RAM, host.RAM), GPU: cmp.Or(c.GPU, host.GPU), Disk: cmp.Or(c.Disk, host.Disk)}
@@ -58,7 +57,6 @@ type blueprintListCmd struct {
 	All         bool `help:"Include unverified blueprints."`
 }
 
-// Run lists blueprints.
 func (c *blueprintListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	v, err := cl.Blueprints(ctx, c.All)
 	if err != nil || c.JSON {
@@ -88,7 +86,6 @@ type blueprintSubmitCmd struct {
 	File     string `arg:"" help:"Markdown file with YAML front matter, or - for standard input."`
 }
 
-// Run submits a blueprint.
 func (c *blueprintSubmitCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	b, err := readText(con.in, c.File)
 	if err != nil {
@@ -107,7 +104,6 @@ type blueprintVerifyCmd struct {
 	System   string `arg:"" help:"Description of the system that it was tested on."`
 }
 
-// Run verifies a blueprint.
 func (c *blueprintVerifyCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if _, err := cl.VerifyBlueprint(ctx, c.ID, c.System); err != nil {
 		return err
@@ -120,7 +116,6 @@ type blueprintRemoveCmd struct {
 	ID       []string `arg:"" help:"Blueprint IDs."`
 }
 
-// Run removes blueprints.
 func (c *blueprintRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	return forEach(ctx, con, c.ID, "removed %s\n", cl.RemoveBlueprint)
 }

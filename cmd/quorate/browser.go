@@ -34,17 +34,12 @@ const consolePath = "/ui/"
 // Run opens the web console. A browser cannot pin a CA by fingerprint and does not have the login's
 // token. When either is needed, Run proxies the console on loopback until it exits and opens a
 // single-use sign-in URL.
-func (c *consoleCmd) Run(ctx context.Context, con console) error {
+func (c *consoleCmd) Run(ctx context.Context, con console, cl *client.Client) (err error) {
 	if c.bySocket() {
-		if err := c.leaveSocket(ctx); err != nil {
+		if cl, err = c.leaveSocket(ctx, cl); err != nil {
 			return err
 		}
 	}
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
 	if err := logins.Ping(ctx, cl); err != nil {
 		return err
 	}
@@ -71,17 +66,12 @@ func (c *consoleCmd) Run(ctx context.Context, con console) error {
 // browserTokenTTL is the lifetime of the token created for a browser through the admin socket.
 const browserTokenTTL = 12 * time.Hour
 
-// leaveSocket switches from the admin socket to the node's API address. On a secure cluster it
-// creates an admin token for the current user.
-func (c *consoleCmd) leaveSocket(ctx context.Context) error {
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+// leaveSocket returns a client for the node's API address instead of the admin socket. On a secure
+// cluster it creates an admin token for the current user.
+func (c *consoleCmd) leaveSocket(ctx context.Context, cl *client.Client) (*client.Client, error) {
 	x, err := logins.PublicEndpoints(ctx, cl)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if x.Authority != "" {
 		name := "admin"
@@ -90,12 +80,12 @@ func (c *consoleCmd) leaveSocket(ctx context.Context) error {
 		}
 		t, err := cl.CreateToken(ctx, api.NewToken{Name: name, Roles: []string{api.RoleAdmin}, TTLSeconds: int64(browserTokenTTL / time.Second)})
 		if err != nil {
-			return err
+			return nil, err
 		}
 		c.Token = t.Token
 	}
 	c.API, c.TLSCA = x.API, x.Authority
-	return nil
+	return c.client()
 }
 
 // signInProxy returns a handler that proxies browser requests to the cluster. The first request that

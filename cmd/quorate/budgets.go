@@ -29,7 +29,6 @@ type budgetSetCmd struct {
 	Open       uint64  `help:"Maximum concurrent calls. Additional calls wait."`
 }
 
-// Run sets a budget.
 func (c *budgetSetCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	in := api.Budget{Name: c.Name, Credential: c.Credential, FleetID: c.Fleet, Agent: c.Agent, Each: c.Each, Calls: c.Calls, Tokens: c.Tokens, Money: c.Money, Open: c.Open}
 	if _, err := cl.PutBudget(ctx, in); err != nil {
@@ -42,7 +41,6 @@ type budgetListCmd struct {
 	clusterView `embed:""`
 }
 
-// Run lists budgets.
 func (c *budgetListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	v, err := cl.Budgets(ctx)
 	if err != nil || c.JSON {
@@ -94,7 +92,6 @@ type budgetRemoveCmd struct {
 	Name     []string `arg:"" help:"Budget names."`
 }
 
-// Run removes budgets.
 func (c *budgetRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	return forEach(ctx, con, c.Name, "removed %s\n", cl.RemoveBudget)
 }

@@ -90,21 +90,20 @@ func (f apiFlags) client() (*client.Client, error) { return f.clientWithRetry(f.
 // lives until the process exits.
 func (f *apiFlags) ProvideClient() (*client.Client, error) { return f.client() }
 
+// callerFlags are apiFlags for commands that the audit log attributes to the calling agent or user.
+type callerFlags struct{ apiFlags }
+
+// ProvideClient overrides that of apiFlags.
+func (f *callerFlags) ProvideClient() (*client.Client, error) {
+	f.actor = callerName("")
+	return f.client()
+}
+
 // clientWithRetry returns a client that retries for the given duration, or forever if it is 0.
 func (f apiFlags) clientWithRetry(patience time.Duration) (*client.Client, error) {
 	c, err := logins.NewClient(client.Config{URLs: f.API, Token: f.Token, Actor: f.actor, Patience: patience},
 		logins.TLS{CA: f.TLSCA, Cert: f.TLSCert, Key: f.TLSKey, OnNewCA: f.onNewCA})
 	return c, asUsage(err)
-}
-
-// withClient creates a client, calls request with it, and closes it.
-func withClient[T any](f apiFlags, request func(*client.Client) (T, error)) (response T, err error) {
-	cl, err := f.client()
-	if err != nil {
-		return response, err
-	}
-	defer cl.Close()
-	return request(cl)
 }
 
 // AfterApply fills in missing connection flags from the saved login. An explicit --login overrides

@@ -41,7 +41,6 @@ type statusCmd struct {
 	Every       time.Duration `default:"2s" help:"Polling interval for --watch."`
 }
 
-// Help returns the long help text.
 func (*statusCmd) Help() string {
 	return "Exits with 1 if the cluster has not formed yet or a shard has no leader. The first line of output lists any leaderless shards. The command waits briefly for an election in progress."
 }
@@ -198,7 +197,6 @@ type doctorCmd struct {
 	clusterView `embed:""`
 }
 
-// Help returns the long help text.
 func (*doctorCmd) Help() string {
 	return `Checks each layer of the cluster and suggests a fix for each problem.
 

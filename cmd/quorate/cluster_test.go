@@ -13,6 +13,7 @@ import (
 // TestHealthExitCodes checks the exit codes for an unformed cluster, a leaderless shard, a broken
 // layer, dead letters and a missing node.
 func TestHealthExitCodes(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		command string
 		answer  any

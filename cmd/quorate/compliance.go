@@ -1,16 +1,20 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
+	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
@@ -35,7 +39,6 @@ type packListCmd struct {
 	JSON     bool `name:"json" help:"Print JSON."`
 }
 
-// Run lists packs.
 func (c *packListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	p, err := cl.Packs(ctx)
 	if err != nil || c.JSON {
@@ -53,7 +56,6 @@ type packShowCmd struct {
 	JSON     bool   `name:"json" help:"Print JSON, including the parsed rules."`
 }
 
-// Run prints a pack.
 func (c *packShowCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	p, err := cl.Pack(ctx, c.Name)
 	if err != nil || c.JSON {
@@ -72,7 +74,6 @@ type packPutCmd struct {
 	By       string `help:"Name to record in the audit log."`
 }
 
-// Run uploads a pack.
 func (c *packPutCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	text, err := readText(con.in, c.File)
 	if err != nil {
@@ -82,8 +83,7 @@ func (c *packPutCmd) Run(ctx context.Context, con console, cl *client.Client) er
 	if err != nil {
 		return err
 	}
-	say(con.out, "%s, %d rules, sha256 %s\n", p.Name, p.RuleCount, p.SHA256)
-	return nil
+	return say(con.out, "%s, %d rules, sha256 %s\n", p.Name, p.RuleCount, p.SHA256)
 }
 
 type packRemoveCmd struct {
@@ -91,7 +91,6 @@ type packRemoveCmd struct {
 	Name     string `arg:"" help:"Rule pack as ID@version."`
 }
 
-// Run removes a pack.
 func (c *packRemoveCmd) Run(ctx context.Context, cl *client.Client) error {
 	return cl.RemovePack(ctx, c.Name)
 }
@@ -103,14 +102,12 @@ type packBindCmd struct {
 	By       string   `help:"Name to record in the audit log."`
 }
 
-// Run binds a fleet to packs.
 func (c *packBindCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	b, err := cl.BindFleet(ctx, c.Fleet, c.Packs, c.By)
 	if err != nil {
 		return err
 	}
-	say(con.out, "fleet %s: %s\n", b.FleetID, dash(strings.Join(b.Packs, ", ")))
-	return nil
+	return say(con.out, "fleet %s: %s\n", b.FleetID, dash(strings.Join(b.Packs, ", ")))
 }
 
 type validateCmd struct {
@@ -122,7 +119,6 @@ type validateCmd struct {
 	JSON     bool     `name:"json" help:"Print JSON."`
 }
 
-// Run validates a task.
 func (c *validateCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	req := api.ComplianceRequest{AgentID: c.Agent, Packs: c.Pack}
 	b, err := readText(con.in, c.Task)
@@ -166,7 +162,7 @@ func printDecision(w io.Writer, d api.ComplianceDecision) {
 		say(w, "  level needed      %s\n", d.Guarantee)
 	}
 	if len(d.Violations) > 0 {
-		printList(w, "RULE EFFECT REFERENCE MESSAGE WHY", d.Violations, func(v api.Violation) []string {
+		printList(w, "RULE EFFECT REFERENCE MESSAGE WHY", d.Violations, func(v api.RuleViolation) []string {
 			return []string{v.Rule, v.Effect, dash(v.Reference), v.Message, v.Why}
 		})
 	}
@@ -176,7 +172,6 @@ type packExampleCmd struct {
 	Name string `arg:"" optional:"" help:"Example to print: gdpr-basics (default), ai-act-records, soc2-basics or dtac-basics."`
 }
 
-// Run prints an example.
 func (c packExampleCmd) Run(con console) error {
 	all := node.ExamplePacks()
 	text, ok := all[cmp.Or(c.Name, "gdpr-basics")]
@@ -185,4 +180,259 @@ func (c packExampleCmd) Run(con console) error {
 	}
 	_, err := con.out.Write(text)
 	return err
+}
+
+type replayCmd struct {
+	apiFlags `embed:""`
+	File     string `arg:"" optional:"" help:"Rule pack to replay: a YAML file, or - for standard input."`
+	Weights  string `placeholder:"FILE" help:"Replay agent ranking weights instead: a YAML file with the keys rank-success, rank-load and rank-trust."`
+	Gate     string `placeholder:"FILE" help:"Replay a quality gate instead: a JSON file in the format of quorate submit --gate. Its fleet_id and capability select the tasks."`
+	Period   string `placeholder:"2026-11" help:"Year, month or day to replay. Default: the last seven days."`
+	Fleet    string `help:"Filter by fleet."`
+	JSON     bool   `name:"json" help:"Print JSON."`
+}
+
+// replay evaluates the audit log against alternative rules.
+type replay struct {
+	noun, header string // noun for the summary line, and table header
+	read         func(context.Context, *client.Client, api.AuditFilter) error
+	differences  func() []node.ComplianceDifference
+}
+
+// Run prints the decisions that would differ under the alternative rules.
+func (c *replayCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	r, err := c.rules(con.in)
+	if err != nil {
+		return usageError{err}
+	}
+	f := api.AuditFilter{FleetID: c.Fleet, From: time.Now().UTC().AddDate(0, 0, -7), Shard: -1}
+	if c.Period != "" {
+		if f.From, f.To, err = period(c.Period, time.Now()); err != nil {
+			return usageError{err}
+		}
+	}
+	if err := r.read(ctx, cl, f); err != nil || c.JSON {
+		return asJSON(con, map[string]any{"differences": r.differences()}, err)
+	}
+	r.print(con.out)
+	return nil
+}
+
+// maxDifferences limits the table's rows, since there can be many pairs of agents.
+const maxDifferences = 100
+
+func (r *replay) print(w io.Writer) {
+	var rows [][]string
+	same, more := 0, 0
+	for _, d := range r.differences() {
+		switch {
+		case d.Same:
+			same += d.Count
+		case len(rows) == maxDifferences:
+			more++
+		default:
+			rows = append(rows, []string{strconv.Itoa(d.Count), dash(d.Then), d.Now, dash(d.Rule), dash(d.Unknown), d.Action, d.Task})
+		}
+	}
+	if len(rows) > 0 {
+		table(w, r.header, rows)
+	}
+	if more > 0 {
+		say(w, "%d less frequent differences omitted; use --json to see all\n", more)
+	}
+	say(w, "%d %s would be decided the same way\n", same, r.noun)
+}
+
+// rules loads the rule pack, weights or gate to replay.
+func (c *replayCmd) rules(in io.Reader) (*replay, error) {
+	given := 0
+	for _, name := range []string{c.File, c.Weights, c.Gate} {
+		if name != "" {
+			given++
+		}
+	}
+	if given != 1 {
+		return nil, errors.New("specify exactly one of a rule pack, --weights FILE or --gate FILE")
+	}
+	name := cmp.Or(c.File, c.Weights, c.Gate)
+	text, err := readText(in, name)
+	if err != nil {
+		return nil, err
+	}
+	var r *replay
+	switch {
+	case c.Weights != "":
+		r, err = replayWeights(text)
+	case c.Gate != "":
+		r, err = replayGate(text)
+	default:
+		r, err = replayPack(text)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return r, nil
+}
+
+// records returns a function that streams audit records with the given verb to add.
+func records(add func(*api.Record), verb string) func(context.Context, *client.Client, api.AuditFilter) error {
+	return func(ctx context.Context, cl *client.Client, f api.AuditFilter) error {
+		f.Verb = verb
+		return cl.Export(ctx, f, func(x api.Record) error { add(&x); return nil })
+	}
+}
+
+func replayPack(text []byte) (*replay, error) {
+	r, err := node.NewComplianceReplay(text)
+	if err != nil {
+		return nil, err
+	}
+	return &replay{noun: "actions", header: "ACTIONS THEN WOULD-BE RULE NOT-RECORDED FIRST TASK", read: records(r.Add, ""), differences: r.Differences}, nil
+}
+
+// weightKeys are the configuration keys of the ranking weights.
+var weightKeys = []string{"rank-success", "rank-load", "rank-trust"}
+
+func replayWeights(text []byte) (*replay, error) {
+	values, err := configValues(bytes.NewReader(text))
+	if err != nil {
+		return nil, err
+	}
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		if !slices.Contains(weightKeys, key) {
+			return nil, fmt.Errorf("unknown weight %q: want %s", key, strings.Join(weightKeys, ", "))
+		}
+	}
+	if len(values) == 0 {
+		return nil, fmt.Errorf("no weights found: want %s", strings.Join(weightKeys, ", "))
+	}
+	var w [3]float64
+	for i, key := range weightKeys {
+		if v, ok := values[key]; ok {
+			if w[i], err = strconv.ParseFloat(fmt.Sprint(v), 64); err != nil {
+				return nil, fmt.Errorf("%s: %q is not a number", key, fmt.Sprint(v))
+			}
+		}
+	}
+	r, err := node.NewRankingReplay(w[0], w[1], w[2])
+	if err != nil {
+		return nil, err
+	}
+	return &replay{noun: "sampled leases", header: "LEASES THEN WOULD-BE DECIDED-BY NOT-RECORDED FIRST TASK", read: records(r.Add, "compliance"), differences: r.Differences}, nil
+}
+
+func replayGate(text []byte) (*replay, error) {
+	g, err := node.NewGateReplay(text)
+	if err != nil {
+		return nil, err
+	}
+	r := &replay{noun: "results", header: "RESULTS THEN WOULD-BE GATE NOT-KEPT FIRST TASK", differences: g.Differences}
+	r.read = func(ctx context.Context, cl *client.Client, f api.AuditFilter) error {
+		if err := records(g.Add, "")(ctx, cl, f); err != nil {
+			return err
+		}
+		if n, of := g.Drawn(); n < of {
+			r.noun = fmt.Sprintf("of %d results, sampled at random from %d,", n, of)
+		}
+		return g.Judge(ctx, func(ctx context.Context, id string) (*api.Task, error) {
+			t, err := cl.Task(ctx, id, 0)
+			if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "task_not_found" {
+				return nil, nil
+			}
+			return &t, err
+		})
+	}
+	return r, nil
+}
+
+type reportCmd struct {
+	apiFlags   `embed:""`
+	Regulation string `help:"Regulation to report on, such as gdpr, soc2 or \"GDPR Art. 17\". Default: all actions checked by rules."`
+	Period     string `placeholder:"2026-11" help:"Year, month or day to report on. Default: the current month."`
+	Fleet      string `help:"Filter by fleet."`
+	Export     string `placeholder:"FILE" help:"Read a file from quorate ledger export --out instead of contacting a cluster."`
+	Proofs     int    `default:"1000" help:"Maximum number of actions to include proofs for, at about 5 kB each."`
+}
+
+// Run writes the HTML report to standard output.
+func (c *reportCmd) Run(ctx context.Context, con console) error {
+	if isTerminal(con.out) {
+		return usageError{errors.New("the report is HTML; redirect it to a file, such as > report.html")}
+	}
+	r := node.ComplianceReport{Regulation: c.Regulation, Fleet: c.Fleet, Proofs: max(c.Proofs, 0)}
+	var err error
+	if r.From, r.To, err = period(c.Period, time.Now().UTC()); err != nil {
+		return usageError{err}
+	}
+	in, done, err := c.source(ctx, &r)
+	if err != nil {
+		return err
+	}
+	defer done()
+	sum, err := node.WriteComplianceReport(con.out, in, r)
+	if err != nil {
+		return api.Errorf(422, 7, "not_verified", api.RetryNo, "%v", err).WithHint("check that the export, checkpoint and keys belong together; if they do, the file differs from what the cluster signed")
+	}
+	say(con.err, "%d actions in scope, %d rejected, %d decided by people, %d with gaps; %d records read\n", sum.Actions, sum.Refused, sum.Approved, sum.Lacks, sum.Records)
+	return nil
+}
+
+// source opens an export from a file or the cluster, and stores its checkpoint and keys in r. The
+// caller must call done.
+func (c *reportCmd) source(ctx context.Context, r *node.ComplianceReport) (in io.Reader, done func(), err error) {
+	if c.Export != "" {
+		signed, err := readLimited(c.Export+".checkpoint", proof.MaxCheckpointBytes)
+		if err != nil {
+			return nil, nil, err
+		}
+		keys, err := readLimited(c.Export+".keys", maxKeysBytes)
+		if err != nil {
+			return nil, nil, err
+		}
+		r.Checkpoint, r.Keys = signed, string(keys)
+		return openExport(c.Export)
+	}
+	cl, err := c.client()
+	if err != nil {
+		return nil, nil, err
+	}
+	packs, err := cl.Packs(ctx)
+	for i := 0; err == nil && i < len(packs.Packs); i++ {
+		packs.Packs[i], err = cl.Pack(ctx, packs.Packs[i].Name)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	export, signed, keys, err := wholeExport(ctx, cl)
+	r.Packs, r.Checkpoint, r.Keys = packs.Packs, signed, string(keys)
+	return export, func() { export.Close(); cl.Close() }, err
+}
+
+// period parses a year, month or day into a time range.
+func period(s string, now time.Time) (from, to time.Time, err error) {
+	if s == "" {
+		s = now.Format("2006-01")
+	}
+	for i, form := range []string{"2006", "2006-01", "2006-01-02"} {
+		if from, err = time.Parse(form, s); err == nil {
+			return from, from.AddDate([]int{1, 0, 0}[i], []int{0, 1, 0}[i], []int{0, 0, 1}[i]), nil
+		}
+	}
+	return from, to, fmt.Errorf("period %q: want 2026, 2026-11 or 2026-11-30", s)
+}
+
+// offlinePage verifies a compliance report.
+func (c *ledgerVerifyCmd) offlinePage(con console, in io.Reader, keys []string) error {
+	v, err := node.VerifyComplianceReport(in, keys, c.Signatures)
+	if err != nil {
+		return verificationError(err)
+	}
+	if c.JSON {
+		return printJSON(con.out, map[string]any{"ok": true, "actions": v.Actions, "without_proofs": v.Bare, "records": v.Records, "signed_by": v.By})
+	}
+	say(con.out, "%d actions match their %d records, which are in the audit log; checkpoint signed by %s\n", v.Actions, v.Records, strings.Join(v.By, ", "))
+	if v.Bare > 0 {
+		say(con.out, "%d more actions have no proofs\n", v.Bare)
+	}
+	return nil
 }

@@ -79,7 +79,6 @@ type hookCmd struct {
 
 type hookEventCmd struct{}
 
-// Run handles one hook event.
 func (hookEventCmd) Run(ctx context.Context, con console) error {
 	handleHookEvent(ctx, con)
 	return nil
@@ -117,7 +116,6 @@ type hookCommitCmd struct {
 	apiFlags `embed:""`
 }
 
-// Run checks the staged files.
 func (c *hookCommitCmd) Run(ctx context.Context, con console) error {
 	return hook.CheckCommit(ctx, con.err, func() (*client.Client, error) { return c.clientWithRetry(min(c.Patience, time.Second)) })
 }

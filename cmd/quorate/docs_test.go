@@ -185,7 +185,7 @@ func (g *docsGrammar) parse(line string, mention bool) error {
 	return err
 }
 
-func TestCommandsInDocsAreJudged(t *testing.T) {
+func TestDocsGrammarRejectsInvalidCommands(t *testing.T) {
 	g := newDocsGrammar(t)
 	for line, fits := range map[string]bool{
 		"quorate submit echo:hello --input '{\"n\": 1}' --wait # a task": true,

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestWrittenValues(t *testing.T) {
+func TestFlagValueNotations(t *testing.T) {
 	const day = 24 * time.Hour
 	for in, want := range map[string]time.Duration{"0": 0, "0s": 0, "90s": 90 * time.Second, "1h30m": 90 * time.Minute, "90d": 90 * day, "1.5d": 36 * time.Hour, "2w": 14 * day, "1w2d3h": 9*day + 3*time.Hour} {
 		if got, err := parseDuration(in); err != nil || time.Duration(got) != want {
@@ -50,9 +50,9 @@ func FuzzWrittenValues(f *testing.F) {
 	})
 }
 
-// TestConfigAsWritten checks that configuration values keep their literal text, with or without a
+// TestConfigValuesStayLiteral checks that configuration values keep their literal text, with or without a
 // byte-order mark.
-func TestConfigAsWritten(t *testing.T) {
+func TestConfigValuesStayLiteral(t *testing.T) {
 	const file = "# by hand\r\nnode-id: 010\r\ncluster: 1.10\r\ndata-dir:\r\nshards: ~\r\njoin: [a:1, 0x10, ]\r\nfleet-weight: {prod: 3, 007: 1}\r\ninsecure-listen: True\r\nallowed-by: ann, bob\r\ntwo: &x 1_000\r\nthree: *x\r\n"
 	for _, text := range []string{file, "\uFEFF" + file, "---\n" + file} {
 		got, err := configValues(strings.NewReader(text))

@@ -52,7 +52,6 @@ type gatePutCmd struct {
 	gateFlags  `embed:""`
 }
 
-// Run creates or replaces a gate.
 func (c *gatePutCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	g, err := c.gate()
 	if err != nil {
@@ -69,7 +68,6 @@ type gateListCmd struct {
 	clusterView `embed:""`
 }
 
-// Run lists gates.
 func (c *gateListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	v, err := cl.Gates(ctx)
 	if err != nil || c.JSON {
@@ -100,7 +98,6 @@ type gateRemoveCmd struct {
 	Name     []string `arg:"" help:"Gate names."`
 }
 
-// Run removes gates.
 func (c *gateRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	return forEach(ctx, con, c.Name, "removed %s\n", cl.RemoveGate)
 }

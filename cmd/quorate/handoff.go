@@ -69,9 +69,9 @@ type handoffGiveCmd struct {
 	TaskID      string `name:"task-id" required:"" help:"Task ID. Inside an agent's command, it defaults to that command's task."`
 	heldFlags   `embed:""`
 	Description string        `env:"-" help:"Description of the work."`
-	Decision    []string      `sep:"none" env:"-" help:"A decision made so far and its reason. Repeatable."`
-	Pitfall     []string      `sep:"none" env:"-" help:"A problem encountered so far. Repeatable."`
-	Pending     []string      `sep:"none" env:"-" help:"A remaining step. Repeatable."`
+	Decision    []api.Note    `sep:"none" env:"-" help:"A decision made so far and its reason. Repeatable."`
+	Pitfall     []api.Note    `sep:"none" env:"-" help:"A problem encountered so far. Repeatable."`
+	Pending     []api.Note    `sep:"none" env:"-" help:"A remaining step. Repeatable."`
 	Tool        []string      `env:"-" help:"Tools that the receiver's manifest must list."`
 	Context     string        `env:"-" help:"Handoff context: JSON, @FILE, or - for standard input. The other flags add to it. Default: the context saved by a coding agent's hook."`
 	Within      time.Duration `help:"Time limit for the receiver to respond. Default: as long as the task is held."`
@@ -79,7 +79,6 @@ type handoffGiveCmd struct {
 	JSON        bool          `name:"json" help:"Print JSON."`
 }
 
-// Run offers a task.
 func (c *handoffGiveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	o, err := c.offer(con.in)
 	if err != nil {
@@ -124,9 +123,9 @@ func (c *handoffGiveCmd) offer(in io.Reader) (o api.Offer, err error) {
 		if p.Memory == nil {
 			p.Memory = new(api.PackMemory)
 		}
-		p.Memory.Decisions = append(p.Memory.Decisions, notes(c.Decision)...)
-		p.Memory.Pitfalls = append(p.Memory.Pitfalls, notes(c.Pitfall)...)
-		p.Memory.Pending = append(p.Memory.Pending, notes(c.Pending)...)
+		p.Memory.Decisions = append(p.Memory.Decisions, c.Decision...)
+		p.Memory.Pitfalls = append(p.Memory.Pitfalls, c.Pitfall...)
+		p.Memory.Pending = append(p.Memory.Pending, c.Pending...)
 	}
 	return o, nil
 }
@@ -147,13 +146,6 @@ func mergeSavedPack(ctx context.Context, cl *client.Client, task string, p *api.
 	}
 	p.Memory = saved.Memory
 	return nil
-}
-
-func notes(list []string) (out []api.Note) {
-	for _, s := range list {
-		out = append(out, api.Note(s))
-	}
-	return out
 }
 
 // showHandoff prints the result of a request that returns a handoff.
@@ -177,7 +169,6 @@ type handoffInboxCmd struct {
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
-// Run lists handoffs.
 func (c *handoffInboxCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	l, err := cl.Handoffs(ctx, api.HandoffFilter{TaskID: c.Task, AgentID: c.For, State: c.State, Limit: c.Limit})
 	if err != nil || c.JSON {
@@ -275,7 +266,6 @@ type handoffRefuseCmd struct {
 	Reason     string `help:"Reason shown to the sender."`
 }
 
-// Run declines an offer.
 func (c *handoffRefuseCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	h, err := cl.RefuseHandoff(ctx, c.ID, c.reply(c.Reason))
 	return showHandoff(con, h, err, c.JSON)
@@ -309,9 +299,8 @@ type taskCompleteCmd struct {
 	taskEndCmd `embed:""`
 }
 
-// Run completes a task.
-func (c *taskCompleteCmd) Run(ctx context.Context, con console) error {
-	return c.end(ctx, con, api.Settlement{Verdict: "complete"})
+func (c *taskCompleteCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	return c.end(ctx, con, cl, api.Settlement{Verdict: "complete"})
 }
 
 type taskFailCmd struct {
@@ -322,32 +311,30 @@ type taskFailCmd struct {
 	InDoubt    bool   `env:"-" xor:"effect" help:"The effect may have happened."`
 }
 
-// Run fails a task.
-func (c *taskFailCmd) Run(ctx context.Context, con console) error {
+func (c *taskFailCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	s := api.Settlement{Verdict: api.VerdictFail, Error: c.Error, NoRetry: c.NoRetry, NotDone: c.NotDone}
 	if c.InDoubt {
 		s.Verdict = api.VerdictUnknown
 	}
-	return c.end(ctx, con, s)
+	return c.end(ctx, con, cl, s)
 }
 
-func (c *taskEndCmd) end(ctx context.Context, con console, s api.Settlement) error {
+func (c *taskEndCmd) end(ctx context.Context, con console, cl *client.Client, s api.Settlement) error {
 	result, err := readInput("--result", c.Result, con.in)
 	if err != nil {
 		return usageError{err}
 	}
-	return c.show(con, func(cl *client.Client) (api.Task, error) {
-		if err := c.fill(ctx, cl, c.ID); err != nil {
-			return api.Task{}, err
-		}
-		s.TaskID, s.Epoch, s.Result = c.ID, c.Epoch, json.RawMessage(result)
-		v, err := cl.Settle(ctx, c.AgentID, []api.Settlement{s})
-		if err != nil {
-			return api.Task{}, err
-		}
-		if v[0].Error != nil {
-			return api.Task{}, v[0].Error
-		}
-		return cl.Task(ctx, c.ID, 0)
-	})
+	if err := c.fill(ctx, cl, c.ID); err != nil {
+		return err
+	}
+	s.TaskID, s.Epoch, s.Result = c.ID, c.Epoch, json.RawMessage(result)
+	v, err := cl.Settle(ctx, c.AgentID, []api.Settlement{s})
+	if err != nil {
+		return err
+	}
+	if v[0].Error != nil {
+		return v[0].Error
+	}
+	t, err := cl.Task(ctx, c.ID, 0)
+	return showTask(con, t, err, c.JSON)
 }

@@ -103,3 +103,14 @@ func ask(con console, question string) string {
 	answer, _ := bufio.NewReader(io.LimitReader(con.in, 64)).ReadString('\n') // an unreadable answer means no
 	return strings.TrimSpace(strings.ToLower(answer))
 }
+
+// capability parses an ACTION:TARGET filter. An empty filter matches everything.
+func capability(can string) (action, target string, err error) {
+	if can == "" {
+		return "", "", nil
+	}
+	if action, target, err = api.SplitCapability(can); err != nil {
+		return "", "", usageError{err}
+	}
+	return action, target, nil
+}

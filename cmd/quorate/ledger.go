@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -68,7 +69,6 @@ type ledgerLogCmd struct {
 	Stale        bool `help:"Read the node's local copy, which may be stale. Works without a quorum."`
 }
 
-// Run shows records.
 func (c *ledgerLogCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	f, err := c.filter()
 	if err != nil {
@@ -104,7 +104,6 @@ type ledgerExportCmd struct {
 	Out          string `short:"o" placeholder:"FILE" help:"Write the whole log to FILE, plus FILE.checkpoint and FILE.keys for offline verification."`
 }
 
-// Run exports records.
 func (c *ledgerExportCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	f, err := c.filter()
 	if err != nil {
@@ -179,9 +178,7 @@ func (c *ledgerVerifyCmd) Run(ctx context.Context, con console) error {
 		table(con.out, "NODE SHARD RECORDS HEAD STATE", rows)
 	}
 	err = compareLedgers(all, func(node int, shard uint32, size uint64) (api.LedgerHead, error) {
-		one := c.apiFlags
-		one.API = []string{c.API[node]}
-		return withClient(one, func(cl *client.Client) (api.LedgerHead, error) { return cl.LedgerHeadAt(ctx, shard, size) })
+		return onNodes(c.apiFlags, c.API[node:node+1], func(cl *client.Client) (api.LedgerHead, error) { return cl.LedgerHeadAt(ctx, shard, size) })
 	})
 	if err == nil && len(unreachable) > 0 {
 		return api.Errorf(503, 7, "not_all_verified", api.RetryLater, "no response from %s; the other nodes agree", strings.Join(unreachable, ", ")).
@@ -194,9 +191,7 @@ func (c *ledgerVerifyCmd) Run(ctx context.Context, con console) error {
 func (c *ledgerVerifyCmd) verifyNodes(ctx context.Context) (all []api.LedgerVerification, unreachable []string, err error) {
 	var answered []string
 	for _, url := range c.API {
-		one := c.apiFlags
-		one.API = []string{url}
-		v, bad := withClient(one, func(cl *client.Client) (api.LedgerVerification, error) { return cl.VerifyLedger(ctx) })
+		v, bad := onNodes(c.apiFlags, []string{url}, func(cl *client.Client) (api.LedgerVerification, error) { return cl.VerifyLedger(ctx) })
 		switch {
 		case errors.Is(bad, client.ErrNoAnswer) && ctx.Err() == nil:
 			unreachable, err = append(unreachable, url), bad
@@ -215,7 +210,7 @@ func (c *ledgerVerifyCmd) verifyNodes(ctx context.Context) (all []api.LedgerVeri
 
 // members sets c.API to the addresses of all cluster members.
 func (c *ledgerVerifyCmd) members(ctx context.Context) error {
-	v, err := withClient(c.apiFlags, func(cl *client.Client) (api.Cluster, error) { return cl.Cluster(ctx) })
+	v, err := onNodes(c.apiFlags, c.API, func(cl *client.Client) (api.Cluster, error) { return cl.Cluster(ctx) })
 	if err != nil {
 		return err
 	}
@@ -226,4 +221,202 @@ func (c *ledgerVerifyCmd) members(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// compareLedgers returns an error if a node has a bad record or two nodes have different histories. For
+// each shard, every log must be a prefix of the longest one. headAt fetches a node's tree head at a
+// given size.
+func compareLedgers(all []api.LedgerVerification, headAt func(node int, shard uint32, size uint64) (api.LedgerHead, error)) error {
+	type end struct {
+		node int
+		api.LedgerHead
+	}
+	longest := map[uint32]end{}
+	for i, v := range all {
+		if !v.OK {
+			return api.Errorf(500, 7, "ledger_corrupt", api.RetryLater, "node %s, shard %d: first bad record %d: %s", v.NodeID, v.Bad[0].Shard, v.Bad[0].Seq, v.Bad[0].Reason).
+				WithHint("the node repairs damaged records from its peers; verify again after its log reports the repair")
+		}
+		for _, h := range v.Heads {
+			if l, ok := longest[h.Shard]; !ok || h.Size > l.Size {
+				longest[h.Shard] = end{i, h}
+			}
+		}
+	}
+	for i, v := range all {
+		for _, h := range v.Heads {
+			l := longest[h.Shard]
+			had := l.LedgerHead
+			if h.Size < l.Size && h.Size > 0 {
+				var err error
+				if had, err = headAt(l.node, h.Shard, h.Size); err != nil {
+					return notCompared(err, v.NodeID, all[l.node].NodeID)
+				}
+			}
+			if i != l.node && h.Size > 0 && had.Hash != h.Hash {
+				return api.Errorf(500, 7, "ledgers_differ", api.RetryNo, "shard %d: nodes %s and %s have different histories within the first %d records", h.Shard, all[l.node].NodeID, v.NodeID, h.Size).
+					WithHint("keep both data directories, since each may hold records that the other lost. Run `quorate doctor` on a third node to see which history the cluster follows. " +
+						"To recover the other history, use `quorate restore --from-survivor`; to discard it, run `quorate node remove` and then `quorate node add`")
+			}
+		}
+	}
+	return nil
+}
+
+// notCompared returns the error for two histories that could not be compared.
+func notCompared(err error, a, b string) error {
+	e := api.Errorf(500, 7, "ledgers_not_compared", api.RetryLater, "each node's audit log verifies, but those of %s and %s could not be compared: %v", a, b, err)
+	if known, ok := errors.AsType[*api.Error](err); ok {
+		e.Hint = known.Hint
+	}
+	return e
+}
+
+type ledgerArchiveCmd struct {
+	apiFlags `embed:""`
+	List     bool `help:"List archived records without archiving more."`
+	JSON     bool `name:"json" help:"Print JSON."`
+}
+
+// Run archives expired audit records and lists the ranges removed from the journals.
+func (c *ledgerArchiveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	request := cl.Archive
+	if c.List {
+		request = cl.Archived
+	}
+	p, err := request(ctx)
+	if err != nil || c.JSON {
+		return asJSON(con, p, err)
+	}
+	var rows [][]string
+	for _, r := range p.Runs {
+		file := "dropped"
+		if r.File != "" {
+			file = filepath.Join(p.Directory, r.File)
+		}
+		rows = append(rows, []string{strconv.Itoa(int(r.Shard)), fmt.Sprintf("%d-%d", r.First, r.Last), file})
+	}
+	if len(rows) > 0 {
+		table(con.out, "SHARD RECORDS ARCHIVE", rows)
+	} else if !c.List {
+		say(con.err, "no expired records can be archived yet\n")
+	}
+	printArchived(con, p.Archived)
+	return nil
+}
+
+// printArchived reports the records that a listing omits because they were archived or dropped.
+func printArchived(con console, list []api.Archived) {
+	for _, a := range list {
+		where := "dropped without an archive"
+		if a.File != "" {
+			where = fmt.Sprintf("archived on %s, up to %s", a.NodeID, a.File)
+		}
+		say(con.err, "shard %d: records 1 to %d are not in the journals: %s\n", a.Shard, a.Records, where)
+	}
+}
+
+type retentionCmd struct {
+	apiFlags `embed:""`
+	Fleet    string         `default:"*" help:"Fleet to change; * is the default for all fleets."`
+	Tasks    *time.Duration `placeholder:"72h" help:"How long to keep finished tasks; 0 keeps them forever."`
+	Keys     *time.Duration `placeholder:"24h" help:"How long to keep idempotency keys and their tasks; 0 keeps them forever."`
+	Records  *time.Duration `placeholder:"2160h" help:"How long to keep audit records before archiving them (see quorate start --archive-dir); 0 never archives them."`
+	Archive  bool           `default:"true" negatable:"" help:"With --records, archive expired records. --no-archive deletes them instead."`
+	Remove   bool           `help:"Remove the fleet's settings, so that the defaults apply."`
+	By       string         `help:"Name to record in the audit log."`
+	JSON     bool           `name:"json" help:"Print JSON."`
+}
+
+func (c *retentionCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	if c.Remove && (c.Tasks != nil || c.Keys != nil || c.Records != nil) {
+		return usageError{errors.New("--remove cannot be combined with --tasks, --keys or --records")}
+	}
+	for _, d := range []*time.Duration{c.Tasks, c.Keys, c.Records} {
+		if d != nil && *d%time.Millisecond != 0 {
+			return usageError{fmt.Errorf("%v is not a whole number of milliseconds", *d)}
+		}
+	}
+	if c.Remove {
+		if err := errors.Join(cl.RemoveRetention(ctx, c.Fleet), cl.RemoveRecordRetention(ctx, c.Fleet)); err != nil {
+			return err
+		}
+	}
+	if c.Records != nil {
+		if _, err := cl.SetRecordRetention(ctx, api.RecordRetention{FleetID: c.Fleet, RecordsMillis: c.Records.Milliseconds(), NoArchive: !c.Archive, By: c.By}); err != nil {
+			return err
+		}
+	}
+	p, err := cl.Retentions(ctx)
+	if err != nil {
+		return err
+	}
+	if c.Tasks != nil || c.Keys != nil {
+		if _, err := cl.SetRetention(ctx, c.changed(&p)); err != nil {
+			return err
+		}
+		if p, err = cl.Retentions(ctx); err != nil {
+			return err
+		}
+	}
+	if c.JSON {
+		return printJSON(con.out, p)
+	}
+	var rows [][]string
+	for _, r := range p.Retentions {
+		rows = append(rows, []string{r.FleetID, formatRetention(r.TasksMillis), formatRetention(r.KeysMillis), dash(r.By), utcTime(*r.SetAt)})
+	}
+	rows = append(rows, []string{"(default)", formatRetention(p.DefaultMillis), formatRetention(p.DefaultMillis), "-", "-"})
+	if p.EffectKeysMillis > 0 {
+		rows = append(rows, []string{"(effects)", "-", formatRetention(p.EffectKeysMillis), "-", "-"})
+	}
+	table(con.out, "FLEET TASKS KEYS BY SET", rows)
+	if len(p.Records) == 0 {
+		return nil
+	}
+	say(con.out, "\n")
+	return printList(con.out, "FLEET RECORDS THEN BY SET", p.Records, func(r api.RecordRetention) []string {
+		then := "archived"
+		if r.NoArchive {
+			then = "dropped"
+		}
+		return []string{r.FleetID, formatRetention(r.RecordsMillis), then, dash(r.By), utcTime(*r.SetAt)}
+	})
+}
+
+// changed returns the fleet's current retention, overridden by the flags that were set.
+func (c *retentionCmd) changed(p *api.RetentionPage) api.Retention {
+	r := api.Retention{FleetID: c.Fleet, TasksMillis: p.DefaultMillis, KeysMillis: p.DefaultMillis, By: c.By}
+	for _, name := range []string{"*", c.Fleet} {
+		for _, x := range p.Retentions {
+			if x.FleetID == name {
+				r.TasksMillis, r.KeysMillis = x.TasksMillis, x.KeysMillis
+			}
+		}
+	}
+	if c.Tasks != nil {
+		r.TasksMillis = c.Tasks.Milliseconds()
+	}
+	if c.Keys != nil {
+		r.KeysMillis = c.Keys.Milliseconds()
+	}
+	return r
+}
+
+func formatRetention(ms int64) string {
+	if ms == 0 {
+		return "forever"
+	}
+	return (time.Duration(ms) * time.Millisecond).String()
+}
+
+// onNodes creates a client for the given addresses, calls request with it, and closes it.
+func onNodes[T any](f apiFlags, addrs []string, request func(*client.Client) (T, error)) (response T, err error) {
+	f.API = addrs
+	cl, err := f.client()
+	if err != nil {
+		return response, err
+	}
+	defer cl.Close()
+	return request(cl)
 }

@@ -73,8 +73,7 @@ func (c *loginCmd) Run(ctx context.Context, con console) error {
 	if err := all.Save(); err != nil {
 		return err
 	}
-	say(con.out, "logged in to %s; it is now the default cluster\n", name)
-	return nil
+	return say(con.out, "logged in to %s; it is now the default cluster\n", name)
 }
 
 func (c *loginCmd) list(con console, all *logins.Saved) error {

@@ -29,10 +29,12 @@ var commands = map[string]func(*testscript.TestScript, bool, []string){
 }
 
 func TestUsage(t *testing.T) {
+	t.Parallel()
 	testscript.Run(t, testscript.Params{Dir: "testdata/usage", Cmds: commands, RequireExplicitExec: true, Setup: clean})
 }
 
 func TestCluster(t *testing.T) {
+	t.Parallel()
 	testscript.Run(t, testscript.Params{Dir: "testdata/cluster", Cmds: commands, RequireExplicitExec: true, Setup: clean})
 }
 

@@ -21,13 +21,11 @@ type versionCmd struct {
 	JSON bool `name:"json" help:"Print JSON."`
 }
 
-// Run prints the version.
 func (c versionCmd) Run(con console) error {
 	if c.JSON {
 		return printJSON(con.out, map[string]string{"version": node.Version()})
 	}
-	say(con.out, "quorate %s\n", node.Version())
-	return nil
+	return say(con.out, "quorate %s\n", node.Version())
 }
 
 // versionFlag prints the version. It is accepted with any command.
@@ -90,12 +88,10 @@ type completionCmd struct {
 	Shell string `arg:"" enum:"bash,zsh,fish" help:"Shell: bash, zsh or fish."`
 }
 
-// Help returns the long help text.
 func (completionCmd) Help() string {
 	return `To enable completion permanently, add the matching example line to ~/.bashrc, to ~/.zshrc (after compinit), or to ~/.config/fish/config.fish. The Debian package installs all three scripts.`
 }
 
-// Run prints the shell's script.
 func (c *completionCmd) Run(con console) error {
 	_, err := io.WriteString(con.out, manual.Script(c.Shell))
 	return err

@@ -40,7 +40,6 @@ type messageSendCmd struct {
 	JSON          bool   `name:"json" help:"Print JSON."`
 }
 
-// Run sends a message.
 func (c *messageSendCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	payload, err := json.Marshal(map[string]string{"text": c.Text})
 	if err != nil {

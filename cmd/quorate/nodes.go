@@ -29,7 +29,6 @@ type nodeListCmd struct {
 	clusterView `embed:""`
 }
 
-// Run lists nodes.
 func (c *nodeListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	v, err := cl.Nodes(ctx)
 	if err != nil || c.JSON {
@@ -74,7 +73,6 @@ type nodeAddCmd struct {
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
-// Run admits a node.
 func (c *nodeAddCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if _, err := api.Address(c.Peer, api.PeerPort); err != nil && c.Peer != "" {
 		return usageError{fmt.Errorf("--peer %w", err)}
@@ -93,8 +91,7 @@ func (c *nodeAddCmd) Run(ctx context.Context, con console, cl *client.Client) er
 	case !slices.Contains([]string{"no_cluster_key", "no_such_resource"}, problem(err).Code): // older releases do not support invitations
 		return err
 	}
-	say(con.out, "node %s is admitted; if it is not running yet, start it with --node-id %s --join ADDRESS (a member's gossip address)\n", c.NodeID, c.NodeID)
-	return nil
+	return say(con.out, "node %s is admitted; if it is not running yet, start it with --node-id %s --join ADDRESS (a member's gossip address)\n", c.NodeID, c.NodeID)
 }
 
 type nodeJoinCmd struct {
@@ -119,28 +116,24 @@ const maxInvitation = 64 << 10
 
 type nodePromoteCmd struct{ nodeChange }
 
-// Run promotes a node.
 func (c *nodePromoteCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	return c.change(ctx, con, cl, "promote", func(*api.ClusterNode) bool { return true })
 }
 
 type nodeMaintainCmd struct{ nodeChange }
 
-// Run puts a node in maintenance.
 func (c *nodeMaintainCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	return c.change(ctx, con, cl, "maintenance", func(*api.ClusterNode) bool { return true })
 }
 
 type nodeDrainCmd struct{ nodeChange }
 
-// Run drains a node.
 func (c *nodeDrainCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	return c.change(ctx, con, cl, "drain", func(n *api.ClusterNode) bool { return n.Hosts == 0 })
 }
 
 type nodeRemoveCmd struct{ nodeChange }
 
-// Run removes a node.
 func (c *nodeRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if err := c.change(ctx, con, cl, "remove", func(n *api.ClusterNode) bool { return n.State == "removed" }); err != nil || c.JSON {
 		return err
@@ -165,8 +158,7 @@ func (c *nodeChange) change(ctx context.Context, con console, cl *client.Client,
 		return asJSON(con, n, err)
 	}
 	if n.NodeID == "" {
-		say(con.out, "node %s is no longer admitted\n", c.ID)
-		return nil
+		return say(con.out, "node %s is no longer admitted\n", c.ID)
 	}
 	printMembers(con, []api.ClusterNode{n})
 	return nil

@@ -27,7 +27,6 @@ type pitfallReportCmd struct {
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
-// Run reports a pitfall.
 func (c *pitfallReportCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if action := os.Getenv("QUORATE_ACTION"); c.On == "" && action != "" {
 		c.On = action + ":" + os.Getenv("QUORATE_TARGET")
@@ -49,7 +48,6 @@ type pitfallFindCmd struct {
 	JSON     bool     `name:"json" help:"Print JSON."`
 }
 
-// Run searches pitfalls.
 func (c *pitfallFindCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	list, err := cl.Pitfalls(ctx, api.PitfallFilter{FleetID: c.Fleet, Tool: c.Tool, Keyword: strings.Join(c.Words, " "), Capability: c.On, Limit: c.Limit})
 	if err != nil || c.JSON {
@@ -66,7 +64,6 @@ type pitfallRemoveCmd struct {
 	Reason   string   `help:"Reason to record in the audit log."`
 }
 
-// Run removes pitfalls.
 func (c *pitfallRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	for _, id := range c.ID {
 		if err := cl.RemovePitfall(ctx, id, c.Reason); err != nil {

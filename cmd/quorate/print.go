@@ -147,3 +147,17 @@ func forEach(ctx context.Context, con console, names []string, done string, do f
 	}
 	return nil
 }
+
+// onePage holds the flags of paginated list commands.
+type onePage struct {
+	Limit  int    `default:"100" help:"Maximum number of results, from 1 to 1000."`
+	Cursor string `help:"Cursor printed by the previous page."`
+	JSON   bool   `name:"json" help:"Print JSON."`
+}
+
+// printNextCursor prints the cursor for the next page, if there is one.
+func printNextCursor(con console, cursor string) {
+	if cursor != "" {
+		say(con.err, "more: --cursor=%s\n", cursor)
+	}
+}

@@ -10,7 +10,7 @@ import (
 )
 
 // Control characters in untrusted text are escaped in tables, JSON and errors.
-func TestNothingRaw(t *testing.T) {
+func TestOutputIsEscaped(t *testing.T) {
 	const name = "staging\x1b[2K\rdeploy\u009b2J\x7f"
 	var out strings.Builder
 	table(&out, "CAPABILITY STATE", [][]string{{name, "\x1b[31mlost\x1b[2J\x1b[0m"}})
@@ -33,7 +33,7 @@ func TestNothingRaw(t *testing.T) {
 }
 
 // Every string in the status, doctor and node output is escaped.
-func TestNothingRawOfACluster(t *testing.T) {
+func TestClusterOutputIsEscaped(t *testing.T) {
 	const name = "a\x1b[2J\r\u009bb"
 	var out strings.Builder
 	con := console{out: &out, err: &out}

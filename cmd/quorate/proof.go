@@ -140,12 +140,10 @@ func (c *ledgerVerifyCmd) offline(con console) error {
 		return printJSON(con.out, map[string]any{"ok": true, "cluster_id": rep.Cluster, "records": rep.Records, "shards": rep.Shards, "signed_by": cp.By})
 	}
 	if archive {
-		say(con.out, "records %d to %d of shard %d of cluster %s verify, byte for byte; checkpoint signed by %s\n",
+		return say(con.out, "records %d to %d of shard %d of cluster %s verify, byte for byte; checkpoint signed by %s\n",
 			rep.Shards[0].First, rep.Shards[0].Size, rep.Shards[0].Shard, rep.Cluster, strings.Join(cp.By, ", "))
-		return nil
 	}
-	say(con.out, "%d records in %d shards of cluster %s verify, byte for byte; checkpoint signed by %s\n", rep.Records, len(rep.Shards), rep.Cluster, strings.Join(cp.By, ", "))
-	return nil
+	return say(con.out, "%d records in %d shards of cluster %s verify, byte for byte; checkpoint signed by %s\n", rep.Records, len(rep.Shards), rep.Cluster, strings.Join(cp.By, ", "))
 }
 
 // zstdMagic is the header of a zstd file, such as an audit archive.
@@ -195,8 +193,7 @@ func (c *ledgerVerifyCmd) offlineProof(con console, in io.Reader, keys []string)
 	if c.JSON {
 		return printJSON(con.out, map[string]any{"ok": true, "shard": r.Shard, "seq": r.Seq, "verb": r.Verb, "signed_by": cp.By})
 	}
-	say(con.out, "record %d of shard %d (%s) is in the log; checkpoint signed by %s\n", r.Seq, r.Shard, r.Verb, strings.Join(cp.By, ", "))
-	return nil
+	return say(con.out, "record %d of shard %d (%s) is in the log; checkpoint signed by %s\n", r.Seq, r.Shard, r.Verb, strings.Join(cp.By, ", "))
 }
 
 // verificationError returns the error for a file that fails verification.
@@ -258,12 +255,10 @@ type ledgerEraseCmd struct {
 	Reason   string `required:"" help:"Reason to record in the audit log."`
 }
 
-// Run erases a task's payload.
 func (c *ledgerEraseCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	t, err := cl.Erase(ctx, c.ID, c.Reason)
 	if err != nil {
 		return err
 	}
-	say(con.out, "%s: input, context, result and error are erased\n", t.TaskID)
-	return nil
+	return say(con.out, "%s: input, context, result and error are erased\n", t.TaskID)
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
-// TestPresetGivesWay checks that an explicit flag overrides the preset, even if its value equals
+// TestFlagsOverridePreset checks that an explicit flag overrides the preset, even if its value equals
 // the normal default.
-func TestPresetGivesWay(t *testing.T) {
+func TestFlagsOverridePreset(t *testing.T) {
 	edge := node.Edge()
 	for _, tc := range []struct {
 		name string

@@ -29,7 +29,7 @@ func picture() api.Cluster {
 }
 
 // The status always fits the screen and lists the most severe problems first.
-func TestGlanceFitsTheScreen(t *testing.T) {
+func TestSnapshotFitsTheScreen(t *testing.T) {
 	g := &statusSnapshot{Cluster: picture(), at: time.Now(), err: context.DeadlineExceeded}
 	for _, size := range [][2]int{{80, 24}, {40, 10}, {200, 60}, {20, 5}} {
 		lines := g.lines(io.Discard, size[0], size[1], time.Now())
@@ -57,7 +57,8 @@ func TestGlanceFitsTheScreen(t *testing.T) {
 }
 
 // Without a terminal, each change is printed once, even across a failover.
-func TestStatusWatchGoesOn(t *testing.T) {
+func TestStatusWatchFailsOver(t *testing.T) {
+	t.Parallel()
 	var ready atomic.Int64
 	node := func(id string) *httptest.Server {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -78,7 +79,7 @@ func TestStatusWatchGoesOn(t *testing.T) {
 	c := statusCmd{Watch: true, Every: minWatchInterval}
 	c.API, c.Patience = []string{one.URL, two.URL}, time.Minute
 	ended := make(chan error, 1)
-	go func() { ended <- c.Run(ctx, console{out: out}); out.Close() }()
+	go func() { ended <- c.watch(ctx, console{out: out}); out.Close() }()
 	var seen strings.Builder
 	await := func(want string) {
 		t.Helper()
@@ -105,7 +106,7 @@ func TestStatusWatchGoesOn(t *testing.T) {
 		t.Errorf("printed the status %d times, want 3:\n%s", n, &seen)
 	}
 	c.Every = time.Millisecond
-	if err := c.Run(t.Context(), console{out: io.Discard}); err == nil {
+	if err := c.watch(t.Context(), console{out: io.Discard}); err == nil {
 		t.Error("a polling interval of 1ms was accepted")
 	}
 }

@@ -252,7 +252,7 @@ func (b *batcher) flush(ctx context.Context) error {
 // undecided returns an error if every task in a batch failed with a retryable error. Later batches
 // would fail the same way.
 func undecided(vs []api.SubmitVerdict) error {
-	var why *api.Error
+	var why error
 	for _, v := range vs {
 		if v.Error == nil || v.Error.Retry == api.RetryNo {
 			return nil
@@ -260,9 +260,6 @@ func undecided(vs []api.SubmitVerdict) error {
 		if why == nil || v.Error.Retry == api.RetrySameKey {
 			why = v.Error
 		}
-	}
-	if why == nil {
-		return nil
 	}
 	return why
 }

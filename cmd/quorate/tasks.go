@@ -1,21 +1,27 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
+	"unicode"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/client/execagent"
 )
 
 type submitCmd struct {
-	apiFlags    `embed:""`
+	callerFlags `embed:""`
 	What        string        `arg:"" optional:"" name:"action:target" help:"Capability that the task requires."`
 	Input       string        `help:"Task input: JSON, @FILE, or - for standard input."`
 	Description string        `help:"Human-readable description."`
@@ -37,13 +43,7 @@ type submitCmd struct {
 }
 
 // Run submits one task or a file of tasks.
-func (c *submitCmd) Run(ctx context.Context, con console) error {
-	c.actor = callerName("")
-	cl, err := c.client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+func (c *submitCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if c.File != "" {
 		return c.file(ctx, con, cl)
 	}
@@ -128,15 +128,9 @@ type taskCmd struct {
 
 // oneTask holds the flags of commands that operate on one task.
 type oneTask struct {
-	apiFlags `embed:""`
-	ID       string `arg:"" help:"Task ID."`
-	JSON     bool   `name:"json" help:"Print JSON."`
-}
-
-func (c *oneTask) show(con console, op func(*client.Client) (api.Task, error)) error {
-	c.actor = callerName("")
-	t, err := withClient(c.apiFlags, op)
-	return showTask(con, t, err, c.JSON)
+	callerFlags `embed:""`
+	ID          string `arg:"" help:"Task ID."`
+	JSON        bool   `name:"json" help:"Print JSON."`
 }
 
 type taskGetCmd struct {
@@ -144,18 +138,18 @@ type taskGetCmd struct {
 	Wait    time.Duration `help:"Wait up to this long for the task to finish."`
 }
 
-// Run shows a task.
-func (c *taskGetCmd) Run(ctx context.Context, con console) error {
-	return c.show(con, func(cl *client.Client) (api.Task, error) { return cl.Task(ctx, c.ID, c.Wait) })
+func (c *taskGetCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	t, err := cl.Task(ctx, c.ID, c.Wait)
+	return showTask(con, t, err, c.JSON)
 }
 
 type taskRetryCmd struct {
 	oneTask `embed:""`
 }
 
-// Run retries a task.
-func (c *taskRetryCmd) Run(ctx context.Context, con console) error {
-	return c.show(con, func(cl *client.Client) (api.Task, error) { return cl.Retry(ctx, c.ID) })
+func (c *taskRetryCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	t, err := cl.Retry(ctx, c.ID)
+	return showTask(con, t, err, c.JSON)
 }
 
 type taskWatchCmd struct {
@@ -191,7 +185,6 @@ type taskWhyCmd struct {
 	oneTask `embed:""`
 }
 
-// Run explains a task.
 func (c *taskWhyCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	w, err := cl.Why(ctx, c.ID)
 	if err != nil || c.JSON {
@@ -217,7 +210,6 @@ type taskListCmd struct {
 	Last     int `placeholder:"N" help:"List the newest N tasks (1 to 1000), newest first. By default the list starts with the oldest."`
 }
 
-// Run lists tasks.
 func (c *taskListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	f := api.TaskFilter{States: c.State, FleetID: c.Fleet, Action: c.Action, Target: c.Target, AgentID: c.Agent,
 		SessionID: c.Session, RollbackFailed: c.Failed, Limit: c.Limit, Cursor: c.Cursor}
@@ -276,4 +268,149 @@ func formatCheckpoint(c *api.Checkpoint) string {
 		return ""
 	}
 	return fmt.Sprintf("%d, saved %s ago by %s: %s", c.Version, ago(c.SavedAt), dash(c.AgentID), c.State)
+}
+
+type cancelCmd struct {
+	callerFlags `embed:""`
+	ID          string  `arg:"" optional:"" help:"Task ID."`
+	Tree        bool    `help:"Also cancel all descendants of the task (by parent_task_id)."`
+	Session     *string `help:"Cancel the unfinished tasks of this session. To undo completed effects, use task rollback."`
+	Fleet       string  `help:"Fleet of the session."`
+	Reason      string  `help:"Reason to record in the audit log."`
+	JSON        bool    `name:"json" help:"Print JSON."`
+}
+
+// Run cancels a task, a task tree or a session.
+func (c *cancelCmd) Run(ctx context.Context, con console, cl *client.Client) (err error) {
+	switch {
+	case c.Session != nil && *c.Session == "":
+		return usageError{errors.New("--session is empty; check for an unset shell variable")}
+	case (c.ID == "") == (c.Session == nil):
+		return usageError{errors.New("specify either a task ID or --session")}
+	case c.Tree && c.Session != nil:
+		return usageError{errors.New("--tree cannot be combined with --session")}
+	}
+	var v api.Cancelled
+	switch {
+	case c.Tree:
+		v, err = cl.CancelTree(ctx, c.ID, c.Reason)
+	case c.Session != nil:
+		v, err = cl.CancelSession(ctx, *c.Session, api.SessionCancel{FleetID: c.Fleet, Reason: c.Reason})
+	default:
+		t, err := cl.Cancel(ctx, c.ID, c.Reason)
+		return showTask(con, t, err, c.JSON)
+	}
+	if err != nil || c.JSON {
+		return asJSON(con, v, err)
+	}
+	say(con.out, "%d cancelled\n", v.Cancelled)
+	if len(v.InDoubt) > 0 {
+		say(con.err, "outcome unknown or rollback in progress: %s\n", strings.Join(v.InDoubt, " "))
+	}
+	return nil
+}
+
+type taskReleaseCmd struct {
+	callerFlags `embed:""`
+	heldFlags   `embed:""`
+	ID          string        `arg:"" optional:"" help:"Task ID. Defaults to the current task when the command is started by quorate agent run."`
+	After       time.Duration `env:"-" placeholder:"10m" help:"Minimum delay before the task runs again."`
+	NotDone     bool          `env:"-" help:"The effect certainly did not happen, so an exactly_once task needs no verification."`
+	Reason      string        `env:"-" help:"Why the task is released."`
+	JSON        bool          `name:"json" help:"Print JSON."`
+}
+
+// Help returns the text that follows the summary in --help.
+func (*taskReleaseCmd) Help() string {
+	return `Inside a command of "agent run" or "action run", the task is released when that command exits, regardless of its exit code.`
+}
+
+func (c *taskReleaseCmd) Run(ctx context.Context, con console) error {
+	if c.ID = cmp.Or(c.ID, os.Getenv("QUORATE_TASK_ID")); c.ID == "" {
+		return usageError{errors.New("no task ID; give one, or run this inside a command of quorate agent run")}
+	}
+	o := execagent.Outcome{Verdict: api.VerdictRelease, Error: c.Reason, NotDone: c.NotDone, RetryAfterSeconds: c.After.Seconds()}
+	if err := o.Validate(); err != nil {
+		return usageError{err}
+	}
+	file := os.Getenv(execagent.OutcomeFileEnv)
+	if file == "" || !c.ownLease() {
+		cl, err := c.ProvideClient()
+		if err != nil {
+			return err
+		}
+		direct := taskEndCmd{oneTask: oneTask{ID: c.ID, JSON: c.JSON}, heldFlags: c.heldFlags}
+		return direct.end(ctx, con, cl, api.Settlement{Verdict: o.Verdict, Error: o.Error, NotDone: o.NotDone, RetryAfterSeconds: max(c.After, client.MinReleaseDelay).Seconds()})
+	}
+	// The wrapper reports it, so that no other agent gets the task while the command runs.
+	b, err := json.Marshal(o)
+	if err != nil {
+		return err
+	}
+	if len(b) > execagent.MaxOutcomeBytes {
+		return usageError{errors.New("--reason exceeds 16 KiB; shorten it")}
+	}
+	if err := os.WriteFile(file, b, 0o600); err != nil || c.JSON {
+		return asJSON(con, o, err)
+	}
+	say(con.err, "task %s will be released when its command exits\n", c.ID)
+	return nil
+}
+
+// ownLease reports whether the flags name the lease of the command that runs this process.
+func (c *taskReleaseCmd) ownLease() bool {
+	return c.ID == os.Getenv("QUORATE_TASK_ID") && (c.AgentID == "" || c.AgentID == os.Getenv("QUORATE_AGENT_ID")) &&
+		(c.Epoch == 0 || strconv.FormatUint(c.Epoch, 10) == os.Getenv("QUORATE_EPOCH"))
+}
+
+// exitCodeFlags give additional meanings to a wrapped command's exit codes.
+type exitCodeFlags struct {
+	UnknownExit []int `env:"-" placeholder:"CODE" help:"Exit codes after which the effect may have happened, such as 28 for a timeout of curl."`
+	NotDoneExit []int `env:"-" placeholder:"CODE" help:"Exit codes after which the effect certainly did not happen, so an exactly_once task needs no verification."`
+}
+
+func (f exitCodeFlags) exitCodes() execagent.ExitCodes {
+	return execagent.ExitCodes{Unknown: f.UnknownExit, NotDone: f.NotDoneExit}
+}
+
+// approvalHeader names the extra columns shown for tasks that await approval.
+const approvalHeader = "REQUESTER KEY COMMAND DESCRIPTION"
+
+func approvalColumns(t *api.Task) []string {
+	p, _ := api.PerformanceIn(t.Context)
+	return []string{dash(text.Shown(t.SubmittedBy)), dash(short(text.Shown(t.IdempotencyKey), 40)), dash(short(commandLine(p.Command), 80)), short(text.Shown(t.Description), 80)}
+}
+
+// requestRows returns rows for a task's requester, key, command and description. Nothing is truncated,
+// because an approver must see the whole request.
+func requestRows(t *api.Task) (rows [][]string) {
+	p, ok := api.PerformanceIn(t.Context)
+	command := commandLine(p.Command)
+	if ok && p.StdinDigest != "" {
+		command += "  (reads sha256:" + p.StdinDigest + ")"
+	}
+	for _, f := range [][]string{{"requester", text.Shown(t.SubmittedBy)}, {"key", text.Shown(t.IdempotencyKey)}, {"command", command}, {"description", text.Shown(t.Description)}} {
+		if f[1] != "" {
+			rows = append(rows, f)
+		}
+	}
+	return rows
+}
+
+// commandLine quotes args for a shell.
+func commandLine(args []string) string {
+	words := make([]string, len(args))
+	for i, a := range args {
+		switch {
+		case a != "" && !strings.ContainsFunc(a, func(r rune) bool {
+			return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_=+:,./@%", r)
+		}):
+			words[i] = a
+		case text.Shown(a) == a:
+			words[i] = "'" + strings.ReplaceAll(a, "'", `'\''`) + "'"
+		default:
+			words[i] = fmt.Sprintf("$'%s'", strings.ReplaceAll(text.Shown(a), "'", `\'`))
+		}
+	}
+	return strings.Join(words, " ")
 }

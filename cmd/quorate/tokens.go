@@ -73,7 +73,6 @@ type tokenListCmd struct {
 	clusterView `embed:""`
 }
 
-// Run lists tokens.
 func (c *tokenListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	v, err := cl.Tokens(ctx)
 	if err != nil || c.JSON {
@@ -100,7 +99,6 @@ type tokenRevokeCmd struct {
 	Token    []string `arg:"" help:"Token IDs or names. A name revokes all tokens with that name."`
 }
 
-// Run revokes tokens.
 func (c *tokenRevokeCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	list, err := cl.Tokens(ctx)
 	if err != nil {

@@ -34,7 +34,6 @@ type webhookAddCmd struct {
 	JSON     bool     `name:"json" help:"Print JSON."`
 }
 
-// Run adds a webhook.
 func (c *webhookAddCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	in := api.NewWebhook{Name: c.Name, URL: c.URL, Events: c.Event, States: c.State, FleetID: c.Fleet, Action: c.Action, Target: c.Target, AgentID: c.Agent, Replace: c.Replace}
 	var err error
@@ -63,7 +62,6 @@ type webhookListCmd struct {
 	clusterView `embed:""`
 }
 
-// Run lists webhooks.
 func (c *webhookListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	v, err := cl.Webhooks(ctx)
 	if err != nil || c.JSON {
@@ -95,7 +93,6 @@ type webhookRemoveCmd struct {
 	Name     []string `arg:"" help:"Webhook names."`
 }
 
-// Run removes webhooks.
 func (c *webhookRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	return forEach(ctx, con, c.Name, "removed %s\n", cl.RemoveWebhook)
 }
@@ -105,7 +102,6 @@ type webhookTestCmd struct {
 	Name        string `arg:"" help:"Webhook name."`
 }
 
-// Run sends a test event.
 func (c *webhookTestCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	v, err := cl.TestWebhook(ctx, c.Name)
 	if err != nil || c.JSON {

@@ -101,7 +101,7 @@ func (o *Options) Connect(ctx context.Context) error {
 			err = p.createToken(ctx, cl, at)
 		}
 		if err == nil {
-			err = errors.Join(p.saveSharing(), p.saveModelProxy())
+			err = p.saveSettings()
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", p.Name, err)
@@ -229,14 +229,10 @@ func (o *Options) dirs(ctx context.Context) (home, root string, err error) {
 	if home, err = os.UserHomeDir(); err != nil || !o.Project {
 		return home, "", err
 	}
-	dir, err := os.Getwd()
-	if err != nil {
-		return "", "", err
+	if root, err = worktree.Git(ctx, "", "rev-parse", "--show-toplevel"); err != nil {
+		root, err = os.Getwd() // a directory without git also counts as a project
 	}
-	if root, err = worktree.Git(ctx, dir, "rev-parse", "--show-toplevel"); err != nil {
-		return home, dir, nil //nolint:nilerr // a directory without git also counts as a project
-	}
-	return home, root, nil
+	return home, root, err
 }
 
 // program returns the command that settings files use to invoke this binary. It prefers the bare
@@ -277,6 +273,17 @@ func (o *Options) agentEndpoints(ctx context.Context, cl *client.Client) (x logi
 	return x, err
 }
 
+// saveSettings stores the prompt sharing and model proxy settings, and writes the proxy's token file.
+func (p *agentPlan) saveSettings() error {
+	p.login.PrivatePrompts, p.login.Models = p.privatePrompts, p.models.Local
+	if p.models.Local != "" {
+		if err := logins.ReplaceFile(p.models.Token, []byte(p.login.Token), 0o600, 0o700); err != nil {
+			return err
+		}
+	}
+	return p.login.Save()
+}
+
 // connect writes an agent's settings files.
 func (p *agentPlan) connect(out io.Writer) error {
 	for _, f := range p.files {
@@ -307,10 +314,9 @@ func (p *agentPlan) createToken(ctx context.Context, cl *client.Client, at login
 		return '-'
 	}, name)
 	t, err := cl.CreateToken(ctx, api.NewToken{Name: name, Roles: []string{api.RoleAgent}, Agents: []string{name + "*"}})
-	if err != nil {
-		if e := new(api.Error); errors.As(err, &e) && e.Status == 403 {
-			return e.WithHint("each agent needs its own token: ask an administrator to connect it, or to grant you the admin role temporarily")
-		}
+	if e, ok := errors.AsType[*api.Error](err); ok && e.Status == 403 {
+		return e.WithHint("each agent needs its own token: ask an administrator to connect it, or to grant you the admin role temporarily")
+	} else if err != nil {
 		return err
 	}
 	x := &logins.Agent{Login: at, Name: name, TokenID: t.ID, Program: p.Name}

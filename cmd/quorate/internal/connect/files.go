@@ -241,15 +241,6 @@ func (p *agentPlan) showSharing(out io.Writer) (changed bool) {
 	return p.login != nil && p.login.PrivatePrompts != p.privatePrompts
 }
 
-// saveSharing stores the setting where the hook reads it.
-func (p *agentPlan) saveSharing() error {
-	if p.login.PrivatePrompts == p.privatePrompts {
-		return nil
-	}
-	p.login.PrivatePrompts = p.privatePrompts
-	return p.login.Save()
-}
-
 // gitHookLines matches Quorate's lines in the pre-commit hook, with the first line of this or an
 // earlier release.
 var gitHookLines = regexp.MustCompile(`(?s)# quorate: (check for reserved files|files that somebody else has reserved)\n.*?# quorate: end\n`)

@@ -56,18 +56,6 @@ func (o *Options) models(a *coding.Agent, x *logins.Agent) coding.Models {
 	return (&logins.Agent{Models: "http://" + o.ProxyAddr, Program: a.Name}).ModelProxy()
 }
 
-// saveModelProxy saves the model proxy address and writes the agent's token file.
-func (p *agentPlan) saveModelProxy() error {
-	if p.models.Local == "" {
-		return nil
-	}
-	p.login.Models = p.models.Local
-	if err := logins.ReplaceFile(p.models.Token, []byte(p.login.Token), 0o600, 0o700); err != nil {
-		return err
-	}
-	return p.login.Save()
-}
-
 // pingProxy returns an error unless quorate local is serving the agent's cluster.
 func pingProxy(ctx context.Context, x *logins.Agent) error {
 	err := ping(ctx, &logins.Login{API: []string{x.Models}, Token: x.Token})

@@ -26,12 +26,8 @@ type service struct {
 	data    string   // the node's data directory
 	command []string // command line to run
 	text    string   // contents of the unit file
-	manager
-}
 
-// manager holds the service manager's commands. The argument UNIT is replaced by the unit file's
-// path.
-type manager struct {
+	// Commands of the service manager.
 	probe, enable, disable []string
 	logs                   string
 }
@@ -88,11 +84,14 @@ func (s *service) configure(home, config, name string, command []string) error {
 	switch runtime.GOOS {
 	case "linux":
 		s.unit, s.text = filepath.Join(config, "systemd", "user", name+".service"), systemdUnit(s.command)
-		s.manager = manager{probe: []string{"systemctl", "--user", "show-environment"}, enable: []string{"systemctl", "--user", "enable", "--now", name + ".service"},
-			disable: []string{"systemctl", "--user", "disable", "--now", name + ".service"}, logs: "journalctl --user -u " + name}
+		s.probe, s.logs = []string{"systemctl", "--user", "show-environment"}, "journalctl --user -u "+name
+		s.enable = []string{"systemctl", "--user", "enable", "--now", name + ".service"}
+		s.disable = []string{"systemctl", "--user", "disable", "--now", name + ".service"}
 	case "darwin":
 		s.unit, s.text = filepath.Join(home, "Library", "LaunchAgents", name+".plist"), launchdAgent(name, s.command)
-		s.manager = manager{probe: []string{"launchctl", "list"}, enable: []string{"launchctl", "load", "-w", "UNIT"}, disable: []string{"launchctl", "unload", "-w", "UNIT"}, logs: "launchctl list " + name}
+		s.probe, s.logs = []string{"launchctl", "list"}, "launchctl list "+name
+		s.enable = []string{"launchctl", "load", "-w", s.unit}
+		s.disable = []string{"launchctl", "unload", "-w", s.unit}
 	}
 	return nil
 }
@@ -137,13 +136,7 @@ func (s *service) show(out io.Writer) {
 }
 
 // run executes a service manager command.
-func (s *service) run(ctx context.Context, command []string) error {
-	args := slices.Clone(command)
-	for i, a := range args {
-		if a == "UNIT" {
-			args[i] = s.unit
-		}
-	}
+func run(ctx context.Context, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput()
@@ -157,7 +150,7 @@ func (s *service) run(ctx context.Context, command []string) error {
 func (s *service) reachable(ctx context.Context) error {
 	err := errors.New("no supported service manager")
 	if s.unit != "" {
-		err = s.run(ctx, s.probe)
+		err = run(ctx, s.probe)
 	}
 	if err != nil {
 		err = fmt.Errorf("cannot run a user service: %w\n  Start the cluster in another terminal, then run connect again:\n    %s", err, s.shellCommand())
@@ -182,12 +175,12 @@ func (s *service) start(ctx context.Context, home string) error {
 	if err := logins.ReplaceFile(s.unit, []byte(s.text), 0o644, 0o755); err != nil {
 		return err
 	}
-	return s.run(ctx, s.enable)
+	return run(ctx, s.enable)
 }
 
 // stop stops the service and deletes its unit file. It keeps the data directory.
 func (s *service) stop(ctx context.Context) error {
-	if err := s.run(ctx, s.disable); err != nil {
+	if err := run(ctx, s.disable); err != nil {
 		return err
 	}
 	return os.Remove(s.unit)

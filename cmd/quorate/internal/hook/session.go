@@ -74,6 +74,14 @@ func sessionsDir() (string, error) {
 	return filepath.Join(cache, "quorate", "sessions"), err
 }
 
+// sessionFiles returns the state files of all sessions.
+func sessionFiles() (files []string) {
+	if dir, err := sessionsDir(); err == nil {
+		files, _ = filepath.Glob(filepath.Join(dir, "*.json"))
+	}
+	return files
+}
+
 // unknownFile stores the name of the last unrecognized event.
 const unknownFile = "unknown"
 
@@ -112,13 +120,8 @@ func Check() (list []api.DoctorCheck) {
 // committingSession returns the session that started a commit in the working tree within the last minute.
 // It returns "" if there is none, which means that a person is committing.
 func committingSession(root string) (id string) {
-	dir, err := sessionsDir()
-	if err != nil {
-		return ""
-	}
-	files, _ := filepath.Glob(filepath.Join(dir, "*.json"))
 	newest := time.Now().Add(-time.Minute)
-	for _, f := range files {
+	for _, f := range sessionFiles() {
 		var s session
 		if b, err := os.ReadFile(f); err == nil && json.Unmarshal(b, &s) == nil && s.CommitsIn == root && s.Commits.After(newest) {
 			newest, id = s.Commits, strings.TrimSuffix(filepath.Base(f), ".json")
@@ -296,12 +299,7 @@ func (s *session) cancelCommitted(ctx context.Context) error {
 
 // pruneSessions deletes the state files of sessions that have been inactive for takeoverWindow.
 func pruneSessions() {
-	dir, err := sessionsDir()
-	if err != nil {
-		return
-	}
-	files, _ := filepath.Glob(filepath.Join(dir, "*.json"))
-	for _, f := range files {
+	for _, f := range sessionFiles() {
 		if st, err := os.Stat(f); err == nil && time.Since(st.ModTime()) > takeoverWindow {
 			_ = os.Remove(f)
 		}

@@ -179,15 +179,15 @@ func (p *parser) members(v *value, depth int) error {
 
 // Put sets the value at a key path to the JSON x. An empty document is treated as an empty object.
 func Put(text []byte, path []string, x string) ([]byte, error) {
-	return edit(text, path, func(at *value) bool { return true }, x)
+	return edit(text, path, true, x)
 }
 
 // Add appends the JSON x to the array at a key path.
 func Add(text []byte, path []string, x string) ([]byte, error) {
-	return edit(text, path, nil, x)
+	return edit(text, path, false, x)
 }
 
-func edit(text []byte, path []string, replace func(*value) bool, x string) ([]byte, error) {
+func edit(text []byte, path []string, replace bool, x string) ([]byte, error) {
 	if len(bytes.TrimSpace(text)) == 0 {
 		text = []byte("{}\n")
 	}
@@ -205,10 +205,10 @@ func edit(text []byte, path []string, replace func(*value) bool, x string) ([]by
 		}
 		at, path = m, path[1:]
 	}
-	if len(path) == 0 && replace != nil {
+	if len(path) == 0 && replace {
 		return splice(text, at.start, at.end, layout(x, indentAt(text, at.start), unit(text))), nil
 	}
-	if replace == nil {
+	if !replace {
 		if len(path) > 0 {
 			x = "[" + x + "]"
 		} else if at.kind != '[' {
@@ -263,31 +263,31 @@ func Drop(text []byte, path []string, containing string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	way, at := []*value{root}, root
+	ancestors, at := []*value{root}, root
 	for _, key := range path {
 		_, m := at.member(key)
 		if m == nil {
 			return text, nil
 		}
 		at = m
-		way = append(way, at)
+		ancestors = append(ancestors, at)
 	}
 	if containing != "" && at.kind != '[' && !bytes.Contains(text[at.start:at.end], []byte(containing)) {
 		return text, nil
 	}
 	if containing != "" && at.kind == '[' {
-		left := slices.IndexFunc(at.members, func(m *value) bool { return bytes.Contains(text[m.start:m.end], []byte(containing)) })
-		if left < 0 {
+		match := slices.IndexFunc(at.members, func(m *value) bool { return bytes.Contains(text[m.start:m.end], []byte(containing)) })
+		if match < 0 {
 			return text, nil
 		}
 		if len(at.members) > 1 {
-			return Drop(cut(text, at, left), path, containing)
+			return Drop(cut(text, at, match), path, containing)
 		}
 	}
 	for i := len(path) - 1; i >= 0; i-- {
-		holder := way[i]
-		if at, _ := holder.member(path[i]); len(holder.members) > 1 || i == 0 {
-			return cut(text, holder, at), nil
+		parent := ancestors[i]
+		if at, _ := parent.member(path[i]); len(parent.members) > 1 || i == 0 {
+			return cut(text, parent, at), nil
 		}
 	}
 	return text, nil
