@@ -317,10 +317,7 @@ func (c *actionRunCmd) Run(ctx context.Context, con console) error {
 		Waiting: func(v api.ActionVerdict) { say(con.err, "%s\n", waitsFor(v)) }, Logger: c.logger(con.err), HideLog: !c.Logs, ExitCodes: c.exitCodes()})
 	err = outcome(ctx, declare, &v, err)
 	if c.JSON {
-		if bad := printJSON(con.out, v); bad != nil {
-			return errors.Join(err, bad)
-		}
-		return err
+		return errors.Join(err, printJSON(con.out, v))
 	}
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -99,9 +100,7 @@ func (c *agentRunCmd) Run(ctx context.Context, con console) error {
 	if c.Deregister {
 		end, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		defer cancel()
-		if derr := cl.Deregister(end, c.ID); err == nil {
-			err = derr
-		}
+		err = cmp.Or(err, cl.Deregister(end, c.ID))
 	}
 	return err
 }

@@ -231,7 +231,6 @@ type chaosRunCmd struct {
 	JSON     bool          `name:"json" help:"Print JSON."`
 }
 
-// Help describes the run.
 func (chaosRunCmd) Help() string {
 	return `Starts three nodes on loopback, with polling, streaming, command, MCP and A2A
 workers. It kills, freezes, partitions and replaces nodes, rotates the key and

@@ -35,8 +35,7 @@ type complianceCmd struct {
 }
 
 type packListCmd struct {
-	apiFlags `embed:""`
-	JSON     bool `name:"json" help:"Print JSON."`
+	clusterView `embed:""`
 }
 
 func (c *packListCmd) Run(ctx context.Context, con console, cl *client.Client) error {

@@ -101,10 +101,7 @@ func (c *evalCmd) Run(ctx context.Context, con console, cl *client.Client) error
 	}
 	wait.Wait()
 	if idle := new(api.Error); errors.As(context.Cause(ctx), &idle) {
-		if err := c.show(con, e.report(subjects)); err != nil {
-			return err
-		}
-		return idle
+		return cmp.Or[error](c.show(con, e.report(subjects)), idle)
 	}
 	if e.err != nil {
 		return e.err

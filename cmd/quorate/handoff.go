@@ -69,9 +69,9 @@ type handoffGiveCmd struct {
 	TaskID      string `name:"task-id" required:"" help:"Task ID. Inside an agent's command, it defaults to that command's task."`
 	heldFlags   `embed:""`
 	Description string        `env:"-" help:"Description of the work."`
-	Decision    []api.Note    `sep:"none" env:"-" help:"A decision made so far and its reason. Repeatable."`
-	Pitfall     []api.Note    `sep:"none" env:"-" help:"A problem encountered so far. Repeatable."`
-	Pending     []api.Note    `sep:"none" env:"-" help:"A remaining step. Repeatable."`
+	Decision    []string      `sep:"none" env:"-" help:"A decision made so far and its reason. Repeatable."`
+	Pitfall     []string      `sep:"none" env:"-" help:"A problem encountered so far. Repeatable."`
+	Pending     []string      `sep:"none" env:"-" help:"A remaining step. Repeatable."`
 	Tool        []string      `env:"-" help:"Tools that the receiver's manifest must list."`
 	Context     string        `env:"-" help:"Handoff context: JSON, @FILE, or - for standard input. The other flags add to it. Default: the context saved by a coding agent's hook."`
 	Within      time.Duration `help:"Time limit for the receiver to respond. Default: as long as the task is held."`
@@ -123,9 +123,9 @@ func (c *handoffGiveCmd) offer(in io.Reader) (o api.Offer, err error) {
 		if p.Memory == nil {
 			p.Memory = new(api.PackMemory)
 		}
-		p.Memory.Decisions = append(p.Memory.Decisions, c.Decision...)
-		p.Memory.Pitfalls = append(p.Memory.Pitfalls, c.Pitfall...)
-		p.Memory.Pending = append(p.Memory.Pending, c.Pending...)
+		p.Memory.Decisions = append(p.Memory.Decisions, notes(c.Decision)...)
+		p.Memory.Pitfalls = append(p.Memory.Pitfalls, notes(c.Pitfall)...)
+		p.Memory.Pending = append(p.Memory.Pending, notes(c.Pending)...)
 	}
 	return o, nil
 }
@@ -146,6 +146,13 @@ func mergeSavedPack(ctx context.Context, cl *client.Client, task string, p *api.
 	}
 	p.Memory = saved.Memory
 	return nil
+}
+
+func notes(list []string) (out []api.Note) {
+	for _, s := range list {
+		out = append(out, api.Note(s))
+	}
+	return out
 }
 
 // showHandoff prints the result of a request that returns a handoff.

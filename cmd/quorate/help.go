@@ -1,13 +1,21 @@
 package main
 
 import (
+	"errors"
+	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/alecthomas/kong"
+	"golang.org/x/term"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
+	"github.com/quorate/quorate/cmd/quorate/internal/manual"
+	"github.com/quorate/quorate/docs"
+	"github.com/quorate/quorate/node"
 )
 
 // commandGroups is the layout of the top-level help. Visible commands that are in no group are
@@ -60,4 +68,104 @@ func writeOverview(b *strings.Builder, app *kong.Node) {
 	}
 	say(b, "\nOther: %s\n", strings.Join(names, ", "))
 	say(b, "Global flags: --config=FILE, --version, --help (for a command's flags)\n")
+}
+
+type versionCmd struct {
+	JSON bool `name:"json" help:"Print JSON."`
+}
+
+func (c versionCmd) Run(con console) error {
+	if c.JSON {
+		return printJSON(con.out, map[string]string{"version": node.Version()})
+	}
+	return say(con.out, "quorate %s\n", node.Version())
+}
+
+// versionFlag prints the version. It is accepted with any command.
+type versionFlag bool
+
+// BeforeReset implements kong's hook. It runs before required flags are checked.
+func (versionFlag) BeforeReset(app *kong.Kong) error {
+	say(app.Stdout, "quorate %s\n", node.Version())
+	app.Exit(exitDone)
+	return nil
+}
+
+type helpCmd struct {
+	Topic []string `arg:"" optional:"" help:"Command (task why), documentation page (concepts) or error code (no_leader). Omit it to list the pages."`
+}
+
+// helpOn rewrites "help COMMAND" to "COMMAND --help".
+func helpOn(parser *kong.Kong, args []string) []string {
+	if args[0] != "help" || len(args) == 1 {
+		return args
+	}
+	at := parser.Model.Node
+	for _, name := range args[1:] {
+		i := slices.IndexFunc(at.Children, func(c *kong.Node) bool { return c.Name == name || slices.Contains(c.Aliases, name) })
+		if i < 0 {
+			return args
+		}
+		at = at.Children[i]
+	}
+	return append(slices.Clone(args[1:]), "--help")
+}
+
+// Run shows a page, an error code or the list of pages.
+func (c *helpCmd) Run(con console) error {
+	if len(c.Topic) == 0 {
+		say(con.out, "Use `quorate help COMMAND` for a command's flags and `quorate help CODE` for an error code.\nUse `quorate help PAGE` to read one of these documentation pages:\n\n")
+		table(con.out, "PAGE\tABOUT", manual.Topics(docs.Pages))
+		return nil
+	}
+	name := strings.ToLower(strings.Join(c.Topic, "-"))
+	text, found := manual.Topic(docs.Pages, name, columns(con.out))
+	if !found {
+		return usageError{fmt.Errorf("no help on %q: not a command, page or error code; run `quorate help` to list the pages", strings.Join(c.Topic, " "))}
+	}
+	_, err := io.WriteString(con.out, text)
+	return err
+}
+
+// columns returns the width at which to wrap text for w.
+func columns(w io.Writer) int {
+	if f, ok := w.(*os.File); ok {
+		if n, _, err := term.GetSize(int(f.Fd())); err == nil && n > 20 {
+			return min(n, 100)
+		}
+	}
+	return 80
+}
+
+type completionCmd struct {
+	Shell string `arg:"" enum:"bash,zsh,fish" help:"Shell: bash, zsh or fish."`
+}
+
+func (completionCmd) Help() string {
+	return `To enable completion permanently, add the matching example line to ~/.bashrc, to ~/.zshrc (after compinit), or to ~/.config/fish/config.fish. The Debian package installs all three scripts.`
+}
+
+func (c *completionCmd) Run(con console) error {
+	_, err := io.WriteString(con.out, manual.Script(c.Shell))
+	return err
+}
+
+type completeCmd struct {
+	Words []string `arg:"" optional:"" passthrough:"" help:"Words after quorate, ending with the one being typed."`
+}
+
+// Run exists only to satisfy kong. The run function handles completion before parsing flags.
+func (*completeCmd) Run() error { return nil }
+
+type manualCmd struct {
+	Out string `arg:"" type:"path" help:"Directory for the pages."`
+}
+
+// Run writes a man page for the program and one for each top-level command.
+func (c *manualCmd) Run(app *kong.Kong) error {
+	err := os.MkdirAll(c.Out, 0o755)
+	for name, page := range manual.Pages(app.Model.Node, node.Version(), "0 on success, 1 on a rejection or failure, 2 on a usage error. Some commands document additional codes.", examplesOf) {
+		err = errors.Join(err, os.WriteFile(filepath.Join(c.Out, name), []byte(page), 0o644))
+	}
+	return err
 }

@@ -320,7 +320,6 @@ type taskReleaseCmd struct {
 	JSON        bool          `name:"json" help:"Print JSON."`
 }
 
-// Help returns the text that follows the summary in --help.
 func (*taskReleaseCmd) Help() string {
 	return `Inside a command of "agent run" or "action run", the task is released when that command exits, regardless of its exit code.`
 }

@@ -316,7 +316,8 @@ func (p *agentPlan) createToken(ctx context.Context, cl *client.Client, at login
 	t, err := cl.CreateToken(ctx, api.NewToken{Name: name, Roles: []string{api.RoleAgent}, Agents: []string{name + "*"}})
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Status == 403 {
 		return e.WithHint("each agent needs its own token: ask an administrator to connect it, or to grant you the admin role temporarily")
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	x := &logins.Agent{Login: at, Name: name, TokenID: t.ID, Program: p.Name}
