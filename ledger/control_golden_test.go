@@ -50,8 +50,9 @@ func fillRandom(r *rand.Rand, v reflect.Value, field string) {
 }
 
 // TestControlGolden applies seeded random commands of format 2 and compares all outcomes, events,
-// digests and rows with those of the released state machine. Never regenerate the file: a
-// difference would stop replicas during a rolling upgrade.
+// records, digests and rows with those of the released state machine. Only the wording of a
+// rejection may differ, because it goes to the caller and is never stored. Never regenerate the
+// file: any other difference would stop replicas during a rolling upgrade.
 func TestControlGolden(t *testing.T) {
 	var kinds []kind
 	for k := kindClusterInit; k < 255; k++ {
@@ -63,7 +64,7 @@ func TestControlGolden(t *testing.T) {
 	written := map[byte]bool{}
 	for seed := range uint64(24) {
 		r, cold, sum := rand.New(rand.NewPCG(seed, 0)), newMemCold(), sha256.New()
-		c, at := NewControl(cold, func([]byte) {}), At{}
+		c, at := NewControl(cold, func(record []byte) { sum.Write(record) }), At{}
 		c.Apply(at, (&AuditFormat{Version: uint8(1 + seed%2)}).Append(nil), nil)
 		c.Apply(at, (&Format{Version: Format2}).Append(nil), nil)
 		if seed%3 == 0 { // enough members to remove some
@@ -85,6 +86,9 @@ func TestControlGolden(t *testing.T) {
 				x.State = MemberState(r.IntN(6))
 			}
 			o, events := c.Apply(at, x.Append(nil), nil)
+			if o.Code != OK && o.Detail != "" {
+				o.Detail = "rejected"
+			}
 			fmt.Fprintln(sum, o.Append(nil), events, c.Changed(), c.Digest())
 			if at.Index%200 != 0 {
 				continue
